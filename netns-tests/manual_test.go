@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"quorate/internal/manual"
@@ -53,8 +52,6 @@ func TestManualWithIPVS(t *testing.T) {
 	for _, p := range manualPages(t, true) {
 		t.Run(p.name, func(t *testing.T) {
 			if inGuest(t, func() []string {
-				oneDesk.Lock() // three directors and all that is typed keep a processor busy
-				t.Cleanup(oneDesk.Unlock)
 				return []string{rewriteEnv + "=" + fmt.Sprint(*rewritePages)}
 			}) {
 				p.play(t)
@@ -62,9 +59,6 @@ func TestManualWithIPVS(t *testing.T) {
 		})
 	}
 }
-
-// oneDesk is held by the page that is played in a guest.
-var oneDesk sync.Mutex
 
 // page is a page of the manual with commands.
 type page struct {

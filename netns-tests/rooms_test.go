@@ -1,6 +1,7 @@
 package netnstests
 
 import (
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -21,11 +22,11 @@ type booking struct {
 	admit chan struct{}
 }
 
-// Labs wait most of the time. Those in guests cost more while they compute, because system calls
-// are slow there, so they have rooms of their own.
+// Labs wait most of the time. Not so in a guest, where system calls are slow: three directors keep
+// its CPU busy, and with half a CPU their real-time workers starve all others.
 var (
 	namespaces = &rooms{free: 8}
-	guests     = &rooms{free: 2}
+	guests     = &rooms{free: max(1, runtime.NumCPU()/2)}
 )
 
 // arrivals is how long rooms wait for longer labs before the first one begins: all parallel tests

@@ -67,7 +67,8 @@ func boot(ctx context.Context, job Job, dir string) (int, error) {
 	}()
 
 	start := time.Now()
-	runErr := cmd.Start()
+	release, runErr := startPinned(cmd)
+	defer release()
 	_ = guard.Close()
 	// The write end belongs to the guest alone from here on.
 	_ = write.Close()
