@@ -82,13 +82,15 @@ func TestPlannedMoves(t *testing.T) {
 	lost := 0
 	for _, c := range kept {
 		if err := c.Ask(); err != nil {
-			lost++
 			failed = append(failed, err)
+			if lost++; lost == 5 { // each takes its time
+				break
+			}
 		}
 	}
 	t.Logf("%d connections, %d lost", len(kept), lost)
 	if len(failed) > 0 || len(kept) < 20 {
-		t.Errorf("%d of %d connections are lost: %v", lost, len(kept),
+		t.Errorf("%d or more of %d connections are lost: %v", lost, len(kept),
 			errors.Join(failed[:min(5, len(failed))]...))
 	}
 }

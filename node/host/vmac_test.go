@@ -198,7 +198,7 @@ func TestVMACReload(t *testing.T) {
 		hosttest.Must(t, err)
 		return len(list) == 1
 	}
-	for _, step := range []struct {
+	for i, step := range []struct {
 		vmac, more, dev string
 		static          bool
 	}{
@@ -208,7 +208,7 @@ func TestVMACReload(t *testing.T) {
 		{"use_vmac v51", "", "v51 ", false},
 		{"", "", "v0 ", false},
 	} {
-		if strings.Contains(log.String(), "Entering MASTER") {
+		if i > 0 {
 			conf(step.vmac, step.more)
 			reload <- struct{}{}
 		}
