@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"quorate/api"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/internal/console"
+	"quorate/internal/pulse"
 	"quorate/node/host/statedir"
 )
 
@@ -26,17 +28,34 @@ import (
 const startHint = "start it, unless it runs already:  systemctl enable --now clusterd"
 
 // stateDir is where init and join write: what is asked for, else where the clusterd that waits on
-// this host looks. next is what to do then.
-func (c *cli) stateDir(cmd *cobra.Command, asked string) (dir, next string) {
+// this host looks. Call next when it is written: it says what to do then.
+func (c *cli) stateDir(cmd *cobra.Command, asked string) (dir string, next func() string) {
 	inUse := api.StateDirInUse(c.socket)
 	abs, err := filepath.Abs(asked)
 	switch {
 	case inUse == "":
-		return asked, startHint
+		return asked, func() string { return startHint }
 	case !cmd.Flags().Changed("state-dir") || err == nil && abs == inUse:
-		return inUse, "the clusterd that waits here goes on by itself"
+		return inUse, func() string { return c.awaitDaemon(cmd.Context()) }
 	}
-	return asked, fmt.Sprintf("the clusterd that runs here uses %s: stop it, and start it with --state-dir %s", inUse, asked)
+	return asked, func() string {
+		return fmt.Sprintf("the clusterd that runs here uses %s: stop it, and start it with --state-dir %s", inUse, asked)
+	}
+}
+
+// awaitDaemon waits until the clusterd of this host answers as a member. The package has started it
+// already, so "systemctl start" waits for nothing, and a script's next command would come too early.
+func (c *cli) awaitDaemon(ctx context.Context) string {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, defaultTimeout))
+	defer cancel()
+	cl := api.NewClient(c.socket)
+	defer cl.Close()
+	for pulse.Sleep(ctx, 100*time.Millisecond) {
+		if _, err := cl.Node(ctx); err == nil {
+			return "clusterd was waiting for this, and runs now"
+		}
+	}
+	return "clusterd was waiting for this, but does not answer yet:  journalctl -u clusterd"
 }
 
 func (c *cli) initCmd() *cobra.Command {
@@ -51,7 +70,7 @@ func (c *cli) initCmd() *cobra.Command {
 				return console.Usagef("init: --address is required: where the other directors will reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
 			}
 			o.Address, o.Now = identity.WithPort(o.Address), time.Now()
-			var next string
+			var next func() string
 			o.StateDir, next = c.stateDir(cmd, o.StateDir)
 			o.Policy = !unrestricted
 			var err error
@@ -62,7 +81,7 @@ func (c *cli) initCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.sayMade(res, o, next)
+			return c.sayMade(res, o, next())
 		},
 	}
 	f := cmd.Flags()
@@ -141,7 +160,7 @@ of this host can see it while the command runs, and whoever joins first with it 
 			}
 			o.Token, o.Address, o.Now, o.Timeout = token, identity.WithPort(o.Address), time.Now,
 				cmp.Or(c.Timeout, defaultTimeout)
-			var next string
+			var next func() string
 			o.StateDir, next = c.stateDir(cmd, o.StateDir)
 			var lacks []string
 			o.Lacks = func(rules []string) { lacks = rules }
@@ -149,6 +168,7 @@ of this host can see it while the command runs, and whoever joins first with it 
 			if err != nil {
 				return err
 			}
+			then := next()
 			return c.Print(map[string]any{"cluster": id.Cluster, "name": id.Name, "address": id.Address,
 				"state_dir": o.StateDir, "members": id.Roster.Members, "policy_lacks": lacks},
 				func(w io.Writer) {
@@ -162,7 +182,7 @@ of this host can see it while the command runs, and whoever joins first with it 
 					for _, rule := range lacks {
 						console.Say(w, "  %s\n", console.Clean(rule))
 					}
-					console.Say(w, "%s\n", next)
+					console.Say(w, "%s\n", then)
 				})
 		},
 	}

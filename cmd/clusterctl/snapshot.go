@@ -287,7 +287,7 @@ The directors keep the store themselves, wherever the old cluster had it, or wit
 				return err
 			}
 			o.Address, o.Now, o.Policy = identity.WithPort(o.Address), time.Now(), !unrestricted
-			var next string
+			var next func() string
 			o.StateDir, next = c.stateDir(cmd, o.StateDir)
 			res, err := enroll.Init(o)
 			if err != nil {
@@ -298,7 +298,7 @@ The directors keep the store themselves, wherever the old cluster had it, or wit
 				console.Say(c.Out, "\n")
 			}
 			c.sayUnfit(res.Unfit)
-			return c.sayMade(res, o, next)
+			return c.sayMade(res, o, next())
 		}}
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
 	unrestrictedFlag(cmd, &unrestricted)
