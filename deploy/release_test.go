@@ -26,6 +26,7 @@ func TestRelease(t *testing.T) {
 	file := func(suffix string) string { return filepath.Join(here, "quorate_"+version+"_amd64."+suffix) }
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
+	t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
 	// The one computes while the other waits.
 	t.Run("reproducible", func(t *testing.T) {
 		t.Parallel()
