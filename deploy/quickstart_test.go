@@ -70,7 +70,7 @@ func testQuickStart(t *testing.T, deb string) {
 	h.must("d2", "ip link set eth0 down")
 	served("d1")
 	h.must("d1", "journalctl -u clusterd | grep vrrp.silent") // sooner than its adverts are missed
-	h.must("d1", "journalctl -t vip | grep MASTER") // a notify script, by way of quorate-scripts
+	h.must("d1", "journalctl -t vip | grep MASTER")           // a notify script, by way of quorate-scripts
 	h.must("d2", "ip link set eth0 up")
 	h.must("d3", "clusterctl wait --for=healthy --timeout 60s")
 	for _, d := range directors {
