@@ -61,7 +61,7 @@ func (c *cli) syncCmd() *cobra.Command {
 					WithHint("clusterctl show sync says why. With lvs_sync_daemon the kernels may have them all the same: clusterctl conn --node NAME")
 			}
 			if len(args) == 0 {
-				x, err := verifyAll(ctx, cl, names)
+				x, err := verifyAll(ctx, cl, names, canaryWait)
 				if err != nil {
 					return err
 				}

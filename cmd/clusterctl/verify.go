@@ -114,12 +114,12 @@ func (k kernels) compare(odd map[oddity]bool) comparison {
 	return out
 }
 
-// verifyAll compares the kernels until they agree, or for a while.
-func verifyAll(ctx context.Context, cl *api.Client, names []string) (comparison, error) {
+// verifyAll compares the kernels until they agree, or until wait is over.
+func verifyAll(ctx context.Context, cl *api.Client, names []string, wait time.Duration) (comparison, error) {
 	q := ipvs.ConnQuery{State: "ESTABLISHED", Most: api.MaxConns}
 	var k kernels
 	var odd map[oddity]bool
-	for end := time.Now().Add(canaryWait); ; {
+	for end := time.Now().Add(wait); ; {
 		now, cut, err := readKernels(ctx, cl, names, q)
 		if err != nil {
 			return comparison{}, err
@@ -128,8 +128,9 @@ func verifyAll(ctx context.Context, cl *api.Client, names []string) (comparison,
 			q.Client = narrower(q.Client, now.living[0].Client)
 			continue
 		}
+		first := odd == nil // one look, however long it takes, has connections that are on their way
 		k, odd = now, lasting(odd, now.odd())
-		if len(odd) == 0 || time.Now().After(end) {
+		if len(odd) == 0 || !first && time.Now().After(end) {
 			break
 		}
 		select {

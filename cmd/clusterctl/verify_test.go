@@ -1,9 +1,15 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
@@ -55,6 +61,32 @@ func TestVerifyGolden(t *testing.T) {
 		fmt.Fprintf(&b, "whole: %v\n", x.whole())
 		return b.String()
 	})
+}
+
+// A connection that is on its way to a kernel is not missing, even if one look takes all the time.
+func TestVerifyLooksTwice(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	ln, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var asked atomic.Int32
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		var got api.Conns
+		if asked.Add(1) != 2 { // the first look at the kernel of d2
+			got.Conns = []api.Conn{{On: "d1", Conn: ipvs.Conn{Protocol: "TCP"}}}
+		}
+		_ = json.NewEncoder(w).Encode(got)
+	}))
+	_ = server.Listener.Close()
+	server.Listener = ln
+	server.Start()
+	defer server.Close()
+	cl := api.NewClient(socket)
+	defer cl.Close()
+	if x, err := verifyAll(t.Context(), cl, []string{"d2"}, 0); err != nil || !x.whole() {
+		t.Errorf("%+v, %v", x, err)
+	}
 }
 
 // TestNarrower asks for fewer clients until few enough are left.
