@@ -1,6 +1,7 @@
 package netnstests
 
 import (
+	"encoding/binary"
 	"os"
 	"path/filepath"
 	"strings"
@@ -24,11 +25,10 @@ func (w *world) damage(host string, edit func(records []byte) []byte) {
 	w.Helper()
 	path := w.lastWAL(host)
 	b := readFile(w, path)
-	end := len(b)
-	for end > 0 && b[end-1] == 0 {
-		end--
+	end := 0 // a record may end in zeros, so their lengths are followed
+	for end+8 <= len(b) && binary.LittleEndian.Uint32(b[end:]) != 0 {
+		end += 8 + (int(binary.LittleEndian.Uint32(b[end:]))+7)&^7 // they are padded
 	}
-	end = (end + 7) / 8 * 8 // records are padded
 	damaged := edit(b[:end:end])
 	damaged = append(damaged, make([]byte, max(0, len(b)-len(damaged)))...)
 	if err := os.WriteFile(path, damaged, 0o600); err != nil {

@@ -43,7 +43,7 @@ func manyConf(t *testing.T) string {
 // Five thousand addresses and twenty-five thousand gratuitous ARPs must not delay one advert so
 // much that an instance gives up, and a stop must not take longer than a supervisor waits.
 func TestManyInstances(t *testing.T) {
-	if !hosttest.InNetns(t) {
+	if !hosttest.AloneInNetns(t) {
 		return
 	}
 	v0, _ := hosttest.Cable(t)

@@ -54,6 +54,18 @@ func ReadAll(path string) string {
 // as in a daemon; a locked OS thread would leave out the goroutines under test.
 func InNetns(t *testing.T) bool {
 	t.Helper()
+	return inNetns(t, t.Parallel) // they mostly wait, and share nothing
+}
+
+// AloneInNetns is InNetns with no other test beside it. All namespaces share the kernel's lock for
+// addresses and routes (RTNL), so a test that needs it for seconds delays the others, and they it.
+func AloneInNetns(t *testing.T) bool {
+	t.Helper()
+	return inNetns(t, func() {})
+}
+
+func inNetns(t *testing.T, await func()) bool {
+	t.Helper()
 	const env = "HOST_TEST_NETNS"
 	if os.Getenv(env) == t.Name() {
 		link, err := netlink.LinkByName("lo")
@@ -62,7 +74,7 @@ func InNetns(t *testing.T) bool {
 		return true
 	}
 	testenv.NeedRoot(t)
-	t.Parallel() // they mostly wait, and share nothing
+	await()
 	cmd := exec.Command("/proc/self/exe", "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$",
 		"-test.v", "-test.timeout=90s")
 	cmd.Env = append(os.Environ(), env+"="+t.Name())
