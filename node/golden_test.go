@@ -29,7 +29,7 @@ import (
 //	catch-up                          the kernel may lack connections of others; caught: it has them; caught before: it had them at an earlier question
 //	can [fence] [renew] [ask] [watch] [seek] [late]   what the driver is able to do besides
 //	unfenced yes|no                   the kernel does not carry out what fence says, or does
-//	silent [mac=N]                    the host with that Ethernet address answers for its addresses no more
+//	silent [mac=N]                    the host with that Ethernet address no longer answers for its addresses
 //	leases [VI_1 …] [VI_2:d2 …] [ms=N] [lost]   those that it has, for so long, and whose the others are; lost: nobody gives any
 //	begs IP prio=N                    a better director wants to be owner of VI_1 and is without the lease that this one has
 //	testimony d3 [age_ms=N]           answers AskWitnesses: how long ago d3 heard the owner, or that it does not

@@ -169,7 +169,7 @@ const (
 	// addresses were taken away, as no vrrp worker can start
 	EventVRRPReleased EventKind = "vrrp.released"
 	EventVRRPRepair   EventKind = "vrrp.repair" // what somebody else removed was put back
-	EventVRRPSilent   EventKind = "vrrp.silent" // the owner's host answers for the addresses no more
+	EventVRRPSilent   EventKind = "vrrp.silent" // the owner's host no longer answers for the addresses
 	// no vrrp worker can start, and somebody else has taken over the addresses
 	EventVRRPStandIn EventKind = "vrrp.stand-in"
 	// an instance gave up its addresses because it ends

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Lookout notices soon that the host of an owner answers for its virtual addresses no more: it has
+// Lookout notices soon that the host of an owner no longer answers for its virtual addresses: it has
 // lost its power or its cable, or nobody there keeps them alive (Fence). It asks for one after the
 // other by ARP, all the time, at the owner's own Ethernet address, so that nobody else is troubled.
 // As long as there is an answer for one nothing else matters, least of all how busy the owner's

@@ -198,7 +198,7 @@ func (i *Instance) masterDownFired() {
 	case i.silentFor > 0:
 		i.lastSign = max(i.heard, i.silentAt)
 		i.claim(ReasonMasterDown,
-			fmt.Sprintf("the host of %v answers for the addresses no more, and sent no advert for %s",
+			fmt.Sprintf("%v stopped answering for the addresses, and sent no advert for %s",
 				i.master, silence))
 	case i.master.IsValid():
 		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from %v for %s", i.master, silence))

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Silent says that the host of the owner answers for its addresses no more, for so long: it has
+// Silent says that the host of the owner no longer answers for its addresses, for so long: it has
 // lost its power or its cable, or its kernel has been told to be silent. Nobody has to wait for
 // missing adverts then. A BACKUP takes over after a moment in which a better one is heard first; an
 // advert of the owner ends that, and so does For 0: it answers again.
@@ -39,6 +39,6 @@ func (i *Instance) silent(e Silent) {
 		i.silentFor, i.silentAt = e.For, i.now-e.For
 		i.downAt.set(at)
 		i.push(Note{Kind: NoteSilent, Src: e.Owner, Detail: fmt.Sprintf(
-			"its host answers for the addresses no more since %s", inWords(e.For))})
+			"its addresses had not answered for %s", inWords(e.For))})
 	}
 }

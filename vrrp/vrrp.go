@@ -96,7 +96,7 @@ const (
 	// the configuration gives the other directors a priority, and was made without this one
 	ReasonNoPriority
 	ReasonOrder   // an operator wanted it, see Leave and Take
-	ReasonNoLease // it may hold the addresses no more, see SetLease
+	ReasonNoLease // it may no longer hold the addresses, see SetLease
 	ReasonCutOff  // the owner gets nothing of what is sent to it, see Take
 )
 

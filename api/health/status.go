@@ -230,10 +230,15 @@ func (s *Status) chooseView(reports []Report) cluster.Status {
 	return view.Store
 }
 
+// IsTrial reports whether p says that the active generation is on trial. Nothing is wrong then, but
+// people have to see it. It goes by the words, since a Status may have come as JSON.
+func (s *Status) IsTrial(p Problem) bool { return strings.HasPrefix(p.Text, s.onTrial()) }
+
+func (s *Status) onTrial() string { return fmt.Sprintf("generation %d is on trial", s.Generation) }
+
 // mergeTrial tells that the active generation may go yet.
 func (s *Status) mergeTrial(ends time.Time) {
-	text := fmt.Sprintf("generation %d is on trial: the cluster goes back to generation %d", s.Generation,
-		s.trial.Before.Number)
+	text := fmt.Sprintf("%s: the cluster goes back to generation %d", s.onTrial(), s.trial.Before.Number)
 	if s.trial.Confirm {
 		if !ends.IsZero() {
 			text += " at " + ends.UTC().Format("15:04:05 UTC")

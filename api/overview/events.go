@@ -88,9 +88,9 @@ func text(e node.Entry) string {
 	}
 	switch e.Event {
 	case node.EventCheckDown:
-		return because("has a real server less")
+		return because("lost a real server")
 	case node.EventCheckUp:
-		return because("has a real server more")
+		return because("got a real server back")
 	case node.EventQuorumLost:
 		return because("has lost its quorum")
 	case node.EventQuorumGained:

@@ -48,6 +48,7 @@ type Page struct {
 
 	Todos         []Todo
 	Remarks       []Todo // nothing is wrong
+	Trial         bool   // the active generation may be taken back yet
 	Addresses     []Address
 	MoreAddresses int // have not moved within the Hour
 	Services      []Service
@@ -107,7 +108,8 @@ func New(in Input) *Page {
 		Leader: s.Leader, Removed: s.Removed, Match: in.Match}
 	for _, x := range health.Grouped(s.Problems) {
 		t := newTodo(x)
-		if x.Verdict == health.Healthy {
+		p.Trial = p.Trial || s.IsTrial(x)
+		if x.Verdict == health.Healthy && !s.IsTrial(x) {
 			p.Remarks = append(p.Remarks, t)
 		} else {
 			p.Todos = append(p.Todos, t)
@@ -169,6 +171,9 @@ func (p *Page) summary(s *health.Status) string {
 		}
 	}
 	add(away, "a director needs attention", "%d directors need attention")
+	if p.Trial {
+		say = append(say, "a push is under way")
+	}
 	if !s.Quorum {
 		say = append(say, "no quorum: the configuration is read-only")
 	}
