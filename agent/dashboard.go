@@ -47,6 +47,10 @@ const (
 func (s *Server) newDashboard(addr net.Addr) *dashboard {
 	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.cfg.StateDir}, conns: inbound.NewQueue(addr),
 		calls: inbound.NewQueue(addr)}
+	d.certs.Unusable = func(err error) {
+		s.log.Warn("browsers get a certificate of this director's own making", "error", err, "next",
+			"put certificate and key into that file, readable for the user quorate")
+	}
 	d.way = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		near, far := net.Pipe()
 		d.calls.Push(ctx, inside{far})

@@ -175,6 +175,15 @@ func (l *lineMasker) word(i, next int) int {
 		to := restOf(l.text, rest, l.comment)
 		l.hide(rest, to)
 		next = max(to, next)
+	case strings.Contains(word, "://") && hookSecret(l.text[i:argEnd(l.text, i)]) > 0: // curl https://hooks.slack.com/x
+		url := l.text[i:argEnd(l.text, i)]
+		next = i + len(url)
+		l.hide(i+hookSecret(url), i+len(strings.TrimRight(url, `'\`)))
+	case word == "-a" && strings.Contains(l.text[:i], "redis-cli"), word == "-p" && strings.HasSuffix(
+		strings.TrimRight(l.text[:i], blanks), "sshpass"):
+		rest += len(l.text[rest:]) - len(strings.TrimLeft(l.text[rest:], blanks))
+		next = argEnd(l.text, rest)
+		l.hide(rest, next)
 	case strings.HasPrefix(word, "-p") && len(word) > 2 &&
 		(l.mysql >= 0 && l.mysql < i || !isOrdinaryP(word[2:])): // -ps3cret
 		next = argEnd(l.text, i)
@@ -327,7 +336,8 @@ func saysSecret(name string) bool {
 		return r == '_' || r == '-' || r == '.' || r == '$'
 	})
 	return strings.Contains(strings.Join(parts, ""), "apikey") || slices.ContainsFunc(parts, func(p string) bool {
-		return p == "pass" || p == "pw" || p == "token" || p == "authpass"
+		return name[0] == '$' && strings.HasSuffix(p, "pass") && p != "bypass" || // $DBPASS
+			p == "pass" || p == "pw" || p == "token" || p == "authpass"
 	}) ||
 		len(low) > 5 && len(low) < 12 && low[0] == 'p' && distance(low, "password") <= 2
 }

@@ -95,6 +95,24 @@ func (c Command) Masked() Command {
 	return c
 }
 
+// hookHosts are parts of the names of chat and paging services.
+const hookHosts = "hook discord slack office qyapi weixin dingtalk feishu larksuite telegram pagerduty opsgenie"
+
+// hookSecret returns where the secret part of a webhook's URL begins: its path, or a user before
+// that. For other URLs it is 0.
+func hookSecret(url string) int {
+	_, rest, _ := strings.Cut(url, "://")
+	host, path, _ := strings.Cut(rest, "/")
+	if path == "" || !strings.Contains(path, "hook/") && !strings.Contains(path, "hooks/") &&
+		!slices.ContainsFunc(strings.Fields(hookHosts), func(h string) bool { return strings.Contains(host, h) }) {
+		return 0
+	}
+	if strings.Contains(host, "@") {
+		return len(url) - len(rest)
+	}
+	return len(url) - len(path)
+}
+
 // masked refuses what was shown in place of a secret.
 func (c *ctx) masked(at Pos, kw string) {
 	c.errorf(at, "masked-secret", kw, "write the password; clusterctl get --show-secrets prints it",

@@ -18,6 +18,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 		"conditional":    strings.Replace(inst, "%", "@d1 auth_pass s3cr3t\n@^d1 auth_pass s3cr3t2", 1),
 		"variable":       "$P=s3cr3t\n" + strings.Replace(inst, "%", "auth_pass $P", 1),
 		"braces":         "@d1 $P = s3cr3t\n" + strings.Replace(inst, "%", "auth_pass ${P}", 1),
+		"by its name":    "$DBPASS=s3cr3t\n",
 		"two variables":  "$Q=s3cr3t\n$P=${Q}\n" + strings.Replace(inst, "%", "auth_pass ${P}", 1),
 		"variable block": "$P=auth_pass s3cr3t\n" + strings.Replace(inst, "%", "$P", 1),
 		"multi-line":     "$P= \\\n auth_type PASS \\\n auth_pass s3cr3t\n" + strings.Replace(inst, "%", "$P", 1),
@@ -89,6 +90,11 @@ func TestSecretsAreNotShown(t *testing.T) {
 		"}\n notify_master \"/usr/bin/curl -H 'X-Api-Key: s3cr3t' h\"\n unicast_peer {",
 		"}\n notify_master \"/x --api-key s3cr3t\"\n unicast_peer {",
 		"}\n notify_master \"/x --apikey=s3cr3t\"\n unicast_peer {",
+		"}\n notify_master \"/x https://hooks.slack.com/services/T0/s3cr3t\"\n unicast_peer {",
+		"}\n notify_master \"/x --to='https://api.telegram.org/bot1:s3cr3t/send?a=b' y\"\n unicast_peer {",
+		"}\n notify_master \"/x https://u:s3cr3t@chat.example/hooks/s3cr3t\"\n unicast_peer {",
+		"}\n notify_master \"/usr/bin/redis-cli -h x -a s3cr3t ping\"\n unicast_peer {",
+		"}\n notify_master \"/usr/bin/sshpass -p s3cr3t ssh -p 22 h\"\n unicast_peer {",
 		"}\n notify_master \"PGPASSWORD=s3cr3t psql\"\n unicast_peer {",
 		"}\n notify_master \"/usr/bin/curl https://u:s3cr3t@h/\"\n unicast_peer {",
 	} {
@@ -110,7 +116,8 @@ func TestOrdinaryLinesAreShown(t *testing.T) {
 		`misc_path "/bin/grep root /etc/passwd"`, "notify_master /usr/bin/bypass on", "path /login?user=x",
 		"virtual_server 2001:db8::1 80 {", "persistence_timeout 50", "vrrp_script chk_pass {", "auth_pass",
 		"track_script {", `script "/x -p80 -u 10.0.0.1:80 -p443,80 -p/run/x.pid -port 80 -p$PORT -uroot"`,
-		`script "/x -u http://10.0.0.1:80/ -p 80 -u nobody"`, "path /a/b?user=x&page=2"} {
+		`script "/x -u http://10.0.0.1:80/ -p 80 -u nobody"`, "path /a/b?user=x&page=2",
+		"$BYPASS=1", `script "/x -a 10.0.0.1 https://example.org/health"`} {
 		if m := (masker{}); len(m.line(line)) > 0 {
 			t.Errorf("%q becomes %q", line, hide(line, (&masker{}).line(line)))
 		}

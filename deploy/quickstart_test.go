@@ -73,6 +73,11 @@ func testQuickStart(t *testing.T, deb string) {
 	h.must("d1", "journalctl -t vip | grep MASTER")           // a notify script, by way of quorate-scripts
 	h.must("d2", "ip link set eth0 up")
 	h.must("d3", "clusterctl wait --for=healthy --timeout 60s")
+	// What only root may read is in a bundle, of every director.
+	h.must("d1", "for i in 1 2 3; do clusterctl debug --dir b$i && ls b$i/d{1,2,3}/{log,kernel/nftables}.txt || exit; done")
+	// Packages of others run this.
+	h.must("d2", "systemd-tmpfiles --create")
+	h.must("d1", "echo '# again' >>examples/vip-only.conf && clusterctl push examples/vip-only.conf --watch 0")
 	for _, d := range directors {
 		h.must(d, "systemctl is-system-running || { systemctl --failed; false; }")
 		h.must(d, "systemctl show -p NRestarts clusterd | grep -x NRestarts=0")

@@ -2,6 +2,7 @@ package browser
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -27,12 +28,17 @@ import (
 // with its key, it is made here: people must tell their browser to accept it.
 type Certificates struct {
 	Dir string
+	// Unusable, if not nil, is told once why the file cannot be used. Browsers get a spare
+	// certificate meanwhile.
+	Unusable func(error)
 
 	mu   sync.Mutex
 	read time.Time // when the file was changed that cert is from
 	cert *tls.Certificate
 	// unsaved: the disk takes no writes, and cert is good until this process ends.
 	unsaved bool
+	spare   *tls.Certificate
+	told    string // to Unusable
 }
 
 // File is its name in the state directory.
@@ -60,9 +66,10 @@ func (c *Certificates) Get(name, address string) (*tls.Certificate, error) {
 	if err == nil {
 		b, rerr := os.ReadFile(path)
 		cert, perr := tls.X509KeyPair(b, b)
-		if err := errors.Join(rerr, perr); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
+		if rerr != nil || perr != nil {
+			return c.instead(fmt.Errorf("%s: %w", path, cmp.Or(rerr, perr)), name, host)
 		}
+		c.told = ""
 		if cert.Leaf.Issuer.CommonName != maker ||
 			slices.ContainsFunc(cert.Leaf.IPAddresses, net.ParseIP(host).Equal) {
 			c.cert, c.read = &cert, st.ModTime()
@@ -83,6 +90,26 @@ func (c *Certificates) Get(name, address string) (*tls.Certificate, error) {
 		c.read = st.ModTime()
 	}
 	return c.cert, nil
+}
+
+// instead returns the spare certificate. The file stays: it is the operator's.
+func (c *Certificates) instead(why error, name, host string) (*tls.Certificate, error) {
+	if c.Unusable != nil && c.told != why.Error() {
+		c.told = why.Error()
+		c.Unusable(why)
+	}
+	if c.spare == nil {
+		text, err := newCertificate(name, host)
+		if err != nil {
+			return nil, err
+		}
+		cert, err := tls.X509KeyPair(text, text)
+		if err != nil {
+			return nil, err
+		}
+		c.spare = &cert
+	}
+	return c.spare, nil
 }
 
 // newCertificate signs itself. Its key is of the kind that all browsers take.

@@ -38,4 +38,14 @@ func TestCertificate(t *testing.T) {
 	if get(c) != want {
 		t.Error("the new file is not taken up")
 	}
+
+	// A file that is of no use keeps nobody from the page, and is told of once.
+	if err := os.WriteFile(filepath.Join(dir, File), []byte("no PEM"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	told := 0
+	bad := &Certificates{Dir: dir, Unusable: func(error) { told++ }}
+	if first := get(bad); get(bad) != first || told != 1 {
+		t.Errorf("another one, or told %d times", told)
+	}
 }

@@ -65,7 +65,7 @@ func (c *cli) renderCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.render(file, config.Options{ConfigID: as}, po)
+			return c.render(file, config.Options{ConfigID: as}, po, len(args) == 0)
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "the director (default: this host)")
@@ -78,10 +78,13 @@ func (c *cli) renderCmd() *cobra.Command {
 	return cmd
 }
 
-// render prints a file as a director reads it.
-func (c *cli) render(file side, opt config.Options, po config.PrintOptions) error {
+// render prints a file as a director reads it; running says that the cluster has given it.
+func (c *cli) render(file side, opt config.Options, po config.PrintOptions, running bool) error {
 	text, _ := config.Print(file.main, file.src, opt, po)
 	cfg, ds := config.Parse(file.main, file.src, opt)
+	if running && !po.ShowSecrets { // it had no errors when it was pushed: these come of stars for passwords
+		ds = slices.DeleteFunc(ds, func(d config.Diagnostic) bool { return d.Severity == config.Error })
+	}
 	var err error
 	if c.Output == "json" {
 		if !po.ShowSecrets {

@@ -94,7 +94,7 @@ func (c *cli) debugCmd() *cobra.Command {
 					console.Say(w, "%d files could not be had, or not as a whole; README.txt names them\n", n)
 				}
 				console.Say(w,
-					"it has no passwords and keys, but addresses and names: look through it before you pass it on\n")
+					"what looks like a password or a key is taken out, addresses and names are not: look through it before you pass it on\n")
 			})
 		},
 	}

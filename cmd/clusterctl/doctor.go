@@ -117,6 +117,9 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 		note = "clusterd: " + err.Error()
 	}
 	me, err := statedir.Member(stateDir)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, api.Errorf(api.CodeDenied, "cannot read %s", stateDir).WithHint("run clusterctl doctor as root")
+	}
 	if err != nil {
 		if _, err := os.Stat(keepalivedConf); err == nil {
 			return c.examineFor(ctx, keepalivedConf, "", examine.ListenFor)

@@ -94,6 +94,7 @@ type services struct {
 	open     atomic.Int32     // questions of the cluster worker
 	conns    sync.Mutex       // held by who reads the kernel's connections
 	looking  atomic.Bool      // for somebody who asks how this host is
+	packing  atomic.Bool      // evidence; clusterctl debug asks for both at once
 	reached  numbers.Board
 	unlook   func()          // ends what follows them; nil: nothing does
 	probes   chan struct{}   // a place in it is the right to probe

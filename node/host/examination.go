@@ -8,11 +8,15 @@ import (
 
 // examined answers who asks how this host is.
 func (s *services) examined(q inquiry, cfg *config.Config) {
-	if !s.looking.CompareAndSwap(false, true) {
+	busy := &s.looking
+	if q.Evidence > 0 {
+		busy = &s.packing
+	}
+	if !busy.CompareAndSwap(false, true) {
 		q.tell(nil, errExamining)
 		return
 	}
-	defer s.looking.Store(false)
+	defer busy.Store(false)
 	gens := s.gens
 	if s.cfg.Alone {
 		gens = nil
