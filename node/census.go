@@ -274,6 +274,9 @@ func (e *Elector) unheard(r *censusRow) {
 // without one. Who it is, with what, may be known by then or a moment later.
 func (e *Elector) refused(i *instance, n vrrp.Note) *censusRow {
 	i.refusals++
+	if n.Reject == vrrp.RejectStranger {
+		i.strangers++
+	}
 	if ev, is := e.causes.event.(Received); is {
 		if vrid, _, ok := ev.Packet.VRID(); ok && vrid != i.key().vrid {
 			return nil // it was for an id that members are about to leave, or to take

@@ -476,10 +476,12 @@ func (e *Elector) received(ev Received) {
 					return c.Kind == EventVRRPFiltered && c.Peer == ev.Packet.Src.String()
 				})
 			}
-			before := i.refusals
+			before, strangers := i.refusals, i.strangers
 			i.step(e, vrrp.Receive{Packet: ev.Packet})
 			i.noteSigned(e)
-			if i.cfg.AuthHMAC == nil || i.refusals == before { // else anybody may have sent it
+			// A wrong signature may be anybody's. A stranger may be an owner that was removed: backups
+			// that testified to its adverts would keep each other from taking over.
+			if i.refusals == before || i.cfg.AuthHMAC == nil && i.strangers == strangers {
 				i.hears(ev.Packet, e.now)
 			}
 			i.reclaim(e)

@@ -81,6 +81,7 @@ type instance struct {
 	lease          lease
 	rivaled, bidAt time.Duration // see outbid
 	refusals       uint64        // adverts refused with this configuration
+	strangers      uint64        // adverts refused because the sender is no member
 	faults         []vrrp.FaultCause
 	changed        time.Duration // of the last transition
 	reason         string

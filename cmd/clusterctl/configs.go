@@ -321,6 +321,18 @@ func (c *cli) director(ctx context.Context, node string, files ...side) (string,
 	return as, nil
 }
 
+// changedFor returns the directors with lines of their own to whom two files mean different things.
+func changedFor(old, now side) []string {
+	_, _, before := config.LintTree(old.main, old.src, config.Options{})
+	_, _, after := config.LintTree(now.main, now.src, config.Options{})
+	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, after))))
+	return slices.DeleteFunc(names, func(name string) bool {
+		a, _ := config.Parse(old.main, old.src, config.Options{ConfigID: name})
+		b, _ := config.Parse(now.main, now.src, config.Options{ConfigID: name})
+		return len(diff.Of(a, b)) == 0
+	})
+}
+
 func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) error {
 	read := &config.Recorder{Source: now.src}
 	b, bds := config.Parse(now.main, read, opt)
@@ -352,6 +364,9 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 	if !textOnly {
 		if len(changes) == 0 {
 			console.Say(c.Out, "nothing changes for director %s\n", console.Clean(opt.ConfigID))
+			for _, name := range changedFor(old, now) {
+				console.Say(c.Out, "something does for %s: add --node %[1]s\n", console.Clean(name))
+			}
 		}
 		for _, x := range changes {
 			console.Say(c.Out, "%s\n", console.Clean(x.String()))

@@ -34,6 +34,9 @@ func TestGolden(t *testing.T) {
 			if d.HasArg("outside") {
 				c.Self, c.Peers = netip.AddrPort{}, nil
 			}
+			if d.HasArg("unpushed") {
+				c.Config = nil
+			}
 			yes := true
 			f := Facts{Default: "eth0", Synced: &yes, Interfaces: map[string]Interface{
 				"eth0": {Up: true, MTU: 1500, Addrs: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")}}}}

@@ -31,7 +31,7 @@ func hostChecks() []Check {
 }
 
 func (p *patient) checkOthers() {
-	if p.OtherVRRP == "" || p.Running == nil && !p.Self.IsValid() {
+	if p.OtherVRRP == "" || p.Config == nil || p.Running == nil && !p.Self.IsValid() {
 		return // it may well serve until clusterd does
 	}
 	fix := ""
@@ -106,7 +106,7 @@ func (p *patient) checkBoot() {
 		p.add(Warning, "systemctl enable clusterd",
 			"systemd does not start clusterd at boot").Why = "after a reboot this director is missing"
 	}
-	if p.Boot["clusterd"] && p.Boot["keepalived"] {
+	if p.Boot["clusterd"] && p.Boot["keepalived"] && p.Config != nil {
 		p.add(Warning, "systemctl disable keepalived",
 			"systemd starts keepalived at boot as well").Why = "both may be owner then"
 	}
