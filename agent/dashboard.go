@@ -122,7 +122,7 @@ func (s *Server) ticket(text string) (browser.Ticket, error) {
 		return s.roleOfKey(k)
 	})
 	if err == nil && s.loggedOut(t.ID) {
-		return browser.Ticket{}, api.Errorf(api.CodeDenied, "somebody has logged out there")
+		return browser.Ticket{}, api.Errorf(api.CodeDenied, "this link was ended by a log-out: ask for a new one")
 	}
 	if err == nil && t.By != id.ID {
 		m, _ := s.trust.Member(t.By)

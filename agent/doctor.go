@@ -29,7 +29,7 @@ func (s *Server) examine(ctx context.Context) (r doctor.Report, err error) {
 		return r, err
 	}
 	own := s.nodeStatus()
-	r.Host, r.For = own.Name, "no generation yet"
+	r.Host, r.For = own.Name, "a director without a configuration"
 	if n := own.Generation.Saved; n > 0 {
 		r.For = fmt.Sprintf("generation %d", n)
 	}

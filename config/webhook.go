@@ -114,7 +114,7 @@ func CheckWebhookURL(text string) error {
 func (h Webhook) WithFile(text string) (Webhook, error) {
 	lines := strings.Fields(text)
 	if len(lines) == 0 || len(lines) > 2 {
-		return h, fmt.Errorf("%s has not a URL in its first line and at most a secret in the second", h.File)
+		return h, fmt.Errorf("%s must have a URL on its first line, and at most a secret on the second", h.File)
 	}
 	if err := CheckWebhookURL(lines[0]); err != nil {
 		return h, fmt.Errorf("%s: the URL in it cannot be used: %w", h.File, err)

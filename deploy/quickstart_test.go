@@ -73,6 +73,7 @@ func testQuickStart(t *testing.T, deb string) {
 	h.must("d1", "journalctl -t vip | grep MASTER")           // a notify script, by way of quorate-scripts
 	h.must("d2", "ip link set eth0 up")
 	h.must("d3", "clusterctl wait --for=healthy --timeout 60s")
+	h.must("d2", "journalctl -u clusterd -p warning -o cat | grep '^time=.* level=WARN .*process=vrrp'")
 	// What only root may read is in a bundle, of every director.
 	h.must("d1", "for i in 1 2 3; do clusterctl debug --dir b$i && ls b$i/d{1,2,3}/{log,kernel/nftables}.txt || exit; done")
 	// Packages of others run this.

@@ -229,6 +229,7 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 	}
 	// The signature is not looked at here: nobody forges that this director has lost the majority as well.
 	if e.member(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.neighbours[0].Doubtful) {
+		i.turnsDeaf(e)
 		i.step(e, vrrp.Outranked{By: r.Heard.Src, Priority: r.Priority,
 			How: "a packet filter of this host (or rp_filter) drops its adverts"})
 	}

@@ -45,6 +45,7 @@ import (
 //	cable eth0 in|out              the same of the interface that leads to all real servers
 //	mute yes|no                    the host's packet filter refuses the adverts of a virtual router, or no more
 //	at 3.5s                        time passes, with a tick at every deadline on the way
+//	overdue                        by how much the driver would call itself late now
 //	sleep 2s                       the same without a Tick: the process is not scheduled
 //	advert from=IP prio=N [vrid=N] [vips=IP,…]   a v2 advert heard on eth0
 //	heard from=IP mac=N vrid=N vips=IP,…   what a monitor tells of a v2 advert; MAC 02:00:00:00:00:N
@@ -333,6 +334,10 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 			d.drain(&b)
 		}
 		d.now = to
+	case "overdue":
+		if due, ok := d.e.Deadline(); ok && due < d.now {
+			fmt.Fprintf(&b, "%v\n", d.now-due)
+		}
 	case "sleep":
 		to, err := time.ParseDuration(word(0))
 		if err != nil {

@@ -134,7 +134,7 @@ func (i *instance) doubts(e *Elector) time.Duration {
 	if !ok || at >= d.Ends || !e.can.Ask || !e.cluster().Asks(i.cfg.Name) || len(e.neighbours) == 0 {
 		return never
 	}
-	return at
+	return max(at, e.now) // the last question may be of long ago, and the driver would call itself late
 }
 
 // witnesses are the other directors but for the owner.

@@ -158,7 +158,7 @@ func TestFile(t *testing.T) {
 		"https://h.example/x\n":            "",
 		"https://h.example/x\nSECs3cr3t\n": "",
 		"s3cr3t":                           "cannot be used",
-		"":                                 "has not a URL",
+		"":                                 "must have a URL",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

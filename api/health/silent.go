@@ -58,14 +58,14 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text + fmt.Sprintf("; it is to be reached at %s as soon as its host has that address", r.Next),
 			fmt.Sprintf("on %s: ip -br addr; give the host the address that is missing", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; it lives, for its adverts are heard, but none of %s: the network of that segment is cut between them", strings.Join(cut, ", ")),
+		return text + fmt.Sprintf("; it is up and its adverts are heard, but none of %s: the network of that segment is cut between them", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then its cable, switch port and VLAN there"
 	case len(relieved) > 0:
 		return text + fmt.Sprintf("; its adverts are heard, but nothing that is sent to it arrives, and others have taken over %s",
 				strings.Join(relieved, ", ")),
 			fmt.Sprintf("on %s: %s; if nothing is dropped: its cable and switch port", name, node.LetIn)
 	case len(owned) > 0:
-		text += fmt.Sprintf("; it lives, for its adverts are heard, and owns %s", strings.Join(owned, ", "))
+		text += fmt.Sprintf("; it is up (its adverts are heard) and owns %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
 			return text, fmt.Sprintf("on %s: journalctl -u clusterd; nothing listens at %s, or a firewall rejects it", name, addr)
 		}
@@ -89,7 +89,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			return text + fmt.Sprintf(" on another network, but answers no ping at %v: it is cut off there", host),
 				"on " + name + ": ip -br link; then its cable, switch port and VLAN there; else " + node.LetIn
 		}
-		return text, fmt.Sprintf("on %s: clusterctl doctor finds a closed port and a wrong MTU; if it finds neither: journalctl -u clusterd", name)
+		return text, fmt.Sprintf("on %s: clusterctl doctor looks for a closed port and a wrong MTU; if it finds neither: journalctl -u clusterd", name)
 	case is(syscall.ECONNREFUSED):
 		return text, service // the host lives
 	case is(syscall.EHOSTUNREACH):

@@ -469,7 +469,7 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 				api.StartsSpan),
 			log + " | grep -B20 'worker died'; if it was killed by signal 9: journalctl -k | grep -i 'out of memory'"
 	case w.Worker == "vrrp" && w.Late > lateWarning:
-		return fmt.Sprintf("the %s worker was %s late or more with what it had to do within the last minute; others may take it for dead", w.Worker, w.Late.Truncate(time.Second)),
+		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; other directors may take it for dead", w.Worker, w.Late.Truncate(time.Second)),
 			"on " + member + ": look for what keeps the host busy (top, iotop), or a paused virtual machine"
 	case w.Error != "":
 		todo := "repair the cause, which is noticed by itself, or push another file"

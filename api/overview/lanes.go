@@ -14,7 +14,7 @@ import (
 type Span struct {
 	From, To time.Time
 	Owners   []Name // none: nobody did; two: a split brain
-	Unknown  bool   // the journals do not reach so far back
+	Unknown  bool   // the journals do not reach so far back, or one is missing
 }
 
 // Gap says whether nobody answered.
@@ -64,7 +64,29 @@ func lane(ev *api.Events, instance string, owners []string, now time.Time, all n
 			}
 		}
 	}
-	return cut(reigns, begin, now, all)
+	spans := cut(reigns, begin, now, all)
+	if ev != nil && len(ev.Silent) > 0 {
+		return doubted(spans, reigns)
+	}
+	return spans
+}
+
+// doubted is for a lane that lacks the journal of a director, which may have been owner during a
+// gap. Only the end of a gap is certain: the next owner has measured it.
+func doubted(spans []Span, reigns []reign) (out []Span) {
+	for _, s := range spans {
+		next := slices.IndexFunc(reigns, func(r reign) bool { return r.from.Equal(s.To) })
+		if s.Gap() && next >= 0 {
+			if certain := s.To.Add(-reigns[next].gap); certain.Sub(s.From) > handover {
+				out = append(out, Span{From: s.From, To: certain, Unknown: true})
+				s.From = certain
+			}
+		}
+		if s.To.After(s.From) {
+			out = append(out, s)
+		}
+	}
+	return out
 }
 
 // reignsOf reads the journals of all directors. Of an owner that left before anybody became one

@@ -28,6 +28,9 @@ func TestGolden(t *testing.T) {
 			}
 			in := Input{Status: health.Merge("d1", list, apitest.Now), Events: ev}
 			d.MaybeScanArgs(t, "match", &in.Match)
+			if arg, ok := d.Arg("silent"); ok {
+				ev.Silent[arg.Vals[0]] = "connection refused"
+			}
 			return drawn(New(in))
 		})
 	})

@@ -109,7 +109,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 		s.Root = removal(es, t, old)
 		s.Because = "a director was removed from the cluster: " + s.Root.Detail
 	case left == nil && t.Reason == "priority-zero":
-		s.Because = fmt.Sprintf("%s said that it leaves, and why stands in its journal only (%s)",
+		s.Because = fmt.Sprintf("%s gave the address up; only its own journal says why (%s)",
 			cmp.Or(old, "the owner before"), t.Detail)
 	case isAdoption(t):
 		s.Because = t.Node + ": clusterd was started there, and it still had the addresses; how it got them is not in the journals"
@@ -232,6 +232,11 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 			return nil // it has said that it leaves, and is silent after that anyhow
 		}
 		return found
+	}
+	if t.Reason == "master-down" { // and the owner before yielded when the two met again
+		if found := p.silenced(t, old); found != nil {
+			return found
+		}
 	}
 	// The new owner is better: somebody's priority has changed, or it was not there before.
 	var since time.Time // the last change of owner before this one

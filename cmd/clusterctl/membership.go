@@ -176,7 +176,7 @@ of this host can see it while the command runs, and whoever joins first with it 
 						id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 					if len(lacks) > 0 {
 						console.Say(w,
-							"pushed files may do more on the director that has admitted this host. What they may do here too, add to %s, or pushes are refused:\n",
+							"the script policy of the director that admitted this host allows more. Add these lines to %s, or pushes will be refused:\n",
 							statedir.PolicyPath(o.StateDir))
 					}
 					for _, rule := range lacks {

@@ -48,7 +48,7 @@ call it on each.`,
 				}
 			})
 			if err == nil && failed > 0 {
-				err = api.Errorf(api.CodeInvalid, "%d of %d got nothing from %s", failed, len(t.Deliveries),
+				err = api.Errorf(api.CodeInvalid, "%d of %d test messages from %s failed", failed, len(t.Deliveries),
 					t.From)
 			}
 			return err

@@ -235,9 +235,9 @@ func (s *settings) logger() (*slog.Logger, error) {
 	}
 	switch s.logFormat {
 	case "text":
-		return slog.New(slog.NewTextHandler(os.Stderr, opt)), nil
+		return slog.New(toStderr(func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, opt) })), nil
 	case "json":
-		return slog.New(slog.NewJSONHandler(os.Stderr, opt)), nil
+		return slog.New(toStderr(func(w io.Writer) slog.Handler { return slog.NewJSONHandler(w, opt) })), nil
 	}
 	return nil, &exitError{exitFatal, fmt.Errorf("--log-format %q: must be text or json", s.logFormat)}
 }

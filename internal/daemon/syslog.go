@@ -2,9 +2,13 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"log/syslog"
+	"os"
+
+	"github.com/coreos/go-systemd/v22/journal"
 )
 
 // severities writes each record with the severity of its level, so that a syslog daemon can sort,
@@ -14,7 +18,7 @@ type severities struct {
 	debug, info, warning, err slog.Handler
 }
 
-// writer is a method of a syslog.Writer.
+// writer takes one record, as the methods of a syslog.Writer do.
 type writer func(string) error
 
 func (w writer) Write(b []byte) (int, error) { return len(b), w(string(b)) }
@@ -36,6 +40,21 @@ func openSyslog(facility syslog.Priority, ident string, level slog.Level) (slog.
 	}
 	return severities{text(writer(w.Debug)), text(writer(w.Info)), text(writer(w.Warning)),
 		text(writer(w.Err))}, nil
+}
+
+// toStderr writes records to standard error. If that is systemd's journal, each begins with its
+// severity, for journalctl -p (sd-daemon(3)).
+func toStderr(format func(io.Writer) slog.Handler) slog.Handler {
+	if is, _ := journal.StderrIsJournalStream(); !is {
+		return format(os.Stderr)
+	}
+	at := func(p syslog.Priority) slog.Handler {
+		return format(writer(func(line string) error {
+			_, err := fmt.Fprintf(os.Stderr, "<%d>%s", p, line)
+			return err
+		}))
+	}
+	return severities{at(syslog.LOG_DEBUG), at(syslog.LOG_INFO), at(syslog.LOG_WARNING), at(syslog.LOG_ERR)}
 }
 
 func (s severities) of(l slog.Level) slog.Handler {

@@ -42,7 +42,7 @@ func (w *worker) schedule(want config.Scheduling, spare ...int) {
 		w.log.Info("scheduling: " + text)
 	}
 	if err != nil && want.RTPriority.V > 0 && !want.RTPriority.Set { // nobody asked for it
-		w.log.Info("adverts, BFD packets or signs of life this frequent want real-time priority: on busy processors there may be false elections", "error", err)
+		w.log.Info("cannot get real-time priority: high CPU load may cause needless failovers", "error", err)
 		err = nil
 	}
 	w.Trouble("scheduling", err)

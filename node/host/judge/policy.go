@@ -16,6 +16,7 @@ const CodeForbidden = "policy"
 
 // Forbidden finds what the workers of this host would refuse to run, to write or to read.
 func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics) {
+	p.Refresh()
 	add := func(pos config.Pos, keyword string, err error) {
 		if err == nil {
 			return

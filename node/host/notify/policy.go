@@ -115,6 +115,16 @@ type policyRules struct {
 	faults  map[string]node.Condition // see Faults
 }
 
+// Refresh has the next question look at the file again. A script edits it and pushes at once.
+func (p *Policy) Refresh() {
+	if p == nil {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.until = time.Time{}
+}
+
 // read returns nil if there are no rules.
 func (p *Policy) read() (*policyRules, error) {
 	if p == nil {
