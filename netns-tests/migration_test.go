@@ -63,6 +63,9 @@ func TestMigration(t *testing.T) {
 		})
 	}
 	w.form(directors...)
+	if out := w.tryCtl("d1", "doctor").out; !strings.HasPrefix(out, "d1, ") || strings.Contains(out, "$ systemctl disable") {
+		t.Errorf("keepalived alone serves, and doctor says\n%s", out)
+	}
 	w.ctl("d1", "push", conf, "-m", "as before")
 	w.runs(1, directors...)
 	masters(2)

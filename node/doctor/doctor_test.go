@@ -35,7 +35,7 @@ func TestGolden(t *testing.T) {
 				c.Self, c.Peers = netip.AddrPort{}, nil
 			}
 			if d.HasArg("unpushed") {
-				c.Config = nil
+				c.Config = &config.Config{}
 			}
 			yes := true
 			f := Facts{Default: "eth0", Synced: &yes, Interfaces: map[string]Interface{

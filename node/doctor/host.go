@@ -30,8 +30,13 @@ func hostChecks() []Check {
 	}
 }
 
+// runsNothing is true before the first push. Whatever else runs on the host is what serves then.
+func (p *patient) runsNothing() bool {
+	return p.Config == nil || len(p.Config.Instances)+len(p.Config.VirtualServers) == 0
+}
+
 func (p *patient) checkOthers() {
-	if p.OtherVRRP == "" || p.Config == nil || p.Running == nil && !p.Self.IsValid() {
+	if p.OtherVRRP == "" || p.runsNothing() || p.Running == nil && !p.Self.IsValid() {
 		return // it may well serve until clusterd does
 	}
 	fix := ""
@@ -106,7 +111,7 @@ func (p *patient) checkBoot() {
 		p.add(Warning, "systemctl enable clusterd",
 			"systemd does not start clusterd at boot").Why = "after a reboot this director is missing"
 	}
-	if p.Boot["clusterd"] && p.Boot["keepalived"] && p.Config != nil {
+	if p.Boot["clusterd"] && p.Boot["keepalived"] && !p.runsNothing() {
 		p.add(Warning, "systemctl disable keepalived",
 			"systemd starts keepalived at boot as well").Why = "both may be owner then"
 	}
