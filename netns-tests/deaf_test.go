@@ -133,7 +133,7 @@ func TestCutOffOwner(t *testing.T) {
 		w.web(d)
 	}
 	w.form(directors...)
-	w.ctl("d1", "push", w.write("k.conf", `cluster {
+	conf := w.write("k.conf", `cluster {
     sign_adverts on
 }
 vrrp_instance VI_1 {
@@ -144,7 +144,13 @@ vrrp_instance VI_1 {
     @d3 priority 50
     virtual_ipaddress { `+vip.String()+` }
 }
-`))
+`)
+	w.eventually(10*time.Second, "new members have the keys for adverts, and take the push", func() string {
+		if r := w.tryCtl("d1", "push", conf); r.code != 0 {
+			return r.String()
+		}
+		return ""
+	})
 	client := netip.MustParseAddr(addresses["client"])
 	served := func(by ...string) (now string) {
 		t.Helper()

@@ -79,7 +79,7 @@ func TestThreeDirectors(t *testing.T) {
 	w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
 	w.runs(1, directors...)
 	w.owned(15*time.Second, "d1", vip, directors...)
-	w.steady(2*time.Second, "d1", vip, directors...)
+	w.steady(12*time.Second, "d1", vip, directors...) // until both backups watch it: else d3 may notice first
 	for _, d := range directors {
 		w.says(d, "d1")
 	}

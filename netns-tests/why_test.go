@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -70,7 +71,7 @@ vrrp_instance VI_1 {
 		t.Helper()
 		w.eventually(10*time.Second, "why on "+host, func() string {
 			if out := w.ctl(host, "why", "VI_1"); !strings.HasPrefix(out, "VI_1 moved from "+moved+" at ") ||
-				!strings.Contains(out, "\nbecause     "+because) {
+				!regexp.MustCompile("\nbecause     ("+because+")").MatchString(out) {
 				return out
 			}
 			return ""
@@ -113,5 +114,6 @@ vrrp_instance VI_1 {
 		}
 	}
 	w.owned(15*time.Second, "d2", vip, "d2", "d3")
-	why("d3", "d1 to d2", "d1 sent no adverts any more")
+	// Which of the two comes first depends on whether d2 watches the new worker already.
+	why("d3", "d1 to d2", "d1 sent no adverts any more|d2: the owner fell silent")
 }

@@ -422,9 +422,13 @@ func TestMutePeer(t *testing.T) {
 		t.Errorf("%d messages queued", queued)
 	}
 	hung.start()
-	if kvs, _, err := hung.store.Range(ctxT(t), "/k/"); err != nil || len(kvs) != 60 {
-		t.Errorf("after its return: %d keys, %v", len(kvs), err)
-	}
+	l.eventually("it has everything after its return", func() error { // 15 MB take their time
+		kvs, _, err := hung.store.Range(ctxT(t), "/k/")
+		if err == nil && len(kvs) != 60 {
+			t.Fatalf("after its return: %d keys", len(kvs))
+		}
+		return err
+	})
 }
 
 // TestAuthorize: a member that another is not authorized to speak for cannot take part.
