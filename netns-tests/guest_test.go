@@ -39,7 +39,7 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 		env = append(env, p()...)
 	}
 	takes := 60 * time.Second
-	if t.Name() == "TestPlannedMoves" { // may lose no connection: last, when the other labs have left it a whole CPU
+	if t.Name() == "TestPlannedMoves" { // counts lost connections: last, when the other labs have left it a whole CPU
 		takes = 0
 	}
 	occupy(t, guests, takes)
