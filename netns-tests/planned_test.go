@@ -15,7 +15,7 @@ import (
 // An address moves to and fro by order while clients open one connection after the other, and at
 // last its owner is stopped. None is lost, not even those that the next owner has not heard of yet.
 //
-// Known defect (docs/ipvs.md): after the failover the former owner's kernel often lacks one
+// Known defect (docs/ipvs.md): after the failover the former owner's kernel may lack one
 // connection of each of the two clients, and the stop then breaks these. They are tolerated, but
 // not by make soak.
 func TestPlannedMoves(t *testing.T) {
