@@ -76,15 +76,11 @@ func (c *Certificates) Get(name, address string) (*tls.Certificate, error) {
 			return c.cert, nil
 		}
 	}
-	text, err := newCertificate(name, host)
+	cert, text, err := newCertificate(name, host)
 	if err != nil {
 		return nil, err
 	}
-	cert, err := tls.X509KeyPair(text, text)
-	if err != nil {
-		return nil, err
-	}
-	c.cert, c.read = &cert, time.Time{}
+	c.cert, c.read = cert, time.Time{}
 	c.unsaved = identity.ReplaceFile(path, text) != nil
 	if st, err := os.Stat(path); err == nil {
 		c.read = st.ModTime()
@@ -98,29 +94,23 @@ func (c *Certificates) instead(why error, name, host string) (*tls.Certificate, 
 		c.told = why.Error()
 		c.Unusable(why)
 	}
+	var err error
 	if c.spare == nil {
-		text, err := newCertificate(name, host)
-		if err != nil {
-			return nil, err
-		}
-		cert, err := tls.X509KeyPair(text, text)
-		if err != nil {
-			return nil, err
-		}
-		c.spare = &cert
+		c.spare, _, err = newCertificate(name, host)
 	}
-	return c.spare, nil
+	return c.spare, err
 }
 
-// newCertificate signs itself. Its key is of the kind that all browsers take.
-func newCertificate(name, host string) ([]byte, error) {
+// newCertificate signs itself. Its key is of the kind that all browsers take. text has both,
+// as PEM.
+func newCertificate(name, host string) (cert *tls.Certificate, text []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	now := time.Now()
 	t := &x509.Certificate{SerialNumber: serial, Subject: pkix.Name{CommonName: maker},
@@ -129,14 +119,21 @@ func newCertificate(name, host string) ([]byte, error) {
 		DNSNames: []string{name}, IPAddresses: []net.IP{net.ParseIP(host)}}
 	der, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	priv, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var out bytes.Buffer
 	err = errors.Join(pem.Encode(&out, &pem.Block{Type: "CERTIFICATE", Bytes: der}),
 		pem.Encode(&out, &pem.Block{Type: "PRIVATE KEY", Bytes: priv}))
-	return out.Bytes(), err
+	if err != nil {
+		return nil, nil, err
+	}
+	pair, err := tls.X509KeyPair(out.Bytes(), out.Bytes())
+	if err != nil {
+		return nil, nil, err
+	}
+	return &pair, out.Bytes(), nil
 }

@@ -20,7 +20,7 @@ var pinned = struct {
 // ended.
 //
 // At each system call in a guest, one host process wakes another and sleeps. They never run at the
-// same time, and waking an idle CPU costs more than the call: a guest on two CPUs is half as fast.
+// same time, and waking an idle CPU costs more than the call.
 func startPinned(cmd *exec.Cmd) (release func(), err error) {
 	runtime.LockOSThread() // the child inherits the affinity of this thread
 	defer runtime.UnlockOSThread()
