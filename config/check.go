@@ -25,6 +25,7 @@ func (c *ctx) finish() {
 	c.checkTrackGroups()
 	c.checkLinkDelays()
 	c.checkVMACs()
+	c.chooseTimings()
 }
 
 // completeChecks gives checks what the file says once for all, and may say below them: the SSL

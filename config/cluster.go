@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,8 +17,10 @@ type Cluster struct {
 	FlowsWait Value[time.Duration]
 	// peer: other routers of the group, a keepalived for instance. Nobody else may take part
 	Peers []netip.Addr
-	// dead_interval: others take over when an owner's host is silent for so long; 0: none. See
-	// DeadAfter
+	// DeadIntervals are the dead_interval lines: auto, or seconds. See Config.Timing.
+	DeadIntervals []ForInstances
+	// DeadInterval is the number in the dead_interval line that names no instance. The timing of an
+	// instance depends on more than that: use Config.Timing.
 	DeadInterval Value[time.Duration]
 	// takeover: what a backup does that hears its owner no more; each line for the instances that
 	// it names, the one without a name for all others
@@ -58,18 +59,25 @@ const (
 	WithoutQuorumRelease = "release" // nobody has them
 )
 
-// valueFor returns what the last line for an instance says, or the default.
-func valueFor(list []ForInstances, instance, def string) string {
-	general := ""
-	for _, l := range slices.Backward(list) {
-		if slices.Contains(l.Names, instance) {
-			return l.Value
-		}
-		if len(l.Names) == 0 {
-			general = cmp.Or(general, l.Value)
+// lineFor returns the last line that names an instance, else the last one that names none, else
+// nil.
+func lineFor(list []ForInstances, instance string) (general *ForInstances) {
+	for k := range slices.Backward(list) {
+		if l := &list[k]; slices.Contains(l.Names, instance) {
+			return l
+		} else if len(l.Names) == 0 {
+			general = cmp.Or(general, l)
 		}
 	}
-	return cmp.Or(general, def)
+	return general
+}
+
+// valueFor returns what the last line for an instance says, or the default.
+func valueFor(list []ForInstances, instance, def string) string {
+	if l := lineFor(list, instance); l != nil {
+		return l.Value
+	}
+	return def
 }
 
 // Asks says whether an instance asks other directors before it takes over.
@@ -90,20 +98,17 @@ func (c *Cluster) LeaseLost(instance string) string {
 // Fences says whether the host answers for the addresses of an instance only while it lives.
 func (c *Cluster) Fences(instance string) bool { return valueFor(c.Fence, instance, "on") != "off" }
 
-// DeadAfter is dead_interval; 0: missing adverts alone decide. That is so beside routers that wait
-// for these whatever happens: one of them may have a better priority.
+// DeadAfter is the interval of an instance that qualifies for fast takeover and has no
+// dead_interval line of its own. Use Config.Timing for a given instance.
 func (c *Cluster) DeadAfter() time.Duration {
 	switch {
 	case len(c.Peers) > 0:
 		return 0
 	case !c.DeadInterval.Set:
-		return deadInterval
+		return autoDeadInterval
 	}
 	return c.DeadInterval.V
 }
-
-// deadInterval is the default of dead_interval.
-const deadInterval = 300 * time.Millisecond
 
 // FlowsWait is the default of flows_wait.
 const FlowsWait = 30 * time.Second
@@ -118,7 +123,7 @@ func clusterRules() []rule {
 		{block: G, keyword: "flows", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.cfg.Cluster.Flows })},
 		{block: G, keyword: "flows_wait", args: 1, set: duration(0, 0, time.Hour,
 			func(c *ctx) *Value[time.Duration] { return &c.cfg.Cluster.FlowsWait })},
-		{block: G, keyword: "dead_interval", args: 1, set: setDeadInterval},
+		{block: G, keyword: "dead_interval", args: anyWords, set: setDeadInterval},
 		{block: G, keyword: "takeover", args: anyWords, set: forInstances(
 			func(c *ctx) *[]ForInstances { return &c.cfg.Cluster.Takeover }, TakeoverVRRP, TakeoverWitness,
 			TakeoverQuorum)},
@@ -156,7 +161,8 @@ func forInstances(list func(*ctx) *[]ForInstances, values ...string) setter {
 
 // lists are the lines that may name instances, by their keyword.
 func (c *Cluster) lists() []clusterList {
-	return []clusterList{{"takeover", c.Takeover}, {"without_quorum", c.WithoutQuorum}, {"fence", c.Fence}}
+	return []clusterList{{"takeover", c.Takeover}, {"without_quorum", c.WithoutQuorum}, {"fence", c.Fence},
+		{"dead_interval", c.DeadIntervals}}
 }
 
 type clusterList struct {
@@ -228,16 +234,12 @@ func (c *ctx) checkCluster() {
 				"delete it, or write a block auth_hmac, with a key that all have",
 				"a peer does not have the cluster's keys: adverts are not signed")
 		}
-		if k.DeadInterval.V > 0 {
-			ignored(k.DeadInterval.Pos, "dead_interval", "delete it, or the peer when it has gone",
-				"dead_interval does nothing with a peer, which waits for missing adverts")
+		for _, l := range k.DeadIntervals {
+			if l.Value != DeadIntervalAuto && l.Value != "0" {
+				ignored(l.Pos, "dead_interval", "delete it, or the peer when it has gone",
+					"dead_interval does nothing with a peer, which waits for missing adverts")
+			}
 		}
-	}
-	if at := slices.IndexFunc(c.cfg.Instances,
-		func(i *Instance) bool { return !k.Fences(i.Name) }); at >= 0 &&
-		k.DeadInterval.V > 0 && len(k.Peers) == 0 {
-		c.warnf(k.DeadInterval.Pos, "two-owners", "dead_interval", "delete fence off",
-			"%s: without a fence a crashed owner's host goes on answering, so that dead_interval notices nothing, and there are two owners", c.cfg.Instances[at].Name)
 	}
 }
 
@@ -295,17 +297,5 @@ func (c *ctx) checkLeases() {
 			c.warnf(pos, code, "takeover", "delete fence off",
 				"%s: without a fence a director that hangs goes on answering when its lease is over", i.Name)
 		}
-	}
-}
-
-// deadInterval refuses what would keep a director busy with nothing else.
-func setDeadInterval(c *ctx, s *stmt) {
-	const least = 100 * time.Millisecond
-	v := &c.cfg.Cluster.DeadInterval
-	duration(3, 0, 10*time.Second, func(c *ctx) *Value[time.Duration] { return v })(c, s)
-	if v.V > 0 && v.V < least {
-		c.bad(s.words[1], s.keyword(), "write 0 for none, or seconds from 0.1 to 10",
-			errors.New("is shorter than 0.1 s"))
-		v.V = 0
 	}
 }

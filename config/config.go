@@ -42,7 +42,8 @@ type Config struct {
 	StaticRules     []Rule
 	Settings        []Setting // every other statement, see Setting
 
-	services programs // what services run and look for: LintTree does not keep them
+	services programs          // what services run and look for: LintTree does not keep them
+	timings  map[string]Timing // by instance name; nil outside a cluster
 }
 
 // Global is global_defs.

@@ -67,7 +67,7 @@ func (l *layout) add(t reflect.Type, at uintptr, without reflect.Type, known map
 		for i := range t.Len() {
 			l.add(t.Elem(), at+uintptr(i)*t.Elem().Size(), without, known)
 		}
-	case reflect.Map: // Config.services.seen, which only a reading needs
+	case reflect.Map: // Config.services.seen is dropped, and Config.timings has its own copies
 	case reflect.Interface, reflect.Func, reflect.Chan, reflect.UnsafePointer:
 		panic(fmt.Sprintf("config: a tree has a %s", t))
 	}

@@ -110,7 +110,8 @@ func keywordsDocument() string {
 		"| no effect here | a warning says why; it will stay that way |\n" +
 		"| with its block | what is said about the block holds |\n\n" +
 		"Tier 1 and 2 change what a director does, tier 3 is rare or cosmetic. \"2.2.7\" says whether the keepalived of Debian 12 knows\n" +
-		"the word. A value is written as kind and bounds: `secs/3` is seconds with at most three decimals, a `?` means that it may be left out.\n\n" +
+		"the word. A value is written as kind and bounds: `secs/3` is seconds with at most three decimals, a `?` means that it may be left out.\n" +
+		"A word after the bounds, such as `auto`, may be written in place of the number.\n\n" +
 		"# What is carried out\n\n| feature | status | instead |\n|---|---|---|\n")
 	for _, f := range features {
 		if f.name != "yes" {

@@ -184,12 +184,10 @@ func (c *ctx) clusterKeys(i *Instance) {
 }
 
 // WithoutCluster returns the configuration as a router has it that belongs to no cluster, which has
-// no keys of one.
+// no keys of one and no fast takeover.
 func (cfg *Config) WithoutCluster() *Config {
-	if !cfg.SignsForCluster() {
-		return cfg
-	}
 	out := *cfg
+	out.timings = nil
 	out.Instances = slices.Clone(cfg.Instances)
 	for n, i := range out.Instances {
 		if i.AuthHMAC != nil && i.AuthHMAC.Cluster {

@@ -37,11 +37,12 @@ type ctx struct {
 	*sink
 	schema  *schema
 	cfg     *Config
-	id      string  // config-id of the director
-	strict  *strict // the reader's default for includes
-	passed  *bool   // a service was passed over, see Options.Outline
-	modes   Modes   // nil when the source does not know permissions
-	owner   string  // name of the open block of the top level
+	id      string        // config-id of the director
+	strict  *strict       // the reader's default for includes
+	passed  *bool         // a service was passed over, see Options.Outline
+	uses    *serviceFacts // shared with the reader
+	modes   Modes         // nil when the source does not know permissions
+	owner   string        // name of the open block of the top level
 	into    *[]Setting
 	fresh   []*VirtualServer // not those of the reading before
 	servers []RealServer     // see fromSlab

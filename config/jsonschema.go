@@ -125,7 +125,11 @@ func (v spec) jsonForm() map[string]any {
 	case "int", "ints", "weight":
 		return object{"pattern": "^" + wholeNumbers(v.bounds()) + "$"}
 	case "secs", "ms":
-		return object{"pattern": "^" + decimals(v.param(0), v.param(1)) + "$"}
+		number := decimals(v.param(0), v.param(1))
+		if word := v.param(2); word != "" { // accepted in place of a number
+			number = "(" + word + "|" + number + ")"
+		}
+		return object{"pattern": "^" + number + "$"}
 	case "ip", "mcast", "mcast4", "mcast6":
 		return object{"pattern": "^[0-9A-Fa-f:.]+(%.+)?$"}
 	case "md5":

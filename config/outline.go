@@ -1,6 +1,10 @@
 package config
 
-import "strings"
+import (
+	"cmp"
+	"net/netip"
+	"strings"
+)
 
 // pass goes on behind a service that begins with the next line of a file.
 func (r *reader) pass(f *frame) bool {
@@ -9,7 +13,7 @@ func (r *reader) pass(f *frame) bool {
 		return false
 	}
 	n := plainBlock(f.data)
-	if n == 0 {
+	if n == 0 || !r.uses.scan(f.data[:n]) {
 		return false
 	}
 	b.settle()
@@ -55,4 +59,83 @@ func plainBlock(text string) int {
 		return 0
 	}
 	return end
+}
+
+// scan records the facts of a plain virtual_server block without parsing it. It returns false, and
+// records nothing, if the block needs the parser: a fwmark or group service, mixed address
+// families, or unusual braces.
+func (f *serviceFacts) scan(block string) bool {
+	type server struct {
+		addr   netip.Addr
+		method string
+	}
+	var (
+		vip      netip.Addr
+		method   string
+		servers  = make([]server, 0, 32)
+		depth    int
+		inServer bool // the last statement at depth 1 was a real_server
+		before   byte // the delimiter before the statement
+	)
+	for block != "" {
+		end := 0
+		for end < len(block) && block[end] != '\n' && block[end] != '{' && block[end] != '}' {
+			end++
+		}
+		keyword, rest := cutWord(block[:end])
+		if keyword != "" && before == '}' {
+			return false
+		}
+		if keyword != "" && depth == 1 {
+			inServer = keyword == "real_server"
+		}
+		switch keyword {
+		case serviceKeyword, "real_server", "sorry_server":
+			word, _ := cutWord(rest)
+			addr, err := netip.ParseAddr(word)
+			if depth == 0 {
+				vip = addr
+			}
+			if err != nil || addr.Is4In6() || addr.Zone() != "" || addr.Is4() != vip.Is4() {
+				return false
+			}
+			if depth == 1 && inServer {
+				servers = append(servers, server{addr: addr})
+			}
+		case "lb_kind", "lvs_method":
+			if word, _ := cutWord(rest); depth == 1 {
+				method = word
+			} else if depth == 2 && inServer {
+				servers[len(servers)-1].method = word
+			}
+		}
+		if end == len(block) {
+			break
+		}
+		switch before, block = block[end], block[end+1:]; before {
+		case '{':
+			depth++
+		case '}':
+			depth--
+		}
+	}
+	f.addrs = append(f.addrs, vip)
+	for _, s := range servers {
+		if cmp.Or(s.method, method, "NAT") == "NAT" {
+			f.nat = append(f.nat, s.addr)
+		}
+	}
+	return true
+}
+
+func cutWord(text string) (word, rest string) {
+	start := 0
+	for start < len(text) && isBlank(text[start]) {
+		start++
+	}
+	end := start
+	for end < len(text) && !isBlank(text[end]) {
+		end++
+	}
+	return text[start:end], text[end:]
 }

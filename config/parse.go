@@ -73,8 +73,8 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 	s := &sink{memo: how.memo}
 	r := &reader{src: src, id: opt.ConfigID, sink: s, slow: how.slow, outline: opt.Outline}
 	c := &ctx{sink: s, id: opt.ConfigID, schema: theSchema(), cfg: &Config{}, strict: &r.strict,
-		passed: &r.passed,
-		light:  opt.NoServices, lacks: how.lacking}
+		passed: &r.passed, uses: &r.uses,
+		light: opt.NoServices, lacks: how.lacking}
 	c.into = &c.cfg.Settings
 	c.modes, _ = src.(Modes)
 	r.out = newBuilder(s, theSchema(), c.top)

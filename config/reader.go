@@ -32,6 +32,7 @@ type reader struct {
 	slow    bool // read every line the long way
 	outline bool // see Options.Outline
 	passed  bool // a service was passed over
+	uses    serviceFacts
 }
 
 // frame is a source of physical lines: a file being read, or the rest of a multi-line

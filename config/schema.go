@@ -170,7 +170,7 @@ func newSchema() *schema {
 var ownWords = map[string][2]string{
 	"flows":           {"bool", "on"},
 	"flows_wait":      {"secs/0 0 3600", "30"},
-	"dead_interval":   {"secs/3 0 10", "0.3"},
+	"dead_interval":   {"secs/3 0 10 auto", "auto"},
 	"takeover":        {"one quorum witness vrrp", "witness"},
 	"without_quorum":  {"one hold release vrrp", "vrrp"},
 	"peer":            {"ip", "none"},

@@ -340,6 +340,7 @@ type addrFact struct {
 // rememberService judges a service against those before it, and keeps what checkServices needs.
 func (c *ctx) rememberService(v *VirtualServer, servers []netip.Addr, move shift) {
 	f, here := &c.facts, move.of(v.Pos)
+	c.uses.add(v, !c.light)
 	if c.light {
 		f.short = append(f.short, v.Short())
 	}

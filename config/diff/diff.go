@@ -46,7 +46,8 @@ func Of(from, to *config.Config) []Change {
 		}
 	}
 	d.fields("global", "global_defs", reflect.ValueOf(from.Global), reflect.ValueOf(to.Global), nil)
-	d.fields("global", "cluster", reflect.ValueOf(from.Cluster), reflect.ValueOf(to.Cluster), nil)
+	d.fields("global", "cluster", reflect.ValueOf(from.Cluster), reflect.ValueOf(to.Cluster), nil,
+		"DeadInterval") // part of DeadIntervals
 	match(from.Scripts, to.Scripts, func(s *config.Script) string { return "vrrp_script " + s.Name },
 		one[config.Script](d, "script", "", "it does not run any more", "its result counts anew"))
 	match(from.SyncGroups, to.SyncGroups, func(g *config.SyncGroup) string { return "vrrp_sync_group " + g.Name },
@@ -178,6 +179,7 @@ var fieldKeywords = map[string]string{
 	"SMTPAlert": "smtp_alert", "AuthHMAC": "auth_hmac",
 	"Strict": "strict_mode", "ConnectIP": "connect_ip", "BindTo": "bindto", "Members": "group",
 	"Headers": "http_header", "Webhooks": "webhook", "Proxy": "proxy_protocol", "Command": "script",
+	"DeadIntervals": "dead_interval",
 }
 
 // keywordOf turns a field name into the keyword it was read from: AdvertInt is advert_int.
