@@ -7,7 +7,7 @@ import (
 )
 
 // clock is a monotonic clock: it read mono when the world's time was world, and since then
-// runs ppm parts per million too fast.
+// runs ppm parts per million too fast. It stands still while world is in the future.
 type clock struct {
 	world, mono time.Duration
 	ppm         int64
@@ -17,13 +17,16 @@ const million = 1_000_000
 
 // at returns what the clock reads at a time of the world.
 func (c clock) at(world time.Duration) time.Duration {
-	d := int64(world - c.world)
+	d := int64(max(world-c.world, 0))
 	// Split, for nanoseconds times ppm would overflow within a day.
 	return c.mono + time.Duration(d+d/million*c.ppm+d%million*c.ppm/million)
 }
 
 // when returns the first instant of the world at which the clock reads mono or more.
 func (c clock) when(mono time.Duration) time.Duration {
+	if mono <= c.mono {
+		return c.world
+	}
 	d := int64(mono - c.mono)
 	rate := million + c.ppm
 	world := c.world + time.Duration(d/rate*million+d%rate*million/rate)

@@ -57,6 +57,9 @@ type Host struct {
 	igmp       *wire.Stream // when it answers queries
 	loads      []*load
 
+	frozen     *hostPause    // nil: the hypervisor runs it
+	arpTimeout time.Duration // see scenario.ARPCache
+
 	// server: it is a real server. ports is what its programs do, all that is not named like port
 	// 0; loopback are the services' addresses on its lo.
 	server   bool
@@ -261,6 +264,7 @@ func (h *Host) kill() {
 // crash takes the power away: kernel, addresses and neighbour table are gone.
 func (h *Host) crash() {
 	h.on = false
+	h.thaw()
 	h.endProcess()
 	if h.director {
 		h.w.lives(h, "crashed")
@@ -310,6 +314,10 @@ func (h *Host) pause() {
 // shuffle, by the seed's choice the other way round: a real driver that waits for both gets
 // them in either order, and then adverts that arrived in time may seem to be missing.
 func (h *Host) resume() {
+	if h.frozen != nil {
+		h.frozen.resume = true
+		return
+	}
 	p := h.proc
 	p.paused = false
 	p.slept, p.woke = h.w.now-p.stopped, h.w.now

@@ -82,7 +82,7 @@ func (j *judge) holders(vip netip.Addr) []*Host {
 	var list []*Host
 	for _, h := range j.w.hosts {
 		if h.on && slices.ContainsFunc(h.nics, func(n *nic) bool { return n.up && n.has(vip) }) &&
-			!h.silent(vip) {
+			!h.silent(vip) && h.frozen == nil {
 			list = append(list, h)
 		}
 	}

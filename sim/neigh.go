@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -67,7 +68,11 @@ func (h *Host) resolve(n *nic, dst netip.Addr, p packet) {
 		e = &neighbour{addr: dst}
 		n.neigh[dst] = e
 	}
-	if e.state == neighReachable && h.w.now-e.since >= neighReachableTime {
+	if (e.state == neighReachable || e.state == neighStale) && h.w.now-e.since < h.arpTimeout {
+		h.sendTo(n, e, p)
+		return
+	}
+	if e.state == neighReachable && h.w.now-e.since >= cmp.Or(h.arpTimeout, neighReachableTime) {
 		e.set(h, neighStale)
 	}
 	switch e.state {
@@ -129,7 +134,7 @@ func (h *Host) solicit(n *nic, e *neighbour) {
 func (h *Host) neighTimer(n *nic, e *neighbour, d time.Duration) {
 	e.gen++
 	gen := e.gen
-	h.w.after(d, func() {
+	h.kernelTimer(d, func() {
 		if e.gen != gen || n.neigh[e.addr] != e || !h.on {
 			return
 		}

@@ -193,5 +193,5 @@ func (h *Host) daemon() error {
 	case h.proc == nil:
 		return fmt.Errorf("no daemon runs on %s: start it first", h.Name)
 	}
-	return nil
+	return h.scheduled()
 }

@@ -136,6 +136,9 @@ func (b backend) Crash(hosts []string) error {
 func (b backend) Start(hosts []string) error { return b.each(hosts, start) }
 
 func start(h *Host) error {
+	if err := h.scheduled(); err != nil {
+		return err
+	}
 	if h.on && (h.proc != nil || !h.director) {
 		return fmt.Errorf("%s runs already", h.Name)
 	}
@@ -205,6 +208,7 @@ func (b backend) Resume(hosts []string) error {
 
 func (b backend) Recover() error {
 	for _, h := range b.w.hosts {
+		h.thaw()
 		h.scripts, h.tracked, h.ports = nil, nil, nil
 		h.serverLife()
 		if h.proc != nil {

@@ -398,7 +398,7 @@ func (w *World) perform(t *task) {
 		}
 		w.frames++
 		w.capture(t.host, n, t.frame, false)
-		t.host.input(n, t.frame)
+		t.host.receive(n, t.frame)
 	case taskWake:
 		t.host.feed(node.Tick{})
 	case taskTick:
@@ -418,19 +418,18 @@ func (w *World) transmit(h *Host, n *nic, frame []byte) {
 	if !h.on || !n.up {
 		return
 	}
+	if p := h.frozen; p != nil { // sent by a timer that expires during a host pause
+		p.unsent = append(p.unsent, queuedFrame{n, frame})
+		return
+	}
 	w.capture(h, n, frame, true)
 	if n.lan.Snooping() {
 		defer w.snooped(n.lan, n.lan.Members())
 	}
 	for _, d := range n.lan.Send(w.now, n.port, frame) {
 		// Hosts are plugged in in order, one port each, so a port's number is the host's.
-		content := frame
-		if d.Flip > 0 {
-			content = slices.Clone(frame)
-			content[(d.Flip-1)/8] ^= 0x80 >> ((d.Flip - 1) % 8)
-		}
 		w.queue.push(task{at: w.now + d.After, kind: taskFrame, host: w.hosts[d.Port], nic: n.index(),
-			frame: content})
+			frame: d.Content(frame)})
 	}
 }
 

@@ -53,6 +53,12 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		if !guests {
 			return "namespaces share the clock of their host, which other programs need"
 		}
+	case scenario.HostPause:
+		return noHostPause
+	case scenario.AddrFlush:
+		return noAddrFlush
+	case scenario.ARPCache:
+		return noARPCache
 	case scenario.Push:
 		if a.Once {
 			return "real members decide themselves when they activate it: all may have by the time its director dies"

@@ -193,14 +193,9 @@ func (f *fabric) send(lan, from int, frame []byte) {
 // put queues what a switch wants delivered; the lock is held.
 func (f *fabric) put(now time.Duration, lan int, out []wire.Delivery, frame []byte) {
 	for _, d := range out {
-		content := frame
-		if d.Flip > 0 {
-			content = append([]byte(nil), frame...)
-			content[(d.Flip-1)/8] ^= 0x80 >> ((d.Flip - 1) % 8)
-		}
 		f.queue.seq++
 		heap.Push(&f.queue, delivery{at: now + d.After, seq: f.queue.seq, lan: lan, port: d.Port,
-			frame: content})
+			frame: d.Content(frame)})
 	}
 	select {
 	case f.wake <- struct{}{}:

@@ -12,6 +12,7 @@ type Backend interface {
 	Configurations
 	Hosts
 	Network
+	Platform
 	Judge
 }
 

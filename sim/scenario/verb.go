@@ -19,7 +19,8 @@ func (l *Language) verbs() []verb {
 	if l.table != nil {
 		return l.table
 	}
-	l.table = slices.Concat(confVerbs(), hostVerbs(), wireVerbs(), networkVerbs(), claimVerbs())
+	l.table = slices.Concat(confVerbs(), hostVerbs(), wireVerbs(), networkVerbs(), platformVerbs(),
+		claimVerbs())
 	l.byName, l.keys = map[string][]verb{}, map[verb][]string{}
 	for _, v := range l.table {
 		name := v.about().name

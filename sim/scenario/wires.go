@@ -102,6 +102,7 @@ type Chance struct {
 	Paths
 	Chance wire.Ratio
 	Proto  wire.Class // loss only; 0: everything
+	Timed  bool       // loss only, see wire.Path.LossTimed
 }
 
 // Delay is how long frames take.
@@ -268,15 +269,17 @@ func wireVerbs() []verb {
 			"MTUs; delays stay",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is whole again." }),
-		fault("loss", "loses frames by chance",
+		fault("loss", "loses frames by chance; with timed the chance depends only on a frame's kind and send "+
+			"time, so runs with different traffic lose the same frames",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),
-					opt(key("proto", parsed("vrrp", &c.Proto, wire.ParseClass))), dev}
+					opt(key("proto", parsed("vrrp", &c.Proto, wire.ParseClass))), dev,
+					opt(flag("timed", &c.Timed))}
 			},
 			func(b Backend, c Chance) error {
 				return c.change(b, func(p *wire.Path) {
-					p.Loss, p.LossOnly = c.Chance, c.Proto
+					p.Loss, p.LossOnly, p.LossTimed = c.Chance, c.Proto, c.Timed
 					if c.Proto == wire.Everything {
 						p.LossOnly = 0
 					}

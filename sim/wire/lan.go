@@ -25,6 +25,7 @@ type LAN struct {
 	capacity int
 	age      time.Duration
 	snoop    *snooping     // nil: the switch does not look at IGMP
+	proxy    *arpProxy     // nil: the switch does not answer ARP
 	dropped  uint64        // by rates and MTUs
 	now      time.Duration // of the latest frame
 	withheld uint64        // from ports that have not asked for a group
@@ -43,7 +44,11 @@ type Port struct {
 	// but nothing reaches the card, or nothing of it reaches the switch.
 	Deaf, Mute bool
 	side       int
+	pauses     int // running calls of PausePort
 }
+
+// forwards reports whether the switch uses the port at all.
+func (p *Port) forwards() bool { return p.Up && !p.Blocked && p.pauses == 0 }
 
 // Path is the way from one port to another.
 type Path struct {
@@ -64,9 +69,12 @@ type Path struct {
 	// CutOnly are classes that are cut although Cut is not set, LossOnly those that Loss counts
 	// for: zero means all.
 	CutOnly, LossOnly Class
+	// LossTimed makes Loss depend on a frame's class and send time, not on the frames before it.
+	LossTimed bool
 
 	loss, dup, reorder, delay *Stream
 	corrupt                   *Stream
+	timed                     timedLoss
 	last                      time.Duration // arrival of the newest frame that kept its place
 	free                      time.Duration // when the line has sent everything it took
 	lost                      uint64
@@ -85,6 +93,20 @@ type Delivery struct {
 	Port  int
 	After time.Duration
 	Flip  int // bit of the frame to turn over, counted from 1; 0 for none
+	// Reply, if not nil, is the switch's own answer, which arrives instead of the frame.
+	Reply []byte
+}
+
+// Content is what arrives when frame was sent.
+func (d Delivery) Content(frame []byte) []byte {
+	switch {
+	case d.Reply != nil:
+		return d.Reply
+	case d.Flip > 0:
+		frame = slices.Clone(frame)
+		frame[(d.Flip-1)/8] ^= 0x80 >> ((d.Flip - 1) % 8)
+	}
+	return frame
 }
 
 // NewLAN returns a switch without ports. All chance comes from seed and the names.
@@ -104,7 +126,7 @@ func (l *LAN) AddPort(host string, mac MAC) int {
 			l.paths[from*n+to] = Path{
 				loss: NewStream(l.seed, name+"loss"), dup: NewStream(l.seed, name+"dup"),
 				reorder: NewStream(l.seed, name+"reorder"), delay: NewStream(l.seed, name+"delay"),
-				corrupt: NewStream(l.seed, name+"corrupt"),
+				corrupt: NewStream(l.seed, name+"corrupt"), timed: timedLoss{seed: NewStream(l.seed, name+"timed").state},
 			}
 		}
 	}
@@ -163,6 +185,13 @@ func (l *LAN) Split(side []int) {
 // SetBlocked starts or ends spanning tree's block of a port.
 func (l *LAN) SetBlocked(port int, on bool) { l.ports[port].Blocked = on }
 
+// PausePort makes a port drop everything, with its carrier up, until resume is called. Pauses may
+// overlap.
+func (l *LAN) PausePort(port int) (resume func()) {
+	l.ports[port].pauses++
+	return func() { l.ports[port].pauses-- }
+}
+
 // SetHalf makes a port deaf or mute, or whole again.
 func (l *LAN) SetHalf(port int, deaf, mute bool) { l.ports[port].Deaf, l.ports[port].Mute = deaf, mute }
 
@@ -187,7 +216,7 @@ func (l *LAN) Heal() {
 	for i := range l.paths {
 		p := &l.paths[i]
 		p.Cut, p.Loss, p.Dup, p.Reorder, p.Corrupt = false, Ratio{}, Ratio{}, Ratio{}, Ratio{}
-		p.CutOnly, p.LossOnly = 0, 0
+		p.CutOnly, p.LossOnly, p.LossTimed = 0, 0, false
 		p.Rate, p.Queue, p.MTU = 0, 0, 0
 	}
 }
@@ -216,8 +245,7 @@ func (l *LAN) Reaches(from, to int, c Class) bool {
 func (l *LAN) carries(from, to int, c Class) bool {
 	a, b := &l.ports[from], &l.ports[to]
 	p := l.Path(from, to)
-	return a.Up && b.Up && !a.Blocked && !b.Blocked && !a.Mute && !b.Deaf && a.side == b.side && !p.Cut &&
-		p.CutOnly&c == 0
+	return a.forwards() && b.forwards() && !a.Mute && !b.Deaf && a.side == b.side && !p.Cut && p.CutOnly&c == 0
 }
 
 // Lossy reports whether frames of one of the classes may be lost or damaged on the path. A path
@@ -263,7 +291,7 @@ func (l *LAN) Withheld() uint64 { return l.withheld }
 // Frames shorter than an Ethernet header are dropped.
 func (l *LAN) Send(now time.Duration, from int, frame []byte) []Delivery {
 	l.out = l.out[:0]
-	if len(frame) < EthernetHeader || !l.ports[from].Up || l.ports[from].Blocked || l.ports[from].Mute {
+	if len(frame) < EthernetHeader || !l.ports[from].forwards() || l.ports[from].Mute {
 		return l.out
 	}
 	if l.snoop != nil {
@@ -279,6 +307,14 @@ func (l *LAN) Send(now time.Duration, from int, frame []byte) []Delivery {
 		// A full table learns nothing new: frames to whoever is not in it are flooded.
 		if known || l.room(table, now) {
 			table[src] = camEntry{port: from, seen: now}
+		}
+	}
+	if l.proxy != nil {
+		if reply := l.proxy.answer(frame); reply != nil {
+			if !l.ports[from].Deaf {
+				l.out = append(l.out, Delivery{Port: from, After: l.Delay.Min, Reply: reply})
+			}
+			return l.out
 		}
 	}
 	age := l.camAge()
@@ -323,10 +359,10 @@ func (l *LAN) forward(now time.Duration, from, to int, frame []byte) {
 	l.now = max(l.now, now)
 	p := l.Path(from, to)
 	var class Class
-	if p.CutOnly|p.LossOnly != 0 {
+	if p.CutOnly|p.LossOnly != 0 || p.LossTimed {
 		class = ClassOf(frame)
 	}
-	if !l.carries(from, to, class) || (p.LossOnly == 0 || p.LossOnly&class != 0) && p.loss.Chance(p.Loss) {
+	if !l.carries(from, to, class) || p.loses(now, class) {
 		p.lost++
 		return
 	}
@@ -362,6 +398,17 @@ func (l *LAN) forward(now time.Duration, from, to int, frame []byte) {
 		}
 		l.out = append(l.out, Delivery{Port: to, After: at - now, Flip: flip})
 	}
+}
+
+// loses decides whether Loss takes a frame.
+func (p *Path) loses(now time.Duration, class Class) bool {
+	switch {
+	case p.LossOnly != 0 && p.LossOnly&class == 0:
+		return false
+	case p.LossTimed:
+		return p.timed.lost(now, class, p.Loss)
+	}
+	return p.loss.Chance(p.Loss)
 }
 
 // Learned says at which port an address was seen, and when.

@@ -1,0 +1,37 @@
+package real
+
+import (
+	"time"
+
+	"quorate/sim/scenario"
+)
+
+// Reasons for skipping the verbs that only the simulator plays.
+const (
+	noHostPause = "a host's kernel cannot be paused here; host pauses are played in virtual time"
+	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on; " +
+		"it is played in virtual time"
+	noARPCache = "clients are Linux hosts, which verify their neighbors; a router's cache is played in " +
+		"virtual time"
+)
+
+// PortPause makes a switch port drop everything for a while.
+func (s *session) PortPause(p scenario.PortPause) error {
+	h, c, err := s.card(p.Host, p.Card)
+	if err != nil {
+		return err
+	}
+	s.fabric.mu.Lock()
+	defer s.fabric.mu.Unlock()
+	resume := s.fabric.lans[c.lan].PausePort(h.index)
+	time.AfterFunc(p.For, func() {
+		s.fabric.mu.Lock()
+		defer s.fabric.mu.Unlock()
+		resume()
+	})
+	return nil
+}
+
+func (s *session) HostPause(scenario.HostPause) error { return scenario.Cannot(noHostPause) }
+func (s *session) AddrFlush(scenario.AddrFlush) error { return scenario.Cannot(noAddrFlush) }
+func (s *session) ARPCache(scenario.ARPCache) error   { return scenario.Cannot(noARPCache) }

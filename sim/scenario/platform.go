@@ -1,0 +1,110 @@
+package scenario
+
+import (
+	"fmt"
+	"time"
+
+	"quorate/sim/wire"
+)
+
+// Platform is what a backend does to the switches, hypervisors and network managers that hosts
+// depend on.
+type Platform interface {
+	PortPause(PortPause) error
+	HostPause(HostPause) error
+	AddrFlush(AddrFlush) error
+	ARPCache(ARPCache) error
+}
+
+// PortPause is a switch port that passes nothing for a while and keeps its carrier.
+type PortPause struct {
+	Host string
+	For  time.Duration
+	Card string // empty: the first
+}
+
+// HostPause stops whole machines, including their kernels, for a while.
+type HostPause struct {
+	Hosts []string
+	For   time.Duration
+	// StopClock stops their monotonic clocks too, so they cannot tell how long they were paused.
+	StopClock bool
+}
+
+// AddrFlush removes all addresses from an interface. The host's own addresses return after For.
+type AddrFlush struct {
+	Host string
+	For  time.Duration
+	Card string // empty: the first
+}
+
+// ARPCache is how long a host uses ARP and ND entries without verifying them.
+type ARPCache struct {
+	Host    string
+	Timeout time.Duration // 0: as Linux does
+}
+
+// ARPProxy is whether switches answer ARP requests and neighbor solicitations themselves.
+type ARPProxy struct{ On bool }
+
+func platformVerbs() []verb {
+	return []verb{
+		fault("port-pause", "makes a host's switch port drop everything for a while and keep its "+
+			"carrier, as in a bond failover or spanning-tree convergence",
+			func(p *PortPause) []arg {
+				return []arg{host(&p.Host), at("how long", duration("300ms", &p.For, time.Millisecond)),
+					card(&p.Card)}
+			},
+			Backend.PortPause,
+			func(p PortPause) string {
+				return fmt.Sprintf("The switch port of %s%s passes nothing for %v.", p.Host,
+					maybe(" on ", p.Card), p.For)
+			}),
+		fault("host-pause", "pauses whole machines, kernels included, as a hypervisor does; frames wait "+
+			"in the receive queue; with stop-clock their monotonic clocks stop too",
+			func(p *HostPause) []arg {
+				return []arg{key("for", duration("2s", &p.For, time.Millisecond)),
+					opt(flag("stop-clock", &p.StopClock)), hostList("HOST", &p.Hosts)}
+			},
+			Backend.HostPause,
+			func(p HostPause) string {
+				return fmt.Sprintf("The hypervisor pauses %s for %v.", names(p.Hosts), p.For)
+			}),
+		fault("addr-flush", "removes all addresses from an interface, as ip addr flush and networkctl "+
+			"reload do; the host's own addresses return after the given time",
+			func(f *AddrFlush) []arg {
+				return []arg{host(&f.Host), at("how long", duration("100ms", &f.For, time.Millisecond)),
+					card(&f.Card)}
+			},
+			Backend.AddrFlush,
+			func(f AddrFlush) string {
+				return fmt.Sprintf("The addresses of %s%s are flushed; its own return after %v.", f.Host,
+					maybe(" on ", f.Card), f.For)
+			}),
+		act("arp-proxy", "makes switches answer ARP requests and neighbor solicitations for addresses "+
+			"they have seen, even when the host is gone",
+			func(p *ARPProxy) []arg { return []arg{oneOf(flag("on", &p.On), flag("off", new(bool)))} },
+			func(b Backend, p ARPProxy) error {
+				return each(b, func(lan *wire.LAN) { lan.SetARPProxy(p.On) })
+			},
+			func(p ARPProxy) string {
+				if p.On {
+					return "Switches answer ARP and ND for addresses they have seen."
+				}
+				return "Switches forward ARP and ND."
+			}),
+		act("arp-cache", "makes a host use ARP and ND entries that long without verifying them, as a "+
+			"router does; announcements still update them; 0s restores Linux's behavior",
+			func(c *ARPCache) []arg {
+				return []arg{host(&c.Host), at("how long", duration("4h", &c.Timeout, 0))}
+			},
+			Backend.ARPCache,
+			func(c ARPCache) string {
+				if c.Timeout == 0 {
+					return c.Host + " verifies ARP and ND entries as Linux does."
+				}
+				return fmt.Sprintf("%s uses ARP and ND entries for %v without verifying them.", c.Host,
+					c.Timeout)
+			}),
+	}
+}
