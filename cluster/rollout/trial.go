@@ -290,6 +290,7 @@ func (p *Push) watches(ev Seen, all bool) bool {
 func (p *Push) turn() {
 	p.step = turning
 	if len(p.worse) == 0 {
+		p.includeAdmitted()
 		p.send(cluster.TurnTxn(p.active, p.on.Pointer, p.terms(p.on.Trial.Before)))
 		return
 	}
@@ -300,6 +301,24 @@ func (p *Push) turn() {
 		return
 	}
 	p.send(returnTxn(p.local, p.active, p.back))
+}
+
+// includeAdmitted extends the current wave to every member that the stored trial already admits.
+// Another attempt of the same push may have planned different waves, and a director never returns
+// to an older generation, so a trial may only grow.
+func (p *Push) includeAdmitted() {
+	admitted := p.on.Trial.Only
+	if len(admitted) == 0 { // all members
+		p.wave = max(p.wave, len(p.waves))
+	}
+	if p.wave >= len(p.waves) {
+		return
+	}
+	for _, member := range admitted {
+		if !slices.Contains(p.waves[p.wave], member) {
+			p.waves[p.wave] = append(p.waves[p.wave], member)
+		}
+	}
 }
 
 func (p *Push) turned(ev Committed) {
