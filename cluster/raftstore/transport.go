@@ -231,8 +231,9 @@ func (t *transport) unreached(id uint64) bool {
 	if p == nil {
 		return false
 	}
-	_, up, why := p.state()
-	return !up && why != "" && time.Since(t.lastUp(id)) > unreachedAfter &&
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return !p.up && p.why != "" && time.Since(p.until) > unreachedAfter &&
 		time.Since(p.known) > unreachedAfter
 }
 
