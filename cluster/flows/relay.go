@@ -53,6 +53,7 @@ type Relay struct {
 	rest      *address   // for what belongs to none
 	unsettled []*address // those that are to be claimed or released
 	arrived   time.Duration
+	early     []earlyReport // oldest first
 	all       tally
 	drops     Drops
 
@@ -148,6 +149,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		r.sink.restart(t, had)
 	}
 	r.t, r.origin = t, t.origin
+	r.expireEarly()
 	switch ev := ev.(type) {
 	case Joined:
 		if r.joined = true; !r.sink.began {
@@ -155,12 +157,14 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 			for _, a := range append([]*address{r.rest}, r.moving...) {
 				a.filter(r.news)
 			}
+			r.adoptEarly()
 		}
 	case Parted:
 		r.joined, r.sink.behind = false, true
 	case Host:
 		r.sink.host(t, ev)
 		r.settle(ev)
+		r.adoptEarly()
 	case Programmed:
 		r.program(ev)
 	case Heard:
@@ -270,53 +274,56 @@ func (r *Relay) news(i *item) bool {
 
 // heard sorts what the kernel says.
 func (r *Relay) heard(h Heard) {
-	var space keySpace
 	m := connsync.Entries(h.Entries, h.Count)
 	for e := m.Next(); e != nil; e = m.Next() {
-		e, ok := e.Clean()
-		if !ok {
-			continue
-		}
-		a := r.find(virtual(e))
-		if a == nil {
-			a = r.rest
-		}
-		key := appendKey(space[:0], e)
-		r.listen(key)
-		known, equal, lasts := r.t.compare(e)
-		if !a.here && r.now-a.since > LastWords {
-			if !known { // else it is from the others
-				r.drops.Elsewhere++
-			}
-			continue
-		}
-		waits, asked := a.items[string(key)], r.asked != nil && r.asked.keys[string(key)]
-		// nobody else has heard of it
-		unheard := !known && !asked && r.sink.began && (waits == nil || !waits.tried)
-		c := fresh
-		switch {
-		case equal && lasts && waits == nil && !asked:
-			continue
-		case e.Over() && unheard: // it came and went, and nobody else needs to know
-			if waits != nil {
-				a.drop(waits)
-			}
-			continue
-		case e.Closes() && !unheard:
-			c = closing
-		case equal:
-			c = refresh
-		case unheard && (e.Closes() || e.Protocol() == protocolUDP):
-			if c = brief; waits != nil { // as an open one, maybe
-				a.drop(waits)
-			}
-		}
-		if waits != nil || r.room(a, c) {
-			a.put(key, e, c)
+		if e, ok := e.Clean(); ok {
+			r.report(e)
 		}
 	}
 	if m.Err() != nil {
 		r.drops.Garbled++
+	}
+}
+
+// report queues one connection for the other directors, unless they do not need it.
+func (r *Relay) report(e connsync.Entry) {
+	a := r.find(virtual(e))
+	if a == nil {
+		a = r.rest
+	}
+	known, equal, lasts := r.t.compare(e)
+	if !a.here && r.now-a.since > LastWords {
+		if !equal || !lasts {
+			r.hold(e, known)
+		}
+		return
+	}
+	var space keySpace
+	key := appendKey(space[:0], e)
+	r.listen(key)
+	waits, asked := a.items[string(key)], r.asked != nil && r.asked.keys[string(key)]
+	// nobody else has heard of it
+	unheard := !known && !asked && r.sink.began && (waits == nil || !waits.tried)
+	c := fresh
+	switch {
+	case equal && lasts && waits == nil && !asked:
+		return
+	case e.Over() && unheard: // it came and went, and nobody else needs to know
+		if waits != nil {
+			a.drop(waits)
+		}
+		return
+	case e.Closes() && !unheard:
+		c = closing
+	case equal:
+		c = refresh
+	case unheard && (e.Closes() || e.Protocol() == protocolUDP):
+		if c = brief; waits != nil { // as an open one, maybe
+			a.drop(waits)
+		}
+	}
+	if waits != nil || r.room(a, c) {
+		a.put(key, e, c)
 	}
 }
 

@@ -202,6 +202,9 @@ func (r *Relay) setDeadline(more bool) {
 			soonest(r.sentAt + gather)
 		}
 	}
+	if n := len(r.early); n > 0 {
+		soonest(r.early[n-1].at + holdEarly)
+	}
 	if at, ok := r.sink.nextWalk(); ok {
 		soonest(at)
 	}

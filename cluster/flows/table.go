@@ -158,14 +158,21 @@ func (t *Table) Known(e connsync.Entry) (known, same bool) {
 
 // compare says whether the table has the connection, in this state, and for most of its time.
 func (t *Table) compare(e connsync.Entry) (known, equal, lasts bool) {
-	s := t.storeOf(e)
-	place := s.find(e, s.hash(e))
-	if place < 0 {
+	row := t.row(e)
+	if row == nil {
 		return false, false, false
 	}
-	row := s.at(place)
 	left := int64(row.Timeout()) - grace - int64(t.now/time.Second)
 	return true, alike(row, e), 3*left > 2*int64(e.Timeout())
+}
+
+// row returns the table's entry for a connection, or nil.
+func (t *Table) row(e connsync.Entry) connsync.Entry {
+	s := t.storeOf(e)
+	if place := s.find(e, s.hash(e)); place >= 0 {
+		return s.at(place)
+	}
+	return nil
 }
 
 // alike compares all but the times.

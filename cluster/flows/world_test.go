@@ -71,6 +71,8 @@ type director struct {
 	heardAt time.Duration // the kernel's last word
 	givenAt time.Duration // what it was given last
 	spins   int
+
+	learnsAt time.Duration // when the relay is told of the last VIP that arrived
 }
 
 type word struct {
@@ -391,7 +393,8 @@ func (d *director) inject(a Inject) {
 		}
 		if has && old.Mark > e.Mark() && old.Mark == d.latest[key] && !d.rivals &&
 			!d.loose[key] {
-			if (!d.caught || d.trouble > d.now-10*time.Second) && d.saidAt[key] > d.now-150*time.Millisecond {
+			unaware := d.learnsAt > d.now-20*time.Millisecond // when it sent this injection
+			if (!d.caught || unaware || d.trouble > d.now-10*time.Second) && d.saidAt[key] > d.now-150*time.Millisecond {
 				continue // older words come late, and this one has not got here yet
 			}
 			d.Fatalf("%v: the kernel of %s had %+v and gets an older word: %+v", d.now, d.name, old, e.Conn())
@@ -449,6 +452,11 @@ func (d *director) takes(v netip.Addr, here bool) {
 	d.trace("%s has %v: %v", d.name, v, here)
 	if here {
 		d.buffer = slices.DeleteFunc(d.buffer, func(x word) bool { return virtual(x.entry) == v })
+	}
+	if lag := d.upTo(50 * time.Millisecond); here && lag > 0 { // reports of connections may be faster
+		d.learnsAt = d.now + lag
+		d.after(lag, func() { d.step(d.host(false, false)) })
+		return
 	}
 	d.step(d.host(false, false))
 }

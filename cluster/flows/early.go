@@ -1,0 +1,89 @@
+package flows
+
+import (
+	"slices"
+	"time"
+
+	"quorate/ipvs/connsync"
+)
+
+// The kernel reports connections and address changes on separate channels, in no fixed order. The
+// first connections to a VIP can therefore be reported before the relay learns that the VIP has
+// arrived, and an idle connection is never reported again. The relay holds such early reports until
+// the VIP arrives or they expire.
+const (
+	holdEarly = 5 * time.Second
+	maxEarly  = 50_000 // the oldest report is dropped first
+)
+
+// earlyReport is a report for a VIP that was not known to be on this host.
+type earlyReport struct {
+	entry connsync.Entry
+	at    time.Duration
+	known bool // the table had the connection, so dropping the report is not counted as a loss
+	// replayed is set until a restarted worker joins a group. It is sent the reports of the last
+	// seconds again, so at does not give the age of the report.
+	replayed bool
+}
+
+// hold keeps a report until its VIP arrives.
+func (r *Relay) hold(e connsync.Entry, known bool) {
+	if len(r.early) == maxEarly {
+		r.dropOldestEarly()
+	}
+	r.early = append(r.early, earlyReport{slices.Clone(e), r.now, known, r.sink.kept && !r.sink.began})
+}
+
+// expireEarly drops the reports whose VIP has not arrived in time.
+func (r *Relay) expireEarly() {
+	for len(r.early) > 0 && r.now >= r.early[0].at+holdEarly {
+		r.dropOldestEarly()
+	}
+}
+
+func (r *Relay) dropOldestEarly() {
+	if !r.early[0].known {
+		r.drops.Elsewhere++
+	}
+	r.early[0] = earlyReport{}
+	if r.early = r.early[1:]; len(r.early) == 0 {
+		r.early = nil
+	}
+}
+
+// adoptEarly queues the held reports of the VIPs that are now on this host, in their original order.
+// It waits for the first table, which tells the outdated reports from the others.
+func (r *Relay) adoptEarly() {
+	if !r.sink.began {
+		return
+	}
+	var adopted []connsync.Entry
+	r.early = slices.DeleteFunc(r.early, func(h earlyReport) bool {
+		a := r.find(virtual(h.entry))
+		if a == nil || !a.here {
+			return false
+		}
+		if !r.outdated(a, h) {
+			adopted = append(adopted, h.entry)
+		}
+		return true
+	})
+	for _, e := range adopted {
+		r.report(e)
+	}
+}
+
+// outdated reports whether newer information about the connection may exist. A report from just
+// before the VIP arrived is current. An older one may date from this host's previous time as owner,
+// so it may only add a connection to the table or complete a handshake.
+func (r *Relay) outdated(a *address, h earlyReport) bool {
+	var space keySpace
+	if at, reported := r.sink.own[string(appendKey(space[:0], h.entry))]; reported && at >= a.since {
+		return true
+	}
+	if !h.replayed && a.since-h.at <= LastWords {
+		return false
+	}
+	row := r.t.row(h.entry)
+	return row != nil && !row.Opens()
+}
