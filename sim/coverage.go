@@ -63,6 +63,9 @@ func (s *Session) Coverage() map[string]int {
 			n["an IPv6 VIP has an owner again"]++
 		}
 	}
+	for _, result := range s.compared {
+		n[result]++
+	}
 	for _, lan := range s.w.lans {
 		if lan.Dropped() > 0 {
 			n["a slow line drops frames"]++

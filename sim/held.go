@@ -2,6 +2,7 @@ package sim
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/sim/wire"
@@ -17,6 +18,13 @@ type held struct {
 	seq     uint32 // of the last question
 	waiting bool   // for its answer
 	asked   time.Duration
+	since   time.Duration // when it was established
+}
+
+// brokenConn is a held connection that ended after it was established.
+type brokenConn struct {
+	slot          int // index in load.held
+	opened, broke time.Duration
 }
 
 const (
@@ -46,12 +54,16 @@ func (c *held) open() {
 			connected := c.d != nil && c.d.connected
 			if c.d = nil; connected {
 				c.l.lost++
+				c.l.broken = append(c.l.broken, brokenConn{slices.Index(c.l.held, c), c.since, c.l.h.w.now})
 				c.l.lose(a.detail)
 			}
 		}})
 }
 
-func (c *held) opened() { c.l.opened++ }
+func (c *held) opened() {
+	c.l.opened++
+	c.since = c.l.h.w.now
+}
 
 // say sends the question, and again after a time that doubles.
 func (c *held) say(again time.Duration) {

@@ -39,6 +39,11 @@ type load struct {
 	held      []*held // connections that stay open; none if each question has one of its own
 	turn      int     // whose turn it is to ask
 	opened    int     // how many of them have been open since the last fault verb
+
+	// For comparisons with plain VRRP, over the whole run:
+	unserved time.Duration // the sum of overdue
+	moves    int           // changes of server
+	broken   []brokenConn
 }
 
 // startLoad begins sending now.
@@ -138,6 +143,10 @@ func (l *load) served(server string) {
 		l.total += gap
 		l.gaps = append(l.gaps, Span{From: l.last, To: now, What: "no answer"})
 	}
+	l.unserved += l.overdue()
+	if l.server != "" && server != l.server {
+		l.moves++
+	}
 	l.last = now
 	switch {
 	case l.server == "" && !outage:
@@ -149,6 +158,14 @@ func (l *load) served(server string) {
 		l.note("%v is served by %s now, without a gap", l.vip, server)
 	}
 	l.server = server
+}
+
+// overdue is how late the next answer is. Jitter of less than half an interval does not count.
+func (l *load) overdue() time.Duration {
+	if late := l.h.w.now - l.last - l.every; late > l.every/2 {
+		return late
+	}
+	return 0
 }
 
 func (l *load) note(format string, args ...any) {

@@ -354,6 +354,7 @@ func (m *storeMember) activate(g cluster.Generation) {
 	}
 	h.w.judge.activates(m, g)
 	h.keepFormer()
+	h.w.activations = append(h.w.activations, activation{h.w.now, h.Name, conf})
 	h.conf, h.generation, h.saved = conf, g.Number, g
 	h.w.tellLater(stageWithin)
 	h.w.judge.learn()

@@ -33,6 +33,8 @@ type Session struct {
 	recording bool
 	faults    []Fault
 	verdicts  []Verdict
+	steps     []scenario.Step // played so far, without claims
+	compared  []string        // results of expect never-worse
 	// wantFrames, frames and framesLeft are RecordFrames'.
 	wantFrames bool
 	frames     []Moment
@@ -56,6 +58,7 @@ func (s *Session) Exec(line, input string) (string, error) {
 	if step.Fault && s.w != nil {
 		s.setMark()
 		s.faults = append(s.faults, Fault{At: s.w.now, Text: step.Text})
+		s.w.noteFault(step)
 	}
 	out, err := step.Do(backend{s})
 	if step.Claim() && (err == nil || errors.Is(err, scenario.ErrExpect)) {
@@ -72,6 +75,9 @@ func (s *Session) Exec(line, input string) (string, error) {
 		return "", err
 	case err != nil:
 		return "", step.Wrong(err)
+	}
+	if !step.Claim() {
+		s.steps = append(s.steps, step)
 	}
 	for _, p := range s.w.pcaps {
 		if err := p.Flush(); err != nil {

@@ -14,6 +14,9 @@ import (
 
 // Show prints what there is.
 func (b backend) Show(c scenario.Show) (string, error) {
+	if c.What == "baseline" {
+		return b.showBaseline()
+	}
 	var text strings.Builder
 	map[string]func(*World, *strings.Builder){
 		"owners": (*World).showOwners, "arp": (*World).showARP, "state": (*World).showState,

@@ -123,6 +123,9 @@ type World struct {
 	// spread is within which time members activate what a push of that id has brought.
 	spread map[string]time.Duration
 	orders []node.VIPOrder // that count, see Move
+	// activations and faults are recorded for comparisons with plain VRRP, see baseline.go.
+	activations []activation
+	faults      []observedFault
 }
 
 // New builds a world in which every host is up and no director runs yet.

@@ -30,24 +30,28 @@ import (
 
 // swarmOptions are the flags of swarm. A worker gets them on its command line.
 type swarmOptions struct {
-	seed    uint64
-	seeds   int
-	minutes float64
-	jobs    int
-	step    int // of a worker: seed, seed+step, …
-	worker  bool
-	corpus  bool
-	leases  bool // only swarm.Leases
-	sample  int
-	out     string
-	junit   string
-	goOn    bool
+	seed         uint64
+	seeds        int
+	minutes      float64
+	jobs         int
+	step         int // of a worker: seed, seed+step, …
+	worker       bool
+	corpus       bool
+	leases       bool // only swarm.Leases
+	differential bool // only swarm.Differential
+	sample       int
+	out          string
+	junit        string
+	goOn         bool
 }
 
 // scenario writes that of a seed.
 func (o swarmOptions) scenario(seed uint64) string {
-	if o.leases {
+	switch {
+	case o.leases:
 		return swarm.Leases(seed)
+	case o.differential:
+		return swarm.Differential(seed)
 	}
 	return swarm.Random(seed)
 }
@@ -86,6 +90,8 @@ prints as a scenario. Exit status 1: something was found, or a large search neve
 				return console.Usagef("--minutes %v: expected a time", o.minutes)
 			case o.sample < 0:
 				return console.Usagef("--sample %d: expected 0 for none, or n for every n-th", o.sample)
+			case o.leases && o.differential:
+				return console.Usagef("--leases and --differential are separate searches: give one of them")
 			case o.minutes > 0 && !cmd.Flags().Changed("seeds"):
 				o.seeds = 0 // as many as there is time for
 			}
@@ -104,6 +110,8 @@ prints as a scenario. Exit status 1: something was found, or a large search neve
 	f.BoolVar(&o.corpus, "corpus", true, "play what past searches have found first")
 	f.BoolVar(&o.leases, "leases", false,
 		"only look for two owners of an address that needs a lease (takeover quorum)")
+	f.BoolVar(&o.differential, "differential", false,
+		"only look for faults that cost more than with plain VRRP: outage, connections, notify scripts")
 	f.IntVar(&o.sample, "sample", 20, "play every n-th seed twice; 0: none")
 	f.BoolVar(&o.worker, "worker", false, "")
 	f.IntVar(&o.step, "step", 1, "")
@@ -202,7 +210,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 	r := report.Result{Scenario: "swarm", Backend: "sim", Seed: o.seed, Result: report.Pass,
 		Simulated: found.virtual, Wall: wall.Seconds(), OutageMS: map[string]int64{}}
 	never := sim.Never(found.coverage)
-	if o.leases {
+	if o.leases || o.differential {
 		never = nil
 	}
 	switch {
@@ -273,7 +281,8 @@ func (c *cli) swarmFork(ctx context.Context, o swarmOptions, jobs int, found *se
 		args := []string{"sim", "swarm", "--worker", fmt.Sprintf("--seed=%d", o.seed+uint64(k)),
 			fmt.Sprintf("--seeds=%d", share),
 			fmt.Sprintf("--step=%d", jobs), fmt.Sprintf("--sample=%d", o.sample),
-			fmt.Sprintf("--keep-going=%v", o.goOn), fmt.Sprintf("--leases=%v", o.leases)}
+			fmt.Sprintf("--keep-going=%v", o.goOn), fmt.Sprintf("--leases=%v", o.leases),
+			fmt.Sprintf("--differential=%v", o.differential)}
 		wg.Go(func() {
 			errs[k] = found.listen(ctx, exec.CommandContext(ctx, self, args...), func() {
 				if !o.goOn {

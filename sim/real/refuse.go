@@ -59,6 +59,8 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noAddrFlush
 	case scenario.ARPCache:
 		return noARPCache
+	case scenario.NeverWorse:
+		return noReplay
 	case scenario.Push:
 		if a.Once {
 			return "real members decide themselves when they activate it: all may have by the time its director dies"

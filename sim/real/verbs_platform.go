@@ -13,6 +13,7 @@ const (
 		"it is played in virtual time"
 	noARPCache = "clients are Linux hosts, which verify their neighbors; a router's cache is played in " +
 		"virtual time"
+	noReplay = "a comparison needs a replay with the same timing, which only virtual time has"
 )
 
 // PortPause makes a switch port drop everything for a while.
@@ -35,3 +36,7 @@ func (s *session) PortPause(p scenario.PortPause) error {
 func (s *session) HostPause(scenario.HostPause) error { return scenario.Cannot(noHostPause) }
 func (s *session) AddrFlush(scenario.AddrFlush) error { return scenario.Cannot(noAddrFlush) }
 func (s *session) ARPCache(scenario.ARPCache) error   { return scenario.Cannot(noARPCache) }
+
+func (s *session) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
+	return "", scenario.Cannot(noReplay)
+}

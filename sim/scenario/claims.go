@@ -20,6 +20,7 @@ type Judge interface {
 	ExpectRejected(Rejected) (string, error)
 	ExpectAdverts(Adverts) (string, error)
 	ExpectGeneration(Generation) (string, error)
+	ExpectNeverWorse(NeverWorse) (string, error)
 	Check(Check) (string, error)
 	Show(Show) (string, error)
 	Pcap(Pcap) error
@@ -170,6 +171,10 @@ type Generation struct {
 	Node   string // empty: everybody who works
 }
 
+// NeverWorse claims that the run so far has cost clients no more than it would have with keepalived
+// on every director, and has run no extra notify script.
+type NeverWorse struct{}
+
 // Check judges the invariants. Violated is for scenarios that show what plain VRRP cannot do, Live
 // leaves out S1, which a killed or paused daemon breaks, Safe what needs some time to come true.
 type Check struct{ Live, Safe, Violated bool }
@@ -275,6 +280,11 @@ func claimVerbs() []verb {
 				return []arg{key("generation", number("2", &g.Number, 0, 1<<40)), onNode(&g.Node)}
 			},
 			Backend.ExpectGeneration),
+		ask("expect", "replays the scenario with keepalived on every director and fails on over 100ms more "+
+			"outage, a connection that only this run breaks, or an extra notify script",
+			func(*NeverWorse) []arg { return []arg{flag("never-worse", new(bool))} },
+			Backend.ExpectNeverWorse,
+			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
 		ask("check", "judges the invariants S1, S4, S5, S6, S7 and L1 (live: without S1; safe: without "+
 			"L1) on what kernels hold and wires carry; violated: one of them must not hold",
 			func(c *Check) []arg {
@@ -296,7 +306,7 @@ func claimVerbs() []verb {
 		ask("show", "prints",
 			func(s *Show) []arg {
 				return []arg{at("what to show", choice(&s.What, "owners", "arp", "state", "switch",
-					"counters", "ipvs", "routes"))}
+					"counters", "ipvs", "routes", "baseline"))}
 			},
 			Backend.Show, nil),
 		act("pcap", "records every frame from now on, per network card",

@@ -1,0 +1,146 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// costKind is one of the ways in which a run can be worse than another.
+type costKind uint8
+
+const (
+	// costOutage is the total time, in nanoseconds, for which a client got no answer from a VIP.
+	costOutage costKind = iota
+	// costMove counts changes of the director that answers a client for a VIP without virtual servers.
+	// Each breaks the client's connections to a program on the director.
+	costMove
+	// costConnection counts how often one of a client's held connections broke.
+	costConnection
+	// costNotify counts the runs of one notify script on one director.
+	costNotify
+)
+
+// cost identifies one measure of a run.
+type cost struct {
+	kind costKind
+	host string     // the client, or the director that runs the script
+	vip  netip.Addr // of a client's cost
+	slot int        // which held connection
+	// name and state are the instance or group and the state that a script is called for.
+	name, state string
+}
+
+// costs are all measures of a run. A missing one is zero.
+type costs map[cost]int64
+
+// outageTolerance is how much more outage than the baseline's counts as equal.
+const outageTolerance = 100 * time.Millisecond
+
+func (c cost) tolerance() int64 {
+	if c.kind == costOutage {
+		return int64(outageTolerance)
+	}
+	return 0
+}
+
+// describe words the difference between two runs.
+func (c cost) describe(ours, plain int64) string {
+	switch c.kind {
+	case costOutage:
+		return fmt.Sprintf("outage: %s had no answer from %v for %s, with plain VRRP for %s", c.host, c.vip,
+			seconds(time.Duration(ours)), seconds(time.Duration(plain)))
+	case costMove:
+		return fmt.Sprintf("connection: %v moved %d times for %s, with plain VRRP %d times", c.vip, ours,
+			c.host, plain)
+	case costConnection:
+		return fmt.Sprintf("connection: connection %d of %s to %v broke %d times, with plain VRRP %d times",
+			c.slot+1, c.host, c.vip, ours, plain)
+	default:
+		return fmt.Sprintf("notify: %s ran the %s script of %s %d times, with plain VRRP %d times", c.host,
+			c.state, c.name, ours, plain)
+	}
+}
+
+// above lists the costs that exceed those of another run, in a fixed order.
+func (c costs) above(other costs) []cost {
+	list := slices.DeleteFunc(slices.Collect(maps.Keys(c)),
+		func(k cost) bool { return c[k] <= other[k]+k.tolerance() })
+	slices.SortFunc(list, func(a, b cost) int {
+		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.host, b.host), a.vip.Compare(b.vip),
+			cmp.Compare(a.slot, b.slot), cmp.Compare(a.name, b.name), cmp.Compare(a.state, b.state))
+	})
+	return list
+}
+
+// costs measures the run so far.
+func (w *World) costs() costs {
+	c := costs{}
+	for _, h := range w.hosts {
+		for _, l := range h.loads {
+			key := cost{host: h.Name, vip: l.vip}
+			for _, b := range l.broken {
+				c[cost{kind: costConnection, host: h.Name, vip: l.vip, slot: b.slot}]++
+			}
+			if l.held != nil {
+				continue // their pauses are TCP's backoff; another load measures the outage
+			}
+			c[key] += int64(l.unserved + l.overdue())
+			if key.kind = costMove; l.port == 0 && !w.balances(l.vip) {
+				c[key] += int64(l.moves)
+			}
+		}
+	}
+	for i, e := range w.journal {
+		if e.Kind == EventNotify && !w.endsDualOwnership(i) {
+			c[cost{kind: costNotify, host: e.Host, name: e.Entry.Instance, state: e.Entry.To}]++
+		}
+	}
+	return c
+}
+
+// balances reports whether a director has a virtual server on the address.
+func (w *World) balances(vip netip.Addr) bool {
+	for _, h := range w.hosts {
+		if h.conf == nil {
+			continue
+		}
+		for _, v := range h.conf.VirtualServers {
+			if v.Addr.V == vip {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// endsDualOwnership reports whether a journal entry is a notify_master_rx_lower_pri that is required:
+// another director has been master of the instance at some time since this one became master.
+func (w *World) endsDualOwnership(entry int) bool {
+	n := w.journal[entry]
+	if n.Entry.To != "MASTER_RX_LOWER_PRI" {
+		return false
+	}
+	masters, dual := map[string]bool{}, false
+	lives := w.life
+	for _, e := range w.journal[:entry] {
+		if e.Kind != EventReport || e.Entry.From == "" || e.Entry.Instance != n.Entry.Instance {
+			continue
+		}
+		for ; len(lives) > 0 && lives[0].at <= e.At; lives = lives[1:] {
+			if lives[0].what == "crashed" {
+				delete(masters, lives[0].host)
+			}
+		}
+		if e.Entry.To != "MASTER" {
+			delete(masters, e.Host)
+			continue
+		}
+		masters[e.Host] = true
+		dual = masters[n.Host] && len(masters) > 1
+	}
+	return dual
+}
