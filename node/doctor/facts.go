@@ -46,6 +46,7 @@ type Facts struct {
 	Default    string               // the interface of the default route
 	Default6   string               // the same for IPv6
 	Modules    map[string]Module    // of the kernel, by name
+	NFTables   string               // the kernel's error when asked for its nftables tables; empty: none, or not asked
 	Firewall   []firewall.Dump
 	Paths      []Path // to the other directors
 	Synced     *bool  // whether something keeps the clock right
@@ -148,7 +149,7 @@ func (f *Facts) perInterface(dev, name string) int {
 func Sysctls(interfaces []string) []string {
 	out := []string{"net/ipv4/ip_forward", "net/ipv6/conf/all/forwarding", "net/ipv4/ip_nonlocal_bind",
 		"net/ipv6/ip_nonlocal_bind", "net/ipv4/igmp_link_local_mcast_reports", "net/ipv4/vs/conntrack",
-		"net/netfilter/nf_conntrack_tcp_loose", "kernel/modules_disabled"}
+		"net/netfilter/nf_conntrack_tcp_loose", "kernel/modules_disabled", ignorePings4, ignorePings6}
 	for _, s := range node.ServiceSysctls() {
 		out = append(out, strings.ReplaceAll(s.Name, ".", "/"))
 	}
@@ -164,10 +165,10 @@ func Sysctls(interfaces []string) []string {
 func Modules(c *config.Config) map[string]string {
 	out := map[string]string{}
 	if c == nil {
-		return map[string]string{"ip_vs": "virtual_servers", "nf_tables": "the fence of virtual addresses"}
+		return map[string]string{"ip_vs": "virtual_servers", nfTables: "the fence of virtual addresses"}
 	}
 	if len(c.Instances) > 0 {
-		out["nf_tables"] = "the fence of virtual addresses"
+		out[nfTables] = "the fence of virtual addresses"
 	}
 	for _, i := range c.Instances {
 		if v := i.UseVMAC; v != nil && v.IPVLAN != "" {

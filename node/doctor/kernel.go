@@ -13,8 +13,11 @@ import (
 
 func kernelChecks() []Check {
 	return []Check{
-		{"modules", "whether the kernel has what the configuration needs: ip_vs and its schedulers, nf_tables, macvlan, ipvlan, ipip",
+		{"modules", "whether the kernel has what the configuration needs: ip_vs and its schedulers, macvlan, ipvlan, ipip",
 			"what needs it cannot be set up", (*patient).checkModules},
+		{"nftables", "whether the kernel's nftables can be used, which the fence needs (the nft program is not needed)",
+			"there is no fence: after a crash or hang of clusterd this host keeps answering for its VIPs beside its successor, as with keepalived",
+			(*patient).checkNFTables},
 		{"ipvs-settings", "the sysctls net.ipv4.vs.* that clusterd sets unless somebody else has",
 			"clients stay with real servers that are out of service", (*patient).checkIPVS},
 		{"lro", "whether the network card joins received packets (large-receive-offload)",
@@ -36,18 +39,57 @@ func (p *patient) checkModules() {
 	slices.Sort(names)
 	for _, name := range names {
 		h := Critical
-		if name == "nf_tables" || p.Config == nil {
+		if p.Config == nil {
 			h = Warning
 		}
-		switch state := p.Modules[name]; {
-		case state == Missing:
-			p.add(h, "", "the kernel has no module %s, needed for %s", name, wanted[name]).Note =
-				"install the kernel's other modules (Ubuntu: linux-modules-extra-$(uname -r); RHEL: kernel-modules-extra), or another kernel"
-		case state == Loadable && p.sysctl("kernel/modules_disabled") == 1:
-			p.add(h, "", "module %s is not loaded, needed for %s, and kernel.modules_disabled is 1", name,
-				wanted[name]).Note =
-				fmt.Sprintf("have it loaded at boot, before that is set: echo %s > /etc/modules-load.d/quorate-%s.conf; then reboot", name, name)
+		if found, note := p.lacksModule(name, wanted[name]); found != "" && name != nfTables {
+			p.add(h, "", "%s", found).Note = note
 		}
+	}
+}
+
+// lacksModule says why a module cannot be used and what to do about it, or returns "".
+func (p *patient) lacksModule(name, purpose string) (found, note string) {
+	switch state := p.Modules[name]; {
+	case state == Missing:
+		return fmt.Sprintf("the kernel has no module %s, needed for %s", name, purpose),
+			"install the kernel's other modules (Ubuntu: linux-modules-extra-$(uname -r); RHEL: kernel-modules-extra), or another kernel"
+	case state == Loadable && p.sysctl("kernel/modules_disabled") == 1:
+		return fmt.Sprintf("module %s is not loaded, needed for %s, and kernel.modules_disabled is 1", name, purpose),
+			fmt.Sprintf("have it loaded at boot, before that is set: echo %s > /etc/modules-load.d/quorate-%s.conf; then reboot", name, name)
+	}
+	return "", ""
+}
+
+const nfTables = "nf_tables"
+
+// checkNFTables names what this director cannot do without nftables.
+func (p *patient) checkNFTables() {
+	purpose, wanted := Modules(p.Config)[nfTables]
+	if !wanted {
+		return
+	}
+	found, note := p.lacksModule(nfTables, purpose)
+	if found == "" && p.NFTables != "" {
+		found, note = "nftables cannot be used: "+p.NFTables,
+			"run modprobe nf_tables; in a container, load it on the host and grant CAP_NET_ADMIN"
+	}
+	if found == "" {
+		return
+	}
+	p.add(Warning, "", "%s", found).Note = note
+	if p.Config == nil {
+		return
+	}
+	var leased []string
+	for _, i := range p.Config.Instances {
+		if p.Self.IsValid() && p.Config.Cluster.Leases(i.Name) {
+			leased = append(leased, i.Name)
+		}
+	}
+	if len(leased) > 0 {
+		f := p.add(Critical, "", "without nftables the lease of takeover quorum cannot be enforced for %s", some(leased))
+		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering after its lease has expired", note
 	}
 }
 

@@ -14,6 +14,9 @@ import (
 
 const (
 	tcp, udp, vrrpProto = 6, 17, vrrp.ProtocolNumber
+	icmp, icmpv6        = 1, 58
+	ignorePings4        = "net/ipv4/icmp_echo_ignore_all"
+	ignorePings6        = "net/ipv6/icmp/echo_ignore_all"
 	defaultPort         = 8377 // of the directors among each other
 )
 
@@ -23,6 +26,8 @@ func packetChecks() []Check {
 			"a director that does not hear the owner becomes a second one", (*patient).filterVRRP},
 		{"cluster-filter", "the same for the TCP port of the directors among each other",
 			"the directors have no quorum, and nothing can be pushed", (*patient).filterCluster},
+		{"ping-filter", "whether the firewall and icmp_echo_ignore_all let pings pass between directors, for instances with fast takeover",
+			"fast takeover probes the owner's host with pings; without replies, a takeover waits for VRRP's own timing", (*patient).filterPings},
 		{"service-filter", "the same for the ports of virtual_servers, also for packets that are no SYN: the firewall sees them before IPVS",
 			"clients do not reach the service, although its real servers are up", (*patient).filterServices},
 		{"answer-filter", "the same for answers of real servers with lvs_method NAT, which are forwarded",
@@ -135,6 +140,40 @@ func (p *patient) filterCluster() {
 		p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: in.In, Src: dst, Dst: o.Addr,
 			Proto: tcp, DPort: port,
 			Flags: "syn"}, fmt.Sprintf("connections to TCP port %d of other directors", port))
+	}
+}
+
+// filterPings checks both directions: this director probes the owner, and is probed as owner.
+func (p *patient) filterPings() {
+	if p.Config == nil || len(p.Peers) == 0 {
+		return
+	}
+	for _, i := range p.Config.Instances {
+		if p.Config.Timing(i).DeadInterval == 0 {
+			continue
+		}
+		dev, six := i.Interface.V, i.Family.V == 6
+		proto, own, ignore := icmp, netip.IPv4Unspecified(), ignorePings4
+		if six {
+			proto, own, ignore = icmpv6, netip.IPv6Unspecified(), ignorePings6
+		}
+		if p.sysctl(ignore) == 1 {
+			name := strings.ReplaceAll(ignore, "/", ".")
+			p.add(Warning, setSysctl(name+"=0"), "%s is 1, and vrrp_instance %s has fast takeover", name, i.Name)
+		}
+		for _, peer := range p.Peers {
+			from, to := netip.Addr{}, own // a peer's address is known only on the cluster's own segment
+			if peer.Addr.Is6() == six && p.towards(peer.Addr) == dev {
+				from, to = peer.Addr, p.own(dev, peer.Addr)
+			}
+			for _, m := range [][2]string{{"echo-request", "new"}, {"echo-reply", "established"}} {
+				what := fmt.Sprintf("ICMP %s on %s, which fast takeover of %s needs", m[0], dev, i.Name)
+				p.passes(Warning, firewall.Packet{Hook: firewall.Input, In: dev, Src: from, Dst: to, Proto: proto,
+					ICMP: m[0], State: m[1]}, "incoming "+what)
+				p.passes(Warning, firewall.Packet{Hook: firewall.Output, Out: dev, Src: to, Dst: from, Proto: proto,
+					ICMP: m[0], State: m[1]}, "outgoing "+what)
+			}
+		}
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 // last; empty: the command does.
 func (d Drop) Allow(p Packet) (command, last string) {
 	switch {
+	case d.managed == "ufw" && p.ICMP != "": // its command line has no ICMP
+		return "", "accept ICMP " + p.ICMP + " in /etc/ufw/before.rules or before6.rules, then run ufw reload"
 	case d.managed == "firewalld" && p.Hook == Input:
 		what := "--add-protocol=" + nameOf(p.Proto)
 		if p.DPort > 0 {
@@ -63,7 +65,7 @@ func (d Drop) Allow(p Packet) (command, last string) {
 }
 
 func nameOf(proto int) string {
-	for _, name := range []string{"tcp", "udp", "sctp", "vrrp", "ipip", "gre"} {
+	for _, name := range []string{"tcp", "udp", "sctp", "vrrp", "ipip", "gre", "icmp", "ipv6-icmp"} {
 		if numbers[name] == proto {
 			return name
 		}

@@ -34,6 +34,7 @@ type Packet struct {
 	Proto        int    // of IP
 	SPort, DPort int    // 0: any
 	Flags        string // of TCP: syn, ack or synack
+	ICMP         string // the ICMP type: echo-request or echo-reply
 	State        string // of connection tracking: new, established or invalid
 }
 

@@ -136,6 +136,8 @@ func iptablesTest(option string, args []string) test {
 		return anyOf(func(p *Packet) value { return portRange(p.DPort) })
 	case "--sport", "--sports":
 		return anyOf(func(p *Packet) value { return portRange(p.SPort) })
+	case "--icmp-type", "--icmpv6-type":
+		return anyOf(icmpType)
 	case "--ctstate", "--state":
 		return anyOf(func(p *Packet) value {
 			return func(w any) truth { return truthOf(strings.EqualFold(word(w), p.State)) }

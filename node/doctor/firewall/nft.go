@@ -222,9 +222,32 @@ func payload(header, field string) func(*Packet) value {
 		}
 	}
 	if header == "icmp" || header == "icmpv6" {
-		return func(*Packet) value { return never }
+		return func(p *Packet) value {
+			switch {
+			case p.Proto != numbers[header]:
+				return never
+			case field == "type":
+				return icmpType(p)
+			}
+			return nil
+		}
 	}
 	return nil
+}
+
+// icmpType compares the type of an echo message, written as a name or a number.
+func icmpType(p *Packet) value {
+	number := map[string]string{"echo-request": "8", "echo-reply": "0"}[p.ICMP]
+	if p.Proto == numbers["icmpv6"] {
+		number = map[string]string{"echo-request": "128", "echo-reply": "129"}[p.ICMP]
+	}
+	return func(w any) truth {
+		if _, isRange := w.(object); isRange || p.ICMP == "" {
+			return maybe
+		}
+		want := strings.TrimSuffix(fmt.Sprint(w), "/0") // iptables may add the code
+		return truthOf(want == p.ICMP || want == number || want == "any")
+	}
 }
 
 func inFamily(p *Packet, header string, v value) value {

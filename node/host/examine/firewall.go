@@ -10,6 +10,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
 	"quorate/node/doctor"
@@ -39,6 +40,9 @@ func firewalls(ctx context.Context, f *doctor.Facts) {
 	if os.Geteuid() != 0 {
 		return
 	}
+	if err := probeNFTables(); err != nil {
+		f.NFTables = err.Error()
+	}
 	seen := map[string]bool{}
 	for _, d := range dumps {
 		if names, _ := os.ReadFile("/proc/thread-self/net/" + d.legacy); d.legacy != "" && len(names) == 0 {
@@ -57,6 +61,16 @@ func firewalls(ctx context.Context, f *doctor.Facts) {
 			f.Firewall = append(f.Firewall, firewall.Dump{Program: d.program, Text: out})
 		}
 	}
+}
+
+// probeNFTables asks the kernel itself. The list of modules is often missing in a container.
+func probeNFTables() error {
+	c, err := nftables.New()
+	if err != nil {
+		return err
+	}
+	_, err = c.ListTables()
+	return err
 }
 
 func family(program string) string { return program[:min(len(program), 4)] }
