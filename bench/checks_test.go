@@ -441,7 +441,8 @@ func judge(b *testing.B, rows []row) {
 		fmt.Printf("\n%s: ours %s, peer %s %s, ratio %s\n", r.what, span(r.got[0]), span(r.got[1]), r.unit,
 			r.ratio())
 		if r.missed() {
-			b.Errorf("%s: ours is %s of the peer's, want at most %.2f", r.what, r.ratio(), r.most)
+			b.Errorf("%s: ours is %.4g %s, want at most %.4g", r.what, median(r.got[0]), r.unit,
+				max(r.within, r.most*median(r.got[1])))
 		}
 	}
 	b.ReportMetric(0, "ns/op")

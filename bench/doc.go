@@ -26,5 +26,9 @@
 // The store is compared with an etcd of three members, processes on the same disk as ours:
 //
 //	go test ./bench -run '^$' -bench '^BenchmarkStore$' -benchtime 1x
-//	go test ./bench -run '^$' -bench Idle -benchtime 1x                         the whole cluster worker, while nothing happens
+//	go test ./bench -run '^$' -bench 'Idle$' -benchtime 1x                      the whole cluster worker, while nothing happens
+//
+// CPU time of 255 instances beside keepalived, and of all processes of an idle director:
+//
+//	go test ./bench -run '^$' -bench 'Scale/255-instances-v2|IdleDirector' -benchtime 1x -rounds 3
 package bench

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -36,4 +37,36 @@ func BenchmarkIdle(b *testing.B) {
 		}
 	}
 	judge(b, []row{cpu, memory})
+}
+
+// BenchmarkIdleDirector is the CPU time of all processes of each of three directors while nothing
+// happens. The limit is absolute: keepalived has no cluster to maintain.
+func BenchmarkIdleDirector(b *testing.B) {
+	const limit = 0.5 // percent of one core
+	lvs := pushedFile(1, 1)
+	for _, tt := range []struct{ name, conf, timing string }{
+		{"plain", lvs[:strings.Index(lvs, "virtual_server")], "VRRP"},
+		{"LVS", lvs, "fast"},
+	} {
+		b.Run(tt.name, func(b *testing.B) {
+			m := newMembers(b, 3)
+			m.push(tt.conf)
+			time.Sleep(15 * time.Second) // past the announcements and the cleanup after start
+			if status := m.ctl(m.names[0], "status"); !strings.Contains(string(status), "\n"+tt.timing+" ") {
+				b.Fatalf("the takeover timing is not %s:\n%s", tt.timing, status)
+			}
+			m.holds(m.names[0], time.Second)
+			rows := make([]row, len(m.names))
+			for k, role := range []string{"owner", "first backup", "second backup"} {
+				rows[k] = row{what: fmt.Sprintf("idle director of three, %s VIP: CPU as %s", tt.name, role),
+					unit: "%", most: 1, within: limit, got: [2][]float64{1: {0}}}
+			}
+			for range *rounds {
+				for k, percent := range m.cpu(10*time.Second, m.names...) {
+					rows[k].got[0] = append(rows[k].got[0], percent)
+				}
+			}
+			judge(b, rows)
+		})
+	}
 }

@@ -96,7 +96,8 @@ func BenchmarkScale(b *testing.B) {
 		n        int
 		version  int
 		interval time.Duration
-	}{{255, 2, time.Second}, {255, 3, 100 * time.Millisecond}, {1000, 2, time.Second}} {
+		owner    float64 // limit of the owner's CPU time, as a multiple of keepalived's
+	}{{255, 2, time.Second, 0.5}, {255, 3, 100 * time.Millisecond, 1}, {1000, 2, time.Second, 1}} {
 		interval := strconv.FormatFloat(tt.interval.Seconds(), 'f', -1, 64)
 		name := fmt.Sprintf("%d instances, v%d %s s", tt.n, tt.version, interval)
 		b.Run(strings.NewReplacer(" ", "-", ",", "").Replace(name), func(b *testing.B) {
@@ -114,7 +115,7 @@ func BenchmarkScale(b *testing.B) {
 					cpu[0], cpu[1] = append(cpu[0], used[0]), append(cpu[1], used[1])
 				}
 				rows := []row{
-					{what: name + ": CPU as owner", unit: "%", most: 1, got: [2][]float64{cpu[0]}},
+					{what: name + ": CPU as owner", unit: "%", most: tt.owner, got: [2][]float64{cpu[0]}},
 					{what: name + ": CPU as backup", unit: "%", most: 1, got: [2][]float64{cpu[1]}},
 					{what: name + ": memory as owner", unit: "MB", most: 6, got: [2][]float64{{p.memory("a")}}},
 					{what: name + ": memory as backup", unit: "MB", most: 6, got: [2][]float64{{p.memory("b")}}},

@@ -104,6 +104,9 @@ func printTable(w io.Writer) {
 		if r.most > 0 {
 			limit = fmt.Sprintf("%.2f", r.most)
 		}
+		if r.within > r.most*median(r.got[1]) {
+			limit = fmt.Sprintf("%.4g %s", r.within, r.unit)
+		}
 		if r.missed() {
 			verdict = "MISSED"
 		}
