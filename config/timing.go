@@ -11,9 +11,9 @@ import (
 
 // Timing says how soon a backup takes over from an owner whose host has gone silent, and why.
 type Timing struct {
-	DeadInterval time.Duration // 0: VRRP's own timing
-	Auto         bool          // chosen by dead_interval auto, not by an explicit value
-	Why          string        // a short phrase for people
+	DeadInterval time.Duration `json:"dead_interval_ns"` // 0: VRRP's own timing
+	Auto         bool          `json:"auto"`             // chosen by dead_interval auto, not by an explicit value
+	Why          string        `json:"why"`              // a short phrase for people
 }
 
 // String is "fast (0.3 s)" or "VRRP".

@@ -70,7 +70,7 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		Base: i.cfg.Priority.V, Priority: int(i.m.Priority()), Source: i.source, Master: i.owner(),
 		Reason: i.reason, Detail: i.detail, Cause: i.cause, Trigger: i.trigger, Preempt: !i.cfg.NoPreempt.V,
 		Best: int(i.best), Lowered: i.lowered, Order: i.order,
-		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(e),
+		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(e), Timing: e.running.Timing(i.cfg),
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
 		Transitions: slices.Clone(i.moves),

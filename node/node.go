@@ -426,6 +426,8 @@ type InstanceStatus struct {
 	Peer bool `json:"peer,omitempty"`
 	// Leased: it may own its addresses only with a majority of the directors, see takeover quorum.
 	Leased bool `json:"leased,omitempty"`
+	// Timing is how soon this director takes over from a silent host. Older versions report none.
+	Timing config.Timing `json:"timing,omitzero"`
 	// another program of this host that is owner while this one is not
 	Beside   string     `json:"beside,omitempty"`
 	VIPs     []string   `json:"vips"`

@@ -12,6 +12,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/config"
 	"quorate/node"
 )
 
@@ -116,6 +117,8 @@ type VIPLine struct {
 	Detail string      `json:"detail,omitempty"`
 	// the order by which its owner has it
 	Moved *node.VIPOrder `json:"moved,omitempty"`
+	// the takeover timing of the next director in line, else of the owner
+	Timing config.Timing `json:"timing,omitzero"`
 
 	denies string // the member at the address Heard, which says that it is not the owner
 }

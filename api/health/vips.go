@@ -116,6 +116,12 @@ func vipLine(name string, cs []claim, reports []Report) VIPLine {
 		return cmp.Or(api.CompareBool(a.State != "BACKUP", b.State != "BACKUP"),
 			cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Node, b.Node))
 	})
+	l.Timing = owner.Timing
+	for _, c := range cs {
+		if len(l.Next) > 0 && c.node == l.Next[0].Node {
+			l.Timing = c.in.Timing
+		}
+	}
 	if len(l.Owners) != 1 {
 		l.Owner, l.Since, l.Reason, l.Detail = "", time.Time{}, "", ""
 	}

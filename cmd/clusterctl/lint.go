@@ -30,8 +30,9 @@ func (c *cli) checkCmd() *cobra.Command {
 		Args: someArgs("FILE"),
 		Long: "check reads each FILE with everything it includes and says what is wrong with it, once and all of it.\n" +
 			"It needs no cluster. Exit code 0: no errors (with --strict: no warnings either); 4: there are; 2: no such file.\n" +
-			"-o json prints {\"diagnostics\":[{severity,code,file,line,column,keyword,message,hint}]}, -o sarif what code\n" +
-			"hosting sites show beside the lines.",
+			"For a valid file it also shows the takeover timing that each instance gets in a cluster, and why.\n" +
+			"-o json prints {\"diagnostics\":[{severity,code,file,line,column,keyword,message,hint}],\n" +
+			"\"timings\":[{instance,dead_interval_ns,auto,why,nodes,file}]}, -o sarif what code hosting sites show beside the lines.",
 		Example: "  clusterctl check keepalived.conf --nodes d1,d2,d3\n" +
 			"  git diff --cached --name-only -- '*.conf' | xargs -r clusterctl check --strict    # as .git/hooks/pre-commit",
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -40,13 +41,20 @@ func (c *cli) checkCmd() *cobra.Command {
 			defer debug.SetGCPercent(debug.SetGCPercent(400))
 			src := &lint.Disk{In: c.In}
 			var all config.Diagnostics
-			bad := false
+			bad, timings := false, []instanceTiming{}
 			for _, arg := range args {
 				main, err := src.Open(arg)
 				if err != nil {
 					return err
 				}
-				ds, as := lint.Check(main, src, node, nodes)
+				trees, ds, as := lint.Read(main, src, node, nodes)
+				first := len(timings)
+				if !ds.HasErrors() {
+					for _, t := range timingsOf(trees, nil) {
+						t.File = main
+						timings = append(timings, t)
+					}
+				}
 				who := ""
 				if len(as) > 0 {
 					who = " for " + console.Clean(strings.Join(as, ", "))
@@ -62,6 +70,9 @@ func (c *cli) checkCmd() *cobra.Command {
 					console.Say(c.Err, "clusterctl: %s%s: %s\n", console.Clean(main), who, api.Findings(ds))
 				} else {
 					showDiagnostics(c.Out, ds, src)
+					if showTimings(c.Out, timings[first:], c.TTY); len(timings) > first {
+						console.Say(c.Out, "\n")
+					}
 					console.Say(c.Out, "%s: good%s, %s\n", console.Clean(main), who,
 						strings.TrimPrefix(api.Findings(ds), "0 errors, "))
 				}
@@ -69,7 +80,7 @@ func (c *cli) checkCmd() *cobra.Command {
 			var err error
 			switch c.Output {
 			case "json":
-				err = c.Print(map[string]any{"diagnostics": lint.Findings(all)}, nil)
+				err = c.Print(map[string]any{"diagnostics": lint.Findings(all), "timings": timings}, nil)
 			case "sarif":
 				err = c.Print(lint.SARIF(all, src), nil)
 			}

@@ -33,11 +33,12 @@ type effect struct {
 
 // plan is what a push would do.
 type plan struct {
-	Base    int64           `json:"base"` // the generation that runs
-	Text    string          `json:"text"`
-	Changes []effect        `json:"changes"`
-	Played  json.RawMessage `json:"played,omitempty"`  // what "sim compare -o json" prints
-	Unknown string          `json:"unknown,omitempty"` // why nothing was played
+	Base    int64            `json:"base"` // the generation that runs
+	Text    string           `json:"text"`
+	Changes []effect         `json:"changes"`
+	Timings []instanceTiming `json:"timings"`           // of every instance after the push
+	Played  json.RawMessage  `json:"played,omitempty"`  // what "sim compare -o json" prints
+	Unknown string           `json:"unknown,omitempty"` // why nothing was played
 }
 
 // plan shows what the push of these files, which the directors have agreed to, would do. Exit code
@@ -56,10 +57,17 @@ func (c *cli) plan(ctx context.Context, cl *api.Client, req api.PushRequest,
 	}
 	g.Files = config.Unmask(g.Files, req.Files) // only an admin gets the passwords
 	p := plan{Base: g.Number, Changes: []effect{}}
+	running, pushed := map[string]*config.Config{}, map[string]*config.Config{}
 	for _, n := range nodes {
-		p.compare(n, side{main: g.Main, src: config.Files(g.Files)},
-			side{main: req.Main, src: config.Files(req.Files)})
+		opt := config.Options{ConfigID: n}
+		running[n] = &config.Config{}
+		if g.Main != "" {
+			running[n], _ = config.Parse(g.Main, config.Files(g.Files), opt)
+		}
+		pushed[n], _ = config.Parse(req.Main, config.Files(req.Files), opt)
+		p.compare(n, running[n], pushed[n])
 	}
+	p.Timings = timingsOf(pushed, running)
 	st, err := health.Of(ctx, cl)
 	if err != nil {
 		return err
@@ -106,14 +114,8 @@ func shown(main string, files config.Files) string {
 }
 
 // compare adds what changes for a director.
-func (p *plan) compare(node string, was, is side) {
-	opt := config.Options{ConfigID: node}
-	a := &config.Config{}
-	if was.main != "" {
-		a, _ = config.Parse(was.main, was.src, opt)
-	}
-	b, _ := config.Parse(is.main, is.src, opt)
-	for _, ch := range diff.Of(a, b) {
+func (p *plan) compare(node string, was, is *config.Config) {
+	for _, ch := range diff.Of(was, is) {
 		i := slices.IndexFunc(p.Changes, func(e effect) bool { return e.Change == ch })
 		if i < 0 {
 			i = len(p.Changes)
@@ -136,6 +138,9 @@ func (p *plan) show(c *cli, nodes int) {
 	}
 	if len(p.Changes) == 0 {
 		console.Say(c.Out, "effect     none: it means the same to every director\n")
+	}
+	if showTimings(c.Out, p.Timings, c.TTY); len(p.Timings) > 0 {
+		console.Say(c.Out, "\n")
 	}
 }
 

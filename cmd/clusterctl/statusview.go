@@ -89,6 +89,7 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 					s.From)))
 	}
 	v.vips(w, s)
+	showTimings(w, runningTimings(s), v.relative)
 	v.services(w, s)
 	v.nodes(w, s)
 	if len(s.Problems) > 0 {

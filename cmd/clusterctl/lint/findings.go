@@ -39,6 +39,14 @@ func Findings(ds config.Diagnostics) []Finding {
 // file has lines for directors of which this host is none, it is read as all of them do: as this
 // host it would lack what those lines say.
 func Check(main string, src config.Source, node string, nodes []string) (ds config.Diagnostics, as []string) {
+	_, ds, as = Read(main, src, node, nodes)
+	return ds, as
+}
+
+// Read is Check that also returns the configuration of each director. Its virtual servers may be
+// left out (config.Options.NoServices).
+func Read(main string, src config.Source, node string, nodes []string) (trees map[string]*config.Config,
+	ds config.Diagnostics, as []string) {
 	if len(nodes) == 0 {
 		id := cmp.Or(node, ShortHost())
 		cfg, ds, ids := config.LintTree(main, src, config.Options{ConfigID: id})
@@ -52,16 +60,16 @@ func Check(main string, src config.Source, node string, nodes []string) (ds conf
 			ds.Alike()
 		}
 		if node != "" || len(ids) == 0 || len(ids) > maxGuessed || slices.Contains(ids, id) {
-			return withParts(ds, cfg), nil
+			return map[string]*config.Config{id: cfg}, withParts(ds, cfg), nil
 		}
 		slices.Sort(ids)
 		nodes, as = ids, ids
 	}
-	trees, ds := config.Render(main, src, nodes)
+	trees, ds = config.Render(main, src, nodes)
 	for _, n := range nodes {
 		ds = withParts(ds, trees[n])
 	}
-	return ds, as
+	return trees, ds, as
 }
 
 // withParts adds what the health checks cannot do, and what is wrong with programs that are on this
