@@ -38,9 +38,12 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	for _, p := range prepare {
 		env = append(env, p()...)
 	}
-	takes := 60 * time.Second
+	takes, limit := 60*time.Second, 390*time.Second
 	if t.Name() == "TestPlannedMoves" { // counts lost connections: last, when the other labs have left it a whole CPU
 		takes = 0
+		if os.Getenv("QUORATE_SOAK") != "" {
+			limit = 45 * time.Minute
+		}
 	}
 	occupy(t, guests, takes)
 	self, err := os.Executable()
@@ -53,12 +56,12 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	}
 	defer lent.Put(g)
 	var out bytes.Buffer
-	argv := []string{self, "-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=390s"}
+	argv := []string{self, "-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=" + limit.String()}
 	if f := flag.Lookup("rewrite"); f != nil && f.Value.String() == "true" { // golden files
 		argv = append(argv, "-rewrite")
 	}
 	code, err := g.Run(t.Context(), uml.Job{
-		Argv: argv, Env: env, Timeout: 400 * time.Second, Stdout: &out,
+		Argv: argv, Env: env, Timeout: limit + 10*time.Second, Stdout: &out,
 	})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())

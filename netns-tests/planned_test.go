@@ -3,6 +3,7 @@ package netnstests
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"sync"
@@ -12,20 +13,60 @@ import (
 	"quorate/sim/held"
 )
 
-// An address moves to and fro by order while clients open one connection after the other, and at
-// last its owner is stopped. None is lost, not even those that the next owner has not heard of yet.
-//
-// Known defect (docs/ipvs.md): after the failover the former owner's kernel may lack one
-// connection of each of the two clients, and the stop then breaks these. They are tolerated, but
-// not by make soak.
+// TestPlannedMoves moves a VIP between two directors with drain, undrain and failover, and finally
+// by stopping its owner, while clients keep opening connections. No connection may be lost. Each
+// one stays idle until the next move is complete, so the kernel reports it only once.
 func TestPlannedMoves(t *testing.T) {
 	if !inGuest(t, func() []string { return []string{"QUORATE_SOAK=" + os.Getenv("QUORATE_SOAK")} }) {
 		return
 	}
-	tolerated := 2
+	moves := 8 // even, so that d2 is the owner before the last move
 	if os.Getenv("QUORATE_SOAK") != "" {
-		tolerated = 0
+		moves = 200
 	}
+	f := sharingPair(t)
+	load := startLoad(f, "192.168.2.240:80", "192.168.2.240:83")
+	defer load.stop()
+
+	orders := [][]string{
+		{"drain", "d1", "--yes"}, {"undrain", "d1"},
+		{"failover", vip.String(), "--to", "d2", "--yes"}, {"failover", "--undo", vip.String()},
+	}
+	for n := range moves - 1 {
+		time.Sleep(time.Second)
+		before, to := load.take(), []string{"d2", "d1"}[n%2]
+		// A slow guest may carry out the order and still answer too late.
+		f.eventually(30*time.Second, "the order is accepted", func() string {
+			r := f.tryCtl("d1", orders[n%len(orders)]...)
+			if r.code != 0 && !strings.Contains(r.err, " already") && len(f.owners(vip, to)) == 0 {
+				return r.String()
+			}
+			return ""
+		})
+		f.owned(30*time.Second, to, vip, "d1", "d2")
+		load.check(n+1, before)
+	}
+	if r := f.tryCtl("d1", "sync", "verify", "--timeout", "50s"); r.code != 0 {
+		t.Error(r.String())
+	}
+	f.end("d2", "clusterd", termSignal)
+	f.owned(30*time.Second, "d1", vip, "d1", "d2")
+	load.stop()
+	load.check(moves, load.take())
+	for _, c := range load.busy {
+		if err := c.Ask(); err != nil {
+			t.Errorf("a connection that was in use during all moves is lost: %v", err)
+		}
+	}
+	t.Logf("%d moves, %d connections checked", moves, load.checked)
+	if load.checked < 2*moves {
+		t.Error("the clients opened too few connections")
+	}
+}
+
+// sharingPair starts d1 and d2 with connection sync, and d1 as the owner.
+func sharingPair(t *testing.T) *farm {
+	t.Helper()
 	f := newFarm(t)
 	for _, d := range []string{"d1", "d2"} { // kernels of guests have no nftables for IP, see kernel.Arrived
 		f.script(d, "iptables-legacy -A OUTPUT -s 192.168.2.240 -p tcp --tcp-flags RST RST -j DROP")
@@ -42,68 +83,91 @@ func TestPlannedMoves(t *testing.T) {
 		}
 		return ""
 	})
+	return f
+}
 
+// clientLoad opens connections in the background.
+type clientLoad struct {
+	f       *farm
+	stop    func()
+	busy    []*held.Conn // one per service, in use all the time
+	checked int
+
+	mu     sync.Mutex
+	idle   []*held.Conn
+	failed []error // of connections that could not be opened
+}
+
+// startLoad runs two clients per service. Each opens up to ten connections a second.
+func startLoad(f *farm, services ...string) *clientLoad {
+	f.Helper()
 	ctx, cancel := context.WithCancel(f.ctx)
-	defer cancel()
-	var mu sync.Mutex
-	var kept []*held.Conn
-	var failed []error
 	var wg sync.WaitGroup
-	for _, addr := range []string{"192.168.2.240:80", "192.168.2.240:83"} {
-		wg.Go(func() {
-			for ctx.Err() == nil {
-				dctx, done := context.WithTimeout(f.ctx, 10*time.Second)
-				conn, err := f.lab.Host("client").DialContext(dctx, "tcp", addr)
-				done()
-				if err == nil {
-					c := held.New(conn)
-					if err = c.Ask(); err == nil {
-						mu.Lock()
-						kept = append(kept, c)
-						mu.Unlock()
-					}
-				}
-				if err != nil {
-					mu.Lock()
-					failed = append(failed, err)
-					mu.Unlock()
-				}
-				time.Sleep(100 * time.Millisecond)
-			}
-		})
-	}
-	for _, order := range [][]string{{"drain", "d1", "--yes"}, {"undrain", "d1"},
-		{"failover", vip.String(), "--to", "d2", "--yes"}} {
-		time.Sleep(time.Second)
-		f.eventually(30*time.Second, "the order is taken", func() string { // a director of a slow guest may answer late
-			if r := f.tryCtl("d1", order...); r.code != 0 && !strings.Contains(r.err, " already") {
-				return r.String()
-			}
-			return ""
-		})
-	}
-	time.Sleep(time.Second)
-	if r := f.tryCtl("d1", "sync", "verify", "--timeout", "50s"); r.code != 0 { // a guest is slow
-		if t.Log(r.String()); tolerated == 0 || !strings.Contains(r.out, "d1 lacks") {
-			t.Fail()
+	l := &clientLoad{f: f, stop: func() { cancel(); wg.Wait() }}
+	for _, addr := range services {
+		c, err := l.open(addr)
+		if err != nil {
+			f.Fatal(err)
+		}
+		l.busy = append(l.busy, c)
+		wg.Go(func() { c.Keep(ctx, 100*time.Millisecond) })
+		for range 2 {
+			wg.Go(func() { l.openUntil(ctx, addr) })
 		}
 	}
-	f.end("d2", "clusterd", termSignal) // as when its host is maintained
-	time.Sleep(time.Second)
-	cancel()
+	return l
+}
+
+func (l *clientLoad) open(addr string) (*held.Conn, error) {
+	ctx, cancel := context.WithTimeout(l.f.ctx, 10*time.Second)
+	defer cancel()
+	conn, err := l.f.lab.Host("client").DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	c := held.New(conn)
+	if err := c.Ask(); err != nil {
+		return nil, fmt.Errorf("first request: %w", errors.Join(err, c.Close()))
+	}
+	return c, nil
+}
+
+func (l *clientLoad) openUntil(ctx context.Context, addr string) {
+	for ; ctx.Err() == nil; time.Sleep(100 * time.Millisecond) {
+		c, err := l.open(addr)
+		l.mu.Lock()
+		if err != nil {
+			l.failed = append(l.failed, err)
+		} else {
+			l.idle = append(l.idle, c)
+		}
+		l.mu.Unlock()
+	}
+}
+
+// take returns the connections that were opened since the last call.
+func (l *clientLoad) take() (conns []*held.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	conns, l.idle = l.idle, nil
+	return conns
+}
+
+// check sends a request on each connection and closes it. It fails the test if one is lost, or if a
+// client has failed to open one.
+func (l *clientLoad) check(move int, conns []*held.Conn) {
+	l.f.Helper()
+	errs := make([]error, len(conns))
+	var wg sync.WaitGroup
+	for i, c := range conns {
+		wg.Go(func() { errs[i] = errors.Join(c.Ask(), c.Close()) })
+	}
 	wg.Wait()
-	lost := 0
-	for _, c := range kept {
-		if err := c.Ask(); err != nil {
-			failed = append(failed, err)
-			if lost++; lost == 5 { // each takes its time
-				break
-			}
-		}
-	}
-	t.Logf("%d connections, %d lost", len(kept), lost)
-	if len(failed) > lost || lost > tolerated || len(kept) < 20 {
-		t.Errorf("%d or more of %d connections are lost: %v", lost, len(kept),
-			errors.Join(failed[:min(5, len(failed))]...))
+	l.checked += len(conns)
+	l.mu.Lock()
+	errs, l.failed = append(errs, l.failed...), nil
+	l.mu.Unlock()
+	if err := errors.Join(errs...); err != nil {
+		l.f.Errorf("move %d lost connections:\n%v\n%s", move, err, l.f.tryCtl("d1", "show", "sync").out)
 	}
 }
