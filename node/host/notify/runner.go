@@ -149,8 +149,8 @@ func enter(network *os.File) (back func() error, err error) {
 
 // Serve runs scripts for whoever may connect, until ctx ends. What they may be is up to the policy,
 // whoever asks: a clusterd that somebody has broken into gets no more from here than a pushed
-// configuration does. A script ends when the connection does. After renew is closed it returns as
-// soon as no script runs.
+// configuration does. A script gets SIGTERM when its connection closes. After renew is closed it
+// returns as soon as no script runs.
 func Serve(ctx context.Context, l *net.UnixListener, policy *Policy, renew <-chan struct{},
 	log *slog.Logger) error {
 	s := NewSpawner()
@@ -223,7 +223,7 @@ func (s *Spawner) serve(conn *net.UnixConn) {
 	case <-p.done:
 		_ = answers.Encode(reply{Code: p.code, Text: p.text})
 	case <-gone:
-		s.end(p)
+		p.abandon()
 	}
 }
 

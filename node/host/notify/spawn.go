@@ -1,7 +1,6 @@
 package notify
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -34,6 +33,7 @@ type Spawner struct {
 	Policy *Policy // of what is run
 	masks  bool    // it has a umask of its own
 	runner *runner // starts scripts instead; nil: nobody does
+	drain  drain
 
 	mu     sync.Mutex
 	ending map[*process]bool // have got SIGTERM
@@ -56,6 +56,7 @@ func NewSpawner() *Spawner {
 		}
 		close(started)
 		defer runtime.UnlockOSThread() // or the thread ends here, and with it every script
+		defer s.drain.close()
 		for {
 			select {
 			case f := <-s.tasks:
@@ -71,11 +72,17 @@ func NewSpawner() *Spawner {
 
 var errClosed = errors.New("stopping, nothing is started any more")
 
-func (s *Spawner) start(cmd *exec.Cmd, id identity) error {
+// start starts cmd on the thread of the Spawner. If no drain process can be started, the output is
+// nil and the script writes to /dev/null, as under keepalived.
+func (s *Spawner) start(cmd *exec.Cmd, id identity) (out *output, err error) {
 	errs := make(chan error, 1)
 	task := func() {
 		if s.masks {
 			unix.Umask(id.umask)
+		}
+		if out, _ = newOutput(&s.drain); out != nil {
+			cmd.Stdout, cmd.Stderr = out.write, out.write
+			defer out.write.Close()
 		}
 		back, err := enter(id.network)
 		if err == nil {
@@ -85,10 +92,14 @@ func (s *Spawner) start(cmd *exec.Cmd, id identity) error {
 	}
 	select {
 	case s.tasks <- task:
-		return <-errs
 	case <-s.done:
-		return errClosed
+		return nil, errClosed
 	}
+	if err := <-errs; err != nil {
+		out.finish()
+		return nil, err
+	}
+	return out, nil
 }
 
 // Close starts nothing any more, and ends at once what goes on after a SIGTERM: nobody will be
@@ -284,23 +295,19 @@ func readable(argv []string) []string {
 }
 
 func (s *Spawner) exec(argv []string, cred *syscall.Credential, id identity) (*process, error) {
-	p, last := &process{by: s, done: make(chan struct{})}, &lastLine{}
+	p := &process{by: s, done: make(chan struct{})}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir = "/"
 	cmd.Env = scriptEnv(cred)
-	cmd.Stdout, cmd.Stderr = last, last
-	cmd.WaitDelay = 200 * time.Millisecond // a background child of the script may hold its output open
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM, Credential: cred}
-	if err := s.start(cmd, id); err != nil {
+	out, err := s.start(cmd, id)
+	if err != nil {
 		return nil, err
 	}
 	p.pid = cmd.Process.Pid
 	go func() {
 		err := cmd.Wait()
-		if errors.Is(err, exec.ErrWaitDelay) {
-			err = nil
-		}
-		p.code, p.text = outcome(cmd.ProcessState, err, last.String())
+		p.code, p.text = outcome(cmd.ProcessState, err, out.finish())
 		close(p.done)
 	}()
 	return p, nil
@@ -331,6 +338,23 @@ func scriptEnv(cred *syscall.Credential) []string {
 
 func (p *process) signal(s syscall.Signal) { _ = syscall.Kill(-p.pid, s) }
 
+// abandon does what the parent-death signal does: it sends SIGTERM to the script itself and leaves
+// the programs that it started running.
+func (p *process) abandon() {
+	if !p.ended() {
+		_ = syscall.Kill(p.pid, syscall.SIGTERM)
+	}
+}
+
+func (p *process) ended() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
 // termGrace is how long a script may take to end after SIGTERM, before SIGKILL (keepalived's 2 s).
 const termGrace = 2 * time.Second
 
@@ -344,6 +368,9 @@ func (p *process) wait(limit time.Duration, stop <-chan struct{}) bool {
 		return true
 	case <-stop:
 	case <-t.C:
+	}
+	if p.ended() {
+		return true
 	}
 	p.by.end(p)
 	return false
@@ -359,58 +386,13 @@ func outcome(st *os.ProcessState, err error, last string) (code int, text string
 		code = st.ExitCode()
 		text = fmt.Sprintf("exit %d", code)
 	}
-	if err != nil && code == 0 { // not the script's fault: its output could not be read
+	if err != nil && code == 0 { // waiting for the script failed
 		text += ", " + err.Error()
 	}
 	if last != "" {
 		text += ": " + last
 	}
 	return code, text
-}
-
-// lastLine keeps the last non-empty line of an output, at most 200 bytes of it.
-type lastLine struct {
-	mu   sync.Mutex
-	line []byte // complete
-	part []byte // not ended yet
-}
-
-const lineLimit = 200
-
-func (l *lastLine) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n := len(b)
-	for len(b) > 0 {
-		piece, rest, ended := bytes.Cut(b, []byte("\n"))
-		if room := lineLimit - len(l.part); room > 0 {
-			l.part = append(l.part, piece[:min(room, len(piece))]...)
-		}
-		if ended {
-			if len(bytes.TrimSpace(l.part)) > 0 {
-				l.line = append(l.line[:0], l.part...)
-			}
-			l.part = l.part[:0]
-		}
-		b = rest
-	}
-	return n, nil
-}
-
-func (l *lastLine) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	b := l.line
-	if len(bytes.TrimSpace(l.part)) > 0 {
-		b = l.part
-	}
-	text := strings.Map(func(r rune) rune { // for logs and terminals: no control characters
-		if r < ' ' || r == 0x7f {
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(string(b), "?"))
-	return strings.TrimSpace(text)
 }
 
 // Interpreter returns the program that the first line of a script names, when it is not there.
