@@ -120,7 +120,9 @@ type Global struct {
 	ShutdownScript    *Command // once after everything else
 	StartupTimeout    Value[time.Duration]
 	ShutdownTimeout   Value[time.Duration]
-	LinkDelays        []LinkDelay // interface_up_down_delays
+	// NotifyScriptTimeout is how long a notify script may run; 0: no limit. keepalived has no such keyword.
+	NotifyScriptTimeout Value[time.Duration]
+	LinkDelays          []LinkDelay // interface_up_down_delays
 }
 
 // LinkDelay is a line of interface_up_down_delays: how long a change of a link must last before it

@@ -329,7 +329,8 @@ func TestTables(t *testing.T) {
 			own = append(own, r.block+" "+r.keyword)
 		}
 	}
-	if want := []string{"global_defs smtp_auth", "global_defs shared_checks", " cluster", "cluster flows",
+	if want := []string{"global_defs smtp_auth", "global_defs shared_checks",
+		"global_defs notify_script_timeout", " cluster", "cluster flows",
 		"cluster flows_wait", "cluster dead_interval", "cluster takeover", "cluster without_quorum",
 		"cluster peer", "cluster fence",
 		"cluster sign_adverts", "cluster mail", "cluster webhook",

@@ -187,6 +187,8 @@ var ownWords = map[string][2]string{
 	"backup":          {"flag", "off"},
 	"proxy_protocol":  {"one v1 v2", "none"},
 	"password":        {"secret", "none"},
+
+	"notify_script_timeout": {"secs/0 0 86400", "0 (no limit)"},
 }
 
 // rows calls f with the fields of every line but the first.

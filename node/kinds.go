@@ -83,6 +83,7 @@ const (
 	EventMemberRemoved EventKind = "member.removed" // a director was removed from the cluster
 	EventNotifyDone    EventKind = "notify.done"    // a notify script has ended
 	EventNotifyFailed  EventKind = "notify.failed"  // a notify script failed
+	EventNotifySlow    EventKind = "notify.slow"    // a notify script has been running for 10 seconds
 	// real servers keep their clients although their checks fail: panic_threshold
 	EventPanicBegun EventKind = "panic.begun"
 	EventPanicOver  EventKind = "panic.over" // no real server needs that any more

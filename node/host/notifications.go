@@ -44,6 +44,7 @@ func newOutlets(log *slog.Logger, policy *notify.Policy, trouble func(string, er
 func (o *outlets) configure(c *config.Config, cluster bool, pipes ...config.Fifo) {
 	g := c.Global
 	o.scripts.SetIdentity(notify.IdentityOf(g))
+	o.scripts.SetNotifyTimeout(g.NotifyScriptTimeout.V)
 	o.fifos.Configure(pipes)
 	if o.mails = !cluster || c.Cluster.Mail.V == config.MailEach; !o.mails {
 		g.NotificationEmail = nil
@@ -116,6 +117,11 @@ type mailResult struct{ err error }
 func (r *reporter) notified(v any) {
 	switch v := v.(type) {
 	case notify.Notified:
+		if r.trackSlow(v); v.Slow {
+			r.Report(node.Entry{Instance: v.Instance, Event: node.EventNotifySlow, To: v.State, Warn: true,
+				Detail: fmt.Sprintf("%s: still running after %v (process %d)", v.Script, v.Took, v.PID)})
+			return
+		}
 		entry := node.Entry{Instance: v.Instance, Event: node.EventNotifyDone, To: v.State,
 			Detail: fmt.Sprintf("%s: %s in %v", v.Script, v.Detail, v.Took)}
 		key := "notify " + v.Instance + " " + v.Script
@@ -134,6 +140,30 @@ func (r *reporter) notified(v any) {
 	case troubled:
 		r.Trouble(v.key, v.err)
 	}
+}
+
+// trackSlow keeps one remark in status for each instance that has slow notify scripts running.
+func (r *reporter) trackSlow(v notify.Notified) {
+	r.slow = slices.DeleteFunc(r.slow, func(o notify.Notified) bool { return o.PID == v.PID })
+	if v.Slow {
+		r.slow = append(r.slow, v)
+	}
+	own := slices.DeleteFunc(slices.Clone(r.slow),
+		func(o notify.Notified) bool { return o.Instance != v.Instance })
+	key := string(node.EventNotifySlow) + " " + v.Instance
+	if len(own) == 0 {
+		r.over(key)
+		return
+	}
+	oldest := own[0]
+	text := fmt.Sprintf("the notify script for %s has been running for more than %v: %s (process %d)",
+		oldest.State, oldest.Took, oldest.Script, oldest.PID)
+	if len(own) > 1 {
+		text += fmt.Sprintf(", and %d more", len(own)-1)
+	}
+	r.lasts(key, node.Condition{Kind: node.EventNotifySlow, Subject: v.Instance, Remark: true, Text: text,
+		Todo: fmt.Sprintf("if it hangs: kill -- -%d; notify_script_timeout in global_defs sets a limit",
+			oldest.PID)})
 }
 
 // mailed takes whether mail gets out. While it does not, all directors say the same in status, so

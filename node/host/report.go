@@ -11,6 +11,7 @@ import (
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/keepalived"
+	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"
 )
 
@@ -24,6 +25,8 @@ type reporter struct {
 	lasting map[string]node.Condition
 	// known are the machine's conditions as last looked at.
 	known []node.Condition
+	// slow are the notify scripts that were reported as slow and are still running, oldest first.
+	slow []notify.Notified
 }
 
 // Report stamps, logs and sends an entry.

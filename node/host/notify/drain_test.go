@@ -104,6 +104,8 @@ func TestDrainProcess(t *testing.T) {
 		hosttest.Eventually(t, 10*time.Second, func() bool { return syscall.Kill(pid, 0) != nil },
 			func() string { return "the drain process still runs" })
 	}
+	hosttest.Eventually(t, 10*time.Second, func() bool { return drainOf(s.Spawn) == 0 },
+		func() string { return "an earlier test has left its drain process on this thread" })
 	first := run()
 	for range 30 {
 		run()

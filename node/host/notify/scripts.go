@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"syscall"
@@ -15,34 +14,34 @@ import (
 	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/node"
-	"quorate/node/host/supervisor"
 )
 
-// Limits of notify scripts.
-const (
-	notifyLimit = 30 * time.Second // then the script is ended and the next one starts
-	notifyQueue = 100              // batches of one instance that wait; beyond, the oldest is dropped
-	stopLimit   = time.Second      // what is left for STOP scripts at the end
-)
+// stopLimit is how long notify scripts may run at shutdown, as under keepalived.
+const stopLimit = time.Second
 
 // Scripts runs track scripts and notify scripts. None of its methods waits for a script.
 type Scripts struct {
 	log   *slog.Logger
 	Spawn *Spawner
 	out   func(node.ScriptResult)
-	Told  func(Notified) // how each notify script ended; nil: it is logged
+	Told  func(Notified) // news of notify scripts; nil: failures are logged
 	// something about whose notify scripts have not ended has changed; nil: nobody writes that down
 	note chan struct{}
 
-	mu     sync.Mutex
-	id     identity
-	tracks map[string]*track
-	queues map[string]*queue
-	strays map[string]*strays // by program
-	closed bool
-	life   context.Context // ends then
-	quit   func()
-	wg     sync.WaitGroup
+	pacing    pacing
+	abandoned chan struct{}  // closed when Close stops waiting for notify scripts
+	starters  sync.WaitGroup // goroutines that start notify scripts
+
+	mu            sync.Mutex
+	id            identity
+	notifyTimeout time.Duration
+	tracks        map[string]*track
+	queues        map[string]*queue
+	strays        map[string]*strays // by program
+	closed        bool
+	life          context.Context // ends then
+	quit          func()
+	wg            sync.WaitGroup
 }
 
 // track is a running vrrp_script.
@@ -51,19 +50,13 @@ type track struct {
 	stop chan struct{}
 }
 
-// queue is the notify batches of one instance that wait, and the one that runs.
-type queue struct {
-	batches []node.Notify
-	running string        // state of the running batch; empty: none yet
-	stop    chan struct{} // closed to end the running batch
-}
-
 // NewScripts delivers results to out, which must not block for ever.
 func NewScripts(log *slog.Logger, out func(node.ScriptResult)) *Scripts {
 	life, quit := context.WithCancel(context.Background())
 	return &Scripts{log: log, Spawn: NewSpawner(), out: out, id: identity{umask: scriptUmask},
 		tracks: map[string]*track{}, queues: map[string]*queue{},
-		strays: map[string]*strays{}, life: life, quit: quit}
+		strays: map[string]*strays{}, life: life, quit: quit,
+		pacing: defaultPacing, abandoned: make(chan struct{})}
 }
 
 // SetIdentity changes whom scripts run as.
@@ -223,132 +216,6 @@ func notStarted(c config.Command, err error) error {
 	return probe.NotStarted{Why: why}
 }
 
-// Notify queues a batch behind the others of its instance.
-func (s *Scripts) Notify(n node.Notify) {
-	if len(n.Commands) == 0 {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		return
-	}
-	key := n.Subject()
-	q := s.queues[key]
-	if q != nil {
-		if len(q.batches) >= notifyQueue {
-			s.log.Warn("notify scripts cannot keep up, one is dropped", "instance", n.Name, "state",
-				q.batches[0].State)
-			q.batches = q.batches[1:]
-		}
-		q.batches = append(q.batches, n)
-		return
-	}
-	q = &queue{batches: []node.Notify{n}, stop: make(chan struct{})}
-	s.queues[key] = q
-	s.changed()
-	s.wg.Add(1)
-	go s.work(key, q)
-}
-
-// work runs a queue until it is empty.
-func (s *Scripts) work(key string, q *queue) {
-	defer s.wg.Done()
-	for {
-		s.mu.Lock()
-		if len(q.batches) == 0 {
-			delete(s.queues, key)
-			s.changed()
-			s.mu.Unlock()
-			return
-		}
-		n, id, stop := q.batches[0], s.id, q.stop
-		q.batches, q.running = q.batches[1:], n.State
-		s.mu.Unlock()
-		for _, c := range n.Commands {
-			s.notifyOnce(n, c, id, stop)
-		}
-	}
-}
-
-// changed asks for a note; the lock is held.
-func (s *Scripts) changed() {
-	if s.note != nil {
-		select {
-		case s.note <- struct{}{}:
-		default: // one is due already
-		}
-	}
-}
-
-// NoteIn writes into a file, until ctx ends, whose notify scripts have not ended: they end with
-// this process, and the next one runs them again. Errors are reported as trouble.
-func (s *Scripts) NoteIn(ctx context.Context, path string, trouble func(error)) {
-	s.mu.Lock()
-	s.note = make(chan struct{}, 1)
-	s.mu.Unlock()
-	go func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-s.note:
-			}
-			s.mu.Lock()
-			u := unfinished{Boot: supervisor.BootID(), Subjects: slices.Sorted(maps.Keys(s.queues))}
-			s.mu.Unlock()
-			trouble(supervisor.ReplaceJSON(path, u))
-		}
-	}()
-}
-
-// Notified is how a notify script ended.
-type Notified struct {
-	Instance, State, Script string
-	Detail                  string
-	Failed                  bool
-	Took                    time.Duration
-}
-
-// result passes on how a notify script ended, as long as somebody listens.
-func (s *Scripts) result(r Notified) {
-	s.mu.Lock()
-	closed := s.closed
-	s.mu.Unlock()
-	switch {
-	case s.Told != nil && !closed:
-		s.Told(r)
-	case r.Failed:
-		s.log.Warn("notify script failed", "instance", r.Instance, "state", r.State, "script", r.Script,
-			"detail", r.Detail, "ran", r.Took)
-	}
-}
-
-func (s *Scripts) notifyOnce(n node.Notify, c node.NotifyCommand, id identity, stop <-chan struct{}) {
-	select {
-	case <-stop:
-		return
-	default:
-	}
-	began := time.Now()
-	r := Notified{Instance: n.Name, State: n.State, Script: name(c.Command), Failed: true}
-	defer func() {
-		r.Took = time.Since(began).Round(time.Millisecond)
-		s.result(r)
-	}()
-	p, err := s.Spawn.run(c.Command, c.Extra, id)
-	if err != nil {
-		r.Detail = "cannot be started: " + err.Error()
-		return
-	}
-	if !p.wait(notifyLimit, stop) {
-		r.Detail = fmt.Sprintf("was ended before it was done, limit %v", notifyLimit)
-		return
-	}
-	code, detail := p.outcome()
-	r.Failed, r.Detail = code != 0, detail
-}
-
 func name(c config.Command) string {
 	if len(c.Argv) == 0 {
 		return ""
@@ -356,8 +223,9 @@ func name(c config.Command) string {
 	return c.Argv[0]
 }
 
-// Close ends the scripts of checks, drops the notify batches that wait, except those for STOP, and
-// gives what runs half a second, then STOP scripts a second. What is left is ended.
+// Close ends the scripts of checks, starts the notify scripts that are still waiting, and gives
+// notify scripts a second to finish. A script that needs longer gets SIGTERM. As under keepalived,
+// the programs that it started get no signal, and nothing is killed with SIGKILL.
 func (s *Scripts) Close() {
 	s.mu.Lock()
 	s.closed = true
@@ -366,43 +234,19 @@ func (s *Scripts) Close() {
 		close(t.stop)
 	}
 	s.tracks = map[string]*track{}
-	busy := false
-	for _, q := range s.queues {
-		busy = busy || q.running != "" && q.running != "STOP"
-		q.batches = slices.DeleteFunc(slices.Clone(q.batches),
-			func(n node.Notify) bool { return n.State != "STOP" })
-	}
 	s.mu.Unlock()
-	idle := make(chan struct{})
-	go func() { s.wg.Wait(); close(idle) }()
-	ended := func(limit time.Duration) bool {
-		t := time.NewTimer(limit)
-		defer t.Stop()
-		select {
-		case <-idle:
-			return true
-		case <-t.C:
-			return false
-		}
-	}
-	if busy && !ended(stopLimit/2) {
-		s.end(func(q *queue) bool { return q.running != "STOP" })
-	}
-	if !ended(stopLimit) {
-		s.end(func(*queue) bool { return true })
-		ended(stopLimit) // for SIGTERM to work
-	}
+	waitAtMost(&s.starters, stopLimit)
+	waitAtMost(&s.wg, stopLimit)
+	close(s.abandoned)
+	waitAtMost(&s.wg, stopLimit) // for checks that are slow to obey SIGTERM
 	s.Spawn.Close()
 }
 
-// end stops the running batch of the queues it is asked to.
-func (s *Scripts) end(which func(*queue) bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, q := range s.queues {
-		if which(q) {
-			close(q.stop)
-			q.stop = make(chan struct{}) // of the next batch
-		}
+func waitAtMost(wg *sync.WaitGroup, limit time.Duration) {
+	idle := make(chan struct{})
+	go func() { wg.Wait(); close(idle) }()
+	select {
+	case <-idle:
+	case <-time.After(limit):
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -271,6 +270,7 @@ func notifyTo(name, state, words string) node.Notify {
 
 func TestNotifyOrder(t *testing.T) {
 	s, _, log := newTestScripts(t)
+	s.pacing.order, s.pacing.headStart = time.Minute, time.Minute // these scripts count as quick
 	file := filepath.Join(t.TempDir(), "log")
 	script := filepath.Join(t.TempDir(), "notify")
 	hosttest.Must(t, os.WriteFile(script, []byte("#!/bin/sh\necho \"$0 $*\" | sed 's#.*/##' >>"+file+"\n"),
@@ -290,53 +290,6 @@ func TestNotifyOrder(t *testing.T) {
 	if !strings.Contains(log.String(), "notify script failed") || !strings.Contains(log.String(), "exit 5") {
 		t.Error(log)
 	}
-}
-
-// One instance's slow script delays only its own; a pile of batches does not grow for ever.
-func TestNotifyQueue(t *testing.T) {
-	s, _, log := newTestScripts(t)
-	file := filepath.Join(t.TempDir(), "log")
-	running := filepath.Join(t.TempDir(), "running")
-	s.Notify(notifyTo("VI_1", "MASTER", "echo yes >"+running+"; sleep 30"))
-	hosttest.Eventually(t, 10*time.Second, func() bool { return hosttest.ReadAll(running) != "" }, log.String)
-	for i := range notifyQueue + 10 {
-		s.Notify(notifyTo("VI_1", "BACKUP", fmt.Sprintf("echo %d >>%s", i, file)))
-	}
-	s.Notify(notifyTo("VI_2", "MASTER", "echo other >>"+file))
-	hosttest.Eventually(t, 10*time.Second, func() bool { return hosttest.ReadAll(file) == "other\n" },
-		func() string { return hosttest.ReadAll(file) })
-	if n := strings.Count(log.String(), "cannot keep up"); n != 10 {
-		t.Errorf("%d dropped, want 10", n)
-	}
-	began := time.Now()
-	s.Close()
-	if time.Since(began) > stopLimit || hosttest.ReadAll(file) != "other\n" {
-		t.Errorf("closed after %v, ran %q", time.Since(began), hosttest.ReadAll(file))
-	}
-}
-
-func TestNotifyStop(t *testing.T) {
-	s, _, log := newTestScripts(t)
-	file := filepath.Join(t.TempDir(), "log")
-	s.Notify(notifyTo("VI_1", "MASTER", "sleep 30; echo never >>"+file))
-	s.Notify(notifyTo("VI_1", "BACKUP", "echo dropped >>"+file))
-	s.Notify(notifyTo("VI_1", "STOP", "echo stopped >>"+file))
-	s.Notify(notifyTo("VI_3", "FAULT", "sleep 0.2; echo finished >>"+file)) // it runs, so it may end
-	hosttest.Eventually(t, 10*time.Second, func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.queues["INSTANCE VI_1"].running != "" && s.queues["INSTANCE VI_3"].running != ""
-	}, log.String)
-	s.Notify(notifyTo("VI_2", "STOP", "echo two >>"+file+"; sleep 30"))
-	began := time.Now()
-	s.Close()
-	ran := strings.Fields(hosttest.ReadAll(file))
-	if took := time.Since(began); took < stopLimit || took > 2*stopLimit ||
-		!slices.Equal(slices.Sorted(slices.Values(ran)), []string{"finished", "stopped", "two"}) {
-		t.Errorf("took %v, ran %v\n%s", took, ran, log)
-	}
-	s.Notify(notifyTo("VI_1", "MASTER", "echo late >>"+file)) // ignored, no panic
-	s.Track(node.RunScript{Script: "late", Command: sh("exit 0"), Timeout: time.Second})
 }
 
 // A check's script that ignores SIGTERM does not outlive the worker, and neither do its children.
