@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"os"
@@ -45,14 +44,14 @@ const (
 	hopeless
 )
 
-// look judges a worker by the state of its process, as proc(5) has it.
-func (p *pulse) look(now time.Time, state byte) prognosis {
+// look judges a worker by its signs of life, and by whether a signal has stopped its process.
+func (p *pulse) look(now time.Time, halted bool) prognosis {
 	late := now.Sub(p.last)
 	p.last = now
 	if late < lookEvery/2 {
 		return lives // made up for one that was missed
 	}
-	if p.stopped++; state != 'T' {
+	if p.stopped++; !halted {
 		p.stopped = 0
 	}
 	beats := p.beats.Load()
@@ -78,7 +77,7 @@ func (w *watchdog) lookAfter() {
 		if c.cmd == nil {
 			continue
 		}
-		switch pid := c.cmd.Process.Pid; c.pulse.look(time.Now(), processState(pid)) {
+		switch pid := c.cmd.Process.Pid; c.pulse.look(time.Now(), isStopped(pid)) {
 		case stopped:
 			w.Logger.Error("worker is stopped (SIGSTOP?), killing it: the next one takes its place", "worker",
 				c.Name, "pid", pid)
@@ -96,13 +95,12 @@ func (w *watchdog) lookAfter() {
 	}
 }
 
-// processState is the third field of /proc/PID/stat; 0: not known.
-func processState(pid int) byte {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if at := bytes.LastIndexByte(b, ')'); err == nil && at > 0 && at+2 < len(b) {
-		return b[at+2]
-	}
-	return 0
+// isStopped reports whether a signal has stopped a child process. WNOWAIT leaves the state to be
+// reported again.
+func isStopped(pid int) bool {
+	var info unix.Siginfo
+	err := unix.Waitid(unix.P_PID, pid, &info, unix.WSTOPPED|unix.WNOHANG|unix.WNOWAIT, nil)
+	return err == nil && info.Signo != 0
 }
 
 // envSign is the file descriptor of a file without a name, in which the watchdog notes with each

@@ -42,7 +42,7 @@ func TestPulse(t *testing.T) {
 			if now = now.Add(d); strings.HasSuffix(l, "+") {
 				p.beats.Add(1)
 			}
-			if got = p.look(now, l[0]); got != lives {
+			if got = p.look(now, l[0] == 'T'); got != lives {
 				at = k + 1
 				break
 			}
