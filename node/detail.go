@@ -8,6 +8,9 @@ import (
 	"quorate/vrrp"
 )
 
+// Timing is the takeover timing in an InstanceStatus.
+type Timing = config.Timing
+
 // Detail is an instance with everything that keepalived's dumps show of one.
 type Detail struct {
 	Config         *config.Instance

@@ -12,7 +12,6 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/config"
 	"quorate/node"
 )
 
@@ -118,7 +117,7 @@ type VIPLine struct {
 	// the order by which its owner has it
 	Moved *node.VIPOrder `json:"moved,omitempty"`
 	// the takeover timing of the next director in line, else of the owner
-	Timing config.Timing `json:"timing,omitzero"`
+	Timing node.Timing `json:"timing,omitzero"`
 
 	denies string // the member at the address Heard, which says that it is not the owner
 }
