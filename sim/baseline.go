@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -127,6 +128,13 @@ type observedFault struct {
 	at time.Duration
 	// adverts is when each master had sent its latest advert.
 	adverts []lastAdvert
+	// servers is which director had last answered each client's echo requests.
+	servers []lastServer
+}
+
+type lastServer struct {
+	vip      netip.Addr
+	director string
 }
 
 type lastAdvert struct {
@@ -143,6 +151,11 @@ func (w *World) noteFault(step scenario.Step) {
 	}
 	f := observedFault{Step: step, at: w.now}
 	for _, h := range w.hosts {
+		for _, l := range h.loads {
+			if l.port == 0 {
+				f.servers = append(f.servers, lastServer{l.vip, l.server})
+			}
+		}
 		for _, s := range h.adverts {
 			if s.active {
 				f.adverts = append(f.adverts, lastAdvert{h.Name, s.vrid, s.ipv6, s.last})

@@ -44,6 +44,9 @@ type load struct {
 	unserved time.Duration // the sum of overdue
 	moves    int           // changes of server
 	broken   []brokenConn
+	// fallbacks are the times for which the client, after being served by another director, was served
+	// by one whose daemon did not run.
+	fallbacks []Span
 }
 
 // startLoad begins sending now.
@@ -144,6 +147,7 @@ func (l *load) served(server string) {
 		l.gaps = append(l.gaps, Span{From: l.last, To: now, What: "no answer"})
 	}
 	l.unserved += l.overdue()
+	l.noteFallback(server)
 	if l.server != "" && server != l.server {
 		l.moves++
 	}
@@ -158,6 +162,17 @@ func (l *load) served(server string) {
 		l.note("%v is served by %s now, without a gap", l.vip, server)
 	}
 	l.server = server
+}
+
+func (l *load) noteFallback(server string) {
+	h, n := l.h.w.Host(server), len(l.fallbacks)
+	switch {
+	case h == nil || !h.director || h.works():
+	case l.server != "" && l.server != server:
+		l.fallbacks = append(l.fallbacks, Span{From: l.h.w.now, To: l.h.w.now, What: server})
+	case n > 0 && l.fallbacks[n-1].To == l.last:
+		l.fallbacks[n-1].To = l.h.w.now
+	}
 }
 
 // overdue is how late the next answer is. Jitter of less than half an interval does not count.

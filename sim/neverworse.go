@@ -16,7 +16,7 @@ const (
 	settleTime = heldPatience + 5*time.Second
 	// Differences that may be chance are examined in at least minVariants and at most maxVariants
 	// variants.
-	minVariants, maxVariants = 8, 128
+	minVariants, maxVariants = 8, 64
 )
 
 // comparison is a run and its baseline.
@@ -115,7 +115,7 @@ func (c comparison) diverged() bool {
 // of the scenario show both that plain VRRP sometimes does as badly as our run did, and that we are
 // not worse on average.
 func (b backend) beyondChance(r replay, c comparison, worse []cost) []cost {
-	var played int64
+	var played, lost int64 // variants, and those in which we were worse
 	excess, worst := costs{}, costs{}
 	left := worse
 	for r.variant = 1; r.variant <= maxVariants; r.variant++ {
@@ -124,8 +124,10 @@ func (b backend) beyondChance(r replay, c comparison, worse []cost) []cost {
 			continue // the moved fault is not possible, such as a kill during a host pause
 		}
 		v := compare(ours, plain)
-		v.unexplained()
 		played++
+		if still, _ := v.unexplained(); len(still) > 0 {
+			lost++
+		}
 		for _, k := range worse {
 			excess[k] += v.ourCosts[k] - v.baseCosts[k]
 			worst[k] = max(worst[k], v.baseCosts[k])
@@ -134,13 +136,9 @@ func (b backend) beyondChance(r replay, c comparison, worse []cost) []cost {
 			return played >= minVariants && c.ourCosts[k] <= worst[k]+k.tolerance() &&
 				excess[k] <= played*k.tolerance()
 		})
-		if len(left) == 0 {
+		if systematic := played >= minVariants && 4*lost > 3*played; systematic || len(left) == 0 {
 			break
 		}
 	}
 	return left
-}
-
-func (c comparison) unexplained() (worse []cost, reasons []string) {
-	return c.ourCosts.above(c.baseCosts), nil
 }

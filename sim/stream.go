@@ -4,14 +4,15 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"slices"
+	"time"
 
 	"quorate/node"
 	"quorate/sim/wire"
 )
 
 // frameStream marks what members publish to each other, which in package cluster/stream has a
-// connection of its own. Here it is one segment to the cluster's port, and what gets lost on the
-// wire is not sent again: who publishes repeats it.
+// connection of its own. Here it is one segment to the cluster's port, and a publisher repeats what
+// gets lost on the wire. Only questions about owners and their answers are retransmitted.
 const frameStream = 0xf0
 
 // publish sends state of the checker worker to all other members.
@@ -28,6 +29,31 @@ func (h *Host) publish(a node.Publish) {
 
 // write sends one member a message.
 func (h *Host) write(o *Host, topic string, data []byte) {
+	h.retransmit(o, topic, data, tcpFirstRTO)
+	h.writeOnce(o, topic, data)
+}
+
+// maxStreamRTO ends retransmissions: by then the connection has been given up.
+const maxStreamRTO = 2 * time.Second
+
+// retransmit sends a question or an answer again with TCP's backoff for as long as the path is
+// blocked. A message that was written during a port pause therefore arrives after it.
+func (h *Host) retransmit(o *Host, topic string, data []byte, rto time.Duration) {
+	n, p := h.nics[0], h.proc
+	if topic != topicWitness && topic != topicTestimony || rto > maxStreamRTO || !o.on ||
+		n.lan.Reaches(n.port, o.nics[0].port, wire.ClassRaft) {
+		return
+	}
+	peer := o.proc
+	h.kernelTimer(rto, func() {
+		if h.proc == p && o.proc == peer {
+			h.retransmit(o, topic, data, 2*rto)
+			h.writeOnce(o, topic, data)
+		}
+	})
+}
+
+func (h *Host) writeOnce(o *Host, topic string, data []byte) {
 	b := make([]byte, 4, 6+len(topic)+len(data))
 	b = append(append(append(b, frameStream, byte(len(topic))), topic...), data...)
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))

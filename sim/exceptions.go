@@ -1,0 +1,158 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/node"
+	"quorate/vrrp"
+)
+
+// exception is a way of being worse than plain VRRP that follows from the design. docs/split-brain.md
+// gives the reason for each.
+type exception struct {
+	name string
+	// allowance is how much of a cost the exception explains in this comparison.
+	allowance func(comparison, cost) int64
+}
+
+func exceptions() []exception {
+	return []exception{
+		{"connection opened just before a fast takeover", comparison.unsyncedConnections},
+		{"fenced host whose successor failed", comparison.fencedFallback},
+		{"unheard master stepped down", comparison.unheardMaster},
+		{"fault hit a master that plain VRRP had already left", comparison.otherMaster},
+	}
+}
+
+// unexplained subtracts what the exceptions explain from our costs. It returns the costs that are
+// still higher than the baseline's and the names of the exceptions that applied.
+func (c comparison) unexplained() (worse []cost, applied []string) {
+	for _, e := range exceptions() {
+		for _, k := range c.ourCosts.above(c.baseCosts) {
+			n := min(e.allowance(c, k), c.ourCosts[k]-c.baseCosts[k])
+			c.ourCosts[k] -= n
+			if n > 0 && !slices.Contains(applied, e.name) {
+				applied = append(applied, e.name)
+			}
+		}
+	}
+	return c.ourCosts.above(c.baseCosts), applied
+}
+
+// loadOf returns the load that a client's cost was measured on.
+func (w *World) loadOf(k cost) *load {
+	for _, l := range w.Host(k.host).loads {
+		if l.vip == k.vip && (l.held != nil) == (k.kind == costConnection) {
+			return l
+		}
+	}
+	return nil
+}
+
+// syncDelay is the longest time from a connection's handshake until the backups have it.
+const syncDelay = 130 * time.Millisecond
+
+// unsyncedConnections counts broken connections that were opened too late to be synchronized: between
+// syncDelay before a fault and the fast takeover that it caused.
+func (c comparison) unsyncedConnections(k cost) (n int64) {
+	if k.kind != costConnection {
+		return 0
+	}
+	for _, conn := range c.ours.loadOf(k).broken {
+		if conn.slot == k.slot && slices.ContainsFunc(c.ours.faults, func(f observedFault) bool {
+			at, ok := c.ours.fastTakeoverAfter(f.at)
+			return ok && conn.opened >= f.at-syncDelay && conn.opened <= at && conn.broke >= at
+		}) {
+			n++
+		}
+	}
+	return n
+}
+
+// fastTakeoverAfter returns when a backup took over from a master that went silent at the given time.
+func (w *World) fastTakeoverAfter(fault time.Duration) (time.Duration, bool) {
+	var noticed []string
+	for _, e := range w.journal {
+		switch {
+		case e.At < fault || e.At > fault+time.Second || e.Kind != EventReport:
+		case e.Entry.Event == node.EventVRRPSilent:
+			noticed = append(noticed, e.Host)
+		case e.Entry.To == vrrp.Master.String() && slices.Contains(noticed, e.Host):
+			return e.At, true
+		}
+	}
+	return 0, false
+}
+
+// fencedFallback is the time for which we gave no answer while plain VRRP's client had returned from
+// a successor to a host whose daemon was dead or hung. We fence such a host when the successor
+// announces itself.
+func (c comparison) fencedFallback(k cost) (n int64) {
+	if k.kind != costOutage {
+		return 0
+	}
+	for _, back := range c.plain.loadOf(k).fallbacks {
+		for _, gap := range c.ours.loadOf(k).outages() {
+			n += int64(max(min(back.To, gap.To)-max(back.From, gap.From), 0))
+		}
+	}
+	return n
+}
+
+// unheardMaster allows one move, and one BACKUP script, for each director that stepped down because
+// its adverts do not reach a second master. Plain VRRP keeps both masters. No outage is allowed.
+func (c comparison) unheardMaster(k cost) int64 {
+	var directors []string
+	for _, e := range c.ours.journal {
+		if e.Kind == EventReport && e.Entry.From == vrrp.Master.String() &&
+			e.Entry.Reason == vrrp.ReasonMute.String() && !slices.Contains(directors, e.Host) {
+			directors = append(directors, e.Host)
+		}
+	}
+	switch {
+	case k.kind == costMove:
+		return int64(len(directors))
+	case k.kind == costNotify && k.state == vrrp.Backup.String() && slices.Contains(directors, k.host):
+		return 1
+	}
+	return 0
+}
+
+// otherMaster allows what one failover and failback cost with plain VRRP, for each fault that hit the
+// director serving our clients while plain VRRP's were served by another.
+func (c comparison) otherMaster(k cost) (n int64) {
+	for i, f := range c.ours.faults {
+		words := strings.FieldsFunc(f.Text, func(r rune) bool { return r == ' ' || r == '>' })
+		for j, s := range f.servers {
+			if s.director == c.plain.faults[i].servers[j].director || !slices.Contains(words, s.director) ||
+				k.kind != costNotify && s.vip != k.vip {
+				continue
+			}
+			switch h := c.ours.Host(s.director); k.kind {
+			case costOutage:
+				n += int64(c.ours.slowestMasterDown(h))
+			case costMove:
+				n += 2
+			default:
+				n++
+			}
+			break
+		}
+	}
+	return n
+}
+
+// slowestMasterDown is the longest time that another director waits for master's adverts.
+func (w *World) slowestMasterDown(master *Host) (d time.Duration) {
+	for _, h := range w.hosts {
+		if h == master || h.conf == nil {
+			continue
+		}
+		for _, i := range h.conf.Instances {
+			d = max(d, MasterDown(i))
+		}
+	}
+	return d
+}
