@@ -77,7 +77,10 @@ func (c *cli) simSwarmCmd() *cobra.Command {
 		Long: `swarm plays what past searches have found, then random scenarios: a random cluster, random faults, pushes and forged adverts, then a
 liveness phase in which some directors may stay broken for ever and the others must find one owner. It works in several
 processes, plays every twentieth seed twice to see that equal seeds give equal runs, and stops at the first failure, which it
-prints as a scenario. Exit status 1: something was found, or a large search never saw what it must see sometimes.`,
+prints as a scenario. Exit status 1: something was found, or a large search never saw what it must see sometimes.
+
+With --differential each seed is a short scenario that is played twice, with the defaults and with plain VRRP. It fails if the
+defaults cost clients over 100 ms more, break a connection that plain VRRP keeps, or run an extra notify script.`,
 		Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.worker {

@@ -35,6 +35,11 @@ type bug struct {
 	seed             int // the first one that has shown it; 0: none is noted
 }
 
+// differential reports whether a bug is one for the comparison with plain VRRP to find.
+func differential(name string) bool { return strings.HasPrefix(name, "worse-") }
+
+func searchFlag(name string) string { return fmt.Sprintf("--differential=%v", differential(name)) }
+
 // read parses bugs.txt.
 func read(t *testing.T) (list []bug) {
 	t.Helper()
@@ -135,10 +140,13 @@ func TestEveryBugIsFound(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	swarm := func(t *testing.T, name string, first, seeds int) (out string, found bool, seed int) {
+	swarm := func(t *testing.T, name string, on bool, first, seeds int) (out string, found bool, seed int) {
 		cmd := exec.Command(bin, "sim", "swarm", "--corpus=false", "--sample=0", "--seed", fmt.Sprint(first),
-			"--seeds", fmt.Sprint(seeds), "-o", "json")
-		cmd.Env = append(os.Environ(), "QUORATE_PLANTED="+name)
+			"--seeds", fmt.Sprint(seeds), "-o", "json", searchFlag(name))
+		cmd.Env = os.Environ()
+		if on {
+			cmd.Env = append(cmd.Env, "QUORATE_PLANTED="+name)
+		}
 		b, err := cmd.CombinedOutput()
 		var r struct {
 			Seed   int    `json:"seed"`
@@ -164,17 +172,17 @@ func TestEveryBugIsFound(t *testing.T) {
 			var out string
 			found, seed := false, 0
 			if b.seed > 0 && b.seed <= within && !*rewrite {
-				out, found, seed = swarm(t, b.name, b.seed, 1)
+				out, found, seed = swarm(t, b.name, true, b.seed, 1)
 			}
 			if !found {
-				out, found, seed = swarm(t, b.name, 1, within)
+				out, found, seed = swarm(t, b.name, true, 1, within)
 				t.Log("a search: to save it, run this test with -rewrite")
 			}
 			if !found {
 				t.Fatalf("%d seeds did not show: %s", within, b.what)
 			}
 			t.Logf("found by seed %d: %s", seed, out)
-			if out, found, _ := swarm(t, "", seed, 1); found {
+			if out, found, _ := swarm(t, b.name, false, seed, 1); found {
 				t.Errorf("so it is without the bug: %s", out)
 			}
 			b.seed = seed
@@ -214,7 +222,7 @@ func keep(t *testing.T, bin, dir string, b bug, seed int) {
 	out := t.TempDir()
 	cmd := exec.Command(bin, "sim", "swarm", "--corpus=false", "--sample=0", "--seeds", "1", "--seed",
 		fmt.Sprint(seed),
-		"--out", out)
+		"--out", out, searchFlag(b.name))
 	cmd.Env = append(os.Environ(), "QUORATE_PLANTED="+b.name)
 	said, _ := cmd.CombinedOutput() // it fails, that is the point
 	text, err := os.ReadFile(filepath.Join(out, fmt.Sprintf("seed-%d.txt", seed)))
@@ -224,7 +232,11 @@ func keep(t *testing.T, bin, dir string, b bug, seed int) {
 	_, body, _ := strings.Cut(string(text), "\nworld ")
 	if !holds("world " + body) {
 		// cut down too far: it fails for another reason as well
-		_, body, _ = strings.Cut(swarm.Random(uint64(seed)), "\nworld ")
+		draw := swarm.Random
+		if differential(b.name) {
+			draw = swarm.Differential
+		}
+		_, body, _ = strings.Cut(draw(uint64(seed)), "\nworld ")
 	}
 	head := fmt.Sprintf("# Shows the planted bug %s: %s.\n# Seed %d, cut down.\n", b.name, b.what, seed)
 	if err := os.WriteFile(filepath.Join(dir, b.name+".txt"), []byte(head+"world "+body), 0o644); err != nil {
