@@ -132,6 +132,11 @@ type observedFault struct {
 	servers []lastServer
 }
 
+// master reports whether a director was sending adverts when the fault happened.
+func (f observedFault) master(director string) bool {
+	return slices.ContainsFunc(f.adverts, func(a lastAdvert) bool { return a.host == director })
+}
+
 type lastServer struct {
 	vip      netip.Addr
 	director string

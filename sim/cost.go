@@ -18,7 +18,8 @@ const (
 	// costMove counts changes of the director that answers a client for a VIP without virtual servers.
 	// Each breaks the client's connections to a program on the director.
 	costMove
-	// costConnection counts how often one of a client's held connections broke.
+	// costConnection is 1 if one of a client's held connections broke. The connection that replaces it
+	// has no counterpart in the other run.
 	costConnection
 	// costNotify counts the runs of one notify script on one director.
 	costNotify
@@ -57,8 +58,8 @@ func (c cost) describe(ours, plain int64) string {
 		return fmt.Sprintf("connection: %v moved %d times for %s, with plain VRRP %d times", c.vip, ours,
 			c.host, plain)
 	case costConnection:
-		return fmt.Sprintf("connection: connection %d of %s to %v broke %d times, with plain VRRP %d times",
-			c.slot+1, c.host, c.vip, ours, plain)
+		return fmt.Sprintf("connection: connection %d of %s to %v broke, plain VRRP keeps it", c.slot+1,
+			c.host, c.vip)
 	default:
 		return fmt.Sprintf("notify: %s ran the %s script of %s %d times, with plain VRRP %d times", c.host,
 			c.state, c.name, ours, plain)
@@ -83,7 +84,7 @@ func (w *World) costs() costs {
 		for _, l := range h.loads {
 			key := cost{host: h.Name, vip: l.vip}
 			for _, b := range l.broken {
-				c[cost{kind: costConnection, host: h.Name, vip: l.vip, slot: b.slot}]++
+				c[cost{kind: costConnection, host: h.Name, vip: l.vip, slot: b.slot}] = 1
 			}
 			if l.held != nil {
 				continue // their pauses are TCP's backoff; another load measures the outage

@@ -101,7 +101,7 @@ func (c comparison) fencedFallback(k cost) (n int64) {
 	return n
 }
 
-// unheardMaster allows one move, and one BACKUP script, for each director that stepped down because
+// unheardMaster allows one failover and one failback for each director that stepped down because
 // its adverts do not reach a second master. Plain VRRP keeps both masters. No outage is allowed.
 func (c comparison) unheardMaster(k cost) int64 {
 	var directors []string
@@ -112,22 +112,23 @@ func (c comparison) unheardMaster(k cost) int64 {
 		}
 	}
 	switch {
-	case k.kind == costMove:
-		return int64(len(directors))
-	case k.kind == costNotify && k.state == vrrp.Backup.String() && slices.Contains(directors, k.host):
+	case k.kind == costMove, k.kind == costConnection:
+		return 2 * int64(len(directors))
+	case k.kind == costNotify && slices.Contains(directors, k.host):
 		return 1
 	}
 	return 0
 }
 
 // otherMaster allows what one failover and failback cost with plain VRRP, for each fault that hit the
-// director serving our clients while plain VRRP's were served by another.
+// director serving our clients while with plain VRRP it no longer served them or was no longer master.
 func (c comparison) otherMaster(k cost) (n int64) {
 	for i, f := range c.ours.faults {
 		words := strings.FieldsFunc(f.Text, func(r rune) bool { return r == ' ' || r == '>' })
 		for j, s := range f.servers {
-			if s.director == c.plain.faults[i].servers[j].director || !slices.Contains(words, s.director) ||
-				k.kind != costNotify && s.vip != k.vip {
+			plain := c.plain.faults[i]
+			left := plain.servers[j].director != s.director || f.master(s.director) && !plain.master(s.director)
+			if !left || !slices.Contains(words, s.director) || k.kind != costNotify && s.vip != k.vip {
 				continue
 			}
 			switch h := c.ours.Host(s.director); k.kind {

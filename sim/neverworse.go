@@ -51,7 +51,7 @@ func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 		return "", errors.New("no fair comparison: at the first fault, plain VRRP has other masters or " +
 			"advert phases; run longer before it")
 	}
-	if len(c.ourCosts.above(c.baseCosts)) == 0 {
+	if len(c.ourCosts.above(c.baseCosts)) == 0 && !c.stillDown() {
 		return b.notWorse(c, nil), nil
 	}
 	r.settle = settleTime
@@ -87,6 +87,17 @@ func (b backend) notWorse(c comparison, reasons []string) string {
 	}
 	b.compared = append(b.compared, result)
 	return "ok: " + result + "\n"
+}
+
+// stillDown reports whether one of our clients is in an outage that the baseline's is not in. Its
+// length is not known yet.
+func (c comparison) stillDown() bool {
+	for k := range c.ourCosts {
+		if k.kind == costOutage && c.ours.loadOf(k).overdue() > c.plain.loadOf(k).overdue()+outageTolerance {
+			return true
+		}
+	}
+	return false
 }
 
 // samePhase reports whether both worlds had the same masters with the same advert phases at a fault.
