@@ -55,7 +55,8 @@ func (w *World) loadOf(k cost) *load {
 const syncDelay = 130 * time.Millisecond
 
 // unsyncedConnections counts broken connections that were opened too late to be synchronized: between
-// syncDelay before a fault and the fast takeover that it caused.
+// syncDelay before a fault and the fast takeover that it caused. Connections are synchronized by the
+// daemon, so if the master's daemon was not running at the fault, its stall or end counts instead.
 func (c comparison) unsyncedConnections(k cost) (n int64) {
 	if k.kind != costConnection {
 		return 0
@@ -63,12 +64,25 @@ func (c comparison) unsyncedConnections(k cost) (n int64) {
 	for _, conn := range c.ours.loadOf(k).broken {
 		if conn.slot == k.slot && slices.ContainsFunc(c.ours.faults, func(f observedFault) bool {
 			at, ok := c.ours.fastTakeoverAfter(f.at)
-			return ok && conn.opened >= f.at-syncDelay && conn.opened <= at && conn.broke >= at
+			return ok && conn.opened >= c.ours.syncEnded(f)-syncDelay && conn.opened <= at && conn.broke >= at
 		}) {
 			n++
 		}
 	}
 	return n
+}
+
+// syncEnded returns when the director that served the clients at a fault stopped synchronizing.
+func (w *World) syncEnded(f observedFault) time.Duration {
+	for _, l := range slices.Backward(w.life) {
+		if l.at < f.at && len(f.servers) > 0 && l.host == f.servers[0].director {
+			if l.what == "paused" || l.what == "killed" {
+				return l.at
+			}
+			break
+		}
+	}
+	return f.at
 }
 
 // fastTakeoverAfter returns when a backup took over from a master that went silent at the given time.

@@ -18,7 +18,7 @@ type held struct {
 	seq     uint32 // of the last question
 	waiting bool   // for its answer
 	asked   time.Duration
-	since   time.Duration // when it was established
+	since   time.Duration // when its SYN was sent
 }
 
 // brokenConn is a held connection that ended after it was established.
@@ -48,7 +48,7 @@ func (c *held) ask() {
 }
 
 func (c *held) open() {
-	*c = held{l: c.l}
+	*c = held{l: c.l, since: c.l.h.w.now}
 	c.l.h.dial(netip.AddrPortFrom(c.l.vip, c.l.port), netip.Addr{}, Patience,
 		dial{held: c, done: func(a answer) {
 			connected := c.d != nil && c.d.connected
@@ -60,10 +60,7 @@ func (c *held) open() {
 		}})
 }
 
-func (c *held) opened() {
-	c.l.opened++
-	c.since = c.l.h.w.now
-}
+func (c *held) opened() { c.l.opened++ }
 
 // say sends the question, and again after a time that doubles.
 func (c *held) say(again time.Duration) {
