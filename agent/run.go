@@ -29,6 +29,7 @@ func raftDir(state string) string { return filepath.Join(state, "raft") }
 // the state directory is of no use. A store that cannot be opened is no reason to fail, nor is an
 // address that the host does not have, or a port that somebody else has: all are tried again.
 func Run(ctx context.Context, cfg Config) error {
+	damage := mendStateDir(cfg.StateDir)
 	s, err := newServer(cfg)
 	if err != nil {
 		return err
@@ -69,6 +70,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := s.journal.Open(cfg.StateDir); err != nil {
 		s.log.Warn("the journal of the process before this one is not whole", "error", err)
 	}
+	s.reportDamage(damage)
 	if e, ok := supervisor.PredecessorDied("cluster"); ok {
 		e.Time, e.Node = s.now(), id.Name
 		s.journal.Add(e)

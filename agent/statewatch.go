@@ -15,6 +15,8 @@ import (
 	"quorate/agent/identity"
 	"quorate/internal/pulse"
 	"quorate/node"
+	"quorate/node/host/generations"
+	"quorate/node/host/statedir"
 )
 
 // How often the state directory is looked at, and how long that may take.
@@ -23,6 +25,24 @@ const (
 	diskPatience = 5 * time.Second
 	diskProbe    = 4 << 10 // bytes
 )
+
+// mendStateDir restores damaged files from their spare copies, and returns a sentence for each.
+func mendStateDir(dir string) []string {
+	reports := (&generations.Dir{Path: generationsDir(dir)}).Mend()
+	if report := statedir.NodeFile(dir).Mend(identity.ReplaceFile); report != "" {
+		reports = append(reports, report)
+	}
+	return reports
+}
+
+// reportDamage writes what mendStateDir found to the log and the journal.
+func (s *Server) reportDamage(reports []string) {
+	for _, text := range reports {
+		s.log.Warn(text)
+		s.journal.Add(node.Entry{Time: s.now(), Node: s.id.Load().Name, Event: node.EventStoreDisk,
+			Detail: text, Warn: true})
+	}
+}
 
 // journalIs says whether the journal can be saved. A disk may refuse that before watchDisk's next
 // look.
@@ -80,6 +100,13 @@ func (s *Server) lookAtDisk() node.Condition {
 	dir := s.cfg.StateDir
 	lost := "do not restart clusterd before this: clusterctl get --show-secrets > keepalived.conf; then " +
 		identity.Anew(s.id.Load(), dir, len(s.members()))
+	if _, err := statedir.Member(dir); err == nil {
+		f := statedir.NodeFile(dir)
+		if b, err := statedir.ReadFile(dir, f.Name); err != nil || f.Check(b) != nil {
+			return node.Condition{Text: filepath.Join(dir, f.Name) + " is missing or damaged",
+				Todo: "systemctl restart clusterd restores it from its spare copy"}
+		}
+	}
 	for _, path := range []string{filepath.Join(dir, "node.json"), raftDir(dir)} {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return node.Condition{Text: path + " was deleted", Todo: lost}

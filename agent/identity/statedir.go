@@ -17,6 +17,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/node/host/statedir"
 )
 
 // Keys of the replicated store that this package owns. The keys of generations are the cluster
@@ -218,7 +219,7 @@ func (id *Identity) Write(dir string, makeStore func(dir string) error) (err err
 	}
 	// Without node.json whatever lies here is of an attempt that failed half-way, or of a member
 	// that was removed.
-	for _, name := range []string{nodeName, RemovalName, "generations", "raft"} {
+	for _, name := range []string{nodeName + statedir.SpareSuffix, nodeName, RemovalName, "generations", "raft"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
 		}
@@ -252,7 +253,12 @@ func (id *Identity) Save() error {
 	if err != nil {
 		return err
 	}
-	return ReplaceFile(filepath.Join(id.Dir, nodeName), b)
+	path := filepath.Join(id.Dir, nodeName)
+	if err := ReplaceFile(path, b); err != nil {
+		return err
+	}
+	statedir.WriteSpare(path, b, ReplaceFile)
+	return nil
 }
 
 // removeParts takes back what an interrupted write has moved into place.

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -19,14 +18,16 @@ import (
 // isMember says whether clusterctl init or join was run for this state directory.
 func (s *settings) isMember() bool {
 	_, err := os.Stat(filepath.Join(s.stateDir, "node.json")) // written last
+	if err != nil {
+		_, err = statedir.Member(s.stateDir) // from the spare copy
+	}
 	return err == nil
 }
 
 // isWitness says whether this host only votes: it runs nothing that is pushed.
 func (s *settings) isWitness() bool {
-	var node struct{ Witness bool }
-	b, err := statedir.ReadFile(s.stateDir, "node.json")
-	return s.file == "" && err == nil && json.Unmarshal(b, &node) == nil && node.Witness
+	self, err := statedir.Member(s.stateDir)
+	return s.file == "" && err == nil && self.Witness
 }
 
 // awaitMembership waits until clusterctl init or join has made this host a member. It returns false

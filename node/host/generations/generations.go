@@ -2,7 +2,6 @@ package generations
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -23,6 +22,9 @@ import (
 
 // keep is how many generations stay on this director's disk. The store keeps more.
 const keep = 20
+
+// activeName is the file with the number of the generation to run.
+const activeName = "active"
 
 // Errors of Generations. Test with errors.Is.
 var (
@@ -63,14 +65,7 @@ type Dir struct {
 }
 
 // readFile reads a file as root may: the cluster worker has written it, which may be an intruder's.
-func (s *Dir) readFile(name string) ([]byte, error) {
-	state := cmp.Or(s.state, filepath.Dir(s.Path))
-	below, err := filepath.Rel(state, s.Path)
-	if err != nil {
-		return nil, err
-	}
-	return statedir.ReadFile(state, filepath.Join(below, name))
-}
+func (s *Dir) readFile(name string) ([]byte, error) { return s.file(name).Read() }
 
 // Save writes a generation and returns once it is on the disk.
 func (s *Dir) Save(g cluster.Generation) error {
@@ -172,22 +167,27 @@ func (s *Dir) SetActive(n int64) error {
 	if err != nil {
 		return fmt.Errorf("activate: %w", err)
 	}
-	if err := s.write(filepath.Join(s.Path, "active"), fmt.Appendf(nil, "%d\n", n)); err != nil {
+	if err := s.writeBoth(filepath.Join(s.Path, activeName), fmt.Appendf(nil, "%d\n", n)); err != nil {
 		return fmt.Errorf("activate generation %d: %w", n, err)
 	}
+	s.dropSparesExcept(path)
+	statedir.WriteSpare(path, b, s.write)
 	return nil
 }
 
 // ActiveNumber is the number in the file active, ErrNone when there is no such file.
 func (s *Dir) ActiveNumber() (int64, error) {
-	path := filepath.Join(s.Path, "active")
-	b, err := s.readFile("active")
+	b, err := s.readFile(activeName)
 	if errors.Is(err, os.ErrNotExist) {
 		return 0, ErrNone
 	}
 	if err != nil {
 		return 0, err
 	}
+	return parseActive(filepath.Join(s.Path, activeName), b)
+}
+
+func parseActive(path string, b []byte) (int64, error) {
 	text, whole := bytes.CutSuffix(b, []byte("\n")) // without it the number may be cut short
 	n, err := strconv.ParseInt(string(text), 10, 64)
 	if err != nil || n < 1 || !whole {

@@ -110,6 +110,12 @@ func TestGenerationsTorn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	put(path, nil)
+	if g, err := s.Active(); err != nil || g.Number != 3 {
+		t.Fatalf("with an intact spare copy: generation %d, %v", g.Number, err)
+	}
+	put(path+".spare", nil) // from here on both copies are damaged
+	put(filepath.Join(s.Path, "active.spare"), nil)
 	for cut := range whole {
 		put(path, whole[:cut])
 		if _, err := s.Load(3); !errors.Is(err, ErrDamaged) {

@@ -73,7 +73,7 @@ func saveList[T any](s *Dir, name string, list []T) (changed bool, err error) {
 	if err == nil && bytes.Equal(old, append(b, '\n')) || errors.Is(err, os.ErrNotExist) && len(list) == 0 {
 		return false, nil
 	}
-	return true, s.write(path, append(b, '\n'))
+	return true, s.writeBoth(path, append(b, '\n'))
 }
 
 func loadList[T any](s *Dir, name string) (list []T, err error) {

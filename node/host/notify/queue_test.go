@@ -34,11 +34,14 @@ func TestSlowNotifyScriptBlocksNothing(t *testing.T) {
 	defer s.Close()
 	dir := t.TempDir()
 	file, release := filepath.Join(dir, "log"), filepath.Join(dir, "release")
-	s.NoteIn(t.Context(), UnfinishedPath(dir), func(error) {})
+	notes, err := os.MkdirTemp("", "notes") // not t.TempDir: the last note may be written during cleanup
+	hosttest.Must(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(notes) })
+	s.NoteIn(t.Context(), UnfinishedPath(notes), func(error) {})
 	unfinished := func(want ...string) {
 		t.Helper()
-		hosttest.Eventually(t, 10*time.Second, func() bool { return slices.Equal(RecoverUnfinished(dir), want) },
-			func() string { return fmt.Sprintf("unfinished: %q, want %q", RecoverUnfinished(dir), want) })
+		hosttest.Eventually(t, 10*time.Second, func() bool { return slices.Equal(RecoverUnfinished(notes), want) },
+			func() string { return fmt.Sprintf("unfinished: %q, want %q", RecoverUnfinished(notes), want) })
 	}
 	master := notifyTo("VI_1", "MASTER", until(release)+"; echo promoted >>"+file)
 	master.Commands = append(master.Commands, node.NotifyCommand{Command: sh("echo generic >>" + file)})

@@ -2,6 +2,7 @@ package statedir
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -16,23 +17,39 @@ func JoinAnew(dir string) string {
 		shellescape.Quote(dir) + " " + shellescape.Quote(dir+".old") + "; clusterctl join --name NAME --address IP; systemctl start clusterd"
 }
 
+// identity is the part of node.json that the VRRP and checker workers need.
+type identity struct {
+	ID            uint64 `json:"id,string"`
+	Name, Address string
+	Witness       bool
+}
+
+func parseIdentity(b []byte) (id identity, err error) {
+	if err = json.Unmarshal(b, &id); err == nil && id.Name == "" {
+		err = errors.New("it names no node")
+	}
+	return id, err
+}
+
+// NodeFile is node.json, which says who this director is.
+func NodeFile(dir string) Spared {
+	return Spared{Dir: dir, Name: "node.json", Check: func(b []byte) error {
+		_, err := parseIdentity(b)
+		return err
+	}}
+}
+
 // Member reads from a state directory who this director is. It needs no key: the VRRP and
 // checker workers run even if the cluster worker cannot.
 func Member(dir string) (cluster.Member, error) {
-	path := filepath.Join(dir, "node.json")
-	b, err := ReadFile(dir, "node.json")
+	b, err := NodeFile(dir).Read()
 	if err != nil {
 		return cluster.Member{}, fmt.Errorf("who is this director? %w", err)
 	}
-	var id struct { // a part of api.Identity
-		ID            uint64 `json:"id,string"`
-		Name, Address string
+	id, err := parseIdentity(b)
+	if err != nil {
+		return cluster.Member{}, fmt.Errorf("%s is damaged (%w): %s", filepath.Join(dir, "node.json"), err,
+			JoinAnew(dir))
 	}
-	if err := json.Unmarshal(b, &id); err != nil {
-		return cluster.Member{}, fmt.Errorf("%s is damaged (%w): %s", path, err, JoinAnew(dir))
-	}
-	if id.Name == "" {
-		return cluster.Member{}, fmt.Errorf("%s is damaged (it names no node): %s", path, JoinAnew(dir))
-	}
-	return cluster.Member{ID: id.ID, Name: id.Name, Address: id.Address}, nil
+	return cluster.Member{ID: id.ID, Name: id.Name, Address: id.Address, Witness: id.Witness}, nil
 }
