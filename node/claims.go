@@ -51,10 +51,27 @@ func (e *Elector) claimed(ev Claimed) {
 func (e *Elector) complainOf(i *instance, ev Claimed) {
 	if more, ok := e.census.limit.allows(e.now, subject{kind: "claim", where: ev.Interface + " " +
 		ev.Addr.String(), mac: ev.MAC}); ok {
+		if name := e.directorWith(ev.MAC); name != "" {
+			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
+				"director %s (%s) also claims %s on %s, by %s: announced again%s; clusterctl why %s shows the cause",
+				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, more, i.cfg.Name)})
+			return
+		}
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
 			"%s on %s says by %s that %s is its own, which is ours: announced again%s; find the host by its Ethernet address and take %s from it",
 			MAC(ev.MAC), ev.Interface, ev.What, ev.Addr, more, ev.Addr)})
 	}
+}
+
+// directorWith returns the name of the member whose adverts came from an Ethernet address, or "".
+func (e *Elector) directorWith(mac [6]byte) string {
+	for _, n := range e.neighbours {
+		if slices.ContainsFunc(e.census.rows,
+			func(r *censusRow) bool { return r.known && r.MAC == mac && n.sends(r.src) }) {
+			return n.Name
+		}
+	}
+	return ""
 }
 
 func (i *instance) usurped(who, peer string, mac [6]byte, a netip.Addr, iface string) Condition {

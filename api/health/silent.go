@@ -65,7 +65,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				strings.Join(relieved, ", ")),
 			fmt.Sprintf("on %s: %s; if nothing is dropped: its cable and switch port", name, node.LetIn)
 	case len(owned) > 0:
-		text += fmt.Sprintf("; it is up (its adverts are heard) and owns %s", strings.Join(owned, ", "))
+		text += fmt.Sprintf("; unless it has just failed, it is up (it sent the last adverts) and owns %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
 			return text, fmt.Sprintf("on %s: journalctl -u clusterd; nothing listens at %s, or a firewall rejects it", name, addr)
 		}

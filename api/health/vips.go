@@ -88,6 +88,23 @@ func (l *VIPLine) addedLater(cs []claim) {
 	}
 }
 
+// noteFlap makes a brief takeover by another director the last move. The owner stayed MASTER
+// throughout, so only the state of the director that gave way shows it.
+func (l *VIPLine) noteFlap(cs []claim) {
+	at := slices.IndexFunc(cs, func(c claim) bool { return c.node == l.Owner })
+	if at < 0 {
+		return
+	}
+	owner := cs[at]
+	for _, c := range cs {
+		gaveWay := c.in.Since.Add(owner.by.Ahead - c.by.Ahead) // by the owner's clock
+		if c.live && c.in.State == "BACKUP" && c.in.Reason == "higher-priority" &&
+			gaveWay.Sub(owner.in.Since) > api.MoveSpan && gaveWay.After(l.Since) {
+			l.Since, l.Reason, l.Detail = gaveWay, "flap", c.node+" took over and gave it back"
+		}
+	}
+}
+
 // vipLine finds the owner of an instance and who would be next.
 func vipLine(name string, cs []claim, reports []Report) VIPLine {
 	l := VIPLine{Instance: name, VRID: cs[0].in.VRID, Owners: []string{}, Next: []Candidate{}}
@@ -125,6 +142,7 @@ func vipLine(name string, cs []claim, reports []Report) VIPLine {
 	if len(l.Owners) != 1 {
 		l.Owner, l.Since, l.Reason, l.Detail = "", time.Time{}, "", ""
 	}
+	l.noteFlap(cs)
 	for _, c := range cs {
 		if c.live && c.node != l.Owner && l.Reason != "order" && c.in.Reason == "order" &&
 			c.in.Since.Sub(l.Since).Abs() <= api.MoveSpan {
@@ -328,7 +346,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			return // it does not answer, which was said with what it owns
 		}
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, whose adverts are heard but which does not say so itself",
+			fmt.Sprintf("%s: owned by %s, which sent the last adverts but does not say so itself",
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,

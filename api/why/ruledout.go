@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"quorate/api"
 	"quorate/node"
 )
+
+const stall = "a stall"
 
 // suspects are what an operator thinks of when an address has moved, and what the journals have of
 // each if it was so.
@@ -22,7 +25,7 @@ var suspects = []struct {
 		return !e.First && (e.Event == node.EventLinkDown || e.Event == node.EventLinkDelayed ||
 			e.Reason == "interface-down")
 	}},
-	{"a stall", func(e node.Entry) bool {
+	{stall, func(e node.Entry) bool {
 		return e.Reason == "stall" || e.Event == node.EventWorkerDied || e.Event == node.EventVRRPLapse ||
 			strings.Contains(e.Detail, "stood still")
 	}},
@@ -63,6 +66,9 @@ func (s *Story) exclude(ev *api.Events) {
 		return
 	}
 	for _, x := range suspects {
+		if x.name == stall && s.mayHaveStalled(ev, owners, began) {
+			continue
+		}
 		if !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {
 			return slices.Contains(owners, e.Node) && !e.Time.Before(began) &&
 				!e.Time.After(t.Time.Add(time.Second)) &&
@@ -71,4 +77,21 @@ func (s *Story) exclude(ev *api.Events) {
 			s.RuledOut = append(s.RuledOut, x.name)
 		}
 	}
+}
+
+// mayHaveStalled reports whether a director took over from a silent owner whose journal does not
+// show it running at that time. A stalled worker reports its stall only when it wakes, if ever.
+func (s *Story) mayHaveStalled(ev *api.Events, owners []string, began time.Time) bool {
+	return slices.ContainsFunc(ev.Entries, func(took node.Entry) bool {
+		if took.To != "MASTER" || took.Reason != "master-down" || !slices.Contains(owners, took.Node) ||
+			took.Time.Before(began) || took.Time.After(s.Transition.Time) {
+			return false
+		}
+		heard := heardOwner(took)
+		former := cmp.Or(ev.Addresses[heard], s.From, heard)
+		return former != "" && !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {
+			return e.Node == former && e.Node != took.Node && e.Instance == took.Instance && e.To != "" &&
+				e.Time.Before(took.Time) && took.Time.Sub(e.Time) <= api.MoveSpan && e.From == "MASTER"
+		})
+	})
 }
