@@ -116,7 +116,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 	case left == nil && old == t.Node && p.livedOn(old, t):
 		s.Because = fmt.Sprintf("%s: clusterd took over from another VRRP daemon on that host, a keepalived for instance", t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && p.livedOn(old, t):
-		s.Because = fmt.Sprintf("%s went on, and %s did not hear its adverts: the network between them was cut, or a packet filter drops VRRP", old, t.Node)
+		s.Because = fmt.Sprintf("%s went on, and %s did not hear its adverts: the network between them was cut, a packet filter drops VRRP, or the former owner stalled", old, t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && strings.Contains(ev.Silent[old], "refused"):
 		s.Because = fmt.Sprintf("%s sent no adverts any more and did not say why, and clusterd does not run there: it was killed, or the host was restarted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
