@@ -44,6 +44,7 @@ type Config struct {
 
 	services programs          // what services run and look for: LintTree does not keep them
 	timings  map[string]Timing // by instance name; nil outside a cluster
+	servers  []netip.Addr      // see SomeRealServers
 }
 
 // Global is global_defs.

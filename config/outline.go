@@ -121,6 +121,7 @@ func (f *serviceFacts) scan(block string) bool {
 	}
 	f.addrs = append(f.addrs, vip)
 	for _, s := range servers {
+		f.addSample(s.addr)
 		if cmp.Or(s.method, method, "NAT") == "NAT" {
 			f.nat = append(f.nat, s.addr)
 		}

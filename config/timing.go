@@ -114,6 +114,7 @@ func (c *ctx) chooseTimings() {
 		return
 	}
 	uses := c.vipUses()
+	c.cfg.servers = c.uses.sample
 	c.cfg.timings = make(map[string]Timing, len(c.cfg.Instances))
 	for _, u := range c.cfg.moveUnits() {
 		auto := Timing{DeadInterval: autoDeadInterval, Auto: true, Why: "virtual servers with connection sync"}

@@ -13,6 +13,20 @@ type serviceFacts struct {
 	groups []string
 	nat    []netip.Addr // real servers behind NAT, of services that are not in the tree
 	fwmark bool
+	sample []netip.Addr // see Config.SomeRealServers
+}
+
+// sampleSize bounds Config.SomeRealServers.
+const sampleSize = 16
+
+// SomeRealServers returns the first few distinct real server addresses of the file, whether or not
+// the virtual servers were kept. Fast takeover pings them to check that the network works.
+func (c *Config) SomeRealServers() []netip.Addr { return c.servers }
+
+func (f *serviceFacts) addSample(a netip.Addr) {
+	if len(f.sample) < sampleSize && !slices.Contains(f.sample, a) {
+		f.sample = append(f.sample, a)
+	}
 }
 
 // add records a virtual server. kept says that it is in the tree.
@@ -24,6 +38,9 @@ func (f *serviceFacts) add(v *VirtualServer, kept bool) {
 		f.groups = append(f.groups, v.Group.V)
 	default:
 		f.addrs = append(f.addrs, v.Addr.V)
+	}
+	for _, r := range v.RealServers {
+		f.addSample(r.Addr.V)
 	}
 	if !kept {
 		f.nat = appendNAT(f.nat, v)
