@@ -19,7 +19,6 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/metrics"
 	"quorate/agent/push"
-	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
@@ -256,13 +255,6 @@ func (n *neighbourhood) alone(s *Server) bool {
 	return time.Since(n.quorum) > 3*time.Second
 }
 
-// allFence says whether the programs of all directors know node.Fence, as they do since this
-// version of the rules.
-func (s *Server) allFence() bool {
-	st := s.storeNow()
-	return st != nil && rules.Understood(st, 5, "") == nil
-}
-
 // know brings it up to date. What a member has said counts until it says something else.
 func (n *neighbourhood) know(s *Server) {
 	w := s.workerFor["vrrp"]
@@ -272,14 +264,14 @@ func (n *neighbourhood) know(s *Server) {
 	if n.list == nil {
 		n.list, _ = s.gens.Neighbours() // or they are written anew
 	}
-	list, alone, mortal := []node.Neighbour{}, n.alone(s), s.allFence()
+	list, alone := []node.Neighbour{}, n.alone(s)
 	s.mu.Lock()
 	for _, m := range s.members() {
 		if m.Witness || m.Name == s.id.Load().Name {
 			continue
 		}
 		o := node.Neighbour{Name: m.Name, Host: api.HostOf(m), Sources: s.sources[m.Name],
-			Generation: s.runs[m.Name], Doubtful: alone, Mortal: mortal}
+			Generation: s.runs[m.Name], Doubtful: alone}
 		at := slices.IndexFunc(n.list, func(o node.Neighbour) bool { return o.Name == m.Name })
 		if at >= 0 && o.Generation == 0 {
 			o.Generation = n.list[at].Generation

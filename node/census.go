@@ -27,6 +27,11 @@ type Heard struct {
 	Packets   uint64 // since the last Heard of this sender
 }
 
+// RefreshHeard asks for a Heard with the next advert on an interface, without waiting for HeardEvery.
+type RefreshHeard struct{ Interface string }
+
+func (RefreshHeard) action() {}
+
 // HeardEvery is how often the driver repeats what it hears.
 const HeardEvery = 10 * time.Second
 
@@ -220,6 +225,11 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 		r.missed = 0
 		return
 	}
+	// The signature is not looked at here: nobody forges that this director has lost the majority as well.
+	believed := e.member(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.neighbours[0].Doubtful)
+	if believed {
+		i.followFiltered(e, r)
+	}
 	if r.missed++; r.missed < 2 || e.now-i.gotAt < filteredAfter {
 		return
 	}
@@ -227,11 +237,10 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 	if i.m.State() == vrrp.Master {
 		both = ", and both may be owner"
 	}
-	// The signature is not looked at here: nobody forges that this director has lost the majority as well.
-	if e.member(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.neighbours[0].Doubtful) {
+	if believed {
 		i.turnsDeaf(e)
 		i.step(e, vrrp.Outranked{By: r.Heard.Src, Priority: r.Priority,
-			How: "a packet filter of this host (or rp_filter) drops its adverts"})
+			How: filteredHow})
 	}
 	e.witness(Condition{Kind: EventVRRPFiltered, Subject: i.cfg.Name, Peer: r.Heard.Src.String(),
 		Text: fmt.Sprintf("a packet filter of this host (or rp_filter) drops the adverts of %s on %s",
@@ -241,6 +250,19 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 			"adverts of %s arrive on %s but do not come through: a packet filter of this host (or rp_filter) drops them%s: %s%s",
 			r.Heard.Src, r.iface, both, LetThrough, more)})
 	}
+}
+
+const filteredHow = "a packet filter of this host (or rp_filter) drops its adverts"
+
+// followFiltered keeps a backup waiting when the owner's advert reached the interface but not the
+// socket. Unlike an ARP reply, an advert proves that the owner's daemon is running.
+func (i *instance) followFiltered(e *Elector, r *censusRow) {
+	if i.m.State() != vrrp.Backup || r.Priority == vrrp.PriorityStop || !e.can.Ask ||
+		!e.cluster().Asks(i.cfg.Name) || !i.m.Master().IsValid() && r.Priority < i.m.Priority() {
+		return
+	}
+	i.turnsDeaf(e)
+	i.step(e, vrrp.Vouched{Owner: r.Heard.Src, How: filteredHow})
 }
 
 // unheard notes adverts that no instance gets, because they travel another way than those of the

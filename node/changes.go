@@ -157,16 +157,10 @@ func (e *Elector) repair(was, now Link, back bool) {
 	e.net.Step(e.now, netstate.Interface{Name: now.Name, Had: addressSet(was.all()),
 		Has: addressSet(now.all()), Back: back})
 	lost := map[*netstate.Owner]bool{}
-	lapsed := 0
 	for _, op := range e.net.Ready() {
 		e.changeAndAnnounce(op)
-		if op.Lapsed {
-			lapsed++
-		}
 		for _, o := range op.Lost {
-			if lost[o] = true; op.Lapsed {
-				continue
-			}
+			lost[o] = true
 			a, name, what := op.Address.Prefix.Addr().String(), "", "static address "
 			if at := slices.IndexFunc(e.instances, func(i *instance) bool { return &i.host == o }); at >= 0 {
 				name, what = e.instances[at].cfg.Name, ""
@@ -176,11 +170,6 @@ func (e *Elector) repair(was, now Link, back bool) {
 				Detail: fmt.Sprintf("%s%s was removed from %s by someone else, added again", what, a,
 					now.Name)})
 		}
-	}
-	if lapsed > 0 {
-		e.report(Entry{Event: EventVRRPLapse, Warn: true, Detail: fmt.Sprintf(
-			"virtual addresses (%d) had gone from %s by themselves, because the vrrp worker stood still: added again",
-			lapsed, now.Name)})
 	}
 	for _, i := range e.instances {
 		if lost[&i.host] { // who removed it may have told the others that the owner leaves

@@ -91,7 +91,7 @@ func (e *Elector) keepTouch(looked bool) {
 			}
 		}
 		for _, i := range e.instances {
-			if c, ok := i.inTouch(e); ok && e.can.Ask && e.patience() > 0 && len(e.neighbours) > 1 {
+			if c, ok := i.inTouch(e); ok && e.can.Ask && i.deadInterval(e) > 0 && len(e.neighbours) > 1 {
 				add(c)
 			}
 		}
@@ -212,7 +212,7 @@ func (c *contact) relieve(e *Elector) {
 		did := func(v voice) bool { // it before this one
 			return v.from != c.addr && v.from.IsValid() && e.now-v.at < i.m.MasterDownInterval()
 		}
-		if o, ok := i.inTouch(e); !ok || o.name != c.name || !slices.ContainsFunc(i.voices[:], sends) ||
+		if o, ok := i.inTouch(e); !ok || i.deadInterval(e) == 0 || o.name != c.name || !slices.ContainsFunc(i.voices[:], sends) ||
 			slices.ContainsFunc(i.voices[:], did) {
 			continue
 		}

@@ -80,7 +80,7 @@ func (i *instance) reigned(now time.Duration, a netip.Addr) *Reign {
 }
 
 // abdicate notes it, in instants, before a transition changes what is known of the state that ends.
-// A host that stood still was silent.
+// The timed fence may have silenced the host earlier.
 func (i *instance) abdicate(now time.Duration) {
 	i.reign = Reign{Began: i.changed, Ended: now, Why: i.reason + ": " + i.detail}
 	if i.kept {
@@ -99,6 +99,7 @@ func (i *instance) recall(e *Elector, with string, r Reign) {
 		return
 	}
 	i.double = d
+	i.finishSplitBrain(e, with, d.ended)
 	e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf("%s, until %v ago, and could not tell each other; %s had become owner by %s",
 			i.doubled(), spell(r.Ended), d.later, d.cause)})
@@ -138,6 +139,7 @@ func (i *instance) single(e *Elector, why string) {
 	}
 	if i.m.State() == vrrp.Master { // clients may have found the other one
 		i.prove(e)
+		i.finishSplitBrain(e, d.with, d.seen)
 	}
 	if d.ended = e.now; !d.told {
 		i.double = double{}

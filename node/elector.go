@@ -45,7 +45,10 @@ type Elector struct {
 	sharedFrom    time.Duration
 	owners        uint64 // see OwnerChanges
 	can           Can
-	fenced        fence
+	fence         evidenceFence
+	leaseFence    leaseFence
+	advertDue     time.Duration // see sentAdvert
+	stallAfter    time.Duration
 	watch         watchList
 	questions     uint64 // to witnesses
 	leases        leases
@@ -98,6 +101,7 @@ func (e *Elector) Step(now time.Duration, ev Event) {
 		return
 	}
 	e.begin(e.now, ev)
+	e.reportStall()
 	switch ev := ev.(type) {
 	case Configure:
 		e.configure(ev)
@@ -108,12 +112,10 @@ func (e *Elector) Step(now time.Duration, ev Event) {
 		e.report(Entry{Event: EventVRRPProbation, Warn: true, Detail: fmt.Sprintf(
 			"the worker before this one crashed, and those before it: for %v no address is taken from another owner, only those that nobody has", ev.For)})
 	case Can:
-		e.can, e.fenced.anew = ev, true
+		e.can = ev
+		e.fenceChanged()
 	case Unfenced:
-		e.fenced.lacks, e.fenced.anew = ev.Yes, true
-		for _, i := range e.instances {
-			i.renewAt = 0
-		}
+		e.fence.lacks = ev.Yes
 	case OwnerSilent:
 		e.ownerSilent(ev)
 	case Testimony:
@@ -144,7 +146,6 @@ func (e *Elector) Step(now time.Duration, ev Event) {
 	case Stage:
 		e.stage(ev.Config)
 	case Link:
-		e.wake()
 		e.link(ev)
 	case NotListening:
 		e.notListening(ev)
@@ -197,7 +198,10 @@ func (e *Elector) Step(now time.Duration, ev Event) {
 	}
 	e.handOver()
 	e.obeyLeases()
-	e.keepAlive()
+	e.renewLeaseFence()
+	e.silenceLeft()
+	e.updateFence()
+	e.watchOwners()
 	e.wantLeases()
 }
 
@@ -238,7 +242,7 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	consider(e.probation, e.onProbation)
 	consider(e.catchUp.until, e.catchUp.waits())
 	consider(e.net.Deadline())
-	consider(e.fenced.next, e.fenced.life > 0)
+	consider(e.fence.deadline())
 	for _, c := range e.contacts {
 		consider(c.next, true)
 	}
@@ -246,15 +250,19 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	return next, found
 }
 
-// Waited says whether a Tick at now would end an instance's wait for adverts, so that it takes an
-// address. What has arrived should be told before.
+// Waited reports whether a Tick at now would act on missing adverts: a backup would take over, or a
+// stalled owner would continue. The driver should hand in waiting packets first.
 func (e *Elector) Waited(now time.Duration) bool {
 	for k, at := range e.due {
-		if at <= now && e.instances[k].m.State() == vrrp.Backup {
+		if at <= now && e.instances[k].needsPackets(now) {
 			return true
 		}
 	}
 	return false
+}
+
+func (i *instance) needsPackets(now time.Duration) bool {
+	return i.m.State() == vrrp.Backup || i.m.Stalled(now) || !i.started && i.listenUntil != 0
 }
 
 // tick gives every part whose deadline has come its turn. A wait for adverts ends only if the
@@ -286,8 +294,9 @@ func (e *Elector) tick(looked bool) {
 	}
 	e.keepTouch(looked)
 	for k, at := range e.due {
-		if at <= e.now && (looked || e.instances[k].m.State() != vrrp.Backup) {
+		if at <= e.now && (looked || !e.instances[k].needsPackets(e.now)) {
 			e.timer(e.now)
+			e.instances[k].updateHold(e)
 			e.instances[k].extra(e)
 			e.instances[k].proveAgain(e)
 			e.instances[k].sweep(e)
@@ -360,7 +369,8 @@ func (e *Elector) configure(c Configure) {
 
 	e.inheritStatic()
 	e.configureStatic(c.Config)
-	e.fenced.anew, e.watch.anew, e.touchedAt = true, true, 0
+	e.fenceChanged()
+	e.watch.anew, e.touchedAt = true, 0
 	names, vmacs := nameVMACs(c.Config)
 	groups := trackedStatic(c.Config)
 	var next []*instance
@@ -399,6 +409,10 @@ func (e *Elector) configure(c Configure) {
 	}
 	e.index() // now with the new addresses
 	e.configureGroups(c.Config)
+	for _, i := range next {
+		i.timing = c.Config.Timing(i.cfg)
+		i.step(e, vrrp.SetYieldAfterStall{On: i.timing.Auto && i.timing.DeadInterval > 0})
+	}
 	e.needLeases()
 	if e.catchUp.on && e.flowsWait() == 0 {
 		e.catchUp.on = false
@@ -417,9 +431,9 @@ func (e *Elector) configure(c Configure) {
 			e.leave(i.listHeld()...)
 		}
 		e.reconsider(i, nil, false)
-		e.fenced.leaves(i, i.all, nil)
+		e.leaseFence.leaves(i, i.all, nil)
 	}
-	e.fenced.anew = true
+	e.fenceChanged()
 	e.configureVMACs(vmacs)
 	e.configureHandover(c.Config)
 
@@ -471,6 +485,9 @@ func (e *Elector) received(ev Received) {
 	if ok {
 		if i := e.recipient(vridKey{ev.Interface, vrid, ev.Packet.Src.Is6()}, ev.Packet); i != nil {
 			i.gotAt, i.gotFrom = e.now, ev.Packet.Src
+			if !i.started && i.listenUntil != 0 {
+				i.evaluate(e) // there is a successor
+			}
 			if len(e.evidence) > 0 {
 				e.disproved(i, func(c Condition) bool {
 					return c.Kind == EventVRRPFiltered && c.Peer == ev.Packet.Src.String()
@@ -483,6 +500,7 @@ func (e *Elector) received(ev Received) {
 			// that testified to its adverts would keep each other from taking over.
 			if i.refusals == before || i.cfg.AuthHMAC == nil && i.strangers == strangers {
 				i.hears(ev.Packet, e.now)
+				i.hold.extend(e.now, ev.Packet.Src)
 			}
 			i.reclaim(e)
 			if before > 0 && i.refusals == before {

@@ -154,8 +154,8 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.e.Step(d.now, ev)
 	case "can":
-		d.e.Step(d.now, Can{Fence: td.HasArg("fence"), Renew: td.HasArg("renew"), Ask: td.HasArg("ask"),
-			Watch: td.HasArg("watch"), Seek: td.HasArg("seek"), Prompt: !td.HasArg("late"),
+		d.e.Step(d.now, Can{Fence: td.HasArg("fence"), Ask: td.HasArg("ask"),
+			Watch: td.HasArg("watch"), Seek: td.HasArg("seek"),
 			Lease: td.HasArg("lease")})
 	case "unfenced":
 		d.e.Step(d.now, Unfenced{Yes: word(0) == "yes"})
@@ -178,9 +178,12 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		d.e.Step(d.now, Claims{AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
 			Priority: uint8(number("prio", 100)), Lease: true}})
 	case "silent":
-		d.e.Step(d.now, OwnerSilent{WatchedOwner: WatchedOwner{Interface: "eth0",
-			Addr: netip.MustParseAddr("192.168.2.240"), Patience: 300 * time.Millisecond, MAC: [6]byte{2, 0, 0, 0, 0,
-				byte(number("mac", 9))}}, For: 150 * time.Millisecond})
+		d.e.Step(d.now, OwnerSilent{WatchedOwner: WatchedOwner{Interface: "eth0", Patience: 300 * time.Millisecond,
+			Host: netip.MustParseAddr(arg("host", "192.168.2.211")), NeedsBystander: td.HasArg("auto")},
+			For: 150 * time.Millisecond})
+	case "yielded": // another director says that it was owner too
+		d.e.Step(d.now, Claims{AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
+			Yielded: time.Duration(number("after_ms", 100)) * time.Millisecond}})
 	case "testimony":
 		ev := Testimony{ID: d.doubt, From: word(0), Hears: td.HasArg("age_ms"), Owns: td.HasArg("owns"), Missed: td.HasArg("missed"),
 			Priority: uint8(number("prio", 0)),

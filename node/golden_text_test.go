@@ -170,6 +170,9 @@ func (d *director) text(a Action) []string {
 			return []string{fmt.Sprintf("ask the other directors %s %v of %s",
 				map[bool]string{true: "who has", false: "whether they have"}[a.Seek], a.Addr, a.Instance)}
 		}
+		if a.Yielded > 0 {
+			return []string{fmt.Sprintf("tell %s that %v has yielded %s after %v", a.Of, a.Owner, a.Instance, a.Yielded)}
+		}
 		if a.Lease {
 			return []string{fmt.Sprintf("ask %s for the lease of %s, priority %d", a.Of, a.Instance,
 				a.Priority)}
@@ -198,9 +201,18 @@ func (d *director) text(a Action) []string {
 	case WatchOwners:
 		words := []string{"watch"}
 		for _, w := range a.List {
-			words = append(words, fmt.Sprintf("%v at %s on %s", w.Addr, MAC(w.MAC), w.Interface))
+			words = append(words, fmt.Sprintf("%v on %s", w.Host, w.Interface))
+		}
+		for _, o := range a.Bystanders {
+			words = append(words, fmt.Sprintf("(reference %v)", o.Addr))
 		}
 		return []string{strings.Join(words, " ")}
+	case RefreshHeard:
+		return nil
+	case ArmFence:
+		return []string{fmt.Sprintf("arm the fence for %v", a.VIPs)}
+	case Heartbeat:
+		return []string{"heartbeat"}
 	case Fence:
 		words := []string{fmt.Sprintf("fence %v", a.Addrs)}
 		for _, h := range a.Held {

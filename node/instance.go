@@ -40,8 +40,9 @@ type instance struct {
 	// later says when addresses were added to those that were held already.
 	later   map[netip.Addr]time.Duration
 	refused []netip.Addr // while it does not accept packets for them
-	// inherited: the worker before this one held something for it, see adoptable.
+	// inherited: the worker before this one held something for it, see adoption.
 	inherited, adopting bool
+	listenUntil         time.Duration // see adoption
 	owned               *Owned        // nil: it was no owner, or its worker did not say since when
 	signed              time.Duration // the clock by which its adverts are signed, as noted for Recovered
 	heir                time.Duration // until then it may begin as owner, see succeeds
@@ -67,16 +68,19 @@ type instance struct {
 	heedless       rival
 	claimed        uint64        // the question by which it has told that it is owner
 	better         doubt         // whether another owner is, see contested
-	kept           bool          // its addresses are kept alive, see Fence
-	alive          time.Duration // until then
+	kept           bool          // its VIPs have a deadline in the timed fence
+	alive          time.Duration // that deadline
+	timing         config.Timing
+	hold           hold
+	advertised     time.Duration // when it last sent an advert
+	replaced       netip.Addr    // the owner that it followed before it took over
+	finished       time.Duration // see notifySecondOwner
 	proof          proof
 	seen           [2]spotted    // see sighted
 	soughtAt       time.Duration // see sought
 	double         double
 	reign          Reign         // the last, see abdicate
 	sweepAt        time.Duration // see sweep
-	life           uint32        // that of its addresses, in seconds; 0: for ever
-	renewAt        time.Duration // not before
 	deafSince      time.Duration // see deaf
 	lease          lease
 	rivaled, bidAt time.Duration // see outbid
@@ -187,7 +191,7 @@ func (i *instance) reconfigure(e *Elector, c *config.Instance, g *config.Global)
 	i.learn(e, c, g)
 	had := i.all
 	i.setConfig(c, g)
-	e.fenced.leaves(i, had, i.all)
+	e.leaseFence.leaves(i, had, i.all)
 	i.meet(e)
 	i.staged = nil
 	i.findOwn(e)
@@ -252,12 +256,16 @@ func (i *instance) evaluate(e *Elector) {
 	if !i.started {
 		i.findOwn(e)
 	}
-	adopt, heir := !i.started && i.adoptable(e), !i.started && e.now < i.heir
+	adoption := i.adoption(e)
+	if adoption == adoptLater {
+		return
+	}
+	adopt, heir := adoption == adoptNow, !i.started && e.now < i.heir
 	if !i.started && !adopt && !heir && i.order != nil && !i.order.Drains() {
 		i.lost(e)
 		i.order = nil
 	}
-	sum := i.ordered(vrrp.Evaluate(i.basePriority(), i.tracks(e)))
+	sum := i.held(i.ordered(vrrp.Evaluate(i.basePriority(), i.tracks(e))))
 	i.best, i.lowered = sum.Best, sum.Lowered
 	if !adopt && !heir && !i.started && sum.Waiting {
 		return // it might have to start in FAULT
@@ -291,22 +299,6 @@ func (i *instance) evaluate(e *Elector) {
 			Delay: i.global.StartupDelay.V})
 		i.adopting = false
 	}
-}
-
-// adoptable says whether this host never stopped being the owner: the worker before this one held
-// all addresses, they are still there, and it was silent for less than the others wait. Its scripts
-// were good then, so their first result is not waited for.
-func (i *instance) adoptable(e *Elector) bool {
-	silent := e.now - e.recovered.Alive
-	if !i.inherited || silent >= i.m.MasterDownInterval()-i.cfg.AdvertInt.V {
-		// one interval earlier: its last advert may be that much older than its last sign of life
-		return false
-	}
-	return !slices.ContainsFunc(i.vips(), func(v config.Address) bool {
-		onHost := func(p netip.Prefix) bool { return p.Addr() == v.Prefix.Addr() }
-		return !slices.ContainsFunc(i.host.Left(), i.thing(v).SameAs) ||
-			!slices.ContainsFunc(e.links[i.dev(v)].all(), onHost)
-	})
 }
 
 func (i *instance) linksKnown(e *Elector) bool {
@@ -387,7 +379,8 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 			(i.followed || i.besideOwner(e)) {
 			return // the other program's adverts go on from the same address: the owner does not leave
 		}
-		e.fenced.stale = e.fenced.stale || i.kept
+		e.leaseFence.stale = e.leaseFence.stale || i.kept
+		i.sentAdvert(e)
 		e.emit(SendAdvert{Interface: i.cfg.Interface.V, Packet: a.Packet, MAC: i.transmitMAC()})
 		i.outbid(e) // also after the last word, or a stranger would be the next owner
 		if a.Packet.Proto == vrrp.ProtocolAH {
@@ -396,15 +389,11 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		i.noteSigned(e)
 	case vrrp.Acquire:
 		i.kept, i.alive = i.kept || i.adopting, 0 // who adopts does not know how long it was silent
-		i.enliven(e)                              // before the addresses are there
-		i.renew(e)
+		i.grantDeadline(e)
 		i.acquire(e)
-		if i.adopting { // they have the life that the worker before this one gave them
-			i.life, i.renewAt = 1, 0
-			i.renew(e)
-		}
+		e.fence.changed = true
 	case vrrp.Release:
-		e.fenced.anew = e.fenced.anew || i.kept
+		e.fence.changed, e.leaseFence.changed = true, e.leaseFence.changed || i.kept
 		i.giveUp(e)
 	case vrrp.Announce:
 		for range a.Repeat {
@@ -443,20 +432,25 @@ func (i *instance) stop(e *Elector, state string) {
 // updateDue notes the deadline where Elector.Deadline finds it.
 func (i *instance) updateDue(e *Elector) {
 	if now := (knownOwner{i.owner(), i.other.heard}); now != i.known {
+		if i.m.State() == vrrp.Backup {
+			i.replaced = i.m.Master()
+		}
 		i.known = now
 		e.owners++
 	}
 	if i.at < 0 {
 		return
 	}
-	e.due[i.at] = min(i.extraAt, i.doubts(e), i.proof.due, i.sweepAt)
+	e.due[i.at] = min(i.extraAt, i.doubts(e), i.proof.due, i.sweepAt, i.hold.deadline(e.now))
 	if at, ok := i.m.Deadline(); ok {
 		e.due[i.at] = min(at, e.due[i.at])
 	}
 	if i.other.until > e.now && i.lent() {
 		e.due[i.at] = min(e.due[i.at], i.other.until)
 	}
-	if i.heir > e.now && !i.started {
-		e.due[i.at] = min(e.due[i.at], i.heir)
+	for _, at := range [...]time.Duration{i.heir, i.listenUntil} {
+		if at > e.now && !i.started {
+			e.due[i.at] = min(e.due[i.at], at)
+		}
 	}
 }

@@ -144,7 +144,7 @@ const (
 	EventVRRPInit           EventKind = "vrrp.init" // an instance has not begun yet
 	// the owner sends at another interval than this instance has
 	EventVRRPInterval EventKind = "vrrp.interval"
-	// an owner's host was silent for its addresses, because its worker stood still
+	// the vrrp worker of an owner was stalled, and its adverts were late
 	EventVRRPLapse EventKind = "vrrp.lapse"
 	// addresses were left to another program of this host
 	EventVRRPLeft   EventKind = "vrrp.left"
@@ -170,7 +170,7 @@ const (
 	// addresses were taken away, as no vrrp worker can start
 	EventVRRPReleased EventKind = "vrrp.released"
 	EventVRRPRepair   EventKind = "vrrp.repair" // what somebody else removed was put back
-	EventVRRPSilent   EventKind = "vrrp.silent" // the owner's host no longer answers for the addresses
+	EventVRRPSilent   EventKind = "vrrp.silent" // the owner's host no longer answers pings
 	// no vrrp worker can start, and somebody else has taken over the addresses
 	EventVRRPStandIn EventKind = "vrrp.stand-in"
 	// an instance gave up its addresses because it ends

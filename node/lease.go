@@ -225,7 +225,7 @@ func (i *instance) begs(e *Elector, o AskWitnesses) {
 // waitsForLease tells of an instance that would be owner and may not, or that may go on when its
 // lease is over.
 func (i *instance) waitsForLease(e *Elector) (c Condition, is bool) {
-	if e.fenced.lacks && i.leased(e) {
+	if e.fence.lacks && i.leased(e) {
 		return Condition{Kind: EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.changed,
 			Text: "takeover quorum: if clusterd hangs this host goes on answering after its lease, as its kernel has no nftables",
 			Todo: "modprobe nf_tables; or install a kernel that has it"}, true

@@ -9,8 +9,8 @@ import (
 
 // watchedHost is what happens to the host of an owner that a Lookout watches.
 type watchedHost struct {
-	dead, silent time.Duration // from when on it answers nobody, and not for the address; 0: never
-	many         int           // further addresses, for which it goes on to answer
+	dead         time.Duration // from when on it answers nobody; 0: never
+	auto         bool          // dead_interval auto
 	loss         float64       // of frames, each way
 	slow         time.Duration // the longest that an answer takes
 	every, stall time.Duration // so often it stands still, for so long
@@ -24,18 +24,13 @@ func (h watchedHost) answers(at time.Duration) bool {
 
 // alarms returns when it was found silent.
 func (h watchedHost) alarms(seed uint64, until time.Duration) (list []time.Duration) {
-	owner := WatchedOwner{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.100"), MAC: [6]byte{2},
-		Host: netip.MustParseAddr("10.0.0.1"), Patience: 300 * time.Millisecond}
+	owner := WatchedOwner{Interface: "eth0", Host: netip.MustParseAddr("10.0.0.1"),
+		Patience: 300 * time.Millisecond, NeedsBystander: h.auto}
 	r := rand.New(rand.NewPCG(seed, 1))
 	l := &Lookout{}
 	other := Bystander{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.3")}
 	away := Bystander{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.4")}
 	watch := WatchOwners{List: []WatchedOwner{owner}}
-	for k := range h.many {
-		more := owner
-		more.Addr = netip.AddrFrom4([4]byte{10, 0, 1, byte(k)})
-		watch.List = append(watch.List, more)
-	}
 	if !h.alone {
 		watch.Bystanders = []Bystander{away, other}
 	}
@@ -59,11 +54,11 @@ func (h watchedHost) alarms(seed uint64, until time.Duration) (list []time.Durat
 		for _, a := range l.Ready() {
 			switch a := a.(type) {
 			case OwnerSilent:
-				if a.For > 0 && a.Addr == owner.Addr { // else it answers again
+				if a.For > 0 { // else it answers again
 					list = append(list, now)
 				}
 			case AskOwner:
-				answers := h.answers(now) && (a.Addr != owner.Addr || h.silent == 0 || now < h.silent)
+				answers := h.answers(now)
 				switch a.Addr {
 				case away.Addr:
 					answers = false
@@ -78,7 +73,7 @@ func (h watchedHost) alarms(seed uint64, until time.Duration) (list []time.Durat
 	}
 }
 
-// TestLookout proves that an owner which dies is noticed in time, sooner if its host lives, and
+// TestLookout proves that an owner which dies is noticed in time, and
 // that for hours a fifth of all frames may be lost each way, and answers take their time, without a
 // false alarm. Who has never answered is never missed.
 func TestLookout(t *testing.T) {
@@ -89,9 +84,7 @@ func TestLookout(t *testing.T) {
 			most time.Duration
 		}{
 			"died":                             {watchedHost{dead: fails}, 230 * time.Millisecond},
-			"was silent":                       {watchedHost{silent: fails}, 150 * time.Millisecond},
-			"died with 99 addresses":           {watchedHost{dead: fails, many: 98}, 230 * time.Millisecond},
-			"died, and there is no other host": {watchedHost{dead: fails, alone: true}, 950 * time.Millisecond},
+			"died, and there is no other host": {watchedHost{dead: fails, alone: true}, 1000 * time.Millisecond},
 		} {
 			at := c.host.alarms(seed, 10*time.Second)
 			if len(at) != 1 || at[0] < fails || at[0] > fails+c.most {
@@ -100,14 +93,13 @@ func TestLookout(t *testing.T) {
 		}
 	}
 	for what, h := range map[string]watchedHost{
-		"a fifth of all frames is lost":         {loss: 0.2, slow: 3 * time.Millisecond},
-		"answers take up to 20 ms":              {loss: 0.1, slow: 20 * time.Millisecond},
-		"all stands still for 0.12 s, often":    {every: time.Second, stall: 120 * time.Millisecond},
-		"the network stands still for 10 s":     {every: time.Minute, stall: 10 * time.Second, network: true, loss: 0.1},
-		"it does for 0.8 s, nobody else there":  {every: time.Minute, stall: 800 * time.Millisecond, alone: true},
-		"it gives up one of two addresses":      {silent: 3 * time.Second, many: 1, loss: 0.1},
-		"who never answered is never missed":    {dead: 1},
-		"nothing is heard of the address alone": {silent: 1},
+		"a fifth of all frames is lost":          {loss: 0.2, slow: 3 * time.Millisecond},
+		"answers take up to 20 ms":               {loss: 0.1, slow: 20 * time.Millisecond},
+		"all stands still for 0.12 s, often":     {every: time.Second, stall: 120 * time.Millisecond},
+		"the network stands still for 10 s":      {every: time.Minute, stall: 10 * time.Second, network: true, loss: 0.1},
+		"it does for 0.8 s, nobody else there":   {every: time.Minute, stall: 800 * time.Millisecond, alone: true},
+		"who never answered is never missed":     {dead: 1},
+		"auto never decides without a reference": {dead: 5 * time.Second, alone: true, auto: true},
 	} {
 		if at := h.alarms(1, 2*time.Hour); len(at) > 0 {
 			t.Errorf("%s: false alarms at %v", what, at)

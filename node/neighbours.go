@@ -17,7 +17,7 @@ type Neighbour struct {
 	Generation int64 `json:"generation,omitempty"`
 	// Doubtful: this director has no majority, and would not know if others have joined or left.
 	Doubtful bool `json:"doubtful,omitempty"`
-	// Mortal: its host answers for virtual addresses only while its daemon keeps them alive, see Fence.
+	// Deprecated: Mortal is always false. A host answers for its VIPs after its daemon has died.
 	Mortal bool `json:"mortal,omitempty"`
 }
 

@@ -11,7 +11,9 @@ import (
 func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.From == vrrp.Master {
 		i.abdicate(e.now)
+		i.reportYield(e, t)
 	}
+	i.holdAfter(e, t)
 	i.changed, i.reason, i.detail = e.now, t.Reason.String(), t.Detail
 	i.cause, i.trigger = t.Cause, e.causes.trigger()
 	i.count(t.To.String())
@@ -28,7 +30,8 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown {
 		i.claim(e)
 	}
-	e.catchUp.back = e.catchUp.back || t.From == vrrp.Fault && t.To == vrrp.Backup
+	e.catchUp.back = e.catchUp.back || t.To == vrrp.Backup &&
+		(t.From == vrrp.Fault || t.Reason == vrrp.ReasonStall)
 	event := EventKind("vrrp." + strings.ToLower(t.To.String()))
 	if t.Reason == vrrp.ReasonShutdown {
 		event = EventVRRPStop
@@ -87,9 +90,9 @@ func (i *instance) notification(state string) Notify {
 func (i *instance) tell(e *Elector, n vrrp.Note) {
 	state := i.m.State()
 	switch {
-	case n.Kind == vrrp.NoteLowerPriority && state == vrrp.Master && !i.cfg.LowerPrioNoAdvert.V &&
-		e.now-i.m.Since() >= i.cfg.AdvertInt.V/2: // before that it is the last word of the one we took over from
-		i.notify(e, "MASTER_RX_LOWER_PRI")
+	case (n.Kind == vrrp.NoteLowerPriority || n.Kind == vrrp.NotePriorityZero) && state == vrrp.Master &&
+		!i.cfg.LowerPrioNoAdvert.V:
+		i.notifySecondOwner(e, n.Src)
 	case n.Kind == vrrp.NotePriority && i.cfg.NotifyPriority.V &&
 		(state == vrrp.Master || state == vrrp.Backup):
 		i.notify(e, state.String()+"_PRIORITY")

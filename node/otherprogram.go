@@ -52,7 +52,7 @@ func (e *Elector) share(with string) {
 		e.forgetRepairs(func(r repaired) bool { return e.now-r.last < repairsBeside })
 	}
 	gone := e.shared != "" && with == ""
-	e.fenced.anew = true
+	e.fenceChanged()
 	if e.shared = with; !gone {
 		return
 	}

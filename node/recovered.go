@@ -10,9 +10,8 @@ import (
 	"quorate/vrrp"
 )
 
-// Recovered tells, before the first Configure, what the worker before this one held when it last
-// lived. An instance that was MASTER less than a master-down interval ago goes on as MASTER;
-// everything else is removed.
+// Recovered reports, before the first Configure, what the previous worker held. An instance that was
+// MASTER continues as MASTER unless another router has taken over; everything else is removed.
 type Recovered struct {
 	Alive time.Duration // instant at which it was last known to work
 	Held  []Held

@@ -25,6 +25,10 @@ func (i *instance) claim(e *Elector) {
 
 // contested takes news of another owner. Its word alone is not enough, see doubt.
 func (i *instance) contested(e *Elector, o AskWitnesses) {
+	if o.Yielded > 0 {
+		i.peerYielded(e, o)
+		return
+	}
 	if o.Lease {
 		i.begs(e, o)
 		return

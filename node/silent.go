@@ -9,18 +9,23 @@ import (
 	"quorate/vrrp"
 )
 
-// watchOwners tells the Lookout whom to watch, when that has changed: of each instance here that waits
-// as a backup one address.
+// watchList is what the Lookout was last told.
+type watchList struct {
+	list   []WatchedOwner
+	others []Bystander
+	at     uint64 // Elector.owners then
+	anew   bool   // the configuration or the members have changed
+}
+
+// watchOwners tells the Lookout which owners to probe, when that has changed.
 func (e *Elector) watchOwners() {
 	if !e.can.Watch || e.watch.at == e.owners && !e.watch.anew {
 		return
 	}
 	e.watch.at, e.watch.anew = e.owners, false
-	patience := e.patience()
 	var list []WatchedOwner
 	for _, i := range e.instances {
-		if w, ok := i.watchable(e); ok && patience > 0 {
-			w.Patience = patience
+		if w, ok := i.watchable(e); ok && !slices.Contains(list, w) {
 			list = append(list, w)
 		}
 	}
@@ -31,92 +36,76 @@ func (e *Elector) watchOwners() {
 	}
 }
 
-// manyBystanders is how many there are on a segment: that is enough to know.
-const manyBystanders = 4
+// maxBystanders is the most reference hosts per interface, not counting the default gateway.
+const maxBystanders = 3
 
-// bystanders are the other directors near the owners. Not all their addresses may be there.
+// bystanders returns reference hosts on the owners' segments: other directors first, then real
+// servers.
 func (e *Elector) bystanders(list []WatchedOwner) (out []Bystander) {
 	for k, w := range list {
 		if slices.ContainsFunc(list[:k], func(o WatchedOwner) bool { return o.Interface == w.Interface }) {
 			continue
 		}
-		few := len(out) + manyBystanders
+		var hosts []netip.Addr
 		for _, n := range e.neighbours {
-			for _, addr := range append([]netip.Addr{n.Host}, n.Sources...) {
-				o := Bystander{Interface: w.Interface, Addr: addr}
-				if (addr.Is4() || addr.Is6() && w.From.Is6()) && !n.sends(w.Host) &&
-					len(out) < few && !slices.Contains(out, o) {
-					out = append(out, o)
-				}
+			addrs := append([]netip.Addr{n.Host}, n.Sources...)
+			if at := slices.IndexFunc(addrs, e.links[w.Interface].onLink); at >= 0 && !n.sends(w.Host) {
+				hosts = append(hosts, addrs[at])
+			}
+		}
+		first := len(out)
+		for _, addr := range append(hosts, e.running.SomeRealServers()...) {
+			o := Bystander{Interface: w.Interface, Addr: addr}
+			if len(out)-first < maxBystanders && e.links[w.Interface].onLink(addr) && !slices.Contains(out, o) &&
+				!slices.ContainsFunc(e.neighbours, func(n Neighbour) bool { return n.sends(w.Host) && n.sends(addr) }) {
+				out = append(out, o)
 			}
 		}
 	}
 	return out
 }
 
-// patience is DeadAfter where directors watch each other.
-func (e *Elector) patience() time.Duration {
+// onLink reports whether an address belongs to another host in one of the interface's subnets.
+func (l *link) onLink(a netip.Addr) bool {
+	_, own := l.seen[a]
+	return !own && slices.ContainsFunc(l.all(), func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// deadInterval is how soon the instance replaces a silent host. 0: missed adverts alone decide.
+func (i *instance) deadInterval(e *Elector) time.Duration {
 	if !e.can.Watch || len(e.neighbours) == 0 {
 		return 0
 	}
-	return e.cluster().DeadAfter()
+	return i.timing.DeadInterval
 }
 
-// watchList is what the Lookout was told.
-type watchList struct {
-	list   []WatchedOwner
-	others []Bystander
-	at     uint64 // Elector.owners then
-	anew   bool   // there is another configuration
-}
-
-// watchable is where the owner answers whom the instance would follow.
+// watchable returns the owner that a backup with fast takeover has to probe.
 func (i *instance) watchable(e *Elector) (w WatchedOwner, ok bool) {
 	owner := i.m.Master()
-	if i.m.State() != vrrp.Backup || !owner.IsValid() || !i.swift(e) {
+	if i.m.State() != vrrp.Backup || !owner.IsValid() || i.deadInterval(e) == 0 || i.hasForeignPeer(e) {
 		return w, false
 	}
-	dev := i.dev(i.cfg.VIPs[0])
-	w = WatchedOwner{Interface: e.parent(dev), Addr: i.cfg.VIPs[0].Prefix.Addr(), Host: owner, From: i.source}
-	for _, v := range e.vmacs {
-		if v.Name == dev {
-			w.MAC = v.MAC
-		}
-	}
-	for _, r := range e.census.rows {
-		if r.vridKey == i.key() && r.src == owner && r.known {
-			if w.MAC == [6]byte{} {
-				w.MAC = r.MAC
-			}
-			return w, true
-		}
-	}
-	return w, false
+	return WatchedOwner{Interface: i.cfg.Interface.V, Host: owner, Patience: i.deadInterval(e),
+		NeedsBystander: i.timing.Auto}, true
 }
 
-// sameHost says whether one host answers for both. With use_vmac it has many Ethernet addresses.
-func (w WatchedOwner) sameHost(o WatchedOwner) bool {
-	return o.Interface == w.Interface && (o.MAC == w.MAC && w.MAC[0]|w.MAC[1] != 0 || o.Host == w.Host)
+// hasForeignPeer reports whether a unicast peer is not a director. That peer may have a better
+// priority, and waits for missed adverts.
+func (i *instance) hasForeignPeer(e *Elector) bool {
+	return slices.ContainsFunc(i.cfg.UnicastPeers,
+		func(p config.Peer) bool { return p.Addr != i.source && e.member(p.Addr) == "" })
 }
 
-// swift says whether the directors watch each other's owners of the instance. A peer that is none
-// may be the better one, and waits for missing adverts.
-func (i *instance) swift(e *Elector) bool {
-	return len(i.cfg.VIPs) > 0 && !slices.ContainsFunc(i.cfg.UnicastPeers, func(p config.Peer) bool {
-		return p.Addr != i.source &&
-			!slices.ContainsFunc(e.neighbours, func(n Neighbour) bool { return n.sends(p.Addr) })
-	})
-}
-
-// ownerSilent tells the instance that waits for the owner. While the configuration changes it may
-// have another one already, without the address.
+// ownerSilent shortens the wait of the instances that follow a silent owner. It does nothing while a
+// push is staged, because the instance may already have another owner.
 func (e *Elector) ownerSilent(ev OwnerSilent) {
 	if e.staged != nil {
 		return
 	}
 	for _, i := range e.instances {
-		if w, ok := i.watchable(e); ok && w.Addr == ev.Addr && w.sameHost(ev.WatchedOwner) {
-			i.step(e, vrrp.Silent{Owner: i.m.Master(), For: ev.For, Skew: ev.Patience * 2 / 5})
+		if w, ok := i.watchable(e); ok && w == ev.WatchedOwner {
+			i.prepareHold()
+			i.step(e, vrrp.Silent{Owner: w.Host, For: ev.For, Skew: ev.Patience * 2 / 5})
 		}
 	}
 }

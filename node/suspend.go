@@ -103,8 +103,8 @@ func (e *Elector) shutdown() {
 	e.configureVMACs(nil)
 	e.stopped = true
 	e.handOver()
-	e.fenced.anew = true
-	e.refence()
+	e.fenceChanged()
+	e.renewLeaseFence()
 	for _, name := range sortedKeys(e.links) {
 		e.listen(e.links[name])
 	}

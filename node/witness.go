@@ -26,6 +26,8 @@ type AskWitnesses struct {
 	Seek bool       `json:"seek,omitempty"`
 	// Lease: this director would be owner, and cannot while Of has the lease.
 	Lease bool `json:"lease,omitempty"`
+	// Yielded is for how long this director was owner before it yielded to Of just now.
+	Yielded time.Duration `json:"yielded,omitempty"`
 	// Interface is where the owner should answer a ping, see Echoed.
 	Interface string `json:"-"`
 }
@@ -35,7 +37,7 @@ type Testimony struct {
 	ID    uint64        `json:"id"`
 	From  string        `json:"from,omitempty"` // the director
 	Hears bool          `json:"hears,omitempty"`
-	Age   time.Duration `json:"age,omitempty"`  // since the last advert
+	Age   time.Duration `json:"age,omitempty"`  // since the last advert that it heard, or sent as the owner
 	Owns  bool          `json:"owns,omitempty"` // it is the owner itself
 	// Owner and Priority are its own if it is owner as well.
 	Owner    netip.Addr `json:"owner,omitzero"`
@@ -65,8 +67,9 @@ type doubt struct {
 	// The owner's own word that it lives is good for nothing if its port is dead, so its host must
 	// answer too. Then it is adverts alone that do not arrive.
 	owns, echoed bool
-	judged       bool   // what witnesses have heard comes first: it tells when the last advert was sent
-	name         string // of the owner
+	age          time.Duration // of the owner's last advert, by its own account
+	judged       bool          // what witnesses have heard comes first: it tells when the last advert was sent
+	name         string        // of the owner
 	priority     uint8
 }
 
@@ -105,7 +108,7 @@ func (e *Elector) Testify(now time.Duration, q AskWitnesses) Testimony {
 		}
 		t.Holds, t.Was = i.holding(e, now, q.Addr), i.reigned(now, q.Addr)
 		if i.m.State() == vrrp.Master && i.source == q.Owner {
-			t.Owns = true
+			t.Owns, t.Age = true, now-i.advertised
 			return t
 		} else if i.m.State() == vrrp.Master && q.Priority > 0 {
 			t.Owner, t.Priority = i.source, i.m.Priority()
@@ -159,31 +162,7 @@ func (i *instance) ask(e *Elector) {
 		i.doubt.name = e.neighbours[at].Name
 	}
 	e.emit(AskWitnesses{ID: i.doubt.id, Instance: i.cfg.Name, Owner: d.Owner, Interface: i.cfg.Interface.V})
-	if e.can.Seek && i.first().IsValid() {
-		e.emit(AskSegment{Interface: i.dev(i.cfg.VIPs[0]), Addr: i.first()})
-	}
-}
-
-// unasked has the instance wait on if no director answers it, but the owner's host answers for the
-// address: a packet filter here drops all that comes in, or most. It would not if the daemon there
-// were dead.
-func (i *instance) unasked(e *Elector) {
-	d := i.doubt
-	at := slices.IndexFunc(e.neighbours, func(n Neighbour) bool { return n.sends(d.owner) })
-	now, ok := i.m.Doubts()
-	if at < 0 || !e.neighbours[at].Mortal || !e.cluster().Fences(i.cfg.Name) || !ok || now.Ends != d.ends {
-		return
-	}
-	for _, s := range i.seen {
-		if s.answered >= d.asked && s.answered > 0 && (s.mac == i.virtualMAC() ||
-			slices.ContainsFunc(e.census.rows,
-				func(r *censusRow) bool { return r.src == d.owner && r.MAC == s.mac })) {
-			i.turnsDeaf(e)
-			i.step(e, vrrp.Vouched{Owner: d.owner, Age: e.now - d.asked - i.cfg.AdvertInt.V,
-				How: "its host answers for the address, but neither its adverts nor the other directors reach this host"})
-			return
-		}
-	}
+	e.emit(RefreshHeard{Interface: i.cfg.Interface.V})
 }
 
 func (e *Elector) echoed(ev Echoed) {
@@ -208,9 +187,7 @@ func (i *instance) trust(e *Elector) {
 		return
 	}
 	i.turnsDeaf(e)
-	// Its next advert may get out before it dies.
-	i.step(e, vrrp.Vouched{Owner: d.owner, Age: e.now - d.asked - i.cfg.AdvertInt.V,
-		How: d.says()})
+	i.step(e, vrrp.Vouched{Owner: d.owner, Age: e.now - d.asked + d.age, How: d.says()})
 }
 
 func (e *Elector) testimony(ev Testimony) {
@@ -228,7 +205,7 @@ func (e *Elector) testimony(ev Testimony) {
 		}
 		d := &i.doubt
 		if d.id == ev.ID && ev.From == d.name {
-			d.owns = ev.Owns
+			d.owns, d.age = ev.Owns, max(ev.Age, 0)
 			i.trust(e)
 			continue
 		}
@@ -245,13 +222,9 @@ func (e *Elector) testimony(ev Testimony) {
 
 // judge comes when all witnesses have answered, or when the wait is over.
 func (i *instance) judge(e *Elector) {
-	alone := len(i.doubt.answers) == 0 && !i.doubt.owns
 	i.weigh(e)
 	i.doubt.judged = true
 	i.trust(e)
-	if alone {
-		i.unasked(e)
-	}
 }
 
 // weigh has the instance wait on if more witnesses hear the owner than not.
@@ -266,7 +239,7 @@ func (i *instance) weigh(e *Elector) {
 	age := time.Duration(0)
 	for _, t := range d.answers {
 		// reckoned from the question: the time that an answer takes makes no advert younger
-		if heard := e.now - d.asked + t.Age; t.Hears && heard < now.Missed {
+		if heard := e.now - d.asked + max(t.Age, 0); t.Hears && heard < now.Missed {
 			by = append(by, t.From)
 			age = max(age, heard)
 		}

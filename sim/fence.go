@@ -8,20 +8,51 @@ import (
 	"quorate/node"
 )
 
-// fence is the kernel's packet filter that keeps a host silent about virtual addresses which its
-// daemon has kept alive and does no more, see node.Fence. Like the filter's own timeouts it needs
-// nobody to wake up: each packet looks at the clock.
+// fence models the nftables tables that silence a host for its VIPs: on evidence (node.ArmFence) and
+// on time (node.Fence). As in the kernel, no timer is involved: each packet looks at the clock.
 type fence struct {
+	held, lost []netip.Addr
+	running    time.Duration // the end of the daemon's last heartbeat, by the host's clock
+
 	alive []node.HeldUntil // by the host's clock; those that have ended are silent
-	wait  uint64           // generation of the one for the next to fall silent
+	wait  uint64           // generation of the timer in lapses
 }
 
 // ours reports whether a director runs our daemon, whose driver has the kernel fence addresses and
 // asks other directors. keepalived and FRR do neither.
 func (h *Host) ours() bool { return h.director && h.w.opt.Programs[h.Name] == "" }
 
-// fences says whether the kernel has such a filter.
+// fences reports whether the kernel has nftables.
 func (h *Host) fences() bool { return !slices.Contains(h.w.opt.Unfenced, h.Name) }
+
+func (h *Host) armFence(a node.ArmFence) {
+	if !h.fences() {
+		return
+	}
+	lifted := len(h.fence.lost) > 0
+	if h.fence.held, h.fence.lost = a.VIPs, nil; lifted {
+		h.w.judge.look()
+	}
+}
+
+func (h *Host) heartbeat() {
+	if h.fence.running = h.mono() + node.HeartbeatLife(h.conf); len(h.fence.lost) > 0 {
+		h.w.judge.look()
+	}
+}
+
+// announced handles another host's gratuitous ARP or unsolicited neighbour advertisement.
+func (h *Host) announced(vip netip.Addr) {
+	f := &h.fence
+	if h.mono() < f.running || !slices.Contains(f.held, vip) || slices.Contains(f.lost, vip) {
+		return
+	}
+	f.lost = append(f.lost, vip)
+	if h.local(vip) {
+		h.w.note(h.Name, EventKernel, vip.String()+" is fenced: a successor has announced it")
+		h.w.judge.look()
+	}
+}
 
 // refence carries out what the daemon wants.
 func (h *Host) refence(a node.Fence) {
@@ -59,6 +90,9 @@ func (h *Host) settle() {
 
 // silent reports whether the kernel answers nobody for an address, though it may hold it.
 func (h *Host) silent(a netip.Addr) bool {
+	if slices.Contains(h.fence.lost, a) && h.mono() >= h.fence.running {
+		return true
+	}
 	for _, o := range h.fence.alive {
 		if o.Addr == a {
 			return o.Until <= h.mono()
@@ -90,7 +124,7 @@ func (h *Host) lapses() {
 		}
 		for _, o := range f.alive {
 			if o.Until == next && h.local(o.Addr) {
-				h.w.note(h.Name, EventKernel, o.Addr.String()+" falls silent: nobody keeps it alive")
+				h.w.note(h.Name, EventKernel, o.Addr.String()+" is fenced: its lease was not renewed")
 			}
 		}
 		h.w.judge.look()

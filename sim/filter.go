@@ -6,6 +6,7 @@ import (
 
 	"quorate/node"
 	"quorate/sim/scenario"
+	"quorate/sim/wire"
 	"quorate/vrrp"
 )
 
@@ -18,9 +19,17 @@ func (b backend) Filter(c scenario.Filter) error {
 	if !h.director {
 		return fmt.Errorf("%s sends no adverts", h.Name)
 	}
-	h.filtered = c.On
+	h.filtered, h.closed = c.On, c.Closed
 	b.w.judge.look()
 	return nil
+}
+
+// dropInput discards a packet at a closed firewall. The daemon's monitor sees adverts before that.
+func (h *Host) dropInput(n *nic, f wire.Frame) {
+	h.drops["firewall"]++
+	if f.IP.Protocol == wire.ProtoVRRP && n.hears(f.IP, false) {
+		h.hearsOf(n, f)
+	}
 }
 
 // letOut asks the packet filter about an advert. The kernel refuses to send one that it drops,

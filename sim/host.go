@@ -34,6 +34,7 @@ type Host struct {
 	paths    []netstate.Thing  // routes and rules that the daemon has added
 	refused  []netip.Addr      // addresses that its firewall keeps packets from: no_accept
 	filtered bool              // its packet filter drops adverts on their way out
+	closed   bool              // its packet filter drops all IP that comes in
 	fence    fence
 
 	conf *config.Config
@@ -87,10 +88,7 @@ type Host struct {
 type process struct {
 	m       Machine
 	paused  bool
-	stopped time.Duration // since when it is paused
-	owned   []string      // the instances it was MASTER of then
-	slept   time.Duration // how long it was, the last time
-	woke    time.Duration // and when that ended
+	woke    time.Duration // when the last pause ended
 	backlog []node.Event  // what waits in its sockets while it is stopped
 	unread  int           // adverts in it
 	pending []node.Event  // answers to its own actions, within one feed
@@ -196,8 +194,7 @@ func (h *Host) start() {
 // reload hands a running daemon its new configuration (SIGHUP).
 func (h *Host) reload() {
 	if h.ours() {
-		h.feed(node.Can{Fence: true, Renew: true, Ask: true, Watch: h.watches(), Seek: true, Prompt: true,
-			Lease: h.disk != nil})
+		h.feed(node.Can{Fence: true, Ask: true, Watch: h.store != nil, Seek: true, Lease: h.disk != nil})
 		h.feed(node.Unfenced{Yes: !h.fences()})
 	}
 	conf := h.simulated()
@@ -300,12 +297,7 @@ func (h *Host) endProcess() {
 // pause stops the process between two instructions (SIGSTOP, a VM that is not scheduled).
 // The kernel goes on: it answers ARP and fills the socket.
 func (h *Host) pause() {
-	h.proc.paused, h.proc.stopped, h.proc.owned = true, h.w.now, nil
-	for _, st := range h.proc.m.Status() {
-		if st.State == vrrp.Master.String() {
-			h.proc.owned = append(h.proc.owned, st.Name)
-		}
-	}
+	h.proc.paused = true
 	h.w.lives(h, "paused")
 	h.lapses()
 }
@@ -320,7 +312,7 @@ func (h *Host) resume() {
 	}
 	p := h.proc
 	p.paused = false
-	p.slept, p.woke = h.w.now-p.stopped, h.w.now
+	p.woke = h.w.now
 	h.w.lives(h, "")
 	waiting := p.backlog
 	p.backlog, p.unread = nil, 0
@@ -439,6 +431,12 @@ func (h *Host) act(p *process, a node.Action) {
 		h.refused = a.Addrs
 	case node.Fence:
 		h.refence(a)
+	case node.ArmFence:
+		h.armFence(a)
+	case node.Heartbeat:
+		h.heartbeat()
+	case node.RefreshHeard:
+		clear(p.lookout.heard)
 	case node.WatchOwners:
 		h.lookOut(p, a)
 	case node.AskWitnesses:

@@ -93,6 +93,9 @@ func (j *judge) holders(vip netip.Addr) []*Host {
 // each other's adverts, anybody else requests and ARP.
 func hear(a, b *Host, segment int) bool {
 	c := wire.ClassVRRP
+	if a.closed || b.closed {
+		return false
+	}
 	if !a.director || !b.director {
 		c = wire.ClassICMP | wire.ClassARP
 	} else if a.filtered || b.filtered {
@@ -272,11 +275,8 @@ func (j *judge) advert(h *Host, n *nic, p vrrp.Packet) {
 		wrong = fmt.Sprintf("with TTL %d", p.TTL)
 	case p.Dst.IsMulticast() && p.Dst != vrrp.Group(p.Dst.Is6()):
 		wrong = fmt.Sprintf("to %v", p.Dst)
-	case !n.has(p.Src) || slices.Contains(j.vips, p.Src):
+	case !n.has(p.Src) && (p.Payload[2] != vrrp.PriorityStop || !n.owns(p.Src)) || slices.Contains(j.vips, p.Src):
 		wrong = fmt.Sprintf("from %v, which is no address of its own on %s", p.Src, n.name)
-	case p.Payload[2] != vrrp.PriorityStop && p.Payload[2] != vrrp.PriorityOwner &&
-		h.overslept(p.Payload[1], p.Src.Is6()):
-		wrong = fmt.Sprintf("with priority %d in the moment it wakes up after %s, in which others must have taken over", p.Payload[2], seconds(h.proc.slept))
 	case trial: // and is MASTER with the news that this one got out
 	case p.Payload[2] != vrrp.PriorityStop && !h.masters(n, p.Payload[1], p.Src.Is6()):
 		for _, s := range h.proc.m.Status() {
@@ -303,18 +303,6 @@ func (h *Host) six(instance string) bool {
 func (h *Host) masters(n *nic, vrid uint8, ipv6 bool) bool {
 	_, state := h.proc.m.State(n.name, int(vrid), ipv6)
 	return state == vrrp.Master
-}
-
-// overslept reports whether a director wakes up this moment from a sleep longer than others wait
-// for the owner of a VRID.
-func (h *Host) overslept(vrid uint8, six bool) bool {
-	if h.proc.woke != h.w.now || h.proc.slept == 0 {
-		return false
-	}
-	return slices.ContainsFunc(h.conf.Instances, func(i *config.Instance) bool {
-		return i.VRID.V == int(vrid) && (i.Family.V == 6) == six && slices.Contains(h.proc.owned, i.Name) &&
-			h.proc.slept > MasterDown(i)+i.AdvertInt.V
-	})
 }
 
 // lastWord reports whether an instance may still advertise that has yielded: this moment

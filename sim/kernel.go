@@ -26,7 +26,6 @@ type nic struct {
 	six       netip.Prefix // and the IPv6 one, not valid in a world without IPv6
 	more      []netip.Prefix
 	addrs     []netip.Prefix
-	ends      map[netip.Prefix]*ending
 	listening bool // VRRP sockets are open: these, or if none is named any
 	sockets   []node.Socket
 	neigh     map[netip.Addr]*neighbour
@@ -46,7 +45,7 @@ func (h *Host) boot() {
 	h.fence = fence{wait: h.fence.wait + 1}
 	h.lvs, h.kept, h.dials = nil, node.RememberServices{}, nil
 	for _, n := range h.nics {
-		n.addrs, n.ends = n.own(), nil
+		n.addrs = n.own()
 		n.listening = false
 		n.neigh = map[netip.Addr]*neighbour{}
 		n.lan.SetUp(n.port, n.up)
@@ -141,6 +140,8 @@ func (h *Host) inputIPv4(n *nic, f wire.Frame) {
 	switch {
 	case h.local(f.IP.Src):
 		h.drops["martian source"]++ // our own address from outside; Linux never delivers it
+	case h.closed:
+		h.dropInput(n, f)
 	case slices.Contains(h.refused, f.IP.Dst):
 		h.drops["no_accept"]++ // before IPVS sees it
 	case h.silent(f.IP.Dst):
@@ -185,6 +186,8 @@ func (h *Host) inputIPv6(n *nic, f wire.Frame) {
 		h.inputND(n, f.IP, nd) // also from a host that has our address
 	case h.local(f.IP.Src):
 		h.drops["martian source"]++
+	case h.closed:
+		h.dropInput(n, f)
 	case slices.Contains(h.refused, f.IP.Dst):
 		h.drops["no_accept"]++
 	case h.silent(f.IP.Dst):
@@ -203,7 +206,7 @@ func (h *Host) inputIPv6(n *nic, f wire.Frame) {
 		if e, err := wire.ParseEcho6(f.Payload); err != nil {
 			h.drops["icmp6: "+err.Error()]++
 		} else {
-			h.echoed(f, e)
+			h.echoed(n, f, e)
 		}
 	default:
 		h.drops["no such protocol"]++
@@ -218,12 +221,12 @@ func (h *Host) inputEcho(n *nic, f wire.Frame) {
 	case err != nil:
 		h.drops["icmp: "+err.Error()]++
 	default:
-		h.echoed(f, e)
+		h.echoed(n, f, e)
 	}
 }
 
 // echoed answers a request and hands a reply to the client that waits for it.
-func (h *Host) echoed(f wire.Frame, e wire.Echo) {
+func (h *Host) echoed(n *nic, f wire.Frame, e wire.Echo) {
 	if e.Type == wire.EchoRequest {
 		e.Type = wire.EchoReply
 		h.sendEcho(f.IP.Dst, f.IP.Src, e)
@@ -231,6 +234,9 @@ func (h *Host) echoed(f wire.Frame, e wire.Echo) {
 	}
 	if e.ID == pingID {
 		h.ponged(e.Seq)
+	}
+	if e.ID == probeID {
+		h.probeAnswered(n, f.IP.Src)
 	}
 	for _, l := range h.loads {
 		if l.id == e.ID && l.vip == f.IP.Src {

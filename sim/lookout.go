@@ -9,8 +9,7 @@ import (
 	"quorate/vrrp"
 )
 
-// lookout is a process's node.Lookout with its timer. It asks some thirty questions a second, which
-// would be most of what there is to simulate: it runs where the configuration sets dead_interval.
+// lookout is a process's node.Lookout with its timer.
 type lookout struct {
 	m    node.Lookout
 	wake uint64 // generation of the timer
@@ -24,43 +23,37 @@ type sender struct {
 	vrid uint8
 }
 
-// watches says whether the process is to have one.
-func (h *Host) watches() bool {
-	return h.ours() && h.store != nil && h.conf != nil && h.conf.Cluster.DeadAfter() > 0
-}
+// probeID marks the echo requests of a Lookout.
+const probeID = 0xfffe
 
-// lookOut gives it an input, and carries out what follows.
+// lookOut gives the Lookout an input and carries out its actions.
 func (h *Host) lookOut(p *process, ev node.Event) {
 	l := &p.lookout
 	l.m.Step(h.mono(), ev)
 	for _, a := range l.m.Ready() {
 		switch a := a.(type) {
 		case node.AskOwner:
-			to, dst := wire.MAC(a.MAC), a.Addr
-			if to == (wire.MAC{}) {
-				if to = wire.Broadcast; a.Addr.Is6() {
-					dst = wire.SolicitedNode(a.Addr)
-					to = wire.MulticastMAC(dst)
-				}
-			}
-			if n := h.nic(a.Interface); n != nil && a.Addr.Is6() {
-				h.w.transmit(h, n, h.w.build.ND(to, n.mac, a.From, dst, wire.ND{Target: a.Addr, MAC: n.mac}))
-			} else if n != nil {
-				from := a.From
-				if from.Is6() {
-					from = netip.IPv4Unspecified()
-				}
-				h.w.transmit(h, n, h.w.build.ARP(to, n.mac, wire.ARP{Op: wire.ARPRequest,
-					SenderMAC: n.mac, SenderIP: from, TargetIP: a.Addr}))
+			if n := h.nic(a.Interface); n != nil && n.source(a.Addr).IsValid() {
+				h.resolve(n, a.Addr, packet{src: n.source(a.Addr), echo: wire.Echo{Type: wire.EchoRequest, ID: probeID}})
 			}
 		case node.OwnerSilent:
 			h.feed(a)
 		}
 	}
+	if _, reply := ev.(node.Answered); reply {
+		return // a reply does not move the deadline
+	}
 	l.wake++
 	gen := l.wake
 	if at, ok := l.m.Deadline(); ok {
 		h.w.after(max(h.clock.when(at)-h.w.now, 0), func() { h.lookAgain(p, gen) })
+	}
+}
+
+// probeAnswered hands an echo reply to the Lookout.
+func (h *Host) probeAnswered(n *nic, from netip.Addr) {
+	if h.works() {
+		h.lookOut(h.proc, node.Answered{Interface: n.name, Addr: from})
 	}
 }
 
@@ -77,7 +70,7 @@ func (h *Host) lookAgain(p *process, gen uint64) {
 
 // hearsOf tells of the Ethernet address of whoever sends adverts, as the driver's monitor does.
 func (h *Host) hearsOf(n *nic, f wire.Frame) {
-	if h.proc == nil || h.proc.paused || !h.watches() {
+	if h.proc == nil || h.proc.paused || !h.ours() || h.store == nil {
 		return
 	}
 	p := vrrp.Packet{Payload: f.Payload}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"quorate/node"
 	"quorate/sim/wire"
 )
 
@@ -169,15 +168,12 @@ func (h *Host) inputARP(n *nic, a wire.ARP) {
 	mine := a.Op == wire.ARPReply && a.TargetIP == n.base.Addr() && a.SenderIP != a.TargetIP
 	if a.Op == wire.ARPReply {
 		what = "ARP reply"
-		probe := a.TargetIP.IsUnspecified()
-		if (probe || mine) && h.proc != nil && !h.proc.paused {
-			if h.watches() {
-				h.lookOut(h.proc, node.Answered{Interface: n.name, Addr: a.SenderIP, MAC: a.SenderMAC})
-			}
-			if probe && (h.proc.sought == 0 || h.w.now-h.proc.sought > seekSpan) {
-				return
-			}
+		if a.TargetIP.IsUnspecified() && h.works() && (h.proc.sought == 0 || h.w.now-h.proc.sought > seekSpan) {
+			return // the reply to another host's probe
 		}
+	}
+	if a.SenderIP == a.TargetIP {
+		h.announced(a.SenderIP)
 	}
 	if !mine { // see monitorFilter of package frame
 		h.claimed(n, claim{a.SenderIP, a.SenderMAC}, what)

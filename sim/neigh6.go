@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"quorate/node"
-	"quorate/sim/wire"
-)
+import "quorate/sim/wire"
 
 // solicit6 is solicit for an IPv6 neighbour: the group of its address is asked while it is
 // incomplete (RFC 4861 7.2.2).
@@ -48,8 +45,8 @@ func (h *Host) advertised(n *nic, nd wire.ND) {
 	if h.local(nd.Target) {
 		h.drops["nd: own address announced by another"]++
 	}
-	if nd.Solicited && h.proc != nil && !h.proc.paused {
-		h.lookOut(h.proc, node.Answered{Interface: n.name, Addr: nd.Target, MAC: nd.MAC})
+	if !nd.Solicited {
+		h.announced(nd.Target)
 	}
 	h.claimed(n, claim{nd.Target, nd.MAC}, "neighbour advertisement")
 	e := n.neigh[nd.Target]

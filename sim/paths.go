@@ -2,10 +2,8 @@ package sim
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"quorate/node"
 	"quorate/node/netstate"
@@ -18,9 +16,6 @@ func (h *Host) change(p *process, op *netstate.Op) {
 		return
 	}
 	n := h.nic(op.Dev)
-	if n != nil && op.Remove {
-		delete(n.ends, op.Address.Prefix)
-	}
 	switch {
 	case n == nil && !op.Remove:
 		p.pending = append(p.pending, node.ChangeFailed{Change: node.Change{Op: op}})
@@ -28,53 +23,10 @@ func (h *Host) change(p *process, op *netstate.Op) {
 	case op.Remove && n.remove(op.Address.Prefix):
 		h.w.note(h.Name, EventKernel, ipAddr("del", op.Address, n.name))
 		h.addressChanged(n)
-	case !op.Remove:
-		h.live(n, op)
-		if n.add(op.Address.Prefix) {
-			h.w.note(h.Name, EventKernel, ipAddr("add", op.Address, n.name))
-			h.addressChanged(n)
-		}
+	case !op.Remove && n.add(op.Address.Prefix):
+		h.w.note(h.Name, EventKernel, ipAddr("add", op.Address, n.name))
+		h.addressChanged(n)
 	}
-}
-
-// lifeLate is how much later than its time the kernel takes an address away.
-const lifeLate = 250 * time.Millisecond
-
-// ending is when an address goes by itself, by the host's clock.
-type ending struct{ at time.Duration }
-
-// live has an address go after a while unless that is renewed.
-func (h *Host) live(n *nic, op *netstate.Op) {
-	p, at := op.Address.Prefix, h.mono()+time.Duration(op.Life)*time.Second+lifeLate
-	was := n.ends[p]
-	switch {
-	case op.Life == 0:
-		delete(n.ends, p)
-	case was != nil && was.at <= at:
-		was.at = at
-	default:
-		if n.ends == nil {
-			n.ends = map[netip.Prefix]*ending{}
-		}
-		n.ends[p] = &ending{at}
-		h.mayEnd(n, p, n.ends[p])
-	}
-}
-
-func (h *Host) mayEnd(n *nic, p netip.Prefix, e *ending) {
-	h.w.after(h.clock.when(e.at)-h.w.now, func() {
-		switch {
-		case n.ends[p] != e:
-		case e.at > h.mono():
-			h.mayEnd(n, p, e)
-		default:
-			if delete(n.ends, p); h.on && n.remove(p) {
-				h.w.note(h.Name, EventKernel, p.Addr().String()+" goes from "+n.name+
-					": nobody has renewed it")
-				h.addressChanged(n)
-			}
-		}
-	})
 }
 
 // changePath adds a route or rule to the list, or removes it. A route needs its interface and its

@@ -115,7 +115,7 @@ func (h *Host) neighbours() (ev node.Neighbours) {
 		if o == h {
 			continue
 		}
-		n := node.Neighbour{Name: o.Name, Generation: h.runs[o.Name], Mortal: true}
+		n := node.Neighbour{Name: o.Name, Generation: h.runs[o.Name]}
 		for _, nic := range o.nics {
 			n.Sources = append(n.Sources, nic.base.Addr(), nic.mac.LinkLocal())
 		}

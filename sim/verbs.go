@@ -220,7 +220,7 @@ func (b backend) Recover() error {
 			h.setHalf(n, false, false)
 			h.setNIC(n, true)
 		}
-		h.filtered = false
+		h.filtered, h.closed = false, false
 		if h.proc != nil && h.proc.paused {
 			h.resume()
 		}

@@ -46,7 +46,7 @@ func (h *Host) testify(to *Host, data []byte) {
 	var q node.AskWitnesses
 	if json.Unmarshal(data, &q) == nil && h.works() {
 		h.write(to, topicTestimony, cluster.JSON(h.proc.m.Testify(h.mono(), q)))
-		if q.Priority > 0 {
+		if q.Priority > 0 || q.Yielded > 0 {
 			h.feed(node.Claims{AskWitnesses: q})
 		}
 		if q.Seek {

@@ -61,7 +61,7 @@ const (
 	NoteConfig                  // a Reconfigure was refused
 	NoteOtherList               // a member of the cluster advertises other addresses, see SetMembers
 	NoteWaits                   // an owner of lower priority is left alone, see SetNoPreempt
-	NoteSilent                  // the owner's host no longer answers for the addresses, see Silent
+	NoteSilent                  // the owner's host no longer answers, see Silent
 	NoteDeaf                    // others hear the owner and this host does not, see Vouched
 )
 

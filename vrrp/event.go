@@ -59,8 +59,8 @@ func (p Packet) Whole() []byte {
 }
 
 // Event is an input of Instance.Step: Startup, Shutdown, Tick, Receive, SetFaults, SetPriority,
-// SetSource, SetMute, SetNoPreempt, Vouched, Silent, Heeded, Outranked, SetAlternates, SetDialects,
-// SetMembers, SetClock, SetKeys, Leave, Take, Reassert or Reconfigure.
+// SetSource, SetMute, SetNoPreempt, Vouched, Silent, Heeded, Outranked, Yielded, SetAlternates,
+// SetDialects, SetYieldAfterStall, SetMembers, SetClock, SetKeys, Leave, Take, Reassert or Reconfigure.
 type Event interface{ event() }
 
 // Startup takes the instance out of Init (RFC 9568 6.4.1).

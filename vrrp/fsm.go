@@ -119,25 +119,6 @@ func (i *Instance) rearmDown() {
 	i.downAt.set(i.downBase + wait)
 }
 
-// checkStall demotes a MASTER that slept so long that another one must be thought to be there:
-// it says nothing before it has heard for a master-down interval what the others say. An owner is
-// spared, nobody outranks it.
-func (i *Instance) checkStall() {
-	if i.state != Master || i.prio == PriorityOwner {
-		return
-	}
-	// The others count from the advert before the one that is due. (They count with their own
-	// priority, so a better backup may be there a little sooner: it wins by its priority then.)
-	late := i.now - i.advertAt.at
-	if late+i.interval() <= i.masterDown(i.interval()) {
-		return
-	}
-	i.master = netip.Addr{}
-	i.push(Release{})
-	i.enterBackup(ReasonStall, fmt.Sprintf("advert due %s ago, others have taken over after %s",
-		inWords(late), inWords(i.masterDown(i.interval()))))
-}
-
 func (i *Instance) runTimers() {
 	if i.state == Init && i.startAt.due(i.now) {
 		i.startup(Startup{})
@@ -198,7 +179,7 @@ func (i *Instance) masterDownFired() {
 	case i.silentFor > 0:
 		i.lastSign = max(i.heard, i.silentAt)
 		i.claim(ReasonMasterDown,
-			fmt.Sprintf("%v stopped answering for the addresses, and sent no advert for %s",
+			fmt.Sprintf("%v stopped answering pings and sent no advert for %s",
 				i.master, silence))
 	case i.master.IsValid():
 		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from %v for %s", i.master, silence))
@@ -342,6 +323,8 @@ func (i *Instance) masterReceives(p Packet) {
 	src, theirs := p.Src, i.rx.Priority
 	switch {
 	case i.prio == PriorityOwner && i.cfg.OwnerIgnoreAdverts:
+	case i.yieldAfterStall && theirs != PriorityStop && i.Stalled(i.now):
+		i.yieldToSuccessor(src)
 	case i.mute != "" && theirs != PriorityStop:
 		i.yieldMute(p)
 	case theirs == PriorityOwner && i.prio == PriorityOwner:
@@ -350,6 +333,9 @@ func (i *Instance) masterReceives(p Packet) {
 		if i.mayAnswer() {
 			i.push(Note{Kind: NotePriorityZero, Src: src, Detail: "answered, the addresses are ours"})
 			i.advertiseNow()
+			if !i.cfg.LowerPrioNoAdvert {
+				i.reannounce() // the sender was MASTER too
+			}
 		}
 	case theirs > i.prio:
 		i.yieldTo(src, ReasonHigherPriority, fmt.Sprintf("priority %d > %d from %v", theirs, i.prio, src))
@@ -399,8 +385,7 @@ func (i *Instance) mayAnswer() bool {
 }
 
 // refuteLower answers a second owner of lower priority at once (RFC 9568 6.4.3) and takes the
-// addresses back from the neighbours' ARP tables. As many announcements as we like may be provoked
-// by an advert, so not more than one block in half an advert interval.
+// addresses back from the neighbours' ARP tables.
 func (i *Instance) refuteLower(src netip.Addr) {
 	i.contest.won.set(i.now)
 	i.unsure, i.rivaled = src, i.rx.Priority
@@ -420,20 +405,7 @@ func (i *Instance) refuteLower(src netip.Addr) {
 		i.seq++ // keepalived 2.2.7 goes on one above what it heard
 	}
 	i.advertiseNow()
-	if i.cfg.GARP.LowerPrioRepeat == 0 || i.lowerGARPAt.on && i.now < i.lowerGARPAt.at {
-		return
-	}
-	i.lowerGARPAt.set(i.now + i.cfg.AdvertInt/2)
-	i.refuted = true
-	i.announceLower()
-}
-
-// announceLower takes the addresses back from the neighbours' ARP tables, now and a little later.
-func (i *Instance) announceLower() {
-	i.announce(i.cfg.GARP.LowerPrioRepeat)
-	if i.cfg.GARP.LowerPrioDelay > 0 {
-		i.lowerAt.set(i.now + i.cfg.GARP.LowerPrioDelay)
-	}
+	i.reannounce()
 }
 
 // inWords rounds to what a reader can compare.

@@ -83,6 +83,8 @@ type Instance struct {
 	unleased  string        // see SetLease
 	spared    netip.Addr    // valid: the owner that is left alone because of that
 
+	yieldAfterStall bool // see SetYieldAfterStall
+
 	leaving string // why another one shall be owner, see Leave
 	leaveAt timer  // MASTER: not before this instant another priority 0
 
@@ -231,7 +233,6 @@ func (i *Instance) StepCause(now time.Duration, ev Event, cause uint64) {
 // process was busy still keeps a BACKUP from taking over.
 func (i *Instance) Step(now time.Duration, ev Event) {
 	i.now = max(i.now, now)
-	i.checkStall()
 	switch e := ev.(type) {
 	case Tick:
 	case Receive:
@@ -258,6 +259,10 @@ func (i *Instance) Step(now time.Duration, ev Event) {
 		i.heeded(e)
 	case Outranked:
 		i.outranked(e)
+	case Yielded:
+		i.yielded(e)
+	case SetYieldAfterStall:
+		i.yieldAfterStall = e.On
 	case Silent:
 		i.silent(e)
 	case Vouched:

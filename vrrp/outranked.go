@@ -25,6 +25,9 @@ func (i *Instance) outranked(e Outranked) {
 	if !i.Outranks(e.By, e.Priority) {
 		return
 	}
+	if i.cfg.HigherPrioSendAdvert {
+		i.sendAdvert()
+	}
 	i.push(Release{})
 	i.master, i.masterPrio = e.By, e.Priority
 	i.enterBackup(ReasonHigherPriority, fmt.Sprintf("priority %d from %v, ours %d: %s", e.Priority, e.By, i.prio, e.How))

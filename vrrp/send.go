@@ -175,12 +175,11 @@ func (i *Instance) advertiseNow() {
 	i.advertAt.set(i.now + i.interval())
 }
 
-// sendStop says priority 0, unless there is no address left to say it from.
+// sendStop sends priority 0. If the host has just lost its source address, the driver has to send
+// from that address all the same, or the backups wait for a whole master-down interval.
 func (i *Instance) sendStop() {
-	for _, f := range i.Faults() {
-		if f.Reason == ReasonNoAddress {
-			return
-		}
+	if !i.src.IsValid() || i.src.Is4() == i.cfg.ip6() {
+		return
 	}
 	i.say(PriorityStop)
 	i.counters.PriorityZeroSent++

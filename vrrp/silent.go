@@ -6,10 +6,9 @@ import (
 	"time"
 )
 
-// Silent says that the host of the owner no longer answers for its addresses, for so long: it has
-// lost its power or its cable, or its kernel has been told to be silent. Nobody has to wait for
-// missing adverts then. A BACKUP takes over after a moment in which a better one is heard first; an
-// advert of the owner ends that, and so does For 0: it answers again.
+// Silent reports that the owner's host has not answered for some time: it has lost power or its
+// link. A BACKUP then stops waiting for missed adverts and takes over after a short skew time. An
+// advert of the owner cancels that, and so does For 0, which means that the host answers again.
 type Silent struct {
 	Owner netip.Addr
 	For   time.Duration
@@ -39,6 +38,6 @@ func (i *Instance) silent(e Silent) {
 		i.silentFor, i.silentAt = e.For, i.now-e.For
 		i.downAt.set(at)
 		i.push(Note{Kind: NoteSilent, Src: e.Owner, Detail: fmt.Sprintf(
-			"its addresses had not answered for %s", inWords(e.For))})
+			"the owner's host has not answered pings for %s", inWords(e.For))})
 	}
 }

@@ -134,7 +134,7 @@ func TestStateTable(t *testing.T) {
 		{Backup, "shutdown", nil, shutdown, "INIT", Init, "none"},
 
 		{Master, "advert timer", nil, nil, "advert 100", Master, "adv"},
-		{Master, "priority 0", nil, hears(high, 0), "advert 100", Master, "adv"},
+		{Master, "priority 0", nil, hears(high, 0), "advert 100, announce 5", Master, "adv"},
 		{Master, "higher priority", nil, hears(low, 150), "release, BACKUP", Backup, "mdi"},
 		{Master, "higher priority with higher_prio_send_advert", func(c *Config) { c.HigherPrioSendAdvert = true },
 			hears(low, 150), "advert 100, release, BACKUP", Backup, "mdi"},

@@ -35,6 +35,7 @@ func (i *Instance) heeded(e Heeded) {
 	case e.Hears && i.unheeded:
 		i.setMute("")
 	case !e.Hears && i.state == Master && i.mute == "" && i.prio != PriorityOwner:
+		i.sendStop() // in case it gets through; this router's own priority would make the other one yield too
 		i.push(Release{})
 		i.master, i.masterPrio, i.unheeded = e.By, i.rivaled, true
 		i.mute = fmt.Sprintf("%v does not hear them", e.By)

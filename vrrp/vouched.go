@@ -25,9 +25,8 @@ type Doubt struct {
 	Missed time.Duration // who has heard it later than so long ago has heard adverts that did not come here
 	Ends   time.Duration // instant at which the instance becomes MASTER
 	// At is when others are to be asked: after an advert and a half are missing, and early enough
-	// for an answer. Who is known to be deaf asks as often as the owner sends, Every, or it would
-	// take over too soon when that one dies: its host answers for the addresses for as long after
-	// its last advert as others wait.
+	// for an answer. A backup that is known to miss the adverts asks once per advert interval, Every,
+	// so that its timer follows the owner's adverts as if it heard them.
 	At, Every time.Duration
 }
 
@@ -48,6 +47,9 @@ func (i *Instance) Doubts() (d Doubt, ok bool) {
 }
 
 func (i *Instance) vouched(e Vouched) {
+	if i.state == Backup && !i.master.IsValid() && !i.wants {
+		i.master = e.Owner // it has never heard an owner
+	}
 	d, ok := i.Doubts()
 	if !ok || d.Owner != e.Owner || e.Age >= d.Missed {
 		return

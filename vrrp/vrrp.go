@@ -38,7 +38,7 @@ const (
 //
 // On entering MASTER: [Send] an advert, [Acquire] the addresses, [Announce] them, [Transition]; the
 // second block of announcements follows GARP.MasterDelay later. On leaving: Send priority 0 unless
-// another one has won or the process was stalled, [Release], Transition. Every Transition has a
+// another one has won, [Release], Transition. Every Transition has a
 // [Reason] and a sentence.
 //
 // # Words
@@ -89,7 +89,7 @@ const (
 	ReasonTrackFailed           // an unweighted track_script fails
 	ReasonFaultCleared          // the last fault went away
 	ReasonShutdown              // the director stops or the instance was removed
-	ReasonStall                 // this process slept longer than its master-down interval
+	ReasonStall                 // another router took over while this process was stalled
 	ReasonBadConfig             // the configuration cannot be run; see Validate
 	ReasonGroup                 // another member of its sync group made it
 	ReasonMute                  // its adverts do not leave this host, and another owner is heard
@@ -129,7 +129,7 @@ const (
 //   - A MASTER whose adverts do not leave its host yields to any owner that it hears (mute.go); it would fight for the addresses for ever.
 //     One whose adverts do not arrive does so too, as soon as it is told (unheeded.go).
 //   - A BACKUP that others tell that they hear the owner waits on (vouched.go).
-//   - A MASTER that slept longer than the others wait says nothing, becomes BACKUP and listens first.
+//   - A MASTER that hears priority 0 announces its addresses again, because the sender was MASTER too.
 //
 // # Unicast, AH, IPv6
 //

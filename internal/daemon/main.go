@@ -276,7 +276,6 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	if !s.checkOnly && !witness {
 		add("vrrp")
 		cfg.Workers[0].StandIn = standIn
-		cfg.Workers[0].Grace = func() { host.GiveGrace(s.runDir, s.namespace) }
 	}
 	if !s.vrrpOnly && !witness {
 		add("checker")

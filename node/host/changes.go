@@ -98,10 +98,7 @@ func (e *elector) every() {
 		e.step(e.wall.news())
 	}
 	e.install.CheckFirewall()
-	e.fence.every(e)
-	if e.memory != nil {
-		e.memory.every(e.alike())
-	}
+	e.fence.settle(e)
 	e.wantLeases()
 	e.sync.check()
 	e.checkSettings()

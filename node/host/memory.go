@@ -17,8 +17,8 @@ import (
 )
 
 // memory is what a vrrp worker leaves for the one that is started after it was killed: the
-// addresses it held (vrrp-held.json), and when it was last alive (vrrp-alive, eight bytes, then
-// grace). Both lie in the run directory, which a reboot empties; the boot id is for those whose run
+// addresses it held (vrrp-held.json), and when it was last alive (vrrp-alive, eight bytes).
+// Both lie in the run directory, which a reboot empties; the boot id is for those whose run
 // directory it does not.
 type memory struct {
 	dir    string
@@ -28,10 +28,6 @@ type memory struct {
 	table  atomic.Pointer[string]                   // of the firewall, noted with the list
 	left   string                                   // that of the worker before this one
 	signed atomic.Pointer[map[string]time.Duration] // node.Recovered.Signed, noted with the list
-
-	grace   *grace        // to be noted
-	graceAt time.Duration // from then on
-	graced  bool          // it is
 }
 
 const signSize = 8 // of the last sign of life

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
-	"quorate/node"
 )
 
 // scheduling is what a worker has asked of the kernel's scheduler.
@@ -49,19 +48,22 @@ func (w *worker) schedule(want config.Scheduling, spare ...int) {
 }
 
 const (
-	hurriedBelow    = 100 * time.Millisecond
-	hurriedPriority = 10
+	hurriedBelow        = 100 * time.Millisecond
+	hurriedPriority     = 10
+	hurriedDeadInterval = 750 * time.Millisecond
 )
 
 // hurried is what the vrrp worker asks of the scheduler: with adverts more frequent than
 // hurriedBelow real-time priority, unless the file says something else. Three of them are less than
 // an ordinary process may have to wait on a busy machine. So is the silence that ends a BFD
-// session, if that is shorter, and a takeover where the directors watch each other.
-func hurried(c *config.Config, watch bool) config.Scheduling {
+// session, if that is shorter, and a short dead_interval.
+func hurried(c *config.Config, clustered bool) config.Scheduling {
 	want := c.Global.VRRPSched
-	dead := c.Cluster.DeadAfter()
 	if !want.Nice.Set && !want.RTPriority.Set && (shortestInterval(c, time.Hour) < hurriedBelow ||
-		watch && dead > 0 && node.FenceLife(dead) < 3*hurriedBelow ||
+		clustered && slices.ContainsFunc(c.Instances, func(i *config.Instance) bool {
+			d := c.Timing(i).DeadInterval
+			return d > 0 && d < hurriedDeadInterval
+		}) ||
 		slices.ContainsFunc(c.BFDs, func(b *config.BFD) bool {
 			return b.MinTX.V*time.Duration(b.Multiplier.V) < 3*hurriedBelow
 		})) {

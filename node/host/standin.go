@@ -9,12 +9,10 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"quorate/node"
 	"quorate/node/host/beside"
 	"quorate/node/host/frame"
-	"quorate/node/host/proc"
 	"quorate/node/host/rtnetlink"
 	"quorate/node/netstate"
 )
@@ -67,29 +65,10 @@ func RunStandIn(ctx context.Context, runDir string, log *slog.Logger) error {
 	owners := beside.OpenOwners(found.Held, log)
 	defer owners.Close()
 	held := found.Held
-	free := func(list []node.Held) {
-		if f, err := rtnetlink.OpenFence(); err == nil {
-			_ = f.Free(addressesOf(list)) // there may be none
-			f.Close()
-		}
-	}
-	alone := time.After(untilAlone(held))
-	renew := time.NewTicker(renewHeld)
-	defer renew.Stop()
-	live := func() {
-		if proc.FindOthers() == "" { // else they live on by themselves, or are the other program's
-			_ = kernel.All(renewals(held)) // of an interface that is gone
-		}
-	}
-	live()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-alone: // nobody has taken over: an owner without a worker is better than none
-			free(held)
-		case <-renew.C:
-			live()
 		case h := <-inbox:
 			lost := func(k node.Held) bool { return takenOver(k, found.Held, h) && !owners.Owns(k) }
 			ops := removals(slices.DeleteFunc(slices.Clone(held), func(k node.Held) bool { return !lost(k) }))
@@ -112,25 +91,6 @@ func RunStandIn(ctx context.Context, runDir string, log *slog.Logger) error {
 				"event", node.EventVRRPStandIn, "removed", list(ops))
 		}
 	}
-}
-
-// untilAlone is how long the host is silent for the addresses at most: until each other director
-// would have taken them.
-func untilAlone(held []node.Held) time.Duration {
-	longest := time.Second
-	for _, h := range held {
-		longest = max(longest, h.Interval)
-	}
-	return 4*longest + time.Second
-}
-
-func addressesOf(held []node.Held) (list []netip.Addr) {
-	for _, h := range held {
-		if a := h.Address.Prefix.Addr(); a.IsValid() && !h.Static {
-			list = append(list, a)
-		}
-	}
-	return list
 }
 
 // RunRelease removes the addresses that a vrrp worker left when it died and no other can start,
@@ -180,21 +140,6 @@ func list(ops []rtnetlink.Change) string {
 		what = append(what, op.Thing.String())
 	}
 	return strings.Join(what, ", ")
-}
-
-// The addresses live for heldLife seconds more, again and again: no worker renews them.
-const (
-	renewHeld = 20 * time.Second
-	heldLife  = 60
-)
-
-func renewals(held []node.Held) (ops []rtnetlink.Change) {
-	for _, h := range held {
-		if t := h.Thing(); t.Kind() == netstate.Address && !h.Static && t.Mortal() {
-			ops = append(ops, changeOf(&netstate.Op{Thing: t, Renew: true, Life: heldLife}))
-		}
-	}
-	return ops
 }
 
 func changeOf(op *netstate.Op) rtnetlink.Change {

@@ -61,7 +61,7 @@ type VRRPConfig struct {
 func RunVRRP(ctx context.Context, cfg VRRPConfig) error {
 	m := node.NewElector()
 	return runVRRP(ctx, cfg, m, views{m.Status, m.Trackers, m.Held, m.Census, m.Details, m.Waited,
-		m.Conditions, m.OwnerChanges, m.Testify, m.KeysStep, m.Alike, m.Signed})
+		m.Conditions, m.OwnerChanges, m.Testify, m.KeysStep, m.Signed})
 }
 
 // views are what the driver asks of the machine; only its own goroutine may.
@@ -76,7 +76,6 @@ type views struct {
 	owners     func() uint64
 	testify    func(time.Duration, node.AskWitnesses) node.Testimony
 	keysStep   func() int64
-	alike      func() bool
 	signed     func() map[string]time.Duration
 }
 
@@ -176,11 +175,11 @@ func runVRRP(ctx context.Context, cfg VRRPConfig, m machine, v views) error {
 		}
 		e.memory = mem
 	}
-	if cfg.Conn != nil { // with others that are fenced
+	if cfg.Conn != nil {
 		e.lookout = lookout.New(log)
 	}
 	e.fence.open(log)
-	e.can = node.Can{Fence: true, Renew: true, Ask: cfg.Conn != nil, Watch: e.lookout != nil,
+	e.can = node.Can{Fence: true, Ask: cfg.Conn != nil, Watch: e.lookout != nil,
 		Seek: cfg.Conn != nil, Lease: cfg.Conn != nil}
 	m.Step(clock.Instant(), e.can)
 	m.Step(clock.Instant(), e.wall.news())
@@ -232,31 +231,21 @@ func (e *elector) status() supervisor.Status {
 
 func (e *elector) wrong(now time.Duration) []node.Condition { return e.conditions(now) }
 
-// watched says whether this host may be one of a cluster, where others watch it.
-func (e *elector) watched() bool { return e.lookout != nil && e.gens != nil }
-
 // adopt comes before the machine sees a configuration.
 func (e *elector) adopt(c *config.Config) {
 	e.outdated(c)
-	e.schedule(hurried(c, e.watched()), e.scripts.Spawn.Tid)
-	if prompt := e.sched.used.RTPriority.V > 0; prompt != e.can.Prompt {
-		e.can.Prompt = prompt
-		e.m.Step(clock.Instant(), e.can)
-	}
+	e.schedule(hurried(c, e.lookout != nil && e.gens != nil), e.scripts.Spawn.Tid)
 	e.serveSNMP(&e.snmp, &c.Global, c.Global.SNMP.VRRP.V, e.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)
 	e.outlets.configure(c, e.gens != nil, c.Global.NotifyFifo, c.Global.VRRPNotifyFifo)
 	e.gather.Store(int64(gatherFor(c)))
 	e.lateAfter = shortestInterval(c, lateAfter)
 	e.vips.Store(frame.VirtualAddresses(c))
-	e.fence.lifetimes = lifetimesOf(c, e.watched())
+	e.fence.configure(c, e.can.Lease)
 	e.install.Pace(rtnetlink.PacesOf(c))
 	style, left := rtnetlink.TableStyleOf(c.Global), ""
 	if e.memory != nil {
 		left, e.memory.left = e.memory.left, ""
 		e.memory.table.Store(&style.Name)
-		if e.watched() {
-			e.memory.expect(graceOf(c, e.fence.lifetimes))
-		}
 	}
 	e.install.Style(style, left)
 	if !slices.ContainsFunc(c.Instances, func(i *config.Instance) bool {
@@ -364,7 +353,15 @@ func (e *elector) act(a node.Action) {
 	case node.Refuse:
 		e.install.Refuse(a.Addrs)
 	case node.Fence:
-		e.fence.set(e, a)
+		e.fence.setLeases(e, a)
+	case node.ArmFence:
+		e.fence.arm(a)
+	case node.Heartbeat:
+		e.fence.heartbeat(e)
+	case node.RefreshHeard:
+		if ears := e.iface(a.Interface).ears; ears != nil {
+			ears.Again()
+		}
 	case node.SendARP:
 		e.announce(a)
 	case node.Remember:
@@ -401,7 +398,7 @@ func (e *elector) news(v any) {
 		e.madeVMAC(v)
 	case rtnetlink.LinkNews:
 		e.linked(v)
-	case fenceLaid:
+	case fenceApplied:
 		e.fence.done(e, v)
 	case rtnetlink.PathsChanged:
 		e.pathsChanged()
@@ -455,7 +452,7 @@ func (e *elector) after() {
 	if len(e.doubts) > 0 {
 		e.askWitnesses()
 	}
-	e.fence.begin(e)
+	e.fence.sync(e)
 	if f := &e.fence; f.lacks != f.said {
 		f.said = f.lacks
 		e.step(node.Unfenced{Yes: f.lacks})

@@ -139,8 +139,13 @@ func (p *preparation) ipv6() {
 		unix.Bind(p.fd, &unix.SockaddrInet6{Addr: group, ZoneId: uint32(p.index)}))
 }
 
-// Send transmits an advert from p.Src. The kernel refuses a source the host does not have.
+// Send transmits an advert from p.Src. The kernel refuses a source that the host does not have,
+// but priority 0 goes out all the same: losing that address is one reason to send it.
 func (s *vrrpSocket) Send(p vrrp.Packet) error {
+	if priority, ok := p.Priority(); ok && priority == vrrp.PriorityStop {
+		s.allowAnySource(1)
+		defer s.allowAnySource(0)
+	}
 	if p.Src.Is6() != s.IPv6 || p.Dst.Is6() != s.IPv6 {
 		return fmt.Errorf("advert on %s from %s to %s: not of the socket's family", s.name, p.Src, p.Dst)
 	}
@@ -165,6 +170,14 @@ func (s *vrrpSocket) Send(p vrrp.Packet) error {
 		return fmt.Errorf("send advert on %s from %s: %w", s.name, p.Src, err)
 	}
 	return nil
+}
+
+func (s *vrrpSocket) allowAnySource(on int) {
+	level, option := unix.IPPROTO_IP, unix.IP_TRANSPARENT
+	if s.IPv6 {
+		level, option = unix.IPPROTO_IPV6, unix.IPV6_TRANSPARENT
+	}
+	_ = unix.SetsockoptInt(s.fd, level, option, on) // without it the send fails, and reports that
 }
 
 // address prepares for sending from src to dst.

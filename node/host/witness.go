@@ -53,7 +53,7 @@ func (e *elector) testify(q supervisor.Question) {
 	now, out := clock.Instant(), []node.Testimony{}
 	for _, w := range q.Witness {
 		out = append(out, e.views.testify(now, w))
-		if w.Priority > 0 {
+		if w.Priority > 0 || w.Yielded > 0 {
 			e.step(node.Claims{AskWitnesses: w})
 		}
 		if w.Seek {

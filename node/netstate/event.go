@@ -17,9 +17,9 @@ type Want struct {
 	Leave []Thing
 }
 
-// Live says for how many seconds the host is to have an owner's addresses from now on, and those
-// that it adds later: they go by themselves if nobody says it again, because this process is dead.
-// 0: for ever.
+// Live has no effect.
+//
+// Deprecated: addresses are permanent.
 type Live struct {
 	Owner   *Owner
 	Seconds uint32

@@ -3,7 +3,6 @@ package netstate
 import (
 	"fmt"
 	"net/netip"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -54,7 +53,6 @@ func things(t testing.TB, lines string) []Thing {
 //
 //	want OWNER [adopt] [leave]      input: all that an owner wants; leave: what it had besides stays
 //	killed OWNER …                  the process is killed, and the next one hears what these owners held
-//	live OWNER N                    input: its addresses live for N seconds
 //	interface NAME [back] had=(IP,…) has=(IP,…)
 //	fail                            input: operations, as they were printed last, that were not carried out
 //	look                            routes may have disappeared
@@ -70,9 +68,8 @@ func TestGolden(t *testing.T) {
 			print := func() {
 				for _, op := range ops {
 					if last[op.String()] = op; !op.Void {
-						fmt.Fprintf(&b, "%s%s%s%s\n", op,
+						fmt.Fprintf(&b, "%s%s%s\n", op,
 							map[bool]string{true: " # repair"}[len(op.Lost) > 0],
-							map[bool]string{true: " # lapsed"}[op.Lapsed],
 							map[bool]string{true: " # look"}[op.Look])
 					}
 				}
@@ -93,12 +90,6 @@ func TestGolden(t *testing.T) {
 					ev.Leave = ev.Owner.Held()
 				}
 				s.Step(now, ev)
-			case "live":
-				seconds, err := strconv.ParseUint(td.CmdArgs[1].Key, 10, 32)
-				if err != nil {
-					td.Fatalf(t, "%v", err)
-				}
-				s.Step(now, Live{Owner: owner(0), Seconds: uint32(seconds)})
 			case "killed":
 				s = New()
 				for k := range td.CmdArgs {

@@ -30,7 +30,6 @@ func New() *State { return &State{entries: map[place][]*entry{}, retryAt: never}
 type Owner struct {
 	want []*entry
 	left []Thing // it may be there, though it was not added here
-	life uint32  // see Live
 }
 
 // entry is one thing of the kernel's, in the words with which it was added.
@@ -44,10 +43,6 @@ type entry struct {
 	failed  bool   // the latest operation
 	removal *Op    // can still be taken back
 	was     bool   // there, before that
-
-	mortal bool          // it may go by itself
-	ends   time.Duration // when, at the earliest; 0: not known
-	lapsed bool          // it went before it was renewed
 }
 
 // Step takes one input. now never decreases.
@@ -56,8 +51,6 @@ func (s *State) Step(now time.Duration, ev Event) {
 	switch ev := ev.(type) {
 	case Want:
 		s.want(ev)
-	case Live:
-		s.live(ev)
 	case Interface:
 		s.lost(ev)
 	case Failed:
@@ -162,7 +155,9 @@ func (s *State) want(ev Want) {
 		if e := s.entry(t); e.wanted != s.wants {
 			drop(e)
 		} else if ev.Adopt && e.Kind() == Address {
-			e.there, e.mortal = true, true
+			if e.there = true; e.Mortal() {
+				s.do(e, Op{Renew: true})
+			}
 		}
 	}
 	s.settle(append(over, o.want...))
@@ -203,43 +198,8 @@ func (s *State) settle(list []*entry) {
 func (s *State) do(e *entry, op Op) *Op {
 	op.Thing = e.Thing
 	e.there, e.failed = !op.Remove, false
-	if !op.Remove {
-		op.Life = e.life()
-		e.mortal, e.ends = op.Life > 0, s.now+time.Duration(op.Life)*time.Second
-	}
 	s.out = append(s.out, &op)
 	return &op
-}
-
-// life is for how many seconds the host is to have an address: until the last of its owners is
-// dead.
-func (e *entry) life() (seconds uint32) {
-	if e.noTrack || !e.Mortal() {
-		return 0
-	}
-	for _, o := range e.owners {
-		if o.life == 0 {
-			return 0
-		}
-		seconds = max(seconds, o.life)
-	}
-	return seconds
-}
-
-// early is how much sooner than its time an address may go.
-const early = 20 * time.Millisecond
-
-func (e *entry) over(now time.Duration) bool { return e.mortal && e.ends > 0 && e.ends <= now+early }
-
-func (s *State) live(ev Live) {
-	ev.Owner.life = ev.Seconds
-	for _, e := range ev.Owner.want {
-		if e.Kind() == Address && e.there && e.removal == nil && (e.mortal || e.life() > 0) {
-			lapsed := e.over(s.now)
-			s.do(e, Op{Renew: true})
-			e.lapsed = lapsed
-		}
-	}
 }
 
 // fail takes the news that an operation was not carried out.
@@ -263,9 +223,7 @@ func (s *State) lost(ev Interface) {
 		return e.Kind() == Address && e.Dev == ev.Name && len(e.owners) > 0 && !e.noTrack && !ev.Has[a] &&
 			(ev.Back || e.there && ev.Had[a])
 	}) {
-		lapsed := e.lapsed || e.over(s.now)
-		op := s.do(e, Op{})
-		if op.Lapsed, e.lapsed = lapsed, false; !ev.Back {
+		if op := s.do(e, Op{}); !ev.Back {
 			op.Lost = slices.Clone(e.owners)
 		}
 	}

@@ -1,7 +1,6 @@
 package netstate
 
 import (
-	"fmt"
 	"net/netip"
 	"strings"
 
@@ -67,9 +66,8 @@ func (t Thing) noTrack() bool {
 	return t.Address.NoTrack
 }
 
-// Mortal reports whether it may have a life, see Live. Who deletes an address with no_track is not
-// to get it back with the next renewal. And with the life of an IPv6 address the kernel ends the
-// route to its network, which others of the host need.
+// Mortal reports whether an earlier release may have added the address with a lifetime. Adopting
+// such an address makes it permanent.
 func (t Thing) Mortal() bool {
 	p := t.Address.Prefix
 	return t.Kind() == Address && !t.noTrack() && (p.Addr().Is4() || p.IsSingleIP())
@@ -121,11 +119,10 @@ type Op struct {
 	Lost []*Owner
 	// Look: it should be there. The driver says if it was not.
 	Look bool
-	// Life is after how many seconds an address goes from the host by itself; 0: it stays.
-	Life uint32
-	// Renew: it is there, and Life begins anew.
+	// Renew: the address is there, and is replaced with a permanent one.
 	Renew bool
-	// Lapsed: it was lost because its life was over.
+	// Deprecated: addresses are permanent, so Life is always 0 and Lapsed always false.
+	Life   uint32
 	Lapsed bool
 }
 
@@ -148,9 +145,6 @@ func (o *Op) String() string {
 		words = []string{"ip", "addr", verb, o.Address.Prefix.String(), "dev", o.Dev}
 		if o.Address.Label != "" {
 			words = append(words, "label", o.Address.Label)
-		}
-		if o.Life > 0 {
-			words = append(words, "valid_lft", fmt.Sprint(o.Life))
 		}
 	}
 	return shellescape.QuoteCommand(words)

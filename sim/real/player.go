@@ -187,7 +187,7 @@ type host struct {
 	cards    []*card
 	on       bool // power
 	ran      bool
-	filtered bool // its packet filter drops adverts on their way out
+	filtered scenario.Filter // the state of its packet filter
 	paused   bool
 	daemon   Process
 	log      *hostLog      // of its programs

@@ -84,7 +84,7 @@ func (s *session) Recover() error {
 				return err
 			}
 		}
-		if err := h.filter(false); err != nil {
+		if err := h.filter(scenario.Filter{}); err != nil {
 			return err
 		}
 		if h.paused {

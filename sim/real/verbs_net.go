@@ -2,6 +2,7 @@ package real
 
 import (
 	"net/netip"
+	"strings"
 	"time"
 
 	"quorate/sim"
@@ -167,18 +168,28 @@ func (s *session) Filter(c scenario.Filter) error {
 	if err != nil {
 		return err
 	}
-	return h.filter(c.On)
+	return h.filter(c)
 }
 
-// filter has the kernel refuse adverts on their way out, or no more.
-func (h *host) filter(on bool) error {
-	if h.filtered == on {
-		return nil
+// filter brings the host's packet filter into the state of the verb.
+func (h *host) filter(to scenario.Filter) error {
+	was := h.filtered
+	h.filtered = to
+	if was.On != to.On {
+		if err := h.dropRule(to.On, "OUTPUT -p 112", "OUTPUT -p 112"); err != nil {
+			return err
+		}
 	}
-	h.filtered = on
-	for _, program := range []string{"iptables", "ip6tables"} {
-		rule := []string{program, "-w", map[bool]string{true: "-I", false: "-D"}[on], "OUTPUT", "-p", "112",
-			"-j", "DROP"}
+	if was.Closed != to.Closed {
+		return h.dropRule(to.Closed, "INPUT ! -i lo", "INPUT ! -i lo ! -p ipv6-icmp")
+	}
+	return nil
+}
+
+// dropRule inserts or deletes a DROP rule in each address family.
+func (h *host) dropRule(insert bool, match4, match6 string) error {
+	for program, match := range map[string]string{"iptables": match4, "ip6tables": match6} {
+		rule := strings.Fields(program + " -w " + map[bool]string{true: "-I ", false: "-D "}[insert] + match + " -j DROP")
 		if _, err := run(h.s.ctx, h, nil, rule...); err != nil {
 			return scenario.Cannot("%s: %v", h.name, err)
 		}

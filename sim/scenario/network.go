@@ -29,10 +29,12 @@ type NIC struct {
 	Card  string // empty: the first
 }
 
-// Filter is whether a host's packet filter drops adverts on their way out.
+// Filter is whether a host's packet filter drops adverts on their way out (On), or all IP
+// that comes in (Closed).
 type Filter struct {
-	Host string
-	On   bool
+	Host   string
+	On     bool
+	Closed bool
 }
 
 // IGMP is what switches do with multicast: how long a report counts (0: they do not look), and how
@@ -136,17 +138,21 @@ func networkVerbs() []verb {
 					"mute": " works in one direction only: nothing leaves.",
 				}[n.State]
 			}),
-		fault("filter", "lets the packet filter of a host drop adverts on their way out, or no "+
-			"more; the daemon is told so, which it is not of a cut",
+		fault("filter", "sets a host's packet filter: on drops outgoing adverts (unlike with cut, the daemon "+
+			"gets errors), closed drops all incoming IP, off drops nothing",
 			func(f *Filter) []arg {
-				return []arg{host(&f.Host), oneOf(flag("on", &f.On), flag("off", new(bool)))}
+				return []arg{host(&f.Host), oneOf(flag("on", &f.On), flag("closed", &f.Closed),
+					flag("off", new(bool)))}
 			},
 			Backend.Filter,
 			func(f Filter) string {
+				if f.Closed {
+					return "The packet filter of " + f.Host + " drops all incoming IP."
+				}
 				if f.On {
 					return "The packet filter of " + f.Host + " drops its adverts."
 				}
-				return "The packet filter of " + f.Host + " lets adverts out again."
+				return "The packet filter of " + f.Host + " drops nothing."
 			}),
 		fault("igmp", "lets switches send adverts only where IGMP reports have asked for them "+
 			"within age (260s); a querier asks for such reports",

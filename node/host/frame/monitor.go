@@ -154,8 +154,8 @@ func attachFilter(fd int, mac [6]byte, vips map[netip.Addr]bool, sample bool) er
 }
 
 // monitorFilter passes VRRP over IPv4 and IPv6, neighbour advertisements, and ARP from a virtual
-// address, but for answers to this host: it asks all the time while others are owner (see
-// node.Lookout). Those to a probe, which has no address, are news. A tagged frame belongs to a VLAN
+// address. Of the replies to this host it passes only those to a probe, which has no sender
+// address: the others answer the kernel's own requests. A tagged frame belongs to a VLAN
 // interface, although the tap of the one below sees it too.
 func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Instruction {
 	const (

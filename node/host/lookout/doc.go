@@ -1,3 +1,3 @@
-// Package lookout asks the owners of addresses whether they live, in ARP and neighbour discovery,
-// as often as a node.Lookout wants it. That notices a dead one before its adverts are missed.
+// Package lookout drives node.Lookout: it pings the owners of instances with fast takeover, and a few
+// reference hosts on their segments.
 package lookout

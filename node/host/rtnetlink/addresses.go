@@ -1,7 +1,6 @@
 package rtnetlink
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -211,13 +210,12 @@ func (op Change) address() (m netlink.Message, err error) {
 	if flags := addressFlags(c); flags != 0 {
 		attrs.Uint32(unix.IFA_FLAGS, flags)
 	}
-	valid := cmp.Or(op.Life, forever)
-	chosen := valid
+	chosen := forever
 	if ip.Is6() {
-		chosen = min(valid, preferred(c))
+		chosen = preferred(c)
 	}
 	attrs.Bytes(unix.IFA_CACHEINFO,
-		structure(unix.IfaCacheinfo{Prefered: chosen, Valid: valid})) //nolint:misspell // as the kernel spells it
+		structure(unix.IfaCacheinfo{Prefered: chosen, Valid: forever})) //nolint:misspell // as the kernel spells it
 	if ip.Is4() {
 		brd, err := broadcast(c)
 		if err != nil {

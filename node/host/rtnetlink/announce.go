@@ -6,12 +6,15 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/mdlayher/ndp"
+	"golang.org/x/sys/unix"
 )
 
 var (
+	allHosts    = netip.MustParseAddr("224.0.0.1")
 	allNodes    = netip.MustParseAddr("ff02::1")
 	allNodesMAC = net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}
 )
@@ -79,6 +82,23 @@ func icmp6Frame(mac, to net.HardwareAddr, from, group netip.Addr, body []byte) [
 	return append(f, body...)
 }
 
+// takeoverFrame announces an IPv4 VIP at the IP layer, for the fence of a dead predecessor: its inet
+// table cannot see a gratuitous ARP. The frame is an ICMP echo reply from the VIP to all hosts with
+// TTL 1. Every interface receives that group, and every other host ignores a reply that it did not
+// ask for.
+func takeoverFrame(mac net.HardwareAddr, vip netip.Addr) []byte {
+	group := MulticastMAC(allHosts)
+	header := slices.Concat([]byte{0x45, 0, 0, 28, 0, 0, 0x40, 0, 1, unix.IPPROTO_ICMP, 0, 0},
+		vip.AsSlice(), allHosts.AsSlice())
+	var sum uint32 // RFC 1071
+	for word := range slices.Chunk(header, 2) {
+		sum += uint32(binary.BigEndian.Uint16(word))
+		sum = sum&0xffff + sum>>16
+	}
+	binary.BigEndian.PutUint16(header[10:], ^uint16(sum))
+	return slices.Concat(group[:], mac, []byte{8, 0}, header, []byte{icmpEchoReply, 0, 0xff, 0xff, 0, 0, 0, 0})
+}
+
 // forwards says whether this host is an IPv6 router on an interface.
 func forwards(dev string) bool {
 	b, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + dev + "/forwarding")
@@ -89,6 +109,8 @@ const (
 	ProtocolAH             = 51
 	ProtocolICMPv6         = 58
 	NeighbourAdvertisement = 136
+	neighbourSolicitation  = 135
+	icmpEchoReply          = 0
 )
 
 // MulticastMAC is RFC 1112 6.4 and RFC 2464 7.

@@ -14,7 +14,9 @@ import (
 type announcer struct {
 	ring   []*announcement
 	byAddr map[HostAddress]*announcement
-	asks   []*ask // in the order of at
+	asks   []*ask        // in the order of at
+	askAt  time.Duration // not before this instant the next of asks
+	seeks  []Location    // see Seek
 	asking map[HostAddress]*ask
 	asked  map[HostAddress]asked // the last time
 	paces  map[string]*pace      // by segment; those of a garp_group share one
@@ -28,6 +30,7 @@ type announcer struct {
 type announcement struct {
 	Location
 	left int
+	sent bool // at least one frame of this burst
 }
 
 // Location is an address where it is, to the Ethernet.
@@ -36,6 +39,8 @@ type Location struct {
 	Segment string // the interface that frames leave by
 	Index   int
 	Mac     [6]byte
+
+	first bool // of a burst of announcements
 }
 
 // ask is a question who has an address that was announced. Only another host can answer it.
@@ -43,7 +48,6 @@ type ask struct {
 	Location
 	at   time.Duration
 	dead bool
-	once bool // for somebody else, see Seek
 }
 
 // asked is when a question was sent, and how long the next one waits at least.
@@ -84,6 +88,9 @@ const (
 	// that gets the address later, by hand or out of an old configuration, says nothing by itself
 	// and answers clients all the same.
 	askAgain = 30 * time.Second
+	// askSpacing separates this host's questions about its own addresses, however many it has.
+	// Switches with dynamic ARP inspection shut a port that sends more than a few ARP frames a second.
+	askSpacing = time.Second
 )
 
 func newAnnouncer() announcer {
@@ -106,6 +113,7 @@ func (n *announcer) forget(key HostAddress) {
 
 func (n *announcer) forgetAll() {
 	n.ring, n.byAddr = nil, map[HostAddress]*announcement{}
+	n.seeks = nil
 	n.asks, n.asking, n.asked = nil, map[HostAddress]*ask{}, map[HostAddress]asked{}
 }
 
@@ -171,6 +179,9 @@ func (q *Installer) announce() (sent bool, due time.Duration) {
 		if q.send(p, (*arpSocket).Announce) {
 			q.announced.Add(1)
 		}
+		if p.first && p.Key.Addr.Is4() { // second, so that clients have moved before the predecessor is silent
+			q.send(p, (*arpSocket).announceTakeover)
+		}
 	}
 	for _, p := range asks {
 		q.send(p, (*arpSocket).Ask)
@@ -200,6 +211,7 @@ func (n *announcer) next(now time.Duration, free func(HostAddress) bool) (out []
 			continue
 		}
 		*at = now + interval
+		a.first, a.sent = !a.sent, true
 		out = append(out, a.Location)
 		if a.left--; a.left > 0 {
 			again = append(again, a)
@@ -224,7 +236,7 @@ func (n *announcer) askLater(p Location, now time.Duration) {
 		}
 		was.dead = true // the next repetition: it is wanted earlier
 	}
-	n.askAt(p, at)
+	n.queueAsk(p, at)
 }
 
 // Seek asks once who has an address that is not this host's.
@@ -232,18 +244,14 @@ func (q *Installer) Seek(p Location) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.closed {
-		q.announcer.queue(&ask{Location: p, at: clock.Instant(), once: true})
+		q.announcer.seeks = append(q.announcer.seeks, p)
 		q.kick()
 	}
 }
 
-func (n *announcer) askAt(p Location, due time.Duration) {
+func (n *announcer) queueAsk(p Location, due time.Duration) {
 	a := &ask{Location: p, at: due}
 	n.asking[p.Key] = a
-	n.queue(a)
-}
-
-func (n *announcer) queue(a *ask) {
 	at, _ := slices.BinarySearchFunc(n.asks, a.at, func(b *ask, t time.Duration) int {
 		if b.at > t {
 			return 1
@@ -253,27 +261,25 @@ func (n *announcer) queue(a *ask) {
 	n.asks = slices.Insert(n.asks, at, a)
 }
 
+// nextAsks returns the questions to send now, and when the next one is due; 0: never.
 func (n *announcer) nextAsks(now time.Duration) (out []Location, due time.Duration) {
-	for len(n.asks) > 0 && len(out) < announceBatch {
+	k := min(len(n.seeks), announceBatch)
+	out, n.seeks = slices.Clip(n.seeks[:k]), n.seeks[k:]
+	for len(n.asks) > 0 {
 		a := n.asks[0]
-		if !a.dead && a.at > now {
-			return out, a.at
+		if at := max(a.at, n.askAt); !a.dead && at > now {
+			return out, at
 		}
-		n.asks = n.asks[1:]
-		switch {
-		case a.dead:
-		case a.once:
-			out = append(out, a.Location)
-		default:
-			delete(n.asking, a.Key)
-			pause := askDelay
-			if last, ok := n.asked[a.Key]; ok && now-last.at < askAgain {
-				pause = min(2*last.pause, askEvery)
-			}
-			n.asked[a.Key] = asked{now, pause}
-			n.askAt(a.Location, now+askAgain)
-			out = append(out, a.Location)
+		if n.asks = n.asks[1:]; a.dead {
+			continue
 		}
+		pause := askDelay
+		if last, ok := n.asked[a.Key]; ok && now-last.at < askAgain {
+			pause = min(2*last.pause, askEvery)
+		}
+		n.asked[a.Key], n.askAt = asked{now, pause}, now+askSpacing
+		n.queueAsk(a.Location, now+askAgain)
+		out = append(out, a.Location)
 	}
 	return out, 0
 }

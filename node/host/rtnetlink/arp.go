@@ -88,6 +88,11 @@ func (s *arpSocket) Announce(p Location) error {
 	return s.send(frame, err, p)
 }
 
+// announceTakeover sends the frame that lets a dead predecessor fence its IPv4 traffic.
+func (s *arpSocket) announceTakeover(p Location) error {
+	return s.send(takeoverFrame(p.Mac[:], p.Key.Addr), nil, p)
+}
+
 // Ask asks the segment who has an address, without saying so of anybody: every host that has it
 // answers, and nobody else takes notice. This host does not hear itself.
 func (s *arpSocket) Ask(p Location) error {

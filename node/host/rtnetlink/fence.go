@@ -5,76 +5,127 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 )
 
-const (
-	arpLength     = 28
-	beatOperation = 0xfe51 // of ARP, which nobody else uses
-	beatProtocol  = 253    // RFC 3692: for experiments
-)
+// Fence controls the nftables tables that silence this host for its VIPs when the daemon is dead
+// (see FenceTable). Apply changes the ruleset. Heartbeats and lease renewals are control packets
+// on lo instead: they take microseconds, never wait for another nftables client and write no audit
+// record.
+type Fence struct{ arp, ip4, ip6 int }
 
-// Fence has this host answer for addresses only while they are kept alive. It tells the tables so
-// (FenceTable) with packets that never leave the host: to send one takes microseconds, and waits
-// for nobody.
-type Fence struct{ arp, ip int }
-
-// ErrNoFence says that the tables are not there, or do not know a lifetime.
+// ErrNoFence means that no rule consumed a control packet: the tables are missing, were restored
+// from a saved ruleset, or do not know the lifetime.
 var ErrNoFence = errors.New("the fence is not in nftables")
 
-// OpenFence opens the sockets. Without Lay nothing is fenced.
+// FenceSpec is the wanted content of the fence tables.
+type FenceSpec struct {
+	// VIPs are silenced when a successor announces them while the heartbeat is missing.
+	VIPs []netip.Addr
+	// Heartbeat is how long the daemon counts as running after a call of Fence.Heartbeat.
+	Heartbeat time.Duration
+	// Lifetimes are the values that Fence.Keep accepts. Empty: there is no timed fence.
+	Lifetimes []time.Duration
+}
+
+// command is the payload of a control packet: a lifetime in milliseconds, or one of the constants.
+type command uint32
+
+const (
+	commandSilence command = 1<<30 + iota
+	commandFree
+	commandHeartbeat
+	commandProbe
+)
+
+const (
+	arpLength        = 28
+	controlOperation = 0xfe51 // an unassigned ARP operation
+	controlProtocol  = 253    // reserved for experiments (RFC 3692)
+)
+
+var localhost4 = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+
+// OpenFence opens the sockets for control packets. Nothing is fenced before Apply.
 func OpenFence() (*Fence, error) {
 	const flags = unix.SOCK_RAW | unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
-	f := &Fence{-1, -1}
+	f := &Fence{-1, -1, -1}
 	var err error
 	if f.arp, err = unix.Socket(unix.AF_PACKET, flags, 0); err == nil {
 		err = unix.Bind(f.arp, &unix.SockaddrLinklayer{Ifindex: loopback})
 	}
 	if err == nil {
-		if f.ip, err = unix.Socket(unix.AF_INET, flags, beatProtocol); err == nil {
-			err = unix.Connect(f.ip, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})
-		}
+		f.ip4, err = unix.Socket(unix.AF_INET, flags, unix.IPPROTO_RAW)
 	}
 	if err != nil {
 		f.Close()
 		return nil, fmt.Errorf("fence: %w", err)
 	}
+	f.ip6, _ = unix.Socket(unix.AF_INET6, flags, unix.IPPROTO_RAW) // without IPv6 there are no IPv6 VIPs
 	return f, nil
 }
 
+// Close closes the sockets and leaves the tables in place.
 func (f *Fence) Close() {
-	for _, fd := range []int{f.arp, f.ip} {
+	for _, fd := range []int{f.arp, f.ip4, f.ip6} {
 		if fd >= 0 {
 			_ = unix.Close(fd)
 		}
 	}
 }
 
-// LayFence makes the tables, with the lifetimes that Keep is to know.
-func LayFence(lifetimes []time.Duration) error {
-	if err := makeFence(lifetimes); err != nil {
+// Apply installs spec in one transaction and forgets the announcements seen so far. Working tables
+// keep their heartbeat and their timed fence, which a previous worker may have set. Tables of
+// another version or from a saved ruleset are replaced. Apply may run beside the other methods.
+func (f *Fence) Apply(spec FenceSpec) error {
+	err := f.sendIP(commandProbe, localhost4)
+	if err != nil && !errors.Is(err, ErrNoFence) {
+		return err
+	}
+	if err := installFence(spec, err != nil); err != nil {
 		return fmt.Errorf("nftables: %w", err)
 	}
 	return nil
 }
 
-// Keep has the host answer for addresses for so long from now on. The tables must know the
-// lifetime.
-func (f *Fence) Keep(list []netip.Addr, lifetime time.Duration) error {
-	return f.tell(order(lifetime.Milliseconds()), list)
+// LayFence installs the tables with a timed fence only.
+//
+// Deprecated: use Fence.Apply.
+func LayFence(lifetimes []time.Duration) error {
+	f, err := OpenFence()
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return f.Apply(FenceSpec{Lifetimes: lifetimes})
 }
 
-// Silence has it answer no more.
-func (f *Fence) Silence(list []netip.Addr) error { return f.tell(orderSilence, list) }
+// Heartbeat tells the tables that the daemon is running. Set ipv6 if there is an IPv6 VIP.
+func (f *Fence) Heartbeat(ipv6 bool) error {
+	list := []netip.Addr{localhost4}
+	if ipv6 {
+		list = append(list, netip.IPv6Loopback())
+	}
+	return f.send(commandHeartbeat, list)
+}
 
-// Free has it answer as ever.
-func (f *Fence) Free(list []netip.Addr) error { return f.tell(orderFree, list) }
+// Keep lets the host answer for the addresses for lifetime, and no longer. The lifetime must be one
+// of FenceSpec.Lifetimes.
+func (f *Fence) Keep(list []netip.Addr, lifetime time.Duration) error {
+	return f.send(command(lifetime.Milliseconds()), list)
+}
 
-// Alive lists the addresses that are kept alive. An error means none: nothing is known of them.
+// Silence ends the lifetime that Keep gave the addresses.
+func (f *Fence) Silence(list []netip.Addr) error { return f.send(commandSilence, list) }
+
+// Free takes the addresses out of the timed fence.
+func (f *Fence) Free(list []netip.Addr) error { return f.send(commandFree, list) }
+
+// Alive lists the addresses whose lifetime in the timed fence has not ended. It returns none if the
+// tables cannot be read.
 func Alive() (list []netip.Addr) {
 	c, err := nftables.New()
 	if err != nil {
@@ -92,46 +143,47 @@ func Alive() (list []netip.Addr) {
 	return list
 }
 
-func (f *Fence) tell(o order, list []netip.Addr) error {
-	var v4, v6 []netip.Addr
+// send sends one control packet per address and table. The address is the packet's source, because
+// nft can load a saved rule only if its set key is a typed header field.
+func (f *Fence) send(c command, list []netip.Addr) error {
 	for _, a := range list {
 		if a.Is4() {
-			v4 = append(v4, a)
-		} else {
-			v6 = append(v6, a)
+			if err := f.sendARP(c, a); err != nil {
+				return err
+			}
 		}
-	}
-	for part := range slices.Chunk(v4, slots) {
-		frame := make([]byte, 14+arpLength, 14+arpLength+4*slots)
-		copy(frame[12:], []byte{8, 6, 0, 1, 8, 0, 6, 4, beatOperation >> 8, beatOperation & 0xff})
-		binary.BigEndian.PutUint32(frame[14+14:], uint32(o))
-		if _, err := unix.Write(f.arp, fill(frame, part)); err != nil {
-			return fmt.Errorf("fence: lo: %w", err)
-		}
-		if err := f.send(o, part); err != nil {
-			return err
-		}
-	}
-	for part := range slices.Chunk(v6, slots) {
-		if err := f.send(o|orderIPv6, part); err != nil {
+		if err := f.sendIP(c, a); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fill appends the addresses, the last one as often as there is room.
-func fill(b []byte, list []netip.Addr) []byte {
-	for k := range slots {
-		b = append(b, list[min(k, len(list)-1)].AsSlice()...)
+func (f *Fence) sendARP(c command, a netip.Addr) error {
+	var frame [14 + arpLength]byte
+	copy(frame[12:], []byte{8, 6, 0, 1, 8, 0, 6, 4, controlOperation >> 8, controlOperation & 0xff})
+	copy(frame[14+arpSender.offset:], a.AsSlice())
+	binary.BigEndian.PutUint32(frame[14+arpTarget.offset:], uint32(c))
+	if _, err := unix.Write(f.arp, frame[:]); err != nil {
+		return fmt.Errorf("fence: lo: %w", err)
 	}
-	return b
+	return nil
 }
 
-// send tells the table of the family inet, which drops the packet.
-func (f *Fence) send(o order, list []netip.Addr) error {
-	b := binary.BigEndian.AppendUint32(make([]byte, 0, 4+16*slots), uint32(o))
-	_, err := unix.Write(f.ip, fill(b, list))
+// sendIP takes EPERM for the acknowledgement: the rule that consumes the packet drops it.
+func (f *Fence) sendIP(c command, a netip.Addr) error {
+	var err error
+	if a.Is4() {
+		p := [24]byte{0: 0x45, 8: 1, 9: controlProtocol, 16: 127, 19: 1}
+		copy(p[ip4Source.offset:], a.AsSlice())
+		binary.BigEndian.PutUint32(p[20:], uint32(c))
+		err = unix.Sendto(f.ip4, p[:], 0, &unix.SockaddrInet4{Addr: localhost4.As4()})
+	} else {
+		p := [44]byte{0: 0x60, 5: 4, 6: controlProtocol, 7: 1, 39: 1}
+		copy(p[ip6Source.offset:], a.AsSlice())
+		binary.BigEndian.PutUint32(p[40:], uint32(c))
+		err = unix.Sendto(f.ip6, p[:], 0, &unix.SockaddrInet6{Addr: netip.IPv6Loopback().As16()})
+	}
 	switch {
 	case errors.Is(err, unix.EPERM):
 		return nil

@@ -37,7 +37,7 @@ func TestFence(t *testing.T) {
 	hosttest.Must(t, err)
 	defer f.Close()
 	var many []netip.Addr
-	for k := range 2*slots + 1 {
+	for k := range 17 {
 		many = append(many, netip.AddrFrom4([4]byte{10, 9, 0, byte(100 + k)}))
 	}
 	many = append(many, netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8::2"))
@@ -54,16 +54,16 @@ func TestFence(t *testing.T) {
 	}
 	hosttest.Must(t, LayFence([]time.Duration{time.Minute}))
 	hosttest.Must(t, f.Keep(many, time.Minute))
-	expect("alive", 2*slots+1, 2)
-	expect("fenced", 2*slots+1, 2)
+	expect("alive", 17, 2)
+	expect("fenced", 17, 2)
 	hosttest.Must(t, LayFence([]time.Duration{time.Hour, 2 * time.Minute}))
-	expect("alive", 2*slots+1, 2)
+	expect("alive", 17, 2)
 	if err := f.Keep(many, time.Minute); !errors.Is(err, ErrNoFence) {
 		t.Errorf("with a lifetime that is over: %v", err)
 	}
 	hosttest.Must(t, f.Silence(many[1:]))
 	expect("alive", 1, 0)
-	expect("fenced", 2*slots+1, 2)
+	expect("fenced", 17, 2)
 	hosttest.Must(t, f.Free(many[2:]))
 	expect("fenced", 2, 0)
 	hosttest.Must(t, RemoveFence())

@@ -3,90 +3,54 @@ package rtnetlink
 import (
 	"encoding/binary"
 	"errors"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
+	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
 
-// FenceTable is the name of two nftables tables, in the families arp and inet. Each has the sets
-// fenced, addresses that the host answers for only while they are alive, and alive. Elements of both
-// have timeouts. They come and go with packets, see Fence, which the chain beat turns into elements:
-// a change of the ruleset each second would fill the host's audit log, and wait for whoever else
-// changes it.
+// FenceTable is the name of two nftables tables, in the families arp and inet. They implement two
+// fences:
+//
+//   - On evidence: while the set "running" is empty, an announcement of a VIP in "held" adds the VIP
+//     to "lost", and the host stops answering for it. The daemon's heartbeat fills "running", so a
+//     running daemon is never fenced.
+//   - On time, for leases: the host answers for a VIP in "fenced" only while it is also in "alive".
+//
+// One table in the netdev family could see both ARP and IP, but its chain would name a device, and
+// a saved ruleset then fails to load at boot, before bonds and VLANs exist. The two tables share no
+// set, so an IPv4 VIP is announced to each of them: see takeoverFrame.
 const FenceTable = "quorate-fence"
 
 const (
-	fencePriority = -300 // before conntrack, IPVS and what else filters
+	fencePriority = -300 // before conntrack, IPVS and ordinary filters
 	fenceSetSize  = 1 << 18
-	loopback      = 1 // index of lo in every network namespace
-	slots         = 8 // addresses in a packet
-
-	// fenceFor is how long an address stays fenced when nobody tells of it any more.
-	fenceFor = 10 * time.Minute
+	maxSuccessors = 256
+	// fenceBuffer is the socket buffer for one transaction, which lists every VIP.
+	fenceBuffer = 16 << 20
 )
 
-// order is what a packet says of its addresses: how many milliseconds they live, or one of these.
-type order uint32
+var fenceFamilies = []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyINet}
 
-const (
-	orderSilence order = 1<<30 + iota // answer no more
-	orderFree                         // answer whatever happens
-	orderIPv6    order = 1 << 31      // besides
-)
-
-// place is where in a packet something is.
-type place struct {
-	base           expr.PayloadBase
-	offset, length uint32
-}
-
-func network(offset, length uint32) place {
-	return place{expr.PayloadBaseNetworkHeader, offset, length}
-}
-
-func (p place) load() expr.Any {
-	return &expr.Payload{DestRegister: 1, Base: p.base, Offset: p.offset, Len: p.length}
-}
-
-func (p place) is(data ...byte) []expr.Any { return equal(p.load(), data...) }
-
-func meta(key expr.MetaKey, data ...byte) []expr.Any {
-	return equal(&expr.Meta{Key: key, Register: 1}, data...)
-}
-
-func equal(load expr.Any, data ...byte) []expr.Any {
-	return []expr.Any{load, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data}}
-}
-
-func verdict(k expr.VerdictKind, chain string) []expr.Any {
-	return []expr.Any{&expr.Verdict{Kind: k, Chain: chain}}
-}
-
-// makeFence makes both tables in one transaction. Elements that are there stay: a worker before this
-// one may have left them.
-func makeFence(lifetimes []time.Duration) error {
-	err := layFence(lifetimes, false)
-	if errors.Is(err, unix.EEXIST) || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EBUSY) {
-		return layFence(lifetimes, true) // another version's
-	}
-	return err
-}
-
-func layFence(lifetimes []time.Duration, anew bool) error {
-	c, err := nftables.New()
+// installFence writes both tables in one transaction. With replace, it deletes them first.
+func installFence(spec FenceSpec, replace bool) error {
+	c, err := nftables.New(nftables.WithSockOptions(func(c *netlink.Conn) error {
+		return errors.Join(c.SetWriteBuffer(fenceBuffer), c.SetReadBuffer(fenceBuffer))
+	}))
 	if err != nil {
 		return err
 	}
-	for _, family := range []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyINet} {
-		t := &nftables.Table{Name: FenceTable, Family: family}
-		c.AddTable(t)
-		if anew {
+	for _, family := range fenceFamilies {
+		t := c.AddTable(&nftables.Table{Name: FenceTable, Family: family})
+		if replace {
 			c.DelTable(t)
 			c.AddTable(t)
 		}
-		b := fenceBuilder{c: c, t: t, lifetimes: lifetimes}
+		b := fenceBuilder{c: c, t: t, spec: spec}
 		if family == nftables.TableFamilyARP {
 			b.arp()
 		} else {
@@ -99,40 +63,47 @@ func layFence(lifetimes []time.Duration, anew bool) error {
 	return c.Flush()
 }
 
-// RemoveFence has the host answer for all its addresses again.
+// RemoveFence deletes the tables, so the host answers for all its addresses.
 func RemoveFence() error {
 	c, err := nftables.New()
 	if err != nil {
 		return err
 	}
-	for _, family := range []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyINet} {
-		t := &nftables.Table{Name: FenceTable, Family: family}
-		c.AddTable(t) // or there might be none to delete
-		c.DelTable(t)
+	for _, family := range fenceFamilies {
+		c.DelTable(c.AddTable(&nftables.Table{Name: FenceTable, Family: family})) // it may not exist
 	}
 	return c.Flush()
 }
 
+// fenceBuilder queues the content of one table.
 type fenceBuilder struct {
-	c         *nftables.Conn
-	t         *nftables.Table
-	lifetimes []time.Duration
-	err       error
+	c    *nftables.Conn
+	t    *nftables.Table
+	spec FenceSpec
+	err  error
+
+	running    *nftables.Set
+	runningKey operand // has the same value in a heartbeat and in all traffic of its family
+	guard      *nftables.Set
+	control    *nftables.Chain
 }
 
-type fenceSets struct{ fenced, alive *nftables.Set }
+// vipSets are the sets of one address family.
+type vipSets struct{ held, lost, fenced, alive *nftables.Set }
 
-func (b *fenceBuilder) sets(suffix string, key nftables.SetDatatype) fenceSets {
-	set := func(name string) *nftables.Set {
-		s := &nftables.Set{Table: b.t, Name: name + suffix, KeyType: key, Dynamic: true, HasTimeout: true,
-			Size: fenceSetSize}
-		b.err = errors.Join(b.err, b.c.AddSet(s, nil))
-		return s
+func (b *fenceBuilder) set(s nftables.Set) *nftables.Set {
+	s.Table = b.t
+	b.err = errors.Join(b.err, b.c.AddSet(&s, nil))
+	return &s
+}
+
+func (b *fenceBuilder) add(s *nftables.Set, list []nftables.SetElement) {
+	for part := range slices.Chunk(list, elementBatch) {
+		b.err = errors.Join(b.err, b.c.SetAddElements(s, part))
 	}
-	return fenceSets{set("fenced"), set("alive")}
 }
 
-// chain is empty; without a hook others jump there.
+// chain returns an empty chain. Without a hook it is a jump target.
 func (b *fenceBuilder) chain(name string, hook *nftables.ChainHook) *nftables.Chain {
 	ch := &nftables.Chain{Table: b.t, Name: name}
 	if hook != nil {
@@ -144,72 +115,152 @@ func (b *fenceBuilder) chain(name string, hook *nftables.ChainHook) *nftables.Ch
 	return ch
 }
 
-func (b *fenceBuilder) rule(ch *nftables.Chain, parts ...[]expr.Any) {
-	r := &nftables.Rule{Table: b.t, Chain: ch}
-	for _, p := range parts {
-		r.Exprs = append(r.Exprs, p...)
-	}
-	b.c.AddRule(r)
+func (b *fenceBuilder) rule(ch *nftables.Chain, parts ...terms) {
+	b.c.AddRule(&nftables.Rule{Table: b.t, Chain: ch, Exprs: slices.Concat(parts...)})
 }
 
-// dead drops what has an address there that is fenced and not alive.
-func (s fenceSets) dead(at place) []expr.Any {
-	return []expr.Any{at.load(),
-		&expr.Lookup{SourceRegister: 1, SetName: s.fenced.Name, SetID: s.fenced.ID},
-		&expr.Lookup{SourceRegister: 1, SetName: s.alive.Name, SetID: s.alive.ID, Invert: true},
-		&expr.Verdict{Kind: expr.VerdictDrop}}
+// begin creates what both tables have.
+func (b *fenceBuilder) begin(key operand, keyType nftables.SetDatatype) {
+	b.running = b.set(nftables.Set{Name: "running", KeyType: keyType, Dynamic: true, HasTimeout: true, Size: 16})
+	b.runningKey = key
+	b.guard = b.set(nftables.Set{Name: "not_restored", KeyType: nftables.TypeMark, Dynamic: true, Size: 1})
+	b.add(b.guard, []nftables.SetElement{{Key: []byte{0xff, 0xff, 0xff, 0xff}}})
+	b.control = b.chain("control", nil)
 }
 
-// beats adds the rules that carry out orders, each for all slots.
-func (b *fenceBuilder) beats(ch *nftables.Chain, s fenceSets, says, first place, flag order) {
-	const update, remove = unix.NFT_DYNSET_OP_UPDATE, 2
-	change := func(set *nftables.Set, op uint32, timeout time.Duration) expr.Any {
-		return &expr.Dynset{SrcRegKey: 1, SetName: set.Name, SetID: set.ID, Operation: op, Timeout: timeout}
+// notRestored matches in the tables that this process installed, and not in a copy that was saved
+// with "nft list ruleset" and loaded again. Such a copy looks exactly like the tables of a dead
+// daemon, and would silence a VIP that keepalived or a later clusterd holds.
+//
+// The term adds to a set that is always full. That fails, which normally ends the rule. The kernel's
+// invert flag makes the rule continue instead, and nft has no syntax for the flag, so a saved copy
+// lacks it.
+func (b *fenceBuilder) notRestored() terms {
+	return terms{packetMark.load(), &expr.Dynset{SrcRegKey: 1, SetName: b.guard.Name, SetID: b.guard.ID,
+		Operation: unix.NFT_DYNSET_OP_ADD, Invert: true}}
+}
+
+// daemonDead matches while the heartbeat is missing.
+func (b *fenceBuilder) daemonDead() terms {
+	return slices.Concat(notInSet(b.runningKey, b.running), b.notRestored())
+}
+
+// expired matches if the address in a field is in the timed fence and its lifetime has ended.
+func (b *fenceBuilder) expired(s vipSets, address field) terms {
+	return slices.Concat(inSet(address, s.fenced), notInSet(address, s.alive), b.notRestored())
+}
+
+func (b *fenceBuilder) timed() bool { return len(b.spec.Lifetimes) > 0 }
+
+// vipSets creates the sets of a family, fills "held" and empties "lost".
+func (b *fenceBuilder) vipSets(ipv6 bool) (s vipSets) {
+	suffix, key := "4", nftables.TypeIPAddr
+	if ipv6 {
+		suffix, key = "6", nftables.TypeIP6Addr
 	}
-	add := func(o order, what ...expr.Any) {
-		exprs := says.is(binary.BigEndian.AppendUint32(nil, uint32(o|flag))...)
-		for k := range uint32(slots) {
-			at := first
-			at.offset += k * at.length
-			exprs = append(append(exprs, at.load()), what...)
+	s.held = b.set(nftables.Set{Name: "held" + suffix, KeyType: key})
+	s.lost = b.set(nftables.Set{Name: "lost" + suffix, KeyType: key, Dynamic: true, Size: fenceSetSize})
+	s.fenced = b.set(nftables.Set{Name: "fenced" + suffix, KeyType: key, Dynamic: true, Size: fenceSetSize})
+	s.alive = b.set(nftables.Set{Name: "alive" + suffix, KeyType: key, Dynamic: true, HasTimeout: true,
+		Size: fenceSetSize})
+	b.c.FlushSet(s.held)
+	b.c.FlushSet(s.lost)
+	if !b.timed() {
+		b.c.FlushSet(s.fenced)
+	}
+	var held []nftables.SetElement
+	for _, a := range b.spec.VIPs {
+		if a.Is6() == ipv6 {
+			held = append(held, nftables.SetElement{Key: a.AsSlice()})
 		}
-		b.rule(ch, exprs, verdict(expr.VerdictDrop, ""))
 	}
-	for _, d := range b.lifetimes {
-		add(order(d.Milliseconds()), change(s.alive, update, d), change(s.fenced, update, fenceFor+d))
-	}
-	add(orderSilence, change(s.alive, remove, 0))
-	add(orderFree, change(s.fenced, remove, 0), change(s.alive, remove, 0))
+	b.add(s.held, held)
+	return s
 }
 
-// arp has the rules for ARP (RFC 826): what others ask, and what this host asks in the name of an
-// address, from which they would learn the wrong owner.
+// on adds the rule that carries out a command of a control packet.
+func (b *fenceBuilder) on(match terms, at field, c command, actions ...terms) {
+	b.rule(b.control, match, equals(at, binary.BigEndian.AppendUint32(nil, uint32(c))...),
+		slices.Concat(actions...), drop())
+}
+
+func (b *fenceBuilder) onHeartbeat(at field) {
+	b.on(nil, at, commandHeartbeat, updateSet(b.runningKey, b.running, max(b.spec.Heartbeat, time.Millisecond)))
+}
+
+// onLeases adds the commands of the timed fence for one family.
+func (b *fenceBuilder) onLeases(family terms, at, address field, s vipSets) {
+	if !b.timed() {
+		return
+	}
+	for _, d := range b.spec.Lifetimes {
+		b.on(family, at, command(d.Milliseconds()), updateSet(address, s.alive, d), updateSet(address, s.fenced, 0))
+	}
+	b.on(family, at, commandSilence, deleteFromSet(address, s.alive))
+	b.on(family, at, commandFree, deleteFromSet(address, s.fenced), deleteFromSet(address, s.alive))
+}
+
+// arp drops requests for a silenced VIP, and this host's own requests in its name, from which
+// neighbours would learn the wrong MAC address.
 func (b *fenceBuilder) arp() {
-	s := b.sets("4", nftables.TypeIPAddr)
-	beat := b.chain("beat", nil)
+	b.begin(arpProtocol, nftables.TypeEtherType)
+	s := b.vipSets(false)
 	in, out := b.chain("input", nftables.ChainHookRef(0)), b.chain("output", nftables.ChainHookRef(1))
-	b.beats(beat, s, network(14, 4), network(arpLength, 4), 0)
-	b.rule(in, meta(expr.MetaKeyIIF, binary.NativeEndian.AppendUint32(nil, loopback)...),
-		network(6, 2).is(beatOperation>>8, beatOperation&0xff), verdict(expr.VerdictJump, beat.Name))
-	b.rule(in, s.dead(network(24, 4)))
-	b.rule(out, s.dead(network(14, 4)))
+	b.rule(in, isLoopback(inDevice), equals(arpOperation, controlOperation>>8, controlOperation&0xff),
+		b.notRestored(), jump(b.control))
+	b.onHeartbeat(arpTarget)
+	b.onLeases(nil, arpTarget, arpSender, s)
+	// Only a gratuitous ARP is evidence. A misconfigured real server sends ordinary requests from a VIP.
+	b.rule(in, inSet(arpSender, s.held), inSet(arpTarget, s.held), b.daemonDead(), updateSet(arpSender, s.lost, 0))
+	b.rule(in, inSet(arpTarget, s.lost), b.daemonDead(), drop())
+	b.rule(out, inSet(arpSender, s.lost), b.daemonDead(), drop())
+	if b.timed() {
+		b.rule(in, b.expired(s, arpTarget), drop())
+		b.rule(out, b.expired(s, arpSender), drop())
+	}
 }
 
-// inet has those for IP, before IPVS, and for neighbour solicitations (RFC 4861 4.3): these go to a
-// multicast address that others share.
+// inet drops packets for a silenced VIP before IPVS sees them, and neighbour discovery in its name.
 func (b *fenceBuilder) inet() {
-	s4, s6 := b.sets("4", nftables.TypeIPAddr), b.sets("6", nftables.TypeIP6Addr)
-	beat := b.chain("beat", nil)
+	b.begin(ipFamily, nftables.TypeNFProto)
+	successors := b.set(nftables.Set{Name: "successors", KeyType: nftables.TypeEtherAddr, Dynamic: true,
+		Size: maxSuccessors})
+	b.c.FlushSet(successors)
+	pre := b.chain("prerouting", nftables.ChainHookPrerouting)
 	in, out := b.chain("input", nftables.ChainHookInput), b.chain("output", nftables.ChainHookOutput)
-	b.beats(beat, s4, network(20, 4), network(24, 4), 0)
-	b.beats(beat, s6, network(20, 4), network(24, 16), orderIPv6)
-	b.rule(out, meta(expr.MetaKeyOIF, binary.NativeEndian.AppendUint32(nil, loopback)...),
-		meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV4), network(9, 1).is(beatProtocol),
-		verdict(expr.VerdictJump, beat.Name))
-	v4, v6 := meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV4), meta(expr.MetaKeyNFPROTO, unix.NFPROTO_IPV6)
-	b.rule(in, v4, s4.dead(network(16, 4)))
-	b.rule(in, v6, s6.dead(network(24, 16)))
-	b.rule(in, v6, meta(expr.MetaKeyL4PROTO, ProtocolICMPv6),
-		place{expr.PayloadBaseTransportHeader, 0, 1}.is(135),
-		s6.dead(place{expr.PayloadBaseTransportHeader, 8, 16}))
+	b.rule(out, isLoopback(outDevice), equals(ipProtocol, controlProtocol), b.notRestored(), jump(b.control))
+	b.onHeartbeat(firstWord)
+	b.on(nil, firstWord, commandProbe)
+	for _, f := range []struct {
+		number, icmp, announcement byte
+		source, dest               field
+		allHosts                   netip.Addr
+	}{
+		{unix.NFPROTO_IPV4, unix.IPPROTO_ICMP, icmpEchoReply, ip4Source, ip4Dest, allHosts},
+		{unix.NFPROTO_IPV6, ProtocolICMPv6, NeighbourAdvertisement, ip6Source, ip6Dest, allNodes},
+	} {
+		s, family, group := b.vipSets(f.allHosts.Is6()), equals(ipFamily, f.number), MulticastMAC(f.allHosts)
+		b.onLeases(family, firstWord, f.source, s)
+		// The host's own multicast packets are looped back without an Ethernet header, and do not match.
+		b.rule(pre, family, equals(f.dest, f.allHosts.AsSlice()...), equals(ipProtocol, f.icmp),
+			equals(icmpType, f.announcement), fromEthernet(), equals(etherDest, group[:]...),
+			inSet(f.source, s.held), b.daemonDead(), updateSet(f.source, s.lost, 0),
+			updateSet(etherSource, successors, 0))
+		// This host may be a real server of its successor, so forwarded and tunnelled packets pass.
+		b.rule(in, family, inSet(f.dest, s.lost), fromEthernet(), notInSet(etherSource, successors),
+			b.daemonDead(), drop())
+		if b.timed() {
+			b.rule(in, family, b.expired(s, f.dest), drop())
+		}
+		if f.allHosts.Is4() {
+			continue
+		}
+		for _, kind := range []byte{neighbourSolicitation, NeighbourAdvertisement} {
+			nd := slices.Concat(family, equals(ipProtocol, f.icmp), equals(icmpType, kind))
+			b.rule(out, nd, inSet(f.source, s.lost), b.daemonDead(), drop())
+			if b.timed() {
+				b.rule(out, nd, b.expired(s, f.source), drop())
+			}
+		}
+	}
 }

@@ -19,7 +19,7 @@ import (
 // waited to the end. One whose event loop hangs may only be slow, and gets longer.
 const (
 	lookEvery    = 500 * time.Millisecond
-	stoppedLooks = 3  // in a row
+	stoppedLooks = 2  // in a row; with advert_int 1 the next worker still adopts the VIPs at once
 	silentLooks  = 20 // without a sign of life
 	dumpLooks    = 4  // for its last words
 )

@@ -1,0 +1,51 @@
+package node
+
+import (
+	"net/netip"
+	"slices"
+
+	"quorate/config"
+)
+
+// adoption is what a restarted worker does with the VIPs that its predecessor left on the host.
+type adoption uint8
+
+const (
+	adoptNever adoption = iota // start as BACKUP, which removes them
+	adoptNow                   // continue as MASTER, without notify scripts
+	adoptLater                 // leave them in place and listen for a successor
+)
+
+// adoption decides it. After a short silence no backup can have taken over. After a long one the
+// instance listens for one and a half advert intervals, while the kernel keeps serving, and
+// continues as MASTER if it hears nobody. Its track scripts were good before, so adoption does not
+// wait for their first result.
+func (i *instance) adoption(e *Elector) adoption {
+	if i.started || !i.inherited || !i.stillOnHost(e) {
+		return adoptNever
+	}
+	// The last advert may be one interval older than the last sign of life.
+	if i.listenUntil == 0 && e.now-e.recovered.Alive < i.m.MasterDownInterval()-i.cfg.AdvertInt.V {
+		return adoptNow
+	}
+	if i.gotFrom.IsValid() || i.owned == nil || i.leased(e) || e.shared != "" {
+		return adoptNever
+	}
+	if i.listenUntil == 0 {
+		i.listenUntil = e.now + i.cfg.AdvertInt.V*3/2
+		i.updateDue(e)
+	}
+	if e.now < i.listenUntil {
+		return adoptLater
+	}
+	return adoptNow
+}
+
+// stillOnHost reports whether the previous worker held all VIPs and they are still there.
+func (i *instance) stillOnHost(e *Elector) bool {
+	return !slices.ContainsFunc(i.vips(), func(v config.Address) bool {
+		onHost := func(p netip.Prefix) bool { return p.Addr() == v.Prefix.Addr() }
+		return !slices.ContainsFunc(i.host.Left(), i.thing(v).SameAs) ||
+			!slices.ContainsFunc(e.links[i.dev(v)].all(), onHost)
+	})
+}

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/vrrp"
+)
+
+// After a period with two owners, clients and notify scripts may still point at the one that
+// yielded. The survivor therefore announces the VIPs again and runs notify_master_rx_lower_pri. It
+// learns of the second owner from that owner's last advert, from a message over the cluster channel,
+// or from the split-brain check.
+
+// reportYield tells the surviving owner that this director was owner too. It runs before the
+// transition is recorded. Only a takeover from a silent owner can have gone unnoticed.
+func (i *instance) reportYield(e *Elector, t vrrp.Transition) {
+	survivor := e.member(t.Master)
+	if t.To == vrrp.Backup && i.reason == vrrp.ReasonMasterDown.String() && survivor != "" && e.can.Ask {
+		e.emit(AskWitnesses{ID: e.question(), Instance: i.cfg.Name, Owner: i.source, Of: survivor,
+			Yielded: max(e.now-i.changed, 1)})
+	}
+}
+
+// peerYielded handles that message.
+func (i *instance) peerYielded(e *Elector, q AskWitnesses) {
+	tenure := e.now - i.changed
+	replaced := i.tookOverOnPurpose() && q.Yielded > tenure && tenure < i.m.MasterDownInterval()
+	if name := e.member(q.Owner); name != "" && !replaced {
+		i.step(e, vrrp.Yielded{By: q.Owner, How: name + " was owner too and has yielded"})
+	}
+}
+
+// finishSplitBrain finishes a period with two owners that the split-brain check found, unless that
+// was done after the other owner was last seen.
+func (i *instance) finishSplitBrain(e *Elector, other string, seen time.Duration) {
+	at := slices.IndexFunc(e.neighbours, func(n Neighbour) bool { return n.Name == other })
+	if at >= 0 && i.finished < seen-i.cfg.AdvertInt.V {
+		i.step(e, vrrp.Yielded{By: e.neighbours[at].Host, How: other + " was owner too"})
+	}
+}
+
+// notifySecondOwner runs notify_master_rx_lower_pri, once for all the signs of one second owner
+// within half an advert interval. The last advert of the owner that this director replaced on
+// purpose does not count: notify_master has just run.
+func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
+	window := i.cfg.AdvertInt.V / 2
+	if i.finished > 0 && e.now-i.finished < window ||
+		i.tookOverOnPurpose() && e.now-i.m.Since() < window && (src == i.replaced || !i.replaced.IsValid()) {
+		return
+	}
+	i.finished = e.now
+	i.notify(e, "MASTER_RX_LOWER_PRI")
+}
+
+// tookOverOnPurpose reports whether this owner knew that its predecessor was alive.
+func (i *instance) tookOverOnPurpose() bool { return i.m.LastReason() != vrrp.ReasonMasterDown }

@@ -1,0 +1,95 @@
+package lookout
+
+import (
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"net/netip"
+	"os"
+
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+
+	"quorate/node/host/frame"
+)
+
+// pinger is a raw ICMP socket on one interface. It stays out of Go's poller, so a reply wakes nobody.
+type pinger struct {
+	fd      int
+	ipv6    bool
+	id, seq uint16
+}
+
+// ICMP types of RFC 792 and RFC 4443.
+const (
+	echoRequest4, echoReply4 = 8, 0
+	echoRequest6, echoReply6 = 128, 129
+)
+
+// maxReplies bounds the work for one Tick.
+const maxReplies = 256
+
+func openPinger(dev string, ipv6 bool) (*pinger, error) {
+	p := &pinger{ipv6: ipv6, id: uint16(1 + rand.N(0xffff))}
+	// An IPv4 raw socket sees the IP header, an IPv6 one does not.
+	family, protocol, reply := unix.AF_INET, unix.IPPROTO_ICMP, uint32(echoReply4)
+	var header bpf.Instruction = bpf.LoadMemShift{}
+	if ipv6 {
+		family, protocol, reply = unix.AF_INET6, unix.IPPROTO_ICMPV6, echoReply6
+		header = bpf.LoadConstant{Dst: bpf.RegX}
+	}
+	var err error
+	if p.fd, err = unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol); err != nil {
+		return nil, os.NewSyscallError("socket", err)
+	}
+	err = errors.Join(os.NewSyscallError("bind to device", unix.BindToDevice(p.fd, dev)),
+		frame.Attach(p.fd, []bpf.Instruction{
+			header,
+			bpf.LoadIndirect{Off: 0, Size: 1},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: reply, SkipFalse: 3},
+			bpf.LoadIndirect{Off: 4, Size: 2},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: uint32(p.id), SkipFalse: 1},
+			bpf.RetConstant{Val: 1 << 16},
+			bpf.RetConstant{},
+		}))
+	if err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+func (p *pinger) send(to netip.Addr) error {
+	p.seq++
+	var b [8]byte
+	binary.BigEndian.PutUint16(b[4:], p.id)
+	binary.BigEndian.PutUint16(b[6:], p.seq)
+	if p.ipv6 {
+		b[0] = echoRequest6 // the kernel adds the checksum
+		return unix.Sendto(p.fd, b[:], 0, &unix.SockaddrInet6{Addr: to.As16()})
+	}
+	b[0] = echoRequest4
+	sum := uint32(echoRequest4)<<8 + uint32(p.id) + uint32(p.seq)
+	sum = sum&0xffff + sum>>16
+	binary.BigEndian.PutUint16(b[2:], ^uint16(sum+sum>>16))
+	return unix.Sendto(p.fd, b[:], 0, &unix.SockaddrInet4{Addr: to.As4()})
+}
+
+// receive passes on the sender of each reply that has arrived.
+func (p *pinger) receive(each func(netip.Addr)) {
+	var buf [1]byte
+	for range maxReplies {
+		_, from, err := unix.Recvfrom(p.fd, buf[:], 0)
+		if err != nil {
+			return
+		}
+		switch from := from.(type) {
+		case *unix.SockaddrInet4:
+			each(netip.AddrFrom4(from.Addr))
+		case *unix.SockaddrInet6:
+			each(netip.AddrFrom16(from.Addr))
+		}
+	}
+}
+
+func (p *pinger) close() { _ = unix.Close(p.fd) }
