@@ -20,7 +20,7 @@ all: build
 build:
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
 
-# The main job: three directors from one file, a client, a kill, a report.
+# The main job: three directors from one file, a client, a power loss, a report.
 demo: build
 	@scripts/peers user-mode-linux kmod mount iproute2 || true
 	bin/clusterctl demo

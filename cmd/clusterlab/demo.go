@@ -19,8 +19,8 @@ func (c *cli) demoCmd() *cobra.Command {
 		Use:   "demo",
 		Short: "show a failover in a private lab on this machine; nothing of its network is touched",
 		Long: `demo opens a private lab with three directors, two real servers and a client, pushes examples/lvs-dr.conf,
-kills the owner of the virtual IP and shows what the client saw. It needs clusterd beside clusterctl, no root where user
-namespaces are allowed. Exit status 0: the client was served again. Ctrl-C removes everything.
+cuts the power of the virtual IP's owner and shows what the client saw. It needs clusterd beside clusterctl, no root where
+user namespaces are allowed. Exit status 0: the client was served again. Ctrl-C removes everything.
 
 With --shell the lab is yours: three directors without a cluster, and a shell on the first.`,
 		Args: cobra.NoArgs,
@@ -49,8 +49,8 @@ With --shell the lab is yours: three directors without a cluster, and a shell on
 	f := cmd.Flags()
 	f.StringVar((*string)(&o.Level), "level", "auto",
 		"auto, netns (this kernel's IPVS), uml (a guest's IPVS) or vip (no IPVS)")
-	f.StringVar((*string)(&o.Fault), "fault", "kill",
-		"what happens to the owner: kill (all its processes, -9) or cable (its link goes down)")
+	f.StringVar((*string)(&o.Fault), "fault", "power",
+		"what happens to the owner: power (it is switched off), cable (its link goes down), kill (SIGKILL to its processes) or hang (SIGSTOP)")
 	f.BoolVar(&shell, "shell", false,
 		"set nothing up, and open a shell on the first director: to try what the manual says")
 	f.StringVar(&o.Keep, "keep", "",

@@ -18,6 +18,7 @@ import (
 
 const (
 	rate           = 20 // requests per second
+	interval       = time.Second / rate
 	requestTimeout = time.Second
 	maxAnswer      = 256 // bytes read of an answer: a host's name
 
@@ -86,7 +87,7 @@ func (c *client) run(ctx context.Context) {
 	for _, src := range c.sources {
 		users = append(users, &http.Client{Timeout: requestTimeout, Transport: c.transport(src)})
 	}
-	tick := time.NewTicker(time.Second / rate)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for i := 0; ; i++ {
 		select {
@@ -174,10 +175,13 @@ type measure struct {
 	// FirstLost and LastLost are when such requests were sent; FirstGood is when the first request
 	// sent after LastLost was answered. All are -1 when there is none.
 	FirstLost, LastLost, FirstGood time.Duration
-	// Gap is the longest time without an answer, from GapFrom.
+	// Gap is the longest run of lost requests times their interval, and GapFrom is when its first
+	// request was sent. Time in which the client sent nothing is not part of it.
 	Gap, GapFrom time.Duration
-	Served       []served // by name
-	LastError    error
+	// Pause is the longest time between two requests, from PauseFrom, if the client skipped any.
+	Pause, PauseFrom time.Duration
+	Served           []served // by name
+	LastError        error
 }
 
 type served struct {
@@ -190,10 +194,15 @@ func measured(requests []request) measure {
 	m := measure{Sent: len(requests), FirstLost: -1, LastLost: -1, FirstGood: -1}
 	bySent := slices.Clone(requests)
 	slices.SortFunc(bySent, func(a, b request) int { return int(a.sent - b.sent) })
-	var answers []time.Duration
-	for _, r := range bySent {
+	run := 0 // lost requests in a row
+	for n, r := range bySent {
+		if n > 0 {
+			if previous := bySent[n-1].sent; r.sent-previous > max(m.Pause, 2*interval) {
+				m.Pause, m.PauseFrom = r.sent-previous, previous
+			}
+		}
 		if r.err == nil {
-			answers = append(answers, r.done)
+			run = 0
 			i, found := slices.BinarySearchFunc(m.Served, r.server,
 				func(s served, name string) int { return strings.Compare(s.Server, name) })
 			if !found {
@@ -203,15 +212,13 @@ func measured(requests []request) measure {
 			continue
 		}
 		m.Lost++
+		run++
+		if gap := time.Duration(run) * interval; gap > m.Gap {
+			m.Gap, m.GapFrom = gap, bySent[n+1-run].sent
+		}
 		m.LastLost, m.LastError = r.sent, r.err
 		if m.FirstLost < 0 {
 			m.FirstLost = r.sent
-		}
-	}
-	slices.Sort(answers)
-	for i, at := range answers {
-		if i > 0 && at-answers[i-1] > m.Gap {
-			m.Gap, m.GapFrom = at-answers[i-1], answers[i-1]
 		}
 	}
 	for _, r := range bySent {

@@ -29,9 +29,11 @@ const (
 // Fault is what happens to the owner.
 type Fault string
 
-// Faults. After Kill the dead owner's kernel still has the address and goes on forwarding, so few
-// requests or none are lost; Cable takes the whole director off the network.
+// Faults. Power and Cable take the owner off the network. Kill and Hang hit only its processes: its
+// kernel keeps serving until a successor announces the VIP, so no request is lost.
 const (
+	Power Fault = "power"
+	Hang  Fault = "hang"
 	Kill  Fault = "kill"
 	Cable Fault = "cable"
 )
@@ -42,7 +44,7 @@ type Options struct {
 	BinDir   string // where clusterd and clusterctl are
 	Examples fs.FS  // has lvs-dr.conf and vip-only.conf
 	Level    Level  // Auto when empty
-	Fault    Fault  // Kill when empty
+	Fault    Fault  // Power when empty
 	Keep     string // directory for the capture and the logs; a new one below os.TempDir when empty
 }
 
@@ -130,10 +132,10 @@ func (o *Options) complete() error {
 	}
 	switch o.Fault {
 	case "":
-		o.Fault = Kill
-	case Kill, Cable:
+		o.Fault = Power
+	case Power, Cable, Kill, Hang:
 	default:
-		return fmt.Errorf("fault %q: want kill or cable", o.Fault)
+		return fmt.Errorf("fault %q: want power, cable, kill or hang", o.Fault)
 	}
 	var err error
 	if o.BinDir, err = filepath.Abs(o.BinDir); err != nil {

@@ -61,7 +61,7 @@ func TestMeasured(t *testing.T) {
 		"none": {nil, measure{FirstLost: -1, LastLost: -1, FirstGood: -1}},
 		"all good, in any order": {
 			[]request{get(40, 45, "rs1"), get(0, 5, "rs2"), get(20, 25, "rs1")},
-			measure{Sent: 3, FirstLost: -1, LastLost: -1, FirstGood: -1, Gap: 20 * ms, GapFrom: 5 * ms,
+			measure{Sent: 3, FirstLost: -1, LastLost: -1, FirstGood: -1,
 				Served: []served{{"rs1", 2}, {"rs2", 1}}},
 		},
 		"an outage: a request sent in it may be answered late, by a retransmission": {
@@ -69,11 +69,16 @@ func TestMeasured(t *testing.T) {
 				get(80, 85, "rs1"),
 				get(100, 106, "rs1")},
 			measure{Sent: 6, Lost: 2, FirstLost: 20 * ms, LastLost: 40 * ms, FirstGood: 85 * ms,
-				Gap: 884 * ms, GapFrom: 106 * ms, Served: []served{{"rs1", 3}, {"rs2", 1}}},
+				Gap: 100 * ms, GapFrom: 20 * ms, Served: []served{{"rs1", 3}, {"rs2", 1}}},
+		},
+		"a client that is not scheduled causes no gap": {
+			[]request{get(0, 5, "rs1"), get(50, 1600, ""), get(1600, 1605, "rs1")},
+			measure{Sent: 3, Lost: 1, FirstLost: 50 * ms, LastLost: 50 * ms, FirstGood: 1605 * ms, Gap: 50 * ms,
+				GapFrom: 50 * ms, Pause: 1550 * ms, PauseFrom: 50 * ms, Served: []served{{"rs1", 2}}},
 		},
 		"never good again": {
 			[]request{get(0, 5, "rs1"), get(20, 1020, "")},
-			measure{Sent: 2, Lost: 1, FirstLost: 20 * ms, LastLost: 20 * ms, FirstGood: -1,
+			measure{Sent: 2, Lost: 1, FirstLost: 20 * ms, LastLost: 20 * ms, FirstGood: -1, Gap: 50 * ms, GapFrom: 20 * ms,
 				Served: []served{{"rs1", 1}}},
 		},
 	} {
@@ -120,7 +125,8 @@ time line  seconds from the fault
      +3.71  client: first good answer after that
 owner      d1 -> d2   (status on d2: d2, DEGRADED)
 requests   3 sent, 1 lost
-gap        4.70 s without an answer, the longest, from -0.99 s
+gap        0.05 s of requests lost in a row, from +0.10 s
+client     got no CPU time and sent nothing for 3.60 s, from +0.10 s; not counted as a gap
 held open  16 connections since before the fault, 16 of them survived
 served by  rs1 1 rs2 1
 capture    /k/lan.pcapng   (tshark -r FILE -Y 'vrrp || arp')
@@ -155,7 +161,7 @@ func TestOptions(t *testing.T) {
 		want string
 	}{
 		{Options{Level: "moon"}, `level "moon": want auto, netns, uml or vip`},
-		{Options{Fault: "flood"}, `fault "flood": want kill or cable`},
+		{Options{Fault: "flood"}, `fault "flood": want power, cable, kill or hang`},
 		{Options{BinDir: t.TempDir(), Examples: files}, "remedy: make build"},
 	} {
 		if err := Run(context.Background(), c.o); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -1,6 +1,6 @@
 // Package demo is the main job of the project, run by "make demo" and "clusterctl demo": it opens
-// a private lab, makes three directors a cluster, pushes one keepalived.conf to them, kills the
-// owner of the virtual IP and shows what a client saw.
+// a private lab, makes three directors a cluster, pushes one keepalived.conf to them, cuts the
+// power of the virtual IP's owner and shows what a client saw.
 //
 // # Levels
 //

@@ -59,6 +59,10 @@ func (r *report) timeline() []line {
 		add(e.Time.Sub(r.began), "%s", text)
 	}
 	switch r.fault {
+	case Power:
+		add(r.hit, "%s: power lost", r.from)
+	case Hang:
+		add(r.hit, "%s: kill -STOP", r.from)
 	case Cable:
 		add(r.hit, "%s: cable pulled", r.from)
 	default:
@@ -89,12 +93,18 @@ func (r *report) write(w io.Writer) error {
 		fmt.Fprintf(&b, "   (status on %s: %s, %s)", r.to, r.believed, r.verdict)
 	}
 	fmt.Fprintf(&b, "\nrequests   %d sent, %d lost", m.Sent, m.Lost)
-	if m.Lost == 0 && r.fault == Kill {
+	if m.Lost == 0 && (r.fault == Kill || r.fault == Hang) {
 		fmt.Fprintf(&b, " (the kernel of %s went on answering until %s announced itself)", r.from, r.to)
 	}
 	b.WriteString("\n")
-	fmt.Fprintf(&b, "gap        %.2f s without an answer, the longest, from %+.2f s\n", m.Gap.Seconds(),
-		(m.GapFrom - r.hit).Seconds())
+	if m.Lost > 0 {
+		fmt.Fprintf(&b, "gap        %.2f s of requests lost in a row, from %+.2f s\n", m.Gap.Seconds(),
+			(m.GapFrom - r.hit).Seconds())
+	}
+	if m.Pause > 0 {
+		fmt.Fprintf(&b, "client     got no CPU time and sent nothing for %.2f s, from %+.2f s; not counted as a gap\n",
+			m.Pause.Seconds(), (m.PauseFrom - r.hit).Seconds())
+	}
 	if r.held > 0 {
 		fmt.Fprintf(&b, "held open  %d connections since before the fault, %d of them survived\n", r.held,
 			r.survived)

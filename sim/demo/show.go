@@ -49,6 +49,9 @@ const (
 	watchAfter  = 7 * time.Second // beyond the second block of gratuitous ARPs, 5 s after the takeover
 	settled     = 3 * time.Second // without a lost request: served again
 	ownerPoll   = 20 * time.Millisecond
+
+	// newOwnerGrace is how long backups use VRRP's own timing for an owner that has just started.
+	newOwnerGrace = 10 * time.Second
 )
 
 // session is a show in progress.
@@ -131,6 +134,7 @@ func (s *session) play(ctx context.Context) (*report, error) {
 		return nil, err
 	}
 	s.say("vip", "%s is on %s", vip, old)
+	owned := s.clock()
 
 	loading, stopLoading := context.WithCancel(ctx)
 	defer stopLoading()
@@ -153,6 +157,9 @@ func (s *session) play(ctx context.Context) (*report, error) {
 	sent, lost := s.client.lostSince(from)
 	s.say("traffic", "%d requests/s, each a new connection: %d sent, %d lost", rate, sent, lost)
 
+	if err := sleep(ctx, owned+newOwnerGrace-s.clock()); err != nil {
+		return nil, err
+	}
 	hit := s.clock()
 	if err := s.hit(old); err != nil {
 		return nil, err
@@ -274,9 +281,20 @@ func (s *session) hit(name string) error {
 	s.mu.Lock()
 	s.broken[name] = true
 	s.mu.Unlock()
-	if s.Fault == Cable {
+	switch s.Fault {
+	case Power:
+		// The link goes first, so that no dying process or closing socket is heard.
+		if err := h.Link(false); err != nil {
+			return err
+		}
+		s.say("fault", "%s loses power", name)
+		return h.Kill(syscall.SIGKILL)
+	case Cable:
 		s.say("fault", "pull the cable of %s", name)
 		return h.Link(false)
+	case Hang:
+		s.say("fault", "kill -STOP every process of %s", name)
+		return h.Kill(syscall.SIGSTOP)
 	}
 	list, err := h.Processes()
 	if err != nil {
