@@ -44,6 +44,8 @@ type world struct {
 	pcap string
 	stop func() error
 	ctx  context.Context
+
+	blameless bool // the test failed in another lab, so this one's logs are not shown
 }
 
 // long are tests that take longer than most.
@@ -58,7 +60,13 @@ func newWorld(t testing.TB, hosts ...string) *world {
 	t.Helper()
 	needLab(t)
 	occupy(t, namespaces, cmp.Or(long[t.Name()], 30*time.Second))
-	lab, err := netns.New(netns.Options{})
+	return openWorld(t, netns.Options{}, hosts...)
+}
+
+// openWorld is newWorld for a test that limits the number of its labs itself.
+func openWorld(t testing.TB, o netns.Options, hosts ...string) *world {
+	t.Helper()
+	lab, err := netns.New(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +97,7 @@ func newWorld(t testing.TB, hosts ...string) *world {
 }
 
 func (w *world) close() {
-	if w.Failed() {
+	if w.Failed() && !w.blameless {
 		w.showLogs()
 	}
 	if err := w.lab.Close(); err != nil {

@@ -202,6 +202,31 @@ func (h *Host) Link(up bool) error {
 	return nil
 }
 
+// Forward blocks or unblocks the host's switch port. A blocked port passes no frames and keeps its
+// carrier.
+func (h *Host) Forward(on bool) error {
+	bridge := 0
+	if on {
+		bridge = h.lab.bridge.Attrs().Index
+	}
+	if err := h.lab.fabric.nl.LinkSetMasterByIndex(h.port, bridge); err != nil {
+		return fmt.Errorf("lab: host %s: switch port: %w", h.name, err)
+	}
+	return nil
+}
+
+// RecreateLink deletes eth0 and creates it again with a new index and its first address.
+func (h *Host) RecreateLink() error {
+	err := h.lab.fabric.nl.LinkDel(h.port)
+	if err == nil {
+		err = h.lab.plugIn(h)
+	}
+	if err != nil {
+		return fmt.Errorf("lab: host %s: recreate %s: %w", h.name, cableName, err)
+	}
+	return nil
+}
+
 // AddAddress is "ip address add CIDR dev DEVICE".
 func (h *Host) AddAddress(device, cidr string) error {
 	return h.address("add", h.nl.AddrAdd, device, cidr)
