@@ -44,6 +44,9 @@ func TestDemo(t *testing.T) {
 			if info, err := os.Stat(pcap); err != nil || info.Size() < 10000 {
 				t.Errorf("capture: %v, %v", info, err)
 			}
+			if name == "best" && !strings.Contains(string(out), "d1: power lost") {
+				t.Error("the default fault is not power loss")
+			}
 			if name == "vip" && !strings.Contains(string(out), "client: first lost request sent") {
 				t.Error("the cable of the owner was pulled and the report knows of no lost request")
 			}

@@ -47,6 +47,13 @@ func faults() []fault {
 		}},
 		{name: "upgrade", inGuest: true, play: (*group).upgrade},
 		{name: "owner-killed", short: in("notify"), play: kill},
+		{name: "vrrp-process-killed", play: func(g *group) {
+			pid := slices.Max(g.pids["d1"]) // keepalived's only child
+			if g.kind != kindKeepalived {
+				pid = g.worker("d1", "vrrp", nil)
+			}
+			g.signal(killSignal, pid)
+		}},
 		{name: "owner-hung", short: in("fast"), play: func(g *group) { g.send(syscall.SIGSTOP, "d1") }},
 
 		{name: "owner-port-paused-0.3s", short: in("fast"), inGuest: true, play: portPause(300*ms, "d1")},

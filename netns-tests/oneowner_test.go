@@ -40,7 +40,6 @@ type ownerFault struct {
 	strike func(w *world, host string) (mend func())
 	stays  bool // the watchdog mends it before others take over
 	alone  bool // keepalived's watchdog mends it as well
-	clean  bool // whoever suffers it is silent by nature
 }
 
 var ownerFaults = []ownerFault{
@@ -71,27 +70,10 @@ var ownerFaults = []ownerFault{
 		return func() { send(syscall.SIGCONT) }
 	}},
 	{what: "all processes frozen", strike: (*world).freeze},
-	{what: "power lost", clean: true, strike: func(w *world, host string) func() {
-		on := w.lab.Host(host)
-		check := func(err error) {
-			if err != nil {
-				w.Fatal(err)
-			}
-		}
-		check(on.Link(false))
-		w.kill(host)
-		for _, a := range []string{"192.168.2.240/32", "192.168.2.241/32"} {
-			_ = on.DeleteAddress("eth0", a) // it has one of them
-		}
-		return func() {
-			check(on.Link(true))
-			w.begin(host)
-		}
-	}},
 }
 
-// An owner that is killed, stopped or frozen, in part or as a whole, is silent before the next one
-// answers, and when it comes back: the LAN is asked every 5 ms. Beside it a group of keepalived has
+// An owner that is killed, stopped or frozen, in part or as a whole, serves until the next one takes
+// over, is silent from then on, and when it comes back: the LAN is asked every 5 ms. Beside it a group of keepalived has
 // the same faults at the same time. Two rounds of each; in make soak 100, with advert_int 1, which
 // also measure for how long nobody answers.
 func TestOneOwner(t *testing.T) {
@@ -146,8 +128,8 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 	ours := &rivals{world: w, name: "ours", hosts: []string{"d1", "d2", "d3"}, vip: vip}
 	theirs := &rivals{world: w, name: "keepalived", hosts: []string{"k1", "k2"},
 		vip: netip.MustParseAddr("192.168.2.241")}
-	interval, usual := "0.2", rounds >= 10
-	if usual {
+	interval := "0.2"
+	if rounds >= 10 {
 		interval = "1"
 	}
 	w.write("keepalived.conf", fmt.Sprintf(ownerConf, 52, theirs.priorities(), interval, theirs.vip))
@@ -165,9 +147,6 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 	time.Sleep(time.Second)
 	for _, f := range faults {
 		for range rounds {
-			if usual {
-				time.Sleep(14 * time.Second) // an owner that has just started is given more time
-			}
 			was := []string{ours.owner(), theirs.owner()}
 			began := time.Now()
 			mend := []func(){f.strike(w, was[0]), f.strike(w, was[1])}
@@ -189,11 +168,8 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 		if len(ours.together) > 0 {
 			t.Errorf("%s: two owners for %v", f.what, ours.together)
 		}
-		if len(theirs.together) == 0 && !f.alone && !f.clean {
+		if len(theirs.together) == 0 && !f.alone {
 			t.Errorf("%s: keepalived had one owner all the time: this proves nothing", f.what)
-		}
-		if a, b := ours.gap(), theirs.gap(); usual && f.clean && a > b/3 {
-			t.Errorf("%s: nobody answers for %v, want a third of keepalived's %v", f.what, a, b)
 		}
 		for _, g := range []*rivals{ours, theirs} {
 			g.together, g.gaps = nil, nil

@@ -39,7 +39,7 @@ var calm sync.RWMutex
 
 // measures are these tests.
 var measures = []string{"TestThreeDirectors", "TestStandalone", "TestKeepalivedTakesOver", "TestKeepalivedIsKilled",
-	"TestDeafBackup", "TestUnheardOwner", "TestTransitionTimes", "TestOracle", "TestDeadHost"}
+	"TestDeafBackup", "TestUnheardOwner", "TestTransitionTimes", "TestOracle"}
 
 // occupy waits for a room and keeps it until the test has ended. It takes about so long.
 func occupy(t testing.TB, r *rooms, takes time.Duration) {

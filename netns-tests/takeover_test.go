@@ -3,8 +3,6 @@ package netnstests
 import (
 	"context"
 	"slices"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 )
@@ -56,9 +54,6 @@ func (w *world) takesOver(dead, next string, others ...string) (announced time.T
 	took, machine := announced.Sub(last.at), most()
 	w.Logf("%s announced itself %v after the last advert of %s", next, took.Round(time.Millisecond), dead)
 	low, high := masterDown(next)-50*time.Millisecond, masterDown(next)+slack+machine
-	if strings.Contains(w.logOf(next), "vrrp.silent") { // it has noticed that the host is dead
-		low, high = 0, masterDown(next)+machine
-	}
 	if took < low || took > high {
 		w.Errorf("%s announced itself %v after the last advert of %s, want %v to %v", next, took, dead, low, high)
 	}
@@ -79,7 +74,7 @@ func TestThreeDirectors(t *testing.T) {
 	w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
 	w.runs(1, directors...)
 	w.owned(15*time.Second, "d1", vip, directors...)
-	w.steady(12*time.Second, "d1", vip, directors...) // until both backups watch it: else d3 may notice first
+	w.steady(2*time.Second, "d1", vip, directors...)
 	for _, d := range directors {
 		w.says(d, "d1")
 	}
@@ -133,41 +128,6 @@ func TestThreeDirectors(t *testing.T) {
 	w.steady(time.Second, "d2", vip, "d2", "d3")
 	w.decodes("02:00:c0:a8:02:d2 192.168.2.210 224.0.0.18 255 0xc0 2 51 150 1 1 1111 192.168.2.240",
 		"02:00:c0:a8:02:d3 192.168.2.211 224.0.0.18 255 0xc0 2 51 100 1 1 1111 192.168.2.240")
-}
-
-// An owner whose host loses its power is replaced long before its adverts are missed, with
-// advert_int 1, and not replaced at all if only its worker dies and is started again, however busy
-// the host is.
-func TestDeadHost(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, "d1", "d2", "d3")
-	w.form("d1", "d2", "d3")
-	w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
-	w.owned(15*time.Second, "d1", vip, "d1", "d2", "d3")
-	w.steady(12*time.Second, "d1", vip, "d1", "d2", "d3") // one that has just started has more time
-	killed := w.worker("d1", "vrrp", nil)
-	signal := func(pid int, s syscall.Signal) {
-		if err := syscall.Kill(pid, s); err != nil {
-			t.Fatal(err)
-		}
-	}
-	signal(killed, syscall.SIGKILL)
-	next := w.worker("d1", "vrrp", map[int]bool{killed: true})
-	signal(next, syscall.SIGSTOP) // as if others had the processor
-	w.steady(700*time.Millisecond, "d1", vip, "d1", "d2", "d3")
-	signal(next, syscall.SIGCONT)
-	w.steady(4*time.Second, "d1", vip, "d1", "d2", "d3")
-
-	began := time.Now()
-	if err := w.lab.Remove("d1"); err != nil {
-		t.Fatal(err)
-	}
-	w.owned(15*time.Second, "d2", vip, "d2", "d3")
-	took := time.Since(began)
-	t.Logf("d2 is owner %v after the power of d1 has failed", took.Round(time.Millisecond))
-	if most := 2 * advertInt; took > most { // else only an advert was missed
-		t.Errorf("d2 is owner %v after the power of d1 has failed, want %v at most", took, most)
-	}
 }
 
 // decodes ends the capture and asserts that an independent decoder sees these adverts and nothing

@@ -49,9 +49,6 @@ const (
 	watchAfter  = 7 * time.Second // beyond the second block of gratuitous ARPs, 5 s after the takeover
 	settled     = 3 * time.Second // without a lost request: served again
 	ownerPoll   = 20 * time.Millisecond
-
-	// newOwnerGrace is how long backups use VRRP's own timing for an owner that has just started.
-	newOwnerGrace = 10 * time.Second
 )
 
 // session is a show in progress.
@@ -134,7 +131,6 @@ func (s *session) play(ctx context.Context) (*report, error) {
 		return nil, err
 	}
 	s.say("vip", "%s is on %s", vip, old)
-	owned := s.clock()
 
 	loading, stopLoading := context.WithCancel(ctx)
 	defer stopLoading()
@@ -157,9 +153,6 @@ func (s *session) play(ctx context.Context) (*report, error) {
 	sent, lost := s.client.lostSince(from)
 	s.say("traffic", "%d requests/s, each a new connection: %d sent, %d lost", rate, sent, lost)
 
-	if err := sleep(ctx, owned+newOwnerGrace-s.clock()); err != nil {
-		return nil, err
-	}
 	hit := s.clock()
 	if err := s.hit(old); err != nil {
 		return nil, err
