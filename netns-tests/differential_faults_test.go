@@ -33,7 +33,7 @@ func faults() []fault {
 	}
 	reload := func(g *group) { g.flushAddresses("d1", 0) }
 	return []fault{
-		{name: "idle", short: in("fast"), play: func(g *group) { g.at(10 * s) }},
+		{name: "idle", play: func(g *group) { g.at(10 * s) }},
 		{name: "power-loss", short: in("notify", "fast", "ipvs"), inGuest: true, silentOwner: true, play: powerLoss},
 		{name: "power-loss-behind-arp-proxy", short: in("fast"), silentOwner: true, play: powerLoss,
 			before: func(g *group) { g.tap.answerARP() }},
@@ -46,7 +46,7 @@ func faults() []fault {
 			}
 		}},
 		{name: "upgrade", inGuest: true, play: (*group).upgrade},
-		{name: "owner-killed", short: in("notify"), play: kill},
+		{name: "owner-killed", play: kill},
 		{name: "vrrp-process-killed", play: func(g *group) {
 			pid := slices.Max(g.pids["d1"]) // keepalived's only child
 			if g.kind != kindKeepalived {
@@ -58,7 +58,7 @@ func faults() []fault {
 
 		{name: "owner-port-paused-0.3s", short: in("fast"), inGuest: true, play: portPause(300*ms, "d1")},
 		{name: "owner-port-paused-0.5s", short: in("fast6"), inGuest: true, play: portPause(500*ms, "d1")},
-		{name: "owner-port-paused-1s", short: in("plain"), inGuest: true, play: portPause(s, "d1")},
+		{name: "owner-port-paused-1s", inGuest: true, play: portPause(s, "d1")},
 		{name: "owner-port-paused-2s", inGuest: true, play: portPause(2*s, "d1")},
 		{name: "owner-port-paused-5s", inGuest: true, play: portPause(5*s, "d1")},
 		{name: "backup-port-paused-1s", inGuest: true, play: portPause(s, "d2")},
@@ -77,21 +77,21 @@ func faults() []fault {
 		}},
 
 		{name: "owner-stalled-0.3s", short: in("nopreempt"), play: stall(300*ms, "d1")},
-		{name: "owner-stalled-0.5s", short: in("notify"), inGuest: true, play: stall(500*ms, "d1")},
+		{name: "owner-stalled-0.5s", inGuest: true, play: stall(500*ms, "d1")},
 		{name: "owner-stalled-2s", inGuest: true, play: stall(2*s, "d1")},
 		{name: "owner-stalled-5s", short: in("notify"), play: stall(5*s, "d1")},
 		{name: "owner-stalled-2s-without-arp", play: stall(2*s, "d1"),
 			before: func(g *group) { g.dropBetweenDirectors("ether type arp") }},
 		{name: "backup-stalled-5s", play: stall(5*s, "d2")},
 		{name: "all-stalled-0.5s", play: stall(500*ms, "d1", "d2", "d3")},
-		{name: "all-stalled-2s", short: in("fast"), inGuest: true, play: stall(2*s, "d1", "d2", "d3")},
+		{name: "all-stalled-2s", inGuest: true, play: stall(2*s, "d1", "d2", "d3")},
 		{name: "all-stalled-10s", play: stall(10*s, "d1", "d2", "d3")},
 		{name: "last-director-stalled-2s", before: alone, play: stall(2*s, "d1")},
 		{name: "last-director-stalled-10s", before: alone, play: stall(10*s, "d1")},
 		{name: "last-director-killed", short: in("plain"), before: alone, play: kill},
 
 		{name: "vm-paused-0.5s", inGuest: true, play: vmPause(500*ms, "d1")},
-		{name: "vm-paused-2s", short: in("fast"), inGuest: true, play: vmPause(2*s, "d1")},
+		{name: "vm-paused-2s", inGuest: true, play: vmPause(2*s, "d1")},
 		{name: "vm-paused-5s", play: vmPause(5*s, "d1")},
 		{name: "hypervisor-paused-2s", inGuest: true, play: vmPause(2*s, "d1", "d2", "d3")},
 		{name: "hypervisor-paused-5s", play: vmPause(5*s, "d1", "d2", "d3")},

@@ -23,7 +23,7 @@ const (
 	neighbourRate = 2
 )
 
-var waveSize = flag.Int("wave", 10, "how many trials of TestDifferential run at the same time")
+var waveSize = flag.Int("wave", 6, "how many trials of TestDifferential run at the same time")
 
 // phases are the times from an advert to the fault. They are chosen so that no fault ends at the
 // moment when a VRRP timer expires.
