@@ -25,6 +25,7 @@ func TestPlannedMoves(t *testing.T) {
 		moves = 200
 	}
 	f := sharingPair(t)
+	_ = f.stop() // the packet capture would fill the memory of the guest
 	load := startLoad(f, "192.168.2.240:80", "192.168.2.240:83")
 	defer load.stop()
 
@@ -45,6 +46,9 @@ func TestPlannedMoves(t *testing.T) {
 		})
 		f.owned(30*time.Second, to, vip, "d1", "d2")
 		load.check(n+1, before)
+		if (n+1)%25 == 0 {
+			t.Logf("%d moves, %d connections checked", n+1, load.checked)
+		}
 	}
 	if r := f.tryCtl("d1", "sync", "verify", "--timeout", "50s"); r.code != 0 {
 		t.Error(r.String())
