@@ -52,7 +52,7 @@ func InUML(t *testing.T, g Guest) bool {
 	}
 	var out bytes.Buffer
 	code, err := uml.Run(context.Background(), uml.Job{
-		Argv: []string{testBinary(t), "-test.run=^" + regexp.QuoteMeta(t.Name()) + "$", "-test.v",
+		Argv: []string{GuestBinary(t), "-test.run=^" + regexp.QuoteMeta(t.Name()) + "$", "-test.v",
 			"-test.timeout=" + g.Timeout.String()},
 		Env:      append([]string{guestEnv + "=1"}, pass("CI")...),
 		MemoryMB: g.MemoryMB,
@@ -72,9 +72,9 @@ func InUML(t *testing.T, g Guest) bool {
 	return false
 }
 
-// testBinary returns a binary of the calling package's tests that runs in a guest: this one, unless
+// GuestBinary returns a binary of the calling package's tests that runs in a guest: this one, unless
 // it has the race detector, which cannot start there.
-func testBinary(t *testing.T) string {
+func GuestBinary(t *testing.T) string {
 	t.Helper()
 	if !raceEnabled {
 		exe, err := os.Executable()

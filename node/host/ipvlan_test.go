@@ -113,8 +113,7 @@ func TestIPVLAN(t *testing.T) {
 func TestIPVLANInGuest(t *testing.T) {
 	testenv.NeedUML(t)
 	t.Parallel()
-	self, err := os.Executable()
-	hosttest.Must(t, err)
+	self := testenv.GuestBinary(t)
 	var out, console bytes.Buffer
 	code, err := uml.Run(t.Context(),
 		uml.Job{Argv: []string{self, "-test.run=^TestIPVLAN$", "-test.v", "-test.timeout=90s"},
