@@ -38,11 +38,11 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	for _, p := range prepare {
 		env = append(env, p()...)
 	}
-	takes, limit := 60*time.Second, 390*time.Second
+	takes, limit, memoryMB := 60*time.Second, 390*time.Second, 0
 	if t.Name() == "TestPlannedMoves" { // counts lost connections: last, when the other labs have left it a whole CPU
 		takes = 0
 		if os.Getenv("QUORATE_SOAK") != "" {
-			limit = 45 * time.Minute
+			limit, memoryMB = 45*time.Minute, 1024
 		}
 	}
 	occupy(t, guests, takes)
@@ -50,18 +50,22 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, err := lent.Get(t.Context(), 0)
-	if err != nil {
-		t.Fatal(err)
+	run := uml.Run
+	if memoryMB == 0 { // a guest from the pool will do
+		g, err := lent.Get(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lent.Put(g)
+		run = g.Run
 	}
-	defer lent.Put(g)
 	var out bytes.Buffer
 	argv := []string{self, "-test.run=^" + t.Name() + "$", "-test.v", "-test.timeout=" + limit.String()}
 	if f := flag.Lookup("rewrite"); f != nil && f.Value.String() == "true" { // golden files
 		argv = append(argv, "-rewrite")
 	}
-	code, err := g.Run(t.Context(), uml.Job{
-		Argv: argv, Env: env, Timeout: limit + 10*time.Second, Stdout: &out,
+	code, err := run(t.Context(), uml.Job{
+		Argv: argv, Env: env, Timeout: limit + 10*time.Second, Stdout: &out, MemoryMB: memoryMB,
 	})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
