@@ -18,17 +18,24 @@ func (s *Server) handleOwnFlows(*http.Request) (any, error) { return s.flowStatu
 
 // handleFlows asks all directors.
 func (s *Server) handleFlows(r *http.Request) (any, error) {
-	return api.MergeFlows(s.flowsOfAll(r.Context())), nil
+	states := s.flowsOfAll(r.Context())
+	merged := api.MergeFlows(states)
+	merged.SourceNAT = s.sourceNATOf(r.Context(), states, func(string) bool { return true })
+	return merged, nil
 }
 
 func (s *Server) flowsOfAll(ctx context.Context) []api.Answer[api.Flows] {
+	return s.flowsOf(ctx, func(string) bool { return true })
+}
+
+func (s *Server) flowsOf(ctx context.Context, wanted func(name string) bool) []api.Answer[api.Flows] {
 	ctx, cancel := context.WithTimeout(ctx, fleet.StatusBudget)
 	defer cancel()
 	witness := map[string]bool{}
 	for _, m := range s.members() {
 		witness[m.Name] = m.Witness
 	}
-	return fleet.Ask(ctx, s.fleet, func(name string) bool { return !witness[name] },
+	return fleet.Ask(ctx, s.fleet, func(name string) bool { return !witness[name] && wanted(name) },
 		func(context.Context) (api.Flows, error) { return s.flowStatus(), nil },
 		func(ctx context.Context, c *api.Client) (api.Flows, error) { return c.OwnFlows(ctx) })
 }

@@ -42,18 +42,18 @@ func (s *Server) handleMove(r *http.Request) (any, error) {
 		defer cancel()
 		return s.move(ctx, st, req, o)
 	}
-	if req.DryRun {
-		return move(req)
-	}
 	first := req
 	first.DryRun = true
 	planned, err := move(first)
 	if err != nil {
 		return nil, err
 	}
+	if planned.SourceNAT = s.brokenBy(r.Context(), planned.Moves); req.DryRun {
+		return planned, nil
+	}
 	late := s.awaitConns(r.Context(), planned.Moves)
 	answer, err := move(req)
-	answer.Late = late
+	answer.Late, answer.SourceNAT = late, planned.SourceNAT
 	return answer, err
 }
 

@@ -61,6 +61,8 @@ var operations = map[string]operation{
 		query: "any client virtual server state most node", out: supervisor.Conns{}, unserved: true},
 	"GET /api/v1/flows":      {summary: "how the directors share their connections", out: api.Sync{}},
 	"GET /api/v1/node/flows": {summary: "what one director has of them", out: api.Flows{}},
+	"GET /api/v1/node/source-nat": {summary: "virtual servers whose connections one director rewrites with source NAT",
+		out: []api.SourceNAT{}, unserved: true},
 	"GET /api/v1/debug": {summary: "kernel state, logs and processes of one director's host, without secrets",
 		query: "node since", out: []evidence.Piece{}, unserved: true},
 	"GET /api/v1/node/debug": {summary: "those of the director that is asked",

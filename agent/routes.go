@@ -33,6 +33,7 @@ func (s *Server) routes() []route {
 		{"GET /api/v1/node/conns", api.Viewer, s.handleOwnConns},
 		{"GET /api/v1/flows", api.Viewer, s.handleFlows},
 		{"GET /api/v1/node/flows", api.Viewer, s.handleOwnFlows},
+		{"GET /api/v1/node/source-nat", api.Viewer, s.handleOwnSourceNAT},
 		{"GET /api/v1/doctor", api.Viewer, s.handleDoctor},
 		{"GET /api/v1/node/doctor", api.Viewer, s.handleOwnDoctor},
 		{"GET /metrics", api.Viewer, s.metrics.Serve},

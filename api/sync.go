@@ -15,6 +15,8 @@ type Sync struct {
 	VIPs   []SyncVIP         `json:"vips"`
 	Nodes  []SyncNode        `json:"nodes"`
 	Silent map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
+	// SourceNAT lists the virtual servers whose connections break in a move although they are shared.
+	SourceNAT []SourceNAT `json:"source_nat,omitempty"`
 }
 
 // SyncVIP has the connections of one virtual address, as its owner knows them.

@@ -24,8 +24,9 @@ type canary struct {
 	Virtual netip.AddrPort `json:"virtual"`
 	Server  netip.AddrPort `json:"server,omitzero"`
 	// Found says who has it, and after how many seconds it was seen there.
-	Found   map[string]float64 `json:"found"`
-	Missing []string           `json:"missing"`
+	Found     map[string]float64 `json:"found"`
+	Missing   []string           `json:"missing"`
+	SourceNAT sourceNAT          `json:"source_nat,omitempty"`
 }
 
 const (
@@ -41,7 +42,7 @@ func (c *cli) syncCmd() *cobra.Command {
 		Long: "verify compares what the kernels of all directors have of the established connections. What differs it looks at again for 10 s, since\n" +
 			"connections come and go. With the ADDRESS:PORT of a virtual_server it opens one from this host, holds it until all kernels have it,\n" +
 			"and says how long that took; this host has to be a client, not a director (see clusterctl user add). It ends with 1 if a kernel\n" +
-			"lacks one.",
+			"lacks one, or if source NAT keeps connections from surviving a move.",
 		Example: "  clusterctl sync verify\n  clusterctl --context admin sync verify 192.0.2.80:443",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
@@ -65,8 +66,9 @@ func (c *cli) syncCmd() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				x.Silent = s.Silent
-				if err := c.Print(x, func(w io.Writer) { showComparison(w, x) }); err != nil || x.whole() {
+				x.Silent, x.SourceNAT = s.Silent, s.SourceNAT
+				if err := c.Print(x, func(w io.Writer) { showComparison(w, x) }); err != nil ||
+					x.whole() && !x.SourceNAT.certain() {
 					return err
 				}
 				return console.ExitCode(1)
@@ -78,10 +80,12 @@ func (c *cli) syncCmd() *cobra.Command {
 			}
 			defer conn.Close()
 			x := canary{Client: addrOf(conn.LocalAddr()), Virtual: addrOf(conn.RemoteAddr())}
+			x.SourceNAT = sourceNAT(s.SourceNAT).of(x.Virtual)
 			if err := x.find(ctx, cl, names); err != nil {
 				return err
 			}
-			if err := c.Print(x, func(w io.Writer) { showCanary(w, x) }); err != nil || len(x.Missing) == 0 {
+			if err := c.Print(x, func(w io.Writer) { showCanary(w, x) }); err != nil ||
+				len(x.Missing) == 0 && !x.SourceNAT.certain() {
 				return err
 			}
 			return console.ExitCode(1)
@@ -147,4 +151,5 @@ func showCanary(w io.Writer, x canary) {
 	console.Say(tw, "CLIENT\tVIRTUAL\tSERVER\tIN THE KERNELS OF\tAFTER\n")
 	console.Say(tw, "%s\t%s\t%s\t%s\t%.1f s\n", x.Client, x.Virtual, x.Server, console.Clean(on), last)
 	_ = tw.Flush()
+	x.SourceNAT.show(w)
 }

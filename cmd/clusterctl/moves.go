@@ -108,7 +108,8 @@ func (c *cli) move(ctx context.Context, m *moveFlags, text string) error {
 		return err
 	}
 	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // the way back was agreed to with the order
-		if err := c.agree(strings.Join(moveLines(plan.Moves), "; "), "Go on?", "add --yes"); err != nil {
+		effects := append(moveLines(plan.Moves), sourceNAT(plan.SourceNAT).lines()...)
+		if err := c.agree(strings.Join(effects, "; "), "Go on?", "add --yes"); err != nil {
 			return err
 		}
 	}
@@ -141,9 +142,15 @@ func (c *cli) move(ctx context.Context, m *moveFlags, text string) error {
 		for _, l := range answer.Late {
 			console.Say(w, "some clients may have lost their connections: %s\n", console.Clean(l))
 		}
-		if late != "" {
+		broken := sourceNAT(answer.SourceNAT)
+		broken.show(w)
+		switch {
+		case late != "":
 			console.Say(w, "not yet: %s; a preempt_delay counts from now on\n", console.Clean(late))
-		} else if len(answer.Moves) > 0 {
+		case broken.certain():
+			console.Say(w, "moved after %.1f s, but clients of these virtual servers must reconnect\n",
+				took.Seconds())
+		case len(answer.Moves) > 0:
 			console.Say(w, "done after %.1f s\n", took.Seconds())
 		}
 		console.Say(w, "%s\n", console.Clean(text))

@@ -69,6 +69,7 @@ func showSync(w io.Writer, s *api.Sync) {
 				console.Clean(why))
 		}
 	}
+	sourceNAT(s.SourceNAT).show(w)
 	showSilent(w, s.Silent)
 }
 

@@ -21,8 +21,9 @@ type comparison struct {
 	Clients string        `json:"clients,omitempty"` // only of these, for there are too many
 	Servers []serverConns `json:"servers"`
 	// Over counts for each director connections that its kernel has, and that go through none.
-	Over   map[string]int    `json:"over,omitempty"`
-	Silent map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
+	Over      map[string]int    `json:"over,omitempty"`
+	Silent    map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
+	SourceNAT sourceNAT         `json:"source_nat,omitempty"`
 }
 
 // serverConns are the connections of a virtual server to one of its real servers.
@@ -215,5 +216,6 @@ func showComparison(w io.Writer, x comparison) {
 		console.Say(w, "%s also has %d that go through no director now, which ended or broke earlier\n",
 			console.Clean(name), x.Over[name])
 	}
+	x.SourceNAT.show(w)
 	showSilent(w, x.Silent)
 }

@@ -73,7 +73,8 @@ const Lacking = "configuration"
 
 // Checks are what is looked at on a director, and OnRealServers on a real server.
 func Checks() []Check {
-	return slices.Concat(packetChecks(), segmentChecks(), addressChecks(), kernelChecks(), hostChecks())
+	return slices.Concat(packetChecks(), segmentChecks(), addressChecks(), kernelChecks(), hostChecks(),
+		[]Check{sourceNATCheck()})
 }
 
 // patient is a host that is being judged.

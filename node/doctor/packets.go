@@ -249,8 +249,7 @@ func (p *patient) filterAnswers() {
 	p.services(func(v *config.VirtualServer, dev string) {
 		for _, r := range v.RealServers {
 			if r.LBKind.V == "NAT" && p.devOf(r.Addr.V) != "lo" {
-				client := netip.MustParseAddr(map[bool]string{false: "198.51.100.1",
-					true: "2001:db8::1"}[r.Addr.V.Is6()])
+				client := remoteClient(r.Addr.V)
 				p.passes(Critical, firewall.Packet{Hook: firewall.Forward, In: p.towards(r.Addr.V), Out: dev,
 					Src: r.Addr.V,
 					Dst: client, Proto: protocols[v.Protocol.V], SPort: r.Port.V, Flags: "synack",

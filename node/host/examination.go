@@ -29,3 +29,8 @@ func (s *services) examined(q inquiry, cfg *config.Config) {
 	})
 	q.tell(r, err)
 }
+
+// answerSourceNAT reports which virtual servers the firewall rewrites.
+func (s *services) answerSourceNAT(q inquiry, cfg *config.Config) {
+	q.tell(guarded(s.log, func() (any, error) { return examine.SourceNAT(s.bg, cfg) }))
+}

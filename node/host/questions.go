@@ -122,6 +122,9 @@ func (s *services) answer(q inquiry) {
 	if q.Examine || q.Evidence > 0 {
 		go s.examined(q, s.current)
 	}
+	if q.SourceNAT {
+		go s.answerSourceNAT(q, s.current)
+	}
 	if q.Services == nil {
 		return
 	}

@@ -36,6 +36,14 @@ type Packet struct {
 	Flags        string // of TCP: syn, ack or synack
 	ICMP         string // the ICMP type: echo-request or echo-reply
 	State        string // of connection tracking: new, established or invalid
+	IPVS         *IPVS  // nil: not known
+}
+
+// IPVS describes the virtual server that has handled a packet. What is empty is not known.
+type IPVS struct {
+	Addr   netip.Addr
+	Port   int
+	Method string // as iptables names it: MASQ or GATE
 }
 
 // Ruleset is the whole packet filter of a host.
@@ -46,12 +54,13 @@ type chain struct {
 	program, family, table, name string
 	hook, policy                 string
 	rules                        []rule
+	sourceNAT                    bool // a NAT chain at the postrouting hook
 }
 
 type rule struct {
 	text    string // for people
 	tests   []test
-	verdict string // accept, drop, return, jump, goto; empty: none
+	verdict string // accept, drop, return, jump, goto, snat; empty: none
 	target  string
 }
 

@@ -24,7 +24,8 @@ func (s *Ruleset) parseIPTables(program, text string) {
 			if len(f) < 2 {
 				continue
 			}
-			c := &chain{program: program, family: family, table: table, name: f[0]}
+			c := &chain{program: program, family: family, table: table, name: f[0],
+				sourceNAT: table == "nat" && f[0] == "POSTROUTING"}
 			if f[1] != "-" && table != "nat" { // one of the kernel
 				c.hook, c.policy = strings.ToLower(f[0]), strings.ToLower(f[1])
 			}
@@ -97,6 +98,8 @@ func iptablesTarget(option, name string) (verdict, target string) {
 		return strings.ToLower(name), ""
 	case "DROP", "REJECT":
 		return "drop", ""
+	case "SNAT", "MASQUERADE":
+		return "snat", ""
 	}
 	if option == "-g" {
 		return "goto", name
@@ -105,6 +108,9 @@ func iptablesTarget(option, name string) (verdict, target string) {
 }
 
 func iptablesTest(option string, args []string) test {
+	if t := ipvsTest(option, strings.Join(args, " ")); t != nil {
+		return t
+	}
 	if len(args) == 0 {
 		if option == "--syn" {
 			return flagTest([]string{"fin", "syn", "rst", "ack"}, []string{"syn"})
@@ -151,6 +157,33 @@ func iptablesTest(option string, args []string) test {
 		}
 	}
 	return unknown
+}
+
+// ipvsTest reads an option of the ipvs match; nil: it is another option.
+func ipvsTest(option, arg string) test {
+	var t test
+	switch option {
+	case "--ipvs":
+		t = func(*Packet) truth { return yes }
+	case "--vaddr":
+		t = func(p *Packet) truth { return address(p.IPVS.Addr)(arg) }
+	case "--vport":
+		t = func(p *Packet) truth { return portRange(p.IPVS.Port)(arg) }
+	case "--vproto":
+		t = func(p *Packet) truth { return protocol(p.Proto)(arg) }
+	case "--vdir":
+		t = func(*Packet) truth { return truthOf(arg == "ORIGINAL") }
+	case "--vmethod":
+		t = func(p *Packet) truth { return truthOf(arg == p.IPVS.Method) }
+	default:
+		return nil
+	}
+	return func(p *Packet) truth {
+		if p.IPVS == nil {
+			return maybe
+		}
+		return t(p)
+	}
 }
 
 // network is address for what iptables prints: an address always has the length of its network.

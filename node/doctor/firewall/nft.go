@@ -30,6 +30,7 @@ func (s *Ruleset) parseNFT(text string) error {
 			c := &chain{program: "nft", family: word(v["family"]), table: word(v["table"]),
 				name: word(v["name"]), hook: word(v["hook"]), policy: word(v["policy"])}
 			if word(v["type"]) == "nat" {
+				c.sourceNAT = c.hook == "postrouting"
 				c.hook = "" // it drops nothing
 			}
 			s.chains = append(s.chains, c)
@@ -65,6 +66,8 @@ func nftRules(exprs []any, text string, named func(string) []any) (out []rule) {
 				r.verdict = kind
 			case "reject":
 				r.verdict = "drop"
+			case "snat", "masquerade":
+				r.verdict = "snat"
 			case "jump", "goto":
 				to, _ := v.(object)
 				r.verdict, r.target = kind, word(to["target"])

@@ -98,6 +98,8 @@ type Question struct {
 	Services *node.ServiceQuery `json:"services,omitempty"` // answered by a node.ServicePage
 	Conns    *ConnQuestion      `json:"conns,omitempty"`    // answered by Conns
 	Examine  bool               `json:"examine,omitempty"`  // answered by a doctor.Report
+	// which virtual servers the firewall rewrites, answered by a list of doctor.SourceNAT
+	SourceNAT bool `json:"source_nat,omitempty"`
 	// the host's state and its logs of so long ago, answered by a list of evidence.Piece
 	Evidence time.Duration `json:"evidence,omitempty"`
 	Stacks   bool          `json:"stacks,omitempty"` // of a worker itself, answered by lines
@@ -146,7 +148,7 @@ func (q *Question) Check() error {
 // ForChecker says whether one thing is asked of the checker worker.
 func (q *Question) ForChecker() bool {
 	n := 0
-	for _, is := range []bool{q.Services != nil, q.Conns != nil, q.Examine, q.Evidence > 0} {
+	for _, is := range []bool{q.Services != nil, q.Conns != nil, q.Examine, q.SourceNAT, q.Evidence > 0} {
 		if is {
 			n++
 		}
