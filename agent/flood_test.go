@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -113,13 +114,13 @@ func TestFlood(t *testing.T) {
 }
 
 // counted is an endless body that knows how much of it was taken.
-type counted struct{ n int64 }
+type counted struct{ n atomic.Int64 }
 
 func (c *counted) Read(b []byte) (int, error) {
 	for i := range b {
 		b[i] = 'x'
 	}
-	c.n += int64(len(b))
+	c.n.Add(int64(len(b)))
 	return len(b), nil
 }
 
@@ -143,8 +144,8 @@ func TestBigJoin(t *testing.T) {
 			t.Errorf("got %v", e)
 		}
 	}
-	if body.n > 32<<20 { // what the buffers of two sockets take
-		t.Errorf("%d bytes were taken", body.n)
+	if n := body.n.Load(); n > 32<<20 { // what the buffers of two sockets take
+		t.Errorf("%d bytes were taken", n)
 	}
 }
 

@@ -18,7 +18,7 @@ type SourceNAT struct {
 // String describes the consequence and its cause.
 func (n SourceNAT) String() string {
 	if n.Unchecked {
-		return "source NAT was not checked on " + n.Node + ", which did not answer in time: run clusterctl doctor " + n.Node
+		return "source NAT was not checked on " + n.Node + ", which did not answer in time: run clusterctl doctor --all"
 	}
 	return n.SourceNAT.String() + " (on " + n.Node + ")"
 }
