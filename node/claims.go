@@ -39,8 +39,10 @@ func (e *Elector) claimed(ev Claimed) {
 			}
 			lasts := e.witness(i.usurped(who, peer, ev.MAC, ev.Addr, ev.Interface),
 				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
-			e.answerLater(i.dev(v), ev.Addr, !i.double.lasts() && e.stays(ev.MAC, lasts) || i.relieved(e).IsValid())
-			e.complainOf(i, ev)
+			if !i.yieldToRival(e, ev) && i.answersClaim(e, ev.MAC) {
+				e.answerLater(i.dev(v), ev.Addr, !i.double.lasts() && e.stays(ev.MAC, lasts) || i.relieved(e).IsValid())
+				e.complainOf(i, ev)
+			}
 			return
 		}
 	}

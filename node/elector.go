@@ -296,7 +296,7 @@ func (e *Elector) tick(looked bool) {
 	for k, at := range e.due {
 		if at <= e.now && (looked || !e.instances[k].needsPackets(e.now)) {
 			e.timer(e.now)
-			e.instances[k].updateHold(e)
+			e.instances[k].endHold(e)
 			e.instances[k].extra(e)
 			e.instances[k].proveAgain(e)
 			e.instances[k].sweep(e)

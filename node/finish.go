@@ -28,6 +28,7 @@ func (i *instance) peerYielded(e *Elector, q AskWitnesses) {
 	tenure := e.now - i.changed
 	replaced := i.tookOverOnPurpose() && q.Yielded > tenure && tenure < i.m.MasterDownInterval()
 	if name := e.member(q.Owner); name != "" && !replaced {
+		i.heedless.unheard = false
 		i.step(e, vrrp.Yielded{By: q.Owner, How: name + " was owner too and has yielded"})
 	}
 }
@@ -52,6 +53,19 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 	}
 	i.finished = e.now
 	i.notify(e, "MASTER_RX_LOWER_PRI")
+}
+
+// answersClaim reports whether to announce again after a claim. Two directors that cannot hear each
+// other's adverts both serve clients, and would answer each other forever, moving the clients each
+// time. So a director's claim is answered once.
+func (i *instance) answersClaim(e *Elector, mac [6]byte) bool {
+	if !e.isMember(mac) || i.relieved(e).IsValid() {
+		return true
+	}
+	if i.answeredMember <= max(i.changed, i.finished) {
+		i.answeredMember = e.now
+	}
+	return e.now-i.answeredMember < claimDelay // it claims all VIPs of the instance at once
 }
 
 // tookOverOnPurpose reports whether this owner knew that its predecessor was alive.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -15,29 +16,30 @@ type hold struct {
 	from     netip.Addr    // the silent owner
 	priority uint8         // one above that owner's
 	until    time.Duration // 0: this director has not taken over
-	applied  bool
 }
 
 // holdSettle is how long the hold outlasts the former owner's last advert: time for its cluster
 // connections to recover.
 const holdSettle = 5 * time.Second
 
-// prepareHold remembers the owner that the Lookout has found silent.
-func (i *instance) prepareHold() {
-	if p := i.m.MasterPriority(); i.timing.Auto && !i.hold.applied && p > 0 && p < vrrp.PriorityOwner-1 {
-		i.hold = hold{from: i.m.Master(), priority: p + 1}
+// prepareHold remembers the owner that the Lookout has found silent, and returns the priority to
+// take over with; 0: the instance's own.
+func (i *instance) prepareHold() uint8 {
+	p := i.m.MasterPriority()
+	if !i.timing.Auto || p == 0 || p >= vrrp.PriorityOwner-1 || i.order != nil && i.order.Drains() {
+		return 0
 	}
+	i.hold = hold{from: i.m.Master(), priority: p + 1}
+	return p + 1
 }
 
 // holdAfter begins or ends the hold at a transition. It lasts until plain VRRP would have replaced
 // the owner too.
 func (i *instance) holdAfter(e *Elector, t vrrp.Transition) {
-	h := &i.hold
-	switch {
-	case t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown && h.from.IsValid() && h.from == i.gotFrom &&
-		e.now-i.gotAt < i.m.MasterDownInterval()-i.m.SkewTime():
+	switch h := &i.hold; {
+	case t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown && t.Priority == h.priority:
 		h.until = e.now + i.m.MasterDownInterval() + i.cfg.AdvertInt.V
-	case h.applied:
+	case h.until != 0:
 		h.until = e.now
 	default:
 		*h = hold{}
@@ -51,33 +53,20 @@ func (h *hold) extend(now time.Duration, src netip.Addr) {
 	}
 }
 
-// deadline is when updateHold has something to do.
-func (h *hold) deadline(now time.Duration) time.Duration {
-	switch {
-	case h.until == 0:
-		return never
-	case !h.applied:
-		return now
-	}
-	return h.until
-}
+func (h *hold) deadline() time.Duration { return cmp.Or(h.until, never) }
 
-// updateHold raises or restores the priority.
-func (i *instance) updateHold(e *Elector) {
-	if i.hold.deadline(e.now) > e.now {
-		return
-	}
-	if i.hold.applied = e.now < i.hold.until; !i.hold.applied {
+// endHold restores the priority when the hold is over.
+func (i *instance) endHold(e *Elector) {
+	if i.hold.deadline() <= e.now {
 		i.hold = hold{}
+		i.evaluate(e)
 	}
-	i.evaluate(e)
 }
 
 // held applies the hold to a priority. A drained director keeps nothing.
 func (i *instance) held(sum vrrp.Evaluation) vrrp.Evaluation {
-	if h := i.hold; h.applied && sum.Priority < h.priority && (i.order == nil || !i.order.Drains()) {
-		sum.Priority = h.priority
-		sum.Detail = "raised for a few seconds after a fast takeover, in case " + h.from.String() + " returns"
+	if i.hold.until != 0 && (i.order == nil || !i.order.Drains()) {
+		sum.Priority = max(sum.Priority, i.hold.priority)
 	}
 	return sum
 }

@@ -74,6 +74,7 @@ type instance struct {
 	hold           hold
 	advertised     time.Duration // when it last sent an advert
 	replaced       netip.Addr    // the owner that it followed before it took over
+	answeredMember time.Duration // see answersClaim
 	finished       time.Duration // see notifySecondOwner
 	proof          proof
 	seen           [2]spotted    // see sighted
@@ -396,6 +397,9 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		e.fence.changed, e.leaseFence.changed = true, e.leaseFence.changed || i.kept
 		i.giveUp(e)
 	case vrrp.Announce:
+		if i.awaitsRival(e) {
+			return
+		}
 		for range a.Repeat {
 			for _, v := range i.all { // also those that are the host's own
 				e.emit(SendARP{Interface: i.dev(v), Addr: v.Prefix.Addr()})
@@ -441,7 +445,7 @@ func (i *instance) updateDue(e *Elector) {
 	if i.at < 0 {
 		return
 	}
-	e.due[i.at] = min(i.extraAt, i.doubts(e), i.proof.due, i.sweepAt, i.hold.deadline(e.now))
+	e.due[i.at] = min(i.extraAt, i.doubts(e), i.proof.due, i.sweepAt, i.hold.deadline())
 	if at, ok := i.m.Deadline(); ok {
 		e.due[i.at] = min(at, e.due[i.at])
 	}

@@ -104,8 +104,7 @@ func (e *Elector) ownerSilent(ev OwnerSilent) {
 	}
 	for _, i := range e.instances {
 		if w, ok := i.watchable(e); ok && w == ev.WatchedOwner {
-			i.prepareHold()
-			i.step(e, vrrp.Silent{Owner: w.Host, For: ev.For, Skew: ev.Patience * 2 / 5})
+			i.step(e, vrrp.Silent{Owner: w.Host, For: ev.For, Skew: ev.Patience * 2 / 5, Priority: i.prepareHold()})
 		}
 	}
 }

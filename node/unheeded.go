@@ -18,6 +18,7 @@ type rival struct {
 	poll        uint64        // the question to all whether they hear this host
 	polled      time.Duration // when that was
 	hear, deaf  int           // their answers, without the rival's
+	unheard     bool          // the rival does not hear this host, see told
 }
 
 // wonder asks another director whether it hears this host, see vrrp.Unsure. One that takes no heed
@@ -94,8 +95,37 @@ func (i *instance) heeded(e *Elector, ev Testimony) {
 	i.told(e, hears)
 }
 
-// told says to the protocol machine whether the other one hears this host.
+// told takes the verdict on whether the rival hears this host. A rival that does not will never know
+// that this owner has yielded, and would not announce the VIPs again. So this owner only stops
+// announcing, and yields when the rival announces next. Within the first advert interval the rival
+// may still yield over the cluster channel. With a virtual MAC, adverts are announcement enough.
 func (i *instance) told(e *Elector, hears bool) {
+	r := &i.heedless
+	r.unheard = !hears && i.m.State() == vrrp.Master && e.now-r.first >= i.cfg.AdvertInt.V/2
+	if hears || r.unheard && i.cfg.UseVMAC != nil && i.cfg.UseVMAC.IPVLAN == "" {
+		i.tellHeard(e, hears)
+	}
+}
+
+// awaitsRival reports whether this owner has stopped announcing and waits for the rival to do so.
+func (i *instance) awaitsRival(e *Elector) bool {
+	return i.heedless.unheard && e.now-i.heedless.last <= 2*i.cfg.AdvertInt.V
+}
+
+// yieldToRival steps down if a claim is the announcement that this owner has waited for.
+func (i *instance) yieldToRival(e *Elector, ev Claimed) bool {
+	if !i.awaitsRival(e) {
+		return false
+	}
+	if ev.What != "ARP reply" && slices.ContainsFunc(e.census.rows,
+		func(r *censusRow) bool { return r.known && r.MAC == ev.MAC && r.src == i.heedless.src }) {
+		i.heedless.unheard = false
+		i.tellHeard(e, false)
+	}
+	return true
+}
+
+func (i *instance) tellHeard(e *Elector, hears bool) {
 	if i.m.Mute() == "" {
 		i.muteSince = e.now
 	}

@@ -58,6 +58,11 @@ func (i *Instance) claim(r Reason, detail string) {
 // becomeMaster: advert, addresses, announcements, in this order (RFC 9568 6.4.2). The
 // interval is our own again; keepalived 2.2.7 forgets that and keeps a learned one.
 func (i *Instance) becomeMaster(r Reason, detail string) {
+	if r == ReasonMasterDown && i.raisedPrio > i.prio {
+		detail += fmt.Sprintf("; priority raised from %d to %d for a few seconds", i.prio, i.raisedPrio)
+		i.prio = i.raisedPrio
+		i.encodeAnew()
+	}
 	i.clearTimers()
 	if i.unheeded { // by an owner that is no more
 		i.mute, i.unheeded = "", false
@@ -166,7 +171,7 @@ func (i *Instance) masterDownFired() {
 	if i.slept > 0 {
 		silence += ", of which this host stood still for " + inWords(i.slept)
 	}
-	i.lastSign = i.heard
+	i.lastSign, i.raisedPrio = i.heard, 0
 	switch {
 	case i.zeroFrom.IsValid():
 		i.lastSign = i.downBase // when it said so
@@ -177,7 +182,7 @@ func (i *Instance) masterDownFired() {
 		i.claim(ReasonPreempt, fmt.Sprintf("priority %d > %d from %v, nothing better for %s",
 			i.prio, i.lowerPrio, i.lowerFrom, silence))
 	case i.silentFor > 0:
-		i.lastSign = max(i.heard, i.silentAt)
+		i.lastSign, i.raisedPrio = max(i.heard, i.silentAt), i.silentPrio
 		i.claim(ReasonMasterDown,
 			fmt.Sprintf("%v stopped answering pings and sent no advert for %s",
 				i.master, silence))
@@ -253,6 +258,10 @@ func (i *Instance) backupReceives(src netip.Addr) {
 		i.master, i.heard = src, i.now
 		i.armDown()
 	case i.crossing():
+	case src == i.master && i.lastReason == ReasonHigherPriority && i.now-i.since < i.masterInt/2 && i.group == nil:
+		// It yielded to an outdated advert, and the sender may have yielded too.
+		i.claim(ReasonPreempt, fmt.Sprintf("priority %d > %d from %v, which had just sent a higher one",
+			i.prio, i.rx.Priority, src))
 	default:
 		i.unanswered()
 		// Discarded: the timer runs on, and we take over when it fires.
@@ -360,7 +369,9 @@ func (i *Instance) yieldTo(src netip.Addr, r Reason, detail string) {
 // yield steps down. One last advert, where that is configured, tells the better one that there were
 // two, so that it announces its addresses again.
 func (i *Instance) yield(src netip.Addr, r Reason, detail string) {
-	if i.cfg.HigherPrioSendAdvert {
+	if r == ReasonMute { // if its own priority did get out, the other router would yield too
+		i.sendStop()
+	} else if i.cfg.HigherPrioSendAdvert {
 		i.sendAdvert()
 	}
 	i.push(Release{})

@@ -75,13 +75,15 @@ type Instance struct {
 	unheeded bool       // mute says who does not hear the adverts
 	awaits   bool       // BACKUP: whether a trial has arrived
 
-	silentFor time.Duration // the owner's host answers no more, see Silent; 0: as far as is known it does
-	silentAt  time.Duration // since when
-	lastSign  time.Duration // of the owner's life, see Transition.Gap; 0: it has not ended
-	deaf      string        // who hears the owner, see Vouched
-	noPreempt string        // see SetNoPreempt
-	unleased  string        // see SetLease
-	spared    netip.Addr    // valid: the owner that is left alone because of that
+	silentFor  time.Duration // the owner's host answers no more, see Silent; 0: as far as is known it does
+	silentAt   time.Duration // since when
+	silentPrio uint8         // see Silent.Priority
+	raisedPrio uint8         // the same, once the wait is over
+	lastSign   time.Duration // of the owner's life, see Transition.Gap; 0: it has not ended
+	deaf       string        // who hears the owner, see Vouched
+	noPreempt  string        // see SetNoPreempt
+	unleased   string        // see SetLease
+	spared     netip.Addr    // valid: the owner that is left alone because of that
 
 	yieldAfterStall bool // see SetYieldAfterStall
 

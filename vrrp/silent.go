@@ -13,6 +13,9 @@ type Silent struct {
 	Owner netip.Addr
 	For   time.Duration
 	Skew  time.Duration // the skew time then, of priority 0
+	// Priority, if higher than this router's own, is the one that it takes over with. It lasts until
+	// the next SetPriority.
+	Priority uint8
 }
 
 func (Silent) event() {}
@@ -35,7 +38,7 @@ func (i *Instance) silent(e Silent) {
 		at += max(0, i.heard-(i.now-e.For))
 	}
 	if at < i.downAt.at {
-		i.silentFor, i.silentAt = e.For, i.now-e.For
+		i.silentFor, i.silentAt, i.silentPrio = e.For, i.now-e.For, e.Priority
 		i.downAt.set(at)
 		i.push(Note{Kind: NoteSilent, Src: e.Owner, Detail: fmt.Sprintf(
 			"the owner's host has not answered pings for %s", inWords(e.For))})

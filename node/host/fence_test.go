@@ -42,66 +42,160 @@ func (d *director) mac(t *testing.T) [6]byte {
 	return [6]byte(l.Attrs().HardwareAddr)
 }
 
-func fenceConf(t *testing.T, dir string, priority int) string {
+func fenceConf(t *testing.T, dir string, priority int, more ...string) string {
 	t.Helper()
 	path := filepath.Join(dir, fmt.Sprint(priority))
 	hosttest.Must(t, os.WriteFile(path,
-		fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n version 3\n advert_int 0.2\n virtual_ipaddress {\n 10.9.0.100\n }\n virtual_ipaddress_excluded {\n 2001:db8::100\n }\n}\n", priority), 0o600))
+		fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n version 3\n advert_int 0.2\n %s\n virtual_ipaddress {\n 10.9.0.100\n }\n virtual_ipaddress_excluded {\n 2001:db8::100\n }\n}\n", priority, strings.Join(more, "\n")), 0o600))
 	return path
 }
 
-// TestFence: an owner whose worker is killed or stopped answers no more before the backup does,
-// neither who asks for the address nor who knows it. It did until then. keepalived's host goes on.
+// nftIn runs nft in a namespace.
+func nftIn(ns netns.NsHandle, words ...string) (string, error) {
+	out, err := exec.Command("nsenter", append([]string{fmt.Sprintf("--net=/proc/%d/fd/%d", os.Getpid(), ns), "nft"},
+		words...)...).CombinedOutput()
+	return string(out), err
+}
+
+func (d *director) namespace(t *testing.T) netns.NsHandle {
+	t.Helper()
+	ns, err := netns.GetFromPid(d.cmd.Process.Pid)
+	hosttest.Must(t, err)
+	t.Cleanup(func() { _ = ns.Close() })
+	return ns
+}
+
+// awaitSet waits until a set of the fence lists the IPv4 VIP.
+func (d *director) awaitSet(t *testing.T, ns netns.NsHandle, family, set string) {
+	t.Helper()
+	hosttest.Eventually(t, 10*time.Second, func() bool {
+		out, _ := nftIn(ns, "list", "set", family, rtnetlink.FenceTable, set)
+		return strings.Contains(out, "10.9.0.100")
+	}, d.log.String)
+}
+
+// unplug takes a director off the network, so that only other hosts can answer for a VIP.
+func (d *director) unplug(t *testing.T) {
+	t.Helper()
+	l, err := d.h.LinkByName("eth0")
+	hosttest.Must(t, err)
+	hosttest.Must(t, d.h.LinkSetDown(l))
+}
+
+func awaitAnswers(t *testing.T, s *hosttest.Sampler, why func() string) {
+	t.Helper()
+	since := time.Now()
+	hosttest.Eventually(t, 5*time.Second, func() bool { return len(s.Since(since)) > 20 }, why)
+}
+
+// TestFence: the host of a killed or stopped worker answers for its VIP until a successor announces
+// it. From then on it answers neither ARP or ND nor clients that still know its MAC address. A
+// stopped worker that wakes up serves again.
 func TestFence(t *testing.T) {
+	vmac := [6]byte{0, 0, 0x5e, 0, 1, 51}
 	for _, c := range []struct {
-		name, vip string
-		how       syscall.Signal
-		start     func(t *testing.T, address, conf string) *director
+		name, vip, more string
+		how             syscall.Signal
+		keepalived      bool // is the successor
 	}{
-		{"killed", "10.9.0.100", syscall.SIGKILL, nil}, {"stopped", "10.9.0.100", syscall.SIGSTOP, nil},
-		{"killed IPv6", "2001:db8::100", syscall.SIGKILL, nil},
-		{"keepalived", "10.9.0.100", syscall.SIGKILL, startKeepalived},
+		{name: "killed", vip: "10.9.0.100", how: syscall.SIGKILL},
+		{name: "stopped", vip: "10.9.0.100", how: syscall.SIGSTOP},
+		{name: "killed IPv6", vip: "2001:db8::100", how: syscall.SIGKILL},
+		{name: "stopped IPv6", vip: "2001:db8::100", how: syscall.SIGSTOP},
+		{name: "virtual MAC", vip: "10.9.0.100", more: "use_vmac", how: syscall.SIGKILL},
+		{name: "keepalived follows", vip: "10.9.0.100", how: syscall.SIGKILL, keepalived: true},
+		{name: "keepalived follows IPv6", vip: "2001:db8::100", how: syscall.SIGKILL, keepalived: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			control := c.start != nil
-			if control {
-				testenv.Need(t, "keepalived")
-			} else {
-				c.start = func(t *testing.T, address, conf string) *director {
-					t.Helper()
-					return startDirector(t, "d", address, conf)
-				}
-			}
+			testenv.Need(t, "nft", "keepalived")
 			if !hosttest.InNetns(t) {
 				return
 			}
 			br := hosttest.Bridge(t)
 			hosttest.AddIP(t, br, "10.9.0.9/24")
 			hosttest.AddIP(t, br, "2001:db8::9/64")
-			dir := t.TempDir()
-			a := c.start(t, "10.9.0.1/24,2001:db8::1/64", fenceConf(t, dir, 150))
-			hosttest.Eventually(t, 10*time.Second, func() bool { return a.holds(c.vip) }, a.log.String)
-			b := c.start(t, "10.9.0.2/24,2001:db8::2/64", fenceConf(t, dir, 100))
-			why := func() string { return "a:\n" + a.log.String() + "\nb:\n" + b.log.String() }
-			s := ask(t, netip.MustParseAddr(c.vip), a.mac(t), b.mac(t))
-			time.Sleep(time.Second)
-			at := time.Now()
-			if control {
-				defer func(pid int) { _ = syscall.Kill(pid, syscall.SIGKILL) }(childOf(t, a.cmd.Process.Pid))
-				hosttest.Must(t, syscall.Kill(childOf(t, a.cmd.Process.Pid), syscall.SIGSTOP))
+			dir, vip := t.TempDir(), netip.MustParseAddr(c.vip)
+			a := startDirector(t, "a", "10.9.0.1/24,2001:db8::1/64", fenceConf(t, dir, 150, c.more))
+			ns := a.namespace(t)
+			a.awaitSet(t, ns, "inet", "held4")
+			stations := [][6]byte{a.mac(t), vmac}
+			if c.keepalived && vip.Is4() {
+				stations = nil // its gratuitous ARP silences ARP only
 			}
+			s := ask(t, vip, stations...)
 			hosttest.Must(t, a.cmd.Process.Signal(c.how))
-			hosttest.Eventually(t, 10*time.Second, func() bool { return len(s.Of(b.mac(t), at)) > 20 }, why)
-			before, old, next := s.Of(a.mac(t), time.Time{}), s.Of(a.mac(t), at), s.Of(b.mac(t), time.Time{})
-			if len(old) == 0 || len(before) < 100 || !a.holds(c.vip) {
-				t.Fatalf("%d answers, %d of them after the end\n%s", len(before), len(old), why())
+			time.Sleep(time.Second) // longer than a heartbeat lasts, and than a backup would wait
+			awaitAnswers(t, s, a.log.String)
+
+			var b *director
+			if conf := fenceConf(t, dir, 100, c.more); c.keepalived {
+				b = startKeepalived(t, "10.9.0.2/24,2001:db8::2/64", conf)
+			} else {
+				b = startDirector(t, "b", "10.9.0.2/24,2001:db8::2/64", conf)
 			}
-			last, first := old[len(old)-1], next[0]
-			t.Logf("last answer after %v, the next owner's first after %v", last.Sub(at), first.Sub(at))
-			if last.Before(first) == control {
-				t.Errorf("two owners for %v\n%s", last.Sub(first), why())
+			why := func() string {
+				rules, _ := nftIn(ns, "list", "ruleset")
+				return "a:\n" + a.log.String() + "\nb:\n" + b.log.String() + rules
+			}
+			hosttest.Eventually(t, 10*time.Second, func() bool {
+				rules, _ := nftIn(ns, "list", "ruleset")
+				want := 4 // held and lost, in both tables
+				if vip.Is6() {
+					want = 2
+				} else if c.keepalived {
+					want = 3
+				}
+				return strings.Count(rules, "{ "+c.vip+" }") == want
+			}, why)
+			b.unplug(t)
+			time.Sleep(300 * time.Millisecond) // for answers that are on their way
+			fenced := time.Now()
+			time.Sleep(500 * time.Millisecond)
+			if n := len(s.Since(fenced)); n > 0 {
+				t.Fatalf("%d answers after the successor's announcement\n%s", n, why())
+			}
+			if c.how == syscall.SIGSTOP {
+				hosttest.Must(t, a.cmd.Process.Signal(syscall.SIGCONT))
+				awaitAnswers(t, s, why)
 			}
 		})
+	}
+}
+
+// TestFenceSaved: a ruleset that was saved while the VIPs were fenced loads again, also on top of the
+// live one and on a host without the interface, and the restored copy silences nothing.
+func TestFenceSaved(t *testing.T) {
+	testenv.Need(t, "nft", "ping")
+	if !hosttest.InNetns(t) {
+		return
+	}
+	br := hosttest.Bridge(t)
+	hosttest.AddIP(t, br, "10.9.0.9/24")
+	hosttest.AddIP(t, br, "2001:db8::9/64")
+	dir := t.TempDir()
+	a := startDirector(t, "a", "10.9.0.1/24,2001:db8::1/64", fenceConf(t, dir, 150))
+	ns := a.namespace(t)
+	a.awaitSet(t, ns, "inet", "held4")
+	hosttest.Must(t, a.cmd.Process.Kill())
+	b := startDirector(t, "b", "10.9.0.2/24,2001:db8::2/64", fenceConf(t, dir, 100))
+	a.awaitSet(t, ns, "arp", "lost4")
+	a.awaitSet(t, ns, "inet", "lost4")
+	b.unplug(t)
+	rules, err := nftIn(ns, "list", "ruleset")
+	hosttest.Must(t, err)
+	saved := filepath.Join(dir, "saved.nft")
+	hosttest.Must(t, os.WriteFile(saved, []byte(rules), 0o600))
+	if out, err := exec.Command("unshare", "-n", "nft", "-f", saved).CombinedOutput(); err != nil {
+		t.Fatalf("at boot: %v\n%s", err, out)
+	}
+	for _, words := range [][]string{{"-f", saved}, {"flush", "ruleset"}, {"-f", saved}} {
+		if out, err := nftIn(ns, words...); err != nil {
+			t.Fatalf("nft %v: %v\n%s", words, err, out)
+		}
+	}
+	for _, vip := range []string{"10.9.0.100", "2001:db8::100"} {
+		hosttest.Eventually(t, 5*time.Second, func() bool { return exec.Command("ping", "-c1", "-W1", vip).Run() == nil },
+			func() string { return vip + " is silent\n" + rules })
 	}
 }
 
@@ -124,7 +218,7 @@ func TestFenceFlushed(t *testing.T) {
 		return string(out)
 	}
 	fenced := func() bool {
-		out := nft("list", "set", "inet", rtnetlink.FenceTable, "alive4")
+		out := nft("list", "set", "inet", rtnetlink.FenceTable, "held4")
 		return strings.Contains(out, "10.9.0.100")
 	}
 	hosttest.Eventually(t, 10*time.Second, fenced, d.log.String)
@@ -133,7 +227,7 @@ func TestFenceFlushed(t *testing.T) {
 	nft("flush", "ruleset")
 	hosttest.Eventually(t, 5*time.Second, fenced, d.log.String)
 	hosttest.Eventually(t, 5*time.Second, func() bool {
-		return strings.Contains(d.log.String(), "was removed by someone else, made again")
+		return strings.Contains(d.log.String(), "which another program removed or replaced")
 	}, d.log.String)
 	time.Sleep(time.Second)
 	gap := time.Duration(0)
@@ -156,33 +250,7 @@ func TestFenceFlushed(t *testing.T) {
 	}
 }
 
-// TestFenceLapse: a worker that stands still for a little longer than its addresses live, but not
-// for as long as others wait, goes on as owner, and says what it has cost.
-func TestFenceLapse(t *testing.T) {
-	if !hosttest.InNetns(t) {
-		return
-	}
-	br := hosttest.Bridge(t)
-	conf := filepath.Join(t.TempDir(), "conf")
-	hosttest.Must(t, os.WriteFile(conf,
-		[]byte("vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 1\n version 3\n advert_int 0.5\n virtual_ipaddress {\n 10.9.0.100\n }\n}\n"), 0o600))
-	d := startDirector(t, "a", "10.9.0.1/24", conf)
-	wire := hosttest.OpenTap(t, br)
-	for range 2 { // the second one has renewed what the first has begun
-		wire.Next(0x0800, func(f []byte) bool { return f[23] == 112 })
-	}
-	time.Sleep(20 * time.Millisecond)
-	hosttest.Must(t, d.cmd.Process.Signal(syscall.SIGSTOP))
-	time.Sleep(1700 * time.Millisecond) // of 1475 and 1998
-	hosttest.Must(t, d.cmd.Process.Signal(syscall.SIGCONT))
-	hosttest.Eventually(t, 5*time.Second, func() bool {
-		return strings.Contains(d.log.String(),
-			"vrrp.lapse: this host was silent for its virtual addresses (1) for")
-	}, d.log.String)
-}
-
-// TestFenceLeft: what a killed worker left silences no address that the next one does not keep
-// alive.
+// TestFenceLeft: a restarted worker arms the fence for exactly the VIPs that its configuration fences.
 func TestFenceLeft(t *testing.T) {
 	if !hosttest.InNetns(t) {
 		return
@@ -210,7 +278,7 @@ func TestFenceLeft(t *testing.T) {
 	fenced := func() (list []string) {
 		c, err := nftables.New()
 		hosttest.Must(t, err)
-		found, err := c.GetSetElements(&nftables.Set{Name: "fenced4",
+		found, err := c.GetSetElements(&nftables.Set{Name: "held4",
 			Table: &nftables.Table{Name: rtnetlink.FenceTable, Family: nftables.TableFamilyINet}})
 		if err != nil {
 			return []string{"no table"}
@@ -234,9 +302,8 @@ func TestFenceLeft(t *testing.T) {
 	}
 }
 
-// TestUnfenced: where the kernel takes no fence, here because the table is somebody else's, the
-// address of a killed worker goes by itself before others would take it. That of a living one
-// stays.
+// TestUnfenced: where the kernel takes no fence, here because the table is somebody else's, the worker
+// says so, and the VIP is permanent and outlives it.
 func TestUnfenced(t *testing.T) {
 	testenv.Need(t, "nft")
 	if !hosttest.InNetns(t) {
@@ -271,17 +338,11 @@ func TestUnfenced(t *testing.T) {
 	t.Cleanup(func() { _ = d.Process.Kill(); _ = d.Wait() })
 	has := func() bool { return hosttest.HasAddress(t, v0, "10.9.0.100") }
 	hosttest.Eventually(t, 10*time.Second, has, log.String)
-	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if !has() {
-			t.Fatalf("the address is away\n%s", log)
-		}
-	}
+	hosttest.Eventually(t, 10*time.Second, func() bool { return strings.Contains(log.String(), "No fence") }, log.String)
 	hosttest.Must(t, d.Process.Kill())
-	at := time.Now()
-	hosttest.Eventually(t, 10*time.Second, func() bool { return !has() }, log.String)
-	took := time.Since(at)
-	t.Logf("gone %v after the worker was killed", took)
-	if took > 1500*time.Millisecond || !strings.Contains(log.String(), "go by themselves") {
-		t.Errorf("gone after %v\n%s", took, log)
+	_ = d.Wait()
+	out, err := exec.Command("ip", "-o", "addr", "show", "to", "10.9.0.100").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "valid_lft forever") {
+		t.Errorf("the VIP is not permanent: %v, %s\n%s", err, out, log)
 	}
 }

@@ -13,6 +13,7 @@ import (
 // the installer's lock, but for the sockets, which its goroutine has to itself.
 type announcer struct {
 	ring   []*announcement
+	begun  []Location // IPv4 addresses whose burst has just begun, see takeoverFrame
 	byAddr map[HostAddress]*announcement
 	asks   []*ask        // in the order of at
 	askAt  time.Duration // not before this instant the next of asks
@@ -39,8 +40,6 @@ type Location struct {
 	Segment string // the interface that frames leave by
 	Index   int
 	Mac     [6]byte
-
-	first bool // of a burst of announcements
 }
 
 // ask is a question who has an address that was announced. Only another host can answer it.
@@ -171,6 +170,8 @@ func (q *Installer) announce() (sent bool, due time.Duration) {
 	q.mu.Lock()
 	list, due := q.announcer.next(now, func(key HostAddress) bool { return q.slots[key] == nil })
 	asks, askDue := q.announcer.nextAsks(now)
+	begun := q.announcer.begun
+	q.announcer.begun = nil
 	q.mu.Unlock()
 	if due == 0 || askDue != 0 && askDue < due {
 		due = askDue
@@ -179,9 +180,9 @@ func (q *Installer) announce() (sent bool, due time.Duration) {
 		if q.send(p, (*arpSocket).Announce) {
 			q.announced.Add(1)
 		}
-		if p.first && p.Key.Addr.Is4() { // second, so that clients have moved before the predecessor is silent
-			q.send(p, (*arpSocket).announceTakeover)
-		}
+	}
+	for _, p := range begun { // second, so that clients have moved before the predecessor is silent
+		q.send(p, (*arpSocket).announceTakeover)
 	}
 	for _, p := range asks {
 		q.send(p, (*arpSocket).Ask)
@@ -211,7 +212,9 @@ func (n *announcer) next(now time.Duration, free func(HostAddress) bool) (out []
 			continue
 		}
 		*at = now + interval
-		a.first, a.sent = !a.sent, true
+		if !a.sent && a.Key.Addr.Is4() {
+			a.sent, n.begun = true, append(n.begun, a.Location)
+		}
 		out = append(out, a.Location)
 		if a.left--; a.left > 0 {
 			again = append(again, a)

@@ -3,12 +3,14 @@ package rtnetlink
 import (
 	"errors"
 	"net/netip"
+	"os/exec"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/nftables"
 
+	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
 )
 
@@ -30,6 +32,7 @@ func fenceSet(t *testing.T, family nftables.TableFamily, set string) (list []str
 // TestFence: what packets say arrives in the sets of both tables, whatever the number of addresses,
 // and stays there when the tables are made again.
 func TestFence(t *testing.T) {
+	testenv.Need(t, "nft")
 	if !hosttest.InNetns(t) {
 		return
 	}
@@ -52,14 +55,17 @@ func TestFence(t *testing.T) {
 			t.Errorf("%s: arp %v, inet %v, %v; want %d and %d", set, arp, inet, six, n4, n6)
 		}
 	}
-	hosttest.Must(t, LayFence([]time.Duration{time.Minute}))
+	hosttest.Must(t, f.Apply(FenceSpec{Lifetimes: []time.Duration{time.Minute}}))
 	hosttest.Must(t, f.Keep(many, time.Minute))
 	expect("alive", 17, 2)
 	expect("fenced", 17, 2)
-	hosttest.Must(t, LayFence([]time.Duration{time.Hour, 2 * time.Minute}))
+	hosttest.Must(t, f.Apply(FenceSpec{Lifetimes: []time.Duration{time.Hour, 2 * time.Minute}}))
 	expect("alive", 17, 2)
 	if err := f.Keep(many, time.Minute); !errors.Is(err, ErrNoFence) {
 		t.Errorf("with a lifetime that is over: %v", err)
+	}
+	if out, err := exec.Command("sh", "-c", "nft list ruleset | unshare -n nft -f -").CombinedOutput(); err != nil {
+		t.Errorf("the saved tables do not load: %v\n%s", err, out)
 	}
 	hosttest.Must(t, f.Silence(many[1:]))
 	expect("alive", 1, 0)
