@@ -124,7 +124,10 @@ func (e *Elector) waitsFor() string {
 // waits tells of an owner of lower priority that keeps its addresses for now.
 func (i *instance) waits() (c Condition, is bool) {
 	why := i.m.Waits()
+	if why == "" {
+		return c, false
+	}
 	return Condition{Kind: EventVRRPWaits, Subject: i.cfg.Name, Remark: true, Reported: true,
 		SinceAt: i.waitsSince, Peer: i.m.Master().String(), Text: fmt.Sprintf("%v stays owner for now: %s",
-			i.m.Master(), why)}, why != ""
+			i.m.Master(), why)}, true
 }

@@ -155,12 +155,14 @@ func (i *instance) doubled() string {
 
 // hadTwo goes on to say so for a while.
 func (i *instance) hadTwo(now time.Duration) (c Condition, is bool) {
-	d := i.double
+	d := &i.double
+	if !d.told || d.ended <= 0 || now-d.ended >= doubleTold {
+		return c, false
+	}
 	return Condition{Kind: EventVRRPDouble, Subject: i.cfg.Name, Remark: true, Reported: true,
-			SinceAt: d.since,
-			Text:    i.doubled() + "; " + d.later + " had become owner by " + d.cause,
-			Todo:    "clusterctl why " + shellescape.Quote(i.cfg.Name)}, d.told && d.ended > 0 &&
-			now-d.ended < doubleTold
+		SinceAt: d.since,
+		Text:    i.doubled() + "; " + d.later + " had become owner by " + d.cause,
+		Todo:    "clusterctl why " + shellescape.Quote(i.cfg.Name)}, true
 }
 
 func spell(d time.Duration) time.Duration { return d.Round(10 * time.Millisecond) }

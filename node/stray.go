@@ -69,9 +69,12 @@ func (i *instance) strayed(e *Elector, now time.Duration) (c Condition, is bool)
 		todo = append(todo, fmt.Sprintf("ip addr del %v dev %s", s.prefix, shellescape.Quote(s.link.Name)))
 		c.SinceAt, c.MAC = s.since, MAC(s.link.MAC)
 	}
+	if len(what) == 0 {
+		return c, false
+	}
 	c.Text = "has " + strings.Join(what, ", ") + " without being the owner, and takes traffic of clients"
 	c.Todo = strings.Join(todo, "; ")
-	return c, len(what) > 0
+	return c, true
 }
 
 // present says whether any of its addresses is on the host. With thousands of them that is asked

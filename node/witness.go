@@ -263,11 +263,13 @@ func (i *instance) turnsDeaf(e *Elector) {
 // deaf tells of an owner that others hear and this host does not.
 func (i *instance) deaf() (c Condition, is bool) {
 	how := i.m.Deaf()
+	if how == "" {
+		return c, false
+	}
 	return Condition{Kind: EventVRRPDeaf, Subject: i.cfg.Name, Reported: true, SinceAt: i.deafSince,
-			Peer: i.m.Master().String(),
-			Text: fmt.Sprintf("it does not hear %v, the owner, and could not take over from it in time: %s",
-				i.m.Master(), how),
-			Todo: "clusterctl doctor names a packet filter that drops them; if none does: tcpdump -ni " +
-				i.cfg.Interface.V + " vrrp; IGMP snooping without a querier, or a half-open port"},
-		how != ""
+		Peer: i.m.Master().String(),
+		Text: fmt.Sprintf("it does not hear %v, the owner, and could not take over from it in time: %s",
+			i.m.Master(), how),
+		Todo: "clusterctl doctor names a packet filter that drops them; if none does: tcpdump -ni " +
+			i.cfg.Interface.V + " vrrp; IGMP snooping without a querier, or a half-open port"}, true
 }
