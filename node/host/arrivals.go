@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -34,6 +35,7 @@ func gatherFor(c *config.Config) time.Duration {
 // await announces packets until the worker ends.
 func (e *elector) await() {
 	const deafness = "waiting for adverts"
+	defer e.arrivals.pause.Close()
 	var before time.Time
 	trouble := false
 	for {
@@ -59,7 +61,7 @@ func (e *elector) await() {
 			return
 		}
 		if gather := time.Duration(e.gather.Load()); woke.Sub(before) <= 2*gather { // there was hardly a pause
-			time.Sleep(gather)
+			e.arrivals.pause.Sleep(gather)
 		}
 		before = woke
 		for _, fd := range fds {
@@ -131,6 +133,7 @@ type arrivals struct {
 	rc      syscall.RawConn
 	sockets map[int]*vrrpSocket // by descriptor
 	taken   chan struct{}       // the worker has read what was announced
+	pause   *clock.Alarm        // for gathering; await closes it
 	closed  atomic.Bool
 }
 
@@ -148,6 +151,10 @@ func newArrivals() (*arrivals, error) {
 	if a.rc, err = a.f.SyscallConn(); err != nil {
 		_ = a.f.Close()
 		return nil, fmt.Errorf("epoll: %w", err)
+	}
+	if a.pause, err = clock.NewAlarm(); err != nil {
+		_ = a.f.Close()
+		return nil, err
 	}
 	return a, nil
 }
@@ -183,7 +190,12 @@ func (a *arrivals) Wait() (fds []int, err error) {
 	var n int
 	var werr error
 	err = a.rc.Read(func(fd uintptr) bool {
-		n, werr = unix.EpollWait(int(fd), events[:], 0)
+		// A raw call, because with a timeout of 0 it never waits: see frame.SendNow.
+		r, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&events)),
+			uintptr(len(events)), 0, 0, 0)
+		if n, werr = int(r), nil; errno != 0 {
+			n, werr = 0, errno
+		}
 		return n > 0 || werr != nil && !errors.Is(werr, unix.EINTR)
 	})
 	if a.closed.Load() {

@@ -23,9 +23,8 @@ type vrrpSocket struct {
 	tap   *frame.Socket // then it receives, and fd only sends and has joined the group
 	ttl   int           // of unicast packets, as last set
 
-	src, dst netip.Addr // of the last advert, and what they are to the kernel
-	oob      []byte
-	to       unix.Sockaddr
+	src netip.Addr // of the last advert
+	oob []byte     // the control message that selects src
 }
 
 // openVRRP opens a socket. One for a multicast group is bound to that, so that unicast adverts and
@@ -159,12 +158,12 @@ func (s *vrrpSocket) Send(p vrrp.Packet) error {
 			return fmt.Errorf("advert on %s from %s: no header to authenticate", s.name, p.Src)
 		}
 	}
-	if s.to == nil || p.Src != s.src || p.Dst != s.dst { // most have one instance, or many with the same addresses
-		s.address(p.Src, p.Dst)
+	if p.Src != s.src { // most have one instance, or many with the same address
+		s.setSource(p.Src)
 	}
 	err := s.setTTL(s.fd, p)
 	for again := err == nil; again; again = errors.Is(err, unix.EINTR) {
-		err = unix.Sendmsg(s.fd, payload, s.oob, s.to, flags)
+		err = frame.SendNow(s.fd, payload, s.oob, p.Dst, s.index, flags)
 	}
 	if err != nil {
 		return fmt.Errorf("send advert on %s from %s: %w", s.name, p.Src, err)
@@ -180,18 +179,14 @@ func (s *vrrpSocket) allowAnySource(on int) {
 	_ = unix.SetsockoptInt(s.fd, level, option, on) // without it the send fails, and reports that
 }
 
-// address prepares for sending from src to dst.
-func (s *vrrpSocket) address(src, dst netip.Addr) {
-	s.src, s.dst, s.oob = src, dst, nil
+// setSource prepares for sending from src.
+func (s *vrrpSocket) setSource(src netip.Addr) {
+	s.src, s.oob = src, nil
 	switch {
 	case s.IPv6:
 		s.oob = unix.PktInfo6(&unix.Inet6Pktinfo{Ifindex: uint32(s.index), Addr: src.As16()})
-		s.to = &unix.SockaddrInet6{Addr: dst.As16(), ZoneId: uint32(s.index)}
-	case s.AH:
-		s.to = &unix.SockaddrInet4{Addr: dst.As4()}
-	default:
+	case !s.AH:
 		s.oob = unix.PktInfo4(&unix.Inet4Pktinfo{Ifindex: int32(s.index), Spec_dst: src.As4()})
-		s.to = &unix.SockaddrInet4{Addr: dst.As4()}
 	}
 }
 
@@ -257,8 +252,7 @@ func (s *vrrpSocket) Receive(buf []byte, each func(vrrp.Packet)) error {
 // receiveOne takes a packet without waiting; what is none is not ok.
 func (s *vrrpSocket) receiveOne(fd int, buf []byte) (p vrrp.Packet, ok bool, err error) {
 	if s.tap != nil || !s.IPv6 {
-		// Recvfrom would make a second system call for the sender, which is in the header
-		n, err := unix.Read(fd, buf)
+		n, _, err := frame.ReceiveNow(fd, buf)
 		switch {
 		case err != nil:
 		case s.tap != nil:

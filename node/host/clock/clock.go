@@ -91,6 +91,13 @@ func (a *Alarm) Rang() bool {
 	return true
 }
 
+// Sleep waits for d. Unlike time.Sleep, it does not wake the runtime's monitor thread.
+func (a *Alarm) Sleep(d time.Duration) {
+	for a.Set(Instant() + d); !a.Rang(); {
+		<-a.C
+	}
+}
+
 // Close ends it.
 func (a *Alarm) Close() { _ = a.f.Close() }
 

@@ -116,7 +116,12 @@ func OpenMonitor(name string, index int, mac [6]byte, vips *atomic.Pointer[map[n
 		_ = m.f.Close()
 		return nil, fmt.Errorf("monitor on %s: %w", name, err)
 	}
-	go m.run()
+	pause, err := clock.NewAlarm()
+	if err != nil {
+		_ = m.f.Close()
+		return nil, fmt.Errorf("monitor on %s: %w", name, err)
+	}
+	go m.run(pause)
 	return m, nil
 }
 
@@ -217,20 +222,21 @@ func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Ins
 	return append(prog, bpf.RetConstant{Val: 0}, bpf.RetConstant{Val: all})
 }
 
-func (m *Monitor) run() {
+func (m *Monitor) run(pause *clock.Alarm) {
+	defer pause.Close()
 	buf := make([]byte, 9<<10)
 	for !m.ended.Load() {
 		var n int
 		var rerr error
 		read := func(fd uintptr) bool {
-			n, rerr = unix.Read(int(fd), buf)
+			n, _, rerr = ReceiveNow(int(fd), buf)
 			return !errors.Is(rerr, unix.EAGAIN) && !errors.Is(rerr, unix.EINTR)
 		}
 		err := m.rc.Read(read)
 		m.now = clock.Instant()
 		for err == nil && rerr == nil { // then all that is there
 			m.frame(buf[:n])
-			err = m.rc.Control(func(fd uintptr) { n, rerr = unix.Read(int(fd), buf) })
+			err = m.rc.Control(func(fd uintptr) { n, _, rerr = ReceiveNow(int(fd), buf) })
 		}
 		if m.ended.Load() || err != nil {
 			return
@@ -241,9 +247,9 @@ func (m *Monitor) run() {
 		}
 		m.tell()
 		if m.sample.Load() {
-			time.Sleep(samplePause)
+			pause.Sleep(samplePause)
 		} else {
-			time.Sleep(monitorPause)
+			pause.Sleep(monitorPause)
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -23,6 +22,7 @@ type Driver struct {
 	m       *node.Lookout
 	list    chan node.WatchOwners
 	sockets map[socketKey]*pinger
+	alarm   *clock.Alarm // cheaper than a Go timer, which also wakes the runtime's monitor thread
 	log     *slog.Logger
 }
 
@@ -39,8 +39,13 @@ func New(log *slog.Logger) *Driver {
 		return nil
 	}
 	_ = unix.Close(fd)
+	alarm, err := clock.NewAlarm()
+	if err != nil {
+		log.Warn("fast takeover is off", "error", err)
+		return nil
+	}
 	return &Driver{m: &node.Lookout{}, list: make(chan node.WatchOwners, 1), sockets: map[socketKey]*pinger{},
-		log: log}
+		alarm: alarm, log: log}
 }
 
 // Watch replaces the list of owners.
@@ -55,11 +60,10 @@ func (l *Driver) Watch(w node.WatchOwners) {
 // Run probes until ctx ends, and passes each node.OwnerSilent to news.
 func (l *Driver) Run(ctx context.Context, news func(any)) {
 	defer l.closeSockets()
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
+	defer l.alarm.Close()
 	for {
 		if at, ok := l.m.Deadline(); ok {
-			timer.Reset(at - clock.Instant())
+			l.alarm.Set(at)
 		}
 		select {
 		case <-ctx.Done():
@@ -68,7 +72,10 @@ func (l *Driver) Run(ctx context.Context, news func(any)) {
 			l.receive()
 			l.closeSockets() // an interface may have been recreated
 			l.m.Step(clock.Instant(), withGateways(w))
-		case <-timer.C:
+		case <-l.alarm.C:
+			if !l.alarm.Rang() {
+				continue
+			}
 			l.receive()
 			l.m.Step(clock.Instant(), node.Tick{})
 		}

@@ -66,29 +66,24 @@ func (p *pinger) send(to netip.Addr) error {
 	binary.BigEndian.PutUint16(b[6:], p.seq)
 	if p.ipv6 {
 		b[0] = echoRequest6 // the kernel adds the checksum
-		return unix.Sendto(p.fd, b[:], 0, &unix.SockaddrInet6{Addr: to.As16()})
+		return frame.SendNow(p.fd, b[:], nil, to, 0, 0)
 	}
 	b[0] = echoRequest4
 	sum := uint32(echoRequest4)<<8 + uint32(p.id) + uint32(p.seq)
 	sum = sum&0xffff + sum>>16
 	binary.BigEndian.PutUint16(b[2:], ^uint16(sum+sum>>16))
-	return unix.Sendto(p.fd, b[:], 0, &unix.SockaddrInet4{Addr: to.As4()})
+	return frame.SendNow(p.fd, b[:], nil, to, 0, 0)
 }
 
 // receive passes on the sender of each reply that has arrived.
 func (p *pinger) receive(each func(netip.Addr)) {
 	var buf [1]byte
 	for range maxReplies {
-		_, from, err := unix.Recvfrom(p.fd, buf[:], 0)
+		_, from, err := frame.ReceiveNow(p.fd, buf[:])
 		if err != nil {
 			return
 		}
-		switch from := from.(type) {
-		case *unix.SockaddrInet4:
-			each(netip.AddrFrom4(from.Addr))
-		case *unix.SockaddrInet6:
-			each(netip.AddrFrom16(from.Addr))
-		}
+		each(from)
 	}
 }
 
