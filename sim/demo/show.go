@@ -364,6 +364,9 @@ func (s *session) waitOwner(ctx context.Context, steady time.Duration) (owner st
 // waitBest waits until the director with the best priority is owner. One that started later leaves
 // the address to another one until its kernel has that one's connections.
 func (s *session) waitBest(ctx context.Context) (owner string, err error) {
+	if s.level == VIP { // its example has nopreempt, so the first owner stays
+		return s.waitOwner(ctx, steadyOwner)
+	}
 	err = s.poll(ctx, electLimit+shareLimit, "the best director to be owner", func() error {
 		if owner, err = s.waitOwner(ctx, steadyOwner); err != nil {
 			return err
