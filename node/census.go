@@ -218,7 +218,7 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 	// the kernel drops what is for an address that has gone
 	ours := r.Dst == s.Group || !s.Group.IsValid() && r.Dst == e.source(i)
 	ours = ours && r.Heard.Src != i.source // nor does it take any from an address of this host
-	if !ours || i.m.State() == vrrp.Fault || s.AH != (r.Auth == vrrp.AuthAH) || i.gotAt >= before ||
+	if !ours || i.m.State() == vrrp.Fault || s.AH != (r.Auth == vrrp.AuthAH) ||
 		l == nil ||
 		l.notListening[s.plain()] != "" ||
 		!i.started {
@@ -228,7 +228,11 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 	// The signature is not looked at here: nobody forges that this director has lost the majority as well.
 	believed := e.member(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.neighbours[0].Doubtful)
 	if believed {
-		i.followFiltered(e, r)
+		i.followFiltered(e, r, i.gotAt < before)
+	}
+	if i.gotAt >= before {
+		r.missed = 0
+		return
 	}
 	if r.missed++; r.missed < 2 || e.now-i.gotAt < filteredAfter {
 		return
@@ -255,14 +259,19 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 const filteredHow = "a packet filter of this host (or rp_filter) drops its adverts"
 
 // followFiltered keeps a backup waiting when the owner's advert reached the interface but not the
-// socket. Unlike an ARP reply, an advert proves that the owner's daemon is running.
-func (i *instance) followFiltered(e *Elector, r *censusRow) {
+// socket. Unlike an ARP reply, an advert proves that the owner's daemon is running. The first such
+// advert is not reported, because it may still be on its way to the socket.
+func (i *instance) followFiltered(e *Elector, r *censusRow, again bool) {
 	if i.m.State() != vrrp.Backup || r.Priority == vrrp.PriorityStop || !e.can.Ask ||
 		!e.cluster().Asks(i.cfg.Name) || !i.m.Master().IsValid() && r.Priority < i.m.Priority() {
 		return
 	}
-	i.turnsDeaf(e)
-	i.step(e, vrrp.Vouched{Owner: r.Heard.Src, How: filteredHow})
+	if again {
+		i.turnsDeaf(e)
+		i.step(e, vrrp.Vouched{Owner: r.Heard.Src, How: filteredHow})
+	} else if e.now-i.gotAt > i.m.MasterInterval()*3/2 {
+		i.step(e, vrrp.Vouched{Owner: r.Heard.Src})
+	}
 }
 
 // unheard notes adverts that no instance gets, because they travel another way than those of the

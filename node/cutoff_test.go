@@ -13,7 +13,7 @@ import (
 // answers no ping at all, or stood still for a moment, loses nothing.
 func TestLoss(t *testing.T) {
 	cfg, ds := config.Parse("k", config.Files{"k": "vrrp_instance V {\n interface eth0\n virtual_router_id 51\n" +
-		" priority 100\n virtual_ipaddress { 10.0.0.100 }\n}\n"}, config.Options{})
+		" priority 100\n virtual_ipaddress { 10.0.0.100 }\n}\ncluster {\n dead_interval 0.3\n}\n"}, config.Options{})
 	if ds.HasErrors() {
 		t.Fatal(ds.Text(nil))
 	}

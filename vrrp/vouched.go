@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -14,7 +15,7 @@ import (
 type Vouched struct {
 	Owner netip.Addr
 	Age   time.Duration
-	How   string // it is known, for people
+	How   string // it is known, for people; empty: the advert may still arrive, so nothing is reported
 }
 
 func (Vouched) event() {}
@@ -54,10 +55,10 @@ func (i *Instance) vouched(e Vouched) {
 	if !ok || d.Owner != e.Owner || e.Age >= d.Missed {
 		return
 	}
-	if i.deaf == "" {
+	if i.deaf == "" && e.How != "" {
 		i.push(Note{Kind: NoteDeaf, Src: e.Owner, Detail: e.How})
 	}
-	i.deaf = e.How
+	i.deaf = cmp.Or(e.How, i.deaf)
 	i.downBase = i.now - e.Age
 	i.downAt.set(i.downBase + i.masterDown(i.masterInt))
 }
