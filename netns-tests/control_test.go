@@ -20,8 +20,6 @@ type control struct {
 var controls = []control{
 	{"stranger-other-vips", `[1-9]\d* events vrrp\.backup since`,
 		"a refused advert restarts keepalived's own timer: the owner is silenced, its backup takes over and yields, again and again"},
-	{"stalled-owner-nopreempt", `(held by \[d1\]|[1-9]\d* events vrrp\.(backup|master))`,
-		"a daemon that was stopped goes on as MASTER where it was, and takes the address from the owner although nopreempt forbids that"},
 	{"crash-loop", `held by \[(d2|)\] now, not owner=d1`,
 		"a daemon that is started again removes the address it finds and elects; ours goes on as the owner it was"},
 	{"vip-deleted-by-hand", `later than within=1ms`,

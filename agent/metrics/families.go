@@ -104,7 +104,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"how late it served a deadline, such as an advert, at the worst in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"what was left, at the worst in the last minute, when the vrrp worker renewed the time for which its host answers for virtual addresses"},
+		"with takeover quorum, the smallest margin in the last minute when the vrrp worker renewed the timed fence"},
 	{"quorate_repairs_total", counter, "kind",
 		"what somebody else has changed on the host and clusterd has put back"},
 
