@@ -276,8 +276,8 @@ func (s *session) hit(name string) error {
 	s.mu.Unlock()
 	switch s.Fault {
 	case Power:
-		// The link goes first, so that no dying process or closing socket is heard.
-		if err := h.Link(false); err != nil {
+		// No process may react to the lost link, and no closing socket may be heard.
+		if err := errors.Join(h.Kill(syscall.SIGSTOP), h.Link(false)); err != nil {
 			return err
 		}
 		s.say("fault", "%s loses power", name)
