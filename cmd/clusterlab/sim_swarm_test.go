@@ -50,3 +50,17 @@ func TestSwarmIsTheSame(t *testing.T) {
 		}
 	}
 }
+
+// With default settings, no drawn fault costs more than it does with plain VRRP.
+func TestSwarmDifferential(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--differential", "--corpus=false",
+		"--seeds", "2000").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, want := range []string{"same as plain VRRP", "better than plain VRRP"} {
+		if !strings.Contains(string(out), want) {
+			t.Errorf("no seed was %s:\n%s", want, out)
+		}
+	}
+}
