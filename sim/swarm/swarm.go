@@ -72,7 +72,8 @@ type generator struct {
 	owner          bool         // the first has priority 255
 	signs          bool         // sign_adverts
 	track          string       // weight of the tracked script, empty for none
-	harsh          bool         // files differed, or the daemon of an address owner was dead: S1 cannot hold
+	unfenced       bool         // the kernels have no nftables
+	harsh          bool         // files differed, or the daemon of a host without a fence was dead: S1 cannot hold
 	lvs            balanced
 	six            families
 	outs           []int // directors that stay broken after the faults
@@ -140,9 +141,8 @@ func (g *generator) cluster(seed uint64) {
 	}
 	all := strings.Join(g.nodes, " ")
 	list, unfenced := strings.ReplaceAll(all, " ", ","), ""
-	// The kernel counts lives in seconds: more than three shorter intervals.
 	if g.advert == time.Second && !g.leases && wire.NewStream(seed, "unfenced").Below(6) == 0 {
-		unfenced = " unfenced=(" + list + ")"
+		unfenced, g.unfenced = " unfenced=("+list+")", true
 	}
 	fmt.Fprintf(&g.b, "# Random scenario of seed %d.\n", seed)
 	g.say("world nodes=(%s) %s seed=%d%s%s%s%s", list, g.world(), seed, lans, g.nets6(), unfenced, shuffle)
@@ -287,7 +287,7 @@ func (g *generator) stopOrKill() {
 	}
 	verb := "stop"
 	if g.below(2) == 0 {
-		verb, g.harsh = "kill", g.harsh || g.owner
+		verb, g.harsh = "kill", g.harsh || g.owner || g.unfenced
 	}
 	g.say("%s %s", verb, g.nodes[i])
 	g.state[i] = nodeStopped
@@ -303,7 +303,7 @@ func (g *generator) crash() {
 func (g *generator) pause() {
 	if i := g.pick(nodeRuns); i >= 0 {
 		g.say("pause %s", g.nodes[i])
-		g.state[i], g.harsh = nodePaused, g.harsh || g.owner
+		g.state[i], g.harsh = nodePaused, g.harsh || g.owner || g.unfenced
 	}
 }
 
@@ -352,7 +352,7 @@ func (g *generator) spanning() { g.say("stp %ds", g.below(12)) }
 // quickRestart kills a daemon and starts it again before anybody else could be owner, or after.
 func (g *generator) quickRestart() {
 	if i := g.pick(nodeRuns); i >= 0 {
-		g.harsh = g.harsh || g.owner
+		g.harsh = g.harsh || g.owner || g.unfenced
 		g.say("kill %s", g.nodes[i])
 		g.run(time.Duration(1+g.below(30)) * g.advert / 10)
 		g.say("start %s", g.nodes[i])
