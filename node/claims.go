@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"quorate/config"
 	"quorate/vrrp"
 )
@@ -56,7 +58,7 @@ func (e *Elector) complainOf(i *instance, ev Claimed) {
 		if name := e.directorWith(ev.MAC); name != "" {
 			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
 				"director %s (%s) also claims %s on %s, by %s: announced again%s; clusterctl why %s shows the cause",
-				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, more, i.cfg.Name)})
+				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, more, shellescape.Quote(i.cfg.Name))})
 			return
 		}
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(

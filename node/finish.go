@@ -14,10 +14,12 @@ import (
 // or from the split-brain check.
 
 // reportYield tells the surviving owner that this director was owner too. It runs before the
-// transition is recorded. Only a takeover from a silent owner can have gone unnoticed.
+// transition is recorded. The survivor may know nothing if this director took over from a silent owner,
+// or is not heard.
 func (i *instance) reportYield(e *Elector, t vrrp.Transition) {
 	survivor := e.member(t.Master)
-	if t.To == vrrp.Backup && i.reason == vrrp.ReasonMasterDown.String() && survivor != "" && e.can.Ask {
+	unnoticed := i.reason == vrrp.ReasonMasterDown.String() || t.Reason == vrrp.ReasonMute
+	if t.To == vrrp.Backup && unnoticed && survivor != "" && e.can.Ask {
 		e.emit(AskWitnesses{ID: e.question(), Instance: i.cfg.Name, Owner: i.source, Of: survivor,
 			Yielded: max(e.now-i.changed, 1)})
 	}

@@ -49,7 +49,7 @@ func (i *instance) wonder(e *Elector) {
 	case r.hear > r.deaf: // it is the other one whose port or packet filter is to blame
 		i.poll(e)
 	default:
-		i.told(e, false)
+		i.told(e, false, false)
 	}
 }
 
@@ -92,17 +92,18 @@ func (i *instance) heeded(e *Elector, ev Testimony) {
 		return
 	}
 	i.heedless.asked = 0
-	i.told(e, hears)
+	i.told(e, hears, true)
 }
 
-// told takes the verdict on whether the rival hears this host. A rival that does not will never know
-// that this owner has yielded, and would not announce the VIPs again. So this owner only stops
-// announcing, and yields when the rival announces next. Within the first advert interval the rival
-// may still yield over the cluster channel. With a virtual MAC, adverts are announcement enough.
-func (i *instance) told(e *Elector, hears bool) {
+// told takes the verdict on whether the rival hears this host. A rival that does not must announce
+// the VIPs after this owner has yielded. If it is reachable, reportYield makes it do so. Otherwise
+// this owner only stops announcing, and yields when the rival announces next; with a virtual MAC the
+// rival's adverts are enough. At first the rival may still yield over the cluster channel itself.
+func (i *instance) told(e *Elector, hears, reachable bool) {
 	r := &i.heedless
 	r.unheard = !hears && i.m.State() == vrrp.Master && e.now-r.first >= i.cfg.AdvertInt.V/2
-	if hears || r.unheard && i.cfg.UseVMAC != nil && i.cfg.UseVMAC.IPVLAN == "" {
+	if hears || r.unheard && (reachable || i.cfg.UseVMAC != nil && i.cfg.UseVMAC.IPVLAN == "") {
+		r.unheard = false
 		i.tellHeard(e, hears)
 	}
 }

@@ -133,7 +133,7 @@ var layer = map[string][]string{
 		"api", "cluster", "cluster/stream", "config", "node", "node/host/clock", "node/host/notify",
 		"api/health", "internal/pulse"},
 	"agent/fleet":    {"agent/identity", "api", "cluster", "cluster/stream", "api/health"},
-	"agent/identity": {"api", "cluster", "cluster/raftstore"},
+	"agent/identity": {"api", "cluster", "cluster/raftstore", "node/host/statedir"},
 	"agent/inbound":  {"agent/identity", "cluster", "node"},
 	"agent/leases":   {"agent/rules", "cluster", "cluster/holder", "node/host/clock", "internal/pulse"},
 	"agent/metrics":  {"api", "cluster", "node"},
