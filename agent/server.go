@@ -126,6 +126,7 @@ type Server struct {
 	repairs   map[string]int          // see countRepair
 	repaired  time.Time               // the last of them
 	repairsIn []string                // the kinds of events that tell of them
+	macs      map[string][]string     // see receiveMACs, by member
 	sources   map[string][]netip.Addr // see hearSources, by member
 	runs      map[string]int64        // which generation, see topicRuns
 	next      map[string]string       // see topicAddress

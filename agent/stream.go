@@ -48,6 +48,8 @@ func (s *Server) openStreams() {
 // not fit into its queue, it is said again.
 func (s *Server) hear(from cluster.Member, topic string, data []byte) {
 	switch topic {
+	case topicMACs:
+		s.receiveMACs(from, data)
 	case topicSources:
 		s.hearSources(from, data)
 	case topicRuns:
@@ -135,6 +137,7 @@ const topicRuns = "runs"
 // tellSources says so with every status of the vrrp worker. An instance that is to come sends from
 // another address of this host: the others are to know that one before.
 func (s *Server) tellSources(list []node.InstanceStatus) {
+	s.publishMACs(list)
 	own, _ := net.InterfaceAddrs()
 	sources := sourcesOf(list, own)
 	s.setSources(s.id.Load().Name, sources)
@@ -271,7 +274,7 @@ func (n *neighbourhood) know(s *Server) {
 			continue
 		}
 		o := node.Neighbour{Name: m.Name, Host: api.HostOf(m), Sources: s.sources[m.Name],
-			Generation: s.runs[m.Name], Doubtful: alone}
+			Generation: s.runs[m.Name], Doubtful: alone, MACs: s.macs[m.Name]}
 		at := slices.IndexFunc(n.list, func(o node.Neighbour) bool { return o.Name == m.Name })
 		if at >= 0 && o.Generation == 0 {
 			o.Generation = n.list[at].Generation

@@ -69,15 +69,20 @@ func TestDeafBackup(t *testing.T) {
 	w.takesOver("d1", "d2", "d3")
 }
 
-// An owner whose adverts do not arrive gives way to the backup that takes over, at once if the two
-// can speak otherwise, and comes back when they arrive again.
+// An owner whose adverts do not arrive gives way to the backup that takes over, at that backup's
+// second advert if the two can speak otherwise and at its second announcement if not, and comes back when they arrive again.
 func TestUnheardOwner(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "nft")
 	w := newWorld(t, "d1", "d2", "d3")
 	directors := []string{"d1", "d2", "d3"}
 	w.form(directors...)
-	w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
+	conf, err := os.ReadFile(w.example("lvs-dr.conf"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// With fast takeover the successor would win by its raised priority.
+	w.ctl("d1", "push", w.write("slow.conf", string(conf)+"cluster {\n dead_interval 0\n}\n"), "-m", "first")
 	w.runs(1, directors...)
 	w.owned(15*time.Second, "d1", vip, directors...)
 
@@ -104,7 +109,7 @@ func TestUnheardOwner(t *testing.T) {
 		return none, more
 	}
 	w.drops("iifname d1 ip protocol 112", "iifname d1 ip protocol icmp")
-	if none, more := wrong("d2", 12*time.Second); none > 0 || more > slack {
+	if none, more := wrong("d2", 12*time.Second); none > 0 || more > time.Second+slack {
 		t.Errorf("%v without an owner, %v with two", none, more)
 	}
 	if st := w.tryCtl("d3", "status"); !strings.Contains(st.out, "its adverts do not arrive") {
@@ -117,7 +122,7 @@ func TestUnheardOwner(t *testing.T) {
 
 	// All that d1 sends is lost, so that the directors do not hear each other on the stream either.
 	w.drops("iifname d1")
-	if none, more := wrong("d2", 12*time.Second); none > 0 || more > 5*time.Second {
+	if none, more := wrong("d2", 12*time.Second); none > 0 || more > 5*time.Second+slack {
 		t.Errorf("%v without an owner, %v with two", none, more)
 	}
 }
@@ -135,6 +140,7 @@ func TestCutOffOwner(t *testing.T) {
 	w.form(directors...)
 	conf := w.write("k.conf", `cluster {
     sign_adverts on
+    dead_interval 3
 }
 vrrp_instance VI_1 {
     interface eth0

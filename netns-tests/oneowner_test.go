@@ -118,6 +118,7 @@ type rivals struct {
 	hosts    []string
 	vip      netip.Addr
 	lan      *hosttest.Sampler
+	handover time.Duration   // a shorter overlap is part of a move
 	together []time.Duration // with two owners, of each round that had some
 	gaps     []time.Duration // longest time without an answer, of each round
 }
@@ -128,6 +129,11 @@ func oneOwner(t *testing.T, block string, rounds int, faults ...ownerFault) {
 	ours := &rivals{world: w, name: "ours", hosts: []string{"d1", "d2", "d3"}, vip: vip}
 	theirs := &rivals{world: w, name: "keepalived", hosts: []string{"k1", "k2"},
 		vip: netip.MustParseAddr("192.168.2.241")}
+	if block == "" {
+		// Without leases a successor adds the VIP before it announces it, so that no request is lost, and
+		// the old owner is silent only from the announcement on. TestFence in node/host checks that part.
+		ours.handover = 50 * time.Millisecond
+	}
 	interval := "0.2"
 	if rounds >= 10 {
 		interval = "1"
@@ -270,7 +276,7 @@ func (g *rivals) count(since, mended time.Time) {
 			}
 		}
 	}
-	if two {
+	if two && both >= g.handover {
 		g.together = append(g.together, both.Round(10*time.Microsecond))
 	}
 	g.gaps = append(g.gaps, gap.Round(time.Millisecond))

@@ -31,6 +31,9 @@ vrrp_instance VI_1 {
         web
     }
 }
+cluster {
+    dead_interval 0.5
+}
 `
 
 // HEALTHY is said only when it is true: what goes wrong beside the cluster, with real programs,

@@ -39,9 +39,12 @@ func (e *Elector) claimed(ev Claimed) {
 				peer = e.census.rows[at].src.String()
 				who = peer
 			}
+			if name := e.directorWith(ev.MAC); name != "" && peer == "" {
+				who = "director " + name
+			}
 			lasts := e.witness(i.usurped(who, peer, ev.MAC, ev.Addr, ev.Interface),
 				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
-			if !i.yieldToRival(e, ev) && i.answersClaim(e, ev.MAC) {
+			if !i.yieldToRival(e, ev) && i.answersClaim(e, ev) {
 				e.answerLater(i.dev(v), ev.Addr, !i.double.lasts() && e.stays(ev.MAC, lasts) || i.relieved(e).IsValid())
 				e.complainOf(i, ev)
 			}
@@ -67,10 +70,10 @@ func (e *Elector) complainOf(i *instance, ev Claimed) {
 	}
 }
 
-// directorWith returns the name of the member whose adverts came from an Ethernet address, or "".
+// directorWith returns the name of the member that has a MAC address, or "".
 func (e *Elector) directorWith(mac [6]byte) string {
 	for _, n := range e.neighbours {
-		if slices.ContainsFunc(e.census.rows,
+		if slices.Contains(n.MACs, MAC(mac)) || slices.ContainsFunc(e.census.rows,
 			func(r *censusRow) bool { return r.known && r.MAC == mac && n.sends(r.src) }) {
 			return n.Name
 		}

@@ -183,13 +183,8 @@ func (i *instance) lists(a netip.Addr) bool {
 	return slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
 }
 
-// isMember says whether another director sends adverts from an Ethernet address.
-func (e *Elector) isMember(mac [6]byte) bool {
-	return slices.ContainsFunc(e.census.rows, func(r *censusRow) bool {
-		return r.known && r.MAC == mac &&
-			slices.ContainsFunc(e.neighbours, func(n Neighbour) bool { return n.sends(r.src) })
-	})
-}
+// isMember reports whether a MAC address belongs to another director.
+func (e *Elector) isMember(mac [6]byte) bool { return e.directorWith(mac) != "" }
 
 // FreeVRIDs proposes ids that nobody uses on a segment, at most n.
 func FreeVRIDs(used map[int]bool, n int) []int {

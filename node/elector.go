@@ -501,6 +501,7 @@ func (e *Elector) received(ev Received) {
 			if i.refusals == before || i.cfg.AuthHMAC == nil && i.strangers == strangers {
 				i.hears(ev.Packet, e.now)
 				i.hold.extend(e.now, ev.Packet.Src)
+				i.reportUnnoticedTenure(e, ev.Packet.Src)
 			}
 			i.reclaim(e)
 			if before > 0 && i.refusals == before {

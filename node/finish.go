@@ -48,6 +48,7 @@ func (i *instance) finishSplitBrain(e *Elector, other string, seen time.Duration
 // within half an advert interval. The last advert of the owner that this director replaced on
 // purpose does not count: notify_master has just run.
 func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
+	i.won = e.now
 	window := i.cfg.AdvertInt.V / 2
 	if i.finished > 0 && e.now-i.finished < window ||
 		i.tookOverOnPurpose() && e.now-i.m.Since() < window && (src == i.replaced || !i.replaced.IsValid()) {
@@ -57,17 +58,44 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 	i.notify(e, "MASTER_RX_LOWER_PRI")
 }
 
-// answersClaim reports whether to announce again after a claim. Two directors that cannot hear each
-// other's adverts both serve clients, and would answer each other forever, moving the clients each
-// time. So a director's claim is answered once.
-func (i *instance) answersClaim(e *Elector, mac [6]byte) bool {
-	if !e.isMember(mac) || i.relieved(e).IsValid() {
+// answersClaim reports whether to announce again after a claim. Two masters that cannot hear each
+// other's adverts both serve clients, and every answer would move the clients again. So an
+// announcement is left to the election if it comes from a director, or while an election is under
+// way, unless this owner has just won it. A director's reply to a probe is answered once, because its daemon may be dead and its fence
+// may have missed the announcement.
+func (i *instance) answersClaim(e *Elector, ev Claimed) bool {
+	announcement := ev.What != "ARP reply"
+	switch {
+	case i.relieved(e).IsValid() || i.won > 0 && e.now-i.won < i.cfg.AdvertInt.V:
 		return true
+	case !e.isMember(ev.MAC):
+		return !announcement || len(e.neighbours) > 0 || !i.inElection(e)
+	case announcement:
+		return false
 	}
 	if i.answeredMember <= max(i.changed, i.finished) {
 		i.answeredMember = e.now
 	}
-	return e.now-i.answeredMember < claimDelay // it claims all VIPs of the instance at once
+	return e.now-i.answeredMember < claimDelay // the replies for all VIPs of the instance come together
+}
+
+// inElection reports whether another router's advert was accepted just now, this owner's adverts do
+// not get out, or its own announcements after the takeover are not over yet.
+func (i *instance) inElection(e *Elector) bool {
+	heard := i.voices[0].from.IsValid() && e.now-i.voices[0].at < i.m.MasterDownInterval()
+	return heard || i.m.Mute() != "" || e.now-i.changed < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V
+}
+
+// reportUnnoticedTenure tells a returning owner that this director replaced it by fast takeover and
+// has since given the VIPs up, for example after a fault of its own.
+func (i *instance) reportUnnoticedTenure(e *Elector, src netip.Addr) {
+	if src != i.unnoticedBy {
+		return
+	}
+	i.unnoticedBy = netip.Addr{}
+	if name := e.member(src); name != "" && i.m.State() != vrrp.Master && e.can.Ask {
+		e.emit(AskWitnesses{ID: e.question(), Instance: i.cfg.Name, Owner: i.source, Of: name, Yielded: 1})
+	}
 }
 
 // tookOverOnPurpose reports whether this owner knew that its predecessor was alive.

@@ -40,6 +40,9 @@ func (i *instance) holdAfter(e *Elector, t vrrp.Transition) {
 	case t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown && t.Priority == h.priority:
 		h.until = e.now + i.m.MasterDownInterval() + i.cfg.AdvertInt.V
 	case h.until != 0:
+		if t.To == vrrp.Fault && t.From == vrrp.Master {
+			i.unnoticedBy = h.from
+		}
 		h.until = e.now
 	default:
 		*h = hold{}

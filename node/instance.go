@@ -74,6 +74,8 @@ type instance struct {
 	hold           hold
 	advertised     time.Duration // when it last sent an advert
 	replaced       netip.Addr    // the owner that it followed before it took over
+	unnoticedBy    netip.Addr    // see reportUnnoticedTenure
+	won            time.Duration // when it last prevailed over a second owner
 	answeredMember time.Duration // see answersClaim
 	finished       time.Duration // see notifySecondOwner
 	proof          proof

@@ -13,6 +13,7 @@ type Neighbour struct {
 	Name    string       `json:"name"`
 	Host    netip.Addr   `json:"host,omitzero"`     // its address in the cluster
 	Sources []netip.Addr `json:"sources,omitempty"` // from which it has said that it sends adverts
+	MACs    []string     `json:"macs,omitempty"`    // of its VRRP interfaces, as formatted by MAC
 	// Generation is what it has said to run; 0: it has not.
 	Generation int64 `json:"generation,omitempty"`
 	// Doubtful: this director has no majority, and would not know if others have joined or left.

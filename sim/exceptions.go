@@ -54,9 +54,12 @@ func (w *World) loadOf(k cost) *load {
 // syncDelay is the longest time from a connection's handshake until the backups have it.
 const syncDelay = 130 * time.Millisecond
 
+// syncRecovery is how long a daemon that was stalled needs to catch up on synchronization.
+const syncRecovery = time.Second
+
 // unsyncedConnections counts broken connections that were opened too late to be synchronized: between
 // syncDelay before a fault and the fast takeover that it caused. Connections are synchronized by the
-// daemon, so if the master's daemon was not running at the fault, its stall or end counts instead.
+// daemon, so if the master's daemon was not running at the fault or just before it, its stall or end counts instead.
 func (c comparison) unsyncedConnections(k cost) (n int64) {
 	if k.kind != costConnection {
 		return 0
@@ -79,7 +82,9 @@ func (w *World) syncEnded(f observedFault) time.Duration {
 			if l.what == "paused" || l.what == "killed" {
 				return l.at
 			}
-			break
+			if f.at-l.at > syncRecovery {
+				break
+			}
 		}
 	}
 	return f.at

@@ -118,6 +118,7 @@ func (h *Host) neighbours() (ev node.Neighbours) {
 		n := node.Neighbour{Name: o.Name, Generation: h.runs[o.Name]}
 		for _, nic := range o.nics {
 			n.Sources = append(n.Sources, nic.base.Addr(), nic.mac.LinkLocal())
+			n.MACs = append(n.MACs, node.MAC(nic.mac))
 		}
 		ev.List = append(ev.List, n)
 	}
