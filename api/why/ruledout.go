@@ -89,7 +89,7 @@ func (s *Story) mayHaveStalled(ev *api.Events, owners []string, began time.Time)
 		}
 		heard := heardOwner(took)
 		former := cmp.Or(ev.Addresses[heard], s.From, heard)
-		return former != "" && !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {
+		return former != "" && former != took.Node && !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {
 			return e.Node == former && e.Node != took.Node && e.Instance == took.Instance && e.To != "" &&
 				e.Time.Before(took.Time) && took.Time.Sub(e.Time) <= api.MoveSpan && e.From == "MASTER"
 		})
