@@ -114,6 +114,9 @@ func (e *Elector) Testify(now time.Duration, q AskWitnesses) Testimony {
 			t.Owner, t.Priority = i.source, i.m.Priority()
 			return t
 		}
+		if i.m.State() == vrrp.Master && q.Of == "" && !q.Addr.IsValid() {
+			t.Owner = i.source // the asker follows an owner of the past
+		}
 		for _, v := range i.voices {
 			if v.from == q.Owner && q.Owner.IsValid() {
 				t.Hears, t.Age = true, now-v.at
@@ -204,6 +207,10 @@ func (e *Elector) testimony(ev Testimony) {
 			i.yieldUnheard(e)
 		}
 		d := &i.doubt
+		if d.id == ev.ID && i.m.Deaf() != "" && e.member(ev.Owner) == ev.From && ev.Owner.IsValid() {
+			// This only names the owner to ask next time. It is too old to extend the wait.
+			i.step(e, vrrp.Vouched{Owner: ev.Owner, Age: never})
+		}
 		if d.id == ev.ID && ev.From == d.name {
 			d.owns, d.age = ev.Owns, max(ev.Age, 0)
 			i.trust(e)

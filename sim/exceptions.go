@@ -22,6 +22,7 @@ func exceptions() []exception {
 		{"connection opened just before a fast takeover", comparison.unsyncedConnections},
 		{"fenced host whose successor failed", comparison.fencedFallback},
 		{"unheard master stepped down", comparison.unheardMaster},
+		{"pings between directors are blocked later", comparison.blockedPings},
 		{"fault hit a master that plain VRRP had already left", comparison.otherMaster},
 	}
 }
@@ -121,12 +122,13 @@ func (c comparison) fencedFallback(k cost) (n int64) {
 }
 
 // unheardMaster allows one failover and one failback for each director that stepped down because
-// its adverts do not reach a second master. Plain VRRP keeps both masters. No outage is allowed.
+// adverts do not pass between it and a second master. Plain VRRP keeps both masters. No outage is allowed.
 func (c comparison) unheardMaster(k cost) int64 {
 	var directors []string
 	for _, e := range c.ours.journal {
-		if e.Kind == EventReport && e.Entry.From == vrrp.Master.String() &&
-			e.Entry.Reason == vrrp.ReasonMute.String() && !slices.Contains(directors, e.Host) {
+		unheard := e.Entry.Reason == vrrp.ReasonMute.String() ||
+			strings.HasSuffix(e.Entry.Detail, "its adverts do not reach this host")
+		if e.Kind == EventReport && e.Entry.From == vrrp.Master.String() && unheard && !slices.Contains(directors, e.Host) {
 			directors = append(directors, e.Host)
 		}
 	}
@@ -137,6 +139,22 @@ func (c comparison) unheardMaster(k cost) int64 {
 		return 1
 	}
 	return 0
+}
+
+// blockedPings allows one move there and one back, with the connections that they break, for each
+// fast takeover that follows a cut of pings between directors whose adverts still pass.
+func (c comparison) blockedPings(k cost) (n int64) {
+	if k.kind != costMove && k.kind != costConnection {
+		return 0
+	}
+	for _, f := range c.ours.faults {
+		_, protocols, _ := strings.Cut(f.Text, "proto=")
+		if _, moved := c.ours.fastTakeoverAfter(f.at); moved && strings.HasPrefix(f.Text, "cut ") &&
+			strings.Contains(protocols, "icmp") && !strings.Contains(protocols, "vrrp") {
+			n += 2
+		}
+	}
+	return n
 }
 
 // otherMaster allows what one failover and failback cost with plain VRRP, for each fault that hit the

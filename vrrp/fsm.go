@@ -58,12 +58,12 @@ func (i *Instance) claim(r Reason, detail string) {
 // becomeMaster: advert, addresses, announcements, in this order (RFC 9568 6.4.2). The
 // interval is our own again; keepalived 2.2.7 forgets that and keeps a learned one.
 func (i *Instance) becomeMaster(r Reason, detail string) {
+	i.clearTimers()
 	if r == ReasonMasterDown && i.raisedPrio > i.prio {
 		detail += fmt.Sprintf("; priority raised from %d to %d for a few seconds", i.prio, i.raisedPrio)
 		i.prio = i.raisedPrio
 		i.encodeAnew()
 	}
-	i.clearTimers()
 	if i.unheeded { // by an owner that is no more
 		i.mute, i.unheeded = "", false
 	}

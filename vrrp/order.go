@@ -48,6 +48,9 @@ func (i *Instance) periodicAdvert() {
 		return
 	}
 	i.sendAdvert()
+	if i.yieldAfterStall && i.Stalled(i.now) {
+		i.reannounce() // there may be a successor whose adverts do not arrive
+	}
 	i.advertAt.next(i.now, i.interval())
 }
 

@@ -48,8 +48,8 @@ func (i *Instance) Doubts() (d Doubt, ok bool) {
 }
 
 func (i *Instance) vouched(e Vouched) {
-	if i.state == Backup && !i.master.IsValid() && !i.wants {
-		i.master = e.Owner // it has never heard an owner
+	if i.state == Backup && (!i.master.IsValid() || i.deaf != "") && !i.wants {
+		i.master = e.Owner // it cannot learn of an owner from adverts
 	}
 	d, ok := i.Doubts()
 	if !ok || d.Owner != e.Owner || e.Age >= d.Missed {
