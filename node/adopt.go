@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"quorate/config"
+	"quorate/vrrp"
 )
 
 // adoption is what a restarted worker does with the VIPs that its predecessor left on the host.
@@ -28,7 +29,7 @@ func (i *instance) adoption(e *Elector) adoption {
 	if i.listenUntil == 0 && e.now-e.recovered.Alive < i.m.MasterDownInterval()-i.cfg.AdvertInt.V {
 		return adoptNow
 	}
-	if i.gotFrom.IsValid() || i.owned == nil || i.leased(e) || e.shared != "" {
+	if e.shared != "" || slices.ContainsFunc(i.movesWith(), func(m *instance) bool { return m.givesUp(e) }) {
 		return adoptNever
 	}
 	if i.listenUntil == 0 {
@@ -39,6 +40,22 @@ func (i *instance) adoption(e *Elector) adoption {
 		return adoptLater
 	}
 	return adoptNow
+}
+
+// movesWith returns the instance and the other members of its sync group.
+func (i *instance) movesWith() []*instance {
+	if i.group == nil {
+		return []*instance{i}
+	}
+	return i.group.members
+}
+
+// givesUp reports whether the instance cannot continue as MASTER after a long silence.
+func (i *instance) givesUp(e *Elector) bool {
+	if i.started {
+		return i.m.State() != vrrp.Master
+	}
+	return i.gotFrom.IsValid() || i.owned == nil || i.leased(e) || i.linksKnown(e) && !i.stillOnHost(e)
 }
 
 // stillOnHost reports whether the previous worker held all VIPs and they are still there.

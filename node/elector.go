@@ -486,7 +486,9 @@ func (e *Elector) received(ev Received) {
 		if i := e.recipient(vridKey{ev.Interface, vrid, ev.Packet.Src.Is6()}, ev.Packet); i != nil {
 			i.gotAt, i.gotFrom = e.now, ev.Packet.Src
 			if !i.started && i.listenUntil != 0 {
-				i.evaluate(e) // there is a successor
+				for _, m := range i.movesWith() { // there is a successor
+					m.evaluate(e)
+				}
 			}
 			if len(e.evidence) > 0 {
 				e.disproved(i, func(c Condition) bool {
