@@ -11,7 +11,7 @@ LDFLAGS   := -s -w -X quorate/internal/buildinfo.Version=$(VERSION)
 # installed; where that is not allowed the tests that need it are skipped by name.
 PEERS     := keepalived frr ipvsadm nftables tshark tcpdump user-mode-linux kmod mount util-linux iproute2 iputils-ping arping \
              bind9-dnsutils iptables nginx exim4-daemon-light nsd socat redis-server etcd-server postgresql prometheus chromium snmpd snmp snmptrapd \
-             systemd dbus apparmor rpm podman runc
+             systemd dbus apparmor rpm podman runc gcc libc6-dev
 TIMEOUT   ?= 40m
 
 .PHONY: all build demo test bench soak lint release peers clean

@@ -34,7 +34,6 @@ func (i *instance) adoption(e *Elector) adoption {
 	}
 	if i.listenUntil == 0 {
 		i.listenUntil = e.now + i.cfg.AdvertInt.V*3/2
-		i.updateDue(e)
 	}
 	if e.now < i.listenUntil {
 		return adoptLater

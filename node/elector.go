@@ -262,7 +262,7 @@ func (e *Elector) Waited(now time.Duration) bool {
 }
 
 func (i *instance) needsPackets(now time.Duration) bool {
-	return i.m.State() == vrrp.Backup || i.m.Stalled(now) || !i.started && i.listenUntil != 0
+	return i.m.State() == vrrp.Backup || i.m.Stalled(now) || i.listening
 }
 
 // tick gives every part whose deadline has come its turn. A wait for adverts ends only if the
@@ -485,7 +485,7 @@ func (e *Elector) received(ev Received) {
 	if ok {
 		if i := e.recipient(vridKey{ev.Interface, vrid, ev.Packet.Src.Is6()}, ev.Packet); i != nil {
 			i.gotAt, i.gotFrom = e.now, ev.Packet.Src
-			if !i.started && i.listenUntil != 0 {
+			if i.listening {
 				for _, m := range i.movesWith() { // there is a successor
 					m.evaluate(e)
 				}

@@ -42,6 +42,7 @@ type instance struct {
 	refused []netip.Addr // while it does not accept packets for them
 	// inherited: the worker before this one held something for it, see adoption.
 	inherited, adopting bool
+	listening           bool          // see adoption
 	listenUntil         time.Duration // see adoption
 	owned               *Owned        // nil: it was no owner, or its worker did not say since when
 	signed              time.Duration // the clock by which its adverts are signed, as noted for Recovered
@@ -260,7 +261,11 @@ func (i *instance) evaluate(e *Elector) {
 		i.findOwn(e)
 	}
 	adoption := i.adoption(e)
-	if adoption == adoptLater {
+	if listening := adoption == adoptLater; listening != i.listening {
+		i.listening = listening
+		i.updateDue(e)
+	}
+	if i.listening {
 		return
 	}
 	adopt, heir := adoption == adoptNow, !i.started && e.now < i.heir
@@ -454,9 +459,10 @@ func (i *instance) updateDue(e *Elector) {
 	if i.other.until > e.now && i.lent() {
 		e.due[i.at] = min(e.due[i.at], i.other.until)
 	}
-	for _, at := range [...]time.Duration{i.heir, i.listenUntil} {
-		if at > e.now && !i.started {
-			e.due[i.at] = min(e.due[i.at], at)
-		}
+	if i.heir > e.now && !i.started {
+		e.due[i.at] = min(e.due[i.at], i.heir)
+	}
+	if i.listening {
+		e.due[i.at] = min(e.due[i.at], i.listenUntil)
 	}
 }

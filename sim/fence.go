@@ -12,6 +12,7 @@ import (
 // on time (node.Fence). As in the kernel, no timer is involved: each packet looks at the clock.
 type fence struct {
 	held, lost []netip.Addr
+	told       []netip.Addr  // for the judge: announced since the daemon should have counted as dead
 	running    time.Duration // the end of the daemon's last heartbeat, by the host's clock
 
 	alive []node.HeldUntil // by the host's clock; those that have ended are silent
@@ -30,6 +31,7 @@ func (h *Host) armFence(a node.ArmFence) {
 		return
 	}
 	lifted := len(h.fence.lost) > 0
+	h.fence.told = nil
 	if h.fence.held, h.fence.lost = a.VIPs, nil; lifted {
 		h.w.judge.look()
 	}
@@ -44,6 +46,10 @@ func (h *Host) heartbeat() {
 // announced handles another host's gratuitous ARP or unsolicited neighbour advertisement.
 func (h *Host) announced(vip netip.Addr) {
 	f := &h.fence
+	if h.ours() && !h.works() && h.conf != nil && h.mono()-h.alive >= node.HeartbeatLife(h.conf) &&
+		!slices.Contains(f.told, vip) {
+		f.told = append(f.told, vip)
+	}
 	if h.mono() < f.running || !slices.Contains(f.held, vip) || slices.Contains(f.lost, vip) {
 		return
 	}
@@ -52,6 +58,12 @@ func (h *Host) announced(vip netip.Addr) {
 		h.w.note(h.Name, EventKernel, vip.String()+" is fenced: a successor has announced it")
 		h.w.judge.look()
 	}
+}
+
+// missedSuccessor reports whether the daemon is dead or hung and no announcement of a VIP has reached
+// the host since. The fence has no evidence then.
+func (h *Host) missedSuccessor(vip netip.Addr) bool {
+	return h.ours() && h.fences() && !h.works() && !slices.Contains(h.fence.told, vip)
 }
 
 // refence carries out what the daemon wants.

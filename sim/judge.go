@@ -45,6 +45,7 @@ type pair struct {
 	together bool
 	merged   time.Duration // since when they also hear each other
 	said     bool          // a line about it was written
+	excused  bool          // at the last deadline, see overdue
 	gen      uint64
 }
 
@@ -189,6 +190,12 @@ func (j *judge) overdue(vip netip.Addr, a, b *Host, gen uint64, bound time.Durat
 		return p.vip == vip && p.a == a && p.b == b && p.gen == gen && p.together
 	})
 	if i < 0 || j.w.now-j.pairs[i].merged <= bound {
+		return
+	}
+	// A host without a daemon is fenced only by an announcement. A daemon that returns gets T again.
+	if missed := a.missedSuccessor(vip) || b.missedSuccessor(vip); missed || j.pairs[i].excused {
+		j.pairs[i].excused = missed
+		j.w.after(bound, func() { j.overdue(vip, a, b, gen, bound) })
 		return
 	}
 	j.pairs[i].said = true
