@@ -288,14 +288,13 @@ func TestTwoDirectors(t *testing.T) {
 	hosttest.Must(t, netlink.LinkSetUp(port))
 	owner(a, b, "a's cable is back")
 
-	// A stopped process cannot give anything up; when it goes on it must do so before anything
-	// else.
+	// A stopped process cannot give anything up. When it wakes it reports the stall, and its priority wins.
 	hosttest.Must(t, a.cmd.Process.Signal(syscall.SIGSTOP))
 	owner(b, nil, "a hangs")
 	time.Sleep(time.Second)
 	hosttest.Must(t, a.cmd.Process.Signal(syscall.SIGCONT))
 	hosttest.Eventually(t, 10*time.Second,
-		func() bool { return strings.Contains(a.log.String(), "reason=stall") }, why)
+		func() bool { return strings.Contains(a.log.String(), "vrrp.lapse") }, why)
 	owner(a, b, "a goes on")
 	toldMaster()
 

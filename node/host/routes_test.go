@@ -184,7 +184,7 @@ func (d *director) stop(t *testing.T) string {
 }
 
 // A killed director's routes and rules stay, and the next one has them as its own: what is still
-// wanted is never gone, the rest goes, also if it is too late to go on as MASTER.
+// wanted is never gone, the rest goes, also if it first has to listen for a successor.
 func TestRoutesAfterKill(t *testing.T) {
 	if !hosttest.InNetns(t) {
 		return
@@ -259,7 +259,6 @@ func TestRoutesAfterKill(t *testing.T) {
 	time.Sleep(4 * time.Second) // longer than others wait
 	conf("10.33.0.0/16 dev eth0")
 	c = start()
-	is("10.20.0.0/16 dev eth0 \n")
 	is(shown("10.20.0.0/16", "10.33.0.0/16"))
 	hosttest.Must(t, c.Process.Signal(syscall.SIGTERM))
 	_ = c.Wait()

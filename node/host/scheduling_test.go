@@ -144,9 +144,11 @@ func TestHurried(t *testing.T) {
 	if session.Multiplier.V = 2; schedulingText(hurried(c, false)) == "ordinary priority" {
 		t.Error("a BFD session that 0.2 s of silence end has no real-time priority")
 	}
-	c = &config.Config{}
-	if schedulingText(hurried(c, true)) == "ordinary priority" ||
-		schedulingText(hurried(c, false)) != "ordinary priority" {
-		t.Error("real-time priority is for an owner that others watch")
+	for interval, want := range map[string]bool{"auto": false, "0.3": true, "1": false} {
+		c, _ := config.Parse("k", config.Files{"k": "cluster {\n dead_interval " + interval + "\n}\nvrrp_instance V {\n" +
+			" interface eth0\n virtual_router_id 51\n virtual_ipaddress {\n 10.0.0.100\n }\n}\n"}, config.Options{})
+		if got := hurried(c, true).RTPriority.V > 0; got != want || hurried(c, false).RTPriority.V > 0 {
+			t.Errorf("dead_interval %s: real-time priority %t, want %t, and none outside a cluster", interval, got, want)
+		}
 	}
 }

@@ -114,9 +114,8 @@ func TestAskPace(t *testing.T) {
 	n.askLater(at("10.0.0.1"), 5*time.Second)
 	n.askLater(at("10.0.0.2"), 5*time.Second)
 	until(time.Minute)
-	if want := []string{"1s 10.0.0.1", "1s 10.0.0.3", "6s 10.0.0.1", "6s 10.0.0.2", "31s 10.0.0.3",
-		"36s 10.0.0.1",
-		"36s 10.0.0.2"}; !slices.Equal(got, want) {
+	if want := []string{"1s 10.0.0.1", "2s 10.0.0.3", "6s 10.0.0.1", "7s 10.0.0.2", "32s 10.0.0.3",
+		"36s 10.0.0.1", "37s 10.0.0.2"}; !slices.Equal(got, want) { // at most one a second
 		t.Errorf("asked %v, want %v", got, want)
 	}
 

@@ -23,14 +23,14 @@ func TestPulse(t *testing.T) {
 	}{
 		{"works", each(50, "S+ S"), lives, 0},
 		{"has not begun its loop", each(50, "S"), lives, 0},
-		{"is stopped", "S+ " + each(9, "T"), stopped, 4},
-		{"was stopped for a moment", each(9, "S+ T T"), lives, 0},
+		{"is stopped", "S+ " + each(9, "T"), stopped, 3},
+		{"was stopped for a moment", each(9, "S+ T"), lives, 0},
 		{"is traced", each(9, "S+ t"), lives, 0},
 		{"hangs", "S+ S+ " + each(30, "S"), hangs, 22},
 		{"runs and runs", "S+ S+ " + each(30, "R"), hangs, 22},
 		{"machine was suspended", "S+ " + each(15, "S") + "S/1h S+ " + each(15, "S"), lives, 0},
 		{"machine is so busy that the watchdog is late too", "S+ " + each(50, "R/1500ms"), lives, 0},
-		{"looks that were missed are made up for at once", "S+ T T " + each(50, "T/1ms"), lives, 0},
+		{"looks that were missed are made up for at once", "S+ T " + each(50, "T/1ms"), lives, 0},
 	} {
 		p, now, got, at := &pulse{}, time.Now(), lives, 0
 		for k, l := range strings.Fields(tt.looks) {
