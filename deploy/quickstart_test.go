@@ -66,11 +66,10 @@ func testQuickStart(t *testing.T, deb string) {
 
 	// The page has drained d1, and with nopreempt the address stays where it is. Then a plug is pulled.
 	served("d2")
-	time.Sleep(12 * time.Second) // a director that has just started is given more time
 	h.must("d2", "ip link set eth0 down")
 	served("d1")
-	h.must("d1", "journalctl -u clusterd | grep vrrp.silent") // sooner than its adverts are missed
-	h.must("d1", "journalctl -t vip | grep MASTER")           // a notify script, by way of quorate-scripts
+	h.must("d1", "journalctl -u clusterd | grep 'no advert from 192.168.2.211'") // a plain VIP has VRRP timing
+	h.must("d1", "journalctl -t vip | grep MASTER")                              // a notify script, by way of quorate-scripts
 	h.must("d2", "ip link set eth0 up")
 	h.must("d3", "clusterctl wait --for=healthy --timeout 60s")
 	h.must("d2", "journalctl -u clusterd -p warning -o cat | grep '^time=.* level=WARN .*process=vrrp'")

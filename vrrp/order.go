@@ -49,7 +49,7 @@ func (i *Instance) periodicAdvert() {
 	}
 	i.sendAdvert()
 	if i.yieldAfterStall && i.Stalled(i.now) {
-		i.reannounce() // there may be a successor whose adverts do not arrive
+		i.announceLower() // there may be a successor whose adverts do not arrive
 	}
 	i.advertAt.next(i.now, i.interval())
 }
