@@ -46,7 +46,9 @@ func (e *Elector) claimed(ev Claimed) {
 				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
 			if !i.yieldToRival(e, ev) && i.answersClaim(e, ev) {
 				e.answerLater(i.dev(v), ev.Addr, !i.double.lasts() && e.stays(ev.MAC, lasts) || i.relieved(e).IsValid())
-				e.complainOf(i, ev)
+				e.complainOf(i, ev, "announced again")
+			} else if !e.isMember(ev.MAC) {
+				e.complainOf(i, ev, "left to the election")
 			}
 			return
 		}
@@ -55,18 +57,18 @@ func (e *Elector) claimed(ev Claimed) {
 
 // complainOf writes a line in the log. Two owners for a moment are part of every election; a notice is
 // due if it goes on.
-func (e *Elector) complainOf(i *instance, ev Claimed) {
+func (e *Elector) complainOf(i *instance, ev Claimed, outcome string) {
 	if more, ok := e.census.limit.allows(e.now, subject{kind: "claim", where: ev.Interface + " " +
 		ev.Addr.String(), mac: ev.MAC}); ok {
 		if name := e.directorWith(ev.MAC); name != "" {
 			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-				"director %s (%s) also claims %s on %s, by %s: announced again%s; clusterctl why %s shows the cause",
-				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, more, shellescape.Quote(i.cfg.Name))})
+				"director %s (%s) also claims %s on %s, by %s: %s%s; clusterctl why %s shows the cause",
+				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, outcome, more, shellescape.Quote(i.cfg.Name))})
 			return
 		}
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-			"%s on %s says by %s that %s is its own, which is ours: announced again%s; find the host by its Ethernet address and take %s from it",
-			MAC(ev.MAC), ev.Interface, ev.What, ev.Addr, more, ev.Addr)})
+			"%s on %s says by %s that %s is its own, which is ours: %s%s; find the host by its Ethernet address and take %s from it",
+			MAC(ev.MAC), ev.Interface, ev.What, ev.Addr, outcome, more, ev.Addr)})
 	}
 }
 
@@ -114,7 +116,7 @@ func (e *Elector) elsewhere(r *censusRow) {
 		if i.holds(r.iface, a) {
 			e.answerLater(r.iface, a, !i.double.lasts() && e.stays(r.MAC, lasts))
 			e.complainOf(i, Claimed{Interface: r.iface, Addr: a, MAC: r.MAC,
-				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)})
+				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)}, "announced again")
 		}
 	}
 }

@@ -57,8 +57,12 @@ var ErrDropped = errors.New("mails were dropped")
 
 // NewMailer starts a queue; trouble hears what fails, nil when it works again, and ErrDropped.
 func NewMailer(log *slog.Logger, trouble func(error)) *Mailer {
+	return newMailer(log, mailRetry, trouble)
+}
+
+func newMailer(log *slog.Logger, retry time.Duration, trouble func(error)) *Mailer {
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &Mailer{log: log, trouble: trouble, retry: mailRetry, wake: make(chan struct{}, 1),
+	m := &Mailer{log: log, trouble: trouble, retry: retry, wake: make(chan struct{}, 1),
 		changed: make(chan struct{}, 1), done: make(chan struct{}), cancel: cancel}
 	go m.run(ctx)
 	return m

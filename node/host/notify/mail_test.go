@@ -28,12 +28,11 @@ func TestMail(t *testing.T) {
 	s := hosttest.NewSMTP(t, "127.0.0.1:0", 2)
 	var mu sync.Mutex
 	var troubles []string
-	m := NewMailer((&hosttest.LogBuffer{}).Logger(), func(err error) {
+	m := newMailer((&hosttest.LogBuffer{}).Logger(), 20*time.Millisecond, func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		troubles = append(troubles, fmt.Sprint(err))
 	})
-	m.retry = 20 * time.Millisecond
 	str := func(s string) config.Value[string] { return config.Value[string]{V: s, Set: true} }
 	m.Configure(config.Global{RouterID: str("lb1"), SMTPServer: str(s.Ln.Addr().String()),
 		NotificationEmailFrom: str("lb@example.com"),
@@ -202,9 +201,8 @@ func TestFifo(t *testing.T) {
 // more.
 func TestMailIsGivenUp(t *testing.T) {
 	troubles := make(chan error, 100)
-	m := NewMailer((&hosttest.LogBuffer{}).Logger(), func(err error) { troubles <- err })
+	m := newMailer((&hosttest.LogBuffer{}).Logger(), time.Hour, func(err error) { troubles <- err })
 	defer m.Close(0)
-	m.retry = time.Hour
 	m.Configure(config.Global{SMTPServer: config.Value[string]{V: "127.0.0.1:1"},
 		NotificationEmail: []config.Value[string]{{V: "ops@example.com"}}})
 	m.Tell(node.Notify{Kind: "INSTANCE", Name: "VI_1", State: "MASTER"})
@@ -219,9 +217,8 @@ func TestMailIsGivenUp(t *testing.T) {
 // Mail that is too old for anybody is dropped, and then nothing is wrong any more.
 func TestMailIsDropped(t *testing.T) {
 	troubles := make(chan error, 100)
-	m := NewMailer((&hosttest.LogBuffer{}).Logger(), func(err error) { troubles <- err })
+	m := newMailer((&hosttest.LogBuffer{}).Logger(), time.Millisecond, func(err error) { troubles <- err })
 	defer m.Close(0)
-	m.retry = time.Millisecond
 	m.Configure(config.Global{SMTPServer: config.Value[string]{V: "127.0.0.1:1"}})
 	m.Tell(node.Notify{Kind: "INSTANCE", Name: "VI_1", State: "MASTER"})
 	if err := <-troubles; err == nil || errors.Is(err, ErrDropped) {

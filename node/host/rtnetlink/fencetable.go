@@ -82,6 +82,7 @@ type fenceBuilder struct {
 	spec FenceSpec
 	err  error
 
+	lastSet    uint32
 	running    *nftables.Set
 	runningKey operand // has the same value in a heartbeat and in all traffic of its family
 	guard      *nftables.Set
@@ -92,7 +93,8 @@ type fenceBuilder struct {
 type vipSets struct{ held, lost, fenced, alive *nftables.Set }
 
 func (b *fenceBuilder) set(s nftables.Set) *nftables.Set {
-	s.Table = b.t
+	b.lastSet++ // the library's own counter is a global that the firewall's goroutine uses too
+	s.Table, s.ID = b.t, uint32(b.t.Family)<<8|b.lastSet
 	b.err = errors.Join(b.err, b.c.AddSet(&s, nil))
 	return &s
 }
