@@ -19,13 +19,14 @@ type serviceFacts struct {
 // sampleSize bounds Config.SomeRealServers.
 const sampleSize = 16
 
-// SomeRealServers returns the first few distinct real server addresses of the file, whether or not
+// SomeRealServers returns the lowest few real server addresses of the file, sorted, whether or not
 // the virtual servers were kept. Fast takeover pings them to check that the network works.
 func (c *Config) SomeRealServers() []netip.Addr { return c.servers }
 
+// addSample keeps the lowest addresses, because an outline does not read services in file order.
 func (f *serviceFacts) addSample(a netip.Addr) {
-	if len(f.sample) < sampleSize && !slices.Contains(f.sample, a) {
-		f.sample = append(f.sample, a)
+	if i, found := slices.BinarySearchFunc(f.sample, a, netip.Addr.Compare); !found && i < sampleSize {
+		f.sample = slices.Insert(f.sample[:min(len(f.sample), sampleSize-1)], i, a)
 	}
 }
 
