@@ -28,8 +28,8 @@ const (
 
 // mendStateDir restores damaged files from their spare copies, and returns a sentence for each.
 func mendStateDir(dir string) []string {
-	reports := (&generations.Dir{Path: generationsDir(dir)}).Mend()
-	if report := statedir.NodeFile(dir).Mend(identity.ReplaceFile); report != "" {
+	reports := (&generations.Dir{Path: generationsDir(dir)}).Repair()
+	if report := statedir.NodeFile(dir).Repair(identity.ReplaceFile); report != "" {
 		reports = append(reports, report)
 	}
 	return reports

@@ -36,7 +36,7 @@ func TestPlannedMoves(t *testing.T) {
 	for n := range moves - 1 {
 		time.Sleep(time.Second)
 		before, to := load.take(), []string{"d2", "d1"}[n%2]
-		// A slow guest may carry out the order and still answer too late.
+		// A slow guest may run the command and still answer too late.
 		f.eventually(30*time.Second, "the order is accepted", func() string {
 			r := f.tryCtl("d1", orders[n%len(orders)]...)
 			if r.code != 0 && !strings.Contains(r.err, " already") && len(f.owners(vip, to)) == 0 {

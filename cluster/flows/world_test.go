@@ -72,7 +72,7 @@ type director struct {
 	givenAt time.Duration // what it was given last
 	spins   int
 
-	learnsAt time.Duration // when the relay is told of the last VIP that arrived
+	learnsAt time.Duration // when the relay learns of the last VIP that arrived
 }
 
 type word struct {

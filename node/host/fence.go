@@ -15,7 +15,7 @@ import (
 	"quorate/node/host/rtnetlink"
 )
 
-// fence carries out node.ArmFence and node.Heartbeat, and owns the tables that leaseFence uses too.
+// fence implements node.ArmFence and node.Heartbeat, and owns the tables that leaseFence uses too.
 // Transactions run beside the event loop, because another nftables client can block them.
 type fence struct {
 	kernel *rtnetlink.Fence // nil: this process may not open its sockets
@@ -33,7 +33,7 @@ type fence struct {
 
 	lacks  bool      // the kernel refuses the tables
 	said   bool      // lacks, as the machine knows it
-	gone   bool      // somebody else removed or replaced them
+	gone   bool      // another program removed or replaced them
 	failed time.Time // no new attempt for fenceRetry
 }
 

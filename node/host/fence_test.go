@@ -302,7 +302,7 @@ func TestFenceLeft(t *testing.T) {
 	}
 }
 
-// TestUnfenced: where the kernel takes no fence, here because the table is somebody else's, the worker
+// TestUnfenced: if the kernel rejects the fence, here because another program owns the table, the worker
 // says so, and the VIP is permanent and outlives it.
 func TestUnfenced(t *testing.T) {
 	testenv.Need(t, "nft")

@@ -60,15 +60,15 @@ func (s *Dir) dropSparesExcept(path string) {
 	}
 }
 
-// Mend restores damaged files from their spare copies and writes the copies that are missing. It
+// Repair restores damaged files from their spare copies and writes the copies that are missing. It
 // returns a sentence for each damaged file. Nothing else may write to the directory meanwhile.
-func (s *Dir) Mend() (reports []string) {
+func (s *Dir) Repair() (reports []string) {
 	names := []string{activeName, serverOrders, vipOrders, neighbours, advertKeys}
 	if n, err := s.ActiveNumber(); err == nil {
 		names = append(names, filepath.Base(s.name(n)), filepath.Base(s.oldName(n)))
 	}
 	for _, name := range names {
-		if report := s.file(name).Mend(s.write); report != "" {
+		if report := s.file(name).Repair(s.write); report != "" {
 			reports = append(reports, report)
 		}
 	}

@@ -38,9 +38,9 @@ func (f Spared) Read() ([]byte, error) {
 	return b, err
 }
 
-// Mend restores a damaged or missing file from its spare copy, or else brings the spare copy up to
+// Repair restores a damaged or missing file from its spare copy, or else brings the spare copy up to
 // date. It returns a sentence for the operator if the file was damaged and its copy intact.
-func (f Spared) Mend(write func(path string, b []byte) error) (report string) {
+func (f Spared) Repair(write func(path string, b []byte) error) (report string) {
 	path := filepath.Join(f.Dir, f.Name)
 	b, damage := f.readCopy("")
 	spare, spareErr := f.readCopy(SpareSuffix)
