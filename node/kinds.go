@@ -21,173 +21,239 @@ func (k EventKind) IsNoise() bool {
 	return k == EventVRRPRejected || k == EventVRRPUnknownVRID || k == EventVRRPLowerPriority
 }
 
-// All kinds.
+// All kinds. Each comment is the description in docs/events.md.
 const (
-	EventAuditChange EventKind = "audit.change" // somebody asked for a change, whether it was made or not: clusterctl audit
-	// a bfd_instance is down: its neighbour is dead, or the way to it
+	// A user requested a change, which may have been refused. See clusterctl audit.
+	EventAuditChange EventKind = "audit.change"
+	// A bfd_instance is down: the neighbour or the path to it has failed.
 	EventBFDDown EventKind = "bfd.down"
-	EventBFDUp   EventKind = "bfd.up" // a bfd_instance is up
-	// a script cannot be started, or a key not be read, for a check: it does not count
+	// A bfd_instance is up.
+	EventBFDUp EventKind = "bfd.up"
+	// A health check is ignored because its script cannot be started or its key cannot be read.
 	EventCheckDisabled EventKind = "check.disabled"
-	EventCheckDown     EventKind = "check.down"   // a real server does not answer as it should
-	EventCheckFailed   EventKind = "check.failed" // one attempt of a check failed
-	// a real server comes back and fails again and again
+	// A real server failed its health check.
+	EventCheckDown EventKind = "check.down"
+	// One attempt of a health check failed.
+	EventCheckFailed EventKind = "check.failed"
+	// A real server keeps recovering and failing again.
 	EventCheckFlapping EventKind = "check.flapping"
-	EventCheckHeard    EventKind = "check.heard" // the file of a FILE_CHECK is written again
-	// the other directors reach a real server that this one does not
-	EventCheckOverruled  EventKind = "check.overruled"
-	EventCheckRestless   EventKind = "check.restless"   // one director's results change all the time
-	EventCheckSilent     EventKind = "check.silent"     // nobody writes the file of a FILE_CHECK
-	EventCheckSuspended  EventKind = "check.suspended"  // checks rest or go on, as ha_suspend has it
-	EventCheckUnreadable EventKind = "check.unreadable" // another director's results cannot be read
-	EventCheckUp         EventKind = "check.up"         // a real server answers
-	EventCheckWeight     EventKind = "check.weight"     // a check gave a real server another weight
-	EventClockJumped     EventKind = "clock.jumped"     // the wall clock was set
-	EventClockSkewed     EventKind = "clock.skewed"     // a director's clock differs from the others'
-	// a director that clusterctl recover gave up is alive
+	// A check receives updates again after check.silent.
+	EventCheckHeard EventKind = "check.heard"
+	// A real server fails its check here but stays in service, because the other directors reach it.
+	EventCheckOverruled EventKind = "check.overruled"
+	// A peer's shared check results change too often.
+	EventCheckRestless EventKind = "check.restless"
+	// The file of a FILE_CHECK is not being updated, or the agent of an AGENT_CHECK does not answer.
+	EventCheckSilent EventKind = "check.silent"
+	// Health checks were suspended or resumed because of ha_suspend.
+	EventCheckSuspended EventKind = "check.suspended"
+	// A peer's shared check results cannot be read and are ignored.
+	EventCheckUnreadable EventKind = "check.unreadable"
+	// A real server passed its health check.
+	EventCheckUp EventKind = "check.up"
+	// A health check changed the weight of a real server.
+	EventCheckWeight EventKind = "check.weight"
+	// The system clock was stepped.
+	EventClockJumped EventKind = "clock.jumped"
+	// A director's clock differs from the clocks of the other directors.
+	EventClockSkewed EventKind = "clock.skewed"
+	// A director that clusterctl recover dropped from the cluster is still running.
 	EventClusterGivenUp EventKind = "cluster.given-up"
-	EventConfigApplied  EventKind = "config.applied" // a worker runs another configuration
-	// a worker refused a configuration and goes on with the old one
+	// A worker applied a configuration.
+	EventConfigApplied EventKind = "config.applied"
+	// A worker rejected a configuration and keeps running the previous one.
 	EventConfigFailed EventKind = "config.failed"
-	// an instance has another name than in the configuration before
+	// A new configuration renamed an instance.
 	EventConfigRenamed EventKind = "config.renamed"
-	EventFileValue     EventKind = "file.value" // a vrrp_track_file has another value
-	// the kernel lacks connections that go through other directors, which would break here
+	// The value of a vrrp_track_file changed.
+	EventFileValue EventKind = "file.value"
+	// Connection sync is behind: some connections would break if this director took over.
 	EventFlowsBehind EventKind = "flows.behind"
-	// the kernel of a director that was started has the connections of all
+	// The initial connection sync is complete.
 	EventFlowsCaught EventKind = "flows.caught"
-	// the kernel's table has too few rows for its connections
+	// The IPVS connection hash table is too small for the number of connections. Raise conn_tab_bits.
 	EventFlowsCrowded EventKind = "flows.crowded"
-	// something on this host failed and is tried again
-	EventHostError     EventKind = "host.error"
-	EventHostRecovered EventKind = "host.recovered" // it works again
-	EventHostRepaired  EventKind = "host.repaired"  // what somebody else has changed there was put back
-	// somebody else changed the IPVS table, which was repaired
+	// An operation on this host failed and will be retried.
+	EventHostError EventKind = "host.error"
+	// The operation reported by host.error works again.
+	EventHostRecovered EventKind = "host.recovered"
+	// clusterd reverted changes that another program or a user made on this host.
+	EventHostRepaired EventKind = "host.repaired"
+	// The IPVS table was changed outside clusterd and has been restored.
 	EventIPVSDrift EventKind = "ipvs.drift"
-	EventIPVSError EventKind = "ipvs.error" // the IPVS table cannot be read or written
-	// services were left to another program of this host
-	EventIPVSLeft    EventKind = "ipvs.left"
-	EventIPVSMissing EventKind = "ipvs.missing" // the kernel has no IPVS
-	EventIPVSOK      EventKind = "ipvs.ok"      // the trouble with the IPVS table is over
-	EventIPVSRefused EventKind = "ipvs.refused" // the kernel refuses a part of a service
-	EventJournalDisk EventKind = "journal.disk" // the journal cannot be saved
-	// an interface changed, which counts after its delay
-	EventLinkDelayed   EventKind = "link.delayed"
-	EventLinkDown      EventKind = "link.down"      // an interface does not work
-	EventLinkFlapping  EventKind = "link.flapping"  // an interface goes down again and again
-	EventLinkLoss      EventKind = "link.loss"      // many packets to the owner of an address get lost
-	EventLinkMAC       EventKind = "link.mac"       // an interface has another Ethernet address
-	EventLinkUp        EventKind = "link.up"        // an interface works again
-	EventMailFailed    EventKind = "mail.failed"    // notification mail is not delivered
-	EventMemberRekeyed EventKind = "member.rekeyed" // a director has another key
-	EventMemberRemoved EventKind = "member.removed" // a director was removed from the cluster
-	EventNotifyDone    EventKind = "notify.done"    // a notify script has ended
-	EventNotifyFailed  EventKind = "notify.failed"  // a notify script failed
-	EventNotifySlow    EventKind = "notify.slow"    // a notify script has been running for 10 seconds
-	// real servers keep their clients although their checks fail: panic_threshold
+	// The IPVS table cannot be read or written.
+	EventIPVSError EventKind = "ipvs.error"
+	// IPVS services were left in place for another load balancer daemon on this host.
+	EventIPVSLeft EventKind = "ipvs.left"
+	// The kernel has no IPVS support.
+	EventIPVSMissing EventKind = "ipvs.missing"
+	// An earlier IPVS error has cleared.
+	EventIPVSOK EventKind = "ipvs.ok"
+	// The kernel rejected part of a virtual server.
+	EventIPVSRefused EventKind = "ipvs.refused"
+	// The event journal cannot be written to disk and is kept in memory only.
+	EventJournalDisk EventKind = "journal.disk"
+	// An interface changed state. The change takes effect after the configured delay.
+	EventLinkDelayed EventKind = "link.delayed"
+	// An interface is down.
+	EventLinkDown EventKind = "link.down"
+	// An interface keeps going down and up.
+	EventLinkFlapping EventKind = "link.flapping"
+	// Packet loss on the path to the owner of a VIP is high.
+	EventLinkLoss EventKind = "link.loss"
+	// The MAC address of an interface changed.
+	EventLinkMAC EventKind = "link.mac"
+	// An interface is up again.
+	EventLinkUp EventKind = "link.up"
+	// Notification mail cannot be delivered.
+	EventMailFailed EventKind = "mail.failed"
+	// A director's key was replaced.
+	EventMemberRekeyed EventKind = "member.rekeyed"
+	// A director was removed from the cluster.
+	EventMemberRemoved EventKind = "member.removed"
+	// A notify script finished.
+	EventNotifyDone EventKind = "notify.done"
+	// A notify script failed.
+	EventNotifyFailed EventKind = "notify.failed"
+	// A notify script has been running for 10 seconds.
+	EventNotifySlow EventKind = "notify.slow"
+	// Real servers that fail their checks are kept in service because of panic_threshold.
 	EventPanicBegun EventKind = "panic.begun"
-	EventPanicOver  EventKind = "panic.over" // no real server needs that any more
-	// the host does not have the address that other directors know, or another program has its port
+	// No failed real server is kept in service by panic_threshold any longer.
+	EventPanicOver EventKind = "panic.over"
+	// The cluster port cannot be opened: the host lacks its member address, or the port is in use.
 	EventPortAddress EventKind = "port.address"
-	EventPortFlood   EventKind = "port.flood" // very many connections without a member's key
-	// the key of one member is used under another's name
+	// The cluster port is flooded with connections that have no member key.
+	EventPortFlood EventKind = "port.flood"
+	// A client used one member's key under another member's name.
 	EventPortImpostor EventKind = "port.impostor"
-	EventPortJoin     EventKind = "port.join" // a request to join could not be served
-	// somebody calls with a key that a director had before
+	// This director could not process a join request.
+	EventPortJoin EventKind = "port.join"
+	// A client connected with a director's old key, which has been replaced.
 	EventPortRekeyed EventKind = "port.rekeyed"
-	EventPortRemoved EventKind = "port.removed" // a removed director goes on calling
-	// somebody without a member's key asks for what only members get
+	// A removed director is still trying to connect.
+	EventPortRemoved EventKind = "port.removed"
+	// A client without a member key made a request that is reserved for members.
 	EventPortStranger EventKind = "port.stranger"
-	EventPortToken    EventKind = "port.token"   // a wrong join token was sent
-	EventPortUnknown  EventKind = "port.unknown" // somebody calls with a key that no member has
-	// a vrrp_track_process has not enough processes
-	EventProcessDown  EventKind = "process.down"
-	EventProcessUp    EventKind = "process.up"    // a vrrp_track_process has enough processes
-	EventQuorumGained EventKind = "quorum.gained" // a service has its quorum again
-	// a service has less live weight than its quorum
+	// A join request had an invalid token.
+	EventPortToken EventKind = "port.token"
+	// A client claimed to be a member, but its key is not in the member list.
+	EventPortUnknown EventKind = "port.unknown"
+	// A vrrp_track_process has too few running processes.
+	EventProcessDown EventKind = "process.down"
+	// A vrrp_track_process has enough running processes.
+	EventProcessUp EventKind = "process.up"
+	// A virtual server regained its service quorum.
+	EventQuorumGained EventKind = "quorum.gained"
+	// A virtual server lost its service quorum: the total weight of its healthy real servers is too low.
 	EventQuorumLost EventKind = "quorum.lost"
-	// a vrrp_script cannot be started and does not count
+	// A vrrp_script cannot be started and is ignored.
 	EventScriptDisabled EventKind = "script.disabled"
-	EventScriptDown     EventKind = "script.down"  // a vrrp_script fails
-	EventScriptUp       EventKind = "script.up"    // a vrrp_script succeeds
-	EventServerDrain    EventKind = "server.drain" // a real server gets no new clients, by order
-	// the last connection of a real server that is being drained has ended
+	// A vrrp_script is failing.
+	EventScriptDown EventKind = "script.down"
+	// A vrrp_script is succeeding.
+	EventScriptUp EventKind = "script.up"
+	// An operator drained a real server. It receives no new connections.
+	EventServerDrain EventKind = "server.drain"
+	// The last connection of a draining real server has closed.
 	EventServerDrained EventKind = "server.drained"
-	EventServerMaint   EventKind = "server.maint" // a real server is out of service, by order
-	EventServerReady   EventKind = "server.ready" // an order for a real server was taken back
-	// nobody has the address of a service
+	// An operator put a real server into maintenance mode.
+	EventServerMaint EventKind = "server.maint"
+	// Drain or maintenance mode ended for a real server. Its health checks decide its state again.
+	EventServerReady EventKind = "server.ready"
+	// No director has the IP address of a virtual server.
 	EventServiceAddress EventKind = "service.address"
-	// this director alone does not reach the real servers of a track_service
+	// A track_service failed: this director cannot reach enough of the real servers.
 	EventServiceDown EventKind = "service.down"
-	// this director reaches the real servers of a track_service
+	// A track_service is up: this director reaches the real servers.
 	EventServiceUp EventKind = "service.up"
-	// the state directory cannot be written or has too little room
-	EventStoreDisk  EventKind = "store.disk"
-	EventVRRPBackup EventKind = "vrrp.backup" // an instance waits behind another owner
-	// another host says that it has an address of ours
-	EventVRRPClaimed  EventKind = "vrrp.claimed"
-	EventVRRPConfig   EventKind = "vrrp.config"   // a change of an instance was refused
-	EventVRRPConflict EventKind = "vrrp.conflict" // somebody else uses the virtual_router_id
-	// an owner gets nothing of what is sent to it, and this director has taken over
+	// The state directory is not writable or is low on space.
+	EventStoreDisk EventKind = "store.disk"
+	// An instance entered the BACKUP state.
+	EventVRRPBackup EventKind = "vrrp.backup"
+	// Another host announces or answers for a VIP that this director owns.
+	EventVRRPClaimed EventKind = "vrrp.claimed"
+	// A configuration change was rejected for an instance.
+	EventVRRPConfig EventKind = "vrrp.config"
+	// A foreign VRRP router uses the same virtual_router_id.
+	EventVRRPConflict EventKind = "vrrp.conflict"
+	// This director took over from an owner that sends adverts but does not answer peers or pings.
 	EventVRRPCutOff EventKind = "vrrp.cut-off"
-	EventVRRPDeaf   EventKind = "vrrp.deaf" // the owner lives, and this director does not hear it
-	// two directors answer for an address at the same time
-	EventVRRPDouble    EventKind = "vrrp.double"
-	EventVRRPDuplicate EventKind = "vrrp.duplicate" // another host has the same Ethernet address
-	// an instance can own nothing, for the reason given
+	// The owner is alive, but this director does not receive its adverts.
+	EventVRRPDeaf EventKind = "vrrp.deaf"
+	// Split brain: two directors answer for a VIP at the same time.
+	EventVRRPDouble EventKind = "vrrp.double"
+	// Another host sends adverts from this director's IP address.
+	EventVRRPDuplicate EventKind = "vrrp.duplicate"
+	// An instance entered the FAULT state and cannot own its VIPs. The event gives the reason.
 	EventVRRPFault EventKind = "vrrp.fault"
-	// adverts arrive on the interface and a packet filter drops them
+	// Adverts reach the interface, but this host's firewall or rp_filter drops them.
 	EventVRRPFiltered EventKind = "vrrp.filtered"
-	EventVRRPGroup    EventKind = "vrrp.group" // a vrrp_sync_group changed its state
-	// another director has a higher priority, and the sync group keeps the addresses
+	// A vrrp_sync_group changed state.
+	EventVRRPGroup EventKind = "vrrp.group"
+	// An advert with a higher priority arrived, but another instance of the sync group decides who yields.
 	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
-	EventVRRPInit           EventKind = "vrrp.init" // an instance has not begun yet
-	// the owner sends at another interval than this instance has
+	// An instance is in the INIT state and has not started yet.
+	EventVRRPInit EventKind = "vrrp.init"
+	// The owner's advert interval differs from the one configured here.
 	EventVRRPInterval EventKind = "vrrp.interval"
-	// the vrrp worker of an owner was stalled, and its adverts were late
+	// The owner's vrrp worker stalled, so its adverts were late.
 	EventVRRPLapse EventKind = "vrrp.lapse"
-	// addresses were left to another program of this host
-	EventVRRPLeft   EventKind = "vrrp.left"
-	EventVRRPLooped EventKind = "vrrp.looped" // our own frames come back
-	// another director sent an advert with a lower priority
+	// VIPs were left in place for another VRRP daemon on this host, which owns them.
+	EventVRRPLeft EventKind = "vrrp.left"
+	// This director receives its own frames: a switch loop, a mirror port or a duplicate MAC address.
+	EventVRRPLooped EventKind = "vrrp.looped"
+	// Another director sent an advert with a lower priority, or reported that it has yielded the VIP.
 	EventVRRPLowerPriority EventKind = "vrrp.lower-priority"
-	EventVRRPMaster        EventKind = "vrrp.master" // an instance became owner of its addresses
-	// a sender of adverts has moved to another port or address
+	// An instance entered the MASTER state and owns its VIPs.
+	EventVRRPMaster EventKind = "vrrp.master"
+	// The MAC address of an advert sender changed. The sender moved, or two hosts share its IP address.
 	EventVRRPMoved EventKind = "vrrp.moved"
-	// adverts of this director do not leave it, or do not arrive
+	// This director's adverts cannot be sent, or do not reach the other directors.
 	EventVRRPMute EventKind = "vrrp.mute"
-	// an instance would be owner, and may not without a lease: takeover quorum
-	EventVRRPNoLease     EventKind = "vrrp.no-lease"
-	EventVRRPOtherDaemon EventKind = "vrrp.other-daemon" // another VRRP program runs on this host
-	// another member of the cluster runs an instance with other addresses
+	// An instance cannot become the owner because it lacks the lease that takeover quorum requires.
+	EventVRRPNoLease EventKind = "vrrp.no-lease"
+	// Another VRRP daemon is running on this host.
+	EventVRRPOtherDaemon EventKind = "vrrp.other-daemon"
+	// Another member advertises a different VIP list for the same instance.
 	EventVRRPOtherList EventKind = "vrrp.other-list"
-	// the effective priority of an instance changed
-	EventVRRPPriority     EventKind = "vrrp.priority"
-	EventVRRPPriorityZero EventKind = "vrrp.priority-zero" // an owner said that it leaves
-	// after crashes of the vrrp worker it takes no address from another owner for a while
+	// The effective priority of an instance changed.
+	EventVRRPPriority EventKind = "vrrp.priority"
+	// An owner sent an advert with priority 0 to give up its VIPs.
+	EventVRRPPriorityZero EventKind = "vrrp.priority-zero"
+	// The vrrp worker crashed repeatedly, so this director does not preempt for a while.
 	EventVRRPProbation EventKind = "vrrp.probation"
-	EventVRRPRejected  EventKind = "vrrp.rejected" // an advert failed a check
-	// addresses were taken away, as no vrrp worker can start
+	// An advert failed validation.
+	EventVRRPRejected EventKind = "vrrp.rejected"
+	// VIPs were removed from this host because the vrrp worker cannot start.
 	EventVRRPReleased EventKind = "vrrp.released"
-	EventVRRPRepair   EventKind = "vrrp.repair" // what somebody else removed was put back
-	EventVRRPSilent   EventKind = "vrrp.silent" // the owner's host no longer answers pings
-	// no vrrp worker can start, and somebody else has taken over the addresses
+	// A VIP, route or rule was removed outside clusterd and has been added again.
+	EventVRRPRepair EventKind = "vrrp.repair"
+	// The owner's host stopped answering pings, which starts a fast takeover.
+	EventVRRPSilent EventKind = "vrrp.silent"
+	// The vrrp worker cannot start and another director took over, so the VIPs were removed here.
 	EventVRRPStandIn EventKind = "vrrp.stand-in"
-	// an instance gave up its addresses because it ends
+	// An instance stopped and released its VIPs.
 	EventVRRPStop EventKind = "vrrp.stop"
-	// an address of ours is in the kernel though this director is not its owner
-	EventVRRPStray     EventKind = "vrrp.stray"
-	EventVRRPTwoOwners EventKind = "vrrp.two-owners" // two directors have priority 255
-	// other directors do not find an owner at its addresses
+	// A VIP is configured on this host although this director is not its owner.
+	EventVRRPStray EventKind = "vrrp.stray"
+	// Two routers both claim to be the address owner (priority 255). For split brain, see vrrp.double.
+	EventVRRPTwoOwners EventKind = "vrrp.two-owners"
+	// Other directors cannot resolve a VIP to its owner with ARP or neighbour discovery.
 	EventVRRPUnfound EventKind = "vrrp.unfound"
-	// the owner of an instance is not heard, and its sync group stays there
+	// The owner's adverts are missing for one instance of a sync group but arrive for another, so the group
+	// does not fail over.
 	EventVRRPUnheard EventKind = "vrrp.unheard"
-	// adverts of a virtual router that the file does not have
+	// Adverts arrived for a virtual_router_id that is not in the configuration.
 	EventVRRPUnknownVRID EventKind = "vrrp.unknown-vrid"
-	// a living owner of lower priority keeps its addresses for now, for the reason given
-	EventVRRPWaits      EventKind = "vrrp.waits"
-	EventWatchdogSilent EventKind = "watchdog.silent" // the parent process gives no sign of life
-	EventWebhookFailed  EventKind = "webhook.failed"  // messages are not delivered by a webhook
-	EventWorkerDied     EventKind = "worker.died"     // a worker process ended and was replaced
-	EventWorkerRoot     EventKind = "worker.root"     // the cluster worker runs as root
+	// Preemption is postponed, for example until the initial connection sync is complete.
+	EventVRRPWaits EventKind = "vrrp.waits"
+	// The supervisor is stopped or hung, so a worker that dies is not restarted.
+	EventWatchdogSilent EventKind = "watchdog.silent"
+	// Notifications cannot be delivered to a webhook.
+	EventWebhookFailed EventKind = "webhook.failed"
+	// A worker process exited and was restarted.
+	EventWorkerDied EventKind = "worker.died"
+	// The cluster worker is running as root.
+	EventWorkerRoot EventKind = "worker.root"
 )
