@@ -75,7 +75,7 @@ func TestDocument(t *testing.T) {
 		on   string
 		list []Check
 	}{{"On a director", Checks()}, {"On a real server", OnRealServers()}} {
-		fmt.Fprintf(&w, "\n**%s**\n\n| check | looks at | why |\n|---|---|---|\n", part.on)
+		fmt.Fprintf(&w, "\n**%s**\n\n| check | what it examines | effect of a problem |\n|---|---|---|\n", part.on)
 		for _, c := range part.list {
 			fmt.Fprintf(&w, "| `%s` | %s | %s |\n", c.Name, strings.ReplaceAll(c.Looks, "*", "\\*"), c.Why)
 		}

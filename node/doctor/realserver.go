@@ -14,15 +14,24 @@ import (
 // OnRealServers are the checks of a host behind the directors.
 func OnRealServers() []Check {
 	return []Check{
-		{"server-arp", "whether the host keeps quiet about the service's address: net.ipv4.conf.*.arp_ignore and arp_announce",
-			"clients reach this server alone, past the directors", (*patient).serverARP},
-		{"server-address", "whether it has the service's address, on lo or a tunnel, and nothing else with it",
-			"it does not take the packets that directors send", (*patient).serverAddress},
-		{"server-tunnel", "for tunnels: rp_filter, and how large the segments are that it asks clients for",
-			"packets out of the tunnel are dropped, or large ones", (*patient).serverTunnel},
-		{"server-filter", "whether the firewall lets the service's packets in, and those of the tunnel",
-			"clients reach nobody when a director sends them here", (*patient).serverFilter},
-		{"server-listens", "whether a program listens on the service's address and port",
+		{"server-arp",
+			"Whether ARP is suppressed for the VIP: net.ipv4.conf.*.arp_ignore and arp_announce",
+			"clients bypass the directors and reach only this server",
+			(*patient).serverARP},
+		{"server-address",
+			"Whether the VIP is configured on lo or a tunnel interface, as a /32 or /128",
+			"the server does not accept the packets that the directors forward",
+			(*patient).serverAddress},
+		{"server-tunnel",
+			"For tunnels: rp_filter and the TCP segment size (MSS) advertised to clients",
+			"decapsulated packets or large packets are dropped",
+			(*patient).serverTunnel},
+		{"server-filter",
+			"Firewall rules for the service and for tunnel packets",
+			"clients that are sent to this server get no reply",
+			(*patient).serverFilter},
+		{"server-listens",
+			"Whether a program listens on the VIP and the service's port",
 			"health checks may succeed on the server's own address while clients are refused",
 			(*patient).serverListens},
 	}
@@ -82,7 +91,7 @@ func (p *patient) serverAddress() {
 				case !quiet:
 					p.add(Critical, del+" && "+s.setup(), "%s is on %s, which answers ARP for it", s.VIP,
 						dev).Why =
-						"clients reach this server alone, past the directors"
+						"clients bypass the directors and reach only this server"
 				case x.Bits() != s.VIP.BitLen():
 					p.add(Critical, del+" && "+s.setup(), "%s has the whole network %s", dev,
 						x.Masked()).Why =

@@ -12,12 +12,18 @@ import (
 
 func segmentChecks() []Check {
 	return []Check{
-		{"link", "whether the interfaces of the configuration are up, this director alone has its address, and another one answers a ping",
-			"this director is cut off: nobody reaches it, nor the addresses that it owns", (*patient).checkLink},
-		{"vrid", "whether another router on the segment has a virtual_router_id of the configuration, without a cluster (else status and push know)",
-			"either takes the other's addresses, or both are owner", (*patient).checkVRID},
-		{"adverts", "whether the owner's adverts arrive, if a VRRP daemon runs here without a cluster",
-			"this host becomes a second owner, or nobody is one", (*patient).checkAdverts},
+		{"link",
+			"Whether the configured interfaces are up, this director's IP address is unique, and another director answers a ping",
+			"this director and the VIPs that it owns are unreachable",
+			(*patient).checkLink},
+		{"vrid",
+			"Whether another router on the segment uses a configured virtual_router_id (in a cluster, status and push check this instead)",
+			"one router displaces the other, or both become MASTER",
+			(*patient).checkVRID},
+		{"adverts",
+			"Whether the owner's adverts arrive, if a standalone VRRP daemon runs on this host",
+			"this host becomes a second owner (split brain), or the VIP has no owner",
+			(*patient).checkAdverts},
 	}
 }
 
