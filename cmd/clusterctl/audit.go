@@ -11,10 +11,13 @@ import (
 
 func (c *cli) auditCmd() *cobra.Command {
 	var since console.Since
-	cmd := &cobra.Command{Use: "audit", Short: "who has changed what, from where, and what came of it",
+	cmd := &cobra.Command{Use: "audit", Short: "list who changed what, from where, and with what result",
 		Args: console.NoArgs,
-		Long: "audit lists what was asked of the directors to change anything, also what they refused. WHO is whom a director knows it to be, by the key\n" +
-			"of the connection or the user at the control socket. Each director keeps the last 1000.",
+		Long: `List the change requests that the directors received, including those they
+rejected. Each director keeps the last 1000.
+
+WHO is the authenticated caller, identified by the key of the connection or by
+the user at the control socket.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -48,6 +51,7 @@ func (c *cli) auditCmd() *cobra.Command {
 				_ = tw.Flush()
 			})
 		}}
-	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour, "how far back")
+	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
+		"show requests since this long ago, or since a UTC time")
 	return cmd
 }

@@ -35,14 +35,20 @@ const (
 )
 
 func (c *cli) syncCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "sync", Short: "whether connections reach the kernels of all directors"}
+	cmd := &cobra.Command{Use: "sync", Short: "test connection sync"}
 	cmd.AddCommand(&cobra.Command{
-		Use: "verify [ADDRESS:PORT]", Short: "whether the kernels of all directors have the connections",
+		Use: "verify [ADDRESS:PORT]", Short: "check that every director's kernel has the connections",
 		Args: console.OneArgAtMost("ADDRESS:PORT"),
-		Long: "verify compares what the kernels of all directors have of the established connections. What differs it looks at again for 10 s, since\n" +
-			"connections come and go. With the ADDRESS:PORT of a virtual_server it opens one from this host, holds it until all kernels have it,\n" +
-			"and says how long that took; this host has to be a client, not a director (see clusterctl user add). It ends with 1 if a kernel\n" +
-			"lacks one, or if source NAT keeps connections from surviving a move.",
+		Long: `Compare the established connections in the kernels of all directors. Differences
+are checked again for 10 s, because connections open and close during the
+comparison.
+
+With the ADDRESS:PORT of a virtual_server, open a test connection from this host
+and report how long it takes to reach every kernel. This host must be a client,
+not a director (see "clusterctl user add").
+
+The exit code is 1 if a kernel is missing a connection, or if source NAT
+prevents connections from surviving a failover.`,
 		Example: "  clusterctl sync verify\n  clusterctl --context admin sync verify 192.0.2.80:443",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)

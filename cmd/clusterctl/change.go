@@ -97,25 +97,31 @@ type pushFlags struct {
 
 func (c *cli) addPushFlags(cmd *cobra.Command, p *pushFlags) {
 	f := cmd.Flags()
-	f.StringVarP(&p.req.Message, "message", "m", "", "why; shown in history")
+	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"replace exactly this generation, whatever others changed in it (0: none yet); if another one is active, exit code 7")
-	f.BoolVar(&p.req.Strict, "strict", false, "warnings are errors")
-	f.BoolVar(&p.req.DryRun, "dry-run", false, "check on every director, change nothing")
+		"replace exactly generation `N`, discarding changes that others made in it (0: no generation exists "+
+			"yet); exit with 7 if another generation is active")
+	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
+	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
-		"show what it would do: lines, services, who owns each VIP, and which failures would end worse than now; exit code 1 if one does")
+		"preview the changes to lines, services and VIP owners, and simulate failures; exit with 1 if a "+
+			"failure would have a worse outcome than now")
 	f.BoolVar(&p.req.ForceVRID, "force-vrid", false,
-		"take a virtual_router_id although a stranger is heard to use it")
+		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,
-		"also if more than half of the services or real servers would go, or the disk of an owner is full")
+		"push even if more than half of the services or real servers would be removed, or an owner's disk is "+
+			"full")
 	f.DurationVar(&p.watch, "watch", -1,
-		"how long the directors are watched when they run it; 0: it stays whatever gets worse (default: until what it changes has shown)")
+		"how long to watch the directors for regressions; 0 disables automatic rollback (default: until the "+
+			"changes have taken effect)")
 	f.StringVar(&p.req.Canary, "canary", "",
-		"the director that runs it alone at first, for 10 s or as long as --watch says")
+		"run the configuration on director `NAME` alone first, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0,
-		"go back by itself unless clusterctl confirm comes within this time")
-	f.BoolVar(&p.yes, "yes", false, "do not ask, also if an address goes away")
-	f.StringVar(&p.req.ID, "id", "", "of a push to repeat: finds its own attempt instead of pushing twice")
+		"roll back unless \"clusterctl confirm\" is run within this time")
+	f.BoolVar(&p.yes, "yes", false, "do not ask for confirmation, even if a VIP is removed")
+	f.StringVar(&p.req.ID, "id", "", "`ID` of an earlier push to retry; the same ID is never pushed twice")
+	// -1 means "not given", which the help should not print as a default.
+	f.Lookup("if-rev").DefValue, f.Lookup("watch").DefValue = "0", "0"
 	c.completeFlag(cmd, "if-rev", generationNumbers)
 	c.completeFlag(cmd, "canary", memberNames)
 }
@@ -123,13 +129,24 @@ func (c *cli) addPushFlags(cmd *cobra.Command, p *pushFlags) {
 func (c *cli) pushCmd() *cobra.Command {
 	var p pushFlags
 	cmd := &cobra.Command{
-		Use: "push FILE", Short: "make a keepalived.conf the configuration of the cluster; - is standard input", Args: console.OneArg("FILE"),
-		Long: "push reads FILE with everything it includes, has every director check it, and commits it as the next generation.\n" +
-			"Directors that own no VIP run it first, the owners last. If then something is worse than before (a VIP without an owner or\n" +
-			"with two, a real server or a quorum that is lost, an instance in FAULT, a worker that fails), all go back to the generation\n" +
-			"before by themselves, and push says why with exit code 8. A file with errors changes nothing.\n" +
-			"Neither does one that lacks what others have pushed since it was made (clusterctl get) or pushed last, or at the same moment:\n" +
-			"exit code 7, until it has their changes or --if-rev says that they may go.",
+		Use: "push FILE", Short: "deploy a keepalived.conf to all directors", Args: console.OneArg("FILE"),
+		Long: `Read FILE and its includes, validate it on every director, and commit it as the
+next generation. Use - for standard input. A file with errors changes nothing.
+
+Directors that own no VIP apply the generation first, and the owners last. All
+directors roll back automatically if the push causes one of these problems:
+
+  - a VIP has no owner, or two owners
+  - a real server or a quorum is lost
+  - an instance enters FAULT
+  - a worker fails
+
+After a rollback, push prints the reason and exits with 8.
+
+A push never silently overwrites another user's changes. It exits with 7 if
+another push wins at the same moment, or if FILE lacks changes that were pushed
+since FILE was fetched (clusterctl get) or last pushed. Merge those changes, or
+discard them with --if-rev.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.pushFile(cmd.Context(), &p, args[0])
 		},
@@ -216,7 +233,7 @@ func (c *cli) rollbackCmd() *cobra.Command {
 	var p pushFlags
 	var to int64
 	cmd := &cobra.Command{
-		Use: "rollback", Short: "push the previous generation again, or the one given with --to",
+		Use: "rollback", Short: "roll back to an earlier generation",
 		Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.clientFor(cmd.Context(), c.pushTime(&p))
@@ -267,7 +284,7 @@ func (c *cli) rollbackCmd() *cobra.Command {
 	}
 	c.addPushFlags(cmd, &p)
 	cmd.Flags().Int64Var(&to, "to", 0,
-		"generation to go back to (default: the one before; the next rollback goes further back)")
+		"generation `N` to restore (default: the previous one; each further rollback goes further back)")
 	c.completeFlag(cmd, "to", generationNumbers)
 	return cmd
 }

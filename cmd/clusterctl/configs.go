@@ -34,7 +34,7 @@ func (c *cli) renderCmd() *cobra.Command {
 	var po config.PrintOptions
 	var schema, fromJSON bool
 	cmd := &cobra.Command{
-		Use: "render [FILE]", Short: "show exactly what one director reads; - is standard input",
+		Use: "render [FILE]", Short: "print the configuration as one director reads it",
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case schema, len(args) == 0 && !fromJSON:
@@ -42,11 +42,15 @@ func (c *cli) renderCmd() *cobra.Command {
 			}
 			return console.OneArg("FILE")(cmd, args)
 		},
-		Long: "render prints FILE as the director --node reads it: conditions, variables, repetitions and includes carried out,\n" +
-			"one statement per line. Without FILE it is the running generation. Passwords are masked unless --show-secrets is given.\n" +
-			"-o json prints {node, text, statements, tree, diagnostics}: statements is the text as data, tree the settings as\n" +
-			"they are understood, without defaults. --from-json FILE turns statements back into a keepalived.conf, the same as\n" +
-			"before; --schema prints the JSON schema of them.",
+		Long: `Print FILE as one director reads it, one statement per line, with conditions,
+variables, repetitions and includes expanded. Use - for standard input. Without
+FILE, print the active generation. Passwords are masked unless you give
+--show-secrets.
+
+With -o json the output is {node, text, statements, tree, diagnostics}.
+"statements" is the text as structured data, and "tree" holds the parsed
+settings without defaults. --from-json converts the statements back into an
+equivalent keepalived.conf, and --schema prints their JSON schema.`,
 		Example: "  clusterctl render --node d2 keepalived.conf\n" +
 			"  clusterctl render --show-secrets -o json keepalived.conf > tree.json\n" +
 			"  clusterctl render --from-json tree.json | clusterctl check -",
@@ -68,13 +72,13 @@ func (c *cli) renderCmd() *cobra.Command {
 			return c.render(file, config.Options{ConfigID: as}, po, len(args) == 0)
 		},
 	}
-	cmd.Flags().StringVar(&node, "node", "", "the director (default: this host)")
+	cmd.Flags().StringVar(&node, "node", "", "read the file as director `NAME` (default: this host)")
 	c.completeFlag(cmd, "node", memberNames)
 	cmd.Flags().BoolVar(&po.ShowSecrets, "show-secrets", false, "print passwords and keys")
-	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of what -o json calls statements")
+	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of \"statements\"")
 	cmd.Flags().BoolVar(&fromJSON, "from-json", false,
-		"FILE is what -o json printed: print it as keepalived.conf")
-	cmd.Flags().BoolVar(&po.Origin, "origin", false, "say behind each line where it comes from")
+		"convert FILE from the output of -o json to keepalived.conf syntax")
+	cmd.Flags().BoolVar(&po.Origin, "origin", false, "show the file and line that each statement comes from")
 	return cmd
 }
 
@@ -131,9 +135,12 @@ func onlyErrors(ds config.Diagnostics) (out config.Diagnostics) {
 func (c *cli) fmtCmd() *cobra.Command {
 	var write, check bool
 	cmd := &cobra.Command{
-		Use: "fmt FILE...", Short: "lay out a keepalived.conf; - is standard input", Args: someArgs("FILE"),
-		Long: "fmt prints FILE with one layout: four blanks per level, comments in columns. Nothing that is read changes;\n" +
-			"comments, conditions, variables and includes stay. On a terminal passwords are masked. --write replaces the files, --check names those that differ (exit code 1).",
+		Use: "fmt FILE...", Short: "format a keepalived.conf", Args: someArgs("FILE"),
+		Long: `Print FILE in a standard layout, with four spaces per level and aligned
+comments. Use - for standard input.
+
+The meaning of the file does not change. Comments, conditions, variables and
+includes are kept. Passwords are masked when the output is a terminal.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			differ := false
 			for _, arg := range args {
@@ -172,9 +179,9 @@ func (c *cli) fmtCmd() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&write, "write", "w", false, "replace the files")
+	cmd.Flags().BoolVarP(&write, "write", "w", false, "rewrite the files in place")
 	cmd.Flags().BoolVar(&check, "check", false,
-		"print the names of files that are laid out differently, change nothing")
+		"only list the files that need formatting; exit with 1 if there are any")
 	return cmd
 }
 
@@ -211,7 +218,7 @@ func (c *cli) diffCmd() *cobra.Command {
 	var gen int64
 	cmd := &cobra.Command{
 		Use:   "diff [OLD] NEW | diff --gen N [M]",
-		Short: "what a new keepalived.conf changes; without OLD against the running generation",
+		Short: "compare two configurations",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if gen > 0 && len(args) < 2 {
 				return nil
@@ -222,9 +229,12 @@ func (c *cli) diffCmd() *cobra.Command {
 			}
 			return nil
 		},
-		Long: "diff compares two configurations as one director reads them: first what changes for which address, service and\n" +
-			"server and what clients may notice, then line by line. Passwords are not printed. With --gen it compares generation N with M,\n" +
-			"or with the running one.",
+		Long: `Compare two configurations as one director reads them. The output first lists
+the effects on VIPs, services, real servers and clients, and then the changed
+lines. Passwords are not printed.
+
+Without OLD, compare NEW with the active generation. With --gen, compare
+generation N with generation M, or with the active generation.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			old, now, err := c.sides(cmd.Context(), gen, args)
 			if err != nil {
@@ -237,12 +247,12 @@ func (c *cli) diffCmd() *cobra.Command {
 			return c.diff(old, now, config.Options{ConfigID: as}, textOnly, planOnly)
 		},
 	}
-	cmd.Flags().StringVar(&node, "node", "", "the director (default: this host)")
+	cmd.Flags().StringVar(&node, "node", "", "read the files as director `NAME` (default: this host)")
 	c.completeFlag(cmd, "node", memberNames)
-	cmd.Flags().Int64Var(&gen, "gen", 0, "compare this generation")
+	cmd.Flags().Int64Var(&gen, "gen", 0, "compare generation `N`")
 	c.completeFlag(cmd, "gen", generationNumbers)
-	cmd.Flags().BoolVar(&textOnly, "text", false, "the lines only")
-	cmd.Flags().BoolVar(&planOnly, "plan", false, "what changes only")
+	cmd.Flags().BoolVar(&textOnly, "text", false, "show only the changed lines")
+	cmd.Flags().BoolVar(&planOnly, "plan", false, "show only the effects")
 	return cmd
 }
 

@@ -22,10 +22,14 @@ func (c *cli) connCmd() *cobra.Command {
 	var client, virtual, server string
 	cmd := &cobra.Command{
 		Use:   "conn [ADDRESS]",
-		Short: "connections that the directors balance: which client is on which real server",
-		Long: "conn shows what \"ipvsadm -Lnc\" shows on the director that serves a connection, from any director. A few connections are\n" +
-			"listed, many are summed up. ADDRESS is of a client, a service or a real server; each address may have a port, or be a\n" +
-			"network such as 203.0.113.0/24. A connection without the client's port keeps the client on its real server (persistence).",
+		Short: "list client connections and their real servers",
+		Long: `Show IPVS connections, like "ipvsadm -Lnc" on the director that serves them. You
+can run this command on any director. A few connections are listed one by one,
+and larger numbers are summarized.
+
+ADDRESS is a client, a service or a real server. Any address may include a port,
+or be a network such as 203.0.113.0/24. An entry without a client port is a
+persistence entry, which keeps the client on the same real server.`,
 		Example: "  clusterctl conn 203.0.113.7\n  clusterctl conn --server 10.0.0.11 --state ESTABLISHED\n  clusterctl conn --virtual 192.0.2.80:443 --list 1000",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
@@ -65,13 +69,14 @@ func (c *cli) connCmd() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&client, "client", "", "only of this client")
-	f.StringVar(&virtual, "virtual", "", "only to this service")
-	f.StringVar(&server, "server", "", "only on this real server")
-	f.StringVar(&q.State, "state", "", "only in this state, such as ESTABLISHED; the beginning is enough")
+	f.StringVar(&client, "client", "", "only connections from this client `address`")
+	f.StringVar(&virtual, "virtual", "", "only connections to this service `address`")
+	f.StringVar(&server, "server", "", "only connections to this real server `address`")
+	f.StringVar(&q.State, "state", "",
+		"only connections in this `state`, such as ESTABLISHED; a prefix is enough")
 	f.StringVar(&q.Node, "node", "",
-		"all that this director's kernel has, also copies of what others serve")
-	f.IntVar(&list, "list", 0, "list so many, however many there are")
+		"show all connections in the kernel of director `NAME`, including synced copies")
+	f.IntVar(&list, "list", 0, "list up to `N` connections instead of a summary")
 	c.completeFlag(cmd, "node", memberNames)
 	return cmd
 }

@@ -23,10 +23,11 @@ func (c *cli) dashboardCmd() *cobra.Command {
 	var link bool
 	var req api.LinkRequest
 	cmd := &cobra.Command{
-		Use: "dashboard", Short: "show the cluster in a browser: who owns what, what to do, events as they come",
+		Use: "dashboard", Short: "open the web dashboard",
 		Args: console.NoArgs,
-		Long: "dashboard serves the page on this machine only, and prints the address to open. What is done there is done in the name of who has\n" +
-			"started it. With --context it goes on with another director when one dies.",
+		Long: `Serve the web dashboard on this machine only, and print its URL. Actions in the
+dashboard run as the user who started this command. With --context, the
+dashboard switches to another director when the current one fails.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if link {
 				return c.dashboardLink(cmd.Context(), req)
@@ -35,12 +36,12 @@ func (c *cli) dashboardCmd() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&link, "link", false,
-		"print a link to the page of the directors themselves, for a browser on another machine")
+		"print a login link to the dashboard that the directors serve, for a browser on another machine")
 	cmd.Flags().StringVar((*string)(&req.Role), "role", "",
-		"with --link: as viewer, operator or admin (default: as you)")
+		"with --link: log in with this `role`: viewer, operator or admin (default: your own role)")
 	console.DurationVar(cmd.Flags(), &req.Lasts, "for", 12*time.Hour,
-		"with --link: how long the log-in lasts")
-	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:8380", "where the browser finds the page")
+		"with --link: how long the login is valid")
+	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:8380", "`ADDRESS:PORT` to serve the dashboard on")
 	return cmd
 }
 
@@ -123,10 +124,13 @@ func (c *cli) dashboardLink(ctx context.Context, req api.LinkRequest) error {
 
 func (c *cli) topCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "top", Short: "the dashboard on a terminal: who owns what, with keys to act", Args: console.NoArgs,
-		Long: "top shows the cluster as it is now: what is wrong, who has each address and had it in the last hour, services, directors, events.\n" +
-			"Enter tells why something moved or failed; d drains a director, f has the next one take an address. Without a terminal it is\n" +
-			"status --watch.",
+		Use: "top", Short: "show a live dashboard in the terminal", Args: console.NoArgs,
+		Long: `Show the live state of the cluster: problems, the owner of each VIP now and
+during the last hour, services, directors and events.
+
+Press Enter to see why something moved or failed, d to drain a director, or f to
+fail over a VIP to the next director. Without a terminal, top behaves like
+"status --watch".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !c.TTY || c.Output != "table" {
 				return c.watchStatus(cmd.Context())

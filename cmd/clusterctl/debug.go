@@ -56,9 +56,12 @@ func (c *cli) debugCmd() *cobra.Command {
 	var nodes []string
 	since := time.Hour
 	cmd := &cobra.Command{
-		Use: "debug [FILE.tar.gz]", Short: "write what somebody needs who is to find out what is wrong",
-		Long: "debug puts into one archive what all directors say: status, events, configuration, kernel state, logs, what clusterd's processes\n" +
-			"do. Passwords, keys and tokens are taken out. It works while clusterd is dead or hangs: run it as root then, on each director.",
+		Use: "debug [FILE.tar.gz]", Short: "collect a debug bundle from all directors",
+		Long: `Collect status, events, configuration, kernel state, logs and the state of
+clusterd's processes from all directors into one archive. Passwords, keys and
+tokens are removed.
+
+If clusterd is down or hangs, run this command as root on each director.`,
 		Example: "  clusterctl debug\n  clusterctl debug --since 6h --node d1 /tmp/d1.tar.gz\n  clusterctl debug --dir /tmp/bundle",
 		Args:    console.OneArgAtMost("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -99,10 +102,11 @@ func (c *cli) debugCmd() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", "", "write a directory instead of an archive")
-	f.StringSliceVar(&nodes, "node", nil, "only what these directors' hosts say")
-	f.StringVar(&stateDir, "state-dir", statedir.Default, "where clusterd has its state")
-	console.DurationVar(f, &since, "since", time.Hour, "how far back the logs go")
+	f.StringVar(&dir, "dir", "", "write to directory `DIR` instead of an archive")
+	f.StringSliceVar(&nodes, "node", nil,
+		"collect host data only from these directors (comma-separated `names`)")
+	f.StringVar(&stateDir, "state-dir", statedir.Default, "`path` of clusterd's state directory")
+	console.DurationVar(f, &since, "since", time.Hour, "how far back to collect logs")
 	c.completeFlag(cmd, "node", memberNames)
 	return cmd
 }

@@ -39,10 +39,15 @@ func (c *cli) doctorCmd() *cobra.Command {
 	var vips []string
 	listen := examine.ListenFor
 	cmd := &cobra.Command{
-		Use: "doctor [DIRECTOR]", Short: "what is wrong with a host, and the command that mends it",
-		Long: "doctor looks at a director: kernel settings and modules, firewall, the way to the others, clock, limits, other VRRP daemons.\n" +
-			"It changes nothing. Without an argument it is this host, also before init and while clusterd is down. With --vip it is a\n" +
-			"real server behind the directors. Exit status 1: something should be mended.",
+		Use: "doctor [DIRECTOR]", Short: "diagnose a host and suggest fixes",
+		Long: `Check a director's kernel settings and modules, firewall, connectivity to the
+other directors, clock, resource limits and other VRRP daemons. Each finding
+includes the command that fixes it. doctor itself changes nothing.
+
+Without an argument, check this host. That also works before init and while
+clusterd is down. With --vip, check this host as a real server.
+
+The exit code is 1 if something needs fixing.`,
 		Example: "  clusterctl doctor\n  clusterctl doctor d2\n  clusterctl doctor --all\n  clusterctl doctor -f keepalived.conf\n  clusterctl doctor --vip 192.0.2.80:80",
 		Args:    console.OneArgAtMost("DIRECTOR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -80,16 +85,16 @@ func (c *cli) doctorCmd() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&all, "all", false, "all directors")
-	f.StringVarP(&file, "file", "f", "", "whether this host is fit for this configuration")
-	f.StringVar(&as, "node", "", "with --file: as this director reads it")
+	f.BoolVar(&all, "all", false, "check all directors")
+	f.StringVarP(&file, "file", "f", "", "check whether this host can run the configuration in `FILE`")
+	f.StringVar(&as, "node", "", "with --file: read the file as director `NAME`")
 	console.DurationVar(f, &listen, "listen", examine.ListenFor,
-		"with --file: how long to listen to other routers")
+		"with --file: how long to listen for other VRRP routers")
 	f.StringSliceVar(&vips, "vip", nil,
-		"this is a real server of the service ADDRESS[:PORT]; several with commas")
-	f.BoolVar(&tunnel, "tunnel", false, "with --vip: lvs_method is TUN, not DR")
+		"check this host as a real server of these services (comma-separated `ADDRESS[:PORT]`)")
+	f.BoolVar(&tunnel, "tunnel", false, "with --vip: the services use lvs_method TUN instead of DR")
 	f.StringVar(&stateDir, "state-dir", statedir.Default,
-		"where clusterd has its state, if it does not run")
+		"`path` of clusterd's state directory, used when clusterd is not running")
 	cmd.ValidArgsFunction = c.completeOne(memberNames)
 	return cmd
 }

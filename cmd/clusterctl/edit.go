@@ -18,10 +18,13 @@ import (
 func (c *cli) editCmd() *cobra.Command {
 	var p pushFlags
 	cmd := &cobra.Command{
-		Use: "edit", Short: "change the active configuration in $EDITOR and push it", Args: console.NoArgs,
-		Long: "edit opens the active generation in $VISUAL, $EDITOR or vi, with its passwords, and pushes what was saved. It replaces that\n" +
-			"generation only: if somebody has pushed meanwhile, exit code 7. Nothing is pushed if nothing was changed. A text that is\n" +
-			"refused stays in the file that the error names.",
+		Use: "edit", Short: "edit the active configuration and push it", Args: console.NoArgs,
+		Long: `Open the active generation in the editor named by VISUAL or EDITOR (default:
+vi), and push the saved file. The file includes passwords. If you change
+nothing, nothing is pushed.
+
+The exit code is 7 if someone else pushed while you were editing. If the push is
+rejected, your edits remain in the file named in the error message.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			g, err := cl.Generation(ctx, 0)

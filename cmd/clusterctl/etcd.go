@@ -24,15 +24,17 @@ type etcdFlags struct {
 
 func (e *etcdFlags) add(f *pflag.FlagSet) {
 	f.StringSliceVar(&e.endpoints, "etcd", nil,
-		"keep the cluster's store in this etcd: https://HOST:2379,… (docs/etcd.md)")
+		"keep the cluster store in the etcd at these comma-separated `URLs`, such as https://HOST:2379 (see "+
+			"docs/etcd.md)")
 	f.StringVar(&e.ca, "etcd-ca", "",
-		"file with the authority of the etcd's certificates; default: those this host trusts")
-	f.StringVar(&e.cert, "etcd-cert", "", "file with a client certificate for it")
-	f.StringVar(&e.key, "etcd-key", "", "file with the key of --etcd-cert")
-	f.StringVar(&e.user, "etcd-user", "", "user of the etcd; the password is asked for")
-	f.StringVar(&e.passwordFile, "etcd-password-file", "", "its first line is the password of --etcd-user")
+		"CA certificate `file` for verifying etcd (default: the CAs that this host trusts)")
+	f.StringVar(&e.cert, "etcd-cert", "", "client certificate `file` for etcd")
+	f.StringVar(&e.key, "etcd-key", "", "private key `file` for --etcd-cert")
+	f.StringVar(&e.user, "etcd-user", "", "etcd user `name`; prompts for the password")
+	f.StringVar(&e.passwordFile, "etcd-password-file", "",
+		"read the password of --etcd-user from the first line of `FILE`")
 	f.StringVar(&e.beginning, "etcd-prefix", "/quorate/",
-		"what all keys there begin with; each cluster adds its name and id")
+		"key `prefix` in etcd; each cluster appends its name and ID")
 }
 
 // access reads the files, which directors will not need again. Without --etcd it is nil.
@@ -76,12 +78,16 @@ func (c *cli) migrateCmd() *cobra.Command {
 	var lost bool
 	var etcd etcdFlags
 	cmd := &cobra.Command{Use: "migrate --to {etcd | raft}",
-		Short: "move the cluster's store into an etcd, or back to the directors", Args: console.NoArgs,
-		Long: `migrate moves everything that the cluster has, with its history, while it runs. Every director that answers first tries the etcd. VIPs and
-health checks do not notice. Directors that are off follow when they are back. From one etcd to another, or to give directors another
-password, certificate or address of the same one: --to etcd with what is to count from now on.
+		Short: "move the cluster store to etcd, or back to the directors", Args: console.NoArgs,
+		Long: `Move the cluster store, including its history, while the cluster is running.
+VIPs and health checks are not affected. Every reachable director first tests
+its access to etcd. Directors that are down follow when they return.
 
-If the etcd is lost for good: --to raft --etcd-lost, on one director after the other until most of them have gone on; the rest follow.`,
+To switch to another etcd, or to change the password, certificate or address of
+the current one, use --to etcd with the new settings.
+
+If etcd is permanently lost, use --to raft --etcd-lost on one director after
+another, until a majority has switched. The others follow automatically.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			a, err := c.access(&etcd)
 			switch {
@@ -118,9 +124,9 @@ If the etcd is lost for good: --to raft --etcd-lost, on one director after the o
 				}
 			})
 		}}
-	cmd.Flags().StringVar(&to, "to", "", "etcd, or raft: the directors themselves")
+	cmd.Flags().StringVar(&to, "to", "", "target `store`: etcd, or raft (built into the directors)")
 	cmd.Flags().BoolVar(&lost, "etcd-lost", false,
-		"the etcd will never come back: go on with what the directors have")
+		"etcd is permanently lost: continue with the directors' local data")
 	etcd.add(cmd.Flags())
 	return cmd
 }

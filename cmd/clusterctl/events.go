@@ -21,10 +21,13 @@ func (c *cli) eventsCmd() *cobra.Command {
 	var since console.Since
 	var node string
 	var watch bool
-	cmd := &cobra.Command{Use: "events [NAME]", Short: "what happened lately, on all directors",
+	cmd := &cobra.Command{Use: "events [NAME]", Short: "list recent events from all directors",
 		Args: console.OneArgAtMost("NAME; quote one with a blank"),
-		Long: "events lists what the directors remember, by time. NAME is a vrrp_instance, a service as status or services names it,\n" +
-			"or the address of a real server; then it goes back 30 days. With -w it goes on with what happens, as it happens.",
+		Long: `List the events recorded by all directors, in time order.
+
+NAME limits the list to a vrrp_instance, a service (named as in status or
+services) or a real server address. With NAME, the list goes back 30 days by
+default.`,
 		Example:           "  clusterctl events --since 10m\n  clusterctl events -w -o jsonl | jq 'select(.warn)'",
 		ValidArgsFunction: c.completeOne(instanceNames), RunE: func(cmd *cobra.Command, args []string) error {
 			wanted := func(e nodes.Entry) bool {
@@ -68,10 +71,11 @@ func (c *cli) eventsCmd() *cobra.Command {
 				_ = tw.Flush()
 			})
 		}}
-	console.SinceVar(cmd.Flags(), &since, "since", time.Hour, "how far back; with -w from now on")
-	cmd.Flags().StringVar(&node, "node", "", "only of this director")
+	console.SinceVar(cmd.Flags(), &since, "since", time.Hour,
+		"show events since this long ago, or since a UTC time; -w starts from now unless this is given")
+	cmd.Flags().StringVar(&node, "node", "", "only events from director `NAME`")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
-		"follow the events of all directors until interrupted, or for --timeout")
+		"follow new events until interrupted, or until --timeout expires")
 	c.completeFlag(cmd, "node", memberNames)
 	return cmd
 }

@@ -31,16 +31,25 @@ func (c *cli) importCmd() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "import NAME=FILE...",
-		Short: "make one file with @NAME lines out of the files that directors have now",
+		Short: "merge the directors' keepalived.conf files into one",
 		Args:  someArgs("NAME=FILE for each director"),
-		Long: "import reads the keepalived.conf of each director and writes one file for all: what they share stands once, what\n" +
-			"differs gets @NAME prefixes. Differences that look like mistakes are reported. Without NAME= a file's own name is\n" +
-			"the director's: d1.conf. Comments are lost; variables and includes are written out. The result holds the passwords.\n" +
-			"FILE is the copy of a director's /etc/keepalived/keepalived.conf, or the directory with it: what it includes is looked for\n" +
-			"beside it, never in the /etc of this host. A copy below DIR/etc/keepalived has other folders of the director in DIR.\n" +
-			"Its @ lines for NAME count, or else those for a name in the path: d3=d2 reads the lines of d2.\n" +
-			"A file with faults is read as keepalived 2.2.7 does, which leaves out what it does not understand and goes on: such\n" +
-			"lines become comments with the reason, so that the result passes check and means what ran before.",
+		Long: `Merge the keepalived.conf of each director into one file for the cluster. Shared
+lines appear once, and lines that differ get an @NAME prefix. Differences that
+look like mistakes are reported. Comments are dropped, and variables and
+includes are expanded. The result contains passwords.
+
+FILE is a copy of a director's /etc/keepalived/keepalived.conf, or the directory
+that contains it. Included files are looked up next to the copy, never in this
+host's /etc. If the copy is under DIR/etc/keepalived, DIR is treated as that
+director's root directory.
+
+Without NAME=, the director is named after the file: d1.conf is for d1. Existing
+@ lines are evaluated for NAME. If the file has none for NAME, a name in the
+path is used instead, so d3=d2 reads the lines for d2.
+
+A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
+Those lines become comments that give the reason, so the result passes check and
+behaves like the original.`,
 		Example: "  scp -r d1:/etc/keepalived d1; scp -r d2:/etc/keepalived d2\n  clusterctl import d1 d2 --out keepalived.conf",
 		RunE: func(_ *cobra.Command, args []string) error {
 			src := &lint.Disk{In: c.In}
@@ -100,7 +109,7 @@ func (c *cli) importCmd() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "",
-		"write it to this file, which must not exist (default: standard output)")
+		"write to `FILE`, which must not exist (default: standard output)")
 	return cmd
 }
 

@@ -26,15 +26,28 @@ func (c *cli) checkCmd() *cobra.Command {
 	var node string
 	var strict bool
 	cmd := &cobra.Command{
-		Use: "check FILE...", Short: "check a keepalived.conf offline; - is standard input",
+		Use: "check FILE...", Short: "validate a keepalived.conf offline",
 		Args: someArgs("FILE"),
-		Long: "check reads each FILE with everything it includes and says what is wrong with it, once and all of it.\n" +
-			"It needs no cluster. Exit code 0: no errors (with --strict: no warnings either); 4: there are; 2: no such file.\n" +
-			"For a valid file it also shows the takeover timing that each instance gets in a cluster, and why.\n" +
-			"-o json prints {\"diagnostics\":[{severity,code,file,line,column,keyword,message,hint}],\n" +
-			"\"timings\":[{instance,dead_interval_ns,auto,why,nodes,file}]}, -o sarif what code hosting sites show beside the lines.",
-		Example: "  clusterctl check keepalived.conf --nodes d1,d2,d3\n" +
-			"  git diff --cached --name-only -- '*.conf' | xargs -r clusterctl check --strict    # as .git/hooks/pre-commit",
+		Long: `Validate each FILE and its includes, and report all problems in one pass.
+Use - for standard input. No cluster is needed. For a valid file, also show the
+takeover timing that each instance gets in a cluster, and why.
+
+Exit codes:
+
+  0  no errors (with --strict: no warnings either)
+  2  the file does not exist
+  4  the file has errors
+
+-o sarif prints SARIF, which code hosting sites show as annotations. -o json
+prints these fields:
+
+  {"diagnostics": [{severity, code, file, line, column, keyword,
+                    message, hint}],
+   "timings": [{instance, dead_interval_ns, auto, why, nodes, file}]}`,
+		Example: `  clusterctl check keepalived.conf --nodes d1,d2,d3
+
+  # in .git/hooks/pre-commit
+  git diff --cached --name-only -- '*.conf' | xargs -r clusterctl check --strict`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			// What is live at any moment is the file and one service: collecting less often costs
 			// little memory.
@@ -90,30 +103,35 @@ func (c *cli) checkCmd() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringSliceVar(&nodes, "nodes", nil, "read it as each of these directors does, and compare")
+	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
+		"read the file as each of these directors and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"config-id that @NAME lines compare with (default: this host's name, or all that the file names)")
+		"`name` that @NAME lines are matched against (default: this host's name, or every name in the file)")
 	c.completeFlag(cmd, "node", memberNames)
-	cmd.Flags().BoolVar(&strict, "strict", false, "warnings are errors")
+	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd
 }
 
 func (c *cli) lspCmd() *cobra.Command {
 	var nodes []string
 	cmd := &cobra.Command{
-		Use: "lsp", Short: "language server for editors, on standard input and output", Args: console.NoArgs,
-		Long: "lsp speaks the Language Server Protocol 3.17: the findings of clusterctl check while a file is edited, what a keyword\n" +
-			"means, the keywords that may stand in a block, and the layout of clusterctl fmt. Files that include lines name are\n" +
-			"read from the disk.",
-		Example: "  -- Neovim 0.11, in init.lua\n" +
-			"  vim.filetype.add({ filename = { ['keepalived.conf'] = 'keepalived' } })\n" +
-			"  vim.lsp.config('clusterctl', { cmd = { 'clusterctl', 'lsp' }, filetypes = { 'keepalived' } })\n" +
-			"  vim.lsp.enable('clusterctl')",
+		Use: "lsp", Short: "run a language server for keepalived.conf", Args: console.NoArgs,
+		Long: `Run a language server (Language Server Protocol 3.17) on standard input and
+output. It provides the diagnostics of "clusterctl check", keyword help, keyword
+completion and the formatting of "clusterctl fmt". Included files are read from
+disk.`,
+		Example: `  -- Neovim 0.11, in init.lua
+  vim.filetype.add({ filename = { ['keepalived.conf'] = 'keepalived' } })
+  vim.lsp.config('clusterctl', {
+    cmd = { 'clusterctl', 'lsp' },
+    filetypes = { 'keepalived' },
+  })
+  vim.lsp.enable('clusterctl')`,
 		RunE: func(*cobra.Command, []string) error {
 			return lint.Serve(c.In, c.Out, nodes)
 		},
 	}
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
-		"read files as each of these directors does, and compare")
+		"read files as each of these directors and compare the results (comma-separated `names`)")
 	return cmd
 }

@@ -30,9 +30,13 @@ const checkTimeout = 5 * time.Second
 func (c *cli) statusCmd() *cobra.Command {
 	var check, watch bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "who owns what, is anything wrong, and what to do about it",
+		Use: "status", Short: "show VIP owners, problems and suggested fixes",
 		Args: console.NoArgs,
-		Long: "status asks every director and works without quorum. With --check it prints the verdict only and exits with\n0 HEALTHY, 1 DEGRADED, 2 CRITICAL, 3 unknown, as monitoring plug-ins do.",
+		Long: `Query every director and show the owner of each VIP, any problems, and how to
+fix them. This works without cluster quorum.
+
+With --check, print only the overall state and exit like a monitoring plugin: 0
+HEALTHY, 1 DEGRADED, 2 CRITICAL, 3 unknown.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if watch {
 				return c.watchStatus(cmd.Context())
@@ -65,9 +69,8 @@ func (c *cli) statusCmd() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&check, "check", false, "one line and an exit code for monitoring")
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
-		"show it anew whenever something changes, until interrupted")
+	cmd.Flags().BoolVar(&check, "check", false, "print one line and set the exit code, for monitoring")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh on every change, until interrupted")
 	return cmd
 }
 
@@ -110,9 +113,12 @@ func (c *cli) watchStatus(ctx context.Context) error {
 func (c *cli) historyCmd() *cobra.Command {
 	var keep cluster.Keep
 	cmd := &cobra.Command{
-		Use: "history", Short: "the generations that were pushed, newest first", Args: console.NoArgs,
-		Long: "history lists what was pushed. The last generations and the young ones are kept; each push deletes others, up to twenty.\n" +
-			"--keep and --keep-days say for all directors how many and how young.",
+		Use: "history", Short: "list pushed generations, newest first", Args: console.NoArgs,
+		Long: `List the generations that were pushed, newest first.
+
+Generations are retained by count and by age. --keep and --keep-days set these
+limits for the whole cluster. Each push deletes up to 20 generations that are
+outside both limits.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -137,10 +143,10 @@ func (c *cli) historyCmd() *cobra.Command {
 			return c.Print(gens, func(w io.Writer) { showHistory(w, gens, own) })
 		}}
 	cmd.Flags().IntVar(&keep.Generations, "keep", 0,
-		fmt.Sprintf("keep the last `N` generations from now on (%d to %d; at first %d)",
+		fmt.Sprintf("from now on, retain the last `N` generations (%d to %d, initially %d)",
 			cluster.MinGenerations, cluster.MaxGenerations, cluster.DefaultKeep().Generations))
 	cmd.Flags().IntVar(&keep.Days, "keep-days", 0,
-		fmt.Sprintf("and those that are not older than `M` days (at first %d)",
+		fmt.Sprintf("from now on, also retain generations up to `N` days old (initially %d)",
 			cluster.DefaultKeep().Days))
 	return cmd
 }
@@ -195,11 +201,15 @@ func (c *cli) getCmd() *cobra.Command {
 	var secrets bool
 	cmd := &cobra.Command{
 		Use: "get", Short: "print the active configuration, or another generation", Args: console.NoArgs,
-		Long: "get prints what was pushed, included files in the place of their include lines, and a comment by which push knows what an edited copy\n" +
-			"was made from. With --node it prints, as JSON, what that director makes of them: the settings that\n" +
-			"are written for it, without defaults.\n" +
-			"Passwords and keys are masked; a push of the masked text is refused. --show-secrets prints them: who may open the\n" +
-			"control socket, which is root's, may see them. Take it to edit what runs: clusterctl get --show-secrets > FILE.",
+		Long: `Print a pushed configuration as one file, with its includes inlined. An added
+comment records the generation, so that push can detect conflicting changes in
+an edited copy.
+
+Passwords and keys are masked, and push rejects a masked file. Anyone with
+access to the control socket (normally root) can print them with --show-secrets.
+To get a copy for editing, run:
+
+  clusterctl get --show-secrets > FILE`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -243,8 +253,9 @@ func (c *cli) getCmd() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().Int64Var(&n, "gen", 0, "generation (default: the active one)")
-	cmd.Flags().StringVar(&node, "node", "", "as this director reads it")
+	cmd.Flags().Int64Var(&n, "gen", 0, "print generation `N` (default: the active one)")
+	cmd.Flags().StringVar(&node, "node", "",
+		"print the settings of director `NAME` as JSON, without defaults")
 	c.completeFlag(cmd, "gen", generationNumbers)
 	c.completeFlag(cmd, "node", memberNames)
 	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "print passwords and keys")

@@ -21,7 +21,7 @@ import (
 
 func (c *cli) memberCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "member",
-		Short: "members: list them, remove one, replace one, give one another address or key"}
+		Short: "list, remove, replace, readdress or rekey cluster members"}
 	cmd.AddCommand(c.memberListCmd(), c.memberRemoveCmd(), c.memberReplaceCmd(), c.memberAddressCmd(),
 		c.memberRekeyCmd())
 	return cmd
@@ -37,7 +37,7 @@ type memberLine struct {
 }
 
 func (c *cli) memberListCmd() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "who belongs to the cluster, and how many may be lost",
+	return &cobra.Command{Use: "list", Short: "list the members and how many of them may fail",
 		Args: console.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -76,11 +76,14 @@ func showMembers(w io.Writer, st *health.Status, lines []memberLine) {
 func (c *cli) memberRemoveCmd() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{Use: "remove NAME",
-		Short: "take a director out of the cluster; it can come back only by joining anew",
+		Short: "remove a director from the cluster",
 		Args:  console.OneArg("NAME"), ValidArgsFunction: c.completeOne(memberNames),
-		Long: "remove takes a director out of the cluster. It gives up its virtual addresses at once, and when it cannot be reached, as soon as\n" +
-			"it meets the others again. It can come back only by joining anew. One that owns addresses is removed after a question on a\n" +
-			"terminal, or with --yes.",
+		Long: `Remove a director from the cluster. The director releases its VIPs immediately
+or, if it is unreachable, as soon as it contacts the cluster again. To return,
+it must join again.
+
+Removing a director that owns VIPs requires confirmation on the terminal, or
+--yes.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -115,17 +118,18 @@ func (c *cli) memberRemoveCmd() *cobra.Command {
 				}
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "also if it owns virtual addresses; do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if the director owns VIPs")
 	return cmd
 }
 
 func (c *cli) memberReplaceCmd() *cobra.Command {
 	req := api.TokenRequest{By: author()}
 	cmd := &cobra.Command{Use: "replace OLD",
-		Short: "make a join token for a host that takes the place of a director",
+		Short: "create a join token for a host that replaces a director",
 		Args:  console.OneArg("OLD"), ValidArgsFunction: c.completeOne(memberNames),
-		Long: `replace makes a join token for one host. When that joins, OLD is taken out of the cluster in the same step, be it lost or alive, and its
-name and address are free for the new one. Nothing happens before.`,
+		Long: `Create a join token for one replacement host. Nothing changes until that host
+joins. OLD is then removed in the same step, whether or not it is running, and
+the new host can reuse its name and address.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -141,18 +145,22 @@ name and address are free for the new one. Nothing happens before.`,
 				console.Say(w, "%s is taken out when it joins\n", req.Replaces)
 			})
 		}}
-	console.DurationVar(cmd.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long it can be used")
+	console.DurationVar(cmd.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
 	return cmd
 }
 
 func (c *cli) memberAddressCmd() *cobra.Command {
 	return &cobra.Command{Use: "address NAME IP[:PORT]",
-		Short:             "have the others reach a director at another address",
+		Short:             "change the address at which a director is reached",
 		ValidArgsFunction: c.completeOne(memberNames),
-		Long: `address tells the cluster that a director's host gets another IP address, or has got one. Before the change run it on any director:
-it takes effect as soon as the host has the address. After the change run it on that host. Nothing is restarted, and VRRP and health
-checks do not notice, unless unicast_peer or unicast_src_ip name the old address: then drain the director first, and push the file
-with the new one before undrain.`,
+		Long: `Tell the cluster about a director's new IP address. Before the host changes its
+address, run this command on any director; it takes effect as soon as the host
+has the new address. After the change, run it on the host itself.
+
+Nothing restarts, and VRRP and health checks are not affected. The exception is
+a configuration with the old address in unicast_peer or unicast_src_ip. In that
+case, drain the director first, and push a file with the new address before you
+undrain it.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
 				return console.Usagef("%s: want a NAME and an IP[:PORT]", cmd.CommandPath())
@@ -190,12 +198,16 @@ with the new one before undrain.`,
 
 func (c *cli) memberRekeyCmd() *cobra.Command {
 	return &cobra.Command{Use: "rekey [NAME]",
-		Short:             "give a director another key; the old one is worth nothing from then on",
+		Short:             "replace a director's key",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: c.completeOne(memberNames),
-		Long: `rekey has a director make a new key and tell the others, without NAME the one that is asked. It stays a member, nothing is restarted, and
-VRRP and health checks do not notice. All join tokens are revoked. If the store is on an etcd, what is written from then on is sealed
-with another secret as well. If the old key was stolen, see what else to do in docs/security.md, "A stolen key".`,
+		Long: `Make director NAME generate a new key and announce it to the other members.
+Without NAME, rekey the director that handles the request. The old key stops
+working, and all join tokens are revoked. If the store is in etcd, new writes
+are also encrypted with a new secret.
+
+The director remains a member. Nothing restarts, and VRRP and health checks are
+not affected. If the old key was stolen, see docs/security.md for further steps.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()

@@ -63,7 +63,7 @@ func (c *cli) initCmd() *cobra.Command {
 	var etcd etcdFlags
 	var unrestricted bool
 	cmd := &cobra.Command{
-		Use: "init --address IP[:PORT]", Short: "make a cluster with this host as its first director",
+		Use: "init --address IP[:PORT]", Short: "create a cluster with this host as its first director",
 		Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Address == "" {
@@ -85,9 +85,9 @@ func (c *cli) initCmd() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Cluster, "cluster", "quorate", "name of the cluster")
+	f.StringVar(&o.Cluster, "cluster", "quorate", "`name` of the cluster")
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
-	f.IntVar(&o.Uses, "uses", 1, "how many further directors the printed token admits")
+	f.IntVar(&o.Uses, "uses", 1, "number of additional directors that can join with the printed token")
 	etcd.add(f)
 	unrestrictedFlag(cmd, &unrestricted)
 	return cmd
@@ -95,17 +95,20 @@ func (c *cli) initCmd() *cobra.Command {
 
 func unrestrictedFlag(cmd *cobra.Command, v *bool) {
 	cmd.Flags().BoolVar(v, "unrestricted", false,
-		"make no script policy: pushed files may run every program, and who may push is root on all directors")
+		"do not create a script policy: pushed files can then run any program, so anyone who can push has "+
+			"root on every director")
 }
 
 // hostFlags say which director this host is to be.
 func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 	f := cmd.Flags()
 	f.StringVar(name, "name", lint.ShortHost(),
-		"name of this director; @NAME lines of the configuration are for it")
-	f.StringVar(address, "address", "", "IP[:PORT] where the other directors reach this one")
+		"`name` of this director, as used in @NAME lines (default: the host name up to the first dot)")
+	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
+	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other directors reach this one")
 	f.StringVar(stateDir, "state-dir", statedir.Default,
-		"where the key and the store are kept, unless a clusterd that waits here looks elsewhere")
+		"`path` of the directory for the key and the store, unless a clusterd that is waiting on this host "+
+			"uses another one")
 }
 
 // sayMade tells of the first director of a new cluster, and how the next one joins.
@@ -141,10 +144,13 @@ func (c *cli) sayMade(res *enroll.InitResult, o enroll.InitOptions, next string)
 func (c *cli) joinCmd() *cobra.Command {
 	var o enroll.JoinOptions
 	cmd := &cobra.Command{
-		Use: "join --address IP[:PORT]", Short: "make this host a director of an existing cluster",
+		Use: "join --address IP[:PORT]", Short: "add this host to an existing cluster",
 		Args: cobra.MaximumNArgs(1),
-		Long: `join reads the token of clusterctl init or token create from standard input. It can be an argument as well, but then every user
-of this host can see it while the command runs, and whoever joins first with it is a director.`,
+		Long: `Add this host to an existing cluster. The join token is read from standard
+input. Both "clusterctl init" and "clusterctl token create" print a token.
+
+You can also pass the token as an argument. Every user on this host can then see
+it while the command runs, and could use it first to join as a director.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
 				return console.Usagef("join: --address is required: where the other directors will reach this one, for example 10.0.0.2:%s", identity.DefaultPort)
@@ -188,14 +194,15 @@ of this host can see it while the command runs, and whoever joins first with it 
 	}
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
 	cmd.Flags().BoolVar(&o.Witness, "witness", false,
-		"only vote: no VRRP, no health checks, nothing is pushed to it; for a third host beside two directors")
+		"join as a witness, the third vote for two directors; a witness runs no VRRP or health checks and "+
+			"receives no pushes")
 	return cmd
 }
 
 func (c *cli) tokenCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "token", Short: "join tokens: create, list, revoke"}
+	cmd := &cobra.Command{Use: "token", Short: "create, list or revoke join tokens"}
 	var req api.TokenRequest
-	create := &cobra.Command{Use: "create", Short: "make a join token", Args: console.NoArgs,
+	create := &cobra.Command{Use: "create", Short: "create a join token", Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -206,9 +213,9 @@ func (c *cli) tokenCmd() *cobra.Command {
 			}
 			return c.Print(t, func(w io.Writer) { console.Say(w, "%s\n", t.Token) })
 		}}
-	console.DurationVar(create.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long it can be used")
-	create.Flags().IntVar(&req.Uses, "uses", 1, "how many directors it admits")
-	list := &cobra.Command{Use: "list", Short: "list join tokens (never their secrets)", Args: console.NoArgs,
+	console.DurationVar(create.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
+	create.Flags().IntVar(&req.Uses, "uses", 1, "number of directors that can join with the token")
+	list := &cobra.Command{Use: "list", Short: "list join tokens, without their secrets", Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -239,7 +246,7 @@ func (c *cli) tokenCmd() *cobra.Command {
 			})
 		}}
 	revoke := &cobra.Command{Use: "revoke TOKEN",
-		Short: "make a join token useless; TOKEN is as listed, or the token itself",
+		Short: "revoke a join token, given as listed or in full",
 		Args:  console.OneArg("TOKEN"), ValidArgsFunction: c.completeOne(tokenHashes),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
@@ -263,11 +270,18 @@ func (c *cli) recoverCmd() *cobra.Command {
 	var lost []string
 	var yes bool
 	cmd := &cobra.Command{Use: "recover --lost NAME,…",
-		Short: "go on with this director alone, when the majority is lost for good", Args: console.NoArgs,
-		Long: `Without a majority nothing can be pushed, and no member removed. If the other directors will never come back, this makes the one that
-it is run on the only member, with all that it has. VIPs, health checks and IPVS do not notice. Run it on one director only, and
-join the others anew. It cannot see a living backup behind a closed port: so it first says what it knows of each of the lost, and asks; --yes
-is for scripts. One that comes back after all belongs to the old cluster; clusterctl status says so on both sides, with what to do.`,
+		Short: "continue with one director after permanent loss of the majority", Args: console.NoArgs,
+		Long: `Make this director the only member of the cluster, keeping all of its data.
+Without cluster quorum you cannot push or remove members, so use this command
+when the other directors will never return. VIPs, health checks and IPVS are not
+affected.
+
+Run it on one director only, then join the other hosts again.
+
+recover cannot detect a running backup behind a blocked port. It therefore shows
+what it knows about each lost member and asks for confirmation. If a lost member
+does return, it still belongs to the old cluster. "clusterctl status" reports
+this on both sides and says what to do.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -286,8 +300,9 @@ is for scripts. One that comes back after all belongs to the old cluster; cluste
 				console.Say(w, "the store as it was: %s\nadd directors: clusterctl token create\n", res.Kept)
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "they are lost for certain; do not ask")
-	cmd.Flags().StringSliceVar(&lost, "lost", nil, "all other members, by name: they are given up")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation that the members are lost")
+	cmd.Flags().StringSliceVar(&lost, "lost", nil,
+		"comma-separated `names` of all other members, which are removed")
 	return cmd
 }
 

@@ -25,19 +25,23 @@ type moveFlags struct {
 }
 
 func (m *moveFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&m.req.Why, "message", "m", "", "why; status and why show it")
-	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "the order ends by itself after this long")
-	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask before addresses move")
+	cmd.Flags().StringVarP(&m.req.Why, "message", "m", "", "reason, shown by status and why")
+	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "end the override automatically after this time")
+	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask for confirmation before VIPs move")
 }
 
 func (c *cli) drainCmd() *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
-		Use: "drain NODE", Short: "a director gives its addresses to others and takes none until undrain",
+		Use: "drain NODE", Short: "move all VIPs off a director for maintenance",
 		Args: console.OneArg("NODE"), ValidArgsFunction: c.completeOne(memberNames),
-		Long: "drain is for work on a director. The next in line takes over its virtual addresses, which answer all the while; it goes on with\n" +
-			"them until then, and with everything else. Restarts change nothing about that. It takes an address again only if no other\n" +
-			"director is there. The others are told by VRRP: priority 0 as it leaves, priority 1 from then on.",
+		Long: `Put a director into maintenance mode. The next director in priority order takes
+over its VIPs. The drained director serves them until then, so they stay
+reachable, and its other functions keep running.
+
+The drain lasts until undrain and survives restarts. A drained director takes a
+VIP only if no other director is available. In VRRP terms, it sends priority 0
+when it releases a VIP, and then uses priority 1.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node = args[0]
@@ -47,16 +51,18 @@ func (c *cli) drainCmd() *cobra.Command {
 	}
 	m.add(cmd)
 	cmd.Flags().BoolVar(&m.req.Force, "force", false,
-		"although no director is known that could take its addresses")
+		"drain even if no other director is known that can take the VIPs")
 	return cmd
 }
 
 func (c *cli) undrainCmd() *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
-		Use: "undrain NODE", Short: "a drained director takes part again", Args: console.OneArg("NODE"),
+		Use: "undrain NODE", Short: "return a drained director to service", Args: console.OneArg("NODE"),
 		ValidArgsFunction: c.completeOne(memberNames),
-		Long:              "undrain gives a director its priorities back. Where they are the highest and it may pre-empt, it takes the addresses again.",
+		Long: `End maintenance mode and restore the director's configured priorities. The
+director takes a VIP back if it has the highest priority and preemption is
+allowed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node, m.req.Undo = args[0], true
 			return c.move(cmd.Context(), &m, args[0]+" takes part again")
@@ -69,10 +75,14 @@ func (c *cli) failoverCmd() *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
 		Use:   "failover VIP|INSTANCE",
-		Short: "another director takes one address, with all of its instance and sync group",
+		Short: "move a VIP, with its instance and sync group, to another director",
 		Args:  console.OneArg("VIP, instance or sync group"), ValidArgsFunction: c.completeOne(instanceNames),
-		Long: "failover has a director take a virtual address from its owner at once, by a priority above that of all others. It keeps it until\n" +
-			"failover --undo, until the time of --for is over, or until it loses it: then the priorities of the file count again.",
+		Long: `Move a VIP to another director immediately, together with the rest of its
+instance and sync group. The new owner gets a priority above all others.
+
+This administrative override lasts until you run "failover --undo", the --for
+time expires, or the new owner loses the VIP. The configured priorities then
+apply again.`,
 		Example: "  clusterctl failover 192.0.2.80 --to d2\n  clusterctl failover --undo 192.0.2.80",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Instance = args[0]
@@ -85,8 +95,9 @@ func (c *cli) failoverCmd() *cobra.Command {
 		},
 	}
 	m.add(cmd)
-	cmd.Flags().StringVar(&m.req.Node, "to", "", "the director that takes it (default: the next in line)")
-	cmd.Flags().BoolVar(&m.req.Undo, "undo", false, "end the order that has moved it")
+	cmd.Flags().StringVar(&m.req.Node, "to", "",
+		"`name` of the new owner (default: the next director in priority order)")
+	cmd.Flags().BoolVar(&m.req.Undo, "undo", false, "end the override that moved the VIP")
 	c.completeFlag(cmd, "to", memberNames)
 	return cmd
 }

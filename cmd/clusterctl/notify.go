@@ -14,13 +14,15 @@ import (
 const notifyTimeout = 45 * time.Second
 
 func (c *cli) notifyCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "notify", Short: "test mail and webhooks"}
+	cmd := &cobra.Command{Use: "notify", Short: "test mail and webhook notifications"}
 	cmd.AddCommand(&cobra.Command{Use: "test",
-		Short: "send a test message to everybody who gets messages",
+		Short: "send a test message to every recipient",
 		Args:  console.NoArgs,
-		Long: `test has a director send a message to each mail address and webhook of the configuration that it runs, and says what the
-servers have answered. Messages come from the director that leads the cluster: each of them has to reach the servers, so
-call it on each.`,
+		Long: `Make a director send a test message to every mail address and webhook in its
+configuration, and print the servers' responses.
+
+The cluster leader sends real notifications, and any director can become the
+leader. Run this test on each director.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), notifyTimeout)
 			defer done()

@@ -42,10 +42,12 @@ const probesAtOnce = 100
 func (c *cli) probeCmd() *cobra.Command {
 	var file, node string
 	cmd := &cobra.Command{
-		Use: "probe [SERVER...]", Short: "run the health checks of real servers now, and say what each saw",
-		Long: "probe runs, on this host and once, the checks of all real servers, or of those named: 10.0.0.11 or 10.0.0.11:80.\n" +
-			"It changes nothing: not the verdicts of clusterd, not IPVS. Without -f it takes the configuration that runs.\n" +
-			"Exit code 0: every check is good; 1: one is not.",
+		Use: "probe [SERVER...]", Short: "run health checks once and show the results",
+		Long: `Run health checks once from this host, for all real servers or only for those
+given, such as 10.0.0.11 or 10.0.0.11:80. The checks come from the active
+configuration unless you give -f. The results do not affect clusterd or IPVS.
+
+The exit code is 0 if all checks pass, and 1 if any check fails.`,
 		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.context != "" && file == "" { // whoever may push would be root here
@@ -92,8 +94,9 @@ func (c *cli) probeCmd() *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().StringVarP(&file, "file", "f", "", "take the checks of this file")
-	cmd.Flags().StringVar(&node, "node", "", "as this director reads it (default: this host's name)")
+	cmd.Flags().StringVarP(&file, "file", "f", "", "use the checks in `FILE`")
+	cmd.Flags().StringVar(&node, "node", "",
+		"read the configuration as director `NAME` (default: this host)")
 	return cmd
 }
 
@@ -221,8 +224,9 @@ func (c *cli) genhashCmd() *cobra.Command {
 	var secure, verbose bool
 	cmd := &cobra.Command{
 		Use:   "genhash -s ADDRESS -p PORT -u PATH",
-		Short: "print the digest of a page, for the digest line of an HTTP_GET", Args: console.NoArgs,
-		Long:    "genhash gets a page as a health check does and prints the digest that keepalived's program of this name prints.",
+		Short: "print the digest of a page for an HTTP_GET check", Args: console.NoArgs,
+		Long: `Fetch a page as a health check does, and print the value for the digest keyword.
+The digest is the same as that of keepalived's genhash.`,
 		Example: "  clusterctl genhash -s 192.0.2.81 -p 80 -u /health -V www.example.net",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			addr, err := netip.ParseAddr(server)
@@ -263,16 +267,17 @@ func (c *cli) genhashCmd() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&server, "server", "s", "", "address of the server")
-	f.IntVarP(&port, "port", "p", 0, "its port (default 80, with -S 443)")
-	f.StringVarP(&u.Path.V, "url", "u", "/", "path of the page")
-	f.BoolVarP(&secure, "use-ssl", "S", false, "by TLS")
+	f.StringVarP(&server, "server", "s", "", "`address` of the server")
+	f.IntVarP(&port, "port", "p", 0, "`port` of the server (default: 80, or 443 with -S)")
+	f.StringVarP(&u.Path.V, "url", "u", "/", "`path` of the page")
+	f.BoolVarP(&secure, "use-ssl", "S", false, "use TLS")
 	f.BoolVarP(&h.SNI.V, "use-sni", "I", false, "send the virtual host as SNI")
-	f.StringVarP(&u.VirtualHost.V, "use-virtualhost", "V", "", "the Host header")
-	f.StringVarP(&protocol, "protocol", "P", "1.0", "HTTP version: 1.0, 1.0c (with Connection: close) or 1.1")
-	f.IntVarP(&timeout, "wait", "t", 5, "seconds for each step")
-	f.IntVarP(&mark, "fwmark", "m", 0, "firewall mark of the packets")
-	f.BoolVarP(&verbose, "verbose", "v", false, "say more")
+	f.StringVarP(&u.VirtualHost.V, "use-virtualhost", "V", "", "`host` to send in the Host header")
+	f.StringVarP(&protocol, "protocol", "P", "1.0",
+		"HTTP `version`: 1.0, 1.0c (with Connection: close) or 1.1")
+	f.IntVarP(&timeout, "wait", "t", 5, "timeout for each step, in `seconds`")
+	f.IntVarP(&mark, "fwmark", "m", 0, "firewall `mark` to set on the packets")
+	f.BoolVarP(&verbose, "verbose", "v", false, "print more detail")
 	_ = cmd.MarkFlagRequired("server")
 	return cmd
 }

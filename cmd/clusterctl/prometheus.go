@@ -18,16 +18,19 @@ import (
 func (c *cli) prometheusCmd() *cobra.Command {
 	var user, dir string
 	var dashboard bool
-	cmd := &cobra.Command{Use: "prometheus", Short: "have a Prometheus server scrape all directors",
+	cmd := &cobra.Command{Use: "prometheus", Short: "set up Prometheus to scrape all directors",
 		Args: console.NoArgs,
-		Long: `prometheus makes a user who may look, and prints a script for the host of Prometheus: the directors' addresses and keys, the key
-of that user, alerts, and the lines that prometheus.yml needs. Pipe it to a shell of root there, or paste it.
+		Long: `Create a read-only user and print a setup script for the Prometheus host. The
+script contains the directors' addresses and keys, the user's key, alert rules,
+and the lines for prometheus.yml. Pipe or paste it into a root shell on that
+host.
 
-From then on that host asks the directors every minute who has joined, was removed or has another key. When this is done again the
-user gets another key, and the one before ends.`,
-		Example: "  clusterctl prometheus | ssh root@monitor.example.net sh\n" +
-			"  clusterctl prometheus --dir ./quorate        # the files alone, for a configuration that is made otherwise\n" +
-			"  clusterctl prometheus --dashboard > quorate.json",
+The Prometheus host then polls the directors every minute for added, removed and
+rekeyed members. Running this command again replaces the user's key, and the
+previous key stops working.`,
+		Example: `  clusterctl prometheus | ssh root@monitor.example.net sh
+  clusterctl prometheus --dir ./quorate    # only write the files
+  clusterctl prometheus --dashboard > quorate.json`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dashboard {
 				_, err := io.WriteString(c.Out, grafana.Dashboard)
@@ -78,9 +81,8 @@ user gets another key, and the one before ends.`,
 					dir, s.Name, prometheus.ScrapeConfig)
 			})
 		}}
-	cmd.Flags().StringVar(&user, "user", "prometheus", "the name of the user that is made")
-	cmd.Flags().StringVar(&dir, "dir", "", "write the files into this directory instead")
-	cmd.Flags().BoolVar(&dashboard, "dashboard", false,
-		"print the dashboard for Grafana instead, and make no user")
+	cmd.Flags().StringVar(&user, "user", "prometheus", "`name` of the user to create")
+	cmd.Flags().StringVar(&dir, "dir", "", "write the files to `DIR` instead of printing a script")
+	cmd.Flags().BoolVar(&dashboard, "dashboard", false, "only print the Grafana dashboard; create no user")
 	return cmd
 }

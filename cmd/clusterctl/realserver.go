@@ -23,14 +23,15 @@ const (
 // realServerCmd runs on the real servers, which have no clusterd.
 func (c *cli) realServerCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "realserver", Short: "prepare this host as a real server for direct routing or tunnels",
-		Long: "realserver is for the servers behind the directors. With lvs_method DR or TUN packets arrive with the service's own\n" +
-			"address as their destination: the server must have it, and must not answer ARP for it. With NAT nothing is needed.",
+		Use: "realserver", Short: "prepare this host as a real server for DR or TUN",
+		Long: `Run these commands on the real servers. With lvs_method DR or TUN, packets
+arrive addressed to the VIP. The real server must have the VIP configured, and
+must not answer ARP for it. NAT needs no such setup.`,
 		Example: "  clusterctl realserver setup --vip 192.0.2.80 --boot\n  clusterctl realserver undo --vip 192.0.2.80",
 	}
-	cmd.AddCommand(c.realServerDo("setup", "put the addresses on lo (or tunl0) and keep ARP quiet about them",
+	cmd.AddCommand(c.realServerDo("setup", "add the VIPs to lo (or tunl0) and suppress ARP for them",
 		realserver.Settings.Setup),
-		c.realServerDo("undo", "take them away again", realserver.Settings.Undo))
+		c.realServerDo("undo", "remove the VIPs and the boot units that setup added", realserver.Settings.Undo))
 	return cmd
 }
 
@@ -68,10 +69,11 @@ func (c *cli) realServerDo(verb, short string, do func(realserver.Settings) ([]s
 			return errors.Join(err, perr)
 		},
 	}
-	cmd.Flags().StringSliceVar(&vips, "vip", nil, "address of a service; several with commas")
-	cmd.Flags().BoolVar(&tunnel, "tunnel", false, "for lvs_method TUN (IP in IP)")
+	cmd.Flags().StringSliceVar(&vips, "vip", nil, "comma-separated `VIPs` of the services")
+	cmd.Flags().BoolVar(&tunnel, "tunnel", false, "configure for lvs_method TUN (IP in IP)")
 	if verb == "setup" {
-		cmd.Flags().BoolVar(&boot, "boot", false, "also at every boot, by a systemd unit")
+		cmd.Flags().BoolVar(&boot, "boot", false,
+			"also install a systemd unit that repeats the setup at boot")
 	}
 	_ = cmd.MarkFlagRequired("vip")
 	return cmd

@@ -17,6 +17,7 @@ import (
 	"quorate/config"
 	"quorate/internal/buildinfo"
 	"quorate/internal/console"
+	"quorate/internal/manpage"
 )
 
 // cli is the state that all commands share.
@@ -43,24 +44,26 @@ func (c *cli) root() *cobra.Command {
 		Use:     "clusterctl",
 		Short:   "operate a cluster of LVS directors",
 		Version: buildinfo.Version,
-		Long:    "clusterctl operates a cluster of LVS directors that share one keepalived.conf.",
+		Long:    `clusterctl operates a cluster of LVS directors that share one keepalived.conf.`,
 	}
+	root.SetUsageFunc(manpage.Usage)
 	c.Flags(root, map[string]string{"push": "jsonl", "rollback": "jsonl", "edit": "jsonl", "check": "sarif",
 		"events":   "jsonl",
 		"services": "wide"})
 	root.PersistentFlags().StringVar(&c.socket, "socket",
 		cmp.Or(os.Getenv("QUORATE_SOCKET"), api.DefaultSocket),
-		"control socket of the local clusterd (env QUORATE_SOCKET)")
+		"`path` of the local clusterd's control socket; also set by QUORATE_SOCKET")
 	root.PersistentFlags().StringVar(&c.context, "context", os.Getenv("QUORATE_CONTEXT"),
-		"use a cluster from another machine: name or file that clusterctl user add has made (env QUORATE_CONTEXT)")
+		"connect to a remote cluster, using the context `name` or file from \"clusterctl user add\"; "+
+			"also set by QUORATE_CONTEXT")
 	groups := []struct {
 		id, title string
 		cmds      []*cobra.Command
 	}{
-		{"look", "Look", []*cobra.Command{c.statusCmd(), c.dashboardCmd(), c.topCmd(), c.servicesCmd(),
+		{"look", "Inspect", []*cobra.Command{c.statusCmd(), c.dashboardCmd(), c.topCmd(), c.servicesCmd(),
 			c.connCmd(), c.showCmd(), c.syncCmd(), c.eventsCmd(), c.waitCmd(),
 			c.whyCmd(), c.auditCmd(), c.historyCmd(), c.getCmd(), c.vridCmd(),
-			c.labCmd("vrrp", "look at VRRP on the wire")}},
+			c.labCmd("vrrp", "analyze VRRP traffic")}},
 		{"change", "Change", []*cobra.Command{c.pushCmd(), c.editCmd(), c.confirmCmd(), c.rollbackCmd(), c.drainCmd(), c.undrainCmd(),
 			c.failoverCmd(), c.rsCmd()}},
 		{"check", "Check", append([]*cobra.Command{c.checkCmd(), c.doctorCmd(), c.debugCmd(), c.notifyCmd(),
@@ -69,8 +72,8 @@ func (c *cli) root() *cobra.Command {
 			c.userCmd(), c.prometheusCmd(), c.policyCmd(), c.snapshotCmd(), c.migrateCmd(), c.recoverCmd(),
 			c.realServerCmd()}},
 		{"lab", "Lab", []*cobra.Command{
-			c.labCmd("demo", "show a failover in a private lab on this machine; nothing of its network is touched"),
-			c.labCmd("sim", "play failovers, split brains and conflicts, in virtual time or on real kernels"),
+			c.labCmd("demo", "demonstrate a failover in an isolated lab on this machine"),
+			c.labCmd("sim", "simulate failovers, split brain and VRRP conflicts"),
 		}},
 	}
 	for _, g := range groups {

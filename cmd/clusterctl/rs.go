@@ -15,21 +15,24 @@ import (
 // rsCmd is for single real servers, on all directors at once.
 func (c *cli) rsCmd() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rs", Short: "take a real server out of service and back, on all directors",
-		Long: "rs says what real servers are to do, whatever their checks say. It counts on all directors at once, survives\n" +
-			"restarts and pushes, and status shows it with who said it and why, until ready takes it back.\n" +
-			"SERVER is 10.0.0.11:80, or 10.0.0.11 for every port of it; SERVICE is 192.0.2.80:80 or the name that status\n" +
-			"shows, and without it every service with that server is meant.",
+		Use: "rs", Short: "drain, disable, restore or reweight a real server",
+		Long: `Set an administrative override for a real server, regardless of its health
+checks. The override applies on all directors and survives restarts and pushes,
+until "rs ready" clears it. status shows who set it and why.
+
+SERVER is an address and port such as 10.0.0.11:80, or 10.0.0.11 for all ports.
+SERVICE is an address and port such as 192.0.2.80:80, or a name shown by status.
+Without SERVICE, the override applies to every service that uses the server.`,
 		Example: "  clusterctl rs drain 192.0.2.81 --why 'kernel update'\n  clusterctl rs ready 192.0.2.81\n  clusterctl rs weight 192.0.2.80:80 192.0.2.81:80 5",
 	}
 	for mode, short := range map[string]string{
-		"drain": "no new clients; out of the table when the last one has gone, or after 15 minutes",
-		"maint": "out of the table at once",
-		"ready": "as its checks and the file say again",
+		"drain": "stop new connections; remove the server when idle or after 15 min",
+		"maint": "remove the server from IPVS immediately (maintenance mode)",
+		"ready": "clear the override; health checks and the file apply again",
 	} {
 		cmd.AddCommand(c.orderCmd(mode, short))
 	}
-	cmd.AddCommand(c.orderCmd("weight", "this weight instead of the file's and those of checks"))
+	cmd.AddCommand(c.orderCmd("weight", "override the weight from the file and from health checks"))
 	return cmd
 }
 
@@ -86,9 +89,10 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "the reason, for whoever looks at status")
+	cmd.Flags().StringVar(&why, "why", "", "reason, shown by status")
 	if mode != "ready" {
-		cmd.Flags().BoolVar(&yes, "yes", false, "also if a service loses its quorum by it; do not ask")
+		cmd.Flags().BoolVar(&yes, "yes", false,
+			"do not ask for confirmation, even if a service loses its quorum")
 	}
 	return cmd
 }

@@ -23,12 +23,17 @@ func (c *cli) servicesCmd() *cobra.Command {
 	var rate, stats bool
 	cmd := &cobra.Command{
 		Use:   "services [PATTERN]",
-		Short: "virtual servers and their real servers, as ipvsadm lists them, with their state and why",
-		Long: "services lists the IPVS tables of the directors by address: each service as the director has it that owns the address,\n" +
-			"which stands behind it. A real server has its line also while it gets no clients, and says since when and why.\n" +
-			"PATTERN is the address of a service or of a real server, with or without its port, the name of a virtual_server_group, a\n" +
-			"firewall mark, or a name as status shows it; * stands for any text.\n" +
-			"Rates are per second, as the kernel estimates them. -o wide shows connections and rates at once.",
+		Short: "list virtual servers and real servers with their state",
+		Long: `List the IPVS services, like ipvsadm. Each service is shown as it is on the
+director that owns its VIP, followed by that director's name. Real servers that
+are out of service are listed too, with the time and the reason.
+
+PATTERN is the address of a service or real server (with or without a port), a
+virtual_server_group name, a firewall mark, or a name shown by status. * matches
+any text.
+
+Rates are the kernel's estimates per second. -o wide shows both connections and
+rates.`,
 		Example:           "  clusterctl services 192.0.2.80:443\n  clusterctl services --down\n  clusterctl services --rate '192.0.2.*'",
 		Args:              console.OneArgAtMost("PATTERN; quote a name with a blank and a *"),
 		ValidArgsFunction: c.completeOne(serviceNames),
@@ -50,10 +55,12 @@ func (c *cli) servicesCmd() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&q.Down, "down", false,
-		"only those with a real server that is down or under an order, or without their quorum")
-	cmd.Flags().StringVar(&q.Node, "node", "", "the table of this director, whoever owns the addresses")
-	cmd.Flags().BoolVar(&rate, "rate", false, "connections, packets and bytes per second")
-	cmd.Flags().BoolVar(&stats, "stats", false, "the same since the service was made")
+		"only services that lack service quorum, or have a real server that is down or overridden")
+	cmd.Flags().StringVar(&q.Node, "node", "",
+		"show the table of director `NAME`, regardless of who owns the VIPs")
+	cmd.Flags().BoolVar(&rate, "rate", false, "show connections, packets and bytes per second")
+	cmd.Flags().BoolVar(&stats, "stats", false,
+		"show total connections, packets and bytes since the service was created")
 	c.completeFlag(cmd, "node", memberNames)
 	return cmd
 }

@@ -30,7 +30,7 @@ import (
 const snapshotLimit = 10 * time.Minute
 
 func (c *cli) snapshotCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "snapshot", Short: "backups of the cluster: save, inspect, restore"}
+	cmd := &cobra.Command{Use: "snapshot", Short: "save, inspect or restore a cluster backup"}
 	cmd.AddCommand(c.snapshotSaveCmd(), c.snapshotInspectCmd(), c.snapshotRestoreCmd())
 	return cmd
 }
@@ -39,11 +39,14 @@ func (c *cli) snapshotSaveCmd() *cobra.Command {
 	var dir, passFile string
 	var keep int
 	cmd := &cobra.Command{Use: "save {FILE | --dir DIR}",
-		Short: "save all generations, orders and settings in an encrypted file",
+		Short: "save generations, overrides and settings to an encrypted file",
 		Args:  console.OneArgAtMost("FILE"),
-		Long: `save writes everything that the cluster's store holds into one file, encrypted with a passphrase: configurations carry passwords. Any
-director can do it, also without a quorum; the file then has what this director has, and says so. Without the passphrase nobody can
-read it: keep that elsewhere. With --dir the file gets a name with the time, and of its kind there only the newest ones are kept.`,
+		Long: `Write the whole cluster store to one backup file. Configurations contain
+passwords, so the file is encrypted with a passphrase. Store the passphrase
+separately: the backup cannot be read without it.
+
+Any director can save a backup. Without cluster quorum, the backup contains this
+director's local data and is marked accordingly.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (dir != "") {
 				return console.Usagef("snapshot save: want either a FILE or --dir")
@@ -92,15 +95,16 @@ read it: keep that elsewhere. With --dir the file gets a name with the time, and
 			})
 		}}
 	f := cmd.Flags()
-	f.StringVar(&dir, "dir", "", "write a file with the time in its name there")
-	f.IntVar(&keep, "keep", 30, "with --dir: how many files of this cluster stay there")
+	f.StringVar(&dir, "dir", "",
+		"write a timestamped file to `DIR`, and delete older backups there (see --keep)")
+	f.IntVar(&keep, "keep", 30, "with --dir: number of backups of this cluster to keep")
 	passphraseFlag(cmd, &passFile)
 	return cmd
 }
 
 func passphraseFlag(cmd *cobra.Command, file *string) {
 	cmd.Flags().StringVar(file, "passphrase-file", "",
-		"its first line is the passphrase, instead of a question on the terminal")
+		"read the passphrase from the first line of `FILE` instead of prompting")
 }
 
 func unconfirmed(h backup.Head) string {
@@ -228,7 +232,7 @@ func (c *cli) openBackup(file, passFile string) (*backup.Backup, error) {
 
 func (c *cli) snapshotInspectCmd() *cobra.Command {
 	var passFile string
-	cmd := &cobra.Command{Use: "inspect FILE", Short: "check a backup, and say what it is of",
+	cmd := &cobra.Command{Use: "inspect FILE", Short: "verify a backup and describe its contents",
 		Args: console.OneArg("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			b, err := c.openBackup(args[0], passFile)
@@ -269,12 +273,18 @@ func (c *cli) snapshotRestoreCmd() *cobra.Command {
 	var passFile string
 	var unrestricted bool
 	cmd := &cobra.Command{Use: "restore FILE --address IP[:PORT]",
-		Short: "make a new cluster from a backup, with this host as its first director",
+		Short: "create a new cluster from a backup, starting with this host",
 		Args:  console.OneArg("FILE"),
-		Long: `restore makes this host the first director of a new cluster that has the whole content of a backup: generations, orders, settings. The
-others join as ever, with the token that it prints. Give the hosts the names that the configuration knows. It is refused while a
-member of the old cluster answers; one that comes back later is a stranger to the new one, and clusterctl status says so on both sides.
-The directors keep the store themselves, wherever the old cluster had it, or with --etcd an etcd does.`,
+		Long: `Create a new cluster from a backup, with this host as its first director. All
+generations, overrides and settings are restored. Join the other directors with
+the printed token, using the names that appear in the configuration.
+
+The restore is refused while any member of the old cluster responds. An old
+member that returns later does not belong to the new cluster, and
+"clusterctl status" reports this on both sides.
+
+The new cluster uses the built-in store unless you give --etcd, regardless of
+what the old cluster used.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
 				return console.Usagef("snapshot restore: --address is required: where the other directors will reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
@@ -302,9 +312,11 @@ The directors keep the store themselves, wherever the old cluster had it, or wit
 		}}
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
 	unrestrictedFlag(cmd, &unrestricted)
-	cmd.Flags().IntVar(&o.Uses, "uses", 1, "how many further directors the printed token admits")
+	cmd.Flags().IntVar(&o.Uses, "uses", 1,
+		"number of additional directors that can join with the printed token")
 	cmd.Flags().BoolVar(&o.Force, "force", false,
-		"also while members of the old cluster live: only where the two share no network")
+		"restore even if members of the old cluster are running; safe only if the two clusters share no "+
+			"network")
 	etcd.add(cmd.Flags())
 	passphraseFlag(cmd, &passFile)
 	return cmd

@@ -16,15 +16,22 @@ import (
 )
 
 func (c *cli) showCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "show", Short: "what the directors share: their connections"}
+	cmd := &cobra.Command{Use: "show", Short: "show state that the directors share"}
 	cmd.AddCommand(&cobra.Command{
-		Use: "sync", Short: "which connections would survive the loss of their director",
+		Use: "sync", Short: "show which connections would survive a failover",
 		Args: console.NoArgs,
-		Long: "sync shows how far the directors share their LVS connections. A connection that all kernels have goes on when its address moves.\n" +
-			"TO TELL are those that the owner has not told the others yet; SAME ON are the directors whose tables were alike some seconds ago.\n" +
-			"The row \"all others\" has the connections of addresses that no vrrp_instance moves, and of firewall marks. KNOWS counts what a director\n" +
-			"has been told; a connection that broke without a word to its director counts until it times out.\n" +
-			"clusterctl sync verify looks into the kernels.",
+		Long: `Show the state of connection sync. A connection survives a failover if every
+director's kernel has it.
+
+  TO TELL  connections that the owner has not yet sent to the others
+  SAME ON  directors whose tables matched a few seconds ago
+  KNOWS    connections that have been reported to this director
+
+The row "all others" covers firewall marks and addresses that belong to no
+vrrp_instance. A connection that ended without its director noticing is counted
+until it times out.
+
+To check the kernels themselves, run "clusterctl sync verify".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()

@@ -16,18 +16,23 @@ import (
 
 func (c *cli) userCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "user",
-		Short: "who may use the cluster from other machines: add, list, remove"}
+		Short: "manage users for remote access"}
 	cmd.AddCommand(c.userAddCmd(), c.userListCmd(), c.userRemoveCmd(), c.userRekeyCmd())
 	return cmd
 }
 
 func (c *cli) policyCmd() *cobra.Command {
 	return &cobra.Command{Use: "policy",
-		Short: "print the file that limits what pushed configurations may run, write and read on a host",
+		Short: "print the default script policy",
 		Args:  console.NoArgs,
-		Long: "policy prints what a new cluster begins with. On a director that has no such file yet, pushed configurations may run everything,\n" +
-			"and use every file as root.\n" +
-			"To limit them there, as root: mkdir -p /etc/quorate; clusterctl policy > /etc/quorate/policy",
+		Long: `Print the script policy that a new cluster starts with. The policy limits what
+pushed configurations may run, read and write on a host.
+
+On a director without a policy file, a pushed configuration can run any program
+and access any file as root. To install the default policy, run as root:
+
+  mkdir -p /etc/quorate
+  clusterctl policy > /etc/quorate/policy`,
 		RunE: func(*cobra.Command, []string) error {
 			return c.Print(map[string]string{"policy": notify.DefaultPolicy},
 				func(w io.Writer) { console.Say(w, "%s", notify.DefaultPolicy) })
@@ -39,15 +44,21 @@ func (c *cli) userAddCmd() *cobra.Command {
 	var sealed bool
 	req := api.UserRequest{By: author()}
 	cmd := &cobra.Command{Use: "add NAME --role ROLE",
-		Short: "let somebody use the cluster from another machine",
+		Short: "create a user for remote access",
 		Args:  console.OneArg("NAME"),
-		Long: `add makes a key for somebody, and writes it to a file with the addresses and keys of the directors. Give that file to the person, who
-puts it into ~/.config/quorate and calls
+		Long: `Create a key for a new user, and write it to a context file together with the
+directors' addresses and keys. The user puts the file into ~/.config/quorate and
+runs:
 
   clusterctl --context NAME status
 
-A viewer looks, and sees no passwords. An operator also pushes, and gives orders for real servers. An admin also adds and removes
-directors and users, and sees passwords. Whoever has the file has the role: the key in it is nowhere else.`,
+The roles are:
+
+  viewer    reads the cluster state, with passwords masked
+  operator  also pushes and sets overrides for real servers
+  admin     also adds and removes directors and users, and sees passwords
+
+Anyone who has the file has the role. The file holds the only copy of the key.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if role == "" {
 				return console.Usagef("user add: --role is required: viewer, operator or admin")
@@ -86,14 +97,14 @@ directors and users, and sees passwords. Whoever has the file has the role: the 
 				console.Say(w, "  clusterctl --context %s status\n", shellescape.Quote(u.Cluster.Name))
 			})
 		}}
-	cmd.Flags().StringVar(&role, "role", "", "viewer, operator or admin")
-	cmd.Flags().StringVar(&file, "file", "", "where the file is written (default: NAME"+
+	cmd.Flags().StringVar(&role, "role", "", "`role` of the user: viewer, operator or admin")
+	cmd.Flags().StringVar(&file, "file", "", "write the context to `FILE` (default: NAME"+
 		identity.ContextSuffix+")")
 	cmd.Flags().BoolVar(&sealed, "passphrase", false,
-		"encrypt the key in the file with a passphrase, which every command then asks for")
+		"encrypt the key with a passphrase, which every command then prompts for")
 	passphraseFlag(cmd, &passFile)
 	console.DurationVar(cmd.Flags(), &req.TTL, "expires", 0,
-		"how long the key is good, such as 90d (default: until it is removed)")
+		"how long the key is valid, such as 90d (default: until the user is removed)")
 	return cmd
 }
 
@@ -119,7 +130,7 @@ func until(u api.User) string {
 }
 
 func (c *cli) userListCmd() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "list the users, who made them and until when they are good",
+	return &cobra.Command{Use: "list", Short: "list users, who created them and when they expire",
 		Args: console.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
 			defer done()
@@ -147,7 +158,7 @@ func (c *cli) userListCmd() *cobra.Command {
 }
 
 func (c *cli) userRemoveCmd() *cobra.Command {
-	return &cobra.Command{Use: "remove NAME", Short: "make a user's key useless on all directors",
+	return &cobra.Command{Use: "remove NAME", Short: "revoke a user's key on all directors",
 		Args: console.OneArg("NAME"), ValidArgsFunction: c.completeOne(userNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
@@ -161,9 +172,10 @@ func (c *cli) userRemoveCmd() *cobra.Command {
 }
 
 func (c *cli) userRekeyCmd() *cobra.Command {
-	return &cobra.Command{Use: "rekey", Short: "replace the key of the context in use by a new one",
+	return &cobra.Command{Use: "rekey", Short: "replace the key of the current context",
 		Args: console.NoArgs,
-		Long: "rekey makes a new key for the user of --context and writes it into that file. The old key is worthless from then on, also in copies of the file.",
+		Long: `Generate a new key for the user of --context, and save it in the context file.
+The old key stops working, including in copies of the file.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.context == "" {
 				return console.Usagef("user rekey: whose key? clusterctl --context NAME user rekey")

@@ -18,12 +18,17 @@ import (
 
 func (c *cli) versionCmd() *cobra.Command {
 	return &cobra.Command{Use: "version",
-		Short: "print the version, and with which others a cluster can have it",
-		Long: `Prints the version of this program, and the newest rules for the cluster's store that it knows.
+		Short: "print the program version and the store schema version",
+		Long: `Print the version of this program and the newest store schema version that it
+supports, shown as "rules".
 
-Directors of different versions go on together. They go by the newest rules that all of them know; what needs newer ones is
-refused until the last director has them. From then on a host whose version knows only older rules is not let in.
-"clusterctl status" shows who runs which version. CHANGELOG.md says which release has which rules.`,
+Directors of different versions can run in one cluster. They use the newest
+schema that all of them support. Features that need a newer schema are refused
+until the last director is upgraded. After that, a host that supports only an
+older schema cannot join.
+
+"clusterctl status" shows the version of each director. See
+docs/compatibility.md for upgrade paths.`,
 		Args: console.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			v := struct {
@@ -41,7 +46,7 @@ refused until the last director has them. From then on a host whose version know
 
 // manCmd writes the manual pages of all three programs.
 func (c *cli) manCmd() *cobra.Command {
-	return &cobra.Command{Use: "man DIRECTORY", Short: "write the manual pages into a directory",
+	return &cobra.Command{Use: "man DIRECTORY", Short: "write the man pages to a directory",
 		Example: "  clusterctl man /usr/local/share/man/man8",
 		Args:    console.OneArg("directory"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -53,7 +58,7 @@ func (c *cli) manCmd() *cobra.Command {
 				return err
 			}
 			if err := manpage.WriteList(args[0], "quorate-keywords",
-				"keywords of keepalived.conf, and what quorate does with them",
+				"keywords of keepalived.conf and their support in quorate",
 				buildinfo.Version, keywordsIntro, keywordList()); err != nil {
 				return err
 			}
@@ -71,36 +76,46 @@ func (c *cli) manCmd() *cobra.Command {
 
 var (
 	exitStatus = manpage.Section{Title: "EXIT STATUS", Text: `
-  0  fine
-  1  "diff", "push --plan": there are differences, or something would end worse
-  2  the command line is wrong
+  0  success
+  1  a check found a problem (see the command's help), or another error
+  2  invalid command line
   4  the configuration has errors
-  6  no quorum, not reachable, or a disk takes no writes
-  7  somebody else has pushed first
-  8  a director did not take a push, or lives and was not reached
-  9  the time is up
+  6  no cluster quorum, clusterd is unreachable, or a disk is not writable
+  7  the push conflicts with another user's push
+  8  a push was rolled back, or a running director did not apply it
+  9  timeout
 
-"status --check" ends with 0 HEALTHY, 1 DEGRADED, 2 CRITICAL, 3 unknown.`}
+"status --check" exits with 0 HEALTHY, 1 DEGRADED, 2 CRITICAL, 3 unknown.`}
 	ctlFiles = manpage.Section{Title: "FILES", Text: `
-  /run/quorate/ctl.sock      control socket of the local clusterd
-  /etc/quorate/policy        what a pushed configuration may do on this host
-  ~/.config/quorate/*.context  clusters that are used from here
-  /usr/share/doc/quorate/    the manual`}
+  /run/quorate/ctl.sock        control socket of the local clusterd
+  /etc/quorate/policy          script policy of this host
+  ~/.config/quorate/*.context  credentials for remote clusters
+  /usr/share/doc/quorate/      the manual`}
 	daemonStatus = manpage.Section{Title: "EXIT STATUS", Text: `
-As keepalived's: 1 cannot run, 2 a parameter is missing, 5 the configuration has faults, 6 it cannot be read, or others than root may change what runs as root.`}
+The exit codes are the same as keepalived's:
+
+  1  fatal error
+  2  a parameter is missing in the configuration
+  5  the configuration has other errors
+  6  the configuration is unreadable, or non-root users can modify a script
+     that runs as root`}
 	daemonSignals = manpage.Section{Title: "SIGNALS", Text: `
-  HUP         read the configuration again
-  TERM, INT   say good-bye with priority 0 and end
-  USR1, USR2, RTMIN+2  write keepalived.data, keepalived.stats, keepalived.json into TMPDIR`}
+  HUP        reload the configuration
+  TERM, INT  send priority 0 adverts and exit
+  USR1       write keepalived.data to TMPDIR
+  USR2       write keepalived.stats to TMPDIR
+  RTMIN+2    write keepalived.json to TMPDIR`}
 	daemonFiles = manpage.Section{Title: "FILES", Text: `
-  /var/lib/quorate/          key, store and saved generations of this director
-  /run/quorate/              control socket, pid file
-  /etc/quorate/policy        what a pushed configuration may do on this host
-  /etc/keepalived/keepalived.conf  read with "-f" only; the keywords are in /usr/share/doc/quorate/docs/keywords.md`}
+  /var/lib/quorate/                key, store and saved generations
+  /run/quorate/                    control socket and PID file
+  /etc/quorate/policy              script policy of this host
+  /etc/keepalived/keepalived.conf  runs only if given with -f
+
+The keywords are listed in /usr/share/doc/quorate/docs/keywords.md.`}
 )
 
-const keywordsIntro = `quorate reads the keepalived.conf of keepalived 2.2.7 to 2.4.3, with additions of its own. Where a value may differ between
-directors, "@NAME" in front of a line gives it to one of them.`
+const keywordsIntro = `quorate reads the keepalived.conf of keepalived 2.2.7 to 2.4.3, and adds some keywords.
+A line that starts with "@NAME" applies only to the director NAME.`
 
 func keywordList() (all []manpage.Entry) {
 	for _, k := range config.Keywords() {

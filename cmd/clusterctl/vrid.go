@@ -39,13 +39,16 @@ type vridList struct {
 }
 
 func (c *cli) vridCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "vrid", Short: "virtual router ids: who uses which, and which are free"}
+	cmd := &cobra.Command{Use: "vrid", Short: "list or change virtual router IDs (VRIDs)"}
 	cmd.AddCommand(&cobra.Command{
-		Use: "list", Short: "every virtual_router_id that the directors run or hear, and free ones",
+		Use: "list", Short: "list the VRIDs in use and suggest free ones",
 		Args: console.NoArgs,
-		Long: "list asks every director which VRRP adverts arrive on its interfaces, also those of routers that have nothing to do with\n" +
-			"this cluster, and proposes ids that nobody uses. An id is free ten seconds after its user has said that it ends, and five minutes\n" +
-			"after the last advert of one that has not: HEARD says how long ago that came.",
+		Long: `List the virtual router IDs that the directors use or receive adverts for,
+including those of foreign VRRP routers, and suggest unused IDs.
+
+An ID counts as free 10 seconds after its router announces that it is stopping,
+or 5 minutes after its last advert otherwise. HEARD is the time since the last
+advert.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.client(cmd.Context(), 10*time.Second)
 			defer done()

@@ -19,10 +19,14 @@ func (c *cli) vridMoveCmd() *cobra.Command {
 	var p pushFlags
 	var to string
 	cmd := &cobra.Command{Use: "move INSTANCE",
-		Short: "give an instance another virtual_router_id, by a push that changes nothing else",
+		Short: "change the virtual_router_id of an instance",
 		Args:  console.OneArg("INSTANCE"),
-		Long: "move changes the virtual_router_id in the active configuration and pushes it: on all directors, without a moment with two\n" +
-			"owners. With --to auto it takes an id that no router was heard to use. A router that wants the same addresses, too, goes on to.",
+		Long: `Change an instance's virtual_router_id in the active configuration, and push the
+result. Nothing else changes, and the VIPs never have two owners during the
+change. --to auto picks an ID that no router has been seen using.
+
+This resolves a VRID conflict only. A foreign VRRP router that also claims the
+same VIPs continues to claim them.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.clientFor(cmd.Context(), c.pushTime(&p))
 			defer done()
@@ -65,7 +69,7 @@ func (c *cli) vridMoveCmd() *cobra.Command {
 		},
 	}
 	c.addPushFlags(cmd, &p)
-	cmd.Flags().StringVar(&to, "to", "auto", "the new id, or auto")
+	cmd.Flags().StringVar(&to, "to", "auto", "new virtual router `ID`, or auto")
 	return cmd
 }
 

@@ -19,15 +19,17 @@ import (
 func (c *cli) waitCmd() *cobra.Command {
 	var conditions []string
 	cmd := &cobra.Command{
-		Use: "wait --for=CONDITION…", Short: "wait until the cluster is as a script wants it",
+		Use: "wait --for=CONDITION…", Short: "wait until the cluster reaches a given state",
 		Args: console.NoArgs,
-		Long: "wait ends with 0 as soon as all conditions hold at once, and with 9 when --timeout (30s) is over; it then says what was missing.\n" +
-			"  vip=ADDR[=NODE]   the address has one owner, and that is NODE\n" +
-			"  healthy           status says HEALTHY\n" +
-			"  generation=N      every director runs generation N or a later one\n" +
-			"  quorum            a majority of the members sees a leader\n" +
-			"  node=NAME         that director is ready\n" +
-			"clusterd need not run yet.",
+		Long: `Wait until all conditions hold at the same time, then exit with 0. If --timeout
+(default: 30s) expires first, print the unmet conditions and exit with 9. You
+can start waiting before clusterd is running.
+
+  vip=ADDR[=NODE]  the VIP has exactly one owner (NODE, if given)
+  healthy          status reports HEALTHY
+  generation=N     every director runs generation N or later
+  quorum           a majority of the members sees a leader
+  node=NAME        director NAME is ready`,
 		Example: "  clusterctl wait --for=vip=192.0.2.80=d2 --timeout 10s\n  clusterctl wait --for=quorum --for=node=d3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(conditions) == 0 {
@@ -57,7 +59,7 @@ func (c *cli) waitCmd() *cobra.Command {
 			return c.Print(map[string][]string{"holds": conditions}, func(io.Writer) {})
 		},
 	}
-	cmd.Flags().StringArrayVar(&conditions, "for", nil, "what to wait for; several are waited for together")
+	cmd.Flags().StringArrayVar(&conditions, "for", nil, "`condition` to wait for; can be repeated")
 	c.completeFlag(cmd, "for", func(context.Context, *api.Client) []string {
 		return []string{"vip=", "healthy", "generation=", "quorum", "node="}
 	})

@@ -21,12 +21,16 @@ func (c *cli) whyCmd() *cobra.Command {
 	var before time.Duration
 	cmd := &cobra.Command{
 		Use:   "why [INSTANCE|GROUP|VIP|SERVICE|SERVER]",
-		Short: "why an address moved last, or a service failed: the root cause on whichever director",
+		Short: "explain the last failover or service failure",
 		Args:  console.OneArgAtMost("instance, group, VIP, service or real server"),
-		Long: "why looks for the last move in the journals of all directors and follows it back to the event that began it.\n" +
-			"Without a name it is the last move of any address.\n" +
-			"Of a service (192.0.2.80:443, the name of its group) it explains when it lost its quorum last, else its last real server that failed.\n" +
-			"Every event of a director has a number, the cause; all that followed from one event has the same one, in the journal and in the log (cause=N).",
+		Long: `Find the last move of a VIP in the journals of all directors, and trace it back
+to its root cause. Without an argument, explain the most recent move of any VIP.
+
+For a service (such as 192.0.2.80:443, or the name of its group), explain the
+last loss of service quorum or, if there was none, the last real server failure.
+
+Each event has a cause number, which it shares with all events that it triggered
+on that director. The number appears in the journal, and in the log as cause=N.`,
 		ValidArgsFunction: c.completeOne(instanceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
@@ -41,9 +45,10 @@ func (c *cli) whyCmd() *cobra.Command {
 			return c.Print(s, func(w io.Writer) { showStory(w, s) })
 		},
 	}
-	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour, "how far back to look for the move")
+	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
+		"search since this long ago, or since a UTC time")
 	console.DurationVar(cmd.Flags(), &before, "before", 10*time.Second,
-		"how much of what went before it to show")
+		"also show events from this long before the move")
 	return cmd
 }
 

@@ -17,12 +17,17 @@ func (c *cli) demoCmd() *cobra.Command {
 	var shell bool
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "show a failover in a private lab on this machine; nothing of its network is touched",
-		Long: `demo opens a private lab with three directors, two real servers and a client, pushes examples/lvs-dr.conf,
-cuts the power of the virtual IP's owner and shows what the client saw. It needs clusterd beside clusterctl, no root where
-user namespaces are allowed. Exit status 0: the client was served again. Ctrl-C removes everything.
+		Short: "demonstrate a failover in an isolated lab on this machine",
+		Long: `Start an isolated lab with three directors, two real servers and a client. The
+demo pushes examples/lvs-dr.conf, cuts the power of the VIP's owner, and shows
+what the client saw. It does not touch this machine's network, and Ctrl-C
+removes the lab.
 
-With --shell the lab is yours: three directors without a cluster, and a shell on the first.`,
+clusterd must be in the same directory as clusterctl. You do not need root if
+user namespaces are allowed. The exit code is 0 if the client was served again.
+
+With --shell, start three directors that are not yet a cluster, and open a shell
+on the first.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Out = c.Out
@@ -48,13 +53,15 @@ With --shell the lab is yours: three directors without a cluster, and a shell on
 	}
 	f := cmd.Flags()
 	f.StringVar((*string)(&o.Level), "level", "auto",
-		"auto, netns (this kernel's IPVS), uml (a guest's IPVS) or vip (no IPVS)")
+		"`level` of the lab: auto, netns (this kernel's IPVS), uml (a guest kernel's IPVS) or vip (no IPVS)")
 	f.StringVar((*string)(&o.Fault), "fault", "power",
-		"what happens to the owner: power (it is switched off), cable (its link goes down), kill (SIGKILL to its processes) or hang (SIGSTOP)")
+		"`fault` to inject on the owner: power (switch off), cable (link down), kill (SIGKILL) or hang "+
+			"(SIGSTOP)")
 	f.BoolVar(&shell, "shell", false,
-		"set nothing up, and open a shell on the first director: to try what the manual says")
+		"open a shell on the first director of an unconfigured lab, to try the commands in the manual")
 	f.StringVar(&o.Keep, "keep", "",
-		"directory for the capture and the logs (default: a new one in the temporary directory)")
-	f.StringVar(&o.BinDir, "bin-dir", "", "where clusterd and clusterctl are (default: beside this program)")
+		"keep the packet capture and logs in `DIR` (default: a new temporary directory)")
+	f.StringVar(&o.BinDir, "bin-dir", "",
+		"look for clusterd and clusterctl in `DIR` (default: next to this program)")
 	return cmd
 }

@@ -47,7 +47,8 @@ func execute(ctx context.Context, args []string, s console.Streams) int {
 func (c *cli) root() *cobra.Command {
 	// What people type is clusterctl, so that is what usage and errors say.
 	root := &cobra.Command{Use: "clusterctl",
-		Short: "the commands of clusterctl that need no cluster: clusterctl runs this program for them"}
+		Short: "clusterctl runs this program for its demo, sim and vrrp commands"}
+	root.SetUsageFunc(manpage.Usage)
 	c.Flags(root, nil)
 	root.Version = buildinfo.Version
 	root.SetVersionTemplate("clusterlab version {{.Version}}\n")

@@ -57,9 +57,12 @@ type scenarioFile struct {
 func (c *cli) simCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sim",
-		Short: "play failovers, split brains and conflicts, in virtual time or on real kernels",
-		Long: `sim plays scenarios: text files that say what happens to a cluster and what must hold then. FILE is a file, or the name of a
-built-in scenario (clusterctl sim list). docs/simulator.md explains the language.`,
+		Short: "simulate failovers, split brain and VRRP conflicts",
+		Long: `Run scenarios in virtual time or on real kernels. A scenario is a text file that
+lists what happens to a cluster and the expected results.
+
+FILE is a path, or the name of a built-in scenario (see "clusterctl sim list").
+docs/simulator.md describes the scenario language.`,
 	}
 	cmd.AddCommand(c.simRunCmd(), c.simCompareCmd(), c.simVerifyCmd(), c.simListCmd(), c.simExplainCmd(),
 		c.simShrinkCmd(),
@@ -71,11 +74,11 @@ func (c *cli) simRunCmd() *cobra.Command {
 	var o simOptions
 	cmd := &cobra.Command{
 		Use:   "run FILE…",
-		Short: "play scenarios and judge them; exit status 1 if one fails",
-		Example: `  clusterctl sim run owner-crash                       a built-in one
-  clusterctl sim run all -o json                       all of them, an object per line
-  clusterctl sim run my.txt --html my.html             see it
-  clusterctl sim run --conf keepalived.conf            what would happen with your own file
+		Short: "run scenarios; exit with 1 if any fails",
+		Example: `  clusterctl sim run owner-crash              # one built-in scenario
+  clusterctl sim run all -o json              # all, one JSON object per line
+  clusterctl sim run my.txt --html my.html    # draw a timeline
+  clusterctl sim run --conf keepalived.conf   # test your own configuration
   clusterctl sim run --backend netns owner-crash --node d2=keepalived`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.seedSet = cmd.Flags().Changed("seed")
@@ -89,24 +92,28 @@ func (c *cli) simRunCmd() *cobra.Command {
 func (o *simOptions) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&o.backend, "backend", "sim",
-		"sim (virtual time), netns (real daemons on this kernel) or uml (every director in a guest with a kernel, clocks and IPVS of its own)")
+		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
+			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"NODE=keepalived or NODE=frr: Debian's program instead of clusterd there, in virtual time a director that behaves as it does; with --conf: the names of the directors")
+		"`NODE`=keepalived or NODE=frr runs Debian's build of that program on NODE instead of clusterd, or a "+
+			"model of it in virtual time; with --conf: the director names")
 	f.StringArrayVar(&o.conf, "conf", nil,
-		"your keepalived.conf: plays what can happen to the owners of its VIPs; FILE… then chooses among those cases. d1=FILE for each director if they have files of their own")
-	f.Uint64Var(&o.seed, "seed", 0, "replaces the scenario's seed")
-	f.StringVar(&o.html, "html", "", "write a picture of the run (a directory if there are several)")
-	f.StringVar(&o.svg, "svg", "", "the same as SVG")
-	f.StringVar(&o.pcap, "pcap", "", "write every frame as pcapng (a directory if there are several)")
-	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML")
-	f.BoolVar(&o.step, "step", false, "stop after each verb until Enter is pressed")
-	f.BoolVarP(&o.quiet, "quiet", "q", false, "print results, no time lines")
+		"simulate failures of the VIP owners in this keepalived.conf; arguments then select among the "+
+			"generated cases; repeat as NAME=`FILE` if each director has its own file")
+	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
+	f.StringVar(&o.html, "html", "", "write an HTML timeline to `PATH` (a directory for several scenarios)")
+	f.StringVar(&o.svg, "svg", "", "write an SVG timeline to `PATH` (a directory for several scenarios)")
+	f.StringVar(&o.pcap, "pcap", "",
+		"write all frames as pcapng to `PATH` (a directory for several scenarios)")
+	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML to `FILE`")
+	f.BoolVar(&o.step, "step", false, "pause after each verb until you press Enter")
+	f.BoolVarP(&o.quiet, "quiet", "q", false, "print only results, without timelines")
 	f.IntVarP(&o.jobs, "jobs", "j", 1,
-		"netns, uml: how many labs at once; more than the machine can bear shows as late failovers")
+		"netns, uml: number of labs to run in parallel; too many cause late failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
-		"netns, uml: added to every bound, on top of a fifth of it")
+		"netns, uml: extra time allowed for every time limit, in addition to 20% of the limit")
 	f.StringVar(&o.binDir, "bin-dir", "",
-		"where clusterd is, for netns and uml (default: beside this program)")
+		"netns, uml: look for clusterd in `DIR` (default: next to this program)")
 }
 
 // simRun plays every scenario and prints what came of it.
@@ -362,7 +369,7 @@ func (c *cli) simVerifyCmd() *cobra.Command {
 	var o simOptions
 	cmd := &cobra.Command{
 		Use:   "verify FILE…",
-		Short: "play scenarios twice and compare the fingerprints: equal seeds give equal runs",
+		Short: "run scenarios twice to check that they are deterministic",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.seedSet = cmd.Flags().Changed("seed")
 			files, err := c.simFiles(&o, args)
@@ -397,9 +404,9 @@ func (c *cli) simVerifyCmd() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.Uint64Var(&o.seed, "seed", 0, "replaces the scenario's seed")
-	f.StringArrayVar(&o.conf, "conf", nil, "verify the cases made for this keepalived.conf")
-	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML")
+	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
+	f.StringArrayVar(&o.conf, "conf", nil, "verify the cases generated for the keepalived.conf in `FILE`")
+	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML to `FILE`")
 	return cmd
 }
 

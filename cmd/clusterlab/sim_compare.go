@@ -20,9 +20,13 @@ func (c *cli) simCompareCmd() *cobra.Command {
 	var owners map[string]string
 	cmd := &cobra.Command{
 		Use:   "compare OLD NEW",
-		Short: "what changes with a new keepalived.conf: who owns each VIP, and which failures end worse",
-		Long: `compare pushes NEW to directors that run OLD, and plays every failure of "sim run --conf" with both, in virtual time.
-Exit status 1: a failure ends worse than before, or a VIP has not one owner.`,
+		Short: "compare how two configurations handle failures",
+		Long: `Simulate a push of NEW to directors that run OLD, and show who owns each VIP.
+Then run every failure case of "sim run --conf" with both files, in virtual
+time.
+
+The exit code is 1 if a failure has a worse outcome with NEW, or if a VIP does
+not have exactly one owner.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(_ *cobra.Command, args []string) error {
 			var files [2][]rehearsal.File
@@ -53,9 +57,9 @@ Exit status 1: a failure ends worse than before, or a VIP has not one owner.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&nodes, "node", nil,
-		"the names of the directors (default: those of @NAME lines)")
+		"`name` of a director; can be repeated (default: the names in @NAME lines)")
 	cmd.Flags().StringToStringVar(&owners, "owner", nil,
-		"who has an instance now, as VI_1=d2 (default: whom the election of OLD chooses)")
+		"current owner of an instance, as `INSTANCE=NAME` (default: the winner of the election under OLD)")
 	return cmd
 }
 

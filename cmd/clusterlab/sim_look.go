@@ -66,7 +66,7 @@ func summary(name, comment string) listed {
 
 func (c *cli) simExplainCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "explain FILE", Short: "tell a scenario in sentences", Args: console.OneArg("FILE"),
+		Use: "explain FILE", Short: "describe a scenario in plain sentences", Args: console.OneArg("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			f, err := findScenario(args[0])
 			if err != nil {
@@ -88,9 +88,13 @@ func (c *cli) simExplainCmd() *cobra.Command {
 
 func (c *cli) simReplayCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "replay FILE", Short: "lay a capture over time: who owned what, when, and why it changed",
+		Use: "replay FILE", Short: "show the VIP ownership timeline of a packet capture",
 		Args: console.OneArg("FILE"),
-		Long: "replay reads a pcap or pcapng file, from production or written by --pcap, and says who owned what and when, every election\nwith its cause and packet numbers, and conflicts. It is clusterctl vrrp decode -r FILE, which has more flags.",
+		Long: `Read a pcap or pcapng file, from production or from --pcap. Show who owned each
+VIP and when, every election with its cause and packet numbers, and any
+conflicts.
+
+"clusterctl vrrp decode -r FILE" does the same and has more options.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return c.decodeFile(cmd.Context(), decodeOptions{file: args[0]})
 		},
@@ -99,7 +103,7 @@ func (c *cli) simReplayCmd() *cobra.Command {
 
 func (c *cli) simVerbsCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "verbs", Short: "print the language of scenarios", Args: console.NoArgs,
+		Use: "verbs", Short: "list the verbs of the scenario language", Args: console.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			console.Say(c.Out, "%s", new(scenario.Language).Help())
 			return nil
@@ -111,7 +115,7 @@ func (c *cli) simShrinkCmd() *cobra.Command {
 	var o simOptions
 	var write bool
 	cmd := &cobra.Command{
-		Use: "shrink FILE", Short: "cut a failing scenario down to what is needed for the failure",
+		Use: "shrink FILE", Short: "reduce a failing scenario to a minimal one",
 		Args: console.OneArg("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.seedSet = cmd.Flags().Changed("seed")
@@ -137,8 +141,8 @@ func (c *cli) simShrinkCmd() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&write, "write", "w", false, "write the result back into FILE")
-	cmd.Flags().Uint64Var(&o.seed, "seed", 0, "replaces the scenario's seed")
+	cmd.Flags().BoolVarP(&write, "write", "w", false, "write the result back to FILE")
+	cmd.Flags().Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	return cmd
 }
 

@@ -73,14 +73,21 @@ func (c *cli) simSwarmCmd() *cobra.Command {
 	o := swarmOptions{corpus: true}
 	cmd := &cobra.Command{
 		Use:   "swarm",
-		Short: "search for a failure in random worlds; a failing seed is cut down to a small scenario",
-		Long: `swarm plays what past searches have found, then random scenarios: a random cluster, random faults, pushes and forged adverts, then a
-liveness phase in which some directors may stay broken for ever and the others must find one owner. It works in several
-processes, plays every twentieth seed twice to see that equal seeds give equal runs, and stops at the first failure, which it
-prints as a scenario. Exit status 1: something was found, or a large search never saw what it must see sometimes.
+		Short: "search for failures with random scenarios",
+		Long: `Run the scenarios that earlier searches found, then random ones. Each random
+scenario has a random cluster with random faults, pushes and forged adverts. It
+ends with a liveness phase, in which some directors may stay broken and the
+others must agree on one owner.
 
-With --differential each seed is a short scenario that is played twice, with the defaults and with plain VRRP. It fails if the
-defaults cost clients over 100 ms more, break a connection that plain VRRP keeps, or run an extra notify script.`,
+The search uses several processes, and runs every twentieth seed twice to check
+determinism. It stops at the first failure and prints it as a minimal scenario.
+The exit code is 1 if it found a failure, or if a large search never reached a
+state that it is expected to cover.
+
+With --differential, each seed is a short scenario that runs twice: with the
+defaults and with plain VRRP. It fails if the defaults add more than 100 ms of
+downtime, break a connection that plain VRRP keeps, or run an extra notify
+script.`,
 		Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.worker {
@@ -103,19 +110,19 @@ defaults cost clients over 100 ms more, break a connection that plain VRRP keeps
 	}
 	f := cmd.Flags()
 	f.Uint64Var(&o.seed, "seed", 1, "first seed")
-	f.IntVar(&o.seeds, "seeds", 500, "how many seeds")
+	f.IntVar(&o.seeds, "seeds", 500, "number of seeds to run")
 	f.Float64Var(&o.minutes, "minutes", 0,
-		"stop after this many minutes (without --seeds: as many seeds as fit)")
-	f.IntVarP(&o.jobs, "jobs", "j", 0, "processes (default: one per CPU)")
-	f.BoolVar(&o.goOn, "keep-going", false, "do not stop at the first failure")
-	f.StringVar(&o.out, "out", "", "directory for the scenarios of failures")
-	f.StringVar(&o.junit, "junit", "", "write the result as JUnit XML")
-	f.BoolVar(&o.corpus, "corpus", true, "play what past searches have found first")
+		"stop after this many minutes; without --seeds, run as many seeds as fit")
+	f.IntVarP(&o.jobs, "jobs", "j", 0, "number of processes (default: one per CPU)")
+	f.BoolVar(&o.goOn, "keep-going", false, "continue after a failure")
+	f.StringVar(&o.out, "out", "", "write failing scenarios to `DIR`")
+	f.StringVar(&o.junit, "junit", "", "write the result as JUnit XML to `FILE`")
+	f.BoolVar(&o.corpus, "corpus", true, "first run the scenarios that earlier searches found")
 	f.BoolVar(&o.leases, "leases", false,
-		"only look for two owners of an address that needs a lease (takeover quorum)")
+		"search only for two owners of a VIP that needs a lease (takeover quorum)")
 	f.BoolVar(&o.differential, "differential", false,
-		"only look for faults that cost more than with plain VRRP: outage, connections, notify scripts")
-	f.IntVar(&o.sample, "sample", 20, "play every n-th seed twice; 0: none")
+		"search only for faults that cost more downtime, connections or notify scripts than with plain VRRP")
+	f.IntVar(&o.sample, "sample", 20, "run every `N`th seed twice; 0 disables this check")
 	f.BoolVar(&o.worker, "worker", false, "")
 	f.IntVar(&o.step, "step", 1, "")
 	for _, hidden := range []string{"worker", "step"} {

@@ -23,7 +23,7 @@ import (
 
 // vrrpCmd is about VRRP on the wire; it needs no clusterd.
 func (c *cli) vrrpCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "vrrp", Short: "look at VRRP on the wire"}
+	cmd := &cobra.Command{Use: "vrrp", Short: "analyze VRRP traffic"}
 	cmd.AddCommand(c.vrrpDecodeCmd())
 	return cmd
 }
@@ -45,19 +45,31 @@ func (c *cli) vrrpDecodeCmd() *cobra.Command {
 	var o decodeOptions
 	cmd := &cobra.Command{
 		Use:   "decode (-r FILE | -i INTERFACE)",
-		Short: "judge every advert, gratuitous ARP and neighbour advertisement of a capture, and say what happened",
-		Long: `decode prints one line per VRRP, AH, gratuitous ARP or neighbour advertisement packet with a verdict and the reason, then who owned what
-and when, every election with its cause, conflicts between routers that share a VRID, and the intervals with two owners. Other ARP
-packets are shown when they are about a virtual address.
+		Short: "validate and explain VRRP packets from a capture or an interface",
+		Long: `Print one line for each VRRP, AH, gratuitous ARP and neighbour advertisement
+packet, with a verdict and its reason. Other ARP packets are shown if they
+concern a VIP. A summary follows: who owned each VIP and when, every election
+and its cause, conflicts between routers that share a VRID, and periods of split
+brain.
 
-FILE is a pcap or pcapng file, gzip-compressed or not, "-" for standard input (ssh d1 tcpdump -U -w - | clusterctl vrrp decode -r -). On
-an interface, or "any", it listens until Ctrl-C, -c or --duration; a switch with IGMP snooping may keep adverts away from a port that has
-not joined 224.0.0.18.
+FILE is a pcap or pcapng file, optionally compressed with gzip. Use - for
+standard input:
 
-An advert is judged by itself, and by what the owner before it sends on the same network: version, authentication, interval,
-addresses, checksum, unicast or multicast. Check values of auth_type AH are verified when --auth-pass is given.`,
-		Example: "  clusterctl vrrp decode -r split-brain.pcapng\n  clusterctl vrrp decode -r big.pcap.gz -q\n  clusterctl vrrp decode -r ah.pcap --auth-pass s3cr3tpw -o json | jq 'select(.verdict==\"reject\")'\n  clusterctl vrrp decode -i eth0 --duration 1m -w evidence.pcapng",
-		Args:    console.NoArgs,
+  ssh d1 tcpdump -U -w - | clusterctl vrrp decode -r -
+
+With -i, capture until Ctrl-C, or until the limit of -c or --duration. A switch
+with IGMP snooping may not deliver adverts to a port that has not joined
+224.0.0.18.
+
+Each advert is validated on its own, and compared with the adverts of the
+previous owner on the same network: version, authentication, interval,
+addresses, checksum, and unicast or multicast.`,
+		Example: `  clusterctl vrrp decode -r split-brain.pcapng
+  clusterctl vrrp decode -r big.pcap.gz -q
+  clusterctl vrrp decode -r ah.pcap --auth-pass s3cr3tpw -o json |
+    jq 'select(.verdict=="reject")'
+  clusterctl vrrp decode -i eth0 --duration 1m -w evidence.pcapng`,
+		Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.CheckAH = cmd.Flags().Changed("auth-pass")
 			if err := o.check(); err != nil {
@@ -79,17 +91,18 @@ addresses, checksum, unicast or multicast. Check values of auth_type AH are veri
 		},
 	}
 	f := cmd.Flags()
-	f.StringVarP(&o.file, "read", "r", "", "pcap or pcapng file, - for standard input")
-	f.StringVarP(&o.iface, "interface", "i", "", "interface to listen on, or any (needs root or CAP_NET_RAW)")
-	f.IntVarP(&o.count, "count", "c", 0, "end after this many packets")
-	console.DurationVar(f, &o.duration, "duration", 0, "end after this time, as 30s or 10m")
-	f.BoolVarP(&o.quiet, "quiet", "q", false, "print no packets, only the summary")
+	f.StringVarP(&o.file, "read", "r", "", "read a pcap or pcapng `file`; - is standard input")
+	f.StringVarP(&o.iface, "interface", "i", "",
+		"capture on this `interface`, or on \"any\" (needs root or CAP_NET_RAW)")
+	f.IntVarP(&o.count, "count", "c", 0, "stop after `N` packets")
+	console.DurationVar(f, &o.duration, "duration", 0, "stop after this time, such as 30s or 10m")
+	f.BoolVarP(&o.quiet, "quiet", "q", false, "print only the summary")
 	f.StringVarP(&o.times, "time", "t", "r",
-		"times: r since the first frame, ad date and time here, ud in UTC")
-	f.StringVarP(&o.write, "write", "w", "", "with -i: write what comes to this pcapng file too")
+		"time `format`: r (since the first frame), ad (local date and time) or ud (UTC date and time)")
+	f.StringVarP(&o.write, "write", "w", "", "with -i: also save the packets to this pcapng `file`")
 	f.BoolVarP(&o.noPromisc, "no-promiscuous", "p", false,
 		"with -i: do not put the interface into promiscuous mode")
-	f.StringVar(&o.AuthPass, "auth-pass", "", "password of auth_type AH; its check values are verified")
+	f.StringVar(&o.AuthPass, "auth-pass", "", "verify auth_type AH packets with this `password`")
 	return cmd
 }
 

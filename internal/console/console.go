@@ -65,10 +65,13 @@ func (c *Console) Flags(root *cobra.Command, more map[string]string) {
 		return nil
 	}
 	f := root.PersistentFlags()
-	f.StringVarP(&c.Output, "output", "o", "table", "table or json; push also jsonl: one object per step")
+	f.StringVarP(&c.Output, "output", "o", "table",
+		"output `format`: table or json; also jsonl for push, rollback, edit and events, sarif for check, and "+
+			"wide for services")
 	DurationVar(f, &c.Timeout, "timeout", 0,
-		"give up after this long (default: 30s, a push also waits 30s for the directors)")
-	f.StringVar(&c.Color, "color", "auto", "auto, always or never (NO_COLOR is honoured)")
+		"time limit for the command (default: 30s; a push also waits 30s for the directors)")
+	f.StringVar(&c.Color, "color", "auto",
+		"`when` to use color: auto, always or never; auto respects NO_COLOR")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return Usagef("%v; see %s --help", err, cmd.CommandPath())
 	})

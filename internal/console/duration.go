@@ -55,6 +55,24 @@ func (d *duration) String() string { return time.Duration(*d).String() }
 func DurationVar(f *pflag.FlagSet, p *time.Duration, name string, def time.Duration, usage string) {
 	*p = def
 	f.Var((*duration)(p), name, usage)
+	f.Lookup(name).DefValue = helpDefault(def)
+}
+
+// helpDefault formats a default as a user would type it: 30d instead of 720h0m0s. The help omits
+// the default "0".
+func helpDefault(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d == 0:
+		return "0"
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	case d%time.Hour == 0:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d%time.Minute == 0:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return d.String()
 }
 
 // Since is a point in the past: so long ago, or an instant.
@@ -106,4 +124,5 @@ func (s *Since) Time(now time.Time) time.Time {
 func SinceVar(f *pflag.FlagSet, p *Since, name string, def time.Duration, usage string) {
 	*p = Since{ago: def}
 	f.Var(p, name, usage)
+	f.Lookup(name).DefValue = helpDefault(def)
 }

@@ -44,16 +44,15 @@ var withoutEffect = []struct{ long, short, value, why string }{
 
 func (k *likeKeepalived) add(f *pflag.FlagSet) {
 	f.BoolVarP(&k.keepVRRP, "dont-release-vrrp", "V", false,
-		"leave virtual addresses, routes and rules on the host at the end, without a farewell")
-	f.BoolVarP(&k.keepIPVS, "dont-release-ipvs", "I", false,
-		"leave the IPVS services in the kernel at the end")
+		"on exit, keep VIPs, routes and rules, and send no priority 0 advert")
+	f.BoolVarP(&k.keepIPVS, "dont-release-ipvs", "I", false, "on exit, keep the IPVS services in the kernel")
 	f.BoolVarP(&k.dontRespawn, "dont-respawn", "R", false,
-		"end when a worker dies, instead of starting it again")
-	f.StringVarP(&k.vrrpPID, "vrrp_pid", "r", "", "pid file of the vrrp worker")
-	f.StringVarP(&k.checkerPID, "checkers_pid", "c", "", "pid file of the checker worker")
+		"exit when a worker dies, instead of restarting it")
+	f.StringVarP(&k.vrrpPID, "vrrp_pid", "r", "", "write the PID of the vrrp worker to `FILE`")
+	f.StringVarP(&k.checkerPID, "checkers_pid", "c", "", "write the PID of the checker worker to `FILE`")
 	f.StringVar(&k.signum, "signum", "",
-		"print the number of the signal for STOP, RELOAD, DATA, STATS or JSON, and exit")
-	f.BoolP("no-syslog", "G", false, "do not log to syslog, whatever -S says")
+		"print the signal number for `NAME` (STOP, RELOAD, DATA, STATS or JSON) and exit")
+	f.BoolP("no-syslog", "G", false, "do not log to syslog, even with -S")
 	f.BoolVarP(&k.genhash, "genhash", "T", false, "see clusterctl genhash")
 	_ = f.MarkHidden("genhash")
 	for _, w := range withoutEffect {

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/internal/buildinfo"
+	"quorate/internal/manpage"
 	"quorate/node/host"
 	"quorate/node/host/conffile"
 	"quorate/node/host/keepalived"
@@ -97,39 +98,48 @@ func Command() *cobra.Command { return command(nil) }
 func command(cluster Cluster) *cobra.Command {
 	s := settings{cluster: cluster}
 	cmd := &cobra.Command{
-		Use:           "clusterd",
-		Short:         "LVS director: VRRP, health checks, IPVS, from one keepalived.conf for the whole cluster",
+		Use:   "clusterd",
+		Short: "run VRRP, health checks and IPVS on an LVS director",
+		Long: `clusterd runs VRRP, health checks and IPVS on an LVS director.
+
+By default it runs as a cluster member and gets its configuration from
+"clusterctl push". With -f it runs standalone from a local keepalived.conf.`,
 		Args:          cobra.NoArgs,
 		Version:       buildinfo.Version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return run(cmd, &s) },
 	}
+	cmd.SetUsageFunc(manpage.Usage)
 	f := cmd.Flags()
-	f.StringVarP(&s.file, "use-file", "f", "", "run standalone from this keepalived.conf")
+	f.StringVarP(&s.file, "use-file", "f", "", "run standalone with the configuration in `FILE`")
 	f.StringVarP(&s.namespace, "namespace", "s", "",
-		"network namespace to run in, instead of what net_namespace says")
+		"run in network namespace `NAME`; overrides net_namespace")
 	f.StringVarP(&s.node, "config-id", "i", "",
-		"what @ID lines compare with (default: node name, else host name up to the first dot)")
+		"`ID` that @ID lines are matched against (default: the director's name, or the host name up to the "+
+			"first dot)")
 	f.BoolVarP(&s.dontFork, "dont-fork", "n", false, "stay in the foreground")
-	f.BoolVarP(&s.test, "config-test", "t", false, "test the configuration and exit")
+	f.BoolVarP(&s.test, "config-test", "t", false, "validate the configuration and exit")
 	f.BoolVarP(&s.vrrpOnly, "vrrp", "P", false, "run only VRRP")
 	f.BoolVarP(&s.checkOnly, "check", "C", false, "run only health checks and IPVS")
-	f.BoolVarP(&s.detail, "log-detail", "D", false, "log more")
-	f.BoolVarP(&s.dump, "dump-conf", "d", false, "log what runs, with every value")
+	f.BoolVarP(&s.detail, "log-detail", "D", false, "log debug messages")
+	f.BoolVarP(&s.dump, "dump-conf", "d", false, "log the running configuration with all values")
 	f.StringVarP(&s.facility, "log-facility", "S", "",
-		"log to syslog with this facility: 0 to 7 for local0 to local7, user or daemon")
-	f.BoolP("log-console", "l", false, "log to the terminal (always so in the foreground)")
-	f.StringVar(&s.logFormat, "log-format", "text", "text or json")
-	f.StringVar(&s.logFile, "log-file", "", "where a forked clusterd logs (default RUN-DIR/clusterd.log)")
-	f.StringVarP(&s.pidFile, "pid", "p", "", "pid file (default RUN-DIR/clusterd.pid)")
-	f.StringVar(&s.stateDir, "state-dir", statedir.Default, "key, store, saved generations")
-	f.StringVar(&s.runDir, "run-dir", "/run/quorate", "control socket, pid file")
+		"log to syslog with this `facility`: 0 to 7 (local0 to local7), user or daemon")
+	f.BoolP("log-console", "l", false, "log to the terminal (always on in the foreground)")
+	f.StringVar(&s.logFormat, "log-format", "text", "log `format`: text or json")
+	f.StringVar(&s.logFile, "log-file", "",
+		"log to `FILE` when running in the background (default: RUN-DIR/clusterd.log)")
+	f.StringVarP(&s.pidFile, "pid", "p", "", "write the PID to `FILE` (default: RUN-DIR/clusterd.pid)")
+	f.StringVar(&s.stateDir, "state-dir", statedir.Default,
+		"`path` of the directory for the key, the store and saved generations")
+	f.StringVar(&s.runDir, "run-dir", "/run/quorate",
+		"`path` of the directory for the control socket and the PID file")
 	f.BoolVar(&s.upgrade, "upgrade", false,
-		"let the running clusterd be replaced by this binary; addresses and services stay")
+		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
-		"run scripts for a clusterd that may do less than they need: "+notify.RunnerEnv+
-			" names it this socket")
+		"listen on `SOCKET` and run scripts for a clusterd that lacks the privileges they need; set "+
+			notify.RunnerEnv+" to this socket for that clusterd")
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")

@@ -1,2 +1,3 @@
-// Package manpage writes manual pages out of the commands of a program.
+// Package manpage documents the commands of a program: as help on a terminal, as man pages, and as
+// the Markdown reference in docs/cli.md.
 package manpage

@@ -123,13 +123,13 @@ func option(b *bytes.Buffer, f *pflag.Flag) {
 	if f.Hidden {
 		return
 	}
-	value, usage := pflag.UnquoteUsage(f)
+	_, usage := describe(f)
 	b.WriteString(".TP\n")
 	if f.Shorthand != "" {
 		fmt.Fprintf(b, `\fB\-%s\fR, `, escape(f.Shorthand))
 	}
 	fmt.Fprintf(b, `\fB\-\-%s\fR`, escape(f.Name))
-	if value != "" {
+	if value := placeholder(f); value != "" {
 		fmt.Fprintf(b, ` \fI%s\fR`, escape(value))
 	}
 	fmt.Fprintf(b, "\n%s\n", escape(usage))

@@ -1,0 +1,32 @@
+package main
+
+import (
+	"flag"
+	"testing"
+
+	"quorate/internal/daemon"
+	"quorate/internal/manpage"
+	"quorate/internal/manual"
+)
+
+// The help of every command of clusterctl and clusterd fits a terminal and has readable defaults.
+func TestHelp(t *testing.T) {
+	for _, err := range append(manual.CheckHelp((&cli{}).root()), manual.CheckHelp(daemon.Command())...) {
+		t.Error(err)
+	}
+}
+
+// docs/cli.md matches the help. The test of the same name in clusterlab covers that program's part.
+func TestCLIDocument(t *testing.T) {
+	t.Setenv("QUORATE_SOCKET", "") // these would show as defaults
+	t.Setenv("QUORATE_CONTEXT", "")
+	rewrite := flag.Lookup("rewrite").Value.String() == "true" // defined by datadriven
+	for part, want := range map[string]string{
+		"clusterctl": manpage.Markdown((&cli{}).root(), exitStatus, ctlFiles),
+		"clusterd":   manpage.Markdown(daemon.Command(), daemonStatus, daemonSignals, daemonFiles),
+	} {
+		if err := manual.Generated("../../docs/cli.md", part, want, rewrite); err != nil {
+			t.Error(err)
+		}
+	}
+}

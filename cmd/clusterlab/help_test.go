@@ -1,0 +1,31 @@
+package main
+
+import (
+	"flag"
+	"testing"
+
+	"quorate/internal/manpage"
+	"quorate/internal/manual"
+)
+
+var rewrite = flag.Bool("rewrite", false, "regenerate docs/cli.md")
+
+// The help of every command fits a terminal and has readable defaults.
+func TestHelp(t *testing.T) {
+	for _, err := range manual.CheckHelp((&cli{}).root()) {
+		t.Error(err)
+	}
+}
+
+// This program's part of docs/cli.md matches the help.
+func TestCLIDocument(t *testing.T) {
+	want := ""
+	for _, cmd := range (&cli{}).root().Commands() {
+		if cmd.IsAvailableCommand() {
+			want += manpage.Markdown(cmd)
+		}
+	}
+	if err := manual.Generated("../../docs/cli.md", "clusterlab", want, *rewrite); err != nil {
+		t.Error(err)
+	}
+}
