@@ -25,6 +25,15 @@ func configurationSections(t *testing.T) map[string]string {
 	return sections
 }
 
+// ownSection is the heading under which a keyword that keepalived lacks is described.
+func ownSection(k *keyword) string {
+	block := k.block[strings.LastIndexByte(k.block, '.')+1:]
+	if check := theSchema().lookup("virtual_server.real_server", block); check != nil && check.in227 == "" {
+		return block
+	}
+	return k.name
+}
+
 // Every keyword that keepalived lacks has a section with its syntax, its default and an example that
 // uses it. The settings of a check that keepalived lacks are listed in that check's section.
 func TestOwnKeywordsAreDocumented(t *testing.T) {
@@ -36,7 +45,7 @@ func TestOwnKeywordsAreDocumented(t *testing.T) {
 				continue
 			}
 			seen++
-			if check := theSchema().lookup("virtual_server.real_server", block); check != nil && check.in227 == "" {
+			if ownSection(p.keywords[name]) != name {
 				if !strings.Contains(sections[block], "`"+name+"`") {
 					t.Errorf("the section %s does not list %s", block, name)
 				}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	stdflag "flag"
 	"fmt"
 	"os"
@@ -26,6 +27,11 @@ func TestKeywordsDocument(t *testing.T) {
 	if string(got) != want {
 		t.Errorf("docs/keywords.md is not what the tables say: go test ./config -run TestKeywordsDocument -rewrite\n%s",
 			firstDifference(string(got), want))
+	}
+	for _, f := range features {
+		if f.done != (f.note == "") {
+			t.Errorf("feature %s: a note is required if it is unsupported, and only then", f.name)
+		}
 	}
 	// Every keyword path of the table has its line.
 	block := ""
@@ -81,7 +87,7 @@ func TestServicesAreCarriedOut(t *testing.T) {
 			continue
 		}
 		seen++
-		if strings.Contains(status, "refused") {
+		if strings.Contains(status, "rejected") {
 			t.Errorf("%s %s: %s", block, word, status)
 		}
 	}
@@ -97,37 +103,50 @@ func heading(block string) string {
 	return block
 }
 
+const keywordsIntro = `# keepalived.conf keywords
+
+<!-- Generated from config/keywords.tsv, config/values.tsv and config/feature.go:
+     go test ./config -run TestKeywordsDocument -rewrite -->
+
+quorate parses and validates every keyword of keepalived 2.2.7 to 2.4.3. This page lists each keyword and whether
+it is supported. [configuration.md](configuration.md) explains the keywords that only quorate has.
+
+| status | meaning |
+|---|---|
+| supported | The keyword has the same effect as in keepalived. |
+| ignored by design | The keyword has no effect, and none is planned. A warning gives the reason. |
+| not implemented, ignored | The keyword has no effect yet. A warning says what happens instead. |
+| not implemented, rejected | The keyword is an error, because ignoring it would be misleading. |
+| same as block | The keyword has the status of the block or line that contains it. |
+
+The keyword tables have these other columns:
+
+| column | meaning |
+|---|---|
+| value | What follows the keyword. |
+| default | The value if the keyword is absent. RS is the real_server and VS is the virtual_server. "global" refers to global_defs. "(reported)" means that omitting the keyword causes a warning. |
+| inherited from | The setting that supplies the default. |
+| tier | Tiers 1 and 2 change a director's behavior. Tier 3 is rarely used or cosmetic. |
+| in 2.2.7 | Whether keepalived 2.2.7, the version in Debian 12, has the keyword. |
+`
+
 func keywordsDocument() string {
 	var b strings.Builder
-	b.WriteString("# Keywords of keepalived.conf\n\n" +
-		"<!-- Made from config/keywords.tsv, config/values.tsv and config/feature.go:\n" +
-		"     go test ./config -run TestKeywordsDocument -rewrite -->\n\n" +
-		"Every keyword of keepalived 2.2.7 to 2.4.3 is read and its value is checked. This is what quorate does with it:\n\n" +
-		"| status | meaning |\n|---|---|\n" +
-		"| carried out | it has the effect it has in keepalived |\n" +
-		"| not yet, refused | an error: running the file without it would mislead |\n" +
-		"| not yet, reported | a warning says what happens instead |\n" +
-		"| no effect here | a warning says why; it will stay that way |\n" +
-		"| with its block | what is said about the block holds |\n\n" +
-		"Tier 1 and 2 change what a director does, tier 3 is rare or cosmetic. \"2.2.7\" says whether the keepalived of Debian 12 knows\n" +
-		"the word. A value is written as kind and bounds: `secs/3` is seconds with at most three decimals, a `?` means that it may be left out.\n" +
-		"A word after the bounds, such as `auto`, may be written in place of the number.\n\n" +
-		"# What is carried out\n\n| feature | status | instead |\n|---|---|---|\n")
+	b.WriteString(keywordsIntro)
+	b.WriteString("\n# Unsupported features\n\nThe status column of a keyword names one of these features in parentheses. " +
+		"All other features are supported.\n\n| feature | status | note |\n|---|---|---|\n")
 	for _, f := range features {
-		if f.name != "yes" {
-			instead := cell(f.why)
-			if f.done {
-				instead = ""
-			}
-			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.name, f.status(), instead)
+		if !f.done {
+			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.name, f.status(), cell(f.note))
 		}
 	}
-	b.WriteString("\n# Keywords by block\n")
+	b.WriteString("\n# Keywords by block\n\nA heading in parentheses lists the options within one line.\n")
 	for _, p := range theSchema().order {
-		fmt.Fprintf(&b, "\n## `%s`\n\n| keyword | value | default | inherited from | tier | 2.2.7 | status |\n|---|---|---|---|---|---|---|\n", heading(p.path))
+		fmt.Fprintf(&b, "\n## `%s`\n\n| keyword | value | default | inherited from | tier | in 2.2.7 | status |\n"+
+			"|---|---|---|---|---|---|---|\n", heading(p.path))
 		for _, name := range p.order {
 			k := p.keywords[name]
-			status := "with its block"
+			status := "same as block"
 			if k.feature != nil {
 				if status = k.feature.status(); !k.feature.done {
 					status += " (" + k.feature.name + ")"
@@ -135,39 +154,82 @@ func keywordsDocument() string {
 			}
 			in227, tier := k.in227, fmt.Sprint(k.tier)
 			if in227 == "" {
-				in227, tier = "only here", ""
+				in227, tier = "[quorate only](configuration.md#"+strings.ToLower(ownSection(k))+")", ""
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", name, cell(k.value), cell(k.def),
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", name, cell(valueText(k)), cell(k.def),
 				cell(k.inherits), tier, in227, status)
 		}
 	}
-	b.WriteString("\n# The reader\n\nAll of it is carried out (TestEveryDirective has an example of each).\n\n| directive | form | meaning |\n|---|---|---|\n")
+	b.WriteString("\n# File syntax\n\nAll of keepalived's file syntax is supported.\n\n" +
+		"| directive | form | meaning |\n|---|---|---|\n")
 	theSchema().rows(keywordsTSV, func(f []string) {
 		if f[0] == "(parser)" {
 			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", f[1], cell(f[2]), cell(f[5]))
 		}
 	})
-	b.WriteString("\n# Words that keepalived has dropped, renamed or never had\n\n" +
-		"They are found in old files and tutorials. Each is reported with the line to write instead.\n\n" +
-		"| word | in | read as | write |\n|---|---|---|---|\n")
+	b.WriteString("\n# Obsolete keywords\n\n" +
+		"Old files and tutorials contain keywords that keepalived has removed, renamed or never had. quorate warns about\n" +
+		"them and suggests a replacement, except for `nat_mask`, which it ignores silently. A keyword with an empty\n" +
+		"\"treated as\" column has no effect.\n\n| keyword | block | treated as | replacement |\n|---|---|---|---|\n")
 	for _, o := range obsoleteWords {
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", o.word, strings.ReplaceAll(o.blocks, " ", ", "),
-			cell(o.as),
-			cell(o.modern))
+			cell(o.as), cell(o.modern))
 	}
 	return b.String()
+}
+
+// valueText describes the value of a keyword. Values with a grammar of their own are shown as
+// keywords.tsv writes them.
+func valueText(k *keyword) string {
+	v := newSpec(k.value)
+	kind, decimals, _ := strings.Cut(v.name, "/")
+	bounds := v.param(0) + " to " + v.param(1)
+	text := k.args
+	if text == "-" {
+		text = ""
+	}
+	switch kind {
+	case "flag":
+		text = "none"
+	case "bool":
+		text = "on or off"
+	case "int":
+		text = bounds
+	case "one", "onei":
+		text = strings.Join(v.params, " or ")
+	case "secs", "ms":
+		text = bounds + " " + strings.Replace(kind, "secs", "s", 1)
+		if decimals != "0" {
+			text += ", up to " + decimals + " decimals"
+		}
+		if v.param(2) != "" {
+			text += ", or " + v.param(2)
+		}
+	case "ints", "weight", "track", "extraif", "lockint":
+		return text + " (" + bounds + ")"
+	default:
+		if k.isBlock() {
+			return cmp.Or(text, "block")
+		}
+		// The keywords that only quorate has are not in keywords.tsv.
+		return cmp.Or(text, strings.ToUpper(k.value))
+	}
+	if v.optional {
+		text += " (optional)"
+	}
+	return text
 }
 
 func (f *feature) status() string {
 	switch {
 	case f.done:
-		return "carried out"
+		return "supported"
 	case f.never:
-		return "no effect here"
+		return "ignored by design"
 	case f.level == Error:
-		return "not yet, refused"
+		return "not implemented, rejected"
 	}
-	return "not yet, reported"
+	return "not implemented, ignored"
 }
 
 func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }

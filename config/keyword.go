@@ -9,7 +9,7 @@ import (
 type Keyword struct {
 	Block, Name                        string
 	Arguments, Default, Range, Meaning string
-	Status                             string // what quorate does with it; empty: carried out
+	Status                             string // how quorate differs from keepalived; empty if it is supported
 	InBlock                            bool   // it opens a block
 }
 
@@ -28,7 +28,7 @@ func (k *keyword) public() Keyword {
 	out := Keyword{Block: k.block, Name: k.name, Arguments: strings.Trim(k.args, "-"), Default: k.def,
 		Range: k.rng, Meaning: k.meaning, InBlock: k.isBlock()}
 	if f := k.feature; f != nil && !f.done {
-		out.Status = f.why
+		out.Status = f.note
 	}
 	return out
 }
