@@ -18,9 +18,9 @@ const (
 )
 
 // adoption decides it. After a short silence no backup can have taken over. After a long one the
-// instance listens for one and a half advert intervals, while the kernel keeps serving, and
-// continues as MASTER if it hears nobody. Its track scripts were good before, so adoption does not
-// wait for their first result.
+// instance listens for a master-down interval, while the kernel keeps serving, and continues as
+// MASTER if it hears nobody. Its track scripts were good before, so adoption does not wait for
+// their first result.
 func (i *instance) adoption(e *Elector) adoption {
 	if i.started || !i.inherited || !i.stillOnHost(e) {
 		return adoptNever
@@ -33,7 +33,7 @@ func (i *instance) adoption(e *Elector) adoption {
 		return adoptNever
 	}
 	if i.listenUntil == 0 {
-		i.listenUntil = e.now + i.cfg.AdvertInt.V*3/2
+		i.listenUntil = e.now + i.m.MasterDownInterval()
 	}
 	if e.now < i.listenUntil {
 		return adoptLater

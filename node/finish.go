@@ -30,7 +30,7 @@ func (i *instance) peerYielded(e *Elector, q AskWitnesses) {
 	tenure := e.now - i.changed
 	replaced := i.tookOverOnPurpose() && q.Yielded > tenure && tenure < i.m.MasterDownInterval()
 	if name := e.member(q.Owner); name != "" && !replaced {
-		i.heedless.unheard = false
+		i.heedless.unheard, i.better = false, doubt{}
 		i.step(e, vrrp.Yielded{By: q.Owner, How: name + " was owner too and has yielded"})
 	}
 }
@@ -48,7 +48,9 @@ func (i *instance) finishSplitBrain(e *Elector, other string, seen time.Duration
 // within half an advert interval. The last advert of the owner that this director replaced on
 // purpose does not count: notify_master has just run.
 func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
-	i.won = e.now
+	if i.finished == 0 || e.now-i.finished > 2*i.cfg.AdvertInt.V {
+		i.won = e.now
+	}
 	window := i.cfg.AdvertInt.V / 2
 	if i.finished > 0 && e.now-i.finished < window ||
 		i.tookOverOnPurpose() && e.now-i.m.Since() < window && (src == i.replaced || !i.replaced.IsValid()) {
@@ -60,16 +62,17 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 
 // answersClaim reports whether to announce again after a claim. Two masters that cannot hear each
 // other's adverts both serve clients, and every answer would move the clients again. So an
-// announcement is left to the election if it comes from a director, or while an election is under
-// way, unless this owner has just won it. A director's reply to a probe is answered once, because its daemon may be dead and its fence
-// may have missed the announcement.
+// announcement is left to the election if it comes from a director, unless this owner has just won
+// that election. A standalone owner has no member list, so it takes any host for a director that has
+// sent adverts or announces during an election. A director's reply to a probe is answered once,
+// because its daemon may be dead and its fence may have missed the announcement.
 func (i *instance) answersClaim(e *Elector, ev Claimed) bool {
 	announcement := ev.What != "ARP reply"
 	switch {
 	case i.relieved(e).IsValid() || i.won > 0 && e.now-i.won < i.cfg.AdvertInt.V:
 		return true
 	case !e.isMember(ev.MAC):
-		return !announcement || len(e.neighbours) > 0 || !i.inElection(e)
+		return !announcement || len(e.neighbours) > 0 || !i.inElection(e) && !i.sharesVRID(e, ev.MAC)
 	case announcement:
 		return false
 	}
@@ -80,10 +83,18 @@ func (i *instance) answersClaim(e *Elector, ev Claimed) bool {
 }
 
 // inElection reports whether another router's advert was accepted just now, this owner's adverts do
-// not get out, or its own announcements after the takeover are not over yet.
+// not get out, its own announcements after the takeover are not over yet, or its last advert is so
+// recent that an announcement is probably a better master's answer to it.
 func (i *instance) inElection(e *Elector) bool {
 	heard := i.voices[0].from.IsValid() && e.now-i.voices[0].at < i.m.MasterDownInterval()
-	return heard || i.m.Mute() != "" || e.now-i.changed < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V
+	return heard || i.m.Mute() != "" || e.now-i.changed < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
+		e.now-i.advertised < i.cfg.AdvertInt.V/20
+}
+
+// sharesVRID reports whether a MAC address has sent adverts for this virtual router.
+func (i *instance) sharesVRID(e *Elector, mac [6]byte) bool {
+	return slices.ContainsFunc(e.census.rows,
+		func(r *censusRow) bool { return r.known && r.MAC == mac && r.vridKey == i.key() && r.reject == 0 })
 }
 
 // reportUnnoticedTenure tells a returning owner that this director replaced it by fast takeover and

@@ -74,9 +74,10 @@ type instance struct {
 	timing         config.Timing
 	hold           hold
 	advertised     time.Duration // when it last sent an advert
+	announced      time.Duration // when it last announced its VIPs
 	replaced       netip.Addr    // the owner that it followed before it took over
 	unnoticedBy    netip.Addr    // see reportUnnoticedTenure
-	won            time.Duration // when it last prevailed over a second owner
+	won            time.Duration // when it first prevailed over the latest second owner
 	answeredMember time.Duration // see answersClaim
 	finished       time.Duration // see notifySecondOwner
 	proof          proof
@@ -407,6 +408,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		if i.awaitsRival(e) {
 			return
 		}
+		i.announced = e.now
 		for range a.Repeat {
 			for _, v := range i.all { // also those that are the host's own
 				e.emit(SendARP{Interface: i.dev(v), Addr: v.Prefix.Addr()})

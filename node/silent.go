@@ -103,6 +103,9 @@ func (e *Elector) ownerSilent(ev OwnerSilent) {
 		return
 	}
 	for _, i := range e.instances {
+		if i.timing.Auto && e.catchUp.on && ev.For > 0 {
+			continue // this host lacks connections, so a move is not harmless
+		}
 		if w, ok := i.watchable(e); ok && w == ev.WatchedOwner {
 			i.step(e, vrrp.Silent{Owner: w.Host, For: ev.For, Skew: ev.Patience * 2 / 5, Priority: i.prepareHold()})
 		}

@@ -234,7 +234,8 @@ func (i *instance) judge(e *Elector) {
 	i.trust(e)
 }
 
-// weigh has the instance wait on if more witnesses hear the owner than not.
+// weigh extends the wait if more witnesses hear the owner than not. A witness that has missed an
+// advert itself does not count: the owner may be dead.
 func (i *instance) weigh(e *Elector) {
 	d := i.doubt
 	i.doubt.answers = nil
@@ -246,7 +247,7 @@ func (i *instance) weigh(e *Elector) {
 	age := time.Duration(0)
 	for _, t := range d.answers {
 		// reckoned from the question: the time that an answer takes makes no advert younger
-		if heard := e.now - d.asked + max(t.Age, 0); t.Hears && heard < now.Missed {
+		if heard := e.now - d.asked + max(t.Age, 0); t.Hears && heard < now.Missed && t.Age < now.Every*3/2 {
 			by = append(by, t.From)
 			age = max(age, heard)
 		}

@@ -14,6 +14,11 @@ type Yielded struct {
 func (Yielded) event() {}
 
 func (i *Instance) yielded(e Yielded) {
+	if i.state == Backup && i.master == e.By && i.lastReason == ReasonHigherPriority && i.deaf != "" &&
+		i.now-i.since < i.masterInt {
+		i.downBase, i.zeroFrom = i.now, e.By // each has yielded to the other
+		i.downAt.set(i.now)
+	}
 	if i.state != Master {
 		return
 	}

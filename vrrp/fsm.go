@@ -94,6 +94,7 @@ func (i *Instance) armRefresh() {
 
 func (i *Instance) announce(repeat int) {
 	if repeat > 0 {
+		i.announced.set(i.now)
 		i.push(Announce{Repeat: repeat})
 	}
 }
@@ -224,6 +225,9 @@ func (i *Instance) receive(p Packet) {
 	} else {
 		i.masterReceives(p)
 	}
+	if i.rx.Priority != PriorityStop {
+		i.advertHeard.set(i.now)
+	}
 	if i.master == p.Src {
 		i.masterPrio = i.rx.Priority
 	}
@@ -244,7 +248,7 @@ func (i *Instance) rejected(p Packet, err error) {
 
 // backupReceives is RFC 9568 6.4.2.
 func (i *Instance) backupReceives(src netip.Addr) {
-	good := i.rx.Priority >= i.prio || i.cfg.PreemptBelow != 0 && i.rx.Priority >= i.cfg.PreemptBelow
+	good := i.goodEnough(i.rx.Priority)
 	switch {
 	case i.rx.Priority == PriorityStop:
 		i.backupHearsStop(src)
@@ -273,6 +277,11 @@ func (i *Instance) backupReceives(src netip.Addr) {
 		i.push(Note{Kind: NoteLowerPriority, Src: src,
 			Detail: fmt.Sprintf("priority %d < %d, discarded", i.rx.Priority, i.prio)})
 	}
+}
+
+// goodEnough reports whether a BACKUP has no reason to preempt a MASTER of this priority.
+func (i *Instance) goodEnough(priority uint8) bool {
+	return priority >= i.prio || i.cfg.PreemptBelow != 0 && priority >= i.cfg.PreemptBelow
 }
 
 // backupHearsStop shortens the wait to a skew time, never lengthens it. A priority 0 from somebody
@@ -334,7 +343,7 @@ func (i *Instance) masterReceives(p Packet) {
 	case i.prio == PriorityOwner && i.cfg.OwnerIgnoreAdverts:
 	case i.yieldAfterStall && theirs != PriorityStop && i.Stalled(i.now):
 		i.yieldToSuccessor(src)
-	case i.mute != "" && theirs != PriorityStop:
+	case i.mute != "" && theirs != PriorityStop && (theirs > i.prio || i.rivalAnnouncesNext()):
 		i.yieldMute(p)
 	case theirs == PriorityOwner && i.prio == PriorityOwner:
 		i.masterHearsOwner(src)

@@ -70,6 +70,9 @@ type Instance struct {
 	mute    string // why adverts do not leave, see setMute
 	trialAt timer  // BACKUP: not before this instant another trial
 
+	advertHeard timer // the last advert of any other MASTER
+	announced   timer // the last announcement of this router
+
 	unsure   netip.Addr // see Unsure
 	rivaled  uint8      // MASTER: the priority of the worse owner that was heard last
 	unheeded bool       // mute says who does not hear the adverts
@@ -84,6 +87,7 @@ type Instance struct {
 	noPreempt  string        // see SetNoPreempt
 	unleased   string        // see SetLease
 	spared     netip.Addr    // valid: the owner that is left alone because of that
+	sparedFrom time.Duration // downBase when it was first left alone
 
 	yieldAfterStall bool // see SetYieldAfterStall
 

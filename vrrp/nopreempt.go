@@ -16,6 +16,13 @@ func (i *Instance) setNoPreempt(why string) {
 	if i.noPreempt == why {
 		return
 	}
+	if why == "" && i.Waits() != "" && !i.cfg.NoPreempt && !i.goodEnough(i.masterPrio) &&
+		!i.zeroFrom.IsValid() && i.silentFor == 0 {
+		// Preempt when plain VRRP would have, or now if that instant has passed.
+		i.lowerFrom, i.lowerPrio, i.lowerSeen, i.heard = i.spared, i.masterPrio, i.heard, i.sparedFrom
+		i.downBase = max(i.sparedFrom, i.now-i.masterDown(i.masterInt))
+		i.rearmDown()
+	}
 	i.noPreempt, i.spared = why, netip.Addr{}
 	if i.state == Backup && why != "" {
 		i.reconsider()
@@ -32,7 +39,7 @@ func (i *Instance) spares(src netip.Addr) bool {
 		return false
 	}
 	if i.spared != src {
-		i.spared = src
+		i.spared, i.sparedFrom = src, i.downBase
 		i.push(Note{Kind: NoteWaits, Src: src,
 			Detail: fmt.Sprintf("priority %d > %d, but %v stays owner for now: %s",
 				i.prio, i.rx.Priority, src, i.noPreempt)})

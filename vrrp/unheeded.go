@@ -34,7 +34,10 @@ func (i *Instance) heeded(e Heeded) {
 	switch {
 	case e.Hears && i.unheeded:
 		i.setMute("")
-	case !e.Hears && i.state == Master && i.mute == "" && i.prio != PriorityOwner:
+	case !e.Hears && i.state == Master && i.mute != "":
+		i.masterPrio = i.rivaled
+		i.yield(e.By, ReasonMute, i.muteDetail(e.By, i.rivaled))
+	case !e.Hears && i.state == Master && i.prio != PriorityOwner:
 		i.sendStop() // in case it gets through; this router's own priority would make the other one yield too
 		i.push(Release{})
 		i.master, i.masterPrio, i.unheeded = e.By, i.rivaled, true
