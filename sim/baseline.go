@@ -137,6 +137,12 @@ func (f observedFault) master(director string) bool {
 	return slices.ContainsFunc(f.adverts, func(a lastAdvert) bool { return a.host == director })
 }
 
+// metAdvert reports whether the fault came so soon after an advert that the other world may not have
+// sent that advert yet.
+func (f observedFault) metAdvert() bool {
+	return slices.ContainsFunc(f.adverts, func(a lastAdvert) bool { return f.at-a.at < time.Millisecond })
+}
+
 type lastServer struct {
 	vip      netip.Addr
 	director string

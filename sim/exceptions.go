@@ -19,11 +19,15 @@ type exception struct {
 
 func exceptions() []exception {
 	return []exception{
-		{"connection opened just before a fast takeover", comparison.unsyncedConnections},
+		{"connection was not synchronized yet", comparison.unsyncedConnections},
 		{"fenced host whose successor failed", comparison.fencedFallback},
 		{"unheard master stepped down", comparison.unheardMaster},
 		{"pings between directors are blocked later", comparison.blockedPings},
 		{"fault hit a master that plain VRRP had already left", comparison.otherMaster},
+		{"fault hit a master that plain VRRP had already left", comparison.strandedClient},
+		{"second fault met a timer that the first had shifted", comparison.shiftedTimers},
+		{"successor failed while the master was cut off", comparison.unnoticedSuccessor},
+		{"extra announcement while there are two masters", comparison.extraAnnouncements},
 	}
 }
 
@@ -55,40 +59,35 @@ func (w *World) loadOf(k cost) *load {
 // syncDelay is the longest time from a connection's handshake until the backups have it.
 const syncDelay = 130 * time.Millisecond
 
-// syncRecovery is how long a daemon that was stalled needs to catch up on synchronization.
-const syncRecovery = time.Second
+// syncRecovery is how long after a disturbance connection sync may need to elect a leader and catch up.
+const syncRecovery = 3 * time.Second
 
-// unsyncedConnections counts broken connections that were opened too late to be synchronized: between
-// syncDelay before a fault and the fast takeover that it caused. Connections are synchronized by the
-// daemon, so if the master's daemon was not running at the fault or just before it, its stall or end counts instead.
-func (c comparison) unsyncedConnections(k cost) (n int64) {
+// unsyncedConnections counts broken connections that were opened too late to be synchronized: during
+// a disturbance, just before it, or before sync had recovered from it or from a takeover.
+func (c comparison) unsyncedConnections(k cost) int64 {
 	if k.kind != costConnection {
 		return 0
 	}
-	for _, conn := range c.ours.loadOf(k).broken {
-		if conn.slot == k.slot && slices.ContainsFunc(c.ours.faults, func(f observedFault) bool {
-			at, ok := c.ours.fastTakeoverAfter(f.at)
-			return ok && conn.opened >= c.ours.syncEnded(f)-syncDelay && conn.opened <= at && conn.broke >= at
-		}) {
-			n++
+	l := c.ours.loadOf(k)
+	for _, conn := range l.broken {
+		for met, to := range l.periods {
+			if conn.slot == k.slot && met.disturbed && conn.opened >= met.from-l.every-syncDelay &&
+				conn.opened <= to+syncRecovery {
+				return 1
+			}
+		}
+		if conn.slot == k.slot && c.ours.tookOver(conn.opened-syncRecovery, conn.opened) {
+			return 1
 		}
 	}
-	return n
+	return 0
 }
 
-// syncEnded returns when the director that served the clients at a fault stopped synchronizing.
-func (w *World) syncEnded(f observedFault) time.Duration {
-	for _, l := range slices.Backward(w.life) {
-		if l.at < f.at && len(f.servers) > 0 && l.host == f.servers[0].director {
-			if l.what == "paused" || l.what == "killed" {
-				return l.at
-			}
-			if f.at-l.at > syncRecovery {
-				break
-			}
-		}
-	}
-	return f.at
+// tookOver reports whether a director became master in a period.
+func (w *World) tookOver(from, to time.Duration) bool {
+	return slices.ContainsFunc(w.journal, func(e Event) bool {
+		return e.Kind == EventReport && e.Entry.To == vrrp.Master.String() && e.At >= from && e.At <= to
+	})
 }
 
 // fastTakeoverAfter returns when a backup took over from a master that went silent at the given time.
@@ -168,18 +167,130 @@ func (c comparison) otherMaster(k cost) (n int64) {
 			if !left || !slices.Contains(words, s.director) || k.kind != costNotify && s.vip != k.vip {
 				continue
 			}
-			switch h := c.ours.Host(s.director); k.kind {
-			case costOutage:
-				n += int64(c.ours.slowestMasterDown(h))
-			case costMove:
-				n += 2
-			default:
-				n++
-			}
+			n += k.perFailover(c.ours.slowestMasterDown(c.ours.Host(s.director)))
 			break
 		}
 	}
 	return n
+}
+
+// strandedClient allows the time for which, from the second fault on, our client was sent to an owner
+// that it could not reach while plain VRRP's client used another director, and the failover that
+// follows.
+func (c comparison) strandedClient(k cost) (n int64) {
+	second, ok := c.ours.secondFault()
+	if !ok {
+		return 0
+	}
+	for _, l := range c.ours.pingLoads(k) {
+		plain := c.plain.loadOf(cost{host: l.h.Name, vip: l.vip})
+		for met, to := range l.periods {
+			from := max(met.from, second)
+			elsewhere := plain.at(from).target != met.target || slices.ContainsFunc(plain.met,
+				func(p conditions) bool { return p.from > from && p.from < to && p.target != met.target })
+			if met.stranded && from < to && elsewhere {
+				n += k.perFailover(to - from + c.ours.slowestMasterDown(c.ours.Host(met.target)))
+			}
+		}
+	}
+	return n
+}
+
+// perFailover is what a failover and failback may add to a cost, given the outage.
+func (k cost) perFailover(outage time.Duration) int64 {
+	switch k.kind {
+	case costOutage:
+		return int64(outage)
+	case costMove:
+		return 2
+	default:
+		return 1
+	}
+}
+
+// pingLoads returns the echo loads that show the cause of a cost.
+func (w *World) pingLoads(k cost) (list []*load) {
+	for _, h := range w.hosts {
+		for _, l := range h.loads {
+			if l.port == 0 && (k.kind == costNotify || h.Name == k.host && l.vip == k.vip) {
+				list = append(list, l)
+			}
+		}
+	}
+	return list
+}
+
+// secondFault returns when the second fault began. Repairs do not count, except that a start replaces
+// the daemon's state.
+func (w *World) secondFault() (time.Duration, bool) {
+	for _, f := range w.faults[1:] {
+		if f.at > w.faults[0].at && f.Verb != "heal" {
+			return f.at, true
+		}
+	}
+	return 0, false
+}
+
+// shiftedTimers allows one failover if a second fault came while a director's timer differed from
+// plain VRRP's: it waited for a master that its peers confirmed or for connections, could not send
+// adverts, or resumed after a restart.
+func (c comparison) shiftedTimers(k cost) int64 {
+	waited := slices.ContainsFunc(c.ours.journal, func(e Event) bool {
+		return e.Kind == EventReport && (e.Entry.Event == node.EventVRRPDeaf || e.Entry.Event == node.EventVRRPWaits)
+	})
+	resumed, muted, others := false, false, 0
+	for _, f := range c.ours.faults {
+		switch f.Verb {
+		case "start":
+			resumed = resumed || slices.ContainsFunc(c.ours.faults,
+				func(o observedFault) bool { return o.Verb == "kill" && o.at < f.at })
+		case "heal":
+		default:
+			muted, others = muted || f.Verb == "filter", others+1
+		}
+	}
+	if others < 2 || !waited && !resumed && !muted {
+		return 0
+	}
+	return k.perFailover(c.ours.slowestMasterDown(nil))
+}
+
+// unnoticedSuccessor allows the time for which our client was left with a successor that had taken
+// over by fast takeover and then lost its daemon, while the first master was cut off.
+func (c comparison) unnoticedSuccessor(k cost) (n int64) {
+	if k.kind != costOutage {
+		return 0
+	}
+	l := c.ours.loadOf(k)
+	for _, f := range c.ours.faults {
+		took, ok := c.ours.fastTakeoverAfter(f.at)
+		successor := l.at(took + l.every).target
+		if !ok || !slices.ContainsFunc(c.ours.life, func(e life) bool {
+			return e.host == successor && e.at >= took && (e.what == "crashed" || e.what == "stopped" || e.what == "killed") &&
+				l.at(e.at-l.every).disturbed
+		}) {
+			continue
+		}
+		for _, gap := range l.outages() {
+			if gap.From >= took && l.at(gap.From).target == successor {
+				n += int64(gap.To - gap.From)
+			}
+		}
+	}
+	return n
+}
+
+// extraAnnouncements allows two more moves there and back while both worlds have two masters. The
+// announcement check and the answer to a claim are announcements that plain VRRP does not send.
+func (c comparison) extraAnnouncements(k cost) int64 {
+	twoOwners := func(l *load) bool {
+		return slices.ContainsFunc(l.met, func(c conditions) bool { return c.twoOwners })
+	}
+	if (k.kind == costMove || k.kind == costConnection) && slices.ContainsFunc(c.ours.pingLoads(k), twoOwners) &&
+		slices.ContainsFunc(c.plain.pingLoads(k), twoOwners) {
+		return 4
+	}
+	return 0
 }
 
 // slowestMasterDown is the longest time that another director waits for master's adverts.

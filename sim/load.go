@@ -44,6 +44,7 @@ type load struct {
 	unserved time.Duration // the sum of overdue
 	moves    int           // changes of server
 	broken   []brokenConn
+	met      []conditions
 	// fallbacks are the times for which the client, after being served by another director, was served
 	// by one whose daemon did not run.
 	fallbacks []Span
@@ -64,6 +65,7 @@ func (h *Host) startLoad(vip netip.Addr, port uint16, every time.Duration, keep 
 }
 
 func (l *load) tick() {
+	l.observe()
 	if l.h.on && l.held != nil {
 		l.held[l.turn].ask()
 		l.turn = (l.turn + 1) % len(l.held)

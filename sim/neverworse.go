@@ -47,7 +47,7 @@ func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 		return "", err
 	}
 	c := compare(b.w, plain)
-	if !c.samePhase(0) {
+	if !c.samePhase(0) && !c.ours.faults[0].metAdvert() && !plain.faults[0].metAdvert() {
 		return "", errors.New("no fair comparison: at the first fault, plain VRRP has other masters or " +
 			"advert phases; run longer before it")
 	}

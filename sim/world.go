@@ -355,6 +355,7 @@ func (w *World) Trace() (hash uint64, tasks, frames uint64) {
 
 // Run lets time pass until the given instant.
 func (w *World) Run(until time.Duration) {
+	w.observe()
 	for w.storm == "" {
 		t, ok := w.queue.pop(until)
 		if !ok {
