@@ -19,17 +19,17 @@ type control struct {
 // controls are documented in docs/keepalived.md.
 var controls = []control{
 	{"stranger-other-vips", `[1-9]\d* events vrrp\.backup since`,
-		"a refused advert restarts keepalived's own timer: the owner is silenced, its backup takes over and yields, again and again"},
+		"a rejected advert restarts the owner's advert timer, so its backup repeatedly takes over and yields"},
 	{"crash-loop", `held by \[(d2|)\] now, not owner=d1`,
-		"a daemon that is started again removes the address it finds and elects; ours goes on as the owner it was"},
+		"a restarted daemon removes the VIP and waits for an election; clusterd stays the owner"},
 	{"vip-deleted-by-hand", `later than within=1ms`,
-		"the owner becomes BACKUP and takes the address again after an election"},
+		"the owner becomes BACKUP, and the VIP is missing until the next election"},
 	{"heal-owner-first", `c2 was [1-9]\.\d+s without an answer`,
-		"the loser of a healed split yields in silence, and clients ask it until their neighbour entries fail"},
+		"after a split brain the loser yields silently, and clients keep using it until their ARP entries expire"},
 	{"arp-poisoned", `c1 was [1-9]\.\d+s without an answer`,
-		"nobody listens to ARP, so that nobody contradicts a host that claims the address"},
+		"keepalived does not monitor ARP, so it does not notice another host that claims the VIP"},
 	{"forged-long-interval", `held by \[\] now, not owner=d2`,
-		"one forged version 3 advert of 40.95 s keeps the backup waiting for 163 s; ours waits 36 s at most"},
+		"one forged version 3 advert of 40.95 s keeps the backup waiting for 163 s; clusterd waits at most 36 s"},
 }
 
 // Where keepalived fails and we do not: the same file with clusterd and with Debian's keepalived on
