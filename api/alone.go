@@ -13,7 +13,8 @@ import (
 func errAlone(a host.Standalone) *Error {
 	e := Errorf(CodeUnreachable, "clusterd runs standalone here, with %s: there is no cluster to ask",
 		a.File).
-		WithHint("clusterctl services shows its real servers; kill -USR1 %d has it write its VRRP state into keepalived.data in its TMPDIR (/tmp); its log has every change", a.PID)
+		WithHint("clusterctl services lists its real servers; its log records every change; to dump its "+
+			"VRRP state to keepalived.data in its TMPDIR (/tmp), run: kill -USR1 %d", a.PID)
 	e.alone = a.Node
 	return e
 }

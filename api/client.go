@@ -98,8 +98,8 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 // ofMember says whose lack of a quorum it is: who asks another member may well have one.
 func (c *Client) ofMember(err error) error {
 	if e := AsError(err); c.member != "" && e.Code == CodeNoQuorum {
-		return Errorf(e.Code, "%s hears no leader at the moment: %s", c.member, e.Message).
-			WithHint("the others may have a quorum all the same: clusterctl status; then try again")
+		return Errorf(e.Code, "%s cannot reach a leader at the moment: %s", c.member, e.Message).
+			WithHint("the other members may still have cluster quorum; run clusterctl status, then try again")
 	}
 	return err
 }
@@ -122,16 +122,19 @@ func (c *Client) explain(err error) error {
 			c.what).WithHint("try again with a larger --timeout")
 	case strings.HasPrefix(c.base, "https:") && c.member == "":
 		return Errorf(CodeUnreachable, "no director of %s answers: %v", c.what, err).
-			WithHint("TCP to their cluster port must be open from here")
+			WithHint("their cluster port (TCP) must be reachable from this host")
 	case strings.HasPrefix(c.base, "https:"): // another member, not the socket of this host
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what,
-			err).WithHint("is clusterd running there? TCP to that port must be open between the members")
+			err).WithHint("check that clusterd is running there, and that this TCP port is open between " +
+			"the members")
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
 		if pid, file, _ := host.ReadNote(filepath.Dir(c.socket)); file != "" {
 			return errAlone(host.Standalone{PID: pid, File: file})
 		}
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what, err).
-			WithHint("is clusterd running on this host? systemctl status clusterd (it waits until clusterctl init or join has made the host a member); another place of the socket: --socket or QUORATE_SOCKET")
+			WithHint("check that clusterd is running on this host: systemctl status clusterd. It waits " +
+				"until the host is a member (clusterctl init or join). For a different socket path, use " +
+				"--socket or QUORATE_SOCKET")
 	case errors.Is(err, fs.ErrPermission):
 		return Errorf(CodeUnreachable, "%s: %v", c.what,
 			err).WithHint("run as root or as a member of the group that owns the socket")
@@ -338,9 +341,9 @@ func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEven
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return PushEvent{}, ctx.Err()
 	}
-	return PushEvent{}, Errorf(CodeUnreachable, "%s went away during the push (%v)", c.what,
+	return PushEvent{}, Errorf(CodeUnreachable, "lost the connection to %s during the push (%v)", c.what,
 		cmp.Or(ctx.Err(), sc.Err(), io.ErrUnexpectedEOF)).
-		WithHint("it may have been committed: repeat it with --id %s, which finds its own attempt", r.ID)
+		WithHint("the push may have been committed; repeat it with --id %s to resume the same attempt", r.ID)
 }
 
 // Confirm has a generation stay that waits for it; 0: whichever does.

@@ -48,7 +48,7 @@ func TestStatusOfStandalone(t *testing.T) {
 	note(host.NoteAlone("/etc/keepalived/keepalived.conf", "/var/lib/quorate"))
 	if e := ask(); !strings.Contains(e.Message,
 		"runs standalone here, with /etc/keepalived/keepalived.conf") ||
-		!strings.Contains(e.Hint, fmt.Sprintf("kill -USR1 %d ", os.Getpid())) {
+		!strings.HasSuffix(e.Hint, fmt.Sprintf("kill -USR1 %d", os.Getpid())) {
 		t.Errorf("%s\n%s", e.Message, e.Hint)
 	}
 	for _, other := range []string{string(host.NoteAlone("", "/var/lib/quorate")), "2147483646 /k.conf\n",
@@ -74,7 +74,7 @@ func TestQuorumOfAnother(t *testing.T) {
 	}))
 	_, err := c.SetAddress(t.Context(), "d2", "10.0.0.2:8377")
 	if e := AsError(err); e == nil || e.Code != CodeNoQuorum ||
-		!strings.HasPrefix(e.Message, "d2 hears no leader") {
+		!strings.HasPrefix(e.Message, "d2 cannot reach a leader") {
 		t.Errorf("%v", err)
 	}
 }

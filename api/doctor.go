@@ -72,20 +72,20 @@ func examined(todo string, r *doctor.Report) string {
 		return todo
 	}
 	if slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return strings.HasSuffix(f.Check, "-filter") }) {
-		return "mend the packet filter, see above"
+		return "fix the firewall rules, see above"
 	}
 	_, rest, _ = strings.Cut(rest, "; if ")
 	if _, rest, _ = strings.Cut(rest, ": "); rest == "" {
-		rest = "look at the switch port, and at the other directors: clusterctl doctor --all"
+		rest = "check the switch port and the other directors: clusterctl doctor --all"
 	}
-	return "no packet filter of this host drops them: " + rest
+	return "no firewall rule on this host drops them: " + rest
 }
 
 // AddConditions puts what status knows to be wrong with a director into a report.
 func AddConditions(r *doctor.Report, list []node.Condition) {
 	for _, c := range list {
 		f := doctor.Finding{Check: string(c.Kind), Harm: doctor.Warning, Found: c.Text, Note: examined(c.Todo, r),
-			Why: "clusterctl status has it as well"}
+			Why: "also shown by clusterctl status"}
 		if c.Subject != "" {
 			f.Found = c.Subject + ": " + f.Found
 		}

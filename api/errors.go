@@ -70,22 +70,27 @@ func AsError(err error) *Error {
 		}
 		return Errorf(code, "%s", err).WithHint("%s", elsewhere.Todo)
 	case errors.Is(err, cluster.ErrNotLeader):
-		return Errorf(CodeNotLeader, "%s", err).WithHint("clusterctl status names the leader")
+		return Errorf(CodeNotLeader, "%s", err).WithHint("to find the leader: clusterctl status")
 	case errors.Is(err, cluster.ErrNoQuorum):
 		return Errorf(CodeNoQuorum, "%s",
-			err).WithHint("a majority of the members must be up and reachable; clusterctl status shows who is missing. VRRP keeps working meanwhile")
+			err).WithHint("a majority of the members must be up and reachable. VRRP keeps running " +
+			"meanwhile. To see which members are missing: clusterctl status")
 	case errors.Is(err, cluster.ErrTimeout):
 		return Errorf(CodeTimeout, "%s",
-			err).WithHint("it may have taken effect or not: look at clusterctl status, history or token list before you repeat it")
+			err).WithHint("the change may or may not have taken effect; before you repeat it, check " +
+			"clusterctl status, history or token list")
 	case errors.Is(err, cluster.ErrReadOnly):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("make room on that disk, and it takes writes again by itself; other members do meanwhile")
+			err).WithHint("free space on that disk, and the member accepts writes again automatically; the " +
+			"other members still accept them")
 	case errors.Is(err, cluster.ErrFailed), errors.Is(err, cluster.ErrClosed):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("clusterctl status shows why; the store is opened again by itself once the cause is gone")
+			err).WithHint("the store reopens automatically once the cause is fixed; to see the cause: " +
+			"clusterctl status")
 	case errors.Is(err, cluster.ErrFull):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("clusterctl history --keep 10 --keep-days 0; each push then deletes twenty old generations")
+			err).WithHint("clusterctl history --keep 10 --keep-days 0; each push then deletes 20 old " +
+			"generations")
 	case errors.Is(err, cluster.ErrNotFound):
 		return Errorf(CodeNotFound, "%s", err)
 	}

@@ -122,7 +122,7 @@ func (c *Client) Watch(ctx context.Context, since time.Time, each func(News) err
 	if ctx.Err() != nil {
 		return c.explain(ctx.Err())
 	}
-	return Errorf(CodeUnreachable, "%s went away", c.what).WithHint("clusterctl events -w follows on")
+	return Errorf(CodeUnreachable, "lost the connection to %s", c.what).WithHint("to keep following: clusterctl events -w")
 }
 
 // Unseen are the directors whose journals are missing.
@@ -132,7 +132,7 @@ func (ev *Events) Unseen() (list []string) {
 		if !strings.HasPrefix(why, name+" ") {
 			why = name + " does not answer: " + why
 		}
-		list = append(list, why+"; what only it knows is missing")
+		list = append(list, why+"; its events are missing")
 	}
 	return list
 }

@@ -32,7 +32,9 @@ type RecoverResult struct {
 
 // RemovedTodo is the way on for a removed director.
 func RemovedTodo(m cluster.Member) string {
-	return fmt.Sprintf("to use this host again: clusterctl token create on another director, then here: systemctl stop clusterd; clusterctl join --name %s --address %s; systemctl start clusterd. Else: systemctl disable --now clusterd",
+	return fmt.Sprintf("to reuse this host, on another director: clusterctl token create; then here: "+
+		"systemctl stop clusterd; clusterctl join --name %s --address %s; systemctl start clusterd. "+
+		"Otherwise: systemctl disable --now clusterd",
 		shellescape.Quote(m.Name), shellescape.Quote(m.Address))
 }
 
@@ -54,7 +56,7 @@ func (r *Recovery) Says(m cluster.Member) string {
 	if !r.Backup.IsZero() {
 		how = "clusterctl snapshot restore"
 	}
-	return fmt.Sprintf("%s belongs to the cluster as it was before %s on %s at %s", Former(m), how,
+	return fmt.Sprintf("%s still belongs to the old cluster, from before %s ran on %s at %s", Former(m), how,
 		r.By, Day(r.Time))
 }
 

@@ -148,9 +148,10 @@ func LoseQuorum(all []Service, o node.ServerOrder) (lines []string) {
 			}
 		}
 		if fewer && weight < s.Quorum {
-			lines = append(lines, fmt.Sprintf("%s loses its quorum: no other real server is up", s.Service))
+			lines = append(lines, fmt.Sprintf("%s loses service quorum: no other real server is up", s.Service))
 			if weight > 0 {
-				lines[len(lines)-1] = fmt.Sprintf("%s loses its quorum: the others that are up weigh %d of %d", s.Service, weight, s.Quorum)
+				lines[len(lines)-1] = fmt.Sprintf("%s loses service quorum: the remaining real servers "+
+					"have weight %d of the required %d", s.Service, weight, s.Quorum)
 			}
 		}
 	}

@@ -35,9 +35,9 @@ func laneBars(spans []overview.Span) template.HTML {
 		class, text, b := "", "", &under
 		switch {
 		case s.Unknown:
-			class, text = "unknown", "not remembered"
+			class, text = "unknown", "no data"
 		case s.Gap():
-			class, text, b = "gap", "nobody answered for "+gapText(s.To.Sub(s.From)), &over
+			class, text, b = "gap", "no owner for "+gapText(s.To.Sub(s.From)), &over
 		case len(s.Owners) > 1:
 			class, text, b = "two", "two owners: "+names(s.Owners), &over
 		default:

@@ -50,7 +50,7 @@ func (s *Server) leaveLive(v Visitor) {
 // which the page knows that it is live.
 func (s *Server) live(w http.ResponseWriter, r *http.Request, who Visitor) {
 	if !s.enterLive(who) {
-		http.Error(w, "too many watch this director already; ask another one", http.StatusServiceUnavailable)
+		http.Error(w, "too many dashboards are open on this director; use another director", http.StatusServiceUnavailable)
 		return
 	}
 	defer s.leaveLive(who)

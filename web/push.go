@@ -33,7 +33,7 @@ func (s *Server) generation(w http.ResponseWriter, r *http.Request, who Visitor)
 	list, err := who.Client.Generations(ctx)
 	at := slices.IndexFunc(list, func(g api.GenerationInfo) bool { return g.Number == n })
 	if err == nil && at < 0 {
-		err = api.Errorf(api.CodeNotFound, "there is no generation %d any more", n)
+		err = api.Errorf(api.CodeNotFound, "generation %d no longer exists", n)
 	}
 	if err == nil {
 		x.GenerationInfo = list[at]

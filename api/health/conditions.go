@@ -61,7 +61,7 @@ func (s *Status) mergeConditions(reports []Report) {
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
 			if last(f) && len(first) > 0 {
-				todo = fmt.Sprintf("after %s, since %s owns addresses: %s", strings.Join(first, ", "),
+				todo = fmt.Sprintf("after %s, because %s owns VIPs: %s", strings.Join(first, ", "),
 					strings.Join(f.on, ", "), todo)
 			}
 		}
@@ -176,8 +176,9 @@ func (s *Status) mergeHomeless(reports []Report) {
 	for _, a := range slices.Sorted(maps.Keys(lack)) {
 		if lack[a] == directors {
 			s.note(Degraded, a, "no director has "+a+
-				", which is the address of a virtual_server: clients reach nobody there",
-				"add it to the virtual_ipaddress of a vrrp_instance, or take the virtual_server out: clusterctl edit")
+				", the address of a virtual_server, so clients cannot reach it",
+				"add it to the virtual_ipaddress of a vrrp_instance, or remove the virtual_server: "+
+					"clusterctl edit")
 		}
 	}
 }
@@ -187,7 +188,7 @@ func (s *Status) mergeHomeless(reports []Report) {
 func takeAway(name string, a netip.Addr, reports []Report) string {
 	todo := fmt.Sprintf("on %s: ip addr flush to %v", name, a)
 	if !elects(name, reports) {
-		todo = fmt.Sprintf("on %s: systemctl restart clusterd, which takes it away; or: ip addr flush to %v",
+		todo = fmt.Sprintf("to remove it, on %s: systemctl restart clusterd; or: ip addr flush to %v",
 			name, a)
 	}
 	return todo
@@ -334,7 +335,7 @@ func SkewText(ahead time.Duration) string {
 	if ahead < 0 {
 		word = "behind"
 	}
-	return fmt.Sprintf("its clock is %s %s the others'", ahead.Abs().Round(time.Second), word)
+	return fmt.Sprintf("its clock is %s %s the other members", ahead.Abs().Round(time.Second), word)
 }
 
 func (s *Status) mergeClocks(reports []Report) {

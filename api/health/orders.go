@@ -24,7 +24,7 @@ func (s *Status) mergeOrders(reports []Report) {
 			if n := &s.Nodes[k]; o.Drains() && n.Name == o.Node {
 				n.Drained = &o
 				s.note(Healthy, n.Name, n.Name+": "+o.String()+", since "+api.Day(o.Time)+until,
-					"when that is over: clusterctl undrain "+shellescape.Quote(n.Name))
+					"when the work is done: clusterctl undrain "+shellescape.Quote(n.Name))
 			}
 		}
 		told := false
@@ -33,7 +33,7 @@ func (s *Status) mergeOrders(reports []Report) {
 				l.Moved = &o
 				if !told {
 					s.note(Healthy, l.Instance, l.Instance+": "+o.String()+", since "+api.Day(o.Time)+until,
-						"to end that: clusterctl failover --undo "+shellescape.Quote(l.Instance))
+						"to clear the override: clusterctl failover --undo "+shellescape.Quote(l.Instance))
 				}
 				told = true
 			}

@@ -94,11 +94,11 @@ func (s *Status) judgeServices(reports []Report) {
 		}
 		some := ""
 		for k, sv := range x.list[:min(len(x.list), downShown)] {
-			some += map[bool]string{true: ", among them ", false: ", "}[k == 0] + sv.Service
+			some += map[bool]string{true: ", including ", false: ", "}[k == 0] + sv.Service
 		}
 		if len(x.list) > 0 {
 			if others := x.list[0].alone(reports); others != "" {
-				some += "; of the first one " + others
+				some += "; for the first, " + others
 			}
 		}
 		s.note(x.verdict, s.Cluster, fmt.Sprintf("%d of %d services %s%s", x.n, s.Counts.All, x.what, some),
@@ -117,7 +117,7 @@ const downShown = 3
 // judgeService tells of all real servers that get no clients in one line.
 func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	byOrder := sv.lostByOrder()
-	todo := "look at the servers; since when: clusterctl why " +
+	todo := "check the real servers; for the history: clusterctl why " +
 		shellescape.Quote(cmp.Or(sv.firstDown(), sv.Service))
 	var out []string
 	n := sv.Total - sv.Up
@@ -139,7 +139,7 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 		}
 		if rs.Order != "" {
 			s.note(Healthy, sv.Service, fmt.Sprintf("%s: %s: %s", sv.Service, rs.Server, rs.Order),
-				"when it may serve again: clusterctl rs ready "+shellescape.Quote(rs.Server))
+				"to return it to service: clusterctl rs ready "+shellescape.Quote(rs.Server))
 		}
 	}
 	if sv.Up == sv.Total && !sv.Lost {
@@ -150,7 +150,7 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	case sv.Up == 0:
 		v, text = Critical, sv.Service+": no real server is up"
 	case sv.Lost: // those that are up may be taken out, or weigh too little
-		v, text = Critical, fmt.Sprintf("%s: quorum %d lost with %s", sv.Service, sv.Quorum, sv.Share())
+		v, text = Critical, fmt.Sprintf("%s: service quorum %d lost with %s", sv.Service, sv.Quorum, sv.Share())
 	}
 	if len(out) > downShown {
 		out = append(out[:downShown], fmt.Sprintf("and %d more", n-downShown))
@@ -160,10 +160,11 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	}
 	if others := sv.alone(reports); others != "" && !byOrder {
 		text += "; " + others
-		todo = fmt.Sprintf("the way from %s to the servers: on %s: ip route get %v; track_service moves the address in such a case", sv.On, sv.On, sv.firstDown())
+		todo = fmt.Sprintf("check the route from %s to the real servers; on %s: ip route get %v; "+
+			"track_service can move the VIP in this case", sv.On, sv.On, sv.firstDown())
 	}
 	if fault := s.ownFault(reports); fault != "" && sv.Up == 0 { // it sees no server because of that, and others most likely serve
-		v, text, todo = Degraded, fmt.Sprintf("%s: %s cannot see the real servers (%s)", sv.Service, s.From,
+		v, text, todo = Degraded, fmt.Sprintf("%s: %s cannot reach the real servers (%s)", sv.Service, s.From,
 			fault), s.ownRemedy(reports)
 	}
 	s.note(v, sv.Service, text, todo)

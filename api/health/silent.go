@@ -34,9 +34,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	service := fmt.Sprintf("on %s: systemctl status clusterd", name)
 	owned, cut := ownedBy(r, reports), accused(r, reports, node.EventVRRPUnheard)
 	relieved := accused(r, reports, node.EventVRRPCutOff)
-	heard := "; nothing is heard of it"
+	heard := "; there is no sign of life from it"
 	if s.Leader == name { // as the asking member knows it
-		heard = "; it led the cluster a moment ago: it is busy, or has just died"
+		heard = "; it was the leader a moment ago, so it is busy or has just failed"
 	}
 	switch {
 	case strings.HasPrefix(r.Err, name+api.TooMuch):
@@ -49,62 +49,74 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	case r.Denied:
 		return text, service
 	case strings.Contains(r.Err, api.WrongKey):
-		return text, fmt.Sprintf("if that is %[1]s, set up anew: clusterctl member replace %[1]s; else another host has taken its address: ip neigh show %[2]v",
+		return text, fmt.Sprintf("if %[1]s was reinstalled: clusterctl member replace %[1]s; otherwise "+
+			"another host has taken its IP address: ip neigh show %[2]v",
 			shellescape.Quote(name), host)
 	case is(noWay...):
-		return text + fmt.Sprintf("; %s has no way to it", s.From),
+		return text + fmt.Sprintf("; %s has no route to it", s.From),
 			fmt.Sprintf("on %s: ip route get %v; ip -br addr", s.From, host)
 	case r.Next != "" && !is(syscall.ECONNREFUSED):
-		return text + fmt.Sprintf("; it is to be reached at %s as soon as its host has that address", r.Next),
-			fmt.Sprintf("on %s: ip -br addr; give the host the address that is missing", name)
+		return text + fmt.Sprintf("; it will be reachable at %s once its host has that address", r.Next),
+			fmt.Sprintf("on %s: ip -br addr; add the missing address to the host", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; it is up and its adverts are heard, but none of %s: the network of that segment is cut between them", strings.Join(cut, ", ")),
-			"on " + name + ": ip -br link; then its cable, switch port and VLAN there"
+		return text + fmt.Sprintf("; it is up and sends adverts, but none arrive for %s, so that network "+
+				"segment is partitioned", strings.Join(cut, ", ")),
+			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
-		return text + fmt.Sprintf("; its adverts are heard, but nothing that is sent to it arrives, and others have taken over %s",
+		return text + fmt.Sprintf("; it sends adverts but receives no traffic, so other directors have "+
+				"taken over %s",
 				strings.Join(relieved, ", ")),
-			fmt.Sprintf("on %s: %s; if nothing is dropped: its cable and switch port", name, node.LetIn)
+			fmt.Sprintf("on %s: %s; if nothing is dropped, check its cable and switch port", name, node.LetIn)
 	case len(owned) > 0:
-		text += fmt.Sprintf("; unless it has just failed, it is up (it sent the last adverts) and owns %s", strings.Join(owned, ", "))
+		text += fmt.Sprintf("; it sent the latest adverts, so unless it has just failed it is up and owns %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
-			return text, fmt.Sprintf("on %s: journalctl -u clusterd; nothing listens at %s, or a firewall rejects it", name, addr)
+			return text, fmt.Sprintf("on %s: journalctl -u clusterd; nothing listens at %s, or a firewall "+
+				"rejects the connection", name, addr)
 		}
 		if s.alone(reports) {
 			return text, s.ownRemedy(reports)
 		}
 		if r.Reached != "" {
-			return text + fmt.Sprintf(". %s finds it, and so do clients: the network is cut between %s and %s", r.Reached, s.From, name),
-				fmt.Sprintf("on %s and on %s: %s; if nothing is dropped: the switches between them; a failover would make two owners", s.From, name, node.LetIn)
+			return text + fmt.Sprintf(". %s and clients can reach it, so the network is partitioned "+
+					"between %s and %s", r.Reached, s.From, name),
+				fmt.Sprintf("on %s and on %s: %s; if nothing is dropped, check the switches between them; "+
+					"a failover would cause split brain", s.From, name, node.LetIn)
 		}
 		if r.Shut(reports) {
-			todo := fmt.Sprintf("on %s: %s; if nothing is dropped: its cable and switch port", name, node.LetIn)
+			todo := fmt.Sprintf("on %s: %s; if nothing is dropped, check its cable and switch port", name, node.LetIn)
 			for _, vi := range slices.Backward(owned[:min(len(owned), 3)]) {
 				if s.Quorum { // clients come first
 					todo = fmt.Sprintf("clusterctl failover %s; ", shellescape.Quote(vi)) + todo
 				}
 			}
-			return text + ", but answers no ping either: unless it has died this moment a packet filter there drops whatever comes in, and clients are cut off", todo
+			return text + ", but does not answer pings. If it is up, its firewall drops all " +
+				"incoming traffic and clients are cut off", todo
 		}
 		if r.Echo == EchoSilent {
-			return text + fmt.Sprintf(" on another network, but answers no ping at %v: it is cut off there", host),
-				"on " + name + ": ip -br link; then its cable, switch port and VLAN there; else " + node.LetIn
+			return text + fmt.Sprintf(" on another network, but does not answer pings at %v, so it is cut "+
+					"off from this network", host),
+				"on " + name + ": ip -br link; then check its cable, switch port and VLAN; otherwise " + node.LetIn
 		}
-		return text, fmt.Sprintf("on %s: clusterctl doctor looks for a closed port and a wrong MTU; if it finds neither: journalctl -u clusterd", name)
+		return text, fmt.Sprintf("check for a closed port or a wrong MTU on %s: clusterctl doctor; if it "+
+			"finds neither: journalctl -u clusterd", name)
 	case is(syscall.ECONNREFUSED):
 		return text, service // the host lives
 	case is(syscall.EHOSTUNREACH):
 		return text + heard,
-			fmt.Sprintf("look at its power, its cable and whether it still has %s; a firewall may say the same", host)
+			fmt.Sprintf("check its power, its cable and whether it still has %s; a firewall can cause the "+
+				"same error", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
-		return text + "; its host answers a ping, and it leads the cluster, or did a moment ago: it is busy, or large packets do not get through",
-			fmt.Sprintf("if it lasts: on %s: clusterctl doctor finds a wrong MTU; if not: systemctl status clusterd", name)
+		return text + "; its host answers pings and it is or just was the leader, so it is busy or large " +
+				"packets are dropped",
+			fmt.Sprintf("if this persists, check the MTU on %s: clusterctl doctor; if the MTU is correct: "+
+				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
-		return text + "; its host answers a ping: clusterd hangs there, or a packet filter drops TCP " + addr,
-			fmt.Sprintf("on %s: clusterctl doctor; if it names no packet filter: systemctl restart clusterd", name)
+		return text + "; its host answers pings, so clusterd is hung or a firewall drops TCP " + addr,
+			fmt.Sprintf("on %s: clusterctl doctor; if it reports no firewall rule: systemctl restart clusterd", name)
 	}
 	return text + heard,
-		fmt.Sprintf("ping %s; if it answers: %s, and let TCP %s through; else look at its power and cable",
+		fmt.Sprintf("ping %s; if it answers: %s, and allow TCP %s; otherwise check its power and cable",
 			host, service, addr)
 }
 
@@ -172,17 +184,18 @@ func (s *Status) mergeShut(reports []Report) {
 			}
 			if c := r.Status.Counts; c.Here.Dead+c.Anywhere.Dead > 0 &&
 				c.Here.Dead+c.Anywhere.Dead == c.Here.Services+c.Anywhere.Services {
-				v, nor = Critical, ", and no real server does"
+				v, nor = Critical, ", and neither does any real server"
 			}
 		}
 	}
 	if fault := s.ownFault(reports); fault != "" && len(owns) > 0 {
 		s.note(Critical, s.From,
-			fmt.Sprintf("%s: unless they have died this moment %s is cut off, and clients of %s may be, too",
+			fmt.Sprintf("%s: unless its peers have just failed, %s is cut off, and clients of %s may be too",
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
 	} else if len(owns) > 0 {
-		s.note(v, s.From, fmt.Sprintf("%s: nobody answers it, nor to a ping%s: the others are down, or a packet filter of %s drops whatever comes in, and clients of %s are cut off", s.From, nor, s.From, strings.Join(owns, ", ")),
-			fmt.Sprintf("ping %s from a client; if nothing comes back: on %s: %s",
+		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either the others "+
+			"are down, or the firewall on %s drops all incoming traffic and clients of %s are cut off", s.From, nor, s.From, strings.Join(owns, ", ")),
+			fmt.Sprintf("ping %s from a client; if there is no reply, on %s: %s",
 				api.HostOf(reports[slices.IndexFunc(reports,
 					func(r Report) bool { return r.Member.Name == s.From })].Member), s.From, node.LetIn))
 	}
@@ -203,8 +216,9 @@ func (s *Status) mergeUnreached(reports []Report) {
 		}
 		if len(by) > 0 {
 			s.note(Degraded, r.Member.Name,
-				fmt.Sprintf("%s: no connection of %s gets through to it at %s; pushes and questions to it may fail", r.Member.Name, strings.Join(by, ", "), r.Member.Address),
-				fmt.Sprintf("on %s: clusterctl doctor finds a packet filter, and another host that has its address; if it finds neither: a firewall between them drops TCP %s", r.Member.Name, r.Member.Address))
+				fmt.Sprintf("%s: %s cannot connect to it at %s; pushes and queries to it may fail", r.Member.Name, strings.Join(by, ", "), r.Member.Address),
+				fmt.Sprintf("check for a firewall rule or a duplicate IP address on %s: clusterctl doctor; "+
+					"if it finds neither, a firewall between the members drops TCP %s", r.Member.Name, r.Member.Address))
 		}
 	}
 }
@@ -266,7 +280,7 @@ func (s *Status) ownFault(reports []Report) string {
 			}
 			for _, e := range noWay {
 				if strings.Contains(r.Err, e.Error()) {
-					way = fmt.Sprintf("%s has no way to %s: %v", s.From, api.HostOf(r.Member), e)
+					way = fmt.Sprintf("%s has no route to %s: %v", s.From, api.HostOf(r.Member), e)
 				}
 			}
 			continue
@@ -284,7 +298,7 @@ func (s *Status) ownFault(reports []Report) string {
 		return "" // there are no others
 	}
 	if seen := s.seen(reports); link == "" && way == "" && len(seen) > 0 && s.alone(reports) {
-		return fmt.Sprintf("%s: frames of %s arrive, but nobody answers it, nor to a ping", s.From,
+		return fmt.Sprintf("%s: receives frames from %s, but no replies to its requests or pings", s.From,
 			strings.Join(seen, ", "))
 	}
 	return cmp.Or(link, way)
@@ -293,7 +307,7 @@ func (s *Status) ownFault(reports []Report) string {
 // ownRemedy is where to look then.
 func (s *Status) ownRemedy(reports []Report) string {
 	if s.alone(reports) && len(s.seen(reports)) > 0 {
-		return fmt.Sprintf("on %s: %s; if nothing is dropped: ip -br link, and its switch port", s.From,
+		return fmt.Sprintf("on %s: %s; if nothing is dropped: ip -br link, then check its switch port", s.From,
 			node.LetIn)
 	}
 	return fmt.Sprintf("on %s: ip -br link; ip -br addr", s.From)
@@ -365,7 +379,7 @@ func twoOwners(a, b claim) (text, todo string) {
 	ab, known := hears(a.by, a.in, b.by, b.in) // a hears b
 	ba, too := hears(b.by, b.in, a.by, a.in)
 	if !known || !too {
-		return "the consensus path between them works, so the adverts are lost on the way",
+		return "their cluster connection works, so the network is dropping the adverts",
 			"check firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them; auth_pass and virtual_router_id must agree"
 	}
 	if ab && !ba {
@@ -373,12 +387,14 @@ func twoOwners(a, b claim) (text, todo string) {
 	}
 	switch {
 	case ab && ba:
-		return "the adverts of both arrive",
-			"an election takes a moment; else a packet filter or another auth_pass, version or list of addresses keeps them out: clusterctl vrid list"
+		return "adverts from both arrive",
+			"wait a moment for the election; if this persists, a firewall drops the adverts, or auth_pass, " +
+				"the version or the VIP list differs: clusterctl vrid list"
 	case ab || ba:
-		return fmt.Sprintf("%s hears %s, but %s hears nothing of %s", b.node, a.node, a.node, b.node),
-			fmt.Sprintf("the way from %s to %s: firewalls (IP protocol 112, 224.0.0.18), IGMP snooping, VLANs, a broken cable", b.node, a.node)
+		return fmt.Sprintf("%s receives adverts from %s, but %s receives none from %s", b.node, a.node, a.node, b.node),
+			fmt.Sprintf("check the path from %s to %s: firewalls (IP protocol 112, 224.0.0.18), IGMP "+
+				"snooping, VLANs and cables", b.node, a.node)
 	}
-	return "neither hears the adverts of the other",
-		"firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them"
+	return "neither receives the other's adverts",
+		"check firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them"
 }

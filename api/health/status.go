@@ -236,20 +236,20 @@ func (s *Status) chooseView(reports []Report) cluster.Status {
 // people have to see it. It goes by the words, since a Status may have come as JSON.
 func (s *Status) IsTrial(p Problem) bool { return strings.HasPrefix(p.Text, s.onTrial()) }
 
-func (s *Status) onTrial() string { return fmt.Sprintf("generation %d is on trial", s.Generation) }
+func (s *Status) onTrial() string { return fmt.Sprintf("generation %d is provisional", s.Generation) }
 
 // mergeTrial tells that the active generation may go yet.
 func (s *Status) mergeTrial(ends time.Time) {
-	text := fmt.Sprintf("%s: the cluster goes back to generation %d", s.onTrial(), s.trial.Before.Number)
+	text := fmt.Sprintf("%s: the cluster rolls back to generation %d", s.onTrial(), s.trial.Before.Number)
 	if s.trial.Confirm {
 		if !ends.IsZero() {
 			text += " at " + ends.UTC().Format("15:04:05 UTC")
 		}
-		s.note(Healthy, s.Cluster, text+" unless somebody confirms it",
-			"clusterctl confirm; or back at once: clusterctl rollback")
+		s.note(Healthy, s.Cluster, text+" unless it is confirmed",
+			"clusterctl confirm; or to roll back now: clusterctl rollback")
 		return
 	}
-	s.note(Healthy, s.Cluster, text+" unless its push ends well", "")
+	s.note(Healthy, s.Cluster, text+" unless its push succeeds", "")
 }
 
 func (v Verdict) rank() int { return slices.Index([]Verdict{Healthy, Degraded, Critical}, v) }
@@ -280,14 +280,17 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 	switch {
 	case len(say) == 0:
 	case cluster.ProvesRemoval(members, self, denied):
-		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: %s take it for a stranger",
+		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: it is rejected as a "+
+			"non-member by %s",
 			s.From, strings.Join(say, ", ")),
-			"stop clusterd here; to use the host again, empty its state directory and join it anew")
+			"stop clusterd here; to reuse the host, empty its state directory and join it again")
 		return true
 	default:
-		s.note(Degraded, s.From, fmt.Sprintf("%s takes %s for a stranger, which proves no removal",
+		s.note(Degraded, s.From, fmt.Sprintf("%s rejects %s as a non-member, which does not prove that it "+
+			"was removed",
 			strings.Join(say, ", "), s.From),
-			fmt.Sprintf("on another director: clusterctl status; if %s is not listed there, it was removed. Until then keep its state directory", s.From))
+			fmt.Sprintf("on another director: clusterctl status; if %s is not listed there, it was "+
+				"removed. Keep its state directory until you know", s.From))
 	}
 	return false
 }
@@ -317,23 +320,25 @@ func (s *Status) mergeQuorum(reports []Report) {
 	case s.Etcd != "":
 		text, todo = fmt.Sprintf("NO QUORUM: the etcd at %s: %s", s.Etcd,
 			cmp.Or(s.etcdError, "no answer yet")),
-			"etcdctl endpoint health says more"
+			"for details: etcdctl endpoint health"
 	case len(strange) > 0 && len(silent) == 0:
-		text, todo = fmt.Sprintf("NO QUORUM: who answers takes %s for a stranger", s.From), ""
+		text, todo = fmt.Sprintf("NO QUORUM: the reachable members reject %s as a non-member", s.From), ""
 	case len(silent) > 0:
 		text = "NO QUORUM: " + strings.Join(silent, ", ") + map[bool]string{true: " does not answer",
 			false: " do not answer"}[len(silent) == 1]
 		todo = "start clusterd on " + strings.Join(silent, ", ") +
 			" or repair the network between the members"
 		if len(strange) == 0 {
-			todo += "; if they are lost for good: clusterctl recover --help"
+			todo += "; if they are permanently lost: clusterctl recover --help"
 		}
 		if s.shutOff(reports) {
-			todo = fmt.Sprintf("on %s: clusterctl doctor: the others live, so its own packet filter or MTU is the first suspect; else: %s",
+			todo = fmt.Sprintf("the other members are up, so check the firewall and MTU on %s: clusterctl "+
+				"doctor; otherwise: %s",
 				s.From, todo)
 		}
 		if s.alone(reports) { // it is the first suspect
-			todo = fmt.Sprintf("on %s: ping another host; if none answers it is cut off itself; else: %s",
+			todo = fmt.Sprintf("on %s: ping another host; if none answers, this director is cut off; "+
+				"otherwise: %s",
 				s.From, todo)
 		}
 		if fault := s.ownFault(reports); fault != "" {
@@ -345,9 +350,9 @@ func (s *Status) mergeQuorum(reports []Report) {
 	if leased {
 		s.unleased = &Problem{Text: strings.TrimPrefix(text, "NO QUORUM: "), Todo: todo}
 		if s.alone(reports) {
-			s.unleased.Text += fmt.Sprintf(", nor to a ping: %s is cut off, or they are down", s.From)
+			s.unleased.Text += fmt.Sprintf(", even to pings: %s is cut off, or they are down", s.From)
 		} else if len(silent) > 0 && len(strange) == 0 && s.Etcd == "" {
-			s.unleased.Text += ": start clusterd there, or go on without them: clusterctl recover"
+			s.unleased.Text += "; start clusterd there, or continue without them: clusterctl recover"
 		}
 	}
 	s.note(Degraded, s.Cluster, text+"; "+goesOn+"the configuration is read-only", todo)
@@ -400,16 +405,17 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	}
 	if st.StoreError != "" {
 		bad("the store is not open: "+st.StoreError,
-			fmt.Sprintf("repair the cause on %s (df, journalctl -u clusterd); it is tried again by itself",
+			fmt.Sprintf("fix the cause on %s (df, journalctl -u clusterd); clusterd retries automatically",
 				n.Name))
 	}
 	s.judgeRefused(n.Name, st.Store.Refused)
 	if g := st.Generation; g.Error != "" {
-		todo := "repair the cause on " + n.Name + "; it is tried again by itself"
+		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("clusterctl push the file that all shall run; what %s runs is in its state directory, generations", n.Name)
+			todo = fmt.Sprintf("push the file that all directors should run; the files that %s runs are "+
+				"under generations/ in its state directory", n.Name)
 		}
-		bad("cannot take over the active generation: "+g.Error, todo)
+		bad("cannot load the active generation: "+g.Error, todo)
 	}
 	n.Generation = st.Generation.Saved
 	for _, w := range st.Workers {
@@ -421,8 +427,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	should := cluster.Active{Pointer: cluster.Pointer{Number: s.Generation},
 		Trial: s.trial}.Runs(n.Name).Number
 	if n.State == "ready" && n.Generation < should && !n.Witness {
-		bad(fmt.Sprintf("runs generation %d, active is %d", n.Generation, should),
-			"usually a matter of seconds; else on "+n.Name+": journalctl -u clusterd")
+		bad(fmt.Sprintf("runs generation %d, but generation %d is active", n.Generation, should),
+			"this usually clears within seconds; otherwise, on "+n.Name+": journalctl -u clusterd")
 	}
 	s.Nodes = append(s.Nodes, n)
 }
@@ -443,15 +449,16 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 	for _, x := range list {
 		switch {
 		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%s: %s is late or was cut off, some of its messages do not count: %s",
+			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s, which is lagging or was "+
+				"cut off: %s",
 				name, x.Member, x.Reason), x.Todo)
 		case x.Member != "":
 			// It is well itself, and any member can bring it to that.
-			s.note(Degraded, name, fmt.Sprintf("%s: refuses messages of %s: %s", name, x.Member,
+			s.note(Degraded, name, fmt.Sprintf("%s: rejecting messages from %s: %s", name, x.Member,
 				x.Reason), cmp.Or(x.Todo, api.Intruded(x.Member)))
 		case name == s.From: // all members say the same
 			s.note(Degraded, s.Cluster, x.Reason, cmp.Or(x.Todo,
-				"a member has written it there: journalctl -u clusterd on the directors that led last"))
+				"a member wrote this entry; on the most recent leaders: journalctl -u clusterd"))
 		}
 	}
 }
@@ -460,26 +467,28 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (text, todo string) {
 	switch log := "on " + member + ": journalctl -u clusterd"; {
 	case !w.Alive && w.Seen.IsZero():
-		return fmt.Sprintf("the %s worker has not been heard yet", w.Worker), log
+		return fmt.Sprintf("the %s worker has not reported yet", w.Worker), log
 	case !w.Alive:
-		return fmt.Sprintf("the %s worker has been silent since %s: it hangs", w.Worker,
+		return fmt.Sprintf("the %s worker is hung: no report since %s", w.Worker,
 				w.Seen.UTC().Format("15:04:05 UTC")),
-			"the watchdog replaces it within ten seconds; else that hangs as well: on " + member +
+			"the supervisor restarts it within 10 s; if the supervisor is hung too, on " + member +
 				": systemctl restart clusterd"
 	case w.Crashes():
-		return fmt.Sprintf("the %s worker was started again and again in the last %v: it crashes", w.Worker,
+		return fmt.Sprintf("the %s worker keeps crashing: it was restarted repeatedly in the last %v", w.Worker,
 				api.StartsSpan),
 			log + " | grep -B20 'worker died'; if it was killed by signal 9: journalctl -k | grep -i 'out of memory'"
 	case w.Worker == "vrrp" && w.Late > lateWarning:
-		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; other directors may take it for dead", w.Worker, w.Late.Truncate(time.Second)),
-			"on " + member + ": look for what keeps the host busy (top, iotop), or a paused virtual machine"
+		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; other directors may "+
+				"consider it dead", w.Worker, w.Late.Truncate(time.Second)),
+			"on " + member + ": check for high load (top, iotop) or a paused virtual machine"
 	case w.Error != "":
-		todo := "repair the cause, which is noticed by itself, or push another file"
+		todo := "fix the cause (clusterd retries automatically), or push another file"
 		if w.Failed > 1 {
-			todo += ", or go back: clusterctl rollback"
+			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s has version %s, and directors with %s run it: install that on %s as well",
+			todo = fmt.Sprintf("%s has version %s, and directors with %s can run this generation: install "+
+				"that version on %s",
 				member, version, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo
@@ -492,7 +501,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 func (s *Status) mergeRemoved(r Report) {
 	st := r.Status
 	s.Removed, s.Cluster = true, st.Cluster.Name
-	text := fmt.Sprintf("%s was removed from cluster %s, which it learned at %s; it has given up its addresses and services", s.From, s.Cluster, api.Day(st.Removed.Time))
+	text := fmt.Sprintf("%s was removed from cluster %s, and learned of it at %s; it has released its VIPs "+
+		"and services", s.From, s.Cluster, api.Day(st.Removed.Time))
 	for _, in := range st.Instances {
 		if in.State == "MASTER" {
 			text = fmt.Sprintf("%s was removed from cluster %s and still holds %v", s.From, s.Cluster,

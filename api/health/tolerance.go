@@ -20,10 +20,10 @@ type votes struct {
 }
 
 func votesOf(reports []Report) (v votes) {
-	v.goesOn = "VRRP and health checks go on"
+	v.goesOn = "VRRP and health checks continue"
 	for _, r := range reports {
 		if r.leased() {
-			v.goesOn = "nobody owns an address under takeover quorum"
+			v.goesOn = "VIPs with takeover quorum have no owner"
 		}
 		if r.Member.Learner {
 			continue
@@ -51,33 +51,36 @@ func (v votes) tolerance(quorum bool) string {
 		members += fmt.Sprintf(" (%d as witness)", v.witnesses)
 	}
 	if v.here < v.all {
-		members = fmt.Sprintf("%d of %s can take part now", v.here, members)
+		members = fmt.Sprintf("%d of %s available", v.here, members)
 	}
 	spare := v.here - majority
 	switch {
 	case !quorum && v.strange > 0:
-		return fmt.Sprintf("NO QUORUM: %s, for others take this one for a stranger: clusterctl status",
+		return fmt.Sprintf("NO QUORUM: %s, because the others reject this director as a non-member: "+
+			"clusterctl status",
 			members)
 	case !quorum && spare < 0:
-		return fmt.Sprintf("NO QUORUM: %s, and nothing can be pushed until %d more can; %s. If the others are lost for good: clusterctl recover --help", members, -spare, v.goesOn)
+		return fmt.Sprintf("NO QUORUM: %s; pushes need %d more; %s. If the others are permanently lost: "+
+			"clusterctl recover --help", members, -spare, v.goesOn)
 	case !quorum:
-		return fmt.Sprintf("NO QUORUM: %s and have no leader, so nothing can be pushed; an election takes seconds, and if it lasts, clusterctl status says why", members)
+		return fmt.Sprintf("NO QUORUM: %s, but no leader, so pushes fail; an election takes seconds; if "+
+			"this persists: clusterctl status", members)
 	case v.all == 1:
-		return "1 member: there is no second director that takes over when it is lost"
+		return "1 member: no other director can take over if it fails"
 	case spare <= 0:
-		return members + ": when one of them is lost nothing can be pushed until it is back; " + v.goesOn
+		return members + ": if one fails, pushes are blocked until it returns; " + v.goesOn
 	case v.here < v.all:
-		return fmt.Sprintf("%s: %d more may be lost and configurations can still be pushed", members, spare)
+		return fmt.Sprintf("%s: pushes still work if %d more should fail", members, spare)
 	}
-	return fmt.Sprintf("%s: %d may be lost and configurations can still be pushed", members, spare)
+	return fmt.Sprintf("%s: pushes still work if %d should fail", members, spare)
 }
 
 // etcdTolerance is that of a cluster whose majority is that of an etcd.
 func (v votes) etcdTolerance(quorum bool) string {
 	if !quorum {
-		return "NO QUORUM: nothing can be pushed until the etcd answers; " + v.goesOn
+		return "NO QUORUM: pushes are blocked until etcd answers; " + v.goesOn
 	}
-	return api.Plural(v.all, "member") + ": any of them can push alone, while the etcd has its majority"
+	return api.Plural(v.all, "member") + ": any of them can push alone while etcd has quorum"
 }
 
 // mergeTolerance says what can be lost, and remarks, when nothing is wrong, that a cluster looks
@@ -106,7 +109,7 @@ func (s *Status) mergeTolerance(reports []Report) {
 		}
 		for _, r := range reports {
 			if r.Member.Learner { // it has no vote yet
-				todo = r.Member.Name + " takes part as soon as it has caught up, which takes a moment"
+				todo = r.Member.Name + " starts voting as soon as it has caught up"
 			}
 		}
 		s.note(Healthy, s.Cluster, s.Tolerance, todo)

@@ -64,10 +64,11 @@ func (s *Status) mergeVIPs(reports []Report) {
 			l := line
 			if l.VIP = v; !l.held(claims[name], reports) {
 				s.note(Critical, name,
-					fmt.Sprintf("%s: nobody has %s: %s owns the others and runs another configuration", name,
+					fmt.Sprintf("%s: no director has %s: %s owns the other VIPs but runs a different "+
+						"configuration", name,
 						v, cmp.Or(l.Owner, l.Heard)),
-					"clusterctl status says whether "+cmp.Or(l.Owner, l.Heard)+
-						" can be reached; it gets the configuration by itself then")
+					"run clusterctl status, and check that "+cmp.Or(l.Owner, l.Heard)+
+						" is reachable; once it is, it fetches the configuration automatically")
 				l = VIPLine{VIP: v, Instance: name, VRID: l.VRID, Owners: []string{}, Next: l.Next}
 			}
 			l.addedLater(claims[name])
@@ -82,7 +83,7 @@ func (l *VIPLine) addedLater(cs []claim) {
 	for _, c := range cs {
 		for _, a := range c.in.Later {
 			if a.VIP == l.VIP && c.node == l.Owner {
-				l.Since, l.Reason, l.Detail = a.Since, "added", "to the addresses of the instance"
+				l.Since, l.Reason, l.Detail = a.Since, "added", "to the instance's VIPs"
 			}
 		}
 	}
@@ -297,7 +298,8 @@ func faults(cs []claim) (unfit []string, why string) {
 func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report) {
 	if m, by := givenUpAt(l.Heard, reports); by != nil {
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which was given up with clusterctl recover and runs what it had then", l.Instance, api.Former(m)),
+			fmt.Sprintf("%s: owned by %s, which clusterctl recover dropped; it still runs its old "+
+				"configuration", l.Instance, api.Former(m)),
 			api.JoinAnew(m, s.From, by.NameFor(m, func(name string) bool {
 				return slices.ContainsFunc(reports,
 					func(r Report) bool { return r.Member.Name == name })
@@ -307,19 +309,21 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 	mute := muteOf(cs, reports)
 	switch {
 	case len(mute) > 0 && l.Peer:
-		s.note(Critical, l.Instance, fmt.Sprintf("%s: the peer %s owns %s, which answers no ping",
+		s.note(Critical, l.Instance, fmt.Sprintf("%s: peer %s owns %s, which does not answer pings",
 			l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
-			"look at "+l.Heard+"; when VRRP is stopped there, a member takes over")
+			"check "+l.Heard+"; a member takes over once VRRP is stopped there")
 	case len(mute) > 0:
 		s.note(Critical, l.Instance,
-			fmt.Sprintf("%s: %s says that it owns %s, which answers no ping: its adverts keep the members from taking it", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
-			"find the host by its Ethernet address and stop VRRP there; if it knew the password, push another one")
+			fmt.Sprintf("%s: %s claims %s, which does not answer pings; its adverts prevent the members "+
+				"from taking over", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
+			"find the host by its MAC address and stop VRRP there; if it knew the password, push a new one")
 	case !l.Peer: // else it may be owner as a member may
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which is no member that %s", l.Instance, stranger(l, cs),
-				map[bool]string{true: "says so", false: "answers"}[silent == 0]),
-			"a keepalived in the group is fine if the file names it (cluster { peer "+l.Heard+
-				" }), and a change of owner takes a moment; else stop VRRP there, or give it another virtual_router_id than "+fmt.Sprint(l.VRID))
+			fmt.Sprintf("%s: owned by %s, which is not a member that %s", l.Instance, stranger(l, cs),
+				map[bool]string{true: "reports owning it", false: "answers"}[silent == 0]),
+			"a change of owner takes a moment. To allow a keepalived in the group, list it in the file "+
+				"(cluster { peer "+l.Heard+
+				" }); otherwise stop VRRP there, or give it a virtual_router_id other than "+fmt.Sprint(l.VRID))
 	}
 }
 
@@ -335,50 +339,52 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			strings.Join(l.Owners, " + "), why), todo)
 	case len(l.Owners) == 1:
 	case l.Beside != "":
-		text := fmt.Sprintf("%s: owned by %s, and by no clusterd", l.Instance, l.Beside)
+		text := fmt.Sprintf("%s: owned by %s, not by clusterd", l.Instance, l.Beside)
 		if slices.ContainsFunc(cs, func(c claim) bool { return c.live && c.in.State != "FAULT" }) {
 			text = fmt.Sprintf("%s: owned by %s; clusterd takes over in a few seconds", l.Instance, l.Beside)
 		}
 		s.note(Degraded, l.Instance, text,
-			"let the other run until clusterctl status names a director as owner")
+			"keep the other daemon running until a director is shown as owner by clusterctl status")
 	case l.Heard != "" && l.Owner != "":
 		if !slices.ContainsFunc(cs, func(c claim) bool { return c.node == l.Owner }) {
 			return // it does not answer, which was said with what it owns
 		}
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which sent the last adverts but does not say so itself",
+			fmt.Sprintf("%s: owned by %s, which sent the latest adverts but does not report owning it",
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s is heard as its owner, and says that it is none: it has just given it up, or another program sends VRRP there",
-				l.Instance, l.denies), "a change of owner takes a moment; if it lasts: on "+l.denies+
+			fmt.Sprintf("%s: %s sends adverts but reports that it is not the owner: it has just released "+
+				"the VIP, or another VRRP daemon runs there",
+				l.Instance, l.denies), "a change of owner takes a moment; if this persists, on "+l.denies+
 				": ss -wlp")
 	case l.Heard != "":
 		s.judgeHeard(l, cs, silent, reports)
 	case s.unleased != nil && s.ownFault(reports) == "" && slices.ContainsFunc(cs, claim.leased):
 		s.note(Critical, l.Instance,
-			fmt.Sprintf("%s: NO OWNER among the members that answer: they may own it only with a majority (takeover quorum), and %s",
+			fmt.Sprintf("%s: NO OWNER among the reachable members: takeover quorum requires a majority, "+
+				"and %s",
 				l.Instance, s.unleased.Text), s.unleased.Todo)
 	case leaver(l, cs) != nil:
 		who := leaver(l, cs)
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s has given it up: %s; another director is taking over", l.Instance, who.node,
+			fmt.Sprintf("%s: %s has released it: %s; another director is taking over", l.Instance, who.node,
 				cmp.Or(who.in.Detail, who.in.Reason)),
-			"this takes a second at most; then: clusterctl why "+shellescape.Quote(l.Instance))
+			"this takes at most a second; then: clusterctl why "+shellescape.Quote(l.Instance))
 	case silent > 0 && s.ownFault(reports) != "":
 		// It sees nobody because of that: the others have most likely taken over.
-		s.note(Degraded, l.Instance, fmt.Sprintf("%s: %s cannot see who owns it (%s)", l.Instance, s.From,
+		s.note(Degraded, l.Instance, fmt.Sprintf("%s: %s cannot determine the owner (%s)", l.Instance, s.From,
 			s.ownFault(reports)), s.ownRemedy(reports))
 	case silent > 0:
-		todo := "look at the nodes that do not answer"
+		todo := "check the unreachable members"
 		if len(unfit) > 0 {
-			todo = fmt.Sprintf("repair what keeps %s from it (below), or bring back the nodes that do not answer", strings.Join(unfit, " and "))
+			todo = fmt.Sprintf("fix the faults on %s (see below), or bring back the unreachable members", strings.Join(unfit, " and "))
 		}
-		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER among the members that answer%s", l.Instance,
+		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER among the reachable members%s", l.Instance,
 			why), todo)
 	default:
 		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER%s", l.Instance, why),
-			"an election takes a few seconds; else see the faults below")
+			"an election takes a few seconds; if this persists, see the faults below")
 	}
 	for _, c := range cs {
 		s.judgeCandidate(l, c, cs)
@@ -418,10 +424,10 @@ func mends(c claim) string {
 	case c.in.Reason == "no-priority" || c.in.Reason == "not-a-peer":
 		return "clusterctl edit"
 	case c.in.Reason == "track-failed" || c.in.State != "FAULT":
-		return fmt.Sprintf("repair that on %s; how it went: clusterctl events %s", c.node,
+		return fmt.Sprintf("fix the cause on %s; for the history: clusterctl events %s", c.node,
 			shellescape.Quote(failed))
 	}
-	return "repair that on " + c.node
+	return "fix the cause on " + c.node
 }
 
 // vipAddr takes the address out of "192.168.2.240/24 dev eth0".

@@ -67,7 +67,7 @@ func about(text, arg string) string {
 		return text
 	}
 	if arg == "" {
-		return strings.ReplaceAll(text, " generation %s", " the generation before")
+		return strings.ReplaceAll(text, " generation %s", " the previous generation")
 	}
 	return fmt.Sprintf(text, arg)
 }
@@ -91,17 +91,17 @@ func (o Order) Do(ctx context.Context, c *api.Client) ([]string, error) {
 func actions() map[string]action {
 	return map[string]action{
 		"drain":    {"Drain %s?", "%s is drained. Undrain it when the work is done.", foresee, move},
-		"undrain":  {"Undrain %s?", "%s takes part again.", foresee, move},
-		"failover": {"Move %s to the next director?", "%s moves.", foresee, move},
-		"failover --undo": {"End the order for %s?", "For %s the priorities of the file count again.",
+		"undrain":  {"Undrain %s?", "%s is no longer drained.", foresee, move},
+		"failover": {"Move %s to the next director?", "%s is moving.", foresee, move},
+		"failover --undo": {"Clear the override for %s?", "%s follows the configured priorities again.",
 			foresee, move},
-		"rs drain": {"Drain %s?", "%s gets no new clients. Those that it has may stay.", missed,
+		"rs drain": {"Drain %s?", "%s gets no new connections. Existing connections continue.", missed,
 			server},
 		"rs maint": {"Take %s out of service?", "%s is out of service.", missed, server},
-		"rs ready": {"Put %s back into service?", "%s gets clients again, when its checks are good.",
+		"rs ready": {"Put %s back into service?", "%s gets connections again once its health checks pass.",
 			nil, server},
-		"confirm": {"Keep the generation that is on trial?", "It stays.", nil, confirm},
-		"rollback": {"Go back to generation %s?",
+		"confirm": {"Confirm the provisional generation?", "The generation is confirmed.", nil, confirm},
+		"rollback": {"Roll back to generation %s?",
 			"The directors run the files of generation %s again.", nil, rollback},
 	}
 }
@@ -124,7 +124,7 @@ func foresee(ctx context.Context, c *api.Client, o Order) ([]string, error) {
 	}
 	lines := moves(a)
 	if len(lines) == 0 {
-		lines = []string{"No address moves by that."}
+		lines = []string{"No VIP will move."}
 	}
 	return lines, nil
 }
@@ -189,7 +189,7 @@ func rollback(ctx context.Context, c *api.Client, o Order) ([]string, error) {
 		}
 	}
 	if to == 0 {
-		return nil, api.Errorf(api.CodeUsage, "there is nothing before generation %d to go back to", active)
+		return nil, api.Errorf(api.CodeUsage, "there is no generation before %d to roll back to", active)
 	}
 	var lines []string
 	_, err = c.Push(ctx, api.PushRequest{ID: rand.Text(), Again: to, IfRev: &active,
@@ -209,21 +209,21 @@ func Step(e api.PushEvent) string {
 	}
 	switch {
 	case e.Step == "render":
-		return with("Read for " + strings.Join(e.Nodes, ", ") + ".")
+		return with("Parsed for " + strings.Join(e.Nodes, ", ") + ".")
 	case e.Step == "ask" && e.OK && e.Detail == "":
 		return e.Node + " can run it."
 	case e.Step == "commit":
-		return with(fmt.Sprintf("Generation %d is written.", e.Generation))
+		return with(fmt.Sprintf("Generation %d is committed.", e.Generation))
 	case e.Step == "watch":
-		return "Does anything get worse? Watching " + e.Detail + " …"
+		return "Watching for regressions: " + e.Detail + " …"
 	case e.Step == "return":
-		return with(fmt.Sprintf("All go back, as generation %d", e.Generation))
+		return with(fmt.Sprintf("Rolling back, as generation %d", e.Generation))
 	case e.Step == "done" && e.Result == "checked":
 		return with("All directors can run it. Nothing was changed.")
 	case e.Step == "done" && e.Result == "unchanged":
-		return with(fmt.Sprintf("Generation %d has the same files already.", e.Generation))
+		return with(fmt.Sprintf("Generation %d already has the same files.", e.Generation))
 	case e.Step == "done":
-		return with(fmt.Sprintf("Generation %d runs.", e.Generation))
+		return with(fmt.Sprintf("Generation %d is active.", e.Generation))
 	case e.Node != "" && e.Detail != "":
 		return e.Node + ": " + e.Detail
 	}

@@ -75,9 +75,10 @@ func takenAway(ctx context.Context, c *api.Client, a netip.Addr) (text, todo str
 			return "", "" // it is there
 		}
 		by := list[k-1]
-		return fmt.Sprintf("no director has %v any more: generation %d, pushed by %s at %s, took it away", a, by.Number,
+		return fmt.Sprintf("%v is no longer configured: generation %d, pushed by %s at %s, removed it", a, by.Number,
 				by.Author, by.Time.UTC().Format("2006-01-02 15:04 UTC")),
-			fmt.Sprintf("clusterctl diff --gen %d %d shows what it changed; clusterctl edit puts the address back; clusterctl rollback --to %d: all of it", info.Number,
+			fmt.Sprintf("to see the changes: clusterctl diff --gen %d %d; to add the VIP back: clusterctl "+
+				"edit; to undo them all: clusterctl rollback --to %d", info.Number,
 				by.Number, info.Number)
 	}
 	return "", ""

@@ -99,7 +99,7 @@ func newAddress(v health.VIPLine, all names) Address {
 	case v.Heard != "":
 		a.Owner = v.Heard + ", heard"
 	case v.Unseen:
-		a.Owner = "not known here"
+		a.Owner = "unknown"
 	default:
 		a.Owner, a.Trouble = "nobody", true
 	}
@@ -119,7 +119,7 @@ func newAddress(v health.VIPLine, all names) Address {
 // tell says why it moved last, from the journals of all directors.
 func (a *Address) tell(ev *api.Events, now time.Time) {
 	if !a.Since.IsZero() && len(a.Owners) > 0 {
-		a.Moved = "there for " + api.Ago(now.Sub(a.Since))
+		a.Moved = "unchanged for " + api.Ago(now.Sub(a.Since))
 	}
 	if ev == nil {
 		return

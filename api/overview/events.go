@@ -78,23 +78,23 @@ func text(e node.Entry) string {
 	}
 	switch {
 	case e.To == "MASTER":
-		return because("is here now")
+		return because("became MASTER")
 	case e.From == "MASTER":
-		return because("has left")
+		return because("left MASTER")
 	case e.To == "FAULT":
-		return because("cannot be owned here")
+		return because("entered FAULT")
 	case e.From == "FAULT":
-		return because("can be owned here again")
+		return because("left FAULT")
 	}
 	switch e.Event {
 	case node.EventCheckDown:
 		return because("lost a real server")
 	case node.EventCheckUp:
-		return because("got a real server back")
+		return because("regained a real server")
 	case node.EventQuorumLost:
-		return because("has lost its quorum")
+		return because("lost service quorum")
 	case node.EventQuorumGained:
-		return because("has its quorum again")
+		return because("regained service quorum")
 	}
 	return why.Sentence(e)
 }

@@ -150,18 +150,18 @@ func (p *Page) summary(s *health.Status) string {
 			say = append(say, fmt.Sprintf(many, n))
 		}
 	}
-	add(two, "an address has two owners", "%d addresses have two owners")
-	add(none, "an address has no owner", "%d addresses have no owner")
-	add(unseen, "who has an address is not known here", "who has %d addresses is not known here")
+	add(two, "a VIP has two owners", "%d VIPs have two owners")
+	add(none, "a VIP has no owner", "%d VIPs have no owner")
+	add(unseen, "the owner of a VIP is unknown", "the owners of %d VIPs are unknown")
 	if len(say) == 0 && len(s.VIPs) > 0 {
-		served := "every address is served"
+		served := "every VIP is served"
 		if s.Verdict == health.Critical { // clients may reach somebody else, or no server
-			served = "every address has an owner"
+			served = "every VIP has an owner"
 		}
 		say = append(say, served)
 	}
-	add(s.Counts.Dead, "a service has no server", "%d services have no server")
-	add(s.Counts.Partly, "a service lacks servers", "%d services lack servers")
+	add(s.Counts.Dead, "a service has no real server up", "%d services have no real server up")
+	add(s.Counts.Partly, "a service has real servers down", "%d services have real servers down")
 	away := 0
 	for _, n := range s.Nodes {
 		if n.State != "ready" {
@@ -172,10 +172,10 @@ func (p *Page) summary(s *health.Status) string {
 	}
 	add(away, "a director needs attention", "%d directors need attention")
 	if p.Trial {
-		say = append(say, "a push is under way")
+		say = append(say, "a push is in progress")
 	}
 	if !s.Quorum {
-		say = append(say, "no quorum: the configuration is read-only")
+		say = append(say, "no cluster quorum: the configuration is read-only")
 	}
 	if len(s.VIPs)+s.Counts.All == 0 && s.Generation == 0 {
 		say = append(say, "no configuration has been pushed yet")
@@ -218,13 +218,13 @@ func connections(s api.Sync, name string) string {
 	}
 	switch n := s.Nodes[k]; {
 	case n.Off != "":
-		return "not shared"
+		return "not synced"
 	case !n.Joined:
-		return "has lost sight of the others"
+		return "cannot reach the other directors"
 	case !n.Caught || n.Again:
-		return "catching up, " + Count(uint64(n.Conns)) + " so far"
+		return "initial sync, " + Count(uint64(n.Conns)) + " so far"
 	default:
-		return Count(uint64(n.Conns)) + " known here"
+		return Count(uint64(n.Conns)) + " synced"
 	}
 }
 

@@ -37,8 +37,8 @@ func newTodo(p health.Problem) Todo {
 		return t
 	}
 	t.Command = &Command{Verb: m[1], Arg: m[2], Label: map[string]string{"confirm": "Confirm",
-		"rollback": "Go back",
-		"undrain":  "Undrain " + m[2], "rs ready": "Back into service", "failover --undo": "End that",
-		"why": "What was seen"}[m[1]]}
+		"rollback": "Roll back",
+		"undrain":  "Undrain " + m[2], "rs ready": "Return to service", "failover --undo": "Clear override",
+		"why": "Explain"}[m[1]]}
 	return t
 }

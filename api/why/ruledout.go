@@ -27,7 +27,7 @@ var suspects = []struct {
 	}},
 	{stall, func(e node.Entry) bool {
 		return e.Reason == "stall" || e.Event == node.EventWorkerDied || e.Event == node.EventVRRPLapse ||
-			strings.Contains(e.Detail, "stood still")
+			strings.Contains(e.Detail, "stalled") || strings.Contains(e.Detail, "stood still") // older versions
 	}},
 	{"lost adverts", func(e node.Entry) bool {
 		return e.To == "MASTER" && e.Reason == "master-down" || e.Reason == "mute" ||
@@ -50,7 +50,7 @@ func (s *Story) exclude(ev *api.Events) {
 		_, silent := ev.Silent[name]
 		switch _, err := netip.ParseAddr(name); {
 		case err == nil:
-			s.Unseen = append(s.Unseen, name+" is no director: what happened there only its own log says")
+			s.Unseen = append(s.Unseen, name+" is not a director: check its own log")
 		case silent:
 		case at < 0:
 			s.Unseen = append(s.Unseen, "the journal of "+name+" is empty")

@@ -56,7 +56,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 			}
 		}
 		if name == "" {
-			return nil, api.Errorf(api.CodeNotFound, "no address has moved: try a longer --since")
+			return nil, api.Errorf(api.CodeNotFound, "no VIP has moved: try a longer --since")
 		}
 	}
 	var states []node.Entry
@@ -71,7 +71,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 		return s, nil
 	}
 	if len(states) == 0 {
-		hint := "there was no transition at all; try a longer --since"
+		hint := "no instance changed state; try a longer --since"
 		var names []string
 		for _, e := range es {
 			if isState(e) && !slices.Contains(names, e.Instance) {
@@ -79,13 +79,13 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 			}
 		}
 		if len(names) > 0 {
-			hint = "there were transitions of " + strings.Join(names, ", ")
+			hint = "these instances changed state: " + strings.Join(names, ", ")
 		}
 		if slices.ContainsFunc(es, func(e node.Entry) bool {
 			return e.Instance == name && slices.Contains([]string{"script", "process", "file"}, e.Event.Subject())
 		}) {
-			return nil, api.Errorf(api.CodeNotFound, "%s has no address: it is tracked by those that have", name).
-				WithHint("clusterctl events %s has how it went; clusterctl get has what it runs", shellescape.Quote(name))
+			return nil, api.Errorf(api.CodeNotFound, "%s is a tracker and has no VIP", name).
+				WithHint("for its history: clusterctl events %s; for its definition: clusterctl get", shellescape.Quote(name))
 		}
 		return nil, api.Errorf(api.CodeNotFound, "no transition of %q in the journals: %s", name, hint)
 	}
@@ -102,25 +102,30 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 	}
 	switch {
 	case s.Root != nil && old == "" && t.Reason == "master-down":
-		s.Because = fmt.Sprintf("%s: %s, and no director had the address", s.Root.Node, Sentence(*s.Root))
+		s.Because = fmt.Sprintf("%s: %s, and the VIP had no owner", s.Root.Node, Sentence(*s.Root))
 	case s.Root != nil:
 		s.Because = s.Root.Node + ": " + Sentence(*s.Root) + sincePush(es, *s.Root)
 	case left == nil && t.Reason == "priority-zero" && removal(es, t, old) != nil:
 		s.Root = removal(es, t, old)
 		s.Because = "a director was removed from the cluster: " + s.Root.Detail
 	case left == nil && t.Reason == "priority-zero":
-		s.Because = fmt.Sprintf("%s gave the address up; only its own journal says why (%s)",
-			cmp.Or(old, "the owner before"), t.Detail)
+		s.Because = fmt.Sprintf("%s released the VIP; the reason is only in its own journal (%s)",
+			cmp.Or(old, "the previous owner"), t.Detail)
 	case isAdoption(t):
-		s.Because = t.Node + ": clusterd was started there, and it still had the addresses; how it got them is not in the journals"
+		s.Because = t.Node + ": clusterd started and found the VIPs already on the host; the journals do " +
+			"not show how they got there"
 	case left == nil && old == t.Node && p.livedOn(old, t):
-		s.Because = fmt.Sprintf("%s: clusterd took over from another VRRP daemon on that host, a keepalived for instance", t.Node)
+		s.Because = fmt.Sprintf("%s: clusterd took over from another VRRP daemon on that host, such as "+
+			"keepalived", t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && p.livedOn(old, t):
-		s.Because = fmt.Sprintf("%s went on, and %s did not hear its adverts: the network between them was cut, a packet filter drops VRRP, or the former owner stalled", old, t.Node)
+		s.Because = fmt.Sprintf("%s kept running, but %s did not receive its adverts: the network was "+
+			"partitioned, a firewall drops VRRP, or the previous owner stalled", old, t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && strings.Contains(ev.Silent[old], "refused"):
-		s.Because = fmt.Sprintf("%s sent no adverts any more and did not say why, and clusterd does not run there: it was killed, or the host was restarted", old)
+		s.Because = fmt.Sprintf("%s stopped sending adverts without notice, and clusterd is not running "+
+			"there: it was killed, or the host was restarted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
-		s.Because = fmt.Sprintf("%s sent no adverts any more and did not say why: it was killed or hung, or the network between them was cut", old)
+		s.Because = fmt.Sprintf("%s stopped sending adverts without notice: it was killed or hung, or the "+
+			"network was partitioned", old)
 	default:
 		s.Because = t.Node + ": " + Sentence(t)
 	}
@@ -408,9 +413,9 @@ func Sentence(e node.Entry) string {
 		return with("script " + e.Instance + " failed")
 	case node.EventScriptUp:
 		if e.First {
-			return with("script " + e.Instance + " is good")
+			return with("script " + e.Instance + " succeeded")
 		}
-		return with("script " + e.Instance + " is good again")
+		return with("script " + e.Instance + " recovered")
 	case node.EventProcessDown, node.EventProcessUp:
 		return with("process " + e.Instance)
 	case node.EventBFDDown, node.EventBFDUp:
@@ -428,23 +433,23 @@ func Sentence(e node.Entry) string {
 		return "clusterd was started there"
 	case node.EventConfigRenamed:
 		was, _ := e.Renamed()
-		return "was called " + was + " before"
+		return "was renamed from " + was
 	case node.EventWorkerDied:
 		return with("the " + e.Instance + " worker died")
 	case node.EventVRRPDeaf:
-		return with("it did not hear the owner")
+		return with("adverts from the owner were not received")
 	case node.EventVRRPSilent:
-		return with("the owner fell silent")
+		return cmp.Or(e.Detail, "the owner stopped answering pings") // the detail is a whole sentence
 	case node.EventVRRPStop:
 		return "clusterd was stopped or killed there, or the instance left the configuration"
 	}
 	switch {
 	case isState(e) && e.Reason == "order":
-		return "an operator wanted it: " + api.OrderIn(e.Detail)
+		return "administrative override: " + api.OrderIn(e.Detail)
 	case isState(e) && e.Reason == "cut-off":
-		return "nothing reached the owner any more: " + e.Detail
+		return "the owner became unreachable: " + e.Detail
 	case isState(e) && e.Reason == "fault-cleared":
-		return fmt.Sprintf("its fault was over (%s)", strings.TrimPrefix(e.Detail, "after: "))
+		return fmt.Sprintf("its fault cleared (%s)", strings.TrimPrefix(e.Detail, "after: "))
 	case isState(e) && e.Reason == "startup":
 		return "clusterd was started there"
 	case isState(e) && e.Reason == "mute":

@@ -64,8 +64,9 @@ prevents connections from surviving a failover.`,
 				}
 			}
 			if len(names) < 2 {
-				return api.Errorf(api.CodeNotFound, "fewer than two directors share their connections").
-					WithHint("clusterctl show sync says why. With lvs_sync_daemon the kernels may have them all the same: clusterctl conn --node NAME")
+				return api.Errorf(api.CodeNotFound, "fewer than two directors have connection sync").
+					WithHint("for the reason: clusterctl show sync. With lvs_sync_daemon the kernels may " +
+						"still have the connections: clusterctl conn --node NAME")
 			}
 			if len(args) == 0 {
 				x, err := verifyAll(ctx, cl, names, canaryWait)
@@ -82,7 +83,7 @@ prevents connections from surviving a failover.`,
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", args[0])
 			if err != nil {
 				return api.Errorf(api.CodeUnreachable, "%v",
-					err).WithHint("clusterctl services shows the addresses")
+					err).WithHint("to list the service addresses: clusterctl services")
 			}
 			defer conn.Close()
 			x := canary{Client: addrOf(conn.LocalAddr()), Virtual: addrOf(conn.RemoteAddr())}
@@ -147,14 +148,14 @@ func (x *canary) isOn(ctx context.Context, cl *api.Client, name string) bool {
 func showCanary(w io.Writer, x canary) {
 	on := strings.Join(slices.Sorted(maps.Keys(x.Found)), " ")
 	if len(x.Missing) > 0 {
-		on = cmp.Or(on, "nobody") + ", not of " + strings.Join(x.Missing, " ")
+		on = cmp.Or(on, "nobody") + ", missing on " + strings.Join(x.Missing, " ")
 	}
 	last := 0.0
 	for _, t := range x.Found {
 		last = max(last, t)
 	}
 	tw := console.Table(w)
-	console.Say(tw, "CLIENT\tVIRTUAL\tSERVER\tIN THE KERNELS OF\tAFTER\n")
+	console.Say(tw, "CLIENT\tVIRTUAL\tSERVER\tSYNCED TO\tAFTER\n")
 	console.Say(tw, "%s\t%s\t%s\t%s\t%.1f s\n", x.Client, x.Virtual, x.Server, console.Clean(on), last)
 	_ = tw.Flush()
 	x.SourceNAT.show(w)

@@ -201,7 +201,7 @@ func (c *cli) mayGo(st *health.Status, read map[string]*config.Config, p *pushFl
 	var gone []string
 	for _, v := range st.VIPs {
 		if a, ok := health.VIPAddr(v.VIP); ok && !stays[a] && len(v.Owners) > 0 && c.Output == "table" {
-			console.Say(c.Out, "gone       %s of %s: nobody will answer for it\n", a,
+			console.Say(c.Out, "removed    %s of %s: no director will answer for it\n", a,
 				console.Name(v.Instance))
 			gone = append(gone, a.String())
 		}
@@ -209,7 +209,7 @@ func (c *cli) mayGo(st *health.Status, read map[string]*config.Config, p *pushFl
 	if len(gone) == 0 || p.yes || p.req.DryRun || p.plan || !c.TTY {
 		return nil
 	}
-	return c.ask("clients lose " + strings.Join(gone, " ") + ". Go on?")
+	return c.ask("clients lose " + strings.Join(gone, " ") + ". Continue?")
 }
 
 // activeNumber is the generation that runs now, 0 if there is none.
@@ -255,7 +255,7 @@ func (c *cli) rollbackCmd() *cobra.Command {
 				}
 			}
 			if n < 1 {
-				return console.Usagef("there is nothing before generation %d to go back to",
+				return console.Usagef("there is no generation before %d to roll back to",
 					active.Number)
 			}
 			g, err := cl.Generation(ctx, n)
@@ -263,13 +263,14 @@ func (c *cli) rollbackCmd() *cobra.Command {
 				return err
 			}
 			if c.Output == "table" {
-				console.Say(c.Out, "back       to generation %d  %s, by %s%s\n", n,
+				console.Say(c.Out, "rollback   to generation %d  %s, by %s%s\n", n,
 					g.Time.UTC().Format(time.RFC3339),
 					console.Clean(g.Author), dash(g.Message))
 			}
 			if age := time.Since(active.Time); to == 0 && active.Again > 0 && age < twice && c.TTY && !p.yes && !p.plan &&
 				!p.req.DryRun {
-				if err := c.ask(fmt.Sprintf("generation %d, from %v ago, is a rollback already. Go back further?", active.Number,
+				if err := c.ask(fmt.Sprintf("generation %d, from %v ago, is already a rollback. Roll back "+
+					"further?", active.Number,
 					age.Round(time.Second))); err != nil {
 					return err
 				}
@@ -316,7 +317,7 @@ func (c *cli) confirmCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.Print(r, func(w io.Writer) { console.Say(w, "generation %d stays\n", r.Generation) })
+			return c.Print(r, func(w io.Writer) { console.Say(w, "generation %d is confirmed\n", r.Generation) })
 		},
 	}
 }
@@ -373,7 +374,7 @@ func (c *cli) push(ctx context.Context, cl *api.Client, p *pushFlags) error {
 	case "unchanged":
 		console.Say(c.Out, "unchanged  generation %d has the same content\n", last.Generation)
 	case "checked":
-		console.Say(c.Out, "checked    nothing was changed (--dry-run); active is generation %d\n", last.Base)
+		console.Say(c.Out, "checked    nothing was changed (--dry-run); generation %d is active\n", last.Base)
 	default:
 		console.Say(c.Out, "active     generation %d runs on %s  %.1f s\n", last.Generation,
 			api.Plural(running(events), "director"),
@@ -394,14 +395,15 @@ func (c *cli) leftAlone(ctx context.Context, cl *api.Client, id string) {
 	i := slices.IndexFunc(list, func(g api.GenerationInfo) bool { return g.ID == id })
 	switch {
 	case err != nil:
-		console.Say(c.Err, "it may have been committed, and goes on then: clusterctl history\n")
+		console.Say(c.Err, "the push may have been committed, and continues if so: clusterctl history\n")
 	case i < 0:
 		console.Say(c.Err, "nothing was committed\n")
 	case list[i].Active:
-		console.Say(c.Err, "generation %d was committed and goes on without this command: clusterctl status; to take it back: clusterctl rollback\n",
+		console.Say(c.Err, "generation %d was committed and its rollout continues: clusterctl status; to "+
+			"roll back: clusterctl rollback\n",
 			list[i].Number)
 	default:
-		console.Say(c.Err, "generation %d was committed, and is not active any more: clusterctl history\n", list[i].Number)
+		console.Say(c.Err, "generation %d was committed, but is no longer active: clusterctl history\n", list[i].Number)
 	}
 }
 

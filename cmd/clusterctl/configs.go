@@ -320,7 +320,7 @@ func (c *cli) director(ctx context.Context, node string, files ...side) (string,
 	}
 	slices.Sort(named)
 	named = slices.Compact(named)
-	switch text := fmt.Sprintf("no line of %s is for %s; there are lines for %s", files[len(files)-1].name,
+	switch text := fmt.Sprintf("no line of %s applies to %s; it has lines for %s", files[len(files)-1].name,
 		as, strings.Join(named, ", ")); {
 	case sure || len(named) == 0 || slices.Contains(named, as):
 	case node == "":
@@ -367,7 +367,7 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 		x.ds = slices.DeleteFunc(slices.Clone(x.ds), func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
 		if n := x.ds.Count(config.Error); n > 0 {
 			console.Say(c.Err,
-				"clusterctl: %s has %s; what was understood is compared (clusterctl check shows them)\n",
+				"clusterctl: %s has %s; comparing only the valid parts (for details: clusterctl check)\n",
 				console.Clean(x.name), strings.SplitN(api.Findings(x.ds), ",", 2)[0])
 		}
 	}
@@ -375,7 +375,7 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 		if len(changes) == 0 {
 			console.Say(c.Out, "nothing changes for director %s\n", console.Clean(opt.ConfigID))
 			for _, name := range changedFor(old, now) {
-				console.Say(c.Out, "something does for %s: add --node %[1]s\n", console.Clean(name))
+				console.Say(c.Out, "there are changes for %s: add --node %[1]s\n", console.Clean(name))
 			}
 		}
 		for _, x := range changes {

@@ -88,11 +88,11 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 			on = append(on, n.Node)
 		}
 		if n.Cut {
-			console.Say(w, "! %s has more connections than could be read in time: all numbers are too small\n", n.Node)
+			console.Say(w, "! %s has too many connections to read in time: the counts are too low\n", n.Node)
 		}
 	}
 	if all.Total == 0 {
-		console.Say(w, "no connection\n")
+		console.Say(w, "no connections\n")
 		return
 	}
 	tw := console.Table(w)
@@ -124,6 +124,6 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		}
 		_ = tw.Flush()
 	}
-	console.Say(w, "\none by one: clusterctl conn --list %d, or less of them: clusterctl conn ADDRESS\n",
+	console.Say(w, "\nto list them: clusterctl conn --list %d; to filter them: clusterctl conn ADDRESS\n",
 		api.MaxConns)
 }

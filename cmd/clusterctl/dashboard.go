@@ -65,7 +65,7 @@ func (c *cli) dashboard(ctx context.Context, listen string) error {
 	defer page.Close()
 	srv := &http.Server{Handler: page, ReadHeaderTimeout: 10 * time.Second}
 	context.AfterFunc(ctx, func() { _ = srv.Close() })
-	console.Say(c.Out, "open    http://%s/login#%s\nas      %s, %s\nCtrl-C ends it\n", l.Addr(), door.token,
+	console.Say(c.Out, "open    http://%s/login#%s\nas      %s, %s\npress Ctrl-C to stop\n", l.Addr(), door.token,
 		me.Name,
 		me.Role.WithArticle())
 	if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -79,7 +79,7 @@ func listenHere(ctx context.Context, address string) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, api.Errorf(api.CodeUsage, "cannot serve the page: %v", err).
-			WithHint("take another port: clusterctl dashboard --listen 127.0.0.1:0")
+			WithHint("use another port: clusterctl dashboard --listen 127.0.0.1:0")
 	}
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		_ = l.Close()
@@ -96,7 +96,7 @@ type door struct{ token, pass string }
 
 func (d door) enter(_ *http.Request, token string) (pass string, ends time.Time, err error) {
 	if subtle.ConstantTimeCompare([]byte(token), []byte(d.token)) == 0 {
-		return "", ends, errors.New("that is not the token which clusterctl dashboard has printed last")
+		return "", ends, errors.New("wrong token: use the latest one printed by clusterctl dashboard")
 	}
 	return d.pass, ends, nil
 }
@@ -117,7 +117,7 @@ func (c *cli) dashboardLink(ctx context.Context, req api.LinkRequest) error {
 		for k, u := range l.URLs {
 			console.Say(w, "%-7s %s#%s\n", map[bool]string{true: "open", false: "or"}[k == 0], u, l.Token)
 		}
-		console.Say(w, "until   %s; whoever has the link is %s until %s\n", api.Day(l.Opened),
+		console.Say(w, "until   %s; anyone with the link is %s until %s\n", api.Day(l.Opened),
 			l.Role.WithArticle(), api.Day(l.Ends))
 	})
 }

@@ -85,19 +85,20 @@ If clusterd is down or hangs, run this command as root on each director.`,
 			if err := cmd.Context().Err(); err != nil {
 				return err
 			}
-			head := fmt.Sprintf("What clusterctl debug has found: on %s at %s, version %s.", lint.ShortHost(),
+			head := fmt.Sprintf("Collected by clusterctl debug on %s at %s, version %s.", lint.ShortHost(),
 				now.UTC().Format(time.RFC3339), buildinfo.Version)
 			if err := support.Write(path, head, files, clean, now); err != nil {
 				return err
 			}
 			return c.Print(map[string]any{"path": path, "files": files}, func(w io.Writer) {
-				console.Say(w, "wrote %s: README.txt in it says what each file is\n", console.Clean(path))
+				console.Say(w, "wrote %s: its README.txt describes each file\n", console.Clean(path))
 				if n := len(slices.DeleteFunc(files,
 					func(f support.File) bool { return f.Missing == "" })); n > 0 {
-					console.Say(w, "%d files could not be had, or not as a whole; README.txt names them\n", n)
+					console.Say(w, "%d files are missing or incomplete; README.txt lists them\n", n)
 				}
 				console.Say(w,
-					"what looks like a password or a key is taken out, addresses and names are not: look through it before you pass it on\n")
+					"passwords and keys were masked, but addresses and names were not: review the bundle "+
+						"before you share it\n")
 			})
 		},
 	}
@@ -261,7 +262,7 @@ func (c *cli) otherHost(ctx context.Context, name string, since time.Duration) [
 	pieces, err := cl.Evidence(ctx, name, since)
 	if err != nil {
 		e := api.AsError(err)
-		return []support.File{{Name: name, Missing: e.Message + "; on it, as root: clusterctl debug"}}
+		return []support.File{{Name: name, Missing: e.Message + "; on that host, as root: clusterctl debug"}}
 	}
 	return support.Of(name, pieces)
 }
@@ -272,7 +273,7 @@ func onDisk(here string, written config.Files) (out []support.File) {
 	for _, name := range slices.Sorted(maps.Keys(masked)) {
 		out = append(out, support.File{Name: here + "/configuration/" +
 			strings.Trim(filepath.ToSlash(filepath.Clean("/"+name)), "/"),
-			About: "as it lies there", Text: masked[name]})
+			About: "as stored on disk", Text: masked[name]})
 	}
 	return out
 }

@@ -130,10 +130,10 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 			return c.examineFor(ctx, keepalivedConf, "", examine.ListenFor)
 		}
 		r := examine.Report(ctx, nil, nil, lint.ShortHost(), 0)
-		if r.For = "a director, before it has a configuration"; !errors.Is(err, fs.ErrNotExist) {
-			r.For = "a director that does not know who it is"
+		if r.For = "a director with no configuration yet"; !errors.Is(err, fs.ErrNotExist) {
+			r.For = "a director whose identity cannot be read"
 			r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
-				Found: "clusterd cannot run on this host", Why: "this director owns no address and takes no push",
+				Found: "clusterd cannot run on this host", Why: "this director owns no VIP and accepts no pushes",
 				Note: err.Error()})
 			r.Sort()
 		}
@@ -149,9 +149,9 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 	if cfg != nil { // it has run
 		r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 			Found: "clusterd does not answer on this host",
-			Why:   "this director takes no push, and may own no address",
+			Why:   "this director accepts no pushes and may own no VIP",
 			Fix:   "systemctl restart clusterd",
-			Note:  "why it ended: journalctl -u clusterd; clusterctl debug keeps what there is"})
+			Note:  "to find the cause: journalctl -u clusterd; to collect diagnostics: clusterctl debug"})
 		r.Sort()
 	}
 	r.For = "generation " + strconv.FormatInt(n, 10)

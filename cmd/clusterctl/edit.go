@@ -34,7 +34,8 @@ rejected, your edits remain in the file named in the error message.`,
 			}
 			text, whole := config.Inline(g.Main, config.Files(g.Files))
 			if !whole {
-				return console.Usagef("generation %d has includes for single directors only, which are no one file: push the files that it was made of",
+				return console.Usagef("generation %d has per-director includes and cannot be edited as one "+
+					"file: push its source files instead",
 					g.Number)
 			}
 			path, changed, err := c.edited(cmd.Context(), text)
@@ -46,7 +47,7 @@ rejected, your edits remain in the file named in the error message.`,
 			}
 			p.ifRev = g.Number
 			if err := c.pushFile(cmd.Context(), &p, path); err != nil {
-				console.Say(c.Err, "the text is in %s: clusterctl push %s --if-rev %d\n",
+				console.Say(c.Err, "your edits are saved in %s: clusterctl push %s --if-rev %d\n",
 					path, shellescape.Quote(path), g.Number)
 				return err
 			}
@@ -70,10 +71,10 @@ func (c *cli) edited(ctx context.Context, text string) (path string, changed boo
 	}
 	editor := cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")
 	run := exec.CommandContext(ctx, "/bin/sh", "-c", editor+` "$1"`, "sh", path)
-	run.Stdin, run.Stdout, run.Stderr = c.In, c.Out, c.Err
+	run.Stdin, run.Stdout, run.Stderr = c.In, console.Verbatim(c.Out), console.Verbatim(c.Err)
 	if err := run.Run(); err != nil {
 		return path, false, &api.Error{Code: api.CodeUsage, Message: fmt.Sprintf("%s: %v", editor, err),
-			Hint: "nothing was changed; the text is in " + path}
+			Hint: "nothing was changed; your edits are saved in " + path}
 	}
 	now, err := os.ReadFile(path)
 	if err != nil || string(now) != text {

@@ -94,11 +94,12 @@ another, until a majority has switched. The others follow automatically.`,
 			case err != nil:
 				return err
 			case to != "etcd" && to != "raft":
-				return console.Usagef("migrate: --to etcd or --to raft (the directors themselves)")
+				return console.Usagef("migrate: want --to etcd or --to raft (the built-in store)")
 			case lost && to != "raft":
-				return console.Usagef("migrate: --etcd-lost comes with --to raft")
+				return console.Usagef("migrate: --etcd-lost requires --to raft")
 			case (to == "etcd") != (a != nil):
-				return console.Usagef("migrate: --etcd https://HOST:2379,… comes with --to etcd, and only with it")
+				return console.Usagef("migrate: --to etcd and --etcd https://HOST:2379,… must be used " +
+					"together")
 			}
 			ctx, cl, done := c.client(cmd.Context(), 90*time.Second)
 			defer done()
@@ -108,18 +109,19 @@ another, until a majority has switched. The others follow automatically.`,
 				return err
 			}
 			return c.Print(res, func(w io.Writer) {
-				where := "the directors keep the store themselves"
+				where := "the directors now use the built-in store"
 				if a != nil {
-					where = "the etcd has the store, below " + res.Prefix
+					where = "the store is now in etcd, under " + res.Prefix
 				}
 				console.Say(w, "%s: %s\n", where, strings.Join(res.Done, ", "))
 				if behind := strings.Join(res.Behind, ", "); lost && behind != "" {
-					console.Say(w, "the same command has to be run on most of them; not yet: %s\n", behind)
+					console.Say(w, "run the same command on a majority of the directors; still pending: %s\n", behind)
 				} else if behind != "" {
-					console.Say(w, "not yet: %s; they follow when they answer again\n", behind)
+					console.Say(w, "still pending: %s; they migrate when they are reachable again\n", behind)
 				}
 				if res.Was != "" {
-					console.Say(w, "when all have followed, the old one can go: etcdctl del --prefix %s\n",
+					console.Say(w, "after all directors have migrated, delete the old store: etcdctl del "+
+						"--prefix %s\n",
 						res.Was)
 				}
 			})

@@ -22,7 +22,7 @@ func (c *cli) eventsCmd() *cobra.Command {
 	var node string
 	var watch bool
 	cmd := &cobra.Command{Use: "events [NAME]", Short: "list recent events from all directors",
-		Args: console.OneArgAtMost("NAME; quote one with a blank"),
+		Args: console.OneArgAtMost("NAME; quote a name that contains a space"),
 		Long: `List the events recorded by all directors, in time order.
 
 NAME limits the list to a vrrp_instance, a service (named as in status or
@@ -91,7 +91,7 @@ func (c *cli) watchEvents(ctx context.Context, since time.Time, wanted func(node
 		err := cl.Watch(ctx, since, func(n api.News) error {
 			switch {
 			case n.Silent != "":
-				console.Say(c.Err, "! %s does not answer, what happens there is missing: %s\n", n.Node,
+				console.Say(c.Err, "! %s does not answer, so its events are missing: %s\n", n.Node,
 					console.Clean(n.Silent))
 			case n.Entry == nil:
 				console.Say(c.Err, "- %s answers again\n", n.Node)

@@ -93,7 +93,7 @@ behaves like the original.`,
 			showDiagnostics(c.Err, ds, config.Files{merged: text})
 			if n := comments(text); n > 0 {
 				console.Say(c.Err,
-					"clusterctl: lines of %s that are comments now, because keepalived ignores them: %d\n",
+					"clusterctl: lines of %s commented out because keepalived ignores them: %d\n",
 					console.Clean(merged), n)
 			}
 			if out == "" {
@@ -102,7 +102,7 @@ behaves like the original.`,
 			}
 			f, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return fmt.Errorf("%w (import replaces no file)", err)
+				return fmt.Errorf("%w (import does not overwrite files)", err)
 			}
 			_, werr := io.WriteString(f, text)
 			return cmp.Or(werr, f.Close(), faulty)
@@ -153,9 +153,9 @@ func (t copied) Glob(pattern string) ([]string, error) {
 	case home:
 		at = filepath.Join(filepath.Dir(t.main), beside)
 	default:
-		return nil, config.NotHere{Why: fmt.Sprintf("is a path of %s, and not below %s", t.director,
+		return nil, config.NotHere{Why: fmt.Sprintf("is a path on %s outside %s", t.director,
 			configDir),
-			Hint: fmt.Sprintf("copy both with their folders, DIR%s and DIR%s, and write %s=DIR", configDir,
+			Hint: fmt.Sprintf("copy both with their directories, as DIR%s and DIR%s, and pass %s=DIR", configDir,
 				filepath.Dir(pattern), t.director)}
 	}
 	names, err := t.Disk.Glob(at)
@@ -170,6 +170,7 @@ func (t copied) Glob(pattern string) ([]string, error) {
 		return nil, nil // an empty directory
 	}
 	return nil, config.NotHere{Why: fmt.Sprintf("of %s has no copy here: there is no %s", t.director, place),
-		Hint: fmt.Sprintf("scp -r %s:%s COPY, and write %s=COPY; if %s has none either, make an empty one",
+		Hint: fmt.Sprintf("scp -r %s:%s COPY, and pass %s=COPY; if it is missing on %s too, create an "+
+			"empty one",
 			shellescape.Quote(t.director), configDir, t.director, t.director)}
 }

@@ -48,8 +48,8 @@ func findLab() (string, error) {
 	path, err := exec.LookPath(labProgram)
 	if err != nil {
 		return "", &api.Error{Code: api.CodeUsage,
-			Message: fmt.Sprintf("%s is not there, and clusterlab is not in PATH either: it carries out this command", beside),
-			Hint:    "make build makes both; copy clusterlab into the directory of clusterctl"}
+			Message: fmt.Sprintf("this command needs clusterlab, which is neither at %s nor in PATH", beside),
+			Hint:    "build both with make build, and copy clusterlab into the same directory as this program"}
 	}
 	return path, nil
 }

@@ -56,7 +56,7 @@ HEALTHY, 1 DEGRADED, 2 CRITICAL, 3 unknown.`,
 					line, code = verdictLine(st),
 						slices.Index([]health.Verdict{health.Healthy, health.Degraded, health.Critical}, st.Verdict)
 				}
-				if err := c.Print(st, func(w io.Writer) { console.Say(w, "%s\n", line) }); err != nil {
+				if err := c.Print(st, func(w io.Writer) { console.Say(console.Verbatim(w), "%s\n", line) }); err != nil {
 					return err
 				}
 				return console.ExitCode(code)
@@ -101,7 +101,7 @@ func (c *cli) watchStatus(ctx context.Context) error {
 			if c.TTY && c.Output == "table" {
 				last = "\x1b[H\x1b[2J" + last // to the first line of an empty screen
 			}
-			if _, err := io.WriteString(c.Out, last+"\n"); err != nil {
+			if _, err := io.WriteString(console.Verbatim(c.Out), last+"\n"); err != nil {
 				return err
 			}
 			last = text.String()
@@ -161,7 +161,7 @@ func (c *cli) setKeep(ctx context.Context, cl *api.Client, change func(*cluster.
 		return err
 	}
 	return c.Print(k, func(w io.Writer) {
-		console.Say(w, "kept from now on: the last %d generations, and those of the last %d days\n",
+		console.Say(w, "now retaining the last %d generations, and all from the last %d days\n",
 			k.Generations, k.Days)
 	})
 }
@@ -176,7 +176,7 @@ func showHistory(w io.Writer, gens []api.GenerationInfo, own *api.NodeStatus) {
 		case g.Active:
 			mark = " active"
 		case g.TakenBack:
-			mark = " taken back"
+			mark = " rolled back"
 		}
 		if !g.Time.IsZero() {
 			at = g.Time.UTC().Format(time.RFC3339)
@@ -186,7 +186,8 @@ func showHistory(w io.Writer, gens []api.GenerationInfo, own *api.NodeStatus) {
 	}
 	_ = tw.Flush()
 	if own.StoreError != "" || !own.Store.HasQuorum {
-		console.Say(w, "! without quorum this is the list as %s has it; the others may have more\n", own.Name)
+		console.Say(w, "! no cluster quorum: this is the list on %s; other members may have newer "+
+			"generations\n", own.Name)
 	}
 	for _, g := range gens {
 		if g.Note != "" {
@@ -243,7 +244,8 @@ To get a copy for editing, run:
 					return
 				}
 				console.Say(c.Err,
-					"! some includes are for single directors only: each file stands for itself, and a push wants them apart again\n")
+					"! some includes are per director: the files are shown separately, and must be split "+
+						"again before a push\n")
 				names := slices.DeleteFunc(slices.Sorted(maps.Keys(g.Files)),
 					func(f string) bool { return f == g.Main })
 				for _, name := range append([]string{g.Main}, names...) {

@@ -78,9 +78,10 @@ func (c *cli) memberRemoveCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "remove NAME",
 		Short: "remove a director from the cluster",
 		Args:  console.OneArg("NAME"), ValidArgsFunction: c.completeOne(memberNames),
-		Long: `Remove a director from the cluster. The director releases its VIPs immediately
-or, if it is unreachable, as soon as it contacts the cluster again. To return,
-it must join again.
+		Long: `Remove a director from the cluster. The command first waits up to 8 s for other
+directors to take over its VIPs. The director then releases any that remain or,
+if it is unreachable, does so when it contacts the cluster again. To return, it
+must join again.
 
 Removing a director that owns VIPs requires confirmation on the terminal, or
 --yes.`,
@@ -106,7 +107,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 				for _, u := range users {
 					if strings.Contains(u.By+" ", "@"+m.Name+" ") {
 						console.Say(w,
-							"user %s, %s, was made there: if somebody else had taken over %s: clusterctl user remove %s\n",
+							"user %s (%s) was created on that director; if %s was compromised: clusterctl "+
+								"user remove %s\n",
 							u.Name, u.Role.WithArticle(), m.Name, shellescape.Quote(u.Name))
 					}
 				}
@@ -114,7 +116,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 					func(n health.NodeLine) bool { return n.Name == m.Name }); i >= 0 &&
 					st.Nodes[i].State == "unreachable" {
 					console.Say(w,
-						"it does not answer: until it meets the others again it keeps the addresses that it holds. Is it off?\n")
+						"it does not answer, and keeps its VIPs until it contacts the cluster again. Make "+
+							"sure that it is powered off.\n")
 				}
 			})
 		}}
@@ -140,9 +143,10 @@ the new host can reuse its name and address.`,
 			}
 			return c.Print(t, func(w io.Writer) {
 				console.Say(w,
-					"on the new host:\n  clusterctl join --name %s --address IP\nit asks for this token, good until %s:\n  %s\n",
+					"on the new host:\n  clusterctl join --name %s --address IP\nenter this token when "+
+						"asked (valid until %s):\n  %s\n",
 					shellescape.Quote(req.Replaces), t.Expires.Format("2006-01-02 15:04 UTC"), t.Token)
-				console.Say(w, "%s is taken out when it joins\n", req.Replaces)
+				console.Say(w, "the old %s is removed when the new host joins\n", req.Replaces)
 			})
 		}}
 	console.DurationVar(cmd.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
@@ -181,13 +185,13 @@ undrain it.`,
 			return c.Print(res, func(w io.Writer) {
 				switch {
 				case res.Known:
-					console.Say(w, "%s is reached at %s now\n", res.Name, res.Address)
+					console.Say(w, "%s now has the address %s\n", res.Name, res.Address)
 				case res.Here:
 					console.Say(w,
-						"%s has %s; the others learn it as soon as it reaches a majority of them\n",
+						"%s has %s; the other members learn of it once it reaches a majority\n",
 						res.Name, res.Address)
 				default:
-					console.Say(w, "noted: %s will be reached at %s as soon as its host has that address\n",
+					console.Say(w, "%s will use the address %s once its host has it\n",
 						res.Name,
 						res.Address)
 				}
@@ -226,14 +230,14 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 			return c.Print(res, func(w io.Writer) {
 				if !res.Known {
 					console.Say(w,
-						"%s has a new key; the others learn it as soon as it reaches a majority of them\n",
+						"%s has a new key; the other members learn of it once it reaches a majority\n",
 						res.Name)
 					return
 				}
-				console.Say(w, "%s has a new key, and the old one is worth nothing\n", res.Name)
+				console.Say(w, "%s has a new key, and the old key is revoked\n", res.Name)
 				if len(res.Behind) > 0 {
 					console.Say(w,
-						"except on %s, which did not answer: it takes the old one until it meets the others\n",
+						"%s did not answer, and accepts the old key until it contacts the cluster again\n",
 						strings.Join(res.Behind, ", "))
 				}
 			})
@@ -264,9 +268,10 @@ func (c *cli) oldAddress(ctx context.Context, cl *api.Client, st *health.Status,
 // old one is in FAULT until the new one is pushed, which is refused before the host has that.
 func unicastOrder(res api.AddressResult, now string) string {
 	if res.Known || res.Here {
-		return "push it with " + now + ", until then " + res.Name + " cannot own an address"
+		return "push the file with " + now + "; until then " + res.Name + " cannot own a VIP"
 	}
-	return fmt.Sprintf("for no gap: clusterctl drain %[1]s; give the host %[2]s; push the file with that; clusterctl undrain %[1]s",
+	return fmt.Sprintf("to avoid an outage: clusterctl drain %[1]s; add %[2]s to the host; push the file "+
+		"with that address; clusterctl undrain %[1]s",
 		shellescape.Quote(res.Name), now)
 }
 
@@ -282,7 +287,7 @@ func (c *cli) confirmRemoval(st *health.Status, name string) error {
 	if len(vips) == 0 {
 		return nil
 	}
-	return c.agree(fmt.Sprintf("%s owns %s, which another director takes over", name,
+	return c.agree(fmt.Sprintf("%s owns %s, which another director will take over", name,
 		strings.Join(vips, ", ")),
 		"Remove it?", fmt.Sprintf("clusterctl member remove %s --yes", shellescape.Quote(name)))
 }

@@ -25,7 +25,7 @@ import (
 )
 
 // startHint is what follows init and join.
-const startHint = "start it, unless it runs already:  systemctl enable --now clusterd"
+const startHint = "start clusterd if it is not running:  systemctl enable --now clusterd"
 
 // stateDir is where init and join write: what is asked for, else where the clusterd that waits on
 // this host looks. Call next when it is written: it says what to do then.
@@ -39,7 +39,7 @@ func (c *cli) stateDir(cmd *cobra.Command, asked string) (dir string, next func(
 		return inUse, func() string { return c.awaitDaemon(cmd.Context()) }
 	}
 	return asked, func() string {
-		return fmt.Sprintf("the clusterd that runs here uses %s: stop it, and start it with --state-dir %s", inUse, asked)
+		return fmt.Sprintf("the running clusterd uses %s: stop it, and start it with --state-dir %s", inUse, asked)
 	}
 }
 
@@ -52,10 +52,10 @@ func (c *cli) awaitDaemon(ctx context.Context) string {
 	defer cl.Close()
 	for pulse.Sleep(ctx, 100*time.Millisecond) {
 		if _, err := cl.Node(ctx); err == nil {
-			return "clusterd was waiting for this, and runs now"
+			return "the waiting clusterd is now running"
 		}
 	}
-	return "clusterd was waiting for this, but does not answer yet:  journalctl -u clusterd"
+	return "the waiting clusterd does not answer yet:  journalctl -u clusterd"
 }
 
 func (c *cli) initCmd() *cobra.Command {
@@ -67,7 +67,8 @@ func (c *cli) initCmd() *cobra.Command {
 		Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Address == "" {
-				return console.Usagef("init: --address is required: where the other directors will reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
+				return console.Usagef("init: --address is required: the address at which other directors "+
+					"reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
 			}
 			o.Address, o.Now = identity.WithPort(o.Address), time.Now()
 			var next func() string
@@ -121,13 +122,14 @@ func (c *cli) sayMade(res *enroll.InitResult, o enroll.InitOptions, next string)
 			console.Say(w, "cluster %s: this host is %s at %s (state in %s)\n\n", id.Cluster.Name,
 				id.Name, id.Address, o.StateDir)
 			if o.Policy {
-				console.Say(w, "%s says what pushed files may run; each director has its own\n",
+				console.Say(w, "%s lists the programs that pushed files may run; each director has its own "+
+					"copy\n",
 					statedir.PolicyPath(o.StateDir))
 			}
 			console.Say(w, "%s\n", next)
 			whom := "the next director"
 			if o.Uses > 1 {
-				whom = fmt.Sprintf("each of %d further directors", o.Uses)
+				whom = fmt.Sprintf("each of %d more directors", o.Uses)
 			}
 			console.Say(w, "on %s:\n", whom)
 			port := ""
@@ -135,9 +137,9 @@ func (c *cli) sayMade(res *enroll.InitResult, o enroll.InitOptions, next string)
 				port = ":" + p
 			}
 			console.Say(w, "  clusterctl join --name NAME --address IP%v\n", port)
-			console.Say(w, "it asks for this token, good until %s:\n  %s\n",
+			console.Say(w, "enter this token when asked (valid until %s):\n  %s\n",
 				res.Expires.Format("2006-01-02 15:04 UTC"), res.Token)
-			console.Say(w, "a token for another one: clusterctl token create\n")
+			console.Say(w, "to add another director: clusterctl token create\n")
 		})
 }
 
@@ -153,7 +155,8 @@ You can also pass the token as an argument. Every user on this host can then see
 it while the command runs, and could use it first to join as a director.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
-				return console.Usagef("join: --address is required: where the other directors will reach this one, for example 10.0.0.2:%s", identity.DefaultPort)
+				return console.Usagef("join: --address is required: the address at which other directors "+
+					"reach this one, for example 10.0.0.2:%s", identity.DefaultPort)
 			}
 			token := strings.Join(args, "")
 			if token == "" || token == "-" {
@@ -295,9 +298,9 @@ this on both sides and says what to do.`,
 				return err
 			}
 			return c.Print(res, func(w io.Writer) {
-				console.Say(w, "%s goes on as the only member, with generation %d; given up: %s\n", res.Name,
+				console.Say(w, "%s continues as the only member, with generation %d; dropped: %s\n", res.Name,
 					res.Generation, strings.Join(res.Lost, ", "))
-				console.Say(w, "the store as it was: %s\nadd directors: clusterctl token create\n", res.Kept)
+				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation that the members are lost")
@@ -309,17 +312,19 @@ this on both sides and says what to do.`,
 // confirmRecovery shows what is known of those who are said to be lost, and asks: one that lives
 // would go on with a cluster of its own.
 func (c *cli) confirmRecovery(res *api.RecoverResult) error {
-	what := fmt.Sprintf("%s would go on without %s", res.Name, strings.Join(res.Lost, ", "))
+	what := fmt.Sprintf("%s would continue without %s", res.Name, strings.Join(res.Lost, ", "))
 	if !c.TTY || c.Output != "table" {
 		return &api.Error{Code: api.CodeUsage, Message: what + ": " +
 			console.Clean(strings.Join(res.Known, " | ")),
-			Hint: fmt.Sprintf("nothing was changed; look at each of them. If they are lost for good: clusterctl recover --lost %s --yes",
+			Hint: fmt.Sprintf("nothing was changed; check each of them. If they are permanently lost: "+
+				"clusterctl recover --lost %s --yes",
 				shellescape.Quote(strings.Join(res.Lost, ",")))}
 	}
 	for _, l := range res.Known {
 		console.Say(c.Err, "%s\n", console.Clean(l))
 	}
-	return c.ask(what + ". One that lives would go on without it as well. Are they lost for good?")
+	return c.ask(what + ". Any of them that is still running would continue separately. Are they " +
+		"permanently lost?")
 }
 
 // agree asks on a terminal whether that is meant. Scripts get an error that names what says so
@@ -327,7 +332,7 @@ func (c *cli) confirmRecovery(res *api.RecoverResult) error {
 func (c *cli) agree(what, question, otherwise string) error {
 	if !c.TTY || c.Output != "table" {
 		return &api.Error{Code: api.CodeUsage, Message: what,
-			Hint: "nothing was changed; if that is meant: " + otherwise}
+			Hint: "nothing was changed; to proceed: " + otherwise}
 	}
 	return c.ask(what + ". " + question)
 }

@@ -45,7 +45,7 @@ when it releases a VIP, and then uses priority 1.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node = args[0]
-			return c.move(cmd.Context(), &m, fmt.Sprintf("%s is drained until: clusterctl undrain %s",
+			return c.move(cmd.Context(), &m, fmt.Sprintf("%s is drained; to undo: clusterctl undrain %s",
 				args[0], shellescape.Quote(args[0])))
 		},
 	}
@@ -65,7 +65,7 @@ director takes a VIP back if it has the highest priority and preemption is
 allowed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node, m.req.Undo = args[0], true
-			return c.move(cmd.Context(), &m, args[0]+" takes part again")
+			return c.move(cmd.Context(), &m, args[0]+" is no longer drained")
 		},
 	}
 	return cmd
@@ -86,10 +86,10 @@ apply again.`,
 		Example: "  clusterctl failover 192.0.2.80 --to d2\n  clusterctl failover --undo 192.0.2.80",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Instance = args[0]
-			text := "until: clusterctl failover --undo " + shellescape.Quote(args[0]) +
-				", or until the new owner loses it"
+			text := "the override lasts until you run clusterctl failover --undo " + shellescape.Quote(args[0]) +
+				", or until the new owner loses the VIP"
 			if m.req.Undo {
-				text = "the priorities of the file count again"
+				text = "the configured priorities apply again"
 			}
 			return c.move(cmd.Context(), &m, text)
 		},
@@ -120,7 +120,7 @@ func (c *cli) move(ctx context.Context, m *moveFlags, text string) error {
 	}
 	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // the way back was agreed to with the order
 		effects := append(moveLines(plan.Moves), sourceNAT(plan.SourceNAT).lines()...)
-		if err := c.agree(strings.Join(effects, "; "), "Go on?", "add --yes"); err != nil {
+		if err := c.agree(strings.Join(effects, "; "), "Continue?", "add --yes"); err != nil {
 			return err
 		}
 	}
@@ -157,7 +157,7 @@ func (c *cli) move(ctx context.Context, m *moveFlags, text string) error {
 		broken.show(w)
 		switch {
 		case late != "":
-			console.Say(w, "not yet: %s; a preempt_delay counts from now on\n", console.Clean(late))
+			console.Say(w, "still pending: %s; any preempt_delay starts now\n", console.Clean(late))
 		case broken.certain():
 			console.Say(w, "moved after %.1f s, but clients of these virtual servers must reconnect\n",
 				took.Seconds())
@@ -187,9 +187,9 @@ func moveLines(list []directors.Move) (lines []string) {
 	for _, m := range list {
 		line := fmt.Sprintf("%s (%s) moves from %s to %s", console.Name(m.Instance),
 			strings.Join(m.VIPs, ", "), m.From,
-			cmp.Or(m.To, "whoever takes it"))
+			cmp.Or(m.To, "the next director"))
 		if m.Back {
-			line += fmt.Sprintf(", and back when the order ends: %s has the higher priority", m.From)
+			line += fmt.Sprintf(", and back when the override ends, because %s has the higher priority", m.From)
 		}
 		lines = append(lines, line)
 	}
@@ -242,7 +242,7 @@ func await(ctx context.Context, cl *api.Client, missing func(*health.Status) str
 				return ctx.Err()
 			}
 			return api.Errorf(api.CodeTimeout, "gave up waiting: %s",
-				last).WithHint("clusterctl status shows more")
+				last).WithHint("for details: clusterctl status")
 		case <-time.After(awaitEvery):
 		}
 	}

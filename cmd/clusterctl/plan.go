@@ -94,10 +94,10 @@ func (c *cli) plan(ctx context.Context, cl *api.Client, req api.PushRequest,
 		}
 	}
 	if table && p.Unknown != "" {
-		console.Say(c.Out, "failures   not played: %s\n", console.Clean(p.Unknown))
+		console.Say(c.Out, "failures   not simulated: %s\n", console.Clean(p.Unknown))
 	}
 	if err := c.Print(p, func(w io.Writer) {
-		console.Say(w, "planned    nothing was changed; push without --plan to do it\n")
+		console.Say(w, "planned    nothing was changed; push without --plan to apply\n")
 	}); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (p *plan) show(c *cli, nodes int) {
 		console.Say(c.Out, "effect     %s%s\n", on, console.Clean(e.String()))
 	}
 	if len(p.Changes) == 0 {
-		console.Say(c.Out, "effect     none: it means the same to every director\n")
+		console.Say(c.Out, "effect     none on any director\n")
 	}
 	if showTimings(c.Out, p.Timings, c.TTY); len(p.Timings) > 0 {
 		console.Say(c.Out, "\n")
@@ -190,7 +190,7 @@ func play(ctx context.Context, was, is string, nodes, owners []string,
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return nil, false, fmt.Errorf("that takes longer than %v", playTime)
+		return nil, false, fmt.Errorf("the simulation takes longer than %v", playTime)
 	case errors.As(err, &exit) && exit.ExitCode() == 1:
 		return out, true, nil
 	case err != nil:

@@ -148,7 +148,7 @@ func checksOf(cfg *config.Config, names []string) ([]*probed, error) {
 				list = append(list, &one)
 			}
 			if len(r.Checks) == 0 {
-				p.Check, p.OK, p.Detail = "-", true, "has no check: it is in service whatever happens to it"
+				p.Check, p.OK, p.Detail = "-", true, "has no health check, so it is always in service"
 				list = append(list, &p)
 			}
 		}

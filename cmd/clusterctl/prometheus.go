@@ -44,7 +44,8 @@ previous key stops working.`,
 			}
 			if i := slices.IndexFunc(us, func(u api.User) bool { return u.Name == user }); i >= 0 {
 				if us[i].Role != api.Viewer {
-					return console.Usagef("prometheus: %s is %s, and gets no other key for this; choose another --user",
+					return console.Usagef("prometheus: user %s is %s, and its key will not be replaced; "+
+						"choose another --user",
 						user, us[i].Role.WithArticle())
 				}
 				if _, err := cl.RemoveUser(ctx, user); err != nil {
@@ -77,7 +78,9 @@ previous key stops working.`,
 			}
 			return c.Print(s, func(w io.Writer) {
 				console.Say(w,
-					"%s has the files: take it to the directory of prometheus.yml as %s, add its %s to scrape_configs, and have cron run its refresh every minute, as the user of Prometheus\n",
+					"the files are in %s: copy it next to prometheus.yml as %s, add its %s to "+
+						"scrape_configs, and run its refresh script every minute from cron, as the "+
+						"Prometheus user\n",
 					dir, s.Name, prometheus.ScrapeConfig)
 			})
 		}}

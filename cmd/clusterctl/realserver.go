@@ -111,7 +111,7 @@ func atBoot(verb string, r realserver.Settings, dir string) (did []string, err e
 		text := fmt.Sprintf("[Unit]\nDescription=address of the virtual service %s\nAfter=network-pre.target\nBefore=network-online.target\n\n"+
 			"[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=%s %s\n\n[Install]\nWantedBy=multi-user.target\n", a, self, args)
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			return did, fmt.Errorf("no systemd here: have the same command run at boot: %w", err)
+			return did, fmt.Errorf("systemd is not available; arrange to run the same command at boot: %w", err)
 		}
 		did = append(did, "wrote "+path, "systemctl enable "+unit)
 		if out, err := exec.Command("systemctl", "enable", unit).CombinedOutput(); err != nil {

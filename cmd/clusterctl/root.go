@@ -56,6 +56,8 @@ func (c *cli) root() *cobra.Command {
 	root.PersistentFlags().StringVar(&c.context, "context", os.Getenv("QUORATE_CONTEXT"),
 		"connect to a remote cluster, using the context `name` or file from \"clusterctl user add\"; "+
 			"also set by QUORATE_CONTEXT")
+	c.WrapExcept(root, "get", "diff", "fmt", "render", "import", "prometheus", "lsp", "man",
+		"top", "vrrp", "demo", "sim", "completion", cobra.ShellCompRequestCmd)
 	groups := []struct {
 		id, title string
 		cmds      []*cobra.Command
@@ -148,7 +150,7 @@ func (u useless) RoundTrip(*http.Request) (*http.Response, error) { return nil, 
 func showDiagnostics(w io.Writer, ds []config.Diagnostic, src config.Source) {
 	ds = slices.Clone(ds)
 	slices.SortStableFunc(ds, func(a, b config.Diagnostic) int { return cmp.Compare(a.Severity, b.Severity) })
-	b := bufio.NewWriter(w)                   // there may be thousands
+	b := bufio.NewWriter(console.Verbatim(w)) // there may be thousands
 	_ = config.Diagnostics(ds).Format(b, src) // a terminal that is gone cannot be told
 	_ = b.Flush()
 }

@@ -57,7 +57,7 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 			if mode == "weight" {
 				n, err := strconv.Atoi(args[len(args)-1])
 				if err != nil {
-					return console.Usagef("%q is no weight", console.Clean(args[len(args)-1]))
+					return console.Usagef("%q is not a valid weight", console.Clean(args[len(args)-1]))
 				}
 				o.Mode, o.Weight = "ready", &n
 				args = args[:len(args)-1]
@@ -73,7 +73,7 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 				api.ServicesRequest{ServiceQuery: nodes.ServiceQuery{Match: o.Server}})
 			if before != nil && o.TakesOut() && !yes {
 				if lost := api.LoseQuorum(before.Services, o); len(lost) > 0 {
-					if err := c.agree(strings.Join(lost, "; "), "Go on?", "add --yes"); err != nil {
+					if err := c.agree(strings.Join(lost, "; "), "Continue?", "add --yes"); err != nil {
 						return err
 					}
 				}

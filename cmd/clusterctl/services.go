@@ -35,7 +35,7 @@ any text.
 Rates are the kernel's estimates per second. -o wide shows both connections and
 rates.`,
 		Example:           "  clusterctl services 192.0.2.80:443\n  clusterctl services --down\n  clusterctl services --rate '192.0.2.*'",
-		Args:              console.OneArgAtMost("PATTERN; quote a name with a blank and a *"),
+		Args:              console.OneArgAtMost("PATTERN; quote a name that contains a space or *"),
 		ValidArgsFunction: c.completeOne(serviceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -97,12 +97,12 @@ func (c *cli) listServices(ctx context.Context, q api.ServicesRequest, v service
 		return c.Print(all, nil)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
-		console.Say(c.Err, "! %s does not answer: %s; the services of its addresses are as another director has them\n", name, console.Clean(all.Silent[name]))
+		console.Say(c.Err, "! %s does not answer: %s; services on its VIPs are shown from another director\n", name, console.Clean(all.Silent[name]))
 	}
 	if n == 0 {
 		what := "no virtual_server is configured"
 		if q.Match != "" {
-			what = fmt.Sprintf("no service and no real server is %q", console.Clean(q.Match))
+			what = fmt.Sprintf("no service or real server matches %q", console.Clean(q.Match))
 		}
 		if q.Down {
 			what = "all real servers are up"
@@ -150,7 +150,7 @@ func (v serviceView) service(w io.Writer, s api.Service) {
 		if k == 0 {
 			state = s.On + ": " + s.ServiceStatus.String()
 			if s.At == nodes.Away {
-				state += "; the address is not on " + s.On
+				state += "; the VIP is not on " + s.On
 			}
 			if strings.HasPrefix(s.Service, "group ") {
 				state += ", " + s.Service
@@ -228,9 +228,9 @@ func (v serviceView) state(r nodes.RealServerStatus) string {
 	}
 	switch {
 	case r.Sorry && r.Up:
-		return "sorry server, answers instead of the others"
+		return "sorry server, in use"
 	case r.Sorry:
-		return "sorry server, not needed"
+		return "sorry server, not in use"
 	case r.Up && r.Order != "":
 		return r.Order
 	case r.Up && (r.Detail == nodes.NotChecked || r.Detail == nodes.NoCheck):

@@ -52,7 +52,7 @@ director's local data and is marked accordingly.`,
 				return console.Usagef("snapshot save: want either a FILE or --dir")
 			}
 			if keep < 1 {
-				return console.Usagef("snapshot save: --keep %d: at least the new one is kept", keep)
+				return console.Usagef("snapshot save: --keep %d: must be at least 1", keep)
 			}
 			pass, err := c.passphrase(passFile, true)
 			if err != nil {
@@ -108,7 +108,7 @@ func passphraseFlag(cmd *cobra.Command, file *string) {
 }
 
 func unconfirmed(h backup.Head) string {
-	return "there was no quorum: it has what " + h.By + " had, and others may have had something newer"
+	return "taken without cluster quorum from the data on " + h.By + "; other members may have had newer data"
 }
 
 // sealInto writes a backup to a new file of a directory.
@@ -163,7 +163,7 @@ func (c *cli) secretWord(what, of, flag, file string, isNew bool) (string, error
 			return "", console.Usagef("%s: %v", flag, err)
 		}
 		if info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
-			return "", &api.Error{Code: api.CodeUsage, Message: "others can read " + file,
+			return "", &api.Error{Code: api.CodeUsage, Message: "other users can read " + file,
 				Hint: "chmod 600 " + shellescape.Quote(file)}
 		}
 		b, err := os.ReadFile(file)
@@ -176,7 +176,7 @@ func (c *cli) secretWord(what, of, flag, file string, isNew bool) (string, error
 	}
 	in, ok := c.In.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return "", console.Usagef("no terminal to ask for the %s on: %s FILE", what, flag)
+		return "", console.Usagef("no terminal to prompt for the %s: use %s FILE", what, flag)
 	}
 	ask := func(what string) (string, error) {
 		console.Say(c.Err, "%s: ", what)
@@ -192,8 +192,8 @@ func (c *cli) secretWord(what, of, flag, file string, isNew bool) (string, error
 		return "", err
 	}
 	if isNew {
-		if again, err := ask("once more"); err != nil || again != pass {
-			return "", console.Usagef("the two differ; nothing was written")
+		if again, err := ask("again"); err != nil || again != pass {
+			return "", console.Usagef("the two entries differ; nothing was written")
 		}
 	}
 	return pass, nil
@@ -204,7 +204,8 @@ const minSecret = 12
 
 func longEnough(what, word string, isNew bool) error {
 	if n := utf8.RuneCountInString(word); isNew && n < minSecret {
-		return console.Usagef("the %s has %d characters, and needs at least %d: whoever gets the file can try short ones until one fits",
+		return console.Usagef("the %s has %d characters but needs at least %d: anyone who gets the file "+
+			"can guess a short one",
 			what, n, minSecret)
 	}
 	return nil
@@ -287,7 +288,8 @@ The new cluster uses the built-in store unless you give --etcd, regardless of
 what the old cluster used.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
-				return console.Usagef("snapshot restore: --address is required: where the other directors will reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
+				return console.Usagef("snapshot restore: --address is required: the address at which other "+
+					"directors reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
 			}
 			var err error
 			if o.Etcd, err = c.access(&etcd); err != nil {
@@ -327,10 +329,11 @@ func (c *cli) sayUnfit(ds config.Diagnostics) {
 	if len(ds) == 0 {
 		return
 	}
-	console.Say(c.Err, "the restored configuration cannot run whole on this host:\n")
+	console.Say(c.Err, "parts of the restored configuration cannot run on this host:\n")
 	for _, d := range ds {
 		console.Say(c.Err, "! %s\n  -> %s\n", console.Clean(d.String()), console.Clean(d.Hint))
 	}
-	console.Say(c.Err, "What this host lacks, add before clusterd starts. What the file must say otherwise, push as soon as it runs: this director alone is enough.\n"+
-		"  clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; clusterctl push keepalived.conf\n\n")
+	console.Say(c.Err, "Add what this host lacks before you start clusterd. If the file must change, push "+
+		"it once clusterd runs; one director is enough for that.\n  clusterctl get --show-secrets "+
+		">keepalived.conf; $EDITOR keepalived.conf; clusterctl push keepalived.conf\n\n")
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -26,6 +27,9 @@ func TestStatusGolden(t *testing.T) {
 			var b strings.Builder
 			showStatus(&b, health.Merge("d1", reports, apitest.Now), view{relative: d.HasArg("relative"),
 				color: d.HasArg("color")})
+			fitsTerminal(t, func(w io.Writer) {
+				showStatus(w, health.Merge("d1", reports, apitest.Now), view{relative: true})
+			})
 			// The order in which members are asked must not matter.
 			slices.Reverse(reports)
 			var c strings.Builder

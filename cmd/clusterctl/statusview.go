@@ -85,7 +85,7 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 	if !s.Quorum {
 		console.Say(w, "%s\n",
 			v.paint(health.Degraded,
-				fmt.Sprintf("NO QUORUM: showing what %s knows and hears; the configuration is read-only",
+				fmt.Sprintf("NO QUORUM: showing the local view of %s; the configuration is read-only",
 					s.From)))
 	}
 	v.vips(w, s)
@@ -177,7 +177,7 @@ func (v view) vips(w io.Writer, s *health.Status) {
 	}
 	_ = tw.Flush()
 	if more > 0 {
-		console.Say(w, "and %d more, which have not moved since: clusterctl status | less\n", more)
+		console.Say(w, "and %d more that have not moved more recently: clusterctl status | less\n", more)
 	}
 }
 
@@ -218,11 +218,11 @@ func (v view) services(w io.Writer, s *health.Status) {
 	switch {
 	case more <= 0:
 	case len(list) == 0:
-		console.Say(w, "\n%d services, whose real servers are up: clusterctl services\n", more)
+		console.Say(w, "\n%d services with all real servers up: clusterctl services\n", more)
 	case ill > 0:
-		console.Say(w, "and %d more services, %d of them with real servers that are down: clusterctl services --down\n", more, ill)
+		console.Say(w, "and %d more services, %d with real servers down: clusterctl services --down\n", more, ill)
 	default:
-		console.Say(w, "and %d more services, whose real servers are up: clusterctl services\n", more)
+		console.Say(w, "and %d more services with all real servers up: clusterctl services\n", more)
 	}
 }
 
@@ -235,7 +235,7 @@ func (v view) down(x health.ServiceStatus, now time.Time) string {
 		d := rs.Server
 		switch {
 		case rs.Up:
-			d += " taken out"
+			d += " out of service"
 		case v.relative && !rs.Since.IsZero():
 			d += " " + v.since(rs.Since, now)
 		}
@@ -279,6 +279,7 @@ func (v view) nodes(w io.Writer, s *health.Status) {
 			n.Faults, gen, n.Role, n.Address, version(n.Version))
 	}
 	_ = tw.Flush()
+	console.Say(w, "(VRRP: instances in state M = MASTER, B = BACKUP, F = FAULT)\n")
 }
 
 // mixed says whether directors that answer run different versions, as during an upgrade.

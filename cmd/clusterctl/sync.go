@@ -48,7 +48,7 @@ To check the kernels themselves, run "clusterctl sync verify".`,
 func showSync(w io.Writer, s *api.Sync) {
 	tw := console.Table(w)
 	if len(s.VIPs) > 0 {
-		console.Say(tw, "VIP\tOWNER\tEPOCH\tCONNECTIONS\tTO TELL\tSAME ON\n")
+		console.Say(tw, "VIP\tOWNER\tEPOCH\tCONNECTIONS\tUNSENT\tIN SYNC ON\n")
 	}
 	for _, v := range s.VIPs {
 		name, owner, epoch := "all others", "-", "-"
@@ -65,7 +65,7 @@ func showSync(w io.Writer, s *api.Sync) {
 	if _ = tw.Flush(); len(s.VIPs) > 0 {
 		console.Say(w, "\n")
 	}
-	console.Say(tw, "DIRECTOR\tKNOWS\tKERNEL\n")
+	console.Say(tw, "DIRECTOR\tCONNECTIONS\tKERNEL\n")
 	for _, n := range s.Nodes {
 		console.Say(tw, "%s\t%d\t%s\n", n.Node, n.Conns, console.Clean(kernelOf(n)))
 	}
@@ -91,17 +91,17 @@ func showSilent(w io.Writer, silent map[string]string) {
 func kernelOf(n api.SyncNode) string {
 	switch {
 	case n.Off != "":
-		return "shares none: " + n.Off
+		return "sync is off: " + n.Off
 	case !n.Joined:
-		return "is told nothing new: the other directors cannot be reached, or it has just started"
+		return "no updates: the other directors are unreachable, or it has just started"
 	case !n.Caught:
-		return "is being filled"
+		return "initial sync"
 	case n.Again:
-		return "is given all again, as after a real server was out"
+		return "full resync, for example after a real server returned"
 	case n.Lacks == 1:
-		return "has all but the last change"
+		return "1 change behind"
 	case n.Lacks > 0:
-		return fmt.Sprintf("has all but the last %d changes", n.Lacks)
+		return fmt.Sprintf("%d changes behind", n.Lacks)
 	}
-	return "has all"
+	return "in sync"
 }

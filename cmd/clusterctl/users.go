@@ -93,7 +93,8 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 				console.Say(w, "%s is %s of cluster %s%s\n", u.Name, u.Role.WithArticle(), u.Cluster.Name,
 					until(u.User))
 				console.Say(w,
-					"%s has the key: take it to the machine of %s as ~/.config/quorate/%s, and remove it here. There:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
+					"the key is in %s: copy it to the machine of %s as ~/.config/quorate/%s, and delete it "+
+						"here. Then run there:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
 				console.Say(w, "  clusterctl --context %s status\n", shellescape.Quote(u.Cluster.Name))
 			})
 		}}
@@ -178,7 +179,7 @@ func (c *cli) userRekeyCmd() *cobra.Command {
 The old key stops working, including in copies of the file.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.context == "" {
-				return console.Usagef("user rekey: whose key? clusterctl --context NAME user rekey")
+				return console.Usagef("user rekey: name the context: clusterctl --context NAME user rekey")
 			}
 			from, err := c.loadContext()
 			if err != nil {
@@ -203,7 +204,7 @@ The old key stops working, including in copies of the file.`,
 			defer done()
 			if u, err = cl.Rekey(ctx, key); err != nil {
 				e := *api.AsError(err)
-				e.Hint += "; if " + path + " does not work any more, " + next + " does"
+				e.Hint += "; if " + path + " no longer works, use " + next
 				return &e
 			}
 			if err := save(u, pem, c.pass, path); err != nil {

@@ -143,8 +143,8 @@ func verifyAll(ctx context.Context, cl *api.Client, names []string, wait time.Du
 	out := k.compare(odd)
 	out.Clients = q.Client.String()
 	if len(out.Servers) == 0 && len(out.Over) == 0 {
-		return out, api.Errorf(api.CodeNotFound, "there is no established connection to look for").
-			WithHint("from a client: clusterctl --context FILE sync verify ADDRESS:PORT opens one")
+		return out, api.Errorf(api.CodeNotFound, "there is no established connection to verify").
+			WithHint("to open one, run on a client: clusterctl --context FILE sync verify ADDRESS:PORT")
 	}
 	return out, nil
 }
@@ -195,7 +195,7 @@ func (x comparison) whole() bool {
 
 func showComparison(w io.Writer, x comparison) {
 	tw := console.Table(w)
-	console.Say(tw, "VIRTUAL\tSERVER\tTHROUGH\tCONNECTIONS\tIN THE KERNELS OF\n")
+	console.Say(tw, "VIRTUAL\tSERVER\tTHROUGH\tCONNECTIONS\tSYNCED TO\n")
 	for _, s := range x.Servers {
 		on := "all"
 		if len(s.Missing) > 0 {
@@ -203,17 +203,17 @@ func showComparison(w io.Writer, x comparison) {
 			for _, name := range slices.Sorted(maps.Keys(s.Missing)) {
 				lacks = append(lacks, fmt.Sprintf("%s lacks %d", name, s.Missing[name]))
 			}
-			on = "not all: " + strings.Join(lacks, ", ")
+			on = "incomplete: " + strings.Join(lacks, ", ")
 		}
 		console.Say(tw, "%s\t%s\t%s\t%d\t%s\n", s.Virtual, s.Server, console.Clean(s.On), s.Conns,
 			console.Clean(on))
 	}
 	_ = tw.Flush()
 	if x.Clients != "" {
-		console.Say(w, "There are too many to compare all: these are the ones of %s\n", x.Clients)
+		console.Say(w, "Too many connections to compare: showing only those of %s\n", x.Clients)
 	}
 	for _, name := range slices.Sorted(maps.Keys(x.Over)) {
-		console.Say(w, "%s also has %d that go through no director now, which ended or broke earlier\n",
+		console.Say(w, "%s also has entries for connections that have ended: %d\n",
 			console.Clean(name), x.Over[name])
 	}
 	x.SourceNAT.show(w)

@@ -90,9 +90,9 @@ func listVRIDs(st *health.Status) vridList {
 				Priority: h.Priority, VIPs: h.VIPs, Last: h.Last.Add(-n.Ahead)}
 			switch {
 			case h.Rejected != "":
-				x.Note = "CONFLICT with ours: its adverts are refused (" + h.Rejected + ")"
+				x.Note = "CONFLICT with this cluster: its adverts are rejected (" + h.Rejected + ")"
 			case h.Ours:
-				x.Note = "takes part in ours"
+				x.Note = "takes part in this cluster's election"
 			}
 			l.VRIDs = append(l.VRIDs, x)
 		}
@@ -143,7 +143,7 @@ func showVRIDs(w io.Writer, l vridList, now time.Time) {
 	_ = tw.Flush()
 	free := strings.Trim(fmt.Sprint(l.Free), "[]")
 	if free == "" {
-		free = "none, which no real network has: find the host that sends adverts for all of them by its MAC"
+		free = "none, which is implausible: use the MAC address to find the host that advertises all VRIDs"
 	}
-	console.Say(w, "\nfree, as far as heard: %s\n", free)
+	console.Say(w, "\nfree (no adverts seen): %s\n", free)
 }

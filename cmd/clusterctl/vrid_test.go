@@ -47,10 +47,10 @@ func TestVRIDList(t *testing.T) {
 1     ipv4    foreign  d1:eth0  10.0.0.9  02:00:00:00:00:09  200       10.0.0.1 10.0.0.2 10.0.0.3 and 1 more  4s ago
 51    ipv4    ours     d1:eth0  -         -                  150       10.0.0.100                             -          VI_1 MASTER
 51    ipv4    ours     d2:eth0  -         -                  100       10.0.0.100                             -          VI_1 BACKUP
-51    ipv4    foreign  d1:eth0  10.0.0.9  02:00:00:00:00:09  200       10.0.0.200                             2m10s ago  CONFLICT with ours: its adverts are refused (addr_list)
+51    ipv4    foreign  d1:eth0  10.0.0.9  02:00:00:00:00:09  200       10.0.0.200                             2m10s ago  CONFLICT with this cluster: its adverts are rejected (addr_list)
 52    ipv6    ours     d1:eth0  -         -                  150       fe80::100                              -          VI_6 BACKUP
 
-free, as far as heard: 2 3 4 5 6 7 8 9 10 11
+free (no adverts seen): 2 3 4 5 6 7 8 9 10 11
 `
 	trim := func(s string) string {
 		lines := strings.Split(s, "\n")
@@ -68,7 +68,7 @@ free, as far as heard: 2 3 4 5 6 7 8 9 10 11
 	}
 	st.Nodes[0].Heard[0].VIPs = []string{"10.0.0.200", "10.0.0.100"}
 	if got := claimants(st, "VI_1"); !slices.Equal(got,
-		[]string{"10.0.0.9 (02:00:00:00:00:09) wants 10.0.0.100 too"}) {
+		[]string{"10.0.0.9 (02:00:00:00:00:09) also advertises 10.0.0.100"}) {
 		t.Errorf("the move of an id is said to help against %q", got)
 	}
 }

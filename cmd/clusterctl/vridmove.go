@@ -43,7 +43,7 @@ same VIPs continues to claim them.`,
 				id = free[0]
 			} else {
 				return api.Errorf(api.CodeConflict,
-					"all ids are in use, as far as was heard: clusterctl vrid list")
+					"adverts were seen for every VRID: clusterctl vrid list")
 			}
 			g, err := cl.Generation(ctx, 0)
 			if err != nil {
@@ -62,7 +62,7 @@ same VIPs continues to claim them.`,
 			if c.Output == "table" {
 				console.Say(c.Out, "change     %s\n", console.Clean(p.req.Message))
 				for _, who := range claimants(st, args[0]) {
-					console.Say(c.Out, "warning    %s; another id does not change that: stop VRRP there\n", who)
+					console.Say(c.Out, "warning    %s; a new VRID does not fix that: stop VRRP there\n", who)
 				}
 			}
 			return c.push(ctx, cl, &p)
@@ -88,7 +88,7 @@ func claimants(st *health.Status, instance string) (list []string) {
 		if at < 0 || x.Who != "foreign" {
 			continue
 		}
-		if who := fmt.Sprintf("%s (%s) wants %s too", x.Address, x.MAC, x.VIPs[at]); !slices.Contains(list, who) {
+		if who := fmt.Sprintf("%s (%s) also advertises %s", x.Address, x.MAC, x.VIPs[at]); !slices.Contains(list, who) {
 			list = append(list, who)
 		}
 	}
@@ -125,7 +125,7 @@ func moveVRID(main string, files map[string]string, directors []string, instance
 			end++
 		}
 		if from < 0 || end <= from {
-			return "", api.Errorf(api.CodeConflict, "%s:%d: the virtual_router_id of %s is no number there",
+			return "", api.Errorf(api.CodeConflict, "%s:%d: the virtual_router_id of %s is not a literal number",
 				p.File, p.Line, instance).WithHint("change it where it is defined: clusterctl edit")
 		}
 		old = line[from:end]

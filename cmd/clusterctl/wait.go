@@ -33,7 +33,7 @@ can start waiting before clusterd is running.
 		Example: "  clusterctl wait --for=vip=192.0.2.80=d2 --timeout 10s\n  clusterctl wait --for=quorum --for=node=d3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(conditions) == 0 {
-				return console.Usagef("wait wants a --for, see clusterctl wait --help")
+				return console.Usagef("wait needs --for; see clusterctl wait --help")
 			}
 			var all []condition
 			for _, text := range conditions {
@@ -75,13 +75,13 @@ func readCondition(text string) (condition, error) {
 	case kind == "vip" && rest != "":
 		addr, node, _ := strings.Cut(rest, "=")
 		if _, ok := health.VIPAddr(addr); !ok {
-			return nil, console.Usagef("--for=%s: %q is no address", text, addr)
+			return nil, console.Usagef("--for=%s: %q is not an IP address", text, addr)
 		}
 		return func(st *health.Status) string { return ownedBy(st, addr, node) }, nil
 	case kind == "generation":
 		n, err := strconv.ParseInt(rest, 10, 64)
 		if err != nil || n < 1 {
-			return nil, console.Usagef("--for=%s: %q is no generation", text, rest)
+			return nil, console.Usagef("--for=%s: %q is not a generation number", text, rest)
 		}
 		return func(st *health.Status) string {
 			for _, x := range st.Nodes {
@@ -96,7 +96,7 @@ func readCondition(text string) (condition, error) {
 			i := slices.IndexFunc(st.Nodes, func(x health.NodeLine) bool { return x.Name == rest })
 			switch {
 			case i < 0:
-				return rest + " is no member"
+				return rest + " is not a member"
 			case st.Nodes[i].State != "ready":
 				return strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", rest, st.Nodes[i].State,
 					st.Nodes[i].Error), ": ")
@@ -115,7 +115,7 @@ func readCondition(text string) (condition, error) {
 			if st.Quorum {
 				return ""
 			}
-			return "there is no quorum"
+			return "there is no cluster quorum"
 		}, nil
 	}
 	return nil, console.Usagef("--for=%s: want vip=ADDR[=NODE], healthy, generation=N, quorum or node=NAME", text)
@@ -133,5 +133,5 @@ func ownedBy(st *health.Status, addr, node string) string {
 		}
 		return fmt.Sprintf("%s is on %s", addr, cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "nobody"))
 	}
-	return "no director has the address " + addr
+	return "no director has the VIP " + addr
 }

@@ -64,33 +64,33 @@ func showStory(w io.Writer, s *why.Story) {
 	at := t.Time.UTC().Format("2006-01-02 15:04:05.000 UTC")
 	switch {
 	case t.Event.Subject() != "vrrp":
-		what := map[node.EventKind]string{node.EventQuorumLost: "lost its quorum",
+		what := map[node.EventKind]string{node.EventQuorumLost: "lost service quorum",
 			node.EventCheckDown: "lost a real server"}[t.Event]
-		until := "and has not got it back"
+		until := "and has not recovered"
 		if s.Ended != nil {
-			until = "and had it again after " + api.Ago(s.Ended.Time.Sub(t.Time))
+			until = "and recovered after " + api.Ago(s.Ended.Time.Sub(t.Time))
 		}
 		console.Say(w, "%s %s on %s at %s, %s\nbecause     %s\n", console.Name(t.Instance), what, t.Node, at,
 			until, console.Clean(s.Because))
 		showRest(w, s)
 		return
 	case t.To == "MASTER" && s.From == t.Node:
-		console.Say(w, "%s came back to %s at %s, nobody else has kept it since it left\n",
+		console.Say(w, "%s returned to %s at %s; no other director kept it in between\n",
 			console.Name(t.Instance), t.Node, at)
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
 	case s.Stayed != "":
-		console.Say(w, "%s stayed with %s; %s was owner beside it until %s\n", console.Name(t.Instance),
+		console.Say(w, "%s stayed with %s; %s was a second owner until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)
 	case why.GaveWay(t):
-		console.Say(w, "%s was given up by %s at %s: it heard another owner\n", console.Name(t.Instance),
+		console.Say(w, "%s was released by %s at %s after adverts from another owner\n", console.Name(t.Instance),
 			t.Node, at)
 	case t.From == "MASTER" && s.Silent > 0:
-		console.Say(w, "%s was given up by %s at %s; who has it now is not known here, since %s not answer\n",
+		console.Say(w, "%s was released by %s at %s; the current owner is unknown because %s not answer\n",
 			console.Name(t.Instance), t.Node, at, map[bool]string{true: "another director does",
 				false: fmt.Sprintf("%d directors do", s.Silent)}[s.Silent == 1])
 	case t.From == "MASTER":
-		console.Say(w, "%s lost its owner %s at %s, nobody has taken over\n", console.Name(t.Instance),
+		console.Say(w, "%s lost its owner %s at %s, and no director has taken over\n", console.Name(t.Instance),
 			t.Node, at)
 	default:
 		console.Say(w, "%s became %s on %s at %s\n", console.Name(t.Instance), t.To, t.Node, at)
@@ -102,7 +102,7 @@ func showStory(w io.Writer, s *why.Story) {
 		console.Say(w, "name        it was called %s then\n", console.Name(s.Called))
 	}
 	if u := s.Undone; u != nil {
-		console.Say(w, "it had left %s for %s at %s, because %s\n", u.From, u.Transition.Node,
+		console.Say(w, "earlier     moved from %s to %s at %s, because %s\n", u.From, u.Transition.Node,
 			u.Transition.Time.UTC().Format("15:04:05.000"), console.Clean(u.Because))
 	}
 	showRest(w, s)
@@ -113,17 +113,17 @@ func showRest(w io.Writer, s *why.Story) {
 		title string
 		list  []string
 		by    string
-	}{{"ruled out", s.RuledOut, ", "}, {"not seen", s.Unseen, "\n            "}} {
+	}{{"ruled out", s.RuledOut, ", "}, {"not checked", s.Unseen, "\n            "}} {
 		if len(part.list) > 0 {
 			console.Say(w, "%-12s%s\n", part.title, console.Clean(strings.Join(part.list, part.by)))
 		}
 	}
 	console.Say(w, "cause %d: %s\n", s.Transition.Cause, cmp.Or(console.Clean(s.Transition.Trigger),
-		"not known"))
+		"unknown"))
 	for _, part := range []struct {
 		title string
 		list  []node.Entry
-	}{{"before it", s.Before}, {"of the same cause", s.Same}} {
+	}{{"preceding events", s.Before}, {"events with the same cause", s.Same}} {
 		if len(part.list) == 0 {
 			continue
 		}

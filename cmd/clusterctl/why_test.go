@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -36,6 +37,7 @@ func TestWhyGolden(t *testing.T) {
 			}
 			var b strings.Builder
 			showStory(&b, s)
+			fitsTerminal(t, func(w io.Writer) { showStory(w, s) })
 			return strings.ReplaceAll(b.String(), "\n\n", "\n.\n")
 		})
 	})

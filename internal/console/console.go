@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 	"unicode"
 
@@ -25,12 +24,23 @@ type Streams struct {
 	In       io.Reader
 	Out, Err io.Writer
 	TTY      bool
+	// OutWidth and ErrWidth are the columns of each stream's terminal; 0 for a file or a pipe.
+	OutWidth, ErrWidth int
 }
 
 // Std are the streams of this process.
 func Std() Streams {
 	_, err := unix.IoctlGetTermios(int(os.Stdout.Fd()), unix.TCGETS)
-	return Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, TTY: err == nil}
+	return Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, TTY: err == nil,
+		OutWidth: widthOf(os.Stdout), ErrWidth: widthOf(os.Stderr)}
+}
+
+func widthOf(f *os.File) int {
+	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	if err != nil {
+		return 0
+	}
+	return int(size.Col)
 }
 
 // Console is the state that all commands of a program share: the streams, and the flags that every
@@ -75,6 +85,22 @@ func (c *Console) Flags(root *cobra.Command, more map[string]string) {
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return Usagef("%v; see %s --help", err, cmd.CommandPath())
 	})
+}
+
+// WrapExcept wraps the output of all commands to the terminal, except for JSON and the named top-level
+// commands, which print files or draw their own screen. Call it after Flags.
+func (c *Console) WrapExcept(root *cobra.Command, verbatim ...string) {
+	check := root.PersistentPreRunE
+	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
+		top := cmd
+		for top.HasParent() && top.Parent() != root {
+			top = top.Parent()
+		}
+		if c.Output == "table" && !slices.Contains(verbatim, top.Name()) {
+			c.Out, c.Err = Wrapped(c.Out, c.OutWidth), Wrapped(c.Err, c.ErrWidth)
+		}
+		return check(cmd, args)
+	}
 }
 
 // Execute runs one command line and returns the exit code.
@@ -147,7 +173,7 @@ func (c *Console) Print(v any, table func(io.Writer)) error {
 
 // JSON writes a result that is JSON whatever -o says.
 func (c *Console) JSON(v any) error {
-	enc := json.NewEncoder(c.Out)
+	enc := json.NewEncoder(Verbatim(c.Out))
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
 	return enc.Encode(v)
@@ -178,9 +204,10 @@ func (c *Console) complain(err error) int {
 			return e.Code.ExitCode()
 		}
 	}
-	Say(c.Err, "clusterctl: %s\n", Clean(strings.TrimPrefix(e.Message, "clusterctl ")))
+	w := Wrapped(c.Err, c.ErrWidth)
+	Say(w, "clusterctl: %s\n", Clean(strings.TrimPrefix(e.Message, "clusterctl ")))
 	if e.Hint != "" {
-		Say(c.Err, "  %s\n", Clean(e.Hint))
+		Say(w, "  %s\n", Clean(e.Hint))
 	}
 	return e.Code.ExitCode()
 }
@@ -223,9 +250,6 @@ func OneArg(what string) cobra.PositionalArgs {
 		return nil
 	}
 }
-
-// Table aligns cells that end with a tab, once it is flushed.
-func Table(w io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(w, 0, 8, 2, ' ', 0) }
 
 // Say prints to a stream whose failure cannot be reported anywhere.
 func Say(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }

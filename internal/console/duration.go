@@ -33,7 +33,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(rest)
 	if err != nil || sum > 0 && d < 0 {
-		return 0, fmt.Errorf("%q is no duration: want a number with a unit, such as 90s, 10m, 1h30m, 1d or 2w", s)
+		return 0, fmt.Errorf("%q is not a duration: want a number with a unit, such as 90s, 10m, 1h30m, 1d "+
+			"or 2w", s)
 	}
 	return sum + d, nil
 }
@@ -95,7 +96,8 @@ func (s *Since) Set(text string) error {
 	}
 	d, err := ParseDuration(text)
 	if err != nil || d < 0 {
-		return fmt.Errorf("%q: want how long ago, such as 90s, 10m or 1d, or an instant in UTC, such as \"2026-11-20 13:02\"", text)
+		return fmt.Errorf("%q: want a duration, such as 90s, 10m or 1d, or a UTC time, such as "+
+			"\"2026-11-20 13:02\"", text)
 	}
 	*s = Since{ago: d}
 	return nil

@@ -63,7 +63,7 @@ setInterval(async () => {
   moving = true;
   if (!await answers("")) for (const url of others) if (await answers(url)) { send(url); return }
   moving = false;
-  away.replaceChildren("This director does not answer any more. " + (others.length ? "Another one: " : "The page goes on by itself when it does."));
+  away.replaceChildren("This director no longer responds. " + (others.length ? "Try another: " : "The page reconnects automatically."));
   for (const url of others) {
     const a = document.createElement("a");
     a.href = url; a.textContent = url.replace("https://", ""); a.addEventListener("click", e => { e.preventDefault(); send(url) });

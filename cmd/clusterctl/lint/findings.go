@@ -54,7 +54,7 @@ func Read(main string, src config.Source, node string, nodes []string) (trees ma
 			slices.Sort(ids)
 			ds = append(ds, config.Diagnostic{Severity: config.Info, Code: "unknown-config-id",
 				Pos:     config.At(main, 0, 0),
-				Message: fmt.Sprintf("no line is for %s; the file names %s", node, strings.Join(ids, ", "))})
+				Message: fmt.Sprintf("no line applies to %s; the file names %s", node, strings.Join(ids, ", "))})
 		}
 		if len(ids) == 0 {
 			ds.Alike()

@@ -31,7 +31,7 @@ func Of(director string, pieces []evidence.Piece) (out []File) {
 	for _, p := range pieces {
 		if !filepath.IsLocal(p.Name) {
 			out = append(out, File{Name: director,
-				Missing: fmt.Sprintf("it wants to write to %.100q: look for an intruder there", p.Name)})
+				Missing: fmt.Sprintf("it tried to write to %.100q: that director may be compromised", p.Name)})
 			continue
 		}
 		f := File{Name: director + "/" + p.Name, About: p.About, Missing: p.Missing}
@@ -39,7 +39,7 @@ func Of(director string, pieces []evidence.Piece) (out []File) {
 			f.Text = strings.Join(p.Lines, "\n") + "\n"
 		}
 		if p.Cut && f.Missing == "" {
-			f.Missing = "there was more than fits"
+			f.Missing = "the size limit was exceeded"
 		}
 		out = append(out, f)
 	}
@@ -52,13 +52,14 @@ const contentsName = "README.txt"
 // contents says what each file is, and what could not be had.
 func contents(head string, files []File) File {
 	var b strings.Builder
-	b.WriteString(head + "\nPasswords, keys and tokens were taken out. Addresses and names were not: look through it before you pass it on.\n\n")
+	b.WriteString(head + "\nPasswords, keys and tokens were masked, but addresses and names were not. " +
+		"Review the bundle before you share it.\n\n")
 	for _, f := range files {
 		if f.Text != "" {
 			fmt.Fprintf(&b, "%-36s %8d  %s\n", f.Name, len(f.Text), f.About)
 		}
 	}
-	b.WriteString("\nWhat could not be had:\n")
+	b.WriteString("\nNot collected:\n")
 	none := true
 	for _, f := range files {
 		if f.Missing != "" {
@@ -69,7 +70,7 @@ func contents(head string, files []File) File {
 	if none {
 		b.WriteString("nothing\n")
 	}
-	b.WriteString("\nHow long it took to get, where that was more than a tenth of a second:\n")
+	b.WriteString("\nCollection times above 0.1 s:\n")
 	for _, f := range files {
 		if f.Took > 100*time.Millisecond {
 			fmt.Fprintf(&b, "%-36s %v\n", f.Name, f.Took.Round(time.Millisecond))

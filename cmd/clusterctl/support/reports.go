@@ -28,7 +28,7 @@ func ShowReports(w io.Writer, all *api.Examinations, others bool) {
 		}
 		showReport(w, r, prompt, todo)
 		if k+1 == len(all.Reports) || !slices.Equal(r.Looked, all.Reports[k+1].Looked) { // else it is told once
-			console.Say(w, "looked at   %s\n", wrap(r.Looked, 88))
+			console.Say(w, "checked     %s\n", wrap(r.Looked, 67))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
@@ -38,11 +38,11 @@ func ShowReports(w io.Writer, all *api.Examinations, others bool) {
 }
 
 func showReport(w io.Writer, r doctor.Report, prompt, todo string) {
-	found := "nothing found"
+	found := "no problems found"
 	if n := len(r.Findings); n == 1 {
 		found = "1 finding"
 	} else if n > 1 {
-		found = fmt.Sprintf("%d findings, the worst first", n)
+		found = fmt.Sprintf("%d findings, most severe first", n)
 	}
 	console.Say(w, "%s, for %s: %s\n", console.Name(r.Host), console.Clean(r.For), found)
 	for _, f := range r.Findings {
@@ -51,14 +51,14 @@ func showReport(w io.Writer, r doctor.Report, prompt, todo string) {
 			console.Say(w, "     %s\n", console.Clean(f.Why))
 		}
 		if f.Fix != "" {
-			console.Say(w, "     %s %s\n", prompt, console.Clean(f.Fix))
+			console.Say(console.Verbatim(w), "     %s %s\n", prompt, console.Clean(f.Fix))
 		}
 		if f.Note != "" {
 			console.Say(w, "     %s %s\n", todo, console.Clean(f.Note))
 		}
 	}
 	for _, u := range r.Unseen {
-		console.Say(w, "not seen    %s\n", console.Clean(u))
+		console.Say(w, "not checked %s\n", console.Clean(u))
 	}
 }
 

@@ -93,7 +93,7 @@ func (m *model) head(title string, n int) {
 // more ends a section of which n rows have no room.
 func (m *model) more(n int) {
 	if n > 0 {
-		m.add(row{text: m.ink(dim, fmt.Sprintf("and %d more: /", n))})
+		m.add(row{text: m.ink(dim, fmt.Sprintf("and %d more: press / to search", n))})
 	}
 }
 
@@ -101,26 +101,32 @@ func (m *model) drawTodos() {
 	m.head("WHAT TO DO", len(m.page.Todos))
 	for _, t := range m.page.Todos {
 		sign, colour := tone(t.Verdict)
-		r := row{text: m.ink(colour, sign) + " " + t.Text, section: "todos"}
+		lines := console.Wrap(m.ink(colour, sign)+" "+t.Text, m.wide-2)
+		r := row{text: lines[0], section: "todos"}
 		if c := t.Command; c != nil && c.Changes() {
 			r.order = live.Order{Verb: c.Verb, Arg: c.Arg}
 		} else if c != nil {
 			r.why = c.Arg
 		}
 		m.add(r)
+		for _, l := range lines[1:] {
+			m.add(row{text: l})
+		}
 		if t.Todo != "" {
-			m.add(row{text: "  " + m.ink(dim, "-> "+t.Todo)})
+			for _, l := range console.Wrap("  -> "+t.Todo, m.wide-2) {
+				m.add(row{text: m.ink(dim, l)})
+			}
 		}
 	}
 }
 
 func (m *model) drawAddresses() {
-	m.head("ADDRESSES, THE LAST HOUR", len(m.page.Addresses))
+	m.head("VIPS, LAST HOUR", len(m.page.Addresses))
 	for _, a := range m.page.Addresses {
 		owner := m.names(a.Owners)
 		switch {
 		case a.Trouble && len(a.Owners) == 0:
-			owner = m.ink(bad, "■ nobody")
+			owner = m.ink(bad, "■ no owner")
 		case a.Trouble:
 			owner = m.ink(bad, "■ two ") + owner
 		case owner == "":
@@ -263,7 +269,7 @@ func (m *model) screen() []string {
 	bottom := []string{m.ink(dim, "↑↓ tab v s n e  go   enter why   / find   q quit")}
 	if m.may {
 		bottom[0] = m.ink(dim,
-			"↑↓ tab v s n e  go   enter why   f move an address   d drain, u undrain a director   / find   q quit")
+			"↑↓ tab v s n e go  enter why  f failover  d drain  u undrain  / find  q quit")
 	}
 	if m.typed == &m.match {
 		bottom = []string{"find: " + m.match + "_"}
@@ -277,9 +283,9 @@ func (m *model) screen() []string {
 		}
 		switch {
 		case a.done:
-			bottom = append(bottom, m.ink(dim, "any key"))
+			bottom = append(bottom, m.ink(dim, "press any key"))
 		case m.typed != nil:
-			bottom = append(bottom, "why? "+a.Why+"_   "+m.ink(dim, "enter: yes   esc: no   "+a.Line()))
+			bottom = append(bottom, "reason: "+a.Why+"_   "+m.ink(dim, "enter: yes   esc: no   "+a.Line()))
 		default:
 			bottom = append(bottom, m.ink(dim, "y: yes   any other key: no   "+a.Line()))
 		}
@@ -293,8 +299,9 @@ func (m *model) screen() []string {
 		body = append(body, mark+r.text)
 	}
 	if m.story != nil {
-		body = m.story
+		body = m.wrap(m.story)
 	}
+	top, bottom = m.wrap(top), m.wrap(bottom)
 	room := max(1, m.high-len(top)-len(bottom))
 	from := 0
 	if m.story == nil && m.at >= room-2 {
@@ -309,6 +316,14 @@ func (m *model) screen() []string {
 		all[k] = ansi.Truncate(l, m.wide, "…")
 	}
 	return all[:min(len(all), m.high)]
+}
+
+// wrap breaks lines between words to fit the screen.
+func (m *model) wrap(lines []string) (out []string) {
+	for _, l := range lines {
+		out = append(out, console.Wrap(l, m.wide)...)
+	}
+	return out
 }
 
 // old says whether nobody has answered for a while.
@@ -337,23 +352,23 @@ func (m *model) seen() string {
 func storyLines(t told) []string {
 	if t.err != nil {
 		e := api.AsError(t.err)
-		return []string{"", t.name, "! " + e.Message, e.Hint, "", "any key"}
+		return []string{"", t.name, "! " + e.Message, e.Hint, "", "press any key"}
 	}
 	s := t.story
 	out := []string{"", t.name, "because  " + s.Because, "when     " +
 		s.Transition.Time.UTC().Format("2006-01-02 15:04:05 UTC")}
 	if s.From != "" {
-		out = append(out, "before   "+s.From)
+		out = append(out, "from     "+s.From)
 	}
 	out = append(out, fmt.Sprintf("seen by  %s: %s %s", s.Transition.Node, s.Transition.Reason,
 		s.Transition.Detail))
 	if len(s.RuledOut) > 0 {
-		out = append(out, "not      "+strings.Join(s.RuledOut, ", "))
+		out = append(out, "ruled out: "+strings.Join(s.RuledOut, ", "))
 	}
 	out = append(out, "")
 	for _, e := range s.Before {
 		out = append(out, fmt.Sprintf("%s %s %s %s %s", e.Time.UTC().Format("15:04:05.000"), e.Node,
 			e.Instance, e.Event, e.Detail))
 	}
-	return append(out, "", "any key")
+	return append(out, "", "press any key")
 }

@@ -88,6 +88,7 @@ func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 	switch msg := msg.(type) {
 	case tea.WindowSizeMsg:
 		m.wide, m.high = msg.Width, msg.Height
+		m.draw() // rows are wrapped to the width
 	case news:
 		m.take(live.View(msg), time.Now())
 		return m, m.next

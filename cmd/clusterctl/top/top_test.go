@@ -54,6 +54,10 @@ func TestScreen(t *testing.T) {
 			if len(lines) > high {
 				t.Errorf("%d lines on a screen of %d", len(lines), high)
 			}
+			m.Update(tea.WindowSizeMsg{Width: 80, Height: high})
+			if last := m.screen()[high-1]; strings.HasSuffix(last, "…") {
+				t.Errorf("the keys are cut off at 80 columns: %s", last)
+			}
 			var out []string
 			for _, l := range lines {
 				if l = strings.TrimRight(l, " "); l != "" {
