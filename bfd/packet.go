@@ -57,12 +57,12 @@ type Packet struct {
 
 // What is wrong with a packet that Parse refuses.
 var (
-	errShort      = errors.New("it is too short")
-	errVersion    = errors.New("it is of another version of BFD")
-	errMultiplier = errors.New("its detection multiplier is 0")
-	errMultipoint = errors.New("it has the reserved multipoint flag")
-	errMy         = errors.New("it does not name the sender's session")
-	errYour       = errors.New("it names no session of ours, but claims that there is one")
+	errShort      = errors.New("packet too short")
+	errVersion    = errors.New("unsupported BFD version")
+	errMultiplier = errors.New("the detection multiplier is 0")
+	errMultipoint = errors.New("the reserved multipoint flag is set")
+	errMy         = errors.New("My Discriminator is 0")
+	errYour       = errors.New("Your Discriminator is 0, but the state is neither Down nor AdminDown")
 )
 
 // Parse reads the payload of a datagram and refuses what RFC 5880 6.8.6 says before a session is

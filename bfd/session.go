@@ -160,17 +160,17 @@ func (s *session) why() string {
 	case s.state == Up:
 		return "up"
 	case s.off:
-		return "the neighbour has switched it off"
+		return "the neighbour has administratively disabled the session"
 	case s.diag == Expired:
-		return fmt.Sprintf("nothing was heard for %v", s.silence)
+		return fmt.Sprintf("no packet received for %v", s.silence)
 	case s.diag != NoDiag:
 		return s.diag.String()
 	case s.trouble != "":
 		return s.trouble
 	case s.remote.My == 0:
-		return "nothing was heard yet"
+		return "no packet received yet"
 	}
-	return "the neighbour does not hear"
+	return "the neighbour does not receive this host's packets"
 }
 
 // receive takes a packet that is for this session (RFC 5880 6.8.6).
@@ -245,7 +245,8 @@ func (s *session) tick(now time.Duration) {
 	}
 	if s.waits && now >= s.from+grace*max(s.cfg.IdleTx, time.Second) {
 		if s.waits = false; s.off && s.told { // RFC 5882 3.2: that is no failure
-			s.troubled("the neighbour has switched it off, so that its death would not be noticed")
+			s.troubled("the neighbour has administratively disabled the session, so a failure of the " +
+				"neighbour would go undetected")
 		} else {
 			s.judge(now, false)
 		}

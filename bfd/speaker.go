@@ -191,11 +191,11 @@ func (s *Speaker) receive(ev Receive) {
 	i, why := s.sessions[at], ""
 	switch {
 	case err != nil:
-		why = "a packet was refused: " + err.Error()
+		why = "packet rejected: " + err.Error()
 	case ev.TTL < i.cfg.TTL:
-		why = fmt.Sprintf("a packet was refused: it arrived with a TTL of %d in place of %d", ev.TTL, i.cfg.TTL)
+		why = fmt.Sprintf("packet rejected: TTL %d, expected %d", ev.TTL, i.cfg.TTL)
 	case p.Flags&Auth != 0:
-		why = "a packet was refused: it is authenticated, which sessions here are not"
+		why = "packet rejected: it uses BFD authentication, which is not supported"
 	}
 	if why == "" {
 		i.receive(s.now, p)

@@ -41,9 +41,9 @@ const (
 
 // String says it in words.
 func (d Diag) String() string {
-	words := [...]string{"no reason given", "nothing was heard in time", "the echo function failed",
-		"the neighbour says that it is down", "the forwarding plane was reset", "the path is down",
-		"a path behind it is down", "switched off", "a path back is down"}
+	words := [...]string{"no reason given", "the detection time expired", "the echo function failed",
+		"the neighbour signalled session down", "the forwarding plane was reset", "the path is down",
+		"a concatenated path is down", "administratively down", "a reverse concatenated path is down"}
 	if int(d) < len(words) {
 		return words[d]
 	}

@@ -74,12 +74,12 @@ func bit(is bool, flag byte) byte {
 	return 0
 }
 
-var errPage = errors.New("a page of results ends too early")
+var errPage = errors.New("check result batch is truncated")
 
 // DecodePage reads what another director has sent. Nothing in it is believed to be in order.
 func DecodePage(b []byte) (p Page, err error) {
 	if len(b) == 0 || b[0] != pageVersion {
-		return p, errors.New("a page of results of another version")
+		return p, errors.New("check result batch has an unsupported version")
 	}
 	keep, n := binary.Uvarint(b[1:])
 	if n <= 0 {
@@ -88,7 +88,7 @@ func DecodePage(b []byte) (p Page, err error) {
 	p.Keep = time.Duration(min(keep, uint64(MaxKeep/time.Millisecond))) * time.Millisecond
 	for b = b[1+n:]; len(b) > 0; {
 		if len(p.Results) == PageResults {
-			return Page{}, fmt.Errorf("a page has more than %d results", PageResults)
+			return Page{}, fmt.Errorf("check result batch has more than %d results", PageResults)
 		}
 		if len(b) < 9 {
 			return Page{}, errPage
@@ -101,7 +101,7 @@ func DecodePage(b []byte) (p Page, err error) {
 		if flags&(flagSets|flagAdds|flagScales) != 0 {
 			w, n := binary.Varint(b)
 			if n <= 0 || w < -maxWeight || w > maxWeight {
-				return Page{}, errors.New("a page has a weight that is none")
+				return Page{}, errors.New("check result batch has an invalid weight")
 			}
 			r.Weight.N, b = int(w), b[n:]
 		}

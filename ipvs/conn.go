@@ -54,7 +54,7 @@ func parseHexAddr(b []byte) (netip.Addr, error) {
 	}
 	var a [4]byte
 	if n, err := hex.Decode(a[:], b); err != nil || n != 4 {
-		return netip.Addr{}, fmt.Errorf("%q is no address", b)
+		return netip.Addr{}, fmt.Errorf("%q is not an address", b)
 	}
 	return netip.AddrFrom4(a), nil
 }
@@ -88,7 +88,7 @@ func ParseEndpoint(s string) (e Endpoint, err error) {
 		return Endpoint{Net: netip.PrefixFrom(a, a.BitLen())}, nil
 	}
 	if e.Net, err = netip.ParsePrefix(s); err != nil {
-		return e, fmt.Errorf("%q is no address, address and port, or network", s)
+		return e, fmt.Errorf("%q is not an address, an address with a port, or a network", s)
 	}
 	return e, nil
 }

@@ -30,7 +30,7 @@ func Parse(text string) (Table, error) {
 		i, known := at[p.service.Key]
 		switch {
 		case p.add && known:
-			return nil, fmt.Errorf("line %d: service %s is there already", n+1, p.service.Key)
+			return nil, fmt.Errorf("line %d: service %s is already defined", n+1, p.service.Key)
 		case p.add:
 			at[p.service.Key] = len(t)
 			t = append(t, Entry{Service: p.service})

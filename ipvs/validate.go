@@ -121,7 +121,9 @@ func (d Destination) Validate(of Key) error {
 	case d.Addr.IsUnspecified() || d.Addr.IsMulticast():
 		return fmt.Errorf("destination %s: not the address of a server", d.AddrPort())
 	case d.Addr.Unmap().Is6() != of.Is6() && d.Forward != Tunnel:
-		return fmt.Errorf("destination %s: its address family is not that of the service; only a tunnel leads to the other one", d.AddrPort())
+		return fmt.Errorf(
+			"destination %s: its address family differs from the service's, which only a tunnel supports",
+			d.AddrPort())
 	case d.Addr.Zone() != "":
 		return fmt.Errorf("destination %s: the kernel's table has no zones; use a global address",
 			d.AddrPort())
@@ -152,7 +154,7 @@ func (o Op) Validate() error {
 		d.Weight, d.Forward, d.Encap = 0, Tunnel, Encap{}
 		return errors.Join(o.Service.Key.Validate(), d.Validate(o.Service.Key))
 	}
-	return fmt.Errorf("%s is no operation", o.Kind)
+	return fmt.Errorf("%s is not a valid operation", o.Kind)
 }
 
 func (e Encap) validate() error {

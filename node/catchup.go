@@ -97,7 +97,8 @@ func (e *Elector) endCatchUp(late bool) {
 		if late && i.m.Waits() != "" {
 			e.timer(e.now)
 			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPWaits, Warn: true, Detail: fmt.Sprintf(
-				"connections are still missing after %v, and clients may lose theirs: priorities count again",
+				"initial connection sync is incomplete after %v; preemption is allowed again, and clients "+
+					"may lose connections",
 				e.flowsWait())})
 		}
 	}
@@ -114,9 +115,9 @@ func (e *Elector) restrain() {
 func (e *Elector) waitsFor() string {
 	switch {
 	case e.onProbation:
-		return "the vrrp worker here crashed several times"
+		return "this director's vrrp worker crashed repeatedly"
 	case e.catchUp.on:
-		return "this host does not have all connections yet"
+		return "this director has not finished its initial connection sync"
 	}
 	return ""
 }

@@ -53,7 +53,7 @@ func (c *causes) trigger() string {
 	case Stage:
 		return "a generation that is about to be activated"
 	case Former:
-		return "a generation that others may still run"
+		return "a generation that other directors may still run"
 	case Link:
 		return "link " + ev.Name + " " + linkWord(ev)
 	case Uplinks:
@@ -65,9 +65,9 @@ func (c *causes) trigger() string {
 		return fmt.Sprintf("socket (%v) on %s cannot be opened", ev.Socket, ev.Interface)
 	case Mute:
 		if ev.Why == "" {
-			return fmt.Sprintf("adverts of VRID %d leave %s again", ev.VRID, ev.Interface)
+			return fmt.Sprintf("adverts of VRID %d can be sent on %s again", ev.VRID, ev.Interface)
 		}
-		return fmt.Sprintf("adverts of VRID %d do not leave %s", ev.VRID, ev.Interface)
+		return fmt.Sprintf("adverts of VRID %d cannot be sent on %s", ev.VRID, ev.Interface)
 	case Received:
 		return fmt.Sprintf("packet %d from %s on %s", c.adverts, ev.Packet.Src, ev.Interface)
 	case Heard:
@@ -75,7 +75,7 @@ func (c *causes) trigger() string {
 	case Claimed:
 		return fmt.Sprintf("%s of %x for %s on %s", ev.What, ev.MAC, ev.Addr, ev.Interface)
 	case Looped:
-		return fmt.Sprintf("our own frame on %s", ev.Interface)
+		return fmt.Sprintf("looped-back frame on %s", ev.Interface)
 	case ScriptResult:
 		return "script " + ev.Script + " " + ev.outcome()
 	case FileNumber:
@@ -89,27 +89,27 @@ func (c *causes) trigger() string {
 	case ProbeResult:
 		return "probe " + string(ev.ID)
 	case Members, Neighbours:
-		return "members of the cluster"
+		return "cluster membership"
 	case Published:
-		return "word of " + ev.Member
+		return "check results from " + ev.Member
 	case TableRead, TableFailed:
-		return "table of the kernel"
+		return "kernel IPVS table"
 	case Probation:
-		return "crashes of the workers before"
+		return "earlier worker crashes"
 	case CatchUp, Caught:
-		return "connections of the other directors"
+		return "connection sync"
 	case OwnHostAdvert:
-		return fmt.Sprintf("advert of another program of this host, priority %d", ev.Priority)
+		return fmt.Sprintf("advert from another daemon on this host, priority %d", ev.Priority)
 	case Shared:
-		return "other programs of the host"
+		return "other daemons on this host"
 	case ChangeFailed:
 		return "refused: " + ev.Op.String()
 	case Missing, PathsChanged:
-		return "routes and rules of the host"
+		return "host routes and rules"
 	case AdvertKeys:
-		return "keys for adverts"
+		return "advert signing keys"
 	case VIPOrders:
-		return "order of an operator"
+		return "administrative override"
 	case Shutdown:
 		return "stop"
 	}

@@ -160,14 +160,17 @@ func (e *Elector) heard(ev Heard) {
 	r.packets += ev.Packets
 	if changed {
 		e.witness(Condition{Kind: EventVRRPMoved, Subject: ev.Interface, Peer: ev.Src.String(),
-			MAC:  MAC(ev.MAC),
-			Text: fmt.Sprintf("%s sends adverts from two Ethernet addresses in turn, %s and %s: two hosts have it", ev.Src, MAC(was), MAC(ev.MAC)),
-			Todo: "give one of the two another address" + e.forged(e.byVRID[key.vridKey])},
+			MAC: MAC(ev.MAC),
+			Text: fmt.Sprintf(
+				"duplicate IP address: adverts from %s alternate between MAC addresses %s and %s",
+				ev.Src, MAC(was), MAC(ev.MAC)),
+			Todo: "change the IP address of one of the two hosts" + e.forged(e.byVRID[key.vridKey])},
 			evidenceKeep, evidenceRipe)
 		if more, ok := e.census.limit.allows(e.now, subject{kind: "moved", where: ev.Interface,
 			src: ev.Src}); ok {
 			e.report(Entry{Event: EventVRRPMoved, Warn: true, Detail: fmt.Sprintf(
-				"%s, which sends adverts for virtual_router_id %d on %s, is at %s now, was at %s: it moved, or two hosts have this address%s",
+				"%s, which sends adverts for virtual_router_id %d on %s, now has MAC address %s instead of "+
+					"%s: the IP address has moved, or two hosts use it%s",
 				ev.Src, ev.VRID, ev.Interface, MAC(ev.MAC), MAC(was), more)})
 		}
 	}
@@ -176,14 +179,15 @@ func (e *Elector) heard(ev Heard) {
 		if l := e.links[ev.Interface]; l != nil && ev.Src == i.source && ev.MAC != l.MAC {
 			e.witness(Condition{Kind: EventVRRPDuplicate, Subject: i.cfg.Name, Critical: true,
 				MAC: MAC(ev.MAC),
-				Text: fmt.Sprintf("another host (%s) sends adverts from %s, an address of this director",
+				Text: fmt.Sprintf("another host (%s) sends adverts from this director's IP address %s",
 					MAC(ev.MAC), ev.Src),
-				Todo: "give one of the two another address" + e.forged(i)}, evidenceKeep, 0)
+				Todo: "change the IP address of one of the two hosts" + e.forged(i)}, evidenceKeep, 0)
 			if more, ok := e.census.limit.allows(e.now, subject{kind: "source", where: ev.Interface,
 				src: ev.Src}); ok {
 				e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDuplicate, Warn: true,
 					Detail: fmt.Sprintf(
-						"%s on %s sends adverts from %s, our own address: give one of the two another%s",
+						"%s on %s sends adverts from this director's IP address %s: change the IP address "+
+							"of one of the two hosts%s",
 						MAC(ev.MAC), ev.Interface, ev.Src, more)})
 			}
 		}
@@ -207,7 +211,7 @@ func (e *Elector) forged(i *instance) string {
 	if i == nil || i.cfg.AuthHMAC != nil || len(e.neighbours) == 0 {
 		return ""
 	}
-	return "; if somebody forges adverts, push a file with cluster { sign_adverts on }"
+	return "; if the adverts are forged, push a configuration with cluster { sign_adverts on }"
 }
 
 // filtered notices adverts that the wire brings and the instance does not get: a packet filter of
@@ -239,7 +243,7 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 	}
 	both := ""
 	if i.m.State() == vrrp.Master {
-		both = ", and both may be owner"
+		both = ", which risks split brain"
 	}
 	if believed {
 		i.turnsDeaf(e)
@@ -247,16 +251,16 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 			How: filteredHow})
 	}
 	e.witness(Condition{Kind: EventVRRPFiltered, Subject: i.cfg.Name, Peer: r.Heard.Src.String(),
-		Text: fmt.Sprintf("a packet filter of this host (or rp_filter) drops the adverts of %s on %s",
+		Text: fmt.Sprintf("this host's firewall (or rp_filter) drops adverts from %s on %s",
 			r.Heard.Src, r.iface), Todo: LetThrough}, evidenceKeep, 0)
 	if more, ok := e.census.limit.allows(e.now, subject{kind: "filtered", where: r.iface, vrid: r.vrid}); ok {
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPFiltered, Warn: true, Detail: fmt.Sprintf(
-			"adverts of %s arrive on %s but do not come through: a packet filter of this host (or rp_filter) drops them%s: %s%s",
+			"adverts from %s arrive on %s, but this host's firewall (or rp_filter) drops them%s; %s%s",
 			r.Heard.Src, r.iface, both, LetThrough, more)})
 	}
 }
 
-const filteredHow = "a packet filter of this host (or rp_filter) drops its adverts"
+const filteredHow = "this host's firewall (or rp_filter) drops that router's adverts"
 
 // followFiltered keeps a backup waiting when the owner's advert reached the interface but not the
 // socket. Unlike an ARP reply, an advert proves that the owner's daemon is running. The first such
@@ -325,11 +329,13 @@ func (e *Elector) refused(i *instance, n vrrp.Note) *censusRow {
 
 func (e *Elector) looped(ev Looped) {
 	e.witness(Condition{Kind: EventVRRPLooped, Subject: ev.Interface, MAC: MAC(ev.MAC),
-		Text: fmt.Sprintf("frames of this director (%s) come back in: a loop, a mirror port, or another host with its Ethernet address", MAC(ev.MAC)),
+		Text: fmt.Sprintf("this director receives its own frames (%s): there is a network loop, a mirror "+
+			"port or a duplicate MAC address", MAC(ev.MAC)),
 		Todo: "find the switch port of " + MAC(ev.MAC)}, evidenceKeep, evidenceRipe)
 	if more, ok := e.census.limit.allows(e.now, subject{kind: "loop", where: ev.Interface}); ok {
 		e.report(Entry{Event: EventVRRPLooped, Warn: true, Detail: fmt.Sprintf(
-			"frames of our own (%s) come back in on %s%s: the network has a loop, a mirror port, or another host has our Ethernet address", MAC(ev.MAC), ev.Interface, more)})
+			"this director receives its own frames (%s) on %s%s: there is a network loop, a mirror port or "+
+				"a duplicate MAC address", MAC(ev.MAC), ev.Interface, more)})
 	}
 }
 

@@ -167,7 +167,8 @@ func (e *Elector) repair(was, now Link, back bool) {
 			}
 			e.countRepair(name, a)
 			e.report(Entry{Instance: name, Event: EventVRRPRepair, Warn: true, Repaired: "address",
-				Detail: fmt.Sprintf("%s%s was removed from %s by someone else, added again", what, a,
+				Detail: fmt.Sprintf("%s%s was removed from %s by another program and has been restored",
+					what, a,
 					now.Name)})
 		}
 	}

@@ -46,9 +46,9 @@ func (e *Elector) claimed(ev Claimed) {
 				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
 			if !i.yieldToRival(e, ev) && i.answersClaim(e, ev) {
 				e.answerLater(i.dev(v), ev.Addr, !i.double.lasts() && e.stays(ev.MAC, lasts) || i.relieved(e).IsValid())
-				e.complainOf(i, ev, "announced again")
+				e.complainOf(i, ev, "announced the VIP again")
 			} else if !e.isMember(ev.MAC) {
-				e.complainOf(i, ev, "left to the election")
+				e.complainOf(i, ev, "left to the VRRP election")
 			}
 			return
 		}
@@ -67,7 +67,8 @@ func (e *Elector) complainOf(i *instance, ev Claimed, outcome string) {
 			return
 		}
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-			"%s on %s says by %s that %s is its own, which is ours: %s%s; find the host by its Ethernet address and take %s from it",
+			"address conflict: %s on %s uses %s to claim this director's VIP %s: %s%s; find the host by "+
+				"its MAC address and remove %s from it",
 			MAC(ev.MAC), ev.Interface, ev.What, ev.Addr, outcome, more, ev.Addr)})
 	}
 }
@@ -84,9 +85,10 @@ func (e *Elector) directorWith(mac [6]byte) string {
 }
 
 func (i *instance) usurped(who, peer string, mac [6]byte, a netip.Addr, iface string) Condition {
-	find := fmt.Sprintf("take %s from %s", a, peer)
+	find := fmt.Sprintf("remove %s from %s", a, peer)
 	if peer == "" {
-		find = fmt.Sprintf("ip neigh | grep %s may show its own address, else its switch port tells which host it is; take %s from it",
+		find = fmt.Sprintf(
+			"identify the host with ip neigh | grep %s or by its switch port, and remove %s from it",
 			MAC(mac), a)
 	}
 	return Condition{Kind: EventVRRPClaimed, Subject: i.cfg.Name, Critical: true, Peer: peer, MAC: MAC(mac),
@@ -116,7 +118,7 @@ func (e *Elector) elsewhere(r *censusRow) {
 		if i.holds(r.iface, a) {
 			e.answerLater(r.iface, a, !i.double.lasts() && e.stays(r.MAC, lasts))
 			e.complainOf(i, Claimed{Interface: r.iface, Addr: a, MAC: r.MAC,
-				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)}, "announced again")
+				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)}, "announced the VIP again")
 		}
 	}
 }

@@ -135,7 +135,8 @@ func (e *Elector) Conditions(now time.Duration) []Condition {
 			v.LastAt = v.last
 			if v.Kind == EventVRRPFiltered && slices.ContainsFunc(e.instances,
 				func(i *instance) bool { return i.cfg.Name == v.Subject && i.m.State() == vrrp.Master }) {
-				v.Critical, v.Text = true, v.Text+"; both may be owner" // a backup that others help is only deaf
+				// a backup that others help is only deaf
+				v.Critical, v.Text = true, v.Text+"; split brain is possible"
 			}
 			out = append(out, v.Condition)
 		}
@@ -179,15 +180,17 @@ func (e *Elector) Conditions(now time.Duration) []Condition {
 	}
 	if e.onProbation {
 		out = append(out, Condition{Kind: EventVRRPProbation, Reported: true, SinceAt: e.probationFrom,
-			Text: "the vrrp worker crashed several times; for a while it takes no address from another owner",
+			Text: "the vrrp worker crashed repeatedly, so this director temporarily does not preempt " +
+				"other owners",
 			Todo: "journalctl -u clusterd"})
 	}
 	for _, r := range e.repairs {
 		if r.goesOn(now) {
 			out = append(out, Condition{Kind: EventVRRPRepair, Subject: r.instance, Reported: true,
 				SinceAt: r.first,
-				Text:    fmt.Sprintf("%s is removed by another program again and again", r.what),
-				Todo:    "find it (NetworkManager, systemd-networkd, a script) and keep it off the virtual addresses"})
+				Text:    fmt.Sprintf("another program keeps removing %s", r.what),
+				Todo: "find the program (NetworkManager, systemd-networkd, a script) and configure it " +
+					"to leave the VIPs alone"})
 		}
 	}
 	slices.SortStableFunc(out, func(a, b Condition) int {

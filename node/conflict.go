@@ -61,8 +61,10 @@ func (e *Elector) conflict(i *instance, r *censusRow) {
 	}
 	e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPConflict, Reason: r.reject.String(), Warn: true,
 		Detail: fmt.Sprintf(
-			"%s (%s) uses virtual_router_id %d on %s as well, version %d, priority %d, for %s: %s. Its adverts are refused and both go on as owner of their own addresses. "+
-				"If it is to be of this group, give it the same addresses, version, authentication, advert_int and unicast_peer; if not, give one of the two another virtual_router_id%s%s",
+			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s): %s. Its "+
+				"adverts are rejected, and each router keeps its own VIPs. If it belongs to this instance, "+
+				"give it the same VIPs, version, authentication, advert_int and unicast_peer; otherwise "+
+				"change the virtual_router_id of one router%s%s",
 			r.src, MAC(r.MAC), r.vrid, r.iface, r.Version, r.Priority, words(r.VIPs), r.rejected,
 			e.freeText(r.iface), more)})
 }
@@ -71,37 +73,44 @@ func (e *Elector) conflict(i *instance, r *censusRow) {
 // owner of them.
 func (i *instance) rival(e *Elector, r *censusRow) Condition {
 	c := Condition{Kind: EventVRRPConflict, Subject: i.cfg.Name, Peer: r.src.String(), MAC: MAC(r.MAC),
-		Todo: fmt.Sprintf("clusterctl vrid move %s gives ours another id, on all directors; or change the other router",
+		Todo: fmt.Sprintf("run clusterctl vrid move %s to change the VRID on all directors, or reconfigure "+
+			"the other router",
 			shellescape.Quote(i.cfg.Name))}
-	c.Text = fmt.Sprintf("%s (%s) uses virtual_router_id %d on %s as well: %s", r.src, MAC(r.MAC), r.vrid,
+	c.Text = fmt.Sprintf("%s (%s) also uses virtual_router_id %d on %s: %s", r.src, MAC(r.MAC), r.vrid,
 		r.iface, r.rejected)
 	if ours := slices.DeleteFunc(slices.Clone(r.VIPs), func(a netip.Addr) bool {
 		return !slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
 	}); len(ours) > 0 {
 		c.Critical = true
-		c.Text = fmt.Sprintf("%s (%s) says that it owns %s too, by adverts that are refused: %s", r.src,
+		c.Text = fmt.Sprintf("%s (%s) also claims %s, and its adverts are rejected: %s", r.src,
 			MAC(r.MAC), words(ours), r.rejected)
-		c.Todo = "stop VRRP there, or make its authentication, version and addresses those of this cluster"
+		c.Todo =
+			"stop VRRP on that router, or give it the same authentication, version and VIPs as this cluster"
 	}
 	if r.reject == vrrp.RejectClock {
 		_, c.Todo = vrrp.Explain(r.reject, false)
 	}
 	if r.reject == vrrp.RejectStranger {
-		c.Text = fmt.Sprintf("%s (%s) on %s is no director of this cluster, and says with priority %d that it owns %s; it is not obeyed",
+		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s advertises priority %d for %s; it is not a "+
+			"cluster member, so its adverts are ignored",
 			r.src, MAC(r.MAC), r.iface, r.Priority, words(r.VIPs))
-		c.Todo = fmt.Sprintf("if it is a router of this group, a keepalived for instance, push a file with cluster { peer %s }; if not, find its switch port and stop VRRP there", r.src)
+		c.Todo = fmt.Sprintf("if the router belongs to this instance (keepalived, for example), push a "+
+			"configuration with cluster { peer %s }; otherwise find its switch port and stop VRRP on it",
+			r.src)
 	}
 	if e.yields(i, r) {
 		c.Critical = false
-		c.Todo += ". This goes five minutes after its last advert"
-		c.Text = fmt.Sprintf("%s (%s) on %s is no director of this cluster, and wants %s with priority %d; the owner outbids it, so that it waits as a backup",
+		c.Todo += ". This condition clears five minutes after its last advert"
+		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s tried to take %s with priority %d; the "+
+			"owner advertises a higher priority to keep it in BACKUP",
 			r.src, MAC(r.MAC), r.iface, words(r.VIPs), r.Priority)
 	}
 	if e.forgeable(i, r.src) {
 		name := e.member(r.src)
 		c.MAC = ""
-		c.Text = fmt.Sprintf("adverts from %s, the address of %s, are refused: %s", r.src, name, r.rejected)
-		c.Todo = fmt.Sprintf("if %s has the generation and the keys of the others, somebody forges them: find the switch port where %s is seen besides its own",
+		c.Text = fmt.Sprintf("adverts from %s, the address of %s, are rejected: %s", r.src, name, r.rejected)
+		c.Todo = fmt.Sprintf("if %s has the same generation and keys as the other directors, the adverts "+
+			"are forged: look for a second switch port that sends from %s",
 			name, r.src)
 	}
 	return c
@@ -211,7 +220,7 @@ func (e *Elector) freeText(iface string) string {
 	}
 	free := FreeVRIDs(used, 3)
 	if len(free) == 0 {
-		return " (all are in use on this segment)"
+		return " (all VRIDs are in use on this segment)"
 	}
-	return " (free here: " + strings.Trim(fmt.Sprint(free), "[]") + ")"
+	return " (free VRIDs: " + strings.Trim(fmt.Sprint(free), "[]") + ")"
 }

@@ -160,7 +160,7 @@ func (c *contact) count(now time.Duration) {
 // loses is the condition that many packets to an owner get lost, which no election can see.
 func (c *contact) loses() Condition {
 	return Condition{Kind: EventLinkLoss, Subject: c.name, SinceAt: c.lossAt,
-		Text: "many packets on the way to " + c.name + " get lost, and perhaps those of clients",
+		Text: "high packet loss on the path to " + c.name + "; client traffic may be affected too",
 		Todo: "clusterctl doctor --all", Peer: c.addr.String()}
 }
 
@@ -246,6 +246,7 @@ func (i *instance) relieves(e *Elector) (c Condition, is bool) {
 		return c, false
 	}
 	return Condition{Kind: EventVRRPCutOff, Subject: i.cfg.Name, Reported: true, SinceAt: i.changed,
-		Text: i.order.Relieves + " has lost it: it sends adverts, but answers neither the other directors nor a ping. It gets it back when it does",
+		Text: i.order.Relieves + " sends adverts but does not respond to peers or ping, so this director " +
+			"took over; the VIP moves back when it responds again",
 		Peer: i.relieved(e).String()}, true // what is to be done there stands beside the director itself
 }

@@ -91,7 +91,7 @@ func (i *instance) abdicate(now time.Duration) {
 // recall tells of two owners of whom nobody knew at the time.
 func (i *instance) recall(e *Elector, with string, r Reign) {
 	d := double{with: with, since: max(i.changed, e.now-r.Began), ended: e.now - r.Ended, told: true,
-		later: "this one", cause: i.reason + ": " + i.detail}
+		later: "this director", cause: i.reason + ": " + i.detail}
 	if e.now-r.Began > i.changed {
 		d.later, d.cause = with, r.Why
 	}
@@ -101,7 +101,8 @@ func (i *instance) recall(e *Elector, with string, r Reign) {
 	i.double = d
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,
-		Detail: fmt.Sprintf("%s, until %v ago, and could not tell each other; %s had become owner by %s",
+		Detail: fmt.Sprintf(
+			"%s, until %v ago, while they could not reach each other; %s had become owner, reason %s",
 			i.doubled(), spell(r.Ended), d.later, d.cause)})
 }
 
@@ -111,20 +112,21 @@ func (i *instance) compare(e *Elector, ev Testimony) {
 	ours := e.now - i.changed
 	if h := ev.Holds; h != nil && h.Owner && h.For >= ours {
 		if d.with != ev.From || !d.lasts() {
-			*d = double{with: ev.From, since: e.now - ours, later: "this one",
+			*d = double{with: ev.From, since: e.now - ours, later: "this director",
 				cause: i.reason + ": " + i.detail}
 			i.proof.due = min(i.proof.due, e.now+doubleEvery)
 		} else if !d.told {
 			d.told = true
 			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,
-				Detail: fmt.Sprintf("%s and this director both answer for %v, for %v by now; this one became owner by %s",
+				Detail: fmt.Sprintf("split brain: %s and this director both answer for %v (%v so far); "+
+					"this director became owner, reason %s",
 					d.with, i.first(), spell(ours), d.cause)})
 		}
 		d.seen = e.now
 		return
 	}
 	if d.with == ev.From {
-		i.single(e, d.with+" has let go")
+		i.single(e, d.with+" released the VIP")
 	}
 	if ev.Was != nil {
 		i.recall(e, ev.From, *ev.Was)
@@ -149,7 +151,8 @@ func (i *instance) single(e *Elector, why string) {
 }
 
 func (i *instance) doubled() string {
-	return fmt.Sprintf("%s and this director both answered for %v, for %v", i.double.with, i.first(),
+	return fmt.Sprintf("%s and this director both answered for %v (split brain for %v)",
+		i.double.with, i.first(),
 		spell(i.double.ended-i.double.since))
 }
 
@@ -161,7 +164,7 @@ func (i *instance) hadTwo(now time.Duration) (c Condition, is bool) {
 	}
 	return Condition{Kind: EventVRRPDouble, Subject: i.cfg.Name, Remark: true, Reported: true,
 		SinceAt: d.since,
-		Text:    i.doubled() + "; " + d.later + " had become owner by " + d.cause,
+		Text:    i.doubled() + "; " + d.later + " had become owner, reason " + d.cause,
 		Todo:    "clusterctl why " + shellescape.Quote(i.cfg.Name)}, true
 }
 

@@ -110,7 +110,8 @@ func (e *Elector) Step(now time.Duration, ev Event) {
 	case Probation:
 		e.onProbation, e.probation, e.probationFrom = true, e.now+ev.For, e.now
 		e.report(Entry{Event: EventVRRPProbation, Warn: true, Detail: fmt.Sprintf(
-			"the worker before this one crashed, and those before it: for %v no address is taken from another owner, only those that nobody has", ev.For)})
+			"the vrrp worker crashed repeatedly: for %v this director does not preempt, and takes over "+
+				"only VIPs that have no owner", ev.For)})
 	case Can:
 		e.can = ev
 		e.fenceChanged()
@@ -175,7 +176,7 @@ func (e *Elector) Step(now time.Duration, ev Event) {
 	case Missing:
 		e.report(Entry{Event: EventVRRPRepair, Warn: true, Repaired: ev.Op.Thing.Kind().String(),
 			Detail: ev.Op.Thing.String() +
-				" was gone, added again"})
+				" was missing and has been restored"})
 	case PathsChanged:
 		e.plan(netstate.Look{})
 	case Neighbours:

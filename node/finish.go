@@ -31,7 +31,7 @@ func (i *instance) peerYielded(e *Elector, q AskWitnesses) {
 	replaced := i.tookOverOnPurpose() && q.Yielded > tenure && tenure < i.m.MasterDownInterval()
 	if name := e.member(q.Owner); name != "" && !replaced {
 		i.heedless.unheard, i.better = false, doubt{}
-		i.step(e, vrrp.Yielded{By: q.Owner, How: name + " was owner too and has yielded"})
+		i.step(e, vrrp.Yielded{By: q.Owner, How: name + " was also owner and has stepped down"})
 	}
 }
 
@@ -40,7 +40,7 @@ func (i *instance) peerYielded(e *Elector, q AskWitnesses) {
 func (i *instance) finishSplitBrain(e *Elector, other string, seen time.Duration) {
 	at := slices.IndexFunc(e.neighbours, func(n Neighbour) bool { return n.Name == other })
 	if at >= 0 && i.finished < seen-i.cfg.AdvertInt.V {
-		i.step(e, vrrp.Yielded{By: e.neighbours[at].Host, How: other + " was owner too"})
+		i.step(e, vrrp.Yielded{By: e.neighbours[at].Host, How: other + " was also owner"})
 	}
 }
 

@@ -56,10 +56,10 @@ func (s *Services) flapping(now time.Duration) (out []Condition) {
 			continue
 		}
 		c := Condition{Kind: EventCheckFlapping, Subject: f.service + " > " + f.server, SinceAt: f.first,
-			Text: "comes back and fails again and again", Todo: "clusterctl events " +
+			Text: "is flapping between up and down", Todo: "clusterctl events " +
 				shellescape.Quote(f.server)}
 		if v.cfg.FlapDamping.V == 0 {
-			c.Todo += "; flap_damping in its virtual_server keeps it out until it is well for longer"
+			c.Todo += "; set flap_damping in its virtual_server to keep it out of service until it is stable"
 		}
 		out = append(out, c)
 	}

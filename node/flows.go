@@ -36,17 +36,19 @@ func NoFlows(c *config.Config, directors int) (why string, at config.Pos) {
 	case len(c.VirtualServers) == 0:
 		return "no virtual_server is configured", at
 	case !c.Cluster.Shares():
-		return "the configuration says so: cluster { flows off }", at
+		return "the configuration has cluster { flows off }", at
 	case directors < 2:
 		return alone, at
 	case c.SyncDaemon() != nil:
-		return "lvs_sync_daemon sends them by multicast, and the kernel cannot do both", c.SyncDaemon().Pos
+		return "lvs_sync_daemon syncs connections by multicast, and the kernel cannot run both kinds of sync",
+			c.SyncDaemon().Pos
 	}
 	for _, v := range c.VirtualServers {
 		for _, r := range v.RealServers {
 			if v.Addr.V.IsValid() && v.Addr.V.Is6() != r.Addr.V.Is6() {
-				return fmt.Sprintf("virtual_server %v has a tunnel to %v: the kernel shares no connections as long as "+
-					"a service has real servers of the other address family", v, r.Addr.V), r.Pos
+				return fmt.Sprintf("virtual_server %v has a tunnel to %v, and the kernel cannot sync "+
+					"connections while any service has real servers of the other address family",
+					v, r.Addr.V), r.Pos
 			}
 		}
 	}
@@ -57,12 +59,12 @@ func NoFlows(c *config.Config, directors int) (why string, at config.Pos) {
 // Where there is no cluster nothing is wrong with it.
 func JudgeFlows(c *config.Config, directors int) (d config.Diagnostic, is bool) {
 	why, at := NoFlows(c, directors)
-	hint := "clusterctl show sync says what the directors share"
+	hint := "clusterctl show sync shows the state of connection sync"
 	if s := c.SyncDaemon(); s != nil && s.Pos == at {
-		hint = "delete the line, unless a keepalived takes part"
+		hint = "delete the line, unless connections must be synchronized with keepalived"
 	}
 	return config.Diagnostic{Severity: config.Info, Code: "connections-not-shared", Pos: at, Hint: hint,
-		Message: "with this the directors of a cluster do not share connections: " + why}, at != config.Pos{}
+		Message: "this line disables connection sync in a cluster: " + why}, at != config.Pos{}
 }
 
 // flowSharing is what Services has said of it.

@@ -420,7 +420,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		}
 	case "bfd":
 		ev := BFDSession{Name: word(0), Up: word(1) == "up", Why: map[bool]string{true: "up",
-			false: "nothing was heard for 50ms"}[word(1) == "up"]}
+			false: "no packet received for 50ms"}[word(1) == "up"]}
 		d.e.Step(d.now, ev)
 		d.s.Step(d.now, ev)
 	case "probe":

@@ -113,10 +113,12 @@ func (i *instance) unheard(now time.Duration) (c Condition, is bool) {
 		}
 		return Condition{Kind: EventVRRPUnheard, Subject: i.cfg.Name, Critical: true, SinceAt: since,
 			Peer: o.owner().String(),
-			Text: fmt.Sprintf("no advert for it comes in on %s; %s hears %s on %s, and so the whole group %s stays there: clients on %s may reach nobody",
+			Text: fmt.Sprintf("no adverts arrive on %s, but %s receives adverts from %s on %s, so sync "+
+				"group %s stays on that owner; clients on %s may have no service",
 				i.cfg.Interface.V, o.cfg.Name, o.owner(), o.cfg.Interface.V, i.group.cfg.Name,
 				i.cfg.Interface.V),
-			Todo: fmt.Sprintf("clusterctl failover %s moves the group; then look at the cable, switch port and VLAN of the owner there",
+			Todo: fmt.Sprintf("run clusterctl failover %s to move the sync group; then check the old "+
+				"owner's cable, switch port and VLAN on that segment",
 				shellescape.Quote(i.cfg.Name))}, true
 	}
 	return c, false

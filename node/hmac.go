@@ -158,16 +158,16 @@ func (k AdvertKeys) newest() AdvertKey { return k.Keys[len(k.Keys)-1] }
 // Check says what is wrong with them.
 func (k AdvertKeys) Check() error {
 	if len(k.Keys) < 1 || len(k.Keys) > 2 || k.Number < 1 {
-		return fmt.Errorf("%d keys for adverts, step %d", len(k.Keys), k.Number)
+		return fmt.Errorf("invalid advert key set: %d keys, step %d", len(k.Keys), k.Number)
 	}
 	if slices.ContainsFunc(k.Keys, func(o AdvertKey) bool {
 		return o.ID == 0 || len(o.Secret) != AdvertSecret
 	}) ||
 		len(k.Keys) == 2 && k.Keys[0].ID == k.Keys[1].ID {
-		return errors.New("a key for adverts that cannot be used")
+		return errors.New("invalid advert key")
 	}
 	if !slices.ContainsFunc(k.Keys, func(o AdvertKey) bool { return o.ID == k.Active }) {
-		return fmt.Errorf("key %d for adverts is to sign, and is not there", k.Active)
+		return fmt.Errorf("the active advert key %d is not in the key set", k.Active)
 	}
 	return nil
 }

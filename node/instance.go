@@ -358,7 +358,8 @@ func (i *instance) noSource() string {
 		if i.cfg.TrackSrcIP.V {
 			where = name
 		}
-		return fmt.Sprintf("%s has no address %s (%s): add it to %s, or correct the file", where, set,
+		return fmt.Sprintf("%s has no address %s (%s): add it to %s, or correct the configuration",
+			where, set,
 			keyword, name)
 	}
 	if i.is6() {

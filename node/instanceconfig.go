@@ -90,7 +90,8 @@ func (i *instance) cannotReceive(ev Heard) (vrrp.RejectReason, string) {
 			ours = strings.ToLower(i.cfg.AuthType.V)
 		}
 		return vrrp.RejectAuthType,
-			fmt.Sprintf("auth type %v, ours %s: an authentication header is another IP protocol, so that neither hears the other", ev.Auth, ours)
+			fmt.Sprintf("auth type %v, ours %s: AH is a different IP protocol, so neither router receives "+
+				"the other's adverts", ev.Auth, ours)
 	}
 	if !slices.ContainsFunc(ev.VIPs, func(a netip.Addr) bool {
 		return slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
@@ -99,11 +100,13 @@ func (i *instance) cannotReceive(ev Heard) (vrrp.RejectReason, string) {
 	}
 	switch group := i.socket().Group; {
 	case !group.IsValid() && ev.Dst.IsMulticast():
-		return vrrp.RejectDestination, fmt.Sprintf("sent to %v, but ours has unicast_peer", ev.Dst)
+		return vrrp.RejectDestination, fmt.Sprintf("sent to %v, but this instance uses unicast_peer", ev.Dst)
 	case group.IsValid() && ev.Dst.IsMulticast() && ev.Dst != group:
-		return vrrp.RejectDestination, fmt.Sprintf("sent to %v, but ours is in %v", ev.Dst, group)
+		return vrrp.RejectDestination, fmt.Sprintf("sent to %v, but this instance uses multicast group %v",
+			ev.Dst, group)
 	case group.IsValid() && !ev.Dst.IsMulticast():
-		return vrrp.RejectDestination, fmt.Sprintf("sent to %v alone, but ours has no unicast_peer", ev.Dst)
+		return vrrp.RejectDestination, fmt.Sprintf(
+			"sent by unicast to %v, but this instance has no unicast_peer", ev.Dst)
 	}
 	return 0, ""
 }

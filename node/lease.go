@@ -104,16 +104,16 @@ func (i *instance) unleased(e *Elector) (why string, until time.Duration) {
 	case l.Lost && (lost == config.WithoutQuorumVRRP || owner && lost == config.WithoutQuorumHold):
 		return "", never
 	case other != "":
-		return other + " has the lease", 0
+		return other + " holds the lease", 0
 	case owner && e.now < i.lease.regain:
 		return "", i.lease.regain
 	case l.Why != "":
 		return l.Why, 0
 	}
 	if owner {
-		return "its lease has ended", 0
+		return "this director's lease has expired", 0
 	}
-	return "it has no lease yet", 0
+	return "this director has no lease yet", 0
 }
 
 // needLeases comes with a configuration. Who is owner goes on while it asks for its first lease.
@@ -218,7 +218,7 @@ func (i *instance) begs(e *Elector, o AskWitnesses) {
 	if at >= 0 && i.leased(e) && o.Priority > i.m.Priority() && i.m.Outranks(o.Owner, o.Priority) {
 		i.turnsDeaf(e)
 		i.step(e, vrrp.Outranked{By: o.Owner, Priority: o.Priority,
-			How: e.neighbours[at].Name + " waits for the lease of this director"})
+			How: e.neighbours[at].Name + " is waiting for this director's lease"})
 	}
 }
 
@@ -227,14 +227,16 @@ func (i *instance) begs(e *Elector, o AskWitnesses) {
 func (i *instance) waitsForLease(e *Elector) (c Condition, is bool) {
 	if e.fence.lacks && i.leased(e) {
 		return Condition{Kind: EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.changed,
-			Text: "takeover quorum: if clusterd hangs this host goes on answering after its lease, as its kernel has no nftables",
-			Todo: "modprobe nf_tables; or install a kernel that has it"}, true
+			Text: "takeover quorum cannot be enforced because the kernel has no nftables: if clusterd " +
+				"hangs, this host keeps answering after its lease expires",
+			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
 	}
 	c = Condition{Kind: EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.lease.waits,
-		Text: "it would be owner, and may not without a lease (takeover quorum): " + i.lease.missing,
-		Todo: "let the directors reach each other by TCP: clusterctl member list has their addresses"}
+		Text: "this director cannot become owner without a lease (takeover quorum): " + i.lease.missing,
+		Todo: "restore TCP connectivity between the directors; clusterctl member list shows their addresses"}
 	if by := i.leasedBy(e); by != "" {
-		c.Todo = fmt.Sprintf("if that lasts, see why no advert of %s arrives: tcpdump -ni %s vrrp", by,
+		c.Todo = fmt.Sprintf("if this persists, find out why no adverts arrive from %s: tcpdump -ni %s vrrp",
+			by,
 			i.cfg.Interface.V)
 	}
 	return c, i.lease.missing != "" && i.lease.waits != 0

@@ -66,7 +66,8 @@ func (e *Elector) link(ev Link) {
 	l.tracker.Result(e.now, ev.Exists && ev.Up, linkWord(ev))
 	if due, pending := l.tracker.Deadline(); pending && was.Up != ev.Up {
 		e.report(Entry{Instance: l.Name, Event: EventLinkDelayed,
-			Detail: fmt.Sprintf("%s, which counts in %s unless it changes back", linkWord(ev), due-e.now)})
+			Detail: fmt.Sprintf("%s; the change takes effect in %s unless the link changes back",
+				linkWord(ev), due-e.now)})
 	}
 	e.listen(l)
 	e.evaluate()
@@ -109,7 +110,7 @@ func (e *Elector) announceFrom(l Link) {
 	}
 	if n > 0 {
 		e.report(Entry{Instance: l.Name, Event: EventLinkMAC,
-			Detail: fmt.Sprintf("the Ethernet address is %s now, the virtual addresses are announced with it",
+			Detail: fmt.Sprintf("the MAC address changed to %s; announcing the VIPs with the new address",
 				MAC(l.MAC))})
 	}
 }
@@ -136,7 +137,7 @@ func addressSet(list []netip.Prefix) map[netip.Addr]bool {
 // linkSettled reports that a change has lasted for its delay.
 func (e *Elector) linkSettled(l *link) {
 	en := Entry{Instance: l.Name, Event: EventLinkDown, Detail: l.tracker.Detail() +
-		" and has been for its delay", Warn: true}
+		", and the link delay has passed", Warn: true}
 	if l.up() {
 		en.Event, en.Warn = EventLinkUp, false
 	}

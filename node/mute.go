@@ -39,21 +39,25 @@ func (i *instance) muted() (c Condition, is bool) {
 	if why == "" || state != vrrp.Master && (state != vrrp.Backup || waits) {
 		return c, false
 	}
-	leave := "do not leave this host"
+	leave := "cannot be sent"
 	if i.m.Unheeded() {
-		leave = "do not arrive"
+		leave = "are not delivered"
 	}
 	c = Condition{Kind: EventVRRPMute, Subject: i.cfg.Name, SinceAt: i.muteSince,
 		Todo: LetThrough,
-		Text: "its adverts " + leave + ", so that the others do not know of it: " + why}
+		Text: "this director's adverts " + leave +
+			", so the other directors do not know that it is the owner: " + why}
 	if state == vrrp.Backup {
-		c.Text = fmt.Sprintf("it cannot be owner: its adverts %s: %s", leave, why)
+		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {
-			c.Text = fmt.Sprintf("it cannot be owner, which %s is instead: its adverts %s: %s", o, leave, why)
+			c.Text = fmt.Sprintf("%s is the owner instead of this director, whose adverts %s: %s",
+				o, leave, why)
 		}
 	}
 	if i.m.Unheeded() {
-		c.Todo = fmt.Sprintf("clusterctl doctor %s names the rule there that drops them; if there is none: a packet filter on the way, or a half-open port",
+		c.Todo = fmt.Sprintf("clusterctl doctor %s names the firewall rule that drops the adverts on that "+
+			"host; if there is none: look for a filter on the path or a switch port that works in one "+
+			"direction only",
 			shellescape.Quote(i.heedless.name))
 	}
 	return c, true
@@ -62,6 +66,8 @@ func (i *instance) muted() (c Condition, is bool) {
 // LetIn is how to find what keeps everything out of a host, and LetThrough what drops adverts: a
 // list of all rules would begin with hundreds of lines of clusterd's own.
 const (
-	LetIn      = "clusterctl doctor names the rule that drops it, and the command that lets it in"
-	LetThrough = "clusterctl doctor names the rule that drops them, and the command that lets them through"
+	LetIn = "clusterctl doctor names the firewall rule that drops the traffic " +
+		"and the command that allows it"
+	LetThrough = "clusterctl doctor names the firewall rule that drops the adverts " +
+		"and the command that allows them"
 )

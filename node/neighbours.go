@@ -80,8 +80,10 @@ func (e *Elector) otherList(i *instance, n vrrp.Note) {
 		who = fmt.Sprintf("%s (%s)", name, who)
 	}
 	e.witness(Condition{Kind: EventVRRPOtherList, Subject: i.cfg.Name, Peer: n.Src.String(),
-		Text: fmt.Sprintf("%s runs it with other addresses: %s; one of the two lacks a generation", who,
+		Text: fmt.Sprintf("%s advertises a different VIP list: %s; the two routers run different generations",
+			who,
 			n.Detail),
-		Todo: "clusterctl status on both: start clusterd or open the cluster's port where the generation is older"},
+		Todo: "run clusterctl status on both; on the one with the older generation, start clusterd or open " +
+			"the cluster port"},
 		i.m.MasterDownInterval(), evidenceRipe)
 }

@@ -19,7 +19,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	i.count(t.To.String())
 	if t.From == vrrp.Master {
 		i.lost(e)
-		i.single(e, "this one has let go")
+		i.single(e, "this director released the VIP")
 	}
 	if t.To != vrrp.Master { // who answers for the addresses now may be their owner
 		e.disproved(i, func(c Condition) bool { return c.Kind == EventVRRPClaimed })

@@ -36,9 +36,9 @@ var serverModes = map[string]checker.Mode{"ready": checker.Ready, "drain": check
 func (o ServerOrder) Check() error {
 	switch _, known := serverModes[o.Mode]; {
 	case !known:
-		return fmt.Errorf("%q is none of ready, drain and maint", o.Mode)
+		return fmt.Errorf("%q is not ready, drain or maint", o.Mode)
 	case o.Weight != nil && (*o.Weight < 0 || *o.Weight > ipvs.MaxWeight):
-		return fmt.Errorf("weight %d is not from 0 to %d", *o.Weight, ipvs.MaxWeight)
+		return fmt.Errorf("weight %d is outside 0 to %d", *o.Weight, ipvs.MaxWeight)
 	}
 	return nil
 }
@@ -135,7 +135,8 @@ func JudgeOrders(was, is *config.Config, list []ServerOrder) (found config.Diagn
 			}
 			found = append(found, config.Diagnostic{Severity: config.Warning, Code: "order-ends",
 				Pos: v.Pos, Keyword: "virtual_server",
-				Message: fmt.Sprintf("%s gets clients again: it is out of service (%s) for %s only, which this file no longer has",
+				Message: fmt.Sprintf("%s will receive clients again: its override (%s) applies only to %s, "+
+					"which this configuration removes",
 					r.name(), e.order, e.service),
 				Hint: fmt.Sprintf("to keep it out of every service: clusterctl rs %s %s", shellescape.Quote(mode),
 					shellescape.Quote(r.cfg.Addr.V.String()))})
@@ -187,7 +188,7 @@ func (s *Services) order(list []ServerOrder) {
 			k, r, is := c.server, v.servers[c.server], c.is
 			s.obey(v, k, is)
 			en := Entry{Instance: v.name, Event: EventServerReady, Detail: r.name() +
-				" is as its checks say again"}
+				" follows its health checks again"}
 			if is != nil {
 				en = Entry{Instance: v.name, Event: EventKind("server." + is.Mode), Detail: r.name() + ": " +
 					is.String()}
@@ -313,9 +314,10 @@ func (s *Services) drain(t ipvs.Table) {
 		if conns > 0 && s.now-d.since < drainLimit {
 			continue
 		}
-		detail := r.name() + " has no clients any more"
+		detail := r.name() + " has no connections left"
 		if conns > 0 {
-			detail = fmt.Sprintf("%s still has %d connections after %v, which end now", r.name(), conns,
+			detail = fmt.Sprintf("%s still has %d connections after %v; they are dropped now",
+				r.name(), conns,
 				drainLimit)
 		}
 		s.report(Entry{Instance: d.service.name, Event: EventServerDrained, Detail: detail})

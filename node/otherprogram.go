@@ -164,7 +164,7 @@ func (i *instance) lend(e *Elector) {
 	e.emit(Remember{})
 	if i.other.heard {
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPLeft,
-			Detail: fmt.Sprintf("left to %s, the owner on this host: %s", e.shared,
+			Detail: fmt.Sprintf("VIPs left in place for %s, which owns them on this host: %s", e.shared,
 				words(addrs(addresses(stay))))})
 	}
 }
@@ -186,12 +186,13 @@ const OwnerLast = ", on the owner's host last"
 // beside tells of other programs that take part in VRRP on this host. Without a configuration this
 // one serves nobody: who stopped the other then would take the addresses down.
 func (e *Elector) beside() Condition {
-	stop := "take VRRP out of its configuration"
+	stop := "remove VRRP from its configuration"
 	if strings.HasPrefix(e.shared, "keepalived") {
 		stop = "systemctl disable --now keepalived"
 	}
 	c := Condition{Kind: EventVRRPOtherDaemon, SinceAt: e.sharedFrom,
-		Text: e.shared + " takes part in VRRP on this host as well; neither hears the other, and both may be owner",
+		Text: e.shared + " also runs VRRP on this host; the two daemons do not receive each other's " +
+			"adverts, so both may become owner",
 		Todo: "stop it" + OwnerLast + ": " + stop}
 	var owns []string
 	for _, i := range e.instances {
@@ -201,11 +202,14 @@ func (e *Elector) beside() Condition {
 	}
 	switch {
 	case e.idle:
-		c.Text = e.shared + " takes part in VRRP on this host, and goes on serving until a configuration was pushed"
-		c.Todo = "clusterctl push keepalived.conf; when status names the same owner as before" + OwnerLast +
+		c.Text = e.shared + " runs VRRP on this host and must keep running until a configuration is pushed"
+		c.Todo = "clusterctl push keepalived.conf; once clusterctl status shows the same owner as before, " +
+			"stop the other daemon" + OwnerLast +
 			": " + stop
 	case len(owns) > 0:
-		c.Text = fmt.Sprintf("%s takes part in VRRP on this host as well, and is owner of %s; neither hears the other", e.shared, some(owns))
+		c.Text = fmt.Sprintf(
+			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",
+			e.shared, some(owns))
 	}
 	return c
 }

@@ -95,7 +95,7 @@ func (i *instance) proveAgain(e *Elector) {
 		return
 	}
 	if i.double.lasts() && e.now-i.double.seen > doubleGone {
-		i.single(e, i.double.with+" does not answer any more")
+		i.single(e, i.double.with+" no longer responds")
 	}
 	pause, seek := auditEvery, i.findable() && (p.n < 2 || len(p.bad) > 0)
 	if i.double.lasts() { // whom clients find is up to chance then
@@ -139,16 +139,16 @@ func (i *instance) proven(e *Elector, ev Testimony) {
 			told, answered = told || s.Told > 0 && s.Told <= e.now-i.changed, answered || lately
 		case lately:
 			e.claimed(Claimed{Interface: e.parent(l.Name), Addr: i.first(), MAC: s.MAC,
-				What: "an answer to " + ev.From})
+				What: "a reply to " + ev.From})
 			why = otherAnswers
 		}
 	}
 	switch {
 	case why != "":
 	case !told:
-		why = ev.From + " does not hear its announcements"
+		why = ev.From + " does not receive this director's announcements"
 	case !answered:
-		why = ev.From + " asks for it and gets no answer"
+		why = ev.From + " gets no reply to its ARP or ND requests"
 	default:
 		return
 	}
@@ -185,8 +185,10 @@ func (i *instance) unfound() (c Condition, is bool) {
 	}
 	return Condition{Kind: EventVRRPUnfound, Subject: i.cfg.Name, Critical: true, Reported: true,
 		SinceAt: i.proof.since,
-		Text:    fmt.Sprintf("clients may not find %v here, at its owner: %s", i.first(), i.proof.text),
-		Todo:    "look for what drops ARP and neighbour discovery: ARP inspection or port security of the switch, nft list ruleset on both hosts"}, true
+		Text: fmt.Sprintf("clients may be unable to resolve VIP %v to this director, its owner: %s",
+			i.first(), i.proof.text),
+		Todo: "find what drops ARP or neighbour discovery: check the switch's ARP inspection and port " +
+			"security, and run nft list ruleset on both hosts"}, true
 }
 
 // spotted is a host that was seen with the first address of an instance, at these instants.

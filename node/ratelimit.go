@@ -70,7 +70,7 @@ func (t *rateLimit) allows(now time.Duration, s subject) (more string, ok bool) 
 		return "", false
 	}
 	if n == reportSenders-1 && s != s.forged() {
-		more = " (the next minute's other senders of such packets are only counted)"
+		more = " (for the next minute, further senders of such packets are counted but not logged)"
 	}
 	if len(t.rows) >= reportRows {
 		t.rows = slices.DeleteFunc(t.rows, func(r limitedReport) bool { return now-r.at > reportEvery })

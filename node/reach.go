@@ -24,9 +24,9 @@ func (TellReached) action() {}
 // outcome is the same in words.
 func (r Reached) outcome() string {
 	if r.OK {
-		return "no worse here than elsewhere"
+		return "as reachable from this director as from the others"
 	}
-	return "not reached from here"
+	return "unreachable from this director"
 }
 
 // trackedService is a name that a track_service has, and the services with that name.

@@ -35,7 +35,7 @@ func (e *Elector) endProbation() {
 	e.timer(e.now)
 	e.onProbation = false
 	e.restrain()
-	e.report(Entry{Event: EventVRRPProbation, Detail: "no crash for a while: priorities count again"})
+	e.report(Entry{Event: EventVRRPProbation, Detail: "no recent crashes: preemption is allowed again"})
 }
 
 // Held is something on the host that was added: an address, a route or a rule.

@@ -78,7 +78,7 @@ func (s *Services) tryable(ops []ipvs.Op) []ipvs.Op {
 		if k := r.Op.Service.Key; !lasts[k] {
 			lasts[k] = true // told once
 			s.report(Entry{Instance: keyName(k), Event: EventIPVSOK,
-				Detail: "the kernel refuses nothing of it any more"})
+				Detail: "the kernel now accepts the whole service"})
 		}
 	}
 	next := s.now + driftEvery
@@ -106,7 +106,7 @@ func (s *Services) refusals() (out []Condition) {
 		name := keyName(r.Op.Service.Key)
 		c := Condition{Kind: EventIPVSRefused, Subject: name, Reported: true, SinceAt: r.since,
 			Critical: r.Op.Kind == ipvs.AddService,
-			Text:     "the kernel refuses a part of it: " + r.Error(), Todo: r.Todo()}
+			Text:     "the kernel rejects part of this service: " + r.Error(), Todo: r.Todo()}
 		at, told := places[name]
 		switch {
 		case !told:

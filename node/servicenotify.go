@@ -113,7 +113,7 @@ func (s *Services) greet() {
 	for _, v := range s.services {
 		for k, r := range v.servers {
 			if v.pool.Up(k) {
-				s.tellServer(v, r, true, "in service from the start")
+				s.tellServer(v, r, true, "in service at startup")
 			}
 		}
 	}

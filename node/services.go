@@ -210,7 +210,7 @@ func (s *Services) fileChanged(ev FileNumber) {
 				if f == nil || f.TrackFile.V != ev.File {
 					continue
 				}
-				res := checker.Result{OK: true, Detail: fmt.Sprintf("%s holds %d", ev.File, ev.Number)}
+				res := checker.Result{OK: true, Detail: fmt.Sprintf("%s contains %d", ev.File, ev.Number)}
 				n := ev.Number * f.Weight.V
 				if f.Reverse {
 					n = -n
@@ -382,10 +382,11 @@ func (s *Services) forgetDown(c *check) {
 // panicked tells that checks fail more than is believed.
 func (s *Services) panicked(v *service, kept int) {
 	en := Entry{Instance: v.name, Event: EventPanicOver,
-		Detail: "no failed real server keeps its clients any more"}
+		Detail: "panic mode ended: no failed real server is kept in service"}
 	if kept > 0 {
 		en = Entry{Instance: v.name, Event: EventPanicBegun, Warn: true,
-			Detail: fmt.Sprintf("%d real servers keep their clients although their checks fail: panic_threshold %d%%", kept, v.cfg.PanicThreshold.V)}
+			Detail: fmt.Sprintf("panic mode: %d real servers stay in service although their checks fail "+
+				"(panic_threshold %d%%)", kept, v.cfg.PanicThreshold.V)}
 	}
 	s.report(en)
 }
@@ -403,7 +404,7 @@ func (s *Services) pooled(v *service, why string) {
 				s.tellServer(v, v.servers[a.Server], a.Up, why)
 			}
 		case checker.ServerReturned:
-			s.tellServer(v, v.servers[a.Server], true, "well for long enough, see flap_damping")
+			s.tellServer(v, v.servers[a.Server], true, "healthy for long enough to satisfy flap_damping")
 		case checker.QuorumChanged:
 			en := Entry{Instance: v.name, Event: EventQuorumGained, To: "up", Detail: a.String()}
 			if !a.Held {

@@ -316,7 +316,7 @@ func (v ServiceStatus) String() string {
 		text += fmt.Sprintf(", quorum %d lost", v.Quorum)
 	}
 	if v.Kept > 0 {
-		text += fmt.Sprintf(", %d failed servers keep their clients (panic_threshold)", v.Kept)
+		text += fmt.Sprintf(", %d failed servers kept in service (panic_threshold)", v.Kept)
 	}
 	return text
 }

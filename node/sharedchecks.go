@@ -377,7 +377,7 @@ func (s *Services) published(ev Published) {
 		if !h.garbled[ev.Member] {
 			h.garbled[ev.Member] = true
 			s.report(Entry{Event: EventCheckUnreadable, Warn: true,
-				Detail: fmt.Sprintf("results of %s do not count: %v", ev.Member, err)})
+				Detail: fmt.Sprintf("ignoring check results from %s: %v", ev.Member, err)})
 		}
 		return
 	}

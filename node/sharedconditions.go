@@ -23,8 +23,11 @@ func (s *Services) restless() []Condition {
 	if len(who) == 0 {
 		return nil
 	}
-	c.Text = fmt.Sprintf("what %s says of real servers changes again and again, faster than anybody can check; few of the changes count", strings.Join(who, ", "))
-	c.Todo = fmt.Sprintf("a busy host or a link that flaps does that: on %s: top, journalctl -u clusterd; only if neither is so, somebody else may have got into that host: clusterctl member remove %s",
+	c.Text = fmt.Sprintf(
+		"check results from %s are flapping faster than checks can run; most of the changes are ignored",
+		strings.Join(who, ", "))
+	c.Todo = fmt.Sprintf("the usual cause is high load or a flapping link: on %s, check top and journalctl "+
+		"-u clusterd; if you find neither, the host may be compromised: clusterctl member remove %s",
 		who[0], shellescape.Quote(who[0]))
 	return []Condition{c}
 }
@@ -38,10 +41,12 @@ func (s *Services) cutOff() []Condition {
 	c := Condition{Kind: EventCheckOverruled, Reported: true, SinceAt: h.since}
 	for _, k := range h.list {
 		if k.shared.lost {
-			c.Text = fmt.Sprintf("real servers that other directors reach fail their checks here, and stay in service (%d): %s %s%s",
+			c.Text = fmt.Sprintf("real servers fail their checks on this director but stay in service "+
+				"because other directors reach them (%d): %s %s%s",
 				h.lost, k.service.servers[k.server].name(), k.shared.detail, k.shared.behind(h.members.Self))
 			addr := k.service.servers[k.server].cfg.Addr.V
-			c.Todo = fmt.Sprintf("ip route get %[1]v; if that way is good, those who say up may be wrong: clusterctl probe %[1]v there", addr)
+			c.Todo = fmt.Sprintf("check the route with ip route get %[1]v; if it is correct, run "+
+				"clusterctl probe %[1]v on the directors that report the server up", addr)
 			break
 		}
 	}

@@ -72,7 +72,8 @@ func (i *instance) strayed(e *Elector, now time.Duration) (c Condition, is bool)
 	if len(what) == 0 {
 		return c, false
 	}
-	c.Text = "has " + strings.Join(what, ", ") + " without being the owner, and takes traffic of clients"
+	c.Text = "this director has " + strings.Join(what, ", ") +
+		" although it is not the owner, and intercepts client traffic"
 	c.Todo = strings.Join(todo, "; ")
 	return c, true
 }
@@ -137,7 +138,8 @@ func (i *instance) sweep(e *Elector) {
 	if more, ok := i.limit.allows(e.now, subject{kind: "stray"}); ok {
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPStray, Warn: true,
 			Repaired: netstate.Address.String(),
-			Detail: fmt.Sprintf("this host had %s, whose owner is %v: removed%s", strings.Join(what, ", "),
+			Detail: fmt.Sprintf("removed stray VIP %s from this host; the owner is %v%s",
+				strings.Join(what, ", "),
 				i.owner(), more)})
 	}
 }

@@ -66,9 +66,9 @@ func (s *Services) present(here []netip.Addr) {
 			continue
 		}
 		v.paused = s.suspends(v)
-		word := "go on: the address is on this host"
+		word := "resumed: the VIP is on this host"
 		if v.paused {
-			word = "are suspended: the address is not on this host"
+			word = "suspended: the VIP is not on this host"
 		}
 		s.followAll(v)
 		s.report(Entry{Instance: v.name, Event: EventCheckSuspended, Detail: fmt.Sprintf("checks %s", word)})

@@ -27,18 +27,18 @@ type Sysctl struct {
 func ServiceSysctls() []Sysctl {
 	return []Sysctl{
 		{Name: "net.ipv4.vs.expire_nodest_conn", Default: "0", Want: "1",
-			Otherwise: "clients of a removed real server wait for a time-out before they connect anew"},
+			Otherwise: "clients of a removed real server wait for a timeout before they reconnect"},
 		{Name: "net.ipv4.vs.expire_quiescent_template", Default: "0", Want: "1",
 			Otherwise: "persistent clients stay with a real server of weight 0"},
 		{Name: "net.ipv4.vs.conn_reuse_mode", Default: "1", Want: "1",
-			Otherwise: "clients that use a port again may meet a real server that is out of service"},
+			Otherwise: "clients that reuse a source port may reach a real server that is out of service"},
 	}
 }
 
 // flowSysctls have the kernel tell of a connection once when it is established, when it closes, and
 // every ten seconds while it is used.
 func flowSysctls() []Sysctl {
-	const rare = "the kernel tells less or more of its connections than others need to know"
+	const rare = "the kernel sends too few or too many connection sync updates"
 	return []Sysctl{
 		{Name: "net.ipv4.vs.sync_threshold", Default: "3\t50", Want: "3\t0", Otherwise: rare},
 		{Name: "net.ipv4.vs.sync_refresh_period", Default: "0", Want: "10", Otherwise: rare},

@@ -95,7 +95,7 @@ func (s *Services) drifted(now ipvs.Model) {
 	ops := ipvs.Plan(s.actual.Table(keys), now.Table(keys), keys)
 	s.drifts = append(s.drifts[max(0, len(s.drifts)-repairsMany+1):], s.now)
 	s.report(Entry{Event: EventIPVSDrift, Warn: true, Repaired: "service",
-		Detail: fmt.Sprintf("the kernel's table was changed by someone else, %d repairs, first: %s", len(ops),
+		Detail: fmt.Sprintf("another program changed the IPVS table; repairs: %d, starting with %s", len(ops),
 			ops[0])})
 	s.all = true
 }
@@ -201,7 +201,8 @@ func (s *Services) shutdown() {
 		}
 		if len(names) > 0 {
 			s.report(Entry{Event: EventIPVSLeft,
-				Detail: fmt.Sprintf("left to %s, which balances on this host as well: %s", s.shared,
+				Detail: fmt.Sprintf("services left in place for %s, which also uses IPVS on this host: %s",
+					s.shared,
 					some(names))})
 		}
 	} else if s.known && !s.none {
@@ -215,7 +216,7 @@ func (s *Services) shutdown() {
 	}
 	s.stopped = true
 	if s.flows.on() {
-		s.flows.off = "clusterd has ended"
+		s.flows.off = "clusterd has stopped"
 		s.emit(ShareFlows{Off: s.flows.off})
 	}
 	s.tune()
@@ -226,10 +227,11 @@ func (s *Services) Conditions(now time.Duration) (out []Condition) {
 	out = slices.Concat(s.refusals(), s.cutOff(), s.restless(), s.unchecked(), s.looseCables(now), s.flapping(now))
 	if s.failing != "" {
 		c := Condition{Kind: EventIPVSError, Reported: true, SinceAt: s.failed,
-			Text: "cannot program IPVS, so that services stay as they are: " + s.failing,
-			Todo: "journalctl -u clusterd; it is tried again by itself"}
+			Text: "cannot program IPVS, so services are not updated: " + s.failing,
+			Todo: "check journalctl -u clusterd; clusterd retries automatically"}
 		if s.lacking {
-			c.Kind, c.Text, c.Todo = EventIPVSMissing, "the kernel has no IPVS, so that no service runs here",
+			c.Kind, c.Text, c.Todo = EventIPVSMissing,
+				"the kernel has no IPVS, so this director cannot run virtual servers",
 				"modprobe ip_vs, or boot a kernel with CONFIG_IP_VS"
 		}
 		out = append(out, c)
@@ -237,8 +239,8 @@ func (s *Services) Conditions(now time.Duration) (out []Condition) {
 	if n := len(s.drifts); n >= repairsMany && now-s.drifts[n-1] < repairsSpan &&
 		s.drifts[n-1]-s.drifts[0] < repairsSpan {
 		out = append(out, Condition{Kind: EventIPVSDrift, Reported: true, SinceAt: s.drifts[0],
-			Text: "another program changes the IPVS table again and again; it is repaired every time",
-			Todo: "find it (keepalived, ldirectord, a script with ipvsadm) and stop it"})
+			Text: "another program keeps changing the IPVS table; clusterd repairs it each time",
+			Todo: "find the program (keepalived, ldirectord, a script that runs ipvsadm) and stop it"})
 	}
 	return out
 }

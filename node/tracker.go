@@ -221,12 +221,13 @@ func (e *Elector) badTrackers() (out []Condition) {
 		if c := t.Config(); c.Kind == vrrp.TrackBFD && t.Health() == vrrp.HealthBad {
 			out = append(out, Condition{Kind: EventBFDDown, Subject: c.Name, Reported: true, SinceAt: t.since,
 				Text: fmt.Sprintf("no BFD session with %v: %s", t.same, t.Detail()),
-				Todo: "look at that host and the way to it; its BFD must know this one's address"})
+				Todo: "check that host and the path to it; its BFD configuration must list this " +
+					"director's address"})
 		}
 		if t.Health() == vrrp.HealthDisabled {
 			out = append(out, Condition{Kind: EventScriptDisabled, Subject: t.Config().Name, Reported: true,
 				SinceAt: t.since,
-				Text: "this vrrp_script cannot be started, so that no instance depends on it: " +
+				Text: "vrrp_script cannot be started and is ignored by the instances that track it: " +
 					t.Detail(),
 				Todo: startable(t.Detail())})
 		}

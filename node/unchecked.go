@@ -58,12 +58,12 @@ func (s *Services) unchecked() (out []Condition) {
 		}
 	}
 	for path, p := range found {
-		effect := "stay in service whatever becomes of them"
+		effect := "stay in service even if they fail"
 		if p.reads {
-			effect = "stay as they were"
+			effect = "keep their last state"
 		}
 		out = append(out, Condition{Kind: EventCheckDisabled, Subject: path, SinceAt: p.since,
-			Text: fmt.Sprintf("%s; the real servers that it looks after %s (checks: %d)", p.why, effect,
+			Text: fmt.Sprintf("%s; the real servers that it checks %s (checks: %d)", p.why, effect,
 				p.checks),
 			Todo: startable(p.why)})
 	}
@@ -81,17 +81,17 @@ const PolicyBroken = " cannot be used, and so nothing is allowed: "
 // startable is what helps where a program cannot be started, and why says so.
 func startable(why string) string {
 	return cmp.Or(PolicyLine(why), "install it") +
-		", and it counts from then on; or take it out of the configuration"
+		"; it then takes effect automatically. Alternatively, remove it from the configuration"
 }
 
 // PolicyLine is the remedy where the script policy refuses a program; empty: something else is
 // wrong.
 func PolicyLine(why string) string {
 	if _, line, ok := strings.Cut(why, PolicyLacks); ok {
-		return "as root, if it may run here: add to that file: " + line
+		return "to allow the program, add this line to the policy file as root: " + line
 	}
 	if file, _, ok := strings.Cut(why, PolicyBroken); ok {
-		return "as root: repair " + file[strings.LastIndexByte(file, ' ')+1:]
+		return "as root, fix " + file[strings.LastIndexByte(file, ' ')+1:]
 	}
 	return ""
 }

@@ -6,10 +6,10 @@ import "testing"
 func TestStartable(t *testing.T) {
 	t.Parallel()
 	for why, want := range map[string]string{
-		"/etc/quorate/policy" + PolicyBroken + "line 3": "as root: repair /etc/quorate/policy, and it counts from then on; or take it out of the configuration",
-		"/opt/x: no such file or directory":             "install it, and it counts from then on; or take it out of the configuration",
+		"/etc/quorate/policy" + PolicyBroken + "line 3": "as root, fix /etc/quorate/policy; it then takes effect automatically. Alternatively, remove it from the configuration",
+		"/opt/x: no such file or directory":             "install it; it then takes effect automatically. Alternatively, remove it from the configuration",
 		"/etc/quorate/policy does not let pushed configurations run /opt/x" + PolicyLacks +
-			"run /opt/x": "as root, if it may run here: add to that file: run /opt/x, and it counts from then on; or take it out of the configuration",
+			"run /opt/x": "to allow the program, add this line to the policy file as root: run /opt/x; it then takes effect automatically. Alternatively, remove it from the configuration",
 	} {
 		if got := startable(why); got != want {
 			t.Errorf("%s: %s", why, got)

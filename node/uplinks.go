@@ -109,8 +109,10 @@ func (s *Services) looseCables(now time.Duration) (out []Condition) {
 		}
 		if n >= flapTimes {
 			out = append(out, Condition{Kind: EventLinkFlapping, Subject: u.Interface, SinceAt: u.downs[len(u.downs)-n],
-				Text: fmt.Sprintf("was down %d times within ten minutes; real servers that failed then are not to blame", n),
-				Todo: "look at the cable and the switch port: ip -s link show " + shellescape.Quote(u.Interface)})
+				Text: fmt.Sprintf("went down %d times in ten minutes, which also explains failed health "+
+					"checks at those times", n),
+				Todo: "check the cable and the switch port: ip -s link show " +
+					shellescape.Quote(u.Interface)})
 		}
 	}
 	return out

@@ -41,11 +41,11 @@ func (o VIPOrder) Same(p VIPOrder) bool {
 func (o VIPOrder) Check() error {
 	switch {
 	case o.Node == "" && o.Relieves == "":
-		return fmt.Errorf("an order for no director")
+		return fmt.Errorf("the override does not name a director")
 	case o.Drains() && o.Priority != 0:
-		return fmt.Errorf("a drained director has no priority, this one %d", o.Priority)
+		return fmt.Errorf("a drain cannot have a priority, but has %d", o.Priority)
 	case !o.Drains() && (o.Priority < 1 || o.Priority >= vrrp.PriorityOwner):
-		return fmt.Errorf("priority %d is not from 1 to %d", o.Priority, vrrp.PriorityOwner-1)
+		return fmt.Errorf("priority %d is outside 1 to %d", o.Priority, vrrp.PriorityOwner-1)
 	}
 	return nil
 }
@@ -53,7 +53,7 @@ func (o VIPOrder) Check() error {
 // String says it for logs and status: "drained by root@d1, kernel update".
 func (o VIPOrder) String() string {
 	if o.Relieves != "" {
-		return o.Relieves + " answers no other director, nor a ping"
+		return o.Relieves + " does not respond to peers or ping"
 	}
 	text := "drained by " + o.By
 	if !o.Drains() {
@@ -162,7 +162,7 @@ func (i *instance) ordered(sum vrrp.Evaluation) vrrp.Evaluation {
 	switch o := i.order; {
 	case o == nil && i.over == nil:
 	case o == nil && i.over.Relieves != "":
-		sum.Detail = strings.TrimSuffix(i.over.Relieves+" answers again, "+sum.Detail, ", ")
+		sum.Detail = strings.TrimSuffix(i.over.Relieves+" responds again, "+sum.Detail, ", ")
 	case o == nil:
 		sum.Detail = strings.TrimSuffix("no longer "+i.over.String()+", "+sum.Detail, ", ")
 	case o.Drains():

@@ -75,7 +75,7 @@ type doubt struct {
 
 // says is what owns and echoed mean together.
 func (d *doubt) says() string {
-	return d.name + " answers and says that it is owner, but its adverts do not reach this host"
+	return d.name + " confirms that it is the owner, but its adverts do not reach this host"
 }
 
 // voice is a router whose adverts come to an instance, and when the last one did.
@@ -276,8 +276,11 @@ func (i *instance) deaf() (c Condition, is bool) {
 	}
 	return Condition{Kind: EventVRRPDeaf, Subject: i.cfg.Name, Reported: true, SinceAt: i.deafSince,
 		Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("it does not hear %v, the owner, and could not take over from it in time: %s",
+		Text: fmt.Sprintf(
+			"this director receives no adverts from the owner %v, so a failover could be delayed: %s",
 			i.m.Master(), how),
-		Todo: "clusterctl doctor names a packet filter that drops them; if none does: tcpdump -ni " +
-			i.cfg.Interface.V + " vrrp; IGMP snooping without a querier, or a half-open port"}, true
+		Todo: "clusterctl doctor names any firewall rule that drops the adverts; if there is none: run " +
+			"tcpdump -ni " +
+			i.cfg.Interface.V + " vrrp, and look for IGMP snooping without a querier or a switch port that " +
+			"works in one direction only"}, true
 }

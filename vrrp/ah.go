@@ -95,14 +95,15 @@ func (k *AHKey) ICV(header, payload []byte) (icv [icvLen]byte) {
 // the caller, who knows which ones were seen. The error is a *RejectError.
 func (k *AHKey) Verify(h *AH, header, payload []byte) error {
 	if len(header) < 20 || len(payload) < AHLen {
-		return reject(RejectAuth, "the IP header is not at hand, the check value cannot be computed")
+		return reject(RejectAuth, "the IP header is not available, so the check value cannot be computed")
 	}
 	if src := binary.BigEndian.Uint32(header[12:]); h.SPI != src {
 		return reject(RejectAuth, "parameter index %08x, expected the source address %08x", h.SPI, src)
 	}
 	if want := k.ICV(header, payload); !hmac.Equal(want[:], h.ICV[:]) {
 		return reject(RejectAuth,
-			"check value of the authentication header is wrong: another password, or altered on the way")
+			"check value of the authentication header is wrong: the password differs, or the "+
+				"packet was altered")
 	}
 	return nil
 }

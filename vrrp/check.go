@@ -37,7 +37,7 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		return reject(RejectVRID, "VRID %d, ours %d", a.VRID, cfg.VRID)
 	}
 	if p.Src == i.src {
-		return reject(RejectOwnSource, "sent from our own address %v", p.Src)
+		return reject(RejectOwnSource, "sent from this host's own address %v", p.Src)
 	}
 	if a.Checksum == ChecksumOldUnicast && cfg.OldUnicast == OldUnicastNever {
 		return reject(RejectChecksum, "checksum over a pseudo-header of %v (old_unicast_checksum never)",
@@ -68,7 +68,7 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		}
 	}
 	if i.onlyMembers && !slices.Contains(i.members, p.Src) && d.peer(p.Src) < 0 {
-		return reject(RejectStranger, "%v is no member of this cluster", p.Src)
+		return reject(RejectStranger, "%v is not a member of this cluster", p.Src)
 	}
 	return d.checkPeer(p)
 }
@@ -93,7 +93,8 @@ func (i *Instance) checkAuth(d *dialect, p Packet) error {
 		}
 		if d.replayed(i.rxAH.Sequence) {
 			return reject(RejectSequence,
-				"sequence number %d, seen or sent %d: a replay, or a sender that has not heard us",
+				"sequence number %d, seen or sent %d: a replay, or the sender has not received this "+
+					"host's adverts",
 				i.rxAH.Sequence, d.seq)
 		}
 		d.seq, d.seqOurs = i.rxAH.Sequence, false
@@ -143,7 +144,7 @@ func (d *dialect) checkPeer(p Packet) error {
 	}
 	n := d.peer(p.Src)
 	if n < 0 {
-		return reject(RejectPeer, "unicast source %v is no peer", p.Src)
+		return reject(RejectPeer, "unicast source %v is not in unicast_peer", p.Src)
 	}
 	peer := &d.cfg.Peers[n]
 	if p.TTL < peer.MinTTL || peer.MaxTTL != 0 && p.TTL > peer.MaxTTL {

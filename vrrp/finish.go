@@ -22,7 +22,7 @@ func (i *Instance) yielded(e Yielded) {
 	if i.state != Master {
 		return
 	}
-	i.push(Note{Kind: NoteLowerPriority, Src: e.By, Detail: e.How + ": announced again"})
+	i.push(Note{Kind: NoteLowerPriority, Src: e.By, Detail: e.How + ": announced the VIPs again"})
 	if i.cfg.GARP.LowerPrioRepeat == 0 { // as with vrrp_strict
 		i.announce(i.cfg.GARP.MasterRepeat)
 		return

@@ -176,11 +176,12 @@ func (i *Instance) masterDownFired() {
 	switch {
 	case i.zeroFrom.IsValid():
 		i.lastSign = i.downBase // when it said so
-		i.claim(ReasonPriorityZero, fmt.Sprintf("%v said priority 0, skew time %s is over", i.zeroFrom,
+		i.claim(ReasonPriorityZero, fmt.Sprintf("%v sent priority 0, and the skew time of %s has passed",
+			i.zeroFrom,
 			inWords(i.SkewTime())))
 	case i.lowerFrom.IsValid() && i.now-i.lowerSeen < i.masterDown(i.masterInt):
 		i.lastSign = 0 // it serves until it hears of this one
-		i.claim(ReasonPreempt, fmt.Sprintf("priority %d > %d from %v, nothing better for %s",
+		i.claim(ReasonPreempt, fmt.Sprintf("priority %d > %d from %v, no higher priority seen for %s",
 			i.prio, i.lowerPrio, i.lowerFrom, silence))
 	case i.silentFor > 0:
 		i.lastSign, i.raisedPrio = max(i.heard, i.silentAt), i.silentPrio
@@ -191,7 +192,7 @@ func (i *Instance) masterDownFired() {
 		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from %v for %s", i.master, silence))
 	default:
 		i.lastSign = 0 // there was no owner
-		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from anyone for %s", silence))
+		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from any router for %s", silence))
 	}
 }
 
@@ -294,7 +295,8 @@ func (i *Instance) backupHearsStop(src netip.Addr) {
 		return
 	}
 	skew := i.SkewTime()
-	i.push(Note{Kind: NotePriorityZero, Src: src, Detail: "the owner leaves, waiting " + inWords(skew)})
+	i.push(Note{Kind: NotePriorityZero, Src: src,
+		Detail: "the owner is stepping down, waiting " + inWords(skew)})
 	i.master = src
 	if at := i.now + skew; at < i.downAt.at {
 		i.downBase, i.zeroFrom = i.now, src
@@ -331,7 +333,7 @@ func (i *Instance) learn(src netip.Addr) {
 	}
 	detail := fmt.Sprintf("interval %v, ours %v", i.rx.Interval, i.cfg.AdvertInt)
 	if interval != i.rx.Interval {
-		detail += fmt.Sprintf(", reckoned as %v", interval)
+		detail += fmt.Sprintf(", treated as %v", interval)
 	}
 	i.push(Note{Kind: NoteInterval, Src: src, Detail: detail})
 }
@@ -349,7 +351,7 @@ func (i *Instance) masterReceives(p Packet) {
 		i.masterHearsOwner(src)
 	case theirs == PriorityStop:
 		if i.mayAnswer() {
-			i.push(Note{Kind: NotePriorityZero, Src: src, Detail: "answered, the addresses are ours"})
+			i.push(Note{Kind: NotePriorityZero, Src: src, Detail: "answered, this host is the owner"})
 			i.advertiseNow()
 			if !i.cfg.LowerPrioNoAdvert {
 				i.reannounce() // the sender was MASTER too
@@ -358,7 +360,8 @@ func (i *Instance) masterReceives(p Packet) {
 	case theirs > i.prio:
 		i.yieldTo(src, ReasonHigherPriority, fmt.Sprintf("priority %d > %d from %v", theirs, i.prio, src))
 	case theirs == i.prio && src.Compare(i.src) > 0:
-		i.yieldTo(src, ReasonHigherAddress, fmt.Sprintf("priority %d from %v, address above our %v", theirs,
+		i.yieldTo(src, ReasonHigherAddress, fmt.Sprintf(
+			"equal priority %d from %v, whose IP address is higher than this host's %v", theirs,
 			src, i.src))
 	default:
 		i.refuteLower(src)
@@ -411,7 +414,8 @@ func (i *Instance) refuteLower(src netip.Addr) {
 	i.unsure, i.rivaled = src, i.rx.Priority
 	detail := fmt.Sprintf("priority %d, ours %d: ", i.rx.Priority, i.prio)
 	if i.rx.Priority == i.prio {
-		detail = fmt.Sprintf("priority %d like ours, address below our %v: ", i.prio, i.src)
+		detail = fmt.Sprintf("equal priority %d, sender's IP address is lower than this host's %v: ",
+			i.prio, i.src)
 	}
 	if i.cfg.LowerPrioNoAdvert {
 		i.push(Note{Kind: NoteLowerPriority, Src: src, Detail: detail + "ignored"})

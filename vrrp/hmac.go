@@ -97,11 +97,11 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 		return nil
 	}
 	if cfg.AuthType != AuthNone {
-		bad("there is an authentication block, too; remove that")
+		bad("it cannot be combined with an authentication block; remove that block")
 	}
 	if a.Derived != "" {
 		if len(a.Keys) > 0 {
-			bad("it has keys of its own besides those of the cluster")
+			bad("it has its own keys in addition to the cluster's keys")
 		}
 		return errs
 	}
@@ -114,7 +114,7 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 		}
 	}
 	if !slices.ContainsFunc(a.Keys, func(k HMACKey) bool { return k.ID == a.Active }) {
-		bad("active_key %d is none of the keys", a.Active)
+		bad("active_key %d is not one of the keys", a.Active)
 	}
 	if a.Mode > HMACReceiveOnly {
 		bad("mode %d: use enforce, permissive or receive-only", a.Mode)

@@ -201,7 +201,7 @@ func (i *Instance) ownFaults() []FaultCause {
 	}
 	if i.lacksKeys() {
 		return []FaultCause{{ReasonBadConfig,
-			"the keys with which the directors sign adverts are not here yet"}}
+			"the cluster's advert signing keys have not arrived yet"}}
 	}
 	if !i.src.IsValid() {
 		return []FaultCause{{ReasonNoAddress, "no source address is known"}}
@@ -211,7 +211,8 @@ func (i *Instance) ownFaults() []FaultCause {
 		if len(i.cfg.Addrs) > 0 {
 			of = i.cfg.Addrs[0].String()
 		}
-		return []FaultCause{{ReasonNoAddress, fmt.Sprintf("source address %v is not of the family of %s",
+		return []FaultCause{{ReasonNoAddress, fmt.Sprintf(
+			"source address %v is not in the same address family as %s",
 			i.src, of)}}
 	}
 	return nil
@@ -318,7 +319,7 @@ func (i *Instance) startup(e Startup) {
 	}
 	if e.Adopt {
 		i.seq = max(i.seq, e.Sequence)
-		i.becomeMaster(ReasonStartup, "the addresses are still ours")
+		i.becomeMaster(ReasonStartup, "the VIPs are still on this host")
 		return
 	}
 	i.elect(ReasonStartup, "")

@@ -35,7 +35,8 @@ func (i *Instance) yieldMute(p Packet) {
 }
 
 func (i *Instance) muteDetail(owner netip.Addr, priority uint8) string {
-	return fmt.Sprintf("adverts do not leave this host (%s), and %v is owner, priority %d", i.mute, owner,
+	return fmt.Sprintf("this host cannot send adverts (%s), and %v is the owner with priority %d",
+		i.mute, owner,
 		priority)
 }
 

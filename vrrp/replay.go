@@ -134,7 +134,7 @@ func (i *Instance) SignedClock() time.Duration {
 }
 
 // errNotForUs: an owner has said it to members that lack the keys of today.
-var errNotForUs = errors.New("signed with the key of before")
+var errNotForUs = errors.New("signed with the previous key")
 
 // checkHMAC judges the trailer of i.rx, or that there is none.
 func (i *Instance) checkHMAC(d *dialect, p Packet) error {
@@ -143,15 +143,16 @@ func (i *Instance) checkHMAC(d *dialect, p Packet) error {
 	case !a.Signed && (!cfg.on() || cfg.Mode != HMACEnforce):
 		return nil
 	case !a.Signed && cfg.Derived != "":
-		return reject(RejectStranger, "%v does not sign its adverts, as a member of this cluster does", p.Src)
+		return reject(RejectStranger, "%v does not sign its adverts, but members of this cluster do", p.Src)
 	case !a.Signed:
-		return reject(RejectAuthType, "it is not signed, and auth_hmac demands that")
+		return reject(RejectAuthType, "the advert is not signed, but auth_hmac requires a signature")
 	case !cfg.on():
-		return reject(RejectAuthType, "it is signed with key %d, and ours has no auth_hmac", a.HMAC.KeyID)
+		return reject(RejectAuthType, "the advert is signed with key %d, but this instance has no auth_hmac",
+			a.HMAC.KeyID)
 	case a.HMAC.Type != hmacType || a.HMAC.Reserved != 0:
-		return reject(RejectAuthType, "signed in a way that is not known, type %d", a.HMAC.Type)
+		return reject(RejectAuthType, "unknown signature type %d", a.HMAC.Type)
 	case !i.sequences.within(i.now, a.HMAC.Sequence, cfg.Window):
-		return reject(RejectClock, "its clock differs by %v, and time_window is %v",
+		return reject(RejectClock, "the sender's clock differs by %v, and time_window is %v",
 			i.sequences.skew(i.now, a.HMAC.Sequence).Abs(), cfg.Window)
 	}
 	if f := d.former; f != nil && f.id == a.HMAC.KeyID && a.Priority == formerPriority {
@@ -161,17 +162,17 @@ func (i *Instance) checkHMAC(d *dialect, p Packet) error {
 	}
 	n := slices.IndexFunc(d.signers, func(s *hmacSigner) bool { return s.id == a.HMAC.KeyID })
 	if n < 0 {
-		return reject(RejectAuth, "signed with key %d, which ours has not", a.HMAC.KeyID)
+		return reject(RejectAuth, "signed with key %d, which this instance does not have", a.HMAC.KeyID)
 	}
 	if want := d.signers[n].compute(p.Src, p.Payload); !hmac.Equal(want[:], a.HMAC.Sum[:]) {
-		return reject(RejectAuth, "its signature is wrong: another key %d, or altered on the way",
+		return reject(RejectAuth, "wrong signature: key %d differs, or the advert was altered",
 			a.HMAC.KeyID)
 	}
 	if i.sequences.replayed(i.now, p.Src, a.HMAC.Sequence, cfg.Window) {
-		return reject(RejectSequence, "it was sent before: a replay, or the clock of the sender was set back")
+		return reject(RejectSequence, "duplicate advert: a replay, or the sender's clock was set back")
 	}
 	if age, is := i.sequences.stale(i.now, p.Src, a.HMAC.Sequence); cfg.Derived != "" && is {
-		return reject(RejectSequence, "it is %v old: a replay, or the clock of the sender is behind",
+		return reject(RejectSequence, "the advert is %v old: a replay, or the sender's clock is behind",
 			age.Round(time.Second))
 	}
 	return nil

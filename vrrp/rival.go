@@ -18,7 +18,8 @@ const (
 // are worse than the wrong one. As keepalived 2.4 does; 2.2.7 gives way at once whichever it is.
 func (i *Instance) masterHearsOwner(src netip.Addr) {
 	i.push(Note{Kind: NoteTwoOwners, Src: src,
-		Detail: "priority 255 here and there: only the host with the address itself may have it"})
+		Detail: "both routers have priority 255, which is reserved for the one host that has the VIP as " +
+			"its real address"})
 	if i.rivals == 0 || i.now-i.rivalSeen > i.masterDown(i.cfg.AdvertInt) {
 		i.rivals, i.rivalFrom = 0, i.now
 	}
@@ -26,12 +27,14 @@ func (i *Instance) masterHearsOwner(src netip.Addr) {
 	switch {
 	case src.Compare(i.src) > 0:
 		i.giveWay()
-		i.yield(src, ReasonHigherAddress, fmt.Sprintf("priority 255 from %v, address above our %v", src,
+		i.yield(src, ReasonHigherAddress, fmt.Sprintf(
+			"equal priority 255 from %v, whose IP address is higher than this host's %v", src,
 			i.src))
 	case i.rivals >= rivalAdverts && i.now-i.rivalFrom >= i.cfg.AdvertInt*rivalFor/10:
 		i.giveWay()
 		i.yield(src, ReasonHigherPriority,
-			fmt.Sprintf("priority 255 from %v, which does not yield to our address %v", src, i.src))
+			fmt.Sprintf("priority 255 from %v, which does not yield to this host's higher IP address %v",
+				src, i.src))
 	default:
 		i.refuteLower(src)
 	}
@@ -43,7 +46,8 @@ func (i *Instance) giveWay() {
 	i.gaveWay, i.rivals = true, 0
 	i.prio = PriorityOwner - 1
 	i.encodeAnew()
-	i.push(Note{Kind: NotePriority, Detail: "255 -> 254: another host says that the addresses are its own"})
+	i.push(Note{Kind: NotePriority, Detail: "255 -> 254: another host also claims to be the address owner " +
+		"(priority 255)"})
 }
 
 // ownAgain ends that.
@@ -51,6 +55,6 @@ func (i *Instance) ownAgain() {
 	if i.gaveWay {
 		i.gaveWay, i.prio = false, PriorityOwner
 		i.encodeAnew()
-		i.push(Note{Kind: NotePriority, Detail: "254 -> 255: the other owner is gone"})
+		i.push(Note{Kind: NotePriority, Detail: "254 -> 255: the other address owner is gone"})
 	}
 }

@@ -41,8 +41,9 @@ func (i *Instance) heeded(e Heeded) {
 		i.sendStop() // in case it gets through; this router's own priority would make the other one yield too
 		i.push(Release{})
 		i.master, i.masterPrio, i.unheeded = e.By, i.rivaled, true
-		i.mute = fmt.Sprintf("%v does not hear them", e.By)
-		i.enterBackup(ReasonMute, fmt.Sprintf("%v is owner too, priority %d, and does not hear the adverts of this host",
+		i.mute = fmt.Sprintf("%v does not receive them", e.By)
+		i.enterBackup(ReasonMute, fmt.Sprintf(
+			"%v is also owner, with priority %d, and does not receive this host's adverts",
 			e.By, i.rivaled))
 	}
 }

@@ -33,7 +33,7 @@ func Validate(cfg Config) error {
 		bad("virtual_router_id 0: use 1..255, the same on all members and nowhere else on this network")
 	}
 	if cfg.Priority == 0 {
-		bad("priority 0 means \"I am leaving\" on the wire: use 1..254, or 255 for the owner of the addresses")
+		bad("priority 0 is reserved for an owner that steps down: use 1..254, or 255 for the address owner")
 	}
 	switch {
 	case cfg.Version == 2 && (cfg.AdvertInt < time.Second || cfg.AdvertInt > maxIntervalV2 ||
@@ -54,7 +54,7 @@ func Validate(cfg Config) error {
 	}
 	errs = append(errs, cfg.HMAC.validate(&cfg)...)
 	if cfg.NoPreempt && cfg.Priority == PriorityOwner {
-		bad("nopreempt with priority 255: the owner of the addresses always takes over; remove one of the two")
+		bad("nopreempt with priority 255: the address owner always preempts; remove one of the two")
 	}
 	if cfg.PreemptDelay < 0 {
 		bad("preempt_delay %v: must not be negative", cfg.PreemptDelay)

@@ -51,7 +51,7 @@ func answer(ctx context.Context, c *config.Check) (string, error) {
 		case err == nil, errors.Is(err, io.EOF) && len(line) > 0:
 			return string(line), nil
 		case errors.Is(err, io.EOF):
-			return "", errors.New("it closed the connection without a word")
+			return "", errors.New("connection closed without a reply")
 		default:
 			return "", err
 		}
@@ -71,7 +71,7 @@ func advice(line string) checker.Result {
 		case isPercent:
 			n, err := strconv.Atoi(percent)
 			if err != nil || n < 0 || n > maxPercent {
-				return silent("%q is not a share of 0%% to %d%%", w, maxPercent)
+				return silent("%q is not a percentage from 0%% to %d%%", w, maxPercent)
 			}
 			if r.Weight.N != 0 || !r.Weight.Scales { // drain holds
 				r.Weight = checker.Weight{Scales: true, N: n}
@@ -84,12 +84,13 @@ func advice(line string) checker.Result {
 		case strings.HasPrefix(w, "maxconn:"): // is for who counts connections
 			continue
 		default:
-			return silent("%q is no word of an agent (75%%, ready, drain, maint, up, down, fail, stopped)", w)
+			return silent(
+				"%q is not a valid agent reply (75%%, ready, drain, maint, up, down, fail, stopped)", w)
 		}
 		said = true
 	}
 	if !said {
-		return silent("the agent says nothing: %q", line)
+		return silent("the agent's reply has no state or weight: %q", line)
 	}
 	return r
 }

@@ -103,7 +103,7 @@ func receive(from io.Reader, buf *bufio.Reader, use func(*http.Response)) error 
 	}
 	switch {
 	case err != nil && head.N == 0:
-		return fmt.Errorf("the answer has more than %d bytes of headers", maxHead)
+		return fmt.Errorf("the response has more than %d bytes of headers", maxHead)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the server closed the connection without an answer")
 	case err != nil:

@@ -196,18 +196,18 @@ func TestProgram(t *testing.T) {
 		dynamic bool
 		want    checker.Result
 	}{
-		{0, nil, false, checker.Result{OK: true, Detail: "look ended with 0"}},
-		{1, nil, false, checker.Result{Detail: "look ended with 1"}},
-		{7, nil, false, checker.Result{Detail: "look ended with 7"}},
+		{0, nil, false, checker.Result{OK: true, Detail: "look exited with status 0"}},
+		{1, nil, false, checker.Result{Detail: "look exited with status 1"}},
+		{7, nil, false, checker.Result{Detail: "look exited with status 7"}},
 		{-1, errors.New("timed out after 3s"), true, checker.Result{Detail: "look: timed out after 3s"}},
 		{-1, fmt.Errorf("run: %w", probe.NotStarted{Why: "/bin/look: no such file"}), false,
 			checker.Result{OK: true, Skipped: true,
 				Detail: "cannot be started: run: /bin/look: no such file"}},
-		{0, nil, true, checker.Result{OK: true, Detail: "look ended with 0"}},
-		{1, nil, true, checker.Result{Detail: "look ended with 1"}},
-		{2, nil, true, checker.Result{OK: true, Weight: checker.Weight{Sets: true}, Detail: "look ended with 2, which means weight 0"}},
+		{0, nil, true, checker.Result{OK: true, Detail: "look exited with status 0"}},
+		{1, nil, true, checker.Result{Detail: "look exited with status 1"}},
+		{2, nil, true, checker.Result{OK: true, Weight: checker.Weight{Sets: true}, Detail: "look exited with status 2, which means weight 0"}},
 		{255, nil, true, checker.Result{OK: true, Weight: checker.Weight{Sets: true, N: 253},
-			Detail: "look ended with 255, which means weight 253"}},
+			Detail: "look exited with status 255, which means weight 253"}},
 	} {
 		exit, failure, c.Misc.Dynamic = k.exit, k.err, k.dynamic
 		if r := probe.Run(t.Context(), h, c); r != k.want {

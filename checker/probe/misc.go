@@ -30,11 +30,11 @@ func misc(ctx context.Context, h Host, c *config.Check) checker.Result {
 	case err != nil:
 		return failed("%s: %v", name, err)
 	case exit == 0:
-		return good(name + " ended with 0")
+		return good(name + " exited with status 0")
 	case m.Dynamic && exit >= 2:
-		r := good(fmt.Sprintf("%s ended with %d, which means weight %d", name, exit, exit-2))
+		r := good(fmt.Sprintf("%s exited with status %d, which means weight %d", name, exit, exit-2))
 		r.Weight = checker.Weight{Sets: true, N: exit - 2}
 		return r
 	}
-	return failed("%s ended with %d", name, exit)
+	return failed("%s exited with status %d", name, exit)
 }

@@ -29,7 +29,7 @@ var _ = register("PATH_CHECK", path)
 func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	front := c.Path.Service
 	if !front.Addr().Is4() || !c.ConnectIP.V.Is4() {
-		return failed("PATH_CHECK knows IPv4 only")
+		return failed("PATH_CHECK supports IPv4 only")
 	}
 	way, err := wayTo(c.ConnectIP.V)
 	if err != nil {
@@ -51,12 +51,13 @@ func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		case err != nil:
 			return failed("%s", words(ctx, err, c))
 		case flags&tcpRST != 0:
-			return failed("%s takes packets for %s, but nothing listens there", c.ConnectIP.V, front)
+			return failed("%s accepts packets for %s, but nothing listens there", c.ConnectIP.V, front)
 		case flags != 0:
 			return good(fmt.Sprintf("%s answers as %s", c.ConnectIP.V, front))
 		}
 	}
-	return failed("%s does not answer as %s: is that address on its lo? clusterctl realserver setup puts it there", c.ConnectIP.V, front.Addr())
+	return failed("%s does not answer as %s; if that VIP is missing from its lo, add it with clusterctl "+
+		"realserver setup", c.ConnectIP.V, front.Addr())
 }
 
 func minTime(a, b time.Time) time.Time {
@@ -73,7 +74,7 @@ type way struct {
 	mac   net.HardwareAddr
 }
 
-var errRouted = errors.New("is behind a router: direct routing does not reach it")
+var errRouted = errors.New("is behind a router, so direct routing cannot reach it")
 
 // wayTo asks the kernel for the interface, the source address and the Ethernet address of a
 // neighbour.

@@ -159,7 +159,7 @@ func words(ctx context.Context, err error, c *config.Check) string {
 				return fmt.Sprintf("source address %s is not on this host", c.BindTo.V)
 			}
 			if c.ConnectIP.V.Is6() {
-				return "this host has no IPv6 address to ask from"
+				return "this host has no IPv6 source address for the check"
 			}
 			return "no local port or address is free"
 		case syscall.EADDRINUSE:

@@ -69,7 +69,7 @@ func match(u *config.URL, text string) (bool, error) {
 	m, err := re.FindRunesMatchStartingAt(page, from)
 	switch {
 	case errors.Is(err, regexp2.ErrBacktrackingStackLimit):
-		return false, errors.New("gave up: it has too many ways to match")
+		return false, errors.New("gave up: too much backtracking")
 	case err != nil:
 		return false, fmt.Errorf("gave up after %s", regexLimit)
 	case m == nil:

@@ -75,7 +75,7 @@ const (
 // cut takes the first entry off b, after the checks that the kernel makes.
 func cut(b []byte) (Entry, error) {
 	if len(b) < Size4 {
-		return nil, errors.New("cut off")
+		return nil, errors.New("truncated")
 	}
 	base, size := Size4, binary.BigEndian.Uint16(b[2:])
 	if b[0]&ipv6 != 0 {
@@ -87,7 +87,8 @@ func cut(b []byte) (Entry, error) {
 	case size&^sizeBits != 0:
 		return nil, fmt.Errorf("version %d", size>>12)
 	case int(size) < base || int(size) > len(b):
-		return nil, fmt.Errorf("%d bytes, at least %d are needed and %d there", size, base, len(b))
+		return nil, fmt.Errorf("%d bytes, but at least %d are needed and %d are available",
+			size, base, len(b))
 	}
 	e := Entry(b[:size:size])
 	if int(size) > base {
@@ -130,7 +131,7 @@ func (e Entry) checkOptions() error {
 	var seen [4]bool
 	for b := e[e.base():]; len(b) > 0; {
 		if len(b) < 2 || len(b) < 2+int(b[1]) {
-			return errors.New("an option is cut off")
+			return errors.New("an option is truncated")
 		}
 		kind, n := b[0], int(b[1])
 		switch k := kind &^ optional; {
@@ -139,7 +140,7 @@ func (e Entry) checkOptions() error {
 				return fmt.Errorf("unknown option %d", kind)
 			}
 		case seen[k]:
-			return fmt.Errorf("option %d comes twice", k)
+			return fmt.Errorf("option %d appears twice", k)
 		case k == optSeq && n != seqSize, k == optPEData && n == 0, k == optPEName &&
 			(n == 0 || n > maxPEName):
 			return fmt.Errorf("option %d of %d bytes", k, n)
@@ -286,7 +287,7 @@ func (c Conn) Entry() (Entry, error) {
 	}
 	for _, a := range []netip.AddrPort{c.Client, c.Virtual, c.Server} {
 		if !a.Addr().IsValid() || a.Addr().Is6() != c.Client.Addr().Is6() {
-			return nil, fmt.Errorf("a connection from %v to %v on %v: the addresses are not of one family",
+			return nil, fmt.Errorf("a connection from %v to %v on %v mixes address families",
 				c.Client,
 				c.Virtual, c.Server)
 		}

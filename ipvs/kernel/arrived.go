@@ -68,7 +68,7 @@ func Arrived(list []netip.Addr) error {
 		}})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("nftables: clients whose connections come late are reset: %w", err)
+		return fmt.Errorf("nftables: cannot protect connections to new VIPs from being reset: %w", err)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func guard() error {
 		)})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("nftables: every user of this host can tell its kernel of LVS connections: %w", err)
+		return fmt.Errorf("nftables: cannot stop local users from injecting IPVS connections: %w", err)
 	}
 	return nil
 }

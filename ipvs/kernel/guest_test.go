@@ -130,7 +130,7 @@ func testUserns(t *testing.T, b ipvs.Backend) {
 	t.Helper()
 	want := parse(t, rich)
 	plan := ipvs.Plan(want, nil, nil)
-	if err := b.Apply(plan); err == nil || !strings.Contains(err.Error(), "no interface is up") {
+	if err := b.Apply(plan); err == nil || !strings.Contains(err.Error(), "is any interface up?") {
 		t.Errorf("without interfaces: got %v", err)
 	}
 	lo, err := netlink.LinkByName("lo")

@@ -33,10 +33,10 @@ const (
 
 var (
 	// ErrNoDaemon means that there is no backup daemon as ipvs.LocalDaemons has it.
-	ErrNoDaemon = errors.New("no sync daemon takes connections on lo: see ipvsadm -L --daemon")
+	ErrNoDaemon = errors.New("no sync daemon receives connections on lo: see ipvsadm -L --daemon")
 	// ErrLost means that the kernel has lost connections again and again: somebody else floods the
 	// daemon.
-	ErrLost = errors.New("the sync daemon loses what it is sent")
+	ErrLost = errors.New("the sync daemon drops the messages sent to it")
 )
 
 // Inject gives connections to the kernel, which follow each other as in a message, and returns

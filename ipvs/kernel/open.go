@@ -27,7 +27,8 @@ var (
 	ErrTimeout = errors.New("the kernel did not answer an IPVS request within " + requestTimeout.String() +
 		", or its answer was lost")
 	// ErrIPv6: the interface in use cannot do it.
-	ErrIPv6 = errors.New("IPv6 services need IPVS over netlink, as root; the socket options know IPv4 only")
+	ErrIPv6 = errors.New(
+		"IPv6 services need IPVS over netlink, as root; the socket options support IPv4 only")
 	// ErrOldInterface: the same of what came later than the socket options.
 	ErrOldInterface = errors.New("GUE and GRE tunnels, real servers with IPv6, persistence engines and options of lvs_sync_daemon need IPVS over netlink, as root")
 	// ErrClosed: the backend was used after Close.
@@ -59,8 +60,8 @@ func Open(log *slog.Logger) (ipvs.Backend, error) {
 	b, err := OpenSockopt()
 	switch {
 	case err == nil:
-		log.Info("IPVS is programmed by socket options, which know IPv4 only", "why",
-			"netlink is for root of the host")
+		log.Info("IPVS is programmed by socket options, which support IPv4 only", "why",
+			"netlink requires root on the host")
 		return b, nil
 	case errors.Is(err, unix.ENOPROTOOPT):
 		if familyErr == nil {
@@ -114,7 +115,8 @@ func explain(op ipvs.Op, err error) error {
 	case op.Kind == ipvs.AddDestination && errors.Is(err, unix.EINVAL):
 		// Without any address of its own, a namespace has no local routing table, and takes no
 		// address for unicast.
-		return fmt.Errorf("the kernel takes %s for no server's address, as it does when no interface is up: %w", op.Destination.Addr, err)
+		return fmt.Errorf("the kernel rejected %s as a real server address (is any interface up?): %w",
+			op.Destination.Addr, err)
 	case errors.Is(err, unix.ESRCH):
 		return fmt.Errorf("no such service: %w", err)
 	case errors.Is(err, unix.ENOENT):

@@ -111,7 +111,7 @@ func (s *Sockopt) send(op ipvs.Op) error {
 	case ipvs.DeleteDestination:
 		return s.set(soDelDest, raw(&both))
 	}
-	return fmt.Errorf("%s is no operation", op.Kind)
+	return fmt.Errorf("%s is not a valid operation", op.Kind)
 }
 
 // Table reads the whole table, sorted.

@@ -58,8 +58,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 	moves := []Move{}
 	for _, in := range from.Instances {
 		if in.Base == vrrp.PriorityOwner {
-			return nil, nil, refuse("push a priority of 254 or less for it first",
-				"%s has priority 255 for %s: the address is its own, and VRRP gives it to nobody else",
+			return nil, nil, refuse("first push a configuration that gives it a priority of 254 or less",
+				"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to "+
+					"another director",
 				from.Name, in.Name)
 		}
 		if in.State != vrrp.Master.String() {
@@ -70,7 +71,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 			to = other
 		}
 		if to == nil && !force {
-			return nil, nil, refuse("repair that first. A keepalived in the group is not seen as long as it is a backup: with --force its addresses go to whoever takes them, and stay as long as nobody does",
+			return nil, nil, refuse("fix that first, or use --force: the VIPs then move to any router that "+
+				"takes them, and stay here until one does. A keepalived in the BACKUP state "+
+				"cannot be detected",
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
@@ -99,7 +102,8 @@ func (d All) Undrain(name string) ([]node.VIPOrder, []Move, error) {
 	}
 	rest := d.without(func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
 	if len(rest) == len(d.Orders) {
-		return nil, nil, refuse("clusterctl status shows who is", "%s is not drained", name)
+		return nil, nil, refuse("clusterctl status shows which directors are drained",
+			"%s is not drained", name)
 	}
 	moves := []Move{}
 	for _, in := range to.Instances {
@@ -118,14 +122,14 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		return nil, nil, err
 	}
 	if owner.in.Base == vrrp.PriorityOwner {
-		return nil, nil, refuse("push a priority of 254 or less for it first",
-			"%s has priority 255 for %s: the address is its own, and VRRP gives it to nobody else",
+		return nil, nil, refuse("first push a configuration that gives it a priority of 254 or less",
+			"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to another director",
 			owner.node, in)
 	}
 	if o.Node == "" {
 		to, why := d.next(owner.in, owner.node)
 		if to == nil {
-			return nil, nil, refuse("clusterctl status says what is to be repaired",
+			return nil, nil, refuse("clusterctl status shows what to fix",
 				"no other director can take %s from %s%s", in, owner.node, why)
 		}
 		o.Node = to.node
@@ -142,8 +146,8 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		}
 		above := d.above(x, o.Node)
 		if o.Priority = max(o.Priority, above); above >= vrrp.PriorityOwner {
-			return nil, nil, refuse("push lower priorities for the others",
-				"%s cannot get a priority above that of all others for %s: %d is the highest there is",
+			return nil, nil, refuse("push a configuration with lower priorities for the other directors",
+				"%s cannot outrank the other directors for %s: the maximum priority is %d",
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
@@ -164,7 +168,8 @@ func (d All) Failback(name string) ([]node.VIPOrder, []Move, error) {
 	}
 	rest := d.without(d.about(in))
 	if len(rest) == len(d.Orders) {
-		return nil, nil, refuse("clusterctl status shows what was moved by an order", "no order has moved %s", in)
+		return nil, nil, refuse("clusterctl status shows the manual failovers in effect",
+			"no manual failover is in effect for %s", in)
 	}
 	moves := []Move{}
 	if err != nil {
@@ -223,9 +228,10 @@ func (d All) director(name string) (One, error) {
 		}
 		names = append(names, x.Name)
 	}
-	return One{}, refuse("directors are "+strings.Join(names, " ")+
-		". Another router of the group, such as a keepalived, takes no orders: clusterctl drain OWNER gives the addresses to the next in line, whoever that is",
-		"%s is no director of this cluster", name)
+	return One{}, refuse("the directors are "+strings.Join(names, " ")+
+		". To move VIPs to a router outside the cluster, such as keepalived, run clusterctl drain OWNER: "+
+		"the router with the next highest priority takes over",
+		"%s is not a director of this cluster", name)
 }
 
 func (d All) instance(director, name string) *node.InstanceStatus {
@@ -252,7 +258,7 @@ func (d All) names() string {
 	if len(names) == 0 || len(names) > 10 {
 		return "clusterctl status lists them"
 	}
-	return "there are " + strings.Join(names, ", ") + " (clusterctl status)"
+	return "choose one of " + strings.Join(names, ", ") + " (clusterctl status)"
 }
 
 // owned finds an instance by its name, sync group or address, and who owns it. If that is not one
@@ -281,15 +287,17 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	switch {
 	case instance == "":
 		return "", owner, refuse(d.names(),
-			"there is no vrrp_instance or virtual address %s", name)
+			"there is no vrrp_instance or VIP %s", name)
 	case len(owners) > 1:
 		return instance, owner, refuse("clusterctl why "+shellescape.Quote(instance),
-			"%s has two owners, %s: that is to be repaired first", instance, strings.Join(owners, " and "))
+			"%s has two owners, %s: resolve the split brain first", instance, strings.Join(owners, " and "))
 	case len(owners) == 0 && !heard.IsValid():
-		return instance, owner, refuse("clusterctl status says why", "%s has no owner", instance)
+		return instance, owner, refuse("clusterctl status shows why", "%s has no owner", instance)
 	case len(owners) == 0 && d.Found[heard] != "":
-		return instance, owner, refuse("repair the network between them; or: systemctl stop clusterd on the owner",
-			"the owner of %s, %v, does not answer here, but %s finds it: it would hear of no other owner, and there would be two",
+		return instance, owner, refuse(
+			"fix the network between the directors, or run systemctl stop clusterd on the owner",
+			"the owner of %s, %v, is unreachable from here, but %s still sees it; a failover would "+
+				"cause split brain",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {
@@ -311,12 +319,14 @@ func (d All) fit(name string, owner claim) error {
 	in := d.instance(name, owner.in.Name)
 	switch why := d.unfit(name, in, owner.in); {
 	case name == owner.node:
-		return refuse("", "%s owns %s already", name, owner.in.Name)
+		return refuse("", "%s already owns %s", name, owner.in.Name)
 	case in != nil && in.Base == vrrp.PriorityOwner:
-		return refuse("", "%s has priority 255 for %s and takes it by itself as soon as it can", name,
+		return refuse("",
+			"%s is the address owner (priority 255) of %s and takes over automatically as soon as it can",
+			name,
 			in.Name)
 	case why != "":
-		return refuse("clusterctl status says what is to be repaired", "%s cannot take %s: %s", name,
+		return refuse("clusterctl status shows what to fix", "%s cannot take %s: %s", name,
 			owner.in.Name, why)
 	}
 	return nil
@@ -332,7 +342,8 @@ func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStat
 	case in.State != vrrp.Backup.String():
 		return in.State + " " + in.Detail
 	case owner.Source.IsValid() && in.Master != owner.Source:
-		return fmt.Sprintf("it does not hear the adverts of %v, and both would be owner", owner.Source)
+		return fmt.Sprintf("it does not receive adverts from %v, so a failover would cause split brain",
+			owner.Source)
 	}
 	return ""
 }

@@ -69,7 +69,7 @@ func TestMoves(t *testing.T) {
 			}
 		}, drain("d1"), "VI_1 d1>d2 back, VI_2 d1>d2 back"},
 		{"an address owner", of("d1", func(in *node.InstanceStatus) { in.Base = 255 }), drain("d1"),
-			"d1 has priority 255 for VI_1: the address is its own, and VRRP gives it to nobody else"},
+			"d1 is the address owner (priority 255) of VI_1, so VRRP cannot move the VIP to another director"},
 		{"the next in line", nil, failover("VI_1", ""), "VI_1 d1>d2 back, VI_2 d1>d2 back; 151"},
 		{"by address, whatever nopreempt says", of("d1", func(in *node.InstanceStatus) { in.Preempt = false }),
 			failover("10.0.0.101", "d3"), "VI_1 d1>d3, VI_2 d1>d3; 151"},
@@ -77,14 +77,14 @@ func TestMoves(t *testing.T) {
 			failover("G", "d3"), "VI_1 d1>d3 back, VI_2 d1>d3 back; 171"},
 		{"there is nothing above", of("d1", func(in *node.InstanceStatus) { in.Base, in.Best = 254, 254 }),
 			failover("VI_1", "d2"),
-			"d2 cannot get a priority above that of all others for VI_1: 254 is the highest there is"},
-		{"to the owner", nil, failover("VI_1", "d1"), "d1 owns VI_1 already"},
-		{"to a stranger", nil, failover("VI_1", "k1"), "k1 is no director of this cluster"},
+			"d2 cannot outrank the other directors for VI_1: the maximum priority is 254"},
+		{"to the owner", nil, failover("VI_1", "d1"), "d1 already owns VI_1"},
+		{"to a stranger", nil, failover("VI_1", "k1"), "k1 is not a director of this cluster"},
 		{"to one that is deaf", of("d3", func(in *node.InstanceStatus) { in.Master = netip.Addr{} }),
 			failover("VI_1", "d3"),
-			"d3 cannot take VI_1: it does not hear the adverts of 10.0.0.1, and both would be owner"},
+			"d3 cannot take VI_1: it does not receive adverts from 10.0.0.1, so a failover would cause split brain"},
 		{"two owners", of("d2", func(in *node.InstanceStatus) { in.State = "MASTER" }), failover("VI_1", "d3"),
-			"VI_1 has two owners, d1 and d2: that is to be repaired first"},
+			"VI_1 has two owners, d1 and d2: resolve the split brain first"},
 		{"from one that only d2 finds", of("d1", func(in *node.InstanceStatus) {
 			in.State, in.Master = "BACKUP", netip.MustParseAddr("10.0.0.7")
 		}), func(d All) ([]node.VIPOrder, []Move, error) {
@@ -95,7 +95,7 @@ func TestMoves(t *testing.T) {
 			}
 			d.Found = map[netip.Addr]string{netip.MustParseAddr("10.0.0.7"): "d2"}
 			return d.Failover("VI_1", node.VIPOrder{Node: "d3"})
-		}, "the owner of VI_1, 10.0.0.7, does not answer here, but d2 finds it: it would hear of no other owner, and there would be two"},
+		}, "the owner of VI_1, 10.0.0.7, is unreachable from here, but d2 still sees it; a failover would cause split brain"},
 		{"from a keepalived", func(name string, in *node.InstanceStatus) {
 			in.State, in.Master, in.MasterPriority = "BACKUP", netip.MustParseAddr("10.0.0.9"), 200
 		}, failover("VI_1", "d3"), "VI_1 10.0.0.9>d3, VI_2 10.0.0.9>d3; 201"},
@@ -121,7 +121,7 @@ func TestMoves(t *testing.T) {
 			return failover("VI_1", "d1")(d)
 		}, "VI_1 d2>d1, VI_2 d2>d1; 152"},
 		{"nothing to undo", nil, func(d All) ([]node.VIPOrder, []Move, error) { return d.Failback("VI_1") },
-			"no order has moved VI_1"},
+			"no manual failover is in effect for VI_1"},
 	} {
 		orders, moves, err := c.do(three(c.change))
 		var no *Refusal

@@ -190,7 +190,7 @@ func (h Health) worse(now Health, n int64) (out []string) {
 		sure := i < 0 || slices.ContainsFunc(old.Servers,
 			func(r node.RealServerStatus) bool { return r.Up && !r.Doubted })
 		if v.Lost && !old.Lost && v.Added != n && sure {
-			out = append(out, fmt.Sprintf("%s is below its quorum of %d", v.Service, v.Quorum))
+			out = append(out, fmt.Sprintf("%s is below its service quorum of %d", v.Service, v.Quorum))
 		}
 		for _, r := range v.Servers {
 			down := slices.ContainsFunc(old.Servers,

@@ -121,8 +121,9 @@ func (p *patient) checkRedirects() {
 		}
 		p.add(Warning, setSysctl("net.ipv4.conf.all.send_redirects=0",
 			dotted("net/ipv4/conf/"+dev+"/send_redirects")+"=0"),
-			"send_redirects is on, and real server %s is in the network of its service", r.Addr.V).Note =
-			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0; clients in that network need lvs_method DR"
+			"send_redirects is on, and real server %s is in the same subnet as its VIP", r.Addr.V).Note =
+			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0; clients in that subnet " +
+				"need lvs_method DR"
 	})
 }
 
@@ -145,7 +146,7 @@ func (p *patient) checkARP() {
 		if n := p.perInterface(dev, "arp_ignore"); n >= 3 {
 			p.add(Critical, setSysctl("net.ipv4.conf.all.arp_ignore=1",
 				dotted("net/ipv4/conf/"+dev+"/arp_ignore")+"=1"),
-				"arp_ignore is %d for %s: nobody answers who asks for %s", n, dev, a)
+				"arp_ignore is %d on %s, so ARP requests for %s get no reply", n, dev, a)
 		}
 		for _, other := range p.names() {
 			twin := other != dev && other != "lo" && p.Interfaces[other].Up &&
@@ -157,7 +158,7 @@ func (p *patient) checkARP() {
 				p.perInterface(other, "arp_announce") < 2) {
 				p.add(Warning, setSysctl("net.ipv4.conf.all.arp_ignore=1",
 					"net.ipv4.conf.all.arp_announce=2"),
-					"%s and %s are in one network, and either answers for %s", dev, other, a)
+					"%s and %s are in the same subnet, and both answer ARP for %s", dev, other, a)
 			}
 		}
 	})
@@ -179,7 +180,7 @@ func (p *patient) checkLoopback() {
 			if x.Addr() == a && i.Interface.V != "lo" {
 				p.add(Critical, "ip addr del "+shellescape.Quote(x.String())+" dev lo", "%s is on lo",
 					a).Note =
-					"find what puts it there at boot (a script for real servers, quorate-realserver-*.service)"
+					"find what adds it at boot (a real server setup script, quorate-realserver-*.service)"
 			}
 		}
 	})
@@ -224,15 +225,16 @@ func (p *patient) checkCloud() {
 		if !strings.HasPrefix(p.Vendor, c) {
 			continue
 		}
-		h, found := Remark, "this is a machine of %s, whose network does not see who has an address"
+		h, found := Remark, "this host runs on %s, whose network ignores gratuitous ARP"
 		if multicast {
 			h, found = Critical,
-				"this is a machine of %s, whose network carries no multicast and does not see who has an address"
+				"this host runs on %s, whose network has no multicast and ignores gratuitous ARP"
 		}
-		p.add(h, "", found, c).Note = "write unicast_peer into each vrrp_instance, and move the address in notify_master with the provider's command"
+		p.add(h, "", found, c).Note = "add unicast_peer to each vrrp_instance, and move the VIP in " +
+			"notify_master with the provider's command"
 	}
 	if virtual != "" && strings.HasPrefix(p.Vendor, "VMware") {
-		p.add(Warning, "", "vrrp_instance %s has use_vmac, and this is a machine of VMware", virtual).Note =
+		p.add(Warning, "", "vrrp_instance %s has use_vmac, and this host runs on VMware", virtual).Note =
 			"allow MAC address changes, forged transmits and promiscuous mode on its port group"
 	}
 }
@@ -243,8 +245,10 @@ const muchLost = 5
 func (p *patient) checkLoss() {
 	for _, w := range p.Paths {
 		if w.Answers && w.Lost >= muchLost {
-			p.add(Warning, "", "%d %% of the packets to %s (%s), or of its answers, get lost", w.Lost, w.Name, w.Addr).Note = fmt.Sprintf(
-				"where it is so with all directors: errors of the cable, the port or the card: ip -s link show %s; a limit in the packet filter", shellescape.Quote(w.Dev))
+			p.add(Warning, "", "%d%% round-trip packet loss to %s (%s)",
+				w.Lost, w.Name, w.Addr).Note = fmt.Sprintf(
+				"if all directors are affected, check for cable, port or network card errors (ip -s link "+
+					"show %s) and for a firewall rate limit", shellescape.Quote(w.Dev))
 		}
 	}
 }
@@ -258,9 +262,10 @@ func (p *patient) checkMTU() {
 		if w.Fits > 0 {
 			fix, or = fmt.Sprintf("ip link set %s mtu %d", shellescape.Quote(w.Dev), w.Fits), "or "
 		}
-		p.add(Critical, fix, "packets of %d bytes do not reach %s (%s), smaller ones do", w.MTU, w.Name,
+		p.add(Critical, fix, "packets of %d bytes do not reach %s (%s), but smaller ones do", w.MTU, w.Name,
 			w.Addr).Note = or +
-			"raise the MTU of what lies between: switches, VLANs, tunnels, the other director; and set it where the interface is configured"
+			"raise the MTU along the path (switches, VLANs, tunnels, the other director); save the MTU in " +
+			"the interface's configuration"
 	}
 }
 

@@ -165,10 +165,10 @@ func Sysctls(interfaces []string) []string {
 func Modules(c *config.Config) map[string]string {
 	out := map[string]string{}
 	if c == nil {
-		return map[string]string{"ip_vs": "virtual_servers", nfTables: "the fence of virtual addresses"}
+		return map[string]string{"ip_vs": "virtual_servers", nfTables: "the VIP fence"}
 	}
 	if len(c.Instances) > 0 {
-		out[nfTables] = "the fence of virtual addresses"
+		out[nfTables] = "the VIP fence"
 	}
 	for _, i := range c.Instances {
 		if v := i.UseVMAC; v != nil && v.IPVLAN != "" {

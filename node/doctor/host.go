@@ -52,10 +52,10 @@ func (p *patient) checkOthers() {
 	if strings.HasPrefix(p.OtherVRRP, "keepalived") {
 		fix = "systemctl disable --now keepalived"
 	}
-	f := p.add(Warning, fix, "%s takes part in VRRP on this host", p.OtherVRRP)
+	f := p.add(Warning, fix, "%s runs VRRP on this host", p.OtherVRRP)
 	f.Note = "stop it on the owner's host last"
 	if fix == "" {
-		f.Note = "take VRRP out of its configuration, " + f.Note
+		f.Note = "remove VRRP from its configuration; " + f.Note
 	}
 }
 
@@ -66,7 +66,7 @@ func (p *patient) checkClock() {
 		h = Warning
 	}
 	if p.Synced != nil && !*p.Synced {
-		p.add(h, "timedatectl set-ntp true", "no NTP keeps the clock of this host").Note =
+		p.add(h, "timedatectl set-ntp true", "this host's clock is not synchronized by NTP").Note =
 			"without systemd-timesyncd: apt install chrony, or dnf install chrony"
 	}
 }
@@ -80,13 +80,13 @@ func (p *patient) checkLimits() {
 		return fmt.Sprintf("mkdir -p /etc/systemd/system/clusterd.service.d && printf '[Service]\\n%s\\n' > /etc/systemd/system/clusterd.service.d/limits.conf && systemctl daemon-reload && systemctl restart clusterd", line)
 	}
 	if r.Files > 0 && r.Files < filesLeast {
-		p.add(Warning, drop("LimitNOFILE=65536"), "clusterd may open %d files",
-			r.Files).Why = "checks fail when there are no more"
+		p.add(Warning, drop("LimitNOFILE=65536"), "clusterd is limited to %d open files",
+			r.Files).Why = "health checks fail when the limit is reached"
 	}
 	if p.Swap && !r.Locked {
 		p.add(Remark, drop("LimitMEMLOCK=infinity"),
-			"the memory of clusterd's vrrp worker is not locked, and this host swaps").Why =
-			"an advert may wait for the disk, and a backup takes over"
+			"the memory of clusterd's vrrp worker is not locked, and this host has swap").Why =
+			"swapping can delay adverts until a backup takes over"
 	}
 }
 
@@ -96,16 +96,17 @@ func (p *patient) checkDisk() {
 		return
 	}
 	if d.Volatile {
-		p.add(Critical, "", "%s is in memory, and a reboot empties it",
+		p.add(Critical, "", "%s is on a memory file system and is lost at reboot",
 			d.Path).Note = "start clusterd with --state-dir on a disk"
 	}
 	switch {
 	case d.ReadOnly:
 		p.add(Critical, "", "the file system of %s is read-only", d.Path).Note =
-			"dmesg says why; after a repair: mount -o remount,rw $(df --output=target " + d.Path + " | tail -1)"
+			"dmesg shows the cause; after fixing it, run mount -o remount,rw $(df --output=target " + d.Path +
+				" | tail -1)"
 	case d.Free < diskLeast:
 		p.add(Warning, "", "%s has %d MB left", d.Path,
-			d.Free>>20).Note = "make room: du -xhd2 / | sort -h | tail; journalctl --vacuum-size=200M"
+			d.Free>>20).Note = "free disk space: du -xhd2 / | sort -h | tail; journalctl --vacuum-size=200M"
 	case d.Inodes < inodesLeast:
 		p.add(Warning, "", "the file system of %s has %d inodes left", d.Path,
 			d.Inodes).Note = "delete small files: du -x --inodes -d2 / | sort -n | tail"
@@ -118,10 +119,10 @@ func (p *patient) checkBoot() {
 	}
 	if !p.Boot["clusterd"] {
 		p.add(Warning, "systemctl enable clusterd",
-			"systemd does not start clusterd at boot").Why = "after a reboot this director is missing"
+			"systemd does not start clusterd at boot").Why = "this director stays down after a reboot"
 	}
 	if p.Boot["clusterd"] && p.Boot["keepalived"] && !p.runsNothing() {
 		p.add(Warning, "systemctl disable keepalived",
-			"systemd starts keepalived at boot as well").Why = "both may be owner then"
+			"systemd also starts keepalived at boot").Why = "after a reboot, both daemons may own the VIPs"
 	}
 }

@@ -63,10 +63,12 @@ func (p *patient) lacksModule(name, purpose string) (found, note string) {
 	switch state := p.Modules[name]; {
 	case state == Missing:
 		return fmt.Sprintf("the kernel has no module %s, needed for %s", name, purpose),
-			"install the kernel's other modules (Ubuntu: linux-modules-extra-$(uname -r); RHEL: kernel-modules-extra), or another kernel"
+			"install the extra kernel modules (Ubuntu: linux-modules-extra-$(uname -r); RHEL: " +
+				"kernel-modules-extra) or another kernel"
 	case state == Loadable && p.sysctl("kernel/modules_disabled") == 1:
 		return fmt.Sprintf("module %s is not loaded, needed for %s, and kernel.modules_disabled is 1", name, purpose),
-			fmt.Sprintf("have it loaded at boot, before that is set: echo %s > /etc/modules-load.d/quorate-%s.conf; then reboot", name, name)
+			fmt.Sprintf("load it at boot, before that sysctl is set: echo %s > "+
+				"/etc/modules-load.d/quorate-%s.conf; then reboot", name, name)
 	}
 	return "", ""
 }
@@ -121,7 +123,7 @@ func (p *patient) checkLRO() {
 		if p.Interfaces[dev].LRO {
 			p.add(Warning, "ethtool -K "+shellescape.Quote(dev)+" lro off",
 				"large-receive-offload is on for %s", dev).Note =
-				"have it set at boot, where the interface is configured"
+				"to make this permanent, add it to the interface's configuration"
 		}
 	})
 }
@@ -132,9 +134,9 @@ const stuckLeast = 3
 
 func (p *patient) checkStuck() {
 	for _, s := range p.Stuck {
-		h, open := Critical, "none is open"
+		h, open := Critical, "none is established"
 		if s.Open > 0 { // clients that were there before may still be trying
-			h, open = Warning, fmt.Sprintf("%d are open", s.Open)
+			h, open = Warning, fmt.Sprintf("%d are established", s.Open)
 		}
 		if s.Waiting < stuckLeast || s.Waiting <= s.Open {
 			continue
@@ -147,11 +149,12 @@ func (p *patient) checkStuck() {
 				}
 			}
 		})
-		f := p.add(h, "", "%d connections to real server %s wait for its first answer, %s",
+		f := p.add(h, "", "%d connections to real server %s are waiting for a first reply, and %s",
 			s.Waiting, s.Server, open)
 		switch method {
 		case "NAT":
-			f.Note = "its answers must pass this director: on the real server, ip route replace default via ADDRESS, with a virtual address of the directors in its network"
+			f.Note = "replies must pass through this director: on the real server, run ip route replace " +
+				"default via ADDRESS, where ADDRESS is a VIP in the server's subnet"
 		case "TUN":
 			f.Note = "on the real server: clusterctl doctor --vip " + shellescape.Quote(s.Virtual.String()) +
 				" --tunnel"
@@ -169,16 +172,17 @@ func (p *patient) checkTables() {
 			bits++
 		}
 		f := p.add(Warning, fmt.Sprintf("echo options ip_vs conn_tab_bits=%d > /etc/modprobe.d/quorate.conf", bits),
-			"IPVS has %d connections in a table for %d", t.IPVS, t.IPVSSize)
-		f.Why, f.Note = "each packet looks through a long list", "it counts after a reboot"
+			"IPVS has %d connections in a hash table of %d buckets", t.IPVS, t.IPVSSize)
+		f.Why, f.Note = "long hash chains slow down the lookup of every packet",
+			"the change takes effect after a reboot"
 	}
 	if t.ConntrackMax > 0 && t.Conntrack > t.ConntrackMax/10*8 {
 		p.add(Critical, setSysctl(fmt.Sprintf("net.netfilter.nf_conntrack_max=%d", 4*t.ConntrackMax)),
-			"connection tracking has %d entries of %d", t.Conntrack, t.ConntrackMax)
+			"the conntrack table has %d of at most %d entries", t.Conntrack, t.ConntrackMax)
 	}
 	if t.NeighboursMax > 0 && t.Neighbours > t.NeighboursMax/10*8 {
 		p.add(Critical, setSysctl(fmt.Sprintf("net.ipv4.neigh.default.gc_thresh3=%d", 4*t.NeighboursMax),
 			fmt.Sprintf("net.ipv4.neigh.default.gc_thresh2=%d", 2*t.NeighboursMax)),
-			"the table of neighbours (ARP) has %d entries of %d", t.Neighbours, t.NeighboursMax)
+			"the neighbour (ARP) table has %d of at most %d entries", t.Neighbours, t.NeighboursMax)
 	}
 }

@@ -109,15 +109,15 @@ func (p *patient) filterVRRP() {
 				to = append(to, u.Addr)
 				p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Src: u.Addr,
 					Dst:   p.own(dev, u.Addr),
-					Proto: proto}, fmt.Sprintf("VRRP adverts of %s that arrive on %s", u.Addr, dev))
+					Proto: proto}, fmt.Sprintf("incoming VRRP adverts from %s on %s", u.Addr, dev))
 			}
 		} else {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Dst: to[0], Proto: proto},
-				"VRRP adverts that arrive on "+dev)
+				"incoming VRRP adverts on "+dev)
 		}
 		for _, a := range to {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: dev, Dst: a, Proto: proto},
-				"VRRP adverts that leave by "+dev)
+				"outgoing VRRP adverts on "+dev)
 		}
 	}
 }
@@ -142,7 +142,7 @@ func (p *patient) filterCluster() {
 	} else if p.Config != nil {
 		return // it runs without a cluster
 	}
-	what := fmt.Sprintf("what other directors send to TCP port %d", port)
+	what := fmt.Sprintf("connections from other directors to TCP port %d", port)
 	in := firewall.Packet{Hook: firewall.Input, In: p.devOf(dst), Dst: dst, Proto: tcp, DPort: port,
 		Flags: "syn"}
 	if len(p.Peers) == 0 {
@@ -234,7 +234,7 @@ func (p *patient) filterServices() {
 		k := firewall.Packet{Hook: firewall.Input, In: dev, Dst: v.Addr.V, Proto: protocols[v.Protocol.V],
 			DPort: v.Port.V,
 			Flags: "syn"}
-		what := fmt.Sprintf("clients of %s %s", strings.ToLower(v.Protocol.V),
+		what := fmt.Sprintf("client packets to %s %s", strings.ToLower(v.Protocol.V),
 			netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V)))
 		p.passes(Critical, k, what)
 		if k.Proto != tcp || len(p.rules.Drops(withState(k, "new"))) > 0 {
@@ -243,7 +243,7 @@ func (p *patient) filterServices() {
 		k.Flags, k.State = "ack", second
 		for _, r := range v.RealServers {
 			if r.LBKind.V != "NAT" {
-				p.passes(Critical, k, what+" after their first packet, since the answers do not pass here")
+				p.passes(Critical, k, what+" that follow the SYN, because replies bypass this director")
 				return
 			}
 		}
@@ -268,7 +268,7 @@ func (p *patient) filterAnswers() {
 					Src: r.Addr.V,
 					Dst: client, Proto: protocols[v.Protocol.V], SPort: r.Port.V, Flags: "synack",
 					State: state},
-					"answers of real server "+netip.AddrPortFrom(r.Addr.V, uint16(r.Port.V)).String())
+					"replies from real server "+netip.AddrPortFrom(r.Addr.V, uint16(r.Port.V)).String())
 			}
 		}
 	})
@@ -311,7 +311,7 @@ func (p *patient) filterBFD() {
 		}
 		p.passes(Warning, firewall.Packet{Hook: firewall.Input, In: dev, Src: b.Neighbor.V,
 			Dst:   p.own(dev, b.Neighbor.V),
-			Proto: udp, DPort: port}, fmt.Sprintf("BFD packets of %s", b.Neighbor.V))
+			Proto: udp, DPort: port}, fmt.Sprintf("BFD packets from %s", b.Neighbor.V))
 		p.passes(Warning, firewall.Packet{Hook: firewall.Output, Out: dev, Dst: b.Neighbor.V, Proto: udp,
 			DPort: port},
 			fmt.Sprintf("BFD packets to %s", b.Neighbor.V))

@@ -46,7 +46,7 @@ func (s Served) setup() string {
 	return cmd
 }
 
-const setupNote = "with --boot also at every boot"
+const setupNote = "add --boot to repeat the setup at every boot"
 
 func (s Served) device() string {
 	switch {
@@ -93,9 +93,9 @@ func (p *patient) serverAddress() {
 						dev).Why =
 						"clients bypass the directors and reach only this server"
 				case x.Bits() != s.VIP.BitLen():
-					p.add(Critical, del+" && "+s.setup(), "%s has the whole network %s", dev,
+					p.add(Critical, del+" && "+s.setup(), "%s is configured with the whole subnet %s", dev,
 						x.Masked()).Why =
-						"this host takes packets to all others in that network for its own"
+						"this host treats every address in that subnet as its own"
 				}
 			}
 		}
@@ -121,8 +121,9 @@ func (p *patient) serverTunnel() {
 		}
 		if out := p.Interfaces[p.Default]; out.MTU <= 1500 && (p.MSS == 0 || p.MSS > tunnelMSS) {
 			p.add(Warning, fmt.Sprintf("ip route change $(ip -4 route show default | head -1 | sed 's/ advmss [0-9]*//') advmss %d", tunnelMSS),
-				"this host asks clients for segments that do not fit into the tunnel").Note =
-				"have the route made so at boot, or raise the MTU between the directors and here to 1520"
+				"this host advertises a TCP MSS that is too large for the tunnel").Note =
+				"make the route change permanent, or raise the MTU between the directors and this " +
+					"host to 1520"
 		}
 	}
 }
@@ -133,13 +134,13 @@ func (p *patient) serverFilter() {
 		if s.Tunnel {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: in, Dst: p.own(in, s.VIP),
 				Proto: map[bool]int{false: 4, true: 41}[s.VIP.Is6()]},
-				"the packets of the tunnel")
+				"tunnel packets")
 			in = s.device()
 		}
 		if s.Port > 0 {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: in, Dst: s.VIP, Proto: tcp,
 				DPort: s.Port, Flags: "syn"},
-				"clients of "+netip.AddrPortFrom(s.VIP, uint16(s.Port)).String())
+				"client packets to "+netip.AddrPortFrom(s.VIP, uint16(s.Port)).String())
 		}
 	}
 }
@@ -164,7 +165,7 @@ func (p *patient) serverListens() {
 		note := "start the service"
 		if len(elsewhere) > 0 {
 			at = "port %d is open on " + strings.ReplaceAll(some(elsewhere), "%", "") + " only"
-			note = fmt.Sprintf("have it listen on 0.0.0.0, or on %s as well", s.VIP)
+			note = fmt.Sprintf("make the service listen on 0.0.0.0, or also on %s", s.VIP)
 		}
 		p.add(Critical, "", at, s.Port).Note = note
 	}

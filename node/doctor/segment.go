@@ -84,24 +84,26 @@ func (p *patient) checkLink() {
 			p.add(Critical, "ip link set "+shellescape.Quote(dev)+" up", "%s is down", dev)
 			cut = true
 		case x.Dark:
-			p.add(Critical, "", "%s has no link", dev).Note = "look at its cable and switch port, or at the virtual machine's network card"
+			p.add(Critical, "", "%s has no link", dev).Note =
+				"check the cable and switch port, or the virtual machine's network card"
 			cut = true
 		}
 	}
 	if p.Twin != "" {
-		p.add(Critical, "", "another host (%s) has %s as well, this director's own address", p.Twin, self).Note =
-			"find it by its Ethernet address, such as on the switch, and give it another one"
+		p.add(Critical, "", "another host (%s) also uses this director's IP address %s", p.Twin, self).Note =
+			"find that host by its MAC address, for example on the switch, and change its IP address"
 	}
 	if cut || len(p.Paths) == 0 || slices.ContainsFunc(p.Paths, func(w Path) bool { return w.Answers }) {
 		return
 	}
 	if self.IsValid() && home < 0 { // behind a translation of addresses it need not have it
 		p.add(Critical, "", "no interface has %s, this director's address in the cluster", self).Note =
-			"give the host that address; if it has another one for good: clusterctl member address NAME IP"
+			"add that address to the host; if the address has changed permanently, run clusterctl member " +
+				"address NAME IP"
 		return
 	}
 	p.add(Warning, "", "no other director answers a ping").Note =
-		"unless all of them are down nothing gets through to this host, or out of it: look at its cable, switch port and VLAN"
+		"unless all other directors are down, this host is isolated: check its cable, switch port and VLAN"
 }
 
 func (p *patient) checkVRID() {
@@ -114,7 +116,8 @@ func (p *patient) checkVRID() {
 				return slices.Contains(h.VIPs, a.Prefix.Addr())
 			}) {
 				p.add(Critical, "", "%s sends adverts with virtual_router_id %d on %s, for %s", h.Src, h.VRID, h.Dev,
-					some(texts(h.VIPs))).Note = "write another one on all directors; " + p.free(h.Dev)
+					some(texts(h.VIPs))).Note = "choose another virtual_router_id on all directors; " +
+					p.free(h.Dev)
 			}
 		}
 	}
@@ -149,14 +152,17 @@ func (p *patient) checkAdverts() {
 		owns, others := p.has(i.VIPs[0].Prefix.Addr()), p.owners(i)
 		switch {
 		case owns && len(others) > 0:
-			p.add(Critical, "", "%s is here, and %s sends adverts for it as well", i.VIPs[0].Prefix.Addr(),
+			p.add(Critical, "", "this host holds %s, but %s also sends adverts for it",
+				i.VIPs[0].Prefix.Addr(),
 				others[0].Src).Note =
-				"look at the firewall of both hosts: clusterctl doctor there"
+				"check both firewalls: run clusterctl doctor on each host"
 		case !owns && len(others) == 0:
-			p.add(Critical, "", "no advert for vrrp_instance %s arrives on %s, and this host is no owner",
+			p.add(Critical, "",
+				"no advert for vrrp_instance %s arrives on %s, and this host is not the owner",
 				i.Name,
 				i.Interface.V).Note =
-				"if another host is owner, what lies between passes no multicast: write unicast_peer, or look at IGMP snooping"
+				"if another host is the owner, the network is dropping multicast: configure unicast_peer, " +
+					"or check IGMP snooping"
 		}
 	}
 }

@@ -44,7 +44,8 @@ func (d Drop) Allow(p Packet) (command, last string) {
 			fmt.Fprintf(&b, " meta l4proto %d", p.Proto)
 		}
 		return fmt.Sprintf("nft insert rule %s %s %s%s accept", d.Family, d.Table, d.Chain, b.String()),
-			"put the rule into the file that loads the table at boot, such as /etc/nftables.conf"
+			"to make the rule permanent, add it to the file that loads the table at boot, such as " +
+				"/etc/nftables.conf"
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s -t %s -I %s", d.Program, d.Table, d.Chain)
@@ -61,7 +62,7 @@ func (d Drop) Allow(p Packet) (command, last string) {
 	}
 	b.WriteString(" -j ACCEPT")
 	return strings.Replace(b.String(), " -t filter", "", 1),
-		"save the rules where they are loaded from at boot: netfilter-persistent save, or service iptables save"
+		"to make the rule permanent, run netfilter-persistent save or service iptables save"
 }
 
 func nameOf(proto int) string {

@@ -16,7 +16,7 @@ type nftSets map[string][]any // by family, table and name
 func (s *Ruleset) parseNFT(text string) error {
 	var doc struct{ Nftables []object }
 	if err := json.Unmarshal([]byte(text), &doc); err != nil {
-		return fmt.Errorf("what nft has printed: %w", err)
+		return fmt.Errorf("parsing the output of nft: %w", err)
 	}
 	sets := nftSets{}
 	for _, o := range doc.Nftables {
