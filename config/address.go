@@ -19,13 +19,13 @@ func (c *ctx) addressLine(item *stmt, kw string) (Address, bool) {
 		w := item.words[i]
 		k := c.schema.option("(address line)", w.text)
 		if k == nil {
-			hint := "possible are dev, label, brd, scope"
+			hint := "valid options are dev, label, brd, scope"
 			if n, ok := c.schema.nearest("(address line)", w.text); ok {
 				hint = "did you mean " + n + "?"
 			} else if _, err := netip.ParsePrefix(w.text); err == nil || isAddr(w.text) {
 				hint = "write one address per line"
 			}
-			c.errorf(w.pos, "unknown-option", kw, hint, "unknown option %q of an address", shorten(w.text))
+			c.errorf(w.pos, "unknown-option", kw, hint, "unknown address option %q", shorten(w.text))
 			return a, false
 		}
 		switch w.text {
@@ -51,7 +51,7 @@ func (c *ctx) addressLine(item *stmt, kw string) (Address, bool) {
 		case "label":
 			a.Label = v.text
 			if a.Prefix.Addr().Is6() {
-				c.bad(v, kw, "leave the label out", fmt.Errorf("label %q: an IPv6 address has no label",
+				c.bad(v, kw, "remove the label", fmt.Errorf("label %q: an IPv6 address has no label",
 					shorten(v.text)))
 				return a, false
 			}
@@ -67,15 +67,15 @@ func (c *ctx) addressLine(item *stmt, kw string) (Address, bool) {
 				return a, false
 			}
 			if a.Prefix.Addr().Is6() {
-				c.warnf(w.pos, "ignored", kw, "leave the scope out",
-					"the kernel finds the scope of an IPv6 address by itself")
+				c.warnf(w.pos, "ignored", kw, "remove the scope",
+					"the kernel determines the scope of an IPv6 address automatically")
 				a.Scope = ""
 			}
 		case "peer":
 			if p, ok := c.prefix(v, kw+" peer"); !ok || p.Addr().Is4() != a.Prefix.Addr().Is4() {
 				if ok {
 					c.bad(v, kw, "write an address of the same family",
-						fmt.Errorf("peer %q is of the other family", shorten(v.text)))
+						fmt.Errorf("peer %q has a different address family", shorten(v.text)))
 				}
 				return a, false
 			}
@@ -89,7 +89,7 @@ func (c *ctx) addressLine(item *stmt, kw string) (Address, bool) {
 		case "track_group":
 			if kw != "static_ipaddress" {
 				c.errorf(w.pos, "unknown-option", kw,
-					"leave track_group out: the instance itself is what these addresses follow",
+					"remove track_group: these addresses already follow their own instance",
 					"track_group is for static addresses only")
 				return a, false
 			}
@@ -98,11 +98,11 @@ func (c *ctx) addressLine(item *stmt, kw string) (Address, bool) {
 			a.option(w, v)
 			switch {
 			case a.Prefix.Addr().Is4() && (w.text == "home" || w.text == "-nodad" || w.text == "mngtmpaddr"):
-				c.warnf(w.pos, "no-effect", kw, "leave out: "+w.text,
+				c.warnf(w.pos, "no-effect", kw, "remove: "+w.text,
 					"%s has an effect on IPv6 addresses only", w.text)
 			case w.text == "autojoin" && !a.Prefix.Addr().IsMulticast():
-				c.warnf(w.pos, "no-effect", kw, "leave autojoin out",
-					"autojoin: the kernel refuses it for %s, which is no multicast address", a.Prefix.Addr())
+				c.warnf(w.pos, "no-effect", kw, "remove autojoin",
+					"autojoin: the kernel rejects it for %s, which is not a multicast address", a.Prefix.Addr())
 			}
 		default:
 			a.Broadcast = v.text
@@ -176,8 +176,8 @@ func (c *ctx) ifname(w word, kw string) bool {
 		w.text != ".." {
 		return true
 	}
-	c.bad(w, kw, "interface names have 1 to 15 bytes, no slash and no blank",
-		fmt.Errorf("%q cannot be the name of an interface", shorten(w.text)))
+	c.bad(w, kw, "an interface name has 1 to 15 bytes, without slashes or spaces",
+		fmt.Errorf("%q is not a valid interface name", shorten(w.text)))
 	return false
 }
 
@@ -192,8 +192,8 @@ func addressList(list func(*ctx) *[]Address, kw string) setter {
 		}
 		l := list(c)
 		if at, ok := c.facts.vips[a.Prefix.Addr()]; ok {
-			c.warnf(a.Pos, "duplicate-address", kw, "delete this line, which does not count",
-				"%s is already listed at %s; this line is left out", a.Prefix.Addr(), at)
+			c.warnf(a.Pos, "duplicate-address", kw, "delete this line; it is ignored",
+				"%s is already listed at %s; this line is ignored", a.Prefix.Addr(), at)
 			return
 		}
 		if c.facts.vips == nil {
@@ -207,8 +207,9 @@ func addressList(list func(*ctx) *[]Address, kw string) setter {
 			}
 			if len(*l) > 0 && (*l)[0].Prefix.Addr().Is4() != a.Prefix.Addr().Is4() {
 				c.errorf(a.Pos, "mixed-families", kw,
-					"put it into virtual_ipaddress_excluded, or into an instance of its own",
-					"%s: an advert carries IPv4 or IPv6 addresses, and the first one is %s; keepalived leaves this one out", a.Prefix.Addr(), (*l)[0].Prefix.Addr())
+					"move it to virtual_ipaddress_excluded, or to a separate instance",
+					"%s: an advert cannot mix IPv4 and IPv6 addresses, and the first address is %s; "+
+						"keepalived ignores this one", a.Prefix.Addr(), (*l)[0].Prefix.Addr())
 				return
 			}
 		}

@@ -79,15 +79,16 @@ func (b *builder) fit(w word) *keyword {
 	}
 	if ended && b.off(w.pos) > 0 {
 		b.sink.errorf(b.closed, "unexpected-brace", "}",
-			"take away the } that is one too many, here or above",
-			"the block %s ends here, but %s at %s belongs into it", l.keyword(), shorten(w.text), w.pos)
+			"remove the extra }, here or above",
+			"the block %s ends here, but %s at %s belongs inside it", l.keyword(), shorten(w.text), w.pos)
 		b.stack = append(b.stack, level{s: l, in: l.kw.sub})
 		b.last = nil
 		return b.in().lookup(w.text)
 	}
 	if b.in() != nil && !b.in().list && isEntry(w.text) && b.off(w.pos) > 0 {
-		b.sink.errorf(w.pos, "missing-brace", w.text, "write the line above it, such as: virtual_ipaddress {",
-			"the line is missing that opens the block of %s", shorten(w.text))
+		b.sink.errorf(w.pos, "missing-brace", w.text, "add the opening line above it, such as: "+
+			"virtual_ipaddress {",
+			"%s belongs in a block whose opening line is missing", shorten(w.text))
 		b.pushSkipped(w.pos)
 	}
 	return nil
@@ -145,9 +146,9 @@ func (b *builder) unclosed(where string) {
 	}
 	if o := b.odd; o != nil && o.under == s.pos {
 		name, open, hint = o.name, o.open,
-			fmt.Sprintf("add the }; the one at %s stands where that of %s belongs", o.close, name)
+			fmt.Sprintf("add the }; the one at %s is indented to close the block around %s", o.close, name)
 	}
-	b.sink.errorf(open, "missing-brace", name, hint, "the block %s that is opened here has no } %s",
+	b.sink.errorf(open, "missing-brace", name, hint, "the block %s opened here has no } %s",
 		shorten(name), where)
 	b.pop()
 }

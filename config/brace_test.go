@@ -154,13 +154,13 @@ func TestOneBraceWrong(t *testing.T) {
 func TestMisplacedLines(t *testing.T) {
 	for name, c := range map[string]struct{ old, now, want string }{
 		"a setting among addresses": {"        10.0.0.101/24\n", "        priority 100\n",
-			"k:44:9: error: priority is a setting of vrrp_instance and stands in virtual_ipaddress"},
+			"k:44:9: error: priority is a setting of vrrp_instance but appears in virtual_ipaddress"},
 		"no line that opens a list": {"    virtual_ipaddress {\n        10.0.0.100", "        10.0.0.100",
-			"k:42:9: error: the line is missing that opens the block of 10.0.0.100/24"},
+			"k:42:9: error: 10.0.0.100/24 belongs in a block whose opening line is missing"},
 	} {
 		src := Files{"k": strings.Replace(everyBlock, c.old, c.now, 1)}
 		_, ds := Parse("k", src, Options{ConfigID: "d1"})
-		if text := ds.Text(src); !strings.Contains(text, c.want) || strings.Contains(text, "closes nothing") ||
+		if text := ds.Text(src); !strings.Contains(text, c.want) || strings.Contains(text, "has no matching {") ||
 			strings.Contains(text, "delete") {
 			t.Errorf("%s: want %q:\n%s", name, c.want, text)
 		}

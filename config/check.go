@@ -60,7 +60,7 @@ func (c *ctx) checkVMACs() {
 		}
 		if old := seen[i.UseVMAC.Name]; old != nil {
 			c.warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or none",
-				"vrrp_instance %s has a virtual interface %s already; this name is not used, as keepalived does", old.Name, i.UseVMAC.Name)
+				"vrrp_instance %s already has a virtual interface %s; this name is ignored, as in keepalived", old.Name, i.UseVMAC.Name)
 			i.UseVMAC.Name = ""
 			continue
 		}
@@ -112,12 +112,12 @@ func (c *ctx) checkTracks() {
 					hint = "did you mean " + n + "?"
 				}
 				c.warnf(t.Pos, "unknown-script", "track_script", hint,
-					"there is no vrrp_script %q: %s does not track it, as in keepalived, and no failure moves the addresses", shorten(t.Name), owner)
+					"there is no vrrp_script %q: %s does not track it, as in keepalived, so a failure does not move the VIPs", shorten(t.Name), owner)
 				continue
 			}
 			if mine[t.Name] {
-				c.warnf(t.Pos, "duplicate-name", "track_script", "delete this line, which does not count",
-					"%s tracks %q twice; this line is left out", owner, t.Name)
+				c.warnf(t.Pos, "duplicate-name", "track_script", "delete this line; it is ignored",
+					"%s tracks %q twice; this line is ignored", owner, t.Name)
 				continue
 			}
 			mine[t.Name], used[t.Name] = true, true
@@ -139,7 +139,7 @@ func (c *ctx) checkTracks() {
 		if !used[s.Name] && len(c.cfg.Instances) > 0 {
 			c.infof(s.Pos, "unused-script", "vrrp_script",
 				"add it to the track_script block of the vrrp_instance that depends on it",
-				"vrrp_script %q is tracked by nobody and does not run", s.Name)
+				"vrrp_script %q is not tracked by any instance and does not run", s.Name)
 		}
 	}
 }
@@ -158,8 +158,8 @@ func (c *ctx) checkStrict() {
 			names = append(names[:5], fmt.Sprintf("and %d more", more))
 		}
 		c.warnf(at, "strict-mute", "vrrp_strict",
-			"delete the line; for the address of a gateway, which only passes packets on, write no_accept into the vrrp_instance",
-			"in strict mode the owner drops every packet to its virtual addresses, so that clients reach no service there (%s)",
+			"delete the line; if the VIP is a gateway address that only forwards packets, add no_accept to the vrrp_instance",
+			"in strict mode the owner drops all packets to its VIPs, so clients cannot reach a service on them (%s)",
 			strings.Join(names, ", "))
 	}
 }
@@ -171,7 +171,7 @@ func (c *ctx) checkAddresses() {
 			for _, a := range list {
 				if owner, ok := seen[a.Prefix.Addr()]; ok {
 					c.warnf(a.Pos, "duplicate-address", "virtual_ipaddress",
-						"let one instance own the address", "%s also belongs to %s", a.Prefix.Addr(), owner)
+						"list the VIP in one instance only", "%s also belongs to %s", a.Prefix.Addr(), owner)
 					continue
 				}
 				seen[a.Prefix.Addr()] = fmt.Sprintf("vrrp_instance %s at %s", i.Name, a.Pos)

@@ -221,23 +221,23 @@ func (c *ctx) checkCluster() {
 			return k.Leases(i.Name) && (len(l.Names) == 0 || slices.Contains(l.Names, i.Name))
 		}) {
 			ignored(l.Pos, "without_quorum", "write takeover quorum, or delete the line",
-				"without_quorum does nothing for instances that need no lease")
+				"without_quorum has no effect on instances that do not need a lease")
 		}
 	}
 	if k.FlowsWait.Set && !k.Shares() {
-		ignored(k.FlowsWait.Pos, "flows_wait", "delete it, or flows off",
-			"flows_wait does nothing with flows off")
+		ignored(k.FlowsWait.Pos, "flows_wait", "delete either flows_wait or flows off",
+			"flows_wait has no effect with flows off")
 	}
 	if len(k.Peers) > 0 {
 		if k.SignAdverts.V {
 			ignored(k.SignAdverts.Pos, "sign_adverts",
-				"delete it, or write a block auth_hmac, with a key that all have",
-				"a peer does not have the cluster's keys: adverts are not signed")
+				"delete it, or add an auth_hmac block with a key that all routers share",
+				"a peer router does not have the cluster's keys, so adverts are not signed")
 		}
 		for _, l := range k.DeadIntervals {
 			if l.Value != DeadIntervalAuto && l.Value != "0" {
-				ignored(l.Pos, "dead_interval", "delete it, or the peer when it has gone",
-					"dead_interval does nothing with a peer, which waits for missing adverts")
+				ignored(l.Pos, "dead_interval", "delete it, or delete the peer line once that router is gone",
+					"dead_interval has no effect with a peer router, which waits for missed adverts")
 			}
 		}
 	}
@@ -257,7 +257,7 @@ func (c *ctx) checkRepeated(list clusterList) {
 				if n != "" {
 					what += " for " + shorten(n)
 				}
-				c.warnf(l.Pos, "duplicate-keyword", list.keyword, "say it once",
+				c.warnf(l.Pos, "duplicate-keyword", list.keyword, "set it only once",
 					"%s is already set at %s; this line replaces it", what, old)
 			}
 			last[n] = l.Pos
@@ -283,19 +283,19 @@ func (c *ctx) checkLeases() {
 	const code = "two-owners"
 	if len(c.cfg.Cluster.Peers) > 0 {
 		c.warnf(pos, code, "takeover", "use it without a peer",
-			"a peer needs no lease, and may be a second owner")
+			"a peer router does not take a lease, so it can become a second owner")
 	}
 	for _, i := range c.cfg.Instances {
 		if !c.cfg.Cluster.Leases(i.Name) {
 			continue
 		}
 		if i.Priority.V == 255 {
-			c.warnf(i.Priority.Pos, code, "priority", "write 254 at most",
-				"%s: who has priority 255 owns its addresses without a lease (takeover quorum)", i.Name)
+			c.warnf(i.Priority.Pos, code, "priority", "use a priority of at most 254",
+				"%s: an address owner (priority 255) holds its VIPs without a lease (takeover quorum)", i.Name)
 		}
 		if !c.cfg.Cluster.Fences(i.Name) {
 			c.warnf(pos, code, "takeover", "delete fence off",
-				"%s: without a fence a director that hangs goes on answering when its lease is over", i.Name)
+				"%s: without a fence, a hung director keeps answering after its lease expires", i.Name)
 		}
 	}
 }

@@ -16,8 +16,8 @@ func (c *ctx) commandOf(s *stmt) (Command, bool) {
 		if strings.Count(s.rest.text, `"`)%2 != 0 {
 			return Command{}, false // the reader has reported it
 		}
-		c.errorf(s.pos, "unmatched-quote", kw, "close the quotation on the same line",
-			"a quotation in the command of %s is never closed", kw)
+		c.errorf(s.pos, "unmatched-quote", kw, "close the quote on the same line",
+			"the command of %s has an unclosed quote", kw)
 		return Command{}, false
 	}
 	if len(parts) == 0 {
@@ -32,8 +32,8 @@ func (c *ctx) commandOf(s *stmt) (Command, bool) {
 	}
 	switch {
 	case open:
-		c.errorf(at, "unmatched-quote", kw, "close the quotation inside the command",
-			"a quotation inside the command of %s is never closed", kw)
+		c.errorf(at, "unmatched-quote", kw, "close the quote inside the command",
+			"an argument in the command of %s has an unclosed quote", kw)
 		return Command{}, false
 	case len(cmd.Argv) == 0 || cmd.Argv[0] == "":
 		c.errorf(at, "missing-value", kw, "write the path of a program", "the command of %s is empty", kw)
@@ -43,15 +43,16 @@ func (c *ctx) commandOf(s *stmt) (Command, bool) {
 	}
 	if strings.IndexByte(parts[0].text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.rest.text)) {
 		c.warnf(at, "escapes-differ", kw,
-			"inside the double quotes of the command put single ones around an argument: \"/bin/sh -c 'one two'\"; or call a script file",
-			"the backslashes are read once, as by keepalived since 2.3.2; what is older reads them twice and gives the program other arguments")
+			"put single quotes around the argument, inside the command's double quotes: \"/bin/sh -c 'one two'\"; or call a script file",
+			"backslashes are interpreted once, as in keepalived 2.3.2 and later; older versions interpret "+
+				"them twice and pass different arguments")
 	}
 	c.maskedPart(at, kw, parts[0].text)
 	if len(parts) > 1 {
 		cmd.User = plain(parts[1].text)
 		if !parts[0].quoted {
 			c.infof(s.rest.posAt(parts[1].at), "script-user", kw,
-				"to pass arguments put the whole command in double quotes",
+				"to pass arguments, put the whole command in double quotes",
 				"%q is the user that runs the command, not an argument", shorten(cmd.User))
 		}
 	}
@@ -61,7 +62,8 @@ func (c *ctx) commandOf(s *stmt) (Command, bool) {
 	if len(parts) > 3 {
 		w := plain(parts[3].text)
 		c.warnf(s.rest.posAt(parts[3].at), "surplus-words", kw, "put the whole command in double quotes",
-			"%q and what follows it is ignored, as keepalived does: only a user and a group may follow the command", shorten(w))
+			"%q and the rest of the line are ignored, as in keepalived: only a user and a group may follow "+
+				"the command", shorten(w))
 	}
 	return cmd, true
 }
@@ -74,8 +76,8 @@ func command(field func(*ctx) **Command) setter {
 			return
 		}
 		if old := *field(c); old != nil {
-			c.warnf(s.pos, "duplicate-name", s.keyword(), "delete this line, which does not count",
-				"%s is already set at %s, and the first one counts", s.keyword(), old.Pos)
+			c.warnf(s.pos, "duplicate-name", s.keyword(), "delete this line; it is ignored",
+				"%s is already set at %s, and the first setting is used", s.keyword(), old.Pos)
 			return
 		}
 		*field(c) = &cmd

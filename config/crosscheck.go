@@ -24,7 +24,7 @@ func (c *ctx) finishRouter(i *Instance) {
 	if at := i.emptyPeers; at.Line > 0 && len(i.UnicastPeers) == 0 {
 		c.warnf(at, "no-unicast-peer", "unicast_peer",
 			"list the address of each other director; delete the block only if all of them use multicast",
-			"unicast_peer is empty: vrrp_instance %s uses multicast, as in keepalived, and hears nobody who uses unicast", i.Name)
+			"unicast_peer is empty: vrrp_instance %s uses multicast, as in keepalived, and receives no unicast adverts", i.Name)
 	} else if len(i.UnicastPeers) == 0 {
 		// keepalived, measured: it goes on with multicast and reports it.
 		for _, v := range []struct {
@@ -47,8 +47,8 @@ func (c *ctx) finishRouter(i *Instance) {
 	}{{"unicast_src_ip", i.UnicastSrcIP}, {"mcast_src_ip", i.McastSrcIP}, {"mcast_dst_ip", i.McastDstIP}} {
 		if src.v.Set && len(i.VIPs) > 0 && src.v.V.Is4() != (i.Family.V == 4) {
 			c.errorf(src.v.Pos, "mixed-families", src.kw,
-				"write an address of the family of the virtual_ipaddress",
-				"%s %s is not of the family of the addresses (IPv%d)", src.kw, src.v.V, i.Family.V)
+				"use the same address family as virtual_ipaddress",
+				"%s %s does not match the address family of the VIPs (IPv%d)", src.kw, src.v.V, i.Family.V)
 		}
 	}
 	for _, p := range i.UnicastPeers {
@@ -60,7 +60,7 @@ func (c *ctx) finishRouter(i *Instance) {
 	}
 	if i.UseVMAC != nil && !i.Interface.Set && len(i.UnicastPeers) > 0 {
 		c.warnf(i.UseVMAC.Pos, "ignored", "use_vmac", "add: interface NAME",
-			"vrrp_instance %s has no interface that a virtual one could sit on", i.Name)
+			"vrrp_instance %s has no base interface for its virtual interface", i.Name)
 		i.UseVMAC = nil
 	}
 	if v := i.UseVMAC; v != nil && v.IPVLAN != "" {
@@ -68,12 +68,12 @@ func (c *ctx) finishRouter(i *Instance) {
 	}
 	if len(i.UnicastPeers) > 0 && i.UseVMAC != nil && i.UseVMAC.IPVLAN == "" && !i.VMACXmitBase.Set {
 		c.warnf(i.UseVMAC.Pos, "adjusted", "use_vmac", "write: vmac_xmit_base",
-			"with unicast_peer adverts are sent from the base interface, as vmac_xmit_base says")
+			"with unicast_peer, adverts are sent from the base interface, as with vmac_xmit_base")
 		i.VMACXmitBase.V = true
 	}
 	if i.VMACXmitBase.Set && i.UseVMAC == nil {
 		c.warnf(i.VMACXmitBase.Pos, "ignored", "vmac_xmit_base", "add: use_vmac",
-			"vmac_xmit_base means nothing without use_vmac")
+			"vmac_xmit_base has no effect without use_vmac")
 	}
 	if i.AuthType.V == "AH" {
 		c.ah(i)
@@ -81,7 +81,7 @@ func (c *ctx) finishRouter(i *Instance) {
 	if i.TrackSrcIP.V && !i.McastSrcIP.Set && !i.UnicastSrcIP.Set {
 		c.infof(i.TrackSrcIP.Pos, "ignored", "track_src_ip",
 			"add: mcast_src_ip ADDRESS or unicast_src_ip ADDRESS",
-			"track_src_ip needs a source address that is written in the file")
+			"track_src_ip needs an explicitly configured source address")
 	}
 	c.weights(i)
 }
@@ -97,13 +97,14 @@ func (c *ctx) ah(i *Instance) {
 	case i.State.V == "MASTER" && i.State.Set:
 		c.warnf(i.State.Pos, "ah-master", "state",
 			"write state BACKUP; the priority decides who becomes owner",
-			"state MASTER does not count with auth_type AH, as in keepalived: every director starts as BACKUP, to go on above the sequence numbers that it hears")
+			"state MASTER is ignored with auth_type AH, as in keepalived: every director starts as BACKUP to learn the current sequence number")
 	case len(i.UnicastPeers) > 0:
 		c.warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers",
-			"AH covers the addresses of the packet: it does not survive NAT, and many clouds drop it")
+			"AH authenticates the packet's IP addresses, so it fails through NAT; many clouds also drop it")
 	default:
 		c.warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers, or none",
-			"AH has been dropped from VRRP (RFC 3768): it protects against mistakes only, and other routers do not know it")
+			"AH was removed from VRRP (RFC 3768): it only protects against misconfiguration, and other "+
+				"routers do not support it")
 	}
 }
 
@@ -131,10 +132,11 @@ func (c *ctx) weights(i *Instance) {
 			case w == 0:
 			case i.Priority.V == 255:
 				c.warnf(t.Pos, "ignored", l.kw, "use a priority below 255",
-					"the weight of %s changes nothing: a priority of 255 is fixed", t.Name)
+					"the weight of %s has no effect: priority 255 is fixed", t.Name)
 			case i.NoPreempt.V:
-				c.warnf(t.Pos, "nopreempt-weight", l.kw, orFault(l.kw)+"leave nopreempt out",
-					"with nopreempt the address stays where it is when the weight of %s changes the priority: nobody takes over from an owner that is broken but alive", t.Name)
+				c.warnf(t.Pos, "nopreempt-weight", l.kw, orFault(l.kw)+"remove nopreempt",
+					"with nopreempt, the VIP does not move when the weight of %s changes the priority: no "+
+						"backup takes over from an owner that is faulty but still running", t.Name)
 			}
 		}
 	}
@@ -182,12 +184,12 @@ func (c *ctx) checkGroups() {
 					hint = "did you mean " + n + "?"
 				}
 				c.errorf(m.Pos, "unknown-instance", "group", hint,
-					"there is no vrrp_instance %q; keepalived leaves it out of vrrp_sync_group %s",
+					"there is no vrrp_instance %q; keepalived omits it from vrrp_sync_group %s",
 					shorten(m.V), g.Name)
 				continue
 			}
 			if old := owner[m.V]; old != nil {
-				c.errorf(m.Pos, "duplicate-member", "group", "list an instance in one group",
+				c.errorf(m.Pos, "duplicate-member", "group", "list each instance in one group only",
 					"vrrp_instance %s is already a member of vrrp_sync_group %s at %s", m.V, old.Name,
 					old.Pos)
 				continue
@@ -205,7 +207,7 @@ func (c *ctx) checkGroups() {
 			hint = "did you mean " + n + "?"
 		}
 		c.errorf(d.Pos, "unknown-instance", "lvs_sync_daemon", hint,
-			"there is no vrrp_instance %q; keepalived notices at the start only, and runs no daemon",
+			"there is no vrrp_instance %q; keepalived only detects this at startup, and then runs no sync daemon",
 			shorten(d.Inst))
 	}
 }
@@ -234,7 +236,8 @@ func (c *ctx) groupWeights(g *SyncGroup, byName map[string]*Instance) {
 				if t.Weight.V != 0 {
 					c.warnf(at, "group-weight", "weight", orFault(l.kw)+
 						"write sync_group_tracking_weight in the group",
-						"the weight of %s in a member of vrrp_sync_group %s has no effect in keepalived: members must not want different states", t.Name, g.Name)
+						"the weight of %s in a member of vrrp_sync_group %s has no effect in keepalived, "+
+							"because all members must be in the same state", t.Name, g.Name)
 				}
 			}
 		}
@@ -250,17 +253,17 @@ func (c *ctx) finishIPVLAN(i *Instance, v *VMAC) {
 	switch six := i.Family.V == 6; {
 	case !v.Addr.IsValid() && !six:
 		c.errorf(v.Pos, "missing-value", kw,
-			"write: use_ipvlan ADDRESS/LENGTH, with an address of this director alone",
-			"an IPv4 ipvlan needs an address, from which adverts are sent; keepalived puts vrrp_instance %s in fault", i.Name)
+			"write: use_ipvlan ADDRESS/LENGTH, with an address unique to this director",
+			"an IPv4 ipvlan needs a source address for adverts; keepalived puts vrrp_instance %s in FAULT", i.Name)
 	case v.Addr.IsValid() && v.Addr.Addr().Is6() != six:
-		c.errorf(v.Pos, "mixed-families", kw, "write an address of the family of the virtual_ipaddress",
-			"%s is not of the family of the addresses (IPv%d)", v.Addr, i.Family.V)
+		c.errorf(v.Pos, "mixed-families", kw, "use the same address family as virtual_ipaddress",
+			"%s does not match the address family of the VIPs (IPv%d)", v.Addr, i.Family.V)
 	}
 	for _, o := range c.cfg.Instances {
 		if w := o.UseVMAC; o != i && w != nil && w.IPVLAN != "" && o.Interface.V == i.Interface.V &&
 			w.IPVLAN != v.IPVLAN && i.Name > o.Name {
 			c.errorf(v.Pos, "bad-value", kw, "write the same mode for both",
-				"all ipvlans on %s have one mode, and that of vrrp_instance %s is %s", i.Interface.V, o.Name,
+				"all ipvlans on %s must use the same mode, and vrrp_instance %s uses %s", i.Interface.V, o.Name,
 				w.IPVLAN)
 		}
 	}
@@ -274,12 +277,12 @@ func (c *ctx) checkSyncDaemon() {
 			c.need("lvs-sync", at, kw, "delete it")
 			if m := c.facts.mixed; m.Line > 0 {
 				c.errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
-					"the kernel hands over no connections (%s at %s) while a tunnel leads from a service to a real server of the other address family", kw, at)
+					"the kernel cannot sync connections (%s at %s) while a service tunnels to a real server of the other address family", kw, at)
 			}
 			return
 		}
 		c.warnf(at, "ignored", kw, "delete it",
-			"%s hands over the connections of virtual_server blocks, and there is none", kw)
+			"%s syncs the connections of virtual servers, but the file has no virtual_server", kw)
 	}
 	if d := c.cfg.Global.LVSSyncDaemon; d != nil {
 		judge(d.Pos, "lvs_sync_daemon")
@@ -298,7 +301,8 @@ func (c *ctx) checkServices() {
 	for _, g := range f.groups {
 		if !c.hasServerGroup(g.V) {
 			c.errorf(g.Pos, "unknown-group", "virtual_server", "define virtual_server_group "+g.V,
-				"there is no virtual_server_group %q; keepalived notices at the start only, and leaves the service out", shorten(g.V))
+				"there is no virtual_server_group %q; keepalived only detects this at startup, and then "+
+					"ignores the service", shorten(g.V))
 		}
 	}
 	if len(c.cfg.Instances) == 0 {
@@ -319,14 +323,14 @@ func (c *ctx) checkServices() {
 	for _, v := range f.services {
 		if _, ok := vips[v.addr]; !ok {
 			c.warnf(v.pos, "address-not-owned", "virtual_server", "add it to virtual_ipaddress",
-				"%s is in no virtual_ipaddress: nobody answers for it", v.addr)
+				"%s is not in any virtual_ipaddress block, so no director answers for it", v.addr)
 		}
 	}
 	for _, piece := range f.backends {
 		for _, b := range piece {
 			if at, ok := vips[b.addr]; ok {
-				c.warnf(b.pos, "server-is-vip", "real_server", "write the address of the server itself",
-					"real_server %s is a virtual_ipaddress (%s): which host that is changes with the owner",
+				c.warnf(b.pos, "server-is-vip", "real_server", "use the real server's own address",
+					"real_server %s is a VIP (%s), so it moves to another host on failover",
 					b.addr, at)
 			}
 		}
@@ -343,7 +347,7 @@ func (x *across) timers(name string, all []placed) {
 	if first.AdvertInt.V < 100*time.Millisecond {
 		x.warnf(positionOr(first.AdvertInt.Pos, first.Pos), "short-advert-int", "advert_int",
 			"write at least 0.1",
-			"vrrp_instance %s: %s s between adverts leaves %s s until a backup takes over; a director that is busy for that long starts a second owner", name, secs(first.AdvertInt.V), secs(3*first.AdvertInt.V))
+			"vrrp_instance %s: with %s s between adverts, a backup takes over after %s s; an owner that stalls for that long causes split brain", name, secs(first.AdvertInt.V), secs(3*first.AdvertInt.V))
 	}
 	if x.priorityRefused(all) {
 		return
@@ -360,8 +364,8 @@ func (x *across) timers(name string, all []placed) {
 			gap := (skew(p) - skew(q)).Abs()
 			if p.Priority.V != q.Priority.V && gap < 2*time.Millisecond {
 				x.warnf(positionOr(p.Priority.Pos, p.Pos), "close-priorities", "priority",
-					"write numbers that differ by 20 or more, or a longer advert_int",
-					"vrrp_instance %s: with advert_int %s the priorities %d (%s) and %d (%s) let both take over within %s: for a moment both own the addresses",
+					"use priorities that differ by 20 or more, or a longer advert_int",
+					"vrrp_instance %s: with advert_int %s, priorities %d (%s) and %d (%s) take over within %s of each other, so both briefly own the VIPs",
 					name, secs(p.AdvertInt.V), p.Priority.V, p.node, q.Priority.V, q.node, gap)
 				return
 			}
@@ -401,7 +405,8 @@ func (x *across) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse weights of more than %d, or bring the priorities closer together", orFault(kw), gap),
-			"vrrp_instance %s: whatever %s finds, %s keeps the addresses: its priority is %d above the next one (%s), the weights together make %d",
+			"vrrp_instance %s: whatever the result of %s, %s keeps the VIPs: its priority is %d above the "+
+				"next one (%s), and the weights add up to only %d",
 			name, what, top.node, gap, order[1].node, sum)
 	}
 }
@@ -412,7 +417,7 @@ func orFault(kw string) string {
 	if kw == "track_service" {
 		return ""
 	}
-	return "write weight 0 (fault instead of a lower priority), or "
+	return "write weight 0 (FAULT instead of a lower priority), or "
 }
 
 func positionOr(a, b Pos) Pos {

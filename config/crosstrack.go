@@ -37,7 +37,7 @@ func (c *ctx) checkTrackers() {
 					c.errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, shorten(t.Name))
 				} else {
 					c.warnf(t.Pos, "unknown-tracker", kw, hint,
-						"there is no %s %q: %s does not track it, as in keepalived, and no failure moves the addresses", block, shorten(t.Name), owner)
+						"there is no %s %q: %s does not track it, as in keepalived, so a failure does not move the VIPs", block, shorten(t.Name), owner)
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
 				c.warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",
@@ -79,11 +79,11 @@ func (c *ctx) checkTrackedServices(i *Instance) {
 		case t.Weight.V == 0:
 			c.errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("write: %s weight %d", t.Name,
 				ServiceWeight),
-				"weight 0 means FAULT: when the real servers of %s are dead, every director would give up the addresses", shorten(t.Name))
+				"weight 0 means FAULT: if the real servers of %s are down, every director gives up the VIPs", shorten(t.Name))
 		case *c.passed: // it may be one of those that an outline does not have
 		case slices.Contains(c.facts.suspended, t.Name):
-			c.errorf(t.Pos, "conflict", kw, "leave out the track_service, or the ha_suspend",
-				"virtual_server %s has ha_suspend: a director that has given the addresses away does not check it any more, and would never learn that it is well again", shorten(t.Name))
+			c.errorf(t.Pos, "conflict", kw, "remove either track_service or ha_suspend",
+				"virtual_server %s has ha_suspend: a director that has given up the VIPs stops checking it, and never detects its recovery", shorten(t.Name))
 		case !slices.Contains(c.shorts(), t.Name):
 			hint := "write ADDRESS:PORT of a virtual_server, the name of its virtual_server_group, or fwmark-N"
 			if n, ok := nearest(t.Name, c.shorts()); ok {
@@ -160,7 +160,7 @@ func (x *across) scripts() {
 		if without := lack[name]; len(without) > 0 {
 			x.warnf(first[name].Weight.Pos, "nodes-differ", "weight",
 				fmt.Sprintf("add: @%s weight %d", without[0], first[name].Weight.V),
-				"vrrp_script %s has a weight on %s and none on %s, where its failure is a fault", name,
+				"vrrp_script %s has a weight on %s but none on %s, where its failure causes FAULT", name,
 				strings.Join(have[name], ", "), strings.Join(without, ", "))
 		}
 	}

@@ -355,7 +355,7 @@ func (s *sink) add(d Diagnostic) {
 		s.full = true
 		s.list = append(s.list, Diagnostic{Severity: Error, Code: "too-many-errors", Pos: d.Pos,
 			Message: fmt.Sprintf("more than %d errors, reading stops here", maxDiagnostics),
-			Hint:    "is this a keepalived.conf? repair the first findings and read again"})
+			Hint:    "is this a keepalived.conf? fix the first errors and check it again"})
 		return
 	}
 	s.list = append(s.list, s.clean(d))

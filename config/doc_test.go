@@ -28,11 +28,6 @@ func TestKeywordsDocument(t *testing.T) {
 		t.Errorf("docs/keywords.md is not what the tables say: go test ./config -run TestKeywordsDocument -rewrite\n%s",
 			firstDifference(string(got), want))
 	}
-	for _, f := range features {
-		if f.done != (f.note == "") {
-			t.Errorf("feature %s: a note is required if it is unsupported, and only then", f.name)
-		}
-	}
 	// Every keyword path of the table has its line.
 	block := ""
 	have := map[string]bool{}
@@ -137,7 +132,7 @@ func keywordsDocument() string {
 		"All other features are supported.\n\n| feature | status | note |\n|---|---|---|\n")
 	for _, f := range features {
 		if !f.done {
-			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.name, f.status(), cell(f.note))
+			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.name, f.status(), cell(f.why))
 		}
 	}
 	b.WriteString("\n# Keywords by block\n\nA heading in parentheses lists the options within one line.\n")

@@ -43,7 +43,7 @@ func (l *lineWords) encap(opt word) (e Encap, ok bool) {
 			n, err := number(s, 0, 1<<20-1) // RFC 3032 2.1: 20 bits
 			if err != nil || len(e.Labels) == maxLabels {
 				return bad(w, "write labels such as 100 or 100/200",
-					"%q is no list of at most %d labels from 0 to 1048575", shorten(w.text), maxLabels)
+					"%q is not a list of at most %d labels from 0 to 1048575", shorten(w.text), maxLabels)
 			}
 			e.Labels = append(e.Labels, uint32(n))
 		}
@@ -59,7 +59,7 @@ func (l *lineWords) encap(opt word) (e Encap, ok bool) {
 		// Four groups, the upper half of an IPv6 address.
 		a, err := netip.ParseAddr(w.text + "::")
 		if err != nil || strings.Count(w.text, ":") != 3 {
-			return bad(w, "write a locator such as 3333:0:0:1", "%q is no locator", shorten(w.text))
+			return bad(w, "write a locator such as 3333:0:0:1", "%q is not a locator", shorten(w.text))
 		}
 		for _, b := range a.AsSlice()[:8] {
 			e.Locator = e.Locator<<8 | uint64(b)
@@ -82,8 +82,8 @@ func (l *lineWords) encap(opt word) (e Encap, ok bool) {
 			}
 			a, err := netip.ParseAddr(x.text)
 			if err != nil || a.Is6() != six || a.Zone() != "" {
-				return bad(x, "write an address of the family of the tunnel",
-					"%s %q is no address for encap %s", w.text, shorten(x.text), e.Type)
+				return bad(x, "use the tunnel's address family",
+					"%s %q is not a valid address for encap %s", w.text, shorten(x.text), e.Type)
 			}
 			if w.text == "src" {
 				e.Src = a
@@ -120,7 +120,7 @@ func (l *lineWords) encapNumber(opt word, what string, most int64, set func(int6
 	n, err := strconv.ParseUint(x.text, 0, 63)
 	if err != nil || n > uint64(most) {
 		l.c.bad(x, l.kw, fmt.Sprintf("write a number from 0 to %d", most),
-			fmt.Errorf("encap: %s %q is no number from 0 to %d", what, shorten(x.text), most))
+			fmt.Errorf("encap: %s %q is not a number from 0 to %d", what, shorten(x.text), most))
 		return false
 	}
 	set(int64(n))

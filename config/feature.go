@@ -7,14 +7,12 @@ type feature struct {
 	name  string
 	done  bool     // the daemon carries it out: this is the switch
 	level Severity // of the finding as long as it does not; Error when running the file without would mislead
-	why   string   // what happens instead, completes "X is not supported yet: ..."
+	why   string   // what happens instead, completes "X is not supported yet: ..."; also shown in docs/keywords.md and editors
 	once  bool     // said once per file, however often it is asked for
 	never bool     // it will not be carried out: quorate is built differently, why says how
 	// instead is what to write until it is carried out. It must not cost service: deleting a check
 	// would leave a dead server in place.
 	instead string
-	// note describes an unsupported feature in docs/keywords.md, the man page and editors.
-	note string
 }
 
 const (
@@ -60,13 +58,11 @@ var features = []*feature{
 	{name: "promote", done: true, level: Error, why: "the kernel might take addresses of the same subnet along"},
 	{name: "owner-ignore", done: true, level: Warning, why: "an owner answers adverts of others"},
 	{name: "timer-expired", level: Warning, never: true,
-		why:  "a director that was stopped for longer than the others wait becomes BACKUP in any case",
-		note: "A director that stalls for longer than the backups wait always becomes BACKUP."},
+		why: "a director that stalls for longer than the backups wait always becomes BACKUP"},
 	{name: "skip-check", done: true, level: Warning, why: "the address list of every advert is compared"},
 	{name: "log-vrids", done: true, level: Warning, why: "adverts with another virtual_router_id are not logged"},
 	{name: "link-delays", done: true, level: Warning, why: "a link counts as down as soon as the kernel says so"},
-	{name: "link-polling", level: Warning, never: true, why: "the kernel tells of links that go up and down",
-		note: "Link changes are reported by the kernel, so links are not polled."},
+	{name: "link-polling", level: Warning, never: true, why: "link changes are reported by the kernel, so links are not polled"},
 	{name: "dynamic-interfaces", done: true, level: Warning, why: "an interface must exist when the configuration is used"},
 
 	// Addresses, routes and what is announced about them.
@@ -79,12 +75,9 @@ var features = []*feature{
 	{name: "garp-interval", done: true, level: Warning, why: "announcements are sent one right after the other"},
 	{name: "garp-extra", done: true, level: Warning, why: "addresses on other interfaces are not announced again and again"},
 	{name: "firewall", done: true, level: Warning, why: "the table is called quorate"},
-	{name: "iptables", level: Warning, never: true, why: "what no_accept needs is made with nftables, in a table of its own",
-		note: "no_accept is implemented with nftables, in a separate table."},
-	{name: "nft-ifindex", level: Warning, never: true, why: "the firewall rules name addresses only, and no interface",
-		note: "The firewall rules match addresses only, not interfaces."},
-	{name: "nft-ipvs", level: Warning, never: true, why: "no firewall mark is set for a virtual_server_group",
-		note: "No firewall mark is set for a virtual_server_group."},
+	{name: "iptables", level: Warning, never: true, why: "no_accept is implemented with nftables, in a separate table"},
+	{name: "nft-ifindex", level: Warning, never: true, why: "the firewall rules match addresses only, not interfaces"},
+	{name: "nft-ipvs", level: Warning, never: true, why: "no firewall mark is set for a virtual_server_group"},
 
 	// Telling others.
 	{name: "mail", done: true, level: Warning, once: true, why: "mail is not sent yet"},
@@ -96,14 +89,10 @@ var features = []*feature{
 	{name: "notify-more", done: true, level: Error, why: "the command would never run"},
 	{name: "daemon-scripts", done: true, level: Error, why: "the command would never run"},
 	{name: "snmp", done: true, level: Warning, why: "there is no SNMP agent"},
-	{name: "snmp-rfc", level: Warning, why: "only KEEPALIVED-MIB is served: write enable_snmp_vrrp",
-		note: "Only KEEPALIVED-MIB is served. Use enable_snmp_vrrp."},
-	{name: "snmp-age", level: Warning, never: true, why: "what SNMP tells of services is five seconds old at most",
-		note: "SNMP data about services is at most 5 seconds old."},
-	{name: "snmp-name", level: Warning, why: "SNMP tells the address and no name",
-		note: "SNMP reports the address, without a name."},
-	{name: "dbus", level: Warning, never: true, why: "there is no D-Bus interface; use the API of clusterd",
-		note: "There is no D-Bus interface. Use clusterd's API."},
+	{name: "snmp-rfc", level: Warning, why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
+	{name: "snmp-age", level: Warning, never: true, why: "SNMP data about services is at most 5 seconds old"},
+	{name: "snmp-name", level: Warning, why: "SNMP reports the address, without a name"},
+	{name: "dbus", level: Warning, never: true, why: "there is no D-Bus interface; use clusterd's API"},
 
 	// Services.
 	{name: "vs-fwmark", done: true, level: Error, why: "packets with the mark would not be balanced",
@@ -126,8 +115,7 @@ var features = []*feature{
 	{name: "ha-suspend", done: true, level: Error, why: "the real servers would be checked on every director", instead: stayThere},
 	{name: "lvs-timeouts", done: true, level: Error, why: "the kernel's own timeouts would be used",
 		instead: "set them when the host starts: ipvsadm --set TCP TCPFIN UDP"},
-	{name: "lvs-flush", level: Warning, never: true, why: "the table of the kernel is brought in line with the file whenever one is used",
-		note: "The IPVS table is reconciled with the file whenever a configuration is applied."},
+	{name: "lvs-flush", level: Warning, never: true, why: "the IPVS table is reconciled with the file whenever a configuration is applied"},
 	{name: "lvs-sync", done: true, level: Error, why: "connections would not be handed over by the kernel's multicast", instead: stayThere},
 
 	// Health checks.
@@ -146,43 +134,28 @@ var features = []*feature{
 
 	// The machinery around it.
 	{name: "net-namespace", done: true, level: Error, why: "the host's own network would be changed"},
-	{name: "supplementary-groups", level: Warning, why: "only the group is set",
-		note: "Only the primary group is set."},
-	{name: "scheduling", level: Warning, never: true, why: "no process of its own runs BFD",
-		note: "BFD does not run in a separate process."},
+	{name: "supplementary-groups", level: Warning, why: "only the primary group is set"},
+	{name: "scheduling", level: Warning, never: true, why: "BFD does not run in a separate process"},
 	{name: "auto-priority", level: Warning, never: true,
-		why:  "a worker keeps the priority it was given (vrrp_rt_priority); how late it was is measured, logged and shown by status",
-		note: "A worker keeps its configured priority (vrrp_rt_priority). Scheduling delays are logged and shown by status."},
+		why: "a worker keeps its configured priority (vrrp_rt_priority); scheduling delays are logged and shown by status"},
 	{name: "igmp", done: true, level: Warning, why: "reports of multicast membership are sent"},
 	{name: "process-names", level: Warning, never: true,
-		why:  "the processes are called clusterd, and clusterd: vrrp, clusterd: checker, clusterd: cluster",
-		note: "The process names are fixed: 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and 'clusterd: cluster'."},
+		why: "the process names are fixed: 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and 'clusterd: cluster'"},
 	{name: "run-dir", level: Warning, never: true,
-		why:  "a second clusterd on one host gets a directory of its own with --run-dir, and all its files lie there",
-		note: "To run a second clusterd on one host, give it a separate directory with --run-dir."},
-	{name: "stop-time", level: Warning, never: true, why: "workers have 5 seconds to stop",
-		note: "Workers always have 5 seconds to stop."},
-	{name: "symlink-paths", level: Warning, never: true, why: "the path is run as it is written, and judged where it leads",
-		note: "A script runs by the path as written. Security checks apply to the link's target."},
+		why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
+	{name: "stop-time", level: Warning, never: true, why: "workers always have 5 seconds to stop"},
+	{name: "symlink-paths", level: Warning, never: true, why: "a script runs by the path as written; security checks apply to the link's target"},
 	{name: "dump-files", level: Warning, never: true,
-		why:  "the files of SIGUSR1, SIGUSR2 and SIGRTMIN+2 have the names and the form of keepalived 2.2.7, in TMPDIR",
-		note: "SIGUSR1, SIGUSR2 and SIGRTMIN+2 write to TMPDIR, with the file names and formats of keepalived 2.2.7."},
+		why: "SIGUSR1, SIGUSR2 and SIGRTMIN+2 write to TMPDIR, with the file names and formats of keepalived 2.2.7"},
 	{name: "umask", done: true, level: Warning, why: "scripts would make files with other permissions"},
 	{name: "checked-first", level: Warning, never: true,
-		why:  "a configuration with errors is refused at every reload and push, and the old one goes on",
-		note: "Every reload and push is validated. If it has errors, the old configuration keeps running."},
-	{name: "no-copies", level: Warning, never: true, why: "no copy of the file is made to read it; clusterctl history keeps what was pushed",
-		note: "No temporary copy of the file is made. Pushed files are kept in the cluster's history."},
-	{name: "iproute-dirs", level: Warning, never: true, why: "names are looked up in /etc/iproute2, /usr/share/iproute2 and /usr/lib/iproute2",
-		note: "Names are always looked up in /etc/iproute2, /usr/share/iproute2 and /usr/lib/iproute2."},
-	{name: "debug", level: Warning, never: true, why: "keepalived does nothing with it either; clusterd -D logs more",
-		note: "keepalived ignores this keyword too. For debug logs, run clusterd -D."},
-	{name: "buffers", level: Warning, never: true, why: "clusterd sizes its own buffers",
-		note: "clusterd sizes its buffers automatically."},
-	{name: "reload-time", level: Warning, never: true, why: "a configuration is used when it is pushed",
-		note: "A configuration takes effect when it is pushed."},
-	{name: "other-design", level: Warning, never: true, why: "clusterd is built differently and has nothing it could apply to",
-		note: "The setting does not apply to clusterd's design."},
+		why: "every reload and push is validated; if it has errors, the old configuration keeps running"},
+	{name: "no-copies", level: Warning, never: true, why: "no temporary copy of the file is made; pushed files are kept in the cluster's history"},
+	{name: "iproute-dirs", level: Warning, never: true, why: "names are always looked up in /etc/iproute2, /usr/share/iproute2 and /usr/lib/iproute2"},
+	{name: "debug", level: Warning, never: true, why: "keepalived ignores this keyword too; for debug logs, run clusterd -D"},
+	{name: "buffers", level: Warning, never: true, why: "clusterd sizes its buffers automatically"},
+	{name: "reload-time", level: Warning, never: true, why: "a configuration takes effect when it is pushed"},
+	{name: "other-design", level: Warning, never: true, why: "the setting does not apply to clusterd's design"},
 }
 
 func featureNamed(name string) *feature {
@@ -220,12 +193,12 @@ func (c *ctx) lacking(f *feature, at Pos, kw, hint string) {
 	case f == nil || f.done:
 	case f.never:
 		c.add(Diagnostic{Severity: f.level, Code: "no-effect", Pos: at, Keyword: kw, Message: kw +
-			" has no effect here: " + f.why, Hint: hint})
+			" has no effect in quorate: " + f.why, Hint: hint})
 	case f.level == Error:
 		c.add(Diagnostic{Severity: Error, Code: "not-supported-yet", Pos: at, Keyword: kw, Message: kw +
 			" is not supported yet: " + f.why, Hint: hint})
 	default:
 		c.add(Diagnostic{Severity: f.level, Code: "no-effect-yet", Pos: at, Keyword: kw, Message: kw +
-			" is read, but has no effect yet: " + f.why, Hint: hint})
+			" is accepted, but has no effect yet: " + f.why, Hint: hint})
 	}
 }

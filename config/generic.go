@@ -28,12 +28,12 @@ func (c *ctx) generic(s *stmt) {
 	switch {
 	case k.isBlock() && !s.block:
 		c.errorf(s.pos, "missing-brace", k.name, "write "+k.name+" ... { ... }",
-			"%s is a block, its { is missing", k.name)
+			"%s is a block, but its { is missing", k.name)
 		return
 	case !k.isBlock() && s.block:
 		c.errorf(s.open, "unexpected-brace", k.name,
-			"take away the braces, and keep what stands between them",
-			"%s takes no block; what it encloses is not read", k.name)
+			"remove the braces and keep their contents",
+			"%s takes no block; the block's contents are ignored", k.name)
 	}
 	ok := true
 	if k.kind == "listblock" {
@@ -265,14 +265,14 @@ func (c *ctx) wordValue(v spec, kw string, w word) bool {
 		if err != nil || !a.IsMulticast() || (name == "mcast4" && !a.Is4()) ||
 			(name == "mcast6" && !a.Is6()) {
 			return bad("write a multicast address such as 224.0.0.18 or ff02::12",
-				"%q is not a multicast address of this kind", shorten(w.text))
+				"%q is not a multicast address of this family", shorten(w.text))
 		}
 	case "ifname":
 		return c.ifname(w, kw)
 	case "path":
 		if !strings.HasPrefix(w.text, "/") {
-			c.warnf(w.pos, "relative-path", kw, "write the path from / on",
-				"%s %q depends on the directory the daemon was started in", kw, shorten(w.text))
+			c.warnf(w.pos, "relative-path", kw, "use an absolute path",
+				"%s %q depends on the daemon's working directory", kw, shorten(w.text))
 		}
 	case "bufs":
 		if !strings.EqualFold(w.text, "MTU") && !strings.EqualFold(w.text, "ADVERT") {
@@ -414,7 +414,7 @@ func (c *ctx) linkDelays(kw string, item *stmt) bool {
 func (c *ctx) noBlock(item *stmt, kw string) {
 	if item.block {
 		c.errorf(item.open, "unexpected-brace", item.keyword(),
-			"take away the braces, and keep what stands between them",
-			"an entry of %s takes no block; what it encloses is not read", kw)
+			"remove the braces and keep their contents",
+			"an entry of %s takes no block; the block's contents are ignored", kw)
 	}
 }

@@ -38,7 +38,7 @@ func globalRules() []rule {
 			}
 			if w := s.words[1]; len(w.text) > 31 || w.text == "" {
 				c.bad(w, "nftables", "write a name of 1 to 31 bytes",
-					fmt.Errorf("%q cannot be the name of a table", shorten(w.text)))
+					fmt.Errorf("%q is not a valid table name", shorten(w.text)))
 			} else {
 				put(c, s, &c.cfg.Global.Nftables, w.text, w.pos)
 			}
@@ -65,8 +65,8 @@ func globalRules() []rule {
 		{block: G, keyword: "notification_email", open: func(c *ctx, s *stmt) bool {
 			if len(s.children) == 0 {
 				c.warnf(s.pos, "missing-value", "notification_email",
-					"write an address per line, or delete the block",
-					"notification_email is empty: nobody gets mail")
+					"list one address per line, or delete the block",
+					"notification_email is empty, so no mail is sent")
 			}
 			return true
 		}, each: wordList(func(c *ctx) *[]Value[string] { return &c.cfg.Global.NotificationEmail })},
@@ -177,13 +177,13 @@ func globalRules() []rule {
 
 // ours is the remark about a keyword that keepalived does not have.
 func ours(kw string) note {
-	return note{Info, "not-in-keepalived", kw + " is understood here, but not by keepalived",
+	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
 		"write it as @NODE " + kw + " for the directors that run quorate, if keepalived reads this file too"}
 }
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
 var sharedNote = note{Info, "not-in-keepalived",
-	"shared_checks is understood here, but not by keepalived; it has an effect in a cluster of three or more directors, anywhere else each checks for itself",
+	"shared_checks is supported by quorate, but not by keepalived; it needs a cluster of three or more directors, otherwise each director runs its own checks",
 	ours("shared_checks").hint}
 
 func schedulingRules(worker string, of func(*ctx) *Scheduling) []rule {
@@ -202,7 +202,7 @@ func schedulingRules(worker string, of func(*ctx) *Scheduling) []rule {
 			for _, w := range s.words[1:] {
 				n, err := number(w.text, 0, maxCPU)
 				if err != nil {
-					c.bad(w, s.keyword(), "write numbers of CPUs, as /proc/cpuinfo has them", err)
+					c.bad(w, s.keyword(), "use CPU numbers as listed in /proc/cpuinfo", err)
 					return
 				}
 				cpus = append(cpus, int(n))
@@ -232,7 +232,7 @@ func smtpServer(c *ctx, s *stmt) {
 	}
 	v := host.text
 	if strings.Contains(v, "/") {
-		c.bad(host, s.keyword(), "write an address or a name, and behind a blank the port",
+		c.bad(host, s.keyword(), "write an address or a name, then a space and the port",
 			fmt.Errorf("%q is neither an address nor a name", shorten(v)))
 		return
 	}
@@ -370,8 +370,8 @@ func fifo(field func(*ctx) *Fifo) setter {
 		for _, g := range []*Fifo{&c.cfg.Global.NotifyFifo, &c.cfg.Global.VRRPNotifyFifo,
 			&c.cfg.Global.LVSNotifyFifo} {
 			if g != f && g.Path.Set && g.Path.V == w.text {
-				c.errorf(w.pos, "duplicate-name", s.keyword(), "give each pipe a path of its own",
-					"%s is already the path of the pipe at %s", shorten(w.text), g.Path.Pos)
+				c.errorf(w.pos, "duplicate-name", s.keyword(), "use a separate path for each FIFO",
+					"%s is already used for the FIFO at %s", shorten(w.text), g.Path.Pos)
 			}
 		}
 	}
@@ -416,7 +416,7 @@ func syncDaemon(c *ctx, s *stmt) {
 		words = words[1:]
 		if len(words) > 0 && c.schema.option(P, words[0].text) == nil {
 			c.warnf(words[0].pos, "obsolete", s.keyword(), "write: id "+words[0].text,
-				"%q: the number of the daemon is written behind id", shorten(words[0].text))
+				"%q: the sync daemon's ID must follow the word id", shorten(words[0].text))
 			n, err := number(words[0].text, 0, 255)
 			if err != nil {
 				c.bad(words[0], s.keyword(), "write a number from 0 to 255", err)
@@ -448,8 +448,8 @@ func syncDaemon(c *ctx, s *stmt) {
 		}
 	}
 	if old := c.cfg.Global.LVSSyncDaemon; old != nil {
-		c.warnf(s.pos, "duplicate-keyword", s.keyword(), "delete this line, which does not count",
-			"%s is already set at %s, and the first one counts", s.keyword(), old.Pos)
+		c.warnf(s.pos, "duplicate-keyword", s.keyword(), "delete this line; it is ignored",
+			"%s is already set at %s, and the first setting is used", s.keyword(), old.Pos)
 		return
 	}
 	c.cfg.Global.LVSSyncDaemon = d
@@ -477,8 +477,8 @@ func linkDelay(c *ctx, item *stmt) {
 	}
 	for _, old := range c.cfg.Global.LinkDelays {
 		if old.Iface == d.Iface {
-			c.warnf(item.pos, "duplicate-name", kw, "delete this line, which does not count",
-				"%s has its delays at %s already; this line is left out", d.Iface, old.Pos)
+			c.warnf(item.pos, "duplicate-name", kw, "delete this line; it is ignored",
+				"the delays of %s are already set at %s; this line is ignored", d.Iface, old.Pos)
 			return
 		}
 	}
@@ -494,7 +494,8 @@ func (c *ctx) checkLinkDelays() {
 			if i.Interface.V == d.Iface && d.Down >= limit && limit > 0 {
 				c.warnf(d.Pos, "long-delay", "interface_up_down_delays", "write less than "+secs(limit)+
 					" seconds",
-					"%s may be down for %v before vrrp_instance %s gives up: another director has taken over by then", d.Iface, d.Down, i.Name)
+					"%s may be down for %v before vrrp_instance %s enters FAULT, but another director "+
+						"takes over sooner", d.Iface, d.Down, i.Name)
 			}
 		}
 	}

@@ -60,8 +60,8 @@ func closeGroup(c *ctx, s *stmt) {
 	case 1:
 		if len(s.children) == 1 { // otherwise its scripts and trackers are what it is for
 			c.warnf(g.Members[0].Pos, "single-member", "group",
-				"add the other instances that are to change state together",
-				"vrrp_sync_group %s has one member: there is nothing to keep in step", g.Name)
+				"add the other instances that should change state together",
+				"vrrp_sync_group %s has only one member, so there is nothing to synchronize", g.Name)
 		}
 	}
 }
@@ -115,7 +115,7 @@ func closeGARPGroup(c *ctx, s *stmt) {
 	c.garp = nil
 	if !g.Interface.Set && len(g.Interfaces) == 0 {
 		c.warnf(s.pos, "missing-keyword", "garp_group", "add: interfaces { IF IF }",
-			"garp_group has no interface and means nothing")
+			"garp_group has no interface and has no effect")
 	}
 	again := func(name Value[string], before []Value[string]) bool {
 		listed := func(v Value[string]) bool { return v.V == name.V }
@@ -125,7 +125,7 @@ func closeGARPGroup(c *ctx, s *stmt) {
 		}
 		if found {
 			c.warnf(name.Pos, "duplicate-name", "garp_group", "list it once",
-				"%s is in a garp_group already; this one is left out, as keepalived does", name.V)
+				"%s is already in a garp_group; this entry is ignored, as in keepalived", name.V)
 		}
 		return found
 	}
@@ -142,7 +142,7 @@ func closeGARPGroup(c *ctx, s *stmt) {
 	})
 	if !g.GARPInterval.Set && !g.GNAInterval.Set {
 		c.warnf(s.pos, "missing-keyword", "garp_group", "add: garp_interval SECONDS",
-			"garp_group has no interval and means nothing")
+			"garp_group has no interval and has no effect")
 	}
 }
 
@@ -317,12 +317,12 @@ func closeBFD(c *ctx, s *stmt) {
 	}
 	if b.Source.Set && b.Neighbor.Set && b.Source.V.Is4() != b.Neighbor.V.Is4() {
 		c.errorf(b.Source.Pos, "mixed-families", "source_ip", "write an address of the same family",
-			"source_ip %s and neighbor_ip %s are of different families", b.Source.V, b.Neighbor.V)
+			"source_ip %s and neighbor_ip %s have different address families", b.Source.V, b.Neighbor.V)
 	}
 	for _, old := range c.cfg.BFDs[:min(len(c.cfg.BFDs)-1, maxPeers)] {
 		if b.Neighbor.Set && old.Neighbor.V == b.Neighbor.V {
 			c.errorf(b.Neighbor.Pos, "duplicate-address", "neighbor_ip", "use one session for both",
-				"neighbor_ip %s is already that of bfd_instance %s at %s", b.Neighbor.V, old.Name, old.Pos)
+				"neighbor_ip %s is already used by bfd_instance %s at %s", b.Neighbor.V, old.Name, old.Pos)
 		}
 	}
 }

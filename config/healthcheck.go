@@ -278,7 +278,7 @@ func closeCheck(c *ctx, s *stmt) {
 func (c *ctx) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 	if k.BindTo.Set && k.BindTo.V.Is4() != k.ConnectIP.V.Is4() {
 		c.errorf(k.BindTo.Pos, "mixed-families", "bindto", "write an address of the same family",
-			"bindto %s and %s, which is checked, are of different families", k.BindTo.V, k.ConnectIP.V)
+			"bindto %s and the checked address %s have different address families", k.BindTo.V, k.ConnectIP.V)
 	}
 	if k.HTTP != nil {
 		inherit(&k.HTTP.VirtualHost, "", r.VirtualHost, v.VirtualHost)
@@ -292,7 +292,7 @@ func (c *ctx) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		if r.LBKind.V != "DR" || v.Protocol.V != "TCP" || !v.Addr.Set || v.Port.V == 0 || !v.Addr.V.Is4() {
 			c.errorf(k.Pos, "bad-value", k.Kind,
 				"delete it, or use it with an IPv4 address, a port, protocol TCP and lvs_method DR",
-				"PATH_CHECK asks whether a real server takes packets for the service's own address, which only direct routing needs")
+				"PATH_CHECK tests whether a real server accepts packets for the VIP, which only direct routing needs")
 		}
 	}
 	if k.Kind == "AGENT_CHECK" {
@@ -341,6 +341,6 @@ func (c *ctx) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 			at = k.Pos
 		}
 		c.infof(at, "check-too-slow", "connect_timeout", "write a connect_timeout below delay_loop",
-			"one attempt may take %s s, longer than the delay_loop of %s s; a dead server is taken out after up to %s s", secs(k.ConnectTimeout.V), secs(k.DelayLoop.V), secs(k.DelayLoop.V+worst))
+			"one attempt may take %s s, longer than the delay_loop of %s s; removing a dead server can take up to %s s", secs(k.ConnectTimeout.V), secs(k.DelayLoop.V), secs(k.DelayLoop.V+worst))
 	}
 }

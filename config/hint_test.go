@@ -2,6 +2,7 @@ package config
 
 import (
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +10,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 )
+
+// deleteLine matches the hints that call a line redundant.
+var deleteLine = regexp.MustCompile(`^delete th(is|e) line[,;] (which|it) (does|is ignored|has no effect)`)
 
 // Whoever follows a hint must not lose service: a line that a hint calls useless is one without
 // which the director runs the same. Every such hint in testdata/golden is followed.
@@ -35,8 +39,7 @@ func TestDeletingAsToldChangesNothing(t *testing.T) {
 					where := strings.Split(strings.Split(other, ",")[0], ":")
 					file = where[0]
 					line, _ = strconv.Atoi(where[1])
-				} else if !strings.HasPrefix(f.Hint, "delete th") || !strings.Contains(f.Hint,
-					" line, which does") {
+				} else if !deleteLine.MatchString(f.Hint) {
 					continue
 				}
 				lines := strings.SplitAfter(files[file], "\n")

@@ -36,7 +36,8 @@ const (
 	hmacWindowMin          = 5 * time.Second // of what follows from advert_int
 	hmacWindowMax          = 300 * time.Second
 	keyFile                = "file:"
-	keyHint                = "write 32 random bytes: hex: and what openssl rand -hex 32 prints, on all routers"
+	keyHint                = "use the same 32 random bytes on all routers: hex: followed by the output of " +
+		"openssl rand -hex 32"
 )
 
 func hmacRules() []rule {
@@ -73,7 +74,7 @@ func hmacKey(c *ctx, s *stmt) {
 	}
 	id, err := number(w.text, 1, 255)
 	if err != nil {
-		c.bad(w, "key", "write: key NUMBER SECRET, the number from 1 to 255", err)
+		c.bad(w, "key", "write: key NUMBER SECRET, with a number from 1 to 255", err)
 		return
 	}
 	if w, ok = c.arg(s, 2, "key"); !ok {
@@ -86,13 +87,13 @@ func hmacKey(c *ctx, s *stmt) {
 	}
 	if slices.ContainsFunc(c.inst.AuthHMAC.Keys, func(o HMACKey) bool { return o.ID == k.ID }) {
 		c.errorf(s.pos, "duplicate-keyword", "key", "give it another number",
-			"there is a key with this number already")
+			"a key with this number already exists")
 		return
 	}
 	if path, is := strings.CutPrefix(w.text, keyFile); is {
 		if k.File = path; !strings.HasPrefix(path, "/") {
-			c.errorf(w.pos, "bad-value", "key", "write the whole path, from /",
-				"the path of its file is not absolute")
+			c.errorf(w.pos, "bad-value", "key", "use an absolute path",
+				"the path of the key file is not absolute")
 			return
 		}
 	} else if k.Secret, err = HMACSecret(w.text); err != nil {
@@ -108,7 +109,7 @@ func HMACSecret(text string) (string, error) {
 	if digits, is := strings.CutPrefix(text, "hex:"); is {
 		b, err := hex.DecodeString(digits)
 		if err != nil {
-			return "", errors.New("behind hex: are other signs than pairs of hexadecimal digits")
+			return "", errors.New("hex: must be followed by pairs of hexadecimal digits")
 		}
 		text = string(b)
 	}
@@ -130,27 +131,28 @@ func (c *ctx) finishHMAC(i *Instance) {
 	c.need("auth-hmac", h.Pos, "auth_hmac", "")
 	if i.AuthType.Set {
 		c.warnf(i.AuthType.Pos, "ignored", "authentication",
-			"delete the authentication block, which does nothing",
-			"auth_hmac takes the place of authentication, as in keepalived")
+			"delete the authentication block; it is ignored",
+			"auth_hmac replaces authentication, as in keepalived")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
 	known := slices.ContainsFunc(h.Keys, func(k HMACKey) bool { return k.ID == h.ActiveKey.V })
 	switch {
 	case !h.ActiveKey.Set:
-		c.errorf(h.Pos, "missing-keyword", "active_key", "add: active_key NUMBER, that of a key",
+		c.errorf(h.Pos, "missing-keyword", "active_key", "add: active_key NUMBER, with the number of one "+
+			"of the keys",
 			"auth_hmac has no active_key, and keepalived would not sign or check anything")
 	case !known && len(h.Keys) == 0:
 		c.errorf(h.Pos, "missing-keyword", "key", "add: key 1 SECRET; "+keyHint,
-			"auth_hmac has no key that could be used")
+			"auth_hmac has no usable key")
 	case !known:
-		c.errorf(h.ActiveKey.Pos, "bad-value", "active_key", "write the number of a key that is there",
-			"active_key %d is none of the keys, and keepalived would not sign or check anything",
+		c.errorf(h.ActiveKey.Pos, "bad-value", "active_key", "use the number of a defined key",
+			"active_key %d is not a defined key, and keepalived would not sign or check anything",
 			h.ActiveKey.V)
 	}
 	def(&h.Mode, "enforce")
 	if i.Strict.V && h.Mode.V != "enforce" {
 		c.warnf(h.Mode.Pos, "strict", "mode", "write: mode enforce",
-			"strict mode demands mode enforce, which is used")
+			"strict mode requires mode enforce, so enforce is used")
 		h.Mode.V = "enforce"
 	}
 	def(&h.AntiReplay, "time")
@@ -160,7 +162,7 @@ func (c *ctx) finishHMAC(i *Instance) {
 	}
 	if h.TimeWindow.Set {
 		c.warnf(h.TimeWindow.Pos, "ignored", "time_window", "delete it, or write: anti_replay time",
-			"time_window does nothing with anti_replay monotonic")
+			"time_window has no effect with anti_replay monotonic")
 	}
 	h.TimeWindow.V = 0
 }
@@ -174,8 +176,8 @@ func (c *ctx) clusterKeys(i *Instance) {
 	case !on.V || i.AuthHMAC != nil || len(c.cfg.Cluster.Peers) > 0:
 	case i.AuthType.Set:
 		c.warnf(i.AuthType.Pos, "ignored", "authentication",
-			"delete the authentication block, which is worth less",
-			"sign_adverts does nothing for vrrp_instance %s, which has a password", i.Name)
+			"delete the authentication block, which is weaker",
+			"sign_adverts has no effect on vrrp_instance %s, which has a password", i.Name)
 	default:
 		i.AuthHMAC = &AuthHMAC{Pos: on.Pos, Cluster: true}
 		def(&i.AuthHMAC.Mode, "enforce")
@@ -279,13 +281,13 @@ func (h *AuthHMAC) refusesHMAC(other *AuthHMAC) string {
 	signed := other != nil && other.Mode.V != "receive-only"
 	switch {
 	case !signed && h != nil && h.Mode.V == "enforce":
-		return "demands signed adverts"
+		return "requires signed adverts"
 	case !signed:
 		return ""
 	case h == nil:
 		return "has no auth_hmac"
 	case h.Cluster != other.Cluster:
-		return "has other keys"
+		return "has different keys"
 	}
 	key := func(a *AuthHMAC) HMACKey {
 		if n := slices.IndexFunc(a.Keys, func(k HMACKey) bool { return k.ID == other.ActiveKey.V }); n >= 0 {
@@ -300,7 +302,7 @@ func (h *AuthHMAC) refusesHMAC(other *AuthHMAC) string {
 	case mine.ID == 0:
 		return fmt.Sprintf("does not have key %d", theirs.ID)
 	case mine.File == theirs.File && mine.Secret != theirs.Secret:
-		return fmt.Sprintf("has another key %d", theirs.ID)
+		return fmt.Sprintf("has a different key %d", theirs.ID)
 	}
 	return ""
 }

@@ -80,8 +80,8 @@ func regex(c *ctx, s *stmt) {
 	parts, open := quotedWords(s.rest.text, true)
 	if open {
 		if strings.Count(s.rest.text, `"`)%2 == 0 {
-			c.errorf(s.pos, "unmatched-quote", "regex", "close the quotation on the same line",
-				"the quotation is never closed")
+			c.errorf(s.pos, "unmatched-quote", "regex", "close the quote on the same line",
+				"the quote is never closed")
 		}
 		return
 	}
@@ -135,10 +135,10 @@ func httpHeader(c *ctx, s *stmt) {
 	}
 	switch strings.ToLower(name) {
 	case "host":
-		bad("write: virtualhost "+value, "the Host header is that of virtualhost")
+		bad("write: virtualhost "+value, "the Host header is set by virtualhost")
 		return
 	case "connection", "content-length", "transfer-encoding":
-		bad("delete the line", "%s says how the connection is used, which the check decides", name)
+		bad("delete the line", "%s controls the connection and is set by the check itself", name)
 		return
 	}
 	const signs = "!#$%&'*+-.^_`|~" // RFC 9110 5.6.2
@@ -148,10 +148,10 @@ func httpHeader(c *ctx, s *stmt) {
 	}
 	switch {
 	case name == "" || strings.ContainsFunc(name, odd):
-		bad("write letters, digits and -, such as X-Forwarded-Proto", "%q is not the name of a header",
+		bad("write letters, digits and -, such as X-Forwarded-Proto", "%q is not a valid header name",
 			shorten(name))
 	case strings.ContainsFunc(value, unicode.IsControl):
-		bad("write it without", "the value of %s has a control character", name)
+		bad("remove the control character", "the value of %s has a control character", name)
 	case value == Stars:
 		c.masked(at, "http_header")
 	default:

@@ -33,7 +33,7 @@ func includeCheck(c *ctx, s *stmt) {
 			c.strict.brace = on
 		case "readable":
 			c.bad(word{text: name, pos: w.pos}, "include_check", "write read",
-				fmt.Errorf("does not know %q: the manual of keepalived says readable, the program wants read", name))
+				fmt.Errorf("does not accept %q: keepalived's manual says readable, but keepalived expects read", name))
 		default:
 			c.oneOf(word{text: name, pos: w.pos}, "include_check", "read", "match", "wildcard_match",
 				"brace_match")
@@ -93,7 +93,7 @@ func (r *reader) include(l line, f *frame) bool {
 		}
 		wild := strings.ContainsAny(branch, "*?[")
 		bad := (wild && form.wildcard) || (!wild && form.match) || (branch != pattern && form.brace)
-		hint := "check the path; a relative one starts at the directory of the file it is written in"
+		hint := "check the path; a relative path starts at the directory of the including file"
 		switch {
 		case bad:
 			r.sink.errorf(arg.pos, "include-no-match", kw, hint, "%q matches no file", branch)
@@ -103,7 +103,7 @@ func (r *reader) include(l line, f *frame) bool {
 		case wild:
 			r.sink.infof(arg.pos, "include-no-match", kw, "", "%q matches no file", branch)
 		default:
-			r.sink.warnf(arg.pos, "include-no-match", kw, hint, "%q does not exist and is left out", branch)
+			r.sink.warnf(arg.pos, "include-no-match", kw, hint, "%q does not exist and is skipped", branch)
 		}
 	}
 	// Pushed last first, so that the first is on top and read next.
@@ -112,11 +112,13 @@ func (r *reader) include(l line, f *frame) bool {
 		err := r.open(names[i], arg.pos, file)
 		switch {
 		case err != nil && form.read:
-			r.sink.errorf(arg.pos, "include-unreadable", kw, "make it a readable, plain, not executable file",
+			r.sink.errorf(arg.pos, "include-unreadable", kw, "make it a readable regular file that is not "+
+				"executable",
 				"%q cannot be read: %s", names[i], trimErr(err, names[i]))
 		case err != nil:
-			r.sink.warnf(arg.pos, "include-unreadable", kw, "make it a readable, plain, not executable file",
-				"%q cannot be read and is left out: %s", names[i], trimErr(err, names[i]))
+			r.sink.warnf(arg.pos, "include-unreadable", kw, "make it a readable regular file that is not "+
+				"executable",
+				"%q cannot be read and is skipped: %s", names[i], trimErr(err, names[i]))
 		}
 	}
 	for i := top; i < len(r.frames); i++ {

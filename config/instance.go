@@ -203,7 +203,7 @@ func state(c *ctx, s *stmt) {
 		return
 	}
 	if f := &c.inst.State; f.Set && f.V == "MASTER" && w.text != "MASTER" {
-		c.warnf(s.pos, "duplicate-keyword", "state", "delete this line, which does not count",
+		c.warnf(s.pos, "duplicate-keyword", "state", "delete this line; it is ignored",
 			"state is already MASTER at %s, and this line does not change it", f.Pos)
 		return
 	}
@@ -217,7 +217,7 @@ func trackInterface(c *ctx, item *stmt) {
 	}
 	if t.Weight.V != 0 {
 		c.need("weighted-links", t.Weight.Pos, "track_interface",
-			"leave the weight out, if the instance may be in fault while the interface is down")
+			"remove the weight if the instance should be in FAULT while the interface is down")
 		c.inst.WeightedIfaces = append(c.inst.WeightedIfaces, t)
 		return
 	}
@@ -242,7 +242,8 @@ func closeAuth(c *ctx, s *stmt) {
 	}
 	if n := len(i.AuthPass.V); n > 8 {
 		// RFC 2338 5.3.10: the field has eight octets.
-		c.warnf(i.AuthPass.Pos, "truncated", "auth_pass", "keep the first 8 bytes only: nothing changes then",
+		c.warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten it to the first 8 bytes; the adverts "+
+			"stay the same",
 			"auth_pass has %d bytes, only the first 8 are sent and compared", n)
 		i.AuthPass.V = i.AuthPass.V[:8]
 	}
@@ -263,17 +264,17 @@ func closeInstance(c *ctx, s *stmt) {
 	}
 	if !i.VRID.Set {
 		missing("virtual_router_id",
-			"add: virtual_router_id NUMBER (1 to 255, the same on all directors, used by nobody else on this network)")
+			"add: virtual_router_id NUMBER (1 to 255, the same on all directors, unique on this network)")
 	}
 	if !i.Interface.Set && len(i.UnicastPeers) == 0 {
-		missing("interface", "add: interface NAME, the network on which the directors hear each other")
+		missing("interface", "add: interface NAME, the interface on which the directors exchange adverts")
 	}
 	if len(i.VIPs)+len(i.ExcludedVIPs) == 0 {
 		c.noAddress(i, s)
 	} else if len(i.VIPs) == 0 && !i.NoVirtualIPAddress.V {
 		c.warnf(i.ExcludedVIPs[0].Pos, "no-advertised-address", "virtual_ipaddress_excluded",
 			"list one of the addresses in virtual_ipaddress",
-			"vrrp_instance %s advertises no address; keepalived moves the first excluded one", i.Name)
+			"vrrp_instance %s advertises no address; keepalived advertises the first excluded one", i.Name)
 		i.VIPs, i.ExcludedVIPs = i.ExcludedVIPs[:1:1], i.ExcludedVIPs[1:]
 	}
 	if !i.Priority.Set {
@@ -294,26 +295,26 @@ func closeInstance(c *ctx, s *stmt) {
 		if i.NoPreempt.V {
 			c.warnf(i.NoPreempt.Pos, "ignored", "nopreempt",
 				"use state BACKUP and a priority below 255 on every director",
-				"nopreempt does not work together with %s and is ignored, as keepalived does", why)
+				"nopreempt is ignored with %s, as in keepalived", why)
 			i.NoPreempt.V = false
 		}
 		if i.PreemptDelay.V != 0 && i.State.V == "MASTER" {
 			c.warnf(i.PreemptDelay.Pos, "ignored", "preempt_delay", "use state BACKUP",
-				"preempt_delay does not work together with state MASTER and is ignored, as keepalived does")
+				"preempt_delay is ignored with state MASTER, as in keepalived")
 			i.PreemptDelay.V = 0
 		}
 	}
 	if i.PreemptBelow.Set {
 		if i.Priority.V == 255 {
 			c.warnf(i.PreemptBelow.Pos, "ignored", "preempt_below", "use a priority below 255",
-				"preempt_below does nothing with priority 255: the owner of the addresses always takes over")
+				"preempt_below has no effect with priority 255: the address owner always takes over")
 			i.PreemptBelow.V = 0
 		}
 		i.NoPreempt = Value[bool]{Set: true, Pos: i.PreemptBelow.Pos} // says less, to a keepalived
 	}
 	if i.NoPreempt.V && i.PreemptDelay.V != 0 {
-		c.warnf(i.PreemptDelay.Pos, "ignored", "preempt_delay", "delete preempt_delay, which does not count",
-			"preempt_delay does not work together with nopreempt and is ignored, as keepalived does")
+		c.warnf(i.PreemptDelay.Pos, "ignored", "preempt_delay", "delete preempt_delay; it is ignored",
+			"preempt_delay is ignored with nopreempt, as in keepalived")
 		i.PreemptDelay.V = 0
 	}
 	if !i.State.Set {
@@ -330,7 +331,7 @@ func (c *ctx) noAddress(i *Instance, s *stmt) {
 	if len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is6() {
 		c.errorf(i.UnicastPeers[0].Pos, "mixed-families", "unicast_peer",
 			"list an address in virtual_ipaddress, or IPv4 peers",
-			"vrrp_instance %s advertises no address, and such adverts are IPv4 ones", i.Name)
+			"vrrp_instance %s advertises no address, so its adverts use IPv4", i.Name)
 	}
 	if i.NoVirtualIPAddress.V {
 		return
@@ -356,14 +357,14 @@ func (c *ctx) finishInstance(i *Instance) {
 	if i.Family.V == 6 {
 		if i.Version.Set && i.Version.V == 2 {
 			c.infof(i.Version.Pos, "adjusted", "version", "write: version 3",
-				"version 2 has no IPv6; vrrp_instance %s uses version 3", i.Name)
+				"version 2 does not support IPv6; vrrp_instance %s uses version 3", i.Name)
 			i.Version.V = 3
 		}
 		def(&i.Version, 3)
 		if a := i.VIPs[0]; !a.Prefix.Addr().IsLinkLocalUnicast() { // RFC 9568 5.2.9
 			c.warnf(a.Pos, "first-address", "virtual_ipaddress",
 				"add a link-local address, such as fe80::51, as the first one",
-				"the first IPv6 address of a virtual router is to be link-local, which %s is not: others take the adverts all the same, but hosts that learn their router by router advertisements need it", a.Prefix.Addr())
+				"the first IPv6 address of a virtual router should be link-local, and %s is not: other routers still accept the adverts, but hosts that use router advertisements need a link-local address", a.Prefix.Addr())
 		}
 	} else {
 		inherit(&i.Version, 2, g.VRRPVersion)
@@ -372,10 +373,10 @@ func (c *ctx) finishInstance(i *Instance) {
 		const hint = "add: virtual_ipaddress { ADDRESS/LENGTH }"
 		if i.Version.V == 3 { // keepalived 2.2.7, measured
 			c.errorf(no.Pos, "no-address", "virtual_ipaddress", hint+", or use version 2",
-				"vrrp_instance %s has no virtual IP address, and keepalived does not start with such an instance of version 3", i.Name)
+				"vrrp_instance %s has no virtual IP address, and keepalived does not start with such an instance in version 3", i.Name)
 		} else {
 			c.warnf(no.Pos, "no-address", "virtual_ipaddress", hint+", unless its scripts move an address",
-				"vrrp_instance %s has no virtual IP address: it elects an owner and runs the notify scripts, as in keepalived, and nothing else moves", i.Name)
+				"vrrp_instance %s has no virtual IP address: it only elects an owner and runs the notify scripts, as in keepalived", i.Name)
 		}
 	}
 	c.finishRouter(i)
@@ -420,7 +421,7 @@ func (c *ctx) finishInstance(i *Instance) {
 	if i.Version.V == 3 && i.AuthType.Set {
 		// RFC 9568 1.5
 		c.warnf(i.AuthType.Pos, "ignored", "authentication",
-			"delete the authentication block, which does nothing, or use version 2 on all routers",
+			"delete the authentication block, or use version 2 on all routers",
 			"version 3 has no authentication; the block is ignored")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
@@ -430,7 +431,7 @@ func (c *ctx) finishInstance(i *Instance) {
 		if name != i.Interface.V || !i.Interface.Set {
 			return false
 		}
-		c.warnf(at, "ignored", "track_interface", "delete the line, which does nothing",
+		c.warnf(at, "ignored", "track_interface", "delete the line; it has no effect",
 			"%s is the instance's own interface, which is tracked anyway", name)
 		return true
 	}

@@ -92,7 +92,7 @@ func (c *ctx) statement(s *stmt) {
 	switch k := s.kw; {
 	case k != nil && len(s.words) > 2 && s.words[1].text == "=":
 		c.errorf(s.words[1].pos, "bad-value", k.name, "delete the =",
-			"%s is followed by =, which keepalived takes for the value", k.name)
+			"%s is followed by =, which keepalived reads as the value", k.name)
 	case k == nil:
 		if !c.obsolete(s) {
 			c.unknown(s)
@@ -110,11 +110,11 @@ func (c *ctx) apply(k *keyword, s *stmt) {
 	isBlock := r.open != nil || r.each != nil
 	switch {
 	case isBlock && !s.block:
-		c.errorf(s.pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, its { is missing", kw)
+		c.errorf(s.pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, but its { is missing", kw)
 		return
 	case !isBlock && s.block:
-		c.errorf(s.open, "unexpected-brace", kw, "take away the braces, and keep what stands between them",
-			"%s takes no block; what it encloses is not read", kw)
+		c.errorf(s.open, "unexpected-brace", kw, "remove the braces and keep their contents",
+			"%s takes no block; the block's contents are ignored", kw)
 	}
 	if n := r.note; n.code != "" {
 		c.add(Diagnostic{Severity: n.severity, Code: n.code, Pos: s.pos, Keyword: kw, Message: n.message,
@@ -138,8 +138,8 @@ func (c *ctx) apply(k *keyword, s *stmt) {
 		}
 		for _, item := range s.children {
 			if other := s.in.lookup(item.keyword()); other != nil && holdsAddresses(kw) {
-				c.errorf(item.pos, "unknown-keyword", other.name, "write it behind the } of "+kw,
-					"%s is a setting of %s and stands in %s", other.name, cmp.Or(s.path(), "the top level"), kw)
+				c.errorf(item.pos, "unknown-keyword", other.name, "move it after the } of "+kw,
+					"%s is a setting of %s but appears in %s", other.name, cmp.Or(s.path(), "the top level"), kw)
 				continue
 			}
 			c.now = item
@@ -166,16 +166,16 @@ func holdsAddresses(list string) bool {
 // surplus reports words that keepalived would swallow without a message.
 func (c *ctx) surplus(s *stmt, from int) {
 	w := s.words[from]
-	hint := "if it is a setting, write it on a line of its own; here it does nothing"
+	hint := "if it is a setting, put it on its own line; here it is ignored"
 	if k := s.in.lookup(w.text); k != nil && k != s.kw {
-		hint = "start a new line: " + w.text + " is a keyword of its own, and each needs one"
+		hint = "start a new line: " + w.text + " is a separate keyword and needs its own line"
 	} else if w.text == "=" || w.text == ";" {
 		hint = "delete it"
 	} else if isForeignComment(w.text) {
 		hint = "comments start with # or !"
 	}
 	c.warnf(w.pos, "surplus-words", s.keyword(), hint,
-		"%q and what follows it is ignored, as keepalived does: %s is complete", shorten(w.text), s.keyword())
+		"%q and the rest of the line are ignored, as in keepalived: %s takes no more values", shorten(w.text), s.keyword())
 }
 
 func (c *ctx) unknown(s *stmt) {
@@ -183,7 +183,7 @@ func (c *ctx) unknown(s *stmt) {
 	hint := ""
 	what, unseen := "%q %s", invisible(kw)
 	if unseen != "" {
-		what, hint = "%q %s: "+unseen, "write the word anew, with ordinary blanks around it"
+		what, hint = "%q %s: "+unseen, "retype the word with ordinary spaces around it"
 		if strings.HasPrefix(kw, byteOrderMark) {
 			hint = "save the file as UTF-8 without a byte order mark, or: sed -i '1s/^\\xEF\\xBB\\xBF//' FILE"
 		}
@@ -199,7 +199,7 @@ func (c *ctx) unknown(s *stmt) {
 			rest = strings.TrimSpace(rest + " " + w.text)
 		}
 		hint = "write: " + shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: "))) +
-			", with nothing but blanks between the words"
+			", with only spaces between the words"
 	} else if n, ok := c.schema.nearest(path, kw); ok {
 		hint = "did you mean " + n + "?"
 		if strings.EqualFold(n, kw) {
@@ -220,7 +220,7 @@ func (c *ctx) unknown(s *stmt) {
 			hint += ";"
 		}
 		hint = strings.TrimPrefix(hint+" keepalived would end the "+path+
-			" block at the } of this one and lose what follows", " ")
+			" block at this block's } and ignore what follows", " ")
 	}
 	c.errorf(s.pos, "unknown-keyword", kw, hint, "unknown block "+what, shorten(kw), places(path))
 }
@@ -231,11 +231,11 @@ const byteOrderMark = "\ufeff" // editors of Windows begin files with it
 // separates nothing.
 func invisible(word string) string {
 	if strings.HasPrefix(word, byteOrderMark) {
-		return "an invisible byte order mark stands before it"
+		return "it is preceded by an invisible byte order mark"
 	}
 	for _, r := range word {
 		if r > 0x7f && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r)) {
-			return fmt.Sprintf("%U in it is no blank, though it looks like one", r)
+			return fmt.Sprintf("it contains %U, which looks like a space but is not one", r)
 		}
 	}
 	return ""

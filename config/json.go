@@ -82,19 +82,19 @@ func FromJSON(data []byte) (string, error) {
 	if bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{")) {
 		var doc map[string]json.RawMessage
 		if err := json.Unmarshal(data, &doc); err != nil {
-			return "", fmt.Errorf("no configuration in JSON: %w", err)
+			return "", fmt.Errorf("not a JSON configuration: %w", err)
 		}
 		if data = doc["statements"]; data == nil {
-			return "", errors.New(`no configuration in JSON: an object without the member "statements"; clusterctl render -o json prints one`)
+			return "", errors.New(`not a JSON configuration: the object has no "statements" member; clusterctl render -o json prints the expected format`)
 		}
 	}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(&list); err != nil {
-		return "", fmt.Errorf("no configuration in JSON: %w", err)
+		return "", fmt.Errorf("not a JSON configuration: %w", err)
 	}
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return "", errors.New("no configuration in JSON: something follows the array")
+		return "", errors.New("not a JSON configuration: unexpected data after the array")
 	}
 	var b strings.Builder
 	for i := range list {
@@ -108,7 +108,7 @@ func FromJSON(data []byte) (string, error) {
 	text := b.String()
 	again, _ := Print("json", Files{"json": text}, Options{}, PrintOptions{ShowSecrets: true})
 	if again != text {
-		return "", fmt.Errorf("the JSON holds words that mean something else in a file: %s",
+		return "", fmt.Errorf("the JSON contains words that have a different meaning in a file: %s",
 			difference(text, again))
 	}
 	return text, nil
@@ -132,7 +132,8 @@ func (d *Statement) write(b *strings.Builder, depth int) error {
 	indent := strings.Repeat("    ", depth)
 	for _, w := range append([]string{d.Keyword, d.Text}, d.Values...) {
 		if strings.ContainsAny(w, "\n\x00") {
-			return fmt.Errorf("%s: a value has a line break or a zero byte, which a line of a file cannot hold", shorten(d.Keyword))
+			return fmt.Errorf("%s: a value contains a line break or a NUL byte, which a configuration line "+
+				"cannot contain", shorten(d.Keyword))
 		}
 	}
 	if d.Keyword == "" {
@@ -141,7 +142,7 @@ func (d *Statement) write(b *strings.Builder, depth int) error {
 	b.WriteString(indent + written(word{text: d.Keyword}))
 	if d.Text != "" {
 		if len(d.Values) > 0 {
-			return fmt.Errorf("%s has values and text; only one of them can be", shorten(d.Keyword))
+			return fmt.Errorf("%s has both values and text; only one is allowed", shorten(d.Keyword))
 		}
 		b.WriteString(" " + d.Text)
 	}

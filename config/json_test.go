@@ -131,11 +131,11 @@ func TestFromJSONRefuses(t *testing.T) {
 		`{}`:                                  "statements",
 		`[{"keyword":""}]`:                    "no keyword",
 		`[{"key":"a"}]`:                       "unknown field",
-		`[] []`:                               "follows",
+		`[] []`:                               "unexpected data after the array",
 		`[{"keyword":"a","values":["b\nc"]}]`: "line break",
 		`[{"keyword":"global_defs","text":"a","values":["b"]}]`:                                "only one",
-		`[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a\" } x {"]}]}]`: "mean something else",
-		`[{"keyword":"include","values":["/etc/shadow"]}]`:                                     "mean something else",
+		`[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a\" } x {"]}]}]`: "have a different meaning",
+		`[{"keyword":"include","values":["/etc/shadow"]}]`:                                     "have a different meaning",
 		`[{"keyword":"a","block":` + strings.Repeat(`[{"keyword":"a","block":`, 40) + `[]` +
 			strings.Repeat(`}]`, 40) +
 			`}]`: "deep",

@@ -28,7 +28,7 @@ func (k *keyword) public() Keyword {
 	out := Keyword{Block: k.block, Name: k.name, Arguments: strings.Trim(k.args, "-"), Default: k.def,
 		Range: k.rng, Meaning: k.meaning, InBlock: k.isBlock()}
 	if f := k.feature; f != nil && !f.done {
-		out.Status = f.note
+		out.Status = f.why
 	}
 	return out
 }

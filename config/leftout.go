@@ -64,7 +64,7 @@ func leaveOut(all []*tree, id string) Diagnostics {
 			d.Pos = t.pos
 			for _, line := range t.children { // it is there, and was left out for what is wrong with it
 				if line.unused != "" && lacks(d) && strings.HasSuffix(line.kw, d.Keyword) {
-					d.Pos, d.Message, d.Hint = line.pos, line.unused, "repair this line"
+					d.Pos, d.Message, d.Hint = line.pos, line.unused, "fix this line"
 				}
 			}
 			if stops(d, t.path) {

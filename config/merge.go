@@ -94,9 +94,9 @@ func (m *merge) strangers(mains map[string]string, ids map[string][]word, known 
 			}
 			known = append(known, w.text)
 			m.warnf(At(m.name, 0, 0), "unknown-config-id", "@"+w.text,
-				fmt.Sprintf("write %s=%s if that is its host; to call it otherwise, name the copy after it: NAME=%[1]s.conf",
+				fmt.Sprintf("write %s=%s if that is its host; to use another name, name the copy: NAME=%[1]s.conf",
 					w.text, mains[n]),
-				"no director is called %s, which %s names: what is for it alone is left out", w.text, w.pos)
+				"no director is called %s, which %s refers to: the lines only for that name are omitted", w.text, w.pos)
 		}
 	}
 }
@@ -233,7 +233,7 @@ func (m *merge) leftOut(t *tree, have []string, depth int) {
 		write(text + "    (" + who + "ignored by keepalived: " + t.unused + ")")
 		m.why = why
 		m.warnf(At(m.name, m.lines, len(indent)+1), LeftOut, t.kw,
-			"repair it if it is to work from now on, or delete the comment",
+			"fix the line if it should take effect, or delete the comment",
 			"%skeepalived ignores this, so it is a comment now: %s", who, t.unused)
 	}
 	if t.block {

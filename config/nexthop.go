@@ -60,7 +60,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 			k += rest.i
 			continue
 		default:
-			return bad("possible are via, dev, weight, onlink, encap, realms", "unknown option %q",
+			return bad("valid options are via, dev, weight, onlink, encap, realms", "unknown option %q",
 				shorten(w))
 		}
 		if k++; k == len(words) {
@@ -77,7 +77,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 				return bad("write an IP address", "%q is not an IP address", shorten(v))
 			}
 			if a.Is6() != six && r.Dest.IsValid() && a.Is6() != r.Dest.Addr().Is6() {
-				return bad("write addresses of one family", "%s is not of the family of %s", a, r.Dest)
+				return bad("write addresses of one family", "%s does not match the address family of %s", a, r.Dest)
 			}
 			n.Via = a
 		case "dev":

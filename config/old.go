@@ -24,34 +24,35 @@ type obsoleteWord struct {
 var obsoleteWords = []obsoleteWord{
 	{blocks: "global_defs", word: "lvs_id", modern: "router_id NAME", why: "was renamed to router_id in keepalived 1.1", as: "router_id"},
 	{blocks: "virtual_server", word: "nat_mask",
-		why: "did something for LVS in Linux 2.2 only and has been removed; NAT needs no mask", silent: true},
+		why: "only applied to LVS in Linux 2.2 and has been removed; NAT needs no mask", silent: true},
 	{blocks: "vrrp_instance vrrp_sync_group", word: "lvs_sync_daemon_inteface",
-		modern: "lvs_sync_daemon INTERFACE INSTANCE, in global_defs, or nothing in a cluster, which needs neither",
-		why:    "is a much-copied misspelling of lvs_sync_daemon_interface, which keepalived ignores"},
+		modern: "lvs_sync_daemon INTERFACE INSTANCE in global_defs; a cluster does not need it",
+		why:    "is a common misspelling of lvs_sync_daemon_interface, and keepalived ignores it"},
 	{blocks: "global_defs", word: "lvs_sync_daemon_interface", modern: "lvs_sync_daemon INTERFACE INSTANCE",
-		why: "belonged into a vrrp_instance and is obsolete there, too"},
+		why: "belonged in a vrrp_instance and is obsolete there too"},
 	{blocks: "vrrp_sync_group", word: "lvs_sync_daemon_interface",
-		modern: "lvs_sync_daemon INTERFACE INSTANCE, in global_defs, or nothing in a cluster, which needs neither",
-		why:    "belonged into a vrrp_instance and is obsolete there, too"},
+		modern: "lvs_sync_daemon INTERFACE INSTANCE in global_defs; a cluster does not need it",
+		why:    "belonged in a vrrp_instance and is obsolete there too"},
 	{blocks: "global_defs", word: "state_file_location", modern: "state_dump_file PATH",
-		why: "stands in the manual only; the program calls it state_dump_file", as: "state_dump_file"},
+		why: "appears only in keepalived's manual; the real keyword is state_dump_file", as: "state_dump_file"},
 	{blocks: "global_defs", word: "stats_file_location", modern: "stats_dump_file PATH",
-		why: "stands in the manual only; the program calls it stats_dump_file", as: "stats_dump_file"},
+		why: "appears only in keepalived's manual; the real keyword is stats_dump_file", as: "stats_dump_file"},
 	{blocks: "global_defs", word: "json_file_location", modern: "json_dump_file PATH",
-		why: "stands in the manual only; the program calls it json_dump_file", as: "json_dump_file"},
+		why: "appears only in keepalived's manual; the real keyword is json_dump_file", as: "json_dump_file"},
 	{blocks: "vrrp_sync_group", word: "notify_deleted",
 		modern: "notify_deleted in each vrrp_instance of the group",
-		why:    "stands in the manual for groups, but keepalived does not know it there"},
+		why:    "is documented for groups, but keepalived does not accept it there"},
 	{blocks: "vrrp_instance", word: "vrrp_unicast_bind", modern: "unicast_src_ip ADDRESS",
-		why: "is the notation of a patch for keepalived 1.1.20", as: "unicast_src_ip"},
+		why: "comes from a patch for keepalived 1.1.20", as: "unicast_src_ip"},
 	{blocks: "vrrp_instance", word: "vrrp_unicast_peer",
-		modern: "unicast_peer { ADDRESS of each other director }", why: "is the notation of the same patch",
+		modern: "unicast_peer { ADDRESS of each other director }", why: "comes from a patch for keepalived 1.1.20",
 		as: "unicast_peer", read: oldPeers},
-	{blocks: "vrrp_instance", word: "smtp_notify", modern: "smtp_alert", why: "was never a keyword of keepalived", as: "smtp_alert"},
-	{blocks: "virtual_server.real_server.FILE_CHECK", word: "dynamic", why: "stands in the manual only; the weight always follows the file"},
-	{blocks: "virtual_server.real_server.TCP_CHECK virtual_server.real_server.SMTP_CHECK virtual_server.real_server.DNS_CHECK virtual_server.real_server.MISC_CHECK virtual_server.real_server.PING_CHECK virtual_server.real_server.UDP_CHECK", word: "nb_get_retry", modern: "retry NUMBER, or delete the line for the 1 retry that keepalived makes", why: "is ignored by keepalived here, which knows it in HTTP_GET and SSL_GET only", as: "retry"},
+	{blocks: "vrrp_instance", word: "smtp_notify", modern: "smtp_alert", why: "was never a keepalived keyword", as: "smtp_alert"},
+	{blocks: "virtual_server.real_server.FILE_CHECK", word: "dynamic", why: "appears only in keepalived's " +
+		"manual; the weight always follows the file"},
+	{blocks: "virtual_server.real_server.TCP_CHECK virtual_server.real_server.SMTP_CHECK virtual_server.real_server.DNS_CHECK virtual_server.real_server.MISC_CHECK virtual_server.real_server.PING_CHECK virtual_server.real_server.UDP_CHECK", word: "nb_get_retry", modern: "retry NUMBER, or delete the line to keep keepalived's default of 1 retry", why: "is ignored here by keepalived, which accepts it only in HTTP_GET and SSL_GET", as: "retry"},
 	{blocks: "virtual_server virtual_server.real_server", word: "nb_get_retry", modern: "retry NUMBER",
-		why: "is known to keepalived in HTTP_GET and SSL_GET only, and ignored here"},
+		why: "is ignored here by keepalived, which accepts it only in HTTP_GET and SSL_GET"},
 }
 
 // obsolete recognises a word of old files and says what to write. It reports whether s was one.
@@ -93,7 +94,7 @@ func (c *ctx) obsolete(s *stmt) bool {
 			return false // a slip of the pen
 		}
 		c.warnf(s.pos, "obsolete", s.keyword(), "write: group { "+s.keyword()+" }",
-			"%q is a member of the group in the notation of keepalived 0.x; keepalived does not know it any more", shorten(s.keyword()))
+			"%q is a group member in keepalived 0.x syntax, which keepalived no longer accepts", shorten(s.keyword()))
 		c.group.Members = append(c.group.Members, Value[string]{V: s.keyword(), Set: true, Pos: s.pos})
 		return true
 	}
@@ -106,7 +107,7 @@ func oldPeers(c *ctx, s *stmt) {
 	for _, w := range s.words[1:] {
 		a, err := netip.ParseAddr(w.text)
 		if err != nil {
-			c.bad(w, s.keyword(), "write an IP address", fmt.Errorf("%q is no IP address", shorten(w.text)))
+			c.bad(w, s.keyword(), "write an IP address", fmt.Errorf("%q is not an IP address", shorten(w.text)))
 			continue
 		}
 		c.inst.UnicastPeers = append(c.inst.UnicastPeers, Peer{Addr: a, MaxTTL: Value[int]{V: 255},
@@ -143,7 +144,7 @@ func modern(k *keyword) string {
 	case "global_tracking":
 		return "sync_group_tracking_weight"
 	case "lvs_sync_daemon_interface":
-		return "lvs_sync_daemon INTERFACE INSTANCE, in global_defs, or nothing in a cluster, which needs neither"
+		return "lvs_sync_daemon INTERFACE INSTANCE in global_defs; a cluster does not need it"
 	case "nb_get_retry":
 		return "retry NUMBER"
 	case "linkbeat_use_polling":
@@ -175,8 +176,8 @@ func (c *ctx) age(k *keyword, at Pos) {
 			c.infof(at, "deprecated", k.name, hint, "%s is deprecated", k.name)
 			return
 		}
-		c.warnf(at, "deprecated", k.name, hint, "%s is deprecated; keepalived reports it as well", k.name)
+		c.warnf(at, "deprecated", k.name, hint, "%s is deprecated; keepalived also warns about it", k.name)
 	case "no":
-		c.infof(at, "newer-keyword", k.name, "", "keepalived 2.2.7 does not know %s; 2.4 does", k.name)
+		c.infof(at, "newer-keyword", k.name, "", "keepalived 2.2.7 does not support %s; 2.4 does", k.name)
 	}
 }

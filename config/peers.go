@@ -62,7 +62,7 @@ func (x *across) mixed(name string, all []placed) {
 	}
 	hint := "add to unicast_peer: " + strings.Join(lines, " and ")
 	if len(lacking) > 0 {
-		hint += "; write the block's own lines, unicast_peer { and }, without @: " +
+		hint += "; write the lines unicast_peer { and } without @: " +
 			strings.Join(lacking, ", ") + " has none"
 	}
 	x.list = slices.DeleteFunc(x.list, func(d Diagnostic) bool { // the hint of this one would be another
@@ -70,7 +70,8 @@ func (x *across) mixed(name string, all []placed) {
 			slices.ContainsFunc(all, func(p placed) bool { return d.Pos == p.emptyPeers })
 	})
 	x.errorf(first.Pos, "nodes-differ", "unicast_peer", hint,
-		"vrrp_instance %s: unicast on %s and multicast on %s; neither hears the other, and both would own the addresses",
+		"vrrp_instance %s: unicast on %s and multicast on %s; neither receives the other's adverts, so "+
+			"both would own the VIPs",
 		name, strings.Join(uni, ", "), strings.Join(multi, ", "))
 }
 
@@ -84,7 +85,7 @@ func (x *across) hears(a, b placed, first bool) {
 		if a.McastDstIP.V != b.McastDstIP.V {
 			x.errorf(positionOr(b.McastDstIP.Pos, b.Pos), "nodes-differ", "mcast_dst_ip",
 				"write it once, without @, for all directors",
-				"vrrp_instance %s: adverts of %s and %s go to different groups; the two would both own the addresses", a.Name, b.node, a.node)
+				"vrrp_instance %s: %s and %s send adverts to different multicast groups, so both would own the VIPs", a.Name, b.node, a.node)
 		}
 		return
 	}
@@ -95,8 +96,9 @@ func (x *across) hears(a, b placed, first bool) {
 			continue
 		}
 		x.warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", "add "+src.V.String()+
-			", unless it is translated on the way",
-			"vrrp_instance %s: %s does not send to %s, whose unicast_src_ip %s (%s) is no unicast_peer there: both would own the addresses", p.from.Name, p.from.node, p.to.node, src.V, src.Pos)
+			", unless NAT translates it",
+			"vrrp_instance %s: %s does not send adverts to %s, whose unicast_src_ip %s (%s) is not in its "+
+				"unicast_peer, so both would own the VIPs", p.from.Name, p.from.node, p.to.node, src.V, src.Pos)
 	}
 }
 
@@ -146,10 +148,11 @@ func (c *Config) HoldNewcomer(lines map[string]string, name string, generation i
 		switch {
 		case lines[i.Name] == "unicast_peer":
 			i.held = Held{Keyword: "unicast_peer",
-				Why: since + ", so that the others do not send it adverts: add it to unicast_peer and push"}
+				Why: since + ", so the other directors do not send it adverts: add it to unicast_peer and push"}
 		case lines[i.Name] == "priority" && !i.Priority.Set:
 			i.held = Held{Keyword: "priority",
-				Why: fmt.Sprintf("%s, which has no priority of its own there: add \"@%s priority N\" and push", since, name)}
+				Why: fmt.Sprintf("%s, which has no priority of its own in that file: add \"@%s priority "+
+					"N\" and push", since, name)}
 		}
 	}
 }
@@ -174,8 +177,8 @@ func (c *ctx) checkPeers() {
 		for _, p := range i.UnicastPeers {
 			if o := own[p.Addr]; o != nil && i.UnicastSrcIP.V != p.Addr {
 				c.warnf(p.Pos, "own-address", "unicast_peer",
-					"write the addresses as this director has them; in one file for all: @NAME unicast_src_ip ADDRESS",
-					"%s is a unicast_peer here, and this director's own address in vrrp_instance %s (%s)",
+					"use this director's own addresses; in a shared file, write: @NAME unicast_src_ip ADDRESS",
+					"%s is a unicast_peer here, but is this director's own address in vrrp_instance %s (%s)",
 					p.Addr, o.Name, o.UnicastSrcIP.Pos)
 			}
 		}
@@ -235,7 +238,7 @@ func (x *across) crossed() {
 				told[g.Name] = true
 				x.warnf(positionOr(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
-					"vrrp_sync_group %s: %s has the higher priority for %s (%d against %d) and %s for %s (%d against %d); the group goes as a whole, so neither takes it back from the other", g.Name,
+					"vrrp_sync_group %s: %s has the higher priority for %s (%d against %d) and %s for %s (%d against %d); the group moves as a whole, so neither preempts the other", g.Name,
 					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
 					there.Priority.V, own(a, there.Name).Priority.V)
 			}
@@ -270,10 +273,10 @@ func (x *across) preemption(name string, all []placed) {
 		hint := "give " + m.node + " the highest priority, or write state BACKUP for all"
 		if top.NoPreempt.V {
 			x.warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: %s starts as MASTER, also when another director owns the addresses; its priority %d is below %d (%s)", name, m.node, m.Priority.V, top.Priority.V, top.node)
+				"vrrp_instance %s: %s starts as MASTER even if another director owns the VIPs; its priority %d is below %d (%s)", name, m.node, m.Priority.V, top.Priority.V, top.node)
 		} else {
 			x.warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority (%d against %d) and takes the addresses away", name, m.node, top.node, top.Priority.V, m.Priority.V)
+				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority (%d against %d) and takes over the VIPs", name, m.node, top.node, top.Priority.V, m.Priority.V)
 		}
 	}
 	if top.NoPreempt.Set {
@@ -282,7 +285,7 @@ func (x *across) preemption(name string, all []placed) {
 	for _, p := range all {
 		if p.NoPreempt.V && p.Priority.V < top.Priority.V {
 			x.warnf(p.NoPreempt.Pos, "nopreempt-misplaced", "nopreempt", "write nopreempt for all directors",
-				"vrrp_instance %s: nopreempt on %s does not keep the addresses there: %s has the higher priority (%d against %d) and no nopreempt, so it takes them back",
+				"vrrp_instance %s: nopreempt on %s does not keep the VIPs there: %s has the higher priority (%d against %d) and no nopreempt, so it preempts",
 				name, p.node, top.node, top.Priority.V, p.Priority.V)
 			return
 		}

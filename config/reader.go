@@ -124,7 +124,7 @@ func (r *reader) clean(l line) bool {
 	for i := 0; i < len(l.text); i++ {
 		if c := l.text[i]; c < ' ' && !isBlank(c) {
 			r.sink.errorf(l.posAt(i), "bad-byte", "", "delete this byte; a configuration is plain text",
-				"the line contains the control character 0x%02x and is not read", c)
+				"the line contains the control character 0x%02x and is ignored", c)
 			return false
 		}
 	}
@@ -135,8 +135,8 @@ func (r *reader) clean(l line) bool {
 	}
 	if len(l.text) > keepalivedLine {
 		r.sink.warnf(l.pos, "line-too-long", "",
-			"keep lines short as long as a keepalived may read this file",
-			"the line has %d bytes; keepalived reads at most %d and takes the rest as another line",
+			"keep lines short while keepalived may still read this file",
+			"the line has %d bytes; keepalived reads at most %d and treats the rest as another line",
 			len(l.text), keepalivedLine)
 	}
 	return true
@@ -223,7 +223,7 @@ func (r *reader) uncomment(l line) line {
 			}
 			if i > 0 && l.text[i-1] == '\\' {
 				r.sink.warnf(l.posAt(i-1), "escaped-comment", "", "put the word in double quotes",
-					`\%c does not protect a comment character: keepalived loses the rest of the line, and so do we`, l.text[i])
+					`\%c does not escape a comment character: the rest of the line is ignored, as in keepalived`, l.text[i])
 				i--
 			}
 			r.cut = cutAt(l.text, i)
@@ -242,8 +242,8 @@ func (r *reader) conditional(l line) (rest line, ok bool) {
 	}
 	n := strings.IndexAny(t, blanks)
 	if n <= 0 {
-		r.sink.warnf(l.pos, "empty-conditional", "@", "write @NAME, a blank, and the line",
-			"a condition needs a name and a blank behind it; the line is not used by anybody")
+		r.sink.warnf(l.pos, "empty-conditional", "@", "write @NAME, a space, and the line",
+			"a condition needs a name followed by a space; no director uses this line")
 		return line{}, false
 	}
 	id := t[:n]
@@ -271,7 +271,7 @@ func (r *reader) split(l line, f *frame) {
 				if !ok {
 					if closes(covered.text) {
 						r.sink.warnf(rest.pos, "conditional-brace", "@", "put the } on a line of its own",
-							"the condition holds for the rest of the line, so for %q the } is missing", r.id)
+							"the condition applies to the rest of the line, so for %q the } is missing", r.id)
 					}
 					return
 				}
@@ -314,8 +314,8 @@ func (r *reader) split(l line, f *frame) {
 	}
 	if quoted {
 		// Reported here, once; what was read still counts, so that the rest can be judged.
-		r.sink.errorf(l.posAt(quoteAt), "unmatched-quote", "", `close the quotation on the same line`,
-			`the quotation that starts here is never closed`)
+		r.sink.errorf(l.posAt(quoteAt), "unmatched-quote", "", `close the quote on the same line`,
+			`the quote that starts here is never closed`)
 	}
 	if s := r.statement(l.slice(start, len(l.text))); s != nil {
 		s.cut = r.cut
@@ -368,8 +368,8 @@ func (r *reader) unglue(s *stmt) {
 	}
 	s.glued, s.rest = strings.TrimRight(s.rest.text[:n], blanks), s.rest.slice(n, len(s.rest.text))
 	if len(parts) > 1 {
-		r.sink.warnf(s.pos, "missing-blank", s.keyword(), "put a blank behind "+s.keyword(),
-			"%s%s is one word to keepalived, so the value is %s", s.keyword(), shorten(plain(s.glued)),
+		r.sink.warnf(s.pos, "missing-blank", s.keyword(), "put a space after "+s.keyword(),
+			"keepalived reads %s%s as one word, so the value is %s", s.keyword(), shorten(plain(s.glued)),
 			shorten(plain(s.rest.text)))
 	}
 }
@@ -380,7 +380,7 @@ func (r *reader) open(name string, from Pos, parent *frame) error {
 	for p := parent; p != nil; p = p.parent {
 		if path.Clean(p.file) == path.Clean(name) {
 			r.sink.errorf(from, "include-cycle", "include",
-				"a file cannot contain itself; name the files to include one by one",
+				"a file cannot include itself; list the included files one by one",
 				"%q includes itself", name)
 			return nil
 		}
@@ -413,8 +413,8 @@ func (r *reader) open(name string, from Pos, parent *frame) error {
 	}
 	if at, mark := unfilled(name, data); mark != "" {
 		r.sink.errorf(at, "template", mark,
-			"check what it makes: fill it in, and give that to clusterctl check -",
-			"%s belongs to a template: no director can read this file as it is", mark)
+			"render the template and pipe the result to clusterctl check -",
+			"%s is template syntax: a director cannot read this file until it is rendered", mark)
 		r.stop()
 		return nil
 	}

@@ -19,7 +19,7 @@ func realServerRules() []rule {
 		{block: R, keyword: "weight", args: 1, set: integer(0, maxInt, func(c *ctx) *Value[int] { return &c.rs.Weight })},
 		{block: R, keyword: "lvs_method", args: anyWords, set: kind},
 		{block: R, keyword: "lb_kind", args: anyWords, set: kind, note: note{Warning, "not-in-keepalived",
-			"lb_kind in a real_server is understood here, but not by keepalived", "write lvs_method"}},
+			"lb_kind in a real_server is supported by quorate, but not by keepalived", "write lvs_method"}},
 		{block: R, keyword: "inhibit_on_failure", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.rs.InhibitOnFailure })},
 		{block: R, keyword: "alpha", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.rs.Alpha })},
 		{block: R, keyword: "connect_timeout", args: 1, set: duration(6, minTimer, microMax,
@@ -95,7 +95,7 @@ func openRealServer(c *ctx, s *stmt) bool {
 
 func (c *ctx) duplicateServer(w word, key netip.AddrPort, at Pos) bool {
 	c.errorf(w.pos, "duplicate-name", "real_server",
-		"write one block for it, with the settings of both that are meant",
+		"merge the two blocks into one",
 		"real_server %s %d is already listed at %s", key.Addr(), key.Port(), at)
 	return false
 }
@@ -122,7 +122,7 @@ func (c *ctx) finishRealServer(v *VirtualServer, r *RealServer) {
 		at := positionOr(r.Weight.Pos, v.Weight.Pos)
 		c.warnf(at, "weight-too-large", "weight",
 			fmt.Sprintf("write smaller numbers in the same proportion, at most %d", maxWeight),
-			"weight %d is more than IPVS can be asked for reliably: %d is used", r.Weight.V, maxWeight)
+			"weight %d is more than IPVS reliably accepts: %d is used", r.Weight.V, maxWeight)
 		r.Weight.V = maxWeight
 	}
 	inherit(&r.LBKind, v.LBKind.V)
@@ -168,8 +168,8 @@ func (c *ctx) finishRealServer(v *VirtualServer, r *RealServer) {
 // otherPort: IPVS does not rewrite ports with DR and TUN; keepalived corrects it as well.
 func (c *ctx) otherPort(port Value[int], v *VirtualServer, method, kw string) {
 	c.warnf(port.Pos, "adjusted", kw,
-		"write the port of the virtual_server: only NAT changes ports, and the servers must be set up for it",
-		"with %s a server gets packets on port %d, so %d is used instead of %d", method, v.Port.V, v.Port.V, port.V)
+		"use the virtual_server's port, and set up the servers to listen on it: only NAT changes ports",
+		"with %s, a real server receives packets on port %d, so %d is used instead of %d", method, v.Port.V, v.Port.V, port.V)
 }
 
 // fromSlab returns a new value. They are allocated n at a time: a large file has tens of thousands

@@ -126,7 +126,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 		if n, ok := nearest(w.text, nodes); ok && withoutDigits(n) != withoutDigits(w.text) {
 			hint = "did you mean " + n + "? " + hint
 		} else {
-			hint = w.text + " is no member, or not any more: then delete what is for it alone; " + hint
+			hint = w.text + " is not a member, or was removed: if so, delete the lines that are only for it; " + hint
 		}
 		s.warnf(w.pos, "unknown-config-id", "@"+w.text, hint, "no director is called %q", w.text)
 	}
@@ -228,8 +228,8 @@ func (x *across) instances() {
 	for _, name := range names {
 		all := byName[name]
 		if len(all) == 1 && len(x.nodes) > 1 {
-			x.warnf(all[0].Pos, "no-backup", "vrrp_instance", "give it to another director as well",
-				"vrrp_instance %s exists on director %s only: nobody can take over", name, all[0].node)
+			x.warnf(all[0].Pos, "no-backup", "vrrp_instance", "configure it on another director as well",
+				"vrrp_instance %s exists on director %s only, so it cannot fail over", name, all[0].node)
 		}
 		x.same(all)
 		x.mixed(name, all)
@@ -284,7 +284,7 @@ func (x *across) same(all []placed) {
 			differ("auth_type", a.AuthType.Pos, b.AuthType.Pos, orNone(a.AuthType.V), orNone(b.AuthType.V))
 		} else if a.AuthType.V != "" && a.AuthPass.V != b.AuthPass.V {
 			// Passwords are not printed: findings end up in logs.
-			add("auth_pass", fmt.Sprintf("auth_pass on WHO is not the one on %s (%s)", a.node,
+			add("auth_pass", fmt.Sprintf("auth_pass on WHO differs from the one on %s (%s)", a.node,
 				a.at(a.AuthPass.Pos)),
 				b.AuthPass.Pos)
 		}
@@ -295,7 +295,8 @@ func (x *across) same(all []placed) {
 		}
 		if h := a.AuthHMAC; h != nil && h.Cluster && a.Name != b.Name {
 			add("vrrp_instance",
-				fmt.Sprintf("WHO has another name for it than %s, and sign_adverts a key for each name",
+				fmt.Sprintf("WHO and %s use different instance names, and sign_adverts has a separate key "+
+					"for each name",
 					a.node), b.Pos)
 		}
 		if va, vb := addrs(a.VIPs), addrs(b.VIPs); !slices.Equal(va, vb) {
@@ -304,7 +305,7 @@ func (x *across) same(all []placed) {
 	}
 	for _, d := range found {
 		x.errorf(d.pos, "nodes-differ", d.keyword, "write it once, without @, for all directors",
-			"vrrp_instance %s: %s; the two would both own the addresses", a.Name,
+			"vrrp_instance %s: %s; both would own the VIPs", a.Name,
 			strings.Replace(d.text, "WHO", strings.Join(d.nodes, ", "), 1))
 	}
 }
@@ -393,11 +394,11 @@ func (x *across) samePriority(name string, all []placed) {
 		if len(others) == 0 {
 			continue
 		}
-		hint := fmt.Sprintf("write a line with another number for each: @%s priority NUMBER", p.node)
+		hint := fmt.Sprintf("give each director a different priority: @%s priority NUMBER", p.node)
 		text := fmt.Sprintf("vrrp_instance %s: priority %d on %s and on %s (%s)", name, p.Priority.V,
 			strings.Join(others, ", "), p.node, p.at(p.Priority.Pos))
 		if p.Priority.V == 255 {
-			x.errorf(pos, "same-priority", "priority", hint, "%s: all would own the addresses from the start", text)
+			x.errorf(pos, "same-priority", "priority", hint, "%s: all of them would own the VIPs at startup", text)
 		} else {
 			x.warnf(pos, "same-priority", "priority", hint, "%s; the higher IP address would decide", text)
 		}
@@ -452,8 +453,9 @@ func (x *across) numbers() {
 			}
 			if old.node != node && old.Name != i.Name {
 				x.errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
-					"give the two different numbers, or one name",
-					"virtual_router_id %d on %s is vrrp_instance %s on %s and %s on %s (%s): each would take the other's adverts for its own",
+					"use different VRIDs, or the same instance name",
+					"virtual_router_id %d on %s is vrrp_instance %s on %s and %s on %s (%s): each would "+
+						"treat the other's adverts as its own instance's",
 					i.VRID.V, i.Interface.V, i.Name, node, old.Name, old.node, old.VRID.Pos)
 			}
 		}
@@ -474,7 +476,7 @@ func (x *across) addresses() {
 				}
 				if old.node != node && old.Name != i.Name && old.VRID.V != i.VRID.V {
 					x.errorf(a.Pos, "address-conflict", "virtual_ipaddress",
-						"let the same vrrp_instance own it on all directors",
+						"list the VIP in the same vrrp_instance on all directors",
 						"%s belongs to vrrp_instance %s (VRID %d) on %s and to %s (VRID %d, %s) on %s: both would own it",
 						a.Prefix.Addr(), i.Name, i.VRID.V, node, old.Name, old.VRID.V, old.Pos, old.node)
 				}

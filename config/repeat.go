@@ -106,7 +106,7 @@ func (r *reader) sequence(l line, f *frame) bool {
 	}
 	for _, n := range names {
 		if nameLen(n) != len(n) || n == "" {
-			return bad(open, usage, "%q cannot be the name of a variable", shorten(n))
+			return bad(open, usage, "%q is not a valid variable name", shorten(n))
 		}
 		rep.names = append(rep.names, n)
 		rep.shadows = append(rep.shadows, r.vars[n])

@@ -59,7 +59,7 @@ func (l *lineWords) peek() string {
 
 func (l *lineWords) value(opt word) (word, bool) {
 	if !l.more() {
-		l.c.errorf(opt.pos, "missing-value", l.kw, "write a value behind "+opt.text, "%s needs a value",
+		l.c.errorf(opt.pos, "missing-value", l.kw, "write a value after "+opt.text, "%s needs a value",
 			opt.text)
 		return word{}, false
 	}
@@ -97,7 +97,7 @@ func (l *lineWords) dest(w word, six bool) (netip.Prefix, bool) {
 	p := netip.PrefixFrom(a, int(bits))
 	if p.Masked() != p {
 		l.c.warnf(w.pos, "host-bits", l.kw, "write "+p.Masked().String(),
-			"%s has bits behind the prefix, which the kernel clears or refuses", p)
+			"%s has host bits set, which the kernel clears or rejects", p)
 	}
 	return p, true
 }
@@ -192,9 +192,9 @@ func isMark(s string) bool {
 }
 
 func (l *lineWords) unknown(w word, place string) bool {
-	hint := "see ip-route(8) for the words of a route"
+	hint := "see ip-route(8) for the route syntax"
 	if place == ruleLine {
-		hint = "see ip-rule(8) for the words of a rule"
+		hint = "see ip-rule(8) for the rule syntax"
 	}
 	if n, ok := l.c.schema.nearest(place, w.text); ok {
 		hint = "did you mean " + n + "?"
@@ -234,7 +234,7 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 			}
 			if k.in227 == "deprecated" {
 				c.warnf(w.pos, "deprecated", kw, "write via, or nexthop via for each of several gateways",
-					"%s is deprecated; keepalived reports it as well", w.text)
+					"%s is deprecated; keepalived also warns about it", w.text)
 			}
 			var x word
 			if x, ok = l.value(w); ok {
@@ -244,7 +244,7 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 					r.Via = a
 				case other.IsValid():
 					c.warnf(w.pos, "duplicate-keyword", kw, "write nexthop via for each of several gateways",
-						"only the first \"or\" counts, as in keepalived")
+						"only the first \"or\" is used, as in keepalived")
 				default:
 					other = a
 				}
@@ -274,8 +274,8 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 			case "metric", "priority", "preference":
 				r.Metric, _ = number(o.Value, 0, 1<<32)
 			case "as":
-				c.errorf(w.pos, "bad-value", kw, "leave the as out",
-					"as: the kernel has no NAT routes any more")
+				c.errorf(w.pos, "bad-value", kw, "remove the as option",
+					"as: the kernel no longer supports NAT routes")
 				ok = false
 			default:
 				r.Options = append(r.Options, o)
@@ -298,7 +298,7 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 	}
 	if r.Dev == "" && !r.NoTrack && r.Type == "unicast" && len(r.Nexthops) == 0 {
 		c.warnf(item.pos, "untracked-route", kw, "add: dev INTERFACE, or no_track",
-			"keepalived 2.2.7 cannot track a route without dev and says so")
+			"keepalived 2.2.7 cannot track a route without dev, and warns about it")
 	}
 	switch {
 	case !other.IsValid():
@@ -317,22 +317,22 @@ func (c *ctx) routeFamily(r *Route, kw string) bool {
 	for _, o := range r.Options {
 		switch {
 		case o.Name == "inet6" && !six, o.Name == "inet" && six:
-			c.errorf(o.Pos, "mixed-families", kw, "leave out: "+o.Name, "%s does not go with %s", o.Name,
+			c.errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name, "%s cannot be combined with %s", o.Name,
 				r.Dest)
 			return false
 		case !six && (o.Name == "from" || o.Name == "expires" || o.Name == "pref"):
-			c.errorf(o.Pos, "mixed-families", kw, "leave out: "+o.Name, "%s exists for IPv6 routes only",
+			c.errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name, "%s exists for IPv6 routes only",
 				o.Name)
 			return false
 		case o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived":
-			c.warnf(o.Pos, "untracked-route", kw, "leave protocol out, or write no_track",
-				"keepalived resets protocol %s to its own, since it could not track the route", o.Value)
+			c.warnf(o.Pos, "untracked-route", kw, "remove protocol, or add no_track",
+				"keepalived replaces protocol %s with its own, which it needs to track the route", o.Value)
 		}
 	}
 	for _, a := range []netip.Addr{r.Via, r.Src} {
 		if a.IsValid() && a.Is6() != six && !strings.Contains(r.Text, "via inet") {
 			c.errorf(r.Pos, "mixed-families", kw, "write addresses of one family",
-				"%s is not of the family of %s", a, r.Dest)
+				"%s does not match the address family of %s", a, r.Dest)
 			return false
 		}
 	}
@@ -372,7 +372,7 @@ func (c *ctx) ruleLine(item *stmt, kw string) (Rule, bool) {
 	choose := func(w word) bool { // a rule has one action
 		if chosen != "" {
 			c.errorf(w.pos, "bad-value", kw, "write one action per rule",
-				"%s: the rule has an action already, %s", w.text, chosen)
+				"%s: the rule already has an action, %s", w.text, chosen)
 			return false
 		}
 		chosen = w.text
@@ -458,19 +458,19 @@ func (c *ctx) ruleLine(item *stmt, kw string) (Rule, bool) {
 		v4 := (r.From.IsValid() && r.From.Addr().Is4()) || (r.To.IsValid() && r.To.Addr().Is4())
 		v6 := (r.From.IsValid() && r.From.Addr().Is6()) || (r.To.IsValid() && r.To.Addr().Is6())
 		if (o.Name == "inet6" && v4) || (o.Name == "inet" && v6) {
-			c.errorf(o.Pos, "mixed-families", kw, "leave out: "+o.Name,
-				"%s does not go with the addresses of the rule", o.Name)
+			c.errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name,
+				"%s does not match the rule's addresses", o.Name)
 			return r, false
 		}
 		if o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived" {
-			c.warnf(o.Pos, "untracked-route", kw, "leave protocol out, or write no_track",
-				"keepalived resets protocol %s to its own, since it could not track the rule", o.Value)
+			c.warnf(o.Pos, "untracked-route", kw, "remove protocol, or add no_track",
+				"keepalived replaces protocol %s with its own, which it needs to track the rule", o.Value)
 		}
 	}
 	if goTo.text != "" {
 		if n, _ := number(goTo.text, 0, 1<<32); r.Preference >= 0 && n <= r.Preference {
 			c.bad(goTo, kw, "write the preference of a later rule",
-				fmt.Errorf("goto %d does not lead behind the rule itself (%d)", n, r.Preference))
+				fmt.Errorf("goto %d does not point past the rule itself (%d)", n, r.Preference))
 			return r, false
 		}
 	}
@@ -482,7 +482,8 @@ func (c *ctx) ruleLine(item *stmt, kw string) (Rule, bool) {
 		r.Preference = firstPreference - *n
 		*n++
 		c.warnf(item.pos, "missing-value", kw, "add: preference NUMBER",
-			"the rule has no preference and gets %d: keepalived counts down from %d in each family, and reports it", r.Preference, firstPreference)
+			"the rule has no preference and gets %d: keepalived counts down from %d in each family, and "+
+				"warns about it", r.Preference, firstPreference)
 	}
 	return r, true
 }

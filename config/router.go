@@ -112,7 +112,7 @@ func peer(c *ctx, item *stmt) {
 	switch {
 	case len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is4() != a.Is4():
 		c.bad(w, kw, "write addresses of one family",
-			fmt.Errorf("%s is of another family than the first peer %s", a, i.UnicastPeers[0].Addr))
+			fmt.Errorf("%s does not match the address family of the first peer, %s", a, i.UnicastPeers[0].Addr))
 		return
 	case a.IsMulticast():
 		c.bad(w, kw, "write the address of another router", fmt.Errorf("%s is a multicast address", a))
@@ -124,8 +124,8 @@ func peer(c *ctx, item *stmt) {
 	}
 	for _, old := range i.UnicastPeers {
 		if old.Addr == a {
-			c.warnf(w.pos, "duplicate-address", kw, "delete this line, which does not count",
-				"%s is already listed at %s; this line is left out", a, old.Pos)
+			c.warnf(w.pos, "duplicate-address", kw, "delete this line; it is ignored",
+				"%s is already listed at %s; this line is ignored", a, old.Pos)
 			return
 		}
 	}
@@ -153,7 +153,7 @@ func peer(c *ctx, item *stmt) {
 		}
 	}
 	if p.MinTTL.V > p.MaxTTL.V {
-		c.bad(word{pos: p.MinTTL.Pos}, kw, "write the smaller number behind min_ttl",
+		c.bad(word{pos: p.MinTTL.Pos}, kw, "give min_ttl the smaller number",
 			fmt.Errorf("min_ttl %d is above max_ttl %d", p.MinTTL.V, p.MaxTTL.V))
 	}
 	i.UnicastPeers = append(i.UnicastPeers, p)
@@ -184,27 +184,28 @@ func vmac(c *ctx, s *stmt) {
 		case strings.Count(w.text, ":") >= 4:
 			if v.MAC = w.text; !isMAC(w.text) {
 				c.bad(w, kw, "write five or six bytes such as 02:00:5e:00:01",
-					fmt.Errorf("%q is not a MAC address for one host", shorten(w.text)))
+					fmt.Errorf("%q is not a unicast MAC address", shorten(w.text)))
 				return
 			}
 		case v.Name == "" && c.ifname(w, kw):
 			v.Name = w.text
 			if strings.Contains(w.text, ":") {
 				c.bad(w, kw, "write the name, then the MAC address",
-					fmt.Errorf("%q cannot be the name of an interface", shorten(w.text)))
+					fmt.Errorf("%q is not a valid interface name", shorten(w.text)))
 				return
 			}
 		case v.Name == "":
 			return
 		default:
-			c.bad(w, kw, "write: use_vmac [NAME] [MAC] [group GROUP]", fmt.Errorf("does not understand %q",
+			c.bad(w, kw, "write: use_vmac [NAME] [MAC] [group GROUP]", fmt.Errorf("does not accept %q",
 				shorten(w.text)))
 			return
 		}
 	}
 	if old := c.inst.UseVMAC; old != nil && old.IPVLAN != "" {
 		c.errorf(s.pos, "duplicate-keyword", kw, "choose one of the two, the same on all directors",
-			"vrrp_instance %s has a virtual interface at %s already: use_vmac and use_ipvlan exclude each other", c.inst.Name, old.Pos)
+			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
+				"exclusive", c.inst.Name, old.Pos)
 		return
 	}
 	c.inst.UseVMAC = v
@@ -235,7 +236,7 @@ func ipvlan(c *ctx, s *stmt) {
 		switch w.text {
 		case "bridge", "private", "vepa":
 			if mode {
-				c.bad(w, kw, "write one of bridge, private and vepa", fmt.Errorf("the mode is %s already",
+				c.bad(w, kw, "write one of bridge, private and vepa", fmt.Errorf("the mode is already %s",
 					v.IPVLAN))
 				return
 			}
@@ -258,7 +259,7 @@ func ipvlan(c *ctx, s *stmt) {
 					return
 				}
 				if v.Addr.IsValid() {
-					c.bad(w, kw, "write one address", fmt.Errorf("it has the address %s already", v.Addr))
+					c.bad(w, kw, "write one address", fmt.Errorf("it already has the address %s", v.Addr))
 					return
 				}
 				v.Addr = p
@@ -267,7 +268,7 @@ func ipvlan(c *ctx, s *stmt) {
 		}
 		if v.Name != "" {
 			c.bad(w, kw, "write: use_ipvlan [NAME] [ADDRESS/LENGTH] [bridge|private|vepa]",
-				fmt.Errorf("does not understand %q", shorten(w.text)))
+				fmt.Errorf("does not accept %q", shorten(w.text)))
 			return
 		}
 		if v.Name = w.text; !c.ifname(w, kw) {
@@ -276,7 +277,8 @@ func ipvlan(c *ctx, s *stmt) {
 	}
 	if old := c.inst.UseVMAC; old != nil {
 		c.errorf(s.pos, "duplicate-keyword", kw, "choose one of the two, the same on all directors",
-			"vrrp_instance %s has a virtual interface at %s already: use_vmac and use_ipvlan exclude each other", c.inst.Name, old.Pos)
+			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
+				"exclusive", c.inst.Name, old.Pos)
 		return
 	}
 	c.inst.UseVMAC = v

@@ -18,7 +18,7 @@ func scriptRules() []rule {
 				}
 				if len(c.script.Command.Argv) > 0 {
 					c.warnf(s.pos, "duplicate-keyword", "script", "delete the line at "+
-						c.script.Command.Pos.String()+", which does not count",
+						c.script.Command.Pos.String()+", which is ignored",
 						"script is already set at %s; this line replaces it", c.script.Command.Pos)
 				}
 				c.script.Command = cmd
@@ -61,7 +61,7 @@ func (c *ctx) taken(s *stmt, w word) bool {
 	key := s.keyword() + " " + w.text
 	if at, ok := c.facts.names[key]; ok {
 		c.errorf(w.pos, "duplicate-name", s.keyword(),
-			"give it another name; keepalived would leave this block out", "there is already a %s %q at %s",
+			"give it another name; keepalived would ignore this block", "there is already a %s %q at %s",
 			s.keyword(), w.text, at)
 		return true
 	}
@@ -79,7 +79,7 @@ func openScript(c *ctx, s *stmt) bool {
 	}
 	if at, ok := c.facts.names[s.keyword()+" "+w.text]; ok { // keepalived reads both, and looks for the first by name (2.2.7, measured)
 		c.warnf(w.pos, "duplicate-name", s.keyword(), "delete one of the two, or give this one another name",
-			"there is already a vrrp_script %q at %s, which is the one that runs; this one is left out, as in keepalived", w.text, at)
+			"there is already a vrrp_script %q at %s; that one runs and this one is ignored, as in keepalived", w.text, at)
 		return false
 	}
 	if c.taken(s, w) {
@@ -107,7 +107,7 @@ func closeScript(c *ctx, s *stmt) {
 	}
 	if sc.Timeout.V > sc.Interval.V && sc.Timeout.Set {
 		c.infof(sc.Timeout.Pos, "slow-script", "timeout", "write a timeout of at most the interval",
-			"timeout is longer than interval: a run that is still going on lets the next one be skipped")
+			"timeout is longer than interval: a run is skipped if the previous one has not finished")
 	}
 }
 

@@ -116,7 +116,7 @@ func hookSecret(url string) int {
 // masked refuses what was shown in place of a secret.
 func (c *ctx) masked(at Pos, kw string) {
 	c.errorf(at, "masked-secret", kw, "write the password; clusterctl get --show-secrets prints it",
-		"%s has nothing but stars: this is what was shown in place of the password", kw)
+		"%s consists only of asterisks: this is the masked form of the password", kw)
 }
 
 // maskedPart warns of the same in a command or a path. A generation that has it runs already, and
@@ -124,7 +124,7 @@ func (c *ctx) masked(at Pos, kw string) {
 func (c *ctx) maskedPart(at Pos, kw, text string) {
 	if strings.Contains(text, Stars) {
 		c.warnf(at, "masked-secret", kw, "write the password; clusterctl get --show-secrets prints it",
-			"%s has stars in it, which were shown in place of a password", kw)
+			"%s contains the asterisks of a masked password", kw)
 	}
 }
 

@@ -95,7 +95,7 @@ func sorryServer(c *ctx, s *stmt) {
 	}
 	if c.vs.SorryServer != nil {
 		c.warnf(s.pos, "duplicate-keyword", s.keyword(), "delete the line at "+
-			c.vs.SorryServer.Addr.Pos.String()+", which does not count",
+			c.vs.SorryServer.Addr.Pos.String()+", which is ignored",
 			"sorry_server is already set at %s; this line replaces it", c.vs.SorryServer.Addr.Pos)
 	}
 	c.vs.SorryServer = sorry
@@ -153,7 +153,7 @@ func (c *ctx) addrRange(w word, kw string) (first, last netip.Addr, ok bool) {
 	}
 	if p, err := netip.ParsePrefix(w.text); err == nil {
 		if p.Masked() != p {
-			return bad("write "+p.Masked().String(), "%q has bits behind the prefix", shorten(w.text))
+			return bad("write "+p.Masked().String(), "%q has host bits set", shorten(w.text))
 		}
 		if p.Addr().BitLen()-p.Bits() > 16 {
 			return bad("write a smaller network, or a fwmark", "%q has more than 65536 addresses",
@@ -204,15 +204,15 @@ func (c *ctx) finishService(v *VirtualServer) {
 	switch {
 	case total == 0 && len(v.RealServers) > 0:
 		c.warnf(v.Pos, "out-of-range", "quorum", "give a real server a weight above 0",
-			"the weights of all real servers of virtual_server %s are 0: nobody is sent there", v)
+			"all real servers of virtual_server %s have weight 0, so it accepts no new connections", v)
 	case v.Quorum.Set && v.Quorum.V > total && len(v.RealServers) > 0:
 		c.warnf(v.Quorum.Pos, "out-of-range", "quorum", fmt.Sprintf("write a quorum of at most %d", total),
-			"quorum %d is more than the weights of all real servers together (%d) and can never be reached; keepalived lowers it", v.Quorum.V, total)
+			"quorum %d exceeds the total weight of the real servers (%d) and can never be reached; keepalived lowers it", v.Quorum.V, total)
 		v.Quorum.V = max(1, total)
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		c.warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
 			"add: sorry_server IP PORT, or quorum_up and quorum_down",
-			"virtual_server %s has a quorum, but nothing happens when it is lost: the servers that are left go on", v)
+			"virtual_server %s has a quorum, but losing it has no effect: the remaining servers stay in service", v)
 	}
 	if n := c.facts.unchecked; n > 0 {
 		check := "TCP_CHECK"
@@ -220,7 +220,7 @@ func (c *ctx) finishService(v *VirtualServer) {
 			check = "UDP_CHECK"
 		}
 		c.warnf(c.facts.uncheckedAt, "no-check", "real_server", "add: "+check+" { ... }",
-			"%d of %d real servers of virtual_server %s have no health check: they stay in service whatever happens to them", n, len(v.RealServers), v)
+			"%d of %d real servers of virtual_server %s have no health check: they stay in service even when they are down", n, len(v.RealServers), v)
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
 		c.warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "write a number below quorum",
@@ -228,8 +228,8 @@ func (c *ctx) finishService(v *VirtualServer) {
 		v.Hysteresis.V = v.Quorum.V - 1
 	}
 	if v.OPS && v.Protocol.V != "UDP" {
-		c.warnf(v.Pos, "ignored", "ops", "delete ops; a service for UDP needs: protocol UDP",
-			"ops works with UDP only and is ignored, as keepalived does")
+		c.warnf(v.Pos, "ignored", "ops", "delete ops, or add: protocol UDP",
+			"ops works with UDP only and is ignored, as in keepalived")
 		v.OPS = false
 	}
 	if e := v.PersistenceEngine; e.Set && v.Persistence.V == 0 {
@@ -238,7 +238,7 @@ func (c *ctx) finishService(v *VirtualServer) {
 	}
 	if v.HASuspend && !v.Addr.Set {
 		c.warnf(v.Pos, "ignored", "ha_suspend", "delete ha_suspend",
-			"ha_suspend needs an address and is ignored for %s, as keepalived does", v)
+			"ha_suspend needs an address and is ignored for %s, as in keepalived", v)
 		v.HASuspend = false
 	}
 	if v.OwnerOnly && v.FWMark.Set {
@@ -260,8 +260,8 @@ func (c *ctx) finishService(v *VirtualServer) {
 		if r.Addr.V == v.Addr.V {
 			// The kernel hands such packets to a process of its own when the address is there, and
 			// sends them round in circles when not.
-			c.warnf(r.Addr.Pos, "server-is-service", "real_server", "write the address of the server itself",
-				"real_server %s is the address of virtual_server %s itself: the director that owns it would answer, and no other server", r.Addr.V, v)
+			c.warnf(r.Addr.Pos, "server-is-service", "real_server", "use the real server's own address",
+				"real_server %s has the same address as virtual_server %s: the VIP's owner would answer instead of a real server", r.Addr.V, v)
 		}
 	}
 }
@@ -285,7 +285,8 @@ func (c *ctx) family(v *VirtualServer, a Value[netip.Addr], kind, kw string) {
 	}
 	if kind != "TUN" {
 		c.errorf(a.Pos, "mixed-families", kw, "use an address of the same family, or lvs_method TUN",
-			"%s %s is not of the family of virtual_server %s, and %s cannot translate", kw, a.V, v, kind)
+			"%s %s does not match the address family of virtual_server %s, and %s cannot translate between "+
+				"families", kw, a.V, v, kind)
 		return
 	}
 	c.marks++

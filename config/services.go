@@ -45,7 +45,7 @@ func (x *across) services() {
 				if f.was != f.is {
 					x.warnf(positionOr(f.pos2, v.Pos), "nodes-differ", f.kw,
 						"write it once, without @, for all directors",
-						"%s: %s is %v on %s and %v on %s (%s); a takeover changes what clients get", name,
+						"%s: %s is %v on %s and %v on %s (%s); a failover changes the service for clients", name,
 						f.kw, f.is, node, f.was, old.node, positionOr(f.pos, old.v.Pos))
 				}
 			}
@@ -56,7 +56,7 @@ func (x *across) services() {
 				if r := onlyIn(d.here, d.there); r != nil {
 					x.warnf(r.Pos, "nodes-differ", "real_server",
 						"write it once, without @, for all directors",
-						"%s: real_server %s is on %s and not on %s; a takeover changes who serves", name, r,
+						"%s: real_server %s is on %s but not on %s; a failover changes the set of real servers", name, r,
 						d.on, d.not)
 				}
 			}
@@ -69,7 +69,7 @@ func (x *across) services() {
 			if vips[f.v.Addr.V] && !slices.Contains(has[name], node) {
 				x.warnf(f.v.Pos, "nodes-differ", "virtual_server",
 					"write it once, without @, for all directors",
-					"%s is on %s and not on %s, which may own the address as well: after a takeover nobody answers", name, f.node, node)
+					"%s is on %s but not on %s, which can also own the VIP: the service is down after a failover", name, f.node, node)
 			}
 		}
 	}

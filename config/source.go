@@ -69,8 +69,8 @@ func (c *ctx) secret(s *stmt) {
 	at, kw := s.pos, s.keyword()
 	if s.cut == cutsRest && len(s.words) > 1 {
 		c.warnf(s.words[len(s.words)-1].pos, "comment-in-value", kw,
-			"if the rest belongs to it, put the whole in double quotes, on all routers at once: "+kw+` "..."`,
-			"%s ends where a # or ! stands in it: a comment begins there, and keepalived does not read on either", kw)
+			"if the rest is part of the value, put the whole value in double quotes, on all routers at once: "+kw+` "..."`,
+			"%s is cut off at a # or !, which starts a comment, as in keepalived", kw)
 	}
 	c.marks++ // it is said once per file
 	if c.modes == nil || c.facts.exposed[at.File] {
@@ -82,7 +82,7 @@ func (c *ctx) secret(s *stmt) {
 	c.facts.exposed[at.File] = true
 	if mode, err := c.modes.Mode(at.File.String()); err == nil && mode&0o004 != 0 {
 		c.warnf(at, "readable-secret", kw, "chmod o-rwx "+shellescape.Quote(at.File.String()),
-			"%s has the permissions %04o: every user of this host can read the %s", at.File, mode.Perm(), kw)
+			"%s has mode %04o: every user of this host can read the %s", at.File, mode.Perm(), kw)
 	}
 }
 

@@ -8,22 +8,23 @@ import "time"
 func (c *ctx) enforceStrict(i *Instance) {
 	drop := func(at Pos, kw, why string) {
 		c.warnf(at, "strict", kw,
-			"delete the line, which does nothing in strict mode; who needs it deletes vrrp_strict, on all routers", "%s is not allowed in strict mode: %s", kw, why)
+			"delete the line, which has no effect in strict mode; if you need it, delete vrrp_strict on all routers", "%s is not allowed in strict mode: %s", kw, why)
 	}
 	if i.AuthType.Set {
-		drop(i.AuthType.Pos, "authentication", "the RFC has no authentication; it is left out")
+		drop(i.AuthType.Pos, "authentication", "the RFC has no authentication, so it is ignored")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
 	if len(i.UnicastPeers) > 0 {
 		c.errorf(i.UnicastPeers[0].Pos, "strict", "unicast_peer", "delete vrrp_strict, on all routers",
-			"unicast_peer is not allowed in strict mode: the RFC knows multicast only; keepalived does not start")
+			"unicast_peer is not allowed in strict mode: the RFC only defines multicast; keepalived does not start")
 	}
 	if i.PreemptDelay.V != 0 {
-		drop(i.PreemptDelay.Pos, "preempt_delay", "it is left out")
+		drop(i.PreemptDelay.Pos, "preempt_delay", "it is ignored")
 		i.PreemptDelay.V = 0
 	}
 	if owner := i.Priority.V == 255; i.State.Set && owner != (i.State.V == "MASTER") {
-		drop(i.State.Pos, "state "+i.State.V, "an owner (priority 255) starts as MASTER, and nobody else")
+		drop(i.State.Pos, "state "+i.State.V, "an address owner (priority 255) starts as MASTER, and no "+
+			"other router does")
 		i.State.V = map[bool]string{true: "MASTER", false: "BACKUP"}[owner]
 	}
 	if len(i.VIPs) == 0 && i.NoVirtualIPAddress.V {
@@ -37,7 +38,7 @@ func (c *ctx) enforceStrict(i *Instance) {
 	}
 	if i.Version.V == 2 && i.Accept.Set && i.Accept.V && i.Priority.V != 255 { // RFC 3768 6.4.3
 		drop(i.Accept.Pos, "accept",
-			"in version 2 only an owner (priority 255) takes packets for the addresses")
+			"in version 2 only an address owner (priority 255) accepts packets for the VIPs")
 		i.Accept.V = false
 	}
 	if i.DownTimerAdverts.V != 3 {
@@ -48,19 +49,20 @@ func (c *ctx) enforceStrict(i *Instance) {
 	}
 	if i.GARPLowerPrioRepeat.Set && i.GARPLowerPrioRepeat.V != 0 {
 		drop(i.GARPLowerPrioRepeat.Pos, "garp_lower_prio_repeat",
-			"nothing is announced because of a lower priority")
+			"a lower-priority advert does not trigger gratuitous ARP")
 	}
 	if i.GARPLowerPrioDelay.Set && i.GARPLowerPrioDelay.V != 0 {
 		drop(i.GARPLowerPrioDelay.Pos, "garp_lower_prio_delay",
-			"nothing is announced because of a lower priority")
+			"a lower-priority advert does not trigger gratuitous ARP")
 	}
 	i.GARPLowerPrioRepeat.V, i.GARPLowerPrioDelay.V = 0, time.Duration(0)
 	if i.LowerPrioNoAdvert.Set && !i.LowerPrioNoAdvert.V {
 		drop(i.LowerPrioNoAdvert.Pos, "lower_prio_no_advert off",
-			"a lower priority is not answered (RFC 5798 6.4.3)")
+			"a lower-priority advert is not answered (RFC 5798 6.4.3)")
 	}
 	if i.HigherPrioSendAdvert.Set && i.HigherPrioSendAdvert.V {
-		drop(i.HigherPrioSendAdvert.Pos, "higher_prio_send_advert", "who yields says nothing more")
+		drop(i.HigherPrioSendAdvert.Pos, "higher_prio_send_advert", "a master that steps down sends no "+
+			"further advert")
 	}
 	i.LowerPrioNoAdvert.V, i.HigherPrioSendAdvert.V = true, false
 }

@@ -167,8 +167,8 @@ func (b *builder) open(at Pos) {
 	}
 	if b.last == nil || b.last.block {
 		b.sink.errorf(at, "unexpected-brace", "{",
-			"write in front of it the keyword that it belongs to, or take it away together with its }",
-			"this { follows no keyword; what it encloses is not read")
+			"put its keyword in front of it, or remove it together with its }",
+			"this { has no keyword; the block's contents are ignored")
 		b.pushSkipped(at)
 		return
 	}
@@ -184,12 +184,12 @@ func (b *builder) close(at Pos) {
 		b.unopened(b.last)
 	}
 	if len(b.stack) == 1 {
-		hint := "take away one }"
+		hint := "remove one }"
 		if l := b.last; l != nil && l.block && !l.skip {
-			hint = fmt.Sprintf("take away one }, here or above: the block %s ends at %s already",
+			hint = fmt.Sprintf("remove one }, here or above: the block %s already ends at %s",
 				shorten(l.keyword()), b.closed)
 		}
-		b.sink.errorf(at, "unexpected-brace", "}", hint, "this } closes nothing")
+		b.sink.errorf(at, "unexpected-brace", "}", hint, "this } has no matching {")
 		if b.last != nil {
 			b.flush(b.last)
 		}

@@ -31,13 +31,13 @@ func (c *ctx) arg(s *stmt, i int, what string) (word, bool) {
 		return s.words[i], true
 	}
 	if s.glued != "" {
-		c.errorf(s.pos, "missing-value", s.keyword(), "put a blank behind "+s.keyword(),
-			"%s%s is one word to keepalived, so %[1]s has no value", s.keyword(), shorten(plain(s.glued)))
+		c.errorf(s.pos, "missing-value", s.keyword(), "put a space after "+s.keyword(),
+			"keepalived reads %s%s as one word, so %[1]s has no value", s.keyword(), shorten(plain(s.glued)))
 		return word{}, false
 	}
 	if s.cut > 0 && i == len(s.words) {
 		c.errorf(s.pos, "missing-value", s.keyword(), "write it in double quotes: "+s.keyword()+` "`+
-			strings.ToUpper(what)+`"`, "%s needs %s: # and ! begin a comment, and what follows is not read",
+			strings.ToUpper(what)+`"`, "%s needs %s: # and ! start a comment, so the rest of the line is ignored",
 			s.keyword(), article(what))
 		return word{}, false
 	}
@@ -61,7 +61,7 @@ func article(what string) string {
 func put[T any](c *ctx, s *stmt, field *Value[T], v T, at Pos) {
 	if field.Set {
 		c.warnf(s.pos, "duplicate-keyword", s.keyword(), "delete the line at "+field.Pos.String()+
-			", which does not count", "%s is already set at %s; this line replaces it", s.keyword(),
+			", which is ignored", "%s is already set at %s; this line replaces it", s.keyword(),
 			field.Pos)
 	}
 	*field = Value[T]{V: v, Set: true, Pos: at}
@@ -147,7 +147,7 @@ func (c *ctx) bad(w word, kw, hint string, err error) {
 	if strings.HasSuffix(w.text, ";") {
 		hint = "delete the semicolon; " + hint
 	} else if strings.Contains(w.text, ",") {
-		hint = "there are no commas in lists, write one on each line; " + hint
+		hint = "lists have no commas, write one entry per line; " + hint
 	}
 	c.errorf(w.pos, code, kw, hint, "%s %s", kw, err)
 }
@@ -269,7 +269,7 @@ func NamespaceName(name string) bool {
 func (c *ctx) namespace(w word, kw string) bool {
 	if !NamespaceName(w.text) {
 		c.bad(w, kw, `write a name that "ip netns list" prints`,
-			fmt.Errorf("%q cannot be the name of a network namespace", shorten(w.text)))
+			fmt.Errorf("%q is not a valid network namespace name", shorten(w.text)))
 		return false
 	}
 	return true
@@ -327,7 +327,7 @@ func (c *ctx) bare(w word, kw string) word {
 	}
 	if p, err := netip.ParsePrefix(w.text); err == nil {
 		c.infof(w.pos, "ignored", kw, "write: "+p.Addr().String(),
-			"the prefix length of %s means nothing here", w.text)
+			"the prefix length of %s is ignored here", w.text)
 		w.text = p.Addr().String()
 	}
 	return w
@@ -340,11 +340,11 @@ func (c *ctx) ip(w word, kw string) (netip.Addr, bool) {
 	if err != nil || a.Zone() != "" || a.Is4In6() {
 		hint := "write an address such as 192.168.2.240 or 2001:db8::240"
 		if ap, err := netip.ParseAddrPort(w.text); err == nil {
-			hint = fmt.Sprintf("the port is a word of its own: %s %d", ap.Addr(), ap.Port())
+			hint = fmt.Sprintf("separate the port with a space: %s %d", ap.Addr(), ap.Port())
 		} else if host, _, ok := strings.Cut(w.text, "/"); ok && isAddr(host) {
 			hint = "write: " + host
 		} else if strings.ContainsFunc(w.text, unicode.IsLetter) && !strings.Contains(w.text, ":") {
-			hint = "write an address, such as 192.168.2.240: names are not looked up"
+			hint = "write an address, such as 192.168.2.240: host names are not resolved"
 		}
 		c.bad(w, kw, hint, fmt.Errorf("%q is not an IP address", shorten(w.text)))
 		return netip.Addr{}, false

@@ -51,8 +51,8 @@ func (r *reader) define(l line, f *frame) bool {
 	if !ok {
 		if n := nameLen(l.text[1:]); n > 0 && strings.HasPrefix(strings.TrimLeft(l.text[1+n:], blanks), "=") {
 			r.sink.errorf(l.pos, "bad-definition", l.text[:1+n],
-				"write $NAME=VALUE without a blank before the =",
-				"a definition has no blank between %s and =", l.text[:1+n])
+				"write $NAME=VALUE without a space before the =",
+				"a definition must not have a space between %s and =", l.text[:1+n])
 			return true
 		}
 		return false
@@ -62,8 +62,8 @@ func (r *reader) define(l line, f *frame) bool {
 		v.value, v.body = "", r.body(f)
 	} else if strings.HasSuffix(value, `\`) {
 		r.sink.warnf(l.pos, "one-line-value", "$"+name, "write $"+name+
-			"= \\ with nothing behind it, and the first line of the value below",
-			"the value of $%s ends with this line and a backslash: only a definition that begins with one has several", name)
+			"= \\ with nothing after it, and start the value on the next line",
+			"the value of $%s ends on this line, with a backslash: a multi-line value must start with a backslash", name)
 	}
 	if r.vars == nil {
 		r.vars = map[string]*variable{}
@@ -202,8 +202,8 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 		}
 		changed = true
 		if slices.ContainsFunc(stack, func(u *scan) bool { return u.name == name }) {
-			r.sink.errorf(pos, "variable-loop", "$"+name, "give it a value that does not use itself",
-				"the variable $%s contains itself", name)
+			r.sink.errorf(pos, "variable-loop", "$"+name, "give it a value that does not refer to itself",
+				"the variable $%s refers to itself", name)
 			emit(asWritten, func(int) Pos { return pos })
 			continue
 		}
@@ -215,7 +215,7 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 		value, body, known := r.lookup(name, pos, f)
 		if (value == "#" || value == "!") && !quoted && len(text) > begin && !isBlank(text[len(text)-1]) {
 			r.sink.warnf(pos, "escaped-comment", "${"+name+"}", "put the word in double quotes",
-				"${%s} begins a comment outside double quotes: keepalived loses the rest of the line, and so do we", name)
+				"${%s} starts a comment outside double quotes: the rest of the line is ignored, as in keepalived", name)
 		}
 		switch {
 		case !known:
@@ -262,7 +262,7 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 
 func (r *reader) tooDeep(at Pos, name string) {
 	r.sink.errorf(at, "variable-loop", "$"+name,
-		"a variable must not contain itself, directly or through others",
+		"a variable must not refer to itself, directly or indirectly",
 		"variables are nested more than %d deep at $%s", maxVariableDepth, name)
 }
 
@@ -333,15 +333,15 @@ func (r *reader) environment(name string, at Pos) string {
 	case !ok:
 		r.sink.errorf(at, "no-environment", "${"+name+"}",
 			"write the value, or define a variable per director: @NAME $X=VALUE",
-			"${%s} is not available here: directors share the file, but not the environment of the one who wrote it", name)
+			"${%s} is not available here: the directors share the file, but not its author's environment", name)
 	default:
 		v, set := env.Env(arg)
 		if !set {
-			r.sink.warnf(at, "undefined-variable", "${"+name+"}", "set it in the unit file of the daemon",
-				"the environment has no %s; nothing is put in", shorten(arg))
+			r.sink.warnf(at, "undefined-variable", "${"+name+"}", "set it in the daemon's unit file",
+				"the environment variable %s is not set and expands to nothing", shorten(arg))
 		}
 		r.sink.infof(at, "newer-keyword", "${"+name+"}", "",
-			"keepalived 2.2.7 does not know ${_ENV} and leaves it as text; 2.4 does")
+			"keepalived 2.2.7 does not support ${_ENV} and leaves it as text; 2.4 does")
 		return v
 	}
 	return ""
@@ -369,7 +369,7 @@ func (r *reader) random(name string, at Pos) string {
 	}
 	if lo > hi {
 		r.sink.errorf(at, "bad-value", "${"+name+"}", "write the smaller number first",
-			"${%s}: there is nothing between %d and %d", shorten(name), lo, hi)
+			"${%s}: the range from %d to %d is empty", shorten(name), lo, hi)
 		return "0"
 	}
 	r.randoms++
@@ -386,7 +386,7 @@ func (r *reader) random(name string, at Pos) string {
 	if !r.told[at] { // a repetition gets one after the other
 		r.told[at] = true
 		r.sink.infof(at, "random-value", "${"+name+"}", hint,
-			"${%s} is %s on this director, at every reading", name, v)
+			"${%s} is always %s on this director", name, v)
 	}
 	return v
 }
@@ -404,13 +404,13 @@ func (r *reader) undefined(at Pos, name string, braced, quoted bool) {
 	switch {
 	case quoted: // may be meant for the program that gets the words
 		r.sink.infof(at, "undefined-variable", "$"+name, hint,
-			"$%s is not defined and stays as it is written", name)
+			"$%s is not defined and is left as written", name)
 	case braced: // keepalived splits the line at these braces and closes the block
 		r.sink.errorf(at, "undefined-variable", "$"+name, hint,
-			"${%s} is not defined; keepalived would take its braces for the begin and the end of a block", name)
+			"${%s} is not defined; keepalived would read its braces as a block", name)
 	default:
 		r.sink.warnf(at, "undefined-variable", "$"+name, hint,
-			"$%s is not defined and stays as it is written", name)
+			"$%s is not defined and is left as written", name)
 	}
 }
 

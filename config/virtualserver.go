@@ -181,11 +181,11 @@ func method(field textOf, tunnel func(*ctx) **Tunnel) setter {
 		case t.Type == "gue" && t.Port == 0:
 			bad("add: port NUMBER", "a gue tunnel needs a port")
 		case t.Type != "gue" && t.Port != 0:
-			bad("leave the port out", "a port belongs to a gue tunnel, not to %s", t.Type)
+			bad("remove the port", "a port is valid only for a gue tunnel, not for %s", t.Type)
 		case t.Type == "ipip" && t.Csum != "":
-			bad("leave out: "+t.Csum, "an ipip tunnel has no checksum")
+			bad("remove: "+t.Csum, "an ipip tunnel has no checksum")
 		case t.Type != "gue" && t.Csum == "remcsum":
-			bad("write csum", "remcsum belongs to a gue tunnel, not to %s", t.Type)
+			bad("write csum", "remcsum is valid only for a gue tunnel, not for %s", t.Type)
 		case t.Type != "ipip":
 			c.need("tunnel", t.Pos, s.keyword()+" TUN type "+t.Type, "")
 		}
@@ -199,9 +199,9 @@ func persistence(c *ctx, s *stmt) {
 		return
 	}
 	if w := s.words[1]; w.text == "0" { // the line is left out: keepalived 2.2.7, measured
-		now := "clients are not kept with one server"
+		now := "the service is not persistent"
 		if c.vs.Persistence.Set {
-			now = fmt.Sprintf("the %d of %s stays", c.vs.Persistence.V, c.vs.Persistence.Pos)
+			now = fmt.Sprintf("the value %d from %s still applies", c.vs.Persistence.V, c.vs.Persistence.Pos)
 		}
 		c.warnf(w.pos, "out-of-range", s.keyword(), "delete the line",
 			"persistence_timeout 0 has no effect, as in keepalived: %s", now)
@@ -218,7 +218,7 @@ func granularity(c *ctx, s *stmt) {
 	if n, err := number(w.text, 1, 128); err == nil {
 		if c.vs.Addr.V.Is4() {
 			c.bad(w, s.keyword(), "write a netmask such as 255.255.255.0",
-				fmt.Errorf("%q is a prefix length, which belongs to an IPv6 service", shorten(w.text)))
+				fmt.Errorf("%q is a prefix length, which is valid only for an IPv6 service", shorten(w.text)))
 			return
 		}
 		c.vs.PersistenceBits = int(n)
@@ -261,18 +261,19 @@ func closeVirtualServer(c *ctx, s *stmt) {
 	def(&v.Weight, 1)
 	missing([2]string{"lb_algo", "lvs_sched"}, "add: lb_algo wlc", "wlc")
 	missing([2]string{"lb_kind", "lvs_method"},
-		"add: lb_kind NAT, which is used now, or what the real servers are set up for (DR, TUN)", "NAT")
+		"add: lb_kind NAT (the default), or the method that the real servers are set up for (DR, TUN)", "NAT")
 	if v.FWMark.Set {
 		for _, r := range v.RealServers {
 			if kind := cmp.Or(r.LBKind.V, v.LBKind.V); r.Port.V != 0 && kind != "NAT" {
 				c.warnf(r.Port.Pos, "adjusted", "real_server", "write port 0, and connect_port in its checks",
-					"a mark stands for every port, and %s changes none: %d is for the checks alone", kind, r.Port.V)
+					"a fwmark service covers every port, and %s does not change ports: %d is used only for "+
+						"health checks", kind, r.Port.V)
 				break
 			}
 		}
 		if v.Protocol.Set {
-			c.warnf(v.Protocol.Pos, "ignored", "protocol", "delete the line, which does nothing",
-				"a mark stands for packets of any protocol; protocol is ignored, as keepalived does")
+			c.warnf(v.Protocol.Pos, "ignored", "protocol", "delete the line; it has no effect",
+				"a fwmark service matches any protocol; protocol is ignored, as in keepalived")
 			v.Protocol = Value[string]{V: "UDP"}
 		}
 	} else {
@@ -284,11 +285,11 @@ func closeVirtualServer(c *ctx, s *stmt) {
 	}
 	if v.Addr.Set && v.Port.V == 0 && v.Persistence.V == 0 {
 		c.warnf(v.Port.Pos, "adjusted", "virtual_server", "add: persistence_timeout 360",
-			"a service on every port has to keep clients with one server: persistence_timeout 360 is used, as in keepalived")
+			"a service on all ports must be persistent: persistence_timeout 360 is used, as in keepalived")
 	}
 	if len(v.RealServers) == 0 {
 		c.warnf(s.pos, "no-real-server", "real_server", "add: real_server IP PORT { ... }",
-			"virtual_server %s has no real_server and answers nobody", v)
+			"virtual_server %s has no real_server and cannot serve clients", v)
 	}
 	for _, rs := range v.RealServers {
 		c.finishRealServer(v, rs)

@@ -56,8 +56,8 @@ func setWebhook(c *ctx, s *stmt) {
 	}
 	if path, is := strings.CutPrefix(to.text, keyFile); is {
 		if h.File = path; !strings.HasPrefix(path, "/") {
-			c.errorf(to.pos, "bad-value", s.keyword(), "write the whole path, from /",
-				"the path of the file with its URL is not absolute")
+			c.errorf(to.pos, "bad-value", s.keyword(), "use an absolute path",
+				"the path of the URL file is not absolute")
 			return
 		}
 	} else if err := CheckWebhookURL(to.text); err != nil {
@@ -88,8 +88,8 @@ func setWebhook(c *ctx, s *stmt) {
 	}
 	if h.Kind == "pagerduty" && h.Secret == "" && h.File == "" {
 		c.errorf(s.pos, "missing-value", s.keyword(),
-			"add: secret KEY, the integration key of the service there",
-			"PagerDuty takes nothing without a routing key")
+			"add: secret KEY, with the integration key of the PagerDuty service",
+			"PagerDuty requires a routing key")
 		return
 	}
 	c.cfg.Cluster.Webhooks = append(c.cfg.Cluster.Webhooks, h)
@@ -100,7 +100,7 @@ func CheckWebhookURL(text string) error {
 	u, err := url.Parse(text)
 	switch {
 	case err != nil:
-		return errors.New("it is none")
+		return errors.New("it is not a URL")
 	case u.Scheme != "https" && u.Scheme != "http":
 		return errors.New("it does not begin with https://")
 	case u.Hostname() == "":
@@ -123,7 +123,7 @@ func (h Webhook) WithFile(text string) (Webhook, error) {
 		h.Secret = lines[1]
 	}
 	if h.Kind == "pagerduty" && h.Secret == "" {
-		return h, fmt.Errorf("%s lacks the routing key in its second line", h.File)
+		return h, fmt.Errorf("%s has no routing key on its second line", h.File)
 	}
 	return h, nil
 }

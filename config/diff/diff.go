@@ -49,7 +49,7 @@ func Of(from, to *config.Config) []Change {
 	d.fields("global", "cluster", reflect.ValueOf(from.Cluster), reflect.ValueOf(to.Cluster), nil,
 		"DeadInterval") // part of DeadIntervals
 	match(from.Scripts, to.Scripts, func(s *config.Script) string { return "vrrp_script " + s.Name },
-		one[config.Script](d, "script", "", "it does not run any more", "its result counts anew"))
+		one[config.Script](d, "script", "", "it no longer runs", "its result is reset"))
 	match(from.SyncGroups, to.SyncGroups, func(g *config.SyncGroup) string { return "vrrp_sync_group " + g.Name },
 		one[config.SyncGroup](d, "group", "its members change state together from now on",
 			"its members change state one by one from now on", ""))
@@ -110,9 +110,9 @@ type differ struct {
 // gone says what becomes of an address that an instance loses.
 func (d *differ) gone(a netip.Addr) string {
 	if o := d.owner[a]; o != "" {
-		return "it moves to " + o + " and may be without owner until the election there is over"
+		return "it moves to " + o + " and may have no owner until the election there ends"
 	}
-	return "nobody answers for it any more"
+	return "no director answers for it any longer"
 }
 
 func (d *differ) add(c Change) { d.list = append(d.list, c) }
@@ -295,7 +295,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 	switch {
 	case from == nil:
 		d.add(Change{Op: "add", Kind: "instance", Object: name, To: show(reflect.ValueOf(to.VIPs)),
-			Effect: "an election begins; " + show(reflect.ValueOf(to.VIPs)) + " appears on its winner"})
+			Effect: "an election begins; " + show(reflect.ValueOf(to.VIPs)) + " is added on the winner"})
 		return
 	case to == nil:
 		d.add(Change{Op: "remove", Kind: "instance", Object: name})
@@ -312,17 +312,17 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 	d.fields("instance", name, reflect.ValueOf(*from), reflect.ValueOf(*to), func(field string) string {
 		switch {
 		case field == "VRID" && from.UseVMAC != nil && to.UseVMAC != nil:
-			return "the virtual interface is made anew: the addresses are away for a moment"
+			return "the virtual interface is recreated: the VIPs are briefly unavailable"
 		case slices.Contains(restarts, field):
-			return "the election begins anew: the addresses may have no owner for about " +
+			return "the election restarts: the VIPs may have no owner for about " +
 				fmt.Sprint(3*to.AdvertInt.V.Seconds()) + " s"
 		case slices.Contains(foreign, field):
-			return "the owner stays; a router outside of the cluster must change with it"
+			return "the owner stays; VRRP routers outside the cluster need the same change"
 		case field == "Priority":
 			if from.NoPreempt.V && to.NoPreempt.V {
-				return "decides the next election; nopreempt keeps the owner"
+				return "affects the next election; nopreempt keeps the current owner"
 			}
-			return "the addresses may move to another director"
+			return "the VIPs may move to another director"
 		}
 		return ""
 	}, "VIPs", "ExcludedVIPs")
@@ -369,9 +369,9 @@ func (d *differ) service(name string, from, to *config.VirtualServer) {
 	d.fields("service", name, reflect.ValueOf(*from), reflect.ValueOf(*to), func(field string) string {
 		switch field {
 		case "LBKind", "Tunnel":
-			return "new connections are forwarded the other way; the real servers must be set up for it"
+			return "new connections use the new forwarding method; the real servers must be set up for it"
 		case "LBAlgo", "Persistence", "PersistenceGranularity", "SchedFlags":
-			return "changed in place, connections go on"
+			return "changed in place, connections are kept"
 		}
 		return ""
 	}, "RealServers", "Addr", "Port")
@@ -394,7 +394,7 @@ func (d *differ) server(name string, from, to *config.RealServer) {
 			if to.Weight.V == 0 {
 				return "it gets no new connections"
 			}
-			return "changed in place, connections go on"
+			return "changed in place, connections are kept"
 		}
 		return ""
 	}, "Checks", "Addr", "Port", "ConnectTimeout", "Retry", "DelayBeforeRetry", "DelayLoop", "Warmup",
@@ -407,7 +407,7 @@ func (d *differ) server(name string, from, to *config.RealServer) {
 			d.add(Change{Op: "remove", Kind: "check", Object: name + ", " + from.Checks[i].Kind})
 		default:
 			d.fields("check", name+", "+to.Checks[i].Kind, reflect.ValueOf(*from.Checks[i]),
-				reflect.ValueOf(*to.Checks[i]), func(string) string { return "the check starts anew" })
+				reflect.ValueOf(*to.Checks[i]), func(string) string { return "the check restarts" })
 		}
 	}
 }
