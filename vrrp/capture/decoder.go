@@ -186,7 +186,7 @@ func (d *Decoder) Frame(f Frame) (Line, bool) {
 		l.Word, l.Text = p.fault.word, p.fault.text
 	}
 	if len(p.whole) > 0 {
-		l.Text += fmt.Sprintf("; put together from fragments, packets %v", p.whole)
+		l.Text += fmt.Sprintf("; reassembled from fragments, packets %v", p.whole)
 	}
 	return l, true
 }
@@ -251,7 +251,7 @@ func (d *Decoder) neighbour(p *packet) (vrid uint8, text string) {
 	if p.fault == nil && !p.addr.IsValid() { // a probe (RFC 5227)
 		if routers := d.vips[hostKey{p.link.port, p.arp.tpa}]; len(routers) > 0 {
 			vrid = routers[0].key.vrid
-			text += fmt.Sprintf(" It is a virtual address of VRID %d: whoever asks would take it if nobody answered", vrid)
+			text += fmt.Sprintf(" It is a VIP of VRID %d: the sender would take it if no host answered", vrid)
 		}
 		return vrid, text
 	}
@@ -273,13 +273,13 @@ func (d *Decoder) neighbour(p *packet) (vrid uint8, text string) {
 		if s := r.speakerOf(p.mac); s != nil {
 			text += fmt.Sprintf(" (%v)", s.src)
 		}
-		return r.key.vrid, text + "; no owner is heard just now"
+		return r.key.vrid, text + "; no owner is advertising at the moment"
 	}
 	who := p.mac.String()
 	if s := r.speakerOf(p.mac); s != nil {
-		who = fmt.Sprintf("%v (%v), which does not advertise VRID %d any more,", s.src, p.mac, r.key.vrid)
+		who = fmt.Sprintf("%v (%v), which no longer advertises VRID %d,", s.src, p.mac, r.key.vrid)
 	}
-	p.refuse("foreign_owner", "%v belongs to VRID %d of %v (%v), but %s says to have it", p.addr, r.key.vrid,
+	p.refuse("foreign_owner", "%v belongs to VRID %d of %v (%v), but %s claims it", p.addr, r.key.vrid,
 		owner.src, owner.mac, who)
 	d.conflict(r, p, owner, side{src: p.addr, mac: p.mac, vips: []netip.Addr{p.addr}})
 	return r.key.vrid, text

@@ -70,14 +70,14 @@ var foreign = []struct{ begin, remedy string }{
 	{"snoop\x00\x00\x00", "it is a snoop capture: convert it (editcap -F pcapng IN OUT)"},
 	{"RTSS", "it is a Network Monitor capture: convert it (editcap -F pcapng IN OUT)"},
 	{"GMBU", "it is a Network Monitor capture: convert it (editcap -F pcapng IN OUT)"},
-	{"\x34\xcd\xb2\xa1", "it is pcap of a kind with longer frame headers: convert it (editcap -F pcapng IN OUT)"},
-	{"\xa1\xb2\xcd\x34", "it is pcap of a kind with longer frame headers: convert it (editcap -F pcapng IN OUT)"},
+	{"\x34\xcd\xb2\xa1", "it is a pcap variant with longer frame headers: convert it (editcap -F pcapng IN OUT)"},
+	{"\xa1\xb2\xcd\x34", "it is a pcap variant with longer frame headers: convert it (editcap -F pcapng IN OUT)"},
 }
 
 // notCapture says what a file is, as far as its first octets tell.
 func notCapture(begin []byte) error {
 	if len(begin) == 0 {
-		return fmt.Errorf("%w: the file is empty; a tcpdump that is killed before its buffer is written leaves that (tcpdump -U writes each packet)", ErrFormat)
+		return fmt.Errorf("%w: the file is empty; tcpdump may have been killed before it flushed its buffer (tcpdump -U writes each packet at once)", ErrFormat)
 	}
 	for _, f := range foreign {
 		if strings.HasPrefix(string(begin), f.begin) {
@@ -173,7 +173,8 @@ func (c *Reader) Next() (Frame, error) {
 	sec, sub := c.order.Uint32(head), c.order.Uint32(head[4:])
 	have, length := c.order.Uint32(head[8:]), c.order.Uint32(head[12:])
 	if have > maxFrame {
-		return Frame{}, fmt.Errorf("frame %d: %d octets are more than any capture holds; the file is damaged here", c.n+1, have)
+		return Frame{}, fmt.Errorf("frame %d: a length of %d octets is too large for a capture; the file "+
+			"is damaged here", c.n+1, have)
 	}
 	data, err := c.take(int(have))
 	if err != nil {

@@ -301,7 +301,7 @@ func TestSnapLength(t *testing.T) {
 			if !slices.Equal(got, whole) {
 				t.Errorf("%s cut to %d: elections\n%q, whole\n%q", name, snap, got, whole)
 			}
-			if strings.Contains(strings.Join(s.Notes, "\n"), "adverts cut by the snap length") {
+			if strings.Contains(strings.Join(s.Notes, "\n"), "adverts truncated by the snap length") {
 				parts++
 			}
 		}
@@ -333,7 +333,7 @@ func TestDamaged(t *testing.T) {
 		{[]byte{0x34, 0xcd, 0xb2, 0xa1, 2, 0, 4, 0}, "editcap -F pcapng"},
 		{[]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, "it begins with 7f 45 4c 46 02 01 01; record a capture with tcpdump -w FILE"},
 		{[]byte("x"), "it is text"},
-		{huge, "more than any capture holds"},
+		{huge, "too large for a capture"},
 		{[]byte{0x0a, 0x0d, 0x0d, 0x0a, 0xff, 0xff, 0xff, 0xff, 0x4d, 0x3c, 0x2b, 0x1a}, "section header of"},
 		{[]byte{0x0a, 0x0d, 0x0d, 0x0a, 28, 0, 0, 0, 1, 2, 3, 4}, "byte order"},
 	} {

@@ -180,11 +180,12 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 	s := span{f.offset, f.offset + len(p.ip.payload)}
 	switch {
 	case f.more && len(p.ip.payload)%8 != 0:
-		p.refuse("fragment", "a fragment of %d octets that is not the last one; those have a multiple of 8",
+		p.refuse("fragment", "a fragment of %d octets that is not the last one; its length must be a "+
+			"multiple of 8",
 			len(p.ip.payload))
 		return nil, false
 	case s.to > maxOffset || len(q.have) >= maxParts:
-		p.refuse("fragment", "a fragment of more than any advert has: octets %d to %d", s.from, s.to)
+		p.refuse("fragment", "a fragment beyond the maximum advert size: octets %d to %d", s.from, s.to)
 		return nil, false
 	case !q.add(s, f.more):
 		p.refuse("fragment", "octets %d to %d overlap a fragment seen before (packet %d)", s.from, s.to,
@@ -200,7 +201,7 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 		q.head, q.ttl = append([]byte(nil), p.ip.header...), p.ip.ttl
 	}
 	if q.size == 0 || len(q.have) != 1 || q.have[0] != (span{0, q.size}) {
-		p.refuse("fragment", "octets %d to %d of a packet, which counts once the rest is there", s.from, s.to)
+		p.refuse("fragment", "octets %d to %d of a packet, which is decoded once all fragments arrive", s.from, s.to)
 		return nil, false
 	}
 	d.parts = append(d.parts[:at], d.parts[at+1:]...)

@@ -67,7 +67,7 @@ func (d *Decoder) notes() (out []string) {
 		if name == "" {
 			name = "see https://www.tcpdump.org/linktypes.html"
 		}
-		say("%s of link type %d (%s), which is not read: capture on an Ethernet interface, or with -i any",
+		say("%s of unsupported link type %d (%s): capture on an Ethernet interface, or with -i any",
 			count(d.skipped[t], "frame"), t, name)
 	}
 	cut, unchecked := 0, 0
@@ -80,13 +80,13 @@ func (d *Decoder) notes() (out []string) {
 		unchecked = d.headers
 	}
 	if cut > 0 {
-		say("%s cut by the snap length of the capture before they say what they are about, counted as not heard: capture with tcpdump -s 0", count(cut, "packet"))
+		say("%s truncated by the snap length, too short to identify and ignored: capture with tcpdump -s 0", count(cut, "packet"))
 	}
 	if d.cut > 0 {
-		say("%s cut by the snap length of the capture: checksums, passwords and the rest of the addresses were not looked at; capture with tcpdump -s 0", count(d.cut, "advert"))
+		say("%s truncated by the snap length: checksums, passwords and the remaining addresses were not checked; capture with tcpdump -s 0", count(d.cut, "advert"))
 	}
 	if unchecked > 0 {
-		say("%s with a check value that was not checked: give the password with --auth-pass",
+		say("%s with an unverified check value: give the password with --auth-pass",
 			count(unchecked, "authentication header"))
 	}
 	lost := d.lost
@@ -94,22 +94,24 @@ func (d *Decoder) notes() (out []string) {
 		lost += len(q.frames)
 	}
 	if lost > 0 {
-		say("%s of adverts whose rest is not in the capture; no host takes those", count(lost, "fragment"))
+		say("%s of adverts that are incomplete in the capture; hosts discard such adverts", count(lost, "fragment"))
 	}
 	if d.count.Steps > 0 {
-		say("the clock of the capture was set back %s, or several captures were put together; no time passes there", times(d.count.Steps))
+		say("the capture's clock went backwards %s, or several captures were joined; those steps count as zero time", times(d.count.Steps))
 	}
 	if d.count.Unstamped > 0 {
-		say("%s without a time (simple packet blocks of pcapng): silences and intervals between them cannot be seen", count(d.count.Unstamped, "frame"))
+		say("%s without a timestamp (pcapng simple packet blocks): gaps and intervals between them are unknown", count(d.count.Unstamped, "frame"))
 	}
 	if d.count.Adverts == 0 {
-		say("no VRRP was seen (%s). Adverts go to 224.0.0.18 and ff02::12: a switch with IGMP snooping keeps them from ports whose host has not joined; capture on a director", none(d.count.Frames, "frame"))
+		say("no VRRP was seen (%s). Adverts go to 224.0.0.18 and ff02::12, and a switch with IGMP snooping "+
+			"delivers them only to hosts that joined those groups; capture on a director", none(d.count.Frames, "frame"))
 	}
 	if d.dropped > 0 {
 		say("%d more events are not listed", d.dropped)
 	}
 	if d.forgotten > 0 {
-		say("%d adverts were judged by themselves only: more VRIDs, hosts or addresses than are remembered",
+		say("%d adverts were not compared with others: the capture has too many VRIDs, hosts or addresses "+
+			"to track",
 			d.forgotten)
 	}
 	return out
@@ -125,7 +127,7 @@ func times(n int) string {
 // span of the capture in wall clock time.
 func (c Counts) span() string {
 	if c.First.IsZero() {
-		return "no time stamps"
+		return "no timestamps"
 	}
 	const day, clockTime = "2006-01-02 15:04:05.000", "15:04:05.000"
 	first, last := c.First.UTC(), c.Last.UTC()

@@ -175,36 +175,38 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 	down := vrrp.MasterDown(f.version, me.prio, f.interval, 0)
 	switch {
 	case prev == nil:
-		e.cause, e.text = "first-heard", "nobody was heard before it in this capture"
+		e.cause, e.text = "first-heard", "no earlier owner in this capture"
 	case me.adverts > 1 && me.superBy == prev && me.outranks(prev) && d.now-me.superAt < lastWord:
 		f.last, me.superBy = me, nil // its priority had risen unheard: it answers, and has never given way
 		return
 	case me.adverts > 1 && !prev.active:
 		e.cause, e.text = "remaining",
-			fmt.Sprintf("it claimed to be owner already; %v was last heard %s before", prev.src,
+			fmt.Sprintf("it already claimed to be owner; %v was last heard %s earlier", prev.src,
 				human(d.now-prev.last))
 	case me.adverts > 1 && !me.outranks(prev):
 		return // the owner lives: see overlap
 	case f.zeroBy == me.src:
 		e.cause, e.gap = "return", d.now-f.zeroAt
-		e.text = fmt.Sprintf("the same router again, %s after it said priority 0", human(e.gap))
+		e.text = fmt.Sprintf("the same router again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.now-f.zeroAt < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("priority %d > %d of %v, which had said priority 0 %s before: sooner than skew time %s, so it was about to anyway",
+		e.text = fmt.Sprintf("priority %d > %d of %v, which sent priority 0 %s earlier: sooner than skew "+
+			"time %s, so it was already about to preempt",
 			me.prio, prev.prio, prev.src, human(d.now-f.zeroAt), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.now-f.zeroAt, skew
-		e.text = fmt.Sprintf("%v said priority 0 %s before, skew time is %s", f.zeroBy, human(e.gap),
+		e.text = fmt.Sprintf("%v sent priority 0 %s earlier, skew time is %s", f.zeroBy, human(e.gap),
 			human(skew))
 		if e.gap > skew+f.interval/2 {
-			e.text += "; it waited longer: for its sync group, or it was not there to hear it"
+			e.text += "; it took longer: it waited for its sync group, or missed that advert"
 		}
 	case !prev.active || prev.late(d.now) && prev.superBy == nil:
 		e.cause, e.gap, e.expected = "master-down", d.now-prev.last, down
 		e.text = fmt.Sprintf("nothing from %v for %s, master-down interval is %s", prev.src, human(e.gap),
 			human(down))
 		if e.gap < down-f.interval/2 {
-			e.text += fmt.Sprintf("; %d missing adverts only: down_timer_adverts, or it heard what we did not", int((e.gap-skew+f.interval/2)/f.interval))
+			e.text += fmt.Sprintf("; only %d missed adverts: down_timer_adverts is set, or it received "+
+				"packets that are not in the capture", int((e.gap-skew+f.interval/2)/f.interval))
 		}
 		if prev.active {
 			prev.close("silent", prev.last, prev.lastN)
@@ -213,12 +215,12 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 			e.cause, e.text = "return", fmt.Sprintf("the same router again after %s of silence", human(e.gap))
 		}
 	case me.prio > prev.prio && me.prio == vrrp.PriorityOwner:
-		e.cause, e.text = "owner", fmt.Sprintf("priority 255 (owner of the addresses) > %d of %v", prev.prio,
+		e.cause, e.text = "owner", fmt.Sprintf("priority 255 (address owner) > %d of %v", prev.prio,
 			prev.src)
 	case me.prio > prev.prio:
 		e.cause, e.text = "preempt", fmt.Sprintf("priority %d > %d of %v", me.prio, prev.prio, prev.src)
 	case me.outranks(prev):
-		e.cause, e.text = "higher-address", fmt.Sprintf("priority %d like %v, whose address is lower",
+		e.cause, e.text = "higher-address", fmt.Sprintf("same priority %d as %v, whose address is lower",
 			me.prio, prev.src)
 	default:
 		return // it claims, but the owner lives: see overlap

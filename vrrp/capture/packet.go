@@ -175,7 +175,7 @@ func (p *packet) readAdvert(message []byte) {
 		return
 	}
 	if p.ip.dst.IsMulticast() && p.ip.ttl != vrrp.TTL { // unicast may be routed; keepalived 2.2.7 does not look
-		p.refuse(vrrp.RejectTTL.String(), "TTL %d, expected %d: it came through a router, or was made up",
+		p.refuse(vrrp.RejectTTL.String(), "TTL %d, expected %d: the packet was routed or forged",
 			p.ip.ttl, vrrp.TTL)
 	}
 	if p.part {
@@ -198,7 +198,8 @@ func (p *packet) explainLength(message []byte) string {
 		return ""
 	}
 	if len(message) == 36 && message[0] == 0x21 && message[3] == 7 {
-		return "; it looks like CARP (OpenBSD, FreeBSD, pfSense), which uses the same protocol number and group: give it another VHID than any VRID here"
+		return "; it looks like CARP (OpenBSD, FreeBSD, pfSense), which uses the same protocol number and " +
+			"group: give it a VHID that differs from every VRID here"
 	}
 	return ""
 }
@@ -229,7 +230,8 @@ func (p *packet) readAH() {
 	case p.fault != nil:
 	case p.ip.src.Is6():
 		p.refuse(vrrp.RejectAuthType.String(),
-			"an authentication header over IPv6, where VRRP has none; a host with IPsec may take it, keepalived and FRR do not send it")
+			"an authentication header over IPv6, which VRRP does not define; a host with IPsec may accept "+
+				"it, but keepalived and FRR do not send it")
 	case p.advert.AuthType != vrrp.AuthAH:
 		p.refuse(vrrp.RejectAuthType.String(), "an authentication header, but the message says auth type %v",
 			p.advert.AuthType)

@@ -155,7 +155,7 @@ func TestEverything(t *testing.T) {
 			if ok {
 				id = fmt.Sprint(l.VRID)
 			}
-			if strings.Contains(l.Text, "cut (") { // tshark does not say what is not there, not even what is
+			if strings.Contains(l.Text, "truncated (") { // tshark does not say what is not there, not even what is
 				id = row[4]
 			}
 			ours := []string{at, name, fmt.Sprint(f.Length), fmt.Sprint(len(f.Data)), id}
@@ -171,8 +171,8 @@ func TestEverything(t *testing.T) {
 			t.Errorf("verdicts %s, want %s", got, want)
 		}
 		all := strings.Join(d.Summary().Notes, "\n")
-		for _, want := range []string{"1 frame of link type 127 (IEEE 802.11 radiotap)",
-			"1 advert cut by the snap length", "1 frame without a time"} {
+		for _, want := range []string{"1 frame of unsupported link type 127 (IEEE 802.11 radiotap)",
+			"1 advert truncated by the snap length", "1 frame without a timestamp"} {
 			if !strings.Contains(all, want) {
 				t.Errorf("no note %q in\n%s", want, all)
 			}
@@ -235,7 +235,7 @@ func TestClockSetBack(t *testing.T) {
 		0).Add(-3593 * time.Second).Add(3_648437 * time.Microsecond); !s.Elections[1].At.Time.Equal(want) {
 		t.Errorf("at %v, the frame says %v", s.Elections[1].At.Time, want)
 	}
-	if len(s.Notes) != 1 || !strings.Contains(s.Notes[0], "set back once") {
+	if len(s.Notes) != 1 || !strings.Contains(s.Notes[0], "went backwards once") {
 		t.Errorf("%q", s.Notes)
 	}
 }

@@ -102,7 +102,8 @@ func (f *profile) differs(p *packet) *fault {
 	case a.Version == 3 && !p.advertIs6() && a.Checksum != f.form && !p.part && !f.part &&
 		a.Checksum != vrrp.ChecksumOldUnicast && f.form != vrrp.ChecksumOldUnicast:
 		return bad(vrrp.RejectChecksum,
-			"checksum over the %s, expected over the %s: keepalived 2.2.7 and FRR 8.4 refuse this; set v3_checksum_as_v2 alike everywhere",
+			"checksum over the %s, expected over the %s: keepalived 2.2.7 and FRR 8.4 reject this; use the "+
+				"same v3_checksum_as_v2 setting on all routers",
 			sumOf(a.Checksum), sumOf(f.form))
 	}
 	return nil
@@ -176,7 +177,7 @@ func (d *Decoder) advert(p *packet) string {
 	if r == nil || len(p.advert.Addrs) > maxKept-d.kept {
 		if len(d.routers) >= maxRouters || len(p.advert.Addrs) > maxKept-d.kept {
 			d.forgotten++
-			return p.describe() + "; judged by itself only, as there is more than is remembered"
+			return p.describe() + "; not compared with other adverts: too many to track"
 		}
 		r = &router{key: key, clock: d.clock}
 		d.index[key] = r
@@ -207,7 +208,7 @@ func (d *Decoder) advert(p *packet) string {
 	}
 	if p.proto == ProtoAH && f.hasSeq && p.ah.Sequence <= f.seq && f == r.ref && d.now-before > 3*f.interval {
 		// Nobody else was there to be heard from: a restarted router counts from 1.
-		text += fmt.Sprintf("; the sequence starts again, members that heard %d refuse it", f.seq)
+		text += fmt.Sprintf("; the sequence restarted, and routers that received %d reject it", f.seq)
 		f.hasSeq = false
 	}
 	s := r.speaker(p)
@@ -245,9 +246,9 @@ func (p *packet) describe() string {
 	list := words(a.Addrs)
 	switch {
 	case p.part && len(a.Addrs) == 0:
-		list = fmt.Sprintf("cut before its addresses (%d)", p.count)
+		list = fmt.Sprintf("truncated before its addresses (%d)", p.count)
 	case p.part:
-		list += fmt.Sprintf(", cut (addresses: %d of %d)", len(a.Addrs), p.count)
+		list += fmt.Sprintf(", truncated (addresses: %d of %d)", len(a.Addrs), p.count)
 	}
 	s := fmt.Sprintf("priority %d, interval %v, %s", a.Priority, a.Interval, list)
 	if a.AuthType != vrrp.AuthNone {
@@ -295,7 +296,7 @@ func (d *Decoder) verifyAH(p *packet) string {
 		p.fail(err)
 		return ""
 	}
-	return "check value right"
+	return "check value correct"
 }
 
 // replayed reports a sequence number that is not above all before. The counter is one for all
@@ -332,7 +333,7 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		switch {
 		case f.version != 3 || p.advertIs6() || p.part:
 		case f.form == vrrp.ChecksumMessage:
-			note += "; checksum over the " + sumOf(f.form) + ", which keepalived 2.2.7 and FRR 8.4 refuse"
+			note += "; checksum over the " + sumOf(f.form) + ", which keepalived 2.2.7 and FRR 8.4 reject"
 		case f.form == vrrp.ChecksumOldUnicast:
 			note += "; checksum over the " + sumOf(f.form)
 		}
@@ -342,7 +343,7 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 	case r.ref.differs(p) == nil:
 		f = r.ref
 		if f.version == 3 && p.advert.Interval != f.interval {
-			note = fmt.Sprintf("interval %v, before %v from %v", p.advert.Interval, f.interval, f.src)
+			note = fmt.Sprintf("interval %v, previously %v from %v", p.advert.Interval, f.interval, f.src)
 			if p.advert.Interval >= 4*f.interval {
 				note += fmt.Sprintf("; backups that learn it wait %s",
 					human(vrrp.MasterDown(3, 100, p.advert.Interval, 0)))
@@ -356,7 +357,7 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		if p.advert.Checksum == vrrp.ChecksumOldUnicast {
 			note = join(note, "checksum over the "+sumOf(p.advert.Checksum))
 		} else if f.form == vrrp.ChecksumOldUnicast {
-			note = join(note, fmt.Sprintf("checksum is right, but %v needs old_unicast_checksum", f.src))
+			note = join(note, fmt.Sprintf("checksum is correct, but %v needs old_unicast_checksum", f.src))
 		}
 	case r.mayChange(p, d.now):
 		note = "changed: " + r.ref.differs(p).text
@@ -374,7 +375,7 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 	}
 	f.seen = d.now
 	if p.proto == ProtoVRRP && p.advertIs6() && !p.ip.src.IsLinkLocalUnicast() && p.ip.dst.IsMulticast() {
-		note = join(note, "source is not link-local, which RFC 9568 5.1.2.1 demands and keepalived does not check")
+		note = join(note, "source is not link-local, which RFC 9568 5.1.2.1 requires and keepalived does not check")
 	}
 	if p.fault == nil {
 		d.remember(r, p)
@@ -489,7 +490,7 @@ func (d *Decoder) loop(r *router, s *speaker, p *packet) {
 		return
 	}
 	was := p.fault
-	p.fault = &fault{"loop", "the same datagrams come several times"}
+	p.fault = &fault{"loop", "the same datagrams arrive several times"}
 	d.conflict(r, p, nil, sideOf(p))
 	p.fault, p.told = was, was != nil && p.told
 }

@@ -235,11 +235,13 @@ func (t *two) meaning() string {
 	}
 	switch {
 	case t.a.f != t.b.f || t.a.foreign || t.b.foreign:
-		return "each refuses the adverts of the other: see Conflicts"
+		return "each rejects the other's adverts: see Conflicts"
 	case t.to-t.from < min(worse.interval/2, sameDatagram):
-		return fmt.Sprintf("%v had not heard %v until then: the network had been parted or had lost adverts, or both started at once", worse.src, better.src)
+		return fmt.Sprintf("%v had not heard %v until then: the network was partitioned or lost adverts, or both started at once", worse.src, better.src)
 	}
-	return fmt.Sprintf("%v does not give way to %v: it does not hear it (a broken or one-way link, multicast filtered by a switch or firewall, virtual MAC modes that do not match), or is a director of a cluster that %v is no member of, and refuses it: clusterctl status there says so",
+	return fmt.Sprintf("%v does not yield to %v: either it does not receive the adverts (a broken or "+
+		"one-way link, multicast filtered by a switch or firewall, mismatched virtual MAC modes), or it is "+
+		"a director and rejects %v as a foreign VRRP router (clusterctl status on it shows this)",
 		worse.src, better.src, better.src)
 }
 
@@ -248,17 +250,18 @@ func explain(c *conflict) (meaning, remedy string) {
 	has := func(w string) bool { return slices.Contains(c.reasons, w) }
 	switch {
 	case has("foreign_owner") && c.theirs.vrid == 0:
-		return "another host answers for a virtual address: clients that believe it lose their connections",
-			"take the address off the host with this MAC; a router that was killed may have left it behind"
+		return "another host answers for a VIP: clients that use its MAC address lose their connections",
+			"remove the address from the host with this MAC address; a killed router may have left it behind"
 	case has("foreign_owner"):
 		return "two VRIDs claim one address: two hosts answer for it",
-			"give each virtual address to one VRID only"
+			"assign each VIP to one VRID only"
 	case has("loop"):
-		return "packets come back: a loop in the network (a bridge, a bond, spanning tree off), or the capture shows them twice (a mirror port for both directions)",
-			"capture on one interface and direction; if they still come twice, look for the loop"
+		return "duplicate packets: the network has a loop (a bridge, a bond, spanning tree off), or the " +
+				"capture records them twice (a port mirrored in both directions)",
+			"capture on one interface and in one direction; if the duplicates remain, look for the loop"
 	case has("auth") && !c.ours.src.IsValid():
 		return "no advert could be verified with the password given",
-			"give the group's own auth_pass; 8 octets count"
+			"give this virtual router's auth_pass; only the first 8 octets are used"
 	}
 	other := c.ours.src.IsValid() && len(c.theirs.vips) > 0 && !sameSet(c.theirs.vips, c.ours.vips)
 	for _, r := range [...]vrrp.RejectReason{vrrp.RejectOwnSource, vrrp.RejectAddrList, vrrp.RejectAuth,
@@ -269,5 +272,5 @@ func explain(c *conflict) (meaning, remedy string) {
 			return vrrp.Explain(r, other)
 		}
 	}
-	return "somebody else uses this VRID", "find the port of this MAC on the switch"
+	return "another router uses this VRID", "find the switch port of this MAC address"
 }

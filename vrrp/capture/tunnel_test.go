@@ -116,7 +116,7 @@ func TestTunnelsOfIP(t *testing.T) {
 		// Cut anywhere, it is no packet or one that is cut.
 		for n := range tc.frame {
 			if l, ok := New(Options{}).Frame(Frame{N: 1, Link: LinkEthernet, Data: tc.frame[:n],
-				Length: len(tc.frame)}); ok && l.Word != "truncated" && !strings.Contains(l.Text, "cut") {
+				Length: len(tc.frame)}); ok && l.Word != "truncated" && !strings.Contains(l.Text, "truncated") {
 				t.Errorf("%s cut to %d: %+v", tc.port, n, l)
 			}
 		}
