@@ -18,7 +18,7 @@ func (b backend) ExpectWeight(c scenario.Weight) (string, error) {
 		return "", err
 	}
 	if !h.server {
-		return "", fmt.Errorf("%s is no real server", h.Name)
+		return "", fmt.Errorf("%s is not a real server", h.Name)
 	}
 	one, err := b.node(c.Node)
 	if err != nil {

@@ -145,7 +145,7 @@ func (f *sharing) feed(ev flows.Event) {
 	f.feeding = true
 	for steps := 0; len(f.pending) > 0; steps++ {
 		if steps > restingSteps {
-			f.h.w.raiseStorm("the relay of %s does not come to rest after %d steps at one instant", f.h.Name, steps)
+			f.h.w.raiseStorm("the relay of %s does not settle after %d steps at one instant", f.h.Name, steps)
 			break
 		}
 		ev := f.pending[0]

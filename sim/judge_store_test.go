@@ -94,13 +94,13 @@ func TestStormsEndTheRun(t *testing.T) {
 			var again func()
 			again = func() { w.after(0, again) }
 			w.after(0, again)
-		}, "the last one a task of the world: something answers itself"},
+		}, "the last one a task of the world: the simulation is in a feedback loop"},
 		{"a timer that is always due", func(w *World) {
 			h := w.Host("d1")
 			var again func()
 			again = func() { h.feed(nil); w.after(500*time.Nanosecond, again) }
 			w.after(0, again)
-		}, "something answers itself"},
+		}, "the simulation is in a feedback loop"},
 		{"messages of the store", func(w *World) {
 			m := w.Host("d3").store
 			var again func()
@@ -120,7 +120,7 @@ func TestStormsEndTheRun(t *testing.T) {
 				}
 				m.proceed()
 			})
-		}, "the store of d1 does not come to rest"},
+		}, "the store of d1 does not settle"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := &Session{}

@@ -70,7 +70,7 @@ func (b backend) Push(c scenario.Push) error {
 		}
 	}
 	if at != nil && at.disk == nil {
-		return fmt.Errorf("%s is no member of the cluster", at.Name)
+		return fmt.Errorf("%s is not a member of the cluster", at.Name)
 	}
 	w.pushes++
 	p.gen = cluster.Generation{
@@ -444,7 +444,7 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 	case len(bad.Diagnostics) > 0:
 		return nil, bad
 	case len(c.Instances) == 0:
-		return nil, fmt.Errorf("there is no vrrp_instance for %s, and so no VIP that could move: nothing to simulate", node)
+		return nil, fmt.Errorf("there is no vrrp_instance for %s, so there is no VIP to simulate", node)
 	}
 	for _, i := range c.Instances {
 		if k := slices.IndexFunc(i.Addresses(),
@@ -454,7 +454,7 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 				Diagnostics: []config.Diagnostic{{Severity: config.Error, Pos: a.Pos,
 					Keyword: "virtual_ipaddress", Message: fmt.Sprintf("%v: this world has no IPv6",
 						a.Prefix),
-					Hint: "add nets6=(2001:db8::/64) to the directive world"}}}
+					Hint: "add nets6=(2001:db8::/64) to the world verb"}}}
 		}
 	}
 	for _, v := range c.VirtualServers {

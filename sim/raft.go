@@ -86,7 +86,7 @@ func (m *raftMember) proceed() {
 	for steps := 0; !m.ended && !m.paused(); steps++ {
 		switch {
 		case steps > restingSteps:
-			m.h.w.raiseStorm("the store of %s does not come to rest after %d steps at one instant", m.h.Name, steps)
+			m.h.w.raiseStorm("the store of %s does not settle after %d steps at one instant", m.h.Name, steps)
 			return
 		case m.synced:
 			m.synced = false

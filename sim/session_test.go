@@ -41,7 +41,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	tests := []struct{ line, input, want string }{
 		{"crahs d1", "", `unknown verb "crahs": did you mean crash?`},
 		{"crash d9", "", "crash: no host \"d9\": expected one of d1 d2 c1\nusage: crash HOST…"},
-		{"world nodes=(d1)", "", "there is a world already"},
+		{"world nodes=(d1)", "", "a scenario can have only one world"},
 		{"conf d1", "vrrp_instance X {\n  interfase eth0\n}", `line 2 of it, column 3: interfase`},
 		{"conf d1", "", "no vrrp_instance for d1"},
 		{"conf c1", oneVIP, "c1 is a client: expected nodes"},
@@ -134,7 +134,7 @@ func TestPcapNeedsAPlace(t *testing.T) {
 	s := prepared(t, "world nodes=(d1)")
 	s.Create = nil
 	if _, err := s.Exec("pcap x.pcapng", ""); err == nil ||
-		!strings.Contains(err.Error(), "no place to write") {
+		!strings.Contains(err.Error(), "no output directory") {
 		t.Errorf("no Create: %v", err)
 	}
 	full := errors.New("no space left on device")
@@ -154,7 +154,7 @@ func TestMistakesHaveAPlace(t *testing.T) {
 	for text, want := range map[string]string{
 		world + "crash d2\n----\n":                                        "x.txt:4:7: crash: no host \"d2\": expected one of d1 c1\n    crash d2\n          ^\nusage: crash HOST…",
 		world + "crahs d1\n----\n":                                        "x.txt:4:1: unknown verb",
-		world + "run \\\n  5\n----\n":                                     "x.txt:5:3: run: \"5\" is no duration: expected a number with a unit, as 20ms, 1.5s or 2m\n      5\n      ^",
+		world + "run \\\n  5\n----\n":                                     "x.txt:5:3: run: \"5\" is not a duration: expected a number with a unit, such as 20ms, 1.5s or 2m\n      5\n      ^",
 		world + "pause d1 5s\n----\n":                                     "x.txt:4:7: pause: no daemon runs on d1",
 		world + "cut d1>c1 hard=1\n----\n":                                "x.txt:4:11: cut: unexpected argument hard=1\n    cut d1>c1 hard=1\n              ^",
 		world + "run\n----\n":                                             "x.txt:4:1: run: expected how long",

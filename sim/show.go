@@ -110,10 +110,10 @@ func (w *World) showCounters(b *strings.Builder) {
 // Pcap records frames from now on.
 func (b backend) Pcap(c scenario.Pcap) error {
 	if b.Create == nil {
-		return errors.New("this run was given no place to write files")
+		return errors.New("this run has no output directory")
 	}
 	if b.recording {
-		return errors.New("a capture runs already")
+		return errors.New("a capture is already running")
 	}
 	out, err := b.Create(c.File)
 	if err != nil {

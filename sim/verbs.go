@@ -18,7 +18,7 @@ var _ scenario.Backend = backend{}
 func (b backend) World(c scenario.World) error {
 	s := b.Session
 	if s.w != nil {
-		return errors.New("there is a world already: one per scenario")
+		return errors.New("a scenario can have only one world")
 	}
 	opt, err := OptionsOf(c, s.Programs)
 	if err != nil {
@@ -126,7 +126,7 @@ func (b backend) Kill(hosts []string) error {
 func (b backend) Crash(hosts []string) error {
 	return b.each(hosts, func(h *Host) error {
 		if !h.on {
-			return fmt.Errorf("%s has crashed already", h.Name)
+			return fmt.Errorf("%s has already crashed", h.Name)
 		}
 		h.crash()
 		return nil
@@ -179,7 +179,7 @@ func (b backend) Pause(c scenario.Pause) error {
 		return err
 	}
 	if h.proc.paused {
-		return fmt.Errorf("%s is paused already", h.Name)
+		return fmt.Errorf("%s is already paused", h.Name)
 	}
 	if c.For > 0 {
 		p := h.proc

@@ -21,7 +21,7 @@ func (b backend) Put(c scenario.Put) error {
 			return err
 		}
 		if h.disk == nil {
-			return fmt.Errorf("%s is no member of the cluster", h.Name)
+			return fmt.Errorf("%s is not a member of the cluster", h.Name)
 		}
 		if m = h.store; m == nil {
 			return fmt.Errorf("no store runs on %s", h.Name)

@@ -145,7 +145,7 @@ func New(opt Options) (*World, error) {
 	for _, name := range slices.Sorted(maps.Keys(opt.Programs)) {
 		program := opt.Programs[name]
 		if !slices.Contains(opt.Nodes, name) {
-			return nil, fmt.Errorf("%s %q is none of the nodes %v", program, name, opt.Nodes)
+			return nil, fmt.Errorf("%s %q is not one of the nodes %v", program, name, opt.Nodes)
 		}
 		if program != Keepalived && program != FRR {
 			return nil, fmt.Errorf("%s runs %q: expected %s or %s", name, program, Keepalived, FRR)
@@ -153,13 +153,13 @@ func New(opt Options) (*World, error) {
 	}
 	for i, net := range opt.Nets {
 		if net.Bits() != 24 || !net.Addr().Is4() || slices.Contains(opt.Nets[:i], net) {
-			return nil, fmt.Errorf("net %v: expected an IPv4 /24, another one for each segment", net)
+			return nil, fmt.Errorf("net %v: expected a different IPv4 /24 for each segment", net)
 		}
 	}
 	for i, net := range opt.Nets6 {
 		if net.Bits() != 64 || !net.Addr().Is6() || net.Masked() != net ||
 			slices.Contains(opt.Nets6[:i], net) {
-			return nil, fmt.Errorf("nets6 %v: expected an IPv6 /64, another one for each segment", net)
+			return nil, fmt.Errorf("nets6 %v: expected a different IPv6 /64 for each segment", net)
 		}
 	}
 	var real []string
@@ -277,7 +277,7 @@ func (w *World) addServer(name string, number byte, at netip.Addr) error {
 		}
 		for _, other := range w.hosts[:len(w.hosts)-1] {
 			if other.local(n.base.Addr()) {
-				return fmt.Errorf("%s and %s both have the address %v: say NAME@ADDRESS", other.Name, name,
+				return fmt.Errorf("%s and %s both have the address %v: use NAME@ADDRESS", other.Name, name,
 					n.base.Addr())
 			}
 		}
@@ -364,7 +364,7 @@ func (w *World) Run(until time.Duration) {
 		if t.at-w.windowAt > window {
 			w.windowAt, w.inWindow = t.at, 0
 		} else if w.inWindow++; w.inWindow > windowTasks {
-			w.raiseStorm("%d things have happened within %s, the last one %s: something answers itself",
+			w.raiseStorm("%d events within %s, the last one %s: the simulation is in a feedback loop",
 				w.inWindow, seconds(t.at-w.windowAt), t.describe())
 		}
 		w.now = t.at

@@ -21,7 +21,7 @@ func main() { os.Exit(realMain()) }
 
 func realMain() int {
 	if was, err := real.ServeAgent(); was { // a guest's part of "sim run --backend uml"
-		fmt.Fprintln(os.Stderr, "the player is gone:", err)
+		fmt.Fprintln(os.Stderr, "the scenario runner has exited:", err)
 		return 1
 	}
 	if os.Getenv("GOGC") == "" {

@@ -185,7 +185,7 @@ func (c *cli) stepper(o simOptions) func() {
 	}
 	lines := bufio.NewReader(c.In)
 	return func() {
-		console.Say(c.Out, "-- Enter goes on")
+		console.Say(c.Out, "-- press Enter to continue")
 		_, _ = lines.ReadString('\n') // at its end the rest is played without stopping
 		console.Say(c.Out, "\n")
 	}
@@ -324,7 +324,7 @@ func (run *simRunner) play(show io.Writer, record bool, pause func()) (report.Re
 	}
 	w := run.s.World()
 	if w == nil {
-		return r, console.Usagef("%s: no verb world: nothing was played", run.f.path)
+		return r, console.Usagef("%s: the scenario has no world verb, so nothing was run", run.f.path)
 	}
 	hash, _, _ := w.Trace()
 	r.Trace, r.Seed = fmt.Sprintf("%016x", hash), w.Seed()

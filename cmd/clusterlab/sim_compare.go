@@ -80,7 +80,7 @@ func showChange(w io.Writer, c *rehearsal.Change) {
 		say("vip", m.String())
 	}
 	if stay > 0 {
-		say("vip", fmt.Sprintf("%d of %d stay where they are, and answer all the time", stay, len(c.VIPs)))
+		say("vip", fmt.Sprintf("%d of %d keep their owner and answer without interruption", stay, len(c.VIPs)))
 	}
 	same, better, fresh := 0, 0, 0
 	for _, k := range c.Cases {
@@ -101,7 +101,7 @@ func showChange(w io.Writer, c *rehearsal.Change) {
 			say("WORSE", text)
 		}
 	}
-	text := fmt.Sprintf("%d played with both files: %d end worse, %d better, %d as before",
+	text := fmt.Sprintf("%d run with both files: %d worse, %d better, %d unchanged",
 		len(c.Cases)-fresh,
 		len(c.Cases)-same-better-fresh, better, same)
 	if fresh > 0 {

@@ -25,7 +25,7 @@ func checkTarget(to string, of int) error {
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {
-		return console.Usagef("%s is a file, and there are %d scenarios: name a directory", to, of)
+		return console.Usagef("%s is a file, but there are %d scenarios: give a directory", to, of)
 	}
 	return os.MkdirAll(to, 0o755)
 }
@@ -41,7 +41,7 @@ func (c *cli) simFiles(o *simOptions, args []string) ([]scenarioFile, error) {
 		return c.ownCases(o, args)
 	}
 	if len(args) == 0 {
-		return nil, console.Usagef("want at least one FILE, a name from clusterctl sim list, or all")
+		return nil, console.Usagef("expected at least one FILE, a name from clusterctl sim list, or all")
 	}
 	var files []scenarioFile
 	for _, a := range args {

@@ -41,7 +41,8 @@ func (c *cli) simListCmd() *cobra.Command {
 				for _, l := range list {
 					console.Say(w, "%-33s %s\n", l.Name, l.Proves)
 				}
-				console.Say(w, "\nclusterctl sim explain NAME tells one, clusterctl sim run NAME plays it.\n")
+				console.Say(w, "\nDescribe one with clusterctl sim explain NAME, run it with clusterctl "+
+					"sim run NAME.\n")
 			})
 		},
 	}

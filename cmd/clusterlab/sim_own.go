@@ -53,7 +53,7 @@ func ownFiles(confs []string) ([]rehearsal.File, error) {
 	for i, f := range files {
 		if len(files) > 1 && (f.Node == "" ||
 			slices.ContainsFunc(files[:i], func(g rehearsal.File) bool { return g.Node == f.Node })) {
-			return nil, console.Usagef("--conf %s: several files need the names of their directors: --conf d1=FILE --conf d2=FILE", confs[i])
+			return nil, console.Usagef("--conf %s: with several files, name the director of each: --conf d1=FILE --conf d2=FILE", confs[i])
 		}
 	}
 	return files, nil
@@ -100,7 +100,7 @@ func (c *cli) ownCases(o *simOptions, args []string) ([]scenarioFile, error) {
 	}
 	for _, a := range args {
 		if !slices.Contains(all, a) {
-			return nil, console.Usagef("--conf has no case %q: want some of %s", a, strings.Join(all, " "))
+			return nil, console.Usagef("--conf has no case %q: choose from %s", a, strings.Join(all, " "))
 		}
 	}
 	return files, nil
@@ -129,7 +129,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 		by[r.Result] = append(by[r.Result], r.Scenario)
 	}
 	name := strings.Join(o.conf, " and ")
-	verdict := fmt.Sprintf("%d of %d cases go well", len(by[report.Pass]), len(results))
+	verdict := fmt.Sprintf("%d of %d cases pass", len(by[report.Pass]), len(results))
 	if n := len(by[report.Warn]); n > 0 {
 		verdict += fmt.Sprintf(", %d with a warning", n)
 	}
@@ -172,7 +172,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 		for _, file := range o.conf {
 			args = append(args, "--conf", file)
 		}
-		console.Say(c.Out, "\nSee it event by event, or as a picture:\n  %s\n",
+		console.Say(c.Out, "\nTo see the events and a timeline, run:\n  %s\n",
 			shellescape.QuoteCommand(append(args, first, "--html", first+".html")))
 	}
 }

@@ -30,7 +30,7 @@ const simGuest = "QUORATE_SIM_GUEST"
 // backend is uml.
 func (c *cli) simReal(ctx context.Context, o simOptions, files []scenarioFile) error {
 	if o.seedSet {
-		return console.Usagef("--seed is for --backend sim: a real kernel has none")
+		return console.Usagef("--seed works only with --backend sim: runs on real kernels have no seed")
 	}
 	_, programs, err := nodePrograms(o)
 	if err != nil {
@@ -47,7 +47,7 @@ func (c *cli) simReal(ctx context.Context, o simOptions, files []scenarioFile) e
 		return err
 	}
 	if _, err := os.Stat(filepath.Join(o.binDir, "clusterd")); err != nil {
-		return console.Usagef("no clusterd in %s: name its directory with --bin-dir", o.binDir)
+		return console.Usagef("no clusterd in %s: give its directory with --bin-dir", o.binDir)
 	}
 	inside, status, err := netns.Enter(ctx, netns.EnterOptions{})
 	if refused := (*netns.BlockedError)(nil); o.backend == "uml" && errors.As(err, &refused) {
@@ -88,7 +88,7 @@ func (c *cli) simAtOnce(ctx context.Context, o simOptions, files []scenarioFile,
 				mu.Lock()
 				defer mu.Unlock()
 				if f.own != nil && c.Output == "table" { // the verdict on all comes first
-					console.Say(c.Err, "%s was played in %.0f s\n", f.name, results[i].Wall)
+					console.Say(c.Err, "%s ran in %.0f s\n", f.name, results[i].Wall)
 					return
 				}
 				c.simSay(results[i])
@@ -258,7 +258,7 @@ func (c *cli) guestPlay(ctx context.Context, argv []string, f scenarioFile) (rep
 	r := report.Result{Scenario: f.name, Backend: "uml", OutageMS: map[string]int64{}}
 	if f.own != nil {
 		r.Result, r.Reason = report.Skip,
-			"cases of --conf are judged from outside of the guests, which needs network namespaces: run it as root"
+			"--conf cases are observed from outside the guests, which needs network namespaces: run as root"
 		return r, nil
 	}
 	sc, err := scenario.Parse(f.path, f.text)
@@ -291,7 +291,7 @@ func (c *cli) guestPlay(ctx context.Context, argv []string, f scenarioFile) (rep
 	case err == nil && json.Unmarshal(answer(), &r) == nil:
 		return r, nil
 	case err == nil:
-		err = fmt.Errorf("it ended with status %d and said %q", code, out.String())
+		err = fmt.Errorf("it exited with status %d and printed %q", code, out.String())
 	}
 	lines := strings.Split(strings.TrimSpace(screen.String()), "\n")
 	r.Result, r.Reason = report.Fail, fmt.Sprintf("the guest: %v\n%s", err,

@@ -99,7 +99,7 @@ script.`,
 			case o.minutes < 0:
 				return console.Usagef("--minutes %v: expected a time", o.minutes)
 			case o.sample < 0:
-				return console.Usagef("--sample %d: expected 0 for none, or n for every n-th", o.sample)
+				return console.Usagef("--sample %d: expected N for every Nth seed, or 0 for none", o.sample)
 			case o.leases && o.differential:
 				return console.Usagef("--leases and --differential are separate searches: give one of them")
 			case o.minutes > 0 && !cmd.Flags().Changed("seeds"):
@@ -198,7 +198,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 			return err
 		}
 		if c.Output == "table" {
-			console.Say(c.Out, "%d scenarios of past searches hold\n", n)
+			console.Say(c.Out, "%d scenarios from earlier searches pass\n", n)
 		}
 	}
 	jobs := workers(o.jobs)
@@ -241,7 +241,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 			console.Say(c.Out, "  %8d  %s\n", found.coverage[k], k)
 		}
 		if len(never) > 0 && found.done < coverFrom {
-			console.Say(c.Out, "  not seen in so few seeds: %s\n", strings.Join(never, "; "))
+			console.Say(c.Out, "  not covered by so few seeds: %s\n", strings.Join(never, "; "))
 		}
 	}
 	for _, f := range found.failed {
@@ -267,7 +267,7 @@ func (c *cli) swarmCorpus() (int, error) {
 			return 0, err
 		}
 		if _, _, err := swarmPlay(string(b)); err != nil {
-			return 0, fmt.Errorf("a mistake of the past is back: corpus/%s: %w", n, err)
+			return 0, fmt.Errorf("regression in corpus/%s: %w", n, err)
 		}
 	}
 	return len(names), nil
@@ -339,7 +339,7 @@ func (s *search) listen(ctx context.Context, cmd *exec.Cmd, failed func()) error
 		}
 	}
 	if err := cmd.Wait(); err != nil && ctx.Err() == nil {
-		return fmt.Errorf("a process of the search ended: %w\n%s", err, complaint.String())
+		return fmt.Errorf("a search process exited: %w\n%s", err, complaint.String())
 	}
 	return nil
 }
@@ -363,7 +363,7 @@ func (c *cli) swarmShow(o swarmOptions, f swarmNote) error {
 		console.Say(c.Err, "seed %d fails: %s\n", f.Seed, path)
 		return os.WriteFile(path, []byte(text), 0o644)
 	}
-	console.Say(c.Out, "\n---- seed %d, cut down; save it and play it with clusterctl sim run FILE\n%s----\n",
+	console.Say(c.Out, "\n---- seed %d, minimized; save it and run it with clusterctl sim run FILE\n%s----\n",
 		f.Seed, text)
 	return nil
 }

@@ -111,7 +111,7 @@ func (o *decodeOptions) check() error {
 	case (o.file == "") == (o.iface == ""):
 		return console.Usagef("give either -r FILE or -i INTERFACE")
 	case o.write != "" && o.iface == "":
-		return console.Usagef("-w goes with -i: a file is a capture already")
+		return console.Usagef("-w works only with -i: the file of -r is already a capture")
 	case o.count < 0:
 		return console.Usagef("-c %d: want a number of packets", o.count)
 	case o.duration < 0:
@@ -190,10 +190,10 @@ func (c *cli) decodeLive(ctx context.Context, o decodeOptions) error {
 		frames = saved(frames, f, o.iface)
 	}
 	say("listening on " + o.iface +
-		" for VRRP, gratuitous ARP and neighbour advertisements; Ctrl-C ends it with the summary")
+		" for VRRP, gratuitous ARP and neighbour advertisements; press Ctrl-C to stop and print the summary")
 	err = c.decode(ctx, frames, o, true)
 	if n := l.dropped(); n > 0 {
-		say(fmt.Sprintf("%d frames came too fast and were lost: the summary may miss something", n))
+		say(fmt.Sprintf("%d frames arrived too fast and were dropped: the summary may be incomplete", n))
 	}
 	return err
 }

@@ -65,7 +65,7 @@ func openLive(name string, promiscuous bool, say func(string)) (*live, error) {
 	if name != anyInterface {
 		ifi := listen[0]
 		if l.index = ifi.Index; ifi.Flags&net.FlagUp == 0 {
-			say(name + " is down; nothing comes until somebody sets it up (ip link set " +
+			say(name + " is down; no packets arrive until it is up (ip link set " +
 				shellescape.Quote(name) + " up)")
 		}
 		if len(ifi.HardwareAddr) != 6 && ifi.Flags&net.FlagLoopback == 0 {
@@ -211,7 +211,7 @@ func (l *live) next() (capture.Frame, error) {
 			if _, gone := net.InterfaceByIndex(l.index); gone != nil {
 				return f, fmt.Errorf("interface %s is gone", l.name)
 			}
-			l.say(l.name + " went down; listening on")
+			l.say(l.name + " went down; still listening")
 		case errors.Is(err, unix.ENETDOWN):
 		case err != nil:
 			return f, fmt.Errorf("receive: %w", err)

@@ -145,7 +145,7 @@ func TestDecodeTunnel(t *testing.T) {
 	say(2)
 	w.until(t, &w.out, line, 2)
 	set("down")
-	w.until(t, &w.errs, "tun7 went down; listening on", 1)
+	w.until(t, &w.errs, "tun7 went down; still listening", 1)
 	set("up")
 	say(3)
 	w.until(t, &w.out, line, 3)

@@ -121,7 +121,7 @@ func (s *session) share(ctx, loading context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = s.poll(ctx, shareLimit, "the directors to share connections", func() error {
+	err = s.poll(ctx, shareLimit, "the directors to sync connections", func() error {
 		out, err := s.ctl(ctx, first.name, "--socket", first.socket(), "show", "sync", "-o", "json")
 		if err != nil {
 			return err

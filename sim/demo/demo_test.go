@@ -143,7 +143,7 @@ result     ok: the client was served again
 		"no request was served": func(r *report) {
 			r.measure = measured(nil)
 		},
-		"1 of 16 open connections died": func(r *report) { r.survived = 15 },
+		"1 of 16 open connections were lost": func(r *report) { r.survived = 15 },
 	} {
 		r := good()
 		spoil(r)

@@ -52,7 +52,7 @@ func ipvsUsable() error {
 		return fmt.Errorf("this kernel has no IPVS (%w)", err)
 	case errors.Is(err, unix.EPERM):
 		// Generic netlink asks for CAP_NET_ADMIN in the first user namespace.
-		return fmt.Errorf("IPVS is for the host's root only (%w)", err)
+		return fmt.Errorf("IPVS needs root on the host (%w)", err)
 	}
 	return err
 }

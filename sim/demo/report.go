@@ -94,7 +94,7 @@ func (r *report) write(w io.Writer) error {
 	}
 	fmt.Fprintf(&b, "\nrequests   %d sent, %d lost", m.Sent, m.Lost)
 	if m.Lost == 0 && (r.fault == Kill || r.fault == Hang) {
-		fmt.Fprintf(&b, " (the kernel of %s went on answering until %s announced itself)", r.from, r.to)
+		fmt.Fprintf(&b, " (the kernel of %s kept answering until %s announced the VIP)", r.from, r.to)
 	}
 	b.WriteString("\n")
 	if m.Lost > 0 {
@@ -132,13 +132,13 @@ func (r *report) problem() error {
 	case !r.recovered:
 		return errors.New("the client still loses requests")
 	case r.from == r.to:
-		return fmt.Errorf("%s was hit and is still the owner", r.from)
+		return fmt.Errorf("%s is still the owner after the fault", r.from)
 	case r.believed != "" && r.believed != r.to:
-		return fmt.Errorf("the kernel of %s has the address, its status says %s", r.to, r.believed)
+		return fmt.Errorf("the kernel of %s has the VIP, but its status says %s", r.to, r.believed)
 	case len(r.measure.Served) == 0:
 		return errors.New("no request was served")
 	case r.survived < r.held:
-		return fmt.Errorf("%d of %d open connections died with their director: %w", r.held-r.survived, r.held,
+		return fmt.Errorf("%d of %d open connections were lost in the failover: %w", r.held-r.survived, r.held,
 			r.died)
 	}
 	return nil

@@ -132,7 +132,7 @@ func manyUsers() bool {
 func (s *session) welcome() string {
 	text, example := "", exampleLVS
 	if s.level == VIP {
-		text, example = "This kernel has no IPVS that can be used here: addresses move, and nothing is balanced.\n", exampleVIP
+		text, example = "IPVS is not available here: VIPs fail over, but traffic is not load-balanced.\n", exampleVIP
 	}
 	return fmt.Sprintf(`Machines: %s, on %s. Nothing on the network of this host is touched.
 %sThis shell is on d1. Type d2 to go to another one, "d2 COMMAND" to run something there, exit to leave.

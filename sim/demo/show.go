@@ -75,7 +75,7 @@ type move struct {
 // show runs the whole job at a level and takes everything down again.
 func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	s := &session{Options: o, level: level, began: time.Now(), broken: map[string]bool{}}
-	s.say("demo", "a private cluster on this machine; nothing on its own network is touched")
+	s.say("demo", "a private cluster on this machine; the machine's own network is not touched")
 	s.say("level", "%s (%s)", level, why)
 	if s.lab, err = netns.New(netns.Options{}); err != nil {
 		return err
@@ -98,7 +98,7 @@ func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	err = errors.Join(err, stop())
 	if err != nil {
 		if ctx.Err() != nil {
-			return fmt.Errorf("everything is taken down: %w", ctx.Err())
+			return fmt.Errorf("the lab was removed: %w", ctx.Err())
 		}
 		return fmt.Errorf("%w\n  logs and capture: %s", err, s.Keep)
 	}
@@ -300,7 +300,7 @@ func (s *session) hit(name string) error {
 	if err := h.Kill(syscall.SIGKILL); err != nil {
 		return err
 	}
-	s.say("fault", "kill -9 %s: the watchdog and every worker of %s", strings.Join(pids, " "), name)
+	s.say("fault", "kill -9 %s: the supervisor and every worker of %s", strings.Join(pids, " "), name)
 	return nil
 }
 
@@ -354,7 +354,7 @@ func (s *session) waitOwner(ctx context.Context, steady time.Duration) (owner st
 			owner, since = now[0], s.clock()
 		}
 		if s.clock()-since < steady {
-			return fmt.Errorf("owner now: %s, since a moment", owner)
+			return fmt.Errorf("owner now: %s, which just took over", owner)
 		}
 		return nil
 	})
@@ -367,7 +367,7 @@ func (s *session) waitBest(ctx context.Context) (owner string, err error) {
 	if s.level == VIP { // its example has nopreempt, so the first owner stays
 		return s.waitOwner(ctx, steadyOwner)
 	}
-	err = s.poll(ctx, electLimit+shareLimit, "the best director to be owner", func() error {
+	err = s.poll(ctx, electLimit+shareLimit, "the highest-priority director to become owner", func() error {
 		if owner, err = s.waitOwner(ctx, steadyOwner); err != nil {
 			return err
 		}
@@ -376,7 +376,7 @@ func (s *session) waitBest(ctx context.Context) (owner string, err error) {
 			return err
 		}
 		if best := st.best(); best != owner {
-			return fmt.Errorf("%s is owner, and %s is to be", owner, best)
+			return fmt.Errorf("%s is the owner, expected %s", owner, best)
 		}
 		return nil
 	})

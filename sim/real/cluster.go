@@ -181,7 +181,7 @@ func (s *session) Push(c scenario.Push) error {
 			return err
 		}
 		if !p.at.member {
-			return fmt.Errorf("%s is no member of the cluster", p.at.name)
+			return fmt.Errorf("%s is not a member of the cluster", p.at.name)
 		}
 	}
 	s.pushes++
@@ -389,7 +389,7 @@ func (s *session) ExpectGeneration(c scenario.Generation) (string, error) {
 		some = true
 	}
 	if !some {
-		return "", scenario.Failed("nobody runs")
+		return "", scenario.Failed("no director is running")
 	}
 	return "", nil
 }
@@ -398,7 +398,7 @@ func (s *session) ExpectGeneration(c scenario.Generation) (string, error) {
 // never be lost, as any key.
 func (s *session) Put(c scenario.Put) error {
 	if c.Lease > 0 {
-		return scenario.Cannot("a lease: nothing that can be asked from outside has one")
+		return scenario.Cannot("a lease cannot be tested through the external API")
 	}
 	list, _ := s.reaching()
 	if c.At != "" {

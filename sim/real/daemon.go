@@ -118,7 +118,7 @@ func (h *host) ready() time.Duration {
 
 func (h *host) reload() error {
 	if h.program == sim.FRR {
-		return scenario.Cannot("FRR, which runs on %s, is changed by vtysh and not by a file", h.name)
+		return scenario.Cannot("%s runs FRR, which is configured with vtysh, not with a file", h.name)
 	}
 	return h.daemon.Signal(unix.SIGHUP)
 }
@@ -281,7 +281,7 @@ func (s *session) tooSlow(h *host, began time.Time) {
 		missed = min(missed, 3*i.AdvertInt.V)
 	}
 	if away := time.Since(killed); began.Sub(killed) < missed && away > missed*2/3 {
-		s.slow = fmt.Sprintf("the guest took %v to start the daemon of %s again, and it is missed after %v",
+		s.slow = fmt.Sprintf("the guest took %v to restart the daemon of %s, but its peers time out after %v",
 			time.Since(began).Round(time.Millisecond), h.name, missed)
 	}
 }
@@ -297,7 +297,7 @@ func (s *session) tooFarApart(h *host, apart time.Duration) {
 	if s.p.Backend != "uml" || apart <= sameTime || h.conf == nil {
 		return
 	}
-	s.apart = fmt.Sprintf("the guests started daemons %v apart, which in virtual time start at once",
+	s.apart = fmt.Sprintf("the guests started their daemons %v apart; in virtual time they start together",
 		apart.Round(time.Millisecond))
 	if slices.ContainsFunc(h.conf.Instances, func(i *config.Instance) bool { return i.NoPreempt.V }) {
 		s.slow = s.apart

@@ -208,7 +208,7 @@ func (h *host) events() (list []logEntry, err error) {
 
 func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 	if c.Notify != "" {
-		return "", scenario.Cannot("notify scripts are not judged on real kernels")
+		return "", scenario.Cannot("notify scripts are not checked on real kernels")
 	}
 	var n int64
 	var first time.Duration
@@ -330,7 +330,8 @@ func (s *session) liveness() (wrong []string) {
 			}
 			switch {
 			case len(q.owners) == 0 && candidates:
-				wrong = append(wrong, fmt.Sprintf("nobody holds %v within reach of %s though directors are",
+				wrong = append(wrong, fmt.Sprintf("no director holds %v within reach of %s, although "+
+					"directors are reachable",
 					vip, c.name))
 			case len(q.owners) > 1:
 				wrong = append(wrong, fmt.Sprintf("%v is held by %s and %s within reach of %s", vip,

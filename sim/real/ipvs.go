@@ -65,7 +65,7 @@ func hexAddr(text string) (netip.Addr, error) {
 	addr, _, _ := strings.Cut(text, ":")
 	b, err := hex.DecodeString(addr)
 	if err != nil || len(b) != 4 {
-		return netip.Addr{}, fmt.Errorf("%s: %q is no IPv4 address", ipvsFile, text)
+		return netip.Addr{}, fmt.Errorf("%s: %q is not an IPv4 address", ipvsFile, text)
 	}
 	return netip.AddrFrom4([4]byte(b)), nil
 }

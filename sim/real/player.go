@@ -94,8 +94,8 @@ func (p *Player) Play(ctx context.Context, f *scenario.File) Outcome {
 	default:
 		o.Err = err
 		if err == nil && s.missed > 0 {
-			o.Skipped = fmt.Sprintf("this kernel has no IPVS: %d claims about tables and connections are not judged; "+
-				"everything else held", s.missed)
+			o.Skipped = fmt.Sprintf("this kernel has no IPVS: %d claims about tables and connections were "+
+				"not checked; all others passed", s.missed)
 		}
 	}
 	o.Seed = s.seed
@@ -326,7 +326,7 @@ func (s *session) close() {
 // World opens the lab: the same names, addresses and numbers as in virtual time.
 func (s *session) World(c scenario.World) error {
 	if s.fabric != nil {
-		return errors.New("there is a world already: one per scenario")
+		return errors.New("a scenario can have only one world")
 	}
 	opt, err := sim.OptionsOf(c, s.p.Programs)
 	if err != nil {

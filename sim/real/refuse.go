@@ -11,8 +11,7 @@ import (
 // longest is how much real time a verb run may take.
 const longest = 2 * time.Minute
 
-const stagedAlone = "a daemon learns of a configuration that is about to come from a push only, " +
-	"which is played; staging alone is played in virtual time"
+const stagedAlone = "real daemons stage a configuration only during a push; stage alone needs virtual time"
 
 // Refuse says why a scenario cannot be played, with guests for its directors or without; nil if it
 // can.
@@ -51,7 +50,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		}
 	case scenario.Clock:
 		if !guests {
-			return "namespaces share the clock of their host, which other programs need"
+			return "namespaces share the host's clock, which must not be changed"
 		}
 	case scenario.HostPause:
 		return noHostPause
@@ -63,26 +62,26 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "real members decide themselves when they activate it: all may have by the time its director dies"
+			return "real members choose when to activate a push, so all may have done so before its director dies"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
 			return "a member would need the scenario's own scripts and files"
 		}
 	case scenario.Move:
 		if !s.cluster {
-			return "a clusterd without a cluster takes no orders: push the configuration"
+			return "a standalone clusterd does not support administrative overrides: push the configuration"
 		}
 	case scenario.Disk:
 		switch {
 		case a.Crash == "lost":
-			return "a process that is killed loses nothing that it has written"
+			return "killing a real process does not lose data that it has written"
 		case a.Slow > 0:
-			return "a disk that takes its time is played in virtual time"
+			return "a slow disk needs virtual time"
 		}
 	case scenario.Cut:
 		raft := a.Proto != wire.Everything && a.Proto&wire.ClassRaft != 0
 		if s.cluster && raft && a.List[0] != (scenario.Path{From: "*", To: "*"}) {
-			return "the store's messages go over TCP, which no longer carries anything if one direction is cut"
+			return "the store uses TCP, which stops in both directions if one direction is cut"
 		}
 	}
 	return ""

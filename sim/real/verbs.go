@@ -130,7 +130,7 @@ func (s *session) Clock(c scenario.Clock) error {
 		return err
 	}
 	if h.guest == nil {
-		return scenario.Cannot("%s shares its clock with others", h.name)
+		return scenario.Cannot("%s shares its clock with other hosts", h.name)
 	}
 	return h.Clock(c.Step, c.PPM)
 }
@@ -219,7 +219,7 @@ func (h *host) configure(text string) error {
 	}
 	for _, i := range c.Instances {
 		if s.p.Backend == "uml" && i.AdvertInt.V < guestInterval {
-			return scenario.Cannot("advert_int %v: a guest has one slow processor, at least %v are asked of it",
+			return scenario.Cannot("advert_int %v: a guest has one slow CPU and needs at least %v",
 				i.AdvertInt.V, guestInterval)
 		}
 	}

@@ -8,12 +8,11 @@ import (
 
 // Reasons for skipping the verbs that only the simulator plays.
 const (
-	noHostPause = "a host's kernel cannot be paused here; host pauses are played in virtual time"
-	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on; " +
-		"it is played in virtual time"
-	noARPCache = "clients are Linux hosts, which verify their neighbors; a router's cache is played in " +
+	noHostPause = "a host's kernel cannot be paused here; host pauses need virtual time"
+	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on; it needs " +
 		"virtual time"
-	noReplay = "a comparison needs a replay with the same timing, which only virtual time has"
+	noARPCache = "clients are Linux hosts, which verify their neighbors; a router's cache needs virtual time"
+	noReplay   = "a comparison needs a replay with the same timing, which only virtual time has"
 )
 
 // PortPause makes a switch port drop everything for a while.

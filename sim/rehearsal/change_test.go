@@ -36,7 +36,7 @@ func TestCompare(t *testing.T) {
 			}
 			var b strings.Builder
 			for _, h := range c.Head {
-				if strings.Contains(h, "taken to last") {
+				if strings.Contains(h, "assumes that this persists") {
 					fmt.Fprintln(&b, h)
 				}
 			}

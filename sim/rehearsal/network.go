@@ -314,7 +314,7 @@ func (o *operator) findServers() {
 		}
 	}
 	if len(o.nodes[0].conf.VirtualServers) > 0 {
-		o.unserved = "of services only those over TCP on one of the VIPs are simulated"
+		o.unserved = "only TCP services on one of the VIPs are simulated"
 	}
 	for _, v := range o.nodes[0].conf.VirtualServers {
 		asked := slices.ContainsFunc(o.vips,

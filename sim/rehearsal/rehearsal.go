@@ -198,7 +198,7 @@ func (o *operator) refused(path string, found config.Diagnostics) {
 	if len(about) == 0 {
 		return
 	}
-	text := fmt.Sprintf("clusterd refuses %s as it is, for %s: see clusterctl check. It is played all the same.", path, listed(about))
+	text := fmt.Sprintf("clusterd rejects %s because of %s: see clusterctl check. It is simulated anyway.", path, listed(about))
 	if !slices.Contains(o.head, text) {
 		o.say("%s", text)
 	}
@@ -254,13 +254,13 @@ func (o *operator) compare(path string) {
 	master := ""
 	if slices.ContainsFunc(first.conf.Instances,
 		func(i *config.Instance) bool { return strings.EqualFold(i.State.V, "MASTER") }) {
-		master = " and begin as MASTER"
+		master = " and start as MASTER"
 	}
 	remedy := ""
 	if o.same {
-		remedy = " If they have files of their own, play those: --conf d1=FILE --conf d2=FILE."
+		remedy = " If each has its own file, pass them all: --conf d1=FILE --conf d2=FILE."
 	}
-	o.say("The file is the same for every director: they have the same priority (%s)%s, and nobody is preferred.%s", strings.Join(prios, ", "), master, remedy)
+	o.say("The file is the same for every director: they have the same priority (%s)%s, so none is preferred.%s", strings.Join(prios, ", "), master, remedy)
 }
 
 // mirror takes a file with unicast_peer for that of the first director. The others have the same
@@ -320,8 +320,8 @@ func (o *operator) mirror() bool {
 			m.conf = conf
 		}
 	}
-	o.say("The file is that of one director, %v. The others are played with the same one, addresses exchanged. "+
-		"Play all files: --conf d1=FILE --conf d2=FILE.", pairs[0][0][0])
+	o.say("The file belongs to one director, %v. The others are simulated with the same file and swapped "+
+		"addresses. To use all files: --conf d1=FILE --conf d2=FILE.", pairs[0][0][0])
 	return true
 }
 

@@ -192,7 +192,7 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
-					text += "; until then its service is gone"
+					text += "; its service is down until then"
 				}
 			case !g.asked:
 			case g.gap > 0:
@@ -201,7 +201,7 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 				text += "; the client notices nothing"
 			}
 			if g.again >= 100*time.Millisecond {
-				text += ", and " + short(g.again) + " more when it is repaired"
+				text += ", and " + short(g.again) + " more after the repair"
 			}
 		}
 		parts = append(parts, text)
@@ -231,18 +231,18 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 // long it took.
 func (c Case) judge(p phase, f lot) (result, text string) {
 	if len(f.end) != 1 {
-		text = "nobody owns {VIP}"
+		text = "no director owns {VIP}"
 		if len(f.end) > 1 {
 			text = strings.Join(f.end, " and ") + " both own {VIP}"
 		}
 		if p.kind != begins {
-			text += " even when all is repaired"
+			text += " even after the repair"
 		}
 		return "fail", text + c.o.reason(f.name, f.end)
 	}
 	result, text = c.went(p, f)
 	if result != "fail" && f.again > sim.Patience {
-		text = "{VIP} does not answer when all is repaired"
+		text = "{VIP} does not answer after the repair"
 		if i := c.o.nodes[0].instance(c.o.instanceOf(f.name)); i != nil && i.GARPLowerPrioRepeat.V == 0 {
 			text += ": with garp_lower_prio_repeat 0 its owner does not announce it again"
 		}
@@ -264,32 +264,34 @@ func (c Case) went(p phase, f lot) (result, text string) {
 			func(v *ownVIP) bool { return v.mute && v.addr.String() == f.name }):
 			return "pass", owner + " owns {VIP}"
 		case i.Strict.V && !i.Accept.Set:
-			return "fail", owner + " owns {VIP} and drops every packet for it, as vrrp_strict says: " +
-				"delete that line, unless it is only the address of a gateway (then say no_accept)"
+			return "fail", owner + " owns {VIP} and drops all packets for it because of vrrp_strict: " +
+				"delete that line, or use no_accept if the VIP is only a gateway address"
 		}
 		return "warn", owner +
-			" owns {VIP} and drops every packet for it, as no_accept says: right for the address of a gateway"
+			" owns {VIP} and drops all packets for it because of no_accept, which is correct for a gateway address"
 	case moves:
 		switch {
 		case len(f.after) == 0:
-			return "fail", "nobody takes {VIP}"
+			return "fail", "no director takes {VIP}"
 		case len(others) == 0:
 			return "fail", owner + " keeps {VIP}" + c.o.weight(p, f)
 		case len(f.after) > 1:
 			return "fail", owner + " both own {VIP}"
 		}
 		if weight := c.o.margin(p, f); weight > 0 {
-			return "warn", fmt.Sprintf("%s has {VIP} after {TOOK}, but only if its priority is less than %d below: play the files of both to know", owner, weight)
+			return "warn", fmt.Sprintf("%s has {VIP} after {TOOK}, but only if its priority is less than "+
+				"%d lower: pass both directors' files to find out", owner, weight)
 		}
 		return "pass", owner + " has {VIP} after {TOOK}"
 	case hangs:
 		switch {
 		case len(others) == 0:
-			return "fail", "nobody else takes {VIP}"
+			return "fail", "no other director takes {VIP}"
 		case len(f.after) == len(others):
 			return "pass", strings.Join(others, " and ") + " has {VIP} after {TOOK}"
 		}
-		return "warn", fmt.Sprintf("%s has {VIP} after {TOOK} and %s still answers for it until the daemon is ended, which VRRP cannot know",
+		return "warn", fmt.Sprintf("%s has {VIP} after {TOOK}, and %s still answers for it until its "+
+			"daemon is stopped; VRRP cannot detect this",
 			strings.Join(others, " and "), strings.Join(f.before, " and "))
 	case deaf:
 		switch {
@@ -298,10 +300,10 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		case len(f.after) < 2:
 			return "pass", owner + " takes {VIP}"
 		}
-		return "warn", owner + " own {VIP} for as long as it lasts, which VRRP cannot know"
+		return "warn", owner + " own {VIP} while the fault lasts; VRRP cannot detect this"
 	case apart:
 		if len(others) == 0 {
-			return "fail", "nobody on the other side takes {VIP}"
+			return "fail", "no director on the other side takes {VIP}"
 		}
 		return "pass", strings.Join(others, " and ") + " has {VIP} after {TOOK} on the client's side"
 	case returns:
@@ -317,7 +319,7 @@ func (o *operator) reason(name string, owners []string) string {
 		st := m.status[instance]
 		switch {
 		case st.rejected != "" && len(owners) > 1:
-			return fmt.Sprintf(": %s refuses the adverts of the other (%s)", m.name, st.rejected)
+			return fmt.Sprintf(": %s rejects the other's adverts (%s)", m.name, st.rejected)
 		case len(owners) == 0 && st.state == vrrp.Fault.String():
 			return fmt.Sprintf(": %s is in FAULT (%s %s)", m.name, st.reason, st.detail)
 		}
@@ -364,11 +366,11 @@ func (o *operator) weight(p phase, f lot) string {
 		return ""
 	}
 	if own.instance(instance).Priority.V == vrrp.PriorityOwner {
-		return ": a weight changes nothing at priority 255"
+		return ": a weight has no effect at priority 255"
 	}
 	if g := own.weightless(instance); g != nil {
 		_, name, _ := strings.Cut(p.tracker, "-")
-		return fmt.Sprintf(": %s has a weight, and so does not count in vrrp_sync_group %s. Without a weight the VIP moves",
+		return fmt.Sprintf(": %s has a weight, so it is ignored in vrrp_sync_group %s. Without a weight the VIP moves",
 			name, g.Name)
 	}
 	has, other := own.status[instance].priority, best.status[instance].priority
@@ -470,15 +472,18 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	case len(lost) < 3:
 		return "skip", "the client's connections were not counted"
 	case lost[2] > 0:
-		return "fail", "connections are lost even when all is repaired"
+		return "fail", "connections are lost even after the repair"
 	case p.kind == unheard:
-		return "pass", "nobody serves until they are back, then every connection is served"
+		return "pass", "the service is down until they are back, then every connection is served"
 	case lost[1] > 0 && !c.o.checked:
-		return "fail", "connections are lost as long as it lasts, since nothing checks the real server: give it TCP_CHECK or HTTP_GET"
+		return "fail", "connections are lost while the fault lasts, because the real server has no health " +
+			"check: add TCP_CHECK or HTTP_GET"
 	case lost[1] > 0:
-		return "warn", "no check notices, and connections are lost as long as it lasts"
+		return "warn", "no health check detects it, and connections are lost while the fault lasts"
+	case lost[0] == 1:
+		return "pass", "1 connection is lost until a health check detects it"
 	case lost[0] > 0:
-		return "pass", fmt.Sprintf("%d connections are lost until a check notices", lost[0])
+		return "pass", fmt.Sprintf("%d connections are lost until a health check detects it", lost[0])
 	}
 	return "pass", "no connection is lost"
 }

@@ -62,7 +62,7 @@ func (d *drawing) store() {
 	d.say(`<text class="name" x="10" y="%d">raft</text>`, d.y+barH/2+4)
 	d.lane(barH)
 	for _, sp := range s.None {
-		d.span("none", "", sp, d.y, barH, "no leader", "plain", fmt.Sprintf("nobody leads the store %s – %s",
+		d.span("none", "", sp, d.y, barH, "no leader", "plain", fmt.Sprintf("the store has no leader %s – %s",
 			at(sp.From), at(sp.To)))
 	}
 	for _, sp := range s.Leaders {

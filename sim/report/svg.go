@@ -327,7 +327,7 @@ func (d *drawing) vips() {
 	if len(d.t.VIPs) == 0 {
 		return
 	}
-	d.section("HOLDERS OF VIPS")
+	d.section("VIP OWNERS")
 	for _, v := range d.t.VIPs {
 		d.say(`<text class="name" x="10" y="%d">%s</text><rect class="lane" x="%d" y="%d" width="%d" height="%d"/><g clip-path="url(#plot)">`, d.y+barH/2+4, html.EscapeString(v.VIP), left, d.y, width-left-right, barH)
 		for _, s := range v.None {

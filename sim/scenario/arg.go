@@ -144,7 +144,7 @@ func fill(args []arg, words []word) error {
 		case w.value == "":
 			return fmt.Errorf("%s%s needs a value: %s", w.key, w.op, s.usage())
 		case s.given > 0 && !s.many:
-			return fmt.Errorf("unexpected argument %s: %s= is there already", w, w.key)
+			return fmt.Errorf("unexpected argument %s: %s= is already given", w, w.key)
 		}
 		if given[s.place] > 0 && s.given == 0 {
 			return fmt.Errorf("unexpected argument %s: expected only one of %s", w, args[s.place].missing())
@@ -249,7 +249,7 @@ func duration(show string, to *time.Duration, least time.Duration) value {
 func parseDuration(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d < 0 {
-		return 0, fmt.Errorf("%q is no duration: expected a number with a unit, as 20ms, 1.5s or 2m", s)
+		return 0, fmt.Errorf("%q is not a duration: expected a number with a unit, such as 20ms, 1.5s or 2m", s)
 	}
 	return d, nil
 }
@@ -276,7 +276,7 @@ func address(show string, to *netip.Addr) value { return parsed(show, to, ParseA
 func ParseAddr(s string) (netip.Addr, error) {
 	a, err := netip.ParseAddr(s)
 	if err != nil || a.Zone() != "" || a.Is4In6() {
-		return netip.Addr{}, fmt.Errorf("%q is no IP address", s)
+		return netip.Addr{}, fmt.Errorf("%q is not an IP address", s)
 	}
 	return a, nil
 }

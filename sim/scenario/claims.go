@@ -207,13 +207,12 @@ func howOften(to *[]Bound) arg { return opt(compared("count", counts(">=1", to))
 
 // claim is one of the things that expect can ask.
 func claim[A any](help string, args func(*A) []arg, do func(Backend, A) (string, error)) verb {
-	return ask("expect", help, args, do, func(A) string { return "Now it must hold: …." })
+	return ask("expect", help, args, do, func(A) string { return "Expect: …." })
 }
 
 func claimVerbs() []verb {
 	return []verb{
-		claim("fails the scenario if somebody else owns the VIP; here and below within and outage"+
-			" count from the last fault verb",
+		claim("checks who owns the VIP; in every expect, within and outage count from the last fault verb",
 			func(o *Owner) []arg {
 				o.Count = -1
 				return []arg{
@@ -222,8 +221,7 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectOwner),
-		claim("what a client has got: how long it had no answer, who gave the last, how many "+
-			"connections came to nothing",
+		claim("checks a client's outage, which server answered last, and how many connections failed",
 			func(c *Client) []arg {
 				return []arg{
 					key("client", text("c1", &c.Name)), ofVIP(&c.VIP),
@@ -236,14 +234,14 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectClient),
-		ask("expect", "how many of the connections that clients keep open were lost, or have no answer",
+		ask("expect", "checks how many long-lived client connections were lost or are unanswered",
 			func(c *Connections) []arg {
 				return []arg{flag("connections", &c.named), compared("lost", counts("=0", &c.Lost)),
 					ofVIP(&c.VIP)}
 			},
 			Backend.ExpectConnections,
-			func(Connections) string { return "Now it must hold of the connections that stay open: …." }),
-		claim("the weight of a real server in the directors' IPVS tables; none: it is not there",
+			func(Connections) string { return "Expect for the long-lived connections: …." }),
+		claim("checks a real server's weight in the directors' IPVS tables; none means that it is absent",
 			func(w *Weight) []arg {
 				return []arg{
 					key("server", text("rs1", &w.Server)),
@@ -252,7 +250,7 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectWeight),
-		claim("how often directors told of something, or ran a notify script, since the last fault verb",
+		claim("checks how often directors reported an event, or ran a notify script, since the last fault verb",
 			func(e *Event) []arg {
 				return []arg{
 					oneOf(key("event", text("vrrp.master", &e.Event)),
@@ -262,7 +260,7 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectEvent),
-		claim("how many adverts a director has refused for a reason since it started",
+		claim("checks how many adverts a director has rejected for a reason since it started",
 			func(r *Rejected) []arg {
 				return []arg{
 					key("rejected", text("auth", &r.Reason)), key("node", text("d1", &r.Node)),
@@ -270,12 +268,12 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectRejected),
-		claim("that a director advertises, without a longer pause",
+		claim("checks the longest gap between a director's adverts",
 			func(a *Adverts) []arg {
 				return []arg{key("adverts", text("d1", &a.Host)), compared("gap", times("<=1s", &a.Gap))}
 			},
 			Backend.ExpectAdverts),
-		claim("which generation a director runs, or every one that works",
+		claim("checks which generation a director runs, or every running director",
 			func(g *Generation) []arg {
 				return []arg{key("generation", number("2", &g.Number, 0, 1<<40)), onNode(&g.Node)}
 			},
@@ -285,8 +283,8 @@ func claimVerbs() []verb {
 			func(*NeverWorse) []arg { return []arg{flag("never-worse", new(bool))} },
 			Backend.ExpectNeverWorse,
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
-		ask("check", "judges the invariants S1, S4, S5, S6, S7 and L1 (live: without S1; safe: without "+
-			"L1) on what kernels hold and wires carry; violated: one of them must not hold",
+		ask("check", "checks the invariants S1 to S7 and L1 against kernel state and network traffic; live "+
+			"omits S1, safe omits L1, and violated expects a violation",
 			func(c *Check) []arg {
 				return []arg{opt(flag("live", &c.Live)), opt(flag("safe", &c.Safe)),
 					opt(flag("violated", &c.Violated))}
@@ -295,13 +293,13 @@ func claimVerbs() []verb {
 			func(c Check) string {
 				switch {
 				case c.Violated:
-					return "Now one of the invariants must be violated."
+					return "At least one invariant must be violated."
 				case c.Live:
-					return "Now the invariants are judged, without S1."
+					return "The invariants are checked, except S1."
 				case c.Safe:
-					return "Now the invariants are judged that hold at every moment."
+					return "The safety invariants are checked."
 				}
-				return "Now the invariants are judged."
+				return "The invariants are checked."
 			}),
 		ask("show", "prints",
 			func(s *Show) []arg {
@@ -309,7 +307,7 @@ func claimVerbs() []verb {
 					"counters", "ipvs", "routes", "baseline"))}
 			},
 			Backend.Show, nil),
-		act("pcap", "records every frame from now on, per network card",
+		act("pcap", "records every frame from now on, per interface",
 			func(p *Pcap) []arg { return []arg{at("a file name", text("FILE", &p.File))} },
 			Backend.Pcap, nil),
 		ask("trace", "prints the fingerprint of the run",

@@ -91,7 +91,8 @@ func nodes(to *[]string) arg { return hostList("NODE", to) }
 
 func confVerbs() []verb {
 	return []verb{
-		fault("world", "makes hosts and wires; d1 is 10.0.0.1, the first client 10.0.0.201, rs1 10.0.0.221",
+		fault("world", "creates the hosts and the network; d1 is 10.0.0.1, the first client 10.0.0.201, "+
+			"rs1 10.0.0.221",
 			func(w *World) []arg {
 				return []arg{
 					key("nodes", list("(d1,d2)", &w.Nodes)),
@@ -113,15 +114,16 @@ func confVerbs() []verb {
 			},
 			Backend.World,
 			func(World) string { return "A world with …." }),
-		fault("conf", "gives nodes their file: starts a daemon that never ran, reloads a running "+
-			"one; a stopped one reads it when it starts",
+		fault("conf", "gives nodes their configuration file: starts a daemon that never ran and reloads a "+
+			"running one; a stopped one reads it when it starts",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
 			Backend.Conf,
 			func(c Conf) string {
 				if len(c.Nodes) > 1 {
-					return names(c.Nodes) + " get a configuration by hand: they start, or reload if they run."
+					return names(c.Nodes) + " get a configuration file and start, or reload if already running."
 				}
-				return names(c.Nodes) + " gets a configuration by hand: it starts, or reloads if it runs."
+				return names(c.Nodes) + " gets a configuration file and starts, or reloads if already " +
+					"running."
 			}),
 		fault("stage", "tells running daemons which configuration is about to be activated",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
@@ -132,9 +134,10 @@ func confVerbs() []verb {
 				}
 				return names(c.Nodes) + " is told which configuration is about to be activated."
 			}),
-		fault("push", "pushes it, to a director that reaches a majority or to the one named: "+
-			"staged, committed through the replicated store, then activated by each member at its own"+
-			" moment within spread; if that director dies it is repeated on another, but not with once; the time line tells what becomes of it",
+		fault("push", "pushes a configuration to the named director, or to one that reaches a majority; it "+
+			"is staged, committed to the replicated store, and activated by each member within spread; if "+
+			"that director dies, the push is retried on another, unless once is given; the timeline shows "+
+			"the outcome",
 			func(p *Push) []arg {
 				p.Spread = 200 * time.Millisecond
 				return []arg{
@@ -146,9 +149,9 @@ func confVerbs() []verb {
 			},
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
-		act("put", "writes a key into the replicated store without any condition; what was "+
-			"acknowledged must never be lost, and whoever is asked after that must have it; with lease= "+
-			"it goes when the director is dead for so long, and not before",
+		act("put", "writes a key to the replicated store unconditionally; an acknowledged write must never "+
+			"be lost, and every later read must return it; with lease= the key expires when the director "+
+			"has been dead for that long, and not before",
 			func(p *Put) []arg {
 				return []arg{
 					at("a key", text("KEY", &p.Key)),
@@ -159,9 +162,8 @@ func confVerbs() []verb {
 			},
 			Backend.Put,
 			func(p Put) string { return "Somebody writes " + p.Key + " into the store." }),
-		fault("disk", "what a director's disk does from now on: refuses writes, works (a store "+
-			"that has failed is opened again), takes long, or what becomes of the write during which "+
-			"the power fails",
+		fault("disk", "sets how a director's disk behaves from now on: it rejects writes, works (a failed "+
+			"store is reopened) or is slow; or sets what happens to a write during a power failure",
 			func(d *Disk) []arg {
 				return []arg{node(&d.Node), oneOf(
 					flag("full", &d.Full),
@@ -179,9 +181,9 @@ func confVerbs() []verb {
 				case d.OK:
 					what = "works"
 				case d.Crash == "chance":
-					what = "leaves to chance what becomes of a write during which the power fails"
+					what = "gives a random result for a write during a power failure"
 				case d.Crash != "":
-					what = "will, when the power fails during a write, have it " + d.Crash
+					what = "treats a write during a power failure as " + d.Crash
 				}
 				return "The disk of " + d.Node + " " + what + "."
 			}),

@@ -78,7 +78,7 @@ func Parse(name, text string) (*File, error) {
 		f.Directives = append(f.Directives, d)
 	}
 	if len(f.Directives) == 0 {
-		return nil, fmt.Errorf("%s: no directives: expected world, conf, run …", name)
+		return nil, fmt.Errorf("%s: no verbs: expected world, conf, run …", name)
 	}
 	return f, nil
 }

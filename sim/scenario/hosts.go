@@ -40,7 +40,7 @@ type Load struct {
 
 func (l *Load) check() error {
 	if l.Keep && l.Port == 0 {
-		return errors.New("keep is for connections: expected a port behind the VIP")
+		return errors.New("keep needs connections: expected a port after the VIP")
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func parsePPM(s string) (int64, error) {
 func parseStep(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d == 0 {
-		return 0, fmt.Errorf("%q is no duration: expected one such as 1h or -30s", s)
+		return 0, fmt.Errorf("%q is not a duration: expected one such as 1h or -30s", s)
 	}
 	return d, nil
 }
@@ -119,7 +119,7 @@ func (l *Load) service() value {
 			host, port, _ = strings.Cut(text, ":")
 			n, err := parseNumber(port, 1, 65535)
 			if err != nil {
-				return fmt.Errorf("%q: expected a port from 1 to 65535 behind the address", text)
+				return fmt.Errorf("%q: expected a port from 1 to 65535 after the address", text)
 			}
 			l.Port = uint16(n)
 		}
@@ -160,8 +160,8 @@ func maybe(before, word string) string {
 
 func hostVerbs() []verb {
 	return []verb{
-		act("load", "makes a client ask a VIP for an answer at a steady rate: an echo, or with a "+
-			"port a connection and one question each time; keep: on connections that stay open",
+		act("load", "makes a client send requests to a VIP at a steady rate: pings, or with a port one "+
+			"connection per request; keep uses long-lived connections",
 			func(l *Load) []arg {
 				l.Every = 20 * time.Millisecond
 				return []arg{
@@ -179,26 +179,26 @@ func hostVerbs() []verb {
 				}
 				if l.Keep {
 					return l.Client + " keeps connections to " + at +
-						" open and asks on them, again and again."
+						" open and sends requests on them continuously."
 				}
-				return l.Client + " asks " + at + " for an answer, again and again."
+				return l.Client + " asks " + at + " for an answer at a steady rate."
 			}),
-		act("run", "lets time pass and prints what happens",
+		act("run", "advances time and prints what happens",
 			func(r *Run) []arg { return []arg{at("how long", duration("3s", &r.For, 0))} },
 			Backend.Run, nil),
-		onHosts("stop", "NODE", "ends daemons in order, as SIGTERM does",
-			Backend.Stop, "The daemon on HOSTS is stopped in order."),
-		onHosts("kill", "NODE", "ends daemons as SIGKILL does: the kernel keeps its addresses and"+
-			" answers ARP",
-			Backend.Kill, "The daemon on HOSTS is killed; the kernel keeps what it holds."),
-		onHosts("crash", "HOST", "takes the power away; here and below @10.0.0.100 is the "+
-			"director that owns that VIP at this moment",
+		onHosts("stop", "NODE", "stops daemons cleanly, as SIGTERM does",
+			Backend.Stop, "The daemon on HOSTS is stopped cleanly."),
+		onHosts("kill", "NODE", "kills daemons, as SIGKILL does: the kernel keeps its addresses and "+
+			"answers ARP",
+			Backend.Kill, "The daemon on HOSTS is killed; the kernel keeps its state."),
+		onHosts("crash", "HOST", "cuts the power; in every verb, @10.0.0.100 means the current owner of "+
+			"that VIP",
 			Backend.Crash, "The power of HOSTS fails."),
-		onHosts("start", "HOST", "boots a crashed host, or starts the daemon of one that runs",
+		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "HOSTS starts."),
-		onHosts("restart", "NODE", "stop and start",
+		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),
-		fault("pause", "stops a daemon between two instructions, as SIGSTOP does; the kernel goes on",
+		fault("pause", "freezes a daemon, as SIGSTOP does; the kernel keeps running",
 			func(p *Pause) []arg {
 				return []arg{node(&p.Node), opt(at("how long", duration("5s", &p.For, time.Millisecond)))}
 			},
@@ -209,22 +209,24 @@ func hostVerbs() []verb {
 				}
 				return "The daemon on " + p.Node + " hangs."
 			}),
-		onHosts("resume", "NODE", "lets it go on",
-			Backend.Resume, "The daemon on HOSTS goes on."),
-		fault("recover", "heals, plugs in every cable, lets scripts succeed, resumes and starts "+
-			"everything that has a configuration",
+		onHosts("resume", "NODE", "resumes a paused daemon",
+			Backend.Resume, "The daemon on HOSTS resumes."),
+		fault("recover", "heals the network, plugs in every cable, makes scripts succeed, and resumes or "+
+			"starts every host that has a configuration",
 			none, func(b Backend, _ nothing) error { return errors.Join(heal(b), b.Recover()) },
 			func(nothing) string { return "Everything is repaired and started." }),
-		fault("drain", "has a director give its addresses to the next in line and take none, as clusterctl drain does; with try a refusal is no mistake",
+		fault("drain", "moves a director's VIPs to the next in line and keeps it from taking any, as "+
+			"clusterctl drain does; with try, a refusal does not fail the scenario",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
 			func(m Move) string { return "An operator drains " + m.Node + "." }),
-		fault("undrain", "has it take part again",
+		fault("undrain", "ends a drain",
 			func(m *Move) []arg {
 				m.Undo = true
 				return []arg{node(&m.Node), opt(flag("try", &m.Try))}
 			}, Backend.Move,
-			func(m Move) string { return m.Node + " is drained no longer." }),
-		fault("failover", "has a director take an instance, or the next in line; undo ends that",
+			func(m Move) string { return m.Node + " is no longer drained." }),
+		fault("failover", "moves an instance to the named director, or to the next in line; undo ends the "+
+			"override",
 			func(m *Move) []arg {
 				return []arg{at("an instance or VIP", text("INSTANCE", &m.Instance)),
 					opt(flag("undo", &m.Undo)), opt(flag("try", &m.Try)),
@@ -232,12 +234,12 @@ func hostVerbs() []verb {
 			}, Backend.Move,
 			func(m Move) string {
 				if m.Undo {
-					return "The order that has moved " + m.Instance + " ends."
+					return "The override that moved " + m.Instance + " ends."
 				}
 				return "An operator moves " + m.Instance + maybe(" to ", m.Node) + "."
 			}),
-		fault("clock", "lets the host's monotonic clock run fast, or with a minus slow, from now "+
-			"on; step sets the wall clock",
+		fault("clock", "makes the host's monotonic clock run fast from now on, or slow with a negative "+
+			"value; step changes the wall clock",
 			func(c *Clock) []arg {
 				return []arg{host(&c.Host), oneOf(
 					at("a drift", parsed("200ppm", &c.PPM, parsePPM)),
@@ -255,7 +257,7 @@ func hostVerbs() []verb {
 				}
 				return fmt.Sprintf("The clock of %s runs %dppm fast.", c.Host, c.PPM)
 			}),
-		fault("script", "sets what a vrrp_script returns from now on; with flap that and 0 in turn",
+		fault("script", "sets a vrrp_script's exit code from now on; with flap it alternates with 0",
 			func(s *Script) []arg {
 				return []arg{
 					node(&s.Node),
@@ -267,10 +269,10 @@ func hostVerbs() []verb {
 			Backend.Script,
 			func(s Script) string {
 				if s.Flap > 0 {
-					return fmt.Sprintf("The script %s on %s ends with %d and 0 in turn, each for %v.", s.Name,
+					return fmt.Sprintf("The script %s on %s alternates between exit codes %d and 0, each for %v.", s.Name,
 						s.Node, s.Exit, s.Flap)
 				}
-				return fmt.Sprintf("The script %s on %s ends with %d from now on.", s.Name, s.Node, s.Exit)
+				return fmt.Sprintf("The script %s on %s exits with %d from now on.", s.Name, s.Node, s.Exit)
 			}),
 		fault("track", "sets the number in a track_file, or how many processes of a vrrp_track_process run",
 			func(t *Track) []arg {
@@ -288,11 +290,11 @@ func hostVerbs() []verb {
 					return fmt.Sprintf("On %s there are %d processes of %s from now on.", t.Node, t.Count,
 						t.Name)
 				}
-				return fmt.Sprintf("The file %s on %s has the number %d from now on.", t.Name, t.Node,
+				return fmt.Sprintf("The file %s on %s contains %d from now on.", t.Name, t.Node,
 					t.Number)
 			}),
-		fault("server", "sets what a real server's program does with connections: answers, drops "+
-			"them, accepts them and says nothing, has ended; with flap that and up in turn",
+		fault("server", "sets how a real server handles connections: answers them (up), drops them (down), "+
+			"accepts them without answering (hang) or refuses them; with flap it alternates with up",
 			func(s *Server) []arg {
 				return []arg{
 					at("a real server", text("RS", &s.Name)),
@@ -305,7 +307,7 @@ func hostVerbs() []verb {
 			func(s Server) string {
 				does := map[string]string{
 					"up": "answers", "down": "does not answer connections",
-					"hang": "accepts connections and says nothing", "refuse": "refuses connections",
+					"hang": "accepts connections but does not answer", "refuse": "refuses connections",
 				}[s.State]
 				if s.Port > 0 {
 					does += fmt.Sprintf(" on port %d", s.Port)
@@ -315,7 +317,7 @@ func hostVerbs() []verb {
 				}
 				return "The real server " + s.Name + " " + does + "."
 			}),
-		fault("mark", "starts a new count for expect, as a fault does, without a fault",
+		fault("mark", "resets the counters and timers of expect, as a fault verb does",
 			none, func(Backend, nothing) error { return nil }, nil),
 	}
 }

@@ -46,7 +46,7 @@ type IGMP struct {
 
 func (i *IGMP) check() error {
 	if i.State == "off" && (i.Age != 0 || i.Query != 0) {
-		return errors.New("unexpected argument age or querier: a switch that does not look at IGMP needs none")
+		return errors.New("unexpected argument age or querier: they apply only with IGMP snooping on")
 	}
 	if i.State == "on" && i.Age == 0 {
 		i.Age = wire.GroupAge
@@ -123,8 +123,8 @@ func card(to *string) arg { return opt(at("an interface", text("eth0", to))) }
 
 func networkVerbs() []verb {
 	return []verb{
-		fault("nic", "plugs or pulls a cable; deaf or mute is a half-open port: carrier, but "+
-			"nothing arrives or nothing leaves",
+		fault("nic", "plugs or pulls a cable; deaf (receives nothing) and mute (sends nothing) keep the "+
+			"carrier up",
 			func(n *NIC) []arg {
 				return []arg{host(&n.Host),
 					at("up, down, deaf or mute", choice(&n.State, "up", "down", "deaf", "mute")),
@@ -154,8 +154,8 @@ func networkVerbs() []verb {
 				}
 				return "The packet filter of " + f.Host + " drops nothing."
 			}),
-		fault("igmp", "lets switches send adverts only where IGMP reports have asked for them "+
-			"within age (260s); a querier asks for such reports",
+		fault("igmp", "turns IGMP snooping on or off: switches send adverts only to ports that sent an "+
+			"IGMP report within age (260s); a querier requests such reports",
 			func(i *IGMP) []arg {
 				return []arg{
 					at("on or off", choice(&i.State, "on", "off")),
@@ -169,12 +169,11 @@ func networkVerbs() []verb {
 				case i.State == "off":
 					return "Switches send multicast to every port."
 				case i.Query > 0:
-					return fmt.Sprintf("Switches send multicast only where IGMP has asked for it, and a querier asks every %v.", i.Query)
+					return fmt.Sprintf("Switches use IGMP snooping, and a querier sends a query every %v.", i.Query)
 				}
-				return "Switches send multicast only where IGMP has asked for it; nobody queries."
+				return "Switches use IGMP snooping, without a querier."
 			}),
-		fault("cam", "empties or bounds the switches' address tables; frames to whoever is not in"+
-			" it are flooded",
+		fault("cam", "flushes or limits the switches' MAC address tables; frames to unknown addresses are flooded",
 			func(c *CAM) []arg {
 				c.Size = -1
 				return []arg{
@@ -186,17 +185,18 @@ func networkVerbs() []verb {
 			func(b Backend, c CAM) error { return each(b, c.set) },
 			func(c CAM) string {
 				if c.Flush {
-					return "Switches forget where addresses are."
+					return "Switches flush their MAC address tables."
 				}
-				return "The address tables of switches are bounded: …."
+				return "The switches' MAC address tables are limited: …."
 			}),
-		fault("stp", "lets switches block a port that long after its link came up; 0s ends that",
+		fault("stp", "makes switches block a port for this long after its link comes up; 0s turns that off",
 			func(s *STP) []arg { return []arg{at("how long", duration("30s", &s.For, 0))} },
 			Backend.STP,
 			func(s STP) string {
 				return fmt.Sprintf("From now on switches block a port for %v after its link came up.", s.For)
 			}),
-		fault("addr", "changes an address behind the daemon's back, or gives one to a stranger",
+		fault("addr", "adds or deletes an address without the daemon's knowledge, on a director or any "+
+			"other host",
 			func(a *Addr) []arg {
 				return []arg{
 					host(&a.Host), at("add or del", choice(&a.Do, "add", "del")),
@@ -205,7 +205,7 @@ func networkVerbs() []verb {
 			},
 			Backend.Addr,
 			func(a Addr) string {
-				return "Somebody does on " + a.Host + ": ip addr " + a.Do + " " + a.Addr.String() + "."
+				return "An operator runs on " + a.Host + ": ip addr " + a.Do + " " + a.Addr.String() + "."
 			}),
 		fault("garp", "announces an address from a host",
 			func(g *GARP) []arg {
@@ -213,7 +213,7 @@ func networkVerbs() []verb {
 			},
 			Backend.GARP,
 			func(g GARP) string { return g.Host + " announces that it has " + g.Addr.String() + "." }),
-		fault("advert", "sends adverts that no protocol machine is behind",
+		fault("advert", "sends forged adverts from a host",
 			func(a *Advert) []arg {
 				a.Version, a.TTL, a.Int, a.Count, a.Every = 2, 255, time.Second, 1, time.Second
 				return []arg{

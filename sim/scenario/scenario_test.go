@@ -74,8 +74,8 @@ func TestParse(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"":                             "x.txt: no directives",
-		"# only a comment":             "x.txt: no directives",
+		"":                             "x.txt: no verbs",
+		"# only a comment":             "x.txt: no verbs",
 		"----\nok":                     `x.txt:1: "----" without a verb before it`,
 		"\nworld nodes=(d1)\nrun 1s":   `x.txt:2: "world nodes=(d1)" is not followed by a line "----"`,
 		"run 1s\n----\n----\nno end":   `x.txt:3: output opened by two lines "----" is not closed by two`,

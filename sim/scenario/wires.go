@@ -235,8 +235,8 @@ func only(proto wire.Class, dev string) string {
 
 func wireVerbs() []verb {
 	return []verb{
-		fault("cut", "loses everything one way, or one kind of traffic; A or B may be *; here and"+
-			" below dev= means one segment, without it all",
+		fault("cut", "drops all traffic, or one kind, in one direction; A or B may be *; in every network "+
+			"verb, dev= selects one segment (default: all)",
 			func(c *Cut) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between,
@@ -252,10 +252,10 @@ func wireVerbs() []verb {
 				})
 			},
 			func(c Cut) string {
-				return "Nothing gets through any more" + only(c.Proto, c.Dev) + ": " + c.Paths.text() + "."
+				return "Traffic is blocked" + only(c.Proto, c.Dev) + ": " + c.Paths.text() + "."
 			}),
-		fault("split", "divides all hosts into sides that do not reach each other; * is everybody"+
-			" whom no side names",
+		fault("split", "partitions all hosts into sides that cannot reach each other; * means all hosts "+
+			"not named",
 			func(s *Split) []arg {
 				return []arg{{what: "sides", many: true,
 					value: value{"{a b}/{c}", func(_, text string) error {
@@ -264,13 +264,13 @@ func wireVerbs() []verb {
 					}}}}
 			},
 			func(b Backend, s Split) error { return s.do(b) },
-			func(s Split) string { return "The network falls apart: " + s.text + "." }),
+			func(s Split) string { return "The network is partitioned: " + s.text + "." }),
 		fault("heal", "ends cuts, splits, loss, duplication, reordering, corruption, rates and "+
 			"MTUs; delays stay",
 			none, func(b Backend, _ nothing) error { return heal(b) },
-			func(nothing) string { return "The network is whole again." }),
-		fault("loss", "loses frames by chance; with timed the chance depends only on a frame's kind and send "+
-			"time, so runs with different traffic lose the same frames",
+			func(nothing) string { return "The network is repaired." }),
+		fault("loss", "drops frames at random; with timed the outcome depends only on a frame's kind and "+
+			"send time, so runs with different traffic lose the same frames",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),
@@ -289,13 +289,13 @@ func wireVerbs() []verb {
 				return "Frames are lost, " + c.Chance.String() + " of them" + only(c.Proto, c.Dev) + ": " +
 					c.Paths.text() + "."
 			}),
-		byChance("dup", "doubles frames by chance",
+		byChance("dup", "duplicates frames at random",
 			func(p *wire.Path, r wire.Ratio) { p.Dup = r }, "are doubled"),
-		byChance("reorder", "holds single frames back by up to 10ms, so that later ones overtake them",
+		byChance("reorder", "delays single frames by up to 10ms, so later ones overtake them",
 			func(p *wire.Path, r wire.Ratio) { p.Reorder = r }, "overtake each other"),
-		byChance("corrupt", "turns over a bit of frames by chance",
+		byChance("corrupt", "flips a bit in random frames",
 			func(p *wire.Path, r wire.Ratio) { p.Corrupt = r }, "are damaged"),
-		fault("delay", "delays frames; their order stays",
+		fault("delay", "delays frames without reordering them",
 			func(d *Delay) []arg {
 				between, dev := paths(&d.Paths)
 				return []arg{between, at("a delay as the last word, as 1ms..5ms",
@@ -305,8 +305,8 @@ func wireVerbs() []verb {
 				return d.change(b, func(p *wire.Path) { p.Delay = d.Delay })
 			},
 			func(d Delay) string { return "Frames take " + d.Delay.String() + ": " + d.Paths.text() + "." }),
-		fault("rate", "lets a direction carry only so much: frames wait, and what would wait "+
-			"longer than queue is dropped",
+		fault("rate", "limits the bandwidth in one direction: frames are queued, and dropped if they would "+
+			"wait longer than queue",
 			func(r *Rate) []arg {
 				between, dev := paths(&r.Paths)
 				return []arg{
@@ -319,11 +319,11 @@ func wireVerbs() []verb {
 			},
 			func(r Rate) string {
 				if r.Rate == 0 {
-					return "The line is as fast as any again: " + r.Paths.text() + "."
+					return "The bandwidth limit is removed: " + r.Paths.text() + "."
 				}
-				return "The line carries no more than " + r.Rate.String() + ": " + r.Paths.text() + "."
+				return "The bandwidth is limited to " + r.Rate.String() + ": " + r.Paths.text() + "."
 			}),
-		fault("mtu", "drops frames with more octets behind the Ethernet header",
+		fault("mtu", "drops frames whose Ethernet payload is larger than this many octets",
 			func(m *MTU) []arg {
 				between, dev := paths(&m.Paths)
 				return []arg{between, at("a number of octets, as 1400, or off",

@@ -106,7 +106,7 @@ func ParseRatio(s string) (Ratio, error) {
 		r.D, err2 = strconv.ParseUint(den, 10, 32)
 	}
 	if err != nil || err2 != nil || r.D == 0 || r.N > r.D {
-		return Ratio{}, fmt.Errorf("%q is no probability: expected n/d with n not above d, as 1/20", s)
+		return Ratio{}, fmt.Errorf("%q is not a probability: expected n/d with n at most d, such as 1/20", s)
 	}
 	return r, nil
 }
@@ -130,7 +130,7 @@ func ParseRange(s string) (Range, error) {
 	a, err := time.ParseDuration(lo)
 	b, err2 := time.ParseDuration(hi)
 	if err != nil || err2 != nil || a < 0 || b < a {
-		return Range{}, fmt.Errorf("%q is no delay: expected a duration or min..max, as 50us..500us", s)
+		return Range{}, fmt.Errorf("%q is not a delay: expected a duration or min..max, such as 50us..500us", s)
 	}
 	return Range{a, b}, nil
 }

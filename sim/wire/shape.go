@@ -27,7 +27,8 @@ func ParseRate(s string) (Rate, error) {
 			return Rate(n * u.bits), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is no rate: expected a whole number with kbit, mbit or gbit, as 64kbit, or off", s)
+	return 0, fmt.Errorf("%q is not a rate: expected a whole number with kbit, mbit or gbit, such as "+
+		"64kbit, or off", s)
 }
 
 func (r Rate) String() string {
@@ -59,7 +60,7 @@ func ParseMTU(s string) (int, error) {
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil || n < minMTU || n > maxMTU {
-		return 0, fmt.Errorf("%q is no MTU: expected a number of octets from %d to %d, or off", s, minMTU,
+		return 0, fmt.Errorf("%q is not an MTU: expected a number of octets from %d to %d, or off", s, minMTU,
 			maxMTU)
 	}
 	return n, nil
