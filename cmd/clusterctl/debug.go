@@ -85,7 +85,7 @@ If clusterd is down or hangs, run this command as root on each director.`,
 			if err := cmd.Context().Err(); err != nil {
 				return err
 			}
-			head := fmt.Sprintf("Collected by clusterctl debug on %s at %s, version %s.", lint.ShortHost(),
+			head := fmt.Sprintf("Output of clusterctl debug: taken on %s at %s, version %s.", lint.ShortHost(),
 				now.UTC().Format(time.RFC3339), buildinfo.Version)
 			if err := support.Write(path, head, files, clean, now); err != nil {
 				return err
