@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 )
@@ -42,7 +43,7 @@ func Arrived(list []netip.Addr) error {
 		{&nftables.Set{Name: "arrived4", KeyType: nftables.TypeIPAddr}, unix.NFPROTO_IPV4, 12, 4},
 		{&nftables.Set{Name: "arrived6", KeyType: nftables.TypeIP6Addr}, unix.NFPROTO_IPV6, 8, 16},
 	} {
-		f.set.Table, f.set.HasTimeout = t, true
+		f.set.Table, f.set.HasTimeout, f.set.KeyByteOrder = t, true, binaryutil.BigEndian
 		var elements []nftables.SetElement
 		for _, a := range list {
 			if a.Is4() == (f.size == 4) {

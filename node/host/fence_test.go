@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"quorate/internal/testenv"
+	"quorate/ipvs/kernel"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/rtnetlink"
 )
@@ -46,7 +47,7 @@ func fenceConf(t *testing.T, dir string, priority int, more ...string) string {
 	t.Helper()
 	path := filepath.Join(dir, fmt.Sprint(priority))
 	hosttest.Must(t, os.WriteFile(path,
-		fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n version 3\n advert_int 0.2\n %s\n virtual_ipaddress {\n 10.9.0.100\n }\n virtual_ipaddress_excluded {\n 2001:db8::100\n }\n}\n", priority, strings.Join(more, "\n")), 0o600))
+		fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n version 3\n advert_int 0.2\n %s\n virtual_ipaddress {\n 10.9.0.100\n }\n virtual_ipaddress_excluded {\n 2001:db8::100\n }\n}\n", priority, strings.ReplaceAll(strings.Join(more, "\n"), "PRIORITY", fmt.Sprint(priority+1))), 0o600))
 	return path
 }
 
@@ -93,11 +94,12 @@ func awaitAnswers(t *testing.T, s *hosttest.Sampler, why func() string) {
 // stopped worker that wakes up serves again.
 func TestFence(t *testing.T) {
 	vmac := [6]byte{0, 0, 0x5e, 0, 1, 51}
-	for _, c := range []struct {
+	type row struct {
 		name, vip, more string
 		how             syscall.Signal
 		keepalived      bool // is the successor
-	}{
+	}
+	rows := []row{
 		{name: "killed", vip: "10.9.0.100", how: syscall.SIGKILL},
 		{name: "stopped", vip: "10.9.0.100", how: syscall.SIGSTOP},
 		{name: "killed IPv6", vip: "2001:db8::100", how: syscall.SIGKILL},
@@ -105,7 +107,14 @@ func TestFence(t *testing.T) {
 		{name: "virtual MAC", vip: "10.9.0.100", more: "use_vmac", how: syscall.SIGKILL},
 		{name: "keepalived follows", vip: "10.9.0.100", how: syscall.SIGKILL, keepalived: true},
 		{name: "keepalived follows IPv6", vip: "2001:db8::100", how: syscall.SIGKILL, keepalived: true},
-	} {
+	}
+	if _, err := os.Stat("/sys/module/ipvlan"); err == nil { // scripts/qemu-test has such a kernel
+		const ipvlan = "use_ipvlan 10.9.0.PRIORITY/24"
+		rows = append(rows, row{name: "ipvlan killed", vip: "10.9.0.100", more: ipvlan, how: syscall.SIGKILL},
+			row{name: "ipvlan stopped", vip: "10.9.0.100", more: ipvlan, how: syscall.SIGSTOP},
+			row{name: "ipvlan IPv6", vip: "2001:db8::100", more: ipvlan, how: syscall.SIGKILL})
+	}
+	for _, c := range rows {
 		t.Run(c.name, func(t *testing.T) {
 			testenv.Need(t, "nft", "keepalived")
 			if !hosttest.InNetns(t) {
@@ -181,9 +190,42 @@ func TestFenceSaved(t *testing.T) {
 	a.awaitSet(t, ns, "arp", "lost4")
 	a.awaitSet(t, ns, "inet", "lost4")
 	b.unplug(t)
+	rules := saveAndLoad(t, ns)
+	for _, vip := range []string{"10.9.0.100", "2001:db8::100"} {
+		hosttest.Eventually(t, 5*time.Second, func() bool { return exec.Command("ping", "-c1", "-W1", vip).Run() == nil },
+			func() string { return vip + " is silent\n" + rules })
+	}
+}
+
+// TestOtherTablesSaved: the tables of no_accept and of connection sync load again too.
+func TestOtherTablesSaved(t *testing.T) {
+	testenv.Need(t, "nft")
+	if !hosttest.InNetns(t) {
+		return
+	}
+	hosttest.Bridge(t)
+	a := startDirector(t, "a", "10.9.0.1/24,2001:db8::1/64", fenceConf(t, t.TempDir(), 150, "no_accept"))
+	ns := a.namespace(t)
+	a.awaitSet(t, ns, "inet", "held4")
+	if rules := saveAndLoad(t, ns); !strings.Contains(rules, "@refused6") {
+		t.Errorf("no table for no_accept:\n%s", rules)
+	}
+	own, err := netns.Get()
+	hosttest.Must(t, err)
+	defer func() { _ = own.Close() }()
+	hosttest.Must(t, kernel.Arrived([]netip.Addr{netip.MustParseAddr("10.9.0.100")}))
+	if rules := saveAndLoad(t, own); !strings.Contains(rules, "@arrived4") {
+		t.Errorf("no table for connection sync:\n%s", rules)
+	}
+}
+
+// saveAndLoad saves the ruleset of a namespace and loads it into an empty namespace, on top of the
+// live ruleset, and after a flush. It returns the ruleset.
+func saveAndLoad(t *testing.T, ns netns.NsHandle) string {
+	t.Helper()
 	rules, err := nftIn(ns, "list", "ruleset")
 	hosttest.Must(t, err)
-	saved := filepath.Join(dir, "saved.nft")
+	saved := filepath.Join(t.TempDir(), "saved.nft")
 	hosttest.Must(t, os.WriteFile(saved, []byte(rules), 0o600))
 	if out, err := exec.Command("unshare", "-n", "nft", "-f", saved).CombinedOutput(); err != nil {
 		t.Fatalf("at boot: %v\n%s", err, out)
@@ -193,10 +235,7 @@ func TestFenceSaved(t *testing.T) {
 			t.Fatalf("nft %v: %v\n%s", words, err, out)
 		}
 	}
-	for _, vip := range []string{"10.9.0.100", "2001:db8::100"} {
-		hosttest.Eventually(t, 5*time.Second, func() bool { return exec.Command("ping", "-c1", "-W1", vip).Run() == nil },
-			func() string { return vip + " is silent\n" + rules })
-	}
+	return rules
 }
 
 // TestFenceFlushed: whoever flushes the ruleset takes the fence away for a moment, and nobody

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -95,6 +96,11 @@ type vipSets struct{ held, lost, fenced, alive *nftables.Set }
 func (b *fenceBuilder) set(s nftables.Set) *nftables.Set {
 	b.lastSet++ // the library's own counter is a global that the firewall's goroutine uses too
 	s.Table, s.ID = b.t, uint32(b.t.Family)<<8|b.lastSet
+	// nft 1.1 aborts when it loads a rule for an existing set whose byte order is not recorded.
+	s.KeyByteOrder = binaryutil.BigEndian
+	if s.KeyType == nftables.TypeMark || s.KeyType == nftables.TypeNFProto {
+		s.KeyByteOrder = binaryutil.NativeEndian
+	}
 	b.err = errors.Join(b.err, b.c.AddSet(&s, nil))
 	return &s
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
@@ -57,8 +58,9 @@ func (s tableStyle) table() *nftables.Table {
 }
 
 func refusedSets(t *nftables.Table) (v4, v6 *nftables.Set) {
-	return &nftables.Set{Table: t, Name: "refused4", KeyType: nftables.TypeIPAddr},
-		&nftables.Set{Table: t, Name: "refused6", KeyType: nftables.TypeIP6Addr}
+	order := binaryutil.BigEndian
+	return &nftables.Set{Table: t, Name: "refused4", KeyType: nftables.TypeIPAddr, KeyByteOrder: order},
+		&nftables.Set{Table: t, Name: "refused6", KeyType: nftables.TypeIP6Addr, KeyByteOrder: order}
 }
 
 // ForeignTableError tells of a table that has somebody else's rules.
