@@ -66,8 +66,10 @@ func run(m *testing.M) int {
 			}
 		}
 		if selected("TestUpgradeFromRelease") {
-			if err := buildRelease(filepath.Join(dir, "release")); err != nil {
-				env = append(env, noReleaseEnv+"="+err.Error())
+			for _, release := range []string{olderRules, lastRelease} {
+				if err := buildRelease(filepath.Join(dir, release), release); err != nil {
+					env = append(env, noReleaseEnv+"="+err.Error())
+				}
 			}
 		}
 	}

@@ -14,9 +14,11 @@ import (
 	"time"
 )
 
-// release is the commit that directors may run when they are upgraded to this tree: the last one
-// with version 3 of the rules (agent/rules/version.go). Set it anew with each release.
-const release = "47dc9c4"
+// Commits that directors may run when they are upgraded to this tree.
+const (
+	olderRules  = "47dc9c4"  // the last one with version 3 of the rules (agent/rules/version.go)
+	lastRelease = "c5548a8c" // it gives VIPs a lifetime
+)
 
 // noReleaseEnv says why its programs could not be built.
 const noReleaseEnv = "QUORATE_TEST_NO_RELEASE"
@@ -30,7 +32,7 @@ func selected(test string) bool {
 
 // buildRelease builds clusterd and clusterctl of the release from the repository's history. A
 // shallow clone fetches the rest first, if it can.
-func buildRelease(dir string) error {
+func buildRelease(dir, release string) error {
 	src := filepath.Join(dir, "src")
 	if err := os.MkdirAll(src, 0o755); err != nil {
 		return err
@@ -75,6 +77,13 @@ func (w *world) install(host, from string) {
 // moves.
 func TestUpgradeFromRelease(t *testing.T) {
 	t.Parallel()
+	for _, release := range []string{olderRules, lastRelease} {
+		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
+	}
+}
+
+func upgradeFrom(t *testing.T, release string) {
+	t.Parallel()
 	if why := os.Getenv(noReleaseEnv); why != "" {
 		t.Skip(why) // a source archive, or a shallow clone without a way to the rest
 	}
@@ -90,7 +99,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 		return r.out
 	}
 	for _, h := range directors {
-		w.install(h, filepath.Join(os.Getenv(binEnv), "release"))
+		w.install(h, filepath.Join(os.Getenv(binEnv), release))
 		as := []string{"--name", h, "--address", w.address(h), "--state-dir", w.stateDir(h)}
 		if h == "d1" {
 			ctl(h, append([]string{"init"}, as...)...)
@@ -111,6 +120,16 @@ func TestUpgradeFromRelease(t *testing.T) {
 	w.owned(15*time.Second, "d1", vip, directors...)
 	w.runs(1, directors...)
 	start := time.Now()
+	permanent := func() bool {
+		out, err := w.lab.Host("d1").Command(w.ctx, "ip", "-o", "addr", "show", "to", vip.String()).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(string(out), "valid_lft forever")
+	}
+	if release == lastRelease && permanent() {
+		t.Error("the VIP has no lifetime before the upgrade")
+	}
 
 	understood := func() bool { // the leader says so
 		return slices.ContainsFunc(directors,
@@ -125,7 +144,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 			t.Fatalf("upgrade of %s: %v\n%s", h, err, out)
 		}
 		w.ready("d1", directors...)
-		if h != "d1" && understood() {
+		if release == olderRules && h != "d1" && understood() {
 			t.Errorf("with %s upgraded the directors go by new rules", h)
 		}
 		text += "# more\n"
@@ -133,6 +152,9 @@ func TestUpgradeFromRelease(t *testing.T) {
 		w.runs(int64(n)+2, directors...)
 	}
 	w.steady(4*time.Second, "d1", vip, directors...)
+	if !permanent() {
+		t.Error("the VIP still has a lifetime after the upgrade")
+	}
 	adverts, _ := w.traffic()
 	for _, a := range adverts {
 		if a.at.After(start) && (a.mac != w.mac("d1") || a.priority == 0) {
@@ -141,7 +163,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 		}
 	}
 	w.eventually(20*time.Second, "the directors go by new rules", func() string {
-		if !understood() {
+		if release == olderRules && !understood() {
 			return "they go by those of the release"
 		}
 		return ""

@@ -140,6 +140,9 @@ func (i *instance) proven(e *Elector, ev Testimony) {
 		case lately:
 			e.claimed(Claimed{Interface: e.parent(l.Name), Addr: i.first(), MAC: s.MAC,
 				What: "an answer to " + ev.From})
+			if e.isMember(s.MAC) {
+				return // a second owner is left to the election: each announcement would move the clients
+			}
 			why = otherAnswers
 		}
 	}

@@ -232,11 +232,12 @@ func (w *World) secondFault() (time.Duration, bool) {
 }
 
 // shiftedTimers allows one failover if a second fault came while a director's timer differed from
-// plain VRRP's: it waited for a master that its peers confirmed or for connections, could not send
-// adverts, or resumed after a restart.
+// plain VRRP's: it waited for a master that its peers confirmed or for connections, heard the last
+// advert of a master that yielded, could not send adverts, or resumed after a restart.
 func (c comparison) shiftedTimers(k cost) int64 {
 	waited := slices.ContainsFunc(c.ours.journal, func(e Event) bool {
-		return e.Kind == EventReport && (e.Entry.Event == node.EventVRRPDeaf || e.Entry.Event == node.EventVRRPWaits)
+		return e.Kind == EventReport && (e.Entry.Event == node.EventVRRPDeaf || e.Entry.Event == node.EventVRRPWaits ||
+			e.Entry.From == vrrp.Master.String() && e.Entry.To == vrrp.Backup.String())
 	})
 	resumed, muted, others := false, false, 0
 	for _, f := range c.ours.faults {

@@ -43,6 +43,8 @@ type phase struct {
 	// worst is how long the others wait for adverts of the owner, advert how far apart those are:
 	// a fault right behind one takes that much longer.
 	worst, advert time.Duration
+	// fast: the fault silences the owner's host, and an instance has fast takeover, which needs a cluster.
+	fast bool
 }
 
 // kind says what must come of a phase.
@@ -198,6 +200,18 @@ func (o *operator) phase(k kind, f *flock, did, text string) phase {
 	return p
 }
 
+// silence marks a phase in which the owner's host stops answering. The advert phase has no effect on
+// fast takeover, so there is no worst case to report.
+func (p *phase) silence(f *flock) {
+	fast := func(i *config.Instance) bool { return f.owner.conf.Timing(i).DeadInterval > 0 }
+	if p.fast = slices.ContainsFunc(f.instances, fast); p.fast {
+		p.did += " (in a cluster)"
+	}
+	if !slices.ContainsFunc(f.instances, func(i *config.Instance) bool { return !fast(i) }) {
+		p.worst = 0
+	}
+}
+
 // cases writes one scenario per fault.
 func (o *operator) cases() (list []Case) {
 	everything := func(*member, *config.Instance) bool { return true }
@@ -212,8 +226,12 @@ func (o *operator) cases() (list []Case) {
 		var phases []phase
 		for _, f := range o.flocks(everything, apart) {
 			iface := f.instances[0].Interface.V
-			phases = append(phases, o.phase(k, f, strings.ReplaceAll(did, "IFACE", iface),
-				strings.ReplaceAll(text, "IFACE", iface)))
+			p := o.phase(k, f, strings.ReplaceAll(did, "IFACE", iface),
+				strings.ReplaceAll(text, "IFACE", iface))
+			if name == "owner-crash" || name == "owner-link" || name == "partition" {
+				p.silence(f)
+			}
+			phases = append(phases, p)
 		}
 		add(name, phases...)
 	}
@@ -386,7 +404,7 @@ func (o *operator) scenario(name string, phases []phase) Case {
 	untried := max(0, len(phases)-maxPhases)
 	phases = phases[:len(phases)-untried]
 	var b strings.Builder
-	asks := slices.ContainsFunc(phases, func(p phase) bool { return p.kind == deaf })
+	asks := slices.ContainsFunc(phases, func(p phase) bool { return p.kind == deaf || p.fast })
 	b.WriteString("# Made for your configuration.\n" + o.opening(asks))
 	every := ""
 	if len(o.vips) > 4 {
