@@ -102,6 +102,10 @@ func (e *Elector) elsewhere(r *censusRow) {
 	if slices.ContainsFunc(e.neighbours, func(n Neighbour) bool { return n.sends(r.src) }) {
 		return // it runs another generation
 	}
+	if own := e.byVRID[r.vridKey]; own != nil &&
+		!slices.ContainsFunc(r.VIPs, func(a netip.Addr) bool { return !own.lists(a) || e.common[a] }) {
+		return // the usual case, without a look at all instances
+	}
 	for _, i := range e.instances {
 		at := slices.IndexFunc(r.VIPs, i.lists)
 		if at < 0 || i.cfg.Interface.V != r.iface || i.key() == r.vridKey {

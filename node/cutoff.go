@@ -120,7 +120,8 @@ func (c *contact) ask(e *Elector) {
 	c.missed++
 	c.id, c.poll, c.agree, c.check, c.checked = e.question(), 0, nil, 0, false
 	c.lost = c.lost<<1 | 1
-	q := AskWitnesses{ID: c.id, Instance: c.instance, Owner: c.addr, Of: c.name, Interface: c.iface}
+	q := AskWitnesses{ID: c.id, Instance: c.instance, Owner: c.addr, Of: c.name, Interface: c.iface,
+		Routine: c.missed == 1}
 	if c.missed == contactMissed {
 		c.silent = e.now
 	}

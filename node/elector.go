@@ -22,6 +22,7 @@ type Elector struct {
 	generation    int64
 	instances     []*instance
 	due           []time.Duration       // deadline of each instance, never for none
+	firstDue      time.Duration         // no deadline in due is earlier
 	byVRID        map[vridKey]*instance // whom a packet is for
 	vips          map[netip.Addr]bool   // every virtual address of ours, held or not
 	common        map[netip.Addr]bool   // those of several instances
@@ -293,6 +294,9 @@ func (e *Elector) tick(looked bool) {
 		}
 	}
 	e.keepTouch(looked)
+	if e.now < e.firstDue { // most steps are adverts, and must not cost more with more instances
+		return
+	}
 	for k, at := range e.due {
 		if at <= e.now && (looked || !e.instances[k].needsPackets(e.now)) {
 			e.timer(e.now)
@@ -313,11 +317,15 @@ func (e *Elector) tick(looked bool) {
 			e.instances[k].step(e, vrrp.Tick{})
 		}
 	}
+	e.firstDue = never
+	for _, at := range e.due {
+		e.firstDue = min(e.firstDue, at)
+	}
 }
 
 // index brings what is derived from the list of instances up to date.
 func (e *Elector) index() {
-	e.due = make([]time.Duration, len(e.instances))
+	e.due, e.firstDue = make([]time.Duration, len(e.instances)), 0
 	e.byVRID, e.knownBy = map[vridKey]*instance{}, map[vridKey][]*instance{}
 	e.vips, e.common = map[netip.Addr]bool{}, map[netip.Addr]bool{}
 	first := map[netip.Addr]*instance{}

@@ -467,4 +467,5 @@ func (i *instance) updateDue(e *Elector) {
 	if i.listening {
 		e.due[i.at] = min(e.due[i.at], i.listenUntil)
 	}
+	e.firstDue = min(e.firstDue, e.due[i.at])
 }

@@ -30,6 +30,8 @@ type AskWitnesses struct {
 	Yielded time.Duration `json:"yielded,omitempty"`
 	// Interface is where the owner should answer a ping, see Echoed.
 	Interface string `json:"-"`
+	// Routine: an Echoed answers the question as well, so the driver may try the ping first.
+	Routine bool `json:"-"`
 }
 
 // Testimony answers it for one director, with what its Elector.Testify says.
