@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"quorate/internal/pulse"
 	"quorate/node/host"
+	"quorate/node/host/clock"
 	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
@@ -87,7 +87,8 @@ const lookEvery = time.Second
 
 // keep does again what others have changed, until ctx ends.
 func (c *clusterWorker) keep(ctx context.Context) {
-	for said := ""; pulse.Sleep(ctx, pulse.Next(lookEvery)); {
+	said := ""
+	clock.Every(ctx, lookEvery, func() {
 		c.mu.Lock()
 		err := c.share()
 		if c.user != nil && !statedir.Shared(c.stateDir, c.user) {
@@ -102,5 +103,5 @@ func (c *clusterWorker) keep(ctx context.Context) {
 			c.log.Error("The cluster worker or its socket cannot be given what they need", "error", err)
 		}
 		said = text
-	}
+	})
 }

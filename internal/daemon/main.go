@@ -277,6 +277,7 @@ func (s *settings) fork() error {
 
 // watch runs the parent.
 func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) error {
+	runtime.GOMAXPROCS(1) // a second processor would only be woken to find no work
 	args := os.Args[1:]
 	cfg := supervisor.WatchConfig{Standalone: s.file != "", Upgraded: upgraded, DontRespawn: s.dontRespawn,
 		Logger: log}

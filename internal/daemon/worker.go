@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"quorate/config"
+	"quorate/internal/procs"
 	"quorate/node/host"
 	"quorate/node/host/conffile"
 	"quorate/node/host/generations"
@@ -92,7 +93,9 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	again, used := load, false
 	load = func() (*config.Config, int64, error) {
 		if used {
-			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors)) // of the checker
+			if s.worker == "checker" {
+				defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(processors))
+			}
 			return again()
 		}
 		used = true
@@ -121,7 +124,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		err = host.RunVRRP(ctx, host.VRRPConfig{Node: name, Load: load, Conn: conn, Generations: gens,
 			RunDir: s.runDir, Logger: log, Reload: reload, Dump: dumps(ctx), Show: s.dump,
 			Forced: s.namespace != "", Keep: s.keepVRRP,
-			OpenIPVS: netns.OpenIPVS(table), GCPercent: 100})
+			OpenIPVS: netns.OpenIPVS(table), GCPercent: 100, Procs: procs.New()})
 	case "checker":
 		runtime.GOMAXPROCS(1) // to pass checks from processor to processor costs a fifth of them
 		err = host.RunChecker(ctx, host.CheckerConfig{Node: name, RunDir: s.runDir, Load: load, Conn: conn,

@@ -190,7 +190,7 @@ func (a *arrivals) Wait() (fds []int, err error) {
 	var n int
 	var werr error
 	err = a.rc.Read(func(fd uintptr) bool {
-		// A raw call, because with a timeout of 0 it never waits: see frame.SendNow.
+		// A raw call, because with a timeout of 0 it never waits: see package nowait.
 		r, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&events)),
 			uintptr(len(events)), 0, 0, 0)
 		if n, werr = int(r), nil; errno != 0 {

@@ -97,6 +97,10 @@ func (e *elector) every() {
 	if e.wall.moved() {
 		e.step(e.wall.news())
 	}
+	select {
+	case e.lookForOthers <- struct{}{}:
+	default:
+	}
 	e.install.CheckFirewall()
 	e.fence.settle(e)
 	e.wantLeases()

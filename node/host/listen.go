@@ -44,6 +44,7 @@ func (w *worker) told(m supervisor.Message) {
 	case m.Kind == supervisor.KindApply:
 		w.loader.ask(request{apply: true, gen: m.Generation})
 	case m.Kind == supervisor.KindStage && w.gens != nil:
+		w.procs.Busy()
 		w.stage(m.Generation)
 	case m.Kind == supervisor.KindOrders:
 		for _, v := range w.orders() {

@@ -32,6 +32,7 @@ type loader struct {
 }
 
 func (l *loader) ask(r request) {
+	l.w.procs.Busy()
 	l.mu.Lock()
 	l.next = &r
 	l.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorate/internal/nowait"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/clock"
@@ -23,6 +24,7 @@ import (
 type memory struct {
 	dir    string
 	alive  *os.File
+	fd     int // of alive
 	dirty  bool
 	beaten time.Duration
 	table  atomic.Pointer[string]                   // of the firewall, noted with the list
@@ -51,7 +53,7 @@ func openMemory(dir string) (*memory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("memory of held addresses: %w", err)
 	}
-	return &memory{dir: dir, alive: f}, nil
+	return &memory{dir: dir, alive: f, fd: int(f.Fd())}, nil
 }
 
 // recollect opens the memory of a worker that does not live and reads it.
@@ -103,7 +105,7 @@ func (m *memory) beat(now time.Duration) {
 	m.beaten = now
 	var at [signSize]byte
 	binary.LittleEndian.PutUint64(at[:], uint64(now))
-	_, _ = m.alive.WriteAt(at[:], 0) // an old sign of life only means an election
+	_, _ = nowait.WriteStart(m.fd, at[:]) // an old sign of life only means an election
 }
 
 // save replaces the list.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/pulse"
 	"quorate/node"
+	"quorate/node/host/clock"
 	"quorate/node/host/notify"
 )
 
@@ -72,10 +72,10 @@ func (o *outlets) close() {
 // hear of it before a failover does not run its script.
 func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy) {
 	var last map[string]node.Condition
-	for pulse.Sleep(ctx, pulse.Next(time.Second)) {
+	clock.Every(ctx, time.Second, func() {
 		was, now := last, p.Faults()
 		if last = now; maps.EqualFunc(was, now, func(a, b node.Condition) bool { return a.Text == b.Text }) {
-			continue
+			return
 		}
 		w.post(inLoop(func() {
 			for _, at := range slices.Sorted(maps.Keys(was)) {
@@ -87,7 +87,7 @@ func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy) {
 				w.wrong(at, now[at])
 			}
 		}))
-	}
+	})
 }
 
 // outdated ends what is wrong with something that only an earlier configuration wanted.

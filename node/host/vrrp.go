@@ -14,6 +14,7 @@ import (
 
 	"quorate/cluster/holder"
 	"quorate/config"
+	"quorate/internal/procs"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/bfd"
@@ -54,6 +55,8 @@ type VRRPConfig struct {
 	OpenIPVS func(*slog.Logger) (ipvs.Backend, error)
 	// GCPercent is for debug.SetGCPercent when a configuration has run for a moment; 0: as it is.
 	GCPercent int
+	// Procs is told when the worker is busy; nil: GOMAXPROCS stays as it is.
+	Procs *procs.Governor
 }
 
 // RunVRRP is the vrrp worker: it drives a node.Elector on this host until ctx ends, then releases
@@ -90,6 +93,7 @@ type elector struct {
 	snmp           snmp
 	sync           *syncDaemons
 	lookout        *lookout.Driver // nil: this process may not
+	echoes         lookout.Echoes
 	can            node.Can
 	fence          fence
 	bfd            *bfd.Sessions
@@ -103,8 +107,9 @@ type elector struct {
 	runDir         string          // VRRPConfig.RunDir
 	settingsLooked time.Time
 	wall           wallClock
-	adopted        bool         // a worker before this one was killed
-	others         proc.Others  // as last found
+	adopted        bool        // a worker before this one was killed
+	others         proc.Others // as last found
+	lookForOthers  chan struct{}
 	known          uint64       // owners, as status has it
 	gather         atomic.Int64 // nanoseconds, see gatherFor
 	arrivals       *arrivals
@@ -140,6 +145,7 @@ func runVRRP(ctx context.Context, cfg VRRPConfig, m machine, v views) error {
 		keep:  cfg.Keep,
 
 		gcPercent: cfg.GCPercent,
+		procs:     cfg.Procs,
 		orders: func() []any {
 			ev, err := vipOrdersOf(cfg)
 			news := []any{troubled{"orders for virtual addresses", err}}
@@ -239,6 +245,7 @@ func (e *elector) adopt(c *config.Config) {
 	e.outlets.configure(c, e.gens != nil, c.Global.NotifyFifo, c.Global.VRRPNotifyFifo)
 	e.gather.Store(int64(gatherFor(c)))
 	e.lateAfter = shortestInterval(c, lateAfter)
+	e.urgent = shortestInterval(c, time.Second) < time.Second || len(c.BFDs) > 0
 	e.vips.Store(frame.VirtualAddresses(c))
 	e.fence.configure(c, e.can.Lease)
 	e.install.Pace(rtnetlink.PacesOf(c))
@@ -294,7 +301,8 @@ func (e *elector) setUp(bg context.Context, wg *sync.WaitGroup) (err error) {
 	}
 	e.runSessions(bg, wg)
 	seen := e.others
-	wg.Go(func() { proc.WatchOthers(bg, seen, e.post) })
+	e.lookForOthers = make(chan struct{}, 1)
+	wg.Go(func() { proc.WatchOthers(bg, e.lookForOthers, seen, e.post) })
 	go e.await()
 	return nil
 }
@@ -315,6 +323,7 @@ func (e *elector) stopped() {
 		e.closeSockets(i)
 	}
 	e.arrivals.Close()
+	e.echoes.Close()
 }
 
 // act carries out one action.

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/frame"
 	"quorate/node/host/rtnetlink"
@@ -163,7 +164,7 @@ func (s *vrrpSocket) Send(p vrrp.Packet) error {
 	}
 	err := s.setTTL(s.fd, p)
 	for again := err == nil; again; again = errors.Is(err, unix.EINTR) {
-		err = frame.SendNow(s.fd, payload, s.oob, p.Dst, s.index, flags)
+		err = nowait.SendIP(s.fd, payload, s.oob, p.Dst, s.index, flags)
 	}
 	if err != nil {
 		return fmt.Errorf("send advert on %s from %s: %w", s.name, p.Src, err)
@@ -252,7 +253,7 @@ func (s *vrrpSocket) Receive(buf []byte, each func(vrrp.Packet)) error {
 // receiveOne takes a packet without waiting; what is none is not ok.
 func (s *vrrpSocket) receiveOne(fd int, buf []byte) (p vrrp.Packet, ok bool, err error) {
 	if s.tap != nil || !s.IPv6 {
-		n, _, err := frame.ReceiveNow(fd, buf)
+		n, _, err := nowait.ReceiveFrom(fd, buf)
 		switch {
 		case err != nil:
 		case s.tap != nil:

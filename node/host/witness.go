@@ -1,12 +1,10 @@
 package host
 
 import (
-	"context"
 	"net/netip"
 	"slices"
 	"time"
 
-	"quorate/checker/probe"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/supervisor"
@@ -15,36 +13,52 @@ import (
 // askWitnesses has the cluster worker ask the other directors what the machine wants to know: all
 // instances of a dead owner at once. What gets lost is not asked again, since nobody waits for it.
 func (e *elector) askWitnesses() {
-	for part := range slices.Chunk(e.doubts, supervisor.MaxWitness) {
+	list := e.doubts
+	e.doubts = nil
+	e.sendQuestions(slices.DeleteFunc(slices.Clone(list), func(q node.AskWitnesses) bool { return q.Routine }))
+	type target struct {
+		addr  netip.Addr
+		scope int
+	}
+	owners := map[target][]node.AskWitnesses{}
+	for _, q := range list {
+		if t := (target{addr: q.Owner}); q.Interface != "" {
+			if q.Owner.IsLinkLocalUnicast() {
+				t.scope = e.iface(q.Interface).news.Index
+			}
+			owners[t] = append(owners[t], q)
+		}
+	}
+	for t, questions := range owners {
+		e.echo(t.addr, t.scope, questions)
+	}
+}
+
+func (e *elector) sendQuestions(list []node.AskWitnesses) {
+	for part := range slices.Chunk(list, supervisor.MaxWitness) {
 		_ = e.conn.Send(supervisor.Message{Kind: supervisor.KindWitness, Worker: e.worker.worker,
 			Witness: part})
 	}
-	go e.echo(e.doubts)
-	e.doubts = nil
 }
 
-// echoWithin is for how long an answer is of use when adverts come every second.
-const echoWithin = 500 * time.Millisecond
+const (
+	// echoWithin is for how long an answer is of use when adverts come every second.
+	echoWithin = 500 * time.Millisecond
+	// echoFirst is how long a routine question waits for the ping to make it needless. A ping involves
+	// one process, and a question four.
+	echoFirst = 50 * time.Millisecond
+)
 
-// echo pings the owners that are doubted.
-func (e *elector) echo(list []node.AskWitnesses) {
-	ctx, cancel := context.WithTimeout(e.bg, echoWithin)
-	defer cancel()
-	answers := map[netip.Addr]bool{}
-	for _, q := range list {
-		a := q.Owner
-		if a.IsLinkLocalUnicast() {
-			a = a.WithZone(q.Interface)
-		}
-		answered, done := answers[a]
-		if !done && q.Interface != "" {
-			answered, _ = probe.Echo(ctx, a) // no answer, or none that is known of, is no proof
-			answers[a] = answered
-		}
-		if answered {
+// echo pings the owner that some questions are about. No answer, or no ping, is no proof.
+func (e *elector) echo(owner netip.Addr, scope int, questions []node.AskWitnesses) {
+	routine := slices.DeleteFunc(slices.Clone(questions), func(q node.AskWitnesses) bool { return !q.Routine })
+	unanswered := time.AfterFunc(echoFirst, func() { e.sendQuestions(routine) })
+	_ = e.echoes.Ping(owner, scope, echoWithin, func() {
+		unanswered.Stop()
+		for _, q := range questions {
 			e.post(node.Echoed{ID: q.ID})
 		}
-	}
+	})
 }
 
 // testify answers another director. An advert that has arrived and was not looked at counts.

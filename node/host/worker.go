@@ -14,7 +14,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/pulse"
+	"quorate/internal/procs"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/frame"
@@ -92,6 +92,9 @@ type worker struct {
 	owed          *supervisor.Message // a KindApplied that did not fit into the queue
 	dirty         bool                // status changed
 	alarm         *clock.Alarm        // of the machine's deadline
+	house         *clock.Alarm        // of housekeeping
+	procs         *procs.Governor
+	urgent        bool // its timers are too short to share one processor with other goroutines
 	late          time.Time
 	lateness      lateness
 	lateAfter     time.Duration // instead of the constant
@@ -99,6 +102,7 @@ type worker struct {
 	rtWatched     bool // SIGXCPU is listened for
 	gcPercent     int  // VRRPConfig.GCPercent
 	rested        time.Time
+	statusPeriod  time.Time // of statusEvery, at the last housekeeping
 	statuses      chan []func() []supervisor.Message
 	loader        loader
 	question      gathering   // listen's
@@ -126,6 +130,11 @@ func (w *worker) run(ctx context.Context) error {
 		return err
 	}
 	defer w.alarm.Close()
+	if w.house, err = clock.NewAlarm(); err != nil {
+		cancel()
+		return err
+	}
+	defer w.house.Close()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
@@ -270,6 +279,7 @@ func (w *worker) carryOut() {
 		if r, ok := a.(node.Report); ok {
 			w.Report(r.Entry)
 			w.dirty = true // whatever is worth a report is worth a status
+			w.procs.Busy()
 			w.role.heed(r.Entry)
 			continue
 		}
@@ -300,10 +310,8 @@ func (w *worker) input(v any) {
 }
 
 func (w *worker) loop(ctx context.Context, life *supervisor.Lifeline) {
-	house := time.NewTimer(pulse.Next(housekeeping))
-	defer house.Stop()
+	w.house.SetPulse(housekeeping)
 	var soon <-chan time.Time
-	statusDue := time.Now()
 	for ctx.Err() == nil { // before whatever else is ready
 		if at, ok := w.m.Deadline(); ok {
 			w.alarm.Set(at)
@@ -324,27 +332,38 @@ func (w *worker) loop(ctx context.Context, life *supervisor.Lifeline) {
 			w.take(l)
 		case <-w.reload:
 			w.loader.ask(request{})
-		case <-house.C:
-			house.Reset(pulse.Next(housekeeping))
-			life.Beat()
-			w.saveMemory()
-			if w.conn != nil {
-				w.settle()
-				// the next one follows
-				_ = w.conn.Send(supervisor.Message{Kind: supervisor.KindAlive, Worker: w.worker,
-					PID: os.Getpid()})
-			}
-			w.role.every()
-			if time.Since(statusDue) >= statusEvery ||
-				!sameConditions(w.known, w.role.wrong(clock.Instant())) {
-				w.dirty = true
+		case <-w.house.C:
+			if w.house.Rang() {
+				w.house.SetPulse(housekeeping)
+				life.Beat()
+				w.keepHouse()
 			}
 		case <-soon:
 			soon, w.dirty = nil, false
-			statusDue = time.Now()
 			w.sendStatus()
 		}
 	}
+}
+
+// keepHouse does all that is periodic, so that it costs one wake-up.
+func (w *worker) keepHouse() {
+	if w.urgent {
+		w.procs.Busy()
+	}
+	w.procs.Look()
+	w.saveMemory()
+	if w.conn != nil {
+		w.settle()
+		_ = w.conn.SendAlive(w.worker) // the next one follows
+	}
+	w.role.every()
+	period := time.Now().Round(housekeeping).Truncate(statusEvery)
+	if !period.Equal(w.statusPeriod) && !w.dirty {
+		w.sendStatus()
+	} else if !sameConditions(w.known, w.role.wrong(clock.Instant())) {
+		w.dirty = true
+	}
+	w.statusPeriod = period
 }
 
 // tick serves a deadline. When it is late, what has arrived meanwhile is looked at first: a

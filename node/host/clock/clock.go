@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"quorate/internal/pulse"
 )
 
 // Instant is the driver's clock: time since boot, counting suspension, so that a machine
@@ -30,6 +32,7 @@ func Uptime() time.Duration { return Instant() }
 type Alarm struct {
 	C    chan struct{} // it rang, or has been set to another instant just as it did
 	f    *os.File      // of timerfd_create(2)
+	fd   int           // of f
 	rc   syscall.RawConn
 	at   time.Duration
 	wait bool // for at
@@ -37,32 +40,40 @@ type Alarm struct {
 
 // NewAlarm makes one that rings never until it is set.
 func NewAlarm() (*Alarm, error) {
+	a, err := NewServedAlarm()
+	if err != nil {
+		return nil, err
+	}
+	a.C = make(chan struct{}, 1)
+	go a.Serve(func() bool {
+		select {
+		case a.C <- struct{}{}:
+		default:
+		}
+		return true
+	})
+	<-a.C // the first call, which is no ring
+	return a, nil
+}
+
+// NewServedAlarm makes one without C, for Serve. That spares each ring a change of goroutine.
+func NewServedAlarm() (*Alarm, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("timer: %w", err)
 	}
-	a := &Alarm{C: make(chan struct{}, 1), f: os.NewFile(uintptr(fd), "timer")}
+	a := &Alarm{fd: fd, f: os.NewFile(uintptr(fd), "timer")}
 	if a.rc, err = a.f.SyscallConn(); err != nil {
 		_ = a.f.Close()
 		return nil, fmt.Errorf("timer: %w", err)
 	}
-	go func() {
-		var times [8]byte
-		for {
-			if err := a.rc.Read(func(fd uintptr) bool {
-				_, _, no := unix.RawSyscall(unix.SYS_READ, fd, uintptr(unsafe.Pointer(&times)),
-					unsafe.Sizeof(times))
-				return no == 0
-			}); err != nil {
-				return
-			}
-			select {
-			case a.C <- struct{}{}:
-			default:
-			}
-		}
-	}()
 	return a, nil
+}
+
+// Serve calls f at once and at each ring, until f returns false or the alarm is closed.
+func (a *Alarm) Serve(f func() bool) {
+	// The poller reports each expiry, and Set clears the count, so the timer need not be read.
+	_ = a.rc.Read(func(uintptr) bool { return !f() })
 }
 
 // Set has it ring at an instant, at once when that is over.
@@ -72,15 +83,14 @@ func (a *Alarm) Set(at time.Duration) {
 	}
 	a.at, a.wait = at, true
 	t := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(1, at)))} // 0 would be never
-	var no unix.Errno
-	if err := a.rc.Control(func(fd uintptr) {
-		_, _, no = unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, fd, unix.TFD_TIMER_ABSTIME,
-			uintptr(unsafe.Pointer(&t)), 0, 0, 0)
-	}); err != nil || no != 0 {
-		// cannot be: the descriptor and the time are right
-		panic(fmt.Sprintf("timerfd_settime: %v, %v", err, no))
+	if _, _, no := unix.RawSyscall6(unix.SYS_TIMERFD_SETTIME, uintptr(a.fd), unix.TFD_TIMER_ABSTIME,
+		uintptr(unsafe.Pointer(&t)), 0, 0, 0); no != 0 {
+		panic("timerfd_settime: " + no.Error()) // cannot be: the descriptor and the time are right
 	}
 }
+
+// SetPulse has it ring when the wall clock next comes to a whole multiple of d.
+func (a *Alarm) SetPulse(d time.Duration) { a.Set(Instant() + pulse.Next(d)) }
 
 // Rang says whether the instant it was set to has come, after C. It has to be set again then.
 func (a *Alarm) Rang() bool {
@@ -99,7 +109,10 @@ func (a *Alarm) Sleep(d time.Duration) {
 }
 
 // Close ends it.
-func (a *Alarm) Close() { _ = a.f.Close() }
+func (a *Alarm) Close() {
+	a.fd = -1
+	_ = a.f.Close()
+}
 
 // Wall is the wall time of an instant, as the wall clock stands now.
 func Wall(at time.Duration) time.Time { return time.Now().Add(at - Instant()).Round(time.Millisecond) }

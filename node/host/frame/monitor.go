@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/rtnetlink"
@@ -33,9 +34,11 @@ type Monitor struct {
 	out   func(any)
 	f     *os.File
 	rc    syscall.RawConn
+	bell  *doorbell
 	ended atomic.Bool
 
 	heard  map[heardKey]*heardSender
+	owed   []*heardSender // those of heard that tell has to look at
 	claims map[claimKey]time.Duration
 	cards  Cards
 	looped time.Duration
@@ -94,8 +97,9 @@ func VirtualAddresses(c *config.Config) *map[netip.Addr]bool {
 // OpenMonitor starts to listen on an Ethernet interface.
 func OpenMonitor(name string, index int, mac [6]byte, vips *atomic.Pointer[map[netip.Addr]bool],
 	out func(any)) (*Monitor, error) {
-	// 0: nothing until bound
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	// 0: nothing until bound. Without SOCK_NONBLOCK it stays out of Go's poller; all calls have
+	// MSG_DONTWAIT.
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, fmt.Errorf("monitor on %s: %w", name, err)
 	}
@@ -112,13 +116,16 @@ func OpenMonitor(name string, index int, mac [6]byte, vips *atomic.Pointer[map[n
 	m := &Monitor{name: name, index: index, MAC: mac, vips: vips, out: out,
 		f:     os.NewFile(uintptr(fd), "monitor-"+name),
 		heard: map[heardKey]*heardSender{}, claims: map[claimKey]time.Duration{}}
-	if m.rc, err = m.f.SyscallConn(); err != nil {
+	if m.rc, err = m.f.SyscallConn(); err == nil {
+		m.bell, err = newDoorbell(m.rc)
+	}
+	if err != nil {
 		_ = m.f.Close()
 		return nil, fmt.Errorf("monitor on %s: %w", name, err)
 	}
 	pause, err := clock.NewAlarm()
 	if err != nil {
-		_ = m.f.Close()
+		_ = m.Close()
 		return nil, fmt.Errorf("monitor on %s: %w", name, err)
 	}
 	go m.run(pause)
@@ -150,7 +157,7 @@ func (m *Monitor) Send(to [6]byte, p vrrp.Packet) error {
 // Close ends it.
 func (m *Monitor) Close() error {
 	m.ended.Store(true)
-	return m.f.Close()
+	return errors.Join(m.bell.close(), m.f.Close())
 }
 
 // attachFilter lets only what matters wake this process.
@@ -228,15 +235,14 @@ func (m *Monitor) run(pause *clock.Alarm) {
 	for !m.ended.Load() {
 		var n int
 		var rerr error
-		read := func(fd uintptr) bool {
-			n, _, rerr = ReceiveNow(int(fd), buf)
-			return !errors.Is(rerr, unix.EAGAIN) && !errors.Is(rerr, unix.EINTR)
-		}
-		err := m.rc.Read(read)
+		err := m.bell.wait()
+		before := m.now
 		m.now = clock.Instant()
-		for err == nil && rerr == nil { // then all that is there
-			m.frame(buf[:n])
-			err = m.rc.Control(func(fd uintptr) { n, _, rerr = ReceiveNow(int(fd), buf) })
+		for err == nil && rerr == nil { // all that is there
+			err = m.rc.Control(func(fd uintptr) { n, _, rerr = nowait.ReceiveFrom(int(fd), buf) })
+			if err == nil && rerr == nil {
+				m.frame(buf[:n])
+			}
 		}
 		if m.ended.Load() || err != nil {
 			return
@@ -246,10 +252,12 @@ func (m *Monitor) run(pause *clock.Alarm) {
 			time.Sleep(time.Second) // an interface that goes away is closed by the event loop
 		}
 		m.tell()
+		rest := monitorPause
 		if m.sample.Load() {
-			pause.Sleep(samplePause)
-		} else {
-			pause.Sleep(monitorPause)
+			rest = samplePause
+		}
+		if m.now-before <= 2*rest { // after a single packet the pause would only be another wake-up
+			pause.Sleep(rest)
 		}
 	}
 }
@@ -269,11 +277,12 @@ func (m *Monitor) tell() {
 			_ = m.Refilter() // as it was: it only costs more
 		}
 	}
-	for _, s := range m.heard {
+	for _, s := range m.owed {
 		if s.owed {
 			m.pass(s)
 		}
 	}
+	m.owed = m.owed[:0]
 	if len(m.heard) > monitorRows {
 		m.heard = map[heardKey]*heardSender{}
 	}
@@ -404,12 +413,14 @@ func (m *Monitor) protocol(mac [6]byte, src, dst netip.Addr, proto byte, payload
 	s := m.heard[key]
 	if s == nil {
 		s = &heardSender{owed: true}
-		m.heard[key] = s
+		m.heard[key], m.owed = s, append(m.owed, s)
 	}
 	same := s.MAC == h.MAC && s.Dst == h.Dst && s.Version == h.Version && s.Priority == h.Priority &&
 		s.Interval == h.Interval &&
 		s.Auth == h.Auth && slices.Equal(s.VIPs, h.VIPs)
-	s.owed = s.owed || !same || m.now-s.told >= s.pause
+	if !s.owed && (!same || m.now-s.told >= s.pause) {
+		s.owed, m.owed = true, append(m.owed, s)
+	}
 	h.Packets = s.Packets + 1
 	s.Heard = h
 	if s.told == 0 { // who it is comes before the addresses that it claims

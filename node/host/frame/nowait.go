@@ -2,51 +2,20 @@ package frame
 
 import (
 	"net/netip"
-	"unsafe"
 
-	"golang.org/x/sys/unix"
+	"quorate/internal/nowait"
 )
 
-// The functions here use raw system calls, and are for non-blocking sockets only. An ordinary
-// system call wakes the Go runtime's monitor thread, which then polls every 20 µs. In a mostly idle
-// process that costs more than the packet.
-
-// SendNow sends a packet with control messages on a raw IP socket. ifindex is the scope of an IPv6
-// destination.
+// SendNow sends a packet on a raw IP socket.
+//
+// Deprecated: it is nowait.SendIP.
 func SendNow(fd int, payload, oob []byte, to netip.Addr, ifindex, flags int) error {
-	data := unix.Iovec{Base: unsafe.SliceData(payload)}
-	data.SetLen(len(payload))
-	msg := unix.Msghdr{Iov: &data, Iovlen: 1, Control: unsafe.SliceData(oob)}
-	msg.SetControllen(len(oob))
-	if to.Is4() {
-		name := unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: to.As4()}
-		msg.Name, msg.Namelen = (*byte)(unsafe.Pointer(&name)), unix.SizeofSockaddrInet4
-	} else {
-		name := unix.RawSockaddrInet6{Family: unix.AF_INET6, Addr: to.As16(), Scope_id: uint32(ifindex)}
-		msg.Name, msg.Namelen = (*byte)(unsafe.Pointer(&name)), unix.SizeofSockaddrInet6
-	}
-	_, _, errno := unix.RawSyscall(unix.SYS_SENDMSG, uintptr(fd), uintptr(unsafe.Pointer(&msg)),
-		uintptr(flags|unix.MSG_DONTWAIT))
-	if errno != 0 {
-		return errno
-	}
-	return nil
+	return nowait.SendIP(fd, payload, oob, to, ifindex, flags)
 }
 
-// ReceiveNow reads one packet. from is valid for an IP socket.
+// ReceiveNow reads one packet.
+//
+// Deprecated: it is nowait.ReceiveFrom.
 func ReceiveNow(fd int, buf []byte) (n int, from netip.Addr, err error) {
-	var name unix.RawSockaddrAny
-	size := uint32(unix.SizeofSockaddrAny)
-	r, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(buf))),
-		uintptr(len(buf)), unix.MSG_DONTWAIT, uintptr(unsafe.Pointer(&name)), uintptr(unsafe.Pointer(&size)))
-	if errno != 0 {
-		return 0, from, errno
-	}
-	switch name.Addr.Family {
-	case unix.AF_INET:
-		from = netip.AddrFrom4((*unix.RawSockaddrInet4)(unsafe.Pointer(&name)).Addr)
-	case unix.AF_INET6:
-		from = netip.AddrFrom16((*unix.RawSockaddrInet6)(unsafe.Pointer(&name)).Addr)
-	}
-	return int(r), from, nil
+	return nowait.ReceiveFrom(fd, buf)
 }

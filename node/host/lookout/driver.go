@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -20,15 +21,18 @@ import (
 // in the sockets until then.
 type Driver struct {
 	m       *node.Lookout
-	list    chan node.WatchOwners
-	sockets map[socketKey]*pinger
-	alarm   *clock.Alarm // cheaper than a Go timer, which also wakes the runtime's monitor thread
+	sockets []socket
 	log     *slog.Logger
+
+	mu    sync.Mutex
+	alarm *clock.Alarm      // cheaper than a Go timer, which also wakes the runtime's monitor thread
+	list  *node.WatchOwners // for the next turn
+	ended bool
 }
 
-type socketKey struct {
-	dev  string
-	ipv6 bool
+type socket struct {
+	*pinger
+	dev string
 }
 
 // New returns nil if this process may not open raw sockets.
@@ -39,78 +43,98 @@ func New(log *slog.Logger) *Driver {
 		return nil
 	}
 	_ = unix.Close(fd)
-	alarm, err := clock.NewAlarm()
+	alarm, err := clock.NewServedAlarm()
 	if err != nil {
 		log.Warn("fast takeover is off", "error", err)
 		return nil
 	}
-	return &Driver{m: &node.Lookout{}, list: make(chan node.WatchOwners, 1), sockets: map[socketKey]*pinger{},
-		alarm: alarm, log: log}
+	return &Driver{m: &node.Lookout{}, alarm: alarm, log: log}
 }
 
 // Watch replaces the list of owners.
-func (l *Driver) Watch(w node.WatchOwners) {
-	select {
-	case <-l.list:
-	default:
+func (l *Driver) Watch(w node.WatchOwners) { l.interrupt(&w) }
+
+// interrupt has Run take a turn at once.
+func (l *Driver) interrupt(list *node.WatchOwners) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.list = list; !l.ended {
+		l.alarm.Set(clock.Instant())
 	}
-	l.list <- w
 }
 
 // Run probes until ctx ends, and passes each node.OwnerSilent to news.
 func (l *Driver) Run(ctx context.Context, news func(any)) {
-	defer l.closeSockets()
-	defer l.alarm.Close()
-	for {
-		if at, ok := l.m.Deadline(); ok {
-			l.alarm.Set(at)
+	defer context.AfterFunc(ctx, func() { l.interrupt(nil) })()
+	l.alarm.Serve(func() bool {
+		l.turn(news)
+		return ctx.Err() == nil
+	})
+	l.closeSockets()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ended = true
+	l.alarm.Close()
+}
+
+// turn gives the machine the new list or the time, and carries out what follows.
+func (l *Driver) turn(news func(any)) {
+	l.mu.Lock()
+	list, rang := l.list, l.alarm.Rang()
+	l.list = nil
+	l.mu.Unlock()
+	if !rang {
+		return
+	}
+	l.receive()
+	if list != nil {
+		l.closeSockets() // an interface may have been recreated
+		l.m.Step(clock.Instant(), withGateways(*list))
+	} else {
+		l.m.Step(clock.Instant(), node.Tick{})
+	}
+	for _, a := range l.m.Ready() {
+		switch a := a.(type) {
+		case node.AskOwner:
+			l.ping(a.Interface, a.Addr)
+		case node.OwnerSilent:
+			news(a)
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case w := <-l.list:
-			l.receive()
-			l.closeSockets() // an interface may have been recreated
-			l.m.Step(clock.Instant(), withGateways(w))
-		case <-l.alarm.C:
-			if !l.alarm.Rang() {
-				continue
-			}
-			l.receive()
-			l.m.Step(clock.Instant(), node.Tick{})
-		}
-		for _, a := range l.m.Ready() {
-			switch a := a.(type) {
-			case node.AskOwner:
-				l.ping(a.Interface, a.Addr)
-			case node.OwnerSilent:
-				news(a)
-			}
-		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if at, ok := l.m.Deadline(); ok && l.list == nil {
+		l.alarm.Set(at)
 	}
 }
 
 // ping sends one echo request. An error counts as a lost probe.
 func (l *Driver) ping(dev string, to netip.Addr) {
-	key := socketKey{dev, to.Is6()}
-	p := l.sockets[key]
-	var err error
-	if p == nil {
-		if p, err = openPinger(dev, to.Is6()); err == nil {
-			l.sockets[key] = p
-		}
-	}
+	p, err := l.socket(dev, to.Is6())
 	if err == nil {
-		err = p.send(to)
+		err = p.send(to, 0)
 	}
 	if err != nil {
 		l.log.Debug("cannot send a liveness probe", "interface", dev, "to", to, "error", err)
 	}
 }
 
+func (l *Driver) socket(dev string, ipv6 bool) (*pinger, error) {
+	for _, s := range l.sockets {
+		if s.dev == dev && s.ipv6 == ipv6 {
+			return s.pinger, nil
+		}
+	}
+	p, err := openPinger(dev, ipv6)
+	if err == nil {
+		l.sockets = append(l.sockets, socket{p, dev})
+	}
+	return p, err
+}
+
 func (l *Driver) receive() {
-	for key, p := range l.sockets {
-		p.receive(func(from netip.Addr) { l.m.Step(clock.Instant(), node.Answered{Interface: key.dev, Addr: from}) })
+	for _, s := range l.sockets {
+		s.receive(func(from netip.Addr) { l.m.Step(clock.Instant(), node.Answered{Interface: s.dev, Addr: from}) })
 	}
 }
 
@@ -118,7 +142,7 @@ func (l *Driver) closeSockets() {
 	for _, p := range l.sockets {
 		p.close()
 	}
-	clear(l.sockets)
+	l.sockets = nil
 }
 
 // withGateways adds the IPv4 default gateway of each watched interface to the reference hosts.

@@ -10,10 +10,11 @@ import (
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/nowait"
 	"quorate/node/host/frame"
 )
 
-// pinger is a raw ICMP socket on one interface. It stays out of Go's poller, so a reply wakes nobody.
+// pinger is a raw ICMP socket. The Driver keeps it out of Go's poller, so a reply wakes nobody.
 type pinger struct {
 	fd      int
 	ipv6    bool
@@ -29,8 +30,9 @@ const (
 // maxReplies bounds the work for one Tick.
 const maxReplies = 256
 
+// openPinger opens one. Without dev the routing table chooses the interface.
 func openPinger(dev string, ipv6 bool) (*pinger, error) {
-	p := &pinger{ipv6: ipv6, id: uint16(1 + rand.N(0xffff))}
+	p := &pinger{ipv6: ipv6, id: uint16(1 + rand.N(0xffff)), seq: uint16(rand.N(1 << 16))}
 	// An IPv4 raw socket sees the IP header, an IPv6 one does not.
 	family, protocol, reply := unix.AF_INET, unix.IPPROTO_ICMP, uint32(echoReply4)
 	var header bpf.Instruction = bpf.LoadMemShift{}
@@ -59,32 +61,42 @@ func openPinger(dev string, ipv6 bool) (*pinger, error) {
 	return p, nil
 }
 
-func (p *pinger) send(to netip.Addr) error {
+func (p *pinger) send(to netip.Addr, ifindex int) error {
 	p.seq++
 	var b [8]byte
 	binary.BigEndian.PutUint16(b[4:], p.id)
 	binary.BigEndian.PutUint16(b[6:], p.seq)
 	if p.ipv6 {
 		b[0] = echoRequest6 // the kernel adds the checksum
-		return frame.SendNow(p.fd, b[:], nil, to, 0, 0)
+		return nowait.SendIP(p.fd, b[:], nil, to, ifindex, 0)
 	}
 	b[0] = echoRequest4
 	sum := uint32(echoRequest4)<<8 + uint32(p.id) + uint32(p.seq)
 	sum = sum&0xffff + sum>>16
 	binary.BigEndian.PutUint16(b[2:], ^uint16(sum+sum>>16))
-	return frame.SendNow(p.fd, b[:], nil, to, 0, 0)
+	return nowait.SendIP(p.fd, b[:], nil, to, 0, 0)
 }
 
 // receive passes on the sender of each reply that has arrived.
 func (p *pinger) receive(each func(netip.Addr)) {
-	var buf [1]byte
 	for range maxReplies {
-		_, from, err := frame.ReceiveNow(p.fd, buf[:])
-		if err != nil {
+		from, _, ok := p.next()
+		if !ok {
 			return
 		}
 		each(from)
 	}
+}
+
+// next takes one reply, if there is any.
+func (p *pinger) next() (from netip.Addr, seq uint16, ok bool) {
+	var buf [60 + 8]byte // the longest IPv4 header, and that of ICMP
+	_, from, err := nowait.ReceiveFrom(p.fd, buf[:])
+	icmp := buf[:]
+	if !p.ipv6 {
+		icmp = buf[buf[0]&15*4:]
+	}
+	return from, binary.BigEndian.Uint16(icmp[6:]), err == nil
 }
 
 func (p *pinger) close() { _ = unix.Close(p.fd) }

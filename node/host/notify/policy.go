@@ -20,6 +20,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node"
 )
 
@@ -33,7 +34,7 @@ type Policy struct {
 	rules *policyRules
 	err   error
 	until time.Time // the file is looked at again
-	is    fs.FileInfo
+	is    nowait.Version
 	old   time.Time // it is read again, though it is the same
 }
 
@@ -113,6 +114,9 @@ type policyRules struct {
 	// connect are hosts to which messages may go, with or without a port; none: see Connects
 	connect []string
 	faults  map[string]node.Condition // see Faults
+
+	lookups []func() // fill in run, users, groups, write and read
+	resolve sync.Once
 }
 
 // Refresh has the next question look at the file again. A script edits it and pushes at once.
@@ -127,28 +131,34 @@ func (p *Policy) Refresh() {
 
 // read returns nil if there are no rules.
 func (p *Policy) read() (*policyRules, error) {
+	r, err := p.outline()
+	if r != nil {
+		r.resolve.Do(func() {
+			for _, f := range r.lookups {
+				f()
+			}
+		})
+	}
+	return r, err
+}
+
+// outline is read without the rules that need paths and names looked up. That is most of the cost,
+// and an idle director only asks for the faults and the socket.
+func (p *Policy) outline() (*policyRules, error) {
 	if p == nil {
 		return nil, nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now := time.Now(); now.After(p.until) {
-		is, _ := os.Stat(p.path)
-		if p.err != nil || now.After(p.old) || !sameFile(is, p.is) {
+		is := nowait.VersionOf(p.path)
+		if p.err != nil || now.After(p.old) || is != p.is {
 			p.rules, p.err = readPolicy(p.path)
 			p.is, p.old = is, now.Add(policyAge)
 		}
 		p.until = now.Add(policyRest)
 	}
 	return p.rules, p.err
-}
-
-// sameFile says whether a file is as it was; nil: there is none.
-func sameFile(is, was fs.FileInfo) bool {
-	if is == nil || was == nil {
-		return is == was
-	}
-	return os.SameFile(is, was) && is.Size() == was.Size() && is.ModTime().Equal(was.ModTime())
 }
 
 // readSmall waits for no writer of a pipe, and comes to an end: somebody else may have put
@@ -225,25 +235,9 @@ func (r *policyRules) add(words []string) (better string) {
 		}
 		return r.addPath(words)
 	case "user":
-		for _, name := range words[1:] {
-			u, err := user.Lookup(name)
-			if err != nil {
-				u, err = user.LookupId(name)
-			}
-			if err == nil {
-				r.users = append(r.users, u.Uid)
-			}
-		}
+		r.lookups = append(r.lookups, func() { r.addUsers(words[1:]) })
 	case "group":
-		for _, name := range words[1:] {
-			g, err := user.LookupGroup(name)
-			if err != nil {
-				g, err = user.LookupGroupId(name)
-			}
-			if err == nil {
-				r.groups = append(r.groups, g.Gid)
-			}
-		}
+		r.lookups = append(r.lookups, func() { r.addGroups(words[1:]) })
 	case "socket":
 		if len(words) != 3 || !slices.Contains([]string{"viewer", "operator", "admin"}, words[2]) {
 			return form
@@ -258,6 +252,30 @@ func (r *policyRules) add(words []string) (better string) {
 	return ""
 }
 
+func (r *policyRules) addUsers(names []string) {
+	for _, name := range names {
+		u, err := user.Lookup(name)
+		if err != nil {
+			u, err = user.LookupId(name)
+		}
+		if err == nil {
+			r.users = append(r.users, u.Uid)
+		}
+	}
+}
+
+func (r *policyRules) addGroups(names []string) {
+	for _, name := range names {
+		g, err := user.LookupGroup(name)
+		if err != nil {
+			g, err = user.LookupGroupId(name)
+		}
+		if err == nil {
+			r.groups = append(r.groups, g.Gid)
+		}
+	}
+}
+
 func (r *policyRules) addPath(words []string) (better string) {
 	word, given := words[0], words[1]
 	dir := strings.HasSuffix(given, "/")
@@ -270,8 +288,14 @@ func (r *policyRules) addPath(words []string) (better string) {
 	case !dir && err == nil && st.IsDir():
 		return word + " " + given + "/"
 	}
+	r.lookups = append(r.lookups, func() { r.addResolved(words) })
+	return ""
+}
+
+func (r *policyRules) addResolved(words []string) {
+	word, given := words[0], words[1]
 	path := resolved(given)
-	if dir {
+	if strings.HasSuffix(given, "/") {
 		path = directory(given)
 	}
 	switch word {
@@ -285,12 +309,11 @@ func (r *policyRules) addPath(words []string) (better string) {
 		}
 		r.run = append(r.run, append([]string{path}, words[2:]...))
 	}
-	return ""
 }
 
 // Faults are the lines that allow nothing, though somebody wrote them to, by where they are.
 func (p *Policy) Faults() map[string]node.Condition {
-	r, err := p.read()
+	r, err := p.outline()
 	if err != nil {
 		return map[string]node.Condition{p.path: {Text: err.Error(), Todo: node.PolicyLine(err.Error())}}
 	}
@@ -575,7 +598,7 @@ func (p *Policy) Reads(path string) error {
 
 // Socket is the group that may use the control socket besides root, and the role that it has there.
 func (p *Policy) Socket() (group, role string, err error) {
-	r, err := p.read()
+	r, err := p.outline()
 	if r == nil || len(r.socket) == 0 {
 		return "", "", err
 	}

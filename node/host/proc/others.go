@@ -12,24 +12,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
-
-	"quorate/vrrp"
 )
-
-// othersEvery is how often others are looked for: one that was just started may be stopped again,
-// or this daemon.
-const othersEvery = time.Second
 
 // Others names the programs, apart from this one, that take part in VRRP on this host. It is posted
 // when it has changed.
 type Others string
 
-// WatchOthers looks until ctx ends. seen is what is known already.
-func WatchOthers(ctx context.Context, seen Others, post func(any)) {
+// WatchOthers looks at once and at each signal on look, until ctx ends. seen is what is known
+// already.
+func WatchOthers(ctx context.Context, look <-chan struct{}, seen Others, post func(any)) {
+	tables := openSocketTables()
+	defer tables.close()
 	var before map[string]bool
-	for tick := time.NewTicker(othersEvery); ; {
-		if sockets := vrrpSockets(); !maps.Equal(sockets, before) { // whose they are is costly to find out
+	for {
+		if sockets := tables.vrrpSockets(); !maps.Equal(sockets, before) { // whose they are is costly to find out
 			before = sockets
 			if now := FindOthers(); now != seen {
 				seen = now
@@ -38,26 +34,10 @@ func WatchOthers(ctx context.Context, seen Others, post func(any)) {
 		}
 		select {
 		case <-ctx.Done():
-			tick.Stop()
 			return
-		case <-tick.C:
+		case <-look:
 		}
 	}
-}
-
-// vrrpSockets are the raw sockets of VRRP's protocol in this network namespace: socket:[INODE], as
-// /proc/PID/fd shows them.
-func vrrpSockets() map[string]bool {
-	sockets := map[string]bool{}
-	for _, file := range []string{"/proc/self/net/raw", "/proc/self/net/raw6"} {
-		text, _ := os.ReadFile(file)
-		for line := range strings.Lines(string(text)) {
-			if inode, ok := rawSocket(line); ok {
-				sockets["socket:["+inode+"]"] = true
-			}
-		}
-	}
-	return sockets
 }
 
 // FindOthers reads who has such sockets.
@@ -120,18 +100,6 @@ func sameNetwork(pid string) bool {
 	ours, err := os.Stat("/proc/self/net/raw")
 	theirs, terr := os.Stat(filepath.Join("/proc", pid, "net/raw"))
 	return err == nil && terr == nil && os.SameFile(ours, theirs)
-}
-
-// rawSocket returns the inode of a line of /proc/net/raw whose port, the protocol, is VRRP's: "sl
-// local:port remote:port st … inode …".
-func rawSocket(line string) (inode string, ok bool) {
-	f := strings.Fields(line)
-	if len(f) < 10 {
-		return "", false
-	}
-	_, port, _ := strings.Cut(f[1], ":")
-	proto, err := strconv.ParseUint(port, 16, 16)
-	return f[9], err == nil && proto == vrrp.ProtocolNumber
 }
 
 // openFiles are the targets of a process's descriptors.

@@ -77,7 +77,7 @@ func follow[T any](ctx context.Context, subscribe func(changed chan T, done chan
 			look() // subscribed first: no change falls between
 			select {
 			case <-ctx.Done():
-			case <-time.After(addressLook):
+			case <-time.After(pulse.Next(addressLook)):
 			case _, open = <-changed: // closed when the kernel has dropped notifications
 				for open && len(changed) > 0 {
 					_, open = <-changed

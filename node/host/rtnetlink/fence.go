@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
+
+	"quorate/internal/nowait"
 )
 
 // Fence controls the nftables tables that silence this host for its VIPs when the daemon is dead
@@ -164,7 +166,7 @@ func (f *Fence) sendARP(c command, a netip.Addr) error {
 	copy(frame[12:], []byte{8, 6, 0, 1, 8, 0, 6, 4, controlOperation >> 8, controlOperation & 0xff})
 	copy(frame[14+arpSender.offset:], a.AsSlice())
 	binary.BigEndian.PutUint32(frame[14+arpTarget.offset:], uint32(c))
-	if _, err := unix.Write(f.arp, frame[:]); err != nil {
+	if _, err := nowait.Write(f.arp, frame[:]); err != nil {
 		return fmt.Errorf("fence: lo: %w", err)
 	}
 	return nil
@@ -177,12 +179,12 @@ func (f *Fence) sendIP(c command, a netip.Addr) error {
 		p := [24]byte{0: 0x45, 8: 1, 9: controlProtocol, 16: 127, 19: 1}
 		copy(p[ip4Source.offset:], a.AsSlice())
 		binary.BigEndian.PutUint32(p[20:], uint32(c))
-		err = unix.Sendto(f.ip4, p[:], 0, &unix.SockaddrInet4{Addr: localhost4.As4()})
+		err = nowait.SendIP(f.ip4, p[:], nil, localhost4, 0, 0)
 	} else {
 		p := [44]byte{0: 0x60, 5: 4, 6: controlProtocol, 7: 1, 39: 1}
 		copy(p[ip6Source.offset:], a.AsSlice())
 		binary.BigEndian.PutUint32(p[40:], uint32(c))
-		err = unix.Sendto(f.ip6, p[:], 0, &unix.SockaddrInet6{Addr: netip.IPv6Loopback().As16()})
+		err = nowait.SendIP(f.ip6, p[:], nil, netip.IPv6Loopback(), 0, 0)
 	}
 	switch {
 	case errors.Is(err, unix.EPERM):

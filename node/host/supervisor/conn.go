@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"quorate/internal/nowait"
 )
 
 // MaxMessage is the largest packet Send accepts, in bytes of JSON.
@@ -39,6 +42,12 @@ type Conn struct {
 	dropped atomic.Uint64
 	garbled atomic.Uint64
 	closed  atomic.Bool
+
+	alive []byte   // see SendAlive
+	heard struct { // the last KindAlive that Recv has decoded
+		packet []byte
+		alive  Message
+	}
 }
 
 type rawConn interface {
@@ -94,19 +103,27 @@ func (c *Conn) Send(m Message) error {
 	if err != nil {
 		return fmt.Errorf("encode %s message: %w", m.Kind, err)
 	}
+	return c.send(m.Kind, b)
+}
+
+// SendAlive sends a KindAlive of this process. It encodes the message only once, and Recv decodes it
+// only once. It may be called from one goroutine.
+func (c *Conn) SendAlive(worker string) (err error) {
+	if c.alive == nil {
+		if c.alive, err = json.Marshal(Message{Kind: KindAlive, Worker: worker, PID: os.Getpid()}); err != nil {
+			return fmt.Errorf("encode %s message: %w", KindAlive, err)
+		}
+	}
+	return c.send(KindAlive, c.alive)
+}
+
+func (c *Conn) send(kind Kind, b []byte) error {
 	if len(b) > MaxMessage {
 		c.dropped.Add(1)
-		return fmt.Errorf("%s message of %d bytes: %w", m.Kind, len(b), ErrTooLarge)
+		return fmt.Errorf("%s message of %d bytes: %w", kind, len(b), ErrTooLarge)
 	}
 	var serr error
-	cerr := c.rc.Control(func(fd uintptr) {
-		for {
-			serr = unix.Sendmsg(int(fd), b, nil, nil, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL)
-			if !errors.Is(serr, unix.EINTR) {
-				return
-			}
-		}
-	})
+	cerr := c.rc.Control(func(fd uintptr) { _, serr = nowait.Send(int(fd), b) })
 	switch {
 	case cerr != nil:
 		return cerr
@@ -117,7 +134,7 @@ func (c *Conn) Send(m Message) error {
 		return ErrFull
 	}
 	c.dropped.Add(1)
-	return fmt.Errorf("send %s message: %w", m.Kind, serr)
+	return fmt.Errorf("send %s message: %w", kind, serr)
 }
 
 // Recv waits for the next message. It fails with ctx's error, io.EOF when no process holds the
@@ -150,10 +167,16 @@ func (c *Conn) Recv(ctx context.Context) (Message, error) {
 			}
 			return Message{}, err
 		}
+		if b != nil && bytes.Equal(b, c.heard.packet) {
+			return c.heard.alive, nil
+		}
 		var m Message
 		if b == nil || json.Unmarshal(b, &m) != nil || m.Kind == "" {
 			c.garbled.Add(1)
 			continue
+		}
+		if m.Kind == KindAlive {
+			c.heard.packet, c.heard.alive = bytes.Clone(b), m
 		}
 		return m, nil
 	}
@@ -161,11 +184,11 @@ func (c *Conn) Recv(ctx context.Context) (Message, error) {
 
 // packet reads one packet; nil without an error is one that was empty or longer than the buffer.
 func (c *Conn) packet() ([]byte, error) {
-	var n, flags int
+	var n int
 	var rerr error
 	err := c.rc.Read(func(fd uintptr) bool {
-		n, _, flags, _, rerr = unix.Recvmsg(int(fd), c.buf, nil, unix.MSG_DONTWAIT)
-		return !errors.Is(rerr, unix.EAGAIN) && !errors.Is(rerr, unix.EINTR)
+		n, rerr = nowait.Receive(int(fd), c.buf, unix.MSG_TRUNC) // n is the length of the whole packet
+		return !errors.Is(rerr, unix.EAGAIN)
 	})
 	switch {
 	case err != nil:
@@ -176,7 +199,7 @@ func (c *Conn) packet() ([]byte, error) {
 		return nil, io.EOF
 	case n == 0: // an empty packet looks the same
 		return nil, nil
-	case flags&unix.MSG_TRUNC != 0:
+	case n > len(c.buf):
 		return nil, nil
 	}
 	return c.buf[:n], nil
@@ -306,7 +329,7 @@ func OpenLifeline() (*Lifeline, error) {
 }
 
 func (l *Lifeline) say(what string) error {
-	_, err := unix.Write(l.fd, []byte(what))
+	_, err := nowait.Write(l.fd, []byte(what))
 	return err
 }
 

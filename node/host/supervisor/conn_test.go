@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -204,5 +205,19 @@ func TestSplitStatus(t *testing.T) {
 	if parts := SplitStatus(Message{}, nil, nil, nil); len(parts) != 1 || !parts[0].Last ||
 		parts[0].Part != 1 {
 		t.Errorf("an empty status: %+v", parts)
+	}
+}
+
+func TestSendAlive(t *testing.T) {
+	a, b := pair(t)
+	alive := Message{Kind: KindAlive, Worker: "vrrp", PID: os.Getpid()}
+	successor := Message{Kind: KindAlive, Worker: "vrrp", PID: 1}
+	if err := errors.Join(a.SendAlive("vrrp"), a.SendAlive("vrrp"), a.Send(successor), a.SendAlive("vrrp")); err != nil {
+		t.Fatal(err)
+	}
+	for k, want := range []Message{alive, alive, successor, alive} {
+		if got, err := b.Recv(t.Context()); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("message %d: %+v, %v; want %+v", k, got, err, want)
+		}
 	}
 }

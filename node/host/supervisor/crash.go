@@ -172,7 +172,7 @@ func (w *watchdog) standIn(c *child) {
 	cmd := exec.Command(w.Executable, append([]string{"--worker=" + c.StandIn}, c.Args...)...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = workerEnv(), os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	if err := cmd.Start(); err != nil {
+	if err := w.onThread(cmd.Start); err != nil {
 		w.Logger.Error("worker cannot be started", "worker", c.StandIn, "error", err)
 		return
 	}

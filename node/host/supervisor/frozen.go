@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/nowait"
 	"quorate/node/host/clock"
 )
 
@@ -27,6 +29,7 @@ const (
 // pulse is what the watchdog knows of a worker's life. It counts its own looks, not seconds: while
 // the machine is suspended, or too busy for the watchdog itself, it does not look.
 type pulse struct {
+	line    *lifelineEnd
 	beats   atomic.Uint32 // signs of life that came, one for each housekeeping of the event loop
 	seen    uint32        // of these at the last look
 	last    time.Time     // look
@@ -77,6 +80,7 @@ func (w *watchdog) lookAfter() {
 		if c.cmd == nil {
 			continue
 		}
+		c.pulse.beats.Add(c.pulse.line.beats())
 		switch pid := c.cmd.Process.Pid; c.pulse.look(time.Now(), isStopped(pid)) {
 		case stopped:
 			w.Logger.Error("worker is stopped (SIGSTOP?), killing it: the next one takes its place", "worker",
@@ -99,8 +103,9 @@ func (w *watchdog) lookAfter() {
 // reported again.
 func isStopped(pid int) bool {
 	var info unix.Siginfo
-	err := unix.Waitid(unix.P_PID, pid, &info, unix.WSTOPPED|unix.WNOHANG|unix.WNOWAIT, nil)
-	return err == nil && info.Signo != 0
+	_, _, errno := unix.RawSyscall6(unix.SYS_WAITID, unix.P_PID, uintptr(pid), uintptr(unsafe.Pointer(&info)),
+		unix.WSTOPPED|unix.WNOHANG|unix.WNOWAIT, 0, 0) // raw: see package nowait
+	return errno == 0 && info.Signo != 0
 }
 
 // envSign is the file descriptor of a file without a name, in which the watchdog notes with each
@@ -121,7 +126,7 @@ func (w *watchdog) openSign() error {
 }
 
 func (w *watchdog) giveSign() {
-	_, _ = w.sign.WriteAt(binary.LittleEndian.AppendUint64(nil, uint64(clock.Instant())), 0) // to memory
+	_, _ = nowait.WriteStart(int(w.sign.Fd()), binary.LittleEndian.AppendUint64(nil, uint64(clock.Instant())))
 }
 
 // WatchdogSign shows a worker whether the watchdog lives. One that is stopped or hangs is noticed
@@ -155,7 +160,7 @@ func (s *WatchdogSign) Silent() bool {
 		return false
 	}
 	var now [8]byte
-	_, _ = s.f.ReadAt(now[:], 0)
+	_, _ = nowait.ReadStart(int(s.f.Fd()), now[:])
 	if s.still++; now != s.seen {
 		s.seen, s.still = now, 0
 	}

@@ -47,7 +47,7 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 	w.stopping = true
 	w.end(syscall.SIGTERM, func(c *child) bool { return c.Name == "cluster" })
 	w.end(syscall.SIGKILL, func(*child) bool { return true })
-	err = syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1"))
+	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1")) })
 	w.stopping = false
 	for _, c := range w.children {
 		if serr := w.start(c); serr != nil {

@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -19,6 +18,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+
+	"quorate/node/host/clock"
 )
 
 // Worker is one process the watchdog keeps running.
@@ -67,6 +68,8 @@ type WatchConfig struct {
 	Executable string
 	// Binary is the file that SignalUpgrade starts; empty: there is no upgrade.
 	Binary string
+
+	thread chan<- func() // see onThread
 }
 
 // ExitError is returned by Watch when the end of a worker is that of the parent, with the same
@@ -88,8 +91,9 @@ func (e *ExitError) Error() string {
 // ends them and returns nil. SIGHUP is passed on, SignalUpgrade is in upgrade.go. It is the small
 // parent of the daemon: it owns no address, no socket but the pairs, and no configuration.
 //
-// Watch locks its OS thread: the kernel sends a child its parent-death signal when the *thread*
-// that started it ends, and Go ends idle threads as it likes.
+// Watch locks its OS thread, and starts the stand-in and the new binary from it: the kernel sends a
+// child its parent-death signal when the *thread* that started it ends, and Go ends threads as it
+// likes. The loop has another goroutine, because it takes two threads to wake a locked one.
 func Watch(ctx context.Context, cfg WatchConfig) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -98,7 +102,27 @@ func Watch(ctx context.Context, cfg WatchConfig) error {
 	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2,
 		SignalJSON, SignalUpgrade)
 	defer signal.Stop(sigs)
-	return watch(ctx, cfg, sigs)
+	calls, result := make(chan func()), make(chan error)
+	cfg.thread = calls
+	go func() { result <- watch(ctx, cfg, sigs) }()
+	for {
+		select {
+		case f := <-calls:
+			f()
+		case err := <-result:
+			return err
+		}
+	}
+}
+
+// onThread runs f on the thread of Watch.
+func (w *watchdog) onThread(f func() error) error {
+	if w.thread == nil {
+		return f()
+	}
+	result := make(chan error)
+	w.thread <- func() { result <- f() }
+	return <-result
 }
 
 // SignalJSON asks for keepalived.json: SIGRTMIN+2 as the C library counts (keepalived
@@ -157,6 +181,11 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 		return err
 	}
 	defer func() { _, _ = w.sign.Close(), w.shown.Close() }()
+	look, err := clock.NewAlarm()
+	if err != nil {
+		return err
+	}
+	defer look.Close()
 	for _, c := range w.children {
 		err := w.start(c)
 		if err != nil && c.Program == "" {
@@ -169,12 +198,14 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 	}
 	debug.SetGCPercent(10) // it has next to nothing to keep
 	time.AfterFunc(2*time.Second, GiveBack)
-	look := time.NewTicker(lookEvery)
-	defer look.Stop()
+	look.SetPulse(lookEvery)
 	for {
 		select {
 		case <-look.C:
-			w.lookAfter()
+			if look.Rang() {
+				look.SetPulse(lookEvery)
+				w.lookAfter()
+			}
 		case <-ctx.Done():
 			w.Logger.Info("Stopping", "cause", context.Cause(ctx))
 			w.stop()
@@ -328,26 +359,13 @@ func (w *watchdog) start(c *child) error {
 		_ = r.Close()
 		return err
 	}
-	life := &pulse{}
+	life := &pulse{line: &lifelineEnd{fd: -1}}
 	c.cmd, c.pulse, c.started, c.reload, c.verdict, c.died = cmd, life, time.Now(), false, "", ""
 	w.Logger.Info("worker started", "worker", c.Name, "pid", cmd.Process.Pid)
 	if c.crashes >= loopAfter {
 		time.AfterFunc(w.Settled, func() { deliver(w, w.steady, cmd) })
 	}
-	go func() { // ends when the worker has died, or closed its end
-		defer func() { _ = r.Close() }()
-		said := bufio.NewReader(r)
-		if _, err := said.ReadSlice('\n'); err != nil { // also of one that says too much
-			return
-		}
-		deliver(w, w.ready, c.Name)
-		for {
-			if _, err := said.ReadByte(); err != nil {
-				return
-			}
-			life.beats.Add(1)
-		}
-	}()
+	go life.line.follow(r, ended, func() { deliver(w, w.ready, c.Name) })
 	go func() {
 		<-ended
 		deliver(w, w.deaths, death{c, cmd.ProcessState})
