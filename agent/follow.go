@@ -241,6 +241,7 @@ func (s *Server) followStore(ctx context.Context, st cluster.Store) error {
 	s.following.Unlock()
 	for {
 		_, rev := st.LocalRange(cluster.KeyActive)
+		s.cfg.Procs.Busy()
 		s.rollout(rollout.Changed{})
 		w := st.Watch(cluster.KeyActive, rev+1)
 		err := s.wait(ctx, st, w)
@@ -256,7 +257,7 @@ func (s *Server) followStore(ctx context.Context, st cluster.Store) error {
 func (s *Server) wait(ctx context.Context, st cluster.Store, w cluster.Watcher) error {
 	const tick = 2 * time.Second
 	for {
-		tctx, cancel := context.WithTimeout(ctx, tick)
+		tctx, cancel := context.WithTimeout(ctx, pulse.Next(tick))
 		_, err := w.Next(tctx)
 		cancel()
 		switch {

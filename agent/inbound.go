@@ -13,6 +13,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/nowait"
 	"quorate/internal/pulse"
 )
 
@@ -45,7 +46,7 @@ func (s *Server) acceptMembers(ctx context.Context, l net.Listener, members, str
 			}
 			continue
 		}
-		g := s.inbound.Add(c)
+		g := s.inbound.Add(nowait.Conn(c))
 		cfg := identity.ServerTLS(s.id.Load().Cert) // which may have another key by now
 		start(func() {
 			browser := false

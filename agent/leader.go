@@ -73,7 +73,7 @@ func (s *Server) lookAfter(ctx context.Context, st cluster.Store) {
 			known = s.tellSkews(known, all)
 			s.turnKeys(ctx, st, all)
 		}
-		pulse.Sleep(ctx, keysLook)
+		pulse.Sleep(ctx, pulse.Next(keysLook))
 	}
 }
 

@@ -52,6 +52,7 @@ func (s *Server) runTrust(ctx context.Context) {
 		case <-ctx.Done():
 		case <-tick.C:
 			tick.Reset(pulse.Next(pause))
+			s.cfg.Procs.Look()
 			s.callers.Tell(s.now(), s.log)
 			s.sweepUsers()
 			if s.owesMembers.Load() {

@@ -114,6 +114,9 @@ func (s *Server) handler(who func(*http.Request) api.Role) http.Handler {
 			answer(w, r.WithContext(context.WithValue(r.Context(), roleKey{}, who(r))), q.serve)
 		}
 		mux.HandleFunc(q.pattern, func(w http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodGet {
+				s.cfg.Procs.Busy()
+			}
 			switch {
 			case q.needs == api.Anybody:
 				answer(w, r, q.serve)

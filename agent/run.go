@@ -16,6 +16,7 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/internal/procs"
 	"quorate/node"
 	"quorate/node/host"
 	"quorate/node/host/supervisor"
@@ -167,6 +168,7 @@ func RunWorker(ctx context.Context, cfg Config) error {
 	if sock != nil { // an older clusterd opens none
 		cfg.Socket, cfg.Confined = sock, os.Geteuid() != 0
 	}
+	cfg.Procs = procs.New()
 	cfg.AsRoot = supervisor.RunsAsRoot()
 	for _, w := range []struct {
 		name string

@@ -31,6 +31,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/cluster/stream"
+	"quorate/internal/procs"
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
@@ -61,6 +62,8 @@ type Config struct {
 
 	// Watchdog is the parent process, which starts dead workers again; nil: there is none.
 	Watchdog interface{ Silent() bool }
+	// Procs is told when the worker is busy; nil: GOMAXPROCS stays as it is.
+	Procs *procs.Governor
 
 	// For tests; nil means the real thing.
 	Now          func() time.Time

@@ -89,7 +89,7 @@ func (s *Server) watchDisk(ctx context.Context) {
 			return
 		}
 		s.diskIs(c)
-		if !pulse.Sleep(ctx, diskEvery) {
+		if !pulse.Sleep(ctx, pulse.Next(diskEvery)) {
 			return
 		}
 	}

@@ -113,6 +113,9 @@ func (s *Server) fromWorker(w *workerState, m supervisor.Message) {
 		s.leases.Begun()
 	}
 	if m.Flows != nil && w.name == "checker" {
+		if m.Flows.Heard != nil {
+			s.cfg.Procs.Busy()
+		}
 		s.flows.Hear(*m.Flows)
 	}
 	if m.Kind == supervisor.KindFlows {

@@ -15,6 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/stream"
+	"quorate/internal/nowait"
 )
 
 // Members are those of the cluster, as one of them reaches them.
@@ -35,6 +36,9 @@ type Members struct {
 // All are the members as far as this one knows, itself included.
 func (f *Members) All() []cluster.Member { return f.Trust.Roster().Members }
 
+// dialBudget is for the connection and the TLS handshake together.
+const dialBudget = 3 * time.Second
+
 // Dial connects to another member and makes sure that it holds its key.
 func (f *Members) Dial(ctx context.Context, id uint64, address, proto string) (net.Conn, error) {
 	m, ok := f.Trust.Member(id)
@@ -43,7 +47,19 @@ func (f *Members) Dial(ctx context.Context, id uint64, address, proto string) (n
 	}
 	cfg := identity.ClientTLS(f.Self().Cert, m.Key, proto,
 		func() error { return identity.Mismatch(m, address) })
-	return (&tls.Dialer{NetDialer: Dialer(3 * time.Second), Config: cfg}).DialContext(ctx, "tcp", address)
+	ctx, cancel := context.WithTimeout(ctx, dialBudget)
+	defer cancel()
+	plain, err := Dialer(dialBudget).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	cfg.ServerName, _, _ = net.SplitHostPort(address)
+	conn := tls.Client(nowait.Conn(plain), cfg)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = plain.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // Client is one for another member's API.

@@ -278,7 +278,7 @@ func (j *Journal) Run(ctx context.Context, tell func(error)) {
 		select {
 		case <-ctx.Done():
 		case <-j.kick:
-		case <-time.After(clockEvery):
+		case <-time.After(pulse.Next(clockEvery)):
 			j.mu.Lock()
 			j.look()
 			j.mu.Unlock()

@@ -175,6 +175,6 @@ func (k *Keeper) watchQuorum(ctx context.Context, st cluster.Store, say func(hol
 			lost = now
 			say(holder.Lost{Is: lost})
 		}
-		pulse.Sleep(ctx, lostEvery)
+		pulse.Sleep(ctx, pulse.Next(lostEvery))
 	}
 }

@@ -356,7 +356,7 @@ func (m *Messenger) receivers(ctx context.Context) {
 func (m *Messenger) watchRole(ctx context.Context) {
 	for ctx.Err() == nil {
 		m.say(role{m.isSender(ctx)})
-		pulse.Sleep(ctx, roleEvery)
+		pulse.Sleep(ctx, pulse.Next(roleEvery))
 	}
 }
 

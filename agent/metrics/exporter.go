@@ -34,6 +34,7 @@ type Exporter struct {
 	owners  Owners
 	leader  uint64
 	leaders uint64
+	quiet   int // calls of Tell in a row in which this director owned nothing
 }
 
 const (
@@ -42,6 +43,10 @@ const (
 	usualServers = 1000 // real servers that have series
 	mostServers  = 50000
 )
+
+// quietAfter is how often a director says that it owns nothing. After that the others have heard it,
+// or have stopped counting its last claim (ownerKeeps).
+const quietAfter = 5
 
 // now is an instant for owners; mu is held.
 func (e *Exporter) now() time.Duration {
@@ -70,7 +75,14 @@ func (e *Exporter) Tell(director string, instances []node.InstanceStatus, leader
 		}
 		e.leader = leader
 	}
+	needless := len(owned) == 0 && e.quiet >= quietAfter
+	if e.quiet = min(e.quiet+1, quietAfter); len(owned) > 0 {
+		e.quiet = 0
+	}
 	e.mu.Unlock()
+	if needless {
+		return nil
+	}
 	return e.Publish(TopicOwns, cluster.JSON(owned))
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"quorate/node"
 )
 
 // TestOwners counts for how long there were two owners, by what the directors say of themselves.
@@ -109,6 +111,26 @@ func TestTell(t *testing.T) {
 	for _, bad := range []string{`{`, `[1]`, `[` + strings.Repeat(`"",`, maxInstances) + `""]`} {
 		if err := b.Hear("d3", []byte(bad)); err == nil {
 			t.Errorf("taken: %.20s", bad)
+		}
+	}
+}
+
+// A backup soon stops repeating that it owns nothing: each message wakes all directors.
+func TestTellIsQuietWithoutVIPs(t *testing.T) {
+	e, sent := director(), 0
+	e.Publish = func(string, []byte) error { sent++; return nil }
+	for _, tt := range []struct {
+		state string
+		want  int
+	}{{"BACKUP", quietAfter}, {"MASTER", 20}, {"BACKUP", quietAfter}} {
+		sent = 0
+		for range 20 {
+			if err := e.Tell("d1", []node.InstanceStatus{{Name: "VI_1", State: tt.state}}, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if sent != tt.want {
+			t.Errorf("as %s: %d messages, want %d", tt.state, sent, tt.want)
 		}
 	}
 }

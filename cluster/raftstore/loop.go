@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"quorate/cluster/replica"
+	"quorate/node/host/clock"
 )
 
 // maxBatch bounds how many inputs one pass of the loop takes, so that a flood of proposals cannot
@@ -18,9 +19,11 @@ const maxBatch = 512
 
 func (g *Group) run() {
 	defer close(g.looped)
-	timer := alarm{Timer: time.NewTimer(g.cfg.Tick)}
-	defer timer.Stop()
+	var timer alarm
 	var err error
+	if timer.Alarm, err = clock.NewAlarm(); err == nil {
+		defer timer.Close()
+	}
 	for rests := true; err == nil; {
 		rests, err = g.turn(&timer, rests)
 	}
@@ -55,16 +58,17 @@ func (g *Group) turn(timer *alarm, wait bool) (rests bool, err error) {
 	return rests, err
 }
 
-// alarm is a timer that knows when it rings.
+// alarm is a timer that knows when it rings, by the group's clock. A Go timer would wake the process
+// at each deadline that a heartbeat has put off.
 type alarm struct {
-	*time.Timer
+	*clock.Alarm
 	at time.Duration
 }
 
 func (a *alarm) set(at, now time.Duration) {
 	if at != a.at {
 		a.at = at
-		a.Reset(max(at-now, 0))
+		a.Set(clock.Instant() + at - now)
 	}
 }
 
@@ -80,6 +84,9 @@ func (g *Group) inputs(timer *alarm, wait bool) error {
 		wait = false
 		select {
 		case <-timer.C:
+			if !timer.Rang() {
+				continue
+			}
 			timer.at = 0
 			g.step(replica.Tick{})
 			g.lost.Store(g.rep.Lost())
