@@ -27,3 +27,10 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 		return ctx.Err() == nil
 	}
 }
+
+// Every calls f whenever the wall clock comes to a whole multiple of d, until ctx ends.
+func Every(ctx context.Context, d time.Duration, f func()) {
+	for Sleep(ctx, Next(d)) {
+		f()
+	}
+}

@@ -157,7 +157,7 @@ func (s *services) setUp(bg context.Context, wg *sync.WaitGroup) (err error) {
 		s.reached.Run(bg, func(err error) { trouble("what vrrp_instances track of services", err) })
 	})
 	if p := policyOf(s.gens); p != nil {
-		wg.Go(func() { s.watchPolicy(bg, p) })
+		wg.Go(func() { s.watchPolicy(bg, p, clock.Every) })
 	}
 	if s.cfg.BFD {
 		s.bfd = bfd.New(func(b node.BFDSession) { s.post(b) }, nil, s.changes())

@@ -13,7 +13,6 @@ import (
 
 	"quorate/config"
 	"quorate/node"
-	"quorate/node/host/clock"
 	"quorate/node/host/notify"
 )
 
@@ -70,9 +69,10 @@ func (o *outlets) close() {
 
 // watchPolicy tells until ctx ends which lines of the script policy allow nothing. Else nobody would
 // hear of it before a failover does not run its script.
-func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy) {
+func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy,
+	every func(context.Context, time.Duration, func())) {
 	var last map[string]node.Condition
-	clock.Every(ctx, time.Second, func() {
+	every(ctx, time.Second, func() {
 		was, now := last, p.Faults()
 		if last = now; maps.EqualFunc(was, now, func(a, b node.Condition) bool { return a.Text == b.Text }) {
 			return

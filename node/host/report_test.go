@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/notify"
@@ -61,7 +62,7 @@ func TestWatchPolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "policy")
 		w := &worker{reporter: reporter{log: slog.New(slog.DiscardHandler)}, inbox: make(chan any)}
-		go w.watchPolicy(t.Context(), notify.NewPolicy(file))
+		go w.watchPolicy(t.Context(), notify.NewPolicy(file), pulse.Every)
 		for _, c := range []struct{ text, want string }{
 			{"run usr/bin/curl\n", file + ` line 1 allows nothing: "run usr/bin/curl"`},
 			{"run /usr/bin/curl\nrum /x\n", file + ` line 2 allows nothing: "rum /x"`},

@@ -7,14 +7,11 @@ import (
 	"quorate/internal/pulse"
 )
 
-// Every calls f whenever the wall clock comes to a whole multiple of d, until ctx ends. Unlike a Go
-// timer, it does not wake the runtime's monitor thread.
+// Every is pulse.Every with an Alarm, which does not wake the runtime's monitor thread.
 func Every(ctx context.Context, d time.Duration, f func()) {
 	a, err := NewAlarm()
 	if err != nil {
-		for pulse.Sleep(ctx, pulse.Next(d)) {
-			f()
-		}
+		pulse.Every(ctx, d, f)
 		return
 	}
 	defer a.Close()
