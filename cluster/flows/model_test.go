@@ -67,6 +67,9 @@ func TestModel(t *testing.T) {
 			t.Fatalf("play it again: go test ./cluster/flows -run TestModel -seed %d", s)
 		}
 	}
+	for _, s := range []uint64{186, 1392} { // a former owner rejoins with outdated reports
+		t.Run("", func(t *testing.T) { play(t, s) })
+	}
 	t.Logf("%d connections ended with their director before it could tell", lost)
 }
 

@@ -152,6 +152,9 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 	r.expireEarly()
 	switch ev := ev.(type) {
 	case Joined:
+		if r.sink.began && !r.joined {
+			r.dropSuperseded()
+		}
 		if r.joined = true; !r.sink.began {
 			r.sink.begin(t)
 			for _, a := range append([]*address{r.rest}, r.moving...) {
@@ -255,6 +258,16 @@ func (r *Relay) lookUpOwners(replaced bool) {
 		}
 		if a.setMine(mine); a.here && !mine || !a.here && !a.released {
 			r.unsettled = append(r.unsettled, a)
+		}
+	}
+}
+
+// dropSuperseded runs when this director rejoins its group. If a VIP has left meanwhile and another
+// director has claimed it, the table's entries may be newer than the reports that waited here.
+func (r *Relay) dropSuperseded() {
+	for _, a := range r.moving {
+		if !a.here && r.t.VIP(a.table.Addr).Owner != r.self {
+			r.drops.Stale += a.filter(func(i *item) bool { return r.t.row(i.entry) == nil })
 		}
 	}
 }
