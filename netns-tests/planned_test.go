@@ -53,6 +53,10 @@ func TestPlannedMoves(t *testing.T) {
 	if r := f.tryCtl("d1", "sync", "verify", "--timeout", "50s"); r.code != 0 {
 		t.Error(r.String())
 	}
+	// A director that forwards one packet for the VIP during a move keeps a neighbour entry for it.
+	for _, pair := range [][2]string{{"d1", "d2"}, {"d2", "d1"}} {
+		f.script(pair[0], fmt.Sprintf("ip neigh replace %v dev eth0 lladdr %v nud stale", vip, f.mac(pair[1])))
+	}
 	f.end("d2", "clusterd", termSignal)
 	f.owned(30*time.Second, "d1", vip, "d1", "d2")
 	load.stop()

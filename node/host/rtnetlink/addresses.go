@@ -118,6 +118,10 @@ func (a *addresses) Apply(ops []Change) []error {
 			errs[k] = op.outcome(err)
 			continue
 		}
+		if op.Remove && op.Kind() == netstate.Address {
+			a.seq++
+			msgs = append(msgs, op.forgetNeighbour(a.seq))
+		}
 		a.seq++
 		m.Header.Sequence, bySeq[a.seq] = a.seq, k
 		msgs = append(msgs, m)
@@ -233,6 +237,19 @@ func (op Change) address() (m netlink.Message, err error) {
 		how = netlink.Create | netlink.Replace
 	}
 	return message(unix.RTM_NEWADDR, how, head, attrs)
+}
+
+// forgetNeighbour deletes the neighbour entry that the host may have had for a VIP before it became
+// the owner. Two directors whose entries name each other would otherwise pass packets back and forth
+// while the VIP has no owner, and the ICMP error would fail the client's connect. The entry rarely
+// exists, so the answer is ignored.
+func (op Change) forgetNeighbour(seq uint32) netlink.Message {
+	ip := op.Address.Prefix.Addr()
+	attrs := netlink.NewAttributeEncoder()
+	attrs.Bytes(unix.NDA_DST, ip.AsSlice())
+	m, _ := message(unix.RTM_DELNEIGH, 0, unix.NdMsg{Family: family(ip), Ifindex: int32(op.Index)}, attrs)
+	m.Header.Sequence = seq
+	return m
 }
 
 const forever = ^uint32(0)
