@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"quorate/config"
-	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/notify"
 )
@@ -70,12 +69,13 @@ func (o *outlets) close() {
 
 // watchPolicy tells until ctx ends which lines of the script policy allow nothing. Else nobody would
 // hear of it before a failover does not run its script.
-func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy) {
+func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy,
+	every func(context.Context, time.Duration, func())) {
 	var last map[string]node.Condition
-	for pulse.Sleep(ctx, pulse.Next(time.Second)) {
+	every(ctx, time.Second, func() {
 		was, now := last, p.Faults()
 		if last = now; maps.EqualFunc(was, now, func(a, b node.Condition) bool { return a.Text == b.Text }) {
-			continue
+			return
 		}
 		w.post(inLoop(func() {
 			for _, at := range slices.Sorted(maps.Keys(was)) {
@@ -87,7 +87,7 @@ func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy) {
 				w.wrong(at, now[at])
 			}
 		}))
-	}
+	})
 }
 
 // outdated ends what is wrong with something that only an earlier configuration wanted.
