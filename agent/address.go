@@ -24,7 +24,7 @@ import (
 )
 
 // errMoved ends following the store, which is opened again under the new address or key.
-var errMoved = errors.New("this director has another address or key")
+var errMoved = errors.New("this director's address or key has changed")
 
 // moveBudget is within what time the others have heard of a new address, if the host has it.
 const moveBudget = 10 * time.Second
@@ -57,11 +57,12 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 	if members[i].ID == self.ID {
 		err = s.nextAddress(req.Address)
 		res.Here = hasAddress(api.HostOf(cluster.Member{Address: req.Address}))
-		s.log.Info("this director is to have another address", "address", req.Address, "by", s.author(r, ""))
+		s.log.Info("changing this director's address", "address", req.Address, "by", s.author(r, ""))
 	} else if res, err = s.fleet.Client(members[i]).SetAddress(r.Context(), name, req.Address); err != nil {
 		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
 			err = api.Errorf(c, "%v", err).
-				WithHint("if its host has the new address already, run the same command there: it tells the others")
+				WithHint("if that host already has the new address, run the same command there: it " +
+					"notifies the other directors")
 		}
 	}
 	if err == nil && res.Here && !s.isMember(r) {
@@ -90,7 +91,7 @@ const topicAddress = "address"
 
 func (s *Server) tellNext(address string) {
 	if err := s.streams.Publish(topicAddress, cluster.JSON(address)); err != nil {
-		s.log.Warn("the others are not told which address this director is to have", "error", err)
+		s.log.Warn("cannot publish this director's new address", "error", err)
 	}
 }
 
@@ -102,7 +103,7 @@ func (s *Server) hearNext(from cluster.Member, data []byte) {
 		err = identity.CheckAddress(address)
 	}
 	if err != nil {
-		s.log.Warn("a member does not say which address it is to have", "member", from.Name, "error", err)
+		s.log.Warn("ignoring an invalid address change from a member", "member", from.Name, "error", err)
 		return
 	}
 	s.mu.Lock()
@@ -191,12 +192,12 @@ func (s *Server) moved(was *identity.Identity) {
 	id := *was
 	id.Address, id.Next = id.Next, ""
 	if err := id.Save(); err != nil {
-		s.log.Error("cannot save the new address; it counts until clusterd is started again", "error", err)
+		s.log.Error("cannot save the new address; it applies only until clusterd restarts", "error", err)
 	}
 	if !s.id.CompareAndSwap(was, &id) {
 		return // yet another one was asked for
 	}
-	s.log.Info("this director has another address", "address", id.Address, "before", was.Address)
+	s.log.Info("this director's address has changed", "address", id.Address, "before", was.Address)
 	s.reopenStore()
 }
 
@@ -222,13 +223,13 @@ func (s *Server) reachableAt(id *identity.Identity, failed error) {
 	}
 	if isTaken(failed) { // any user of this host can do that while clusterd does not run
 		_, port, _ := net.SplitHostPort(id.Address)
-		c.Text = fmt.Sprintf("the other directors cannot reach this one at %s: another program has that port", id.Address)
-		c.Todo = fmt.Sprintf("end it; as root on %s: ss -ltnp sport = :%s", id.Name, port)
+		c.Text = fmt.Sprintf("the other directors cannot reach this one at %s: another program is using that port", id.Address)
+		c.Todo = fmt.Sprintf("stop that program; to find it, run as root on %s: ss -ltnp sport = :%s", id.Name, port)
 	} else if c.Text != "" {
-		c.Todo = fmt.Sprintf("if the host has another one for good: clusterctl member address %s IP",
+		c.Todo = fmt.Sprintf("if the host's address has changed permanently: clusterctl member address %s IP",
 			shellescape.Quote(id.Name))
 		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
-			c.Todo = fmt.Sprintf("give the host %s, which it is to have; %s", next, c.Todo)
+			c.Todo = fmt.Sprintf("add the new address %s to the host; %s", next, c.Todo)
 		}
 	}
 	if id.Next != "" {

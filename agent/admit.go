@@ -41,8 +41,8 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 	}
 	// Why is a matter of this host, and whoever asks may be anybody.
 	s.turnAway(inbound.NotServed, "", e.Message, r.RemoteAddr)
-	return nil, api.Errorf(api.CodeStore, "this member cannot admit anybody now").
-		WithHint("clusterctl status on a member says why; the same command works once that is repaired")
+	return nil, api.Errorf(api.CodeStore, "this member cannot accept joins now").
+		WithHint("clusterctl status on a member shows why; fix that and repeat the command")
 }
 
 func (s *Server) admit(r *http.Request) (any, error) {
@@ -78,7 +78,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	key := keyOf(r)
 	if key == (cluster.Key{}) {
 		return nil, api.Errorf(api.CodeUsage,
-			"join: the connection shows no Ed25519 key, which would be the new member's")
+			"join: the new member presented no Ed25519 key")
 	}
 	if c, ok := r.Context().Value(connKey{}).(net.Conn); ok {
 		if g, ok := inbound.Of(c); ok {
@@ -138,17 +138,18 @@ func readJoin(r *http.Request) (req enroll.Request, tok identity.Token, err erro
 func fits(r *http.Request, req enroll.Request, st storage.Store) error {
 	if kv, ok := cluster.LocalKey(st, rules.KeyVersion); ok && !slices.Contains(r.Header.Values(rules.Header),
 		string(kv.Value)) {
-		return api.Errorf(api.CodeConflict, "the program on %s is older than what this cluster needs",
+		return api.Errorf(api.CodeConflict, "%s runs an older version than this cluster requires",
 			req.Name).
-			WithHint("install there what the members run (clusterctl member list shows their version), and run the same command again")
+			WithHint("install the version that the members run (see clusterctl member list), and repeat " +
+				"the command")
 	}
 	switch {
 	case !req.Witness:
 		return nil
 	case storage.EtcdOf(st) != nil:
-		return api.Errorf(api.CodeUsage, "the cluster needs no witness: an etcd has its majority")
+		return api.Errorf(api.CodeUsage, "the cluster needs no witness: etcd provides the cluster quorum")
 	}
-	return rules.Understood(st, 2, "a witness")
+	return rules.Understood(st, 2, "adding a witness")
 }
 
 // enter writes a new member into the member list, after those whose place it takes have left it: old, a
@@ -214,7 +215,7 @@ func (s *Server) claim(ctx context.Context, st cluster.Store, m cluster.Member, 
 			return err
 		}
 		if token.ModRev == was {
-			return api.Errorf(api.CodeConflict, "another director is joining as %q at this moment",
+			return api.Errorf(api.CodeConflict, "another director is currently joining as %q",
 				m.Name).WithHint("give each director its own --name")
 		}
 	}
@@ -226,8 +227,10 @@ func findToken(ctx context.Context, st cluster.Store, t identity.Token) (cluster
 	kv, err := st.Get(ctx, identity.KeyTokens+t.Hash())
 	if errors.Is(err, cluster.ErrNotFound) {
 		return kv, rec, api.Errorf(api.CodeDenied,
-			"the join token is not known to this cluster: it was revoked, or made by a cluster that was set up anew").
-			WithHint("make a new one on any member: clusterctl token create (removing a member revokes them all)")
+			"the join token is not known to this cluster: it was revoked, or the cluster has been "+
+				"re-created since").
+			WithHint("create a new one on any member: clusterctl token create (removing a member revokes " +
+				"all tokens)")
 	}
 	if err != nil {
 		return kv, rec, err
@@ -267,9 +270,10 @@ func (s *Server) instead(ctx context.Context, m cluster.Member, other string) st
 	if slices.ContainsFunc(s.fleet.Reports(ctx), func(r health.Report) bool {
 		return r.Member.ID == m.ID && r.Status != nil
 	}) {
-		return fmt.Sprintf("%s lives: choose another %s", m.Name, other)
+		return fmt.Sprintf("%s is running: choose another %s", m.Name, other)
 	}
-	return fmt.Sprintf("choose another %s; if that director is lost for good, remove it first: clusterctl member remove %s",
+	return fmt.Sprintf("choose another %s; if that director is permanently lost, remove it first: "+
+		"clusterctl member remove %s",
 		other, shellescape.Quote(m.Name))
 }
 
@@ -280,7 +284,7 @@ func callBack(ctx context.Context, address, nonce string) error {
 			enroll.NonceLen)
 	}
 	fail := func(why any) error {
-		return api.Errorf(api.CodeUsage, "this member cannot reach %s, the address the new one gave: %v",
+		return api.Errorf(api.CodeUsage, "this member cannot reach the new member at %s: %v",
 			address, why).
 			WithHint("--address must be reachable from every member: check firewalls and routes for TCP to it")
 	}

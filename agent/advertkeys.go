@@ -38,7 +38,7 @@ func (s *Server) takeKeys(ctx context.Context, st cluster.Store) (changed bool, 
 		changed, err = s.gens.SaveAdvertKeys(k)
 	}
 	if err != nil {
-		s.log.Error("the keys for adverts cannot be kept; trying again", "error", err)
+		s.log.Error("cannot save the advert signing keys; retrying", "error", err)
 	}
 	return changed && err == nil, err
 }
@@ -61,7 +61,7 @@ func (s *Server) turnKeys(ctx context.Context, st cluster.Store, all []health.Re
 	kv, have := cluster.LocalKey(st, cluster.KeyAdvertKeys)
 	is, err := readKeys(kv)
 	if have && err != nil {
-		s.log.Error("the keys for adverts cannot be read", "error", err)
+		s.log.Error("cannot read the advert signing keys", "error", err)
 		return
 	}
 	var members []node.KeyHolder
@@ -78,10 +78,10 @@ func (s *Server) turnKeys(ctx context.Context, st cluster.Store, all []health.Re
 	ctx, cancel := context.WithTimeout(ctx, storeBudget)
 	defer cancel()
 	if _, err = st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyAdvertKeys, kv.ModRev, next)); err != nil {
-		s.log.Warn("the keys for adverts stay as they are; trying again", "error", err)
+		s.log.Warn("cannot update the advert signing keys; retrying", "error", err)
 		return
 	}
-	s.log.Info("keys for adverts", "step", next.Number, "keys", len(next.Keys), "signs", next.Active)
+	s.log.Info("advert signing keys", "step", next.Number, "keys", len(next.Keys), "signs", next.Active)
 }
 
 // wantsKeys says whether the first keys are still to be made, or somebody has left who knows one.
@@ -112,6 +112,7 @@ func keysOf(st *api.NodeStatus) int64 {
 // noKeys refuses a configuration that needs them.
 func noKeys(cfg *config.Config) config.Diagnostic {
 	return config.Diagnostic{Severity: config.Error, Code: "no-key", Pos: cfg.Cluster.SignAdverts.Pos,
-		Keyword: "sign_adverts", Message: "this director has no keys for adverts yet",
-		Hint: "the cluster makes them some seconds after all directors run this version: clusterctl status shows who is behind"}
+		Keyword: "sign_adverts", Message: "this director has no advert signing keys yet",
+		Hint: "the keys are created a few seconds after all directors run this version: clusterctl status " +
+			"shows the versions"}
 }

@@ -126,7 +126,7 @@ func (a *lastAnswer) outcome() (string, bool) {
 	case p.Step == "failed" && p.Error != nil:
 		return "failed: " + api.OneLine(p.Error.Message, 300), true
 	case p.Step != "":
-		return "the client went away", true
+		return "the client disconnected", true
 	}
 	return "done", false
 }

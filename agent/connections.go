@@ -70,7 +70,7 @@ func (s *Server) dialFlows(ctx context.Context, director string) (net.Conn, erro
 			return s.fleet.Dial(ctx, m.ID, m.Address, identity.ProtoFlows)
 		}
 	}
-	return nil, fmt.Errorf("%s is no member", director)
+	return nil, fmt.Errorf("%s is not a member", director)
 }
 
 // callerOf is the member that has made a connection.

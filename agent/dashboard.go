@@ -48,8 +48,8 @@ func (s *Server) newDashboard(addr net.Addr) *dashboard {
 	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.cfg.StateDir}, conns: inbound.NewQueue(addr),
 		calls: inbound.NewQueue(addr)}
 	d.certs.Unusable = func(err error) {
-		s.log.Warn("browsers get a certificate of this director's own making", "error", err, "next",
-			"put certificate and key into that file, readable for the user quorate")
+		s.log.Warn("the dashboard uses a self-signed certificate", "error", err, "next",
+			"put the certificate and key into that file, readable by the user quorate")
 	}
 	d.way = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		near, far := net.Pipe()
@@ -86,7 +86,7 @@ func (d *dashboard) tls(h *tls.ClientHelloInfo) (*tls.Config, error) {
 	id := d.s.id.Load()
 	cert, err := d.certs.Get(id.Name, id.Address)
 	if err != nil {
-		d.s.log.Warn("browsers cannot be served", "error", err)
+		d.s.log.Warn("cannot serve the dashboard", "error", err)
 		return nil, err
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{identity.ProtoHTTP},
@@ -122,7 +122,7 @@ func (s *Server) ticket(text string) (browser.Ticket, error) {
 		return s.roleOfKey(k)
 	})
 	if err == nil && s.loggedOut(t.ID) {
-		return browser.Ticket{}, api.Errorf(api.CodeDenied, "this link was ended by a log-out: ask for a new one")
+		return browser.Ticket{}, api.Errorf(api.CodeDenied, "this link was revoked by a logout: ask for a new one")
 	}
 	if err == nil && t.By != id.ID {
 		m, _ := s.trust.Member(t.By)
@@ -184,11 +184,11 @@ func (d *dashboard) stay(r *http.Request) (end func()) {
 func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time.Time, err error) {
 	t, err := d.s.ticket(token)
 	if err == nil && t.Opens == 0 {
-		err = api.Errorf(api.CodeDenied, "that token is for somebody who is here already")
+		err = api.Errorf(api.CodeDenied, "that token is only valid within an existing session")
 	}
 	if err != nil {
 		// nobody can guess one
-		d.s.log.Debug("a wrong token for the dashboard", "from", r.RemoteAddr, "error", err)
+		d.s.log.Debug("invalid dashboard token", "from", r.RemoteAddr, "error", err)
 		return "", ends, err
 	}
 	t.Ends, t.Opens = t.Opens, 0
@@ -244,8 +244,10 @@ func (s *Server) logOut(ctx context.Context, t browser.Ticket) error {
 		done = res.Succeeded // else somebody else has logged out at the same time
 	}
 	if err != nil {
-		return api.Errorf(api.AsError(err).Code, "this browser has forgotten the log-in, but the directors have not: %v",
-			err).WithHint("a copy of it is good until %s; to end it before: clusterctl user rekey, or for root's clusterctl member rekey",
+		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but the directors could not "+
+			"revoke the login: %v",
+			err).WithHint("a copy of the login stays valid until %s; to revoke it sooner: clusterctl user "+
+			"rekey, or for root's login clusterctl member rekey",
 			api.Day(time.Unix(t.Ends, 0)))
 	}
 	return nil
@@ -279,7 +281,7 @@ func (s *Server) handleLink(r *http.Request) (any, error) {
 	role := roleOf(r)
 	if req.Role != "" {
 		if !req.Role.Known() || !role.May(req.Role) {
-			return nil, api.Errorf(api.CodeDenied, "%s cannot let anybody in as %q", s.author(r, ""),
+			return nil, api.Errorf(api.CodeDenied, "%s cannot grant the role %q", s.author(r, ""),
 				req.Role)
 		}
 		role = req.Role
@@ -288,7 +290,7 @@ func (s *Server) handleLink(r *http.Request) (any, error) {
 		req.Lasts = browser.SessionLasts
 	}
 	if req.Lasts < time.Minute || req.Lasts > browser.MaxSession {
-		return nil, api.Errorf(api.CodeUsage, "a log-in lasts from a minute to a year, not %v", req.Lasts)
+		return nil, api.Errorf(api.CodeUsage, "a login must last between a minute and a year, not %v", req.Lasts)
 	}
 	says(r, "dashboard --link for %s, %v", role.WithArticle(), req.Lasts)
 	id, now := s.id.Load(), s.now()

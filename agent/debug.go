@@ -24,7 +24,7 @@ func sinceOf(r *http.Request) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 || d > maxSince {
-		return 0, api.Errorf(api.CodeUsage, "since: %q is no duration up to %v", text, maxSince)
+		return 0, api.Errorf(api.CodeUsage, "since: %q is not a duration of at most %v", text, maxSince)
 	}
 	return d, nil
 }
@@ -42,10 +42,10 @@ func (s *Server) handleOwnDebug(r *http.Request) (any, error) {
 func (s *Server) evidence(ctx context.Context, since time.Duration) (all []evidence.Piece, err error) {
 	ctx, cancel := context.WithTimeout(ctx, debugBudget)
 	defer cancel()
-	stacks := []evidence.Piece{{Name: "stacks/cluster.txt", About: "what its goroutines do",
+	stacks := []evidence.Piece{{Name: "stacks/cluster.txt", About: "goroutine dump",
 		Lines: evidence.Stacks()}}
 	for _, name := range []string{"vrrp", "checker"} {
-		p := evidence.Piece{Name: "stacks/" + name + ".txt", About: "what its goroutines do"}
+		p := evidence.Piece{Name: "stacks/" + name + ".txt", About: "goroutine dump"}
 		brief, cancel := context.WithTimeout(ctx, stacksBudget)
 		if err := s.askWorker(brief, name, supervisor.Question{Stacks: true}, &p.Lines); err != nil {
 			p.Missing = err.Error()
@@ -67,7 +67,7 @@ func (s *Server) handleDebug(r *http.Request) (any, error) {
 	}
 	wanted := r.URL.Query().Get("node")
 	if wanted == "" {
-		return nil, api.Errorf(api.CodeUsage, "which node?")
+		return nil, api.Errorf(api.CodeUsage, "no node was specified")
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), debugBudget+time.Second)
 	defer cancel()

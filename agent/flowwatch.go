@@ -31,10 +31,10 @@ func (s *Server) watchFlows(ctx context.Context) {
 		// While members of an older version are upgraded there is nobody to share with.
 		c := node.Condition{Kind: node.EventFlowsBehind, Remark: !could}
 		if behind && was {
-			c.Text = "its kernel lacks connections of the other directors, which would break if it took over"
+			c.Text = "its kernel lacks connections of the other directors; they would break if it took over"
 			c.Todo = "clusterctl show sync"
 		}
-		s.finding(c, "shared connections")
+		s.finding(c, "connection sync")
 		if rows == 0 && now.Conns > 0 {
 			head, _ := os.ReadFile("/proc/net/ip_vs")
 			rows = connRows(string(head))
@@ -59,9 +59,11 @@ func connRows(procIPVS string) int {
 func crowd(rows, conns int) (c node.Condition) {
 	if rows > 0 && conns/rows >= 16 {
 		c = node.Condition{Kind: node.EventFlowsCrowded, Remark: true,
-			Text: fmt.Sprintf("IPVS has %d rows for %d connections: it looks for that of each packet among %d",
+			Text: fmt.Sprintf("IPVS has %d hash buckets for %d connections: each packet lookup searches "+
+				"about %d entries",
 				rows, conns, conns/rows),
-			Todo: "options ip_vs conn_tab_bits=18 in /etc/modprobe.d/ip_vs.conf, from the next boot on"}
+			Todo: "put options ip_vs conn_tab_bits=18 in /etc/modprobe.d/ip_vs.conf; it takes effect " +
+				"after a reboot"}
 	}
 	return c
 }

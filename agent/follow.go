@@ -59,7 +59,7 @@ func (s *Server) publish() {
 	s.gen = g
 	s.mu.Unlock()
 	if f.Err != nil && (g.Error != was.Error || g.Failed != was.Failed) {
-		s.log.Error("cannot take over the active generation; the previous one stays", "generation", g.Failed,
+		s.log.Error("cannot load the active generation; keeping the previous one", "generation", g.Failed,
 			"error", f.Err)
 	}
 }
@@ -123,7 +123,7 @@ func (s *Server) stage(g cluster.Generation) {
 		}
 		if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindStage, Worker: w.name,
 			Generation: g.Number}); err != nil {
-			s.log.Warn("cannot tell a worker about a staged generation", "worker", w.name, "generation",
+			s.log.Warn("cannot send a staged generation to a worker", "worker", w.name, "generation",
 				g.Number, "error", err)
 		}
 	}
@@ -167,7 +167,7 @@ func (s *Server) runStore(ctx context.Context) {
 		if s.now().Sub(opened) > openRetryMax {
 			pause = openRetryMin
 		}
-		s.log.Error("the store is not open; VRRP and checks go on; trying again", "error", err, "in", pause)
+		s.log.Error("the store is not open; VRRP and health checks continue; retrying", "error", err, "in", pause)
 		s.mu.Lock()
 		s.storeErr = err.Error()
 		s.mu.Unlock()

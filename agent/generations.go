@@ -40,9 +40,9 @@ func catchUp(ctx context.Context, st cluster.Store) bool {
 
 // Notes of generations.
 const (
-	noteNewest  = "the newest that this director has; without quorum nobody can say whether a newer one was pushed"
-	noteHere    = "runs here, and the others do not know it"
-	noteUnknown = "was being pushed; without quorum nobody can say whether it became active"
+	noteNewest  = "the newest on this director; without cluster quorum it is unknown whether a newer one was pushed"
+	noteHere    = "runs here, but is unknown to the other directors"
+	noteUnknown = "was being pushed; without cluster quorum it is unknown whether it became active"
 )
 
 // known gathers them. It fails only if there is none and the store cannot say why.
@@ -221,7 +221,7 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := rules.Understood(st, 2, "an end of the history"); err != nil {
+	if err := rules.Understood(st, 2, "pruning the history"); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
@@ -230,7 +230,7 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 		Value: cluster.JSON(k)}}}); err != nil {
 		return nil, err
 	}
-	s.log.Info("the history ends elsewhere", "generations", k.Generations, "days", k.Days, "by",
+	s.log.Info("the history was pruned to a different generation", "generations", k.Generations, "days", k.Days, "by",
 		s.author(r, ""))
 	return k, nil
 }

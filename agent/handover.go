@@ -99,10 +99,10 @@ func (h *handover) look(answers []api.Answer[api.Flows]) (late []string) {
 		switch goal, known := h.goals[m.From]; {
 		case !from.Joined:
 			late = append(late,
-				fmt.Sprintf("%s does not hear of connections: %s has no part in the group that shares them",
+				fmt.Sprintf("%s receives no synced connections: %s is not in the connection sync group",
 					m.To, m.From))
 		case !to.Joined || !to.Caught:
-			late = append(late, m.To+" has just started, and its kernel is still being filled")
+			late = append(late, m.To+" has just started and has not finished its initial connection sync")
 		case !known || to.Injected < goal:
 			late = append(late, m.To+" lacks the latest connections")
 		}

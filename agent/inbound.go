@@ -168,7 +168,7 @@ func (s *Server) authorize(c net.Conn, claimed cluster.Member) (address string, 
 		return "", errors.New("its key is not in the member list")
 	case m.ID != claimed.ID:
 		s.turnAway(inbound.Impostor, m.Name, "", g.RemoteAddr().String())
-		return "", errors.New("its key is that of another member: " + m.Name)
+		return "", errors.New("its key belongs to another member: " + m.Name)
 	}
 	return m.Address, nil
 }

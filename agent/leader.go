@@ -30,9 +30,9 @@ func (s *Server) raiseRules(ctx context.Context, st cluster.Store) {
 				_, err := st.Txn(tctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, v))
 				cancel()
 				if err == nil {
-					s.log.Info("all members can judge what is committed, and do so from now on", "rules", v)
+					s.log.Info("all members support validating committed changes; validation is now enabled", "rules", v)
 				} else {
-					s.log.Warn("cannot have the members judge what is committed; trying again", "error", err)
+					s.log.Warn("cannot enable validation of committed changes; retrying", "error", err)
 				}
 			}
 		}
@@ -95,7 +95,7 @@ func (s *Server) tellSkews(known map[string]time.Duration,
 	}
 	for _, name := range slices.Sorted(maps.Keys(known)) {
 		if _, still := is[name]; !still {
-			s.tellClock(node.Entry{Detail: name + ": its clock agrees with the others' again", To: "over"})
+			s.tellClock(node.Entry{Detail: name + ": its clock agrees with the other directors again", To: "over"})
 		}
 	}
 	return is

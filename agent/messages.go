@@ -47,7 +47,7 @@ func (s *Server) tellMessenger() {
 }
 
 func (s *Server) handleNotifyTest(r *http.Request) (any, error) {
-	says(r, "a test message to everybody who gets messages")
+	says(r, "a test message to all recipients")
 	cfg, err := s.running()
 	if err != nil {
 		return nil, err

@@ -105,7 +105,7 @@ func (s *Server) nextStore(ctx context.Context) error {
 	self, dir, roster := s.id.Load().Self(), raftDir(s.cfg.StateDir), s.trust.Roster()
 	err := m.make(ctx, dir, self, roster)
 	if err == nil {
-		s.log.Info("this director uses another store now", "etcd", m.Etcd != nil, "number", m.Number)
+		s.log.Info("this director has switched to another store", "etcd", m.Etcd != nil, "number", m.Number)
 	}
 	return err
 }
@@ -173,7 +173,7 @@ func (s *Server) lookForMigration(ctx context.Context, st storage.Store, reports
 	var told StoreAnswer
 	if err := s.fleet.Client(ask).Call(ctx, http.MethodGet, "/api/v1/store", nil, &told); err != nil ||
 		told.Number <= here {
-		s.log.Warn("the others use another store, and do not say which", "asked", ask.Name, "error", err)
+		s.log.Warn("the other directors use another store, but did not report which", "asked", ask.Name, "error", err)
 		return
 	}
 	s.migrate(migration{Migration: told.Migration}, nil)
@@ -182,7 +182,7 @@ func (s *Server) lookForMigration(ctx context.Context, st storage.Store, reports
 // handleStore tells a member which store the cluster uses, with what opens it.
 func (s *Server) handleStore(r *http.Request) (any, error) {
 	if !s.isMember(r) {
-		return nil, api.Errorf(api.CodeDenied, "only directors of the cluster are told how to open its store")
+		return nil, api.Errorf(api.CodeDenied, "only directors of the cluster may read the store's access details")
 	}
 	st, err := s.openStore()
 	if err != nil {
@@ -206,10 +206,10 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 	now, here := st.Status(), hereNumber(st)
 	switch {
 	case !ok:
-		return nil, api.Errorf(api.CodeUsage, "the directors keep the store themselves already")
+		return nil, api.Errorf(api.CodeUsage, "the cluster already uses the built-in raft store")
 	case now.HasQuorum:
 		return nil, api.Errorf(api.CodeConflict,
-			"the etcd answers: it is not lost").WithHint("clusterctl migrate --to raft")
+			"etcd is responding, so it is not lost").WithHint("clusterctl migrate --to raft")
 	}
 	m, told := migration{Migration: rules.Migration{Number: here + 1}, content: own.Content()}, false
 	var err error
@@ -227,8 +227,8 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 			}
 			m, told = migration{a.Migration, a.Content}, true
 		case rep.Status.Store.Applied > now.Applied:
-			err = api.Errorf(api.CodeConflict, "%s has something newer than this director", rep.Member.Name).
-				WithHint("nothing was changed; begin there with the same command")
+			err = api.Errorf(api.CodeConflict, "%s has newer data than this director", rep.Member.Name).
+				WithHint("nothing was changed; run the same command there first")
 		}
 	}
 	if err != nil && !told {
@@ -259,7 +259,7 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 	defer cancel()
 	if req.Try {
 		if req.Etcd == nil {
-			return nil, api.Errorf(api.CodeUsage, "no etcd to try")
+			return nil, api.Errorf(api.CodeUsage, "no etcd was specified")
 		}
 		return MigrateResult{}, req.Etcd.Prepare(ctx)
 	}
@@ -272,9 +272,9 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 	}
 	was := storage.EtcdOf(st)
 	if was == nil && req.Etcd == nil {
-		return nil, api.Errorf(api.CodeUsage, "the directors keep the store themselves already")
+		return nil, api.Errorf(api.CodeUsage, "the cluster already uses the built-in raft store")
 	}
-	if err := rules.Understood(st, 2, "moving to another store"); err != nil {
+	if err := rules.Understood(st, 2, "migrating to another store"); err != nil {
 		return nil, err
 	}
 	next := rules.Migration{Number: hereNumber(st) + 1, Etcd: req.Etcd}
@@ -303,15 +303,16 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if !done.Succeeded {
-		return nil, api.Errorf(api.CodeConflict, "the cluster moves to another store at this moment")
+		return nil, api.Errorf(api.CodeConflict, "the cluster is currently migrating to another store")
 	}
-	s.log.Warn("the cluster moves to another store", "etcd", next.Etcd != nil, "by", s.author(r, ""))
+	s.log.Warn("the cluster is migrating to another store", "etcd", next.Etcd != nil, "by", s.author(r, ""))
 	res.Done, res.Behind = s.migrated(ctx, next.Number)
 	if !slices.Contains(res.Done, s.id.Load().Name) {
 		return nil, api.Errorf(api.CodeTimeout,
-			"the cluster moves to another store, but %s does not use it yet",
+			"the cluster is migrating to another store, but %s does not use it yet",
 			strings.Join(res.Behind, ", ")).
-			WithHint("clusterctl status says what is missing; it is tried again by itself, and VRRP and health checks go on")
+			WithHint("clusterctl status shows what is missing; clusterd retries automatically, and VRRP " +
+				"and health checks continue")
 	}
 	return res, nil
 }
@@ -349,7 +350,7 @@ func (s *Server) majority(ctx context.Context) error {
 		return nil
 	}
 	return api.Errorf(api.CodeNoQuorum,
-		"%d of %d directors answer: they could not decide anything without the etcd",
+		"%d of %d directors answer: without etcd they would have no cluster quorum",
 		here, len(all)).WithHint("nothing was changed; clusterctl status shows who is missing")
 }
 
@@ -366,7 +367,7 @@ func (s *Server) allReach(ctx context.Context, a *storage.EtcdAccess) error {
 			MigrateRequest{Etcd: a, Try: true},
 			&MigrateResult{}); err != nil {
 			return api.Errorf(api.CodeUsage, "%s: %v", rep.Member.Name,
-				err).WithHint("nothing was changed; let it through to the etcd")
+				err).WithHint("nothing was changed; allow that director to connect to etcd")
 		}
 	}
 	return nil
@@ -390,7 +391,7 @@ func (s *Server) handleSnapshot(r *http.Request) (any, error) {
 	}
 	b.Confirmed = err == nil
 	if len(b.KVs) == 0 {
-		return nil, api.Errorf(api.CodeStore, "%s has not got the cluster's data yet", id.Name).
+		return nil, api.Errorf(api.CodeStore, "%s has not received the cluster's data yet", id.Name).
 			WithHint("run it on another director")
 	}
 	return func(w http.ResponseWriter) {

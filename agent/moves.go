@@ -26,7 +26,7 @@ func (s *Server) handleMove(r *http.Request) (any, error) {
 	says(r, "%s", req)
 	if req.Node == "" && req.Instance == "" || req.For < 0 {
 		return nil, api.Errorf(api.CodeUsage,
-			"a move wants a director or an instance, and an end that is to come")
+			"a move needs a director or an instance, and an expiry time in the future")
 	}
 	o := node.VIPOrder{Node: req.Node, By: s.author(r, req.By), Why: api.OneLine(req.Why, 200),
 		Time: s.now().UTC()}
@@ -73,9 +73,9 @@ func (s *Server) move(ctx context.Context, st cluster.Store, req api.MoveRequest
 		case errors.As(err, &no):
 			return answer, api.Errorf(api.CodeConflict, "%s", no.Why).WithHint("%s", no.Todo)
 		case len(next) > rules.MaxVIPOrders:
-			return answer, api.Errorf(api.CodeUsage, "%d orders count already", rules.MaxVIPOrders)
+			return answer, api.Errorf(api.CodeUsage, "%d overrides are already in effect", rules.MaxVIPOrders)
 		}
-		if err := rules.Understood(st, 2, "an order about virtual addresses"); err != nil {
+		if err := rules.Understood(st, 2, "an administrative override for VIPs"); err != nil {
 			return answer, err
 		}
 		answer = api.MoveAnswer{Moves: moves, Until: o.Until}
@@ -87,7 +87,7 @@ func (s *Server) move(ctx context.Context, st cluster.Store, req api.MoveRequest
 			return answer, withoutOrders(err, req, all)
 		}
 		if res.Succeeded {
-			s.log.Info("order about virtual addresses", "node", req.Node, "instance", req.Instance, "undo",
+			s.log.Info("administrative override for VIPs", "node", req.Node, "instance", req.Instance, "undo",
 				req.Undo, "by", o.By, "why", o.Why)
 			return answer, nil
 		}
@@ -112,7 +112,7 @@ func withoutOrders(err error, req api.MoveRequest, d directors.All) error {
 	if e.Code != api.CodeNoQuorum || req.Undo {
 		return e
 	}
-	e.Hint = "without a majority of the members no order can be kept, and nothing has moved. "
+	e.Hint = "an override cannot be stored without cluster quorum, so no VIP has moved. "
 	var there []string
 	for _, x := range d.List {
 		if x.Instances != nil {
@@ -120,9 +120,9 @@ func withoutOrders(err error, req api.MoveRequest, d directors.All) error {
 		}
 	}
 	if len(there) > 1 {
-		e.Hint += "A director that is stopped hands its addresses over as well: systemctl stop clusterd"
+		e.Hint += "Stopping a director also hands over its VIPs: systemctl stop clusterd"
 	} else {
-		e.Hint += "No other director answers that could take an address: let clusterd run on " +
+		e.Hint += "No other director that could take a VIP answers: keep clusterd running on " +
 			strings.Join(there, "") + " until clusterctl status shows another one"
 	}
 	return e
@@ -191,7 +191,7 @@ func (s *Server) takeVIPOrders(ctx context.Context, st cluster.Store,
 	list = slices.DeleteFunc(slices.Clone(list), s.expired)
 	changed, serr := s.gens.SaveVIPOrders(list)
 	if serr != nil {
-		s.log.Error("the orders about virtual addresses cannot be kept; trying again", "error", serr)
+		s.log.Error("cannot save the administrative overrides for VIPs; retrying", "error", serr)
 	}
 	s.mu.Lock()
 	s.vipOrders = list

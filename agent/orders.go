@@ -72,15 +72,15 @@ func (s *Server) handleOrder(r *http.Request) (any, error) {
 			list = append(list, o.PerService(cfg)...)
 		}
 		if len(list) > rules.MaxOrders {
-			return nil, api.Errorf(api.CodeUsage, "%d servers are under an order already",
-				rules.MaxOrders).WithHint("write it into the file and push that")
+			return nil, api.Errorf(api.CodeUsage, "%d real servers already have an override",
+				rules.MaxOrders).WithHint("make the change in the configuration file and push it")
 		}
 		res, err := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyOrders, rev, list))
 		if err != nil {
 			return nil, err
 		}
 		if res.Succeeded {
-			s.log.Info("order for a real server", "server", o.Server, "order", o.String())
+			s.log.Info("administrative override for a real server", "server", o.Server, "order", o.String())
 			return covered, nil
 		}
 	}
@@ -105,7 +105,7 @@ func (s *Server) running() (*config.Config, error) {
 	var older *generations.FallbackError
 	if err != nil && !errors.As(err, &older) {
 		return nil, api.Errorf(api.CodeNotFound,
-			"nothing was pushed yet").WithHint("clusterctl push keepalived.conf")
+			"no configuration has been pushed yet").WithHint("clusterctl push keepalived.conf")
 	}
 	cfg, ds := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: s.id.Load().Name})
 	if ds.HasErrors() {
@@ -132,7 +132,7 @@ func storedOrders[T interface{ Check() error }](ctx context.Context, st cluster.
 	return list, kv.ModRev, nil
 }
 
-var errOrders = errors.New("the store has something else in the place of orders")
+var errOrders = errors.New("the store holds invalid overrides")
 
 // orderBook is a list of orders in the store that each director follows.
 type orderBook struct {
@@ -183,7 +183,7 @@ func (s *Server) takeOrders(ctx context.Context, st cluster.Store) (changed bool
 		return false, err
 	}
 	if changed, err = s.gens.SaveOrders(list); err != nil {
-		s.log.Error("the orders for real servers cannot be kept; trying again", "error", err)
+		s.log.Error("cannot save the administrative overrides for real servers; retrying", "error", err)
 	}
 	return changed && err == nil, err
 }

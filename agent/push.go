@@ -94,7 +94,7 @@ func (s *Server) check(req api.CheckRequest) *api.CheckResult {
 		if slices.ContainsFunc(s.nodeStatus().Instances,
 			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
 			d.Severity = config.Error
-			d.Hint += "; it owns addresses, which would stay as they are: --force goes past it"
+			d.Hint += "; it owns VIPs, which would stay unchanged: --force pushes without it"
 		}
 		diags = append(diags, d)
 	}

@@ -25,7 +25,7 @@ import (
 )
 
 // errRecover ends following the store, so that it can be replaced.
-var errRecover = errors.New("the store is being replaced by that of a cluster of one")
+var errRecover = errors.New("the store is being replaced with a single-member store")
 
 // recovery is a request to runStore.
 type recovery struct {
@@ -39,7 +39,8 @@ type recovery struct {
 // notice.
 func (s *Server) handleRecover(r *http.Request) (any, error) {
 	if _, ok := r.Context().Value(connKey{}).(*net.UnixConn); !ok {
-		return nil, api.Errorf(api.CodeDenied, "only a user of this host can give up the other members")
+		return nil, api.Errorf(api.CodeDenied, "only a local user of this host can recover without the "+
+			"other members")
 	}
 	var req api.RecoverRequest
 	if err := readJSON(r, &req); err != nil {
@@ -86,7 +87,7 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 		Value: cluster.JSON(rec)}); err != nil {
 		return nil, fmt.Errorf("revoke the join tokens: %w", err)
 	}
-	s.log.Warn("this director goes on as the only member", "lost", names, "known", known, "kept", kept,
+	s.log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
 		"by", s.author(r, ""))
 	return api.RecoverResult{Name: self.Name, Lost: names, Generation: activeNumber(st), Kept: kept,
 		Known: known}, nil
@@ -115,13 +116,14 @@ func (s *Server) lost(st storage.Store, named []string) (rec api.Recovery, err e
 	named = slices.Sorted(slices.Values(named))
 	switch {
 	case len(others) == 0:
-		return rec, api.Errorf(api.CodeUsage, "%s is the only member already", self.Name)
+		return rec, api.Errorf(api.CodeUsage, "%s is already the only member", self.Name)
 	case st.Status().HasQuorum:
 		return rec, api.Errorf(api.CodeConflict,
-			"the cluster has a quorum: nothing needs to be given up").WithHint("a single director is taken out with clusterctl member remove NAME")
+			"the cluster has quorum: no recovery is needed").WithHint("to remove a single director: clusterctl member remove NAME")
 	case !slices.Equal(slices.Compact(named), others):
 		return rec, api.Errorf(api.CodeUsage,
-			"--lost names %q, but the other members are %q: without a majority all of them are given up, or none", named, others).
+			"--lost names %q, but the other members are %q: without cluster quorum, recovery must drop "+
+				"all of them", named, others).
 			WithHint("clusterctl recover --lost %s", shellescape.Quote(strings.Join(others, ",")))
 	}
 	return rec, nil
@@ -132,19 +134,22 @@ func (s *Server) noneLives(reports []health.Report) error {
 	self := s.id.Load()
 	for _, rep := range reports {
 		if rep.Denied {
-			return api.Errorf(api.CodeConflict, "%s lives, and takes %s for a stranger: it is not lost",
-				rep.Member.Name, self.Name).WithHint("clusterctl status says where %s belongs", self.Name)
+			return api.Errorf(api.CodeConflict, "%s is running and does not recognize %s as a member: it "+
+				"is not lost",
+				rep.Member.Name, self.Name).WithHint("clusterctl status shows where %s belongs", self.Name)
 		}
 		if rep.Status != nil && rep.Member.ID != self.ID {
 			return api.Errorf(api.CodeConflict, "%s answers: it is not lost", rep.Member.Name).
-				WithHint("two members without a leader elect one within seconds; if %s shall not be part of it, stop clusterd there and empty its state directory first", rep.Member.Name)
+				WithHint("two members without a leader elect one within seconds; to exclude %s, first "+
+					"stop clusterd there and empty its state directory", rep.Member.Name)
 		}
 	}
 	if m, h := s.heardMember(); m != "" {
 		return api.Errorf(api.CodeConflict,
-			"%s lives, or died a moment ago: its last VRRP advert came on %s %s ago",
+			"%s is running, or died a moment ago: its last VRRP advert arrived on %s %s ago",
 			m, h.Interface, s.now().Sub(h.Last).Round(time.Second)).
-			WithHint("try again in %v; if it is heard then too, it is not lost, and this director cannot reach it: open TCP %s between them",
+			WithHint("try again in %v; if its adverts still arrive, it is not lost but unreachable from "+
+				"this director: open TCP %s between them",
 				(heardLately - s.now().Sub(h.Last) + time.Second).Round(time.Second), port(self.Address))
 	}
 	return nil
@@ -160,15 +165,15 @@ func (s *Server) becomeOnly() (kept string, err error) {
 	}
 	s.mu.Unlock()
 	if busy {
-		return "", api.Errorf(api.CodeConflict, "somebody else recovers this director at this moment")
+		return "", api.Errorf(api.CodeConflict, "another recovery of this director is in progress")
 	}
 	stop(errRecover)
 	if !s.recovered(a) {
 		return "", api.Errorf(api.CodeTimeout,
-			"the store did not close; it is as it was").WithHint("clusterctl status says what it does")
+			"the store did not close; it is unchanged").WithHint("clusterctl status shows its state")
 	}
 	if a.err != nil {
-		return "", api.Errorf(api.CodeStore, "the store is as it was: %v", a.err)
+		return "", api.Errorf(api.CodeStore, "the store is unchanged: %v", a.err)
 	}
 	return a.kept, nil
 }
@@ -189,7 +194,7 @@ func (s *Server) lastSigns(st storage.Store, reports []health.Report) (lines []s
 			line += fmt.Sprintf("; last message at %s, %s ago", up.UTC().Format("15:04:05 UTC"),
 				now.Sub(up).Round(time.Second))
 		}
-		advert := "no VRRP advert known, which a backup does not send"
+		advert := "no VRRP advert seen (a backup sends none)"
 		for _, h := range heard {
 			if rep.Sends(h.Address) {
 				advert = fmt.Sprintf("last VRRP advert on %s at %s, %s ago", h.Interface,
@@ -299,7 +304,7 @@ func (s *Server) knock(k cluster.Key) bool {
 		s.back = map[cluster.Key]time.Time{}
 	}
 	if s.now().Sub(s.back[k]) > lostFor {
-		s.log.Warn("a member that was given up calls: "+r.Says(m), "next", s.joinAnew(r, m))
+		s.log.Warn("a member that was dropped by recovery is connecting: "+r.Says(m), "next", s.joinAnew(r, m))
 	}
 	s.back[k] = s.now()
 	return true
@@ -345,7 +350,7 @@ func (s *Server) returned(r *api.Recovery, now time.Time) (list []node.Condition
 	for _, m := range r.Lost {
 		if now.Sub(s.back[m.Key]) < lostFor && !slices.ContainsFunc(s.members(), livesAt(api.HostOf(m))) {
 			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: r.Says(m) +
-				", and lives",
+				"; it is still running",
 				Todo: s.joinAnew(r, m)})
 		}
 	}

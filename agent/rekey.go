@@ -36,8 +36,10 @@ func (s *Server) handleMemberRekey(r *http.Request) (any, error) {
 		res, err = s.rekey(r)
 	} else if res, err = s.fleet.Client(members[i]).RekeyMember(r.Context(), name); err != nil &&
 		api.AsError(err).Code == api.CodeUnreachable {
-		err = api.Errorf(api.CodeUnreachable, "%s does not answer at %s, and only itself can make its key", name,
-			members[i].Address).WithHint("nothing was changed. If its old key was stolen, take it out: clusterctl member remove %s",
+		err = api.Errorf(api.CodeUnreachable, "%s does not answer at %s, and only that director can "+
+			"generate its key", name,
+			members[i].Address).WithHint("nothing was changed. If its old key was stolen, remove it: "+
+			"clusterctl member remove %s",
 			shellescape.Quote(name))
 	}
 	if err == nil && !s.isMember(r) {
@@ -54,7 +56,7 @@ func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 	if err != nil {
 		return res, err
 	}
-	if err := rules.Understood(st, 3, "another key of a director"); err != nil {
+	if err := rules.Understood(st, 3, "replacing a director's key"); err != nil {
 		return res, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
@@ -69,17 +71,17 @@ func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 	}
 	if m, ok := s.trust.Member(id.ID); ok && m.Key != id.Self().Key {
 		return res, api.Errorf(api.CodeConflict,
-			"%s has a new key already, which the others are about to learn",
+			"%s already has a new key, which is being distributed to the other directors",
 			id.Name).WithHint("repeat the command in a moment")
 	}
 	next, err := id.Rekey()
 	if err != nil {
 		return res, api.Errorf(api.CodeStore, "the new key cannot be saved: %v", err).
-			WithHint("the old one stays")
+			WithHint("the old key stays in use")
 	}
 	s.setKeys(next)
 	by := s.author(r, "")
-	s.log.Warn("this director has another key", "by", by)
+	s.log.Warn("this director's key was replaced", "by", by)
 	s.journal.Add(node.Entry{Time: s.now().UTC(), Node: id.Name, Event: node.EventMemberRekeyed,
 		Detail: id.Name + ", by " + by})
 	// Not at once: who has asked for it is answered over a connection that ends with the old key.
@@ -151,7 +153,7 @@ func (s *Server) forgetKeys() {
 	}
 	next, err := id.Forget()
 	if err != nil {
-		s.log.Error("cannot delete the key from before; trying again", "error", err)
+		s.log.Error("cannot delete the previous key; retrying", "error", err)
 		return
 	}
 	s.setKeys(next)

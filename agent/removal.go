@@ -97,7 +97,7 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 	}
 	if i >= 0 && len(members) == 1 {
 		return m, api.Errorf(api.CodeUsage, "%s is the only member",
-			name).WithHint("to end the cluster, stop clusterd and remove its state directory")
+			name).WithHint("to dissolve the cluster, stop clusterd and remove its state directory")
 	}
 	if err := st.MayRemove(ctx, m.ID); err != nil {
 		return m, notRemoved(name, err)
@@ -154,7 +154,7 @@ func (s *Server) handOver(ctx context.Context, st cluster.Store, name, by string
 	now := s.now().UTC()
 	if _, err := s.move(ctx, st, api.MoveRequest{Node: name}, node.VIPOrder{Node: name, By: by,
 		Why: "it is being removed", Time: now, Until: now.Add(time.Minute)}); err != nil {
-		s.log.Info("what a member owns cannot be handed over before it is removed", "name", name, "error", err)
+		s.log.Info("cannot hand over a member's VIPs before removing it", "name", name, "error", err)
 		return
 	}
 	for owns() && ctx.Err() == nil {
@@ -170,15 +170,17 @@ func notRemoved(name string, err error) error {
 	case errors.As(err, &elsewhere): // says what to do
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
-		return api.Errorf(api.CodeNoQuorum, "%s stays a member: %s", name, needed).
-			WithHint("start clusterd on %s first; or, if it is lost for good, remove it first: clusterctl member remove %s",
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %s", name, needed).
+			WithHint("start clusterd on %s first; or, if it is permanently lost, remove it first: "+
+				"clusterctl member remove %s",
 				which, shellescape.Quote(needed.Silent[0]))
 	case errors.As(err, &needed):
-		return api.Errorf(api.CodeNoQuorum, "%s stays a member: %s", name,
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %s", name,
 			needed).WithHint("repeat the command in a moment")
 	case errors.Is(err, cluster.ErrNoQuorum):
-		return api.Errorf(api.CodeNoQuorum, "%s stays a member: %v", name, err).
-			WithHint("a removal needs a majority as every change does: start clusterd on those who are missing; if they are lost for good: clusterctl recover --help")
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %v", name, err).
+			WithHint("a removal needs cluster quorum: start clusterd on the missing directors; if they " +
+				"are permanently lost: clusterctl recover --help")
 	}
 	return fmt.Errorf("remove %s: %w", name, err)
 }
@@ -186,8 +188,9 @@ func notRemoved(name string, err error) error {
 // notKnown is the error of a removal that has happened, and that too few know of.
 func notKnown(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
-		"%s is removed, but a majority of those who stay does not know it yet: %v", name, err).
-		WithHint("together with those who do not know it %[1]s could still decide: keep it off the network, start clusterd on those who are missing, then repeat: clusterctl member remove %[1]s",
+		"%s is removed, but a majority of the remaining members does not know it yet: %v", name, err).
+		WithHint("%[1]s could still form a majority with the members that do not know: keep it off the "+
+			"network, start clusterd on the missing directors, then repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
 }
 
@@ -204,7 +207,7 @@ func (s *Server) leave(ctx context.Context) {
 	}
 	r := s.removed
 	s.mu.Unlock()
-	s.log.Error("this director was removed from the cluster: it gives up its addresses and services", "next",
+	s.log.Error("this director was removed from the cluster: releasing its VIPs and services", "next",
 		api.RemovedTodo(s.id.Load().Self()))
 	for ctx.Err() == nil {
 		err := identity.ReplaceFile(filepath.Join(s.cfg.StateDir, identity.RemovalName),
@@ -215,8 +218,8 @@ func (s *Server) leave(ctx context.Context) {
 		if err == nil {
 			break
 		}
-		s.log.Error("cannot give everything up; trying again", "error", err, "remedy",
-			"systemctl stop clusterd gives it up as well")
+		s.log.Error("cannot release all VIPs and services; retrying", "error", err, "remedy",
+			"systemctl stop clusterd also releases them")
 		pulse.Sleep(ctx, openRetryMin)
 	}
 	for ctx.Err() == nil {

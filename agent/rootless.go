@@ -33,7 +33,7 @@ func (s *Server) askRoot(ctx context.Context, q supervisor.Question, to any) err
 			return w.asker.Ask(ctx, w.conn.Send, q, to)
 		}
 	}
-	return errors.New("no other worker of clusterd lives")
+	return errors.New("no other clusterd worker is running")
 }
 
 // networksIn lists the interfaces of a network namespace, which only root can enter.
@@ -86,5 +86,5 @@ func (s *Server) judge(cfg *config.Config, ifs map[string][]netip.Prefix) (found
 // notJudged is no reason to refuse a push: what the policy forbids is not run anyway.
 func notJudged(err error) config.Diagnostic {
 	return config.Diagnostic{Severity: config.Warning, Code: "not-judged",
-		Message: "nobody could look whether the scripts of the file can be run: " + err.Error()}
+		Message: "cannot check whether the configuration's scripts can be run: " + err.Error()}
 }

@@ -69,7 +69,7 @@ func Run(ctx context.Context, cfg Config) error {
 	start(func() { s.watchDisk(ctx) })
 	start(func() { s.watchFlows(ctx) })
 	if err := s.journal.Open(cfg.StateDir); err != nil {
-		s.log.Warn("the journal of the process before this one is not whole", "error", err)
+		s.log.Warn("the journal of the previous process is incomplete", "error", err)
 	}
 	s.reportDamage(damage)
 	if e, ok := supervisor.PredecessorDied("cluster"); ok {
@@ -86,9 +86,9 @@ func Run(ctx context.Context, cfg Config) error {
 
 	end := s.serve(ctx, tcp, sock, start)
 	if err := supervisor.NotifyReady(); err != nil {
-		s.log.Warn("cannot tell the watchdog that this worker is up", "error", err)
+		s.log.Warn("cannot notify the supervisor that this worker is ready", "error", err)
 	}
-	s.log.Info("cluster worker runs", "node", id.Name, "address", id.Address, "socket",
+	s.log.Info("cluster worker is running", "node", id.Name, "address", id.Address, "socket",
 		filepath.Join(cfg.RunDir, "ctl.sock"))
 	s.tellRights()
 
@@ -131,14 +131,14 @@ func (s *Server) serve(ctx context.Context, tcp, sock net.Listener, start func(f
 func (s *Server) tellRights() {
 	if why, todo, _ := strings.Cut(s.cfg.AsRoot, "\n"); why != "" {
 		c := node.Condition{Kind: node.EventWorkerRoot, Remark: true, Since: s.now(), Todo: todo,
-			Text: "who breaks into the cluster worker is root, since " + why}
+			Text: "the cluster worker runs as root, so compromising it gives root access: " + why}
 		s.log.Warn(c.Text, "next", c.Todo)
 		s.mu.Lock()
 		s.wrong = append(s.wrong, c)
 		s.mu.Unlock()
 	}
 	if _, err := os.Stat(s.gens.Policy.String()); errors.Is(err, fs.ErrNotExist) {
-		s.log.Info("pushed configurations may run every program on this host as root", "next",
+		s.log.Info("pushed configurations may run any program on this host as root", "next",
 			"clusterctl policy --help")
 	}
 }

@@ -229,7 +229,8 @@ func (s *Server) openStore() (storage.Store, error) {
 	if s.store == nil {
 		return nil, api.Errorf(api.CodeStore, "the store of %s is not open: %s", s.id.Load().Name,
 			s.storeErr).
-			WithHint("VRRP and health checks go on with the last configuration; the store is opened again by itself once the cause is gone")
+			WithHint("VRRP and health checks continue with the last configuration; the store reopens " +
+				"automatically once the cause is fixed")
 	}
 	return s.store, nil
 }

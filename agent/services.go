@@ -56,7 +56,7 @@ func (s *Server) askWorker(ctx context.Context, kind string, q supervisor.Questi
 	w, name := s.workerFor[kind], s.id.Load().Name
 	if w == nil {
 		return api.Errorf(api.CodeNotFound, "no %s worker runs on %s", kind,
-			name).WithHint("it was started for one part alone (clusterd -P or -C)")
+			name).WithHint("clusterd was started with only one part (clusterd -P or -C)")
 	}
 	err := w.asker.Ask(ctx, w.conn.Send, q, to)
 	if errors.Is(err, host.ErrNoAnswer) {
@@ -99,7 +99,7 @@ func connsRequest(r *http.Request) (q api.ConnsRequest, err error) {
 	q.State, q.Node = v.Get("state"), v.Get("node")
 	if most := v.Get("most"); most != "" {
 		if q.Most, err = strconv.Atoi(most); err != nil || q.Most < 0 || q.Most > api.MaxConns {
-			return q, api.Errorf(api.CodeUsage, "most: %q is no number from 0 to %d", most, api.MaxConns)
+			return q, api.Errorf(api.CodeUsage, "most: %q is not a number from 0 to %d", most, api.MaxConns)
 		}
 	}
 	if len(q.State) > maxPattern {

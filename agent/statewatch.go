@@ -60,10 +60,11 @@ func (s *Server) watchWatchdog(ctx context.Context) {
 	for pulse.Sleep(ctx, pulse.Next(time.Second)) {
 		c := node.Condition{Kind: node.EventWatchdogSilent}
 		if pid := os.Getppid(); s.cfg.Watchdog.Silent() {
-			c.Text = fmt.Sprintf("the watchdog of clusterd (process %d) is stopped or hangs: a worker that dies now is not started again", pid)
+			c.Text = fmt.Sprintf("the clusterd supervisor (PID %d) is stopped or hung: a worker that dies "+
+				"now will not be restarted", pid)
 			c.Todo = fmt.Sprintf("kill -CONT %d; if that does not help: systemctl restart clusterd", pid)
 		}
-		s.finding(c, "the watchdog")
+		s.finding(c, "the supervisor")
 	}
 }
 
@@ -78,7 +79,7 @@ func (s *Server) watchDisk(ctx context.Context) {
 		select {
 		case c = <-found:
 		case <-time.After(diskPatience):
-			s.diskIs(node.Condition{Text: fmt.Sprintf("the disk of %s has not answered for %v",
+			s.diskIs(node.Condition{Text: fmt.Sprintf("the disk of %s has not responded for %v",
 				s.cfg.StateDir, diskPatience), Todo: "dmesg; look for a broken disk or a lost mount"})
 			select {
 			case c = <-found:
@@ -98,7 +99,8 @@ func (s *Server) watchDisk(ctx context.Context) {
 // lookAtDisk returns what is wrong with the state directory; without a Text nothing.
 func (s *Server) lookAtDisk() node.Condition {
 	dir := s.cfg.StateDir
-	lost := "do not restart clusterd before this: clusterctl get --show-secrets > keepalived.conf; then " +
+	lost := "before restarting clusterd, save the configuration: clusterctl get --show-secrets > " +
+		"keepalived.conf; then " +
 		identity.Anew(s.id.Load(), dir, len(s.members()))
 	if _, err := statedir.Member(dir); err == nil {
 		f := statedir.NodeFile(dir)
@@ -115,11 +117,11 @@ func (s *Server) lookAtDisk() node.Condition {
 	if id, err := identity.LoadIdentity(dir); err != nil {
 		return node.Condition{Text: "the state directory is damaged: " + err.Error(), Todo: lost}
 	} else if id.ID != s.id.Load().ID {
-		return node.Condition{Text: fmt.Sprintf("%s is another member's state directory now (%s)", dir,
-			id.Name), Todo: "systemctl restart clusterd, if that is meant"}
+		return node.Condition{Text: fmt.Sprintf("%s is now another member's state directory (%s)", dir,
+			id.Name), Todo: "systemctl restart clusterd, if that is intended"}
 	}
 	if st := s.storeNow(); st != nil && st.Status().Full != "" { // a little file may still fit
-		return node.Condition{Text: "the store takes no writes: " + st.Status().Full +
+		return node.Condition{Text: "the store rejects writes: " + st.Status().Full +
 			"; no push will reach this director",
 			Todo: identity.Remedy(unix.ENOSPC, dir)}
 	}
@@ -162,8 +164,8 @@ func (s *Server) finding(c node.Condition, what string) {
 	}
 	e := node.Entry{Time: s.now(), Node: s.id.Load().Name, Event: c.Kind, Detail: c.Text, Warn: true}
 	if c.Text == "" {
-		e.To, e.Warn, e.Detail = "over", false, "over; it was: "+was.Text
-		s.log.Info(what+" is in order again", "was", was.Text)
+		e.To, e.Warn, e.Detail = "over", false, "resolved: "+was.Text
+		s.log.Info(what+" is healthy again", "was", was.Text)
 	} else {
 		s.log.Error(what, "error", c.Text, "todo", c.Todo)
 	}

@@ -58,11 +58,11 @@ func (s *Server) hear(from cluster.Member, topic string, data []byte) {
 		s.hearNext(from, data)
 	case metrics.TopicOwns:
 		if err := s.metrics.Hear(from.Name, data); err != nil {
-			s.log.Warn("a member does not say what it owns", "member", from.Name, "error", err)
+			s.log.Warn("ignoring an invalid ownership report from a member", "member", from.Name, "error", err)
 		}
 	case topicAlerts:
 		if err := s.messenger.Hear(data); err != nil {
-			s.log.Warn("a member does not say what people were told", "member", from.Name, "error", err)
+			s.log.Warn("ignoring an invalid record of sent notifications from a member", "member", from.Name, "error", err)
 		}
 	default:
 		if w := s.workerFor["checker"]; w != nil {
@@ -87,7 +87,7 @@ func (s *Server) streamTo(members []cluster.Member) {
 	}
 	err := w.conn.Send(m)
 	if err != nil {
-		s.log.Debug("cannot tell a worker who the members are; it is told again", "worker", w.name, "error", err)
+		s.log.Debug("cannot send the member list to a worker; retrying", "worker", w.name, "error", err)
 	}
 	s.owesMembers.Store(err != nil)
 }
@@ -142,7 +142,7 @@ func (s *Server) tellSources(list []node.InstanceStatus) {
 	sources := sourcesOf(list, own)
 	s.setSources(s.id.Load().Name, sources)
 	if err := s.streams.Publish(topicSources, cluster.JSON(sources)); err != nil {
-		s.log.Warn("the others are not told from where this director sends adverts", "error", err)
+		s.log.Warn("cannot publish this director's advert source addresses", "error", err)
 	}
 }
 
@@ -176,7 +176,7 @@ func sourcesOf(list []node.InstanceStatus, own []net.Addr) (sources []netip.Addr
 func (s *Server) hearSources(from cluster.Member, data []byte) {
 	var sources []netip.Addr
 	if err := json.Unmarshal(data, &sources); err != nil || len(sources) > push.MaxAddresses {
-		s.log.Warn("a member does not say from where it sends adverts", "member", from.Name, "error", err)
+		s.log.Warn("ignoring invalid advert source addresses from a member", "member", from.Name, "error", err)
 		return
 	}
 	s.setSources(from.Name, sources)
@@ -216,14 +216,14 @@ func (s *Server) tellOwned(list []node.InstanceStatus) {
 		leader = st.Status().Leader
 	}
 	if err := s.metrics.Tell(s.id.Load().Name, list, leader); err != nil {
-		s.log.Warn("the others are not told what this director owns", "error", err)
+		s.log.Warn("cannot publish which VIPs this director owns", "error", err)
 	}
 }
 
 // tellRuns says which generation this director runs.
 func (s *Server) tellRuns(generation int64) {
 	if err := s.streams.Publish(topicRuns, cluster.JSON(generation)); err != nil {
-		s.log.Warn("the others are not told which generation this director runs", "error", err)
+		s.log.Warn("cannot publish which generation this director runs", "error", err)
 	}
 }
 
@@ -231,7 +231,7 @@ func (s *Server) tellRuns(generation int64) {
 func (s *Server) hearRuns(from cluster.Member, data []byte) {
 	var n int64
 	if err := json.Unmarshal(data, &n); err != nil || n < 1 {
-		s.log.Warn("a member does not say which generation it runs", "member", from.Name, "error", err)
+		s.log.Warn("ignoring an invalid generation report from a member", "member", from.Name, "error", err)
 		return
 	}
 	s.mu.Lock()
@@ -291,6 +291,6 @@ func (n *neighbourhood) know(s *Server) {
 		err = w.conn.Send(supervisor.Message{Kind: supervisor.KindMembers, Worker: w.name})
 	}
 	if n.saved = err == nil; !n.saved {
-		s.log.Debug("the vrrp worker does not know the other members; trying again", "error", err)
+		s.log.Debug("cannot send the member list to the vrrp worker; retrying", "error", err)
 	}
 }

@@ -46,7 +46,7 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if req.Replaces != "" {
-		says(r, "member replace %s, by whoever joins within %s", req.Replaces, req.TTL)
+		says(r, "member replace %s, by the host that joins within %s", req.Replaces, req.TTL)
 	} else {
 		says(r, "token create for %d hosts and %s", max(req.Uses, 1), req.TTL)
 	}
@@ -65,7 +65,7 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 		}
 		if !slices.ContainsFunc(s.members(), func(m cluster.Member) bool { return m.Name == req.Replaces }) {
 			return nil, api.Errorf(api.CodeNotFound, "no member is named %q", req.Replaces).
-				WithHint("clusterctl member list; for a further director: clusterctl token create")
+				WithHint("clusterctl member list; to add a director: clusterctl token create")
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
@@ -92,8 +92,8 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 		}
 	}
 	if left >= rules.MaxTokens {
-		return nil, api.Errorf(api.CodeConflict, "there are %d join tokens already",
-			left).WithHint("clusterctl token list, and clusterctl token revoke for those that nobody needs")
+		return nil, api.Errorf(api.CodeConflict, "there are already %d join tokens",
+			left).WithHint("clusterctl token list, and clusterctl token revoke for unused tokens")
 	}
 	if _, err := st.Txn(ctx, cluster.Txn{Then: ops}); err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (s *Server) handleTokenRevoke(r *http.Request) (any, error) {
 			prefix).WithHint("clusterctl token list")
 	case len(kvs) > 1:
 		return nil, api.Errorf(api.CodeUsage, "%d tokens have a hash that begins with %q", len(kvs),
-			prefix).WithHint("give more of it")
+			prefix).WithHint("give a longer prefix")
 	}
 	if _, err := st.Txn(ctx, cluster.Txn{Then: []cluster.Op{{Key: kvs[0].Key}}}); err != nil {
 		return nil, err

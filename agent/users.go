@@ -100,7 +100,7 @@ func (s *Server) handleRekey(r *http.Request) (any, error) {
 	}
 	u, ok := s.userOf(keyOf(r))
 	if !ok {
-		return nil, api.Errorf(api.CodeUsage, "only a user has a key that can be replaced so").
+		return nil, api.Errorf(api.CodeUsage, "only a user's key can be replaced this way").
 			WithHint("clusterctl --context NAME user rekey")
 	}
 	was := u
@@ -126,10 +126,10 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 		return nil, err
 	}
 	if _, taken := s.trust.Holder(u.Key); taken || u.Key == s.id.Load().Self().Key {
-		return nil, api.Errorf(api.CodeConflict, "that key is a director's")
+		return nil, api.Errorf(api.CodeConflict, "that key belongs to a director")
 	}
 	if o, taken := s.userOf(u.Key); taken {
-		return nil, api.Errorf(api.CodeConflict, "that key is the one of user %s", o.Name)
+		return nil, api.Errorf(api.CodeConflict, "that key belongs to user %s", o.Name)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
 	defer cancel()
@@ -142,22 +142,23 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 	if i := slices.IndexFunc(kvs, func(kv cluster.KV) bool { return kv.Key == key }); i >= 0 {
 		rev = kvs[i].ModRev
 		if now, err := rules.ReadUser(kvs[i]); err == nil && (was == nil || now.Key != was.Key) {
-			return nil, api.Errorf(api.CodeConflict, "there is a user %s already", u.Name).
-				WithHint("clusterctl user list; to give another role or a new file, first: clusterctl user remove %s",
+			return nil, api.Errorf(api.CodeConflict, "user %s already exists", u.Name).
+				WithHint("clusterctl user list; to change the role or issue a new file, first: clusterctl "+
+					"user remove %s",
 					shellescape.Quote(u.Name))
 		}
 	} else if was != nil {
 		return nil, api.Errorf(api.CodeNotFound, "user %s was removed", u.Name)
 	} else if len(kvs) >= rules.MaxUsers {
-		return nil, api.Errorf(api.CodeConflict, "there are %d users already", len(kvs)).
-			WithHint("clusterctl user list, and clusterctl user remove for those who have gone")
+		return nil, api.Errorf(api.CodeConflict, "there are already %d users", len(kvs)).
+			WithHint("clusterctl user list, and clusterctl user remove for users who no longer need access")
 	}
 	res, err := st.Txn(ctx, cluster.CompareAndSwap(key, rev, u))
 	if err != nil {
 		return nil, err
 	}
 	if !res.Succeeded {
-		return nil, api.Errorf(api.CodeConflict, "somebody else has changed user %s at the same time",
+		return nil, api.Errorf(api.CodeConflict, "user %s was changed by another request at the same time",
 			u.Name).
 			WithHint("clusterctl user list")
 	}

@@ -55,7 +55,7 @@ func (s *Server) askWitness(ctx context.Context, w *workerState, m cluster.Membe
 		err = w.conn.Send(supervisor.Message{Kind: supervisor.KindWitness, Worker: w.name, Testimony: got})
 	}
 	if err != nil {
-		s.log.Debug("a director does not say whether it hears an owner", "member", m.Name, "error", err)
+		s.log.Debug("a director did not answer a peer confirmation query", "member", m.Name, "error", err)
 	}
 }
 
@@ -63,7 +63,7 @@ func (s *Server) askWitness(ctx context.Context, w *workerState, m cluster.Membe
 func (s *Server) handleWitness(r *http.Request) (any, error) {
 	var q supervisor.Question
 	if err := json.Unmarshal([]byte(r.URL.Query().Get("of")), &q.Witness); err != nil || q.Check() != nil {
-		return nil, api.Errorf(api.CodeUsage, "which owners? %v %v", err, q.Check())
+		return nil, api.Errorf(api.CodeUsage, "invalid list of owners: %v %v", err, q.Check())
 	}
 	out := []node.Testimony{}
 	if len(q.Witness) == 0 {

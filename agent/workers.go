@@ -72,7 +72,7 @@ func (s *Server) runWorker(ctx context.Context, w *workerState) {
 	// It may have started before this one: it says again what it runs, and learns what it should.
 	if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: "cluster",
 		PID: os.Getpid()}); err != nil {
-		s.log.Warn("cannot greet a worker", "worker", w.name, "error", err)
+		s.log.Warn("cannot send the handshake to a worker", "worker", w.name, "error", err)
 	}
 	s.tellWorker(w)
 	if err := s.listen(ctx, w); ctx.Err() == nil {
@@ -147,7 +147,7 @@ func (s *Server) fromWorker(w *workerState, m supervisor.Message) {
 		s.streamTo(s.members())
 	case m.Kind == supervisor.KindState:
 		if err := s.streams.Publish(m.Topic, m.Data); err != nil {
-			s.log.Debug("a worker publishes what cannot be sent", "worker", w.name, "error", err)
+			s.log.Debug("a worker published state that cannot be sent", "worker", w.name, "error", err)
 		}
 	case m.Kind == supervisor.KindEntry && m.Entry != nil:
 		e := *m.Entry
@@ -238,19 +238,19 @@ func (s *Server) putBack(now time.Time) []node.Condition {
 		kinds = append(kinds, fmt.Sprintf("%s %d", k, s.repairs[k]))
 	}
 	return []node.Condition{{Kind: node.EventHostRepaired, Remark: true, Since: s.repaired,
-		Text: "somebody else has changed what clusterd looks after, and it was put back (" +
+		Text: "clusterd reverted changes made by another program (" +
 			strings.Join(kinds, ", ") +
-			"), the last time at " + s.repaired.UTC().Format("15:04 UTC"),
-		Todo: fmt.Sprintf("clusterctl events | grep -E %s says what; find out who it was",
+			"), most recently at " + s.repaired.UTC().Format("15:04 UTC"),
+		Todo: fmt.Sprintf("clusterctl events | grep -E %s shows the changes; find the program that made them",
 			shellescape.Quote(strings.Join(s.repairsIn, "|")))}}
 }
 
 // caughtUp is called when this director has the connections of the others for the first time.
 func (s *Server) caughtUp() {
 	f := s.flowStatus()
-	s.log.Info("this kernel has the connections of all directors", "connections", f.Conns)
+	s.log.Info("initial connection sync is complete", "connections", f.Conns)
 	s.journal.Add(node.Entry{Time: s.now(), Node: s.id.Load().Name, Event: node.EventFlowsCaught,
-		Detail: fmt.Sprintf("the kernel has the connections of all directors (%d)", f.Conns)})
+		Detail: fmt.Sprintf("initial connection sync is complete (%d connections)", f.Conns)})
 }
 
 // tellVRRP says whether the kernel has the connections that go through living owners.
@@ -261,7 +261,7 @@ func (s *Server) tellVRRP(m supervisor.Message) {
 	}
 	m.Worker = w.name
 	if err := w.conn.Send(m); err != nil {
-		s.log.Warn("cannot tell a worker what it may own, or has to wait for", "worker", w.name, "error", err)
+		s.log.Warn("cannot tell a worker which VIPs it may own or must wait for", "worker", w.name, "error", err)
 	}
 }
 
@@ -277,7 +277,7 @@ func (s *Server) tellWorker(w *workerState) {
 	}
 	if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindApply, Worker: w.name,
 		Generation: n}); err != nil {
-		s.log.Warn("cannot tell a worker about a generation; it is told again", "worker", w.name,
+		s.log.Warn("cannot send a generation to a worker; retrying", "worker", w.name,
 			"generation", n, "error", err)
 	}
 }

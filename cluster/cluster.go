@@ -171,15 +171,15 @@ var (
 	ErrNoQuorum  = errors.New("no quorum")                         // no leader answered in time
 	ErrTimeout   = errors.New("timed out; the outcome is unknown") // proposed, not seen committed
 	ErrCompacted = errors.New("history was compacted")
-	ErrFuture    = errors.New("there has been no such revision yet")
+	ErrFuture    = errors.New("that revision does not exist yet")
 	ErrClosed    = errors.New("store is closed")
 	// the disk refused a write; nothing more is accepted
 	ErrFailed    = errors.New("store has failed")
-	ErrReadOnly  = errors.New("this member takes no writes") // its disk is full
-	ErrFull      = errors.New("the store is full")           // nothing was written
-	ErrNotLeader = errors.New("this member does not lead")
+	ErrReadOnly  = errors.New("this member rejects writes") // its disk is full
+	ErrFull      = errors.New("the store is full")          // nothing was written
+	ErrNotLeader = errors.New("this member is not the leader")
 
-	ErrLeaseNotFound = errors.New("no such lease, or it has ended")
+	ErrLeaseNotFound = errors.New("no such lease, or it has expired")
 )
 
 // StoreError is an error of a store that is kept elsewhere, with the words of who knows it.
@@ -210,7 +210,7 @@ func (e *NeededError) Error() string {
 		why = append(why, strings.Join(e.Behind, ", ")+map[bool]string{true: " is", false: " are"}[n == 1]+
 			" still catching up")
 	}
-	return fmt.Sprintf("without %s there would be no majority: of the %d members that stay %s", e.Member,
+	return fmt.Sprintf("without %s there would be no majority: of the %d remaining members, %s", e.Member,
 		e.Stay, strings.Join(why, " and "))
 }
 

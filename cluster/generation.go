@@ -161,7 +161,7 @@ func (g *Generation) Encode() ([]byte, error) {
 // differs from another generation is read by [Generations.Read].
 func DecodeGeneration(b []byte) (Generation, error) {
 	return decodeGeneration(b, func(n int64) (Generation, error) {
-		return Generation{}, fmt.Errorf("generation %d is not at hand", n)
+		return Generation{}, fmt.Errorf("generation %d is not available", n)
 	})
 }
 

@@ -128,7 +128,7 @@ func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []
 	surplus := all.Surplus(DecodeKeep(keep.Value), active, g.Time)
 	for _, key := range deleted {
 		if !slices.Contains(surplus, key) {
-			return g, fmt.Errorf("%s is deleted, and has to stay", key)
+			return g, fmt.Errorf("%s must not be deleted", key)
 		}
 	}
 	return g, nil

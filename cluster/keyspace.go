@@ -52,7 +52,7 @@ func (k *Keyspace) read(e Entry) (Command, error) {
 		err = c.Check()
 	}
 	if err == nil && e.By != nil && c.Lease.Kind == LeaseElapse {
-		err = errors.New("only the leader says how much time has passed")
+		err = errors.New("only the leader may report elapsed time")
 	}
 	if err != nil || k.rules == nil {
 		return c, err

@@ -162,7 +162,7 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 		return Generation{}, fmt.Errorf("generation %d: its files: %w", p.Number, err)
 	}
 	if text = append(text, old[len(old)-p.End:]...); len(text) != size {
-		return Generation{}, fmt.Errorf("generation %d: its files have %d bytes, and %d are said", p.Number,
+		return Generation{}, fmt.Errorf("generation %d: its files have %d bytes, expected %d", p.Number,
 			len(text), size)
 	}
 	g, all := p.Generation, textOf(text)

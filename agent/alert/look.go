@@ -147,7 +147,7 @@ func (m *Machine) failed(s health.ServiceStatus) (list []Alert) {
 			Todo: "clusterctl why " + shellescape.Quote(r.Server)})
 	}
 	if s.Lost || s.Up == 0 && s.Total > 0 {
-		what := "lost its quorum"
+		what := "lost its service quorum"
 		if s.Up == 0 {
 			what = "lost all real servers"
 		}

@@ -64,7 +64,7 @@ func named(instance string, vips []health.VIPLine) string {
 // TestMessage is what clusterctl notify test sends.
 func TestMessage(by string) Message {
 	return Message{Alerts: []Alert{{Key: "test", Kind: Test, Subject: "test",
-		Severity: config.SeverityInfo, What: "a test by " + by + ": messages of this cluster arrive here"}}}
+		Severity: config.SeverityInfo, What: "test message from " + by + ": notifications from this cluster are delivered"}}}
 }
 
 // Only has the alerts that somebody is to get.
@@ -102,7 +102,7 @@ func (m Message) Title() string {
 
 func (a Alert) title() string {
 	if a.Over {
-		return "over: " + a.Text()
+		return "resolved: " + a.Text()
 	}
 	return a.Text()
 }
@@ -158,7 +158,7 @@ func (m Message) Items(bold func(string) string) (list []string) {
 			text += "\nat " + clock(a.Since)
 		}
 		if a.Because != "" {
-			text += "\nbecause: " + a.Because
+			text += "\ncause: " + a.Because
 		}
 		if a.Todo != "" && !a.Over {
 			text += "\nnext: " + a.Todo

@@ -60,7 +60,7 @@ func read(r io.Reader, take func(cluster.KV)) (h Head, err error) {
 		return h, err
 	}
 	if h.Format > format || h.Format < 1 {
-		return h, api.Errorf(api.CodeInvalid, "the backup was made by a newer program (%s)", h.Version).
+		return h, api.Errorf(api.CodeInvalid, "the backup was made by a newer version (%s)", h.Version).
 			WithHint("use the clusterctl of that version")
 	}
 	last := ""
@@ -76,7 +76,7 @@ func read(r io.Reader, take func(cluster.KV)) (h Head, err error) {
 		take(kv)
 	}
 	if _, err := dec.Token(); err != io.EOF { // which only an intact end gives
-		return h, fmt.Errorf("after the last key: %w", cmp.Or(err, errors.New("more of them")))
+		return h, fmt.Errorf("after the last key: %w", cmp.Or(err, errors.New("too many keys")))
 	}
 	return h, nil
 }
@@ -111,10 +111,10 @@ func Open(r io.Reader, passphrase string) (*Backup, error) {
 	}
 	plain, err := age.Decrypt(r, with)
 	if wrong := (*age.NoIdentityMatchError)(nil); errors.As(err, &wrong) {
-		return nil, api.Errorf(api.CodeDenied, "the passphrase is not that of this backup")
+		return nil, api.Errorf(api.CodeDenied, "wrong passphrase for this backup")
 	}
 	if err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "this is no backup, or its beginning is damaged: %v", err)
+		return nil, api.Errorf(api.CodeInvalid, "this file is not a backup, or its header is damaged: %v", err)
 	}
 	b := &Backup{}
 	unpacked, err := zstd.NewReader(plain)
@@ -126,8 +126,8 @@ func Open(r io.Reader, passphrase string) (*Backup, error) {
 		return nil, e
 	}
 	if err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "the backup is damaged or cut short: %v", err).
-			WithHint("nothing was changed; take another one")
+		return nil, api.Errorf(api.CodeInvalid, "the backup is damaged or truncated: %v", err).
+			WithHint("nothing was changed; use another backup")
 	}
 	return b, nil
 }

@@ -60,14 +60,15 @@ func Read(s string, now time.Time, member func(uint64) (cluster.Member,
 	mark, merr := base64.RawURLEncoding.DecodeString(sig)
 	if len(s) > maxTicket || cmp.Or(err, merr) != nil || json.Unmarshal(b, &t) != nil || !t.Role.Known() ||
 		t.ID == "" {
-		return Ticket{}, api.Errorf(api.CodeDenied, "that is no token of clusterctl dashboard --link")
+		return Ticket{}, api.Errorf(api.CodeDenied, "that is not a token from clusterctl dashboard --link")
 	}
 	m, ok := member(t.By)
 	if !ok || !ed25519.Verify(m.Key[:], []byte(purpose+text), mark) {
-		return Ticket{}, api.Errorf(api.CodeDenied, "no present director of this cluster has made that token")
+		return Ticket{}, api.Errorf(api.CodeDenied, "that token was not issued by a current director of "+
+			"this cluster")
 	}
 	if now.Unix() >= t.Ends {
-		return Ticket{}, api.Errorf(api.CodeDenied, "the token ended at %s", api.Day(time.Unix(t.Ends, 0)))
+		return Ticket{}, api.Errorf(api.CodeDenied, "the token expired at %s", api.Day(time.Unix(t.Ends, 0)))
 	}
 	if !slices.Contains(t.Keys, m.Key) {
 		t.Keys = append(t.Keys, m.Key)
@@ -76,7 +77,7 @@ func Read(s string, now time.Time, member func(uint64) (cluster.Member,
 		has := role(k)
 		if has == api.Anybody {
 			return Ticket{}, api.Errorf(api.CodeDenied,
-				"the token of %s is worth nothing any more: a key behind it was replaced, or its owner removed", api.OneLine(t.Name, 100))
+				"the token of %s is no longer valid: a key it depends on was replaced, or its owner was removed", api.OneLine(t.Name, 100))
 		}
 		if !has.May(t.Role) {
 			t.Role = has

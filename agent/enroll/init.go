@@ -107,7 +107,7 @@ func Init(o InitOptions) (*InitResult, error) {
 		o.Etcd.Prefix += id.Cluster.Name + "-" + id.Cluster.ID + "/"
 		if err := o.Etcd.Prepare(context.Background()); err != nil {
 			return nil, api.Errorf(api.CodeUnreachable, "%v", err).
-				WithHint("nothing was made; the same options of etcdctl must work: etcdctl endpoint health")
+				WithHint("nothing was created; test the same options with etcdctl endpoint health")
 		}
 		st = storage.Production{Etcd: o.Etcd}
 	}

@@ -87,7 +87,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	}
 	if err := identity.CheckWritable(o.StateDir, 64<<10); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "the state directory cannot be written: %v",
-			err).WithHint("make room or give another --state-dir; nothing was changed")
+			err).WithHint("free disk space or use another --state-dir; nothing was changed")
 	}
 	if o.Timeout > 0 {
 		var cancel context.CancelFunc
@@ -114,7 +114,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	defer stop()
 	resp, err := askToJoin(ctx, tok, req, id.Cert)
 	if err != nil && strings.Contains(err.Error(), `unknown field "witness"`) {
-		err = api.Errorf(api.CodeConflict, "the cluster runs an older program, which knows no witness").
+		err = api.Errorf(api.CodeConflict, "the cluster runs an older version that does not support witnesses").
 			WithHint("upgrade all directors first (clusterctl member list shows their versions); nothing was changed")
 	}
 	if err != nil {
@@ -122,7 +122,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	}
 	id.Cluster, id.ID, id.Roster.Members = resp.Cluster, resp.ID, resp.Members
 	if err := id.Check(); err != nil {
-		return nil, fmt.Errorf("the member's answer is of no use: %w", err)
+		return nil, fmt.Errorf("invalid response from the member: %w", err)
 	}
 	st := storage.Or(o.Storage)
 	if resp.Policy {
@@ -137,7 +137,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	})); err != nil {
 		return nil, api.Errorf(api.CodeInternal,
 			"%s was admitted, but its state directory could not be written: %v", o.Name, err).
-			WithHint("make %s writable and run the same command again: the half-made member is replaced",
+			WithHint("make %s writable and repeat the command: the incomplete member is replaced",
 				o.StateDir)
 	}
 	has := statedir.PolicyRules(o.StateDir)
@@ -192,9 +192,10 @@ func askToJoin(ctx context.Context, tok identity.Token, req Request,
 				return resp, nil
 			case errors.Is(err, errForeignKey):
 				foreign = api.Errorf(api.CodeDenied,
-					"whoever answers at %s does not hold the key that the join token names", m.Address).
-					WithHint("the token is of another cluster, or that member was replaced since: make a new one on a member of the cluster you want to join " +
-						"(clusterctl token create); if that does not help, something between intercepts the connection")
+					"the host at %s does not hold the key that the join token names", m.Address).
+					WithHint("the token belongs to another cluster, or that member has been replaced: " +
+						"create a new token on a member of the cluster you want to join (clusterctl token " +
+						"create); if that does not help, something is intercepting the connection")
 				tried[i] = m.Address + " (" + foreign.Message + ")"
 				continue
 			case errors.As(err, &e) && e.Code == api.CodeStore:
@@ -226,7 +227,8 @@ func askToJoin(ctx context.Context, tok identity.Token, req Request,
 	}
 	return nil, api.Errorf(api.CodeUnreachable, "no member of the cluster answers; tried %s",
 		strings.Join(tried, ", ")).
-		WithHint("check that clusterd runs there and that TCP to that port is open in firewalls, or make a new token on a live member: clusterctl token create")
+		WithHint("check that clusterd runs there and that firewalls allow TCP to that port, or create a " +
+			"new token on a running member: clusterctl token create")
 }
 
 // explainSilence says in an operator's words why a member gave no answer, and whether it is there
@@ -236,7 +238,8 @@ func explainSilence(err error, busy bool) (string, bool) {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE):
-		return "it closed the connection before it answered: it has too many of them, or stops; its log says more", true
+		return "it closed the connection without answering: it has too many connections or is stopping; " +
+			"see its log", true
 	case errors.As(err, &op):
 		return op.Err.Error(), busy
 	}

@@ -56,10 +56,11 @@ func restore(o InitOptions, id *identity.Identity) (content []cluster.Op, err er
 		return nil, err
 	}
 	if alive := livingMembers(id, o.Backup.Members); len(alive) > 0 && !o.Force {
-		return nil, api.Errorf(api.CodeConflict, "the cluster of this backup lives: %s",
+		return nil, api.Errorf(api.CodeConflict, "the cluster of this backup is still running: %s",
 			strings.Join(alive, ", ")).
-			WithHint("two clusters would serve the same addresses. To add this host to the old one: clusterctl join. If that one shall end, stop clusterd there first. " +
-				"If the two share no network: --force")
+			WithHint("two clusters would serve the same VIPs. To add this host to the old cluster: " +
+				"clusterctl join. To replace the old cluster, stop clusterd there first. If the two share " +
+				"no network: --force")
 	}
 	// It is alone, so that nobody's unicast_peer can be wrong.
 	for _, m := range o.Backup.Members {
@@ -82,7 +83,7 @@ func restored(b *backup.Backup, id *identity.Identity, now time.Time) ([]cluster
 		if kv.Key == rules.KeyVersion {
 			if n, err := strconv.Atoi(string(kv.Value)); err != nil || n > rules.Version {
 				return nil, api.Errorf(api.CodeConflict,
-					"the cluster of this backup ran a newer program (%s) than this host has", b.Version).
+					"the cluster of this backup ran a newer version (%s) than this host has", b.Version).
 					WithHint("install that version here first; nothing was changed")
 			}
 		}

@@ -18,7 +18,7 @@ import (
 const StatusBudget = time.Second
 
 // JoinsAs stands before the name that is free for a member that was given up, in what it is told.
-const JoinsAs = "; it can join anew as "
+const JoinsAs = "; it can rejoin as "
 
 // Reports asks every member at once, itself included, and returns the answers in the order of the
 // members.

@@ -230,7 +230,7 @@ func (g *Group) run(ctx context.Context) {
 		for _, t := range g.former.Step(time.Since(g.began), g.sight(st)) {
 			if err := g.do(ctx, st, t); err != nil && ctx.Err() == nil && err.Error() != g.said {
 				g.said = err.Error()
-				g.log.Info("the group of connections is not complete; trying again", "error", err)
+				g.log.Info("the connection sync group is incomplete; retrying", "error", err)
 			}
 			g.nudge()
 		}
@@ -274,7 +274,7 @@ func (g *Group) sight(st cluster.Store) flows.Sight {
 	if kv, _ := cluster.LocalKey(st, flows.KeyGroup); kv.ModRev != g.modRev {
 		g.modRev, g.formation = kv.ModRev, flows.Formation{}
 		if err := json.Unmarshal(kv.Value, &g.formation); err != nil && kv.ModRev != 0 {
-			g.log.Error("cannot read who keeps the connections", "error", err)
+			g.log.Error("cannot read the members of the connection sync group", "error", err)
 		}
 	}
 	s := flows.Sight{Formation: g.formation}
@@ -363,12 +363,12 @@ func (g *Group) enter(t flows.Enter) (err error) {
 func (g *Group) aged(was *flows.Table) *flows.Table {
 	t := flows.NewTable(g.seed)
 	if err := t.Restore(was.Freeze()()); err != nil {
-		g.log.Error("begin anew without connections", "error", err)
+		g.log.Error("restarting connection sync with an empty table", "error", err)
 		return flows.NewTable(g.seed)
 	}
 	for left := time.Since(g.workedAt); left > 0 && t.Len() > 0; left -= time.Hour {
 		if _, err := t.Apply(cluster.Entry{Data: t.Elapsed(min(left, time.Hour))}); err != nil {
-			g.log.Error("connections may stay too long", "error", err)
+			g.log.Error("synced connections may expire late", "error", err)
 			break
 		}
 	}
@@ -391,7 +391,7 @@ func (g *Group) authorize(c net.Conn, claimed cluster.Member) (address string, e
 		return "", err
 	}
 	if claimed.Name != name || claimed.ID != fm.Lives[name].ID {
-		return "", fmt.Errorf("%s is another member, or was it before it started again", name)
+		return "", fmt.Errorf("%s is not the expected member, or has restarted", name)
 	}
 	return name, nil
 }

@@ -75,7 +75,7 @@ func (p *Place) move() {
 	if isEtcd {
 		var err error
 		if next, err = openEtcd(etcd, p.cfg.Templates, p.cfg.Logger); err != nil {
-			p.cfg.Logger.Info("connections cannot be shared through the etcd; trying again", "error", err)
+			p.cfg.Logger.Info("cannot sync connections through etcd; retrying", "error", err)
 			return
 		}
 	} else {

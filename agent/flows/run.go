@@ -138,7 +138,8 @@ func (s *Sharing) Run(ctx context.Context) {
 		silent := !s.spoke
 		s.mu.Unlock()
 		if silent {
-			s.Hear(supervisor.Flows{Off: "the checker worker has not said whether it can, as older versions do not"})
+			s.Hear(supervisor.Flows{Off: "the checker worker has not reported whether it supports " +
+				"connection sync; older versions do not report it"})
 		}
 	})
 	defer silent.Stop()
@@ -316,7 +317,7 @@ func (s *Sharing) Status() api.Flows {
 	s.mu.Unlock()
 	if log == nil {
 		if st.Off == "" {
-			st.Off = "the checker worker has not said yet whether it can"
+			st.Off = "the checker worker has not yet reported whether it supports connection sync"
 		}
 		return st
 	}
@@ -342,13 +343,13 @@ func drops(to map[string]uint64, d flows.Drops, full uint64) {
 		n   uint64
 		why string
 	}{
-		{d.Refreshes, "too many at once: signs of life"},
-		{d.New, "too many at once: new ones"},
-		{d.Closed, "too many at once: closed ones"},
-		{d.Elsewhere, "their address is not on this host"},
-		{d.Stale, "another director has taken over their address"},
+		{d.Refreshes, "overload: refreshes dropped"},
+		{d.New, "overload: new connections dropped"},
+		{d.Closed, "overload: closed connections dropped"},
+		{d.Elsewhere, "their VIP is not on this host"},
+		{d.Stale, "another director has taken over their VIP"},
 		{d.Garbled, "they cannot be read"},
-		{full, "there is no room for more"},
+		{full, "the connection table is full"},
 	} {
 		if r.n > 0 {
 			to[r.why] += r.n

@@ -36,10 +36,10 @@ func (s *templates) begin(seed uint64) *flows.Table {
 	}
 	switch {
 	case err == nil:
-		s.log.Info("clients go to the servers that they had before all directors were down", "clients",
+		s.log.Info("restored the persistence entries saved before all directors were down", "clients",
 			t.Len())
 	case !errors.Is(err, fs.ErrNotExist):
-		s.log.Warn("clients may get other servers than before all directors were down", "error", err)
+		s.log.Warn("cannot restore the persistence entries; clients may get different real servers", "error", err)
 	}
 	return t
 }
@@ -63,7 +63,7 @@ func (s *templates) save(l Log) {
 		return
 	}
 	if err := identity.ReplaceFile(s.file, file); err != nil {
-		s.log.Warn("cannot save which clients have which servers; trying again", "error", err)
+		s.log.Warn("cannot save the persistence entries; retrying", "error", err)
 		return
 	}
 	s.rev, s.of = rev, of

@@ -64,7 +64,7 @@ func (c *Context) Unseal(passphrase string) error {
 	}
 	r, err := age.Decrypt(armor.NewReader(strings.NewReader(c.Key)), with)
 	if err != nil {
-		return api.Errorf(api.CodeUsage, "the passphrase is not that of %s", c.path)
+		return api.Errorf(api.CodeUsage, "wrong passphrase for %s", c.path)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, 64<<10))
 	c.open = string(b)
@@ -106,14 +106,14 @@ func LoadContext(name string) (*Context, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, api.Errorf(api.CodeUsage, "there is no context %s: %v", name, err).
-			WithHint("an admin of the cluster makes the file: clusterctl user add NAME --role viewer")
+			WithHint("an admin of the cluster creates the file: clusterctl user add NAME --role viewer")
 	}
 	if err != nil {
 		return nil, api.Errorf(api.CodeUsage, "context %s: %v", name, err)
 	}
 	c := &Context{path: path}
 	if err := json.Unmarshal(b, c); err != nil || len(c.Members) == 0 || c.User == "" {
-		return nil, api.Errorf(api.CodeUsage, "%s is not what clusterctl user add has written: %v", path, err)
+		return nil, api.Errorf(api.CodeUsage, "%s is not a file written by clusterctl user add: %v", path, err)
 	}
 	return c, nil
 }

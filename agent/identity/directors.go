@@ -36,7 +36,7 @@ func (c *Context) Client() (*api.Client, error) {
 		w := &way{member: m}
 		w.key.Store(&m.Key)
 		cfg := ClientTLS(cert, m.Key, ProtoHTTP, func() error {
-			return fmt.Errorf("whoever answers at %s does not hold the key of %s", m.Address, m.Name)
+			return fmt.Errorf("the host at %s does not hold the key of %s", m.Address, m.Name)
 		})
 		w.Transport = &http.Transport{DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			limit, _ := ctx.Value(patience{}).(time.Duration)
@@ -190,9 +190,10 @@ func (d *directors) judge(said map[int][]cluster.Member) error {
 			names = append(names, d.ways[i].member.Name)
 		}
 		slices.Sort(names)
-		return api.Errorf(api.CodeConflict, "%s say of each other that they do not belong to the cluster",
+		return api.Errorf(api.CodeConflict, "%s each report that the other is not a cluster member",
 			strings.Join(names, " and ")).
-			WithHint("somebody may have taken one over that was removed: run clusterctl member list on these hosts, and take who is not in it out of %s",
+			WithHint("a removed director may be compromised: run clusterctl member list on these hosts, "+
+				"and delete the non-members from %s",
 				d.context.path)
 	}
 	d.last.Store(int32(first))

@@ -49,9 +49,9 @@ func (t *JoinLimit) Blocked(remote string, now time.Time) error {
 		return nil
 	}
 	return api.Errorf(api.CodeDenied,
-		"too many wrong join tokens came from this address; it is heard again in %s",
+		"too many invalid join tokens came from this address; it is blocked for %s",
 		left.Round(time.Second)+time.Second).
-		WithHint("make a new token on any member (clusterctl token create) and try again then")
+		WithHint("create a new token on any member (clusterctl token create) and retry after that time")
 }
 
 // Note counts a wrong token.

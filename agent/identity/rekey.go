@@ -80,7 +80,7 @@ func (id *Identity) readKeyFile(b []byte) (err error) {
 			k, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 			ed, ok := k.(ed25519.PrivateKey)
 			if err != nil || !ok {
-				return fmt.Errorf("a former key cannot be read: %w", err)
+				return fmt.Errorf("cannot read a previous key: %w", err)
 			}
 			id.Former = append(id.Former, ed)
 		}

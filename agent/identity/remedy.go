@@ -11,9 +11,10 @@ import (
 func Remedy(err error, dir string) string {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return "make room in " + dir + ": df -h " + dir
+		return "free disk space in " + dir + ": df -h " + dir
 	case errors.Is(err, unix.EROFS):
-		return dir + " is mounted read-only, as a file system is after an error: dmesg; then mount -o remount,rw $(df --output=target " + dir + " | tail -1)"
+		return dir + " is mounted read-only, possibly after a file system error: check dmesg; then mount " +
+			"-o remount,rw $(df --output=target " + dir + " | tail -1)"
 	case errors.Is(err, fs.ErrPermission):
 		return dir + " must belong to the user that clusterd runs as: ls -ld " + dir
 	}

@@ -80,9 +80,10 @@ func LoadIdentity(dir string) (*Identity, error) {
 	}
 	id.Dir = dir
 	if _, err := os.Stat(filepath.Join(dir, "ca.crt")); err == nil {
-		return nil, fmt.Errorf("state directory %s is of an older clusterd, whose members trusted a certificate authority (ca.crt): "+
-			"VRRP and health checks go on with the last configuration, but the cluster must be made anew: save the configuration, stop clusterd, "+
-			"move the directory away, run clusterctl init on one director and clusterctl join on the others, start clusterd, push", dir)
+		return nil, fmt.Errorf("state directory %s is from an older clusterd that used a certificate "+
+			"authority (ca.crt): VRRP and health checks continue with the last configuration, but the "+
+			"cluster must be re-created: save the configuration, stop clusterd, move the directory away, "+
+			"run clusterctl init on one director and clusterctl join on the others, start clusterd, push", dir)
 	}
 	incomplete := func(err error) error {
 		return fmt.Errorf("state directory %s is incomplete or damaged: %w; move it away, and %s", dir, err,
@@ -128,12 +129,13 @@ func CheckFree(dir string) error {
 		return nil // of no use to anybody any more
 	}
 	if id, err := LoadIdentity(dir); err == nil {
-		return api.Errorf(api.CodeConflict, "state directory %s is in use: it is %s (%s) of cluster %s", dir,
+		return api.Errorf(api.CodeConflict, "state directory %s is in use: it belongs to %s (%s) of cluster %s", dir,
 			id.Name, id.Address, id.Cluster.Name).
-			WithHint("give another --state-dir; to start anew, stop clusterd and remove the directory (what is only there is lost)")
+			WithHint("use another --state-dir; to start over, stop clusterd and remove the directory " +
+				"(data stored only there is lost)")
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return api.Errorf(api.CodeConflict, "state directory %s is in use and damaged: %v", dir,
-			err).WithHint("give another --state-dir, or stop clusterd and move the directory away")
+			err).WithHint("use another --state-dir, or stop clusterd and move the directory away")
 	}
 	return nil
 }
@@ -197,7 +199,7 @@ func (id *Identity) Write(dir string, makeStore func(dir string) error) (err err
 		return err
 	}
 	if err := makeStore(filepath.Join(stage, "raft")); err != nil {
-		return fmt.Errorf("make the store: %w", err)
+		return fmt.Errorf("create the store: %w", err)
 	}
 	node, err := id.nodeJSON()
 	if err != nil {

@@ -89,11 +89,11 @@ func ParseToken(s string) (Token, error) {
 		return bad("not base64url (%v)", err)
 	}
 	if len(b) < 4 {
-		return bad("cut short")
+		return bad("truncated")
 	}
 	b, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	if crc32.ChecksumIEEE(b) != sum {
-		return bad("cut short or mistyped (its checksum does not match)")
+		return bad("truncated or mistyped (its checksum does not match)")
 	}
 	var j tokenJSON
 	if err := json.Unmarshal(b, &j); err != nil {
@@ -129,11 +129,11 @@ func (t Token) Hash() string {
 func NewTokenRecord(req api.TokenRequest, by string, now time.Time) (api.TokenRecord, error) {
 	if req.TTL <= 0 || req.TTL > MaxTokenLife {
 		return api.TokenRecord{},
-			api.Errorf(api.CodeUsage, "a join token cannot live for %s: want more than 0s and at most %s",
+			api.Errorf(api.CodeUsage, "a join token cannot be valid for %s: want more than 0s and at most %s",
 				req.TTL, MaxTokenLife)
 	}
 	if req.Replaces != "" && req.Uses > 1 {
-		return api.TokenRecord{}, api.Errorf(api.CodeUsage, "one host takes the place of %s, not %d",
+		return api.TokenRecord{}, api.Errorf(api.CodeUsage, "a token that replaces %s admits one host, not %d",
 			req.Replaces,
 			req.Uses)
 	}
@@ -151,7 +151,7 @@ func NewTokenRecord(req api.TokenRequest, by string, now time.Time) (api.TokenRe
 // Spend takes one use off a token for a host. A host that it has admitted may come again: its first
 // attempt may have failed after that, and whether it became a member is judged elsewhere.
 func Spend(t api.TokenRecord, h api.Host, now time.Time) (api.TokenRecord, error) {
-	again := "make a new one on any member: clusterctl token create"
+	again := "create a new one on any member: clusterctl token create"
 	switch {
 	case now.After(t.Expires):
 		return t, api.Errorf(api.CodeDenied, "the join token expired at %s, %s ago", api.Day(t.Expires),
@@ -160,7 +160,7 @@ func Spend(t api.TokenRecord, h api.Host, now time.Time) (api.TokenRecord, error
 		return t, nil
 	case t.Left < 1:
 		return t, api.Errorf(api.CodeDenied, "the join token is used up").
-			WithHint("%s; clusterctl token list shows there whom this one has admitted", again)
+			WithHint("%s; clusterctl token list on a member shows which hosts used this one", again)
 	}
 	t.Left--
 	t.Admitted = append(slices.Clone(t.Admitted), h)

@@ -284,8 +284,10 @@ func LoadRoster(dir string) (raftstore.Roster, error) {
 // Mismatch says that a member's address leads to somebody else.
 func Mismatch(m cluster.Member, address string) error {
 	name := cmp.Or(m.Name, "the member")
-	return api.Errorf(api.CodeDenied, "whoever answers at %s %s %s", address, api.WrongKey, name).
-		WithHint("another host has taken over the address, or the state directory of %[1]s was made anew: then clusterctl member remove %[1]s; clusterctl token create; "+
-			"and on %[1]s: systemctl stop clusterd; move its state directory away; clusterctl join --name %[1]s --address %[2]s; systemctl start clusterd",
+	return api.Errorf(api.CodeDenied, "the host at %s %s %s", address, api.WrongKey, name).
+		WithHint("another host has taken over the address, or the state directory of %[1]s was "+
+			"re-created: in that case clusterctl member remove %[1]s; clusterctl token create; and on "+
+			"%[1]s: systemctl stop clusterd; move its state directory away; clusterctl join --name %[1]s "+
+			"--address %[2]s; systemctl start clusterd",
 			shellescape.Quote(cmp.Or(m.Name, "NAME")), shellescape.Quote(address))
 }

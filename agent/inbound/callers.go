@@ -39,23 +39,25 @@ var kinds = map[Why]struct {
 	todo  string
 }{
 	FormerMember: {node.EventPortRemoved, 1, 20,
-		"%s, which was removed from the cluster, goes on calling, and gets nothing",
-		"on that host: systemctl stop clusterd; to use it again: clusterctl join. If it is not that host, its key was stolen: block the address"},
+		"%s was removed from the cluster but keeps connecting; its requests are rejected",
+		"on that host: systemctl stop clusterd; to use it again: clusterctl join. If the connections come " +
+			"from another host, the key was stolen: block the address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
-		"somebody calls with the key that %s had before, and gets nothing",
-		"that key is in a copy of the director's state directory: look who has one, and block the address"},
-	Impostor: {node.EventPortImpostor, 1, 1, "somebody holds the key of %s and claims to be another member",
-		"look for an intruder on that host; then clusterctl member remove it, and join it again"},
-	UnknownKey: {node.EventPortUnknown, 20, 20, "somebody calls as a member with a key that no member has",
-		"if a director runs there: clusterctl join it anew; else block the address"},
+		"a host connects with the previous key of %s; its requests are rejected",
+		"that key comes from a copy of the director's state directory: find out who has one, and block " +
+			"the address"},
+	Impostor: {node.EventPortImpostor, 1, 1, "a host uses the key of %s and claims to be another member",
+		"check that host for an intruder; then remove it with clusterctl member remove, and join it again"},
+	UnknownKey: {node.EventPortUnknown, 20, 20, "a host connects as a member with an unknown key",
+		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,
-		"somebody asks for what only members get, with a key that no member has",
-		"clusterctl member list: if that host is in it, it has only just joined; else block the address"},
+		"a host sends member-only requests with an unknown key",
+		"if clusterctl member list shows that host, it has only just joined; otherwise block the address"},
 	NoKey: {node.EventPortFlood, 120, 120, "a flood of connections without a member's key",
 		"block the address, or open the cluster port to members only"},
 	WrongToken: {node.EventPortToken, 1, 20, "refused joins: wrong token",
 		"clusterctl token list shows which are valid"},
-	NotServed: {node.EventPortJoin, 1, 0, "refused a join: this director cannot admit anybody",
+	NotServed: {node.EventPortJoin, 1, 0, "refused a join: this director cannot accept joins",
 		"clusterctl status"},
 }
 

@@ -56,7 +56,7 @@ func (j *Journal) look() {
 		way = "back"
 	}
 	j.enter(node.Entry{Time: c.wall(), Node: c.node, Event: node.EventClockJumped, Warn: true,
-		Detail: fmt.Sprintf("the clock was set %s by %v; the events before this one are dated as if it had been so all along", way, by.Abs().Round(time.Millisecond))})
+		Detail: fmt.Sprintf("the clock was set %s by %v; the times of earlier events are adjusted to match", way, by.Abs().Round(time.Millisecond))})
 }
 
 // redate dates what was entered since the host was started by the present clock.

@@ -246,7 +246,7 @@ func (j *Journal) read(r *ring, f io.Reader) error {
 		if err != nil {
 			r.saved = j.last
 			if damaged > 0 {
-				return fmt.Errorf("%d damaged lines left out", damaged)
+				return fmt.Errorf("%d damaged lines skipped", damaged)
 			}
 			if !errors.Is(err, io.EOF) {
 				return err

@@ -138,7 +138,7 @@ func ask(ctx context.Context, st cluster.Store, a holder.Action) (out holder.Ans
 	switch a := a.(type) {
 	case holder.Grant:
 		out.ID = a.ID
-		if out.Err = rules.Understood(st, 5, "a lease"); out.Err == nil {
+		if out.Err = rules.Understood(st, 5, "using leases"); out.Err == nil {
 			out.Lease, out.Err = st.Grant(ctx, holder.TTL)
 		}
 	case holder.KeepAlive:

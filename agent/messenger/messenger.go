@@ -117,7 +117,7 @@ func (m *Messenger) Run(ctx context.Context) {
 	var before []alert.Told
 	m.kept, _ = os.ReadFile(path) // else people are told again
 	if err := json.Unmarshal(m.kept, &before); err != nil && len(m.kept) > 0 {
-		m.cfg.Log.Warn("what people were told is not known any more", "error", err)
+		m.cfg.Log.Warn("the record of sent notifications is lost", "error", err)
 	}
 	m.machine = alert.New(clock.Instant(), before)
 	m.leave = func() {}
@@ -191,7 +191,7 @@ func (m *Messenger) step(ctx context.Context, ev alert.Event) {
 		case alert.Tell:
 			m.keep(a.List)
 			if err := m.cfg.Publish(fitting(a.List)); err != nil {
-				m.cfg.Log.Warn("the other directors do not hear what people were told", "error", err)
+				m.cfg.Log.Warn("cannot share the record of sent notifications with the other directors", "error", err)
 			}
 		}
 	}
@@ -216,7 +216,7 @@ func (m *Messenger) keep(list []alert.Told) {
 	}
 	m.kept = b
 	if err := identity.ReplaceFile(filepath.Join(m.cfg.Dir, fileName), b); err != nil {
-		m.cfg.Log.Debug("what people were told is not saved", "error", err) // status tells of the disk
+		m.cfg.Log.Debug("cannot save the record of sent notifications", "error", err) // status tells of the disk
 	}
 }
 
@@ -249,7 +249,7 @@ func (m *Messenger) post(ctx context.Context, w worded) {
 		case o.letters <- letter{w.id, own}:
 			n++
 		default:
-			m.cfg.Log.Warn("a message is dropped: too many wait", "to", o.name)
+			m.cfg.Log.Warn("notification dropped: the queue is full", "to", o.name)
 		}
 	}
 	if m.open[w.id] = n; n == 0 {
@@ -272,7 +272,7 @@ func (m *Messenger) came(ctx context.Context, o outcome) {
 	case told:
 		m.cfg.Log.Info("told", "to", o.from.name, "by", cmp.Or(o.by, "this director"), "answer", least(o.answer))
 	case o.last:
-		m.cfg.Log.Warn("a message is dropped", "to", o.from.name, "error", o.err)
+		m.cfg.Log.Warn("notification dropped", "to", o.from.name, "error", o.err)
 	}
 	if (o.err == nil) != (o.from.wrong == nil) || o.by != o.from.by {
 		o.from.wrong, o.from.by = o.err, o.by
@@ -305,19 +305,21 @@ func (m *Messenger) conditions() {
 				continue
 			}
 			if name := o.name + " (" + o.wrong.Error() + ")"; o.by != "" {
-				relayed = append(relayed, name+" by way of "+o.by)
+				relayed = append(relayed, name+" relayed by "+o.by)
 			} else {
 				mute = append(mute, name)
 			}
 		}
 		var says []string
 		if len(mute) > 0 {
-			says = append(says, "nobody is told by "+strings.Join(mute, ", ")+", which no director reaches")
-			c.Todo = "correct the file, or let a director reach it; then: clusterctl notify test"
+			says = append(says, "cannot deliver "+strings.Join(mute, ", ")+" from any director")
+			c.Todo = "correct the configuration, or make the destination reachable from a director; then " +
+				"run clusterctl notify test"
 		}
 		if len(relayed) > 0 {
-			says = append(says, "this director does not reach "+strings.Join(relayed, ", "))
-			c.Todo = cmp.Or(c.Todo, "let this director reach it; then, here: clusterctl notify test")
+			says = append(says, "this director cannot deliver "+strings.Join(relayed, ", "))
+			c.Todo = cmp.Or(c.Todo, "make the destination reachable from this director; then run "+
+				"clusterctl notify test here")
 		}
 		c.Text = strings.Join(says, "; ")
 		m.cfg.Finding(c)
@@ -424,7 +426,7 @@ func (m *Messenger) Deliver(ctx context.Context, c *config.Config, l Letter) api
 	a := api.Delivery{To: l.To}
 	list := receivers(&rules, m.cfg.Policy, false)
 	if l.Place < 0 || l.Place >= len(list) || list[l.Place].name != l.To {
-		a.Error = "the configuration here does not have it"
+		a.Error = "the recipient is not in this director's configuration"
 		return a
 	}
 	answer, err := list[l.Place].send(ctx, l.Message)

@@ -44,7 +44,7 @@ func receivers(r *alert.Rules, policy *notify.Policy, each bool) (list []receive
 			}
 		}
 		for _, b := range boxes {
-			list = append(list, receiver{place: len(list), name: "mail to " + strings.Join(b.To(), ", ") + " by " + b.Server(),
+			list = append(list, receiver{place: len(list), name: "mail to " + strings.Join(b.To(), ", ") + " via " + b.Server(),
 				key: fmt.Sprintf("mail %+v", b), wants: r.Mails,
 				send: func(ctx context.Context, m alert.Message) (string, error) {
 					return b.Send(ctx, notify.Mail{Subject: m.Title(), Text: m.Text(), Time: m.Time,

@@ -93,7 +93,7 @@ func (e *Exporter) Hear(director string, data []byte) error {
 		return err
 	}
 	if len(owned) > maxInstances {
-		return fmt.Errorf("%d instances at once, at most %d count", len(owned), maxInstances)
+		return fmt.Errorf("%d instances reported; the limit is %d", len(owned), maxInstances)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -119,7 +119,7 @@ func (e *Exporter) Serve(r *http.Request) (any, error) {
 	if text := r.URL.Query().Get("servers"); text != "" {
 		var err error
 		if most, err = strconv.Atoi(text); err != nil || most < 0 || most > mostServers {
-			return nil, api.Errorf(api.CodeUsage, "servers: %q is no number from 0 to %d", text, mostServers)
+			return nil, api.Errorf(api.CodeUsage, "servers: %q is not a number from 0 to %d", text, mostServers)
 		}
 	}
 	e.look(r.Context(), &v, most)

@@ -92,7 +92,7 @@ func (p *push) knows() (n int64, how string, foreign bool) {
 		}
 	}
 	if r, ok := p.refusals.find(p.file()); ok && r > n {
-		n, how = r, "was refused before and still lacks what was pushed since generation %d"
+		n, how = r, "was refused before and still lacks the changes pushed since generation %d"
 	}
 	exact, found, pushed := n >= 0, false, false
 	for i := active.Number; i > 0 && i > active.Number-sourceHistory; i-- {
@@ -105,7 +105,7 @@ func (p *push) knows() (n int64, how string, foreign bool) {
 		case sourceOf(g) == sourceOf(p.gen):
 			n, how, pushed = i, "was last pushed as generation %d", true
 		case same(i):
-			n, how, pushed = i, "is what generation %d was", true
+			n, how, pushed = i, "is identical to generation %d", true
 		}
 		found = found || i == n
 		switch {
@@ -250,16 +250,17 @@ func (p *push) late(format string, args ...any) error {
 	active := p.baseNumber()
 	text := fmt.Sprintf(format, args...)
 	if g, err := cluster.LocalGenerations(p.st).Head(active); err == nil {
-		text += fmt.Sprintf(": %s has pushed it", g.Author)
+		text += fmt.Sprintf(": %s pushed it", g.Author)
 		if g.Message != "" {
 			text += fmt.Sprintf(" (%s)", g.Message)
 		}
 	}
-	hint := fmt.Sprintf("nothing was changed; clusterctl diff %s shows what your file would undo. Put into it what is to stay, and push with --if-rev %d",
+	hint := fmt.Sprintf("nothing was changed; clusterctl diff %s shows what your file would undo. Merge "+
+		"the changes that you want to keep, and push with --if-rev %d",
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {
-			hint += fmt.Sprintf("; to go back to generation %d, which is this file: clusterctl rollback --to %d", i, i)
+			hint += fmt.Sprintf("; to roll back to generation %d, which is this file: clusterctl rollback --to %d", i, i)
 			break
 		}
 	}

@@ -31,7 +31,8 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 		}
 		done.Result, done.Generation = "active", p.gen.Number
 		if d := p.req.Confirm; d > 0 && p.tried {
-			done.Detail = fmt.Sprintf("within %v: clusterctl confirm. Else the cluster goes back by itself", d)
+			done.Detail = fmt.Sprintf("within %v: clusterctl confirm. Otherwise the cluster rolls back "+
+				"automatically", d)
 		}
 		return done, nil
 	case rollout.NoQuorum:
@@ -46,7 +47,7 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 			api.Errorf(api.CodeInvalid, "%v",
 				e.Err).WithHint("nothing was changed; the files of a configuration must fit into one transaction")
 	case rollout.Raced:
-		return api.PushEvent{}, api.Errorf(api.CodeConflict, "%d other pushes were faster",
+		return api.PushEvent{}, api.Errorf(api.CodeConflict, "%d other pushes were committed first",
 			rollout.MaxRaces).WithHint("nothing was changed; push again")
 	case rollout.Unsure:
 		return api.PushEvent{}, p.unsure(e.Err)
@@ -57,7 +58,7 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 			api.Errorf(api.CodeTimeout,
 				"generation %d is committed, but after %s these do not run it yet: %s", p.gen.Number,
 				p.req.Wait, list(e.Late, " (", ")", ", ")).
-				WithHint("they get it as soon as they can; clusterctl status shows when. %s", p.wayBack())
+				WithHint("they apply it as soon as they can; clusterctl status shows the progress. %s", p.wayBack())
 	case rollout.Missed:
 		return api.PushEvent{}, p.notReached(e.Missed)
 	case rollout.Returned:
@@ -135,11 +136,12 @@ func (p *push) unsure(err error) error {
 		e.Code = api.CodeNoQuorum
 	}
 	e.Message = "the commit was not confirmed: " + e.Message
-	why, once := "quorum was lost", "clusterctl status shows quorum"
+	why, once := "cluster quorum was lost", "clusterctl status shows cluster quorum"
 	if e.Code == api.CodeStore {
-		why, once = "the store of this director failed", "clusterctl status says that it is open"
+		why, once = "the store of this director failed", "clusterctl status shows that the store is open"
 	}
-	e.Hint = fmt.Sprintf("%s during the push, so it may or may not take effect; once %s, repeat it with --id %s: it finds its own attempt", why, once, p.req.ID)
+	e.Hint = fmt.Sprintf("%s during the push, so it may or may not take effect; once %s, repeat it with "+
+		"--id %s, which detects the earlier attempt", why, once, p.req.ID)
 	return &e
 }
 
@@ -148,7 +150,7 @@ func (p *push) rolloutFailed(bad []rollout.Progress) error {
 	e := api.Errorf(api.CodeRollout, "generation %d is committed, but cannot be run on %s", p.gen.Number,
 		list(bad, ": ", "", "; "))
 	if slices.ContainsFunc(bad, func(d rollout.Progress) bool { return d.Unsaved }) {
-		return e.WithHint("it could not be saved there: repair that disk, and it is tried again by itself. %s", p.wayBack())
+		return e.WithHint("it could not be saved there: fix that disk, and clusterd retries automatically. %s", p.wayBack())
 	}
 	return e.WithHint("%s", p.wayBack())
 }
@@ -156,9 +158,9 @@ func (p *push) rolloutFailed(bad []rollout.Progress) error {
 // wayBack is how to undo a push that is committed.
 func (p *push) wayBack() string {
 	if p.gen.Number == 1 {
-		return "There is no generation before it to go back to: push a repaired file"
+		return "There is no earlier generation to roll back to: push a corrected file"
 	}
-	return "It was not rolled back; that does: clusterctl rollback"
+	return "It was not rolled back; to roll back: clusterctl rollback"
 }
 
 // returned is the error of a push after which something got worse.
@@ -168,17 +170,18 @@ func (p *push) returned(e rollout.End) error {
 		text += fmt.Sprintf("; and %d more", more)
 	}
 	if late := append(e.Late, e.Failed...); len(late) > 0 {
-		text += "; that is not done yet on " + list(late, " (", ")", ", ")
+		text += "; the rollback is still pending on " + list(late, " (", ")", ", ")
 	}
-	return api.Errorf(api.CodeRollout, "generation %d was taken back: %s", p.gen.Number, text).
-		WithHint("the cluster runs what it ran before; repair what the error names and push again. --watch 0 keeps a generation whatever comes of it")
+	return api.Errorf(api.CodeRollout, "generation %d was rolled back: %s", p.gen.Number, text).
+		WithHint("the cluster runs the previous configuration; fix the reported problem and push again. " +
+			"--watch 0 disables automatic rollback")
 }
 
 // abandoned is the error of a push that cannot end its trial.
 func (p *push) abandoned(err error) error {
 	e := *api.AsError(err)
-	e.Message = fmt.Sprintf("generation %d is on trial, and its end cannot be written: %s", p.gen.Number,
+	e.Message = fmt.Sprintf("generation %d is provisional, and its outcome cannot be stored: %s", p.gen.Number,
 		e.Message)
-	e.Hint = "once there is a quorum the cluster goes back by itself; then push again"
+	e.Hint = "the cluster rolls back automatically once it has cluster quorum; then push again"
 	return &e
 }

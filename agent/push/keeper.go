@@ -58,11 +58,11 @@ func (k *keeper) keep(ctx context.Context, w cluster.Watcher) {
 			case rollout.Commit:
 				tctx, cancel := context.WithTimeout(ctx, commitBudget)
 				if _, err := k.st.Txn(tctx, a.Txn); err != nil {
-					k.Log.Warn("cannot end the trial of a generation; trying again", "error", err)
+					k.Log.Warn("cannot confirm or roll back a provisional generation; retrying", "error", err)
 				}
 				cancel()
 			case rollout.GoingBack:
-				k.Log.Warn("the trial of a generation is over", "now", a.Generation.Number, "why",
+				k.Log.Warn("the generation is no longer provisional", "now", a.Generation.Number, "why",
 					a.Generation.Message)
 			}
 		}
@@ -82,18 +82,18 @@ func Confirm(ctx context.Context, st cluster.Store, q api.ConfirmRequest) (is ap
 	case err != nil:
 		return is, err
 	case on.Trial == nil || !on.Trial.Confirm:
-		return is, api.Errorf(api.CodeNotFound, "no push waits for a confirmation: generation %d is active",
+		return is, api.Errorf(api.CodeNotFound, "no push is waiting for confirmation: generation %d is active",
 			on.Number).
-			WithHint("clusterctl history tells whether the cluster went back")
+			WithHint("clusterctl history shows whether the cluster rolled back")
 	case q.Generation != 0 && q.Generation != on.Number:
-		return is, api.Errorf(api.CodeConflict, "generation %d waits for a confirmation, not %d", on.Number,
+		return is, api.Errorf(api.CodeConflict, "generation %d is waiting for confirmation, not %d", on.Number,
 			q.Generation).
 			WithHint("nothing was changed")
 	}
 	res, err := st.Txn(ctx, cluster.TurnTxn(kv, on.Pointer, nil))
 	if err == nil && !res.Succeeded {
 		err = api.Errorf(api.CodeConflict,
-			"somebody else was faster").WithHint("clusterctl status shows what is active")
+			"another change was committed first").WithHint("clusterctl status shows what is active")
 	}
 	return api.ConfirmRequest{Generation: on.Number}, err
 }

@@ -124,11 +124,13 @@ func notSentTo(configs map[string]*config.Config, name string, in *config.Instan
 		lines = []string{fmt.Sprintf("@^%s %s", name, addr)}
 	}
 	d := config.Diagnostic{Severity: config.Error, Code: diagNotPeer, Pos: at, Keyword: "unicast_peer",
-		Nodes:   lacking,
-		Message: fmt.Sprintf("vrrp_instance %s: %s does not hear %s, whose unicast_peer lack its address %s: there would be two owners", in.Name, name, strings.Join(lacking, ", "), addr),
-		Hint:    "add to unicast_peer: " + strings.Join(lines, " and ")}
+		Nodes: lacking,
+		Message: fmt.Sprintf("vrrp_instance %s: %s would receive no adverts from %s, whose unicast_peer "+
+			"list lacks its address %s: there would be two owners", in.Name, name, strings.Join(lacking, ", "), addr),
+		Hint: "add to unicast_peer: " + strings.Join(lines, " and ")}
 	if unknown {
-		d.Hint += fmt.Sprintf("; also if another peer there is %s behind a translation of addresses, as nobody can see that", name)
+		d.Hint += fmt.Sprintf("; this is needed even if another listed peer is %s behind NAT, which "+
+			"cannot be detected", name)
 	}
 	return d, true
 }

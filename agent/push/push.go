@@ -59,7 +59,7 @@ func refused(told, ds config.Diagnostics, repair string) *api.Error {
 	e := &api.Error{Code: api.CodeInvalid, Diagnostics: ds, Message: "the configuration is refused: " +
 		api.Findings(slices.Concat(told, ds))}
 	if !ds.HasErrors() {
-		e.Hint = "nothing was changed; repair " + repair + " or push without --strict"
+		e.Hint = "nothing was changed; fix " + repair + " or push without --strict"
 		return e
 	}
 	var full []string // directors that could not save it
@@ -68,11 +68,11 @@ func refused(told, ds config.Diagnostics, repair string) *api.Error {
 			full = append(full, d.Nodes...)
 		}
 	}
-	e.Hint = "nothing was changed; repair " + repair + " and push again"
+	e.Hint = "nothing was changed; fix " + repair + " and push again"
 	if len(full) == ds.Count(config.Error) {
 		on := strings.Join(full, ", ")
-		e.Code, e.Message = api.CodeStore, "the configuration is not pushed: it cannot be saved on "+on
-		e.Hint = fmt.Sprintf("nothing was changed, and the file is not to blame: repair the disk of %s and push again", on)
+		e.Code, e.Message = api.CodeStore, "the configuration was not pushed: it cannot be saved on "+on
+		e.Hint = fmt.Sprintf("nothing was changed, and the file is not at fault: fix the disk of %s and push again", on)
 	}
 	return e
 }
@@ -197,7 +197,8 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 			ev.Settle, ev.Together, ev.Err = p.compare()
 			if ev.Err == nil && ev.Together && p.req.Canary != "" {
 				ev.Err = api.Errorf(api.CodeConflict,
-					"%s cannot run this file alone: it changes what the directors' adverts say, so that there would be two owners", p.req.Canary).
+					"%s cannot be the canary for this file: it changes the content of the adverts, so "+
+						"there would be two owners", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}
 		}
@@ -262,7 +263,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	for _, o := range p.opinions {
 		e := api.PushEvent{Step: "ask", Node: o.name, OK: o.err == nil}
 		if o.err != nil {
-			e.Detail = "does not answer, gets it when it is back: " + api.AsError(o.err).Message
+			e.Detail = "does not answer; will receive it when it is back: " + api.AsError(o.err).Message
 		} else {
 			mine := config.Diagnostics{}
 			for _, d := range found {
@@ -280,12 +281,13 @@ func (p *push) judge(agreed []string) ([]string, error) {
 		p.emit(e)
 	}
 	if found.HasErrors() || p.req.Strict && found.Count(config.Warning) > 0 {
-		return nil, refused(p.warns, found, "what the errors name, in the file or on the director,")
+		return nil, refused(p.warns, found, "the reported errors, in the file or on the director,")
 	}
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "no unicast_peer is known to be its address: when it is back its instances stay in FAULT (not-a-peer) until a push has passed with it"})
+			Detail: "no unicast_peer is known to be its address: when it returns, its instances stay in " +
+				"FAULT (not-a-peer) until a push succeeds with it online"})
 	}
 	return p.gen.Members, nil
 }
@@ -322,7 +324,7 @@ func progress(r health.Report, n int64) rollout.Progress {
 		return is(rollout.Silent, "does not answer: "+r.Err)
 	case n == 0 || r.Status.Generation.Saved < n:
 		if why := cutOff(r.Status); why != "" {
-			return is(rollout.Silent, "gets it when it follows the others again: "+why)
+			return is(rollout.Silent, "will receive it when it is in sync with the cluster again: "+why)
 		}
 	}
 	for _, in := range r.Status.Instances {
@@ -336,7 +338,7 @@ func progress(r health.Report, n int64) rollout.Progress {
 		return failed
 	}
 	if r.Status.Generation.Saved < n {
-		return is(rollout.Waiting, "has not got it yet")
+		return is(rollout.Waiting, "has not received it yet")
 	}
 	var late, silent []string
 	for _, w := range r.Status.Workers {
@@ -351,10 +353,10 @@ func progress(r health.Report, n int64) rollout.Progress {
 		}
 	}
 	if len(late) > 0 {
-		return is(rollout.Waiting, strings.Join(late, " and ")+" not yet")
+		return is(rollout.Waiting, strings.Join(late, " and ")+" still applying it")
 	}
 	if len(silent) > 0 { // its status is the one of before
-		return is(rollout.Waiting, strings.Join(silent, " and ")+" has not said yet how it is")
+		return is(rollout.Waiting, strings.Join(silent, " and ")+" status not reported yet")
 	}
 	return is(rollout.Running, "runs it")
 }
@@ -365,11 +367,11 @@ func cutOff(st *api.NodeStatus) string {
 	case st.StoreError != "":
 		return st.StoreError
 	case !st.Store.HasQuorum:
-		return "it hears no leader"
+		return "it has no contact with a leader"
 	}
 	for _, x := range st.Store.Refused {
 		if x.Member != "" {
-			return "it refuses messages of " + x.Member + ": " + x.Reason
+			return "it rejects messages from " + x.Member + ": " + x.Reason
 		}
 	}
 	return ""

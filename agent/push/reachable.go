@@ -28,8 +28,10 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 	add := func(pos config.Pos, keyword string, m cluster.Member, is string) {
 		out = append(out, config.Diagnostic{Severity: config.Error, Code: diagMemberAddress, Pos: pos,
 			Keyword: keyword,
-			Message: fmt.Sprintf("%s by which the cluster reaches %s: %s would be cut off, also from a push that repairs it", is, m.Name, m.Name),
-			Hint: fmt.Sprintf("write another one; or give %s another address in the cluster: clusterctl member address %s ADDRESS",
+			Message: fmt.Sprintf("%s by which the cluster reaches %s: %s would become unreachable, even "+
+				"for a push that fixes it", is, m.Name, m.Name),
+			Hint: fmt.Sprintf("use another address; or change the cluster address of %s: clusterctl "+
+				"member address %s ADDRESS",
 				m.Name, shellescape.Quote(m.Name))})
 	}
 	addresses := func(list []config.Address, keyword string) {
@@ -60,7 +62,7 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 				return e.First.IsValid() && e.First.Compare(a.Addr()) <= 0 && a.Addr().Compare(e.Last) <= 0 &&
 					(e.Port == 0 || e.Port == int(a.Port()))
 			}) {
-				add(v.Pos, "virtual_server", m, fmt.Sprintf("the service takes %s,", a))
+				add(v.Pos, "virtual_server", m, fmt.Sprintf("the service uses %s, the address", a))
 			}
 		}
 	}

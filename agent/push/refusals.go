@@ -37,8 +37,8 @@ func (r *refusals) open(dir string, log *slog.Logger) {
 		err = json.Unmarshal(b, &r.list)
 	}
 	if err != nil && !os.IsNotExist(err) {
-		log.Warn("cannot read which pushes were refused; repeated, they may undo what others have pushed",
-			"error", err, "next", "clusterctl diff FILE before a push")
+		log.Warn("cannot read the list of refused pushes; repeating one may undo other users' changes",
+			"error", err, "next", "run clusterctl diff FILE before a push")
 	}
 }
 
@@ -81,7 +81,7 @@ func (r *refusals) settle(file string) {
 func (r *refusals) save() {
 	text, _ := json.Marshal(r.list) // plain fields: it always has one
 	if err := identity.ReplaceFile(r.path, append(text, '\n')); err != nil {
-		r.log.Warn("cannot write which pushes were refused; they are forgotten with the next restart",
+		r.log.Warn("cannot save the list of refused pushes; it will be lost at the next restart",
 			"error", err, "next", "clusterctl status")
 	}
 }

@@ -41,17 +41,18 @@ func (p *push) terms() (*rollout.Terms, error) {
 			"push: a director is watched for at most %v, and a confirmation awaited for at most %v",
 			maxWatch, cluster.MaxTrial)
 	case q.Canary != "" && p.configs[q.Canary] == nil:
-		return nil, api.Errorf(api.CodeNotFound, "no director is called %s", api.OneLine(q.Canary, 64)).
-			WithHint("clusterctl member list names them")
+		return nil, api.Errorf(api.CodeNotFound, "no director is named %s", api.OneLine(q.Canary, 64)).
+			WithHint("clusterctl member list lists them")
 	case q.Watch != nil && *q.Watch == 0 && !asked:
 		return nil, nil
 	}
-	if err := rules.Understood(p.st, 2, "a push that is tried first"); err != nil {
+	if err := rules.Understood(p.st, 2, "a provisional push"); err != nil {
 		if asked {
 			return nil, err
 		}
 		p.early = append(p.early, api.PushEvent{Step: "trial",
-			Detail: "not every director's program knows trials: all run it at once, and it stays"})
+			Detail: "some directors do not support provisional pushes: all apply it at once, without " +
+				"automatic rollback"})
 		return nil, nil
 	}
 	return t, nil
@@ -61,18 +62,21 @@ func (p *push) terms() (*rollout.Terms, error) {
 func (p *push) onTrial() error {
 	t := p.active.Trial
 	if p.baseNumber() == 0 && (p.req.Confirm > 0 || p.req.Canary != "") {
-		return api.Errorf(api.CodeUsage, "the first generation cannot be tried: there is none to go back to").
+		return api.Errorf(api.CodeUsage, "the first generation cannot be provisional: there is none to "+
+			"roll back to").
 			WithHint("nothing was changed; push it without --confirm and --canary")
 	}
 	if t == nil || t.Before.Hash == p.hash || p.unchanged() {
 		return nil
 	}
-	err := api.Errorf(api.CodeConflict, "generation %d is on trial", p.active.Number)
+	err := api.Errorf(api.CodeConflict, "generation %d is still provisional", p.active.Number)
 	if t.Confirm {
-		return err.WithHint("nothing was changed; clusterctl confirm keeps it, clusterctl rollback goes back to generation %d. Then push again",
+		return err.WithHint("nothing was changed; clusterctl confirm keeps it, clusterctl rollback "+
+			"returns to generation %d. Then push again",
 			t.Before.Number)
 	}
-	return err.WithHint("nothing was changed; its push is at an end in a moment, then push again. If the director that pushed has died, the cluster goes back to generation %d by itself",
+	return err.WithHint("nothing was changed; push again when that push finishes in a moment. If the "+
+		"director that pushed it has died, the cluster rolls back to generation %d automatically",
 		t.Before.Number)
 }
 
@@ -169,9 +173,9 @@ func healthOf(r health.Report) directors.Health {
 	for _, w := range st.Workers {
 		switch {
 		case !w.Alive:
-			h.Wrong = append(h.Wrong, "the "+w.Worker+" worker is silent")
+			h.Wrong = append(h.Wrong, "the "+w.Worker+" worker is not responding")
 		case w.Crashes():
-			h.Wrong = append(h.Wrong, "the "+w.Worker+" worker crashes again and again")
+			h.Wrong = append(h.Wrong, "the "+w.Worker+" worker crashes repeatedly")
 		case w.Worker == "vrrp" && w.Late > time.Second:
 			h.Wrong = append(h.Wrong, "the vrrp worker is late with its adverts")
 		}
@@ -223,14 +227,16 @@ func (p *push) order(all []rollout.Progress) error {
 			return o.Member == from && o.State == rollout.Silent
 		}) {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from %s, which gets nothing of the cluster at the moment: there would be two owners",
+				"%s would take %s from %s, which currently receives no cluster updates: there would be two owners",
 				d.Member, addr,
-				from).WithHint("nothing was changed; push again when clusterctl status shows that it follows the others")
+				from).WithHint("nothing was changed; push again when clusterctl status shows that it is " +
+				"in sync with the cluster")
 		}
 		if from == "" {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from a router that has it and does not answer: there would be two owners",
-				d.Member, addr).WithHint("nothing was changed; clusterctl status says who that is. Push again when it answers, or does not have the address any more")
+				"%s would take %s from a router that holds it and does not answer: there would be two owners",
+				d.Member, addr).WithHint("nothing was changed; clusterctl status shows which router. Push " +
+				"again when it answers or no longer holds the VIP")
 		}
 	}
 	return nil
@@ -241,7 +247,7 @@ func (p *push) tell(a rollout.Action) {
 	switch a := a.(type) {
 	case rollout.Queue:
 		p.emit(api.PushEvent{Step: "wait", OK: true,
-			Detail: fmt.Sprintf("for the push of generation %d, which is at an end in a moment", a.Behind)})
+			Detail: fmt.Sprintf("for the push of generation %d, which is about to finish", a.Behind)})
 	case rollout.Watch:
 		e := api.PushEvent{Step: "watch", OK: true, Nodes: a.Members, Generation: p.gen.Number,
 			Detail: fmt.Sprintf("for %v", a.Most)}
@@ -257,7 +263,7 @@ func (p *push) tell(a rollout.Action) {
 		for _, text := range a.Worse {
 			p.emit(api.PushEvent{Step: "worse", Detail: text, Generation: p.gen.Number})
 		}
-		p.Log.Warn("a push was taken back", "generation", p.gen.Number, "now", a.Generation.Number, "why",
+		p.Log.Warn("a push was rolled back", "generation", p.gen.Number, "now", a.Generation.Number, "why",
 			strings.Join(a.Worse, "; "))
 		back, _, _ := strings.Cut(a.Generation.Message, ":")
 		p.emit(api.PushEvent{Step: "return", OK: true, Generation: a.Generation.Number, Detail: back})
@@ -271,8 +277,9 @@ func (p *push) fewJudges() config.Diagnostics {
 		if c := p.configs[m.Name]; c != nil && c.Global.SharedChecks.V > 0 && n < node.SharedFrom {
 			return config.Diagnostics{{Severity: config.Warning, Code: "few-judges",
 				Pos: c.Global.SharedChecks.Pos, Keyword: "shared_checks",
-				Message: fmt.Sprintf("shared_checks has no effect with %d members: each director checks for itself", n),
-				Hint: fmt.Sprintf("it takes %d, of which two can outvote one: clusterctl token create",
+				Message: fmt.Sprintf("shared_checks has no effect with %d members: each director runs its own checks", n),
+				Hint: fmt.Sprintf("it needs %d members, so that two can outvote one; to add a director: "+
+					"clusterctl token create",
 					node.SharedFrom)}}
 		}
 	}

@@ -92,10 +92,10 @@ func announces(h node.HeardRouter, cfg *config.Config, instance string) bool {
 // notReached is the error of a push that a living owner did not get.
 func (p *push) notReached(names []string) error {
 	return api.Errorf(api.CodeRollout,
-		"generation %d is committed, but has not reached %s: the adverts are heard, so it is alive",
+		"generation %d is committed, but has not reached %s, which is still running and sending adverts",
 		p.gen.Number, strings.Join(names, "; ")).
-		WithHint("let the cluster's TCP port through to it (clusterctl status says what is wrong there), and it gets the generation by itself. "+
-			"Until then what is new has no owner. %s", p.wayBack())
+		WithHint("open the cluster's TCP port to that director (clusterctl status shows what is wrong), "+
+			"and it receives the generation automatically. Until then new VIPs have no owner. %s", p.wayBack())
 }
 
 // outranks says what a director that does not answer takes from the others once these have their
@@ -121,7 +121,8 @@ func outranks(was, is map[string]*config.Config, answer map[string]bool, name st
 	for _, i := range was[name].Instances {
 		now := best(is, i.Name)
 		if now > 0 && i.Preempts(i.Priority.V) > now && best(was, i.Name) >= i.Priority.V {
-			out = append(out, fmt.Sprintf("may take %s: it keeps its old priority %d if it lives, and the others get %d at most",
+			out = append(out, fmt.Sprintf("may take %s: if it is running, it keeps its old priority %d, "+
+				"and the others get at most %d",
 				i.Name, i.Priority.V, now))
 		}
 	}

@@ -65,13 +65,16 @@ func CheckVRIDs(cfg *config.Config, heard []node.HeardRouter, running []node.Ins
 			d := config.Diagnostic{Severity: config.Error, Code: diagVRIDInUse, Pos: in.VRID.Pos,
 				Keyword: "virtual_router_id", Nodes: []string{name},
 				// to the minute, which is the same for all directors that hear it
-				Message: fmt.Sprintf("virtual_router_id %d is used on %s by a stranger: %s (%s), version %d, priority %d, for %s, last heard at %s", h.VRID, h.Interface,
+				Message: fmt.Sprintf("virtual_router_id %d is used on %s by a foreign VRRP router: %s "+
+					"(%s), version %d, priority %d, for %s, last heard at %s", h.VRID, h.Interface,
 					h.Address, h.MAC, h.Version, h.Priority, strings.Join(h.VIPs, ", "),
 					h.Last.UTC().Format("15:04 UTC")),
-				Hint: fmt.Sprintf("choose an id that nobody uses there, for example %s; clusterctl vrid list shows who uses which; --force-vrid takes it all the same", free(h.Interface))}
+				Hint: fmt.Sprintf("choose a VRID that is free there, for example %s; clusterctl vrid list "+
+					"shows which are in use; --force-vrid uses it anyway", free(h.Interface))}
 			if free(h.Interface) == "" {
 				d.Severity, d.Hint = config.Warning,
-					"all 255 ids are heard there, which no real network has: find the host that sends them by its Ethernet address"
+					"adverts arrive there for all 255 VRIDs, which is implausible: find the sender by its "+
+						"MAC address"
 			}
 			if force || slices.ContainsFunc(running,
 				func(r node.InstanceStatus) bool { return r.Interface == h.Interface && r.VRID == h.VRID }) {

@@ -39,7 +39,7 @@ func (w write) token(hash string, value []byte) error {
 	}
 	switch {
 	case len(hash) != 64 || strings.Trim(hash, "0123456789abcdef") != "":
-		return errors.New("not the hash of a token")
+		return errors.New("not a token hash")
 	case t.Left < 1 || t.Left > identity.MaxTokenUses || len(t.Admitted) > 0:
 		return fmt.Errorf("a new token that admits %d hosts and has admitted %d", t.Left, len(t.Admitted))
 	case !t.Expires.After(t.Created.Add(-time.Second)) ||
@@ -47,11 +47,11 @@ func (w write) token(hash string, value []byte) error {
 		return fmt.Errorf("a token from %s until %s: at most %s are allowed", api.Day(t.Created),
 			api.Day(t.Expires), identity.MaxTokenLife)
 	case t.Replaces != "" && ruled(w.p.State) >= 2 && identity.CheckName(t.Replaces) != nil:
-		return errors.New("it would replace what cannot be a member")
+		return errors.New("the token would replace an invalid member")
 	case w.p.By == nil:
 		return nil
 	case t.Replaces != "" && ruled(w.p.State) < 2:
-		return errors.New("not every member knows tokens that replace one")
+		return errors.New("some members do not support replacement tokens")
 	case w.count(identity.KeyTokens) > MaxTokens:
 		return fmt.Errorf("more than %d tokens", MaxTokens)
 	case t.Created.After(w.Now().Add(24 * time.Hour)): // clocks differ
@@ -120,7 +120,7 @@ func (w write) spent(hash string, was, is api.TokenRecord) error {
 			return nil
 		}
 	}
-	return errors.New("a token is changed, and not by a join")
+	return errors.New("a token can only be changed by a join")
 }
 
 func sameToken(a, b api.TokenRecord) bool {
@@ -141,7 +141,7 @@ func (w write) join(name string, value []byte) error {
 		return errors.New("not a host that joins")
 	}
 	if m.Witness && w.p.By != nil && ruled(w.p.State) < 2 {
-		return errors.New("not every member knows witnesses")
+		return errors.New("some members do not support witnesses")
 	}
 	for key, v := range w.ops {
 		if hash, ok := strings.CutPrefix(key, identity.KeyTokens); ok && v != nil {

@@ -19,7 +19,7 @@ func (w write) formation(value []byte) error {
 		return is.Check()
 	}
 	if _, seen := w.seen[flows.KeyGroup]; !seen {
-		return errors.New("it does not say what it follows")
+		return errors.New("the write does not name the previous revision")
 	}
 	kv, _ := w.p.State.Get(flows.KeyGroup)
 	_ = json.Unmarshal(kv.Value, &was) // none: nobody

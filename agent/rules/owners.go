@@ -21,7 +21,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	rev, seen := w.seen[op.Key]
 	kv, exists := w.p.State.Get(op.Key)
 	if !seen {
-		return errors.New("an owner that does not say whom it follows")
+		return errors.New("the owner record does not name the previous revision")
 	}
 	if w.p.By == nil {
 		return nil
@@ -40,7 +40,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	case is.Director != w.p.By.Name:
 		return fmt.Errorf("%s makes %q an owner", w.p.By.Name, is.Director)
 	case op.Lease == 0:
-		return errors.New("an owner for ever")
+		return errors.New("an owner record without a lease")
 	case name == "" || len(name) > maxInstance || !utf8.ValidString(name):
 		return errors.New("not the name of an instance")
 	case w.count(holder.Prefix) > maxOwned:
@@ -64,7 +64,7 @@ func ownerLease(p cluster.Proposal, l cluster.LeaseChange) error {
 	case cluster.LeaseKeepAlive:
 		return ofAnother(p, l.ID)
 	default:
-		return errors.New("no member ends a lease")
+		return errors.New("members may not revoke leases")
 	}
 }
 

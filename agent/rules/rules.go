@@ -87,14 +87,14 @@ func (w write) otherwise(t cluster.Txn) error {
 	return nil
 }
 
-var errNotWritten = errors.New("no member writes that")
+var errNotWritten = errors.New("members may not write that key")
 
 func (w write) check(op cluster.Op) error {
 	if name, ok := strings.CutPrefix(op.Key, holder.Prefix); ok && ruled(w.p.State) >= 5 {
 		return w.owner(name, op)
 	}
 	if op.Lease != 0 {
-		return errors.New("it would go with a lease, and has to stay")
+		return errors.New("the key is permanent and cannot have a lease")
 	}
 	under := func(prefix string) (name string, ok bool) { return strings.CutPrefix(op.Key, prefix) }
 	if hash, ok := under(identity.KeyTokens); ok {
@@ -173,7 +173,7 @@ func (w write) push() error {
 	}
 	switch {
 	case !seen || !free || active.ModRev != rev:
-		return errors.New("a push that does not say what it follows")
+		return errors.New("the push does not name the previous revision")
 	case ptr.Number != last.Number+1:
 		return fmt.Errorf("generation %d cannot follow %d", ptr.Number, last.Number)
 	}
@@ -222,16 +222,16 @@ func (w write) trial(active cluster.KV, last cluster.Pointer) (whole bool, err e
 	whole = len(w.ops) == 1 && is.Pointer == was.Pointer && was.Trial != nil
 	switch t := is.Trial; {
 	case whole && (!seen || active.ModRev != rev):
-		return false, errors.New("a trial is changed by somebody who does not say which")
+		return false, errors.New("the change to a provisional push does not name its revision")
 	case t == nil:
 		return whole, nil
 	case ruled(w.p.State) < 2:
-		return false, errors.New("a trial, which not all members understand")
+		return false, errors.New("some members do not support provisional pushes")
 	case len(t.Only) > maxNames,
 		slices.ContainsFunc(t.Only, func(n string) bool { return identity.CheckName(n) != nil }):
-		return false, errors.New("a trial of directors that cannot exist")
+		return false, errors.New("a provisional push names invalid directors")
 	case whole && t.Before != was.Trial.Before, !whole && t.Before != last:
-		return false, fmt.Errorf("a trial that would return to generation %d", t.Before.Number)
+		return false, fmt.Errorf("a provisional push would roll back to generation %d", t.Before.Number)
 	}
 	return whole, nil
 }
@@ -288,7 +288,7 @@ func (r Judge) Member(p cluster.Proposal, m cluster.Member, joins bool) error {
 		if ruled(p.State) < 3 && !slices.ContainsFunc(p.Members, func(o cluster.Member) bool {
 			return o.ID == m.ID && o.Key == m.Key
 		}) {
-			return errors.New("another key, which not every member understands")
+			return errors.New("some members do not support replacing a key")
 		}
 		return nil
 	}

@@ -59,8 +59,9 @@ func Understood(st cluster.Store, version int, what string) error {
 	if kv, _ := cluster.LocalKey(st, KeyVersion); VersionOf(kv) >= version {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "%s: not every director understands this yet", what).
-		WithHint("nothing was changed; clusterctl status shows who runs which VERSION: upgrade those that are behind. A few seconds later it works")
+	return api.Errorf(api.CodeConflict, "%s: not all directors support this yet", what).
+		WithHint("nothing was changed; clusterctl status shows each director's VERSION: upgrade the older " +
+			"ones, wait a few seconds and retry")
 }
 
 // VersionOfMember is the newest version that a member's program knows, 0 if it does not say.

@@ -49,7 +49,7 @@ func Open(h config.Webhook, p *notify.Policy) (config.Webhook, error) {
 	}
 	u, err := url.Parse(h.URL)
 	if err != nil {
-		return h, errors.New("its URL is none") // and not shown
+		return h, errors.New("invalid URL") // and not shown
 	}
 	named, err := p.Connects(u.Hostname(), portOf(u))
 	if a, aerr := netip.ParseAddr(u.Hostname()); aerr == nil && err == nil && !named {
@@ -79,7 +79,7 @@ func Send(ctx context.Context, h config.Webhook, m alert.Message,
 	m.Time = time.Now() // for signatures
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	answer = "nothing to tell: it has no end"
+	answer = "nothing to send: the alert has no end"
 	for _, r := range requests(h, m) {
 		if answer, err = post(ctx, h.Kind, r, p); err != nil {
 			return "", err
@@ -95,7 +95,7 @@ func post(ctx context.Context, kind string, r request, p *notify.Policy) (string
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, r.url, bytes.NewReader(body))
 	if err != nil {
-		return "", errors.New("its URL is none")
+		return "", errors.New("invalid URL")
 	}
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("User-Agent", "quorate")
@@ -110,9 +110,9 @@ func post(ctx context.Context, kind string, r request, p *notify.Policy) (string
 		var u *url.Error
 		switch {
 		case ctx.Err() != nil:
-			err = fmt.Errorf("no whole answer within %v", patience)
+			err = fmt.Errorf("no complete response within %v", patience)
 		case answers.Load(): // net/http quotes what is no HTTP, and that may be of any server
-			err = errors.New("it has not answered as a web server does")
+			err = errors.New("the response is not HTTP")
 		case errors.As(err, &u): // which has the URL
 			err = u.Err
 		}
@@ -154,7 +154,7 @@ func client(req *http.Request, p *notify.Policy) (*http.Client, error) {
 // Refused is an answer that will be the same the next time.
 type Refused string
 
-func (r Refused) Error() string { return "it has answered " + string(r) }
+func (r Refused) Error() string { return "the server responded with " + string(r) }
 
 // word is what Slack answers: "ok", "invalid_payload". Other texts are not shown, since they may be
 // of a server that has nothing to do with messages.
@@ -186,7 +186,7 @@ func outcome(kind string, status int, text []byte) (string, error) {
 	switch {
 	case refused && (status >= 500 || status == http.StatusTooManyRequests ||
 		status == http.StatusRequestTimeout):
-		return "", errors.New("it has answered " + said)
+		return "", errors.New("the server responded with " + said)
 	case refused:
 		return "", Refused(said)
 	}

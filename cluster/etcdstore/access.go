@@ -42,7 +42,7 @@ type Access struct {
 // Check says what is wrong with what an operator has given.
 func (a *Access) Check() error {
 	if len(a.Endpoints) == 0 {
-		return errors.New("no endpoint of the etcd is given")
+		return errors.New("no etcd endpoint is given")
 	}
 	for _, e := range a.Endpoints {
 		u, err := url.Parse(e)
@@ -56,7 +56,7 @@ func (a *Access) Check() error {
 		}
 	}
 	if (a.Cert == "") != (a.Key == "") {
-		return errors.New("a client certificate and its key come together")
+		return errors.New("a client certificate and its key must be given together")
 	}
 	_, err := a.tls()
 	return err
@@ -70,7 +70,7 @@ func (a *Access) tls() (*tls.Config, error) {
 	if a.CA != "" {
 		c.RootCAs = x509.NewCertPool()
 		if !c.RootCAs.AppendCertsFromPEM([]byte(a.CA)) {
-			return nil, errors.New("the authority's file holds no certificate in PEM")
+			return nil, errors.New("the CA file holds no PEM certificate")
 		}
 	}
 	if a.Cert != "" {

@@ -46,7 +46,8 @@ func (e *wrongError) Error() string { return e.what.Error() }
 func (e *wrongError) Unwrap() error { return e.what }
 
 // todoRestored is what helps when the etcd lost what it had.
-const todoRestored = "the directors go on with their own copies. If the etcd cannot get back what it had: clusterctl migrate --to raft --etcd-lost"
+const todoRestored = "the directors continue with their own copies. If etcd's data cannot be restored: " +
+	"clusterctl migrate --to raft --etcd-lost"
 
 // heard notes whether a request was answered.
 func (s *replica[M]) heard(err error) {
@@ -66,7 +67,7 @@ func (s *replica[M]) heard(err error) {
 		return
 	case err == nil:
 		if c.told {
-			s.log.Info("the etcd answers again")
+			s.log.Info("etcd is responding again")
 		}
 		*c = contact{last: time.Now()}
 		return
@@ -74,7 +75,7 @@ func (s *replica[M]) heard(err error) {
 		c.failing = time.Now()
 	}
 	if c.told = c.told && wrong == wasWrong; !c.told && (wrong || time.Since(c.failing) > noQuorumAfter) {
-		s.log.Warn("the etcd is of no use at the moment; trying again", "error", explain(err))
+		s.log.Warn("etcd is unavailable; retrying", "error", explain(err))
 		c.told = true
 	}
 	if c.why == nil || !timedOut(err) { // which says the least
@@ -89,7 +90,7 @@ func (s *replica[M]) right() {
 	var w *wrongError
 	if errors.As(s.contact.why, &w) {
 		s.contact = contact{last: time.Now()}
-		s.log.Info("the etcd has this cluster's state again")
+		s.log.Info("etcd has this cluster's state again")
 	}
 }
 
@@ -120,9 +121,9 @@ func (s *replica[M]) refusal() error {
 
 // noQuorum is the error of a request for which there was no answer.
 func (s *replica[M]) noQuorum(why error) error {
-	e := &cluster.StoreError{Err: cluster.ErrNoQuorum, Reason: "the etcd at " +
+	e := &cluster.StoreError{Err: cluster.ErrNoQuorum, Reason: "etcd at " +
 		strings.Join(s.access.Endpoints, ", ") + " cannot be used: " + explain(why),
-		Todo: "etcdctl endpoint health says more. VRRP and health checks keep working meanwhile"}
+		Todo: "run etcdctl endpoint health for details. VRRP and health checks keep working meanwhile"}
 	var w *wrongError
 	if errors.As(why, &w) {
 		e.Err, e.Reason = cluster.ErrFailed, explain(why)
@@ -147,16 +148,17 @@ func (s *replica[M]) gaveUp(ctx context.Context, sent bool) error {
 	if sent {
 		return fmt.Errorf("%w (%w)", cluster.ErrTimeout, ctx.Err())
 	}
-	return fmt.Errorf("%w: the etcd did not answer in time: %w", cluster.ErrNoQuorum, ctx.Err())
+	return fmt.Errorf("%w: etcd did not answer in time: %w", cluster.ErrNoQuorum, ctx.Err())
 }
 
 func isFull(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.ErrNoSpace) }
 
 // full is the error of a request that an etcd without room has refused.
 func (s *replica[M]) full(err error) error {
-	return &cluster.StoreError{Err: cluster.ErrFull, Reason: "the etcd at " +
+	return &cluster.StoreError{Err: cluster.ErrFull, Reason: "etcd at " +
 		strings.Join(s.access.Endpoints, ", ") + ": " + explain(err) + "; nothing was written",
-		Todo: "etcdctl compact REVISION, etcdctl defrag --cluster, then etcdctl alarm disarm; if it fills up again, a larger quota. VRRP and health checks keep working meanwhile"}
+		Todo: "etcdctl compact REVISION, etcdctl defrag --cluster, then etcdctl alarm disarm; if it fills " +
+			"up again, raise the quota. VRRP and health checks keep working meanwhile"}
 }
 
 // explain says an error of the client in an operator's words.

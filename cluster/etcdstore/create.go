@@ -103,7 +103,7 @@ func Leave(dir string) (kept string, err error) {
 }
 
 func (a *Access) unusable(err error) error {
-	return fmt.Errorf("the etcd at %s cannot be used: %s", strings.Join(a.Endpoints, ", "),
+	return fmt.Errorf("etcd at %s cannot be used: %s", strings.Join(a.Endpoints, ", "),
 		explain(err))
 }
 

@@ -76,7 +76,7 @@ func (s *replica[M]) tail() []clientv3.Op {
 // follow applies the answer to tail, and reports whether there is more.
 func (s *replica[M]) follow(ctx context.Context, answer []*pb.ResponseOp) (more bool, err error) {
 	if len(answer) != 3 {
-		return false, errors.New("the etcd's answer is of no use")
+		return false, errors.New("invalid response from etcd")
 	}
 	last, next, leader := answer[0].GetResponseRange(), answer[1].GetResponseRange(),
 		answer[2].GetResponseRange()
@@ -161,13 +161,14 @@ func (s *replica[M]) take(ctx context.Context, kv *mvccpb.KeyValue) error {
 		return nil
 	}
 	if key != s.key(keyLog, s.At.Index+1) {
-		return wrong("the etcd has lost change %d of this cluster's log", s.At.Index+1).
+		return wrong("etcd has lost change %d of this cluster's log", s.At.Index+1).
 			todo(todoRestored)
 	}
 	body, err := s.secret.open(key, s.At.Chain, kv.GetValue())
 	if err != nil {
-		return wrong("change %d of this cluster's log is not what a member wrote: %w", s.At.Index+1, err).
-			todo("whoever else may write to the etcd did: see who has write access to %s there. If nothing was written after it, etcdctl del %s removes it",
+		return wrong("change %d of this cluster's log was not written by a member: %w", s.At.Index+1, err).
+			todo("another etcd client wrote it: check who has write access to %s. If nothing was written "+
+				"after it, etcdctl del %s removes it",
 				s.access.Prefix, key)
 	}
 	if len(body) > 0 && kind(body[0]) == kindParts {

@@ -191,7 +191,7 @@ func (s *replica[M]) present() {
 			_, err = s.propose(s.ctx, kindRekey, b, 0)
 		}
 		if err != nil && s.ctx.Err() == nil {
-			s.log.Warn("cannot tell the others of this member's key; trying again", "error", err)
+			s.log.Warn("cannot publish this member's key; retrying", "error", err)
 		}
 		return
 	}
@@ -201,7 +201,7 @@ func (s *replica[M]) present() {
 		return
 	}
 	if err := s.proposeMember(s.ctx, is); err != nil && s.ctx.Err() == nil {
-		s.log.Warn("cannot tell the others of this member's address; trying again", "error", err)
+		s.log.Warn("cannot publish this member's address; retrying", "error", err)
 	}
 }
 

@@ -122,7 +122,7 @@ func (s *replica[M]) ask(ctx context.Context, ifs []clientv3.Cmp, then,
 	at := c.Endpoints()[0]
 	resp, err := c.Txn(attempt).If(ifs...).Then(then...).Else(otherwise...).Commit()
 	if err == nil && resp.Header.GetClusterId() != s.access.EtcdID {
-		err = wrong("this is another etcd than before: it has cluster id %x, not %x",
+		err = wrong("this is a different etcd cluster than before: it has cluster id %x, not %x",
 			resp.Header.GetClusterId(), s.access.EtcdID).todo(todoRestored)
 	}
 	if ctx.Err() == nil { // else the caller has left no time for an answer

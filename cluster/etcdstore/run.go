@@ -103,7 +103,7 @@ func (s *replica[M]) redial() {
 }
 
 // errDisconnected is no failure yet: the next request connects again.
-var errDisconnected = errors.New("the connection to the etcd has ended")
+var errDisconnected = errors.New("the connection to etcd was closed")
 
 // followLog watches the log. It returns when the watch is of no more use: the connection is lost,
 // that member has no leader, or the history it needs was compacted. What was missed is read then.

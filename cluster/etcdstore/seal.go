@@ -60,7 +60,7 @@ func additional(header []byte, key string, chain []byte) []byte {
 }
 
 var (
-	errForged = errors.New("no member has written that")
+	errForged = errors.New("not written by a member")
 	errEpoch  = errors.New("it is sealed with another secret")
 )
 

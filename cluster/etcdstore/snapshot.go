@@ -21,7 +21,7 @@ func (s *replica[M]) head(ctx context.Context) (h headValue, sec secret, err err
 		return h, sec, err
 	}
 	if kv == nil {
-		return h, sec, wrong("the etcd holds nothing of this cluster below %s",
+		return h, sec, wrong("etcd holds no data of this cluster under %s",
 			s.access.Prefix).todo(todoRestored)
 	}
 	epoch, err := epochOf(kv.Value)
@@ -88,7 +88,7 @@ func (s *replica[M]) leap(ctx context.Context) error {
 }
 
 func (s *replica[M]) older(missing uint64) error {
-	return wrong("the etcd was put back to an older state: it does not have change %d of this cluster, which was there",
+	return wrong("etcd was restored to an older state: change %d of this cluster is missing",
 		missing).todo(todoRestored)
 }
 

@@ -36,7 +36,7 @@ const (
 )
 
 // errPatience: others are about to begin the log, or this member has not heard yet of its secret.
-var errPatience = errors.New("the log is about to begin anew")
+var errPatience = errors.New("the log is about to restart")
 
 // derive is the secret of another log of the cluster.
 func (s secret) derive(name string) (secret, error) {

@@ -128,7 +128,7 @@ func (l *Log[M]) Propose(entry func(cluster.RequestID) []byte, done func(any, er
 	select {
 	case l.queue <- request{entry, done}:
 	default:
-		go done(nil, fmt.Errorf("%w: too many entries wait for the etcd", cluster.ErrFull))
+		go done(nil, fmt.Errorf("%w: too many entries are waiting for etcd", cluster.ErrFull))
 	}
 }
 
@@ -181,14 +181,14 @@ func (l *Log[M]) room() error {
 	l.looked, l.full = time.Now(), nil
 	if use := st.GetDbSizeInUse(); use > quota/2 {
 		l.full = &cluster.StoreError{Err: cluster.ErrFull,
-			Reason: fmt.Sprintf("the etcd holds %d MB, more than half of what it may", use>>20),
-			Todo:   "let it forget its history: --auto-compaction-retention=5m"}
+			Reason: fmt.Sprintf("etcd holds %d MB, more than half of its quota", use>>20),
+			Todo:   "enable history compaction: --auto-compaction-retention=5m"}
 	}
 	switch {
 	case l.full != nil && was == nil:
-		l.log.Warn("nothing more is written there for now", "error", l.full)
+		l.log.Warn("connection sync writes to etcd are paused", "error", l.full)
 	case l.full == nil && was != nil:
-		l.log.Info("the etcd has room again")
+		l.log.Info("etcd has free space again")
 	}
 	return l.full
 }
@@ -214,7 +214,7 @@ func (l *Log[M]) keep() {
 		}
 		if now, err := l.volatile.secret(); err == nil && now.epoch > epoch {
 			_, err := l.propose(l.ctx, kindEnd, nil, 0)
-			l.log.Info("a member has left, the log begins anew", "error", err)
+			l.log.Info("a member has left; restarting the log", "error", err)
 			continue
 		}
 		own := l.leads()
@@ -229,7 +229,7 @@ func (l *Log[M]) keep() {
 		}
 		if time.Since(renewed) > volatileTTL/5 {
 			if err := l.renew(); err != nil {
-				l.log.Warn("cannot renew what the etcd holds", "error", err)
+				l.log.Warn("cannot refresh the data in etcd", "error", err)
 				notify(l.behind)
 			}
 			renewed = time.Now()

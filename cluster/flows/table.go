@@ -459,13 +459,13 @@ func (t *Table) judge(c any, by string) error {
 		from = c.from
 		for _, p := range c.parts {
 			if v := t.VIP(p.vip); p.vip.IsValid() && v.Epoch == p.epoch && v.Owner != by {
-				return fmt.Errorf("%s tells of connections of %v, which %s owns", by, p.vip, v.Owner)
+				return fmt.Errorf("%s reports connections of %v, which %s owns", by, p.vip, v.Owner)
 			}
 		}
 	case claim:
 		from = c.from
 	case elapsed:
-		return fmt.Errorf("%s says how much time has passed, which only the leader may", by)
+		return fmt.Errorf("%s reports elapsed time, which only the leader may do", by)
 	}
 	if from != by {
 		return fmt.Errorf("%s speaks for %s", by, from)

@@ -44,7 +44,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 	head, sum := len(templatesMagic), len(file)-8
 	if sum < head || string(file[:head]) != templatesMagic ||
 		binary.BigEndian.Uint64(file[sum:]) != xxhash.Sum64(file[:sum]) {
-		return errors.New("the file of templates is damaged, or of another version")
+		return errors.New("the file of persistence templates is damaged, or from another version")
 	}
 	r := reader{b: file[head:sum]}
 	away := max(0, now.Unix()-int64(r.number()))
@@ -52,7 +52,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 	var list []connsync.Entry
 	for e := m.Next(); e != nil; e = m.Next() {
 		if !e.IsTemplate() {
-			return errors.New("the file of templates has something else")
+			return errors.New("the file of persistence templates has unexpected content")
 		}
 		if left := int64(e.Timeout()) - away; left > 0 {
 			e = append(connsync.Entry(nil), e...)

@@ -264,7 +264,7 @@ func (d *walDisk) closeLog() error {
 func createStore(dir string, self cluster.Member, s *raftpb.Snapshot) (err error) {
 	final, tmp := filepath.Join(dir, storeSubdir), filepath.Join(dir, storeSubdir+".new")
 	if _, err := os.Lstat(final); err == nil {
-		return fmt.Errorf("%s already holds a store: move it away first if the member is to start anew", final)
+		return fmt.Errorf("%s already holds a store: move it away first to start the member from scratch", final)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

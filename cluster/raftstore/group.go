@@ -118,7 +118,8 @@ func (g *Group) load() (err error) {
 		return err
 	}
 	if l.CutBytes > 0 {
-		g.log.Warn("cut an incomplete record off the end of the log: it was being written at the last crash and nobody was told it was stored",
+		g.log.Warn("truncated an incomplete record at the end of the log: it was being written during the "+
+			"last crash and was never acknowledged",
 			"file", l.CutFile, "bytes", l.CutBytes)
 	}
 	if l.Self.ID != 0 && l.Self.ID != g.cfg.Self.ID {
@@ -256,7 +257,7 @@ func (g *Group) finish(err error) {
 	g.failure = err
 	g.failMu.Unlock()
 	if err != nil {
-		g.log.Error("store has failed: nothing more is accepted until it is opened again", "error", err)
+		g.log.Error("store has failed: it rejects all requests until it is reopened", "error", err)
 	}
 	close(g.done)
 	g.failWaiters(g.stopped(), false)

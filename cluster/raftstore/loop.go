@@ -47,7 +47,7 @@ func (g *Group) turn(timer *alarm, wait bool) (rests bool, err error) {
 		defer func() {
 			if p := recover(); p != nil {
 				err = fmt.Errorf("panic: %v", p)
-				g.log.Error("a mistake in this program", "error", err, "stack", string(debug.Stack()))
+				g.log.Error("internal error", "error", err, "stack", string(debug.Stack()))
 			}
 		}()
 	}

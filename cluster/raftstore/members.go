@@ -33,7 +33,8 @@ func (g *Group) AddMember(ctx context.Context, m cluster.Member) error {
 		old, known := r.Find(m.ID)
 		switch {
 		case r.WasRemoved(m.ID):
-			return nil, fmt.Errorf("id %d belonged to a removed member and cannot be used again: create the joiner's store anew", m.ID)
+			return nil, fmt.Errorf("id %d belonged to a removed member and cannot be reused: re-create "+
+				"the joining member's store", m.ID)
 		case known && old.Name == m.Name && old.Address == m.Address:
 			return nil, nil
 		case known:
@@ -176,7 +177,8 @@ func (g *Group) admit(h hello) answer {
 	case max(h.Reads, 1) < g.rep.State().Version():
 		a.Reason = outdated(h.From.Name)
 	case isMember && !known.Learner && h.Fresh:
-		a.Reason = fmt.Sprintf("%[1]s is a voter but comes with an empty store: it has lost its log. Take it out (clusterctl member remove %[1]s) and join it anew",
+		a.Reason = fmt.Sprintf("%[1]s is a voter but has an empty store: it has lost its log. Remove it "+
+			"(clusterctl member remove %[1]s) and join it again",
 			shellescape.Quote(known.Name))
 	default:
 		a.OK = true
@@ -187,7 +189,7 @@ func (g *Group) admit(h hello) answer {
 // outdated is about a member that would skip entries of the log, and hold another state than the
 // rest.
 func outdated(name string) string {
-	return name + " runs an older version of the program, which cannot read the log any more: upgrade it"
+	return name + " runs an older version that can no longer read the log: upgrade it"
 }
 
 func (g *Group) authorize(conn net.Conn, h hello) (string, error) {
@@ -218,7 +220,8 @@ func (g *Group) vet(to uint64, a answer) error {
 	case own != 0 && a.Cluster != 0 && own != a.Cluster:
 		return fmt.Errorf("it belongs to cluster %x, this member to %x", a.Cluster, own)
 	case isMember && !known.Learner && a.Fresh:
-		return fmt.Errorf("%[1]s is a voter but has an empty store: take it out (clusterctl member remove %[1]s) and join it anew",
+		return fmt.Errorf("%[1]s is a voter but has an empty store: remove it (clusterctl member remove "+
+			"%[1]s) and join it again",
 			shellescape.Quote(known.Name))
 	}
 	return nil

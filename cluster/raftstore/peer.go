@@ -188,7 +188,7 @@ func (p *peer) run() {
 				switch addr := p.address(); {
 				case !p.setDown(err.Error()):
 				case p.awaited():
-					p.t.log.Info("the new member does not run yet", "member", p.id, "address", addr, "error",
+					p.t.log.Info("the new member is not running yet", "member", p.id, "address", addr, "error",
 						err, "next", "systemctl enable --now clusterd there")
 				default:
 					p.t.log.Warn("member is unreachable", "member", p.id, "address", addr, "error", err)

@@ -102,7 +102,7 @@ func (g *Group) Start(entry func(cluster.RequestID) []byte, done func(result any
 	}
 }
 
-var errBusy = errors.New("too many requests wait")
+var errBusy = errors.New("too many pending requests")
 
 // take removes and returns the waiter; nil if it gave up or another member's.
 func (g *Group) take(id cluster.RequestID) *waiter {

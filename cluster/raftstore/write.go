@@ -54,7 +54,7 @@ func (g *Group) write(s replica.Save) error {
 		}
 		if !diskFull(err) {
 			if g.full.Swap(nil) != nil && err == nil {
-				g.log.Info("the disk has room again, the store takes writes")
+				g.log.Info("the disk has free space again; the store accepts writes")
 			}
 			if err != nil {
 				err = &diskError{err}
@@ -64,7 +64,7 @@ func (g *Group) write(s replica.Save) error {
 		loaded = false // part of what it refused may be there
 		why := &diskError{err}
 		if g.full.Swap(why) == nil {
-			g.log.Error("the store takes no writes until there is room", "error", why)
+			g.log.Error("the store rejects writes until disk space is freed", "error", why)
 			g.failWaiters(fmt.Errorf("%w: %w", cluster.ErrTimeout, why), true)
 		}
 		select {

@@ -44,7 +44,7 @@ func (r *Replica) tickRaft() {
 	}
 	r.rewait()
 	if err := r.rn.Campaign(); err != nil {
-		r.report(LevelWarn, "cannot call an election", "error", err)
+		r.report(LevelWarn, "cannot start an election", "error", err)
 	}
 }
 

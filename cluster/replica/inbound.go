@@ -137,7 +137,7 @@ func (r *Replica) receiveEarly() bool {
 func (r *Replica) elect() {
 	if err := r.rn.Step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), To: &r.cfg.Self.ID,
 		Term: new(r.rn.BasicStatus().HardState.GetTerm())}); err != nil {
-		r.report(LevelWarn, "cannot call an election", "error", err)
+		r.report(LevelWarn, "cannot start an election", "error", err)
 	}
 }
 
@@ -189,7 +189,7 @@ func (r *Replica) check(m *raftpb.Message) *refusal {
 	case r.roster.WasRemoved(from):
 		return lie("it was removed from the cluster")
 	case !member && r.roster.Cluster != 0 && !fromStranger(typ):
-		return lie("it is no member")
+		return lie("it is not a member")
 	case len(m.GetResponses()) > 0 || typ != raftpb.MsgSnap && !raft.IsEmptySnap(m.GetSnapshot()):
 		return lie("%v carries what only other types do", typ)
 	case typ != raftpb.MsgApp && len(m.GetEntries()) > 1, len(m.GetContext()) > maxIDBytes:
@@ -201,7 +201,7 @@ func (r *Replica) check(m *raftpb.Message) *refusal {
 		return lie("%v with an impossible number: term %d, index %d, commit %d", typ, term, m.GetIndex(),
 			m.GetCommit())
 	case term > own+maxTermJump && r.roster.Cluster != 0 && !r.confirmedTerm(from, term):
-		return lie("it is in term %d, this member in %d: no cluster elects that often", term, own)
+		return lie("it is in term %d, this member in %d: the gap is implausibly large", term, own)
 	}
 	return check(r, m, &st)
 }
@@ -248,11 +248,11 @@ func (r *Replica) checkClaim(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	case st.Lead == raft.None && r.orphaned.of == claim{from, term}: // it lives after all
 	case term > r.successor.term && r.succeeds(from): // its vote request may be on its way, or came before the word of the old leader
 	case st.Lead != raft.None && (term == own || r.leaderLives(st)):
-		return untimely("it says that it leads in term %d, which member %d does in term %d", term, st.Lead, own)
+		return untimely("it claims to be leader in term %d, but member %d is leader in term %d", term, st.Lead, own)
 	case !slices.Contains(r.conf.GetVoters(), r.cfg.Self.ID): // a joiner has to believe somebody
 	case term == own && (vote == from || vote == r.cfg.Self.ID && st.RaftState == raft.StateFollower): // which has lost its own election
 	case r.ticks-r.heardAt < uint64(claimTimeouts*r.cfg.ElectionTicks):
-		return untimely("it says that it leads in term %d, and has not asked for a vote", term)
+		return untimely("it claims to be leader in term %d, but has not requested a vote", term)
 	}
 	return nil
 }
@@ -346,9 +346,9 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	case st.RaftState == raft.StateLeader && st.LeadTransferee != from,
 		st.RaftState != raft.StateLeader && from != r.led.from && r.led.from != raft.None &&
 			r.ticks-r.ledAt < uint64(r.cfg.ElectionTicks):
-		return untimely("it wants to be elected while another member leads, which has not asked for it")
+		return untimely("it requests votes while another member is leader and has not transferred leadership")
 	case s != nil && s.suspect > r.ticks:
-		return untimely("it wants to be elected, just after it has ended the term of another leader")
+		return untimely("it requests votes just after ending another leader's term")
 	}
 	return nil
 }

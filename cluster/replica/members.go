@@ -168,7 +168,7 @@ func (rep *Replica) refuseChange(by *cluster.Member, cc *raftpb.ConfChange, ctx 
 }
 
 func onlyVoter(m cluster.Member) error {
-	return fmt.Errorf("%s is the only voter; a cluster cannot do without", m.Name)
+	return fmt.Errorf("%s is the only voter, and a cluster needs at least one", m.Name)
 }
 
 // setRoster makes r current and tells the driver.

@@ -18,7 +18,8 @@ import (
 // machine.
 func Recover(id uint64, self cluster.Member, from State, m cluster.StateMachine) (*raftpb.Snapshot, error) {
 	if from.Snapshot == nil {
-		return nil, errors.New("this member has not got the cluster's data yet: there is nothing to go on with")
+		return nil, errors.New("this member has not received the cluster's data yet: there is nothing to " +
+			"recover from")
 	}
 	md := from.Snapshot.GetMetadata()
 	old, err := decodeState(from.Snapshot.GetData(), m)

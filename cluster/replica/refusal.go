@@ -84,9 +84,10 @@ const (
 )
 
 const (
-	awaitLate = "nothing, if it is over within a minute; else look what keeps %[1]s busy, or cuts it off: on %[1]s: top, clusterctl status"
-	findLate  = "look what keeps %[1]s busy, or cuts it off: on %[1]s: top, clusterctl status; only if nothing does, somebody else may have got into that host: " +
-		"clusterctl member remove %[1]s"
+	awaitLate = "no action is needed if this clears within a minute; otherwise check whether %[1]s is " +
+		"overloaded or cut off: on %[1]s: top, clusterctl status"
+	findLate = "check whether %[1]s is overloaded or cut off: on %[1]s: top, clusterctl status; if it is " +
+		"neither, that host may be compromised: clusterctl member remove %[1]s"
 )
 
 func (r *Replica) sender(id uint64) *sender {
@@ -132,7 +133,7 @@ func (r *Replica) refuse(m *raftpb.Message, why *refusal) {
 	if r.tells(s) && r.ticks >= s.logAt {
 		s.logAt = r.ticks + logTicks
 		x := r.refusal(s)
-		r.report(LevelWarn, "refused messages of a member", "member", s.id, "name", x.Member, "type",
+		r.report(LevelWarn, "rejecting messages from member", "member", s.id, "name", x.Member, "type",
 			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "todo", x.Todo)
 	}
 }
@@ -147,7 +148,7 @@ func (r *Replica) forgive() {
 	for _, s := range r.senders {
 		if s.times > 0 && r.ticks-s.last > refusalTicks {
 			if r.tells(s) {
-				r.report(LevelInfo, "no message of the member was refused any more", "member", s.id)
+				r.report(LevelInfo, "no longer rejecting messages from member", "member", s.id)
 			}
 			s.times, s.why, s.term = 0, refusal{}, 0
 		}

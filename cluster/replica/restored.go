@@ -10,12 +10,15 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredHere   = "that member is wrong, or the disk here was put back to an older copy"
-	restoredOthers = "that member is wrong, or most members were put back to older copies, and what was acknowledged since then is here only"
+	restoredHere   = "that member is faulty, or the disk here was restored from an older copy"
+	restoredOthers = "that member is faulty, or most members were restored from older copies and the " +
+		"changes acknowledged since then exist only here"
 
-	waitThenRejoin = "nothing, if it is over within a minute: the leader is elected anew and brings what is missing; else clusterctl member remove %[1]s, " +
-		"move the state directory of %[1]s away and join again"
-	keepThenRejoin = "note what is to be kept of what %[1]s runs; then clusterctl member remove %[1]s, move its state directory away and join again"
+	waitThenRejoin = "no action is needed if this clears within a minute: a newly elected leader sends " +
+		"the missing entries; otherwise clusterctl member remove %[1]s, move the state directory of %[1]s " +
+		"away and join again"
+	keepThenRejoin = "save what you need of the configuration that %[1]s runs; then clusterctl member " +
+		"remove %[1]s, move its state directory away and join again"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to
@@ -51,7 +54,7 @@ func (r *Replica) unseat() {
 // reconciled ends what was said of a leader, now that a later one is followed.
 func (r *Replica) reconciled() {
 	if s := r.sender(r.contradicted.from); s != nil && s.times > 0 {
-		r.report(LevelInfo, "a later leader has brought what was missing here", "member", s.id)
+		r.report(LevelInfo, "a later leader has sent the missing entries", "member", s.id)
 		s.times, s.why = 0, refusal{}
 	}
 	r.contradicted = claim{}
@@ -63,7 +66,7 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		// A leader counts as committed for a member only what that member has confirmed (raft 5.3),
 		// which is after it was saved.
 		if c := m.GetCommit(); c > last {
-			return lie("it has had entry %d confirmed from here, where the log ends at %d: %s", c, last,
+			return lie("it claims that this member acknowledged entry %d, but the log here ends at %d: %s", c, last,
 				restoredHere).todo(waitThenRejoin, r.cfg.Self.Name)
 		}
 		return nil

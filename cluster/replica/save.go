@@ -117,6 +117,6 @@ func (r *Replica) yield() {
 	mine, _ := r.storage.LastIndex() // MemoryStorage has no errors
 	if _, match := r.heir(); match > mine && r.transferLead() {
 		r.savingSince = r.ticks // until it is tried again
-		r.report(LevelWarn, "the disk hangs: another member shall lead")
+		r.report(LevelWarn, "the disk is not responding: transferring leadership to another member")
 	}
 }

@@ -126,7 +126,7 @@ func (f *Follower) look() {
 	active := on.Runs(f.name)
 	if f.status.Committed, f.status.Trial = newest.Number, on.Trial; !intact {
 		f.status.Committed = 0
-		f.fail(0, fmt.Errorf("%s leads to none: a member has written there what no push writes",
+		f.fail(0, fmt.Errorf("%s points to no generation: a member wrote a value that no push writes",
 			cluster.KeyActive))
 		return
 	}
@@ -171,15 +171,15 @@ func (f *Follower) older(active int64) {
 		f.out = append(f.out, CatchUp{})
 		return
 	}
-	f.fail(active, fmt.Errorf("it is %d, and generation %d, which runs here, is not known to the others: "+
-		"they were put back to older copies of their state directories", active, f.status.Saved.Number))
+	f.fail(active, fmt.Errorf("it is %d, and generation %d, which runs here, is unknown to the other "+
+		"directors: their state directories were restored from older copies", active, f.status.Saved.Number))
 	f.later()
 }
 
 func (f *Follower) take(all cluster.Generations, active cluster.Pointer) {
 	g, err := all.ReadKnowing(active.Number, f.offer)
 	if err == nil && g.Pointer() != active {
-		err = fmt.Errorf("generation %d has hash %s, and %s is to be run", g.Number, g.Hash, active.Hash)
+		err = fmt.Errorf("generation %d has hash %s, expected %s", g.Number, g.Hash, active.Hash)
 	}
 	if err != nil {
 		f.fail(active.Number, err)

@@ -56,9 +56,9 @@ func (k *Keeper) Step(now time.Duration, ev Event, leads bool) {
 	if !leads {
 		return
 	}
-	why := "the director that pushed it is no longer heard: it has died, or this configuration cuts it off"
+	why := "the director that pushed it is unreachable: it has died, or this configuration cuts it off"
 	if k.on.Trial.Confirm {
-		why = "nobody has confirmed it in time"
+		why = "it was not confirmed in time"
 	}
 	if g, err := goBack(k.local, k.on, k.name, []string{why}, k.began.Add(k.now)); err == nil {
 		k.out = append(k.out, Commit{Txn: returnTxn(k.local, k.kv, g)},
@@ -74,7 +74,7 @@ func goBack(r LocalStore, on cluster.Active, by string, why []string,
 	at time.Time) (cluster.Generation, error) {
 	was, ok := generation(r, on.Trial.Before.Number)
 	if !ok {
-		return was, fmt.Errorf("generation %d, to return to, is not in this member's copy of the store",
+		return was, fmt.Errorf("generation %d, the rollback target, is not in this member's copy of the store",
 			on.Trial.Before.Number)
 	}
 	text := fmt.Sprintf("back to generation %d from %d: %s", was.Number, on.Number, strings.Join(why, "; "))

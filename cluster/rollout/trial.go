@@ -206,7 +206,7 @@ func (p *Push) try(ev Seen, failed, late []Progress) {
 		note(d.Member+": "+d.Detail, 0)
 	}
 	for _, d := range late {
-		text := d.Member + " does not answer any more"
+		text := d.Member + " no longer answers"
 		switch {
 		case d.State == Silent && !all:
 			note(text, silence)

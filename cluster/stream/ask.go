@@ -31,10 +31,10 @@ const (
 // Errors of Ask.
 var (
 	// ErrNoLine: there is no line to the member, or its version answers no questions.
-	ErrNoLine = errors.New("no line to that member")
+	ErrNoLine = errors.New("no connection to that member")
 	// ErrBroken: the line ended before the answer was complete. The question may have been
 	// answered.
-	ErrBroken = errors.New("the line to that member broke")
+	ErrBroken = errors.New("the connection to that member was lost")
 )
 
 // Ask puts a question to a member and waits for the answer.
@@ -207,7 +207,7 @@ func (s *Streams) heard(from cluster.Member, l *line, f frame) error {
 	case t.asking[f.id] != nil:
 		return fmt.Errorf("question %d was put before", f.id)
 	case len(t.asking) >= maxQuestions:
-		t.send(kindAnswer, f.id, append([]byte{bad}, "too many questions at once"...))
+		t.send(kindAnswer, f.id, append([]byte{bad}, "too many concurrent queries"...))
 		l.wake()
 		return nil
 	}

@@ -10,7 +10,7 @@ fi
 refuse() {
 	give
 	cp -p "$conf.before-$name" "$conf"
-	echo "$1; $conf is as it was" >&2
+	echo "$1; $conf is unchanged" >&2
 	exit 1
 }
 
@@ -38,7 +38,7 @@ if command -v promtool >/dev/null && ! said=$(promtool check config "$conf" 2>&1
 fi
 give
 if ! command -v curl >/dev/null; then
-	echo "install curl: without it Prometheus does not hear of directors that join or leave" >&2
+	echo "install curl: without it Prometheus does not discover directors that join or leave" >&2
 fi
 if systemctl --quiet is-active prometheus 2>/dev/null; then
 	# Not in $dir: who can change a unit is root.
@@ -46,7 +46,7 @@ if systemctl --quiet is-active prometheus 2>/dev/null; then
 	rm -f "$units/$name-directors.service" "$units/$name-directors.timer"
 	cat >"$units/$name-directors.service" <<-END
 		[Unit]
-		Description=who the directors of $name are, for Prometheus
+		Description=refresh the Prometheus targets of $name
 
 		[Service]
 		Type=oneshot
@@ -55,7 +55,7 @@ if systemctl --quiet is-active prometheus 2>/dev/null; then
 	END
 	cat >"$units/$name-directors.timer" <<-END
 		[Unit]
-		Description=asks who the directors of $name are, every minute
+		Description=refresh the Prometheus targets of $name every minute
 
 		[Timer]
 		OnActiveSec=1min
@@ -69,5 +69,5 @@ if systemctl --quiet is-active prometheus 2>/dev/null; then
 	systemctl reload prometheus
 	echo "Prometheus scrapes the directors: see Status > Targets, job $name"
 else
-	echo "$conf has the job $name: have Prometheus read it (kill -HUP), and cron run every minute, as $user: sh $dir/refresh"
+	echo "$conf has the job $name: reload Prometheus (kill -HUP), and add a cron job that runs every minute as $user: sh $dir/refresh"
 fi

@@ -22,7 +22,7 @@ done
 rm -f directors.pem.new directors.json.new
 if [ ! -e said/all ]; then
 	rm -r said
-	echo "none of the directors in $PWD/directors.json answers: if all of them were replaced, clusterctl prometheus, again" >&2
+	echo "none of the directors in $PWD/directors.json answers: if all of them were replaced, run clusterctl prometheus again" >&2
 	exit 1
 fi
 sum=$(sort said/all | uniq -c | sort -rn |
@@ -35,5 +35,5 @@ if [ -n "$sum" ]; then
 	exit 0
 fi
 rm -r said
-echo "the directors in $PWD/directors.json do not agree who belongs to the cluster: clusterctl member list, on one of them" >&2
+echo "the directors in $PWD/directors.json disagree about the cluster members: run clusterctl member list on one of them" >&2
 exit 1

@@ -43,14 +43,15 @@ func (s *settings) awaitMembership(ctx context.Context, log *slog.Logger) (bool,
 		supervisor.SignalJSON, supervisor.SignalUpgrade)
 	defer signal.Stop(sigs)
 	words := []any{"state_dir", s.stateDir, "next",
-		"clusterctl init (first director) or clusterctl join --address IP (the others); clusterd goes on by itself then"}
+		"clusterctl init (first director) or clusterctl join --address IP (the others); clusterd then " +
+			"continues automatically"}
 	if _, err := os.Stat(defaultFile); err == nil {
 		words = append(words, "not_read", defaultFile, "standalone", "clusterd -f "+defaultFile)
 	}
-	log.Warn("This host belongs to no cluster yet, nothing runs", words...)
+	log.Warn("This host belongs to no cluster yet; waiting", words...)
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady+
 		"\nSTATUS=waiting for clusterctl init or join"); err != nil {
-		log.Warn("systemd cannot be told", "error", err)
+		log.Warn("cannot notify systemd", "error", err)
 	}
 	look := time.NewTicker(500 * time.Millisecond)
 	defer look.Stop()
@@ -68,11 +69,11 @@ func (s *settings) awaitMembership(ctx context.Context, log *slog.Logger) (bool,
 				if err == nil {
 					err = syscall.Exec(binary, os.Args, os.Environ())
 				}
-				log.Error("The upgrade failed, the old binary goes on", "error", err)
+				log.Error("The upgrade failed; the old binary keeps running", "error", err)
 			}
 		case <-look.C:
 			if s.isMember() {
-				log.Info("This host is a member now", "state_dir", s.stateDir)
+				log.Info("This host is now a cluster member", "state_dir", s.stateDir)
 				_, _ = daemon.SdNotify(false, "STATUS=") // it waits no more
 				return true, nil
 			}

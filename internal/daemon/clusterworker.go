@@ -56,7 +56,7 @@ func (c *clusterWorker) grant() (g supervisor.Grant, err error) {
 	}
 	c.group = ""
 	if err := c.share(); err != nil {
-		c.log.Error("The control socket stays root's", "error", err)
+		c.log.Error("The control socket remains accessible to root only", "error", err)
 	}
 	return g, nil
 }
@@ -76,7 +76,7 @@ func (c *clusterWorker) share() error {
 	}
 	if st, serr := os.Stat(c.policy.String()); group != "" && c.user != nil && serr == nil &&
 		st.Mode()&0o004 == 0 {
-		err = fmt.Errorf("user %s, who is to give group %s its role, cannot read %s: chmod 644 it",
+		err = fmt.Errorf("user %s, which grants group %s its role, cannot read %s: chmod 644 it",
 			statedir.User, group, c.policy)
 	}
 	return err
@@ -100,7 +100,7 @@ func (c *clusterWorker) keep(ctx context.Context) {
 			text = err.Error()
 		}
 		if text != said && text != "" {
-			c.log.Error("The cluster worker or its socket cannot be given what they need", "error", err)
+			c.log.Error("Cannot set up the permissions of the cluster worker or its socket", "error", err)
 		}
 		said = text
 	})

@@ -75,7 +75,7 @@ func (k *likeKeepalived) other() (done bool, err error) {
 	switch n, known := signalsByName[k.signum]; {
 	case k.genhash:
 		return true, &exitError{exitFatal,
-			errors.New("-T: digests of pages are printed by clusterctl genhash, with the same options")}
+			errors.New("-T: use clusterctl genhash, with the same options, to print the digest of a page")}
 	case k.signum == "":
 		return false, nil
 	case !known:
@@ -104,7 +104,7 @@ func (k *likeKeepalived) notePID(worker string, log *slog.Logger) func() {
 		return func() {}
 	}
 	if err := os.WriteFile(path, fmt.Appendln(nil, os.Getpid()), 0o644); err != nil {
-		log.Warn("cannot write the pid file of this worker", "error", err)
+		log.Warn("cannot write the PID file of this worker", "error", err)
 	}
 	return func() { _ = os.Remove(path) }
 }

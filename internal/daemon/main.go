@@ -155,7 +155,7 @@ func run(cmd *cobra.Command, s *settings) error {
 		s.facility = ""
 	}
 	if s.vrrpOnly && s.checkOnly {
-		return &exitError{exitFatal, errors.New("-P and -C exclude each other: each asks for one part only")}
+		return &exitError{exitFatal, errors.New("-P and -C are mutually exclusive")}
 	}
 	log, err := s.logger()
 	if err != nil {
@@ -191,7 +191,7 @@ func run(cmd *cobra.Command, s *settings) error {
 	case err == nil:
 		defer release()
 	case upgraded: // the workers before were killed with their addresses in place: to end now would leave those behind
-		log.Error("The upgraded clusterd goes on without the lock of its run directory", "error", err)
+		log.Error("The upgraded clusterd continues without the lock on its run directory", "error", err)
 		_ = s.writePID() // --upgrade waits for it
 		defer func() { _ = os.Remove(s.pidPath()) }()
 		go s.lockWhenFree()
@@ -291,13 +291,14 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	if !s.vrrpOnly && !witness {
 		add("checker")
 	} else if err := host.ForgetReached(s.runDir); err != nil {
-		log.Warn("What track_service goes by may be out of date", "error", err)
+		log.Warn("The service state used by track_service may be out of date", "error", err)
 	}
 	if s.file == "" {
 		add("cluster")
 		go func() {
 			if err := otherBuild(ctx); err != nil {
-				log.Error("This director may get no pushes and answer no clusterctl; VRRP and health checks go on", "error", err)
+				log.Error("This director may not receive pushes or answer clusterctl; VRRP and health "+
+					"checks continue", "error", err)
 			}
 		}()
 		c := clusterWorker{stateDir: s.stateDir, runDir: s.runDir, program: clusterProgram(),
@@ -366,7 +367,7 @@ func otherBuild(ctx context.Context) error {
 	cmd.Args[0] = "clusterctl"
 	out, err := cmd.CombinedOutput()
 	words := strings.Fields(string(out))
-	const remedy = "install clusterctl and clusterd of one build, clusterctl first"
+	const remedy = "install clusterctl and clusterd from the same build, clusterctl first"
 	switch {
 	case err != nil || len(words) == 0:
 		return fmt.Errorf("clusterctl, which runs the cluster worker, does not start: %v %.200s\n  remedy: %s", err, out, remedy)
@@ -417,7 +418,7 @@ func once(name string, args []string, log *slog.Logger) {
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Run(); err != nil {
-		log.Warn("The process for scripts failed", "process", name, "error", err)
+		log.Warn("The script runner failed", "process", name, "error", err)
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *settings) claimRunDir() (release func(), err error) {
 	if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 		b, _ := os.ReadFile(s.pidPath())
 		lock.Close()
-		return nil, fmt.Errorf("another clusterd runs already (pid %s, %s)", strings.TrimSpace(string(b)),
+		return nil, fmt.Errorf("another clusterd is already running (pid %s, %s)", strings.TrimSpace(string(b)),
 			s.lockPath())
 	}
 	alone := s.file
@@ -75,7 +75,8 @@ func (s *settings) writePID() error {
 func openOwn(path string, mode os.FileMode) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, mode)
 	if errors.Is(err, syscall.ELOOP) {
-		return nil, fmt.Errorf("%s is a symbolic link, which clusterd does not follow: remove it, and see who may write to that directory", path)
+		return nil, fmt.Errorf("%s is a symbolic link, which clusterd does not follow: remove it, and "+
+			"check who can write to that directory", path)
 	}
 	if err != nil {
 		return nil, err
@@ -83,7 +84,7 @@ func openOwn(path string, mode os.FileMode) (*os.File, error) {
 	var st syscall.Stat_t
 	if err = syscall.Fstat(int(f.Fd()), &st); err == nil && (st.Mode&syscall.S_IFMT != syscall.S_IFREG ||
 		st.Nlink > 1) {
-		err = fmt.Errorf("%s is no file of its own (a device, or a second name of another file): remove it, and see who may write to that directory", path)
+		err = fmt.Errorf("%s is a special file or a hard link: remove it, and check who can write to that directory", path)
 	}
 	if err != nil {
 		_ = f.Close()

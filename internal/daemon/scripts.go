@@ -34,7 +34,7 @@ func (s *settings) serveScripts(ctx context.Context, log *slog.Logger) error {
 		close(renew)
 	}()
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
-		log.Warn("systemd cannot be told", "error", err)
+		log.Warn("cannot notify systemd", "error", err)
 	}
 	return notify.Serve(ctx, l, statedir.Policy(s.stateDir), renew, log)
 }

@@ -27,7 +27,8 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	case err != nil:
 		return refuse("%w", err)
 	case !used:
-		return refuse("no clusterd runs here: nobody has locked %s\n  remedy: start it, or name its directory with --run-dir", s.lockPath())
+		return refuse("clusterd is not running here: %s is not locked\n  remedy: start it, or name its "+
+			"directory with --run-dir", s.lockPath())
 	}
 	path := s.pidPath()
 	before, err := os.Stat(path)
@@ -40,7 +41,7 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil || pid < 2 {
-		return refuse("%s holds no process id but %q", path, b)
+		return refuse("%s holds %q instead of a PID", path, b)
 	}
 	// The running one starts what lies where it was started from. That must be this file.
 	exe := fmt.Sprintf("/proc/%d/exe", pid)
@@ -55,7 +56,8 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	}
 	if there, err := os.Stat(old); err != nil || !os.SameFile(there, mine) {
 		self, _ := os.Executable()
-		return refuse("the running clusterd was started from %s, which is another file than %s\n  remedy: install the new one as %s and run %s --upgrade", old, self, old, old)
+		return refuse("the running clusterd was started from %s, which is not the same file as %s\n  "+
+			"remedy: install the new one as %s and run %s --upgrade", old, self, old, old)
 	}
 	if alive, file, _ := host.ReadNote(s.runDir); alive != 0 && file == "" { // a member of a cluster
 		if err := otherBuild(ctx); err != nil {
@@ -70,11 +72,11 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
-			return refuse("process %d is still the old one after %v; its log says why", pid, upgradeLimit)
+			return refuse("process %d still runs the old binary after %v; see its log", pid, upgradeLimit)
 		case <-time.After(20 * time.Millisecond):
 		}
 		if err := syscall.Kill(pid, 0); errors.Is(err, syscall.ESRCH) {
-			return refuse("process %d has ended; its log says why", pid)
+			return refuse("process %d has exited; see its log", pid)
 		}
 		// The new one writes the pid file again once it has its lock.
 		now, err := os.Stat(path)

@@ -185,7 +185,7 @@ func test(s *settings) error {
 	case err != nil && ns.Set && s.namespace == "":
 		found = append(found, config.Diagnostic{Severity: config.Error, Code: "no-such-namespace",
 			Pos: ns.Pos, Keyword: "net_namespace",
-			Message: err.Error(), Hint: "interfaces are judged when it is there"})
+			Message: err.Error(), Hint: "interfaces are checked once it exists"})
 		found = append(found, judge.Parts(cfg, name)...)
 	case err != nil:
 		return &exitError{exitFatal, fmt.Errorf("list the interfaces of this host: %w", err)}
@@ -209,5 +209,5 @@ func test(s *settings) error {
 	if status == 0 {
 		return nil
 	}
-	return &exitError{status, errors.New("the configuration has findings")}
+	return &exitError{status, errors.New("the configuration has problems")}
 }

@@ -31,9 +31,9 @@ func (g *gathering) add(q supervisor.Question) (whole bool, err error) {
 	case q.Part <= 1:
 		g.Question = q
 	case q.ID != g.ID || q.Part != g.Part+1:
-		return false, errors.New("a part of the question is missing")
+		return false, errors.New("the query is incomplete")
 	case len(g.Errands)+len(q.Errands) > maxErrands:
-		return false, fmt.Errorf("the question has more than %d bytes", maxErrands)
+		return false, fmt.Errorf("the query has more than %d bytes", maxErrands)
 	default:
 		g.Part, g.Errands = q.Part, append(g.Errands, q.Errands...)
 	}
@@ -62,7 +62,7 @@ func (w *worker) asked(q supervisor.Question) {
 		select {
 		case w.questions <- w.question.Question:
 		default:
-			err = errors.New("too many questions at once")
+			err = errors.New("too many concurrent queries")
 		}
 	}
 	if whole || err != nil {
@@ -95,9 +95,9 @@ func (w *worker) reply(id uint64, f func() (any, error)) {
 func guarded[T any](log *slog.Logger, f func() (T, error)) (answer T, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			log.Error("a question cannot be answered; please report it", "panic", p, "stack",
+			log.Error("cannot answer a query; please report this bug", "panic", p, "stack",
 				string(debug.Stack()))
-			err = fmt.Errorf("it cannot be answered: %v", p)
+			err = fmt.Errorf("cannot answer the query: %v", p)
 		}
 	}()
 	return f()
@@ -106,7 +106,7 @@ func guarded[T any](log *slog.Logger, f func() (T, error)) (answer T, err error)
 func (w *worker) aboutHost(q supervisor.Question) (any, error) {
 	if q.Networks != nil {
 		if name := *q.Networks; name != "" && !config.NamespaceName(name) {
-			return nil, fmt.Errorf("%q is no name of a network namespace", name)
+			return nil, fmt.Errorf("%q is not a valid network namespace name", name)
 		}
 		return netns.Networks(*q.Networks)
 	}

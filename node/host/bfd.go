@@ -15,7 +15,7 @@ func (e *elector) runSessions(bg context.Context, wg *sync.WaitGroup) {
 	if e.runDir != "" {
 		b, trouble := bfd.Board(e.runDir), e.changes()
 		publish = b.Put
-		wg.Go(func() { b.Run(bg, func(err error) { trouble("what BFD_CHECKs go by", err) }) })
+		wg.Go(func() { b.Run(bg, func(err error) { trouble("BFD state for BFD_CHECK", err) }) })
 	}
 	e.bfd = bfd.New(func(b node.BFDSession) { e.post(b) }, publish, e.changes())
 	wg.Go(func() { e.bfd.Run(bg) })

@@ -133,7 +133,7 @@ func RunChecker(ctx context.Context, cfg CheckerConfig) error {
 	if cfg.RunDir != "" {
 		left, err := recoverServices(cfg.RunDir)
 		if err != nil {
-			log.Warn("what the worker before this one put into the kernel is not known", "error", err)
+			log.Warn("cannot read what the previous worker programmed into the kernel", "error", err)
 		}
 		m.Step(clock.Instant(), left)
 	}
@@ -154,7 +154,7 @@ func (s *services) setUp(bg context.Context, wg *sync.WaitGroup) (err error) {
 	}
 	trouble := s.changes()
 	wg.Go(func() {
-		s.reached.Run(bg, func(err error) { trouble("what vrrp_instances track of services", err) })
+		s.reached.Run(bg, func(err error) { trouble("service state for track_service", err) })
 	})
 	if p := policyOf(s.gens); p != nil {
 		wg.Go(func() { s.watchPolicy(bg, p, clock.Every) })
@@ -267,7 +267,7 @@ func (s *services) stopped() {
 // them does.
 func (s *services) serverOrders() node.ServerOrders {
 	list, err := s.gens.Orders()
-	s.Trouble("orders for real servers", err)
+	s.Trouble("administrative overrides for real servers", err)
 	return node.ServerOrders{List: list}
 }
 
@@ -328,7 +328,7 @@ func (s *services) act(a node.Action) {
 			rtnetlink.FollowUplinks(ctx, a.To, func(u node.Uplinks) { s.post(u) }, s.changes())
 		})
 	default:
-		s.Trouble(fmt.Sprintf("action %T", a), fmt.Errorf("the checker worker cannot carry out %T", a))
+		s.Trouble(fmt.Sprintf("action %T", a), fmt.Errorf("the checker worker does not support %T", a))
 	}
 }
 

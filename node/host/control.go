@@ -119,7 +119,7 @@ const AskPath = "/ask"
 func (s *services) serve(ctx context.Context, node string) {
 	sock, err := ListenControl(s.cfg.RunDir)
 	if err != nil {
-		s.log.Warn("clusterctl services cannot be answered", "error", err)
+		s.log.Warn("cannot serve clusterctl services", "error", err)
 		return
 	}
 	srv := &http.Server{ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,

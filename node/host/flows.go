@@ -68,7 +68,7 @@ func newSharedFlows(s *services) *sharedFlows {
 				return
 			}
 			if err := in(func() error { return kernel.RemoveSync(b) }); err != nil {
-				s.log.Warn("what sharing connections needs in the kernel is left behind", "error", err)
+				s.log.Warn("cannot remove the connection sync settings from the kernel", "error", err)
 			}
 		}})
 	}
@@ -91,7 +91,7 @@ func newSharedFlows(s *services) *sharedFlows {
 			open = node.Condition{Remark: true, Text: why,
 				Todo: "load nftables, or see \"Other users of a director\" in docs/security.md"}
 		}
-		f.wrong("the guard of the kernel's sync daemons", open)
+		f.wrong("protection of the kernel's sync daemons", open)
 		return k, nil
 	}
 	return f
@@ -155,8 +155,8 @@ func (f *sharedFlows) ran(r syncDaemonsRan) {
 		if who := f.holders(); who != "" {
 			err = fmt.Errorf("%w: held by %s", err, who)
 		}
-		held = node.Condition{Text: "connections are not shared with the other directors: " + err.Error(),
-			Todo: "end that process; it is tried again by itself"}
+		held = node.Condition{Text: "connection sync is not running: " + err.Error(),
+			Todo: "stop that process; clusterd retries automatically"}
 	}
 	f.wrong("the kernel's sync daemons", held)
 	if f.runs = err == nil; f.runs {
@@ -180,7 +180,7 @@ func (f *sharedFlows) start() {
 	f.pipe.known.Store(f.want.Known)
 	f.pipe.again(f.greeting(true))
 	f.pipe.run(f.bg, !f.kept, func(p *flowPipe, err error) { f.post(pipeBroke{p, err}) })
-	f.log.Info("connections are shared with the other directors")
+	f.log.Info("connection sync is on")
 }
 
 // greeting is what a Relay has to know first.
@@ -199,7 +199,7 @@ func (f *sharedFlows) stop(why string) {
 	f.end()
 	if f.off != why {
 		f.off, f.owed = why, true
-		f.log.Info("connections are not shared with the other directors", "because", why)
+		f.log.Info("connection sync is off", "because", why)
 		f.settle()
 	}
 }
@@ -217,7 +217,7 @@ func (f *sharedFlows) broke(b pipeBroke) {
 	if f.pipe != b.pipe {
 		return // its end was wanted
 	}
-	f.log.Warn("connections are not shared for a moment", "error", b.err)
+	f.log.Warn("connection sync is briefly interrupted", "error", b.err)
 	f.kept = true
 	f.end()
 }

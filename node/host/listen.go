@@ -22,14 +22,15 @@ func (w *worker) listen(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case os.Getppid() != watchdog:
-			w.log.Warn("the watchdog of clusterd has died, and so this worker ends", "error", err, "remedy",
+			w.log.Warn("the clusterd supervisor has died, so this worker is exiting", "error", err, "remedy",
 				"systemctl start clusterd; if it was killed: journalctl -k | grep -i 'out of memory'")
 			return
 		case err != nil:
 			// The watchdog holds the other end for as long as it lives, and it ends us when it
 			// dies.
-			w.log.Warn("the connection to the cluster worker is gone, going on without", "error", err,
-				"remedy", "clusterd --upgrade; the cluster worker has cut it, as no clusterd does: somebody else may be in it")
+			w.log.Warn("lost the connection to the cluster worker; continuing without it", "error", err,
+				"remedy", "clusterd --upgrade; the cluster worker closed the connection, which it never "+
+					"does normally: it may be compromised")
 			return
 		default:
 			w.told(m)

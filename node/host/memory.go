@@ -51,7 +51,7 @@ func openMemory(dir string) (*memory, error) {
 	_ = os.MkdirAll(dir, 0o755) // somebody may have cleaned up; without it no worker could start any more
 	f, err := os.OpenFile(alivePath(dir), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("memory of held addresses: %w", err)
+		return nil, fmt.Errorf("checkpoint of held VIPs: %w", err)
 	}
 	return &memory{dir: dir, alive: f, fd: int(f.Fd())}, nil
 }

@@ -131,8 +131,8 @@ func (r *reporter) notified(v any) {
 			entry.Event, entry.Warn = node.EventNotifyFailed, true
 			r.lasts(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
 				Text: fmt.Sprintf("the notify script for %s failed: %s: %s", v.State, v.Script, v.Detail),
-				Todo: cmp.Or(node.PolicyLine(v.Detail), "repair the script") +
-					", and do by hand what it was to do"})
+				Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") +
+					", and perform its actions manually"})
 		}
 		r.Report(entry)
 	case mailResult:
@@ -184,6 +184,6 @@ func (r *reporter) mailed(err error) {
 		}
 		r.lasts(key, node.Condition{Kind: node.EventMailFailed, Remark: true,
 			Text: "notification mail is not delivered",
-			Todo: "journalctl -u clusterd | grep mail; it is tried again by itself"})
+			Todo: "journalctl -u clusterd | grep mail; clusterd retries automatically"})
 	}
 }

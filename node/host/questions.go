@@ -96,7 +96,7 @@ func (s *services) findLacking() {
 	s.lacking = nil
 	for _, a := range s.homeless {
 		c := node.Condition{Kind: node.EventServiceAddress, Subject: a.String(), Reported: true,
-			SinceAt: clock.Instant(), Text: "this host does not have the address of the service"}
+			SinceAt: clock.Instant(), Text: "this host does not have the service's VIP"}
 		i := slices.IndexFunc(was, func(o node.Condition) bool { return o.Subject == c.Subject })
 		if i >= 0 {
 			c = was[i]
@@ -225,7 +225,7 @@ type reply struct {
 	done chan error
 }
 
-var errExamining = errors.New("somebody else has it examined at this moment; try again")
+var errExamining = errors.New("another check of this host is in progress; try again")
 
 // ErrNoAnswer means that the worker is dead, busy, or was started again meanwhile.
 var ErrNoAnswer = errors.New("the worker does not answer")

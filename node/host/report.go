@@ -67,7 +67,7 @@ func (r *reporter) Report(e node.Entry) {
 // Trouble reports an error of this host once, until it changes or is over (err nil). The key names
 // what fails.
 func (r *reporter) Trouble(key string, err error) {
-	c := node.Condition{Todo: "journalctl -u clusterd; it is tried again by itself"}
+	c := node.Condition{Todo: "journalctl -u clusterd; clusterd retries automatically"}
 	if err != nil {
 		c.Text = err.Error()
 	}
@@ -123,7 +123,7 @@ func (r *reporter) follow(now []node.Condition) {
 		if !c.Reported && !has(r.known, c) {
 			detail := c.Text + ": " + c.Todo
 			if d := (clock.Instant() - c.SinceAt).Round(time.Second); d > time.Second {
-				detail = fmt.Sprintf("for %v by now: %s", d, detail)
+				detail = fmt.Sprintf("ongoing for %v: %s", d, detail)
 			}
 			r.Report(node.Entry{Event: c.Kind, Instance: c.Subject, Detail: detail, Warn: true})
 		}
@@ -131,7 +131,7 @@ func (r *reporter) follow(now []node.Condition) {
 	for _, c := range r.known {
 		if !has(now, c) && c.Kind != node.EventBFDDown && c.Kind != node.EventVRRPDouble { // of which the machine tells
 			r.Report(node.Entry{Event: c.Kind, Instance: c.Subject, To: "over",
-				Detail: fmt.Sprintf("over after %v; it was: %s",
+				Detail: fmt.Sprintf("resolved after %v: %s",
 					(clock.Instant() - c.SinceAt).Round(time.Second),
 					c.Text)})
 		}

@@ -188,13 +188,14 @@ func (w *worker) yield() {
 	next.RTPriority = config.Value[int]{}
 	_, err := w.sched.apply(next)
 	w.Trouble("real-time scheduling",
-		fmt.Errorf("a thread ran for %v without a pause (%s_rlimit_rttime): this worker goes on with ordinary priority", was.RTTime.V, w.worker))
+		fmt.Errorf("a thread ran for %v without a pause (%s_rlimit_rttime): this worker continues with "+
+			"normal priority", was.RTTime.V, w.worker))
 	w.Trouble("scheduling", err)
 }
 
 func place(tid int, cpus *unix.CPUSet, attr *unix.SchedAttr) (errs []error) {
 	if err := unix.SchedSetaffinity(tid, cpus); err != nil {
-		errs = append(errs, fmt.Errorf("CPU affinity: %w (are these CPUs of this host?)", err))
+		errs = append(errs, fmt.Errorf("CPU affinity: %w (does this host have these CPUs?)", err))
 	}
 	if err := unix.SchedSetAttr(tid, attr, 0); err != nil {
 		errs = append(errs, fmt.Errorf("priority: %w (needs CAP_SYS_NICE, and a control group whose cpu.rt_runtime_us is not 0)", err))

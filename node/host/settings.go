@@ -56,5 +56,5 @@ type settingRepaired struct {
 
 func (r settingRepaired) entry() node.Entry {
 	return node.Entry{Event: node.EventVRRPRepair, Repaired: "sysctl", Warn: true,
-		Detail: fmt.Sprintf("%s was set to %s by someone else, %s again", r.Name(), r.was, r.Value)}
+		Detail: fmt.Sprintf("%s was set to %s by another program; restored to %s", r.Name(), r.was, r.Value)}
 }

@@ -35,7 +35,7 @@ func (w *worker) serveSNMP(s *snmp, g *config.Global, wanted bool, view func(con
 	wanted = wanted || g.SNMP.Traps.V
 	is := func(err error) {
 		c := node.Condition{Remark: true,
-			Todo: "start snmpd with the line: master agentx; it is looked for again by itself"}
+			Todo: "start snmpd with the line: master agentx; clusterd reconnects automatically"}
 		if err != nil {
 			c.Text = err.Error()
 		}

@@ -71,7 +71,8 @@ func (w *worker) formerOf(others []node.Neighbour) (list []node.Former) {
 			cfg, err = w.parse(g)
 		}
 		if err != nil {
-			w.log.Warn("what a member runs is not known here; if its adverts look different, both may be owner",
+			w.log.Warn("a member's generation is not available here; if its advert format differs, split "+
+				"brain is possible",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

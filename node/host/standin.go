@@ -59,7 +59,7 @@ func RunStandIn(ctx context.Context, runDir string, log *slog.Logger) error {
 			}
 		}
 		if err != nil {
-			log.Warn("nobody listens for another owner", "interface", h.Interface, "error", err)
+			log.Warn("cannot listen for adverts from another owner", "interface", h.Interface, "error", err)
 		}
 	}
 	owners := beside.OpenOwners(found.Held, log)
@@ -83,10 +83,11 @@ func RunStandIn(ctx context.Context, runDir string, log *slog.Logger) error {
 				err = mem.save(held)
 			}
 			if err != nil {
-				log.Error("what another director owns now cannot be removed here", "error", err)
+				log.Error("cannot remove the VIPs that another director now owns", "error", err)
 				continue
 			}
-			log.Warn(fmt.Sprintf("%s is owner of VRID %d on %s now: removed here, where no worker lives",
+			log.Warn(fmt.Sprintf("%s now owns VRID %d on %s: removed the VIPs from this host, where no "+
+				"worker is running",
 				h.Src, h.VRID, h.Interface),
 				"event", node.EventVRRPStandIn, "removed", list(ops))
 		}
@@ -116,7 +117,7 @@ func RunRelease(runDir string, log *slog.Logger) error {
 		return err
 	}
 	defer kernel.Close()
-	log.Warn("removed, as no worker can start", "event", node.EventVRRPReleased, "removed", list(ops))
+	log.Warn("removed, because no worker can start", "event", node.EventVRRPReleased, "removed", list(ops))
 	if err := kernel.All(ops); err != nil {
 		return err
 	}

@@ -97,7 +97,7 @@ func (q *tableQueue) work() {
 		q.mu.Unlock()
 		switch {
 		case some && job.note != nil:
-			q.trouble("memory of services", job.note())
+			q.trouble("checkpoint of services", job.note())
 		case some:
 			ev := q.one(job)
 			switch {

@@ -48,7 +48,7 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 			err = json.Unmarshal(b, &t.kept)
 		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			log.Warn("which settings of IPVS the worker before this one has changed is not known", "error", err)
+			log.Warn("cannot read which IPVS settings the previous worker changed", "error", err)
 		}
 	}
 	if t.kept.Boot != supervisor.BootID() {
@@ -131,7 +131,7 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 			errs = append(errs, err)
 			continue
 		case now != v.Default && !v.Must:
-			t.log.Warn(v.Name+" was changed by someone else and stays as it is: "+v.Otherwise, "value", now,
+			t.log.Warn(v.Name+" was changed by another program and is left unchanged: "+v.Otherwise, "value", now,
 				"recommended", v.Want)
 			continue
 		}

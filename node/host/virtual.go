@@ -40,7 +40,7 @@ func (e *elector) unmade(n rtnetlink.LinkNews) bool {
 	}
 	if !n.Link.Exists && e.vmacDone[name] && !e.vmacBad[name] {
 		e.Report(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "interface",
-			Detail: name + " was removed by someone else, made again"})
+			Detail: name + " was removed by another program and has been restored"})
 		delete(e.vmacDone, name)
 		e.install.VMACs(e.vmacs)
 	}

@@ -148,12 +148,12 @@ func runVRRP(ctx context.Context, cfg VRRPConfig, m machine, v views) error {
 		procs:     cfg.Procs,
 		orders: func() []any {
 			ev, err := vipOrdersOf(cfg)
-			news := []any{troubled{"orders for virtual addresses", err}}
+			news := []any{troubled{"administrative overrides for VIPs", err}}
 			if err == nil {
 				news = append(news, ev)
 			}
 			keys, err := cfg.Generations.AdvertKeys()
-			if news = append(news, troubled{"keys for adverts", err}); err == nil && keys.Number > 0 {
+			if news = append(news, troubled{"advert signing keys", err}); err == nil && keys.Number > 0 {
 				news = append(news, keys)
 			}
 			return news
@@ -167,10 +167,10 @@ func runVRRP(ctx context.Context, cfg VRRPConfig, m machine, v views) error {
 		defer mem.close()
 		found, err := mem.recover()
 		if err != nil {
-			log.Warn("what the worker before this one held is not known", "error", err)
+			log.Warn("cannot read which VIPs the previous worker held", "error", err)
 		}
 		if len(found.Held) > 0 {
-			log.Info("a worker before this one held addresses", "addresses", len(found.Held), "silent",
+			log.Info("a previous worker held VIPs", "addresses", len(found.Held), "silent",
 				clock.Instant()-found.Alive)
 			e.adopted = true
 			found.Unfinished = notify.RecoverUnfinished(cfg.RunDir)
@@ -193,10 +193,10 @@ func runVRRP(ctx context.Context, cfg VRRPConfig, m machine, v views) error {
 		m.Step(clock.Instant(), node.CatchUp{})
 	}
 	wanted, err := vipOrdersOf(cfg)
-	e.Trouble("orders for virtual addresses", err)
+	e.Trouble("administrative overrides for VIPs", err)
 	m.Step(clock.Instant(), wanted)
 	keys, err := cfg.Generations.AdvertKeys()
-	e.Trouble("keys for adverts", err)
+	e.Trouble("advert signing keys", err)
 	m.Step(clock.Instant(), keys)
 	others := neighboursOf(cfg.Generations, log)
 	m.Step(clock.Instant(), others)
@@ -293,7 +293,7 @@ func (e *elector) setUp(bg context.Context, wg *sync.WaitGroup) (err error) {
 	e.outlets = newOutlets(e.log, policyOf(e.gens), e.Trouble, e.post)
 	if e.memory != nil {
 		e.scripts.NoteIn(bg, notify.UnfinishedPath(e.memory.dir),
-			func(err error) { e.post(troubled{"memory of notify scripts", err}) })
+			func(err error) { e.post(troubled{"checkpoint of notify scripts", err}) })
 	}
 	wg.Go(func() { e.links.Run(bg) })
 	if e.lookout != nil {
@@ -396,7 +396,7 @@ func (e *elector) act(a node.Action) {
 	case node.AskSegment:
 		e.seek(a)
 	default:
-		e.Trouble(fmt.Sprintf("action %T", a), fmt.Errorf("the vrrp worker cannot carry out %T", a))
+		e.Trouble(fmt.Sprintf("action %T", a), fmt.Errorf("the vrrp worker does not support %T", a))
 	}
 }
 
@@ -429,7 +429,7 @@ func (e *elector) news(v any) {
 		if v.Gone {
 			e.Report(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "firewall",
 				Detail: "the firewall table " +
-					v.Table + " was removed by someone else, made again"})
+					v.Table + " was removed by another program and has been restored"})
 		}
 	case rtnetlink.AnnounceResult:
 		if v.Err == nil || e.iface(v.Dev).news.Link.Up { // of a link that is down others tell
@@ -447,7 +447,7 @@ func (e *elector) news(v any) {
 	case keepalived.Dump:
 		e.dump(v)
 	case rtnetlink.MemoryResult:
-		e.Trouble("memory of held addresses", v.Err)
+		e.Trouble("checkpoint of held VIPs", v.Err)
 	default:
 		e.notified(v)
 	}

@@ -147,7 +147,7 @@ func (w *worker) run(ctx context.Context) error {
 		w.conn.Drain()
 		if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: w.worker,
 			PID: os.Getpid(), Flows: &supervisor.Flows{}}); err != nil {
-			w.log.Warn("the cluster worker does not listen", "error", err)
+			w.log.Warn("the cluster worker is not reading messages", "error", err)
 		}
 		w.questions = make(chan supervisor.Question, maxWaiting)
 		go w.answerQuestions(bg) // not waited for, like the loader
@@ -165,13 +165,13 @@ func (w *worker) run(ctx context.Context) error {
 	}
 	life, err := supervisor.OpenLifeline()
 	if err != nil {
-		w.log.Warn("the watchdog cannot be told that this worker is ready", "error", err)
+		w.log.Warn("cannot notify the supervisor that this worker is ready", "error", err)
 	}
 	defer life.Close()
 	w.loop(ctx, life)
 	close(w.ended)
 	if w.keep {
-		w.log.Warn("Stopping, and what is in the kernel stays there (-V, -I)")
+		w.log.Warn("Stopping, leaving the kernel state in place (-V, -I)")
 	} else {
 		w.role.ending()
 		w.step(node.Shutdown{})

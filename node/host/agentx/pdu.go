@@ -96,14 +96,14 @@ func readPDU(r io.Reader) (*pdu, error) {
 	p.session, p.transaction, p.packet = p.order.Uint32(b[4:]), p.order.Uint32(b[8:]), p.order.Uint32(b[12:])
 	n := p.order.Uint32(b[16:])
 	if b[0] != 1 || n > maxPayload {
-		return nil, fmt.Errorf("no AgentX of version 1: version %d, %d bytes", b[0], n)
+		return nil, fmt.Errorf("not AgentX version 1: version %d, %d bytes", b[0], n)
 	}
 	p.payload = make([]byte, n)
 	_, err := io.ReadFull(r, p.payload)
 	return p, err
 }
 
-var errShort = errors.New("a PDU ends too early")
+var errShort = errors.New("truncated PDU")
 
 func (p *pdu) take(n int) []byte {
 	if n < 0 || n > len(p.payload) {

@@ -203,7 +203,7 @@ func OpenOwners(held []node.Held, log *slog.Logger) *Owners {
 		}
 		t, err := Open(i.Name, i.Index, b.take)
 		if err != nil {
-			log.Warn("another program of this host may be owner as well, which is not noticed", "error", err)
+			log.Warn("cannot detect whether another program on this host is also owner", "error", err)
 			continue
 		}
 		b.taps = append(b.taps, t)

@@ -58,13 +58,13 @@ func Load(path string, opt config.Options, kept Kept, log,
 			}
 			cfg, _, err := parse(remembered{before})
 			if err != nil {
-				log.Warn("what ran before is not accepted any more; reading the file", "error", err)
+				log.Warn("the previous configuration is no longer accepted; reading the file", "error", err)
 			}
 			return cfg
 		}
 		if first == supervisor.InheritAll {
 			if cfg := goOn(); cfg != nil {
-				log.Info("what ran before goes on; a reload reads the file")
+				log.Info("continuing with the previous configuration; a reload reads the file")
 				return cfg, 0, nil
 			}
 			before = nil
@@ -87,24 +87,26 @@ func Load(path string, opt config.Options, kept Kept, log,
 				d.Keyword, "hint", d.Hint)
 		}
 		if err == nil && full && !some(files) {
-			err = fmt.Errorf("%s is refused: it is empty now, as a file is while it is written: reload again when it is complete; to give everything up stop the daemon", path)
+			err = fmt.Errorf("%s is refused: it is empty, possibly because it is being written: reload "+
+				"again when it is complete; to release all VIPs and services, stop the daemon", path)
 		}
 		if err != nil {
 			cfg := goOn()
 			if cfg == nil && !full && found.HasErrors() { // somebody tries his old file
-				err = fmt.Errorf("%w; keepalived passes over most of such lines, and this writes a file without them: clusterctl import %s --out NEW",
+				err = fmt.Errorf("%w; keepalived ignores most such lines; to write a file without them: "+
+					"clusterctl import %s --out NEW",
 					err, shellescape.Quote(cmp.Or(opt.ConfigID, "d1")+"="+path))
 			}
 			if cfg == nil {
 				return nil, 0, err
 			}
-			log.Error("the file cannot be used; what ran before goes on", "error", err, "remedy",
-				"repair it and reload")
+			log.Error("the file cannot be used; continuing with the previous configuration", "error", err, "remedy",
+				"fix the file and reload")
 			return cfg, 0, nil
 		}
 		full = full || some(files)
 		if err := kept.write(files); err != nil {
-			log.Warn("what runs is not noted: if a worker dies, the next one reads the file", "error", err)
+			log.Warn("cannot save the running configuration: if a worker dies, its replacement reads the file", "error", err)
 		}
 		return cfg, 0, nil
 	}

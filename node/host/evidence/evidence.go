@@ -102,13 +102,13 @@ func Host(ctx context.Context, clean *Scrubber, since time.Duration) (out []Piec
 		text, err := read(f.paths)
 		add(Piece{Name: f.name, About: f.about, Missing: err}, text, maxPiece, false)
 	}
-	add(Piece{Name: "kernel/sysctls.txt", About: "network settings, without those that are keys"}, sysctls(),
+	add(Piece{Name: "kernel/sysctls.txt", About: "network settings, excluding secrets"}, sysctls(),
 		maxPiece, false)
 	text, err := connections(ctx)
 	add(Piece{Name: "kernel/connections.txt",
 		About: "connections through IPVS, counted by service, real server and state", Missing: err},
 		text, maxPiece, false)
-	add(Piece{Name: "processes.txt", About: "what the processes of clusterd do, and may"}, processes(),
+	add(Piece{Name: "processes.txt", About: "state and privileges of the clusterd processes"}, processes(),
 		maxPiece, false)
 	for _, c := range commands {
 		text, about, err := run(ctx, c.argvs, since)
@@ -145,7 +145,7 @@ func run(ctx context.Context, argvs [][]string, since time.Duration) (text, abou
 		}
 		b.WriteString(out)
 		if errors.Is(err, exec.ErrNotFound) {
-			err = fmt.Errorf("there is no program %s", argv[0])
+			err = fmt.Errorf("program %s is not installed", argv[0])
 		}
 		if err != nil && missing == "" {
 			missing = strings.Join(strings.Fields(err.Error()), " ")

@@ -38,7 +38,8 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	defer cancel()
 	if os.Geteuid() != 0 {
 		f.Unseen = append(f.Unseen,
-			"without root: the firewall, other users' processes, the way to other directors; run it with sudo")
+			"not checked without root: the firewall, other users' processes, the path to other directors; "+
+				"run it with sudo")
 	}
 	interfaces(&f)
 	var heard sync.WaitGroup
@@ -160,7 +161,7 @@ func modules(f *doctor.Facts, wanted map[string]string) {
 	}
 	if err != nil && len(f.Modules) < len(wanted) {
 		f.Unseen = append(f.Unseen, "modules: "+dir+
-			" is not here, so it is not known what this kernel could load")
+			" is missing, so the available kernel modules are unknown")
 	}
 }
 
@@ -367,7 +368,7 @@ func hexAddrPort(s string) (netip.AddrPort, error) {
 	addr, port, _ := strings.Cut(s, ":")
 	n, err := strconv.ParseUint(port, 16, 16)
 	if err != nil || len(addr)%8 != 0 {
-		return netip.AddrPort{}, fmt.Errorf("%q is no address", s)
+		return netip.AddrPort{}, fmt.Errorf("%q is not an address", s)
 	}
 	var b []byte
 	for ; addr != ""; addr = addr[8:] {

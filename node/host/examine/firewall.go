@@ -52,7 +52,7 @@ func firewalls(ctx context.Context, f *doctor.Facts) {
 		switch {
 		case errors.Is(err, exec.ErrNotFound):
 			if d.program == "nft" {
-				f.Unseen = append(f.Unseen, "nftables: there is no program nft")
+				f.Unseen = append(f.Unseen, "nftables: nft is not installed")
 			}
 		case err != nil:
 			f.Unseen = append(f.Unseen, d.argv[0]+": "+err.Error())

@@ -146,12 +146,12 @@ func wholeValue(path string, b []byte) ([]byte, error) {
 			Generation json.RawMessage `json:"generation"`
 		}
 		if err := json.Unmarshal(b, &d); err != nil {
-			return nil, damaged(path, fmt.Errorf("%d bytes are not a whole file: %w", len(b), err))
+			return nil, damaged(path, fmt.Errorf("incomplete file of %d bytes: %w", len(b), err))
 		}
 		sum, value = []byte(d.Sum), d.Generation
 	}
 	if is := sha256.Sum256(value); hex.EncodeToString(is[:]) != string(sum) {
-		return nil, damaged(path, errors.New("its check sum does not match"))
+		return nil, damaged(path, errors.New("its checksum does not match"))
 	}
 	return value, nil
 }
@@ -191,7 +191,7 @@ func parseActive(path string, b []byte) (int64, error) {
 	text, whole := bytes.CutSuffix(b, []byte("\n")) // without it the number may be cut short
 	n, err := strconv.ParseInt(string(text), 10, 64)
 	if err != nil || n < 1 || !whole {
-		return 0, fmt.Errorf("%s: %w: %.40q is no generation number", path, ErrDamaged, b)
+		return 0, fmt.Errorf("%s: %w: %.40q is not a generation number", path, ErrDamaged, b)
 	}
 	return n, nil
 }

@@ -75,7 +75,8 @@ func firewall(e Errands, node string) config.Diagnostics {
 	}
 	return config.Diagnostics{{Severity: config.Error, Code: CodeForeignTable, Pos: table.Pos,
 		Keyword: "nftables", Message: fmt.Sprintf("on %s %v", node, err),
-		Hint: "write another name, of a table that does not exist; if keepalived left this one, delete it: nft delete table inet " +
+		Hint: "use the name of a table that does not exist; if keepalived left this one behind, delete " +
+			"it: nft delete table inet " +
 			theirs.Name}}
 }
 
@@ -89,7 +90,8 @@ func Question(e Errands) (q supervisor.Question, err error) {
 func keys(e Errands, node string) (out config.Diagnostics) {
 	for _, f := range e.KeyFiles {
 		d := config.Diagnostic{Severity: config.Error, Code: "no-key", Pos: f.Pos, Keyword: "key",
-			Hint: "put it there: hex: and what openssl rand -hex 32 prints, the same on all directors, mode 0600"}
+			Hint: "create the key file: hex: followed by the output of openssl rand -hex 32, the same on " +
+				"all directors, mode 0600"}
 		if _, err := conffile.Key(f.V); err != nil {
 			d.Message = fmt.Sprintf("on %s the key of auth_hmac cannot be used: %v", node, err)
 			out = append(out, d)
@@ -98,7 +100,7 @@ func keys(e Errands, node string) (out config.Diagnostics) {
 		if st, err := os.Stat(f.V); err == nil && st.Mode()&0o077 != 0 {
 			d.Severity, d.Code, d.Hint = config.Warning, "readable-secret", "chmod 600 "+
 				shellescape.Quote(f.V)
-			d.Message = fmt.Sprintf("on %s others than root can read the key in %s", node, f.V)
+			d.Message = fmt.Sprintf("on %s users other than root can read the key in %s", node, f.V)
 			out = append(out, d)
 		}
 	}

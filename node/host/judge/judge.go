@@ -82,7 +82,8 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 		if !exists || in.UseVMAC != nil && in.UseVMAC.IPVLAN != "" {
 			continue // said elsewhere, or it brings the address along
 		}
-		family, six, hint := "IPv4", in.Family.V == 6, "give it one (it may come by DHCP), or name another interface"
+		family, six, hint := "IPv4", in.Family.V == 6, "assign an address (DHCP may still provide one), "+
+			"or name another interface"
 		if six {
 			family = "link-local IPv6"
 			hint = "sysctl -w net.ipv6.conf." + in.Interface.V + ".disable_ipv6=0 gives it one where IPv6 is off; or name another interface"
@@ -101,14 +102,16 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 		case set.Set:
 			out = append(out, config.Diagnostic{Severity: config.Error, Code: CodeNoSource, Pos: set.Pos,
 				Keyword: keyword,
-				Message: fmt.Sprintf("%s has no address %s, from which vrrp_instance %s is to send: it would be in FAULT", name, set.V, in.Name),
+				Message: fmt.Sprintf("%s has no address %s, the advert source of vrrp_instance %s: the "+
+					"instance would be in FAULT", name, set.V, in.Name),
 				Hint: fmt.Sprintf("%s has %s; write a line for each director: @DIRECTOR %s ADDRESS",
 					in.Interface.V, cmp.Or(strings.Join(fit, " "), "none"), keyword)})
 		case len(fit) == 0:
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: "interface-without-address",
 				Pos: in.Interface.Pos, Keyword: "interface",
-				Message: fmt.Sprintf("%s of %s has no %s address, from which vrrp_instance %s could send: it would be in FAULT", in.Interface.V, name, family, in.Name),
-				Hint:    hint})
+				Message: fmt.Sprintf("%s of %s has no %s address for the adverts of vrrp_instance %s: the "+
+					"instance would be in FAULT", in.Interface.V, name, family, in.Name),
+				Hint: hint})
 		}
 	}
 	return out

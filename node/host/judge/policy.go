@@ -22,16 +22,16 @@ func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics
 			return
 		}
 		d := config.Diagnostic{Severity: config.Error, Code: CodeForbidden, Pos: pos, Keyword: keyword,
-			Message: fmt.Sprintf("on %s %v", node, err), Hint: "repair that on " + node}
+			Message: fmt.Sprintf("on %s %v", node, err), Hint: "fix that on " + node}
 		var f *notify.Forbidden
 		if errors.As(err, &f) {
 			d.Message = fmt.Sprintf("the policy of %s does not let pushed configurations %s", node, f.What)
-			d.Hint = "put what it does into a script in /etc/keepalived/"
+			d.Hint = "put the command into a script in /etc/keepalived/"
 			switch {
 			case strings.HasPrefix(f.Line, "write "):
 				d.Hint = fmt.Sprintf("name a file in /run/keepalived/; or, as root there, let clusterd.service write elsewhere (ReadWritePaths) and add to %s: %s", f.By, f.Line)
 			case f.Line != "":
-				d.Hint = fmt.Sprintf("name what %s allows; or, as root there, add to it: %s", f.By, f.Line)
+				d.Hint = fmt.Sprintf("use what %s allows; or, as root there, add to it: %s", f.By, f.Line)
 			}
 		}
 		out = append(out, d)
@@ -96,7 +96,7 @@ func SNMPSocket(socket string, p *notify.Policy) error {
 	}
 	named, err := p.Connects(host, port)
 	if err == nil && !named {
-		err = &notify.Forbidden{What: "speak with the SNMP agent at " + address, Line: "connect " + address,
+		err = &notify.Forbidden{What: "connect to the SNMP agent at " + address, Line: "connect " + address,
 			By: p.String()}
 	}
 	return err

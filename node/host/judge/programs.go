@@ -31,7 +31,7 @@ const (
 
 // until is what happens while a program cannot be run (keepalived 2.2.7, measured).
 var until = map[string]string{
-	"vrrp_script": "; until then no instance depends on it, as in keepalived",
+	"vrrp_script": "; until then the instances that track it ignore it, as in keepalived",
 	"MISC_CHECK":  "; until then its real servers stay in service unchecked, as in keepalived",
 }
 
@@ -48,7 +48,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoUser, Pos: u.Pos,
 				Keyword: "script_user",
 				Message: fmt.Sprintf("scripts that name no user cannot be run on %s: %v", node, err),
-				Hint:    "make it there, or name another one"})
+				Hint:    "create the user there, or name another one"})
 		}
 	}
 	said := map[string]bool{}
@@ -79,7 +79,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		st, err := os.Stat(path)
 		if err != nil && shellWords.MatchString(path) {
-			add(CodeNoProgram, "only a shell knows it: write a script in /etc/keepalived/ and name that"+
+			add(CodeNoProgram, "it is a shell builtin: put it in a script in /etc/keepalived/ and name "+
+				"that script"+
 				until[c.Block], "there is no program %s on %s", path, node)
 			continue
 		} else if err != nil {
@@ -92,7 +93,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if err != nil {
 			add(CodeNoProgram,
-				"make the user there, or name another one (script_user, or behind the command)",
+				"create the user there, or name another one (script_user, or after the command)",
 				"script %s cannot be run on %s: %v", path, node, err)
 			continue
 		}
@@ -110,11 +111,11 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			continue
 		}
 		if line, lacks := notify.Interpreter(path); lacks {
-			hint := "install it, or repair the first line of the script" + until[c.Block]
+			hint := "install it, or fix the first line of the script" + until[c.Block]
 			if strings.HasSuffix(line, "\r") {
-				hint = "the script has the line ends of Windows: sed -i 's/\\r$//' " + path
+				hint = "the script has Windows line endings: sed -i 's/\\r$//' " + path
 			}
-			add(CodeNotRunnable, hint, "script %s is to be run by %q, which does not exist on %s", path, line, node)
+			add(CodeNotRunnable, hint, "script %s needs the interpreter %q, which does not exist on %s", path, line, node)
 			continue
 		}
 		if cred != nil && cred.Uid != 0 {
@@ -122,25 +123,28 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if weak := notify.Trusted(path); weak != nil && id.Secure {
 			add(CodeUnsafeProgram,
-				"chown root and chmod go-w what is named, or give the script a user of its own",
+				"chown root and chmod go-w the named path, or run the script as another user",
 				"script %s is never run on %s (enable_script_security): %v", path, node, weak)
 		} else if weak != nil {
 			add(CodeUnsafeProgram,
-				"chown root and chmod go-w what is named, or give the script a user of its own; enable_script_security refuses such scripts",
+				"chown root and chmod go-w the named path, or run the script as another user; "+
+					"enable_script_security refuses such scripts",
 				"script %s runs as root on %s, and others can change it: %v", path, node, weak)
 		}
 		for _, file := range handedOn(c.Argv) {
 			if weak := notify.Trusted(file); weak != nil {
 				add(codeUnsafeFile,
-					"chown root and chmod go-w what is named, or give the script a user of its own; enable_script_security looks at the program alone",
+					"chown root and chmod go-w the named path, or run the script as another user; "+
+						"enable_script_security checks only the program itself",
 					"%s runs %s as root on %s, and others can change it: %v", path, file, node, weak)
 			}
 		}
 	}
 	if !id.Secure && first != nil {
 		d := config.Diagnostic{Severity: config.Info, Code: CodeNoSecurity, Pos: first.Pos,
-			Hint:    "add to global_defs, above all scripts: enable_script_security and script_user NAME",
-			Message: "scripts are run without enable_script_security: a script that others than root can change is run all the same; keepalived calls this a security violation"}
+			Hint: "add to global_defs, above all scripts: enable_script_security and script_user NAME",
+			Message: "scripts are run without enable_script_security: a script runs even if users other " +
+				"than root can change it; keepalived calls this a security violation"}
 		if found != nil {
 			d.Severity, d.Pos = config.Warning, found.Pos
 		}
@@ -150,8 +154,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add to global_defs, above all scripts: script_user NAME",
-			Message: fmt.Sprintf("%s has no user keepalived_script, and there is no script_user: keepalived drops the script at %s and all others that name no user, "+
-				"and a failure that they should find moves nothing; clusterd runs them as root", node,
+			Message: fmt.Sprintf("%s has no user keepalived_script, and there is no script_user: "+
+				"keepalived disables the script at %s and all others that name no user, so their failures "+
+				"cause no failover; clusterd runs them as root", node,
 				ownerless.Pos)})
 	}
 	return out

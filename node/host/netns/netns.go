@@ -52,7 +52,8 @@ func EnterThread(name string) error {
 	}
 	f, err := open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("net_namespace %s: this host has no such network namespace: make it with \"ip netns add %s\", or correct the name", name, name)
+		return fmt.Errorf("net_namespace %s: this host has no such network namespace: create it with \"ip "+
+			"netns add %s\", or correct the name", name, name)
 	}
 	if err != nil {
 		return fmt.Errorf("net_namespace %s: %w", name, err)
@@ -77,7 +78,7 @@ func open(path string) (*os.File, error) {
 		return nil, err
 	}
 	if on.Type != unix.NSFS_MAGIC {
-		return nil, fmt.Errorf("%s is no namespace", path)
+		return nil, fmt.Errorf("%s is not a namespace", path)
 	}
 	return os.Open(fmt.Sprintf("/proc/self/fd/%d", fd))
 }

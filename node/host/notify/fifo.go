@@ -83,7 +83,7 @@ func (f *Fifos) Write(n node.Notify) {
 	for _, p := range f.pipes {
 		_, err := unix.Write(p.fd, []byte(n.Line()))
 		if errors.Is(err, unix.EAGAIN) {
-			err = fmt.Errorf("notify_fifo %s: a line is lost: the pipe is full, nobody reads it",
+			err = fmt.Errorf("notify_fifo %s: a line was dropped: the pipe is full because no process reads it",
 				p.cfg.Path.V)
 		}
 		f.Trouble("notify_fifo "+p.cfg.Path.V, err)
@@ -117,7 +117,7 @@ func openPipe(c config.Fifo, path string) (*pipe, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(p.fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
 		_ = unix.Close(p.fd)
-		return fail(errors.New("is there and is no named pipe: remove it or name another"))
+		return fail(errors.New("exists and is not a named pipe: remove it or use another path"))
 	}
 	if p.created && c.User != "" {
 		if err := chownTo(p.fd, c.User, c.Group); err != nil {

@@ -139,7 +139,7 @@ func (m *Mailer) Close(grace time.Duration) {
 	case <-time.After(grace):
 	}
 	if n := m.waiting(); n > 0 {
-		m.log.Warn("mails were not sent before the end", "mails", n)
+		m.log.Warn("mails were not sent before shutdown", "mails", n)
 	}
 }
 
@@ -166,7 +166,7 @@ func (m *Mailer) run(ctx context.Context) {
 		m.dropped = 0
 		m.mu.Unlock()
 		if dropped > 0 {
-			m.log.Warn("mails were dropped: the server did not take them in time", "mails", dropped)
+			m.log.Warn("mails were dropped: the server did not accept them in time", "mails", dropped)
 		}
 		if !some {
 			if dropped > 0 || failing {

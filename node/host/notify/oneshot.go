@@ -52,12 +52,12 @@ func runOnce(ctx context.Context, what string, load func() (*config.Config, int6
 		return
 	}
 	if !p.wait(limit, ctx.Done()) {
-		log.Warn(what+" was ended before it was done", "script", name(*c), "limit", limit)
+		log.Warn(what+" was terminated before it finished", "script", name(*c), "limit", limit)
 		return
 	}
 	if code, detail := p.outcome(); code != 0 {
 		log.Warn(what+" failed", "script", name(*c), "detail", detail)
 		return
 	}
-	log.Info(what+" is done", "script", name(*c))
+	log.Info(what+" finished", "script", name(*c))
 }

@@ -51,9 +51,9 @@ func NewPolicy(path string) *Policy { return &Policy{path: path} }
 func (p *Policy) String() string { return p.path }
 
 // DefaultPolicy is what a new cluster begins with: an ordinary keepalived.conf passes.
-const DefaultPolicy = `# What configurations that are pushed may do on this host, and who may use its control socket.
-# Only root writes this file. A change counts within a second, on this host. Without the file they may do
-# everything, so that whoever may push is root on all directors.
+const DefaultPolicy = `# What pushed configurations may do on this host, and who may use its control socket.
+# Only root writes this file. Changes apply to this host within a second. Without this file there are no
+# limits, so anyone who can push effectively has root on every director.
 
 # Programs: a directory, whose files may get any arguments; a program, with any arguments; or one
 # with the arguments that it may get. There * is a word without blanks and quotes, and at the end
@@ -91,15 +91,15 @@ user root keepalived_script nobody
 write /run/keepalived/
 write /etc/keepalived/state/
 
-# Files and directories that they may have read, besides those above: by track_file, the SSL block, and
+# Files and directories that may be read, besides those above, by track_file, the SSL block, and
 # scripts that test whether a file can be read. Without any such line: all files of this host.
 read /etc/keepalived/
 read /etc/ssl/certs/
 
 # Where webhooks may go: lines such as "connect hooks.slack.com" or "connect 127.0.0.1:9093". Without any:
-# everywhere but to this host itself, and to where a cloud tells it secrets.
+# anywhere except this host itself and cloud metadata addresses.
 
-# The control socket is root's. A line such as this one gives a role to a group (docs/security.md):
+# Only root can use the control socket. A line like this gives a role to a group (docs/security.md):
 # socket adm viewer
 `
 
@@ -282,7 +282,7 @@ func (r *policyRules) addPath(words []string) (better string) {
 	st, err := os.Stat(given)
 	switch {
 	case !filepath.IsAbs(given):
-		return strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") + ", if it lies there"
+		return strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") + ", if that is where it is installed"
 	case strings.Contains(given, "*"):
 		return "a line for each file, or one for the whole directory, with / at the end"
 	case !dir && err == nil && st.IsDir():
@@ -388,7 +388,7 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 				shellescape.Quote(program) + ")", p.path}
 		}
 		if !writtenFor(argv[0], program) {
-			return nil, fmt.Errorf("%s is not given to %s for a pushed configuration: its first line is not #!%s",
+			return nil, fmt.Errorf("%s is not passed to %s for a pushed configuration: its first line is not #!%s",
 				program, argv[0], argv[0])
 		}
 	}

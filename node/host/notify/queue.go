@@ -92,7 +92,7 @@ func (s *Scripts) Notify(n node.Notify) {
 		s.queues[key] = q
 	}
 	if len(q.waiting) >= notifyQueue {
-		s.log.Warn("notify scripts cannot keep up, one is dropped", "instance", n.Name, "state",
+		s.log.Warn("notify scripts cannot keep up; one was dropped", "instance", n.Name, "state",
 			q.waiting[0].State)
 		q.waiting = q.waiting[1:]
 	}

@@ -22,7 +22,7 @@ import (
 const RunnerEnv = "QUORATE_SCRIPTS"
 
 // errNoRunner: scripts are started by this process itself.
-var errNoRunner = errors.New("nobody runs scripts for this process")
+var errNoRunner = errors.New("no script runner is available for this process")
 
 // order is what a runner is asked for. The file that comes with it is the network namespace.
 type order struct {
@@ -96,7 +96,7 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id identity) 
 		}
 		p := &process{by: s, pid: first.Pid, done: make(chan struct{})}
 		go func() {
-			last := reply{Code: -1, Text: "the process that runs scripts has ended"}
+			last := reply{Code: -1, Text: "the script runner has exited"}
 			_ = answers.Decode(&last)
 			_ = conn.Close()
 			p.code, p.text = last.Code, last.Text
@@ -175,7 +175,7 @@ func Serve(ctx context.Context, l *net.UnixListener, policy *Policy, renew <-cha
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		case err != nil:
-			log.Warn("scripts: a connection is lost", "error", err)
+			log.Warn("scripts: lost a connection", "error", err)
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
@@ -235,7 +235,7 @@ func readOrder(conn *net.UnixConn) (o order, network *os.File, err error) {
 	for len(text) == 0 || text[len(text)-1] != '\n' {
 		n, nr, _, _, err := conn.ReadMsgUnix(buf, rights)
 		if err == nil && (n == 0 || len(text) > orderLimit) {
-			err = errors.New("no order")
+			err = errors.New("invalid request")
 		}
 		if err != nil {
 			if network != nil {

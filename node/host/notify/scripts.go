@@ -190,9 +190,9 @@ func (s *Scripts) stray(c config.Command, p *process) {
 	l.groups = l.groups[1:]
 	if !l.told {
 		l.told = true
-		s.log.Warn("a script leaves processes behind whenever it runs", "script", shown(c.Argv),
+		s.log.Warn("a script leaves processes behind every time it runs", "script", shown(c.Argv),
 			"group", group,
-			"remedy", fmt.Sprintf("see them with: pgrep -a -g %d; have the script wait for them or end them",
+			"remedy", fmt.Sprintf("list them with: pgrep -a -g %d; make the script wait for them or stop them",
 				group))
 	}
 }
@@ -210,7 +210,7 @@ func notStarted(c config.Command, err error) error {
 	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "fork/exec" {
 		why = at.Path + ": " + at.Err.Error()
 		if program, lacks := Interpreter(at.Path); lacks {
-			why = fmt.Sprintf("%s is to be run by %q, which does not exist", at.Path, program)
+			why = fmt.Sprintf("%s needs the interpreter %q, which does not exist", at.Path, program)
 		}
 	}
 	return probe.NotStarted{Why: why}

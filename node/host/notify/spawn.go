@@ -70,7 +70,7 @@ func NewSpawner() *Spawner {
 	return s
 }
 
-var errClosed = errors.New("stopping, nothing is started any more")
+var errClosed = errors.New("shutting down; no more scripts are started")
 
 // start starts cmd on the thread of the Spawner. If no drain process can be started, the output is
 // nil and the script writes to /dev/null, as under keepalived.
@@ -180,7 +180,7 @@ func Trusted(path string) error {
 			writable = false
 		}
 		if !ok || sys.Uid != 0 || writable {
-			return fmt.Errorf("%s is not owned by root, or others may write it", p)
+			return fmt.Errorf("%s is not owned by root, or is writable by others", p)
 		}
 		if p == "/" || p == "." {
 			return nil

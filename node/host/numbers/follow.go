@@ -92,7 +92,7 @@ func Follow(ctx context.Context, list, fresh []*config.TrackFile, policy *notify
 
 const emptyFor = 10 * time.Millisecond
 
-var errNumber = errors.New("outside the range of a number, ignored")
+var errNumber = errors.New("out of range, ignored")
 
 // readNumber reads what strtol would: blanks, a sign, decimal, 0x or octal digits; what follows
 // them does not matter. A file that is missing, empty or without a number is 0 (keepalived 2.2.7,
@@ -107,7 +107,7 @@ func readNumber(path string) (int, error) {
 	}
 	defer f.Close()
 	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
-		return 0, errors.Join(err, fmt.Errorf("%s is no regular file", path))
+		return 0, errors.Join(err, fmt.Errorf("%s is not a regular file", path))
 	}
 	buf := make([]byte, 127)
 	n, _ := f.Read(buf)

@@ -69,7 +69,7 @@ func FindOthers() Others {
 		if maps.DeleteFunc(sockets, func(s string, _ bool) bool { return !still[s] }); len(sockets) == 0 {
 			return "" // one of ours that was closed meanwhile
 		}
-		return "a program of another container" // whose processes are not seen from here
+		return "a program in another container" // whose processes are not seen from here
 	}
 	slices.Sort(found)
 	return Others(strings.Join(found, ", "))

@@ -163,7 +163,7 @@ func makeTunnel(six bool) error {
 		l = &netlink.Ip6tnl{LinkAttrs: netlink.LinkAttrs{Name: "quorate-tmp"}}
 	}
 	if err := netlink.LinkAdd(l); err != nil && !errors.Is(err, unix.EEXIST) {
-		return fmt.Errorf("this kernel makes no tunnel: %w", err)
+		return fmt.Errorf("this kernel cannot create a tunnel: %w", err)
 	}
 	return netlink.LinkDel(l)
 }

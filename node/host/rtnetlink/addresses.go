@@ -186,7 +186,7 @@ func (a *addresses) answers(final uint32, refused func(seq uint32, err error)) (
 }
 
 // errAsWanted says that nothing was to be done.
-var errAsWanted = errors.New("the kernel is as it should be")
+var errAsWanted = errors.New("the kernel is already in the desired state")
 
 // address is the message for an address.
 func (op Change) address() (m netlink.Message, err error) {
@@ -317,7 +317,7 @@ func broadcast(c config.Address) (net.IP, error) {
 	}
 	b, err := netip.ParseAddr(c.Broadcast)
 	if err != nil || !b.Is4() {
-		return nil, fmt.Errorf("broadcast %q is no IPv4 address", c.Broadcast)
+		return nil, fmt.Errorf("broadcast %q is not an IPv4 address", c.Broadcast)
 	}
 	return b.AsSlice(), nil
 }

@@ -51,7 +51,8 @@ const (
 )
 
 // errNoFirewall says what to do about it.
-var errNoFirewall = errors.New("packets for the addresses of a no_accept instance are accepted all the same; does the kernel have nf_tables?")
+var errNoFirewall = errors.New("packets for the VIPs of a no_accept instance are still accepted; does the " +
+	"kernel have nf_tables?")
 
 func (s tableStyle) table() *nftables.Table {
 	return &nftables.Table{Name: s.Name, Family: nftables.TableFamilyINet}
@@ -67,7 +68,7 @@ func refusedSets(t *nftables.Table) (v4, v6 *nftables.Set) {
 type ForeignTableError struct{ Name string }
 
 func (e *ForeignTableError) Error() string {
-	return fmt.Sprintf("nftables: the table inet %s has rules that are not clusterd's, and stays as it is",
+	return fmt.Sprintf("nftables: the table inet %s has rules that are not clusterd's, and is left unchanged",
 		e.Name)
 }
 

@@ -146,7 +146,7 @@ func (l *Links) session(ctx context.Context, last map[string]LinkNews) error {
 		err := l.read(last, full)
 		switch {
 		case errors.Is(err, netlink.ErrDumpInterrupted):
-			l.log.Debug("Netlink: addresses change while they are read, reading again")
+			l.log.Debug("Netlink: addresses changed while being read, reading again")
 		case err != nil:
 			l.log.Warn("Netlink: interfaces cannot be read, trying again", "error", err)
 			pulse.Sleep(ctx, dumpPause)

@@ -149,7 +149,7 @@ func ruleOption(head *unix.RtMsg, attrs *netlink.AttributeEncoder, o config.Opti
 		n, named := protocolNames[strings.ToLower(o.Value)]
 		if !named {
 			if n, err = strconv.ParseUint(o.Value, 10, 8); err != nil {
-				return fmt.Errorf("%q is no protocol number", o.Value)
+				return fmt.Errorf("%q is not a protocol number", o.Value)
 			}
 		}
 		attrs.Uint8(unix.FRA_IP_PROTO, byte(n))

@@ -137,11 +137,12 @@ func makeVMAC(v node.VMAC) error {
 			return nil
 		case same: // made by hand, or by a worker that was killed at that instant
 		case !ours:
-			what := "none with Ethernet address " + node.MAC(v.MAC)
+			what := "not one with MAC address " + node.MAC(v.MAC)
 			if v.IPVLAN != "" {
-				what = "no ipvlan in mode " + v.IPVLAN
+				what = "not an ipvlan in mode " + v.IPVLAN
 			}
-			return fail(fmt.Errorf("there is an interface of that name already, which is %s on %s: give it another name in the configuration, or delete it", what, v.Parent))
+			return fail(fmt.Errorf("an interface of that name already exists, and is %s on %s: use "+
+				"another name in the configuration, or delete it", what, v.Parent))
 		default: // by an earlier configuration
 			if err := netlink.LinkDel(is); err != nil {
 				return fail(err)

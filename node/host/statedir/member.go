@@ -44,7 +44,7 @@ func NodeFile(dir string) Spared {
 func Member(dir string) (cluster.Member, error) {
 	b, err := NodeFile(dir).Read()
 	if err != nil {
-		return cluster.Member{}, fmt.Errorf("who is this director? %w", err)
+		return cluster.Member{}, fmt.Errorf("cannot determine this director's identity: %w", err)
 	}
 	id, err := parseIdentity(b)
 	if err != nil {

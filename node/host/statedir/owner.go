@@ -39,12 +39,12 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 	gid, gerr := strconv.ParseUint(u.Gid, 10, 32)
 	if errors.Join(err, gerr) != nil || uid == 0 || gid == 0 {
 		return nil, &AsRoot{fmt.Sprintf("user %s has uid %s and gid %s", User, u.Uid, u.Gid),
-			"give it others; clusterd --upgrade"}
+			"give that user another uid and gid; clusterd --upgrade"}
 	}
 	// HandOver would give away what was linked into the directory.
 	if b, err := os.ReadFile("/proc/sys/fs/protected_hardlinks"); err != nil ||
 		strings.TrimSpace(string(b)) == "0" {
-		return nil, &AsRoot{"users of this host may make hard links to others' files",
+		return nil, &AsRoot{"users of this host can create hard links to other users' files",
 			"sysctl -w fs.protected_hardlinks=1, and in /etc/sysctl.d/; clusterd --upgrade"}
 	}
 	c := &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
@@ -148,7 +148,7 @@ func giveOne(dir *os.File, name string, to *syscall.Credential, depth int) error
 	}
 	if st.Uid != to.Uid || st.Gid != to.Gid {
 		if kind == unix.S_IFREG && st.Nlink > 1 {
-			return errors.New("the file has a second name elsewhere (a hard link): copy it, and put the copy in its place")
+			return errors.New("the file has a hard link elsewhere: replace it with a copy")
 		}
 		if err := unix.Fchownat(fd, "", int(to.Uid), int(to.Gid), unix.AT_EMPTY_PATH); err != nil {
 			return err

@@ -36,7 +36,7 @@ func PredecessorDied(worker string) (e node.Entry, ok bool) {
 	how := os.Getenv(envDied)
 	_ = os.Unsetenv(envDied)
 	return node.Entry{Event: node.EventWorkerDied, Instance: worker, Detail: how +
-		"; the next one has taken its place", Warn: true}, how != ""
+		"; it has been restarted", Warn: true}, how != ""
 }
 
 // Inherits says whether this worker is one.
@@ -94,9 +94,9 @@ func (w *watchdog) later(c *child, err error) {
 
 // meaning is what it means that a worker cannot live.
 var meaning = map[string]string{
-	"vrrp":    "no advert is sent; another director takes the addresses over, and then they are removed here",
+	"vrrp":    "no adverts are sent; another director takes over the VIPs, and they are then removed here",
 	"checker": "real servers are not checked; the IPVS tables stay as they are",
-	"cluster": "nothing can be pushed and nothing is reported; addresses and services go on as they are",
+	"cluster": "pushes and status reports are unavailable; VIPs and services continue unchanged",
 }
 
 // crashed tells of a death. When it becomes a row that is said once, with what it means; later ones
@@ -108,9 +108,10 @@ func (w *watchdog) crashed(c *child, words ...any) {
 	}
 	log("worker died", words...)
 	if c.crashes == loopAfter {
-		w.Logger.Error("worker crashes again and again", "worker", c.Name, "crashes", c.crashes, "meaning",
+		w.Logger.Error("worker crashes repeatedly", "worker", c.Name, "crashes", c.crashes, "meaning",
 			meaning[c.Name],
-			"then", fmt.Sprintf("it is started again after growing pauses of at most %v; a reload tries at once", backoffMax), "remedy", "its last words are above")
+			"then", fmt.Sprintf("it is restarted with increasing delays of at most %v; a reload retries "+
+				"immediately", backoffMax), "remedy", "its last output is above")
 	}
 	if c.StandIn != "" && c.delay >= standInFrom {
 		w.standIn(c)
@@ -121,7 +122,7 @@ func (w *watchdog) crashed(c *child, words ...any) {
 func (w *watchdog) settled(cmd *exec.Cmd) {
 	for _, c := range w.children {
 		if c.cmd == cmd {
-			w.Logger.Info("worker goes on, its crashes are over", "worker", c.Name, "crashes", c.crashes,
+			w.Logger.Info("worker is stable again", "worker", c.Name, "crashes", c.crashes,
 				"runs_for", w.Settled)
 			c.crashes, c.delay = 0, -1
 		}

@@ -83,14 +83,14 @@ func (w *watchdog) lookAfter() {
 		c.pulse.beats.Add(c.pulse.line.beats())
 		switch pid := c.cmd.Process.Pid; c.pulse.look(time.Now(), isStopped(pid)) {
 		case stopped:
-			w.Logger.Error("worker is stopped (SIGSTOP?), killing it: the next one takes its place", "worker",
+			w.Logger.Error("worker is stopped (SIGSTOP?); killing and restarting it", "worker",
 				c.Name, "pid", pid)
-			c.verdict = "the watchdog killed it, because it was stopped (SIGSTOP?)"
+			c.verdict = "the supervisor killed it because it was stopped (SIGSTOP?)"
 			_ = c.cmd.Process.Kill()
 		case hangs:
-			w.Logger.Error("worker hangs, ending it: the next one takes its place", "worker", c.Name, "pid", pid,
-				"silent", silentLooks*lookEvery, "remedy", "what it was doing follows; please report it")
-			c.verdict = fmt.Sprintf("the watchdog ended it, because it gave no sign of life for %v",
+			w.Logger.Error("worker is hung; terminating and restarting it", "worker", c.Name, "pid", pid,
+				"silent", silentLooks*lookEvery, "remedy", "its stack trace follows; please report this bug")
+			c.verdict = fmt.Sprintf("the supervisor terminated it because it did not respond for %v",
 				silentLooks*lookEvery)
 			_ = c.cmd.Process.Signal(syscall.SIGQUIT)
 		case hopeless:

@@ -134,7 +134,7 @@ func (q *Question) Check() error {
 		}
 	}
 	if len(q.Witness) > MaxWitness {
-		return fmt.Errorf("%d owners at once, at most %d are told of", len(q.Witness), MaxWitness)
+		return fmt.Errorf("%d owners at once, at most %d are reported", len(q.Witness), MaxWitness)
 	}
 	if q.Ping != nil && !q.Ping.Addr.IsValid() {
 		return errors.New("a ping without an address")

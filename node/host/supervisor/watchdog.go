@@ -82,7 +82,7 @@ type ExitError struct {
 
 func (e *ExitError) Error() string {
 	if e.How != "" {
-		return fmt.Sprintf("worker %s %s, and is not started again (-R)", e.Worker, e.How)
+		return fmt.Sprintf("worker %s %s, and is not restarted (-R)", e.Worker, e.How)
 	}
 	return fmt.Sprintf("worker %s exited with status %d, a permanent failure", e.Worker, e.Code)
 }
@@ -218,7 +218,7 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 				continue
 			}
 			if s == SignalUpgrade {
-				w.Logger.Error("The upgrade failed, the old binary goes on", "error", w.upgrade(ctx))
+				w.Logger.Error("The upgrade failed; the old binary keeps running", "error", w.upgrade(ctx))
 				continue
 			}
 			if s == syscall.SIGUSR1 || s == syscall.SIGUSR2 || s == SignalJSON { // keepalived's dumps: VRRP writes them
@@ -412,7 +412,7 @@ func (w *watchdog) died(d death) error {
 		return &ExitError{Worker: d.c.Name, Code: code}
 	}
 	if w.DontRespawn {
-		w.Logger.Error("worker died, and is not started again (-R)", "worker", d.c.Name, "pid", pid, "how", how)
+		w.Logger.Error("worker died, and is not restarted (-R)", "worker", d.c.Name, "pid", pid, "how", how)
 		return &ExitError{Worker: d.c.Name, Code: max(code, 1), How: how}
 	}
 	d.c.died = cmp.Or(d.c.verdict, how)
@@ -499,6 +499,6 @@ func (w *watchdog) end(s syscall.Signal, which func(*child) bool) {
 
 func (w *watchdog) sdNotify(state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
-		w.Logger.Warn("systemd cannot be told", "state", state, "error", err)
+		w.Logger.Warn("cannot notify systemd", "state", state, "error", err)
 	}
 }
