@@ -60,9 +60,9 @@ func TestAudit(t *testing.T) {
 	want := []string{
 		"join d2 at " + ms[1].addr + " | done",
 		"d1 | " + me + "@d1 | control socket | user add alice as viewer | done",
-		"d1 | user alice@d1 | 127.0.0.1 | push | denied: user alice@d1 is a viewer, and this needs an operator",
-		"d1 | user alice@d1 | 127.0.0.1 | get users | denied: user alice@d1 is a viewer, and this needs an admin",
-		"d1 | user alice@d1 | 127.0.0.1 | check | denied: user alice@d1 is a viewer, and this needs an admin",
+		"d1 | user alice@d1 | 127.0.0.1 | push | denied: user alice@d1 is a viewer, but this request requires an operator",
+		"d1 | user alice@d1 | 127.0.0.1 | get users | denied: user alice@d1 is a viewer, but this request requires an admin",
+		"d1 | user alice@d1 | 127.0.0.1 | check | denied: user alice@d1 is a viewer, but this request requires an admin",
 		"d2 | " + me + "@d2 | control socket | push first | done: generation 1 active",
 	}
 	check := func(when string) {

@@ -111,7 +111,7 @@ func TestPushOfAnOldFileAsRoot(t *testing.T) {
 		{"root", "/v2.conf", "10.0.0.2", ""},
 		{"root", "/v1.conf", "10.0.0.1", "this file was last pushed as generation 1, and generation 2 is active: "},
 		{"root", "/v1.conf", "10.0.0.3", "this file was last pushed as generation 1, and generation 2 is active: "},
-		{"root", "/copy.conf", "10.0.0.1", "this file is what generation 1 was, and generation 2 is active: "},
+		{"root", "/copy.conf", "10.0.0.1", "this file is identical to generation 1, and generation 2 is active: "},
 		{"root", "/v2.conf", "10.0.0.4", ""}, // 3
 		{"root", "/v2.conf", "10.0.0.2", ""}, // 4: edited back
 		{"alice", "/a.conf", "10.0.0.5", ""},
@@ -208,7 +208,7 @@ func TestRefusedPushStaysRefused(t *testing.T) {
 			"generation 2 was pushed at the same time")
 		for range 2 { // clusterctl names the generation that is active when it begins
 			wantCode(t, push(path, "10.0.0.1\n10.0.0.3", 2, nil), api.CodeConflict,
-				"this file was refused before and still lacks what was pushed since generation 1")
+				"this file was refused before and still lacks the changes pushed since generation 1")
 		}
 		refused := func() string {
 			b, err := os.ReadFile(filepath.Join(ms[0].dir, "refusals.json"))

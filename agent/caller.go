@@ -131,7 +131,7 @@ func (s *Server) denial(r *http.Request, role, needs api.Role) *api.Error {
 	u, user := s.userOf(k)
 	switch {
 	case role != api.Anybody:
-		return api.Errorf(api.CodeDenied, "%s has the role %s, but this request requires %s", s.author(r, ""), role.WithArticle(),
+		return api.Errorf(api.CodeDenied, "%s is %s, but this request requires %s", s.author(r, ""), role.WithArticle(),
 			needs.WithArticle()).WithHint("ask an admin of the cluster (docs/security.md lists the roles)")
 	case r.TLS == nil:
 		return api.Errorf(api.CodeDenied, "%s may not use the control socket", s.author(r, "")).

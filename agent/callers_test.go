@@ -41,7 +41,7 @@ func TestRemovedMemberCalls(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 	}
-	const told = "d2, which was removed from the cluster, goes on calling"
+	const told = "d2 was removed from the cluster but keeps connecting"
 	if n := strings.Count(text.String(), told); n != 1 || !strings.Contains(text.String(), "from=127.") {
 		t.Errorf("%d lines:\n%s", n, text.String())
 	}
@@ -50,7 +50,7 @@ func TestRemovedMemberCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range s.Problems {
-		if strings.Contains(p.Text, told+", and gets nothing: from 127.") &&
+		if strings.Contains(p.Text, told+"; its requests are rejected: from 127.") &&
 			strings.HasPrefix(p.Todo, "on that host: systemctl stop clusterd") {
 			return
 		}
@@ -81,7 +81,7 @@ func TestStrangeRequest(t *testing.T) {
 		api.AsError(err).Code != api.CodeDenied {
 		t.Fatalf("got %v", err)
 	}
-	if s := text.String(); strings.Count(s, "with a key that no member has") != 1 ||
+	if s := text.String(); strings.Count(s, "with an unknown key") != 1 ||
 		!strings.Contains(s, "GET /api/v1/generations") || !strings.Contains(s, "from=127.") {
 		t.Errorf("the log says\n%s", s)
 	}

@@ -184,7 +184,7 @@ func (d *dashboard) stay(r *http.Request) (end func()) {
 func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time.Time, err error) {
 	t, err := d.s.ticket(token)
 	if err == nil && t.Opens == 0 {
-		err = api.Errorf(api.CodeDenied, "that token is only valid within an existing session")
+		err = api.Errorf(api.CodeDenied, "that token is a session token, not a login link")
 	}
 	if err != nil {
 		// nobody can guess one

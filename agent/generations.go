@@ -221,7 +221,7 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := rules.Understood(st, 2, "pruning the history"); err != nil {
+	if err := rules.Understood(st, 2, "history retention"); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
@@ -230,7 +230,7 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 		Value: cluster.JSON(k)}}}); err != nil {
 		return nil, err
 	}
-	s.log.Info("the history was pruned to a different generation", "generations", k.Generations, "days", k.Days, "by",
+	s.log.Info("history retention changed", "generations", k.Generations, "days", k.Days, "by",
 		s.author(r, ""))
 	return k, nil
 }

@@ -34,9 +34,9 @@ func TestHandover(t *testing.T) {
 		"the owner always has": {{owner(100, 5), next(100), lacks}, {owner(101, 5), next(101), lacks},
 			{owner(102, 5), next(102), lacks}, {owner(103, 5), next(103), lacks}, {owner(104, 5), next(104), ""}},
 		"it has just started": {{owner(100, 0), api.Flows{Joined: true, Rev: 100, Injected: 100},
-			"d2 has just started, and its kernel is still being filled"}},
+			"d2 has just started and has not finished its initial connection sync"}},
 		"the owner is alone": {{api.Flows{Caught: true}, next(100),
-			"d2 does not hear of connections: d1 has no part in the group that shares them"}},
+			"d2 receives no synced connections: d1 is not in the connection sync group"}},
 		"it shares none":        {{owner(100, 0), api.Flows{Off: "no IPVS"}, ""}},
 		"the owner shares none": {{api.Flows{Off: "no IPVS"}, next(0), ""}},
 	} {

@@ -109,14 +109,14 @@ func TestJoinRefused(t *testing.T) {
 		{"nobody there", gone.String(), nil, api.CodeUnreachable, "tried " + gone.Members[0].Address + " (", "firewalls"},
 		{"name taken", good.String(), func(o *enroll.JoinOptions) { o.Name = "d1" }, api.CodeConflict,
 			`the name "d1" is taken by the member at ` + ms[0].addr,
-			"d1 lives: choose another --name, such as d3"},
+			"d1 is running: choose another --name, such as d3"},
 		{"bad name", good.String(), func(o *enroll.JoinOptions) { o.Name = "d 3" }, api.CodeUsage, `' ' is not a letter`, ""},
 		{"address in use", good.String(), func(o *enroll.JoinOptions) { o.Address = busy.Addr().String() },
 			api.CodeUsage, "cannot listen on", "free port"},
 		{"foreign address", good.String(), func(o *enroll.JoinOptions) { o.Address = "203.0.113.1:8470" }, api.CodeUsage,
 			"cannot listen on 203.0.113.1:8470", "address of this host"},
 		{"state directory in use", good.String(), func(o *enroll.JoinOptions) { o.StateDir = used }, api.CodeConflict,
-			"is in use: it is x (127.0.0.1:8470)", "--state-dir"},
+			"is in use: it belongs to x (127.0.0.1:8470)", "--state-dir"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := joinOptions(t, st, tc.token, "d3")
@@ -180,7 +180,7 @@ func TestJoinIsQuiet(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "d1 has called d2", func() error {
-		if !strings.Contains(text.String(), "the new member does not run yet") {
+		if !strings.Contains(text.String(), "the new member is not running yet") {
 			return errors.New(text.String())
 		}
 		return nil
@@ -210,7 +210,7 @@ func TestJoinAgainAfterHalfJoin(t *testing.T) {
 	o := joinOptions(t, diskFull{st}, c.Token, "d2")
 	_, err = enroll.Join(t.Context(), o)
 	if e := api.AsError(err); e == nil || !strings.Contains(e.Message, "was admitted, but") ||
-		!strings.Contains(e.Hint, "the same command again") {
+		!strings.Contains(e.Hint, "repeat the command") {
 		t.Fatalf("got %v", err)
 	}
 	before := st.members[1].ID
@@ -308,7 +308,7 @@ func TestWrongTokens(t *testing.T) {
 	}
 	if _, err := enroll.Join(t.Context(),
 		joinOptions(t, st, wrong.String(), "d2")); api.AsError(err) == nil ||
-		!strings.Contains(err.Error(), "too many wrong join tokens") {
+		!strings.Contains(err.Error(), "too many invalid join tokens") {
 		t.Errorf("got %v", err)
 	}
 	mu.Lock()

@@ -174,7 +174,7 @@ func TestEtcdRebuilt(t *testing.T) {
 	eventually(t, "status says what to do", func() error {
 		s, err := health.Of(t.Context(), ms[0].Client)
 		if err != nil || s.Quorum || !slices.ContainsFunc(s.Problems, func(p health.Problem) bool {
-			return strings.Contains(p.Text, "another etcd than before") && strings.Contains(p.Todo, way)
+			return strings.Contains(p.Text, "a different etcd cluster than before") && strings.Contains(p.Todo, way)
 		}) {
 			return fmt.Errorf("%+v %w", s.Problems, err)
 		}

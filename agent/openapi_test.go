@@ -97,7 +97,7 @@ var operations = map[string]operation{
 	"POST /api/v1/push": {summary: "pushes a configuration and tells each step; the last one is done or failed", in: api.PushRequest{}, stream: api.PushEvent{}, kind: lines},
 	"POST /api/v1/confirm": {summary: "a push with a deadline stays", in: api.ConfirmRequest{},
 		out: api.ConfirmRequest{}},
-	"POST /api/v1/notify/test": {summary: "sends a test message to everybody who gets messages",
+	"POST /api/v1/notify/test": {summary: "sends a test message to all recipients",
 		out: api.NotifyTest{}, unserved: true},
 	"POST /api/v1/orders": {summary: "takes a real server out or in", in: node.ServerOrder{},
 		out: []string{}},

@@ -189,7 +189,7 @@ func TestPushPastAnAbsentMember(t *testing.T) {
 	if err != nil || last.Result != "active" {
 		t.Fatalf("%+v %v", last, err)
 	}
-	if !strings.Contains(strings.Join(steps, "\n"), "ask d3 false does not answer, gets it when it is back") {
+	if !strings.Contains(strings.Join(steps, "\n"), "ask d3 false does not answer; will receive it when it is back") {
 		t.Errorf("steps\n%s", strings.Join(steps, "\n"))
 	}
 	back := startMember(t, st, ms[2].dir, nil)
@@ -212,7 +212,7 @@ func TestPushThatDoesNotArrive(t *testing.T) {
 	last, _, err := ms[0].push(t, request("a", "10.0.0.100"))
 	wantCode(t, err, api.CodeRollout,
 		"generation 1 is committed, but cannot be run on d2: checker worker: ipvs: no memory")
-	if last.Generation != 1 || !strings.Contains(api.AsError(err).Hint, "push a repaired file") {
+	if last.Generation != 1 || !strings.Contains(api.AsError(err).Hint, "push a corrected file") {
 		t.Errorf("%+v %v", last, err)
 	}
 	ms[1].checker.set(func() { ms[1].checker.refuse = "" })
@@ -220,7 +220,7 @@ func TestPushThatDoesNotArrive(t *testing.T) {
 	r := request("b", "10.0.0.101")
 	r.Wait = 500 * time.Millisecond
 	_, _, err = ms[0].push(t, r)
-	wantCode(t, err, api.CodeRollout, "generation 2 was taken back: d2: vrrp worker not yet, after 500ms")
+	wantCode(t, err, api.CodeRollout, "generation 2 was rolled back: d2: vrrp worker still applying it, after 500ms")
 	// The message was dropped, not the order: it is repeated.
 	ms[1].vrrp.set(func() { ms[1].vrrp.deaf = false })
 	eventually(t, "d2 runs generation 3", func() error {
@@ -417,7 +417,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	for n, vip := range []string{"10.0.0.100", "10.0.0.101"} {
 		last, steps, err := ms[0].push(t, request(fmt.Sprint("a", n), vip))
 		if err != nil || last.Generation != int64(n+1) ||
-			!strings.Contains(strings.Join(steps, "\n"), "gets it when its disk has room") {
+			!strings.Contains(strings.Join(steps, "\n"), "will receive it when its disk has free space") {
 			t.Errorf("%+v %v\n%s", last, err, strings.Join(steps, "\n"))
 		}
 	}
@@ -452,7 +452,7 @@ func TestPushTakenBack(t *testing.T) {
 		ms[2].vrrp.insts = []node.InstanceStatus{{Name: "VI_1", State: "FAULT", Detail: "no link"}}
 	})
 	_, steps, err := ms[1].push(t, request("b", "10.0.0.101"))
-	wantCode(t, err, api.CodeRollout, "generation 2 was taken back: d3: VI_1 is in FAULT: no link")
+	wantCode(t, err, api.CodeRollout, "generation 2 was rolled back: d3: VI_1 is in FAULT: no link")
 	text := strings.Join(steps, "\n")
 	if !strings.Contains(text, "worse  false d3: VI_1 is in FAULT: no link") ||
 		strings.Count(text, "apply d1") != 1 || strings.Count(text, "apply d2") != 2 { // the owner runs generation 3 only
@@ -476,7 +476,7 @@ func TestPushTakenBack(t *testing.T) {
 		t.Errorf("%+v %v", last, err)
 	}
 	_, _, err = ms[0].push(t, request("e", "10.0.0.104"))
-	wantCode(t, err, api.CodeConflict, "generation 5 is on trial")
+	wantCode(t, err, api.CodeConflict, "generation 5 is still provisional")
 	eventually(t, "all run generation 6", func() error {
 		for _, m := range ms {
 			if n, err := m.Node(t.Context()); err != nil || n.Generation.Saved != 6 || !n.Workers[0].Runs(6) {
@@ -498,5 +498,5 @@ func TestPushTakenBack(t *testing.T) {
 		t.Errorf("active is %s", kv.Value)
 	}
 	_, err = ms[0].Confirm(t.Context(), 0)
-	wantCode(t, err, api.CodeNotFound, "no push waits")
+	wantCode(t, err, api.CodeNotFound, "no push is waiting")
 }

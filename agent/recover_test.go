@@ -65,7 +65,7 @@ func TestRecover(t *testing.T) {
 		}
 		return nil
 	})
-	refused("all of them are given up, or none", "d2")
+	refused("recovery must drop all of them", "d2")
 	refused(`no other member is named "d4"`, "d2", "d3", "d4")
 	// The port of d2 is closed, but it lives: it advertises.
 	gone, _, _ := net.SplitHostPort(others[0].addr)
@@ -83,7 +83,7 @@ func TestRecover(t *testing.T) {
 		})
 	}
 	hears(time.Now().Round(0))
-	refused("d2 lives, or died a moment ago: its last VRRP advert came on eth0 ", "d2", "d3")
+	refused("d2 is running, or died a moment ago: its last VRRP advert arrived on eth0 ", "d2", "d3")
 	hears(time.Now().Add(-time.Minute).Round(0))
 	// What is known of each comes first, and changes nothing.
 	if got, err := d1.Recover(t.Context(), []string{"d3", "d2"}, false); err != nil || got.Kept != "" ||
@@ -91,7 +91,7 @@ func TestRecover(t *testing.T) {
 		!strings.Contains(got.Known[0], "d2 does not answer") ||
 		!strings.Contains(got.Known[0], "; last message at ") ||
 		!strings.Contains(got.Known[0], "; last VRRP advert on eth0 at ") ||
-		!strings.Contains(got.Known[1], "no VRRP advert known") {
+		!strings.Contains(got.Known[1], "no VRRP advert seen") {
 		t.Errorf("known: %+v, %v", got, err)
 	}
 	got, err := d1.Recover(t.Context(), []string{"d3", "d2"}, true)
@@ -119,7 +119,7 @@ func TestRecover(t *testing.T) {
 			for _, p := range st.Problems {
 				if strings.Contains(p.Text,
 					"the old d2 at "+gone+
-						" belongs to the cluster as it was before clusterctl recover on d1 at ") &&
+						" still belongs to the old cluster, from before clusterctl recover ran on d1 at ") &&
 					strings.Contains(p.Todo, "clusterctl join --name d2 --address "+back.addr) &&
 					strings.Contains(st.Tolerance, "the old d2 at ") {
 					return nil
@@ -145,7 +145,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("a lost member is told of as a flood, or as living: %+v, %v", st, err)
 	}
 	if _, err := back.Recover(t.Context(), []string{"d1", "d3"}, true); err == nil ||
-		!strings.Contains(err.Error(), "d1 lives, and takes d2 for a stranger") {
+		!strings.Contains(err.Error(), "d1 is running and does not recognize d2 as a member") {
 		t.Errorf("a second recovery, on one of the lost: %v", err)
 	}
 	ts, err := d1.Tokens(t.Context())

@@ -95,7 +95,7 @@ func TestOutlaw(t *testing.T) {
 	}
 	eventually(t, "the leader says so", func() error {
 		s, err := health.Of(t.Context(), d1.Client)
-		if err == nil && !strings.Contains(fmt.Sprint(s.Problems), "refuses messages of d3") {
+		if err == nil && !strings.Contains(fmt.Sprint(s.Problems), "rejects messages from d3") {
 			return fmt.Errorf("%+v", s.Problems)
 		}
 		return err
@@ -217,5 +217,5 @@ func rulesBegin(t *testing.T, was []byte) {
 		st.m.Apply(cluster.Txn{Then: []cluster.Op{{Key: rules.KeyVersion, Value: []byte("1000")}}})
 	})
 	_, err = enroll.Join(t.Context(), joinOptions(t, st, tok.Token, "d3"))
-	wantCode(t, err, api.CodeConflict, "the program on d3 is older")
+	wantCode(t, err, api.CodeConflict, "d3 runs an older version")
 }

@@ -52,7 +52,7 @@ func TestInitStateDir(t *testing.T) {
 	}
 	_, err = enroll.Init(o)
 	if e := api.AsError(err); e == nil || e.Code != api.CodeConflict ||
-		!strings.Contains(e.Message, "is in use: it is d1 (127.0.0.1:8470) of cluster quorate") {
+		!strings.Contains(e.Message, "is in use: it belongs to d1 (127.0.0.1:8470) of cluster quorate") {
 		t.Errorf("second init: %v", err)
 	}
 }
@@ -111,7 +111,7 @@ func TestLoadIdentityDamaged(t *testing.T) {
 		{"node.json", "{", "node.json: unexpected end"},
 		{"node.key", "", "node.key: not a PEM private key"},
 		{"roster.json", "[]", "roster.json: json: cannot unmarshal"},
-		{"ca.crt", "a certificate", "is of an older clusterd"},
+		{"ca.crt", "a certificate", "is from an older clusterd"},
 	} {
 		dir := filepath.Join(t.TempDir(), "state")
 		if _, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: "127.0.0.1:8470", StateDir: dir,

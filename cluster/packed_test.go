@@ -150,7 +150,7 @@ func TestUnpackHostile(t *testing.T) {
 		"less than nothing":  {edit(good, `"b.conf":4`, `"b.conf":-4`), "at most"},
 		"of another one":     {edit(good, `"hash"`, `"from":1,"begin":3,"hash"`), "impossible"},
 		"of one that is not": {edit(edit(good, `"number":1`, `"number":2`), `"hash"`, `"from":1,"hash"`),
-			"not at hand"},
+			"not available"},
 		"another hash": {edit(good, g.Hash[:4], "0000"), "its files have"},
 	} {
 		if _, err := DecodeGeneration(c.value); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -76,7 +76,7 @@ func read(r io.Reader, take func(cluster.KV)) (h Head, err error) {
 		take(kv)
 	}
 	if _, err := dec.Token(); err != io.EOF { // which only an intact end gives
-		return h, fmt.Errorf("after the last key: %w", cmp.Or(err, errors.New("too many keys")))
+		return h, fmt.Errorf("after the last key: %w", cmp.Or(err, errors.New("unexpected data")))
 	}
 	return h, nil
 }

@@ -46,16 +46,16 @@ func TestOpen(t *testing.T) {
 			t.Errorf("%s: %v, want %q", what, err, want)
 		}
 	}
-	refused("wrong passphrase", file, "battery staple", "the passphrase is not that of this backup")
-	refused("another file", []byte("vrrp_instance"), "x", "this is no backup")
-	refused("empty", nil, "x", "this is no backup")
+	refused("wrong passphrase", file, "battery staple", "wrong passphrase for this backup")
+	refused("another file", []byte("vrrp_instance"), "x", "this file is not a backup")
+	refused("empty", nil, "x", "this file is not a backup")
 	const chunk = 64<<10 + 16
 	for _, n := range []int{1, chunk, len(file) - 200} {
-		refused("cut", file[:len(file)-n], "correct horse", "damaged or cut short")
+		refused("cut", file[:len(file)-n], "correct horse", "damaged or truncated")
 	}
 	changed := bytes.Clone(file)
 	changed[len(file)/2] ^= 1
-	refused("changed", changed, "correct horse", "damaged or cut short")
+	refused("changed", changed, "correct horse", "damaged or truncated")
 }
 
 // A stream that ends too early makes no backup, and one of a newer program is not guessed at.

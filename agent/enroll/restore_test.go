@@ -65,7 +65,7 @@ func TestRestored(t *testing.T) {
 	}
 	b.KVs[8].Value = []byte("99")
 	if _, err := restored(b, &identity.Identity{}, time.Time{}); err == nil ||
-		!strings.Contains(err.Error(), "a newer program") {
+		!strings.Contains(err.Error(), "a newer version") {
 		t.Errorf("rules of a later version: %v", err)
 	}
 }

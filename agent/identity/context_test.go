@@ -31,7 +31,7 @@ func TestSealedContext(t *testing.T) {
 	if _, err := read.Certificate(); err == nil {
 		t.Error("the key can be used without the passphrase")
 	}
-	if err := read.Unseal("falsch"); err == nil || !strings.Contains(err.Error(), "not that of") {
+	if err := read.Unseal("falsch"); err == nil || !strings.Contains(err.Error(), "wrong passphrase for") {
 		t.Errorf("a wrong passphrase: %v", err)
 	}
 	if err := read.Unseal("geheim"); err != nil {

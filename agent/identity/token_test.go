@@ -46,8 +46,8 @@ func TestTokenDamaged(t *testing.T) {
 	for _, tc := range []struct{ name, text, want string }{
 		{"empty", "  ", "empty"},
 		{"foreign", "abcdef.0123456789abcdef", `does not begin with "quorate1."`},
-		{"cut at the end", text[:len(text)-8], "cut short"},
-		{"cut to the prefix", "quorate1.", "cut short"},
+		{"cut at the end", text[:len(text)-8], "truncated"},
+		{"cut to the prefix", "quorate1.", "truncated"},
 		{"one letter", strings.Replace(text, text[20:21], string(text[20]^1), 1), "mistyped"},
 		{"blank inside", text[:30] + " " + text[31:], "not base64url"},
 		{"too long", "quorate1." + strings.Repeat("A", maxToken), "too long"},

@@ -96,8 +96,8 @@ cluster {
 	}
 	r := alert.RulesOf(c)
 	for each, want := range map[bool]string{
-		false: "mail to a@example.com, b@example.com by 192.0.2.25:25|dingtalk oapi.dingtalk.com|slack /etc/keepalived/slack",
-		true:  "mail to a@example.com by 192.0.2.25:25|mail to b@example.com by 192.0.2.25:25|dingtalk oapi.dingtalk.com|slack /etc/keepalived/slack",
+		false: "mail to a@example.com, b@example.com via 192.0.2.25:25|dingtalk oapi.dingtalk.com|slack /etc/keepalived/slack",
+		true:  "mail to a@example.com via 192.0.2.25:25|mail to b@example.com via 192.0.2.25:25|dingtalk oapi.dingtalk.com|slack /etc/keepalived/slack",
 	} {
 		var names []string
 		for _, r := range receivers(&r, nil, each) {

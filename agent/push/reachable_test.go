@@ -36,7 +36,7 @@ func TestCheckReachable(t *testing.T) {
 		cfg, ds := config.Parse("k", config.Files{"k": conf}, config.Options{ConfigID: "d1"})
 		got := CheckReachable(cfg, members, "d1")
 		if ds.HasErrors() || len(got) != want || got.Count(config.Error) != want ||
-			want > 0 && !strings.Contains(got.Text(nil), "would be cut off") {
+			want > 0 && !strings.Contains(got.Text(nil), "would become unreachable") {
 			t.Errorf("%s%v\nwant %d findings, got %v", conf, ds, want, got)
 		}
 	}

@@ -25,7 +25,7 @@ func TestRemedies(t *testing.T) {
 	p := func(n int64) *push {
 		return &push{req: api.PushRequest{ID: "ABC"}, gen: cluster.Generation{Number: n}}
 	}
-	const asked = "what the errors name"
+	const asked = "the reported errors"
 	failed := fmt.Errorf("%w: disk quota exceeded", cluster.ErrFailed)
 	all := map[string]func() error{
 		"refused-full":         func() error { return refused(nil, config.Diagnostics{remark, full}, asked) },
@@ -38,7 +38,7 @@ func TestRemedies(t *testing.T) {
 		"before-time-out":  func() error { return nothingChanged(cluster.ErrTimeout) },
 		"before-etcd-late": func() error {
 			return nothingChanged(&cluster.StoreError{Err: cluster.ErrTimeout, Reason: "get /config/active",
-				Todo: "etcdctl endpoint health says more"})
+				Todo: "for details: etcdctl endpoint health"})
 		},
 		"before-store-failed": func() error { return nothingChanged(failed) },
 		"unsure-no-quorum":    func() error { return p(0).unsure(cluster.ErrTimeout) },

@@ -52,13 +52,13 @@ func TestRulesHistory(t *testing.T) {
 		"nothing": {func(*cluster.Txn) {}, ""},
 		"the last ones": {func(t *cluster.Txn) {
 			t.Then = append(t.Then, cluster.Op{Key: all[len(all)-3].Key})
-		}, "has to stay"},
+		}, "must not be deleted"},
 		"a change": {func(t *cluster.Txn) { t.Then[1].Value = []byte("{}") }, "never changed"},
 		"without the rule": {func(t *cluster.Txn) {
 			t.If = slices.DeleteFunc(t.If, func(c cluster.Compare) bool { return c.Key == cluster.KeyKeep })
 		}, "never changed"},
 		"alone": {func(t *cluster.Txn) { t.Then = t.Then[1 : len(t.Then)-1] },
-			"does not say what it follows"},
+			"does not name the previous revision"},
 	} {
 		bad := cluster.Txn{If: slices.Clone(good.If), Then: slices.Clone(good.Then)}
 		c.change(&bad)

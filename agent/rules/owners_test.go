@@ -55,7 +55,7 @@ func TestOwners(t *testing.T) {
 		{"for another", put(free, 0, value("d3"), mine), `d1 makes "d3" an owner`},
 		{"without a lease", put(free, 0, value("d1"), 0), "for ever"},
 		{"another's lease", put(free, 0, value("d1"), theirs), "d1 uses the lease of d2"},
-		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}}, "whom it follows"},
+		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}}, "does not name the previous revision"},
 	} {
 		check(c.what, judge.Txn(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.txn), c.want)
 	}
@@ -68,7 +68,7 @@ func TestOwners(t *testing.T) {
 		{"a long one", cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: time.Hour}, "all are for"},
 		{"keeps its own", cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: mine}, ""},
 		{"keeps another's", cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: theirs}, "uses the lease of d2"},
-		{"ends one", cluster.LeaseChange{Kind: cluster.LeaseRevoke, ID: theirs}, "no member ends"},
+		{"ends one", cluster.LeaseChange{Kind: cluster.LeaseRevoke, ID: theirs}, "members may not revoke"},
 	} {
 		check(c.what, judge.Lease(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.change),
 			c.want)

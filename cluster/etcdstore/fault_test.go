@@ -256,7 +256,7 @@ func TestAnotherEtcd(t *testing.T) {
 			t.Errorf("own copy: %v", kvs)
 		}
 	}
-	refused("another etcd than before")
+	refused("a different etcd cluster than before")
 	l.etcd.Kill(0)
 	l.etcd.Restore(0, old)
 	l.etcd.Restart(0)
@@ -271,7 +271,7 @@ func TestAnotherEtcd(t *testing.T) {
 	if _, err := root.Delete(ctxT(t), last); err != nil {
 		t.Fatal(err)
 	}
-	refused("put back to an older state")
+	refused("restored to an older state")
 }
 
 // TestForged: whoever runs the etcd can neither read nor write anything that directors believe, nor

@@ -191,7 +191,7 @@ func TestRemove(t *testing.T) {
 		t.Errorf("Txn on the removed member: %v", err)
 	}
 	if err := ms[0].store.AddMember(ctxT(t), ms[2].self); err == nil ||
-		!strings.Contains(err.Error(), "cannot be used again") {
+		!strings.Contains(err.Error(), "cannot be reused") {
 		t.Errorf("adding it again: %v", err)
 	}
 	if err := l.remove(ms[:2], 77); err == nil || !strings.Contains(err.Error(), "no member has id 77") {

@@ -55,12 +55,12 @@ func TestRemovedComesBack(t *testing.T) {
 		{2, nil, 1, ""},
 		{2, nil, 2, ""},
 		{3, nil, 3, ""},
-		{3, []uint64{2}, 3, "of the 2 members that stay b does not answer"},
+		{3, []uint64{2}, 3, "of the 2 remaining members, b does not answer"},
 		{3, []uint64{3}, 3, ""},
 		{4, []uint64{1}, 4, ""},
 		{4, []uint64{4}, 4, ""},
 		{5, []uint64{1}, 5, ""},
-		{5, []uint64{1, 2}, 5, "of the 4 members that stay a, b do not answer"},
+		{5, []uint64{1, 2}, 5, "of the 4 remaining members, a, b do not answer"},
 		{5, []uint64{1, 5}, 5, ""},
 	} {
 		t.Run(fmt.Sprintf("%d of %d with %v off", tt.remove, tt.members, tt.off), func(t *testing.T) {

@@ -276,7 +276,7 @@ func TestTwoDirectors(t *testing.T) {
 
 	a.remove(t, "10.9.0.100/32")
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		return a.holds("10.9.0.100") && strings.Contains(a.log.String(), "removed from eth0 by someone else")
+		return a.holds("10.9.0.100") && strings.Contains(a.log.String(), "removed from eth0 by another program")
 	}, why)
 
 	eth0, err := a.h.LinkByName("eth0")

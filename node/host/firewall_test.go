@@ -221,7 +221,7 @@ func TestForeignTable(t *testing.T) {
 	vip := []netip.Addr{netip.MustParseAddr("10.9.0.100")}
 	q.Style(rtnetlink.TableStyleOf(e.Global), "")
 	q.Refuse(vip)
-	if err := result(); err == nil || !strings.Contains(err.Error(), "stays as it is") {
+	if err := result(); err == nil || !strings.Contains(err.Error(), "is left unchanged") {
 		t.Errorf("told %v", err)
 	}
 	q.Style(rtnetlink.TableStyleOf(config.Global{}), "") // the push is taken back

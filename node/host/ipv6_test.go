@@ -120,7 +120,7 @@ func TestTwoIPv6Directors(t *testing.T) {
 	hosttest.Must(t, a.h.AddrDel(l, vip))
 	hosttest.Eventually(t, 10*time.Second, func() bool {
 		return a.holds("2001:db8::100") && strings.Contains(a.log.String(),
-			"2001:db8::100 was removed from eth0 by someone else")
+			"2001:db8::100 was removed from eth0 by another program")
 	}, why)
 	thief := net.HardwareAddr{2, 0, 0, 0, 0, 0x66}
 	claim, err := rtnetlink.NeighbourFrame(thief, netip.MustParseAddr("2001:db8::100"), false)
@@ -135,7 +135,7 @@ func TestTwoIPv6Directors(t *testing.T) {
 	hosttest.Must(t, err)
 	hosttest.Eventually(t, 10*time.Second, func() bool {
 		return strings.Contains(a.log.String(),
-			"02:00:00:00:00:66 on eth0 says by neighbour advertisement that 2001:db8::100 is its own")
+			"02:00:00:00:00:66 on eth0 uses neighbour advertisement to claim this director's VIP 2001:db8::100")
 	}, why)
 	vip16 := netip.MustParseAddr("2001:db8::100").As16()
 	wire.Next(0x86dd, func(f []byte) bool { // and is answered
@@ -218,7 +218,7 @@ func TestIPv6Adoption(t *testing.T) {
 	}, log.String)
 	wire.Next(0x86dd, func(f []byte) bool { return len(f) > 60 && f[20] == 112 && f[56] == 200 })
 	if got := have(); got != before || strings.Contains(changes.String(), "Deleted") ||
-		!strings.Contains(log.String(), "the addresses are still ours") {
+		!strings.Contains(log.String(), "the VIPs are still on this host") {
 		t.Errorf("before\n%safter\n%schanges\n%s\n%s", before, got, changes, log)
 	}
 }

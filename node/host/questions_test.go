@@ -187,7 +187,7 @@ func TestQuestions(t *testing.T) {
 		t.Errorf("networks: %v, %v", networks, err)
 	}
 	if err := a.Ask(ctx, p.c.Send, supervisor.Question{Networks: &device}, &networks); err == nil ||
-		!strings.Contains(err.Error(), `"/dev/null" is no name of a network namespace`) {
+		!strings.Contains(err.Error(), `"/dev/null" is not a valid network namespace name`) {
 		t.Errorf("a device was opened: %v", err)
 	}
 

@@ -179,9 +179,9 @@ func TestMailTrouble(t *testing.T) {
 // A notify script that the policy refuses is not broken: the remedy is the line that it lacks.
 func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
-		"exit 1": "repair the script, and do by hand what it was to do",
-		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, if it may run here: " +
-			"add to that file: run /opt/told, and do by hand what it was to do",
+		"exit 1": "fix the script, and perform its actions manually",
+		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "to allow the program, " +
+			"add this line to the policy file as root: run /opt/told, and perform its actions manually",
 	} {
 		r := &reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.notified(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})

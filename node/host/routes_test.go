@@ -154,7 +154,7 @@ func TestRoutes(t *testing.T) {
 			func() string { return cmd + ":\n" + ours.paths() + ours.log.String() })
 	}
 	if !strings.Contains(ours.log.String(),
-		"vrrp.repair: rule from 10.30.0.0/16 to 10.31.0.0/16 table 200 preference 100 was gone, added again") {
+		"vrrp.repair: rule from 10.30.0.0/16 to 10.31.0.0/16 table 200 preference 100 was missing and has been restored") {
 		t.Errorf("nobody was told\n%s", ours.log)
 	}
 	ours.ip("addr del 10.8.0.1/24 dev eth0")

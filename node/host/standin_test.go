@@ -41,7 +41,7 @@ func TestCrashLoop(t *testing.T) {
 	// One death is nothing: the next worker is there before anybody notices.
 	hosttest.Must(t, syscall.Kill(childOf(t, a.cmd.Process.Pid), syscall.SIGKILL))
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		return strings.Contains(a.log.String(), "the addresses are still ours")
+		return strings.Contains(a.log.String(), "the VIPs are still on this host")
 	}, why)
 
 	hosttest.Must(t, os.WriteFile(crash, nil, 0o600))
@@ -49,11 +49,11 @@ func TestCrashLoop(t *testing.T) {
 	hosttest.Eventually(t, 20*time.Second, func() bool { return b.holds(vip) && !a.holds(vip) }, why)
 	hosttest.Eventually(t, 5*time.Second, func() bool {
 		return strings.Contains(a.log.String(),
-			"10.9.0.2 is owner of VRID 51 on eth0 now: removed here, where no worker lives")
+			"10.9.0.2 now owns VRID 51 on eth0: removed the VIPs from this host, where no worker is running")
 	}, why)
 	hosttest.Must(t, os.Remove(crash))
 	hosttest.Eventually(t, 40*time.Second, func() bool {
-		return strings.Contains(a.log.String(), "vrrp.probation: the worker before")
+		return strings.Contains(a.log.String(), "vrrp.probation: the vrrp worker crashed repeatedly")
 	}, why)
 	lives := time.Now()
 	hosttest.Eventually(t, 20*time.Second, func() bool { return a.holds(vip) && !b.holds(vip) }, why)
@@ -61,10 +61,10 @@ func TestCrashLoop(t *testing.T) {
 		t.Errorf("preempted after %v, want the probation of 3 s\n%s", d, why())
 	}
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		return strings.Contains(a.log.String(), "its crashes are over") && strings.Contains(a.log.String(),
+		return strings.Contains(a.log.String(), "is stable again") && strings.Contains(a.log.String(),
 			"to=MASTER reason=preempt")
 	}, why)
-	for words, want := range map[string]int{`msg="worker crashes again and again"`: 1,
+	for words, want := range map[string]int{`msg="worker crashes repeatedly"`: 1,
 		"to=MASTER reason=master-down": 1, "to=MASTER reason=startup": 1, "to=MASTER reason=preempt": 1,
 		`msg="(VI_1) Entering BACKUP STATE (init)"`: 2} {
 		if n := strings.Count(a.log.String(), words); n != want {
@@ -106,7 +106,7 @@ func TestAHAfterKill(t *testing.T) {
 	time.Sleep(1500 * time.Millisecond) // it has heard more than one number
 	hosttest.Must(t, syscall.Kill(childOf(t, ours.cmd.Process.Pid), syscall.SIGKILL))
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		return strings.Contains(ours.log.String(), "the addresses are still ours")
+		return strings.Contains(ours.log.String(), "the VIPs are still on this host")
 	}, why)
 	time.Sleep(4 * time.Second) // longer than it waits for an advert
 	if log := theirs.log.String(); strings.Contains(log, "IPSEC") || strings.Contains(log, "MASTER") ||
@@ -150,7 +150,7 @@ func TestNotifyAfterKill(t *testing.T) {
 	}, why)
 	hosttest.Must(t, syscall.Kill(childOf(t, d.cmd.Process.Pid), syscall.SIGKILL))
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		return strings.Count(d.log.String(), "the addresses are still ours") == 2
+		return strings.Count(d.log.String(), "the VIPs are still on this host") == 2
 	}, why)
 	hosttest.Must(t, d.cmd.Process.Signal(syscall.SIGTERM))
 	_ = d.cmd.Wait()

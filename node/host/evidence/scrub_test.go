@@ -43,7 +43,7 @@ vrrp_instance VI {
 		t.Errorf("JSON became %s", got)
 	}
 	for _, text := range []string{
-		"VI_1 BACKUP -> MASTER, master-down: no advert from anyone for 3.4s", "rx 311112 packets",
+		"VI_1 BACKUP -> MASTER, master-down: no advert from any router for 3.4s", "rx 311112 packets",
 		"it guards against mistakes", "https://192.0.2.1:8377/api/v1/node",
 		"clusterctl token create; then clusterctl join",
 		"quorate 52 user 1 pid 1234", "token bucket of 5/second",

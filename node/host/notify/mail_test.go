@@ -145,7 +145,7 @@ func TestMailQueueIsBounded(t *testing.T) {
 	began := time.Now()
 	m.Close(100 * time.Millisecond)
 	if took := time.Since(began); took > 2*time.Second ||
-		!strings.Contains(log.String(), "mails were not sent before the end") {
+		!strings.Contains(log.String(), "mails were not sent before shutdown") {
 		t.Errorf("%v\n%s", took, log)
 	}
 }
@@ -160,7 +160,7 @@ func TestFifo(t *testing.T) {
 	f := &Fifos{Trouble: func(k string, err error) { troubles[k] = err }}
 	fifo := func(p string) config.Fifo { return config.Fifo{Path: config.Value[string]{V: p, Set: true}} }
 	f.Configure([]config.Fifo{fifo(path), fifo(file)})
-	if err := troubles["notify_fifo "+file]; err == nil || !strings.Contains(err.Error(), "no named pipe") {
+	if err := troubles["notify_fifo "+file]; err == nil || !strings.Contains(err.Error(), "not a named pipe") {
 		t.Errorf("an ordinary file: %v", err)
 	}
 	f.Write(node.Notify{Kind: "INSTANCE", Name: "VI_1", State: "MASTER", Priority: 100})
@@ -177,7 +177,7 @@ func TestFifo(t *testing.T) {
 	for range 10000 {
 		f.Write(node.Notify{Kind: "INSTANCE", Name: "VI_1", State: "BACKUP", Priority: 100})
 	}
-	if err := troubles["notify_fifo "+path]; err == nil || !strings.Contains(err.Error(), "nobody reads") {
+	if err := troubles["notify_fifo "+path]; err == nil || !strings.Contains(err.Error(), "no process reads") {
 		t.Errorf("a full pipe: %v", err)
 	}
 	if _, err := unix.Read(fd, buf); err != nil {

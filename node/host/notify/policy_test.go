@@ -74,7 +74,7 @@ func TestPolicy(t *testing.T) {
 		"/usr/bin/curl -o /etc/cron.d/x http://x/":          "run /usr/bin/curl",
 		"</dev/watchdog":                                    "open /dev/watchdog",
 		"</etc/shadow":                                      "read /etc/shadow",
-		"DIR/open/x.sh":                                     "others may write it",
+		"DIR/open/x.sh":                                     "is writable by others",
 	} {
 		line, want = strings.ReplaceAll(line, "DIR", dir), strings.ReplaceAll(want, "DIR", dir)
 		_, err := p.Admit(strings.Fields(line), nil, nil)
@@ -114,7 +114,7 @@ func TestPolicy(t *testing.T) {
 	hosttest.Must(t, os.WriteFile(file, []byte("run /etc/keepalived/\nallow everything\n"), 0o644))
 	hosttest.Must(t, os.Chmod(file, 0o666))
 	if _, err := p.Admit(check, nil, nil); err == nil ||
-		!strings.Contains(err.Error(), "others may write it") {
+		!strings.Contains(err.Error(), "is writable by others") {
 		t.Errorf("a policy that anybody can change: %v", err)
 	}
 	if _, err := NewPolicy(file+".none").Admit([]string{"/bin/sh"}, nil, nil); err != nil {
@@ -132,7 +132,7 @@ func TestPolicyFaults(t *testing.T) {
 		reads, connects bool
 	}{
 		{"run " + dir + "/", "", true, true},
-		{"run usr/bin/curl -s *", "run /usr/bin/curl -s *, if it lies there", true, true},
+		{"run usr/bin/curl -s *", "run /usr/bin/curl -s *, if that is where it is installed", true, true},
 		{"run " + dir, "run " + dir + "/", true, true},
 		{"run " + dir + "/*.sh", "a line for each file", true, true},
 		{"run", "run /PROGRAM or run /DIRECTORY/", true, true},
@@ -166,8 +166,8 @@ func TestPolicyFaults(t *testing.T) {
 		t.Errorf("the policy of new clusters: %v", f)
 	}
 	hosttest.Must(t, os.Chmod(file, 0o666))
-	if f := NewPolicy(file).Faults()[file]; !strings.Contains(f.Text, "others may write it") ||
-		f.Todo != "as root: repair "+file {
+	if f := NewPolicy(file).Faults()[file]; !strings.Contains(f.Text, "is writable by others") ||
+		f.Todo != "as root, fix "+file {
 		t.Errorf("a policy that anybody can change: %+v", f)
 	}
 }

@@ -64,7 +64,7 @@ func trackAll(t *testing.T, s *Scripts, out chan node.ScriptResult) {
 		{"no #!", config.Command{Argv: []string{plain}}, `^4 exit 4: from ` + plain + `$`},
 		{"not there", config.Command{Argv: []string{"/nonexistent/x"}}, `^disabled /nonexistent/x: no such file or directory$`},
 		{"no interpreter", config.Command{Argv: []string{dangling}},
-			`^disabled .*/dangling is to be run by "/no/such/sh", which does not exist$`},
+			`^disabled .*/dangling needs the interpreter "/no/such/sh", which does not exist$`},
 		{"not executable", config.Command{Argv: []string{locked}}, `^disabled .*/locked: permission denied$`},
 		{"not in PATH", config.Command{Argv: []string{"no-such-program"}}, `^disabled .*no-such-program.*not found`},
 		{"empty", config.Command{}, `^disabled empty command$`},

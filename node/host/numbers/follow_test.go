@@ -21,8 +21,8 @@ func TestLeadingNumber(t *testing.T) {
 		"08": "0",
 		"0x": "0", "12 x": "12", "7x": "7", "-": "0", "--1": "0",
 		"2147483647":              "2147483647",
-		"2147483648":              "number 2147483648 is outside the range of a number, ignored",
-		"99999999999999999999999": "number 99999999999999999999 is outside the range of a number, ignored",
+		"2147483648":              "number 2147483648 is out of range, ignored",
+		"99999999999999999999999": "number 99999999999999999999 is out of range, ignored",
 	} {
 		n, err := leadingNumber(text)
 		got := fmt.Sprint(n)

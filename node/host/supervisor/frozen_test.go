@@ -69,7 +69,7 @@ func TestWatchReplacesFrozen(t *testing.T) {
 	began := time.Now()
 	hosttest.Eventually(t, 10*time.Second,
 		func() bool { return strings.Count(hosttest.ReadAll(file), "start") == 2 }, why)
-	if !strings.Contains(hosttest.ReadAll(file), " after the watchdog killed it, because it was stopped") {
+	if !strings.Contains(hosttest.ReadAll(file), " after the supervisor killed it because it was stopped") {
 		t.Errorf("the next one does not know why\n%s", why())
 	}
 	// The others take a silent owner's addresses after three intervals and a skew time.
@@ -77,7 +77,7 @@ func TestWatchReplacesFrozen(t *testing.T) {
 		t.Errorf("replaced after %v\n%s", took, why())
 	}
 	hosttest.Eventually(t, 20*time.Second, func() bool {
-		return strings.Contains(log.String(), "worker hangs") && strings.Contains(log.String(),
+		return strings.Contains(log.String(), "worker is hung") && strings.Contains(log.String(),
 			`worker=checker`) &&
 			strings.Contains(log.String(), `how="exited with status 2"`)
 	}, why)
