@@ -55,7 +55,7 @@ func TestRecover(t *testing.T) {
 			t.Errorf("lost %v: %v, want %q", lost, err, why)
 		}
 	}
-	refused("has a quorum", "d2", "d3")
+	refused("has quorum", "d2", "d3")
 	for _, m := range others {
 		m.stop()
 	}

@@ -270,7 +270,7 @@ func (m *Messenger) came(ctx context.Context, o outcome) {
 	told := o.err == nil || o.by != ""
 	switch {
 	case told:
-		m.cfg.Log.Info("told", "to", o.from.name, "by", cmp.Or(o.by, "this director"), "answer", least(o.answer))
+		m.cfg.Log.Info("notification sent", "to", o.from.name, "by", cmp.Or(o.by, "this director"), "answer", least(o.answer))
 	case o.last:
 		m.cfg.Log.Warn("notification dropped", "to", o.from.name, "error", o.err)
 	}
@@ -305,7 +305,7 @@ func (m *Messenger) conditions() {
 				continue
 			}
 			if name := o.name + " (" + o.wrong.Error() + ")"; o.by != "" {
-				relayed = append(relayed, name+" relayed by "+o.by)
+				relayed = append(relayed, name+", so it is relayed by "+o.by)
 			} else {
 				mute = append(mute, name)
 			}
@@ -411,7 +411,7 @@ func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (a
 		var a api.Delivery
 		dctx, cancel := context.WithTimeout(ctx, relayWait)
 		err := api.NewMemberClient(d, m.cfg.Fleet.Direct(d)).
-			Call(dctx, http.MethodPost, "/api/v1/deliver", Letter{r.place, r.name, msg}, &a)
+			Call(dctx, http.MethodPost, "/api/v1/deliver", Letter{r.place, r.wireName(), msg}, &a)
 		cancel()
 		if err == nil && a.Error == "" {
 			return a.Answer, d.Name
@@ -425,7 +425,7 @@ func (m *Messenger) Deliver(ctx context.Context, c *config.Config, l Letter) api
 	rules := alert.RulesOf(c)
 	a := api.Delivery{To: l.To}
 	list := receivers(&rules, m.cfg.Policy, false)
-	if l.Place < 0 || l.Place >= len(list) || list[l.Place].name != l.To {
+	if l.Place < 0 || l.Place >= len(list) || list[l.Place].wireName() != l.To {
 		a.Error = "the recipient is not in this director's configuration"
 		return a
 	}

@@ -32,6 +32,10 @@ type receiver struct {
 	send  func(context.Context, alert.Message) (answer string, err error)
 }
 
+// wireName identifies the receiver in a Letter. Directors of all versions compare it, so it keeps
+// its original spelling.
+func (r receiver) wireName() string { return strings.Replace(r.name, " via ", " by ", 1) }
+
 // receivers are those of a configuration. For a test, each address is one.
 func receivers(r *alert.Rules, policy *notify.Policy, each bool) (list []receiver) {
 	if r.HasMail() {

@@ -108,3 +108,11 @@ cluster {
 		}
 	}
 }
+
+// TestWireName checks that older directors still recognize the recipient of a relayed mail.
+func TestWireName(t *testing.T) {
+	r := receiver{name: "mail to a@example.com via 192.0.2.25:25"}
+	if got, want := r.wireName(), "mail to a@example.com by 192.0.2.25:25"; got != want {
+		t.Errorf("wireName() = %q, want %q", got, want)
+	}
+}

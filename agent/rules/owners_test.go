@@ -53,7 +53,7 @@ func TestOwners(t *testing.T) {
 		{"takes another's", put(taken, kv.ModRev, value("d1"), mine), "d1 changes what d2 owns"},
 		{"frees another's", put(taken, kv.ModRev, nil, 0), "d1 changes what d2 owns"},
 		{"for another", put(free, 0, value("d3"), mine), `d1 makes "d3" an owner`},
-		{"without a lease", put(free, 0, value("d1"), 0), "for ever"},
+		{"without a lease", put(free, 0, value("d1"), 0), "without a lease"},
 		{"another's lease", put(free, 0, value("d1"), theirs), "d1 uses the lease of d2"},
 		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}}, "does not name the previous revision"},
 	} {

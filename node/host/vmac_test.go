@@ -110,7 +110,7 @@ func TestVMAC(t *testing.T) {
 		t.Errorf("clients noticed: %v\n%s", err, log)
 	}
 	if again := has("vrrp.51"); again == nil || again.Attrs().Index != vm.Attrs().Index ||
-		!strings.Contains(log.String(), "still ours") {
+		!strings.Contains(log.String(), "still on this host") {
 		t.Errorf("%+v instead of the interface that was there, %+v\n%s", again, vm, log)
 	}
 
