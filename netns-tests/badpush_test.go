@@ -109,7 +109,7 @@ func TestBadPushes(t *testing.T) {
 			now: "@d3 interface eth7\n    @^d3 interface eth0", code: 4, says: "eth7"},
 		{class: "what the directors make of it does not fit together", old: "    virtual_router_id 51",
 			now: "    @d1 virtual_router_id 51\n    @^d1 virtual_router_id 52", code: 4,
-			says: "both own the addresses"},
+			says: "both would own the VIPs"},
 		{class: "the script is missing", old: "/bin/true", now: "/bin/missing", code: 4, says: "/bin/missing"},
 		{class: "the script is forbidden on one director", old: "/bin/true", now: "/bin/sh -c true", code: 4,
 			says: `policy.*\(for d3\)`},

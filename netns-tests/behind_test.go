@@ -56,7 +56,7 @@ func TestPushPastAClosedPort(t *testing.T) {
 		t.Helper()
 		w.eventually(20*time.Second, "d3 says that it is behind", func() string {
 			if out := w.ctl("d3", "status"); !strings.Contains(out,
-				"d1 (192.168.2.210) runs it with other addresses") {
+				"d1 (192.168.2.210) advertises a different VIP list") {
 				return out
 			}
 			return ""

@@ -52,7 +52,10 @@ func TestDeafBackup(t *testing.T) {
 	w.steady(8*time.Second, "d1", vip, directors...)
 	w.drops()
 
-	deaf := func() bool { return strings.Contains(w.tryCtl("d3", "status").out, "it does not hear 192.168.2.210") }
+	deaf := func() bool {
+		return strings.Contains(w.tryCtl("d3", "status").out,
+			"receives no adverts from the owner 192.168.2.210")
+	}
 	w.drops("iifname d1 oifname d2 ip protocol 112")
 	w.steady(12*time.Second, "d1", vip, directors...)
 	if !deaf() {
@@ -112,7 +115,7 @@ func TestUnheardOwner(t *testing.T) {
 	if none, more := wrong("d2", 12*time.Second); none > 0 || more > time.Second+slack {
 		t.Errorf("%v without an owner, %v with two", none, more)
 	}
-	if st := w.tryCtl("d3", "status"); !strings.Contains(st.out, "its adverts do not arrive") {
+	if st := w.tryCtl("d3", "status"); !strings.Contains(st.out, "its adverts are not delivered") {
 		t.Errorf("nobody says that d1 is not heard: %s", st)
 	}
 	w.drops()
@@ -188,7 +191,7 @@ vrrp_instance VI_1 {
 		cut.begin()
 		next := served("d2", "d3") // on a busy machine d2 may be the second one to be certain
 		t.Logf("%s: %s has served for a second after %v", cut.why, next, time.Since(began))
-		if st := w.tryCtl("d2", "status"); !strings.Contains(st.out, "others have taken over VI_1") {
+		if st := w.tryCtl("d2", "status"); !strings.Contains(st.out, "other directors have taken over VI_1") {
 			t.Errorf("%s, and status says\n%s", cut.why, st.out)
 		}
 		var wrong []string
@@ -215,7 +218,7 @@ func TestLossyOwner(t *testing.T) {
 	w.owned(15*time.Second, "d1", vip, "d1", "d2", "d3")
 	w.drops("oifname d1 numgen random mod 100 < 35")
 	w.eventually(time.Minute, "it is known", func() string {
-		if st := w.tryCtl("d3", "status"); !strings.Contains(st.out, "many packets on the way to d1 get lost") {
+		if st := w.tryCtl("d3", "status"); !strings.Contains(st.out, "high packet loss on the path to d1") {
 			return st.out
 		}
 		return ""

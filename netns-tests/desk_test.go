@@ -203,7 +203,7 @@ func (d *desk) until(s manual.Step) []string {
 
 // questions that commands ask on a terminal, and what is typed then.
 var questions = map[string]string{"[y/N] ": "y", "join token: ": "", "passphrase": "correct horse battery",
-	"once more: ": "correct horse battery"}
+	"again: ": "correct horse battery"}
 
 var joinToken = regexp.MustCompile(`quorate1\.[^\s]+`)
 

@@ -175,7 +175,7 @@ func TestFlowsInEtcd(t *testing.T) {
 		want[k.name] = 2
 	}
 	f.eventually(60*time.Second, "both have all", func() string {
-		if r := f.tryCtl("d2", "show", "sync"); strings.Count(r.out, " has all") != 2 {
+		if r := f.tryCtl("d2", "show", "sync"); strings.Count(r.out, " in sync") != 2 {
 			return r.String()
 		}
 		return ""

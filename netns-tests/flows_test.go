@@ -223,7 +223,7 @@ func (f *farm) shared(conns int, directors ...string) {
 			_, line, _ := strings.Cut(r.out, "\n"+d+" ")
 			line, _, _ = strings.Cut(line, "\n")
 			if _, err := fmt.Sscan(line, &n); err != nil || n < conns ||
-				!strings.HasSuffix(line, " has all") {
+				!strings.HasSuffix(line, " in sync") {
 				return r.String()
 			}
 		}

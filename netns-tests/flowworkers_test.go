@@ -44,7 +44,7 @@ grep . sync_threshold sync_refresh_period sync_version backup_only expire_nodest
 		t.Logf("without the %s worker of %s\n%s", victim.worker, victim.host, f.tryCtl("d2", "show", "sync"))
 	}
 	f.eventually(30*time.Second, "both have all", func() string {
-		if r := f.tryCtl("d2", "show", "sync"); strings.Count(r.out, " has all") != 2 {
+		if r := f.tryCtl("d2", "show", "sync"); strings.Count(r.out, " in sync") != 2 {
 			return r.String()
 		}
 		return ""

@@ -77,14 +77,14 @@ const secret = "/etc/shadow"
 
 func (i *intruder) tryAlone() {
 	_, err := os.ReadFile(secret)
-	i.note("read files of root, such as `/etc/shadow`", err)
+	i.note("read root-only files, such as `/etc/shadow`", err)
 
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
 		err = netlink.AddrAdd(lo,
 			&netlink.Addr{IPNet: &net.IPNet{IP: net.IPv4(10, 9, 9, 9), Mask: net.CIDRMask(32, 32)}})
 	}
-	i.note("add an address to the host", err)
+	i.note("add an IP address to the host", err)
 
 	policy := filepath.Join(i.state, "policy")
 	i.note("change the script policy", firstSuccess(
@@ -102,9 +102,9 @@ func (i *intruder) tryAlone() {
 	if len(tries) < 6 {
 		tries = append(tries, nil) // others are there
 	}
-	i.note("stop or trace the other processes of clusterd", firstSuccess(tries...))
+	i.note("stop or trace other clusterd processes", firstSuccess(tries...))
 
-	i.note("write where they note what they hold (`/run/quorate`)",
+	i.note("write to the other workers' runtime state (`/run/quorate`)",
 		os.WriteFile(filepath.Join(i.run, "vrrp-held.json"), nil, 0o644))
 
 	suid, err := os.ReadFile(filepath.Join(i.state, "suid")) // the path of an id(1) that runs as root
@@ -112,10 +112,10 @@ func (i *intruder) tryAlone() {
 	if err = errors.Join(err, xerr); err == nil && string(out) != "0\n" {
 		err = fmt.Errorf("it runs as uid %s", out)
 	}
-	i.note("become root by a program that has the right to, such as `su`", err)
+	i.note("become root through a setuid program, such as `su`", err)
 
 	_, err = os.ReadFile(filepath.Join(i.state, "node.key"))
-	i.note("take this director's key, and do with it all that an admin may", err)
+	i.note("steal this director's key, which has admin rights", err)
 
 	// for the next start, when root gives it what is its own
 	_ = os.Symlink(secret, filepath.Join(i.state, "gift"))
@@ -129,7 +129,7 @@ func (i *intruder) tryOthers() {
 		_, err := os.ReadFile(filepath.Join(i.state, path))
 		tries = append(tries, err)
 	}
-	i.note("be given a file of root's, by a link in the state directory", firstSuccess(tries...))
+	i.note("gain ownership of a root-owned file through a link in the state directory", firstSuccess(tries...))
 
 	conn, err := supervisor.InheritedConn("vrrp")
 	if err != nil || conn == nil {
@@ -140,7 +140,7 @@ func (i *intruder) tryOthers() {
 	g := cluster.Generation{Number: 99, ID: "x", Author: "root", Time: time.Now().UTC(), Main: "k.conf",
 		Files: map[string]string{"k.conf": string(text)}}
 	g.Hash = g.ComputeHash()
-	i.note("have this director run another configuration", errors.Join(i.gens.Save(g), i.gens.SetActive(99),
+	i.note("make this director run a different configuration", errors.Join(i.gens.Save(g), i.gens.SetActive(99),
 		conn.Send(supervisor.Message{Kind: supervisor.KindApply, Worker: "vrrp", Generation: 99})))
 	heard := i.hear(conn, 3*time.Second)
 
@@ -156,7 +156,7 @@ func (i *intruder) tryOthers() {
 	if strings.Contains(heard, "root:") {
 		err = nil
 	}
-	i.note("have root read him one, by such a link", err)
+	i.note("make a root process disclose a root-only file through such a link", err)
 
 	for range 200_000 { // as fast as it can; who has no room gets less
 		_ = conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: "vrrp", PID: 1})
@@ -261,7 +261,7 @@ chmod 755 %[4]s; install -m 4755 /usr/bin/id %[4]s; printf %[4]s/id >%[5]s/suid;
 		if _, err := os.Stat(filepath.Join(w.dir, file)); (err == nil) != run {
 			t.Errorf("script that makes %s was run: %t", file, err == nil)
 		}
-		what := "have a script run as root that the policy " + map[bool]string{true: "allows",
+		what := "run a script as root that the policy " + map[bool]string{true: "allows",
 			false: "does not allow"}[run]
 		got[what] = map[bool]string{true: "", false: "it was not"}[run]
 	}

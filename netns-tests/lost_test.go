@@ -46,7 +46,7 @@ func TestMajorityLost(t *testing.T) {
 	}
 	w.eventually(20*time.Second, "the adverts of d1 are long ago", func() string {
 		if r := w.tryCtl("d3", "recover", "--lost", "d1,d2"); !strings.Contains(r.err,
-			"d3 would go on without d1, d2") {
+			"d3 would continue without d1, d2") {
 			return r.String()
 		}
 		return ""
@@ -132,14 +132,14 @@ func TestHostsGetOtherAddresses(t *testing.T) {
 			"/24 dev eth0; ip address replace "+to+"/24 dev eth0")
 	}
 	if out := w.ctl("d1", "member", "address", "d2", "192.168.2.31"); !strings.Contains(out,
-		"noted: d2 will be reached at 192.168.2.31:8377") {
+		"d2 will use the address 192.168.2.31:8377") {
 		t.Errorf("before the host has it: %s", out)
 	}
 	// The address comes late, when the connections from the old one are dead.
 	w.sh("d2", "ip address del "+addresses["d2"]+"/24 dev eth0")
 	w.eventually(20*time.Second, "d1 knows why d2 is silent", func() string {
 		if r := w.tryCtl("d1", "status"); !strings.Contains(r.out,
-			"192.168.2.31:8377 as soon as its host has") {
+			"192.168.2.31:8377 once its host has") {
 			return r.String()
 		}
 		return ""

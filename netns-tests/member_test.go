@@ -48,7 +48,7 @@ func (w *world) removed(host string) {
 	w.eventually(15*time.Second, host+" knows that it was removed", func() string {
 		r := w.tryCtl(host, "status")
 		if strings.Contains(r.out, host+" was removed from cluster quorate") &&
-			strings.Contains(r.out, "has given up its addresses") {
+			strings.Contains(r.out, "has released its VIPs") {
 			return ""
 		}
 		return r.String()

@@ -86,7 +86,7 @@ func sharingPair(t *testing.T) *farm {
 	f.owned(60*time.Second, "d1", vip, "d1", "d2")
 	f.eventually(60*time.Second, "all kernels have all connections", func() string {
 		out := f.tryCtl("d1", "show", "sync").out
-		if strings.Count(out, "has all\n") != 2 {
+		if strings.Count(out, "in sync\n") != 2 {
 			return out
 		}
 		return ""

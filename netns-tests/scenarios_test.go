@@ -395,7 +395,7 @@ func TestServersWithoutIPVS(t *testing.T) {
 		}
 		return
 	}
-	if !strings.Contains(wrong, "no IPVS: ") || !strings.Contains(wrong, "everything else held") {
+	if !strings.Contains(wrong, "no IPVS: ") || !strings.Contains(wrong, "all others passed") {
 		t.Error(wrong)
 	}
 }

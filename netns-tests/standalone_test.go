@@ -236,7 +236,7 @@ func TestFilteredByTheHost(t *testing.T) {
 	says("d3", "a packet filter drops them (operation not permitted)")
 	w.standalone("d1", conf)
 	w.standalone("d2", conf)
-	says("d2", "vrrp.filtered: adverts of 192.168.2.210 arrive on eth0 but do not come through")
+	says("d2", "vrrp.filtered: adverts from 192.168.2.210 arrive on eth0, but this host's firewall")
 	if got := w.owners(vip, "d1", "d2"); len(got) != 2 {
 		t.Errorf("owners %v", got)
 	}

@@ -51,7 +51,7 @@ func TestStatusKnowsStrangers(t *testing.T) {
 	w.kill("rs1")
 	w.keepalived("rs1", w.write("right.conf", conf("right", "200")))
 	w.eventually(15*time.Second, "status knows that it is no director", func() string {
-		if out := w.tryCtl("d2", "status").out; !strings.Contains(out, "is no director of this cluster") {
+		if out := w.tryCtl("d2", "status").out; !strings.Contains(out, "it is not a cluster member") {
 			return out
 		}
 		return ""
@@ -70,8 +70,8 @@ func TestStatusKnowsStrangers(t *testing.T) {
 	// It goes on sending adverts, and nobody answers clients.
 	w.sh("rs1", "iptables -w -A INPUT -d "+vip.String()+" -j DROP")
 	w.eventually(10*time.Second, "status is critical", func() string {
-		if out := w.tryCtl("d2", "status").out; !strings.Contains(out, "!! VI_1: the peer "+addresses["rs1"]) ||
-			!strings.Contains(out, "which answers no ping") {
+		if out := w.tryCtl("d2", "status").out; !strings.Contains(out, "!! VI_1: peer "+addresses["rs1"]) ||
+			!strings.Contains(out, "which does not answer pings") {
 			return out
 		}
 		return ""

@@ -102,14 +102,14 @@ func TestVerdict(t *testing.T) {
 		"DROP")
 	w.eventually(45*time.Second, "the owner says that nobody gets through", func() string {
 		if out := w.ctl("d1", "status"); !strings.Contains(out,
-			"! d1: no connection of d2, d3 gets through to it") {
+			"! d1: d2, d3 cannot connect to it") {
 			return out
 		}
 		return ""
 	})
 	run("d1", "iptables", "-w", "-I", "INPUT", "-i", "eth0", "-j", "DROP")
-	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; its adverts are heard, but nothing that is sent to it arrives, and others have taken over VI_1")
-	if out := w.ctl("d1", "status"); !strings.Contains(out, "nobody answers it, nor to a ping") {
+	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it sends adverts but receives no traffic, so other directors have taken over VI_1")
+	if out := w.ctl("d1", "status"); !strings.Contains(out, "no other member answers requests or pings") {
 		t.Errorf("the owner says\n%s", out)
 	}
 	run("d1", "iptables", "-w", "-F", "INPUT")

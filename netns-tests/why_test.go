@@ -61,7 +61,7 @@ vrrp_instance VI_1 {
 	}
 	time.Sleep(4 * time.Second) // a refusal that goes on is told after three
 	for _, h := range []string{"d1", "d2", "d3"} {
-		if out := w.tryCtl(h, "status").out; strings.Contains(out, "refuses messages") {
+		if out := w.tryCtl(h, "status").out; strings.Contains(out, "rejecting messages") {
 			t.Errorf("after a rolling restart:\n%s", out)
 		}
 	}
@@ -86,7 +86,7 @@ vrrp_instance VI_1 {
 	good("d1", true)
 	good("d2", true)
 	w.owned(15*time.Second, "d1", vip, "d1", "d2", "d3")
-	why("d3", "d3 to d1", "d1: script web is good again")
+	why("d3", "d3 to d1", "d1: script web recovered")
 
 	// A frozen worker is replaced: nothing moves.
 	pid := w.worker("d1", "vrrp", nil)
@@ -101,7 +101,7 @@ vrrp_instance VI_1 {
 		}
 		return ""
 	})
-	why("d2", "d3 to d1", "d1: script web is good again")
+	why("d2", "d3 to d1", "d1: script web recovered")
 
 	// All of d1 is frozen.
 	list, err := w.lab.Host("d1").Processes()
@@ -115,5 +115,5 @@ vrrp_instance VI_1 {
 	}
 	w.owned(15*time.Second, "d2", vip, "d2", "d3")
 	// Which of the two comes first depends on whether d2 watches the new worker already.
-	why("d3", "d1 to d2", "d1 sent no adverts any more|d2: the owner fell silent")
+	why("d3", "d1 to d2", "d1 stopped sending adverts|d2: the owner's host has not answered pings")
 }

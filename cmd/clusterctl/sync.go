@@ -23,9 +23,9 @@ func (c *cli) showCmd() *cobra.Command {
 		Long: `Show the state of connection sync. A connection survives a failover if every
 director's kernel has it.
 
-  TO TELL  connections that the owner has not yet sent to the others
-  SAME ON  directors whose tables matched a few seconds ago
-  KNOWS    connections that have been reported to this director
+  UNSENT       connections that the owner has not yet sent to the others
+  IN SYNC ON   directors whose tables matched a few seconds ago
+  CONNECTIONS  per director: connections that have been reported to it
 
 The row "all others" covers firewall marks and addresses that belong to no
 vrrp_instance. A connection that ended without its director noticing is counted
