@@ -76,7 +76,7 @@ func TestTornWrite(t *testing.T) {
 	}
 }
 
-// A disk that lost records it had promised to keep, as one does that was put back to an older copy:
+// A disk that lost records it had promised to keep, as one does that was restored from an older copy:
 // the director says so, goes on with VRRP, and is brought what is missing. Nobody has to wait for an
 // election, nor to do anything.
 func TestTruncatedLog(t *testing.T) {
@@ -97,7 +97,7 @@ func TestTruncatedLog(t *testing.T) {
 	if got := w.history("d3"); len(got) != 2 {
 		t.Errorf("history of d3: %+v, want 2 generations", got)
 	}
-	if log := string(readFile(w, filepath.Join(w.dir, "d3.log"))); !strings.Contains(log, "put back to an older copy") {
+	if log := string(readFile(w, filepath.Join(w.dir, "d3.log"))); !strings.Contains(log, "restored from an older copy") {
 		t.Error("the log of d3 does not say what has happened")
 	}
 	w.owned(15*time.Second, "d1", vip, directors...)

@@ -79,7 +79,7 @@ func TestEtcdIsGone(t *testing.T) {
 		w.kill(h)
 	}
 	w.steady(4*time.Second, "d1", vip, directors...) // longer than a backup waits for an advert
-	if r := w.tryCtl("d3", "push", conf(3)); r.code != 6 || !strings.Contains(r.err, "the etcd at ") {
+	if r := w.tryCtl("d3", "push", conf(3)); r.code != 6 || !strings.Contains(r.err, "etcd at ") {
 		t.Errorf("push without the etcd: %v", r)
 	}
 	w.kill("d1")

@@ -129,9 +129,9 @@ vrrp_instance VI_1 {
 			t.Fatalf("%s leads the cluster", leader)
 		}
 		w.kill("d1")
-		next(moved("d1", "d2"), "d1 does not answer", "\nbecause: ", "\nnext: clusterctl why VI_1")
+		next(moved("d1", "d2"), "d1 does not answer", "\ncause: ", "\nnext: clusterctl why VI_1")
 		w.clusterd("d1")
-		next(moved("d2", "d1"), "over: d1 does not answer", "HEALTHY")
+		next(moved("d2", "d1"), "resolved: d1 does not answer", "HEALTHY")
 	}
 	leader := w.status("d2").Leader
 	w.nft(leader, "add table ip cut\ntable ip cut { chain out { type filter hook output priority 0; ip daddr "+
@@ -139,8 +139,8 @@ vrrp_instance VI_1 {
 	w.kill("d1")
 	next(moved("d1", "d2"), "Sent by "+leader)
 	w.eventually(20*time.Second, leader+" does not reach the receivers, and status says so", func() string {
-		if out := w.ctl("d2", "status"); strings.Count(out, "this director does not reach ") != 2 ||
-			strings.Count(out, "by way of d") != 2 || strings.Contains(out, "nobody is told") {
+		if out := w.ctl("d2", "status"); strings.Count(out, "this director cannot deliver ") != 2 ||
+			strings.Count(out, "relayed by d") != 2 || strings.Contains(out, "from any director") {
 			return out
 		}
 		return ""

@@ -80,7 +80,7 @@ func TestVerdict(t *testing.T) {
 		t.Fatal(err)
 	}
 	says("what went wrong", "DEGRADED: ",
-		"- d3: somebody else has changed what clusterd looks after, and it was put back (address 1)",
+		"- d3: clusterd reverted changes made by another program (address 1)",
 		"! VI_1: d1 has priority 90 instead of 150: web ", "! "+leader+": "+state+"/node.json was deleted")
 	if r := w.tryCtl("d3", "status", "--check"); r.code != 1 {
 		t.Errorf("status --check: %v", r)

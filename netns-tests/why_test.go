@@ -96,7 +96,7 @@ vrrp_instance VI_1 {
 	w.worker("d1", "vrrp", map[int]bool{pid: true})
 	w.eventually(10*time.Second, "events tell of the worker", func() string {
 		if out := w.ctl("d2", "events"); !strings.Contains(out, "worker.died") ||
-			!strings.Contains(out, "the watchdog killed it, because it was stopped") {
+			!strings.Contains(out, "the supervisor killed it because it was stopped") {
 			return out
 		}
 		return ""

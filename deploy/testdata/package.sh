@@ -123,7 +123,7 @@ say "Prometheus knows the directors"
 
 pkg -P quorate
 # keepalived's file lacks the line about the fence.
-grep -q "WARNING: /etc/keepalived/keepalived.conf is not what ran" /tmp/dpkg && grep -q "$vip" /etc/keepalived/keepalived.conf.quorate ||
+grep -q "WARNING: /etc/keepalived/keepalived.conf differs from the last running configuration" /tmp/dpkg && grep -q "$vip" /etc/keepalived/keepalived.conf.quorate ||
 	fail "what ran is not saved: $(cat /tmp/dpkg)"
 active keepalived && has_vip || fail "keepalived has not got its address back"
 active clusterd && fail "clusterd still runs"
