@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -41,7 +42,7 @@ type Testimony struct {
 	Hears bool          `json:"hears,omitempty"`
 	Age   time.Duration `json:"age,omitempty"`  // since the last advert that it heard, or sent as the owner
 	Owns  bool          `json:"owns,omitempty"` // it is the owner itself
-	// Owner and Priority are its own if it is owner as well.
+	// Owner and Priority are its own if it is owner as well. Priority is also set with Owns.
 	Owner    netip.Addr `json:"owner,omitzero"`
 	Priority uint8      `json:"priority,omitempty"`
 	// what was asked with AskWitnesses.Addr; nil: it does not have it
@@ -110,7 +111,7 @@ func (e *Elector) Testify(now time.Duration, q AskWitnesses) Testimony {
 		}
 		t.Holds, t.Was = i.holding(e, now, q.Addr), i.reigned(now, q.Addr)
 		if i.m.State() == vrrp.Master && i.source == q.Owner {
-			t.Owns, t.Age = true, now-i.advertised
+			t.Owns, t.Age, t.Priority = true, now-i.advertised, i.m.Priority()
 			return t
 		} else if i.m.State() == vrrp.Master && q.Priority > 0 {
 			t.Owner, t.Priority = i.source, i.m.Priority()
@@ -201,11 +202,12 @@ func (e *Elector) testimony(ev Testimony) {
 		i.heeded(e, ev)
 		i.polled(ev)
 		i.proven(e, ev)
-		if i.claimed == ev.ID && ev.Priority > 0 {
+		if i.claimed == ev.ID && ev.Priority > 0 && !ev.Owns {
 			i.contested(e, AskWitnesses{Owner: ev.Owner, Priority: ev.Priority})
 		}
 		if i.better.id == ev.ID && i.better.name == ev.From {
-			i.better.owns = ev.Owns
+			// Its claim may have been delayed, so its present priority counts.
+			i.better.owns, i.better.priority = ev.Owns, cmp.Or(ev.Priority, i.better.priority)
 			i.yieldUnheard(e)
 		}
 		d := &i.doubt

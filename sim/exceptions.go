@@ -239,7 +239,7 @@ func (c comparison) shiftedTimers(k cost) int64 {
 		return e.Kind == EventReport && (e.Entry.Event == node.EventVRRPDeaf || e.Entry.Event == node.EventVRRPWaits ||
 			e.Entry.From == vrrp.Master.String() && e.Entry.To == vrrp.Backup.String())
 	})
-	resumed, muted, others := false, false, 0
+	resumed, muted, instants := false, false, map[time.Duration]bool{}
 	for _, f := range c.ours.faults {
 		switch f.Verb {
 		case "start":
@@ -247,10 +247,10 @@ func (c comparison) shiftedTimers(k cost) int64 {
 				func(o observedFault) bool { return o.Verb == "kill" && o.at < f.at })
 		case "heal":
 		default:
-			muted, others = muted || f.Verb == "filter", others+1
+			muted, instants[f.at] = muted || f.Verb == "filter", true
 		}
 	}
-	if others < 2 || !waited && !resumed && !muted {
+	if len(instants) < 2 || !waited && !resumed && !muted {
 		return 0
 	}
 	return k.perFailover(c.ours.slowestMasterDown(nil))
@@ -273,8 +273,8 @@ func (c comparison) unnoticedSuccessor(k cost) (n int64) {
 			continue
 		}
 		for _, gap := range l.outages() {
-			if gap.From >= took && l.at(gap.From).target == successor {
-				n += int64(gap.To - gap.From)
+			if from := max(gap.From, took+l.every); from < gap.To && l.at(from).target == successor {
+				n += int64(gap.To - max(gap.From, took))
 			}
 		}
 	}

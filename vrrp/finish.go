@@ -37,7 +37,10 @@ func (i *Instance) reannounce() {
 	if i.cfg.GARP.LowerPrioRepeat == 0 || i.lowerGARPAt.on && i.now < i.lowerGARPAt.at {
 		return
 	}
-	i.lowerGARPAt.set(i.now + i.cfg.AdvertInt/2)
+	// The last advert of a preempted MASTER does not count.
+	if i.lastReason != ReasonPreempt || i.now-i.since >= CrossingTime {
+		i.lowerGARPAt.set(i.now + i.cfg.AdvertInt/2)
+	}
 	i.refuted = true
 	i.announceLower()
 }
