@@ -176,7 +176,8 @@ func TestWorkerKilledWithoutFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.eventually(10*time.Second, "it is said of eight workers and two after the upgrade", func() string {
-		if n := strings.Count(string(readFile(w, filepath.Join(w.dir, "d1.log"))), "what ran before goes on"); n != 10 {
+		if n := strings.Count(string(readFile(w, filepath.Join(w.dir, "d1.log"))),
+			"continuing with the previous configuration"); n != 10 {
 			return fmt.Sprint(n, " times")
 		}
 		return ""
@@ -253,7 +254,7 @@ func TestUpgrade(t *testing.T) {
 		return string(out), err
 	}
 	// The one that asks must be the file that would be started.
-	if out, err := upgrade(program(t, "clusterd")); err == nil || !strings.Contains(out, "another file") ||
+	if out, err := upgrade(program(t, "clusterd")); err == nil || !strings.Contains(out, "not the same file") ||
 		!strings.Contains(out, "install the new one as "+binary) {
 		t.Errorf("asked by another file: %v\n%s", err, out)
 	}
@@ -276,7 +277,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	w.eventually(10*time.Second, "the refusal is logged", func() string {
 		b, err := os.ReadFile(filepath.Join(w.dir, "d1.log"))
-		if err != nil || !strings.Contains(string(b), "the old binary goes on") ||
+		if err != nil || !strings.Contains(string(b), "the old binary keeps running") ||
 			!strings.Contains(string(b), "broken") {
 			return "not yet"
 		}

@@ -180,7 +180,7 @@ func TestOtherDaemonOnTheHost(t *testing.T) {
 	w.standalone("d1", conf)
 	said("vrrp.other-daemon: keepalived (pid ")
 	w.end("d1", "keepalived", killSignal)
-	said("vrrp.other-daemon: over after ")
+	said("vrrp.other-daemon: resolved after ")
 	if n := strings.Count(string(readFile(w, filepath.Join(w.dir, "d1.log"))),
 		"level=WARN msg=\"vrrp.other-daemon"); n != 1 {
 		t.Errorf("said %d times", n)

@@ -39,7 +39,7 @@ var own = []family{
 		"instances, vips, trackers, flows or services that have no series because there are too many"},
 
 	{"quorate_vrrp_state", gauge, ofInstance + " state",
-		"1 for the instance's current state: init, backup, master or fault."},
+		"1 for the instance's current state: init, backup, master or fault"},
 	{"quorate_vrrp_owners", gauge, "vrrp_instance",
 		"current owners of the instance as known to this director: 0 is no owner, 2 is a split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",

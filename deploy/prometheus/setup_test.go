@@ -41,7 +41,7 @@ func TestScript(t *testing.T) {
 		{name: "another cluster", text: "rule_files:\n  - quorate/quorate.rules.yml\nscrape_configs:\n  - job_name: quorate\n"},
 		{name: "in one line", text: "scrape_configs: [{job_name: a}]\n", refused: "is no list of lines"},
 		{name: "the rules in one line", text: "scrape_configs:\n- job_name: a\nrule_files: [ours.yml]\n", refused: "is no list of lines"},
-		{name: "broken before", text: "scrape_configs:\n  - job: a\n", refused: "is as it was"},
+		{name: "broken before", text: "scrape_configs:\n  - job: a\n", refused: "is unchanged"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			yml := filepath.Join(t.TempDir(), "prometheus.yml")
