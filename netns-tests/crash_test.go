@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -55,6 +56,22 @@ func TestWorkerKilled(t *testing.T) {
 			last = a.at
 		}
 	}
+}
+
+// "kill -9" of all processes leaves the VIP in place, even if the supervisor dies first.
+func TestSupervisorKilledFirst(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "d1")
+	w.standalone("d1", w.example("lvs-dr.conf"))
+	w.owned(15*time.Second, "d1", vip, "d1")
+	vrrp, checker := w.worker("d1", "vrrp", nil), w.worker("d1", "checker", nil)
+	for _, pid := range []int{slices.Min(w.running("d1", "clusterd")), checker, vrrp} {
+		if err := syscall.Kill(pid, killSignal); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	w.steady(2*time.Second, "d1", vip, "d1")
 }
 
 // A worker that is stopped keeps the address and says nothing. It is replaced before another

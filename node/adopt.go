@@ -3,6 +3,7 @@ package node
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"quorate/config"
 	"quorate/vrrp"
@@ -13,7 +14,7 @@ type adoption uint8
 
 const (
 	adoptNever adoption = iota // start as BACKUP, which removes them
-	adoptNow                   // continue as MASTER, without notify scripts
+	adoptNow                   // continue as MASTER
 	adoptLater                 // leave them in place and listen for a successor
 )
 
@@ -39,6 +40,18 @@ func (i *instance) adoption(e *Elector) adoption {
 		return adoptLater
 	}
 	return adoptNow
+}
+
+// resumes reports whether the instance is continuing as MASTER after so short a silence that nobody can
+// have taken over. After a longer one a successor may have come and gone, so notify_master must run.
+func (i *instance) resumes() bool { return i.adopting && i.listenUntil == 0 }
+
+// listened is how long the instance has listened for a successor.
+func (i *instance) listened(e *Elector) time.Duration {
+	if i.listenUntil == 0 {
+		return 0
+	}
+	return e.now - i.listenUntil + i.m.MasterDownInterval()
 }
 
 // movesWith returns the instance and the other members of its sync group.

@@ -90,7 +90,8 @@ func (i *instance) abdicate(now time.Duration) {
 
 // recall tells of two owners of whom nobody knew at the time.
 func (i *instance) recall(e *Elector, with string, r Reign) {
-	d := double{with: with, since: max(i.changed, e.now-r.Began), ended: e.now - r.Ended, told: true,
+	// The answer may have been delayed, so the end is counted from the question.
+	d := double{with: with, since: max(i.changed, e.now-r.Began), ended: i.proof.asked - r.Ended, told: true,
 		later: "this one", cause: i.reason + ": " + i.detail}
 	if e.now-r.Began > i.changed {
 		d.later, d.cause = with, r.Why

@@ -93,7 +93,7 @@ func (g *group) transition(e *Elector, t vrrp.GroupTransition) {
 		Detail: t.Detail, Warn: t.To == vrrp.Fault})
 	switch {
 	case t.To == vrrp.Init:
-	case t.From == vrrp.Init && slices.ContainsFunc(g.members, func(i *instance) bool { return i.adopting }): // see instance.transition
+	case t.From == vrrp.Init && slices.ContainsFunc(g.members, (*instance).resumes): // see instance.transition
 		e.tellAgain(g.notification(t.To.String()))
 	default:
 		g.notify(e, t.To.String())

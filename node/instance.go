@@ -305,7 +305,7 @@ func (i *instance) evaluate(e *Elector) {
 			i.lease.regain = e.now + regainTime
 		}
 		i.step(e, vrrp.Startup{Adopt: i.adopting || joins, Sequence: i.sequences,
-			Delay: i.global.StartupDelay.V})
+			Delay: i.global.StartupDelay.V, Listened: i.listened(e)})
 		i.adopting = false
 	}
 }

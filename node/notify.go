@@ -1,8 +1,10 @@
 package node
 
 import (
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"quorate/config"
 	"quorate/vrrp"
@@ -14,7 +16,8 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		i.reportYield(e, t)
 	}
 	i.holdAfter(e, t)
-	i.changed, i.reason, i.detail = e.now, t.Reason.String(), t.Detail
+	flap := i.flapNote(e, t)
+	i.changed, i.reason, i.detail = e.now, t.Reason.String(), flap+t.Detail
 	i.cause, i.trigger = t.Cause, e.causes.trigger()
 	i.count(t.To.String())
 	if t.From == vrrp.Master {
@@ -24,7 +27,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.To != vrrp.Master { // who answers for the addresses now may be their owner
 		e.disproved(i, func(c Condition) bool { return c.Kind == EventVRRPClaimed })
 	}
-	if t.To == vrrp.Master && !i.adopting {
+	if t.To == vrrp.Master && !i.resumes() {
 		i.prove(e)
 	}
 	if t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown {
@@ -38,16 +41,29 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	}
 	e.report(Entry{Instance: i.cfg.Name, Event: event, From: t.From.String(), To: t.To.String(),
 		Reason: i.reason, Detail: t.Detail, Gap: t.Gap, Warn: t.To == vrrp.Fault})
-	if i.adopting && i.owned != nil {
+	if i.resumes() && i.owned != nil {
 		i.changed, i.reason, i.detail = i.owned.Since, i.owned.Reason, i.owned.Detail
 	}
 	switch {
 	case t.To == vrrp.Init:
-	case i.adopting: // nothing changed for anybody outside
+	case i.resumes(): // nothing changed for anybody outside
 		e.tellAgain(i.notification(t.To.String()))
 	default:
 		i.notify(e, t.To.String())
 	}
+}
+
+// flapTime is how soon after yielding a preemption counts as a flap.
+const flapTime = time.Minute
+
+// flapNote is the prefix for the status of a director that takes back VIPs that it has just lost to a
+// takeover. It runs before the transition is recorded.
+func (i *instance) flapNote(e *Elector, t vrrp.Transition) string {
+	yielded := i.reason == vrrp.ReasonHigherPriority.String() || i.reason == vrrp.ReasonStall.String()
+	if t.To != vrrp.Master || t.Reason != vrrp.ReasonPreempt || !yielded || e.now-i.changed > flapTime {
+		return ""
+	}
+	return fmt.Sprintf("flap, back after %v: ", spell(e.now-i.changed))
 }
 
 // count keeps how often it got into a state for the present reason.

@@ -63,7 +63,8 @@ const syncDelay = 130 * time.Millisecond
 const syncRecovery = 3 * time.Second
 
 // unsyncedConnections counts broken connections that were opened too late to be synchronized: during
-// a disturbance, just before it, or before sync had recovered from it or from a takeover.
+// a disturbance, just before it, or before sync had recovered from it or from a takeover. Standalone
+// directors synchronize nothing, so any connection counts if plain VRRP moved the VIP too.
 func (c comparison) unsyncedConnections(k cost) int64 {
 	if k.kind != costConnection {
 		return 0
@@ -76,7 +77,8 @@ func (c comparison) unsyncedConnections(k cost) int64 {
 				return 1
 			}
 		}
-		if conn.slot == k.slot && c.ours.tookOver(conn.opened-syncRecovery, conn.opened) {
+		standalone := len(c.ours.activations) == 0 && c.plain.tookOver(conn.opened, conn.broke)
+		if conn.slot == k.slot && (standalone || c.ours.tookOver(conn.opened-syncRecovery, conn.opened)) {
 			return 1
 		}
 	}
@@ -239,6 +241,8 @@ func (c comparison) shiftedTimers(k cost) int64 {
 		return e.Kind == EventReport && (e.Entry.Event == node.EventVRRPDeaf || e.Entry.Event == node.EventVRRPWaits ||
 			e.Entry.From == vrrp.Master.String() && e.Entry.To == vrrp.Backup.String())
 	})
+	waited = waited || slices.ContainsFunc(c.ours.activations, // the wait for connections is not always logged
+		func(a activation) bool { return len(a.conf.VirtualServers) > 0 })
 	resumed, muted, instants := false, false, map[time.Duration]bool{}
 	for _, f := range c.ours.faults {
 		switch f.Verb {
@@ -257,7 +261,7 @@ func (c comparison) shiftedTimers(k cost) int64 {
 }
 
 // unnoticedSuccessor allows the time for which our client was left with a successor that had taken
-// over by fast takeover and then lost its daemon, while the first master was cut off.
+// over by fast takeover and then failed, while the first master was cut off.
 func (c comparison) unnoticedSuccessor(k cost) (n int64) {
 	if k.kind != costOutage {
 		return 0
@@ -266,10 +270,15 @@ func (c comparison) unnoticedSuccessor(k cost) (n int64) {
 	for _, f := range c.ours.faults {
 		took, ok := c.ours.fastTakeoverAfter(f.at)
 		successor := l.at(took + l.every).target
-		if !ok || !slices.ContainsFunc(c.ours.life, func(e life) bool {
-			return e.host == successor && e.at >= took && (e.what == "crashed" || e.what == "stopped" || e.what == "killed") &&
-				l.at(e.at-l.every).disturbed
-		}) {
+		ended := func(e life) bool {
+			return e.host == successor && e.at >= took && l.at(e.at-l.every).disturbed &&
+				(e.what == "crashed" || e.what == "stopped" || e.what == "killed")
+		}
+		faulted := func(e Event) bool {
+			return e.Host == successor && e.At >= took && l.at(e.At-l.every).disturbed &&
+				e.Entry.To == vrrp.Fault.String()
+		}
+		if !ok || !slices.ContainsFunc(c.ours.life, ended) && !slices.ContainsFunc(c.ours.journal, faulted) {
 			continue
 		}
 		for _, gap := range l.outages() {

@@ -74,6 +74,9 @@ type Startup struct {
 	// Delay keeps the instance in Init, deaf and silent, for so long (vrrp_startup_delay). Adopt
 	// overrides it.
 	Delay time.Duration
+	// Listened is how long the caller has already listened for a MASTER. It shortens the first wait,
+	// and with Adopt the transition counts as a takeover.
+	Listened time.Duration
 }
 
 // Shutdown ends it: a MASTER says priority 0 and releases (RFC 9568 6.4.3).

@@ -318,10 +318,20 @@ func (i *Instance) startup(e Startup) {
 	}
 	if e.Adopt {
 		i.seq = max(i.seq, e.Sequence)
+		if e.Listened > 0 {
+			i.becomeMaster(ReasonMasterDown, "no advert from anyone for "+inWords(e.Listened)+
+				"; the VIPs were still on this host")
+			return
+		}
 		i.becomeMaster(ReasonStartup, "the addresses are still ours")
 		return
 	}
 	i.elect(ReasonStartup, "")
+	if i.state == Backup && e.Listened > 0 { // one interval remains for adverts that have not been read
+		i.downBase -= min(e.Listened, i.masterDown(i.masterInt)-i.masterInt)
+		i.heard = i.downBase
+		i.rearmDown()
+	}
 }
 
 // elect enters MASTER as owner, or BACKUP (RFC 9568 6.4.1).

@@ -451,8 +451,12 @@ func signals(ctx context.Context) (context.Context, <-chan struct{}) {
 	ctx, cancel := context.WithCancel(ctx)
 	term := make(chan os.Signal, 4)
 	signal.Notify(term, syscall.SIGTERM, syscall.SIGINT)
+	parent := os.Getppid()
 	go func() {
 		<-term
+		if parentKilled(parent) {
+			time.Sleep(orphanDelay)
+		}
 		cancel()
 	}()
 	hup := make(chan os.Signal, 1)
