@@ -117,6 +117,8 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 	case left == nil && old == t.Node && p.livedOn(old, t):
 		s.Because = fmt.Sprintf("%s: clusterd took over from another VRRP daemon on that host, such as "+
 			"keepalived", t.Node)
+	case t.Reason == "master-down" && strings.Contains(t.Detail, "stopped answering pings"):
+		s.Because = t.Node + ": " + t.Detail // its vrrp.silent event was rate-limited
 	case left == nil && old != "" && t.Reason == "master-down" && p.livedOn(old, t):
 		s.Because = fmt.Sprintf("%s kept running, but %s did not receive its adverts: the network was "+
 			"partitioned, a firewall drops VRRP, or the previous owner stalled", old, t.Node)
@@ -295,7 +297,7 @@ func began(es []node.Entry, t node.Entry) (found *node.Entry) {
 	return found
 }
 
-// silenced is why an owner was not heard any more, if somebody has noticed: its worker has died, or
+// silenced is why an owner was not heard any more, if somebody has noticed: its worker has died or stalled, or
 // a packet filter keeps its adverts from the new owner. Else whoever took over has noticed
 // something.
 func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
@@ -305,6 +307,7 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		}
 		switch here := e.Node == t.Node && e.Instance == t.Instance && !e.Time.After(t.Time); {
 		case e.Node == old && (e.Event == node.EventWorkerDied && e.Instance == "vrrp" ||
+			e.Event == node.EventVRRPLapse && e.Time.After(t.Time.Add(-time.Second)) || // logged on waking
 			e.Event == node.EventVRRPMute && e.Instance == t.Instance),
 			e.Node == t.Node && e.Event == node.EventVRRPFiltered:
 			return &p.Entries[k]
