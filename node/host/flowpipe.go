@@ -24,9 +24,11 @@ const (
 	// flowsGather is how long connections wait for others, so that a busy kernel does not wake this
 	// process for each.
 	flowsGather = 2 * time.Millisecond
-	dumpLimit   = 10 * time.Second     // for connections that are there already
-	leftLimit   = flows.LastWords      // for those that are half open when their address leaves
-	flowsPause  = 5 * time.Millisecond // for a cluster worker whose queue is full
+	dumpLimit   = 10 * time.Second // for connections that are there already
+	// leftLimit bounds the search for half-open connections when their VIP leaves. With flows.LastWords
+	// it stays below the second for which the next owner waits.
+	leftLimit  = 600 * time.Millisecond
+	flowsPause = 5 * time.Millisecond // for a cluster worker whose queue is full
 )
 
 // kernelConns speaks with the kernel's sync daemons. It is a *kernel.Sync, but in tests.
@@ -50,14 +52,16 @@ type flowPipe struct {
 	wake  chan struct{} // something is to be said
 	work  chan struct{} // something is to be injected
 
-	mu      sync.Mutex
-	news    []supervisor.Flows // to be said first
-	heard   heardConns
-	orders  []flows.Inject
-	renewed []flows.Inject // templates, see node.FlowServices.Renew
-	readers int            // cluster workers so far: what an earlier one has wanted is answered to nobody
-	dropped map[string]uint64
-	counted bool // there is news in dropped
+	mu       sync.Mutex
+	news     []supervisor.Flows // to be said first
+	searches int                // running searches for half-open connections, which hold news back
+	heard    heardConns
+	orders   []flows.Inject
+	renewed  []flows.Inject // templates, see node.FlowServices.Renew
+	readers  int            // cluster workers so far: what an earlier one has wanted is answered to nobody
+	greeted  int            // the last of those that has had its greeting, which is never held back
+	dropped  map[string]uint64
+	counted  bool // there is news in dropped
 }
 
 // Why connections are not passed on.
@@ -140,9 +144,12 @@ func (p *flowPipe) arrived(vips []netip.Addr) {
 }
 
 // left is told when addresses have left. Of a connection that is half open the kernel tells only when
-// the client's next packet has come, and that goes to the next owner.
+// the client's next packet has come, and that goes to the next owner. The relay learns that the VIPs
+// have left only after the search, because it drops reports that come much later than that news.
 func (p *flowPipe) left(vips []netip.Addr) {
+	p.searching(1)
 	go func() {
+		defer p.searching(-1)
 		ctx, cancel := context.WithTimeout(context.Background(), leftLimit)
 		defer cancel()
 		_ = p.conns.Dump(ctx, func(b []byte, count int) {
@@ -157,6 +164,13 @@ func (p *flowPipe) left(vips []netip.Addr) {
 			p.tells(half, n)
 		})
 	}()
+}
+
+func (p *flowPipe) searching(change int) {
+	p.mu.Lock()
+	p.searches += change
+	p.mu.Unlock()
+	nudge(p.wake)
 }
 
 // take takes what the cluster worker says.
@@ -252,8 +266,8 @@ func (p *flowPipe) speak(ctx context.Context) error {
 			p.mu.Lock()
 			var f supervisor.Flows
 			reader := p.readers
-			if len(p.news) > 0 {
-				f, p.news = p.news[0], p.news[1:]
+			if len(p.news) > 0 && (p.searches == 0 || p.greeted != p.readers) {
+				f, p.news, p.greeted = p.news[0], p.news[1:], reader
 			} else if c := p.heard.next(); c != nil {
 				f = supervisor.Flows{Heard: &c.conns, Seq: c.seq}
 			} else {

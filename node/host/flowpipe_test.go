@@ -20,8 +20,9 @@ import (
 
 // fakeConns is a kernel that says what is put into out, and keeps what it gets.
 type fakeConns struct {
-	out, in chan []byte
-	has     []byte // already
+	out, in  chan []byte
+	has      []byte // already
+	dumpTime time.Duration
 }
 
 func (f *fakeConns) Read(b []byte) ([]byte, int, error) {
@@ -41,6 +42,7 @@ func (f *fakeConns) Inject(_ context.Context, b []byte, count int) error {
 }
 
 func (f *fakeConns) Dump(_ context.Context, take func([]byte, int)) error {
+	time.Sleep(f.dumpTime)
 	take(f.has, len(f.has)/connsync.Size4)
 	return nil
 }
@@ -168,11 +170,24 @@ func TestLeft(t *testing.T) {
 	p.known.Store(flowServices(t, fmt.Sprintf(service+service, "10.0.0.100", "10.0.0.101")))
 	p.run(t.Context(), false, func(_ *flowPipe, err error) { t.Errorf("it broke: %v", err) })
 	defer p.end()
+	k.dumpTime = 100 * time.Millisecond
+	began := time.Now()
 	p.left([]netip.Addr{netip.MustParseAddr("10.0.0.100")})
+	p.tell(supervisor.Flows{Host: &flows.Host{}})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if m, err := theirs.Recv(ctx); err != nil || string(m.Flows.Heard.Entries) != string(want) {
-		t.Errorf("the others hear %+v, %v", m.Flows, err)
+	var heard []byte
+	for range 2 {
+		m, err := theirs.Recv(ctx)
+		hosttest.Must(t, err)
+		if m.Flows.Heard != nil {
+			heard = m.Flows.Heard.Entries
+		} else if time.Since(began) < k.dumpTime {
+			t.Error("the relay learns that the VIP has left before the search is over")
+		}
+	}
+	if string(heard) != string(want) {
+		t.Errorf("the others hear %x, want %x", heard, want)
 	}
 }
 
