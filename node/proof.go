@@ -144,6 +144,8 @@ func (i *instance) proven(e *Elector, ev Testimony) {
 				return // a second owner is left to the election: each announcement would move the clients
 			}
 			why = otherAnswers
+		case s.Told > 0 && s.Told <= e.now-p.last && e.isMember(s.MAC):
+			return // the same, if a switch answers ARP in its place
 		}
 	}
 	switch {
