@@ -320,7 +320,7 @@ func (i *Instance) startup(e Startup) {
 	if e.Adopt {
 		i.seq = max(i.seq, e.Sequence)
 		if e.Listened > 0 {
-			i.becomeMaster(ReasonMasterDown, "no advert from anyone for "+inWords(e.Listened)+
+			i.becomeMaster(ReasonMasterDown, "no advert from any router for "+inWords(e.Listened)+
 				"; the VIPs were still on this host")
 			return
 		}
