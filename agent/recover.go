@@ -136,7 +136,7 @@ func (s *Server) noneLives(reports []health.Report) error {
 		if rep.Denied {
 			return api.Errorf(api.CodeConflict, "%s is running and does not recognize %s as a member: it "+
 				"is not lost",
-				rep.Member.Name, self.Name).WithHint("clusterctl status shows where %s belongs", self.Name)
+				rep.Member.Name, self.Name).WithHint("to see where %s belongs: clusterctl status", self.Name)
 		}
 		if rep.Status != nil && rep.Member.ID != self.ID {
 			return api.Errorf(api.CodeConflict, "%s answers: it is not lost", rep.Member.Name).
