@@ -88,7 +88,7 @@ func startable(why string) string {
 // wrong.
 func PolicyLine(why string) string {
 	if _, line, ok := strings.Cut(why, PolicyLacks); ok {
-		return "to allow the program, add this line to the policy file as root: " + line
+		return "to allow the program, root must add this line to the policy file: " + line
 	}
 	if file, _, ok := strings.Cut(why, PolicyBroken); ok {
 		return "as root, fix " + file[strings.LastIndexByte(file, ' ')+1:]

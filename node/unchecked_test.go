@@ -9,7 +9,7 @@ func TestStartable(t *testing.T) {
 		"/etc/quorate/policy" + PolicyBroken + "line 3": "as root, fix /etc/quorate/policy; it then takes effect automatically. Alternatively, remove it from the configuration",
 		"/opt/x: no such file or directory":             "install it; it then takes effect automatically. Alternatively, remove it from the configuration",
 		"/etc/quorate/policy does not let pushed configurations run /opt/x" + PolicyLacks +
-			"run /opt/x": "to allow the program, add this line to the policy file as root: run /opt/x; it then takes effect automatically. Alternatively, remove it from the configuration",
+			"run /opt/x": "to allow the program, root must add this line to the policy file: run /opt/x; it then takes effect automatically. Alternatively, remove it from the configuration",
 	} {
 		if got := startable(why); got != want {
 			t.Errorf("%s: %s", why, got)
