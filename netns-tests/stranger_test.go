@@ -51,7 +51,7 @@ func TestStatusKnowsStrangers(t *testing.T) {
 	w.kill("rs1")
 	w.keepalived("rs1", w.write("right.conf", conf("right", "200")))
 	w.eventually(15*time.Second, "status knows that it is no director", func() string {
-		if out := w.tryCtl("d2", "status").out; !strings.Contains(out, "it is not a cluster member") {
+		if out := w.tryCtl("d2", "status").out; !strings.Contains(out, "foreign VRRP router") {
 			return out
 		}
 		return ""

@@ -181,7 +181,7 @@ func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
 		"exit 1": "fix the script, and perform its actions manually",
 		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "to allow the program, " +
-			"add this line to the policy file as root: run /opt/told, and perform its actions manually",
+			"root must add this line to the policy file: run /opt/told, and perform its actions manually",
 	} {
 		r := &reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.notified(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})
