@@ -15,7 +15,7 @@ func (c Config) Validate() error {
 	switch {
 	case c.Told:
 	case c.DelayLoop < minDelay:
-		return fmt.Errorf("delay_loop %s is too short; at least %s", c.DelayLoop, minDelay)
+		return fmt.Errorf("delay_loop %s is too short; at least %s is required", c.DelayLoop, minDelay)
 	case c.Retry < 0:
 		return fmt.Errorf("retry %d is negative", c.Retry)
 	case c.Retry > 0 && c.DelayBeforeRetry < 0:

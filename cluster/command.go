@@ -48,7 +48,7 @@ func (c Command) Version() int {
 // Check reports whether a store may propose c, see Txn.Check.
 func (c Command) Check() error {
 	if c.Lease.Kind != LeaseNone && len(c.Txn.If)+len(c.Txn.Then)+len(c.Txn.Else) > 0 {
-		return errors.New("a transaction and a change of a lease in one command")
+		return errors.New("one command cannot contain both a transaction and a change of a lease")
 	}
 	return errors.Join(c.Lease.check(), c.Txn.Check())
 }

@@ -35,7 +35,8 @@ func (k Keep) Check() error {
 			MaxGenerations)
 	}
 	if k.Days < 0 || k.Days > maxKeepDays {
-		return fmt.Errorf("keep generations for %d days: 0 to %d are possible", k.Days, maxKeepDays)
+		return fmt.Errorf("cannot keep generations for %d days: the allowed range is 0 to %d days",
+			k.Days, maxKeepDays)
 	}
 	return nil
 }

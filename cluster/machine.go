@@ -37,7 +37,8 @@ func (t Txn) Check() error {
 	}
 	for _, c := range t.If {
 		if c.ModRev < 0 {
-			return fmt.Errorf("transaction: compare of key %q with revision %d; 0 means the key must not exist", c.Key, c.ModRev)
+			return fmt.Errorf("transaction: compare of key %q with revision %d is invalid: a revision "+
+				"cannot be negative (0 means the key must not exist)", c.Key, c.ModRev)
 		}
 		if err := check("compare", c.Key, nil); err != nil {
 			return err

@@ -118,7 +118,8 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 	switch {
 	case p.Begin < 0 || p.End < 0 || p.Begin > size || p.End > size-p.Begin,
 		p.From == 0 && p.Begin+p.End > 0, p.From < 0 || p.From != 0 && p.From >= p.Number:
-		return p, nil, fmt.Errorf("generation %d: it differs from generation %d in an impossible way",
+		return p, nil, fmt.Errorf("generation %d is damaged: the record of how it differs from generation "+
+			"%d contains impossible values",
 			p.Number,
 			p.From)
 	case p.Number < 1 || p.Hash == "":

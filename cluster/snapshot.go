@@ -106,7 +106,8 @@ func (m *Machine) Restore(b []byte) error {
 		case kv.Key <= prev:
 			r.fail("key %q follows %q", kv.Key, prev)
 		case kv.CreateRev < 1 || kv.CreateRev > kv.ModRev || kv.ModRev > rev:
-			r.fail("key %q has revisions %d, %d in a snapshot of revision %d", kv.Key, kv.CreateRev,
+			r.fail("key %q has invalid revisions (created at %d, modified at %d) in a snapshot of revision "+
+				"%d", kv.Key, kv.CreateRev,
 				kv.ModRev, rev)
 		}
 		if r.err != nil {

@@ -80,7 +80,7 @@ func (s Service) Validate() error {
 	}
 	switch {
 	case s.Scheduler == "":
-		return fmt.Errorf("service %s: no scheduler; wlc is the usual one", s.Key)
+		return fmt.Errorf("service %s: no scheduler is set; wlc is the usual one", s.Key)
 	case !isName(s.Scheduler):
 		return fmt.Errorf("service %s: %q cannot be a scheduler's name", s.Key, s.Scheduler)
 	case s.Engine != "" && !isName(s.Engine):
@@ -89,13 +89,14 @@ func (s Service) Validate() error {
 		return fmt.Errorf("service %s: persistence %s is outside 0 to %s", s.Key, s.Persistence,
 			MaxPersistence)
 	case s.Persistence%time.Second != 0:
-		return fmt.Errorf("service %s: persistence %s; the kernel counts whole seconds", s.Key, s.Persistence)
+		return fmt.Errorf("service %s: persistence %s is invalid, because the kernel counts only whole "+
+			"seconds", s.Key, s.Persistence)
 	case s.FWMark == 0 && s.Port == 0 && s.Persistence == 0:
 		return fmt.Errorf("service %s: port 0 means every port and needs persistence", s.Key)
 	case s.Flags&^AllFlags != 0:
 		return fmt.Errorf("service %s: unknown flags %s", s.Key, s.Flags&^AllFlags)
 	case s.Flags&OnePacket != 0 && s.FWMark == 0 && s.Protocol != UDP:
-		return fmt.Errorf("service %s: one-packet scheduling is for udp", s.Key)
+		return fmt.Errorf("service %s: one-packet scheduling is for udp services only", s.Key)
 	}
 	return s.validateMask()
 }
@@ -125,7 +126,8 @@ func (d Destination) Validate(of Key) error {
 			"destination %s: its address family differs from the service's, which only a tunnel supports",
 			d.AddrPort())
 	case d.Addr.Zone() != "":
-		return fmt.Errorf("destination %s: the kernel's table has no zones; use a global address",
+		return fmt.Errorf("destination %s: the address has an IPv6 zone, which the kernel's table cannot "+
+			"store; use a global address",
 			d.AddrPort())
 	case d.Weight < 0 || d.Weight > MaxWeight:
 		return fmt.Errorf("destination %s: weight %d is outside 0 to %d", d.AddrPort(), d.Weight, MaxWeight)

@@ -40,7 +40,8 @@ func NoFlows(c *config.Config, directors int) (why string, at config.Pos) {
 	case directors < 2:
 		return alone, at
 	case c.SyncDaemon() != nil:
-		return "lvs_sync_daemon syncs connections by multicast, and the kernel cannot run both kinds of sync",
+		return "lvs_sync_daemon syncs connections by multicast, and the kernel cannot run both kinds of " +
+				"sync (multicast and the cluster's own) at the same time",
 			c.SyncDaemon().Pos
 	}
 	for _, v := range c.VirtualServers {
@@ -61,7 +62,7 @@ func JudgeFlows(c *config.Config, directors int) (d config.Diagnostic, is bool) 
 	why, at := NoFlows(c, directors)
 	hint := "clusterctl show sync shows the state of connection sync"
 	if s := c.SyncDaemon(); s != nil && s.Pos == at {
-		hint = "delete the line, unless connections must be synchronized with keepalived"
+		hint = "delete the line, unless this cluster must sync connections with keepalived"
 	}
 	return config.Diagnostic{Severity: config.Info, Code: "connections-not-shared", Pos: at, Hint: hint,
 		Message: "this line disables connection sync in a cluster: " + why}, at != config.Pos{}

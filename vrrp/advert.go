@@ -122,14 +122,16 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 	switch a.Version {
 	case 2:
 		if a.Interval < time.Second || a.Interval > maxIntervalV2 || a.Interval%time.Second != 0 {
-			return dst[:start], fmt.Errorf("version 2 carries an interval of 1 to 255 whole seconds, not %v",
+			return dst[:start], fmt.Errorf("the advert interval is invalid: version 2 carries only an "+
+				"interval of 1 to 255 whole seconds, not %v",
 				a.Interval)
 		}
 		dst = append(dst, uint8(a.AuthType), uint8(a.Interval/time.Second), 0, 0)
 	case 3:
 		if a.Interval < centisecond || a.Interval > maxIntervalV3 || a.Interval%centisecond != 0 {
 			return dst[:start],
-				fmt.Errorf("version 3 carries an interval of 10ms to 40.95s in steps of 10ms, not %v",
+				fmt.Errorf("the advert interval is invalid: version 3 carries only an interval of 10ms to "+
+					"40.95s in steps of 10ms, not %v",
 					a.Interval)
 		}
 		if a.Reserved > 0xf {
@@ -158,7 +160,8 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 		}
 		if !sameFamily(src, size) || !sameFamily(dstIP, size) {
 			return dst[:start],
-				fmt.Errorf("a version 3 checksum needs source and destination of the addresses' family, not %v and %v", src, dstIP)
+				fmt.Errorf("cannot compute the version 3 checksum: source %v and destination %v are not "+
+					"both of the addresses' family (IPv4 or IPv6)", src, dstIP)
 		}
 		sum = pseudoSum(sum, src, dstIP, len(msg))
 	}
@@ -327,7 +330,8 @@ func (a *Advert) verify(payload []byte, src, dst netip.Addr, size int) error {
 	sum := onesSum(0, payload)
 	if a.Version == 3 {
 		if !sameFamily(src, size) || !sameFamily(dst, size) {
-			return reject(RejectChecksum, "source %v and destination %v give no pseudo-header", src, dst)
+			return reject(RejectChecksum, "cannot verify the checksum: no pseudo-header can be built from "+
+				"source %v and destination %v, because the address family is wrong", src, dst)
 		}
 		if fold(pseudoSum(sum, src, dst, len(payload))) == 0xffff {
 			a.Checksum = ChecksumPseudo

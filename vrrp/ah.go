@@ -37,7 +37,8 @@ func (h *AH) Decode(payload []byte) (message []byte, err error) {
 			payload[0], ProtocolNumber)
 	}
 	if payload[1] != ahLength {
-		return nil, reject(RejectShort, "authentication header of length %d, HMAC-MD5-96 has %d", payload[1],
+		return nil, reject(RejectShort, "the authentication header has length %d, but HMAC-MD5-96 requires "+
+			"length %d", payload[1],
 			ahLength)
 	}
 	h.SPI = binary.BigEndian.Uint32(payload[4:])

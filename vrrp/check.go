@@ -40,7 +40,8 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		return reject(RejectOwnSource, "sent from this host's own address %v", p.Src)
 	}
 	if a.Checksum == ChecksumOldUnicast && cfg.OldUnicast == OldUnicastNever {
-		return reject(RejectChecksum, "checksum over a pseudo-header of %v (old_unicast_checksum never)",
+		return reject(RejectChecksum, "the checksum was computed over a pseudo-header of %v, which "+
+			"\"old_unicast_checksum never\" rejects",
 			group4)
 	}
 	if err := i.checkHMAC(d, p); err != nil {

@@ -92,7 +92,8 @@ func validateAddrs(what string, cfg Config, list []netip.Addr) (errs []error) {
 		return errs
 	}
 	if len(list) > 255 {
-		bad("%d addresses: an advert carries 255; move the rest to virtual_ipaddress_excluded", len(list))
+		bad("%d addresses are too many: an advert carries at most 255; move the rest to "+
+			"virtual_ipaddress_excluded", len(list))
 		return errs
 	}
 	for i, ip := range list {
@@ -119,7 +120,7 @@ func validatePeers(cfg Config) (errs []error) {
 			p.Addr.IsUnspecified():
 			bad("unicast_peer: %v is not the address of a host", p.Addr)
 		case (len(cfg.Addrs) > 0 || cfg.NoAddrs) && p.Addr.Is4() != ip4:
-			bad("unicast_peer: %v is not of the same family as the addresses, %v", p.Addr, cfg.Addrs)
+			bad("unicast_peer: %v is not of the same family as the virtual addresses %v", p.Addr, cfg.Addrs)
 		case slices.ContainsFunc(cfg.Peers[:i], func(o Peer) bool { return o.Addr == p.Addr }):
 			bad("unicast_peer: %v is listed twice", p.Addr)
 		case p.MaxTTL != 0 && p.MinTTL > p.MaxTTL:
@@ -127,7 +128,8 @@ func validatePeers(cfg Config) (errs []error) {
 		}
 	}
 	if cfg.OldUnicast > OldUnicastNever {
-		bad("old_unicast_checksum %d: use nothing or \"never\"", cfg.OldUnicast)
+		bad("old_unicast_checksum %d is invalid: write either nothing or \"never\" after the keyword",
+			cfg.OldUnicast)
 	}
 	if g := cfg.McastDst; g.IsValid() && (!g.IsMulticast() || g.Is4() != ip4 || g.Zone() != "") {
 		bad("mcast_dst_ip %v: use a multicast address of the family of the virtual addresses", g)
@@ -164,7 +166,7 @@ func Strict(cfg Config) (Config, []string) {
 	}
 	cfg.LowerPrioNoAdvert = true
 	if g := cfg.GARP; g != DefaultGARP() {
-		drop(true, "garp settings are ignored: one announcement per address")
+		drop(true, "garp settings are ignored: one announcement is sent per address")
 	}
 	cfg.GARP = GARP{MasterRepeat: 1}
 	return cfg, said

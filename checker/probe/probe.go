@@ -167,7 +167,7 @@ func words(ctx context.Context, err error, c *config.Check) string {
 		case syscall.ENODEV:
 			return fmt.Sprintf("there is no interface %s", c.Bind.Iface.V)
 		case syscall.EPERM, syscall.EACCES:
-			return "forbidden by a firewall or policy of this host"
+			return "the check is forbidden by a firewall or policy of this host"
 		case syscall.EMFILE, syscall.ENFILE:
 			return "this host has no file descriptor left for the check"
 		case syscall.ETIMEDOUT:

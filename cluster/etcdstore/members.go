@@ -68,7 +68,7 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		return secret{}, err
 	}
 	if kv == nil {
-		return secret{}, wrong("the secret of epoch %d is missing in the etcd",
+		return secret{}, wrong("the secret for key epoch %d is missing in the etcd cluster",
 			before.epoch+1).todo(todoRestored)
 	}
 	b, err := before.open(key, nil, kv.Value)

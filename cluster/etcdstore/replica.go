@@ -203,7 +203,7 @@ func (s *replica[M]) apply(ctx context.Context, at position, size int, body []by
 	next := s.secret
 	var c change
 	if k := kind(body[0]); s.volatile != nil && k != kindCommand && k != kindEnd {
-		return wrong("entry %d of the log is of kind %d", at.Index, k)
+		return wrong("entry %d of the log is of unexpected kind %d", at.Index, k)
 	}
 	if kind(body[0]).closes() {
 		if err := json.Unmarshal(content, &c); err != nil {

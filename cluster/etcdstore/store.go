@@ -70,7 +70,8 @@ func Open(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("this member's copy of the store: %w", err)
 	}
 	if c.Self != cfg.Self.ID {
-		return nil, fmt.Errorf("%s is the copy of member %d, not of %d (%s)", cfg.Dir, c.Self, cfg.Self.ID,
+		return nil, fmt.Errorf("%s holds the copy of the store that belongs to member %d, not to member %d "+
+			"(%s)", cfg.Dir, c.Self, cfg.Self.ID,
 			cfg.Self.Name)
 	}
 	sec, err := newSecret(c.Access.Epoch, c.Access.Secret)

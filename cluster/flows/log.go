@@ -177,7 +177,8 @@ func (p *part) check() error {
 	m := connsync.Entries(p.entries, p.count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		if len(e) > maxConn || p.vip.IsValid() && virtual(e) != p.vip {
-			return fmt.Errorf("a connection to %v of %d bytes among those of %v", e.Virtual(), len(e), p.vip)
+			return fmt.Errorf("the record of a connection to %v (%d bytes) is too long or does not belong "+
+				"in the batch for VIP %v", e.Virtual(), len(e), p.vip)
 		}
 	}
 	return m.Err()

@@ -123,7 +123,8 @@ func restored(b []byte, seed uint64) (*Table, error) {
 		t.tellers[string(r.text())] = r.number()
 	}
 	if r.err == nil && uint64(len(t.tellers)) != tellers {
-		return nil, fmt.Errorf("%d directors, of which %d have names of their own", tellers, len(t.tellers))
+		return nil, fmt.Errorf("the snapshot is damaged: it lists %d directors, of which only %d have "+
+			"names of their own", tellers, len(t.tellers))
 	}
 	for _, s := range t.stores() {
 		if err := t.restore(s, r.conns()); err != nil {
@@ -139,7 +140,8 @@ func restored(b []byte, seed uint64) (*Table, error) {
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
 		if t.storeOf(e) != s || s.len() >= t.maxOf(s) {
-			return fmt.Errorf("connection of %v to %v is not where it belongs", e.Client(), e.Virtual())
+			return fmt.Errorf("the snapshot is damaged: the connection from %v to %v is not where it "+
+				"belongs, or its table is full", e.Client(), e.Virtual())
 		}
 		hash := s.hash(e)
 		place := s.find(e, hash)

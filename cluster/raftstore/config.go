@@ -87,7 +87,8 @@ const maxGroupName = 64
 
 func (c Config) withDefaults() (Config, error) {
 	if len(c.Group) > maxGroupName {
-		return c, fmt.Errorf("name of the group has %d bytes, at most %d are allowed", len(c.Group),
+		return c, fmt.Errorf("the name of the group is too long: it has %d bytes, at most %d are allowed",
+			len(c.Group),
 			maxGroupName)
 	}
 	if c.Machine == nil {
@@ -131,7 +132,8 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Dial == nil {
 		c.Dial = func(context.Context, uint64, string) (net.Conn, error) {
-			return nil, errors.New("this store was opened without a way to reach others")
+			return nil, errors.New("this member cannot reach the others: its store was opened without " +
+				"network access")
 		}
 	}
 	if c.Disk == nil {

@@ -133,7 +133,8 @@ func readFrame(r io.Reader, limit int) (frameKind, []byte, error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n < 1 || n > uint32(limit) {
-		return 0, nil, fmt.Errorf("frame of %d bytes, at most %d are allowed", n, limit)
+		return 0, nil, fmt.Errorf("invalid frame length: the frame has %d bytes, at most %d are allowed",
+			n, limit)
 	}
 	b := make([]byte, n-1)
 	if _, err := io.ReadFull(r, b); err != nil {

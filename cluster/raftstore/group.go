@@ -317,7 +317,8 @@ func (g *Group) noQuorum() error {
 	case voters == 0:
 		return fmt.Errorf("%w: this member has not been added to a cluster yet", cluster.ErrNoQuorum)
 	case len(missing) == 0:
-		return fmt.Errorf("%w: no leader among %d members that see each other", cluster.ErrNoQuorum, voters)
+		return fmt.Errorf("%w: no leader has been elected, although all %d voting members can see each "+
+			"other", cluster.ErrNoQuorum, voters)
 	}
 	return fmt.Errorf("%w: %d of %d members reachable, %d needed (%s)", cluster.ErrNoQuorum, reached, voters,
 		voters/2+1, strings.Join(missing, "; "))

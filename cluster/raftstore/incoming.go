@@ -232,7 +232,9 @@ func (t *transport) read(conn net.Conn, h hello) error {
 				return fmt.Errorf("part of %d bytes, all have %d", len(b), partBytes)
 			}
 			if size += len(b); size > maxSnapshot || size > maxMessage && !t.owner.leads(h.From.ID) {
-				return fmt.Errorf("message of more than %d MiB from a member that does not lead, or of more than %d MiB", maxMessage>>20, maxSnapshot>>20)
+				return fmt.Errorf("received a message of more than %d MiB from a member that does not lead "+
+					"the cluster, or a message of more than %d MiB from any member",
+					maxMessage>>20, maxSnapshot>>20)
 			}
 			parts = append(parts, b)
 			continue
@@ -252,7 +254,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			return err
 		}
 		if m := p.m; m.GetFrom() != h.From.ID || m.GetTo() != h.To {
-			return fmt.Errorf("message %v from %d to %d on a connection from %d to %d", m.GetType(),
+			return fmt.Errorf("message %v claims to be from member %d to member %d, but arrived on a "+
+				"connection from member %d to member %d", m.GetType(),
 				m.GetFrom(), m.GetTo(), h.From.ID, h.To)
 		}
 		if p.m.GetType() == raftpb.MsgSnap && t.owner.leads(h.From.ID) {
@@ -277,7 +280,8 @@ func unpack(b []byte) (parcel, error) {
 		for rest := b; len(rest) > 0; fields++ {
 			_, _, n := protowire.ConsumeField(rest)
 			if n < 0 || fields > maxEntries {
-				return p, fmt.Errorf("message of %d bytes with more than %d fields, or not a message", len(b),
+				return p, fmt.Errorf("the received data (%d bytes) is a message with more than %d fields, "+
+					"or is not a message at all", len(b),
 					fields)
 			}
 			rest = rest[n:]

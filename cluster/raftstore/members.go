@@ -169,7 +169,7 @@ func (g *Group) admit(h hello) answer {
 	case h.To != g.cfg.Self.ID:
 		a.Reason = fmt.Sprintf("this is member %d (%s), not %d", g.cfg.Self.ID, g.cfg.Self.Name, h.To)
 	case h.From.ID == 0 || h.From.ID == g.cfg.Self.ID:
-		a.Reason = fmt.Sprintf("%d is not an id another member can have", h.From.ID)
+		a.Reason = fmt.Sprintf("the caller's id %d is not an id that another member can have", h.From.ID)
 	case h.Cluster != 0 && a.Cluster != 0 && h.Cluster != a.Cluster:
 		a.Reason = fmt.Sprintf("belongs to cluster %x, this member to %x", h.Cluster, a.Cluster)
 	case g.rep.Roster().WasRemoved(h.From.ID):

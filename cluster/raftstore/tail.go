@@ -69,7 +69,8 @@ func endOfLog(b []byte) (int, error) {
 		if why == "" {
 			if rec.GetType() == wal.CrcType {
 				if crc != 0 && rec.GetCrc() != crc {
-					return 0, fmt.Errorf("byte %d: checksum of the previous file is %08x, recorded %08x", off,
+					return 0, fmt.Errorf("byte %d: the checksum of the previous file is %08x, but this "+
+						"file records %08x", off,
 						crc, rec.GetCrc())
 				}
 				crc = rec.GetCrc()

@@ -272,7 +272,8 @@ func (r *Replica) checkAppend(m *raftpb.Message, st *raft.BasicStatus) *refusal 
 	for _, e := range m.GetEntries() {
 		index++
 		if e.GetIndex() != index || e.GetTerm() < max(term, 1) || e.GetTerm() > m.GetTerm() {
-			return lie("entry %d of term %d follows entry %d of term %d", e.GetIndex(), e.GetTerm(), index-1, term)
+			return lie("the sender's log entries are out of order: entry %d of term %d follows entry %d of "+
+				"term %d", e.GetIndex(), e.GetTerm(), index-1, term)
 		}
 		if term = e.GetTerm(); len(e.GetData()) > cluster.MaxCommandBytes {
 			return lie("entry %d has %d bytes", index, len(e.GetData()))
@@ -308,7 +309,8 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	}
 	if next.machine.Rev() < r.state.Rev() { // it is of a later entry, and revisions only grow
 		r.contradicted = claim{m.GetFrom(), m.GetTerm()}
-		return lie("its snapshot ends at revision %d, here is %d: %s", next.machine.Rev(), r.state.Rev(),
+		return lie("the sender's snapshot ends at revision %d, but the store here is already at revision "+
+			"%d: %s", next.machine.Rev(), r.state.Rev(),
 			restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 	}
 	r.arrived = next
@@ -319,7 +321,8 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 func (r *Replica) checkFromLeader(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	switch {
 	case m.GetFrom() != st.Lead || m.GetTerm() != st.HardState.GetTerm():
-		return untimely("%v of term %d, while member %d leads in term %d", m.GetType(), m.GetTerm(), st.Lead,
+		return untimely("received %v for term %d while member %d leads in term %d",
+			m.GetType(), m.GetTerm(), st.Lead,
 			st.HardState.GetTerm())
 	case m.GetType() == raftpb.MsgReadIndexResp && len(m.GetEntries()) != 1:
 		return lie("answer to a read without its id")
@@ -337,7 +340,8 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	case len(m.GetContext()) > 0 && (!binding || string(m.GetContext()) != transferred):
 		return lie("%v with context %q", m.GetType(), m.GetContext())
 	case m.GetLogTerm() > m.GetTerm():
-		return lie("%v of term %d with an entry of term %d", m.GetType(), m.GetTerm(), m.GetLogTerm())
+		return lie("received %v for term %d with an entry of term %d, which is a later term",
+			m.GetType(), m.GetTerm(), m.GetLogTerm())
 	case !binding:
 		if r.leaderLives(st) { // which raft believes
 			r.orphaned.early, r.orphaned.asked = m, r.ticks
@@ -383,7 +387,7 @@ func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusa
 		s.unseat, s.suspect = r.ticks+unseatTimeouts*uint64(r.cfg.ElectionTicks),
 			r.ticks+2*uint64(r.cfg.ElectionTicks)
 	case m.GetTerm() == st.HardState.GetTerm() && st.RaftState == raft.StateLeader && m.GetIndex() > last:
-		return lie("it confirms entry %d, the log ends at %d", m.GetIndex(), last)
+		return lie("it confirms entry %d, but the log ends at entry %d", m.GetIndex(), last)
 	case m.GetReject() && m.GetRejectHint() > m.GetIndex():
 		return lie("it refuses entry %d and asks for %d instead", m.GetIndex(), m.GetRejectHint())
 	}

@@ -192,6 +192,6 @@ func (r *Replica) skip(e *raftpb.Entry, why error) {
 	r.skipped.Reason, r.skippedAt = fmt.Sprintf("log entry %d is skipped by all members: %s", e.GetIndex(),
 		text), r.ticks
 	r.skipped.Times++
-	r.report(LevelError, "skipped a log entry that cannot be applied, as all members do", "index",
+	r.report(LevelError, "skipped a log entry that cannot be applied; all other members skip it too", "index",
 		e.GetIndex(), "term", e.GetTerm(), "reason", text)
 }

@@ -40,7 +40,8 @@ var (
 // Ask puts a question to a member and waits for the answer.
 func (s *Streams) Ask(ctx context.Context, member uint64, question []byte) ([]byte, error) {
 	if len(question) > MaxQuestion {
-		return nil, fmt.Errorf("a question of %d bytes, at most %d are allowed", len(question), MaxQuestion)
+		return nil, fmt.Errorf("the query is too large: it has %d bytes, at most %d are allowed",
+			len(question), MaxQuestion)
 	}
 	s.mu.Lock()
 	var l *line
@@ -227,7 +228,7 @@ func (s *Streams) heard(from cluster.Member, l *line, f frame) error {
 func (s *Streams) answer(ctx context.Context, from cluster.Member, l *line, id uint32, question []byte) {
 	data, err := s.cfg.Answer(ctx, from, l.conn, question)
 	if err == nil && len(data) > MaxAnswer {
-		err = fmt.Errorf("the answer has %d bytes, at most %d are sent", len(data), MaxAnswer)
+		err = fmt.Errorf("the answer has %d bytes, at most %d are allowed", len(data), MaxAnswer)
 	}
 	out := append(make([]byte, 1, len(data)+1), data...)
 	switch {

@@ -55,7 +55,8 @@ func check(topic string, data []byte) error {
 		return fmt.Errorf("%.80q is no topic", topic)
 	}
 	if len(data) > MaxData {
-		return fmt.Errorf("%s: %d bytes of state, at most %d are allowed", topic, len(data), MaxData)
+		return fmt.Errorf("%s: the state is too large (%d bytes); at most %d are allowed",
+			topic, len(data), MaxData)
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ const (
 )
 
 // ErrVersion means a message of version 0, which older kernels send, or net.ipv4.vs.sync_version=0.
-var ErrVersion = errors.New("a message of version 0: set net.ipv4.vs.sync_version to 1")
+var ErrVersion = errors.New("received a message of version 0: set net.ipv4.vs.sync_version to 1")
 
 // Message is a datagram of a sync daemon that is being read.
 type Message struct {

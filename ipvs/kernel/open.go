@@ -30,7 +30,8 @@ var (
 	ErrIPv6 = errors.New(
 		"IPv6 services need IPVS over netlink, as root; the socket options support IPv4 only")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("GUE and GRE tunnels, real servers with IPv6, persistence engines and options of lvs_sync_daemon need IPVS over netlink, as root")
+	ErrOldInterface = errors.New("these features need IPVS over netlink, which requires root: GUE and GRE " +
+		"tunnels, real servers with IPv6 addresses, persistence engines and lvs_sync_daemon options")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )

@@ -89,7 +89,8 @@ func newSharedFlows(s *services) *sharedFlows {
 		if k.Unguarded != nil {
 			why, _, _ := strings.Cut(k.Unguarded.Error(), "\n")
 			open = node.Condition{Remark: true, Text: why,
-				Todo: "load nftables, or see \"Other users of a director\" in docs/security.md"}
+				Todo: "load the nftables kernel module (modprobe nf_tables), or see \"Other users of a " +
+					"director\" in docs/security.md"}
 		}
 		f.wrong("protection of the kernel's sync daemons", open)
 		return k, nil
@@ -273,7 +274,8 @@ func (f *sharedFlows) close() error {
 	select {
 	case <-f.ended:
 	case <-time.After(syncStop):
-		return errors.New("IPVS does not answer, the service for UDP on 127.81.0.1 may be left behind")
+		return errors.New("IPVS does not answer; the service for triggering connection sync (UDP, on " +
+			"127.81.0.1) may be left behind")
 	}
 	return f.daemons.close()
 }

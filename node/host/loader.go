@@ -76,7 +76,8 @@ func (l *loader) read(r request) (got loaded) {
 	}
 	got.gen = r.gen
 	if l.w.gens == nil {
-		got.err = fmt.Errorf("generation %d: this worker has no directory of generations", r.gen)
+		got.err = fmt.Errorf("cannot load generation %d: this worker has no directory for stored "+
+			"generations", r.gen)
 		return got
 	}
 	// A message that waited while this worker was being restarted may be about a generation that

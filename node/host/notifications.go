@@ -162,7 +162,8 @@ func (r *reporter) trackSlow(v notify.Notified) {
 		text += fmt.Sprintf(", and %d more", len(own)-1)
 	}
 	r.lasts(key, node.Condition{Kind: node.EventNotifySlow, Subject: v.Instance, Remark: true, Text: text,
-		Todo: fmt.Sprintf("if it hangs: kill -- -%d; notify_script_timeout in global_defs sets a limit",
+		Todo: fmt.Sprintf("run kill -- -%d if the script hangs. To limit the run time of notify scripts, "+
+			"set notify_script_timeout in global_defs",
 			oldest.PID)})
 }
 

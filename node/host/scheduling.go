@@ -188,8 +188,8 @@ func (w *worker) yield() {
 	next.RTPriority = config.Value[int]{}
 	_, err := w.sched.apply(next)
 	w.Trouble("real-time scheduling",
-		fmt.Errorf("a thread ran for %v without a pause (%s_rlimit_rttime): this worker continues with "+
-			"normal priority", was.RTTime.V, w.worker))
+		fmt.Errorf("a thread ran for %v without a pause and reached the limit %s_rlimit_rttime, so this "+
+			"worker now runs with normal instead of real-time priority", was.RTTime.V, w.worker))
 	w.Trouble("scheduling", err)
 }
 

@@ -35,7 +35,8 @@ func (w *worker) serveSNMP(s *snmp, g *config.Global, wanted bool, view func(con
 	wanted = wanted || g.SNMP.Traps.V
 	is := func(err error) {
 		c := node.Condition{Remark: true,
-			Todo: "start snmpd with the line: master agentx; clusterd reconnects automatically"}
+			Todo: "start snmpd with the line \"master agentx\" in snmpd.conf; clusterd then reconnects " +
+				"automatically"}
 		if err != nil {
 			c.Text = err.Error()
 		}

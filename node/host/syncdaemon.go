@@ -94,7 +94,8 @@ func (s *syncDaemons) check() {
 	}
 }
 
-var errSyncLeft = errors.New("IPVS does not answer, sync daemons may be left behind: ipvsadm -L --daemon")
+var errSyncLeft = errors.New("IPVS does not answer, so sync daemons may be left behind; list them with " +
+	"ipvsadm -L --daemon")
 
 // close waits until the last change is carried out, which is that none runs.
 func (s *syncDaemons) close() error {

@@ -147,7 +147,8 @@ func (s *vrrpSocket) Send(p vrrp.Packet) error {
 		defer s.allowAnySource(0)
 	}
 	if p.Src.Is6() != s.IPv6 || p.Dst.Is6() != s.IPv6 {
-		return fmt.Errorf("advert on %s from %s to %s: not of the socket's family", s.name, p.Src, p.Dst)
+		return fmt.Errorf("cannot send an advert on %s from %s to %s: the addresses are not of the "+
+			"socket's address family", s.name, p.Src, p.Dst)
 	}
 	flags := unix.MSG_DONTWAIT // an advert that would have to wait is late: never wait
 	if s.Group.IsValid() {
@@ -156,7 +157,8 @@ func (s *vrrpSocket) Send(p vrrp.Packet) error {
 	payload := p.Payload
 	if s.AH {
 		if payload = p.Whole(); payload == nil {
-			return fmt.Errorf("advert on %s from %s: no header to authenticate", s.name, p.Src)
+			return fmt.Errorf("cannot send an advert on %s from %s: the packet has no header for AH to "+
+				"authenticate", s.name, p.Src)
 		}
 	}
 	if p.Src != s.src { // most have one instance, or many with the same address

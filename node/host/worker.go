@@ -202,7 +202,7 @@ func (w *worker) begin() error {
 		return fmt.Errorf("configuration: %w", err)
 	}
 	if errors.Is(err, generations.ErrNone) {
-		w.log.Info("no generation on this director yet, waiting for the first")
+		w.log.Info("there is no generation on this director yet; waiting for the first configuration")
 	} else {
 		w.failed(0, err)
 	}
@@ -481,5 +481,6 @@ func (w *worker) refuseNamespace(next *config.Config) error {
 		(w.worker != "checker" || g.NetNamespaceIPVS == w.ipvsNamespace) {
 		return nil
 	}
-	return fmt.Errorf("net_namespace and net_namespace_ipvs cannot change while clusterd runs, from %q to %q: restart it on this director", w.namespace, g.NetNamespace.V)
+	return fmt.Errorf("net_namespace and net_namespace_ipvs cannot change from %q to %q while clusterd "+
+		"runs: restart it on this director to apply the change", w.namespace, g.NetNamespace.V)
 }

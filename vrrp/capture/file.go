@@ -219,7 +219,8 @@ func (c *Reader) nextNG() (Frame, error) {
 		kind = c.order.Uint32(head)
 		total := c.order.Uint32(head[4:])
 		if total < 12 || total%4 != 0 || total > maxBlock {
-			return Frame{}, fmt.Errorf("after frame %d: a block of %d octets; the file is damaged here", c.n, total)
+			return Frame{}, fmt.Errorf("after frame %d: the file is damaged here, because a block has the "+
+				"invalid length of %d octets", c.n, total)
 		}
 		body, err := c.take(int(total) - 8)
 		if err != nil {
@@ -323,7 +324,8 @@ func (c *Reader) packet(kind uint32, b []byte) (Frame, bool, error) {
 		fixed = 4
 	}
 	if len(b) < fixed {
-		return Frame{}, false, fmt.Errorf("frame %d: a block of %d octets; the file is damaged here", c.n+1,
+		return Frame{}, false, fmt.Errorf("frame %d: a block of %d octets is too short; the file is "+
+			"damaged here", c.n+1,
 			len(b))
 	}
 	var index, length, have uint32
@@ -349,7 +351,8 @@ func (c *Reader) packet(kind uint32, b []byte) (Frame, bool, error) {
 		have, length = c.order.Uint32(b[12:]), c.order.Uint32(b[16:])
 	}
 	if uint64(have) > uint64(len(b)-fixed) {
-		return Frame{}, false, fmt.Errorf("frame %d: %d octets in a block of %d; the file is damaged here",
+		return Frame{}, false, fmt.Errorf("frame %d claims to have %d octets in a block of only %d octets; "+
+			"the file is damaged here",
 			c.n+1, have, len(b))
 	}
 	c.n++

@@ -180,12 +180,13 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 	s := span{f.offset, f.offset + len(p.ip.payload)}
 	switch {
 	case f.more && len(p.ip.payload)%8 != 0:
-		p.refuse("fragment", "a fragment of %d octets that is not the last one; its length must be a "+
-			"multiple of 8",
+		p.refuse("fragment", "a fragment of %d octets is invalid: the length of a fragment that is not the "+
+			"last one must be a multiple of 8",
 			len(p.ip.payload))
 		return nil, false
 	case s.to > maxOffset || len(q.have) >= maxParts:
-		p.refuse("fragment", "a fragment beyond the maximum advert size: octets %d to %d", s.from, s.to)
+		p.refuse("fragment", "this fragment (octets %d to %d) goes beyond the maximum advert size or "+
+			"number of fragments", s.from, s.to)
 		return nil, false
 	case !q.add(s, f.more):
 		p.refuse("fragment", "octets %d to %d overlap a fragment seen before (packet %d)", s.from, s.to,

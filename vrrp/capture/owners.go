@@ -187,11 +187,12 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		return // the owner lives: see overlap
 	case f.zeroBy == me.src:
 		e.cause, e.gap = "return", d.now-f.zeroAt
-		e.text = fmt.Sprintf("the same router again, %s after it sent priority 0", human(e.gap))
+		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.now-f.zeroAt < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("priority %d > %d of %v, which sent priority 0 %s earlier: sooner than skew "+
-			"time %s, so it was already about to preempt",
+		e.text = fmt.Sprintf("priority %d is higher than priority %d of %v, which sent priority 0 %s "+
+			"earlier. The takeover came sooner than the skew time of %s, so the new owner was already "+
+			"about to preempt",
 			me.prio, prev.prio, prev.src, human(d.now-f.zeroAt), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.now-f.zeroAt, skew
@@ -202,7 +203,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		}
 	case !prev.active || prev.late(d.now) && prev.superBy == nil:
 		e.cause, e.gap, e.expected = "master-down", d.now-prev.last, down
-		e.text = fmt.Sprintf("nothing from %v for %s, master-down interval is %s", prev.src, human(e.gap),
+		e.text = fmt.Sprintf("nothing was heard from %v for %s; the master-down interval is %s",
+			prev.src, human(e.gap),
 			human(down))
 		if e.gap < down-f.interval/2 {
 			e.text += fmt.Sprintf("; only %d missed adverts: down_timer_adverts is set, or it received "+
@@ -212,7 +214,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 			prev.close("silent", prev.last, prev.lastN)
 		}
 		if prev.src == me.src {
-			e.cause, e.text = "return", fmt.Sprintf("the same router again after %s of silence", human(e.gap))
+			e.cause, e.text = "return", fmt.Sprintf("the same router became owner again after %s of silence",
+				human(e.gap))
 		}
 	case me.prio > prev.prio && me.prio == vrrp.PriorityOwner:
 		e.cause, e.text = "owner", fmt.Sprintf("priority 255 (address owner) > %d of %v", prev.prio,

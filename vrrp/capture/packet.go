@@ -230,10 +230,11 @@ func (p *packet) readAH() {
 	case p.fault != nil:
 	case p.ip.src.Is6():
 		p.refuse(vrrp.RejectAuthType.String(),
-			"an authentication header over IPv6, which VRRP does not define; a host with IPsec may accept "+
-				"it, but keepalived and FRR do not send it")
+			"the advert has an authentication header over IPv6, which VRRP does not define; a host with "+
+				"IPsec may accept it, but keepalived and FRR do not send it")
 	case p.advert.AuthType != vrrp.AuthAH:
-		p.refuse(vrrp.RejectAuthType.String(), "an authentication header, but the message says auth type %v",
+		p.refuse(vrrp.RejectAuthType.String(), "the packet has an authentication header, but the message "+
+			"says auth type %v",
 			p.advert.AuthType)
 	default:
 		if src := p.ip.src.As4(); p.ah.SPI != binary.BigEndian.Uint32(src[:]) {

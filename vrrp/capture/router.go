@@ -208,7 +208,8 @@ func (d *Decoder) advert(p *packet) string {
 	}
 	if p.proto == ProtoAH && f.hasSeq && p.ah.Sequence <= f.seq && f == r.ref && d.now-before > 3*f.interval {
 		// Nobody else was there to be heard from: a restarted router counts from 1.
-		text += fmt.Sprintf("; the sequence restarted, and routers that received %d reject it", f.seq)
+		text += fmt.Sprintf("; the sequence numbers restarted, and routers that already received number %d "+
+			"reject this advert", f.seq)
 		f.hasSeq = false
 	}
 	s := r.speaker(p)
@@ -219,7 +220,8 @@ func (d *Decoder) advert(p *packet) string {
 	s.heard(r, p, d.now)
 	if p.fault == nil && f.replayed(p) {
 		p.refuse(vrrp.RejectSequence.String(),
-			"sequence number %d after %d: a replay, or a sender that has not heard the others", p.ah.Sequence, f.seq)
+			"sequence number %d arrived after %d: this is a replay, or it comes from a sender that has not "+
+				"heard the others", p.ah.Sequence, f.seq)
 		return text
 	}
 	d.claim(r, f, p, s)

@@ -106,7 +106,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		full = full || some(files)
 		if err := kept.write(files); err != nil {
-			log.Warn("cannot save the running configuration: if a worker dies, its replacement reads the file", "error", err)
+			log.Warn("cannot save the running configuration: if a worker dies, its replacement reads the "+
+				"file, which may have changed by then", "error", err)
 		}
 		return cfg, 0, nil
 	}

@@ -75,9 +75,8 @@ func firewall(e Errands, node string) config.Diagnostics {
 	}
 	return config.Diagnostics{{Severity: config.Error, Code: CodeForeignTable, Pos: table.Pos,
 		Keyword: "nftables", Message: fmt.Sprintf("on %s %v", node, err),
-		Hint: "use the name of a table that does not exist; if keepalived left this one behind, delete " +
-			"it: nft delete table inet " +
-			theirs.Name}}
+		Hint: "choose the name of a table that does not exist yet; if keepalived left the existing one " +
+			"behind, delete it with: nft delete table inet " + theirs.Name}}
 }
 
 // Question is what Lacking answers, as the cluster worker asks it.
@@ -90,8 +89,8 @@ func Question(e Errands) (q supervisor.Question, err error) {
 func keys(e Errands, node string) (out config.Diagnostics) {
 	for _, f := range e.KeyFiles {
 		d := config.Diagnostic{Severity: config.Error, Code: "no-key", Pos: f.Pos, Keyword: "key",
-			Hint: "create the key file: hex: followed by the output of openssl rand -hex 32, the same on " +
-				"all directors, mode 0600"}
+			Hint: "create the key file with mode 0600. Its content must be \"hex:\" followed by the output " +
+				"of openssl rand -hex 32, and must be the same on all directors"}
 		if _, err := conffile.Key(f.V); err != nil {
 			d.Message = fmt.Sprintf("on %s the key of auth_hmac cannot be used: %v", node, err)
 			out = append(out, d)

@@ -29,9 +29,12 @@ func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics
 			d.Hint = "put the command into a script in /etc/keepalived/"
 			switch {
 			case strings.HasPrefix(f.Line, "write "):
-				d.Hint = fmt.Sprintf("name a file in /run/keepalived/; or, as root there, let clusterd.service write elsewhere (ReadWritePaths) and add to %s: %s", f.By, f.Line)
+				d.Hint = fmt.Sprintf("name a file in /run/keepalived/; or, as root there, do two things: "+
+					"let clusterd.service write elsewhere (ReadWritePaths), and add this line to %s: %s",
+					f.By, f.Line)
 			case f.Line != "":
-				d.Hint = fmt.Sprintf("use what %s allows; or, as root there, add to it: %s", f.By, f.Line)
+				d.Hint = fmt.Sprintf("use only what the policy file %s allows; or, as root there, add to "+
+					"it: %s", f.By, f.Line)
 			}
 		}
 		out = append(out, d)

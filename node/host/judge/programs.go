@@ -123,19 +123,22 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if weak := notify.Trusted(path); weak != nil && id.Secure {
 			add(CodeUnsafeProgram,
-				"chown root and chmod go-w the named path, or run the script as another user",
+				"make root the owner and only writer of the named path (chown root, chmod go-w), or run "+
+					"the script as another user",
 				"script %s is never run on %s (enable_script_security): %v", path, node, weak)
 		} else if weak != nil {
 			add(CodeUnsafeProgram,
-				"chown root and chmod go-w the named path, or run the script as another user; "+
-					"enable_script_security refuses such scripts",
+				"make root the owner and only writer of the named path (chown root, chmod go-w), or run "+
+					"the script as another user. With enable_script_security, clusterd refuses to run such "+
+					"scripts",
 				"script %s runs as root on %s, and others can change it: %v", path, node, weak)
 		}
 		for _, file := range handedOn(c.Argv) {
 			if weak := notify.Trusted(file); weak != nil {
 				add(codeUnsafeFile,
-					"chown root and chmod go-w the named path, or run the script as another user; "+
-						"enable_script_security checks only the program itself",
+					"make root the owner and only writer of the named path (chown root, chmod go-w), or "+
+						"run the script as another user. enable_script_security checks only the program "+
+						"itself, not the files that it runs",
 					"%s runs %s as root on %s, and others can change it: %v", path, file, node, weak)
 			}
 		}
@@ -154,9 +157,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add to global_defs, above all scripts: script_user NAME",
-			Message: fmt.Sprintf("%s has no user keepalived_script, and there is no script_user: "+
+			Message: fmt.Sprintf("%s has no user keepalived_script, and there is no script_user. "+
 				"keepalived disables the script at %s and all others that name no user, so their failures "+
-				"cause no failover; clusterd runs them as root", node,
+				"cause no failover. Unlike keepalived, clusterd runs them as root", node,
 				ownerless.Pos)})
 	}
 	return out

@@ -284,7 +284,7 @@ func (r *policyRules) addPath(words []string) (better string) {
 	case !filepath.IsAbs(given):
 		return strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") + ", if that is where it is installed"
 	case strings.Contains(given, "*"):
-		return "a line for each file, or one for the whole directory, with / at the end"
+		return "a line for each file, or one line for the whole directory with / at the end of its path"
 	case !dir && err == nil && st.IsDir():
 		return word + " " + given + "/"
 	}
@@ -388,7 +388,8 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 				shellescape.Quote(program) + ")", p.path}
 		}
 		if !writtenFor(argv[0], program) {
-			return nil, fmt.Errorf("%s is not passed to %s for a pushed configuration: its first line is not #!%s",
+			return nil, fmt.Errorf("%s is not passed to the interpreter %s for a pushed configuration, "+
+				"because its first line is not #!%s",
 				program, argv[0], argv[0])
 		}
 	}

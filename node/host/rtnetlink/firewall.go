@@ -51,8 +51,8 @@ const (
 )
 
 // errNoFirewall says what to do about it.
-var errNoFirewall = errors.New("packets for the VIPs of a no_accept instance are still accepted; does the " +
-	"kernel have nf_tables?")
+var errNoFirewall = errors.New("cannot block packets for the VIPs of a no_accept instance, so they are " +
+	"still accepted; does the kernel have nf_tables?")
 
 func (s tableStyle) table() *nftables.Table {
 	return &nftables.Table{Name: s.Name, Family: nftables.TableFamilyINet}

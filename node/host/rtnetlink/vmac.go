@@ -211,7 +211,8 @@ func addVMAC(v node.VMAC, attrs netlink.LinkAttrs) error {
 	}
 	err := netlink.LinkAdd(l)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return fmt.Errorf("%w: this kernel has no %s (modprobe %s), or %s is of a kind that cannot have one",
+		return fmt.Errorf("%w: either this kernel has no %s support (run modprobe %s), or interface %s is "+
+			"of a kind that cannot have one",
 			err, kind, kind, v.Parent)
 	}
 	return err

@@ -32,20 +32,21 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 	u, err := user.Lookup(User)
 	if err != nil {
 		return nil, &AsRoot{"this host has no user " + User,
-			"useradd --system --no-create-home --shell /usr/sbin/nologin " +
-				User + "; clusterd --upgrade"}
+			"run useradd --system --no-create-home --shell /usr/sbin/nologin " + User + " to create the " +
+				"user, then run clusterd --upgrade"}
 	}
 	uid, err := strconv.ParseUint(u.Uid, 10, 32)
 	gid, gerr := strconv.ParseUint(u.Gid, 10, 32)
 	if errors.Join(err, gerr) != nil || uid == 0 || gid == 0 {
 		return nil, &AsRoot{fmt.Sprintf("user %s has uid %s and gid %s", User, u.Uid, u.Gid),
-			"give that user another uid and gid; clusterd --upgrade"}
+			"give that user another uid and gid (neither may be 0), then run clusterd --upgrade"}
 	}
 	// HandOver would give away what was linked into the directory.
 	if b, err := os.ReadFile("/proc/sys/fs/protected_hardlinks"); err != nil ||
 		strings.TrimSpace(string(b)) == "0" {
 		return nil, &AsRoot{"users of this host can create hard links to other users' files",
-			"sysctl -w fs.protected_hardlinks=1, and in /etc/sysctl.d/; clusterd --upgrade"}
+			"run sysctl -w fs.protected_hardlinks=1 and save the setting in /etc/sysctl.d/, then run " +
+				"clusterd --upgrade"}
 	}
 	c := &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 	if real, err := filepath.EvalSymlinks(dir); err == nil {

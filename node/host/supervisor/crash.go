@@ -94,7 +94,8 @@ func (w *watchdog) later(c *child, err error) {
 
 // meaning is what it means that a worker cannot live.
 var meaning = map[string]string{
-	"vrrp":    "no adverts are sent; another director takes over the VIPs, and they are then removed here",
+	"vrrp": "no adverts are sent, so another director takes over the VIPs, and the VIPs are then " +
+		"removed here",
 	"checker": "real servers are not checked; the IPVS tables stay as they are",
 	"cluster": "pushes and status reports are unavailable; VIPs and services continue unchanged",
 }

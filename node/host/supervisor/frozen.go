@@ -115,7 +115,7 @@ const envSign = "QUORATE_SIGN_FD"
 func (w *watchdog) openSign() error {
 	fd, err := unix.MemfdCreate("clusterd-watchdog", unix.MFD_CLOEXEC)
 	if err != nil {
-		return fmt.Errorf("memory that is shared with the workers: %w", err)
+		return fmt.Errorf("cannot create the memory that is shared with the workers: %w", err)
 	}
 	w.sign = os.NewFile(uintptr(fd), "clusterd-watchdog")
 	// Workers only read it, also those that are not root: they have another open file.

@@ -134,7 +134,8 @@ func (q *Question) Check() error {
 		}
 	}
 	if len(q.Witness) > MaxWitness {
-		return fmt.Errorf("%d owners at once, at most %d are reported", len(q.Witness), MaxWitness)
+		return fmt.Errorf("the query asks about %d owners at once, but at most %d can be reported",
+			len(q.Witness), MaxWitness)
 	}
 	if q.Ping != nil && !q.Ping.Addr.IsValid() {
 		return errors.New("a ping without an address")

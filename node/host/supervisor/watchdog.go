@@ -284,7 +284,8 @@ func (w *watchdog) prepare() error {
 		a, b := w.find(p[0]), w.find(p[1])
 		if a == nil || b == nil {
 			w.closePairs()
-			return fmt.Errorf("pair %s-%s names a worker that is not run", p[0], p[1])
+			return fmt.Errorf("cannot connect workers %s and %s: the pair names a worker that is not "+
+				"configured to run", p[0], p[1])
 		}
 		fa, fb, err := NewPair()
 		if err != nil {
