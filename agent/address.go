@@ -61,8 +61,8 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 	} else if res, err = s.fleet.Client(members[i]).SetAddress(r.Context(), name, req.Address); err != nil {
 		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
 			err = api.Errorf(c, "%v", err).
-				WithHint("if that host already has the new address, run the same command there: it " +
-					"notifies the other directors")
+				WithHint("if that host already has the new address, run the same command there to notify " +
+					"the other directors")
 		}
 	}
 	if err == nil && res.Here && !s.isMember(r) {

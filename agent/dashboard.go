@@ -246,8 +246,8 @@ func (s *Server) logOut(ctx context.Context, t browser.Ticket) error {
 	if err != nil {
 		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but the directors could not "+
 			"revoke the login: %v",
-			err).WithHint("a copy of the login stays valid until %s; to revoke it sooner: clusterctl user "+
-			"rekey, or for root's login clusterctl member rekey",
+			err).WithHint("a copy of the login stays valid until %s; to revoke it sooner, run clusterctl "+
+			"user rekey, or clusterctl member rekey if the login is root's",
 			api.Day(time.Unix(t.Ends, 0)))
 	}
 	return nil

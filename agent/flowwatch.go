@@ -31,7 +31,8 @@ func (s *Server) watchFlows(ctx context.Context) {
 		// While members of an older version are upgraded there is nobody to share with.
 		c := node.Condition{Kind: node.EventFlowsBehind, Remark: !could}
 		if behind && was {
-			c.Text = "its kernel lacks connections of the other directors; they would break if it took over"
+			c.Text = "this director's kernel lacks connections of the other directors; those connections " +
+				"would break if this director took over"
 			c.Todo = "clusterctl show sync"
 		}
 		s.finding(c, "connection sync")

@@ -173,7 +173,8 @@ func (s *Server) lookForMigration(ctx context.Context, st storage.Store, reports
 	var told StoreAnswer
 	if err := s.fleet.Client(ask).Call(ctx, http.MethodGet, "/api/v1/store", nil, &told); err != nil ||
 		told.Number <= here {
-		s.log.Warn("the other directors use another store, but did not report which", "asked", ask.Name, "error", err)
+		s.log.Warn("the other directors use another store, but did not report which one",
+			"asked", ask.Name, "error", err)
 		return
 	}
 	s.migrate(migration{Migration: told.Migration}, nil)

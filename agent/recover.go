@@ -39,8 +39,8 @@ type recovery struct {
 // notice.
 func (s *Server) handleRecover(r *http.Request) (any, error) {
 	if _, ok := r.Context().Value(connKey{}).(*net.UnixConn); !ok {
-		return nil, api.Errorf(api.CodeDenied, "only a local user of this host can recover without the "+
-			"other members")
+		return nil, api.Errorf(api.CodeDenied, "only a local user of this host can recover the cluster "+
+			"without the other members")
 	}
 	var req api.RecoverRequest
 	if err := readJSON(r, &req); err != nil {
@@ -140,16 +140,16 @@ func (s *Server) noneLives(reports []health.Report) error {
 		}
 		if rep.Status != nil && rep.Member.ID != self.ID {
 			return api.Errorf(api.CodeConflict, "%s answers: it is not lost", rep.Member.Name).
-				WithHint("two members without a leader elect one within seconds; to exclude %s, first "+
-					"stop clusterd there and empty its state directory", rep.Member.Name)
+				WithHint("two members without a leader elect a new leader within seconds; to exclude %s, "+
+					"first stop clusterd there and empty its state directory", rep.Member.Name)
 		}
 	}
 	if m, h := s.heardMember(); m != "" {
 		return api.Errorf(api.CodeConflict,
 			"%s is running, or died a moment ago: its last VRRP advert arrived on %s %s ago",
 			m, h.Interface, s.now().Sub(h.Last).Round(time.Second)).
-			WithHint("try again in %v; if its adverts still arrive, it is not lost but unreachable from "+
-				"this director: open TCP %s between them",
+			WithHint("try again in %v; if that member's adverts still arrive, it is not lost, only "+
+				"unreachable from this director: open TCP %s between the two hosts",
 				(heardLately - s.now().Sub(h.Last) + time.Second).Round(time.Second), port(self.Address))
 	}
 	return nil

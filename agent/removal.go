@@ -189,8 +189,9 @@ func notRemoved(name string, err error) error {
 func notKnown(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
 		"%s is removed, but a majority of the remaining members does not know it yet: %v", name, err).
-		WithHint("%[1]s could still form a majority with the members that do not know: keep it off the "+
-			"network, start clusterd on the missing directors, then repeat: clusterctl member remove %[1]s",
+		WithHint("%[1]s could still form a majority with the members that do not know about the removal: "+
+			"keep it off the network, start clusterd on the missing directors, then repeat: clusterctl "+
+			"member remove %[1]s",
 			shellescape.Quote(name))
 }
 

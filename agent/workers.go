@@ -147,7 +147,8 @@ func (s *Server) fromWorker(w *workerState, m supervisor.Message) {
 		s.streamTo(s.members())
 	case m.Kind == supervisor.KindState:
 		if err := s.streams.Publish(m.Topic, m.Data); err != nil {
-			s.log.Debug("a worker published state that cannot be sent", "worker", w.name, "error", err)
+			s.log.Debug("a worker published state that cannot be sent to the other directors",
+				"worker", w.name, "error", err)
 		}
 	case m.Kind == supervisor.KindEntry && m.Entry != nil:
 		e := *m.Entry

@@ -82,7 +82,7 @@ func AsError(err error) *Error {
 	case errors.Is(err, cluster.ErrReadOnly):
 		return Errorf(CodeStore, "%s",
 			err).WithHint("free space on that disk, and the member accepts writes again automatically; the " +
-			"other members still accept them")
+			"other members still accept writes")
 	case errors.Is(err, cluster.ErrFailed), errors.Is(err, cluster.ErrClosed):
 		return Errorf(CodeStore, "%s",
 			err).WithHint("the store reopens automatically once the cause is fixed; to see the cause: " +

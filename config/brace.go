@@ -146,7 +146,8 @@ func (b *builder) unclosed(where string) {
 	}
 	if o := b.odd; o != nil && o.under == s.pos {
 		name, open, hint = o.name, o.open,
-			fmt.Sprintf("add the }; the one at %s is indented to close the block around %s", o.close, name)
+			fmt.Sprintf("add the }; the one at %s has the indentation of the block that contains %s, so it "+
+				"probably closes that block", o.close, name)
 	}
 	b.sink.errorf(open, "missing-brace", name, hint, "the block %s opened here has no } %s",
 		shorten(name), where)

@@ -17,7 +17,7 @@ type feature struct {
 
 const (
 	checkTCP  = "write a TCP_CHECK in its place, which notices a server that does not answer"
-	stayThere = "leave this service to keepalived until then"
+	stayThere = "keep this service on keepalived until the feature is supported"
 )
 
 // features is the one table of what the daemon carries out. A release that learns one of
@@ -34,13 +34,15 @@ var features = []*feature{
 	{name: "yes", done: true},
 
 	// Elections.
-	{name: "sync-group", done: true, level: Error, why: "its members would change state one by one"},
+	{name: "sync-group", done: true, level: Error, why: "the members of the sync group would change " +
+		"state one by one"},
 	{name: "unicast", done: true, level: Error, why: "adverts would be sent by multicast"},
 	{name: "source-address", done: true, level: Error, why: "adverts would come from the first address of the interface"},
 	{name: "mcast-group", done: true, level: Error, why: "adverts would be sent to 224.0.0.18 or ff02::12"},
 	{name: "ipv6", done: true, level: Error, why: "the address would be left out"},
 	{name: "ipvlan", done: true, level: Error, why: "the addresses would be put on the interface itself"},
-	{name: "vmac", done: true, level: Error, why: "the address would be answered for with the MAC address of the interface"},
+	{name: "vmac", done: true, level: Error, why: "the VIP would use the MAC address of the interface " +
+		"instead of the virtual MAC address"},
 	{name: "auth-ah", done: true, level: Error, why: "adverts would be sent without it, and other routers would discard them"},
 	{name: "auth-hmac", done: true, level: Error,
 		why: "adverts would be sent without it, and other routers would discard them"},
@@ -48,14 +50,17 @@ var features = []*feature{
 	{name: "checksum-v2", done: true, level: Error, why: "routers that use this checksum would discard the adverts"},
 	{name: "startup-delay", done: true, level: Error, why: "the election would begin at once"},
 	{name: "dont-track-primary", done: true, level: Error, why: "the instance would be in fault while its interface is down"},
-	{name: "weighted-links", done: true, level: Error, why: "the priority would not follow the interface"},
+	{name: "weighted-links", done: true, level: Error, why: "the priority would not change when the " +
+		"interface goes down"},
 	{name: "track-file", done: true, level: Error, why: "nothing would follow the file"},
 	{name: "track-process", done: true, level: Error, why: "nothing would follow the process"},
-	{name: "bfd", done: true, level: Error, why: "no BFD session would be run", instead: "track the neighbour with a vrrp_script that asks it"},
+	{name: "bfd", done: true, level: Error, why: "no BFD session would be run", instead: "track the " +
+		"neighbour with a vrrp_script that probes it"},
 	{name: "readable-script", done: true, level: Error, why: "whether the file can be read would not be tested"},
 	{name: "no-vip", done: true, level: Error, why: "an instance needs an address"},
 	{name: "no-accept", done: true, level: Error, why: "the owner of the address would accept packets for it"},
-	{name: "promote", done: true, level: Error, why: "the kernel might take addresses of the same subnet along"},
+	{name: "promote", done: true, level: Error, why: "removing a VIP might also remove other addresses of " +
+		"the same subnet"},
 	{name: "owner-ignore", done: true, level: Warning, why: "an owner answers adverts of others"},
 	{name: "timer-expired", level: Warning, never: true,
 		why: "a director that stalls for longer than the backups wait always becomes BACKUP"},
@@ -66,13 +71,14 @@ var features = []*feature{
 	{name: "dynamic-interfaces", done: true, level: Warning, why: "an interface must exist when the configuration is used"},
 
 	// Addresses, routes and what is announced about them.
-	{name: "routes", done: true, level: Error, why: "the routes would not follow the address"},
-	{name: "rules", done: true, level: Error, why: "the rules would not follow the address"},
+	{name: "routes", done: true, level: Error, why: "the routes would not move with the virtual IP address"},
+	{name: "rules", done: true, level: Error, why: "the rules would not move with the virtual IP address"},
 	{name: "static", done: true, level: Error, why: "it would not be configured"},
 	{name: "route-encap", done: true, level: Error, why: "packets would be sent without the encapsulation"},
 	{name: "track-group", done: true, level: Error, why: "no instance would go to fault when it is lost"},
 	{name: "address-options", done: true, level: Warning, why: "the address is added without it"},
-	{name: "garp-interval", done: true, level: Warning, why: "announcements are sent one right after the other"},
+	{name: "garp-interval", done: true, level: Warning, why: "gratuitous ARPs are sent one right " +
+		"after the other"},
 	{name: "garp-extra", done: true, level: Warning, why: "addresses on other interfaces are not announced again and again"},
 	{name: "firewall", done: true, level: Warning, why: "the table is called quorate"},
 	{name: "iptables", level: Warning, never: true, why: "no_accept is implemented with nftables, in a separate table"},
@@ -83,7 +89,7 @@ var features = []*feature{
 	{name: "mail", done: true, level: Warning, once: true, why: "mail is not sent yet"},
 	{name: "mail-services", done: true, level: Warning, once: true, why: "mail is sent about VRRP only"},
 	{name: "lvs-fifo", done: true, level: Error, why: "a program that reads the pipe would wait for ever",
-		instead: "ask the API of clusterd, as clusterctl events does"},
+		instead: "read the events from clusterd's API, as clusterctl events does"},
 	{name: "notify-fifo", done: true, level: Error, why: "a program that reads the pipe would wait for ever"},
 	{name: "priority-notes", done: true, level: Warning, why: "changes of the priority are not reported"},
 	{name: "notify-more", done: true, level: Error, why: "the command would never run"},
@@ -95,20 +101,22 @@ var features = []*feature{
 	{name: "dbus", level: Warning, never: true, why: "there is no D-Bus interface; use clusterd's API"},
 
 	// Services.
-	{name: "vs-fwmark", done: true, level: Error, why: "packets with the mark would not be balanced",
+	{name: "vs-fwmark", done: true, level: Error, why: "packets with the mark would not be load-balanced",
 		instead: "write a virtual_server IP PORT for each address"},
 	{name: "vs-group", done: true, level: Error, why: "nobody would answer for the addresses of the group",
 		instead: "write a virtual_server IP PORT for each address of the group"},
-	{name: "vs-anyport", done: true, level: Error, why: "a service on every port would answer on none",
+	{name: "vs-anyport", done: true, level: Error, why: "a service on every port (port 0) would accept " +
+		"connections on none of the ports",
 		instead: "write a virtual_server IP PORT for each port that is used"},
 	{name: "vs-ops", done: true, level: Error, why: "every packet would not be scheduled on its own", instead: stayThere},
 	{name: "sched-flags", done: true, level: Error, why: "the scheduler would run without it", instead: stayThere},
 	{name: "persistence-engine", done: true, level: Error, why: "clients would be told apart by address only", instead: stayThere},
 	{name: "tunnel", done: true, level: Error, why: "packets would be sent as plain IP in IP",
-		instead: "write TUN alone once the real servers take plain IP in IP"},
+		instead: "configure the real servers to accept plain IP in IP, then write TUN without options"},
 	{name: "thresholds", done: true, level: Error, why: "the number of connections would not be limited", instead: stayThere},
 	{name: "sorry-server", done: true, level: Error, why: "nobody would answer when all real servers are down", instead: stayThere},
-	{name: "quorum", done: true, level: Warning, why: "without sorry_server and quorum_up/quorum_down a quorum changes no traffic"},
+	{name: "quorum", done: true, level: Warning, why: "without sorry_server or quorum_up/quorum_down " +
+		"scripts, losing service quorum does not affect traffic"},
 	{name: "quorum-scripts", done: true, level: Error, why: "the command would never run", instead: stayThere},
 	{name: "omega", done: true, level: Warning, why: "no commands run when the daemon stops"},
 	{name: "rs-notify", done: true, level: Error, why: "the command would never run", instead: stayThere},
@@ -129,11 +137,13 @@ var features = []*feature{
 	{name: "check-file", done: true, level: Error, why: "the server would be in service without being checked", instead: checkTCP},
 	{name: "check-bfd", done: true, level: Error, why: "the server would be in service without being checked", instead: checkTCP},
 	{name: "check-bind", done: true, level: Error, why: "the check would go out as the kernel chooses",
-		instead: "let the check go out as the kernel chooses, if the real server answers that too"},
+		instead: "remove the option if the real server answers checks from any source; they are then " +
+			"routed as the kernel chooses"},
 	{name: "log-failures", done: true, level: Warning, why: "only changes of state are logged"},
 
 	// The machinery around it.
-	{name: "net-namespace", done: true, level: Error, why: "the host's own network would be changed"},
+	{name: "net-namespace", done: true, level: Error, why: "clusterd would change the host's own " +
+		"network namespace"},
 	{name: "supplementary-groups", level: Warning, why: "only the primary group is set"},
 	{name: "scheduling", level: Warning, never: true, why: "BFD does not run in a separate process"},
 	{name: "auto-priority", level: Warning, never: true,
@@ -147,7 +157,7 @@ var features = []*feature{
 	{name: "symlink-paths", level: Warning, never: true, why: "a script runs by the path as written; security checks apply to the link's target"},
 	{name: "dump-files", level: Warning, never: true,
 		why: "SIGUSR1, SIGUSR2 and SIGRTMIN+2 write to TMPDIR, with the file names and formats of keepalived 2.2.7"},
-	{name: "umask", done: true, level: Warning, why: "scripts would make files with other permissions"},
+	{name: "umask", done: true, level: Warning, why: "scripts would create files with other permissions"},
 	{name: "checked-first", level: Warning, never: true,
 		why: "every reload and push is validated; if it has errors, the old configuration keeps running"},
 	{name: "no-copies", level: Warning, never: true, why: "no temporary copy of the file is made; pushed files are kept in the cluster's history"},

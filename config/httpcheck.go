@@ -71,7 +71,7 @@ func closeURL(c *ctx, s *stmt) {
 	if !c.url.Regex.Set && (c.url.NoMatch || len(c.url.Options) > 0 || c.url.MinOffset.Set ||
 		c.url.MaxOffset.Set) {
 		c.warnf(s.pos, "ignored", "regex", "add: regex PATTERN",
-			"the url has options for a regex, but no regex")
+			"the url block has options for a regex, but no regex line")
 	}
 }
 

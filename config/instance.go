@@ -415,7 +415,8 @@ func (c *ctx) finishInstance(i *Instance) {
 		refuse("write seconds from 0.01 to 40.95",
 			"advert_int %s is outside the range 0.01..40.95 seconds of version 3", secs(d.V))
 	case i.Version.V == 3 && d.V%(10*time.Millisecond) != 0:
-		refuse("write at most two decimal places", "advert_int %s: version 3 sends hundredths of a second",
+		refuse("write at most two decimal places", "advert_int %s: VRRP version 3 expresses the interval "+
+			"in whole hundredths of a second",
 			secs(d.V))
 	}
 	if i.Version.V == 3 && i.AuthType.Set {

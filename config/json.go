@@ -76,7 +76,8 @@ func (s *stmt) data(secrets bool, m *masker) Statement {
 // that no file can hold: what it returns reads back as the same statements.
 func FromJSON(data []byte) (string, error) {
 	if len(data) > maxBytes {
-		return "", fmt.Errorf("%d bytes of JSON, at most %d are read", len(data), maxBytes)
+		return "", fmt.Errorf("the JSON input is too large: it has %d bytes, and at "+
+			"most %d are read", len(data), maxBytes)
 	}
 	var list []Statement
 	if bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{")) {

@@ -130,12 +130,12 @@ func (r *reader) clean(l line) bool {
 	}
 	if len(l.text) > maxLine {
 		r.sink.errorf(l.pos, "line-too-long", "", "split the line",
-			"the line has %d bytes, at most %d are read", len(l.text), maxLine)
+			"the line is too long: it has %d bytes; at most %d are read", len(l.text), maxLine)
 		return false
 	}
 	if len(l.text) > keepalivedLine {
 		r.sink.warnf(l.pos, "line-too-long", "",
-			"keep lines short while keepalived may still read this file",
+			"shorten the line if keepalived also needs to read this file",
 			"the line has %d bytes; keepalived reads at most %d and treats the rest as another line",
 			len(l.text), keepalivedLine)
 	}

@@ -275,7 +275,7 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 				r.Metric, _ = number(o.Value, 0, 1<<32)
 			case "as":
 				c.errorf(w.pos, "bad-value", kw, "remove the as option",
-					"as: the kernel no longer supports NAT routes")
+					"cannot use the option \"as\": the kernel no longer supports NAT routes")
 				ok = false
 			default:
 				r.Options = append(r.Options, o)

@@ -252,8 +252,9 @@ func (c *ctx) adviseLowerPriority(u moveUnit) {
 		if script != nil {
 			c.warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
-				"%s: with dead_interval %s, a short pause can make a backup run notify_master and yield again, "+
-					"and the owner does not run it afterwards", i.Name, secs(c.cfg.Timing(i).DeadInterval))
+				"%s: with dead_interval %s, a short pause can make a backup run notify_master and yield "+
+					"again, and the owner does not run it again afterwards to undo the backup's changes",
+				i.Name, secs(c.cfg.Timing(i).DeadInterval))
 		}
 	}
 }

@@ -231,7 +231,8 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 		case body != nil:
 			for _, u := range stack {
 				if strings.Trim(u.text[u.i:], blanks) != "" {
-					r.sink.errorf(pos, "multi-line-use", "$"+name, "put what follows on a line of its own",
+					r.sink.errorf(pos, "multi-line-use", "$"+name, "put the text after the variable on a "+
+						"line of its own",
 						"$%s has several lines and must be the last thing on its line", name)
 					break
 				}

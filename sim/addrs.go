@@ -45,7 +45,7 @@ func (w *World) checkAddrs() error {
 	for _, text := range w.opt.Addrs {
 		word := strings.Split(text, "/")
 		if len(word) != 3 {
-			return fmt.Errorf("addrs %q: expected HOST/INTERFACE/ADDRESS, as d1/eth0/10.0.0.7", text)
+			return fmt.Errorf("addrs %q: expected HOST/INTERFACE/ADDRESS, such as d1/eth0/10.0.0.7", text)
 		}
 		a, err := scenario.ParseAddr(word[2])
 		if err != nil {

@@ -58,10 +58,12 @@ func (c cost) describe(ours, plain int64) string {
 		return fmt.Sprintf("connection: %v moved %d times for %s, with plain VRRP %d times", c.vip, ours,
 			c.host, plain)
 	case costConnection:
-		return fmt.Sprintf("connection: connection %d of %s to %v broke, plain VRRP keeps it", c.slot+1,
+		return fmt.Sprintf("connection: connection %d of %s to %v broke, although plain VRRP keeps "+
+			"that connection", c.slot+1,
 			c.host, c.vip)
 	default:
-		return fmt.Sprintf("notify: %s ran the %s script of %s %d times, with plain VRRP %d times", c.host,
+		return fmt.Sprintf("notify: %s ran the %s script of %s %d times; with plain VRRP the script "+
+			"ran %d times", c.host,
 			c.state, c.name, ours, plain)
 	}
 }

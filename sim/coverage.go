@@ -71,18 +71,18 @@ func (s *Session) Coverage() map[string]int {
 			n["a slow line drops frames"]++
 		}
 		if lan.Withheld() > 0 {
-			n["a switch withholds adverts from who has not asked"]++
+			n["a switch withholds adverts from a listener who has not joined the multicast group"]++
 		}
 	}
 	for _, h := range s.w.hosts {
-		n["a killed daemon's successor knows which servers were down"] += h.knew
+		n["a daemon that restarts after being killed remembers which real servers were down"] += h.knew
 		if h.generation > 1 {
 			n["a push reaches a member"]++
 		}
 	}
 	n["a push finds its own earlier attempt"] += s.w.found
 	n["a member is brought up to date by a snapshot"] += s.w.installed
-	n["a director is asked for what another one acknowledged"] += s.w.reads
+	n["a director is asked for a value whose write another one acknowledged"] += s.w.reads
 	for _, h := range s.w.members {
 		n["a torn log is read again"] += h.disk.torn
 	}
@@ -111,11 +111,13 @@ func Sometimes() []string {
 		"a push reaches a member", "a push is refused without a majority",
 		"another director leads the store", "a full disk stops a store", "a torn log is read again",
 		"a member is brought up to date by a snapshot",
-		"a push finds its own earlier attempt", "a director is asked for what another one acknowledged",
+		"a push finds its own earlier attempt", "a director is asked for a value whose write another one " +
+			"acknowledged",
 		"an IPv6 VIP has an owner again",
-		"a slow line drops frames", "a switch withholds adverts from who has not asked",
+		"a slow line drops frames", "a switch withholds adverts from a listener who has not joined the " +
+			"multicast group",
 		"check.up", "check.down", "an owner has no real server left", "a client meets a dead real server",
-		"a killed daemon's successor knows which servers were down",
+		"a daemon that restarts after being killed remembers which real servers were down",
 	}
 }
 

@@ -94,7 +94,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 		l = h.loads[0]
 	}
 	if l == nil {
-		return "", fmt.Errorf("%s asks %d VIPs: name one of them with vip=, after load", h.Name, len(h.loads))
+		return "", fmt.Errorf("%s sends requests to %d VIPs: after a load verb, select one of "+
+			"them with vip=", h.Name, len(h.loads))
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
 		return "", fmt.Errorf("lost%v counts connections: load %s %v with a port", c.Lost[0], h.Name, l.vip)
@@ -226,7 +227,8 @@ func (b backend) ExpectGeneration(c scenario.Generation) (string, error) {
 		}
 		m, ok := h.proc.m.(interface{ Generation() int64 })
 		if !ok {
-			return "", errors.New("this machine does not tell its generation")
+			return "", errors.New("this simulated daemon does not tell the simulator which " +
+				"generation it runs")
 		}
 		if m.Generation() != c.Number {
 			return "", scenario.Failed("%s runs generation %d, not %d", h.Name, m.Generation(), c.Number)

@@ -142,7 +142,8 @@ func (j *judge) owned(p pair) {
 	}
 	j.unleased++
 	j.w.note("", EventViolation,
-		fmt.Sprintf("S2 VIOLATED: %v is held by both %s and %s, and by lease only one can [%s; %s]",
+		fmt.Sprintf("S2 VIOLATED: %v is held by both %s and %s, although the lease allows only one "+
+			"owner [%s; %s]",
 			p.vip, p.a.Name, p.b.Name, p.a.describe(), p.b.describe()))
 }
 

@@ -62,7 +62,8 @@ func (j *judge) injected(h *Host, old *lvsConn, c connsync.Conn) {
 	owner := h.sharing.view().VIP(c.Virtual.Addr()).Owner
 	lost := !old.logged && owner != "" && owner != h.Name
 	if !old.came && !old.active && c.State == stateEstablished && !lost && !j.hadTwo(c.Virtual.Addr()) {
-		j.misshared("%s has seen the end of the connection of %v, which comes back", h.Name, old.key.client)
+		j.misshared("%s saw the end of the connection of client %v, but connection sync restored "+
+			"that connection", h.Name, old.key.client)
 	}
 }
 
@@ -156,7 +157,8 @@ func (j *judge) lacks(owner, h *Host, vip netip.Addr) string {
 		c, o := h.lvs.conns[k], owner.lvs.conns[k]
 		if k.virtual.Addr() == vip && c.active && o != nil && !o.active &&
 			now-o.told >= settled && o.told >= since {
-			return fmt.Sprintf("%s has the connection of %v to %v, which is closed", h.Name, k.client,
+			return fmt.Sprintf("%s still has the connection of client %v to %v, although the owner "+
+				"saw it closed", h.Name, k.client,
 				k.virtual)
 		}
 	}

@@ -268,7 +268,7 @@ func differs(c *config.Config, table ipvs.Table, is verdicts) string {
 			e, ok := table.Get(key)
 			if v.OwnerOnly && key.FWMark == 0 && !is.here(key.Addr) {
 				if ok {
-					return fmt.Sprintf("has the service %s, whose address is elsewhere", key)
+					return fmt.Sprintf("has the service %s, whose address is not on this director", key)
 				}
 				continue
 			}

@@ -128,7 +128,8 @@ func (j *judge) applied(m *storeMember) {
 	want := s.log[at-firstIndex]
 	if e := m.h.disk.entry(at); e != nil && (e.GetTerm() != want.term ||
 		!bytes.Equal(e.GetData(), want.data)) {
-		j.violated("%s applies entry %d of term %d, which others have applied as one of term %d", m.h.Name,
+		j.violated("%s applies entry %d of term %d, but other members applied a different entry at that "+
+			"index and recorded it as one of term %d", m.h.Name,
 			at, e.GetTerm(), want.term)
 	} else if stateOf(m.keys()) != want.state {
 		j.violated("%s holds revision %d after entry %d, which is not what the log says", m.h.Name,
@@ -228,7 +229,8 @@ func (j *judge) activates(m *storeMember, g cluster.Generation) {
 	if c, err := all.Read(g.Number); err == nil && c.Hash == g.Hash {
 		return
 	}
-	j.violated("%s activates generation %d, which was not committed like that", m.h.Name, g.Number)
+	j.violated("%s activates generation %d, which does not match any "+
+		"committed generation", m.h.Name, g.Number)
 }
 
 // agreed judges the store at the present instant: members that all reach each other and are a
@@ -261,7 +263,8 @@ func (j *judge) agreed() (lines []string, ok bool) {
 	for _, a := range up {
 		for _, b := range up {
 			if !reach(a, b) {
-				return []string{"L1 store: no majority in which all reach each other"}, true
+				return []string{"L1 store: not checked, because no majority of members can all " +
+					"reach each other"}, true
 			}
 		}
 	}
@@ -273,10 +276,13 @@ func (j *judge) agreed() (lines []string, ok bool) {
 		st := h.store.rep.Status()
 		switch {
 		case st.Leader == 0 || !st.HasQuorum:
-			return []string{fmt.Sprintf("L1 store: VIOLATED: %s knows no leader though a majority is in reach", h.Name)}, false
+			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has no leader, even though a "+
+				"majority is in reach", h.Name)}, false
 		case st.Leader != first.Leader || max(st.Applied, first.Applied)-min(st.Applied,
 			first.Applied) > under:
-			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has applied %d under leader %d, %s %d under %d", h.Name, st.Applied, st.Leader, up[0].Name, first.Applied, first.Leader)}, false
+			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has applied entry %d under leader %d, but "+
+				"%s has applied entry %d under leader %d",
+				h.Name, st.Applied, st.Leader, up[0].Name, first.Applied, first.Leader)}, false
 		}
 		was := j.store.broken
 		if j.kept(h.store, j.store.acked); j.store.broken > was {

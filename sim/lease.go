@@ -86,7 +86,8 @@ func (j *judge) leases() {
 		j.w.note("", EventStore, c.key+" goes with the lease of "+c.holder.h.Name)
 		// The clock that the leader counts by may be off by more than anybody's real one.
 		if early := c.until - j.w.now; early > c.ttl/100 {
-			j.violated("%s is gone %v before the lease of %s has ended", c.key, early.Round(time.Millisecond),
+			j.violated("key %s was deleted %v before the lease of %s expired",
+				c.key, early.Round(time.Millisecond),
 				c.holder.h.Name)
 		}
 	}
@@ -104,7 +105,8 @@ func (j *judge) outlived() string {
 			continue
 		}
 		if over := j.w.now - max(c.until, terms[len(terms)-1].at+c.ttl); over > slack {
-			return fmt.Sprintf("%s is there %v after the lease of %s, which is dead, has ended", c.key,
+			return fmt.Sprintf("key %s still exists %v after the lease of the dead "+
+				"director %s expired", c.key,
 				over.Round(time.Millisecond), c.holder.h.Name)
 		}
 	}

@@ -39,7 +39,8 @@ func compare(ours, plain *World) comparison {
 // ExpectNeverWorse compares the run so far with its baseline.
 func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 	if len(b.w.faults) == 0 {
-		return "", errors.New("nothing to compare: expected a load, then a fault")
+		return "", errors.New("nothing to compare: expected the scenario to have a load verb and " +
+			"then a fault")
 	}
 	r := replay{steps: b.steps}
 	plain, err := r.baseline(b.w)
@@ -48,8 +49,8 @@ func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 	}
 	c := compare(b.w, plain)
 	if !c.samePhase(0) && !c.ours.faults[0].metAdvert() && !plain.faults[0].metAdvert() {
-		return "", errors.New("no fair comparison: at the first fault, plain VRRP has other masters or " +
-			"advert phases; run longer before it")
+		return "", errors.New("cannot compare the runs: at the first fault, plain VRRP has other masters " +
+			"or different advert timing; let the scenario run longer before that fault")
 	}
 	if len(c.ourCosts.above(c.baseCosts)) == 0 && !c.stillDown() {
 		return b.notWorse(c, nil), nil

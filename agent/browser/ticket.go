@@ -77,7 +77,9 @@ func Read(s string, now time.Time, member func(uint64) (cluster.Member,
 		has := role(k)
 		if has == api.Anybody {
 			return Ticket{}, api.Errorf(api.CodeDenied,
-				"the token of %s is no longer valid: a key it depends on was replaced, or its owner was removed", api.OneLine(t.Name, 100))
+				"the token of %s is no longer valid: a key that the token depends on was replaced, or that "+
+					"key's owner was removed",
+				api.OneLine(t.Name, 100))
 		}
 		if !has.May(t.Role) {
 			t.Role = has

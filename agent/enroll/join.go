@@ -137,7 +137,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	})); err != nil {
 		return nil, api.Errorf(api.CodeInternal,
 			"%s was admitted, but its state directory could not be written: %v", o.Name, err).
-			WithHint("make %s writable and repeat the command: the incomplete member is replaced",
+			WithHint("make %s writable and repeat the command; the incomplete member is then replaced",
 				o.StateDir)
 	}
 	has := statedir.PolicyRules(o.StateDir)

@@ -32,7 +32,8 @@ func CheckAddress(a string) error {
 		return fmt.Errorf("address %q: want HOST:PORT, for example 10.0.0.1:%s", a, DefaultPort)
 	}
 	if host == "" {
-		return fmt.Errorf("address %q: no host; the other members need one to reach this member", a)
+		return fmt.Errorf("address %q: no host is given; the other members need a host name or IP address "+
+			"to reach this member", a)
 	}
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
 		return fmt.Errorf("address %q: no one can connect to %s; give the address of this host that the other members use", a, host)

@@ -110,7 +110,7 @@ func (id *Identity) Check() error {
 		return errors.New("node.json: no member id")
 	}
 	if m, ok := id.Roster.Find(id.ID); ok && !id.has(m.Key) {
-		return fmt.Errorf("%s is not the key that %s has for %s", keyName, rosterName, id.Name)
+		return fmt.Errorf("the key in %s is not the key that %s lists for %s", keyName, rosterName, id.Name)
 	}
 	if err := CheckAddress(id.Address); err != nil {
 		return err

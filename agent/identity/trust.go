@@ -263,7 +263,8 @@ const rosterName = "roster.json"
 func rosterJSON(r savedRoster) []byte {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
-		panic(fmt.Sprintf("marshal a member list: %v; it holds strings and numbers", err))
+		panic(fmt.Sprintf("cannot encode a member list: %v (unexpected, because it contains only strings "+
+			"and numbers)", err))
 	}
 	return append(b, '\n')
 }

@@ -44,8 +44,8 @@ var kinds = map[Why]struct {
 			"from another host, the key was stolen: block the address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"a host connects with the previous key of %s; its requests are rejected",
-		"that key comes from a copy of the director's state directory: find out who has one, and block " +
-			"the address"},
+		"that key comes from a copy of the director's state directory: find out who has such a copy, and " +
+			"block the address"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host uses the key of %s and claims to be another member",
 		"check that host for an intruder; then remove it with clusterctl member remove, and join it again"},
 	UnknownKey: {node.EventPortUnknown, 20, 20, "a host connects as a member with an unknown key",

@@ -286,8 +286,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "no unicast_peer is known to be its address: when it returns, its instances stay in " +
-				"FAULT (not-a-peer) until a push succeeds with it online"})
+			Detail: "no unicast_peer entry is known to be its address: when it returns, its instances stay " +
+				"in FAULT (not-a-peer) until a push succeeds with it online"})
 	}
 	return p.gen.Members, nil
 }

@@ -38,7 +38,8 @@ func (p *push) terms() (*rollout.Terms, error) {
 	switch {
 	case q.Confirm < 0 || q.Confirm > cluster.MaxTrial || t.Least < 0 || t.Least > maxWatch:
 		return nil, api.Errorf(api.CodeUsage,
-			"push: a director is watched for at most %v, and a confirmation awaited for at most %v",
+			"push: a director is watched for at most %v, and the cluster waits for a confirmation "+
+				"for at most %v",
 			maxWatch, cluster.MaxTrial)
 	case q.Canary != "" && p.configs[q.Canary] == nil:
 		return nil, api.Errorf(api.CodeNotFound, "no director is named %s", api.OneLine(q.Canary, 64)).

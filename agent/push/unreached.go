@@ -95,7 +95,8 @@ func (p *push) notReached(names []string) error {
 		"generation %d is committed, but has not reached %s, which is still running and sending adverts",
 		p.gen.Number, strings.Join(names, "; ")).
 		WithHint("open the cluster's TCP port to that director (clusterctl status shows what is wrong), "+
-			"and it receives the generation automatically. Until then new VIPs have no owner. %s", p.wayBack())
+			"and the director then receives the generation automatically. Until then new VIPs have "+
+			"no owner. %s", p.wayBack())
 }
 
 // outranks says what a director that does not answer takes from the others once these have their

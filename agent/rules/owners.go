@@ -40,7 +40,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	case is.Director != w.p.By.Name:
 		return fmt.Errorf("%s makes %q an owner", w.p.By.Name, is.Director)
 	case op.Lease == 0:
-		return errors.New("an owner record without a lease")
+		return errors.New("an owner record without a lease is not allowed")
 	case name == "" || len(name) > maxInstance || !utf8.ValidString(name):
 		return errors.New("not the name of an instance")
 	case w.count(holder.Prefix) > maxOwned:

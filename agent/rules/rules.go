@@ -82,7 +82,8 @@ type write struct {
 
 func (w write) otherwise(t cluster.Txn) error {
 	if len(t.Else) > 0 {
-		return errors.New("it writes something else if its conditions do not hold")
+		return errors.New("a transaction may not have an else branch, which writes something when its " +
+			"conditions do not hold")
 	}
 	return nil
 }
@@ -189,7 +190,7 @@ func (w write) push() error {
 		deleted = append(deleted, k)
 	}
 	if !newer && cluster.IsPacked(w.ops[key]) {
-		return errors.New("a generation in a form that some members do not read")
+		return errors.New("the push stores the generation in a format that some members do not support")
 	}
 	keep, _ := w.p.State.Get(cluster.KeyKeep)
 	g, err := all.CheckPush(w.ops[key], keep, last.Number, deleted)
@@ -197,13 +198,15 @@ func (w write) push() error {
 	case err != nil:
 		return err
 	case g.Pointer() != ptr:
-		return fmt.Errorf("it holds generation %d with another hash or number than the pointer", g.Number)
+		return fmt.Errorf("the transaction is inconsistent: it holds generation %d, but the "+
+			"active-generation pointer has another hash or number", g.Number)
 	case w.p.By == nil:
 		return nil
 	case len(deleted) > 0 && g.Time.After(w.Now().Add(24*time.Hour)): // clocks differ
-		return fmt.Errorf("a generation of %s that has older ones deleted", api.Day(g.Time))
+		return fmt.Errorf("the generation is dated %s, which is in the future; that is not allowed for a "+
+			"push that has older ones deleted", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
-		return errors.New("a generation whose id or message is too long, or cannot be printed")
+		return errors.New("the generation has no id, or its id or message is too long or not printable")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):
 		return fmt.Errorf("its source is %q", g.Source)
 	}
@@ -222,7 +225,8 @@ func (w write) trial(active cluster.KV, last cluster.Pointer) (whole bool, err e
 	whole = len(w.ops) == 1 && is.Pointer == was.Pointer && was.Trial != nil
 	switch t := is.Trial; {
 	case whole && (!seen || active.ModRev != rev):
-		return false, errors.New("the change to a provisional push does not name its revision")
+		return false, errors.New("the change to a provisional push does not name the store revision that " +
+			"it is based on")
 	case t == nil:
 		return whole, nil
 	case ruled(w.p.State) < 2:

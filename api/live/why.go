@@ -78,7 +78,7 @@ func takenAway(ctx context.Context, c *api.Client, a netip.Addr) (text, todo str
 		return fmt.Sprintf("%v is no longer configured: generation %d, pushed by %s at %s, removed it", a, by.Number,
 				by.Author, by.Time.UTC().Format("2006-01-02 15:04 UTC")),
 			fmt.Sprintf("to see the changes: clusterctl diff --gen %d %d; to add the VIP back: clusterctl "+
-				"edit; to undo them all: clusterctl rollback --to %d", info.Number,
+				"edit; to undo all the changes: clusterctl rollback --to %d", info.Number,
 				by.Number, info.Number)
 	}
 	return "", ""

@@ -395,7 +395,8 @@ func (c *cli) leftAlone(ctx context.Context, cl *api.Client, id string) {
 	i := slices.IndexFunc(list, func(g api.GenerationInfo) bool { return g.ID == id })
 	switch {
 	case err != nil:
-		console.Say(c.Err, "the push may have been committed, and continues if so: clusterctl history\n")
+		console.Say(c.Err, "the push may have been committed; if it was, the rollout continues. To find "+
+			"out: clusterctl history\n")
 	case i < 0:
 		console.Say(c.Err, "nothing was committed\n")
 	case list[i].Active:

@@ -188,7 +188,7 @@ undrain it.`,
 					console.Say(w, "%s now has the address %s\n", res.Name, res.Address)
 				case res.Here:
 					console.Say(w,
-						"%s has %s; the other members learn of it once it reaches a majority\n",
+						"%s has %s; it informs the other members as soon as it reaches a majority\n",
 						res.Name, res.Address)
 				default:
 					console.Say(w, "%s will use the address %s once its host has it\n",
@@ -230,7 +230,8 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 			return c.Print(res, func(w io.Writer) {
 				if !res.Known {
 					console.Say(w,
-						"%s has a new key; the other members learn of it once it reaches a majority\n",
+						"%s has a new key; that director informs the other members as soon as it reaches "+
+							"a majority\n",
 						res.Name)
 					return
 				}

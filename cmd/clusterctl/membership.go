@@ -185,7 +185,8 @@ it while the command runs, and could use it first to join as a director.`,
 						id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 					if len(lacks) > 0 {
 						console.Say(w,
-							"the script policy of the director that admitted this host allows more. Add these lines to %s, or pushes will be refused:\n",
+							"the script policy of the director that admitted this host allows more than "+
+								"this host's policy. Add these lines to %s, or pushes will be refused:\n",
 							statedir.PolicyPath(o.StateDir))
 					}
 					for _, rule := range lacks {

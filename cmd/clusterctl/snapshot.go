@@ -193,7 +193,7 @@ func (c *cli) secretWord(what, of, flag, file string, isNew bool) (string, error
 	}
 	if isNew {
 		if again, err := ask("again"); err != nil || again != pass {
-			return "", console.Usagef("the two entries differ; nothing was written")
+			return "", console.Usagef("the two passphrases differ; nothing was written")
 		}
 	}
 	return pass, nil
@@ -205,7 +205,7 @@ const minSecret = 12
 func longEnough(what, word string, isNew bool) error {
 	if n := utf8.RuneCountInString(word); isNew && n < minSecret {
 		return console.Usagef("the %s has %d characters but needs at least %d: anyone who gets the file "+
-			"can guess a short one",
+			"can guess a short passphrase",
 			what, n, minSecret)
 	}
 	return nil

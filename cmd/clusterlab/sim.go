@@ -394,7 +394,8 @@ func (c *cli) simVerifyCmd() *cobra.Command {
 				}
 				if r.Trace != again.Trace {
 					r.Result, r.Reason = report.Fail,
-						fmt.Sprintf("trace %s, then %s: this build of the simulator is not deterministic",
+						fmt.Sprintf("this build of the simulator is not deterministic: the first run gave "+
+							"trace %s and the second gave %s",
 							r.Trace, again.Trace)
 				}
 				results = append(results, r)

@@ -99,7 +99,8 @@ script.`,
 			case o.minutes < 0:
 				return console.Usagef("--minutes %v: expected a time", o.minutes)
 			case o.sample < 0:
-				return console.Usagef("--sample %d: expected N for every Nth seed, or 0 for none", o.sample)
+				return console.Usagef("--sample %d: expected N to run every Nth seed twice, or 0 "+
+					"to repeat none", o.sample)
 			case o.leases && o.differential:
 				return console.Usagef("--leases and --differential are separate searches: give one of them")
 			case o.minutes > 0 && !cmd.Flags().Changed("seeds"):
@@ -143,7 +144,8 @@ func (c *cli) swarmWork(ctx context.Context, o swarmOptions) error {
 		s, trace, err := swarmPlay(text)
 		if err == nil && o.sample > 0 && note.Seed%uint64(o.sample) == 0 {
 			if _, again, _ := swarmPlay(text); again != trace {
-				err = fmt.Errorf("trace %016x, then %016x: the same seed gave two different runs", trace, again)
+				err = fmt.Errorf("the same seed gave two different runs, with traces "+
+					"%016x and %016x", trace, again)
 			}
 		}
 		note.Done++

@@ -76,7 +76,8 @@ func (c *clusterWorker) share() error {
 	}
 	if st, serr := os.Stat(c.policy.String()); group != "" && c.user != nil && serr == nil &&
 		st.Mode()&0o004 == 0 {
-		err = fmt.Errorf("user %s, which grants group %s its role, cannot read %s: chmod 644 it",
+		err = fmt.Errorf("user %s cannot give group %s its role, because that user cannot read %s: run "+
+			"chmod 644 on the file",
 			statedir.User, group, c.policy)
 	}
 	return err

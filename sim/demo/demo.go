@@ -102,7 +102,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		o.Keep = g.Keep
 		if err := ipvsUsable(); err != nil {
-			return fmt.Errorf("level uml: no IPVS in the guest either: %w", err)
+			return fmt.Errorf("level uml: no IPVS in the guest kernel either: %w", err)
 		}
 		return show(ctx, o, UML, g.Why)
 	}

@@ -78,7 +78,8 @@ func (l *Lab) makeBridge() error {
 func (l *Lab) AddHost(name, cidr string) (*Host, error) {
 	prefix, err := netip.ParsePrefix(cidr)
 	if err != nil || !prefix.Addr().Is4() {
-		return nil, fmt.Errorf("lab: host %s: address %q: want IPv4/length, as 192.168.2.210/24", name, cidr)
+		return nil, fmt.Errorf("lab: host %s: address %q: want IPv4/length, such as "+
+			"192.168.2.210/24", name, cidr)
 	}
 	if name == "" || len(name) > 15 || name == bridgeName || name == "lo" {
 		return nil, fmt.Errorf("lab: host name %q: want 1 to 15 characters, not %q or \"lo\"", name,

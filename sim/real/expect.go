@@ -103,7 +103,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 		loads = slices.DeleteFunc(slices.Clone(loads), func(l *load) bool { return l.vip != c.VIP })
 	}
 	if len(loads) != 1 {
-		return "", fmt.Errorf("%s asks %d VIPs, want one: name it with vip=", h.name, len(loads))
+		return "", fmt.Errorf("%s sends requests to %d VIPs, want exactly one: name the "+
+			"VIP with vip=", h.name, len(loads))
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
@@ -136,7 +137,8 @@ func (s *session) ExpectAdverts(c scenario.Adverts) (string, error) {
 		gap = max(gap, s.fabric.now()-g.last)
 	}
 	if b, bad := s.late(c.Gap, gap); bad {
-		return "", scenario.Failed("%s paused %v between adverts, not gap%v, with slack",
+		return "", scenario.Failed("%s paused %v between adverts, but the scenario expects gap%v "+
+			"(slack included)",
 			c.Host, gap.Round(time.Millisecond), b)
 	}
 	return "", nil
@@ -251,7 +253,8 @@ func (s *session) ExpectRejected(c scenario.Rejected) (string, error) {
 		return "", err
 	}
 	if h.program != "" {
-		return "", scenario.Cannot("%s runs %s, which does not count by reason", h.name, h.program)
+		return "", scenario.Cannot("%s runs %s, which does not count rejected "+
+			"adverts by reason", h.name, h.program)
 	}
 	list, err := h.events()
 	if err != nil {
@@ -334,7 +337,8 @@ func (s *session) liveness() (wrong []string) {
 					"directors are reachable",
 					vip, c.name))
 			case len(q.owners) > 1:
-				wrong = append(wrong, fmt.Sprintf("%v is held by %s and %s within reach of %s", vip,
+				wrong = append(wrong, fmt.Sprintf("%v is held by both %s and %s, and both are "+
+					"reachable from %s", vip,
 					q.owners[0].name, q.owners[1].name, c.name))
 			case len(q.owners) == 1:
 				ask = append(ask, q)

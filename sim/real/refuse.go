@@ -11,7 +11,8 @@ import (
 // longest is how much real time a verb run may take.
 const longest = 2 * time.Minute
 
-const stagedAlone = "real daemons stage a configuration only during a push; stage alone needs virtual time"
+const stagedAlone = "real daemons stage a configuration only during a push; the stage verb on its own " +
+	"needs virtual time"
 
 // Refuse says why a scenario cannot be played, with guests for its directors or without; nil if it
 // can.
@@ -62,7 +63,8 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "real members choose when to activate a push, so all may have done so before its director dies"
+			return "real members choose when to activate a push, so all of them may have activated it " +
+				"before the pushing director dies"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
 			return "a member would need the scenario's own scripts and files"

@@ -34,7 +34,7 @@ func (s *session) Track(c scenario.Track) error {
 		return err
 	}
 	if c.Count >= 0 {
-		return scenario.Cannot("processes are not started on real kernels")
+		return scenario.Cannot("tracked processes are not started on real kernels")
 	}
 	file, ok := h.files[c.Name]
 	if !ok {

@@ -344,8 +344,8 @@ func (o *operator) trackers() (list []Case) {
 		for _, f := range m.conf.TrackFiles {
 			if c := "file-" + f.Name; !slices.ContainsFunc(list,
 				func(other Case) bool { return other.Name == c }) {
-				list = append(list, Case{Name: c, o: o, Why: "which number will be in " + f.File.V +
-					" is not known: a scenario with the verb track can say it"})
+				list = append(list, Case{Name: c, o: o, Why: "the number in " + f.File.V +
+					" is not known in advance; to set it, write a scenario with the track verb"})
 			}
 		}
 		for _, i := range m.conf.Instances {

@@ -92,7 +92,8 @@ type Connections struct {
 // have waited for an answer too long.
 func (c Connections) Judge(open, lost, silent int, why string) (string, error) {
 	if open == 0 {
-		return "", Failed("no client has had a connection open: load CLIENT VIP:PORT keep, and run")
+		return "", Failed("no client has had a connection open: add the line load CLIENT VIP:PORT keep, " +
+			"followed by a run line")
 	}
 	said := fmt.Sprintf("%d of %d connections lost", lost, open)
 	if silent > 0 {
@@ -278,8 +279,9 @@ func claimVerbs() []verb {
 				return []arg{key("generation", number("2", &g.Number, 0, 1<<40)), onNode(&g.Node)}
 			},
 			Backend.ExpectGeneration),
-		ask("expect", "replays the scenario with keepalived on every director and fails on over 100ms more "+
-			"outage, a connection that only this run breaks, or an extra notify script",
+		ask("expect", "replays the scenario with keepalived on every director and fails if this run is "+
+			"worse: an outage that is over 100ms longer, a connection that only this run breaks, or an "+
+			"extra notify script",
 			func(*NeverWorse) []arg { return []arg{flag("never-worse", new(bool))} },
 			Backend.ExpectNeverWorse,
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),

@@ -118,7 +118,7 @@ func (j Job) validate() error {
 	case len(j.Argv) == 0 || j.Argv[0] == "":
 		return errors.New("the job has no program")
 	case j.MemoryMB < minMemoryMB:
-		return fmt.Errorf("%d MB of memory is too little to boot; at least %d", j.MemoryMB, minMemoryMB)
+		return fmt.Errorf("%d MB of memory is too little to boot; the minimum is %d", j.MemoryMB, minMemoryMB)
 	case j.Timeout < time.Second:
 		return fmt.Errorf("a timeout of %s is too short; at least 1s", j.Timeout)
 	case hidden(j.Argv[0]):
@@ -194,7 +194,8 @@ func prepare(job Job) (dir string, lock *os.File, err error) {
 		return "", nil, err
 	}
 	if strings.ContainsAny(base, " \t\n\"'") {
-		return "", nil, fmt.Errorf("the directory for temporary files, %q, cannot be named on a kernel's command line; set TMPDIR", base)
+		return "", nil, fmt.Errorf("the directory for temporary files, %q, has a path that cannot be "+
+			"passed on the kernel command line; set TMPDIR", base)
 	}
 	sweep(base)
 	if dir, err = os.MkdirTemp(base, dirPrefix); err != nil {

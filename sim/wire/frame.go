@@ -88,7 +88,7 @@ type Echo struct {
 
 // What Parse and ParseEcho refuse.
 var (
-	ErrShort    = errors.New("frame is shorter than its headers say")
+	ErrShort    = errors.New("frame is shorter than the length given in its headers")
 	ErrHeader   = errors.New("malformed header")
 	ErrChecksum = errors.New("wrong checksum")
 	ErrFragment = errors.New("fragment")

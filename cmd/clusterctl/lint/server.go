@@ -68,7 +68,7 @@ func (s *languageServer) serve() error {
 		var m rpcMessage
 		if err := json.Unmarshal(body, &m); err != nil {
 			if err := s.send(map[string]any{"id": nil,
-				"error": rpcError{rpcParse, "the message is no JSON-RPC request"}}); err != nil {
+				"error": rpcError{rpcParse, "the message is not a JSON-RPC request"}}); err != nil {
 				return err
 			}
 			continue
