@@ -11,7 +11,7 @@ func TestCrowd(t *testing.T) {
 		conns int
 		want  string
 	}{
-		{"IP Virtual Server version 1.2.1 (size=4096)\nProt ", 100_000, "4096 rows for 100000 connections"},
+		{"IP Virtual Server version 1.2.1 (size=4096)\nProt ", 100_000, "4096 hash buckets for 100000 connections"},
 		{"IP Virtual Server version 1.2.1 (size=4096)\nProt ", 60_000, ""},
 		{"IP Virtual Server version 1.2.1 (size=262144)\nProt ", 2_000_000, ""},
 		{"", 2_000_000, ""},

@@ -95,7 +95,7 @@ func TestOutlaw(t *testing.T) {
 	}
 	eventually(t, "the leader says so", func() error {
 		s, err := health.Of(t.Context(), d1.Client)
-		if err == nil && !strings.Contains(fmt.Sprint(s.Problems), "rejects messages from d3") {
+		if err == nil && !strings.Contains(fmt.Sprint(s.Problems), "rejecting messages from d3") {
 			return fmt.Errorf("%+v", s.Problems)
 		}
 		return err

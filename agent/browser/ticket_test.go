@@ -33,17 +33,17 @@ func TestTicket(t *testing.T) {
 	}{
 		{"good", good.Sign(7, key), "", api.Viewer},
 		{"more than she may", with(func(x *Ticket) { x.Role = api.Admin }).Sign(7, key), "", api.Viewer},
-		{"over", with(func(x *Ticket) { x.Ends = now.Unix() }).Sign(7, key), "ended", ""},
+		{"over", with(func(x *Ticket) { x.Ends = now.Unix() }).Sign(7, key), "expired", ""},
 		{"another member's key", good.Sign(8, key), "not issued by a current director", ""},
 		{"a removed member", good.Sign(9, key), "not issued by a current director", ""},
 		{"a removed user", with(func(x *Ticket) { x.Keys = []cluster.Key{bob} }).Sign(7, key), "no longer valid", ""},
 		{"by a removed director", with(func(x *Ticket) { x.Keys = append(x.Keys, cluster.Key{9}) }).Sign(7, key), "no longer valid", ""},
-		{"no log-in", with(func(x *Ticket) { x.ID = "" }).Sign(7, key), "no token", ""},
-		{"no role", with(func(x *Ticket) { x.Role = "" }).Sign(7, key), "no token", ""},
+		{"no log-in", with(func(x *Ticket) { x.ID = "" }).Sign(7, key), "not a token", ""},
+		{"no role", with(func(x *Ticket) { x.Role = "" }).Sign(7, key), "not a token", ""},
 		{"changed", "x" + good.Sign(7, key), "no", ""},
 		{"cut", strings.Split(good.Sign(7, key), ".")[0], "not issued by a current director", ""},
-		{"nothing", "", "no token", ""},
-		{"endless", strings.Repeat("A", 1<<20), "no token", ""},
+		{"nothing", "", "not a token", ""},
+		{"endless", strings.Repeat("A", 1<<20), "not a token", ""},
 	} {
 		got, err := Read(c.text, now, func(id uint64) (cluster.Member, bool) {
 			m, ok := members[id]

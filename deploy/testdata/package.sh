@@ -83,7 +83,7 @@ until_ 20 clusterctl history
 echo 'cluster { fence off }' >>/tmp/imported.conf
 clusterctl push --yes /tmp/imported.conf -m "as before" >/tmp/push 2>&1 || fail "push: $(cat /tmp/push)"
 clusterctl wait --for=vip=$vip=d1 --timeout 30s >/tmp/wait 2>&1 || fail "owner: $(cat /tmp/wait)"
-journalctl --no-pager -u clusterd | grep -q "keepalived (pid [0-9]*) also runs VRRP" || fail "keepalived is not told of"
+journalctl --no-pager -u clusterd | grep -q "keepalived (pid [0-9]*) \(also \)\?runs VRRP" || fail "keepalived is not told of"
 systemctl disable --now keepalived >/dev/null 2>&1
 has_vip || sleep 0.5
 has_vip || fail "the address went with keepalived"
