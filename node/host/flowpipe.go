@@ -31,6 +31,11 @@ const (
 	flowsPause = 5 * time.Millisecond // for a cluster worker whose queue is full
 )
 
+// closedTimeout is how many seconds a director keeps a closed connection of a VIP that it does not
+// own. A client may reuse the port, and the owner may then choose another real server. If the VIP
+// moves before that is synchronized, the old entry sends the client to the wrong server, which resets it.
+const closedTimeout = 3
+
 // kernelConns speaks with the kernel's sync daemons. It is a *kernel.Sync, but in tests.
 type kernelConns interface {
 	Read(b []byte) (entries []byte, count int, err error)
@@ -57,7 +62,7 @@ type flowPipe struct {
 	searches int                // running searches for half-open connections, which hold news back
 	heard    heardConns
 	orders   []flows.Inject
-	renewed  []flows.Inject // templates, see node.FlowServices.Renew
+	renewed  []flows.Inject // see renew
 	readers  int            // cluster workers so far: what an earlier one has wanted is answered to nobody
 	greeted  int            // the last of those that has had its greeting, which is never held back
 	dropped  map[string]uint64
@@ -153,15 +158,19 @@ func (p *flowPipe) left(vips []netip.Addr) {
 		ctx, cancel := context.WithTimeout(context.Background(), leftLimit)
 		defer cancel()
 		_ = p.conns.Dump(ctx, func(b []byte, count int) {
-			var half []byte
-			n, m := 0, connsync.Entries(b, count)
+			var half, closed flows.Inject
+			m := connsync.Entries(b, count)
 			for e := m.Next(); e != nil; e = m.Next() {
-				if e.Opens() && slices.Contains(vips, e.Virtual().Addr()) {
-					half = connsync.AppendEntry(half, e)
-					n++
+				switch {
+				case !slices.Contains(vips, e.Virtual().Addr()):
+				case e.Opens():
+					half.Entries, half.Count = connsync.AppendEntry(half.Entries, e), half.Count+1
+				case e.Over() && e.Timeout() > closedTimeout && p.known.Load().Complete(e):
+					closed.Entries, closed.Count = connsync.AppendEntry(closed.Entries, e), closed.Count+1
 				}
 			}
-			p.tells(half, n)
+			p.tells(half.Entries, half.Count)
+			p.renew(closed)
 		})
 	}()
 }
@@ -244,13 +253,20 @@ func (p *flowPipe) tells(b []byte, count int) {
 	if h.Count > 0 {
 		p.mu.Lock()
 		lost := p.heard.put(clock.Instant(), h)
-		if renewed.Count > 0 && len(p.renewed) < maxOrders {
-			p.renewed = append(p.renewed, renewed)
-			nudge(p.work)
-		}
 		p.mu.Unlock()
+		p.renew(renewed)
 		p.drop(dropUnread, lost)
 		nudge(p.wake)
+	}
+}
+
+// renew gives this host's own entries back to its kernel, with another timeout.
+func (p *flowPipe) renew(entries flows.Inject) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if entries.Count > 0 && len(p.renewed) < maxOrders {
+		p.renewed = append(p.renewed, entries)
+		nudge(p.work)
 	}
 }
 
@@ -340,6 +356,9 @@ func (p *flowPipe) allowed(b []byte, orders []flows.Inject) (all []byte, count i
 			if e, ok := e.Clean(); !ok || !known.Complete(e) {
 				refused++
 			} else {
+				if e.Over() && (e.Timeout() == 0 || e.Timeout() > closedTimeout) {
+					e.SetTimeout(closedTimeout)
+				}
 				b = connsync.AppendEntry(b, e)
 				count++
 			}

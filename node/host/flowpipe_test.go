@@ -191,6 +191,39 @@ func TestLeft(t *testing.T) {
 	}
 }
 
+// TestClosedEntriesExpire: a director keeps closed connections only briefly, both those of the owner and
+// its own when the VIP leaves, because a client may reuse the port.
+func TestClosedEntriesExpire(t *testing.T) {
+	t.Parallel()
+	ours, _ := pairs(t)
+	closed := connTo(t, 1, "10.0.0.100:80", "10.0.0.1:80", 3)
+	closed[9] = 5 // TIME_WAIT
+	want := slices.Clone(closed)
+	connsync.Entry(want).SetTimeout(closedTimeout)
+	open := connTo(t, 2, "10.0.0.100:80", "10.0.0.1:80", 3)
+	k := &fakeConns{out: make(chan []byte), in: make(chan []byte, 9), has: slices.Concat(open, closed)}
+	p := newFlowPipe(ours, k)
+	p.known.Store(flowServices(t,
+		"virtual_server 10.0.0.100 80 {\n lb_kind DR\n protocol TCP\n real_server 10.0.0.1 80 {\n }\n}\n"))
+	p.run(t.Context(), false, func(_ *flowPipe, err error) { t.Errorf("it broke: %v", err) })
+	defer p.end()
+	expect := func(when string, want []byte) {
+		t.Helper()
+		select {
+		case got := <-k.in:
+			if string(got) != string(want) {
+				t.Errorf("%s: the kernel gets %x, want %x", when, got, want)
+			}
+		case <-time.After(10 * time.Second):
+			t.Errorf("%s: the kernel gets nothing", when)
+		}
+	}
+	p.take(supervisor.Flows{Inject: &flows.Inject{Seq: 1, Count: 2, Entries: slices.Concat(open, closed)}})
+	expect("from the owner", slices.Concat(open, want))
+	p.left([]netip.Addr{netip.MustParseAddr("10.0.0.100")})
+	expect("after the VIP has left", want)
+}
+
 // TestTemplateRenewed proves that a template that a client uses lasts as long as the configuration
 // says, in this kernel and in those of others, though it came here with less.
 func TestTemplateRenewed(t *testing.T) {
