@@ -307,7 +307,7 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		}
 		switch here := e.Node == t.Node && e.Instance == t.Instance && !e.Time.After(t.Time); {
 		case e.Node == old && (e.Event == node.EventWorkerDied && e.Instance == "vrrp" ||
-			e.Event == node.EventVRRPLapse && e.Time.After(t.Time.Add(-time.Second)) || // logged on waking
+			e.Event == node.EventVRRPLapse && p.spans(e, t) ||
 			e.Event == node.EventVRRPMute && e.Instance == t.Instance),
 			e.Node == t.Node && e.Event == node.EventVRRPFiltered:
 			return &p.Entries[k]
@@ -318,6 +318,14 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		}
 	}
 	return found
+}
+
+// spans reports whether a stall, which is logged on waking, can have covered the move t. It cannot if
+// that director changed state after the move and before it woke.
+func (p *past) spans(stall, t node.Entry) bool {
+	return stall.Time.After(t.Time.Add(-time.Second)) && !slices.ContainsFunc(p.Entries, func(e node.Entry) bool {
+		return isState(e) && e.Node == stall.Node && e.Time.After(t.Time) && e.Time.Before(stall.Time)
+	})
 }
 
 // over says whether what an entry tells had ended before.
