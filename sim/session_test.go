@@ -57,7 +57,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"load d1 10.0.0.100", "", "d1 is a director: expected a client"},
 		{"expect owner=d7", "", `no host "d7"`},
 		{"expect owner=d1 vip=10.0.0.9", "", "no configuration has the VIP 10.0.0.9: expected one of [10.0.0.100]"},
-		{"expect client=c1 outage<=1s", "", "c1 asks 0 VIPs"},
+		{"expect client=c1 outage<=1s", "", "c1 sends requests to 0 VIPs"},
 		{"", "", "empty directive"},
 	}
 	for _, tt := range tests {

@@ -60,7 +60,7 @@ func TestIPVLAN(t *testing.T) {
 		fmt.Println("a kernel without ipvlan")
 		hosttest.Eventually(t, 10*time.Second, func() bool {
 			return strings.Contains(log.String(),
-				"virtual interface vrrp.51 on eth0: operation not supported: this kernel has no ipvlan (modprobe ipvlan)") && strings.Contains(log.String(), "Entering FAULT STATE")
+				"virtual interface vrrp.51 on eth0: operation not supported: either this kernel has no ipvlan support (run modprobe ipvlan)") && strings.Contains(log.String(), "Entering FAULT STATE")
 		}, log.String)
 		if hosttest.HasAddress(t, v0, "10.9.0.100") {
 			t.Errorf("on the interface itself\n%s", log)

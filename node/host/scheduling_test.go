@@ -99,7 +99,7 @@ func TestScheduling(t *testing.T) {
 	}
 	w.input(<-w.inbox)
 	if rr, _, _ := places(); rr != 0 ||
-		!strings.Contains(log.String(), "a thread ran for 20ms without a pause (vrrp_rlimit_rttime)") {
+		!strings.Contains(log.String(), "a thread ran for 20ms without a pause and reached the limit vrrp_rlimit_rttime") {
 		t.Errorf("%d threads are real-time still\n%s", rr, log)
 	}
 	hosttest.Must(t, limitRealTime(0))

@@ -110,7 +110,7 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for, and no script is here", strings.Replace(instance("notify DIR/none.sh"),
 			"enable_script_security", "", 1), "info: scripts are run without enable_script_security"},
 		{"keepalived drops the script", strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
-			"d1 has no user keepalived_script, and there is no script_user: keepalived disables the script at k:"},
+			"d1 has no user keepalived_script, and there is no script_user. keepalived disables the script at k:"},
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
 			"scripts are run without enable_script_security"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
