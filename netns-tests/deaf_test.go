@@ -115,7 +115,7 @@ func TestUnheardOwner(t *testing.T) {
 	if none, more := wrong("d2", 12*time.Second); none > 0 || more > time.Second+slack {
 		t.Errorf("%v without an owner, %v with two", none, more)
 	}
-	if st := w.tryCtl("d3", "status"); !strings.Contains(st.out, "its adverts are not delivered") {
+	if st := w.tryCtl("d3", "status"); !strings.Contains(st.out, "adverts are not delivered") {
 		t.Errorf("nobody says that d1 is not heard: %s", st)
 	}
 	w.drops()

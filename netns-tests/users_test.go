@@ -47,7 +47,7 @@ func TestOperatorElsewhere(t *testing.T) {
 	for _, args := range [][]string{{"user", "list"}, {"token", "create"}, {"audit"},
 		{"member", "remove", "d2", "--yes"}} {
 		if r := alice(args...); r.code != 1 || !strings.Contains(r.err, "user alice@") ||
-			!strings.Contains(r.err, "needs an admin") {
+			!strings.Contains(r.err, "requires an admin") {
 			t.Errorf("%v: %v", args, r)
 		}
 	}
