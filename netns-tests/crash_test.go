@@ -62,7 +62,9 @@ func TestWorkerKilled(t *testing.T) {
 func TestSupervisorKilledFirst(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "d1")
-	w.standalone("d1", w.example("lvs-dr.conf"))
+	// with a checker
+	w.start("d1", program(w, "clusterd"), "-n", "-l", "-D", "-f", w.example("lvs-dr.conf"), "-i", "d1",
+		"--run-dir", w.runDir("d1"))
 	w.owned(15*time.Second, "d1", vip, "d1")
 	vrrp, checker := w.worker("d1", "vrrp", nil), w.worker("d1", "checker", nil)
 	for _, pid := range []int{slices.Min(w.running("d1", "clusterd")), checker, vrrp} {
