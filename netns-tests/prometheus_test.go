@@ -48,7 +48,7 @@ func TestPrometheus(t *testing.T) {
 	var alert map[string]string
 	p.until(30*time.Second, "the alert fires and names the owners", func() string {
 		alert = p.firing("QuorateTwoOwners")
-		if !strings.Contains(alert["description"], "d1 and d2 answer") { // one is scraped before the other
+		if !strings.Contains(alert["description"], "d1 and d2 both answer") { // one is scraped before the other
 			return fmt.Sprintf("it says %q", alert["description"])
 		}
 		return ""
