@@ -122,8 +122,12 @@ func (c comparison) fencedFallback(k cost) (n int64) {
 	return n
 }
 
+// secondAnnouncement is the default of garp_master_delay.
+const secondAnnouncement = 5 * time.Second
+
 // unheardMaster allows one failover and one failback for each director that stepped down because
-// adverts do not pass between it and a second master. Plain VRRP keeps both masters. No outage is allowed.
+// adverts do not pass between it and a second master. Plain VRRP keeps both masters. Only a
+// second fault may add an outage.
 func (c comparison) unheardMaster(k cost) int64 {
 	var directors []string
 	for _, e := range c.ours.journal {
@@ -136,6 +140,10 @@ func (c comparison) unheardMaster(k cost) int64 {
 	switch {
 	case k.kind == costMove, k.kind == costConnection:
 		return 2 * int64(len(directors))
+	case k.kind == costOutage && len(directors) > 0:
+		if _, ok := c.ours.secondFault(); ok { // it may have swallowed the other master's announcement
+			return int64(secondAnnouncement)
+		}
 	case k.kind == costNotify && slices.Contains(directors, k.host):
 		return 1
 	}
@@ -261,15 +269,18 @@ func (c comparison) shiftedTimers(k cost) int64 {
 }
 
 // unnoticedSuccessor allows the time for which our client was left with a successor that had taken
-// over by fast takeover and then failed, while the first master was cut off.
+// over and then failed, while the first master was cut off.
 func (c comparison) unnoticedSuccessor(k cost) (n int64) {
 	if k.kind != costOutage {
 		return 0
 	}
 	l := c.ours.loadOf(k)
-	for _, f := range c.ours.faults {
-		took, ok := c.ours.fastTakeoverAfter(f.at)
-		successor := l.at(took + l.every).target
+	for _, takeover := range c.ours.journal {
+		if takeover.Kind != EventReport || takeover.Entry.To != vrrp.Master.String() ||
+			takeover.Entry.Reason != vrrp.ReasonMasterDown.String() || takeover.At < c.ours.faults[0].at {
+			continue
+		}
+		took, successor := takeover.At, takeover.Host
 		ended := func(e life) bool {
 			return e.host == successor && e.at >= took && l.at(e.at-l.every).disturbed &&
 				(e.what == "crashed" || e.what == "stopped" || e.what == "killed")
@@ -278,7 +289,7 @@ func (c comparison) unnoticedSuccessor(k cost) (n int64) {
 			return e.Host == successor && e.At >= took && l.at(e.At-l.every).disturbed &&
 				e.Entry.To == vrrp.Fault.String()
 		}
-		if !ok || !slices.ContainsFunc(c.ours.life, ended) && !slices.ContainsFunc(c.ours.journal, faulted) {
+		if !slices.ContainsFunc(c.ours.life, ended) && !slices.ContainsFunc(c.ours.journal, faulted) {
 			continue
 		}
 		for _, gap := range l.outages() {
