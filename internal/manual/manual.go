@@ -108,7 +108,12 @@ func Normal(output []string) string {
 	for _, v := range variable {
 		text = v.what.ReplaceAllString(text, v.word)
 	}
-	lines := slices.DeleteFunc(strings.Split(text, "\n"), ofTheHost.MatchString)
+	remark := false // a remark about the host, which may be wrapped onto indented lines
+	lines := slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool {
+		matches := ofTheHost.MatchString(line)
+		remark = matches && strings.HasPrefix(line, "- ") || remark && strings.HasPrefix(line, "  ")
+		return matches || remark
+	})
 	for i := 0; i < len(lines); i++ {
 		j := i
 		for j < len(lines) && strings.HasPrefix(lines[j], anyOrder) {
