@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -217,7 +218,8 @@ func TestOverIsPast(t *testing.T) {
 	r.follow([]node.Condition{{Kind: node.EventVRRPWaits, Subject: "VI_1", Reported: true,
 		Text: "192.0.2.1 stays owner for now"}})
 	r.follow(nil)
-	if want := "; it was: 192.0.2.1 stays owner for now"; !strings.Contains(log.String(), want) {
+	const want = `vrrp.waits: resolved after \S+: 192.0.2.1 stays owner for now`
+	if !regexp.MustCompile(want).MatchString(log.String()) {
 		t.Errorf("%s\nwant %q", log, want)
 	}
 }

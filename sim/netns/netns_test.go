@@ -361,7 +361,7 @@ func TestHelper(t *testing.T) {
 			t.Fatal(err)
 		}
 		fmt.Println("\nready")
-		select {}
+		time.Sleep(time.Hour) // the runtime may report an empty select as a deadlock
 	case "talk":
 		_, h := newLab(t, 2)
 		serve(t, h[0], ":80", "h1")

@@ -68,7 +68,7 @@ func TestWatchReplacesFrozen(t *testing.T) {
 	hosttest.Must(t, syscall.Kill(pid, syscall.SIGSTOP))
 	began := time.Now()
 	hosttest.Eventually(t, 10*time.Second,
-		func() bool { return strings.Count(hosttest.ReadAll(file), "start") == 2 }, why)
+		func() bool { return strings.Count(hosttest.ReadAll(file), "start ") == 2 }, why)
 	if !strings.Contains(hosttest.ReadAll(file), " after the supervisor killed it because it was stopped") {
 		t.Errorf("the next one does not know why\n%s", why())
 	}
@@ -81,7 +81,7 @@ func TestWatchReplacesFrozen(t *testing.T) {
 			`worker=checker`) &&
 			strings.Contains(log.String(), `how="exited with status 2"`)
 	}, why)
-	if n := strings.Count(hosttest.ReadAll(file), "start"); n != 2 {
+	if n := strings.Count(hosttest.ReadAll(file), "start "); n != 2 {
 		t.Errorf("the other worker was started %d times\n%s", n, why())
 	}
 }

@@ -77,7 +77,7 @@ func TestWatchRestarts(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "events")
 	_, _, log := start(t, WatchConfig{Workers: []Worker{{Name: "vrrp", Args: []string{"steady", file}},
 		{Name: "checker", Args: []string{"kill"}}}})
-	starts := func() int { return strings.Count(hosttest.ReadAll(file), "start") }
+	starts := func() int { return strings.Count(hosttest.ReadAll(file), "start ") }
 	hosttest.Eventually(t, 10*time.Second, func() bool { return starts() == 1 }, log.String)
 	var pid int
 	if _, err := fmt.Sscanf(hosttest.ReadAll(file), "start %d", &pid); err != nil {
@@ -266,7 +266,7 @@ func TestWatchdogKilled(t *testing.T) {
 		cmd.Stdout, cmd.Stderr = log, log
 		hosttest.Must(t, cmd.Start())
 		hosttest.Eventually(t, 10*time.Second,
-			func() bool { return strings.Contains(hosttest.ReadAll(file), "start") },
+			func() bool { return strings.Contains(hosttest.ReadAll(file), "start ") },
 			log.String)
 		// an idle thread of the parent may end meanwhile; that must not count
 		time.Sleep(50 * time.Millisecond)
@@ -290,7 +290,7 @@ func TestWatchdogKilled(t *testing.T) {
 func TestWatchRefuses(t *testing.T) {
 	for want, cfg := range map[string]WatchConfig{
 		"no worker": {},
-		"pair vrrp-cluster": {Workers: []Worker{{Name: "vrrp"}},
+		"cannot connect workers vrrp and cluster": {Workers: []Worker{{Name: "vrrp"}},
 			Pairs: [][2]string{{"vrrp", "cluster"}}},
 		"start worker vrrp":      {Workers: []Worker{{Name: "vrrp"}}, Executable: "/nonexistent"},
 		"/nonexistent: no such ": {Workers: []Worker{{Name: "vrrp"}}, Executable: "/nonexistent"},
