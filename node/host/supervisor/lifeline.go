@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -15,11 +16,15 @@ import (
 type lifelineEnd struct {
 	mu sync.Mutex
 	fd int // -1 before the worker is ready, and after its end
+
+	early atomic.Uint32 // signs of life that were read together with the first line
 }
 
 // follow reads the pipe r until the worker has ended. It calls ready after the first line.
 func (l *lifelineEnd) follow(r *os.File, ended <-chan struct{}, ready func()) {
-	_, err := bufio.NewReader(r).ReadSlice('\n') // fails also if the worker says too much
+	said := bufio.NewReader(r)
+	_, err := said.ReadSlice('\n') // fails also if the worker says too much
+	l.early.Add(uint32(said.Buffered()))
 	fd := -1
 	if err == nil {
 		fd = detach(r)
@@ -61,5 +66,5 @@ func (l *lifelineEnd) beats() uint32 {
 	}
 	var signs [4 << 10]byte
 	n, _ := nowait.Read(l.fd, signs[:])
-	return uint32(n)
+	return l.early.Swap(0) + uint32(max(n, 0))
 }
