@@ -216,7 +216,7 @@ func (m *Messenger) keep(list []alert.Told) {
 	}
 	m.kept = b
 	if err := identity.ReplaceFile(filepath.Join(m.cfg.Dir, fileName), b); err != nil {
-		m.cfg.Log.Debug("cannot save the record of sent notifications", "error", err) // status tells of the disk
+		m.cfg.Log.Debug("cannot save the record of sent notifications", "error", err) // shown in status
 	}
 }
 

@@ -297,9 +297,8 @@ func began(es []node.Entry, t node.Entry) (found *node.Entry) {
 	return found
 }
 
-// silenced is why an owner was not heard any more, if somebody has noticed: its worker has died or stalled, or
-// a packet filter keeps its adverts from the new owner. Else whoever took over has noticed
-// something.
+// silenced returns the event that explains why an owner's adverts stopped: its worker died or stalled,
+// or a packet filter dropped them. Without such an event, it returns what the new owner recorded.
 func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 	for k, e := range p.Entries {
 		if e.Time.Sub(t.Time).Abs() >= causeSpan || e.To == "over" || over(p.Entries[k+1:], e, t.Time) {

@@ -10,7 +10,7 @@ import (
 )
 
 // doorbell waits for a socket that is kept out of Go's poller. That poller wakes the process for
-// every packet, even while nobody reads; this one only while somebody waits.
+// every packet, even with no reader; a doorbell wakes it only while a caller is waiting.
 type doorbell struct {
 	f      *os.File // of epoll(7)
 	rc     syscall.RawConn

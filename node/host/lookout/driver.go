@@ -77,7 +77,7 @@ func (l *Driver) Run(ctx context.Context, news func(any)) {
 	l.alarm.Close()
 }
 
-// turn gives the machine the new list or the time, and carries out what follows.
+// turn passes the new list or the current time to the machine and executes its actions.
 func (l *Driver) turn(news func(any)) {
 	l.mu.Lock()
 	list, rang := l.list, l.alarm.Rang()
