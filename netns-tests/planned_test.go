@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -51,7 +53,7 @@ func TestPlannedMoves(t *testing.T) {
 		}
 	}
 	if r := f.tryCtl("d1", "sync", "verify", "--timeout", "50s"); r.code != 0 {
-		t.Error(r.String())
+		t.Errorf("%v\n%s", r, f.connDifferences("d1", "d2"))
 	}
 	// A director that forwards one packet for the VIP during a move keeps a neighbour entry for it.
 	for _, pair := range [][2]string{{"d1", "d2"}, {"d2", "d1"}} {
@@ -70,6 +72,35 @@ func TestPlannedMoves(t *testing.T) {
 	if load.checked < 2*moves {
 		t.Error("the clients opened too few connections")
 	}
+}
+
+// connDifferences lists the connections that are established in one kernel and not in the other.
+func (f *farm) connDifferences(a, b string) string {
+	read := func(host string) map[string]string {
+		out, err := f.lab.Host(host).Command(f.ctx, "cat", "/proc/net/ip_vs_conn_sync").Output()
+		if err != nil {
+			f.Fatal(err)
+		}
+		states := map[string]string{}
+		for line := range strings.Lines(string(out)) {
+			if fields := strings.Fields(line); len(fields) > 7 {
+				states[strings.Join(fields[:5], " ")] = strings.Join(fields[7:], " ")
+			}
+		}
+		return states
+	}
+	established := func(state string) bool { return strings.HasPrefix(state, "ESTABLISHED") }
+	inA, inB := read(a), read(b)
+	all := maps.Clone(inA)
+	maps.Copy(all, inB)
+	var lines []string
+	for conn := range all {
+		if established(inA[conn]) != established(inB[conn]) {
+			lines = append(lines, fmt.Sprintf("%s: %s has %q, %s has %q", conn, a, inA[conn], b, inB[conn]))
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
 }
 
 // sharingPair starts d1 and d2 with connection sync, and d1 as the owner.
