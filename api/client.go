@@ -95,11 +95,14 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 	return res, nil
 }
 
-// ofMember says whose lack of a quorum it is: who asks another member may well have one.
+// ofMember names the member that reported a lack of quorum, because the caller may have one. The code
+// covers more than a missing leader (etcd, a refused removal), so the message and the hint are kept.
 func (c *Client) ofMember(err error) error {
 	if e := AsError(err); c.member != "" && e.Code == CodeNoQuorum {
-		return Errorf(e.Code, "%s cannot reach a leader at the moment: %s", c.member, e.Message).
-			WithHint("the other members may still have cluster quorum; run clusterctl status, then try again")
+		e.Message = c.member + " reports: " + e.Message
+		e.Hint = cmp.Or(e.Hint,
+			"the other members may still have cluster quorum; run clusterctl status, then try again")
+		return e
 	}
 	return err
 }

@@ -74,8 +74,25 @@ func TestQuorumOfAnother(t *testing.T) {
 	}))
 	_, err := c.SetAddress(t.Context(), "d2", "10.0.0.2:8377")
 	if e := AsError(err); e == nil || e.Code != CodeNoQuorum ||
-		!strings.HasPrefix(e.Message, "d2 cannot reach a leader") {
+		e.Message != "d2 reports: no quorum: no leader" || !strings.Contains(e.Hint, "other members") {
 		t.Errorf("%v", err)
+	}
+}
+
+// The leader refuses a removal with the same code. Its reason and its remedy must reach the operator.
+func TestForwardedQuorumErrorKeepsDetail(t *testing.T) {
+	t.Parallel()
+	sent := Errorf(CodeNoQuorum, "d3 was not removed: d4 does not answer").WithHint("start clusterd on d4")
+	c := NewMemberClient(cluster.Member{Name: "d2"}, roundTrip(func(*http.Request) (*http.Response, error) {
+		w := httptest.NewRecorder()
+		w.WriteHeader(sent.Code.HTTPStatus())
+		err := json.NewEncoder(w).Encode(sent)
+		return w.Result(), err
+	}))
+	_, err := c.RemoveMember(t.Context(), "d3")
+	if e := AsError(err); e == nil || e.Code != CodeNoQuorum || e.Code.ExitCode() != 6 ||
+		e.Message != "d2 reports: "+sent.Message || e.Hint != sent.Hint {
+		t.Errorf("%#v", e)
 	}
 }
 
