@@ -205,12 +205,13 @@ func (s *Status) mergeShut(reports []Report) {
 // it would find nothing wrong.
 func (s *Status) mergeUnreached(reports []Report) {
 	for _, r := range reports {
-		if r.Status == nil {
-			continue // told already
+		if r.Status == nil || r.Status.StoreError != "" {
+			continue // already reported; a failed store neither accepts nor opens connections
 		}
 		var by []string
 		for _, o := range reports {
-			if o.Status != nil && slices.Contains(o.Status.Store.Unreached, r.Member.ID) {
+			if o.Status != nil && o.Status.StoreError == "" &&
+				slices.Contains(o.Status.Store.Unreached, r.Member.ID) {
 				by = append(by, o.Member.Name)
 			}
 		}

@@ -300,13 +300,15 @@ func (s *Status) mergeQuorum(reports []Report) {
 		slices.ContainsFunc(reports, func(r Report) bool { return r.GivenUp != "" }) { // which says more, see silence
 		return
 	}
-	var silent, strange []string
+	var silent, strange, failed []string
 	for _, r := range reports {
 		switch {
 		case r.Denied: // it lives, and nothing is lost for good
 			strange = append(strange, r.Member.Name)
 		case r.Status == nil:
 			silent = append(silent, r.Member.Name)
+		case r.Status.StoreError != "":
+			failed = append(failed, r.Member.Name)
 		}
 	}
 	text := fmt.Sprintf("NO QUORUM: %s sees no leader", s.From)
@@ -346,6 +348,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 			// this director can do neither, and the others tell it nothing
 			todo, goesOn = s.ownRemedy(reports), ""
 		}
+	case len(failed) > 0:
+		todo = "fix the store on " + strings.Join(failed, ", ")
 	}
 	if leased {
 		s.unleased = &Problem{Text: strings.TrimPrefix(text, "NO QUORUM: "), Todo: todo}

@@ -106,6 +106,35 @@ func (l *VIPLine) noteFlap(cs []claim) {
 	}
 }
 
+// noteCrashFlap marks a recent move as a flap if the VIP keeps moving between a director whose vrrp
+// worker crashes repeatedly and its backup. The restarted worker does not remember having lost the VIP.
+func (l *VIPLine) noteCrashFlap(cs []claim) {
+	if l.Reason != "preempt" && l.Reason != "master-down" {
+		return
+	}
+	for _, c := range cs {
+		crashes := slices.ContainsFunc(c.by.Status.Workers,
+			func(w api.WorkerStatus) bool { return w.Worker == "vrrp" && w.Crashes() })
+		if crashes && slices.ContainsFunc(cs, func(o claim) bool {
+			took := o.node == l.Owner && l.Reason == "master-down" && mentions(l.Detail, c.by)
+			gaveBack := c.node == l.Owner && l.Reason == "preempt" && mentions(l.Detail, o.by)
+			return o.live && o.in.BecameMaster > 1 && (took || gaveBack) &&
+				o.by.Status.Time.Sub(o.in.Since) < api.StartsSpan
+		}) {
+			l.Reason, l.Detail = "flap", "the vrrp worker on "+c.node+" keeps crashing"
+			return
+		}
+	}
+}
+
+// mentions reports whether the detail of a transition contains an address of a member.
+func mentions(detail string, r Report) bool {
+	return slices.ContainsFunc(strings.Fields(detail), func(word string) bool {
+		a, _ := netip.ParseAddr(strings.TrimSuffix(word, ","))
+		return r.Sends(a.WithZone(""))
+	})
+}
+
 // vipLine finds the owner of an instance and who would be next.
 func vipLine(name string, cs []claim, reports []Report) VIPLine {
 	l := VIPLine{Instance: name, VRID: cs[0].in.VRID, Owners: []string{}, Next: []Candidate{}}
@@ -161,6 +190,7 @@ func vipLine(name string, cs []claim, reports []Report) VIPLine {
 			}
 		}
 	}
+	l.noteCrashFlap(cs)
 	heard, _ := netip.ParseAddr(l.Heard)
 	if who := leaver(l, cs); len(l.Owners) > 0 {
 		l.Heard, l.Beside = "", ""
