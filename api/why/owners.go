@@ -71,6 +71,29 @@ func (p *past) reigns() (list []reign) {
 	return list
 }
 
+// A VIP flaps if it moves more than flapMoves times within flapSpan, as in the alert QuorateFlapping.
+const (
+	flapMoves = 3
+	flapSpan  = 10 * time.Minute
+)
+
+// movesUntil counts the changes of owner in the flapSpan before a move, except those that an operator
+// asked for. The journal of one of the two owners is enough, so an owner that crashes is counted too.
+func (p *past) movesUntil(end time.Time) (n int) {
+	list := p.reigns()
+	for k, r := range list {
+		if k == 0 || r.who == list[k-1].who || end.Sub(r.at) > flapSpan {
+			continue
+		}
+		if !slices.ContainsFunc(p.states, func(e node.Entry) bool {
+			return e.Reason == "order" && e.Time.Sub(r.at).Abs() <= api.MoveSpan
+		}) {
+			n++
+		}
+	}
+	return n
+}
+
 // lastMove finds the last takeover, what the owner before said when it left, and who that was. If
 // the owner left and nobody has taken over, its leaving is the move.
 func (p *past) lastMove() (t node.Entry, left *node.Entry, old string) {
@@ -90,7 +113,11 @@ func (p *past) lastMove() (t node.Entry, left *node.Entry, old string) {
 	if took < 0 || gone > took && (states[gone].Node == states[took].Node ||
 		states[gone].Time.Sub(states[took].Time) > api.MoveSpan) {
 		took = stillOwner(states, states[gone].Node)
-		if !GaveWay(states[gone]) || took <= lastTakeover(states, states[gone].Node) {
+		replaced := took > lastTakeover(states, states[gone].Node)
+		if replaced && !GaveWay(states[gone]) {
+			replaced, _ = p.stillMaster(states[took].Node, states[took].Time)
+		}
+		if !replaced {
 			return states[gone], &states[gone], states[gone].Node
 		}
 		old = states[gone].Node // it went on beside the new owner for some time

@@ -38,12 +38,14 @@ var suspects = []struct {
 
 // exclude says what the move did not come of, and what could not be seen. An event counts as a
 // suspect for a minute. Only the journals of the two owners tell, if they answer and reach back.
-func (s *Story) exclude(ev *api.Events) {
-	t := s.Transition
+// t is the transition, or the second owner's takeover if the VIP stayed.
+func (s *Story) exclude(ev *api.Events, t node.Entry) {
 	began, whole := t.Time.Add(-causeSpan), true
 	owners := []string{t.Node}
-	if s.From != "" && s.From != t.Node {
-		owners = append(owners, s.From)
+	if other := cmp.Or(s.Stayed, s.From); other != "" && other != t.Node {
+		owners = append(owners, other)
+	} else if len(ev.Silent) > 0 && (t.To == "MASTER" || GaveWay(t)) {
+		whole = false // the other owner may be a director whose journal is missing
 	}
 	for _, name := range owners {
 		at := slices.IndexFunc(ev.Entries, func(e node.Entry) bool { return e.Node == name })
@@ -66,7 +68,7 @@ func (s *Story) exclude(ev *api.Events) {
 		return
 	}
 	for _, x := range suspects {
-		if x.name == stall && s.mayHaveStalled(ev, owners, began) {
+		if s.Root != nil && x.is(*s.Root) || x.name == stall && s.mayHaveStalled(ev, owners, began) {
 			continue
 		}
 		if !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {

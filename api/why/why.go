@@ -47,6 +47,11 @@ func isState(e node.Entry) bool { return e.From != "" && e.Event.Subject() == "v
 // Explain explains the last move of an instance or sync group, or the last loss of a service. before is
 // how much of what went before the move to show. Without a name it is the last move of all.
 func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) {
+	return explain(ev, name, before, true)
+}
+
+// explain implements Explain. latest is false for an earlier move, whose later transitions ev leaves out.
+func explain(ev *api.Events, name string, before time.Duration, latest bool) (*Story, error) {
 	ev, name = renamed(ev, name)
 	es := ev.Entries
 	if name == "" {
@@ -56,7 +61,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 			}
 		}
 		if name == "" {
-			return nil, api.Errorf(api.CodeNotFound, "no VIP has moved: try a longer --since")
+			return nil, notFound(ev, "no VIP has moved: try a longer --since")
 		}
 	}
 	var states []node.Entry
@@ -87,21 +92,33 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 			return nil, api.Errorf(api.CodeNotFound, "%s is a tracker and has no VIP", name).
 				WithHint("for its history: clusterctl events %s; for its definition: clusterctl get", shellescape.Quote(name))
 		}
-		return nil, api.Errorf(api.CodeNotFound, "no transition of %q in the journals: %s", name, hint)
+		return nil, notFound(ev, fmt.Sprintf("no transition of %q in the journals: %s", name, hint))
 	}
 	p := past{Events: ev}
 	p.states, p.passing = withoutPassing(withoutAdoptions(states))
 	states = p.states
 	t, left, old := p.lastMove()
+	unknown := p.unknownBefore(t, old)
+	if unknown {
+		left, old = nil, ""
+	}
 	s := &Story{Transition: t, Called: calledAt(es, t), From: old, Unseen: ev.Unseen(), Silent: len(ev.Silent), Before: []node.Entry{},
 		Same: []node.Entry{}, Undone: undone(ev, t, old)}
 	s.Root = p.rootOf(t, left, old)
-	if k, began := stillOwner(states, t.Node), lastTakeover(states, t.Node); GaveWay(t) && k >= 0 {
-		s.Stayed = states[k].Node
-		s.Root = beginning(es, states[began])
+	start := t // of what has to be explained
+	if k, began := stillOwner(states, t.Node), lastTakeover(states, t.Node); t.From == "MASTER" && k >= 0 {
+		other, took := states[k].Node, states[max(began, k)]
+		switch master, running := p.stillMaster(other, took.Time); {
+		case GaveWay(t) || running:
+			s.Stayed, start = other, took
+			s.Root = cmp.Or(p.stallAt(other, took.Time), beginning(es, took))
+		case master:
+			s.Unseen = append(s.Unseen, other+" never logged leaving MASTER and may still hold the VIP: "+
+				"clusterctl status")
+		}
 	}
 	switch {
-	case s.Root != nil && old == "" && t.Reason == "master-down":
+	case s.Root != nil && old == "" && t.Reason == "master-down" && !unknown:
 		s.Because = fmt.Sprintf("%s: %s, and the VIP had no owner", s.Root.Node, Sentence(*s.Root))
 	case s.Root != nil:
 		s.Because = s.Root.Node + ": " + Sentence(*s.Root) + sincePush(es, *s.Root)
@@ -131,6 +148,15 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 	default:
 		s.Because = t.Node + ": " + Sentence(t)
 	}
+	if unknown {
+		s.Because += "; the previous owner is unknown: events from " + missing(ev, "") + " are missing"
+	}
+	if latest {
+		p.addLaterEvents(s)
+		if n := p.movesUntil(t.Time); n > flapMoves && t.Reason != "order" {
+			s.Because += fmt.Sprintf("; flapping: at least %d moves in %.0f minutes", n, flapSpan.Minutes())
+		}
+	}
 	for _, e := range es {
 		switch {
 		case e == t, sameCause(e, t):
@@ -140,7 +166,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 		}
 	}
 	if !isAdoption(t) { // of which nobody knows how it began
-		s.exclude(ev)
+		s.exclude(ev, start)
 	}
 	return s, nil
 }
@@ -186,7 +212,7 @@ func undone(ev *api.Events, t node.Entry, old string) *Story {
 			was.Entries = append(was.Entries, e)
 		}
 	}
-	s, err := Explain(&was, t.Instance, 0)
+	s, err := explain(&was, t.Instance, 0, false)
 	if err != nil || s.From != t.Node || s.Transition.Node != old {
 		return nil
 	}
