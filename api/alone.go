@@ -13,8 +13,8 @@ import (
 func errAlone(a host.Standalone) *Error {
 	e := Errorf(CodeUnreachable, "clusterd runs standalone here, with %s: there is no cluster to ask",
 		a.File).
-		WithHint("clusterctl services lists its real servers; its log records every change; to dump its "+
-			"VRRP state to keepalived.data in its TMPDIR (/tmp), run: kill -USR1 %d", a.PID)
+		WithHint("to list the real servers: clusterctl services; for state changes, see the clusterd log; "+
+			"to dump the VRRP state to $TMPDIR/keepalived.data (default /tmp): kill -USR1 %d", a.PID)
 	e.alone = a.Node
 	return e
 }
@@ -27,7 +27,7 @@ func askAlone[T any](ctx context.Context, c *Client, err error, wanted string,
 		return nil, err
 	}
 	if wanted != "" && wanted != e.alone {
-		return nil, Errorf(CodeNotFound, "there is no cluster, only %s", e.alone)
+		return nil, Errorf(CodeNotFound, "%s runs standalone, so there is no other director to ask", e.alone)
 	}
 	a := Answer[T]{Node: e.alone}
 	err = c.Call(ctx, http.MethodPost, host.AskPath, q, &a.Got)

@@ -27,7 +27,7 @@ const (
 	maxStatus = 4 << 20
 	maxWord   = 4 << 10 // characters of one text in an answer
 
-	TooMuch = " answers more than "
+	TooMuch = " returned more than "
 )
 
 // Intruded is what to do about a member that does what no clusterd does.
@@ -53,7 +53,7 @@ func (a answers) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if len(b) > most {
-		return nil, Errorf(CodeInternal, "%s%s%d MB to %s", a.member, TooMuch, most>>20,
+		return nil, Errorf(CodeInternal, "%s%s%d MB for %s", a.member, TooMuch, most>>20,
 			req.URL.Path).WithHint("%s", Intruded(a.member))
 	}
 	res.Body, res.ContentLength = io.NopCloser(bytes.NewReader(cleanTexts(b))), -1

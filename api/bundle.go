@@ -33,7 +33,7 @@ func Unbundle(b []byte, main *string, files *map[string]string) (known cluster.G
 		return known, nil
 	}
 	if known, err = cluster.DecodeGeneration(b); err != nil {
-		return known, Errorf(CodeUsage, "packed files: %v", err)
+		return known, Errorf(CodeUsage, "cannot unpack the configuration files: %v", err)
 	}
 	*main, *files = known.Main, known.Files
 	return known, nil

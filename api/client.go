@@ -124,8 +124,8 @@ func (c *Client) explain(err error) error {
 		return Errorf(CodeTimeout, "%s has not answered in time",
 			c.what).WithHint("try again with a larger --timeout")
 	case strings.HasPrefix(c.base, "https:") && c.member == "":
-		return Errorf(CodeUnreachable, "no director of %s answers: %v", c.what, err).
-			WithHint("their cluster port (TCP) must be reachable from this host")
+		return Errorf(CodeUnreachable, "cannot reach any director of %s: %v", c.what, err).
+			WithHint("check that this host can reach the directors' cluster port (TCP)")
 	case strings.HasPrefix(c.base, "https:"): // another member, not the socket of this host
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what,
 			err).WithHint("check that clusterd is running there, and that this TCP port is open between " +
@@ -135,8 +135,8 @@ func (c *Client) explain(err error) error {
 			return errAlone(host.Standalone{PID: pid, File: file})
 		}
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what, err).
-			WithHint("check that clusterd is running on this host: systemctl status clusterd. It waits " +
-				"until the host is a member (clusterctl init or join). For a different socket path, use " +
+			WithHint("check that clusterd is running on this host: systemctl status clusterd. It opens the " +
+				"socket only after clusterctl init or join. For a different socket path, use " +
 				"--socket or QUORATE_SOCKET")
 	case errors.Is(err, fs.ErrPermission):
 		return Errorf(CodeUnreachable, "%s: %v", c.what,
@@ -167,7 +167,7 @@ func (c *Client) Call(ctx context.Context, method, path string, body, to any) er
 		if ctx.Err() != nil {
 			return c.explain(ctx.Err())
 		}
-		return fmt.Errorf("answer of %s to %s: %w", c.what, path, err)
+		return fmt.Errorf("cannot read the response from %s for %s: %w", c.what, path, err)
 	}
 	if c.member != "" {
 		attribute(to, c.member)
@@ -331,7 +331,7 @@ func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEven
 	for sc.Scan() {
 		var e PushEvent
 		if err := json.Unmarshal(sc.Bytes(), &e); err != nil {
-			return e, fmt.Errorf("answer of %s to push: %w", c.what, err)
+			return e, fmt.Errorf("cannot read the push response from %s: %w", c.what, err)
 		}
 		switch e.Step {
 		case "done":
@@ -368,7 +368,7 @@ func ReadError(res *http.Response) error {
 	}
 	e := &Error{}
 	if json.Unmarshal(b, e) != nil || e.Message == "" {
-		return Errorf(CodeInternal, "%s answers %s: %.200q", res.Request.URL.Host, res.Status, b)
+		return Errorf(CodeInternal, "%s returned HTTP %s: %.200q", res.Request.URL.Host, res.Status, b)
 	}
 	return e
 }

@@ -11,10 +11,11 @@ import (
 func TestConditionsInAnExamination(t *testing.T) {
 	deaf := "clusterctl doctor names a packet filter that drops them; if none does: tcpdump -ni eth0 vrrp"
 	for _, tt := range []struct{ todo, found, want string }{
-		{deaf, "disk", "no firewall rule on this host drops them: tcpdump -ni eth0 vrrp"},
+		{deaf, "disk", "no firewall rule on this host drops this traffic: tcpdump -ni eth0 vrrp"},
 		{deaf, "vrrp-filter", "fix the firewall rules, see above"},
 		{node.LetThrough, "disk",
-			"no firewall rule on this host drops them: check the switch port and the other directors: clusterctl doctor --all"},
+			"no firewall rule on this host drops this traffic: check the switch port and the other " +
+				"directors: clusterctl doctor --all"},
 		{"clusterctl why VI_1", "vrrp-filter", "clusterctl why VI_1"},
 	} {
 		r := doctor.Report{Findings: []doctor.Finding{{Check: tt.found, Harm: doctor.Critical}}}

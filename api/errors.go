@@ -81,16 +81,16 @@ func AsError(err error) *Error {
 			"clusterctl status, history or token list")
 	case errors.Is(err, cluster.ErrReadOnly):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("free space on that disk, and the member accepts writes again automatically; the " +
-			"other members still accept writes")
+			err).WithHint("free some space on the member's disk; it then resumes writing automatically. " +
+			"The other members still accept writes")
 	case errors.Is(err, cluster.ErrFailed), errors.Is(err, cluster.ErrClosed):
 		return Errorf(CodeStore, "%s",
 			err).WithHint("the store reopens automatically once the cause is fixed; to see the cause: " +
 			"clusterctl status")
 	case errors.Is(err, cluster.ErrFull):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("clusterctl history --keep 10 --keep-days 0; each push then deletes 20 old " +
-			"generations")
+			err).WithHint("to free space, keep fewer generations: " +
+			"clusterctl history --keep 10 --keep-days 0; each push then deletes up to 20 old generations")
 	case errors.Is(err, cluster.ErrNotFound):
 		return Errorf(CodeNotFound, "%s", err)
 	}

@@ -61,7 +61,7 @@ func (s *Status) mergeConditions(reports []Report) {
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
 			if last(f) && len(first) > 0 {
-				todo = fmt.Sprintf("after %s, because %s owns VIPs: %s", strings.Join(first, ", "),
+				todo = fmt.Sprintf("fix %s first, because %s owns VIPs; then %s", strings.Join(first, ", "),
 					strings.Join(f.on, ", "), todo)
 			}
 		}

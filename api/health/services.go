@@ -98,7 +98,7 @@ func (s *Status) judgeServices(reports []Report) {
 		}
 		if len(x.list) > 0 {
 			if others := x.list[0].alone(reports); others != "" {
-				some += "; for the first, " + others
+				some += "; for the first of these, " + others
 			}
 		}
 		s.note(x.verdict, s.Cluster, fmt.Sprintf("%d of %d services %s%s", x.n, s.Counts.All, x.what, some),

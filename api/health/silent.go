@@ -34,7 +34,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	service := fmt.Sprintf("on %s: systemctl status clusterd", name)
 	owned, cut := ownedBy(r, reports), accused(r, reports, node.EventVRRPUnheard)
 	relieved := accused(r, reports, node.EventVRRPCutOff)
-	heard := "; there is no sign of life from it"
+	heard := "; its host may be down"
 	if s.Leader == name { // as the asking member knows it
 		heard = "; it was the leader a moment ago, so it is busy or has just failed"
 	}
@@ -59,7 +59,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text + fmt.Sprintf("; it will be reachable at %s once its host has that address", r.Next),
 			fmt.Sprintf("on %s: ip -br addr; add the missing address to the host", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; it is up and sends adverts, but none arrive for %s, so that network "+
+		return text + fmt.Sprintf("; it is up, but its adverts for %s do not arrive, so that network "+
 				"segment is partitioned", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
@@ -68,7 +68,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				strings.Join(relieved, ", ")),
 			fmt.Sprintf("on %s: %s; if nothing is dropped, check its cable and switch port", name, node.LetIn)
 	case len(owned) > 0:
-		text += fmt.Sprintf("; it sent the latest adverts, so unless it has just failed it is up and owns %s", strings.Join(owned, ", "))
+		text += fmt.Sprintf("; it was last seen advertising as the owner of %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
 			return text, fmt.Sprintf("on %s: journalctl -u clusterd; nothing listens at %s, or a firewall "+
 				"rejects the connection", name, addr)
@@ -89,8 +89,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 					todo = fmt.Sprintf("clusterctl failover %s; ", shellescape.Quote(vi)) + todo
 				}
 			}
-			return text + ", but does not answer pings. If it is up, its firewall drops all " +
-				"incoming traffic and clients are cut off", todo
+			return text + ", but does not answer pings. Either it has just failed, or its firewall drops " +
+				"all incoming traffic and clients are cut off", todo
 		}
 		if r.Echo == EchoSilent {
 			return text + fmt.Sprintf(" on another network, but does not answer pings at %v, so it is cut "+
@@ -107,8 +107,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"same error", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
-		return text + "; its host answers pings and it is or just was the leader, so it is busy or large " +
-				"packets are dropped",
+		return text + "; its host answers pings and it was the leader a moment ago, so clusterd is " +
+				"overloaded or the network drops large packets",
 			fmt.Sprintf("if this persists, check the MTU on %s: clusterctl doctor; if the MTU is correct: "+
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
@@ -116,7 +116,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			fmt.Sprintf("on %s: clusterctl doctor; if it reports no firewall rule: systemctl restart clusterd", name)
 	}
 	return text + heard,
-		fmt.Sprintf("ping %s; if it answers: %s, and allow TCP %s; otherwise check its power and cable",
+		fmt.Sprintf("ping %[1]s; if there is no reply, check its power and cable; otherwise allow TCP "+
+			"%[3]s and run %[2]s",
 			host, service, addr)
 }
 
@@ -190,7 +191,8 @@ func (s *Status) mergeShut(reports []Report) {
 	}
 	if fault := s.ownFault(reports); fault != "" && len(owns) > 0 {
 		s.note(Critical, s.From,
-			fmt.Sprintf("%s: unless its peers have just failed, %s is cut off, and clients of %s may be too",
+			fmt.Sprintf("%s. Unless the other members have just failed, %s is cut off from the network, "+
+				"and clients may not reach %s",
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
 	} else if len(owns) > 0 {
 		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either the others "+
@@ -217,7 +219,8 @@ func (s *Status) mergeUnreached(reports []Report) {
 		}
 		if len(by) > 0 {
 			s.note(Degraded, r.Member.Name,
-				fmt.Sprintf("%s: %s cannot connect to it at %s; pushes and queries to it may fail", r.Member.Name, strings.Join(by, ", "), r.Member.Address),
+				fmt.Sprintf("%s: not reachable from %s at %s; pushes and queries may fail", r.Member.Name,
+					strings.Join(by, ", "), r.Member.Address),
 				fmt.Sprintf("check for a firewall rule or a duplicate IP address on %s: clusterctl doctor; "+
 					"if it finds neither, a firewall between the members drops TCP %s", r.Member.Name, r.Member.Address))
 		}
@@ -388,7 +391,7 @@ func twoOwners(a, b claim) (text, todo string) {
 	}
 	switch {
 	case ab && ba:
-		return "adverts from both arrive",
+		return "each receives the other's adverts",
 			"wait a moment for the election; if this persists, a firewall drops the adverts, or auth_pass, " +
 				"the version or the VIP list differs: clusterctl vrid list"
 	case ab || ba:

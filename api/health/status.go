@@ -280,14 +280,14 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 	switch {
 	case len(say) == 0:
 	case cluster.ProvesRemoval(members, self, denied):
-		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: it is rejected as a "+
-			"non-member by %s",
+		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: its requests are rejected "+
+			"by %s",
 			s.From, strings.Join(say, ", ")),
 			"stop clusterd here; to reuse the host, empty its state directory and join it again")
 		return true
 	default:
-		s.note(Degraded, s.From, fmt.Sprintf("%s rejects %s as a non-member, which does not prove that it "+
-			"was removed",
+		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
+			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
 			fmt.Sprintf("on another director: clusterctl status; if %s is not listed there, it was "+
 				"removed. Keep its state directory until you know", s.From))
@@ -320,7 +320,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 	todo := "wait for the election, which takes a few seconds"
 	switch {
 	case s.Etcd != "":
-		text, todo = fmt.Sprintf("NO QUORUM: the etcd at %s: %s", s.Etcd,
+		text, todo = fmt.Sprintf("NO QUORUM: cannot use etcd at %s: %s", s.Etcd,
 			cmp.Or(s.etcdError, "no answer yet")),
 			"for details: etcdctl endpoint health"
 	case len(strange) > 0 && len(silent) == 0:
@@ -462,7 +462,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 				x.Reason), cmp.Or(x.Todo, api.Intruded(x.Member)))
 		case name == s.From: // all members say the same
 			s.note(Degraded, s.Cluster, x.Reason, cmp.Or(x.Todo,
-				"a member wrote this entry; on the most recent leaders: journalctl -u clusterd"))
+				"to find the member that wrote this entry, run on the current and previous leaders: "+
+					"journalctl -u clusterd"))
 		}
 	}
 }
@@ -505,8 +506,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 func (s *Status) mergeRemoved(r Report) {
 	st := r.Status
 	s.Removed, s.Cluster = true, st.Cluster.Name
-	text := fmt.Sprintf("%s was removed from cluster %s, and learned of it at %s; it has released its VIPs "+
-		"and services", s.From, s.Cluster, api.Day(st.Removed.Time))
+	text := fmt.Sprintf("%s was removed from cluster %s (notified at %s) and has released its VIPs and "+
+		"services", s.From, s.Cluster, api.Day(st.Removed.Time))
 	for _, in := range st.Instances {
 		if in.State == "MASTER" {
 			text = fmt.Sprintf("%s was removed from cluster %s and still holds %v", s.From, s.Cluster,

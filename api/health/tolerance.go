@@ -70,9 +70,9 @@ func (v votes) tolerance(quorum bool) string {
 	case spare <= 0:
 		return members + ": if one fails, pushes are blocked until it returns; " + v.goesOn
 	case v.here < v.all:
-		return fmt.Sprintf("%s: pushes still work if %d more should fail", members, spare)
+		return fmt.Sprintf("%s: pushes tolerate the loss of %d more", members, spare)
 	}
-	return fmt.Sprintf("%s: pushes still work if %d should fail", members, spare)
+	return fmt.Sprintf("%s: pushes tolerate the loss of %d", members, spare)
 }
 
 // etcdTolerance is that of a cluster whose majority is that of an etcd.
@@ -80,7 +80,7 @@ func (v votes) etcdTolerance(quorum bool) string {
 	if !quorum {
 		return "NO QUORUM: pushes are blocked until etcd answers; " + v.goesOn
 	}
-	return api.Plural(v.all, "member") + ": any of them can push alone while etcd has quorum"
+	return api.Plural(v.all, "member") + ": pushes work from any member as long as etcd has quorum"
 }
 
 // mergeTolerance says what can be lost, and remarks, when nothing is wrong, that a cluster looks

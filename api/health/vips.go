@@ -328,7 +328,7 @@ func faults(cs []claim) (unfit []string, why string) {
 func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report) {
 	if m, by := givenUpAt(l.Heard, reports); by != nil {
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which clusterctl recover dropped; it still runs its old "+
+			fmt.Sprintf("%s: owned by %s, which was removed by clusterctl recover but still runs its old "+
 				"configuration", l.Instance, api.Former(m)),
 			api.JoinAnew(m, s.From, by.NameFor(m, func(name string) bool {
 				return slices.ContainsFunc(reports,
@@ -346,11 +346,13 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Critical, l.Instance,
 			fmt.Sprintf("%s: %s claims %s, which does not answer pings; its adverts prevent the members "+
 				"from taking over", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
-			"find the host by its MAC address and stop VRRP there; if it knew the password, push a new one")
+			"find the host by its MAC address and stop VRRP there; if it uses your auth_pass, push a new "+
+				"password")
 	case !l.Peer: // else it may be owner as a member may
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which is not a member that %s", l.Instance, stranger(l, cs),
-				map[bool]string{true: "reports owning it", false: "answers"}[silent == 0]),
+			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
+				map[bool]string{true: "is not a cluster member",
+					false: "is not a reachable member"}[silent == 0]),
 			"a change of owner takes a moment. To allow a keepalived in the group, list it in the file "+
 				"(cluster { peer "+l.Heard+
 				" }); otherwise stop VRRP there, or give it a virtual_router_id other than "+fmt.Sprint(l.VRID))
@@ -398,7 +400,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 	case leaver(l, cs) != nil:
 		who := leaver(l, cs)
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s has released it: %s; another director is taking over", l.Instance, who.node,
+			fmt.Sprintf("%s: %s released the VIP (%s); another director is taking over", l.Instance, who.node,
 				cmp.Or(who.in.Detail, who.in.Reason)),
 			"this takes at most a second; then: clusterctl why "+shellescape.Quote(l.Instance))
 	case silent > 0 && s.ownFault(reports) != "":
@@ -439,7 +441,7 @@ func (s *Status) judgeCandidate(l VIPLine, c claim, cs []claim) {
 			o.node == l.Owner && max(o.in.Best, o.in.Base) > max(c.in.Best, c.in.Base))
 	})
 	if best && l.Owner != "" && l.Owner != c.node {
-		text += fmt.Sprintf("; that is why %s is owner", l.Owner)
+		text += fmt.Sprintf("; %s is the owner as a result", l.Owner)
 	}
 	s.note(Degraded, l.Instance, text, mends(c))
 }

@@ -137,14 +137,14 @@ func (a *Address) tell(ev *api.Events, now time.Time) {
 	case t.To == "MASTER" && s.From != "" && s.From != t.Node:
 		a.Moved = fmt.Sprintf("%s → %s %s", s.From, t.Node, at)
 	case t.To == "MASTER" && s.From == t.Node:
-		a.Moved = fmt.Sprintf("%s again %s", t.Node, at)
+		a.Moved = fmt.Sprintf("back on %s %s", t.Node, at)
 	case t.To == "MASTER":
 		a.Moved = fmt.Sprintf("%s %s", t.Node, at)
 	case s.Stayed != "":
 		a.Moved = fmt.Sprintf("stayed with %s; %s was a second owner until %s", s.Stayed, t.Node,
 			t.Time.UTC().Format("15:04"))
 	default:
-		a.Moved = fmt.Sprintf("%s left %s", t.Node, at)
+		a.Moved = fmt.Sprintf("released by %s %s", t.Node, at)
 	}
 	a.Why = s.Because
 	if len(a.Owners) < 2 {

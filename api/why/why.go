@@ -76,7 +76,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		return s, nil
 	}
 	if len(states) == 0 {
-		hint := "no instance changed state; try a longer --since"
+		hint := "try a longer --since"
 		var names []string
 		for _, e := range es {
 			if isState(e) && !slices.Contains(names, e.Instance) {
@@ -92,7 +92,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 			return nil, api.Errorf(api.CodeNotFound, "%s is a tracker and has no VIP", name).
 				WithHint("for its history: clusterctl events %s; for its definition: clusterctl get", shellescape.Quote(name))
 		}
-		return nil, notFound(ev, fmt.Sprintf("no transition of %q in the journals: %s", name, hint))
+		return nil, notFound(ev, fmt.Sprintf("no state change found for %q; %s", name, hint))
 	}
 	p := past{Events: ev}
 	p.states, p.passing = withoutPassing(withoutAdoptions(states))
@@ -126,7 +126,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Root = removal(es, t, old)
 		s.Because = "a director was removed from the cluster: " + s.Root.Detail
 	case left == nil && t.Reason == "priority-zero":
-		s.Because = fmt.Sprintf("%s released the VIP; the reason is only in its own journal (%s)",
+		s.Because = fmt.Sprintf("%s released the VIP (%s); see its log for the reason",
 			cmp.Or(old, "the previous owner"), t.Detail)
 	case isAdoption(t):
 		s.Because = t.Node + ": clusterd started and found the VIPs already on the host; the journals do " +
@@ -137,14 +137,14 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	case t.Reason == "master-down" && strings.Contains(t.Detail, "stopped answering pings"):
 		s.Because = t.Node + ": " + t.Detail // its vrrp.silent event was rate-limited
 	case left == nil && old != "" && t.Reason == "master-down" && p.livedOn(old, t):
-		s.Because = fmt.Sprintf("%s kept running, but %s did not receive its adverts: the network was "+
-			"partitioned, a firewall drops VRRP, or the previous owner stalled", old, t.Node)
+		s.Because = fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, which is still up: the "+
+			"network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && strings.Contains(ev.Silent[old], "refused"):
-		s.Because = fmt.Sprintf("%s stopped sending adverts without notice, and clusterd is not running "+
-			"there: it was killed, or the host was restarted", old)
+		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host: it was "+
+			"killed, or the host rebooted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
-		s.Because = fmt.Sprintf("%s stopped sending adverts without notice: it was killed or hung, or the "+
-			"network was partitioned", old)
+		s.Because = fmt.Sprintf("adverts from %s stopped: it crashed or hung, or the network was "+
+			"partitioned", old)
 	default:
 		s.Because = t.Node + ": " + Sentence(t)
 	}
@@ -415,7 +415,7 @@ func sincePush(es []node.Entry, e node.Entry) string {
 		return ""
 	}
 	what, _, _ := strings.Cut(by.Detail, ":")
-	return ", since " + what + " was applied there"
+	return ", since " + what + " was applied"
 }
 
 // beginning is what an entry followed from: of the same cause, that which is no consequence.
@@ -464,9 +464,9 @@ func Sentence(e node.Entry) string {
 		return with("the priority changed")
 	case node.EventConfigApplied:
 		if what, _, _ := strings.Cut(e.Detail, ":"); !e.First {
-			return what + " was applied there"
+			return what + " was applied"
 		}
-		return "clusterd was started there"
+		return "clusterd started"
 	case node.EventConfigRenamed:
 		was, _ := e.Renamed()
 		return "was renamed from " + was
@@ -477,7 +477,7 @@ func Sentence(e node.Entry) string {
 	case node.EventVRRPSilent:
 		return cmp.Or(e.Detail, "the owner stopped answering pings") // the detail is a whole sentence
 	case node.EventVRRPStop:
-		return "clusterd was stopped or killed there, or the instance left the configuration"
+		return "clusterd was stopped or killed, or the instance was removed from the configuration"
 	}
 	switch {
 	case isState(e) && e.Reason == "order":
@@ -487,7 +487,7 @@ func Sentence(e node.Entry) string {
 	case isState(e) && e.Reason == "fault-cleared":
 		return fmt.Sprintf("its fault cleared (%s)", strings.TrimPrefix(e.Detail, "after: "))
 	case isState(e) && e.Reason == "startup":
-		return "clusterd was started there"
+		return "clusterd started"
 	case isState(e) && e.Reason == "mute":
 		return e.Detail
 	case isState(e):
