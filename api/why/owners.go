@@ -167,6 +167,9 @@ func (p *past) ownerBefore(t node.Entry) (who string, since time.Time) {
 // livedOn says whether a director that was not heard any more has gone on all the same: it answers,
 // and has neither been started since nor slept.
 func (p *past) livedOn(name string, t node.Entry) bool {
+	if _, err := netip.ParseAddr(name); err == nil {
+		return false // not a director, so there is no journal to tell
+	}
 	_, silent := p.Silent[name]
 	return !silent && !slices.ContainsFunc(p.Entries, func(e node.Entry) bool {
 		return e.Node == name && e.Time.After(t.Time.Add(-causeSpan)) &&
