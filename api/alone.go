@@ -14,7 +14,8 @@ func errAlone(a host.Standalone) *Error {
 	e := Errorf(CodeUnreachable, "clusterd runs standalone here, with %s: there is no cluster to ask",
 		a.File).
 		WithHint("to list the real servers: clusterctl services; for state changes, see the clusterd log; "+
-			"to dump the VRRP state to $TMPDIR/keepalived.data (default /tmp): kill -USR1 %d", a.PID)
+			"to dump the VRRP state to keepalived.data in $TMPDIR (/run/quorate under systemd, "+
+			"otherwise /tmp): kill -USR1 %d", a.PID)
 	e.alone = a.Node
 	return e
 }
