@@ -32,7 +32,8 @@ func (p *past) unknownBefore(t node.Entry, old string) bool {
 		return false
 	}
 	heard := heardOwner(t)
-	return p.Addresses[heard] == "" && (old == "" || old == t.Node) || heard == "" && t.Reason == "master-down"
+	return p.Addresses[heard] == "" && (old == "" || old == t.Node) ||
+		heard == "" && t.Reason == "master-down"
 }
 
 // stillMaster reports whether a director answers, last logged MASTER and has not restarted since a given
