@@ -95,11 +95,14 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 	return res, nil
 }
 
-// ofMember says whose lack of a quorum it is: who asks another member may well have one.
+// ofMember names the member that reported a lack of quorum, because the caller may have one. The code
+// covers more than a missing leader (etcd, a refused removal), so the message and the hint are kept.
 func (c *Client) ofMember(err error) error {
 	if e := AsError(err); c.member != "" && e.Code == CodeNoQuorum {
-		return Errorf(e.Code, "%s cannot reach a leader at the moment: %s", c.member, e.Message).
-			WithHint("the other members may still have cluster quorum; run clusterctl status, then try again")
+		e.Message = c.member + " reports: " + e.Message
+		e.Hint = cmp.Or(e.Hint,
+			"the other members may still have cluster quorum; run clusterctl status, then try again")
+		return e
 	}
 	return err
 }
@@ -121,8 +124,8 @@ func (c *Client) explain(err error) error {
 		return Errorf(CodeTimeout, "%s has not answered in time",
 			c.what).WithHint("try again with a larger --timeout")
 	case strings.HasPrefix(c.base, "https:") && c.member == "":
-		return Errorf(CodeUnreachable, "no director of %s answers: %v", c.what, err).
-			WithHint("their cluster port (TCP) must be reachable from this host")
+		return Errorf(CodeUnreachable, "cannot reach any director of %s: %v", c.what, err).
+			WithHint("check that this host can reach the directors' cluster port (TCP)")
 	case strings.HasPrefix(c.base, "https:"): // another member, not the socket of this host
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what,
 			err).WithHint("check that clusterd is running there, and that this TCP port is open between " +
@@ -132,8 +135,8 @@ func (c *Client) explain(err error) error {
 			return errAlone(host.Standalone{PID: pid, File: file})
 		}
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what, err).
-			WithHint("check that clusterd is running on this host: systemctl status clusterd. It waits " +
-				"until the host is a member (clusterctl init or join). For a different socket path, use " +
+			WithHint("check that clusterd is running on this host: systemctl status clusterd. It opens the " +
+				"socket only after clusterctl init or join. For a different socket path, use " +
 				"--socket or QUORATE_SOCKET")
 	case errors.Is(err, fs.ErrPermission):
 		return Errorf(CodeUnreachable, "%s: %v", c.what,
@@ -164,7 +167,7 @@ func (c *Client) Call(ctx context.Context, method, path string, body, to any) er
 		if ctx.Err() != nil {
 			return c.explain(ctx.Err())
 		}
-		return fmt.Errorf("answer of %s to %s: %w", c.what, path, err)
+		return fmt.Errorf("cannot read the response from %s for %s: %w", c.what, path, err)
 	}
 	if c.member != "" {
 		attribute(to, c.member)
@@ -328,7 +331,7 @@ func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEven
 	for sc.Scan() {
 		var e PushEvent
 		if err := json.Unmarshal(sc.Bytes(), &e); err != nil {
-			return e, fmt.Errorf("answer of %s to push: %w", c.what, err)
+			return e, fmt.Errorf("cannot read the push response from %s: %w", c.what, err)
 		}
 		switch e.Step {
 		case "done":
@@ -365,7 +368,7 @@ func ReadError(res *http.Response) error {
 	}
 	e := &Error{}
 	if json.Unmarshal(b, e) != nil || e.Message == "" {
-		return Errorf(CodeInternal, "%s answers %s: %.200q", res.Request.URL.Host, res.Status, b)
+		return Errorf(CodeInternal, "%s returned HTTP %s: %.200q", res.Request.URL.Host, res.Status, b)
 	}
 	return e
 }

@@ -280,14 +280,14 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 	switch {
 	case len(say) == 0:
 	case cluster.ProvesRemoval(members, self, denied):
-		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: it is rejected as a "+
-			"non-member by %s",
+		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: its requests are rejected "+
+			"by %s",
 			s.From, strings.Join(say, ", ")),
 			"stop clusterd here; to reuse the host, empty its state directory and join it again")
 		return true
 	default:
-		s.note(Degraded, s.From, fmt.Sprintf("%s rejects %s as a non-member, which does not prove that it "+
-			"was removed",
+		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
+			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
 			fmt.Sprintf("on another director: clusterctl status; if %s is not listed there, it was "+
 				"removed. Keep its state directory until you know", s.From))
@@ -300,13 +300,15 @@ func (s *Status) mergeQuorum(reports []Report) {
 		slices.ContainsFunc(reports, func(r Report) bool { return r.GivenUp != "" }) { // which says more, see silence
 		return
 	}
-	var silent, strange []string
+	var silent, strange, failed []string
 	for _, r := range reports {
 		switch {
 		case r.Denied: // it lives, and nothing is lost for good
 			strange = append(strange, r.Member.Name)
 		case r.Status == nil:
 			silent = append(silent, r.Member.Name)
+		case r.Status.StoreError != "":
+			failed = append(failed, r.Member.Name)
 		}
 	}
 	text := fmt.Sprintf("NO QUORUM: %s sees no leader", s.From)
@@ -318,7 +320,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 	todo := "wait for the election, which takes a few seconds"
 	switch {
 	case s.Etcd != "":
-		text, todo = fmt.Sprintf("NO QUORUM: the etcd at %s: %s", s.Etcd,
+		text, todo = fmt.Sprintf("NO QUORUM: cannot use etcd at %s: %s", s.Etcd,
 			cmp.Or(s.etcdError, "no answer yet")),
 			"for details: etcdctl endpoint health"
 	case len(strange) > 0 && len(silent) == 0:
@@ -346,6 +348,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 			// this director can do neither, and the others tell it nothing
 			todo, goesOn = s.ownRemedy(reports), ""
 		}
+	case len(failed) > 0:
+		todo = "fix the store on " + strings.Join(failed, ", ")
 	}
 	if leased {
 		s.unleased = &Problem{Text: strings.TrimPrefix(text, "NO QUORUM: "), Todo: todo}
@@ -458,7 +462,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 				x.Reason), cmp.Or(x.Todo, api.Intruded(x.Member)))
 		case name == s.From: // all members say the same
 			s.note(Degraded, s.Cluster, x.Reason, cmp.Or(x.Todo,
-				"a member wrote this entry; on the most recent leaders: journalctl -u clusterd"))
+				"to find the member that wrote this entry, run on the current and previous leaders: "+
+					"journalctl -u clusterd"))
 		}
 	}
 }
@@ -501,8 +506,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 func (s *Status) mergeRemoved(r Report) {
 	st := r.Status
 	s.Removed, s.Cluster = true, st.Cluster.Name
-	text := fmt.Sprintf("%s was removed from cluster %s, and learned of it at %s; it has released its VIPs "+
-		"and services", s.From, s.Cluster, api.Day(st.Removed.Time))
+	text := fmt.Sprintf("%s was removed from cluster %s (notified at %s) and has released its VIPs and "+
+		"services", s.From, s.Cluster, api.Day(st.Removed.Time))
 	for _, in := range st.Instances {
 		if in.State == "MASTER" {
 			text = fmt.Sprintf("%s was removed from cluster %s and still holds %v", s.From, s.Cluster,

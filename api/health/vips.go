@@ -106,6 +106,35 @@ func (l *VIPLine) noteFlap(cs []claim) {
 	}
 }
 
+// noteCrashFlap marks a recent move as a flap if the VIP keeps moving between a director whose vrrp
+// worker crashes repeatedly and its backup. The restarted worker does not remember having lost the VIP.
+func (l *VIPLine) noteCrashFlap(cs []claim) {
+	if l.Reason != "preempt" && l.Reason != "master-down" {
+		return
+	}
+	for _, c := range cs {
+		crashes := slices.ContainsFunc(c.by.Status.Workers,
+			func(w api.WorkerStatus) bool { return w.Worker == "vrrp" && w.Crashes() })
+		if crashes && slices.ContainsFunc(cs, func(o claim) bool {
+			took := o.node == l.Owner && l.Reason == "master-down" && mentions(l.Detail, c.by)
+			gaveBack := c.node == l.Owner && l.Reason == "preempt" && mentions(l.Detail, o.by)
+			return o.live && o.in.BecameMaster > 1 && (took || gaveBack) &&
+				o.by.Status.Time.Sub(o.in.Since) < api.StartsSpan
+		}) {
+			l.Reason, l.Detail = "flap", "the vrrp worker on "+c.node+" keeps crashing"
+			return
+		}
+	}
+}
+
+// mentions reports whether the detail of a transition contains an address of a member.
+func mentions(detail string, r Report) bool {
+	return slices.ContainsFunc(strings.Fields(detail), func(word string) bool {
+		a, _ := netip.ParseAddr(strings.TrimSuffix(word, ","))
+		return r.Sends(a.WithZone(""))
+	})
+}
+
 // vipLine finds the owner of an instance and who would be next.
 func vipLine(name string, cs []claim, reports []Report) VIPLine {
 	l := VIPLine{Instance: name, VRID: cs[0].in.VRID, Owners: []string{}, Next: []Candidate{}}
@@ -161,6 +190,7 @@ func vipLine(name string, cs []claim, reports []Report) VIPLine {
 			}
 		}
 	}
+	l.noteCrashFlap(cs)
 	heard, _ := netip.ParseAddr(l.Heard)
 	if who := leaver(l, cs); len(l.Owners) > 0 {
 		l.Heard, l.Beside = "", ""
@@ -298,7 +328,7 @@ func faults(cs []claim) (unfit []string, why string) {
 func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report) {
 	if m, by := givenUpAt(l.Heard, reports); by != nil {
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which clusterctl recover dropped; it still runs its old "+
+			fmt.Sprintf("%s: owned by %s, which was removed by clusterctl recover but still runs its old "+
 				"configuration", l.Instance, api.Former(m)),
 			api.JoinAnew(m, s.From, by.NameFor(m, func(name string) bool {
 				return slices.ContainsFunc(reports,
@@ -316,11 +346,13 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Critical, l.Instance,
 			fmt.Sprintf("%s: %s claims %s, which does not answer pings; its adverts prevent the members "+
 				"from taking over", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
-			"find the host by its MAC address and stop VRRP there; if it knew the password, push a new one")
+			"find the host by its MAC address and stop VRRP there; if it uses your auth_pass, push a new "+
+				"password")
 	case !l.Peer: // else it may be owner as a member may
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which is not a member that %s", l.Instance, stranger(l, cs),
-				map[bool]string{true: "reports owning it", false: "answers"}[silent == 0]),
+			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
+				map[bool]string{true: "is not a cluster member",
+					false: "is not a reachable member"}[silent == 0]),
 			"a change of owner takes a moment. To allow a keepalived in the group, list it in the file "+
 				"(cluster { peer "+l.Heard+
 				" }); otherwise stop VRRP there, or give it a virtual_router_id other than "+fmt.Sprint(l.VRID))
@@ -368,7 +400,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 	case leaver(l, cs) != nil:
 		who := leaver(l, cs)
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s has released it: %s; another director is taking over", l.Instance, who.node,
+			fmt.Sprintf("%s: %s released the VIP (%s); another director is taking over", l.Instance, who.node,
 				cmp.Or(who.in.Detail, who.in.Reason)),
 			"this takes at most a second; then: clusterctl why "+shellescape.Quote(l.Instance))
 	case silent > 0 && s.ownFault(reports) != "":
@@ -409,7 +441,7 @@ func (s *Status) judgeCandidate(l VIPLine, c claim, cs []claim) {
 			o.node == l.Owner && max(o.in.Best, o.in.Base) > max(c.in.Best, c.in.Base))
 	})
 	if best && l.Owner != "" && l.Owner != c.node {
-		text += fmt.Sprintf("; that is why %s is owner", l.Owner)
+		text += fmt.Sprintf("; %s is the owner as a result", l.Owner)
 	}
 	s.note(Degraded, l.Instance, text, mends(c))
 }

@@ -47,6 +47,11 @@ func isState(e node.Entry) bool { return e.From != "" && e.Event.Subject() == "v
 // Explain explains the last move of an instance or sync group, or the last loss of a service. before is
 // how much of what went before the move to show. Without a name it is the last move of all.
 func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) {
+	return explain(ev, name, before, true)
+}
+
+// explain implements Explain. latest is false for an earlier move, whose later transitions ev leaves out.
+func explain(ev *api.Events, name string, before time.Duration, latest bool) (*Story, error) {
 	ev, name = renamed(ev, name)
 	es := ev.Entries
 	if name == "" {
@@ -56,7 +61,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 			}
 		}
 		if name == "" {
-			return nil, api.Errorf(api.CodeNotFound, "no VIP has moved: try a longer --since")
+			return nil, notFound(ev, "no VIP has moved: try a longer --since")
 		}
 	}
 	var states []node.Entry
@@ -71,7 +76,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 		return s, nil
 	}
 	if len(states) == 0 {
-		hint := "no instance changed state; try a longer --since"
+		hint := "try a longer --since"
 		var names []string
 		for _, e := range es {
 			if isState(e) && !slices.Contains(names, e.Instance) {
@@ -87,21 +92,33 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 			return nil, api.Errorf(api.CodeNotFound, "%s is a tracker and has no VIP", name).
 				WithHint("for its history: clusterctl events %s; for its definition: clusterctl get", shellescape.Quote(name))
 		}
-		return nil, api.Errorf(api.CodeNotFound, "no transition of %q in the journals: %s", name, hint)
+		return nil, notFound(ev, fmt.Sprintf("no state change found for %q; %s", name, hint))
 	}
 	p := past{Events: ev}
 	p.states, p.passing = withoutPassing(withoutAdoptions(states))
 	states = p.states
 	t, left, old := p.lastMove()
+	unknown := p.unknownBefore(t, old)
+	if unknown {
+		left, old = nil, ""
+	}
 	s := &Story{Transition: t, Called: calledAt(es, t), From: old, Unseen: ev.Unseen(), Silent: len(ev.Silent), Before: []node.Entry{},
 		Same: []node.Entry{}, Undone: undone(ev, t, old)}
 	s.Root = p.rootOf(t, left, old)
-	if k, began := stillOwner(states, t.Node), lastTakeover(states, t.Node); GaveWay(t) && k >= 0 {
-		s.Stayed = states[k].Node
-		s.Root = beginning(es, states[began])
+	start := t // of what has to be explained
+	if k, began := stillOwner(states, t.Node), lastTakeover(states, t.Node); t.From == "MASTER" && k >= 0 {
+		other, took := states[k].Node, states[max(began, k)]
+		switch master, running := p.stillMaster(other, took.Time); {
+		case GaveWay(t) || running:
+			s.Stayed, start = other, took
+			s.Root = cmp.Or(p.stallAt(other, took.Time), beginning(es, took))
+		case master:
+			s.Unseen = append(s.Unseen, other+" never logged leaving MASTER and may still hold the VIP: "+
+				"clusterctl status")
+		}
 	}
 	switch {
-	case s.Root != nil && old == "" && t.Reason == "master-down":
+	case s.Root != nil && old == "" && t.Reason == "master-down" && !unknown:
 		s.Because = fmt.Sprintf("%s: %s, and the VIP had no owner", s.Root.Node, Sentence(*s.Root))
 	case s.Root != nil:
 		s.Because = s.Root.Node + ": " + Sentence(*s.Root) + sincePush(es, *s.Root)
@@ -109,7 +126,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 		s.Root = removal(es, t, old)
 		s.Because = "a director was removed from the cluster: " + s.Root.Detail
 	case left == nil && t.Reason == "priority-zero":
-		s.Because = fmt.Sprintf("%s released the VIP; the reason is only in its own journal (%s)",
+		s.Because = fmt.Sprintf("%s released the VIP (%s); see its log for the reason",
 			cmp.Or(old, "the previous owner"), t.Detail)
 	case isAdoption(t):
 		s.Because = t.Node + ": clusterd started and found the VIPs already on the host; the journals do " +
@@ -120,16 +137,25 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 	case t.Reason == "master-down" && strings.Contains(t.Detail, "stopped answering pings"):
 		s.Because = t.Node + ": " + t.Detail // its vrrp.silent event was rate-limited
 	case left == nil && old != "" && t.Reason == "master-down" && p.livedOn(old, t):
-		s.Because = fmt.Sprintf("%s kept running, but %s did not receive its adverts: the network was "+
-			"partitioned, a firewall drops VRRP, or the previous owner stalled", old, t.Node)
+		s.Because = fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, which is still up: the "+
+			"network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && strings.Contains(ev.Silent[old], "refused"):
-		s.Because = fmt.Sprintf("%s stopped sending adverts without notice, and clusterd is not running "+
-			"there: it was killed, or the host was restarted", old)
+		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host: it was "+
+			"killed, or the host rebooted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
-		s.Because = fmt.Sprintf("%s stopped sending adverts without notice: it was killed or hung, or the "+
-			"network was partitioned", old)
+		s.Because = fmt.Sprintf("adverts from %s stopped: it crashed or hung, or the network was "+
+			"partitioned", old)
 	default:
 		s.Because = t.Node + ": " + Sentence(t)
+	}
+	if unknown {
+		s.Because += "; the previous owner is unknown: events from " + missing(ev, "") + " are missing"
+	}
+	if latest {
+		p.addLaterEvents(s)
+		if n := p.movesUntil(t.Time); n > flapMoves && t.Reason != "order" {
+			s.Because += fmt.Sprintf("; flapping: at least %d moves in %.0f minutes", n, flapSpan.Minutes())
+		}
 	}
 	for _, e := range es {
 		switch {
@@ -140,7 +166,7 @@ func Explain(ev *api.Events, name string, before time.Duration) (*Story, error) 
 		}
 	}
 	if !isAdoption(t) { // of which nobody knows how it began
-		s.exclude(ev)
+		s.exclude(ev, start)
 	}
 	return s, nil
 }
@@ -186,7 +212,7 @@ func undone(ev *api.Events, t node.Entry, old string) *Story {
 			was.Entries = append(was.Entries, e)
 		}
 	}
-	s, err := Explain(&was, t.Instance, 0)
+	s, err := explain(&was, t.Instance, 0, false)
 	if err != nil || s.From != t.Node || s.Transition.Node != old {
 		return nil
 	}
@@ -389,7 +415,7 @@ func sincePush(es []node.Entry, e node.Entry) string {
 		return ""
 	}
 	what, _, _ := strings.Cut(by.Detail, ":")
-	return ", since " + what + " was applied there"
+	return ", since " + what + " was applied"
 }
 
 // beginning is what an entry followed from: of the same cause, that which is no consequence.
@@ -438,9 +464,9 @@ func Sentence(e node.Entry) string {
 		return with("the priority changed")
 	case node.EventConfigApplied:
 		if what, _, _ := strings.Cut(e.Detail, ":"); !e.First {
-			return what + " was applied there"
+			return what + " was applied"
 		}
-		return "clusterd was started there"
+		return "clusterd started"
 	case node.EventConfigRenamed:
 		was, _ := e.Renamed()
 		return "was renamed from " + was
@@ -451,7 +477,7 @@ func Sentence(e node.Entry) string {
 	case node.EventVRRPSilent:
 		return cmp.Or(e.Detail, "the owner stopped answering pings") // the detail is a whole sentence
 	case node.EventVRRPStop:
-		return "clusterd was stopped or killed there, or the instance left the configuration"
+		return "clusterd was stopped or killed, or the instance was removed from the configuration"
 	}
 	switch {
 	case isState(e) && e.Reason == "order":
@@ -461,7 +487,7 @@ func Sentence(e node.Entry) string {
 	case isState(e) && e.Reason == "fault-cleared":
 		return fmt.Sprintf("its fault cleared (%s)", strings.TrimPrefix(e.Detail, "after: "))
 	case isState(e) && e.Reason == "startup":
-		return "clusterd was started there"
+		return "clusterd started"
 	case isState(e) && e.Reason == "mute":
 		return e.Detail
 	case isState(e):
