@@ -100,7 +100,10 @@ func (c Connections) Judge(open, lost, silent int, why string) (string, error) {
 		said += fmt.Sprintf(", %d without an answer", silent)
 	}
 	if broken, ok := Broken(c.Lost, int64(lost+silent)); ok {
-		return "", Failed("%s since the last fault, not lost%v%s", said, broken, why)
+		if why != "" {
+			why = " (" + strings.TrimPrefix(why, ", ") + ")"
+		}
+		return "", Failed("%s since the last fault%s, expected lost%v", said, why, broken)
 	}
 	return "ok: " + said + "\n", nil
 }
@@ -213,7 +216,8 @@ func claim[A any](help string, args func(*A) []arg, do func(Backend, A) (string,
 
 func claimVerbs() []verb {
 	return []verb{
-		claim("checks who owns the VIP; in every expect, within and outage count from the last fault verb",
+		claim("checks who owns the VIP; in every expect, within= and outage are measured from the "+
+			"last fault verb",
 			func(o *Owner) []arg {
 				o.Count = -1
 				return []arg{
@@ -274,7 +278,7 @@ func claimVerbs() []verb {
 				return []arg{key("adverts", text("d1", &a.Host)), compared("gap", times("<=1s", &a.Gap))}
 			},
 			Backend.ExpectAdverts),
-		claim("checks which generation a director runs, or every running director",
+		claim("checks which generation one director, or every running director, is using",
 			func(g *Generation) []arg {
 				return []arg{key("generation", number("2", &g.Number, 0, 1<<40)), onNode(&g.Node)}
 			},
@@ -303,9 +307,9 @@ func claimVerbs() []verb {
 				}
 				return "The invariants are checked."
 			}),
-		ask("show", "prints",
+		ask("show", "prints the selected part of the current state",
 			func(s *Show) []arg {
-				return []arg{at("what to show", choice(&s.What, "owners", "arp", "state", "switch",
+				return []arg{at("a topic to show", choice(&s.What, "owners", "arp", "state", "switch",
 					"counters", "ipvs", "routes", "baseline"))}
 			},
 			Backend.Show, nil),

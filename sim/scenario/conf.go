@@ -80,7 +80,7 @@ func Fates() []string { return []string{"chance", "kept", "torn", "lost"} }
 func parsePrefix(s string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(s)
 	if err != nil {
-		return p, fmt.Errorf("%q: expected a network, as 10.0.0.0/24 or 2001:db8::/64", s)
+		return p, fmt.Errorf("%q: expected a network, such as 10.0.0.0/24 or 2001:db8::/64", s)
 	}
 	return p, nil
 }
@@ -113,9 +113,9 @@ func confVerbs() []verb {
 				}
 			},
 			Backend.World,
-			func(World) string { return "A world with …." }),
-		fault("conf", "gives nodes their configuration file: starts a daemon that never ran and reloads a "+
-			"running one; a stopped one reads it when it starts",
+			func(World) string { return "The network is set up with …." }),
+		fault("conf", "installs a configuration file on nodes; a new daemon is started, "+
+			"a running daemon is reloaded, and a stopped daemon reads the file at its next start",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
 			Backend.Conf,
 			func(c Conf) string {
@@ -161,7 +161,7 @@ func confVerbs() []verb {
 				}
 			},
 			Backend.Put,
-			func(p Put) string { return "Somebody writes " + p.Key + " into the store." }),
+			func(p Put) string { return "The key " + p.Key + " is written to the store." }),
 		fault("disk", "sets how a director's disk behaves from now on: it rejects writes, works (a failed "+
 			"store is reopened) or is slow; or sets what happens to a write during a power failure",
 			func(d *Disk) []arg {
@@ -181,7 +181,7 @@ func confVerbs() []verb {
 				case d.OK:
 					what = "works"
 				case d.Crash == "chance":
-					what = "gives a random result for a write during a power failure"
+					what = "handles a write during a power failure at random"
 				case d.Crash != "":
 					what = "treats a write during a power failure as " + d.Crash
 				}

@@ -50,7 +50,7 @@ func Parse(name, text string) (*File, error) {
 			}
 			continue
 		case line == Rule:
-			return nil, fmt.Errorf("%s: %q without a verb before it: expected a verb such as run", at(n), Rule)
+			return nil, fmt.Errorf("%s: %q has no verb before it: expected a verb such as run", at(n), Rule)
 		}
 		d := Directive{Line: n + 1, raw: lines[n]}
 		for strings.HasSuffix(line, `\`) && n+1 < len(lines) {
@@ -63,7 +63,8 @@ func Parse(name, text string) (*File, error) {
 		for n++; n < len(lines) && lines[n] != Rule; n++ {
 		}
 		if n >= len(lines) {
-			return nil, fmt.Errorf("%s: %q is not followed by a line %q: the output of every verb starts with one (it may be empty)",
+			return nil, fmt.Errorf("%s: %q is not followed by a %q line: every verb needs one, "+
+				"even if no output is expected",
 				at(d.Line-1), d.Text, Rule)
 		}
 		for d.inputAt = start + 1; d.inputAt <= n &&
@@ -107,7 +108,8 @@ func expected(lines []string, n int, at func(int) string) (string, int, error) {
 			}
 			b.WriteString(lines[n] + "\n")
 		}
-		return "", 0, fmt.Errorf("%s: output opened by two lines %q is not closed by two", at(first), Rule)
+		return "", 0, fmt.Errorf("%s: expected output that starts with two %q lines must also end with two",
+			at(first), Rule)
 	}
 	for ; n < len(lines) && strings.TrimSpace(lines[n]) != ""; n++ {
 		b.WriteString(lines[n] + "\n")

@@ -40,7 +40,7 @@ type Load struct {
 
 func (l *Load) check() error {
 	if l.Keep && l.Port == 0 {
-		return errors.New("keep needs connections: expected a port after the VIP")
+		return errors.New("keep needs a TCP port: expected VIP:PORT")
 	}
 	return nil
 }
@@ -97,7 +97,7 @@ func parsePPM(s string) (int64, error) {
 	text, ok := strings.CutSuffix(s, "ppm")
 	ppm, err := strconv.ParseInt(text, 10, 64)
 	if !ok || err != nil || ppm < -maxDrift || ppm > maxDrift {
-		return 0, fmt.Errorf("%q: expected parts per million from -%d to %d, as 200ppm or -50ppm", s,
+		return 0, fmt.Errorf("%q: expected parts per million from -%d to %d, such as 200ppm or -50ppm", s,
 			maxDrift, maxDrift)
 	}
 	return ppm, nil
@@ -106,7 +106,7 @@ func parsePPM(s string) (int64, error) {
 func parseStep(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d == 0 {
-		return 0, fmt.Errorf("%q is not a duration: expected one such as 1h or -30s", s)
+		return 0, fmt.Errorf("%q is not a duration: expected a value such as 1h or -30s", s)
 	}
 	return d, nil
 }
@@ -181,10 +181,10 @@ func hostVerbs() []verb {
 					return l.Client + " keeps connections to " + at +
 						" open and sends requests on them continuously."
 				}
-				return l.Client + " asks " + at + " for an answer at a steady rate."
+				return l.Client + " sends requests to " + at + " at a steady rate."
 			}),
 		act("run", "advances time and prints what happens",
-			func(r *Run) []arg { return []arg{at("how long", duration("3s", &r.For, 0))} },
+			func(r *Run) []arg { return []arg{at("a duration", duration("3s", &r.For, 0))} },
 			Backend.Run, nil),
 		onHosts("stop", "NODE", "stops daemons cleanly, as SIGTERM does",
 			Backend.Stop, "The daemon on HOSTS is stopped cleanly."),
@@ -193,14 +193,14 @@ func hostVerbs() []verb {
 			Backend.Kill, "The daemon on HOSTS is killed; the kernel keeps its state."),
 		onHosts("crash", "HOST", "cuts the power; in every verb, @10.0.0.100 means the current owner of "+
 			"that VIP",
-			Backend.Crash, "The power of HOSTS fails."),
+			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "HOSTS starts."),
 		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),
 		fault("pause", "freezes a daemon, as SIGSTOP does; the kernel keeps running",
 			func(p *Pause) []arg {
-				return []arg{node(&p.Node), opt(at("how long", duration("5s", &p.For, time.Millisecond)))}
+				return []arg{node(&p.Node), opt(at("a duration", duration("5s", &p.For, time.Millisecond)))}
 			},
 			Backend.Pause,
 			func(p Pause) string {
@@ -242,7 +242,7 @@ func hostVerbs() []verb {
 			"value; step changes the wall clock",
 			func(c *Clock) []arg {
 				return []arg{host(&c.Host), oneOf(
-					at("a drift", parsed("200ppm", &c.PPM, parsePPM)),
+					at("a clock drift", parsed("200ppm", &c.PPM, parsePPM)),
 					key("step", parsed("1h", &c.Step, parseStep)),
 				)}
 			},
@@ -274,7 +274,8 @@ func hostVerbs() []verb {
 				}
 				return fmt.Sprintf("The script %s on %s exits with %d from now on.", s.Name, s.Node, s.Exit)
 			}),
-		fault("track", "sets the number in a track_file, or how many processes of a vrrp_track_process run",
+		fault("track", "sets the number in a track_file, or the number of running processes for a "+
+			"vrrp_track_process",
 			func(t *Track) []arg {
 				t.Number, t.Count = -1, -1
 				return []arg{
@@ -287,7 +288,7 @@ func hostVerbs() []verb {
 			Backend.Track,
 			func(t Track) string {
 				if t.Count >= 0 {
-					return fmt.Sprintf("On %s there are %d processes of %s from now on.", t.Node, t.Count,
+					return fmt.Sprintf("On %s the process count is %d for %s from now on.", t.Node, t.Count,
 						t.Name)
 				}
 				return fmt.Sprintf("The file %s on %s contains %d from now on.", t.Name, t.Node,
@@ -313,7 +314,7 @@ func hostVerbs() []verb {
 					does += fmt.Sprintf(" on port %d", s.Port)
 				}
 				if s.Flap > 0 {
-					does += " and works in turn, each for " + s.Flap.String()
+					does += ", alternating with normal operation every " + s.Flap.String()
 				}
 				return "The real server " + s.Name + " " + does + "."
 			}),

@@ -190,7 +190,7 @@ func networkVerbs() []verb {
 				return "The switches' MAC address tables are limited: …."
 			}),
 		fault("stp", "makes switches block a port for this long after its link comes up; 0s turns that off",
-			func(s *STP) []arg { return []arg{at("how long", duration("30s", &s.For, 0))} },
+			func(s *STP) []arg { return []arg{at("a duration", duration("30s", &s.For, 0))} },
 			Backend.STP,
 			func(s STP) string {
 				return fmt.Sprintf("From now on switches block a port for %v after its link came up.", s.For)

@@ -52,12 +52,12 @@ func platformVerbs() []verb {
 		fault("port-pause", "makes a host's switch port drop everything for a while and keep its "+
 			"carrier, as in a bond failover or spanning-tree convergence",
 			func(p *PortPause) []arg {
-				return []arg{host(&p.Host), at("how long", duration("300ms", &p.For, time.Millisecond)),
+				return []arg{host(&p.Host), at("a duration", duration("300ms", &p.For, time.Millisecond)),
 					card(&p.Card)}
 			},
 			Backend.PortPause,
 			func(p PortPause) string {
-				return fmt.Sprintf("The switch port of %s%s passes nothing for %v.", p.Host,
+				return fmt.Sprintf("The switch port of %s%s drops all traffic for %v.", p.Host,
 					maybe(" on ", p.Card), p.For)
 			}),
 		fault("host-pause", "pauses whole machines, kernels included, as a hypervisor does; frames wait "+
@@ -73,12 +73,13 @@ func platformVerbs() []verb {
 		fault("addr-flush", "removes all addresses from an interface, as ip addr flush and networkctl "+
 			"reload do; the host's own addresses return after the given time",
 			func(f *AddrFlush) []arg {
-				return []arg{host(&f.Host), at("how long", duration("100ms", &f.For, time.Millisecond)),
+				return []arg{host(&f.Host), at("a duration", duration("100ms", &f.For, time.Millisecond)),
 					card(&f.Card)}
 			},
 			Backend.AddrFlush,
 			func(f AddrFlush) string {
-				return fmt.Sprintf("The addresses of %s%s are flushed; its own return after %v.", f.Host,
+				return fmt.Sprintf("The addresses of %s%s are flushed; "+
+					"the host's own addresses return after %v.", f.Host,
 					maybe(" on ", f.Card), f.For)
 			}),
 		act("arp-proxy", "makes switches answer ARP requests and neighbor solicitations for addresses "+
@@ -93,10 +94,11 @@ func platformVerbs() []verb {
 				}
 				return "Switches forward ARP and ND."
 			}),
-		act("arp-cache", "makes a host use ARP and ND entries that long without verifying them, as a "+
-			"router does; announcements still update them; 0s restores Linux's behavior",
+		act("arp-cache", "makes a host use ARP and ND entries for the given time without "+
+			"verifying them, as a router does; announcements still update them; "+
+			"0s restores Linux's behavior",
 			func(c *ARPCache) []arg {
-				return []arg{host(&c.Host), at("how long", duration("4h", &c.Timeout, 0))}
+				return []arg{host(&c.Host), at("a duration", duration("4h", &c.Timeout, 0))}
 			},
 			Backend.ARPCache,
 			func(c ARPCache) string {

@@ -105,7 +105,7 @@ func (r *row[A]) read(args []word, input string) (Step, error) {
 		*list[i].input = input
 	} else if input != "" {
 		first, _, _ := strings.Cut(input, "\n")
-		return Step{}, fmt.Errorf("takes no input lines, but %q follows: is a line %q missing?", first, Rule)
+		return Step{}, fmt.Errorf("takes no input lines, but %q follows: is a %q line missing?", first, Rule)
 	}
 	if c, ok := any(&a).(interface{ check() error }); ok {
 		if err := c.check(); err != nil {
@@ -236,7 +236,7 @@ func (l *Language) ReadNow(line, input string, held func(netip.Addr) []string) (
 	case err != nil:
 		return s, err
 	case held == nil && s.Verb != "world":
-		return s, fmt.Errorf("%s: there is no world yet: start with %s", s.Verb, l.table[0].usage())
+		return s, fmt.Errorf("%s: the world verb must come first: %s", s.Verb, l.table[0].usage())
 	case held == nil, !strings.Contains(line, "@"):
 		return s, nil
 	}

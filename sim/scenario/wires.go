@@ -65,7 +65,8 @@ func (p Paths) change(b Backend, set func(*wire.Path)) error {
 		if p.Dev != "" {
 			i := slices.IndexFunc(segments, func(s Segment) bool { return s.Card == p.Dev })
 			if i < 0 {
-				return fmt.Errorf("no interface %q: expected one of the world's, as %s", p.Dev,
+				return fmt.Errorf("no interface %q: expected an interface of the simulated hosts, such as %s",
+					p.Dev,
 					segments[0].Card)
 			}
 			segments = segments[i : i+1]
@@ -172,7 +173,8 @@ func (s Split) of(hosts []string) ([]int, error) {
 		}
 	}
 	if i := slices.Index(side, -1); i >= 0 {
-		return nil, fmt.Errorf("%s is on no side: every host must be named, clients too, or * on one side",
+		return nil, fmt.Errorf("%s is not on any side: list every host, including clients, "+
+			"or put * on one side",
 			hosts[i])
 	}
 	return side, nil
@@ -216,12 +218,12 @@ func byChance(name, help string, set func(*wire.Path, wire.Ratio), tell string) 
 			return c.change(b, func(p *wire.Path) { set(p, c.Chance) })
 		},
 		func(c Chance) string {
-			return "Frames " + tell + ", " + c.Chance.String() + " of them: " + c.Paths.text() + "."
+			return "Frames " + tell + " with probability " + c.Chance.String() + ": " + c.Paths.text() + "."
 		})
 }
 
 func chance(to *wire.Ratio) arg {
-	return at("a probability as the last word, as 1/20", parsed("1/20", to, wire.ParseRatio))
+	return at("a probability as the last argument, such as 1/20", parsed("1/20", to, wire.ParseRatio))
 }
 
 // only says which traffic and which segment is meant.
@@ -286,31 +288,35 @@ func wireVerbs() []verb {
 				})
 			},
 			func(c Chance) string {
-				return "Frames are lost, " + c.Chance.String() + " of them" + only(c.Proto, c.Dev) + ": " +
+				return "Frames are lost with probability " + c.Chance.String() + only(c.Proto, c.Dev) + ": " +
 					c.Paths.text() + "."
 			}),
 		byChance("dup", "duplicates frames at random",
-			func(p *wire.Path, r wire.Ratio) { p.Dup = r }, "are doubled"),
+			func(p *wire.Path, r wire.Ratio) { p.Dup = r }, "are duplicated"),
 		byChance("reorder", "delays single frames by up to 10ms, so later ones overtake them",
-			func(p *wire.Path, r wire.Ratio) { p.Reorder = r }, "overtake each other"),
+			func(p *wire.Path, r wire.Ratio) { p.Reorder = r }, "are reordered"),
 		byChance("corrupt", "flips a bit in random frames",
-			func(p *wire.Path, r wire.Ratio) { p.Corrupt = r }, "are damaged"),
+			func(p *wire.Path, r wire.Ratio) { p.Corrupt = r }, "are corrupted"),
 		fault("delay", "delays frames without reordering them",
 			func(d *Delay) []arg {
 				between, dev := paths(&d.Paths)
-				return []arg{between, at("a delay as the last word, as 1ms..5ms",
+				return []arg{between, at("a delay as the last argument, such as 1ms..5ms",
 					parsed("1ms..5ms", &d.Delay, wire.ParseRange)), dev}
 			},
 			func(b Backend, d Delay) error {
 				return d.change(b, func(p *wire.Path) { p.Delay = d.Delay })
 			},
-			func(d Delay) string { return "Frames take " + d.Delay.String() + ": " + d.Paths.text() + "." }),
+			func(d Delay) string {
+				return "Frames are delayed by " +
+					d.Delay.String() + ": " + d.Paths.text() + "."
+			}),
 		fault("rate", "limits the bandwidth in one direction: frames are queued, and dropped if they would "+
 			"wait longer than queue",
 			func(r *Rate) []arg {
 				between, dev := paths(&r.Paths)
 				return []arg{
-					between, at("a rate, as 64kbit, or off", parsed("64kbit|off", &r.Rate, wire.ParseRate)),
+					between, at("a rate, such as 64kbit, or off",
+						parsed("64kbit|off", &r.Rate, wire.ParseRate)),
 					opt(key("queue", duration("100ms", &r.Queue, 0))), dev,
 				}
 			},
@@ -323,10 +329,10 @@ func wireVerbs() []verb {
 				}
 				return "The bandwidth is limited to " + r.Rate.String() + ": " + r.Paths.text() + "."
 			}),
-		fault("mtu", "drops frames whose Ethernet payload is larger than this many octets",
+		fault("mtu", "drops frames whose Ethernet payload is larger than this many bytes",
 			func(m *MTU) []arg {
 				between, dev := paths(&m.Paths)
-				return []arg{between, at("a number of octets, as 1400, or off",
+				return []arg{between, at("a number of bytes, such as 1400, or off",
 					parsed("1400|off", &m.MTU, wire.ParseMTU)), dev}
 			},
 			func(b Backend, m MTU) error {
@@ -336,7 +342,7 @@ func wireVerbs() []verb {
 				if m.MTU == 0 {
 					return "Frames of any size get through again: " + m.Paths.text() + "."
 				}
-				return fmt.Sprintf("Packets of more than %d octets do not get through: %s.", m.MTU,
+				return fmt.Sprintf("Packets larger than %d bytes are dropped: %s.", m.MTU,
 					m.Paths.text())
 			}),
 	}

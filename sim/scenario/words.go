@@ -85,7 +85,7 @@ func resolve(line string, held func(netip.Addr) []string) (string, error) {
 		}
 		names := held(vip)
 		if len(names) != 1 {
-			return "", Cannot("%v is owned by %s", vip, Owners(names))
+			return "", Cannot("@%v needs exactly one owner, but the VIP is owned by %s", vip, Owners(names))
 		}
 		b.WriteString(names[0])
 		i = end - 1

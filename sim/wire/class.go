@@ -46,7 +46,7 @@ next:
 			}
 		}
 		names := classNames()
-		return 0, fmt.Errorf("%q: expected one of %s, or several with + between them", name,
+		return 0, fmt.Errorf("%q: expected one of %s, or several joined with +", name,
 			strings.Join(names[:], " "))
 	}
 	return c, nil

@@ -60,7 +60,7 @@ func ParseMTU(s string) (int, error) {
 	}
 	n, err := strconv.Atoi(s)
 	if err != nil || n < minMTU || n > maxMTU {
-		return 0, fmt.Errorf("%q is not an MTU: expected a number of octets from %d to %d, or off", s, minMTU,
+		return 0, fmt.Errorf("%q is not an MTU: expected a number of bytes from %d to %d, or off", s, minMTU,
 			maxMTU)
 	}
 	return n, nil
