@@ -217,7 +217,7 @@ func (o *operator) cases() (list []Case) {
 	everything := func(*member, *config.Instance) bool { return true }
 	add := func(name string, phases ...phase) {
 		if len(phases) == 0 {
-			list = append(list, Case{Name: name, o: o, Why: "no VIP has one owner to begin with"})
+			list = append(list, Case{Name: name, o: o, Why: "no VIP has exactly one owner before the fault"})
 			return
 		}
 		list = append(list, o.scenario(name, phases))
@@ -248,12 +248,12 @@ func (o *operator) cases() (list []Case) {
 		}
 	}
 	add("start", o.phase(begins, all, "", ""))
-	each("owner-crash", moves, false, "the power of %s fails", "crash %s")
-	each("owner-stop", moves, false, "the daemon of %s is stopped", "stop %s")
-	each("owner-link", moves, true, "IFACE of %s loses its link", "nic %s down IFACE")
-	each("owner-hang", hangs, false, "the daemon of %s hangs", "pause %s")
+	each("owner-crash", moves, false, "%s loses power", "crash %s")
+	each("owner-stop", moves, false, "the daemon on %s is stopped", "stop %s")
+	each("owner-link", moves, true, "IFACE on %s loses its link", "nic %s down IFACE")
+	each("owner-hang", hangs, false, "the daemon on %s hangs", "pause %s")
 	each("partition", apart, false, "%s is cut off from the others and the client", "split {%s}/{*}")
-	each("deaf-backup", deaf, false, "the others do not hear %s", "cut %s>* proto=vrrp")
+	each("deaf-backup", deaf, false, "adverts from %s are lost", "cut %s>* proto=vrrp")
 	list = append(list, o.trackers()...)
 	if o.unserved != "" {
 		for _, name := range []string{"server-refuses", "server-hangs", "servers-gone"} {
@@ -280,14 +280,14 @@ func (o *operator) cases() (list []Case) {
 			p.bound = max(p.bound, long)
 			add(name, p)
 		}
-		server("server-refuses", serves, "the program of a real server ends", "server "+o.victim+" refuse")
-		server("server-hangs", serves, "the program of a real server hangs", "server "+o.victim+" hang")
+		server("server-refuses", serves, "a real server refuses connections", "server "+o.victim+" refuse")
+		server("server-hangs", serves, "a real server hangs", "server "+o.victim+" hang")
 		if slices.ContainsFunc(o.nodes[0].conf.VirtualServers,
 			func(v *config.VirtualServer) bool { return v.SorryServer != nil }) {
 			list = append(list,
-				Case{Name: "servers-gone", o: o, Why: "a sorry server has no host in this simulation"})
+				Case{Name: "servers-gone", o: o, Why: "sorry servers are not simulated"})
 		} else {
-			server("servers-gone", unheard, "all real servers lose their power",
+			server("servers-gone", unheard, "all real servers lose power",
 				"crash "+strings.Join(o.serverNames(), " "))
 		}
 	}
@@ -295,7 +295,7 @@ func (o *operator) cases() (list []Case) {
 		add("reboot-storm")
 		return list
 	}
-	add("reboot-storm", o.phase(returns, good, "all directors lose their power for 5 s", o.reboot("run 5s")))
+	add("reboot-storm", o.phase(returns, good, "all directors lose power for 5 s", o.reboot("run 5s")))
 	return list
 }
 
@@ -339,7 +339,7 @@ func (o *operator) trackers() (list []Case) {
 				" exit=1"})
 		}
 		for _, p := range m.conf.TrackProcesses {
-			note(tracker{"process-" + p.Name, p.Name + " ends on %s", "track %s " + p.Name + " count=0"})
+			note(tracker{"process-" + p.Name, p.Name + " exits on %s", "track %s " + p.Name + " count=0"})
 		}
 		for _, f := range m.conf.TrackFiles {
 			if c := "file-" + f.Name; !slices.ContainsFunc(list,
@@ -351,7 +351,7 @@ func (o *operator) trackers() (list []Case) {
 		for _, i := range m.conf.Instances {
 			for _, t := range slices.Concat(i.TrackIfaces, tracked(i.WeightedIfaces)) {
 				if t.V != i.Interface.V {
-					note(tracker{"link-" + t.V, t.V + " of %s loses its link", "nic %s down " + t.V})
+					note(tracker{"link-" + t.V, t.V + " on %s loses its link", "nic %s down " + t.V})
 				}
 			}
 		}
@@ -391,7 +391,8 @@ func (o *operator) trackers() (list []Case) {
 		}
 		if len(phases) == 0 {
 			list = append(list,
-				Case{Name: t.name, o: o, Why: "no VIP that depends on it has one owner to begin with"})
+				Case{Name: t.name, o: o, Why: "no VIP that depends on this tracker has exactly one owner " +
+					"before the fault"})
 			continue
 		}
 		list = append(list, o.scenario(t.name, phases))
@@ -405,7 +406,7 @@ func (o *operator) scenario(name string, phases []phase) Case {
 	phases = phases[:len(phases)-untried]
 	var b strings.Builder
 	asks := slices.ContainsFunc(phases, func(p phase) bool { return p.kind == deaf || p.fast })
-	b.WriteString("# Made for your configuration.\n" + o.opening(asks))
+	b.WriteString("# Generated from your configuration.\n" + o.opening(asks))
 	every := ""
 	if len(o.vips) > 4 {
 		every = " every=100ms"

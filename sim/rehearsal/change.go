@@ -41,11 +41,11 @@ func (m Move) String() string {
 	case len(m.To) > 1:
 		text = m.VIP + " is owned by " + to
 	case from == to && to == "":
-		text = m.VIP + " has no owner, before and after"
+		text = m.VIP + " has no owner before or after the push"
 	case from == "":
 		text = m.VIP + " is new, on " + to
 	case to == "":
-		text = m.VIP + " goes away; " + from + " has it now"
+		text = m.VIP + " is removed from " + from
 	case from == to:
 		text = m.VIP + " stays on " + to
 	default:

@@ -157,7 +157,8 @@ func (o *operator) layOut() error {
 	}
 	o.findServers()
 	if len(o.segments) > sim.MaxLANs {
-		return fmt.Errorf("%d interfaces: the simulator has at most %d segments", len(o.segments), sim.MaxLANs)
+		return fmt.Errorf("the configuration needs %d network segments, "+
+			"but the simulator supports at most %d", len(o.segments), sim.MaxLANs)
 	}
 	if len(o.segments) == 0 {
 		return errors.New("there is no vrrp_instance")

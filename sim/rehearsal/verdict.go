@@ -83,7 +83,8 @@ func (c Case) Judge(t sim.Timeline, failed error) Finding {
 		said = append(said, part.Said)
 	}
 	if c.untried > 0 {
-		said = append(said, fmt.Sprintf("%d more owners and interfaces were not tried", c.untried))
+		said = append(said, fmt.Sprintf("%d more combinations of owner and interface were not tested",
+			c.untried))
 	}
 	f.Said = strings.Join(said, "; ")
 	var broken *scenario.FailedError
@@ -272,25 +273,26 @@ func (c Case) went(p phase, f lot) (result, text string) {
 	case moves:
 		switch {
 		case len(f.after) == 0:
-			return "fail", "no director takes {VIP}"
+			return "fail", "no director takes over {VIP}"
 		case len(others) == 0:
 			return "fail", owner + " keeps {VIP}" + c.o.weight(p, f)
 		case len(f.after) > 1:
 			return "fail", owner + " both own {VIP}"
 		}
 		if weight := c.o.margin(p, f); weight > 0 {
-			return "warn", fmt.Sprintf("%s has {VIP} after {TOOK}, but only if its priority is less than "+
-				"%d lower: pass both directors' files to find out", owner, weight)
+			return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, "+
+				"but only if the priorities differ by less than %d: pass both directors' files to find out",
+				owner, weight)
 		}
-		return "pass", owner + " has {VIP} after {TOOK}"
+		return "pass", owner + " takes over {VIP} after {TOOK}"
 	case hangs:
 		switch {
 		case len(others) == 0:
-			return "fail", "no other director takes {VIP}"
+			return "fail", "no other director takes over {VIP}"
 		case len(f.after) == len(others):
-			return "pass", strings.Join(others, " and ") + " has {VIP} after {TOOK}"
+			return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK}"
 		}
-		return "warn", fmt.Sprintf("%s has {VIP} after {TOOK}, and %s still answers for it until its "+
+		return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, and %s still answers for it until its "+
 			"daemon is stopped; VRRP cannot detect this",
 			strings.Join(others, " and "), strings.Join(f.before, " and "))
 	case deaf:
@@ -298,16 +300,16 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		case len(others) == 0:
 			return "pass", owner + " keeps {VIP}"
 		case len(f.after) < 2:
-			return "pass", owner + " takes {VIP}"
+			return "pass", owner + " takes over {VIP}"
 		}
 		return "warn", owner + " own {VIP} while the fault lasts; VRRP cannot detect this"
 	case apart:
 		if len(others) == 0 {
-			return "fail", "no director on the other side takes {VIP}"
+			return "fail", "no director on the other side takes over {VIP}"
 		}
-		return "pass", strings.Join(others, " and ") + " has {VIP} after {TOOK} on the client's side"
+		return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK} on the client's side"
 	case returns:
-		return "pass", owner + " has {VIP}"
+		return "pass", owner + " owns {VIP}"
 	}
 	return "pass", ""
 }
@@ -474,16 +476,17 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	case lost[2] > 0:
 		return "fail", "connections are lost even after the repair"
 	case p.kind == unheard:
-		return "pass", "the service is down until they are back, then every connection is served"
+		return "pass", "the service is down until the real servers return, then every connection is served"
 	case lost[1] > 0 && !c.o.checked:
 		return "fail", "connections are lost while the fault lasts, because the real server has no health " +
 			"check: add TCP_CHECK or HTTP_GET"
 	case lost[1] > 0:
-		return "warn", "no health check detects it, and connections are lost while the fault lasts"
+		return "warn", "no health check detects the failure, and connections are lost while the fault lasts"
 	case lost[0] == 1:
-		return "pass", "1 connection is lost until a health check detects it"
+		return "pass", "1 connection is lost until a health check detects the failure"
 	case lost[0] > 0:
-		return "pass", fmt.Sprintf("%d connections are lost until a health check detects it", lost[0])
+		return "pass", fmt.Sprintf("%d connections are lost until a health check detects the failure",
+			lost[0])
 	}
 	return "pass", "no connection is lost"
 }

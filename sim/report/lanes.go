@@ -22,7 +22,7 @@ func (d *drawing) servers() {
 		d.say(`<text class="name" x="10" y="%d">%s</text>`, d.y+barH/2+4, html.EscapeString(s.Name))
 		d.right(s.Addr, d.y+barH/2+4)
 		d.lane(barH)
-		d.span("good", "", sim.Span{To: d.t.End}, d.y+4, barH-8, "", "", s.Name+" serves")
+		d.span("good", "", sim.Span{To: d.t.End}, d.y+4, barH-8, "", "", s.Name+" is up")
 		for _, c := range s.Condition {
 			d.span("none", "", c, d.y, barH, c.What, "plain", fmt.Sprintf("%s %s %s – %s", s.Name, c.What,
 				at(c.From), at(c.To)))
@@ -42,7 +42,8 @@ func (d *drawing) servers() {
 					class = "drained"
 				}
 				d.span(class, "", sp, d.y, rowH, sp.What, text,
-					fmt.Sprintf("%s in the table of %s: %s %s – %s", s.Name, tr.Name, sp.What, at(sp.From),
+					fmt.Sprintf("%s in the IPVS table on %s: %s %s – %s",
+						s.Name, tr.Name, sp.What, at(sp.From),
 						at(sp.To)))
 			}
 			d.say("</g>\n")

@@ -117,7 +117,8 @@ func TestPictures(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, want := range []string{"d1 and d2", "crashed", "MASTER", "nobody", "10.0.0.100", "cut d1&gt;d2", "✓"} {
+	for _, want := range []string{"d1 and d2", "crashed", "MASTER", "no owner", "10.0.0.100", "cut d1&gt;d2",
+		"✓"} {
 		if !strings.Contains(svg.String(), want) || !strings.Contains(page.String(), want) {
 			t.Errorf("no %q in a picture", want)
 		}

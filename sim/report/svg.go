@@ -331,7 +331,7 @@ func (d *drawing) vips() {
 	for _, v := range d.t.VIPs {
 		d.say(`<text class="name" x="10" y="%d">%s</text><rect class="lane" x="%d" y="%d" width="%d" height="%d"/><g clip-path="url(#plot)">`, d.y+barH/2+4, html.EscapeString(v.VIP), left, d.y, width-left-right, barH)
 		for _, s := range v.None {
-			d.span("none", "", s, d.y, barH, "nobody", "plain", fmt.Sprintf("%s: nobody %s – %s", v.VIP,
+			d.span("none", "", s, d.y, barH, "no owner", "plain", fmt.Sprintf("%s: no owner %s – %s", v.VIP,
 				at(s.From), at(s.To)))
 		}
 		for _, s := range v.Spans {
@@ -366,7 +366,7 @@ func (d *drawing) clients() {
 		}
 		d.say(`<text class="name" x="10" y="%d">%s</text><rect class="lane" x="%d" y="%d" width="%d" height="%d"/><g clip-path="url(#plot)">`,
 			d.y+barH/2+4, html.EscapeString(c.Client), left, d.y, width-left-right, barH)
-		title := fmt.Sprintf("%s asks %s; longest time without an answer %.3fs", c.Client, c.VIP,
+		title := fmt.Sprintf("%s sends requests to %s; longest outage %.3fs", c.Client, c.VIP,
 			c.Longest.Seconds())
 		d.span("good", "", sim.Span{From: c.From, To: d.t.End}, d.y+4, barH-8, "", "", title)
 		for _, o := range c.Outages {
