@@ -54,7 +54,7 @@ func (c *client) hold(ctx context.Context) error {
 		conn, err := c.transport(c.sources[i%len(c.sources)]).DialContext(ctx, "tcp",
 			netip.AddrPortFrom(vip, 80).String())
 		if err != nil {
-			return fmt.Errorf("a connection to hold open: %w", err)
+			return fmt.Errorf("open a long-lived connection: %w", err)
 		}
 		h := held.New(conn)
 		c.held = append(c.held, h)
@@ -140,7 +140,7 @@ func fetch(user *http.Client, url string) (string, error) {
 	}
 	name := strings.TrimSpace(string(b))
 	if resp.StatusCode != http.StatusOK || name == "" {
-		return "", fmt.Errorf("answer %s %q", resp.Status, name)
+		return "", fmt.Errorf("unexpected response %s %q", resp.Status, name)
 	}
 	return name, nil
 }

@@ -117,7 +117,8 @@ func (s *session) push(ctx context.Context, file string) error {
 // all directors have them.
 func (s *session) share(ctx, loading context.Context) error {
 	first := s.directors[0]
-	err := s.poll(ctx, serveLimit, "connections to hold open", func() error { return s.client.hold(loading) })
+	err := s.poll(ctx, serveLimit, "the long-lived connections to open",
+		func() error { return s.client.hold(loading) })
 	if err != nil {
 		return err
 	}
@@ -141,7 +142,7 @@ func (s *session) share(ctx, loading context.Context) error {
 		return nil
 	})
 	if err == nil {
-		s.say("flows", "%d connections stay open, and every director's kernel has them", len(s.client.held))
+		s.say("flows", "%d long-lived connections are open and synced to every director", len(s.client.held))
 	}
 	return err
 }

@@ -85,7 +85,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 		defer forget(ctx)
 		return runGuest(ctx, o,
-			guest{Keep: o.Keep, Why: fmt.Sprintf("not netns: %s: %v", blocked.Step, blocked.Err)})
+			guest{Keep: o.Keep, Why: fmt.Sprintf("netns unavailable: %s: %v", blocked.Step, blocked.Err)})
 	case err != nil:
 		return err
 	case !inside && status != 0:
@@ -143,7 +143,8 @@ func (o *Options) complete() error {
 	}
 	for _, name := range []string{"clusterd", "clusterctl"} {
 		if _, err := os.Stat(filepath.Join(o.BinDir, name)); err != nil {
-			return fmt.Errorf("demo needs both programs in one directory: %w\n  remedy: make build, then bin/clusterctl demo", err)
+			return fmt.Errorf("the demo needs clusterd and clusterctl in the same directory: %w\n  remedy: "+
+				"make build, then bin/clusterctl demo", err)
 		}
 	}
 	for _, name := range []string{exampleLVS, exampleVIP} {
@@ -171,7 +172,7 @@ func (o *Options) makeKeep() (forget func(context.Context), err error) {
 		err = os.MkdirAll(o.Keep, 0o755)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("directory for the capture: %w", err)
+		return nil, fmt.Errorf("create the capture directory: %w", err)
 	}
 	return forget, nil
 }

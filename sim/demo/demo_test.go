@@ -27,12 +27,12 @@ func TestChoose(t *testing.T) {
 		text        string // in the reason or the error
 	}{
 		{Auto, yes, yes, Netns, "this kernel has IPVS"},
-		{Auto, noIPVS, yes, UML, "not netns: no ip_vs"},
-		{Auto, noIPVS, noUML, VIP, "not netns: no ip_vs; not uml: no linux.uml"},
+		{Auto, noIPVS, yes, UML, "netns unavailable: no ip_vs"},
+		{Auto, noIPVS, noUML, VIP, "netns unavailable: no ip_vs; uml unavailable: no linux.uml"},
 		{Netns, noIPVS, yes, "", "level netns: no ip_vs"},
 		{UML, yes, noUML, "", "level uml: no linux.uml"},
-		{UML, yes, yes, UML, "asked for"},
-		{VIP, yes, yes, VIP, "asked for"},
+		{UML, yes, yes, UML, "set with --level"},
+		{VIP, yes, yes, VIP, "set with --level"},
 	} {
 		level, why, err := choose(c.want, c.ipvs, c.guest)
 		if level != c.level || (err != nil) != (c.level == "") || !strings.Contains(fmt.Sprint(why, err),
@@ -96,7 +96,7 @@ func TestReport(t *testing.T) {
 	good := func() *report {
 		began := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 		return &report{
-			level: UML, why: "not netns: no ip_vs", fault: Kill, began: began, hit: 10 * time.Second,
+			level: UML, why: "netns unavailable: no ip_vs", fault: Kill, began: began, hit: 10 * time.Second,
 			from:     "d1",
 			to:       "d2",
 			believed: "d2", verdict: "DEGRADED", recovered: true, pcap: "/k/lan.pcapng", logs: "/k",
@@ -114,20 +114,20 @@ func TestReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `
-level      uml (not netns: no ip_vs)
-time line  seconds from the fault
+level      uml (netns unavailable: no ip_vs)
+timeline   seconds since the fault
      -6.00  d1: kernel has 192.168.2.240
      +0.00  d1: kill -9
      +0.10  client: first lost request sent (timed out)
      +0.10  client: last lost request sent
      +3.59  d2: VI_1 BACKUP -> MASTER, master_down: no advert
      +3.60  d2: kernel has 192.168.2.240
-     +3.71  client: first good answer after that
+     +3.71  client: first successful response after that
 owner      d1 -> d2   (status on d2: d2, DEGRADED)
 requests   3 sent, 1 lost
-gap        0.05 s of requests lost in a row, from +0.10 s
+gap        all requests lost for 0.05 s, starting at +0.10 s
 client     got no CPU time and sent nothing for 3.60 s, from +0.10 s; not counted as a gap
-held open  16 connections since before the fault, 16 of them survived
+held open  16 connections were open before the fault, 16 survived
 served by  rs1 1 rs2 1
 capture    /k/lan.pcapng   (tshark -r FILE -Y 'vrrp || arp')
 logs       /k
@@ -137,9 +137,9 @@ result     ok: the client was served again
 		t.Errorf("report (-want +got):\n%s", diff)
 	}
 	for text, spoil := range map[string]func(*report){
-		"still loses requests": func(r *report) { r.recovered = false },
-		"is still the owner":   func(r *report) { r.to = "d1" },
-		"its status says d1":   func(r *report) { r.believed = "d1" },
+		"still losing requests":        func(r *report) { r.recovered = false },
+		"is still the owner":           func(r *report) { r.to = "d1" },
+		"status shows d1 as the owner": func(r *report) { r.believed = "d1" },
 		"no request was served": func(r *report) {
 			r.measure = measured(nil)
 		},

@@ -20,13 +20,13 @@ const guestTimeout = 4 * time.Minute
 // choose picks the level and says why not a better one. The probes say why they fail.
 func choose(want Level, ipvs, guest func() error) (Level, string, error) {
 	if want == VIP {
-		return VIP, "asked for", nil
+		return VIP, "set with --level", nil
 	}
 	if want == UML {
 		if err := guest(); err != nil {
 			return "", "", fmt.Errorf("level uml: %w", err)
 		}
-		return UML, "asked for", nil
+		return UML, "set with --level", nil
 	}
 	noIPVS := ipvs()
 	if noIPVS == nil {
@@ -37,9 +37,9 @@ func choose(want Level, ipvs, guest func() error) (Level, string, error) {
 	}
 	noGuest := guest()
 	if noGuest == nil {
-		return UML, fmt.Sprintf("not netns: %v", noIPVS), nil
+		return UML, fmt.Sprintf("netns unavailable: %v", noIPVS), nil
 	}
-	return VIP, fmt.Sprintf("not netns: %v; not uml: %v", noIPVS, noGuest), nil
+	return VIP, fmt.Sprintf("netns unavailable: %v; uml unavailable: %v", noIPVS, noGuest), nil
 }
 
 // ipvsUsable tries the kernel's IPVS in this network namespace.

@@ -73,7 +73,7 @@ func (r *report) timeline() []line {
 		add(r.measure.LastLost, "client: last lost request sent")
 	}
 	if r.measure.FirstGood >= 0 {
-		add(r.measure.FirstGood, "client: first good answer after that")
+		add(r.measure.FirstGood, "client: first successful response after that")
 	}
 	slices.SortStableFunc(out, func(a, b line) int { return int(a.at - b.at) })
 	return out
@@ -83,7 +83,7 @@ func (r *report) timeline() []line {
 func (r *report) write(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nlevel      %s (%s)\n", r.level, r.why)
-	fmt.Fprintf(&b, "time line  seconds from the fault\n")
+	fmt.Fprintf(&b, "timeline   seconds since the fault\n")
 	for _, l := range r.timeline() {
 		fmt.Fprintf(&b, "  %+8.2f  %s\n", l.at.Seconds(), l.text)
 	}
@@ -98,7 +98,7 @@ func (r *report) write(w io.Writer) error {
 	}
 	b.WriteString("\n")
 	if m.Lost > 0 {
-		fmt.Fprintf(&b, "gap        %.2f s of requests lost in a row, from %+.2f s\n", m.Gap.Seconds(),
+		fmt.Fprintf(&b, "gap        all requests lost for %.2f s, starting at %+.2f s\n", m.Gap.Seconds(),
 			(m.GapFrom - r.hit).Seconds())
 	}
 	if m.Pause > 0 {
@@ -106,7 +106,7 @@ func (r *report) write(w io.Writer) error {
 			m.Pause.Seconds(), (m.PauseFrom - r.hit).Seconds())
 	}
 	if r.held > 0 {
-		fmt.Fprintf(&b, "held open  %d connections since before the fault, %d of them survived\n", r.held,
+		fmt.Fprintf(&b, "held open  %d connections were open before the fault, %d survived\n", r.held,
 			r.survived)
 	}
 	fmt.Fprintf(&b, "served by ")
@@ -130,11 +130,12 @@ func (r *report) write(w io.Writer) error {
 func (r *report) problem() error {
 	switch {
 	case !r.recovered:
-		return errors.New("the client still loses requests")
+		return errors.New("the client is still losing requests")
 	case r.from == r.to:
 		return fmt.Errorf("%s is still the owner after the fault", r.from)
 	case r.believed != "" && r.believed != r.to:
-		return fmt.Errorf("the kernel of %s has the VIP, but its status says %s", r.to, r.believed)
+		return fmt.Errorf("the kernel of %s has the VIP, but clusterctl status shows %s as the owner",
+			r.to, r.believed)
 	case len(r.measure.Served) == 0:
 		return errors.New("no request was served")
 	case r.survived < r.held:

@@ -135,7 +135,7 @@ func (s *session) welcome() string {
 		text, example = "IPVS is not available here: VIPs fail over, but traffic is not load-balanced.\n", exampleVIP
 	}
 	return fmt.Sprintf(`Machines: %s, on %s. Nothing on the network of this host is touched.
-%sThis shell is on d1. Type d2 to go to another one, "d2 COMMAND" to run something there, exit to leave.
+%sThis shell is on d1. Type d2 for a shell on d2, "d2 COMMAND" to run one command there, or exit to leave.
 
   clusterctl init --name d1 --address 192.168.2.210 --uses 2 && systemctl start clusterd
   d2 clusterctl join --name d2 --address 192.168.2.211; d2 systemctl start clusterd

@@ -283,10 +283,10 @@ func (s *session) hit(name string) error {
 		s.say("fault", "%s loses power", name)
 		return h.Kill(syscall.SIGKILL)
 	case Cable:
-		s.say("fault", "pull the cable of %s", name)
+		s.say("fault", "pull the cable on %s", name)
 		return h.Link(false)
 	case Hang:
-		s.say("fault", "kill -STOP every process of %s", name)
+		s.say("fault", "kill -STOP every process on %s", name)
 		return h.Kill(syscall.SIGSTOP)
 	}
 	list, err := h.Processes()
@@ -300,7 +300,7 @@ func (s *session) hit(name string) error {
 	if err := h.Kill(syscall.SIGKILL); err != nil {
 		return err
 	}
-	s.say("fault", "kill -9 %s: the supervisor and every worker of %s", strings.Join(pids, " "), name)
+	s.say("fault", "kill -9 %s: the supervisor and every worker on %s", strings.Join(pids, " "), name)
 	return nil
 }
 
@@ -344,17 +344,17 @@ func (s *session) owners() []string {
 // start one after the other, a lower priority may be first and yield.
 func (s *session) waitOwner(ctx context.Context, steady time.Duration) (owner string, err error) {
 	var since time.Duration
-	err = s.poll(ctx, electLimit, "one owner of "+vip.String(), func() error {
+	err = s.poll(ctx, electLimit, vip.String()+" to have exactly one owner", func() error {
 		now := s.owners()
 		if len(now) != 1 {
 			owner = ""
-			return fmt.Errorf("owners now: %v", now)
+			return fmt.Errorf("current owners: %v", now)
 		}
 		if now[0] != owner {
 			owner, since = now[0], s.clock()
 		}
 		if s.clock()-since < steady {
-			return fmt.Errorf("owner now: %s, which just took over", owner)
+			return fmt.Errorf("%s has only just taken over", owner)
 		}
 		return nil
 	})
@@ -392,7 +392,7 @@ func (s *session) waitServed(ctx context.Context) (time.Duration, error) {
 			return nil
 		}
 		m := measured(s.client.finished(0))
-		return fmt.Errorf("%d of %d requests lost, last: %v", m.Lost, m.Sent, m.LastError)
+		return fmt.Errorf("%d of %d requests lost, last error: %v", m.Lost, m.Sent, m.LastError)
 	})
 	return s.clock(), err
 }

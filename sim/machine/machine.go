@@ -50,7 +50,7 @@ func (t *Tools) Prepare(dir string) error {
 func (t *Tools) Install(ctx context.Context, h *netns.Host) error {
 	out, err := h.Command(ctx, filepath.Join(t.dir, "lab-machine"), t.Home, t.User).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("make %s a machine: %w: %s", h.Name(), err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("set up %s as a lab machine: %w: %s", h.Name(), err, strings.TrimSpace(string(out)))
 	}
 	return nil
 }

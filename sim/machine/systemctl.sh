@@ -51,7 +51,7 @@ for unit in $units; do
 	is-active | status)
 		if runs "$unit"; then echo active; else echo inactive && exit 3; fi
 		;;
-	*) echo "systemctl: this lab has no \"$verb\"" >&2 && exit 1 ;;
+	*) echo "systemctl: this lab does not support \"$verb\"" >&2 && exit 1 ;;
 	esac
 done
 exit 0

@@ -48,7 +48,7 @@ type BlockedError struct {
 
 // Error has the remedy in it: it is what the user needs.
 func (e *BlockedError) Error() string {
-	return fmt.Sprintf("no private network namespaces here: %s: %v\n%s", e.Step, e.Err, e.Remedy)
+	return fmt.Sprintf("cannot create private network namespaces: %s: %v\n%s", e.Step, e.Err, e.Remedy)
 }
 
 // Unwrap returns the kernel's error.
@@ -68,7 +68,7 @@ func Enter(ctx context.Context, o EnterOptions) (inside bool, status int, err er
 		runInit()
 	case "":
 	default:
-		return false, 0, fmt.Errorf("environment variable %s=%q: want it unset", phaseVar, phase)
+		return false, 0, fmt.Errorf("environment variable %s=%q: must not be set", phaseVar, phase)
 	}
 	const private = unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWIPC
 	attempts := []uintptr{private | unix.CLONE_NEWUSER}
@@ -204,7 +204,9 @@ func remedy(read func(string) ([]byte, error)) string {
 		lines = append(lines, "  sudo sysctl -w user.max_user_namespaces=15000")
 	}
 	if len(lines) == 0 {
-		return "remedy: run it as root, or, in a container, start that with: --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt seccomp=unconfined --security-opt systempaths=unconfined"
+		return "remedy: run it as root, or start the container with: " +
+			"--cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt seccomp=unconfined " +
+			"--security-opt systempaths=unconfined"
 	}
 	return "remedy: run it as root, or allow user namespaces:\n" + strings.Join(lines, "\n")
 }

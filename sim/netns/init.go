@@ -80,7 +80,7 @@ func prepare() (step string, err error) {
 		return "mount an empty /run", err
 	}
 	if err := os.Mkdir(Scratch, 0o755); err != nil {
-		return "make " + Scratch, err
+		return "create " + Scratch, err
 	}
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {

@@ -49,7 +49,7 @@ func New(o Options) (*Lab, error) {
 	}
 	if err = l.makeBridge(); err != nil {
 		l.fabric.close()
-		return nil, fmt.Errorf("lab: make the switch: %w", err)
+		return nil, fmt.Errorf("lab: create the switch: %w", err)
 	}
 	return l, nil
 }
@@ -95,7 +95,8 @@ func (l *Lab) AddHost(name, cidr string) (*Host, error) {
 	}
 	for _, h := range l.hosts {
 		if h.name == name || h.addr.Addr() == prefix.Addr() {
-			return nil, fmt.Errorf("lab: host %s %s: %s %s is there already", name, cidr, h.name, h.addr)
+			return nil, fmt.Errorf("lab: host %s %s: conflicts with the existing host %s %s",
+				name, cidr, h.name, h.addr)
 		}
 	}
 	h, err := newHost(l, name)

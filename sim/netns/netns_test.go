@@ -336,8 +336,8 @@ func TestAddHostErrors(t *testing.T) {
 		{"", "10.9.0.9/24", "want 1 to 15 characters"},
 		{"sixteencharacter", "10.9.0.9/24", "want 1 to 15 characters"},
 		{"lan", "10.9.0.9/24", "want 1 to 15 characters"},
-		{"h1", "10.9.0.9/24", "h1 10.9.0.1/24 is there already"},
-		{"x", "10.9.0.1/16", "h1 10.9.0.1/24 is there already"},
+		{"h1", "10.9.0.9/24", "conflicts with the existing host h1 10.9.0.1/24"},
+		{"x", "10.9.0.1/16", "conflicts with the existing host h1 10.9.0.1/24"},
 	} {
 		if _, err := lab.AddHost(c.name, c.cidr); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q %q: %v, want %q in it", c.name, c.cidr, err, c.want)

@@ -152,7 +152,7 @@ func (h *Host) Kill(sig syscall.Signal) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("lab: host %s: processes %v are still there %v after SIGKILL", h.name, killed,
+			return fmt.Errorf("lab: host %s: processes %v are still running %v after SIGKILL", h.name, killed,
 				killTimeout)
 		}
 	}
@@ -182,7 +182,8 @@ func (h *Host) signal(sig syscall.Signal) ([]Process, error) {
 	list, err := h.Processes()
 	for _, p := range slices.Backward(list) {
 		if err := unix.Kill(p.PID, sig); err != nil && !errors.Is(err, unix.ESRCH) {
-			return nil, fmt.Errorf("lab: host %s: %v to process %d %v: %w", h.name, sig, p.PID, p.Args, err)
+			return nil, fmt.Errorf("lab: host %s: send signal %v to process %d %v: %w",
+				h.name, sig, p.PID, p.Args, err)
 		}
 	}
 	return list, err

@@ -195,7 +195,7 @@ func (a *Agent) process(id int) *agentProcess {
 func (a *Agent) Output(id int, c *AgentChunk) error {
 	p := a.process(id)
 	if p == nil {
-		return fmt.Errorf("no program %d", id)
+		return fmt.Errorf("no program with ID %d", id)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -305,7 +305,7 @@ type AgentCable struct {
 func (a *Agent) Carrier(c AgentCable, _ *bool) error {
 	f := a.carriers[c.Card]
 	if f == nil {
-		return fmt.Errorf("no card %s", c.Card)
+		return fmt.Errorf("no interface %s", c.Card)
 	}
 	return f(c.Up)
 }

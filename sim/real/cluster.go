@@ -80,7 +80,7 @@ func (s *session) form() error {
 		}
 	}
 	if len(s.members) == 0 {
-		return errors.New("no director here has a store: keepalived and FRR have none")
+		return errors.New("no director has a store: they all run keepalived or FRR")
 	}
 	s.generations = map[string]generation{}
 	token := ""
@@ -91,7 +91,7 @@ func (s *session) form() error {
 		if s.small {
 			if _, err := run(s.ctx, h, nil, "mount", "-t", "tmpfs", "-o", "size=40m", "tmpfs",
 				h.stateDir()); err != nil {
-				return fmt.Errorf("a disk of its own for %s: %w", h.name, err)
+				return fmt.Errorf("create a separate disk for %s: %w", h.name, err)
 			}
 		}
 		args := []string{"--name", h.name, "--address", h.cards[0].base.Addr().String(), "--state-dir",
@@ -117,13 +117,13 @@ func (s *session) form() error {
 			return err
 		}
 		h.logged = -1 // without a generation it elects nobody
-		if err := s.until("clusterd on "+h.name+" listens",
+		if err := s.until("clusterd on "+h.name+" to listen",
 			func() bool { return h.Listens(h.socket()) }); err != nil {
 			return err
 		}
 	}
 	first := s.members[0]
-	return s.until("all directors are members of the cluster", func() bool {
+	return s.until("all directors to join the cluster", func() bool {
 		st, err := first.status(s.ctx)
 		voters := 0
 		for _, n := range st.Nodes {
@@ -143,7 +143,7 @@ func (s *session) until(what string, ok func() bool) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("%s: not within 30 s", what)
+			return fmt.Errorf("timed out after 30 s waiting for %s", what)
 		}
 		select {
 		case <-s.ctx.Done():
@@ -268,7 +268,7 @@ func (p *push) operate() (said string) {
 		if try > 0 {
 			select {
 			case <-s.ctx.Done():
-				return "ended with the scenario"
+				return "cancelled because the scenario ended"
 			case <-time.After(pushPause):
 			}
 		}
@@ -384,7 +384,7 @@ func (s *session) ExpectGeneration(c scenario.Generation) (string, error) {
 			return "", err
 		}
 		if n != c.Number {
-			return "", scenario.Failed("%s runs generation %d, not %d", h.name, n, c.Number)
+			return "", scenario.Failed("%s runs generation %d, expected generation=%d", h.name, n, c.Number)
 		}
 		some = true
 	}
@@ -457,7 +457,8 @@ func (s *session) storeWrong() (wrong []string) {
 	}
 	history, err := up[0].ctl(s.ctx, "history", "-o", "json")
 	if err != nil {
-		return []string{"the store of " + up[0].name + " does not answer though a majority is in reach: " +
+		return []string{"the store on " + up[0].name + " does not respond, " +
+			"although a majority is reachable: " +
 			err.Error()}
 	}
 	list, err := up[0].ctl(s.ctx, "token", "list", "-o", "json")
@@ -466,19 +467,22 @@ func (s *session) storeWrong() (wrong []string) {
 		return []string{err.Error()}
 	}
 	if len(made) < tokens {
-		wrong = append(wrong, fmt.Sprintf("%d tokens were acknowledged, %s holds %d", tokens, up[0].name,
+		wrong = append(wrong, fmt.Sprintf("%d join tokens were acknowledged, but the store on %s has only %d",
+			tokens, up[0].name,
 			len(made)))
 	}
 	var newest int64
 	for _, a := range promised {
 		if newest = max(newest, a.generation); !strings.Contains(string(history), `"`+a.id+`"`) {
-			wrong = append(wrong, fmt.Sprintf("%s, which was acknowledged, is not in what %s holds", a.id,
+			wrong = append(wrong, fmt.Sprintf("%s was acknowledged but is missing from the history on %s",
+				a.id,
 				up[0].name))
 		}
 	}
 	for _, h := range up {
 		if n, err := h.runs(); err != nil || n < newest {
-			wrong = append(wrong, fmt.Sprintf("%s runs generation %d, %d was acknowledged (%v)", h.name, n,
+			wrong = append(wrong, fmt.Sprintf("%s runs generation %d, "+
+				"but generation %d was acknowledged (error: %v)", h.name, n,
 				newest, err))
 		}
 	}

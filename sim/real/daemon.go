@@ -128,7 +128,7 @@ func (h *host) ended() error {
 	select {
 	case <-h.gone:
 	case <-time.After(10 * time.Second):
-		return fmt.Errorf("the daemon of %s is still there after 10 s", h.name)
+		return fmt.Errorf("the daemon on %s is still running after 10 s", h.name)
 	}
 	h.s.set(func() { h.daemon = nil })
 	return nil
@@ -136,7 +136,7 @@ func (h *host) ended() error {
 
 func (h *host) stop() error {
 	if h.daemon == nil {
-		return fmt.Errorf("no daemon runs on %s", h.name)
+		return fmt.Errorf("no daemon is running on %s", h.name)
 	}
 	if err := h.daemon.Signal(unix.SIGTERM); err != nil {
 		return err
@@ -153,7 +153,7 @@ func (h *host) stop() error {
 
 func (h *host) kill() error {
 	if h.daemon == nil {
-		return fmt.Errorf("no daemon runs on %s", h.name)
+		return fmt.Errorf("no daemon is running on %s", h.name)
 	}
 	if err := h.Kill(unix.SIGKILL); err != nil {
 		return err

@@ -70,7 +70,7 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 	vip := c.VIP
 	if !vip.IsValid() {
 		if len(s.vips) != 1 {
-			return "", fmt.Errorf("expected vip= with one of %v", s.vips)
+			return "", fmt.Errorf("select a VIP with vip=: expected one of %v", s.vips)
 		}
 		vip = s.vips[0]
 	}
@@ -78,11 +78,15 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 	defer s.watch.Unlock()
 	since, held := s.watch.since(vip, c.Holds)
 	if !c.Holds(held) {
-		return "", scenario.Failed("%v is held by %v now, not %s", vip, held, c.Text)
+		if len(held) == 0 {
+			return "", scenario.Failed("%v has no owner, expected %s", vip, c.Text)
+		}
+		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-		return "", scenario.Failed("%v is held by %v since %v after the last fault: later than within=%v, with slack %v",
-			vip, held, took.Round(time.Millisecond), c.Within, s.slack(c.Within))
+		return "", scenario.Failed("%v has been owned by %s since %v after the last fault, "+
+			"expected within=%v (%v with slack)",
+			vip, scenario.Owners(held), took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 	}
 	return "", nil
 }
@@ -108,18 +112,19 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
-		return "", scenario.Failed("%s was %v without an answer from %v, not outage%v, with slack",
+		return "", scenario.Failed("%s had an outage of %v on %v, expected outage%v (plus slack)",
 			h.name, l.outage(now).Round(time.Millisecond), l.vip, b)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
-		return "", errors.New("lost counts connections: load with a port")
+		return "", errors.New("lost counts connections, so the load needs a port: use load CLIENT VIP:PORT")
 	}
 	if b, bad := s.lostBeyond(l, c.Lost); bad {
-		return "", scenario.Failed("%d connections to %v were lost since the last fault, not lost%v, with slack: %v",
+		return "", scenario.Failed("%d connections to %v were lost since the last fault, "+
+			"expected lost%v (plus slack); causes: %v",
 			l.lost, l.vip, b, l.reasons)
 	}
 	if len(c.Served) > 0 && (!slices.Contains(c.Served, l.server) || now-l.last > s.slack(3*l.every)) {
-		return "", scenario.Failed("%s had its last answer from %s %v ago, not served=%s",
+		return "", scenario.Failed("%s was last served by %q %v ago, expected served=%s",
 			h.name, l.server, (now - l.last).Round(time.Millisecond), strings.Join(c.Served, "|"))
 	}
 	return "", nil
@@ -130,15 +135,14 @@ func (s *session) ExpectAdverts(c scenario.Adverts) (string, error) {
 	defer s.watch.Unlock()
 	g := s.watch.adverts[c.Host]
 	if g == nil {
-		return "", scenario.Failed("%s sends no adverts", c.Host)
+		return "", scenario.Failed("%s is not sending adverts", c.Host)
 	}
 	gap := g.longest
 	if g.active {
 		gap = max(gap, s.fabric.now()-g.last)
 	}
 	if b, bad := s.late(c.Gap, gap); bad {
-		return "", scenario.Failed("%s paused %v between adverts, but the scenario expects gap%v "+
-			"(slack included)",
+		return "", scenario.Failed("%s had a gap of %v between adverts, expected gap%v (plus slack)",
 			c.Host, gap.Round(time.Millisecond), b)
 	}
 	return "", nil
@@ -219,7 +223,8 @@ func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 			continue
 		}
 		if h.program != "" && c.Reason != "" {
-			return "", scenario.Cannot("%s runs %s, which gives no reasons", h.name, h.program)
+			return "", scenario.Cannot("%s runs %s, which does not log a reason for its events",
+				h.name, h.program)
 		}
 		list, err := h.events()
 		if err != nil {
@@ -236,10 +241,12 @@ func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 		}
 	}
 	if b, bad := scenario.Broken(c.Counts, n); bad {
-		return "", scenario.Failed("%d events %s since the last fault, not count%v", n, c.Event, b)
+		return "", scenario.Failed("the number of %s events since the last fault is %d, expected count%v",
+			c.Event, n, b)
 	}
 	if c.Within > 0 && n > 0 && !s.anyKeepalived() && first-s.mark > s.slack(c.Within) {
-		return "", scenario.Failed("the first %s came %v after the last fault: later than within=%v, with slack",
+		return "", scenario.Failed("the first %s event occurred %v after the last fault, "+
+			"expected within=%v (plus slack)",
 			c.Event, first-s.mark, c.Within)
 	}
 	return "", nil
@@ -265,8 +272,12 @@ func (s *session) ExpectRejected(c scenario.Rejected) (string, error) {
 	})
 	_, wanted := scenario.Broken(c.Counts, 0)
 	none := slices.ContainsFunc(c.Counts, func(b scenario.Bound) bool { return b.Op != ">=" && b.N == 0 })
-	if wanted && !seen || none && seen {
-		return "", scenario.Failed("%s has rejected adverts for %s: %v", h.name, c.Reason, seen)
+	if wanted && !seen {
+		return "", scenario.Failed("%s has rejected no adverts with reason %s, expected at least one",
+			h.name, c.Reason)
+	}
+	if none && seen {
+		return "", scenario.Failed("%s has rejected adverts with reason %s, expected none", h.name, c.Reason)
 	}
 	return "", nil
 }
@@ -288,7 +299,7 @@ func (s *session) Check(c scenario.Check) (string, error) {
 	}
 	switch {
 	case c.Violated && len(wrong) == 0:
-		return "", scenario.Failed("nothing is violated")
+		return "", scenario.Failed("expected a violation, but all invariants hold")
 	case !c.Violated && len(wrong) > 0:
 		return "", scenario.Failed("%s", strings.Join(wrong, "; "))
 	}
@@ -333,8 +344,8 @@ func (s *session) liveness() (wrong []string) {
 			}
 			switch {
 			case len(q.owners) == 0 && candidates:
-				wrong = append(wrong, fmt.Sprintf("no director holds %v within reach of %s, although "+
-					"directors are reachable",
+				wrong = append(wrong, fmt.Sprintf("%v has no owner that %s can reach, "+
+					"although directors are reachable",
 					vip, c.name))
 			case len(q.owners) > 1:
 				wrong = append(wrong, fmt.Sprintf("%v is held by both %s and %s, and both are "+

@@ -60,7 +60,8 @@ func (h *host) prepareFRR() (program string, args []string, err error) {
 		common(empty, "zebra.pid")...), h.log, h.log); err != nil {
 		return "", nil, err
 	}
-	if err := h.s.until("zebra of "+h.name+" listens", func() bool { return h.Listens(socket) }); err != nil {
+	if err := h.s.until("zebra on "+h.name+" to listen",
+		func() bool { return h.Listens(socket) }); err != nil {
 		return "", nil, err
 	}
 	return filepath.Join(frrDir, "vrrpd"), common(file, "vrrpd.pid"), nil
@@ -90,7 +91,7 @@ func frrConf(c *config.Config) (string, error) {
 			what = "virtual_ipaddress_excluded"
 		}
 		if what != "" {
-			return "", scenario.Cannot("FRR has no %s", what)
+			return "", scenario.Cannot("FRR does not support %s", what)
 		}
 		v := fmt.Sprintf(" vrrp %d ", i.VRID.V)
 		fmt.Fprintf(&b, "interface %s\n%sversion %d\n%spriority %d\n%sadvertisement-interval %d\n",

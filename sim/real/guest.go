@@ -55,7 +55,7 @@ func lendGuest(ctx context.Context, pool *uml.Pool, name string, devices int,
 			uml.Job{Argv: agent, Env: []string{agentEnv + "=" + word}, Dir: "/", Timeout: guestLife,
 				Stdout: &said})
 		if err == nil {
-			err = fmt.Errorf("its agent ended with status %d: %s", code, strings.TrimSpace(said.String()))
+			err = fmt.Errorf("the agent exited with status %d: %s", code, strings.TrimSpace(said.String()))
 		}
 		g.why = fmt.Errorf("the guest of %s: %w", name, err)
 		_ = lent.Line.SetReadDeadline(time.Unix(1, 0)) // nothing comes any more
@@ -70,7 +70,7 @@ func lendGuest(ctx context.Context, pool *uml.Pool, name string, devices int,
 		case <-g.ended:
 			err = g.why
 		case <-time.After(time.Second):
-			err = fmt.Errorf("the agent in the guest of %s does not start: %w", name, err)
+			err = fmt.Errorf("the agent in the guest of %s failed to start: %w", name, err)
 		}
 		lent.Close()
 		return nil, err

@@ -113,12 +113,13 @@ func (s *session) ExpectWeight(c scenario.Weight) (string, error) {
 			return "", err
 		}
 		if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-			return "", scenario.Failed("%s has %s with weight %s %v after the last fault: later than within=%v, with slack",
-				d.name, h.name, c.Text(), took.Round(time.Millisecond), c.Within)
+			return "", scenario.Failed("real server %s on %s reached weight %s only %v after the last "+
+				"fault, expected within=%v (plus slack)",
+				h.name, d.name, c.Text(), took.Round(time.Millisecond), c.Within)
 		}
 	}
 	if !some {
-		return "", scenario.Failed("no daemon runs")
+		return "", scenario.Failed("no director is running")
 	}
 	return "", nil
 }
@@ -126,7 +127,7 @@ func (s *session) ExpectWeight(c scenario.Weight) (string, error) {
 // weightSince is since when a director's table has had a real server as claimed.
 func (d *host) weightSince(h *host, c scenario.Weight) (since time.Duration, err error) {
 	if len(d.tables) == 0 && c.Weight >= 0 {
-		return 0, scenario.Failed("%s has no table", d.name)
+		return 0, scenario.Failed("%s has no IPVS table", d.name)
 	}
 	for i, t := range slices.Backward(d.tables) {
 		var got []int
@@ -137,7 +138,8 @@ func (d *host) weightSince(h *host, c scenario.Weight) (since time.Duration, err
 		}
 		if !c.Holds(got) {
 			if i == len(d.tables)-1 {
-				err = scenario.Failed("%s has %s with weights %v, not weight=%s", d.name, h.name, got,
+				err = scenario.Failed("real server %s on %s has weights %v, expected weight=%s",
+					h.name, d.name, got,
 					c.Text())
 			}
 			return since, err

@@ -67,7 +67,7 @@ func (l *playerLine) receive(data io.Writer) error {
 			l.room.Broadcast()
 			l.mu.Unlock()
 		default:
-			return errors.New("garbled line to the agent")
+			return errors.New("corrupt data on the connection to the guest agent")
 		}
 	}
 }

@@ -94,7 +94,8 @@ func TestLine(t *testing.T) {
 	if _, err := there.Write([]byte{7, 0, 0}); err != nil { // neither data nor a receipt
 		t.Fatal(err)
 	}
-	if _, err := player.Read(got); err == nil || err.Error() != "garbled line to the agent" {
+	if _, err := player.Read(got); err == nil ||
+		err.Error() != "corrupt data on the connection to the guest agent" {
 		t.Errorf("garbled: %v", err)
 	}
 	if err := player.Close(); err != nil {

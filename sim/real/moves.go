@@ -27,5 +27,5 @@ func (s *session) Move(c scenario.Move) error {
 		_, err := h.ctl(s.ctx, args...)
 		return err
 	}
-	return errors.New("no running director can take the command")
+	return errors.New("no running director can accept the command")
 }

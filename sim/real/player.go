@@ -94,8 +94,9 @@ func (p *Player) Play(ctx context.Context, f *scenario.File) Outcome {
 	default:
 		o.Err = err
 		if err == nil && s.missed > 0 {
-			o.Skipped = fmt.Sprintf("this kernel has no IPVS: %d claims about tables and connections were "+
-				"not checked; all others passed", s.missed)
+			o.Skipped = fmt.Sprintf("this kernel has no IPVS: "+
+				"%d expectations about IPVS tables and connections were not checked; "+
+				"all others passed", s.missed)
 		}
 	}
 	o.Seed = s.seed

@@ -47,7 +47,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		}
 	case scenario.Run:
 		if a.For > longest {
-			return "longer than two minutes of real time"
+			return "a run step on real kernels can last at most two minutes"
 		}
 	case scenario.Clock:
 		if !guests {
@@ -67,7 +67,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 				"before the pushing director dies"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
-			return "a member would need the scenario's own scripts and files"
+			return "a pushed configuration cannot use vrrp_script or track_file on real kernels"
 		}
 	case scenario.Move:
 		if !s.cluster {

@@ -201,7 +201,8 @@ func (h *host) full(port int) (end func(), err error) {
 		held = append(held, c)
 	}
 	end()
-	return nil, fmt.Errorf("%s: port %d: the queue of a listener does not fill", h.name, port)
+	return nil, fmt.Errorf("%s: port %d: cannot fill the listen queue to simulate a server that is down",
+		h.name, port)
 }
 
 // connect waits for a second at most.

@@ -114,7 +114,7 @@ func openTAP(card string) (*os.File, error) {
 	copy(req.name[:unix.IFNAMSIZ-1], card)
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.TUNSETIFF,
 		uintptr(unsafe.Pointer(&req))); errno != 0 {
-		return nil, errors.Join(fmt.Errorf("make a TAP device: %w", errno), unix.Close(fd))
+		return nil, errors.Join(fmt.Errorf("create a TAP device: %w", errno), unix.Close(fd))
 	}
 	return os.NewFile(uintptr(fd), card), nil
 }

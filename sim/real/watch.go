@@ -292,7 +292,7 @@ func (s *session) judge() {
 				}
 				if bound := s.slack(s.bound(a, b)); since >= 0 && now-since > bound {
 					s.watch.broken = append(s.watch.broken,
-						fmt.Sprintf("%v is held by both %s and %s for longer than %v", vip, a.name, b.name,
+						fmt.Sprintf("%v was held by both %s and %s for longer than %v", vip, a.name, b.name,
 							bound))
 					s.watch.pairs[key] = -1 // said once
 				}

@@ -89,7 +89,7 @@ func boot(ctx context.Context, job Job, dir string) (int, error) {
 	case ctx.Err() != nil:
 		return -1, fmt.Errorf("uml: %w", ctx.Err())
 	case limit.Err() != nil:
-		return -1, fmt.Errorf("%w: the guest hung, ended after %s; console: %s", ErrTimeout,
+		return -1, fmt.Errorf("%w: the guest hung and was killed after %s; console: %s", ErrTimeout,
 			time.Since(start).Round(time.Second), console)
 	}
 	code, statusErr := status(dir)
@@ -142,7 +142,7 @@ func killGroup(cmd *exec.Cmd) {
 }
 
 // errNoStatus: the guest's kernel did not boot, panicked, or was halted by the job.
-var errNoStatus = errors.New("the guest ended before the job did")
+var errNoStatus = errors.New("the guest exited before the job finished")
 
 // status reads what the guest left behind.
 func status(dir string) (int, error) {
@@ -158,7 +158,7 @@ func status(dir string) (int, error) {
 	}
 	code, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
-		return -1, fmt.Errorf("the guest left a damaged status: %w", err)
+		return -1, fmt.Errorf("the guest wrote an invalid exit status: %w", err)
 	}
 	return code, nil
 }

@@ -99,7 +99,7 @@ func (g *Guest) boot(ctx context.Context, life Job) error {
 		defer close(g.ended)
 		code, err := boot(ctx, life, dir)
 		if err == nil {
-			err = fmt.Errorf("uml: the guest ended with status %d: %s", code, g.out.tail.String())
+			err = fmt.Errorf("uml: the guest exited with status %d: %s", code, g.out.tail.String())
 		}
 		g.why = errors.Join(err, os.RemoveAll(dir), lock.Close())
 	}()
@@ -165,7 +165,8 @@ func socketPair(kind int) (here, there *os.File, err error) {
 func (g *Guest) Run(ctx context.Context, job Job) (exitCode int, err error) {
 	if job.MemoryMB != 0 || job.Modules != nil || job.Console != nil || job.KernelArgs != nil ||
 		job.ExtraFiles != nil {
-		return -1, errors.New("uml: MemoryMB, Modules, Console, KernelArgs and ExtraFiles are the guest's, not a job's")
+		return -1, errors.New("uml: MemoryMB, Modules, Console, " +
+			"KernelArgs and ExtraFiles must be set on the guest, not on a job")
 	}
 	if err := job.complete(); err != nil {
 		return -1, fmt.Errorf("uml: %w", err)
@@ -201,7 +202,7 @@ func (g *Guest) Run(ctx context.Context, job Job) (exitCode int, err error) {
 		return -1, fmt.Errorf("uml: %w", ctx.Err())
 	case <-time.After(job.Timeout + bootAllowance):
 		g.Close()
-		return -1, fmt.Errorf("%w: the guest hung, ended after %s", ErrTimeout,
+		return -1, fmt.Errorf("%w: the guest hung and was killed after %s", ErrTimeout,
 			time.Since(start).Round(time.Second))
 	}
 }

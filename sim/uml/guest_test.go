@@ -127,7 +127,7 @@ func TestGuestJobs(t *testing.T) {
 		t.Fatalf("another guest: %v", err)
 	}
 	if _, err := g.Run(t.Context(), uml.Job{Argv: []string{"true"}, MemoryMB: 512}); err == nil ||
-		!strings.Contains(err.Error(), "are the guest's") {
+		!strings.Contains(err.Error(), "must be set on the guest") {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -26,7 +26,7 @@ const (
 )
 
 // ErrTimeout is wrapped by Run's error when the job was ended because its time was up.
-var ErrTimeout = errors.New("the job in user mode linux did not end in time")
+var ErrTimeout = errors.New("the job in user mode linux timed out")
 
 //go:embed init.sh
 var initScript string
@@ -120,7 +120,7 @@ func (j Job) validate() error {
 	case j.MemoryMB < minMemoryMB:
 		return fmt.Errorf("%d MB of memory is too little to boot; the minimum is %d", j.MemoryMB, minMemoryMB)
 	case j.Timeout < time.Second:
-		return fmt.Errorf("a timeout of %s is too short; at least 1s", j.Timeout)
+		return fmt.Errorf("a timeout of %s is too short; the minimum is 1s", j.Timeout)
 	case hidden(j.Argv[0]):
 		return fmt.Errorf("program %s is not visible in the guest, which has its own %s", j.Argv[0],
 			strings.Join(own(), ", "))
@@ -135,7 +135,7 @@ func (j Job) validate() error {
 	}
 	for _, m := range append(append([]string{}, j.Modules...), j.KernelArgs...) {
 		if m == "" || strings.ContainsAny(m, " \t\n\"'") {
-			return fmt.Errorf("%q cannot be a module or a kernel argument", m)
+			return fmt.Errorf("%q is not a valid module name or kernel argument", m)
 		}
 	}
 	return nil
