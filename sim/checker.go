@@ -87,7 +87,8 @@ func (h *Host) feedWorker(ev node.Event) {
 	c.feeding = true
 	for steps := 0; len(c.pending) > 0; steps++ {
 		if steps > restingSteps {
-			h.w.raiseStorm("the checker of %s does not settle after %d steps at one instant: its actions trigger each other", h.Name, steps)
+			h.w.raiseStorm("the checker on %s is still busy after %d steps without time advancing",
+				h.Name, steps)
 			break
 		}
 		ev := c.pending[0]

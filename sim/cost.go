@@ -52,13 +52,15 @@ func (c cost) tolerance() int64 {
 func (c cost) describe(ours, plain int64) string {
 	switch c.kind {
 	case costOutage:
-		return fmt.Sprintf("outage: %s had no answer from %v for %s, with plain VRRP for %s", c.host, c.vip,
+		return fmt.Sprintf("outage: %s had no answer from %v for %s, compared to %s with plain VRRP",
+			c.host, c.vip,
 			seconds(time.Duration(ours)), seconds(time.Duration(plain)))
 	case costMove:
-		return fmt.Sprintf("connection: %v moved %d times for %s, with plain VRRP %d times", c.vip, ours,
+		return fmt.Sprintf("connection: %v moved %d times as seen by %s, "+
+			"compared to %d times with plain VRRP", c.vip, ours,
 			c.host, plain)
 	case costConnection:
-		return fmt.Sprintf("connection: connection %d of %s to %v broke, although plain VRRP keeps "+
+		return fmt.Sprintf("connection: connection %d from %s to %v broke, although plain VRRP keeps "+
 			"that connection", c.slot+1,
 			c.host, c.vip)
 	default:

@@ -30,15 +30,15 @@ func (s *Session) Coverage() map[string]int {
 			}
 		case EventOwners:
 			if strings.Contains(e.Text, "outside S1") {
-				n["two owners that do not hear each other"]++
+				n["two owners cannot reach each other"]++
 			}
 		case EventViolation:
 			if strings.HasPrefix(e.Text, "S1") {
-				n["two owners for longer than VRRP needs"]++
+				n["a split brain outlasts the master-down interval"]++
 			}
 		case EventStore:
 			if strings.HasPrefix(e.Text, "leads") && !strings.HasSuffix(e.Text, "term 2") {
-				n["another director leads the store"]++
+				n["the store elects a new leader"]++
 			}
 			if strings.Contains(e.Text, "disk full") {
 				n["a full disk stops a store"]++
@@ -54,7 +54,7 @@ func (s *Session) Coverage() map[string]int {
 				n["an owner has no real server left"]++
 			}
 			if strings.Contains(e.Text, "connection refused") {
-				n["a client meets a dead real server"]++
+				n["a client connects to a dead real server"]++
 			}
 		}
 	}
@@ -68,10 +68,10 @@ func (s *Session) Coverage() map[string]int {
 	}
 	for _, lan := range s.w.lans {
 		if lan.Dropped() > 0 {
-			n["a slow line drops frames"]++
+			n["a rate-limited link drops frames"]++
 		}
 		if lan.Withheld() > 0 {
-			n["a switch withholds adverts from a listener who has not joined the multicast group"]++
+			n["IGMP snooping blocks adverts to a host outside the multicast group"]++
 		}
 	}
 	for _, h := range s.w.hosts {
@@ -80,11 +80,11 @@ func (s *Session) Coverage() map[string]int {
 			n["a push reaches a member"]++
 		}
 	}
-	n["a push finds its own earlier attempt"] += s.w.found
+	n["a retried push finds its earlier attempt"] += s.w.found
 	n["a member is brought up to date by a snapshot"] += s.w.installed
-	n["a director is asked for a value whose write another one acknowledged"] += s.w.reads
+	n["an acknowledged write is read back from another director"] += s.w.reads
 	for _, h := range s.w.members {
-		n["a torn log is read again"] += h.disk.torn
+		n["a store restarts from a partially written log"] += h.disk.torn
 	}
 	if s.w.refused > 0 {
 		n["a push is refused without a majority"] += s.w.refused
@@ -105,18 +105,20 @@ func Sometimes() []string {
 		"rejected for interval", "rejected for version",
 		"vrrp.priority-zero", "vrrp.lower-priority", "vrrp.interval", "script.up", "script.down",
 		"vrrp.priority",
-		"a restarted daemon adopts its addresses", "two owners that do not hear each other",
-		"two owners for longer than VRRP needs",
+		"a restarted daemon adopts its addresses", "two owners cannot reach each other",
+		"a split brain outlasts the master-down interval",
 		"the owner changes and a client notices nothing", "a client is without service",
 		"a push reaches a member", "a push is refused without a majority",
-		"another director leads the store", "a full disk stops a store", "a torn log is read again",
+		"the store elects a new leader", "a full disk stops a store",
+		"a store restarts from a partially written log",
 		"a member is brought up to date by a snapshot",
-		"a push finds its own earlier attempt", "a director is asked for a value whose write another one " +
-			"acknowledged",
+		"a retried push finds its earlier attempt",
+		"an acknowledged write is read back from another director",
 		"an IPv6 VIP has an owner again",
-		"a slow line drops frames", "a switch withholds adverts from a listener who has not joined the " +
-			"multicast group",
-		"check.up", "check.down", "an owner has no real server left", "a client meets a dead real server",
+		"a rate-limited link drops frames",
+		"IGMP snooping blocks adverts to a host outside the multicast group",
+		"check.up", "check.down", "an owner has no real server left",
+		"a client connects to a dead real server",
 		"a daemon that restarts after being killed remembers which real servers were down",
 	}
 }

@@ -16,11 +16,11 @@ func (b backend) vip(named netip.Addr) (netip.Addr, error) {
 	vips := b.w.judge.vips
 	switch {
 	case named.IsValid() && !slices.Contains(vips, named):
-		return named, fmt.Errorf("no configuration has the VIP %v: expected one of %v", named, vips)
+		return named, fmt.Errorf("%v is not a configured VIP: expected one of %v", named, vips)
 	case named.IsValid():
 		return named, nil
 	case len(vips) != 1:
-		return named, fmt.Errorf("expected vip= with one of %v", vips)
+		return named, fmt.Errorf("select a VIP with vip=: expected one of %v", vips)
 	}
 	return vips[0], nil
 }
@@ -45,11 +45,15 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 	}
 	since, held := b.w.judge.since(vip, c.Holds)
 	if !c.Holds(held) {
-		return "", scenario.Failed("%v is owned by %s now, not %s", vip, scenario.Owners(held), c.Text)
+		if len(held) == 0 {
+			return "", scenario.Failed("%v has no owner, expected %s", vip, c.Text)
+		}
+		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	took := since - b.mark
 	if c.Within > 0 && took > c.Within {
-		return "", scenario.Failed("%v is owned by %s since %s, %s after the last fault: later than within=%v",
+		return "", scenario.Failed("%v has been owned by %s since %s (%s after the last fault), "+
+			"expected within=%v",
 			vip, scenario.Owners(held), stamp(since), seconds(took), c.Within)
 	}
 	if took < 0 {
@@ -98,31 +102,40 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 			"them with vip=", h.Name, len(h.loads))
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
-		return "", fmt.Errorf("lost%v counts connections: load %s %v with a port", c.Lost[0], h.Name, l.vip)
+		return "", fmt.Errorf("lost%v counts connections, so the load needs a port: use load %s %v:PORT",
+			c.Lost[0], h.Name, l.vip)
 	}
 	var said []string
 	for _, o := range c.Outage {
 		if !o.Holds(int64(l.outage())) {
-			return "", scenario.Failed("%s was %s without an answer from %v, not outage%v", h.Name,
+			return "", scenario.Failed("%s had an outage of %s on %v, expected outage%v", h.Name,
 				seconds(l.outage()), l.vip, o)
 		}
 		said = append(said, "longest outage "+seconds(l.outage()))
 	}
 	if len(c.Served) > 0 {
 		if !slices.Contains(c.Served, l.server) || l.gapIsOutage(h.w.now-l.last) {
-			return "", scenario.Failed("%s had its last answer from %q %s ago, not served=%s",
+			return "", scenario.Failed("%s was last served by %q %s ago, expected served=%s",
 				h.Name, l.server, seconds(h.w.now-l.last), strings.Join(c.Served, "|"))
 		}
 		said = append(said, "served by "+l.server)
 	}
 	for _, o := range c.Lost {
 		if !o.Holds(int64(l.lostSince)) {
-			return "", scenario.Failed("%s lost %d connections to %v since the last fault, not lost%v%s",
-				h.Name, l.lostSince, l.vip, o, l.why())
+			return "", scenario.Failed("%s lost %d connections to %v since the last fault%s, expected lost%v",
+				h.Name, l.lostSince, l.vip, inBrackets(l.why()), o)
 		}
 		said = append(said, fmt.Sprintf("%d connections lost", l.lostSince))
 	}
 	return "ok: " + strings.Join(said, ", ") + "\n", nil
+}
+
+// inBrackets turns the result of load.why into a parenthesis.
+func inBrackets(why string) string {
+	if why == "" {
+		return ""
+	}
+	return " (" + strings.TrimPrefix(why, ", ") + ")"
 }
 
 // ExpectConnections judges those that clients keep open.
@@ -158,12 +171,17 @@ func (b backend) ExpectEvent(c scenario.Event) (string, error) {
 		}
 		n++
 	}
-	what := c.Event + c.Notify
+	what, noun := c.Event+c.Notify, "event"
+	if c.Notify != "" {
+		noun = "notification"
+	}
 	if broken, ok := scenario.Broken(c.Counts, n); ok {
-		return "", scenario.Failed("%d events %s since the last fault, not count%v", n, what, broken)
+		return "", scenario.Failed("the number of %s %ss since the last fault is %d, expected count%v",
+			what, noun, n, broken)
 	}
 	if c.Within > 0 && n > 0 && first-b.mark > c.Within {
-		return "", scenario.Failed("the first %s came %s after the last fault: later than within=%v", what,
+		return "", scenario.Failed("the first %s %s occurred %s after the last fault, expected within=%v",
+			what, noun,
 			seconds(first-b.mark), c.Within)
 	}
 	if n == 0 {
@@ -185,7 +203,8 @@ func (b backend) ExpectRejected(c scenario.Rejected) (string, error) {
 		n += st.Rejected[c.Reason]
 	}
 	if broken, ok := scenario.Broken(c.Counts, int64(n)); ok {
-		return "", scenario.Failed("%s has rejected %d adverts for %s, not count%v", node.Name, n, c.Reason,
+		return "", scenario.Failed("%s has rejected %d adverts with reason %s, expected count%v",
+			node.Name, n, c.Reason,
 			broken)
 	}
 	return fmt.Sprintf("ok: %s has rejected %d for %s\n", node.Name, n, c.Reason), nil
@@ -204,12 +223,13 @@ func (b backend) ExpectAdverts(c scenario.Adverts) (string, error) {
 		sending = true
 		gap := max(st.maxGap, h.w.now-st.last)
 		if broken, ok := scenario.Broken(c.Gap, int64(gap)); ok {
-			return "", scenario.Failed("%s paused %s between adverts of VRID %d, not gap%v", h.Name,
+			return "", scenario.Failed("%s had a gap of %s between adverts for VRID %d, expected gap%v",
+				h.Name,
 				seconds(gap), st.vrid, broken)
 		}
 	}
 	if !sending {
-		return "", scenario.Failed("%s sends no adverts", h.Name)
+		return "", scenario.Failed("%s is not sending adverts", h.Name)
 	}
 	return fmt.Sprintf("ok: %s advertises without a longer pause\n", h.Name), nil
 }
@@ -227,16 +247,16 @@ func (b backend) ExpectGeneration(c scenario.Generation) (string, error) {
 		}
 		m, ok := h.proc.m.(interface{ Generation() int64 })
 		if !ok {
-			return "", errors.New("this simulated daemon does not tell the simulator which " +
-				"generation it runs")
+			return "", errors.New("this simulated daemon does not report its generation")
 		}
 		if m.Generation() != c.Number {
-			return "", scenario.Failed("%s runs generation %d, not %d", h.Name, m.Generation(), c.Number)
+			return "", scenario.Failed("%s runs generation %d, expected generation=%d",
+				h.Name, m.Generation(), c.Number)
 		}
 		names = append(names, h.Name)
 	}
 	if len(names) == 0 {
-		return "", scenario.Failed("nobody runs")
+		return "", scenario.Failed("no director is running")
 	}
 	return fmt.Sprintf("ok: generation %d on %s\n", c.Number, strings.Join(names, " ")), nil
 }
@@ -275,6 +295,9 @@ func (b backend) Check(c scenario.Check) (string, error) {
 		lines, ok = append(lines, more...), ok && good
 	}
 	text := strings.Join(lines, "\n") + "\n"
+	if ok && safe && c.Violated {
+		text = "expected a violation, but all invariants hold:\n" + text
+	}
 	if ok == c.Violated || !safe { // nothing excuses a store that forgets
 		return "", scenario.Failed("%s", strings.TrimSuffix(text, "\n"))
 	}

@@ -32,16 +32,18 @@ func (b backend) ExpectWeight(c scenario.Weight) (string, error) {
 		}
 		since, bad := d.weightSince(h, c)
 		if bad != "" {
-			return "", scenario.Failed("%s has %s with %s, not weight=%s", d.Name, h.Name, bad, c.Text())
+			return "", scenario.Failed("real server %s on %s %s, expected weight=%s",
+				h.Name, d.Name, bad, c.Text())
 		}
 		if took := since - b.mark; c.Within > 0 && took > c.Within {
-			return "", scenario.Failed("%s has %s with weight %s since %s, %s after the last fault: later than within=%v",
-				d.Name, h.Name, c.Text(), stamp(since), seconds(took), c.Within)
+			return "", scenario.Failed("real server %s on %s reached weight %s at %s (%s after the last "+
+				"fault), expected within=%v",
+				h.Name, d.Name, c.Text(), stamp(since), seconds(took), c.Within)
 		}
 		names, latest = append(names, d.Name), max(latest, since)
 	}
 	if len(names) == 0 {
-		return "", scenario.Failed("no checker works")
+		return "", scenario.Failed("no director is running health checks")
 	}
 	if took := latest - b.mark; took >= 0 {
 		return fmt.Sprintf("ok: weight of %s is %s on %s, %s after the fault\n", h.Name, c.Text(),
@@ -58,15 +60,15 @@ func (d *Host) weightSince(h *Host, c scenario.Weight) (since time.Duration, bad
 		if c.Weight < 0 {
 			return 0, ""
 		}
-		return 0, "no table at all"
+		return 0, "has no weight because the IPVS table is empty"
 	}
 	for i, t := range slices.Backward(d.lvs.history) {
 		list := t.weights(h, c.VIP)
 		if !c.Holds(list) {
 			if i == len(d.lvs.history)-1 {
-				bad = "no weight"
+				bad = "is not in the IPVS table"
 				if len(list) > 0 {
-					bad = fmt.Sprintf("weight %v", list)
+					bad = fmt.Sprintf("has weight %v", list)
 				}
 			}
 			return since, bad

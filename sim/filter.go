@@ -17,7 +17,7 @@ func (b backend) Filter(c scenario.Filter) error {
 		return err
 	}
 	if !h.director {
-		return fmt.Errorf("%s sends no adverts", h.Name)
+		return fmt.Errorf("%s is not a director and has no adverts to filter", h.Name)
 	}
 	h.filtered, h.closed = c.On, c.Closed
 	b.w.judge.look()

@@ -145,7 +145,8 @@ func (f *sharing) feed(ev flows.Event) {
 	f.feeding = true
 	for steps := 0; len(f.pending) > 0; steps++ {
 		if steps > restingSteps {
-			f.h.w.raiseStorm("the relay of %s does not settle after %d steps at one instant", f.h.Name, steps)
+			f.h.w.raiseStorm("connection sync on %s is still busy after %d steps without time advancing",
+				f.h.Name, steps)
 			break
 		}
 		ev := f.pending[0]
@@ -294,7 +295,7 @@ func (f *sharing) sight(m *storeMember) flows.Sight {
 	var s flows.Sight
 	kv, _ := m.keys().Get(flows.KeyGroup)
 	if f.modRev = kv.ModRev; kv.ModRev > 0 && json.Unmarshal(kv.Value, &s.Formation) != nil {
-		f.h.w.judge.violated("%s holds what is no formation", flows.KeyGroup)
+		f.h.w.judge.violated("key %s does not contain a valid connection sync group", flows.KeyGroup)
 	}
 	for _, o := range f.h.w.members {
 		s.Directors = append(s.Directors, o.Name)

@@ -55,7 +55,7 @@ func (f *sharing) enter(t flows.Enter) {
 		err = m.rep.Campaign()
 	}
 	if err != nil {
-		h.w.judge.violated("%s cannot enter the group of connections: %v", h.Name, err)
+		h.w.judge.violated("%s cannot join the connection sync group: %v", h.Name, err)
 		f.leave()
 		return
 	}

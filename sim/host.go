@@ -365,7 +365,8 @@ func (h *Host) feed(ev node.Event) {
 	p.feeding = true
 	for steps := 0; len(p.pending) > 0; steps++ {
 		if steps > restingSteps {
-			h.w.raiseStorm("%s does not settle after %d steps at one instant: its actions trigger each other", h.Name, steps)
+			h.w.raiseStorm("the daemon on %s is still busy after %d steps without time advancing",
+				h.Name, steps)
 			break
 		}
 		ev := p.pending[0]

@@ -39,8 +39,8 @@ func (b backend) HostPause(c scenario.HostPause) error {
 // scheduled returns an error if the host is paused and therefore cannot run a command.
 func (h *Host) scheduled() error {
 	if h.frozen != nil {
-		return fmt.Errorf("%s is in a host-pause: use the run verb to wait until it ends, or use the "+
-			"recover verb", h.Name)
+		return fmt.Errorf("%s is paused by host-pause: wait for the pause to end with run, "+
+			"or end it with recover", h.Name)
 	}
 	return nil
 }

@@ -277,7 +277,7 @@ func (j *judge) advert(h *Host, n *nic, p vrrp.Packet) {
 	p.Payload = message(p)
 	switch {
 	case len(p.Payload) < 8:
-		wrong = fmt.Sprintf("of %d octets", len(p.Payload))
+		wrong = fmt.Sprintf("of only %d bytes", len(p.Payload))
 	case p.TTL != vrrp.TTL:
 		wrong = fmt.Sprintf("with TTL %d", p.TTL)
 	case p.Dst.IsMulticast() && p.Dst != vrrp.Group(p.Dst.Is6()):

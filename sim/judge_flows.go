@@ -36,7 +36,8 @@ func (j *judge) told(m *flowsMember) {
 			m.h.logged(c)
 		}
 		if v := t.VIP(c.VIP); c.VIP.IsValid() && v.Epoch > 0 && c.Rev == t.Rev() && v.Owner != c.From {
-			j.misshared("%s tells of connections of %v, which %s owns", c.From, c.VIP, v.Owner)
+			j.misshared("%s synced connections for %v, but the owner of that VIP is %s",
+				c.From, c.VIP, v.Owner)
 		}
 	}
 	m.judged = t.Rev()
@@ -62,8 +63,8 @@ func (j *judge) injected(h *Host, old *lvsConn, c connsync.Conn) {
 	owner := h.sharing.view().VIP(c.Virtual.Addr()).Owner
 	lost := !old.logged && owner != "" && owner != h.Name
 	if !old.came && !old.active && c.State == stateEstablished && !lost && !j.hadTwo(c.Virtual.Addr()) {
-		j.misshared("%s saw the end of the connection of client %v, but connection sync restored "+
-			"that connection", h.Name, old.key.client)
+		j.misshared("%s saw the connection from client %v close, but connection sync restored it",
+			h.Name, old.key.client)
 	}
 }
 

@@ -268,12 +268,12 @@ func differs(c *config.Config, table ipvs.Table, is verdicts) string {
 			e, ok := table.Get(key)
 			if v.OwnerOnly && key.FWMark == 0 && !is.here(key.Addr) {
 				if ok {
-					return fmt.Sprintf("has the service %s, whose address is not on this director", key)
+					return fmt.Sprintf("contains service %s, whose address is not on this director", key)
 				}
 				continue
 			}
 			if !ok {
-				return fmt.Sprintf("has no service %s", key)
+				return fmt.Sprintf("is missing service %s", key)
 			}
 			if v.SorryServer == nil || sure {
 				if wrong := wrongServers(v, e, is, lost && v.SorryServer != nil); wrong != "" {
@@ -284,7 +284,7 @@ func differs(c *config.Config, table ipvs.Table, is verdicts) string {
 	}
 	for _, e := range table {
 		if !known[e.Service.Key] {
-			return fmt.Sprintf("has the service %s, which is not configured", e.Service.Key)
+			return fmt.Sprintf("contains service %s, which is not configured", e.Service.Key)
 		}
 	}
 	return ""
@@ -302,11 +302,14 @@ func wrongServers(v *config.VirtualServer, e ipvs.Entry, is verdicts, sorry bool
 		extra = slices.DeleteFunc(extra, func(d ipvs.Destination) bool { return d.AddrPort() == at })
 		switch {
 		case up && !there:
-			return fmt.Sprintf("lacks %v of %s, which is up", at, e.Service.Key)
+			return fmt.Sprintf("is missing real server %v (service %s), although the server is up",
+				at, e.Service.Key)
 		case !up && !line && there:
-			return fmt.Sprintf("has %v of %s, which is down", at, e.Service.Key)
+			return fmt.Sprintf("contains real server %v (service %s), although the server is down",
+				at, e.Service.Key)
 		case there && d.Weight != weight:
-			return fmt.Sprintf("has %v of %s with weight %d instead of %d", at, e.Service.Key, d.Weight,
+			return fmt.Sprintf("contains real server %v (service %s) with weight %d, expected %d",
+				at, e.Service.Key, d.Weight,
 				weight)
 		}
 		return ""
@@ -330,7 +333,8 @@ func wrongServers(v *config.VirtualServer, e ipvs.Entry, is verdicts, sorry bool
 		}
 	}
 	if len(extra) > 0 {
-		return fmt.Sprintf("has %v of %s, which is not configured", extra[0].AddrPort(), e.Service.Key)
+		return fmt.Sprintf("contains real server %v (service %s), which is not configured",
+			extra[0].AddrPort(), e.Service.Key)
 	}
 	return ""
 }
@@ -345,7 +349,7 @@ func (j *judge) services(h *Host, c *worker) {
 		rows, _ := c.m.Status(h.local)
 		if wrong := o.ruled(h.mono(), rows); wrong != "" {
 			j.misserved++
-			j.w.note("", EventViolation, "S5 VIOLATED: on "+h.Name+" "+wrong)
+			j.w.note("", EventViolation, "S5 VIOLATED: "+h.Name+" "+wrong)
 		}
 	}
 	wrong := differs(o.conf, h.lvs.table, o.verdicts(h))
@@ -354,7 +358,7 @@ func (j *judge) services(h *Host, c *worker) {
 	}
 	if o.said = wrong; wrong != "" {
 		j.misserved++
-		j.w.note("", EventViolation, fmt.Sprintf("S5 VIOLATED: the table of %s %s", h.Name, wrong))
+		j.w.note("", EventViolation, fmt.Sprintf("S5 VIOLATED: the IPVS table on %s %s", h.Name, wrong))
 	}
 }
 
@@ -369,7 +373,7 @@ func (j *judge) balanced() (lines []string, ok bool) {
 		some = true
 		if wrong := j.untrue(h); wrong != "" {
 			ok = false
-			lines = append(lines, fmt.Sprintf("S5 VIOLATED: the table of %s %s", h.Name, wrong))
+			lines = append(lines, fmt.Sprintf("S5 VIOLATED: the IPVS table on %s %s", h.Name, wrong))
 		}
 	}
 	switch {

@@ -55,7 +55,8 @@ func (o *oracle) ruled(now time.Duration, rows []node.ServiceStatus) (wrong stri
 			for n := range r.Checks {
 				p := o.opinions[node.CheckID(v, r, n)]
 				if p.up != up && len(r.Checks) == 1 && !p.allows(now, up, o.conf.Global.SharedChecks.V) {
-					wrong = fmt.Sprintf("%s goes %s, and most results say otherwise",
+					wrong = fmt.Sprintf("marked real server %s %s, "+
+						"although most shared check results disagree",
 						rows[i].Servers[k].Server, map[bool]string{true: "up", false: "down"}[up])
 				}
 				p.up = up

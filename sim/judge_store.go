@@ -74,7 +74,7 @@ func (j *judge) leads(m *storeMember) {
 		j.store.leader = map[uint64]*Host{}
 	}
 	if other := j.store.leader[term]; other != nil && other != m.h {
-		j.violated("%s and %s both lead in term %d", other.Name, m.h.Name, term)
+		j.violated("%s and %s are both leader in term %d", other.Name, m.h.Name, term)
 	}
 	j.store.leader[term] = m.h
 	j.complete(m, term)
@@ -90,7 +90,7 @@ func (j *judge) complete(m *storeMember, term uint64) {
 			continue // perhaps committed after this one was elected
 		}
 		if !m.h.disk.has(index, want.term) {
-			j.violated("%s leads in term %d without entry %d of term %d, which was committed before",
+			j.violated("%s is leader in term %d but is missing committed entry %d (term %d)",
 				m.h.Name, term, index, want.term)
 		}
 		return // what precedes an entry is the same wherever the entry is
@@ -113,7 +113,7 @@ func (j *judge) applied(m *storeMember) {
 		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 {
 			c, err := cluster.DecodeCommand(e.GetData())
 			if err != nil {
-				j.violated("%s applies entry %d: %v", m.h.Name, next, err)
+				j.violated("%s applied entry %d, which cannot be decoded: %v", m.h.Name, next, err)
 				return
 			}
 			_, _ = s.model.Execute(c)
@@ -128,11 +128,11 @@ func (j *judge) applied(m *storeMember) {
 	want := s.log[at-firstIndex]
 	if e := m.h.disk.entry(at); e != nil && (e.GetTerm() != want.term ||
 		!bytes.Equal(e.GetData(), want.data)) {
-		j.violated("%s applies entry %d of term %d, but other members applied a different entry at that "+
-			"index and recorded it as one of term %d", m.h.Name,
+		j.violated("%s applied entry %d (term %d), but another member applied a different entry (term %d) "+
+			"at that index", m.h.Name,
 			at, e.GetTerm(), want.term)
 	} else if stateOf(m.keys()) != want.state {
-		j.violated("%s holds revision %d after entry %d, which is not what the log says", m.h.Name,
+		j.violated("the store on %s (revision %d) does not match the log after entry %d", m.h.Name,
 			m.keys().Rev(), at)
 	}
 	var have []string
@@ -142,7 +142,8 @@ func (j *judge) applied(m *storeMember) {
 		}
 	}
 	if 2*len(have) <= len(j.w.members) {
-		j.violated("%s applies entry %d, which is on the disks of %v only: %d of %d", m.h.Name, at, have,
+		j.violated("%s applied entry %d before a majority stored it: "+
+			"it is on disk only on %v (%d of %d members)", m.h.Name, at, have,
 			len(have), len(j.w.members))
 	}
 }
@@ -181,7 +182,7 @@ func (j *judge) acknowledged(m *storeMember, key, id string) {
 	j.kept(m, j.store.acked[len(j.store.acked)-1:])
 	for _, g := range cluster.Generations(m.keys().Range(cluster.PrefixGenerations)).Heads() {
 		if other := cluster.GenerationKey(g.Number); g.ID == id && other != key {
-			j.violated("%s is %s and %s: it was committed twice", id, other, key)
+			j.violated("%s was committed twice, as %s and as %s", id, other, key)
 		}
 	}
 }
@@ -190,7 +191,8 @@ func (j *judge) acknowledged(m *storeMember, key, id string) {
 func (j *judge) kept(m *storeMember, list []acked) {
 	for _, a := range list {
 		if kv, ok := m.keys().Get(a.key); !ok || !bytes.Contains(kv.Value, []byte(a.id)) {
-			j.violated("%s %s, which was acknowledged, is not in what %s holds", a.key, a.id, m.h.Name)
+			j.violated("the acknowledged write to %s (%s) is missing from the store on %s",
+				a.key, a.id, m.h.Name)
 		}
 	}
 }
@@ -215,12 +217,14 @@ func (j *judge) readBack(writer *storeMember) {
 // activates is the moment at which a director switches to a generation.
 func (j *judge) activates(m *storeMember, g cluster.Generation) {
 	if g.Number < m.h.generation {
-		j.violated("%s goes back from generation %d to %d", m.h.Name, m.h.generation, g.Number)
+		j.violated("%s went back from generation %d to the older generation %d",
+			m.h.Name, m.h.generation, g.Number)
 	}
 	kv, _ := m.keys().Get(cluster.KeyActive)
 	if on, err := cluster.DecodeActive(kv.Value); err == nil && on.Number == g.Number &&
 		on.Runs(m.h.Name) != on.Pointer {
-		j.violated("%s activates generation %d, which others are to try first", m.h.Name, g.Number)
+		j.violated("%s activated generation %d, which only the canaries should be running",
+			m.h.Name, g.Number)
 	}
 	if j.store.model == nil {
 		return
@@ -229,8 +233,8 @@ func (j *judge) activates(m *storeMember, g cluster.Generation) {
 	if c, err := all.Read(g.Number); err == nil && c.Hash == g.Hash {
 		return
 	}
-	j.violated("%s activates generation %d, which does not match any "+
-		"committed generation", m.h.Name, g.Number)
+	j.violated("%s activated generation %d, which does not match any committed generation",
+		m.h.Name, g.Number)
 }
 
 // agreed judges the store at the present instant: members that all reach each other and are a
@@ -286,7 +290,8 @@ func (j *judge) agreed() (lines []string, ok bool) {
 		}
 		was := j.store.broken
 		if j.kept(h.store, j.store.acked); j.store.broken > was {
-			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has lost what was acknowledged", h.Name)}, false
+			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has lost an acknowledged write",
+				h.Name)}, false
 		}
 		kv, _ := h.store.keys().Get(cluster.KeyActive)
 		on, err := cluster.DecodeActive(kv.Value)

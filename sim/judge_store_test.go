@@ -43,8 +43,8 @@ func TestForgottenWritesAreJudged(t *testing.T) {
 		{"nobody forgets", nil, []string{"start d1 d2 d3", "run 5s"}, nil},
 		{"one forgets, who is no majority", []string{"d1"}, []string{"start d2 d3", "run 4s", "start d1", "run 5s"}, nil},
 		{"a majority forgets and elects without the third", []string{"d2", "d3"}, []string{"start d2 d3", "run 4s", "start d1", "run 5s"},
-			[]string{"without entry 4 of term 2, which was committed before",
-				"applies entry 4, which is on the disks of [d1] only"}},
+			[]string{"is missing committed entry 4 (term 2)",
+				"applied entry 4 before a majority stored it: it is on disk only on [d1]"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := &Session{}
@@ -94,7 +94,7 @@ func TestStormsEndTheRun(t *testing.T) {
 			var again func()
 			again = func() { w.after(0, again) }
 			w.after(0, again)
-		}, "the last one a task of the world: the simulation is in a feedback loop"},
+		}, "(the last was a simulator task): the simulation is in a feedback loop"},
 		{"a timer that is always due", func(w *World) {
 			h := w.Host("d1")
 			var again func()
@@ -111,7 +111,7 @@ func TestStormsEndTheRun(t *testing.T) {
 				w.after(100*time.Microsecond, again)
 			}
 			w.after(0, again)
-		}, "has sent 5001 messages of the store within"},
+		}, "has sent 5001 store messages within"},
 		{"a store that is always behind", func(w *World) {
 			m := w.Host("d1").store
 			w.after(0, func() {
@@ -120,7 +120,7 @@ func TestStormsEndTheRun(t *testing.T) {
 				}
 				m.proceed()
 			})
-		}, "the store of d1 does not settle"},
+		}, "the store on d1 is still busy"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := &Session{}

@@ -98,15 +98,15 @@ func (j *judge) transition(h *Host, en node.Entry) {
 	case en.Reason == "":
 		wrong = "without a reason"
 	case en.From == en.To:
-		wrong = "to where it is"
+		wrong = "although the state did not change"
 	case t.state != "" && t.state != en.From:
-		wrong = "though it was " + t.state
+		wrong = "although the previous state was " + t.state
 	}
 	if t.state != en.To {
 		t.notified = "" // a state between may have no script
 	}
 	t.state = en.To
-	j.disorder(h, wrong, "says that %s goes from %s to %s %s", en.Instance, en.From, en.To)
+	j.disorder(h, wrong, "reported a transition of %s from %s to %s %s", en.Instance, en.From, en.To)
 }
 
 // notified judges what a notify script is told; words about priorities and packets are no states.
@@ -122,10 +122,10 @@ func (j *judge) notified(h *Host, a node.Notify) {
 	case t.notified == a.State:
 		wrong = "twice"
 	case t.state != "" && t.state != a.State:
-		wrong = "though it is " + t.state
+		wrong = "although the state is " + t.state
 	}
 	t.notified = a.State
-	j.disorder(h, wrong, "notifies of %s %s %s %s", a.Kind, a.Name, a.State)
+	j.disorder(h, wrong, "sent the notification %s %s %s %s", a.Kind, a.Name, a.State)
 }
 
 func (j *judge) disorder(h *Host, wrong, format string, args ...any) {

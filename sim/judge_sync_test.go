@@ -65,7 +65,7 @@ func TestSyncGroupsAreJudged(t *testing.T) {
 				return order(a) - order(b)
 			})
 			return l
-		}, "notifies of INSTANCE A MASTER though it is BACKUP"},
+		}, "sent the notification INSTANCE A MASTER although the state is BACKUP"},
 		{"a transition is kept quiet", group + two, change(func(a node.Action) []node.Action {
 			if r, ok := a.(node.Report); ok && r.Entry.To == "BACKUP" {
 				r.Entry.To, r.Entry.Reason = "FAULT", ""

@@ -151,7 +151,7 @@ func TestS5FindsAWrongTable(t *testing.T) {
 	h.lvs.changed(s.World().Now())
 	h.feedWorker(node.Tick{})
 	if v := violations(s.World()); len(v) != 1 ||
-		!strings.Contains(v[0], "S5 VIOLATED: the table of d1 lacks 10.0.0.221:80") {
+		!strings.Contains(v[0], "S5 VIOLATED: the IPVS table on d1 is missing real server 10.0.0.221:80") {
 		t.Errorf("found %q", v)
 	}
 	// The machine repairs it at its next reading.
@@ -165,7 +165,8 @@ func TestS5FindsAWrongTable(t *testing.T) {
 	s.World().Host("rs1").ports = map[uint16]serving{0: {state: serverRefuse}}
 	s.World().Host("d1").checks.m = node.NewServices()
 	s.World().Run(s.World().Now() + time.Minute)
-	if _, err := s.Exec("check", ""); err == nil || !strings.Contains(err.Error(), "has 10.0.0.221:80") {
+	if _, err := s.Exec("check", ""); err == nil || !strings.Contains(err.Error(), "contains real server "+
+		"10.0.0.221:80") {
 		t.Errorf("check says %v", err)
 	}
 }

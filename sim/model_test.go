@@ -442,7 +442,7 @@ func TestS4FindsUnlawfulAdverts(t *testing.T) {
 		{"source is a VIP", func(p *vrrp.Packet) { p.Src = vip }, "MASTER", "from 10.0.0.100, which is no address of its own on eth0", false},
 		{"forged source", func(p *vrrp.Packet) { p.Src = netip.MustParseAddr("10.0.0.2") }, "MASTER", "from 10.0.0.2", false},
 		{"other group", func(p *vrrp.Packet) { p.Dst = netip.MustParseAddr("224.0.0.19") }, "MASTER", "to 224.0.0.19", false},
-		{"empty", func(p *vrrp.Packet) { p.Payload = nil }, "MASTER", "of 0 octets", false},
+		{"empty", func(p *vrrp.Packet) { p.Payload = nil }, "MASTER", "of only 0 bytes", false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -49,8 +49,9 @@ func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 	}
 	c := compare(b.w, plain)
 	if !c.samePhase(0) && !c.ours.faults[0].metAdvert() && !plain.faults[0].metAdvert() {
-		return "", errors.New("cannot compare the runs: at the first fault, plain VRRP has other masters " +
-			"or different advert timing; let the scenario run longer before that fault")
+		return "", errors.New("cannot compare the runs: at the first fault, " +
+			"plain VRRP has different owners or different advert timing; " +
+			"let the scenario run longer before that fault")
 	}
 	if len(c.ourCosts.above(c.baseCosts)) == 0 && !c.stillDown() {
 		return b.notWorse(c, nil), nil

@@ -110,7 +110,7 @@ func TestSwitchAnswersARPForDeadHost(t *testing.T) {
 func TestPausedHostRunsNoCommands(t *testing.T) {
 	for _, line := range []string{"kill d1", "resume d1", "start d1", "addr-flush d1 1s", "host-pause for=1s d1"} {
 		_, err := playLines(t, "", "host-pause for=1s d1\n"+line)
-		if err == nil || !strings.Contains(err.Error(), "d1 is in a host-pause") {
+		if err == nil || !strings.Contains(err.Error(), "d1 is paused by host-pause") {
 			t.Errorf("%s: %v", line, err)
 		}
 	}

@@ -62,7 +62,7 @@ func (b backend) Push(c scenario.Push) error {
 	}
 	w.form()
 	if len(w.members) == 0 {
-		return errors.New("no director here has a store: keepalived and FRR have none")
+		return errors.New("no director has a store: they all run keepalived or FRR")
 	}
 	for _, h := range w.members {
 		if _, err := b.readConf(h.Name, c.Text); err != nil {
@@ -386,7 +386,7 @@ func (s *Session) rendered(c scenario.Conf) ([]*Host, []*config.Config, error) {
 	confs := make([]*config.Config, len(hosts))
 	for i, h := range hosts {
 		if !h.director {
-			return nil, nil, fmt.Errorf("%s is a client: expected nodes", h.Name)
+			return nil, nil, fmt.Errorf("%s is not a director", h.Name)
 		}
 		if confs[i], err = s.readConf(h.Name, c.Text); err != nil {
 			return nil, nil, err
@@ -405,7 +405,8 @@ type ConfError struct {
 func (e *ConfError) Error() string {
 	var all []string
 	for _, d := range e.Diagnostics {
-		text := fmt.Sprintf("line %d of it, column %d: %s: %s", d.Line, d.Column, d.Keyword, d.Message)
+		text := fmt.Sprintf("line %d of the configuration, column %d: %s: %s",
+			d.Line, d.Column, d.Keyword, d.Message)
 		if d.Hint != "" {
 			text += " (" + d.Hint + ")"
 		}
@@ -452,7 +453,8 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 			a := i.Addresses()[k]
 			return nil, &ConfError{Node: node,
 				Diagnostics: []config.Diagnostic{{Severity: config.Error, Pos: a.Pos,
-					Keyword: "virtual_ipaddress", Message: fmt.Sprintf("%v: this world has no IPv6",
+					Keyword: "virtual_ipaddress",
+					Message: fmt.Sprintf("%v: the simulated network has no IPv6",
 						a.Prefix),
 					Hint: "add nets6=(2001:db8::/64) to the world verb"}}}
 		}

@@ -35,11 +35,11 @@ func (t *task) describe() string {
 	case taskFrame:
 		return "a frame to " + t.host.Name
 	case taskWake:
-		return "a timer of " + t.host.Name
+		return "a timer on " + t.host.Name
 	case taskTick:
-		return "a tick of the store of " + t.host.Name
+		return "a store tick on " + t.host.Name
 	}
-	return "a task of the world"
+	return "a simulator task"
 }
 
 // place is a task's in the heap: its order, and where it is kept. It holds no pointer, so that

@@ -86,7 +86,8 @@ func (m *raftMember) proceed() {
 	for steps := 0; !m.ended && !m.paused(); steps++ {
 		switch {
 		case steps > restingSteps:
-			m.h.w.raiseStorm("the store of %s does not settle after %d steps at one instant", m.h.Name, steps)
+			m.h.w.raiseStorm("the store on %s is still busy after %d steps without time advancing",
+				m.h.Name, steps)
 			return
 		case m.synced:
 			m.synced = false
@@ -215,7 +216,7 @@ func (m *raftMember) send(msg *raftpb.Message) {
 		m.second, m.inIt = now, 0
 	}
 	if m.inIt++; m.inIt > storeBudget {
-		m.h.w.raiseStorm("%s has sent %d messages of the store within %s", m.h.Name, m.inIt,
+		m.h.w.raiseStorm("%s has sent %d store messages within %s", m.h.Name, m.inIt,
 			seconds(now-m.second))
 	}
 	head := wire.SegmentHeader + 5

@@ -197,7 +197,7 @@ func (h *Host) daemon() error {
 	case !h.on:
 		return fmt.Errorf("%s has crashed: start it first", h.Name)
 	case h.proc == nil:
-		return fmt.Errorf("no daemon runs on %s: start it first", h.Name)
+		return fmt.Errorf("no daemon is running on %s: start it first", h.Name)
 	}
 	return h.scheduled()
 }

@@ -42,21 +42,22 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"crahs d1", "", `unknown verb "crahs": did you mean crash?`},
 		{"crash d9", "", "crash: no host \"d9\": expected one of d1 d2 c1\nusage: crash HOST…"},
 		{"world nodes=(d1)", "", "a scenario can have only one world"},
-		{"conf d1", "vrrp_instance X {\n  interfase eth0\n}", `line 2 of it, column 3: interfase`},
+		{"conf d1", "vrrp_instance X {\n  interfase eth0\n}", `line 2 of the configuration, column 3: interfase`},
 		{"conf d1", "", "no vrrp_instance for d1"},
-		{"conf c1", oneVIP, "c1 is a client: expected nodes"},
+		{"conf c1", oneVIP, "c1 is not a director"},
 		{"stop c1", "", "c1 is a client and runs no daemon"},
-		{"start d1", "", "d1 runs already"},
+		{"start d1", "", "d1 is already running"},
 		{"resume d1", "", "d1 is not paused"},
 		{"nic d1 down eth7", "", `d1 has no interface "eth7"`},
 		{"cut d1>d9", "", `no host "d9"`},
-		{"cut d1>d2 dev=eth7", "", `no interface "eth7": expected one of the world's, as eth0`},
-		{"split {d1}/{d2}", "", "c1 is on no side: every host must be named"},
+		{"cut d1>d2 dev=eth7", "", `no interface "eth7": expected an interface of the simulated hosts, such as eth0`},
+		{"split {d1}/{d2}", "", "c1 is not on any side: list every host"},
 		{"split {d1 c1}/{d1 d2}", "", "d1 is on two sides"},
 		{"script d1 chk exit=1", "", `d1 has no vrrp_script "chk"`},
 		{"load d1 10.0.0.100", "", "d1 is a director: expected a client"},
 		{"expect owner=d7", "", `no host "d7"`},
-		{"expect owner=d1 vip=10.0.0.9", "", "no configuration has the VIP 10.0.0.9: expected one of [10.0.0.100]"},
+		{"expect owner=d1 vip=10.0.0.9", "", "10.0.0.9 is not a configured VIP: " +
+			"expected one of [10.0.0.100]"},
 		{"expect client=c1 outage<=1s", "", "c1 sends requests to 0 VIPs"},
 		{"", "", "empty directive"},
 	}
@@ -78,9 +79,9 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestWorldMistakes(t *testing.T) {
 	for line, want := range map[string]string{
-		"run 1s":                          "there is no world yet: start with world nodes=",
-		"world nodes=(d1,d1)":             "two hosts have the same name",
-		"world nodes=(d1) client=d1":      "two hosts have the same name",
+		"run 1s":                          "the world verb must come first: world nodes=",
+		"world nodes=(d1,d1)":             "duplicate host name",
+		"world nodes=(d1) client=d1":      "duplicate host name",
 		"world nodes=(d1) net=10.0.0.0/8": "expected an IPv4 /24",
 	} {
 		s, _ := newSession()
@@ -96,27 +97,34 @@ func TestExpectationsFail(t *testing.T) {
 		verbs      []string
 		line, want string
 	}{
-		{[]string{"run 5s"}, "expect owner=d2", "10.0.0.100 is owned by d1 now, not owner=d2"},
-		{[]string{"run 5s"}, "expect owners=0", "is owned by d1 now"},
-		{[]string{"run 5s"}, "expect owner=d1 within=3s", "since +3.414, 3.414s after the last fault: later than within=3s"},
-		{[]string{"run 1s"}, "expect owners=1", "is owned by nobody now"},
+		{[]string{"run 5s"}, "expect owner=d2", "10.0.0.100 is owned by d1, expected owner=d2"},
+		{[]string{"run 5s"}, "expect owners=0", "is owned by d1, expected owners=0"},
+		{[]string{"run 5s"}, "expect owner=d1 within=3s", "since +3.414 (3.414s after the last fault), " +
+			"expected within=3s"},
+		{[]string{"run 1s"}, "expect owners=1", "has no owner, expected owners=1"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 5s"},
-			"expect client=c1 outage<=1s", "without an answer from 10.0.0.100"},
+			"expect client=c1 outage<=1s", "on 10.0.0.100, expected outage<=1s"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 1s"},
-			"expect client=c1 outage<=500ms", "c1 was 1.019s without an answer"},
+			"expect client=c1 outage<=500ms", "c1 had an outage of 1.019s"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 1s"},
-			"expect client=c1 served=d1", `last answer from "d1" 1.019s ago`},
-		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s"}, "expect client=c1 served=d2", `last answer from "d1"`},
-		{[]string{"run 5s"}, "expect event=vrrp.master node=d2", "0 events vrrp.master since the last fault, not count>=1"},
-		{[]string{"run 5s"}, "expect event=vrrp.master count=0", "1 events vrrp.master"},
-		{[]string{"run 5s"}, "expect event=vrrp.master reason=preempt", "0 events"},
-		{[]string{"run 5s"}, "expect event=vrrp.master within=1s", "the first vrrp.master came 3.414s after"},
-		{[]string{"run 5s"}, "expect rejected=auth node=d1", "d1 has rejected 0 adverts for auth, not count>=1"},
-		{[]string{"run 5s"}, "expect adverts=d2 gap<=1s", "d2 sends no adverts"},
-		{[]string{"run 10s"}, "expect adverts=d1 gap<=900ms", "d1 paused 1.000s between adverts of VRID 51"},
-		{[]string{"run 5s", "pause d1", "run 3s"}, "expect adverts=d1 gap<=1s", "d1 paused 3.585s between adverts"},
+			"expect client=c1 served=d1", `last served by "d1" 1.019s ago`},
+		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s"}, "expect client=c1 served=d2", `last served by "d1"`},
+		{[]string{"run 5s"}, "expect event=vrrp.master node=d2", "vrrp.master events since the last fault " +
+			"is 0, expected count>=1"},
+		{[]string{"run 5s"}, "expect event=vrrp.master count=0", "vrrp.master events since the " +
+			"last fault is 1"},
+		{[]string{"run 5s"}, "expect event=vrrp.master reason=preempt", "events since the last fault is 0"},
+		{[]string{"run 5s"}, "expect event=vrrp.master within=1s", "the first vrrp.master event " +
+			"occurred 3.414s after"},
+		{[]string{"run 5s"}, "expect rejected=auth node=d1", "d1 has rejected 0 adverts with reason auth, " +
+			"expected count>=1"},
+		{[]string{"run 5s"}, "expect adverts=d2 gap<=1s", "d2 is not sending adverts"},
+		{[]string{"run 10s"}, "expect adverts=d1 gap<=900ms", "d1 had a gap of 1.000s between " +
+			"adverts for VRID 51"},
+		{[]string{"run 5s", "pause d1", "run 3s"}, "expect adverts=d1 gap<=1s", "d1 had a gap of 3.585s " +
+			"between adverts"},
 		{[]string{"run 5s", "addr c1 add 10.0.0.100", "run 10s"}, "check", "S1 exclusive: VIOLATED"},
-		{[]string{"run 5s"}, "check violated", "S1 exclusive: ok"},
+		{[]string{"run 5s"}, "check violated", "but all invariants hold:\nS1 exclusive: ok"},
 		{[]string{"run 1s"}, "check", "VIOLATED: nobody owns it though directors are within reach"},
 	}
 	for _, tt := range tests {
@@ -152,12 +160,17 @@ func (f failingWriter) Write([]byte) (int, error) { return 0, f.err }
 func TestMistakesHaveAPlace(t *testing.T) {
 	const world = "world nodes=(d1) client=c1\n----\n\n"
 	for text, want := range map[string]string{
-		world + "crash d2\n----\n":                                        "x.txt:4:7: crash: no host \"d2\": expected one of d1 c1\n    crash d2\n          ^\nusage: crash HOST…",
-		world + "crahs d1\n----\n":                                        "x.txt:4:1: unknown verb",
-		world + "run \\\n  5\n----\n":                                     "x.txt:5:3: run: \"5\" is not a duration: expected a number with a unit, such as 20ms, 1.5s or 2m\n      5\n      ^",
-		world + "pause d1 5s\n----\n":                                     "x.txt:4:7: pause: no daemon runs on d1",
-		world + "cut d1>c1 hard=1\n----\n":                                "x.txt:4:11: cut: unexpected argument hard=1\n    cut d1>c1 hard=1\n              ^",
-		world + "run\n----\n":                                             "x.txt:4:1: run: expected how long",
+		world + "crash d2\n----\n": "x.txt:4:7: crash: no host \"d2\": " +
+			"expected one of d1 c1\n    crash d2\n          ^\nusage: crash HOST…",
+		world + "crahs d1\n----\n": "x.txt:4:1: unknown verb",
+		world + "run \\\n  5\n----\n": "x.txt:5:3: run: \"5\" is not a duration: " +
+			"expected a number with a unit, such as 20ms, 1.5s or 2m\n      5\n      ^",
+		world + "pause d1 5s\n----\n": "x.txt:4:7: pause: " +
+			"no daemon is running on d1",
+		world + "cut d1>c1 hard=1\n----\n": "x.txt:4:11: cut: " +
+			"unexpected argument hard=1\n    cut d1>c1 hard=1\n              ^",
+		world + "run\n----\n": "x.txt:4:1: run: " +
+			"expected a duration",
 		world + "conf d1\nvrrp_instance X {\n  interfase eth0\n}\n----\n": "interfase",
 	} {
 		sc, err := scenario.Parse("x.txt", text)

@@ -104,7 +104,7 @@ func (h *Host) openStore() {
 		err = m.rep.Campaign()
 	}
 	if err != nil {
-		h.w.judge.violated("the store of %s does not start from its disk: %v", h.Name, err)
+		h.w.judge.violated("the store on %s failed to start from its data on disk: %v", h.Name, err)
 		h.storeFailed(err)
 		return
 	}
@@ -190,7 +190,7 @@ func (m *storeMember) act(a replica.Action) {
 			a.Err = errors.New("closed")
 		} else {
 			// nothing here may remove a member or spoil its log
-			w.judge.violated("the store of %s gives up: %v", m.h.Name, a.Err)
+			w.judge.violated("the store on %s stopped unexpectedly: %v", m.h.Name, a.Err)
 		}
 		m.h.storeFailed(a.Err)
 	}

@@ -75,7 +75,7 @@ func (b backend) Load(c scenario.Load) error {
 			false: "director"}[h.server])
 	}
 	if slices.ContainsFunc(h.loads, func(l *load) bool { return l.vip == c.VIP && l.port == c.Port }) {
-		return fmt.Errorf("%s asks %v already", h.Name, c.VIP)
+		return fmt.Errorf("%s is already sending requests to %v", h.Name, c.VIP)
 	}
 	h.startLoad(c.VIP, c.Port, c.Every, c.Keep)
 	return nil
@@ -140,7 +140,7 @@ func start(h *Host) error {
 		return err
 	}
 	if h.on && (h.proc != nil || !h.director) {
-		return fmt.Errorf("%s runs already", h.Name)
+		return fmt.Errorf("%s is already running", h.Name)
 	}
 	if !h.on {
 		h.boot()

@@ -64,7 +64,7 @@ func (b backend) Addr(c scenario.Addr) error {
 	case !h.on:
 		return fmt.Errorf("%s has crashed: start it first", h.Name)
 	case c.Do == "add" && !n.add(c.Addr):
-		return fmt.Errorf("%s has %v already", h.Name, c.Addr)
+		return fmt.Errorf("%s already has the address %v", h.Name, c.Addr)
 	case c.Do == "del" && !n.remove(c.Addr):
 		return fmt.Errorf("%s has no address %v on %s", h.Name, c.Addr, n.name)
 	}

@@ -24,7 +24,7 @@ func (b backend) Put(c scenario.Put) error {
 			return fmt.Errorf("%s is not a member of the cluster", h.Name)
 		}
 		if m = h.store; m == nil {
-			return fmt.Errorf("no store runs on %s", h.Name)
+			return fmt.Errorf("the store is not running on %s", h.Name)
 		}
 	}
 	for _, h := range w.members {

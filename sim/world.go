@@ -34,7 +34,7 @@ func OptionsOf(c scenario.World, programs map[string]string) (Options, error) {
 			opt.Programs[name] = FRR
 		}
 		if slices.Contains(c.Keepalived, name) && slices.Contains(c.FRR, name) {
-			return opt, fmt.Errorf("%s runs two programs", name)
+			return opt, fmt.Errorf("%s is assigned two programs: expected only one", name)
 		}
 	}
 	maps.Copy(opt.Programs, programs)
@@ -148,7 +148,8 @@ func New(opt Options) (*World, error) {
 			return nil, fmt.Errorf("%s %q is not one of the nodes %v", program, name, opt.Nodes)
 		}
 		if program != Keepalived && program != FRR {
-			return nil, fmt.Errorf("%s runs %q: expected %s or %s", name, program, Keepalived, FRR)
+			return nil, fmt.Errorf("%s cannot run the program %q: expected %s or %s",
+				name, program, Keepalived, FRR)
 		}
 	}
 	for i, net := range opt.Nets {
@@ -175,23 +176,25 @@ func New(opt Options) (*World, error) {
 	case len(opt.Nodes) == 0:
 		return nil, fmt.Errorf("a world needs at least one node")
 	case len(opt.Nodes) > maxNodes || len(opt.Clients) > maxClients:
-		return nil, fmt.Errorf("%d nodes and %d clients: at most %d and %d", len(opt.Nodes), len(opt.Clients),
+		return nil, fmt.Errorf("%d nodes and %d clients: expected at most %d nodes and %d clients",
+			len(opt.Nodes), len(opt.Clients),
 			maxNodes, maxClients)
 	case len(real) > MaxServers:
-		return nil, fmt.Errorf("%d real servers: at most %d", len(real), MaxServers)
+		return nil, fmt.Errorf("%d real servers: expected at most %d", len(real), MaxServers)
 	case opt.LANs < 1 || opt.LANs > MaxLANs:
 		return nil, fmt.Errorf("%d lans: expected 1 to %d", opt.LANs, MaxLANs)
 	case opt.Net.Bits() != 24 || !opt.Net.Addr().Is4():
 		return nil, fmt.Errorf("net %v: expected an IPv4 /24", opt.Net)
 	case len(opt.Nets) > 0 && len(opt.Nets) != opt.LANs || len(opt.Ifaces) > 0 && len(opt.Ifaces) != opt.LANs:
-		return nil, fmt.Errorf("%d nets and %d ifaces for %d segments: expected one each", len(opt.Nets),
+		return nil, fmt.Errorf("%d nets and %d ifaces for %d segments: expected one of each per segment",
+			len(opt.Nets),
 			len(opt.Ifaces), opt.LANs)
 	case len(opt.Nets6) > 0 && len(opt.Nets6) != opt.LANs:
-		return nil, fmt.Errorf("%d nets6 for %d segments: expected one each", len(opt.Nets6), opt.LANs)
+		return nil, fmt.Errorf("%d nets6 for %d segments: expected one per segment", len(opt.Nets6), opt.LANs)
 	default:
 		slices.Sort(names)
 		if d := slices.Compact(slices.Clone(names)); len(d) != len(names) {
-			return nil, fmt.Errorf("two hosts have the same name among %v", names)
+			return nil, fmt.Errorf("duplicate host name in %v", names)
 		}
 	}
 	w := &World{opt: opt, build: wire.NewBuilder(), hash: wire.NewHash(),
@@ -283,7 +286,7 @@ func (w *World) addServer(name string, number byte, at netip.Addr) error {
 		}
 	}
 	if !found {
-		return fmt.Errorf("real server %s: %v is in none of the world's nets", name, at)
+		return fmt.Errorf("real server %s: %v is not in any of the simulated networks", name, at)
 	}
 	h.boot()
 	return nil
@@ -364,7 +367,7 @@ func (w *World) Run(until time.Duration) {
 		if t.at-w.windowAt > window {
 			w.windowAt, w.inWindow = t.at, 0
 		} else if w.inWindow++; w.inWindow > windowTasks {
-			w.raiseStorm("%d events within %s, the last one %s: the simulation is in a feedback loop",
+			w.raiseStorm("%d events within %s (the last was %s)",
 				w.inWindow, seconds(t.at-w.windowAt), t.describe())
 		}
 		w.now = t.at
@@ -377,7 +380,7 @@ func (w *World) Run(until time.Duration) {
 // nothing after it would mean anything.
 func (w *World) raiseStorm(format string, args ...any) {
 	if w.storm == "" {
-		w.storm = "L2 VIOLATED: " + fmt.Sprintf(format, args...) + ": a storm"
+		w.storm = "L2 VIOLATED: " + fmt.Sprintf(format, args...) + ": the simulation is in a feedback loop"
 		w.note("", EventViolation, w.storm)
 	}
 }
