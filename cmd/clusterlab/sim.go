@@ -318,7 +318,8 @@ func (run *simRunner) play(show io.Writer, record bool, pause func()) (report.Re
 		if len(wrong) > 0 {
 			m := wrong[0]
 			r.Result = report.Fail
-			r.Reason = fmt.Sprintf("%s:%d: %s prints\n%snot\n%s", run.f.path, m.Directive.Line,
+			r.Reason = fmt.Sprintf("%s:%d: the output of %s differs\ngot:\n%sexpected:\n%s",
+				run.f.path, m.Directive.Line,
 				m.Directive.Text, m.Got, m.Directive.Expected)
 		}
 	}

@@ -101,7 +101,7 @@ func showChange(w io.Writer, c *rehearsal.Change) {
 			say("WORSE", text)
 		}
 	}
-	text := fmt.Sprintf("%d run with both files: %d worse, %d better, %d unchanged",
+	text := fmt.Sprintf("%d simulated with both files: %d worse, %d better, %d unchanged",
 		len(c.Cases)-fresh,
 		len(c.Cases)-same-better-fresh, better, same)
 	if fresh > 0 {

@@ -291,10 +291,10 @@ func (c *cli) guestPlay(ctx context.Context, argv []string, f scenarioFile) (rep
 	case err == nil && json.Unmarshal(answer(), &r) == nil:
 		return r, nil
 	case err == nil:
-		err = fmt.Errorf("it exited with status %d and printed %q", code, out.String())
+		err = fmt.Errorf("exited with status %d and printed %q", code, out.String())
 	}
 	lines := strings.Split(strings.TrimSpace(screen.String()), "\n")
-	r.Result, r.Reason = report.Fail, fmt.Sprintf("the guest: %v\n%s", err,
+	r.Result, r.Reason = report.Fail, fmt.Sprintf("the guest failed: %v\n%s", err,
 		strings.Join(lines[max(0, len(lines)-20):], "\n"))
 	return r, nil
 }

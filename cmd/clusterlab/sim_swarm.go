@@ -97,7 +97,7 @@ script.`,
 			case o.seeds < 1:
 				return console.Usagef("--seeds %d: expected at least 1", o.seeds)
 			case o.minutes < 0:
-				return console.Usagef("--minutes %v: expected a time", o.minutes)
+				return console.Usagef("--minutes %v: expected a positive number of minutes", o.minutes)
 			case o.sample < 0:
 				return console.Usagef("--sample %d: expected N to run every Nth seed twice, or 0 "+
 					"to repeat none", o.sample)
@@ -231,19 +231,20 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 		r.Reason = fmt.Sprintf("seed %d: %s", r.Seed, found.failed[0].Failed)
 	case found.done >= coverFrom && len(never) > 0:
 		r.Result = report.Fail
-		r.Reason = "never happened: " + strings.Join(never, "; ")
+		r.Reason = "never covered by the search: " + strings.Join(never, "; ")
 	case whole.Err() != nil || found.done == 0:
 		r.Result = report.Fail
 		r.Reason = fmt.Sprintf("interrupted after %d seeds, none of which failed", found.done)
 	}
 	if c.Output == "table" {
-		console.Say(c.Out, "%d seeds in %.1fs by %d processes: %.0f seeds/s, %.0f virtual seconds per second\n", found.done, wall.Seconds(), jobs,
+		console.Say(c.Out, "%d seeds in %.1fs with %d processes: %.0f seeds/s, "+
+			"%.0f virtual seconds per second\n", found.done, wall.Seconds(), jobs,
 			float64(found.done)/wall.Seconds(), found.virtual/wall.Seconds())
 		for _, k := range slices.Sorted(maps.Keys(found.coverage)) {
 			console.Say(c.Out, "  %8d  %s\n", found.coverage[k], k)
 		}
 		if len(never) > 0 && found.done < coverFrom {
-			console.Say(c.Out, "  not covered by so few seeds: %s\n", strings.Join(never, "; "))
+			console.Say(c.Out, "  not covered (too few seeds): %s\n", strings.Join(never, "; "))
 		}
 	}
 	for _, f := range found.failed {

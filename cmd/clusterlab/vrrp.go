@@ -111,7 +111,7 @@ func (o *decodeOptions) check() error {
 	case (o.file == "") == (o.iface == ""):
 		return console.Usagef("give either -r FILE or -i INTERFACE")
 	case o.write != "" && o.iface == "":
-		return console.Usagef("-w works only with -i: the file of -r is already a capture")
+		return console.Usagef("-w works only with -i: the file given with -r is already a capture")
 	case o.count < 0:
 		return console.Usagef("-c %d: want a number of packets", o.count)
 	case o.duration < 0:

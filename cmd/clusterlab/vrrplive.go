@@ -105,7 +105,7 @@ func (l *live) prepare(fd int, listen []net.Interface, promiscuous bool) error {
 	}
 	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 		&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}); err != nil {
-		return fmt.Errorf("filter: %w", err)
+		return fmt.Errorf("attach the packet filter: %w", err)
 	}
 	how := uint16(unix.PACKET_MR_ALLMULTI)
 	if promiscuous {
@@ -115,7 +115,7 @@ func (l *live) prepare(fd int, listen []net.Interface, promiscuous bool) error {
 		err := unix.SetsockoptPacketMreq(fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP,
 			&unix.PacketMreq{Ifindex: int32(ifi.Index), Type: how})
 		if err != nil && l.index != 0 {
-			return fmt.Errorf("receive all: %w", err)
+			return fmt.Errorf("enable promiscuous or all-multicast mode: %w", err)
 		}
 	}
 	return errors.Join(
@@ -209,7 +209,7 @@ func (l *live) next() (capture.Frame, error) {
 		switch {
 		case errors.Is(err, unix.ENETDOWN) && l.index != 0:
 			if _, gone := net.InterfaceByIndex(l.index); gone != nil {
-				return f, fmt.Errorf("interface %s is gone", l.name)
+				return f, fmt.Errorf("interface %s no longer exists", l.name)
 			}
 			l.say(l.name + " went down; still listening")
 		case errors.Is(err, unix.ENETDOWN):
