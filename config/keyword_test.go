@@ -278,8 +278,11 @@ func TestTables(t *testing.T) {
 			t.Errorf("two features %s", f.name)
 		}
 		names[f.name] = true
-		if f.name != "yes" && (f.why == "" || f.level == 0) {
+		if !f.done && (f.why == "" || f.level == 0) {
 			t.Errorf("feature %s has no reason or no level", f.name)
+		}
+		if f.done && (f.why != "" || f.instead != "") {
+			t.Errorf("feature %s is supported, so its text is never shown", f.name)
 		}
 	}
 	used := map[string]bool{"readable-script": true, "ipv6": true, "auth-ah": true, "weighted-links": true,
