@@ -202,7 +202,8 @@ func addressList(list func(*ctx) *[]Address, kw string) setter {
 		c.facts.vips[a.Prefix.Addr()] = a.Pos
 		if kw == "virtual_ipaddress" {
 			if len(*l) == maxVIPs {
-				c.errorf(a.Pos, "out-of-range", kw, "put further addresses into virtual_ipaddress_excluded",
+				c.errorf(a.Pos, "out-of-range", kw,
+					"move the remaining addresses to virtual_ipaddress_excluded",
 					"an advert carries at most %d addresses", maxVIPs)
 			}
 			if len(*l) > 0 && (*l)[0].Prefix.Addr().Is4() != a.Prefix.Addr().Is4() {

@@ -103,7 +103,7 @@ func (b *builder) lacksBrace() bool {
 // entry.
 func (b *builder) unopened(s *stmt) {
 	name := s.keyword()
-	b.sink.errorf(s.pos, "missing-brace", name, "write "+name+" ... {", "the { of the block %s is missing", name)
+	b.sink.errorf(s.pos, "missing-brace", name, "write "+name+" ... {", "the block %s has no opening {", name)
 	b.push(s, s.pos)
 	if s.kw.sub.list && s.kw.block != "" && len(s.words) > 1 && !b.tooDeep {
 		first := b.alloc()
@@ -146,8 +146,8 @@ func (b *builder) unclosed(where string) {
 	}
 	if o := b.odd; o != nil && o.under == s.pos {
 		name, open, hint = o.name, o.open,
-			fmt.Sprintf("add the }; the one at %s has the indentation of the block that contains %s, so it "+
-				"probably closes that block", o.close, name)
+			fmt.Sprintf("add the missing }; judging by its indentation, the } at %s closes the "+
+				"block around %s", o.close, name)
 	}
 	b.sink.errorf(open, "missing-brace", name, hint, "the block %s opened here has no } %s",
 		shorten(name), where)

@@ -59,7 +59,7 @@ func (c *ctx) checkVMACs() {
 			continue
 		}
 		if old := seen[i.UseVMAC.Name]; old != nil {
-			c.warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or none",
+			c.warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or omit the name",
 				"vrrp_instance %s already has a virtual interface %s; this name is ignored, as in keepalived", old.Name, i.UseVMAC.Name)
 			i.UseVMAC.Name = ""
 			continue

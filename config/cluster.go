@@ -282,7 +282,7 @@ func (c *ctx) checkLeases() {
 	pos := c.cfg.Cluster.Takeover[at].Pos
 	const code = "two-owners"
 	if len(c.cfg.Cluster.Peers) > 0 {
-		c.warnf(pos, code, "takeover", "use it without a peer",
+		c.warnf(pos, code, "takeover", "use takeover quorum only in a cluster without a peer line",
 			"a peer router does not take a lease, so it can become a second owner")
 	}
 	for _, i := range c.cfg.Instances {

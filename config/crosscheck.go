@@ -54,7 +54,7 @@ func (c *ctx) finishRouter(i *Instance) {
 	for _, p := range i.UnicastPeers {
 		if p.Addr == i.UnicastSrcIP.V && i.UnicastSrcIP.Set {
 			c.warnf(p.Pos, "own-address", "unicast_peer", "write @^"+cmp.Or(c.id, "NAME")+
-				" in front of it: the other directors need the line",
+				" at the start of the line, so that only the other directors use it",
 				"%s is this director's own address (unicast_src_ip)", p.Addr)
 		}
 	}
@@ -405,8 +405,8 @@ func (x *across) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse weights of more than %d, or bring the priorities closer together", orFault(kw), gap),
-			"vrrp_instance %s: whatever the result of %s, %s keeps the VIPs: its priority is %d above the "+
-				"next one (%s), and the weights add up to only %d",
+			"vrrp_instance %s: tracking %s can never move the VIPs away from %s: that director's "+
+				"priority is %d higher than the next highest (%s), but the weights add up to only %d",
 			name, what, top.node, gap, order[1].node, sum)
 	}
 }

@@ -354,7 +354,7 @@ func (s *sink) add(d Diagnostic) {
 	if s.errors++; s.errors > maxDiagnostics {
 		s.full = true
 		s.list = append(s.list, Diagnostic{Severity: Error, Code: "too-many-errors", Pos: d.Pos,
-			Message: fmt.Sprintf("more than %d errors, reading stops here", maxDiagnostics),
+			Message: fmt.Sprintf("more than %d errors; the rest of the file is not checked", maxDiagnostics),
 			Hint:    "is this a keepalived.conf? fix the first errors and check it again"})
 		return
 	}

@@ -52,7 +52,7 @@ var features = []*feature{
 	{name: "promote", done: true},
 	{name: "owner-ignore", done: true},
 	{name: "timer-expired", level: Warning, never: true,
-		why: "a director that stalls for longer than the backups wait always becomes BACKUP"},
+		why: "a director that stalls for longer than the master-down interval always becomes BACKUP"},
 	{name: "skip-check", done: true},
 	{name: "log-vrids", done: true},
 	{name: "link-delays", done: true},
@@ -131,7 +131,8 @@ var features = []*feature{
 	{name: "run-dir", level: Warning, never: true,
 		why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
 	{name: "stop-time", level: Warning, never: true, why: "workers always have 5 seconds to stop"},
-	{name: "symlink-paths", level: Warning, never: true, why: "a script runs by the path as written; security checks apply to the link's target"},
+	{name: "symlink-paths", level: Warning, never: true, why: "scripts are always run by their " +
+		"configured path; security checks apply to the symlink's target"},
 	{name: "dump-files", level: Warning, never: true,
 		why: "SIGUSR1, SIGUSR2 and SIGRTMIN+2 write to TMPDIR, with the file names and formats of keepalived 2.2.7"},
 	{name: "umask", done: true},

@@ -265,7 +265,7 @@ func (c *ctx) wordValue(v spec, kw string, w word) bool {
 		if err != nil || !a.IsMulticast() || (name == "mcast4" && !a.Is4()) ||
 			(name == "mcast6" && !a.Is6()) {
 			return bad("write a multicast address such as 224.0.0.18 or ff02::12",
-				"%q is not a multicast address of this family", shorten(w.text))
+				"%q is not a multicast address of the required address family", shorten(w.text))
 		}
 	case "ifname":
 		return c.ifname(w, kw)
@@ -277,7 +277,7 @@ func (c *ctx) wordValue(v spec, kw string, w word) bool {
 	case "bufs":
 		if !strings.EqualFold(w.text, "MTU") && !strings.EqualFold(w.text, "ADVERT") {
 			if _, err := number(w.text, 0, maxInt); err != nil {
-				return bad("write MTU, ADVERT or a number of bytes", "cannot be %q", shorten(w.text))
+				return bad("write MTU, ADVERT or a number of bytes", "does not accept %q", shorten(w.text))
 			}
 		}
 	case "codes":
@@ -341,7 +341,7 @@ func (c *ctx) statusRange(w word, kw string) (lo, hi int, ok bool) {
 	if err == nil {
 		var y int64
 		if y, err = number(b, 100, 599); err == nil && y < x {
-			err = fmt.Errorf("%q ends before it begins", shorten(w.text))
+			err = fmt.Errorf("range %q ends before it begins", shorten(w.text))
 		} else {
 			hi = int(y)
 		}
@@ -359,7 +359,7 @@ func (c *ctx) pairs(placePath, kw string, words []word) bool {
 		k := c.schema.option(placePath, words[i].text)
 		if k == nil {
 			names := c.schema.places[placePath].order
-			c.bad(words[i], kw, "possible are "+strings.Join(names, " "),
+			c.bad(words[i], kw, "valid options are "+strings.Join(names, " "),
 				fmt.Errorf("has no option %q", shorten(words[i].text)))
 			return false
 		}

@@ -178,7 +178,7 @@ func globalRules() []rule {
 // ours is the remark about a keyword that keepalived does not have.
 func ours(kw string) note {
 	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
-		"write it as @NODE " + kw + " for the directors that run quorate, if keepalived reads this file too"}
+		"if keepalived also reads this file, write @NODE " + kw + " for each director that runs quorate"}
 }
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
@@ -232,8 +232,8 @@ func smtpServer(c *ctx, s *stmt) {
 	}
 	v := host.text
 	if strings.Contains(v, "/") {
-		c.bad(host, s.keyword(), "write an address or a name, then a space and the port",
-			fmt.Errorf("%q is neither an address nor a name", shorten(v)))
+		c.bad(host, s.keyword(), "write an IP address or a host name, then a space and the port",
+			fmt.Errorf("%q is neither an IP address nor a host name", shorten(v)))
 		return
 	}
 	if len(s.words) > 2 {
@@ -268,7 +268,7 @@ func smtpTimeout(c *ctx, s *stmt) {
 	duration(0, 0, garpMax, func(*ctx) *Value[time.Duration] { return f })(c, s)
 	if f.Set && f.V == 0 {
 		f.V = time.Second
-		c.warnf(f.Pos, "adjusted", s.keyword(), "write 1", "%s 0 means 1 second", s.keyword())
+		c.warnf(f.Pos, "adjusted", s.keyword(), "write 1", "%s 0 is treated as 1 second", s.keyword())
 	}
 }
 

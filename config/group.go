@@ -204,7 +204,7 @@ func trackerRules() []rule {
 				return true
 			}, close: func(c *ctx, s *stmt) {
 				if f := lastOf(c.cfg.TrackFiles); !f.File.Set {
-					c.errorf(s.pos, "missing-keyword", "file", "add: file /path/of/a/file",
+					c.errorf(s.pos, "missing-keyword", "file", "add: file /path/to/file",
 						"%s %s has no file", s.keyword(), f.Name)
 				}
 			}},
@@ -230,7 +230,8 @@ func closeTrackProcess(c *ctx, s *stmt) {
 			"vrrp_track_process %s has no process", p.Name)
 	}
 	if p.QuorumMax.Set && p.QuorumMax.V < p.Quorum.V && p.Quorum.Set {
-		c.warnf(p.QuorumMax.Pos, "out-of-range", "quorum_max", "write a number of at least quorum",
+		c.warnf(p.QuorumMax.Pos, "out-of-range", "quorum_max",
+			"set quorum_max to at least the value of quorum",
 			"quorum_max %d is below quorum %d: the tracker can never be up", p.QuorumMax.V, p.Quorum.V)
 	}
 }
@@ -321,7 +322,8 @@ func closeBFD(c *ctx, s *stmt) {
 	}
 	for _, old := range c.cfg.BFDs[:min(len(c.cfg.BFDs)-1, maxPeers)] {
 		if b.Neighbor.Set && old.Neighbor.V == b.Neighbor.V {
-			c.errorf(b.Neighbor.Pos, "duplicate-address", "neighbor_ip", "use one session for both",
+			c.errorf(b.Neighbor.Pos, "duplicate-address", "neighbor_ip",
+				"use a single bfd_instance for this neighbour",
 				"neighbor_ip %s is already used by bfd_instance %s at %s", b.Neighbor.V, old.Name, old.Pos)
 		}
 	}

@@ -264,7 +264,7 @@ func closeCheck(c *ctx, s *stmt) {
 	case "HTTP_GET", "SSL_GET":
 		need(len(k.HTTP.URLs) > 0, "url", "add: url { path / }")
 	case "MISC_CHECK":
-		need(len(k.Misc.Command.Argv) > 0, "misc_path", `add: misc_path "/path/of/program arguments"`)
+		need(len(k.Misc.Command.Argv) > 0, "misc_path", `add: misc_path "/path/to/program arguments"`)
 	case "FILE_CHECK":
 		need(k.File.TrackFile.Set, "track_file", "add: track_file NAME")
 	case "BFD_CHECK":
@@ -309,7 +309,8 @@ func (c *ctx) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 			k.Misc.Timeout.V = k.DelayLoop.V
 		}
 		if k.Misc.Timeout.V > k.DelayLoop.V {
-			c.warnf(k.Misc.Timeout.Pos, "check-too-slow", "misc_timeout", "write a time below delay_loop",
+			c.warnf(k.Misc.Timeout.Pos, "check-too-slow", "misc_timeout",
+				"set misc_timeout lower than delay_loop",
 				"one run may take %s s, but the next is due after %s s (delay_loop)", secs(k.Misc.Timeout.V),
 				secs(k.DelayLoop.V))
 		}
@@ -340,7 +341,7 @@ func (c *ctx) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		if !k.ConnectTimeout.Set {
 			at = k.Pos
 		}
-		c.infof(at, "check-too-slow", "connect_timeout", "write a connect_timeout below delay_loop",
+		c.infof(at, "check-too-slow", "connect_timeout", "set connect_timeout lower than delay_loop",
 			"one attempt may take %s s, longer than the delay_loop of %s s; removing a dead server can take up to %s s", secs(k.ConnectTimeout.V), secs(k.DelayLoop.V), secs(k.DelayLoop.V+worst))
 	}
 }

@@ -84,14 +84,14 @@ func TestHintsKeepService(t *testing.T) {
 			pair(" track_script {\n s weight=0\n }"), code: "bad-value", want: "write: weight 0"},
 		"a weight beyond the kernel's": {file: strings.Replace(service, " TCP_CHECK",
 			" weight 70000\n TCP_CHECK",
-			1), code: "weight-too-large", want: "at most 65535"},
+			1), code: "weight-too-large", want: "none exceeds 65535"},
 		"a group of one": {file: pair("") + strings.Replace(group, "BODY", "", 1),
 			code: "single-member", want: "add the other instances", not: "delete"},
 		"peers in strict mode": {file: "global_defs {\n vrrp_strict\n}\n" +
 			pair(" unicast_peer {\n 10.0.0.12\n }"), code: "strict",
 			want: "delete vrrp_strict, on all routers"},
 		"a list of peers for all directors": {file: pair(" unicast_src_ip 10.0.0.11\n unicast_peer {\n 10.0.0.11\n 10.0.0.12\n }"), code: "own-address",
-			want: "write @^d1 in front of it", not: "delete"},
+			want: "write @^d1 at the start of the line", not: "delete"},
 	} {
 		src := Files{"k": c.file}
 		_, ds := Parse("k", src, Options{ConfigID: "d1"})

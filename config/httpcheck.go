@@ -71,7 +71,7 @@ func closeURL(c *ctx, s *stmt) {
 	if !c.url.Regex.Set && (c.url.NoMatch || len(c.url.Options) > 0 || c.url.MinOffset.Set ||
 		c.url.MaxOffset.Set) {
 		c.warnf(s.pos, "ignored", "regex", "add: regex PATTERN",
-			"the url block has options for a regex, but no regex line")
+			"the url block has regex options, but no regex line")
 	}
 }
 
@@ -91,7 +91,7 @@ func regex(c *ctx, s *stmt) {
 	}
 	at := s.rest.posAt(parts[0].at)
 	if p := parts[0].text; unbalanced(p) {
-		c.errorf(at, "bad-value", "regex", `close it, or write \\( for the character`,
+		c.errorf(at, "bad-value", "regex", `close it, or write \\( for a literal parenthesis`,
 			"regex %q: a parenthesis or bracket is never closed", shorten(plain(p)))
 		return
 	}

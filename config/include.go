@@ -32,7 +32,7 @@ func includeCheck(c *ctx, s *stmt) {
 		case "brace_match":
 			c.strict.brace = on
 		case "readable":
-			c.bad(word{text: name, pos: w.pos}, "include_check", "write read",
+			c.bad(word{text: name, pos: w.pos}, "include_check", "use read instead",
 				fmt.Errorf("does not accept %q: keepalived's manual says readable, but keepalived expects read", name))
 		default:
 			c.oneOf(word{text: name, pos: w.pos}, "include_check", "read", "match", "wildcard_match",
@@ -66,7 +66,7 @@ func (r *reader) include(l line, f *frame) bool {
 	form = form.or(r.strict)
 	arg := l.slice(len(kw), len(l.text)).trim()
 	if arg.text == "" {
-		r.sink.errorf(l.pos, "missing-value", kw, "name a file or a pattern", "%s needs a path", kw)
+		r.sink.errorf(l.pos, "missing-value", kw, "specify a file or a glob pattern", "%s needs a path", kw)
 		return true
 	}
 	file := f.fileFrame()

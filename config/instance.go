@@ -228,7 +228,7 @@ func closeAuth(c *ctx, s *stmt) {
 	i := c.inst
 	switch {
 	case !i.AuthType.Set && i.AuthPass.Set:
-		c.warnf(s.pos, "missing-keyword", "auth_type", "add on all routers at once: auth_type PASS",
+		c.warnf(s.pos, "missing-keyword", "auth_type", "add auth_type PASS on all routers at the same time",
 			"authentication has a password but no auth_type, so adverts are not authenticated")
 		return
 	}
@@ -284,7 +284,7 @@ func closeInstance(c *ctx, s *stmt) {
 				i.Priority.V = 255
 			}
 			c.warnf(s.pos, "default-priority", "priority", "add: @NAME priority NUMBER for each director",
-				"vrrp_instance %s has no priority, %d is used", i.Name, i.Priority.V)
+				"vrrp_instance %s has no priority; the default of %d is used", i.Name, i.Priority.V)
 		}
 	}
 	if i.State.V == "MASTER" || i.Priority.V == 255 {
@@ -330,8 +330,9 @@ func closeInstance(c *ctx, s *stmt) {
 func (c *ctx) noAddress(i *Instance, s *stmt) {
 	if len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is6() {
 		c.errorf(i.UnicastPeers[0].Pos, "mixed-families", "unicast_peer",
-			"list an address in virtual_ipaddress, or IPv4 peers",
-			"vrrp_instance %s advertises no address, so its adverts use IPv4", i.Name)
+			"add an IPv6 address to virtual_ipaddress, or use IPv4 peers",
+			"vrrp_instance %s advertises no address, so its adverts use IPv4 and cannot reach an IPv6 peer",
+			i.Name)
 	}
 	if i.NoVirtualIPAddress.V {
 		return
@@ -410,10 +411,11 @@ func (c *ctx) finishInstance(i *Instance) {
 	switch {
 	case i.Version.V == 2 && d.V%time.Second != 0: // RFC 3768 5.3.7: a byte of seconds
 		refuse("write whole seconds, or use version 3",
-			"advert_int %s: version 2 sends whole seconds, 1..255", secs(d.V))
+			"advert_int %s: VRRP version 2 supports only whole seconds from 1 to 255", secs(d.V))
 	case i.Version.V == 3 && d.V > 40950*time.Millisecond: // RFC 9568 5.2.7: 12 bits of centiseconds
 		refuse("write seconds from 0.01 to 40.95",
-			"advert_int %s is outside the range 0.01..40.95 seconds of version 3", secs(d.V))
+			"advert_int %s is outside the range that VRRP version 3 supports (0.01..40.95 seconds)",
+			secs(d.V))
 	case i.Version.V == 3 && d.V%(10*time.Millisecond) != 0:
 		refuse("write at most two decimal places", "advert_int %s: VRRP version 3 expresses the interval "+
 			"in whole hundredths of a second",

@@ -220,7 +220,7 @@ func (c *ctx) unknown(s *stmt) {
 			hint += ";"
 		}
 		hint = strings.TrimPrefix(hint+" keepalived would end the "+path+
-			" block at this block's } and ignore what follows", " ")
+			" block at the } of this unknown block and ignore what follows", " ")
 	}
 	c.errorf(s.pos, "unknown-keyword", kw, hint, "unknown block "+what, shorten(kw), places(path))
 }

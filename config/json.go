@@ -109,7 +109,8 @@ func FromJSON(data []byte) (string, error) {
 	text := b.String()
 	again, _ := Print("json", Files{"json": text}, Options{}, PrintOptions{ShowSecrets: true})
 	if again != text {
-		return "", fmt.Errorf("the JSON contains words that have a different meaning in a file: %s",
+		return "", fmt.Errorf(
+			"the JSON contains text that would be parsed differently in a keepalived.conf: %s",
 			difference(text, again))
 	}
 	return text, nil

@@ -134,8 +134,8 @@ func TestFromJSONRefuses(t *testing.T) {
 		`[] []`:                               "unexpected data after the array",
 		`[{"keyword":"a","values":["b\nc"]}]`: "line break",
 		`[{"keyword":"global_defs","text":"a","values":["b"]}]`:                                "only one",
-		`[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a\" } x {"]}]}]`: "have a different meaning",
-		`[{"keyword":"include","values":["/etc/shadow"]}]`:                                     "have a different meaning",
+		`[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a\" } x {"]}]}]`: "would be parsed differently",
+		`[{"keyword":"include","values":["/etc/shadow"]}]`:                                     "would be parsed differently",
 		`[{"keyword":"a","block":` + strings.Repeat(`[{"keyword":"a","block":`, 40) + `[]` +
 			strings.Repeat(`}]`, 40) +
 			`}]`: "deep",

@@ -94,9 +94,11 @@ func (m *merge) strangers(mains map[string]string, ids map[string][]word, known 
 			}
 			known = append(known, w.text)
 			m.warnf(At(m.name, 0, 0), "unknown-config-id", "@"+w.text,
-				fmt.Sprintf("write %s=%s if that is its host; to use another name, name the copy: NAME=%[1]s.conf",
+				fmt.Sprintf("if the file comes from that host, pass it as %s=%s; to give the director "+
+					"another name, pass a copy: NAME=%[1]s.conf",
 					w.text, mains[n]),
-				"no director is called %s, which %s refers to: the lines only for that name are omitted", w.text, w.pos)
+				"no director is called %s (used at %s); lines that apply only to that name are omitted",
+				w.text, w.pos)
 		}
 	}
 }
@@ -234,7 +236,7 @@ func (m *merge) leftOut(t *tree, have []string, depth int) {
 		m.why = why
 		m.warnf(At(m.name, m.lines, len(indent)+1), LeftOut, t.kw,
 			"fix the line if it should take effect, or delete the comment",
-			"%skeepalived ignores this, so it is a comment now: %s", who, t.unused)
+			"%skeepalived ignores this, so it was commented out: %s", who, t.unused)
 	}
 	if t.block {
 		t.inside(1, write)

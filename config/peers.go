@@ -62,8 +62,8 @@ func (x *across) mixed(name string, all []placed) {
 	}
 	hint := "add to unicast_peer: " + strings.Join(lines, " and ")
 	if len(lacking) > 0 {
-		hint += "; write the lines unicast_peer { and } without @: " +
-			strings.Join(lacking, ", ") + " has none"
+		hint += "; remove the @ prefix from the lines unicast_peer { and }, because the block " +
+			"is missing on " + strings.Join(lacking, ", ")
 	}
 	x.list = slices.DeleteFunc(x.list, func(d Diagnostic) bool { // the hint of this one would be another
 		return d.Code == "no-unicast-peer" &&
@@ -151,7 +151,7 @@ func (c *Config) HoldNewcomer(lines map[string]string, name string, generation i
 				Why: since + ", so the other directors do not send it adverts: add it to unicast_peer and push"}
 		case lines[i.Name] == "priority" && !i.Priority.Set:
 			i.held = Held{Keyword: "priority",
-				Why: fmt.Sprintf("%s, which has no priority of its own in that file: add \"@%s priority "+
+				Why: fmt.Sprintf("%s, so the file sets no priority for this director: add \"@%s priority "+
 					"N\" and push", since, name)}
 		}
 	}
@@ -238,7 +238,8 @@ func (x *across) crossed() {
 				told[g.Name] = true
 				x.warnf(positionOr(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
-					"vrrp_sync_group %s: %s has the higher priority for %s (%d against %d) and %s for %s (%d against %d); the group moves as a whole, so neither preempts the other", g.Name,
+					"vrrp_sync_group %s: %s has the higher priority for %s (%d vs. %d) and %s for %s (%d "+
+						"vs. %d); the group moves as a whole, so neither preempts the other", g.Name,
 					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
 					there.Priority.V, own(a, there.Name).Priority.V)
 			}
@@ -276,7 +277,9 @@ func (x *across) preemption(name string, all []placed) {
 				"vrrp_instance %s: %s starts as MASTER even if another director owns the VIPs; its priority %d is below %d (%s)", name, m.node, m.Priority.V, top.Priority.V, top.node)
 		} else {
 			x.warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority (%d against %d) and takes over the VIPs", name, m.node, top.node, top.Priority.V, m.Priority.V)
+				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority "+
+					"(%d vs. %d) and takes over the VIPs",
+				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		}
 	}
 	if top.NoPreempt.Set {
@@ -285,7 +288,8 @@ func (x *across) preemption(name string, all []placed) {
 	for _, p := range all {
 		if p.NoPreempt.V && p.Priority.V < top.Priority.V {
 			x.warnf(p.NoPreempt.Pos, "nopreempt-misplaced", "nopreempt", "write nopreempt for all directors",
-				"vrrp_instance %s: nopreempt on %s does not keep the VIPs there: %s has the higher priority (%d against %d) and no nopreempt, so it preempts",
+				"vrrp_instance %s: nopreempt on %s does not keep the VIPs there: %s has the higher "+
+					"priority (%d vs. %d) and no nopreempt, so it preempts",
 				name, p.node, top.node, top.Priority.V, p.Priority.V)
 			return
 		}

@@ -160,7 +160,7 @@ func (p *process) open(at Pos) {
 			t.key = "# " + t.text
 			return
 		}
-		p.brace("{", "no block begins here", at)
+		p.brace("{", "unexpected {", at)
 	}
 }
 
@@ -175,7 +175,7 @@ func (p *process) close(at Pos) {
 		p.stack = p.stack[:len(p.stack)-1]
 	default:
 		p.skip = 0
-		p.brace("}", "no block ends here", at)
+		p.brace("}", "unexpected }", at)
 	}
 }
 

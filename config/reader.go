@@ -242,7 +242,8 @@ func (r *reader) conditional(l line) (rest line, ok bool) {
 	}
 	n := strings.IndexAny(t, blanks)
 	if n <= 0 {
-		r.sink.warnf(l.pos, "empty-conditional", "@", "write @NAME, a space, and the line",
+		r.sink.warnf(l.pos, "empty-conditional", "@",
+			"write @NAME, then a space, then the configuration line",
 			"a condition needs a name followed by a space; no director uses this line")
 		return line{}, false
 	}
@@ -387,8 +388,8 @@ func (r *reader) open(name string, from Pos, parent *frame) error {
 		level++
 	}
 	if level > maxIncludeDepth {
-		r.sink.errorf(from, "include-depth", "include", "include fewer levels of files",
-			"%q is more than %d includes deep", name, maxIncludeDepth)
+		r.sink.errorf(from, "include-depth", "include", "reduce the nesting of includes",
+			"%q is nested more than %d includes deep", name, maxIncludeDepth)
 		return nil
 	}
 	if r.files++; r.files > maxFiles {
@@ -407,7 +408,7 @@ func (r *reader) open(name string, from Pos, parent *frame) error {
 			at = At(name, 0, 0)
 		}
 		r.sink.errorf(at, "too-large", "", "is this the right file?",
-			"with %q the configuration has %d bytes, at most %d are read", name, r.bytes, maxBytes)
+			"%q brings the configuration to %d bytes; the limit is %d", name, r.bytes, maxBytes)
 		r.stop()
 		return nil
 	}

@@ -121,7 +121,7 @@ func (c *ctx) finishRealServer(v *VirtualServer, r *RealServer) {
 	if r.Weight.V > maxWeight {
 		at := positionOr(r.Weight.Pos, v.Weight.Pos)
 		c.warnf(at, "weight-too-large", "weight",
-			fmt.Sprintf("write smaller numbers in the same proportion, at most %d", maxWeight),
+			fmt.Sprintf("scale all weights down so that none exceeds %d", maxWeight),
 			"weight %d is more than IPVS reliably accepts: %d is used", r.Weight.V, maxWeight)
 		r.Weight.V = maxWeight
 	}

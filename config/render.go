@@ -113,7 +113,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	}
 	s := &sink{list: slices.DeleteFunc(m.finish(len(nodes)), Diagnostic.aboutNames)} // see names
 	if len(nodes) == 0 {
-		s.errorf(At(main, 0, 0), "no-nodes", "", "name the directors",
+		s.errorf(At(main, 0, 0), "no-nodes", "", "specify the directors' names",
 			"there is no director to render %s for", main)
 	}
 	readable := !s.list.HasErrors()
@@ -136,7 +136,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	if readable && len(empty) > 0 {
 		s.add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,
 			Message: "the file has neither a vrrp_instance nor a virtual_server",
-			Hint:    "add one for every director, or check the @ lines in front of it"})
+			Hint:    "define one for every director, or check whether an @ prefix excludes it"})
 	}
 	x := across{sink: s, nodes: nodes, hosts: hosts, configs: out, weights: map[string]map[string]int{}}
 	for _, node := range nodes {
@@ -454,8 +454,8 @@ func (x *across) numbers() {
 			if old.node != node && old.Name != i.Name {
 				x.errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
 					"use different VRIDs, or the same instance name",
-					"virtual_router_id %d on %s is vrrp_instance %s on %s and %s on %s (%s): each would "+
-						"treat the other's adverts as its own instance's",
+					"virtual_router_id %d on %s is used by vrrp_instance %s on %s and by %s on %s (%s): "+
+						"the two instances would act as one virtual router",
 					i.VRID.V, i.Interface.V, i.Name, node, old.Name, old.node, old.VRID.Pos)
 			}
 		}

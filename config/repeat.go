@@ -69,13 +69,14 @@ func (r *reader) sequence(l line, f *frame) bool {
 			fmt.Sprintf(format, args...))
 		return true
 	}
-	usage := "write ~SEQ(NAME, [START, [STEP,]] END) and the line"
+	usage := "write ~SEQ(NAME, [START, [STEP,]] END) followed by the line to repeat"
 	if isList {
-		usage = "write ~LST(NAME, VALUE, VALUE ...) and the line, or ~LST({A,B}, {a1,b1}, {a2,b2}) and the line"
+		usage = "write ~LST(NAME, VALUE, VALUE ...) or ~LST({A,B}, {a1,b1}, {a2,b2}), followed by the " +
+			"line to repeat"
 	}
 	open := len(word)
 	if open == len(l.text) || l.text[open] != '(' {
-		return bad(open, usage, "a ( must follow directly")
+		return bad(open, usage, "expected ( directly after the keyword")
 	}
 	end := strings.IndexByte(l.text, ')')
 	if end < 0 {
@@ -97,12 +98,12 @@ func (r *reader) sequence(l line, f *frame) bool {
 		return bad(open, usage, "a { is never closed")
 	}
 	if len(args) < 2 {
-		return bad(open, usage, "it needs a name and at least one value")
+		return bad(open, usage, "expected a variable name and at least one value")
 	}
 	rep := &repetition{rest: l.slice(end+1, len(l.text)).trimLeft()}
 	names := args[0]
 	if !isList && len(names) != 1 {
-		return bad(open, usage, "it needs one name")
+		return bad(open, usage, "expected exactly one variable name")
 	}
 	for _, n := range names {
 		if nameLen(n) != len(n) || n == "" {
@@ -193,7 +194,7 @@ func (rep *repetition) count(args [][]string, hex bool) (why string) {
 	case 3:
 		start, step, end = n[0], n[1], n[2]
 	default:
-		return "it takes at most a start, a step and an end"
+		return "too many arguments: expected at most a start, a step and an end"
 	}
 	if len(n) < 3 {
 		if step = 1; end < start {

@@ -159,7 +159,8 @@ func (l *lineWords) option(k *keyword, w word) (Option, bool) {
 	case "mark":
 		mark, mask, _ := strings.Cut(x.text, "/")
 		if !isMark(mark) || (mask != "" && !isMark(mask)) {
-			l.c.bad(x, l.kw, "write a number, or NUMBER/MASK", fmt.Errorf("%s %q is not a mark", w.text,
+			l.c.bad(x, l.kw, "write a number, or NUMBER/MASK", fmt.Errorf(
+				"%s %q is not a firewall mark", w.text,
 				shorten(x.text)))
 			return o, false
 		}
@@ -233,7 +234,8 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 				l.i++
 			}
 			if k.in227 == "deprecated" {
-				c.warnf(w.pos, "deprecated", kw, "write via, or nexthop via for each of several gateways",
+				c.warnf(w.pos, "deprecated", kw,
+					"use via; for several gateways, use one nexthop via per gateway",
 					"%s is deprecated; keepalived also warns about it", w.text)
 			}
 			var x word
@@ -243,7 +245,7 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 				case w.text != "or":
 					r.Via = a
 				case other.IsValid():
-					c.warnf(w.pos, "duplicate-keyword", kw, "write nexthop via for each of several gateways",
+					c.warnf(w.pos, "duplicate-keyword", kw, "use one nexthop via per gateway",
 						"only the first \"or\" is used, as in keepalived")
 				default:
 					other = a
@@ -321,7 +323,7 @@ func (c *ctx) routeFamily(r *Route, kw string) bool {
 				r.Dest)
 			return false
 		case !six && (o.Name == "from" || o.Name == "expires" || o.Name == "pref"):
-			c.errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name, "%s exists for IPv6 routes only",
+			c.errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name, "%s is valid only for IPv6 routes",
 				o.Name)
 			return false
 		case o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived":
@@ -482,8 +484,8 @@ func (c *ctx) ruleLine(item *stmt, kw string) (Rule, bool) {
 		r.Preference = firstPreference - *n
 		*n++
 		c.warnf(item.pos, "missing-value", kw, "add: preference NUMBER",
-			"the rule has no preference and gets %d: keepalived counts down from %d in each family, and "+
-				"warns about it", r.Preference, firstPreference)
+			"the rule has no preference, so %d is assigned (counting down from %d per address family); "+
+				"keepalived also warns about this", r.Preference, firstPreference)
 	}
 	return r, true
 }

@@ -153,7 +153,7 @@ func peer(c *ctx, item *stmt) {
 		}
 	}
 	if p.MinTTL.V > p.MaxTTL.V {
-		c.bad(word{pos: p.MinTTL.Pos}, kw, "give min_ttl the smaller number",
+		c.bad(word{pos: p.MinTTL.Pos}, kw, "set min_ttl no higher than max_ttl",
 			fmt.Errorf("min_ttl %d is above max_ttl %d", p.MinTTL.V, p.MaxTTL.V))
 	}
 	i.UnicastPeers = append(i.UnicastPeers, p)
@@ -236,7 +236,7 @@ func ipvlan(c *ctx, s *stmt) {
 		switch w.text {
 		case "bridge", "private", "vepa":
 			if mode {
-				c.bad(w, kw, "write one of bridge, private and vepa", fmt.Errorf("the mode is already %s",
+				c.bad(w, kw, "write one of bridge, private and vepa", fmt.Errorf("already has the mode %s",
 					v.IPVLAN))
 				return
 			}
@@ -259,7 +259,7 @@ func ipvlan(c *ctx, s *stmt) {
 					return
 				}
 				if v.Addr.IsValid() {
-					c.bad(w, kw, "write one address", fmt.Errorf("it already has the address %s", v.Addr))
+					c.bad(w, kw, "write one address", fmt.Errorf("already has the address %s", v.Addr))
 					return
 				}
 				v.Addr = p

@@ -50,7 +50,7 @@ func scriptRules() []rule {
 func (c *ctx) name(s *stmt) (word, bool) {
 	w, ok := c.arg(s, 1, "name")
 	if ok && w.text == "" {
-		c.errorf(w.pos, "missing-value", s.keyword(), "name it", "the name of %s is empty", s.keyword())
+		c.errorf(w.pos, "missing-value", s.keyword(), "add a name", "the name of %s is empty", s.keyword())
 		return w, false
 	}
 	return w, ok
@@ -106,7 +106,7 @@ func closeScript(c *ctx, s *stmt) {
 			"vrrp_script %s has no script", sc.Name)
 	}
 	if sc.Timeout.V > sc.Interval.V && sc.Timeout.Set {
-		c.infof(sc.Timeout.Pos, "slow-script", "timeout", "write a timeout of at most the interval",
+		c.infof(sc.Timeout.Pos, "slow-script", "timeout", "set timeout no higher than interval",
 			"timeout is longer than interval: a run is skipped if the previous one has not finished")
 	}
 }
@@ -140,7 +140,7 @@ func (c *ctx) trackLine(item *stmt, kw string, lo, hi int64, reverseOnly bool) (
 		return t, true
 	}
 	if words[0].text != "weight" {
-		hint := "write each on a line of its own; a weight is written NAME weight NUMBER"
+		hint := "put each entry on its own line, as NAME or NAME weight NUMBER"
 		if n, ok := strings.CutPrefix(words[0].text, "weight="); ok {
 			hint = "write: weight " + n
 		} else if n, ok := nearest(words[0].text, []string{"weight"}); ok {

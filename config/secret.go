@@ -115,7 +115,7 @@ func hookSecret(url string) int {
 
 // masked refuses what was shown in place of a secret.
 func (c *ctx) masked(at Pos, kw string) {
-	c.errorf(at, "masked-secret", kw, "write the password; clusterctl get --show-secrets prints it",
+	c.errorf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
 		"%s consists only of asterisks: this is the masked form of the password", kw)
 }
 
@@ -123,7 +123,7 @@ func (c *ctx) masked(at Pos, kw string) {
 // is not refused at the next start.
 func (c *ctx) maskedPart(at Pos, kw, text string) {
 	if strings.Contains(text, Stars) {
-		c.warnf(at, "masked-secret", kw, "write the password; clusterctl get --show-secrets prints it",
+		c.warnf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
 			"%s contains the asterisks of a masked password", kw)
 	}
 }

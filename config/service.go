@@ -61,7 +61,7 @@ func schedFlag(c *ctx, s *stmt) {
 	c.vs.SchedFlags = append(c.vs.SchedFlags, kw)
 	if algo, _, ok := strings.Cut(kw, "-"); ok && algo != "flag" && c.vs.LBAlgo.V != algo {
 		c.errorf(s.pos, "ignored", kw, "write: lb_algo "+algo+" above this line",
-			"%s belongs to the scheduler %s, which must be chosen above it", kw, algo)
+			"%s is an option of the %s scheduler, which must be selected earlier in the block", kw, algo)
 	}
 }
 
@@ -188,7 +188,7 @@ func (c *ctx) addrRange(w word, kw string) (first, last netip.Addr, ok bool) {
 		return bad("write a range such as 10.0.0.1-9", "%q does not end in an address of the same family",
 			shorten(w.text))
 	case !first.Less(last):
-		return bad("write the lower address first", "%q ends before it begins", shorten(w.text))
+		return bad("write the lower address first", "range %q ends before it begins", shorten(w.text))
 	}
 	return first, last, true
 }
@@ -223,7 +223,7 @@ func (c *ctx) finishService(v *VirtualServer) {
 			"%d of %d real servers of virtual_server %s have no health check: they stay in service even when they are down", n, len(v.RealServers), v)
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
-		c.warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "write a number below quorum",
+		c.warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set hysteresis lower than quorum",
 			"hysteresis %d must be below quorum %d; keepalived lowers it", v.Hysteresis.V, v.Quorum.V)
 		v.Hysteresis.V = v.Quorum.V - 1
 	}

@@ -19,12 +19,12 @@ func (c *ctx) enforceStrict(i *Instance) {
 			"unicast_peer is not allowed in strict mode: the RFC only defines multicast; keepalived does not start")
 	}
 	if i.PreemptDelay.V != 0 {
-		drop(i.PreemptDelay.Pos, "preempt_delay", "it is ignored")
+		drop(i.PreemptDelay.Pos, "preempt_delay", "the setting is ignored")
 		i.PreemptDelay.V = 0
 	}
 	if owner := i.Priority.V == 255; i.State.Set && owner != (i.State.V == "MASTER") {
-		drop(i.State.Pos, "state "+i.State.V, "an address owner (priority 255) starts as MASTER, and no "+
-			"other router does")
+		drop(i.State.Pos, "state "+i.State.V,
+			"the address owner (priority 255) must start as MASTER, and all other routers as BACKUP")
 		i.State.V = map[bool]string{true: "MASTER", false: "BACKUP"}[owner]
 	}
 	if len(i.VIPs) == 0 && i.NoVirtualIPAddress.V {
@@ -43,7 +43,7 @@ func (c *ctx) enforceStrict(i *Instance) {
 	}
 	if i.DownTimerAdverts.V != 3 {
 		if i.DownTimerAdverts.Set {
-			drop(i.DownTimerAdverts.Pos, "down_timer_adverts", "it is 3")
+			drop(i.DownTimerAdverts.Pos, "down_timer_adverts", "the RFC fixes the value at 3")
 		}
 		i.DownTimerAdverts.V = 3
 	}

@@ -37,7 +37,8 @@ func Subnets(cfg *Config, on map[string][]netip.Prefix) Diagnostics {
 			}
 			if len(have) > 0 && !inside {
 				s.infof(a.Pos, "address-off-subnet", "virtual_ipaddress",
-					fmt.Sprintf("use an address in a subnet of %s, name the right dev, or write %s/LENGTH",
+					fmt.Sprintf(
+						"use an address in a subnet of %s, specify the correct dev, or write %s/LENGTH",
 						strings.Join(have, " or "), vip),
 					"vrrp_instance %s: %s is not in any subnet of %s (%s): clients can reach it only if a router routes it to this director", i.Name, vip, dev, strings.Join(have, ", "))
 			}

@@ -208,7 +208,7 @@ func (c *Config) instanceObstacle(i *Instance) string {
 	case c.Cluster.Leases(i.Name):
 		return "takeover quorum is set"
 	case i.missedAdverts() <= autoDeadInterval:
-		return fmt.Sprintf("advert_int %s is as fast", secs(i.AdvertInt.V))
+		return fmt.Sprintf("advert_int %s is already fast enough", secs(i.AdvertInt.V))
 	case d.Set && d.V != autoDeadInterval:
 		return "dead_interval " + secs(d.V) + " is set"
 	}
@@ -252,8 +252,9 @@ func (c *ctx) adviseLowerPriority(u moveUnit) {
 		if script != nil {
 			c.warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
-				"%s: with dead_interval %s, a short pause can make a backup run notify_master and yield "+
-					"again, and the owner does not run it again afterwards to undo the backup's changes",
+				"%s: with dead_interval %s, a short stall can make a backup take over briefly and run "+
+					"notify_master; the owner does not rerun notify_master afterwards, so the backup's "+
+					"changes stay in effect",
 				i.Name, secs(c.cfg.Timing(i).DeadInterval))
 		}
 	}

@@ -147,7 +147,7 @@ func (c *ctx) bad(w word, kw, hint string, err error) {
 	if strings.HasSuffix(w.text, ";") {
 		hint = "delete the semicolon; " + hint
 	} else if strings.Contains(w.text, ",") {
-		hint = "lists have no commas, write one entry per line; " + hint
+		hint = "write one entry per line, without commas; " + hint
 	}
 	c.errorf(w.pos, code, kw, hint, "%s %s", kw, err)
 }
@@ -174,7 +174,7 @@ func atLeastOne(hi int64, field intOf) setter {
 		in(c, s)
 		if f := field(c); f.Set && f.V == 0 {
 			f.V = 1
-			c.warnf(f.Pos, "adjusted", s.keyword(), "write 1", "%s 0 means 1", s.keyword())
+			c.warnf(f.Pos, "adjusted", s.keyword(), "write 1", "%s 0 is treated as 1", s.keyword())
 		}
 	}
 }
@@ -242,7 +242,7 @@ func (c *ctx) boolArg(s *stmt) (v bool, at Pos, ok bool) {
 	case "off", "false", "no":
 		return false, w.pos, true
 	}
-	c.bad(w, s.keyword(), "write on, off, true, false, yes or no, or nothing for on",
+	c.bad(w, s.keyword(), "write on, off, true, false, yes or no; the keyword alone means on",
 		fmt.Errorf("%q is neither on nor off", shorten(w.text)))
 	return false, Pos{}, false
 }
@@ -303,7 +303,7 @@ func (c *ctx) oneOf(w word, kw string, names ...string) bool {
 	}
 	hint := "write one of " + strings.Join(names, " ")
 	if n, ok := nearest(w.text, names); ok {
-		hint = "did you mean " + n + "? possible are " + strings.Join(names, " ")
+		hint = "did you mean " + n + "? valid values are " + strings.Join(names, " ")
 	}
 	c.bad(w, kw, hint, fmt.Errorf("cannot be %q", shorten(w.text)))
 	return false

@@ -192,7 +192,7 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 		s.i += length
 		if r.subst++; r.subst > maxSubstitutions {
 			r.sink.errorf(pos, "expansion-too-large", "$"+name, "use fewer variables",
-				"more than %d uses of variables", maxSubstitutions)
+				"variables are expanded more than %d times", maxSubstitutions)
 			r.stop()
 			return line{}, false, false
 		}
@@ -226,14 +226,14 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 			emit(asWritten, func(int) Pos { return pos })
 		case body != nil && !several:
 			r.sink.errorf(pos, "multi-line-use", "$"+name, "use a variable whose value is one number",
-				"$%s has several lines", name)
+				"$%s has a multi-line value, which cannot be used here", name)
 			return line{}, true, false
 		case body != nil:
 			for _, u := range stack {
 				if strings.Trim(u.text[u.i:], blanks) != "" {
 					r.sink.errorf(pos, "multi-line-use", "$"+name, "put the text after the variable on a "+
 						"line of its own",
-						"$%s has several lines and must be the last thing on its line", name)
+						"$%s has a multi-line value, so nothing may follow it on the line", name)
 					break
 				}
 			}
@@ -241,7 +241,7 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 		default:
 			if r.grown += len(value); r.grown > maxExpansion || len(text)+len(value) > maxLine {
 				r.sink.errorf(pos, "expansion-too-large", "$"+name, "shorten the values",
-					"the line grows beyond %d bytes when $%s is replaced", maxLine, name)
+					"the line exceeds %d bytes when $%s is expanded", maxLine, name)
 				return line{}, false, false
 			}
 			v := line{text: value, at: make([]Pos, len(value))}
@@ -288,7 +288,7 @@ func (r *reader) reference(l line, i int) (name string, length int, braced bool)
 	if n < len(t) && !isBlank(t[n]) && t[n] != ',' && t[n] != ')' {
 		if r.vars[t[:n]] != nil && t[n] != '=' {
 			r.sink.warnf(l.posAt(i), "variable-not-expanded", "$"+t[:n], "write ${"+t[:n]+"}",
-				"$%s is followed by %q and therefore not replaced", t[:n], t[n])
+				"$%s is not expanded because it is followed by %q", t[:n], t[n])
 		}
 		return "", 0, false
 	}
@@ -334,7 +334,8 @@ func (r *reader) environment(name string, at Pos) string {
 	case !ok:
 		r.sink.errorf(at, "no-environment", "${"+name+"}",
 			"write the value, or define a variable per director: @NAME $X=VALUE",
-			"${%s} is not available here: the directors share the file, but not its author's environment", name)
+			"${%s} is not available here: environment variables are not distributed to the directors "+
+				"with the file", name)
 	default:
 		v, set := env.Env(arg)
 		if !set {
@@ -358,7 +359,7 @@ func (r *reader) random(name string, at Pos) string {
 		n, err := number(arg, 0, 1<<31-1)
 		if err != nil || i > 1 {
 			r.sink.errorf(at, "bad-value", "${"+name+"}",
-				"write ${_RANDOM}, ${_RANDOM MIN} or ${_RANDOM MIN MAX}", "${%s} is not understood",
+				"write ${_RANDOM}, ${_RANDOM MIN} or ${_RANDOM MIN MAX}", "${%s} has invalid arguments",
 				shorten(name))
 			return "0"
 		}
@@ -377,9 +378,9 @@ func (r *reader) random(name string, at Pos) string {
 	h := fnv.New64a()
 	_, _ = fmt.Fprintf(h, "%s\x00%d", r.id, r.randoms) // a hash never fails
 	v := strconv.FormatInt(lo+int64(mix(h.Sum64())>>1)%(hi-lo+1), 10)
-	hint := "write the number"
+	hint := "use a fixed number"
 	if len(name) > len("_RANDOM") {
-		hint = "write the number; keepalived 2.2.7 garbles the line when ${_RANDOM} has limits"
+		hint = "use a fixed number; keepalived 2.2.7 garbles the line when ${_RANDOM} has limits"
 	}
 	if r.told == nil {
 		r.told = map[Pos]bool{}
@@ -425,7 +426,7 @@ func (r *reader) useBody(head line, at Pos, name string, body []line, f *frame) 
 	depth := f.depth + 1
 	if r.grown > maxExpansion {
 		r.sink.errorf(at, "expansion-too-large", "$"+name, "use fewer variables",
-			"variables grow beyond %d bytes at $%s", maxExpansion, name)
+			"variable expansion exceeds %d bytes at $%s", maxExpansion, name)
 		r.stop()
 		return false
 	}

@@ -159,7 +159,7 @@ func method(field textOf, tunnel func(*ctx) **Tunnel) setter {
 				t.Csum = opt.text
 				continue
 			}
-			x, ok := c.arg(s, i+1, "value behind "+opt.text)
+			x, ok := c.arg(s, i+1, "value after "+opt.text)
 			if !ok {
 				return
 			}
@@ -233,7 +233,8 @@ func granularity(c *ctx, s *stmt) {
 	put(c, s, &c.vs.PersistenceGranularity, mask, w.pos)
 	bits := binary.BigEndian.Uint32(mask.AsSlice())
 	if n := leadingOnes(bits); bits<<n != 0 {
-		c.infof(w.pos, "bad-value", s.keyword(), "write a netmask such as 255.255.255.0", "%s has holes", mask)
+		c.infof(w.pos, "bad-value", s.keyword(), "write a netmask such as 255.255.255.0",
+			"netmask %s is not contiguous", mask)
 	} else {
 		c.vs.PersistenceBits = n
 	}
@@ -250,7 +251,8 @@ func closeVirtualServer(c *ctx, s *stmt) {
 				return
 			}
 		}
-		c.warnf(s.pos, "missing-keyword", kws[0], hint, "virtual_server %s has no %s, %s is used", v, kws[0], def)
+		c.warnf(s.pos, "missing-keyword", kws[0], hint,
+			"virtual_server %s has no %s; %s is used", v, kws[0], def)
 	}
 	def(&v.LBAlgo, "wlc")
 	def(&v.LBKind, "NAT")

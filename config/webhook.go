@@ -41,7 +41,7 @@ func webhookRule(block string) rule {
 // setWebhook reads KIND URL [secret SECRET] [severity LEAST].
 func setWebhook(c *ctx, s *stmt) {
 	c.secret(s)
-	kind, ok := c.arg(s, 1, "kind of receiver")
+	kind, ok := c.arg(s, 1, "receiver type")
 	if !ok || !c.oneOf(kind, s.keyword(), webhookKinds...) {
 		return
 	}
@@ -104,7 +104,7 @@ func CheckWebhookURL(text string) error {
 	case u.Scheme != "https" && u.Scheme != "http":
 		return errors.New("it does not begin with https://")
 	case u.Hostname() == "":
-		return errors.New("it names no host")
+		return errors.New("it has no host name")
 	}
 	return nil
 }

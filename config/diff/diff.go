@@ -52,7 +52,7 @@ func Of(from, to *config.Config) []Change {
 		one[config.Script](d, "script", "", "it no longer runs", "its result is reset"))
 	match(from.SyncGroups, to.SyncGroups, func(g *config.SyncGroup) string { return "vrrp_sync_group " + g.Name },
 		one[config.SyncGroup](d, "group", "its members change state together from now on",
-			"its members change state one by one from now on", ""))
+			"its members change state independently from now on", ""))
 	match(from.TrackFiles, to.TrackFiles, func(f *config.TrackFile) string { return "track_file " + f.Name },
 		one[config.TrackFile](d, "tracker", "", "", ""))
 	match(from.TrackProcesses, to.TrackProcesses,
@@ -110,9 +110,9 @@ type differ struct {
 // gone says what becomes of an address that an instance loses.
 func (d *differ) gone(a netip.Addr) string {
 	if o := d.owner[a]; o != "" {
-		return "it moves to " + o + " and may have no owner until the election there ends"
+		return "the VIP moves to " + o + " and may have no owner until the election there ends"
 	}
-	return "no director answers for it any longer"
+	return "no director will answer for this VIP"
 }
 
 func (d *differ) add(c Change) { d.list = append(d.list, c) }
@@ -295,7 +295,8 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 	switch {
 	case from == nil:
 		d.add(Change{Op: "add", Kind: "instance", Object: name, To: show(reflect.ValueOf(to.VIPs)),
-			Effect: "an election begins; " + show(reflect.ValueOf(to.VIPs)) + " is added on the winner"})
+			Effect: "an election begins; " + show(reflect.ValueOf(to.VIPs)) + " will be added on the " +
+				"director that wins"})
 		return
 	case to == nil:
 		d.add(Change{Op: "remove", Kind: "instance", Object: name})
@@ -345,7 +346,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 		case show(reflect.ValueOf(a)) != show(reflect.ValueOf(*b)):
 			d.add(Change{Op: "change", Kind: "vip", Object: object, From: show(reflect.ValueOf(a)),
 				To: show(reflect.ValueOf(*b)), Field: "virtual_ipaddress",
-				Effect: "it is removed and added again on its owner"})
+				Effect: "the owner removes the VIP and adds it again"})
 		}
 	}
 	for _, a := range now {
