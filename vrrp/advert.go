@@ -122,16 +122,15 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 	switch a.Version {
 	case 2:
 		if a.Interval < time.Second || a.Interval > maxIntervalV2 || a.Interval%time.Second != 0 {
-			return dst[:start], fmt.Errorf("the advert interval is invalid: version 2 carries only an "+
-				"interval of 1 to 255 whole seconds, not %v",
+			return dst[:start], fmt.Errorf(
+				"invalid advert interval %v: version 2 supports whole seconds from 1 to 255",
 				a.Interval)
 		}
 		dst = append(dst, uint8(a.AuthType), uint8(a.Interval/time.Second), 0, 0)
 	case 3:
 		if a.Interval < centisecond || a.Interval > maxIntervalV3 || a.Interval%centisecond != 0 {
 			return dst[:start],
-				fmt.Errorf("the advert interval is invalid: version 3 carries only an interval of 10ms to "+
-					"40.95s in steps of 10ms, not %v",
+				fmt.Errorf("invalid advert interval %v: version 3 supports 10ms to 40.95s in steps of 10ms",
 					a.Interval)
 		}
 		if a.Reserved > 0xf {
@@ -160,8 +159,8 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 		}
 		if !sameFamily(src, size) || !sameFamily(dstIP, size) {
 			return dst[:start],
-				fmt.Errorf("cannot compute the version 3 checksum: source %v and destination %v are not "+
-					"both of the addresses' family (IPv4 or IPv6)", src, dstIP)
+				fmt.Errorf("cannot compute the version 3 checksum: source %v and destination %v must be "+
+					"in the same address family as the VIPs", src, dstIP)
 		}
 		sum = pseudoSum(sum, src, dstIP, len(msg))
 	}
@@ -192,7 +191,7 @@ func (a *Advert) addrSize() (int, error) {
 	}
 	for _, ip := range a.Addrs {
 		if !sameFamily(ip, size) {
-			return 0, fmt.Errorf("address %v is not of the same family as %v", ip, a.Addrs[0])
+			return 0, fmt.Errorf("address %v is not in the same address family as %v", ip, a.Addrs[0])
 		}
 	}
 	return size, nil
@@ -244,7 +243,8 @@ func (a *Advert) decode(payload []byte, src, dst netip.Addr, empty bool) error {
 		a.HMAC.decode(whole[want:])
 	}
 	if len(payload) != want {
-		return reject(RejectShort, "%d octets, version %d with %d addresses has %d", len(payload), a.Version,
+		return reject(RejectShort, "the advert has %d octets, but version %d with %d addresses requires %d",
+			len(payload), a.Version,
 			count, want)
 	}
 	summed := payload
@@ -270,7 +270,8 @@ func (a *Advert) header(payload []byte, src netip.Addr) (size, want, count int, 
 	addrs := a.Addrs[:0]
 	*a = Advert{Addrs: addrs}
 	if len(payload) < headerLen {
-		return 0, 0, 0, reject(RejectShort, "%d octets, a message has at least %d", len(payload), headerLen)
+		return 0, 0, 0, reject(RejectShort,
+			"the message has %d octets, expected at least %d", len(payload), headerLen)
 	}
 	size = 16
 	if src.Is4() {
@@ -309,7 +310,7 @@ func (a *Advert) valid(count int, empty bool) error {
 		return reject(RejectAddrList, "no address in the advert")
 	}
 	if a.Interval == 0 { // RFC 9568 erratum 8301: the receiver would time out at once
-		return reject(RejectInterval, "interval 0")
+		return reject(RejectInterval, "the advert interval is 0")
 	}
 	return nil
 }

@@ -218,15 +218,15 @@ func TestAppendRefuses(t *testing.T) {
 		{"type 16", func(a *Advert) { a.Type = 16 }},
 		{"not 0", func(a *Advert) { a.Addrs = nil }},
 		{"not 256", func(a *Advert) { a.Addrs = make([]netip.Addr, 256) }},
-		{"same family", func(a *Advert) { a.Addrs = append(a.Addrs, ip6) }},
-		{"same family", func(a *Advert) { a.Addrs = append(a.Addrs, netip.Addr{}) }},
+		{"same address family", func(a *Advert) { a.Addrs = append(a.Addrs, ip6) }},
+		{"same address family", func(a *Advert) { a.Addrs = append(a.Addrs, netip.Addr{}) }},
 		{"use version 3", func(a *Advert) { a.Version, a.Addrs = 2, []netip.Addr{ip6} }},
-		{"not 41s", func(a *Advert) { a.Interval = 41 * time.Second }},
-		{"not 5ms", func(a *Advert) { a.Interval = 5 * time.Millisecond }},
-		{"not 15ms", func(a *Advert) { a.Interval = 15 * time.Millisecond }},
-		{"not 1.5s", func(a *Advert) { a.Version, a.Interval = 2, 1500*time.Millisecond }},
-		{"not 4m16s", func(a *Advert) { a.Version, a.Interval = 2, 256*time.Second }},
-		{"addresses' family", func(a *Advert) { a.Addrs = []netip.Addr{ip6} }},
+		{"interval 41s", func(a *Advert) { a.Interval = 41 * time.Second }},
+		{"interval 5ms", func(a *Advert) { a.Interval = 5 * time.Millisecond }},
+		{"interval 15ms", func(a *Advert) { a.Interval = 15 * time.Millisecond }},
+		{"interval 1.5s", func(a *Advert) { a.Version, a.Interval = 2, 1500*time.Millisecond }},
+		{"interval 4m16s", func(a *Advert) { a.Version, a.Interval = 2, 256*time.Second }},
+		{"same address family as the VIPs", func(a *Advert) { a.Addrs = []netip.Addr{ip6} }},
 	} {
 		a := good()
 		tc.edit(&a)

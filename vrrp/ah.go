@@ -30,7 +30,8 @@ type AH struct {
 // The error is a *RejectError.
 func (h *AH) Decode(payload []byte) (message []byte, err error) {
 	if len(payload) < AHLen {
-		return nil, reject(RejectShort, "%d octets, an authentication header has %d", len(payload), AHLen)
+		return nil, reject(RejectShort,
+			"the packet has %d octets, but an authentication header needs %d", len(payload), AHLen)
 	}
 	if payload[0] != ProtocolNumber {
 		return nil, reject(RejectAuthType, "the authentication header carries protocol %d, expected %d",
@@ -96,10 +97,12 @@ func (k *AHKey) ICV(header, payload []byte) (icv [icvLen]byte) {
 // the caller, who knows which ones were seen. The error is a *RejectError.
 func (k *AHKey) Verify(h *AH, header, payload []byte) error {
 	if len(header) < 20 || len(payload) < AHLen {
-		return reject(RejectAuth, "the IP header is not available, so the check value cannot be computed")
+		return reject(RejectAuth,
+			"the IP header is not available, so the AH integrity check value cannot be computed")
 	}
 	if src := binary.BigEndian.Uint32(header[12:]); h.SPI != src {
-		return reject(RejectAuth, "parameter index %08x, expected the source address %08x", h.SPI, src)
+		return reject(RejectAuth,
+			"AH security parameter index (SPI) %08x, expected the source address %08x", h.SPI, src)
 	}
 	if want := k.ICV(header, payload); !hmac.Equal(want[:], h.ICV[:]) {
 		return reject(RejectAuth,

@@ -19,7 +19,8 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 	message := p.Payload
 	if p.Proto == ProtocolAH {
 		if cfg.AuthType != AuthAH {
-			return reject(RejectAuthType, "an authentication header, auth type ours %v", cfg.AuthType)
+			return reject(RejectAuthType,
+				"an authentication header is present, but this instance uses auth type %v", cfg.AuthType)
 		}
 		var err error
 		if message, err = i.rxAH.Decode(p.Payload); err != nil {
@@ -87,14 +88,15 @@ func (i *Instance) checkAuth(d *dialect, p Packet) error {
 		}
 	case AuthAH:
 		if p.Proto != ProtocolAH {
-			return reject(RejectAuthType, "no authentication header, auth type ours %v", cfg.AuthType)
+			return reject(RejectAuthType,
+				"no authentication header, but this instance uses auth type %v", cfg.AuthType)
 		}
 		if err := d.key.Verify(&i.rxAH, p.Header, p.Payload); err != nil {
 			return err
 		}
 		if d.replayed(i.rxAH.Sequence) {
 			return reject(RejectSequence,
-				"sequence number %d, seen or sent %d: a replay, or the sender has not received this "+
+				"sequence number %d is not newer than %d: a replay, or the sender has not received this "+
 					"host's adverts",
 				i.rxAH.Sequence, d.seq)
 		}
@@ -186,7 +188,8 @@ func (d *dialect) checkAddrs(got []netip.Addr) error {
 	}
 	for _, ip := range got {
 		if !slices.Contains(d.cfg.Addrs, ip) {
-			return reject(RejectAddrList, "%d addresses, ours %d: %v is not ours", len(got), len(d.cfg.Addrs), ip)
+			return reject(RejectAddrList,
+				"%d addresses, ours %d: %v is not a VIP of this instance", len(got), len(d.cfg.Addrs), ip)
 		}
 	}
 	for _, ip := range d.cfg.Addrs {
@@ -194,7 +197,8 @@ func (d *dialect) checkAddrs(got []netip.Addr) error {
 			return reject(RejectAddrList, "%d addresses, ours %d: %v is missing", len(got), len(d.cfg.Addrs), ip)
 		}
 	}
-	return reject(RejectAddrList, "%d addresses, ours %d: one is repeated", len(got), len(d.cfg.Addrs))
+	return reject(RejectAddrList,
+		"%d addresses, ours %d: an address is listed twice", len(got), len(d.cfg.Addrs))
 }
 
 // sameAddrs compares as sets; own has no duplicates, so equal length and inclusion suffice.

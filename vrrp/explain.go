@@ -8,25 +8,25 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 	switch {
 	case r == RejectOwnSource:
 		return "two hosts use the same IP address, or the adverts are forged",
-			"find the port of this MAC on the switch"
+			"find the switch port of this MAC address"
 	case r == RejectTTL:
 		return "the adverts pass through a router, or they are forged",
 			"find the sender; a VRID is valid on one network segment only"
 	case r == RejectSequence:
 		return "the adverts are replayed, or a restarted member has not yet received the others' adverts",
-			"if this persists, find the port of this MAC on the switch"
+			"if this persists, find the switch port of this MAC address"
 	case r == RejectClock:
 		return "the members' clocks differ by more than time_window, so both are MASTER, or old adverts " +
 				"are replayed",
-			"synchronize all members' clocks with NTP; if they already agree, find the port of this MAC " +
-				"on the switch"
+			"synchronize all members' clocks with NTP; if they already agree, find the switch port of " +
+				"this MAC address"
 	case r == RejectPeer:
 		return "the sender of the adverts is not listed in unicast_peer",
 			"add it to unicast_peer on all members, or stop it"
 	case r == RejectStranger:
 		return "a foreign VRRP router claims this cluster's VIPs and is ignored",
-			"if it is a keepalived that shares these VIPs, add cluster { peer ADDRESS } on all directors; " +
-				"otherwise find the port of this MAC on the switch"
+			"if it is a keepalived that shares these VIPs, add cluster { peer ADDRESS } on all " +
+				"directors; otherwise find the switch port of this MAC address"
 	case r == RejectChecksum:
 		return "the advert is corrupt or uses another checksum form: version 3 members may differ in the " +
 				"pseudo-header, and keepalived 2.2.7 and FRR 8.4 accept only one form",
@@ -49,5 +49,5 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 	case r == RejectVersion:
 		return "members with different VRRP versions: " + both, "make vrrp_version the same on all members"
 	}
-	return "malformed adverts", "find the port of this MAC on the switch"
+	return "malformed adverts", "find the switch port of this MAC address"
 }

@@ -170,7 +170,7 @@ func (i *Instance) masterDownFired() {
 	i.ownAgain()
 	silence := inWords(i.now - i.heard)
 	if i.slept > 0 {
-		silence += ", of which this host stood still for " + inWords(i.slept)
+		silence += ", of which this host was stalled for " + inWords(i.slept)
 	}
 	i.lastSign, i.raisedPrio = i.heard, 0
 	switch {
@@ -265,7 +265,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case i.crossing():
 	case src == i.master && i.lastReason == ReasonHigherPriority && i.now-i.since < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
-		i.claim(ReasonPreempt, fmt.Sprintf("priority %d > %d from %v, which had just sent a higher one",
+		i.claim(ReasonPreempt, fmt.Sprintf(
+			"priority %d > %d from %v, which had advertised a higher priority just before",
 			i.prio, i.rx.Priority, src))
 	default:
 		i.unanswered()

@@ -97,20 +97,20 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 		return nil
 	}
 	if cfg.AuthType != AuthNone {
-		bad("it cannot be combined with an authentication block; remove that block")
+		bad("cannot be combined with an authentication block; remove that block")
 	}
 	if a.Derived != "" {
 		if len(a.Keys) > 0 {
-			bad("it has its own keys in addition to the cluster's keys")
+			bad("explicit keys cannot be combined with the cluster's keys")
 		}
 		return errs
 	}
 	for n, k := range a.Keys {
 		if len(k.Secret) < hmacKeyMin || len(k.Secret) > hmacKeyMax {
-			bad("key %d has %d octets: use %d to %d", k.ID, len(k.Secret), hmacKeyMin, hmacKeyMax)
+			bad("key %d has %d bytes; it must have %d to %d", k.ID, len(k.Secret), hmacKeyMin, hmacKeyMax)
 		}
 		if k.ID == 0 || slices.ContainsFunc(a.Keys[:n], func(o HMACKey) bool { return o.ID == k.ID }) {
-			bad("key %d: use each of 1 to 255 once", k.ID)
+			bad("key %d: key numbers must be unique and between 1 and 255", k.ID)
 		}
 	}
 	if !slices.ContainsFunc(a.Keys, func(k HMACKey) bool { return k.ID == a.Active }) {

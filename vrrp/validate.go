@@ -30,7 +30,8 @@ func Validate(cfg Config) error {
 		bad("version %d: use 2 or 3", cfg.Version)
 	}
 	if cfg.VRID == 0 {
-		bad("virtual_router_id 0: use 1..255, the same on all members and nowhere else on this network")
+		bad("virtual_router_id 0 is invalid: use a number from 1 to 255 that is the same on all members " +
+			"and unique on this network")
 	}
 	if cfg.Priority == 0 {
 		bad("priority 0 is reserved for an owner that steps down: use 1..254, or 255 for the address owner")
@@ -38,29 +39,31 @@ func Validate(cfg Config) error {
 	switch {
 	case cfg.Version == 2 && (cfg.AdvertInt < time.Second || cfg.AdvertInt > maxIntervalV2 ||
 		cfg.AdvertInt%time.Second != 0):
-		bad("advert_int %v: version 2 carries whole seconds from 1 to 255; use version 3 for less",
+		bad("advert_int %v: version 2 supports only whole seconds from 1 to 255; use version 3 for "+
+			"sub-second intervals",
 			cfg.AdvertInt)
 	case cfg.Version == 3 && (cfg.AdvertInt < centisecond || cfg.AdvertInt > maxIntervalV3 ||
 		cfg.AdvertInt%centisecond != 0):
-		bad("advert_int %v: version 3 carries 0.01 to 40.95 seconds in steps of 0.01", cfg.AdvertInt)
+		bad("advert_int %v: version 3 supports 0.01 to 40.95 seconds in steps of 0.01", cfg.AdvertInt)
 	}
 	switch {
 	case cfg.AuthType > AuthAH:
 		bad("auth_type %d: use none, PASS or AH", cfg.AuthType)
 	case cfg.AuthType != AuthNone && cfg.Version == 3:
-		bad("authentication: version 3 has none; remove the block or use version 2")
+		bad("version 3 does not support authentication; remove the authentication block or use version 2")
 	case cfg.AuthType != AuthNone && cfg.AuthPass == "":
-		bad("auth_pass is empty: give up to 8 characters, the same on all members")
+		bad("auth_pass is empty: set the same password (at most 8 characters) on all members")
 	}
 	errs = append(errs, cfg.HMAC.validate(&cfg)...)
 	if cfg.NoPreempt && cfg.Priority == PriorityOwner {
-		bad("nopreempt with priority 255: the address owner always preempts; remove one of the two")
+		bad("nopreempt cannot be used with priority 255, because the address owner always preempts; " +
+			"remove nopreempt or lower the priority")
 	}
 	if cfg.PreemptDelay < 0 {
 		bad("preempt_delay %v: must not be negative", cfg.PreemptDelay)
 	}
 	if cfg.DownTimerAdverts < 0 || cfg.DownTimerAdverts > 100 {
-		bad("down_timer_adverts %d: use 1..100 (3 is the standard)", cfg.DownTimerAdverts)
+		bad("down_timer_adverts %d: use 1..100 (the default is 3)", cfg.DownTimerAdverts)
 	}
 	g := cfg.GARP
 	if g.MasterRepeat < 0 || g.MasterRefreshRepeat < 0 || g.LowerPrioRepeat < 0 {
@@ -92,7 +95,7 @@ func validateAddrs(what string, cfg Config, list []netip.Addr) (errs []error) {
 		return errs
 	}
 	if len(list) > 255 {
-		bad("%d addresses are too many: an advert carries at most 255; move the rest to "+
+		bad("too many addresses (%d): an advert carries at most 255; move the rest to "+
 			"virtual_ipaddress_excluded", len(list))
 		return errs
 	}
@@ -101,9 +104,10 @@ func validateAddrs(what string, cfg Config, list []netip.Addr) (errs []error) {
 		case !ip.IsValid() || ip.Is4In6() || ip.Zone() != "":
 			bad("%v is not a plain IPv4 or IPv6 address", ip)
 		case ip.Is6() && cfg.Version == 2:
-			bad("%v: version 2 cannot carry IPv6; use version 3", ip)
+			bad("%v: version 2 does not support IPv6; use version 3", ip)
 		case len(cfg.Addrs) > 0 && ip.Is4() != cfg.Addrs[0].Is4():
-			bad("%v is not of the same family as %v; use one instance per family", ip, cfg.Addrs[0])
+			bad("%v is not in the same address family as %v; use separate instances for IPv4 and IPv6",
+				ip, cfg.Addrs[0])
 		case slices.Contains(list[:i], ip):
 			bad("%v is listed twice", ip)
 		}
@@ -118,9 +122,9 @@ func validatePeers(cfg Config) (errs []error) {
 		switch {
 		case !p.Addr.IsValid() || p.Addr.Is4In6() || p.Addr.Zone() != "" || p.Addr.IsMulticast() ||
 			p.Addr.IsUnspecified():
-			bad("unicast_peer: %v is not the address of a host", p.Addr)
+			bad("unicast_peer: %v is not a valid unicast address", p.Addr)
 		case (len(cfg.Addrs) > 0 || cfg.NoAddrs) && p.Addr.Is4() != ip4:
-			bad("unicast_peer: %v is not of the same family as the virtual addresses %v", p.Addr, cfg.Addrs)
+			bad("unicast_peer: %v is not in the same address family as the VIPs %v", p.Addr, cfg.Addrs)
 		case slices.ContainsFunc(cfg.Peers[:i], func(o Peer) bool { return o.Addr == p.Addr }):
 			bad("unicast_peer: %v is listed twice", p.Addr)
 		case p.MaxTTL != 0 && p.MinTTL > p.MaxTTL:
@@ -128,11 +132,11 @@ func validatePeers(cfg Config) (errs []error) {
 		}
 	}
 	if cfg.OldUnicast > OldUnicastNever {
-		bad("old_unicast_checksum %d is invalid: write either nothing or \"never\" after the keyword",
+		bad("old_unicast_checksum %d is invalid: use the keyword alone or with \"never\"",
 			cfg.OldUnicast)
 	}
 	if g := cfg.McastDst; g.IsValid() && (!g.IsMulticast() || g.Is4() != ip4 || g.Zone() != "") {
-		bad("mcast_dst_ip %v: use a multicast address of the family of the virtual addresses", g)
+		bad("mcast_dst_ip %v: use a multicast address in the same address family as the VIPs", g)
 	}
 	return errs
 }
@@ -151,14 +155,14 @@ func Strict(cfg Config) (Config, []string) {
 	if drop(cfg.AuthType != AuthNone, "authentication is ignored: RFC 3768 removed it") {
 		cfg.AuthType, cfg.AuthPass = AuthNone, ""
 	}
-	if drop(len(cfg.Peers) > 0, "unicast_peer is ignored: adverts are multicast") {
+	if drop(len(cfg.Peers) > 0, "unicast_peer is ignored: strict mode allows only multicast adverts") {
 		cfg.Peers = nil
 	}
 	if drop(cfg.PreemptDelay > 0, "preempt_delay is ignored") {
 		cfg.PreemptDelay = 0
 	}
 	if drop(cfg.DownTimerAdverts != 0 && cfg.DownTimerAdverts != 3,
-		"down_timer_adverts is ignored: it is 3") {
+		"down_timer_adverts is ignored: strict mode fixes it at 3") {
 		cfg.DownTimerAdverts = 0
 	}
 	if drop(cfg.HigherPrioSendAdvert, "higher_prio_send_advert is ignored") {

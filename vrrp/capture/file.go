@@ -138,7 +138,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 // take reads n octets into the buffer; the buffer grows only as data arrives.
 func (c *Reader) take(n int) ([]byte, error) {
 	if n > maxBlock {
-		return nil, fmt.Errorf("a block of %d octets, more than %d", n, maxBlock)
+		return nil, fmt.Errorf("a block of %d octets exceeds the limit of %d", n, maxBlock)
 	}
 	c.buf = c.buf[:0]
 	for len(c.buf) < n {
@@ -219,8 +219,8 @@ func (c *Reader) nextNG() (Frame, error) {
 		kind = c.order.Uint32(head)
 		total := c.order.Uint32(head[4:])
 		if total < 12 || total%4 != 0 || total > maxBlock {
-			return Frame{}, fmt.Errorf("after frame %d: the file is damaged here, because a block has the "+
-				"invalid length of %d octets", c.n, total)
+			return Frame{}, fmt.Errorf(
+				"after frame %d: invalid block length of %d octets; the file is damaged here", c.n, total)
 		}
 		body, err := c.take(int(total) - 8)
 		if err != nil {
@@ -257,11 +257,11 @@ func (c *Reader) section(raw [4]byte) error {
 	case binary.BigEndian.Uint32(magic) == magicOrder:
 		c.order = binary.BigEndian
 	default:
-		return fmt.Errorf("%w: section header with byte order % x", ErrFormat, magic)
+		return fmt.Errorf("%w: section header has the invalid byte-order magic % x", ErrFormat, magic)
 	}
 	total := c.order.Uint32(raw[:])
 	if total < 28 || total%4 != 0 || total > maxBlock {
-		return fmt.Errorf("%w: section header of %d octets", ErrFormat, total)
+		return fmt.Errorf("%w: section header has an invalid length of %d octets", ErrFormat, total)
 	}
 	if _, err := c.take(int(total) - 12); err != nil {
 		return c.ended("frame", err)
@@ -273,7 +273,7 @@ func (c *Reader) section(raw [4]byte) error {
 // describe reads an interface description block.
 func (c *Reader) describe(b []byte) error {
 	if len(b) < 8 {
-		return fmt.Errorf("after frame %d: interface description of %d octets", c.n, len(b))
+		return fmt.Errorf("after frame %d: interface description is too short (%d octets)", c.n, len(b))
 	}
 	if len(c.interfaces) >= maxInterfaces {
 		return fmt.Errorf("more than %d interfaces in one section", maxInterfaces)
@@ -337,7 +337,7 @@ func (c *Reader) packet(kind uint32, b []byte) (Frame, bool, error) {
 		index = c.order.Uint32(b)
 	}
 	if uint64(index) >= uint64(len(c.interfaces)) {
-		return Frame{}, false, fmt.Errorf("frame %d: interface %d is not described", c.n+1, index)
+		return Frame{}, false, fmt.Errorf("frame %d: interface %d has no description block", c.n+1, index)
 	}
 	i := &c.interfaces[index]
 	if kind == 3 {

@@ -334,8 +334,9 @@ func TestDamaged(t *testing.T) {
 		{[]byte{0x7f, 'E', 'L', 'F', 2, 1, 1}, "it begins with 7f 45 4c 46 02 01 01; record a capture with tcpdump -w FILE"},
 		{[]byte("x"), "it is text"},
 		{huge, "too large for a capture"},
-		{[]byte{0x0a, 0x0d, 0x0d, 0x0a, 0xff, 0xff, 0xff, 0xff, 0x4d, 0x3c, 0x2b, 0x1a}, "section header of"},
-		{[]byte{0x0a, 0x0d, 0x0d, 0x0a, 28, 0, 0, 0, 1, 2, 3, 4}, "byte order"},
+		{[]byte{0x0a, 0x0d, 0x0d, 0x0a, 0xff, 0xff, 0xff, 0xff, 0x4d, 0x3c, 0x2b, 0x1a},
+			"section header has an invalid length"},
+		{[]byte{0x0a, 0x0d, 0x0d, 0x0a, 28, 0, 0, 0, 1, 2, 3, 4}, "byte-order magic"},
 	} {
 		r, err := NewReader(bytes.NewReader(tc.file))
 		if err == nil {

@@ -81,7 +81,7 @@ func short(want, have int, cut bool) *fault {
 		return &fault{"truncated", "the capture holds " + decimal(uint(have)) + " of " + decimal(uint(want)) +
 			" octets; capture with a larger snap length (tcpdump -s 0)"}
 	}
-	return &fault{"length", "the IP header says " + decimal(uint(want)) + " octets, there are " +
+	return &fault{"length", "the IP header says " + decimal(uint(want)) + " octets, but the packet has " +
 		decimal(uint(have))}
 }
 
@@ -180,8 +180,8 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 	s := span{f.offset, f.offset + len(p.ip.payload)}
 	switch {
 	case f.more && len(p.ip.payload)%8 != 0:
-		p.refuse("fragment", "a fragment of %d octets is invalid: the length of a fragment that is not the "+
-			"last one must be a multiple of 8",
+		p.refuse("fragment", "invalid fragment of %d octets: every fragment except the last must be a "+
+			"multiple of 8 octets long",
 			len(p.ip.payload))
 		return nil, false
 	case s.to > maxOffset || len(q.have) >= maxParts:

@@ -86,7 +86,7 @@ func (d *Decoder) notes() (out []string) {
 		say("%s truncated by the snap length: checksums, passwords and the remaining addresses were not checked; capture with tcpdump -s 0", count(d.cut, "advert"))
 	}
 	if unchecked > 0 {
-		say("%s with an unverified check value: give the password with --auth-pass",
+		say("%s not verified: pass the password with --auth-pass",
 			count(unchecked, "authentication header"))
 	}
 	lost := d.lost

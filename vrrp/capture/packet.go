@@ -238,7 +238,8 @@ func (p *packet) readAH() {
 			p.advert.AuthType)
 	default:
 		if src := p.ip.src.As4(); p.ah.SPI != binary.BigEndian.Uint32(src[:]) {
-			p.refuse(vrrp.RejectAuth.String(), "parameter index %08x, expected the source address", p.ah.SPI)
+			p.refuse(vrrp.RejectAuth.String(),
+				"AH security parameter index (SPI) %08x, expected the source address", p.ah.SPI)
 		}
 	}
 }
@@ -299,7 +300,7 @@ func (p *packet) readNA() {
 		p.refuse("ttl", "hop limit %d, expected 255", p.ip.ttl)
 	}
 	if len(b) < 24 {
-		p.refuse("length", "%d octets, a neighbour advertisement has at least 24", len(b))
+		p.refuse("length", "the neighbour advertisement has %d octets, expected at least 24", len(b))
 		return
 	}
 	target, flags := netip.AddrFrom16([16]byte(b[8:24])), b[4]
@@ -313,11 +314,11 @@ func (p *packet) readNA() {
 	case target.IsMulticast():
 		p.refuse("malformed", "target %v is multicast", target)
 	case p.ip.dst.IsMulticast() && flags&0x40 != 0:
-		p.refuse("malformed", "solicited flag in a multicast")
+		p.refuse("malformed", "the solicited flag is set in a multicast advertisement")
 	}
 	for o := b[24:]; len(o) > 0; {
 		if len(o) < 8 || o[1] == 0 || int(o[1])*8 > len(o) {
-			p.refuse("malformed", "option of length %d", int(o[min(1, len(o)-1)])*8)
+			p.refuse("malformed", "invalid option length %d", int(o[min(1, len(o)-1)])*8)
 			break
 		}
 		if o[0] == 2 && o[1] == 1 {

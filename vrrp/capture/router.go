@@ -79,7 +79,7 @@ func (p *packet) profile() *profile {
 func (f *profile) differs(p *packet) *fault {
 	a := &p.advert
 	bad := func(r vrrp.RejectReason, format string, args ...any) *fault {
-		return &fault{r.String(), fmt.Sprintf(format, args...) + fmt.Sprintf(", as %v sends", f.src)}
+		return &fault{r.String(), fmt.Sprintf(format, args...) + fmt.Sprintf(" (compared with %v)", f.src)}
 	}
 	switch {
 	case a.Version != f.version:
@@ -92,7 +92,7 @@ func (f *profile) differs(p *packet) *fault {
 	case a.Signed != f.signed && !p.part && !f.part:
 		return bad(vrrp.RejectAuthType, "signature (auth_hmac) %s, expected %s", yes(a.Signed), yes(f.signed))
 	case a.AuthType == vrrp.AuthPass && a.AuthData != f.data && !p.part && !f.part:
-		return bad(vrrp.RejectAuth, "password differs from the one")
+		return bad(vrrp.RejectAuth, "password differs")
 	case a.Version == 2 && a.Interval != f.interval:
 		return bad(vrrp.RejectInterval, "interval %v, expected %v", a.Interval, f.interval)
 	case p.addresses() != f.count || !p.sameAddresses(f):
@@ -260,7 +260,7 @@ func (p *packet) describe() string {
 		s += fmt.Sprintf(", signed with key %d", a.HMAC.KeyID)
 	}
 	if a.Priority == vrrp.PriorityStop {
-		s = "priority 0: leaves, " + list
+		s = "priority 0 (stepping down), " + list
 	}
 	return s
 }
@@ -276,7 +276,8 @@ func (d *Decoder) ownSource(r *router, p *packet) bool {
 	known := ok && h.mac != p.link.mac && !p.link.mac.virtual(p.vrid) && !h.mac.virtual(p.vrid)
 	if known && d.now-h.seen < 4*p.advert.Interval {
 		p.refuse(vrrp.RejectOwnSource.String(),
-			"source %v belongs to %v (packet %d), this came from %v: forged, looped back, or two hosts with one address",
+			"source %v belongs to %v (packet %d), but this advert came from %v: it is forged or looped "+
+				"back, or two hosts use the same IP address",
 			p.ip.src, h.mac, h.n, p.link.mac)
 		d.conflict(r, p, nil, side{src: p.ip.src, mac: p.link.mac, vips: p.advert.Addrs})
 		return true
@@ -292,7 +293,7 @@ func (d *Decoder) verifyAH(p *packet) string {
 		return ""
 	}
 	if d.key == nil || p.part {
-		return "check value not checked"
+		return "check value not verified"
 	}
 	if err := d.key.Verify(&p.ah, p.ip.header, p.ip.payload); err != nil {
 		p.fail(err)
@@ -347,7 +348,7 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		if f.version == 3 && p.advert.Interval != f.interval {
 			note = fmt.Sprintf("interval %v, previously %v from %v", p.advert.Interval, f.interval, f.src)
 			if p.advert.Interval >= 4*f.interval {
-				note += fmt.Sprintf("; backups that learn it wait %s",
+				note += fmt.Sprintf("; backups that adopt this interval wait %s before a takeover",
 					human(vrrp.MasterDown(3, 100, p.advert.Interval, 0)))
 			}
 		} else {

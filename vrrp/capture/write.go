@@ -121,7 +121,7 @@ func (s Summary) Write(out io.Writer, style Style) error {
 			e.Cause, e.Detail, w.where(e.Interface))
 	}
 	if len(s.Refusals) > 0 {
-		w.section("Rejected, apart from conflicts", len(s.Refusals))
+		w.section("Rejected packets (excluding conflicts)", len(s.Refusals))
 	}
 	for _, f := range s.Refusals {
 		who := cmp.Or(f.Src, f.MAC.text(), "unknown")
