@@ -61,7 +61,7 @@ func answer(ctx context.Context, c *config.Check) (string, error) {
 // advice reads the words of an agent. Each answer counts by itself: what it does not say is as the
 // file has it.
 func advice(line string) checker.Result {
-	r := good(fmt.Sprintf("the agent says %q", strings.TrimSpace(line)))
+	r := good(fmt.Sprintf("the agent replied %q", strings.TrimSpace(line)))
 	said := false
 	text, _, _ := strings.Cut(line, "#") // a description
 	for _, w := range strings.FieldsFunc(strings.ToLower(text),

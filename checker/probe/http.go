@@ -49,7 +49,7 @@ func pages(ctx context.Context, _ Host, c *config.Check) checker.Result {
 // allPages is what a check says whose last page is good, as all before it.
 func allPages(c *config.Check, last checker.Result) checker.Result {
 	if n := len(c.HTTP.URLs); n > 1 {
-		last.Detail = fmt.Sprintf("%d urls, the last: %s", n, last.Detail)
+		last.Detail = fmt.Sprintf("%d URLs checked; last result: %s", n, last.Detail)
 	}
 	return last
 }
@@ -71,7 +71,7 @@ func place(u *config.URL) string { return "GET " + u.ShownPath() + ": " }
 // judge compares an answer with what the check wants.
 func judge(ctx context.Context, c *config.Check, u *config.URL, resp *http.Response) checker.Result {
 	if !wantedCode(u, resp.StatusCode) {
-		return failed("%sstatus %d, wanted %s", place(u), resp.StatusCode, codes(u))
+		return failed("%sstatus %d, expected %s", place(u), resp.StatusCode, codes(u))
 	}
 	return content(ctx, c, u, resp, place(u))
 }
@@ -152,14 +152,14 @@ func content(ctx context.Context, c *config.Check, u *config.URL, resp *http.Res
 	if err == nil {
 		var n int64
 		if n, err = io.Copy(io.Discard, body); n+int64(len(text)) >= maxPage {
-			return failed("%sthe page has more than %d MiB", at, maxPage>>20)
+			return failed("%sthe response body exceeds %d MiB", at, maxPage>>20)
 		}
 	}
 	if err != nil {
 		return failed("%safter %d bytes: %s", at, len(text), words(ctx, err, c))
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); u.Digest.V != "" && !strings.EqualFold(got, u.Digest.V) {
-		return failed("%sdigest %s, wanted %s", at, got, u.Digest.V)
+		return failed("%sdigest %s, expected %s", at, got, u.Digest.V)
 	}
 	if u.Regex.V != "" {
 		found, err := match(u, string(text))
@@ -242,7 +242,7 @@ func tlsOf(c *config.Check, u *config.URL) (*tls.Config, error) {
 	if f := h.TLS; f != nil && f.Certificate.V != "" {
 		pair, err := tls.LoadX509KeyPair(f.Certificate.V, f.Key.V)
 		if err != nil {
-			return nil, fmt.Errorf("the SSL block's certificate: %w", err)
+			return nil, fmt.Errorf("cannot load the certificate from the SSL block: %w", err)
 		}
 		conf.Certificates = []tls.Certificate{pair}
 	}

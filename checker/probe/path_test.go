@@ -57,7 +57,8 @@ func TestPath(t *testing.T) {
 			t.Errorf("%s: got %v %s, want %v %s", name, r.OK, r.Detail, ok, words)
 		}
 	}
-	want("no address on lo", 80, false, "10.0.0.11 does not answer as 10.0.0.100; if that VIP is missing from its lo")
+	want("no address on lo", 80, false,
+		"10.0.0.11 does not answer as 10.0.0.100; if the VIP is missing from the server's loopback interface")
 	in(server, "ip addr add 10.0.0.100/32 dev lo")
 	must(t, netns.Set(director))
 	want("backup", 80, true, "10.0.0.11 answers as 10.0.0.100:80")

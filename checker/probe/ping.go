@@ -66,7 +66,7 @@ func Echo(ctx context.Context, a netip.Addr) (answered bool, err error) {
 	case err != nil && ctx.Err() == nil:
 		return false, err
 	case s.PacketsSent == 0:
-		return false, errors.New("nothing was sent")
+		return false, errors.New("no echo request was sent")
 	}
 	return false, nil
 }

@@ -49,7 +49,7 @@ func register(kind string, a attempt) bool {
 func Run(ctx context.Context, h Host, c *config.Check) checker.Result {
 	a := kinds[c.Kind]
 	if a == nil {
-		return checker.Result{Detail: "this version has no probe for " + c.Kind}
+		return checker.Result{Detail: "this version does not support " + c.Kind}
 	}
 	r := a(ctx, h, c)
 	r.Detail = plain(r.Detail)
@@ -167,7 +167,7 @@ func words(ctx context.Context, err error, c *config.Check) string {
 		case syscall.ENODEV:
 			return fmt.Sprintf("there is no interface %s", c.Bind.Iface.V)
 		case syscall.EPERM, syscall.EACCES:
-			return "the check is forbidden by a firewall or policy of this host"
+			return "the check is blocked by a firewall or security policy on this host"
 		case syscall.EMFILE, syscall.ENFILE:
 			return "this host has no file descriptor left for the check"
 		case syscall.ETIMEDOUT:

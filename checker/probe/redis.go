@@ -39,7 +39,7 @@ func redis(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		case isError:
 			return failed("%s: %q", command[0], said)
 		case line != "+"+want:
-			return failed("%s: this is not Redis: %q", command[0], line)
+			return failed("%s: the reply is not valid Redis protocol: %q", command[0], line)
 		}
 		return good(command[0] + ": " + want)
 	}

@@ -87,7 +87,7 @@ func replied(t *textproto.Conn, want int) error {
 		code, err := strconv.Atoi(line[:min(3, len(line))])
 		switch {
 		case err != nil || code < 100 || code > 999:
-			return fmt.Errorf("this is not SMTP: %q", line)
+			return fmt.Errorf("the reply is not valid SMTP: %q", line)
 		case len(line) > 3 && line[3] == '-': // there are more
 		case code != want:
 			return &textproto.Error{Code: code, Msg: strings.TrimSpace(line[3:])}

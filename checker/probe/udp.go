@@ -46,14 +46,14 @@ func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	case err != nil:
 		return failed("%s", words(ctx, err, c))
 	case !wanted:
-		return good(fmt.Sprintf("%d bytes came back", n))
+		return good(fmt.Sprintf("received a reply (%d bytes)", n))
 	case n < c.UDP.MinReply.V || n > c.UDP.MaxReply.V:
-		return failed("the reply has %d bytes, wanted %d to %d", n, c.UDP.MinReply.V, c.UDP.MaxReply.V)
+		return failed("the reply has %d bytes, expected %d to %d", n, c.UDP.MinReply.V, c.UDP.MaxReply.V)
 	case !like(reply[:n], c.UDP.Reply.V):
-		return failed("the reply begins with %x, wanted %s", reply[:min(n, len(c.UDP.Reply.V)/2)],
+		return failed("the reply begins with %x, expected %s", reply[:min(n, len(c.UDP.Reply.V)/2)],
 			c.UDP.Reply.V)
 	}
-	return good(fmt.Sprintf("%d bytes came back, as wanted", n))
+	return good(fmt.Sprintf("received the expected reply (%d bytes)", n))
 }
 
 // like compares the beginning of a reply with hexadecimal digits, of which x stands for any.
