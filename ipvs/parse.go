@@ -61,7 +61,7 @@ func (r *rule) parse() error {
 		return err
 	}
 	if verb != "-A" && verb != "-a" {
-		return fmt.Errorf("begins with %q, not with -A or -a", verb)
+		return fmt.Errorf("expected -A or -a, got %q", verb)
 	}
 	r.add = verb == "-A"
 	r.dest.Weight = 1
@@ -80,7 +80,7 @@ func (r *rule) parse() error {
 
 func (r *rule) next(want string) (string, error) {
 	if len(r.words) == 0 {
-		return "", fmt.Errorf("ends where %s should follow", want)
+		return "", fmt.Errorf("unexpected end of line: expected %s", want)
 	}
 	w := r.words[0]
 	r.words = r.words[1:]
@@ -128,7 +128,7 @@ func (r *rule) option(opt string) error {
 	case "--tun-type":
 		t, ok := map[string]EncapType{"ipip": IPIP, "gue": GUE, "gre": GRE}[v]
 		if !ok {
-			return fmt.Errorf("unknown type of tunnel %q", v)
+			return fmt.Errorf("unknown tunnel type %q", v)
 		}
 		r.dest.Encap.Type = t
 	case "--tun-port":
@@ -152,10 +152,10 @@ func (r *rule) option(opt string) error {
 // finish checks what only the whole line tells.
 func (r *rule) finish() error {
 	if !r.service.Addr.IsValid() && r.service.FWMark == 0 {
-		return errors.New("no service; name it by -t, -u, --sctp-service or -f")
+		return errors.New("no service; specify one with -t, -u, --sctp-service or -f")
 	}
 	if r.add == r.dest.Addr.IsValid() {
-		return errors.New("-A takes no -r, -a needs one")
+		return errors.New("-r is required with -a and not allowed with -A")
 	}
 	if r.mask != "" {
 		if err := r.parseMask(); err != nil {

@@ -26,7 +26,7 @@ func (t Table) Validate() error {
 	for _, e := range t {
 		k := e.Service.Key.normal()
 		if seen[k] {
-			errs = append(errs, fmt.Errorf("service %s: given twice", k))
+			errs = append(errs, fmt.Errorf("service %s: listed twice", k))
 		}
 		seen[k] = true
 		errs = append(errs, e.Validate())
@@ -41,7 +41,7 @@ func (e Entry) Validate() error {
 	for _, d := range e.Destinations {
 		at := Destination{Addr: d.Addr.Unmap(), Port: d.Port}
 		if seen[at] {
-			errs = append(errs, fmt.Errorf("service %s: destination %s given twice", e.Service.Key,
+			errs = append(errs, fmt.Errorf("service %s: destination %s listed twice", e.Service.Key,
 				d.AddrPort()))
 		}
 		seen[at] = true
@@ -65,7 +65,7 @@ func (k Key) Validate() error {
 	case !k.Addr.IsValid():
 		return errors.New("service has neither an address nor a firewall mark")
 	case k.Addr.IsUnspecified() || k.Addr.IsMulticast():
-		return fmt.Errorf("service %s: %s is not an address that traffic can be sent to", k, k.Addr)
+		return fmt.Errorf("service %s: %s is not a valid service address", k, k.Addr)
 	case k.Protocol != TCP && k.Protocol != UDP && k.Protocol != SCTP:
 		return fmt.Errorf("service %s: IPVS balances tcp, udp and sctp, not IP protocol %d", k,
 			uint8(k.Protocol))
@@ -82,9 +82,9 @@ func (s Service) Validate() error {
 	case s.Scheduler == "":
 		return fmt.Errorf("service %s: no scheduler is set; wlc is the usual one", s.Key)
 	case !isName(s.Scheduler):
-		return fmt.Errorf("service %s: %q cannot be a scheduler's name", s.Key, s.Scheduler)
+		return fmt.Errorf("service %s: %q is not a valid scheduler name", s.Key, s.Scheduler)
 	case s.Engine != "" && !isName(s.Engine):
-		return fmt.Errorf("service %s: %q cannot be a persistence engine's name", s.Key, s.Engine)
+		return fmt.Errorf("service %s: %q is not a valid persistence engine name", s.Key, s.Engine)
 	case s.Persistence < 0 || s.Persistence > MaxPersistence:
 		return fmt.Errorf("service %s: persistence %s is outside 0 to %s", s.Key, s.Persistence,
 			MaxPersistence)
@@ -106,7 +106,8 @@ func (s Service) validateMask() error {
 		return nil
 	}
 	if s.Netmask.Unmap().Is4() == s.Key.Is6() {
-		return fmt.Errorf("service %s: netmask %s is of the other address family", s.Key, s.Netmask)
+		return fmt.Errorf(
+			"service %s: netmask %s does not match the service's address family", s.Key, s.Netmask)
 	}
 	if n, ok := PrefixLen(s.Netmask); !ok || n == 0 {
 		return fmt.Errorf("service %s: %s is not a netmask", s.Key, s.Netmask)
@@ -120,7 +121,7 @@ func (d Destination) Validate(of Key) error {
 	case !d.Addr.IsValid():
 		return errors.New("destination has no address")
 	case d.Addr.IsUnspecified() || d.Addr.IsMulticast():
-		return fmt.Errorf("destination %s: not the address of a server", d.AddrPort())
+		return fmt.Errorf("destination %s: not a valid real server address", d.AddrPort())
 	case d.Addr.Unmap().Is6() != of.Is6() && d.Forward != Tunnel:
 		return fmt.Errorf(
 			"destination %s: its address family differs from the service's, which only a tunnel supports",
@@ -136,7 +137,7 @@ func (d Destination) Validate(of Key) error {
 	case d.Forward == Tunnel && d.Encap.validate() != nil:
 		return fmt.Errorf("destination %s: %w", d.AddrPort(), d.Encap.validate())
 	case d.UpperThreshold != 0 && d.LowerThreshold > d.UpperThreshold:
-		return fmt.Errorf("destination %s: lower threshold %d is above the upper one, %d", d.AddrPort(),
+		return fmt.Errorf("destination %s: lower threshold %d is above upper threshold %d", d.AddrPort(),
 			d.LowerThreshold, d.UpperThreshold)
 	}
 	return nil
@@ -166,9 +167,9 @@ func (e Encap) validate() error {
 	case e.Type == GUE && e.Port == 0:
 		return errors.New("a gue tunnel needs a port")
 	case e.Type != GUE && e.Port != 0:
-		return fmt.Errorf("a port belongs to a gue tunnel, not to %s", e.Type)
+		return fmt.Errorf("a port is valid only for a gue tunnel, not for %s", e.Type)
 	case e.Type == IPIP && e.Checksum != NoChecksum, e.Type == GRE && e.Checksum == RemoteChecksum:
-		return fmt.Errorf("%s does not belong to a tunnel of type %s", e.Checksum.option(), e.Type)
+		return fmt.Errorf("%s is not valid for a tunnel of type %s", e.Checksum.option(), e.Type)
 	}
 	return nil
 }

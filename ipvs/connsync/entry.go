@@ -83,9 +83,9 @@ func cut(b []byte) (Entry, error) {
 	}
 	switch {
 	case b[0]&^ipv6 != 0:
-		return nil, fmt.Errorf("type %#x", b[0])
+		return nil, fmt.Errorf("unknown entry type %#x", b[0])
 	case size&^sizeBits != 0:
-		return nil, fmt.Errorf("version %d", size>>12)
+		return nil, fmt.Errorf("unsupported entry version %d", size>>12)
 	case int(size) < base || int(size) > len(b):
 		return nil, fmt.Errorf("the entry claims to have %d bytes, but at least %d are needed and %d are "+
 			"available",
@@ -109,7 +109,7 @@ func (e Entry) check() error {
 	case template && p != protocolTCP && p != protocolUDP && p != protocolSCTP && p != 0 &&
 		p != protocolESP &&
 		p != protocolAH:
-		return fmt.Errorf("protocol %d", p)
+		return fmt.Errorf("unsupported protocol %d", p)
 	case template:
 		states = stateAssured + 1
 	case p == protocolTCP:
@@ -119,10 +119,10 @@ func (e Entry) check() error {
 	case p == protocolUDP, p == protocolESP, p == protocolAH:
 		states = 1
 	default:
-		return fmt.Errorf("protocol %d", p)
+		return fmt.Errorf("unsupported protocol %d", p)
 	}
 	if state >= states {
-		return fmt.Errorf("state %d of protocol %d", state, e[1])
+		return fmt.Errorf("invalid state %d for protocol %d", state, e[1])
 	}
 	return nil
 }
@@ -144,7 +144,7 @@ func (e Entry) checkOptions() error {
 			return fmt.Errorf("option %d appears twice", k)
 		case k == optSeq && n != seqSize, k == optPEData && n == 0, k == optPEName &&
 			(n == 0 || n > maxPEName):
-			return fmt.Errorf("option %d of %d bytes", k, n)
+			return fmt.Errorf("option %d has an invalid length of %d bytes", k, n)
 		default:
 			seen[k] = true
 		}

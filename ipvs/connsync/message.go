@@ -16,7 +16,7 @@ const (
 )
 
 // ErrVersion means a message of version 0, which older kernels send, or net.ipv4.vs.sync_version=0.
-var ErrVersion = errors.New("received a message of version 0: set net.ipv4.vs.sync_version to 1")
+var ErrVersion = errors.New("received a version 0 sync message: set net.ipv4.vs.sync_version to 1")
 
 // Message is a datagram of a sync daemon that is being read.
 type Message struct {
@@ -37,11 +37,11 @@ type Message struct {
 func Open(b []byte) (Message, error) {
 	switch {
 	case len(b) < HeaderSize:
-		return Message{}, fmt.Errorf("a sync message of %d bytes", len(b))
+		return Message{}, fmt.Errorf("sync message too short: %d bytes", len(b))
 	case b[0] != 0 || b[5] != version || b[6]|b[7] != 0:
 		return Message{}, ErrVersion
 	case int(binary.BigEndian.Uint16(b[2:])) != len(b):
-		return Message{}, fmt.Errorf("a sync message of %d bytes claims to have %d", len(b),
+		return Message{}, fmt.Errorf("sync message has %d bytes, but its header says %d", len(b),
 			binary.BigEndian.Uint16(b[2:]))
 	}
 	return Message{ID: b[1], rest: b[HeaderSize:], left: int(b[4])}, nil
@@ -68,7 +68,7 @@ func (m *Message) Next() Entry {
 // Err says why Next has ended early, nil: it has not.
 func (m *Message) Err() error {
 	if m.err == nil && m.left == 0 && len(m.rest) > 0 {
-		return fmt.Errorf("%d bytes after the last connection", len(m.rest))
+		return fmt.Errorf("%d unexpected bytes after the last connection", len(m.rest))
 	}
 	return m.err
 }

@@ -107,7 +107,7 @@ func (c *conn) receive(first uint32, got func(seq uint32, data []byte, done bool
 		for b := c.buf[:n]; len(b) >= unix.NLMSG_HDRLEN; {
 			size := int(binary.NativeEndian.Uint32(b))
 			if size < unix.NLMSG_HDRLEN || size > len(b) {
-				return fmt.Errorf("a netlink message of %d bytes claims to have %d", len(b), size)
+				return fmt.Errorf("netlink message has %d bytes, but its header says %d", len(b), size)
 			}
 			kind, seq, body := binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint32(b[8:]),
 				b[unix.NLMSG_HDRLEN:size]
@@ -126,7 +126,7 @@ func (c *conn) receive(first uint32, got func(seq uint32, data []byte, done bool
 			case !done && len(body) >= genlHeader:
 				body = body[genlHeader:]
 			default:
-				return fmt.Errorf("a netlink message of type %d has %d bytes", kind, len(body))
+				return fmt.Errorf("netlink message of type %d is too short: %d bytes", kind, len(body))
 			}
 			got(seq, body, done, failed)
 			if done && seq == last {

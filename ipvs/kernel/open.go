@@ -50,7 +50,7 @@ func Open(log *slog.Logger) (ipvs.Backend, error) {
 	if familyErr == nil {
 		b, err := OpenNetlink()
 		if err == nil {
-			log.Debug("IPVS is programmed by netlink")
+			log.Debug("IPVS is configured through netlink")
 			return b, nil
 		}
 		if !permission(err) {
@@ -61,7 +61,7 @@ func Open(log *slog.Logger) (ipvs.Backend, error) {
 	b, err := OpenSockopt()
 	switch {
 	case err == nil:
-		log.Info("IPVS is programmed by socket options, which support IPv4 only", "why",
+		log.Info("IPVS is configured through socket options, which support IPv4 only", "why",
 			"netlink requires root on the host")
 		return b, nil
 	case errors.Is(err, unix.ENOPROTOOPT):
