@@ -67,10 +67,10 @@ func (c *Console) Flags(root *cobra.Command, more map[string]string) {
 			allowed = append(allowed, f)
 		}
 		if !slices.Contains(allowed, c.Output) {
-			return Usagef("-o %s: want %s", c.Output, strings.Join(allowed, " or "))
+			return Usagef("-o %s: must be %s", c.Output, strings.Join(allowed, " or "))
 		}
 		if !slices.Contains([]string{"auto", "always", "never"}, c.Color) {
-			return Usagef("--color %s: want auto, always or never", c.Color)
+			return Usagef("--color %s: must be auto, always or never", c.Color)
 		}
 		return nil
 	}
@@ -134,7 +134,7 @@ func refuseUnknown(parent *cobra.Command) {
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			hint := cmd.CommandPath() + " --help lists them"
+			hint := cmd.CommandPath() + " --help lists the commands"
 			if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 				hint = "did you mean " + strings.Join(near, " or ") + "?"
 			}
@@ -235,7 +235,7 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 func OneArgAtMost(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > 1 {
-			return Usagef("%s: want at most one %s", cmd.CommandPath(), what)
+			return Usagef("%s: expected at most one %s", cmd.CommandPath(), what)
 		}
 		return nil
 	}
@@ -245,7 +245,7 @@ func OneArgAtMost(what string) cobra.PositionalArgs {
 func OneArg(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != 1 {
-			return Usagef("%s: want one %s, got %d arguments", cmd.CommandPath(), what, len(args))
+			return Usagef("%s: expected one %s, got %d arguments", cmd.CommandPath(), what, len(args))
 		}
 		return nil
 	}

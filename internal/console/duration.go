@@ -23,7 +23,7 @@ func ParseDuration(s string) (time.Duration, error) {
 		}
 		n, err := strconv.ParseFloat(m[k+1], 64)
 		if err != nil || n*float64(unit) > float64(math.MaxInt64/4) {
-			return 0, fmt.Errorf("%q is too long", s)
+			return 0, fmt.Errorf("duration %q is too long", s)
 		}
 		sum += time.Duration(n * float64(unit))
 	}
@@ -33,8 +33,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(rest)
 	if err != nil || sum > 0 && d < 0 {
-		return 0, fmt.Errorf("%q is not a duration: want a number with a unit, such as 90s, 10m, 1h30m, 1d "+
-			"or 2w", s)
+		return 0, fmt.Errorf(
+			"%q is not a duration: expected a number with a unit, such as 90s, 10m, 1h30m, 1d or 2w", s)
 	}
 	return sum + d, nil
 }
@@ -96,7 +96,7 @@ func (s *Since) Set(text string) error {
 	}
 	d, err := ParseDuration(text)
 	if err != nil || d < 0 {
-		return fmt.Errorf("%q: want a duration, such as 90s, 10m or 1d, or a UTC time, such as "+
+		return fmt.Errorf("%q: expected a duration, such as 90s, 10m or 1d, or a UTC time, such as "+
 			"\"2026-11-20 13:02\"", text)
 	}
 	*s = Since{ago: d}

@@ -36,10 +36,10 @@ var withoutEffect = []struct{ long, short, value, why string }{
 	{"no_bfd", "B", "", ""},
 	{"bfd_pid", "b", "FILE", ""},
 	{"all", "", "", ""},
-	{"snmp", "x", "", "write enable_snmp_vrrp, enable_snmp_checker and enable_traps into global_defs"},
-	{"snmp-agent-socket", "A", "FILE", "write snmp_socket into global_defs"},
-	{"umask", "u", "MASK", "write umask into global_defs"},
-	{"all-config", "e", "", "write include_check above the includes"},
+	{"snmp", "x", "", "set enable_snmp_vrrp, enable_snmp_checker and enable_traps in global_defs"},
+	{"snmp-agent-socket", "A", "FILE", "set snmp_socket in global_defs"},
+	{"umask", "u", "MASK", "set umask in global_defs"},
+	{"all-config", "e", "", "add include_check above the include lines"},
 }
 
 func (k *likeKeepalived) add(f *pflag.FlagSet) {

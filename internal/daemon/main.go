@@ -213,7 +213,8 @@ const defaultFile = "/etc/keepalived/keepalived.conf"
 func (s *settings) readable() error {
 	f, err := conffile.Open(s.file)
 	if err != nil {
-		return &exitError{exitNoFile, fmt.Errorf("%w\n  remedy: name the configuration with -f FILE", err)}
+		return &exitError{exitNoFile, fmt.Errorf(
+			"%w\n  remedy: specify the configuration file with -f FILE", err)}
 	}
 	return f.Close()
 }
@@ -297,7 +298,7 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		add("cluster")
 		go func() {
 			if err := otherBuild(ctx); err != nil {
-				log.Error("This director may not receive pushes or answer clusterctl; VRRP and health "+
+				log.Error("This director might not receive pushes or answer clusterctl; VRRP and health "+
 					"checks continue", "error", err)
 			}
 		}()
@@ -372,7 +373,8 @@ func otherBuild(ctx context.Context) error {
 	case err != nil || len(words) == 0:
 		return fmt.Errorf("clusterctl, which runs the cluster worker, does not start: %v %.200s\n  remedy: %s", err, out, remedy)
 	case words[len(words)-1] != buildinfo.Version:
-		return fmt.Errorf("clusterctl, which runs the cluster worker, is version %s and clusterd %s\n  remedy: %s",
+		return fmt.Errorf("clusterctl, which runs the cluster worker, is version %s, but clusterd is "+
+			"version %s\n  remedy: %s",
 			words[len(words)-1], buildinfo.Version, remedy)
 	}
 	return nil

@@ -116,8 +116,9 @@ func TestOtherBuild(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	for script, want := range map[string]string{
 		"echo clusterctl version " + buildinfo.Version: "",
-		"echo clusterctl version 0.1":                  "is version 0.1 and clusterd " + buildinfo.Version,
-		"echo broken; exit 3":                          "does not start: exit status 3 broken",
+		"echo clusterctl version 0.1": "is version 0.1, but clusterd is version " +
+			buildinfo.Version,
+		"echo broken; exit 3": "does not start: exit status 3 broken",
 	} {
 		path := filepath.Join(dir, "clusterctl")
 		if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {

@@ -27,8 +27,8 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	case err != nil:
 		return refuse("%w", err)
 	case !used:
-		return refuse("clusterd is not running here: %s is not locked\n  remedy: start it, or name its "+
-			"directory with --run-dir", s.lockPath())
+		return refuse("clusterd is not running here: %s is not locked\n  remedy: start clusterd, or "+
+			"specify its run directory with --run-dir", s.lockPath())
 	}
 	path := s.pidPath()
 	before, err := os.Stat(path)
@@ -41,7 +41,7 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil || pid < 2 {
-		return refuse("%s holds %q instead of a PID", path, b)
+		return refuse("%s contains %q instead of a PID", path, b)
 	}
 	// The running one starts what lies where it was started from. That must be this file.
 	exe := fmt.Sprintf("/proc/%d/exe", pid)
@@ -57,7 +57,7 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	if there, err := os.Stat(old); err != nil || !os.SameFile(there, mine) {
 		self, _ := os.Executable()
 		return refuse("the running clusterd was started from %s, which is not the same file as %s\n  "+
-			"remedy: install the new one as %s and run %s --upgrade", old, self, old, old)
+			"remedy: install the new binary as %s and run %s --upgrade", old, self, old, old)
 	}
 	if alive, file, _ := host.ReadNote(s.runDir); alive != 0 && file == "" { // a member of a cluster
 		if err := otherBuild(ctx); err != nil {

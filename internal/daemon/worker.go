@@ -185,10 +185,10 @@ func test(s *settings) error {
 	case err != nil && ns.Set && s.namespace == "":
 		found = append(found, config.Diagnostic{Severity: config.Error, Code: "no-such-namespace",
 			Pos: ns.Pos, Keyword: "net_namespace",
-			Message: err.Error(), Hint: "interfaces are checked once it exists"})
+			Message: err.Error(), Hint: "interfaces cannot be checked until the namespace exists"})
 		found = append(found, judge.Parts(cfg, name)...)
 	case err != nil:
-		return &exitError{exitFatal, fmt.Errorf("list the interfaces of this host: %w", err)}
+		return &exitError{exitFatal, fmt.Errorf("cannot list the interfaces of this host: %w", err)}
 	default:
 		found = append(found, judge.All(cfg, have, name)...)
 	}
