@@ -14,15 +14,15 @@ const nfpm = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.0"
 
 const maintainer = "The quorate maintainers <maintainers@quorate.invalid>"
 
-const summary = "keepalived's job for a group of LVS directors, from one file"
+const summary = "keepalived-compatible cluster of LVS directors"
 
 const description = summary + `
-A group of Linux Virtual Server directors behaves as one load balancer: VRRP,
-health checks and IPVS from one keepalived.conf, on which the directors agree
-through embedded raft. It takes part in VRRP beside keepalived and FRR.
+quorate runs a group of Linux Virtual Server directors as one load balancer.
+It provides VRRP, health checks and IPVS from one keepalived.conf, replicated
+through embedded raft. Its VRRP interoperates with keepalived and FRR.
 
-After the installation clusterd waits for "clusterctl init" or "clusterctl
-join" and touches nothing, least of all a keepalived that runs.`
+After installation, clusterd waits for "clusterctl init" or "clusterctl join".
+Until then it changes nothing and does not affect a running keepalived.`
 
 // fields are a part of nfpm's configuration. That is YAML, of which JSON is a part.
 type fields map[string]any

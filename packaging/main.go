@@ -27,12 +27,13 @@ type release struct {
 func main() {
 	r := release{}
 	epoch := flag.String("epoch", os.Getenv("SOURCE_DATE_EPOCH"),
-		"date of the release, in seconds since 1970")
-	archs := flag.String("arch", "amd64,arm64", "architectures, as Go calls them")
-	flag.StringVar(&r.root, "root", ".", "directory of the sources")
-	flag.StringVar(&r.out, "out", "dist", "directory for the files")
+		"release date, as a Unix timestamp")
+	archs := flag.String("arch", "amd64,arm64", "comma-separated GOARCH values")
+	flag.StringVar(&r.root, "root", ".", "source directory")
+	flag.StringVar(&r.out, "out", "dist", "output directory")
 	flag.StringVar(&r.version, "version", "", "version")
-	flag.StringVar(&r.only, "only", "", "make nothing else: tar, image, deb, rpm or bill, or some of them: deb,rpm")
+	flag.StringVar(&r.only, "only", "",
+		"build only these outputs (comma-separated): tar, image, deb, rpm, bill")
 	flag.Parse()
 	seconds, err := strconv.ParseInt(*epoch, 10, 64)
 	r.date = time.Unix(seconds, 0).UTC()
@@ -112,7 +113,8 @@ func (r *release) hasChangelog() error {
 	}
 	text, err := os.ReadFile(filepath.Join(r.root, "CHANGELOG.md"))
 	if err == nil && !strings.Contains("\n"+string(text), "\n## "+r.version+"\n") {
-		err = fmt.Errorf("CHANGELOG.md has no heading \"## %s\": say there what changes for operators",
+		err = fmt.Errorf(
+			"CHANGELOG.md has no heading \"## %s\": add it and describe the changes for operators",
 			r.version)
 	}
 	return err

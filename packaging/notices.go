@@ -58,7 +58,7 @@ func (r *release) dependencies() (all []dependency, err error) {
 			}
 		}
 		if len(d.texts) == 0 {
-			return nil, fmt.Errorf("%s has no licence: it cannot be passed on", d.path)
+			return nil, fmt.Errorf("%s has no licence, so it cannot be redistributed", d.path)
 		}
 		all = append(all, d)
 	}

@@ -51,7 +51,7 @@ func (r *release) sharedFiles(stage string) (all []file, err error) {
 	} {
 		found, err := filepath.Glob(filepath.Join(r.root, from))
 		if err != nil || len(found) == 0 {
-			return nil, fmt.Errorf("%s: nothing is there (%v)", from, err)
+			return nil, fmt.Errorf("%s: no files found (%v)", from, err)
 		}
 		for _, src := range found {
 			dst := to
@@ -76,7 +76,8 @@ func (r *release) sharedFiles(stage string) (all []file, err error) {
 	if err := add(docDir+"copyright", notices); err != nil {
 		return nil, err
 	}
-	log := fmt.Sprintf("quorate (%s) stable; urgency=medium\n\n  * What changes for operators: CHANGELOG.md.\n\n -- %s  %s\n",
+	log := fmt.Sprintf("quorate (%s) stable; urgency=medium\n\n  * See CHANGELOG.md for the changes in "+
+		"this release.\n\n -- %s  %s\n",
 		r.version, maintainer, r.date.Format("Mon, 02 Jan 2006 15:04:05 -0700"))
 	return all, add(docDir+"changelog.gz", packed([]byte(log)))
 }
@@ -100,7 +101,7 @@ func (r *release) generated(stage string, add func(string, []byte) error) error 
 	}
 	found, err := filepath.Glob(filepath.Join(pages, "*.[58]"))
 	if err != nil || len(found) == 0 {
-		return fmt.Errorf("clusterctl man has written nothing (%v)", err)
+		return fmt.Errorf("clusterctl man produced no manual pages (%v)", err)
 	}
 	for _, page := range found {
 		text, err := os.ReadFile(page)
