@@ -314,7 +314,7 @@ func (run *simRunner) play(show io.Writer, record bool, pause func()) (report.Re
 		return r, console.Usagef("%v", err)
 	case !run.o.seedSet && len(run.o.programs) == 0:
 		// The lines of the file count as well, where it has any.
-		wrong = slices.DeleteFunc(wrong, func(m sim.Mismatch) bool { return m.Directive.Expected == "" })
+		wrong = slices.DeleteFunc(wrong, func(m sim.Mismatch) bool { return m.Directive.Accepts(m.Got) })
 		if len(wrong) > 0 {
 			m := wrong[0]
 			r.Result = report.Fail

@@ -70,7 +70,7 @@ var lines = []struct {
 	{node.EventVRRPRejected, "checksum", regexp.MustCompile(`for version (\d)`), "Invalid VRRPv$1 checksum", false},
 	{node.EventVRRPRejected, "type", regexp.MustCompile(`^message type (\d+), expected (\d+)`), "Invalid packet type. $1 and expect $2", false},
 	{node.EventVRRPRejected, "length", regexp.MustCompile(``), "vrrp packet of wrong length", false},
-	{node.EventVRRPRejected, "sequence", regexp.MustCompile(`^sequence number (\d+), seen or sent (\d+)`),
+	{node.EventVRRPRejected, "sequence", regexp.MustCompile(`^sequence number (\d+) is not newer than (\d+)`),
 		"IPSEC-AH : sequence number $1 already processed. Packet dropped. Local($2)", false},
 	{node.EventVRRPRejected, "destination", regexp.MustCompile(`expected unicast`),
 		"Expected unicast packet but received multicast packet", false},

@@ -1,0 +1,28 @@
+package scenario
+
+import "testing"
+
+func TestAccepts(t *testing.T) {
+	const takeover = "+3.414    d1  VI_1 BACKUP→MASTER reason=master-down"
+	for _, tt := range []struct {
+		expected, got string
+		want          bool
+	}{
+		{"", "anything\n", true},
+		{takeover + ": no advert from anyone\n", takeover + ": no advert from any router\n", true},
+		{takeover + ": a: b\nok: c\n", takeover + ": d\nok\n", true},
+		{"L1 fe80::1 from c1: ok, d1 has it\n", "L1 fe80::1 from c1: ok, d1 owns it\n", true},
+		{takeover + ": a\n", "+3.415    d1  VI_1 BACKUP→MASTER reason=master-down: a\n", false},
+		{takeover + ": a\n", "+3.414    d1  VI_1 BACKUP→MASTER reason=preempt: a\n", false},
+		{takeover + ": a\n", takeover + ": a\n" + takeover + ": a\n", false},
+		{"+1.000    d1  ip addr add fe80::1/64\n", "+1.000    d1  ip addr add fe80::2/64\n", false},
+		{"+1.000    c1  VIP is served by d1 now, a\n", "+1.000    c1  VIP is served by d1 now, b\n", false},
+		{"L1 fe80::1 from c1: ok, d1 owns it\n", "L1 fe80::1 from c1: VIOLATED: two owners\n", false},
+		{"S1 exclusive: VIOLATED 1 times\n", "S1 exclusive: VIOLATED 2 times\n", false},
+		{"weight: 1\n", "weight: 2\n", false},
+	} {
+		if got := (Directive{Expected: tt.expected}).Accepts(tt.got); got != tt.want {
+			t.Errorf("expected %q, got %q: accepted is %v", tt.expected, tt.got, got)
+		}
+	}
+}
