@@ -22,7 +22,7 @@ func (r *Replica) install(snap *raftpb.Snapshot, content Content) error {
 	r.push(Applied{})
 	// Whether it contains what was proposed here cannot be seen in it.
 	r.failOlder(math.MaxUint64, "this member was brought up to date by a snapshot")
-	r.report(LevelInfo, "installed a snapshot of the leader", "index", r.applied, "rev", m.Rev())
+	r.report(LevelInfo, "installed a snapshot from the leader", "index", r.applied, "rev", m.Rev())
 	return nil
 }
 

@@ -124,7 +124,7 @@ func (r *Replica) gone(id uint64) error {
 	if err := r.rn.ForgetLeader(); err != nil {
 		return err
 	}
-	r.report(LevelInfo, "the leader's process has ended", "member", id)
+	r.report(LevelInfo, "the leader's process has exited", "member", id)
 	if m := o.early; m != nil && r.ticks-o.asked <= 1 {
 		o.early = nil
 		return r.rn.Step(m)

@@ -183,25 +183,26 @@ func (r *Replica) check(m *raftpb.Message) *refusal {
 	_, member := r.roster.Find(from)
 	switch {
 	case check == nil:
-		return lie("%v is not a message between members", typ)
+		return lie("message type %v is not allowed between members", typ)
 	case m.GetTo() != r.cfg.Self.ID || from == r.cfg.Self.ID || from == raft.None || from > maxNumber<<1:
-		return lie("%v from member %d to member %d", typ, from, m.GetTo())
+		return lie("%v has an invalid sender or recipient (from member %d to member %d)",
+			typ, from, m.GetTo())
 	case r.roster.WasRemoved(from):
-		return lie("it was removed from the cluster")
+		return lie("the sender was removed from the cluster")
 	case !member && r.roster.Cluster != 0 && !fromStranger(typ):
-		return lie("it is not a member")
+		return lie("the sender is not a member")
 	case len(m.GetResponses()) > 0 || typ != raftpb.MsgSnap && !raft.IsEmptySnap(m.GetSnapshot()):
-		return lie("%v carries what only other types do", typ)
+		return lie("%v contains fields that this message type does not allow", typ)
 	case typ != raftpb.MsgApp && len(m.GetEntries()) > 1, len(m.GetContext()) > maxIDBytes:
 		return lie("%v is too large", typ)
 	case (term == 0) != (typ == raftpb.MsgProp || typ == raftpb.MsgReadIndex):
-		return lie("%v of term %d", typ, term)
+		return lie("%v has an invalid term (%d)", typ, term)
 	case term > maxNumber || m.GetIndex() > maxNumber || m.GetCommit() > maxNumber ||
 		m.GetLogTerm() > maxNumber:
-		return lie("%v with an impossible number: term %d, index %d, commit %d", typ, term, m.GetIndex(),
+		return lie("%v has an out-of-range value: term %d, index %d, commit %d", typ, term, m.GetIndex(),
 			m.GetCommit())
 	case term > own+maxTermJump && r.roster.Cluster != 0 && !r.confirmedTerm(from, term):
-		return lie("it is in term %d, this member in %d: the gap is implausibly large", term, own)
+		return lie("the sender's term %d is implausibly far ahead of this member's term %d", term, own)
 	}
 	return check(r, m, &st)
 }
@@ -248,11 +249,12 @@ func (r *Replica) checkClaim(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	case st.Lead == raft.None && r.orphaned.of == claim{from, term}: // it lives after all
 	case term > r.successor.term && r.succeeds(from): // its vote request may be on its way, or came before the word of the old leader
 	case st.Lead != raft.None && (term == own || r.leaderLives(st)):
-		return untimely("it claims to be leader in term %d, but member %d is leader in term %d", term, st.Lead, own)
+		return untimely("the sender claims to be leader in term %d, but member %d is leader in term %d",
+			term, st.Lead, own)
 	case !slices.Contains(r.conf.GetVoters(), r.cfg.Self.ID): // a joiner has to believe somebody
 	case term == own && (vote == from || vote == r.cfg.Self.ID && st.RaftState == raft.StateFollower): // which has lost its own election
 	case r.ticks-r.heardAt < uint64(claimTimeouts*r.cfg.ElectionTicks):
-		return untimely("it claims to be leader in term %d, but has not requested a vote", term)
+		return untimely("the sender claims to be leader in term %d, but has not requested a vote", term)
 	}
 	return nil
 }
@@ -276,7 +278,7 @@ func (r *Replica) checkAppend(m *raftpb.Message, st *raft.BasicStatus) *refusal 
 				"term %d", e.GetIndex(), e.GetTerm(), index-1, term)
 		}
 		if term = e.GetTerm(); len(e.GetData()) > cluster.MaxCommandBytes {
-			return lie("entry %d has %d bytes", index, len(e.GetData()))
+			return lie("log entry %d is too large (%d bytes)", index, len(e.GetData()))
 		}
 	}
 	if why := r.contradiction(m, st); why != nil {
@@ -295,17 +297,19 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 		return nil // known already, raft says so
 	}
 	if md.GetIndex() == 0 || md.GetIndex() > maxNumber || md.GetTerm() == 0 || md.GetTerm() > m.GetTerm() {
-		return lie("snapshot at index %d of term %d", md.GetIndex(), md.GetTerm())
+		return lie("the sender's snapshot has an invalid index or term (index %d, term %d)",
+			md.GetIndex(), md.GetTerm())
 	}
 	next := r.offered
 	if next.machine == nil {
 		var err error
 		if next, err = ReadSnapshot(m.GetSnapshot(), r.cfg.Machine()); err != nil {
-			return lie("its %v", err)
+			return lie("cannot read the sender's snapshot: %v", err)
 		}
 	}
 	if r.roster.Cluster != 0 && next.roster.Cluster != r.roster.Cluster {
-		return lie("its snapshot is of cluster %x, this one is %x", next.roster.Cluster, r.roster.Cluster)
+		return lie("the sender's snapshot belongs to cluster %x, not to this cluster (%x)",
+			next.roster.Cluster, r.roster.Cluster)
 	}
 	if next.machine.Rev() < r.state.Rev() { // it is of a later entry, and revisions only grow
 		r.contradicted = claim{m.GetFrom(), m.GetTerm()}
@@ -325,9 +329,9 @@ func (r *Replica) checkFromLeader(m *raftpb.Message, st *raft.BasicStatus) *refu
 			m.GetType(), m.GetTerm(), st.Lead,
 			st.HardState.GetTerm())
 	case m.GetType() == raftpb.MsgReadIndexResp && len(m.GetEntries()) != 1:
-		return lie("answer to a read without its id")
+		return lie("the read response has no request id")
 	case m.GetType() == raftpb.MsgForgetLeader && len(m.GetContext()) != 8:
-		return untimely("it hands over the lead without saying to whom")
+		return untimely("the leadership transfer does not name the new leader")
 	}
 	return nil
 }
@@ -338,9 +342,9 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	from, binding := m.GetFrom(), m.GetType() == raftpb.MsgVote
 	switch s := r.sender(from); {
 	case len(m.GetContext()) > 0 && (!binding || string(m.GetContext()) != transferred):
-		return lie("%v with context %q", m.GetType(), m.GetContext())
+		return lie("%v has an invalid context %q", m.GetType(), m.GetContext())
 	case m.GetLogTerm() > m.GetTerm():
-		return lie("received %v for term %d with an entry of term %d, which is a later term",
+		return lie("%v for term %d refers to a log entry from a later term (%d)",
 			m.GetType(), m.GetTerm(), m.GetLogTerm())
 	case !binding:
 		if r.leaderLives(st) { // which raft believes
@@ -350,9 +354,9 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	case st.RaftState == raft.StateLeader && st.LeadTransferee != from,
 		st.RaftState != raft.StateLeader && from != r.led.from && r.led.from != raft.None &&
 			r.ticks-r.ledAt < uint64(r.cfg.ElectionTicks):
-		return untimely("it requests votes while another member is leader and has not transferred leadership")
+		return untimely("the sender requested votes while another member is still leader")
 	case s != nil && s.suspect > r.ticks:
-		return untimely("it requests votes just after ending another leader's term")
+		return untimely("the sender requested votes just after forcing the leader to step down")
 	}
 	return nil
 }
@@ -366,7 +370,8 @@ func (r *Replica) checkVote(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 		asked++
 	}
 	if m.GetTerm() > asked && (!m.GetReject() || r.leaderLives(st)) {
-		return untimely("%v of term %d, this is term %d", m.GetType(), m.GetTerm(), own)
+		return untimely("received an unexpected %v for term %d; the current term is %d",
+			m.GetType(), m.GetTerm(), own)
 	}
 	return nil
 }
@@ -380,16 +385,18 @@ func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	case m.GetTerm() > st.HardState.GetTerm() && r.leaderLives(st):
 		s := r.sender(m.GetFrom())
 		if st.RaftState != raft.StateLeader || s == nil || r.ticks < s.unseat {
-			return untimely("it is in term %d and wants to end the present one, %d", m.GetTerm(),
+			return untimely("the sender is in term %d and is trying to force the leader of term %d "+
+				"to step down", m.GetTerm(),
 				st.HardState.GetTerm())
 		}
 		r.reelect = true
 		s.unseat, s.suspect = r.ticks+unseatTimeouts*uint64(r.cfg.ElectionTicks),
 			r.ticks+2*uint64(r.cfg.ElectionTicks)
 	case m.GetTerm() == st.HardState.GetTerm() && st.RaftState == raft.StateLeader && m.GetIndex() > last:
-		return lie("it confirms entry %d, but the log ends at entry %d", m.GetIndex(), last)
+		return lie("the sender acknowledged entry %d, but the log ends at entry %d", m.GetIndex(), last)
 	case m.GetReject() && m.GetRejectHint() > m.GetIndex():
-		return lie("it refuses entry %d and asks for %d instead", m.GetIndex(), m.GetRejectHint())
+		return lie("the sender rejected entry %d but asked for a later entry (%d)",
+			m.GetIndex(), m.GetRejectHint())
 	}
 	return nil
 }
@@ -402,11 +409,12 @@ func (r *Replica) checkHeartbeatAnswer(m *raftpb.Message, st *raft.BasicStatus) 
 	ctx := m.GetContext()
 	switch {
 	case m.GetTerm() > st.HardState.GetTerm():
-		return lie("it answers a heartbeat of term %d, this is term %d", m.GetTerm(), st.HardState.GetTerm())
+		return lie("received a heartbeat response for term %d, but the current term is %d",
+			m.GetTerm(), st.HardState.GetTerm())
 	case len(ctx) == 8 && st.RaftState != raft.StateLeader: // for this member before it started anew
 	case len(ctx) != 0 && (len(ctx) != 8 || m.GetTerm() == st.HardState.GetTerm() &&
 		binary.LittleEndian.Uint64(ctx) > r.readMark):
-		return lie("it confirms a read that was not asked for")
+		return lie("the sender acknowledged a read request that was never sent")
 	}
 	return nil
 }
@@ -416,11 +424,11 @@ func (r *Replica) checkRead(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	switch {
 	case len(m.GetEntries()) != 1 || len(m.GetEntries()[0].GetData()) == 0 ||
 		len(m.GetEntries()[0].GetData()) > maxIDBytes:
-		return lie("read without an id")
+		return lie("the read request has no valid id")
 	case st.RaftState != raft.StateLeader:
 		return late // it asks again when it knows who leads
 	case s.reads >= maxReads:
-		return untimely("more than %d reads wait for an answer", maxReads)
+		return untimely("the sender has too many pending read requests; the limit is %d", maxReads)
 	}
 	s.reads++
 	return nil
@@ -432,35 +440,35 @@ func (r *Replica) checkProposal(m *raftpb.Message, st *raft.BasicStatus) *refusa
 		return late // the proposer learns from the next leader that this came to nothing
 	}
 	if len(m.GetEntries()) != 1 {
-		return lie("proposal without an entry")
+		return lie("a proposal must contain exactly one entry")
 	}
 	e := m.GetEntries()[0]
 	by, _ := r.roster.Find(m.GetFrom())
 	if e.GetType() == raftpb.EntryNormal {
 		if err := r.state.Check(r.entry(&by, e.GetData())); err != nil {
-			return lie("proposal of %d bytes: %v", len(e.GetData()), err)
+			return lie("invalid proposal (%d bytes): %v", len(e.GetData()), err)
 		}
 		return nil
 	}
 	if r.cfg.Volatile {
-		return lie("only the leader changes the member list")
+		return lie("only the leader may change the member list")
 	}
 	cc, ctx, err := readConfChange(e)
 	if err != nil {
-		return lie("proposal: %v", err)
+		return lie("invalid proposal: %v", err)
 	}
 	if cc.GetType() == raftpb.ConfChangeAddNode {
-		return lie("only the leader makes a member a voter, when it has caught up")
+		return lie("only the leader may promote a member to voter")
 	}
 	if err := refuseChange(&r.roster, cc, ctx.Member); err != nil {
-		return untimely("member change: %v", err) // it may have been right when it was sent
+		return untimely("membership change rejected: %v", err) // it may have been right when it was sent
 	}
 	if err := r.refuseChange(&by, cc, ctx); err != nil {
-		return lie("member change: %v", err)
+		return lie("membership change rejected: %v", err)
 	}
 	if cc.GetType() == raftpb.ConfChangeRemoveNode {
 		if err := r.MayRemove(cc.GetNodeId()); err != nil {
-			return untimely("member change: %v", err)
+			return untimely("membership change rejected: %v", err)
 		}
 	}
 	return nil

@@ -100,14 +100,15 @@ func readConfChange(e *raftpb.Entry) (*raftpb.ConfChange, confContext, error) {
 	var cc raftpb.ConfChange
 	var ctx confContext
 	if e.GetType() != raftpb.EntryConfChange {
-		return nil, ctx, fmt.Errorf("member change of type %v", e.GetType())
+		return nil, ctx, fmt.Errorf("the membership change has unsupported entry type %v", e.GetType())
 	}
 	if len(e.GetData()) > maxConfChange {
-		return nil, ctx, fmt.Errorf("member change of %d bytes, at most %d are allowed", len(e.GetData()),
+		return nil, ctx, fmt.Errorf("the membership change is too large (%d bytes); the limit is %d",
+			len(e.GetData()),
 			maxConfChange)
 	}
 	if proto.Unmarshal(e.GetData(), &cc) != nil || json.Unmarshal(cc.GetContext(), &ctx) != nil {
-		return nil, ctx, errors.New("member change that cannot be read")
+		return nil, ctx, errors.New("cannot decode the membership change")
 	}
 	return &cc, ctx, nil
 }
@@ -122,7 +123,8 @@ func refuseChange(r *cluster.Roster, cc *raftpb.ConfChange, m cluster.Member) er
 	old, known := r.Find(m.ID)
 	switch {
 	case m.ID != cc.GetNodeId() || m.ID == 0:
-		return fmt.Errorf("change of member %d names member %d", cc.GetNodeId(), m.ID)
+		return fmt.Errorf("the membership change has invalid or mismatched member ids (%d and %d)",
+			cc.GetNodeId(), m.ID)
 	case cc.GetType() == raftpb.ConfChangeRemoveNode:
 		if !known {
 			return fmt.Errorf("no member has id %d", m.ID)
@@ -133,22 +135,22 @@ func refuseChange(r *cluster.Roster, cc *raftpb.ConfChange, m cluster.Member) er
 		return nil
 	case cc.GetType() != raftpb.ConfChangeAddNode && cc.GetType() != raftpb.ConfChangeAddLearnerNode &&
 		cc.GetType() != raftpb.ConfChangeUpdateNode:
-		return fmt.Errorf("unknown change %v", cc.GetType())
+		return fmt.Errorf("unknown membership change type %v", cc.GetType())
 	case r.WasRemoved(m.ID):
 		return fmt.Errorf("id %d belonged to a removed member", m.ID)
 	case cc.GetType() == raftpb.ConfChangeAddLearnerNode && known:
-		return fmt.Errorf("%s is a member already", old.Name)
+		return fmt.Errorf("%s is already a member", old.Name)
 	case cc.GetType() != raftpb.ConfChangeAddLearnerNode && !known:
 		return fmt.Errorf("no member has id %d", m.ID)
 	}
 	if !known && len(r.Members) >= maxMembers {
-		return fmt.Errorf("there are %d members already", len(r.Members))
+		return fmt.Errorf("the cluster already has the maximum of %d members", len(r.Members))
 	}
 	if err := cluster.CheckMember(m); err != nil {
 		return err
 	}
 	if o, clash := r.Clash(m); clash {
-		return fmt.Errorf("member %d (%s) has the name, the address or the key already", o.ID, o.Name)
+		return fmt.Errorf("member %d (%s) already has the same name, address or key", o.ID, o.Name)
 	}
 	return nil
 }
@@ -231,6 +233,6 @@ const promoteLag = 64
 func (r *Replica) proposeSilently(c *confRequest) {
 	if err := r.rn.ProposeConfChange(c.change(r.ownID())); err != nil &&
 		!errors.Is(err, raft.ErrProposalDropped) {
-		r.report(LevelWarn, "cannot propose a member change", "error", err)
+		r.report(LevelWarn, "cannot propose a membership change", "error", err)
 	}
 }

@@ -85,9 +85,9 @@ const (
 
 const (
 	awaitLate = "no action is needed if this clears within a minute; otherwise check whether %[1]s is " +
-		"overloaded or cut off: on %[1]s: top, clusterctl status"
-	findLate = "check whether %[1]s is overloaded or cut off: on %[1]s: top, clusterctl status; if it is " +
-		"neither, that host may be compromised: clusterctl member remove %[1]s"
+		"overloaded or disconnected: run top and clusterctl status there"
+	findLate = "check whether %[1]s is overloaded or disconnected: run top and clusterctl status there; if " +
+		"it is neither, it may be compromised; remove it: clusterctl member remove %[1]s"
 )
 
 func (r *Replica) sender(id uint64) *sender {
@@ -189,7 +189,7 @@ func (r *Replica) refusal(s *sender) cluster.Refusal {
 // the entry and what was applied before, so that all members make the same, at any time.
 func (r *Replica) skip(e *raftpb.Entry, why error) {
 	text := clip(why.Error())
-	r.skipped.Reason, r.skippedAt = fmt.Sprintf("log entry %d is skipped by all members: %s", e.GetIndex(),
+	r.skipped.Reason, r.skippedAt = fmt.Sprintf("all members skipped log entry %d: %s", e.GetIndex(),
 		text), r.ticks
 	r.skipped.Times++
 	r.report(LevelError, "skipped a log entry that cannot be applied; all other members skip it too", "index",

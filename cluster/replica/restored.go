@@ -10,15 +10,14 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredHere   = "that member is faulty, or the disk here was restored from an older copy"
+	restoredHere   = "that member is faulty, or this member's disk was restored from an older copy"
 	restoredOthers = "that member is faulty, or most members were restored from older copies and the " +
 		"changes acknowledged since then exist only here"
 
-	waitThenRejoin = "no action is needed if this clears within a minute: a newly elected leader sends " +
-		"the missing entries; otherwise clusterctl member remove %[1]s, move the state directory of %[1]s " +
-		"away and join again"
-	keepThenRejoin = "save what you need of the configuration that %[1]s runs; then clusterctl member " +
-		"remove %[1]s, move its state directory away and join again"
+	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +
+		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
+	keepThenRejoin = "save the configuration that %[1]s runs if you still need it; then run clusterctl " +
+		"member remove %[1]s, move its state directory away and join again"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to
@@ -66,7 +65,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		// A leader counts as committed for a member only what that member has confirmed (raft 5.3),
 		// which is after it was saved.
 		if c := m.GetCommit(); c > last {
-			return lie("it claims that this member acknowledged entry %d, but the log here ends at %d: %s", c, last,
+			return lie("the sender claims that this member acknowledged entry %d, but the local log ends "+
+				"at entry %d: %s", c, last,
 				restoredHere).todo(waitThenRejoin, r.cfg.Self.Name)
 		}
 		return nil
@@ -80,7 +80,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		}
 		mine, ok := r.termAt(known)
 		if ok && (term > mine || term < mine && known == index) {
-			return lie("it leads with an entry of term %d at %d, where one of term %d is committed: %s", term,
+			return lie("the leader's log has term %d at index %d, but this member committed an entry of "+
+				"term %d there: %s", term,
 				index, mine, restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 		}
 		return nil

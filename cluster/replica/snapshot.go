@@ -22,7 +22,7 @@ type logStorage struct {
 // and not the one last saved, which may not know that member yet and would then be refused by it.
 func (l *logStorage) Snapshot() (snap *raftpb.Snapshot, err error) {
 	if snap, l.state, err = l.r.makeSnapshot(); err != nil {
-		l.r.report(LevelError, "cannot make a snapshot for another member", "error", err)
+		l.r.report(LevelError, "cannot create a snapshot for another member", "error", err)
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return snap, nil
@@ -35,11 +35,11 @@ func (l *logStorage) ApplySnapshot(s *raftpb.Snapshot) error {
 
 func (r *Replica) makeSnapshot() (snap *raftpb.Snapshot, state func() []byte, err error) {
 	if r.applied == 0 {
-		return nil, nil, errors.New("nothing is applied yet")
+		return nil, nil, errors.New("no log entry has been applied yet")
 	}
 	term, err := r.storage.Term(r.applied)
 	if err != nil {
-		return nil, nil, fmt.Errorf("term of index %d: %w", r.applied, err)
+		return nil, nil, fmt.Errorf("cannot read the term of log entry %d: %w", r.applied, err)
 	}
 	if state, err = freezeState(&r.roster, r.state); err != nil {
 		return nil, nil, err

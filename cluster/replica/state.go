@@ -77,7 +77,8 @@ func ReadSnapshot(s *raftpb.Snapshot, m cluster.StateMachine) (next Content, err
 	cs := md.GetConfState()
 	if len(voters) == 0 || !sameIDs(cs.GetVoters(), voters) || !sameIDs(cs.GetLearners(), learners) ||
 		len(cs.GetVotersOutgoing()) > 0 || len(cs.GetLearnersNext()) > 0 {
-		return next, fmt.Errorf("snapshot at index %d: voters %v and learners %v do not fit its member list",
+		return next, fmt.Errorf("snapshot at index %d: voters %v and learners %v do not match "+
+			"its member list",
 			md.GetIndex(), cs.GetVoters(), cs.GetLearners())
 	}
 	return next, nil
@@ -99,12 +100,12 @@ func decodeState(b []byte, m cluster.StateMachine) (cluster.Roster, error) {
 	body := b[:len(b)-4]
 	if got, sum := cluster.Checksum(0, body),
 		binary.BigEndian.Uint32(b[len(b)-4:]); got != sum {
-		return r, fmt.Errorf("%w: checksum %08x, %08x recorded", cluster.ErrCorrupt, got, sum)
+		return r, fmt.Errorf("%w: checksum is %08x, expected %08x", cluster.ErrCorrupt, got, sum)
 	}
 	rest := body[len(stateMagic):]
 	n, k := binary.Uvarint(rest)
 	if k <= 0 || n > uint64(len(rest)-k) || n > maxRosterBytes {
-		return r, fmt.Errorf("%w: bad length of the member list", cluster.ErrCorrupt)
+		return r, fmt.Errorf("%w: invalid member list length", cluster.ErrCorrupt)
 	}
 	if err := json.Unmarshal(rest[k:k+int(n)], &r); err != nil {
 		return r, fmt.Errorf("%w: member list: %w", cluster.ErrCorrupt, err)

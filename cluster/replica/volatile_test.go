@@ -54,7 +54,7 @@ func TestVolatile(t *testing.T) {
 	}
 	if got := h.deliver(lead, &raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &follower, To: &lead,
 		Entries: []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(),
-			Data: data}}}); got != "refused: only the leader changes the member list" {
+			Data: data}}}); got != "refused: only the leader may change the member list" {
 		t.Error(got)
 	}
 }
