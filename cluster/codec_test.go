@@ -212,9 +212,9 @@ func TestGeneration(t *testing.T) {
 		change func(*Generation)
 		want   string
 	}{
-		{func(g *Generation) { g.Number = 0 }, "the first is 1"},
+		{func(g *Generation) { g.Number = 0 }, "numbers start at 1"},
 		{func(g *Generation) { g.Main = "x" }, `main file "x" is not among its 2 files`},
-		{func(g *Generation) { g.Hash = "00" }, `hash is "00", its files have`},
+		{func(g *Generation) { g.Hash = "00" }, `hash is "00", but the files hash to`},
 		{func(g *Generation) { g.Files = map[string]string{g.Main: "ok\n! M\xfcnchen"} },
 			"keepalived.conf:2: byte 0xfc is not UTF-8; convert the file"},
 		{func(g *Generation) { g.Files = map[string]string{g.Main: "", "\xff": ""} }, `file name "\xff" is not UTF-8`},

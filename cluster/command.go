@@ -48,7 +48,7 @@ func (c Command) Version() int {
 // Check reports whether a store may propose c, see Txn.Check.
 func (c Command) Check() error {
 	if c.Lease.Kind != LeaseNone && len(c.Txn.If)+len(c.Txn.Then)+len(c.Txn.Else) > 0 {
-		return errors.New("one command cannot contain both a transaction and a change of a lease")
+		return errors.New("one command cannot contain both a transaction and a lease change")
 	}
 	return errors.Join(c.Lease.check(), c.Txn.Check())
 }
@@ -104,7 +104,8 @@ func DecodeCommand(b []byte) (Command, error) {
 	r := reader{b: b}
 	version := r.byte()
 	if r.err == nil && (version < 1 || version > CommandVersion) {
-		return c, fmt.Errorf("command version %d: %w; this one reads up to %d", version, ErrVersion,
+		return c, fmt.Errorf("command version %d: %w; the highest supported version is %d",
+			version, ErrVersion,
 			CommandVersion)
 	}
 	copy(c.ID[:], r.take(len(c.ID)))
@@ -122,7 +123,7 @@ func DecodeCommand(b []byte) (Command, error) {
 					op.Lease = LeaseID(r.number())
 				}
 			default:
-				r.fail("operation kind %d", kind)
+				r.fail("unknown operation type %d", kind)
 			}
 			*ops = append(*ops, op)
 		}
@@ -157,7 +158,7 @@ func (r *reader) fail(format string, args ...any) {
 
 func (r *reader) take(n int) []byte {
 	if r.err == nil && (n < 0 || n > len(r.b)-r.off) {
-		r.fail("%d bytes wanted, %d left", n, len(r.b)-r.off)
+		r.fail("truncated data: expected %d bytes, but only %d remain", n, len(r.b)-r.off)
 	}
 	if r.err != nil {
 		return nil
@@ -179,7 +180,7 @@ func (r *reader) uvarint() uint64 {
 	}
 	v, n := binary.Uvarint(r.b[r.off:])
 	if n <= 0 {
-		r.fail("bad number")
+		r.fail("invalid number")
 		return 0
 	}
 	r.off += n
@@ -210,14 +211,14 @@ func (r *reader) count() int {
 func (r *reader) bytes() []byte {
 	v := r.uvarint()
 	if r.err == nil && v > uint64(len(r.b)-r.off) {
-		r.fail("length %d, %d bytes left", v, len(r.b)-r.off)
+		r.fail("length %d exceeds the remaining %d bytes", v, len(r.b)-r.off)
 	}
 	return r.take(int(v))
 }
 
 func (r *reader) end() error {
 	if r.err == nil && r.off != len(r.b) {
-		r.fail("%d bytes too many", len(r.b)-r.off)
+		r.fail("%d unexpected trailing bytes", len(r.b)-r.off)
 	}
 	return r.err
 }

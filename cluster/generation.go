@@ -99,7 +99,8 @@ func (g *Generation) Check() error {
 	}
 	if want := g.Hash; was != want {
 		g.Hash = was
-		return fmt.Errorf("generation %d: hash is %q, its files have %s", g.Number, was, want)
+		return fmt.Errorf("generation %d: the recorded hash is %q, but the files hash to %s",
+			g.Number, was, want)
 	}
 	return nil
 }
@@ -107,7 +108,7 @@ func (g *Generation) Check() error {
 // Seal gives g the hash of its files, and reports what else keeps it from being stored.
 func (g *Generation) Seal() error {
 	if g.Number < 1 {
-		return fmt.Errorf("generation number %d: the first is 1", g.Number)
+		return fmt.Errorf("invalid generation number %d: numbers start at 1", g.Number)
 	}
 	if _, ok := g.Files[g.Main]; !ok {
 		return fmt.Errorf("generation %d: main file %q is not among its %d files", g.Number, g.Main,

@@ -31,7 +31,8 @@ func DefaultKeep() Keep { return Keep{Generations: 100, Days: 90} }
 // Check reports a value that is out of bounds.
 func (k Keep) Check() error {
 	if k.Generations < MinGenerations || k.Generations > MaxGenerations {
-		return fmt.Errorf("keep %d generations: %d to %d are possible", k.Generations, MinGenerations,
+		return fmt.Errorf("cannot keep %d generations: the allowed range is %d to %d",
+			k.Generations, MinGenerations,
 			MaxGenerations)
 	}
 	if k.Days < 0 || k.Days > maxKeepDays {
@@ -119,7 +120,7 @@ func (all Generations) Push(active KV, gen Generation, trial *Trial, keep KV) (T
 func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []string) (Generation, error) {
 	g, err := decodeGeneration(value, func(n int64) (Generation, error) {
 		if slices.Contains(deleted, GenerationKey(n)) {
-			return Generation{}, errors.New("which is deleted")
+			return Generation{}, errors.New("the same push deletes it")
 		}
 		return all.whole(n)
 	})
@@ -129,7 +130,7 @@ func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []
 	surplus := all.Surplus(DecodeKeep(keep.Value), active, g.Time)
 	for _, key := range deleted {
 		if !slices.Contains(surplus, key) {
-			return g, fmt.Errorf("%s must not be deleted", key)
+			return g, fmt.Errorf("history retention does not allow deleting %s", key)
 		}
 	}
 	return g, nil

@@ -18,7 +18,7 @@ func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 func (k *Key) UnmarshalText(text []byte) error {
 	b, err := base64.StdEncoding.Strict().DecodeString(string(text))
 	if err != nil || len(b) != len(k) {
-		return fmt.Errorf("public key %.60q: want base64 of %d bytes", text, len(k))
+		return fmt.Errorf("public key %.60q: expected %d bytes in base64", text, len(k))
 	}
 	copy(k[:], b)
 	return nil

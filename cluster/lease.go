@@ -49,14 +49,15 @@ func (l LeaseChange) check() error {
 	case LeaseNone, LeaseElapse:
 	case LeaseGrant:
 		if l.Time < MinTTL || l.Time > MaxTTL {
-			return fmt.Errorf("lease for %v: %v to %v are allowed", l.Time, MinTTL, MaxTTL)
+			return fmt.Errorf("invalid lease duration %v: the allowed range is %v to %v",
+				l.Time, MinTTL, MaxTTL)
 		}
 	case LeaseKeepAlive, LeaseRevoke:
 		if l.ID <= 0 {
 			return fmt.Errorf("lease %d: %w", l.ID, ErrLeaseNotFound)
 		}
 	default:
-		return fmt.Errorf("unknown change %d of a lease", l.Kind)
+		return fmt.Errorf("unknown lease operation %d", l.Kind)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (t Txn) Check() error {
 			return fmt.Errorf("transaction: %s without a key", what)
 		}
 		if len(key) > MaxKeyBytes {
-			return fmt.Errorf("transaction: %s of key %q…: key has %d bytes, at most %d are allowed", what,
+			return fmt.Errorf("transaction: %s key %q… is too long (%d bytes); the limit is %d", what,
 				key[:32], len(key), MaxKeyBytes)
 		}
 		size += len(key) + len(value)
@@ -50,7 +50,8 @@ func (t Txn) Check() error {
 				return err
 			}
 			if op.Lease < 0 || op.Lease != 0 && op.Value == nil {
-				return fmt.Errorf("transaction: operation of key %q has lease %d", op.Key, op.Lease)
+				return fmt.Errorf("transaction: the operation on key %q cannot use lease %d",
+					op.Key, op.Lease)
 			}
 		}
 	}
@@ -113,10 +114,10 @@ func (m *Machine) Range(prefix string) []KV {
 // RangeAt is Range at an earlier revision, see Store.
 func (m *Machine) RangeAt(prefix string, rev int64) ([]KV, error) {
 	if rev > m.rev {
-		return nil, fmt.Errorf("revision %d: %w: the last one is %d", rev, ErrFuture, m.rev)
+		return nil, fmt.Errorf("revision %d: %w: the latest revision is %d", rev, ErrFuture, m.rev)
 	}
 	if rev < m.hist.compacted {
-		return nil, fmt.Errorf("revision %d: %w: the oldest one kept is %d", rev, ErrCompacted,
+		return nil, fmt.Errorf("revision %d: %w: the oldest available revision is %d", rev, ErrCompacted,
 			m.hist.compacted)
 	}
 	was := m.hist.before(prefix, rev)
@@ -246,7 +247,7 @@ func (m *Machine) Fits(t Txn) error {
 		}
 	}
 	if most := cmp.Or(m.hist.limit.Present, MaxBytes); grows > 0 && m.size+grows > most {
-		return fmt.Errorf("%w: it has %d MB, and may have %d", ErrFull, m.size>>20, most>>20)
+		return fmt.Errorf("%w: it holds %d MB, and the limit is %d MB", ErrFull, m.size>>20, most>>20)
 	}
 	return nil
 }
@@ -257,7 +258,7 @@ func (m *Machine) Fits(t Txn) error {
 // events are no longer in the history.
 func (m *Machine) Since(prefix string, rev int64) (evs []Event, next int64, err error) {
 	if rev <= m.hist.compacted {
-		return nil, 0, fmt.Errorf("revision %d: %w: the oldest one kept is %d", rev, ErrCompacted,
+		return nil, 0, fmt.Errorf("revision %d: %w: the oldest available revision is %d", rev, ErrCompacted,
 			m.hist.compacted+1)
 	}
 	evs, next = m.hist.since(prefix, rev)

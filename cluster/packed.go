@@ -51,7 +51,7 @@ func (g *Generation) Pack(from *Generation) ([]byte, error) {
 	}
 	text := g.text()
 	if len(text) > MaxFileBytes {
-		return nil, fmt.Errorf("the files have %d bytes; at most %d are allowed", len(text), MaxFileBytes)
+		return nil, fmt.Errorf("the files total %d bytes; the limit is %d", len(text), MaxFileBytes)
 	}
 	if from != nil {
 		old := from.text()
@@ -110,7 +110,8 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 	size := 0
 	for name, n := range p.Sizes {
 		if n < 0 || n > MaxFileBytes-size {
-			return p, nil, fmt.Errorf("generation %d: file %q has %d bytes; at most %d are allowed together",
+			return p, nil, fmt.Errorf("generation %d: file %q has %d bytes; the limit for all files "+
+				"together is %d",
 				p.Number, name, n, MaxFileBytes)
 		}
 		size += n
@@ -118,12 +119,11 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 	switch {
 	case p.Begin < 0 || p.End < 0 || p.Begin > size || p.End > size-p.Begin,
 		p.From == 0 && p.Begin+p.End > 0, p.From < 0 || p.From != 0 && p.From >= p.Number:
-		return p, nil, fmt.Errorf("generation %d is damaged: the record of how it differs from generation "+
-			"%d contains impossible values",
+		return p, nil, fmt.Errorf("generation %d is damaged: its delta against generation %d is invalid",
 			p.Number,
 			p.From)
 	case p.Number < 1 || p.Hash == "":
-		return p, nil, errors.New("generation without a number or a hash")
+		return p, nil, errors.New("the generation has no number or no hash")
 	}
 	return p, rest, nil
 }
@@ -142,11 +142,13 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 	if p.From != 0 {
 		from, err := whole(p.From)
 		if err != nil {
-			return Generation{}, fmt.Errorf("generation %d differs from another one: %w", p.Number, err)
+			return Generation{}, fmt.Errorf("generation %d is stored as a delta, but its base generation "+
+				"is unavailable: %w", p.Number, err)
 		}
 		if old = from.text(); p.Begin > len(old) || p.End > len(old)-p.Begin {
 			return Generation{},
-				fmt.Errorf("generation %d has more in common with generation %d than that is long", p.Number,
+				fmt.Errorf("generation %d is damaged: its delta reaches past the end of generation %d",
+					p.Number,
 					p.From)
 		}
 	}
@@ -160,7 +162,7 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 	}
 	defer r.Close()
 	if text, err = r.DecodeAll(rest, text); err != nil {
-		return Generation{}, fmt.Errorf("generation %d: its files: %w", p.Number, err)
+		return Generation{}, fmt.Errorf("generation %d: cannot unpack its files: %w", p.Number, err)
 	}
 	if text = append(text, old[len(old)-p.End:]...); len(text) != size {
 		return Generation{}, fmt.Errorf("generation %d: its files have %d bytes, expected %d", p.Number,

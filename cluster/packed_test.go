@@ -146,12 +146,12 @@ func TestUnpackHostile(t *testing.T) {
 	}{
 		"more than is said":  {edit(big, fmt.Sprint(MaxFileBytes), "10"), "exceeds"},
 		"more than there is": {edit(good, `"b.conf":4`, `"b.conf":5`), "bytes"},
-		"too much is said":   {edit(good, `"b.conf":4`, `"b.conf":99999999`), "at most"},
-		"less than nothing":  {edit(good, `"b.conf":4`, `"b.conf":-4`), "at most"},
-		"of another one":     {edit(good, `"hash"`, `"from":1,"begin":3,"hash"`), "impossible"},
+		"too much is said":   {edit(good, `"b.conf":4`, `"b.conf":99999999`), "the limit"},
+		"less than nothing":  {edit(good, `"b.conf":4`, `"b.conf":-4`), "the limit"},
+		"of another one":     {edit(good, `"hash"`, `"from":1,"begin":3,"hash"`), "delta against"},
 		"of one that is not": {edit(edit(good, `"number":1`, `"number":2`), `"hash"`, `"from":1,"hash"`),
 			"not available"},
-		"another hash": {edit(good, g.Hash[:4], "0000"), "its files have"},
+		"another hash": {edit(good, g.Hash[:4], "0000"), "the files hash to"},
 	} {
 		if _, err := DecodeGeneration(c.value); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)

@@ -27,10 +27,10 @@ func DecodePointer(b []byte) (Pointer, error) {
 		return p, nil
 	}
 	if err := json.Unmarshal(b, &p); err != nil {
-		return Pointer{}, fmt.Errorf("pointer to a generation: %w", err)
+		return Pointer{}, fmt.Errorf("invalid generation pointer: %w", err)
 	}
 	if p.Number < 1 || p.Hash == "" {
-		return Pointer{}, fmt.Errorf("pointer to a generation: %q names none", b)
+		return Pointer{}, fmt.Errorf("invalid generation pointer %q", b)
 	}
 	return p, nil
 }
@@ -85,11 +85,11 @@ func DecodeActive(b []byte) (Active, error) {
 	}
 	var a Active
 	if err := json.Unmarshal(b, &a); err != nil {
-		return Active{}, fmt.Errorf("trial of generation %d: %w", p.Number, err)
+		return Active{}, fmt.Errorf("provisional generation %d: invalid rollback record: %w", p.Number, err)
 	}
 	if t := a.Trial; t != nil && (t.Before.Number < 1 || t.Before.Number >= p.Number || t.Before.Hash == "" ||
 		t.Seconds < 1 || t.For() > MaxTrial || t.For() < 0) {
-		return Active{}, fmt.Errorf("trial of generation %d: %q is none", p.Number, b)
+		return Active{}, fmt.Errorf("provisional generation %d: invalid rollback record %q", p.Number, b)
 	}
 	return a, nil
 }

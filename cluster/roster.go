@@ -84,7 +84,7 @@ const maxNameBytes = 300
 func CheckMember(m Member) error {
 	switch {
 	case m.ID == 0 || m.ID > 1<<63:
-		return fmt.Errorf("member %q: id %d is not allowed: choose one in 1..2^63", m.Name, m.ID)
+		return fmt.Errorf("member %q: id %d is not allowed: it must be between 1 and 2^63", m.Name, m.ID)
 	case m.Name == "":
 		return fmt.Errorf("member %d has no name", m.ID)
 	case m.Address == "":

@@ -77,19 +77,19 @@ func (m *Machine) Freeze() (snapshot func() []byte) {
 func (m *Machine) Restore(b []byte) error {
 	head := len(snapshotMagic) + 1
 	if len(b) < head+4 {
-		return fmt.Errorf("%w: only %d bytes", ErrCorrupt, len(b))
+		return fmt.Errorf("%w: it is only %d bytes long", ErrCorrupt, len(b))
 	}
 	version := b[head-1]
 	if string(b[:head-1]) != snapshotMagic || version == 0 {
 		return fmt.Errorf("%w: it does not begin with %q and a version", ErrCorrupt, snapshotMagic)
 	}
 	if version > snapshotVersion {
-		return fmt.Errorf("snapshot version %d: %w; this one reads up to %d", version, ErrVersion,
+		return fmt.Errorf("snapshot version %d: %w; the highest supported version is %d", version, ErrVersion,
 			snapshotVersion)
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	if got := Checksum(0, body); got != sum {
-		return fmt.Errorf("%w: checksum %08x, %08x recorded", ErrCorrupt, got, sum)
+		return fmt.Errorf("%w: checksum is %08x, expected %08x", ErrCorrupt, got, sum)
 	}
 	r := reader{b: body, off: head}
 	rev := r.number()
@@ -104,7 +104,7 @@ func (m *Machine) Restore(b []byte) error {
 		}
 		switch {
 		case kv.Key <= prev:
-			r.fail("key %q follows %q", kv.Key, prev)
+			r.fail("keys are out of order: %q follows %q", kv.Key, prev)
 		case kv.CreateRev < 1 || kv.CreateRev > kv.ModRev || kv.ModRev > rev:
 			r.fail("key %q has invalid revisions (created at %d, modified at %d) in a snapshot of revision "+
 				"%d", kv.Key, kv.CreateRev,
@@ -123,7 +123,7 @@ func (m *Machine) Restore(b []byte) error {
 		last, leases = r.leases()
 		for _, k := range keys {
 			if _, found := findLease(leases, vals[k].Lease); !found && vals[k].Lease != 0 {
-				r.fail("key %q has lease %d, which has ended", k, vals[k].Lease)
+				r.fail("key %q has lease %d, which no longer exists", k, vals[k].Lease)
 			}
 		}
 	}
@@ -146,7 +146,8 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 	for range r.count() {
 		l := lease{LeaseID(r.number()), time.Duration(r.number()), time.Duration(r.number())}
 		if l.id <= prev || l.id > last || l.ttl <= 0 || l.left > l.ttl {
-			r.fail("lease %d, with %v of %v left, after %d of %d", l.id, l.left, l.ttl, prev, last)
+			r.fail("lease %d is invalid (time left %v, TTL %v, previous id %d, highest id %d)",
+				l.id, l.left, l.ttl, prev, last)
 		}
 		if r.err != nil {
 			break
@@ -155,7 +156,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		ls = append(ls, l)
 	}
 	if r.err == nil && last == 0 {
-		r.fail("no lease")
+		r.fail("the lease section is present, but no lease was ever granted")
 	}
 	return last, ls
 }

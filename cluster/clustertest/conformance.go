@@ -354,7 +354,7 @@ func full(t *testing.T, s cluster.Store, p string) {
 	for ; n < 40 && !errors.Is(err, cluster.ErrFull); n++ { // a slow machine may time out
 		_, err = s.Txn(ctx(t), puts(put(fmt.Sprintf("%s%d", p, n), value)))
 	}
-	if n == 40 || !strings.Contains(err.Error(), " MB, and may have 16") {
+	if n == 40 || !strings.Contains(err.Error(), " MB, and the limit is 16") {
 		t.Fatalf("after %d times %d bytes: %v", n, len(value), err)
 	}
 	last := fmt.Sprintf("%s%d", p, n-1)

@@ -167,7 +167,7 @@ func explain(err error) string {
 	case err == nil:
 		return "no answer"
 	case timedOut(err):
-		return "no answer in time"
+		return "the request timed out"
 	case isFull(err):
 		return "it has reached its --quota-backend-bytes"
 	}

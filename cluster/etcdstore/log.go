@@ -186,7 +186,7 @@ func (s *replica[M]) wholeEntry(ctx context.Context, where []byte) ([]byte, erro
 		return nil, err
 	}
 	if p.Count > cluster.MaxCommandBytes/pieceBytes+1 {
-		return nil, wrong("an entry of the log has %d parts, which is more than allowed", p.Count)
+		return nil, wrong("a log entry has too many parts (%d)", p.Count)
 	}
 	if p.Prefix == s.lastParts.prefix { // written here
 		return s.lastParts.body, nil

@@ -73,7 +73,7 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 	}
 	b, err := before.open(key, nil, kv.Value)
 	if err != nil {
-		return secret{}, wrong("the secret of epoch %d: %w", before.epoch+1, err)
+		return secret{}, wrong("cannot read the secret for key epoch %d: %w", before.epoch+1, err)
 	}
 	var all secrets
 	if err := json.Unmarshal(b, &all); err != nil {
@@ -90,7 +90,7 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		}
 	}
 	if err != nil {
-		return secret{}, fmt.Errorf("secret of epoch %d: %w", before.epoch+1, err)
+		return secret{}, fmt.Errorf("secret for key epoch %d: %w", before.epoch+1, err)
 	}
 	return newSecret(before.epoch+1, raw)
 }
@@ -112,7 +112,7 @@ func (s *replica[M]) putMember(content []byte) error {
 		return fmt.Errorf("id %d belonged to a removed member", m.ID)
 	}
 	if other, clash := s.Roster.Clash(m); clash {
-		return fmt.Errorf("%s has the name, the address or the key of %s", m.Name, other.Name)
+		return fmt.Errorf("%s has the same name, address or key as %s", m.Name, other.Name)
 	}
 	if err := s.keys.CheckMember(cluster.Entry{Members: s.Roster.Members}, m, !known); err != nil {
 		return err
@@ -125,11 +125,11 @@ func (s *replica[M]) putMember(content []byte) error {
 func (s *replica[M]) rekey(c change) error {
 	m, known := s.Roster.Find(c.ID)
 	if !known || m.Key != c.Before {
-		return fmt.Errorf("member %d does not have the key that is to be replaced", c.ID)
+		return fmt.Errorf("cannot replace the key of member %d: the old key does not match", c.ID)
 	}
 	m.Key = c.Key
 	if other, clash := s.Roster.Clash(m); clash {
-		return fmt.Errorf("the next key of %s is that of %s", m.Name, other.Name)
+		return fmt.Errorf("the new key of %s already belongs to %s", m.Name, other.Name)
 	}
 	if err := s.keys.CheckMember(cluster.Entry{Members: s.Roster.Members}, m, false); err != nil {
 		return err

@@ -122,7 +122,7 @@ func (s *replica[M]) ask(ctx context.Context, ifs []clientv3.Cmp, then,
 	at := c.Endpoints()[0]
 	resp, err := c.Txn(attempt).If(ifs...).Then(then...).Else(otherwise...).Commit()
 	if err == nil && resp.Header.GetClusterId() != s.access.EtcdID {
-		err = wrong("this is a different etcd cluster than before: it has cluster id %x, not %x",
+		err = wrong("connected to a different etcd cluster than before: its cluster id is %x, expected %x",
 			resp.Header.GetClusterId(), s.access.EtcdID).todo(todoRestored)
 	}
 	if ctx.Err() == nil { // else the caller has left no time for an answer
@@ -196,14 +196,14 @@ func (s *replica[M]) waits(id cluster.RequestID) bool {
 func (s *replica[M]) apply(ctx context.Context, at position, size int, body []byte) error {
 	var id cluster.RequestID
 	if len(body) < 1+len(id) {
-		return wrong("entry %d of the log has %d bytes", at.Index, len(body))
+		return wrong("log entry %d is too short (%d bytes)", at.Index, len(body))
 	}
 	copy(id[:], body[1:])
 	content := body[1+len(id):]
 	next := s.secret
 	var c change
 	if k := kind(body[0]); s.volatile != nil && k != kindCommand && k != kindEnd {
-		return wrong("entry %d of the log is of unexpected kind %d", at.Index, k)
+		return wrong("log entry %d has unexpected type %d", at.Index, k)
 	}
 	if kind(body[0]).closes() {
 		if err := json.Unmarshal(content, &c); err != nil {
@@ -222,7 +222,7 @@ func (s *replica[M]) apply(ctx context.Context, at position, size int, body []by
 	case kindCommand:
 		o.res, o.err = s.keys.Apply(cluster.Entry{Data: content, Members: s.Roster.Members})
 		if o.err != nil {
-			s.log.Error("an entry of the log is skipped", "index", at.Index, "error", o.err)
+			s.log.Error("skipped a log entry that cannot be applied", "index", at.Index, "error", o.err)
 		} else if failed, ok := o.res.(error); ok {
 			o = outcome{err: failed}
 		}
@@ -237,7 +237,7 @@ func (s *replica[M]) apply(ctx context.Context, at position, size int, body []by
 		at = position{}
 		notify(s.behind)
 	default:
-		o.err = fmt.Errorf("entry of unknown kind %d", body[0])
+		o.err = fmt.Errorf("unknown log entry type %d", body[0])
 	}
 	s.At, s.secret, s.dirty = at, next, true
 	s.grown += size

@@ -34,7 +34,7 @@ func newSecret(epoch uint32, raw []byte) (secret, error) {
 		_, _ = rand.Read(raw) // never fails
 	}
 	if len(raw) != secretBytes {
-		return secret{}, fmt.Errorf("cluster secret of %d bytes, want %d", len(raw), secretBytes)
+		return secret{}, fmt.Errorf("the cluster secret is %d bytes long, expected %d", len(raw), secretBytes)
 	}
 	block, err := aes.NewCipher(raw)
 	if err != nil {
@@ -61,7 +61,7 @@ func additional(header []byte, key string, chain []byte) []byte {
 
 var (
 	errForged = errors.New("not written by a member")
-	errEpoch  = errors.New("it is sealed with another secret")
+	errEpoch  = errors.New("encrypted with a different cluster secret")
 )
 
 func (s secret) open(key string, chain, sealed []byte) ([]byte, error) {
@@ -70,7 +70,7 @@ func (s secret) open(key string, chain, sealed []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 	if epoch != s.epoch {
-		return nil, fmt.Errorf("%s: %w: of epoch %d, not %d", key, errEpoch, epoch, s.epoch)
+		return nil, fmt.Errorf("%s: %w (key epoch %d, expected %d)", key, errEpoch, epoch, s.epoch)
 	}
 	b, err := s.aead.Open(nil, nil, sealed[sealedHeader:], additional(sealed[:sealedHeader], key, chain))
 	if err != nil {
@@ -101,7 +101,7 @@ const secretInfo = "quorate cluster secret"
 func wrapSecret(to cluster.Key, raw []byte) ([]byte, error) {
 	p, err := new(edwards25519.Point).SetBytes(to[:])
 	if err != nil {
-		return nil, fmt.Errorf("key of a member: %w", err)
+		return nil, fmt.Errorf("invalid member key: %w", err)
 	}
 	x, err := ecdh.X25519().NewPublicKey(p.BytesMontgomery())
 	if err != nil {

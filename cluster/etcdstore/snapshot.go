@@ -21,7 +21,7 @@ func (s *replica[M]) head(ctx context.Context) (h headValue, sec secret, err err
 		return h, sec, err
 	}
 	if kv == nil {
-		return h, sec, wrong("etcd holds no data of this cluster under %s",
+		return h, sec, wrong("etcd holds no data for this cluster under %s",
 			s.access.Prefix).todo(todoRestored)
 	}
 	epoch, err := epochOf(kv.Value)
@@ -82,7 +82,7 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	}
 	now := s.Roster
 	s.mu.Unlock()
-	s.log.Info("read a snapshot from the etcd", "change", h.State.At.Index)
+	s.log.Info("loaded a snapshot from etcd", "change", h.State.At.Index)
 	s.cfg.Roster(now)
 	return nil
 }
@@ -119,7 +119,7 @@ func (s *replica[M]) compact(own int64) {
 		return
 	}
 	if err := s.writeSnapshot(own); err != nil && s.ctx.Err() == nil {
-		s.log.Warn("cannot write a snapshot to the etcd; trying again", "error", explain(err))
+		s.log.Warn("cannot write a snapshot to etcd; retrying", "error", explain(err))
 	}
 }
 

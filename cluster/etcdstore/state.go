@@ -133,4 +133,4 @@ func (s *replica[M]) getPieces(ctx context.Context, sec secret, prefix string, c
 }
 
 // errGone: a snapshot has replaced what was read.
-var errGone = errors.New("it was deleted meanwhile")
+var errGone = errors.New("it was deleted during the read")

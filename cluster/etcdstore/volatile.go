@@ -36,7 +36,7 @@ const (
 )
 
 // errPatience: others are about to begin the log, or this member has not heard yet of its secret.
-var errPatience = errors.New("the log is about to restart")
+var errPatience = errors.New("the connection sync log is about to restart")
 
 // derive is the secret of another log of the cluster.
 func (s secret) derive(name string) (secret, error) {
@@ -150,7 +150,7 @@ func (s *replica[M]) begin(ctx context.Context, old int64) error {
 	s.At.Rev = resp.Header.GetRevision()
 	s.tell()
 	s.mu.Unlock()
-	s.log.Info("began a log in the etcd")
+	s.log.Info("started a new connection sync log in etcd")
 	return nil
 }
 
@@ -160,7 +160,7 @@ func (s *replica[M]) renew() error {
 	defer cancel()
 	_, err := s.client.Load().KeepAliveOnce(ctx, clientv3.LeaseID(s.lease.Load()))
 	if err != nil {
-		return fmt.Errorf("lease of the log: %w", err)
+		return fmt.Errorf("etcd lease for the connection sync log: %w", err)
 	}
 	return nil
 }

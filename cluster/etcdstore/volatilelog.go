@@ -214,7 +214,7 @@ func (l *Log[M]) keep() {
 		}
 		if now, err := l.volatile.secret(); err == nil && now.epoch > epoch {
 			_, err := l.propose(l.ctx, kindEnd, nil, 0)
-			l.log.Info("a member has left; restarting the log", "error", err)
+			l.log.Info("a member has left; restarting the connection sync log", "error", err)
 			continue
 		}
 		own := l.leads()
@@ -229,7 +229,7 @@ func (l *Log[M]) keep() {
 		}
 		if time.Since(renewed) > volatileTTL/5 {
 			if err := l.renew(); err != nil {
-				l.log.Warn("cannot refresh the data in etcd", "error", err)
+				l.log.Warn("cannot renew the connection sync data in etcd", "error", err)
 				notify(l.behind)
 			}
 			renewed = time.Now()

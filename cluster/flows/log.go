@@ -106,7 +106,7 @@ type reader struct {
 
 func (r *reader) take(n int) []byte {
 	if r.err != nil || n > len(r.b) {
-		r.err = errors.New("cut off")
+		r.err = errors.New("the data is truncated")
 		return make([]byte, min(n, 8))
 	}
 	b := r.b[:n:n]
@@ -120,7 +120,7 @@ func (r *reader) addr() netip.Addr {
 	b := r.text()
 	a, ok := netip.AddrFromSlice(b)
 	if !ok && len(b) > 0 && r.err == nil {
-		r.err = fmt.Errorf("an address of %d bytes", len(b))
+		r.err = fmt.Errorf("invalid IP address length (%d bytes)", len(b))
 	}
 	return a
 }
@@ -132,7 +132,7 @@ func (r *reader) count() int { return int(binary.BigEndian.Uint32(r.take(4))) }
 // read returns a *batch, a claim, an elapsed, or nil for an entry that does nothing.
 func (t *Table) read(e cluster.Entry) (any, error) {
 	if len(e.Data) < entryHead || len(e.Data) > maxEntry {
-		return nil, fmt.Errorf("an entry of %d bytes", len(e.Data))
+		return nil, fmt.Errorf("invalid log entry size (%d bytes)", len(e.Data))
 	}
 	r := reader{b: e.Data[entryHead:]}
 	var c any
@@ -141,7 +141,7 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 	case kindElapsed:
 		d := elapsed(r.number())
 		if d < 0 || time.Duration(d) > maxElapsed {
-			return nil, fmt.Errorf("%v have passed", time.Duration(d))
+			return nil, fmt.Errorf("the elapsed time %v is out of range", time.Duration(d))
 		}
 		c = d
 	case kindBatch:
@@ -160,15 +160,15 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 		for len(r.b) > 0 && r.err == nil {
 			l.vips = append(l.vips, claimed{r.addr(), r.number()})
 			if !l.vips[len(l.vips)-1].addr.IsValid() || len(l.vips) > maxClaimed {
-				return nil, errors.New("a claim of what is no address")
+				return nil, errors.New("the claim lists an invalid VIP or too many VIPs")
 			}
 		}
 		c = l
 	default:
-		return nil, fmt.Errorf("entry of kind %d: %w", kind, cluster.ErrVersion)
+		return nil, fmt.Errorf("log entry type %d: %w", kind, cluster.ErrVersion)
 	}
 	if r.err == nil && len(r.b) > 0 {
-		r.err = errors.New("bytes are left over")
+		r.err = errors.New("unexpected trailing bytes")
 	}
 	return c, r.err
 }

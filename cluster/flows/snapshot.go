@@ -75,7 +75,7 @@ func appendEntries(b []byte, list []connsync.Entry) []byte {
 func (r *reader) conns() connsync.Message {
 	count, size := r.number(), r.number()
 	if r.err == nil && (count > MaxConns || size > uint64(len(r.b))) {
-		r.err = fmt.Errorf("%d connections in %d bytes", count, size)
+		r.err = fmt.Errorf("invalid connection list size (%d connections, %d bytes)", count, size)
 	}
 	if r.err != nil {
 		return connsync.Message{}
@@ -95,7 +95,7 @@ func (t *Table) Restore(b []byte) error {
 
 func restored(b []byte, seed uint64) (*Table, error) {
 	if len(b) < len(snapshotMagic) || string(b[:len(snapshotMagic)]) != snapshotMagic {
-		return nil, fmt.Errorf("it does not begin with %q", snapshotMagic)
+		return nil, fmt.Errorf("the snapshot does not begin with %q", snapshotMagic)
 	}
 	t := NewTable(seed)
 	r := reader{b: b[len(snapshotMagic):]}
@@ -103,18 +103,18 @@ func restored(b []byte, seed uint64) (*Table, error) {
 	t.full, t.epochs = r.number(), r.number()
 	t.lost, t.claimed, t.templates = t.rev, t.rev, t.rev
 	if t.now < 0 || t.rev < 0 {
-		return nil, errors.New("its time or revision is negative")
+		return nil, errors.New("the snapshot's time or revision is negative")
 	}
 	vips := r.number()
 	if vips < 1 || vips > maxVIPs {
-		return nil, fmt.Errorf("connections of %d addresses", vips)
+		return nil, fmt.Errorf("the snapshot has an invalid number of VIPs (%d)", vips)
 	}
 	t.vips = nil
 	for k := range int(vips) {
 		v := &VIP{Addr: r.addr(), Owner: string(r.text()), Epoch: r.number(), Seq: r.number(),
 			Released: r.number() == 1}
 		if k == 0 && v.Addr.IsValid() || k > 0 && r.err == nil && t.vips[k-1].Addr.Compare(v.Addr) >= 0 {
-			return nil, errors.New("addresses are out of order")
+			return nil, errors.New("the snapshot's VIPs are out of order")
 		}
 		t.vips = append(t.vips, v)
 	}
@@ -123,8 +123,8 @@ func restored(b []byte, seed uint64) (*Table, error) {
 		t.tellers[string(r.text())] = r.number()
 	}
 	if r.err == nil && uint64(len(t.tellers)) != tellers {
-		return nil, fmt.Errorf("the snapshot is damaged: it lists %d directors, of which only %d have "+
-			"names of their own", tellers, len(t.tellers))
+		return nil, fmt.Errorf("the snapshot is damaged: it lists %d directors, but only %d distinct names",
+			tellers, len(t.tellers))
 	}
 	for _, s := range t.stores() {
 		if err := t.restore(s, r.conns()); err != nil {
@@ -132,7 +132,7 @@ func restored(b []byte, seed uint64) (*Table, error) {
 		}
 	}
 	if r.err == nil && len(r.b) > 0 {
-		r.err = errors.New("bytes are left over")
+		r.err = errors.New("unexpected trailing bytes")
 	}
 	return t, r.err
 }
@@ -140,13 +140,13 @@ func restored(b []byte, seed uint64) (*Table, error) {
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
 		if t.storeOf(e) != s || s.len() >= t.maxOf(s) {
-			return fmt.Errorf("the snapshot is damaged: the connection from %v to %v is not where it "+
-				"belongs, or its table is full", e.Client(), e.Virtual())
+			return fmt.Errorf("the snapshot is damaged: the connection from %v to %v is in the wrong "+
+				"table, or that table is full", e.Client(), e.Virtual())
 		}
 		hash := s.hash(e)
 		place := s.find(e, hash)
 		if place >= 0 {
-			return fmt.Errorf("connection of %v to %v comes twice", e.Client(), e.Virtual())
+			return fmt.Errorf("duplicate connection from %v to %v", e.Client(), e.Virtual())
 		}
 		s.add(e, hash)
 		v := t.belongs(e)

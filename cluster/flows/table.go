@@ -459,16 +459,17 @@ func (t *Table) judge(c any, by string) error {
 		from = c.from
 		for _, p := range c.parts {
 			if v := t.VIP(p.vip); p.vip.IsValid() && v.Epoch == p.epoch && v.Owner != by {
-				return fmt.Errorf("%s reports connections of %v, which %s owns", by, p.vip, v.Owner)
+				return fmt.Errorf("%s reported connections for VIP %v, but the owner is %s",
+					by, p.vip, v.Owner)
 			}
 		}
 	case claim:
 		from = c.from
 	case elapsed:
-		return fmt.Errorf("%s reports elapsed time, which only the leader may do", by)
+		return fmt.Errorf("%s reported elapsed time, which only the leader may do", by)
 	}
 	if from != by {
-		return fmt.Errorf("%s speaks for %s", by, from)
+		return fmt.Errorf("%s may not send updates on behalf of %s", by, from)
 	}
 	return nil
 }

@@ -39,12 +39,12 @@ func (t *Table) Templates(now time.Time) []byte {
 // of all directors is founded. A file that is damaged changes nothing.
 func (t *Table) Recall(file []byte, now time.Time) error {
 	if t.rev != 0 || t.Len() > 0 {
-		return errors.New("there are connections already")
+		return errors.New("the connection table is already in use")
 	}
 	head, sum := len(templatesMagic), len(file)-8
 	if sum < head || string(file[:head]) != templatesMagic ||
 		binary.BigEndian.Uint64(file[sum:]) != xxhash.Sum64(file[:sum]) {
-		return errors.New("the file of persistence templates is damaged, or from another version")
+		return errors.New("the persistence template file is damaged, or from another version")
 	}
 	r := reader{b: file[head:sum]}
 	away := max(0, now.Unix()-int64(r.number()))
@@ -52,7 +52,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 	var list []connsync.Entry
 	for e := m.Next(); e != nil; e = m.Next() {
 		if !e.IsTemplate() {
-			return errors.New("the file of persistence templates has unexpected content")
+			return errors.New("the persistence template file has unexpected content")
 		}
 		if left := int64(e.Timeout()) - away; left > 0 {
 			e = append(connsync.Entry(nil), e...)
@@ -61,7 +61,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 		}
 	}
 	if err := errors.Join(r.err, m.Err()); err != nil {
-		return fmt.Errorf("the file of templates: %w", err)
+		return fmt.Errorf("persistence template file: %w", err)
 	}
 	t.rev = 1
 	for _, e := range list {

@@ -87,7 +87,7 @@ const maxGroupName = 64
 
 func (c Config) withDefaults() (Config, error) {
 	if len(c.Group) > maxGroupName {
-		return c, fmt.Errorf("the name of the group is too long: it has %d bytes, at most %d are allowed",
+		return c, fmt.Errorf("the raft group name is too long (%d bytes); the limit is %d",
 			len(c.Group),
 			maxGroupName)
 	}

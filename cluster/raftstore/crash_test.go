@@ -327,7 +327,7 @@ func TestDamagedLog(t *testing.T) {
 			harmless++
 			continue
 		}
-		if !strings.Contains(err.Error(), "remove it from the cluster") && !strings.Contains(err.Error(),
+		if !strings.Contains(err.Error(), "clusterctl member remove NAME") && !strings.Contains(err.Error(),
 			"unknown header") || !strings.Contains(err.Error(), m.dir) {
 			t.Fatalf("flip at %d: the error lacks place or remedy: %v", at, err)
 		}

@@ -272,7 +272,7 @@ func TestDamagedSnapshot(t *testing.T) {
 		damage(s)
 	}
 	if err := m.open(); err == nil || !strings.Contains(err.Error(), "no readable snapshot") ||
-		!strings.Contains(err.Error(), "remove it from the cluster") {
+		!strings.Contains(err.Error(), "clusterctl member remove NAME") {
 		t.Fatalf("without any snapshot: %v", err)
 	}
 }

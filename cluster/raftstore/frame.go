@@ -102,7 +102,7 @@ type answer struct {
 
 func writeFrame(w *bufio.Writer, kind frameKind, payload []byte) error {
 	if len(payload) > chunkBytes {
-		return fmt.Errorf("%v frame of %d bytes", kind, len(payload))
+		return fmt.Errorf("the %v frame is too large (%d bytes)", kind, len(payload))
 	}
 	var head [5]byte
 	binary.BigEndian.PutUint32(head[:], uint32(1+len(payload)))
@@ -150,7 +150,7 @@ func readJSON(r io.Reader, kind frameKind, v any) error {
 		return err
 	}
 	if got != kind {
-		return fmt.Errorf("%v instead of %v", got, kind)
+		return fmt.Errorf("unexpected frame: got %v, expected %v", got, kind)
 	}
 	if err := json.Unmarshal(b, v); err != nil {
 		return fmt.Errorf("%v: %w", kind, err)

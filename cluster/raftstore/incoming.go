@@ -130,7 +130,7 @@ func (t *transport) serve(conn net.Conn, said *hello) error {
 		a = answer{Reason: denied.Error()}
 	}
 	if a.OK && !t.welcome(conn, h, listed) {
-		a = answer{Reason: "too many callers that are not in the member list"}
+		a = answer{Reason: "too many connections from hosts that are not in the member list"}
 	}
 	if err := writeJSON(bufio.NewWriter(conn), kindAnswer, a); err != nil {
 		return fmt.Errorf("answer: %w", err)
@@ -229,18 +229,18 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			continue
 		case kindPart:
 			if len(b) != partBytes && len(b) != chunkBytes {
-				return fmt.Errorf("part of %d bytes, all have %d", len(b), partBytes)
+				return fmt.Errorf("a message fragment is %d bytes long, expected %d", len(b), partBytes)
 			}
 			if size += len(b); size > maxSnapshot || size > maxMessage && !t.owner.leads(h.From.ID) {
-				return fmt.Errorf("received a message of more than %d MiB from a member that does not lead "+
-					"the cluster, or a message of more than %d MiB from any member",
+				return fmt.Errorf("the message is too large: the limit is %d MiB from a follower and %d "+
+					"MiB from the leader",
 					maxMessage>>20, maxSnapshot>>20)
 			}
 			parts = append(parts, b)
 			continue
 		case kindBetween:
 			if len(b) > smallMessage {
-				return fmt.Errorf("%v of %d bytes", kind, len(b))
+				return fmt.Errorf("the %v frame is too large (%d bytes)", kind, len(b))
 			}
 		case kindMessage:
 			if parts != nil {
@@ -280,8 +280,8 @@ func unpack(b []byte) (parcel, error) {
 		for rest := b; len(rest) > 0; fields++ {
 			_, _, n := protowire.ConsumeField(rest)
 			if n < 0 || fields > maxEntries {
-				return p, fmt.Errorf("the received data (%d bytes) is a message with more than %d fields, "+
-					"or is not a message at all", len(b),
+				return p, fmt.Errorf("the message (%d bytes) is malformed or has too many fields "+
+					"(stopped after %d)", len(b),
 					fields)
 			}
 			rest = rest[n:]

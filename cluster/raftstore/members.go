@@ -43,7 +43,8 @@ func (g *Group) AddMember(ctx context.Context, m cluster.Member) error {
 			return &change{raftpb.ConfChangeUpdateNode, n}, nil
 		}
 		if o, clash := r.Clash(m); clash {
-			return nil, fmt.Errorf("member %d (%s) has the name, the address %s or the key already; remove it first", o.ID, o.Name, m.Address)
+			return nil, fmt.Errorf("member %d (%s) already has the same name, address (%s) or key; "+
+				"remove it first", o.ID, o.Name, m.Address)
 		}
 		n := m
 		n.Learner = true
@@ -164,14 +165,16 @@ func (g *Group) admit(h hello) answer {
 	case h.Group != g.cfg.Group:
 		a.Reason = unknownGroup
 	case h.Protocol != protocol(g.cfg.Group):
-		a.Reason = fmt.Sprintf("protocol version %d, this member speaks %d", h.Protocol,
+		a.Reason = fmt.Sprintf("protocol version mismatch: the caller uses %d, this member uses %d",
+			h.Protocol,
 			protocol(g.cfg.Group))
 	case h.To != g.cfg.Self.ID:
 		a.Reason = fmt.Sprintf("this is member %d (%s), not %d", g.cfg.Self.ID, g.cfg.Self.Name, h.To)
 	case h.From.ID == 0 || h.From.ID == g.cfg.Self.ID:
-		a.Reason = fmt.Sprintf("the caller's id %d is not an id that another member can have", h.From.ID)
+		a.Reason = fmt.Sprintf("the caller's member id %d is invalid or is this member's own id", h.From.ID)
 	case h.Cluster != 0 && a.Cluster != 0 && h.Cluster != a.Cluster:
-		a.Reason = fmt.Sprintf("belongs to cluster %x, this member to %x", h.Cluster, a.Cluster)
+		a.Reason = fmt.Sprintf("the caller belongs to cluster %x, but this member belongs to cluster %x",
+			h.Cluster, a.Cluster)
 	case g.rep.Roster().WasRemoved(h.From.ID):
 		a.Reason, a.Removed = "was removed from the cluster", true
 	case max(h.Reads, 1) < g.rep.State().Version():
@@ -214,11 +217,13 @@ func (g *Group) vet(to uint64, a answer) error {
 	case !a.OK:
 		return fmt.Errorf("refused: %s", a.Reason)
 	case a.From.ID != to:
-		return fmt.Errorf("member %d (%s) answers", a.From.ID, a.From.Name)
+		return fmt.Errorf("a different member answers at that address: member %d (%s)",
+			a.From.ID, a.From.Name)
 	case max(a.Reads, 1) < version:
 		return errors.New(outdated(a.From.Name))
 	case own != 0 && a.Cluster != 0 && own != a.Cluster:
-		return fmt.Errorf("it belongs to cluster %x, this member to %x", a.Cluster, own)
+		return fmt.Errorf("the peer belongs to cluster %x, but this member belongs to cluster %x",
+			a.Cluster, own)
 	case isMember && !known.Learner && a.Fresh:
 		return fmt.Errorf("%[1]s is a voter but has an empty store: remove it (clusterctl member remove "+
 			"%[1]s) and join it again",

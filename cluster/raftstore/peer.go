@@ -189,7 +189,7 @@ func (p *peer) run() {
 				case !p.setDown(err.Error()):
 				case p.awaited():
 					p.t.log.Info("the new member is not running yet", "member", p.id, "address", addr, "error",
-						err, "next", "systemctl enable --now clusterd there")
+						err, "next", "on the new member: systemctl enable --now clusterd")
 				default:
 					p.t.log.Warn("member is unreachable", "member", p.id, "address", addr, "error", err)
 				}

@@ -23,7 +23,7 @@ type waiter struct {
 	done  func(outcome) // called once by whoever takes the waiter out of the map; it does not wait
 }
 
-var errGaveUp = errors.New("request time-out")
+var errGaveUp = errors.New("the request timed out")
 
 // submit hands a request to the replica and waits for its answer.
 func (g *Group) submit(ctx context.Context, limit time.Duration,

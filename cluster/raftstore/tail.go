@@ -96,7 +96,7 @@ func endOfLog(b []byte) (int, error) {
 // frameAt reads the frame at off. Without a valid one it says why and how large it claims to be.
 func frameAt(b []byte, off int) (rec *walpb.Record, size int, why string) {
 	if len(b)-off < 8 {
-		return nil, 8, "the file ends in a length"
+		return nil, 8, "the file ends in the middle of a length field"
 	}
 	l := binary.LittleEndian.Uint64(b[off:])
 	n, pad := int64(l&^(0xff<<56)), int64(0)
@@ -107,15 +107,15 @@ func frameAt(b []byte, off int) (rec *walpb.Record, size int, why string) {
 		return nil, 8, "zeros in place of a record"
 	}
 	if n > maxRecord {
-		return nil, 8, fmt.Sprintf("impossible length %d", n)
+		return nil, 8, fmt.Sprintf("invalid record length %d", n)
 	}
 	size = int(8 + n + pad)
 	if off+size > len(b) {
-		return nil, size, "the file ends in a record"
+		return nil, size, "the file ends in the middle of a record"
 	}
 	rec = new(walpb.Record)
 	if err := proto.Unmarshal(b[off+8:off+8+int(n)], rec); err != nil {
-		return nil, size, "not a record"
+		return nil, size, "malformed record"
 	}
 	if t := rec.GetType(); t < wal.MetadataType || t > wal.SnapshotType || rec.Crc == nil {
 		return nil, size, fmt.Sprintf("record of unknown type %d", t)

@@ -126,7 +126,7 @@ func (f *Follower) look() {
 	active := on.Runs(f.name)
 	if f.status.Committed, f.status.Trial = newest.Number, on.Trial; !intact {
 		f.status.Committed = 0
-		f.fail(0, fmt.Errorf("%s points to no generation: a member wrote a value that no push writes",
+		f.fail(0, fmt.Errorf("%s does not point to a valid generation: a member wrote an invalid value",
 			cluster.KeyActive))
 		return
 	}
@@ -171,8 +171,9 @@ func (f *Follower) older(active int64) {
 		f.out = append(f.out, CatchUp{})
 		return
 	}
-	f.fail(active, fmt.Errorf("it is %d, and generation %d, which runs here, is unknown to the other "+
-		"directors: their state directories were restored from older copies", active, f.status.Saved.Number))
+	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d, "+
+		"which the others do not have: their state directories were restored from older copies",
+		active, f.status.Saved.Number))
 	f.later()
 }
 

@@ -154,7 +154,7 @@ func (t *talk) gather(key partKey, data []byte, more bool) (whole []byte, ok boo
 	whole = append(t.parts[key], data...)
 	t.gathered += len(data)
 	if len(whole) > most || t.gathered > maxGathered {
-		return nil, false, fmt.Errorf("a message of more than %d bytes", min(most, maxGathered))
+		return nil, false, fmt.Errorf("the message exceeds the limit of %d bytes", min(most, maxGathered))
 	}
 	if more {
 		t.parts[key] = whole
@@ -192,7 +192,7 @@ func (s *Streams) heard(from cluster.Member, l *line, f frame) error {
 		delete(t.asked, f.id)
 		switch {
 		case len(whole) == 0:
-			return errors.New("an answer without a result")
+			return errors.New("the response has no result")
 		case whole[0] == late:
 			c <- reply{err: context.DeadlineExceeded}
 		case whole[0] != good:
@@ -204,9 +204,9 @@ func (s *Streams) heard(from cluster.Member, l *line, f frame) error {
 	}
 	switch {
 	case len(whole) < 4:
-		return errors.New("a question without a budget")
+		return errors.New("the query has no timeout")
 	case t.asking[f.id] != nil:
-		return fmt.Errorf("question %d was put before", f.id)
+		return fmt.Errorf("duplicate query id %d", f.id)
 	case len(t.asking) >= maxQuestions:
 		t.send(kindAnswer, f.id, append([]byte{bad}, "too many concurrent queries"...))
 		l.wake()

@@ -52,7 +52,7 @@ const (
 func check(topic string, data []byte) error {
 	if topic == "" || len(topic) > MaxTopic ||
 		strings.ContainsFunc(topic, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return fmt.Errorf("%.80q is no topic", topic)
+		return fmt.Errorf("invalid topic %.80q", topic)
 	}
 	if len(data) > MaxData {
 		return fmt.Errorf("%s: the state is too large (%d bytes); at most %d are allowed",
@@ -91,7 +91,7 @@ func readFrame(r io.Reader) (f frame, err error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n < 1 || n > maxFrame {
-		return f, fmt.Errorf("a frame of %d bytes, at most %d are allowed", n, maxFrame)
+		return f, fmt.Errorf("invalid frame size (%d bytes); the limit is %d", n, maxFrame)
 	}
 	b := make([]byte, n-1)
 	if _, err := io.ReadFull(r, b); err != nil {
@@ -101,18 +101,18 @@ func readFrame(r io.Reader) (f frame, err error) {
 	switch f.kind {
 	case kindState:
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
-			return f, errors.New("a frame without a topic")
+			return f, errors.New("the frame has no topic")
 		}
 		f.topic, f.data = string(b[1:1+b[0]]), b[1+b[0]:]
 		return f, check(f.topic, f.data)
 	case kindQuestion, kindAnswer:
 		if len(b) < 5 || b[4] > 1 {
-			return f, errors.New("a question without a number")
+			return f, errors.New("the frame has no valid query header")
 		}
 		f.id, f.more, f.data = binary.BigEndian.Uint32(b), b[4] == 1, b[5:]
 	case kindCancel:
 		if len(b) < 4 {
-			return f, errors.New("a question without a number")
+			return f, errors.New("the frame has no valid query header")
 		}
 		f.id = binary.BigEndian.Uint32(b)
 	}

@@ -161,7 +161,7 @@ func (s *Streams) dial(ctx context.Context, p *peer) {
 		}
 		if !told && time.Since(up) >= lasted {
 			told = true
-			s.log.Warn("no stream to a member; trying again", "member", p.Name, "error", err)
+			s.log.Warn("no stream connection to a member; retrying", "member", p.Name, "error", err)
 		}
 		pulse.Sleep(ctx, pause)
 		pause = min(2*pause, maxBackoff)
@@ -199,7 +199,7 @@ func (s *Streams) serve(p *peer, conn net.Conn) error {
 	}
 	p.line = l
 	s.mu.Unlock()
-	s.log.Debug("stream to a member", "member", p.Name)
+	s.log.Debug("opened a stream connection to a member", "member", p.Name)
 	written := make(chan error, 1)
 	go func() {
 		written <- l.write(s.cfg.Answer != nil)
