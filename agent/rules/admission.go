@@ -39,23 +39,26 @@ func (w write) token(hash string, value []byte) error {
 	}
 	switch {
 	case len(hash) != 64 || strings.Trim(hash, "0123456789abcdef") != "":
-		return errors.New("not a token hash")
+		return errors.New("the key does not end in a valid join token hash")
 	case t.Left < 1 || t.Left > identity.MaxTokenUses || len(t.Admitted) > 0:
-		return fmt.Errorf("a new token that admits %d hosts and has admitted %d", t.Left, len(t.Admitted))
+		return fmt.Errorf("invalid new join token: it has %d uses left and has already admitted %d hosts",
+			t.Left, len(t.Admitted))
 	case !t.Expires.After(t.Created.Add(-time.Second)) ||
 		t.Expires.Sub(t.Created) > identity.MaxTokenLife+time.Second:
-		return fmt.Errorf("a token from %s until %s: at most %s are allowed", api.Day(t.Created),
+		return fmt.Errorf("invalid join token lifetime (%s to %s): it must be positive and at most %s",
+			api.Day(t.Created),
 			api.Day(t.Expires), identity.MaxTokenLife)
 	case t.Replaces != "" && ruled(w.p.State) >= 2 && identity.CheckName(t.Replaces) != nil:
-		return errors.New("the token would replace an invalid member")
+		return errors.New("the join token has an invalid name for the member to replace")
 	case w.p.By == nil:
 		return nil
 	case t.Replaces != "" && ruled(w.p.State) < 2:
 		return errors.New("some members do not support replacement tokens")
 	case w.count(identity.KeyTokens) > MaxTokens:
-		return fmt.Errorf("more than %d tokens", MaxTokens)
+		return fmt.Errorf("too many join tokens; the limit is %d", MaxTokens)
 	case t.Created.After(w.Now().Add(24 * time.Hour)): // clocks differ
-		return fmt.Errorf("a token that is made at %s", api.Day(t.Created))
+		return fmt.Errorf("the join token's creation time, %s, is more than a day in the future",
+			api.Day(t.Created))
 	}
 	return w.author(t.By)
 }
@@ -71,11 +74,11 @@ func (w write) user(name string, value []byte) error {
 	}
 	switch {
 	case u.Name != name || !u.Role.Known() || u.Key == (cluster.Key{}) || len(value) > maxUser:
-		return errors.New("not a user")
+		return errors.New("the user record is too large, or has an invalid name, role or key")
 	case w.p.By == nil:
 		return nil
 	case w.count(identity.KeyUsers) > MaxUsers:
-		return fmt.Errorf("more than %d users", MaxUsers)
+		return fmt.Errorf("too many users; the limit is %d", MaxUsers)
 	}
 	old, _ := w.p.State.Get(identity.KeyUsers + name)
 	if was, err := ReadUser(old); err == nil && was.By == u.By {
@@ -120,7 +123,7 @@ func (w write) spent(hash string, was, is api.TokenRecord) error {
 			return nil
 		}
 	}
-	return errors.New("a token can only be changed by a join")
+	return errors.New("an existing join token can be modified only when a host uses it to join")
 }
 
 func sameToken(a, b api.TokenRecord) bool {
@@ -138,7 +141,8 @@ func (w write) join(name string, value []byte) error {
 		return err
 	}
 	if m.Name != name || m.ID == 0 || !m.Learner || m.Key == (cluster.Key{}) {
-		return errors.New("not a host that joins")
+		return errors.New("invalid join record: it must describe a non-voting member with a matching name, " +
+			"an id and a key")
 	}
 	if m.Witness && w.p.By != nil && ruled(w.p.State) < 2 {
 		return errors.New("some members do not support witnesses")
@@ -154,7 +158,7 @@ func (w write) join(name string, value []byte) error {
 			}
 		}
 	}
-	return errors.New("a host joins without a token")
+	return errors.New("the host is joining without a valid join token")
 }
 
 // removal is the note of a member that is about to be removed, or was.
@@ -167,7 +171,7 @@ func (w write) removal(name string, op cluster.Op) error {
 	_ = json.Unmarshal(kv.Value, &old)
 	same := func(o cluster.Member) bool { return o.ID == m.ID && o.Name == m.Name && o.Key == m.Key }
 	if m.Name != name || w.p.By != nil && !same(old) && !slices.ContainsFunc(w.p.Members, same) {
-		return errors.New("it names no member")
+		return errors.New("the removal record does not match any member")
 	}
 	return nil
 }
@@ -176,7 +180,7 @@ func (w write) removal(name string, op cluster.Op) error {
 func ReadUser(kv cluster.KV) (u api.User, err error) {
 	err = json.Unmarshal(kv.Value, &u)
 	if err == nil && identity.KeyUsers+u.Name != kv.Key {
-		err = errors.New("it names another user")
+		err = errors.New("the user record is stored under another user's name")
 	}
 	return u, err
 }

@@ -19,7 +19,7 @@ func (w write) formation(value []byte) error {
 		return is.Check()
 	}
 	if _, seen := w.seen[flows.KeyGroup]; !seen {
-		return errors.New("the write does not name the previous revision")
+		return errors.New("an update of the connection sync group must check the key's current revision")
 	}
 	kv, _ := w.p.State.Get(flows.KeyGroup)
 	_ = json.Unmarshal(kv.Value, &was) // none: nobody

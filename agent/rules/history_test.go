@@ -52,13 +52,13 @@ func TestRulesHistory(t *testing.T) {
 		"nothing": {func(*cluster.Txn) {}, ""},
 		"the last ones": {func(t *cluster.Txn) {
 			t.Then = append(t.Then, cluster.Op{Key: all[len(all)-3].Key})
-		}, "must not be deleted"},
-		"a change": {func(t *cluster.Txn) { t.Then[1].Value = []byte("{}") }, "never changed"},
+		}, "does not allow deleting"},
+		"a change": {func(t *cluster.Txn) { t.Then[1].Value = []byte("{}") }, "may not modify or delete a stored generation"},
 		"without the rule": {func(t *cluster.Txn) {
 			t.If = slices.DeleteFunc(t.If, func(c cluster.Compare) bool { return c.Key == cluster.KeyKeep })
-		}, "never changed"},
+		}, "may not modify or delete a stored generation"},
 		"alone": {func(t *cluster.Txn) { t.Then = t.Then[1 : len(t.Then)-1] },
-			"does not name the previous revision"},
+			"must check the current revisions"},
 	} {
 		bad := cluster.Txn{If: slices.Clone(good.If), Then: slices.Clone(good.Then)}
 		c.change(&bad)
@@ -71,7 +71,7 @@ func TestRulesHistory(t *testing.T) {
 	}
 	future, _ := next(rulesNow.AddDate(1, 0, 0))
 	if err := judge(&rulesMembers[2], future); err == nil ||
-		!strings.Contains(err.Error(), "has older ones deleted") {
+		!strings.Contains(err.Error(), "may not delete old generations") {
 		t.Errorf("a push from the future: %v", err)
 	}
 }

@@ -26,7 +26,7 @@ type Migration struct {
 }
 
 // ErrMigrated ends following a store that another one replaces.
-var ErrMigrated = errors.New("the cluster uses another store now")
+var ErrMigrated = errors.New("the cluster has migrated to another store")
 
 // ended refuses everything after the last write of a store.
 func ended(state *cluster.Machine) error {
@@ -47,7 +47,8 @@ func (w write) migration(value []byte) error {
 	kv, _ := w.p.State.Get(KeyHere)
 	_ = json.Unmarshal(kv.Value, &here) // none: 0
 	if len(w.ops) != 1 || len(value) > maxMigration || m.Number != here.Number+1 || m.Group == 0 {
-		return fmt.Errorf("migration %d of the store, after %d", m.Number, here.Number)
+		return fmt.Errorf("the record of store migration %d is invalid (the previous migration was %d)",
+			m.Number, here.Number)
 	}
 	return nil
 }

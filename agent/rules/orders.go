@@ -19,13 +19,13 @@ const MaxVIPOrders = 1000
 func (w write) vipOrders(value []byte) error {
 	var list, was []node.VIPOrder
 	if _, seen := w.seen[cluster.KeyVIPOrders]; !seen {
-		return errors.New("the overrides do not name the previous revision")
+		return errors.New("an update of the overrides must check the key's current revision")
 	}
 	if err := json.Unmarshal(value, &list); err != nil {
 		return err
 	}
 	if len(list) > MaxVIPOrders {
-		return fmt.Errorf("%d overrides, at most %d are allowed", len(list), MaxVIPOrders)
+		return fmt.Errorf("too many overrides (%d); the limit is %d", len(list), MaxVIPOrders)
 	}
 	kv, _ := w.p.State.Get(cluster.KeyVIPOrders)
 	_ = json.Unmarshal(kv.Value, &was) // what cannot be read is replaced
@@ -37,7 +37,8 @@ func (w write) vipOrders(value []byte) error {
 			continue
 		}
 		if o.Why != api.OneLine(o.Why, 200) || o.Instance != api.OneLine(o.Instance, 400) {
-			return fmt.Errorf("an override for %s is too long or not printable", o.Node)
+			return fmt.Errorf("an override for %s has a field that is too long or contains "+
+				"unprintable characters", o.Node)
 		}
 		if err := w.author(o.By); err != nil {
 			return err
@@ -52,13 +53,13 @@ const MaxOrders = 1000
 func (w write) orders(value []byte) error {
 	var list, was []node.ServerOrder
 	if _, seen := w.seen[cluster.KeyOrders]; !seen {
-		return errors.New("the overrides do not name the previous revision")
+		return errors.New("an update of the overrides must check the key's current revision")
 	}
 	if err := json.Unmarshal(value, &list); err != nil {
 		return err
 	}
 	if len(list) > MaxOrders {
-		return fmt.Errorf("%d overrides, at most %d are allowed", len(list), MaxOrders)
+		return fmt.Errorf("too many overrides (%d); the limit is %d", len(list), MaxOrders)
 	}
 	kv, _ := w.p.State.Get(cluster.KeyOrders)
 	_ = json.Unmarshal(kv.Value, &was) // what cannot be read is replaced
@@ -80,7 +81,8 @@ func (w write) orders(value []byte) error {
 		}
 		if o.Why != api.Printable(o.Why, 200) || o.Server != api.OneLine(o.Server, 100) ||
 			o.Service != api.OneLine(o.Service, 400) {
-			return fmt.Errorf("an override for %q is too long or not printable", o.Server)
+			return fmt.Errorf("an override for %q has a field that is too long or contains "+
+				"unprintable characters", o.Server)
 		}
 		if err := w.author(o.By); err != nil {
 			return err
@@ -93,7 +95,7 @@ func (w write) orders(value []byte) error {
 func (w write) advertKeys(value []byte) error {
 	var is, was node.AdvertKeys
 	if _, seen := w.seen[cluster.KeyAdvertKeys]; !seen {
-		return errors.New("the advert signing keys do not name the previous revision")
+		return errors.New("an update of the advert signing keys must check the current revision")
 	}
 	if err := json.Unmarshal(value, &is); err != nil {
 		return err
@@ -101,7 +103,8 @@ func (w write) advertKeys(value []byte) error {
 	kv, _ := w.p.State.Get(cluster.KeyAdvertKeys)
 	_ = json.Unmarshal(kv.Value, &was) // none: 0
 	if w.p.By != nil && is.Number != was.Number+1 {
-		return fmt.Errorf("advert signing keys: step %d after %d", is.Number, was.Number)
+		return fmt.Errorf("the advert signing keys are out of sequence: rotation step %d cannot "+
+			"follow step %d", is.Number, was.Number)
 	}
 	return is.Check()
 }

@@ -21,7 +21,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	rev, seen := w.seen[op.Key]
 	kv, exists := w.p.State.Get(op.Key)
 	if !seen {
-		return errors.New("the owner record does not name the previous revision")
+		return errors.New("an update of the owner record must check the key's current revision")
 	}
 	if w.p.By == nil {
 		return nil
@@ -29,7 +29,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	var is, was holder.Owner
 	_ = json.Unmarshal(kv.Value, &was)
 	if exists && rev != 0 && was.Director != w.p.By.Name {
-		return fmt.Errorf("%s changes what %s owns", w.p.By.Name, was.Director)
+		return fmt.Errorf("%s may not change an owner record that belongs to %s", w.p.By.Name, was.Director)
 	}
 	if op.Value == nil {
 		return nil
@@ -38,13 +38,13 @@ func (w write) owner(name string, op cluster.Op) error {
 	case err != nil:
 		return err
 	case is.Director != w.p.By.Name:
-		return fmt.Errorf("%s makes %q an owner", w.p.By.Name, is.Director)
+		return fmt.Errorf("%s may not claim an instance on behalf of %q", w.p.By.Name, is.Director)
 	case op.Lease == 0:
 		return errors.New("an owner record without a lease is not allowed")
 	case name == "" || len(name) > maxInstance || !utf8.ValidString(name):
-		return errors.New("not the name of an instance")
+		return errors.New("invalid instance name")
 	case w.count(holder.Prefix) > maxOwned:
-		return fmt.Errorf("more than %d owners", maxOwned)
+		return fmt.Errorf("too many owner records; the limit is %d", maxOwned)
 	}
 	return ofAnother(w.p, op.Lease)
 }
@@ -58,7 +58,7 @@ func ownerLease(p cluster.Proposal, l cluster.LeaseChange) error {
 	switch l.Kind {
 	case cluster.LeaseGrant:
 		if l.Time != holder.TTL {
-			return fmt.Errorf("a lease for %v, all are for %v", l.Time, holder.TTL)
+			return fmt.Errorf("invalid lease duration %v: it must be %v", l.Time, holder.TTL)
 		}
 		return nil
 	case cluster.LeaseKeepAlive:
@@ -72,7 +72,7 @@ func ofAnother(p cluster.Proposal, id cluster.LeaseID) error {
 	for _, kv := range p.State.Range(holder.Prefix) {
 		var o holder.Owner
 		if kv.Lease == id && json.Unmarshal(kv.Value, &o) == nil && o.Director != p.By.Name {
-			return fmt.Errorf("%s uses the lease of %s", p.By.Name, o.Director)
+			return fmt.Errorf("%s may not use a lease that belongs to %s", p.By.Name, o.Director)
 		}
 	}
 	return nil

@@ -37,7 +37,8 @@ func (r Judge) Txn(p cluster.Proposal, t cluster.Txn) error {
 		kv, exists := p.State.Get(c.Key)
 		switch {
 		case p.By != nil && c.ModRev > p.State.Rev():
-			return fmt.Errorf("it compares %q with revision %d, the last one is %d", c.Key, c.ModRev,
+			return fmt.Errorf("the transaction compares %q with revision %d, but the latest revision is %d",
+				c.Key, c.ModRev,
 				p.State.Rev())
 		case kv.ModRev == c.ModRev:
 		case p.By == nil, exists && !removable(c.Key), c.ModRev > 0:
@@ -46,7 +47,7 @@ func (r Judge) Txn(p cluster.Proposal, t cluster.Txn) error {
 	}
 	for _, op := range t.Then {
 		if _, twice := w.ops[op.Key]; twice {
-			return fmt.Errorf("it writes %q twice", op.Key)
+			return fmt.Errorf("the transaction writes %q twice", op.Key)
 		}
 		w.ops[op.Key] = op.Value
 	}
@@ -82,8 +83,7 @@ type write struct {
 
 func (w write) otherwise(t cluster.Txn) error {
 	if len(t.Else) > 0 {
-		return errors.New("a transaction may not have an else branch, which writes something when its " +
-			"conditions do not hold")
+		return errors.New("a transaction may not have an else branch")
 	}
 	return nil
 }
@@ -134,7 +134,7 @@ func (w write) check(op cluster.Op) error {
 		var list []identity.Logout
 		if err := json.Unmarshal(op.Value, &list); err != nil || len(list) > identity.MaxLogouts ||
 			len(op.Value) > maxLogouts {
-			return errors.New("not a list of log-outs, or too long")
+			return errors.New("the list of dashboard logouts is malformed or too long")
 		}
 		return nil
 	case op.Key == KeyVersion && !w.raises(op.Value), op.Key == identity.KeyCluster,
@@ -174,9 +174,10 @@ func (w write) push() error {
 	}
 	switch {
 	case !seen || !free || active.ModRev != rev:
-		return errors.New("the push does not name the previous revision")
+		return errors.New("a push must check the current revisions of the active generation and the " +
+			"new generation")
 	case ptr.Number != last.Number+1:
-		return fmt.Errorf("generation %d cannot follow %d", ptr.Number, last.Number)
+		return fmt.Errorf("generation %d cannot follow generation %d", ptr.Number, last.Number)
 	}
 	newer := ruled(w.p.State) >= 2
 	var deleted []string
@@ -185,7 +186,7 @@ func (w write) push() error {
 			continue
 		}
 		if _, seen := w.seen[cluster.KeyKeep]; !newer || !seen || value != nil {
-			return errors.New("a generation is never changed")
+			return errors.New("this push may not modify or delete a stored generation")
 		}
 		deleted = append(deleted, k)
 	}
@@ -203,12 +204,12 @@ func (w write) push() error {
 	case w.p.By == nil:
 		return nil
 	case len(deleted) > 0 && g.Time.After(w.Now().Add(24*time.Hour)): // clocks differ
-		return fmt.Errorf("the generation is dated %s, which is in the future; that is not allowed for a "+
-			"push that has older ones deleted", api.Day(g.Time))
+		return fmt.Errorf("a push may not delete old generations when its date, %s, is more than a day "+
+			"in the future", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
 		return errors.New("the generation has no id, or its id or message is too long or not printable")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):
-		return fmt.Errorf("its source is %q", g.Source)
+		return fmt.Errorf("the generation's source %q does not name the member that pushed it", g.Source)
 	}
 	return w.author(g.Author)
 }
@@ -225,17 +226,17 @@ func (w write) trial(active cluster.KV, last cluster.Pointer) (whole bool, err e
 	whole = len(w.ops) == 1 && is.Pointer == was.Pointer && was.Trial != nil
 	switch t := is.Trial; {
 	case whole && (!seen || active.ModRev != rev):
-		return false, errors.New("the change to a provisional push does not name the store revision that " +
-			"it is based on")
+		return false, errors.New("an update of a provisional push must check the key's current revision")
 	case t == nil:
 		return whole, nil
 	case ruled(w.p.State) < 2:
 		return false, errors.New("some members do not support provisional pushes")
 	case len(t.Only) > maxNames,
 		slices.ContainsFunc(t.Only, func(n string) bool { return identity.CheckName(n) != nil }):
-		return false, errors.New("a provisional push names invalid directors")
+		return false, errors.New("the provisional push lists too many directors or an invalid director name")
 	case whole && t.Before != was.Trial.Before, !whole && t.Before != last:
-		return false, fmt.Errorf("a provisional push would roll back to generation %d", t.Before.Number)
+		return false, fmt.Errorf("generation %d is the wrong rollback target for this provisional push",
+			t.Before.Number)
 	}
 	return whole, nil
 }
@@ -254,7 +255,7 @@ func (w write) author(name string) error {
 	}
 	if name != api.OneLine(name, 400) || !strings.HasSuffix(who, "@"+w.p.By.Name) && who != "member "+
 		w.p.By.Name {
-		return fmt.Errorf("%s writes in the name of %q", w.p.By.Name, name)
+		return fmt.Errorf("%s may not record %q as the author of a change", w.p.By.Name, name)
 	}
 	return nil
 }
@@ -268,7 +269,7 @@ func (r Judge) Lease(p cluster.Proposal, l cluster.LeaseChange) error {
 		return err
 	}
 	if ruled(p.State) < 5 {
-		return errors.New("nothing here has a lease")
+		return errors.New("leases are not enabled in this cluster yet")
 	}
 	return ownerLease(p, l)
 }
@@ -287,7 +288,7 @@ func (r Judge) Member(p cluster.Proposal, m cluster.Member, joins bool) error {
 	}
 	if !joins {
 		if p.By != nil && p.By.ID != m.ID {
-			return fmt.Errorf("%s wants another name, address or key for member %d", p.By.Name, m.ID)
+			return fmt.Errorf("%s may not change the name, address or key of member %d", p.By.Name, m.ID)
 		}
 		if ruled(p.State) < 3 && !slices.ContainsFunc(p.Members, func(o cluster.Member) bool {
 			return o.ID == m.ID && o.Key == m.Key
