@@ -49,7 +49,8 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 	}
 	for _, m := range members {
 		if m.Address == req.Address && m.Name != name {
-			return nil, api.Errorf(api.CodeConflict, "%s is the address of %s", req.Address, m.Name)
+			return nil, api.Errorf(api.CodeConflict, "the address %s is already used by %s",
+				req.Address, m.Name)
 		}
 	}
 	res := api.AddressResult{Name: name, Address: req.Address}

@@ -53,7 +53,7 @@ func TestMemberAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := d1.SetAddress(t.Context(), "d1", n.Address); err == nil ||
-		!strings.Contains(err.Error(), "is the address of d2") {
+		!strings.Contains(err.Error(), "is already used by d2") {
 		t.Errorf("an address that is taken: %v", err)
 	}
 	got, err := d1.SetAddress(t.Context(), "d2", "192.0.2.1:8377")

@@ -127,7 +127,8 @@ func readJoin(r *http.Request) (req enroll.Request, tok identity.Token, err erro
 		return req, tok, api.Errorf(api.CodeUsage, "%v", err)
 	}
 	if len(req.Secret) != len(tok.Secret) {
-		return req, tok, api.Errorf(api.CodeUsage, "join: a secret of %d bytes, want %d", len(req.Secret),
+		return req, tok, api.Errorf(api.CodeUsage, "join: the token secret is %d bytes long, expected %d",
+			len(req.Secret),
 			len(tok.Secret))
 	}
 	copy(tok.Secret[:], req.Secret)
@@ -280,7 +281,7 @@ func (s *Server) instead(ctx context.Context, m cluster.Member, other string) st
 // callBack connects to a joining director's address and expects its nonce.
 func callBack(ctx context.Context, address, nonce string) error {
 	if len(nonce) != enroll.NonceLen {
-		return api.Errorf(api.CodeUsage, "join: a nonce of %d characters, want %d", len(nonce),
+		return api.Errorf(api.CodeUsage, "join: the nonce is %d characters long, expected %d", len(nonce),
 			enroll.NonceLen)
 	}
 	fail := func(why any) error {

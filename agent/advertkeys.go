@@ -81,7 +81,8 @@ func (s *Server) turnKeys(ctx context.Context, st cluster.Store, all []health.Re
 		s.log.Warn("cannot update the advert signing keys; retrying", "error", err)
 		return
 	}
-	s.log.Info("advert signing keys", "step", next.Number, "keys", len(next.Keys), "signs", next.Active)
+	s.log.Info("updated the advert signing keys",
+		"step", next.Number, "keys", len(next.Keys), "signs", next.Active)
 }
 
 // wantsKeys says whether the first keys are still to be made, or somebody has left who knows one.

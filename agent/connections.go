@@ -77,11 +77,11 @@ func (s *Server) dialFlows(ctx context.Context, director string) (net.Conn, erro
 func (s *Server) callerOf(c net.Conn) (director string, err error) {
 	g, ok := inbound.Of(c)
 	if !ok {
-		return "", errors.New("not a connection of this listener")
+		return "", errors.New("the connection was not accepted by this listener")
 	}
 	m, ok := s.recognise(g, c.(*tls.Conn).ConnectionState())
 	if !ok {
-		return "", errors.New("its key is not in the member list")
+		return "", errors.New("the peer's key is not in the member list")
 	}
 	return m.Name, nil
 }

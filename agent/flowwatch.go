@@ -31,8 +31,8 @@ func (s *Server) watchFlows(ctx context.Context) {
 		// While members of an older version are upgraded there is nobody to share with.
 		c := node.Condition{Kind: node.EventFlowsBehind, Remark: !could}
 		if behind && was {
-			c.Text = "this director's kernel lacks connections of the other directors; those connections " +
-				"would break if this director took over"
+			c.Text = "this director's kernel lacks connections from the other directors; they would break " +
+				"if it took over"
 			c.Todo = "clusterctl show sync"
 		}
 		s.finding(c, "connection sync")

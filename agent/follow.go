@@ -33,7 +33,7 @@ func (s *Server) loadActive() {
 			g = cluster.Generation{Number: n} // and without a hash, so that it is saved anew
 		}
 	case !errors.Is(err, generations.ErrNone):
-		s.log.Error("saved generations", "error", err)
+		s.log.Error("cannot determine the active generation on disk", "error", err)
 	}
 	s.follow(rollout.NewFollower(s.id.Load().Name, g))
 }
@@ -199,7 +199,7 @@ func (s *Server) openAndFollow(ctx context.Context) error {
 		s.store = nil
 		s.mu.Unlock()
 		if err := st.Close(); err != nil {
-			s.log.Warn("close the store", "error", err)
+			s.log.Warn("cannot close the store", "error", err)
 		}
 	}()
 	octx, end := context.WithCancel(ctx)

@@ -96,7 +96,7 @@ func (s *Server) known(ctx context.Context) (*known, error) {
 func (s *Server) onDisk(dir *generations.Dir, take func(cluster.Generation)) {
 	numbers, err := dir.List()
 	if err != nil {
-		s.log.Warn("saved generations", "error", err)
+		s.log.Warn("cannot list the saved generations", "error", err)
 	}
 	for _, n := range numbers {
 		if g, err := dir.Load(n); err == nil {
@@ -163,7 +163,8 @@ func (s *Server) handleGeneration(r *http.Request) (any, error) {
 func (s *Server) generation(ctx context.Context, word string) (none api.Generation, err error) {
 	n, err := strconv.ParseInt(word, 10, 64)
 	if word != "active" && (err != nil || n < 1) {
-		return none, api.Errorf(api.CodeUsage, "generation %q: want a number from 1, or active", word)
+		return none, api.Errorf(api.CodeUsage, "invalid generation %q: expected a positive number or "+
+			"the word active", word)
 	}
 	if st, err := s.openStore(); err == nil && word != "active" {
 		if g, err := cluster.LocalGenerations(st).Read(n); err == nil {

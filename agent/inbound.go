@@ -156,7 +156,7 @@ func (s *Server) recognise(g *inbound.Conn, cs tls.ConnectionState) (cluster.Mem
 func (s *Server) authorize(c net.Conn, claimed cluster.Member) (address string, err error) {
 	g, ok := inbound.Of(c)
 	if !ok {
-		return "", errors.New("not a connection of this listener")
+		return "", errors.New("the connection was not accepted by this listener")
 	}
 	m, ok := s.recognise(g, c.(*tls.Conn).ConnectionState())
 	switch {
@@ -165,10 +165,10 @@ func (s *Server) authorize(c net.Conn, claimed cluster.Member) (address string, 
 		if said := s.leftBehind(k); said != "" {
 			return "", errors.New(said)
 		}
-		return "", errors.New("its key is not in the member list")
+		return "", errors.New("the peer's key is not in the member list")
 	case m.ID != claimed.ID:
 		s.turnAway(inbound.Impostor, m.Name, "", g.RemoteAddr().String())
-		return "", errors.New("its key belongs to another member: " + m.Name)
+		return "", errors.New("the peer's key belongs to another member: " + m.Name)
 	}
 	return m.Address, nil
 }

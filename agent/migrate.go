@@ -351,8 +351,8 @@ func (s *Server) majority(ctx context.Context) error {
 		return nil
 	}
 	return api.Errorf(api.CodeNoQuorum,
-		"%d of %d directors answer: without etcd they would have no cluster quorum",
-		here, len(all)).WithHint("nothing was changed; clusterctl status shows who is missing")
+		"only %d of %d directors answer, which is not enough for cluster quorum without etcd",
+		here, len(all)).WithHint("nothing was changed; clusterctl status shows which directors are missing")
 }
 
 // allReach has every director that answers try the etcd, before anything depends on it.

@@ -122,7 +122,7 @@ func withoutOrders(err error, req api.MoveRequest, d directors.All) error {
 	if len(there) > 1 {
 		e.Hint += "Stopping a director also hands over its VIPs: systemctl stop clusterd"
 	} else {
-		e.Hint += "No other director that could take a VIP answers: keep clusterd running on " +
+		e.Hint += "No other director is available to take over a VIP: keep clusterd running on " +
 			strings.Join(there, "") + " until clusterctl status shows another one"
 	}
 	return e

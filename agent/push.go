@@ -94,7 +94,8 @@ func (s *Server) check(req api.CheckRequest) *api.CheckResult {
 		if slices.ContainsFunc(s.nodeStatus().Instances,
 			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
 			d.Severity = config.Error
-			d.Hint += "; it owns VIPs, which would stay unchanged: --force pushes without it"
+			d.Hint += "; that director owns VIPs and would keep the old configuration. To push " +
+				"anyway, use --force"
 		}
 		diags = append(diags, d)
 	}
@@ -168,7 +169,7 @@ func (s *Server) handlePush(r *http.Request) (any, error) {
 	}
 	q.Packed = nil
 	if len(q.Path) > 4096 {
-		return nil, api.Errorf(api.CodeUsage, "push: a path of %d characters", len(q.Path))
+		return nil, api.Errorf(api.CodeUsage, "push: the path is too long (%d characters)", len(q.Path))
 	}
 	if q.ID == "" || len(q.ID) > 64 {
 		return nil, api.Errorf(api.CodeUsage,

@@ -46,7 +46,7 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 	if err := readJSON(r, &req); err != nil {
 		return nil, err
 	}
-	what := "recover: what is known of %s"
+	what := "recover: check the state of %s"
 	if req.Sure {
 		what = "recover without %s"
 	}

@@ -126,7 +126,7 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 	if err := revokeTokens(ctx, st); err != nil {
 		return m, api.Errorf(api.CodeStore,
 			"%s is removed, but join tokens that it may know could not be revoked: %v", name, err).
-			WithHint("clusterctl token list, and clusterctl token revoke for each")
+			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
 	s.log.Warn("member removed", "name", m.Name, "by", s.author(r, ""))
 	s.journal.Add(node.Entry{Time: s.now().UTC(), Node: s.id.Load().Name, Event: node.EventMemberRemoved,
@@ -188,7 +188,8 @@ func notRemoved(name string, err error) error {
 // notKnown is the error of a removal that has happened, and that too few know of.
 func notKnown(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
-		"%s is removed, but a majority of the remaining members does not know it yet: %v", name, err).
+		"%s is removed, but the removal has not reached a majority of the remaining members yet: %v",
+		name, err).
 		WithHint("%[1]s could still form a majority with the members that do not know about the removal: "+
 			"keep it off the network, start clusterd on the missing directors, then repeat: clusterctl "+
 			"member remove %[1]s",

@@ -343,7 +343,8 @@ func (s *Server) handleDirectors(r *http.Request) (any, error) {
 	case identity.KnownFile:
 		file, kind = known, "application/x-pem-file"
 	default:
-		return nil, api.Errorf(api.CodeNotFound, "there is no %s: want %s or %s", r.URL.Path, identity.TargetsFile,
+		return nil, api.Errorf(api.CodeNotFound, "%s does not exist; the available files are %s and %s",
+			r.URL.Path, identity.TargetsFile,
 			identity.KnownFile)
 	}
 	return func(w http.ResponseWriter) {

@@ -103,7 +103,7 @@ func connsRequest(r *http.Request) (q api.ConnsRequest, err error) {
 		}
 	}
 	if len(q.State) > maxPattern {
-		return q, api.Errorf(api.CodeUsage, "the state has more than %d characters", maxPattern)
+		return q, api.Errorf(api.CodeUsage, "the state filter has more than %d characters", maxPattern)
 	}
 	return q, nil
 }

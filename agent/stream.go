@@ -102,7 +102,7 @@ func (s *Server) answerMember(ctx context.Context, _ cluster.Member, conn net.Co
 	}
 	c, ok := conn.(*tls.Conn)
 	if !ok {
-		return nil, errors.New("no TLS")
+		return nil, errors.New("the connection does not use TLS")
 	}
 	state := c.ConnectionState()
 	req.TLS, req.RemoteAddr = &state, conn.RemoteAddr().String()

@@ -46,9 +46,9 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if req.Replaces != "" {
-		says(r, "member replace %s, by the host that joins within %s", req.Replaces, req.TTL)
+		says(r, "member replace %s (token valid for %s)", req.Replaces, req.TTL)
 	} else {
-		says(r, "token create for %d hosts and %s", max(req.Uses, 1), req.TTL)
+		says(r, "token create for %d hosts, valid for %s", max(req.Uses, 1), req.TTL)
 	}
 	now := s.now()
 	rec, err := identity.NewTokenRecord(req, s.author(r, req.By), now)
@@ -93,7 +93,7 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 	}
 	if left >= rules.MaxTokens {
 		return nil, api.Errorf(api.CodeConflict, "there are already %d join tokens",
-			left).WithHint("clusterctl token list, and clusterctl token revoke for unused tokens")
+			left).WithHint("run clusterctl token list, then clusterctl token revoke for unused tokens")
 	}
 	if _, err := st.Txn(ctx, cluster.Txn{Then: ops}); err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func (s *Server) handleTokenRevoke(r *http.Request) (any, error) {
 	}
 	switch {
 	case len(kvs) == 0:
-		return nil, api.Errorf(api.CodeNotFound, "no token whose hash begins with %q",
+		return nil, api.Errorf(api.CodeNotFound, "no join token has a hash that begins with %q",
 			prefix).WithHint("clusterctl token list")
 	case len(kvs) > 1:
 		return nil, api.Errorf(api.CodeUsage, "%d tokens have a hash that begins with %q", len(kvs),

@@ -79,10 +79,11 @@ func (s *Server) handleUserAdd(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeUsage, "%s", strings.Replace(err.Error(), "node", "user", 1))
 	}
 	if !req.Role.Known() {
-		return nil, api.Errorf(api.CodeUsage, "there is no role %q: want viewer, operator or admin", req.Role)
+		return nil, api.Errorf(api.CodeUsage, "unknown role %q: expected viewer, operator or admin", req.Role)
 	}
 	if req.TTL < 0 || req.TTL > 100*365*24*time.Hour {
-		return nil, api.Errorf(api.CodeUsage, "a user cannot expire after %s", req.TTL)
+		return nil, api.Errorf(api.CodeUsage, "invalid user lifetime %s: it must be between 0 and 100 years",
+			req.TTL)
 	}
 	u := api.User{Name: req.Name, Role: req.Role, Key: req.Key, By: s.author(r, req.By),
 		Created: s.now().UTC().Truncate(time.Second)}
@@ -151,7 +152,8 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 		return nil, api.Errorf(api.CodeNotFound, "user %s was removed", u.Name)
 	} else if len(kvs) >= rules.MaxUsers {
 		return nil, api.Errorf(api.CodeConflict, "there are already %d users", len(kvs)).
-			WithHint("clusterctl user list, and clusterctl user remove for users who no longer need access")
+			WithHint("run clusterctl user list, then clusterctl user remove for users who no " +
+				"longer need access")
 	}
 	res, err := st.Txn(ctx, cluster.CompareAndSwap(key, rev, u))
 	if err != nil {

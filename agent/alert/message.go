@@ -64,7 +64,8 @@ func named(instance string, vips []health.VIPLine) string {
 // TestMessage is what clusterctl notify test sends.
 func TestMessage(by string) Message {
 	return Message{Alerts: []Alert{{Key: "test", Kind: Test, Subject: "test",
-		Severity: config.SeverityInfo, What: "test message from " + by + ": notifications from this cluster are delivered"}}}
+		Severity: config.SeverityInfo, What: "test message from " + by + ": notifications from this " +
+			"cluster are working"}}}
 }
 
 // Only has the alerts that somebody is to get.
@@ -177,7 +178,7 @@ func (m Message) Foot() string {
 	case m.Verdict == health.Healthy:
 		text = "The cluster is HEALTHY now. " + text
 	case m.Verdict != "":
-		text = fmt.Sprintf("The cluster is %s now: clusterctl status. ", m.Verdict) + text
+		text = fmt.Sprintf("The cluster is %s now; run clusterctl status for details. ", m.Verdict) + text
 	}
 	return text
 }

@@ -70,7 +70,7 @@ func read(r io.Reader, take func(cluster.KV)) (h Head, err error) {
 			return h, fmt.Errorf("key %d of %d: %w", n+1, h.Keys, err)
 		}
 		if kv.Key <= last {
-			return h, fmt.Errorf("key %q follows %q", kv.Key, last)
+			return h, fmt.Errorf("keys are out of order: %q follows %q", kv.Key, last)
 		}
 		last = kv.Key
 		take(kv)

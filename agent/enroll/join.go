@@ -251,7 +251,7 @@ func explainSilence(err error, busy bool) (string, bool) {
 }
 
 // errForeignKey says that not the expected member answers.
-var errForeignKey = errors.New("another key")
+var errForeignKey = errors.New("the host presented a different key")
 
 func askOne(ctx context.Context, m identity.TokenMember, req Request,
 	own tls.Certificate) (*Admission, error) {
@@ -279,7 +279,7 @@ func askOne(ctx context.Context, m identity.TokenMember, req Request,
 	}
 	var out Admission
 	if err := json.NewDecoder(io.LimitReader(res.Body, api.MaxBody)).Decode(&out); err != nil {
-		return nil, fmt.Errorf("answer of %s: %w", m.Address, err)
+		return nil, fmt.Errorf("invalid response from %s: %w", m.Address, err)
 	}
 	return &out, nil
 }

@@ -36,7 +36,8 @@ func CheckAddress(a string) error {
 			"to reach this member", a)
 	}
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		return fmt.Errorf("address %q: no one can connect to %s; give the address of this host that the other members use", a, host)
+		return fmt.Errorf("address %q: other members cannot connect to %s; give an address at which they "+
+			"can reach this host", a, host)
 	}
 	if strings.ContainsAny(host, " \t\r\n/%\\\"'") || len(host) > 253 {
 		return fmt.Errorf("address %q: not a host name or IP address", a)

@@ -32,7 +32,7 @@ func PublicKey(k ed25519.PrivateKey) cluster.Key {
 func Certificate(k ed25519.PrivateKey, name string) (tls.Certificate, error) {
 	der, err := x509.CreateCertificate(rand.Reader, template(), template(), k.Public(), k)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("wrap the key of %s: %w", name, err)
+		return tls.Certificate{}, fmt.Errorf("create a certificate for the key of %s: %w", name, err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: k}, nil
 }

@@ -80,7 +80,7 @@ func ParseToken(s string) (Token, error) {
 	case s == "":
 		return bad("empty")
 	case len(s) > maxToken:
-		return bad("%d characters is too long", len(s))
+		return bad("too long (%d characters)", len(s))
 	case !ok:
 		return bad("does not begin with %q", tokenPrefix)
 	}
@@ -100,10 +100,10 @@ func ParseToken(s string) (Token, error) {
 		return bad("%v", err)
 	}
 	if len(j.Secret) != len(t.Secret) {
-		return bad("a secret of %d bytes, want %d", len(j.Secret), len(t.Secret))
+		return bad("the secret is %d bytes long, expected %d", len(j.Secret), len(t.Secret))
 	}
 	if len(j.Members) == 0 {
-		return bad("names no member")
+		return bad("contains no member address")
 	}
 	for _, m := range j.Members {
 		if err := CheckAddress(m.Address); err != nil {
@@ -129,7 +129,7 @@ func (t Token) Hash() string {
 func NewTokenRecord(req api.TokenRequest, by string, now time.Time) (api.TokenRecord, error) {
 	if req.TTL <= 0 || req.TTL > MaxTokenLife {
 		return api.TokenRecord{},
-			api.Errorf(api.CodeUsage, "a join token cannot be valid for %s: want more than 0s and at most %s",
+			api.Errorf(api.CodeUsage, "invalid join token lifetime %s: it must be positive and at most %s",
 				req.TTL, MaxTokenLife)
 	}
 	if req.Replaces != "" && req.Uses > 1 {
@@ -139,7 +139,8 @@ func NewTokenRecord(req api.TokenRequest, by string, now time.Time) (api.TokenRe
 	}
 	if req.Uses < 0 || req.Uses > MaxTokenUses {
 		return api.TokenRecord{},
-			api.Errorf(api.CodeUsage, "a join token cannot admit %d hosts: want 1 to %d", req.Uses,
+			api.Errorf(api.CodeUsage, "a join token cannot admit %d hosts: the allowed range is 1 to %d",
+				req.Uses,
 				MaxTokenUses)
 	}
 	now = now.UTC()

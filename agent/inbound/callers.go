@@ -56,7 +56,7 @@ var kinds = map[Why]struct {
 	NoKey: {node.EventPortFlood, 120, 120, "a flood of connections without a member's key",
 		"block the address, or open the cluster port to members only"},
 	WrongToken: {node.EventPortToken, 1, 20, "refused joins: wrong token",
-		"clusterctl token list shows which are valid"},
+		"clusterctl token list shows the valid tokens"},
 	NotServed: {node.EventPortJoin, 1, 0, "refused a join: this director cannot accept joins",
 		"clusterctl status"},
 }

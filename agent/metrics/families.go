@@ -36,7 +36,7 @@ var own = []family{
 	{"quorate_events_total", counter, "event",
 		"events on this director by kind; docs/events.md lists the kinds"},
 	{"quorate_left_out", gauge, "what",
-		"instances, vips, trackers, flows or services that have no series because there are too many"},
+		"instances, vips, trackers, flows or services omitted from the metrics because there are too many"},
 
 	{"quorate_vrrp_state", gauge, ofInstance + " state",
 		"1 for the instance's current state: init, backup, master or fault"},
@@ -51,7 +51,7 @@ var own = []family{
 		"state change, in seconds since the epoch"},
 	{"quorate_vrrp_became_master_total", counter, ofInstance, "times this director became owner"},
 	{"quorate_vrrp_transitions_total", counter, "vrrp_instance to reason",
-		"state transitions by new state and by the reason that clusterctl why shows"},
+		"state transitions by new state and reason, as shown by clusterctl why"},
 	{"quorate_vrrp_adverts_sent_total", counter, ofInstance, "adverts sent"},
 	{"quorate_vrrp_adverts_received_total", counter, ofInstance, "valid adverts received"},
 	{"quorate_vrrp_adverts_rejected_total", counter, "vrrp_instance reason",
@@ -67,10 +67,11 @@ var own = []family{
 	{"quorate_services", gauge, "state",
 		"virtual servers by state: ok, partly (some real servers are down) or dead (all are down)"},
 	{"quorate_service_served", gauge, "service",
-		"whether the VIP of the virtual server is on this host, or on every host"},
+		"whether the virtual server's VIP is on this host; also 1 if the address is on every host"},
 	{"quorate_service_quorum_lost", gauge, "service", "whether the total weight of healthy real servers " +
 		"is below the service quorum"},
-	{"quorate_service_real_servers", gauge, "service state", "real servers of the virtual server that are up and down"},
+	{"quorate_service_real_servers", gauge, "service state", "real servers of the virtual server by " +
+		"state: up or down"},
 	{"quorate_real_server_up", gauge, ofServer,
 		"whether the real server passes its health checks; absent while they are suspended"},
 	{"quorate_check_duration_seconds", gauge, ofServer,
@@ -81,7 +82,7 @@ var own = []family{
 		"active and inactive connections in the kernel"},
 	{"quorate_real_server_connections_total", counter, ofServer, "connections scheduled to the real server"},
 	{"quorate_real_server_bytes_total", counter, ofServer + " direction",
-		"bytes from (in) and to (out) clients; with direct routing and tunnels the kernel sees only in"},
+		"bytes from (in) and to (out) clients; direct routing and tunnels count only incoming bytes"},
 	{"quorate_real_server_packets_total", counter, ofServer + " direction",
 		"packets from (in) and to (out) clients"},
 
@@ -96,9 +97,9 @@ var own = []family{
 	{"quorate_raft_applied_index", gauge, "", "index of the last log entry that this director has applied"},
 
 	{"quorate_generation", gauge, "stage",
-		"number of the generation that is committed in the cluster, saved on this director, and applied " +
-			"by all its workers"},
-	{"quorate_generation_drift", gauge, "", "generations that this director is behind the cluster"},
+		"generation number at each stage: committed in the cluster, saved on this director, applied by " +
+			"all its workers"},
+	{"quorate_generation_drift", gauge, "", "how many generations this director lags behind the cluster"},
 	{"quorate_generation_failed", gauge, "worker",
 		"whether the worker rejects the generation that it should run"},
 	{"quorate_generation_on_trial", gauge, "", "whether the active generation is provisional and may " +
@@ -107,7 +108,7 @@ var own = []family{
 	{"quorate_worker_up", gauge, "worker", "whether the vrrp or checker worker is responding"},
 	{"quorate_worker_restarts", gauge, "worker", "restarts of the worker in the last ten minutes"},
 	{"quorate_worker_lateness_seconds", gauge, "worker",
-		"worst delay of the worker in meeting a deadline, such as an advert, in the last minute"},
+		"longest time by which the worker missed a deadline, such as sending an advert, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
 		"with takeover quorum, the smallest margin in the last minute when the vrrp worker renewed the " +
 			"timed fence"},
@@ -124,7 +125,7 @@ var own = []family{
 		"director's kernel"},
 	{"quorate_flows_dropped_total", counter, "reason", "connections that were not synced"},
 	{"quorate_flows_vip_connections", gauge, "vip",
-		"connections of a VIP known to this director"},
+		"connections to the VIP that are known to this director"},
 }
 
 // Labels of other exporters.

@@ -130,7 +130,7 @@ func (d *Director) withdraw(hash string, names []string) {
 				defer cancel()
 				if err := d.Fleet.Client(m).Call(ctx, http.MethodPost, "/api/v1/withdraw",
 					WithdrawRequest{Hash: hash}, new(struct{})); err != nil {
-					d.Log.Debug("a member still accepts adverts of a push that failed", "member", m.Name,
+					d.Log.Debug("a member still accepts the advert format of a failed push", "member", m.Name,
 						"error", err)
 				}
 			}()

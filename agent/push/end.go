@@ -31,7 +31,7 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 		}
 		done.Result, done.Generation = "active", p.gen.Number
 		if d := p.req.Confirm; d > 0 && p.tried {
-			done.Detail = fmt.Sprintf("within %v: clusterctl confirm. Otherwise the cluster rolls back "+
+			done.Detail = fmt.Sprintf("run clusterctl confirm within %v, or the cluster rolls back "+
 				"automatically", d)
 		}
 		return done, nil
@@ -56,7 +56,8 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 	case rollout.TimedOut:
 		return api.PushEvent{},
 			api.Errorf(api.CodeTimeout,
-				"generation %d is committed, but after %s these do not run it yet: %s", p.gen.Number,
+				"generation %d is committed, but after %s these directors do not run it yet: %s",
+				p.gen.Number,
 				p.req.Wait, list(e.Late, " (", ")", ", ")).
 				WithHint("they apply it as soon as they can; clusterctl status shows the progress. %s", p.wayBack())
 	case rollout.Missed:

@@ -197,8 +197,8 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 			ev.Settle, ev.Together, ev.Err = p.compare()
 			if ev.Err == nil && ev.Together && p.req.Canary != "" {
 				ev.Err = api.Errorf(api.CodeConflict,
-					"%s cannot be the canary for this file: it changes the content of the adverts, so "+
-						"there would be two owners", p.req.Canary).
+					"%s cannot be the canary for this file: the file changes the adverts, so there would "+
+						"be two owners", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}
 		}
@@ -286,8 +286,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "no unicast_peer entry is known to be its address: when it returns, its instances stay " +
-				"in FAULT (not-a-peer) until a push succeeds with it online"})
+			Detail: "no unicast_peer entry matches a known address of this director; when it returns, its " +
+				"instances stay in FAULT (not-a-peer) until you push again while it is online"})
 	}
 	return p.gen.Members, nil
 }

@@ -28,8 +28,8 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 	add := func(pos config.Pos, keyword string, m cluster.Member, is string) {
 		out = append(out, config.Diagnostic{Severity: config.Error, Code: diagMemberAddress, Pos: pos,
 			Keyword: keyword,
-			Message: fmt.Sprintf("%s by which the cluster reaches %s: %s would become unreachable, even "+
-				"for a push that fixes it", is, m.Name, m.Name),
+			Message: fmt.Sprintf("%s by which the cluster reaches %s: %s would become unreachable, and "+
+				"another push could not fix that", is, m.Name, m.Name),
 			Hint: fmt.Sprintf("use another address; or change the cluster address of %s: clusterctl "+
 				"member address %s ADDRESS",
 				m.Name, shellescape.Quote(m.Name))})

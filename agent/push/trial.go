@@ -38,8 +38,7 @@ func (p *push) terms() (*rollout.Terms, error) {
 	switch {
 	case q.Confirm < 0 || q.Confirm > cluster.MaxTrial || t.Least < 0 || t.Least > maxWatch:
 		return nil, api.Errorf(api.CodeUsage,
-			"push: a director is watched for at most %v, and the cluster waits for a confirmation "+
-				"for at most %v",
+			"push: --watch must be between 0 and %v, and --confirm between 0 and %v",
 			maxWatch, cluster.MaxTrial)
 	case q.Canary != "" && p.configs[q.Canary] == nil:
 		return nil, api.Errorf(api.CodeNotFound, "no director is named %s", api.OneLine(q.Canary, 64)).
@@ -76,8 +75,8 @@ func (p *push) onTrial() error {
 			"returns to generation %d. Then push again",
 			t.Before.Number)
 	}
-	return err.WithHint("nothing was changed; push again when that push finishes in a moment. If the "+
-		"director that pushed it has died, the cluster rolls back to generation %d automatically",
+	return err.WithHint("nothing was changed; wait a moment for that push to finish, then push again. If "+
+		"the director that pushed it has died, the cluster rolls back to generation %d automatically",
 		t.Before.Number)
 }
 
@@ -160,7 +159,7 @@ func removal(was, is *config.Config) error {
 		}
 		if all := len(x.old) + stay[i]; gone >= manyRemoved && 2*gone > all {
 			return api.Errorf(api.CodeInvalid, "the file removes %d of the %d %s", gone, all, x.what).
-				WithHint("nothing was changed; if that is what you want: --force")
+				WithHint("nothing was changed; if this is intended, push with --force")
 		}
 	}
 	return nil

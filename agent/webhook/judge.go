@@ -17,7 +17,7 @@ func Judge(c *config.Config, p *notify.Policy, node string) (out config.Diagnost
 			continue
 		}
 		d := config.Diagnostic{Severity: config.Warning, Code: "webhook", Pos: h.Pos, Keyword: "webhook",
-			Message: fmt.Sprintf("%s would not be able to send: %v", node, err),
+			Message: fmt.Sprintf("%s would not be able to call this webhook: %v", node, err),
 			Hint:    "put the URL into that file on " + node + ", readable by the group quorate"}
 		var f *notify.Forbidden
 		if errors.As(err, &f) {

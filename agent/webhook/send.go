@@ -79,7 +79,7 @@ func Send(ctx context.Context, h config.Webhook, m alert.Message,
 	m.Time = time.Now() // for signatures
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	answer = "nothing to send: the alert has no end"
+	answer = "nothing to send: VIP moves do not open PagerDuty incidents"
 	for _, r := range requests(h, m) {
 		if answer, err = post(ctx, h.Kind, r, p); err != nil {
 			return "", err
