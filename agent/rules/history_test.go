@@ -53,7 +53,8 @@ func TestRulesHistory(t *testing.T) {
 		"the last ones": {func(t *cluster.Txn) {
 			t.Then = append(t.Then, cluster.Op{Key: all[len(all)-3].Key})
 		}, "does not allow deleting"},
-		"a change": {func(t *cluster.Txn) { t.Then[1].Value = []byte("{}") }, "may not modify or delete a stored generation"},
+		"a change": {func(t *cluster.Txn) { t.Then[1].Value = []byte("{}") },
+			"may not modify or delete a stored generation"},
 		"without the rule": {func(t *cluster.Txn) {
 			t.If = slices.DeleteFunc(t.If, func(c cluster.Compare) bool { return c.Key == cluster.KeyKeep })
 		}, "may not modify or delete a stored generation"},

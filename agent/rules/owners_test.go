@@ -50,12 +50,15 @@ func TestOwners(t *testing.T) {
 	}{
 		{"takes what is free", put(free, 0, value("d1"), mine), ""},
 		{"takes what was free", put(taken, 0, value("d1"), mine), ""}, // it will not be carried out
-		{"takes another's", put(taken, kv.ModRev, value("d1"), mine), "d1 may not change an owner record that belongs to d2"},
-		{"frees another's", put(taken, kv.ModRev, nil, 0), "d1 may not change an owner record that belongs to d2"},
+		{"takes another's", put(taken, kv.ModRev, value("d1"), mine),
+			"d1 may not change an owner record that belongs to d2"},
+		{"frees another's", put(taken, kv.ModRev, nil, 0),
+			"d1 may not change an owner record that belongs to d2"},
 		{"for another", put(free, 0, value("d3"), mine), `d1 may not claim an instance on behalf of "d3"`},
 		{"without a lease", put(free, 0, value("d1"), 0), "without a lease"},
 		{"another's lease", put(free, 0, value("d1"), theirs), "d1 may not use a lease that belongs to d2"},
-		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}}, "must check the key's current revision"},
+		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}},
+			"must check the key's current revision"},
 	} {
 		check(c.what, judge.Txn(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.txn), c.want)
 	}
@@ -65,9 +68,11 @@ func TestOwners(t *testing.T) {
 		want   string
 	}{
 		{"grant", cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: holder.TTL}, ""},
-		{"a long one", cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: time.Hour}, "invalid lease duration"},
+		{"a long one", cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: time.Hour},
+			"invalid lease duration"},
 		{"keeps its own", cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: mine}, ""},
-		{"keeps another's", cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: theirs}, "may not use a lease that belongs to d2"},
+		{"keeps another's", cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: theirs},
+			"may not use a lease that belongs to d2"},
 		{"ends one", cluster.LeaseChange{Kind: cluster.LeaseRevoke, ID: theirs}, "members may not revoke"},
 	} {
 		check(c.what, judge.Lease(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.change),
