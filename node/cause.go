@@ -81,7 +81,7 @@ func (c *causes) trigger() string {
 	case FileNumber:
 		return fmt.Sprintf("file %s %d", ev.File, ev.Number)
 	case ProcessCount:
-		return fmt.Sprintf("process %s %d running", ev.Process, ev.Running)
+		return fmt.Sprintf("process %s: %d running", ev.Process, ev.Running)
 	case BFDSession:
 		return fmt.Sprintf("BFD session %s: %s", ev.Name, ev.Why)
 	case Reached:

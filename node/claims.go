@@ -46,9 +46,9 @@ func (e *Elector) claimed(ev Claimed) {
 				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
 			if !i.yieldToRival(e, ev) && i.answersClaim(e, ev) {
 				e.answerLater(i.dev(v), ev.Addr, !i.double.lasts() && e.stays(ev.MAC, lasts) || i.relieved(e).IsValid())
-				e.complainOf(i, ev, "announced the VIP again")
+				e.complainOf(i, ev, "this director announced the VIP again")
 			} else if !e.isMember(ev.MAC) {
-				e.complainOf(i, ev, "left to the VRRP election")
+				e.complainOf(i, ev, "the VRRP election will decide the owner")
 			}
 			return
 		}
@@ -62,12 +62,12 @@ func (e *Elector) complainOf(i *instance, ev Claimed, outcome string) {
 		ev.Addr.String(), mac: ev.MAC}); ok {
 		if name := e.directorWith(ev.MAC); name != "" {
 			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-				"director %s (%s) also claims %s on %s, by %s: %s%s; clusterctl why %s shows the cause",
+				"director %s (%s) also claims %s on %s (%s); %s%s; clusterctl why %s shows the cause",
 				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, outcome, more, shellescape.Quote(i.cfg.Name))})
 			return
 		}
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-			"address conflict: %s on %s uses %s to claim this director's VIP %s: %s%s; find the host by "+
+			"address conflict: %s on %s (%s) claims this director's VIP %s; %s%s; find the host by "+
 				"its MAC address and remove %s from it",
 			MAC(ev.MAC), ev.Interface, ev.What, ev.Addr, outcome, more, ev.Addr)})
 	}
@@ -122,7 +122,8 @@ func (e *Elector) elsewhere(r *censusRow) {
 		if i.holds(r.iface, a) {
 			e.answerLater(r.iface, a, !i.double.lasts() && e.stays(r.MAC, lasts))
 			e.complainOf(i, Claimed{Interface: r.iface, Addr: a, MAC: r.MAC,
-				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)}, "announced the VIP again")
+				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)},
+				"this director announced the VIP again")
 		}
 	}
 }

@@ -102,7 +102,7 @@ func (i *instance) rival(e *Elector, r *censusRow) Condition {
 		c.Critical = false
 		c.Todo += ". This condition clears five minutes after its last advert"
 		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s tried to take %s with priority %d; the "+
-			"owner advertises a higher priority to keep it in BACKUP",
+			"owner advertises a higher priority to keep that router in BACKUP",
 			r.src, MAC(r.MAC), r.iface, words(r.VIPs), r.Priority)
 	}
 	if e.forgeable(i, r.src) {

@@ -103,7 +103,7 @@ func (i *instance) recall(e *Elector, with string, r Reign) {
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
-			"%s, until %v ago, while they could not reach each other; %s had become owner, reason %s",
+			"%s while they could not reach each other; it ended %v ago; %s had become owner, reason %s",
 			i.doubled(), spell(r.Ended), d.later, d.cause)})
 }
 

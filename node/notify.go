@@ -63,7 +63,7 @@ func (i *instance) flapNote(e *Elector, t vrrp.Transition) string {
 	if t.To != vrrp.Master || t.Reason != vrrp.ReasonPreempt || !yielded || e.now-i.changed > flapTime {
 		return ""
 	}
-	return fmt.Sprintf("flap, back %v after yielding: ", spell(e.now-i.changed))
+	return fmt.Sprintf("flapping, MASTER again %v after stepping down: ", spell(e.now-i.changed))
 }
 
 // count keeps how often it got into a state for the present reason.

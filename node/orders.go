@@ -36,7 +36,7 @@ var serverModes = map[string]checker.Mode{"ready": checker.Ready, "drain": check
 func (o ServerOrder) Check() error {
 	switch _, known := serverModes[o.Mode]; {
 	case !known:
-		return fmt.Errorf("%q is not ready, drain or maint", o.Mode)
+		return fmt.Errorf("invalid mode %q: must be ready, drain or maint", o.Mode)
 	case o.Weight != nil && (*o.Weight < 0 || *o.Weight > ipvs.MaxWeight):
 		return fmt.Errorf("weight %d is outside 0 to %d", *o.Weight, ipvs.MaxWeight)
 	}

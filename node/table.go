@@ -95,8 +95,8 @@ func (s *Services) drifted(now ipvs.Model) {
 	ops := ipvs.Plan(s.actual.Table(keys), now.Table(keys), keys)
 	s.drifts = append(s.drifts[max(0, len(s.drifts)-repairsMany+1):], s.now)
 	s.report(Entry{Event: EventIPVSDrift, Warn: true, Repaired: "service",
-		Detail: fmt.Sprintf("another program changed the IPVS table; repairs: %d, starting with %s", len(ops),
-			ops[0])})
+		Detail: fmt.Sprintf("another program changed the IPVS table; restoring it (changes: %d, first: %s)",
+			len(ops), ops[0])})
 	s.all = true
 }
 

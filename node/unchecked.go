@@ -73,10 +73,10 @@ func (s *Services) unchecked() (out []Condition) {
 
 // PolicyLacks stands before the line of the script policy that would let a program run, in the
 // detail of a result.
-const PolicyLacks = "; it has no line: "
+const PolicyLacks = "; missing policy line: "
 
 // PolicyBroken stands behind the name of a script policy that says nothing.
-const PolicyBroken = " cannot be used, and so nothing is allowed: "
+const PolicyBroken = " cannot be used, so nothing is allowed: "
 
 // startable is what helps where a program cannot be started, and why says so.
 func startable(why string) string {

@@ -109,8 +109,8 @@ func (s *Services) looseCables(now time.Duration) (out []Condition) {
 		}
 		if n >= flapTimes {
 			out = append(out, Condition{Kind: EventLinkFlapping, Subject: u.Interface, SinceAt: u.downs[len(u.downs)-n],
-				Text: fmt.Sprintf("went down %d times in ten minutes, which also explains failed health "+
-					"checks at those times", n),
+				Text: fmt.Sprintf("went down %d times in ten minutes, which may also have caused health "+
+					"checks to fail", n),
 				Todo: "check the cable and the switch port: ip -s link show " +
 					shellescape.Quote(u.Interface)})
 		}

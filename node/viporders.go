@@ -43,7 +43,7 @@ func (o VIPOrder) Check() error {
 	case o.Node == "" && o.Relieves == "":
 		return fmt.Errorf("the override does not name a director")
 	case o.Drains() && o.Priority != 0:
-		return fmt.Errorf("a drain cannot have a priority, but has %d", o.Priority)
+		return fmt.Errorf("a drain cannot set a priority (got %d)", o.Priority)
 	case !o.Drains() && (o.Priority < 1 || o.Priority >= vrrp.PriorityOwner):
 		return fmt.Errorf("priority %d is outside 1 to %d", o.Priority, vrrp.PriorityOwner-1)
 	}

@@ -71,9 +71,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 			to = other
 		}
 		if to == nil && !force {
-			return nil, nil, refuse("fix that first, or use --force: the VIPs then move to any router that "+
-				"takes them, and stay here until one does. A keepalived in the BACKUP state "+
-				"cannot be detected",
+			return nil, nil, refuse("fix that first, or use --force: the director then keeps its VIPs "+
+				"until another router takes over. Use --force if the backup is a keepalived, which cannot "+
+				"be detected in the BACKUP state",
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}

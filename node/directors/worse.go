@@ -203,7 +203,7 @@ func (h Health) worse(now Health, n int64) (out []string) {
 		}
 	}
 	if more := now.Counts.Broken - named; more > 0 {
-		out = append(out, fmt.Sprintf("%d changed checks fail", more))
+		out = append(out, fmt.Sprintf("%d changed health checks are failing", more))
 	}
 	for _, c := range now.Conditions {
 		if c.Critical && !slices.ContainsFunc(h.Conditions,

@@ -200,7 +200,8 @@ func (p *patient) checkNonlocal() {
 			p.add(Warning, setSysctl(dotted(name)+"=1"), "%s is 0, and a program listens on %s", dotted(name),
 				p.Listening[at])
 		} else if file := p.Named[a]; file != "" {
-			p.add(Warning, setSysctl(dotted(name)+"=1"), "%s is 0, and %s names %s", dotted(name), file, a)
+			p.add(Warning, setSysctl(dotted(name)+"=1"), "%s is 0, and %s refers to %s",
+				dotted(name), file, a)
 		}
 	})
 }

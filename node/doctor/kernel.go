@@ -66,7 +66,8 @@ func (p *patient) lacksModule(name, purpose string) (found, note string) {
 			"install the extra kernel modules (Ubuntu: linux-modules-extra-$(uname -r); RHEL: " +
 				"kernel-modules-extra) or another kernel"
 	case state == Loadable && p.sysctl("kernel/modules_disabled") == 1:
-		return fmt.Sprintf("module %s is not loaded, needed for %s, and kernel.modules_disabled is 1", name, purpose),
+		return fmt.Sprintf("module %s (needed for %s) is not loaded, and kernel.modules_disabled is 1",
+				name, purpose),
 			fmt.Sprintf("load it at boot, before that sysctl is set: echo %s > "+
 				"/etc/modules-load.d/quorate-%s.conf; then reboot", name, name)
 	}
@@ -100,7 +101,8 @@ func (p *patient) checkNFTables() {
 		}
 	}
 	if len(leased) > 0 {
-		f := p.add(Critical, "", "without nftables the lease of takeover quorum cannot be enforced for %s", some(leased))
+		f := p.add(Critical, "", "without nftables, takeover quorum leases cannot be enforced for %s",
+			some(leased))
 		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering after its lease has expired", note
 	}
 }

@@ -32,7 +32,8 @@ func packetChecks() []Check {
 			(*patient).filterCluster},
 		{"ping-filter",
 			"Firewall rules and icmp_echo_ignore_all for pings between directors, if an instance has fast takeover",
-			"fast takeover probes the owner's host with pings; without replies, a takeover waits for VRRP's own timing",
+			"fast takeover probes the owner's host with pings; without replies, a takeover waits for the " +
+				"master-down interval",
 			(*patient).filterPings},
 		{"service-filter",
 			"Firewall rules for virtual server ports, including non-SYN packets; the firewall sees them before IPVS",
@@ -243,7 +244,8 @@ func (p *patient) filterServices() {
 		k.Flags, k.State = "ack", second
 		for _, r := range v.RealServers {
 			if r.LBKind.V != "NAT" {
-				p.passes(Critical, k, what+" that follow the SYN, because replies bypass this director")
+				p.passes(Critical, k, what+" after the SYN (conntrack does not see the replies, which "+
+					"bypass this director)")
 				return
 			}
 		}

@@ -158,7 +158,7 @@ func (p *patient) checkAdverts() {
 				"check both firewalls: run clusterctl doctor on each host"
 		case !owns && len(others) == 0:
 			p.add(Critical, "",
-				"no advert for vrrp_instance %s arrives on %s, and this host is not the owner",
+				"no advert for vrrp_instance %s was received on %s, and this host is not the owner",
 				i.Name,
 				i.Interface.V).Note =
 				"if another host is the owner, the network is dropping multicast: configure unicast_peer, " +

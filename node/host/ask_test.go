@@ -24,15 +24,15 @@ func TestAsk(t *testing.T) {
 			" virtual_ipaddress_excluded {\n 2001:db8::100/64\n }\n}\n"), 0o600))
 	log := runDirector(t, path)
 	for what, want := range map[string]string{
-		"ARP reply":               "uses ARP reply to claim this director's VIP 10.9.0.100",
-		"neighbour advertisement": "uses neighbour advertisement to claim this director's VIP 2001:db8::100",
+		"ARP reply":               "(ARP reply) claims this director's VIP 10.9.0.100",
+		"neighbour advertisement": "(neighbour advertisement) claims this director's VIP 2001:db8::100",
 	} {
 		hosttest.Eventually(t, 15*time.Second, func() bool {
 			return strings.Contains(log.String(), "02:00:00:00:00:02 on v0 "+want)
 		},
 			func() string { return what + ": " + log.String() + fmt.Sprint(run("ip addr")) })
 	}
-	if strings.Contains(log.String(), "claim this director's VIP 10.9.0.101") {
+	if strings.Contains(log.String(), "claims this director's VIP 10.9.0.101") {
 		t.Errorf("nobody has that one\n%s", log)
 	}
 }

@@ -256,10 +256,10 @@ func (s *services) stopped() {
 	s.plain.Close()
 	s.outlets.close()
 	if s.flows != nil {
-		s.Trouble("connections of other directors", s.flows.close())
+		s.Trouble("connection sync", s.flows.close())
 	}
 	if !s.table.Close(ipvsStop) {
-		s.log.Error("IPVS does not answer, services may be left behind", "waited", ipvsStop)
+		s.log.Error("IPVS is not responding, so services may remain in the kernel", "waited", ipvsStop)
 	}
 }
 

@@ -62,7 +62,7 @@ func BindControl(dir string) (*os.File, error) {
 	path := filepath.Join(dir, "ctl.sock")
 	if c, err := net.Dial("unix", path); err == nil {
 		_ = c.Close()
-		return nil, fmt.Errorf("%s: another clusterd answers there", path)
+		return nil, fmt.Errorf("%s: another clusterd is already listening on this socket", path)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err

@@ -71,9 +71,9 @@ type flowPipe struct {
 
 // Why connections are not passed on.
 const (
-	dropUnread  = "the cluster worker does not accept them"
-	dropUnknown = "another director sends them to a service or real server that this one does not know"
-	dropGarbled = "they cannot be read"
+	dropUnread  = "the cluster worker is not reading the updates"
+	dropUnknown = "they belong to a service or real server that this director does not have"
+	dropGarbled = "the sync messages are malformed"
 	dropBusy    = "the kernel sent updates faster than the checker worker could read them"
 	dropVersion = "the kernel's messages cannot be read: is net.ipv4.vs.sync_version 1?"
 )

@@ -143,7 +143,7 @@ func (f *sharedFlows) share(a node.ShareFlows) {
 func (f *sharedFlows) ran(r syncDaemonsRan) {
 	err := f.daemons.ran(r)
 	if err != nil && len(r.want) == 0 {
-		f.log.Warn("the kernel's sync daemons", "error", err)
+		f.log.Warn("cannot stop the kernel's sync daemons", "error", err)
 	}
 	if len(r.want) == 0 || f.want.Off != "" {
 		return
@@ -274,8 +274,8 @@ func (f *sharedFlows) close() error {
 	select {
 	case <-f.ended:
 	case <-time.After(syncStop):
-		return errors.New("IPVS does not answer; the service for triggering connection sync (UDP, on " +
-			"127.81.0.1) may be left behind")
+		return errors.New("IPVS is not responding, so the internal connection sync service (UDP, on " +
+			"127.81.0.1) may remain in the kernel")
 	}
 	return f.daemons.close()
 }

@@ -37,7 +37,7 @@ func withKeys(cfg *config.Config, gens *generations.Dir) (*config.Config, error)
 			secrets[f.V], err = conffile.Key(f.V)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: key of auth_hmac: %w", f.Pos, err))
+			errs = append(errs, fmt.Errorf("%s: auth_hmac key: %w", f.Pos, err))
 		}
 	}
 	cfg = cfg.WithKeys(secrets)

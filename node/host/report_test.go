@@ -65,8 +65,8 @@ func TestWatchPolicy(t *testing.T) {
 		w := &worker{reporter: reporter{log: slog.New(slog.DiscardHandler)}, inbox: make(chan any)}
 		go w.watchPolicy(t.Context(), notify.NewPolicy(file), pulse.Every)
 		for _, c := range []struct{ text, want string }{
-			{"run usr/bin/curl\n", file + ` line 1 allows nothing: "run usr/bin/curl"`},
-			{"run /usr/bin/curl\nrum /x\n", file + ` line 2 allows nothing: "rum /x"`},
+			{"run usr/bin/curl\n", file + ` line 1 is invalid and allows nothing: "run usr/bin/curl"`},
+			{"run /usr/bin/curl\nrum /x\n", file + ` line 2 is invalid and allows nothing: "rum /x"`},
 			{"run /usr/bin/curl\n", ""},
 		} {
 			hosttest.Must(t, os.WriteFile(file, []byte(c.text), 0o644))

@@ -91,7 +91,7 @@ func (s *scheduling) apply(want config.Scheduling, spare ...int) (string, error)
 	}
 	if !s.seen {
 		if err := unix.SchedGetaffinity(0, &s.all); err != nil {
-			return "", fmt.Errorf("CPUs of this process: %w", err)
+			return "", fmt.Errorf("cannot read the CPU affinity: %w", err)
 		}
 		s.seen = true
 	}
@@ -153,7 +153,7 @@ func limitRealTime(most time.Duration) error {
 		err = unix.Setrlimit(unix.RLIMIT_RTTIME, &limit)
 	}
 	if err != nil {
-		return fmt.Errorf("limit of real-time CPU time: %w", err)
+		return fmt.Errorf("real-time CPU time limit: %w", err)
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func place(tid int, cpus *unix.CPUSet, attr *unix.SchedAttr) (errs []error) {
 func threads() ([]int, error) {
 	list, err := os.ReadDir("/proc/self/task")
 	if err != nil {
-		return nil, fmt.Errorf("threads of this process: %w", err)
+		return nil, fmt.Errorf("cannot list this process's threads: %w", err)
 	}
 	var tids []int
 	for _, e := range list {
@@ -219,7 +219,7 @@ func threads() ([]int, error) {
 
 // schedulingText leaves out NoSwap, which cannot be taken back.
 func schedulingText(s config.Scheduling) string {
-	text := "ordinary priority"
+	text := "normal priority"
 	switch {
 	case s.RTPriority.V > 0:
 		text = fmt.Sprintf("real-time priority %d (SCHED_RR)", s.RTPriority.V)

@@ -110,7 +110,7 @@ func TestScheduling(t *testing.T) {
 	if rr, _, _ := places(); rr != 0 {
 		t.Errorf("%d threads are real-time still", rr)
 	}
-	if text, err := s.apply(config.Scheduling{}, spawn.Tid); err != nil || text != "ordinary priority" {
+	if text, err := s.apply(config.Scheduling{}, spawn.Tid); err != nil || text != "normal priority" {
 		t.Errorf("%q %v", text, err)
 	}
 }
@@ -123,10 +123,10 @@ func TestHurried(t *testing.T) {
 		intervals []time.Duration
 		want      string
 	}{
-		{config.Scheduling{}, []time.Duration{100 * time.Millisecond}, "ordinary priority"},
+		{config.Scheduling{}, []time.Duration{100 * time.Millisecond}, "normal priority"},
 		{config.Scheduling{}, []time.Duration{time.Second, 50 * time.Millisecond}, "real-time priority 10 (SCHED_RR)"},
 		{config.Scheduling{RTPriority: val(3)}, []time.Duration{50 * time.Millisecond}, "real-time priority 3 (SCHED_RR)"},
-		{config.Scheduling{Nice: val(0)}, []time.Duration{50 * time.Millisecond}, "ordinary priority"},
+		{config.Scheduling{Nice: val(0)}, []time.Duration{50 * time.Millisecond}, "normal priority"},
 	} {
 		c := &config.Config{Global: config.Global{VRRPSched: tt.said}}
 		for _, d := range tt.intervals {
@@ -138,10 +138,10 @@ func TestHurried(t *testing.T) {
 	}
 	session := &config.BFD{MinTX: config.Value[time.Duration]{V: 100 * time.Millisecond}, Multiplier: val(3)}
 	c := &config.Config{BFDs: []*config.BFD{session}}
-	if got := schedulingText(hurried(c, false)); got != "ordinary priority" {
+	if got := schedulingText(hurried(c, false)); got != "normal priority" {
 		t.Errorf("a BFD session that 0.3 s of silence end: %s", got)
 	}
-	if session.Multiplier.V = 2; schedulingText(hurried(c, false)) == "ordinary priority" {
+	if session.Multiplier.V = 2; schedulingText(hurried(c, false)) == "normal priority" {
 		t.Error("a BFD session that 0.2 s of silence end has no real-time priority")
 	}
 	for interval, want := range map[string]bool{"auto": false, "0.3": true, "1": false} {

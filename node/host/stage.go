@@ -23,12 +23,12 @@ func (w *worker) stage(n int64) {
 	}
 	g, err := w.gens.Staged().Load(n)
 	if err != nil {
-		w.log.Warn("staged generation", "generation", n, "error", err)
+		w.log.Warn("cannot load the staged generation", "generation", n, "error", err)
 		return
 	}
 	cfg, err := w.parse(g)
 	if err != nil {
-		w.log.Warn("staged generation", "generation", n, "error", err)
+		w.log.Warn("cannot load the staged generation", "generation", n, "error", err)
 		return
 	}
 	s := staged{cfg, g.Hash}

@@ -117,7 +117,8 @@ func RunRelease(runDir string, log *slog.Logger) error {
 		return err
 	}
 	defer kernel.Close()
-	log.Warn("removed, because no worker can start", "event", node.EventVRRPReleased, "removed", list(ops))
+	log.Warn("removing VIPs from this host because the vrrp worker cannot start", "event",
+		node.EventVRRPReleased, "removed", list(ops))
 	if err := kernel.All(ops); err != nil {
 		return err
 	}

@@ -94,7 +94,7 @@ func (s *syncDaemons) check() {
 	}
 }
 
-var errSyncLeft = errors.New("IPVS does not answer, so sync daemons may be left behind; list them with " +
+var errSyncLeft = errors.New("IPVS is not responding, so sync daemons may still be running; list them with " +
 	"ipvsadm -L --daemon")
 
 // close waits until the last change is carried out, which is that none runs.

@@ -131,8 +131,8 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 			errs = append(errs, err)
 			continue
 		case now != v.Default && !v.Must:
-			t.log.Warn(v.Name+" was changed by another program and is left unchanged: "+v.Otherwise, "value", now,
-				"recommended", v.Want)
+			t.log.Warn(v.Name+" was changed by another program and keeps that value, so "+v.Otherwise,
+				"value", now, "recommended", v.Want)
 			continue
 		}
 		t.kept.Sysctls = append(t.kept.Sysctls, sysctlBefore{v.Name, now, v.Want})
@@ -141,7 +141,8 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 		}
 		if err != nil {
 			t.kept.Sysctls = t.kept.Sysctls[:len(t.kept.Sysctls)-1]
-			errs = append(errs, fmt.Errorf("%s stays %s: %s: %w", v.Name, now, v.Otherwise, err))
+			errs = append(errs, fmt.Errorf("cannot change %s from %s, so %s: %w",
+				v.Name, now, v.Otherwise, err))
 			continue
 		}
 		t.log.Info("set "+v.Name+" until services are removed", "value", v.Want, "before", now)

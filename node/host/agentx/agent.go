@@ -58,7 +58,7 @@ func (a *Agent) Run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		a.cfg.Trouble(fmt.Errorf("the SNMP agent at %s: %w", a.cfg.Address, err))
+		a.cfg.Trouble(fmt.Errorf("SNMP agent at %s: %w", a.cfg.Address, err))
 		pulse.Sleep(ctx, again)
 	}
 }
@@ -107,7 +107,7 @@ func (a *Agent) serve(ctx context.Context) error {
 			return err
 		}
 		if p.kind == closing {
-			return errors.New("it closed the session")
+			return errors.New("the agent closed the session")
 		}
 		if err := a.answer(ctx, conn, p); err != nil {
 			return err
@@ -147,10 +147,10 @@ func (a *Agent) ask(conn net.Conn, h header, b buffer) (session uint32, err erro
 		return 0, err
 	}
 	if _ = p.uint32(); p.kind != response || p.packet != h.packet {
-		return 0, errors.New("its response is not valid AgentX")
+		return 0, errors.New("invalid AgentX response")
 	}
 	if code := p.uint16(); code != 0 || p.err != nil {
-		return 0, fmt.Errorf("it refused the request with error %d", code)
+		return 0, fmt.Errorf("request refused with error %d", code)
 	}
 	return p.session, nil
 }

@@ -47,7 +47,7 @@ const (
 
 func Open(name string, index int, out func(any)) (*Tap, error) {
 	fail := func(err error) (*Tap, error) {
-		return nil, fmt.Errorf("adverts of other programs on %s: %w", name, err)
+		return nil, fmt.Errorf("cannot monitor adverts from other programs on %s: %w", name, err)
 	}
 	// 0: nothing until bound
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)

@@ -310,7 +310,7 @@ func (s *Sessions) step(ev bfd.Event) {
 			if a.Why != "" {
 				err = fmt.Errorf("bfd_instance %s: %s", a.Session, a.Why)
 			}
-			s.trouble("the session of bfd_instance "+a.Session, err)
+			s.trouble("session of bfd_instance "+a.Session, err)
 		}
 	}
 	if changed && s.publish != nil {

@@ -58,13 +58,14 @@ func Load(path string, opt config.Options, kept Kept, log,
 			}
 			cfg, _, err := parse(remembered{before})
 			if err != nil {
-				log.Warn("the previous configuration is no longer accepted; reading the file", "error", err)
+				log.Warn("the previous configuration is no longer valid; reading the configuration "+
+					"file instead", "error", err)
 			}
 			return cfg
 		}
 		if first == supervisor.InheritAll {
 			if cfg := goOn(); cfg != nil {
-				log.Info("continuing with the previous configuration; a reload reads the file")
+				log.Info("continuing with the previous configuration; reload to apply the configuration file")
 				return cfg, 0, nil
 			}
 			before = nil
@@ -87,8 +88,9 @@ func Load(path string, opt config.Options, kept Kept, log,
 				d.Keyword, "hint", d.Hint)
 		}
 		if err == nil && full && !some(files) {
-			err = fmt.Errorf("%s is refused: it is empty, possibly because it is being written: reload "+
-				"again when it is complete; to release all VIPs and services, stop the daemon", path)
+			err = fmt.Errorf("%s is refused: the file is empty, possibly because it is still being "+
+				"written. Reload when it is complete. To release all VIPs and services, stop the daemon",
+				path)
 		}
 		if err != nil {
 			cfg := goOn()

@@ -67,7 +67,7 @@ func TestLoadFileEmpty(t *testing.T) {
 		}
 		cfg, _, err := load()
 		if c.refused != (err != nil) || err != nil && !strings.Contains(err.Error(),
-			"reload again when it is complete") {
+			"Reload when it is complete") {
 			t.Errorf("%q: %v", c.text, err)
 		}
 		if err == nil && len(cfg.Instances) != c.instances {

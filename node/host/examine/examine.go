@@ -38,8 +38,8 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	defer cancel()
 	if os.Geteuid() != 0 {
 		f.Unseen = append(f.Unseen,
-			"not checked without root: the firewall, other users' processes, the path to other directors; "+
-				"run it with sudo")
+			"the firewall, other users' processes and the path to other directors: these checks need root; "+
+				"run clusterctl doctor with sudo")
 	}
 	interfaces(&f)
 	var heard sync.WaitGroup

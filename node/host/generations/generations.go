@@ -119,7 +119,8 @@ func decode(path string, n int64, b []byte) (cluster.Generation, error) {
 		return cluster.Generation{}, damaged(path, err)
 	}
 	if g.Number != n {
-		return cluster.Generation{}, fmt.Errorf("%s: %w: it holds generation %d", path, ErrDamaged, g.Number)
+		return cluster.Generation{}, fmt.Errorf("%s: %w: the file contains generation %d",
+			path, ErrDamaged, g.Number)
 	}
 	return g, nil
 }

@@ -48,7 +48,7 @@ func LoadActive(gens *Dir, opt config.Options) func() (*config.Config, int64, er
 		for _, n := range slices.Backward(numbers) {
 			if older, lerr := gens.Load(n); n < g.Number && lerr == nil {
 				if cfg, perr := parse(older); perr == nil {
-					return cfg, n, fmt.Errorf("generation %d runs in its place: %w", n, err)
+					return cfg, n, fmt.Errorf("falling back to generation %d: %w", n, err)
 				}
 			}
 		}

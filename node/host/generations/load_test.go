@@ -30,7 +30,7 @@ func TestLoadActiveFallsBack(t *testing.T) {
 	save(3, "vrrp_instance V {\n interfaze eth0\n}\n")
 	cfg, n, err := load()
 	if cfg == nil || n != 2 || err == nil ||
-		!strings.Contains(err.Error(), "generation 2 runs in its place") ||
+		!strings.Contains(err.Error(), "falling back to generation 2") ||
 		!strings.Contains(err.Error(), "interfaze") {
 		t.Errorf("generation %d, error %v", n, err)
 	}

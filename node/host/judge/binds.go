@@ -23,7 +23,7 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 	if cfg.Global.DynamicInterfaces.V {
 		return nil // it may come later
 	}
-	const down = "which health checks use as their source: their real servers would be DOWN"
+	const down = "which health checks use as their source, so the checked real servers would be DOWN"
 	there := map[string]bool{}
 	for dev, list := range have {
 		there["bind_if "+dev] = true
@@ -45,11 +45,13 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 		switch {
 		case floating[key]:
 			d.Code = codeSourceMoves
-			d.Message = fmt.Sprintf("%s has %s only while it is its owner, %s until then", name, s.V, down)
+			d.Message = fmt.Sprintf("health checks use VIP %s as their source, so their real servers would "+
+				"be DOWN on %s whenever it is not the owner", s.V, name)
 			d.Hint = "add ha_suspend to the virtual_server, or use an address that the director always has"
 		case s.Keyword == "bind_if":
 			d.Message = fmt.Sprintf("%s has no interface %q, %s", name, s.V, down)
-			d.Hint = fmt.Sprintf("it has %s; write a line for each director: @DIRECTOR bind_if NAME",
+			d.Hint = fmt.Sprintf("available interfaces: %s; write a line for each director: @DIRECTOR "+
+				"bind_if NAME",
 				strings.Join(slices.Sorted(maps.Keys(have)), " "))
 		default:
 			d.Message = fmt.Sprintf("%s has no address %s, %s", name, s.V, down)

@@ -36,7 +36,7 @@ func ErrandsOf(cfg *config.Config) Errands {
 func (e *Errands) Check() error {
 	if slices.ContainsFunc(e.Programs, func(p config.Program) bool { return len(p.Argv) == 0 }) ||
 		slices.Contains(e.TrackFiles, nil) {
-		return errors.New("a program or a file without a name")
+		return errors.New("a program or file name is empty")
 	}
 	return nil
 }
@@ -74,7 +74,7 @@ func firewall(e Errands, node string) config.Diagnostics {
 		return nil // without nf_tables there is none
 	}
 	return config.Diagnostics{{Severity: config.Error, Code: CodeForeignTable, Pos: table.Pos,
-		Keyword: "nftables", Message: fmt.Sprintf("on %s %v", node, err),
+		Keyword: "nftables", Message: fmt.Sprintf("on %s: %v", node, err),
 		Hint: "choose the name of a table that does not exist yet; if keepalived left the existing one " +
 			"behind, delete it with: nft delete table inet " + theirs.Name}}
 }
@@ -92,14 +92,14 @@ func keys(e Errands, node string) (out config.Diagnostics) {
 			Hint: "create the key file with mode 0600. Its content must be \"hex:\" followed by the output " +
 				"of openssl rand -hex 32, and must be the same on all directors"}
 		if _, err := conffile.Key(f.V); err != nil {
-			d.Message = fmt.Sprintf("on %s the key of auth_hmac cannot be used: %v", node, err)
+			d.Message = fmt.Sprintf("the auth_hmac key cannot be used on %s: %v", node, err)
 			out = append(out, d)
 			continue
 		}
 		if st, err := os.Stat(f.V); err == nil && st.Mode()&0o077 != 0 {
 			d.Severity, d.Code, d.Hint = config.Warning, "readable-secret", "chmod 600 "+
 				shellescape.Quote(f.V)
-			d.Message = fmt.Sprintf("on %s users other than root can read the key in %s", node, f.V)
+			d.Message = fmt.Sprintf("on %s, users other than root can read the key in %s", node, f.V)
 			out = append(out, d)
 		}
 	}

@@ -51,7 +51,8 @@ func interfaces(cfg *config.Config, have map[string][]netip.Prefix,
 		out = append(out, config.Diagnostic{Severity: config.Error, Code: "no-such-interface", Pos: pos,
 			Keyword: keyword,
 			Message: fmt.Sprintf("%s has no interface %q", node, name),
-			Hint:    fmt.Sprintf("it has %s; where names differ per director, write one line for each: @DIRECTOR %s NAME", names, cmp.Or(keyword, "interface"))})
+			Hint: fmt.Sprintf("available interfaces: %s; if names differ per director, write one line "+
+				"for each: @DIRECTOR %s NAME", names, cmp.Or(keyword, "interface"))})
 	}
 	for _, in := range cfg.Instances {
 		want(in.Interface.V, in.Interface.Pos, "interface")
@@ -83,10 +84,11 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 			continue // said elsewhere, or it brings the address along
 		}
 		family, six, hint := "IPv4", in.Family.V == 6, "assign an address (DHCP may still provide one), "+
-			"or name another interface"
+			"or use another interface"
 		if six {
 			family = "link-local IPv6"
-			hint = "sysctl -w net.ipv6.conf." + in.Interface.V + ".disable_ipv6=0 gives it one where IPv6 is off; or name another interface"
+			hint = "if IPv6 is disabled, run sysctl -w net.ipv6.conf." +
+				in.Interface.V + ".disable_ipv6=0; otherwise use another interface"
 		}
 		set, keyword := node.SourceLine(in)
 		var fit []string
@@ -109,7 +111,7 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 		case len(fit) == 0:
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: "interface-without-address",
 				Pos: in.Interface.Pos, Keyword: "interface",
-				Message: fmt.Sprintf("%s of %s has no %s address for the adverts of vrrp_instance %s: the "+
+				Message: fmt.Sprintf("%s on %s has no %s address for the adverts of vrrp_instance %s: the "+
 					"instance would be in FAULT", in.Interface.V, name, family, in.Name),
 				Hint: hint})
 		}

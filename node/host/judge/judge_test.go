@@ -75,23 +75,26 @@ func TestJudge(t *testing.T) {
 			"d1 has no address 10.255.0.1"},
 		{"source address that may come later", "global_defs { dynamic_interfaces }\n" + instance("mcast_src_ip 10.0.0.12"), ""},
 		{"interface without an address", strings.Replace(instance(""), "eth0", "eth1", 1),
-			"eth1 of d1 has no IPv4 address for the adverts of vrrp_instance V"},
+			"eth1 on d1 has no IPv4 address for the adverts of vrrp_instance V"},
 		{"interface without an address of the family", strings.Replace(instance(""), "10.0.0.1/24", "fd00::1/64", 1),
-			"eth0 of d1 has no link-local IPv6 address"},
+			"eth0 on d1 has no link-local IPv6 address"},
 		{"network of an address", strings.Replace(instance(""), "10.0.0.1/24", "10.0.9.1", 1),
 			"10.0.9.1 is not in any subnet of eth0 (10.0.0.0/24)"},
 		{"missing", instance("notify DIR/none.sh"), "script DIR/none.sh does not exist on d1 [script-missing]"},
 		{"missing in PATH", instance("notify nosuchprogram"), "script nosuchprogram does not exist on d1 [script-missing]"},
 		{"a word of the shell", instance("notify \"[[ -f /x ]] && exit 1\""),
 			"there is no program [[ on d1 [script-missing]; it is a shell builtin"},
-		{"not executable", instance("notify_master DIR/plain.sh"), "script DIR/plain.sh is not an executable file on d1 [script-not-runnable]"},
+		{"not executable", instance("notify_master DIR/plain.sh"), "script DIR/plain.sh is not executable " +
+			"on d1 [script-not-runnable]"},
 		{"not executable by its user", instance(`notify_fault "DIR/mine.sh now" nobody`),
-			"script DIR/mine.sh is not an executable file by nobody on d1 [script-not-runnable]"},
-		{"a directory", instance("notify_backup DIR"), "script DIR is not an executable file on d1 [script-not-runnable]"},
+			"script DIR/mine.sh is not executable by nobody on d1 [script-not-runnable]"},
+		{"a directory", instance("notify_backup DIR"), "script DIR is not executable on d1 " +
+			"[script-not-runnable]"},
 		{"no such user", instance(`notify_stop "DIR/good.sh" nosuchuser`), `user "nosuchuser" does not exist on this host [script-missing]`},
 		{"nobody to run scripts as", strings.Replace(instance("notify DIR/good.sh"), "script_user root",
 			"script_user nosuchuser", 1),
-			`scripts that name no user cannot be run on d1: user "nosuchuser" does not exist on this host [unknown-user]`},
+			`scripts without an explicit user cannot be run on d1: ` +
+				`user "nosuchuser" does not exist on this host [unknown-user]`},
 		{"written on Windows", instance("notify DIR/dos.sh"),
 			`script DIR/dos.sh needs the interpreter "/bin/sh\r", which does not exist on d1 [script-not-runnable]`},
 		{"no interpreter", instance("notify DIR/perl.sh"),
@@ -114,17 +117,20 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
 			"scripts are run without enable_script_security"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
-			"[script-not-runnable]; chmod +x DIR/plain.sh; until then the instances that track it ignore it, as in keepalived"},
+			"[script-not-runnable]; chmod +x DIR/plain.sh; until then, instances ignore this script, as in " +
+				"keepalived"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),
-			"script DIR/plain.sh is not an executable file on d1 [script-not-runnable]; chmod +x DIR/plain.sh; until then its real servers stay in service unchecked"},
+			"script DIR/plain.sh is not executable on d1 [script-not-runnable]; chmod +x DIR/plain.sh; " +
+				"until then its real servers stay in service unchecked"},
 		{"a check from an address that is there", service("TCP_CHECK { bindto 10.0.0.11\n bind_if eth1 }"), ""},
 		{"a check from another director's address", service("TCP_CHECK { bindto 10.0.0.12 }\n HTTP_GET { bindto 10.0.0.12\n url { path / } }"),
-			"d1 has no address 10.0.0.12, which health checks use as their source: their real servers would be DOWN [no-check-source]; write a line for each director: @"},
+			"d1 has no address 10.0.0.12, which health checks use as their source, so the checked real " +
+				"servers would be DOWN [no-check-source]; write a line for each director: @"},
 		{"one host of an SMTP_CHECK", service("SMTP_CHECK { host { connect_ip 10.0.0.2\n bindto 10.0.0.12 } }"), "d1 has no address 10.0.0.12"},
 		{"a check over an interface that is not there", service("TCP_CHECK { bind_if eth9 }"),
 			`d1 has no interface "eth9", which health checks use as their source`},
 		{"a check from a virtual address", instance("") + service("TCP_CHECK { bindto 10.0.0.1 }"),
-			"d1 has 10.0.0.1 only while it is its owner"},
+			"VIP 10.0.0.1 as their source, so their real servers would be DOWN on d1 whenever"},
 		{"a check that is made only with the virtual address",
 			instance("") + strings.Replace(service("TCP_CHECK { bindto 10.0.0.1 }"), "lb_algo",
 				"ha_suspend\n lb_algo",
@@ -227,8 +233,9 @@ vrrp_instance VI_1 {
 	for _, d := range Forbidden(ErrandsOf(cfg), notify.NewPolicy(path), "d1") {
 		got = append(got, fmt.Sprint(d.Line))
 		way := map[int32]string{2: "in /run/keepalived/; ", 5: "in /run/keepalived/; "}[d.Line] // where clusterd.service may write
-		if d.Severity != config.Error || !strings.Contains(d.Hint, way) || way == "" && !strings.Contains(d.Hint, "add to it: ") &&
-			!strings.Contains(d.Hint, "/etc/keepalived/") {
+		if d.Severity != config.Error || !strings.Contains(d.Hint, way) ||
+			way == "" && !strings.Contains(d.Hint, "add this line to it: ") &&
+				!strings.Contains(d.Hint, "/etc/keepalived/") {
 			t.Errorf("%s: %s", d, d.Hint)
 		}
 	}

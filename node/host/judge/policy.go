@@ -22,19 +22,19 @@ func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics
 			return
 		}
 		d := config.Diagnostic{Severity: config.Error, Code: CodeForbidden, Pos: pos, Keyword: keyword,
-			Message: fmt.Sprintf("on %s %v", node, err), Hint: "fix that on " + node}
+			Message: fmt.Sprintf("on %s: %v", node, err), Hint: "fix that on " + node}
 		var f *notify.Forbidden
 		if errors.As(err, &f) {
 			d.Message = fmt.Sprintf("the policy of %s does not let pushed configurations %s", node, f.What)
 			d.Hint = "put the command into a script in /etc/keepalived/"
 			switch {
 			case strings.HasPrefix(f.Line, "write "):
-				d.Hint = fmt.Sprintf("name a file in /run/keepalived/; or, as root there, do two things: "+
-					"let clusterd.service write elsewhere (ReadWritePaths), and add this line to %s: %s",
+				d.Hint = fmt.Sprintf("use a file in /run/keepalived/; or, as root on that director, add "+
+					"the path to ReadWritePaths in clusterd.service and add this line to %s: %s",
 					f.By, f.Line)
 			case f.Line != "":
-				d.Hint = fmt.Sprintf("use only what the policy file %s allows; or, as root there, add to "+
-					"it: %s", f.By, f.Line)
+				d.Hint = fmt.Sprintf("use only what the policy file %s allows; or, as root on that "+
+					"director, add this line to it: %s", f.By, f.Line)
 			}
 		}
 		out = append(out, d)

@@ -31,7 +31,7 @@ const (
 
 // until is what happens while a program cannot be run (keepalived 2.2.7, measured).
 var until = map[string]string{
-	"vrrp_script": "; until then the instances that track it ignore it, as in keepalived",
+	"vrrp_script": "; until then, instances ignore this script, as in keepalived",
 	"MISC_CHECK":  "; until then its real servers stay in service unchecked, as in keepalived",
 }
 
@@ -47,8 +47,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			nobody = true
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoUser, Pos: u.Pos,
 				Keyword: "script_user",
-				Message: fmt.Sprintf("scripts that name no user cannot be run on %s: %v", node, err),
-				Hint:    "create the user there, or name another one"})
+				Message: fmt.Sprintf("scripts without an explicit user cannot be run on %s: %v", node, err),
+				Hint:    "create the user on that host, or specify another user"})
 		}
 	}
 	said := map[string]bool{}
@@ -79,12 +79,13 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		st, err := os.Stat(path)
 		if err != nil && shellWords.MatchString(path) {
-			add(CodeNoProgram, "it is a shell builtin: put it in a script in /etc/keepalived/ and name "+
-				"that script"+
+			add(CodeNoProgram, "it is a shell builtin: put it in a script in /etc/keepalived/ and use that "+
+				"script instead"+
 				until[c.Block], "there is no program %s on %s", path, node)
 			continue
 		} else if err != nil {
-			add(CodeNoProgram, "install it there"+until[c.Block], "script %s does not exist on %s", path, node)
+			add(CodeNoProgram, "install it on that host"+until[c.Block], "script %s does not exist on %s",
+				path, node)
 			continue
 		}
 		cred, err := notify.Credential(c.Command, id)
@@ -93,7 +94,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if err != nil {
 			add(CodeNoProgram,
-				"create the user there, or name another one (script_user, or after the command)",
+				"create the user on that host, or specify another user (script_user, or after the command)",
 				"script %s cannot be run on %s: %v", path, node, err)
 			continue
 		}
@@ -107,7 +108,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			}
 			hint := "chmod +x " + shellescape.Quote(path)
 			add(CodeNotRunnable, hint+until[c.Block],
-				"script %s is not an executable file%s on %s", path, who, node)
+				"script %s is not executable%s on %s", path, who, node)
 			continue
 		}
 		if line, lacks := notify.Interpreter(path); lacks {
@@ -158,8 +159,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add to global_defs, above all scripts: script_user NAME",
 			Message: fmt.Sprintf("%s has no user keepalived_script, and there is no script_user. "+
-				"keepalived disables the script at %s and all others that name no user, so their failures "+
-				"cause no failover. Unlike keepalived, clusterd runs them as root", node,
+				"keepalived disables the script at %s and all others without an explicit user, so their "+
+				"failures cause no failover. Unlike keepalived, clusterd runs them as root", node,
 				ownerless.Pos)})
 	}
 	return out

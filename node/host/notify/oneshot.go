@@ -33,7 +33,7 @@ func runOnce(ctx context.Context, what string, load func() (*config.Config, int6
 	log *slog.Logger, which func(*config.Global) (*config.Command, time.Duration)) {
 	cfg, _, err := load()
 	if cfg == nil {
-		log.Debug(what+" is not known", "error", err)
+		log.Debug(what+" is skipped: the configuration cannot be loaded", "error", err)
 		return
 	}
 	c, limit := which(&cfg.Global)

@@ -55,10 +55,13 @@ const DefaultPolicy = `# What pushed configurations may do on this host, and who
 # Only root writes this file. Changes apply to this host within a second. Without this file there are no
 # limits, so anyone who can push effectively has root on every director.
 
-# Programs: a directory, whose files may get any arguments; a program, with any arguments; or one
-# with the arguments that it may get. There * is a word without blanks and quotes, and at the end
-# whatever follows, but no options: no word that begins with - or +. A + before all others allows
-# options such as +short and +time=1. What test looks at must be readable, see below.
+# Programs that may be run. A line takes one of three forms:
+#   run /DIRECTORY/        any program in the directory, with any arguments
+#   run /PROGRAM           this program, with any arguments
+#   run /PROGRAM ARGS...   this program, with matching arguments only
+# In ARGS, * matches one word without spaces or quotes, and a final * matches all remaining words.
+# It never matches an option (a word that starts with - or +). A + as the first argument allows
+# options such as +short and +time=1. Files that test examines must be readable (see "read" below).
 run /etc/keepalived/
 run /etc/quorate/scripts/
 run /usr/lib/keepalived/
@@ -84,20 +87,20 @@ run /usr/bin/bash -c </dev/tcp/*
 run /usr/bin/timeout * /usr/bin/bash -c </dev/tcp/*
 run /usr/bin/timeout * /bin/bash -c </dev/tcp/*
 
-# Users that scripts may run as, with the groups that they are in; a line "group NAME" adds others.
+# Users that scripts may run as, with their own groups. To allow another group, add "group NAME".
 user root keepalived_script nobody
 
-# Where notify_fifo may make pipes, and track_file may write (init_file).
+# Where notify_fifo may create pipes, and where track_file may write its init_file.
 write /run/keepalived/
 write /etc/keepalived/state/
 
-# Files and directories that may be read, besides those above, by track_file, the SSL block, and
-# scripts that test whether a file can be read. Without any such line: all files of this host.
+# Additional files and directories that track_file, the SSL block and file tests in scripts may read.
+# If there is no "read" line, every file on this host may be read.
 read /etc/keepalived/
 read /etc/ssl/certs/
 
-# Where webhooks may go: lines such as "connect hooks.slack.com" or "connect 127.0.0.1:9093". Without any:
-# anywhere except this host itself and cloud metadata addresses.
+# Allowed webhook destinations, such as "connect hooks.slack.com" or "connect 127.0.0.1:9093". If there
+# is no "connect" line, every destination is allowed except this host and cloud metadata addresses.
 
 # Only root can use the control socket. A line like this gives a role to a group (docs/security.md):
 # socket adm viewer
@@ -195,8 +198,9 @@ func readPolicy(path string) (*policyRules, error) {
 		if better := r.add(words); better != "" && len(r.faults) < maxFaults {
 			at := fmt.Sprintf("%s line %d", path, n)
 			text := strings.Join(words, " ")
-			r.faults[at] = node.Condition{Text: fmt.Sprintf("%s allows nothing: %q", at, text[:min(len(text), 200)]),
-				Todo: "as root, instead of that: " + better}
+			r.faults[at] = node.Condition{Text: fmt.Sprintf("%s is invalid and allows nothing: %q",
+				at, text[:min(len(text), 200)]),
+				Todo: "as root, replace the line with: " + better}
 		}
 	}
 	return r, nil
@@ -224,7 +228,7 @@ func (r *policyRules) add(words []string) (better string) {
 	}
 	switch {
 	case !known:
-		return "run, user, group, write, read, connect or socket as the first word"
+		return "a line that starts with run, user, group, write, read, connect or socket"
 	case len(words) == 1:
 		return form
 	}
@@ -388,8 +392,8 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 				shellescape.Quote(program) + ")", p.path}
 		}
 		if !writtenFor(argv[0], program) {
-			return nil, fmt.Errorf("%s is not passed to the interpreter %s for a pushed configuration, "+
-				"because its first line is not #!%s",
+			return nil, fmt.Errorf("a pushed configuration may not run %s with the interpreter %s, because "+
+				"the script's first line is not #!%s",
 				program, argv[0], argv[0])
 		}
 	}
@@ -404,7 +408,7 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 	}
 	if os.Geteuid() == 0 && (cred == nil || cred.Uid == 0) {
 		if err := Trusted(program); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("not run as root for a pushed configuration: %w", err)
+			return nil, fmt.Errorf("a pushed configuration may not run this script as root: %w", err)
 		}
 	}
 	return argv, nil

@@ -138,7 +138,8 @@ func TestPolicyFaults(t *testing.T) {
 		{"run", "run /PROGRAM or run /DIRECTORY/", true, true},
 		{"write run/x", "write /run/x", true, true},
 		{"socket adm viewr", "socket GROUP viewer, operator or admin", true, true},
-		{"allow everything", "run, user, group, write, read, connect or socket as the first word", false, false},
+		{"allow everything", "a line that starts with run, user, group, write, read, connect or socket",
+			false, false},
 		{"raed /etc/ssl/", "run, user, group", false, false},
 		{"read etc/ssl/", "read /etc/ssl/", false, true},
 		{"read /etc/ssl/ /etc/pki/", "read /FILE or read /DIRECTORY/", false, true},
@@ -148,7 +149,8 @@ func TestPolicyFaults(t *testing.T) {
 		p := NewPolicy(file)
 		f := p.Faults()[file+" line 2"]
 		if (f.Text == "") != (c.better == "") || !strings.Contains(f.Todo, c.better) ||
-			f.Text != "" && f.Text != fmt.Sprintf("%s line 2 allows nothing: %q", file, c.line) {
+			f.Text != "" && f.Text != fmt.Sprintf("%s line 2 is invalid and allows nothing: %q",
+				file, c.line) {
 			t.Errorf("%s: %q, %q, want %q", c.line, f.Text, f.Todo, c.better)
 		}
 		if _, err := p.Admit([]string{"/usr/bin/true"}, nil, nil); err != nil {
@@ -234,7 +236,7 @@ func TestPolicyInterpreters(t *testing.T) {
 		hosttest.Must(t, os.WriteFile(script, []byte(c.first+"\n"), 0o700))
 		_, err := NewPolicy(file).Admit([]string{"/usr/bin/" + c.by, script}, nil, nil)
 		if (err == nil) != c.ok || err != nil && !strings.Contains(err.Error(),
-			"its first line is not #!/usr/bin/"+c.by) {
+			"script's first line is not #!/usr/bin/"+c.by) {
 			t.Errorf("%s, %s: %v", c.by, c.first, err)
 		}
 	}

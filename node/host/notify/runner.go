@@ -175,7 +175,7 @@ func Serve(ctx context.Context, l *net.UnixListener, policy *Policy, renew <-cha
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		case err != nil:
-			log.Warn("scripts: lost a connection", "error", err)
+			log.Warn("the script runner lost a connection", "error", err)
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}

@@ -268,7 +268,7 @@ func (s *Spawner) run(c config.Command, extra []string, id identity) (*process, 
 		// "killall" is looked for in PATH. What cannot be started says why below.
 		if path, err := exec.LookPath(argv[0]); err == nil {
 			if err := Trusted(path); err != nil {
-				return nil, fmt.Errorf("not run as root, since enable_script_security is set: %w", err)
+				return nil, fmt.Errorf("enable_script_security forbids running this script as root: %w", err)
 			}
 		}
 	}

@@ -21,7 +21,7 @@ type Fence struct{ arp, ip4, ip6 int }
 
 // ErrNoFence means that no rule consumed a control packet: the tables are missing, were restored
 // from a saved ruleset, or do not know the lifetime.
-var ErrNoFence = errors.New("the fence is not in nftables")
+var ErrNoFence = errors.New("the fence rules are missing from nftables")
 
 // FenceSpec is the wanted content of the fence tables.
 type FenceSpec struct {

@@ -68,7 +68,8 @@ func refusedSets(t *nftables.Table) (v4, v6 *nftables.Set) {
 type ForeignTableError struct{ Name string }
 
 func (e *ForeignTableError) Error() string {
-	return fmt.Sprintf("nftables: the table inet %s has rules that are not clusterd's, and is left unchanged",
+	return fmt.Sprintf("nftables: the table inet %s contains rules that clusterd did not create, and is "+
+		"left unchanged",
 		e.Name)
 }
 

@@ -107,5 +107,5 @@ func vrfTable(name string) (uint32, error) {
 	if v, ok := l.(*netlink.Vrf); ok {
 		return v.Table, nil
 	}
-	return 0, fmt.Errorf("vrf %s: it is a %s", name, l.Type())
+	return 0, fmt.Errorf("vrf %s: the interface is of type %s, not vrf", name, l.Type())
 }

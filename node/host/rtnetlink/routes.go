@@ -81,7 +81,7 @@ func (op routeOp) head() (h routeHead, err error) {
 		Protocol: protocolKeepalived, Type: routeTypes[r.Type]}, table: unix.RT_TABLE_MAIN,
 		flags: netlink.Create}
 	if h.Type == 0 {
-		return h, fmt.Errorf("type %q: the kernel has no such routes", r.Type)
+		return h, fmt.Errorf("type %q: the kernel does not support this route type", r.Type)
 	}
 	switch r.Type { // as ip-route(8) has it; keepalived's unicast routes have the widest scope (2.2.7, measured)
 	case "local", "nat":
@@ -274,7 +274,7 @@ func metric(name, value string) (uint32, error) {
 	digits := strings.TrimRight(value, "nmus")
 	x, err := strconv.ParseFloat(digits, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not a time", value)
+		return 0, fmt.Errorf("%q is not a valid duration", value)
 	}
 	switch value[len(digits):] {
 	case "":
@@ -287,7 +287,7 @@ func metric(name, value string) (uint32, error) {
 	case "ns":
 		x /= 1e6
 	default:
-		return 0, fmt.Errorf("%q is not a time", value)
+		return 0, fmt.Errorf("%q is not a valid duration", value)
 	}
 	return uint32(min(max(x, minRTT)*units, math.MaxUint32)), nil
 }

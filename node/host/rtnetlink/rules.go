@@ -97,7 +97,7 @@ func (op ruleOp) action(head *unix.RtMsg, attrs *netlink.AttributeEncoder) error
 		attrs.Uint8(unix.FRA_L3MDEV, 1)
 	default:
 		if head.Type = ruleActions[r.Action]; head.Type == 0 {
-			return fmt.Errorf("type %q: the kernel has no such rules", r.Action)
+			return fmt.Errorf("type %q: the kernel does not support this rule type", r.Action)
 		}
 	}
 	return nil

@@ -137,7 +137,7 @@ func makeVMAC(v node.VMAC) error {
 			return nil
 		case same: // made by hand, or by a worker that was killed at that instant
 		case !ours:
-			what := "not one with MAC address " + node.MAC(v.MAC)
+			what := "not a macvlan with MAC address " + node.MAC(v.MAC)
 			if v.IPVLAN != "" {
 				what = "not an ipvlan in mode " + v.IPVLAN
 			}
@@ -211,8 +211,8 @@ func addVMAC(v node.VMAC, attrs netlink.LinkAttrs) error {
 	}
 	err := netlink.LinkAdd(l)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return fmt.Errorf("%w: either this kernel has no %s support (run modprobe %s), or interface %s is "+
-			"of a kind that cannot have one",
+		return fmt.Errorf("%w: either this kernel has no %s support (run modprobe %s), or interface %s "+
+			"does not support it",
 			err, kind, kind, v.Parent)
 	}
 	return err

@@ -13,7 +13,8 @@ import (
 
 // JoinAnew is the way on for a director that does not know any more who it is.
 func JoinAnew(dir string) string {
-	return "on another director: clusterctl status shows who is missing; clusterctl member remove NAME; clusterctl token create; then here: systemctl stop clusterd; mv " +
+	return "rejoin this director. On another director (clusterctl status there shows the NAME): clusterctl " +
+		"member remove NAME; clusterctl token create. Then on this host: systemctl stop clusterd; mv " +
 		shellescape.Quote(dir) + " " + shellescape.Quote(dir+".old") + "; clusterctl join --name NAME --address IP; systemctl start clusterd"
 }
 
@@ -26,7 +27,7 @@ type identity struct {
 
 func parseIdentity(b []byte) (id identity, err error) {
 	if err = json.Unmarshal(b, &id); err == nil && id.Name == "" {
-		err = errors.New("it names no node")
+		err = errors.New("it contains no director name")
 	}
 	return id, err
 }

@@ -108,7 +108,7 @@ func HandOver(dir, keep string, to *syscall.Credential) error {
 	defer func() { _ = d.Close() }()
 	if !Shared(dir, to) {
 		if err := errors.Join(d.Chown(0, int(to.Gid)), unix.Fchmod(int(d.Fd()), mode)); err != nil {
-			return fmt.Errorf("share %s with user %s: %w", dir, User, err)
+			return fmt.Errorf("cannot grant access to %s for user %s: %w", dir, User, err)
 		}
 	}
 	return give(d, keep, to, maxDepth)
@@ -126,7 +126,8 @@ func give(dir *os.File, keep string, to *syscall.Credential, depth int) error {
 			continue
 		}
 		if err := giveOne(dir, name, to, depth); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("give %s to user %s: %w", filepath.Join(dir.Name(), name), User, err)
+			return fmt.Errorf("cannot change the owner of %s to %s: %w",
+				filepath.Join(dir.Name(), name), User, err)
 		}
 	}
 	return nil

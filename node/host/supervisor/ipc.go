@@ -130,7 +130,7 @@ func (q *Question) Check() error {
 	if q.Conns != nil {
 		words = append(words, q.Conns.State)
 		if q.Conns.Most < 0 || q.Conns.Most > maxConns {
-			return fmt.Errorf("%d connections cannot be listed", q.Conns.Most)
+			return fmt.Errorf("cannot list %d connections: the number is out of range", q.Conns.Most)
 		}
 	}
 	if len(q.Witness) > MaxWitness {
@@ -138,10 +138,10 @@ func (q *Question) Check() error {
 			len(q.Witness), MaxWitness)
 	}
 	if q.Ping != nil && !q.Ping.Addr.IsValid() {
-		return errors.New("a ping without an address")
+		return errors.New("the ping request has no address")
 	}
 	if slices.ContainsFunc(words, func(s string) bool { return len(s) > maxWords }) {
-		return fmt.Errorf("a pattern of more than %d bytes", maxWords)
+		return fmt.Errorf("the pattern is longer than %d bytes", maxWords)
 	}
 	return nil
 }

@@ -489,7 +489,7 @@ func (w *watchdog) end(s syscall.Signal, which func(*child) bool) {
 		case <-limit.C:
 			for _, c := range w.children {
 				if c.cmd != nil && which(c) {
-					w.Logger.Error("worker does not stop, killing it", "worker", c.Name, "pid",
+					w.Logger.Error("worker did not stop in time; killing it", "worker", c.Name, "pid",
 						c.cmd.Process.Pid)
 				}
 			}

@@ -163,7 +163,7 @@ func TestWatchKillsTheDeaf(t *testing.T) {
 	if err := <-result; err != nil {
 		t.Error(err)
 	}
-	if !strings.Contains(log.String(), "does not stop, killing it") ||
+	if !strings.Contains(log.String(), "did not stop in time; killing it") ||
 		!strings.Contains(log.String(), "signal 9") {
 		t.Error(log.String())
 	}
