@@ -64,9 +64,9 @@ prevents connections from surviving a failover.`,
 				}
 			}
 			if len(names) < 2 {
-				return api.Errorf(api.CodeNotFound, "fewer than two directors have connection sync").
-					WithHint("for the reason: clusterctl show sync. With lvs_sync_daemon the kernels may " +
-						"still have the connections: clusterctl conn --node NAME")
+				return api.Errorf(api.CodeNotFound, "connection sync is running on fewer than two directors").
+					WithHint("clusterctl show sync shows why. If you use lvs_sync_daemon, list each " +
+						"kernel's connections with clusterctl conn --node NAME")
 			}
 			if len(args) == 0 {
 				x, err := verifyAll(ctx, cl, names, canaryWait)
@@ -148,7 +148,7 @@ func (x *canary) isOn(ctx context.Context, cl *api.Client, name string) bool {
 func showCanary(w io.Writer, x canary) {
 	on := strings.Join(slices.Sorted(maps.Keys(x.Found)), " ")
 	if len(x.Missing) > 0 {
-		on = cmp.Or(on, "nobody") + ", missing on " + strings.Join(x.Missing, " ")
+		on = cmp.Or(on, "none") + ", missing on " + strings.Join(x.Missing, " ")
 	}
 	last := 0.0
 	for _, t := range x.Found {

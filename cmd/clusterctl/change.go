@@ -209,7 +209,7 @@ func (c *cli) mayGo(st *health.Status, read map[string]*config.Config, p *pushFl
 	if len(gone) == 0 || p.yes || p.req.DryRun || p.plan || !c.TTY {
 		return nil
 	}
-	return c.ask("clients lose " + strings.Join(gone, " ") + ". Continue?")
+	return c.ask("clients will no longer reach " + strings.Join(gone, " ") + ". Continue?")
 }
 
 // activeNumber is the generation that runs now, 0 if there is none.
@@ -269,8 +269,8 @@ func (c *cli) rollbackCmd() *cobra.Command {
 			}
 			if age := time.Since(active.Time); to == 0 && active.Again > 0 && age < twice && c.TTY && !p.yes && !p.plan &&
 				!p.req.DryRun {
-				if err := c.ask(fmt.Sprintf("generation %d, from %v ago, is already a rollback. Roll back "+
-					"further?", active.Number,
+				if err := c.ask(fmt.Sprintf("generation %d, created %v ago, is already a rollback. "+
+					"Roll back further?", active.Number,
 					age.Round(time.Second))); err != nil {
 					return err
 				}
@@ -308,7 +308,7 @@ func (c *cli) confirmCmd() *cobra.Command {
 			if len(args) > 0 {
 				var err error
 				if n, err = strconv.ParseInt(args[0], 10, 64); err != nil || n < 1 {
-					return console.Usagef("generation %q: want a number from 1", args[0])
+					return console.Usagef("invalid generation %q: must be a number, 1 or higher", args[0])
 				}
 			}
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)
@@ -400,11 +400,12 @@ func (c *cli) leftAlone(ctx context.Context, cl *api.Client, id string) {
 	case i < 0:
 		console.Say(c.Err, "nothing was committed\n")
 	case list[i].Active:
-		console.Say(c.Err, "generation %d was committed and its rollout continues: clusterctl status; to "+
-			"roll back: clusterctl rollback\n",
+		console.Say(c.Err, "generation %d was committed and its rollout continues; to follow it: "+
+			"clusterctl status; to roll back: clusterctl rollback\n",
 			list[i].Number)
 	default:
-		console.Say(c.Err, "generation %d was committed, but is no longer active: clusterctl history\n", list[i].Number)
+		console.Say(c.Err, "generation %d was committed, but is no longer active; see clusterctl history\n",
+			list[i].Number)
 	}
 }
 

@@ -224,7 +224,7 @@ func (c *cli) diffCmd() *cobra.Command {
 				return nil
 			}
 			if len(args) != 1 && len(args) != 2 {
-				return console.Usagef("%s: want NEW, or OLD and NEW, got %d arguments", cmd.CommandPath(),
+				return console.Usagef("%s: expected NEW or OLD NEW, but got %d arguments", cmd.CommandPath(),
 					len(args))
 			}
 			return nil
@@ -273,7 +273,7 @@ func (c *cli) sides(ctx context.Context, gen int64, args []string) (old, now sid
 	with := int64(0)
 	if len(args) > 0 {
 		if with, err = strconv.ParseInt(args[0], 10, 64); err != nil || with < 1 {
-			return old, now, console.Usagef("generation %q: want a number from 1", args[0])
+			return old, now, console.Usagef("invalid generation %q: must be a number, 1 or higher", args[0])
 		}
 	}
 	if old, err = c.generation(ctx, gen); err == nil {
@@ -320,7 +320,8 @@ func (c *cli) director(ctx context.Context, node string, files ...side) (string,
 	}
 	slices.Sort(named)
 	named = slices.Compact(named)
-	switch text := fmt.Sprintf("no line of %s applies to %s; it has lines for %s", files[len(files)-1].name,
+	switch text := fmt.Sprintf("no @NAME line in %s matches %s; the names in the file are %s",
+		files[len(files)-1].name,
 		as, strings.Join(named, ", ")); {
 	case sure || len(named) == 0 || slices.Contains(named, as):
 	case node == "":
@@ -375,7 +376,8 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 		if len(changes) == 0 {
 			console.Say(c.Out, "nothing changes for director %s\n", console.Clean(opt.ConfigID))
 			for _, name := range changedFor(old, now) {
-				console.Say(c.Out, "there are changes for %s: add --node %[1]s\n", console.Clean(name))
+				console.Say(c.Out, "there are changes for %s; to see them, add --node %[1]s\n",
+					console.Clean(name))
 			}
 		}
 		for _, x := range changes {

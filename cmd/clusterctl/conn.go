@@ -33,7 +33,7 @@ persistence entry, which keeps the client on the same real server.`,
 		Example: "  clusterctl conn 203.0.113.7\n  clusterctl conn --server 10.0.0.11 --state ESTABLISHED\n  clusterctl conn --virtual 192.0.2.80:443 --list 1000",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return console.Usagef("%s wants one ADDRESS at most", cmd.CommandPath())
+				return console.Usagef("%s takes at most one ADDRESS", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -50,7 +50,7 @@ persistence entry, which keeps the client on the same real server.`,
 				*x.to = e
 			}
 			if list < 0 || list > api.MaxConns {
-				return console.Usagef("--list %d is not from 0 to %d", list, api.MaxConns)
+				return console.Usagef("--list %d: must be between 0 and %d", list, api.MaxConns)
 			}
 			if q.Most = list; list == 0 {
 				q.Most = connsListed
@@ -62,7 +62,7 @@ persistence entry, which keeps the client on the same real server.`,
 				return err
 			}
 			for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
-				console.Say(c.Err, "! %s does not answer, its connections are missing: %s\n", name,
+				console.Say(c.Err, "! %s does not answer, so its connections are missing: %s\n", name,
 					console.Clean(all.Silent[name]))
 			}
 			return c.Print(all, func(w io.Writer) { showConns(w, all, list > 0) })

@@ -78,12 +78,13 @@ func (c *cli) dashboard(ctx context.Context, listen string) error {
 func listenHere(ctx context.Context, address string) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
-		return nil, api.Errorf(api.CodeUsage, "cannot serve the page: %v", err).
+		return nil, api.Errorf(api.CodeUsage, "cannot serve the dashboard: %v", err).
 			WithHint("use another port: clusterctl dashboard --listen 127.0.0.1:0")
 	}
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		_ = l.Close()
-		return nil, api.Errorf(api.CodeUsage, "other machines can reach %s, and this page is not encrypted",
+		return nil, api.Errorf(api.CodeUsage, "other machines can reach %s, and this dashboard is served "+
+			"without TLS",
 			l.Addr()).
 			WithHint("for a browser on another machine: clusterctl dashboard --link")
 	}
@@ -117,7 +118,7 @@ func (c *cli) dashboardLink(ctx context.Context, req api.LinkRequest) error {
 		for k, u := range l.URLs {
 			console.Say(w, "%-7s %s#%s\n", map[bool]string{true: "open", false: "or"}[k == 0], u, l.Token)
 		}
-		console.Say(w, "until   %s; anyone with the link is %s until %s\n", api.Day(l.Opened),
+		console.Say(w, "until   %s; anyone with the link is logged in as %s until %s\n", api.Day(l.Opened),
 			l.Role.WithArticle(), api.Day(l.Ends))
 	})
 }

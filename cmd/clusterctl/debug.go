@@ -69,17 +69,18 @@ If clusterd is down or hangs, run this command as root on each director.`,
 			path := strings.Join(args, "")
 			switch {
 			case path != "" && dir != "":
-				return console.Usagef("%s: a FILE or --dir, not both", cmd.CommandPath())
+				return console.Usagef("%s: give either FILE or --dir, not both", cmd.CommandPath())
 			case dir != "":
 				path = strings.TrimSuffix(filepath.Clean(dir), ".tar.gz")
 			case path == "":
 				path = fmt.Sprintf("quorate-debug-%s-%s.tar.gz", lint.ShortHost(),
 					now.UTC().Format("20060102T150405Z"))
 			case !strings.HasSuffix(path, ".tar.gz"):
-				return console.Usagef("%s: want a name that ends with .tar.gz, or --dir", console.Clean(path))
+				return console.Usagef("%s: the file name must end in .tar.gz; to write a directory, "+
+					"use --dir", console.Clean(path))
 			}
 			if _, err := os.Lstat(path); err == nil {
-				return console.Usagef("%s exists already", console.Clean(path))
+				return console.Usagef("%s already exists", console.Clean(path))
 			}
 			files, clean := c.gather(cmd.Context(), nodes, stateDir, since)
 			if err := cmd.Context().Err(); err != nil {
@@ -262,7 +263,8 @@ func (c *cli) otherHost(ctx context.Context, name string, since time.Duration) [
 	pieces, err := cl.Evidence(ctx, name, since)
 	if err != nil {
 		e := api.AsError(err)
-		return []support.File{{Name: name, Missing: e.Message + "; on that host, as root: clusterctl debug"}}
+		return []support.File{{Name: name,
+			Missing: e.Message + "; run clusterctl debug as root on that host"}}
 	}
 	return support.Of(name, pieces)
 }

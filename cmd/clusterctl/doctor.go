@@ -54,7 +54,7 @@ The exit code is 1 if something needs fixing.`,
 			name := strings.Join(args, "")
 			if n := len(args); all && n > 0 || (all || n > 0) && (file != "" || len(vips) > 0) ||
 				file != "" && len(vips) > 0 {
-				return console.Usagef("%s: DIRECTOR, --all, --file and --vip exclude each other",
+				return console.Usagef("%s: DIRECTOR, --all, --file and --vip are mutually exclusive",
 					cmd.CommandPath())
 			}
 			got, err := &api.Examinations{}, error(nil)
@@ -188,7 +188,7 @@ func examineServer(ctx context.Context, vips []string, tunnel bool) (*api.Examin
 		if ap, err := netip.ParseAddrPort(v); err == nil {
 			s.VIP, s.Port = ap.Addr(), int(ap.Port())
 		} else if s.VIP, err = netip.ParseAddr(v); err != nil {
-			return nil, console.Usagef("--vip %q: want ADDRESS or ADDRESS:PORT", console.Clean(v))
+			return nil, console.Usagef("--vip %q: expected ADDRESS or ADDRESS:PORT", console.Clean(v))
 		}
 		cs.Serves = append(cs.Serves, s)
 	}

@@ -47,7 +47,7 @@ rejected, your edits remain in the file named in the error message.`,
 			}
 			p.ifRev = g.Number
 			if err := c.pushFile(cmd.Context(), &p, path); err != nil {
-				console.Say(c.Err, "your edits are saved in %s: clusterctl push %s --if-rev %d\n",
+				console.Say(c.Err, "your edits are saved in %s; to retry: clusterctl push %s --if-rev %d\n",
 					path, shellescape.Quote(path), g.Number)
 				return err
 			}

@@ -94,7 +94,7 @@ another, until a majority has switched. The others follow automatically.`,
 			case err != nil:
 				return err
 			case to != "etcd" && to != "raft":
-				return console.Usagef("migrate: want --to etcd or --to raft (the built-in store)")
+				return console.Usagef("migrate: specify --to etcd or --to raft (the built-in store)")
 			case lost && to != "raft":
 				return console.Usagef("migrate: --etcd-lost requires --to raft")
 			case (to == "etcd") != (a != nil):

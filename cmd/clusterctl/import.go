@@ -62,11 +62,12 @@ behaves like the original.`,
 					name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 				}
 				if name == "" || strings.ContainsAny(name, " \t@^{}#!\"") {
-					return console.Usagef("%q cannot be the name of a director: write NAME=FILE",
+					return console.Usagef("%q is not a valid director name: use NAME=FILE",
 						console.Clean(name))
 				}
 				if mains[name] != "" {
-					return console.Usagef("director %q is named twice: write NAME=FILE for each", name)
+					return console.Usagef("director %q is given twice: use NAME=FILE with a different NAME "+
+						"for each file", name)
 				}
 				main, err := src.Open(mainFile(path))
 				if err != nil {
@@ -93,7 +94,7 @@ behaves like the original.`,
 			showDiagnostics(c.Err, ds, config.Files{merged: text})
 			if n := comments(text); n > 0 {
 				console.Say(c.Err,
-					"clusterctl: lines of %s commented out because keepalived ignores them: %d\n",
+					"clusterctl: %s: lines that keepalived ignores were commented out (%d in total)\n",
 					console.Clean(merged), n)
 			}
 			if out == "" {
@@ -155,7 +156,8 @@ func (t copied) Glob(pattern string) ([]string, error) {
 	default:
 		return nil, config.NotHere{Why: fmt.Sprintf("is a path on %s outside %s", t.director,
 			configDir),
-			Hint: fmt.Sprintf("copy both with their directories, as DIR%s and DIR%s, and pass %s=DIR", configDir,
+			Hint: fmt.Sprintf("copy both directories with their full paths, to DIR%s and DIR%s, and "+
+				"pass %s=DIR", configDir,
 				filepath.Dir(pattern), t.director)}
 	}
 	names, err := t.Disk.Glob(at)
@@ -169,8 +171,9 @@ func (t copied) Glob(pattern string) ([]string, error) {
 	if _, err := os.Stat(place); err == nil {
 		return nil, nil // an empty directory
 	}
-	return nil, config.NotHere{Why: fmt.Sprintf("of %s has no copy here: there is no %s", t.director, place),
-		Hint: fmt.Sprintf("scp -r %s:%s COPY, and pass %s=COPY; if it is missing on %s too, create an "+
-			"empty one",
+	return nil, config.NotHere{Why: fmt.Sprintf("was not copied from %s: %s does not exist",
+		t.director, place),
+		Hint: fmt.Sprintf("run scp -r %s:%s COPY and pass %s=COPY; if the path is missing on %s too, "+
+			"create an empty file or directory in the copy",
 			shellescape.Quote(t.director), configDir, t.director, t.director)}
 }

@@ -15,7 +15,7 @@ import (
 func someArgs(what string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return console.Usagef("%s: name a %s", cmd.CommandPath(), what)
+			return console.Usagef("%s: missing argument: %s", cmd.CommandPath(), what)
 		}
 		return nil
 	}

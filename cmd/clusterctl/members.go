@@ -116,8 +116,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 					func(n health.NodeLine) bool { return n.Name == m.Name }); i >= 0 &&
 					st.Nodes[i].State == "unreachable" {
 					console.Say(w,
-						"it does not answer, and keeps its VIPs until it contacts the cluster again. Make "+
-							"sure that it is powered off.\n")
+						"the removed director does not answer, and keeps its VIPs until it contacts the "+
+							"cluster again. Make sure that it is powered off.\n")
 				}
 			})
 		}}
@@ -167,7 +167,7 @@ case, drain the director first, and push a file with the new address before you
 undrain it.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 2 {
-				return console.Usagef("%s: want a NAME and an IP[:PORT]", cmd.CommandPath())
+				return console.Usagef("%s: expected NAME and IP[:PORT]", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -188,10 +188,11 @@ undrain it.`,
 					console.Say(w, "%s now has the address %s\n", res.Name, res.Address)
 				case res.Here:
 					console.Say(w,
-						"%s has %s; it informs the other members as soon as it reaches a majority\n",
+						"%s has the address %s and will notify the other members once it can reach a "+
+							"majority of them\n",
 						res.Name, res.Address)
 				default:
-					console.Say(w, "%s will use the address %s once its host has it\n",
+					console.Say(w, "%s will use the address %s once it is configured on that host\n",
 						res.Name,
 						res.Address)
 				}
@@ -230,8 +231,8 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 			return c.Print(res, func(w io.Writer) {
 				if !res.Known {
 					console.Say(w,
-						"%s has a new key; that director informs the other members as soon as it reaches "+
-							"a majority\n",
+						"%s has a new key and will notify the other members once it can reach a majority "+
+							"of them\n",
 						res.Name)
 					return
 				}
@@ -259,7 +260,8 @@ func (c *cli) oldAddress(ctx context.Context, cl *api.Client, st *health.Status,
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Files)) {
 		if slices.Contains(strings.Fields(g.Files[name]), host) {
-			console.Say(c.Err, "%s still names %s (unicast_peer, unicast_src_ip): %s\n", name, host,
+			console.Say(c.Err, "%s still contains the old address %s (unicast_peer, unicast_src_ip): %s\n",
+				name, host,
 				unicastOrder(res, now))
 		}
 	}
@@ -269,10 +271,10 @@ func (c *cli) oldAddress(ctx context.Context, cl *api.Client, st *health.Status,
 // old one is in FAULT until the new one is pushed, which is refused before the host has that.
 func unicastOrder(res api.AddressResult, now string) string {
 	if res.Known || res.Here {
-		return "push the file with " + now + "; until then " + res.Name + " cannot own a VIP"
+		return "push a configuration that uses " + now + "; until then " + res.Name + " cannot own a VIP"
 	}
-	return fmt.Sprintf("to avoid an outage: clusterctl drain %[1]s; add %[2]s to the host; push the file "+
-		"with that address; clusterctl undrain %[1]s",
+	return fmt.Sprintf("to avoid an outage: clusterctl drain %[1]s; add %[2]s to the host; push a "+
+		"configuration that uses that address; clusterctl undrain %[1]s",
 		shellescape.Quote(res.Name), now)
 }
 

@@ -52,10 +52,10 @@ func (c *cli) awaitDaemon(ctx context.Context) string {
 	defer cl.Close()
 	for pulse.Sleep(ctx, 100*time.Millisecond) {
 		if _, err := cl.Node(ctx); err == nil {
-			return "the waiting clusterd is now running"
+			return "clusterd has loaded the new state and is running"
 		}
 	}
-	return "the waiting clusterd does not answer yet:  journalctl -u clusterd"
+	return "clusterd does not answer yet; check its log:  journalctl -u clusterd"
 }
 
 func (c *cli) initCmd() *cobra.Command {
@@ -108,8 +108,8 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
 	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other directors reach this one")
 	f.StringVar(stateDir, "state-dir", statedir.Default,
-		"`path` of the directory for the key and the store, unless a clusterd that is waiting on this host "+
-			"uses another one")
+		"`path` of the state directory for the key and the store; if clusterd is already running, its "+
+			"directory is the default")
 }
 
 // sayMade tells of the first director of a new cluster, and how the next one joins.
@@ -185,8 +185,8 @@ it while the command runs, and could use it first to join as a director.`,
 						id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 					if len(lacks) > 0 {
 						console.Say(w,
-							"the script policy of the director that admitted this host allows more than "+
-								"this host's policy. Add these lines to %s, or pushes will be refused:\n",
+							"this host's script policy is stricter than that of the director it joined "+
+								"through. Add these lines to %s, or pushes will be refused:\n",
 							statedir.PolicyPath(o.StateDir))
 					}
 					for _, rule := range lacks {
@@ -304,7 +304,8 @@ this on both sides and says what to do.`,
 				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation that the members are lost")
+	cmd.Flags().BoolVar(&yes, "yes", false,
+		"do not ask for confirmation that the members are permanently lost")
 	cmd.Flags().StringSliceVar(&lost, "lost", nil,
 		"comma-separated `names` of all other members, which are removed")
 	return cmd
@@ -317,14 +318,14 @@ func (c *cli) confirmRecovery(res *api.RecoverResult) error {
 	if !c.TTY || c.Output != "table" {
 		return &api.Error{Code: api.CodeUsage, Message: what + ": " +
 			console.Clean(strings.Join(res.Known, " | ")),
-			Hint: fmt.Sprintf("nothing was changed; check each of them. If they are permanently lost: "+
-				"clusterctl recover --lost %s --yes",
+			Hint: fmt.Sprintf("nothing was changed; check each of those members. If they are "+
+				"permanently lost: clusterctl recover --lost %s --yes",
 				shellescape.Quote(strings.Join(res.Lost, ",")))}
 	}
 	for _, l := range res.Known {
 		console.Say(c.Err, "%s\n", console.Clean(l))
 	}
-	return c.ask(what + ". Any of them that is still running would continue separately. Are they " +
+	return c.ask(what + ". If any of them is still running, it stays in the old cluster. Are they " +
 		"permanently lost?")
 }
 

@@ -51,7 +51,7 @@ when it releases a VIP, and then uses priority 1.`,
 	}
 	m.add(cmd)
 	cmd.Flags().BoolVar(&m.req.Force, "force", false,
-		"drain even if no other director is known that can take the VIPs")
+		"drain even if no other director appears able to take over the VIPs")
 	return cmd
 }
 
@@ -204,7 +204,7 @@ func stays(st *health.Status, moves []directors.Move, named bool) string {
 			one := len(l.Owners) == 1 || l.Owner == "" && l.Heard != ""
 			if l.Instance == m.Instance && (!one || l.Owner == m.From || named && l.Owner != m.To) {
 				text := fmt.Sprintf("%s (%s) is on %s", console.Name(m.Instance), l.VIP,
-					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "nobody"))
+					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "no director"))
 				for _, p := range st.Problems { // an order is not carried out that cannot be kept, for example
 					if p.Subject == l.Owner && l.Owner != "" && p.Verdict != health.Healthy {
 						return text + ", and " + l.Owner + " has a problem: " + console.Clean(p.Text)

@@ -82,7 +82,8 @@ func (c *cli) plan(ctx context.Context, cl *api.Client, req api.PushRequest,
 	}
 	worse := false
 	if !wasOne || !isOne {
-		p.Unknown = "an include depends on the director or a variable: clusterctl sim run --conf d1=FILE --conf d2=FILE"
+		p.Unknown = "an include path depends on the director or on a variable; use clusterctl sim run " +
+			"--conf d1=FILE --conf d2=FILE"
 	} else {
 		var out []byte
 		if out, worse, err = play(ctx, was, is, nodes, owners(st), c.Output); err != nil {
@@ -190,7 +191,7 @@ func play(ctx context.Context, was, is string, nodes, owners []string,
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return nil, false, fmt.Errorf("the simulation takes longer than %v", playTime)
+		return nil, false, fmt.Errorf("the simulation timed out after %v", playTime)
 	case errors.As(err, &exit) && exit.ExitCode() == 1:
 		return out, true, nil
 	case err != nil:

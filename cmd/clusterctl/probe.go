@@ -51,7 +51,8 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.context != "" && file == "" { // whoever may push would be root here
-				return console.Usagef("probe runs the programs of MISC_CHECKs on this host: use it on a director, or with -f")
+				return console.Usagef("probe runs MISC_CHECK scripts locally: run it on a director, or " +
+					"use -f FILE")
 			}
 			cfg, err := c.servicesOf(cmd.Context(), file, node)
 			if err != nil {
@@ -155,7 +156,8 @@ func checksOf(cfg *config.Config, names []string) ([]*probed, error) {
 	}
 	for k, n := range names {
 		if !used[k] {
-			return nil, console.Usagef("no virtual_server has the real_server %s; name one as ADDRESS or ADDRESS:PORT", console.Clean(n))
+			return nil, console.Usagef("no virtual_server has the real_server %s; specify a real server as "+
+				"ADDRESS or ADDRESS:PORT", console.Clean(n))
 		}
 	}
 	return list, nil
@@ -241,11 +243,11 @@ The digest is the same as that of keepalived's genhash.`,
 			k.ConnectIP.V, k.ConnectPort.V, k.ConnectTimeout.V = addr, cmp.Or(port, 80),
 				time.Duration(timeout)*time.Second
 			if k.ConnectPort.V < 1 || k.ConnectPort.V > 65535 || timeout < 1 {
-				return console.Usagef("-p wants a port from 1 to 65535, -t at least 1 second")
+				return console.Usagef("-p must be a port from 1 to 65535, and -t must be at least 1 second")
 			}
 			if h.Protocol.V = strings.ToUpper(protocol); h.Protocol.V != "1.0" && h.Protocol.V != "1.0C" &&
 				h.Protocol.V != "1.1" {
-				return console.Usagef("-P wants 1.0, 1.0c or 1.1")
+				return console.Usagef("-P must be 1.0, 1.0c or 1.1")
 			}
 			if mark != 0 {
 				k.Bind = &config.CheckBind{}

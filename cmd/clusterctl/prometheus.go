@@ -78,9 +78,9 @@ previous key stops working.`,
 			}
 			return c.Print(s, func(w io.Writer) {
 				console.Say(w,
-					"the files are in %s: copy it next to prometheus.yml as %s, add its %s to "+
-						"scrape_configs, and run its refresh script every minute from cron, as the "+
-						"Prometheus user\n",
+					"the files are in %s. Copy that directory next to prometheus.yml and name it %s. Then "+
+						"add %s to scrape_configs, and run the refresh script every minute from the "+
+						"Prometheus user's crontab\n",
 					dir, s.Name, prometheus.ScrapeConfig)
 			})
 		}}

@@ -45,7 +45,7 @@ func (c *cli) realServerDo(verb, short string, do func(realserver.Settings) ([]s
 			for _, v := range vips {
 				a, err := netip.ParseAddr(v)
 				if err != nil || a.IsLoopback() || a.IsMulticast() || a.IsUnspecified() {
-					return console.Usagef("--vip %q is not the address of a service", console.Clean(v))
+					return console.Usagef("--vip %q is not a valid VIP", console.Clean(v))
 				}
 				r.VIPs = append(r.VIPs, a)
 			}

@@ -130,7 +130,8 @@ func (c *cli) loadContext() (*identity.Context, error) {
 		if c.pass, err = c.secretWord("passphrase", " of "+c.context, "QUORATE_PASSPHRASE_FILE",
 			os.Getenv("QUORATE_PASSPHRASE_FILE"), false); err != nil {
 			return nil, api.Errorf(api.CodeUsage, "%s is encrypted: %v", c.context, err).
-				WithHint("without a terminal: export QUORATE_PASSPHRASE_FILE=FILE, with the passphrase in its first line")
+				WithHint("without a terminal: export QUORATE_PASSPHRASE_FILE=FILE, with the passphrase on " +
+					"the first line of FILE")
 		}
 		if err := from.Unseal(c.pass); err != nil {
 			return nil, err

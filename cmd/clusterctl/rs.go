@@ -48,7 +48,7 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 		Use: mode + " " + words, Short: short,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < most-1 || len(args) > most {
-				return console.Usagef("%s wants: %s", cmd.CommandPath(), words)
+				return console.Usagef("%s: expected %s", cmd.CommandPath(), words)
 			}
 			return nil
 		},

@@ -44,7 +44,7 @@ rates.`,
 			cols := columns{conns: true, rates: c.Output == "wide"}
 			switch {
 			case rate && stats:
-				return console.Usagef("--rate and --stats exclude each other")
+				return console.Usagef("--rate and --stats are mutually exclusive")
 			case rate:
 				cols = columns{rates: true}
 			case stats:

@@ -49,7 +49,7 @@ Any director can save a backup. Without cluster quorum, the backup contains this
 director's local data and is marked accordingly.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (dir != "") {
-				return console.Usagef("snapshot save: want either a FILE or --dir")
+				return console.Usagef("snapshot save: give either FILE or --dir")
 			}
 			if keep < 1 {
 				return console.Usagef("snapshot save: --keep %d: must be at least 1", keep)
@@ -169,7 +169,8 @@ func (c *cli) secretWord(what, of, flag, file string, isNew bool) (string, error
 		b, err := os.ReadFile(file)
 		line, _, _ := bytes.Cut(b, []byte("\n"))
 		if err != nil || len(bytes.TrimSpace(line)) == 0 {
-			return "", console.Usagef("%s %s: no %s in its first line (%v)", flag, file, what, err)
+			return "", console.Usagef("%s %s: no %s on the first line of the file (%v)",
+				flag, file, what, err)
 		}
 		pass := strings.TrimRight(string(line), "\r")
 		return pass, longEnough(what, pass, isNew)
@@ -186,7 +187,7 @@ func (c *cli) secretWord(what, of, flag, file string, isNew bool) (string, error
 	}
 	pass, err := ask(what + of)
 	if err != nil || pass == "" {
-		return "", console.Usagef("no %s", what)
+		return "", console.Usagef("no %s was entered", what)
 	}
 	if err := longEnough(what, pass, isNew); err != nil {
 		return "", err
@@ -333,7 +334,7 @@ func (c *cli) sayUnfit(ds config.Diagnostics) {
 	for _, d := range ds {
 		console.Say(c.Err, "! %s\n  -> %s\n", console.Clean(d.String()), console.Clean(d.Hint))
 	}
-	console.Say(c.Err, "Add what this host lacks before you start clusterd. If the file must change, push "+
-		"it once clusterd runs; one director is enough for that.\n  clusterctl get --show-secrets "+
+	console.Say(c.Err, "Fix these problems before you start clusterd. If the configuration must change, "+
+		"start clusterd and push it; this works with a single director.\n  clusterctl get --show-secrets "+
 		">keepalived.conf; $EDITOR keepalived.conf; clusterctl push keepalived.conf\n\n")
 }

@@ -177,7 +177,7 @@ func (v view) vips(w io.Writer, s *health.Status) {
 	}
 	_ = tw.Flush()
 	if more > 0 {
-		console.Say(w, "and %d more that have not moved more recently: clusterctl status | less\n", more)
+		console.Say(w, "and %d more with no later move; to list all: clusterctl status | less\n", more)
 	}
 }
 

@@ -72,7 +72,7 @@ func showSync(w io.Writer, s *api.Sync) {
 	_ = tw.Flush()
 	for _, n := range s.Nodes {
 		for _, why := range slices.Sorted(maps.Keys(n.Dropped)) {
-			console.Say(w, "%s has not passed on %d connections: %s\n", n.Node, n.Dropped[why],
+			console.Say(w, "%s could not sync %d connections: %s\n", n.Node, n.Dropped[why],
 				console.Clean(why))
 		}
 	}
@@ -93,7 +93,7 @@ func kernelOf(n api.SyncNode) string {
 	case n.Off != "":
 		return "sync is off: " + n.Off
 	case !n.Joined:
-		return "no updates: the other directors are unreachable, or it has just started"
+		return "no updates: this director has just started or cannot reach the others"
 	case !n.Caught:
 		return "initial sync"
 	case n.Again:

@@ -93,8 +93,9 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 				console.Say(w, "%s is %s of cluster %s%s\n", u.Name, u.Role.WithArticle(), u.Cluster.Name,
 					until(u.User))
 				console.Say(w,
-					"the key is in %s: copy it to the machine of %s as ~/.config/quorate/%s, and delete it "+
-						"here. Then run there:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
+					"the key is in %s: copy this file to %s's machine as ~/.config/quorate/%s, and delete "+
+						"it here. Then run on that machine:\n",
+					file, u.Name, u.Cluster.Name+identity.ContextSuffix)
 				console.Say(w, "  clusterctl --context %s status\n", shellescape.Quote(u.Cluster.Name))
 			})
 		}}
@@ -179,7 +180,8 @@ func (c *cli) userRekeyCmd() *cobra.Command {
 The old key stops working, including in copies of the file.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.context == "" {
-				return console.Usagef("user rekey: name the context: clusterctl --context NAME user rekey")
+				return console.Usagef("user rekey: --context is required: clusterctl --context NAME " +
+					"user rekey")
 			}
 			from, err := c.loadContext()
 			if err != nil {

@@ -210,10 +210,10 @@ func showComparison(w io.Writer, x comparison) {
 	}
 	_ = tw.Flush()
 	if x.Clients != "" {
-		console.Say(w, "Too many connections to compare: showing only those of %s\n", x.Clients)
+		console.Say(w, "Too many connections to compare: showing only clients in %s\n", x.Clients)
 	}
 	for _, name := range slices.Sorted(maps.Keys(x.Over)) {
-		console.Say(w, "%s also has entries for connections that have ended: %d\n",
+		console.Say(w, "%s also has stale entries for closed connections: %d\n",
 			console.Clean(name), x.Over[name])
 	}
 	x.SourceNAT.show(w)

@@ -37,13 +37,13 @@ same VIPs continues to claim them.`,
 			id := 0
 			if to != "auto" {
 				if id, err = strconv.Atoi(to); err != nil || id < 1 || id > 255 {
-					return console.Usagef("--to %s: want auto, or an id from 1 to 255", to)
+					return console.Usagef("--to %s: must be auto or a number from 1 to 255", to)
 				}
 			} else if free := listVRIDs(st).Free; len(free) > 0 {
 				id = free[0]
 			} else {
 				return api.Errorf(api.CodeConflict,
-					"adverts were seen for every VRID: clusterctl vrid list")
+					"no VRID is free: adverts were seen for all of them; see clusterctl vrid list")
 			}
 			g, err := cl.Generation(ctx, 0)
 			if err != nil {
@@ -62,7 +62,8 @@ same VIPs continues to claim them.`,
 			if c.Output == "table" {
 				console.Say(c.Out, "change     %s\n", console.Clean(p.req.Message))
 				for _, who := range claimants(st, args[0]) {
-					console.Say(c.Out, "warning    %s; a new VRID does not fix that: stop VRRP there\n", who)
+					console.Say(c.Out, "warning    %s; a new VRID does not fix that: stop VRRP on that "+
+						"router\n", who)
 				}
 			}
 			return c.push(ctx, cl, &p)

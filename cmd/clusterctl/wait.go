@@ -118,7 +118,8 @@ func readCondition(text string) (condition, error) {
 			return "there is no cluster quorum"
 		}, nil
 	}
-	return nil, console.Usagef("--for=%s: want vip=ADDR[=NODE], healthy, generation=N, quorum or node=NAME", text)
+	return nil, console.Usagef("--for=%s: expected vip=ADDR[=NODE], healthy, generation=N, quorum or "+
+		"node=NAME", text)
 }
 
 // ownedBy says who owns an address instead of the one director, or of any.
@@ -131,7 +132,8 @@ func ownedBy(st *health.Status, addr, node string) string {
 		if len(l.Owners) == 1 && (node == "" || l.Owner == node) {
 			return ""
 		}
-		return fmt.Sprintf("%s is on %s", addr, cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "nobody"))
+		return fmt.Sprintf("%s is on %s",
+			addr, cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "no director"))
 	}
 	return "no director has the VIP " + addr
 }

@@ -75,7 +75,7 @@ func showStory(w io.Writer, s *why.Story) {
 		showRest(w, s)
 		return
 	case t.To == "MASTER" && s.From == t.Node:
-		console.Say(w, "%s returned to %s at %s; no other director kept it in between\n",
+		console.Say(w, "%s returned to %s at %s; no other director remained owner in between\n",
 			console.Name(t.Instance), t.Node, at)
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
@@ -99,7 +99,7 @@ func showStory(w io.Writer, s *why.Story) {
 	console.Say(w, "transition  %s: %s -> %s, %s%s\n", t.Node, t.From, t.To, t.Reason,
 		dash(console.Clean(t.Detail)))
 	if s.Called != "" {
-		console.Say(w, "name        it was called %s then\n", console.Name(s.Called))
+		console.Say(w, "name        it was called %s at the time\n", console.Name(s.Called))
 	}
 	if u := s.Undone; u != nil {
 		console.Say(w, "earlier     moved from %s to %s at %s, because %s\n", u.From, u.Transition.Node,

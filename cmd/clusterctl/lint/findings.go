@@ -53,8 +53,9 @@ func Read(main string, src config.Source, node string, nodes []string) (trees ma
 		if node != "" && len(ids) > 0 && !slices.Contains(ids, node) {
 			slices.Sort(ids)
 			ds = append(ds, config.Diagnostic{Severity: config.Info, Code: "unknown-config-id",
-				Pos:     config.At(main, 0, 0),
-				Message: fmt.Sprintf("no line applies to %s; the file names %s", node, strings.Join(ids, ", "))})
+				Pos: config.At(main, 0, 0),
+				Message: fmt.Sprintf("no @NAME line matches %s; the names in the file are %s",
+					node, strings.Join(ids, ", "))})
 		}
 		if len(ids) == 0 {
 			ds.Alike()

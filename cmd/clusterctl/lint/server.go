@@ -102,7 +102,7 @@ func readMessage(r *bufio.Reader) ([]byte, error) {
 	for {
 		line, err := r.ReadSlice('\n')
 		if size += len(line); size > maxHeader || errors.Is(err, bufio.ErrBufferFull) {
-			return nil, errors.New("the header of a message has no end")
+			return nil, errors.New("a message header is not terminated")
 		}
 		if err != nil {
 			if errors.Is(err, io.EOF) && size > 0 {
@@ -118,13 +118,13 @@ func readMessage(r *bufio.Reader) ([]byte, error) {
 		if strings.EqualFold(name, "Content-Length") {
 			if length, err = strconv.Atoi(textproto.TrimString(value)); err != nil || length < 0 ||
 				length > maxConfig {
-				return nil, fmt.Errorf("Content-Length %q: want a number up to %d", console.Clean(value),
+				return nil, fmt.Errorf("Content-Length %q: must be a number up to %d", console.Clean(value),
 					maxConfig)
 			}
 		}
 	}
 	if length < 0 {
-		return nil, errors.New("a message without Content-Length")
+		return nil, errors.New("a message has no Content-Length header")
 	}
 	// grows with what comes, not with what was announced
 	body, err := io.ReadAll(io.LimitReader(r, int64(length)))

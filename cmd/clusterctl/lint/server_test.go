@@ -91,11 +91,11 @@ func TestLanguageServer(t *testing.T) {
 func TestLanguageServerFraming(t *testing.T) {
 	for in, want := range map[string]string{
 		"Content-Length: 5\r\n\r\nab":                   "unexpected EOF",
-		"Content-Length: 99999999999\r\n\r\n":           "want a number",
-		"Content-Length: -1\r\n\r\n":                    "want a number",
-		"X: y\r\n\r\n":                                  "without Content-Length",
-		strings.Repeat("A: b\r\n", 2000):                "no end",
-		strings.Repeat("A", 9000):                       "no end",
+		"Content-Length: 99999999999\r\n\r\n":           "must be a number",
+		"Content-Length: -1\r\n\r\n":                    "must be a number",
+		"X: y\r\n\r\n":                                  "has no Content-Length",
+		strings.Repeat("A: b\r\n", 2000):                "not terminated",
+		strings.Repeat("A", 9000):                       "not terminated",
 		"Content-Le":                                    "unexpected EOF",
 		"content-length:2\r\nContent-Type: x\r\n\r\n{}": "",
 	} {
