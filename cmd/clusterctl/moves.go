@@ -30,6 +30,12 @@ func (m *moveFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask for confirmation before VIPs move")
 }
 
+// acceptYes adds --yes to a command that never asks, so that a script can pass the same flags to a
+// command and to the one that undoes it.
+func acceptYes(cmd *cobra.Command) {
+	cmd.Flags().Bool("yes", false, "accepted for scripts; this command never asks for confirmation")
+}
+
 func (c *cli) drainCmd() *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
@@ -68,6 +74,7 @@ allowed.`,
 			return c.move(cmd.Context(), &m, args[0]+" is no longer drained")
 		},
 	}
+	acceptYes(cmd)
 	return cmd
 }
 

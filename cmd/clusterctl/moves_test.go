@@ -23,3 +23,16 @@ func TestStays(t *testing.T) {
 		t.Errorf("it has moved, but %q", got)
 	}
 }
+
+// A command that undoes another one accepts --yes if that one does.
+func TestUndoAcceptsYes(t *testing.T) {
+	for _, line := range []string{"undrain d1", "rs ready 10.0.0.11", "failover --undo VI_1", "rollback"} {
+		cmd, args, err := (&cli{}).root().Find(strings.Fields(line + " --yes"))
+		if err == nil {
+			err = cmd.ParseFlags(args)
+		}
+		if err != nil {
+			t.Errorf("%s --yes: %v", line, err)
+		}
+	}
+}

@@ -90,7 +90,9 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown by status")
-	if mode != "ready" {
+	if mode == "ready" {
+		acceptYes(cmd)
+	} else {
 		cmd.Flags().BoolVar(&yes, "yes", false,
 			"do not ask for confirmation, even if a service loses its quorum")
 	}
