@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/cmd/clusterctl/support"
@@ -146,7 +147,10 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 		note = strings.TrimPrefix(note+"; "+err.Error(), "; ")
 	}
 	r := examine.Report(ctx, cfg, gens, me.Name, 0)
-	if cfg != nil { // it has run
+	if f, damaged := damagedRoster(stateDir); damaged {
+		r.Findings = append(r.Findings, f)
+		r.Sort()
+	} else if cfg != nil { // it has run
 		r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 			Found: "clusterd does not answer on this host",
 			Why:   "this director accepts no pushes and may own no VIP",
@@ -159,6 +163,20 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 		r.Unseen = append(r.Unseen, note)
 	}
 	return &api.Examinations{Reports: []doctor.Report{r}}, nil
+}
+
+// damagedRoster reports a member list that keeps the cluster worker from starting. The file has no
+// spare copy, so a restart does not repair it.
+func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
+	_, err := identity.LoadRoster(stateDir)
+	if err == nil || errors.Is(err, fs.ErrPermission) {
+		return f, false
+	}
+	return doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
+		Found: "the member list in " + stateDir + " is missing or damaged: " + err.Error(),
+		Why:   "the cluster worker cannot start, so this director accepts no pushes; a restart does not help",
+		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, run clusterctl init instead " +
+			"of join, and push the configuration again"}, true
 }
 
 // examineFor looks at this host for a file.

@@ -174,3 +174,33 @@ func TestDoctorDoesNotWait(t *testing.T) {
 		t.Errorf("after %v: %+v %v", took, got, err)
 	}
 }
+
+// A restart does not repair roster.json: the director has to rejoin.
+func TestDoctorDamagedRoster(t *testing.T) {
+	t.Parallel()
+	for roster, damaged := range map[string]bool{"{}": false, `{"members": [`: true, "": true} {
+		dir := t.TempDir()
+		files := map[string]string{"node.json": `{"id": "1", "name": "d1", "address": "10.0.0.1:8377"}`}
+		if roster != "" { // otherwise the file is missing
+			files["roster.json"] = roster
+		}
+		for name, text := range files {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, err := (&cli{socket: filepath.Join(dir, "ctl.sock")}).examineHere(t.Context(), dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rejoin := false
+		for _, f := range got.Reports[0].Findings {
+			rejoin = rejoin || strings.Contains(f.Found, "roster.json") && f.Fix == "" &&
+				strings.Contains(f.Note, "clusterctl member remove") &&
+				strings.Contains(f.Note, "clusterctl join")
+		}
+		if rejoin != damaged {
+			t.Errorf("roster.json %q: %+v", roster, got.Reports[0].Findings)
+		}
+	}
+}
