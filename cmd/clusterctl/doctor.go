@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/cmd/clusterctl/support"
@@ -54,7 +55,7 @@ The exit code is 1 if something needs fixing.`,
 			name := strings.Join(args, "")
 			if n := len(args); all && n > 0 || (all || n > 0) && (file != "" || len(vips) > 0) ||
 				file != "" && len(vips) > 0 {
-				return console.Usagef("%s: DIRECTOR, --all, --file and --vip exclude each other",
+				return console.Usagef("%s: DIRECTOR, --all, --file and --vip are mutually exclusive",
 					cmd.CommandPath())
 			}
 			got, err := &api.Examinations{}, error(nil)
@@ -146,7 +147,10 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 		note = strings.TrimPrefix(note+"; "+err.Error(), "; ")
 	}
 	r := examine.Report(ctx, cfg, gens, me.Name, 0)
-	if cfg != nil { // it has run
+	if f, damaged := damagedRoster(stateDir); damaged {
+		r.Findings = append(r.Findings, f)
+		r.Sort()
+	} else if cfg != nil { // it has run
 		r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 			Found: "clusterd does not answer on this host",
 			Why:   "this director accepts no pushes and may own no VIP",
@@ -159,6 +163,20 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 		r.Unseen = append(r.Unseen, note)
 	}
 	return &api.Examinations{Reports: []doctor.Report{r}}, nil
+}
+
+// damagedRoster reports a member list that keeps the cluster worker from starting. The file has no
+// spare copy, so a restart does not repair it.
+func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
+	_, err := identity.LoadRoster(stateDir)
+	if err == nil || errors.Is(err, fs.ErrPermission) {
+		return f, false
+	}
+	return doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
+		Found: "the member list in " + stateDir + " is missing or damaged: " + err.Error(),
+		Why:   "the cluster worker cannot start, so this director accepts no pushes; a restart does not help",
+		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, run clusterctl init instead " +
+			"of join, and push the configuration again"}, true
 }
 
 // examineFor looks at this host for a file.
@@ -188,7 +206,7 @@ func examineServer(ctx context.Context, vips []string, tunnel bool) (*api.Examin
 		if ap, err := netip.ParseAddrPort(v); err == nil {
 			s.VIP, s.Port = ap.Addr(), int(ap.Port())
 		} else if s.VIP, err = netip.ParseAddr(v); err != nil {
-			return nil, console.Usagef("--vip %q: want ADDRESS or ADDRESS:PORT", console.Clean(v))
+			return nil, console.Usagef("--vip %q: expected ADDRESS or ADDRESS:PORT", console.Clean(v))
 		}
 		cs.Serves = append(cs.Serves, s)
 	}

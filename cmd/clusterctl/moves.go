@@ -30,6 +30,12 @@ func (m *moveFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask for confirmation before VIPs move")
 }
 
+// acceptYes adds --yes to a command that never asks, so that a script can pass the same flags to a
+// command and to the one that undoes it.
+func acceptYes(cmd *cobra.Command) {
+	cmd.Flags().Bool("yes", false, "accepted for scripts; this command never asks for confirmation")
+}
+
 func (c *cli) drainCmd() *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
@@ -51,7 +57,7 @@ when it releases a VIP, and then uses priority 1.`,
 	}
 	m.add(cmd)
 	cmd.Flags().BoolVar(&m.req.Force, "force", false,
-		"drain even if no other director is known that can take the VIPs")
+		"drain even if no other director appears able to take over the VIPs")
 	return cmd
 }
 
@@ -68,6 +74,7 @@ allowed.`,
 			return c.move(cmd.Context(), &m, args[0]+" is no longer drained")
 		},
 	}
+	acceptYes(cmd)
 	return cmd
 }
 
@@ -204,7 +211,7 @@ func stays(st *health.Status, moves []directors.Move, named bool) string {
 			one := len(l.Owners) == 1 || l.Owner == "" && l.Heard != ""
 			if l.Instance == m.Instance && (!one || l.Owner == m.From || named && l.Owner != m.To) {
 				text := fmt.Sprintf("%s (%s) is on %s", console.Name(m.Instance), l.VIP,
-					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "nobody"))
+					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "no director"))
 				for _, p := range st.Problems { // an order is not carried out that cannot be kept, for example
 					if p.Subject == l.Owner && l.Owner != "" && p.Verdict != health.Healthy {
 						return text + ", and " + l.Owner + " has a problem: " + console.Clean(p.Text)

@@ -48,7 +48,7 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 		Use: mode + " " + words, Short: short,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < most-1 || len(args) > most {
-				return console.Usagef("%s wants: %s", cmd.CommandPath(), words)
+				return console.Usagef("%s: expected %s", cmd.CommandPath(), words)
 			}
 			return nil
 		},
@@ -90,7 +90,9 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown by status")
-	if mode != "ready" {
+	if mode == "ready" {
+		acceptYes(cmd)
+	} else {
 		cmd.Flags().BoolVar(&yes, "yes", false,
 			"do not ask for confirmation, even if a service loses its quorum")
 	}
