@@ -18,17 +18,17 @@ type control struct {
 
 // controls are documented in docs/keepalived.md.
 var controls = []control{
-	{"stranger-other-vips", `[1-9]\d* events vrrp\.backup since`,
+	{"stranger-other-vips", `vrrp\.backup events since the last fault is [1-9]`,
 		"a rejected advert restarts the owner's advert timer, so its backup repeatedly takes over and yields"},
-	{"crash-loop", `held by \[(d2|)\] now, not owner=d1`,
+	{"crash-loop", `(is owned by d2|has no owner), expected owner=d1`,
 		"a restarted daemon removes the VIP and waits for an election; clusterd stays the owner"},
-	{"vip-deleted-by-hand", `later than within=1ms`,
+	{"vip-deleted-by-hand", `expected within=1ms`,
 		"the owner becomes BACKUP, and the VIP is missing until the next election"},
-	{"heal-owner-first", `c2 was [1-9]\.\d+s without an answer`,
+	{"heal-owner-first", `c2 had an outage of [1-9]\.\d+s`,
 		"after a split brain the loser yields silently, and clients keep using it until their ARP entries expire"},
-	{"arp-poisoned", `c1 was [1-9]\.\d+s without an answer`,
+	{"arp-poisoned", `c1 had an outage of [1-9]\.\d+s`,
 		"keepalived does not monitor ARP, so it does not notice another host that claims the VIP"},
-	{"forged-long-interval", `held by \[\] now, not owner=d2`,
+	{"forged-long-interval", `has no owner, expected owner=d2`,
 		"one forged version 3 advert of 40.95 s keeps the backup waiting for 163 s; clusterd waits at most 36 s"},
 }
 

@@ -274,7 +274,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	// The one that asks must be the file that would be started.
 	if out, err := upgrade(program(t, "clusterd")); err == nil || !strings.Contains(out, "not the same file") ||
-		!strings.Contains(out, "install the new one as "+binary) {
+		!strings.Contains(out, "install the new binary as "+binary) {
 		t.Errorf("asked by another file: %v\n%s", err, out)
 	}
 	install(append(content, 0)) // another file, the same program

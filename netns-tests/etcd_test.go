@@ -162,7 +162,7 @@ func TestFlowsInEtcd(t *testing.T) {
 	f.owned(60*time.Second, "d1", vip, "d1", "d2")
 	f.ctl("d1", "migrate", "--to", "etcd", "--etcd", endpoints)
 	f.eventually(60*time.Second, "the connections have moved, too", func() string {
-		if log := f.logOf("d1") + f.logOf("d2"); !strings.Contains(log, "began a log in the etcd") {
+		if log := f.logOf("d1") + f.logOf("d2"); !strings.Contains(log, "started a new connection sync log in etcd") {
 			return log
 		}
 		return ""

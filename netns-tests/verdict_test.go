@@ -102,7 +102,7 @@ func TestVerdict(t *testing.T) {
 		"DROP")
 	w.eventually(45*time.Second, "the owner says that nobody gets through", func() string {
 		if out := w.ctl("d1", "status"); !strings.Contains(out,
-			"! d1: d2, d3 cannot connect to it") {
+			"! d1: not reachable from d2, d3") {
 			return out
 		}
 		return ""

@@ -115,5 +115,5 @@ vrrp_instance VI_1 {
 	}
 	w.owned(15*time.Second, "d2", vip, "d2", "d3")
 	// Which of the two comes first depends on whether d2 watches the new worker already.
-	why("d3", "d1 to d2", "d1 stopped sending adverts|d2: the owner's host has not answered pings")
+	why("d3", "d1 to d2", "adverts from d1 stopped|d2: the owner's host has not answered pings")
 }

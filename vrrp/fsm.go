@@ -186,7 +186,7 @@ func (i *Instance) masterDownFired() {
 	case i.silentFor > 0:
 		i.lastSign, i.raisedPrio = max(i.heard, i.silentAt), i.silentPrio
 		i.claim(ReasonMasterDown,
-			fmt.Sprintf("%v stopped answering pings and sent no advert for %s",
+			fmt.Sprintf("%v stopped answering pings, and no advert from it arrived for %s",
 				i.master, silence))
 	case i.master.IsValid():
 		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from %v for %s", i.master, silence))

@@ -206,8 +206,8 @@ func (c *cli) getCmd() *cobra.Command {
 comment records the generation, so that push can detect conflicting changes in
 an edited copy.
 
-Passwords and keys are masked, and push rejects a masked file. Anyone with
-access to the control socket (normally root) can print them with --show-secrets.
+Passwords and keys are masked, and push rejects a masked file. Root and users
+with the admin role can print them with --show-secrets.
 To get a copy for editing, run:
 
   clusterctl get --show-secrets > FILE`,

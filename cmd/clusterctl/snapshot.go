@@ -278,8 +278,9 @@ func (c *cli) snapshotRestoreCmd() *cobra.Command {
 		Short: "create a new cluster from a backup, starting with this host",
 		Args:  console.OneArg("FILE"),
 		Long: `Create a new cluster from a backup, with this host as its first director. All
-generations, overrides and settings are restored. Join the other directors with
-the printed token, using the names that appear in the configuration.
+generations, settings and real server overrides are restored, but not drained
+directors or manual failovers. Join the other directors with the printed token,
+using the names that appear in the configuration.
 
 The restore is refused while any member of the old cluster responds. An old
 member that returns later does not belong to the new cluster, and

@@ -24,7 +24,8 @@ what the client saw. It does not touch this machine's network, and Ctrl-C
 removes the lab.
 
 clusterd must be in the same directory as clusterctl. You do not need root if
-user namespaces are allowed. The exit code is 0 if the client was served again.
+user namespaces are allowed. The exit code is 0 if the client was served again
+and no connection that should survive was lost.
 
 With --shell, start three directors that are not yet a cluster, and open a shell
 on the first.`,

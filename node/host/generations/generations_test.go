@@ -75,7 +75,7 @@ func TestGenerationsRefuse(t *testing.T) {
 	for name, change := range map[string]func(*cluster.Generation){
 		"main file":      func(g *cluster.Generation) { g.Main = "/other" },
 		"hash":           func(g *cluster.Generation) { g.Files["conf.d/a.conf"] += " " },
-		"the first is 1": func(g *cluster.Generation) { g.Number = 0 },
+		"numbers start at 1": func(g *cluster.Generation) { g.Number = 0 },
 		"is not UTF-8":   func(g *cluster.Generation) { g.Files["conf.d/a.conf"] = "# caf\xe9" },
 	} {
 		g := generation(1)
