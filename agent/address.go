@@ -218,13 +218,15 @@ func (s *Server) reachableAt(id *identity.Identity, failed error) {
 	c := node.Condition{Kind: node.EventPortAddress}
 	switch host := api.HostOf(id.Self()); {
 	case failed != nil:
-		c.Text = fmt.Sprintf("the other directors cannot reach this one at %s: %v", id.Address, failed)
+		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: %v", id.Address, failed)
 	case !hasAddress(host):
-		c.Text = fmt.Sprintf("the other directors cannot reach this one at %s: the host does not have that address", id.Address)
+		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: the host does not "+
+			"have that address", id.Address)
 	}
 	if isTaken(failed) { // any user of this host can do that while clusterd does not run
 		_, port, _ := net.SplitHostPort(id.Address)
-		c.Text = fmt.Sprintf("the other directors cannot reach this one at %s: another program is using that port", id.Address)
+		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: another program "+
+			"is using that port", id.Address)
 		c.Todo = fmt.Sprintf("stop that program; to find it, run as root on %s: ss -ltnp sport = :%s", id.Name, port)
 	} else if c.Text != "" {
 		c.Todo = fmt.Sprintf("if the host's address has changed permanently: clusterctl member address %s IP",

@@ -40,9 +40,9 @@ func catchUp(ctx context.Context, st cluster.Store) bool {
 
 // Notes of generations.
 const (
-	noteNewest  = "the newest on this director; without cluster quorum it is unknown whether a newer one was pushed"
-	noteHere    = "runs here, but is unknown to the other directors"
-	noteUnknown = "was being pushed; without cluster quorum it is unknown whether it became active"
+	noteNewest  = "the newest on this director; a newer generation may exist (no cluster quorum to check)"
+	noteHere    = "running on this director, but unknown to the other directors"
+	noteUnknown = "its push was started and may have taken effect (no cluster quorum to check)"
 )
 
 // known gathers them. It fails only if there is none and the store cannot say why.

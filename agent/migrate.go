@@ -210,7 +210,7 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 		return nil, api.Errorf(api.CodeUsage, "the cluster already uses the built-in raft store")
 	case now.HasQuorum:
 		return nil, api.Errorf(api.CodeConflict,
-			"etcd is responding, so it is not lost").WithHint("clusterctl migrate --to raft")
+			"etcd is not lost: it is still responding").WithHint("clusterctl migrate --to raft")
 	}
 	m, told := migration{Migration: rules.Migration{Number: here + 1}, content: own.Content()}, false
 	var err error

@@ -26,7 +26,7 @@ func (s *Server) handleMove(r *http.Request) (any, error) {
 	says(r, "%s", req)
 	if req.Node == "" && req.Instance == "" || req.For < 0 {
 		return nil, api.Errorf(api.CodeUsage,
-			"a move needs a director or an instance, and an expiry time in the future")
+			"a drain or failover must name a director or an instance, and its duration must not be negative")
 	}
 	o := node.VIPOrder{Node: req.Node, By: s.author(r, req.By), Why: api.OneLine(req.Why, 200),
 		Time: s.now().UTC()}
@@ -123,7 +123,7 @@ func withoutOrders(err error, req api.MoveRequest, d directors.All) error {
 		e.Hint += "Stopping a director also hands over its VIPs: systemctl stop clusterd"
 	} else {
 		e.Hint += "No other director is available to take over a VIP: keep clusterd running on " +
-			strings.Join(there, "") + " until clusterctl status shows another one"
+			strings.Join(there, "") + " until clusterctl status shows a second director"
 	}
 	return e
 }

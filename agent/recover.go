@@ -134,9 +134,10 @@ func (s *Server) noneLives(reports []health.Report) error {
 	self := s.id.Load()
 	for _, rep := range reports {
 		if rep.Denied {
-			return api.Errorf(api.CodeConflict, "%s is running and does not recognize %s as a member: it "+
-				"is not lost",
-				rep.Member.Name, self.Name).WithHint("to see where %s belongs: clusterctl status", self.Name)
+			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, but does not recognize "+
+				"%s as a member",
+				rep.Member.Name, self.Name).
+				WithHint("to check whether %s is still a member: clusterctl status", self.Name)
 		}
 		if rep.Status != nil && rep.Member.ID != self.ID {
 			return api.Errorf(api.CodeConflict, "%s answers: it is not lost", rep.Member.Name).

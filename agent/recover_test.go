@@ -145,7 +145,8 @@ func TestRecover(t *testing.T) {
 		t.Errorf("a lost member is told of as a flood, or as living: %+v, %v", st, err)
 	}
 	if _, err := back.Recover(t.Context(), []string{"d1", "d3"}, true); err == nil ||
-		!strings.Contains(err.Error(), "d1 is running and does not recognize d2 as a member") {
+		!strings.Contains(err.Error(),
+			"d1 is not lost: it is running, but does not recognize d2 as a member") {
 		t.Errorf("a second recovery, on one of the lost: %v", err)
 	}
 	ts, err := d1.Tokens(t.Context())

@@ -103,7 +103,8 @@ func (s *Server) catchUpTrust(ctx context.Context) {
 	for _, r := range reports {
 		if r.GivenUp != "" && s.gaveUp != r.Member.Name {
 			s.gaveUp = r.Member.Name
-			s.log.Error("another member has recovered the cluster without this one", "member", r.Member.Name, "says",
+			s.log.Error("another member has recovered the cluster without this director",
+				"member", r.Member.Name, "says",
 				r.GivenUp, "next", api.JoinAnew(s.id.Load().Self(), r.Member.Name, r.JoinAs))
 		}
 		if r.Status != nil && r.Status.Name != s.id.Load().Name && r.Status.Store.HasQuorum {

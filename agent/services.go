@@ -56,7 +56,7 @@ func (s *Server) askWorker(ctx context.Context, kind string, q supervisor.Questi
 	w, name := s.workerFor[kind], s.id.Load().Name
 	if w == nil {
 		return api.Errorf(api.CodeNotFound, "no %s worker runs on %s", kind,
-			name).WithHint("clusterd was started with only one part (clusterd -P or -C)")
+			name).WithHint("clusterd was started with -P (VRRP only) or -C (health checks and IPVS only)")
 	}
 	err := w.asker.Ask(ctx, w.conn.Send, q, to)
 	if errors.Is(err, host.ErrNoAnswer) {

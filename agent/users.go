@@ -101,7 +101,7 @@ func (s *Server) handleRekey(r *http.Request) (any, error) {
 	}
 	u, ok := s.userOf(keyOf(r))
 	if !ok {
-		return nil, api.Errorf(api.CodeUsage, "only a user's key can be replaced this way").
+		return nil, api.Errorf(api.CodeUsage, "user rekey must be run with the key of a user").
 			WithHint("clusterctl --context NAME user rekey")
 	}
 	was := u

@@ -11,7 +11,7 @@ import (
 
 // errAlone is the answer of a clusterd without a cluster to what only a cluster could tell.
 func errAlone(a host.Standalone) *Error {
-	e := Errorf(CodeUnreachable, "clusterd runs standalone here, with %s: there is no cluster to ask",
+	e := Errorf(CodeUnreachable, "this command needs a cluster, but clusterd runs standalone here, with %s",
 		a.File).
 		WithHint("to list the real servers: clusterctl services; for state changes, see the clusterd log; "+
 			"to dump the VRRP state to keepalived.data in $TMPDIR (/run/quorate under systemd, "+
@@ -28,7 +28,7 @@ func askAlone[T any](ctx context.Context, c *Client, err error, wanted string,
 		return nil, err
 	}
 	if wanted != "" && wanted != e.alone {
-		return nil, Errorf(CodeNotFound, "%s runs standalone, so there is no other director to ask", e.alone)
+		return nil, Errorf(CodeNotFound, "%s runs standalone and cannot query other directors", e.alone)
 	}
 	a := Answer[T]{Node: e.alone}
 	err = c.Call(ctx, http.MethodPost, host.AskPath, q, &a.Got)

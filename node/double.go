@@ -103,7 +103,8 @@ func (i *instance) recall(e *Elector, with string, r Reign) {
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
-			"%s while they could not reach each other; it ended %v ago; %s had become owner, reason %s",
+			"%s while they could not reach each other; the split brain ended %v ago; %s had become "+
+				"owner (reason %s)",
 			i.doubled(), spell(r.Ended), d.later, d.cause)})
 }
 
@@ -120,7 +121,7 @@ func (i *instance) compare(e *Elector, ev Testimony) {
 			d.told = true
 			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,
 				Detail: fmt.Sprintf("split brain: %s and this director both answer for %v (%v so far); "+
-					"this director became owner, reason %s",
+					"this director became owner (reason %s)",
 					d.with, i.first(), spell(ours), d.cause)})
 		}
 		d.seen = e.now
@@ -165,7 +166,7 @@ func (i *instance) hadTwo(now time.Duration) (c Condition, is bool) {
 	}
 	return Condition{Kind: EventVRRPDouble, Subject: i.cfg.Name, Remark: true, Reported: true,
 		SinceAt: d.since,
-		Text:    i.doubled() + "; " + d.later + " had become owner, reason " + d.cause,
+		Text:    i.doubled() + "; " + d.later + " had become owner (reason " + d.cause + ")",
 		Todo:    "clusterctl why " + shellescape.Quote(i.cfg.Name)}, true
 }
 

@@ -316,7 +316,7 @@ func (s *Services) drain(t ipvs.Table) {
 		}
 		detail := r.name() + " has no connections left"
 		if conns > 0 {
-			detail = fmt.Sprintf("%s still has %d connections after %v; they are dropped now",
+			detail = fmt.Sprintf("%s still has %d connections after %v; dropping them",
 				r.name(), conns,
 				drainLimit)
 		}

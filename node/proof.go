@@ -190,7 +190,7 @@ func (i *instance) unfound() (c Condition, is bool) {
 	}
 	return Condition{Kind: EventVRRPUnfound, Subject: i.cfg.Name, Critical: true, Reported: true,
 		SinceAt: i.proof.since,
-		Text: fmt.Sprintf("clients may be unable to resolve VIP %v to this director, its owner: %s",
+		Text: fmt.Sprintf("this director owns VIP %v, but clients may be unable to learn its MAC address: %s",
 			i.first(), i.proof.text),
 		Todo: "find what drops ARP or neighbour discovery: check the switch's ARP inspection and port " +
 			"security, and run nft list ruleset on both hosts"}, true

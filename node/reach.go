@@ -24,7 +24,7 @@ func (TellReached) action() {}
 // outcome is the same in words.
 func (r Reached) outcome() string {
 	if r.OK {
-		return "as reachable from this director as from the others"
+		return "reachability from this director is no worse than from the other directors"
 	}
 	return "unreachable from this director"
 }

@@ -253,7 +253,7 @@ func (s *Services) probed(ev ProbeResult) {
 	case ev.OK:
 		c.edited = 0
 	case c.edited != 0:
-		ev.Detail += fmt.Sprintf("; it has failed since generation %d changed this check", c.edited)
+		ev.Detail += fmt.Sprintf("; the check has been failing since generation %d changed it", c.edited)
 	}
 	r := c.service.servers[c.server]
 	if !ev.Skipped && !ev.Silent {

@@ -24,7 +24,7 @@ func (s *Services) restless() []Condition {
 		return nil
 	}
 	c.Text = fmt.Sprintf(
-		"check results from %s are flapping faster than checks can run; most of the changes are ignored",
+		"check results from %s change more often than the checks run; most of the changes are ignored",
 		strings.Join(who, ", "))
 	c.Todo = fmt.Sprintf("the usual cause is high load or a flapping link: on %s, check top and journalctl "+
 		"-u clusterd; if you find neither, the host may be compromised: clusterctl member remove %s",

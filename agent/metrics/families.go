@@ -110,8 +110,8 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest time by which the worker missed a deadline, such as sending an advert, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"with takeover quorum, the smallest margin in the last minute when the vrrp worker renewed the " +
-			"timed fence"},
+		"shortest time left on the fence timer when the vrrp worker renewed it, in the last minute " +
+			"(takeover quorum only)"},
 	{"quorate_repairs_total", counter, "kind",
 		"changes to the host by other programs that clusterd has reverted"},
 

@@ -260,7 +260,8 @@ func (p *push) late(format string, args ...any) error {
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {
-			hint += fmt.Sprintf("; to roll back to generation %d, which is this file: clusterctl rollback --to %d", i, i)
+			hint += fmt.Sprintf("; your file is identical to generation %d; to restore that generation: "+
+				"clusterctl rollback --to %d", i, i)
 			break
 		}
 	}

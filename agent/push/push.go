@@ -197,8 +197,8 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 			ev.Settle, ev.Together, ev.Err = p.compare()
 			if ev.Err == nil && ev.Together && p.req.Canary != "" {
 				ev.Err = api.Errorf(api.CodeConflict,
-					"%s cannot be the canary for this file: the file changes the adverts, so there would "+
-						"be two owners", p.req.Canary).
+					"%s cannot be the canary for this file: the file changes the VRRP adverts, so running "+
+						"it on one director alone would cause split brain", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}
 		}
@@ -281,7 +281,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 		p.emit(e)
 	}
 	if found.HasErrors() || p.req.Strict && found.Count(config.Warning) > 0 {
-		return nil, refused(p.warns, found, "the reported errors, in the file or on the director,")
+		return nil, refused(p.warns, found, "the reported errors (in the file or on the director)")
 	}
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {

@@ -278,7 +278,7 @@ func (p *push) fewJudges() config.Diagnostics {
 			return config.Diagnostics{{Severity: config.Warning, Code: "few-judges",
 				Pos: c.Global.SharedChecks.Pos, Keyword: "shared_checks",
 				Message: fmt.Sprintf("shared_checks has no effect with %d members: each director runs its own checks", n),
-				Hint: fmt.Sprintf("it needs %d members, so that two can outvote one; to add a director: "+
+				Hint: fmt.Sprintf("shared_checks needs %d members for a majority vote; to add a director: "+
 					"clusterctl token create",
 					node.SharedFrom)}}
 		}

@@ -290,7 +290,7 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
 			fmt.Sprintf("on another director: clusterctl status; if %s is not listed there, it was "+
-				"removed. Keep its state directory until you know", s.From))
+				"removed. Keep its state directory until you have checked", s.From))
 	}
 	return false
 }
@@ -492,8 +492,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s has version %s, and directors with %s can run this generation: install "+
-				"that version on %s",
+			todo = fmt.Sprintf("%s has version %s, but this generation runs on directors with version %s: "+
+				"install that version on %s",
 				member, version, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo

@@ -60,8 +60,8 @@ func (v votes) tolerance(quorum bool) string {
 			"clusterctl status",
 			members)
 	case !quorum && spare < 0:
-		return fmt.Sprintf("NO QUORUM: %s; pushes need %d more; %s. If the others are permanently lost: "+
-			"clusterctl recover --help", members, -spare, v.goesOn)
+		return fmt.Sprintf("NO QUORUM: %s; pushes need %s; %s. If the others are permanently lost: "+
+			"clusterctl recover --help", members, api.Plural(-spare, "more member"), v.goesOn)
 	case !quorum:
 		return fmt.Sprintf("NO QUORUM: %s, but no leader, so pushes fail; an election takes seconds; if "+
 			"this persists: clusterctl status", members)
@@ -70,9 +70,10 @@ func (v votes) tolerance(quorum bool) string {
 	case spare <= 0:
 		return members + ": if one fails, pushes are blocked until it returns; " + v.goesOn
 	case v.here < v.all:
-		return fmt.Sprintf("%s: pushes tolerate the loss of %d more", members, spare)
+		return fmt.Sprintf("%s: pushes still work after the loss of %s", members,
+			api.Plural(spare, "more member"))
 	}
-	return fmt.Sprintf("%s: pushes tolerate the loss of %d", members, spare)
+	return fmt.Sprintf("%s: pushes still work after the loss of %s", members, api.Plural(spare, "member"))
 }
 
 // etcdTolerance is that of a cluster whose majority is that of an etcd.
@@ -103,7 +104,7 @@ func (s *Status) mergeTolerance(reports []Report) {
 	}
 	if v.all <= 2 && (s.Etcd == "" || v.all == 1) && !slices.ContainsFunc(s.Problems,
 		func(p Problem) bool { return p.Verdict != Healthy }) {
-		todo := "add a third director, or any host with join --witness: clusterctl token create"
+		todo := "add a third director, or a vote-only member (join --witness): clusterctl token create"
 		if v.all < 2 {
 			todo = "add a second director: clusterctl token create"
 		}

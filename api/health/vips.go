@@ -101,7 +101,7 @@ func (l *VIPLine) noteFlap(cs []claim) {
 		gaveWay := c.in.Since.Add(owner.by.Ahead - c.by.Ahead) // by the owner's clock
 		if c.live && c.in.State == "BACKUP" && c.in.Reason == "higher-priority" &&
 			gaveWay.Sub(owner.in.Since) > api.MoveSpan && gaveWay.After(l.Since) {
-			l.Since, l.Reason, l.Detail = gaveWay, "flap", c.node+" took over and gave it back"
+			l.Since, l.Reason, l.Detail = gaveWay, "flap", c.node+" took over, then gave the VIP back"
 		}
 	}
 }

@@ -141,7 +141,7 @@ func (a *Address) tell(ev *api.Events, now time.Time) {
 	case t.To == "MASTER":
 		a.Moved = fmt.Sprintf("%s %s", t.Node, at)
 	case s.Stayed != "":
-		a.Moved = fmt.Sprintf("stayed with %s; %s was a second owner until %s", s.Stayed, t.Node,
+		a.Moved = fmt.Sprintf("stayed with %s; %s was also MASTER until %s", s.Stayed, t.Node,
 			t.Time.UTC().Format("15:04"))
 	default:
 		a.Moved = fmt.Sprintf("released by %s %s", t.Node, at)

@@ -89,7 +89,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		if slices.ContainsFunc(es, func(e node.Entry) bool {
 			return e.Instance == name && slices.Contains([]string{"script", "process", "file"}, e.Event.Subject())
 		}) {
-			return nil, api.Errorf(api.CodeNotFound, "%s is a tracker and has no VIP", name).
+			return nil, api.Errorf(api.CodeNotFound,
+				"%s is a tracked script, process or file, not a vrrp_instance, so it has no VIP", name).
 				WithHint("for its history: clusterctl events %s; for its definition: clusterctl get", shellescape.Quote(name))
 		}
 		return nil, notFound(ev, fmt.Sprintf("no state change found for %q; %s", name, hint))

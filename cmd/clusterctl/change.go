@@ -99,8 +99,8 @@ func (c *cli) addPushFlags(cmd *cobra.Command, p *pushFlags) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"replace exactly generation `N`, discarding changes that others made in it (0: no generation exists "+
-			"yet); exit with 7 if another generation is active")
+		"push only if generation `N` is active (0: none exists yet), otherwise exit with 7; overwrites "+
+			"changes that others made in that generation")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -285,7 +285,7 @@ func (c *cli) rollbackCmd() *cobra.Command {
 	}
 	c.addPushFlags(cmd, &p)
 	cmd.Flags().Int64Var(&to, "to", 0,
-		"generation `N` to restore (default: the previous one; each further rollback goes further back)")
+		"generation `N` to restore (default: the previous one; repeat the command to go further back)")
 	c.completeFlag(cmd, "to", generationNumbers)
 	return cmd
 }

@@ -88,7 +88,8 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 			on = append(on, n.Node)
 		}
 		if n.Cut {
-			console.Say(w, "! %s has too many connections to read in time: the counts are too low\n", n.Node)
+			console.Say(w, "! %s timed out reading its large connection table: the counts are incomplete\n",
+				n.Node)
 		}
 	}
 	if all.Total == 0 {

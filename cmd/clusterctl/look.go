@@ -244,8 +244,8 @@ To get a copy for editing, run:
 					return
 				}
 				console.Say(c.Err,
-					"! some includes are per director: the files are shown separately, and must be split "+
-						"again before a push\n")
+					"! some includes differ per director, so the files are printed one after another; "+
+						"split the output into separate files before you push it\n")
 				names := slices.DeleteFunc(slices.Sorted(maps.Keys(g.Files)),
 					func(f string) bool { return f == g.Main })
 				for _, name := range append([]string{g.Main}, names...) {

@@ -68,7 +68,7 @@ func (c *cli) initCmd() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Address == "" {
 				return console.Usagef("init: --address is required: the address at which other directors "+
-					"reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
+					"reach this host, for example 10.0.0.1:%s", identity.DefaultPort)
 			}
 			o.Address, o.Now = identity.WithPort(o.Address), time.Now()
 			var next func() string
@@ -106,7 +106,7 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 	f.StringVar(name, "name", lint.ShortHost(),
 		"`name` of this director, as used in @NAME lines (default: the host name up to the first dot)")
 	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
-	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other directors reach this one")
+	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other members reach this host")
 	f.StringVar(stateDir, "state-dir", statedir.Default,
 		"`path` of the state directory for the key and the store; if clusterd is already running, its "+
 			"directory is the default")
@@ -156,7 +156,7 @@ it while the command runs, and could use it first to join as a director.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
 				return console.Usagef("join: --address is required: the address at which other directors "+
-					"reach this one, for example 10.0.0.2:%s", identity.DefaultPort)
+					"reach this host, for example 10.0.0.2:%s", identity.DefaultPort)
 			}
 			token := strings.Join(args, "")
 			if token == "" || token == "-" {
@@ -250,7 +250,7 @@ func (c *cli) tokenCmd() *cobra.Command {
 			})
 		}}
 	revoke := &cobra.Command{Use: "revoke TOKEN",
-		Short: "revoke a join token, given as listed or in full",
+		Short: "revoke a join token by its listed hash or full text",
 		Args:  console.OneArg("TOKEN"), ValidArgsFunction: c.completeOne(tokenHashes),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)

@@ -33,7 +33,7 @@ func (m *moveFlags) add(cmd *cobra.Command) {
 // acceptYes adds --yes to a command that never asks, so that a script can pass the same flags to a
 // command and to the one that undoes it.
 func acceptYes(cmd *cobra.Command) {
-	cmd.Flags().Bool("yes", false, "accepted for scripts; this command never asks for confirmation")
+	cmd.Flags().Bool("yes", false, "has no effect: this command never asks for confirmation")
 }
 
 func (c *cli) drainCmd() *cobra.Command {

@@ -28,11 +28,11 @@ Without SERVICE, the override applies to every service that uses the server.`,
 	for mode, short := range map[string]string{
 		"drain": "stop new connections; remove the server when idle or after 15 min",
 		"maint": "remove the server from IPVS immediately (maintenance mode)",
-		"ready": "clear the override; health checks and the file apply again",
+		"ready": "clear the override and return to normal operation",
 	} {
 		cmd.AddCommand(c.orderCmd(mode, short))
 	}
-	cmd.AddCommand(c.orderCmd("weight", "override the weight from the file and from health checks"))
+	cmd.AddCommand(c.orderCmd("weight", "override the configured or health-check weight"))
 	return cmd
 }
 

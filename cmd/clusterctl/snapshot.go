@@ -291,7 +291,7 @@ what the old cluster used.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
 				return console.Usagef("snapshot restore: --address is required: the address at which other "+
-					"directors reach this one, for example 10.0.0.1:%s", identity.DefaultPort)
+					"directors reach this host, for example 10.0.0.1:%s", identity.DefaultPort)
 			}
 			var err error
 			if o.Etcd, err = c.access(&etcd); err != nil {

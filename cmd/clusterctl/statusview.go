@@ -113,7 +113,8 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 		console.Say(w, "%s\n", v.paint(p.Verdict, mark+" "+console.Clean(p.Text)+console.Clean(todo)))
 	}
 	if more > 0 {
-		console.Say(w, "and %d more   -> clusterctl status | less\n", more)
+		console.Say(w, "and %d more   -> clusterctl status | less\n",
+			more)
 	}
 }
 
@@ -177,7 +178,8 @@ func (v view) vips(w io.Writer, s *health.Status) {
 	}
 	_ = tw.Flush()
 	if more > 0 {
-		console.Say(w, "and %d more with no later move; to list all: clusterctl status | less\n", more)
+		console.Say(w, "and %d more, none of which moved later; to list all: clusterctl status | less\n",
+			more)
 	}
 }
 

@@ -161,7 +161,7 @@ func readKernels(ctx context.Context, cl *api.Client, names []string,
 		for _, n := range got.Nodes {
 			if n.Cut {
 				return k, false,
-					api.Errorf(api.CodeTimeout, "%s has too many connections to read them all in time",
+					api.Errorf(api.CodeTimeout, "%s timed out reading its large connection table",
 						n.Node)
 			}
 		}

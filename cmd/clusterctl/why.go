@@ -80,10 +80,11 @@ func showStory(w io.Writer, s *why.Story) {
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
 	case s.Stayed != "":
-		console.Say(w, "%s stayed with %s; %s was a second owner until %s\n", console.Name(t.Instance),
+		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)
 	case why.GaveWay(t):
-		console.Say(w, "%s was released by %s at %s after adverts from another owner\n", console.Name(t.Instance),
+		console.Say(w, "%s was released by %s at %s after it received adverts from another owner\n",
+			console.Name(t.Instance),
 			t.Node, at)
 	case t.From == "MASTER" && s.Silent > 0:
 		console.Say(w, "%s was released by %s at %s; the current owner is unknown because %s not answer\n",
@@ -99,7 +100,7 @@ func showStory(w io.Writer, s *why.Story) {
 	console.Say(w, "transition  %s: %s -> %s, %s%s\n", t.Node, t.From, t.To, t.Reason,
 		dash(console.Clean(t.Detail)))
 	if s.Called != "" {
-		console.Say(w, "name        it was called %s at the time\n", console.Name(s.Called))
+		console.Say(w, "name        the instance was named %s at the time\n", console.Name(s.Called))
 	}
 	if u := s.Undone; u != nil {
 		console.Say(w, "earlier     moved from %s to %s at %s, because %s\n", u.From, u.Transition.Node,

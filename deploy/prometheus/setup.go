@@ -80,7 +80,8 @@ func word(name string) string {
 // Script is for a shell of root on the host of Prometheus. It can be pasted there.
 func (s *Setup) Script() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Has the Prometheus of this host scrape the directors. For a shell of root: pipe it in, or paste all of it.\n(\nset -eu\nname=%s\n", s.Name)
+	fmt.Fprintf(&b, "# Configures Prometheus on this host to scrape the directors.\n"+
+		"# Pipe or paste the whole script into a root shell.\n(\nset -eu\nname=%s\n", s.Name)
 	b.WriteString("conf=${PROMETHEUS_YML:-/etc/prometheus/prometheus.yml}\ndir=$(dirname \"$conf\")/$name\numask 027\nmkdir -p \"$dir\"\n")
 	// It may be there, and belong to Prometheus: nobody else puts a link in the way of what root writes.
 	b.WriteString("chown root: \"$dir\"\nrm -f \"$dir/part\" \"$dir/rule_files\"\n")

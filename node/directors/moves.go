@@ -72,8 +72,8 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		}
 		if to == nil && !force {
 			return nil, nil, refuse("fix that first, or use --force: the director then keeps its VIPs "+
-				"until another router takes over. Use --force if the backup is a keepalived, which cannot "+
-				"be detected in the BACKUP state",
+				"until another router takes over. Use --force if the backup runs keepalived, which cannot "+
+				"be detected while it is in the BACKUP state",
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
@@ -296,7 +296,7 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"the owner of %s, %v, is unreachable from here, but %s still sees it; a failover would "+
+			"the owner of %s, %v, is unreachable from here, but %s can still reach it; a failover would "+
 				"cause split brain",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody

@@ -71,8 +71,8 @@ func (w *worker) formerOf(others []node.Neighbour) (list []node.Former) {
 			cfg, err = w.parse(g)
 		}
 		if err != nil {
-			w.log.Warn("split brain is possible: a member's generation is not available here; if that "+
-				"generation uses a different advert format, this director cannot adapt to it",
+			w.log.Warn("split brain is possible: another member runs a generation that this director cannot "+
+				"load; if its VRRP settings differ, this director may reject that member's adverts",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

@@ -86,8 +86,8 @@ func RunStandIn(ctx context.Context, runDir string, log *slog.Logger) error {
 				log.Error("cannot remove the VIPs that another director now owns", "error", err)
 				continue
 			}
-			log.Warn(fmt.Sprintf("%s now owns VRID %d on %s: removed the VIPs from this host, where no "+
-				"worker is running",
+			log.Warn(fmt.Sprintf("%s now owns VRID %d on %s: removed the VIPs from this host, whose vrrp "+
+				"worker is not running",
 				h.Src, h.VRID, h.Interface),
 				"event", node.EventVRRPStandIn, "removed", list(ops))
 		}

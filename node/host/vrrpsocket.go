@@ -197,7 +197,8 @@ func (s *vrrpSocket) setSource(src netip.Addr) {
 // goes out as all others do, in fragments and from the address of the interface.
 func (s *vrrpSocket) SendFrom(mac [6]byte, p vrrp.Packet) error {
 	if s.tap == nil {
-		return fmt.Errorf("advert on %s from %s: no packet socket", s.name, node.MAC(mac))
+		return fmt.Errorf("cannot send an advert on %s from %s: no packet socket is open",
+			s.name, node.MAC(mac))
 	}
 	err := s.tap.Send(mac, p)
 	if errors.Is(err, unix.EMSGSIZE) {

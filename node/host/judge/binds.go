@@ -50,12 +50,12 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 			d.Hint = "add ha_suspend to the virtual_server, or use an address that the director always has"
 		case s.Keyword == "bind_if":
 			d.Message = fmt.Sprintf("%s has no interface %q, %s", name, s.V, down)
-			d.Hint = fmt.Sprintf("available interfaces: %s; write a line for each director: @DIRECTOR "+
+			d.Hint = fmt.Sprintf("available interfaces: %s; set the interface per director: @DIRECTOR "+
 				"bind_if NAME",
 				strings.Join(slices.Sorted(maps.Keys(have)), " "))
 		default:
 			d.Message = fmt.Sprintf("%s has no address %s, %s", name, s.V, down)
-			d.Hint = "write a line for each director: @DIRECTOR bindto ADDRESS"
+			d.Hint = "set the address per director: @DIRECTOR bindto ADDRESS"
 		}
 		out = append(out, d)
 		there[key] = true // told once: it may come again with another ha_suspend

@@ -125,7 +125,7 @@ func TestJudge(t *testing.T) {
 		{"a check from an address that is there", service("TCP_CHECK { bindto 10.0.0.11\n bind_if eth1 }"), ""},
 		{"a check from another director's address", service("TCP_CHECK { bindto 10.0.0.12 }\n HTTP_GET { bindto 10.0.0.12\n url { path / } }"),
 			"d1 has no address 10.0.0.12, which health checks use as their source, so the checked real " +
-				"servers would be DOWN [no-check-source]; write a line for each director: @"},
+				"servers would be DOWN [no-check-source]; set the address per director: @"},
 		{"one host of an SMTP_CHECK", service("SMTP_CHECK { host { connect_ip 10.0.0.2\n bindto 10.0.0.12 } }"), "d1 has no address 10.0.0.12"},
 		{"a check over an interface that is not there", service("TCP_CHECK { bind_if eth9 }"),
 			`d1 has no interface "eth9", which health checks use as their source`},

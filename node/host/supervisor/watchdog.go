@@ -284,7 +284,7 @@ func (w *watchdog) prepare() error {
 		a, b := w.find(p[0]), w.find(p[1])
 		if a == nil || b == nil {
 			w.closePairs()
-			return fmt.Errorf("cannot connect workers %s and %s: the pair names a worker that is not "+
+			return fmt.Errorf("cannot connect workers %s and %s: one of them is not "+
 				"configured to run", p[0], p[1])
 		}
 		fa, fb, err := NewPair()
