@@ -89,7 +89,7 @@ func (c *ctx) addressLine(item *stmt, kw string) (Address, bool) {
 		case "track_group":
 			if kw != "static_ipaddress" {
 				c.errorf(w.pos, "unknown-option", kw,
-					"remove track_group: these addresses already follow their own instance",
+					"remove track_group: a VIP is already added and removed with its vrrp_instance",
 					"track_group is for static addresses only")
 				return a, false
 			}
@@ -210,7 +210,8 @@ func addressList(list func(*ctx) *[]Address, kw string) setter {
 				c.errorf(a.Pos, "mixed-families", kw,
 					"move it to virtual_ipaddress_excluded, or to a separate instance",
 					"%s: an advert cannot mix IPv4 and IPv6 addresses, and the first address is %s; "+
-						"keepalived ignores this one", a.Prefix.Addr(), (*l)[0].Prefix.Addr())
+						"keepalived ignores addresses of the other family",
+					a.Prefix.Addr(), (*l)[0].Prefix.Addr())
 				return
 			}
 		}

@@ -146,8 +146,8 @@ func (b *builder) unclosed(where string) {
 	}
 	if o := b.odd; o != nil && o.under == s.pos {
 		name, open, hint = o.name, o.open,
-			fmt.Sprintf("add the missing }; judging by its indentation, the } at %s closes the "+
-				"block around %s", o.close, name)
+			fmt.Sprintf("add the missing }; the } at %s is indented as if it closed the "+
+				"block that contains %s", o.close, name)
 	}
 	b.sink.errorf(open, "missing-brace", name, hint, "the block %s opened here has no } %s",
 		shorten(name), where)

@@ -135,8 +135,8 @@ func (c *ctx) weights(i *Instance) {
 					"the weight of %s has no effect: priority 255 is fixed", t.Name)
 			case i.NoPreempt.V:
 				c.warnf(t.Pos, "nopreempt-weight", l.kw, orFault(l.kw)+"remove nopreempt",
-					"with nopreempt, the VIP does not move when the weight of %s changes the priority: no "+
-						"backup takes over from an owner that is faulty but still running", t.Name)
+					"with nopreempt, the VIP does not move when the weight of %s changes the priority: "+
+						"backups do not take over while the owner still sends adverts", t.Name)
 			}
 		}
 	}
@@ -236,8 +236,8 @@ func (c *ctx) groupWeights(g *SyncGroup, byName map[string]*Instance) {
 				if t.Weight.V != 0 {
 					c.warnf(at, "group-weight", "weight", orFault(l.kw)+
 						"write sync_group_tracking_weight in the group",
-						"the weight of %s in a member of vrrp_sync_group %s has no effect in keepalived, "+
-							"because all members must be in the same state", t.Name, g.Name)
+						"the weight of %s has no effect in keepalived: the instance is in vrrp_sync_group "+
+							"%s, whose members must all be in the same state", t.Name, g.Name)
 				}
 			}
 		}

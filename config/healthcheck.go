@@ -311,7 +311,8 @@ func (c *ctx) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		if k.Misc.Timeout.V > k.DelayLoop.V {
 			c.warnf(k.Misc.Timeout.Pos, "check-too-slow", "misc_timeout",
 				"set misc_timeout lower than delay_loop",
-				"one run may take %s s, but the next is due after %s s (delay_loop)", secs(k.Misc.Timeout.V),
+				"the script may run for %s s, but is due to start every %s s (delay_loop)",
+				secs(k.Misc.Timeout.V),
 				secs(k.DelayLoop.V))
 		}
 		return

@@ -140,13 +140,13 @@ func (c *ctx) finishHMAC(i *Instance) {
 	case !h.ActiveKey.Set:
 		c.errorf(h.Pos, "missing-keyword", "active_key", "add: active_key NUMBER, with the number of one "+
 			"of the keys",
-			"auth_hmac has no active_key, and keepalived would not sign or check anything")
+			"auth_hmac has no active_key, so keepalived would neither sign nor verify adverts")
 	case !known && len(h.Keys) == 0:
 		c.errorf(h.Pos, "missing-keyword", "key", "add: key 1 SECRET; "+keyHint,
 			"auth_hmac has no usable key")
 	case !known:
 		c.errorf(h.ActiveKey.Pos, "bad-value", "active_key", "use the number of a defined key",
-			"active_key %d is not a defined key, and keepalived would not sign or check anything",
+			"active_key %d is not a defined key, so keepalived would neither sign nor verify adverts",
 			h.ActiveKey.V)
 	}
 	def(&h.Mode, "enforce")

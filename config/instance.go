@@ -376,7 +376,8 @@ func (c *ctx) finishInstance(i *Instance) {
 			c.errorf(no.Pos, "no-address", "virtual_ipaddress", hint+", or use version 2",
 				"vrrp_instance %s has no virtual IP address, and keepalived does not start with such an instance in version 3", i.Name)
 		} else {
-			c.warnf(no.Pos, "no-address", "virtual_ipaddress", hint+", unless its scripts move an address",
+			c.warnf(no.Pos, "no-address", "virtual_ipaddress",
+				hint+"; ignore this warning if the notify scripts move the address",
 				"vrrp_instance %s has no virtual IP address: it only elects an owner and runs the notify scripts, as in keepalived", i.Name)
 		}
 	}

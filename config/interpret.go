@@ -219,8 +219,8 @@ func (c *ctx) unknown(s *stmt) {
 		if hint != "" && !strings.HasSuffix(hint, "?") {
 			hint += ";"
 		}
-		hint = strings.TrimPrefix(hint+" keepalived would end the "+path+
-			" block at the } of this unknown block and ignore what follows", " ")
+		hint = strings.TrimPrefix(hint+" keepalived would treat this block's } as the end of the "+path+
+			" block and ignore what follows", " ")
 	}
 	c.errorf(s.pos, "unknown-keyword", kw, hint, "unknown block "+what, shorten(kw), places(path))
 }

@@ -40,7 +40,7 @@ func JSONSchema() map[string]any {
 		if p.path == "vrrp_sync_group" { // the notation of keepalived 0.x
 			any = append(any, object{"properties": object{"keyword": object{"not": object{"enum": p.order}},
 				"values": object{"maxItems": 0}, "block": false},
-				"deprecated": true, "description": "a group member, which belongs in a group block"})
+				"deprecated": true, "description": "an instance name; list it in a group block instead"})
 		}
 		items := object{"$ref": "#/$defs/statement"}
 		if len(any) > 0 {

@@ -94,8 +94,8 @@ func (m *merge) strangers(mains map[string]string, ids map[string][]word, known 
 			}
 			known = append(known, w.text)
 			m.warnf(At(m.name, 0, 0), "unknown-config-id", "@"+w.text,
-				fmt.Sprintf("if the file comes from that host, pass it as %s=%s; to give the director "+
-					"another name, pass a copy: NAME=%[1]s.conf",
+				fmt.Sprintf("if the file comes from %[1]s, pass it as %[1]s=%[2]s; to rename that "+
+					"director, copy the file to %[1]s.conf and pass NAME=%[1]s.conf",
 					w.text, mains[n]),
 				"no director is called %s (used at %s); lines that apply only to that name are omitted",
 				w.text, w.pos)
@@ -264,7 +264,8 @@ func (m *merge) remark(t *tree, have []string, what string) {
 		what = fmt.Sprintf(what, strings.Join(have, ", "))
 	}
 	m.warnf(At(m.name, max(1, m.lines), m.col), "files-differ", t.kw,
-		"if that is a mistake, write it once, without @", "%s %s", t.kw, what)
+		"if the difference is unintended, write it once, without @",
+		"%s %s", t.kw, what)
 }
 
 // line writes a line for some of the directors.

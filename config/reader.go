@@ -244,7 +244,7 @@ func (r *reader) conditional(l line) (rest line, ok bool) {
 	if n <= 0 {
 		r.sink.warnf(l.pos, "empty-conditional", "@",
 			"write @NAME, then a space, then the configuration line",
-			"a condition needs a name followed by a space; no director uses this line")
+			"@ must be followed by a name and a space; every director ignores this line")
 		return line{}, false
 	}
 	id := t[:n]
@@ -272,7 +272,8 @@ func (r *reader) split(l line, f *frame) {
 				if !ok {
 					if closes(covered.text) {
 						r.sink.warnf(rest.pos, "conditional-brace", "@", "put the } on a line of its own",
-							"the condition applies to the rest of the line, so for %q the } is missing", r.id)
+							"the @ condition also covers the }, so the block is not closed on director %q",
+							r.id)
 					}
 					return
 				}

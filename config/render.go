@@ -126,7 +126,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 		if n, ok := nearest(w.text, nodes); ok && withoutDigits(n) != withoutDigits(w.text) {
 			hint = "did you mean " + n + "? " + hint
 		} else {
-			hint = w.text + " is not a member, or was removed: if so, delete the lines that are only for it; " + hint
+			hint = "if " + w.text + " has left the cluster, delete the lines that apply only to it; " + hint
 		}
 		s.warnf(w.pos, "unknown-config-id", "@"+w.text, hint, "no director is called %q", w.text)
 	}
@@ -136,7 +136,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	if readable && len(empty) > 0 {
 		s.add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,
 			Message: "the file has neither a vrrp_instance nor a virtual_server",
-			Hint:    "define one for every director, or check whether an @ prefix excludes it"})
+			Hint:    "give every director at least one of them; check whether @ prefixes exclude them all"})
 	}
 	x := across{sink: s, nodes: nodes, hosts: hosts, configs: out, weights: map[string]map[string]int{}}
 	for _, node := range nodes {
@@ -400,7 +400,8 @@ func (x *across) samePriority(name string, all []placed) {
 		if p.Priority.V == 255 {
 			x.errorf(pos, "same-priority", "priority", hint, "%s: all of them would own the VIPs at startup", text)
 		} else {
-			x.warnf(pos, "same-priority", "priority", hint, "%s; the higher IP address would decide", text)
+			x.warnf(pos, "same-priority", "priority", hint,
+				"%s; the highest IP address would win the election", text)
 		}
 	}
 }

@@ -78,8 +78,9 @@ func openScript(c *ctx, s *stmt) bool {
 		return false
 	}
 	if at, ok := c.facts.names[s.keyword()+" "+w.text]; ok { // keepalived reads both, and looks for the first by name (2.2.7, measured)
-		c.warnf(w.pos, "duplicate-name", s.keyword(), "delete one of the two, or give this one another name",
-			"there is already a vrrp_script %q at %s; that one runs and this one is ignored, as in keepalived", w.text, at)
+		c.warnf(w.pos, "duplicate-name", s.keyword(), "delete or rename one of the two blocks",
+			"there is already a vrrp_script %q at %s; this duplicate is ignored, as in keepalived",
+			w.text, at)
 		return false
 	}
 	if c.taken(s, w) {

@@ -167,7 +167,7 @@ func (b *builder) open(at Pos) {
 	}
 	if b.last == nil || b.last.block {
 		b.sink.errorf(at, "unexpected-brace", "{",
-			"put its keyword in front of it, or remove it together with its }",
+			"put the block's keyword before the {, or remove the { and its matching }",
 			"this { has no keyword; the block's contents are ignored")
 		b.pushSkipped(at)
 		return

@@ -63,7 +63,7 @@ func (r *reader) define(l line, f *frame) bool {
 	} else if strings.HasSuffix(value, `\`) {
 		r.sink.warnf(l.pos, "one-line-value", "$"+name, "write $"+name+
 			"= \\ with nothing after it, and start the value on the next line",
-			"the value of $%s ends on this line, with a backslash: a multi-line value must start with a backslash", name)
+			"the trailing backslash does not continue the value of $%s on the next line", name)
 	}
 	if r.vars == nil {
 		r.vars = map[string]*variable{}

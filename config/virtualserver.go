@@ -267,7 +267,8 @@ func closeVirtualServer(c *ctx, s *stmt) {
 	if v.FWMark.Set {
 		for _, r := range v.RealServers {
 			if kind := cmp.Or(r.LBKind.V, v.LBKind.V); r.Port.V != 0 && kind != "NAT" {
-				c.warnf(r.Port.Pos, "adjusted", "real_server", "write port 0, and connect_port in its checks",
+				c.warnf(r.Port.Pos, "adjusted", "real_server",
+					"set the real_server's port to 0, and set connect_port in its health checks",
 					"a fwmark service covers every port, and %s does not change ports: %d is used only for "+
 						"health checks", kind, r.Port.V)
 				break

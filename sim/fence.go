@@ -55,7 +55,7 @@ func (h *Host) announced(vip netip.Addr) {
 	}
 	f.lost = append(f.lost, vip)
 	if h.local(vip) {
-		h.w.note(h.Name, EventKernel, vip.String()+" is fenced: a successor has announced it")
+		h.w.note(h.Name, EventKernel, vip.String()+" is fenced: another director has announced the VIP")
 		h.w.judge.look()
 	}
 }

@@ -283,7 +283,7 @@ func (j *judge) advert(h *Host, n *nic, p vrrp.Packet) {
 	case p.Dst.IsMulticast() && p.Dst != vrrp.Group(p.Dst.Is6()):
 		wrong = fmt.Sprintf("to %v", p.Dst)
 	case !n.has(p.Src) && (p.Payload[2] != vrrp.PriorityStop || !n.owns(p.Src)) || slices.Contains(j.vips, p.Src):
-		wrong = fmt.Sprintf("from %v, which is no address of its own on %s", p.Src, n.name)
+		wrong = fmt.Sprintf("from %v, which is not one of its own addresses on %s", p.Src, n.name)
 	case trial: // and is MASTER with the news that this one got out
 	case p.Payload[2] != vrrp.PriorityStop && !h.masters(n, p.Payload[1], p.Src.Is6()):
 		for _, s := range h.proc.m.Status() {
@@ -333,7 +333,7 @@ func (j *judge) liveness() (lines []string, ok bool) {
 		if list := h.strays(); len(list) > 0 {
 			ok = false
 			lines = append(lines,
-				fmt.Sprintf("L1 VIOLATED: %s holds %v, which its configuration does not have", h.Name, list))
+				fmt.Sprintf("L1 VIOLATED: %s holds %v, which is not in its configuration", h.Name, list))
 		}
 	}
 	for _, vip := range j.vips {
@@ -361,7 +361,7 @@ func (j *judge) live(vip netip.Addr, c *Host) (string, bool) {
 	case len(owners) == 0 && !candidates:
 		return head + "no director that could own it is within reach", true
 	case len(owners) == 0:
-		return head + "VIOLATED: nobody owns it though directors are within reach", false
+		return head + "VIOLATED: the VIP has no owner, although directors are reachable", false
 	case len(owners) > 1:
 		return head + "VIOLATED: owned by " + strings.Join(names, " and "), false
 	}

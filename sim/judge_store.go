@@ -280,8 +280,8 @@ func (j *judge) agreed() (lines []string, ok bool) {
 		st := h.store.rep.Status()
 		switch {
 		case st.Leader == 0 || !st.HasQuorum:
-			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has no leader, even though a "+
-				"majority is in reach", h.Name)}, false
+			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has no leader, although a "+
+				"majority is reachable", h.Name)}, false
 		case st.Leader != first.Leader || max(st.Applied, first.Applied)-min(st.Applied,
 			first.Applied) > under:
 			return []string{fmt.Sprintf("L1 store: VIOLATED: %s has applied entry %d under leader %d, but "+
@@ -303,6 +303,6 @@ func (j *judge) agreed() (lines []string, ok bool) {
 	if wrong := j.outlived(); wrong != "" {
 		return []string{"L1 store: VIOLATED: " + wrong}, false
 	}
-	return []string{fmt.Sprintf("L1 store: ok, %s leads, entry %d is applied by all in reach",
+	return []string{fmt.Sprintf("L1 store: ok, %s is leader, and all reachable members have applied entry %d",
 		w.members[first.Leader-1].Name, first.Applied)}, true
 }

@@ -74,7 +74,8 @@ func torn(h *Host, g *config.SyncGroup) string {
 	if len(held) == 0 || len(not) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("holds the VIPs of %v but not those of %v, of one sync group %s", held, not, g.Name)
+	return fmt.Sprintf("holds the VIPs of %v but not those of %v, although all are in sync group %s",
+		held, not, g.Name)
 }
 
 // about finds what a process has said of a name.

@@ -41,7 +41,7 @@ func TestSyncGroupsAreJudged(t *testing.T) {
 				return nil
 			}
 			return []node.Action{a}
-		}), "d1 holds the VIPs of [A] but not those of [B], of one sync group G"},
+		}), "d1 holds the VIPs of [A] but not those of [B], although all are in sync group G"},
 		{"no group", two, change(func(a node.Action) []node.Action {
 			if add, ok := a.(node.Change); ok && !add.Remove && add.Dev == "eth1" {
 				return nil

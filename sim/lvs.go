@@ -171,7 +171,7 @@ func (h *Host) balance(n *nic, f wire.Frame) bool {
 			l.back[connKey{from, d.AddrPort()}] = c
 		}
 	} else if _, there := destination(e, c.dest.dest); c.bound && !there {
-		h.drops["ipvs: connection of a server that was removed"]++ // expire_nodest_conn 0: dropped in silence
+		h.drops["ipvs: connection to a removed real server"]++ // expire_nodest_conn 0: dropped in silence
 		return true
 	}
 	h.age(c, t)

@@ -159,7 +159,7 @@ func TestStrays(t *testing.T) {
 	w.hosts[0].nics[0].add(netip.MustParsePrefix("10.0.0.77/32"))
 	lines, ok := w.judge.liveness()
 	if ok || !strings.Contains(strings.Join(lines, "\n"),
-		"d1 holds [10.0.0.77], which its configuration does not have") {
+		"d1 holds [10.0.0.77], which is not in its configuration") {
 		t.Errorf("%v", lines)
 	}
 }
@@ -439,7 +439,8 @@ func TestS4FindsUnlawfulAdverts(t *testing.T) {
 		{"a last word", func(*vrrp.Packet) {}, "BACKUP", "", true},
 		{"in fault", func(*vrrp.Packet) {}, "FAULT", "while VI_1 is FAULT", false},
 		{"TTL", func(p *vrrp.Packet) { p.TTL = 64 }, "MASTER", "with TTL 64", false},
-		{"source is a VIP", func(p *vrrp.Packet) { p.Src = vip }, "MASTER", "from 10.0.0.100, which is no address of its own on eth0", false},
+		{"source is a VIP", func(p *vrrp.Packet) { p.Src = vip }, "MASTER",
+			"from 10.0.0.100, which is not one of its own addresses on eth0", false},
 		{"forged source", func(p *vrrp.Packet) { p.Src = netip.MustParseAddr("10.0.0.2") }, "MASTER", "from 10.0.0.2", false},
 		{"other group", func(p *vrrp.Packet) { p.Dst = netip.MustParseAddr("224.0.0.19") }, "MASTER", "to 224.0.0.19", false},
 		{"empty", func(p *vrrp.Packet) { p.Payload = nil }, "MASTER", "of only 0 bytes", false},

@@ -162,7 +162,7 @@ func (h *Host) neighTimer(n *nic, e *neighbour, d time.Duration) {
 func (h *Host) inputARP(n *nic, a wire.ARP) {
 	if h.local(a.SenderIP) {
 		// Somebody else says it has our address. Linux does not mind; neither does it learn it.
-		h.drops["arp: own address announced by another"]++
+		h.drops["arp: local address announced by another host"]++
 	}
 	what := "ARP request"
 	mine := a.Op == wire.ARPReply && a.TargetIP == n.base.Addr() && a.SenderIP != a.TargetIP

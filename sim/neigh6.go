@@ -43,7 +43,7 @@ func (h *Host) inputND(n *nic, ip wire.IP, nd wire.ND) {
 // advertised is the table of RFC 4861 appendix C.
 func (h *Host) advertised(n *nic, nd wire.ND) {
 	if h.local(nd.Target) {
-		h.drops["nd: own address announced by another"]++
+		h.drops["nd: local address announced by another host"]++
 	}
 	if !nd.Solicited {
 		h.announced(nd.Target)

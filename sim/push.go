@@ -157,7 +157,7 @@ func (p *push) again(why string) {
 		return
 	}
 	if p.tried {
-		p.end("its trial is left to the others: %s", why)
+		p.end("the other directors must confirm it or roll it back: %s", why)
 		return
 	}
 	p.w.refused++

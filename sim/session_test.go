@@ -125,7 +125,7 @@ func TestExpectationsFail(t *testing.T) {
 			"between adverts"},
 		{[]string{"run 5s", "addr c1 add 10.0.0.100", "run 10s"}, "check", "S1 exclusive: VIOLATED"},
 		{[]string{"run 5s"}, "check violated", "but all invariants hold:\nS1 exclusive: ok"},
-		{[]string{"run 1s"}, "check", "VIOLATED: nobody owns it though directors are within reach"},
+		{[]string{"run 1s"}, "check", "VIOLATED: the VIP has no owner, although directors are reachable"},
 	}
 	for _, tt := range tests {
 		t.Run(strings.Join(append(tt.verbs, tt.line), "; "), func(t *testing.T) {

@@ -22,7 +22,7 @@ func (h *Host) sendAdvert(a node.SendAdvert) {
 	h.countAdvert(message(a.Packet), a.Packet.Src.Is6())
 	h.w.judge.advert(h, n, a.Packet)
 	if priority, _ := a.Packet.Priority(); !h.local(a.Packet.Src) && priority != vrrp.PriorityStop {
-		h.drops["sent from an address of others"]++ // the kernel refuses it
+		h.drops["source address is not local"]++ // the kernel refuses it
 		return
 	}
 	dst := h.w.macOf(n, a.Packet.Dst)

@@ -22,7 +22,7 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 				"this MAC address"
 	case r == RejectPeer:
 		return "the sender of the adverts is not listed in unicast_peer",
-			"add it to unicast_peer on all members, or stop it"
+			"add the sender to unicast_peer on all members, or stop VRRP on the sender"
 	case r == RejectStranger:
 		return "a foreign VRRP router claims this cluster's VIPs and is ignored",
 			"if it is a keepalived that shares these VIPs, add cluster { peer ADDRESS } on all " +

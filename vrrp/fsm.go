@@ -297,7 +297,7 @@ func (i *Instance) backupHearsStop(src netip.Addr) {
 	}
 	skew := i.SkewTime()
 	i.push(Note{Kind: NotePriorityZero, Src: src,
-		Detail: "the owner is stepping down, waiting " + inWords(skew)})
+		Detail: "the owner is stepping down; takeover due in " + inWords(skew)})
 	i.master = src
 	if at := i.now + skew; at < i.downAt.at {
 		i.downBase, i.zeroFrom = i.now, src
@@ -376,7 +376,7 @@ func (i *Instance) yieldTo(src netip.Addr, r Reason, detail string) {
 		return
 	}
 	i.push(Note{Kind: NoteHigherPriority, Src: src, Detail: detail +
-		", but another instance of the sync group decides who yields"})
+		", but the election is decided by another instance of the sync group"})
 }
 
 // yield steps down. One last advert, where that is configured, tells the better one that there were

@@ -51,7 +51,8 @@ func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		case err != nil:
 			return failed("%s", words(ctx, err, c))
 		case flags&tcpRST != 0:
-			return failed("%s accepts packets for %s, but nothing listens there", c.ConnectIP.V, front)
+			return failed("%s accepts packets for %s, but no process listens on that address and port",
+				c.ConnectIP.V, front)
 		case flags != 0:
 			return good(fmt.Sprintf("%s answers as %s", c.ConnectIP.V, front))
 		}

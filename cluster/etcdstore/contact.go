@@ -46,8 +46,8 @@ func (e *wrongError) Error() string { return e.what.Error() }
 func (e *wrongError) Unwrap() error { return e.what }
 
 // todoRestored is what helps when the etcd lost what it had.
-const todoRestored = "the directors continue with their own copies. If etcd's data cannot be restored: " +
-	"clusterctl migrate --to raft --etcd-lost"
+const todoRestored = "the directors keep running from their local copies of the store. If etcd's data " +
+	"cannot be restored, run: clusterctl migrate --to raft --etcd-lost"
 
 // heard notes whether a request was answered.
 func (s *replica[M]) heard(err error) {
@@ -90,7 +90,7 @@ func (s *replica[M]) right() {
 	var w *wrongError
 	if errors.As(s.contact.why, &w) {
 		s.contact = contact{last: time.Now()}
-		s.log.Info("etcd has this cluster's state again")
+		s.log.Info("this cluster's data is available in etcd again")
 	}
 }
 

@@ -229,7 +229,7 @@ func (l *Log[M]) keep() {
 		}
 		if time.Since(renewed) > volatileTTL/5 {
 			if err := l.renew(); err != nil {
-				l.log.Warn("cannot renew the connection sync data in etcd", "error", err)
+				l.log.Warn("cannot renew the etcd lease for connection sync", "error", err)
 				notify(l.behind)
 			}
 			renewed = time.Now()

@@ -126,7 +126,8 @@ func Recover(dir string, self cluster.Member, rules cluster.Rules,
 	// One step: after a crash there is the one store or the other.
 	if err := unix.Renameat2(unix.AT_FDCWD, filepath.Join(next, storeSubdir), unix.AT_FDCWD,
 		filepath.Join(dir, storeSubdir), unix.RENAME_EXCHANGE); err != nil {
-		return "", errors.Join(fmt.Errorf("move the new store into place: %w", err), os.RemoveAll(next))
+		return "", errors.Join(fmt.Errorf("cannot move the new store into place: %w", err),
+			os.RemoveAll(next))
 	}
 	kept = filepath.Join(dir, fmt.Sprintf("before-%016x", id))
 	return kept, errors.Join(os.Rename(next, kept), syncDir(dir))

@@ -10,9 +10,9 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredHere   = "that member is faulty, or this member's disk was restored from an older copy"
-	restoredOthers = "that member is faulty, or most members were restored from older copies and the " +
-		"changes acknowledged since then exist only here"
+	restoredHere   = "the sender is faulty, or this member's disk was restored from an older copy"
+	restoredOthers = "the sender is faulty, or most members were restored from older copies and " +
+		"only this member has the changes committed since then"
 
 	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
@@ -53,7 +53,7 @@ func (r *Replica) unseat() {
 // reconciled ends what was said of a leader, now that a later one is followed.
 func (r *Replica) reconciled() {
 	if s := r.sender(r.contradicted.from); s != nil && s.times > 0 {
-		r.report(LevelInfo, "a later leader has sent the missing entries", "member", s.id)
+		r.report(LevelInfo, "a new leader has sent the missing entries", "member", s.id)
 		s.times, s.why = 0, refusal{}
 	}
 	r.contradicted = claim{}

@@ -56,7 +56,8 @@ func (k *Keeper) Step(now time.Duration, ev Event, leads bool) {
 	if !leads {
 		return
 	}
-	why := "the director that pushed it is unreachable: it has died, or this configuration cuts it off"
+	why := "the director that pushed it is unreachable: either that director is down, " +
+		"or the new configuration broke its connectivity"
 	if k.on.Trial.Confirm {
 		why = "it was not confirmed in time"
 	}

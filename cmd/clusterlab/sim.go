@@ -98,8 +98,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`NODE`=keepalived or NODE=frr runs Debian's build of that program on NODE instead of clusterd, or a "+
 			"model of it in virtual time; with --conf: the director names")
 	f.StringArrayVar(&o.conf, "conf", nil,
-		"simulate failures of the VIP owners in this keepalived.conf; arguments then select among the "+
-			"generated cases; repeat as NAME=`FILE` if each director has its own file")
+		"simulate failures of the VIP owners in this keepalived.conf; positional arguments choose which "+
+			"failure cases to run; repeat as NAME=`FILE` if each director has its own file")
 	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	f.StringVar(&o.html, "html", "", "write an HTML timeline to `PATH` (a directory for several scenarios)")
 	f.StringVar(&o.svg, "svg", "", "write an SVG timeline to `PATH` (a directory for several scenarios)")
@@ -109,7 +109,7 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 	f.BoolVar(&o.step, "step", false, "pause after each verb until you press Enter")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "print only results, without timelines")
 	f.IntVarP(&o.jobs, "jobs", "j", 1,
-		"netns, uml: number of labs to run in parallel; too many cause late failovers")
+		"netns, uml: number of labs to run in parallel; too many overload the machine and delay failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
 		"netns, uml: extra time allowed for every time limit, in addition to 20% of the limit")
 	f.StringVar(&o.binDir, "bin-dir", "",

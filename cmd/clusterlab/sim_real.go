@@ -258,7 +258,7 @@ func (c *cli) guestPlay(ctx context.Context, argv []string, f scenarioFile) (rep
 	r := report.Result{Scenario: f.name, Backend: "uml", OutageMS: map[string]int64{}}
 	if f.own != nil {
 		r.Result, r.Reason = report.Skip,
-			"--conf cases are observed from outside the guests, which needs network namespaces: run as root"
+			"--conf needs network namespaces to observe the guests from outside: run as root"
 		return r, nil
 	}
 	sc, err := scenario.Parse(f.path, f.text)

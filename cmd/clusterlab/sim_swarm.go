@@ -99,8 +99,8 @@ script.`,
 			case o.minutes < 0:
 				return console.Usagef("--minutes %v: expected a positive number of minutes", o.minutes)
 			case o.sample < 0:
-				return console.Usagef("--sample %d: expected N to run every Nth seed twice, or 0 "+
-					"to repeat none", o.sample)
+				return console.Usagef("--sample %d: must be 0 or more (N runs every Nth seed twice; "+
+					"0 disables this check)", o.sample)
 			case o.leases && o.differential:
 				return console.Usagef("--leases and --differential are separate searches: give one of them")
 			case o.minutes > 0 && !cmd.Flags().Changed("seeds"):
@@ -118,7 +118,7 @@ script.`,
 	f.BoolVar(&o.goOn, "keep-going", false, "continue after a failure")
 	f.StringVar(&o.out, "out", "", "write failing scenarios to `DIR`")
 	f.StringVar(&o.junit, "junit", "", "write the result as JUnit XML to `FILE`")
-	f.BoolVar(&o.corpus, "corpus", true, "first run the scenarios that earlier searches found")
+	f.BoolVar(&o.corpus, "corpus", true, "first rerun the scenarios that failed in earlier searches")
 	f.BoolVar(&o.leases, "leases", false,
 		"search only for two owners of a VIP that needs a lease (takeover quorum)")
 	f.BoolVar(&o.differential, "differential", false,

@@ -110,7 +110,7 @@ type differ struct {
 // gone says what becomes of an address that an instance loses.
 func (d *differ) gone(a netip.Addr) string {
 	if o := d.owner[a]; o != "" {
-		return "the VIP moves to " + o + " and may have no owner until the election there ends"
+		return "the VIP moves to " + o + " and may have no owner until that instance elects one"
 	}
 	return "no director will answer for this VIP"
 }

@@ -138,8 +138,8 @@ By default it runs as a cluster member and gets its configuration from
 	f.BoolVar(&s.upgrade, "upgrade", false,
 		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
-		"listen on `SOCKET` and run scripts for a clusterd that lacks the privileges they need; set "+
-			notify.RunnerEnv+" to this socket for that clusterd")
+		"listen on `SOCKET` and run scripts on behalf of an unprivileged clusterd; set "+
+			notify.RunnerEnv+" to this socket in that clusterd's environment")
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")

@@ -36,7 +36,7 @@ var (
 	ErrNoDaemon = errors.New("no sync daemon receives connections on lo: see ipvsadm -L --daemon")
 	// ErrLost means that the kernel has lost connections again and again: somebody else floods the
 	// daemon.
-	ErrLost = errors.New("the sync daemon drops the messages sent to it")
+	ErrLost = errors.New("the kernel's sync daemon keeps dropping connection sync messages")
 )
 
 // Inject gives connections to the kernel, which follow each other as in a message, and returns

@@ -297,7 +297,8 @@ func (s *session) tooFarApart(h *host, apart time.Duration) {
 	if s.p.Backend != "uml" || apart <= sameTime || h.conf == nil {
 		return
 	}
-	s.apart = fmt.Sprintf("the guests started their daemons %v apart; in virtual time they start together",
+	s.apart = fmt.Sprintf("the guests started their daemons %v apart; the scenario assumes "+
+		"a simultaneous start",
 		apart.Round(time.Millisecond))
 	if slices.ContainsFunc(h.conf.Instances, func(i *config.Instance) bool { return i.NoPreempt.V }) {
 		s.slow = s.apart

@@ -63,7 +63,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "real members choose when to activate a push, so all of them may have activated it " +
+			return "push once needs virtual time: real members might all activate the configuration " +
 				"before the pushing director dies"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {

@@ -359,7 +359,7 @@ func (o *operator) trackers() (list []Case) {
 			if c := "script-" + name; !slices.ContainsFunc(list,
 				func(other Case) bool { return other.Name == c }) {
 				list = append(list,
-					Case{Name: c, o: o, Wrong: "nothing happens when it fails: there is no vrrp_script " +
+					Case{Name: c, o: o, Wrong: "a script failure has no effect: there is no vrrp_script " +
 						name + ", and its line in track_script is ignored"})
 			}
 		}
@@ -373,7 +373,8 @@ func (o *operator) trackers() (list []Case) {
 		if !uses {
 			list = append(list,
 				Case{Name: t.name, o: o,
-					Wrong: "nothing happens when it fails: no vrrp_instance tracks it. Add it to track_script"})
+					Wrong: "a script failure has no effect: no vrrp_instance tracks it. " +
+						"Add it to track_script"})
 			continue
 		}
 		var phases []phase

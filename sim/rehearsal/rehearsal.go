@@ -258,7 +258,7 @@ func (o *operator) compare(path string) {
 	}
 	remedy := ""
 	if o.same {
-		remedy = " If each has its own file, pass them all: --conf d1=FILE --conf d2=FILE."
+		remedy = " If each director has its own file, pass them all: --conf d1=FILE --conf d2=FILE."
 	}
 	o.say("The file is the same for every director: they have the same priority (%s)%s, so none is preferred.%s", strings.Join(prios, ", "), master, remedy)
 }
@@ -320,8 +320,9 @@ func (o *operator) mirror() bool {
 			m.conf = conf
 		}
 	}
-	o.say("The file belongs to one director, %v. The others are simulated with the same file and swapped "+
-		"addresses. To use all files: --conf d1=FILE --conf d2=FILE.", pairs[0][0][0])
+	o.say("The file is specific to the director at %v. The other directors are simulated with a copy in "+
+		"which the local and peer addresses are swapped. To use each director's own file: "+
+		"--conf d1=FILE --conf d2=FILE.", pairs[0][0][0])
 	return true
 }
 

@@ -245,7 +245,7 @@ func (c Case) judge(p phase, f lot) (result, text string) {
 	if result != "fail" && f.again > sim.Patience {
 		text = "{VIP} does not answer after the repair"
 		if i := c.o.nodes[0].instance(c.o.instanceOf(f.name)); i != nil && i.GARPLowerPrioRepeat.V == 0 {
-			text += ": with garp_lower_prio_repeat 0 its owner does not announce it again"
+			text += ": with garp_lower_prio_repeat 0 the owner does not resend gratuitous ARP"
 		}
 		return "fail", text
 	}
@@ -381,7 +381,9 @@ func (o *operator) weight(p phase, f lot) string {
 	if below == 0 {
 		return falls + fmt.Sprintf(", but nopreempt keeps %s (%d) from taking over. Without a weight the VIP moves", best.name, other)
 	}
-	return falls + fmt.Sprintf(", and %s has %d. With a weight above %d, or none, the VIP moves", best.name,
+	return falls + fmt.Sprintf(", and %s has %d. The VIP would move with a weight above %d, "+
+		"or with no weight",
+		best.name,
 		other, has-below)
 }
 

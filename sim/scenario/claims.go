@@ -245,7 +245,7 @@ func claimVerbs() []verb {
 					ofVIP(&c.VIP)}
 			},
 			Backend.ExpectConnections,
-			func(Connections) string { return "Expect for the long-lived connections: …." }),
+			func(Connections) string { return "The long-lived connections must meet these limits: …." }),
 		claim("checks a real server's weight in the directors' IPVS tables; none means that it is absent",
 			func(w *Weight) []arg {
 				return []arg{

@@ -135,9 +135,9 @@ func confVerbs() []verb {
 				return names(c.Nodes) + " is told which configuration is about to be activated."
 			}),
 		fault("push", "pushes a configuration to the named director, or to one that reaches a majority; it "+
-			"is staged, committed to the replicated store, and activated by each member within spread; if "+
-			"that director dies, the push is retried on another, unless once is given; the timeline shows "+
-			"the outcome",
+			"is staged, committed to the replicated store, and activated by each member within the spread= "+
+			"time; if the pushing director dies, the push is retried on another director, unless once is "+
+			"given; the timeline shows the outcome",
 			func(p *Push) []arg {
 				p.Spread = 200 * time.Millisecond
 				return []arg{
@@ -162,8 +162,9 @@ func confVerbs() []verb {
 			},
 			Backend.Put,
 			func(p Put) string { return "The key " + p.Key + " is written to the store." }),
-		fault("disk", "sets how a director's disk behaves from now on: it rejects writes, works (a failed "+
-			"store is reopened) or is slow; or sets what happens to a write during a power failure",
+		fault("disk", "sets how a director's disk behaves from now on: full rejects writes, ok restores "+
+			"the disk and reopens a failed store, slow= delays every write, and crash= sets what happens "+
+			"to a write during a power failure",
 			func(d *Disk) []arg {
 				return []arg{node(&d.Node), oneOf(
 					flag("full", &d.Full),

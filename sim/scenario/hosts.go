@@ -215,7 +215,7 @@ func hostVerbs() []verb {
 			"starts every host that has a configuration",
 			none, func(b Backend, _ nothing) error { return errors.Join(heal(b), b.Recover()) },
 			func(nothing) string { return "Everything is repaired and started." }),
-		fault("drain", "moves a director's VIPs to the next in line and keeps it from taking any, as "+
+		fault("drain", "moves a director's VIPs to the highest-priority backup and keeps them away, as "+
 			"clusterctl drain does; with try, a refusal does not fail the scenario",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
 			func(m Move) string { return "An operator drains " + m.Node + "." }),
@@ -225,8 +225,8 @@ func hostVerbs() []verb {
 				return []arg{node(&m.Node), opt(flag("try", &m.Try))}
 			}, Backend.Move,
 			func(m Move) string { return m.Node + " is no longer drained." }),
-		fault("failover", "moves an instance to the named director, or to the next in line; undo ends the "+
-			"override",
+		fault("failover", "moves an instance to the named director, or to the highest-priority backup; "+
+			"undo ends the override",
 			func(m *Move) []arg {
 				return []arg{at("an instance or VIP", text("INSTANCE", &m.Instance)),
 					opt(flag("undo", &m.Undo)), opt(flag("try", &m.Try)),
@@ -257,7 +257,8 @@ func hostVerbs() []verb {
 				}
 				return fmt.Sprintf("The clock of %s runs %dppm fast.", c.Host, c.PPM)
 			}),
-		fault("script", "sets a vrrp_script's exit code from now on; with flap it alternates with 0",
+		fault("script", "sets a vrrp_script's exit code from now on; with flap, the exit code alternates "+
+			"between that value and 0",
 			func(s *Script) []arg {
 				return []arg{
 					node(&s.Node),
@@ -295,7 +296,8 @@ func hostVerbs() []verb {
 					t.Number)
 			}),
 		fault("server", "sets how a real server handles connections: answers them (up), drops them (down), "+
-			"accepts them without answering (hang) or refuses them; with flap it alternates with up",
+			"accepts them without answering (hang) or refuses them; with flap, the server alternates "+
+			"between that state and up",
 			func(s *Server) []arg {
 				return []arg{
 					at("a real server", text("RS", &s.Name)),

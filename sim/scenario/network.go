@@ -138,8 +138,9 @@ func networkVerbs() []verb {
 					"mute": " works in one direction only: nothing leaves.",
 				}[n.State]
 			}),
-		fault("filter", "sets a host's packet filter: on drops outgoing adverts (unlike with cut, the daemon "+
-			"gets errors), closed drops all incoming IP, off drops nothing",
+		fault("filter", "sets a host's packet filter: 'on' drops outgoing adverts (unlike with cut, "+
+			"the daemon gets send errors), 'closed' drops all incoming IP packets, and "+
+			"'off' drops nothing",
 			func(f *Filter) []arg {
 				return []arg{host(&f.Host), oneOf(flag("on", &f.On), flag("closed", &f.Closed),
 					flag("off", new(bool)))}

@@ -271,8 +271,8 @@ func wireVerbs() []verb {
 			"MTUs; delays stay",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random; with timed the outcome depends only on a frame's kind and "+
-			"send time, so runs with different traffic lose the same frames",
+		fault("loss", "drops frames at random; with the timed option, drops depend only on a frame's "+
+			"kind and send time, so runs with different traffic lose the same frames",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),

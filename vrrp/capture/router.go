@@ -102,8 +102,8 @@ func (f *profile) differs(p *packet) *fault {
 	case a.Version == 3 && !p.advertIs6() && a.Checksum != f.form && !p.part && !f.part &&
 		a.Checksum != vrrp.ChecksumOldUnicast && f.form != vrrp.ChecksumOldUnicast:
 		return bad(vrrp.RejectChecksum,
-			"checksum over the %s, expected over the %s: keepalived 2.2.7 and FRR 8.4 reject this; use the "+
-				"same v3_checksum_as_v2 setting on all routers",
+			"checksum covers the %s, but should cover the %s: keepalived 2.2.7 and FRR 8.4 reject this; "+
+				"use the same v3_checksum_as_v2 setting on all routers",
 			sumOf(a.Checksum), sumOf(f.form))
 	}
 	return nil
@@ -327,7 +327,7 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 					owner = o
 				}
 			}
-			p.refuse("foreign_owner", "VRID %d claims an address of VRID %d (%s)", p.vrid, other.key.vrid,
+			p.refuse("foreign_owner", "VRID %d advertises a VIP of VRID %d (%s)", p.vrid, other.key.vrid,
 				words(other.ref.addrs))
 			d.conflict(other, p, owner, sideOf(p))
 		}

@@ -237,7 +237,8 @@ func (t *two) meaning() string {
 	case t.a.f != t.b.f || t.a.foreign || t.b.foreign:
 		return "each rejects the other's adverts: see Conflicts"
 	case t.to-t.from < min(worse.interval/2, sameDatagram):
-		return fmt.Sprintf("%v had not heard %v until then: the network was partitioned or lost adverts, or both started at once", worse.src, better.src)
+		return fmt.Sprintf("%v had not yet received an advert from %v: the network was partitioned, "+
+			"adverts were lost, or both routers started at the same time", worse.src, better.src)
 	}
 	return fmt.Sprintf("%v does not yield to %v: either it does not receive the adverts (a broken or "+
 		"one-way link, multicast filtered by a switch or firewall, mismatched virtual MAC modes), or it is "+
