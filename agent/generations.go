@@ -40,9 +40,9 @@ func catchUp(ctx context.Context, st cluster.Store) bool {
 
 // Notes of generations.
 const (
-	noteNewest  = "the newest on this director; a newer generation may exist (no cluster quorum to check)"
+	noteNewest  = "the newest on this director; the cluster has no quorum, so a newer one may exist"
 	noteHere    = "running on this director, but unknown to the other directors"
-	noteUnknown = "its push was started and may have taken effect (no cluster quorum to check)"
+	noteUnknown = "the push may have taken effect; this cannot be verified without cluster quorum"
 )
 
 // known gathers them. It fails only if there is none and the store cannot say why.

@@ -154,7 +154,7 @@ func (s *Server) handOver(ctx context.Context, st cluster.Store, name, by string
 	now := s.now().UTC()
 	if _, err := s.move(ctx, st, api.MoveRequest{Node: name}, node.VIPOrder{Node: name, By: by,
 		Why: "it is being removed", Time: now, Until: now.Add(time.Minute)}); err != nil {
-		s.log.Info("cannot hand over a member's VIPs before removing it", "name", name, "error", err)
+		s.log.Info("failed to move the VIPs off a member that is being removed", "name", name, "error", err)
 		return
 	}
 	for owns() && ctx.Err() == nil {

@@ -36,8 +36,8 @@ const (
 	hmacWindowMin          = 5 * time.Second // of what follows from advert_int
 	hmacWindowMax          = 300 * time.Second
 	keyFile                = "file:"
-	keyHint                = "use the same 32 random bytes on all routers: hex: followed by the output of " +
-		"openssl rand -hex 32"
+	keyHint                = "use the same 32-byte key on all routers, written as \"hex:\" followed by " +
+		"the output of \"openssl rand -hex 32\""
 )
 
 func hmacRules() []rule {

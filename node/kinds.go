@@ -191,7 +191,8 @@ const (
 	EventVRRPFiltered EventKind = "vrrp.filtered"
 	// A vrrp_sync_group changed state.
 	EventVRRPGroup EventKind = "vrrp.group"
-	// An advert with a higher priority arrived, but another instance of the sync group decides who yields.
+	// An advert with a higher priority arrived, but the election is decided by another instance of the sync
+	// group.
 	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
 	// An instance is in the INIT state and has not started yet.
 	EventVRRPInit EventKind = "vrrp.init"

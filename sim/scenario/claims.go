@@ -289,8 +289,8 @@ func claimVerbs() []verb {
 			func(*NeverWorse) []arg { return []arg{flag("never-worse", new(bool))} },
 			Backend.ExpectNeverWorse,
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
-		ask("check", "checks the invariants S1 to S7 and L1 against kernel state and network traffic; live "+
-			"omits S1, safe omits L1, and violated expects a violation",
+		ask("check", "checks the safety invariants (S1 to S7) and the liveness invariant (L1). 'live' skips "+
+			"S1 (one owner per VIP), 'safe' skips L1, and 'violated' passes only if an invariant is violated",
 			func(c *Check) []arg {
 				return []arg{opt(flag("live", &c.Live)), opt(flag("safe", &c.Safe)),
 					opt(flag("violated", &c.Violated))}

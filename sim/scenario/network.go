@@ -134,8 +134,8 @@ func networkVerbs() []verb {
 			func(n NIC) string {
 				return "The cable of " + n.Host + maybe(" on ", n.Card) + map[string]string{
 					"up": " is plugged in.", "down": " is pulled.",
-					"deaf": " works in one direction only: nothing arrives.",
-					"mute": " works in one direction only: nothing leaves.",
+					"deaf": " works in one direction only: the host receives nothing.",
+					"mute": " works in one direction only: the host cannot send.",
 				}[n.State]
 			}),
 		fault("filter", "sets a host's packet filter: 'on' drops outgoing adverts (unlike with cut, "+
