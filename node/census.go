@@ -270,10 +270,12 @@ func (i *instance) followFiltered(e *Elector, r *censusRow, again bool) {
 		!e.cluster().Asks(i.cfg.Name) || !i.m.Master().IsValid() && r.Priority < i.m.Priority() {
 		return
 	}
-	if again {
+	switch {
+	case e.now-i.gotAt <= i.m.MasterInterval()*3/2: // the previous advert arrived
+	case again:
 		i.turnsDeaf(e)
 		i.step(e, vrrp.Vouched{Owner: r.Heard.Src, How: filteredHow})
-	} else if e.now-i.gotAt > i.m.MasterInterval()*3/2 {
+	default:
 		i.step(e, vrrp.Vouched{Owner: r.Heard.Src})
 	}
 }
