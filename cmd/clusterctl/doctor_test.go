@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -196,8 +197,7 @@ func TestDoctorDamagedRoster(t *testing.T) {
 		rejoin := false
 		for _, f := range got.Reports[0].Findings {
 			rejoin = rejoin || strings.Contains(f.Found, "roster.json") && f.Fix == "" &&
-				strings.Contains(f.Note, "clusterctl member remove") &&
-				strings.Contains(f.Note, "clusterctl join")
+				regexp.MustCompile(`stop clusterd.*member remove.*clusterctl join`).MatchString(f.Note)
 		}
 		if rejoin != damaged {
 			t.Errorf("roster.json %q: %+v", roster, got.Reports[0].Findings)
