@@ -178,7 +178,7 @@ func globalRules() []rule {
 // ours is the remark about a keyword that keepalived does not have.
 func ours(kw string) note {
 	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
-		"if keepalived also reads this file, write @NODE " + kw + " for each director that runs quorate"}
+		"if keepalived on HOST also reads this file, put @^HOST before every line of " + kw}
 }
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.

@@ -252,9 +252,9 @@ func (c *ctx) adviseLowerPriority(u moveUnit) {
 		if script != nil {
 			c.warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
-				"%s: with dead_interval %s, a short stall can make a backup take over briefly and run "+
-					"notify_master; the owner does not rerun notify_master afterwards, so the backup's "+
-					"changes stay in effect",
+				"%s: in a cluster with dead_interval %s, a short stall can make a backup take over "+
+					"briefly and run notify_master; the owner does not rerun notify_master afterwards, "+
+					"so the backup's changes stay in effect",
 				i.Name, secs(c.cfg.Timing(i).DeadInterval))
 		}
 	}

@@ -153,7 +153,7 @@ func (i *instance) single(e *Elector, why string) {
 }
 
 func (i *instance) doubled() string {
-	return fmt.Sprintf("%s and this director both answered for %v (split brain for %v)",
+	return fmt.Sprintf("%s and this director were both MASTER for %v (split brain for %v)",
 		i.double.with, i.first(),
 		spell(i.double.ended-i.double.since))
 }

@@ -453,8 +453,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 	for _, x := range list {
 		switch {
 		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s, which is lagging or was "+
-				"cut off: %s",
+			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s, because one of the two "+
+				"stalled or was cut off: %s",
 				name, x.Member, x.Reason), x.Todo)
 		case x.Member != "":
 			// It is well itself, and any member can bring it to that.
