@@ -21,7 +21,7 @@ func (c Config) Validate() error {
 	case c.Retry > 0 && c.DelayBeforeRetry < 0:
 		return fmt.Errorf("delay_before_retry %s is negative", c.DelayBeforeRetry)
 	case c.Offset < 0:
-		return errors.New("the first probe is scheduled in the past")
+		return errors.New("the delay before the first probe is negative")
 	}
 	return nil
 }

@@ -102,7 +102,8 @@ func (c *ctx) addressLine(item *stmt, kw string) (Address, bool) {
 					"%s has an effect on IPv6 addresses only", w.text)
 			case w.text == "autojoin" && !a.Prefix.Addr().IsMulticast():
 				c.warnf(w.pos, "no-effect", kw, "remove autojoin",
-					"autojoin: the kernel rejects it for %s, which is not a multicast address", a.Prefix.Addr())
+					"the kernel rejects \"autojoin\" for %s, because that is not a multicast address",
+					a.Prefix.Addr())
 			}
 		default:
 			a.Broadcast = v.text

@@ -158,7 +158,8 @@ func (c *ctx) checkStrict() {
 			names = append(names[:5], fmt.Sprintf("and %d more", more))
 		}
 		c.warnf(at, "strict-mute", "vrrp_strict",
-			"delete the line; if the VIP is a gateway address that only forwards packets, add no_accept to the vrrp_instance",
+			"delete vrrp_strict; if the VIP is a gateway address that only forwards packets, add no_accept "+
+				"to the vrrp_instance",
 			"in strict mode the owner drops all packets to its VIPs, so clients cannot reach a service on them (%s)",
 			strings.Join(names, ", "))
 	}

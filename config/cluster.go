@@ -220,24 +220,27 @@ func (c *ctx) checkCluster() {
 		if !slices.ContainsFunc(c.cfg.Instances, func(i *Instance) bool {
 			return k.Leases(i.Name) && (len(l.Names) == 0 || slices.Contains(l.Names, i.Name))
 		}) {
-			ignored(l.Pos, "without_quorum", "write takeover quorum, or delete the line",
-				"without_quorum has no effect on instances that do not need a lease")
+			ignored(l.Pos, "without_quorum", "write \"takeover quorum\", or delete the without_quorum line",
+				"without_quorum has no effect on instances that do not use \"takeover quorum\"")
 		}
 	}
 	if k.FlowsWait.Set && !k.Shares() {
-		ignored(k.FlowsWait.Pos, "flows_wait", "delete either flows_wait or flows off",
-			"flows_wait has no effect with flows off")
+		ignored(k.FlowsWait.Pos, "flows_wait", "delete either flows_wait or \"flows off\"",
+			"flows_wait has no effect with \"flows off\", which disables connection sync")
 	}
 	if len(k.Peers) > 0 {
 		if k.SignAdverts.V {
 			ignored(k.SignAdverts.Pos, "sign_adverts",
-				"delete it, or add an auth_hmac block with a key that all routers share",
-				"a peer router does not have the cluster's keys, so adverts are not signed")
+				"delete sign_adverts, or add an auth_hmac block with a key that all routers share",
+				"a router listed in a \"peer\" line does not have the cluster's keys, so adverts are not "+
+					"signed")
 		}
 		for _, l := range k.DeadIntervals {
 			if l.Value != DeadIntervalAuto && l.Value != "0" {
-				ignored(l.Pos, "dead_interval", "delete it, or delete the peer line once that router is gone",
-					"dead_interval has no effect with a peer router, which waits for missed adverts")
+				ignored(l.Pos, "dead_interval", "delete dead_interval, or delete the \"peer\" line once "+
+					"that router is gone",
+					"dead_interval has no effect with a peer router: that router detects a failure only by "+
+						"missed adverts")
 			}
 		}
 	}
@@ -282,7 +285,7 @@ func (c *ctx) checkLeases() {
 	pos := c.cfg.Cluster.Takeover[at].Pos
 	const code = "two-owners"
 	if len(c.cfg.Cluster.Peers) > 0 {
-		c.warnf(pos, code, "takeover", "use takeover quorum only in a cluster without a peer line",
+		c.warnf(pos, code, "takeover", "use \"takeover quorum\" only in a cluster that has no \"peer\" line",
 			"a peer router does not take a lease, so it can become a second owner")
 	}
 	for _, i := range c.cfg.Instances {
@@ -291,11 +294,13 @@ func (c *ctx) checkLeases() {
 		}
 		if i.Priority.V == 255 {
 			c.warnf(i.Priority.Pos, code, "priority", "use a priority of at most 254",
-				"%s: an address owner (priority 255) holds its VIPs without a lease (takeover quorum)", i.Name)
+				"%s: an address owner (priority 255) holds its VIPs without a lease, so \"takeover "+
+					"quorum\" cannot prevent a second owner", i.Name)
 		}
 		if !c.cfg.Cluster.Fences(i.Name) {
-			c.warnf(pos, code, "takeover", "delete fence off",
-				"%s: without a fence, a hung director keeps answering after its lease expires", i.Name)
+			c.warnf(pos, code, "takeover", "delete \"fence off\"",
+				"%s: with \"fence off\", a hung director keeps answering for its VIPs after its lease "+
+					"expires", i.Name)
 		}
 	}
 }

@@ -96,7 +96,7 @@ func (c *ctx) ah(i *Instance) {
 	switch {
 	case i.State.V == "MASTER" && i.State.Set:
 		c.warnf(i.State.Pos, "ah-master", "state",
-			"write state BACKUP; the priority decides who becomes owner",
+			"write \"state BACKUP\"; the priority decides who becomes owner",
 			"state MASTER is ignored with auth_type AH, as in keepalived: every director starts as BACKUP to learn the current sequence number")
 	case len(i.UnicastPeers) > 0:
 		c.warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers",
@@ -277,7 +277,8 @@ func (c *ctx) checkSyncDaemon() {
 			c.need("lvs-sync", at, kw, "delete it")
 			if m := c.facts.mixed; m.Line > 0 {
 				c.errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
-					"the kernel cannot sync connections (%s at %s) while a service tunnels to a real server of the other address family", kw, at)
+					"the kernel cannot sync connections (%s at %s) while an IPv4 service has an IPv6 real "+
+						"server, or the reverse", kw, at)
 			}
 			return
 		}
@@ -365,7 +366,8 @@ func (x *across) timers(name string, all []placed) {
 			if p.Priority.V != q.Priority.V && gap < 2*time.Millisecond {
 				x.warnf(positionOr(p.Priority.Pos, p.Pos), "close-priorities", "priority",
 					"use priorities that differ by 20 or more, or a longer advert_int",
-					"vrrp_instance %s: with advert_int %s, priorities %d (%s) and %d (%s) take over within %s of each other, so both briefly own the VIPs",
+					"vrrp_instance %s: with advert_int %s, the directors with priorities %d (%s) and %d "+
+						"(%s) take over within %s of each other, so both briefly own the VIPs",
 					name, secs(p.AdvertInt.V), p.Priority.V, p.node, q.Priority.V, q.node, gap)
 				return
 			}

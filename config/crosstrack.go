@@ -83,7 +83,8 @@ func (c *ctx) checkTrackedServices(i *Instance) {
 		case *c.passed: // it may be one of those that an outline does not have
 		case slices.Contains(c.facts.suspended, t.Name):
 			c.errorf(t.Pos, "conflict", kw, "remove either track_service or ha_suspend",
-				"virtual_server %s has ha_suspend: a director that has given up the VIPs stops checking it, and never detects its recovery", shorten(t.Name))
+				"virtual_server %s has ha_suspend: a director that has given up the VIPs stops checking "+
+					"the real servers, so it never detects their recovery", shorten(t.Name))
 		case !slices.Contains(c.shorts(), t.Name):
 			hint := "write ADDRESS:PORT of a virtual_server, the name of its virtual_server_group, or fwmark-N"
 			if n, ok := nearest(t.Name, c.shorts()); ok {
@@ -160,7 +161,8 @@ func (x *across) scripts() {
 		if without := lack[name]; len(without) > 0 {
 			x.warnf(first[name].Weight.Pos, "nodes-differ", "weight",
 				fmt.Sprintf("add: @%s weight %d", without[0], first[name].Weight.V),
-				"vrrp_script %s has a weight on %s but none on %s, where its failure causes FAULT", name,
+				"vrrp_script %s has a weight on %s but none on %s. Without a weight, a script failure puts "+
+					"the instance in FAULT", name,
 				strings.Join(have[name], ", "), strings.Join(without, ", "))
 		}
 	}

@@ -84,7 +84,7 @@ var features = []*feature{
 	{name: "snmp", done: true},
 	{name: "snmp-rfc", level: Warning, why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
 	{name: "snmp-age", level: Warning, never: true, why: "SNMP data about services is at most 5 seconds old"},
-	{name: "snmp-name", level: Warning, why: "SNMP reports the address, without a name"},
+	{name: "snmp-name", level: Warning, why: "SNMP reports only the address, not the configured name"},
 	{name: "dbus", level: Warning, never: true, why: "there is no D-Bus interface; use clusterd's API"},
 
 	// Services.
@@ -124,7 +124,8 @@ var features = []*feature{
 	{name: "supplementary-groups", level: Warning, why: "only the primary group is set"},
 	{name: "scheduling", level: Warning, never: true, why: "BFD does not run in a separate process"},
 	{name: "auto-priority", level: Warning, never: true,
-		why: "a worker keeps its configured priority (vrrp_rt_priority); scheduling delays are logged and shown by status"},
+		why: "a worker keeps its configured priority (vrrp_rt_priority); scheduling delays are logged and " +
+			"shown by \"clusterctl status\""},
 	{name: "igmp", done: true},
 	{name: "process-names", level: Warning, never: true,
 		why: "the process names are fixed: 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and 'clusterd: cluster'"},

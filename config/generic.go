@@ -277,7 +277,8 @@ func (c *ctx) wordValue(v spec, kw string, w word) bool {
 	case "bufs":
 		if !strings.EqualFold(w.text, "MTU") && !strings.EqualFold(w.text, "ADVERT") {
 			if _, err := number(w.text, 0, maxInt); err != nil {
-				return bad("write MTU, ADVERT or a number of bytes", "does not accept %q", shorten(w.text))
+				return bad("write \"MTU\", \"ADVERT\" or a number of bytes", "does not accept %q",
+					shorten(w.text))
 			}
 		}
 	case "codes":

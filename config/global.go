@@ -416,7 +416,7 @@ func syncDaemon(c *ctx, s *stmt) {
 		words = words[1:]
 		if len(words) > 0 && c.schema.option(P, words[0].text) == nil {
 			c.warnf(words[0].pos, "obsolete", s.keyword(), "write: id "+words[0].text,
-				"%q: the sync daemon's ID must follow the word id", shorten(words[0].text))
+				"%q: the sync daemon's ID must follow the word \"id\"", shorten(words[0].text))
 			n, err := number(words[0].text, 0, 255)
 			if err != nil {
 				c.bad(words[0], s.keyword(), "write a number from 0 to 255", err)

@@ -291,7 +291,8 @@ func (c *ctx) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		k.Path.Service = netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V))
 		if r.LBKind.V != "DR" || v.Protocol.V != "TCP" || !v.Addr.Set || v.Port.V == 0 || !v.Addr.V.Is4() {
 			c.errorf(k.Pos, "bad-value", k.Kind,
-				"delete it, or use it with an IPv4 address, a port, protocol TCP and lvs_method DR",
+				"delete PATH_CHECK, or use it in a virtual_server with an IPv4 address, a port, \"protocol "+
+					"TCP\" and \"lvs_method DR\"",
 				"PATH_CHECK tests whether a real server accepts packets for the VIP, which only direct routing needs")
 		}
 	}

@@ -109,7 +109,7 @@ func HMACSecret(text string) (string, error) {
 	if digits, is := strings.CutPrefix(text, "hex:"); is {
 		b, err := hex.DecodeString(digits)
 		if err != nil {
-			return "", errors.New("hex: must be followed by pairs of hexadecimal digits")
+			return "", errors.New("the prefix \"hex:\" must be followed by pairs of hexadecimal digits")
 		}
 		text = string(b)
 	}
@@ -152,7 +152,7 @@ func (c *ctx) finishHMAC(i *Instance) {
 	def(&h.Mode, "enforce")
 	if i.Strict.V && h.Mode.V != "enforce" {
 		c.warnf(h.Mode.Pos, "strict", "mode", "write: mode enforce",
-			"strict mode requires mode enforce, so enforce is used")
+			"strict mode requires \"mode enforce\", so the configured mode is ignored")
 		h.Mode.V = "enforce"
 	}
 	def(&h.AntiReplay, "time")

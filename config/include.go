@@ -32,8 +32,9 @@ func includeCheck(c *ctx, s *stmt) {
 		case "brace_match":
 			c.strict.brace = on
 		case "readable":
-			c.bad(word{text: name, pos: w.pos}, "include_check", "use read instead",
-				fmt.Errorf("does not accept %q: keepalived's manual says readable, but keepalived expects read", name))
+			c.bad(word{text: name, pos: w.pos}, "include_check", "use \"read\" instead",
+				fmt.Errorf("does not accept %q: keepalived's manual says \"readable\", but keepalived "+
+					"expects \"read\"", name))
 		default:
 			c.oneOf(word{text: name, pos: w.pos}, "include_check", "read", "match", "wildcard_match",
 				"brace_match")

@@ -273,7 +273,7 @@ func closeInstance(c *ctx, s *stmt) {
 		c.noAddress(i, s)
 	} else if len(i.VIPs) == 0 && !i.NoVirtualIPAddress.V {
 		c.warnf(i.ExcludedVIPs[0].Pos, "no-advertised-address", "virtual_ipaddress_excluded",
-			"list one of the addresses in virtual_ipaddress",
+			"move one address from virtual_ipaddress_excluded to virtual_ipaddress",
 			"vrrp_instance %s advertises no address; keepalived advertises the first excluded one", i.Name)
 		i.VIPs, i.ExcludedVIPs = i.ExcludedVIPs[:1:1], i.ExcludedVIPs[1:]
 	}

@@ -92,7 +92,7 @@ func (c *ctx) statement(s *stmt) {
 	switch k := s.kw; {
 	case k != nil && len(s.words) > 2 && s.words[1].text == "=":
 		c.errorf(s.words[1].pos, "bad-value", k.name, "delete the =",
-			"%s is followed by =, which keepalived reads as the value", k.name)
+			"%s is followed by \"=\", and keepalived reads the \"=\" as the value", k.name)
 	case k == nil:
 		if !c.obsolete(s) {
 			c.unknown(s)

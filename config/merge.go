@@ -264,7 +264,7 @@ func (m *merge) remark(t *tree, have []string, what string) {
 		what = fmt.Sprintf(what, strings.Join(have, ", "))
 	}
 	m.warnf(At(m.name, max(1, m.lines), m.col), "files-differ", t.kw,
-		"if the difference is unintended, write it once, without @",
+		"if the difference is unintended, write the setting once, without an @ prefix",
 		"%s %s", t.kw, what)
 }
 

@@ -84,7 +84,7 @@ func (x *across) hears(a, b placed, first bool) {
 	if len(a.UnicastPeers) == 0 {
 		if a.McastDstIP.V != b.McastDstIP.V {
 			x.errorf(positionOr(b.McastDstIP.Pos, b.Pos), "nodes-differ", "mcast_dst_ip",
-				"write it once, without @, for all directors",
+				"write the setting once for all directors, without an @ prefix",
 				"vrrp_instance %s: %s and %s send adverts to different multicast groups, so both would own the VIPs", a.Name, b.node, a.node)
 		}
 		return
@@ -97,8 +97,9 @@ func (x *across) hears(a, b placed, first bool) {
 		}
 		x.warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", "add "+src.V.String()+
 			", unless NAT translates it",
-			"vrrp_instance %s: %s does not send adverts to %s, whose unicast_src_ip %s (%s) is not in its "+
-				"unicast_peer, so both would own the VIPs", p.from.Name, p.from.node, p.to.node, src.V, src.Pos)
+			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The receiver's "+
+				"unicast_src_ip %s (%s) is missing from the sender's unicast_peer", p.from.Name,
+			p.from.node, p.to.node, src.V, src.Pos)
 	}
 }
 
@@ -201,7 +202,8 @@ func (x *across) groups() {
 				continue
 			}
 			if va, vb := members(old.g), members(g); !slices.Equal(va, vb) {
-				x.warnf(g.Pos, "nodes-differ", "group", "write it once, without @, for all directors",
+				x.warnf(g.Pos, "nodes-differ", "group", "write the setting once for all directors, without "+
+					"an @ prefix",
 					"vrrp_sync_group %s: the members are %v on %s and %v on %s (%s); after a takeover they may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
 			}
 		}
@@ -271,10 +273,12 @@ func (x *across) preemption(name string, all []placed) {
 	}
 	if len(masters) == 1 && masters[0].Priority.V < top.Priority.V {
 		m := masters[0]
-		hint := "give " + m.node + " the highest priority, or write state BACKUP for all"
+		hint := "give " + m.node + " the highest priority, or write \"state BACKUP\" for all directors"
 		if top.NoPreempt.V {
 			x.warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: %s starts as MASTER even if another director owns the VIPs; its priority %d is below %d (%s)", name, m.node, m.Priority.V, top.Priority.V, top.node)
+				"vrrp_instance %s: %s starts as MASTER even if another director owns the VIPs; it has "+
+					"priority %d, which is below priority %d of %s", name, m.node, m.Priority.V,
+				top.Priority.V, top.node)
 		} else {
 			x.warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
 				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority "+

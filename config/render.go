@@ -136,7 +136,8 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	if readable && len(empty) > 0 {
 		s.add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,
 			Message: "the file has neither a vrrp_instance nor a virtual_server",
-			Hint:    "give every director at least one of them; check whether @ prefixes exclude them all"})
+			Hint: "give every director at least one vrrp_instance or virtual_server; check whether @ " +
+				"prefixes exclude all of these blocks"})
 	}
 	x := across{sink: s, nodes: nodes, hosts: hosts, configs: out, weights: map[string]map[string]int{}}
 	for _, node := range nodes {
@@ -304,7 +305,8 @@ func (x *across) same(all []placed) {
 		}
 	}
 	for _, d := range found {
-		x.errorf(d.pos, "nodes-differ", d.keyword, "write it once, without @, for all directors",
+		x.errorf(d.pos, "nodes-differ", d.keyword,
+			"write the setting once for all directors, without an @ prefix",
 			"vrrp_instance %s: %s; both would own the VIPs", a.Name,
 			strings.Replace(d.text, "WHO", strings.Join(d.nodes, ", "), 1))
 	}
@@ -372,7 +374,8 @@ func (x *across) priorities(name string, all []placed) {
 		for _, p := range masters {
 			who = append(who, p.node+" ("+p.at(p.State.Pos)+")")
 		}
-		x.warnf(pos, "several-masters", "state", "write state BACKUP for all; the priority decides",
+		x.warnf(pos, "several-masters", "state", "write \"state BACKUP\" for all directors; the priority "+
+			"decides which one becomes owner",
 			"vrrp_instance %s: state MASTER on %s", name, strings.Join(who, ", "))
 	}
 }

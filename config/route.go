@@ -235,7 +235,7 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 			}
 			if k.in227 == "deprecated" {
 				c.warnf(w.pos, "deprecated", kw,
-					"use via; for several gateways, use one nexthop via per gateway",
+					"use \"via\"; for several gateways, write \"nexthop via GATEWAY\" for each",
 					"%s is deprecated; keepalived also warns about it", w.text)
 			}
 			var x word
@@ -245,8 +245,8 @@ func (c *ctx) routeLine(item *stmt, kw string) (Route, bool) {
 				case w.text != "or":
 					r.Via = a
 				case other.IsValid():
-					c.warnf(w.pos, "duplicate-keyword", kw, "use one nexthop via per gateway",
-						"only the first \"or\" is used, as in keepalived")
+					c.warnf(w.pos, "duplicate-keyword", kw, "write \"nexthop via GATEWAY\" for each gateway",
+						"only the first \"or\" gateway is used, as in keepalived")
 				default:
 					other = a
 				}
@@ -327,8 +327,9 @@ func (c *ctx) routeFamily(r *Route, kw string) bool {
 				o.Name)
 			return false
 		case o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived":
-			c.warnf(o.Pos, "untracked-route", kw, "remove protocol, or add no_track",
-				"keepalived replaces protocol %s with its own, which it needs to track the route", o.Value)
+			c.warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
+				"keepalived replaces protocol %s with its own protocol number, which it needs to track the "+
+					"route", o.Value)
 		}
 	}
 	for _, a := range []netip.Addr{r.Via, r.Src} {
@@ -465,14 +466,15 @@ func (c *ctx) ruleLine(item *stmt, kw string) (Rule, bool) {
 			return r, false
 		}
 		if o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived" {
-			c.warnf(o.Pos, "untracked-route", kw, "remove protocol, or add no_track",
-				"keepalived replaces protocol %s with its own, which it needs to track the rule", o.Value)
+			c.warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
+				"keepalived replaces protocol %s with its own protocol number, which it needs to track the "+
+					"rule", o.Value)
 		}
 	}
 	if goTo.text != "" {
 		if n, _ := number(goTo.text, 0, 1<<32); r.Preference >= 0 && n <= r.Preference {
 			c.bad(goTo, kw, "write the preference of a later rule",
-				fmt.Errorf("goto %d does not point past the rule itself (%d)", n, r.Preference))
+				fmt.Errorf("goto %d must be greater than the preference of this rule (%d)", n, r.Preference))
 			return r, false
 		}
 	}

@@ -212,7 +212,8 @@ func (c *ctx) finishService(v *VirtualServer) {
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		c.warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
 			"add: sorry_server IP PORT, or quorum_up and quorum_down",
-			"virtual_server %s has a quorum, but losing it has no effect: the remaining servers stay in service", v)
+			"virtual_server %s sets \"quorum\", but falling below that value has no effect: the remaining "+
+				"servers stay in service", v)
 	}
 	if n := c.facts.unchecked; n > 0 {
 		check := "TCP_CHECK"
@@ -229,7 +230,7 @@ func (c *ctx) finishService(v *VirtualServer) {
 	}
 	if v.OPS && v.Protocol.V != "UDP" {
 		c.warnf(v.Pos, "ignored", "ops", "delete ops, or add: protocol UDP",
-			"ops works with UDP only and is ignored, as in keepalived")
+			"\"ops\" works with UDP only, so it is ignored here, as in keepalived")
 		v.OPS = false
 	}
 	if e := v.PersistenceEngine; e.Set && v.Persistence.V == 0 {
@@ -238,12 +239,13 @@ func (c *ctx) finishService(v *VirtualServer) {
 	}
 	if v.HASuspend && !v.Addr.Set {
 		c.warnf(v.Pos, "ignored", "ha_suspend", "delete ha_suspend",
-			"ha_suspend needs an address and is ignored for %s, as in keepalived", v)
+			"ha_suspend needs a virtual_server with an IP address, so it is ignored for %s, as in "+
+				"keepalived", v)
 		v.HASuspend = false
 	}
 	if v.OwnerOnly && v.FWMark.Set {
 		c.warnf(v.Pos, "ignored", "owner_only", "delete owner_only",
-			"owner_only needs an address and is ignored for %s", v)
+			"owner_only needs a virtual_server with an IP address, so it is ignored for %s", v)
 		v.OwnerOnly = false
 	}
 	if sorry := v.SorryServer; sorry != nil {

@@ -44,7 +44,7 @@ func (x *across) services() {
 			} {
 				if f.was != f.is {
 					x.warnf(positionOr(f.pos2, v.Pos), "nodes-differ", f.kw,
-						"write it once, without @, for all directors",
+						"write the setting once for all directors, without an @ prefix",
 						"%s: %s is %v on %s and %v on %s (%s); a failover changes the service for clients", name,
 						f.kw, f.is, node, f.was, old.node, positionOr(f.pos, old.v.Pos))
 				}
@@ -55,7 +55,7 @@ func (x *across) services() {
 			}{{v, old.v, node, old.node}, {old.v, v, old.node, node}} {
 				if r := onlyIn(d.here, d.there); r != nil {
 					x.warnf(r.Pos, "nodes-differ", "real_server",
-						"write it once, without @, for all directors",
+						"write the setting once for all directors, without an @ prefix",
 						"%s: real_server %s is on %s but not on %s; a failover changes the set of real servers", name, r,
 						d.on, d.not)
 				}
@@ -68,7 +68,7 @@ func (x *across) services() {
 			f := seen[name]
 			if vips[f.v.Addr.V] && !slices.Contains(has[name], node) {
 				x.warnf(f.v.Pos, "nodes-differ", "virtual_server",
-					"write it once, without @, for all directors",
+					"write the setting once for all directors, without an @ prefix",
 					"%s is on %s but not on %s, which can also own the VIP: the service is down after a failover", name, f.node, node)
 			}
 		}

@@ -69,7 +69,8 @@ func (c *ctx) secret(s *stmt) {
 	at, kw := s.pos, s.keyword()
 	if s.cut == cutsRest && len(s.words) > 1 {
 		c.warnf(s.words[len(s.words)-1].pos, "comment-in-value", kw,
-			"if the rest is part of the value, put the whole value in double quotes, on all routers at once: "+kw+` "..."`,
+			"if the text after the # or ! belongs to the value, quote the whole value on all routers at "+
+				"the same time: "+kw+` "..."`,
 			"%s is cut off at a # or !, which starts a comment, as in keepalived", kw)
 	}
 	c.marks++ // it is said once per file

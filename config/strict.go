@@ -11,7 +11,7 @@ func (c *ctx) enforceStrict(i *Instance) {
 			"delete the line, which has no effect in strict mode; if you need it, delete vrrp_strict on all routers", "%s is not allowed in strict mode: %s", kw, why)
 	}
 	if i.AuthType.Set {
-		drop(i.AuthType.Pos, "authentication", "the RFC has no authentication, so it is ignored")
+		drop(i.AuthType.Pos, "authentication", "the RFC defines no authentication, so the block is ignored")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
 	if len(i.UnicastPeers) > 0 {

@@ -56,7 +56,8 @@ func setDeadInterval(c *ctx, s *stmt) {
 			err = errors.New("is shorter than 0.1 s")
 		}
 		if err != nil {
-			c.bad(w, s.keyword(), "write auto, 0 for VRRP's own timing, or seconds from 0.1 to 10", err)
+			c.bad(w, s.keyword(), "write \"auto\", a number of seconds from 0.1 to 10, or 0 for standard "+
+				"VRRP timing", err)
 			return
 		}
 		line.Value, explicit = secs(d), Value[time.Duration]{V: d, Set: true, Pos: w.pos}

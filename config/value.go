@@ -242,7 +242,8 @@ func (c *ctx) boolArg(s *stmt) (v bool, at Pos, ok bool) {
 	case "off", "false", "no":
 		return false, w.pos, true
 	}
-	c.bad(w, s.keyword(), "write on, off, true, false, yes or no; the keyword alone means on",
+	c.bad(w, s.keyword(), "write \"on\", \"off\", \"true\", \"false\", \"yes\" or \"no\"; the keyword "+
+		"alone means \"on\"",
 		fmt.Errorf("%q is neither on nor off", shorten(w.text)))
 	return false, Pos{}, false
 }

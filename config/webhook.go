@@ -117,7 +117,7 @@ func (h Webhook) WithFile(text string) (Webhook, error) {
 		return h, fmt.Errorf("%s must have a URL on its first line, and at most a secret on the second", h.File)
 	}
 	if err := CheckWebhookURL(lines[0]); err != nil {
-		return h, fmt.Errorf("%s: the URL in it cannot be used: %w", h.File, err)
+		return h, fmt.Errorf("%s: the URL in this file cannot be used: %w", h.File, err)
 	}
 	if h.URL = lines[0]; len(lines) > 1 {
 		h.Secret = lines[1]

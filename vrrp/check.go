@@ -14,7 +14,7 @@ import (
 func (i *Instance) checkAs(d *dialect, p Packet) error {
 	cfg := &d.cfg
 	if p.TTL != TTL && !d.unicast() {
-		return reject(RejectTTL, "TTL %d, expected %d: it came through a router", p.TTL, TTL)
+		return reject(RejectTTL, "TTL %d, expected %d: the advert came through a router", p.TTL, TTL)
 	}
 	message := p.Payload
 	if p.Proto == ProtocolAH {

@@ -16,8 +16,8 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 		return "the adverts are replayed, or a restarted member has not yet received the others' adverts",
 			"if this persists, find the switch port of this MAC address"
 	case r == RejectClock:
-		return "the members' clocks differ by more than time_window, so both are MASTER, or old adverts " +
-				"are replayed",
+		return "either old adverts are being replayed, or the members' clocks differ by more than " +
+				"time_window (in which case both are MASTER)",
 			"synchronize all members' clocks with NTP; if they already agree, find the switch port of " +
 				"this MAC address"
 	case r == RejectPeer:

@@ -117,7 +117,7 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 		bad("active_key %d is not one of the keys", a.Active)
 	}
 	if a.Mode > HMACReceiveOnly {
-		bad("mode %d: use enforce, permissive or receive-only", a.Mode)
+		bad("mode %d: use \"enforce\", \"permissive\" or \"receive-only\"", a.Mode)
 	}
 	if a.Window < 0 || a.Window > hmacWindowMax || a.Window%time.Second != 0 {
 		bad("time_window %v: use whole seconds from 1 to 300", a.Window)

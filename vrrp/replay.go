@@ -152,7 +152,7 @@ func (i *Instance) checkHMAC(d *dialect, p Packet) error {
 	case a.HMAC.Type != hmacType || a.HMAC.Reserved != 0:
 		return reject(RejectAuthType, "unknown signature type %d", a.HMAC.Type)
 	case !i.sequences.within(i.now, a.HMAC.Sequence, cfg.Window):
-		return reject(RejectClock, "the sender's clock differs by %v, and time_window is %v",
+		return reject(RejectClock, "the sender's clock differs from this host's by %v, and time_window is %v",
 			i.sequences.skew(i.now, a.HMAC.Sequence).Abs(), cfg.Window)
 	}
 	if f := d.former; f != nil && f.id == a.HMAC.KeyID && a.Priority == formerPriority {

@@ -332,7 +332,8 @@ func InGroup(lines []Tracked) (kept []Tracked, said []string) {
 			l.Weight = 0
 		default:
 			said = append(said,
-				fmt.Sprintf("%s: ignored in a sync group, as it has weight %d; set sync_group_tracking_weight to keep it", l.cfg.Name, l.Weight))
+				fmt.Sprintf("%s: ignored in a sync group, as it has weight %d; set "+
+					"sync_group_tracking_weight to keep tracking it", l.cfg.Name, l.Weight))
 			continue
 		}
 		kept = append(kept, l)

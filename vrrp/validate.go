@@ -170,7 +170,7 @@ func Strict(cfg Config) (Config, []string) {
 	}
 	cfg.LowerPrioNoAdvert = true
 	if g := cfg.GARP; g != DefaultGARP() {
-		drop(true, "garp settings are ignored: one announcement is sent per address")
+		drop(true, "garp settings are ignored: one gratuitous ARP is sent per VIP")
 	}
 	cfg.GARP = GARP{MasterRepeat: 1}
 	return cfg, said

@@ -85,7 +85,8 @@ func advice(line string) checker.Result {
 			continue
 		default:
 			return silent(
-				"%q is not a valid agent reply (75%%, ready, drain, maint, up, down, fail, stopped)", w)
+				"%q is not a valid agent reply; expected a percentage such as 75%% or one of \"ready\", "+
+					"\"drain\", \"maint\", \"up\", \"down\", \"fail\", \"stopped\"", w)
 		}
 		said = true
 	}

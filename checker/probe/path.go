@@ -58,7 +58,7 @@ func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		}
 	}
 	return failed("%s does not answer as %s; if the VIP is missing from the server's loopback interface, "+
-		"add it with clusterctl realserver setup", c.ConnectIP.V, front.Addr())
+		"add the VIP with \"clusterctl realserver setup\"", c.ConnectIP.V, front.Addr())
 }
 
 func minTime(a, b time.Time) time.Time {

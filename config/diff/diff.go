@@ -318,7 +318,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 			return "the election restarts: the VIPs may have no owner for about " +
 				fmt.Sprint(3*to.AdvertInt.V.Seconds()) + " s"
 		case slices.Contains(foreign, field):
-			return "the owner stays; VRRP routers outside the cluster need the same change"
+			return "the owner does not change; VRRP routers outside the cluster need the same change"
 		case field == "Priority":
 			if from.NoPreempt.V && to.NoPreempt.V {
 				return "affects the next election; nopreempt keeps the current owner"

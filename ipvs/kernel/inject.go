@@ -33,7 +33,8 @@ const (
 
 var (
 	// ErrNoDaemon means that there is no backup daemon as ipvs.LocalDaemons has it.
-	ErrNoDaemon = errors.New("no sync daemon receives connections on lo: see ipvsadm -L --daemon")
+	ErrNoDaemon = errors.New("no sync daemon is listening on the loopback interface; check with \"ipvsadm " +
+		"-L --daemon\"")
 	// ErrLost means that the kernel has lost connections again and again: somebody else floods the
 	// daemon.
 	ErrLost = errors.New("the kernel's sync daemon keeps dropping connection sync messages")

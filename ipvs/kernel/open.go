@@ -28,7 +28,8 @@ var (
 		", or its answer was lost")
 	// ErrIPv6: the interface in use cannot do it.
 	ErrIPv6 = errors.New(
-		"IPv6 services need IPVS over netlink, as root; the socket options support IPv4 only")
+		"IPv6 services need the IPVS netlink interface, which requires root; the older socket option " +
+			"interface supports IPv4 only")
 	// ErrOldInterface: the same of what came later than the socket options.
 	ErrOldInterface = errors.New("these features need IPVS over netlink, which requires root: GUE and GRE " +
 		"tunnels, real servers with IPv6 addresses, persistence engines and lvs_sync_daemon options")

@@ -89,8 +89,8 @@ func runDaemons(want, running []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) bool
 		case errors.Is(err, unix.ENODEV):
 			err = fmt.Errorf("there is no interface %s: %w", d.Interface, err)
 		case errors.Is(err, unix.EINVAL):
-			err = fmt.Errorf("the kernel cannot run a sync daemon while a tunnel leads to a real server of "+
-				"the other address family: %w", err)
+			err = fmt.Errorf("the kernel cannot run a sync daemon while an IPv4 service has an IPv6 real "+
+				"server, or the reverse: %w", err)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("ipvsadm %s: %w", d, err))

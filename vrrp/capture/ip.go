@@ -202,7 +202,8 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 		q.head, q.ttl = append([]byte(nil), p.ip.header...), p.ip.ttl
 	}
 	if q.size == 0 || len(q.have) != 1 || q.have[0] != (span{0, q.size}) {
-		p.refuse("fragment", "octets %d to %d of a packet, which is decoded once all fragments arrive", s.from, s.to)
+		p.refuse("fragment", "octets %d to %d of a fragmented packet; the packet is decoded once all "+
+			"fragments arrive", s.from, s.to)
 		return nil, false
 	}
 	d.parts = append(d.parts[:at], d.parts[at+1:]...)

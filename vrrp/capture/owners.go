@@ -200,8 +200,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("%v sent priority 0 %s earlier, skew time is %s", f.zeroBy, human(e.gap),
 			human(skew))
 		if e.gap > skew+f.interval/2 {
-			e.text += "; the takeover took longer, so the new owner waited for its sync group or " +
-				"missed that advert"
+			e.text += "; the takeover took longer than the skew time, so the new owner waited for its " +
+				"sync group or missed that advert"
 		}
 	case !prev.active || prev.late(d.now) && prev.superBy == nil:
 		e.cause, e.gap, e.expected = "master-down", d.now-prev.last, down
@@ -209,8 +209,9 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 			prev.src, human(e.gap),
 			human(down))
 		if e.gap < down-f.interval/2 {
-			e.text += fmt.Sprintf("; only %d missed adverts: down_timer_adverts is set, or the new owner "+
-				"received packets that are not in the capture", int((e.gap-skew+f.interval/2)/f.interval))
+			e.text += fmt.Sprintf("; the takeover came after only %d missed adverts: either "+
+				"down_timer_adverts is set, or the new owner received packets that are not in the capture",
+				int((e.gap-skew+f.interval/2)/f.interval))
 		}
 		if prev.active {
 			prev.close("silent", prev.last, prev.lastN)

@@ -199,7 +199,7 @@ func (p *packet) explainLength(message []byte) string {
 	}
 	if len(message) == 36 && message[0] == 0x21 && message[3] == 7 {
 		return "; it looks like CARP (OpenBSD, FreeBSD, pfSense), which uses the same protocol number and " +
-			"group: give it a VHID that differs from every VRID here"
+			"group: give the CARP hosts a VHID that differs from every VRID on this network"
 	}
 	return ""
 }

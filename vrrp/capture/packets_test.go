@@ -187,7 +187,8 @@ var packetCases = []struct {
 	{"an IP packet cut on the way", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, m2, nil)[:36])},
 		"vrrp 51 v2 reject length: the IP header says 40 octets, but the packet has 36"},
 	{"a lone fragment", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, m2[:16], moreAt(1, 0, true)))},
-		"vrrp 51 v2 reject fragment: octets 0 to 16 of a packet, which is decoded once all fragments arrive"},
+		"vrrp 51 v2 reject fragment: octets 0 to 16 of a fragmented packet; " +
+			"the packet is decoded once all fragments arrive"},
 	{"fragments in order", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, m2[:8], moreAt(2, 0, true))),
 		eth4(1, ip4(addr4, to, 255, 112, m2[8:], moreAt(2, 8, false)))},
 		"vrrp 51 v2 ok priority 100, interval 1s, 10.0.0.100; first advert of VRID 51; reassembled from fragments, packets [1 2]"},

@@ -221,7 +221,7 @@ func (d *Decoder) advert(p *packet) string {
 	if p.fault == nil && f.replayed(p) {
 		p.refuse(vrrp.RejectSequence.String(),
 			"sequence number %d arrived after %d: this is a replay, or it comes from a sender that has not "+
-				"heard the others", p.ah.Sequence, f.seq)
+				"received the other routers' adverts", p.ah.Sequence, f.seq)
 		return text
 	}
 	d.claim(r, f, p, s)

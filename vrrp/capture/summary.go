@@ -235,14 +235,15 @@ func (t *two) meaning() string {
 	}
 	switch {
 	case t.a.f != t.b.f || t.a.foreign || t.b.foreign:
-		return "each rejects the other's adverts: see Conflicts"
+		return "each router rejects the other's adverts: see the Conflicts section"
 	case t.to-t.from < min(worse.interval/2, sameDatagram):
 		return fmt.Sprintf("%v had not yet received an advert from %v: the network was partitioned, "+
 			"adverts were lost, or both routers started at the same time", worse.src, better.src)
 	}
 	return fmt.Sprintf("%v does not yield to %v: either it does not receive the adverts (a broken or "+
 		"one-way link, multicast filtered by a switch or firewall, mismatched virtual MAC modes), or it is "+
-		"a director and rejects %v as a foreign VRRP router (clusterctl status on it shows this)",
+		"a director and rejects %v as a foreign VRRP router (\"clusterctl status\" on that director shows "+
+		"this)",
 		worse.src, better.src, better.src)
 }
 
