@@ -62,8 +62,8 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 	} else if res, err = s.fleet.Client(members[i]).SetAddress(r.Context(), name, req.Address); err != nil {
 		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
 			err = api.Errorf(c, "%v", err).
-				WithHint("if that host already has the new address, run the same command there to notify " +
-					"the other directors")
+				WithHint("if that director already has the new address, run the same command on that " +
+					"director, which then notifies the other directors")
 		}
 	}
 	if err == nil && res.Here && !s.isMember(r) {
@@ -229,7 +229,8 @@ func (s *Server) reachableAt(id *identity.Identity, failed error) {
 			"is using that port", id.Address)
 		c.Todo = fmt.Sprintf("stop that program; to find it, run as root on %s: ss -ltnp sport = :%s", id.Name, port)
 	} else if c.Text != "" {
-		c.Todo = fmt.Sprintf("if the host's address has changed permanently: clusterctl member address %s IP",
+		c.Todo = fmt.Sprintf("if the host's address has changed permanently, run: clusterctl member "+
+			"address %s IP",
 			shellescape.Quote(id.Name))
 		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
 			c.Todo = fmt.Sprintf("add the new address %s to the host; %s", next, c.Todo)

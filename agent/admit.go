@@ -42,7 +42,7 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 	// Why is a matter of this host, and whoever asks may be anybody.
 	s.turnAway(inbound.NotServed, "", e.Message, r.RemoteAddr)
 	return nil, api.Errorf(api.CodeStore, "this member cannot accept joins now").
-		WithHint("clusterctl status on a member shows why; fix that and repeat the command")
+		WithHint("run clusterctl status on a member to see the cause; fix the cause, then join again")
 }
 
 func (s *Server) admit(r *http.Request) (any, error) {
@@ -148,7 +148,8 @@ func fits(r *http.Request, req enroll.Request, st storage.Store) error {
 	case !req.Witness:
 		return nil
 	case storage.EtcdOf(st) != nil:
-		return api.Errorf(api.CodeUsage, "the cluster needs no witness: etcd provides the cluster quorum")
+		return api.Errorf(api.CodeUsage, "a witness (a member that only votes) cannot join this cluster, "+
+			"because etcd provides the cluster quorum")
 	}
 	return rules.Understood(st, 2, "adding a witness")
 }
@@ -287,7 +288,8 @@ func callBack(ctx context.Context, address, nonce string) error {
 	fail := func(why any) error {
 		return api.Errorf(api.CodeUsage, "this member cannot reach the new member at %s: %v",
 			address, why).
-			WithHint("--address must be reachable from every member: check firewalls and routes for TCP to it")
+			WithHint("--address must be reachable from every member: check that firewalls and routes allow " +
+				"TCP connections to that address")
 	}
 	c, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, "tcp", address)
 	if err != nil {

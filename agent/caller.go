@@ -126,7 +126,8 @@ func (s *Server) isMember(r *http.Request) bool {
 // denial is what somebody is told who may not do what he has asked for. Of strangers it is noted.
 func (s *Server) denial(r *http.Request, role, needs api.Role) *api.Error {
 	e := api.Errorf(api.CodeDenied, "%s",
-		api.NotMember).WithHint("use clusterctl on a director; or ask an admin of the cluster for a key: clusterctl user add")
+		api.NotMember).WithHint("run clusterctl on a director, or ask a cluster admin to create a key for " +
+		"you with clusterctl user add")
 	k := keyOf(r)
 	u, user := s.userOf(k)
 	switch {
@@ -135,10 +136,12 @@ func (s *Server) denial(r *http.Request, role, needs api.Role) *api.Error {
 			needs.WithArticle()).WithHint("ask an admin of the cluster (docs/security.md lists the roles)")
 	case r.TLS == nil:
 		return api.Errorf(api.CodeDenied, "%s may not use the control socket", s.author(r, "")).
-			WithHint("run as root; or, as root, add to %s a line such as: socket adm viewer", s.gens.Policy)
+			WithHint("run the command as root, or ask root to grant access in %s; for example, the line "+
+				"\"socket adm viewer\" gives the group \"adm\" the role \"viewer\"", s.gens.Policy)
 	case user:
 		return api.Errorf(api.CodeDenied, "the key of user %s expired at %s", u.Name, api.Day(u.Expires)).
-			WithHint("ask an admin of the cluster: clusterctl user remove %[1]s; clusterctl user add %[1]s --role %v",
+			WithHint("ask a cluster admin to run: clusterctl user remove %[1]s; clusterctl user add %[1]s "+
+				"--role %v",
 				shellescape.Quote(u.Name), u.Role)
 	}
 	_, former := s.trust.FormerHolder(k)

@@ -49,7 +49,8 @@ func (s *Server) newDashboard(addr net.Addr) *dashboard {
 		calls: inbound.NewQueue(addr)}
 	d.certs.Unusable = func(err error) {
 		s.log.Warn("the dashboard uses a self-signed certificate", "error", err, "next",
-			"put the certificate and key into that file, readable by the user quorate")
+			"put the certificate and key into the file named in the error, and make the file readable by "+
+				"the user \"quorate\"")
 	}
 	d.way = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		near, far := net.Pipe()
@@ -184,7 +185,8 @@ func (d *dashboard) stay(r *http.Request) (end func()) {
 func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time.Time, err error) {
 	t, err := d.s.ticket(token)
 	if err == nil && t.Opens == 0 {
-		err = api.Errorf(api.CodeDenied, "that token is a session token, not a login link")
+		err = api.Errorf(api.CodeDenied, "that token belongs to an existing browser session and cannot be "+
+			"used to log in")
 	}
 	if err != nil {
 		// nobody can guess one
@@ -246,8 +248,9 @@ func (s *Server) logOut(ctx context.Context, t browser.Ticket) error {
 	if err != nil {
 		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but the directors could not "+
 			"revoke the login: %v",
-			err).WithHint("a copy of the login stays valid until %s; to revoke it sooner, run clusterctl "+
-			"user rekey, or clusterctl member rekey if the login is root's",
+			err).WithHint("anyone who copied the session token can use it until %s. To revoke the token "+
+			"sooner, run clusterctl user rekey (if you logged in as root, run clusterctl member "+
+			"rekey instead)",
 			api.Day(time.Unix(t.Ends, 0)))
 	}
 	return nil

@@ -24,7 +24,8 @@ func sinceOf(r *http.Request) (time.Duration, error) {
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 || d > maxSince {
-		return 0, api.Errorf(api.CodeUsage, "since: %q is not a duration of at most %v", text, maxSince)
+		return 0, api.Errorf(api.CodeUsage, "invalid \"since\" parameter %q: expected a positive duration "+
+			"of at most %v", text, maxSince)
 	}
 	return d, nil
 }

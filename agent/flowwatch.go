@@ -31,8 +31,8 @@ func (s *Server) watchFlows(ctx context.Context) {
 		// While members of an older version are upgraded there is nobody to share with.
 		c := node.Condition{Kind: node.EventFlowsBehind, Remark: !could}
 		if behind && was {
-			c.Text = "this director's kernel lacks connections from the other directors; they would break " +
-				"if it took over"
+			c.Text = "some synced connections are missing from this director's IPVS table; those " +
+				"connections would break if this director took over"
 			c.Todo = "clusterctl show sync"
 		}
 		s.finding(c, "connection sync")
@@ -63,8 +63,8 @@ func crowd(rows, conns int) (c node.Condition) {
 			Text: fmt.Sprintf("IPVS has %d hash buckets for %d connections: each packet lookup searches "+
 				"about %d entries",
 				rows, conns, conns/rows),
-			Todo: "put options ip_vs conn_tab_bits=18 in /etc/modprobe.d/ip_vs.conf; it takes effect " +
-				"after a reboot"}
+			Todo: "add the line \"options ip_vs conn_tab_bits=18\" to /etc/modprobe.d/ip_vs.conf; the " +
+				"setting takes effect after a reboot"}
 	}
 	return c
 }

@@ -40,7 +40,8 @@ func catchUp(ctx context.Context, st cluster.Store) bool {
 
 // Notes of generations.
 const (
-	noteNewest  = "the newest on this director; the cluster has no quorum, so a newer one may exist"
+	noteNewest = "the newest generation on this director; the cluster has no quorum, so a newer one may " +
+		"exist"
 	noteHere    = "running on this director, but unknown to the other directors"
 	noteUnknown = "the push may have taken effect; this cannot be verified without cluster quorum"
 )
@@ -164,7 +165,7 @@ func (s *Server) generation(ctx context.Context, word string) (none api.Generati
 	n, err := strconv.ParseInt(word, 10, 64)
 	if word != "active" && (err != nil || n < 1) {
 		return none, api.Errorf(api.CodeUsage, "invalid generation %q: expected a positive number or "+
-			"the word active", word)
+			"\"active\"", word)
 	}
 	if st, err := s.openStore(); err == nil && word != "active" {
 		if g, err := cluster.LocalGenerations(st).Read(n); err == nil {

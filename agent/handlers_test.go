@@ -70,7 +70,7 @@ func TestRequests(t *testing.T) {
 		{h, "PUT", "/api/v1/push", "", 404, `no such request: PUT /api/v1/push`},
 		{h, "GET", "/api/v1/generations", "", 200, "[]"},
 		{h, "GET", "/api/v1/generations/active", "", 404, "no configuration has been pushed yet"},
-		{h, "GET", "/api/v1/generations/x", "", 400, `expected a positive number or the word active`},
+		{h, "GET", "/api/v1/generations/x", "", 400, `expected a positive number or \"active\"`},
 		{h, "GET", "/api/v1/generations/-1", "", 400, `expected a positive number`},
 		{h, "GET", "/api/v1/generations/7", "", 404, "there is no generation 7"},
 		{h, "GET", "/api/v1/entries", "", 200, "[]"},

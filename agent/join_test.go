@@ -112,7 +112,7 @@ func TestJoinRefused(t *testing.T) {
 			"d1 is running: choose another --name, such as d3"},
 		{"bad name", good.String(), func(o *enroll.JoinOptions) { o.Name = "d 3" }, api.CodeUsage, `' ' is not a letter`, ""},
 		{"address in use", good.String(), func(o *enroll.JoinOptions) { o.Address = busy.Addr().String() },
-			api.CodeUsage, "cannot listen on", "free port"},
+			api.CodeUsage, "cannot listen on", "the port must be free"},
 		{"foreign address", good.String(), func(o *enroll.JoinOptions) { o.Address = "203.0.113.1:8470" }, api.CodeUsage,
 			"cannot listen on 203.0.113.1:8470", "address of this host"},
 		{"state directory in use", good.String(), func(o *enroll.JoinOptions) { o.StateDir = used }, api.CodeConflict,

@@ -210,7 +210,8 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 		return nil, api.Errorf(api.CodeUsage, "the cluster already uses the built-in raft store")
 	case now.HasQuorum:
 		return nil, api.Errorf(api.CodeConflict,
-			"etcd is not lost: it is still responding").WithHint("clusterctl migrate --to raft")
+			"--etcd-lost does not apply, because etcd is still "+
+				"responding").WithHint("clusterctl migrate --to raft")
 	}
 	m, told := migration{Migration: rules.Migration{Number: here + 1}, content: own.Content()}, false
 	var err error
@@ -229,7 +230,7 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 			m, told = migration{a.Migration, a.Content}, true
 		case rep.Status.Store.Applied > now.Applied:
 			err = api.Errorf(api.CodeConflict, "%s has newer data than this director", rep.Member.Name).
-				WithHint("nothing was changed; run the same command there first")
+				WithHint("nothing was changed; run the same command on that director first")
 		}
 	}
 	if err != nil && !told {

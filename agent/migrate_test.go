@@ -145,7 +145,7 @@ func TestEtcdLost(t *testing.T) {
 		return m.Call(t.Context(), http.MethodPost, "/api/v1/store", MigrateRequest{Lost: true},
 			&MigrateResult{})
 	}
-	if err := lost(ms[0]); err == nil || !strings.Contains(err.Error(), "is not lost") {
+	if err := lost(ms[0]); err == nil || !strings.Contains(err.Error(), "etcd is still responding") {
 		t.Errorf("while it answers: %v", err)
 	}
 	e.Kill(0)

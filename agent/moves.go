@@ -112,7 +112,7 @@ func withoutOrders(err error, req api.MoveRequest, d directors.All) error {
 	if e.Code != api.CodeNoQuorum || req.Undo {
 		return e
 	}
-	e.Hint = "an override cannot be stored without cluster quorum, so no VIP has moved. "
+	e.Hint = "the request cannot be stored without cluster quorum, so no VIP has moved. "
 	var there []string
 	for _, x := range d.List {
 		if x.Instances != nil {

@@ -173,7 +173,8 @@ func (s *Server) handlePush(r *http.Request) (any, error) {
 	}
 	if q.ID == "" || len(q.ID) > 64 {
 		return nil, api.Errorf(api.CodeUsage,
-			"push: an id of 1 to 64 characters is required, so that a retry can find its first attempt")
+			"push: an id of 1 to 64 characters is required, so that a retried push can be matched to the "+
+				"earlier attempt")
 	}
 	if q.Again > 0 {
 		g, err := s.generation(r.Context(), strconv.FormatInt(q.Again, 10))

@@ -122,8 +122,8 @@ func (s *Server) lost(st storage.Store, named []string) (rec api.Recovery, err e
 			"the cluster has quorum: no recovery is needed").WithHint("to remove a single director: clusterctl member remove NAME")
 	case !slices.Equal(slices.Compact(named), others):
 		return rec, api.Errorf(api.CodeUsage,
-			"--lost names %q, but the other members are %q: without cluster quorum, recovery must drop "+
-				"all of them", named, others).
+			"--lost names %q, but the other members are %q; recovery removes every other member, so --lost "+
+				"must name them all", named, others).
 			WithHint("clusterctl recover --lost %s", shellescape.Quote(strings.Join(others, ",")))
 	}
 	return rec, nil
@@ -141,8 +141,8 @@ func (s *Server) noneLives(reports []health.Report) error {
 		}
 		if rep.Status != nil && rep.Member.ID != self.ID {
 			return api.Errorf(api.CodeConflict, "%s answers: it is not lost", rep.Member.Name).
-				WithHint("two members without a leader elect a new leader within seconds; to exclude %s, "+
-					"first stop clusterd there and empty its state directory", rep.Member.Name)
+				WithHint("wait a few seconds for the members to elect a leader. To recover without %s, "+
+					"first stop clusterd on that member and empty its state directory", rep.Member.Name)
 		}
 	}
 	if m, h := s.heardMember(); m != "" {

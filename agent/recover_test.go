@@ -65,7 +65,7 @@ func TestRecover(t *testing.T) {
 		}
 		return nil
 	})
-	refused("recovery must drop all of them", "d2")
+	refused("--lost must name them all", "d2")
 	refused(`no other member is named "d4"`, "d2", "d3", "d4")
 	// The port of d2 is closed, but it lives: it advertises.
 	gone, _, _ := net.SplitHostPort(others[0].addr)

@@ -38,8 +38,8 @@ func (s *Server) handleMemberRekey(r *http.Request) (any, error) {
 		api.AsError(err).Code == api.CodeUnreachable {
 		err = api.Errorf(api.CodeUnreachable, "%s does not answer at %s, and only that director can "+
 			"generate its key", name,
-			members[i].Address).WithHint("nothing was changed. If its old key was stolen, remove it: "+
-			"clusterctl member remove %s",
+			members[i].Address).WithHint("nothing was changed. If the director's key was stolen, remove "+
+			"the director: clusterctl member remove %s",
 			shellescape.Quote(name))
 	}
 	if err == nil && !s.isMember(r) {

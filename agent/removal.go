@@ -190,9 +190,9 @@ func notKnown(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
 		"%s is removed, but the removal has not reached a majority of the remaining members yet: %v",
 		name, err).
-		WithHint("%[1]s could still form a majority with the members that do not know about the removal: "+
-			"keep it off the network, start clusterd on the missing directors, then repeat: clusterctl "+
-			"member remove %[1]s",
+		WithHint("%[1]s could still form a majority with the members that do not know about the removal. "+
+			"Keep the removed host off the network, start clusterd on the missing directors, then "+
+			"repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
 }
 

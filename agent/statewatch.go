@@ -80,7 +80,8 @@ func (s *Server) watchDisk(ctx context.Context) {
 		case c = <-found:
 		case <-time.After(diskPatience):
 			s.diskIs(node.Condition{Text: fmt.Sprintf("the disk of %s has not responded for %v",
-				s.cfg.StateDir, diskPatience), Todo: "dmesg; look for a broken disk or a lost mount"})
+				s.cfg.StateDir, diskPatience), Todo: "check the output of dmesg for a broken disk or a " +
+				"lost mount"})
 			select {
 			case c = <-found:
 			case <-ctx.Done():
@@ -106,7 +107,7 @@ func (s *Server) lookAtDisk() node.Condition {
 		f := statedir.NodeFile(dir)
 		if b, err := statedir.ReadFile(dir, f.Name); err != nil || f.Check(b) != nil {
 			return node.Condition{Text: filepath.Join(dir, f.Name) + " is missing or damaged",
-				Todo: "systemctl restart clusterd restores it from its spare copy"}
+				Todo: "run systemctl restart clusterd to restore the file from its spare copy"}
 		}
 	}
 	for _, path := range []string{filepath.Join(dir, "node.json"), raftDir(dir)} {
@@ -118,7 +119,7 @@ func (s *Server) lookAtDisk() node.Condition {
 		return node.Condition{Text: "the state directory is damaged: " + err.Error(), Todo: lost}
 	} else if id.ID != s.id.Load().ID {
 		return node.Condition{Text: fmt.Sprintf("%s is now another member's state directory (%s)", dir,
-			id.Name), Todo: "systemctl restart clusterd, if that is intended"}
+			id.Name), Todo: "if you replaced the directory on purpose, run: systemctl restart clusterd"}
 	}
 	if st := s.storeNow(); st != nil && st.Status().Full != "" { // a little file may still fit
 		return node.Condition{Text: "the store rejects writes: " + st.Status().Full +

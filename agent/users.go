@@ -101,7 +101,8 @@ func (s *Server) handleRekey(r *http.Request) (any, error) {
 	}
 	u, ok := s.userOf(keyOf(r))
 	if !ok {
-		return nil, api.Errorf(api.CodeUsage, "user rekey must be run with the key of a user").
+		return nil, api.Errorf(api.CodeUsage, "\"clusterctl user rekey\" replaces the caller's own key, so "+
+			"it must be run with a user's context").
 			WithHint("clusterctl --context NAME user rekey")
 	}
 	was := u
@@ -144,8 +145,8 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 		rev = kvs[i].ModRev
 		if now, err := rules.ReadUser(kvs[i]); err == nil && (was == nil || now.Key != was.Key) {
 			return nil, api.Errorf(api.CodeConflict, "user %s already exists", u.Name).
-				WithHint("clusterctl user list; to change the role or issue a new file, first: clusterctl "+
-					"user remove %s",
+				WithHint("clusterctl user list shows the users. To change the role or issue a new context "+
+					"file, first run: clusterctl user remove %s",
 					shellescape.Quote(u.Name))
 		}
 	} else if was != nil {

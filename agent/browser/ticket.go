@@ -77,8 +77,8 @@ func Read(s string, now time.Time, member func(uint64) (cluster.Member,
 		has := role(k)
 		if has == api.Anybody {
 			return Ticket{}, api.Errorf(api.CodeDenied,
-				"the token of %s is no longer valid: the key of its user or director was replaced, or that "+
-					"user or director was removed",
+				"the token of %s is no longer valid: the user or director that issued the token has a new "+
+					"key or was removed",
 				api.OneLine(t.Name, 100))
 		}
 		if !has.May(t.Role) {

@@ -137,7 +137,8 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	})); err != nil {
 		return nil, api.Errorf(api.CodeInternal,
 			"%s was admitted, but its state directory could not be written: %v", o.Name, err).
-			WithHint("make %s writable and repeat the command; the incomplete member is then replaced",
+			WithHint("make %s writable and repeat the command; the new join replaces the member entry that "+
+				"this attempt left behind",
 				o.StateDir)
 	}
 	has := statedir.PolicyRules(o.StateDir)
@@ -153,7 +154,8 @@ func answerCallback(ctx context.Context, address, nonce string) (stop func(), er
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, api.Errorf(api.CodeUsage, "cannot listen on %s: %v", address, err).
-			WithHint("--address must be an address of this host, with a free port, that the other members can reach; if clusterd runs here, stop it first")
+			WithHint("--address must be an address of this host that the other members can reach, and the " +
+				"port must be free; if clusterd runs here, stop it first")
 	}
 	done := make(chan struct{})
 	go func() {
@@ -238,8 +240,8 @@ func explainSilence(err error, busy bool) (string, bool) {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE):
-		return "it closed the connection without answering: it has too many connections or is stopping; " +
-			"see its log", true
+		return "the member closed the connection without answering; it has too many connections or is " +
+			"stopping (see that member's log)", true
 	case errors.As(err, &op):
 		return op.Err.Error(), busy
 	}

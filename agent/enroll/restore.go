@@ -58,9 +58,9 @@ func restore(o InitOptions, id *identity.Identity) (content []cluster.Op, err er
 	if alive := livingMembers(id, o.Backup.Members); len(alive) > 0 && !o.Force {
 		return nil, api.Errorf(api.CodeConflict, "the cluster of this backup is still running: %s",
 			strings.Join(alive, ", ")).
-			WithHint("two clusters would serve the same VIPs. To add this host to the old cluster: " +
-				"clusterctl join. To replace the old cluster, stop clusterd there first. If the two share " +
-				"no network: --force")
+			WithHint("two clusters would serve the same VIPs. To add this host to the running cluster, use " +
+				"clusterctl join. To replace that cluster, first stop clusterd on its directors. If the " +
+				"two clusters share no network, use --force")
 	}
 	// It is alone, so that nobody's unicast_peer can be wrong.
 	for _, m := range o.Backup.Members {

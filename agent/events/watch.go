@@ -144,7 +144,7 @@ func (f *Feed) watchEvents(r *http.Request, since time.Time) (any, error) {
 	c := f.watchers.join(f.followEvents, f.author(r, ""))
 	if c == nil {
 		return nil, api.Errorf(api.CodeConflict, "%d clients are already following events", maxWatchers).
-			WithHint("close some of them, or use another director")
+			WithHint("stop some of those clients, or use another director")
 	}
 	return func(w http.ResponseWriter) {
 		defer f.watchers.leave(c)

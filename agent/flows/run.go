@@ -139,7 +139,7 @@ func (s *Sharing) Run(ctx context.Context) {
 		s.mu.Unlock()
 		if silent {
 			s.Hear(supervisor.Flows{Off: "the checker worker has not reported whether it supports " +
-				"connection sync; older versions do not report it"})
+				"connection sync; the worker may be running an older version"})
 		}
 	})
 	defer silent.Stop()
@@ -346,8 +346,8 @@ func drops(to map[string]uint64, d flows.Drops, full uint64) {
 		{d.Refreshes, "overload: refreshes dropped"},
 		{d.New, "overload: new connections dropped"},
 		{d.Closed, "overload: closed connections dropped"},
-		{d.Elsewhere, "their VIP is not on this host"},
-		{d.Stale, "another director has taken over their VIP"},
+		{d.Elsewhere, "the connections' VIP is not on this host"},
+		{d.Stale, "another director has taken over the connections' VIP"},
 		{d.Garbled, "they cannot be read"},
 		{full, "the connection table is full"},
 	} {

@@ -192,8 +192,8 @@ func (d *directors) judge(said map[int][]cluster.Member) error {
 		slices.Sort(names)
 		return api.Errorf(api.CodeConflict, "%s each report that the other is not a cluster member",
 			strings.Join(names, " and ")).
-			WithHint("a removed director may be compromised: run clusterctl member list on these hosts, "+
-				"and delete the non-members from %s",
+			WithHint("a removed director may be compromised: run clusterctl member list on each of these "+
+				"hosts to find out which was removed, then delete that director from %s",
 				d.context.path)
 	}
 	d.last.Store(int32(first))

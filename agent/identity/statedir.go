@@ -81,9 +81,10 @@ func LoadIdentity(dir string) (*Identity, error) {
 	id.Dir = dir
 	if _, err := os.Stat(filepath.Join(dir, "ca.crt")); err == nil {
 		return nil, fmt.Errorf("state directory %s is from an older clusterd that used a certificate "+
-			"authority (ca.crt): VRRP and health checks continue with the last configuration, but the "+
-			"cluster must be re-created: save the configuration, stop clusterd, move the directory away, "+
-			"run clusterctl init on one director and clusterctl join on the others, start clusterd, push", dir)
+			"authority (ca.crt). VRRP and health checks continue with the last configuration, but the "+
+			"cluster must be re-created. Save the configuration, stop clusterd and move the directory "+
+			"away. Run clusterctl init on one director and clusterctl join on the others. Then start "+
+			"clusterd and push the configuration", dir)
 	}
 	incomplete := func(err error) error {
 		// clusterd must stop first, or it would keep its VIPs as a foreign router after the removal.

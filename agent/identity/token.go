@@ -133,7 +133,8 @@ func NewTokenRecord(req api.TokenRequest, by string, now time.Time) (api.TokenRe
 				req.TTL, MaxTokenLife)
 	}
 	if req.Replaces != "" && req.Uses > 1 {
-		return api.TokenRecord{}, api.Errorf(api.CodeUsage, "a token that replaces %s admits one host, not %d",
+		return api.TokenRecord{}, api.Errorf(api.CodeUsage, "a join token for replacing %s can admit only "+
+			"one host, not %d",
 			req.Replaces,
 			req.Uses)
 	}

@@ -40,8 +40,9 @@ var kinds = map[Why]struct {
 }{
 	FormerMember: {node.EventPortRemoved, 1, 20,
 		"%s was removed from the cluster but keeps connecting; its requests are rejected",
-		"on that host: systemctl stop clusterd; to use it again: clusterctl join. If the connections come " +
-			"from another host, the key was stolen: block the address"},
+		"run systemctl stop clusterd on the removed host; to add the host again, run clusterctl join " +
+			"there. If the connections come from another host, the key was stolen: block the source " +
+			"address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"a host connects with the previous key of %s; its requests are rejected",
 		"that key comes from a copy of the director's state directory: find out who has such a copy, and " +
@@ -52,8 +53,9 @@ var kinds = map[Why]struct {
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,
 		"a host sends member-only requests with an unknown key",
-		"if clusterctl member list shows that host, it has only just joined; otherwise block the address"},
-	NoKey: {node.EventPortFlood, 120, 120, "a flood of connections without a member's key",
+		"if clusterctl member list shows that host, the host has only just joined and no action is needed; " +
+			"otherwise block the source address"},
+	NoKey: {node.EventPortFlood, 120, 120, "a flood of connections from clients that present no member key",
 		"block the address, or open the cluster port to members only"},
 	WrongToken: {node.EventPortToken, 1, 20, "refused joins: wrong token",
 		"clusterctl token list shows the valid tokens"},

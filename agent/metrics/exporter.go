@@ -119,7 +119,8 @@ func (e *Exporter) Serve(r *http.Request) (any, error) {
 	if text := r.URL.Query().Get("servers"); text != "" {
 		var err error
 		if most, err = strconv.Atoi(text); err != nil || most < 0 || most > mostServers {
-			return nil, api.Errorf(api.CodeUsage, "servers: %q is not a number from 0 to %d", text, mostServers)
+			return nil, api.Errorf(api.CodeUsage, "invalid \"servers\" parameter %q: expected a number "+
+				"from 0 to %d", text, mostServers)
 		}
 	}
 	e.look(r.Context(), &v, most)

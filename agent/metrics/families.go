@@ -36,12 +36,14 @@ var own = []family{
 	{"quorate_events_total", counter, "event",
 		"events on this director by kind; docs/events.md lists the kinds"},
 	{"quorate_left_out", gauge, "what",
-		"instances, vips, trackers, flows or services omitted from the metrics because there are too many"},
+		"number of items omitted from the metrics because there are too many, by type (instances, vips, " +
+			"trackers, flows or services)"},
 
 	{"quorate_vrrp_state", gauge, ofInstance + " state",
 		"1 for the instance's current state: init, backup, master or fault"},
 	{"quorate_vrrp_owners", gauge, "vrrp_instance",
-		"current owners of the instance as known to this director: 0 is no owner, 2 is a split brain"},
+		"number of directors that own the instance, as known to this director; 0 means no owner, 2 means " +
+			"split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
 		"time during which two directors both reported owning the instance (split brain)"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
@@ -110,8 +112,8 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest time by which the worker missed a deadline, such as sending an advert, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"shortest time left on the fence timer when the vrrp worker renewed it, in the last minute " +
-			"(takeover quorum only)"},
+		"shortest time that was left on the fence timer at any renewal in the last minute (only with " +
+			"'takeover quorum')"},
 	{"quorate_repairs_total", counter, "kind",
 		"changes to the host by other programs that clusterd has reverted"},
 
@@ -149,7 +151,8 @@ var keepalived = []family{
 	{"keepalived_ip_ttl_errors_total", counter, ofKeepalived, "adverts with an invalid TTL"},
 	{"keepalived_invalid_type_received_total", counter, ofKeepalived, "packets with an invalid type"},
 	{"keepalived_address_list_errors_total", counter, ofKeepalived, "adverts with a different VIP list"},
-	{"keepalived_authentication_invalid_total", counter, ofKeepalived, "always 0; these adverts count as authentication mismatches"},
+	{"keepalived_authentication_invalid_total", counter, ofKeepalived, "always 0; adverts with invalid " +
+		"authentication are counted as authentication mismatches"},
 	{"keepalived_authentication_mismatch_total", counter, ofKeepalived,
 		"adverts with a different authentication type"},
 	{"keepalived_authentication_failure_total", counter, ofKeepalived, "adverts with a wrong password"},

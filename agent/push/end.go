@@ -116,7 +116,8 @@ func (p *push) tellLater() {
 		}
 		if delay > 0 {
 			p.emit(api.PushEvent{Step: "later", OK: true, Node: m.To, Detail: fmt.Sprintf(
-				"%s moves to %s when its preempt_delay of %v is over; --watch %v waits for that", m.Instance, m.To,
+				"%s moves to %s when its preempt_delay of %v is over; use --watch %v to make a push wait "+
+					"for the move", m.Instance, m.To,
 				delay, (delay + time.Minute).Truncate(time.Minute))})
 		}
 	}
@@ -141,8 +142,8 @@ func (p *push) unsure(err error) error {
 	if e.Code == api.CodeStore {
 		why, once = "the store of this director failed", "clusterctl status shows that the store is open"
 	}
-	e.Hint = fmt.Sprintf("%s during the push, so it may or may not take effect; once %s, repeat it with "+
-		"--id %s, which detects the earlier attempt", why, once, p.req.ID)
+	e.Hint = fmt.Sprintf("%s during the push, so the push may or may not take effect. Once %s, repeat the "+
+		"push with --id %s; the id prevents it from being committed twice", why, once, p.req.ID)
 	return &e
 }
 
@@ -151,7 +152,8 @@ func (p *push) rolloutFailed(bad []rollout.Progress) error {
 	e := api.Errorf(api.CodeRollout, "generation %d is committed, but cannot be run on %s", p.gen.Number,
 		list(bad, ": ", "", "; "))
 	if slices.ContainsFunc(bad, func(d rollout.Progress) bool { return d.Unsaved }) {
-		return e.WithHint("it could not be saved there: fix that disk, and clusterd retries automatically. %s", p.wayBack())
+		return e.WithHint("the generation could not be saved to that director's disk. Fix the disk; "+
+			"clusterd retries automatically. %s", p.wayBack())
 	}
 	return e.WithHint("%s", p.wayBack())
 }
@@ -181,7 +183,8 @@ func (p *push) returned(e rollout.End) error {
 // abandoned is the error of a push that cannot end its trial.
 func (p *push) abandoned(err error) error {
 	e := *api.AsError(err)
-	e.Message = fmt.Sprintf("generation %d is provisional, and its outcome cannot be stored: %s", p.gen.Number,
+	e.Message = fmt.Sprintf("generation %d is provisional, and the decision to keep it or roll it back "+
+		"cannot be stored: %s", p.gen.Number,
 		e.Message)
 	e.Hint = "the cluster rolls back automatically once it has cluster quorum; then push again"
 	return &e

@@ -129,8 +129,8 @@ func notSentTo(configs map[string]*config.Config, name string, in *config.Instan
 			"list lacks its address %s: there would be two owners", in.Name, name, strings.Join(lacking, ", "), addr),
 		Hint: "add to unicast_peer: " + strings.Join(lines, " and ")}
 	if unknown {
-		d.Hint += fmt.Sprintf("; this is needed even if another listed peer is %s behind NAT, which "+
-			"cannot be detected", name)
+		d.Hint += fmt.Sprintf("; add the address even if the list already has a NAT address of %s, because "+
+			"clusterd cannot detect NAT", name)
 	}
 	return d, true
 }

@@ -286,8 +286,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "no unicast_peer entry matches a known address of this director; when it returns, its " +
-				"instances stay in FAULT (not-a-peer) until you push again while it is online"})
+			Detail: "no unicast_peer entry matches a known address of this director. When the director is " +
+				"back online, its instances stay in FAULT (not-a-peer) until you push again"})
 	}
 	return p.gen.Members, nil
 }

@@ -71,8 +71,8 @@ func (p *push) onTrial() error {
 	}
 	err := api.Errorf(api.CodeConflict, "generation %d is still provisional", p.active.Number)
 	if t.Confirm {
-		return err.WithHint("nothing was changed; clusterctl confirm keeps it, clusterctl rollback "+
-			"returns to generation %d. Then push again",
+		return err.WithHint("nothing was changed; run clusterctl confirm to keep the provisional "+
+			"generation, or clusterctl rollback to return to generation %d. Then push again",
 			t.Before.Number)
 	}
 	return err.WithHint("nothing was changed; wait a moment for that push to finish, then push again. If "+
@@ -229,14 +229,14 @@ func (p *push) order(all []rollout.Progress) error {
 			return api.Errorf(api.CodeConflict,
 				"%s would take %s from %s, which currently receives no cluster updates: there would be two owners",
 				d.Member, addr,
-				from).WithHint("nothing was changed; push again when clusterctl status shows that it is " +
-				"in sync with the cluster")
+				from).WithHint("nothing was changed; push again when clusterctl status shows that the " +
+				"current owner is in sync with the cluster")
 		}
 		if from == "" {
 			return api.Errorf(api.CodeConflict,
 				"%s would take %s from a router that holds it and does not answer: there would be two owners",
-				d.Member, addr).WithHint("nothing was changed; clusterctl status shows which router. Push " +
-				"again when it answers or no longer holds the VIP")
+				d.Member, addr).WithHint("nothing was changed; clusterctl status shows the router. Push " +
+				"again when that router answers or no longer holds the VIP")
 		}
 	}
 	return nil

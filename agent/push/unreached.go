@@ -94,8 +94,8 @@ func (p *push) notReached(names []string) error {
 	return api.Errorf(api.CodeRollout,
 		"generation %d is committed, but has not reached %s, which is still running and sending adverts",
 		p.gen.Number, strings.Join(names, "; ")).
-		WithHint("open the cluster's TCP port to that director (clusterctl status shows what is wrong), "+
-			"and the director then receives the generation automatically. Until then new VIPs have "+
+		WithHint("allow TCP connections to that director's cluster port (clusterctl status shows what is "+
+			"wrong). The director then receives the generation automatically. Until then new VIPs have "+
 			"no owner. %s", p.wayBack())
 }
 

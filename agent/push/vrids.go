@@ -69,12 +69,13 @@ func CheckVRIDs(cfg *config.Config, heard []node.HeardRouter, running []node.Ins
 					"(%s), version %d, priority %d, for %s, last heard at %s", h.VRID, h.Interface,
 					h.Address, h.MAC, h.Version, h.Priority, strings.Join(h.VIPs, ", "),
 					h.Last.UTC().Format("15:04 UTC")),
-				Hint: fmt.Sprintf("choose a VRID that is free there, for example %s; clusterctl vrid list "+
-					"shows which are in use; --force-vrid uses it anyway", free(h.Interface))}
+				Hint: fmt.Sprintf("choose a VRID that is free on that interface, for example %s "+
+					"(clusterctl vrid list shows which are in use). To keep the conflicting VRID, push "+
+					"with --force-vrid", free(h.Interface))}
 			if free(h.Interface) == "" {
 				d.Severity, d.Hint = config.Warning,
-					"adverts arrive there for all 255 VRIDs, which is implausible: find the sender by its "+
-						"MAC address"
+					"adverts arrive on that interface for all 255 VRIDs, which is implausible: find the "+
+						"sender by its MAC address"
 			}
 			if force || slices.ContainsFunc(running,
 				func(r node.InstanceStatus) bool { return r.Interface == h.Interface && r.VRID == h.VRID }) {

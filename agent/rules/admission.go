@@ -39,7 +39,7 @@ func (w write) token(hash string, value []byte) error {
 	}
 	switch {
 	case len(hash) != 64 || strings.Trim(hash, "0123456789abcdef") != "":
-		return errors.New("the key does not end in a valid join token hash")
+		return errors.New("the store key does not end in a valid join token hash")
 	case t.Left < 1 || t.Left > identity.MaxTokenUses || len(t.Admitted) > 0:
 		return fmt.Errorf("invalid new join token: it has %d uses left and has already admitted %d hosts",
 			t.Left, len(t.Admitted))

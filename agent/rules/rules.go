@@ -204,8 +204,8 @@ func (w write) push() error {
 	case w.p.By == nil:
 		return nil
 	case len(deleted) > 0 && g.Time.After(w.Now().Add(24*time.Hour)): // clocks differ
-		return fmt.Errorf("a push may not delete old generations when its date, %s, is more than a day "+
-			"in the future", api.Day(g.Time))
+		return fmt.Errorf("a push may not delete old generations when the push's timestamp, %s, is more "+
+			"than a day in the future", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
 		return errors.New("the generation has no id, or its id or message is too long or not printable")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):

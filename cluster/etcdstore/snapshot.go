@@ -76,7 +76,8 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	for id, p := range s.waiters {
 		if p.sent > 0 { // whether it is in the snapshot cannot be seen
 			delete(s.waiters, id)
-			p.done <- outcome{err: fmt.Errorf("%w: this member was brought up to date by a snapshot",
+			p.done <- outcome{err: fmt.Errorf("%w: this member caught up from a snapshot, which does not "+
+				"show whether the request was applied",
 				cluster.ErrTimeout)}
 		}
 	}

@@ -180,8 +180,8 @@ func (g *Group) admit(h hello) answer {
 	case max(h.Reads, 1) < g.rep.State().Version():
 		a.Reason = outdated(h.From.Name)
 	case isMember && !known.Learner && h.Fresh:
-		a.Reason = fmt.Sprintf("%[1]s is a voter but has an empty store: it has lost its log. Remove it "+
-			"(clusterctl member remove %[1]s) and join it again",
+		a.Reason = fmt.Sprintf("%[1]s is a voter but has an empty store, so it has lost its raft log. "+
+			"Remove the member (clusterctl member remove %[1]s) and join it again",
 			shellescape.Quote(known.Name))
 	default:
 		a.OK = true

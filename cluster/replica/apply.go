@@ -21,7 +21,8 @@ func (r *Replica) install(snap *raftpb.Snapshot, content Content) error {
 	r.setRoster(roster)
 	r.push(Applied{})
 	// Whether it contains what was proposed here cannot be seen in it.
-	r.failOlder(math.MaxUint64, "this member was brought up to date by a snapshot")
+	r.failOlder(math.MaxUint64, "this member caught up from a snapshot, which does not show whether the "+
+		"request was applied")
 	r.report(LevelInfo, "installed a snapshot from the leader", "index", r.applied, "rev", m.Rev())
 	return nil
 }

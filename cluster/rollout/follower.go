@@ -172,7 +172,7 @@ func (f *Follower) older(active int64) {
 		return
 	}
 	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d, "+
-		"which the others do not have: their state directories were restored from older copies",
+		"which the other directors do not have. Their state directories were restored from older copies",
 		active, f.status.Saved.Number))
 	f.later()
 }
