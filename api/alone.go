@@ -11,7 +11,8 @@ import (
 
 // errAlone is the answer of a clusterd without a cluster to what only a cluster could tell.
 func errAlone(a host.Standalone) *Error {
-	e := Errorf(CodeUnreachable, "this command needs a cluster, but clusterd runs standalone here, with %s",
+	e := Errorf(CodeUnreachable,
+		"this command needs a cluster, but clusterd runs standalone here, with the configuration file %s",
 		a.File).
 		WithHint("to list the real servers: clusterctl services; for state changes, see the clusterd log; "+
 			"to dump the VRRP state to keepalived.data in $TMPDIR (/run/quorate under systemd, "+

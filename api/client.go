@@ -128,8 +128,8 @@ func (c *Client) explain(err error) error {
 			WithHint("check that this host can reach the directors' cluster port (TCP)")
 	case strings.HasPrefix(c.base, "https:"): // another member, not the socket of this host
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what,
-			err).WithHint("check that clusterd is running there, and that this TCP port is open between " +
-			"the members")
+			err).WithHint("check that clusterd is running on that member, and that the cluster port (TCP) " +
+			"is open between the members")
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
 		if pid, file, _ := host.ReadNote(filepath.Dir(c.socket)); file != "" {
 			return errAlone(host.Standalone{PID: pid, File: file})
@@ -346,7 +346,8 @@ func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEven
 	}
 	return PushEvent{}, Errorf(CodeUnreachable, "lost the connection to %s during the push (%v)", c.what,
 		cmp.Or(ctx.Err(), sc.Err(), io.ErrUnexpectedEOF)).
-		WithHint("the push may have been committed; repeat it with --id %s to resume the same attempt", r.ID)
+		WithHint("the push may have been committed; to resume the same attempt, repeat the command with "+
+			"--id %s", r.ID)
 }
 
 // Confirm has a generation stay that waits for it; 0: whichever does.

@@ -47,7 +47,7 @@ func TestStatusOfStandalone(t *testing.T) {
 	}
 	note(host.NoteAlone("/etc/keepalived/keepalived.conf", "/var/lib/quorate"))
 	if e := ask(); !strings.Contains(e.Message,
-		"runs standalone here, with /etc/keepalived/keepalived.conf") ||
+		"runs standalone here, with the configuration file /etc/keepalived/keepalived.conf") ||
 		!strings.HasSuffix(e.Hint, fmt.Sprintf("kill -USR1 %d", os.Getpid())) {
 		t.Errorf("%s\n%s", e.Message, e.Hint)
 	}

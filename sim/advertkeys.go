@@ -73,7 +73,7 @@ func (m *storeMember) turnKeys() {
 			func(res cluster.TxnResult, err error) {
 				if err == nil && res.Succeeded {
 					w.note(m.h.Name, EventStore,
-						fmt.Sprintf("keys for adverts, step %d: key %d signs, %d are known",
+						fmt.Sprintf("keys for adverts, step %d: key %d signs adverts, %d keys are known",
 							next.Number, next.Active, len(next.Keys)))
 				}
 			})

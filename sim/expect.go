@@ -98,11 +98,12 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 		l = h.loads[0]
 	}
 	if l == nil {
-		return "", fmt.Errorf("%s sends requests to %d VIPs: after a load verb, select one of "+
-			"them with vip=", h.Name, len(h.loads))
+		return "", fmt.Errorf("%s sends requests to %d VIPs: start the requests with a \"load\" line, and "+
+			"select one VIP with vip=", h.Name, len(h.loads))
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
-		return "", fmt.Errorf("lost%v counts connections, so the load needs a port: use load %s %v:PORT",
+		return "", fmt.Errorf("\"lost%v\" counts connections, so the \"load\" line needs a port: use "+
+			"\"load %s %v:PORT\"",
 			c.Lost[0], h.Name, l.vip)
 	}
 	var said []string

@@ -117,7 +117,8 @@ func (j *judge) unequal(list []*Host) string {
 	for _, h := range list[1:] {
 		if a, b := first.sharing.view(), h.sharing.view(); a.Rev() == b.Rev() &&
 			!slices.Equal(a.VIPs(), b.VIPs()) {
-			return fmt.Sprintf("the tables of %s and %s differ at revision %d", first.Name, h.Name, a.Rev())
+			return fmt.Sprintf("the connection sync tables of %s and %s differ at revision %d",
+				first.Name, h.Name, a.Rev())
 		}
 	}
 	for _, vip := range j.vips {
@@ -149,7 +150,8 @@ func (j *judge) lacks(owner, h *Host, vip netip.Addr) string {
 			continue
 		}
 		if o := h.lvs.conns[k]; o == nil || o.dest.dest != c.dest.dest {
-			return fmt.Sprintf("%s does not know the connection of %v to %v on %v", h.Name, k.client,
+			return fmt.Sprintf("%s has no IPVS entry for the connection from %v to %v (real server %v)",
+				h.Name, k.client,
 				k.virtual,
 				c.dest.dest)
 		}

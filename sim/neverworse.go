@@ -39,8 +39,7 @@ func compare(ours, plain *World) comparison {
 // ExpectNeverWorse compares the run so far with its baseline.
 func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 	if len(b.w.faults) == 0 {
-		return "", errors.New("nothing to compare: expected the scenario to have a load verb and " +
-			"then a fault")
+		return "", errors.New("nothing to compare: the scenario needs a \"load\" line followed by a fault")
 	}
 	r := replay{steps: b.steps}
 	plain, err := r.baseline(b.w)

@@ -62,7 +62,8 @@ func (b backend) Server(c scenario.Server) error {
 		return err
 	}
 	if !h.server {
-		return fmt.Errorf("%s is not a real server: expected a name from real= in the world verb", h.Name)
+		return fmt.Errorf("%s is not a real server: expected a name listed in real= on the \"world\" "+
+			"line", h.Name)
 	}
 	if c.Port == 0 {
 		h.ports = nil

@@ -41,7 +41,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	tests := []struct{ line, input, want string }{
 		{"crahs d1", "", `unknown verb "crahs": did you mean crash?`},
 		{"crash d9", "", "crash: no host \"d9\": expected one of d1 d2 c1\nusage: crash HOST…"},
-		{"world nodes=(d1)", "", "a scenario can have only one world"},
+		{"world nodes=(d1)", "", "a scenario can have only one \"world\" line"},
 		{"conf d1", "vrrp_instance X {\n  interfase eth0\n}", `line 2 of the configuration, column 3: interfase`},
 		{"conf d1", "", "no vrrp_instance for d1"},
 		{"conf c1", oneVIP, "c1 is not a director"},
@@ -79,7 +79,7 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestWorldMistakes(t *testing.T) {
 	for line, want := range map[string]string{
-		"run 1s":                          "the world verb must come first: world nodes=",
+		"run 1s":                          "the \"world\" verb must come first: world nodes=",
 		"world nodes=(d1,d1)":             "duplicate host name",
 		"world nodes=(d1) client=d1":      "duplicate host name",
 		"world nodes=(d1) net=10.0.0.0/8": "expected an IPv4 /24",

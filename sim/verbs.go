@@ -18,7 +18,7 @@ var _ scenario.Backend = backend{}
 func (b backend) World(c scenario.World) error {
 	s := b.Session
 	if s.w != nil {
-		return errors.New("a scenario can have only one world")
+		return errors.New("a scenario can have only one \"world\" line")
 	}
 	opt, err := OptionsOf(c, s.Programs)
 	if err != nil {
@@ -154,7 +154,7 @@ func start(h *Host) error {
 		return nil
 	}
 	if h.conf == nil {
-		return fmt.Errorf("%s has no configuration: give it one with conf", h.Name)
+		return fmt.Errorf("%s has no configuration: install one with the \"conf\" verb", h.Name)
 	}
 	h.start()
 	return nil

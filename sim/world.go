@@ -186,11 +186,13 @@ func New(opt Options) (*World, error) {
 	case opt.Net.Bits() != 24 || !opt.Net.Addr().Is4():
 		return nil, fmt.Errorf("net %v: expected an IPv4 /24", opt.Net)
 	case len(opt.Nets) > 0 && len(opt.Nets) != opt.LANs || len(opt.Ifaces) > 0 && len(opt.Ifaces) != opt.LANs:
-		return nil, fmt.Errorf("%d nets and %d ifaces for %d segments: expected one of each per segment",
+		return nil, fmt.Errorf("%d networks in nets= and %d interfaces in ifaces= for %d segments: "+
+			"expected one of each per segment",
 			len(opt.Nets),
 			len(opt.Ifaces), opt.LANs)
 	case len(opt.Nets6) > 0 && len(opt.Nets6) != opt.LANs:
-		return nil, fmt.Errorf("%d nets6 for %d segments: expected one per segment", len(opt.Nets6), opt.LANs)
+		return nil, fmt.Errorf("%d networks in nets6= for %d segments: expected one per segment",
+			len(opt.Nets6), opt.LANs)
 	default:
 		slices.Sort(names)
 		if d := slices.Compact(slices.Clone(names)); len(d) != len(names) {

@@ -188,7 +188,8 @@ func (s *Status) mergeHomeless(reports []Report) {
 func takeAway(name string, a netip.Addr, reports []Report) string {
 	todo := fmt.Sprintf("on %s: ip addr flush to %v", name, a)
 	if !elects(name, reports) {
-		todo = fmt.Sprintf("to remove it, on %s: systemctl restart clusterd; or: ip addr flush to %v",
+		todo = fmt.Sprintf("to remove the address, on %s: systemctl restart clusterd; or run ip addr flush "+
+			"to %v",
 			name, a)
 	}
 	return todo

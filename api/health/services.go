@@ -161,7 +161,8 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	if others := sv.alone(reports); others != "" && !byOrder {
 		text += "; " + others
 		todo = fmt.Sprintf("check the route from %s to the real servers; on %s: ip route get %v; "+
-			"track_service can move the VIP in this case", sv.On, sv.On, sv.firstDown())
+			"to move the VIP automatically in such cases, configure track_service", sv.On, sv.On,
+			sv.firstDown())
 	}
 	if fault := s.ownFault(reports); fault != "" && sv.Up == 0 { // it sees no server because of that, and others most likely serve
 		v, text, todo = Degraded, fmt.Sprintf("%s: %s cannot reach the real servers (%s)", sv.Service, s.From,

@@ -66,7 +66,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text + fmt.Sprintf("; it sends adverts but receives no traffic, so other directors have "+
 				"taken over %s",
 				strings.Join(relieved, ", ")),
-			fmt.Sprintf("on %s: %s; if nothing is dropped, check its cable and switch port", name, node.LetIn)
+			fmt.Sprintf("on %s: %s; if no rule drops the traffic, check that host's cable and switch "+
+				"port", name, node.LetIn)
 	case len(owned) > 0:
 		text += fmt.Sprintf("; it was last seen advertising as the owner of %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
@@ -79,11 +80,12 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		if r.Reached != "" {
 			return text + fmt.Sprintf(". %s and clients can reach it, so the network is partitioned "+
 					"between %s and %s", r.Reached, s.From, name),
-				fmt.Sprintf("on %s and on %s: %s; if nothing is dropped, check the switches between them; "+
-					"a failover would cause split brain", s.From, name, node.LetIn)
+				fmt.Sprintf("on %s and on %s: %s; if no rule drops the traffic, check the switches between "+
+					"them. Do not fail over: that would cause split brain", s.From, name, node.LetIn)
 		}
 		if r.Shut(reports) {
-			todo := fmt.Sprintf("on %s: %s; if nothing is dropped, check its cable and switch port", name, node.LetIn)
+			todo := fmt.Sprintf("on %s: %s; if no rule drops the traffic, check that host's cable and "+
+				"switch port", name, node.LetIn)
 			for _, vi := range slices.Backward(owned[:min(len(owned), 3)]) {
 				if s.Quorum { // clients come first
 					todo = fmt.Sprintf("clusterctl failover %s; ", shellescape.Quote(vi)) + todo
@@ -95,16 +97,17 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		if r.Echo == EchoSilent {
 			return text + fmt.Sprintf(" on another network, but does not answer pings at %v, so it is cut "+
 					"off from this network", host),
-				"on " + name + ": ip -br link; then check its cable, switch port and VLAN; otherwise " + node.LetIn
+				"on " + name + ": ip -br link; then check its cable, switch port and VLAN; if they are " +
+					"fine: " + node.LetIn
 		}
-		return text, fmt.Sprintf("check for a closed port or a wrong MTU on %s: clusterctl doctor; if it "+
-			"finds neither: journalctl -u clusterd", name)
+		return text, fmt.Sprintf("check for a closed port or a wrong MTU on %s: clusterctl doctor; if that "+
+			"finds neither, run journalctl -u clusterd", name)
 	case is(syscall.ECONNREFUSED):
 		return text, service // the host lives
 	case is(syscall.EHOSTUNREACH):
 		return text + heard,
-			fmt.Sprintf("check its power, its cable and whether it still has %s; a firewall can cause the "+
-				"same error", host)
+			fmt.Sprintf("check that host's power and cable, and whether it still has the address %s; a "+
+				"firewall can cause the same error", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
 		return text + "; its host answers pings and it was the leader a moment ago, so clusterd is " +
@@ -116,8 +119,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			fmt.Sprintf("on %s: clusterctl doctor; if it reports no firewall rule: systemctl restart clusterd", name)
 	}
 	return text + heard,
-		fmt.Sprintf("ping %[1]s; if there is no reply, check its power and cable; otherwise allow TCP "+
-			"%[3]s and run %[2]s",
+		fmt.Sprintf("ping %[1]s; if there is no reply, check that host's power and cable; if it replies, "+
+			"allow TCP connections to %[3]s, then %[2]s",
 			host, service, addr)
 }
 
@@ -302,7 +305,7 @@ func (s *Status) ownFault(reports []Report) string {
 		return "" // there are no others
 	}
 	if seen := s.seen(reports); link == "" && way == "" && len(seen) > 0 && s.alone(reports) {
-		return fmt.Sprintf("%s: receives frames from %s, but no replies to its requests or pings", s.From,
+		return fmt.Sprintf("%s: receives frames from %s, but its own requests and pings get no reply", s.From,
 			strings.Join(seen, ", "))
 	}
 	return cmp.Or(link, way)
@@ -311,7 +314,8 @@ func (s *Status) ownFault(reports []Report) string {
 // ownRemedy is where to look then.
 func (s *Status) ownRemedy(reports []Report) string {
 	if s.alone(reports) && len(s.seen(reports)) > 0 {
-		return fmt.Sprintf("on %s: %s; if nothing is dropped: ip -br link, then check its switch port", s.From,
+		return fmt.Sprintf("on %s: %s; if no rule drops the traffic, run ip -br link and check that host's "+
+			"switch port", s.From,
 			node.LetIn)
 	}
 	return fmt.Sprintf("on %s: ip -br link; ip -br addr", s.From)
@@ -392,8 +396,8 @@ func twoOwners(a, b claim) (text, todo string) {
 	switch {
 	case ab && ba:
 		return "each receives the other's adverts",
-			"wait a moment for the election; if this persists, a firewall drops the adverts, or auth_pass, " +
-				"the version or the VIP list differs: clusterctl vrid list"
+			"wait a moment for the election; if this persists, either a firewall drops the adverts, or the " +
+				"directors differ in auth_pass, VRRP version or VIP list: clusterctl vrid list"
 	case ab || ba:
 		return fmt.Sprintf("%s receives adverts from %s, but %s receives none from %s", b.node, a.node, a.node, b.node),
 			fmt.Sprintf("check the path from %s to %s: firewalls (IP protocol 112, 224.0.0.18), IGMP "+

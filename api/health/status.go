@@ -283,7 +283,7 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 		s.note(Degraded, s.From, fmt.Sprintf("%s was removed from the cluster: its requests are rejected "+
 			"by %s",
 			s.From, strings.Join(say, ", ")),
-			"stop clusterd here; to reuse the host, empty its state directory and join it again")
+			"stop clusterd here; to reuse the host, empty its state directory and rejoin the cluster")
 		return true
 	default:
 		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
@@ -335,12 +335,12 @@ func (s *Status) mergeQuorum(reports []Report) {
 		}
 		if s.shutOff(reports) {
 			todo = fmt.Sprintf("the other members are up, so check the firewall and MTU on %s: clusterctl "+
-				"doctor; otherwise: %s",
+				"doctor; if both are fine, %s",
 				s.From, todo)
 		}
 		if s.alone(reports) { // it is the first suspect
-			todo = fmt.Sprintf("on %s: ping another host; if none answers, this director is cut off; "+
-				"otherwise: %s",
+			todo = fmt.Sprintf("on %s: ping another host; if none answers, this director is cut off; if "+
+				"one answers, %s",
 				s.From, todo)
 		}
 		if fault := s.ownFault(reports); fault != "" {
@@ -354,7 +354,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 	if leased {
 		s.unleased = &Problem{Text: strings.TrimPrefix(text, "NO QUORUM: "), Todo: todo}
 		if s.alone(reports) {
-			s.unleased.Text += fmt.Sprintf(", even to pings: %s is cut off, or they are down", s.From)
+			s.unleased.Text += fmt.Sprintf(", even to pings: %s is cut off, or the other members are "+
+				"down", s.From)
 		} else if len(silent) > 0 && len(strange) == 0 && s.Etcd == "" {
 			s.unleased.Text += "; start clusterd there, or continue without them: clusterctl recover"
 		}
@@ -476,7 +477,7 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 	case !w.Alive:
 		return fmt.Sprintf("the %s worker is hung: no report since %s", w.Worker,
 				w.Seen.UTC().Format("15:04:05 UTC")),
-			"the supervisor restarts it within 10 s; if the supervisor is hung too, on " + member +
+			"the supervisor restarts the worker within 10 s; if the supervisor is hung too, on " + member +
 				": systemctl restart clusterd"
 	case w.Crashes():
 		return fmt.Sprintf("the %s worker keeps crashing: it was restarted repeatedly in the last %v", w.Worker,
@@ -484,7 +485,7 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			log + " | grep -B20 'worker died'; if it was killed by signal 9: journalctl -k | grep -i 'out of memory'"
 	case w.Worker == "vrrp" && w.Late > lateWarning:
 		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; other directors may "+
-				"consider it dead", w.Worker, w.Late.Truncate(time.Second)),
+				"consider this director dead", w.Worker, w.Late.Truncate(time.Second)),
 			"on " + member + ": check for high load (top, iotop) or a paused virtual machine"
 	case w.Error != "":
 		todo := "fix the cause (clusterd retries automatically), or push another file"

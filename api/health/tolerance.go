@@ -23,7 +23,7 @@ func votesOf(reports []Report) (v votes) {
 	v.goesOn = "VRRP and health checks continue"
 	for _, r := range reports {
 		if r.leased() {
-			v.goesOn = "VIPs with takeover quorum have no owner"
+			v.goesOn = "VIPs configured with \"takeover quorum\" have no owner"
 		}
 		if r.Member.Learner {
 			continue
@@ -63,8 +63,8 @@ func (v votes) tolerance(quorum bool) string {
 		return fmt.Sprintf("NO QUORUM: %s; pushes need %s; %s. If the others are permanently lost: "+
 			"clusterctl recover --help", members, api.Plural(-spare, "more member"), v.goesOn)
 	case !quorum:
-		return fmt.Sprintf("NO QUORUM: %s, but no leader, so pushes fail; an election takes seconds; if "+
-			"this persists: clusterctl status", members)
+		return fmt.Sprintf("NO QUORUM: %s, but no leader, so pushes fail. An election takes a few seconds; "+
+			"if this persists, run clusterctl status", members)
 	case v.all == 1:
 		return "1 member: no other director can take over if it fails"
 	case spare <= 0:

@@ -64,8 +64,8 @@ func (s *Status) mergeVIPs(reports []Report) {
 			l := line
 			if l.VIP = v; !l.held(claims[name], reports) {
 				s.note(Critical, name,
-					fmt.Sprintf("%s: no director has %s: %s owns the other VIPs but runs a different "+
-						"configuration", name,
+					fmt.Sprintf("%s: no director has %s, because %s owns the instance's other VIPs but "+
+						"runs a different configuration", name,
 						v, cmp.Or(l.Owner, l.Heard)),
 					"run clusterctl status, and check that "+cmp.Or(l.Owner, l.Heard)+
 						" is reachable; once it is, it fetches the configuration automatically")
@@ -339,13 +339,13 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 	mute := muteOf(cs, reports)
 	switch {
 	case len(mute) > 0 && l.Peer:
-		s.note(Critical, l.Instance, fmt.Sprintf("%s: peer %s owns %s, which does not answer pings",
+		s.note(Critical, l.Instance, fmt.Sprintf("%s: peer %s owns %s, but pings to the VIP get no reply",
 			l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
 			"check "+l.Heard+"; a member takes over once VRRP is stopped there")
 	case len(mute) > 0:
 		s.note(Critical, l.Instance,
-			fmt.Sprintf("%s: %s claims %s, which does not answer pings; its adverts prevent the members "+
-				"from taking over", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
+			fmt.Sprintf("%s: %s claims %s, but pings to the VIP get no reply; that host's adverts prevent "+
+				"the members from taking over", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
 			"find the host by its MAC address and stop VRRP there; if it uses your auth_pass, push a new "+
 				"password")
 	case !l.Peer: // else it may be owner as a member may
@@ -394,7 +394,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.judgeHeard(l, cs, silent, reports)
 	case s.unleased != nil && s.ownFault(reports) == "" && slices.ContainsFunc(cs, claim.leased):
 		s.note(Critical, l.Instance,
-			fmt.Sprintf("%s: NO OWNER among the reachable members: takeover quorum requires a majority, "+
+			fmt.Sprintf("%s: NO OWNER among the reachable members: \"takeover quorum\" requires a majority, "+
 				"and %s",
 				l.Instance, s.unleased.Text), s.unleased.Todo)
 	case leaver(l, cs) != nil:
@@ -402,7 +402,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Degraded, l.Instance,
 			fmt.Sprintf("%s: %s released the VIP (%s); another director is taking over", l.Instance, who.node,
 				cmp.Or(who.in.Detail, who.in.Reason)),
-			"this takes at most a second; then: clusterctl why "+shellescape.Quote(l.Instance))
+			"the takeover takes at most a second; to see its cause afterwards: "+
+				"clusterctl why "+shellescape.Quote(l.Instance))
 	case silent > 0 && s.ownFault(reports) != "":
 		// It sees nobody because of that: the others have most likely taken over.
 		s.note(Degraded, l.Instance, fmt.Sprintf("%s: %s cannot determine the owner (%s)", l.Instance, s.From,

@@ -95,8 +95,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"`NODE`=keepalived or NODE=frr runs Debian's build of that program on NODE instead of clusterd, or a "+
-			"model of it in virtual time; with --conf: the director names")
+		"`NODE`=keepalived or NODE=frr runs that program on NODE instead of clusterd (Debian's build, or a "+
+			"model in virtual time); with --conf, this flag names the directors instead")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"simulate failures of the VIP owners in this keepalived.conf; positional arguments choose which "+
 			"failure cases to run; repeat as NAME=`FILE` if each director has its own file")
@@ -106,14 +106,15 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 	f.StringVar(&o.pcap, "pcap", "",
 		"write all frames as pcapng to `PATH` (a directory for several scenarios)")
 	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML to `FILE`")
-	f.BoolVar(&o.step, "step", false, "pause after each verb until you press Enter")
+	f.BoolVar(&o.step, "step", false, "pause after each scenario step until you press Enter")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "print only results, without timelines")
 	f.IntVarP(&o.jobs, "jobs", "j", 1,
-		"netns, uml: number of labs to run in parallel; too many overload the machine and delay failovers")
+		"number of scenarios to run in parallel (netns and uml backends); too many overload the machine "+
+			"and delay failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
-		"netns, uml: extra time allowed for every time limit, in addition to 20% of the limit")
+		"extend every time limit by 20% plus this much (netns and uml backends)")
 	f.StringVar(&o.binDir, "bin-dir", "",
-		"netns, uml: look for clusterd in `DIR` (default: next to this program)")
+		"with the netns or uml backend, look for clusterd in `DIR` (default: next to this program)")
 }
 
 // simRun plays every scenario and prints what came of it.
@@ -325,7 +326,8 @@ func (run *simRunner) play(show io.Writer, record bool, pause func()) (report.Re
 	}
 	w := run.s.World()
 	if w == nil {
-		return r, console.Usagef("%s: the scenario has no world verb, so nothing was run", run.f.path)
+		return r, console.Usagef("%s: the scenario has no \"world\" line to create its hosts, so nothing "+
+			"was run", run.f.path)
 	}
 	hash, _, _ := w.Trace()
 	r.Trace, r.Seed = fmt.Sprintf("%016x", hash), w.Seed()
@@ -407,7 +409,8 @@ func (c *cli) simVerifyCmd() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
-	f.StringArrayVar(&o.conf, "conf", nil, "verify the cases generated for the keepalived.conf in `FILE`")
+	f.StringArrayVar(&o.conf, "conf", nil,
+		"verify the failure cases generated for the keepalived.conf in `FILE`")
 	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML to `FILE`")
 	return cmd
 }

@@ -80,7 +80,8 @@ func showChange(w io.Writer, c *rehearsal.Change) {
 		say("vip", m.String())
 	}
 	if stay > 0 {
-		say("vip", fmt.Sprintf("%d of %d keep their owner and answer without interruption", stay, len(c.VIPs)))
+		say("vip", fmt.Sprintf("%d of %d VIPs keep their owner and answer without interruption", stay,
+			len(c.VIPs)))
 	}
 	same, better, fresh := 0, 0, 0
 	for _, k := range c.Cases {

@@ -41,7 +41,7 @@ func (c *cli) simFiles(o *simOptions, args []string) ([]scenarioFile, error) {
 		return c.ownCases(o, args)
 	}
 	if len(args) == 0 {
-		return nil, console.Usagef("expected at least one FILE, a name from clusterctl sim list, or all")
+		return nil, console.Usagef("expected at least one FILE, a name from clusterctl sim list, or \"all\"")
 	}
 	var files []scenarioFile
 	for _, a := range args {

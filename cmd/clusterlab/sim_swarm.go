@@ -120,9 +120,10 @@ script.`,
 	f.StringVar(&o.junit, "junit", "", "write the result as JUnit XML to `FILE`")
 	f.BoolVar(&o.corpus, "corpus", true, "first rerun the scenarios that failed in earlier searches")
 	f.BoolVar(&o.leases, "leases", false,
-		"search only for two owners of a VIP that needs a lease (takeover quorum)")
+		"search only for split brain on VIPs configured with \"takeover quorum\"")
 	f.BoolVar(&o.differential, "differential", false,
-		"search only for faults that cost more downtime, connections or notify scripts than with plain VRRP")
+		"search only for faults that cause more downtime, lost connections or notify script runs than with "+
+			"plain VRRP")
 	f.IntVar(&o.sample, "sample", 20, "run every `N`th seed twice; 0 disables this check")
 	f.BoolVar(&o.worker, "worker", false, "")
 	f.IntVar(&o.step, "step", 1, "")

@@ -76,8 +76,8 @@ func (c *Console) Flags(root *cobra.Command, more map[string]string) {
 	}
 	f := root.PersistentFlags()
 	f.StringVarP(&c.Output, "output", "o", "table",
-		"output `format`: table or json; also jsonl for push, rollback, edit and events, sarif for check, and "+
-			"wide for services")
+		"output `format`: table or json; some commands also accept jsonl (push, rollback, edit, events), "+
+			"sarif (check) or wide (services)")
 	DurationVar(f, &c.Timeout, "timeout", 0,
 		"time limit for the command (default: 30s; a push also waits 30s for the directors)")
 	f.StringVar(&c.Color, "color", "auto",

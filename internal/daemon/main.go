@@ -368,7 +368,7 @@ func otherBuild(ctx context.Context) error {
 	cmd.Args[0] = "clusterctl"
 	out, err := cmd.CombinedOutput()
 	words := strings.Fields(string(out))
-	const remedy = "install clusterctl and clusterd from the same build, clusterctl first"
+	const remedy = "install clusterctl and clusterd from the same build; install clusterctl first"
 	switch {
 	case err != nil || len(words) == 0:
 		return fmt.Errorf("clusterctl, which runs the cluster worker, does not start: %v %.200s\n  remedy: %s", err, out, remedy)

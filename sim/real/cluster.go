@@ -398,7 +398,8 @@ func (s *session) ExpectGeneration(c scenario.Generation) (string, error) {
 // never be lost, as any key.
 func (s *session) Put(c scenario.Put) error {
 	if c.Lease > 0 {
-		return scenario.Cannot("a lease cannot be tested through the external API")
+		return scenario.Cannot("\"put\" with lease= needs virtual time: the API of a real cluster does not " +
+			"offer leases")
 	}
 	list, _ := s.reaching()
 	if c.At != "" {

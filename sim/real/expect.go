@@ -116,7 +116,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 			h.name, l.outage(now).Round(time.Millisecond), l.vip, b)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
-		return "", errors.New("lost counts connections, so the load needs a port: use load CLIENT VIP:PORT")
+		return "", errors.New("\"lost\" counts connections, so the \"load\" line needs a port: use \"load " +
+			"CLIENT VIP:PORT\"")
 	}
 	if b, bad := s.lostBeyond(l, c.Lost); bad {
 		return "", scenario.Failed("%d connections to %v were lost since the last fault, "+

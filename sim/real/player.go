@@ -327,7 +327,7 @@ func (s *session) close() {
 // World opens the lab: the same names, addresses and numbers as in virtual time.
 func (s *session) World(c scenario.World) error {
 	if s.fabric != nil {
-		return errors.New("a scenario can have only one world")
+		return errors.New("a scenario can have only one \"world\" line")
 	}
 	opt, err := sim.OptionsOf(c, s.p.Programs)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 // longest is how much real time a verb run may take.
 const longest = 2 * time.Minute
 
-const stagedAlone = "real daemons stage a configuration only during a push; the stage verb on its own " +
+const stagedAlone = "real daemons stage a configuration only during a push; the \"stage\" verb on its own " +
 	"needs virtual time"
 
 // Refuse says why a scenario cannot be played, with guests for its directors or without; nil if it
@@ -47,7 +47,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		}
 	case scenario.Run:
 		if a.For > longest {
-			return "a run step on real kernels can last at most two minutes"
+			return "a \"run\" step on real kernels can last at most two minutes"
 		}
 	case scenario.Clock:
 		if !guests {
@@ -63,7 +63,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "push once needs virtual time: real members might all activate the configuration " +
+			return "\"push once\" needs virtual time: real members might all activate the configuration " +
 				"before the pushing director dies"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
@@ -71,12 +71,14 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		}
 	case scenario.Move:
 		if !s.cluster {
-			return "a standalone clusterd does not support administrative overrides: push the configuration"
+			return "a standalone clusterd does not support drain or failover: install the configuration " +
+				"with the \"push\" verb"
 		}
 	case scenario.Disk:
 		switch {
 		case a.Crash == "lost":
-			return "killing a real process does not lose data that it has written"
+			return "crash=lost needs virtual time: killing a real process does not lose data that it has " +
+				"written"
 		case a.Slow > 0:
 			return "a slow disk needs virtual time"
 		}

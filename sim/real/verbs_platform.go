@@ -9,10 +9,11 @@ import (
 // Reasons for skipping the verbs that only the simulator plays.
 const (
 	noHostPause = "a host's kernel cannot be paused here; host pauses need virtual time"
-	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on; it needs " +
-		"virtual time"
-	noARPCache = "clients are Linux hosts, which verify their neighbors; a router's cache needs virtual time"
-	noReplay   = "a comparison needs a replay with the same timing, which only virtual time has"
+	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on, so this " +
+		"step needs virtual time"
+	noARPCache = "a router's ARP cache needs virtual time: real clients are Linux hosts, which verify " +
+		"their ARP entries"
+	noReplay = "a comparison needs a replay with the same timing, which only virtual time has"
 )
 
 // PortPause makes a switch port drop everything for a while.

@@ -373,8 +373,8 @@ func (o *operator) trackers() (list []Case) {
 		if !uses {
 			list = append(list,
 				Case{Name: t.name, o: o,
-					Wrong: "a script failure has no effect: no vrrp_instance tracks it. " +
-						"Add it to track_script"})
+					Wrong: "a script failure has no effect: no vrrp_instance tracks the script. Add the " +
+						"script to track_script"})
 			continue
 		}
 		var phases []phase

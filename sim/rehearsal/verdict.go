@@ -193,7 +193,7 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
-					text += "; its service is down until then"
+					text += "; the tracked service is down until then"
 				}
 			case !g.asked:
 			case g.gap > 0:
@@ -372,14 +372,16 @@ func (o *operator) weight(p phase, f lot) string {
 	}
 	if g := own.weightless(instance); g != nil {
 		_, name, _ := strings.Cut(p.tracker, "-")
-		return fmt.Sprintf(": %s has a weight, so it is ignored in vrrp_sync_group %s. Without a weight the VIP moves",
+		return fmt.Sprintf(": %s has a weight, so it is ignored in vrrp_sync_group %s. Without a weight "+
+			"the VIP would move",
 			name, g.Name)
 	}
 	has, other := own.status[instance].priority, best.status[instance].priority
 	falls := fmt.Sprintf(": its priority falls from %d to %d", has, max(has-weight, 1))
 	below := best.instance(instance).Preempts(other)
 	if below == 0 {
-		return falls + fmt.Sprintf(", but nopreempt keeps %s (%d) from taking over. Without a weight the VIP moves", best.name, other)
+		return falls + fmt.Sprintf(", but nopreempt keeps %s (%d) from taking over. Without a weight the "+
+			"VIP would move", best.name, other)
 	}
 	return falls + fmt.Sprintf(", and %s has %d. The VIP would move with a weight above %d, "+
 		"or with no weight",

@@ -92,8 +92,8 @@ type Connections struct {
 // have waited for an answer too long.
 func (c Connections) Judge(open, lost, silent int, why string) (string, error) {
 	if open == 0 {
-		return "", Failed("no client has had a connection open: add the line load CLIENT VIP:PORT keep, " +
-			"followed by a run line")
+		return "", Failed("no client has had a connection open: add the line \"load CLIENT VIP:PORT " +
+			"keep\", followed by a \"run\" line")
 	}
 	said := fmt.Sprintf("%d of %d connections lost", lost, open)
 	if silent > 0 {
@@ -216,8 +216,8 @@ func claim[A any](help string, args func(*A) []arg, do func(Backend, A) (string,
 
 func claimVerbs() []verb {
 	return []verb{
-		claim("checks who owns the VIP; in every expect, within= and outage are measured from the "+
-			"last fault verb",
+		claim("checks who owns the VIP; in every 'expect' line, 'within=' and 'outage' are measured from "+
+			"the last fault",
 			func(o *Owner) []arg {
 				o.Count = -1
 				return []arg{
@@ -246,7 +246,8 @@ func claimVerbs() []verb {
 			},
 			Backend.ExpectConnections,
 			func(Connections) string { return "The long-lived connections must meet these limits: …." }),
-		claim("checks a real server's weight in the directors' IPVS tables; none means that it is absent",
+		claim("checks a real server's weight in the directors' IPVS tables; 'none' means that the server "+
+			"is not in the table",
 			func(w *Weight) []arg {
 				return []arg{
 					key("server", text("rs1", &w.Server)),
@@ -316,7 +317,7 @@ func claimVerbs() []verb {
 		act("pcap", "records every frame from now on, per interface",
 			func(p *Pcap) []arg { return []arg{at("a file name", text("FILE", &p.File))} },
 			Backend.Pcap, nil),
-		ask("trace", "prints the fingerprint of the run",
+		ask("trace", "prints a hash of the run so far; identical runs have the same hash",
 			none, func(b Backend, _ nothing) (string, error) { return b.Trace() }, nil),
 	}
 }

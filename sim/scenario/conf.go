@@ -134,10 +134,10 @@ func confVerbs() []verb {
 				}
 				return names(c.Nodes) + " is told which configuration is about to be activated."
 			}),
-		fault("push", "pushes a configuration to the named director, or to one that reaches a majority; it "+
-			"is staged, committed to the replicated store, and activated by each member within the spread= "+
-			"time; if the pushing director dies, the push is retried on another director, unless once is "+
-			"given; the timeline shows the outcome",
+		fault("push", "pushes a configuration to the named director, or to one that reaches a majority. "+
+			"The configuration is staged, committed to the replicated store, and activated by each member "+
+			"within the 'spread=' time. If the pushing director dies, the push is retried on another "+
+			"director, unless 'once' is given. The timeline shows the outcome",
 			func(p *Push) []arg {
 				p.Spread = 200 * time.Millisecond
 				return []arg{
@@ -150,7 +150,7 @@ func confVerbs() []verb {
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
 		act("put", "writes a key to the replicated store unconditionally; an acknowledged write must never "+
-			"be lost, and every later read must return it; with lease= the key expires when the director "+
+			"be lost, and every later read must return it; with 'lease=', the key expires when the director "+
 			"has been dead for that long, and not before",
 			func(p *Put) []arg {
 				return []arg{
@@ -162,9 +162,9 @@ func confVerbs() []verb {
 			},
 			Backend.Put,
 			func(p Put) string { return "The key " + p.Key + " is written to the store." }),
-		fault("disk", "sets how a director's disk behaves from now on: full rejects writes, ok restores "+
-			"the disk and reopens a failed store, slow= delays every write, and crash= sets what happens "+
-			"to a write during a power failure",
+		fault("disk", "sets how a director's disk behaves from now on: 'full' rejects writes, 'ok' "+
+			"restores the disk and reopens a failed store, 'slow=' delays every write, and 'crash=' sets "+
+			"what happens to a write during a power failure",
 			func(d *Disk) []arg {
 				return []arg{node(&d.Node), oneOf(
 					flag("full", &d.Full),
@@ -182,7 +182,7 @@ func confVerbs() []verb {
 				case d.OK:
 					what = "works"
 				case d.Crash == "chance":
-					what = "handles a write during a power failure at random"
+					what = "gives a random result for a write that a power failure interrupts"
 				case d.Crash != "":
 					what = "treats a write during a power failure as " + d.Crash
 				}

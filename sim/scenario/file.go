@@ -79,7 +79,7 @@ func Parse(name, text string) (*File, error) {
 		f.Directives = append(f.Directives, d)
 	}
 	if len(f.Directives) == 0 {
-		return nil, fmt.Errorf("%s: no verbs: expected world, conf, run …", name)
+		return nil, fmt.Errorf("%s: no verbs: expected lines such as \"world\", \"conf\" and \"run\"", name)
 	}
 	return f, nil
 }
@@ -108,7 +108,8 @@ func expected(lines []string, n int, at func(int) string) (string, int, error) {
 			}
 			b.WriteString(lines[n] + "\n")
 		}
-		return "", 0, fmt.Errorf("%s: expected output that starts with two %q lines must also end with two",
+		return "", 0, fmt.Errorf("%s: this block of expected output starts with two %q lines, so it must "+
+			"also end with two",
 			at(first), Rule)
 	}
 	for ; n < len(lines) && strings.TrimSpace(lines[n]) != ""; n++ {

@@ -40,7 +40,7 @@ type Load struct {
 
 func (l *Load) check() error {
 	if l.Keep && l.Port == 0 {
-		return errors.New("keep needs a TCP port: expected VIP:PORT")
+		return errors.New("\"keep\" needs a TCP port: expected VIP:PORT")
 	}
 	return nil
 }
@@ -160,8 +160,8 @@ func maybe(before, word string) string {
 
 func hostVerbs() []verb {
 	return []verb{
-		act("load", "makes a client send requests to a VIP at a steady rate: pings, or with a port one "+
-			"connection per request; keep uses long-lived connections",
+		act("load", "makes a client send requests to a VIP at a steady rate: pings by default, or one TCP "+
+			"connection per request if a port is given; 'keep' uses long-lived connections",
 			func(l *Load) []arg {
 				l.Every = 20 * time.Millisecond
 				return []arg{
@@ -216,7 +216,7 @@ func hostVerbs() []verb {
 			none, func(b Backend, _ nothing) error { return errors.Join(heal(b), b.Recover()) },
 			func(nothing) string { return "Everything is repaired and started." }),
 		fault("drain", "moves a director's VIPs to the highest-priority backup and keeps them away, as "+
-			"clusterctl drain does; with try, a refusal does not fail the scenario",
+			"clusterctl drain does; with 'try', a refusal does not fail the scenario",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
 			func(m Move) string { return "An operator drains " + m.Node + "." }),
 		fault("undrain", "ends a drain",
@@ -226,7 +226,7 @@ func hostVerbs() []verb {
 			}, Backend.Move,
 			func(m Move) string { return m.Node + " is no longer drained." }),
 		fault("failover", "moves an instance to the named director, or to the highest-priority backup; "+
-			"undo ends the override",
+			"'undo' ends the override",
 			func(m *Move) []arg {
 				return []arg{at("an instance or VIP", text("INSTANCE", &m.Instance)),
 					opt(flag("undo", &m.Undo)), opt(flag("try", &m.Try)),
@@ -239,7 +239,7 @@ func hostVerbs() []verb {
 				return "An operator moves " + m.Instance + maybe(" to ", m.Node) + "."
 			}),
 		fault("clock", "makes the host's monotonic clock run fast from now on, or slow with a negative "+
-			"value; step changes the wall clock",
+			"value; 'step' makes the wall clock jump",
 			func(c *Clock) []arg {
 				return []arg{host(&c.Host), oneOf(
 					at("a clock drift", parsed("200ppm", &c.PPM, parsePPM)),
@@ -257,7 +257,7 @@ func hostVerbs() []verb {
 				}
 				return fmt.Sprintf("The clock of %s runs %dppm fast.", c.Host, c.PPM)
 			}),
-		fault("script", "sets a vrrp_script's exit code from now on; with flap, the exit code alternates "+
+		fault("script", "sets a vrrp_script's exit code from now on; with 'flap', the exit code alternates "+
 			"between that value and 0",
 			func(s *Script) []arg {
 				return []arg{
@@ -296,7 +296,7 @@ func hostVerbs() []verb {
 					t.Number)
 			}),
 		fault("server", "sets how a real server handles connections: answers them (up), drops them (down), "+
-			"accepts them without answering (hang) or refuses them; with flap, the server alternates "+
+			"accepts them without answering (hang) or refuses them; with 'flap', the server alternates "+
 			"between that state and up",
 			func(s *Server) []arg {
 				return []arg{
@@ -320,7 +320,7 @@ func hostVerbs() []verb {
 				}
 				return "The real server " + s.Name + " " + does + "."
 			}),
-		fault("mark", "resets the counters and timers of expect, as a fault verb does",
+		fault("mark", "resets the counters and timers that 'expect' checks, as every fault does",
 			none, func(Backend, nothing) error { return nil }, nil),
 	}
 }

@@ -46,7 +46,7 @@ type IGMP struct {
 
 func (i *IGMP) check() error {
 	if i.State == "off" && (i.Age != 0 || i.Query != 0) {
-		return errors.New("unexpected argument age or querier: they apply only with IGMP snooping on")
+		return errors.New("unexpected argument \"age\" or \"querier\": they apply only with IGMP snooping on")
 	}
 	if i.State == "on" && i.Age == 0 {
 		i.Age = wire.GroupAge
@@ -64,7 +64,7 @@ type CAM struct {
 func (c *CAM) check() error {
 	limits := c.Size >= 0 || c.Age > 0
 	if c.Flush == limits {
-		return errors.New("expected flush, or size= and age=")
+		return errors.New("expected either \"flush\" or limits (size=, age=)")
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func card(to *string) arg { return opt(at("an interface", text("eth0", to))) }
 
 func networkVerbs() []verb {
 	return []verb{
-		fault("nic", "plugs or pulls a cable; deaf (receives nothing) and mute (sends nothing) keep the "+
+		fault("nic", "plugs or pulls a cable; 'deaf' (receives nothing) and 'mute' (sends nothing) keep the "+
 			"carrier up",
 			func(n *NIC) []arg {
 				return []arg{host(&n.Host),
@@ -138,8 +138,8 @@ func networkVerbs() []verb {
 					"mute": " works in one direction only: the host cannot send.",
 				}[n.State]
 			}),
-		fault("filter", "sets a host's packet filter: 'on' drops outgoing adverts (unlike with cut, "+
-			"the daemon gets send errors), 'closed' drops all incoming IP packets, and "+
+		fault("filter", "sets a host's packet filter: 'on' drops outgoing adverts (unlike with 'cut', the "+
+			"daemon gets send errors), 'closed' drops all incoming IP packets, and "+
 			"'off' drops nothing",
 			func(f *Filter) []arg {
 				return []arg{host(&f.Host), oneOf(flag("on", &f.On), flag("closed", &f.Closed),
@@ -156,7 +156,8 @@ func networkVerbs() []verb {
 				return "The packet filter of " + f.Host + " drops nothing."
 			}),
 		fault("igmp", "turns IGMP snooping on or off: switches send adverts only to ports that sent an "+
-			"IGMP report within age (260s); a querier requests such reports",
+			"IGMP report within the time given by 'age' (default: 260s); 'querier' makes the switches "+
+			"request such reports",
 			func(i *IGMP) []arg {
 				return []arg{
 					at("on or off", choice(&i.State, "on", "off")),

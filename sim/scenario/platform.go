@@ -61,7 +61,7 @@ func platformVerbs() []verb {
 					maybe(" on ", p.Card), p.For)
 			}),
 		fault("host-pause", "pauses whole machines, kernels included, as a hypervisor does; frames wait "+
-			"in the receive queue; with stop-clock their monotonic clocks stop too",
+			"in the receive queue; with 'stop-clock', their monotonic clocks stop too",
 			func(p *HostPause) []arg {
 				return []arg{key("for", duration("2s", &p.For, time.Millisecond)),
 					opt(flag("stop-clock", &p.StopClock)), hostList("HOST", &p.Hosts)}

@@ -74,11 +74,12 @@ func TestParse(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"":                             "x.txt: no verbs",
-		"# only a comment":             "x.txt: no verbs",
-		"----\nok":                     `x.txt:1: "----" has no verb before it`,
-		"\nworld nodes=(d1)\nrun 1s":   `x.txt:2: "world nodes=(d1)" is not followed by a "----" line`,
-		"run 1s\n----\n----\nno end":   `x.txt:3: expected output that starts with two "----" lines must also end with two`,
+		"":                           "x.txt: no verbs",
+		"# only a comment":           "x.txt: no verbs",
+		"----\nok":                   `x.txt:1: "----" has no verb before it`,
+		"\nworld nodes=(d1)\nrun 1s": `x.txt:2: "world nodes=(d1)" is not followed by a "----" line`,
+		"run 1s\n----\n----\nno end": `x.txt:3: this block of expected output starts with two "----" ` +
+			`lines, so it must also end with two`,
 		"run 1s\n----\nok\n\nrun 2s\n": `x.txt:5: "run 2s" is not followed`,
 	} {
 		if _, err := Parse("x.txt", text); err == nil || !strings.Contains(err.Error(), want) {

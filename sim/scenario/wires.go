@@ -237,8 +237,8 @@ func only(proto wire.Class, dev string) string {
 
 func wireVerbs() []verb {
 	return []verb{
-		fault("cut", "drops all traffic, or one kind, in one direction; A or B may be *; in every network "+
-			"verb, dev= selects one segment (default: all)",
+		fault("cut", "drops all traffic, or one kind of traffic, from host A to host B; '*' means any "+
+			"host. In every network verb, 'dev=' selects one segment (default: all)",
 			func(c *Cut) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between,
@@ -267,11 +267,11 @@ func wireVerbs() []verb {
 			},
 			func(b Backend, s Split) error { return s.do(b) },
 			func(s Split) string { return "The network is partitioned: " + s.text + "." }),
-		fault("heal", "ends cuts, splits, loss, duplication, reordering, corruption, rates and "+
-			"MTUs; delays stay",
+		fault("heal", "removes all cuts, splits, loss, duplication, reordering, corruption, rate limits "+
+			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random; with the timed option, drops depend only on a frame's "+
+		fault("loss", "drops frames at random; with the 'timed' option, drops depend only on a frame's "+
 			"kind and send time, so runs with different traffic lose the same frames",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
@@ -311,7 +311,7 @@ func wireVerbs() []verb {
 					d.Delay.String() + ": " + d.Paths.text() + "."
 			}),
 		fault("rate", "limits the bandwidth in one direction: frames are queued, and dropped if they would "+
-			"wait longer than queue",
+			"wait longer than the time given by 'queue'",
 			func(r *Rate) []arg {
 				between, dev := paths(&r.Paths)
 				return []arg{

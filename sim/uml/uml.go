@@ -122,10 +122,12 @@ func (j Job) validate() error {
 	case j.Timeout < time.Second:
 		return fmt.Errorf("a timeout of %s is too short; the minimum is 1s", j.Timeout)
 	case hidden(j.Argv[0]):
-		return fmt.Errorf("program %s is not visible in the guest, which has its own %s", j.Argv[0],
+		return fmt.Errorf("program %s is not visible in the guest, which mounts its own file systems over "+
+			"%s", j.Argv[0],
 			strings.Join(own(), ", "))
 	case hidden(j.Dir):
-		return fmt.Errorf("directory %s is not visible in the guest, which has its own %s", j.Dir,
+		return fmt.Errorf("directory %s is not visible in the guest, which mounts its own file systems "+
+			"over %s", j.Dir,
 			strings.Join(own(), ", "))
 	}
 	for _, e := range j.Env {
