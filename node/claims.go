@@ -67,8 +67,8 @@ func (e *Elector) complainOf(i *instance, ev Claimed, outcome string) {
 			return
 		}
 		e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-			"address conflict: %s on %s (%s) claims this director's VIP %s; %s%s; find the host by "+
-				"its MAC address and remove %s from it",
+			"address conflict: %s on %s (%s) claims this director's VIP %s; %s%s; find that host by its "+
+				"MAC address and remove %s there",
 			MAC(ev.MAC), ev.Interface, ev.What, ev.Addr, outcome, more, ev.Addr)})
 	}
 }

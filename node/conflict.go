@@ -61,10 +61,10 @@ func (e *Elector) conflict(i *instance, r *censusRow) {
 	}
 	e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPConflict, Reason: r.reject.String(), Warn: true,
 		Detail: fmt.Sprintf(
-			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s): %s. Its "+
-				"adverts are rejected, and each router keeps its own VIPs. If it belongs to this instance, "+
-				"give it the same VIPs, version, authentication, advert_int and unicast_peer; otherwise "+
-				"change the virtual_router_id of one router%s%s",
+			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s): %s. That "+
+				"router's adverts are rejected, and each router keeps its own VIPs. If that router "+
+				"belongs to this instance, give it the same VIPs, version, authentication, advert_int "+
+				"and unicast_peer; otherwise change the virtual_router_id of one router%s%s",
 			r.src, MAC(r.MAC), r.vrid, r.iface, r.Version, r.Priority, words(r.VIPs), r.rejected,
 			e.freeText(r.iface), more)})
 }
@@ -100,7 +100,7 @@ func (i *instance) rival(e *Elector, r *censusRow) Condition {
 	}
 	if e.yields(i, r) {
 		c.Critical = false
-		c.Todo += ". This condition clears five minutes after its last advert"
+		c.Todo += ". This condition clears five minutes after that router's last advert"
 		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s tried to take %s with priority %d; the "+
 			"owner advertises a higher priority to keep that router in BACKUP",
 			r.src, MAC(r.MAC), r.iface, words(r.VIPs), r.Priority)
@@ -108,7 +108,8 @@ func (i *instance) rival(e *Elector, r *censusRow) Condition {
 	if e.forgeable(i, r.src) {
 		name := e.member(r.src)
 		c.MAC = ""
-		c.Text = fmt.Sprintf("adverts from %s, the address of %s, are rejected: %s", r.src, name, r.rejected)
+		c.Text = fmt.Sprintf("adverts from %s (the address of director %s) are rejected: "+
+			"%s", r.src, name, r.rejected)
 		c.Todo = fmt.Sprintf("if %s has the same generation and keys as the other directors, the adverts "+
 			"are forged: look for a second switch port that sends from %s",
 			name, r.src)

@@ -120,7 +120,7 @@ func (i *instance) compare(e *Elector, ev Testimony) {
 		} else if !d.told {
 			d.told = true
 			e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,
-				Detail: fmt.Sprintf("split brain: %s and this director both answer for %v (%v so far); "+
+				Detail: fmt.Sprintf("split brain: %s and this director both answer for %v (for %v so far); "+
 					"this director became owner (reason %s)",
 					d.with, i.first(), spell(ours), d.cause)})
 		}

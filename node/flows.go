@@ -47,8 +47,9 @@ func NoFlows(c *config.Config, directors int) (why string, at config.Pos) {
 	for _, v := range c.VirtualServers {
 		for _, r := range v.RealServers {
 			if v.Addr.V.IsValid() && v.Addr.V.Is6() != r.Addr.V.Is6() {
-				return fmt.Sprintf("virtual_server %v tunnels to real server %v, and the kernel cannot sync "+
-					"connections while any service has real servers of the other address family",
+				return fmt.Sprintf("virtual_server %v tunnels to real server %v, and the kernel cannot "+
+					"sync connections while any service mixes IPv4 and IPv6 between its VIP and its "+
+					"real servers",
 					v, r.Addr.V), r.Pos
 			}
 		}

@@ -113,8 +113,9 @@ func (i *instance) unheard(now time.Duration) (c Condition, is bool) {
 		}
 		return Condition{Kind: EventVRRPUnheard, Subject: i.cfg.Name, Critical: true, SinceAt: since,
 			Peer: o.owner().String(),
-			Text: fmt.Sprintf("no adverts arrive on %s, but %s receives adverts from %s on %s, so sync "+
-				"group %s stays on its current owner; clients on %s may have no service",
+			Text: fmt.Sprintf("no adverts arrive on %s, but instance %s receives adverts from %s on %s. "+
+				"Sync group %s therefore stays on its current owner, and clients on %s may have no "+
+				"service",
 				i.cfg.Interface.V, o.cfg.Name, o.owner(), o.cfg.Interface.V, i.group.cfg.Name,
 				i.cfg.Interface.V),
 			Todo: fmt.Sprintf("run clusterctl failover %s to move the sync group; then check the old "+

@@ -158,7 +158,8 @@ func (k AdvertKeys) newest() AdvertKey { return k.Keys[len(k.Keys)-1] }
 // Check says what is wrong with them.
 func (k AdvertKeys) Check() error {
 	if len(k.Keys) < 1 || len(k.Keys) > 2 || k.Number < 1 {
-		return fmt.Errorf("invalid advert key set: %d keys, step %d", len(k.Keys), k.Number)
+		return fmt.Errorf("invalid advert key set: %d keys (expected 1 or 2), rotation step %d (expected 1 "+
+			"or higher)", len(k.Keys), k.Number)
 	}
 	if slices.ContainsFunc(k.Keys, func(o AdvertKey) bool {
 		return o.ID == 0 || len(o.Secret) != AdvertSecret

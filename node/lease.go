@@ -227,12 +227,13 @@ func (i *instance) begs(e *Elector, o AskWitnesses) {
 func (i *instance) waitsForLease(e *Elector) (c Condition, is bool) {
 	if e.fence.lacks && i.leased(e) {
 		return Condition{Kind: EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.changed,
-			Text: "takeover quorum cannot be enforced because the kernel has no nftables: if clusterd " +
-				"hangs, this host keeps answering after its lease expires",
+			Text: "\"takeover quorum\" cannot be enforced because the kernel has no nftables. If clusterd " +
+				"hangs, this host keeps answering for the VIPs after its lease expires",
 			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
 	}
 	c = Condition{Kind: EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.lease.waits,
-		Text: "this director cannot become owner without a lease (takeover quorum): " + i.lease.missing,
+		Text: "this director cannot become owner without the lease that \"takeover quorum\" " +
+			"requires: " + i.lease.missing,
 		Todo: "restore TCP connectivity between the directors; clusterctl member list shows their addresses"}
 	if by := i.leasedBy(e); by != "" {
 		c.Todo = fmt.Sprintf("if this persists, find out why no adverts arrive from %s: tcpdump -ni %s vrrp",

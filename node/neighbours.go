@@ -83,7 +83,7 @@ func (e *Elector) otherList(i *instance, n vrrp.Note) {
 		Text: fmt.Sprintf("%s advertises a different VIP list: %s; the two routers run different generations",
 			who,
 			n.Detail),
-		Todo: "run clusterctl status on both; on the one with the older generation, start clusterd or open " +
-			"the cluster port"},
+		Todo: "run clusterctl status on both directors. On the director with the older generation, start " +
+			"clusterd or allow the cluster's TCP port in the firewall"},
 		i.m.MasterDownInterval(), evidenceRipe)
 }

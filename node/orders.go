@@ -135,8 +135,8 @@ func JudgeOrders(was, is *config.Config, list []ServerOrder) (found config.Diagn
 			}
 			found = append(found, config.Diagnostic{Severity: config.Warning, Code: "order-ends",
 				Pos: v.Pos, Keyword: "virtual_server",
-				Message: fmt.Sprintf("%s will receive clients again: its override (%s) applies only to %s, "+
-					"which this configuration removes",
+				Message: fmt.Sprintf("%s will receive new connections again, because its override (%s) "+
+					"applies only to %s, which this configuration removes",
 					r.name(), e.order, e.service),
 				Hint: fmt.Sprintf("to keep it out of every service: clusterctl rs %s %s", shellescape.Quote(mode),
 					shellescape.Quote(r.cfg.Addr.V.String()))})

@@ -24,7 +24,7 @@ func (TellReached) action() {}
 // outcome is the same in words.
 func (r Reached) outcome() string {
 	if r.OK {
-		return "reachability from this director is no worse than from the other directors"
+		return "this director reaches the real servers at least as well as the other directors do"
 	}
 	return "unreachable from this director"
 }

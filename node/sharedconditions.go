@@ -26,8 +26,9 @@ func (s *Services) restless() []Condition {
 	c.Text = fmt.Sprintf(
 		"check results from %s change more often than the checks run; most of the changes are ignored",
 		strings.Join(who, ", "))
-	c.Todo = fmt.Sprintf("the usual cause is high load or a flapping link: on %s, check top and journalctl "+
-		"-u clusterd; if you find neither, the host may be compromised: clusterctl member remove %s",
+	c.Todo = fmt.Sprintf("the usual cause is high load or a flapping link. On %s, run \"top\" and "+
+		"\"journalctl -u clusterd\". If you find neither cause, the host may be compromised; remove it "+
+		"with clusterctl member remove %s",
 		who[0], shellescape.Quote(who[0]))
 	return []Condition{c}
 }
@@ -42,7 +43,7 @@ func (s *Services) cutOff() []Condition {
 	for _, k := range h.list {
 		if k.shared.lost {
 			c.Text = fmt.Sprintf("real servers fail their checks on this director but stay in service "+
-				"because other directors reach them (%d): %s %s%s",
+				"because other directors reach them (%d in total), for example %s %s%s",
 				h.lost, k.service.servers[k.server].name(), k.shared.detail, k.shared.behind(h.members.Self))
 			addr := k.service.servers[k.server].cfg.Addr.V
 			c.Todo = fmt.Sprintf("check the route with ip route get %[1]v; if it is correct, run "+

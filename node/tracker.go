@@ -221,8 +221,8 @@ func (e *Elector) badTrackers() (out []Condition) {
 		if c := t.Config(); c.Kind == vrrp.TrackBFD && t.Health() == vrrp.HealthBad {
 			out = append(out, Condition{Kind: EventBFDDown, Subject: c.Name, Reported: true, SinceAt: t.since,
 				Text: fmt.Sprintf("no BFD session with %v: %s", t.same, t.Detail()),
-				Todo: "check that host and the path to it; its BFD configuration must list this " +
-					"director's address"})
+				Todo: "check the BFD neighbour and the path to it; the neighbour's BFD configuration must " +
+					"list this director's address"})
 		}
 		if t.Health() == vrrp.HealthDisabled {
 			out = append(out, Condition{Kind: EventScriptDisabled, Subject: t.Config().Name, Reported: true,

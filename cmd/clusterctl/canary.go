@@ -65,7 +65,7 @@ prevents connections from surviving a failover.`,
 			}
 			if len(names) < 2 {
 				return api.Errorf(api.CodeNotFound, "connection sync is running on fewer than two directors").
-					WithHint("clusterctl show sync shows why. If you use lvs_sync_daemon, list each " +
+					WithHint("to see why, run clusterctl show sync. If you use lvs_sync_daemon, list each " +
 						"kernel's connections with clusterctl conn --node NAME")
 			}
 			if len(args) == 0 {

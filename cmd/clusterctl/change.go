@@ -99,13 +99,13 @@ func (c *cli) addPushFlags(cmd *cobra.Command, p *pushFlags) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active (0: none exists yet), otherwise exit with 7; overwrites "+
-			"changes that others made in that generation")
+		"push only if generation `N` is active (0: none exists yet), otherwise exit with status 7. The "+
+			"push overwrites any changes that others made in generation N")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
-		"preview the changes to lines, services and VIP owners, and simulate failures; exit with 1 if a "+
-			"failure would have a worse outcome than now")
+		"preview how the file, services and VIP owners would change, and simulate failures. Exit with "+
+			"status 1 if the new configuration handles a failure worse than the active one")
 	f.BoolVar(&p.req.ForceVRID, "force-vrid", false,
 		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,

@@ -181,7 +181,7 @@ includes are kept. Passwords are masked when the output is a terminal.`,
 	}
 	cmd.Flags().BoolVarP(&write, "write", "w", false, "rewrite the files in place")
 	cmd.Flags().BoolVar(&check, "check", false,
-		"only list the files that need formatting; exit with 1 if there are any")
+		"only list the files that need formatting; exit with status 1 if there are any")
 	return cmd
 }
 
@@ -376,7 +376,8 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 		if len(changes) == 0 {
 			console.Say(c.Out, "nothing changes for director %s\n", console.Clean(opt.ConfigID))
 			for _, name := range changedFor(old, now) {
-				console.Say(c.Out, "there are changes for %s; to see them, add --node %[1]s\n",
+				console.Say(c.Out, "the configuration changes for director %s; to see them, add --node "+
+					"%[1]s\n",
 					console.Clean(name))
 			}
 		}

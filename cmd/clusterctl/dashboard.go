@@ -118,7 +118,8 @@ func (c *cli) dashboardLink(ctx context.Context, req api.LinkRequest) error {
 		for k, u := range l.URLs {
 			console.Say(w, "%-7s %s#%s\n", map[bool]string{true: "open", false: "or"}[k == 0], u, l.Token)
 		}
-		console.Say(w, "until   %s; anyone with the link is logged in as %s until %s\n", api.Day(l.Opened),
+		console.Say(w, "until   %s; anyone who opens the link by then is logged in as %s, and that login "+
+			"lasts until %s\n", api.Day(l.Opened),
 			l.Role.WithArticle(), api.Day(l.Ends))
 	})
 }

@@ -128,7 +128,7 @@ another, until a majority has switched. The others follow automatically.`,
 		}}
 	cmd.Flags().StringVar(&to, "to", "", "target `store`: etcd, or raft (built into the directors)")
 	cmd.Flags().BoolVar(&lost, "etcd-lost", false,
-		"etcd is permanently lost: continue with the directors' local data")
+		"continue with the directors' local data; use this if etcd is permanently lost")
 	etcd.add(cmd.Flags())
 	return cmd
 }

@@ -72,7 +72,7 @@ default.`,
 			})
 		}}
 	console.SinceVar(cmd.Flags(), &since, "since", time.Hour,
-		"show events since this long ago, or since a UTC time; -w starts from now unless this is given")
+		"show events since this long ago, or since a UTC time; without --since, -w shows only new events")
 	cmd.Flags().StringVar(&node, "node", "", "only events from director `NAME`")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
 		"follow new events until interrupted, or until --timeout expires")

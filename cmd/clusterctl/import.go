@@ -156,8 +156,8 @@ func (t copied) Glob(pattern string) ([]string, error) {
 	default:
 		return nil, config.NotHere{Why: fmt.Sprintf("is a path on %s outside %s", t.director,
 			configDir),
-			Hint: fmt.Sprintf("copy both directories with their full paths, to DIR%s and DIR%s, and "+
-				"pass %s=DIR", configDir,
+			Hint: fmt.Sprintf("copy both directories into one local directory DIR, as DIR%s and DIR%s. "+
+				"Then use the argument %s=DIR", configDir,
 				filepath.Dir(pattern), t.director)}
 	}
 	names, err := t.Disk.Glob(at)
@@ -173,7 +173,7 @@ func (t copied) Glob(pattern string) ([]string, error) {
 	}
 	return nil, config.NotHere{Why: fmt.Sprintf("was not copied from %s: %s does not exist",
 		t.director, place),
-		Hint: fmt.Sprintf("run scp -r %s:%s COPY and pass %s=COPY; if the path is missing on %s too, "+
-			"create an empty file or directory in the copy",
+		Hint: fmt.Sprintf("run scp -r %s:%s DIR to copy the whole directory, then use the argument %s=DIR. "+
+			"If the path is missing on %s too, create an empty file or directory in the copy",
 			shellescape.Quote(t.director), configDir, t.director, t.director)}
 }

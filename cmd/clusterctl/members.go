@@ -107,8 +107,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 				for _, u := range users {
 					if strings.Contains(u.By+" ", "@"+m.Name+" ") {
 						console.Say(w,
-							"user %s (%s) was created on that director; if %s was compromised: clusterctl "+
-								"user remove %s\n",
+							"user %s (%s) was created on the removed director; if %s was compromised: "+
+								"clusterctl user remove %s\n",
 							u.Name, u.Role.WithArticle(), m.Name, shellescape.Quote(u.Name))
 					}
 				}
@@ -192,7 +192,7 @@ undrain it.`,
 							"majority of them\n",
 						res.Name, res.Address)
 				default:
-					console.Say(w, "%s will use the address %s once it is configured on that host\n",
+					console.Say(w, "%s will use the address %s once that address is configured on the host\n",
 						res.Name,
 						res.Address)
 				}

@@ -39,7 +39,8 @@ func (c *cli) stateDir(cmd *cobra.Command, asked string) (dir string, next func(
 		return inUse, func() string { return c.awaitDaemon(cmd.Context()) }
 	}
 	return asked, func() string {
-		return fmt.Sprintf("the running clusterd uses %s: stop it, and start it with --state-dir %s", inUse, asked)
+		return fmt.Sprintf("the running clusterd uses the state directory %s: stop clusterd, and start it "+
+			"with --state-dir %s", inUse, asked)
 	}
 }
 
@@ -185,8 +186,8 @@ it while the command runs, and could use it first to join as a director.`,
 						id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 					if len(lacks) > 0 {
 						console.Say(w,
-							"this host's script policy is stricter than that of the director it joined "+
-								"through. Add these lines to %s, or pushes will be refused:\n",
+							"this host's script policy is stricter than the policy of the director that "+
+								"handled the join. Add these lines to %s, or pushes will be refused:\n",
 							statedir.PolicyPath(o.StateDir))
 					}
 					for _, rule := range lacks {
@@ -250,7 +251,7 @@ func (c *cli) tokenCmd() *cobra.Command {
 			})
 		}}
 	revoke := &cobra.Command{Use: "revoke TOKEN",
-		Short: "revoke a join token by its listed hash or full text",
+		Short: "revoke a join token, given the token or its hash",
 		Args:  console.OneArg("TOKEN"), ValidArgsFunction: c.completeOne(tokenHashes),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.client(cmd.Context(), defaultTimeout)

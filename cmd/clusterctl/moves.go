@@ -25,7 +25,8 @@ type moveFlags struct {
 }
 
 func (m *moveFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&m.req.Why, "message", "m", "", "reason, shown by status and why")
+	cmd.Flags().StringVarP(&m.req.Why, "message", "m", "", "reason for the move, shown by \"clusterctl "+
+		"status\" and \"clusterctl why\"")
 	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "end the override automatically after this time")
 	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask for confirmation before VIPs move")
 }

@@ -46,8 +46,8 @@ leader. Run this test on each director.`,
 				}
 				if len(t.Deliveries) == 0 {
 					console.Say(w,
-						"no recipients: the file has neither notification_email with smtp_server nor a "+
-							"webhook\n")
+						"no recipients: the configuration needs a webhook, or both notification_email and "+
+							"smtp_server\n")
 				}
 			})
 			if err == nil && failed > 0 {

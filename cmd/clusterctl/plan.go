@@ -82,8 +82,8 @@ func (c *cli) plan(ctx context.Context, cl *api.Client, req api.PushRequest,
 	}
 	worse := false
 	if !wasOne || !isOne {
-		p.Unknown = "an include path depends on the director or on a variable; use clusterctl sim run " +
-			"--conf d1=FILE --conf d2=FILE"
+		p.Unknown = "the path of an \"include\" line depends on the director or on a variable; to simulate " +
+			"each director's file, run clusterctl sim run --conf d1=FILE --conf d2=FILE"
 	} else {
 		var out []byte
 		if out, worse, err = play(ctx, was, is, nodes, owners(st), c.Output); err != nil {

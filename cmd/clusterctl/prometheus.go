@@ -44,8 +44,8 @@ previous key stops working.`,
 			}
 			if i := slices.IndexFunc(us, func(u api.User) bool { return u.Name == user }); i >= 0 {
 				if us[i].Role != api.Viewer {
-					return console.Usagef("prometheus: user %s already exists with the role %s, and its "+
-						"key will not be replaced; choose another --user",
+					return console.Usagef("prometheus: user %s already exists with the role %s; to create "+
+						"a viewer for Prometheus, choose another name with --user",
 						user, us[i].Role.WithArticle())
 				}
 				if _, err := cl.RemoveUser(ctx, user); err != nil {

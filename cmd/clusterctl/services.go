@@ -55,7 +55,8 @@ rates.`,
 		},
 	}
 	cmd.Flags().BoolVar(&q.Down, "down", false,
-		"only services that lack service quorum, or have a real server that is down or overridden")
+		"show only services that are below their quorum, or have a real server that is down or has an "+
+			"override from \"clusterctl rs\"")
 	cmd.Flags().StringVar(&q.Node, "node", "",
 		"show the table of director `NAME`, regardless of who owns the VIPs")
 	cmd.Flags().BoolVar(&rate, "rate", false, "show connections, packets and bytes per second")
@@ -164,7 +165,8 @@ func (v serviceView) service(w io.Writer, s api.Service) {
 				console.Clean(state)), " "))
 	}
 	if s.More > 0 {
-		console.Say(w, "     and %d more addresses of the group, whose connections are not counted here\n",
+		console.Say(w, "     and %d more addresses in the virtual_server_group; their connections are not "+
+			"counted here\n",
 			s.More)
 	}
 	for _, r := range s.Servers {

@@ -336,6 +336,7 @@ func (c *cli) sayUnfit(ds config.Diagnostics) {
 		console.Say(c.Err, "! %s\n  -> %s\n", console.Clean(d.String()), console.Clean(d.Hint))
 	}
 	console.Say(c.Err, "Fix these problems before you start clusterd. If the configuration must change, "+
-		"start clusterd and push it; this works with a single director.\n  clusterctl get --show-secrets "+
-		">keepalived.conf; $EDITOR keepalived.conf; clusterctl push keepalived.conf\n\n")
+		"start clusterd and push a corrected file. A push works even while this is the only "+
+		"director.\n  clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; "+
+		"clusterctl push keepalived.conf\n\n")
 }

@@ -178,7 +178,8 @@ func (v view) vips(w io.Writer, s *health.Status) {
 	}
 	_ = tw.Flush()
 	if more > 0 {
-		console.Say(w, "and %d more, none of which moved later; to list all: clusterctl status | less\n",
+		console.Say(w, "and %d more, none of which moved more recently than those above; to list all: "+
+			"clusterctl status | less\n",
 			more)
 	}
 }

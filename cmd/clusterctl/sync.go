@@ -97,7 +97,7 @@ func kernelOf(n api.SyncNode) string {
 	case !n.Caught:
 		return "initial sync"
 	case n.Again:
-		return "full resync, for example after a real server returned"
+		return "full resync, for example after a real server came back up"
 	case n.Lacks == 1:
 		return "1 change behind"
 	case n.Lacks > 0:

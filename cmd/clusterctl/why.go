@@ -83,7 +83,8 @@ func showStory(w io.Writer, s *why.Story) {
 		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)
 	case why.GaveWay(t):
-		console.Say(w, "%s was released by %s at %s after it received adverts from another owner\n",
+		console.Say(w, "%s was released by %s at %s after that director received adverts from another "+
+			"owner\n",
 			console.Name(t.Instance),
 			t.Node, at)
 	case t.From == "MASTER" && s.Silent > 0:

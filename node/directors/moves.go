@@ -58,7 +58,8 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 	moves := []Move{}
 	for _, in := range from.Instances {
 		if in.Base == vrrp.PriorityOwner {
-			return nil, nil, refuse("first push a configuration that gives it a priority of 254 or less",
+			return nil, nil, refuse("first push a configuration that gives that director a priority of 254 "+
+				"or less",
 				"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to "+
 					"another director",
 				from.Name, in.Name)
@@ -71,9 +72,10 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 			to = other
 		}
 		if to == nil && !force {
-			return nil, nil, refuse("fix that first, or use --force: the director then keeps its VIPs "+
-				"until another router takes over. Use --force if the backup runs keepalived, which cannot "+
-				"be detected while it is in the BACKUP state",
+			return nil, nil, refuse("make another director available first, or use --force. With --force, "+
+				"the drained director keeps its VIPs until another router takes over. You need --force "+
+				"if the backup runs keepalived, because keepalived cannot be detected in the BACKUP "+
+				"state",
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
@@ -122,7 +124,8 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		return nil, nil, err
 	}
 	if owner.in.Base == vrrp.PriorityOwner {
-		return nil, nil, refuse("first push a configuration that gives it a priority of 254 or less",
+		return nil, nil, refuse("first push a configuration that gives that director a priority of 254 or "+
+			"less",
 			"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to another director",
 			owner.node, in)
 	}
@@ -296,8 +299,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"the owner of %s, %v, is unreachable from here, but %s can still reach it; a failover would "+
-				"cause split brain",
+			"the owner of %s, %v, is unreachable from this director, but %s can still reach the owner; a "+
+				"failover would cause split brain",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {

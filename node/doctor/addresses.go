@@ -133,7 +133,8 @@ func (p *patient) checkReversePath() {
 			return
 		}
 		p.add(Warning, setSysctl(dotted("net/ipv4/conf/"+dev+"/rp_filter")+"=2"),
-			"rp_filter is strict on %s, where clients of %s arrive, and the default route leads to %s", dev,
+			"rp_filter is strict on %s, where client traffic for %s arrives, but the default route uses "+
+				"%s", dev,
 			a, p.Default)
 	})
 }
@@ -180,7 +181,8 @@ func (p *patient) checkLoopback() {
 			if x.Addr() == a && i.Interface.V != "lo" {
 				p.add(Critical, "ip addr del "+shellescape.Quote(x.String())+" dev lo", "%s is on lo",
 					a).Note =
-					"find what adds it at boot (a real server setup script, quorate-realserver-*.service)"
+					"find what adds the VIP to lo at boot (for example a real server setup script or " +
+						"quorate-realserver-*.service)"
 			}
 		}
 	})
@@ -231,12 +233,13 @@ func (p *patient) checkCloud() {
 			h, found = Critical,
 				"this host runs on %s, whose network has no multicast and ignores gratuitous ARP"
 		}
-		p.add(h, "", found, c).Note = "add unicast_peer to each vrrp_instance, and move the VIP in " +
-			"notify_master with the provider's command"
+		p.add(h, "", found, c).Note = "add unicast_peer to each vrrp_instance, and add a notify_master " +
+			"script that moves the VIP with the cloud provider's command"
 	}
 	if virtual != "" && strings.HasPrefix(p.Vendor, "VMware") {
 		p.add(Warning, "", "vrrp_instance %s has use_vmac, and this host runs on VMware", virtual).Note =
-			"allow MAC address changes, forged transmits and promiscuous mode on its port group"
+			"allow MAC address changes, forged transmits and promiscuous mode on the virtual machine's " +
+				"port group"
 	}
 }
 

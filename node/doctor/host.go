@@ -53,7 +53,7 @@ func (p *patient) checkOthers() {
 		fix = "systemctl disable --now keepalived"
 	}
 	f := p.add(Warning, fix, "%s runs VRRP on this host", p.OtherVRRP)
-	f.Note = "stop it on the backups first and on the owner last"
+	f.Note = "stop the other VRRP daemon on the backups first and on the owner last"
 	if fix == "" {
 		f.Note = "remove VRRP from its configuration; " + f.Note
 	}

@@ -22,7 +22,7 @@ func kernelChecks() []Check {
 			"without the fence, this host keeps answering for its VIPs after clusterd crashes or hangs, as with keepalived",
 			(*patient).checkNFTables},
 		{"ipvs-settings",
-			"The net.ipv4.vs.* sysctls that clusterd sets unless they were already changed",
+			"The net.ipv4.vs.* sysctls that clusterd sets if they still have their default values",
 			"clients stay on real servers that are out of service",
 			(*patient).checkIPVS},
 		{"lro",
@@ -30,7 +30,7 @@ func kernelChecks() []Check {
 			"merged packets are too large to forward, so connections are slow or hang",
 			(*patient).checkLRO},
 		{"unanswered",
-			"Whether a real server has more IPVS connections waiting for a first reply than established ones",
+			"Whether a real server has more unanswered IPVS connections than established connections",
 			"clients that are sent to this real server get no reply",
 			(*patient).checkStuck},
 		{"tables",
@@ -68,7 +68,7 @@ func (p *patient) lacksModule(name, purpose string) (found, note string) {
 	case state == Loadable && p.sysctl("kernel/modules_disabled") == 1:
 		return fmt.Sprintf("module %s (needed for %s) is not loaded, and kernel.modules_disabled is 1",
 				name, purpose),
-			fmt.Sprintf("load it at boot, before that sysctl is set: echo %s > "+
+			fmt.Sprintf("load the module at boot, before that sysctl is set: echo %s > "+
 				"/etc/modules-load.d/quorate-%s.conf; then reboot", name, name)
 	}
 	return "", ""
@@ -85,7 +85,8 @@ func (p *patient) checkNFTables() {
 	found, note := p.lacksModule(nfTables, purpose)
 	if found == "" && p.NFTables != "" {
 		found, note = "nftables cannot be used: "+p.NFTables,
-			"run modprobe nf_tables; in a container, load it on the host and grant CAP_NET_ADMIN"
+			"run modprobe nf_tables; in a container, load the module on the host and grant the container "+
+				"CAP_NET_ADMIN"
 	}
 	if found == "" {
 		return
@@ -101,9 +102,11 @@ func (p *patient) checkNFTables() {
 		}
 	}
 	if len(leased) > 0 {
-		f := p.add(Critical, "", "without nftables, takeover quorum leases cannot be enforced for %s",
+		f := p.add(Critical, "", "without nftables, the leases of \"takeover quorum\" cannot be enforced "+
+			"for %s",
 			some(leased))
-		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering after its lease has expired", note
+		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering for the VIPs after its "+
+			"lease has expired", note
 	}
 }
 
@@ -125,7 +128,7 @@ func (p *patient) checkLRO() {
 		if p.Interfaces[dev].LRO {
 			p.add(Warning, "ethtool -K "+shellescape.Quote(dev)+" lro off",
 				"large-receive-offload is on for %s", dev).Note =
-				"to make this permanent, add it to the interface's configuration"
+				"to make this permanent, add the command to the interface's configuration"
 		}
 	})
 }

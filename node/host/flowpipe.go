@@ -72,7 +72,7 @@ type flowPipe struct {
 // Why connections are not passed on.
 const (
 	dropUnread  = "the cluster worker is not reading the updates"
-	dropUnknown = "they belong to a service or real server that this director does not have"
+	dropUnknown = "the connections belong to a service or real server that this director does not have"
 	dropGarbled = "the sync messages are malformed"
 	dropBusy    = "the kernel sent updates faster than the checker worker could read them"
 	dropVersion = "the kernel's messages cannot be read: is net.ipv4.vs.sync_version 1?"

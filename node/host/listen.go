@@ -29,8 +29,8 @@ func (w *worker) listen(ctx context.Context) {
 			// The watchdog holds the other end for as long as it lives, and it ends us when it
 			// dies.
 			w.log.Warn("lost the connection to the cluster worker; continuing without it", "error", err,
-				"remedy", "run clusterd --upgrade. The cluster worker closed the connection unexpectedly "+
-					"and may be compromised")
+				"remedy", "run clusterd --upgrade to restart the workers. The cluster worker closed the "+
+					"connection unexpectedly and may be compromised")
 			return
 		default:
 			w.told(m)

@@ -69,7 +69,7 @@ func passing(err error) bool {
 // whyUnsent is in words what an error says of all adverts.
 func whyUnsent(err error) string {
 	if errors.Is(err, os.ErrPermission) {
-		return "a packet filter drops them (operation not permitted)"
+		return "a packet filter drops the adverts (operation not permitted)"
 	}
 	return err.Error()
 }

@@ -24,8 +24,10 @@ func TestMute(t *testing.T) {
 		{unix.EPERM, nil, "[]"}, // one of them hears it
 		{nil, unix.EPERM, "[]"},
 		{unix.ENOBUFS, unix.ENOBUFS, "[]"},
-		{unix.EPERM, unix.EPERM, "[{eth0 51 false a packet filter drops them (operation not permitted)}]"},
-		{unix.EPERM, unix.EPERM, "[{eth0 51 false a packet filter drops them (operation not permitted)}]"}, // another configuration may run by now
+		{unix.EPERM, unix.EPERM,
+			"[{eth0 51 false a packet filter drops the adverts (operation not permitted)}]"},
+		{unix.EPERM, unix.EPERM, // another configuration may run by now
+			"[{eth0 51 false a packet filter drops the adverts (operation not permitted)}]"},
 		{unix.ENETUNREACH, unix.EPERM, "[{eth0 51 false network is unreachable}]"},
 		{unix.EPERM, nil, "[{eth0 51 false }]"},
 		{nil, nil, "[]"},

@@ -95,8 +95,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 		if err != nil {
 			cfg := goOn()
 			if cfg == nil && !full && found.HasErrors() { // somebody tries his old file
-				err = fmt.Errorf("%w; keepalived ignores most such lines; to write a file without them: "+
-					"clusterctl import %s --out NEW",
+				err = fmt.Errorf("%w; keepalived ignores most such lines; to write a copy without these "+
+					"lines, run clusterctl import %s --out NEW",
 					err, shellescape.Quote(cmp.Or(opt.ConfigID, "d1")+"="+path))
 			}
 			if cfg == nil {

@@ -83,7 +83,7 @@ func TestJudge(t *testing.T) {
 		{"missing", instance("notify DIR/none.sh"), "script DIR/none.sh does not exist on d1 [script-missing]"},
 		{"missing in PATH", instance("notify nosuchprogram"), "script nosuchprogram does not exist on d1 [script-missing]"},
 		{"a word of the shell", instance("notify \"[[ -f /x ]] && exit 1\""),
-			"there is no program [[ on d1 [script-missing]; it is a shell builtin"},
+			"there is no program [[ on d1 [script-missing]; the command is a shell builtin"},
 		{"not executable", instance("notify_master DIR/plain.sh"), "script DIR/plain.sh is not executable " +
 			"on d1 [script-not-runnable]"},
 		{"not executable by its user", instance(`notify_fault "DIR/mine.sh now" nobody`),
@@ -113,15 +113,17 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for, and no script is here", strings.Replace(instance("notify DIR/none.sh"),
 			"enable_script_security", "", 1), "info: scripts are run without enable_script_security"},
 		{"keepalived drops the script", strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
-			"d1 has no user keepalived_script, and there is no script_user. keepalived disables the script at k:"},
+			"d1 has no user \"keepalived_script\", and script_user is not set. " +
+				"keepalived would disable the script at k:"},
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
 			"scripts are run without enable_script_security"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
-			"[script-not-runnable]; chmod +x DIR/plain.sh; until then, instances ignore this script, as in " +
+			"[script-not-runnable]; chmod +x DIR/plain.sh; until this is fixed, instances ignore " +
+				"this script, as in " +
 				"keepalived"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),
 			"script DIR/plain.sh is not executable on d1 [script-not-runnable]; chmod +x DIR/plain.sh; " +
-				"until then its real servers stay in service unchecked"},
+				"until this is fixed, the real servers of this check stay in service unchecked"},
 		{"a check from an address that is there", service("TCP_CHECK { bindto 10.0.0.11\n bind_if eth1 }"), ""},
 		{"a check from another director's address", service("TCP_CHECK { bindto 10.0.0.12 }\n HTTP_GET { bindto 10.0.0.12\n url { path / } }"),
 			"d1 has no address 10.0.0.12, which health checks use as their source, so the checked real " +
@@ -130,7 +132,7 @@ func TestJudge(t *testing.T) {
 		{"a check over an interface that is not there", service("TCP_CHECK { bind_if eth9 }"),
 			`d1 has no interface "eth9", which health checks use as their source`},
 		{"a check from a virtual address", instance("") + service("TCP_CHECK { bindto 10.0.0.1 }"),
-			"VIP 10.0.0.1 as their source, so their real servers would be DOWN on d1 whenever"},
+			"VIP 10.0.0.1 as their source, so the checked real servers would be DOWN on d1 whenever"},
 		{"a check that is made only with the virtual address",
 			instance("") + strings.Replace(service("TCP_CHECK { bindto 10.0.0.1 }"), "lb_algo",
 				"ha_suspend\n lb_algo",

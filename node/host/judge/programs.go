@@ -31,8 +31,9 @@ const (
 
 // until is what happens while a program cannot be run (keepalived 2.2.7, measured).
 var until = map[string]string{
-	"vrrp_script": "; until then, instances ignore this script, as in keepalived",
-	"MISC_CHECK":  "; until then its real servers stay in service unchecked, as in keepalived",
+	"vrrp_script": "; until this is fixed, instances ignore this script, as in keepalived",
+	"MISC_CHECK": "; until this is fixed, the real servers of this check stay in service unchecked, as in " +
+		"keepalived",
 }
 
 // programs looks at every program the configuration runs as the worker that runs it would:
@@ -79,8 +80,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		st, err := os.Stat(path)
 		if err != nil && shellWords.MatchString(path) {
-			add(CodeNoProgram, "it is a shell builtin: put it in a script in /etc/keepalived/ and use that "+
-				"script instead"+
+			add(CodeNoProgram, "the command is a shell builtin: put it in a script in /etc/keepalived/ and "+
+				"use that script instead"+
 				until[c.Block], "there is no program %s on %s", path, node)
 			continue
 		} else if err != nil {
@@ -112,7 +113,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			continue
 		}
 		if line, lacks := notify.Interpreter(path); lacks {
-			hint := "install it, or fix the first line of the script" + until[c.Block]
+			hint := "install the interpreter, or fix the first line of the script" + until[c.Block]
 			if strings.HasSuffix(line, "\r") {
 				hint = "the script has Windows line endings: sed -i 's/\\r$//' " + path
 			}
@@ -146,7 +147,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 	}
 	if !id.Secure && first != nil {
 		d := config.Diagnostic{Severity: config.Info, Code: CodeNoSecurity, Pos: first.Pos,
-			Hint: "add to global_defs, above all scripts: enable_script_security and script_user NAME",
+			Hint: "add \"enable_script_security\" and \"script_user NAME\" to global_defs, before the " +
+				"first script in the file",
 			Message: "scripts are run without enable_script_security: a script runs even if users other " +
 				"than root can change it; keepalived calls this a security violation"}
 		if found != nil {
@@ -157,10 +159,11 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 	if id.Secure && id.User == "" && ownerless != nil { // keepalived 2.2.7, measured
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
-			Hint: "add to global_defs, above all scripts: script_user NAME",
-			Message: fmt.Sprintf("%s has no user keepalived_script, and there is no script_user. "+
-				"keepalived disables the script at %s and all others without an explicit user, so their "+
-				"failures cause no failover. Unlike keepalived, clusterd runs them as root", node,
+			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
+			Message: fmt.Sprintf("%s has no user \"keepalived_script\", and script_user is not set. "+
+				"keepalived would disable the script at %s and all other scripts without an explicit "+
+				"user, so their failures would cause no failover. Unlike keepalived, clusterd runs "+
+				"these scripts as root", node,
 				ownerless.Pos)})
 	}
 	return out

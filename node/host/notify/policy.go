@@ -218,7 +218,7 @@ func (r *policyRules) add(words []string) (better string) {
 	form, known := map[string]string{"run": "run /PROGRAM or run /DIRECTORY/", "user": "user NAME",
 		"group": "group NAME", "write": "write /FILE or write /DIRECTORY/",
 		"read": "read /FILE or read /DIRECTORY/", "connect": "connect HOST or connect HOST:PORT",
-		"socket": "socket GROUP viewer, operator or admin"}[words[0]]
+		"socket": "socket GROUP ROLE, where ROLE is viewer, operator or admin"}[words[0]]
 	// A mistyped line may have been the only one of these.
 	if words[0] == "read" || !known {
 		r.read = append(r.read, nowhere)
@@ -228,7 +228,8 @@ func (r *policyRules) add(words []string) (better string) {
 	}
 	switch {
 	case !known:
-		return "a line that starts with run, user, group, write, read, connect or socket"
+		return "a line that starts with \"run\", \"user\", \"group\", \"write\", \"read\", \"connect\" or " +
+			"\"socket\""
 	case len(words) == 1:
 		return form
 	}
@@ -286,7 +287,8 @@ func (r *policyRules) addPath(words []string) (better string) {
 	st, err := os.Stat(given)
 	switch {
 	case !filepath.IsAbs(given):
-		return strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") + ", if that is where it is installed"
+		return strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") +
+			", if that is the correct path"
 	case strings.Contains(given, "*"):
 		return "a line for each file, or one line for the whole directory with / at the end of its path"
 	case !dir && err == nil && st.IsDir():

@@ -132,13 +132,14 @@ func TestPolicyFaults(t *testing.T) {
 		reads, connects bool
 	}{
 		{"run " + dir + "/", "", true, true},
-		{"run usr/bin/curl -s *", "run /usr/bin/curl -s *, if that is where it is installed", true, true},
+		{"run usr/bin/curl -s *", "run /usr/bin/curl -s *, if that is the correct path", true, true},
 		{"run " + dir, "run " + dir + "/", true, true},
 		{"run " + dir + "/*.sh", "a line for each file", true, true},
 		{"run", "run /PROGRAM or run /DIRECTORY/", true, true},
 		{"write run/x", "write /run/x", true, true},
-		{"socket adm viewr", "socket GROUP viewer, operator or admin", true, true},
-		{"allow everything", "a line that starts with run, user, group, write, read, connect or socket",
+		{"socket adm viewr", "socket GROUP ROLE, where ROLE is viewer, operator or admin", true, true},
+		{"allow everything",
+			`a line that starts with "run", "user", "group", "write", "read", "connect" or "socket"`,
 			false, false},
 		{"raed /etc/ssl/", "run, user, group", false, false},
 		{"read etc/ssl/", "read /etc/ssl/", false, true},

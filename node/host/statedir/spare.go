@@ -55,7 +55,8 @@ func (f Spared) Repair(write func(path string, b []byte) error) (report string) 
 		report = path + " was missing"
 	}
 	if err := write(path, spare); err != nil {
-		return fmt.Sprintf("%s and cannot be restored (%v); its spare copy is in use; repair the disk and restart clusterd",
+		return fmt.Sprintf("%s and cannot be restored (%v). The spare copy of the file is used instead. "+
+			"Repair the disk and restart clusterd",
 			report, err)
 	}
 	return report + " and has been restored from its spare copy; check the disk with dmesg"

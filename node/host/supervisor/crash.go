@@ -94,8 +94,8 @@ func (w *watchdog) later(c *child, err error) {
 
 // meaning is what it means that a worker cannot live.
 var meaning = map[string]string{
-	"vrrp": "no adverts are sent, so another director takes over the VIPs, and the VIPs are then " +
-		"removed here",
+	"vrrp": "no adverts are sent, so another director takes over the VIPs; the VIPs are then removed from " +
+		"this host",
 	"checker": "real servers are not checked; the IPVS tables stay as they are",
 	"cluster": "pushes and status reports are unavailable; VIPs and services continue unchanged",
 }
@@ -111,8 +111,8 @@ func (w *watchdog) crashed(c *child, words ...any) {
 	if c.crashes == loopAfter {
 		w.Logger.Error("worker crashes repeatedly", "worker", c.Name, "crashes", c.crashes, "meaning",
 			meaning[c.Name],
-			"then", fmt.Sprintf("it is restarted with increasing delays of at most %v; a reload retries "+
-				"immediately", backoffMax), "remedy", "its last output is above")
+			"then", fmt.Sprintf("the worker is restarted with increasing delays of at most %v; a reload "+
+				"retries immediately", backoffMax), "remedy", "its last output is above")
 	}
 	if c.StandIn != "" && c.delay >= standInFrom {
 		w.standIn(c)

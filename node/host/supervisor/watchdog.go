@@ -82,7 +82,8 @@ type ExitError struct {
 
 func (e *ExitError) Error() string {
 	if e.How != "" {
-		return fmt.Sprintf("worker %s %s, and is not restarted (-R)", e.Worker, e.How)
+		return fmt.Sprintf("worker %s %s, and is not restarted because clusterd runs with -R",
+			e.Worker, e.How)
 	}
 	return fmt.Sprintf("worker %s exited with status %d, a permanent failure", e.Worker, e.Code)
 }
@@ -413,7 +414,8 @@ func (w *watchdog) died(d death) error {
 		return &ExitError{Worker: d.c.Name, Code: code}
 	}
 	if w.DontRespawn {
-		w.Logger.Error("worker died, and is not restarted (-R)", "worker", d.c.Name, "pid", pid, "how", how)
+		w.Logger.Error("worker died, and is not restarted because clusterd runs with -R",
+			"worker", d.c.Name, "pid", pid, "how", how)
 		return &ExitError{Worker: d.c.Name, Code: max(code, 1), How: how}
 	}
 	d.c.died = cmp.Or(d.c.verdict, how)
