@@ -71,6 +71,8 @@ func (i *instance) answersClaim(e *Elector, ev Claimed) bool {
 	switch {
 	case i.relieved(e).IsValid() || i.won > 0 && e.now-i.won < i.cfg.AdvertInt.V:
 		return true
+	case len(e.neighbours) == 0 && i.outrankedBy(e, ev.MAC):
+		return false
 	case !e.isMember(ev.MAC):
 		return !announcement || len(e.neighbours) > 0 || !i.inElection(e) && !i.sharesVRID(e, ev.MAC)
 	case announcement:
@@ -89,6 +91,15 @@ func (i *instance) inElection(e *Elector) bool {
 	heard := i.voices[0].from.IsValid() && e.now-i.voices[0].at < i.m.MasterDownInterval()
 	return heard || i.m.Mute() != "" || e.now-i.changed < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
 		e.now-i.advertised < i.cfg.AdvertInt.V/20
+}
+
+// outrankedBy reports whether a MAC address still sends adverts for this virtual router, with at least
+// this instance's priority. The monitor sees them even if this host's firewall drops them.
+func (i *instance) outrankedBy(e *Elector, mac [6]byte) bool {
+	return slices.ContainsFunc(e.census.rows, func(r *censusRow) bool {
+		return r.known && r.MAC == mac && r.vridKey == i.key() && r.reject == 0 &&
+			r.Priority >= i.m.Priority() && e.now-r.last < HeardEvery*3/2
+	})
 }
 
 // sharesVRID reports whether a MAC address has sent adverts for this virtual router.
