@@ -53,7 +53,7 @@ func TestPlannedMoves(t *testing.T) {
 		}
 	}
 	if r := f.tryCtl("d1", "sync", "verify", "--timeout", "50s"); r.code != 0 {
-		t.Errorf("%v\n%s", r, f.connDifferences("d1", "d2"))
+		t.Errorf("%v\n%s\n%s", r, f.connDifferences("d1", "d2"), f.tryCtl("d1", "show", "sync").out)
 	}
 	// A director that forwards one packet for the VIP during a move keeps a neighbour entry for it.
 	for _, pair := range [][2]string{{"d1", "d2"}, {"d2", "d1"}} {

@@ -73,15 +73,15 @@ func (r *Relay) adoptEarly() {
 	}
 }
 
-// outdated reports whether newer information about the connection may exist. A report from just
-// before the VIP arrived is current. An older one may date from this host's previous time as owner,
-// so it may only add a connection to the table or complete a handshake.
+// outdated reports whether newer information about the connection may exist. A report is current
+// if it came closer to the VIP's arrival than to its previous departure. An older one may date from
+// this host's previous time as owner, so it may only add a connection or complete a handshake.
 func (r *Relay) outdated(a *address, h earlyReport) bool {
 	var space keySpace
 	if at, reported := r.sink.own[string(appendKey(space[:0], h.entry))]; reported && at >= a.since {
 		return true
 	}
-	if !h.replayed && a.since-h.at <= LastWords {
+	if !h.replayed && a.since-h.at <= max(LastWords, h.at-a.earlier) {
 		return false
 	}
 	row := r.t.row(h.entry)

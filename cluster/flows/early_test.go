@@ -28,7 +28,7 @@ func (d *director) wantState(k int, state uint16) {
 // TestReportBeforeArrival: the new owner's kernel reports connections before the relay learns that
 // the VIP has arrived. They still reach the former owner's kernel.
 func TestReportBeforeArrival(t *testing.T) {
-	for _, lag := range []time.Duration{0, time.Millisecond, LastWords, 3 * time.Second} {
+	for _, lag := range []time.Duration{0, time.Millisecond, LastWords, time.Second, 3 * time.Second} {
 		t.Run(fmt.Sprint(lag), func(t *testing.T) {
 			w := newWorld(t, nil, "d1", "d2")
 			d1, d2 := w.directors[0], w.directors[1]
@@ -45,7 +45,7 @@ func TestReportBeforeArrival(t *testing.T) {
 
 			d1.wantState(1, established)
 			d1.wantState(3, established)
-			if lag <= LastWords { // an older report cannot close a connection: the port may be in use again
+			if lag <= time.Second { // an older report cannot close a connection: the port may be in use again
 				d1.wantState(2, closed)
 			}
 			if drops := d2.relay.Drops(); drops != (Drops{}) {

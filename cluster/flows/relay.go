@@ -76,6 +76,7 @@ type address struct {
 	here      bool
 	forgotten bool          // no instance moves it any more
 	since     time.Duration // it is here, or is not
+	earlier   time.Duration // the previous value of since
 	lostAt    time.Duration // somebody else has claimed it since; 0: nobody has
 	claimedAt time.Duration // by this director, and it has not got it yet
 	unsure    bool          // whether its owner in the table claimed it before or after it came here
@@ -219,6 +220,7 @@ func (r *Relay) settle(h Host) {
 			if a.here && a.lostAt != 0 { // it had two owners, and the other one has it still
 				r.drops.Stale += a.filter(r.outlasts)
 			}
+			a.earlier = a.since
 			a.here, a.since, a.released, a.lostAt, a.claimedAt = here, r.now, false, 0, 0
 			if a.unsure {
 				a.unsure, a.lostAt = false, r.now
