@@ -233,7 +233,7 @@ func TestFilteredByTheHost(t *testing.T) {
 		})
 	}
 	w.standalone("d3", conf)
-	says("d3", "a packet filter drops them (operation not permitted)")
+	says("d3", "a packet filter drops the adverts (operation not permitted)")
 	w.standalone("d1", conf)
 	w.standalone("d2", conf)
 	says("d2", "vrrp.filtered: adverts from 192.168.2.210 arrive on eth0, but this host's firewall")

@@ -71,7 +71,7 @@ func TestStatusKnowsStrangers(t *testing.T) {
 	w.sh("rs1", "iptables -w -A INPUT -d "+vip.String()+" -j DROP")
 	w.eventually(10*time.Second, "status is critical", func() string {
 		if out := w.tryCtl("d2", "status").out; !strings.Contains(out, "!! VI_1: peer "+addresses["rs1"]) ||
-			!strings.Contains(out, "which does not answer pings") {
+			!strings.Contains(out, "but pings to the VIP get no reply") {
 			return out
 		}
 		return ""

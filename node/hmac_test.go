@@ -55,7 +55,7 @@ func TestSignedByAWrongClock(t *testing.T) {
 		if heard := e.Status()[0].Master == them; heard != (late == 0) {
 			t.Errorf("%v late: heard %v", late, heard)
 		}
-		said := len(found) == 1 && strings.Contains(found[0], "differs by 1h0m0s") &&
+		said := len(found) == 1 && strings.Contains(found[0], "differs from this host's by 1h0m0s") &&
 			strings.Contains(found[0], "NTP")
 		if said != (late != 0) {
 			t.Errorf("%v late: %q", late, found)

@@ -66,7 +66,8 @@ func CheckVRIDs(cfg *config.Config, heard []node.HeardRouter, running []node.Ins
 				Keyword: "virtual_router_id", Nodes: []string{name},
 				// to the minute, which is the same for all directors that hear it
 				Message: fmt.Sprintf("virtual_router_id %d is used on %s by a foreign VRRP router: %s "+
-					"(%s), version %d, priority %d, for %s, last heard at %s", h.VRID, h.Interface,
+					"(%s), version %d, priority %d, advertising %s, last heard at %s",
+					h.VRID, h.Interface,
 					h.Address, h.MAC, h.Version, h.Priority, strings.Join(h.VIPs, ", "),
 					h.Last.UTC().Format("15:04 UTC")),
 				Hint: fmt.Sprintf("choose a VRID that is free on that interface, for example %s "+

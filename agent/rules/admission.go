@@ -141,8 +141,8 @@ func (w write) join(name string, value []byte) error {
 		return err
 	}
 	if m.Name != name || m.ID == 0 || !m.Learner || m.Key == (cluster.Key{}) {
-		return errors.New("invalid join record: it must describe a non-voting member with a matching name, " +
-			"an id and a key")
+		return errors.New("invalid join request: the new member must be non-voting, have an ID and a key, " +
+			"and use the name in the request")
 	}
 	if m.Witness && w.p.By != nil && ruled(w.p.State) < 2 {
 		return errors.New("some members do not support witnesses")

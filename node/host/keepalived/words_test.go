@@ -13,7 +13,7 @@ func TestNoWordsForSignedAdverts(t *testing.T) {
 		{Reason: "auth", Detail: "wrong signature: key 1 differs, or the advert was altered"},
 		{Reason: "auth_type", Detail: "the advert is not signed, but auth_hmac requires a signature"},
 		{Reason: "sequence", Detail: "duplicate advert: a replay, or the sender's clock was set back"},
-		{Reason: "clock", Detail: "the sender's clock differs by 6s, and time_window is 5s"},
+		{Reason: "clock", Detail: "the sender's clock differs from this host's by 6s, and time_window is 5s"},
 	} {
 		e.Event = node.EventVRRPRejected
 		if words, ok := Words(e); ok {
