@@ -215,7 +215,7 @@ func (l *Lookout) isSilent(w *watch) bool {
 	if w.answers < lookoutTrust || w.asked < lookoutProbes {
 		return false
 	}
-	least := w.Patience / 2 // the rest of the dead interval is for the probe period and the skew time
+	least := w.Patience * 9 / 20 // the rest of the dead interval is for the probe period and the skew time
 	if w.others < lookoutOthers || l.now-w.other > w.Patience/5 {
 		if w.NeedsBystander || slices.ContainsFunc(l.bystanders,
 			func(o *Bystander) bool { return o.Interface == w.Interface && o.answers }) {
@@ -249,14 +249,14 @@ func (l *Lookout) probe(w *watch) {
 	case trusted && w.asked == 1:
 		// With synchronised clocks all backups probe at the same instants and notice together, so the
 		// skew time puts the best one first.
-		every := w.Patience / 4
+		every := w.Patience * 3 / 10
 		w.next = l.now + every - (l.now+l.clock)%every
 	case !trusted || w.silent && l.now-w.answered > 2*w.Patience || l.now-max(w.answered, w.other) > 10*w.Patience:
 		w.next = l.now + w.Patience
 	case w.silent: // a takeover is imminent, and a reply cancels it
 		w.next = l.now + w.Patience/30
 	default:
-		w.next = l.now + w.Patience/100
+		w.next = l.now + w.Patience/150
 	}
 }
 
