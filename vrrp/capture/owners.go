@@ -164,6 +164,10 @@ func (d *Decoder) list(addrs []netip.Addr, known ...[]netip.Addr) []netip.Addr {
 	return addrs
 }
 
+// age is the time from an instant to the current frame. It is never negative, although the
+// interfaces of a capture have separate clocks.
+func (d *Decoder) age(at time.Duration) time.Duration { return max(0, d.now-at) }
+
 // elect records a change of owner among those with one configuration.
 func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 	prev := f.last
@@ -183,20 +187,20 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.cause, e.text = "remaining",
 			fmt.Sprintf(
 				"this router was already advertising as owner; %v was last heard %s earlier", prev.src,
-				human(d.now-prev.last))
+				human(d.age(prev.last)))
 	case me.adverts > 1 && !me.outranks(prev):
 		return // the owner lives: see overlap
 	case f.zeroBy == me.src:
-		e.cause, e.gap = "return", d.now-f.zeroAt
+		e.cause, e.gap = "return", d.age(f.zeroAt)
 		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
-	case f.zeroBy.IsValid() && d.now-f.zeroAt < skew*9/10 && me.prio > prev.prio:
+	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
 		e.text = fmt.Sprintf("priority %d is higher than priority %d of %v, which sent priority 0 %s "+
 			"earlier. The takeover came sooner than the skew time of %s, so the new owner was already "+
 			"about to preempt",
-			me.prio, prev.prio, prev.src, human(d.now-f.zeroAt), human(skew))
+			me.prio, prev.prio, prev.src, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
-		e.cause, e.gap, e.expected = "priority-zero", d.now-f.zeroAt, skew
+		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew
 		e.text = fmt.Sprintf("%v sent priority 0 %s earlier, skew time is %s", f.zeroBy, human(e.gap),
 			human(skew))
 		if e.gap > skew+f.interval/2 {
@@ -204,7 +208,7 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 				"sync group or missed that advert"
 		}
 	case !prev.active || prev.late(d.now) && prev.superBy == nil:
-		e.cause, e.gap, e.expected = "master-down", d.now-prev.last, down
+		e.cause, e.gap, e.expected = "master-down", d.age(prev.last), down
 		e.text = fmt.Sprintf("nothing was heard from %v for %s; the master-down interval is %s",
 			prev.src, human(e.gap),
 			human(down))
