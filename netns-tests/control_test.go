@@ -21,15 +21,18 @@ var controls = []control{
 	{"stranger-other-vips", `vrrp\.backup events since the last fault is [1-9]`,
 		"a rejected advert restarts the owner's advert timer, so its backup repeatedly takes over and yields"},
 	{"crash-loop", `(is owned by d2|has no owner), expected owner=d1`,
-		"a restarted daemon removes the VIP and waits for an election; clusterd stays the owner"},
+		"after a restart, keepalived removes the VIP and waits for an election, whereas clusterd stays " +
+			"the owner"},
 	{"vip-deleted-by-hand", `expected within=1ms`,
 		"the owner becomes BACKUP, and the VIP is missing until the next election"},
 	{"heal-owner-first", `c2 had an outage of [1-9]\.\d+s`,
-		"after a split brain the loser yields silently, and clients keep using it until their ARP entries expire"},
+		"after a split brain, the lower-priority owner yields without a last advert, and clients keep " +
+			"using that host until their ARP entries expire"},
 	{"arp-poisoned", `c1 had an outage of [1-9]\.\d+s`,
 		"keepalived does not monitor ARP, so it does not notice another host that claims the VIP"},
 	{"forged-long-interval", `has no owner, expected owner=d2`,
-		"one forged version 3 advert of 40.95 s keeps the backup waiting for 163 s; clusterd waits at most 36 s"},
+		"one forged VRRPv3 advert with an interval of 40.95 s keeps the backup waiting for 163 s; " +
+			"clusterd waits at most 36 s"},
 }
 
 // Where keepalived fails and we do not: the same file with clusterd and with Debian's keepalived on

@@ -194,7 +194,7 @@ func TestIntruder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, part, _ := strings.Cut(string(doc), "An intruder in that process can")
+	_, part, _ := strings.Cut(string(doc), "| attempt | succeeds |")
 	want := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^\| (.+) \| (yes|no) \|$`).FindAllStringSubmatch(part, -1) {
 		want[m[1]] = m[2] == "yes"

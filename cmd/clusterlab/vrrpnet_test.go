@@ -152,7 +152,7 @@ func TestDecodeTunnel(t *testing.T) {
 	if err := tun.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if code := <-w.done; code != 1 || !strings.Contains(w.errs.String(), "interface tun7 is gone") {
+	if code := <-w.done; code != 1 || !strings.Contains(w.errs.String(), "interface tun7 no longer exists") {
 		t.Errorf("exit %d %s", code, w.errs.String())
 	}
 	if s := w.summary(t); len(s.Owners) != 1 || s.Owners[0].Adverts != 5 || s.Owners[0].MAC != "" {
