@@ -109,7 +109,7 @@ func TestVerdict(t *testing.T) {
 	})
 	run("d1", "iptables", "-w", "-I", "INPUT", "-i", "eth0", "-j", "DROP")
 	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it sends adverts but receives no traffic, so other directors have taken over VI_1")
-	if out := w.ctl("d1", "status"); !strings.Contains(out, "requests or pings") {
+	if out := w.ctl("d1", "status"); !strings.Contains(out, "requests and pings get no reply") {
 		t.Errorf("the owner says\n%s", out)
 	}
 	run("d1", "iptables", "-w", "-F", "INPUT")
