@@ -202,7 +202,8 @@ func TestForeignTable(t *testing.T) {
 	var e judge.Errands
 	e.Global.Nftables = config.Value[string]{V: "filter", Set: true}
 	found := judge.Lacking(e, nil, "d1")
-	if len(found) != 1 || !found.HasErrors() || !strings.Contains(found[0].Message, "inet filter has rules") {
+	if len(found) != 1 || !found.HasErrors() ||
+		!strings.Contains(found[0].Message, "inet filter contains rules") {
 		t.Errorf("%v", found)
 	}
 

@@ -259,7 +259,7 @@ func TestRefusals(t *testing.T) {
 		{func(j *uml.Job) { j.MemoryMB = 8 }, "8 MB of memory is too little"},
 		{func(j *uml.Job) { j.Timeout = time.Millisecond }, "a timeout of 1ms is too short"},
 		{func(j *uml.Job) { j.Env = []string{"A B=c"} }, `environment "A B=c" is not of the form NAME=value`},
-		{func(j *uml.Job) { j.Modules = []string{"ip vs"} }, `"ip vs" cannot be a module`},
+		{func(j *uml.Job) { j.Modules = []string{"ip vs"} }, `"ip vs" is not a valid module name`},
 	} {
 		job := ok
 		c.change(&job)

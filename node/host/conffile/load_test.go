@@ -40,7 +40,7 @@ func TestLoadFileOfKeepalived(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keepalived.conf")
 	hosttest.Must(t, os.WriteFile(path, []byte("vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n nosuch\n}\n"), 0o600))
 	_, _, err := Load(path, config.Options{ConfigID: "lb1"}, Kept{}, slog.New(slog.DiscardHandler), slog.New(slog.DiscardHandler))()
-	if err == nil || !strings.HasSuffix(err.Error(), ": clusterctl import lb1="+path+" --out NEW") {
+	if err == nil || !strings.HasSuffix(err.Error(), "run clusterctl import lb1="+path+" --out NEW") {
 		t.Error(err)
 	}
 }

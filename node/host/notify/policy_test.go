@@ -141,7 +141,7 @@ func TestPolicyFaults(t *testing.T) {
 		{"allow everything",
 			`a line that starts with "run", "user", "group", "write", "read", "connect" or "socket"`,
 			false, false},
-		{"raed /etc/ssl/", "run, user, group", false, false},
+		{"raed /etc/ssl/", `"run", "user", "group"`, false, false},
 		{"read etc/ssl/", "read /etc/ssl/", false, true},
 		{"read /etc/ssl/ /etc/pki/", "read /FILE or read /DIRECTORY/", false, true},
 		{"connect http://192.0.2.1/", "connect HOST", true, false},
