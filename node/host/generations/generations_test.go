@@ -73,10 +73,10 @@ func TestGenerations(t *testing.T) {
 func TestGenerationsRefuse(t *testing.T) {
 	s := &Dir{Path: t.TempDir()}
 	for name, change := range map[string]func(*cluster.Generation){
-		"main file":      func(g *cluster.Generation) { g.Main = "/other" },
-		"hash":           func(g *cluster.Generation) { g.Files["conf.d/a.conf"] += " " },
+		"main file":          func(g *cluster.Generation) { g.Main = "/other" },
+		"hash":               func(g *cluster.Generation) { g.Files["conf.d/a.conf"] += " " },
 		"numbers start at 1": func(g *cluster.Generation) { g.Number = 0 },
-		"is not UTF-8":   func(g *cluster.Generation) { g.Files["conf.d/a.conf"] = "# caf\xe9" },
+		"is not UTF-8":       func(g *cluster.Generation) { g.Files["conf.d/a.conf"] = "# caf\xe9" },
 	} {
 		g := generation(1)
 		change(&g)
