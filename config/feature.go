@@ -21,8 +21,8 @@ type feature struct {
 //
 // As long as a feature is not done, every use is a finding: "not-supported-yet", an Error, when
 // running the file without it would mislead; "no-effect-yet", a Warning, otherwise; "no-effect"
-// when it will never be done, with the reason. Whoever sets done deletes level, why and instead, and
-// regenerates docs/keywords.md and the golden files:
+// when it will never be done, with the reason. When you set done, delete the fields level, why and
+// instead. Then regenerate docs/keywords.md and the golden files:
 //
 //	go test ./config -rewrite
 var features = []*feature{

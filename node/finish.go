@@ -65,7 +65,8 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 // announcement is left to the election if it comes from a director, unless this owner has just won
 // that election. A standalone owner has no member list, so it takes any host for a director that has
 // sent adverts or announces during an election. A director's reply to a probe is answered once,
-// because its daemon may be dead and its fence may have missed the announcement.
+// because its daemon may be dead and its fence may have missed the announcement. A standalone owner
+// never answers a better master that still sends adverts.
 func (i *instance) answersClaim(e *Elector, ev Claimed) bool {
 	announcement := ev.What != "ARP reply"
 	switch {
