@@ -40,8 +40,10 @@ require (
 	github.com/getkin/kin-openapi v0.154.0
 	github.com/klauspost/compress v1.21.0
 	github.com/miekg/dns v1.1.73
+	github.com/moby/ipvs v1.1.0
 	github.com/prometheus-community/pro-bing v0.9.1
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
+	github.com/sirupsen/logrus v1.9.4
 	go.etcd.io/etcd/client/v3 v3.7.3
 	golang.org/x/term v0.49.0
 )

@@ -30,6 +30,12 @@
 // has fewer usable destinations in between than both before and after; [Op.String] is the ipvsadm
 // command that would do the same.
 //
+// # Hashing schedulers
+//
+// With sh, mh and dh, the destination that a client gets also depends on the order in which the
+// destinations were added. [Reorder] restores a given order, and [BalanceMH] chooses weights that fit
+// the lookup table of mh.
+//
 // # Backends
 //
 // A [Backend] reads and changes one kernel's table. Package ipvs/kernel has the real ones, package

@@ -125,11 +125,15 @@ func (t *Traffic) add(o Traffic) {
 
 // Destination is a real server of a service.
 type Destination struct {
-	Addr    netip.Addr
-	Port    uint16
-	Weight  int // 0 to MaxWeight; 0 = existing connections only
-	Forward Forward
-	Encap   Encap // of Tunnel
+	Addr   netip.Addr
+	Port   uint16
+	Weight int // 0 to MaxWeight; 0 = existing connections only
+	// ReservedWeight matters only with the mh scheduler and while Weight is 0. The kernel keeps the
+	// slots of such a destination by the last weight above 0 that it had, and does not report that
+	// weight. Backends set it just before the 0, see Op.Steps. 0 leaves it as it is.
+	ReservedWeight int
+	Forward        Forward
+	Encap          Encap // of Tunnel
 	// UpperThreshold: no new connections above so many; LowerThreshold: again below so many. 0 =
 	// none.
 	UpperThreshold, LowerThreshold uint32
@@ -144,8 +148,8 @@ type Entry struct {
 	Destinations []Destination
 }
 
-// Table is the state of IPVS, wanted or actual. Order is not significant to the kernel;
-// functions of this package return it sorted by key.
+// Table is the state of IPVS, wanted or actual. Functions of this package return it sorted by key,
+// and only [Reorder] looks at the order of destinations.
 type Table []Entry
 
 // OpKind is what an Op does.
@@ -160,6 +164,7 @@ const (
 	AddDestination
 	EditDestination
 	DeleteDestination
+	MoveDestination // deletes a destination and adds it again, see Reorder
 )
 
 // Op is one change to the kernel's table.
@@ -174,7 +179,8 @@ type Op struct {
 type Backend interface {
 	// Table reads the whole table.
 	Table() (Table, error)
-	// Entries reads these services, in this order and without those that are not there.
+	// Entries reads these services, in this order and without those that are not there. Their
+	// destinations are in the kernel's order: the one that was added last comes first.
 	Entries([]Key) (Table, error)
 	// Apply carries out ops in order. The error is Refused when the kernel did not take some of
 	// them, and an *OpError when it could not be asked: the rest was not tried then. An op whose

@@ -25,6 +25,7 @@ type destination struct {
 	weight       int32
 	upper, lower uint32
 	port         uint16
+	reserved     uint16
 	encapPort    uint16
 	forward      Forward
 	encap        EncapType
@@ -62,7 +63,7 @@ func (m Model) put(e Entry) {
 	list := make([]destination, len(e.Destinations))
 	for k, d := range e.Destinations {
 		list[k] = destination{addr: d.Addr.As16(), port: d.Port, weight: int32(d.Weight), forward: d.Forward,
-			upper: d.UpperThreshold, lower: d.LowerThreshold,
+			reserved: uint16(d.ReservedWeight), upper: d.UpperThreshold, lower: d.LowerThreshold,
 			encap: d.Encap.Type, encapPort: d.Encap.Port, checksum: d.Encap.Checksum}
 	}
 	m.services[key] = modelled{s, list}
@@ -77,7 +78,7 @@ func (m Model) get(k Key) (Entry, bool) {
 	e.Service.Key = k
 	for n, d := range in.destinations {
 		e.Destinations[n] = Destination{Addr: netip.AddrFrom16(d.addr).Unmap(), Port: d.port,
-			Weight:  int(d.weight),
+			Weight: int(d.weight), ReservedWeight: int(d.reserved),
 			Forward: d.forward, Encap: Encap{d.encap, d.encapPort, d.checksum},
 			UpperThreshold: d.upper, LowerThreshold: d.lower}
 	}

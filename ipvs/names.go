@@ -72,6 +72,8 @@ func (k OpKind) String() string {
 		return "edit-destination"
 	case DeleteDestination:
 		return "delete-destination"
+	case MoveDestination:
+		return "move-destination"
 	}
 	return fmt.Sprintf("op(%d)", uint8(k))
 }

@@ -108,8 +108,8 @@ func index(t Table, wanted bool) indexed {
 		t[i].Service = s
 		for j, d := range t[i].Destinations {
 			d = d.settings()
-			if wanted && d.Forward != NAT {
-				d.Port = s.Port
+			if wanted {
+				d = forService(d, s)
 			}
 			t[i].Destinations[j] = d
 		}
@@ -125,6 +125,14 @@ func index(t Table, wanted bool) indexed {
 		x.list = append(x.list, e)
 	}
 	return x
+}
+
+// forService gives a destination that is not NAT the port of its service.
+func forService(d Destination, s Service) Destination {
+	if d.Forward != NAT {
+		d.Port = s.Key.normal().Port
+	}
+	return d
 }
 
 func dedup(list []Destination) []Destination {

@@ -55,6 +55,9 @@ func (d Destination) AddrPort() netip.AddrPort { return netip.AddrPortFrom(d.Add
 func (d Destination) settings() Destination {
 	d.Addr = d.Addr.Unmap()
 	d.ActiveConns, d.InactiveConns, d.PersistentConns, d.Stats = 0, 0, 0, nil
+	if d.Weight != 0 {
+		d.ReservedWeight = 0
+	}
 	if d.Forward != Tunnel {
 		d.Encap = Encap{}
 	}

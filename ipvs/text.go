@@ -177,6 +177,8 @@ func (o Op) String() string {
 		return "ipvsadm -e " + key + " " + o.Destination.String()
 	case DeleteDestination:
 		return "ipvsadm -d " + key + " -r " + o.Destination.AddrPort().String()
+	case MoveDestination:
+		return deletion(o.Service, o.Destination).String() + "; ipvsadm -a " + key + " " + o.Destination.String()
 	}
 	return o.Kind.String() + " " + key
 }

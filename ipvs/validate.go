@@ -132,6 +132,9 @@ func (d Destination) Validate(of Key) error {
 			d.AddrPort())
 	case d.Weight < 0 || d.Weight > MaxWeight:
 		return fmt.Errorf("destination %s: weight %d is outside 0 to %d", d.AddrPort(), d.Weight, MaxWeight)
+	case d.ReservedWeight < 0 || d.ReservedWeight > MaxWeight:
+		return fmt.Errorf("destination %s: reserved weight %d is outside 0 to %d", d.AddrPort(),
+			d.ReservedWeight, MaxWeight)
 	case d.Forward != NAT && d.Forward != Direct && d.Forward != Tunnel:
 		return fmt.Errorf("destination %s: no forwarding method (nat, direct or tunnel)", d.AddrPort())
 	case d.Forward == Tunnel && d.Encap.validate() != nil:
@@ -150,7 +153,7 @@ func (o Op) Validate() error {
 		return o.Service.Validate()
 	case DeleteService:
 		return o.Service.Key.Validate()
-	case AddDestination, EditDestination:
+	case AddDestination, EditDestination, MoveDestination:
 		return errors.Join(o.Service.Key.Validate(), o.Destination.Validate(o.Service.Key))
 	case DeleteDestination:
 		d := o.Destination

@@ -11,6 +11,7 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
+	"quorate/ipvs"
 	"quorate/vrrp"
 )
 
@@ -259,7 +260,20 @@ func (d *director) text(a Action) []string {
 		}
 		var out []string
 		for _, op := range d.kernel.Log[done:] {
-			out = append(out, op.String())
+			for _, step := range op.Steps(nil) {
+				out = append(out, step.String())
+			}
+		}
+		return out
+	case OrderDestinations:
+		var out []string
+		for _, e := range a.Table {
+			have, _ := d.kernel.Entries([]ipvs.Key{e.Service.Key})
+			moves := ipvs.Reorder(ipvs.Table{e}, have)
+			_ = d.kernel.Apply(moves)
+			for _, op := range moves {
+				out = append(out, fmt.Sprintf("move %s to the end of %s", op.Destination.AddrPort(), e.Service.Key))
+			}
 		}
 		return out
 	case Report:

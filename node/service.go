@@ -18,23 +18,24 @@ import (
 // service is one virtual_server: a pool of real servers, and the services of the kernel that lead
 // to it. These are several when a virtual_server_group names several addresses.
 type service struct {
-	cfg     *config.VirtualServer
-	name    string
-	order   int // in the file
-	fronts  []ipvs.Service
-	less    bool // another service has a part of its addresses
-	pool    *checker.Pool
-	servers []*server
-	was     []int // places of the servers in the configuration before; nil: there was none
-	dirty   bool  // it is in Services.changed
-	waits   bool  // it is in Services.waiting: its pool has a deadline
-	ticked  time.Duration
-	paused  bool // its checks rest, see ha_suspend
-	up      int  // servers, as last counted
-	ordered int  // servers that an operator has said something of
-	taken   int  // of those that are up: servers that an order keeps new clients from
-	place   nameOrder
-	added   int32 // the generation that brought it; 0: the first one, or one before the last
+	cfg       *config.VirtualServer
+	name      string
+	order     int // in the file
+	fronts    []ipvs.Service
+	less      bool // another service has a part of its addresses
+	pool      *checker.Pool
+	servers   []*server
+	was       []int // places of the servers in the configuration before; nil: there was none
+	dirty     bool  // it is in Services.changed
+	waits     bool  // it is in Services.waiting: its pool has a deadline
+	unordered bool  // its destinations are due for OrderDestinations
+	ticked    time.Duration
+	paused    bool // its checks rest, see ha_suspend
+	up        int  // servers, as last counted
+	ordered   int  // servers that an operator has said something of
+	taken     int  // of those that are up: servers that an order keeps new clients from
+	place     nameOrder
+	added     int32 // the generation that brought it; 0: the first one, or one before the last
 }
 
 // server is one real_server of a service.
@@ -182,15 +183,24 @@ func (s *service) configurePool(now time.Duration) {
 // wanted is what the kernel's table should have of it.
 func (s *service) wanted(now time.Duration) ipvs.Table {
 	list := make([]ipvs.Destination, 0, len(s.servers)+1)
+	maglev := s.cfg.LBAlgo.V == "mh"
+	add := func(d ipvs.Destination, weight int) {
+		if maglev { // so that a server at weight 0 has the same slots on every director
+			d.ReservedWeight = min(max(d.Weight, 1), ipvs.MaxWeight)
+		}
+		d.Weight = min(weight, ipvs.MaxWeight)
+		list = append(list, d)
+	}
 	for k, r := range s.servers {
 		if l := s.pool.Line(now, k); l.In {
-			d := wantedDestination(s.cfg, r.cfg)
-			d.Weight = min(l.Weight, ipvs.MaxWeight)
-			list = append(list, d)
+			add(wantedDestination(s.cfg, r.cfg), l.Weight)
 		}
 	}
 	if l := s.pool.SorryLine(); l.In {
-		list = append(list, sorryDestination(s.cfg, l.Weight))
+		add(sorryDestination(s.cfg, 1), l.Weight)
+	}
+	if maglev {
+		ipvs.BalanceMH(list)
 	}
 	silent := slices.ContainsFunc(list, func(d ipvs.Destination) bool { return d.Weight == 0 })
 	var t ipvs.Table

@@ -68,6 +68,7 @@ type Services struct {
 	all        bool // every service may differ
 	readDue    time.Duration
 	tableCount tableCount
+	hashOrder  hashOrder
 	tuned      TuneIPVS      // as last asked for
 	failing    string        // why the kernel's table cannot be read or changed; empty if it can
 	lacking    bool          // because the kernel has no IPVS
@@ -115,6 +116,8 @@ func (s *Services) Step(now time.Duration, ev Event) {
 		s.tableFailed(ev)
 	case OpsRefused:
 		s.opsRefused(ev.Refused)
+	case OrderPostponed:
+		s.checkOrder(s.services)
 	case Present:
 		s.present(ev.Addrs)
 	case Uplinks:
@@ -139,6 +142,7 @@ func (s *Services) Step(now time.Duration, ev Event) {
 	s.reach()
 	s.shareFlows()
 	s.plan()
+	s.reorder()
 }
 
 // Ready returns what to do now, in order, and forgets it.
@@ -166,6 +170,9 @@ func (s *Services) Deadline() (time.Duration, bool) {
 		next, found = s.readDue, true
 	}
 	if t, ok := s.countDue(); ok && (!found || t < next) {
+		next, found = t, true
+	}
+	if t, ok := s.orderDue(); ok && (!found || t < next) {
 		next, found = t, true
 	}
 	if t, ok := s.beatDue(); ok && (!found || t < next) {

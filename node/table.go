@@ -27,6 +27,7 @@ func (s *Services) plan() {
 	for _, v := range list {
 		want = append(want, s.wanted(v)...)
 	}
+	s.checkOrder(list)
 	for _, v := range s.changed {
 		v.dirty = false
 	}
@@ -152,6 +153,8 @@ func (s *Services) read(t ipvs.Table) {
 	}
 	s.reading, s.known, s.stale, s.failing, s.lacking = false, true, false, "", false
 	next := ipvs.NewModel(t)
+	next.KeepReservedWeights(s.actual)
+	s.checkOrder(s.services) // the model does not know the order
 	if again {
 		s.drifted(next)
 	}

@@ -155,6 +155,7 @@ func (h *Host) actWorker(c *worker, a node.Action) {
 			h.sharing.feed(flows.Programmed{VIPs: a.VIPs})
 		}
 	case node.TuneIPVS: // nothing here times out
+	case node.OrderDestinations: // the simulated sh always uses the servers in address order
 	case node.ApplyOps:
 		l := h.kernelIPVS()
 		for _, op := range a.Ops {

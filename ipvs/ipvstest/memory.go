@@ -68,7 +68,11 @@ func (m *Memory) Entries(keys []ipvs.Key) (ipvs.Table, error) {
 			t = append(t, m.table[i])
 		}
 	}
-	return t.Clone(), nil
+	t = t.Clone()
+	for _, e := range t {
+		slices.Reverse(e.Destinations)
+	}
+	return t, nil
 }
 
 // Apply carries out ops in order, see ipvs.Backend. Whatever fails is refused.
@@ -152,9 +156,13 @@ func (m *Memory) apply(op ipvs.Op) error {
 	switch op.Kind {
 	case ipvs.AddService, ipvs.EditService, ipvs.DeleteService:
 		return m.applyService(op)
-	default:
-		return m.applyDestination(op)
 	}
+	for _, step := range op.Steps(nil) {
+		if err := m.applyDestination(step); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (m *Memory) applyService(op ipvs.Op) error {
@@ -209,7 +217,7 @@ func (m *Memory) applyDestination(op ipvs.Op) error {
 		}
 	}
 	d := op.Destination
-	d.ActiveConns, d.InactiveConns = 0, 0
+	d.ActiveConns, d.InactiveConns, d.ReservedWeight = 0, 0, 0
 	if j < 0 {
 		*list = append(*list, d)
 		return nil

@@ -23,8 +23,6 @@ const (
 	cmdNewDaemon
 	cmdDelDaemon
 	cmdGetDaemon
-	cmdSetConfig
-	cmdGetConfig
 )
 
 // Attributes of a command (IPVS_CMD_ATTR_*).
@@ -32,9 +30,6 @@ const (
 	attrService = 1 + iota
 	attrDest
 	attrDaemon
-	attrTimeoutTCP
-	attrTimeoutTCPFin
-	attrTimeoutUDP
 )
 
 // Attributes of a service (IPVS_SVC_ATTR_*).

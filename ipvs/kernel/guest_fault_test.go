@@ -88,6 +88,15 @@ func testNamespace(t *testing.T) {
 	if got := ipvsadm(t, "-Sn"); got != "" {
 		t.Errorf("outside:\n%s", got)
 	}
+	if _, err := b.SetTimeouts(ipvs.Timeouts{TCP: 77 * time.Second}); err != nil {
+		t.Error(err)
+	}
+	if inside, err := b.SetTimeouts(ipvs.Timeouts{}); err != nil || inside.TCP != 77*time.Second {
+		t.Errorf("timeouts in its namespace: %v, %v", inside, err)
+	}
+	if got := ipvsadm(t, "-L", "--timeout"); got != "Timeout (tcp tcpfin udp): 900 120 300\n" {
+		t.Errorf("outside: %s", got)
+	}
 	if err := b.Close(); err != nil {
 		t.Error(err)
 	}

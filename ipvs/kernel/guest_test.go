@@ -44,6 +44,8 @@ func TestGuest(t *testing.T) {
 				t.Errorf("is called %q", b.Name())
 			}
 			t.Run("program", func(t *testing.T) { testProgram(t, b, name == "netlink") })
+			t.Run("moby", func(t *testing.T) { testMobyReads(t, b, name == "netlink") })
+			t.Run("reorder", func(t *testing.T) { testReorder(t, b) })
 			t.Run("drift", func(t *testing.T) { testDrift(t, b) })
 			t.Run("twice", func(t *testing.T) { testTwice(t, b) })
 			t.Run("errors", func(t *testing.T) { testErrors(t, b) })

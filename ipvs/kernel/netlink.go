@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"quorate/ipvs"
@@ -26,12 +27,15 @@ type Netlink struct {
 	c     *conn
 	count *Sockopt // netlink does not tell how many services there are
 
+	namespace netns.NsHandle // of the sockets
+
 	// Of batch, for the next one: a start sends hundreds, and the first use of memory costs more
 	// than what is written there.
 	requests []byte
 	touched  map[target]bool
 	places   []int // in ops, of each message
 	errs     []error
+	steps    []ipvs.Op
 }
 
 // target is what an operation is about.
@@ -59,6 +63,9 @@ func openNetlink(timeout time.Duration) (*Netlink, error) {
 		_ = c.close()
 		return nil, err
 	}
+	if n.namespace, err = netns.Get(); err != nil {
+		return nil, errors.Join(fmt.Errorf("ipvs over netlink: %w", err), c.close(), n.count.Close())
+	}
 	return n, nil
 }
 
@@ -72,7 +79,7 @@ func (n *Netlink) Close() error {
 	if n.c.fd < 0 {
 		return ErrClosed
 	}
-	return errors.Join(n.c.close(), n.count.Close())
+	return errors.Join(n.c.close(), n.count.Close(), n.namespace.Close())
 }
 
 // Apply carries out ops in order, see ipvs.Backend.
@@ -93,7 +100,9 @@ func (n *Netlink) Apply(ops []ipvs.Op) error {
 				return errs[k-first]
 			}
 			// in place of the one that failed
-			return n.c.request(command(op.Kind), unix.NLM_F_ACK, opAttrs(op), nil)
+			return eachStep(op, func(step ipvs.Op) error {
+				return n.c.request(command(step.Kind), unix.NLM_F_ACK, opAttrs(step), nil)
+			})
 		})
 	})
 }
@@ -119,10 +128,13 @@ func (n *Netlink) batch(ops []ipvs.Op) ([]error, error) {
 		}
 		n.touched[t], n.touched[target{service: op.Service.Key}] = true, true
 		if op.Validate() == nil { // else applyOne says so
-			last = len(b)
-			b = opAttrs(op)(n.c.begin(b, command(op.Kind), 0))
-			end(b, last)
-			places = append(places, len(errs))
+			n.steps = op.Steps(n.steps[:0])
+			for _, step := range n.steps {
+				last = len(b)
+				b = opAttrs(step)(n.c.begin(b, command(step.Kind), 0))
+				end(b, last)
+				places = append(places, len(errs))
+			}
 		}
 		errs = append(errs, nil)
 	}
@@ -136,7 +148,9 @@ func (n *Netlink) batch(ops []ipvs.Op) ([]error, error) {
 	}
 	first := n.c.seq - uint32(len(places)) + 1
 	return errs, n.c.receive(first, func(seq uint32, _ []byte, _ bool, err error) {
-		errs[places[seq-first]] = err
+		if op := places[seq-first]; errs[op] == nil {
+			errs[op] = err
+		}
 	})
 }
 

@@ -106,6 +106,16 @@ func applyOne(op ipvs.Op, do func(ipvs.Op) error) error {
 	return explain(op, err)
 }
 
+// eachStep sends the kernel commands of op until one fails.
+func eachStep(op ipvs.Op, send func(ipvs.Op) error) error {
+	for _, step := range op.Steps(nil) {
+		if err := send(step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // explain adds what the errno does not say.
 func explain(op ipvs.Op, err error) error {
 	aboutService := op.Kind == ipvs.AddService || op.Kind == ipvs.EditService

@@ -27,29 +27,6 @@ func (n *Netlink) Count(one ipvs.Key) (ipv4 int, there bool, err error) {
 	return n.count.Count(ipvs.Key{})
 }
 
-// SetTimeouts changes those that are not 0.
-func (n *Netlink) SetTimeouts(t ipvs.Timeouts) (before ipvs.Timeouts, err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	err = n.c.request(cmdGetConfig, unix.NLM_F_ACK, nil, func(data []byte) {
-		a := parseAttrs(data)
-		seconds := func(kind uint16) time.Duration { return time.Duration(a.number(kind)) * time.Second }
-		before = ipvs.Timeouts{TCP: seconds(attrTimeoutTCP), TCPFin: seconds(attrTimeoutTCPFin),
-			UDP: seconds(attrTimeoutUDP)}
-	})
-	if err == nil && t != (ipvs.Timeouts{}) {
-		err = n.c.request(cmdSetConfig, unix.NLM_F_ACK, func(b []byte) []byte {
-			b = attr32(b, attrTimeoutTCP, uint32(t.TCP/time.Second))
-			b = attr32(b, attrTimeoutTCPFin, uint32(t.TCPFin/time.Second))
-			return attr32(b, attrTimeoutUDP, uint32(t.UDP/time.Second))
-		}, nil)
-	}
-	if err != nil {
-		return before, fmt.Errorf("ipvs: setting the timeouts: %w", err)
-	}
-	return before, nil
-}
-
 // RunDaemons starts and stops sync daemons, see ipvs.Backend.
 func (n *Netlink) RunDaemons(want []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) bool) (int, error) {
 	n.mu.Lock()

@@ -82,7 +82,9 @@ func (s *Sockopt) Close() error {
 func (s *Sockopt) Apply(ops []ipvs.Op) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return apply(ops, func(k int) error { return applyOne(ops[k], s.send) })
+	return apply(ops, func(k int) error {
+		return applyOne(ops[k], func(op ipvs.Op) error { return eachStep(op, s.send) })
+	})
 }
 
 func (s *Sockopt) send(op ipvs.Op) error {

@@ -296,6 +296,10 @@ func (s *services) act(a node.Action) {
 		}})
 	case node.ApplyOps:
 		s.table.Put(a.Ops)
+	case node.OrderDestinations:
+		s.table.put(tableJob{ask: func(b ipvs.Backend) (node.Event, error) {
+			return s.table.reorder(b, a.Table, s.tuning)
+		}})
 	case node.ShareFlows:
 		s.flows.share(a)
 	case node.Programmed: // when the table has what came before it

@@ -3,6 +3,7 @@ package host
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ type tableQueue struct {
 	kick   chan struct{}
 	done   chan struct{}
 	b      ipvs.Backend // of the working goroutine
+
+	lastDeletion time.Time // of a service or destination; used by the working goroutine only
 }
 
 // tableJob is one of: changes, a note to write before the changes behind it, something to ask, a
@@ -153,6 +156,11 @@ func (q *tableQueue) one(job tableJob) node.Event {
 		return node.TableRead{Table: t}
 	}
 	err := q.b.Apply(job.ops)
+	if slices.ContainsFunc(job.ops, func(op ipvs.Op) bool {
+		return op.Kind == ipvs.DeleteDestination || op.Kind == ipvs.DeleteService
+	}) {
+		q.lastDeletion = time.Now()
+	}
 	var refused ipvs.Refused
 	switch {
 	case err == nil:

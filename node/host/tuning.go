@@ -33,6 +33,8 @@ type tunedFile struct {
 	Timeouts *ipvs.Timeouts `json:"timeouts,omitempty"`
 	Set      ipvs.Timeouts  `json:"set,omitzero"` // in their place
 	Sysctls  []sysctlBefore `json:"sysctls,omitempty"`
+
+	PausedExpiry string `json:"paused_expiry,omitempty"` // expire_nodest_conn before pauseExpiry
 }
 
 type sysctlBefore struct{ Name, Before, Set string }
@@ -58,6 +60,9 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 }
 
 func (t *tuning) apply(b ipvs.Backend, a node.TuneIPVS) error {
+	if err := t.resumeExpiry(); err != nil {
+		t.log.Warn(err.Error())
+	}
 	if a.Restore {
 		return errors.Join(t.restoreTimeouts(b), t.in(func() error {
 			return t.restoreSysctls(func(string) bool { return true })
@@ -178,7 +183,7 @@ func (t *tuning) save() error {
 	if t.path == "" {
 		return nil
 	}
-	if t.kept.Timeouts == nil && len(t.kept.Sysctls) == 0 {
+	if t.kept.Timeouts == nil && len(t.kept.Sysctls) == 0 && t.kept.PausedExpiry == "" {
 		if err := os.Remove(t.path); !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
