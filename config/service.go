@@ -215,6 +215,7 @@ func (c *ctx) finishService(v *VirtualServer) {
 			"virtual_server %s sets \"quorum\", but falling below that value has no effect: the remaining "+
 				"servers stay in service", v)
 	}
+	c.checkSourceHash(v)
 	if n := c.facts.unchecked; n > 0 {
 		check := "TCP_CHECK"
 		if v.Protocol.Set && v.Protocol.V == "UDP" { // a server that has UDP alone would be taken out
