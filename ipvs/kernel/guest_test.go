@@ -51,6 +51,7 @@ func TestGuest(t *testing.T) {
 			t.Run("errors", func(t *testing.T) { testErrors(t, b) })
 			t.Run("batches", func(t *testing.T) { testBatches(t, b) })
 			t.Run("traffic", func(t *testing.T) { testTraffic(t, b) })
+			t.Run("move window", func(t *testing.T) { testMoveWindow(t, b) })
 			t.Run("settings", func(t *testing.T) { testSettings(t, b, name == "netlink") })
 			t.Run("many", func(t *testing.T) { testMany(t, b) })
 			if err := b.Close(); err != nil {

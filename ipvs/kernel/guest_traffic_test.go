@@ -2,8 +2,10 @@ package kernel
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -132,5 +134,41 @@ func address(t *testing.T, addr string) {
 	}
 	if err := netlink.AddrReplace(lo, a); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// testMoveWindow checks what reordering relies on: a packet that arrives between the two steps of a
+// move closes its connection only if expire_nodest_conn is on. This guest has one CPU, so no packet
+// would get between the steps of a real MoveDestination.
+func testMoveWindow(t *testing.T, b ipvs.Backend) {
+	const sysctl = "/proc/sys/net/ipv4/vs/expire_nodest_conn"
+	defer flush(t)
+	defer os.WriteFile(sysctl, []byte("0"), 0)
+	address(t, "10.1.1.1")
+	address(t, "10.1.1.11")
+	l, err := net.Listen("tcp", "10.1.1.11:8081")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go echoName(l)
+	want := parse(t, "-A -t 10.1.1.1:81 -s sh\n-a -t 10.1.1.1:81 -r 10.1.1.11:8081 -m -w 1")
+	apply1(t, b, want)
+	steps := ipvs.Op{Kind: ipvs.MoveDestination, Service: want[0].Service, Destination: want[0].Destinations[0]}.Steps(nil)
+	for expire, survives := range map[string]bool{"0": true, "1": false} {
+		c, err := net.DialTimeout("tcp", "10.1.1.1:81", 5*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		ask(t, c)
+		err = errors.Join(os.WriteFile(sysctl, []byte(expire), 0), b.Apply(steps[:1]))
+		_, written := c.Write([]byte{'?'})
+		if err = errors.Join(err, written, b.Apply(steps[1:])); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := bufio.NewReader(c).ReadString('\n'); (err == nil) != survives {
+			t.Errorf("with expire_nodest_conn=%s, the answer to a packet sent during the move: %v", expire, err)
+		}
 	}
 }
