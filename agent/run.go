@@ -16,9 +16,11 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/legacy"
 	"quorate/internal/procs"
 	"quorate/node"
 	"quorate/node/host"
+	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
 
@@ -30,7 +32,14 @@ func raftDir(state string) string { return filepath.Join(state, "raft") }
 // the state directory is of no use. A store that cannot be opened is no reason to fail, nor is an
 // address that the host does not have, or a port that somebody else has: all are tried again.
 func Run(ctx context.Context, cfg Config) error {
+	if err := statedir.CheckFormat(cfg.StateDir); err != nil {
+		return err
+	}
 	damage := mendStateDir(cfg.StateDir)
+	upgrade, err := legacy.Open(cfg.StateDir)
+	if err != nil {
+		return err
+	}
 	s, err := newServer(cfg)
 	if err != nil {
 		return err
@@ -72,6 +81,9 @@ func Run(ctx context.Context, cfg Config) error {
 		s.log.Warn("the journal of the previous process is incomplete", "error", err)
 	}
 	s.reportDamage(damage)
+	if upgrade != nil {
+		start(func() { s.completeUpgrade(ctx, upgrade) })
+	}
 	if e, ok := supervisor.PredecessorDied("cluster"); ok {
 		e.Time, e.Node = s.now(), id.Name
 		s.journal.Add(e)

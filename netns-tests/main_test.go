@@ -72,6 +72,7 @@ func run(m *testing.M) int {
 				}
 			}
 		}
+		env = append(env, buildFirstRelease(dir)...)
 	}
 	inside, status, err := netns.Enter(context.Background(), netns.EnterOptions{Env: env})
 	var refused *netns.BlockedError

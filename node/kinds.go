@@ -59,6 +59,8 @@ const (
 	EventClockSkewed EventKind = "clock.skewed"
 	// A director that clusterctl recover dropped from the cluster is still running.
 	EventClusterGivenUp EventKind = "cluster.given-up"
+	// The upgrade from release 506b534 is waiting for a director.
+	EventClusterUpgrading EventKind = "cluster.upgrading"
 	// A worker applied a configuration.
 	EventConfigApplied EventKind = "config.applied"
 	// A worker rejected a configuration and keeps running the previous one.

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/api"
 	"quorate/cluster"
 )
 
@@ -118,12 +119,22 @@ func ClientTLS(own tls.Certificate, want cluster.Key, proto string, mismatch fun
 		Certificates:       []tls.Certificate{own},
 		InsecureSkipVerify: true, // the key is all that counts; VerifyConnection compares it
 		VerifyConnection: func(cs tls.ConnectionState) error {
+			if isLegacy(cs) {
+				return errors.New("the host " + api.NotUpgraded)
+			}
 			if want == (cluster.Key{}) || !slices.Contains(PeerKeys(cs), want) {
 				return mismatch()
 			}
 			return nil
 		},
 	}
+}
+
+// isLegacy reports whether the peer's certificate looks like one of release 506b534. It only
+// chooses the words of a refusal.
+func isLegacy(cs tls.ConnectionState) bool {
+	return len(cs.PeerCertificates) > 0 && cs.PeerCertificates[0].PublicKeyAlgorithm == x509.ECDSA &&
+		slices.Equal(cs.PeerCertificates[0].Subject.Organization, []string{"quorate"})
 }
 
 func encodeKey(k ed25519.PrivateKey) ([]byte, error) {

@@ -64,9 +64,17 @@ func (id *Identity) Self() cluster.Member {
 		Witness: id.Witness}
 }
 
+// AuthorityName is the file that only a state directory of release 506b534 has.
+const AuthorityName = "ca.crt"
+
+var errUnconverted = errors.New("is from an older clusterd (506b534): start clusterd to convert it")
+
 // LoadIdentity reads a state directory. fs.ErrNotExist in the error means that nobody ran init or
 // join here.
 func LoadIdentity(dir string) (*Identity, error) {
+	if err := statedir.CheckFormat(dir); err != nil {
+		return nil, err
+	}
 	b, err := os.ReadFile(filepath.Join(dir, nodeName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("state directory %s belongs to no cluster yet (no node.json): run clusterctl init or clusterctl join on this host first: %w", dir, fs.ErrNotExist)
@@ -79,12 +87,8 @@ func LoadIdentity(dir string) (*Identity, error) {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, nodeName), err)
 	}
 	id.Dir = dir
-	if _, err := os.Stat(filepath.Join(dir, "ca.crt")); err == nil {
-		return nil, fmt.Errorf("state directory %s is from an older clusterd that used a certificate "+
-			"authority (ca.crt). VRRP and health checks continue with the last configuration, but the "+
-			"cluster must be re-created. Save the configuration, stop clusterd and move the directory "+
-			"away. Run clusterctl init on one director and clusterctl join on the others. Then start "+
-			"clusterd and push the configuration", dir)
+	if _, err := os.Stat(filepath.Join(dir, AuthorityName)); err == nil {
+		return nil, fmt.Errorf("state directory %s %w", dir, errUnconverted)
 	}
 	incomplete := func(err error) error {
 		// clusterd must stop first, or it would keep its VIPs as a foreign router after the removal.
@@ -130,6 +134,9 @@ func (id *Identity) Check() error {
 
 // CheckFree says whether a state directory may be filled: it must not hold an identity.
 func CheckFree(dir string) error {
+	if err := statedir.CheckFormat(dir); err != nil {
+		return api.Errorf(api.CodeConflict, "%v", err)
+	}
 	if r, err := LoadRemoval(dir); err == nil && r != nil {
 		return nil // of no use to anybody any more
 	}
@@ -138,6 +145,10 @@ func CheckFree(dir string) error {
 			id.Name, id.Address, id.Cluster.Name).
 			WithHint("use another --state-dir; to start over, stop clusterd and remove the directory " +
 				"(data stored only there is lost)")
+	} else if errors.Is(err, errUnconverted) {
+		return api.Errorf(api.CodeConflict, "%v", err).
+			WithHint("the director stays in its cluster, so init and join are not needed; to start over " +
+				"instead, stop clusterd and move the directory away")
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return api.Errorf(api.CodeConflict, "state directory %s is in use and damaged: %v", dir,
 			err).WithHint("use another --state-dir, or stop clusterd and move the directory away")
@@ -250,7 +261,10 @@ func (id *Identity) Write(dir string, makeStore func(dir string) error) (err err
 const nodeName = "node.json"
 
 func (id *Identity) nodeJSON() ([]byte, error) {
-	b, err := json.MarshalIndent(id, "", "  ")
+	b, err := json.MarshalIndent(struct {
+		Version int `json:"version"`
+		*Identity
+	}{statedir.Version, id}, "", "  ")
 	return append(b, '\n'), err
 }
 

@@ -46,6 +46,8 @@ type TokenMember struct {
 type tokenJSON struct {
 	Members []TokenMember `json:"m"`
 	Secret  []byte        `json:"s"`
+	// Authority is set only in tokens of release 506b534.
+	Authority []byte `json:"h,omitempty"`
 }
 
 // NewToken makes a token with a fresh secret.
@@ -59,7 +61,7 @@ func NewToken(members []cluster.Member) (Token, error) {
 }
 
 func (t Token) String() string {
-	b, err := json.Marshal(tokenJSON{t.Members, t.Secret[:]})
+	b, err := json.Marshal(tokenJSON{Members: t.Members, Secret: t.Secret[:]})
 	if err != nil {
 		panic(fmt.Sprintf("strings and bytes always marshal, got %v", err))
 	}
@@ -98,6 +100,10 @@ func ParseToken(s string) (Token, error) {
 	var j tokenJSON
 	if err := json.Unmarshal(b, &j); err != nil {
 		return bad("%v", err)
+	}
+	if j.Authority != nil {
+		return Token{}, api.Errorf(api.CodeUsage, "join token: it was created by release 506b534").
+			WithHint("upgrade the directors, then create a new token: clusterctl token create")
 	}
 	if len(j.Secret) != len(t.Secret) {
 		return bad("the secret is %d bytes long, expected %d", len(j.Secret), len(t.Secret))

@@ -15,6 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/node/host/statedir"
 )
 
 // Trust is whose keys this director accepts, on the raft port and in the API: those of the member
@@ -261,7 +262,10 @@ func (t *Trust) Save() error {
 const rosterName = "roster.json"
 
 func rosterJSON(r savedRoster) []byte {
-	b, err := json.MarshalIndent(r, "", "  ")
+	b, err := json.MarshalIndent(struct {
+		Version int `json:"version"`
+		savedRoster
+	}{statedir.Version, r}, "", "  ")
 	if err != nil {
 		panic(fmt.Sprintf("cannot encode a member list: %v (unexpected, because it contains only strings "+
 			"and numbers)", err))
@@ -274,6 +278,9 @@ func LoadRoster(dir string) (raftstore.Roster, error) {
 	var r raftstore.Roster
 	b, err := os.ReadFile(filepath.Join(dir, rosterName))
 	if err != nil {
+		return r, err
+	}
+	if err := statedir.CheckVersion(filepath.Join(dir, rosterName), b); err != nil {
 		return r, err
 	}
 	if err := json.Unmarshal(b, &r); err != nil {

@@ -19,7 +19,8 @@ var elsewhere = []node.EventKind{node.EventVRRPClaimed, node.EventVRRPConflict, 
 	node.EventLinkLoss, node.EventVRRPLooped, node.EventVRRPMoved, node.EventVRRPUnheard, node.EventVRRPWaits,
 	node.EventPortRemoved, node.EventPortRekeyed, node.EventPortImpostor, node.EventPortUnknown,
 	node.EventPortStranger,
-	node.EventPortFlood, node.EventCheckRestless, node.EventCheckFlapping, node.EventClusterGivenUp}
+	node.EventPortFlood, node.EventCheckRestless, node.EventCheckFlapping, node.EventClusterGivenUp,
+	node.EventClusterUpgrading}
 
 // consequences are conditions that may follow from others.
 var consequences = []node.EventKind{node.EventVRRPClaimed, node.EventVRRPConflict}

@@ -48,6 +48,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			s.From))
 	case r.Denied:
 		return text, service
+	case strings.Contains(r.Err, api.NotUpgraded):
+		return name + " " + api.NotUpgraded + ", so it cannot talk to the upgraded directors",
+			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
 	case strings.Contains(r.Err, api.WrongKey):
 		return text, fmt.Sprintf("if %[1]s was reinstalled: clusterctl member replace %[1]s; otherwise "+
 			"another host has taken its IP address: ip neigh show %[2]v",

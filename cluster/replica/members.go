@@ -199,8 +199,11 @@ func (r *Replica) maintainMembers() {
 		!r.cfg.Volatile {
 		m := r.cfg.Self
 		m.Learner = me.Learner
-		r.proposeSilently(&confRequest{raftpb.ConfChangeUpdateNode, m, me.Key})
-		return
+		// A new key waits until the rules allow it. The leader would report a refusal as a fault.
+		if m.Key == me.Key || r.state.CheckMember(r.entry(&me, nil), m, false) == nil {
+			r.proposeSilently(&confRequest{raftpb.ConfChangeUpdateNode, m, me.Key})
+			return
+		}
 	}
 	if r.leader != r.cfg.Self.ID || r.roster.Voters() >= maxVoters {
 		return

@@ -169,7 +169,8 @@ func (c *cli) examineHere(ctx context.Context, stateDir string) (*api.Examinatio
 // spare copy, so a restart does not repair it.
 func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
 	_, err := identity.LoadRoster(stateDir)
-	if err == nil || errors.Is(err, fs.ErrPermission) {
+	_, caErr := os.Stat(filepath.Join(stateDir, identity.AuthorityName)) // 506b534 has no such list
+	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, statedir.ErrNewer) || caErr == nil {
 		return f, false
 	}
 	return doctor.Finding{Check: "clusterd", Harm: doctor.Critical,

@@ -29,6 +29,9 @@ func (s *settings) claimRunDir() (release func(), err error) {
 	if err := os.MkdirAll(s.runDir, 0o755); err != nil {
 		return nil, err
 	}
+	if err := s.refuseLegacy(); err != nil {
+		return nil, err
+	}
 	lock, err := openOwn(s.lockPath(), 0o600)
 	if err != nil {
 		return nil, err
@@ -38,6 +41,11 @@ func (s *settings) claimRunDir() (release func(), err error) {
 		lock.Close()
 		return nil, fmt.Errorf("another clusterd is already running (pid %s, %s)", strings.TrimSpace(string(b)),
 			s.lockPath())
+	}
+	unmark, err := s.markRunFormat()
+	if err != nil {
+		lock.Close()
+		return nil, err
 	}
 	alone := s.file
 	if abs, err := filepath.Abs(alone); err == nil && alone != "" {
@@ -55,17 +63,19 @@ func (s *settings) claimRunDir() (release func(), err error) {
 		lock.Close()
 		return nil, err
 	}
-	return func() { _ = os.Remove(s.pidPath()); lock.Close() }, nil
+	return func() { _ = os.Remove(s.pidPath()); unmark(); lock.Close() }, nil
 }
 
-func (s *settings) writePID() error {
-	f, err := openOwn(s.pidPath(), 0o644)
+func (s *settings) writePID() error { return writeNumber(s.pidPath(), os.Getpid()) }
+
+func writeNumber(path string, n int) error {
+	f, err := openOwn(path, 0o644)
 	if err != nil {
 		return err
 	}
 	err = f.Truncate(0)
 	if err == nil {
-		_, err = fmt.Fprintln(f, os.Getpid())
+		_, err = fmt.Fprintln(f, n)
 	}
 	return errors.Join(err, f.Close())
 }

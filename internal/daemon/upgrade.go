@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorate/node/host"
+	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
 
@@ -23,12 +24,25 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 	refuse := func(format string, args ...any) error {
 		return &exitError{exitFatal, fmt.Errorf("upgrade: "+format, args...)}
 	}
+	if err := s.refuseLegacy(); err != nil {
+		return refuse("%w", err)
+	}
 	switch used, err := s.inUse(); {
 	case err != nil:
 		return refuse("%w", err)
 	case !used:
 		return refuse("clusterd is not running here: %s is not locked\n  remedy: start clusterd, or "+
 			"specify its run directory with --run-dir", s.lockPath())
+	}
+	alive, file, stateDir := host.ReadNote(s.runDir)
+	member := alive != 0 && file == ""
+	if err := s.checkRunFormat(); err != nil {
+		return refuse("%w", err)
+	}
+	if member {
+		if err := statedir.CheckFormat(stateDir); err != nil {
+			return refuse("%w", err)
+		}
 	}
 	path := s.pidPath()
 	before, err := os.Stat(path)
@@ -59,7 +73,7 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 		return refuse("the running clusterd was started from %s, which is not the same file as %s\n  "+
 			"remedy: install the new binary as %s and run %s --upgrade", old, self, old, old)
 	}
-	if alive, file, _ := host.ReadNote(s.runDir); alive != 0 && file == "" { // a member of a cluster
+	if member {
 		if err := otherBuild(ctx); err != nil {
 			return refuse("%w", err)
 		}

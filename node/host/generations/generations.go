@@ -76,6 +76,11 @@ func (s *Dir) Save(g cluster.Generation) error {
 	if err != nil {
 		return fmt.Errorf("generation %d: %w", g.Number, err)
 	}
+	if _, err := s.Head(g.Number); errors.Is(err, statedir.ErrNewer) {
+		return fmt.Errorf("not saved: %w", err)
+	}
+	// The value begins with a JSON object. In the store, the schema version covers its format.
+	value = append(fmt.Appendf(nil, `{"version":%d,`, statedir.Version), value[1:]...)
 	// The sum also covers what Hash does not: author, time, message.
 	b := append(fmt.Appendf(nil, "%x\n", sha256.Sum256(value)), value...)
 	if err := s.write(s.name(g.Number), b); err != nil {
@@ -102,7 +107,7 @@ func (s *Dir) Head(n int64) (cluster.Generation, error) {
 	if err != nil {
 		return cluster.Generation{}, err
 	}
-	value, err := wholeValue(path, b)
+	value, err := readableValue(path, b)
 	if err != nil {
 		return cluster.Generation{}, err
 	}
@@ -110,7 +115,7 @@ func (s *Dir) Head(n int64) (cluster.Generation, error) {
 }
 
 func decode(path string, n int64, b []byte) (cluster.Generation, error) {
-	value, err := wholeValue(path, b)
+	value, err := readableValue(path, b)
 	if err != nil {
 		return cluster.Generation{}, err
 	}
@@ -157,13 +162,23 @@ func wholeValue(path string, b []byte) ([]byte, error) {
 	return value, nil
 }
 
+// readableValue is wholeValue for a format version that this release knows.
+func readableValue(path string, b []byte) ([]byte, error) {
+	value, err := wholeValue(path, b)
+	if err != nil {
+		return nil, err
+	}
+	header, _, _ := bytes.Cut(value, []byte("\n"))
+	return value, statedir.CheckVersion(path, header)
+}
+
 func damaged(path string, err error) error { return fmt.Errorf("%s: %w: %w", path, ErrDamaged, err) }
 
 // SetActive makes an intact, saved generation the one Active returns.
 func (s *Dir) SetActive(n int64) error {
 	path, b, err := s.read(n)
 	if err == nil {
-		_, err = wholeValue(path, b)
+		_, err = readableValue(path, b)
 	}
 	if err != nil {
 		return fmt.Errorf("activate: %w", err)

@@ -51,6 +51,10 @@ func Member(dir string) (cluster.Member, error) {
 	}
 	id, err := parseIdentity(b)
 	if err != nil {
+		// A newer file is used as long as it parses, so that a downgrade does not cost the VIPs.
+		if err := CheckVersion(filepath.Join(dir, "node.json"), b); err != nil {
+			return cluster.Member{}, err
+		}
 		return cluster.Member{}, fmt.Errorf("%s is damaged (%w): %s", filepath.Join(dir, "node.json"), err,
 			JoinAnew(dir))
 	}

@@ -1,0 +1,146 @@
+package legacy
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"quorate/agent/identity"
+	"quorate/cluster"
+	"quorate/cluster/raftstore"
+	"quorate/node/host/statedir"
+)
+
+// unpack returns a state directory that 506b534 wrote.
+func unpack(t *testing.T, name string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if out, err := exec.Command("tar", "-xzf", "../../testdata/state/506b534.tar.gz", "-C", dir,
+		name).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return filepath.Join(dir, name)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func load(t *testing.T, dir string) raftstore.Loaded {
+	t.Helper()
+	disk := raftstore.OpenDisk(filepath.Join(dir, "raft"), nil)
+	l, err := disk.Load()
+	must(t, errors.Join(err, disk.Close()))
+	return l
+}
+
+// position is what raft has promised to remember.
+func position(l raftstore.Loaded) string {
+	text := fmt.Sprint(l.Snapshot.GetMetadata(), l.HardState)
+	for _, e := range l.Entries {
+		text += fmt.Sprintf(" %d@%d", e.GetIndex(), e.GetTerm())
+	}
+	return text
+}
+
+// A conversion that is interrupted after any step, even twice, ends like an uninterrupted one.
+func TestCrashAtEveryStep(t *testing.T) {
+	for crash := range len(steps("")) + 1 {
+		dir := unpack(t, "d2")
+		before := position(load(t, dir))
+		oldKey, err := os.ReadFile(filepath.Join(dir, "node.key"))
+		must(t, err)
+		// what a crash within the first step leaves
+		must(t, os.MkdirAll(filepath.Join(dir, keptName+".new", stagedName, "raft"), 0o700))
+		for range 2 {
+			for _, step := range steps(dir)[:crash] {
+				must(t, step())
+				if _, err := statedir.Member(dir); err != nil {
+					t.Fatalf("crash %d: the VRRP worker could not start: %v", crash, err)
+				}
+			}
+		}
+		u, err := Open(dir)
+		must(t, err)
+		id, err := identity.LoadIdentity(dir)
+		must(t, err)
+		if after := position(load(t, dir)); after != before {
+			t.Errorf("crash %d: the log was\n%s\nand is\n%s", crash, before, after)
+		}
+		listed, _ := id.Roster.Find(id.ID)
+		if u.Provisional(id.Self()) || !u.Provisional(listed) || len(id.Roster.Members) != 3 ||
+			len(id.Roster.Removed) != 3 {
+			t.Errorf("crash %d: %+v has the member list %+v", crash, id.Self(), id.Roster)
+		}
+
+		// The documented way back restores what 506b534 needs.
+		must(t, os.RemoveAll(filepath.Join(dir, "raft")))
+		for _, name := range oldNames {
+			must(t, os.Rename(filepath.Join(u.Kept, name), filepath.Join(dir, name)))
+		}
+		key, err := os.ReadFile(filepath.Join(dir, "node.key"))
+		must(t, err)
+		if l := load(t, dir); !bytes.Equal(key, oldKey) || position(l) != before ||
+			!bytes.Contains(l.Snapshot.GetData(), []byte(keyAuthority)) {
+			t.Errorf("crash %d: the old files were not kept", crash)
+		}
+		if crash == 0 { // and from there the director can be upgraded again
+			_, err = Open(dir)
+			must(t, err)
+			_, err = identity.LoadIdentity(dir)
+			must(t, err)
+		}
+	}
+}
+
+// The directors have snapshots from different points of the log, and derive the same member list.
+func TestDirectorsAgree(t *testing.T) {
+	var want []cluster.Member
+	indexes := map[uint64]bool{}
+	for _, name := range []string{"d1", "d2", "d3"} {
+		l := load(t, unpack(t, name))
+		indexes[l.Snapshot.GetMetadata().GetIndex()] = true
+		_, roster, err := convertStore(&l)
+		must(t, err)
+		if want == nil {
+			want = roster.Members
+		}
+		if !slices.Equal(roster.Members, want) {
+			t.Errorf("%s has %+v, d1 has %+v", name, roster.Members, want)
+		}
+	}
+	if len(indexes) != 3 {
+		t.Errorf("the fixture has snapshots at %v only", indexes)
+	}
+}
+
+// Directors that different releases convert must derive the same keys.
+func TestDerivationIsFrozen(t *testing.T) {
+	if got := seedOf([]byte("a key")).public(7).String(); got != "0WmNppnMAWPWqf/UEEoM9sueRxt650a5LuaWlB28z7o=" {
+		t.Errorf("the provisional key is %s", got)
+	}
+}
+
+// While 506b534 has the store open, nothing is converted.
+func TestStoreInUse(t *testing.T) {
+	dir := unpack(t, "d1")
+	disk := raftstore.OpenDisk(filepath.Join(dir, "raft"), nil)
+	_, err := disk.Load()
+	must(t, err)
+	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "in use by another process") {
+		t.Errorf("got %v", err)
+	}
+	must(t, disk.Close())
+	if kept, _ := exists(filepath.Join(dir, keptName)); kept {
+		t.Error("the conversion has begun")
+	}
+}

@@ -1,0 +1,108 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/agent/internal/legacy"
+	"quorate/agent/rules"
+	"quorate/agent/storage"
+	"quorate/cluster"
+	"quorate/internal/pulse"
+	"quorate/node"
+)
+
+const (
+	// upgradeLook is the interval at which an upgrade from 506b534 is advanced.
+	upgradeLook = 250 * time.Millisecond
+	// upgradeGrace is how long directors that start together may take before status reports them.
+	upgradeGrace = 3 * time.Second
+	// upgradeSilence is longer than the pause between two messages of a running member.
+	upgradeSilence = 15 * time.Second
+)
+
+// completeUpgrade runs until no member has a provisional key, and then deletes the files of
+// 506b534. See package legacy.
+func (s *Server) completeUpgrade(ctx context.Context, u *legacy.Upgrade) {
+	const what = "the upgrade from 506b534"
+	s.log.Info("this state directory was converted from release 506b534; the old files are kept until "+
+		"all directors are upgraded", "kept", u.Kept)
+	logged := ""
+	for pulse.Sleep(ctx, upgradeLook) {
+		s.mu.Lock()
+		st, done := s.store, s.removed != nil
+		s.mu.Unlock()
+		var err error
+		if st != nil && !done {
+			if done, err = advanceUpgrade(ctx, st, u); time.Since(s.began) > upgradeGrace {
+				s.finding(upgradeCondition(st, u), what)
+			}
+		}
+		if done {
+			if err = u.Finish(); err == nil {
+				s.finding(node.Condition{Kind: node.EventClusterUpgrading}, what)
+				s.log.Info("the files of release 506b534 are no longer needed and were deleted")
+				return
+			}
+		}
+		if err != nil && err.Error() != logged && ctx.Err() == nil {
+			logged = err.Error()
+			s.log.Warn("cannot complete "+what+" yet; retrying", "error", err)
+		}
+	}
+}
+
+// advanceUpgrade takes the next step, and reports whether the upgrade is complete.
+func advanceUpgrade(ctx context.Context, st cluster.Store, u *legacy.Upgrade) (done bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, storeBudget)
+	defer cancel()
+	now := st.Status()
+	if !now.HasQuorum {
+		return false, nil
+	}
+	// Replacing a key needs a newer schema version, and raiseRules would wait for every member.
+	if kv, _ := cluster.LocalKey(st, rules.KeyVersion); rules.VersionOf(kv) < legacy.SchemaVersion {
+		if now.Leader == now.Self.ID { // a second proposal would be reported as invalid
+			_, err = st.Txn(ctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, legacy.SchemaVersion))
+		}
+		return false, err
+	}
+	if u.Provisional(now.Self) {
+		return false, nil // the store proposes the new key
+	}
+	// Existing join tokens are from 506b534, or may name this director's provisional key.
+	if err := u.RevokeOnce(func() error { return revokeTokens(ctx, st) }); err != nil {
+		return false, err
+	}
+	return !slices.ContainsFunc(now.Members, u.Provisional), nil
+}
+
+// upgradeCondition names the members that the upgrade is waiting for. Its Text is empty if there
+// are none.
+func upgradeCondition(st storage.Store, u *legacy.Upgrade) node.Condition {
+	c := node.Condition{Kind: node.EventClusterUpgrading}
+	now := st.Status()
+	var names []string
+	for _, m := range now.Members {
+		if m.ID != now.Self.ID && u.Provisional(m) && time.Since(st.LastHeard(m.ID)) > upgradeSilence {
+			names = append(names, m.Name)
+		}
+	}
+	if len(names) == 0 {
+		return c
+	}
+	list := strings.Join(names, ", ")
+	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s; until then, anyone who has the "+
+		"old certificate authority's key can pose as %[1]s", list)
+	c.Todo = fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", list)
+	if now.HasQuorum {
+		c.Todo += fmt.Sprintf("; if %[1]s is permanently lost: clusterctl member remove %[1]s",
+			shellescape.Quote(names[0]))
+	}
+	return c
+}
