@@ -41,6 +41,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 	t.Run("trust", upgradeEndsTrustInTheAuthority)
 	t.Run("late", upgradeWithALateDirector)
 	t.Run("lost", upgradeWithALostDirector)
+	t.Run("recover", upgradeWithALostMajority)
 	t.Run("single", upgradeOfASingleDirector)
 	t.Run("removed", upgradeOfRemovedDirectors)
 }
@@ -248,6 +249,20 @@ func upgradeWithALostDirector(t *testing.T) {
 			f.pushes(ms[1], 6, ms...)
 		})
 	}
+}
+
+// If the majority never starts, clusterctl recover completes the upgrade.
+func upgradeWithALostMajority(t *testing.T) {
+	f := openFixture(t, firstRelease)
+	d1 := f.start("d1")
+	f.waitsFor(d1, "d2, d3")
+	if _, err := d1.Recover(t.Context(), []string{"d2", "d3"}, true); err != nil {
+		t.Fatal(err)
+	}
+	f.upgraded(d1)
+	f.agree(d1)
+	f.hasHistory(d1, 4)
+	f.pushes(d1, 5, d1)
 }
 
 func upgradeOfASingleDirector(t *testing.T) {
