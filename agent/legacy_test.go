@@ -261,6 +261,13 @@ func upgradeWithALostMajority(t *testing.T) {
 	}
 	f.upgraded(d1)
 	f.agree(d1)
+	eventually(t, "d1 no longer trusts the provisional keys", func() error {
+		me, err := d1.Me(t.Context())
+		if err == nil && len(me.Members) != 1 {
+			err = fmt.Errorf("it trusts %+v", me.Members)
+		}
+		return err
+	})
 	f.hasHistory(d1, 4)
 	f.pushes(d1, 5, d1)
 }
