@@ -2,8 +2,10 @@ package hosttest
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/tls"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
@@ -19,13 +21,39 @@ type SMTPServer struct {
 	mu    sync.Mutex
 	mails []string // commands and data of each session that delivered one
 	lines []string // of all sessions
+	quirk func(line string) string
+}
+
+// Replies of a quirk that are not sent as text.
+const (
+	SMTPDrop   = "drop"   // close the connection
+	SMTPSilent = "silent" // send nothing from now on
+)
+
+// SetQuirk overrides the server's replies. quirk gets each command, "" for the greeting and "." for
+// the end of a mail. It returns "" for the usual reply, or a reply that may end with SMTPDrop or
+// SMTPSilent.
+func (s *SMTPServer) SetQuirk(quirk func(line string) string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.quirk = quirk
+}
+
+// override returns the quirk's reply to a line.
+func (s *SMTPServer) override(line string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.quirk == nil {
+		return ""
+	}
+	return s.quirk(line)
 }
 
 func (s *SMTPServer) session(c net.Conn) {
 	defer func() { _ = c.Close() }()
 	say := func(text string) { _, _ = fmt.Fprint(c, text+"\r\n") }
 	secure := false
-	say("220 test")
+	say(cmp.Or(s.override(""), "220 test"))
 	var all strings.Builder
 	data := false
 	r := bufio.NewScanner(c)
@@ -35,14 +63,29 @@ func (s *SMTPServer) session(c net.Conn) {
 		s.mu.Lock()
 		s.lines = append(s.lines, line)
 		s.mu.Unlock()
+		if data && line != "." {
+			continue
+		}
+		reply := s.override(line)
 		switch {
-		case data && line == ".":
-			data = false
-			say("250 taken")
-			s.mu.Lock()
-			s.mails = append(s.mails, all.String())
-			s.mu.Unlock()
 		case data:
+			data, reply = false, cmp.Or(reply, "250 taken")
+			if reply[0] == '2' {
+				s.mu.Lock()
+				s.mails = append(s.mails, all.String())
+				s.mu.Unlock()
+			}
+			say(reply)
+		case strings.HasSuffix(reply, SMTPDrop):
+			_, _ = fmt.Fprint(c, strings.TrimSuffix(reply, SMTPDrop))
+			return
+		case strings.HasSuffix(reply, SMTPSilent):
+			_, _ = fmt.Fprint(c, strings.TrimSuffix(reply, SMTPSilent))
+			_, _ = io.Copy(io.Discard, c)
+			return
+		case reply != "":
+			data = strings.HasPrefix(reply, "354")
+			say(reply)
 		case strings.HasPrefix(line, "EHLO") && s.Tls != nil && !secure:
 			say("250-fine\r\n250 STARTTLS")
 		case strings.HasPrefix(line, "EHLO") && secure:

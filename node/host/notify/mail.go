@@ -22,6 +22,7 @@ type Mailer struct {
 	changed chan struct{} // the settings
 	done    chan struct{}
 	cancel  context.CancelFunc
+	relay   *RelayState
 
 	mu      sync.Mutex
 	to      Postbox
@@ -35,6 +36,7 @@ type letter struct {
 	subject, body string
 	at            time.Time
 	times         int // the same happened again before it was sent
+	rejections    int
 }
 
 func (l letter) mail() Mail {
@@ -50,6 +52,9 @@ const (
 	mailRetry    = time.Second // the first pause; it doubles
 	mailRetryMax = 5 * time.Minute
 	mailAge      = 12 * time.Hour // then a mail is news no more
+	// mailRejections is how often the server may reject a mail's content before the mail is dropped,
+	// so that it does not block the queue.
+	mailRejections = 5
 )
 
 // ErrDropped says that no mail waits any more, and that the last ones were not sent.
@@ -63,7 +68,7 @@ func NewMailer(log *slog.Logger, trouble func(error)) *Mailer {
 func newMailer(log *slog.Logger, retry time.Duration, trouble func(error)) *Mailer {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &Mailer{log: log, trouble: trouble, retry: retry, wake: make(chan struct{}, 1),
-		changed: make(chan struct{}, 1), done: make(chan struct{}), cancel: cancel}
+		changed: make(chan struct{}, 1), done: make(chan struct{}), cancel: cancel, relay: NewRelayState(log)}
 	go m.run(ctx)
 	return m
 }
@@ -71,7 +76,7 @@ func newMailer(log *slog.Logger, retry time.Duration, trouble func(error)) *Mail
 // Configure takes the settings of a configuration. What waits is tried with them at once, or
 // dropped if there is to be no mail any more.
 func (m *Mailer) Configure(g config.Global) {
-	t := PostboxOf(g)
+	t := PostboxOf(g).WithState(m.relay)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.to = t; len(t.to) == 0 || g.SMTPServer.V == "" {
@@ -184,6 +189,11 @@ func (m *Mailer) run(ctx context.Context) {
 				m.trouble(fmt.Errorf("mail %q to %s: %w", l.subject, to.server, err))
 			}
 			failing = true
+			if errors.Is(err, ErrMailRejected) && m.rejected(l) {
+				m.log.Warn("mail dropped", "subject", l.subject, "error", err)
+				pause = m.retry
+				continue
+			}
 			select {
 			case <-ctx.Done():
 			case <-time.After(pause):
@@ -201,4 +211,19 @@ func (m *Mailer) run(ctx context.Context) {
 		}
 		m.mu.Unlock()
 	}
+}
+
+// rejected counts a rejection of the mail at the head of the queue, and reports whether that has
+// dropped the mail.
+func (m *Mailer) rejected(l letter) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.queue) == 0 || !m.queue[0].at.Equal(l.at) {
+		return false
+	}
+	if m.queue[0].rejections++; m.queue[0].rejections < mailRejections {
+		return false
+	}
+	m.queue = m.queue[1:]
+	return true
 }

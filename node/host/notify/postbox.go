@@ -1,14 +1,17 @@
 package notify
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"fmt"
 	"net"
+	netmail "net/mail"
 	"net/netip"
 	"os"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +31,11 @@ type Postbox struct {
 	pass    string
 	roots   *x509.CertPool // whom to believe; nil: whom the host believes
 	timeout time.Duration
+
+	implicitTLS bool     // port 465 (RFC 8314 3.3)
+	host        string   // this host's name, if helo or from contains it by default
+	bare        []string // the addresses that the configuration gives without a domain
+	state       *RelayState
 }
 
 // Mail is what to send.
@@ -45,12 +53,21 @@ func PostboxOf(g config.Global) Postbox {
 	if _, _, err := net.SplitHostPort(t.server); err != nil {
 		t.server = net.JoinHostPort(t.server, "25")
 	}
+	t.implicitTLS = strings.HasSuffix(t.server, ":465")
+	for _, a := range append([]config.Value[string]{g.NotificationEmailFrom}, g.NotificationEmail...) {
+		if a.V != "" && !strings.Contains(a.V, "@") {
+			t.bare = append(t.bare, a.V)
+		}
+	}
 	for _, a := range g.NotificationEmail {
 		t.to = append(t.to, mailbox(a.V, hostPart(t.server)))
 	}
 	host, _ := os.Hostname()
 	if t.router == "" {
 		t.router = host
+	}
+	if t.helo == "" || !strings.Contains(t.from, "@") {
+		t.host = host
 	}
 	if t.helo == "" {
 		t.helo = host
@@ -95,53 +112,125 @@ func (t Postbox) Only(address string) Postbox {
 	return t
 }
 
-// Send delivers one mail, and returns what the server has said to it. Port 465 speaks TLS at once
-// (RFC 8314 3.3). Elsewhere STARTTLS is used where it is offered; whose certificate it is does not
-// matter, since without it the mail would travel in the clear (RFC 7435). A password, though, only
-// goes through TLS to a server whose certificate is right.
+// WithState returns a Postbox that shares what it learns about the server through state.
+func (t Postbox) WithState(state *RelayState) Postbox {
+	t.state = state
+	return t
+}
+
+// requiresTLS reports whether the configuration asks for TLS, by smtp_auth or by the port.
+func (t Postbox) requiresTLS() bool { return t.user != "" || t.implicitTLS }
+
+// Send delivers one mail and returns the server's answer. It uses STARTTLS where that is offered, and
+// falls back to keepalived's plain SMTP if EHLO or STARTTLS fails, unless the configuration asks for
+// TLS. A password is sent only over TLS, to a server with a valid certificate.
 func (t Postbox) Send(ctx context.Context, m Mail) (answer string, err error) {
-	host, port, err := net.SplitHostPort(t.server)
+	t = t.qualified(ctx, net.DefaultResolver.LookupCNAME)
+	content, err := t.compose(m)
 	if err != nil {
 		return "", err
 	}
-	n, err := strconv.Atoi(port)
-	if err != nil {
-		return "", err
+	send := func(open func(context.Context) (*smtpSession, error)) (string, error) {
+		s, err := open(ctx)
+		if err != nil {
+			return "", err
+		}
+		defer s.quit()
+		answer, skipped, err := s.transfer(t.envelope(), content, time.Since(m.Time))
+		if err != nil {
+			return "", err
+		}
+		for _, err := range skipped {
+			t.state.skipped(t.server, err)
+			answer += fmt.Sprintf(" (skipped %v)", err)
+		}
+		return answer, nil
 	}
-	policy, auth := mail.TLSOpportunistic, []mail.Option(nil)
-	if t.user != "" {
-		policy = mail.TLSMandatory
-		auth = append(auth, mail.WithSMTPAuth(mail.SMTPAuthAutoDiscover), mail.WithUsername(t.user),
-			mail.WithPassword(t.pass))
+	if !t.requiresTLS() && t.state.needsPlain(t.server) {
+		if answer, err = send(t.openPlain); err != nil {
+			t.state.renegotiate(false) // the server may require TLS by now
+		}
+		return answer, err
 	}
-	if n == 465 {
-		auth = append(auth, mail.WithSSL())
+	answer, err = send(t.openExtended)
+	var negotiation negotiationError
+	if !errors.As(err, &negotiation) || ctx.Err() != nil {
+		t.state.renegotiate(err == nil)
+		return answer, err
 	}
-	c, err := mail.NewClient(host, append(auth, mail.WithPort(n), mail.WithTimeout(t.timeout),
-		mail.WithHELO(t.helo), mail.WithTLSPolicy(policy),
-		mail.WithTLSConfig(&tls.Config{InsecureSkipVerify: t.user == "", ServerName: host, RootCAs: t.roots,
-			MinVersion: tls.VersionTLS12}))...) //nolint:gosec // see above
-	if err != nil {
-		return "", err
+	if answer, err = send(t.openPlain); err != nil {
+		return "", fmt.Errorf("%w (in plain text, after EHLO or STARTTLS failed: %s)", err, negotiation.Error())
 	}
+	t.state.fellBack(t.server, negotiation)
+	return answer + " (in plain text: EHLO or STARTTLS failed)", nil
+}
+
+// qualified replaces a short host name in the default HELO name and sender with the canonical name.
+// keepalived does the same, and many relays reject names without a domain.
+func (t Postbox) qualified(ctx context.Context, canonical func(context.Context, string) (string, error)) Postbox {
+	if t.host == "" || strings.Contains(t.host, ".") {
+		return t
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	name, err := canonical(ctx, t.host)
+	if name = strings.TrimSuffix(name, "."); err != nil || !strings.Contains(name, ".") {
+		return t
+	}
+	if t.helo == t.host {
+		t.helo = name
+	}
+	if user, ok := strings.CutSuffix(t.from, "@"+t.host); ok {
+		t.from = user + "@" + name
+	}
+	return t
+}
+
+func (t Postbox) envelope() envelope {
+	e := envelope{from: t.spellings(t.from)}
+	for _, to := range t.to {
+		e.to = append(e.to, t.spellings(to))
+	}
+	return e
+}
+
+// spellings lists the envelope forms of an address. If the domain was added by mailbox, the second
+// form is the bare name that keepalived sends.
+func (t Postbox) spellings(address string) []string {
+	if user, _, _ := strings.Cut(address, "@"); slices.Contains(t.bare, user) &&
+		(address == t.from || address == mailbox(user, hostPart(t.server))) {
+		return []string{address, user}
+	}
+	if a, err := netmail.ParseAddress(address); err == nil {
+		a.Name = ""
+		address = a.String()
+	}
+	return []string{strings.Trim(address, "<>")}
+}
+
+// compose returns the headers and the body. The body is 7-bit text, which needs no SMTP extension.
+func (t Postbox) compose(m Mail) ([]byte, error) {
+	const maxLine = 998 // RFC 5322 2.1.1
+
 	encoding, part := mail.EncodingUSASCII, mail.NoEncoding // readable lines, as from keepalived
-	if strings.ContainsFunc(m.Text, func(r rune) bool { return r >= 0x80 }) {
+	if !isASCII(m.Text) ||
+		slices.ContainsFunc(strings.Split(m.Text, "\n"), func(line string) bool { return len(line) > maxLine }) {
 		encoding, part = mail.EncodingQP, mail.EncodingQP
 	}
 	msg := mail.NewMsg(mail.WithEncoding(encoding))
-	if err := msg.From(t.from); err != nil {
-		return "", err
+	// The server decides whether an address is valid: keepalived passes on any text.
+	if msg.From(t.from) != nil {
+		msg.SetGenHeader("From", t.from)
 	}
-	if err := msg.To(t.to...); err != nil {
-		return "", err
+	if msg.To(t.to...) != nil {
+		msg.SetGenHeader("To", strings.Join(t.to, ", "))
 	}
 	msg.Subject(m.Subject)
 	msg.SetDateWithValue(m.Time)
 	msg.SetGenHeader(mail.HeaderXMailer, m.Program)
 	msg.SetBodyString(mail.TypeTextPlain, strings.ReplaceAll(m.Text, "\n", "\r\n"),
 		mail.WithPartEncoding(part))
-	ctx, cancel := context.WithTimeout(ctx, t.timeout)
-	defer cancel()
-	err = c.DialAndSendWithContext(ctx, msg)
-	return msg.ServerResponse(), err
+	var content bytes.Buffer
+	_, err := msg.WriteTo(&content)
+	return content.Bytes(), err
 }

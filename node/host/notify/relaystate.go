@@ -1,0 +1,64 @@
+package notify
+
+import (
+	"log/slog"
+	"sync"
+	"time"
+)
+
+// plainFor is how long mail goes straight to plain SMTP after a failed negotiation. Without it, each
+// mail would wait for a hanging handshake.
+const plainFor = time.Hour
+
+// RelayState remembers across mails that a server needs plain SMTP, and logs that once. A nil
+// RelayState remembers and logs nothing.
+type RelayState struct {
+	log *slog.Logger
+
+	mu     sync.Mutex
+	server string    // that needs plain SMTP; empty: none
+	until  time.Time // when STARTTLS is tried again
+}
+
+// NewRelayState returns the state of a sender that has not sent any mail yet.
+func NewRelayState(log *slog.Logger) *RelayState { return &RelayState{log: log} }
+
+func (r *RelayState) needsPlain(server string) bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.server == server && time.Now().Before(r.until)
+}
+
+// fellBack records that plain SMTP worked after the negotiation had failed with cause.
+func (r *RelayState) fellBack(server string, cause error) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.server != server {
+		r.log.Warn("sending mail in plain text: EHLO or STARTTLS failed", "server", server, "error", cause)
+	}
+	r.server, r.until = server, time.Now().Add(plainFor)
+}
+
+// renegotiate makes the next mail try STARTTLS. If recovered is set, a later fallback is logged again.
+func (r *RelayState) renegotiate(recovered bool) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.until = (time.Time{}); recovered {
+		r.server = ""
+	}
+}
+
+func (r *RelayState) skipped(server string, err error) {
+	if r != nil {
+		r.log.Warn("mail was not sent to one recipient", "server", server, "error", err)
+	}
+}
