@@ -76,6 +76,17 @@ func TestPrometheus(t *testing.T) {
 		t.Errorf("seconds with two owners: %v", v)
 	}
 
+	// This was d2's first takeover.
+	p.until(15*time.Second, "increase() shows the first takeover", func() string {
+		for _, counter := range []string{`quorate_vrrp_transitions_total{to="master",instance="d2"}`,
+			`quorate_events_total{event="vrrp.master",instance="d2"}`} {
+			if len(p.query("increase("+counter+"[5m]) > 0")) == 0 {
+				return "no increase of " + counter
+			}
+		}
+		return ""
+	})
+
 	// What a timer does every minute.
 	w.start("client", "/bin/sh", "-c", "while sleep 1; do sh "+filepath.Join(w.dir, "prometheus", "quorate", "refresh")+"; done")
 	w.joinAs("d2", "d4", "d4")

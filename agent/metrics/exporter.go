@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -32,6 +33,7 @@ type Exporter struct {
 	mu      sync.Mutex
 	began   time.Time
 	owners  Owners
+	traffic trafficMemory
 	leader  uint64
 	leaders uint64
 	quiet   int // calls of Tell in a row in which this director owned nothing
@@ -160,6 +162,12 @@ func (e *Exporter) look(ctx context.Context, v *View, most int) {
 		ctx, cancel := context.WithTimeout(ctx, servicesWait)
 		defer cancel()
 		v.Services = e.services(ctx, most)
+		e.mu.Lock()
+		if e.traffic == nil {
+			e.traffic = trafficMemory{}
+		}
+		v.absent = e.traffic.update(now, v.Services)
+		e.mu.Unlock()
 	}
 	if fs, err := procfs.NewDefaultFS(); err == nil && v.Compat.NodeExporter {
 		if st, err := fs.IPVSStats(); err == nil {
@@ -175,6 +183,7 @@ func (e *Exporter) look(ctx context.Context, v *View, most int) {
 func (e *Exporter) services(ctx context.Context, most int) (list []node.ServiceDetail) {
 	servers := 0
 	known := map[string]bool{}
+	var large []node.ServiceDetail // each has more real servers than the limit
 	for _, part := range []struct {
 		node.ServiceQuery
 		most int
@@ -187,13 +196,22 @@ func (e *Exporter) services(ctx context.Context, most int) (list []node.ServiceD
 			more = p.More
 			for _, d := range p.Services {
 				part.After = d.Service
-				if !known[d.Service] && servers+len(d.Servers) <= part.most {
+				switch {
+				case known[d.Service]:
+				case len(d.Servers) > most:
+					known[d.Service], large = true, append(large, d)
+				case servers+len(d.Servers) <= part.most:
 					known[d.Service] = true
 					servers += len(d.Servers)
 					list = append(list, d)
 				}
 			}
 		}
+	}
+	for _, d := range large { // these share the remaining room, failed servers first
+		d.Servers = slices.SortedStableFunc(slices.Values(d.Servers),
+			func(a, b node.RealServerStatus) int { return api.CompareBool(a.Up, b.Up) })[:(most-servers)/len(large)]
+		list = append(list, d)
 	}
 	return list
 }

@@ -37,7 +37,7 @@ var own = []family{
 		"events on this director by kind; docs/events.md lists the kinds"},
 	{"quorate_left_out", gauge, "what",
 		"number of items omitted from the metrics because there are too many, by type (instances, vips, " +
-			"trackers, flows or services)"},
+			"trackers, flows, services, or real_servers of the exported services)"},
 
 	{"quorate_vrrp_state", gauge, ofInstance + " state",
 		"1 for the instance's current state: init, backup, master or fault"},

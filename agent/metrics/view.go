@@ -1,8 +1,6 @@
 package metrics
 
 import (
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,7 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"quorate/api"
+	"quorate/ipvs"
 	"quorate/node"
+	"quorate/vrrp"
 )
 
 // View is what a director knows at one moment.
@@ -24,6 +24,8 @@ type View struct {
 	Twice   map[string]time.Duration
 	Leaders uint64 // changes of the leader
 	Compat  Compat
+
+	absent map[serverID]ipvs.Traffic // counters of real servers that are not in the kernel's table
 }
 
 // Bounds of what there is a series for, so that a large configuration does not burden Prometheus.
@@ -100,15 +102,19 @@ func (s *samples) node() {
 	for k, many := range wrong {
 		s.add("quorate_condition", float64(many), k[0], k[1])
 	}
-	for kind, many := range s.Events {
+	for kind, many := range withZeros(s.Events, eventKinds) {
 		s.add("quorate_events_total", float64(many), string(kind))
 	}
-	for kind, many := range n.Repairs {
+	for kind, many := range withZeros(n.Repairs, repairKinds) {
 		s.add("quorate_repairs_total", float64(many), kind)
 	}
 }
 
 func (s *samples) instances() {
+	var rejectReasons []string
+	for _, r := range vrrp.RejectReasons() {
+		rejectReasons = append(rejectReasons, r.String())
+	}
 	vips := 0
 	for _, in := range bound(s, "instances", s.Node.Instances, maxInstances) {
 		at := func(more ...string) []string {
@@ -123,18 +129,10 @@ func (s *samples) instances() {
 		s.add("quorate_vrrp_became_master_total", float64(in.BecameMaster), at()...)
 		s.add("quorate_vrrp_adverts_sent_total", float64(in.AdvertsSent), at()...)
 		s.add("quorate_vrrp_adverts_received_total", float64(in.AdvertsReceived), at()...)
-		for reason, many := range in.Rejected {
+		for reason, many := range withZeros(in.Rejected, rejectReasons) {
 			s.add("quorate_vrrp_adverts_rejected_total", float64(many), in.Name, reason)
 		}
-		for _, t := range in.Transitions {
-			s.add(
-				"quorate_vrrp_transitions_total",
-				float64(t.Count),
-				in.Name,
-				strings.ToLower(t.To),
-				t.Reason,
-			)
-		}
+		s.transitions(in)
 		owners := s.Owners[in.Name]
 		if owners == 0 && (in.State == "MASTER" || in.State == "BACKUP" && in.Master.IsValid()) {
 			owners = 1 // one that is no member, or does not reach this one but with its adverts
@@ -147,6 +145,21 @@ func (s *samples) instances() {
 		vips += len(in.VIPs)
 	}
 	s.add("quorate_left_out", float64(max(0, vips-maxVIPs)), "vips")
+}
+
+func (s *samples) transitions(in node.InstanceStatus) {
+	counts := map[[2]string]uint64{} // by state and reason
+	for to, reasons := range transitionReasons {
+		for _, reason := range reasons {
+			counts[[2]string{to, reason}] = 0
+		}
+	}
+	for _, t := range in.Transitions {
+		counts[[2]string{strings.ToLower(t.To), t.Reason}] += t.Count
+	}
+	for k, n := range counts {
+		s.add("quorate_vrrp_transitions_total", float64(n), in.Name, k[0], k[1])
+	}
 }
 
 func (s *samples) trackers() {
@@ -169,7 +182,9 @@ func (s *samples) services() {
 	s.add("quorate_services", float64(all.Partly), "partly")
 	s.add("quorate_services", float64(all.Dead), "dead")
 	s.add("quorate_left_out", float64(max(0, s.Node.Counts.All-len(s.Services))), "services")
+	omitted := 0
 	for _, v := range s.Services {
+		omitted += max(0, v.Total-len(v.Servers))
 		s.flag("quorate_service_served", v.At != node.Away, v.Service)
 		if !v.Suspended {
 			s.flag("quorate_service_quorum_lost", v.Lost, v.Service)
@@ -180,6 +195,7 @@ func (s *samples) services() {
 			s.server(v, r)
 		}
 	}
+	s.add("quorate_left_out", float64(omitted), "real_servers")
 }
 
 func (s *samples) server(v node.ServiceDetail, r node.RealServerStatus) {
@@ -189,15 +205,19 @@ func (s *samples) server(v node.ServiceDetail, r node.RealServerStatus) {
 	}
 	if r.Took > 0 {
 		s.add("quorate_check_duration_seconds", r.Took.Seconds(), at()...)
+	}
+	if !r.Sorry && r.Detail != node.NoCheck {
 		s.add("quorate_check_failures_total", float64(r.Misses), at()...)
 	}
-	k := r.Kernel
-	if k == nil {
+	k, known := s.absent[serverID{v.Service, r.Server}]
+	if r.Kernel != nil {
+		k = r.Kernel.Traffic
+		s.add("quorate_real_server_weight", float64(r.Kernel.Weight), at()...)
+		s.add("quorate_real_server_connections", float64(r.Kernel.Active), at("active")...)
+		s.add("quorate_real_server_connections", float64(r.Kernel.Inactive), at("inactive")...)
+	} else if !known {
 		return
 	}
-	s.add("quorate_real_server_weight", float64(k.Weight), at()...)
-	s.add("quorate_real_server_connections", float64(k.Active), at("active")...)
-	s.add("quorate_real_server_connections", float64(k.Inactive), at("inactive")...)
 	s.add("quorate_real_server_connections_total", float64(k.Conns), at()...)
 	s.add("quorate_real_server_bytes_total", float64(k.BytesIn), at("in")...)
 	s.add("quorate_real_server_bytes_total", float64(k.BytesOut), at("out")...)
@@ -252,8 +272,8 @@ func (s *samples) flows() {
 	s.add("quorate_flows_connections", float64(f.Conns))
 	s.add("quorate_flows_waiting", float64(f.Waiting))
 	s.add("quorate_flows_lacking_changes", float64(max(0, f.Rev-f.Injected)))
-	for _, why := range slices.Sorted(maps.Keys(f.Dropped)) {
-		s.add("quorate_flows_dropped_total", float64(f.Dropped[why]), why)
+	for why, n := range withZeros(f.Dropped, flowDropReasons) {
+		s.add("quorate_flows_dropped_total", float64(n), why)
 	}
 	for _, v := range bound(s, "flows", f.VIPs, maxVIPs) {
 		if v.Here {

@@ -136,7 +136,7 @@ var layer = map[string][]string{
 	"agent/identity": {"api", "cluster", "cluster/raftstore", "node/host/statedir"},
 	"agent/inbound":  {"agent/identity", "cluster", "node"},
 	"agent/leases":   {"agent/rules", "cluster", "cluster/holder", "node/host/clock", "internal/pulse"},
-	"agent/metrics":  {"api", "cluster", "node"},
+	"agent/metrics":  {"api", "cluster", "ipvs", "node", "vrrp"},
 	"agent/journal":  {"agent/identity", "node", "node/host/clock", "internal/pulse"},
 	"agent/push": {"agent/fleet", "agent/identity", "agent/rules", "api", "api/health", "cluster",
 		"cluster/rollout", "config", "node", "node/directors", "internal/pulse"},
