@@ -125,7 +125,7 @@ func (t Postbox) requiresTLS() bool { return t.user != "" || t.implicitTLS }
 // falls back to keepalived's plain SMTP if EHLO or STARTTLS fails, unless the configuration asks for
 // TLS. A password is sent only over TLS, to a server with a valid certificate.
 func (t Postbox) Send(ctx context.Context, m Mail) (answer string, err error) {
-	t = t.qualified(ctx, net.DefaultResolver.LookupCNAME)
+	t = t.qualified(ctx, t.state.canonicalName)
 	content, err := t.compose(m)
 	if err != nil {
 		return "", err

@@ -1,7 +1,9 @@
 package notify
 
 import (
+	"context"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 )
@@ -9,6 +11,9 @@ import (
 // plainFor is how long mail goes straight to plain SMTP after a failed negotiation. Without it, each
 // mail would wait for a hanging handshake.
 const plainFor = time.Hour
+
+// lookupEvery limits how often a mail waits for a name server that does not answer.
+const lookupEvery = 5 * time.Minute
 
 // RelayState remembers across mails that a server needs plain SMTP, and logs that once. A nil
 // RelayState remembers and logs nothing.
@@ -18,10 +23,29 @@ type RelayState struct {
 	mu     sync.Mutex
 	server string    // that needs plain SMTP; empty: none
 	until  time.Time // when STARTTLS is tried again
+
+	canonical string // this host's name, as last resolved
+	lookedUp  time.Time
 }
 
 // NewRelayState returns the state of a sender that has not sent any mail yet.
 func NewRelayState(log *slog.Logger) *RelayState { return &RelayState{log: log} }
+
+// canonicalName resolves this host's name. If that fails, it returns the last known result.
+func (r *RelayState) canonicalName(ctx context.Context, host string) (string, error) {
+	if r == nil {
+		return net.DefaultResolver.LookupCNAME(ctx, host)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.lookedUp) > lookupEvery {
+		if name, err := net.DefaultResolver.LookupCNAME(ctx, host); err == nil {
+			r.canonical = name
+		}
+		r.lookedUp = time.Now()
+	}
+	return r.canonical, nil
+}
 
 func (r *RelayState) needsPlain(server string) bool {
 	if r == nil {
