@@ -254,6 +254,9 @@ func (s *Services) Status(here func(netip.Addr) bool) ([]ServiceStatus, ServiceC
 		row := s.status(v, here)
 		if len(row.Servers) > serversShown {
 			slices.SortStableFunc(row.Servers, func(a, b RealServerStatus) int {
+				if !a.Up && !b.Up { // the latest failures first: a push is judged by them
+					return cmp.Compare(b.ChangedAt, a.ChangedAt)
+				}
 				return cmp.Compare(rank(a), rank(b))
 			})
 			row.Servers = row.Servers[:serversShown:serversShown]

@@ -171,13 +171,29 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	s.note(v, sv.Service, text, todo)
 }
 
+// OmitsFailures reports whether Servers lacks real servers that are down. A status lists only the
+// worst servers of a large service.
+func (sv ServiceStatus) OmitsFailures() bool {
+	down := 0
+	for _, rs := range sv.Servers {
+		if !rs.Up && !rs.Sorry {
+			down++
+		}
+	}
+	return down < sv.Total-sv.Up
+}
+
 // lostByOrder reports whether a service would have its quorum if nobody had taken servers out.
 func (sv ServiceStatus) lostByOrder() bool {
-	weight := 0
+	weight, listedWeight, omitted := 0, 0, sv.Up
 	for _, rs := range sv.Servers {
-		if rs.Up {
+		if listedWeight += rs.Weight; rs.Up {
 			weight += rs.Weight
+			omitted--
 		}
+	}
+	if omitted > 0 && len(sv.Servers) > 0 { // healthy servers without a row count with the mean weight
+		weight += omitted * listedWeight / len(sv.Servers)
 	}
 	return sv.Lost && sv.Taken > 0 && weight >= sv.Quorum
 }

@@ -189,6 +189,9 @@ func (h Health) worse(now Health, n int64) (out []string) {
 		// servers that have never answered may go at any time, and the push is not to blame
 		sure := i < 0 || slices.ContainsFunc(old.Servers,
 			func(r node.RealServerStatus) bool { return r.Up && !r.Doubted })
+		// failed servers may have filled the list, so that no healthy one has a row
+		sure = sure || old.Up > 0 && !slices.ContainsFunc(old.Servers,
+			func(r node.RealServerStatus) bool { return r.Up })
 		if v.Lost && !old.Lost && v.Added != n && sure {
 			out = append(out, fmt.Sprintf("%s is below its service quorum of %d", v.Service, v.Quorum))
 		}
