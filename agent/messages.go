@@ -18,9 +18,10 @@ const topicAlerts = "alerts"
 func (s *Server) openMessenger() {
 	s.messenger = messenger.New(messenger.Config{Dir: s.cfg.StateDir, Fleet: s.fleet, Feed: s.events,
 		Policy: s.gens.Policy, Log: s.log.With("part", "messages"),
-		Publish: func(b []byte) error { return s.streams.Publish(topicAlerts, b) },
-		Finding: func(c node.Condition) { s.finding(c, "messages") },
-		Store:   func() cluster.Store { return s.storeNow() }})
+		Publish:  func(b []byte) error { return s.streams.Publish(topicAlerts, b) },
+		Finding:  func(c node.Condition) { s.finding(c, "messages") },
+		Services: s.ownServices,
+		Store:    func() cluster.Store { return s.storeNow() }})
 }
 
 // tellMessenger has it tell whom the configuration names that is saved here. Most of one that names

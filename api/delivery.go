@@ -10,6 +10,8 @@ type Delivery struct {
 	To     string `json:"to"`
 	Answer string `json:"answer,omitempty"` // what the server has said
 	Error  string `json:"error,omitempty"`
+	// RetryAfter is set if the server has throttled a relayed notification: the seconds to wait.
+	RetryAfter int `json:"retry_after,omitempty"`
 }
 
 // NotifyTest is the answer to a test of notifications.

@@ -20,7 +20,13 @@ type inbox struct {
 	list []message
 }
 
-type message struct{ From, Title, Text string }
+type message struct {
+	From, Title, Text string
+	Alerts            []struct {
+		Key, Kind, What string
+		Over            bool
+	}
+}
 
 // hook serves a webhook on a host.
 func (w *world) hook(host string) *inbox {

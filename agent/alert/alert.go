@@ -57,6 +57,8 @@ type Told struct {
 	State string    `json:"state"`           // the owner, or the severity; empty: all is well
 	At    time.Time `json:"at"`              // when it came to that
 	Count int       `json:"count,omitempty"` // of messages about it that came shortly after each other
+	// Pending identifies the receivers that do not have the alert yet. The machine ignores it.
+	Pending []string `json:"pending,omitempty"`
 }
 
 // Event is an input.

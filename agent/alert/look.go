@@ -19,20 +19,23 @@ func (m *Machine) look(st *health.Status) {
 		ahead[n.Name], silent[n.Name] = n.Ahead, n.State == "unreachable"
 	}
 	m.recognize(st, ahead)
-	for _, v := range st.VIPs { // moves of which no journal has told
-		if since := v.Since.Add(-ahead[v.Owner]); v.Owner != "" && !v.Since.IsZero() {
-			m.moved(v.Instance, v.Owner, v.Reason, since)
-		}
-	}
+	m.checkOwners(st, ahead)
 	found := map[string]Alert{}
 	add := func(a Alert) { found[a.Key] = a }
 	services := map[string]bool{}
-	listed := st.Counts.Partly+st.Counts.Dead <= len(st.Services) // else a problem has their number
+	omitted := map[string]bool{}   // services with failed servers that the status does not name
+	named := map[string]bool{}     // keys of the servers that it names for those
+	listed := listsAllFailures(st) // else a problem has their number
 	if listed {
 		for _, s := range st.Services {
 			services[s.Service] = true
 			for _, a := range m.failed(s) {
 				add(a)
+			}
+			if omitted[s.Service] = s.OmitsFailures(); omitted[s.Service] {
+				for _, r := range s.Servers {
+					named[m.serverKey(s.Service, r.Server)] = true
+				}
 			}
 		}
 	}
@@ -48,10 +51,28 @@ func (m *Machine) look(st *health.Status) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(m.records)) {
 		a := m.records[key].alert
+		if a.Kind == Server && omitted[a.Subject] && !named[key] {
+			continue // it may still be down
+		}
 		if _, is := found[key]; !is && a.Kind != Moved && (listed || a.Kind == Problem) && !silent[a.On] {
 			m.lasts(Alert{Key: key}, st.Time)
 		}
 	}
+}
+
+// listsAllFailures reports whether a status has a row for every service with a failed server.
+func listsAllFailures(st *health.Status) bool {
+	failing := 0
+	for _, s := range st.Services {
+		if s.Up < s.Total {
+			failing++
+		}
+	}
+	return st.Counts.All <= len(st.Services) || st.Counts.Partly+st.Counts.Dead <= failing
+}
+
+func (m *Machine) serverKey(service, server string) string {
+	return m.key("server", service) + " > " + server
 }
 
 // recognize finds instances and services that have another name than people know them by: they have
@@ -106,6 +127,14 @@ func (m *Machine) recognize(st *health.Status, ahead map[string]time.Duration) {
 			return r.state == v.Owner && r.alert.Since.Sub(since).Abs() <= slack
 		})
 	}
+	if st.Generation != m.pushedAs {
+		m.pushed, m.pushedAs = m.now, st.Generation
+	}
+	// A status of many services omits healthy ones. Without a recent push, a service that is missing
+	// has recovered and was not renamed.
+	if st.Counts.All > len(st.Services) && m.now-m.pushed > time.Minute {
+		return
+	}
 	for _, s := range st.Services {
 		for _, r := range s.Servers {
 			if !r.Up && !open[s.Service] {
@@ -141,7 +170,7 @@ func (m *Machine) failed(s health.ServiceStatus) (list []Alert) {
 		if r.Up || r.Sorry {
 			continue
 		}
-		list = append(list, Alert{Key: m.key("server", s.Service) + " > " + r.Server, Kind: Server,
+		list = append(list, Alert{Key: m.serverKey(s.Service, r.Server), Kind: Server,
 			Subject: s.Service, Server: r.Server, Severity: config.SeverityWarning, Since: r.Since,
 			Name: r.Server + " of " + s.Service, What: "failed: " + r.Detail,
 			Todo: "clusterctl why " + shellescape.Quote(r.Server)})

@@ -25,7 +25,7 @@ const (
 	calm      = time.Hour        // after which a thing that has flapped is like any other
 	slack     = 10 * time.Second // between what two directors take for the time of one event
 	late      = 10 * time.Minute // an event that is older than the last one by more: a clock was set
-	keep      = 200              // things that the others are told of
+	keep      = 20000            // things that the others are told of
 )
 
 // Machine is one director's. Its caller is one goroutine; times are instants of a clock that never
@@ -37,6 +37,8 @@ type Machine struct {
 	names    map[string]string // of what was renamed: those in the keys, by the present ones
 	sent     []time.Duration   // messages of the last hour
 	last     map[string]bool   // instances and services of the last status
+	pushed   time.Duration     // when a status first showed the present generation
+	pushedAs int64             // that generation
 	nextLook time.Duration
 	nextTell time.Duration
 	news     bool // for the others
@@ -178,7 +180,7 @@ func (m *Machine) change(state string, at time.Time, a Alert) {
 	if old := r.changed.Sub(at); same || old > slack && old < late {
 		return
 	}
-	r.state, r.changed, r.alert = state, at, a
+	r.state, r.changed, r.alert, r.next = state, at, a, state
 	if r.unsent++; r.unsent == 1 {
 		r.first = m.now
 	}
@@ -216,6 +218,14 @@ func (m *Machine) Told() []Told {
 		return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Alert.Key, b.Alert.Key))
 	})
 	return list[:min(len(list), keep)]
+}
+
+// ToldAt is the time of the last reported change of an object; zero if none was reported.
+func (m *Machine) ToldAt(key string) time.Time {
+	if r := m.records[key]; r != nil {
+		return r.told.At
+	}
+	return time.Time{}
 }
 
 // rest is how long nobody is told again of a thing that changes all the time: after the sixth
@@ -320,7 +330,7 @@ func (r *record) words() (Alert, bool) {
 		a.Times = r.unsent
 	}
 	if a.Kind == Moved {
-		if a.Name, a.What = a.Subject, movedText(r.told.State, r.state); r.told.State == "" {
+		if a.Name, a.What = a.Subject, movedText(r.told.State, r.state); r.told.State == "" && !isSplit(r.state) {
 			a.Severity = config.SeverityInfo
 		}
 		a.Todo = "clusterctl why " + shellescape.Quote(a.Subject)
@@ -335,10 +345,14 @@ func (r *record) words() (Alert, bool) {
 
 // movedText says where addresses were and are.
 func movedText(from, to string) string {
-	switch from {
-	case "":
+	switch {
+	case isSplit(to):
+		return "had several owners at once (split brain): " + to
+	case isSplit(from):
+		return "went back to a single owner: " + to
+	case from == "":
 		return "went to " + to
-	case to:
+	case from == to:
 		return "returned to " + to
 	}
 	return "moved from " + from + " to " + to

@@ -108,8 +108,14 @@ func (a Alert) title() string {
 	return a.Text()
 }
 
+// group is one alert that stands for count alerts with the same text.
+type group struct {
+	Alert
+	count int
+}
+
 // merged has one alert for several of which the same is told.
-func merged(alerts []Alert) (list []Alert) {
+func merged(alerts []Alert) (list []group) {
 	names := map[string][]string{}
 	same := func(a Alert) string {
 		return strings.Join([]string{string(a.Kind), a.What, a.Because, fmt.Sprint(a.Over, a.Severity)}, "|")
@@ -117,12 +123,12 @@ func merged(alerts []Alert) (list []Alert) {
 	for _, a := range alerts {
 		key := same(a)
 		if names[key] = append(names[key], a.Name); a.Name == "" || len(names[key]) == 1 {
-			list = append(list, a)
+			list = append(list, group{a, 1})
 		}
 	}
 	for k, a := range list {
-		if all := names[same(a)]; a.Name != "" && len(all) > 1 {
-			list[k].Name, list[k].Times = some(all), 0
+		if all := names[same(a.Alert)]; a.Name != "" && len(all) > 1 {
+			list[k].Name, list[k].Times, list[k].count = some(all), 0, len(all)
 		}
 	}
 	return list
@@ -141,17 +147,26 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// shown is how many alerts a text has. The others are to be seen in the status.
-const shown = 15
+// MaxItems is how many paragraphs a text has. Further alerts are only counted.
+const MaxItems = 15
 
 // Items are the alerts in words, a paragraph each. bold marks the first line.
-func (m Message) Items(bold func(string) string) (list []string) {
-	all := merged(m.Alerts)
-	for k, a := range all {
-		if k == shown && len(all) > shown+1 {
-			list = append(list, fmt.Sprintf("and %d more: clusterctl status", len(all)-shown))
+func (m Message) Items(bold func(string) string) []string {
+	if len(merged(m.Alerts)) == MaxItems+1 { // as short as a line that counts it
+		return m.ItemsUpTo(MaxItems+1, bold)
+	}
+	return m.ItemsUpTo(MaxItems, bold)
+}
+
+// ItemsUpTo returns at most limit paragraphs, and one more that counts the remaining alerts.
+func (m Message) ItemsUpTo(limit int, bold func(string) string) (list []string) {
+	left := len(m.Alerts)
+	for k, a := range merged(m.Alerts) {
+		if k == limit {
+			list = append(list, fmt.Sprintf("and %d more: clusterctl status", left))
 			break
 		}
+		left -= a.count
 		text := bold(a.title())
 		if a.Times > 1 {
 			text += fmt.Sprintf("\n%d changes, the last at %s", a.Times, clock(a.Since))

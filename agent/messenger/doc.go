@@ -2,5 +2,6 @@
 // alert.Machine, which decides who is told of what, with the events and the status of all
 // directors.
 //
-// To read first: messenger.go; outbox.go delivers.
+// To read first: messenger.go; outbox.go delivers; record.go hands undelivered alerts to the next
+// sender.
 package messenger

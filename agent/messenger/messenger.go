@@ -1,26 +1,27 @@
 package messenger
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"quorate/agent/alert"
 	"quorate/agent/events"
 	"quorate/agent/fleet"
-	"quorate/agent/identity"
+	"quorate/agent/webhook"
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/cluster/stream"
 	"quorate/config"
 	"quorate/internal/pulse"
 	"quorate/node"
@@ -28,7 +29,7 @@ import (
 	"quorate/node/host/notify"
 )
 
-// Config is what a Messenger needs. All is required.
+// Config is what a Messenger needs. All but Services is required.
 type Config struct {
 	Dir    string // what people know is kept in it
 	Fleet  *fleet.Members
@@ -41,6 +42,9 @@ type Config struct {
 	// Finding tells of what is wrong, and keeps it; without a Text nothing is.
 	Finding func(node.Condition)
 	Log     *slog.Logger
+	// Services returns a page of this director's services. Without it, alerts cover only the services
+	// and real servers that the status lists.
+	Services func(context.Context, node.ServiceQuery) (node.ServicePage, error)
 }
 
 const (
@@ -61,23 +65,33 @@ type Messenger struct {
 	quorum time.Time
 
 	// Of Run alone:
-	rules   alert.Rules
-	machine *alert.Machine
-	boxes   []*outbox
-	status  *health.Status
-	open    map[int]int // messages, and how many receivers have not answered
-	sends   bool
-	kept    []byte
-	news    <-chan api.News
-	leave   func()
+	rules     alert.Rules
+	machine   *alert.Machine
+	boxes     []*outbox
+	status    *health.Status
+	open      map[int]int           // messages, and how many of their letters are waiting
+	pending   map[string]alert.Told // by key: sent alerts that some receivers lack
+	shared    []alert.Told          // the record after its first piece
+	cursor    int                   // in shared: the start of the next piece
+	unshared  int                   // entries of shared that are left to publish
+	nextSave  <-chan time.Time
+	nextPiece <-chan time.Time
+	looking   bool // a status is being fetched
+	lookAgain bool
+	sends     bool
+	kept      []byte
+	news      <-chan api.News
+	leave     func()
 
-	relaying chan struct{} // one letter at a time goes by other directors
+	relaying   chan struct{} // one letter at a time goes by other directors
+	mail       *notify.RelayState
+	incomplete atomic.Bool // the last look could not list all unhealthy services
 }
 
 // New returns one that does nothing before Run.
 func New(cfg Config) *Messenger {
 	return &Messenger{cfg: cfg, input: make(chan any, 100), open: map[int]int{}, quorum: time.Now(),
-		relaying: make(chan struct{}, 1)}
+		relaying: make(chan struct{}, 1), pending: map[string]alert.Told{}, mail: notify.NewRelayState(cfg.Log)}
 }
 
 type (
@@ -120,6 +134,7 @@ func (m *Messenger) Run(ctx context.Context) {
 		m.cfg.Log.Warn("the record of sent notifications is lost", "error", err)
 	}
 	m.machine = alert.New(clock.Instant(), before)
+	m.inherit(before)
 	m.leave = func() {}
 	defer func() { m.leave() }()
 	go m.watchRole(ctx)
@@ -137,6 +152,11 @@ func (m *Messenger) Run(ctx context.Context) {
 			} else if n.Entry != nil {
 				m.step(ctx, alert.Entry{Entry: *n.Entry})
 			}
+		case <-m.nextSave:
+			m.nextSave = nil
+			m.save(m.record())
+		case <-m.nextPiece:
+			m.publishPiece()
 		case <-alarm.C:
 			m.step(ctx, alert.Tick{})
 		}
@@ -152,22 +172,53 @@ func (m *Messenger) take(ctx context.Context, v any) {
 		m.rules = v
 		m.receivers(ctx)
 	case heard:
+		m.inherit(v)
 		m.step(ctx, alert.Heard{List: v})
-		m.keep(m.machine.Told())
+		if m.nextSave == nil { // once for several pieces
+			m.nextSave = time.After(time.Second)
+		}
 	case role:
 		if v.sends = v.sends && m.rules.Any(); v.sends != m.sends {
-			m.sends = v.sends
-			m.follow(m.sends)
-			m.receivers(ctx)
-			m.step(ctx, alert.Role{Sends: m.sends})
+			m.follow(v.sends)
+			m.setRole(ctx, v.sends)
 		}
 	case looked:
-		m.status = v.status
+		m.status, m.looking = v.status, false
 		m.step(ctx, alert.Looked{Status: v.status})
+		if m.lookAgain {
+			m.startLook(ctx)
+		}
 	case worded:
 		m.post(ctx, v)
 	case outcome:
 		m.came(ctx, v)
+	}
+}
+
+// setRole starts or stops sending. Undelivered alerts pass from one sender to the next.
+func (m *Messenger) setRole(ctx context.Context, sends bool) {
+	if !sends {
+		m.notePending()
+	}
+	m.sends = sends
+	m.receivers(ctx)
+	m.resume(slices.Collect(maps.Values(m.pending)))
+	m.step(ctx, alert.Role{Sends: sends})
+}
+
+// startLook fetches the status. Fetches do not overlap, so that an old status never follows a new one.
+func (m *Messenger) startLook(ctx context.Context) {
+	if m.lookAgain = m.looking; !m.looking {
+		m.looking = true
+		go func() { m.report(ctx, looked{m.look(ctx)}) }()
+	}
+}
+
+// report passes Run the result of work that Run has started. Unlike say, it never drops the result.
+func (m *Messenger) report(ctx context.Context, v any) {
+	select {
+	case m.input <- v:
+	case <-ctx.Done():
 	}
 }
 
@@ -185,38 +236,12 @@ func (m *Messenger) step(ctx context.Context, ev alert.Event) {
 	for _, a := range m.machine.Ready() {
 		switch a := a.(type) {
 		case alert.Look:
-			go func() { m.say(looked{m.cfg.Fleet.Status(ctx)}) }()
+			m.startLook(ctx)
 		case alert.Send:
 			go m.word(ctx, a, m.status)
 		case alert.Tell:
-			m.keep(a.List)
-			if err := m.cfg.Publish(fitting(a.List)); err != nil {
-				m.cfg.Log.Warn("cannot share the record of sent notifications with the other directors", "error", err)
-			}
+			m.share()
 		}
-	}
-}
-
-// fitting is as much of a list as can be published, the last first.
-func fitting(list []alert.Told) []byte {
-	for {
-		b := cluster.JSON(list)
-		if len(b) <= stream.MaxData {
-			return b
-		}
-		list = list[:len(list)*3/4]
-	}
-}
-
-// keep saves what people know for the next process.
-func (m *Messenger) keep(list []alert.Told) {
-	b := cluster.JSON(list)
-	if len(list) == 0 || bytes.Equal(b, m.kept) {
-		return
-	}
-	m.kept = b
-	if err := identity.ReplaceFile(filepath.Join(m.cfg.Dir, fileName), b); err != nil {
-		m.cfg.Log.Debug("cannot save the record of sent notifications", "error", err) // shown in status
 	}
 }
 
@@ -225,7 +250,7 @@ func (m *Messenger) word(ctx context.Context, s alert.Send, st *health.Status) {
 	ev := m.cfg.Feed.Since(ctx, m.cfg.Fleet.Now().Add(-history))
 	msg := alert.NewMessage(s.Alerts, st, &ev)
 	m.sign(&msg)
-	m.say(worded{s.ID, msg})
+	m.report(ctx, worded{s.ID, msg})
 }
 
 func (m *Messenger) sign(msg *alert.Message) {
@@ -241,15 +266,8 @@ func (m *Messenger) post(ctx context.Context, w worded) {
 	}
 	n := 0
 	for _, o := range m.boxes {
-		own := w.m.Only(o.wants)
-		if len(own.Alerts) == 0 {
-			continue
-		}
-		select {
-		case o.letters <- letter{w.id, own}:
-			n++
-		default:
-			m.cfg.Log.Warn("notification dropped: the queue is full", "to", o.name)
+		if own := w.m.Only(o.wants); len(own.Alerts) > 0 {
+			n += o.add([]int{w.id}, own)
 		}
 	}
 	if m.open[w.id] = n; n == 0 {
@@ -274,18 +292,34 @@ func (m *Messenger) came(ctx context.Context, o outcome) {
 	case o.last:
 		m.cfg.Log.Warn("notification dropped", "to", o.from.name, "error", o.err)
 	}
-	if (o.err == nil) != (o.from.wrong == nil) || o.by != o.from.by {
+	if (o.err == nil) != (o.from.wrong == nil) || o.by != o.from.by ||
+		isThrottled(o.err) != isThrottled(o.from.wrong) {
 		o.from.wrong, o.from.by = o.err, o.by
 		m.conditions()
 	}
-	left, is := m.open[o.id]
-	switch {
-	case !is || !o.last:
-	case told, left == 1:
-		m.done(ctx, o.id, false)
-	default:
-		m.open[o.id]--
+	if !o.last {
+		m.share() // this receiver may lack what the others have
+		return
 	}
+	shared := false
+	for _, id := range o.ids {
+		switch left := m.open[id]; {
+		case left == 0:
+		case told, left == 1:
+			m.done(ctx, id, false)
+			shared = true
+		default:
+			m.open[id]--
+		}
+	}
+	if !shared && o.from.idle() { // or the next sender would repeat what this receiver has
+		m.share()
+	}
+}
+
+func isThrottled(err error) bool {
+	var t webhook.Throttled
+	return errors.As(err, &t)
 }
 
 func kindOf(o *outbox) node.EventKind {
@@ -299,13 +333,15 @@ func kindOf(o *outbox) node.EventKind {
 func (m *Messenger) conditions() {
 	for _, kind := range []node.EventKind{node.EventMailFailed, node.EventWebhookFailed} {
 		c := node.Condition{Kind: kind, Remark: true}
-		var mute, relayed []string
+		var mute, relayed, throttled []string
 		for _, o := range m.boxes {
 			if o.wrong == nil || kindOf(o) != kind {
 				continue
 			}
 			if name := o.name + " (" + o.wrong.Error() + ")"; o.by != "" {
 				relayed = append(relayed, name+", so it is relayed by "+o.by)
+			} else if isThrottled(o.wrong) {
+				throttled = append(throttled, name)
 			} else {
 				mute = append(mute, name)
 			}
@@ -321,6 +357,10 @@ func (m *Messenger) conditions() {
 			c.Todo = cmp.Or(c.Todo, "make the destination reachable from this director; then run "+
 				"clusterctl notify test here")
 		}
+		if len(throttled) > 0 {
+			says = append(says, "notifications are delayed by the rate limit of "+strings.Join(throttled, ", "))
+			c.Todo = cmp.Or(c.Todo, "delivery resumes automatically; do not share the webhook with other senders")
+		}
 		c.Text = strings.Join(says, "; ")
 		m.cfg.Finding(c)
 	}
@@ -332,15 +372,15 @@ func (m *Messenger) receivers(ctx context.Context) {
 	old := m.boxes
 	m.boxes = nil
 	if m.sends {
-		for _, r := range receivers(&m.rules, m.cfg.Policy, false) {
+		for _, r := range receivers(&m.rules, m.cfg.Policy, m.mail, false) {
 			at := slices.IndexFunc(old, func(o *outbox) bool { return o.key == r.key })
 			if at >= 0 {
-				old[at].wants = r.wants
+				old[at].update(r)
 				m.boxes = append(m.boxes, old[at])
 				old = slices.Delete(slices.Clone(old), at, at+1)
 				continue
 			}
-			m.boxes = append(m.boxes, open(ctx, r, m.relay, func(o outcome) { m.say(o) }))
+			m.boxes = append(m.boxes, open(ctx, r, m.relay, func(o outcome) { m.report(ctx, o) }))
 		}
 	}
 	for _, o := range old {
@@ -396,12 +436,12 @@ type Letter struct {
 const relayWait = time.Minute
 
 // relay has the other directors deliver a letter, one after the other until one has.
-func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (answer, by string) {
+func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (answer, by string, err error) {
 	select {
 	case m.relaying <- struct{}{}:
 		defer func() { <-m.relaying }()
 	case <-ctx.Done():
-		return "", ""
+		return "", "", nil
 	}
 	self := m.cfg.Fleet.Self().ID
 	for _, d := range m.cfg.Fleet.All() {
@@ -414,17 +454,21 @@ func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (a
 			Call(dctx, http.MethodPost, "/api/v1/deliver", Letter{r.place, r.wireName(), msg}, &a)
 		cancel()
 		if err == nil && a.Error == "" {
-			return a.Answer, d.Name
+			return a.Answer, d.Name, nil
+		}
+		if err == nil && a.RetryAfter > 0 {
+			return "", "", webhook.Throttled{Response: "a rate limit error to " + d.Name,
+				Wait: time.Duration(min(a.RetryAfter, int(webhook.MaxRetryAfter.Seconds()))) * time.Second}
 		}
 	}
-	return "", ""
+	return "", "", nil
 }
 
 // Deliver sends another director's letter, once.
 func (m *Messenger) Deliver(ctx context.Context, c *config.Config, l Letter) api.Delivery {
 	rules := alert.RulesOf(c)
 	a := api.Delivery{To: l.To}
-	list := receivers(&rules, m.cfg.Policy, false)
+	list := receivers(&rules, m.cfg.Policy, m.mail, false)
 	if l.Place < 0 || l.Place >= len(list) || list[l.Place].wireName() != l.To {
 		a.Error = "the recipient is not in this director's configuration"
 		return a
@@ -432,6 +476,10 @@ func (m *Messenger) Deliver(ctx context.Context, c *config.Config, l Letter) api
 	answer, err := list[l.Place].send(ctx, l.Message)
 	if a.Answer = least(answer); err != nil {
 		a.Error = err.Error()
+	}
+	var throttled webhook.Throttled
+	if errors.As(err, &throttled) {
+		a.RetryAfter = max(1, int(throttled.Wait.Round(time.Second).Seconds()))
 	}
 	return a
 }
@@ -441,7 +489,7 @@ func (m *Messenger) Test(ctx context.Context, c *config.Config, by string) []api
 	rules := alert.RulesOf(c)
 	msg := alert.TestMessage(by)
 	m.sign(&msg)
-	list := receivers(&rules, m.cfg.Policy, true)
+	list := receivers(&rules, m.cfg.Policy, nil, true)
 	out := make([]api.Delivery, len(list))
 	done := make(chan struct{})
 	for k, r := range list {

@@ -2,10 +2,12 @@ package messenger
 
 import (
 	"context"
-	"encoding/json"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"quorate/agent/alert"
@@ -18,18 +20,19 @@ const (
 	retryMin = time.Second
 	retryMax = 5 * time.Minute
 	tooOld   = 12 * time.Hour // then a message is news no more
-	maxQueue = 100
-	refusals = 5 // of one message: others may pass
+	refusals = 5              // of one message: others may pass
 )
 
 // receiver is somebody who gets messages.
 type receiver struct {
-	name  string // as it may be shown: "mail to ops@example.com", "slack hooks.slack.com"
-	place int    // in the configuration, which all directors have
-	key   string // tells it from others; it has passwords
-	hook  bool
-	wants func(alert.Alert) bool
-	send  func(context.Context, alert.Message) (answer string, err error)
+	name   string // as it may be shown: "mail to ops@example.com", "slack hooks.slack.com"
+	place  int    // in the configuration, which all directors have
+	key    string // tells it from others; it has passwords
+	id     string // a digest of the destination, the same on all directors
+	hook   bool
+	limits webhook.Limits
+	wants  func(alert.Alert) bool
+	send   func(context.Context, alert.Message) (answer string, err error)
 }
 
 // wireName identifies the receiver in a Letter. Directors of all versions compare it, so it keeps
@@ -37,7 +40,7 @@ type receiver struct {
 func (r receiver) wireName() string { return strings.Replace(r.name, " via ", " by ", 1) }
 
 // receivers are those of a configuration. For a test, each address is one.
-func receivers(r *alert.Rules, policy *notify.Policy, each bool) (list []receiver) {
+func receivers(r *alert.Rules, policy *notify.Policy, relay *notify.RelayState, each bool) (list []receiver) {
 	if r.HasMail() {
 		box := notify.PostboxOf(r.Global)
 		boxes := []notify.Postbox{box}
@@ -49,17 +52,23 @@ func receivers(r *alert.Rules, policy *notify.Policy, each bool) (list []receive
 		}
 		for _, b := range boxes {
 			list = append(list, receiver{place: len(list), name: "mail to " + strings.Join(b.To(), ", ") + " via " + b.Server(),
-				key: fmt.Sprintf("mail %+v", b), wants: r.Mails,
+				key: fmt.Sprintf("mail %+v", b), id: "mail", wants: r.Mails,
 				send: func(ctx context.Context, m alert.Message) (string, error) {
-					return b.Send(ctx, notify.Mail{Subject: m.Title(), Text: m.Text(), Time: m.Time,
+					return b.WithState(relay).Send(ctx, notify.Mail{Subject: m.Title(), Text: m.Text(), Time: m.Time,
 						Program: "quorate"})
 				}})
 		}
 	}
 	for _, h := range r.Webhooks {
-		key, _ := json.Marshal(h) // plain fields: it always has one
-		list = append(list, receiver{place: len(list), name: h.Kind + " " + h.Host(), key: string(key), hook: true,
-			wants: func(a alert.Alert) bool { return h.Wants(a.Severity) },
+		// Without the position and the severity, so that a push that changes them keeps the queue.
+		key := fmt.Sprintf("%q", []string{h.Kind, h.URL, h.Secret, h.File})
+		list = append(list, receiver{place: len(list), name: h.Kind + " " + h.Host(), key: key, hook: true,
+			id: fmt.Sprintf("%.6x", sha256.Sum256([]byte(key))), limits: webhook.LimitsOf(h.Kind),
+			wants: func(a alert.Alert) bool {
+				// A problem may have opened an incident while it was more severe than at its end.
+				resolves := a.Over && a.Kind == alert.Problem && webhook.LimitsOf(h.Kind).Stateful
+				return (resolves || h.Wants(a.Severity)) && webhook.Accepts(h.Kind, a)
+			},
 			send: func(ctx context.Context, m alert.Message) (string, error) {
 				return webhook.Send(ctx, h, m, policy)
 			}})
@@ -67,75 +76,148 @@ func receivers(r *alert.Rules, policy *notify.Policy, each bool) (list []receive
 	return list
 }
 
-// letter is a message on its way to a receiver.
-type letter struct {
-	id int
-	m  alert.Message
-}
-
 // outcome is what came of a letter, or of one attempt.
 type outcome struct {
 	from   *outbox
-	id     int
+	ids    []int // of the letter
 	answer string
 	err    error  // of an attempt by this director; it goes on unless last
 	by     string // another director has delivered it
 	last   bool   // nobody tries again
 }
 
-// outbox has the letters for one receiver, in their order.
+// outbox delivers the letters for one receiver, one at a time.
 type outbox struct {
+	stop   context.CancelFunc
+	others relay
+	wake   chan struct{}
+	wrong  error  // what keeps this director from it; Messenger's
+	by     string // the director that delivers meanwhile; empty: none does
+
+	mu sync.Mutex // Messenger may read receiver without it
 	receiver
-	letters chan letter
-	stop    context.CancelFunc
-	others  relay
-	wrong   error  // what keeps this director from it; Messenger's
-	by      string // the director that delivers meanwhile; empty: none does
+	queue   queue
+	current *letter // being delivered
 }
 
-// relay has another director deliver a letter, and says which one has; empty: none could.
-type relay func(context.Context, receiver, alert.Message) (answer, by string)
+// relay has another director deliver a letter, and says which one has; empty: none could. The error
+// is a webhook.Throttled if another director was throttled.
+type relay func(context.Context, receiver, alert.Message) (answer, by string, err error)
 
 // open begins to deliver. say hears of each outcome.
 func open(ctx context.Context, r receiver, others relay, say func(outcome)) *outbox {
 	ctx, cancel := context.WithCancel(ctx)
-	o := &outbox{receiver: r, letters: make(chan letter, maxQueue), stop: cancel, others: others}
+	o := &outbox{receiver: r, stop: cancel, others: others, wake: make(chan struct{}, 1)}
 	go func() {
-		for {
+		for ctx.Err() == nil {
+			if l := o.next(); l != nil {
+				o.deliver(ctx, *l, say)
+				continue
+			}
 			select {
 			case <-ctx.Done():
-				return
-			case l := <-o.letters:
-				o.deliver(ctx, l, say)
+			case <-o.wake:
 			}
 		}
 	}()
 	return o
 }
 
+// add queues a message and returns the number of letters that it takes.
+func (o *outbox) add(ids []int, m alert.Message) (letters int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	select {
+	case o.wake <- struct{}{}:
+	default:
+	}
+	if !o.limits.PerAlert {
+		o.queue.addMessage(letter{ids: ids, m: m})
+		return 1
+	}
+	for k := range m.Alerts {
+		event := m
+		event.Alerts = m.Alerts[k : k+1 : k+1]
+		o.queue.addEvent(letter{ids: ids, m: event})
+	}
+	return len(m.Alerts)
+}
+
+// next makes the first waiting letter the current one. It returns nil if none waits.
+func (o *outbox) next() *letter {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.queue) == 0 {
+		return nil
+	}
+	l := o.queue[0]
+	o.queue[0], l.unconfirmed = letter{}, true
+	o.queue, o.current = o.queue[1:], &l
+	return o.current
+}
+
+// waiting returns the letters that are not delivered yet, in order.
+func (o *outbox) waiting() []letter {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.current == nil {
+		return slices.Clone(o.queue)
+	}
+	return append([]letter{*o.current}, o.queue...)
+}
+
+func (o *outbox) idle() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.current == nil && len(o.queue) == 0
+}
+
+// update takes the same receiver from a new configuration.
+func (o *outbox) update(r receiver) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.receiver = r
+}
+
+// deliver retries a letter until it is delivered or dropped. It returns when the receiver's rate limit
+// allows the next request.
 func (o *outbox) deliver(ctx context.Context, l letter, say func(outcome)) {
-	pause := retryMin
-	for n := 1; ; n++ {
-		answer, err := o.send(ctx, l.m)
+	refused := 0
+	for pause := retryMin; ; pause = min(2*pause, retryMax) {
+		o.mu.Lock()
+		r := o.receiver
+		o.mu.Unlock()
+		out := outcome{from: o, ids: l.ids}
+		out.answer, out.err = r.send(ctx, l.m)
+		// A rate limit applies to the receiver, so that other directors would only add to the load.
+		var throttled webhook.Throttled
+		if out.err != nil && !errors.As(out.err, &throttled) && ctx.Err() == nil {
+			var err error
+			if out.answer, out.by, err = o.others(ctx, r, l.m); errors.As(err, &throttled) {
+				out.err = err
+			}
+		}
 		if ctx.Err() != nil {
 			return
 		}
-		by := ""
-		if err != nil {
-			if answer, by = o.others(ctx, o.receiver, l.m); ctx.Err() != nil {
-				return
-			}
-		}
 		var no webhook.Refused
-		last := err == nil || by != "" || time.Since(l.m.Time) > tooOld || errors.As(err, &no) && n >= refusals
-		say(outcome{from: o, id: l.id, answer: answer, err: err, by: by, last: last})
-		if last {
+		if errors.As(out.err, &no) || errors.Is(out.err, notify.ErrMailRejected) {
+			refused++
+		}
+		out.last = out.err == nil || out.by != "" || refused >= refusals ||
+			!r.limits.Stateful && time.Since(l.m.Time) > tooOld
+		wait := max(r.limits.Interval, throttled.Wait)
+		o.mu.Lock()
+		if o.current.unconfirmed = false; out.last {
+			o.current = nil
+		} else {
+			wait = max(wait, pause)
+		}
+		o.mu.Unlock()
+		say(out)
+		if wait > 0 && !pulse.Sleep(ctx, wait) || out.last {
 			return
 		}
-		if !pulse.Sleep(ctx, pause) {
-			return
-		}
-		pause = min(2*pause, retryMax)
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // A server that is down gets each message as soon as it is back, in order. What it refuses again
 // and again is dropped, so that the next one passes, and after half a day nobody wants to read it.
 func TestOutbox(t *testing.T) {
-	nobody := func(context.Context, receiver, alert.Message) (answer, by string) { return "", "" }
+	nobody := func(context.Context, receiver, alert.Message) (answer, by string, err error) { return "", "", nil }
 	for _, tt := range []struct {
 		name   string
 		err    func(text string, now time.Duration) error
@@ -40,7 +40,7 @@ func TestOutbox(t *testing.T) {
 		{"down for ever", func(string, time.Duration) error { return errors.New("refused") }, nobody,
 			"a dropped 12h3m31s, b dropped 12h3m31s, c dropped 12h3m31s"},
 		{"this director is cut off", func(string, time.Duration) error { return errors.New("no route") },
-			func(context.Context, receiver, alert.Message) (string, string) { return "", "d2" },
+			func(context.Context, receiver, alert.Message) (string, string, error) { return "", "d2", nil },
 			"a ok by d2 0s, b ok by d2 0s, c ok by d2 0s"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -62,11 +62,11 @@ func TestOutbox(t *testing.T) {
 					} else if o.err != nil {
 						word = "dropped"
 					}
-					got = append(got, fmt.Sprintf("%c %s %v", 'a'+rune(o.id), word, time.Since(began)))
+					got = append(got, fmt.Sprintf("%c %s %v", 'a'+rune(o.ids[0]), word, time.Since(began)))
 					done <- struct{}{}
 				})
 				for k, text := range []string{"a", "b", "c"} {
-					o.letters <- letter{k, alert.Message{Time: began, Alerts: []alert.Alert{{What: text}}}}
+					o.add([]int{k}, alert.Message{Time: began, Alerts: []alert.Alert{{What: text}}})
 				}
 				for range 3 {
 					<-done
@@ -100,7 +100,7 @@ cluster {
 		true:  "mail to a@example.com via 192.0.2.25:25|mail to b@example.com via 192.0.2.25:25|dingtalk oapi.dingtalk.com|slack /etc/keepalived/slack",
 	} {
 		var names []string
-		for _, r := range receivers(&r, nil, each) {
+		for _, r := range receivers(&r, nil, nil, each) {
 			names = append(names, r.name)
 		}
 		if got := strings.Join(names, "|"); got != want {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
@@ -30,26 +31,31 @@ func requests(h config.Webhook, m alert.Message) []request {
 	case "slack": // Mattermost and Rocket.Chat take the same, but know other links and names
 		escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "](", "] (", "@all", "@ all",
 			"@channel", "@ channel", "@here", "@ here")
-		return one(object{"text": escape.Replace(joined(m, "*", "*", "\n"))})
+		return one(object{"text": fitText(h.Kind, m, "*", escape)})
 	case "teams":
-		return one(teams(m))
+		return one(fitBody(h.Kind, m, "", teams))
 	case "pagerduty":
 		return pagerDuty(h, m)
 	case "alertmanager":
 		return []request{{alertmanagerURL(h.URL), alertmanager(m)}}
 	case "dingtalk":
-		return []request{{dingTalkURL(h, m.Time), object{"msgtype": "markdown", "markdown": object{
-			"title": m.Title(), "text": plainly.Replace(joined(m, "**", "**", "  \n"))}}}}
+		return []request{{dingTalkURL(h, m.Time), fitBody(h.Kind, m, "**", func(paragraphs []string) object {
+			text := strings.ReplaceAll(strings.Join(paragraphs, "\n\n"), "\n", "  \n")
+			return object{"msgtype": "markdown",
+				"markdown": object{"title": cut(m.Title(), 512), "text": plainly.Replace(text)}}
+		})}}
 	case "wecom":
-		return one(object{"msgtype": "markdown",
-			"markdown": object{"content": cut(plainly.Replace(joined(m, "**", "**", "\n")), 4096)}})
+		return one(object{"msgtype": "markdown", "markdown": object{"content": fitText(h.Kind, m, "**", plainly)}})
 	case "feishu":
-		body := object{"msg_type": "text", "content": object{"text": plainly.Replace(joined(m, "", "", "\n"))}}
-		if h.Secret != "" {
-			at := strconv.FormatInt(m.Time.Unix(), 10)
-			body["timestamp"], body["sign"] = at, sign(at+"\n"+h.Secret, "")
-		}
-		return one(body)
+		return one(fitBody(h.Kind, m, "", func(paragraphs []string) object {
+			body := object{"msg_type": "text",
+				"content": object{"text": plainly.Replace(strings.Join(paragraphs, "\n\n"))}}
+			if h.Secret != "" {
+				at := strconv.FormatInt(m.Time.Unix(), 10)
+				body["timestamp"], body["sign"] = at, sign(at+"\n"+h.Secret, "")
+			}
+			return body
+		}))
 	}
 	return one(plain(m))
 }
@@ -57,12 +63,6 @@ func requests(h config.Webhook, m alert.Message) []request {
 // plainly keeps the words of a real server, which may be an intruder's, from becoming a link that
 // hides where it leads, or from calling everybody: [text](url), <a>, <at>, <@user>.
 var plainly = strings.NewReplacer("](", "] (", "<", "< ")
-
-// joined is the text of a message, with its first lines between marks.
-func joined(m alert.Message, open, end, newline string) string {
-	list := m.Items(func(s string) string { return open + s + end })
-	return strings.ReplaceAll(strings.Join(append(list, m.Foot()), "\n\n"), "\n", newline)
-}
 
 // cut shortens a text to so many bytes.
 func cut(text string, most int) string {
@@ -91,8 +91,9 @@ func dingTalkURL(h config.Webhook, now time.Time) string {
 	return h.URL + by + "timestamp=" + at + "&sign=" + url.QueryEscape(sign(h.Secret, at+"\n"+h.Secret))
 }
 
-// teams is an adaptive card, as the Workflows of Microsoft Teams take it.
-func teams(m alert.Message) object {
+// teams is an adaptive card, as the Workflows of Microsoft Teams take it. The last paragraph is
+// the footer.
+func teams(paragraphs []string) object {
 	var blocks []object
 	add := func(text string, more object) {
 		block := object{"type": "TextBlock", "wrap": true, "text": plainly.Replace(text)}
@@ -101,7 +102,7 @@ func teams(m alert.Message) object {
 		}
 		blocks = append(blocks, block)
 	}
-	for _, item := range m.Items(func(s string) string { return s }) {
+	for _, item := range paragraphs[:len(paragraphs)-1] {
 		for k, line := range strings.Split(item, "\n") {
 			if k == 0 {
 				add(line, object{"weight": "Bolder", "separator": len(blocks) > 0})
@@ -110,7 +111,7 @@ func teams(m alert.Message) object {
 			}
 		}
 	}
-	add(m.Foot(), object{"isSubtle": true, "separator": true})
+	add(paragraphs[len(paragraphs)-1], object{"isSubtle": true, "separator": true})
 	return object{"type": "message", "attachments": []object{{
 		"contentType": "application/vnd.microsoft.card.adaptive",
 		"content": object{"$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
@@ -118,9 +119,6 @@ func teams(m alert.Message) object {
 			"version": "1.4", "msteams": object{"width": "Full"}, "body": blocks},
 	}}}
 }
-
-// mostIncidents bounds what one message opens or closes at PagerDuty.
-const mostIncidents = 50
 
 // pagerDuty has an event for each thing that lasts (Events API v2): its end closes the incident. A
 // move of an address has no end, and would stay open.
@@ -133,10 +131,10 @@ func pagerDuty(h config.Webhook, m alert.Message) (list []request) {
 		}
 	}
 	for _, a := range alerts {
-		if a.Kind == alert.Moved || len(list) == mostIncidents {
+		if !Accepts(h.Kind, a) {
 			continue
 		}
-		event := object{"routing_key": h.Secret, "dedup_key": cut(m.Cluster+" "+a.Key, 255),
+		event := object{"routing_key": h.Secret, "dedup_key": dedupKey(m.Cluster + " " + a.Key),
 			"event_action": "resolve"}
 		if !a.Over {
 			event["event_action"] = "trigger"
@@ -149,6 +147,16 @@ func pagerDuty(h config.Webhook, m alert.Message) (list []request) {
 		list = append(list, request{h.URL, event})
 	}
 	return list
+}
+
+// dedupKey shortens a key to PagerDuty's 255 characters. Keys that differ stay different.
+func dedupKey(key string) string {
+	const limit = 255
+	if len(key) <= limit {
+		return key
+	}
+	sum := fmt.Sprintf(" %x", sha256.Sum256([]byte(key)))
+	return cut(key, limit-len(sum)) + sum
 }
 
 // details are what there is besides the text.

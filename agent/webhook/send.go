@@ -13,7 +13,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"regexp"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -69,7 +68,7 @@ func portOf(u *url.URL) string {
 }
 
 // Send tells a receiver, and returns what it has answered, in a few words. Errors do not have the
-// URL.
+// URL. It makes one attempt and does not pace requests: see Limits.
 func Send(ctx context.Context, h config.Webhook, m alert.Message,
 	p *notify.Policy) (answer string, err error) {
 	defer func() { err = notify.Lacking(err) }()
@@ -77,8 +76,6 @@ func Send(ctx context.Context, h config.Webhook, m alert.Message,
 		return "", err
 	}
 	m.Time = time.Now() // for signatures
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
 	answer = "nothing to send: VIP moves do not open PagerDuty incidents"
 	for _, r := range requests(h, m) {
 		if answer, err = post(ctx, h.Kind, r, p); err != nil {
@@ -89,6 +86,8 @@ func Send(ctx context.Context, h config.Webhook, m alert.Message,
 }
 
 func post(ctx context.Context, kind string, r request, p *notify.Policy) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	body, err := json.Marshal(r.body)
 	if err != nil {
 		return "", err
@@ -120,7 +119,7 @@ func post(ctx context.Context, kind string, r request, p *notify.Policy) (string
 	}
 	defer func() { _ = res.Body.Close() }()
 	text, _ := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
-	return outcome(kind, res.StatusCode, text)
+	return outcome(kind, res.StatusCode, res.Header, text)
 }
 
 // client goes nowhere but to the host of the request, whose address must be allowed, or to the
@@ -149,46 +148,4 @@ func client(req *http.Request, p *notify.Policy) (*http.Client, error) {
 			DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
-}
-
-// Refused is an answer that will be the same the next time.
-type Refused string
-
-func (r Refused) Error() string { return "the server responded with " + string(r) }
-
-// word is what Slack answers: "ok", "invalid_payload". Other texts are not shown, since they may be
-// of a server that has nothing to do with messages.
-var word = regexp.MustCompile(`^[a-z_]{1,40}$`)
-
-// outcome says what an answer means. Some services say with status 200 that they have refused.
-func outcome(kind string, status int, text []byte) (string, error) {
-	said := fmt.Sprintf("%d %s", status, http.StatusText(status))
-	var a struct {
-		Errcode, Code   int
-		Errmsg, Msg     string
-		Status, Message string
-	}
-	refused := status < 200 || status > 299
-	if word.Match(text) {
-		said += ": " + string(text)
-	} else if json.Unmarshal(text, &a) == nil {
-		switch kind {
-		case "dingtalk", "wecom":
-			refused = refused || a.Errcode != 0
-			said += fmt.Sprintf(": errcode %d %.100q", a.Errcode, a.Errmsg)
-		case "feishu":
-			refused = refused || a.Code != 0
-			said += fmt.Sprintf(": code %d %.100q", a.Code, a.Msg)
-		case "pagerduty":
-			said += fmt.Sprintf(": %.100q", a.Message)
-		}
-	}
-	switch {
-	case refused && (status >= 500 || status == http.StatusTooManyRequests ||
-		status == http.StatusRequestTimeout):
-		return "", errors.New("the server responded with " + said)
-	case refused:
-		return "", Refused(said)
-	}
-	return said, nil
 }

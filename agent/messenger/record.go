@@ -1,0 +1,160 @@
+package messenger
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"quorate/agent/alert"
+	"quorate/agent/identity"
+	"quorate/cluster"
+	"quorate/cluster/stream"
+)
+
+// The record of sent notifications is saved on disk and shared with the other directors. An alert
+// counts as sent once one receiver has it. The record lists the receivers that still lack it, so that
+// the next sender can finish the delivery.
+
+// pieceEvery is the time between two pieces of a large record. A stream keeps only the latest
+// unsent piece.
+const pieceEvery = 100 * time.Millisecond
+
+// notePending records which receivers of this sender still lack alerts that count as sent.
+func (m *Messenger) notePending() {
+	m.pending = map[string]alert.Told{}
+	for _, o := range m.boxes {
+		for _, l := range o.waiting() {
+			if len(l.ids) > 0 && !slices.ContainsFunc(l.ids, func(id int) bool { return m.open[id] == 0 }) {
+				continue // no receiver has it, so the next sender finds it in the status
+			}
+			if l.unconfirmed && !o.limits.Stateful {
+				continue // it has most likely arrived, and people would see a repetition
+			}
+			for _, a := range l.m.Alerts {
+				t := m.pending[a.Key]
+				t.Alert, t.At = a, a.Since
+				if !slices.Contains(t.Pending, o.id) {
+					t.Pending = append(t.Pending, o.id)
+				}
+				m.pending[a.Key] = t
+			}
+		}
+	}
+}
+
+// record returns what was sent, with the receivers that still lack it.
+func (m *Messenger) record() []alert.Told {
+	if m.sends {
+		m.notePending()
+	}
+	list, rest := m.machine.Told(), maps.Clone(m.pending)
+	for k, t := range list {
+		list[k].Pending = rest[t.Alert.Key].Pending
+		delete(rest, t.Alert.Key)
+	}
+	for _, key := range slices.Sorted(maps.Keys(rest)) {
+		if rest[key].Alert.Over { // the machine has forgotten it, but a receiver still shows it as open
+			list = append(list, rest[key])
+		}
+	}
+	return list
+}
+
+// inherit takes the undelivered alerts from another sender's record. It must run before the machine
+// gets that record.
+func (m *Messenger) inherit(list []alert.Told) {
+	var fresh []alert.Told
+	for _, t := range list {
+		switch known := m.machine.ToldAt(t.Alert.Key); {
+		case m.sends:
+			if t.At.After(known) {
+				fresh = append(fresh, t)
+			}
+		case t.At.Before(known):
+		case len(t.Pending) == 0:
+			delete(m.pending, t.Alert.Key)
+		default:
+			m.pending[t.Alert.Key] = t
+		}
+	}
+	m.resume(fresh)
+}
+
+// resume queues alerts for the receivers that an earlier sender did not reach.
+func (m *Messenger) resume(list []alert.Told) {
+	slices.SortFunc(list, func(a, b alert.Told) int {
+		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Alert.Key, b.Alert.Key))
+	})
+	for _, o := range m.boxes {
+		queued := map[string]bool{} // these are newer
+		for _, l := range o.waiting() {
+			for _, a := range l.m.Alerts {
+				queued[a.Key] = true
+			}
+		}
+		var msg alert.Message
+		for _, t := range list {
+			if slices.Contains(t.Pending, o.id) && !queued[t.Alert.Key] {
+				msg.Alerts = append(msg.Alerts, t.Alert)
+			}
+		}
+		if len(msg.Alerts) > 0 {
+			m.sign(&msg)
+			o.add(nil, msg)
+		}
+	}
+}
+
+// share saves the record and publishes it, the latest changes first. The other pieces continue where
+// the last round stopped, so that frequent changes do not starve the end of a large record.
+func (m *Messenger) share() {
+	m.shared = m.record()
+	m.save(m.shared)
+	if m.unshared <= 0 {
+		m.cursor = 0
+	}
+	n := m.publish(m.shared)
+	m.shared = m.shared[n:]
+	m.unshared = len(m.shared)
+	m.nextPiece = time.After(pieceEvery)
+}
+
+// publishPiece publishes the next piece of a large record.
+func (m *Messenger) publishPiece() {
+	if m.nextPiece = nil; m.unshared <= 0 {
+		return
+	}
+	if m.cursor >= len(m.shared) {
+		m.cursor = 0
+	}
+	n := m.publish(m.shared[m.cursor:])
+	m.cursor, m.unshared, m.nextPiece = m.cursor+n, m.unshared-n, time.After(pieceEvery)
+}
+
+// publish sends as many entries as one frame holds, and returns their number.
+func (m *Messenger) publish(list []alert.Told) (n int) {
+	for size := len("[]"); n < len(list); n++ {
+		if size += len(cluster.JSON(list[n])) + len(","); size > stream.MaxData && n > 0 {
+			break
+		}
+	}
+	if err := m.cfg.Publish(cluster.JSON(list[:n])); err != nil {
+		m.cfg.Log.Warn("cannot share the record of sent notifications with the other directors", "error", err)
+	}
+	return n
+}
+
+// save writes the record for the next process.
+func (m *Messenger) save(list []alert.Told) {
+	b := cluster.JSON(list)
+	if len(list) == 0 || bytes.Equal(b, m.kept) {
+		return
+	}
+	m.kept = b
+	if err := identity.ReplaceFile(filepath.Join(m.cfg.Dir, fileName), b); err != nil {
+		m.cfg.Log.Debug("cannot save the record of sent notifications", "error", err) // shown in status
+	}
+}
