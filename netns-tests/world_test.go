@@ -52,7 +52,8 @@ type world struct {
 var long = map[string]time.Duration{"TestEtcdIsGone": 45 * time.Second,
 	"TestPushesSurviveKills": 100 * time.Second, "TestPushesHurtNobody": 65 * time.Second,
 	"TestLossAndLoad": 95 * time.Second, "TestOneMessageForAll": 100 * time.Second,
-	"TestBadPushes": 45 * time.Second, "TestDamagedStateFile": 55 * time.Second,
+	"TestAlertsOfLargePoolAndSplitBrain": 55 * time.Second,
+	"TestBadPushes":                      45 * time.Second, "TestDamagedStateFile": 55 * time.Second,
 	"TestSlowNotifyScript": 55 * time.Second, "TestVerdict": 35 * time.Second}
 
 // newWorld opens a lab with hosts named in addresses.
