@@ -346,8 +346,7 @@ func (j *judge) services(h *Host, c *worker) {
 		return
 	}
 	if o.together() {
-		rows, _ := c.m.Status(h.local)
-		if wrong := o.ruled(h.mono(), rows); wrong != "" {
+		if wrong := o.ruled(h.mono(), everyServer(c.m)); wrong != "" {
 			j.misserved++
 			j.w.note("", EventViolation, "S5 VIOLATED: "+h.Name+" "+wrong)
 		}

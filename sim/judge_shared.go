@@ -44,20 +44,36 @@ func (o *oracle) heard(now time.Duration, ev node.Published) {
 	}
 }
 
+// everyServer returns the real servers of each service in the order of the file. Services.Status
+// would shorten and sort long lists.
+func everyServer(m *node.Services) map[string][]node.RealServerStatus {
+	servers := map[string][]node.RealServerStatus{}
+	var q node.ServiceQuery
+	for more := true; more; {
+		page := m.Page(q, nil)
+		for _, v := range page.Services {
+			servers[v.Service], q.After = v.Servers, v.Service
+		}
+		more = page.More
+	}
+	return servers
+}
+
 // ruled takes over the verdicts of the worker, and says which of them it may not have.
-func (o *oracle) ruled(now time.Duration, rows []node.ServiceStatus) (wrong string) {
-	for i, v := range o.conf.VirtualServers {
+func (o *oracle) ruled(now time.Duration, servers map[string][]node.RealServerStatus) (wrong string) {
+	for _, v := range o.conf.VirtualServers {
+		rows := servers[node.ServiceName(v)]
 		for k, r := range v.RealServers {
-			if i >= len(rows) || k >= len(rows[i].Servers) {
+			if k >= len(rows) {
 				continue
 			}
-			up := rows[i].Servers[k].Up
+			up := rows[k].Up
 			for n := range r.Checks {
 				p := o.opinions[node.CheckID(v, r, n)]
 				if p.up != up && len(r.Checks) == 1 && !p.allows(now, up, o.conf.Global.SharedChecks.V) {
 					wrong = fmt.Sprintf("marked real server %s %s, "+
 						"although most shared check results disagree",
-						rows[i].Servers[k].Server, map[bool]string{true: "up", false: "down"}[up])
+						rows[k].Server, map[bool]string{true: "up", false: "down"}[up])
 				}
 				p.up = up
 			}
