@@ -181,6 +181,8 @@ var layer = map[string][]string{
 	"internal/manpage":  {},
 	"packaging":         {},
 	"deploy":            {},
+
+	"internal/testenv/oldkernel": {"internal/testenv"},
 }
 
 // pure packages decide and never act, so that the daemon and the simulator run the same code

@@ -116,11 +116,7 @@ func (p *preparation) ipv4() {
 }
 
 func (p *preparation) ipv6() {
-	const (
-		ip           = unix.IPPROTO_IPV6
-		multicastAll = 29 // IPV6_MULTICAST_ALL, since Linux 4.20
-	)
-	p.option("IPV6_MULTICAST_ALL", ip, multicastAll, 0)
+	const ip = unix.IPPROTO_IPV6
 	p.option("IPV6_RECVPKTINFO", ip, unix.IPV6_RECVPKTINFO, 1)
 	p.option("IPV6_RECVHOPLIMIT", ip, unix.IPV6_RECVHOPLIMIT, 1)
 	p.option("IPV6_UNICAST_HOPS", ip, unix.IPV6_UNICAST_HOPS, vrrp.TTL)
@@ -130,6 +126,7 @@ func (p *preparation) ipv6() {
 		return
 	}
 	group := p.kind.Group.As16()
+	p.set("SO_ATTACH_FILTER", frame.Attach(p.fd, frame.PassGroup6(p.kind.Group)))
 	p.option("IPV6_MULTICAST_HOPS", ip, unix.IPV6_MULTICAST_HOPS, vrrp.TTL)
 	p.option("IPV6_MULTICAST_LOOP", ip, unix.IPV6_MULTICAST_LOOP, 0)
 	p.option("IPV6_MULTICAST_IF", ip, unix.IPV6_MULTICAST_IF, p.index)

@@ -103,9 +103,9 @@ func OpenMonitor(name string, index int, mac [6]byte, vips *atomic.Pointer[map[n
 	if err != nil {
 		return nil, fmt.Errorf("monitor on %s: %w", name, err)
 	}
+	skipOutgoing(fd)
 	err = errors.Join(
 		attachFilter(fd, mac, *vips.Load(), false),
-		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1),
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 1<<20),
 		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: Htons(unix.ETH_P_ALL), Ifindex: index}),
 	)
@@ -165,8 +165,8 @@ func attachFilter(fd int, mac [6]byte, vips map[netip.Addr]bool, sample bool) er
 	return Attach(fd, monitorFilter(mac, vips, sample))
 }
 
-// monitorFilter passes VRRP over IPv4 and IPv6, neighbour advertisements, and ARP from a virtual
-// address. Of the replies to this host it passes only those to a probe, which has no sender
+// monitorFilter passes incoming VRRP over IPv4 and IPv6, neighbour advertisements, and ARP from a
+// virtual address. Of the replies to this host it passes only those to a probe, which has no sender
 // address: the others answer the kernel's own requests. A tagged frame belongs to a VLAN
 // interface, although the tap of the one below sees it too.
 func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Instruction {
@@ -179,6 +179,9 @@ func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Ins
 		mask = sampleMask
 	}
 	prog := []bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtType},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.PACKET_OUTGOING, SkipTrue: 1},
+		bpf.RetConstant{Val: 0},
 		bpf.LoadExtension{Num: bpf.ExtVLANTagPresent},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: 0, SkipTrue: 1},
 		bpf.RetConstant{Val: 0},

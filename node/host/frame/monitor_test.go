@@ -13,6 +13,7 @@ import (
 
 	"github.com/mdlayher/packet"
 
+	"quorate/internal/testenv/oldkernel"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/rtnetlink"
@@ -69,6 +70,9 @@ func TestMonitor(t *testing.T) {
 	}
 	tagged := func(f []byte) []byte { return slices.Concat(f[:12], []byte{0x81, 0, 0, 7}, f[12:]) }
 
+	outgoing := garp(6, "10.9.0.100") // sent by this host, so no claim of another one
+	_, err = hosttest.OpenTap(t, v0).C.WriteTo(outgoing, &packet.Addr{HardwareAddr: outgoing[:6]})
+	hosttest.Must(t, err)
 	raw(tagged(garp(7, "10.9.0.100"))) // of a VLAN interface
 	raw(garp(8, "10.9.0.101"))         // no address of ours
 	wire.Put("10.9.0.9", "224.0.0.18", 255, 112, "no advert")
@@ -105,6 +109,11 @@ func TestMonitor(t *testing.T) {
 		}
 	}
 	hosttest.Must(t, m.Close())
+}
+
+func TestMonitorOnOldKernel(t *testing.T) {
+	t.Parallel()
+	oldkernel.Linux418.Run(t, "TestMonitor")
 }
 
 // Who is heard is told after growing pauses, and soon again after a takeover.

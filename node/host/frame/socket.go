@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -36,9 +37,9 @@ func OpenSocket(name string, index int, kind node.Socket) (*Socket, error) {
 	if err != nil {
 		return fail(err)
 	}
+	skipOutgoing(fd)
 	if err = errors.Join(
 		Attach(fd, advertFilter(kind)),
-		unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1),
 		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PRIORITY, 7),
 		GrowBuffer(fd),
 		// Those for one protocol come after the macvlan.
@@ -48,6 +49,12 @@ func OpenSocket(name string, index int, kind node.Socket) (*Socket, error) {
 		return fail(err)
 	}
 	return &Socket{index: index, FD: fd}, nil
+}
+
+// skipOutgoing saves the kernel from cloning every transmitted packet for a packet socket. The option
+// needs Linux 4.20 and is only an optimization: the socket's filter must reject those packets too.
+func skipOutgoing(fd int) {
+	_ = unix.SetsockoptInt(fd, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING, 1)
 }
 
 // GrowBuffer has a socket keep what comes while this process does not run, as much as it may.
@@ -101,12 +108,25 @@ func advertFilter(kind node.Socket) []bpf.Instruction {
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: proto, SkipTrue: 1},
 		bpf.RetConstant{Val: 0},
 	}
-	for group := kind.Group.AsSlice(); len(group) > 0; group = group[4:] {
+	return append(prog, passAddress(dstAt, kind.Group)...)
+}
+
+// PassGroup6 is a filter for a raw IPv6 socket that passes only packets sent to group. Binding the
+// socket is not enough: it then still receives every group that the host has joined, unless
+// IPV6_MULTICAST_ALL is off, and that option needs Linux 4.20.
+func PassGroup6(group netip.Addr) []bpf.Instruction {
+	const ipHeader = 1<<32 - 0x100000 // SKF_NET_OFF; offset 0 is the payload on such a socket
+	return passAddress(ipHeader+24, group)
+}
+
+// passAddress ends a filter: it passes the packets that have the address at the offset.
+func passAddress(offset uint32, a netip.Addr) (prog []bpf.Instruction) {
+	for word := range slices.Chunk(a.AsSlice(), 4) {
 		prog = append(prog,
-			bpf.LoadAbsolute{Off: dstAt, Size: 4},
-			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(group), SkipTrue: 1},
+			bpf.LoadAbsolute{Off: offset, Size: 4},
+			bpf.JumpIf{Cond: bpf.JumpEqual, Val: binary.BigEndian.Uint32(word), SkipTrue: 1},
 			bpf.RetConstant{Val: 0})
-		dstAt += 4
+		offset += 4
 	}
 	return append(prog, bpf.RetConstant{Val: 1 << 16})
 }

@@ -69,7 +69,7 @@ func Follow(ctx context.Context, list []*config.TrackProcess, tell func(node.Pro
 // awaitEnd says on ended when the process is no more. nil: it is gone already, or this kernel has
 // no pidfds.
 func awaitEnd(pid int, ended chan<- struct{}) *os.File {
-	fd, err := unix.PidfdOpen(pid, unix.PIDFD_NONBLOCK)
+	fd, err := unix.PidfdOpen(pid, 0) // Linux 5.3; PIDFD_NONBLOCK would need 5.10
 	if err != nil {
 		if errors.Is(err, unix.ESRCH) {
 			select {
@@ -79,9 +79,10 @@ func awaitEnd(pid int, ended chan<- struct{}) *os.File {
 		}
 		return nil
 	}
+	blocking := unix.SetNonblock(fd, true)
 	f := os.NewFile(uintptr(fd), "pidfd")
 	raw, err := f.SyscallConn()
-	if err != nil {
+	if err != nil || blocking != nil {
 		_ = f.Close()
 		return nil
 	}
