@@ -17,7 +17,10 @@ import (
 // (see FenceTable). Apply changes the ruleset. Heartbeats and lease renewals are control packets
 // on lo instead: they take microseconds, never wait for another nftables client and write no audit
 // record.
-type Fence struct{ arp, ip4, ip6 int }
+type Fence struct {
+	arp, ip4, ip6 int
+	style         setStyle // of the last successful Apply
+}
 
 // ErrNoFence means that no rule consumed a control packet: the tables are missing, were restored
 // from a saved ruleset, or do not know the lifetime.
@@ -54,7 +57,7 @@ var localhost4 = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 // OpenFence opens the sockets for control packets. Nothing is fenced before Apply.
 func OpenFence() (*Fence, error) {
 	const flags = unix.SOCK_RAW | unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
-	f := &Fence{-1, -1, -1}
+	f := &Fence{arp: -1, ip4: -1, ip6: -1}
 	var err error
 	if f.arp, err = unix.Socket(unix.AF_PACKET, flags, 0); err == nil {
 		err = unix.Bind(f.arp, &unix.SockaddrLinklayer{Ifindex: loopback})
@@ -81,15 +84,27 @@ func (f *Fence) Close() {
 
 // Apply installs spec in one transaction and forgets the announcements seen so far. Working tables
 // keep their heartbeat and their timed fence, which a previous worker may have set. Tables of
-// another version or from a saved ruleset are replaced. Apply may run beside the other methods.
+// another version or from a saved ruleset are replaced. Apply may run beside the other methods,
+// but not beside itself.
 func (f *Fence) Apply(spec FenceSpec) error {
 	err := f.sendIP(commandProbe, localhost4)
 	if err != nil && !errors.Is(err, ErrNoFence) {
 		return err
 	}
-	if err := installFence(spec, err != nil); err != nil {
+	replace, style := err != nil, f.style
+	err = installFence(spec, style, replace)
+	if errors.Is(err, unix.EOPNOTSUPP) && style == dynamicSets {
+		style = timeoutSets
+		err = installFence(spec, style, replace)
+		// Some kernels accept dynamic sets until leases need deletion. A set's flags cannot be changed.
+		if err != nil && !replace {
+			err = installFence(spec, style, true)
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("nftables: %w", err)
 	}
+	f.style = style
 	return nil
 }
 
@@ -120,7 +135,8 @@ func (f *Fence) Keep(list []netip.Addr, lifetime time.Duration) error {
 	return f.send(command(lifetime.Milliseconds()), list)
 }
 
-// Silence ends the lifetime that Keep gave the addresses.
+// Silence ends the lifetime that Keep gave the addresses. Before Linux 5.4, Silence and Free take
+// effect after up to 10 ms.
 func (f *Fence) Silence(list []netip.Addr) error { return f.send(commandSilence, list) }
 
 // Free takes the addresses out of the timed fence.

@@ -11,6 +11,7 @@ import (
 	"github.com/google/nftables"
 
 	"quorate/internal/testenv"
+	"quorate/internal/testenv/oldkernel"
 	"quorate/node/host/hosttest"
 )
 
@@ -49,6 +50,9 @@ func TestFence(t *testing.T) {
 	}
 	expect := func(set string, n4, n6 int) {
 		t.Helper()
+		if oldkernel.Simulated() != "" {
+			time.Sleep(3 * expireSoon) // removal is by expiry, and the kernel's clock ticks coarsely
+		}
 		arp, inet := fenceSet(t, nftables.TableFamilyARP, set+"4"), fenceSet(t, nftables.TableFamilyINet, set+"4")
 		six := fenceSet(t, nftables.TableFamilyINet, set+"6")
 		if len(arp) != n4 || !slices.Equal(arp, inet) || len(six) != n6 {
@@ -64,7 +68,9 @@ func TestFence(t *testing.T) {
 	if err := f.Keep(many, time.Minute); !errors.Is(err, ErrNoFence) {
 		t.Errorf("with a lifetime that is over: %v", err)
 	}
-	if out, err := exec.Command("sh", "-c", "nft list ruleset | unshare -n nft -f -").CombinedOutput(); err != nil {
+	// nft 1.0 marks every set that a rule changes as dynamic, and unpatched 4.18 refuses lookups in those.
+	loads := oldkernel.Simulated() != oldkernel.Linux418
+	if out, err := exec.Command("sh", "-c", "nft list ruleset | unshare -n nft -f -").CombinedOutput(); loads && err != nil {
 		t.Errorf("the saved tables do not load: %v\n%s", err, out)
 	}
 	hosttest.Must(t, f.Silence(many[1:]))
@@ -72,9 +78,78 @@ func TestFence(t *testing.T) {
 	expect("fenced", 17, 2)
 	hosttest.Must(t, f.Free(many[2:]))
 	expect("fenced", 2, 0)
+	hosttest.Must(t, f.Keep(many, time.Hour))
+	expect("alive", 17, 2)
+	expect("fenced", 17, 2)
 	hosttest.Must(t, RemoveFence())
 	if err := f.Free(many); !errors.Is(err, ErrNoFence) {
 		t.Errorf("after all: %v", err)
 	}
 	hosttest.Must(t, RemoveFence())
+}
+
+// TestFenceGainsLeases: leases can be turned on later, and a restarted worker keeps their deadlines.
+func TestFenceGainsLeases(t *testing.T) {
+	if !hosttest.InNetns(t) {
+		return
+	}
+	vips := []netip.Addr{netip.MustParseAddr("10.9.0.100")}
+	first, err := OpenFence()
+	hosttest.Must(t, err)
+	defer first.Close()
+	spec := FenceSpec{VIPs: vips, Heartbeat: time.Second}
+	hosttest.Must(t, first.Apply(spec))
+	spec.Lifetimes = []time.Duration{time.Minute}
+	hosttest.Must(t, first.Apply(spec))
+	hosttest.Must(t, first.Keep(vips, time.Minute))
+
+	second, err := OpenFence()
+	hosttest.Must(t, err)
+	defer second.Close()
+	hosttest.Must(t, second.Apply(spec))
+	if got := Alive(); !slices.Equal(got, vips) {
+		t.Errorf("alive after a restart: %v, want %v", got, vips)
+	}
+	if got, want := second.style == timeoutSets, oldkernel.Simulated() != ""; got != want {
+		t.Errorf("uses the fallback: %v, want %v", got, want)
+	}
+}
+
+func TestFenceOnOldKernels(t *testing.T) {
+	t.Parallel()
+	for _, k := range []oldkernel.Kernel{oldkernel.Linux418, oldkernel.Backported} {
+		k.Run(t, "TestFence")
+		k.Run(t, "TestFenceGainsLeases")
+	}
+}
+
+// TestFenceWithoutNFTables: such a kernel answers a whole transaction with one error. The calls must
+// return, because the worker waits for them when it stops.
+func TestFenceWithoutNFTables(t *testing.T) {
+	if oldkernel.Simulated() == "" {
+		oldkernel.NoNFTables.Run(t, t.Name())
+		return
+	}
+	if !hosttest.InNetns(t) {
+		return
+	}
+	f, err := OpenFence()
+	hosttest.Must(t, err)
+	defer f.Close()
+	for name, call := range map[string]func() error{
+		"Apply":        func() error { return f.Apply(FenceSpec{}) },
+		"RemoveFence":  RemoveFence,
+		"replaceTable": func() error { return replaceTable(tableStyle{Name: FirewallTable}, nil) },
+	} {
+		done := make(chan error, 1)
+		go func() { done <- call() }()
+		select {
+		case err := <-done:
+			if err == nil {
+				t.Errorf("%s succeeded", name)
+			}
+		case <-time.After(10 * time.Second):
+			t.Errorf("%s hangs", name)
+		}
+	}
 }

@@ -37,11 +37,41 @@ const (
 
 var fenceFamilies = []nftables.TableFamily{nftables.TableFamilyARP, nftables.TableFamilyINet}
 
-// installFence writes both tables in one transaction. With replace, it deletes them first.
-func installFence(spec FenceSpec, replace bool) error {
+// setStyle is how rules change sets from the packet path.
+type setStyle int
+
+const (
+	// dynamicSets have the flag "dynamic", and rules delete elements. Both need Linux 5.4.
+	dynamicSets setStyle = iota
+	// timeoutSets work on Linux 4.18. The flag "timeout" selects the same set implementation, and a
+	// rule removes an element by letting it expire. They are not used everywhere because nft 1.0 adds
+	// the flag "dynamic" to a saved ruleset, which recent kernels then refuse to load over the live one.
+	timeoutSets
+)
+
+const (
+	// expireSoon is one tick of the slowest kernel timer. A shorter timeout may be rounded to none.
+	expireSoon = 10 * time.Millisecond
+	// expireNever is for elements that stay until they are removed. Only an element that was added
+	// with a timeout can be made to expire.
+	expireNever = 10 * 365 * 24 * time.Hour
+)
+
+// fenceTransaction begins a transaction. It first checks that the kernel has nftables: otherwise the
+// kernel sends one error for the whole transaction, and Flush waits forever for one per message.
+func fenceTransaction() (*nftables.Conn, error) {
 	c, err := nftables.New(nftables.WithSockOptions(func(c *netlink.Conn) error {
 		return errors.Join(c.SetWriteBuffer(fenceBuffer), c.SetReadBuffer(fenceBuffer))
 	}))
+	if err == nil {
+		_, err = c.ListTablesOfFamily(nftables.TableFamilyARP)
+	}
+	return c, err
+}
+
+// installFence writes both tables in one transaction. With replace, it deletes them first.
+func installFence(spec FenceSpec, style setStyle, replace bool) error {
+	c, err := fenceTransaction()
 	if err != nil {
 		return err
 	}
@@ -51,7 +81,7 @@ func installFence(spec FenceSpec, replace bool) error {
 			c.DelTable(t)
 			c.AddTable(t)
 		}
-		b := fenceBuilder{c: c, t: t, spec: spec}
+		b := fenceBuilder{c: c, t: t, spec: spec, style: style}
 		if family == nftables.TableFamilyARP {
 			b.arp()
 		} else {
@@ -66,7 +96,7 @@ func installFence(spec FenceSpec, replace bool) error {
 
 // RemoveFence deletes the tables, so the host answers for all its addresses.
 func RemoveFence() error {
-	c, err := nftables.New()
+	c, err := fenceTransaction()
 	if err != nil {
 		return err
 	}
@@ -78,10 +108,11 @@ func RemoveFence() error {
 
 // fenceBuilder queues the content of one table.
 type fenceBuilder struct {
-	c    *nftables.Conn
-	t    *nftables.Table
-	spec FenceSpec
-	err  error
+	c     *nftables.Conn
+	t     *nftables.Table
+	spec  FenceSpec
+	style setStyle
+	err   error
 
 	lastSet    uint32
 	running    *nftables.Set
@@ -96,6 +127,9 @@ type vipSets struct{ held, lost, fenced, alive *nftables.Set }
 func (b *fenceBuilder) set(s nftables.Set) *nftables.Set {
 	b.lastSet++ // the library's own counter is a global that the firewall's goroutine uses too
 	s.Table, s.ID = b.t, uint32(b.t.Family)<<8|b.lastSet
+	if s.Dynamic && b.style == timeoutSets {
+		s.Dynamic, s.HasTimeout = false, true
+	}
 	// nft 1.1 aborts when it loads a rule for an existing set whose byte order is not recorded.
 	s.KeyByteOrder = binaryutil.BigEndian
 	if s.KeyType == nftables.TypeMark || s.KeyType == nftables.TypeNFProto {
@@ -188,8 +222,11 @@ func (b *fenceBuilder) vipSets(ipv6 bool) (s vipSets) {
 
 // on adds the rule that carries out a command of a control packet.
 func (b *fenceBuilder) on(match terms, at field, c command, actions ...terms) {
-	b.rule(b.control, match, equals(at, binary.BigEndian.AppendUint32(nil, uint32(c))...),
-		slices.Concat(actions...), drop())
+	b.rule(b.control, match, isCommand(at, c), slices.Concat(actions...), drop())
+}
+
+func isCommand(at field, c command) terms {
+	return equals(at, binary.BigEndian.AppendUint32(nil, uint32(c))...)
 }
 
 func (b *fenceBuilder) onHeartbeat(at field) {
@@ -201,11 +238,28 @@ func (b *fenceBuilder) onLeases(family terms, at, address field, s vipSets) {
 	if !b.timed() {
 		return
 	}
-	for _, d := range b.spec.Lifetimes {
-		b.on(family, at, command(d.Milliseconds()), updateSet(address, s.alive, d), updateSet(address, s.fenced, 0))
+	fence := addToSet(address, s.fenced)
+	if b.style == timeoutSets {
+		fence = updateSet(address, s.fenced, expireNever)
 	}
-	b.on(family, at, commandSilence, deleteFromSet(address, s.alive))
-	b.on(family, at, commandFree, deleteFromSet(address, s.fenced), deleteFromSet(address, s.alive))
+	for _, d := range b.spec.Lifetimes {
+		b.on(family, at, command(d.Milliseconds()), updateSet(address, s.alive, d), fence)
+	}
+	b.onRemove(family, at, commandSilence, address, s.alive)
+	b.onRemove(family, at, commandFree, address, s.fenced, s.alive)
+}
+
+// onRemove adds the rules for a command that removes an address from sets.
+func (b *fenceBuilder) onRemove(family terms, at field, c command, address field, sets ...*nftables.Set) {
+	var deletions terms
+	for _, s := range sets {
+		if b.style == timeoutSets { // without the lookup, the update would add a missing address
+			b.rule(b.control, family, isCommand(at, c), inSet(address, s), updateSet(address, s, expireSoon))
+		} else {
+			deletions = append(deletions, deleteFromSet(address, s)...)
+		}
+	}
+	b.on(family, at, c, deletions)
 }
 
 // arp drops requests for a silenced VIP, and this host's own requests in its name, from which
@@ -219,7 +273,7 @@ func (b *fenceBuilder) arp() {
 	b.onHeartbeat(arpTarget)
 	b.onLeases(nil, arpTarget, arpSender, s)
 	// Only a gratuitous ARP is evidence. A misconfigured real server sends ordinary requests from a VIP.
-	b.rule(in, inSet(arpSender, s.held), inSet(arpTarget, s.held), b.daemonDead(), updateSet(arpSender, s.lost, 0))
+	b.rule(in, inSet(arpSender, s.held), inSet(arpTarget, s.held), b.daemonDead(), addToSet(arpSender, s.lost))
 	b.rule(in, inSet(arpTarget, s.lost), b.daemonDead(), drop())
 	b.rule(out, inSet(arpSender, s.lost), b.daemonDead(), drop())
 	if b.timed() {
@@ -252,8 +306,7 @@ func (b *fenceBuilder) inet() {
 		// The host's own multicast packets are looped back without an Ethernet header, and do not match.
 		b.rule(pre, family, equals(f.dest, f.allHosts.AsSlice()...), equals(ipProtocol, f.icmp),
 			equals(icmpType, f.announcement), fromEthernet(), equals(etherDest, group[:]...),
-			inSet(f.source, s.held), b.daemonDead(), updateSet(f.source, s.lost, 0),
-			updateSet(etherSource, successors, 0))
+			inSet(f.source, s.held), b.daemonDead(), addToSet(f.source, s.lost), addToSet(etherSource, successors))
 		// This host may be a real server of its successor, so forwarded and tunnelled packets pass.
 		b.rule(in, family, inSet(f.dest, s.lost), fromEthernet(), notInSet(etherSource, successors),
 			b.daemonDead(), drop())

@@ -76,7 +76,14 @@ func notInSet(o operand, s *nftables.Set) terms {
 	return terms{o.load(), &expr.Lookup{SourceRegister: 1, SetName: s.Name, SetID: s.ID, Invert: true}}
 }
 
-// updateSet adds the operand to a set, or restarts its timeout. 0 is no timeout.
+// addToSet adds the operand to a set for good. Many kernels before Linux 5.13 refuse the update
+// operation on a set without timeouts.
+func addToSet(o operand, s *nftables.Set) terms {
+	return terms{o.load(), &expr.Dynset{SrcRegKey: 1, SetName: s.Name, SetID: s.ID,
+		Operation: unix.NFT_DYNSET_OP_ADD}}
+}
+
+// updateSet adds the operand to a set, or restarts its timeout.
 func updateSet(o operand, s *nftables.Set, timeout time.Duration) terms {
 	return terms{o.load(), &expr.Dynset{SrcRegKey: 1, SetName: s.Name, SetID: s.ID,
 		Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: timeout}}
