@@ -46,6 +46,7 @@ type Facts struct {
 	Default    string               // the interface of the default route
 	Default6   string               // the same for IPv6
 	Modules    map[string]Module    // of the kernel, by name
+	Kernel     string               // the release, as uname -r prints it
 	NFTables   string               // the kernel's error when asked for its nftables tables; empty: none, or not asked
 	Firewall   []firewall.Dump
 	Paths      []Path // to the other directors

@@ -13,6 +13,10 @@ import (
 
 func kernelChecks() []Check {
 	return []Check{
+		{"kernel-version",
+			"Whether the kernel is older than Linux 4.18, or too old for a feature in the configuration",
+			"features that need a newer kernel do not work",
+			(*patient).checkKernelVersion},
 		{"modules",
 			"Kernel modules that the configuration needs: ip_vs and its schedulers, macvlan, ipvlan, ipip",
 			"the parts of the configuration that need the module cannot be applied",

@@ -135,7 +135,8 @@ func modules(f *doctor.Facts, wanted map[string]string) {
 	f.Modules = map[string]doctor.Module{}
 	var u unix.Utsname
 	_ = unix.Uname(&u)
-	dir := "/lib/modules/" + unix.ByteSliceToString(u.Release[:])
+	f.Kernel = unix.ByteSliceToString(u.Release[:])
+	dir := "/lib/modules/" + f.Kernel
 	known := map[string]doctor.Module{}
 	read := func(file string, state doctor.Module) error {
 		b, err := os.ReadFile(filepath.Join(dir, file))
