@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"quorate/internal/testenv"
+	"quorate/internal/testenv/oldkernel"
 	"quorate/sim/netns"
 )
 
@@ -44,6 +45,8 @@ type world struct {
 	pcap string
 	stop func() error
 	ctx  context.Context
+
+	kernel oldkernel.Kernel // that start simulates; empty: none
 
 	blameless bool // the test failed in another lab, so this one's logs are not shown
 }
@@ -137,6 +140,10 @@ func (w *world) start(host, program string, args ...string) *netns.Cmd {
 		w.Fatal(err)
 	}
 	defer func() { _ = log.Close() }() // the program has its own descriptor
+	if w.kernel != "" {
+		argv := w.kernel.Argv(program, args...)
+		program, args = argv[0], argv[1:]
+	}
 	cmd := w.lab.Host(host).Command(w.ctx, program, args...)
 	cmd.Dir = w.dir
 	cmd.Stdout, cmd.Stderr = log, log
