@@ -44,8 +44,8 @@ const (
 	// dynamicSets have the flag "dynamic", and rules delete elements. Both need Linux 5.4.
 	dynamicSets setStyle = iota
 	// timeoutSets work on Linux 4.18. The flag "timeout" selects the same set implementation, and a
-	// rule removes an element by letting it expire. They are not used everywhere because nft 1.0 adds
-	// the flag "dynamic" to a saved ruleset, which recent kernels then refuse to load over the live one.
+	// rule removes an element by letting it expire. They are only a fallback: expiry is not immediate,
+	// and an upgrade could not take over the live sets of an earlier release, whose flags differ.
 	timeoutSets
 )
 
