@@ -193,7 +193,10 @@ func (l *kernelLab) ownsAll(owner string, hosts ...string) {
 	l.await(owner+" has the VIPs", func() string {
 		for _, h := range hosts {
 			var all []netlink.Addr // on every interface
-			err := l.lab.Host(h).Do(func() (err error) { all, err = netlink.AddrList(nil, netlink.FAMILY_ALL); return err })
+			err := l.lab.Host(h).Do(func() (err error) {
+				all, err = netlink.AddrList(nil, netlink.FAMILY_ALL)
+				return err
+			})
 			for _, a := range []netip.Addr{vip, vip6, virtualVIP} {
 				has := slices.ContainsFunc(all, func(b netlink.Addr) bool { return b.IP.Equal(a.AsSlice()) })
 				if err != nil || has != (h == owner) {

@@ -53,8 +53,9 @@ func TestCalls(t *testing.T) {
 		call func() error
 		want error
 	}{
-		"pidfd_open":             {func() error { _, err := unix.PidfdOpen(os.Getpid(), 0); return err }, unix.ENOSYS},
-		"PACKET_IGNORE_OUTGOING": {setOption(unix.AF_PACKET, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING), unix.ENOPROTOOPT},
+		"pidfd_open": {func() error { _, err := unix.PidfdOpen(os.Getpid(), 0); return err }, unix.ENOSYS},
+		"PACKET_IGNORE_OUTGOING": {setOption(unix.AF_PACKET, unix.SOL_PACKET, unix.PACKET_IGNORE_OUTGOING),
+			unix.ENOPROTOOPT},
 		"IPV6_MULTICAST_ALL":     {setOption(unix.AF_INET6, unix.SOL_IPV6, 29), unix.ENOPROTOOPT},
 		"NETLINK_CAP_ACK":        {setOption(unix.AF_NETLINK, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK), unix.ENOPROTOOPT},
 		"IPV6_RECVPKTINFO":       {setOption(unix.AF_INET6, unix.SOL_IPV6, unix.IPV6_RECVPKTINFO), nil},

@@ -70,7 +70,8 @@ func TestFence(t *testing.T) {
 	}
 	// nft 1.0 marks every set that a rule changes as dynamic, and unpatched 4.18 refuses lookups in those.
 	loads := oldkernel.Simulated() != oldkernel.Linux418
-	if out, err := exec.Command("sh", "-c", "nft list ruleset | unshare -n nft -f -").CombinedOutput(); loads && err != nil {
+	out, err := exec.Command("sh", "-c", "nft list ruleset | unshare -n nft -f -").CombinedOutput()
+	if loads && err != nil {
 		t.Errorf("the saved tables do not load: %v\n%s", err, out)
 	}
 	hosttest.Must(t, f.Silence(many[1:]))
