@@ -26,7 +26,7 @@ func arrivedRules() *nftables.Table {
 // Arrived keeps the kernel from resetting connections of addresses that have just come, in the
 // calling thread's network namespace. Its rules end by themselves.
 func Arrived(list []netip.Addr) error {
-	c, err := nftables.New()
+	c, err := transaction()
 	if err != nil {
 		return err
 	}

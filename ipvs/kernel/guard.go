@@ -58,9 +58,22 @@ func guard() error {
 	return nil
 }
 
+// transaction begins an nftables transaction. It first checks that the kernel has nftables, because
+// Flush would otherwise wait forever for one answer per message.
+func transaction() (*nftables.Conn, error) {
+	c, err := nftables.New()
+	if err == nil {
+		_, err = c.ListTablesOfFamily(nftables.TableFamilyARP)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("nftables is not available: %w", err)
+	}
+	return c, nil
+}
+
 // withoutTable begins a transaction that removes a table. It may be added again in the same one.
 func withoutTable(t *nftables.Table) (*nftables.Conn, error) {
-	c, err := nftables.New()
+	c, err := transaction()
 	if err != nil {
 		return nil, err
 	}
