@@ -10,9 +10,11 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"quorate/cluster"
@@ -36,6 +38,9 @@ func (a *Access) Prepare(ctx context.Context) error {
 	if err == nil {
 		a.EtcdID = resp.Header.GetClusterId()
 		_, err = c.Delete(ctx, try)
+	}
+	if err == nil {
+		_, err = c.Get(ctx, a.Prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	}
 	if err != nil {
 		return a.unusable(err)
@@ -103,8 +108,11 @@ func Leave(dir string) (kept string, err error) {
 }
 
 func (a *Access) unusable(err error) error {
-	return fmt.Errorf("etcd at %s cannot be used: %s", strings.Join(a.Endpoints, ", "),
-		explain(err))
+	why := explain(err)
+	if errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied) {
+		why += "; the etcd user needs the readwrite permission for the prefix " + a.Prefix
+	}
+	return fmt.Errorf("etcd at %s cannot be used: %s", strings.Join(a.Endpoints, ", "), why)
 }
 
 // publish writes the first entry of the log, which says nothing, and the snapshot that it follows.
@@ -115,7 +123,8 @@ func (s *replica[M]) publish(ctx context.Context, roster cluster.Roster,
 	chain := sha256.Sum256(content)
 	at.Chain = chain[:]
 	resp, err := s.ask(ctx, []clientv3.Cmp{written(first, 0), written(head, 0)},
-		ops(s.put(first, s.secret.seal(first, nil, nil))),
+		ops(s.put(first, s.secret.seal(first, nil, nil)),
+			s.put(s.access.Prefix+keyLayout, []byte(strconv.Itoa(layoutVersion)))),
 		ops(clientv3.OpGet(first), clientv3.OpGet(head, clientv3.WithKeysOnly())))
 	if err != nil {
 		return at, err

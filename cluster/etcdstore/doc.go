@@ -36,7 +36,8 @@
 // with the copy that each member keeps, in which nothing can be changed until the log is back.
 //
 // Who is removed from the cluster knows the secret, so each removal makes a new one. It is
-// encrypted for the keys of those who stay.
+// encrypted for the keys of those who stay. The leader then writes a snapshot with the new secret,
+// from which later members can start.
 //
 // To read first: log.go, then replica.go (apply), then seal.go.
 package etcdstore

@@ -15,11 +15,12 @@ import (
 	"quorate/cluster"
 )
 
-// Keys below Access.Prefix. The log and the leader are watched together.
+// Keys below Access.Prefix. The log, the leader and the layout version are watched together.
 const (
 	keyLive    = "live/"
 	keyLog     = "live/log/"   // + index: an entry
 	keyLeader  = "live/leader" // who leads, with a lease of etcd
+	keyLayout  = "live/layout" // layoutVersion
 	keyHead    = "head"        // headValue
 	keySnap    = "snap/"       // + index of the snapshot, and a number for each piece
 	keyPart    = "part/"       // + index at the time, and a number: entries too large for one value
@@ -70,13 +71,16 @@ func (s *replica[M]) tail() []clientv3.Op {
 	end := clientv3.GetPrefixRangeEnd(s.access.Prefix + keyLog)
 	return ops(clientv3.OpGet(s.key(keyLog, at), clientv3.WithKeysOnly()),
 		clientv3.OpGet(s.key(keyLog, at+1), clientv3.WithRange(end), clientv3.WithLimit(tailEntries)),
-		clientv3.OpGet(s.leaderKey))
+		clientv3.OpGet(s.leaderKey), clientv3.OpGet(s.access.Prefix+keyLayout))
 }
 
 // follow applies the answer to tail, and reports whether there is more.
 func (s *replica[M]) follow(ctx context.Context, answer []*pb.ResponseOp) (more bool, err error) {
-	if len(answer) != 3 {
+	if len(answer) != 4 {
 		return false, errors.New("invalid response from etcd")
+	}
+	if err := s.checkLayout(rangeOf(answer[3])); err != nil {
+		return false, err
 	}
 	last, next, leader := answer[0].GetResponseRange(), answer[1].GetResponseRange(),
 		answer[2].GetResponseRange()
@@ -220,7 +224,7 @@ func (s *replica[M]) append(ctx context.Context, batch []*proposal) error {
 		return errBehind
 	}
 	ifs := []clientv3.Cmp{written(s.key(keyLog, s.At.Index), s.At.Rev),
-		written(s.key(keyLog, s.At.Index+1), 0)}
+		written(s.key(keyLog, s.At.Index+1), 0), written(s.access.Prefix+keyLayout, s.layoutRev)}
 	var writes []clientv3.Op
 	var kvs []*mvccpb.KeyValue
 	index, chain := s.At.Index, s.At.Chain

@@ -51,6 +51,7 @@ type replica[M machine] struct {
 	lease     atomic.Int64 // of etcd, for all keys of the log; 0: they stay
 	volatile  *volatile    // nil: the state must not be lost
 	leaderKey string       // see leadership
+	layoutRev int64        // revision of keyLayout when it was last accepted
 	current   time.Time    // everything acknowledged by then is applied
 
 	mu sync.Mutex
@@ -63,8 +64,9 @@ type replica[M machine] struct {
 	dirty   bool // the copy on the disk is older
 	removed bool
 
-	snapshot uint64 // index of the last one, as far as this member knows
-	grown    int    // bytes of the log that came after it
+	snapshot  uint64 // index of the last one, as far as this member knows
+	headEpoch uint32 // of the secret that seals it, likewise; 0: unknown
+	grown     int    // bytes of the log that came after it
 }
 
 // init prepares a replica that is at the beginning of its log.

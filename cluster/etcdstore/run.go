@@ -178,6 +178,8 @@ func (s *replica[M]) notice(ctx context.Context, events []*clientv3.Event) error
 			} else {
 				s.setLeader(e.Kv)
 			}
+		case string(e.Kv.GetKey()) == s.access.Prefix+keyLayout:
+			return errBehind // catchUp reads the key
 		case e.Type == clientv3.EventTypePut:
 			if err := s.take(ctx, e.Kv); err != nil {
 				return err

@@ -98,8 +98,12 @@ func (s *replica[M]) older(missing uint64) error {
 // small clusters fit in one etcd.
 const leastLog = 256 << 10
 
-// due says whether the log has grown enough for a snapshot. It is called with mu held.
+// due says whether the log has grown enough for a snapshot, or the secret has changed since the
+// last one: a member that joins gets only the current secret. It is called with mu held.
 func (s *replica[M]) due() bool {
+	if s.volatile == nil && max(s.headEpoch, 1) < s.secret.epoch {
+		return true
+	}
 	least := leastLog
 	if s.volatile != nil {
 		least = leastVolatile
@@ -131,13 +135,17 @@ func (s *replica[M]) writeSnapshot(own int64) error {
 	if err != nil {
 		return err
 	}
-	old, _, err := s.head(ctx)
+	old, oldSecret, err := s.head(ctx)
 	release()
-	if err != nil {
+	if errors.Is(err, errEpoch) {
+		// The last snapshot has a secret that was replaced. Its position is unknown, so the whole
+		// log stays until the next snapshot.
+		old, oldSecret = headValue{}, secret{}
+	} else if err != nil {
 		return err
 	}
 	s.mu.Lock()
-	s.snapshot = old.State.At.Index // it may be another leader's
+	s.snapshot, s.headEpoch = old.State.At.Index, oldSecret.epoch // it may be another leader's
 	due := s.due()
 	now, sec, grown := s.state, s.secret, s.grown
 	keys := s.keys.Freeze()
@@ -157,14 +165,15 @@ func (s *replica[M]) writeSnapshot(own int64) error {
 	before := func(of string, index uint64) clientv3.Op {
 		return clientv3.OpDelete(s.access.Prefix+of, clientv3.WithRange(s.key(of, index)))
 	}
-	resp, err := s.ask(ctx, []clientv3.Cmp{written(s.leaderKey, own)},
+	resp, err := s.ask(ctx, []clientv3.Cmp{written(s.leaderKey, own),
+		written(s.key(keyLog, now.At.Index), now.At.Rev)}, // unless etcd was restored to an older state
 		ops(s.put(key, sec.seal(key, nil, b)), before(keyLog, old.State.At.Index),
 			before(keyPart, old.State.At.Index), before(keySnap, now.At.Index)), nil)
 	if err != nil || !resp.Succeeded {
 		return err
 	}
 	s.mu.Lock()
-	s.snapshot, s.grown = now.At.Index, s.grown-grown
+	s.snapshot, s.headEpoch, s.grown = now.At.Index, sec.epoch, s.grown-grown
 	s.mu.Unlock()
 	return nil
 }

@@ -9,12 +9,13 @@ import (
 )
 
 // TestConformance: the contract holds on the oldest etcd that is supported, with TLS, passwords and
-// rights, and on the current one with certificates alone.
+// rights, on a 3.6 likewise, and on the current one with certificates alone.
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	for name, cfg := range map[string]etcdtest.Config{
-		"Oldest":  {Members: 3, Auth: true},
-		"Current": {Version: etcdtest.Current, Auth: true, ByCert: true},
+		"Oldest":     {Members: 3, Auth: true},
+		"Current":    {Version: etcdtest.Current, Auth: true, ByCert: true},
+		"RootStatus": {Version: etcdtest.RootStatus, Auth: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -27,6 +28,7 @@ func TestConformance(t *testing.T) {
 				i++
 				return l.members[i%2].store
 			})
+			l.checkPermissions()
 		})
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"quorate/cluster"
 )
 
@@ -23,6 +21,7 @@ type Log[M machine] struct {
 
 	joined, closed bool // guarded by mu
 
+	usage  usageReader
 	looked time.Time
 	full   error // as of then
 }
@@ -43,8 +42,6 @@ const (
 	timeEvery = 5 * time.Second
 	// queued entries wait at most.
 	queued = 64
-	// usualQuota is what an etcd may store if it does not say (--quota-backend-bytes).
-	usualQuota = 2 << 30
 )
 
 // OpenLog takes part in the log of that name. fresh returns an empty state machine, first the one
@@ -75,6 +72,7 @@ func OpenLog[M machine](of *Store, name string, fresh, first func() M) (*Log[M],
 	}
 	l.volatile = &volatile{secret: today, leads: of.leads, led: led, opened: time.Now()}
 	l.first = first
+	l.usage = usageReader{access: a, log: cfg.Logger}
 	l.leaderKey, l.connection = of.leaderKey, of.connection
 	l.wg.Go(l.run)
 	l.wg.Go(l.write)
@@ -169,20 +167,17 @@ func (l *Log[M]) room() error {
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, attemptTime)
 	defer cancel()
-	st, err := pb.NewMaintenanceClient(l.client.Load().ActiveConnection()).Status(ctx, &pb.StatusRequest{})
+	u, err := l.usage.read(ctx, l.client.Load())
 	if err != nil {
 		return err
 	}
-	quota := st.GetDbSizeQuota()
-	if quota == 0 {
-		quota = usualQuota
-	}
 	was := l.full
 	l.looked, l.full = time.Now(), nil
-	if use := st.GetDbSizeInUse(); use > quota/2 {
+	if u.overHalf() {
 		l.full = &cluster.StoreError{Err: cluster.ErrFull,
-			Reason: fmt.Sprintf("etcd holds %d MB, more than half of its quota", use>>20),
-			Todo:   "enable history compaction: --auto-compaction-retention=5m"}
+			Reason: fmt.Sprintf("etcd holds %d MiB, more than half of its quota of %d MiB", u.inUse>>20,
+				u.quota>>20),
+			Todo: "enable history compaction: --auto-compaction-retention=5m"}
 	}
 	switch {
 	case l.full != nil && was == nil:

@@ -64,7 +64,8 @@ func (l *lab) alike(logs ...*testLog) {
 func TestSecondLog(t *testing.T) {
 	t.Parallel()
 	for name, cfg := range map[string]etcdtest.Config{"Oldest": {Auth: true},
-		"Current": {Version: etcdtest.Current}} {
+		"RootStatus": {Version: etcdtest.RootStatus, Auth: true, ByCert: true},
+		"Current":    {Version: etcdtest.Current, Auth: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := newLab(t, cfg, 4)
@@ -110,6 +111,7 @@ func TestSecondLog(t *testing.T) {
 			if k := keysOf(a); !slices.Equal(k, []string{"/1", "/2", "/3", "/4"}) {
 				t.Errorf("after all they have %v", k)
 			}
+			l.checkPermissions()
 		})
 	}
 }
@@ -118,7 +120,16 @@ func TestSecondLog(t *testing.T) {
 // and what others have written there is replaced.
 func TestLogLimits(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, etcdtest.Config{Version: etcdtest.Current, Quota: 32 << 20}, 2)
+	for name, version := range testedVersions {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testLogLimits(t, version)
+		})
+	}
+}
+
+func testLogLimits(t *testing.T, version string) {
+	l := newLab(t, etcdtest.Config{Version: version, Auth: true, Quota: 32 << 20}, 2)
 	a, b, root := l.members[0].second(), l.members[1].second(), l.etcd.Client()
 	l.put(a, "/1")
 	l.alike(a, b)

@@ -1,3 +1,4 @@
-// Package etcdtest starts real etcd clusters for tests: of the oldest version that is supported, as
-// Debian has it, and of the current one.
+// Package etcdtest starts real etcd clusters for tests. The oldest supported version is Debian's
+// package. scripts/etcd builds the other versions from their Go modules, outside the project's own
+// module, so that the project does not depend on the server's libraries.
 package etcdtest

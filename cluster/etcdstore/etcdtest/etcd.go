@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"embed"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -13,7 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -28,11 +26,13 @@ import (
 const (
 	Oldest  = "oldest"
 	Current = "current"
+	// RootStatus is a release that allows Maintenance.Status only for the root role.
+	RootStatus = "3.6.5"
 )
 
 // Config says what cluster to start.
 type Config struct {
-	Version string // Oldest when empty
+	Version string // when empty: $QUORATE_TEST_ETCD (see scripts/etcd), or else Oldest
 	Members int    // 1 when 0
 	// Auth: TLS with client certificates, and a user who may write below Prefix only. With ByCert
 	// the certificate is enough, else there is a password too.
@@ -43,7 +43,7 @@ type Config struct {
 	Sync bool
 	// Election is --election-timeout, 1 s when 0. A busy machine needs more.
 	Election time.Duration
-	// Host is the address to listen on, 127.0.0.1 when empty.
+	// Host is the address to listen on, a loopback address of its own when empty.
 	Host string
 }
 
@@ -55,6 +55,7 @@ type Cluster struct {
 
 	t       testing.TB
 	program string
+	built   bool // by scripts/etcd
 	members []*member
 	root    string // the password of who may do everything; empty: all may
 }
@@ -65,12 +66,18 @@ type member struct {
 	log    string
 }
 
+// clusters counts the loopback addresses that Start has used.
+var clusters atomic.Uint32
+
 // Start starts a cluster and waits until it answers.
 func Start(t testing.TB, cfg Config) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, program: program(t, cfg.Version)}
+	c := &Cluster{t: t}
+	c.program, c.built = program(t, cfg.Version)
 	if cfg.Host == "" {
-		cfg.Host = "127.0.0.1"
+		// On 127.0.0.1, an outgoing connection can take a free port before etcd listens on it.
+		pid := os.Getpid()
+		cfg.Host = fmt.Sprintf("127.%d.%d.%d", 251+pid%4, pid/4%250, 1+clusters.Add(1)%250)
 	}
 	n, election := max(cfg.Members, 1), cmp.Or(cfg.Election, time.Second)
 	dir := t.TempDir()
@@ -156,7 +163,7 @@ func (c *Cluster) Restart(i int) {
 	}
 	defer log.Close()
 	args := []string{"--config-file", m.config}
-	if filepath.Base(filepath.Dir(c.program)) == Current {
+	if c.built {
 		args = []string{m.config}
 	}
 	m.cmd = exec.Command(c.program, args...)
@@ -239,39 +246,26 @@ func freePorts(t testing.TB, host string, n int) (addresses []string) {
 	return addresses
 }
 
-// current is the server of the current version: a module of its own, so that the project does not
-// depend on the server's libraries.
-//
-//go:embed current
-var current embed.FS
-
-var build sync.Mutex
-
-// program is the server of that version.
-func program(t testing.TB, version string) string {
+// program returns the server of a version, and whether scripts/etcd built it.
+func program(t testing.TB, version string) (path string, built bool) {
 	t.Helper()
-	if version != Current {
+	if version = cmp.Or(version, os.Getenv("QUORATE_TEST_ETCD"), Oldest); version == Oldest {
 		testenv.Need(t, "etcd")
-		p, _ := testenv.Find("etcd")
-		return p
+		path, _ = testenv.Find("etcd")
+		return path, false
 	}
-	build.Lock()
-	defer build.Unlock()
-	dir := filepath.Join(os.TempDir(), fmt.Sprintf("quorate-etcd-%d", os.Getuid()), Current)
-	err := os.MkdirAll(dir, 0o700)
-	for _, f := range []string{"go.mod", "go.sum", "main.go"} {
-		b, rerr := current.ReadFile("current/" + f + ".txt")
-		err = errors.Join(err, rerr, os.WriteFile(filepath.Join(dir, f), b, 0o600))
-	}
+	mod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := exec.Command("go", "build", "-o", "etcd", ".")
-	b.Dir = dir
-	if text, err := b.CombinedOutput(); err != nil {
-		testenv.Missing(t, fmt.Sprintf("the current etcd cannot be built: %v\n%s", err, text))
+	var stderr bytes.Buffer
+	script := exec.Command(filepath.Join(filepath.Dir(string(mod)), "scripts", "etcd"), version)
+	script.Stderr = &stderr
+	out, err := script.Output()
+	if err != nil {
+		testenv.Missing(t, fmt.Sprintf("etcd %s cannot be built: %v\n%s", version, err, &stderr))
 	}
-	return filepath.Join(dir, "etcd")
+	return strings.TrimSpace(string(out)), true
 }
 
 // Forget makes a killed member lose its data, as when an etcd is set up anew. Restore puts them
