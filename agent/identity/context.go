@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -20,6 +21,7 @@ import (
 
 // Context is what a user needs to reach a cluster from another machine: a file of his.
 type Context struct {
+	Version int              `json:"version"` // of the file format; files without this field have version 1
 	Cluster api.ClusterInfo  `json:"cluster"`
 	User    string           `json:"user"`
 	Members []cluster.Member `json:"members"` // whom to ask, and the keys that they must hold
@@ -29,9 +31,12 @@ type Context struct {
 	path string
 }
 
+// contextVersion is the newest format of context files that this release reads, and the one it writes.
+const contextVersion = 1
+
 // NewContext makes the file's content for a user and the private key that was made for him.
 func NewContext(u api.CreatedUser, key []byte) *Context {
-	return &Context{Cluster: u.Cluster, User: u.Name, Members: u.Members, Key: string(key)}
+	return &Context{Version: contextVersion, Cluster: u.Cluster, User: u.Name, Members: u.Members, Key: string(key)}
 }
 
 // IsSealed says whether the key is encrypted.
@@ -111,11 +116,25 @@ func LoadContext(name string) (*Context, error) {
 	if err != nil {
 		return nil, api.Errorf(api.CodeUsage, "context %s: %v", name, err)
 	}
-	c := &Context{path: path}
-	if err := json.Unmarshal(b, c); err != nil || len(c.Members) == 0 || c.User == "" {
-		return nil, api.Errorf(api.CodeUsage, "%s is not a file written by clusterctl user add: %v", path, err)
+	// The version is decoded first, because a newer format may give other fields other types.
+	head := struct{ Version int }{Version: 1}
+	err = json.Unmarshal(b, &head)
+	if head.Version > contextVersion {
+		return nil, api.Errorf(api.CodeUsage, "%s has format version %d, but this clusterctl supports only "+
+			"up to version %d", path, head.Version, contextVersion).
+			WithHint("upgrade clusterctl on this machine")
 	}
-	return c, nil
+	c := &Context{Version: head.Version, path: path}
+	switch err = cmp.Or(err, json.Unmarshal(b, c)); {
+	case err != nil:
+	case c.Version < 1:
+		err = fmt.Errorf("invalid format version %d", c.Version)
+	case len(c.Members) == 0 || c.User == "":
+		err = errors.New("it names no user or no directors")
+	default:
+		return c, nil
+	}
+	return nil, api.Errorf(api.CodeUsage, "%s is not a file written by clusterctl user add: %v", path, err)
 }
 
 // Save writes the file, which only its owner can read.
@@ -123,6 +142,7 @@ func (c *Context) Save(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
+	c.Version = contextVersion
 	b, err := json.MarshalIndent(c, "", "  ")
 	if err != nil {
 		return err
