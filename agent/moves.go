@@ -182,7 +182,7 @@ func (s *Server) takeVIPOrders(ctx context.Context, st cluster.Store,
 	if err != nil {
 		list = s.knownVIPOrders()
 	} else if rest := slices.DeleteFunc(slices.Clone(list),
-		func(o node.VIPOrder) bool { return s.endsOrder(o, st.Status(), settled) }); len(rest) < len(list) {
+		func(o node.VIPOrder) bool { return s.endsOrder(o, st, settled) }); len(rest) < len(list) {
 		_, terr := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyVIPOrders, rev, rest))
 		if err = terr; err == nil {
 			list = rest // or somebody was faster, which is the next change
@@ -203,8 +203,10 @@ func (s *Server) expired(o node.VIPOrder) bool { return !o.Until.IsZero() && s.n
 
 // endsOrder says whether this member is to take an order out of the store: its own when it has lost
 // what it was to own, and as the leader those whose time or director has gone.
-func (s *Server) endsOrder(o node.VIPOrder, now cluster.Status, settled bool) bool {
-	if now.Leader == now.Self.ID && (s.expired(o) || !s.isNamed(o.Node)) {
+func (s *Server) endsOrder(o node.VIPOrder, st cluster.Store, settled bool) bool {
+	now := st.Status()
+	if now.Leader == now.Self.ID &&
+		(s.expired(o) || !s.isNamed(o.Node) && (!o.Drains() || wasRemoved(st, o.Node))) {
 		return true
 	}
 	if o.Node != now.Self.Name || o.Drains() || !settled || !slices.ContainsFunc(s.knownVIPOrders(), o.Same) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/agent/identity"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -186,4 +187,17 @@ func (s *Server) takeOrders(ctx context.Context, st cluster.Store) (changed bool
 		s.log.Error("cannot save the administrative overrides for real servers; retrying", "error", err)
 	}
 	return changed && err == nil, err
+}
+
+// wasRemoved reports whether the last member with this name left by "member remove". Such a member's
+// drain ends. A member lost in a recovery or restore was not removed: its drain waits for the next
+// director that joins under its name.
+func wasRemoved(st cluster.Store, name string) bool {
+	var removed, joined cluster.Member
+	kv, ok := cluster.LocalKey(st, identity.KeyRemoved+name)
+	if !ok || json.Unmarshal(kv.Value, &removed) != nil {
+		return false
+	}
+	kv, ok = cluster.LocalKey(st, rules.KeyJoins+name) // the founding member has no join record
+	return !ok || json.Unmarshal(kv.Value, &joined) != nil || joined.ID == removed.ID
 }

@@ -5,4 +5,6 @@
 // it as well:
 //
 //	age -d FILE | zstd -d
+//
+// A backup contains every key. Plan decides which of them a restore brings back.
 package backup

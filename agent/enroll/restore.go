@@ -1,19 +1,16 @@
 package enroll
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"quorate/agent/backup"
 	"quorate/agent/identity"
-	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
@@ -71,27 +68,13 @@ func restore(o InitOptions, id *identity.Identity) (content []cluster.Op, err er
 	return content, nil
 }
 
-// restored is what a new cluster begins with: generations, orders about real servers, users. The
-// rest is about the members, the tokens and the store of the old one. Its members are noted as
-// lost, so that one that comes back is told where it belongs.
+// restored returns the initial content of the new cluster; see backup.Plan. The old members are
+// recorded as lost, so that one that comes back is told how to rejoin.
 func restored(b *backup.Backup, id *identity.Identity, now time.Time) ([]cluster.Op, error) {
-	kept := []string{"/config/", "/servers/", identity.KeyUsers}
-	var ops []cluster.Op
-	kvs := slices.Clone(b.KVs)
-	slices.SortStableFunc(kvs, func(a, b cluster.KV) int { return cmp.Compare(a.ModRev, b.ModRev) })
-	for _, kv := range kvs {
-		if kv.Key == rules.KeyVersion {
-			if n, err := strconv.Atoi(string(kv.Value)); err != nil || n > rules.Version {
-				return nil, api.Errorf(api.CodeConflict,
-					"the cluster of this backup ran a newer version (%s) than this host has", b.Version).
-					WithHint("install that version here first; nothing was changed")
-			}
-		}
-		if kv.Lease == 0 && slices.ContainsFunc(kept,
-			func(p string) bool { return strings.HasPrefix(kv.Key, p) }) {
-			ops = append(ops, cluster.Op{Key: kv.Key, Value: kv.Value})
-		}
+	if err := b.CheckSchema(); err != nil {
+		return nil, err
 	}
+	ops := b.Plan(now).Ops
 	rec := api.Recovery{By: id.Name, Time: now.UTC().Truncate(time.Second), Lost: b.Members, Backup: b.Time}
 	return append(ops, cluster.Op{Key: identity.KeyRecovered, Value: cluster.JSON(rec)}), nil
 }

@@ -51,7 +51,7 @@ func TestRestored(t *testing.T) {
 	b := &backup.Backup{KVs: []cluster.KV{
 		{Key: identity.KeyTokens + "x", Value: []byte("{}"), ModRev: 1}, {Key: rules.KeyJoins + "d2", Value: []byte("{}"), ModRev: 2},
 		{Key: cluster.KeyOrders, Value: []byte("[]"), ModRev: 4}, {Key: cluster.KeyActive, Value: []byte("{}"), ModRev: 3},
-		{Key: cluster.KeyVIPOrders, Value: []byte("[]"), ModRev: 4},
+		{Key: cluster.KeyVIPOrders, Value: []byte(`[{"node":"d2"}]`), ModRev: 4},
 		{Key: rules.KeyNext, Value: []byte("{}"), ModRev: 4}, {Key: rules.KeyHere, Value: []byte("{}"), ModRev: 4},
 		{Key: "/config/leased", Value: []byte("x"), ModRev: 5, Lease: 1}, {Key: rules.KeyVersion, Value: []byte("1"), ModRev: 6}}}
 	var keys []string
@@ -60,7 +60,7 @@ func TestRestored(t *testing.T) {
 		keys = append(keys, op.Key)
 	}
 	if got, want := strings.Join(keys, " "), cluster.KeyActive+" "+cluster.KeyOrders+" "+
-		identity.KeyRecovered; got != want || err != nil {
+		cluster.KeyVIPOrders+" "+identity.KeyRecovered; got != want || err != nil {
 		t.Errorf("restored %s, %v, want %s", got, err, want)
 	}
 	b.KVs[8].Value = []byte("99")

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"slices"
+
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
@@ -26,6 +28,10 @@ func (s *Status) mergeOrders(reports []Report) {
 				s.note(Healthy, n.Name, n.Name+": "+o.String()+", since "+api.Day(o.Time)+until,
 					"when the work is done: clusterctl undrain "+shellescape.Quote(n.Name))
 			}
+		}
+		if o.Drains() && !slices.ContainsFunc(reports, func(r Report) bool { return r.Member.Name == o.Node }) {
+			s.note(Healthy, o.Node, o.Node+" is not a member, and will be drained when it joins: "+o.String()+
+				", since "+api.Day(o.Time)+until, "to clear the drain: clusterctl undrain "+shellescape.Quote(o.Node))
 		}
 		told := false
 		for k := range s.VIPs {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -83,7 +84,7 @@ func (c *cli) initCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.sayMade(res, o, next())
+			return c.sayMade(res, o, next(), nil)
 		},
 	}
 	f := cmd.Flags()
@@ -114,11 +115,13 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 }
 
 // sayMade tells of the first director of a new cluster, and how the next one joins.
-func (c *cli) sayMade(res *enroll.InitResult, o enroll.InitOptions, next string) error {
+func (c *cli) sayMade(res *enroll.InitResult, o enroll.InitOptions, next string, more map[string]any) error {
 	id := res.Identity
-	return c.Print(map[string]any{"cluster": id.Cluster, "name": id.Name, "address": id.Address,
+	fields := map[string]any{"cluster": id.Cluster, "name": id.Name, "address": id.Address,
 		"state_dir": o.StateDir,
-		"token":     res.Token, "token_expires": res.Expires},
+		"token":     res.Token, "token_expires": res.Expires}
+	maps.Copy(fields, more)
+	return c.Print(fields,
 		func(w io.Writer) {
 			console.Say(w, "cluster %s: this host is %s at %s (state in %s)\n\n", id.Cluster.Name,
 				id.Name, id.Address, o.StateDir)

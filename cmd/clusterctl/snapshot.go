@@ -241,7 +241,19 @@ func (c *cli) snapshotInspectCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.Print(b.Head, func(w io.Writer) { showBackup(w, b) })
+			plan := b.Plan(time.Now())
+			return c.Print(struct {
+				backup.Head
+				backup.Plan
+			}{b.Head, plan}, func(w io.Writer) {
+				showBackup(w, b)
+				if err := b.CheckSchema(); err != nil {
+					console.Say(w, "this release cannot restore it: %s\n", console.Clean(api.AsError(err).Message))
+					return
+				}
+				showItems(w, "a restore brings back", plan.Restored)
+				showItems(w, "a restore leaves out", plan.LeftOut)
+			})
 		}}
 	passphraseFlag(cmd, &passFile)
 	return cmd
@@ -269,6 +281,23 @@ func showBackup(w io.Writer, b *backup.Backup) {
 	}
 }
 
+// showItems prints one half of a restore plan.
+func showItems(w io.Writer, heading string, items []backup.Item) {
+	if len(items) > 0 {
+		console.Say(w, "\n%s:\n", heading)
+	}
+	for _, item := range items {
+		line := item.What
+		if item.Count > 1 {
+			line += fmt.Sprintf(" (%d)", item.Count)
+		}
+		if item.Note != "" {
+			line += ": " + item.Note
+		}
+		console.Say(w, "  %s\n", console.Clean(line))
+	}
+}
+
 func (c *cli) snapshotRestoreCmd() *cobra.Command {
 	var o enroll.InitOptions
 	var etcd etcdFlags
@@ -277,10 +306,14 @@ func (c *cli) snapshotRestoreCmd() *cobra.Command {
 	cmd := &cobra.Command{Use: "restore FILE --address IP[:PORT]",
 		Short: "create a new cluster from a backup, starting with this host",
 		Args:  console.OneArg("FILE"),
-		Long: `Create a new cluster from a backup, with this host as its first director. All
-generations, settings and real server overrides are restored, but not drained
-directors or manual failovers. Join the other directors with the printed token,
-using the names that appear in the configuration.
+		Long: `Create a new cluster from a backup, with this host as its first director. Join
+the other directors with the printed token, using the names that appear in the
+configuration.
+
+Generations, settings, users, real server overrides and drains are restored. A
+drain applies to the director that joins under the drained name. Manual
+failovers, join tokens and the old directors' keys are not restored. The command
+lists everything that it leaves out, and why.
 
 The restore is refused while any member of the old cluster responds. An old
 member that returns later does not belong to the new cluster, and
@@ -307,12 +340,15 @@ what the old cluster used.`,
 			if err != nil {
 				return err
 			}
+			plan := o.Backup.Plan(o.Now)
 			if c.Output == "table" {
 				showBackup(c.Out, o.Backup)
+				showItems(c.Out, "restored", plan.Restored)
+				showItems(c.Out, "left out", plan.LeftOut)
 				console.Say(c.Out, "\n")
 			}
 			c.sayUnfit(res.Unfit)
-			return c.sayMade(res, o, next())
+			return c.sayMade(res, o, next(), map[string]any{"restored": plan.Restored, "left_out": plan.LeftOut})
 		}}
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
 	unrestrictedFlag(cmd, &unrestricted)

@@ -119,7 +119,7 @@ var layer = map[string][]string{
 		"internal/pulse", "ipvs", "node", "node/directors", "node/doctor", "node/host",
 		"node/host/evidence", "node/host/examine", "node/host/generations", "node/host/judge",
 		"node/host/netns", "node/host/statedir", "node/host/supervisor", "vrrp", "web"},
-	"agent/backup":  {"api", "cluster"},
+	"agent/backup":  {"agent/identity", "agent/rules", "api", "cluster", "cluster/flows", "cluster/holder", "node"},
 	"agent/browser": {"agent/identity", "api", "cluster"},
 	"agent/enroll": {"agent/backup", "agent/identity", "agent/rules", "agent/storage", "api", "cluster",
 		"config", "node/host/judge", "node/host/netns", "node/host/statedir", "internal/pulse"},

@@ -98,11 +98,11 @@ func (d All) own(in node.InstanceStatus, name string) int {
 
 // Undrain ends that.
 func (d All) Undrain(name string) ([]node.VIPOrder, []Move, error) {
+	rest := d.without(func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
 	to, err := d.director(name)
-	if err != nil {
+	if err != nil && len(rest) == len(d.Orders) { // after a restore, a drain can name a future member
 		return nil, nil, err
 	}
-	rest := d.without(func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
 	if len(rest) == len(d.Orders) {
 		return nil, nil, refuse("clusterctl status shows which directors are drained",
 			"%s is not drained", name)

@@ -1,0 +1,196 @@
+package backup
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorate/agent/identity"
+	"quorate/agent/rules"
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/cluster/flows"
+	"quorate/cluster/holder"
+	"quorate/node"
+)
+
+// Plan is what a restore does with a backup.
+type Plan struct {
+	Restored []Item `json:"restored"`
+	LeftOut  []Item `json:"left_out"`
+	// Ops write the restored keys, oldest first.
+	Ops []cluster.Op `json:"-"`
+}
+
+// Item is one kind of content, or one drain or failover.
+type Item struct {
+	Kind string `json:"kind"` // for scripts; docs/backup.md lists the kinds
+	What string `json:"what"`
+	// Count is the number of records in the backup. It is 0 for data that no backup contains.
+	Count int `json:"count"`
+	// Note says why the item is left out, or what to expect of a restored item.
+	Note string `json:"note,omitempty"`
+}
+
+// category says what a restore does with a store key or, if key ends in a slash, a key prefix.
+type category struct {
+	key, kind, what string
+	restore         bool
+	note            string
+}
+
+// categories has an entry for everything in the store. TestEveryKeyHasACategory fails if one is
+// missing. A backup always contains every key; only the restore selects.
+var categories = []category{
+	{cluster.PrefixGenerations, "generations", "generations", true, ""},
+	{cluster.KeyActive, "active_generation", "active generation", true, ""},
+	{cluster.KeyKeep, "retention", "history retention", true, ""},
+	{cluster.KeyOrders, "server_overrides", "real server overrides", true, ""},
+	{cluster.KeyVIPOrders, "vip_overrides", "drains and failovers", true, ""}, // see vipOverrides
+	{identity.KeyUsers, "users", "users", true, "they need new .context files"},
+
+	{identity.KeyCluster, "cluster_id", "cluster ID", false, "the new cluster keeps the name and gets a new ID"},
+	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses this release's"},
+	{identity.KeyTokens, "join_tokens", "join tokens", false, "they trust the old directors' keys"},
+	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
+	{identity.KeyRemoved, "removals", "removal records", false, "they describe members of the old cluster"},
+	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
+	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "all logins to the old cluster end"},
+	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false, "the lost hosts know them; new ones are made"},
+	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire their own"},
+	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors form their own"},
+	{rules.KeyHere, "store_location", "store location", false, "the new store is built in, or where --etcd says"},
+	{rules.KeyNext, "migration", "unfinished migration", false, "it would close the new store"},
+}
+
+// hostData is what users may expect in a backup, although it is not in the store.
+var hostData = []Item{
+	{Kind: "script_policy", What: "script policy", Note: "not in a backup; each host has its own file"},
+	{Kind: "journals", What: "events and audit log", Note: "not in a backup; each host has its own"},
+	{Kind: "connections", What: "IPVS connections and persistence templates", Note: "not in a backup"},
+}
+
+func (c category) covers(key string) bool {
+	return key == c.key || strings.HasSuffix(c.key, "/") && strings.HasPrefix(key, c.key)
+}
+
+// CheckSchema refuses a backup whose store schema is newer than this release supports.
+func (b *Backup) CheckSchema() error {
+	for _, kv := range b.KVs {
+		if kv.Key != rules.KeyVersion {
+			continue
+		}
+		if n, err := strconv.Atoi(string(kv.Value)); err != nil || n > rules.Version {
+			return api.Errorf(api.CodeConflict,
+				"the cluster of this backup ran a newer version (%s) than this host has", b.Version).
+				WithHint("install that version here first; nothing was changed")
+		}
+	}
+	return nil
+}
+
+// Plan decides what a restore at the time now brings back. It reports every other key as left out.
+func (b *Backup) Plan(now time.Time) Plan {
+	p := Plan{Restored: []Item{}}
+	var restored []cluster.KV
+	rest := slices.Clone(b.KVs)
+	for _, c := range categories {
+		var kvs []cluster.KV
+		rest = slices.DeleteFunc(rest, func(kv cluster.KV) bool {
+			covered := c.covers(kv.Key)
+			if covered {
+				kvs = append(kvs, kv)
+			}
+			return covered
+		})
+		item := Item{Kind: c.kind, What: c.what, Count: len(kvs), Note: c.note}
+		switch {
+		case len(kvs) == 0:
+		case !c.restore:
+			p.LeftOut = append(p.LeftOut, item)
+		case c.key == cluster.KeyVIPOrders:
+			if drains := p.vipOverrides(item, kvs[0].Value, now); len(drains) > 0 {
+				kvs[0].Value = cluster.JSON(drains)
+				restored = append(restored, kvs[0])
+			}
+		default:
+			restored = append(restored, kvs...)
+			if item = describe(item, kvs[0]); item.Count > 0 {
+				p.Restored = append(p.Restored, item)
+			}
+		}
+	}
+	for _, kv := range rest {
+		p.LeftOut = append(p.LeftOut, Item{Kind: "unknown", What: fmt.Sprintf("key %.100q", kv.Key), Count: 1,
+			Note: "this release does not use it"})
+	}
+	p.LeftOut = append(p.LeftOut, hostData...)
+	slices.SortStableFunc(restored, func(a, b cluster.KV) int { return cmp.Compare(a.ModRev, b.ModRev) })
+	for _, kv := range restored {
+		p.Ops = append(p.Ops, cluster.Op{Key: kv.Key, Value: kv.Value})
+	}
+	return p
+}
+
+// describe adds to an item what only the value of its key shows.
+func describe(item Item, kv cluster.KV) Item {
+	switch kv.Key {
+	case cluster.KeyOrders:
+		var list []node.ServerOrder
+		if json.Unmarshal(kv.Value, &list) == nil {
+			item.Count = len(list)
+		}
+	case cluster.KeyActive:
+		if a, err := cluster.DecodeActive(kv.Value); err == nil && a.Trial != nil {
+			item.Note = fmt.Sprintf("generation %d was provisional, and is rolled back to %d when clusterd "+
+				"has run for %v", a.Number, a.Trial.Before.Number, a.Trial.For())
+			if a.Trial.Confirm {
+				item.Note += "; to keep it: clusterctl confirm"
+			}
+		}
+	}
+	return item
+}
+
+// vipOverrides reports each drain and failover, and returns the drains that are still in effect.
+//
+// A drain names its director, so it also applies to a new host that joins under that name. A
+// failover ends as soon as its director loses the VIP, which has happened if a restore is needed.
+func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []node.VIPOrder) {
+	var list []node.VIPOrder
+	err := json.Unmarshal(value, &list)
+	for _, o := range list {
+		err = errors.Join(err, o.Check(), identity.CheckName(o.Node))
+	}
+	if err != nil { // a running cluster ignores such a list, too
+		all.Note = "the stored list is invalid"
+		p.LeftOut = append(p.LeftOut, all)
+		return nil
+	}
+	for _, o := range list {
+		item := Item{Kind: "drain", What: "drain of " + o.Node, Count: 1}
+		if !o.Drains() {
+			item.Kind, item.What = "failover", fmt.Sprintf("failover of %s to %s", o.Instance, o.Node)
+		}
+		switch {
+		case !o.Until.IsZero() && now.After(o.Until):
+			item.Note = "it expired at " + api.Day(o.Until)
+		case !o.Drains():
+			item.Note = "it ended when " + o.Node + " lost the VIP; repeat it if needed"
+		default:
+			item.Note = "applies to the new director named " + o.Node
+			if !o.Until.IsZero() {
+				item.Note += ", until " + api.Day(o.Until)
+			}
+			drains, p.Restored = append(drains, o), append(p.Restored, item)
+			continue
+		}
+		p.LeftOut = append(p.LeftOut, item)
+	}
+	return drains
+}
