@@ -1,0 +1,151 @@
+package agent
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"quorate/agent/backup"
+	"quorate/agent/enroll"
+	"quorate/agent/storage"
+	"quorate/api"
+	"quorate/api/health"
+	"quorate/cluster"
+	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/node"
+	"quorate/node/host/generations"
+)
+
+// awaitDrains waits until the file that a member's vrrp worker reads has exactly these drains.
+func awaitDrains(t *testing.T, m *member, names ...string) {
+	t.Helper()
+	gens := &generations.Dir{Path: generationsDir(m.dir)}
+	eventually(t, fmt.Sprintf("%s has the drains %v", m.name, names), func() error {
+		list, err := gens.VIPOrders()
+		if !slices.EqualFunc(list, names, func(o node.VIPOrder, name string) bool { return o.Drains() && o.Node == name }) {
+			return errors.Join(err, fmt.Errorf("it has %+v", list))
+		}
+		return nil
+	})
+}
+
+// setDrain drains or undrains a director. Each change also makes the leader review all overrides.
+func setDrain(t *testing.T, m *member, name string, drained bool) {
+	t.Helper()
+	eventually(t, "change the drain of "+name, func() error {
+		_, err := m.Move(t.Context(), api.MoveRequest{Node: name, Undo: !drained})
+		return err
+	})
+}
+
+func joinThrough(t *testing.T, m *member, name string) *member {
+	t.Helper()
+	token, err := m.CreateToken(t.Context(), api.TokenRequest{TTL: time.Hour, Uses: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return joinReal(t, token.Token, name)
+}
+
+// restoreStored restores the c5548a8c backup two hours after it was taken, when the one-hour drain
+// of d1 has expired, and starts d1.
+func restoreStored(t *testing.T) *member {
+	t.Helper()
+	b := storedBackup(t)
+	b.Members = nil // so that the restore does not try to reach the old addresses
+	dir := filepath.Join(t.TempDir(), "d1")
+	if _, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t), StateDir: dir, Backup: b,
+		Now: b.Time.Add(2 * time.Hour)}); err != nil {
+		t.Fatal(err)
+	}
+	return startMember(t, nil, dir, nil)
+}
+
+// A drain from a c5548a8c backup waits for its director to join, and ends when that director is
+// removed.
+func TestRestoreKeepsDrains(t *testing.T) {
+	t.Parallel()
+	d1 := restoreStored(t)
+	awaitDrains(t, d1, "d3")
+	eventually(t, "status shows the drain", func() error {
+		const want = "d3 is not a member, and will be drained when it joins: drained by root@d1, bad memory"
+		st, err := health.Of(t.Context(), d1.Client)
+		if err == nil && !slices.ContainsFunc(st.Problems, func(p health.Problem) bool { return strings.HasPrefix(p.Text, want) }) {
+			err = fmt.Errorf("it shows %+v", st.Problems)
+		}
+		return err
+	})
+	if gens, err := d1.Generations(t.Context()); err != nil || len(gens) != 2 {
+		t.Errorf("history: %+v, %v", gens, err)
+	}
+	awaitDrains(t, joinThrough(t, d1, "d3"), "d3")
+	eventually(t, "remove d3", func() error { _, err := d1.RemoveMember(t.Context(), "d3"); return err })
+	awaitDrains(t, d1)
+}
+
+// The drain of a lost director survives "recover", even if an earlier member of that name was
+// removed, and it can be cleared without the director.
+func TestRecoverKeepsDrains(t *testing.T) {
+	t.Parallel()
+	ms := storedCluster(t, 2, nil)
+	d1 := ms[0]
+	eventually(t, "remove d2", func() error { _, err := d1.RemoveMember(t.Context(), "d2"); return err })
+	ms[1].stop()
+	d2 := joinThrough(t, d1, "d2")
+	voters(t, d1, 2)
+	setDrain(t, d1, "d2", true)
+	awaitDrains(t, d1, "d2")
+	d2.stop()
+	eventually(t, "recover", func() error { _, err := d1.Recover(t.Context(), []string{"d2"}, true); return err })
+	setDrain(t, d1, "d1", true)
+	awaitDrains(t, d1, "d2", "d1")
+	setDrain(t, d1, "d2", false)
+	awaitDrains(t, d1, "d1")
+	if _, err := d1.Move(t.Context(), api.MoveRequest{Node: "d2", Undo: true}); err == nil ||
+		!strings.Contains(err.Error(), "d2 is not a director") {
+		t.Errorf("second undrain: %v", err)
+	}
+}
+
+// A migration to etcd and back changes no key other than the record of the migration.
+func TestMigrateKeepsEveryKey(t *testing.T) {
+	t.Parallel()
+	e := etcdtest.Start(t, etcdtest.Config{Version: etcdtest.RootStatus, Auth: true, ByCert: true, Prefix: "/quorate/"})
+	d1 := restoreStored(t)
+	awaitDrains(t, d1, "d3")
+	content := func() map[string]string {
+		lines, err := d1.Snapshot(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lines.Close()
+		dec, kvs := json.NewDecoder(lines), map[string]string{}
+		if err := dec.Decode(&backup.Head{}); err != nil {
+			t.Fatal(err)
+		}
+		for kv := (cluster.KV{}); dec.Decode(&kv) == nil; kv = (cluster.KV{}) {
+			kvs[kv.Key] = string(kv.Value)
+		}
+		return kvs
+	}
+	before := content()
+	for _, to := range []*storage.EtcdAccess{onEtcd(e), nil} {
+		if _, err := migrate(t, d1, to); err != nil {
+			t.Fatal(err)
+		}
+		after := content()
+		for key, value := range before {
+			if after[key] != value {
+				t.Errorf("to etcd=%t: %s is %q, was %q", to != nil, key, after[key], value)
+			}
+		}
+	}
+	if before[cluster.KeyVIPOrders] == "" || before[cluster.KeyOrders] == "" {
+		t.Errorf("no overrides were compared: %v", before)
+	}
+}
