@@ -30,6 +30,8 @@ const (
 	defaultQuota = 2 << 30
 	// quotaLife is how long a quota from /metrics is reused. It changes only when etcd restarts.
 	quotaLife = 5 * time.Minute
+	// scrapePause follows a timeout of /metrics, because connection sync waits for each attempt.
+	scrapePause = time.Minute
 	// maxMetrics limits how much of /metrics is read. etcd sends about 200 kB.
 	maxMetrics = 16 << 20
 
@@ -51,7 +53,8 @@ type usageReader struct {
 		quota    int64
 		at       time.Time
 	}
-	warned string // the last warning, which is not repeated
+	timedOutAt time.Time // when /metrics last timed out
+	warned     string    // the last warning, which is not repeated
 }
 
 // read returns the usage of the member that c is connected to. It fails only if that member does
@@ -98,6 +101,14 @@ func (r *usageReader) warn(message string, args ...any) {
 
 // scrape reads the usage from an endpoint's /metrics page. It does not send the etcd password.
 func (r *usageReader) scrape(ctx context.Context, endpoint string) (usage, error) {
+	if time.Since(r.timedOutAt) < scrapePause {
+		return usage{}, fmt.Errorf("%s/metrics: %w", endpoint, context.DeadlineExceeded)
+	}
+	defer func() {
+		if ctx.Err() != nil {
+			r.timedOutAt = time.Now()
+		}
+	}()
 	tlsConfig, err := r.access.tls()
 	if err != nil {
 		return usage{}, err

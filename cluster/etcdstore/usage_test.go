@@ -164,6 +164,27 @@ func TestUsageSources(t *testing.T) {
 	}
 }
 
+// A /metrics page that hangs must not delay connection sync at every check.
+func TestScrapePausesAfterTimeout(t *testing.T) {
+	t.Parallel()
+	ctx, expire := context.WithCancel(t.Context())
+	defer expire()
+	var scrapes atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if scrapes.Add(1) == 1 {
+			expire()
+			<-r.Context().Done()
+		}
+	}))
+	defer server.Close()
+	r := &usageReader{}
+	for _, ctx := range []context.Context{ctx, t.Context()} {
+		if _, err := r.scrape(ctx, server.URL); err == nil || scrapes.Load() != 1 {
+			t.Errorf("%d scrapes, %v", scrapes.Load(), err)
+		}
+	}
+}
+
 // A user who can write but not read is refused before a cluster depends on that user. After a
 // migration has been committed, it would be too late.
 func TestPrepareNeedsRead(t *testing.T) {

@@ -114,6 +114,9 @@ heartbeat-interval: %[9]d
 election-timeout: %[10]d
 %[6]s`, i, dir, ports[i], c.Endpoints[i], strings.Join(peers, ","), tls, !cfg.Sync, cfg.Quota,
 			election.Milliseconds()/10, election.Milliseconds())
+		if !cfg.Sync { // benchmarks keep the real cost of a password check
+			text += "bcrypt-cost: 4\n"
+		}
 		if err := os.WriteFile(m.config, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
