@@ -2,11 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
@@ -65,10 +62,7 @@ equivalent keepalived.conf, and --schema prints their JSON schema.`,
 			if fromJSON {
 				return c.renderJSON(file)
 			}
-			as, err := c.director(cmd.Context(), node, file)
-			if err != nil {
-				return err
-			}
+			as := c.directorOrHost(cmd.Context(), node, file)
 			return c.render(file, config.Options{ConfigID: as}, po, len(args) == 0)
 		},
 	}
@@ -168,7 +162,7 @@ includes are kept. Passwords are masked when the output is a terminal.`,
 						return err
 					}
 				case !same:
-					if err := replaceFile(name, text); err != nil {
+					if err := console.ReplaceFile(name, text); err != nil {
 						return err
 					}
 				}
@@ -183,33 +177,6 @@ includes are kept. Passwords are masked when the output is a terminal.`,
 	cmd.Flags().BoolVar(&check, "check", false,
 		"only list the files that need formatting; exit with status 1 if there are any")
 	return cmd
-}
-
-// replaceFile writes a file so that a reader, or a power failure, sees the old text or the new one.
-// A symbolic link stays one.
-func replaceFile(name, text string) (err error) {
-	target, err := filepath.EvalSymlinks(name)
-	if err != nil {
-		return err
-	}
-	st, err := os.Stat(target)
-	if err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(target), ".fmt-*")
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	_, werr := io.WriteString(f, text)
-	if err := errors.Join(werr, f.Chmod(st.Mode().Perm()), f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", name, err)
-	}
-	return os.Rename(f.Name(), target)
 }
 
 func (c *cli) diffCmd() *cobra.Command {
@@ -240,10 +207,7 @@ generation N with generation M, or with the active generation.`,
 			if err != nil {
 				return err
 			}
-			as, err := c.director(cmd.Context(), node, old, now)
-			if err != nil {
-				return err
-			}
+			as := c.directorOrHost(cmd.Context(), node, old, now)
 			return c.diff(old, now, config.Options{ConfigID: as}, textOnly, planOnly)
 		},
 	}
@@ -302,7 +266,7 @@ func (c *cli) fileOrRunning(ctx context.Context, args []string) (side, error) {
 
 // director is the one that files are read as: --node, else this host by its name in the cluster,
 // else by its own. Read for a name that no line is for while others have lines, a file lacks
-// priorities and addresses, and looks complete.
+// priorities and addresses, and looks complete. The name is returned even with an error.
 func (c *cli) director(ctx context.Context, node string, files ...side) (string, error) {
 	as, sure := node, false
 	if as == "" {
@@ -325,11 +289,20 @@ func (c *cli) director(ctx context.Context, node string, files ...side) (string,
 		as, strings.Join(named, ", ")); {
 	case sure || len(named) == 0 || slices.Contains(named, as):
 	case node == "":
-		return "", console.Usagef("%s: name the director with --node", console.Clean(text))
+		return as, console.Usagef("%s: name the director with --node", console.Clean(text))
 	default:
 		console.Say(c.Err, "clusterctl: %s\n", console.Clean(text))
 	}
 	return as, nil
+}
+
+// directorOrHost is like director, but only warns if the files do not name this host.
+func (c *cli) directorOrHost(ctx context.Context, node string, files ...side) string {
+	as, err := c.director(ctx, node, files...)
+	if err != nil {
+		console.Say(c.Err, "clusterctl: %v\n", err)
+	}
+	return as
 }
 
 // changedFor returns the directors with lines of their own to whom two files mean different things.
