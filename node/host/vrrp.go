@@ -302,7 +302,7 @@ func (e *elector) setUp(bg context.Context, wg *sync.WaitGroup) (err error) {
 	e.runSessions(bg, wg)
 	seen := e.others
 	e.lookForOthers = make(chan struct{}, 1)
-	wg.Go(func() { proc.WatchOthers(bg, e.lookForOthers, seen, e.post) })
+	wg.Go(func() { proc.WatchOthersOn(bg, e.lookForOthers, seen, e.post) })
 	go e.await()
 	return nil
 }

@@ -18,9 +18,9 @@ import (
 // when it has changed.
 type Others string
 
-// WatchOthers looks at once and at each signal on look, until ctx ends. seen is what is known
+// WatchOthersOn looks at once and at each signal on look, until ctx ends. seen is what is known
 // already.
-func WatchOthers(ctx context.Context, look <-chan struct{}, seen Others, post func(any)) {
+func WatchOthersOn(ctx context.Context, look <-chan struct{}, seen Others, post func(any)) {
 	tables := openSocketTables()
 	defer tables.close()
 	var before map[string]bool
