@@ -325,6 +325,7 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		st.Heard = append(st.Heard, w.report.Heard...)
 		st.Trackers = append(st.Trackers, w.report.Trackers...)
 	}
+	st.Missing, st.CertExpires = api.MissingOf(st.Conditions), identity.CertificateExpiry()
 	return st
 }
 

@@ -36,6 +36,13 @@ type NodeStatus struct {
 	Repairs map[string]int `json:"repairs,omitempty"`
 	// Conditions are what this director knows to be wrong and not over.
 	Conditions []node.Condition `json:"conditions,omitempty"`
+	// Missing lists what this host lacks. It is derived from Conditions, see [MissingOf].
+	Missing []string `json:"missing,omitempty"`
+	// CertExpires is the end of the validity of the certificate that this director presents to its
+	// peers. Members are trusted by their keys, so that certificate is valid until the year 9999.
+	CertExpires time.Time `json:"cert_expires"`
+	// CertError is why renewing the certificate fails. It is empty, because no renewal is needed.
+	CertError string `json:"cert_error,omitempty"`
 
 	Removed *Removal `json:"removed,omitempty"` // it is no member any more
 	// how the cluster went on without those who were lost
@@ -45,6 +52,20 @@ type NodeStatus struct {
 	// Migrations is how often the cluster has moved to another store, as far as this director
 	// knows.
 	Migrations int `json:"migrations,omitempty"`
+}
+
+// MissingOf lists what a host lacks according to its conditions: IPVS, as "IPVS: reason", and each
+// operation on the host that currently fails.
+func MissingOf(conditions []node.Condition) (missing []string) {
+	for _, c := range conditions {
+		switch c.Kind {
+		case node.EventIPVSMissing:
+			missing = append(missing, "IPVS: "+c.Text)
+		case node.EventHostError:
+			missing = append(missing, c.Text)
+		}
+	}
+	return missing
 }
 
 // GenerationStatus says how far a generation got on one director. Zero means none.

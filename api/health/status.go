@@ -75,20 +75,23 @@ type NodeLine struct {
 	Address string `json:"address"`
 	State   string `json:"state"` // ready, impaired or unreachable
 	// leader, follower, learner, witness; what the answering member knows
-	Role       string                `json:"role"`
-	Witness    bool                  `json:"witness,omitempty"` // it runs nothing of what is pushed
-	Version    string                `json:"version,omitempty"`
-	Generation int64                 `json:"generation"` // the lowest that all its workers run
-	Saved      int64                 `json:"saved"`
-	Masters    int                   `json:"masters"`
-	Backups    int                   `json:"backups"`
-	Faults     int                   `json:"faults"`
-	Instances  []node.InstanceStatus `json:"instances,omitempty"`
-	Services   []node.ServiceStatus  `json:"services,omitempty"`
-	Workers    []api.WorkerStatus    `json:"workers,omitempty"`
-	Heard      []node.HeardRouter    `json:"heard,omitempty"`
-	Sources    []netip.Addr          `json:"sources,omitempty"` // from which it sends adverts
-	Repairs    map[string]int        `json:"repairs,omitempty"` // see NodeStatus
+	Role        string                `json:"role"`
+	Witness     bool                  `json:"witness,omitempty"` // it runs nothing of what is pushed
+	Version     string                `json:"version,omitempty"`
+	Generation  int64                 `json:"generation"` // the lowest that all its workers run
+	Saved       int64                 `json:"saved"`
+	Masters     int                   `json:"masters"`
+	Backups     int                   `json:"backups"`
+	Faults      int                   `json:"faults"`
+	Instances   []node.InstanceStatus `json:"instances,omitempty"`
+	Services    []node.ServiceStatus  `json:"services,omitempty"`
+	Workers     []api.WorkerStatus    `json:"workers,omitempty"`
+	Heard       []node.HeardRouter    `json:"heard,omitempty"`
+	Sources     []netip.Addr          `json:"sources,omitempty"`     // from which it sends adverts
+	Repairs     map[string]int        `json:"repairs,omitempty"`     // see NodeStatus
+	Missing     []string              `json:"missing,omitempty"`     // see NodeStatus
+	CertExpires time.Time             `json:"cert_expires,omitzero"` // see NodeStatus
+	CertError   string                `json:"cert_error,omitempty"`  // see NodeStatus
 	// by how much its clock is ahead, if that is worth a word
 	Ahead   time.Duration  `json:"clock_ahead_ns,omitempty"`
 	Drained *node.VIPOrder `json:"drained,omitempty"` // by whom, since when and why
@@ -391,6 +394,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	}
 	n.Version, n.Saved, n.Workers = st.Version, st.Generation.Saved, st.Workers
 	n.Instances, n.Services, n.Heard, n.Repairs = st.Instances, st.Services, st.Heard, st.Repairs
+	// Not st.Missing: a director of an older release reports only the conditions.
+	n.Missing, n.CertExpires, n.CertError = api.MissingOf(st.Conditions), st.CertExpires, st.CertError
 	for _, in := range st.Instances {
 		switch in.State {
 		case "MASTER":
