@@ -1,0 +1,34 @@
+// Package compat makes the tests fail when a change removes an interface that a release had.
+//
+// testdata/releases has one frozen list per release, named by its commit. [Describe] generates such
+// a list from a source tree, and TestReleases requires that the list of the current tree still has
+// every line. A line is one interface:
+//
+//	command clusterctl token create
+//	flag clusterctl push --message value -m
+//	exit 4 clusterctl check bad.conf
+//	route GET /api/v1/status
+//	json GET /api/v1/status .nodes[].name string always
+//	json clusterctl status .verdict string always
+//	metric quorate_condition label kind
+//	event vrrp.master
+//	keyword vrrp_instance/priority
+//	scenario world first=
+//
+// "always" marks a JSON field that is never omitted. Commands, flags, keywords, scenario verbs and
+// exit codes come from the built programs; the rest comes from the type-checked source.
+//
+// # Freezing a release
+//
+//	go run ./internal/compat/tool freeze COMMIT
+//
+// Commit the new file in testdata/releases. From then on, scripts/apidiff also compares the exported
+// Go names with that release, and the tests of cmd/clusterlab also run its scenario files. Never edit
+// a list: "tool verify" generates them again and compares.
+//
+// # Exceptions
+//
+// testdata/exceptions.txt lists the lines that the current tree lacks, and
+// testdata/apidiff-exceptions.txt does the same for scripts/apidiff. Each group of lines follows a
+// comment that gives the reason. An exception that is no longer needed fails the check.
+package compat
