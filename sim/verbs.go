@@ -12,7 +12,11 @@ import (
 // backend does what scenarios say in the world of its session.
 type backend struct{ *Session }
 
-var _ scenario.Backend = backend{}
+var _ interface {
+	scenario.Backend
+	scenario.Platform
+	scenario.Baseline
+} = backend{}
 
 // World makes the world that a session plays in.
 func (b backend) World(c scenario.World) error {

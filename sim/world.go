@@ -179,6 +179,9 @@ func New(opt Options) (*World, error) {
 		return nil, fmt.Errorf("%d nodes and %d clients: expected at most %d nodes and %d clients",
 			len(opt.Nodes), len(opt.Clients),
 			maxNodes, maxClients)
+	case opt.First < 0 || len(opt.Nodes)+opt.First > maxNodes:
+		return nil, fmt.Errorf("first=%d with %d nodes: expected 0 to %d", opt.First, len(opt.Nodes),
+			maxNodes-len(opt.Nodes))
 	case len(real) > MaxServers:
 		return nil, fmt.Errorf("%d real servers: expected at most %d", len(real), MaxServers)
 	case opt.LANs < 1 || opt.LANs > MaxLANs:
@@ -205,8 +208,8 @@ func New(opt Options) (*World, error) {
 	for i := range opt.LANs {
 		w.lans = append(w.lans, wire.NewLAN(fmt.Sprintf("lan%d", i), opt.Seed, opt.Delay))
 	}
-	for i, number := range numbers(opt.Nodes, maxNodes) {
-		w.addHost(opt.Nodes[i], byte(number), true)
+	for i, number := range numbers(opt.Nodes, maxNodes-opt.First) {
+		w.addHost(opt.Nodes[i], byte(opt.First+number), true)
 	}
 	for i, number := range numbers(opt.Clients, maxClients) {
 		w.addHost(opt.Clients[i], byte(200+number), false)

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"quorate/internal/console"
@@ -41,6 +42,7 @@ type simOptions struct {
 	jobs    int
 	slack   time.Duration
 	step    bool
+	update  bool
 	// programs are the directors of --node NAME=PROGRAM
 	programs map[string]string
 }
@@ -50,6 +52,8 @@ type scenarioFile struct {
 	name string // without directory and .txt
 	path string // for messages
 	text string
+	// onDisk is false for built-in and generated scenarios.
+	onDisk bool
 	// own, if not nil, is the case of --conf that this is.
 	own *rehearsal.Case
 }
@@ -78,6 +82,7 @@ func (c *cli) simRunCmd() *cobra.Command {
 		Example: `  clusterctl sim run owner-crash              # one built-in scenario
   clusterctl sim run all -o json              # all, one JSON object per line
   clusterctl sim run my.txt --html my.html    # draw a timeline
+  clusterctl sim run --update my.txt          # re-record its expected output
   clusterctl sim run --conf keepalived.conf   # test your own configuration
   clusterctl sim run --backend netns owner-crash --node d2=keepalived`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -86,6 +91,9 @@ func (c *cli) simRunCmd() *cobra.Command {
 		},
 	}
 	o.flags(cmd)
+	cmd.Flags().BoolVar(&o.update, "update", false,
+		"rewrite the expected output in FILE where it differs, unless an expect or check step fails or an "+
+			"invariant is newly violated")
 	return cmd
 }
 
@@ -126,6 +134,9 @@ func (c *cli) simRun(ctx context.Context, o simOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+	if err := checkUpdate(o, files); err != nil {
+		return err
+	}
 	for _, target := range []string{o.html, o.svg, o.pcap} {
 		if err := checkTarget(target, len(files)); err != nil {
 			return err
@@ -164,6 +175,11 @@ func (c *cli) simPlay(o simOptions, f scenarioFile, of int) (report.Result, erro
 	r, err := run.play(show, o.pcap != "" || o.html != "", c.stepper(o))
 	if err != nil {
 		return r, err
+	}
+	if o.update && len(run.differing) > 0 {
+		if r, err = c.simUpdate(run, r); err != nil {
+			return r, err
+		}
 	}
 	if f.own != nil {
 		r = ownResult(f, r, run.timeline, run.failed)
@@ -262,6 +278,8 @@ type simRunner struct {
 	files    map[string]*bytes.Buffer // what the scenario's own pcap verb wrote
 	failed   error                    // an expectation that did not hold
 	timeline sim.Timeline
+	// differing are the steps whose output is not the expected one, in a run that reached its end.
+	differing []sim.Mismatch
 }
 
 func newSimRun(o simOptions, f scenarioFile) *simRunner {
@@ -322,6 +340,11 @@ func (run *simRunner) play(show io.Writer, record bool, pause func()) (report.Re
 			r.Reason = fmt.Sprintf("%s:%d: the output of %s differs\ngot:\n%sexpected:\n%s",
 				run.f.path, m.Directive.Line,
 				m.Directive.Text, m.Got, m.Directive.Expected)
+			run.differing = wrong
+			if run.f.onDisk {
+				r.Reason += "if the new output is right, record it: clusterctl sim run --update " +
+					shellescape.Quote(run.f.path)
+			}
 		}
 	}
 	w := run.s.World()

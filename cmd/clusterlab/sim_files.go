@@ -67,7 +67,7 @@ func findScenario(name string) (scenarioFile, error) {
 	short := strings.TrimSuffix(filepath.Base(name), ".txt")
 	b, err := os.ReadFile(name)
 	if err == nil {
-		return scenarioFile{name: short, path: name, text: string(b)}, nil
+		return scenarioFile{name: short, path: name, text: string(b), onDisk: true}, nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) || strings.ContainsRune(name, filepath.Separator) {
 		return scenarioFile{}, err

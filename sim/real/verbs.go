@@ -16,7 +16,11 @@ import (
 	"quorate/sim/scenario"
 )
 
-var _ scenario.Backend = (*session)(nil)
+var _ interface {
+	scenario.Backend
+	scenario.Platform
+	scenario.Baseline
+} = (*session)(nil)
 
 // each does something to hosts at the same time.
 func (s *session) each(names []string, f func(*host) error) error {

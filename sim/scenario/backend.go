@@ -8,12 +8,23 @@ import (
 // Backend carries out what a scenario says: the simulator does, and the player on real kernels. A
 // method changes the world it is about, or says why not: by [Cannot] what this backend cannot do,
 // by [Failed] what does not hold, by any other error what is wrong.
+//
+// Other programs may implement Backend, so its method set is fixed. Newer verbs have interfaces of
+// their own ([Platform], [Baseline]); a backend that lacks one skips the scenarios that need it.
 type Backend interface {
 	Configurations
 	Hosts
 	Network
-	Platform
 	Judge
+}
+
+// extension returns b as the optional interface I, or an error made by [Cannot].
+func extension[I any](b Backend) (I, error) {
+	i, ok := b.(I)
+	if !ok {
+		return i, Cannot("this backend does not support the verb")
+	}
+	return i, nil
 }
 
 // ErrExpect is wrapped by the error of a claim that did not hold.

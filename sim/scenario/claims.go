@@ -20,11 +20,15 @@ type Judge interface {
 	ExpectRejected(Rejected) (string, error)
 	ExpectAdverts(Adverts) (string, error)
 	ExpectGeneration(Generation) (string, error)
-	ExpectNeverWorse(NeverWorse) (string, error)
 	Check(Check) (string, error)
 	Show(Show) (string, error)
 	Pcap(Pcap) error
 	Trace() (string, error)
+}
+
+// Baseline is implemented by a backend that can compare a run with plain VRRP.
+type Baseline interface {
+	ExpectNeverWorse(NeverWorse) (string, error)
 }
 
 // Owner claims who owns a VIP. It must hold now, and have held ever since Within after the last
@@ -288,7 +292,13 @@ func claimVerbs() []verb {
 			"worse: an outage that is over 100ms longer, a connection that only this run breaks, or an "+
 			"extra notify script",
 			func(*NeverWorse) []arg { return []arg{flag("never-worse", new(bool))} },
-			Backend.ExpectNeverWorse,
+			func(b Backend, n NeverWorse) (string, error) {
+				base, err := extension[Baseline](b)
+				if err != nil {
+					return "", err
+				}
+				return base.ExpectNeverWorse(n)
+			},
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
 		ask("check", "checks the safety invariants (S1 to S7) and the liveness invariant (L1). 'live' skips "+
 			"S1 (one owner per VIP), 'safe' skips L1, and 'violated' passes only if an invariant is violated",

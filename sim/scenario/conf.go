@@ -37,6 +37,8 @@ type World struct {
 	// Addrs are addresses that hosts have, as "d1/eth0/10.0.0.7": instead of the one made of the
 	// host's number or, outside the segment's net, besides it.
 	Addrs []string
+	// First is added to each director's number, which keeps the directors clear of low VIPs.
+	First int
 	// Keepalived and FRR are the directors that run these instead of clusterd.
 	Keepalived, FRR []string
 	// Unfenced are the directors whose kernel has no nftables.
@@ -92,11 +94,12 @@ func nodes(to *[]string) arg { return hostList("NODE", to) }
 func confVerbs() []verb {
 	return []verb{
 		fault("world", "creates the hosts and the network; d1 is 10.0.0.1, the first client 10.0.0.201, "+
-			"rs1 10.0.0.221",
+			"rs1 10.0.0.221; first= is added to the number of each director",
 			func(w *World) []arg {
 				return []arg{
 					key("nodes", list("(d1,d2)", &w.Nodes)),
-					opt(key("client", list("c1", &w.Clients))),
+					opt(oneOf(key("client", list("c1", &w.Clients)),
+						key("clients", list("(c1,c2)", &w.Clients)))),
 					opt(key("real", list("(rs1,rs2@10.0.0.50)", &w.Real))),
 					opt(key("delay", parsed("50us..500us", &w.Delay, wire.ParseRange))),
 					opt(key("seed", number("N", &w.Seed, 0, 1<<63))),
@@ -110,6 +113,7 @@ func confVerbs() []verb {
 					opt(key("nets", several("(10.0.0.0/24,…)", &w.Nets, parsePrefix))),
 					opt(key("nets6", several("(2001:db8::/64,…)", &w.Nets6, parsePrefix))),
 					opt(key("addrs", list("(d1/eth0/10.0.0.7,…)", &w.Addrs))),
+					opt(key("first", number("N", &w.First, 0, 199))),
 				}
 			},
 			Backend.World,

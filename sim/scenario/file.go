@@ -29,15 +29,22 @@ type Directive struct {
 	Expected string
 	raw      string // the lines of Text as they stand in the file
 	inputAt  int    // line of the first line of Input
+	// Expected, with any rules around it, is lines[outputFrom:outputTo] of the file.
+	outputFrom, outputTo int
 }
 
 // Rule is the line between a directive and the output that is expected of it.
 const Rule = "----"
 
-// Parse reads a file. name appears in errors.
+// Parse reads a file. name appears in errors. Lines end in LF or CRLF, and the text is UTF-8 or,
+// after a byte order mark, UTF-16.
 func Parse(name, text string) (*File, error) {
+	text, _ = decode(text)
 	f := &File{Name: name}
-	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+	var lines []string
+	for line := range strings.Lines(text) {
+		lines = append(lines, strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"))
+	}
 	at := func(n int) string { return fmt.Sprintf("%s:%d", name, n+1) }
 	for n := 0; n < len(lines); n++ {
 		line := strings.TrimSpace(lines[n])
@@ -72,9 +79,13 @@ func Parse(name, text string) (*File, error) {
 		}
 		d.Input = strings.TrimSpace(strings.Join(lines[start:n], "\n"))
 		var err error
+		d.outputFrom = n + 1
 		d.Expected, n, err = expected(lines, n+1, at)
 		if err != nil {
 			return nil, err
+		}
+		if d.outputTo = n; n < len(lines) && lines[n] == Rule {
+			d.outputTo++
 		}
 		f.Directives = append(f.Directives, d)
 	}

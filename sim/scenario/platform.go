@@ -16,6 +16,17 @@ type Platform interface {
 	ARPCache(ARPCache) error
 }
 
+// onPlatform calls a method of a backend that implements Platform.
+func onPlatform[A any](do func(Platform, A) error) func(Backend, A) error {
+	return func(b Backend, a A) error {
+		p, err := extension[Platform](b)
+		if err != nil {
+			return err
+		}
+		return do(p, a)
+	}
+}
+
 // PortPause is a switch port that passes nothing for a while and keeps its carrier.
 type PortPause struct {
 	Host string
@@ -55,7 +66,7 @@ func platformVerbs() []verb {
 				return []arg{host(&p.Host), at("a duration", duration("300ms", &p.For, time.Millisecond)),
 					card(&p.Card)}
 			},
-			Backend.PortPause,
+			onPlatform(Platform.PortPause),
 			func(p PortPause) string {
 				return fmt.Sprintf("The switch port of %s%s drops all traffic for %v.", p.Host,
 					maybe(" on ", p.Card), p.For)
@@ -66,7 +77,7 @@ func platformVerbs() []verb {
 				return []arg{key("for", duration("2s", &p.For, time.Millisecond)),
 					opt(flag("stop-clock", &p.StopClock)), hostList("HOST", &p.Hosts)}
 			},
-			Backend.HostPause,
+			onPlatform(Platform.HostPause),
 			func(p HostPause) string {
 				return fmt.Sprintf("The hypervisor pauses %s for %v.", names(p.Hosts), p.For)
 			}),
@@ -76,7 +87,7 @@ func platformVerbs() []verb {
 				return []arg{host(&f.Host), at("a duration", duration("100ms", &f.For, time.Millisecond)),
 					card(&f.Card)}
 			},
-			Backend.AddrFlush,
+			onPlatform(Platform.AddrFlush),
 			func(f AddrFlush) string {
 				return fmt.Sprintf("The addresses of %s%s are flushed; "+
 					"the host's own addresses return after %v.", f.Host,
@@ -100,7 +111,7 @@ func platformVerbs() []verb {
 			func(c *ARPCache) []arg {
 				return []arg{host(&c.Host), at("a duration", duration("4h", &c.Timeout, 0))}
 			},
-			Backend.ARPCache,
+			onPlatform(Platform.ARPCache),
 			func(c ARPCache) string {
 				if c.Timeout == 0 {
 					return c.Host + " verifies ARP and ND entries as Linux does."

@@ -93,15 +93,16 @@ type Delivery struct {
 	Port  int
 	After time.Duration
 	Flip  int // bit of the frame to turn over, counted from 1; 0 for none
-	// Reply, if not nil, is the switch's own answer, which arrives instead of the frame.
-	Reply []byte
+	// Reply, if not empty, is the switch's own answer, which arrives instead of the frame. It is a
+	// string so that a Delivery is comparable.
+	Reply string
 }
 
 // Content is what arrives when frame was sent.
 func (d Delivery) Content(frame []byte) []byte {
 	switch {
-	case d.Reply != nil:
-		return d.Reply
+	case d.Reply != "":
+		return []byte(d.Reply)
 	case d.Flip > 0:
 		frame = slices.Clone(frame)
 		frame[(d.Flip-1)/8] ^= 0x80 >> ((d.Flip - 1) % 8)
@@ -312,7 +313,7 @@ func (l *LAN) Send(now time.Duration, from int, frame []byte) []Delivery {
 	if l.proxy != nil {
 		if reply := l.proxy.answer(frame); reply != nil {
 			if !l.ports[from].Deaf {
-				l.out = append(l.out, Delivery{Port: from, After: l.Delay.Min, Reply: reply})
+				l.out = append(l.out, Delivery{Port: from, After: l.Delay.Min, Reply: string(reply)})
 			}
 			return l.out
 		}
