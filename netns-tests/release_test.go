@@ -1,15 +1,19 @@
 package netnstests
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -73,8 +77,8 @@ func (w *world) install(host, from string) {
 }
 
 // A cluster of the last release is upgraded one director at a time while it serves. In between
-// either version pushes, nobody begins what the old one would not understand, and the address never
-// moves.
+// either version pushes, the old clusterctl works against new daemons, nobody begins what the old
+// version would not understand, and the VIP answers every ping from the same director.
 func TestUpgradeFromRelease(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{olderRules, lastRelease} {
@@ -87,7 +91,7 @@ func upgradeFrom(t *testing.T, release string) {
 	if why := os.Getenv(noReleaseEnv); why != "" {
 		t.Skip(why) // a source archive, or a shallow clone without a way to the rest
 	}
-	w := newWorld(t, "d1", "d2", "d3", "rs1")
+	w := newWorld(t, "d1", "d2", "d3", "rs1", "client")
 	directors := []string{"d1", "d2", "d3"}
 	bin := func(host, name string) string { return filepath.Join(w.dir, host, "bin", name) }
 	ctl := func(host string, args ...string) string { // the one that is installed there
@@ -135,8 +139,20 @@ func upgradeFrom(t *testing.T, release string) {
 		return slices.ContainsFunc(directors,
 			func(h string) bool { return strings.Contains(w.logOf(h), "rules=5") })
 	}
-	text := string(readFile(t, conf))
-	for n, h := range []string{"d3", "d2", "d1"} {
+	verify := w.watchVIP("d1", directors)
+	oldCtl := filepath.Join(os.Getenv(binEnv), release, "clusterctl")
+	text, generation := string(readFile(t, conf)), int64(1)
+	push := func(clusterctl, host string) {
+		t.Helper()
+		text += "# more\n"
+		r := w.tryCtlOf(clusterctl, host, "push", "--if-rev", fmt.Sprint(generation), w.write("next.conf", text))
+		if r.code != 0 {
+			t.Fatalf("%s push on %s: %v", clusterctl, host, r)
+		}
+		generation++
+		w.runs(generation, directors...)
+	}
+	for _, h := range []string{"d3", "d2", "d1"} {
 		w.install(h, os.Getenv(binEnv))
 		out, err := w.lab.Host(h).Command(w.ctx, bin(h, "clusterd"), "--upgrade", "--run-dir",
 			w.runDir(h)).CombinedOutput()
@@ -147,11 +163,17 @@ func upgradeFrom(t *testing.T, release string) {
 		if release == olderRules && h != "d1" && understood() {
 			t.Errorf("with %s upgraded the directors go by new rules", h)
 		}
-		text += "# more\n"
-		ctl([]string{"d1", "d2", "d3"}[n], "push", w.write("next.conf", text)) // of either version
-		w.runs(int64(n)+2, directors...)
+		if h == "d1" {
+			push(oldCtl, h)
+		} else {
+			push(oldCtl, "d1")
+			push(bin(h, "clusterctl"), h)
+		}
+		w.clientWorks(oldCtl, h, generation, text)
+		w.clientWorks(bin(h, "clusterctl"), "d1", generation, text)
 	}
 	w.steady(4*time.Second, "d1", vip, directors...)
+	verify()
 	if !permanent() {
 		t.Error("the VIP still has a lifetime after the upgrade")
 	}
@@ -168,6 +190,68 @@ func upgradeFrom(t *testing.T, release string) {
 		}
 		return ""
 	})
-	ctl("d1", "drain", "d1", "--yes")
+	if r := w.tryCtlOf(oldCtl, "d1", "drain", "d1", "--yes"); r.code != 0 {
+		t.Fatalf("drain with the old clusterctl: %v", r)
+	}
 	w.owned(10*time.Second, "d2", vip, directors...)
+}
+
+// watchVIP pings the VIP from the client and polls the directors' addresses. verify stops that, and
+// fails the test if a ping was lost or the VIP was ever not on exactly its owner.
+func (w *world) watchVIP(owner string, directors []string) (verify func()) {
+	client := startClient(&group{world: w, vip: vip, setup: setup{virtualServer: true}})
+	ctx, cancel := context.WithCancel(w.ctx)
+	var seen watched
+	var watching sync.WaitGroup
+	watching.Go(func() { seen = w.watch(ctx, map[netip.Addr]string{vip: owner}, directors) })
+	stop := func() { cancel(); watching.Wait(); client.stop() }
+	w.Cleanup(stop)
+	return func() {
+		w.Helper()
+		end := time.Now()
+		time.Sleep(pingTimeout)
+		stop()
+		sent, lost := 0, 0
+		for _, e := range client.echoes {
+			if e.sent.Before(end) {
+				if sent++; !e.answered {
+					lost++
+				}
+			}
+		}
+		result := fmt.Sprintf("%d of %d pings lost; the VIP was not on %s alone in %d of %d polls", lost, sent,
+			owner, seen.absent[vip], seen.looks)
+		if lost > 0 || sent == 0 || seen.absent[vip] > 0 || seen.looks == 0 {
+			w.Error(result)
+		} else {
+			w.Log(result)
+		}
+	}
+}
+
+// clientWorks checks that a clusterctl reads the cluster's state from the daemon on host, which may
+// be of another version. conf is the text of the active generation.
+func (w *world) clientWorks(clusterctl, host string, generation int64, conf string) {
+	w.Helper()
+	w.eventually(10*time.Second, clusterctl+" status on "+host, func() string {
+		// The exit status is the verdict, which depends on whether this kernel has IPVS.
+		r := w.tryCtlOf(clusterctl, host, "status", "-o", "json")
+		var st clusterStatus
+		if err := json.Unmarshal([]byte(r.out), &st); err != nil || !st.Quorum || len(st.Nodes) != 3 ||
+			st.Generation != generation || len(st.VIPs) != 1 || st.VIPs[0].Owner != "d1" {
+			return r.String()
+		}
+		return ""
+	})
+	for command, want := range map[string]string{
+		"get --show-secrets": conf,
+		"history -o json":    fmt.Sprintf(`"number": %d,`, generation),
+		"member list":        w.address("d3"),
+		"events":             "config.applied",
+		"token list -o json": "[",
+	} {
+		if r := w.tryCtlOf(clusterctl, host, strings.Fields(command)...); r.code != 0 || !strings.Contains(r.out, want) {
+			w.Errorf("%s %s on %s: want %q: %v", clusterctl, command, host, want, r)
+		}
+	}
 }
