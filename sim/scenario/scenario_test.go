@@ -68,7 +68,7 @@ func TestParse(t *testing.T) {
 		{Line: 23, Text: "run 1s"},
 	}
 	for i, d := range sc.Directives {
-		d.raw, d.inputAt = "", 0
+		d.raw, d.inputAt, d.outputFrom, d.outputTo = "", 0, 0, 0
 		if d != want[i] {
 			t.Errorf("directive %d\n got %+v\nwant %+v", i, d, want[i])
 		}
