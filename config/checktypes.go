@@ -144,7 +144,7 @@ func (k *Check) SameAs(o *Check) bool {
 		both(k.Path, o.Path, func(a, b *PathCheck) bool { return *a == *b }) &&
 		both(k.UDP, o.UDP, func(a, b *UDPCheck) bool {
 			return same(a.Payload, b.Payload) && same(a.Reply, b.Reply) && a.Reply.Set == b.Reply.Set &&
-				same(a.MinReply, b.MinReply) && same(a.MaxReply, b.MaxReply)
+				same(a.MinReply, b.MinReply) && same(a.MaxReply, b.MaxReply) && a.MaxReply.Set == b.MaxReply.Set
 		}) &&
 		both(k.File, o.File, func(a, b *FileCheck) bool {
 			return same(a.TrackFile, b.TrackFile) && same(a.Weight, b.Weight) && a.Reverse == b.Reverse
@@ -165,7 +165,8 @@ func (h *HTTPCheck) sameAs(o *HTTPCheck) bool {
 		same(h.SNIName, o.SNIName) && h.SNIName.Set == o.SNIName.Set &&
 		same(h.FastRecovery, o.FastRecovery) && same(h.TLSCompliant, o.TLSCompliant) &&
 		both(h.TLS, o.TLS, func(a, b *TLSFiles) bool {
-			return same(a.Certificate, b.Certificate) && same(a.Key, b.Key) && same(a.Password, b.Password)
+			return same(a.Certificate, b.Certificate) && same(a.Key, b.Key) && same(a.Password, b.Password) &&
+				same(a.CA, b.CA)
 		}) &&
 		slices.EqualFunc(h.URLs, o.URLs, func(a, b *URL) bool {
 			return same(a.Path, b.Path) && same(a.Digest, b.Digest) && slices.Equal(a.Codes, b.Codes) &&
@@ -187,6 +188,14 @@ func (m *MiscCheck) sameAs(o *MiscCheck) bool {
 	return slices.Equal(m.Command.Argv, o.Command.Argv) && m.Command.User == o.Command.User &&
 		m.Command.Group == o.Command.Group &&
 		same(m.Timeout, o.Timeout) && m.Dynamic == o.Dynamic
+}
+
+// WithoutCA returns a copy of an SSL_GET whose SSL block has no ca line.
+func (k *Check) WithoutCA() *Check {
+	check, http, files := *k, *k.HTTP, *k.HTTP.TLS
+	files.CA = Value[string]{}
+	check.HTTP, http.TLS = &http, &files
+	return &check
 }
 
 // mask hides its secrets.

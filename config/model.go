@@ -219,7 +219,7 @@ type TLSFiles struct {
 	CA, Certificate, Key, Password Value[string]
 }
 
-// Read are the files that a check reads: it judges no certificates, and needs no authority.
+// Read returns the files that a check must be able to read. The ca file is optional.
 func (f *TLSFiles) Read() (files []Value[string]) {
 	for _, v := range []Value[string]{f.Certificate, f.Key} {
 		if v.V != "" {

@@ -7,8 +7,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net"
-	"net/http"
 	"net/netip"
 	"os"
 	"time"
@@ -36,6 +36,7 @@ type dialog struct {
 	answered []byte    // the beginning of an answer that comes in pieces
 	pieces   int
 	asked    bool
+	complete bool // the body is complete and awaits its regex, but the connection is still open
 	unheard  bool // the server does not notice how the connection ends
 }
 
@@ -84,7 +85,7 @@ func (b *Batch) serve(d *dialog, news uint32, now time.Time) {
 		b.end(d, good(Connected)) // closed as any client's, see tcp
 		return
 	}
-	d.asked, d.last = true, now.Add(max(d.Check.DelayLoop.V, 2*d.Check.ConnectTimeout.V))
+	d.asked, d.last = true, now.Add(totalTime(d.Check))
 	b.renew(d, now)
 }
 
@@ -94,6 +95,9 @@ func (b *Batch) read(d *dialog, now time.Time) {
 		n, no := readRaw(d.fd, b.buf[had:])
 		var end error
 		switch {
+		case no == unix.EAGAIN && d.complete:
+			b.leave(d, bytes.Clone(b.buf[:had]))
+			return
 		case no == unix.EAGAIN:
 			d.answered = append(d.answered, b.buf[len(d.answered):had]...)
 			return
@@ -122,25 +126,23 @@ func (b *Batch) read(d *dialog, now time.Time) {
 func (b *Batch) judge(d *dialog, text []byte, end error) bool {
 	from := &beginning{text: text, end: end}
 	ctx, c, u := context.Background(), d.Check, d.page()
-	enough := false
 	var r checker.Result
-	err := receive(from, b.reader, func(resp *http.Response) {
-		if u.Regex.V == "" {
-			r = judge(ctx, c, u, resp)
-		} else {
-			_, _ = io.Copy(io.Discard, resp.Body)
-		}
-		enough = !from.short // before the rest of the body is read
-	})
+	resp, err := readResponse(from, b.reader, u, u.Digest.V != "")
 	switch {
-	case err != nil && from.short || err == nil && !enough:
-		return false
 	case err != nil:
 		r = noPage(ctx, c, u, err)
-	case u.Regex.V != "": // may take long, see regexLimit
-		from = &beginning{text: bytes.Clone(text), end: end}
-		b.goOn(d, from, nil)
+	case u.Regex.V == "":
+		r = judge(ctx, c, u, resp)
+	case end == nil: // the regex may also need what follows the body
+		_ = resp.readBody(math.MaxInt64)
+		d.complete = !from.short
+		return false
+	default: // may take long, see regexLimit
+		b.goOn(d, &beginning{text: bytes.Clone(text), end: end}, nil)
 		return true
+	}
+	if from.short {
+		return false
 	}
 	b.judged(d, r)
 	return true
@@ -183,7 +185,7 @@ func (b *Batch) leave(d *dialog, text []byte) {
 		b.fail(d, err)
 		return
 	}
-	b.goOn(d, io.MultiReader(bytes.NewReader(text), &steady{Conn: conn, step: d.Check.ConnectTimeout.V,
+	b.goOn(d, io.MultiReader(bytes.NewReader(text), &steady{Conn: conn, ctx: b.ctx, check: d.Check,
 		end: d.last}), conn)
 }
 
@@ -200,9 +202,10 @@ func (b *Batch) goOn(d *dialog, from io.Reader, conn net.Conn) {
 			defer context.AfterFunc(b.ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
 		}
 		var r checker.Result
-		if err := receive(from, bufio.NewReaderSize(nil, pieceSize),
-			func(resp *http.Response) { r = judge(b.ctx, a.Check, u, resp) }); err != nil {
+		if resp, err := readResponse(from, bufio.NewReaderSize(nil, pieceSize), u, u.Digest.V != ""); err != nil {
 			r = noPage(b.ctx, a.Check, u, err)
+		} else {
+			r = judge(b.ctx, a.Check, u, resp)
 		}
 		next, more := a.next(r)
 		if !more {
@@ -255,6 +258,9 @@ func (b *Batch) renew(d *dialog, now time.Time) {
 
 func (b *Batch) fail(d *dialog, err error) {
 	ctx := context.Background()
+	if d.asked && d.ends.Equal(d.last) && errors.Is(err, os.ErrDeadlineExceeded) {
+		err = tooSlow(d.Check)
+	}
 	switch {
 	case d.Check.HTTP == nil:
 		b.end(d, failed("%s", words(ctx, err, d.Check)))

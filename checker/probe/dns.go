@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/miekg/dns"
@@ -12,22 +13,42 @@ import (
 
 var _ = register("DNS_CHECK", query)
 
-// query asks a name server over UDP. An answer without an error is good, whatever it says, as to
-// keepalived.
+// query asks a name server over UDP. As in keepalived, only the header of the response counts: the check passes if
+// its code is NOERROR, even if the rest is truncated or malformed.
 func query(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	name := dns.Fqdn(c.DNS.Name.V)
 	about := c.DNS.Type.V + " " + name
-	m := new(dns.Msg)
-	m.SetQuestion(name, dns.StringToType[c.DNS.Type.V])
-	client := dns.Client{Net: "udp", Dialer: dialer(c, "udp"), Timeout: c.ConnectTimeout.V}
-	r, _, err := client.ExchangeContext(ctx, m, c.Target().String())
+	code, answers, err := exchange(ctx, c, new(dns.Msg).SetQuestion(name, dns.StringToType[c.DNS.Type.V]))
 	switch {
 	case err != nil:
 		return failed("%s: %s", about, words(ctx, err, c))
-	case r.Rcode != dns.RcodeSuccess:
-		return failed("%s: answered %s", about, rcode(r.Rcode))
+	case code != dns.RcodeSuccess:
+		return failed("%s: answered %s", about, rcode(code))
 	}
-	return good(fmt.Sprintf("%s: %d answers", about, len(r.Answer)))
+	return good(fmt.Sprintf("%s: %d answers", about, answers))
+}
+
+// exchange sends a query and waits for a response with its ID (RFC 1035, section 4.1.1). It skips other datagrams.
+func exchange(ctx context.Context, c *config.Check, m *dns.Msg) (code, answers int, err error) {
+	question, err := m.Pack()
+	if err != nil {
+		return 0, 0, err
+	}
+	conn, hangUp, err := sendDatagram(ctx, c, question)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer hangUp()
+	var head [8]byte // ID, flags, QDCOUNT, ANCOUNT
+	for {
+		n, err := conn.Read(head[:])
+		if err != nil {
+			return 0, 0, err
+		}
+		if n == len(head) && binary.BigEndian.Uint16(head[:]) == m.Id && head[2]&0x80 != 0 {
+			return int(head[3] & 0x0f), int(binary.BigEndian.Uint16(head[6:])), nil
+		}
+	}
 }
 
 // rcode is the name of an answer's code, which a server may invent.

@@ -119,11 +119,11 @@ func TestPages(t *testing.T) {
 		{"an unwanted regex", "path /\nregex \"well\"\nregex_no_match", p, false, `GET /: the page matches regex "well"`},
 		{"a regex too early", "path /\nregex \"well\"\nregex_min_offset 20", p, false, `GET /: the page does not match regex "well"`},
 		{"a regex too late", "path /\nregex \"users\"\nregex_max_offset 10", p, false, `GET /: the page does not match regex "users"`},
-		{"a hostile regex", "path /xs\nregex \"(x+x+)+y\"", p, false, `GET /xs: regex "(x+x+)+y": gave up after 1s`},
+		{"a hostile regex", "path /xs\nregex \"(x+x+)+y\"", p, false, `GET /xs: regex "(x+x+)+y": gave up after 1s; simplify the pattern`},
 		{"silence", "path /hangs", p, false, "GET /hangs: no answer within 300ms"},
 		{"silence by TLS", "path /hangs", s, false, "GET /hangs: no answer within 300ms"},
 		{"an endless page", "path /endless\ndigest " + digest, p, false,
-			"GET /endless: the response body exceeds 16 MiB"},
+			"GET /endless: the response body exceeds 16 MiB; check a smaller page"},
 		{"endless headers", "path /headers", p, false, "GET /headers: the response has more than 65536 bytes of headers"},
 		{"what is sent", "path /asked\nregex \"^GET HTTP/1.0 host=" + p.String() + " sni=none agent=KeepAliveClient$\"",
 			p, true, "GET /asked: status 200"},
@@ -196,11 +196,12 @@ func TestPoorServers(t *testing.T) {
 			wait(c)
 		}, "", "GET /: after 4 bytes: no answer within 400ms"},
 		{"a page without an end, whose status counts", endless(head+"\r\n", long, 0), "", "GET /: status 200"},
-		{"half a head", say(head + "Content"), "", `GET /: malformed MIME header: missing colon: "Content"`},
+		{"half a head", say(head + "Content"), "",
+			"GET /: the response ends before the empty line that must follow its headers"},
 		{"half a head and silence", func(c *net.TCPConn) { say(head + "Content")(c); wait(c) }, "",
-			`GET /: malformed MIME header: missing colon: "Content"`},
-		{"a repeated secret", say(head + "s3cr3t\r\n\r\n"), "}\nhttp_header X-Key s3cr3t\nurl {\npath /",
-			`GET /: malformed MIME header: missing colon: "********"`},
+			"GET /: no answer within 400ms"},
+		{"a repeated secret", say("s3cr3t\r\n\r\n"), "}\nhttp_header X-Key s3cr3t\nurl {\npath /",
+			`GET /: malformed HTTP response "********"`},
 		{"silence", wait, "", "GET /: no answer within 400ms"},
 		{"another protocol", func(c *net.TCPConn) { say("SSH-2.0-OpenSSH_9\r\n")(c); wait(c) }, "",
 			`GET /: malformed HTTP response "SSH-2.0-OpenSSH_9"`},
@@ -210,7 +211,7 @@ func TestPoorServers(t *testing.T) {
 			say(head + "Content-Length: 4\r\n\r\nwell, well")(c)
 			wait(c)
 		}, "regex ^well$", "GET /: status 200"},
-		{"a length that is none", say(head + "Content-Length: -1\r\n\r\n"), "", `GET /: bad Content-Length "-1"`},
+		{"a length that is none", say(head + "Content-Length: -1\r\n\r\n"), "", "GET /: status 200"},
 		{"no end but that of the connection", say(head+"\r\nwe", "ll"), "regex ^well$", "GET /: status 200"},
 		{"the end of one direction", func(c *net.TCPConn) {
 			say(head + "\r\nwell")(c)
@@ -227,9 +228,10 @@ func TestPoorServers(t *testing.T) {
 		{"interim answers only", endless("", "HTTP/1.1 100 Continue\r\n\r\n", 0), "", "GET /: the response has more than 65536 bytes of headers"},
 		{"an endless line", endless(head+"X: ", strings.Repeat("x", 1000), 0), "", "GET /: the response has more than 65536 bytes of headers"},
 		{"an endless page", endless(head+"\r\n", long, 0), "regex x",
-			"GET /: the response body exceeds 16 MiB"},
+			"GET /: the response body exceeds 16 MiB; check a smaller page"},
 		{"a long page", say(head + "\r\n" + long + "well"), "regex well$", "GET /: status 200"},
-		{"a head in drops", endless(head, "X: y\r\n", 50*time.Millisecond), "", "GET /: no answer within 400ms"},
+		{"a head in drops", endless(head, "X: y\r\n", 50*time.Millisecond), "",
+			"GET /: the response is still incomplete after 1.6s; raise connect_timeout"},
 		{"many pieces", say(strings.SplitAfter(head+
 			"A: b\r\nC: d\r\nE: f\r\nG: h\r\nI: j\r\nK: l\r\nM: n\r\nO: p\r\n\r\nwell", "\n")...),
 			"regex ^well$",
@@ -253,7 +255,7 @@ func TestPoorServers(t *testing.T) {
 				}
 			}()
 			k := check(t, at, "HTTP_GET {\nconnect_timeout 0.4\nurl {\npath /\n"+c.wants+"\n}\n}")
-			k.DelayLoop.V = time.Second // so long may an answer take
+			k.DelayLoop.V = time.Second // less than four times connect_timeout, which limits the response
 			r := attempt(t, k)
 			if r.OK != strings.HasSuffix(r.Detail, "status 200") || r.Detail != c.want {
 				t.Errorf("got %v %s, want %s", r.OK, r.Detail, c.want)

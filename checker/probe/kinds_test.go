@@ -152,10 +152,12 @@ func TestDatagram(t *testing.T) {
 		{at(silent), "", true, "no error within 100ms"},
 		{at(silent), "require_reply", false, "no answer within 100ms"},
 		{nobody, "", false, "connection refused"},
-		{at(echo), "", true, "received a reply (16 bytes)"},
+		{at(echo), "", true, "received a reply (32 bytes)"},
 		{at(echo), "payload 0102ff\nrequire_reply 01xxfx", true, "received the expected reply (3 bytes)"},
 		{at(echo), "payload 0102ff\nrequire_reply 03", false, "the reply begins with 01, expected 03"},
 		{at(echo), "payload 0102ff\nrequire_reply\nmin_reply_length 4", false,
+			"the reply has 3 bytes; lower min_reply_length from 4"},
+		{at(echo), "payload 0102ff\nrequire_reply 01\nmin_reply_length 4", false,
 			"the reply has 3 bytes, expected 4 to 255"},
 	} {
 		if r := run(t, c.at, "UDP_CHECK {\nconnect_timeout 0.1\n"+c.block+"\n}"); r.OK != c.ok ||

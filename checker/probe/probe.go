@@ -192,5 +192,5 @@ func words(ctx context.Context, err error, c *config.Check) string {
 		}
 		return "no answer within " + c.ConnectTimeout.V.String()
 	}
-	return c.Conceal(err.Error()) // net/http quotes what is no answer
+	return c.Conceal(err.Error()) // it may quote the server
 }

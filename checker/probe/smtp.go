@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net/textproto"
@@ -62,18 +63,28 @@ func greet(ctx context.Context, c *config.Check) checker.Result {
 	if helo == "" {
 		helo = defaultHelo
 	}
-	for _, step := range []struct {
-		say  string
-		want int
-	}{{"HELO " + helo, 250}, {"QUIT", 221}} {
-		if err := t.PrintfLine("%s", step.say); err != nil {
-			return failed("%s: %s", step.say, words(ctx, err, c))
-		}
-		if err := replied(t, step.want); err != nil {
-			return failed("%s: %s", step.say, words(ctx, err, c))
-		}
+	hello := "HELO " + helo
+	dropSurplus(t, "250")
+	if err = t.PrintfLine("%s", hello); err == nil {
+		err = replied(t, 250)
+	}
+	if err != nil {
+		return failed("%s: %s", hello, words(ctx, err, c))
+	}
+	if err = t.PrintfLine("QUIT"); err == nil {
+		_, err = t.ReadLine() // keepalived accepts any reply
+	}
+	if err != nil {
+		return failed("QUIT: %s", words(ctx, err, c))
 	}
 	return good(fmt.Sprintf("HELO %s accepted", helo))
+}
+
+// dropSurplus discards what arrived together with the last reply, as keepalived does, unless it is the next reply.
+func dropSurplus(t *textproto.Conn, next string) {
+	if surplus, _ := t.R.Peek(t.R.Buffered()); !bytes.HasPrefix(surplus, []byte(next)) {
+		_, _ = t.R.Discard(len(surplus))
+	}
 }
 
 // replied reads the lines of an answer (RFC 5321 4.2.1). textproto would wait for more of one that

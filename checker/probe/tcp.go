@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"net/textproto"
-	"time"
 
 	"quorate/checker"
 	"quorate/config"
@@ -31,21 +30,13 @@ func tcp(ctx context.Context, _ Host, c *config.Check) checker.Result {
 // converse connects for a conversation in lines. Each step of it may take one connect_timeout, as
 // to keepalived.
 func converse(ctx context.Context, c *config.Check) (t *textproto.Conn, hangUp func(), err error) {
-	raw, err := dial(ctx, c)
+	conn, hangUp, err := dialSteady(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
-	conn := &steady{Conn: raw, step: c.ConnectTimeout.V,
-		end: time.Now().Add(max(c.DelayLoop.V, 2*c.ConnectTimeout.V))}
-	conn.renew()
-	t = textproto.NewConn(struct {
+	return textproto.NewConn(struct {
 		io.Reader
 		io.Writer
 		io.Closer
-	}{io.LimitReader(conn, maxHead), conn, conn})
-	return t, func() {
-		stop()
-		_ = raw.Close()
-	}, nil
+	}{io.LimitReader(conn, maxHead), conn, conn}), hangUp, nil
 }

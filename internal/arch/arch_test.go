@@ -27,7 +27,7 @@ var layer = map[string][]string{
 	"config/diff":                {"config"},
 	"checker":                    {},
 	"bfd":                        {},
-	"checker/probe":              {"checker", "config"},
+	"checker/probe":              {"checker", "checker/probe/internal/lenienttls", "config"},
 	"ipvs":                       {},
 	"ipvs/connsync":              {},
 	"ipvs/ipvstest":              {"ipvs"},
@@ -181,6 +181,8 @@ var layer = map[string][]string{
 	"internal/manpage":  {},
 	"packaging":         {},
 	"deploy":            {},
+
+	"checker/probe/internal/lenienttls": {}, // does not authenticate servers: for health checks only
 }
 
 // pure packages decide and never act, so that the daemon and the simulator run the same code

@@ -202,6 +202,7 @@ func test(s *settings) error {
 		case slices.Contains([]string{judge.CodeNoProgram, judge.CodeNotRunnable, judge.CodeUnsafeProgram},
 			d.Code) && d.Keyword != "vrrp_script":
 			// keepalived looks at them when it runs them
+		case d.Code == judge.CodeNoSSLFile: // keepalived -t does not read them
 		case !d.Advice():
 			status = max(status, exitFaults)
 		}

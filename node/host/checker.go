@@ -413,6 +413,9 @@ func attempt(ctx context.Context, s *notify.Scripts, p *notify.Policy, c *config
 		for _, f := range c.HTTP.TLS.Read() {
 			err = cmp.Or(err, p.Reads(f.V))
 		}
+		if ca := c.HTTP.TLS.CA.V; ca != "" && p.Reads(ca) != nil {
+			c = c.WithoutCA() // it only completes the client's chain, so the check can run without it
+		}
 	}
 	if err != nil {
 		return checker.Result{OK: true, Skipped: true, Silent: true, Detail: notify.Lacking(err).Error()}

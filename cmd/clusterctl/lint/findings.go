@@ -80,7 +80,7 @@ func withParts(ds config.Diagnostics, cfg *config.Config) config.Diagnostics {
 		known := slices.ContainsFunc(ds, func(k config.Diagnostic) bool {
 			return k.Pos == d.Pos && k.Code == d.Code
 		})
-		if d.Code != judge.CodeNoProgram && d.Code != judge.CodeNoUser && !known {
+		if d.Code != judge.CodeNoProgram && d.Code != judge.CodeNoUser && d.Code != judge.CodeNoSSLFile && !known {
 			ds = append(ds, d)
 		}
 	}

@@ -73,9 +73,9 @@ func Load(path string, opt config.Options, kept Kept, log,
 		files := config.Files{}
 		cfg, found, err := parse(recorder{Source{}, files})
 		if err == nil {
-			bad := probe.JudgePatterns(cfg)
+			bad := append(probe.JudgePatterns(cfg), probe.JudgeSSL(cfg.SSL)...)
 			found = append(found, bad...)
-			if full && len(bad) > 0 { // servers would be down: reason enough to refuse a change, but not to begin with nothing
+			if full && bad.HasErrors() { // servers would be down: reason enough to refuse a change, but not to begin with nothing
 				err = fmt.Errorf("%s is refused: %s", path, bad.Errors())
 			}
 		}

@@ -9,6 +9,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/node/host/conffile"
 	"quorate/node/host/netns"
@@ -52,7 +53,13 @@ func Lacking(e Errands, p *notify.Policy, node string) config.Diagnostics {
 	e.Programs = slices.DeleteFunc(slices.Clone(e.Programs), func(c config.Program) bool { return at[c.Pos] })
 	e.KeyFiles = slices.DeleteFunc(slices.Clone(e.KeyFiles),
 		func(f config.Value[string]) bool { return at[f.Pos] })
-	return slices.Concat(programs(e, node), forbidden, firewall(e, node), keys(e, node))
+	found := slices.Concat(programs(e, node), forbidden, firewall(e, node), keys(e, node))
+	if e.SSL != nil && !at[e.SSL.Certificate.Pos] && !at[e.SSL.Key.Pos] {
+		files := *e.SSL
+		files.CA = config.Value[string]{} // the policy may forbid it, and it causes no finding
+		found = append(found, probe.JudgeSSL(&files)...)
+	}
+	return found
 }
 
 // CodeForeignTable: nftables names a table with rules of somebody else.

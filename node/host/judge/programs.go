@@ -13,6 +13,7 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
+	"quorate/checker/probe"
 	"quorate/config"
 	"quorate/node/host/notify"
 )
@@ -26,6 +27,7 @@ const (
 	CodeNoSecurity    = "script-security"
 	CodeNoDefaultUser = "script-user-missing" // enable_script_security makes keepalived drop scripts here
 	CodeNoUser        = "unknown-user"        // script_user names nobody
+	CodeNoSSLFile     = probe.CodeNoSSLFile   // a file of the SSL block cannot be read
 	codeUnsafeFile    = "unsafe-argument"     // somebody else than root can change what such a program runs
 )
 

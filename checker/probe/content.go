@@ -1,0 +1,143 @@
+package probe
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"slices"
+	"strings"
+
+	"quorate/checker"
+	"quorate/config"
+)
+
+// judge compares a response with what the check expects.
+func judge(ctx context.Context, c *config.Check, u *config.URL, resp *response) checker.Result {
+	if !wantedCode(u, resp.status) {
+		return failed("%sstatus %d, expected %s", place(u), resp.status, codes(u))
+	}
+	var problem string
+	if u.Digest.V != "" || u.Regex.V != "" {
+		problem = judgeContent(ctx, c, u, resp)
+	} else if err := resp.readBody(maxText); broken(c, err) {
+		problem = interrupted(ctx, c, resp, err)
+	}
+	if problem != "" {
+		return failed("%s%s", place(u), problem)
+	}
+	return good(fmt.Sprintf("%sstatus %d", place(u), resp.status))
+}
+
+// broken reports whether an error in the body fails a check, whatever was received before it. As in keepalived, the
+// body may be malformed or short, but the server must not hang. A reset fails the check only without TLS.
+func broken(c *config.Check, err error) bool {
+	var netErr net.Error
+	return errors.As(err, &netErr) && (netErr.Timeout() || c.Kind != "SSL_GET")
+}
+
+func interrupted(ctx context.Context, c *config.Check, resp *response, err error) string {
+	if limit := limitError(""); errors.As(err, &limit) {
+		return limit.Error()
+	}
+	return fmt.Sprintf("after %d bytes: %s", resp.decoded.size, words(ctx, err, c))
+}
+
+// judgeContent returns why the body fails the check's digest or regex, or "" if it passes. It is enough that one of
+// the two readings of the body passes.
+func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *response) string {
+	m := matcher{url: u}
+	err := resp.readBody(math.MaxInt64)
+	limit := limitError("")
+	cut := errors.As(err, &limit)
+	rawPasses := func() bool { return resp.raw.found() && m.passes(&resp.raw.body) }
+	switch {
+	case broken(c, err):
+	case (err == nil || cut) && (m.passes(&resp.decoded) || rawPasses()):
+		return ""
+	case !cut && !broken(c, resp.drain()) && rawPasses():
+		return ""
+	case err == nil:
+		return m.problem
+	}
+	return interrupted(ctx, c, resp, err)
+}
+
+// matcher tests bodies against the digest and the regex of a url. It does not search the same text twice.
+type matcher struct {
+	url     *config.URL
+	problem string // of the last body
+
+	searched     bool
+	text         []byte
+	regexProblem string
+}
+
+func (m *matcher) passes(b *body) bool {
+	if want := m.url.Digest.V; want != "" && !strings.EqualFold(b.digest(), want) {
+		m.problem = fmt.Sprintf("digest %s, expected %s", b.digest(), want)
+		return false
+	}
+	if m.url.Regex.V != "" && (!m.searched || !bytes.Equal(m.text, b.text)) {
+		m.searched, m.text, m.regexProblem = true, b.text, search(m.url, b)
+	}
+	m.problem = m.regexProblem
+	return m.problem == ""
+}
+
+// search returns why a body fails the regex of a url, or "" if it passes.
+func search(u *config.URL, b *body) string {
+	found, err := match(u, string(b.text))
+	switch {
+	case err != nil:
+		return fmt.Sprintf("regex %q: %v; simplify the pattern", u.Regex.V, err)
+	case found != u.NoMatch:
+		return ""
+	case found && strings.HasSuffix(u.Regex.V, "$"):
+		return fmt.Sprintf("the page matches regex %q (keepalived misses a match at the end of the page); "+
+			"fix the server or remove regex_no_match", u.Regex.V)
+	case found:
+		return fmt.Sprintf("the page matches regex %q", u.Regex.V)
+	case b.size > maxText:
+		return fmt.Sprintf("the first %d MiB of the page does not match regex %q; check a smaller page",
+			maxText>>20, u.Regex.V)
+	case strings.HasPrefix(u.Regex.V, "^"):
+		// keepalived restarts its search at every read, where ^ matches again.
+		lines := *u
+		lines.Options = append(slices.Clip(u.Options), "multiline")
+		if found, _ := match(&lines, string(b.text)); found {
+			return fmt.Sprintf("regex %q matches only after the first line; add regex_options multiline", u.Regex.V)
+		}
+	}
+	return fmt.Sprintf("the page does not match regex %q", u.Regex.V)
+}
+
+// Digest fetches the first url of an HTTP_GET or SSL_GET, whatever its status, and returns the value for a digest
+// line. That is the value of keepalived's genhash if genhash can read the response.
+func Digest(ctx context.Context, c *config.Check) (digest string, status int, err error) {
+	err = get(ctx, c, c.HTTP.URLs[0], true, func(resp *response) error {
+		status = resp.status
+		err := resp.readBody(math.MaxInt64)
+		if err == nil {
+			digest = resp.decoded.digest()
+		}
+		if raw := resp.raw; raw != nil && !broken(c, err) {
+			limit := limitError("")
+			if raw.found() && raw.size >= raw.hashed {
+				digest = raw.digest()
+			} else if end := resp.drain(); raw.found() && !broken(c, end) && !errors.As(end, &limit) {
+				digest = raw.digest()
+			}
+		}
+		if digest != "" {
+			return nil
+		}
+		return err
+	})
+	if err != nil {
+		err = errors.New(words(ctx, err, c))
+	}
+	return digest, status, err
+}

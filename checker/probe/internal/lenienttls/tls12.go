@@ -1,0 +1,186 @@
+package lenienttls
+
+import (
+	"crypto"
+	"crypto/hmac"
+	"crypto/subtle"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/big"
+	"slices"
+
+	"golang.org/x/crypto/cryptobyte"
+	"golang.org/x/crypto/cryptobyte/asn1"
+)
+
+// Limits on the numbers that a server may choose, which bound the CPU time of a handshake.
+const (
+	maxModulusBits  = 16384
+	maxExponentBits = 512
+)
+
+// finishTLS12 completes a TLS 1.0, 1.1 or 1.2 handshake after the ServerHello (RFC 5246, section 7.3).
+func (h *handshakeState) finishTLS12() error {
+	flight, err := h.receive(typeServerHelloDone)
+	if err != nil {
+		return err
+	}
+	premaster, exchange, err := h.exchangeKeys(flight)
+	if err != nil {
+		return err
+	}
+	var signer *signer
+	if request, ok := flight[typeCertificateRequest]; ok {
+		var types, schemes cryptobyte.String
+		if !request.ReadUint8LengthPrefixed(&types) ||
+			h.version == tls.VersionTLS12 && !request.ReadUint16LengthPrefixed(&schemes) {
+			return errMalformed
+		}
+		if signer, err = h.sendCertificate(schemes); err != nil {
+			return err
+		}
+	}
+	h.send(typeClientKeyExchange, exchange)
+	master := h.prf(premaster, "master secret", slices.Concat(h.clientRandom, h.serverRandom), 48)
+	if _, ok := h.extensions[extExtendedMasterSecret]; ok { // RFC 7627
+		master = h.prf(premaster, "extended master secret", h.transcriptHash(), 48)
+	}
+	if err := h.sendCertificateVerify(signer, h.transcript); err != nil {
+		return err
+	}
+	out, in, err := h.recordKeys(master)
+	if err != nil {
+		return err
+	}
+	h.queue(recordChangeCipher, []byte{1})
+	h.out, h.finished = out, h.prf(master, "client finished", h.transcriptHash(), 12)
+	h.send(typeFinished, h.finished)
+	if err := h.flush(); err != nil {
+		return err
+	}
+	for kind := byte(0); kind != recordChangeCipher; {
+		if kind, err = h.readRecord(); err != nil {
+			return err
+		}
+	}
+	h.in = in
+	want := h.prf(master, "server finished", h.transcriptHash(), 12)
+	if flight, err = h.receive(typeFinished); err == nil && !hmac.Equal(flight[typeFinished], want) {
+		return errFinished
+	}
+	return err
+}
+
+// exchangeKeys returns the premaster secret and the body of the ClientKeyExchange.
+func (h *handshakeState) exchangeKeys(flight map[byte]cryptobyte.String) (premaster, body []byte, err error) {
+	params := flight[typeServerKeyExchange]
+	switch h.suite.kx {
+	case kxECDHE:
+		if !params.Skip(1) { // named_curve
+			return nil, nil, errMalformed
+		}
+		premaster, body, err = h.sharedSecret(params, (*cryptobyte.String).ReadUint8LengthPrefixed)
+		return premaster, vector(1, body), err
+	case kxDHE:
+		return exchangeDHE(params)
+	default:
+		return exchangeRSA(flight[typeCertificate])
+	}
+}
+
+func exchangeDHE(params cryptobyte.String) (premaster, body []byte, err error) {
+	var p, g, peer big.Int
+	for _, n := range []*big.Int{&p, &g, &peer} {
+		var b cryptobyte.String
+		if !params.ReadUint16LengthPrefixed(&b) {
+			return nil, nil, errMalformed
+		}
+		n.SetBytes(b)
+	}
+	if p.BitLen() > maxModulusBits {
+		return nil, nil, fmt.Errorf("the server's DH group has more than %d bits", maxModulusBits)
+	}
+	if g.Cmp(&p) >= 0 || peer.Cmp(&p) >= 0 {
+		return nil, nil, errMalformed
+	}
+	private := new(big.Int).SetBytes(random(maxExponentBits / 8))
+	public := new(big.Int).Exp(&g, private, &p).FillBytes(make([]byte, (p.BitLen()+7)/8))
+	return new(big.Int).Exp(&peer, private, &p).Bytes(), vector(2, public), nil
+}
+
+// exchangeRSA encrypts a premaster secret as in RFC 8017, section 7.2.1. crypto/rsa refuses keys under 1024 bits.
+func exchangeRSA(certificates cryptobyte.String) (premaster, body []byte, err error) {
+	n, e, ok := rsaKey(certificates)
+	premaster = append(uint16s(tls.VersionTLS12), random(46)...)
+	size := (n.BitLen() + 7) / 8
+	if !ok || size < len(premaster)+11 || n.BitLen() > maxModulusBits || e.BitLen() > maxExponentBits {
+		return nil, nil, errors.New("the server's certificate has no usable RSA key")
+	}
+	padding := random(size - len(premaster) - 3)
+	for i := range padding {
+		padding[i] = max(padding[i], 1)
+	}
+	m := new(big.Int).SetBytes(slices.Concat([]byte{2}, padding, []byte{0}, premaster))
+	return premaster, vector(2, m.Exp(m, e, n).FillBytes(make([]byte, size))), nil
+}
+
+// rsaKey extracts the key of the first certificate in a Certificate message, and skips all other fields.
+func rsaKey(s cryptobyte.String) (n, e *big.Int, ok bool) {
+	var modulus, exponent cryptobyte.String
+	enter := func(tag asn1.Tag) bool {
+		outer := s
+		return outer.ReadASN1(&s, tag)
+	}
+	ok = s.Skip(6) && enter(asn1.SEQUENCE) && enter(asn1.SEQUENCE) && // two lengths, Certificate, TBSCertificate
+		s.SkipOptionalASN1(asn1.Tag(0).Constructed().ContextSpecific()) && s.SkipASN1(asn1.INTEGER)
+	for range 4 { // signature, issuer, validity, subject
+		ok = ok && s.SkipASN1(asn1.SEQUENCE)
+	}
+	ok = ok && enter(asn1.SEQUENCE) && s.SkipASN1(asn1.SEQUENCE) && enter(asn1.BIT_STRING) && s.Skip(1) &&
+		enter(asn1.SEQUENCE) && s.ReadASN1(&modulus, asn1.INTEGER) && s.ReadASN1(&exponent, asn1.INTEGER)
+	return new(big.Int).SetBytes(modulus), new(big.Int).SetBytes(exponent), ok
+}
+
+// recordKeys derives the keys of both directions (RFC 5246, section 6.3).
+func (h *handshakeState) recordKeys(master []byte) (out, in protection, err error) {
+	macLen, ivLen := 0, 4
+	switch h.suite.mode {
+	case modeChaCha:
+		ivLen = 12
+	case modeCBC:
+		macLen, ivLen = h.suite.hash.Size(), 16
+	}
+	block := h.prf(master, "key expansion", slices.Concat(h.serverRandom, h.clientRandom),
+		2*(macLen+h.suite.keyLen+ivLen))
+	pair := func(n int) (client, server []byte) {
+		client, server, block = block[:n], block[n:2*n], block[2*n:]
+		return client, server
+	}
+	clientMAC, serverMAC := pair(macLen)
+	clientKey, serverKey := pair(h.suite.keyLen)
+	clientIV, serverIV := pair(ivLen)
+	if out, err = newProtection(h.version, h.suite, clientKey, clientIV, clientMAC); err != nil {
+		return out, in, err
+	}
+	in, err = newProtection(h.version, h.suite, serverKey, serverIV, serverMAC)
+	return out, in, err
+}
+
+// prf is the pseudorandom function of RFC 5246, section 5, or before TLS 1.2 that of RFC 2246, section 5.
+func (h *handshakeState) prf(secret []byte, label string, seed []byte, n int) []byte {
+	seed = append([]byte(label), seed...)
+	expand := func(hash crypto.Hash, secret []byte) (out []byte) {
+		for a := seed; len(out) < n; {
+			a = mac(hash, secret, a)
+			out = append(out, mac(hash, secret, a, seed)...)
+		}
+		return out[:n]
+	}
+	if h.version == tls.VersionTLS12 {
+		return expand(h.suite.handshakeHash(), secret)
+	}
+	out := expand(crypto.MD5, secret[:(len(secret)+1)/2])
+	subtle.XORBytes(out, out, expand(crypto.SHA1, secret[len(secret)/2:]))
+	return out
+}

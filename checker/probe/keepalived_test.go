@@ -1,0 +1,244 @@
+package probe_test
+
+import (
+	"bytes"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"quorate/checker"
+	"quorate/checker/probe"
+	"quorate/config"
+	"quorate/internal/testenv"
+	"quorate/node/host"
+)
+
+// verdicts is what keepalived and quorate are expected to say about a server.
+type verdicts int
+
+const (
+	bothUp verdicts = iota
+	bothDown
+	onlyOursUp
+	onlyKeepalivedUp // allowed only for the servers in exceptions
+)
+
+func (v verdicts) ours() bool       { return v == bothUp || v == onlyOursUp }
+func (v verdicts) keepalived() bool { return v == bothUp || v == onlyKeepalivedUp }
+
+// exceptions are all servers that keepalived finds healthy and quorate does not. The text must be part of the check's
+// reason, and of the table in docs/realservers.md.
+var exceptions = map[string]string{
+	"http/digest of a page over 16 MiB":         "exceeds 16 MiB; check a smaller page",
+	"http/regex after the first MiB":            "the first 1 MiB of the page does not match",
+	"http/digest of a page that takes too long": "the response is still incomplete after",
+	"http/regex ^ at the start of a packet":     "matches only after the first line; add regex_options multiline",
+	"http/regex_no_match at the end":            "keepalived misses a match at the end of the page",
+	"http/regex that backtracks for too long":   "simplify the pattern",
+	"tls/X448 only":                             "shares no cipher or group with the check",
+	"tls/TLS 1.3 with ffdhe2048 only":           "shares no cipher or group with the check",
+	"udp/min_reply_length without a pattern":    "lower min_reply_length",
+	"udp/max_reply_length without a pattern":    "raise max_reply_length",
+}
+
+// oddServer is a running server and the check that is run against it.
+type oddServer struct {
+	name  string
+	want  verdicts
+	at    netip.AddrPort
+	check string // the block, with ; for line breaks
+}
+
+// oddSite is a set of servers with the SSL block that their checks share.
+type oddSite struct {
+	*testing.T
+	dir     string
+	ssl     string
+	servers []oddServer
+}
+
+func startOddServers(t *testing.T) *oddSite {
+	s := &oddSite{T: t, dir: t.TempDir()}
+	s.addHTTP()
+	s.addTLS()
+	s.addSMTP()
+	s.addDNS()
+	s.addUDP()
+	s.addTCP()
+	s.addMisc()
+	return s
+}
+
+// add gives a check a generous connect_timeout unless it has one.
+func (s *oddSite) add(name string, want verdicts, at netip.AddrPort, kind, settings string) {
+	if kind != "MISC_CHECK" && !strings.Contains(settings, "connect_timeout") {
+		settings = "connect_timeout 20;" + settings
+	}
+	s.servers = append(s.servers, oddServer{name, want, at, kind + " {;retry 0;" + settings + ";}"})
+}
+
+// config has a service for each server, at the port of its index plus 1. With both, it has a second one at 192.0.2.2
+// with alpha. A server then leaves the first service if it is down, and joins the second if it is up.
+func (s *oddSite) config(both bool) string {
+	text := "global_defs {\nscript_user root\n}\n" + s.ssl
+	service := func(vip string, port int, o oddServer, extra string) {
+		text += fmt.Sprintf("virtual_server %s %d {\n%s\nlb_algo rr\nlb_kind NAT\nprotocol TCP\ndelay_loop 300\n"+
+			"warmup 4\nreal_server %s %d {\n%s\n}\n}\n", vip, port, extra, o.at.Addr(), o.at.Port(),
+			strings.ReplaceAll(o.check, ";", "\n"))
+	}
+	for i, o := range s.servers {
+		service("192.0.2.1", i+1, o, "")
+		if both {
+			service("192.0.2.2", i+1, o, "alpha")
+		}
+	}
+	if both { // shows that keepalived has filled the table
+		service("192.0.2.3", 1, oddServer{at: s.servers[0].at}, "")
+	}
+	return text
+}
+
+// ours runs every check as the checker worker does: alone, and in a batch if it fits one.
+func (s *oddSite) ours() []checker.Result {
+	cfg, found := config.Parse("k", config.Files{"k": s.config(false)}, config.Options{})
+	if found = append(found, probe.JudgeSSL(cfg.SSL)...); found.HasErrors() {
+		s.Fatal(found.Text(nil))
+	}
+	run, end := host.Prober(cfg.Global, nil)
+	defer end()
+	results := make([]checker.Result, len(s.servers))
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, 16)
+	for i, v := range cfg.VirtualServers {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			c := v.RealServers[0].Checks[0]
+			if results[i] = run(s.Context(), c); probe.Fits(c) {
+				if b := batched(s, c); b.OK != results[i].OK {
+					s.Errorf("%s: alone %+v, in a batch %+v", s.servers[i].name, results[i], b)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+// keepalived returns keepalived's verdicts, which it reads from the IPVS table.
+func (s *oddSite) keepalived() []bool {
+	path, _ := testenv.Find("keepalived")
+	ipvsadm, _ := testenv.Find("ipvsadm")
+	cmd := exec.Command(path, "--dont-fork", "--log-console", "--no-syslog", "--check",
+		"-f", s.write("keepalived.conf", s.config(true)),
+		"-p", filepath.Join(s.dir, "main.pid"), "-c", filepath.Join(s.dir, "checker.pid"))
+	var log bytes.Buffer
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &log, &log, time.Second
+	if err := cmd.Start(); err != nil {
+		s.Fatal(err)
+	}
+	stop := sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Wait()
+	})
+	defer stop()
+	up := make([]bool, len(s.servers))
+	var undecided []string
+	for end := time.Now().Add(90 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
+		var table []byte
+		for range 2 { // the second listing starts after the table was filled
+			if table, _ = exec.Command(ipvsadm, "-Sn").Output(); !bytes.Contains(table, []byte("-a -t 192.0.2.3:1 ")) {
+				table = nil
+				break
+			}
+		}
+		undecided = nil
+		for i, o := range s.servers {
+			stayed := bytes.Contains(table, fmt.Appendf(nil, "-a -t 192.0.2.1:%d ", i+1))
+			up[i] = bytes.Contains(table, fmt.Appendf(nil, "-a -t 192.0.2.2:%d ", i+1))
+			if table == nil || stayed != up[i] {
+				undecided = append(undecided, o.name)
+			}
+		}
+		if undecided == nil {
+			return up
+		}
+	}
+	stop()
+	s.Fatalf("keepalived has no verdict for %q\n%s", undecided, &log)
+	return nil
+}
+
+func (s *oddSite) write(name, text string) string {
+	path := filepath.Join(s.dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		s.Fatal(err)
+	}
+	return path
+}
+
+func (s *oddSite) checkOurs() {
+	for i, r := range s.ours() {
+		o := s.servers[i]
+		reason, excepted := exceptions[o.name]
+		switch {
+		case r.OK != o.want.ours():
+			s.Errorf("%s: up is %v for quorate: %s", o.name, r.OK, r.Detail)
+		case excepted != (o.want == onlyKeepalivedUp):
+			s.Errorf("%s: the list of exceptions disagrees with the expected verdicts", o.name)
+		case !strings.Contains(r.Detail, reason):
+			s.Errorf("%s: the reason %q lacks %q", o.name, r.Detail, reason)
+		}
+	}
+}
+
+// TestOddServers checks quorate's verdicts alone, which needs no second kernel.
+func TestOddServers(t *testing.T) {
+	t.Parallel()
+	testenv.NeedRoot(t)
+	startOddServers(t).checkOurs()
+}
+
+// TestLikeKeepalived has keepalived and quorate check the same servers with the same configuration. keepalived runs
+// no checks without IPVS, so the test runs in a guest.
+func TestLikeKeepalived(t *testing.T) {
+	t.Parallel()
+	testenv.Need(t, "keepalived", "ipvsadm", "openssl", "gnutls-serv", "certtool")
+	if !testenv.InUML(t, testenv.Guest{MemoryMB: 1024, Timeout: 5 * time.Minute}) {
+		return
+	}
+	s := startOddServers(t)
+	s.addDHEServers()
+	count := map[verdicts]int{}
+	for i, up := range s.keepalived() {
+		o := s.servers[i]
+		if count[o.want]++; up != o.want.keepalived() {
+			t.Errorf("%s: up is %v for keepalived", o.name, up)
+		}
+	}
+	s.checkOurs()
+	if count[onlyKeepalivedUp] != len(exceptions) {
+		t.Errorf("%d exceptions, but %d servers for them", len(exceptions), count[onlyKeepalivedUp])
+	}
+	t.Logf("%d servers: %d up for both, %d down for both, %d up only for quorate, %d up only for keepalived",
+		len(s.servers), count[bothUp], count[bothDown], count[onlyOursUp], count[onlyKeepalivedUp])
+}
+
+func TestExceptionsAreDocumented(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/realservers.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, reason := range exceptions {
+		if !bytes.Contains(doc, []byte(reason)) {
+			t.Errorf("%s: docs/realservers.md does not quote %q", name, reason)
+		}
+	}
+}

@@ -1,0 +1,261 @@
+package probe
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/md5" // genhash's digest, which detects a change and not an attack
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"math"
+	"net/http"
+	"net/http/httputil"
+	"strconv"
+	"strings"
+
+	"quorate/config"
+)
+
+// Limits on what a server may send.
+const (
+	maxPage = 16 << 20 // read for a digest or a regex
+	maxText = 1 << 20  // searched by a regex
+	maxHead = 64 << 10
+)
+
+// pieceSize is how much of a response is read at once. It is also keepalived's limit for the headers.
+const pieceSize = 4096
+
+// limitError means that a server was still sending when the check reached one of its limits.
+type limitError string
+
+func (e limitError) Error() string { return string(e) }
+
+var errLongPage = limitError(fmt.Sprintf("the response body exceeds %d MiB; check a smaller page", maxPage>>20))
+
+// response is an HTTP response whose headers have been read. net/http is too strict for health checks: keepalived
+// needs only a status code and an empty line, and status scripts often get little else right.
+//
+// The body has two readings. decoded is the content as RFC 9112 defines it, and raw is what keepalived sees.
+type response struct {
+	status  int
+	decoded body
+	raw     *rawBody // nil if the check ignores the body, or after an interim response
+
+	from    io.Reader
+	left    int64 // bytes that may still be read
+	buf     *bufio.Reader
+	chunked bool
+	length  int64 // of the body; negative if the end of the connection marks its end
+}
+
+// readResponse reads the status line and the headers. If hashed is set, it prepares the digests of the body.
+func readResponse(from io.Reader, buf *bufio.Reader, u *config.URL, hashed bool) (*response, error) {
+	r := &response{from: from, left: maxHead, buf: buf}
+	if hashed || u.Regex.V != "" {
+		r.decoded, r.raw = newBody(u.Regex.V != ""), &rawBody{body: newBody(u.Regex.V != "")}
+	}
+	buf.Reset(r)
+	err := r.readHead()
+	// An interim response precedes the real one (RFC 9110, section 15.2). keepalived takes its status code.
+	for err == nil && r.status/100 == 1 && r.status != http.StatusSwitchingProtocols && !wantedCode(u, r.status) {
+		r.raw = nil
+		err = r.readHead()
+	}
+	switch {
+	case errors.Is(err, errLongPage):
+		return nil, fmt.Errorf("the response has more than %d bytes of headers", maxHead)
+	case isEOF(err) && r.left == maxHead:
+		return nil, errors.New("the server closed the connection without an answer")
+	case isEOF(err):
+		return nil, errors.New("the response ends before the empty line that must follow its headers")
+	case err != nil:
+		return nil, err
+	}
+	r.left = maxPage
+	return r, nil
+}
+
+func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+
+// Read feeds r.buf. It enforces the size limit, and copies all bytes to r.raw.
+func (r *response) Read(p []byte) (int, error) {
+	if r.left <= 0 {
+		return 0, errLongPage
+	}
+	n, err := r.from.Read(p[:min(int64(len(p)), r.left)])
+	r.left -= int64(n)
+	if r.raw != nil {
+		r.raw.add(p[:n])
+	}
+	return n, err
+}
+
+// readLine returns a line without its LF. It drops what exceeds the buffer.
+func (r *response) readLine() (string, error) {
+	start, err := r.buf.ReadSlice('\n')
+	line := string(start)
+	for errors.Is(err, bufio.ErrBufferFull) {
+		_, err = r.buf.ReadSlice('\n')
+	}
+	return strings.TrimSuffix(line, "\n"), err
+}
+
+// readStatusLine takes the three digits after the first space, whatever precedes it, as keepalived does.
+func (r *response) readStatusLine() (protocol string, err error) {
+	line := ""
+	for !strings.ContainsAny(line, " \r") {
+		if line, err = r.readLine(); err != nil {
+			return "", err
+		}
+	}
+	line = strings.TrimSuffix(line, "\r")
+	protocol, rest, _ := strings.Cut(line, " ")
+	code, _, _ := strings.Cut(strings.TrimLeft(rest, " "), " ")
+	if r.status, err = strconv.Atoi(code); err != nil || len(code) != 3 || r.status < 0 {
+		return "", fmt.Errorf("malformed HTTP response %q", line)
+	}
+	return protocol, nil
+}
+
+// readHead reads up to an empty line. It ignores all headers except the two that delimit the body.
+func (r *response) readHead() error {
+	protocol, err := r.readStatusLine()
+	if err != nil {
+		return err
+	}
+	var length, encoding string
+	for value := (*string)(nil); ; {
+		line, err := r.readLine()
+		if err != nil {
+			return err
+		}
+		if line == "" || line == "\r" {
+			break
+		}
+		name, rest, _ := strings.Cut(line, ":")
+		switch {
+		case line[0] == ' ' || line[0] == '\t': // continues the previous header
+			if value != nil && strings.TrimSpace(*value) == "" {
+				*value = line
+			}
+		case strings.EqualFold(name, "Content-Length"):
+			value, length = &length, rest
+		case strings.EqualFold(name, "Transfer-Encoding"):
+			value, encoding = &encoding, rest
+		default:
+			value = nil
+		}
+	}
+	r.chunked = protocol > "HTTP/1.0" && strings.EqualFold(strings.TrimSpace(encoding), "chunked")
+	if r.length, err = strconv.ParseInt(strings.TrimSpace(length), 10, 64); err != nil {
+		r.length = -1
+	}
+	if r.status/100 == 1 || r.status == http.StatusNoContent || r.status == http.StatusNotModified {
+		r.chunked, r.length = false, 0
+	}
+	return nil
+}
+
+// readBody fills r.decoded with at most limit bytes. It does not wait for the server to close the connection if the
+// headers delimit the body.
+func (r *response) readBody(limit int64) error {
+	var from io.Reader = r.buf
+	want := int64(0)
+	switch {
+	case r.chunked:
+		from = httputil.NewChunkedReader(r.buf)
+	case r.length >= 0:
+		limit = min(limit, r.length)
+		want = limit
+	}
+	n, err := io.Copy(io.Discard, io.TeeReader(io.LimitReader(from, limit), &r.decoded))
+	switch {
+	case err == nil && n < want:
+		return io.ErrUnexpectedEOF
+	case err == nil && n < limit && r.chunked:
+		for line := "trailer"; err == nil && line != "" && line != "\r"; {
+			line, err = r.readLine()
+		}
+	}
+	return err
+}
+
+// drain reads until the server closes the connection, as keepalived does.
+func (r *response) drain() error {
+	_, err := io.Copy(io.Discard, r.buf)
+	return err
+}
+
+// body collects what a digest and a regex need. The zero value only counts bytes.
+type body struct {
+	size     int64
+	sum      hash.Hash
+	hashed   int64 // the digest covers at most this many bytes
+	keepText bool
+	text     []byte // the first maxText bytes
+}
+
+func newBody(keepText bool) body {
+	return body{sum: md5.New(), hashed: math.MaxInt64, keepText: keepText}
+}
+
+// Write implements io.Writer. It never fails.
+func (b *body) Write(p []byte) (int, error) {
+	if b.sum != nil && b.size < b.hashed {
+		b.sum.Write(p[:min(int64(len(p)), b.hashed-b.size)])
+	}
+	if b.keepText {
+		b.text = append(b.text, p[:min(len(p), maxText-len(b.text))]...)
+	}
+	b.size += int64(len(p))
+	return len(p), nil
+}
+
+func (b *body) digest() string { return hex.EncodeToString(b.sum.Sum(nil)) }
+
+// rawBody is the body as keepalived sees it: every byte after the first CRLF CRLF, including chunk framing.
+// Content-Length limits its digest, but not its text.
+type rawBody struct {
+	body
+	head    []byte
+	started bool
+}
+
+// found reports whether keepalived would have found the end of the headers.
+func (b *rawBody) found() bool { return b != nil && b.started }
+
+func (b *rawBody) add(p []byte) {
+	if !b.started {
+		if len(b.head) >= pieceSize {
+			return
+		}
+		b.head = append(b.head, p...)
+		var head []byte
+		if head, p, b.started = bytes.Cut(b.head, []byte("\r\n\r\n")); !b.started {
+			return
+		}
+		b.hashed = rawLength(string(head))
+	}
+	_, _ = b.Write(p)
+}
+
+// rawLength is the Content-Length that keepalived finds: the first occurrence of that exact spelling anywhere in the
+// headers, if nothing follows the number.
+func rawLength(head string) int64 {
+	_, value, found := strings.Cut(head, "Content-Length:")
+	number := strings.TrimLeft(value, " \t\r\n\v\f")
+	if end := strings.IndexAny(number, "\r\n"); end >= 0 {
+		number = number[:end]
+	}
+	n, err := strconv.ParseInt(number, 10, 64)
+	switch {
+	case err == nil && n >= 0:
+		return n
+	case found && err != nil && (value == "" || value[0] == '\r' || value[0] == '\n'):
+		return 0
+	}
+	return math.MaxInt64
+}

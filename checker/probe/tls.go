@@ -1,0 +1,103 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+
+	"quorate/checker/probe/internal/lenienttls"
+	"quorate/config"
+)
+
+// An SSL_GET does not verify the server's certificate, and neither does keepalived. The service's clients do that.
+// An expired certificate is no reason to send everybody to the remaining servers, which have the same one.
+//
+// Everything that is relaxed here applies to one connection. Do not use GODEBUG settings instead: they would also
+// apply to the cluster port, the API, mail and webhooks.
+
+// classicalGroups keep the ClientHello within one packet. Some servers hang on the larger post-quantum one.
+var classicalGroups = []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tls.CurveP521}
+
+// handshaker starts TLS on a connection.
+type handshaker func(net.Conn) (io.ReadWriteCloser, error)
+
+// connectTLS tries crypto/tls first. If the handshake fails although the server responds, it connects again with
+// lenienttls, and last with post-quantum key exchange.
+func connectTLS(ctx context.Context, c *config.Check, u *config.URL) (io.ReadWriter, func(), error) {
+	name := ""
+	if h := c.HTTP; h.SNI.V || h.SNIName.Set {
+		name = cmp.Or(h.SNIName.V, virtualHost(c, u))
+	}
+	certificate := func() (*tls.Certificate, error) { return clientCertificate(c.HTTP.TLS) }
+	lenient := func(conn net.Conn) (io.ReadWriteCloser, error) {
+		return lenienttls.Client(conn, lenienttls.Config{ServerName: name, Certificate: certificate})
+	}
+	conn, hangUp, err := handshake(ctx, c, standardTLS(name, certificate, classicalGroups))
+	if worthRetrying(err) {
+		conn, hangUp, err = handshake(ctx, c, lenient)
+	}
+	if !noCommonParameters(err) {
+		return conn, hangUp, err
+	}
+	if conn, hangUp, again := handshake(ctx, c, standardTLS(name, certificate, nil)); again == nil {
+		return conn, hangUp, nil
+	}
+	return nil, nil, fmt.Errorf("%w; the server needs a client certificate, or shares no cipher or group with the "+
+		"check: enable AES or ChaCha20, and X25519 or P-256, on it", err)
+}
+
+func standardTLS(name string, certificate func() (*tls.Certificate, error), groups []tls.CurveID) handshaker {
+	config := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, ServerName: name,
+		CurvePreferences: groups, Renegotiation: tls.RenegotiateFreelyAsClient,
+		// OpenSSL sends its certificate even if the server does not list the issuer.
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return certificate() }}
+	for _, s := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
+		config.CipherSuites = append(config.CipherSuites, s.ID)
+	}
+	return func(conn net.Conn) (io.ReadWriteCloser, error) {
+		t := tls.Client(conn, config)
+		return t, t.Handshake()
+	}
+}
+
+// handshakeError is a failure after the TCP connection was established.
+type handshakeError struct{ cause error }
+
+func (e handshakeError) Error() string { return "TLS: " + e.cause.Error() }
+func (e handshakeError) Unwrap() error { return e.cause }
+
+func handshake(ctx context.Context, c *config.Check, start handshaker) (io.ReadWriter, func(), error) {
+	raw, hangUp, err := dialSteady(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	conn, err := start(raw)
+	if err != nil {
+		if tcp, ok := raw.Conn.(*net.TCPConn); ok && c.Bind != nil && c.Bind.Port.V != 0 {
+			_ = tcp.SetLinger(0) // frees bind_port for the next handshake
+		}
+		hangUp()
+		return nil, nil, handshakeError{err}
+	}
+	return conn, func() {
+		_ = conn.Close() // sends close_notify
+		hangUp()
+	}, nil
+}
+
+// worthRetrying is false for timeouts, so that a hung server is detected as early as with keepalived.
+func worthRetrying(err error) bool {
+	var netErr net.Error
+	return errors.As(err, &handshakeError{}) && !errors.As(err, &tls.RecordHeaderError{}) &&
+		!errors.As(err, new(limitError)) && (!errors.As(err, &netErr) || !netErr.Timeout())
+}
+
+func noCommonParameters(err error) bool {
+	const handshakeFailure, insufficientSecurity = 40, 71
+	return errors.Is(err, tls.AlertError(handshakeFailure)) || errors.Is(err, tls.AlertError(insufficientSecurity))
+}
