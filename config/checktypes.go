@@ -93,6 +93,10 @@ type SMTPHost struct {
 	Port     Value[int]
 	BindTo   Value[netip.Addr]
 	BindPort Value[int]
+
+	BindIface      Value[string]
+	FWMark         Value[int]
+	ConnectTimeout Value[time.Duration]
 }
 
 // DNSCheck is what DNS_CHECK has beyond a TCP_CHECK.
@@ -180,7 +184,8 @@ func (h *HTTPCheck) sameAs(o *HTTPCheck) bool {
 func (s *SMTPCheck) sameAs(o *SMTPCheck) bool {
 	return same(s.Helo, o.Helo) && slices.EqualFunc(s.Hosts, o.Hosts, func(a, b *SMTPHost) bool {
 		return same(a.IP, b.IP) && same(a.Port, b.Port) && same(a.BindTo, b.BindTo) &&
-			same(a.BindPort, b.BindPort)
+			same(a.BindPort, b.BindPort) && same(a.BindIface, b.BindIface) && same(a.FWMark, b.FWMark) &&
+			same(a.ConnectTimeout, b.ConnectTimeout)
 	})
 }
 

@@ -70,6 +70,10 @@ func checkRules() []rule {
 			{keyword: "connect_port", args: 1, set: integer(1, 65535, func(c *ctx) *Value[int] { return &c.host.Port })},
 			{keyword: "bindto", args: 1, set: address(func(c *ctx) *Value[netip.Addr] { return &c.host.BindTo })},
 			{keyword: "bind_port", args: 1, set: integer(1, 65535, func(c *ctx) *Value[int] { return &c.host.BindPort })},
+			{keyword: "bind_if", args: 1, set: interfaceName(func(c *ctx) *Value[string] { return &c.host.BindIface })},
+			{keyword: "fwmark", args: 1, set: integer(0, maxUint32, func(c *ctx) *Value[int] { return &c.host.FWMark })},
+			{keyword: "connect_timeout", args: 1, set: duration(6, minTimer, microMax,
+				func(c *ctx) *Value[time.Duration] { return &c.host.ConnectTimeout })},
 		},
 		"DNS_CHECK": {
 			{keyword: "type", args: 1, set: func(c *ctx, s *stmt) {
@@ -127,6 +131,12 @@ func checkRules() []rule {
 	}
 	own["SSL_GET"] = append(own["HTTP_GET"], rule{keyword: "tls_compliant", args: 1,
 		set: b(func(h *HTTPCheck) *Value[bool] { return &h.TLSCompliant })})
+	for _, r := range common {
+		switch r.keyword {
+		case "retry", "delay_before_retry", "delay_loop", "warmup", "alpha", "log_all_failures":
+			own["SMTP_CHECK.host"] = append(own["SMTP_CHECK.host"], r) // keepalived applies them to the whole check
+		}
+	}
 	own["HTTP_GET.url"], own["SSL_GET.url"] = urlRules(), urlRules()
 
 	pem := func(f func(*TLSFiles) *Value[string]) setter {

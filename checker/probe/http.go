@@ -59,26 +59,28 @@ func place(u *config.URL) string { return "GET " + u.ShownPath() + ": " }
 
 // get requests a page and passes the response to use. See readResponse for hashed.
 func get(ctx context.Context, c *config.Check, u *config.URL, hashed bool, use func(*response) error) error {
-	conn, hangUp, err := connect(ctx, c, u)
-	if err != nil {
-		return err
+	fetch := func(conn io.ReadWriter, hangUp func(), err error) error {
+		if err != nil {
+			return err
+		}
+		defer hangUp()
+		if _, err := conn.Write(request(nil, c, u)); err != nil {
+			return err
+		}
+		resp, err := readResponse(conn, bufio.NewReaderSize(nil, pieceSize), u, hashed)
+		if err != nil {
+			return err
+		}
+		return use(resp)
 	}
-	defer hangUp()
-	if _, err := conn.Write(request(nil, c, u)); err != nil {
-		return err
+	if c.Kind != "SSL_GET" {
+		return fetch(dialSteady(ctx, c))
 	}
-	resp, err := readResponse(conn, bufio.NewReaderSize(nil, pieceSize), u, hashed)
-	if err != nil {
-		return err
+	err := fetch(connectTLS(ctx, c, u))
+	if rejectedAfterHandshake(err) {
+		err = fetch(handshake(ctx, c, lenientTLS(c, u)))
 	}
-	return use(resp)
-}
-
-func connect(ctx context.Context, c *config.Check, u *config.URL) (conn io.ReadWriter, hangUp func(), err error) {
-	if c.Kind == "SSL_GET" {
-		return connectTLS(ctx, c, u)
-	}
-	return dialSteady(ctx, c)
+	return err
 }
 
 func virtualHost(c *config.Check, u *config.URL) string {

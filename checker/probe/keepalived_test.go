@@ -172,7 +172,7 @@ func (s *oddSite) keepalived() []bool {
 		}
 	}
 	stop()
-	s.Fatalf("keepalived has no verdict for %q\n%s", undecided, &log)
+	s.Fatalf("keepalived has no verdict for %q\n%s", undecided, log.Bytes()[max(0, log.Len()-8000):])
 	return nil
 }
 

@@ -37,6 +37,15 @@ func (s *oddSite) addSMTP() {
 	add("error for QUIT", bothUp, "", ready, hello, say("502 unknown command\r\n"))
 	add("text for QUIT", bothUp, "", ready, hello, say("Goodbye\r\n"))
 	add("no reply to QUIT", bothDown, "", ready, hello, say())
+	at := serveTCP(s, "127.0.0.1:0", func(conn *net.TCPConn) {
+		commands := bufio.NewScanner(conn)
+		for play(conn, conn, slices.Concat(slices.Repeat(say(pause), 3), ready)); commands.Scan(); {
+			play(conn, conn, hello)
+		}
+	})
+	s.add("smtp/host block without a port", bothUp, at, "SMTP_CHECK", "host {;connect_ip 127.0.0.1;connect_timeout 20;}")
+	s.add("smtp/connect_timeout of a host block", bothDown, at, "SMTP_CHECK", "host {;connect_timeout 0.3;}")
+	s.add("smtp/bind_if of a host block", bothUp, at, "SMTP_CHECK", "host {;bind_if lo;fwmark 7;connect_timeout 20;}")
 	slow := slices.Repeat(say(pause), 6) // 3 s a step, and so more than twice connect_timeout in all
 	add("every step is slow", bothUp, "connect_timeout 4.4;delay_loop 8", slices.Concat(slow, ready),
 		slices.Concat(slow, hello), slices.Concat(slow, bye))

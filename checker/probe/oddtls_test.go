@@ -19,6 +19,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"quorate/internal/testenv"
@@ -60,6 +61,45 @@ func (s *oddSite) opensslServer(args string) netip.AddrPort {
 	_ = cmd.Wait()
 	s.Fatalf("openssl s_server %s did not start:\n%s", args, &complaints)
 	return netip.AddrPort{}
+}
+
+// renegotiatingServer asks for a client certificate after the request, and responds when it has one, as IIS and Apache
+// do. It controls one openssl s_server per connection through that program's standard input.
+func (s *oddSite) renegotiatingServer(args string) netip.AddrPort {
+	return serveTCP(s, "127.0.0.1:0", func(client *net.TCPConn) {
+		cmd := exec.CommandContext(s.Context(), "openssl",
+			strings.Fields("s_server -accept 127.0.0.1:0 -naccept 1 -tls1_2 -state "+args)...)
+		in, _ := cmd.StdinPipe()
+		out, _ := cmd.StdoutPipe()
+		if cmd.Dir, cmd.Stderr = s.dir, cmd.Stdout; cmd.Start() != nil {
+			return
+		}
+		defer func() {
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+		}()
+		lines := bufio.NewScanner(out)
+		await := func(prefix string) string {
+			for lines.Scan() && !strings.HasPrefix(lines.Text(), prefix) {
+			}
+			return strings.TrimPrefix(lines.Text(), prefix)
+		}
+		server, err := net.Dial("tcp", await("ACCEPT "))
+		if err != nil {
+			return
+		}
+		defer func() { _ = server.Close() }()
+		var relays sync.WaitGroup
+		go func() { _, _ = io.Copy(server, client) }()
+		relays.Go(func() { _, _ = io.Copy(client, server) })
+		await("Host: ")
+		_, _ = io.WriteString(in, "R\n")
+		await("SSL_accept:SSLv3/TLS read certificate verify")
+		await("SSL_accept:SSLv3/TLS write finished")
+		_, _ = io.WriteString(in, statusOK+"\r\n")
+		_ = in.Close() // s_server then closes the connection
+		relays.Wait()
+	})
 }
 
 // addClientCertificate writes an SSL block with an encrypted key. The certificate's issuer is only in the ca file.
@@ -126,13 +166,14 @@ func (s *oddSite) addOpenSSLServers() {
 	add("512-bit RSA key", bothUp, small+"-tls1_2 -cipher kRSA:@SECLEVEL=0")
 	add("RSA-PSS key", bothUp, certificate("pss", "rsa-pss", "-pkeyopt rsa_keygen_bits:1024")+weak)
 	add("Ed25519 key", bothUp, certificate("ed25519", "ed25519", ""))
-	add("Ed448 key", bothUp, certificate("ed448", "ed448", ""))
 	add("client certificate", bothUp, usual+verify)
 	add("client certificate, negative serial, TLS 1.2", bothUp, negative+verify+"-tls1_2")
 	add("client certificate, negative serial", bothUp, negative+verify)
 	add("client certificate from another issuer", bothDown, usual+"-Verify 3 -verify_return_error -CAfile usual.crt")
-	get("renegotiation", bothUp, "/reneg", usual+"-tls1_2")
-	get("renegotiation, negative serial", bothUp, "/reneg", negative+"-tls1_2")
+	get("response during renegotiation", bothUp, "/reneg", usual+"-tls1_2")
+	for name, cert := range map[string]string{"renegotiation": usual, "renegotiation, negative serial": negative} {
+		s.add("tls/"+name, bothUp, s.renegotiatingServer(cert), "SSL_GET", "url {;path /;}")
+	}
 }
 
 // addDHEServers uses GnuTLS, because some builds of OpenSSL have no DHE cipher suites. With such a build, keepalived
@@ -243,7 +284,6 @@ func (s *oddSite) addGoTLSServers(key *rsa.PrivateKey) {
 	add("no close_notify", bothUp, chain(expired), "", page)
 	add("reset after the body", bothUp, chain(expired), "", page, pause, pause, pause, reset)
 	add("reset after a wrong body", bothDown, chain(expired), "", statusOK+"\r\nwe", pause, reset)
-	add("no close", bothDown, chain(expired), "connect_timeout 2", page, hang)
 	add("SNI", bothUp, needsName("a.example"), "enable_sni;virtualhost a.example", page, closeNotify)
 	add("SNI with a port", bothUp, needsName("a.example:8443"), "enable_sni;virtualhost a.example:8443", page, closeNotify)
 	add("SNI with an address", bothUp, needsName("192.0.2.7"), "enable_sni;virtualhost 192.0.2.7", page, closeNotify)

@@ -27,7 +27,6 @@ func smtp(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	var r checker.Result
 	for _, h := range c.SMTP.Hosts {
 		one := *c
-		one.ConnectPort.V = 25 // of the host block, whatever the real server's is
 		if h.IP.Set {
 			one.ConnectIP = h.IP
 		}
@@ -37,8 +36,11 @@ func smtp(ctx context.Context, _ Host, c *config.Check) checker.Result {
 		if h.BindTo.Set {
 			one.BindTo = h.BindTo
 		}
-		if h.BindPort.Set {
-			one.Bind = &config.CheckBind{Port: h.BindPort}
+		if h.BindPort.Set || h.BindIface.Set || h.FWMark.Set {
+			one.Bind = &config.CheckBind{Port: h.BindPort, Iface: h.BindIface, FWMark: h.FWMark}
+		}
+		if h.ConnectTimeout.Set {
+			one.ConnectTimeout = h.ConnectTimeout
 		}
 		if r = greet(ctx, &one); !r.OK {
 			if one.Target() != c.Target() { // which everybody names who tells of it

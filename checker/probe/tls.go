@@ -29,33 +29,41 @@ type handshaker func(net.Conn) (io.ReadWriteCloser, error)
 // connectTLS tries crypto/tls first. If the handshake fails although the server responds, it connects again with
 // lenienttls, and last with post-quantum key exchange.
 func connectTLS(ctx context.Context, c *config.Check, u *config.URL) (io.ReadWriter, func(), error) {
-	name := ""
-	if h := c.HTTP; h.SNI.V || h.SNIName.Set {
-		name = cmp.Or(h.SNIName.V, virtualHost(c, u))
-	}
-	certificate := func() (*tls.Certificate, error) { return clientCertificate(c.HTTP.TLS) }
-	lenient := func(conn net.Conn) (io.ReadWriteCloser, error) {
-		return lenienttls.Client(conn, lenienttls.Config{ServerName: name, Certificate: certificate})
-	}
-	conn, hangUp, err := handshake(ctx, c, standardTLS(name, certificate, classicalGroups))
+	conn, hangUp, err := handshake(ctx, c, standardTLS(c, u, classicalGroups))
 	if worthRetrying(err) {
-		conn, hangUp, err = handshake(ctx, c, lenient)
+		conn, hangUp, err = handshake(ctx, c, lenientTLS(c, u))
 	}
 	if !noCommonParameters(err) {
 		return conn, hangUp, err
 	}
-	if conn, hangUp, again := handshake(ctx, c, standardTLS(name, certificate, nil)); again == nil {
+	if conn, hangUp, again := handshake(ctx, c, standardTLS(c, u, nil)); again == nil {
 		return conn, hangUp, nil
 	}
 	return nil, nil, fmt.Errorf("%w; the server needs a client certificate, or shares no cipher or group with the "+
 		"check: enable AES or ChaCha20, and X25519 or P-256, on it", err)
 }
 
-func standardTLS(name string, certificate func() (*tls.Certificate, error), groups []tls.CurveID) handshaker {
-	config := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, ServerName: name,
+func serverName(c *config.Check, u *config.URL) string {
+	if h := c.HTTP; h.SNI.V || h.SNIName.Set {
+		return cmp.Or(h.SNIName.V, virtualHost(c, u))
+	}
+	return ""
+}
+
+func lenientTLS(c *config.Check, u *config.URL) handshaker {
+	return func(conn net.Conn) (io.ReadWriteCloser, error) {
+		return lenienttls.Client(conn, lenienttls.Config{ServerName: serverName(c, u),
+			Certificate: func() (*tls.Certificate, error) { return clientCertificate(c.HTTP.TLS) }})
+	}
+}
+
+func standardTLS(c *config.Check, u *config.URL, groups []tls.CurveID) handshaker {
+	config := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, ServerName: serverName(c, u),
 		CurvePreferences: groups, Renegotiation: tls.RenegotiateFreelyAsClient,
 		// OpenSSL sends its certificate even if the server does not list the issuer.
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return certificate() }}
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return clientCertificate(c.HTTP.TLS)
+		}}
 	for _, s := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
 		config.CipherSuites = append(config.CipherSuites, s.ID)
 	}
@@ -95,6 +103,13 @@ func worthRetrying(err error) bool {
 	var netErr net.Error
 	return errors.As(err, &handshakeError{}) && !errors.As(err, &tls.RecordHeaderError{}) &&
 		!errors.As(err, new(limitError)) && (!errors.As(err, &netErr) || !netErr.Timeout())
+}
+
+// rejectedAfterHandshake reports whether crypto/tls aborted an established connection. It does so if a server starts
+// to renegotiate and responds without waiting for the result.
+func rejectedAfterHandshake(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "local error" && !errors.As(err, &handshakeError{})
 }
 
 func noCommonParameters(err error) bool {

@@ -96,6 +96,9 @@ func (s *Scripts) Run(ctx context.Context, c config.Command, limit time.Duration
 		if ctx.Err() != nil {
 			return -1, ctx.Err()
 		}
+		if p.ended() && p.code >= 0 { // it handled SIGTERM, and keepalived then uses its exit status
+			return p.code, nil
+		}
 		return -1, fmt.Errorf("timed out after %v", limit)
 	}
 	s.stray(c, p)

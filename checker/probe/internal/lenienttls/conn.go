@@ -46,6 +46,7 @@ type Conn struct {
 	finished []byte // our last Finished value, for renegotiation (RFC 5746)
 
 	renegotiations int
+	err            error // ends reading
 }
 
 // Client performs a handshake on raw. If the server sends a fatal alert, the error wraps a [tls.AlertError].
@@ -134,15 +135,14 @@ func (c *Conn) readMessage() ([]byte, error) {
 
 // Read reads application data. It follows the server's requests for renegotiation and key updates.
 func (c *Conn) Read(b []byte) (int, error) {
-	for len(c.data) == 0 {
-		var err error
-		if len(c.messages) > 0 {
-			err = c.afterHandshake()
-		} else {
-			_, err = c.readRecord()
-		}
-		if err != nil {
-			return 0, err
+	for len(c.data) == 0 { // data that arrived during a failed renegotiation comes before the error
+		switch {
+		case c.err != nil:
+			return 0, c.err
+		case len(c.messages) > 0:
+			c.err = c.afterHandshake()
+		default:
+			_, c.err = c.readRecord()
 		}
 	}
 	n := copy(b, c.data)
