@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -76,10 +77,13 @@ func startOddServers(t *testing.T) *oddSite {
 	return s
 }
 
-// add gives a check a generous connect_timeout unless it has one.
+// patient is the connect_timeout of all checks whose verdict does not depend on timing.
+const patient = "connect_timeout 120;"
+
+// add makes a check patient unless it has its own connect_timeout.
 func (s *oddSite) add(name string, want verdicts, at netip.AddrPort, kind, settings string) {
 	if kind != "MISC_CHECK" && !strings.Contains(settings, "connect_timeout") {
-		settings = "connect_timeout 20;" + settings
+		settings = patient + settings
 	}
 	s.servers = append(s.servers, oddServer{name, want, at, kind + " {;retry 0;" + settings + ";}"})
 }
@@ -87,10 +91,10 @@ func (s *oddSite) add(name string, want verdicts, at netip.AddrPort, kind, setti
 // config has a service for each server, at the port of its index plus 1. With both, it has a second one at 192.0.2.2
 // with alpha. A server then leaves the first service if it is down, and joins the second if it is up.
 func (s *oddSite) config(both bool) string {
-	text := "global_defs {\nscript_user root\n}\n" + s.ssl
+	text := "global_defs {\nscript_user root\nchecker_log_all_failures\n}\n" + s.ssl
 	service := func(vip string, port int, o oddServer, extra string) {
 		text += fmt.Sprintf("virtual_server %s %d {\n%s\nlb_algo rr\nlb_kind NAT\nprotocol TCP\ndelay_loop 300\n"+
-			"warmup 4\nreal_server %s %d {\n%s\n}\n}\n", vip, port, extra, o.at.Addr(), o.at.Port(),
+			"warmup 2\nreal_server %s %d {\n%s\n}\n}\n", vip, port, extra, o.at.Addr(), o.at.Port(),
 			strings.ReplaceAll(o.check, ";", "\n"))
 	}
 	for i, o := range s.servers {
@@ -151,7 +155,7 @@ func (s *oddSite) keepalived() []bool {
 	defer stop()
 	up := make([]bool, len(s.servers))
 	var undecided []string
-	for end := time.Now().Add(90 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
+	for end := time.Now().Add(150 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
 		var table []byte
 		for range 2 { // the second listing starts after the table was filled
 			if table, _ = exec.Command(ipvsadm, "-Sn").Output(); !bytes.Contains(table, []byte("-a -t 192.0.2.3:1 ")) {
@@ -172,7 +176,15 @@ func (s *oddSite) keepalived() []bool {
 		}
 	}
 	stop()
-	s.Fatalf("keepalived has no verdict for %q\n%s", undecided, log.Bytes()[max(0, log.Len()-8000):])
+	var about []byte
+	for line := range bytes.Lines(log.Bytes()) {
+		if slices.ContainsFunc(s.servers, func(o oddServer) bool {
+			return slices.Contains(undecided, o.name) && bytes.Contains(line, fmt.Appendf(nil, ":%d", o.at.Port()))
+		}) {
+			about = append(about, line...)
+		}
+	}
+	s.Fatalf("keepalived has no verdict for %q\n%s", undecided, about)
 	return nil
 }
 
@@ -211,16 +223,21 @@ func TestOddServers(t *testing.T) {
 func TestLikeKeepalived(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "keepalived", "ipvsadm", "openssl", "gnutls-serv", "certtool")
-	if !testenv.InUML(t, testenv.Guest{MemoryMB: 1024, Timeout: 5 * time.Minute}) {
+	if !testenv.InUML(t, testenv.Guest{MemoryMB: 1024, Timeout: 8 * time.Minute}) {
 		return
 	}
 	s := startOddServers(t)
 	s.addDHEServers()
 	count := map[verdicts]int{}
-	for i, up := range s.keepalived() {
-		o := s.servers[i]
-		if count[o.want]++; up != o.want.keepalived() {
-			t.Errorf("%s: up is %v for keepalived", o.name, up)
+	for _, timed := range []bool{false, true} { // the load of the many would distort the few that measure time
+		part := *s
+		part.servers = slices.DeleteFunc(slices.Clone(s.servers),
+			func(o oddServer) bool { return strings.Contains(o.check, patient) == timed })
+		for i, up := range part.keepalived() {
+			o := part.servers[i]
+			if count[o.want]++; up != o.want.keepalived() {
+				t.Errorf("%s: up is %v for keepalived", o.name, up)
+			}
 		}
 	}
 	s.checkOurs()

@@ -24,7 +24,7 @@ func serveTCP(t testing.TB, address string, handle func(*net.TCPConn)) netip.Add
 				return
 			}
 			go func() {
-				_ = conn.SetDeadline(time.Now().Add(time.Minute))
+				_ = conn.SetDeadline(time.Now().Add(3 * time.Minute))
 				handle(conn)
 				_ = conn.Close()
 			}()
@@ -177,7 +177,7 @@ func (s *oddSite) addHTTP() {
 	add("digest of a page of 2 MiB", bothUp, digestOf(large[:2<<20]), statusOK+"\r\n", large[:2<<20])
 	add("digest of a page over 16 MiB", onlyKeepalivedUp, digestOf(large), statusOK+"\r\n", large)
 	add("regex after the first MiB", onlyKeepalivedUp, "regex well", statusOK+"\r\n", large[:2<<20], "well")
-	add("regex ^ at the start of a packet", onlyKeepalivedUp, "regex ^well", statusOK+"\r\nstatus:\n",
+	add("regex ^ at the start of a packet", onlyKeepalivedUp, "regex ^well|connect_timeout 20", statusOK+"\r\nstatus:\n",
 		pause, pause, pause, pause, "well\n")
 	add("regex_no_match at the end", onlyKeepalivedUp, "regex sick$;regex_no_match", statusOK+"\r\nsick")
 	add("regex that backtracks for too long", onlyKeepalivedUp, `regex "(x+x+)+y";regex_no_match`,
