@@ -184,8 +184,8 @@ func (s *oddSite) keepalived() []bool {
 			about = append(about, line...)
 		}
 	}
-	s.Fatalf("keepalived has no verdict for %q\n%s", undecided, about)
-	return nil
+	s.Errorf("keepalived has no verdict for %q\n%s", undecided, about)
+	return up
 }
 
 func (s *oddSite) write(name, text string) string {

@@ -68,7 +68,7 @@ func (s *oddSite) opensslServer(args string) netip.AddrPort {
 func (s *oddSite) renegotiatingServer(args string) netip.AddrPort {
 	return serveTCP(s, "127.0.0.1:0", func(client *net.TCPConn) {
 		cmd := exec.CommandContext(s.Context(), "openssl",
-			strings.Fields("s_server -accept 127.0.0.1:0 -naccept 1 -tls1_2 -state "+args)...)
+			strings.Fields("s_server -accept 127.0.0.1:0 -naccept 1 -tls1_2 -state -no_resumption_on_reneg "+args)...)
 		in, _ := cmd.StdinPipe()
 		out, _ := cmd.StdoutPipe()
 		if cmd.Dir, cmd.Stderr = s.dir, cmd.Stdout; cmd.Start() != nil {
