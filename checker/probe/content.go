@@ -52,7 +52,21 @@ func judgeContent(ctx context.Context, c *config.Check, u *config.URL, resp *res
 	err := resp.readBody(math.MaxInt64)
 	limit := limitError("")
 	cut := errors.As(err, &limit)
-	rawPasses := func() bool { return resp.raw.found() && m.passes(&resp.raw.body) }
+	rawPasses := func() bool {
+		if !resp.raw.found() {
+			return false
+		}
+		if m.passes(&resp.raw.body) {
+			return true
+		}
+		if u.Regex.V == "" || resp.raw.size == 0 {
+			return false
+		}
+		// keepalived also searches the headers if they arrive together with the start of the body.
+		whole := resp.raw.body
+		whole.text = slices.Concat(resp.raw.head, whole.text)
+		return (&matcher{url: u}).passes(&whole)
+	}
 	switch {
 	case broken(c, err):
 	case (err == nil || cut) && (m.passes(&resp.decoded) || rawPasses()):

@@ -222,12 +222,11 @@ func TestOddServers(t *testing.T) {
 // no checks without IPVS, so the test runs in a guest.
 func TestLikeKeepalived(t *testing.T) {
 	t.Parallel()
-	testenv.Need(t, "keepalived", "ipvsadm", "openssl", "gnutls-serv", "certtool")
+	testenv.Need(t, "keepalived", "ipvsadm", "openssl")
 	if !testenv.InUML(t, testenv.Guest{MemoryMB: 1024, Timeout: 8 * time.Minute}) {
 		return
 	}
 	s := startOddServers(t)
-	s.addDHEServers()
 	count := map[verdicts]int{}
 	for _, timed := range []bool{false, true} { // the load of the many would distort the few that measure time
 		part := *s

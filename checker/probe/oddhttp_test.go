@@ -151,7 +151,7 @@ func (s *oddSite) addHTTP() {
 	add("regex_no_match across chunks", bothUp, `regex "all is";regex_no_match`+v11, chunked+chunks)
 	add("regex_no_match in a chunk", bothDown, `regex "is well";regex_no_match`+v11, chunked+chunks)
 	add("regex across packets", bothUp, `regex "all is"`, statusOK+"\r\nal", pause, "l is well")
-	add("regex in the headers only", bothDown, "regex well", statusOK+"X: well\r\n\r\nsick")
+	add("regex in the headers only", bothUp, "regex well", statusOK+"X: well\r\n\r\nsick")
 	add("regex with $", onlyOursUp, "regex well$", statusOK+"\r\nwell")
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)

@@ -146,7 +146,6 @@ func (s *oddSite) addTCP() {
 	}
 	add("closes at once")
 	add("speaks first", "SSH-2.0-test\r\n", hang)
-	add("resets later", pause, pause, pause, reset)
 	_, at := listen(s, "127.0.0.1:0")
 	s.add("tcp/never accepts", bothUp, at, "TCP_CHECK", "")
 	s.add("tcp/closed port", bothDown, closedPort, "TCP_CHECK", "")

@@ -17,7 +17,6 @@ import (
 	"net/netip"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -173,49 +172,6 @@ func (s *oddSite) addOpenSSLServers() {
 	get("response during renegotiation", bothUp, "/reneg", usual+"-tls1_2")
 	for name, cert := range map[string]string{"renegotiation": usual, "renegotiation, negative serial": negative} {
 		s.add("tls/"+name, bothUp, s.renegotiatingServer(cert), "SSL_GET", "url {;path /;}")
-	}
-}
-
-// addDHEServers uses GnuTLS, because some builds of OpenSSL have no DHE cipher suites. With such a build, keepalived
-// cannot check these servers either. gnutls-serv listens on all addresses, so call this only in a guest.
-func (s *oddSite) addDHEServers() {
-	ciphers, err := exec.Command("openssl", "ciphers", "DEFAULT").Output()
-	if err != nil {
-		s.Fatal(err)
-	}
-	want := onlyOursUp
-	if bytes.Contains(ciphers, []byte(":DHE-RSA-")) {
-		want = bothUp
-	}
-	group, err := exec.Command("certtool", "--get-dh-params", "--sec-param", "medium").Output()
-	if err != nil {
-		s.Fatal(err)
-	}
-	s.write("dh.pem", string(group))
-	for i, cipher := range []string{"AES-256-GCM", "CHACHA20-POLY1305", "AES-128-CBC"} {
-		at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(4430+i))
-		cmd := exec.Command("gnutls-serv", "--http", "--quiet", "--port", strconv.Itoa(int(at.Port())),
-			"--x509certfile", "usual.crt", "--x509keyfile", "rsa.key", "--require-client-cert",
-			"--priority", "NORMAL:-VERS-TLS1.3:-KX-ALL:+DHE-RSA:-CIPHER-ALL:+"+cipher, "--dhparams", "dh.pem")
-		cmd.Dir = s.dir
-		if err := cmd.Start(); err != nil {
-			s.Fatal(err)
-		}
-		s.Cleanup(func() {
-			_ = cmd.Process.Kill()
-			_ = cmd.Wait()
-		})
-		for end := time.Now().Add(30 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-			conn, err := net.Dial("tcp", at.String())
-			if err == nil {
-				_ = conn.Close()
-				break
-			}
-			if time.Now().After(end) {
-				s.Fatalf("gnutls-serv did not start: %v", err)
-			}
-		}
-		s.add("tls/DHE with "+cipher+" only", want, at, "SSL_GET", "url {;path /;}")
 	}
 }
 

@@ -237,7 +237,7 @@ func (b *rawBody) add(p []byte) {
 		if head, p, b.started = bytes.Cut(b.head, []byte("\r\n\r\n")); !b.started {
 			return
 		}
-		b.hashed = rawLength(string(head))
+		b.head, b.hashed = b.head[:len(b.head)-len(p)], rawLength(string(head))
 	}
 	_, _ = b.Write(p)
 }

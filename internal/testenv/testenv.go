@@ -44,8 +44,6 @@ var debian = map[string]string{
 	"zebra":     "frr",
 	"etcdctl":   "etcd-client",
 	"etcd":      "etcd-server",
-
-	"gnutls-serv": "gnutls-bin", "certtool": "gnutls-bin",
 }
 
 // sbin is where programs live that an ordinary user's PATH does not show.
