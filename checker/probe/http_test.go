@@ -117,7 +117,10 @@ func TestPages(t *testing.T) {
 		{"a regex that finds nothing", "path /\nregex \"WELL\"", p, false, `GET /: the page does not match regex "WELL"`},
 		{"its options", "path /\nregex \"WELL\"\nregex_options caseless", p, true, "GET /: status 200"},
 		{"an unwanted regex", "path /\nregex \"well\"\nregex_no_match", p, false, `GET /: the page matches regex "well"`},
-		{"a regex too early", "path /\nregex \"well\"\nregex_min_offset 20", p, false, `GET /: the page does not match regex "well"`},
+		// The anchor rules out a match in the headers and the body together, where offsets include the headers.
+		{"a regex just in time", "path /\nregex \"(?<=^.............)well\"\nregex_min_offset 13", p, true, "GET /: status 200"},
+		{"a regex too early", "path /\nregex \"(?<=^.............)well\"\nregex_min_offset 14", p, false,
+			`GET /: the page does not match regex "(?<=^.............)well"`},
 		{"a regex too late", "path /\nregex \"users\"\nregex_max_offset 10", p, false, `GET /: the page does not match regex "users"`},
 		{"a hostile regex", "path /xs\nregex \"(x+x+)+y\"", p, false, `GET /xs: regex "(x+x+)+y": gave up after 1s; simplify the pattern`},
 		{"silence", "path /hangs", p, false, "GET /hangs: no answer within 300ms"},
