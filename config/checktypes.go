@@ -93,6 +93,10 @@ type SMTPHost struct {
 	Port     Value[int]
 	BindTo   Value[netip.Addr]
 	BindPort Value[int]
+
+	BindIface      Value[string]
+	FWMark         Value[int]
+	ConnectTimeout Value[time.Duration]
 }
 
 // DNSCheck is what DNS_CHECK has beyond a TCP_CHECK.
@@ -144,7 +148,7 @@ func (k *Check) SameAs(o *Check) bool {
 		both(k.Path, o.Path, func(a, b *PathCheck) bool { return *a == *b }) &&
 		both(k.UDP, o.UDP, func(a, b *UDPCheck) bool {
 			return same(a.Payload, b.Payload) && same(a.Reply, b.Reply) && a.Reply.Set == b.Reply.Set &&
-				same(a.MinReply, b.MinReply) && same(a.MaxReply, b.MaxReply)
+				same(a.MinReply, b.MinReply) && same(a.MaxReply, b.MaxReply) && a.MaxReply.Set == b.MaxReply.Set
 		}) &&
 		both(k.File, o.File, func(a, b *FileCheck) bool {
 			return same(a.TrackFile, b.TrackFile) && same(a.Weight, b.Weight) && a.Reverse == b.Reverse
@@ -165,7 +169,8 @@ func (h *HTTPCheck) sameAs(o *HTTPCheck) bool {
 		same(h.SNIName, o.SNIName) && h.SNIName.Set == o.SNIName.Set &&
 		same(h.FastRecovery, o.FastRecovery) && same(h.TLSCompliant, o.TLSCompliant) &&
 		both(h.TLS, o.TLS, func(a, b *TLSFiles) bool {
-			return same(a.Certificate, b.Certificate) && same(a.Key, b.Key) && same(a.Password, b.Password)
+			return same(a.Certificate, b.Certificate) && same(a.Key, b.Key) && same(a.Password, b.Password) &&
+				same(a.CA, b.CA)
 		}) &&
 		slices.EqualFunc(h.URLs, o.URLs, func(a, b *URL) bool {
 			return same(a.Path, b.Path) && same(a.Digest, b.Digest) && slices.Equal(a.Codes, b.Codes) &&
@@ -179,7 +184,8 @@ func (h *HTTPCheck) sameAs(o *HTTPCheck) bool {
 func (s *SMTPCheck) sameAs(o *SMTPCheck) bool {
 	return same(s.Helo, o.Helo) && slices.EqualFunc(s.Hosts, o.Hosts, func(a, b *SMTPHost) bool {
 		return same(a.IP, b.IP) && same(a.Port, b.Port) && same(a.BindTo, b.BindTo) &&
-			same(a.BindPort, b.BindPort)
+			same(a.BindPort, b.BindPort) && same(a.BindIface, b.BindIface) && same(a.FWMark, b.FWMark) &&
+			same(a.ConnectTimeout, b.ConnectTimeout)
 	})
 }
 
@@ -187,6 +193,14 @@ func (m *MiscCheck) sameAs(o *MiscCheck) bool {
 	return slices.Equal(m.Command.Argv, o.Command.Argv) && m.Command.User == o.Command.User &&
 		m.Command.Group == o.Command.Group &&
 		same(m.Timeout, o.Timeout) && m.Dynamic == o.Dynamic
+}
+
+// WithoutCA returns a copy of an SSL_GET whose SSL block has no ca line.
+func (k *Check) WithoutCA() *Check {
+	check, http, files := *k, *k.HTTP, *k.HTTP.TLS
+	files.CA = Value[string]{}
+	check.HTTP, http.TLS = &http, &files
+	return &check
 }
 
 // mask hides its secrets.
