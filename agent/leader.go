@@ -21,7 +21,7 @@ const rulesLook = 5 * time.Second
 func (s *Server) raiseRules(ctx context.Context, st cluster.Store) {
 	for ctx.Err() == nil {
 		kv, _ := cluster.LocalKey(st, rules.KeyVersion)
-		if rules.VersionOf(kv) == rules.Version {
+		if rules.VersionOf(kv) >= rules.Baseline {
 			return
 		}
 		if now := st.Status(); now.Leader == now.Self.ID {
@@ -47,7 +47,7 @@ func (s *Server) allUnderstand(ctx context.Context, members int) int {
 		func(r health.Report) bool { return r.Status == nil }) {
 		return 0
 	}
-	v := rules.Version
+	v := rules.Baseline
 	for _, r := range all {
 		v = min(v, rules.VersionOfMember(r.Status))
 	}

@@ -182,6 +182,8 @@ func (s *Server) handlePush(r *http.Request) (any, error) {
 			return nil, err
 		}
 		q.Main, q.Files, q.Again = g.Main, g.Files, cmp.Or(g.Again, g.Number)
+	} else {
+		q.Files = config.Files(q.Files).Decoded() // for clients other than clusterctl
 	}
 	if _, ok := q.Files[q.Main]; !ok {
 		return nil, api.Errorf(api.CodeUsage, "push: main file %q is not among the %d files sent", q.Main,

@@ -196,7 +196,7 @@ func rulesBegin(t *testing.T, was []byte) {
 		m.stop()
 	}
 	st.set(func() { st.m.Apply(cluster.Txn{Then: []cluster.Op{{Key: rules.KeyVersion, Value: was}}}) })
-	begun := func() bool { return rules.Understood(&memReplica{s: st}, rules.Version, "") == nil }
+	begun := func() bool { return rules.Understood(&memReplica{s: st}, rules.Baseline, "") == nil }
 	d1 := startMember(t, st, ms[0].dir, nil)
 	time.Sleep(2 * fleet.StatusBudget)
 	if begun() {

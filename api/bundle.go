@@ -9,11 +9,7 @@ const bundleFrom = 256 << 10
 
 // Bundle is the files of g in the form of [cluster.Generation.Pack], nil if they are small.
 func Bundle(g cluster.Generation) []byte {
-	size := 0
-	for _, text := range g.Files {
-		size += len(text)
-	}
-	if size < bundleFrom {
+	if g.Size() < bundleFrom {
 		return nil
 	}
 	of := cluster.Generation{Number: 1, Main: g.Main, Files: g.Files}
@@ -24,6 +20,24 @@ func Bundle(g cluster.Generation) []byte {
 		return nil
 	}
 	return b
+}
+
+// MaxBundle limits what Bundle returns. In base64, and with the rest of a request, that fits into
+// MaxBody, and it fits into one transaction of the store.
+const MaxBundle = 11 << 20
+
+// checkSize refuses files that are too large to send or to store.
+func checkSize(g *cluster.Generation, packed []byte) error {
+	const hint = "nothing was changed; remove what is not needed, or divide the services among several clusters"
+	if n := g.Size(); n > cluster.MaxGenerationBytes {
+		return Errorf(CodeInvalid, "the files for all directors have %d bytes; the limit is %d MiB", n,
+			cluster.MaxGenerationBytes>>20).WithHint(hint)
+	}
+	if len(packed) > MaxBundle {
+		return Errorf(CodeInvalid, "the files have %d bytes after compression; the limit is %d MiB", len(packed),
+			MaxBundle>>20).WithHint(hint)
+	}
+	return nil
 }
 
 // Unbundle reads what Bundle has written, if anything. known spares who makes a generation of the

@@ -292,7 +292,8 @@ func sendable(main string, files map[string]string) (packed []byte, err error) {
 	if err := g.Seal(); err != nil {
 		return nil, Errorf(CodeInvalid, "%s", strings.TrimPrefix(err.Error(), "generation 1: "))
 	}
-	return Bundle(g), nil
+	packed = Bundle(g)
+	return packed, checkSize(&g, packed)
 }
 
 // Check asks for the member's opinion of a configuration.

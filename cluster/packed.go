@@ -10,8 +10,20 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// MaxFileBytes is how long the files of a generation may be together.
-const MaxFileBytes = 16 << 20
+// MaxFileBytes is how long the files of a generation may be together before version 6 of the store
+// schema, and MaxGenerationBytes from that version on.
+const (
+	MaxFileBytes       = 16 << 20
+	MaxGenerationBytes = 64 << 20
+)
+
+// Size is the length of all files together.
+func (g *Generation) Size() (n int) {
+	for _, text := range g.Files {
+		n += len(text)
+	}
+	return n
+}
 
 // packed is the first line of a generation's value: everything but the texts of its files. They
 // follow as one zstd frame, in order of their names. Of a difference only the middle does; the rest
@@ -50,8 +62,8 @@ func (g *Generation) Pack(from *Generation) ([]byte, error) {
 		p.Sizes[name] = len(text)
 	}
 	text := g.text()
-	if len(text) > MaxFileBytes {
-		return nil, fmt.Errorf("the files total %d bytes; the limit is %d", len(text), MaxFileBytes)
+	if len(text) > MaxGenerationBytes {
+		return nil, fmt.Errorf("the files total %d bytes; the limit is %d", len(text), MaxGenerationBytes)
 	}
 	if from != nil {
 		old := from.text()
@@ -109,10 +121,10 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 	}
 	size := 0
 	for name, n := range p.Sizes {
-		if n < 0 || n > MaxFileBytes-size {
+		if n < 0 || n > MaxGenerationBytes-size {
 			return p, nil, fmt.Errorf("generation %d: file %q has %d bytes; the limit for all files "+
 				"together is %d",
-				p.Number, name, n, MaxFileBytes)
+				p.Number, name, n, MaxGenerationBytes)
 		}
 		size += n
 	}
@@ -126,6 +138,16 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 		return p, nil, errors.New("the generation has no number or no hash")
 	}
 	return p, rest, nil
+}
+
+// PackedSize is the Size of the generation in a value of Pack, and 0 for any other value.
+func PackedSize(b []byte) (size int) {
+	if p, _, err := unpackHead(b); err == nil {
+		for _, n := range p.Sizes {
+			size += n
+		}
+	}
+	return size
 }
 
 // unpack returns the generation of a value. whole returns the one that it differs from.
@@ -156,7 +178,7 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 	copy(text, old)
 	// What it was told is the capacity: beyond that a hostile frame is not unpacked.
 	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true),
-		zstd.WithDecoderMaxMemory(2*MaxFileBytes))
+		zstd.WithDecoderMaxMemory(2*MaxGenerationBytes))
 	if err != nil {
 		return Generation{}, err
 	}

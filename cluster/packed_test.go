@@ -127,7 +127,7 @@ func TestUnpackHostile(t *testing.T) {
 		t.Fatal(err)
 	}
 	bomb := g
-	bomb.Files = map[string]string{g.Main: strings.Repeat("a", MaxFileBytes)}
+	bomb.Files = map[string]string{g.Main: strings.Repeat("a", MaxGenerationBytes)}
 	bomb.Hash = bomb.ComputeHash()
 	big, err := bomb.Pack(nil)
 	if err != nil {
@@ -144,7 +144,7 @@ func TestUnpackHostile(t *testing.T) {
 		value []byte
 		want  string
 	}{
-		"more than is said":  {edit(big, fmt.Sprint(MaxFileBytes), "10"), "exceeds"},
+		"more than is said":  {edit(big, fmt.Sprint(MaxGenerationBytes), "10"), "exceeds"},
 		"more than there is": {edit(good, `"b.conf":4`, `"b.conf":5`), "bytes"},
 		"too much is said":   {edit(good, `"b.conf":4`, `"b.conf":99999999`), "the limit"},
 		"less than nothing":  {edit(good, `"b.conf":4`, `"b.conf":-4`), "the limit"},

@@ -13,7 +13,7 @@ import (
 // surplus returns how many } more than necessary follow from a place of the line being read
 // on: 0 when all is well, less when some are missing. It is unknown for text out of variables.
 func (r *reader) surplus(from Pos) (n int, known bool) {
-	if len(r.frames) == 0 || r.looked > maxBytes {
+	if len(r.frames) == 0 || r.looked > MaxBytes {
 		return 0, false
 	}
 	f := r.frames[len(r.frames)-1]
@@ -38,7 +38,7 @@ func (r *reader) surplus(from Pos) (n int, known bool) {
 	for line := range strings.Lines(f.data) {
 		code := skipConditions(strings.TrimLeft(line, blanks))
 		if k := r.out.schema.root.lookup(strings.TrimRight(firstWord(code), "\n")); k != nil &&
-			k.mainBlock() || r.looked > maxBytes {
+			k.mainBlock() || r.looked > MaxBytes {
 			break
 		}
 		count(line)

@@ -59,6 +59,7 @@ var advice = []string{
 	"readable-secret",
 	"server-is-service", "server-is-vip", "short-advert-int", "surplus-words", "unsafe-argument",
 	"weight-too-large", "weight-too-small",
+	"mixed-line-ends", codeComment, codeEmpty, codeInvisible, codeLookalike, codeNotUTF8, codeQuotes, codeSemicolon,
 }
 
 // Diagnostics are the findings of one reading, in the order of Sort.
@@ -146,11 +147,10 @@ type shown struct {
 }
 
 func newShown(src Source, name string) *shown {
-	data, err := src.ReadFile(name)
-	if err != nil || len(data) > maxBytes {
+	text, _, err := readText(src, name)
+	if err != nil || len(text) > MaxBytes {
 		return &shown{}
 	}
-	text := string(data)
 	return &shown{rest: text, m: masker{vars: secretVariables(Files{"": text})}, secrets: map[int][]span{}}
 }
 
@@ -400,6 +400,7 @@ func (s *sink) close() Diagnostics {
 	s.list = slices.DeleteFunc(s.list, func(d Diagnostic) bool {
 		return d.Code == "deprecated" && idle[Pos{File: d.File, Line: d.Line}]
 	})
+	s.list = mergeCauses(s.list)
 	s.list.Sort()
 	// A line that is repeated, or a variable that is used twice, has its findings once.
 	s.list = slices.CompactFunc(s.list, func(a, b Diagnostic) bool {

@@ -9,6 +9,7 @@ const (
 	classBrace
 	classComment
 	classSlow
+	classHigh // not ASCII: slow unless it is in a comment
 )
 
 var byteClass = func() (t [256]uint8) {
@@ -20,6 +21,9 @@ var byteClass = func() (t [256]uint8) {
 	}
 	for _, c := range []byte("\"$\\@~\x7f") {
 		t[c] = classSlow
+	}
+	for c := 0x80; c < len(t); c++ {
+		t[c] = classHigh
 	}
 	t['{'], t['}'] = classBrace, classBrace
 	t['#'], t['!'] = classComment, classComment
@@ -44,7 +48,7 @@ func (r *reader) fast(f *frame) bool {
 	for i := 0; i < len(text); i++ {
 		seen |= byteClass[text[i]]
 	}
-	if seen&classSlow != 0 {
+	if seen&classSlow != 0 || seen&classHigh != 0 && !isASCII(text[:commentStart(text)]) {
 		return false
 	}
 	f.data, f.line = next, text

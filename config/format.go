@@ -1,12 +1,18 @@
 package config
 
-import "strings"
+import (
+	"strings"
+
+	"quorate/internal/textfile"
+)
 
 // Format lays a file out anew: four blanks per level, one blank between words, a brace at
 // the end of its line, trailing comments of a block in one column. Comments,
 // conditions, variables and includes stay. It changes nothing that is read; what it does
 // not understand (an open quotation, the lines of a multi-line variable) it leaves alone.
+// The result is UTF-8 with LF line ends.
 func Format(text string) string {
+	text, _ = textfile.Decode(text)
 	f := &formatter{}
 	body := false // inside a multi-line variable
 	for raw := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 )
 
 // rule is how one keyword is read into fields of the tree. A keyword has one of:
@@ -58,6 +57,7 @@ type ctx struct {
 	host    *SMTPHost
 	url     *URL
 	facts   facts
+	used    bool // the file has a statement
 	renamed bool // the open statement is an obsolete word that stands for another
 	lacks   bool // what is not carried out is no finding
 	light   bool // the objects of services are not kept (Options.NoServices)
@@ -68,7 +68,7 @@ func (c *ctx) top(s *stmt) {
 	if c.full {
 		return
 	}
-	c.owner = ""
+	c.owner, c.used = "", true
 	if s.block && len(s.words) > 1 {
 		c.owner = s.words[1].text
 	}
@@ -89,6 +89,9 @@ func (c *ctx) walk(stmts []*stmt) {
 
 func (c *ctx) statement(s *stmt) {
 	c.now = s
+	if s.kw != nil && !c.renamed {
+		c.checkPunctuation(s, 2)
+	}
 	switch k := s.kw; {
 	case k != nil && len(s.words) > 2 && s.words[1].text == "=":
 		c.errorf(s.words[1].pos, "bad-value", k.name, "delete the =",
@@ -185,8 +188,10 @@ func (c *ctx) unknown(s *stmt) {
 	if unseen != "" {
 		what, hint = "%q %s: "+unseen, "retype the word with ordinary spaces around it"
 		if strings.HasPrefix(kw, byteOrderMark) {
-			hint = "save the file as UTF-8 without a byte order mark, or: sed -i '1s/^\\xEF\\xBB\\xBF//' FILE"
+			hint = "joining files can leave one here; remove it: sed -i 's/^\\xEF\\xBB\\xBF//' FILE"
 		}
+	} else if isLineNumber(kw) && len(s.words) > 1 {
+		hint = "if this is a line number from a listing, delete it"
 	} else if isForeignComment(kw) {
 		hint = "comments start with # or !"
 		if s.block {
@@ -234,7 +239,7 @@ func invisible(word string) string {
 		return "it is preceded by an invisible byte order mark"
 	}
 	for _, r := range word {
-		if r > 0x7f && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r)) {
+		if isInvisible(r) {
 			return fmt.Sprintf("it contains %U, which looks like a space but is not one", r)
 		}
 	}

@@ -75,9 +75,9 @@ func (s *stmt) data(secrets bool, m *masker) Statement {
 // object, into the text of a keepalived.conf. It refuses members it does not know, and words
 // that no file can hold: what it returns reads back as the same statements.
 func FromJSON(data []byte) (string, error) {
-	if len(data) > maxBytes {
+	if len(data) > MaxBytes {
 		return "", fmt.Errorf("the JSON input is too large: it has %d bytes, and at "+
-			"most %d are read", len(data), maxBytes)
+			"most %d are read", len(data), MaxBytes)
 	}
 	var list []Statement
 	if bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{")) {

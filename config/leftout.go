@@ -38,7 +38,7 @@ const maxRounds = 20
 
 // leaveOut marks the statements that keepalived cannot use. What keeps it from starting is
 // returned: then there is nothing that ran.
-func leaveOut(all []*tree, id string) Diagnostics {
+func leaveOut(all []*tree, id string) ([]*tree, Diagnostics) {
 	for range maxRounds {
 		var b strings.Builder
 		lines := writeTrees(&b, all, nil)
@@ -78,78 +78,16 @@ func leaveOut(all []*tree, id string) Diagnostics {
 				t.unused, t.key, more = d.Message, "# "+t.text, true
 				if with := usedInstead(t, d, column); with != "" {
 					t.unused += "; it uses " + with
-					instead[t] = &tree{text: with, same: with, key: t.kw, kw: t.kw, path: t.path,
-						list: t.list, pos: t.pos, seq: t.seq}
-					if t.list {
-						instead[t].key = with
-					}
+					instead[t] = t.replace(with)
 				}
 			}
 		}
 		if !more {
-			return fatal
+			return all, fatal
 		}
-		putIn(all, instead)
+		all = putIn(all, instead)
 	}
-	return nil
-}
-
-// usedInstead is what keepalived uses in place of a line that it reports, where that is not what it
-// does without the line; column is that of the finding in the line (2.2.7, measured).
-func usedInstead(t *tree, d Diagnostic, column int) string {
-	words := strings.Fields(t.text)
-	switch {
-	case t.path == "vrrp_instance" && t.kw == "priority":
-		return "priority 100"
-	case t.path == "vrrp_instance" && t.kw == "state":
-		return "state BACKUP"
-	case t.list && strings.Contains(t.path, "ipaddress") && d.Code == "unknown-option":
-		_, behind, _ := strings.Cut(t.text[column-1:], " ")
-		return strings.TrimSpace(t.text[:column-1] + behind)
-	case t.list && strings.Contains(t.path, "ipaddress") && column == 1 && d.Code != "mixed-families":
-		if addr, _, ok := strings.Cut(words[0], "/"); ok && isAddr(addr) { // a length that cannot be is that of the address
-			return strings.TrimSpace(addr + " " + strings.Join(words[1:], " "))
-		}
-	case d.Code == "bad-value" && len(words) > 1 && !isField(exactNumbers, t.kw):
-		return beginning(theSchema().lookup(t.path, t.kw), words)
-	}
-	return ""
-}
-
-// exactNumbers are the keywords whose number must be one to its end. Of all others keepalived uses
-// what it begins with.
-const exactNumbers = "virtual_router_id unicast_ttl kernel_rx_buf_size retry connect_port connect_timeout persistence_timeout persistence_granularity " +
-	"nftables_priority nftables_ipvs_priority nftables_ipvs_start_fwmark random_seed vrrp_rx_bufs_multiplier vrrp_startup_delay"
-
-// beginning is a statement with the number that its value begins with, or 0.
-func beginning(k *keyword, words []string) string {
-	if k == nil {
-		return ""
-	}
-	digits := "0123456789"
-	switch name, places, _ := strings.Cut(newSpec(k.value).name, "/"); {
-	case name == "secs" && places != "0":
-		digits += "."
-	case name != "secs" && name != "int" && name != "weight":
-		return ""
-	}
-	n := words[1][:len(words[1])-len(strings.TrimLeft(strings.TrimPrefix(words[1], "-"), digits))]
-	if strings.Trim(n, "-.") == "" {
-		n = "0"
-	}
-	return words[0] + " " + n
-}
-
-// putIn writes behind statements what stands for them.
-func putIn(list []*tree, instead map[*tree]*tree) {
-	for _, t := range list {
-		for i := len(t.children) - 1; i >= 0; i-- {
-			if with := instead[t.children[i]]; with != nil {
-				t.children = slices.Insert(t.children, i+1, with)
-			}
-		}
-		putIn(t.children, instead)
-	}
+	return all, nil
 }
 
 // unusable reports whether keepalived leaves out the line of a finding. Some of them are no errors

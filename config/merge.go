@@ -12,8 +12,8 @@ import (
 const LeftOut = "left-out"
 
 // Merge makes one file out of the files that directors have now: what all have stands once, what
-// differs gets @NAME prefixes. mains names the main file of each director. Comments are lost,
-// variables and includes are written out. The files are read as keepalived does: what it ignores
+// differs gets @NAME prefixes. mains names the main file of each director. Comments and layout are
+// kept; variables and includes are written out. The files are read as keepalived does: what it ignores
 // becomes a comment with the reason, so that the result means what ran before. The findings are
 // those of Render on the result, and for each difference that looks like a mistake one more; their
 // positions are in the result, which is called name.
@@ -22,20 +22,28 @@ func Merge(name string, nodes []string, mains map[string]string,
 	nodes = slices.Clone(nodes)
 	slices.Sort(nodes)
 	s := &sink{}
-	m := &merge{nodes: nodes, sink: s, name: name}
+	m := &merge{nodes: nodes, sink: s, name: name, originals: map[string]*original{}}
 	trees := make(map[string][]*tree, len(nodes))
 	ids := map[string][]word{} // that @ lines name
 	known := slices.Clone(nodes)
+	var originals []*original
 	for _, n := range nodes {
-		all, found, named := asKeepalived(mains[n], src(n), n)
-		if id := readAs(n, mains[n], named); id != n {
-			all, found, named = asKeepalived(mains[n], src(n), id)
+		in := asKeepalived(mains[n], src(n), n)
+		if id := readAs(n, mains[n], in.ids); id != n {
+			in = asKeepalived(mains[n], src(n), id)
 			known = append(known, id)
 			s.infof(At(name, 0, 0), "unknown-config-id", "@"+id, "", "%s reads the @%s lines of %s", n, id, mains[n])
 		}
-		ids[n] = named
+		ids[n], m.originals[n] = in.ids, in.original
+		originals = append(originals, in.original)
+		for _, d := range in.notes {
+			d.Hint = "the result has the settings as written, which may not be what keepalived was running"
+			s.add(d)
+		}
+		all, found := in.trees, in.errors
 		if !slices.ContainsFunc(found, func(d Diagnostic) bool { return d.Code != "undefined-variable" }) {
-			if fatal := leaveOut(all, n); len(fatal) == 0 {
+			var fatal Diagnostics
+			if all, fatal = leaveOut(all, n); len(fatal) == 0 {
 				found = nil
 			} else if len(found) == 0 {
 				found = fatal // otherwise it is a template: that is why
@@ -53,8 +61,12 @@ func Merge(name string, nodes []string, mains map[string]string,
 	}
 	m.strangers(mains, ids, known)
 	m.level(trees, nodes, 0)
-	text := m.b.String()
+	text, findings := writeTokens(name, m.tokens, originals)
+	for _, d := range findings {
+		s.add(d)
+	}
 	_, ds := Render(name, Files{name: text}, nodes)
+	ds.RejectNew()
 	said := map[int32]bool{} // lines of which Render says more
 	for _, d := range ds {
 		said[d.Line] = said[d.Line] || d.Code == "nodes-differ"
@@ -107,11 +119,11 @@ type merge struct {
 	*sink
 	nodes []string
 	name  string
-	b     strings.Builder
-	lines int
-	col   int // where the statement of the last line starts
-	// the last line that is a comment, and its reason
-	ignored int
+
+	originals map[string]*original
+	tokens    []*token
+	// the last token that was commented out, and the reason
+	ignored *token
 	why     string
 }
 
@@ -127,14 +139,14 @@ var devWord = regexp.MustCompile(` dev \S+`)
 // level writes the statements that the directors in here have at one place.
 func (m *merge) level(trees map[string][]*tree, here []string, depth int) {
 	type slot struct {
-		key string
-		at  map[string]*tree
+		at   map[string]*tree
+		next *slot
 	}
-	var slots []*slot
-	index := map[string]int{} // key -> place in slots
+	var head slot
+	index := map[string]*slot{}
 	for _, n := range here {
 		seen := map[string]int{}
-		after := -1
+		after := &head
 		for _, t := range trees[n] {
 			// The second line with a keyword belongs to the second of the others.
 			key := t.key
@@ -145,22 +157,15 @@ func (m *merge) level(trees map[string][]*tree, here []string, depth int) {
 			if c := seen[key]; c > 1 {
 				key = fmt.Sprintf("%s\x00%d", key, c-1)
 			}
-			i, ok := index[key]
-			if !ok {
-				i = after + 1
-				slots = slices.Insert(slots, i, &slot{key: key, at: map[string]*tree{}})
-				for k, v := range index {
-					if v >= i {
-						index[k] = v + 1
-					}
-				}
-				index[key] = i
+			sl := index[key]
+			if sl == nil {
+				sl = &slot{at: map[string]*tree{}, next: after.next}
+				after.next, index[key] = sl, sl
 			}
-			slots[i].at[n] = t
-			after = i
+			sl.at[n], after = t, sl
 		}
 	}
-	for _, sl := range slots {
+	for sl := head.next; sl != nil; sl = sl.next {
 		m.slot(sl.at, here, depth)
 	}
 }
@@ -175,20 +180,23 @@ func (m *merge) slot(at map[string]*tree, here []string, depth int) {
 	}
 	first := at[have[0]]
 	if first.unused != "" {
-		m.leftOut(first, have, depth)
+		m.leftOut(at, have, depth)
 		return
 	}
 	if first.block {
-		m.line(have, depth, first.text+" {")
+		m.statement(at, have, depth)
 		if len(have) < len(m.nodes) && len(have) < len(here) {
 			m.remark(first, have, "exists on %s only")
 		}
+		m.add(&token{text: "{", depth: depth, prefixes: m.prefixes(have), opens: true,
+			from: m.origins(at, have, func(t *tree) int { return t.open })})
 		below := map[string][]*tree{}
 		for _, n := range have {
 			below[n] = at[n].children
 		}
 		m.level(below, have, depth+1)
-		m.line(have, depth, "}")
+		m.add(&token{text: "}", depth: depth, prefixes: m.prefixes(have),
+			from: m.origins(at, have, func(t *tree) int { return t.end })})
 		return
 	}
 	groups := map[string][]string{}
@@ -201,7 +209,7 @@ func (m *merge) slot(at map[string]*tree, here []string, depth int) {
 		groups[t] = append(groups[t], n)
 	}
 	for _, t := range order {
-		m.line(groups[t], depth, at[groups[t][0]].text)
+		m.statement(at, groups[t], depth)
 	}
 	onlyDev := first.list && len(have) == len(here)
 	if (len(order) > 1 || len(have) < len(here)) && !onlyDev && !slices.Contains(perNode, first.kw) &&
@@ -215,85 +223,92 @@ func (m *merge) slot(at map[string]*tree, here []string, depth int) {
 }
 
 // leftOut writes what keepalived ignores as a comment with the reason.
-func (m *merge) leftOut(t *tree, have []string, depth int) {
-	who := ""
+func (m *merge) leftOut(at map[string]*tree, have []string, depth int) {
+	t, who := at[have[0]], ""
 	if len(have) < len(m.nodes) {
 		who = strings.Join(have, ", ") + ": "
 	}
-	indent := strings.Repeat("    ", depth) + "# "
-	write := func(text string) {
-		m.b.WriteString(indent + text + "\n")
-		m.lines++
+	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && (who+t.unused == m.why || t.brace())
+	first := len(m.tokens)
+	m.commentOut(at, have, depth, "# ")
+	if k := m.tokens[first]; !continues {
+		k.text += "    (" + who + "ignored by keepalived: " + t.unused + ")"
+		k.findings = append(k.findings, Diagnostic{Severity: Warning, Code: LeftOut, Keyword: t.kw,
+			Pos:     Pos{Column: int32(len("# "))},
+			Message: who + "keepalived ignores this, so it was commented out: " + t.unused,
+			Hint:    "fix the line if it should take effect, or delete the comment"})
+		m.why = who + t.unused
 	}
-	text := t.text
-	if t.block {
-		text += " {"
-	}
-	if why := who + t.unused; m.lines > 0 && m.lines == m.ignored && (why == m.why || t.brace()) {
-		write(text) // it belongs to the comment above
-	} else {
-		write(text + "    (" + who + "ignored by keepalived: " + t.unused + ")")
-		m.why = why
-		m.warnf(At(m.name, m.lines, len(indent)+1), LeftOut, t.kw,
-			"fix the line if it should take effect, or delete the comment",
-			"%skeepalived ignores this, so it was commented out: %s", who, t.unused)
-	}
-	if t.block {
-		t.inside(1, write)
-		write("}")
-	}
-	m.ignored = m.lines
+	m.ignored = m.tokens[len(m.tokens)-1]
 }
 
-// inside writes the statements of a block.
-func (t *tree) inside(depth int, write func(string)) {
-	indent := strings.Repeat("    ", depth)
-	for _, c := range t.children {
-		if !c.block {
-			write(indent + c.text)
-			continue
+// commentOut adds a statement and its block as comments, with the text of the first director. The
+// comments of the other directors in that block move to the next line that they have in the result.
+func (m *merge) commentOut(at map[string]*tree, have []string, depth int, mark string) {
+	t := at[have[0]]
+	k := &token{text: mark + t.text, depth: depth, prefixes: []string{""}, changed: true,
+		from: append(m.origins(at, have, func(t *tree) int { return t.seq }),
+			m.origins(at, have, func(t *tree) int { return t.open })...)}
+	m.add(k)
+	if !t.block {
+		return
+	}
+	k.text += " {"
+	for i, c := range t.children {
+		below := map[string]*tree{}
+		var same []string
+		for _, n := range have {
+			if list := at[n].children; i < len(list) && list[i].text == c.text {
+				below[n], same = list[i], append(same, n)
+			}
 		}
-		write(indent + c.text + " {")
-		c.inside(depth+1, write)
-		write(indent + "}")
+		m.commentOut(below, same, depth+1, mark)
 	}
+	m.add(&token{text: mark + "}", depth: depth, prefixes: []string{""}, changed: true,
+		from: m.origins(at, have, func(t *tree) int { return t.end })})
 }
 
+// remark reports a difference between the directors at the last token.
 func (m *merge) remark(t *tree, have []string, what string) {
 	if strings.Contains(what, "%s") {
 		what = fmt.Sprintf(what, strings.Join(have, ", "))
 	}
-	m.warnf(At(m.name, max(1, m.lines), m.col), "files-differ", t.kw,
-		"if the difference is unintended, write the setting once, without an @ prefix",
-		"%s %s", t.kw, what)
+	k := m.tokens[len(m.tokens)-1]
+	k.findings = append(k.findings, Diagnostic{Severity: Warning, Code: "files-differ", Keyword: t.kw,
+		Message: t.kw + " " + what,
+		Hint:    "if the difference is unintended, write the setting once, without an @ prefix"})
 }
 
-// line writes a line for some of the directors.
-func (m *merge) line(who []string, depth int, text string) {
-	indent := strings.Repeat("    ", depth)
-	var others []string
-	for _, n := range m.nodes {
-		if !slices.Contains(who, n) {
-			others = append(others, n)
+func (m *merge) add(t *token) { m.tokens = append(m.tokens, t) }
+
+// statement adds a statement that the directors in who have in common.
+func (m *merge) statement(at map[string]*tree, who []string, depth int) {
+	t := at[who[0]]
+	m.add(&token{text: t.text, depth: depth, prefixes: m.prefixes(who), changed: t.rewritten,
+		from: m.origins(at, who, func(t *tree) int { return t.seq })})
+}
+
+// origins finds a statement or one of its braces in the directors' files.
+func (m *merge) origins(at map[string]*tree, who []string, seq func(*tree) int) (list []origin) {
+	for _, n := range who {
+		if s := seq(at[n]); s > 0 {
+			list = append(list, origin{m.originals[n], s})
 		}
 	}
-	write := func(condition string) {
-		m.b.WriteString(indent + condition + text + "\n")
-		m.lines++
-		m.col = len(indent) + len(condition) + 1
-	}
+	return list
+}
+
+// prefixes returns the conditions under which a line applies to the directors in who.
+func (m *merge) prefixes(who []string) (list []string) {
+	others := slices.DeleteFunc(slices.Clone(m.nodes), func(n string) bool { return slices.Contains(who, n) })
 	switch {
 	case len(others) == 0:
-		if depth == 0 && strings.HasSuffix(text, "{") && m.b.Len() > 0 {
-			m.b.WriteByte('\n')
-			m.lines++
-		}
-		write("")
+		return []string{""}
 	case len(others) == 1 && len(who) > 1:
-		write("@^" + others[0] + " ")
-	default:
-		for _, n := range who {
-			write("@" + n + " ")
-		}
+		return []string{"@^" + others[0] + " "}
 	}
+	for _, n := range who {
+		list = append(list, "@"+n+" ")
+	}
+	return list
 }

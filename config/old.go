@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -19,6 +20,8 @@ type obsoleteWord struct {
 	read func(c *ctx, s *stmt)
 	// silent: it stands in many files, and nothing would change without it.
 	silent bool
+	// wire: reading it changes where adverts go.
+	wire bool
 }
 
 var obsoleteWords = []obsoleteWord{
@@ -43,10 +46,10 @@ var obsoleteWords = []obsoleteWord{
 		modern: "notify_deleted in each vrrp_instance of the group",
 		why:    "is documented for groups, but keepalived does not accept it there"},
 	{blocks: "vrrp_instance", word: "vrrp_unicast_bind", modern: "unicast_src_ip ADDRESS",
-		why: "comes from a patch for keepalived 1.1.20", as: "unicast_src_ip"},
+		why: "comes from a patch for keepalived 1.1.20", as: "unicast_src_ip", wire: true},
 	{blocks: "vrrp_instance", word: "vrrp_unicast_peer",
 		modern: "unicast_peer { ADDRESS of each other director }", why: "comes from a patch for keepalived 1.1.20",
-		as: "unicast_peer", read: oldPeers},
+		as: "unicast_peer", read: oldPeers, wire: true},
 	{blocks: "vrrp_instance", word: "smtp_notify", modern: "smtp_alert", why: "was never a keepalived keyword", as: "smtp_alert"},
 	{blocks: "virtual_server.real_server.FILE_CHECK", word: "dynamic", why: "appears only in keepalived's " +
 		"manual; FILE_CHECK always updates the weight when the file changes"},
@@ -99,6 +102,15 @@ func (c *ctx) obsolete(s *stmt) bool {
 		return true
 	}
 	return false
+}
+
+// keptByImport reports whether import keeps a word that keepalived ignores and quorate reads, so
+// that a file means the same whether it is pushed or imported first. Words that would change the
+// adverts are commented out: both daemons must hear each other during a migration.
+func keptByImport(path, word string) bool {
+	return slices.ContainsFunc(obsoleteWords, func(o obsoleteWord) bool {
+		return o.word == word && isField(o.blocks, path) && o.as != "" && !o.wire
+	})
 }
 
 // oldPeers reads addresses that stand on the line itself. Left out, the instance would use

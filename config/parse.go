@@ -84,6 +84,10 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 		r.out.finish()
 		s.now, s.line = nil, ""
 		c.finish()
+		if !c.used && !r.passed && len(c.cfg.VirtualServers) == 0 && len(r.vars) == 0 && s.errors == 0 {
+			s.warnf(At(main, 0, 0), codeEmpty, "", "check that this is the right file, and that it was saved completely",
+				"the file configures nothing: it is empty, or has only comments and lines for other directors")
+		}
 	}
 	if s.memo != nil {
 		s.memo.around = c.around()

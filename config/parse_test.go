@@ -150,7 +150,7 @@ func TestBytes(t *testing.T) {
 		t.Errorf("NUL byte: %s", ds.Text(nil))
 	}
 	wide := "\xff\xfe" + strings.Join(strings.Split(crlf, ""), "\x00") + "\x00"
-	if _, ds := Parse("k", Files{"k": wide}, Options{}); len(ds) != 1 || !strings.Contains(ds[0].Message, "UTF-16") {
+	if _, ds := Parse("k", Files{"k": wide + "x"}, Options{}); len(ds) != 1 || !strings.Contains(ds[0].Message, "damaged UTF-16") {
 		t.Errorf("UTF-16: %s", ds.Text(nil))
 	}
 	long := strings.Replace(crlf, "priority 300", "priority 3 # "+strings.Repeat("x", 2000), 1)

@@ -22,6 +22,9 @@ type tree struct {
 	pos      Pos
 	seq      int // place in the file with what it includes
 	children []*tree
+
+	open, end int  // like seq, for the braces; 0 if they are missing
+	rewritten bool // it replaces a statement that keepalived reads differently than it is written
 }
 
 // process puts statements together as one of keepalived's processes does. Each reads the whole file
@@ -36,6 +39,8 @@ type process struct {
 	last  *stmt // may still get the rest of its line
 	tree  *tree // of last
 	top   []*tree
+
+	original original
 }
 
 type processLevel struct {
@@ -102,6 +107,7 @@ func (p *process) add(t *tree) {
 func (p *process) statement(words []word) *stmt {
 	p.settle()
 	p.seq++
+	p.original.addToken(words[0].pos)
 	s := &stmt{words: slices.Clone(words), pos: words[0].pos}
 	if p.skip > 0 {
 		return s
@@ -117,7 +123,7 @@ func (p *process) statement(words []word) *stmt {
 			p.skip = -1
 			return s
 		}
-		if s.kw == nil {
+		if s.kw == nil && !keptByImport(t.path, t.kw) {
 			t.unused = "unknown keyword " + places(t.path)
 			if why := invisible(t.kw); why != "" {
 				t.unused += ": " + why
@@ -145,18 +151,19 @@ func (p *process) brace(text, why string, at Pos) {
 func (p *process) open(at Pos) {
 	p.settle()
 	p.seq++
+	p.original.addToken(at)
 	switch l := p.level(); {
 	case p.skip < 0:
 		p.skip = 1
 	case p.skip > 0:
 		p.skip++
 	case l.bare:
-		l.bare = false
+		l.bare, l.t.open = false, p.seq
 	default:
 		if list := p.siblings(); len(list) > 0 && list[len(list)-1].unused != "" &&
 			!strings.HasSuffix(list[len(list)-1].text, "{") {
 			t := list[len(list)-1] // of an unknown block
-			t.text += " {"
+			t.text, t.open = t.text+" {", p.seq
 			t.key = "# " + t.text
 			return
 		}
@@ -167,11 +174,12 @@ func (p *process) open(at Pos) {
 func (p *process) close(at Pos) {
 	p.settle()
 	p.seq++
+	p.original.addToken(at)
 	switch {
 	case p.skip > 0:
 		p.skip--
 	case len(p.stack) > 1:
-		p.skip = 0
+		p.skip, p.level().t.end = 0, p.seq
 		p.stack = p.stack[:len(p.stack)-1]
 	default:
 		p.skip = 0
@@ -179,27 +187,40 @@ func (p *process) close(at Pos) {
 	}
 }
 
-// asKeepalived reads a file with everything it includes as all processes of keepalived do. The
-// errors are about what cannot be read at all, and variables that nobody defines: their braces
-// begin and end blocks. The words are the config-ids that @ lines name.
-func asKeepalived(main string, src Source, id string) ([]*tree, Diagnostics, []word) {
-	var all []*tree
-	var found Diagnostics
-	var ids []word
+// imported is a director's configuration as keepalived reads it.
+type imported struct {
+	trees    []*tree
+	original *original
+	errors   Diagnostics // what cannot be read at all, and undefined variables, whose braces begin and end blocks
+	notes    Diagnostics // about the encoding of files
+	ids      []word      // the config-ids that @ lines name
+}
+
+// asKeepalived reads a file with everything it includes as all processes of keepalived do.
+func asKeepalived(main string, src Source, id string) (in imported) {
 	used := map[int]bool{}
+	var found Diagnostics
 	for _, name := range processes {
 		s := &sink{}
 		p := &process{name: name, stack: []processLevel{{in: theSchema().root}}}
-		r := &reader{src: src, id: id, sink: s, out: &builder{sink: s, schema: theSchema(), process: p}}
+		r := &reader{src: src, id: id, sink: s, slow: true,
+			out: &builder{sink: s, schema: theSchema(), process: p}}
 		r.main(main)
 		p.settle()
-		all = append(all, p.top...)
+		in.trees = append(in.trees, p.top...)
 		markUsed(p.top, used)
-		found, ids = s.list, r.ids // all of them find the same
+		found, in.ids, in.original = s.list, r.ids, &p.original // all of them find the same
 	}
-	slices.SortStableFunc(all, func(a, b *tree) int { return cmp.Compare(a.seq, b.seq) })
-	found = slices.DeleteFunc(found, func(d Diagnostic) bool { return d.Severity < Error })
-	return unusedOnce(all, used, map[int]bool{}), found, ids
+	slices.SortStableFunc(in.trees, func(a, b *tree) int { return cmp.Compare(a.seq, b.seq) })
+	in.trees = unusedOnce(in.trees, used, map[int]bool{})
+	for _, d := range found {
+		if d.Severity == Error {
+			in.errors = append(in.errors, d)
+		} else if d.Code == CodeEncoding {
+			in.notes = append(in.notes, d)
+		}
+	}
+	return in
 }
 
 func markUsed(list []*tree, used map[int]bool) {

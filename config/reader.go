@@ -1,10 +1,11 @@
 package config
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"path"
 	"strings"
-	"unsafe"
 )
 
 // reader turns files into the statements and braces that the builder makes a tree of.
@@ -115,11 +116,8 @@ func (r *reader) run() {
 // clean refuses what no keepalived.conf contains. keepalived 2.2.7 cuts a line at a NUL
 // byte without a word, 2.4.3 drops the line: so do we, and say so.
 func (r *reader) clean(l line) bool {
-	if l.pos.Line == 1 && (strings.HasPrefix(l.text, "\xff\xfe") || strings.HasPrefix(l.text, "\xfe\xff")) {
-		r.sink.errorf(l.pos, "bad-byte", "", "save it as UTF-8, or: iconv -f UTF-16 -t UTF-8 "+l.pos.File.String()+" >NEW",
-			"the file is in UTF-16 and cannot be read")
-		r.stop()
-		return false
+	if p := r.out.process; p != nil {
+		p.original.addLine(l)
 	}
 	for i := 0; i < len(l.text); i++ {
 		if c := l.text[i]; c < ' ' && !isBlank(c) {
@@ -147,6 +145,7 @@ func (r *reader) clean(l line) bool {
 func (r *reader) logical(l line, f *frame) {
 	r.sink.line, r.cut = l.text, 0
 	l = r.uncomment(l)
+	r.checkCharacters(l)
 	for {
 		l = l.trimLeft()
 		if l.text == "" {
@@ -399,30 +398,32 @@ func (r *reader) open(name string, from Pos, parent *frame) error {
 		r.stop()
 		return nil
 	}
-	data, err := readText(r.src, name)
+	data, form, err := readText(r.src, name)
+	if errors.Is(err, ErrTooLarge) { // also for an include, which would otherwise be skipped
+		r.tooLarge(name, from)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
-	if r.bytes += len(data); r.bytes > maxBytes {
-		at := from
-		if at == (Pos{}) {
-			at = At(name, 0, 0)
-		}
-		r.sink.errorf(at, "too-large", "", "is this the right file?",
-			"%q brings the configuration to %d bytes; the limit is %d", name, r.bytes, maxBytes)
-		r.stop()
+	if r.bytes += len(data); r.bytes > MaxBytes {
+		r.tooLarge(name, from)
 		return nil
 	}
-	if at, mark := unfilled(name, data); mark != "" {
-		r.sink.errorf(at, "template", mark,
-			"render the template and pipe the result to clusterctl check -",
-			"%s is template syntax: a director cannot read this file until it is rendered", mark)
+	if !r.checkFile(name, data, form) {
 		r.stop()
 		return nil
 	}
 	r.frames = append(r.frames, &frame{file: name, name: NameOf(name), data: data, parent: parent,
 		level: level})
 	return nil
+}
+
+func (r *reader) tooLarge(name string, from Pos) {
+	r.sink.errorf(cmp.Or(from, At(name, 0, 0)), "too-large", "",
+		"check that this is the right file, or divide the services among several clusters",
+		"%q makes the configuration larger than the limit of %d MiB", name, MaxBytes>>20)
+	r.stop()
 }
 
 // unfilled finds the first mark of a template (Jinja, Go, ERB, or ${X:-1} of a shell) in a file. No
@@ -460,16 +461,6 @@ func unfilled(name, data string) (at Pos, mark string) {
 		mark = "${NAME:-VALUE}"
 	}
 	return at, mark
-}
-
-// readText returns a file without copying it: a configuration may have megabytes, and a
-// Source gives its bytes away.
-func readText(src Source, name string) (string, error) {
-	if f, ok := src.(Files); ok {
-		return f.text(name)
-	}
-	data, err := src.ReadFile(name)
-	return unsafe.String(unsafe.SliceData(data), len(data)), err
 }
 
 // fileFrame returns the file a frame belongs to: a variable's lines are used in a file.

@@ -111,7 +111,8 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 			}
 		}
 	}
-	s := &sink{list: slices.DeleteFunc(m.finish(len(nodes)), Diagnostic.aboutNames)} // see names
+	s := &sink{list: slices.DeleteFunc(m.finish(len(nodes)), Diagnostic.aboutNames)}           // see names
+	s.list = slices.DeleteFunc(s.list, func(d Diagnostic) bool { return d.Code == codeEmpty }) // see renders-empty
 	if len(nodes) == 0 {
 		s.errorf(At(main, 0, 0), "no-nodes", "", "specify the directors' names",
 			"there is no director to render %s for", main)

@@ -206,8 +206,8 @@ func (rep *repetition) count(args [][]string, hex bool) (why string) {
 		return fmt.Sprintf("a step of %d never leads from %d to %d", step, start, end)
 	case hex && (start < 0 || end < 0):
 		return "~SEQx takes no negative numbers"
-	case (end-start)/step > maxSubstitutions:
-		return fmt.Sprintf("more than %d repetitions", maxSubstitutions)
+	case (end-start)/step > maxRepetitions:
+		return fmt.Sprintf("more than %d repetitions", maxRepetitions)
 	}
 	for v := start; (step > 0 && v <= end) || (step < 0 && v >= end); v += step {
 		text := strconv.FormatInt(v, 10)

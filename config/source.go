@@ -35,6 +35,13 @@ func (f Files) text(p string) (string, error) {
 // Glob returns the sorted paths that match pattern. A wildcard does not match a leading
 // dot of a name (glob(3)).
 func (f Files) Glob(pattern string) ([]string, error) {
+	if !strings.ContainsAny(pattern, `*?[\`) { // a file may have an include line for each service
+		for _, name := range []string{pattern, path.Clean(pattern)} {
+			if _, ok := f[name]; ok {
+				return []string{name}, nil
+			}
+		}
+	}
 	var found []string
 	pattern = path.Clean(pattern)
 	for name := range f {

@@ -366,6 +366,7 @@ func (c *ctx) port(w word, kw string) (int, bool) {
 // wordList is a list block in which every word is an entry.
 func wordList(list wordsOf) setter {
 	return func(c *ctx, item *stmt) {
+		c.checkPunctuation(item, 0)
 		for _, w := range item.words {
 			*list(c) = append(*list(c), Value[string]{V: w.text, Set: true, Pos: w.pos})
 		}

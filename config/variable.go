@@ -239,7 +239,13 @@ func (r *reader) substitute(l line, f *frame, several bool) (out line, changed, 
 			}
 			return line{}, true, r.useBody(line{text: string(text), at: at}, pos, name, body, f)
 		default:
-			if r.grown += len(value); r.grown > maxExpansion || len(text)+len(value) > maxLine {
+			if r.grown += len(value); r.grown > maxExpansion {
+				r.sink.errorf(pos, "expansion-too-large", "$"+name, "use fewer variables",
+					"variable expansion exceeds %d bytes at $%s", maxExpansion, name)
+				r.stop()
+				return line{}, false, false
+			}
+			if len(text)+len(value) > maxLine {
 				r.sink.errorf(pos, "expansion-too-large", "$"+name, "shorten the values",
 					"the line exceeds %d bytes when $%s is expanded", maxLine, name)
 				return line{}, false, false

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"quorate/internal/textfile"
 )
 
 // Webhook is a line webhook of the block cluster: somebody who is told by HTTP of what is wrong.
@@ -112,6 +114,7 @@ func CheckWebhookURL(text string) error {
 // WithFile is the webhook with what its file has: the URL in the first line, and a secret in the
 // second if one is needed.
 func (h Webhook) WithFile(text string) (Webhook, error) {
+	text, _ = textfile.Decode(text)
 	lines := strings.Fields(text)
 	if len(lines) == 0 || len(lines) > 2 {
 		return h, fmt.Errorf("%s must have a URL on its first line, and at most a secret on the second", h.File)

@@ -53,6 +53,9 @@ func (d *Director) Begin(ctx context.Context, req api.PushRequest) (func(emit fu
 	if slices.ContainsFunc(p.warns, config.Diagnostic.MixesUnicast) {
 		_, p.warns = config.RenderOn(q.Main, config.Files(q.Files), names, p.addresses(ctx))
 	}
+	if q.Again == 0 { // a rollback restores what was accepted before
+		p.warns.RejectNew()
+	}
 	if p.warns.HasErrors() || q.Strict && p.warns.Count(config.Warning) > 0 {
 		return nil, refused(nil, p.warns, "the file")
 	}
@@ -64,6 +67,9 @@ func (d *Director) Begin(ctx context.Context, req api.PushRequest) (func(emit fu
 		Message: api.OneLine(q.Message, rules.MaxMessage), Main: q.Main, Files: q.Files, Again: q.Again,
 		Source: d.Fleet.Self().Name + ":" + q.Path}
 	p.gen.Recall(q.Known)
+	if err := p.allowSize(ctx); err != nil {
+		return nil, err
+	}
 	terms, err := p.terms()
 	if err != nil {
 		return nil, err

@@ -198,6 +198,8 @@ func (w write) push() error {
 	switch {
 	case err != nil:
 		return err
+	case Needed(&g) > ruled(w.p.State):
+		return errors.New("the generation is larger than some members can read")
 	case g.Pointer() != ptr:
 		return fmt.Errorf("the transaction is inconsistent: it holds generation %d, but the "+
 			"active-generation pointer has another hash or number", g.Number)

@@ -18,7 +18,13 @@ import (
 // version, and asks Understood before it writes.
 const (
 	KeyVersion = "/rules"
-	Version    = 5
+	Version    = 6
+	// Baseline is the version that a new cluster starts with, and that an upgraded one moves to
+	// automatically. Version 6 only allows large generations, so the first such push enables it:
+	// other clusters can still admit, and go back to, releases that know version 5.
+	Baseline = 5
+
+	largeGenerations = 6
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.
@@ -40,6 +46,25 @@ func VersionOf(kv cluster.KV) int {
 func (w write) raises(value []byte) bool {
 	n, err := strconv.Atoi(string(value))
 	return err == nil && n > ruled(w.p.State) && n <= Version || n == 1
+}
+
+// Needed returns the version that a cluster must use to store g.
+func Needed(g *cluster.Generation) int {
+	if g.Size() > cluster.MaxFileBytes {
+		return largeGenerations
+	}
+	return 0
+}
+
+// Initial returns the version of a new cluster whose store starts with content, such as a backup.
+func Initial(content []cluster.Op) int {
+	for _, op := range content {
+		if strings.HasPrefix(op.Key, cluster.PrefixGenerations) &&
+			cluster.PackedSize(op.Value) > cluster.MaxFileBytes {
+			return largeGenerations
+		}
+	}
+	return Baseline
 }
 
 // Header tells with which rules a host that wants to join can judge, one value for each

@@ -32,9 +32,9 @@ func (c *cli) readBundle(path string, nodes []string) (main string, files config
 	rec := &config.Recorder{Source: conffile.Source{}, Files: config.Files{}}
 	main = path
 	if path == "-" {
-		b, err := io.ReadAll(io.LimitReader(c.In, 16<<20))
+		b, err := conffile.ReadAll(c.In, 0)
 		if err != nil {
-			return "", nil, nil, nil, fmt.Errorf("standard input: %w", err)
+			return "", nil, nil, nil, console.Usagef("cannot read the configuration: standard input: %v", err)
 		}
 		main = lint.Stdin
 		rec.Source = lint.Overlay{Files: config.Files{main: string(b)}, Source: conffile.Source{}}
@@ -44,12 +44,14 @@ func (c *cli) readBundle(path string, nodes []string) (main string, files config
 	}
 	if len(nodes) == 0 {
 		_, ds = config.Parse(main, rec, config.Options{ConfigID: lint.ShortHost()})
-		return main, rec.Files, nil, ds, nil
+		ds.RejectNew()
+		return main, rec.Files.Decoded(), nil, ds, nil
 	}
 	if read = outlines(main, rec, nodes); read == nil {
 		read, ds = config.Render(main, rec, nodes)
 	}
-	return main, rec.Files, read, ds, nil
+	ds.RejectNew()
+	return main, rec.Files.Decoded(), read, ds, nil
 }
 
 // largeBundle is from where on the services of a file are left for the director to judge. It has
@@ -181,6 +183,11 @@ func (c *cli) pushFile(ctx context.Context, p *pushFlags, path string) error {
 	mixed := slices.ContainsFunc(ds, config.Diagnostic.MixesUnicast)
 	if !mixed && (ds.HasErrors() || p.req.Strict && ds.Count(config.Warning) > 0) {
 		return c.invalid(ds, files, "nothing was changed")
+	}
+	if c.Output == "table" { // the directors get the converted files, and cannot report this
+		showDiagnostics(c.Out, slices.DeleteFunc(ds, func(d config.Diagnostic) bool {
+			return d.Code != config.CodeEncoding
+		}), nil)
 	}
 	p.req.Main, p.req.Files = main, files
 	if err := c.mayGo(st, read, p); err != nil {

@@ -21,6 +21,7 @@ import (
 	"quorate/config/diff"
 	"quorate/internal/console"
 	"quorate/internal/textdiff"
+	"quorate/internal/textfile"
 )
 
 // configCmds work on files, without a cluster: what a director would run, how a file is laid out,
@@ -115,7 +116,7 @@ func (c *cli) renderJSON(file side) error {
 	if err != nil {
 		return console.Usagef("cannot read the configuration: %v", err)
 	}
-	text, err := config.FromJSON(data)
+	text, err := config.FromJSON([]byte(textfile.Text(data)))
 	if err != nil {
 		return &api.Error{Code: api.CodeInvalid, Message: file.main + ": " + err.Error()}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"quorate/api"
 	"quorate/config"
 	"quorate/internal/console"
+	"quorate/internal/textfile"
 )
 
 func (c *cli) editCmd() *cobra.Command {
@@ -77,8 +79,13 @@ func (c *cli) edited(ctx context.Context, text string) (path string, changed boo
 			Hint: "nothing was changed; your edits are saved in " + path}
 	}
 	now, err := os.ReadFile(path)
-	if err != nil || string(now) != text {
+	if err != nil || !sameText(textfile.Text(now), text) {
 		return path, err == nil, err
 	}
 	return path, false, os.Remove(path)
+}
+
+// sameText ignores line ends, which an editor may change without being asked to.
+func sameText(a, b string) bool {
+	return strings.ReplaceAll(a, "\r\n", "\n") == strings.ReplaceAll(b, "\r\n", "\n")
 }

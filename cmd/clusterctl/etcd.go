@@ -13,6 +13,7 @@ import (
 	"quorate/agent"
 	"quorate/agent/storage"
 	"quorate/internal/console"
+	"quorate/internal/textfile"
 )
 
 // etcdFlags say how directors reach an etcd.
@@ -58,7 +59,7 @@ func (c *cli) access(e *etcdFlags) (*storage.EtcdAccess, error) {
 		if err != nil {
 			return nil, console.Usagef("%s: %v", f.flag, err)
 		}
-		*f.to = string(b)
+		*f.to = textfile.Text(b)
 	}
 	var err error
 	if e.user != "" {

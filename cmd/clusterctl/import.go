@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"al.essio.dev/pkg/shellescape"
@@ -17,16 +18,6 @@ import (
 	"quorate/internal/console"
 )
 
-// comments counts the lines that are nothing else: import writes those that keepalived ignores.
-func comments(text string) (n int) {
-	for line := range strings.Lines(text) {
-		if strings.HasPrefix(strings.TrimSpace(line), "#") {
-			n++
-		}
-	}
-	return n
-}
-
 func (c *cli) importCmd() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
@@ -35,7 +26,7 @@ func (c *cli) importCmd() *cobra.Command {
 		Args:  someArgs("NAME=FILE for each director"),
 		Long: `Merge the keepalived.conf of each director into one file for the cluster. Shared
 lines appear once, and lines that differ get an @NAME prefix. Differences that
-look like mistakes are reported. Comments are dropped, and variables and
+look like mistakes are reported. Comments and layout are kept, and variables and
 includes are expanded. The result contains passwords.
 
 FILE is a copy of a director's /etc/keepalived/keepalived.conf, or the directory
@@ -92,10 +83,9 @@ behaves like the original.`,
 					faulty)
 			}
 			showDiagnostics(c.Err, ds, config.Files{merged: text})
-			if n := comments(text); n > 0 {
-				console.Say(c.Err,
-					"clusterctl: %s: lines that keepalived ignores were commented out (%d in total)\n",
-					console.Clean(merged), n)
+			if slices.ContainsFunc(ds, func(d config.Diagnostic) bool { return d.Code == config.LeftOut }) {
+				console.Say(c.Err, "clusterctl: %s: lines that keepalived ignores were commented out\n",
+					console.Clean(merged))
 			}
 			if out == "" {
 				_, err := io.WriteString(c.Out, text)

@@ -21,6 +21,7 @@ import (
 	"quorate/cmd/clusterctl/lint"
 	"quorate/internal/console"
 	"quorate/internal/pulse"
+	"quorate/internal/textfile"
 	"quorate/node/host/statedir"
 )
 
@@ -162,7 +163,7 @@ it while the command runs, and could use it first to join as a director.`,
 			token := strings.Join(args, "")
 			if token == "" || token == "-" {
 				console.Say(c.Err, "join token: ")
-				line, err := bufio.NewReader(io.LimitReader(c.In, 8192)).ReadString('\n')
+				line, err := textfile.ReadLine(io.LimitReader(c.In, 16<<10))
 				if err != nil && line == "" {
 					return console.Usagef("join: no token on standard input")
 				}

@@ -27,6 +27,9 @@ type cli struct {
 	context string // of a cluster that is reached from elsewhere; empty: the clusterd of this host
 	from    *identity.Context
 	pass    string // that opens its key
+	// undecodedPass is the last passphrase file as earlier releases read it: with its byte order
+	// mark, or as UTF-16. What they encrypted with it must still open.
+	undecodedPass string
 }
 
 // defaultTimeout is for a command without --timeout.
@@ -134,7 +137,10 @@ func (c *cli) loadContext() (*identity.Context, error) {
 					"the first line of FILE")
 		}
 		if err := from.Unseal(c.pass); err != nil {
-			return nil, err
+			if c.undecodedPass == "" || c.undecodedPass == c.pass || from.Unseal(c.undecodedPass) != nil {
+				return nil, err
+			}
+			c.pass = c.undecodedPass
 		}
 	}
 	c.from = from

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -24,6 +23,7 @@ import (
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/internal/console"
+	"quorate/internal/textfile"
 )
 
 // snapshotLimit is ample for a store of hundreds of megabytes.
@@ -167,12 +167,13 @@ func (c *cli) secretWord(what, of, flag, file string, isNew bool) (string, error
 				Hint: "chmod 600 " + shellescape.Quote(file)}
 		}
 		b, err := os.ReadFile(file)
-		line, _, _ := bytes.Cut(b, []byte("\n"))
-		if err != nil || len(bytes.TrimSpace(line)) == 0 {
+		pass := textfile.FirstLine(b)
+		if err != nil || strings.TrimSpace(pass) == "" {
 			return "", console.Usagef("%s %s: no %s on the first line of the file (%v)",
 				flag, file, what, err)
 		}
-		pass := strings.TrimRight(string(line), "\r")
+		line, _, _ := strings.Cut(string(b), "\n")
+		c.undecodedPass = strings.TrimRight(line, "\r")
 		return pass, longEnough(what, pass, isNew)
 	}
 	in, ok := c.In.(*os.File)
@@ -224,6 +225,13 @@ func (c *cli) openBackup(file, passFile string) (*backup.Backup, error) {
 		return nil, err
 	}
 	b, err := backup.Open(bufio.NewReader(f), pass)
+	if err != nil && c.undecodedPass != "" && c.undecodedPass != pass {
+		if _, serr := f.Seek(0, io.SeekStart); serr == nil {
+			if old, oerr := backup.Open(bufio.NewReader(f), c.undecodedPass); oerr == nil {
+				return old, nil
+			}
+		}
+	}
 	if err != nil {
 		e := api.AsError(err)
 		e.Message = file + ": " + e.Message

@@ -392,7 +392,7 @@ func (s *settings) mayHave(keyword string) bool {
 	for { // a piece at a time: the workers wait for this
 		n, err := f.Read(buf[kept:])
 		text := buf[:kept+n]
-		if bytes.Contains(text, []byte(keyword)) || bytes.ContainsAny(text, "$\\") ||
+		if bytes.Contains(text, []byte(keyword)) || bytes.ContainsAny(text, "$\\\x00") || // NUL: UTF-16
 			bytes.Contains(text, []byte("include")) {
 			return true
 		}

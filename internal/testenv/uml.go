@@ -23,6 +23,7 @@ type Guest struct {
 	MemoryMB int
 	Timeout  time.Duration // of the test in the guest; default one minute
 	Modules  []string
+	Env      []string // names of environment variables to pass to the guest
 }
 
 // InUML makes a test run in User Mode Linux. In the guest it returns true. On the host it boots a
@@ -54,7 +55,7 @@ func InUML(t *testing.T, g Guest) bool {
 	code, err := uml.Run(context.Background(), uml.Job{
 		Argv: []string{GuestBinary(t), "-test.run=^" + regexp.QuoteMeta(t.Name()) + "$", "-test.v",
 			"-test.timeout=" + g.Timeout.String()},
-		Env:      append([]string{guestEnv + "=1"}, pass("CI")...),
+		Env:      append([]string{guestEnv + "=1"}, pass(append([]string{"CI"}, g.Env...)...)...),
 		MemoryMB: g.MemoryMB,
 		// The test binary's own time-out says more, so it comes first.
 		Timeout: g.Timeout + 10*time.Second,

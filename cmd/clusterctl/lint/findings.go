@@ -9,6 +9,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/buildinfo"
+	"quorate/internal/textfile"
 	"quorate/node"
 	"quorate/node/host/judge"
 )
@@ -88,6 +89,7 @@ func withParts(ds config.Diagnostics, cfg *config.Config) config.Diagnostics {
 	if is && !slices.ContainsFunc(ds, func(k config.Diagnostic) bool { return k.Pos == d.Pos }) {
 		ds = append(ds, d)
 	}
+	ds.RejectNew()
 	ds.Sort()
 	return ds
 }
@@ -105,7 +107,7 @@ func SARIF(ds config.Diagnostics, src config.Source) any {
 		lines, ok := texts[file]
 		if !ok {
 			if b, err := src.ReadFile(file); err == nil {
-				lines = strings.Split(string(b), "\n")
+				lines = strings.Split(textfile.Text(b), "\n")
 			}
 			texts[file] = lines
 		}

@@ -117,9 +117,9 @@ func readMessage(r *bufio.Reader) ([]byte, error) {
 		name, value, _ := strings.Cut(text, ":")
 		if strings.EqualFold(name, "Content-Length") {
 			if length, err = strconv.Atoi(textproto.TrimString(value)); err != nil || length < 0 ||
-				length > maxConfig {
+				length > config.MaxBytes {
 				return nil, fmt.Errorf("Content-Length %q: must be a number up to %d", console.Clean(value),
-					maxConfig)
+					config.MaxBytes)
 			}
 		}
 	}

@@ -33,15 +33,13 @@ func (o Overlay) ReadFile(p string) ([]byte, error) {
 // Glob implements config.Source.
 func (o Overlay) Glob(p string) ([]string, error) { return o.Source.Glob(p) }
 
-// maxConfig bounds one configuration file.
-const maxConfig = 16 << 20
-
 // Disk reads configuration files of this host, and standard input.
 type Disk struct {
 	conffile.Source
 	In io.Reader // what "-" and Stdin mean
 	// text is standard input once it was read.
 	text []byte
+	err  error
 	read bool
 }
 
@@ -52,13 +50,11 @@ func (d *Disk) ReadFile(path string) ([]byte, error) {
 	if path == Stdin {
 		if !d.read {
 			d.read = true
-			b, err := io.ReadAll(io.LimitReader(d.In, maxConfig+1))
-			if err != nil {
-				return nil, fmt.Errorf("standard input: %w", err)
+			if d.text, d.err = conffile.ReadAll(d.In, 0); d.err != nil {
+				d.err = fmt.Errorf("standard input: %w", d.err)
 			}
-			d.text = b
 		}
-		return d.text, nil
+		return d.text, d.err
 	}
 	return d.Source.ReadFile(path)
 }

@@ -19,6 +19,7 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/textfile"
 	"quorate/node/host/supervisor"
 )
 
@@ -72,6 +73,14 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		files := config.Files{}
 		cfg, found, err := parse(recorder{Source{}, files})
+		if decoded := decode(files); err == nil || full || maps.Equal(decoded, files) {
+			files = decoded
+		} else if old, _, oldErr := parse(remembered{files}); oldErr == nil {
+			// keepalived starts with this file, because it takes a lone CR for white space.
+			log.Error("a file with CR line ends has errors; reading it as one line, as keepalived does",
+				"error", err, "remedy", "convert it with clusterctl fmt -w FILE, fix the errors and reload")
+			cfg, err = old, nil
+		}
 		if err == nil {
 			bad := probe.JudgePatterns(cfg)
 			found = append(found, bad...)
@@ -135,7 +144,21 @@ type remembered struct{ config.Files }
 
 func (remembered) Env(name string) (string, bool) { return Source{}.Env(name) }
 
-var _ config.Environment = remembered{}
+func (remembered) Stored() {}
+
+var (
+	_ config.Environment = remembered{}
+	_ config.Stored      = remembered{}
+)
+
+// decode returns files as the parser has read them from the disk.
+func decode(files config.Files) config.Files {
+	out := make(config.Files, len(files))
+	for name, raw := range files {
+		out[name], _ = textfile.Decode(raw)
+	}
+	return out
+}
 
 // some says whether there is anything in files.
 func some(files config.Files) bool {

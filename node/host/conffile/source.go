@@ -14,15 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/textfile"
 )
 
 // Source is a config.Source on this host's file system.
 type Source struct{}
 
 var _ config.Source = Source{}
-
-// maxFile bounds one configuration file; /dev/zero is a file too.
-const maxFile = 16 << 20
 
 // Open opens a file for reading. It refuses a named pipe, at which open(2) would wait for a writer.
 // The pipe of a shell's <(command) has one.
@@ -54,12 +52,27 @@ func (Source) ReadFile(path string) ([]byte, error) {
 	if st.IsDir() {
 		return nil, fmt.Errorf("read %s: is a directory", path)
 	}
-	b := bytes.NewBuffer(make([]byte, 0, min(st.Size(), maxFile)+bytes.MinRead)) // so that it need not grow
-	_, err = b.ReadFrom(io.LimitReader(f, maxFile+1))
-	if err == nil && b.Len() > maxFile {
-		err = fmt.Errorf("read %s: larger than %d bytes", path, maxFile)
+	b, err := ReadAll(f, st.Size())
+	if errors.Is(err, config.ErrTooLarge) {
+		err = fmt.Errorf("read %s: %w", path, err)
 	}
-	return b.Bytes(), err
+	return b, err
+}
+
+// ReadAll reads a configuration file of about size bytes. It fails with config.ErrTooLarge instead of
+// returning a part of the file.
+func ReadAll(r io.Reader, size int64) ([]byte, error) {
+	if size > config.MaxBytes {
+		return nil, config.ErrTooLarge
+	}
+	b := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead)) // so that it need not grow
+	if _, err := b.ReadFrom(io.LimitReader(r, config.MaxBytes+1)); err != nil {
+		return nil, err
+	}
+	if b.Len() > config.MaxBytes {
+		return nil, config.ErrTooLarge
+	}
+	return b.Bytes(), nil
 }
 
 // Glob returns the sorted paths that match. A wildcard does not match a leading dot. Directories
@@ -112,7 +125,7 @@ func Key(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	secret, err := config.HMACSecret(strings.TrimRight(string(b), "\r\n"))
+	secret, err := config.HMACSecret(strings.TrimRight(textfile.Text(b), "\r\n"))
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}

@@ -21,6 +21,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/nowait"
+	"quorate/internal/textfile"
 	"quorate/node"
 )
 
@@ -172,8 +173,11 @@ func readSmall(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	return io.ReadAll(io.LimitReader(f, 1<<20))
+	return io.ReadAll(io.LimitReader(f, MaxPolicyBytes))
 }
+
+// MaxPolicyBytes is how much of a policy file is read.
+const MaxPolicyBytes = 1 << 20
 
 func readPolicy(path string) (*policyRules, error) {
 	b, err := readSmall(path)
@@ -188,7 +192,7 @@ func readPolicy(path string) (*policyRules, error) {
 	}
 	r := &policyRules{faults: map[string]node.Condition{}}
 	n := 0
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(textfile.Text(b)) {
 		n++
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/textfile"
 	"quorate/node"
 	"quorate/node/host/notify"
 )
@@ -109,13 +110,13 @@ func readNumber(path string) (int, error) {
 	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
 		return 0, errors.Join(err, fmt.Errorf("%s is not a regular file", path))
 	}
-	buf := make([]byte, 127)
+	buf := make([]byte, 128) // even, for UTF-16
 	n, _ := f.Read(buf)
 	if n == 0 { // perhaps it has just been cut and is about to be written: only one that stays empty is 0
 		time.Sleep(emptyFor)
 		n, _ = f.ReadAt(buf, 0)
 	}
-	v, err := leadingNumber(string(buf[:n]))
+	v, err := leadingNumber(textfile.Text(buf[:n]))
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w", path, err)
 	}

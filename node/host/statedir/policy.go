@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"quorate/internal/textfile"
 	"quorate/node/host/notify"
 )
 
@@ -49,7 +50,7 @@ func WritePolicy(stateDir string, anyFile bool) (path string, err error) {
 // PolicyRules are the lines by which a host's policy lets pushed configurations do something.
 func PolicyRules(stateDir string) (rules []string) {
 	b, _ := os.ReadFile(PolicyPath(stateDir)) // without one they may do everything
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(textfile.Text(b)) {
 		line, _, _ = strings.Cut(line, "#")
 		if words := strings.Fields(line); len(words) > 1 && words[0] != "socket" {
 			rules = append(rules, strings.Join(words, " "))

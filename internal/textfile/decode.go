@@ -1,0 +1,121 @@
+package textfile
+
+import (
+	"errors"
+	"io"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// Form is the set of conversions that Decode applied. It is zero for ordinary text.
+type Form uint8
+
+// The conversions.
+const (
+	BOM   Form = 1 << iota // UTF-8 with a byte order mark
+	UTF16                  // either byte order, with or without a byte order mark
+	CR                     // lines that end in CR alone
+)
+
+// String completes the sentence "the file has ...".
+func (f Form) String() string {
+	var parts []string
+	if f&BOM != 0 {
+		parts = append(parts, "a byte order mark")
+	}
+	if f&UTF16 != 0 {
+		parts = append(parts, "UTF-16 encoding")
+	}
+	if f&CR != 0 {
+		parts = append(parts, "CR line ends")
+	}
+	return strings.Join(parts, " and ")
+}
+
+const byteOrderMark = "\ufeff"
+
+// Decode returns raw as UTF-8 without a byte order mark. CR counts as a line end only in a file
+// whose lines are not separated by LF. Anything else, including CRLF, other encodings and
+// malformed UTF-16, is returned unchanged and is not copied.
+func Decode(raw string) (text string, form Form) {
+	text = raw
+	if narrow, ok := fromUTF16(raw); ok {
+		text, form = narrow, UTF16
+	} else if strings.HasPrefix(raw, byteOrderMark) {
+		form = BOM
+	}
+	text = strings.TrimLeft(text, byteOrderMark)
+	if body := strings.TrimRight(text, "\r\n"); !strings.Contains(body, "\n") && strings.Contains(body, "\r") {
+		text, form = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n"), form|CR
+	}
+	return text, form
+}
+
+// Text is Decode for callers that do not report the conversions.
+func Text(raw []byte) string {
+	text, _ := Decode(string(raw))
+	return text
+}
+
+// FirstLine returns the first line of a file, without its line end.
+func FirstLine(raw []byte) string {
+	line, _, _ := strings.Cut(Text(raw), "\n")
+	return strings.TrimRight(line, "\r")
+}
+
+// ReadLine returns the first line of r that is not blank, without white space around it. It returns as
+// soon as that line is complete, so r may be a terminal. The caller limits the size of r.
+func ReadLine(r io.Reader) (string, error) {
+	var raw []byte
+	for buf := make([]byte, 4<<10); ; {
+		n, err := r.Read(buf)
+		raw = append(raw, buf[:n]...)
+		text, form := Decode(string(raw))
+		// UTF-16 that ends in the middle of a character is not recognized yet.
+		partial := form&UTF16 == 0 && strings.Contains(text, "\x00")
+		line, _, complete := strings.Cut(strings.TrimLeft(text, " \t\r\n"), "\n")
+		if line = strings.TrimSpace(line); line != "" && (complete && !partial || errors.Is(err, io.EOF)) {
+			return line, nil
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+}
+
+// fromUTF16 converts well-formed UTF-16 that has no NUL character. Without a byte order mark, the
+// first two characters must be ASCII, so that every second byte is zero.
+func fromUTF16(raw string) (text string, ok bool) {
+	if len(raw) < 2 || len(raw)%2 != 0 {
+		return "", false
+	}
+	var low, high int // offsets within a code unit
+	switch {
+	case raw[:2] == "\xff\xfe", len(raw) >= 4 && raw[1] == 0 && raw[3] == 0 && raw[0]|raw[2] < utf8.RuneSelf:
+		high = 1
+	case raw[:2] == "\xfe\xff", len(raw) >= 4 && raw[0] == 0 && raw[2] == 0 && raw[1]|raw[3] < utf8.RuneSelf:
+		low = 1
+	default:
+		return "", false
+	}
+	unit := func(i int) rune { return rune(raw[i+high])<<8 | rune(raw[i+low]) }
+	var b strings.Builder
+	b.Grow(len(raw) / 2)
+	for i := 0; i < len(raw); i += 2 {
+		r := unit(i)
+		if utf16.IsSurrogate(r) {
+			if i += 2; i == len(raw) {
+				return "", false
+			}
+			if r = utf16.DecodeRune(r, unit(i)); r == utf8.RuneError {
+				return "", false
+			}
+		}
+		if r == 0 {
+			return "", false
+		}
+		b.WriteRune(r)
+	}
+	return b.String(), true
+}
