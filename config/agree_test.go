@@ -193,9 +193,6 @@ func (j jail) run(t *testing.T, flag string) (dump string, ok bool) {
 	inside := false
 	for s := bufio.NewScanner(out); s.Scan() && !ok; {
 		line := logPrefix.ReplaceAllString(s.Text(), "")
-		if os.Getenv(corpusEnv) == "/tmp/files-dbg" { //DBG
-			t.Log(line) //DBG
-		} //DBG
 		switch {
 		case strings.HasPrefix(line, "------<"):
 			inside = true

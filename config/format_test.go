@@ -15,7 +15,8 @@ import (
 //
 //	fmt                       lays the input out
 //	print [id=d1] [origin]    what a director reads
-//	merge                     the input has one file per director, each after a line "== NAME"
+//	merge                     the input has one file per director, each after a line "== NAME";
+//	                          NAME.inc is a file to include
 func TestFiles(t *testing.T) {
 	datadriven.Walk(t, "testdata/files", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -33,6 +34,10 @@ func TestFiles(t *testing.T) {
 				var nodes []string
 				for _, part := range strings.Split("\n"+d.Input, "\n== ")[1:] {
 					node, text, _ := strings.Cut(part, "\n")
+					if strings.HasSuffix(node, ".inc") {
+						files[node] = text
+						continue
+					}
 					files[node+".conf"], mains[node] = text, node+".conf"
 					nodes = append(nodes, node)
 				}

@@ -1,8 +1,8 @@
 package config
 
 import (
-	"strconv"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -22,8 +22,18 @@ func usedInstead(t *tree, d Diagnostic, column int) string {
 	case t.kw == "advert_int" && len(words) > 1 && d.Code == "bad-value" &&
 		strings.HasPrefix(misreadSeconds(words[1].text), "0.00"):
 		return "advert_int 1"
+	case d.Code == "bad-value" && isField("vrrp_skip_check_adv_addr require_reply", t.kw):
+		return t.kw
+	case isField("lb_kind lvs_method", t.kw) && at > 1:
+		words = words[:2]
 	case at < 0:
 		return ""
+	case t.kw == "status_code":
+		words = usedOfStatusCodes(words, at)
+	case t.list && at > 0 && (strings.HasSuffix(t.path, ".unicast_peer") || strings.Contains(t.path, ".track_")):
+		words = usedOfEntry(t, words, at, d)
+	case t.list && strings.HasSuffix(t.path, "_routes") && at == 0:
+		words = usedOfAddress(words, at, d)
 	case t.list && strings.Contains(t.path, "ipaddress"):
 		words = usedOfAddress(words, at, d)
 	case d.Code == "bad-value" && at > 0:
@@ -43,7 +53,7 @@ func usedInstead(t *tree, d Diagnostic, column int) string {
 
 // usedOfAddress returns the words that keepalived uses of an address line whose word at is wrong.
 func usedOfAddress(words []word, at int, d Diagnostic) []word {
-	if d.Code == "unknown-option" {
+	if d.Code == "unknown-option" && at > 0 {
 		return slices.Delete(words, at, at+1)
 	}
 	addr, length, _ := strings.Cut(words[0].text, "/")
@@ -67,6 +77,32 @@ func usedOfAddress(words []word, at int, d Diagnostic) []word {
 	return nil
 }
 
+// usedOfEntry returns the words that keepalived uses of a unicast peer, or of a tracked interface or
+// script, whose word at is wrong. It keeps the entry and ignores the option.
+func usedOfEntry(t *tree, words []word, at int, d Diagnostic) []word {
+	switch before := words[at-1].text; {
+	case before == "weight" && d.Code == "bad-value":
+		return usedOfNumber(t, words, at)
+	case isField("weight min_ttl max_ttl", before):
+		return slices.Delete(words, at-1, at+1)
+	case at > 1 || strings.HasSuffix(t.path, ".unicast_peer"):
+		return slices.Delete(words, at, at+1)
+	}
+	return nil
+}
+
+// usedOfStatusCodes returns a status_code line whose word at is wrong. keepalived keeps the others.
+func usedOfStatusCodes(words []word, at int) []word {
+	if n := leadingNumber(words[at].text); len(n) == len("200") && n != words[at].text && len(words) == 2 {
+		words[at].text = n
+		return words
+	}
+	if words = slices.Delete(words, at, at+1); len(words) < 2 {
+		return nil
+	}
+	return words
+}
+
 // usedOfNumber returns the words of a statement whose word at should be a number. keepalived uses the
 // number that the word starts with, or 0, except where needsExactNumber says otherwise.
 func usedOfNumber(t *tree, words []word, at int) []word {
@@ -79,6 +115,7 @@ func usedOfNumber(t *tree, words []word, at int) []word {
 		if at != 2 || words[1].text == "group" {
 			return nil
 		}
+	case strings.HasSuffix(t.kw, "garp_extra_if"):
 	case k == nil || at != 1 || needsExactNumber(t.path, t.kw):
 		return nil
 	default:
@@ -101,7 +138,7 @@ func needsExactNumber(path, kw string) bool {
 	if kw == "retry" {
 		return path == "virtual_server" || path == "virtual_server.real_server"
 	}
-	return path == "bfd_instance" || isField("virtual_router_id unicast_ttl kernel_rx_buf_size "+
+	return path == "bfd_instance" || strings.HasSuffix(kw, "_rcv_bufs") || isField("virtual_router_id unicast_ttl kernel_rx_buf_size "+
 		"persistence_timeout persistence_granularity nftables_priority nftables_ipvs_priority "+
 		"nftables_ipvs_start_fwmark random_seed vrrp_rx_bufs_multiplier vrrp_startup_delay "+
 		"min_reply_length max_reply_length", kw)

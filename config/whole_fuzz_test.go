@@ -43,6 +43,15 @@ func FuzzWhole(f *testing.F) {
 		}
 		all, found := Merge("all", []string{"d1", "d2"}, map[string]string{"d1": "one", "d2": "two"},
 			func(string) Source { return files })
+		if all != "" && !strings.ContainsAny(one+two, "\x00\xff\ufeff") {
+			for _, text := range []string{one, two} {
+				for line := range strings.SplitSeq(text, "\n") {
+					if c := strings.TrimRight(line[commentStart(line):], blanks); !strings.Contains(all, c) {
+						t.Fatalf("the comment %q is lost:\n%q\n%q\n%q", c, one, two, all)
+					}
+				}
+			}
+		}
 		if ads.HasErrors() || bds.HasErrors() || all == "" || leftOutOf(found) {
 			return
 		}

@@ -152,3 +152,45 @@ func TestLoadFileInherits(t *testing.T) {
 	write("keepalived.conf", "x")
 	is(reader(supervisor.InheritAll)(), "refused")
 }
+
+// CR line ends are read, but a file with which keepalived starts still starts the daemon. A worker
+// that inherits the configuration reads the same as its predecessor.
+func TestLoadCRLineEnds(t *testing.T) {
+	const instance = "# site\rvrrp_instance A {\rinterface eth0\rvirtual_router_id 5\rnotify “/bin/true”\r}\r"
+	for text, want := range map[string]int{instance: 1, instance + "nosuch\r": 0} {
+		dir, quiet := t.TempDir(), slog.New(slog.DiscardHandler)
+		path := filepath.Join(dir, "keepalived.conf")
+		hosttest.Must(t, os.WriteFile(path, []byte(text), 0o600))
+		for _, first := range []supervisor.Inheritance{supervisor.InheritNothing, supervisor.InheritAll} {
+			cfg, _, err := Load(path, config.Options{}, Kept{Path: filepath.Join(dir, "kept"), First: first},
+				quiet, quiet)()
+			if err != nil || len(cfg.Instances) != want {
+				t.Fatalf("%q: %+v, %v", text, cfg, err)
+			}
+			hosttest.Must(t, os.RemoveAll(path))
+		}
+	}
+}
+
+// An include that is too large must not be skipped like one that is unreadable.
+func TestTooLarge(t *testing.T) {
+	dir := t.TempDir()
+	main, large := filepath.Join(dir, "main"), filepath.Join(dir, "large")
+	hosttest.Must(t, os.WriteFile(main, []byte("include large\n"), 0o600))
+	hosttest.Must(t, os.WriteFile(large, nil, 0o600))
+	hosttest.Must(t, os.Truncate(large, config.MaxBytes+1))
+	for _, path := range []string{main, large} {
+		_, ds := config.Parse(path, Source{}, config.Options{})
+		if len(ds) != 1 || ds[0].Code != "too-large" || !ds.HasErrors() {
+			t.Errorf("%s: %s", path, ds.Text(nil))
+		}
+	}
+}
+
+func TestKeyWithByteOrderMark(t *testing.T) {
+	path, key := filepath.Join(t.TempDir(), "key"), strings.Repeat("k", 32)
+	hosttest.Must(t, os.WriteFile(path, []byte("\ufeff"+key+"\r\n"), 0o600))
+	if got, err := Key(path); got != key || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}

@@ -173,11 +173,8 @@ func readSmall(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	return io.ReadAll(io.LimitReader(f, MaxPolicyBytes))
+	return io.ReadAll(io.LimitReader(f, 1<<20))
 }
-
-// MaxPolicyBytes is how much of a policy file is read.
-const MaxPolicyBytes = 1 << 20
 
 func readPolicy(path string) (*policyRules, error) {
 	b, err := readSmall(path)

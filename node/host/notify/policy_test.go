@@ -287,3 +287,16 @@ func TestPolicyIsKeptByTheWorker(t *testing.T) {
 		t.Error("there is a pipe")
 	}
 }
+
+func TestPolicyAsEditorsSaveIt(t *testing.T) {
+	const text = "run /usr/bin/date *\r\nuser root\r\n"
+	for _, raw := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\n", ""),
+		"\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"} {
+		file := filepath.Join(t.TempDir(), "policy")
+		hosttest.Must(t, os.WriteFile(file, []byte(raw), 0o644))
+		p := NewPolicy(file)
+		if _, err := p.Admit([]string{"/usr/bin/date", "now"}, nil, nil); err != nil || len(p.Faults()) > 0 {
+			t.Errorf("%q: %v, %v", raw, err, p.Faults())
+		}
+	}
+}

@@ -130,3 +130,15 @@ func TestFollowFiles(t *testing.T) {
 	hosttest.Must(t, os.Remove(path))
 	next(0)
 }
+
+func TestNumberAsEditorsSaveIt(t *testing.T) {
+	for _, raw := range []string{"12\r\n", "\ufeff12\r\n", "\xff\xfe1\x002\x00\r\x00\n\x00"} {
+		file := filepath.Join(t.TempDir(), "weight")
+		if err := os.WriteFile(file, []byte(raw), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if n, err := readNumber(file); n != 12 || err != nil {
+			t.Errorf("%q: %d, %v", raw, n, err)
+		}
+	}
+}
