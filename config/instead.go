@@ -93,10 +93,6 @@ func usedOfEntry(t *tree, words []word, at int, d Diagnostic) []word {
 
 // usedOfStatusCodes returns a status_code line whose word at is wrong. keepalived keeps the others.
 func usedOfStatusCodes(words []word, at int) []word {
-	if n := leadingNumber(words[at].text); len(n) == len("200") && n != words[at].text && len(words) == 2 {
-		words[at].text = n
-		return words
-	}
 	if words = slices.Delete(words, at, at+1); len(words) < 2 {
 		return nil
 	}
