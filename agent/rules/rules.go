@@ -140,6 +140,8 @@ func (w write) check(op cluster.Op) error {
 	case op.Key == KeyVersion && !w.raises(op.Value), op.Key == identity.KeyCluster,
 		op.Key == KeyHere && ruled(w.p.State) >= 2, strings.HasPrefix(op.Key, cluster.PrefixGenerations):
 		return errNotWritten
+	case op.Key == KeyVersion && ruled(w.p.State) == Baseline: // a large push through any member raises it
+		return nil
 	case w.p.By != nil: // what only a leader writes, and what nobody reads
 		return errNotWritten
 	}
@@ -198,6 +200,8 @@ func (w write) push() error {
 	switch {
 	case err != nil:
 		return err
+	case Needed(&g) > ruled(w.p.State):
+		return errors.New("the generation is larger than some members can read")
 	case g.Pointer() != ptr:
 		return fmt.Errorf("the transaction is inconsistent: it holds generation %d, but the "+
 			"active-generation pointer has another hash or number", g.Number)

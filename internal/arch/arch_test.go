@@ -23,7 +23,7 @@ const module = "quorate"
 var layer = map[string][]string{
 	"vrrp":                       {},
 	"vrrp/capture":               {"vrrp"},
-	"config":                     {},
+	"config":                     {"internal/textfile"},
 	"config/diff":                {"config"},
 	"checker":                    {},
 	"bfd":                        {},
@@ -63,7 +63,7 @@ var layer = map[string][]string{
 		"node/host/netns", "node/host/notify", "node/host/numbers", "node/host/proc",
 		"node/host/rtnetlink", "node/host/supervisor", "node/netstate", "vrrp"},
 	"node/host/clock":       {"internal/pulse"},
-	"node/host/conffile":    {"checker/probe", "config", "node/host/supervisor"},
+	"node/host/conffile":    {"internal/textfile", "checker/probe", "config", "node/host/supervisor"},
 	"node/host/frame":       {"internal/nowait", "node/host/clock", "node/host/rtnetlink", "node", "config", "vrrp"},
 	"node/host/generations": {"cluster", "config", "node", "node/host/notify", "node/host/statedir"},
 	"node/host/hosttest":    {"internal/testenv"},
@@ -77,12 +77,12 @@ var layer = map[string][]string{
 		"config", "vrrp"},
 	"node/host/lookout":    {"internal/nowait", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
 	"node/host/netns":      {"config", "ipvs", "ipvs/kernel", "node/host/rtnetlink"},
-	"node/host/notify":     {"internal/nowait", "checker/probe", "config", "node", "node/host/supervisor"},
-	"node/host/numbers":    {"config", "node", "node/host/notify", "node/host/supervisor"},
+	"node/host/notify":     {"internal/textfile", "internal/nowait", "checker/probe", "config", "node", "node/host/supervisor"},
+	"node/host/numbers":    {"internal/textfile", "config", "node", "node/host/notify", "node/host/supervisor"},
 	"node/host/proc":       {"internal/nowait", "node", "config", "vrrp"},
 	"node/host/realserver": {"node/host/supervisor"},
 	"node/host/rtnetlink":  {"internal/nowait", "node/host/clock", "node", "node/netstate", "config", "internal/pulse"},
-	"node/host/statedir":   {"cluster", "node/host/notify"},
+	"node/host/statedir":   {"internal/textfile", "cluster", "node/host/notify"},
 	"node/host/supervisor": {"internal/nowait", "node/host/clock", "node", "cluster", "cluster/flows", "cluster/holder", "ipvs"},
 	"sim/wire":             {},
 	"sim/scenario":         {"sim/wire"},
@@ -149,11 +149,11 @@ var layer = map[string][]string{
 		"node"},
 	"agent/storage": {"agent/rules", "cluster", "cluster/etcdstore", "cluster/raftstore"},
 	"cmd/clusterd":  {"internal/daemon"},
-	"cmd/clusterctl/lint": {"config", "internal/buildinfo", "internal/console", "node",
+	"cmd/clusterctl/lint": {"internal/textfile", "config", "internal/buildinfo", "internal/console", "node",
 		"node/host/conffile", "node/host/judge"},
 	"cmd/clusterctl/top":     {"api", "api/live", "api/overview", "internal/console", "api/why", "api/health"},
 	"cmd/clusterctl/support": {"node/host/evidence", "api", "node/doctor", "internal/console"},
-	"cmd/clusterctl": {"agent", "agent/backup", "agent/enroll", "agent/identity", "agent/rules",
+	"cmd/clusterctl": {"internal/textfile", "agent", "agent/backup", "agent/enroll", "agent/identity", "agent/rules",
 		"agent/storage", "api", "api/health", "api/live", "api/why", "checker", "checker/probe",
 		"cluster", "cmd/clusterctl/lint", "cmd/clusterctl/support", "cmd/clusterctl/top", "config",
 		"config/diff", "deploy/grafana", "deploy/prometheus", "internal/buildinfo", "internal/console",
@@ -190,6 +190,7 @@ var layer = map[string][]string{
 
 	"internal/testenv/oldkernel":        {"internal/testenv"},
 	"checker/probe/internal/lenienttls": {}, // does not authenticate servers: for health checks only
+	"internal/textfile":                 {},
 }
 
 // pure packages decide and never act, so that the daemon and the simulator run the same code

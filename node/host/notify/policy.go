@@ -21,6 +21,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/nowait"
+	"quorate/internal/textfile"
 	"quorate/node"
 )
 
@@ -188,7 +189,7 @@ func readPolicy(path string) (*policyRules, error) {
 	}
 	r := &policyRules{faults: map[string]node.Condition{}}
 	n := 0
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(textfile.Text(b)) {
 		n++
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
