@@ -95,6 +95,8 @@ type Global struct {
 	SkipCheckAdvAddr  Value[bool]
 	CheckUnicastSrc   Value[bool]
 	V3ChecksumAsV2    Value[bool]
+	MinGARP           Value[bool]       // vrrp_min_garp
+	OwnerIgnore       Value[bool]       // vrrp_owner_ignore_adverts
 	McastGroup4       Value[netip.Addr] // 224.0.0.18
 	McastGroup6       Value[netip.Addr] // ff02::12
 	GARPInterval      Value[time.Duration]

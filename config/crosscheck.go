@@ -15,7 +15,14 @@ func (c *ctx) finishRouter(i *Instance) {
 	inherit(&i.SkipCheckAdvAddr, false, g.SkipCheckAdvAddr)
 	inherit(&i.CheckUnicastSrc, false, g.CheckUnicastSrc)
 	inherit(&i.V3ChecksumAsV2, false, g.V3ChecksumAsV2)
-	inherit(&i.NotifyPriority, false, g.NotifyPriority)
+	group := &SyncGroup{}
+	for _, s := range c.cfg.SyncGroups {
+		if s.NotifyPriority.Set && slices.ContainsFunc(s.Members, func(m Value[string]) bool { return m.V == i.Name }) {
+			group = s
+		}
+	}
+	inherit(&i.NotifyPriority, false, group.NotifyPriority, g.NotifyPriority)
+	inherit(&i.OwnerIgnoreAdverts, false, g.OwnerIgnore)
 	if len(i.UnicastPeers) > 0 {
 		def(&i.UnicastTTL, 255)
 	}

@@ -111,6 +111,8 @@ func globalRules() []rule {
 		{block: G, keyword: "vrrp_strict", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.VRRPStrict }))},
 		{block: G, keyword: "vrrp_skip_check_adv_addr", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SkipCheckAdvAddr }))},
 		{block: G, keyword: "vrrp_check_unicast_src", set: flag(b(func(g *Global) *Value[bool] { return &g.CheckUnicastSrc }))},
+		{block: G, keyword: "vrrp_min_garp", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.MinGARP }))},
+		{block: G, keyword: "vrrp_owner_ignore_adverts", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.OwnerIgnore }))},
 		{block: G, keyword: "v3_checksum_as_v2", args: anyWords, set: flag(b(func(g *Global) *Value[bool] { return &g.V3ChecksumAsV2 }))},
 		{block: G, keyword: "vrrp_mcast_group4", args: 1,
 			set: mcast(false, func(c *ctx) *Value[netip.Addr] { return &c.cfg.Global.McastGroup4 })},

@@ -382,8 +382,12 @@ func (c *ctx) finishInstance(i *Instance) {
 		}
 	}
 	c.finishRouter(i)
-	inherit(&i.GARPMasterRepeat, 5, g.GARPMasterRepeat)
-	inherit(&i.GARPMasterDelay, 5*time.Second, g.GARPMasterDelay)
+	repeat, delay := 5, 5*time.Second
+	if g.MinGARP.V {
+		repeat, delay = 1, 0
+	}
+	inherit(&i.GARPMasterRepeat, repeat, g.GARPMasterRepeat)
+	inherit(&i.GARPMasterDelay, delay, g.GARPMasterDelay)
 	inherit(&i.GARPMasterRefresh, 0, g.GARPMasterRefresh)
 	inherit(&i.GARPMasterRefreshRepeat, 1, g.GARPMasterRefreshRepeat)
 	inherit(&i.GARPLowerPrioRepeat, i.GARPMasterRepeat.V, g.GARPLowerPrioRepeat)

@@ -170,6 +170,7 @@ func vmac(c *ctx, s *stmt) {
 		switch {
 		case w.text == "netlink_notify_msg":
 			v.Netlink = true
+			c.need("vmac-notify", w.pos, w.text, "delete the option")
 		case w.text == "name" || w.text == "group":
 			if len(words) == 0 {
 				c.errorf(w.pos, "missing-value", kw, "write: "+w.text+" NAME", "%s needs a name", w.text)

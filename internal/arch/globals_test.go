@@ -151,10 +151,10 @@ func takesAddress(s *types.Selection) bool {
 }
 
 // compiledImports reads the types of imported packages from what the go command has compiled.
-func compiledImports(t *testing.T) types.Importer {
+func compiledImports(t *testing.T, more ...string) types.Importer {
 	t.Helper()
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
-	for _, pkg := range pure {
+	for _, pkg := range append(more, pure...) {
 		args = append(args, "./"+pkg)
 	}
 	cmd := exec.Command("go", args...)

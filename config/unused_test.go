@@ -1,0 +1,43 @@
+package config
+
+import "testing"
+
+// A keyword without a rule ends up in Config.Settings, which nothing acts on. It must therefore not be listed as
+// supported. TestSupportedKeywordsAreUsed in internal/arch covers the keywords that have a field of their own.
+func TestSupportedKeywordsHaveRules(t *testing.T) {
+	var walk func(p *place)
+	walk = func(p *place) {
+		for _, name := range p.order {
+			k := p.keywords[name]
+			if !k.statement() || k.feature != nil && !k.feature.done {
+				continue // a warning covers the keyword and what it contains
+			}
+			if k.rule == nil {
+				t.Errorf("%s %s is listed as supported, but has no rule", k.block, name)
+			}
+			if k.sub != nil {
+				walk(k.sub)
+			}
+		}
+	}
+	walk(theSchema().root)
+}
+
+// These keywords take effect only through the defaults of an instance.
+func TestInstanceDefaults(t *testing.T) {
+	const instances = "vrrp_instance A {\ninterface eth0\nvirtual_router_id 1\n}\n" +
+		"vrrp_instance B {\ninterface eth0\nvirtual_router_id 2\ngarp_master_repeat 3\nowner_ignore_adverts off\n}\n"
+	cfg, _ := Parse("k", Files{"k": instances + "global_defs {\nvrrp_min_garp\nvrrp_owner_ignore_adverts\n}\n" +
+		"vrrp_sync_group G {\ngroup {\nA\n}\nnotify_priority_changes\n}\n"}, Options{})
+	a, b := cfg.Instances[0], cfg.Instances[1]
+	if a.GARPMasterRepeat.V != 1 || a.GARPMasterDelay.V != 0 || b.GARPMasterRepeat.V != 3 {
+		t.Errorf("vrrp_min_garp: A repeats %d times after %v, B %d times", a.GARPMasterRepeat.V, a.GARPMasterDelay.V,
+			b.GARPMasterRepeat.V)
+	}
+	if !a.OwnerIgnoreAdverts.V || b.OwnerIgnoreAdverts.V {
+		t.Errorf("owner_ignore_adverts is %v for A and %v for B", a.OwnerIgnoreAdverts.V, b.OwnerIgnoreAdverts.V)
+	}
+	if !a.NotifyPriority.V || b.NotifyPriority.V {
+		t.Errorf("notify_priority_changes is %v for A and %v for B", a.NotifyPriority.V, b.NotifyPriority.V)
+	}
+}
