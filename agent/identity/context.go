@@ -17,6 +17,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/textfile"
 )
 
 // Context is what a user needs to reach a cluster from another machine: a file of his.
@@ -116,6 +117,7 @@ func LoadContext(name string) (*Context, error) {
 	if err != nil {
 		return nil, api.Errorf(api.CodeUsage, "context %s: %v", name, err)
 	}
+	b = []byte(textfile.Text(b))
 	// The version is decoded first, because a newer format may give other fields other types.
 	head := struct{ Version int }{Version: 1}
 	err = json.Unmarshal(b, &head)

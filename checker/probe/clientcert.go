@@ -19,6 +19,7 @@ import (
 	"github.com/youmark/pkcs8"
 
 	"quorate/config"
+	"quorate/internal/textfile"
 )
 
 // Codes of the findings of [JudgeSSL].
@@ -100,7 +101,7 @@ func readPEM(keyword string, path config.Value[string]) ([]byte, error) {
 		return nil, &sslError{CodeNoSSLFile, keyword, path.Pos, fmt.Sprintf("cannot read the SSL %s: %v", keyword, err),
 			"install the file on every director"}
 	}
-	return data, nil
+	return []byte(textfile.Text(data)), nil
 }
 
 func readRegular(path string) ([]byte, error) {
