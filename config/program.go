@@ -62,11 +62,21 @@ type CheckSource struct {
 // CheckSources returns those of the file, each once. Services are included also after LintTree.
 func (cfg *Config) CheckSources() []CheckSource { return cfg.services.sources }
 
+// UsedSSL returns the SSL block, or nil if no SSL_GET uses it. keepalived does not read the files of
+// an unused block. Services are included also after LintTree.
+func (cfg *Config) UsedSSL() *TLSFiles {
+	if !cfg.services.sslGet {
+		return nil
+	}
+	return cfg.SSL
+}
+
 // programs is a list without repetitions, and so are the patterns and sources beside it.
 type programs struct {
 	list     []Program
 	patterns []Pattern
 	sources  []CheckSource
+	sslGet   bool
 	seen     map[[3]string]bool
 }
 
@@ -144,6 +154,7 @@ func (p *programs) addService(v *VirtualServer, move shift) {
 		p.add("", r.NotifyUp, r.NotifyDown)
 		for _, k := range r.Checks {
 			p.addSources(v, k)
+			p.sslGet = p.sslGet || k.Kind == "SSL_GET"
 			if k.Misc != nil {
 				p.add("MISC_CHECK", &k.Misc.Command)
 			}
@@ -172,5 +183,5 @@ func (p *programs) addService(v *VirtualServer, move shift) {
 func (v *VirtualServer) runs() bool {
 	var p programs
 	p.addService(v, shift{})
-	return len(p.list)+len(p.patterns)+len(p.sources) > 0
+	return len(p.list)+len(p.patterns)+len(p.sources) > 0 || p.sslGet
 }

@@ -82,7 +82,7 @@ func Load(path string, opt config.Options, kept Kept, log,
 			cfg, err = old, nil
 		}
 		if err == nil {
-			bad := append(probe.JudgePatterns(cfg), probe.JudgeSSL(cfg.SSL)...)
+			bad := append(probe.JudgePatterns(cfg), probe.JudgeSSL(cfg.UsedSSL())...)
 			found = append(found, bad...)
 			if full && bad.HasErrors() { // servers would be down: reason enough to refuse a change, but not to begin with nothing
 				err = fmt.Errorf("%s is refused: %s", path, bad.Errors())

@@ -26,11 +26,12 @@ type Errands struct {
 	TrackFiles []*config.TrackFile
 	SSL        *config.TLSFiles
 	KeyFiles   []config.Value[string] // of auth_hmac
+	SSLUsed    bool                   // by an SSL_GET
 }
 
 // ErrandsOf gathers those of a configuration.
 func ErrandsOf(cfg *config.Config) Errands {
-	return Errands{cfg.Global, cfg.Programs(), cfg.TrackFiles, cfg.SSL, cfg.KeyFiles()}
+	return Errands{cfg.Global, cfg.Programs(), cfg.TrackFiles, cfg.SSL, cfg.KeyFiles(), cfg.UsedSSL() != nil}
 }
 
 // Check refuses what no configuration has.
@@ -54,7 +55,7 @@ func Lacking(e Errands, p *notify.Policy, node string) config.Diagnostics {
 	e.KeyFiles = slices.DeleteFunc(slices.Clone(e.KeyFiles),
 		func(f config.Value[string]) bool { return at[f.Pos] })
 	found := slices.Concat(programs(e, node), forbidden, firewall(e, node), keys(e, node))
-	if e.SSL != nil && !at[e.SSL.Certificate.Pos] && !at[e.SSL.Key.Pos] {
+	if e.SSL != nil && e.SSLUsed && !at[e.SSL.Certificate.Pos] && !at[e.SSL.Key.Pos] {
 		files := *e.SSL
 		files.CA = config.Value[string]{} // the policy may forbid it, and it causes no finding
 		found = append(found, probe.JudgeSSL(&files)...)

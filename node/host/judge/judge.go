@@ -21,12 +21,12 @@ const AnyDirector = "the director"
 // addresses, programs that can be run; and what the health checks cannot do. have is what rtnetlink
 // finds, node the name that findings are about.
 func All(cfg *config.Config, have map[string][]netip.Prefix, node string) config.Diagnostics {
-	return slices.Concat(Networks(cfg, have, node), programs(ErrandsOf(cfg), node), probe.JudgeSSL(cfg.SSL))
+	return slices.Concat(Networks(cfg, have, node), programs(ErrandsOf(cfg), node), probe.JudgeSSL(cfg.UsedSSL()))
 }
 
 // Parts is All without what depends on interfaces.
 func Parts(cfg *config.Config, node string) config.Diagnostics {
-	return slices.Concat(probe.JudgePatterns(cfg), programs(ErrandsOf(cfg), node), probe.JudgeSSL(cfg.SSL))
+	return slices.Concat(probe.JudgePatterns(cfg), programs(ErrandsOf(cfg), node), probe.JudgeSSL(cfg.UsedSSL()))
 }
 
 // Networks is All without the programs and the files of the SSL block, which only root can judge.
