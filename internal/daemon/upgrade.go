@@ -20,7 +20,7 @@ import (
 const upgradeLimit = 20 * time.Second
 
 // replaceRunning asks the clusterd of the run directory to replace itself, and waits until it has.
-func (s *settings) replaceRunning(ctx context.Context) error {
+func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 	refuse := func(format string, args ...any) error {
 		return &exitError{exitFatal, fmt.Errorf("upgrade: "+format, args...)}
 	}
@@ -77,6 +77,12 @@ func (s *settings) replaceRunning(ctx context.Context) error {
 		if err := otherBuild(ctx); err != nil {
 			return refuse("%w", err)
 		}
+		undo := liftOldFence(stateDir)
+		defer func() {
+			if failure != nil {
+				undo()
+			}
+		}()
 	}
 	if err := syscall.Kill(pid, supervisor.SignalUpgrade); err != nil {
 		return refuse("process %d: %w", pid, err)
