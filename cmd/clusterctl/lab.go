@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,11 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/api"
+	"quorate/internal/sibling"
 )
-
-// labProgram carries out the commands that need the simulator and its decoders, see its
-// documentation for why.
-const labProgram = "clusterlab"
 
 // labCmd is a command that clusterlab carries out: every word behind clusterctl is handed on, help
 // and completion included.
@@ -35,21 +31,11 @@ func (c *cli) labCmd(name, short string) *cobra.Command {
 	return cmd
 }
 
-// findLab looks for clusterlab beside this program, then in PATH.
+// findLab locates clusterlab, which implements the commands that need the simulator and its decoders.
 func findLab() (string, error) {
-	self, err := os.Executable()
+	path, err := sibling.Find("", sibling.Clusterlab)
 	if err != nil {
-		return "", err
-	}
-	beside := filepath.Join(filepath.Dir(self), labProgram)
-	if path, err := exec.LookPath(beside); err == nil {
-		return path, nil
-	}
-	path, err := exec.LookPath(labProgram)
-	if err != nil {
-		return "", &api.Error{Code: api.CodeUsage,
-			Message: fmt.Sprintf("this command needs clusterlab, which is neither at %s nor in PATH", beside),
-			Hint:    "build both with make build, and copy clusterlab into the same directory as this program"}
+		return "", &api.Error{Code: api.CodeUsage, Message: err.Error(), Hint: sibling.Remedy}
 	}
 	return path, nil
 }
@@ -60,7 +46,7 @@ func runLab(args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := unix.Exec(path, append([]string{labProgram}, args...), os.Environ()); err != nil {
+	if err := unix.Exec(path, append([]string{string(sibling.Clusterlab)}, args...), os.Environ()); err != nil {
 		return fmt.Errorf("run %s: %w", path, err)
 	}
 	return nil // not reached

@@ -2,8 +2,6 @@ package main
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
@@ -23,9 +21,8 @@ demo pushes examples/lvs-dr.conf, cuts the power of the VIP's owner, and shows
 what the client saw. It does not touch this machine's network, and Ctrl-C
 removes the lab.
 
-clusterd must be in the same directory as clusterctl. You do not need root if
-user namespaces are allowed. The exit code is 0 if the client was served again
-and no connection that should survive was lost.
+You do not need root if user namespaces are allowed. The exit code is 0 if the
+client was served again and no connection that should survive was lost.
 
 With --shell, start three directors that are not yet a cluster, and open a shell
 on the first.`,
@@ -33,13 +30,6 @@ on the first.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			o.Out = c.Out
 			o.Examples = examples.FS
-			if o.BinDir == "" {
-				self, err := os.Executable()
-				if err != nil {
-					return err
-				}
-				o.BinDir = filepath.Dir(self)
-			}
 			run := demo.Run
 			if shell {
 				run = demo.Shell
@@ -63,6 +53,6 @@ on the first.`,
 	f.StringVar(&o.Keep, "keep", "",
 		"keep the packet capture and logs in `DIR` (default: a new temporary directory)")
 	f.StringVar(&o.BinDir, "bin-dir", "",
-		"look for clusterd and clusterctl in `DIR` (default: next to this program)")
+		"look for clusterd and clusterctl in `DIR` (default: those installed with this program)")
 	return cmd
 }

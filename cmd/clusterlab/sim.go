@@ -114,7 +114,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
 		"extend every time limit by 20% plus this much (netns and uml backends)")
 	f.StringVar(&o.binDir, "bin-dir", "",
-		"with the netns or uml backend, look for clusterd in `DIR` (default: next to this program)")
+		"with the netns or uml backend, look for clusterd in `DIR` (default: the one installed with "+
+			"this program)")
 }
 
 // simRun plays every scenario and prints what came of it.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorate/internal/console"
+	"quorate/internal/sibling"
 	"quorate/sim"
 	"quorate/sim/netns"
 	"quorate/sim/real"
@@ -36,21 +37,13 @@ func (c *cli) simReal(ctx context.Context, o simOptions, files []scenarioFile) e
 	if err != nil {
 		return err
 	}
-	if o.binDir == "" {
-		self, err := os.Executable()
-		if err != nil {
-			return err
-		}
-		o.binDir = filepath.Dir(self)
-	}
-	if o.binDir, err = filepath.Abs(o.binDir); err != nil {
-		return err
-	}
-	if _, err := os.Stat(filepath.Join(o.binDir, "clusterd")); err != nil {
-		return console.Usagef("no clusterd in %s: give its directory with --bin-dir", o.binDir)
+	clusterd, err := sibling.Find(o.binDir, sibling.Clusterd)
+	if err != nil {
+		return console.Usagef("%v: give its directory with --bin-dir", err)
 	}
 	inside, status, err := netns.Enter(ctx, netns.EnterOptions{})
 	if refused := (*netns.BlockedError)(nil); o.backend == "uml" && errors.As(err, &refused) {
+		o.binDir = filepath.Dir(clusterd) // a guest has its own PATH
 		return c.simInGuest(ctx, o, files)
 	}
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 
 	"quorate/internal/buildinfo"
 	"quorate/internal/manpage"
+	"quorate/internal/sibling"
 	"quorate/node/host"
 	"quorate/node/host/conffile"
 	"quorate/node/host/keepalived"
@@ -332,15 +333,14 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	return err
 }
 
-// clusterProgram is clusterctl as it lies beside this program now, also when an upgrade has put
-// another one there; or where the shell would find it.
+// clusterProgram returns a path to the clusterctl that is installed with this program now. The path
+// keeps leading to that file when an upgrade replaces it.
 func clusterProgram() string {
-	self, _ := os.Executable()
-	path := filepath.Join(filepath.Dir(self), "clusterctl")
-	if _, err := os.Stat(path); err != nil {
-		if found, err := exec.LookPath("clusterctl"); err == nil {
-			path = found
-		}
+	path, err := sibling.Find("", sibling.Clusterctl)
+	if missing := (*sibling.NotFoundError)(nil); errors.As(err, &missing) {
+		return missing.Paths[0] // starting it reports what is missing, and succeeds once it is there
+	} else if err != nil {
+		return string(sibling.Clusterctl)
 	}
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -29,7 +29,7 @@ func (d director) socket() string { return filepath.Join(d.run, "ctl.sock") }
 func (s *session) ctl(ctx context.Context, host string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, ctlTimeout)
 	defer cancel()
-	out, err := s.lab.Host(host).Command(ctx, filepath.Join(s.BinDir, "clusterctl"), args...).Output()
+	out, err := s.lab.Host(host).Command(ctx, s.programs.Clusterctl, args...).Output()
 	if err != nil {
 		return out, fmt.Errorf("on %s: clusterctl %s: %w", host, strings.Join(args, " "), err)
 	}
@@ -43,7 +43,7 @@ func (s *session) daemon(ctx context.Context, d director) error {
 		return err
 	}
 	defer func() { _ = log.Close() }() // clusterd has its own descriptor
-	cmd := s.lab.Host(d.name).Command(ctx, filepath.Join(s.BinDir, "clusterd"),
+	cmd := s.lab.Host(d.name).Command(ctx, s.programs.Clusterd,
 		"-n", "--state-dir", d.state, "--run-dir", d.run, "--log-format", "json")
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"quorate/internal/sibling"
 	"quorate/sim/netns"
 )
 
@@ -38,15 +39,20 @@ const (
 	Cable Fault = "cable"
 )
 
-// Options of Run. Out, BinDir and Examples are required.
+// Options of Run. Out and Examples are required.
 type Options struct {
 	Out      io.Writer
-	BinDir   string // where clusterd and clusterctl are
+	BinDir   string // has clusterd and clusterctl; empty: use those installed with this program
 	Examples fs.FS  // has lvs-dr.conf and vip-only.conf
 	Level    Level  // Auto when empty
 	Fault    Fault  // Power when empty
 	Keep     string // directory for the capture and the logs; a new one below os.TempDir when empty
+
+	programs programs
 }
+
+// programs are the paths of the programs that the lab runs.
+type programs struct{ Clusterd, Clusterctl string }
 
 // ExitError says that the demo ran in another process, which has reported everything and ended with
 // Code.
@@ -59,8 +65,9 @@ func (e *ExitError) Error() string { return fmt.Sprintf("demo ended with exit st
 const guestVar = "QUORATE_DEMO_GUEST"
 
 type guest struct {
-	Why  string
-	Keep string
+	Why      string
+	Keep     string
+	Programs programs // a guest has its own PATH
 }
 
 // endSignals end the demo in good order. SIGPIPE is among them for "clusterctl demo | head".
@@ -69,6 +76,14 @@ var endSignals = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGPIPE}
 // Run shows the demo. It returns nil only if the client was served again after the fault and no
 // longer lost requests. Ctrl-C, SIGTERM and the end of ctx take everything down.
 func Run(ctx context.Context, o Options) error {
+	var g guest
+	text := os.Getenv(guestVar)
+	if text != "" {
+		if err := json.Unmarshal([]byte(text), &g); err != nil {
+			return fmt.Errorf("environment variable %s=%q: %w", guestVar, text, err)
+		}
+		o.Keep, o.programs = g.Keep, g.Programs
+	}
 	if err := o.complete(); err != nil {
 		return err
 	}
@@ -95,12 +110,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, endSignals...)
 	defer stop()
-	if text := os.Getenv(guestVar); text != "" { // the process outside of the guest cleans up
-		var g guest
-		if err := json.Unmarshal([]byte(text), &g); err != nil {
-			return fmt.Errorf("environment variable %s=%q: %w", guestVar, text, err)
-		}
-		o.Keep = g.Keep
+	if text != "" { // the process outside of the guest cleans up
 		if err := ipvsUsable(); err != nil {
 			return fmt.Errorf("level uml: no IPVS in the guest kernel either: %w", err)
 		}
@@ -137,14 +147,13 @@ func (o *Options) complete() error {
 	default:
 		return fmt.Errorf("fault %q: want power, cable, kill or hang", o.Fault)
 	}
-	var err error
-	if o.BinDir, err = filepath.Abs(o.BinDir); err != nil {
-		return err
-	}
-	for _, name := range []string{"clusterd", "clusterctl"} {
-		if _, err := os.Stat(filepath.Join(o.BinDir, name)); err != nil {
-			return fmt.Errorf("the demo needs clusterd and clusterctl in the same directory: %w\n  remedy: "+
-				"make build, then bin/clusterctl demo", err)
+	if o.programs == (programs{}) {
+		var err error
+		if o.programs.Clusterd, err = sibling.Find(o.BinDir, sibling.Clusterd); err == nil {
+			o.programs.Clusterctl, err = sibling.Find(o.BinDir, sibling.Clusterctl)
+		}
+		if err != nil {
+			return fmt.Errorf("%w\n  remedy: %s", err, sibling.Remedy)
 		}
 	}
 	for _, name := range []string{exampleLVS, exampleVIP} {

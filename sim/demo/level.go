@@ -65,6 +65,7 @@ func runGuest(ctx context.Context, o Options, g guest) error {
 	if err != nil {
 		return fmt.Errorf("level uml: %w", err)
 	}
+	g.Programs = o.programs
 	text, err := json.Marshal(g)
 	if err != nil {
 		return err

@@ -90,7 +90,13 @@ func (s *session) machines(ctx context.Context) (*machine.Tools, string, error) 
 			return nil, "", err
 		}
 	}
-	t := &machine.Tools{BinDir: s.BinDir, Home: home}
+	// The programs may be in two directories, and neither need be in a machine's PATH.
+	for _, program := range []string{s.programs.Clusterd, s.programs.Clusterctl} {
+		if err := os.Symlink(program, filepath.Join(dir, filepath.Base(program))); err != nil {
+			return nil, "", err
+		}
+	}
+	t := &machine.Tools{BinDir: filepath.Dir(s.programs.Clusterctl), Home: home}
 	if manyUsers() {
 		t.User = clusterUser
 	}

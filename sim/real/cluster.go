@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/sibling"
 	"quorate/sim"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
@@ -62,8 +63,11 @@ func (h *host) ctl(ctx context.Context, args ...string) ([]byte, error) {
 
 // ctlTo runs clusterctl on a director and returns its exit status as well.
 func (h *host) ctlTo(ctx context.Context, out io.Writer, args ...string) (code int, err error) {
-	code, err = run(ctx, h, out,
-		append([]string{filepath.Join(h.s.p.BinDir, "clusterctl"), "--socket", h.socket()}, args...)...)
+	program, err := sibling.Find(h.s.p.BinDir, sibling.Clusterctl)
+	if err != nil {
+		return 0, err
+	}
+	code, err = run(ctx, h, out, append([]string{program, "--socket", h.socket()}, args...)...)
 	if err != nil {
 		err = fmt.Errorf("clusterctl %s on %s: %w", args[0], h.name, err)
 	}

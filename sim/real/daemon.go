@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/sibling"
 	"quorate/sim"
 	"quorate/sim/scenario"
 )
@@ -74,7 +75,9 @@ func (h *host) startDaemon() error {
 			return err
 		}
 	default:
-		program = filepath.Join(h.s.p.BinDir, "clusterd")
+		if program, err = sibling.Find(h.s.p.BinDir, sibling.Clusterd); err != nil {
+			return err
+		}
 		args = []string{"-n", "-f", h.confPath(), "-i", h.name, "--run-dir", h.runDir(), "--log-format",
 			"json"}
 		if h.member {

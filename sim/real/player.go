@@ -25,7 +25,7 @@ import (
 // or as root.
 type Player struct {
 	Dir    string // for files and logs; emptied by nobody
-	BinDir string // has clusterd
+	BinDir string // has clusterd and clusterctl; empty: use those installed with this program
 	// Programs are what directors run instead, by name: sim.Keepalived (in PATH or /usr/sbin) or
 	// sim.FRR (/usr/lib/frr).
 	Programs map[string]string
