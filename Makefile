@@ -7,6 +7,9 @@ GO        ?= go
 VERSION   ?= $(shell scripts/version)
 LINT      := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 LDFLAGS   := -s -w -X quorate/internal/buildinfo.Version=$(VERSION)
+# The packager runs on this machine, whatever GOARCH is. Sources without git history get the current date.
+PACKAGING  = SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || date +%s)} GOARCH= \
+             $(GO) run ./packaging -version '$(VERSION)'
 # What the tests talk to: real peers, a real second kernel, real tools. A missing one is
 # installed; where that is not allowed the tests that need it are skipped by name.
 PEERS     := keepalived frr ipvsadm nftables tshark tcpdump user-mode-linux kmod mount util-linux iproute2 iputils-ping arping \
@@ -14,11 +17,30 @@ PEERS     := keepalived frr ipvsadm nftables tshark tcpdump user-mode-linux kmod
              systemd dbus apparmor rpm podman runc gcc libc6-dev
 TIMEOUT   ?= 40m
 
-.PHONY: all build demo test bench soak lint release peers clean
-all: build
+# "make install" unpacks the tar archive in STAGE below $(DESTDIR)$(PREFIX). The default PREFIX is /usr/local.
+STAGE     := build/stage
+
+.PHONY: all build stage install uninstall demo test bench soak lint release peers clean
+all: build stage
 
 build:
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
+
+stage:
+	@command -v $(GO) >/dev/null || { echo 'make: $(GO) is not in PATH. Run "make" as a user who has Go, then "make install".' >&2; exit 1; }
+	@rm -f '$(STAGE)/version'
+	$(PACKAGING) -arch "$$($(GO) env GOARCH)" -only tar -out '$(STAGE)'
+	@echo '$(VERSION)' >'$(STAGE)/version'
+
+# After "make", "sudo make install" needs no Go and writes nothing here. It builds only if the archive is missing, is
+# older than a source file, or has another version than the one that was asked for.
+install:
+	@[ -e '$(STAGE)/version' ] && [ -z "$$(find $(filter-out bin build dist,$(wildcard *)) -newer '$(STAGE)/version' -print -quit)" ] \
+		$(if $(filter-out file,$(origin VERSION)),&& grep -qxF '$(VERSION)' '$(STAGE)/version') || $(MAKE) stage
+	packaging/install '$(STAGE)'/quorate_*.tar.gz
+
+uninstall:
+	packaging/install --remove
 
 # The main job: three directors from one file, a client, a power loss, a report.
 demo: build
@@ -44,7 +66,7 @@ lint:
 # Everything that a release consists of, into dist/: binaries, deb, rpm, tar, image, bill of materials, SHA256SUMS.
 ARCH ?= amd64,arm64
 release:
-	SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) $(GO) run ./packaging -version '$(VERSION)' -arch $(ARCH)
+	$(PACKAGING) -arch $(ARCH)
 
 peers:
 	@scripts/peers $(PEERS)

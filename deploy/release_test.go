@@ -26,11 +26,18 @@ func TestRelease(t *testing.T) {
 	file := func(suffix string) string { return filepath.Join(here, "quorate_"+version+"_amd64."+suffix) }
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
+	t.Run("references", func(t *testing.T) { testReferences(t, file("deb")) })
+	t.Run("formats", func(t *testing.T) { testFormats(t, file("deb"), file("rpm"), file("tar.gz")) })
+	t.Run("installer", func(t *testing.T) { testInstaller(t, file("tar.gz")) })
 	t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
 	// The one computes while the other waits.
 	t.Run("reproducible", func(t *testing.T) {
 		t.Parallel()
 		testReproducible(t, root, here, version)
+	})
+	t.Run("installed", func(t *testing.T) {
+		t.Parallel()
+		testInstalled(t, root, file("deb"), file("rpm"), file("tar.gz"))
 	})
 	t.Run("host", func(t *testing.T) {
 		t.Parallel()
@@ -39,15 +46,20 @@ func TestRelease(t *testing.T) {
 	})
 }
 
-func testReproducible(t *testing.T, root, here, version string) {
-	other := filepath.Join(t.TempDir(), "another/place")
-	// What is tracked and what will be, as it is in the work tree.
+// copySources copies the files that are tracked or will be, as they are in the work tree.
+func copySources(t *testing.T, root, other string) {
+	t.Helper()
 	out, err := exec.Command("sh", "-ec", `cd "$1"; mkdir -p "$2"
 git ls-files --cached --others --exclude-standard | while read -r f; do [ ! -e "$f" ] || echo "$f"; done |
 	tar -cf - -T - | tar -xf - -C "$2"`, "sh", root, other).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+}
+
+func testReproducible(t *testing.T, root, here, version string) {
+	other := filepath.Join(t.TempDir(), "another/place")
+	copySources(t, root, other)
 	first, second := sums(t, here), sums(t, release(t, other, version))
 	for name, sum := range first {
 		if second[name] != sum {
@@ -100,12 +112,14 @@ func testRPM(t *testing.T, file string) {
 		"quorate").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	if left, _ := filepath.Glob(filepath.Join(root, "usr/*bin/cluster*")); len(left) > 0 {
-		t.Errorf("%v stay after the removal", left)
+	for _, pattern := range []string{"usr/*bin/cluster*", "usr/share/quorate", "usr/share/doc/quorate"} {
+		if left, _ := filepath.Glob(filepath.Join(root, pattern)); len(left) > 0 {
+			t.Errorf("%v stay after the removal", left)
+		}
 	}
 	scripts, err := exec.Command("rpm", "-qp", "--scripts", file).Output()
-	if err != nil || strings.Count(string(scripts), "scriptlet (using /bin/sh)") != 3 {
-		t.Errorf("want three scripts, got %s, %v", scripts, err)
+	if err != nil || strings.Count(string(scripts), "scriptlet (using /bin/sh)") != 4 {
+		t.Errorf("want four scripts, got %s, %v", scripts, err)
 	}
 }
 

@@ -1,8 +1,11 @@
 package deploy
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,6 +36,55 @@ func TestProfiles(t *testing.T) {
 		cmd := exec.Command(parser, "-QKT", f)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", f, err, out)
+		}
+	}
+}
+
+// TestOldestSystemd keeps the units to what systemd 239 understands, which is the version that
+// package/preinstall requires. systemd ignores an unknown directive with a warning, but an unknown
+// value can keep a service from starting. To extend a list, first look the entry up in the man
+// pages of version 239.
+func TestOldestSystemd(t *testing.T) {
+	anyValue := strings.Fields(`After AppArmorProfile Description Documentation Environment
+		IOSchedulingClass LimitMEMLOCK LimitNICE LimitRTPRIO Nice OnCalendar Persistent RandomizedDelaySec
+		ReadWritePaths RestartSec RuntimeDirectory RuntimeDirectoryMode TimeoutStopSec UMask WantedBy Wants`)
+	onlyYes := strings.Fields(`LockPersonality MemoryDenyWriteExecute NoNewPrivileges
+		PrivateDevices PrivateMounts PrivateTmp ProtectControlGroups ProtectKernelModules
+		ProtectKernelTunables StopWhenUnneeded`)
+	// These are newer, but clusterd does not depend on them. docs/install.md lists them.
+	ignored := strings.Fields("ProtectClock ProtectHostname ProtectKernelLogs RestrictSUIDSGID")
+	values := map[string]string{
+		"CapabilityBoundingSet": `(CAP_(NET_(ADMIN|RAW|BIND_SERVICE)|SET(UID|GID|PCAP)|CHOWN|FOWNER|` +
+			`DAC_OVERRIDE|KILL|SYS_ADMIN) ?)+`,
+		"ExecReload": `/.*`, "ExecStart": `/.*`,
+		"KillMode": `mixed|process`, "NotifyAccess": `main`,
+		"ProtectHome": `read-only`, "ProtectSystem": `strict`, "Restart": `always|on-failure`,
+		"RestrictAddressFamilies": `(AF_(UNIX|INET6?|NETLINK|PACKET) ?)+`, "RestrictNamespaces": `yes|net`,
+		"RuntimeDirectoryPreserve": `restart`, "SystemCallArchitectures": `native`,
+		"SystemCallErrorNumber": `EPERM`, "SystemCallFilter": `@system-service`, "Type": `notify|oneshot`,
+	}
+	for _, name := range anyValue {
+		values[name] = `.*`
+	}
+	for _, name := range slices.Concat(onlyYes, ignored) {
+		values[name] = `yes`
+	}
+	for _, pattern := range []string{"*.service", "*.timer", "*.conf"} {
+		units, err := filepath.Glob(pattern)
+		if err != nil || len(units) == 0 {
+			t.Fatalf("no %s: %v", pattern, err)
+		}
+		for _, unit := range units {
+			text, err := os.ReadFile(unit)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range regexp.MustCompile(`(?m)^(\w+)=(.*)$`).FindAllStringSubmatch(string(text), -1) {
+				want, known := values[m[1]]
+				if !known || !regexp.MustCompile(`^(`+want+`)$`).MatchString(m[2]) {
+					t.Errorf("%s: %s is not known to work with systemd 239", unit, m[0])
+				}
+			}
 		}
 	}
 }

@@ -161,7 +161,7 @@ func (r *release) image(arch string, tree []file) (err error) {
 // imageFiles is the image's file system, as a tar.
 func (r *release) imageFiles(stage string, tree []file) ([]byte, error) {
 	inside := slices.DeleteFunc(slices.Clone(tree), func(f file) bool {
-		return f.mode&0o111 == 0 && path.Base(f.dst) != "copyright"
+		return !f.program && path.Base(f.dst) != "copyright"
 	})
 	for name, text := range map[string]string{
 		"group":  "root:x:0:\nquorate:x:999:\n",

@@ -8,12 +8,12 @@ import (
 )
 
 // build compiles the programs, static ones, into a directory.
-func (r *release) build(dir, arch string) error {
+func (r *release) build(dir, goos, arch string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	// Without the state of the repository, which a copy of the sources does not have.
-	_, err := r.run([]string{"GOOS=linux", "GOARCH=" + arch}, "go", "build", "-buildvcs=false",
+	_, err := r.run([]string{"GOOS=" + goos, "GOARCH=" + arch}, "go", "build", "-buildvcs=false",
 		"-ldflags", "-s -w -buildid= -X quorate/internal/buildinfo.Version="+r.version, "-o", dir+"/",
 		"./cmd/...")
 	return err

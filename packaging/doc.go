@@ -8,4 +8,5 @@
 //	archive.go  tar and OCI image
 //	linux.go    deb and rpm, by nfpm
 //	notices.go  licences of what is linked, and the bill of materials
+//	install     "make install" and "make uninstall": a shell script that installs the tar archive
 package main

@@ -4,7 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 )
 
@@ -24,22 +27,34 @@ through embedded raft. Its VRRP interoperates with keepalived and FRR.
 After installation, clusterd waits for "clusterctl init" or "clusterctl join".
 Until then it changes nothing and does not affect a running keepalived.`
 
+// compression is one that every supported distribution reads: dpkg before Debian 12 has no zstd.
+const compression = "gzip"
+
 // fields are a part of nfpm's configuration. That is YAML, of which JSON is a part.
 type fields map[string]any
 
 func (r *release) deb(arch string, tree []file) error {
 	return r.pack(arch, tree, "deb", fields{
 		// ip_vs is in the kernel's own package, and loaded by the kernel.
-		"recommends": []string{"kmod"},
+		// procps has the /bin/kill that the units reload with.
+		"recommends": []string{"kmod", "procps"},
+		"deb":        fields{"compression": compression},
 		"suggests":   []string{"ipvsadm", "nftables", "bash-completion"},
 	})
 }
 
 func (r *release) rpm(arch string, tree []file) error {
+	tree = slices.Clone(tree)
+	for i, f := range tree {
+		if f.dst == zshCompletion {
+			tree[i].dst = "/usr/share/zsh/site-functions/_clusterctl"
+		}
+	}
 	return r.pack(arch, tree, "rpm", fields{
 		"license": "Apache-2.0",
 		"depends": []string{"/bin/sh"},
-		"rpm":     fields{"summary": summary, "buildhost": "localhost", "packager": maintainer},
+		"rpm": fields{"summary": summary, "buildhost": "localhost", "packager": maintainer,
+			"compression": compression},
 	})
 }
 
@@ -54,14 +69,18 @@ func (r *release) pack(arch string, tree []file, format string, config fields) (
 		}
 		contents = append(contents, c)
 	}
+	for _, dir := range ownDirectories(tree) {
+		contents = append(contents, fields{"dst": dir, "type": "dir", "file_info": fields{"mode": 0o755,
+			"mtime": r.date.Format(time.RFC3339), "owner": "root", "group": "root"}})
+	}
 	script := func(name string) string { return filepath.Join(r.root, "deploy/package", name) }
 	for key, value := range (fields{"name": "quorate", "arch": arch, "platform": "linux",
 		"version":        r.version,
 		"version_schema": "none", "section": "net", "priority": "optional", "maintainer": maintainer,
 		"description": description, "mtime": r.date.Format(time.RFC3339), "disable_globbing": true,
 		"contents": contents,
-		"scripts": fields{"postinstall": script("postinstall"), "preremove": script("preremove"),
-			"postremove": script("postremove")}}) {
+		"scripts": fields{"preinstall": script("preinstall"), "postinstall": script("postinstall"),
+			"preremove": script("preremove"), "postremove": script("postremove")}}) {
 		config[key] = value
 	}
 	text, err := json.Marshal(config)
@@ -76,4 +95,16 @@ func (r *release) pack(arch string, tree []file, format string, config fields) (
 	_, err = r.run([]string{fmt.Sprintf("SOURCE_DATE_EPOCH=%d", r.date.Unix())}, "go", "run", nfpm, "package",
 		"--config", file, "--packager", format, "--target", r.name(arch, "."+format))
 	return err
+}
+
+// ownDirectories returns the directories that no other package shares. rpm removes a directory only
+// if the package lists it.
+func ownDirectories(tree []file) (dirs []string) {
+	for _, f := range tree {
+		for dir := path.Dir(f.dst); strings.Contains(dir+"/", "/quorate/"); dir = path.Dir(dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,16 +75,25 @@ func (r *release) make(archs []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(stage)) }()
-	shared, err := r.sharedFiles(stage)
+	dir := func(arch string) string { return filepath.Join(r.out, "quorate_"+r.version+"_linux_"+arch) }
+	for _, arch := range archs {
+		if err := r.build(dir(arch), "linux", arch); err != nil {
+			return err
+		}
+	}
+	native := dir(runtime.GOARCH)
+	if runtime.GOOS != "linux" || !slices.Contains(archs, runtime.GOARCH) {
+		native = filepath.Join(stage, "native")
+		if err := r.build(native, runtime.GOOS, runtime.GOARCH); err != nil {
+			return err
+		}
+	}
+	shared, err := r.sharedFiles(stage, native)
 	if err != nil {
 		return err
 	}
 	for _, arch := range archs {
-		dir := filepath.Join(r.out, "quorate_"+r.version+"_linux_"+arch)
-		if err := r.build(dir, arch); err != nil {
-			return err
-		}
-		tree := slices.Concat(programs(dir), shared)
+		tree := slices.Concat(programs(dir(arch)), shared)
 		slices.SortFunc(tree, func(a, b file) int { return cmp.Compare(a.dst, b.dst) })
 		for _, kind := range []struct {
 			name string

@@ -173,7 +173,7 @@ func (r *release) bill(arch string, tree []file) error {
 		Metadata: metadata{Time: r.date.Format(time.RFC3339), Component: own}}
 	modules, whole := map[string]*debug.Module{}, depends{Ref: own.Ref}
 	for _, f := range tree {
-		if f.mode&0o111 == 0 {
+		if !f.program {
 			continue
 		}
 		info, err := buildinfo.ReadFile(f.src)

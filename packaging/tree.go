@@ -12,27 +12,32 @@ import (
 
 // file is one of a package.
 type file struct {
-	src    string // empty: a directory
-	dst    string // on the host
-	mode   os.FileMode
-	config bool // root may change it, and an upgrade keeps that
+	src     string
+	dst     string // on the host
+	mode    os.FileMode
+	config  bool // root may change it, and an upgrade keeps that
+	program bool // a Go program
 }
 
 // programs are the files that differ between architectures.
 func programs(dir string) []file {
 	return []file{
-		{src: filepath.Join(dir, "clusterd"), dst: "/usr/sbin/clusterd", mode: 0o755},
-		{src: filepath.Join(dir, "clusterctl"), dst: "/usr/bin/clusterctl", mode: 0o755},
-		{src: filepath.Join(dir, "clusterlab"), dst: "/usr/bin/clusterlab", mode: 0o755},
+		{src: filepath.Join(dir, "clusterd"), dst: "/usr/sbin/clusterd", mode: 0o755, program: true},
+		{src: filepath.Join(dir, "clusterctl"), dst: "/usr/bin/clusterctl", mode: 0o755, program: true},
+		{src: filepath.Join(dir, "clusterlab"), dst: "/usr/bin/clusterlab", mode: 0o755, program: true},
 	}
 }
 
+// docDir has the layout of the source tree, so that the manual's relative links work.
 const docDir = "/usr/share/doc/quorate/"
 
+// zshCompletion is where Debian's zsh looks. Other distributions use site-functions.
+const zshCompletion = "/usr/share/zsh/vendor-completions/_clusterctl"
+
 // sharedFiles are all others: those of the sources, and what the programs themselves write into the
-// stage.
-func (r *release) sharedFiles(stage string) (all []file, err error) {
-	for from, to := range map[string]string{
+// stage. native is a directory with programs that this machine can run.
+func (r *release) sharedFiles(stage, native string) (all []file, err error) {
+	files := map[string]string{
 		"deploy/clusterd.service":        "/usr/lib/systemd/system/",
 		"deploy/quorate-scripts.service": "/usr/lib/systemd/system/",
 		"deploy/net-namespace.conf":      "/usr/share/quorate/",
@@ -42,13 +47,15 @@ func (r *release) sharedFiles(stage string) (all []file, err error) {
 		"deploy/lintian-overrides":       "/usr/share/lintian/overrides/quorate",
 		"deploy/quorate.tmpfiles":        "/usr/lib/tmpfiles.d/quorate.conf",
 		"deploy/apparmor/clusterd":       "/etc/apparmor.d/",
-		"docs/*.*":                       docDir + "docs/",
-		"docs/zh/*":                      docDir + "docs/zh/",
-		"docs/screens/*":                 docDir + "docs/screens/",
-		"examples/*.conf":                docDir + "examples/",
-		"README.md":                      docDir,
-		"CHANGELOG.md":                   docDir,
+	}
+	for _, pattern := range []string{
+		"README.md", "CHANGELOG.md", "docs/*.*", "docs/examples/*", "docs/screens/*", "docs/zh/*",
+		"examples/*.conf", "examples/*.sh", "deploy/prometheus/quorate.rules.yml",
+		"netns-tests/README.md", "netns-tests/scenarios/*.txt",
 	} {
+		files[pattern] = docDir + strings.TrimSuffix(pattern, path.Base(pattern))
+	}
+	for from, to := range files {
 		found, err := filepath.Glob(filepath.Join(r.root, from))
 		if err != nil || len(found) == 0 {
 			return nil, fmt.Errorf("%s: no files found (%v)", from, err)
@@ -58,7 +65,11 @@ func (r *release) sharedFiles(stage string) (all []file, err error) {
 			if strings.HasSuffix(to, "/") {
 				dst += filepath.Base(src)
 			}
-			all = append(all, file{src: src, dst: dst, mode: 0o644, config: strings.HasPrefix(dst, "/etc/")})
+			f := file{src: src, dst: dst, mode: 0o644, config: strings.HasPrefix(dst, "/etc/")}
+			if strings.HasSuffix(dst, ".sh") {
+				f.mode = 0o755
+			}
+			all = append(all, f)
 		}
 	}
 	add := func(dst string, text []byte) error {
@@ -66,7 +77,7 @@ func (r *release) sharedFiles(stage string) (all []file, err error) {
 		all = append(all, file{src: src, dst: dst, mode: 0o644})
 		return os.WriteFile(src, text, 0o644)
 	}
-	if err := r.generated(stage, add); err != nil {
+	if err := r.generated(stage, native, add); err != nil {
 		return nil, err
 	}
 	notices, err := r.notices()
@@ -82,19 +93,9 @@ func (r *release) sharedFiles(stage string) (all []file, err error) {
 	return all, add(docDir+"changelog.gz", packed([]byte(log)))
 }
 
-// generated adds manual pages and completions. They come from programs that this machine can run.
-func (r *release) generated(stage string, add func(string, []byte) error) error {
-	own := filepath.Join(stage, "own")
-	if err := os.Mkdir(own, 0o755); err != nil {
-		return err
-	}
-	flags := "-X quorate/internal/buildinfo.Version=" + r.version
-	if _, err := r.run(nil, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w "+flags, "-o",
-		own+"/",
-		"./cmd/..."); err != nil {
-		return err
-	}
-	ctl, pages := filepath.Join(own, "clusterctl"), filepath.Join(stage, "man")
+// generated adds the manual pages and completions that the programs in native write.
+func (r *release) generated(stage, native string, add func(string, []byte) error) error {
+	ctl, pages := filepath.Join(native, "clusterctl"), filepath.Join(stage, "man")
 	if _, err := r.run([]string{fmt.Sprintf("SOURCE_DATE_EPOCH=%d", r.date.Unix())}, ctl, "man",
 		pages); err != nil {
 		return err
@@ -115,7 +116,7 @@ func (r *release) generated(stage string, add func(string, []byte) error) error 
 	}
 	for shell, dst := range map[string]string{
 		"bash": "/usr/share/bash-completion/completions/clusterctl",
-		"zsh":  "/usr/share/zsh/vendor-completions/_clusterctl",
+		"zsh":  zshCompletion,
 		"fish": "/usr/share/fish/vendor_completions.d/clusterctl.fish",
 	} {
 		text, err := r.run(nil, ctl, "completion", shell)

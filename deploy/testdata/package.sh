@@ -99,6 +99,7 @@ until_ 20 test -s /tmp/notified
 cat /tmp/notified
 grep -q -v " ok$" /tmp/notified && fail "a notify script lacks a right"
 until_ 20 clusterctl status
+systemctl reload clusterd || fail "reload"
 clusterctl status
 clusterctl doctor
 systemd-analyze --no-pager security clusterd.service | tail -1
