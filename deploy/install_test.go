@@ -133,6 +133,7 @@ func testInstalled(t *testing.T, root, deb, rpm, tar string) {
 
 			if c.upgrade == "" {
 				refused("make -C clone install", "another installation provides /usr/lib/systemd")
+				on(c.install + " && systemctl reload quorate-scripts && clusterd --upgrade")
 				return
 			}
 			if c.host == "clone" {

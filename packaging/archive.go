@@ -53,6 +53,14 @@ func writeTar(to io.Writer, tree []file, date time.Time) error {
 		if err := mkdir(path.Dir(name)); err != nil {
 			return err
 		}
+		if f.src == "" {
+			made[name] = true
+			if err := w.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: int64(f.mode),
+				ModTime: date}); err != nil {
+				return err
+			}
+			continue
+		}
 		text, err := os.ReadFile(f.src)
 		if err != nil {
 			return err
@@ -173,6 +181,7 @@ func (r *release) imageFiles(stage string, tree []file) ([]byte, error) {
 		}
 		inside = append(inside, file{src: src, dst: "/etc/" + name, mode: 0o644})
 	}
+	inside = append(inside, file{dst: "/tmp", mode: 0o1777}) // for push --plan and the demo
 	slices.SortFunc(inside, func(a, b file) int { return strings.Compare(a.dst, b.dst) })
 	var content bytes.Buffer
 	err := writeTar(&content, inside, r.date)

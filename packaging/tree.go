@@ -12,7 +12,7 @@ import (
 
 // file is one of a package.
 type file struct {
-	src     string
+	src     string // empty: a directory
 	dst     string // on the host
 	mode    os.FileMode
 	config  bool // root may change it, and an upgrade keeps that

@@ -33,5 +33,10 @@ podman exec clusterd clusterctl wait --for=healthy --timeout 20s || podman exec 
 podman exec clusterd clusterctl push /etc/quorate/vip.conf
 podman exec clusterd clusterctl wait --for=vip=192.168.2.240=d1 --timeout 20s
 ip -o addr show dev eth0 | grep 192.168.2.240
+# This runs clusterlab, and needs a temporary directory.
+sed 's/virtual_router_id 51/&\n    priority 120/' "$dir/etc/vip.conf" >"$dir/etc/next.conf"
+podman exec clusterd clusterctl push --plan /etc/quorate/next.conf >"$dir/plan"
+if grep "not simulated" "$dir/plan"; then exit 1; fi
+cat "$dir/plan"
 podman stop clusterd
 ! ip -o addr show dev eth0 | grep 192.168.2.240
