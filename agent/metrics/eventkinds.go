@@ -23,6 +23,7 @@ var eventKinds = []node.EventKind{
 	"clock.jumped",
 	"clock.skewed",
 	"cluster.given-up",
+	"cluster.upgrading",
 	"config.applied",
 	"config.failed",
 	"config.renamed",
