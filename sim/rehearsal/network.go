@@ -333,6 +333,8 @@ func (o *operator) findServers() {
 		}
 		if i := slices.Index(o.servers, last.Addr.V); i >= 0 {
 			o.unserved, o.checked = "", len(last.Checks) > 0
+			o.only = len(v.RealServers) == 1
+			o.connects = !slices.ContainsFunc(last.Checks, func(c *config.Check) bool { return c.Kind != "TCP_CHECK" })
 			o.service, o.victim = netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V)).String(),
 				fmt.Sprintf("rs%d", i+1)
 			return

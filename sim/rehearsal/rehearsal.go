@@ -39,6 +39,8 @@ type operator struct {
 	victim   string // one of its real servers
 	unserved string // why there is none, if there are services
 	checked  bool   // the real server that fails has a check
+	only     bool   // and the service has no other real server
+	connects bool   // and all of its checks are TCP_CHECKs
 	world    string
 	head     []string
 }

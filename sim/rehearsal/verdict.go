@@ -484,6 +484,11 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	case lost[1] > 0 && !c.o.checked:
 		return "fail", "connections are lost while the fault lasts, because the real server has no health " +
 			"check: add TCP_CHECK or HTTP_GET"
+	case lost[1] > 0 && c.o.only:
+		return "warn", "connections are lost while the fault lasts, because the service has only one real server"
+	case lost[1] > 0 && c.o.connects:
+		return "warn", "connections are lost while the fault lasts, because TCP_CHECK does not detect it: use a " +
+			"check that waits for a response, such as HTTP_GET"
 	case lost[1] > 0:
 		return "warn", "no health check detects the failure, and connections are lost while the fault lasts"
 	case lost[0] == 1:
