@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"quorate/config"
@@ -179,7 +180,7 @@ var fieldKeywords = map[string]string{
 	"SMTPAlert": "smtp_alert", "AuthHMAC": "auth_hmac",
 	"Strict": "strict_mode", "ConnectIP": "connect_ip", "BindTo": "bindto", "Members": "group",
 	"Headers": "http_header", "Webhooks": "webhook", "Proxy": "proxy_protocol", "Command": "script",
-	"DeadIntervals": "dead_interval",
+	"DeadIntervals": "dead_interval", "URLs": "url", "Codes": "status_code",
 }
 
 // keywordOf turns a field name into the keyword it was read from: AdvertInt is advert_int.
@@ -224,6 +225,11 @@ func show(v reflect.Value) string {
 			out += " use_vmac"
 		}
 		return out
+	case [2]int: // a range of status codes
+		if x[0] == x[1] {
+			return strconv.Itoa(x[0])
+		}
+		return fmt.Sprintf("%d-%d", x[0], x[1])
 	case config.Route:
 		return x.Text
 	case config.Rule:
