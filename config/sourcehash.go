@@ -6,25 +6,29 @@ import "fmt"
 // (CONFIG_IP_VS_SH_TAB_BITS=8).
 const shSlots = 256
 
-// checkSourceHash warns about real servers that sh leaves without clients. The kernel gives each
+// checkSourceHash warns if sh gives a real server less than half of its share. The kernel gives each
 // server as many slots as its weight, starting with the last one in the file, until the table is full.
+// The first server with a weight therefore loses most.
 func (c *ctx) checkSourceHash(v *VirtualServer) {
 	if v.LBAlgo.V != "sh" {
 		return
 	}
-	slots, idle := 0, 0
-	for i := len(v.RealServers) - 1; i >= 0; i-- {
-		w := v.RealServers[i].Weight
+	var first *RealServer
+	var weight, total, taken int64 // taken: slots of the servers after first
+	for _, r := range v.RealServers {
+		w := r.Weight
 		inherit(&w, 1, v.Weight)
-		if slots >= shSlots && w.V > 0 {
-			idle++
+		total += int64(w.V)
+		if first != nil {
+			taken += int64(max(w.V, 1))
+		} else if w.V > 0 {
+			first, weight = r, int64(w.V)
 		}
-		slots += min(max(w.V, 1), shSlots)
 	}
-	if idle > 0 {
+	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		c.warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"%d of %d real servers of virtual_server %s get no clients: sh has %d slots and gives each server "+
-				"as many as its weight", idle, len(v.RealServers), v, shSlots)
+			"real server %s gets %d of the %d slots of sh, because the weights of virtual_server %s add "+
+				"up to %d", first, slots, shSlots, v, total)
 	}
 }
