@@ -266,6 +266,9 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 		return MigrateResult{}, req.Etcd.Prepare(ctx)
 	}
 	st, err := s.openStore()
+	if err != nil && !s.storeFailed() { // the same command on another director may have started that
+		st, err = s.reopened(ctx, func(storage.Store) bool { return true })
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -228,11 +228,19 @@ func (s *Server) openStore() (storage.Store, error) {
 	}
 	if s.store == nil {
 		return nil, api.Errorf(api.CodeStore, "the store of %s is not open: %s", s.id.Load().Name,
-			s.storeErr).
+			cmp.Or(s.storeErr, "it is being opened")).
 			WithHint("VRRP and health checks continue with the last configuration; the store reopens " +
 				"automatically once the cause is fixed")
 	}
 	return s.store, nil
+}
+
+// storeFailed reports whether an error keeps the store closed. Without one, it is closed only for a
+// moment, while the director follows a migration.
+func (s *Server) storeFailed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.storeErr != "" || s.removed != nil
 }
 
 // stillMay judges who wants to change something by the present lists of members and users: this
