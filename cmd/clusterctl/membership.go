@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
+	"quorate/agent/backup"
 	"quorate/agent/enroll"
 	"quorate/agent/identity"
 	"quorate/api"
@@ -116,13 +116,17 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 }
 
 // sayMade tells of the first director of a new cluster, and how the next one joins.
-func (c *cli) sayMade(res *enroll.InitResult, o enroll.InitOptions, next string, more map[string]any) error {
+func (c *cli) sayMade(res *enroll.InitResult, o enroll.InitOptions, next string, plan *backup.Plan) error {
 	id := res.Identity
-	fields := map[string]any{"cluster": id.Cluster, "name": id.Name, "address": id.Address,
-		"state_dir": o.StateDir,
-		"token":     res.Token, "token_expires": res.Expires}
-	maps.Copy(fields, more)
-	return c.Print(fields,
+	return c.Print(struct {
+		Cluster      api.ClusterInfo `json:"cluster"`
+		Name         string          `json:"name"`
+		Address      string          `json:"address"`
+		StateDir     string          `json:"state_dir"`
+		Token        string          `json:"token"`
+		TokenExpires time.Time       `json:"token_expires"`
+		*backup.Plan                 // only after a restore
+	}{id.Cluster, id.Name, id.Address, o.StateDir, res.Token, res.Expires, plan},
 		func(w io.Writer) {
 			console.Say(w, "cluster %s: this host is %s at %s (state in %s)\n\n", id.Cluster.Name,
 				id.Name, id.Address, o.StateDir)

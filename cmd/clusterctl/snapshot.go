@@ -356,7 +356,7 @@ what the old cluster used.`,
 				console.Say(c.Out, "\n")
 			}
 			c.sayUnfit(res.Unfit)
-			return c.sayMade(res, o, next(), map[string]any{"restored": plan.Restored, "left_out": plan.LeftOut})
+			return c.sayMade(res, o, next(), &plan)
 		}}
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
 	unrestrictedFlag(cmd, &unrestricted)
