@@ -59,8 +59,9 @@ func (f *fixture) upgraded(ms ...*member) {
 	}
 }
 
-// waitsFor waits until status names the directors that are not upgraded, and returns the remedy.
-func (f *fixture) waitsFor(m *member, names string) (todo string) {
+// waitsFor waits until status names the directors that are not upgraded, with a remedy that ends as
+// given. Each director updates its remedy by itself, once it has noticed the quorum.
+func (f *fixture) waitsFor(m *member, names, remedy string) {
 	f.Helper()
 	eventually(f, "status on "+m.name+" names "+names, func() error {
 		s, err := health.Of(f.Context(), m.Client)
@@ -68,7 +69,8 @@ func (f *fixture) waitsFor(m *member, names string) (todo string) {
 			return err
 		}
 		for _, p := range s.Problems {
-			if todo = p.Todo; strings.Contains(p.Text, "upgrade from 506b534 is waiting for "+names+";") {
+			if strings.Contains(p.Text, "upgrade from 506b534 is waiting for "+names+";") &&
+				strings.HasSuffix(p.Todo, remedy) {
 				return nil
 			}
 		}
@@ -77,7 +79,6 @@ func (f *fixture) waitsFor(m *member, names string) (todo string) {
 	if _, err := os.Stat(filepath.Join(m.dir, firstRelease, "ca.crt")); err != nil {
 		f.Errorf("the old files are gone before the upgrade is complete: %v", err)
 	}
-	return todo
 }
 
 // authority returns the CA from the raft snapshot of the unconverted d1, and its key as stored there.
@@ -200,14 +201,10 @@ func upgradeWithALateDirector(t *testing.T) {
 	f.skew += 20 * 365 * 24 * time.Hour
 	d1 := f.start("d1")
 	f.hasHistory(d1, 4)
-	if todo := f.waitsFor(d1, "d2, d3"); todo != "on d2, d3: install this release, then systemctl restart clusterd" {
-		t.Errorf("without a quorum the remedy is %q", todo)
-	}
+	f.waitsFor(d1, "d2, d3", "on d2, d3: install this release, then systemctl restart clusterd")
 	d2 := f.start("d2")
 	f.pushes(d2, 5, d1, d2)
-	if todo := f.waitsFor(d2, "d3"); !strings.HasSuffix(todo, "clusterctl member remove d3") {
-		t.Errorf("the remedy is %q", todo)
-	}
+	f.waitsFor(d2, "d3", "clusterctl member remove d3")
 	d1.stop()
 	d1 = f.start("d1")
 	d3 := f.start("d3")
@@ -223,7 +220,7 @@ func upgradeWithALostDirector(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			f := openFixture(t, firstRelease)
 			ms := []*member{f.start("d1"), f.start("d2")}
-			f.waitsFor(ms[0], "d3")
+			f.waitsFor(ms[0], "d3", "")
 			eventually(t, "d1 and d2 have replaced their keys", func() error {
 				return second(os.Stat(filepath.Join(ms[0].dir, firstRelease, "tokens-revoked")))
 			})
@@ -255,7 +252,7 @@ func upgradeWithALostDirector(t *testing.T) {
 func upgradeWithALostMajority(t *testing.T) {
 	f := openFixture(t, firstRelease)
 	d1 := f.start("d1")
-	f.waitsFor(d1, "d2, d3")
+	f.waitsFor(d1, "d2, d3", "")
 	if _, err := d1.Recover(t.Context(), []string{"d2", "d3"}, true); err != nil {
 		t.Fatal(err)
 	}

@@ -30,14 +30,11 @@ func TestRelease(t *testing.T) {
 	t.Run("formats", func(t *testing.T) { testFormats(t, file("deb"), file("rpm"), file("tar.gz")) })
 	t.Run("installer", func(t *testing.T) { testInstaller(t, file("tar.gz")) })
 	t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
+	t.Run("installed", func(t *testing.T) { testInstalled(t, root, file("deb"), file("rpm"), file("tar.gz")) })
 	// The one computes while the other waits.
 	t.Run("reproducible", func(t *testing.T) {
 		t.Parallel()
 		testReproducible(t, root, here, version)
-	})
-	t.Run("installed", func(t *testing.T) {
-		t.Parallel()
-		testInstalled(t, root, file("deb"), file("rpm"), file("tar.gz"))
 	})
 	t.Run("host", func(t *testing.T) {
 		t.Parallel()

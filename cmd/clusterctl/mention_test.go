@@ -13,6 +13,9 @@ import (
 func TestCommandsExist(t *testing.T) {
 	root, found := (&cli{}).root(), 0
 	err := manual.Everywhere("../..", func(path string, m manual.Mention, strict bool) {
+		if strings.Contains(path, "internal/compat/") { // it runs wrong commands to record their exit status
+			return
+		}
 		found++
 		if err := manual.Check(root, m.Words, strict); err != nil {
 			t.Errorf("%s:%d: clusterctl %s: %v", path, m.Line, strings.Join(m.Words, " "), err)
