@@ -40,7 +40,7 @@ func connectTLS(ctx context.Context, c *config.Check, u *config.URL) (io.ReadWri
 		return conn, hangUp, nil
 	}
 	return nil, nil, fmt.Errorf("%w; the server needs a client certificate, or shares no cipher or group with the "+
-		"check: enable AES or ChaCha20, and X25519 or P-256, on it", err)
+		"check: enable AES or ChaCha20, and ECDHE with X25519 or P-256, on it", err)
 }
 
 func serverName(c *config.Check, u *config.URL) string {

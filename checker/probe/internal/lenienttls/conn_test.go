@@ -141,14 +141,13 @@ func flight(suite uint16, exchange []byte) (records []byte) {
 }
 
 func TestLimits(t *testing.T) {
-	large := vector(2, bytes.Repeat([]byte{0xff}, 20000))
 	for want, data := range map[string][]byte{
-		"DH group has more than 16384 bits": flight(0x009e, slices.Concat(large, vector(2, []byte{2}), large)),
-		"malformed handshake message":       flight(0x009e, slices.Concat(vector(2), vector(2), vector(2))),
-		"message of more than 256 KiB":      flight(0x009e, make([]byte, 1<<20)),
-		"no usable RSA key":                 flight(0x009c, nil),
-		"was not offered":                   flight(0x0005, nil),
-		"is not a TLS record":               []byte("HTTP/1.1 400 Bad Request\r\n"),
+		"0x009e, which was not offered": flight(0x009e, nil), // DHE
+		"malformed handshake message":   flight(0xc02f, nil),
+		"message of more than 256 KiB":  flight(0xc02f, make([]byte, 1<<20)),
+		"no usable RSA key":             flight(0x009c, nil),
+		"was not offered":               flight(0x0005, nil),
+		"is not a TLS record":           []byte("HTTP/1.1 400 Bad Request\r\n"),
 	} {
 		if _, err := Client(replay{bytes.NewReader(data)}, Config{}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
@@ -166,7 +165,6 @@ func FuzzHandshake(f *testing.F) {
 		}
 		f.Add(wire.read[:2000])
 	}
-	f.Add(flight(0x009e, slices.Concat(vector(2, []byte{23}), vector(2, []byte{5}), vector(2, []byte{8}))))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		config := Config{Certificate: func() (*tls.Certificate, error) { return &client, nil }}
 		if _, err := Client(replay{bytes.NewReader(data)}, config); err == nil {

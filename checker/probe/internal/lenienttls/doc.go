@@ -3,7 +3,7 @@
 // It does not authenticate the server, so it must never be used for anything but health checks.
 //
 // keepalived does not verify certificates, and OpenSSL accepts much that crypto/tls refuses even with
-// InsecureSkipVerify: DHE cipher suites, negative serial numbers, malformed extensions, short RSA keys, RSA-PSS and
+// InsecureSkipVerify: some CBC suites, negative serial numbers, malformed extensions, short RSA keys, RSA-PSS and
 // Ed448 keys. crypto/tls can relax a few of these, but only for the whole process. This client skips the server's
 // certificate and signature instead, which prove nothing without a trust anchor. It reads the certificate only to
 // extract the key for RSA key exchange. It verifies the Finished message and the integrity of every record.

@@ -20,7 +20,6 @@ type keyExchange int
 const (
 	kxTLS13 keyExchange = iota
 	kxECDHE
-	kxDHE
 	kxRSA
 )
 
@@ -41,7 +40,7 @@ type suite struct {
 	hash   crypto.Hash // of the CBC record MAC; SHA-384 also replaces SHA-256 in the handshake
 }
 
-// suites are those of OpenSSL 3's default list that need no pre-shared secret, in order of preference.
+// suites are those of OpenSSL 3's default list that need neither DHE nor a pre-shared secret, in order of preference.
 var suites = []suite{
 	{0x1301, kxTLS13, modeGCM, 16, crypto.SHA256},
 	{0x1302, kxTLS13, modeGCM, 32, crypto.SHA384},
@@ -60,13 +59,6 @@ var suites = []suite{
 	{0xc028, kxECDHE, modeCBC, 32, crypto.SHA384},
 	{0xc013, kxECDHE, modeCBC, 16, crypto.SHA1},
 	{0xc014, kxECDHE, modeCBC, 32, crypto.SHA1},
-	{0x009e, kxDHE, modeGCM, 16, crypto.SHA256},
-	{0x009f, kxDHE, modeGCM, 32, crypto.SHA384},
-	{0xccaa, kxDHE, modeChaCha, 32, crypto.SHA256},
-	{0x0067, kxDHE, modeCBC, 16, crypto.SHA256},
-	{0x006b, kxDHE, modeCBC, 32, crypto.SHA256},
-	{0x0033, kxDHE, modeCBC, 16, crypto.SHA1},
-	{0x0039, kxDHE, modeCBC, 32, crypto.SHA1},
 	{0x009c, kxRSA, modeGCM, 16, crypto.SHA256},
 	{0x009d, kxRSA, modeGCM, 32, crypto.SHA384},
 	{0x003c, kxRSA, modeCBC, 16, crypto.SHA256},

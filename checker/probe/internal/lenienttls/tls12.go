@@ -6,7 +6,6 @@ import (
 	"crypto/subtle"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"math/big"
 	"slices"
 
@@ -14,7 +13,7 @@ import (
 	"golang.org/x/crypto/cryptobyte/asn1"
 )
 
-// Limits on the numbers that a server may choose, which bound the CPU time of a handshake.
+// Limits on the RSA key of a server, which bound the CPU time of a handshake.
 const (
 	maxModulusBits  = 16384
 	maxExponentBits = 512
@@ -82,31 +81,9 @@ func (h *handshakeState) exchangeKeys(flight map[byte]cryptobyte.String) (premas
 		}
 		premaster, body, err = h.sharedSecret(params, (*cryptobyte.String).ReadUint8LengthPrefixed)
 		return premaster, vector(1, body), err
-	case kxDHE:
-		return exchangeDHE(params)
 	default:
 		return exchangeRSA(flight[typeCertificate])
 	}
-}
-
-func exchangeDHE(params cryptobyte.String) (premaster, body []byte, err error) {
-	var p, g, peer big.Int
-	for _, n := range []*big.Int{&p, &g, &peer} {
-		var b cryptobyte.String
-		if !params.ReadUint16LengthPrefixed(&b) {
-			return nil, nil, errMalformed
-		}
-		n.SetBytes(b)
-	}
-	if p.BitLen() > maxModulusBits {
-		return nil, nil, fmt.Errorf("the server's DH group has more than %d bits", maxModulusBits)
-	}
-	if g.Cmp(&p) >= 0 || peer.Cmp(&p) >= 0 {
-		return nil, nil, errMalformed
-	}
-	private := new(big.Int).SetBytes(random(maxExponentBits / 8))
-	public := new(big.Int).Exp(&g, private, &p).FillBytes(make([]byte, (p.BitLen()+7)/8))
-	return new(big.Int).Exp(&peer, private, &p).Bytes(), vector(2, public), nil
 }
 
 // exchangeRSA encrypts a premaster secret as in RFC 8017, section 7.2.1. crypto/rsa refuses keys under 1024 bits.
