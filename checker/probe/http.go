@@ -76,9 +76,10 @@ func get(ctx context.Context, c *config.Check, u *config.URL, hashed bool, use f
 	if c.Kind != "SSL_GET" {
 		return fetch(dialSteady(ctx, c))
 	}
-	err := fetch(connectTLS(ctx, c, u))
+	d := tlsDialer{check: c}
+	err := fetch(d.connect(ctx, u))
 	if rejectedAfterHandshake(err) {
-		err = fetch(handshake(ctx, c, lenientTLS(c, u)))
+		err = fetch(d.handshake(ctx, lenientTLS(c, u)))
 	}
 	return err
 }

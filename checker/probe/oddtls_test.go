@@ -64,7 +64,7 @@ func (s *oddSite) opensslServer(args string) netip.AddrPort {
 
 // renegotiatingServer asks for a client certificate after the request, and responds when it has one, as IIS and Apache
 // do. It controls one openssl s_server per connection through that program's standard input.
-func (s *oddSite) renegotiatingServer(args string) netip.AddrPort {
+func (s *oddSite) renegotiatingServer(args string, times int) netip.AddrPort {
 	return serveTCP(s, "127.0.0.1:0", func(client *net.TCPConn) {
 		cmd := exec.CommandContext(s.Context(), "openssl",
 			strings.Fields("s_server -accept 127.0.0.1:0 -naccept 1 -tls1_2 -state -no_resumption_on_reneg "+args)...)
@@ -89,15 +89,41 @@ func (s *oddSite) renegotiatingServer(args string) netip.AddrPort {
 		}
 		defer func() { _ = server.Close() }()
 		var relays sync.WaitGroup
-		go func() { _, _ = io.Copy(server, client) }()
+		go func() {
+			_, _ = io.Copy(server, client)
+			_ = server.Close()
+		}()
 		relays.Go(func() { _, _ = io.Copy(client, server) })
 		await("Host: ")
-		_, _ = io.WriteString(in, "R\n")
-		await("SSL_accept:SSLv3/TLS read certificate verify")
-		await("SSL_accept:SSLv3/TLS write finished")
+		for i := range times {
+			_, _ = io.WriteString(in, "R\n")
+			if i == 0 { // s_server asks for the certificate only once
+				await("SSL_accept:SSLv3/TLS read certificate verify")
+			}
+			await("SSL_accept:SSLv3/TLS write finished")
+		}
 		_, _ = io.WriteString(in, statusOK+"\r\n")
 		_ = in.Close() // s_server then closes the connection
 		relays.Wait()
+	})
+}
+
+// withoutAlert relays to a server, but closes the connection if the server's first record is an alert.
+func (s *oddSite) withoutAlert(at netip.AddrPort) netip.AddrPort {
+	return serveTCP(s, "127.0.0.1:0", func(client *net.TCPConn) {
+		server, err := net.Dial("tcp", at.String())
+		if err != nil {
+			return
+		}
+		go func() {
+			_, _ = io.Copy(server, client)
+			_ = server.Close()
+		}()
+		const alert = 21
+		r := bufio.NewReader(server)
+		if head, err := r.Peek(1); err == nil && head[0] != alert {
+			_, _ = io.Copy(client, r)
+		}
 	})
 }
 
@@ -171,8 +197,12 @@ func (s *oddSite) addOpenSSLServers() {
 	add("client certificate from another issuer", bothDown, usual+"-Verify 3 -verify_return_error -CAfile usual.crt")
 	get("response during renegotiation", bothUp, "/reneg", usual+"-tls1_2")
 	for name, cert := range map[string]string{"renegotiation": usual, "renegotiation, negative serial": negative} {
-		s.add("tls/"+name, bothUp, s.renegotiatingServer(cert), "SSL_GET", "url {;path /;}")
+		s.add("tls/"+name, bothUp, s.renegotiatingServer(cert, 1), "SSL_GET", "url {;path /;}")
 	}
+	s.add("tls/4 renegotiations", bothUp, s.renegotiatingServer(usual, 4), "SSL_GET", "url {;path /;}")
+	s.add("tls/5 renegotiations", onlyKeepalivedUp, s.renegotiatingServer(usual, 5), "SSL_GET", "url {;path /;}")
+	s.add("tls/AES256-SHA384 only, no alert", onlyKeepalivedUp,
+		s.withoutAlert(s.opensslServer(usual+"-tls1_2 -cipher ECDHE-RSA-AES256-SHA384")), "SSL_GET", "url {;path /;}")
 }
 
 func (s *oddSite) addGoTLSServers(key *rsa.PrivateKey) {
@@ -237,6 +267,15 @@ func (s *oddSite) addGoTLSServers(key *rsa.PrivateKey) {
 	add("post-quantum key exchange only", onlyOursUp, with(func(c *tls.Config) {
 		c.MinVersion, c.CurvePreferences = tls.VersionTLS13, []tls.CurveID{tls.X25519MLKEM768}
 	}), "", page, closeNotify)
+	otherKey, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		s.Fatal(err)
+	}
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		add("key of another certificate, "+tls.VersionName(version), bothDown, with(func(c *tls.Config) {
+			c.MaxVersion, c.Certificates[0].PrivateKey = version, otherKey
+		}), "", page, closeNotify)
+	}
 	add("no close_notify", bothUp, chain(expired), "", page)
 	add("reset after the body", bothUp, chain(expired), "", page, pause, pause, pause, reset)
 	add("reset after a wrong body", bothDown, chain(expired), "", statusOK+"\r\nwe", pause, reset)

@@ -9,6 +9,9 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
+	"syscall"
+	"time"
 
 	"quorate/checker/probe/internal/lenienttls"
 	"quorate/config"
@@ -26,17 +29,24 @@ var classicalGroups = []tls.CurveID{tls.X25519, tls.CurveP256, tls.CurveP384, tl
 // handshaker starts TLS on a connection.
 type handshaker func(net.Conn) (io.ReadWriteCloser, error)
 
-// connectTLS tries crypto/tls first. If the handshake fails although the server responds, it connects again with
+// tlsDialer makes the connections for one request. They share one totalTime.
+type tlsDialer struct {
+	check *config.Check
+	end   time.Time // set by the first connection
+}
+
+// connect tries crypto/tls first. If the handshake fails although the server responds, it connects again with
 // lenienttls, and last with post-quantum key exchange.
-func connectTLS(ctx context.Context, c *config.Check, u *config.URL) (io.ReadWriter, func(), error) {
-	conn, hangUp, err := handshake(ctx, c, standardTLS(c, u, classicalGroups))
-	if worthRetrying(err) {
-		conn, hangUp, err = handshake(ctx, c, lenientTLS(c, u))
+func (d *tlsDialer) connect(ctx context.Context, u *config.URL) (io.ReadWriter, func(), error) {
+	c := d.check
+	conn, hangUp, err := d.handshake(ctx, standardTLS(c, u, classicalGroups))
+	if worthRetrying(err, serverName(c, u)) {
+		conn, hangUp, err = d.handshake(ctx, lenientTLS(c, u))
 	}
 	if !noCommonParameters(err) {
 		return conn, hangUp, err
 	}
-	if conn, hangUp, again := handshake(ctx, c, standardTLS(c, u, nil)); again == nil {
+	if conn, hangUp, again := d.handshake(ctx, standardTLS(c, u, nil)); again == nil {
 		return conn, hangUp, nil
 	}
 	return nil, nil, fmt.Errorf("%w; the server needs a client certificate, or shares no cipher or group with the "+
@@ -59,7 +69,9 @@ func lenientTLS(c *config.Check, u *config.URL) handshaker {
 
 func standardTLS(c *config.Check, u *config.URL, groups []tls.CurveID) handshaker {
 	config := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, ServerName: serverName(c, u),
-		CurvePreferences: groups, Renegotiation: tls.RenegotiateFreelyAsClient,
+		CurvePreferences: groups,
+		// crypto/tls has no other limit, and each renegotiation may use the client's key. lenienttls allows a few more.
+		Renegotiation: tls.RenegotiateOnceAsClient,
 		// OpenSSL sends its certificate even if the server does not list the issuer.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return clientCertificate(c.HTTP.TLS)
@@ -79,11 +91,16 @@ type handshakeError struct{ cause error }
 func (e handshakeError) Error() string { return "TLS: " + e.cause.Error() }
 func (e handshakeError) Unwrap() error { return e.cause }
 
-func handshake(ctx context.Context, c *config.Check, start handshaker) (io.ReadWriter, func(), error) {
+func (d *tlsDialer) handshake(ctx context.Context, start handshaker) (io.ReadWriter, func(), error) {
+	c := d.check
 	raw, hangUp, err := dialSteady(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
+	if d.end.IsZero() {
+		d.end = raw.end
+	}
+	raw.end = d.end
 	conn, err := start(raw)
 	if err != nil {
 		if tcp, ok := raw.Conn.(*net.TCPConn); ok && c.Bind != nil && c.Bind.Port.V != 0 {
@@ -98,15 +115,23 @@ func handshake(ctx context.Context, c *config.Check, start handshaker) (io.ReadW
 	}, nil
 }
 
-// worthRetrying is false for timeouts, so that a hung server is detected as early as with keepalived.
-func worthRetrying(err error) bool {
+// worthRetrying reports whether lenienttls may succeed where crypto/tls has failed. A server that hangs or closes the
+// connection is down, and must be detected as early and as cheaply as with keepalived.
+func worthRetrying(err error, serverName string) bool {
 	var netErr net.Error
-	return errors.As(err, &handshakeError{}) && !errors.As(err, &tls.RecordHeaderError{}) &&
-		!errors.As(err, new(limitError)) && (!errors.As(err, &netErr) || !netErr.Timeout())
+	switch {
+	case !errors.As(err, &handshakeError{}), errors.As(err, &tls.RecordHeaderError{}), errors.As(err, new(limitError)),
+		errors.As(err, new(*sslError)), errors.As(err, &netErr) && netErr.Timeout():
+		return false
+	case isEOF(err), errors.As(err, new(syscall.Errno)):
+		// crypto/tls omits an IP address from SNI, and the server may insist on it.
+		return net.ParseIP(strings.Trim(serverName, "[]")) != nil
+	}
+	return true
 }
 
 // rejectedAfterHandshake reports whether crypto/tls aborted an established connection. It does so if a server starts
-// to renegotiate and responds without waiting for the result.
+// to renegotiate and responds without waiting for the result, or renegotiates twice.
 func rejectedAfterHandshake(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "local error" && !errors.As(err, &handshakeError{})

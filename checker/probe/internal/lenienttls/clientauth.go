@@ -28,8 +28,11 @@ func chooseSigner(key crypto.Signer, version uint16, accepted cryptobyte.String)
 			return &signer{key: key, opts: crypto.MD5SHA1}
 		}
 		candidates = []signer{
-			{key, tls.PSSWithSHA256, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash, Hash: crypto.SHA256}},
-			{key, tls.PKCS1WithSHA256, crypto.SHA256}, {key, tls.PKCS1WithSHA1, crypto.SHA1}}
+			{key, tls.PSSWithSHA256, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthEqualsHash, Hash: crypto.SHA256}}}
+		if version == tls.VersionTLS12 {
+			candidates = append(candidates, signer{key, tls.PKCS1WithSHA256, crypto.SHA256},
+				signer{key, tls.PKCS1WithSHA1, crypto.SHA1})
+		}
 	case *ecdsa.PublicKey:
 		if version < tls.VersionTLS12 {
 			return &signer{key: key, opts: crypto.SHA1}

@@ -23,7 +23,10 @@ const (
 	maxRecord         = 1<<14 + 2048 // RFC 5246, section 6.2.3
 	maxMessage        = 256 << 10    // one handshake message
 	maxRenegotiations = 4
+	maxIdle           = 32 // empty records, warnings, session tickets and the like between two records of data
 )
+
+var errIdle = fmt.Errorf("the server sent more than %d TLS records without data", maxIdle)
 
 // Config is what the client tells the server.
 type Config struct {
@@ -45,6 +48,8 @@ type Conn struct {
 	data     []byte // application data that was received but not yet read
 	finished []byte // our last Finished value, for renegotiation (RFC 5746)
 
+	established    bool // the first handshake is complete
+	idle           int  // see maxIdle
 	renegotiations int
 	err            error // ends reading
 }
@@ -55,6 +60,7 @@ func Client(raw io.ReadWriteCloser, config Config) (*Conn, error) {
 	if err := c.handshake(); err != nil {
 		return nil, err
 	}
+	c.established = true
 	return c, nil
 }
 
@@ -93,28 +99,38 @@ func (c *Conn) readRecord() (byte, error) {
 		return 0, err
 	}
 	if kind == recordChangeCipher && c.version == tls.VersionTLS13 {
-		return kind, nil // sent only for middleboxes, and never encrypted
+		return kind, c.countIdle() // sent only for middleboxes, and never encrypted
 	}
 	kind, content, err := c.in.open(kind, payload)
 	switch {
 	case err != nil:
 		return 0, err
-	case kind == recordHandshake:
+	case kind == recordHandshake && len(content) > 0:
 		c.messages = append(c.messages, content...)
-	case kind == recordData && c.in.version != 0:
-		c.data = append(c.data, content...)
-	case kind == recordChangeCipher:
+	case kind == recordData && len(content) > 0 && c.established:
+		c.data, c.idle = append(c.data, content...), 0
+	case kind == recordChangeCipher || len(content) == 0:
+		return kind, c.countIdle()
 	case kind != recordAlert || len(content) != 2:
 		return 0, errors.New("the server sent an unexpected TLS record")
 	case content[1] == 0: // close_notify
 		return 0, io.EOF
 	case content[0] != 1: // not a warning
 		return 0, fmt.Errorf("remote error: %w", tls.AlertError(content[1]))
+	default:
+		return kind, c.countIdle()
 	}
 	if len(c.messages)+len(c.data) > maxMessage+maxRecord {
 		return 0, fmt.Errorf("the server sent a handshake message of more than %d KiB", maxMessage>>10)
 	}
 	return kind, nil
+}
+
+func (c *Conn) countIdle() error {
+	if c.idle++; c.idle > maxIdle {
+		return errIdle
+	}
+	return nil
 }
 
 // readMessage returns the next handshake message, with its four-byte header.
@@ -152,6 +168,9 @@ func (c *Conn) Read(b []byte) (int, error) {
 
 func (c *Conn) afterHandshake() error {
 	message, err := c.readMessage()
+	if err == nil {
+		err = c.countIdle()
+	}
 	switch {
 	case err != nil:
 	case message[0] == typeHelloRequest && c.version < tls.VersionTLS13:

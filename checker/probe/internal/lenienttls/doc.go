@@ -4,9 +4,9 @@
 //
 // keepalived does not verify certificates, and OpenSSL accepts much that crypto/tls refuses even with
 // InsecureSkipVerify: some CBC suites, negative serial numbers, malformed extensions, short RSA keys, RSA-PSS and
-// Ed448 keys. crypto/tls can relax a few of these, but only for the whole process. This client skips the server's
-// certificate and signature instead, which prove nothing without a trust anchor. It reads the certificate only to
-// extract the key for RSA key exchange. It verifies the Finished message and the integrity of every record.
+// Ed448 keys. crypto/tls can relax a few of these, but only for the whole process. This client reads only
+// the public key from the server's certificate. It verifies the handshake signature if the standard library supports
+// that key, and it always verifies the Finished message and the integrity of every record.
 //
 // It has no session resumption, no ALPN and no HelloRetryRequest: the ClientHello has a key share for every group
 // that it offers. All cryptographic primitives come from the standard library and golang.org/x/crypto.

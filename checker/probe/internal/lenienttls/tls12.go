@@ -5,12 +5,10 @@ import (
 	"crypto/hmac"
 	"crypto/subtle"
 	"crypto/tls"
-	"errors"
 	"math/big"
 	"slices"
 
 	"golang.org/x/crypto/cryptobyte"
-	"golang.org/x/crypto/cryptobyte/asn1"
 )
 
 // Limits on the RSA key of a server, which bound the CPU time of a handshake.
@@ -73,26 +71,30 @@ func (h *handshakeState) finishTLS12() error {
 
 // exchangeKeys returns the premaster secret and the body of the ClientKeyExchange.
 func (h *handshakeState) exchangeKeys(flight map[byte]cryptobyte.String) (premaster, body []byte, err error) {
-	params := flight[typeServerKeyExchange]
-	switch h.suite.kx {
-	case kxECDHE:
-		if !params.Skip(1) { // named_curve
-			return nil, nil, errMalformed
-		}
-		premaster, body, err = h.sharedSecret(params, (*cryptobyte.String).ReadUint8LengthPrefixed)
-		return premaster, vector(1, body), err
-	default:
-		return exchangeRSA(flight[typeCertificate])
+	if h.suite.kx == kxRSA {
+		return exchangeRSA(h.publicKeyInfo(flight[typeCertificate]))
 	}
+	params := flight[typeServerKeyExchange]
+	signature := params
+	var point cryptobyte.String
+	if !signature.Skip(3) || !signature.ReadUint8LengthPrefixed(&point) { // named_curve, and the group
+		return nil, nil, errMalformed
+	}
+	signed := slices.Concat(h.clientRandom, h.serverRandom, params[:len(params)-len(signature)])
+	if err := h.verifyServer(flight[typeCertificate], signature, signed); err != nil {
+		return nil, nil, err
+	}
+	premaster, body, err = h.sharedSecret(params[1:], (*cryptobyte.String).ReadUint8LengthPrefixed)
+	return premaster, vector(1, body), err
 }
 
 // exchangeRSA encrypts a premaster secret as in RFC 8017, section 7.2.1. crypto/rsa refuses keys under 1024 bits.
-func exchangeRSA(certificates cryptobyte.String) (premaster, body []byte, err error) {
-	n, e, ok := rsaKey(certificates)
+func exchangeRSA(keyInfo cryptobyte.String) (premaster, body []byte, err error) {
+	n, e, ok := rsaKey(keyInfo)
 	premaster = append(uint16s(tls.VersionTLS12), random(46)...)
 	size := (n.BitLen() + 7) / 8
 	if !ok || size < len(premaster)+11 || n.BitLen() > maxModulusBits || e.BitLen() > maxExponentBits {
-		return nil, nil, errors.New("the server's certificate has no usable RSA key")
+		return nil, nil, errUnusableKey
 	}
 	padding := random(size - len(premaster) - 3)
 	for i := range padding {
@@ -100,23 +102,6 @@ func exchangeRSA(certificates cryptobyte.String) (premaster, body []byte, err er
 	}
 	m := new(big.Int).SetBytes(slices.Concat([]byte{2}, padding, []byte{0}, premaster))
 	return premaster, vector(2, m.Exp(m, e, n).FillBytes(make([]byte, size))), nil
-}
-
-// rsaKey extracts the key of the first certificate in a Certificate message, and skips all other fields.
-func rsaKey(s cryptobyte.String) (n, e *big.Int, ok bool) {
-	var modulus, exponent cryptobyte.String
-	enter := func(tag asn1.Tag) bool {
-		outer := s
-		return outer.ReadASN1(&s, tag)
-	}
-	ok = s.Skip(6) && enter(asn1.SEQUENCE) && enter(asn1.SEQUENCE) && // two lengths, Certificate, TBSCertificate
-		s.SkipOptionalASN1(asn1.Tag(0).Constructed().ContextSpecific()) && s.SkipASN1(asn1.INTEGER)
-	for range 4 { // signature, issuer, validity, subject
-		ok = ok && s.SkipASN1(asn1.SEQUENCE)
-	}
-	ok = ok && enter(asn1.SEQUENCE) && s.SkipASN1(asn1.SEQUENCE) && enter(asn1.BIT_STRING) && s.Skip(1) &&
-		enter(asn1.SEQUENCE) && s.ReadASN1(&modulus, asn1.INTEGER) && s.ReadASN1(&exponent, asn1.INTEGER)
-	return new(big.Int).SetBytes(modulus), new(big.Int).SetBytes(exponent), ok
 }
 
 // recordKeys derives the keys of both directions (RFC 5246, section 6.3).

@@ -35,11 +35,20 @@ func (h *handshakeState) finishTLS13() error {
 	if h.out, h.in, err = keys(secret, "hs traffic"); err != nil {
 		return err
 	}
-	flight, err := h.receive(typeFinished)
+	flight, err := h.receive(typeCertificateVerify)
 	if err != nil {
 		return err
 	}
-	if got := flight[typeFinished]; !hmac.Equal(got, finished(h.in, h.transcript[:len(h.transcript)-4-len(got)])) {
+	signature := flight[typeCertificateVerify]
+	signed := verifyContent("server", digest(hash, h.transcript[:len(h.transcript)-4-len(signature)]))
+	if err := h.verifyServer(flight[typeCertificate], signature, signed); err != nil {
+		return err
+	}
+	last, err := h.receive(typeFinished)
+	if err != nil {
+		return err
+	}
+	if got := last[typeFinished]; !hmac.Equal(got, finished(h.in, h.transcript[:len(h.transcript)-4-len(got)])) {
 		return errFinished
 	}
 	out, in, err := keys(advance(secret, zeros), "ap traffic")
@@ -72,8 +81,12 @@ func (h *handshakeState) authenticateTLS13(request cryptobyte.String) error {
 	if err != nil {
 		return err
 	}
-	prefix := strings.Repeat(" ", 64) + "TLS 1.3, client CertificateVerify\x00"
-	return h.sendCertificateVerify(signer, append([]byte(prefix), h.transcriptHash()...))
+	return h.sendCertificateVerify(signer, verifyContent("client", h.transcriptHash()))
+}
+
+// verifyContent is what a CertificateVerify message signs (RFC 8446, section 4.4.3).
+func verifyContent(side string, transcriptHash []byte) []byte {
+	return append([]byte(strings.Repeat(" ", 64)+"TLS 1.3, "+side+" CertificateVerify\x00"), transcriptHash...)
 }
 
 // expand is HKDF-Expand-Label for at most one block of output, which is one HMAC.

@@ -1,0 +1,58 @@
+package probe_test
+
+import (
+	"crypto/tls"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+func TestTLSConnectionsToFailedServers(t *testing.T) {
+	t.Parallel()
+	const handshakeFailure = "\x15\x03\x03\x00\x02\x02\x28"
+	for _, c := range []struct {
+		name, settings string
+		script         []string
+		want           int32
+	}{
+		{"closes", "", nil, 1},
+		{"closes late", "", []string{pause}, 1},
+		{"closes within a record", "", []string{"\x16\x03\x03\x00\x40\x02"}, 1},
+		{"resets", "", []string{reset}, 1},
+		{"hangs", "connect_timeout 1", []string{hang}, 1},
+		{"speaks HTTP", "", []string{"HTTP/1.1 400 Bad Request\r\n\r\n"}, 1},
+		{"closes without an address in SNI", "enable_sni\nvirtualhost 192.0.2.7", nil, 2},
+		{"sends handshake_failure", "", []string{handshakeFailure}, 3},
+	} {
+		var connections atomic.Int32
+		at := serveTCP(t, "127.0.0.1:0", func(tcp *net.TCPConn) {
+			connections.Add(1)
+			_, _ = tcp.Read(make([]byte, 1<<14))
+			play(tcp, tcp, c.script)
+		})
+		r := run(t, at, "SSL_GET {\n"+c.settings+"\nurl {\npath /\n}\n}")
+		if got := connections.Load(); r.OK || got != c.want {
+			t.Errorf("a server that %s saw %d connections, want %d: %+v", c.name, got, c.want, r)
+		}
+	}
+}
+
+// Each handshake takes 2.5 s, and the limit is 4 s. With a limit per connection, the second would end with its alert.
+func TestTLSHandshakesShareTimeLimit(t *testing.T) {
+	t.Parallel()
+	at := serveTCP(t, "127.0.0.1:0", func(tcp *net.TCPConn) {
+		_, _ = tcp.Read(make([]byte, 1<<14))
+		const internalError = 80
+		for _, b := range []byte{21, tls.VersionTLS12 >> 8, tls.VersionTLS12 & 0xff, 0, 2, 2, internalError} {
+			time.Sleep(2500 * time.Millisecond / 7)
+			_, _ = tcp.Write([]byte{b})
+		}
+	})
+	c := check(t, at, "SSL_GET {\nconnect_timeout 1\nurl {\npath /\n}\n}")
+	c.DelayLoop.V = time.Second
+	if r := attempt(t, c); !strings.Contains(r.Detail, "still incomplete after 4s") {
+		t.Errorf("%+v", r)
+	}
+}
