@@ -1,13 +1,16 @@
 package conffile
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/supervisor"
 )
@@ -32,6 +35,44 @@ func TestLoadFileRegex(t *testing.T) {
 	}
 	if !strings.Contains(log.String(), "o(?R)k") {
 		t.Errorf("the start was silent\n%s", log)
+	}
+}
+
+// A wrong SSL password fails the SSL_GET checks. A reload refuses it, but a first start must still bring up the VIPs.
+func TestLoadWrongSSLPassword(t *testing.T) {
+	testenv.Need(t, "openssl")
+	dir, log := t.TempDir(), &hosttest.LogBuffer{}
+	openssl := exec.Command("openssl", strings.Fields("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 "+
+		"-subj /CN=client -passout pass:s3cr3t -keyout client.key -out client.crt")...)
+	openssl.Dir = dir
+	if out, err := openssl.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	path := filepath.Join(dir, "keepalived.conf")
+	load := Load(path, config.Options{ConfigID: "d1"}, Kept{}, log.Logger(), log.Logger())
+	const wrong = "the password does not decrypt the key"
+	for _, c := range []struct {
+		step, password, kind string
+		logged, refused      bool
+	}{
+		{"first start", "mistyped", "SSL_GET", true, false},
+		{"reload with the right password", "s3cr3t", "SSL_GET", false, false},
+		{"reload with a wrong password", "mistyped", "SSL_GET", true, true},
+		{"reload with a wrong password that no check uses", "mistyped", "HTTP_GET", false, false},
+	} {
+		hosttest.Must(t, os.WriteFile(path, fmt.Appendf(nil,
+			"SSL {\npassword %s\ncertificate %s/client.crt\nkey %[2]s/client.key\n}\n"+
+				"virtual_server 192.0.2.1 443 {\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n"+
+				"real_server 192.0.2.2 443 {\n%s {\nurl {\npath /\n}\n}\n}\n}\n", c.password, dir, c.kind), 0o600))
+		before := len(log.String())
+		cfg, _, err := load()
+		if c.refused != (cfg == nil) || c.refused != (err != nil) || err != nil && !strings.Contains(err.Error(), wrong) {
+			t.Errorf("%s: got a configuration: %v, error: %v", c.step, cfg != nil, err)
+		}
+		said := log.String()[before:]
+		if strings.Contains(said, wrong) != c.logged || strings.Contains(fmt.Sprint(said, err), c.password) {
+			t.Errorf("%s: error %v, log:\n%s", c.step, err, said)
+		}
 	}
 }
 
