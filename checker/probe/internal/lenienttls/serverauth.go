@@ -39,7 +39,10 @@ func (h *handshakeState) verifyServer(certificates, signed cryptobyte.String, co
 	if pss {
 		hash = schemeHashes[scheme&0xff]
 	}
-	public, _ := x509.ParsePKIXPublicKey(h.publicKeyInfo(certificates))
+	public, err := x509.ParsePKIXPublicKey(h.publicKeyInfo(certificates))
+	if err != nil {
+		public = nil // it may be a typed nil pointer
+	}
 	valid := true
 	switch key := public.(type) {
 	case *rsa.PublicKey:
