@@ -201,7 +201,7 @@ func (s *oddSite) addOpenSSLServers() {
 	}
 	s.add("tls/4 renegotiations", bothUp, s.renegotiatingServer(usual, 4), "SSL_GET", "url {;path /;}")
 	s.add("tls/5 renegotiations", onlyKeepalivedUp, s.renegotiatingServer(usual, 5), "SSL_GET", "url {;path /;}")
-	s.add("tls/AES256-SHA384 only, no alert", onlyKeepalivedUp,
+	s.add("tls/AES256-SHA384 only, no alert", bothUp,
 		s.withoutAlert(s.opensslServer(usual+"-tls1_2 -cipher ECDHE-RSA-AES256-SHA384")), "SSL_GET", "url {;path /;}")
 }
 

@@ -9,8 +9,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"quorate/checker/probe/internal/lenienttls"
@@ -40,7 +38,7 @@ type tlsDialer struct {
 func (d *tlsDialer) connect(ctx context.Context, u *config.URL) (io.ReadWriter, func(), error) {
 	c := d.check
 	conn, hangUp, err := d.handshake(ctx, standardTLS(c, u, classicalGroups))
-	if worthRetrying(err, serverName(c, u)) {
+	if worthRetrying(err) {
 		conn, hangUp, err = d.handshake(ctx, lenientTLS(c, u))
 	}
 	if !noCommonParameters(err) {
@@ -115,17 +113,14 @@ func (d *tlsDialer) handshake(ctx context.Context, start handshaker) (io.ReadWri
 	}, nil
 }
 
-// worthRetrying reports whether lenienttls may succeed where crypto/tls has failed. A server that hangs or closes the
-// connection is down, and must be detected as early and as cheaply as with keepalived.
-func worthRetrying(err error, serverName string) bool {
+// worthRetrying reports whether lenienttls may succeed where crypto/tls has failed. That includes a closed connection,
+// which is how some servers reject a ClientHello. A server that hangs must be detected as early as with keepalived.
+func worthRetrying(err error) bool {
 	var netErr net.Error
 	switch {
 	case !errors.As(err, &handshakeError{}), errors.As(err, &tls.RecordHeaderError{}), errors.As(err, new(limitError)),
 		errors.As(err, new(*sslError)), errors.As(err, &netErr) && netErr.Timeout():
 		return false
-	case isEOF(err), errors.As(err, new(syscall.Errno)):
-		// crypto/tls omits an IP address from SNI, and the server may insist on it.
-		return net.ParseIP(strings.Trim(serverName, "[]")) != nil
 	}
 	return true
 }

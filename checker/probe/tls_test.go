@@ -17,13 +17,12 @@ func TestTLSConnectionsToFailedServers(t *testing.T) {
 		script         []string
 		want           int32
 	}{
-		{"closes", "", nil, 1},
-		{"closes late", "", []string{pause}, 1},
-		{"closes within a record", "", []string{"\x16\x03\x03\x00\x40\x02"}, 1},
-		{"resets", "", []string{reset}, 1},
+		{"closes", "", nil, 2},
+		{"closes late", "", []string{pause}, 2},
+		{"closes within a record", "", []string{"\x16\x03\x03\x00\x40\x02"}, 2},
+		{"resets", "", []string{reset}, 2},
 		{"hangs", "connect_timeout 1", []string{hang}, 1},
 		{"speaks HTTP", "", []string{"HTTP/1.1 400 Bad Request\r\n\r\n"}, 1},
-		{"closes without an address in SNI", "enable_sni\nvirtualhost 192.0.2.7", nil, 2},
 		{"sends handshake_failure", "", []string{handshakeFailure}, 3},
 	} {
 		var connections atomic.Int32
