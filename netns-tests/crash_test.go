@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -169,6 +170,13 @@ func TestWorkerKilledWithoutFile(t *testing.T) {
 	w.start("d1", program(w, "clusterd"), "-n", "-l", "-D", "-f", d1, "-i", "d1", "--run-dir", w.runDir("d1"))
 	w.standalone("d2", conf)
 	w.owned(15*time.Second, "d1", vip, "d1", "d2")
+	w.eventually(5*time.Second, "d1 has saved the checkpoint from which the next worker adopts the VIP", func() string {
+		b, _ := os.ReadFile(filepath.Join(w.runDir("d1"), "vrrp-held.json"))
+		if !strings.Contains(string(b), vip.String()) {
+			return "it contains " + strconv.Quote(string(b))
+		}
+		return ""
+	})
 	killed := map[int]bool{}
 	for _, bad := range []string{"# nothing yet\n", "vrrp_instance VI_1 {\n interfaze eth0\n}\n", "", "gone"} {
 		w.write("d1.conf", bad)
