@@ -170,11 +170,15 @@ func (c *ctx) prefix(w word, kw string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(a, int(bits)), true
 }
 
-// ifname refuses what Linux refuses (at most 15 bytes, no slash), and a semicolon, which
-// Linux would take and nobody means.
+// validIfname reports whether name has the length and form of a Linux interface name.
+func validIfname(name string) bool {
+	return name != "" && len(name) <= 15 && !strings.ContainsAny(name, "/ \t") && name != "." && name != ".."
+}
+
+// ifname refuses what Linux refuses. It also refuses a semicolon outside quotes, which is almost
+// always a mistake.
 func (c *ctx) ifname(w word, kw string) bool {
-	if w.text != "" && len(w.text) <= 15 && !strings.ContainsAny(w.text, "/; \t") && w.text != "." &&
-		w.text != ".." {
+	if validIfname(w.text) && (w.quoted || !strings.Contains(w.text, ";")) {
 		return true
 	}
 	c.bad(w, kw, "an interface name has 1 to 15 bytes, without slashes or spaces",

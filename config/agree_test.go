@@ -37,6 +37,9 @@ func TestImportAgreesWithKeepalived(t *testing.T) {
 		Modules: []string{"ip_vs", "dummy", "macvlan"}, Env: []string{corpusEnv}}) {
 		return
 	}
+	if own {
+		paths = append(paths, writeSweeps(t)...)
+	}
 	jail := newJail(t)
 	counts := map[string]int{}
 	for _, path := range paths {
@@ -61,7 +64,7 @@ func TestImportAgreesWithKeepalived(t *testing.T) {
 			t.Errorf("%s: keepalived runs the file, but import refuses it:\n%s", path, ds.Errors())
 		} else if text == original {
 			verdict = "unchanged"
-		} else if after, _ := jail.dump(t, text, original); after != before {
+		} else if after, _ := jail.dump(t, undoCorrections(text, ds), original); after != before {
 			verdict = "different"
 			t.Errorf("%s: keepalived reads the result differently:\n%s", path,
 				textdiff.Unified("original", "imported", before, after))
@@ -75,9 +78,28 @@ func TestImportAgreesWithKeepalived(t *testing.T) {
 		if verdict != "equal" && verdict != "unchanged" || text != "" && ds.HasErrors() {
 			t.Logf("%s: %s: %s", path, verdict, ds.Errors())
 		}
+		if verdict == "equal" && undoCorrections(text, ds) != text {
+			verdict = "equal except for corrected times"
+		}
 		counts[verdict]++
 	}
 	t.Logf("%d files: %v", len(paths), counts)
+}
+
+// undoCorrections puts back the times that, according to import's warnings, keepalived used.
+func undoCorrections(text string, ds Diagnostics) string {
+	lines := strings.Split(text, "\n")
+	for _, d := range ds {
+		if d.Code == TimeCorrected {
+			quoted := strings.Split(d.Message, `"`)
+			if len(quoted) > 3 {
+				lines[d.Line] = strings.Replace(lines[d.Line], quoted[3], quoted[1], 1)
+			} else {
+				lines[d.Line-1] = quoted[1]
+			}
+		}
+	}
+	return strings.Join(lines, "\n")
 }
 
 var (
@@ -191,6 +213,10 @@ func (j jail) run(t *testing.T, flag string) (dump string, ok bool) {
 	}
 	var b strings.Builder
 	inside := false
+	// The checker's dump has no last line unless it has checks, so it is stopped once it is quiet. An
+	// earlier signal would truncate a long dump: keepalived kills a child that is slow to exit.
+	stop := time.AfterFunc(time.Hour, func() { _ = cmd.Process.Signal(syscall.SIGTERM) })
+	defer stop.Stop()
 	for s := bufio.NewScanner(out); s.Scan() && !ok; {
 		line := logPrefix.ReplaceAllString(s.Text(), "")
 		switch {
@@ -198,10 +224,10 @@ func (j jail) run(t *testing.T, flag string) (dump string, ok bool) {
 			inside = true
 			if ok = strings.Contains(line, "Interfaces"); ok { // the last part of the VRRP dump
 				cancel()
-			} else if flag == "-C" { // the checker handles the signal after its dump
-				_ = cmd.Process.Signal(syscall.SIGTERM)
+			} else if flag == "-C" {
+				stop.Reset(500 * time.Millisecond)
 			}
-		case inside && strings.HasPrefix(line, "Stopped"):
+		case inside && (strings.HasPrefix(line, "Stopped") || strings.HasPrefix(line, "Activating healthchecker")):
 			ok = true
 			cancel()
 		case inside && strings.HasPrefix(line, " ") && !volatile.MatchString(line):

@@ -44,8 +44,12 @@ func checkRules() []rule {
 			{keyword: "nb_get_retry", args: 1, set: retry},
 			{keyword: "virtualhost", args: 1, set: text("name", func(c *ctx) *Value[string] { return &c.check.HTTP.VirtualHost })},
 			{keyword: "http_protocol", args: 1,
-				set: choice(func(c *ctx) *Value[string] { return &c.check.HTTP.Protocol }, "1.0", "1.1",
-					"1.0C")},
+				set: func(c *ctx, s *stmt) {
+					if len(s.words) > 1 && s.words[1].text == "1.0c" { // keepalived accepts both spellings
+						s.words[1].text = "1.0C"
+					}
+					choice(func(c *ctx) *Value[string] { return &c.check.HTTP.Protocol }, "1.0", "1.1", "1.0C")(c, s)
+				}},
 			{keyword: "enable_sni", args: 1, set: b(func(h *HTTPCheck) *Value[bool] { return &h.SNI })},
 			{keyword: "sni_name", args: 1, set: func(c *ctx, s *stmt) {
 				v := ""

@@ -1,9 +1,12 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 )
 
 // keepalived reports some lines and still uses a part of them. This file says which part, for
@@ -22,12 +25,22 @@ func usedInstead(t *tree, d Diagnostic, column int) string {
 	case t.kw == "advert_int" && len(words) > 1 && d.Code == "bad-value" &&
 		strings.HasPrefix(misreadSeconds(words[1].text), "0.00"):
 		return "advert_int 1"
+	case t.kw == "regex_max_offset", t.kw == "garp_master_refresh" && d.Code == "out-of-range":
+		return t.kw + " 0"
+	case t.kw == "use_vmac" && (at < 1 || !strings.Contains(words[at].text, ":")):
+		words = usedOfVMAC(words)
+	case t.kw == "lvs_timeouts":
+		words = usedOfTimeouts(words)
 	case d.Code == "bad-value" && isField("vrrp_skip_check_adv_addr require_reply", t.kw):
 		return t.kw
 	case isField("lb_kind lvs_method", t.kw) && at > 1:
 		words = words[:2]
 	case at < 0:
 		return ""
+	case at > 0 && isField(uncheckedNames, t.kw) && !words[at].quoted && validIfname(words[at].text):
+		words[at].quoted = true // the semicolon is part of the name
+	case at > 0 && isField("use_vmac use_ipvlan", t.kw):
+		words = slices.Delete(words, at, at+1)
 	case t.kw == "status_code":
 		words = usedOfStatusCodes(words, at)
 	case t.list && at > 0 && (strings.HasSuffix(t.path, ".unicast_peer") || strings.Contains(t.path, ".track_")):
@@ -49,6 +62,42 @@ func usedInstead(t *tree, d Diagnostic, column int) string {
 		return with
 	}
 	return ""
+}
+
+// uncheckedNames are the keywords whose interface name keepalived accepts without looking it up.
+const uncheckedNames = "bind_if vmac_prefix vmac_addr_prefix use_ipvlan lvs_sync_daemon lvs_sync_daemon_interface"
+
+// usedOfVMAC returns the words that keepalived uses of a use_vmac line: of the first two values, the
+// first valid name and what looks like a MAC address.
+func usedOfVMAC(words []word) []word {
+	used, named := []word{words[0]}, false
+	for _, w := range words[1:min(3, len(words))] {
+		if strings.Contains(w.text, ":") {
+			used = append(used, w)
+		} else if !named && validIfname(w.text) {
+			w.quoted, named = true, true
+			used = append(used, w)
+		}
+	}
+	return used
+}
+
+// usedOfTimeouts returns the valid options of an lvs_timeouts line. keepalived skips the others.
+func usedOfTimeouts(words []word) []word {
+	used := []word{words[0]}
+	for i := 1; i+1 < len(words); i++ {
+		if !isField("tcp tcpfin udp", words[i].text) {
+			continue
+		}
+		if _, err := number(words[i+1].text, 0, 2678400); err == nil {
+			used = append(used, words[i], words[i+1])
+		}
+		i++
+	}
+	if len(used) == 1 {
+		return nil
+	}
+	return used
 }
 
 // usedOfAddress returns the words that keepalived uses of an address line whose word at is wrong.
@@ -137,7 +186,7 @@ func needsExactNumber(path, kw string) bool {
 	return path == "bfd_instance" || strings.HasSuffix(kw, "_rcv_bufs") || isField("virtual_router_id unicast_ttl kernel_rx_buf_size "+
 		"persistence_timeout persistence_granularity nftables_priority nftables_ipvs_priority "+
 		"nftables_ipvs_start_fwmark random_seed vrrp_rx_bufs_multiplier vrrp_startup_delay "+
-		"min_reply_length max_reply_length", kw)
+		"min_reply_length max_reply_length regex_min_offset regex_stack", kw)
 }
 
 // leadingNumber returns the number that s starts with, or 0.
@@ -167,10 +216,50 @@ func misreadSeconds(s string) string {
 	return strconv.FormatFloat(float64(n)/1e6, 'f', -1, 64)
 }
 
+// correctTime handles the one case in which import does not write what keepalived uses: a time such
+// as "6;" or "6s", which keepalived takes for microseconds. used is the result of usedInstead. It
+// returns the line to write, which is "" if the intended time is unclear, and the reason. The reason
+// is "" for every other case.
+func correctTime(t *tree, used string) (with, why string) {
+	k, words := theSchema().lookup(t.path, t.kw), line{text: t.text}.words(nil)
+	// advert_int has to match the directors that still run keepalived.
+	if k == nil || t.list || len(words) < 2 || newSpec(k.value).name != "secs/6" || t.kw == "advert_int" {
+		return used, ""
+	}
+	misread, meant := misreadSeconds(words[1].text), intendedSeconds(words[1].text)
+	_, fraction, _ := strings.Cut(words[1].text, ".")
+	if used == "" || misread == "0" || misread == meant || len(fraction) > 6 && allDigits(fraction[:6]) {
+		return used, ""
+	}
+	why = fmt.Sprintf("keepalived reads this as \"%s %s\" (microseconds, not seconds); ", t.kw, misread)
+	if meant == "" {
+		return "", why + "import removed it, so the default applies"
+	}
+	with = t.kw + " " + meant
+	return with, why + fmt.Sprintf("import wrote %q", with)
+}
+
+// intendedSeconds returns the seconds in a time that has a unit or trailing punctuation, or "".
+func intendedSeconds(s string) string {
+	s = strings.TrimRightFunc(s, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	for _, unit := range []string{"seconds", "second", "secs", "sec"} {
+		s = strings.TrimSuffix(strings.ToLower(s), unit)
+	}
+	d, err := time.ParseDuration(s)
+	if err != nil {
+		d, err = time.ParseDuration(s + "s")
+	}
+	if err != nil || d < time.Microsecond {
+		return ""
+	}
+	return secs(d.Round(time.Microsecond))
+}
+
 // replace returns the statement that stands in for t, which is commented out. It takes over t's block.
 func (t *tree) replace(text string) *tree {
 	with := *t
 	with.text, with.same, with.key, with.unused, with.rewritten = text, text, t.kw, "", true
+	with.corrected = false
 	if t.list || t.block {
 		with.key = text
 	}

@@ -76,8 +76,13 @@ func leaveOut(all []*tree, id string) ([]*tree, Diagnostics) {
 			}
 			if t.unused == "" {
 				t.unused, t.key, more = d.Message, "# "+t.text, true
-				if with := usedInstead(t, d, column); with != "" {
+				with, why := correctTime(t, usedInstead(t, d, column))
+				if why != "" {
+					t.unused, t.corrected = why, true
+				} else if with != "" {
 					t.unused += "; it uses " + with
+				}
+				if with != "" {
 					instead[t] = t.replace(with)
 				}
 			}

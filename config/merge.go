@@ -11,6 +11,10 @@ import (
 // comment in the result.
 const LeftOut = "left-out"
 
+// TimeCorrected is the code of a finding of Merge about a malformed time that keepalived reads as
+// microseconds. The result has the intended time or the default, so it differs from what ran before.
+const TimeCorrected = "time-corrected"
+
 // Merge makes one file out of the files that directors have now: what all have stands once, what
 // differs gets @NAME prefixes. mains names the main file of each director. Comments and layout are
 // kept; variables and includes are written out. The files are read as keepalived does: what it ignores
@@ -231,7 +235,14 @@ func (m *merge) leftOut(at map[string]*tree, have []string, depth int) {
 	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && (who+t.unused == m.why || t.brace())
 	first := len(m.tokens)
 	m.commentOut(at, have, depth, "# ")
-	if k := m.tokens[first]; !continues {
+	if k := m.tokens[first]; t.corrected {
+		k.text += "    (" + who + "CHANGED: " + t.unused + ")"
+		k.findings = append(k.findings, Diagnostic{Severity: Warning, Code: TimeCorrected, Keyword: t.kw,
+			Pos:     Pos{Column: int32(len("# "))},
+			Message: who + "behavior changes: " + t.unused,
+			Hint:    "check that this is the time you want; the original is at " + t.pos.String()})
+		m.why = ""
+	} else if !continues {
 		k.text += "    (" + who + "ignored by keepalived: " + t.unused + ")"
 		k.findings = append(k.findings, Diagnostic{Severity: Warning, Code: LeftOut, Keyword: t.kw,
 			Pos:     Pos{Column: int32(len("# "))},

@@ -70,7 +70,7 @@ func (s *stmt) text() string {
 // written puts a word into quotes when it would not be read back as one word without.
 func written(w word) string {
 	if w.text == "" || strings.ContainsAny(w.text, blanks+"#!{}$\"") ||
-		strings.IndexByte("@~", w.text[0]) >= 0 {
+		strings.IndexByte("@~", w.text[0]) >= 0 || w.quoted && strings.Contains(w.text, ";") {
 		if strings.ContainsAny(w.text, `"`) {
 			return w.text
 		}

@@ -25,6 +25,7 @@ type tree struct {
 
 	open, end int  // like seq, for the braces; 0 if they are missing
 	rewritten bool // it replaces a statement that keepalived reads differently than it is written
+	corrected bool // it is a time that keepalived misreads, see correctTime
 }
 
 // process puts statements together as one of keepalived's processes does. Each reads the whole file

@@ -84,6 +84,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	for _, release := range []string{olderRules, lastRelease} {
 		t.Run(release, func(t *testing.T) { upgradeFrom(t, release) })
 	}
+	t.Run("join", lastReleaseJoins)
 }
 
 func upgradeFrom(t *testing.T, release string) {

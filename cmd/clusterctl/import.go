@@ -40,7 +40,8 @@ path is used instead, so d3=d2 reads the lines for d2.
 
 A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
 Those lines become comments that give the reason, so the result passes check and
-behaves like the original.`,
+behaves like the original. The exception is a time such as "6;" or "6s", which
+keepalived reads as 6 microseconds: import writes 6 seconds and warns.`,
 		Example: "  scp -r d1:/etc/keepalived d1; scp -r d2:/etc/keepalived d2\n  clusterctl import d1 d2 --out keepalived.conf",
 		RunE: func(_ *cobra.Command, args []string) error {
 			src := &lint.Disk{In: c.In}
@@ -86,6 +87,12 @@ behaves like the original.`,
 			if slices.ContainsFunc(ds, func(d config.Diagnostic) bool { return d.Code == config.LeftOut }) {
 				console.Say(c.Err, "clusterctl: %s: lines that keepalived ignores were commented out\n",
 					console.Clean(merged))
+			}
+			for _, d := range ds {
+				if d.Code == config.TimeCorrected {
+					console.Say(c.Err, "clusterctl: %s:%d: CHANGED %s: keepalived used microseconds\n",
+						console.Clean(merged), d.Line, d.Keyword)
+				}
 			}
 			if out == "" {
 				_, err := io.WriteString(c.Out, text)
