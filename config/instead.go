@@ -33,7 +33,7 @@ func usedInstead(t *tree, d Diagnostic, column int) string {
 		words = usedOfTimeouts(words)
 	case d.Code == "bad-value" && isField("vrrp_skip_check_adv_addr require_reply", t.kw):
 		return t.kw
-	case isField("lb_kind lvs_method", t.kw) && at > 1:
+	case isField("lb_kind lvs_method weight", t.kw) && at > 1:
 		words = words[:2]
 	case at < 0:
 		return ""

@@ -141,6 +141,12 @@ func (d *Statement) write(b *strings.Builder, depth int) error {
 	if d.Keyword == "" {
 		return errors.New("a statement has no keyword")
 	}
+	if i := strings.IndexAny(d.Keyword, `"'`); i > 0 {
+		if _, known := theSchema().elsewhere(d.Keyword[:i]); known {
+			return fmt.Errorf("the keyword %s is followed by a quote; put its value in \"values\" or \"text\"",
+				d.Keyword[:i])
+		}
+	}
 	b.WriteString(indent + written(word{text: d.Keyword}))
 	if d.Text != "" {
 		if len(d.Values) > 0 {

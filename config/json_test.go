@@ -149,6 +149,7 @@ func TestFromJSONRefuses(t *testing.T) {
 func FuzzFromJSON(f *testing.F) {
 	f.Add([]byte(`{"statements":[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a b"]}]}]}`))
 	f.Add([]byte(`[{"keyword":"vrrp_script","values":["x"],"block":[{"keyword":"script","text":"\"a b\""}]}]`))
+	f.Add([]byte(`[{"keyword":"vrrp_script","values":["x"],"block":[{"keyword":"script\"\""}]}]`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		text, err := FromJSON(data)
 		if err != nil {
