@@ -56,7 +56,7 @@ func usedInstead(t *tree, d Diagnostic, column int) string {
 	}
 	parts := make([]string, len(words))
 	for i, w := range words {
-		parts[i] = written(w)
+		parts[i] = writtenValue(t.kw, w)
 	}
 	if with := strings.Join(parts, " "); with != t.text {
 		return with
@@ -65,7 +65,7 @@ func usedInstead(t *tree, d Diagnostic, column int) string {
 }
 
 // uncheckedNames are the keywords whose interface name keepalived accepts without looking it up.
-const uncheckedNames = "bind_if vmac_prefix vmac_addr_prefix use_ipvlan lvs_sync_daemon lvs_sync_daemon_interface"
+const uncheckedNames = "bind_if vmac_prefix vmac_addr_prefix use_vmac use_ipvlan lvs_sync_daemon lvs_sync_daemon_interface"
 
 // usedOfVMAC returns the words that keepalived uses of a use_vmac line: of the first two values, the
 // first valid name and what looks like a MAC address.

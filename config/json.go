@@ -155,7 +155,7 @@ func (d *Statement) write(b *strings.Builder, depth int) error {
 		b.WriteString(" " + d.Text)
 	}
 	for _, v := range d.Values {
-		b.WriteString(" " + written(word{text: v, quoted: true}))
+		b.WriteString(" " + writtenValue(d.Keyword, word{text: v, quoted: true}))
 	}
 	if d.Block == nil {
 		b.WriteByte('\n')

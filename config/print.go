@@ -62,7 +62,7 @@ func (s *stmt) text() string {
 		return b.String()
 	}
 	for _, w := range s.words[1:] {
-		b.WriteString(" " + written(w))
+		b.WriteString(" " + writtenValue(s.keyword(), w))
 	}
 	return b.String()
 }
@@ -70,13 +70,23 @@ func (s *stmt) text() string {
 // written puts a word into quotes when it would not be read back as one word without.
 func written(w word) string {
 	if w.text == "" || strings.ContainsAny(w.text, blanks+"#!{}$\"") ||
-		strings.IndexByte("@~", w.text[0]) >= 0 || w.quoted && strings.Contains(w.text, ";") {
+		strings.IndexByte("@~", w.text[0]) >= 0 {
 		if strings.ContainsAny(w.text, `"`) {
 			return w.text
 		}
 		return `"` + w.text + `"`
 	}
 	return w.text
+}
+
+// writtenValue is written for a value of the keyword kw. It keeps the quotes that allow a semicolon
+// in an interface name.
+func writtenValue(kw string, w word) string {
+	s := written(w)
+	if w.quoted && strings.Contains(s, ";") && !strings.Contains(s, `"`) && isField(uncheckedNames, kw) {
+		return `"` + s + `"`
+	}
+	return s
 }
 
 // rewritten is the rest of a line with its own quoting.
