@@ -62,7 +62,7 @@ func (s *stmt) text() string {
 		return b.String()
 	}
 	for _, w := range s.words[1:] {
-		b.WriteString(" " + written(w))
+		b.WriteString(" " + writtenValue(s.keyword(), w))
 	}
 	return b.String()
 }
@@ -77,6 +77,16 @@ func written(w word) string {
 		return `"` + w.text + `"`
 	}
 	return w.text
+}
+
+// writtenValue is written for a value of the keyword kw. It keeps the quotes that allow a semicolon
+// in an interface name.
+func writtenValue(kw string, w word) string {
+	s := written(w)
+	if w.quoted && strings.Contains(s, ";") && !strings.Contains(s, `"`) && isField(uncheckedNames, kw) {
+		return `"` + s + `"`
+	}
+	return s
 }
 
 // rewritten is the rest of a line with its own quoting.
