@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,6 +55,77 @@ func position(l raftstore.Loaded) string {
 	return text
 }
 
+// files returns the content of every file below dir, by path.
+func files(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	all := map[string]string{}
+	must(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		all[path] = string(b)
+		return err
+	}))
+	return all
+}
+
+// goBack runs the script from docs/compatibility.md on dir. A stand-in for systemctl runs the shell
+// command onStop; stopped reports whether it was called.
+func goBack(t *testing.T, dir, onStop string) (out string, stopped bool, err error) {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/compatibility.md")
+	must(t, err)
+	found := regexp.MustCompile(`(?s)### Return to 506b534\n.*?\n\n(    .*?)\n\n`).FindSubmatch(page)
+	if found == nil {
+		t.Fatal("docs/compatibility.md has no script under \"Return to 506b534\"")
+	}
+	bin := t.TempDir()
+	must(t, os.WriteFile(filepath.Join(bin, "systemctl"), []byte("#!/bin/sh\ntouch \"$0.$1\"\n"+onStop+"\n"), 0o700))
+	cmd := exec.Command("sh", "-c", strings.ReplaceAll(string(found[1]), "/var/lib/quorate", `"$STATE"`))
+	cmd.Dir = bin
+	cmd.Env = append(os.Environ(), "STATE="+dir, "PATH="+bin+":"+os.Getenv("PATH"))
+	b, err := cmd.CombinedOutput()
+	stopped, statErr := exists(filepath.Join(bin, "systemctl.stop"))
+	must(t, statErr)
+	return string(b), stopped, err
+}
+
+// The documented way back changes no file unless it can succeed.
+func TestWayBackRefuses(t *testing.T) {
+	nothing := func(*Upgrade) error { return nil }
+	for name, c := range map[string]struct {
+		prepare      func(*Upgrade) error
+		onStop, want string
+	}{
+		"upgrade complete": {prepare: (*Upgrade).Finish, want: "506b534/raft is missing"},
+		"old file lost": {want: "506b534/ca.crt is missing",
+			prepare: func(u *Upgrade) error { return os.Remove(filepath.Join(u.Kept, "ca.crt")) }},
+		"majority": {want: "have been a majority",
+			prepare: func(u *Upgrade) error { return u.RevokeOnce(func() error { return nil }) }},
+		"majority while stopping": {nothing, "touch " + filepath.Join(keptName, revokedName), "have been a majority"},
+		"stop fails":              {nothing, "echo cannot stop; false", "cannot stop"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := unpack(t, "d2")
+			u, err := Open(dir)
+			must(t, err)
+			must(t, c.prepare(u))
+			before := files(t, dir)
+			out, stopped, err := goBack(t, dir, c.onStop)
+			if err == nil || !strings.Contains(out, c.want) || stopped != (c.onStop != "") {
+				t.Errorf("clusterd stopped: %v, %v: %s", stopped, err, out)
+			}
+			after := files(t, dir)
+			for path, content := range before {
+				if now, ok := after[path]; !ok || now != content {
+					t.Errorf("%s was moved or changed", path)
+				}
+			}
+		})
+	}
+}
+
 // A conversion that is interrupted after any step, even twice, ends like an uninterrupted one.
 func TestCrashAtEveryStep(t *testing.T) {
 	for crash := range len(steps("")) + 1 {
@@ -83,9 +157,12 @@ func TestCrashAtEveryStep(t *testing.T) {
 		}
 
 		// The documented way back restores what 506b534 needs.
-		must(t, os.RemoveAll(filepath.Join(dir, "raft")))
-		for _, name := range oldNames {
-			must(t, os.Rename(filepath.Join(u.Kept, name), filepath.Join(dir, name)))
+		converted := files(t, dir)
+		if out, stopped, err := goBack(t, dir, "true"); err != nil || !stopped {
+			t.Fatalf("crash %d: clusterd stopped: %v, %v: %s", crash, stopped, err, out)
+		}
+		if !slices.Equal(slices.Sorted(maps.Values(converted)), slices.Sorted(maps.Values(files(t, dir)))) {
+			t.Errorf("crash %d: the way back deleted or changed a file", crash)
 		}
 		key, err := os.ReadFile(filepath.Join(dir, "node.key"))
 		must(t, err)
