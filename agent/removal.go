@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -194,6 +195,37 @@ func notKnown(name string, err error) error {
 			"Keep the removed host off the network, start clusterd on the missing directors, then "+
 			"repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
+}
+
+// nameRemovedRouters rewrites the conditions about foreign VRRP routers that advertise from the
+// address of a removed member. The vrrp worker, which raises them, knows only the current members.
+func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, st cluster.Store) {
+	for i := range conditions {
+		c := &conditions[i]
+		otherwise, foreign := strings.CutPrefix(c.Todo, node.IfRemovedDirector)
+		addr, err := netip.ParseAddr(c.Peer)
+		if !foreign || err != nil || slices.ContainsFunc(members, livesAt(addr)) {
+			continue
+		}
+		if name := lastRemovedAt(st, addr); name != "" {
+			c.Text += fmt.Sprintf("; %v was the address of %s, which was removed from the cluster", addr, name)
+			c.Todo = fmt.Sprintf("stop clusterd on %s, or upgrade it if it runs release 506b534, which cannot "+
+				"learn of its removal. Do not make it a peer: it could take the VIP with an outdated "+
+				"configuration. Only if that address has been reused: %s", name, otherwise)
+		}
+	}
+}
+
+// lastRemovedAt returns the name of the most recently removed member with this address, or "".
+func lastRemovedAt(st cluster.Store, addr netip.Addr) (name string) {
+	var newest int64
+	for _, kv := range first(st.LocalRange(identity.KeyRemoved)) {
+		var m cluster.Member
+		if json.Unmarshal(kv.Value, &m) == nil && livesAt(addr)(m) && kv.ModRev > newest {
+			name, newest = m.Name, kv.ModRev
+		}
+	}
+	return name
 }
 
 // leave is what a removed director does: it gives up its addresses and services and holds none from

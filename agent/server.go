@@ -333,6 +333,9 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		st.Heard = append(st.Heard, w.report.Heard...)
 		st.Trackers = append(st.Trackers, w.report.Trackers...)
 	}
+	if s.store != nil {
+		nameRemovedRouters(st.Conditions, st.Store.Members, s.store)
+	}
 	st.Missing, st.CertExpires = api.MissingOf(st.Conditions), identity.CertificateExpiry()
 	return st
 }

@@ -69,6 +69,10 @@ func (e *Elector) conflict(i *instance, r *censusRow) {
 			e.freeText(r.iface), more)})
 }
 
+// IfRemovedDirector begins the remedy for a foreign VRRP router. It comes before the advice to add a
+// peer line, which would let a removed director take the VIP.
+const IfRemovedDirector = "if the router is a removed director, stop or upgrade its clusterd; "
+
 // rival is the condition that another router uses our VRID. With addresses of ours it is a second
 // owner of them.
 func (i *instance) rival(e *Elector, r *censusRow) Condition {
@@ -94,9 +98,9 @@ func (i *instance) rival(e *Elector, r *censusRow) Condition {
 		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s advertises priority %d for %s; it is not a "+
 			"cluster member, so its adverts are ignored",
 			r.src, MAC(r.MAC), r.iface, r.Priority, words(r.VIPs))
-		c.Todo = fmt.Sprintf("if the router belongs to this instance (keepalived, for example), push a "+
-			"configuration with cluster { peer %s }; otherwise find its switch port and stop VRRP on it",
-			r.src)
+		c.Todo = IfRemovedDirector + fmt.Sprintf("if the router belongs to this instance (keepalived, for "+
+			"example), push a configuration with cluster { peer %s }; otherwise find its switch port and "+
+			"stop VRRP on it", r.src)
 	}
 	if e.yields(i, r) {
 		c.Critical = false

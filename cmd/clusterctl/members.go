@@ -80,8 +80,9 @@ func (c *cli) memberRemoveCmd() *cobra.Command {
 		Args:  console.OneArg("NAME"), ValidArgsFunction: c.completeOne(memberNames),
 		Long: `Remove a director from the cluster. The command first waits up to 8 s for other
 directors to take over its VIPs. The director then releases any that remain or,
-if it is unreachable, does so when it contacts the cluster again. To return, it
-must join again.
+if it is unreachable, does so when it contacts the cluster again. Release
+506b534 cannot learn of its removal, so stop or upgrade clusterd on a director
+that still runs it. To return, a removed director must join again.
 
 Removing a director that owns VIPs requires confirmation on the terminal, or
 --yes.`,
@@ -116,8 +117,9 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 					func(n health.NodeLine) bool { return n.Name == m.Name }); i >= 0 &&
 					st.Nodes[i].State == "unreachable" {
 					console.Say(w,
-						"the removed director does not answer, and keeps its VIPs until it contacts the "+
-							"cluster again. Make sure that it is powered off.\n")
+						"the removed director does not answer, and may still claim its VIPs. Make sure that it "+
+							"is powered off or that its clusterd is stopped. It releases them when it contacts "+
+							"the cluster again, unless it runs release 506b534, which cannot learn of the removal.\n")
 				}
 			})
 		}}
