@@ -37,7 +37,8 @@ type Report struct {
 	// Mute are virtual addresses that the asking member has pinged in vain, while a stranger says
 	// that it owns them, or a member that does not answer.
 	Mute []netip.Addr
-	// Reached is another member whose segment this owner answers, while it answers nothing here.
+	// Reached is another member that sees this owner's adverts, and ARP or NDP replies for its VIP, while
+	// the owner answers nothing here. That member may be unable to exchange IP traffic with it too.
 	Reached string
 	// Met is another host that answers the asking member, when no member does.
 	Met netip.Addr

@@ -81,10 +81,12 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			return text, s.ownRemedy(reports)
 		}
 		if r.Reached != "" {
-			return text + fmt.Sprintf(". %s and clients can reach it, so the network is partitioned "+
-					"between %s and %s", r.Reached, s.From, name),
-				fmt.Sprintf("on %s and on %s: %s; if no rule drops the traffic, check the switches between "+
-					"them. Do not fail over: that would cause split brain", s.From, name, node.LetIn)
+			// ARP and NDP replies can pass a firewall, so they do not show that IP traffic gets through.
+			return text + fmt.Sprintf(". It does not answer pings from %s, but %s still sees its adverts and "+
+					"ARP or NDP replies for its VIP; whether clients can reach it is unknown", s.From, r.Reached),
+				fmt.Sprintf("on %[1]s and on %[2]s: %[3]s; if no rule drops the traffic, check the switches "+
+					"between them. Do not fail over: that could cause split brain. If clients cannot reach the "+
+					"VIP, on %[2]s: systemctl stop clusterd", s.From, name, node.LetIn)
 		}
 		if r.Shut(reports) {
 			todo := fmt.Sprintf("on %s: %s; if no rule drops the traffic, check that host's cable and "+
