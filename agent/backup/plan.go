@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"quorate/agent/identity"
 	"quorate/agent/rules"
 	"quorate/api"
@@ -33,6 +35,8 @@ type Item struct {
 	What string `json:"what"`
 	// Count is the number of records in the backup. It is 0 for data that no backup contains.
 	Count int `json:"count"`
+	// Names identifies each user or real server override.
+	Names []string `json:"names,omitempty"`
 	// Note says why the item is left out, or what to expect of a restored item.
 	Note string `json:"note,omitempty"`
 }
@@ -120,7 +124,7 @@ func (b *Backup) Plan(now time.Time) Plan {
 			}
 		default:
 			restored = append(restored, kvs...)
-			if item = describe(item, kvs[0]); item.Count > 0 {
+			if item = describe(item, c.key, kvs); item.Count > 0 {
 				p.Restored = append(p.Restored, item)
 			}
 		}
@@ -137,13 +141,24 @@ func (b *Backup) Plan(now time.Time) Plan {
 	return p
 }
 
-// describe adds to an item what only the value of its key shows.
-func describe(item Item, kv cluster.KV) Item {
-	switch kv.Key {
+// describe adds to an item what only the records of its category show. kvs is not empty.
+func describe(item Item, key string, kvs []cluster.KV) Item {
+	switch kv := kvs[0]; key {
+	case identity.KeyUsers:
+		for _, kv := range kvs {
+			name := strings.TrimPrefix(kv.Key, key)
+			if u := (api.User{}); json.Unmarshal(kv.Value, &u) == nil {
+				name += fmt.Sprintf(" (%v)", u.Role)
+			}
+			item.Names = append(item.Names, name)
+		}
 	case cluster.KeyOrders:
 		var list []node.ServerOrder
 		if json.Unmarshal(kv.Value, &list) == nil {
 			item.Count = len(list)
+			for _, o := range list {
+				item.Names = append(item.Names, overrideName(o))
+			}
 		}
 	case cluster.KeyActive:
 		if a, err := cluster.DecodeActive(kv.Value); err == nil && a.Trial != nil {
@@ -155,6 +170,18 @@ func describe(item Item, kv cluster.KV) Item {
 		}
 	}
 	return item
+}
+
+// overrideName describes an override, for example "10.0.0.11:80 in WEB (drain, weight 5)".
+func overrideName(o node.ServerOrder) string {
+	name, effect := o.Server, o.Mode
+	if o.Service != "" {
+		name += " in " + o.Service
+	}
+	if o.Weight != nil {
+		effect = strings.TrimPrefix(fmt.Sprintf("%s, weight %d", o.Mode, *o.Weight), "ready, ")
+	}
+	return name + " (" + effect + ")"
 }
 
 // vipOverrides reports each drain and failover, and returns the drains that are still in effect.
@@ -181,7 +208,8 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 		case !o.Until.IsZero() && now.After(o.Until):
 			item.Note = "it expired at " + api.Day(o.Until)
 		case !o.Drains():
-			item.Note = "it ended when " + o.Node + " lost the VIP; repeat it if needed"
+			item.Note = fmt.Sprintf("the configured priorities apply after a restore; to repeat it: "+
+				"clusterctl failover %s --to %s", shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
 		default:
 			item.Note = "applies to the new director named " + o.Node
 			if !o.Until.IsZero() {

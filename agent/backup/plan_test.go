@@ -143,7 +143,7 @@ drain|drain of d2|1|applies to the new director named d2, until 2026-01-02 13:00
 		t.Errorf("restored:\n%swant:\n%s", got, want)
 	}
 	if got, want := lines(p.LeftOut), `drain|drain of d3|1|it expired at 2026-01-02 11:00 UTC
-failover|failover of VI_1 to d4|1|it ended when d4 lost the VIP; repeat it if needed
+failover|failover of VI_1 to d4|1|the configured priorities apply after a restore; to repeat it: clusterctl failover VI_1 --to d4
 join_tokens|join tokens|2|they trust the old directors' keys
 unknown|key "/config/other"|1|this release does not use it
 `+lines(hostData); got != want {
@@ -160,5 +160,22 @@ unknown|key "/config/other"|1|this release does not use it
 		if len(p.Ops) > 0 || p.LeftOut[0].Note != "the stored list is invalid" {
 			t.Errorf("%s: %+v", invalid, p)
 		}
+	}
+}
+
+func TestPlanNamesUsersAndOverrides(t *testing.T) {
+	p := (&Backup{KVs: []cluster.KV{
+		{Key: cluster.KeyOrders, Value: []byte(`[{"server":"10.0.0.11","mode":"maint"},
+			{"server":"10.0.0.12:80","service":"WEB","mode":"ready","weight":5},
+			{"server":"10.0.0.13:80","mode":"drain","weight":0}]`)},
+		{Key: identity.KeyUsers + "alice", Value: []byte(`{"name":"alice","role":"operator"}`)},
+		{Key: identity.KeyUsers + "bob", Value: []byte("{")},
+	}}).Plan(time.Now())
+	want := [][]string{{"10.0.0.11 (maint)", "10.0.0.12:80 in WEB (weight 5)", "10.0.0.13:80 (drain, weight 0)"},
+		{"alice (operator)", "bob"}}
+	if !slices.EqualFunc(p.Restored, want, func(i Item, names []string) bool {
+		return slices.Equal(i.Names, names) && i.Count == len(names)
+	}) {
+		t.Errorf("restored: %+v", p.Restored)
 	}
 }

@@ -289,6 +289,9 @@ func showBackup(w io.Writer, b *backup.Backup) {
 	}
 }
 
+// maxNamesShown limits the names printed for one item of a restore plan.
+const maxNamesShown = 20
+
 // showItems prints one half of a restore plan.
 func showItems(w io.Writer, heading string, items []backup.Item) {
 	if len(items) > 0 {
@@ -296,13 +299,19 @@ func showItems(w io.Writer, heading string, items []backup.Item) {
 	}
 	for _, item := range items {
 		line := item.What
-		if item.Count > 1 {
+		if item.Count > 1 || len(item.Names) > 0 {
 			line += fmt.Sprintf(" (%d)", item.Count)
 		}
 		if item.Note != "" {
 			line += ": " + item.Note
 		}
 		console.Say(w, "  %s\n", console.Clean(line))
+		for _, name := range item.Names[:min(len(item.Names), maxNamesShown)] {
+			console.Say(w, "    %s\n", console.Clean(name))
+		}
+		if more := len(item.Names) - maxNamesShown; more > 0 {
+			console.Say(w, "    and %d more; to list all: clusterctl snapshot inspect FILE -o json\n", more)
+		}
 	}
 }
 
