@@ -125,7 +125,8 @@ func (c *Client) explain(err error) error {
 			c.what).WithHint("try again with a larger --timeout")
 	case strings.HasPrefix(c.base, "https:") && c.member == "":
 		return Errorf(CodeUnreachable, "cannot reach any director of %s: %v", c.what, err).
-			WithHint("check that this host can reach the directors' cluster port (TCP)")
+			WithHint("check that this host can reach the directors' cluster port (TCP); if the cluster was " +
+				"restored at other addresses, ask an admin for a new context file")
 	case strings.HasPrefix(c.base, "https:"): // another member, not the socket of this host
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what,
 			err).WithHint("check that clusterd is running on that member, and that the cluster port (TCP) " +

@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"quorate/api"
 	"quorate/cluster"
 )
@@ -36,7 +38,7 @@ func (c *Context) Client() (*api.Client, error) {
 		w := &way{member: m}
 		w.key.Store(&m.Key)
 		cfg := ClientTLS(cert, m.Key, ProtoHTTP, func() error {
-			return fmt.Errorf("the host at %s does not hold the key of %s", m.Address, m.Name)
+			return fmt.Errorf("the host at %s %w %s", m.Address, errWrongKey, m.Name)
 		})
 		w.Transport = &http.Transport{DialTLSContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			limit, _ := ctx.Value(patience{}).(time.Duration)
@@ -55,6 +57,9 @@ func (c *Context) Client() (*api.Client, error) {
 	}
 	return api.NewRemoteClient("cluster "+c.Cluster.Name, d), nil
 }
+
+// errWrongKey marks a host that answered with a key that the context file does not list.
+var errWrongKey = errors.New(api.WrongKey)
 
 // patience is how long a connection may take to be made.
 type patience struct{}
@@ -259,7 +264,23 @@ func (d *directors) RoundTrip(req *http.Request) (*http.Response, error) {
 			return refused, nil
 		}
 	}
-	return nil, errors.Join(errs...)
+	return nil, d.noneReached(errs)
+}
+
+// noneReached returns the error for a request that no director took. errs has one error per director.
+func (d *directors) noneReached(errs []error) error {
+	if !slices.ContainsFunc(errs, func(err error) bool {
+		var u *unreachable
+		return errors.As(err, &u) && errors.Is(u.err, errWrongKey)
+	}) {
+		return errors.Join(errs...)
+	}
+	return api.Errorf(api.CodeUnreachable, "cannot reach any director of cluster %s: %v",
+		d.context.Cluster.Name, errors.Join(errs...)).
+		WithHint("the cluster may have been restored from a backup, or the director or its key replaced. If so, "+
+			"an admin issues a new context file on a director: clusterctl user remove %[1]s; clusterctl user "+
+			"add %[1]s --role ROLE. If not, another host has taken the director's address",
+			shellescape.Quote(d.context.User))
 }
 
 // isStranger says whether a director does not know the key, and leaves the answer readable.

@@ -87,6 +87,41 @@ func TestRemovedDirectorIsNotAsked(t *testing.T) {
 	}
 }
 
+// After a restore, the hosts in an old context file are gone or have other keys.
+func TestContextFromBeforeARestore(t *testing.T) {
+	_, pem, err := NewUserKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rekeyed := director(t, "a", "-", nil)
+	_, gone := director(t, "b", "", nil)
+	for _, c := range []struct {
+		addresses []string
+		want      string
+	}{
+		{[]string{rekeyed}, "clusterctl user remove alice; clusterctl user add alice"},
+		{[]string{gone, rekeyed}, "may have been restored from a backup"},
+		{[]string{gone}, "cluster port (TCP); if the cluster was restored at other addresses"},
+	} {
+		file := &Context{User: "alice", Key: string(pem)}
+		for _, a := range c.addresses {
+			file.Members = append(file.Members, cluster.Member{Name: "d", Address: a, Key: cluster.Key{1}})
+		}
+		cl, err := file.Client()
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = cl.Me(t.Context())
+		cl.Close()
+		if err == nil {
+			t.Fatalf("%v: the request succeeded", c.addresses)
+		}
+		if e := api.AsError(err); e.Code != api.CodeUnreachable || !strings.Contains(e.Hint, c.want) {
+			t.Errorf("%v: %v: %s (%s)", c.addresses, e.Code, e.Message, e.Hint)
+		}
+	}
+}
+
 // director answers who belongs to the cluster.
 func director(t *testing.T, name, says string, members map[rune]cluster.Member) (cluster.Key, string) {
 	t.Helper()
