@@ -25,10 +25,15 @@ type moveFlags struct {
 }
 
 func (m *moveFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&m.req.Why, "message", "m", "", "reason for the move, shown by \"clusterctl "+
-		"status\" and \"clusterctl why\"")
+	reasonFlags(cmd, &m.req.Why, `reason for the move, shown by "clusterctl status" and "clusterctl why"`)
 	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "end the override automatically after this time")
 	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask for confirmation before VIPs move")
+}
+
+// reasonFlags adds both spellings of the flag that gives the reason for an override.
+func reasonFlags(cmd *cobra.Command, reason *string, usage string) {
+	cmd.Flags().StringVarP(reason, "message", "m", "", usage)
+	cmd.Flags().StringVar(reason, "why", "", "same as --message")
 }
 
 // acceptYes adds --yes to a command that never asks, so that a script can pass the same flags to a
@@ -52,8 +57,13 @@ when it releases a VIP, and then uses priority 1.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node = args[0]
-			return c.move(cmd.Context(), &m, fmt.Sprintf("%s is drained; to undo: clusterctl undrain %s",
-				args[0], shellescape.Quote(args[0])))
+			return c.move(cmd.Context(), &m, func(until string) string {
+				undo := "clusterctl undrain " + shellescape.Quote(args[0])
+				if until != "" {
+					return fmt.Sprintf("%s is drained until %s; to undo earlier: %s", args[0], until, undo)
+				}
+				return fmt.Sprintf("%s is drained; to undo: %s", args[0], undo)
+			})
 		},
 	}
 	m.add(cmd)
@@ -72,7 +82,7 @@ director takes a VIP back if it has the highest priority and preemption is
 allowed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node, m.req.Undo = args[0], true
-			return c.move(cmd.Context(), &m, args[0]+" is no longer drained")
+			return c.move(cmd.Context(), &m, func(string) string { return args[0] + " is no longer drained" })
 		},
 	}
 	acceptYes(cmd)
@@ -94,12 +104,16 @@ apply again.`,
 		Example: "  clusterctl failover 192.0.2.80 --to d2\n  clusterctl failover --undo 192.0.2.80",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Instance = args[0]
-			text := "the override lasts until you run clusterctl failover --undo " + shellescape.Quote(args[0]) +
-				", or until the new owner loses the VIP"
-			if m.req.Undo {
-				text = "the configured priorities apply again"
-			}
-			return c.move(cmd.Context(), &m, text)
+			return c.move(cmd.Context(), &m, func(until string) string {
+				if m.req.Undo {
+					return "the configured priorities apply again"
+				}
+				if until != "" {
+					until += ", until "
+				}
+				return "the override lasts until " + until + "you run clusterctl failover --undo " +
+					shellescape.Quote(args[0]) + ", or until the new owner loses the VIP"
+			})
 		},
 	}
 	m.add(cmd)
@@ -116,9 +130,9 @@ type moved struct {
 	Seconds float64 `json:"seconds"`
 }
 
-// move says what an order will do, asks, gives it and waits for the new owners. text says how long
-// it counts.
-func (c *cli) move(ctx context.Context, m *moveFlags, text string) error {
+// move says what an order will do, asks, gives it and waits for the new owners. summary returns the
+// last line of the output, given the time at which the override expires, or "" if it does not.
+func (c *cli) move(ctx context.Context, m *moveFlags, summary func(until string) string) error {
 	ctx, cl, done := c.client(ctx, defaultTimeout)
 	defer done()
 	m.req.By, m.req.DryRun = author(), true
@@ -138,8 +152,9 @@ func (c *cli) move(ctx context.Context, m *moveFlags, text string) error {
 	if err != nil {
 		return err
 	}
-	if !plan.Until.IsZero() {
-		text += ", or " + api.Day(answer.Until)
+	until := ""
+	if !answer.Until.IsZero() {
+		until = answer.Until.UTC().Format(time.DateTime) + " UTC"
 	}
 	missing := func(st *health.Status) string {
 		return stays(st, answer.Moves, m.req.Instance != "" || m.req.Undo)
@@ -172,7 +187,7 @@ func (c *cli) move(ctx context.Context, m *moveFlags, text string) error {
 		case len(answer.Moves) > 0:
 			console.Say(w, "done after %.1f s\n", took.Seconds())
 		}
-		console.Say(w, "%s\n", console.Clean(text))
+		console.Say(w, "%s\n", console.Clean(summary(until)))
 	})
 }
 

@@ -89,7 +89,7 @@ func (c *cli) orderCmd(mode, short string) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&why, "why", "", "reason, shown by status")
+	reasonFlags(cmd, &why, "reason, shown by status")
 	if mode == "ready" {
 		acceptYes(cmd)
 	} else {
