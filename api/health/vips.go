@@ -353,8 +353,8 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
 				map[bool]string{true: "is not a cluster member",
 					false: "is not a reachable member"}[silent == 0]),
-			"a change of owner takes a moment. To allow a keepalived in the group, list it in the file "+
-				"(cluster { peer "+l.Heard+
+			"a change of owner takes a moment; "+node.IfRemovedDirector+"to allow a keepalived in the group, "+
+				"list it in the file (cluster { peer "+l.Heard+
 				" }); otherwise stop VRRP there, or give it a virtual_router_id other than "+fmt.Sprint(l.VRID))
 	}
 }
