@@ -23,8 +23,8 @@ type inbox struct {
 type message struct {
 	From, Title, Text string
 	Alerts            []struct {
-		Key, Kind, What string
-		Over            bool
+		Key, Kind, Code, What string
+		Over                  bool
 	}
 }
 

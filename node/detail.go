@@ -76,7 +76,7 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(e), Timing: e.running.Timing(i.cfg),
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
-		Transitions: slices.Clone(i.moves),
+		Transitions: slices.Clone(i.moves), SplitBrain: i.double.finished(e.now),
 	}
 	if i.m.State() == vrrp.Master {
 		s.Master = i.source

@@ -47,6 +47,24 @@ type double struct {
 	later, cause string        // who became owner second, and why
 }
 
+// SplitBrain is a finished period in which this director and another one were both MASTER. Only one
+// of the two reports it.
+type SplitBrain struct {
+	With    string        `json:"with"`
+	Lasted  time.Duration `json:"lasted_ns"`
+	Ended   time.Time     `json:"ended"` // stamped by the driver from EndedAt
+	EndedAt time.Duration `json:"-"`
+}
+
+// finished returns the last split brain, if it ended within the last hour. It counts until the other
+// director was last known to be MASTER.
+func (d *double) finished(now time.Duration) *SplitBrain {
+	if !d.told || d.ended <= 0 || now-d.ended >= doubleTold || d.seen-d.since < reignShared {
+		return nil
+	}
+	return &SplitBrain{With: d.with, Lasted: d.seen - d.since, EndedAt: d.seen}
+}
+
 func (d *double) lasts() bool { return d.with != "" && d.ended == 0 }
 
 // holding is what this director answers.
@@ -99,6 +117,7 @@ func (i *instance) recall(e *Elector, with string, r Reign) {
 	if d.ended-d.since < reignShared || i.double.lasts() || i.double.told && i.double.ended >= d.since {
 		return
 	}
+	d.seen = d.ended
 	i.double = d
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(Entry{Instance: i.cfg.Name, Event: EventVRRPDouble, Warn: true,

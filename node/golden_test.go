@@ -533,6 +533,9 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 				}
 			}
 			b.WriteString("\n")
+			if s := i.SplitBrain; s != nil {
+				fmt.Fprintf(&b, "%s had a split brain with %s for %v, until %v\n", i.Name, s.With, s.Lasted, s.EndedAt)
+			}
 			if i.Lowered != "" {
 				fmt.Fprintf(&b, "%s could have %d: %s\n", i.Name, i.Best, i.Lowered)
 			}

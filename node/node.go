@@ -438,6 +438,8 @@ type InstanceStatus struct {
 	Cause    uint64     `json:"cause,omitempty"` // of the last transition, see Entry
 	Trigger  string     `json:"trigger,omitempty"`
 	Preempt  bool       `json:"preempt"`
+	// the last split brain, for an hour after its end
+	SplitBrain *SplitBrain `json:"split_brain,omitempty"`
 	// counters
 	AdvertsSent     uint64            `json:"adverts_sent"`
 	AdvertsReceived uint64            `json:"adverts_received"`

@@ -28,6 +28,8 @@ type Alert struct {
 	Server   string `json:"server,omitempty"` // a real server of the service Subject
 	On       string `json:"on,omitempty"`     // the director that says so of itself
 	Severity string `json:"severity"`         // info, warning or critical
+	// Code names the type of a problem for routing: an event kind, or one of those in code.go.
+	Code string `json:"code,omitempty"`
 	// Name and What are a sentence. What is the same for several, and in the past tense, so that it
 	// may stand behind all their names.
 	Name    string    `json:"name,omitempty"`
@@ -59,6 +61,16 @@ type Told struct {
 	Count int       `json:"count,omitempty"` // of messages about it that came shortly after each other
 	// Pending identifies the receivers that do not have the alert yet. The machine ignores it.
 	Pending []string `json:"pending,omitempty"`
+	// Opening is the alert that Alert resolves, if some receivers lack that too. The machine ignores it.
+	Opening *Undelivered `json:"opening,omitempty"`
+	// SplitUntil is the time up to which the split brains of an instance have been reported.
+	SplitUntil time.Time `json:"split_until,omitzero"`
+}
+
+// Undelivered is an alert and the receivers that do not have it yet.
+type Undelivered struct {
+	Alert   Alert    `json:"alert"`
+	Pending []string `json:"pending"`
 }
 
 // Event is an input.

@@ -20,6 +20,7 @@ func (m *Machine) look(st *health.Status) {
 	}
 	m.recognize(st, ahead)
 	m.checkOwners(st, ahead)
+	m.checkSplitBrains(st)
 	found := map[string]Alert{}
 	add := func(a Alert) { found[a.Key] = a }
 	services := map[string]bool{}
@@ -42,6 +43,7 @@ func (m *Machine) look(st *health.Status) {
 	for _, p := range st.Problems {
 		if p.Verdict != health.Healthy && !services[p.Subject] {
 			for _, a := range m.wrong(p) {
+				a.Code = codeOf(p, silent)
 				add(a)
 			}
 		}

@@ -173,3 +173,48 @@ func TestRemainderCountsAlerts(t *testing.T) {
 		t.Errorf("60 servers are named, and 20 must be counted:\n%s", text)
 	}
 }
+
+// hadSplitBrain makes d1 report a split brain with d2 that ends now.
+func (s *sender) hadSplitBrain(lasted time.Duration) {
+	s.status.Nodes = []health.NodeLine{{Name: "d1", Instances: []node.InstanceStatus{{Name: "VI_1",
+		SplitBrain: &node.SplitBrain{With: "d2", Lasted: lasted, Ended: epoch.Add(s.now)}}}}}
+}
+
+func TestSplitBrainOfAPartitionIsReportedOnce(t *testing.T) {
+	const want = "VI_1 had two owners for 46s (split brain: d1 + d2); the owner is now d1"
+	for _, side := range []string{"d1", "d2", "d2, learns late"} { // of the sender
+		t.Run(side, func(t *testing.T) {
+			s := settledOnD1(t, time.Minute)
+			if side != "d1" {
+				s.ownedBy(epoch.Add(s.now), "d2")
+				s.expect(t, 46*time.Second, "VI_1 moved from d1 to d2")
+				s.ownedBy(epoch.Add(s.now), "d1")
+			}
+			if side == "d2, learns late" {
+				s.expect(t, 30*time.Second, "VI_1 moved from d2 to d1")
+			}
+			s.hadSplitBrain(46390 * time.Millisecond)
+			before := s.m.Told()
+			s.expect(t, time.Minute, want)
+
+			next := New(s.now, before)
+			next.Step(s.now, Heard{s.m.Told()})
+			next.Step(s.now, Role{Sends: true})
+			s.m = next
+			s.expect(t, time.Minute)
+			s.ownedBy(epoch.Add(s.now), "d3")
+			s.expect(t, time.Minute, "VI_1 moved from d1 to d3")
+			s.hadSplitBrain(5 * time.Second)
+			s.expect(t, time.Hour, "VI_1 had two owners for 5s (split brain: d1 + d2); the owner is now d3")
+		})
+	}
+}
+
+func TestReportedSplitBrainIsNotReportedAgainAfterwards(t *testing.T) {
+	s := settledOnD1(t, time.Minute)
+	s.ownedBy(time.Time{}, "d2", "d1")
+	s.expect(t, time.Minute, "VI_1 had several owners at once (split brain): d1 + d2")
+	s.ownedBy(epoch, "d1")
+	s.hadSplitBrain(time.Minute)
+	s.expect(t, time.Hour, "VI_1 went back to a single owner: d1")
+}

@@ -62,6 +62,7 @@ type record struct {
 	flying  int           // changes in it
 	seen    time.Duration // of what is read from the status: since when it is as in next
 	next    string
+	split   splitBrain // the last one that a status showed after its end
 }
 
 // New returns the machine of a director that knows what was told before.
@@ -198,6 +199,9 @@ func (m *Machine) heard(list []Told) {
 		if !t.At.After(r.told.At) {
 			continue
 		}
+		if t.SplitUntil.Before(r.told.SplitUntil) {
+			t.SplitUntil = r.told.SplitUntil
+		}
 		r.told, r.toldAt, r.count = t, m.now, t.Count
 		if r.unsent == 0 || r.state == t.State && !r.changed.After(t.At.Add(slack)) {
 			r.state, r.changed, r.alert, r.next = t.State, t.At, t.Alert, t.State
@@ -296,7 +300,7 @@ func (m *Machine) send() {
 			r.count = 0
 		}
 		r.flight, r.flying = m.id, r.unsent
-		r.flown = Told{Alert: a, State: r.state, At: r.changed, Count: r.count + 1}
+		r.flown = Told{Alert: a, State: r.state, At: r.changed, Count: r.count + 1, SplitUntil: r.splitUntil()}
 		s.Alerts = append(s.Alerts, a)
 	}
 	if len(s.Alerts) > 0 {
@@ -333,6 +337,9 @@ func (r *record) words() (Alert, bool) {
 		if a.Name, a.What = a.Subject, movedText(r.told.State, r.state); r.told.State == "" && !isSplit(r.state) {
 			a.Severity = config.SeverityInfo
 		}
+		if r.hasUnreportedSplit() {
+			a.What, a.Severity, a.Since, a.Times = r.split.text(r.state), config.SeverityWarning, r.split.ended, 0
+		}
 		a.Todo = "clusterctl why " + shellescape.Quote(a.Subject)
 		return a, true
 	}
@@ -349,7 +356,7 @@ func movedText(from, to string) string {
 	case isSplit(to):
 		return "had several owners at once (split brain): " + to
 	case isSplit(from):
-		return "went back to a single owner: " + to
+		return singleOwnerAgain + to
 	case from == "":
 		return "went to " + to
 	case from == to:

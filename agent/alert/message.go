@@ -17,8 +17,10 @@ type Message struct {
 	Cluster string         `json:"cluster"`
 	From    string         `json:"from"` // the director that sends it
 	Time    time.Time      `json:"time"`
-	Verdict health.Verdict `json:"verdict,omitempty"` // now
-	Alerts  []Alert        `json:"alerts"`
+	Verdict health.Verdict `json:"verdict,omitempty"`
+	// VerdictTime is when the cluster had that verdict. Time is later if the delivery was delayed.
+	VerdictTime time.Time `json:"verdict_time,omitzero"`
+	Alerts      []Alert   `json:"alerts"`
 }
 
 // NewMessage puts alerts beside what else is known: the status of the cluster, and what all
@@ -26,7 +28,7 @@ type Message struct {
 func NewMessage(alerts []Alert, st *health.Status, ev *api.Events) Message {
 	m := Message{Alerts: slices.Clone(alerts)}
 	if st != nil {
-		m.Verdict = st.Verdict
+		m.Verdict, m.VerdictTime = st.Verdict, st.Time
 	}
 	for k := range m.Alerts {
 		a := &m.Alerts[k]
@@ -36,7 +38,8 @@ func NewMessage(alerts []Alert, st *health.Status, ev *api.Events) Message {
 		if st != nil {
 			a.Name = named(a.Subject, st.VIPs)
 		}
-		if ev != nil {
+		// The story of the last move explains how a split brain began, not how it ended.
+		if ev != nil && !strings.HasPrefix(a.What, singleOwnerAgain) {
 			// Without a word of this move the last one before would be explained.
 			if story, err := why.Explain(ev, a.Subject, 0); err == nil &&
 				story.Transition.Time.Sub(a.Since).Abs() <= slack {
@@ -186,10 +189,32 @@ func (m Message) ItemsUpTo(limit int, bold func(string) string) (list []string) 
 
 func clock(t time.Time) string { return t.UTC().Format("15:04:05 UTC") }
 
-// Foot says how the cluster is now, and who says so.
+// verdictFresh is the age up to which a verdict counts as the present one.
+const verdictFresh = 10 * time.Second
+
+func (m Message) verdictIsStale() bool {
+	return !m.VerdictTime.IsZero() && m.Time.Sub(m.VerdictTime) > verdictFresh
+}
+
+// Legacy returns the message with only the fields that every release accepts for relaying.
+func (m Message) Legacy() Message {
+	if m.verdictIsStale() {
+		m.Verdict = ""
+	}
+	m.VerdictTime, m.Alerts = time.Time{}, slices.Clone(m.Alerts)
+	for k := range m.Alerts {
+		m.Alerts[k].Code = ""
+	}
+	return m
+}
+
+// Foot gives the verdict of the cluster and names the sender.
 func (m Message) Foot() string {
 	text := fmt.Sprintf("Sent by %s for the cluster %s.", m.From, m.Cluster)
 	switch {
+	case m.verdictIsStale():
+		text = fmt.Sprintf("This notification was delayed. The cluster was %s at %s; run clusterctl status "+
+			"for its present state. ", m.Verdict, clock(m.VerdictTime)) + text
 	case m.Verdict == health.Healthy:
 		text = "The cluster is HEALTHY now. " + text
 	case m.Verdict != "":

@@ -1,6 +1,8 @@
 package alert
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +12,9 @@ import (
 
 // ownerSeparator joins the owners of an instance in the state of its record during a split brain.
 const ownerSeparator = " + "
+
+// singleOwnerAgain begins the text of the alert about the end of a split brain.
+const singleOwnerAgain = "went back to a single owner: "
 
 func isSplit(state string) bool { return strings.Contains(state, ownerSeparator) }
 
@@ -60,4 +65,70 @@ func (m *Machine) correctOwner(r *record, instance, owner string, now time.Time)
 		at = r.changed.Add(time.Millisecond)
 	}
 	m.moved(instance, owner, "", at)
+}
+
+// splitBrain is a finished period with two owners.
+type splitBrain struct {
+	owners       string
+	began, ended time.Time
+}
+
+func (s splitBrain) text(owner string) string {
+	return fmt.Sprintf("had two owners for %v (split brain: %s); the owner is now %s",
+		s.ended.Sub(s.began).Round(time.Second), s.owners, owner)
+}
+
+// checkSplitBrains finds split brains that no status showed while they lasted, as in a partition. It
+// reads the status and not the event, which a director that is just becoming the sender may miss.
+func (m *Machine) checkSplitBrains(st *health.Status) {
+	owners := map[string]string{}
+	for _, v := range st.VIPs {
+		owners[v.Instance] = cmp.Or(owners[v.Instance], v.Owner)
+	}
+	for _, n := range st.Nodes {
+		for _, in := range n.Instances {
+			s, r := in.SplitBrain, m.records[m.key("vip", in.Name)]
+			if s == nil || r == nil || r.state == "" || r.state != owners[in.Name] {
+				continue // until the remaining owner is certain
+			}
+			ended := s.Ended.Add(-n.Ahead)
+			m.noteSplitBrain(r, splitBrain{began: ended.Add(-s.Lasted), ended: ended,
+				owners: min(n.Name, s.With) + ownerSeparator + max(n.Name, s.With)})
+		}
+	}
+}
+
+// noteSplitBrain makes the next alert about an instance report a split brain, unless one already has.
+func (m *Machine) noteSplitBrain(r *record, s splitBrain) {
+	last, sent := r.told, 0
+	if r.flight != 0 {
+		last, sent = r.flown, r.flying
+	}
+	if !s.began.After(last.SplitUntil) {
+		return
+	}
+	if s.ended.After(r.split.ended) {
+		r.split = s
+	}
+	if r.unsent > sent {
+		return
+	}
+	if r.unsent++; r.unsent == 1 {
+		r.first = m.now
+	}
+	r.changed = r.changed.Add(time.Millisecond) // other directors accept only a later time
+}
+
+// splitUntil is the time up to which the next alert about an instance reports its split brains.
+func (r *record) splitUntil() time.Time {
+	times := []time.Time{r.told.SplitUntil, r.split.ended}
+	if isSplit(r.state) || isSplit(r.told.State) {
+		times = append(times, r.changed)
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+// hasUnreportedSplit reports whether a split brain has ended without any alert about its beginning.
+func (r *record) hasUnreportedSplit() bool {
+	return r.split.began.After(r.told.SplitUntil) && !isSplit(r.state) && !isSplit(r.told.State)
 }

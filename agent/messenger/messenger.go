@@ -448,11 +448,8 @@ func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (a
 		if d.ID == self {
 			continue
 		}
-		var a api.Delivery
-		dctx, cancel := context.WithTimeout(ctx, relayWait)
-		err := api.NewMemberClient(d, m.cfg.Fleet.Direct(d)).
-			Call(dctx, http.MethodPost, "/api/v1/deliver", Letter{r.place, r.wireName(), msg}, &a)
-		cancel()
+		a, err := relayThrough(ctx, api.NewMemberClient(d, m.cfg.Fleet.Direct(d)).Call,
+			Letter{r.place, r.wireName(), msg})
 		if err == nil && a.Error == "" {
 			return a.Answer, d.Name, nil
 		}
@@ -462,6 +459,21 @@ func (m *Messenger) relay(ctx context.Context, r receiver, msg alert.Message) (a
 		}
 	}
 	return "", "", nil
+}
+
+// relayThrough asks one director to deliver a letter. An older release rejects fields that it does
+// not know, so it gets the letter again without them.
+func relayThrough(ctx context.Context, call func(ctx context.Context, method, path string, in, out any) error,
+	l Letter) (a api.Delivery, err error) {
+	ctx, cancel := context.WithTimeout(ctx, relayWait)
+	defer cancel()
+	const path = "/api/v1/deliver"
+	if err = call(ctx, http.MethodPost, path, l, &a); err != nil && api.AsError(err).Code == api.CodeUsage {
+		l.Message.Time = time.Now()
+		l.Message = l.Message.Legacy()
+		err = call(ctx, http.MethodPost, path, l, &a)
+	}
+	return a, err
 }
 
 // Deliver sends another director's letter, once.

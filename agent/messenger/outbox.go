@@ -54,7 +54,9 @@ func receivers(r *alert.Rules, policy *notify.Policy, relay *notify.RelayState, 
 			list = append(list, receiver{place: len(list), name: "mail to " + strings.Join(b.To(), ", ") + " via " + b.Server(),
 				key: fmt.Sprintf("mail %+v", b), id: "mail", wants: r.Mails,
 				send: func(ctx context.Context, m alert.Message) (string, error) {
-					return b.WithState(relay).Send(ctx, notify.Mail{Subject: m.Title(), Text: m.Text(), Time: m.Time,
+					written := m.Time
+					m.Time = time.Now() // so that the text says if it is delayed
+					return b.WithState(relay).Send(ctx, notify.Mail{Subject: m.Title(), Text: m.Text(), Time: written,
 						Program: "quorate"})
 				}})
 		}

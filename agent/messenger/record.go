@@ -26,6 +26,7 @@ const pieceEvery = 100 * time.Millisecond
 func (m *Messenger) notePending() {
 	m.pending = map[string]alert.Told{}
 	for _, o := range m.boxes {
+		opening := map[string]alert.Alert{} // by key: the last waiting alert that is not a resolve
 		for _, l := range o.waiting() {
 			if len(l.ids) > 0 && !slices.ContainsFunc(l.ids, func(id int) bool { return m.open[id] == 0 }) {
 				continue // no receiver has it, so the next sender finds it in the status
@@ -38,6 +39,14 @@ func (m *Messenger) notePending() {
 				t.Alert, t.At = a, a.Since
 				if !slices.Contains(t.Pending, o.id) {
 					t.Pending = append(t.Pending, o.id)
+				}
+				if open, waits := opening[a.Key]; !a.Over {
+					opening[a.Key] = a
+				} else if waits {
+					t.Opening = cmp.Or(t.Opening, &alert.Undelivered{Alert: open})
+					if !slices.Contains(t.Opening.Pending, o.id) {
+						t.Opening.Pending = append(t.Opening.Pending, o.id)
+					}
 				}
 				m.pending[a.Key] = t
 			}
@@ -52,7 +61,7 @@ func (m *Messenger) record() []alert.Told {
 	}
 	list, rest := m.machine.Told(), maps.Clone(m.pending)
 	for k, t := range list {
-		list[k].Pending = rest[t.Alert.Key].Pending
+		list[k].Pending, list[k].Opening = rest[t.Alert.Key].Pending, rest[t.Alert.Key].Opening
 		delete(rest, t.Alert.Key)
 	}
 	for _, key := range slices.Sorted(maps.Keys(rest)) {
@@ -95,15 +104,21 @@ func (m *Messenger) resume(list []alert.Told) {
 				queued[a.Key] = true
 			}
 		}
-		var msg alert.Message
+		var openings, latest alert.Message
 		for _, t := range list {
-			if slices.Contains(t.Pending, o.id) && !queued[t.Alert.Key] {
-				msg.Alerts = append(msg.Alerts, t.Alert)
+			if !slices.Contains(t.Pending, o.id) || queued[t.Alert.Key] {
+				continue
 			}
+			if t.Alert.Over && t.Opening != nil && slices.Contains(t.Opening.Pending, o.id) {
+				openings.Alerts = append(openings.Alerts, t.Opening.Alert)
+			}
+			latest.Alerts = append(latest.Alerts, t.Alert)
 		}
-		if len(msg.Alerts) > 0 {
-			m.sign(&msg)
-			o.add(nil, msg)
+		for _, msg := range []alert.Message{openings, latest} {
+			if len(msg.Alerts) > 0 {
+				m.sign(&msg)
+				o.add(nil, msg)
+			}
 		}
 	}
 }

@@ -142,3 +142,45 @@ func TestPushKeepsTheQueue(t *testing.T) {
 		t.Error("the outbox was replaced")
 	}
 }
+
+// A throttled webhook has neither an alert nor its resolve when the leader dies. It gets both.
+func TestNextSenderDeliversAlertBeforeItsResolve(t *testing.T) {
+	var throttle atomic.Bool
+	throttle.Store(true)
+	got := make(chan alert.Message, 10)
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if throttle.Load() {
+			w.Header().Set("Retry-After", "600")
+			w.WriteHeader(http.StatusTooManyRequests)
+			return
+		}
+		var m alert.Message
+		if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+			t.Error(err)
+		}
+		got <- m
+	}))
+	defer hook.Close()
+	rules := alert.Rules{Webhooks: []config.Webhook{{Kind: "json", URL: hook.URL}}}
+	down, up := serverAlert(1, false), serverAlert(1, true)
+	successor := testMessenger(t, rules, nil, nil)
+	leader := testMessenger(t, rules, []alert.Told{{Alert: up, At: time.Now()}}, successor)
+	leader.setRole(t.Context(), true)
+	leader.boxes[0].add([]int{1}, messageOf(down)) // neither is open: another receiver has them
+	leader.boxes[0].add([]int{2}, messageOf(up))
+	leader.take(t.Context(), <-leader.input)
+	leader.boxes[0].stop()
+
+	throttle.Store(false)
+	successor.setRole(t.Context(), true)
+	for _, want := range []alert.Alert{down, up} {
+		select {
+		case m := <-got:
+			if !slices.Equal(m.Alerts, []alert.Alert{want}) {
+				t.Fatalf("got %+v, want %+v", m.Alerts, want)
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatalf("not delivered: %+v", want)
+		}
+	}
+}

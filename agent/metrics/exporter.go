@@ -71,6 +71,11 @@ func (e *Exporter) Tell(director string, instances []node.InstanceStatus, leader
 	e.mu.Lock()
 	e.owners.Follow(all)
 	e.owners.Hear(e.now(), director, owned)
+	for _, in := range instances {
+		if s := in.SplitBrain; s != nil {
+			e.owners.addFinished(in.Name, s.With, s.Lasted, e.now()-max(0, time.Since(s.Ended)))
+		}
+	}
 	if leader != 0 && leader != e.leader {
 		if e.leader != 0 {
 			e.leaders++

@@ -45,7 +45,7 @@ var own = []family{
 		"number of directors that own the instance, as known to this director; 0 means no owner, 2 means " +
 			"split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"time during which two directors both reported owning the instance (split brain)"},
+		"time during which two directors both owned the instance (split brain); after a partition, one of the two adds it"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},

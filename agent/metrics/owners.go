@@ -21,6 +21,45 @@ type ownership struct {
 	said    map[string]reign // by director
 	twice   time.Duration    // that there were two owners
 	counted time.Duration    // until when that is
+	periods []period         // the latest parts of twice
+	// the last split brain that was added afterwards
+	with   string
+	lasted time.Duration
+}
+
+// period is a time with two owners.
+type period struct{ from, to time.Duration }
+
+// maxPeriods limits the periods that are kept per instance.
+const maxPeriods = 32
+
+// add counts the part of a period that is not counted yet.
+func (i *ownership) add(p period) {
+	i.twice += p.to - p.from
+	union := p
+	i.periods = slices.DeleteFunc(i.periods, func(q period) bool {
+		common := min(p.to, q.to) - max(p.from, q.from)
+		if common >= 0 {
+			i.twice -= common
+			union = period{min(union.from, q.from), max(union.to, q.to)}
+		}
+		return common >= 0
+	})
+	i.periods = append(i.periods[max(0, len(i.periods)-maxPeriods+1):], union)
+	i.counted = max(i.counted, p.to)
+}
+
+// addFinished counts a split brain that ended at the given instant. In a partition the owners do not
+// hear each other, so it is known only afterwards. Repeating the last one has no effect, and neither
+// has one that ended before instant 0: the previous process has counted that.
+func (o *Owners) addFinished(instance, with string, lasted, ended time.Duration) {
+	i := o.instances[instance]
+	if i == nil || lasted <= 0 || i.with == with && i.lasted == lasted {
+		return
+	}
+	if i.with, i.lasted = with, lasted; ended > 0 {
+		i.add(period{ended - lasted, ended})
+	}
 }
 
 // reign is the time from the first word of a director to its last. In between it was owner, and
@@ -74,8 +113,7 @@ func (i *ownership) count(director string) {
 	}
 	r := i.said[director]
 	if from, to := max(r.first, other.first, i.counted), min(r.last, other.last); to > from {
-		i.twice += to - from
-		i.counted = to
+		i.add(period{from, to})
 	}
 }
 

@@ -3,6 +3,7 @@ package metrics
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -132,5 +133,44 @@ func TestTellIsQuietWithoutVIPs(t *testing.T) {
 		if sent != tt.want {
 			t.Errorf("as %s: %d messages, want %d", tt.state, sent, tt.want)
 		}
+	}
+}
+
+// A split brain that is known only afterwards adds the time that was not counted while it lasted.
+func TestFinishedSplitBrainCountsOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		heard       int // seconds for which both owners were heard
+		ended, want time.Duration
+	}{
+		"partition":          {0, 46 * time.Second, 46 * time.Second},
+		"partly heard":       {10, 46 * time.Second, 46 * time.Second},
+		"heard throughout":   {46, 46 * time.Second, 46 * time.Second},
+		"before this worker": {0, -time.Second, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := &Exporter{Publish: func(string, []byte) error { return nil }}
+				in := node.InstanceStatus{Name: "VI_1", State: "MASTER"}
+				ended := time.Now().Add(c.ended)
+				for second := range 60 {
+					if time.Now().After(ended) {
+						in.SplitBrain = &node.SplitBrain{With: "d2", Lasted: 46 * time.Second,
+							Ended: ended.Add(time.Duration(max(0, second-47)) * time.Millisecond)} // stamped anew
+					}
+					if err := e.Tell("d1", []node.InstanceStatus{in}, 1); err != nil {
+						t.Fatal(err)
+					}
+					if c.heard > 0 && second <= c.heard {
+						if err := e.Hear("d2", []byte(`["VI_1"]`)); err != nil {
+							t.Fatal(err)
+						}
+					}
+					time.Sleep(time.Second)
+				}
+				if _, got := e.owners.Of(e.now(), "VI_1"); got != c.want {
+					t.Errorf("two owners for %v, want %v", got, c.want)
+				}
+			})
+		})
 	}
 }

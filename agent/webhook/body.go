@@ -139,10 +139,14 @@ func pagerDuty(h config.Webhook, m alert.Message) (list []request) {
 		if !a.Over {
 			event["event_action"] = "trigger"
 			event["client"] = "quorate"
+			custom := details(a)
+			if a.Code != "" {
+				custom["code"] = a.Code
+			}
 			event["payload"] = object{"summary": cut(a.Text(), 1024), "source": m.Cluster,
 				"component": a.Subject,
 				"severity":  a.Severity, "class": string(a.Kind), "timestamp": stamp(a.Since, m.Time),
-				"custom_details": details(a)}
+				"custom_details": custom}
 		}
 		list = append(list, request{h.URL, event})
 	}
@@ -218,6 +222,9 @@ func alertmanager(m alert.Message) (list []object) {
 			}
 			if a.Kind == alert.Problem { // a subject may have several
 				labels["problem"] = strings.TrimPrefix(a.Key, "problem "+a.Subject+": ")
+			}
+			if a.Code != "" {
+				labels["code"] = a.Code
 			}
 			begin := a.Since
 			if a.Over || begin.IsZero() || !begin.Before(end) {

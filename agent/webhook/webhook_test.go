@@ -35,7 +35,7 @@ func message() alert.Message {
 				Name: "VI_1 (10.0.0.100)", What: "moved from d1 to d2", Since: at,
 				Todo:    "clusterctl why VI_1",
 				Because: "d1: the vrrp worker died"},
-			{Key: "problem d1: its clock is", Kind: alert.Problem, Subject: "d1", Severity: config.SeverityWarning,
+			{Key: "problem d1: its clock is", Code: "some.code", Kind: alert.Problem, Subject: "d1", Severity: config.SeverityWarning,
 				What: "d1: its clock is 7 s <behind> & alone", Since: at, Todo: "on d1: timedatectl"},
 			{Key: "server tcp 10.0.0.9:443 > 10.0.1.1:443", Kind: alert.Server, Subject: "tcp 10.0.0.9:443",
 				Server: "10.0.1.1:443", Severity: config.SeverityWarning, Over: true,

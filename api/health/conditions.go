@@ -73,7 +73,8 @@ func (s *Status) mergeConditions(reports []Report) {
 		case f.Remark:
 			v = Healthy
 		}
-		s.Problems = append(s.Problems, Problem{Verdict: v, Subject: subject, Text: text, Todo: todo, On: f.on})
+		s.Problems = append(s.Problems, Problem{Verdict: v, Subject: subject, Text: text, Todo: todo, On: f.on,
+			Kind: f.Kind})
 	}
 }
 

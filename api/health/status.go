@@ -33,6 +33,8 @@ type Problem struct {
 	Todo    string  `json:"todo,omitempty"`
 	// the directors that say so of themselves; their names stand before what Text says
 	On []string `json:"on,omitempty"`
+	// Kind is the kind of the condition that those directors report.
+	Kind node.EventKind `json:"-"`
 }
 
 // Status is the whole cluster as seen from one member: what GET /api/v1/status answers.

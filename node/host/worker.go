@@ -421,6 +421,9 @@ func (w *worker) snapshot() func() []supervisor.Message {
 	}
 	for i := range st.Instances {
 		st.Instances[i].Since = clock.Wall(st.Instances[i].ChangedAt)
+		if s := st.Instances[i].SplitBrain; s != nil {
+			s.Ended = clock.Wall(s.EndedAt)
+		}
 		for k := range st.Instances[i].Later {
 			st.Instances[i].Later[k].Since = clock.Wall(st.Instances[i].Later[k].SinceAt)
 		}

@@ -1,0 +1,35 @@
+package alert
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"quorate/api/health"
+	"quorate/node"
+)
+
+func TestProblemsHaveCodes(t *testing.T) {
+	for want, p := range map[string]health.Problem{
+		"vrrp.filtered": {Subject: "VI_1", On: []string{"d2"}, Kind: node.EventVRRPFiltered,
+			Text: "VI_1 on d2: this host's firewall drops adverts"},
+		"vrrp.double":        {Subject: "VI_1", Text: "VI_1: TWO OWNERS d1 + d2; neither receives the other's adverts"},
+		"vrrp.no-owner":      {Subject: "VI_1", Text: "VI_1: NO OWNER among the reachable members"},
+		"cluster.no-quorum":  {Subject: "fra", Text: "NO QUORUM: d2, d3 do not answer"},
+		"member.unreachable": {Subject: "d3", Text: "d3 does not answer: nothing listens at 10.0.0.3:8377"},
+		"":                   {Subject: "d1", Text: "d1: its clock is 7s behind the other members"},
+	} {
+		s := newSender()
+		p.Verdict = health.Degraded
+		s.status.Nodes = []health.NodeLine{{Name: "d3", State: "unreachable"}}
+		for _, problems := range [][]health.Problem{{p}, nil} { // the resolve has the code too
+			s.status.Problems = problems
+			s.run(time.Minute)
+			if !slices.ContainsFunc(s.m.Told(), func(t Told) bool {
+				return t.Alert.Code == want && t.Alert.Over == (problems == nil)
+			}) {
+				t.Errorf("want the code %q: %+v", want, s.m.Told())
+			}
+		}
+	}
+}
