@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"quorate/api"
 	"quorate/api/health"
+	"quorate/cluster"
 	"quorate/node"
 )
 
@@ -29,6 +31,28 @@ func TestProblemsHaveCodes(t *testing.T) {
 				return t.Alert.Code == want && t.Alert.Over == (problems == nil)
 			}) {
 				t.Errorf("want the code %q: %+v", want, s.m.Told())
+			}
+		}
+	}
+}
+
+// Some codes depend on the wording of the status.
+func TestCodesOfARealStatus(t *testing.T) {
+	for state, want := range map[string]string{"MASTER": "vrrp.double", "FAULT": codeNoOwner} {
+		reports := []health.Report{{Member: cluster.Member{ID: 3, Name: "d3"}, Err: "connection refused"}}
+		for _, name := range []string{"d1", "d2"} {
+			reports = append(reports, health.Report{Member: cluster.Member{Name: name}, Status: &api.NodeStatus{
+				Name: name, Time: epoch, Workers: []api.WorkerStatus{{Worker: "vrrp", Alive: true}},
+				Instances:  []node.InstanceStatus{{Name: "VI_1", State: state}},
+				Conditions: []node.Condition{{Kind: node.EventVRRPFiltered, Subject: "VI_1", Text: "filtered"}}}})
+		}
+		var codes []string
+		for _, p := range health.Merge("d1", reports, epoch).Problems {
+			codes = append(codes, codeOf(p, map[string]bool{"d3": true}))
+		}
+		for _, code := range []string{want, "vrrp.filtered", codeNoQuorum, codeUnreachable} {
+			if !slices.Contains(codes, code) {
+				t.Errorf("%s is missing from %q", code, codes)
 			}
 		}
 	}
