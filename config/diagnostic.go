@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -57,7 +58,7 @@ var advice = []string{
 	"include-no-match", "interface-without-address", "mixed-families", "no-check", "no-check-source",
 	"no-effect", "no-effect-yet", "nopreempt-weight", "own-address", "quorum-without-sorry",
 	"readable-secret",
-	"server-is-service", "server-is-vip", "short-advert-int", "surplus-words", "unsafe-argument",
+	"server-is-service", "server-is-vip", "short-advert-int", "short-check-timer", "surplus-words", "unsafe-argument",
 	"weight-too-large", "weight-too-small",
 	"mixed-line-ends", codeComment, codeEmpty, codeInvisible, codeLookalike, codeNotUTF8, codeQuotes, codeSemicolon,
 }
@@ -68,12 +69,25 @@ type Diagnostics []Diagnostic
 // HasErrors reports whether the file must be refused.
 func (ds Diagnostics) HasErrors() bool { return ds.Count(Error) > 0 }
 
-// Count returns how many findings have severity s.
+const unlistedSuffix = " more findings of this kind are not listed"
+
+// unlisted returns the number of findings that d summarizes, or 0 for an ordinary finding. It is read
+// from the message so that it survives the API.
+func (d Diagnostic) unlisted() int {
+	if count, ok := strings.CutSuffix(d.Message, unlistedSuffix); ok {
+		if n, err := strconv.Atoi(count); err == nil {
+			return n
+		}
+	}
+	return 0
+}
+
+// Count returns how many findings have severity s, including those that are not listed.
 func (ds Diagnostics) Count(s Severity) int {
 	n := 0
 	for _, d := range ds {
 		if d.Severity == s {
-			n++
+			n += max(1, d.unlisted())
 		}
 	}
 	return n
@@ -102,6 +116,7 @@ func (ds Diagnostics) Sort() {
 			comparePos(a.Pos, b.Pos),
 			cmp.Compare(b.Severity, a.Severity),
 			cmp.Compare(a.Code, b.Code),
+			cmp.Compare(a.unlisted(), b.unlisted()),
 			cmp.Compare(a.Message, b.Message),
 		)
 	})
@@ -292,20 +307,21 @@ func wordAt(s string) string {
 // at the first of them. Those of one kind are counted from maxOfKind on, so that a large file
 // is read to its end.
 type sink struct {
-	list   Diagnostics
-	errors int
-	full   bool
-	kinds  map[string]*kindCount
-	now    *stmt  // being judged: what is secret in it is not in a finding
-	line   string // being read
-	memo   *remembered
-	marks  int // findings, and what has an effect elsewhere: see Memo
+	list    Diagnostics
+	errors  int
+	full    bool
+	kinds   map[string]*kindCount
+	now     *stmt  // being judged: what is secret in it is not in a finding
+	line    string // being read
+	comment word   // the last // or /* in a list entry, which explains an error at its position
+	memo    *remembered
+	marks   int // findings, and what has an effect elsewhere: see Memo
 }
 
 type kindCount struct {
-	n     int
-	first Diagnostic
-	said  map[string]*repeated // by file, keyword, message and hint
+	n    int
+	last Diagnostic           // by position; the summary of unlisted findings goes there
+	said map[string]*repeated // by file, keyword, message and hint
 }
 
 // repeated is a finding that several lines have.
@@ -317,6 +333,9 @@ type repeated struct {
 func (s *sink) add(d Diagnostic) {
 	if s.full {
 		return
+	}
+	if w := s.comment; w.text != "" && d.Severity == Error && d.Pos == w.pos {
+		d.Message, d.Hint = w.text+" does not start a comment: it is read as a value", commentHint(w.text)
 	}
 	d.Message, d.Hint = printable(d.Message), printable(d.Hint)
 	if s.memo != nil && s.memo.listens {
@@ -330,7 +349,7 @@ func (s *sink) add(d Diagnostic) {
 			if s.kinds == nil {
 				s.kinds = map[string]*kindCount{}
 			}
-			k = &kindCount{first: d, said: map[string]*repeated{}}
+			k = &kindCount{last: d, said: map[string]*repeated{}}
 			s.kinds[d.Code] = k
 		}
 		key := strings.Join([]string{d.File.String(), d.Keyword, d.Message, d.Hint}, "\x00")
@@ -343,6 +362,9 @@ func (s *sink) add(d Diagnostic) {
 				}
 			}
 			return
+		}
+		if comparePos(d.Pos, k.last.Pos) > 0 {
+			k.last = d
 		}
 		if k.n++; k.n > maxOfKind {
 			return
@@ -387,9 +409,9 @@ func (s *sink) close() Diagnostics {
 	slices.Sort(codes)
 	for _, code := range codes {
 		k := s.kinds[code]
-		s.list = append(s.list, Diagnostic{Severity: k.first.Severity, Code: code, Pos: k.first.Pos,
-			Keyword: k.first.Keyword,
-			Message: fmt.Sprintf("%d more findings of this kind are not listed", k.n-maxOfKind)})
+		s.list = append(s.list, Diagnostic{Severity: k.last.Severity, Code: code, Pos: k.last.Pos,
+			Keyword: k.last.Keyword,
+			Message: strconv.Itoa(k.n-maxOfKind) + unlistedSuffix})
 	}
 	idle := map[Pos]bool{} // lines that do nothing: how old their words are is no matter
 	for _, d := range s.list {

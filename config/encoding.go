@@ -91,8 +91,8 @@ func (r *reader) checkFile(name, text string, form textfile.Form) bool {
 			"the file is UTF-32 or damaged UTF-16, and cannot be read")
 		return false
 	}
-	if len(r.out.stack) <= 1 && hasLineNumbers(text) {
-		r.sink.errorf(At(name, 0, 0), "line-numbers", "", `remove them: sed -E 's/^ *[0-9]+[.:]?//' FILE >NEW`,
+	if r.out.atTopLevel() && hasLineNumbers(text) {
+		r.sink.errorf(At(name, 0, 0), codeLineNumbers, "", afterConverting(form, lineNumbersHint(text)),
 			"the lines start with line numbers, as if they were copied from a listing")
 		return false
 	}
@@ -127,22 +127,18 @@ func lineWithCR(text string) int {
 	return 0
 }
 
-// hasLineNumbers reports whether the first three lines that are not blank start with a number.
-func hasLineNumbers(text string) bool {
-	const enough = 3
-	seen := 0
-	for line := range strings.SplitSeq(text, "\n") {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
-		if !isLineNumber(strings.Fields(line)[0]) {
-			return false
-		}
-		if seen++; seen == enough {
-			return true
-		}
+// afterConverting adapts a hint with a sed command to a file that sed cannot process as it is.
+func afterConverting(form textfile.Form, hint string) string {
+	if form == 0 {
+		return hint
 	}
-	return false
+	return "save the file as plain UTF-8 with LF line ends, then " + hint
 }
 
-func isLineNumber(word string) bool { return allDigits(strings.TrimRight(word, ".:")) }
+// atTopLevel reports whether no block is open.
+func (b *builder) atTopLevel() bool {
+	if p := b.process; p != nil {
+		return len(p.stack) == 1 && p.skip <= 0
+	}
+	return len(b.stack) <= 1
+}

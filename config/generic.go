@@ -39,6 +39,7 @@ func (c *ctx) generic(s *stmt) {
 	if k.kind == "listblock" {
 		for _, item := range s.children {
 			c.now = item
+			c.checkPunctuation(item, 0)
 			c.noBlock(item, k.name)
 			if c.entry(spec, k, item) {
 				set.Items = append(set.Items, Setting{Block: k.sub.path, Owner: c.owner,

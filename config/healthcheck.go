@@ -28,13 +28,13 @@ func checkRules() []rule {
 		{keyword: "bind_port", args: 1, set: integer(1, 65535, func(c *ctx) *Value[int] { return &c.bind().Port })},
 		{keyword: "bind_if", args: 1, set: interfaceName(func(c *ctx) *Value[string] { return &c.bind().Iface })},
 		{keyword: "fwmark", args: 1, set: integer(0, maxUint32, func(c *ctx) *Value[int] { return &c.bind().FWMark })},
-		{keyword: "connect_timeout", args: 1, set: duration(6, minTimer, microMax,
+		{keyword: "connect_timeout", args: 1, set: connectTimeout(
 			t(func(k *Check) *Value[time.Duration] { return &k.ConnectTimeout }))},
 		{keyword: "retry", args: 1, set: retry},
 		{keyword: "delay_before_retry", args: 1,
 			set: duration(6, 0, maxTimer,
 				t(func(k *Check) *Value[time.Duration] { return &k.DelayBeforeRetry }))},
-		{keyword: "delay_loop", args: 1, set: duration(6, minTimer, maxTimer, t(func(k *Check) *Value[time.Duration] { return &k.DelayLoop }))},
+		{keyword: "delay_loop", args: 1, set: delayLoop(t(func(k *Check) *Value[time.Duration] { return &k.DelayLoop }))},
 		{keyword: "warmup", args: 1, set: duration(6, 0, maxTimer, t(func(k *Check) *Value[time.Duration] { return &k.Warmup }))},
 		{keyword: "alpha", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.check.Alpha })},
 		{keyword: "log_all_failures", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.check.LogAllFailures })},
@@ -76,7 +76,7 @@ func checkRules() []rule {
 			{keyword: "bind_port", args: 1, set: integer(1, 65535, func(c *ctx) *Value[int] { return &c.host.BindPort })},
 			{keyword: "bind_if", args: 1, set: interfaceName(func(c *ctx) *Value[string] { return &c.host.BindIface })},
 			{keyword: "fwmark", args: 1, set: integer(0, maxUint32, func(c *ctx) *Value[int] { return &c.host.FWMark })},
-			{keyword: "connect_timeout", args: 1, set: duration(6, minTimer, microMax,
+			{keyword: "connect_timeout", args: 1, set: connectTimeout(
 				func(c *ctx) *Value[time.Duration] { return &c.host.ConnectTimeout })},
 		},
 		"DNS_CHECK": {

@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -94,7 +96,8 @@ func (r *reader) include(l line, f *frame) bool {
 		}
 		wild := strings.ContainsAny(branch, "*?[")
 		bad := (wild && form.wildcard) || (!wild && form.match) || (branch != pattern && form.brace)
-		hint := "check the path; a relative path starts at the directory of the including file"
+		nearby := r.nearbyCopy(branch, file.file)
+		hint := cmp.Or(nearby, "check the path; a relative path starts at the directory of the including file")
 		switch {
 		case bad:
 			r.sink.errorf(arg.pos, "include-no-match", kw, hint, "%q matches no file", branch)
@@ -102,7 +105,7 @@ func (r *reader) include(l line, f *frame) bool {
 				return true // keepalived drops the whole line
 			}
 		case wild:
-			r.sink.infof(arg.pos, "include-no-match", kw, "", "%q matches no file", branch)
+			r.sink.infof(arg.pos, "include-no-match", kw, nearby, "%q matches no file", branch)
 		default:
 			r.sink.warnf(arg.pos, "include-no-match", kw, hint, "%q does not exist and is skipped", branch)
 		}
@@ -126,6 +129,25 @@ func (r *reader) include(l line, f *frame) bool {
 		r.frames[i].depth = f.depth
 	}
 	return true
+}
+
+// nearbyCopy returns a hint if the end of an absolute pattern matches files next to the including
+// file, as it does in a copy of /etc/keepalived.
+func (r *reader) nearbyCopy(pattern, file string) string {
+	if !path.IsAbs(pattern) {
+		return ""
+	}
+	_, tail, ok := strings.Cut(pattern, "/keepalived/")
+	if !ok {
+		tail = path.Join(path.Base(path.Dir(pattern)), path.Base(pattern))
+	}
+	nearby := join(path.Dir(file), tail)
+	found, err := r.src.Glob(nearby)
+	if err != nil || !slices.ContainsFunc(found, func(name string) bool { return path.Clean(name) != path.Clean(file) }) {
+		return ""
+	}
+	return fmt.Sprintf("%s exists next to this file, but the absolute path does not refer to it; to read it, "+
+		"write: include %s", nearby, tail)
 }
 
 func join(dir, name string) string {

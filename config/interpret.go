@@ -146,6 +146,7 @@ func (c *ctx) apply(k *keyword, s *stmt) {
 				continue
 			}
 			c.now = item
+			c.checkPunctuation(item, 0)
 			c.noBlock(item, kw)
 			r.each(c, item)
 		}
@@ -175,7 +176,12 @@ func (c *ctx) surplus(s *stmt, from int) {
 	} else if w.text == "=" || w.text == ";" {
 		hint = "delete it"
 	} else if isForeignComment(w.text) {
-		hint = "comments start with # or !"
+		hint = commentHint(w.text)
+	}
+	if at := s.markAt(from); at != w.pos {
+		c.warnf(at, "surplus-words", s.keyword(), hint,
+			"%s uses its value, but the extra words after it are ignored, as in keepalived", s.keyword())
+		return
 	}
 	c.warnf(w.pos, "surplus-words", s.keyword(), hint,
 		"%q and the rest of the line are ignored, as in keepalived: %s takes no more values", shorten(w.text), s.keyword())
@@ -191,9 +197,9 @@ func (c *ctx) unknown(s *stmt) {
 			hint = "joining files can leave one here; remove it: sed -i 's/^\\xEF\\xBB\\xBF//' FILE"
 		}
 	} else if isLineNumber(kw) && len(s.words) > 1 {
-		hint = "if this is a line number from a listing, delete it"
+		hint = lineNumberHint
 	} else if isForeignComment(kw) {
-		hint = "comments start with # or !"
+		hint = commentHint(kw)
 		if s.block {
 			hint += ", on each line of the block"
 		}

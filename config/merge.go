@@ -33,7 +33,15 @@ func Merge(name string, nodes []string, mains map[string]string,
 	var originals []*original
 	for _, n := range nodes {
 		in := asKeepalived(mains[n], src(n), n)
-		if id := readAs(n, mains[n], in.ids); id != n {
+		id := readAs(n, mains[n], in.ids)
+		if damage := pasteDamage(Lint(mains[n], src(n), Options{ConfigID: id})); len(damage) > 0 {
+			for _, d := range damage {
+				d.Nodes = []string{n}
+				s.add(d)
+			}
+			continue
+		}
+		if id != n {
 			in = asKeepalived(mains[n], src(n), id)
 			known = append(known, id)
 			s.infof(At(name, 0, 0), "unknown-config-id", "@"+id, "", "%s reads the @%s lines of %s", n, id, mains[n])

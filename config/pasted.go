@@ -31,6 +31,29 @@ func (ds Diagnostics) RejectNew() {
 	}
 }
 
+// pasteDamage returns the errors that show that copying has broken the syntax of a file. import refuses
+// such a file, because commenting out the broken lines would leave only fragments of it.
+func pasteDamage(ds Diagnostics) Diagnostics {
+	return slices.DeleteFunc(ds, func(d Diagnostic) bool {
+		damaged := d.Code == codeLookalike || d.Code == codeInvisible || d.Code == codeLineNumbers ||
+			d.Code == "unknown-keyword" && (invisible(d.Keyword) != "" || d.Hint == lineNumberHint)
+		return d.Severity != Error || !damaged
+	})
+}
+
+const (
+	lineNumberHint   = "if this is a line number from a listing, delete it"
+	blockCommentNote = "the lines between /* and */ are not commented out and take effect"
+)
+
+// commentHint is the hint for a word that starts a comment in another language.
+func commentHint(word string) string {
+	if strings.HasPrefix(word, "/*") {
+		return blockCommentNote + "; comments start with # or !"
+	}
+	return "comments start with # or !"
+}
+
 func isInvisible(r rune) bool {
 	return r >= 0x7f && (unicode.IsSpace(r) || unicode.In(r, unicode.Cf, unicode.Cc,
 		unicode.Other_Default_Ignorable_Code_Point))
@@ -116,16 +139,54 @@ func (c *ctx) checkPunctuation(s *stmt, values int) {
 		}
 		if w.text[0] == '/' && (w.text == "//" ||
 			i >= values && (strings.HasPrefix(w.text, "//") || strings.HasPrefix(w.text, "/*"))) {
-			c.warnf(w.pos, codeComment, s.keyword(), "comments start with # or !",
+			if values == 0 {
+				c.comment = word{text: w.text[:2], pos: w.pos}
+			}
+			c.warnf(s.markAt(i), codeComment, s.keyword(), commentHint(w.text),
 				"%s does not start a comment: it is read as a value", w.text[:2])
 			return
 		}
 		if i == len(s.words)-1 && w.text[len(w.text)-1] == ';' {
-			if m := s.masker(); len(m.line(s.text())) == 0 { // a password may end in anything
-				c.warnf(w.pos, codeSemicolon, s.keyword(), "delete it, or put the value in double quotes",
-					"the semicolon does not end the statement: it becomes part of the value")
+			hint := "delete it, or put the value in double quotes"
+			if s.hasSecret() {
+				hint = "if the peers use it too, put the value in double quotes; otherwise delete it"
 			}
+			c.warnf(s.markAt(i), codeSemicolon, s.keyword(), hint,
+				"the semicolon does not end the statement: it becomes part of the value")
 		}
+	}
+}
+
+func (s *stmt) hasSecret() bool {
+	m := s.masker()
+	return len(m.line(s.text())) > 0
+}
+
+// markAt returns the position for a finding about word i. The words after a password are masked
+// together with it, so a caret there would point at the password. The keyword is marked instead.
+func (s *stmt) markAt(i int) Pos {
+	if s.kw != nil && s.kw.kind == "kwq" { // its text is not made of the words
+		return s.words[i].pos
+	}
+	before, m := *s, s.masker()
+	before.words = s.words[:max(i, 1)]
+	end := len(before.text())
+	if slices.ContainsFunc(m.line(s.text()), func(hidden span) bool { return hidden.from < end && end < hidden.to }) {
+		return s.pos
+	}
+	return s.words[i].pos
+}
+
+// checkCut reports a text value that a comment character cuts off, as in /health#top.
+func (c *ctx) checkCut(s *stmt) {
+	explained := func(d Diagnostic) bool {
+		return d.Code == "escaped-comment" && d.File == s.pos.File && d.Line == s.pos.Line
+	}
+	if s.cut == cutsRest && len(s.words) == 2 && !s.words[1].quoted && !slices.ContainsFunc(c.list, explained) {
+		c.warnf(s.words[1].pos, "comment-in-value", s.keyword(),
+			"if the text after the # or ! belongs to the value, put the whole value in double quotes; "+
+				"otherwise put a space before the comment",
+			"%s is cut off at a # or !, which starts a comment, as in keepalived", s.keyword())
 	}
 }
 

@@ -128,6 +128,8 @@ func (p *process) statement(words []word) *stmt {
 			t.unused = "unknown keyword " + places(t.path)
 			if why := invisible(t.kw); why != "" {
 				t.unused += ": " + why
+			} else if strings.HasPrefix(t.kw, "/*") {
+				t.unused += "; " + blockCommentNote
 			}
 		}
 	}

@@ -22,13 +22,13 @@ func realServerRules() []rule {
 			"lb_kind in a real_server is supported by quorate, but not by keepalived", "write lvs_method"}},
 		{block: R, keyword: "inhibit_on_failure", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.rs.InhibitOnFailure })},
 		{block: R, keyword: "alpha", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.rs.Alpha })},
-		{block: R, keyword: "connect_timeout", args: 1, set: duration(6, minTimer, microMax,
+		{block: R, keyword: "connect_timeout", args: 1, set: connectTimeout(
 			t(func(r *RealServer) *Value[time.Duration] { return &r.ConnectTimeout }))},
 		{block: R, keyword: "retry", args: 1, set: integer(1, maxUint32, func(c *ctx) *Value[int] { return &c.rs.Retry })},
 		{block: R, keyword: "delay_before_retry", args: 1,
 			set: duration(6, 0, maxTimer,
 				t(func(r *RealServer) *Value[time.Duration] { return &r.DelayBeforeRetry }))},
-		{block: R, keyword: "delay_loop", args: 1, set: duration(6, minTimer, maxTimer,
+		{block: R, keyword: "delay_loop", args: 1, set: delayLoop(
 			t(func(r *RealServer) *Value[time.Duration] { return &r.DelayLoop }))},
 		{block: R, keyword: "warmup", args: 1, set: duration(6, 0, maxTimer, t(func(r *RealServer) *Value[time.Duration] { return &r.Warmup }))},
 		{block: R, keyword: "smtp_alert", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.rs.SMTPAlert })},

@@ -198,6 +198,30 @@ func duration(places int, lo, hi time.Duration, field timeOf) setter {
 	}
 }
 
+// shortestCheckTimer is the limit below which a timeout or interval is probably a mistake.
+const shortestCheckTimer = 10 * time.Millisecond
+
+// checkTimer reads the timeout or interval of a health check. effect describes a very short one.
+func checkTimer(hi time.Duration, effect string, field timeOf) setter {
+	read := duration(6, minTimer, hi, field)
+	return func(c *ctx, s *stmt) {
+		read(c, s)
+		if f := field(c); f.Set && f.V < shortestCheckTimer && len(s.words) > 1 && f.Pos == s.words[1].pos {
+			c.warnf(f.Pos, "short-check-timer", s.keyword(), "the unit is seconds; write at least "+
+				secs(shortestCheckTimer), "%s %s is only %s: %s", s.keyword(), secs(f.V),
+				strings.Replace(f.V.String(), "µ", "u", 1), effect)
+		}
+	}
+}
+
+func connectTimeout(field timeOf) setter {
+	return checkTimer(microMax, "checks of healthy servers will probably time out", field)
+}
+
+func delayLoop(field timeOf) setter {
+	return checkTimer(maxTimer, "the servers are checked almost without a pause", field)
+}
+
 // extraIf reads [all] SECONDS.
 func extraIf(field timeOf, all func(*ctx) *bool) setter {
 	return func(c *ctx, s *stmt) {
@@ -256,6 +280,7 @@ func flag(field boolOf) setter {
 func text(what string, field textOf) setter {
 	return func(c *ctx, s *stmt) {
 		if w, ok := c.arg(s, 1, what); ok {
+			c.checkCut(s)
 			put(c, s, field(c), w.text, w.pos)
 		}
 	}
@@ -279,7 +304,9 @@ func (c *ctx) namespace(w word, kw string) bool {
 // password takes a secret, but not the stars that are shown in its place.
 func password(field textOf) setter {
 	return func(c *ctx, s *stmt) {
-		text("password", field)(c, s)
+		if w, ok := c.arg(s, 1, "password"); ok {
+			put(c, s, field(c), w.text, w.pos)
+		}
 		c.secret(s)
 		if f := field(c); f.V != "" && strings.Trim(f.V, "*") == "" {
 			c.masked(f.Pos, s.keyword())
@@ -366,7 +393,6 @@ func (c *ctx) port(w word, kw string) (int, bool) {
 // wordList is a list block in which every word is an entry.
 func wordList(list wordsOf) setter {
 	return func(c *ctx, item *stmt) {
-		c.checkPunctuation(item, 0)
 		for _, w := range item.words {
 			*list(c) = append(*list(c), Value[string]{V: w.text, Set: true, Pos: w.pos})
 		}

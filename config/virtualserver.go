@@ -29,7 +29,7 @@ func virtualServerRules() []rule {
 	algo := choice(func(c *ctx) *Value[string] { return &c.vs.LBAlgo }, schedulers...)
 	return []rule{
 		{block: "", keyword: V, args: 2, open: openVirtualServer, close: closeVirtualServer},
-		{block: V, keyword: "delay_loop", args: 1, set: duration(6, minTimer, maxTimer,
+		{block: V, keyword: "delay_loop", args: 1, set: delayLoop(
 			t(func(v *VirtualServer) *Value[time.Duration] { return &v.DelayLoop }))},
 		{block: V, keyword: "lb_algo", args: 1, set: algo},
 		{block: V, keyword: "lvs_sched", args: 1, set: algo},
@@ -53,7 +53,7 @@ func virtualServerRules() []rule {
 				c.need("quorum", q.Pos, "quorum", "")
 			}
 		}},
-		{block: V, keyword: "connect_timeout", args: 1, set: duration(6, minTimer, microMax,
+		{block: V, keyword: "connect_timeout", args: 1, set: connectTimeout(
 			t(func(v *VirtualServer) *Value[time.Duration] { return &v.ConnectTimeout }))},
 		{block: V, keyword: "retry", args: 1, set: integer(1, maxUint32, func(c *ctx) *Value[int] { return &c.vs.Retry })},
 		{block: V, keyword: "delay_before_retry", args: 1,

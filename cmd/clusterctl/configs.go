@@ -318,6 +318,23 @@ func changedFor(old, now side) []string {
 	})
 }
 
+// warnSkippedIncludes reports the includes of a local file that are missing from a comparison.
+func (c *cli) warnSkippedIncludes(s side, ds config.Diagnostics) {
+	if _, stored := s.src.(config.Files); stored {
+		return // a generation has all of its files
+	}
+	for _, d := range ds {
+		if d.Code != "include-no-match" && d.Code != "include-unreadable" {
+			continue
+		}
+		console.Say(c.Err, "clusterctl: %s: include %s; the comparison may be incomplete\n",
+			console.Clean(d.Pos.String()), console.Clean(d.Message))
+		if d.Hint != "" {
+			console.Say(c.Err, "  hint: %s\n", console.Clean(d.Hint))
+		}
+	}
+}
+
 func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) error {
 	read := &config.Recorder{Source: now.src}
 	b, bds := config.Parse(now.main, read, opt)
@@ -325,6 +342,8 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 		old.src = config.Unmask(g, read.Files) // only an admin gets the passwords
 	}
 	a, ads := config.Parse(old.main, old.src, opt)
+	c.warnSkippedIncludes(old, ads)
+	c.warnSkippedIncludes(now, bds)
 	changes := diff.Of(a, b)
 	was, _ := config.Print(old.main, old.src, opt, config.PrintOptions{})
 	is, _ := config.Print(now.main, now.src, opt, config.PrintOptions{})

@@ -41,7 +41,9 @@ path is used instead, so d3=d2 reads the lines for d2.
 A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
 Those lines become comments that give the reason, so the result passes check and
 behaves like the original. The exception is a time such as "6;" or "6s", which
-keepalived reads as 6 microseconds: import writes 6 seconds and warns.`,
+keepalived reads as 6 microseconds: import writes 6 seconds and warns.
+A file whose syntax was damaged by copying (line numbers, no-break spaces,
+full-width braces) is refused.`,
 		Example: "  scp -r d1:/etc/keepalived d1; scp -r d2:/etc/keepalived d2\n  clusterctl import d1 d2 --out keepalived.conf",
 		RunE: func(_ *cobra.Command, args []string) error {
 			src := &lint.Disk{In: c.In}
@@ -103,7 +105,14 @@ keepalived reads as 6 microseconds: import writes 6 seconds and warns.`,
 				return fmt.Errorf("%w (import does not overwrite files)", err)
 			}
 			_, werr := io.WriteString(f, text)
-			return cmp.Or(werr, f.Close(), faulty)
+			if err := cmp.Or(werr, f.Close()); err != nil {
+				return err
+			}
+			if faulty != nil {
+				console.Say(c.Err, "clusterctl: wrote %s, but it has errors: fix them there, then run "+
+					"clusterctl check\n", console.Clean(out))
+			}
+			return faulty
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "",
