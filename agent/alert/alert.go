@@ -59,12 +59,17 @@ type Told struct {
 	State string    `json:"state"`           // the owner, or the severity; empty: all is well
 	At    time.Time `json:"at"`              // when it came to that
 	Count int       `json:"count,omitempty"` // of messages about it that came shortly after each other
-	// Pending identifies the receivers that do not have the alert yet. The machine ignores it.
-	Pending []string `json:"pending,omitempty"`
-	// Opening is the alert that Alert resolves, if some receivers lack that too. The machine ignores it.
-	Opening *Undelivered `json:"opening,omitempty"`
+	// Backlog is nil if every receiver has the alert. The machine ignores it.
+	Backlog *Backlog `json:"backlog,omitempty"`
 	// SplitUntil is the time up to which the split brains of an instance have been reported.
 	SplitUntil time.Time `json:"split_until,omitzero"`
+}
+
+// Backlog says which receivers still lack an alert.
+type Backlog struct {
+	Pending []string `json:"pending"` // IDs of the receivers
+	// Opening is the alert that this one resolves, if some receivers lack that too.
+	Opening *Undelivered `json:"opening,omitempty"`
 }
 
 // Undelivered is an alert and the receivers that do not have it yet.

@@ -36,16 +36,17 @@ func (m *Messenger) notePending() {
 			}
 			for _, a := range l.m.Alerts {
 				t := m.pending[a.Key]
-				t.Alert, t.At = a, a.Since
-				if !slices.Contains(t.Pending, o.id) {
-					t.Pending = append(t.Pending, o.id)
+				t.Alert, t.At, t.Backlog = a, a.Since, cmp.Or(t.Backlog, &alert.Backlog{})
+				b := t.Backlog
+				if !slices.Contains(b.Pending, o.id) {
+					b.Pending = append(b.Pending, o.id)
 				}
 				if open, waits := opening[a.Key]; !a.Over {
 					opening[a.Key] = a
 				} else if waits {
-					t.Opening = cmp.Or(t.Opening, &alert.Undelivered{Alert: open})
-					if !slices.Contains(t.Opening.Pending, o.id) {
-						t.Opening.Pending = append(t.Opening.Pending, o.id)
+					b.Opening = cmp.Or(b.Opening, &alert.Undelivered{Alert: open})
+					if !slices.Contains(b.Opening.Pending, o.id) {
+						b.Opening.Pending = append(b.Opening.Pending, o.id)
 					}
 				}
 				m.pending[a.Key] = t
@@ -61,7 +62,7 @@ func (m *Messenger) record() []alert.Told {
 	}
 	list, rest := m.machine.Told(), maps.Clone(m.pending)
 	for k, t := range list {
-		list[k].Pending, list[k].Opening = rest[t.Alert.Key].Pending, rest[t.Alert.Key].Opening
+		list[k].Backlog = rest[t.Alert.Key].Backlog
 		delete(rest, t.Alert.Key)
 	}
 	for _, key := range slices.Sorted(maps.Keys(rest)) {
@@ -83,7 +84,7 @@ func (m *Messenger) inherit(list []alert.Told) {
 				fresh = append(fresh, t)
 			}
 		case t.At.Before(known):
-		case len(t.Pending) == 0:
+		case t.Backlog == nil:
 			delete(m.pending, t.Alert.Key)
 		default:
 			m.pending[t.Alert.Key] = t
@@ -106,11 +107,12 @@ func (m *Messenger) resume(list []alert.Told) {
 		}
 		var openings, latest alert.Message
 		for _, t := range list {
-			if !slices.Contains(t.Pending, o.id) || queued[t.Alert.Key] {
+			b := t.Backlog
+			if b == nil || !slices.Contains(b.Pending, o.id) || queued[t.Alert.Key] {
 				continue
 			}
-			if t.Alert.Over && t.Opening != nil && slices.Contains(t.Opening.Pending, o.id) {
-				openings.Alerts = append(openings.Alerts, t.Opening.Alert)
+			if t.Alert.Over && b.Opening != nil && slices.Contains(b.Opening.Pending, o.id) {
+				openings.Alerts = append(openings.Alerts, b.Opening.Alert)
 			}
 			latest.Alerts = append(latest.Alerts, t.Alert)
 		}

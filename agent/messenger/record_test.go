@@ -103,7 +103,7 @@ func TestNextSenderDeliversPendingResolves(t *testing.T) {
 			if !slices.Equal(got, resolves) || chatMessages.Load() != 1 {
 				t.Errorf("PagerDuty got %q, the chat %d messages", got, chatMessages.Load())
 			}
-			if slices.ContainsFunc(successor.record(), func(t alert.Told) bool { return len(t.Pending) > 0 }) {
+			if slices.ContainsFunc(successor.record(), func(t alert.Told) bool { return t.Backlog != nil }) {
 				t.Errorf("still pending: %+v", successor.record())
 			}
 		})
