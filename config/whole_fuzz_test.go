@@ -43,7 +43,7 @@ func FuzzWhole(f *testing.F) {
 		}
 		all, found := Merge("all", []string{"d1", "d2"}, map[string]string{"d1": "one", "d2": "two"},
 			func(string) Source { return files })
-		if all != "" && !strings.ContainsAny(one+two, "\x00\xff\ufeff") {
+		if all != "" && !strings.ContainsAny(one+two, "\x00\ufffd\ufeff") { // U+FFFD also matches invalid UTF-8
 			for _, text := range []string{one, two} {
 				for line := range strings.SplitSeq(text, "\n") {
 					if c := strings.TrimRight(line[commentStart(line):], blanks); !strings.Contains(all, c) {
