@@ -80,7 +80,7 @@ func leaveOut(all []*tree, id string) ([]*tree, Diagnostics) {
 				if why != "" {
 					t.unused, t.corrected = why, true
 				} else if with != "" {
-					t.unused += "; it uses " + with
+					t.unused, t.replaced = t.unused+"; keepalived uses "+with, true
 				}
 				if with != "" {
 					instead[t] = t.replace(with)

@@ -251,11 +251,15 @@ func (m *merge) leftOut(at map[string]*tree, have []string, depth int) {
 			Hint:    "check that this is the time you want; the original is at " + t.pos.String()})
 		m.why = ""
 	} else if !continues {
-		k.text += "    (" + who + "ignored by keepalived: " + t.unused + ")"
+		note, message, hint := "ignored by keepalived: ", "keepalived ignores this, so it was commented out: ",
+			"fix the line if it should take effect, or delete the comment"
+		if t.replaced {
+			note, message, hint = "replaced: ", "this line was replaced: ", "check the new line, then delete the comment"
+		}
+		k.text += "    (" + who + note + t.unused + ")"
 		k.findings = append(k.findings, Diagnostic{Severity: Warning, Code: LeftOut, Keyword: t.kw,
 			Pos:     Pos{Column: int32(len("# "))},
-			Message: who + "keepalived ignores this, so it was commented out: " + t.unused,
-			Hint:    "fix the line if it should take effect, or delete the comment"})
+			Message: who + message + t.unused, Hint: hint})
 		m.why = who + t.unused
 	}
 	m.ignored = m.tokens[len(m.tokens)-1]

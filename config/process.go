@@ -26,6 +26,7 @@ type tree struct {
 	open, end int  // like seq, for the braces; 0 if they are missing
 	rewritten bool // it replaces a statement that keepalived reads differently than it is written
 	corrected bool // it is a time that keepalived misreads, see correctTime
+	replaced  bool // keepalived uses a part of the line, which follows the comment
 }
 
 // process puts statements together as one of keepalived's processes does. Each reads the whole file
