@@ -70,6 +70,7 @@ func (i *instance) meet(e *Elector) {
 		return c.Kind == EventVRRPConflict && slices.ContainsFunc(e.cluster().Peers,
 			func(a netip.Addr) bool { return a.String() == c.Peer })
 	})
+	i.startAudit(e)
 	i.step(e, ev)
 }
 

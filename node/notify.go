@@ -30,6 +30,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.To == vrrp.Master && !i.resumes() {
 		i.prove(e)
 	}
+	i.startAudit(e)
 	if t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown {
 		i.claim(e)
 	}

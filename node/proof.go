@@ -83,6 +83,16 @@ func (i *instance) prove(e *Elector) {
 	}
 }
 
+// startAudit starts the periodic split-brain check for an owner that has none: one that kept the VIP
+// through a restart, or took it before it had peers. Clients know this owner already, so the ARP
+// verification is skipped.
+func (i *instance) startAudit(e *Elector) {
+	if i.m.State() == vrrp.Master && i.proof.due == never && e.can.Seek && len(e.neighbours) > 0 &&
+		i.first().IsValid() {
+		i.proof = proof{due: e.now + auditEvery, n: 2}
+	}
+}
+
 // proveAgain comes with every Tick. Answers count from the second question on: with the first one
 // the others begin to ask the segment.
 func (i *instance) proveAgain(e *Elector) {
