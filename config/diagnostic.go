@@ -307,15 +307,16 @@ func wordAt(s string) string {
 // at the first of them. Those of one kind are counted from maxOfKind on, so that a large file
 // is read to its end.
 type sink struct {
-	list    Diagnostics
-	errors  int
-	full    bool
-	kinds   map[string]*kindCount
-	now     *stmt  // being judged: what is secret in it is not in a finding
-	line    string // being read
-	comment word   // the last // or /* in a list entry, which explains an error at its position
-	memo    *remembered
-	marks   int // findings, and what has an effect elsewhere: see Memo
+	list        Diagnostics
+	errors      int
+	full        bool
+	kinds       map[string]*kindCount
+	now         *stmt  // being judged: what is secret in it is not in a finding
+	line        string // being read
+	comment     word   // the last // or /* in a list entry, which explains an error at its position
+	commentHint string // for that word
+	memo        *remembered
+	marks       int // findings, and what has an effect elsewhere: see Memo
 }
 
 type kindCount struct {
@@ -335,7 +336,7 @@ func (s *sink) add(d Diagnostic) {
 		return
 	}
 	if w := s.comment; w.text != "" && d.Severity == Error && d.Pos == w.pos {
-		d.Message, d.Hint = w.text+" does not start a comment: it is read as a value", commentHint(w.text)
+		d.Message, d.Hint = w.text+" does not start a comment: it is read as a value", s.commentHint
 	}
 	d.Message, d.Hint = printable(d.Message), printable(d.Hint)
 	if s.memo != nil && s.memo.listens {

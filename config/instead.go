@@ -259,7 +259,7 @@ func intendedSeconds(s string) string {
 func (t *tree) replace(text string) *tree {
 	with := *t
 	with.text, with.same, with.key, with.unused, with.rewritten = text, text, t.kw, "", true
-	with.corrected = false
+	with.corrected, with.replaced = false, false
 	if t.list || t.block {
 		with.key = text
 	}
@@ -279,6 +279,31 @@ func putIn(list []*tree, instead map[*tree]*tree) []*tree {
 			out = append(out, t)
 		}
 		t.children = putIn(t.children, instead)
+	}
+	return out
+}
+
+// usesNote separates the reason why a line was replaced from its replacement.
+const usesNote = "; keepalived uses "
+
+// joinReplacements removes the replacements that were rejected in a later round, so that a line with
+// several faults gets one comment, which has the original text and the final result.
+func joinReplacements(list []*tree) []*tree {
+	var out []*tree
+	for _, t := range list {
+		t.children = joinReplacements(t.children)
+		if len(out) == 0 || !t.rewritten || t.unused == "" || t.block || t.corrected || !out[len(out)-1].replaced {
+			out = append(out, t)
+			continue
+		}
+		first := out[len(out)-1]
+		if t.replaced {
+			why, _, _ := strings.Cut(first.unused, usesNote)
+			_, with, _ := strings.Cut(t.unused, usesNote)
+			first.unused = why + usesNote + with
+		} else {
+			first.unused, first.replaced, first.semicolon = t.unused, false, t.semicolon
+		}
 	}
 	return out
 }

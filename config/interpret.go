@@ -176,7 +176,7 @@ func (c *ctx) surplus(s *stmt, from int) {
 	} else if w.text == "=" || w.text == ";" {
 		hint = "delete it"
 	} else if isForeignComment(w.text) {
-		hint = commentHint(w.text)
+		hint = s.commentHint(from)
 	}
 	if at := s.markAt(from); at != w.pos {
 		c.warnf(at, "surplus-words", s.keyword(), hint,
@@ -199,7 +199,7 @@ func (c *ctx) unknown(s *stmt) {
 	} else if isLineNumber(kw) && len(s.words) > 1 {
 		hint = lineNumberHint
 	} else if isForeignComment(kw) {
-		hint = commentHint(kw)
+		hint = s.commentHint(0)
 		if s.block {
 			hint += ", on each line of the block"
 		}

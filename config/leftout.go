@@ -76,11 +76,12 @@ func leaveOut(all []*tree, id string) ([]*tree, Diagnostics) {
 			}
 			if t.unused == "" {
 				t.unused, t.key, more = d.Message, "# "+t.text, true
+				t.semicolon = strings.HasPrefix(d.Hint, semicolonHint)
 				with, why := correctTime(t, usedInstead(t, d, column))
 				if why != "" {
 					t.unused, t.corrected = why, true
 				} else if with != "" {
-					t.unused, t.replaced = t.unused+"; keepalived uses "+with, true
+					t.unused, t.replaced = t.unused+usesNote+with, true
 				}
 				if with != "" {
 					instead[t] = t.replace(with)
@@ -88,11 +89,11 @@ func leaveOut(all []*tree, id string) ([]*tree, Diagnostics) {
 			}
 		}
 		if !more {
-			return all, fatal
+			return joinReplacements(all), fatal
 		}
 		all = putIn(all, instead)
 	}
-	return all, nil
+	return joinReplacements(all), nil
 }
 
 // unusable reports whether keepalived leaves out the line of a finding. Some of them are no errors

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 const codeLineNumbers = "line-numbers"
@@ -71,8 +73,58 @@ func (l numberLayout) fits(text string) bool {
 	return true
 }
 
+// commonSeparator returns the punctuation and spaces that follow the number on every line with text.
+func commonSeparator(text string) string {
+	sep, seen := "", false
+	for line := range strings.SplitSeq(text, "\n") {
+		if _, ok := lineNumber(line); !ok {
+			continue
+		}
+		rest := strings.TrimLeft(strings.TrimLeft(line, blanks), "0123456789")
+		end := strings.IndexFunc(rest, func(r rune) bool {
+			return unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("#!@$~{}", r)
+		})
+		if end < 0 {
+			continue
+		}
+		if !seen {
+			sep, seen = rest[:end], true
+		}
+		for !strings.HasPrefix(rest, sep) {
+			_, size := utf8.DecodeLastRuneInString(sep)
+			sep = sep[:len(sep)-size]
+		}
+	}
+	return sep
+}
+
+// separatorPattern returns a sed pattern for the line numbers and sep, or "" if there is no safe one.
+func separatorPattern(text, sep string) string {
+	const maxSeparator = 16 // bytes
+	mark, space := strings.TrimRight(sep, blanks), ""
+	if len(mark) > maxSeparator || !utf8.ValidString(mark) || strings.ContainsAny(mark, `'/\`) {
+		return ""
+	}
+	if mark != sep {
+		space = "[[:blank:]]?"
+	}
+	pattern := `^ *[0-9]+` + regexp.QuoteMeta(mark) + space
+	if l := (numberLayout{pattern: regexp.MustCompile(pattern), gaps: true}); !l.fits(text) {
+		return ""
+	}
+	return sedBytes(pattern)
+}
+
 // lineNumbersHint suggests a command only if it removes nothing but the line numbers.
 func lineNumbersHint(text string) string {
+	const noCommand = "copy the text again without them; a command cannot safely tell them from the values in this file"
+	sep := commonSeparator(text)
+	if mark := strings.TrimRight(sep, blanks); mark != "" && mark != "." && mark != ":" {
+		if pattern := separatorPattern(text, sep); pattern != "" {
+			return "remove them: sed -E 's/" + pattern + "//' FILE >NEW"
+		}
+		return noCommand
+	}
 	for _, l := range numberLayouts {
 		switch {
 		case !l.fits(text):
@@ -82,7 +134,7 @@ func lineNumbersHint(text string) string {
 			return "remove them: sed -E 's/" + l.pattern.String() + "//' FILE >NEW"
 		}
 	}
-	return "copy the text again without them; a command cannot safely tell them from the values in this file"
+	return noCommand
 }
 
 func isLineNumber(word string) bool { return allDigits(strings.TrimRight(word, ".:")) }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -79,6 +80,7 @@ func Merge(name string, nodes []string, mains map[string]string,
 	}
 	_, ds := Render(name, Files{name: text}, nodes)
 	ds.RejectNew()
+	referToLeftOut(ds, findings, text)
 	said := map[int32]bool{} // lines of which Render says more
 	for _, d := range ds {
 		said[d.Line] = said[d.Line] || d.Code == "nodes-differ"
@@ -90,6 +92,40 @@ func Merge(name string, nodes []string, mains map[string]string,
 	}
 	ds.Sort()
 	return text, ds
+}
+
+// referToLeftOut changes the hint for a missing keyword if the block has that keyword in a line that was
+// commented out. The remedy is then to repair that line, not to add the default.
+func referToLeftOut(ds, findings Diagnostics, text string) {
+	leftOut := map[int]Diagnostic{}
+	for _, f := range findings {
+		if f.Code == LeftOut {
+			leftOut[int(f.Line)] = f
+		}
+	}
+	synonyms := map[string]string{"lvs_sched": "lb_algo", "lvs_method": "lb_kind"}
+	lines := strings.Split(text, "\n")
+	for i, d := range ds {
+		if d.Code != "missing-keyword" || d.Line < 1 {
+			continue
+		}
+		depth := 0
+		for n := int(d.Line); n <= len(lines); n++ {
+			if f, ok := leftOut[n]; ok && depth == 1 && cmp.Or(synonyms[f.Keyword], f.Keyword) == d.Keyword {
+				ds[i].Hint = fmt.Sprintf("%s was commented out in line %d: %s", f.Keyword, n, f.Hint)
+				break
+			}
+			code, _, _ := cutComment(lines[n-1])
+			eachBrace(code, func(at int) {
+				if depth++; code[at] == '}' {
+					depth -= 2
+				}
+			})
+			if depth <= 0 && strings.Contains(code, "}") {
+				break
+			}
+		}
+	}
 }
 
 // readAs returns the config-id with which a director has read its file so far: its name, or what the
@@ -240,7 +276,8 @@ func (m *merge) leftOut(at map[string]*tree, have []string, depth int) {
 	if len(have) < len(m.nodes) {
 		who = strings.Join(have, ", ") + ": "
 	}
-	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && (who+t.unused == m.why || t.brace())
+	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && t.note == "" &&
+		(who+t.unused == m.why || t.brace())
 	first := len(m.tokens)
 	m.commentOut(at, have, depth, "# ")
 	if k := m.tokens[first]; t.corrected {
@@ -255,11 +292,13 @@ func (m *merge) leftOut(at map[string]*tree, have []string, depth int) {
 			"fix the line if it should take effect, or delete the comment"
 		if t.replaced {
 			note, message, hint = "replaced: ", "this line was replaced: ", "check the new line, then delete the comment"
+		} else if t.semicolon {
+			hint = semicolonHint + " and uncomment the line if it should take effect"
 		}
-		k.text += "    (" + who + note + t.unused + ")"
+		k.text += "    (" + who + note + t.unused + t.note + ")"
 		k.findings = append(k.findings, Diagnostic{Severity: Warning, Code: LeftOut, Keyword: t.kw,
 			Pos:     Pos{Column: int32(len("# "))},
-			Message: who + message + t.unused, Hint: hint})
+			Message: who + message + t.unused + t.note, Hint: hint})
 		m.why = who + t.unused
 	}
 	m.ignored = m.tokens[len(m.tokens)-1]

@@ -95,5 +95,5 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 	if c.light && (c.vs != nil || r.passed) {
 		c.cfg.VirtualServers = []*VirtualServer{{}}
 	}
-	return c.cfg, blameOddSpaces(s.close(), src), r.ids
+	return c.cfg, blameWideBraces(blameOddSpaces(s.close(), src), src), r.ids
 }

@@ -43,15 +43,23 @@ func pasteDamage(ds Diagnostics) Diagnostics {
 
 const (
 	lineNumberHint   = "if this is a line number from a listing, delete it"
+	commentsHint     = "comments start with # or !"
+	semicolonHint    = "delete the semicolon"
 	blockCommentNote = "the lines between /* and */ are not commented out and take effect"
 )
 
-// commentHint is the hint for a word that starts a comment in another language.
-func commentHint(word string) string {
-	if strings.HasPrefix(word, "/*") {
-		return blockCommentNote + "; comments start with # or !"
+// opensComment reports whether word i starts a /* comment that does not end in the same statement.
+func (s *stmt) opensComment(i int) bool {
+	return strings.HasPrefix(s.words[i].text, "/*") &&
+		!slices.ContainsFunc(s.words[i:], func(w word) bool { return strings.Contains(w.text, "*/") })
+}
+
+// commentHint is the hint for word i, which starts a comment in another language.
+func (s *stmt) commentHint(i int) string {
+	if s.opensComment(i) {
+		return blockCommentNote + "; " + commentsHint
 	}
-	return "comments start with # or !"
+	return commentsHint
 }
 
 func isInvisible(r rune) bool {
@@ -140,9 +148,9 @@ func (c *ctx) checkPunctuation(s *stmt, values int) {
 		if w.text[0] == '/' && (w.text == "//" ||
 			i >= values && (strings.HasPrefix(w.text, "//") || strings.HasPrefix(w.text, "/*"))) {
 			if values == 0 {
-				c.comment = word{text: w.text[:2], pos: w.pos}
+				c.comment, c.commentHint = word{text: w.text[:2], pos: w.pos}, s.commentHint(i)
 			}
-			c.warnf(s.markAt(i), codeComment, s.keyword(), commentHint(w.text),
+			c.warnf(s.markAt(i), codeComment, s.keyword(), s.commentHint(i),
 				"%s does not start a comment: it is read as a value", w.text[:2])
 			return
 		}

@@ -67,6 +67,14 @@ func TestSuggestedCommandRepairsPastedFiles(t *testing.T) {
 		"space":              numberLines("%3d %s", beforePasting),
 		"dot":                numberLines("%d. %s", beforePasting),
 		"grep -n":            numberLines("%d:%s", beforePasting),
+		"pipe":               numberLines("%3d | %s", beforePasting),
+		"pipe, trimmed":      strings.ReplaceAll(numberLines("%3d | %s", beforePasting), " \n", "\n"),
+		"parenthesis":        numberLines("%d) %s", beforePasting),
+		"box drawing":        numberLines("%3d │ %s", beforePasting),
+		"number and U+00A0":  numberLines("%2d\u00a0%s", beforePasting),
+		"full-width braces":  strings.NewReplacer("{", "｛", "}", "｝").Replace(beforePasting),
+		"full-width {":       strings.ReplaceAll(beforePasting, "{", "｛"),
+		"full-width }":       strings.ReplaceAll(beforePasting, "}", "｝"),
 		"glued":              numberLines("%d%s", beforePasting),
 		"glued and aligned":  numberLines("%3d%s", beforePasting),
 		"alternating":        numberLines("%d\n%s", beforePasting),
@@ -106,6 +114,7 @@ func TestNoCommandForAmbiguousFiles(t *testing.T) {
 	flat := indentWith("")
 	for name, text := range map[string]string{
 		"numbers glued to addresses": numberLines("%d%s", flat),
+		"slash as separator":         numberLines("%d / %s", beforePasting),
 		"unnumbered addresses":       numberLines("%d.%s", "a\nb\nc\n") + flat,
 	} {
 		if d := onlyError(t, text); d.Code != codeLineNumbers || strings.Contains(d.Hint, "sed") {
@@ -146,5 +155,74 @@ func TestUnlistedFindingsInLargeFiles(t *testing.T) {
 	ds := Lint("k", Files{"k": b.String() + beforePasting}, Options{})
 	if len(ds) != maxOfKind+1 || ds[maxOfKind].unlisted() != 40 || ds.Count(Warning) != maxOfKind+40 {
 		t.Errorf("%d warnings:\n%s", ds.Count(Warning), ds.Text(nil))
+	}
+}
+
+func TestPastedBracesInValuesGetNoCommand(t *testing.T) {
+	for _, line := range []string{`notify "/bin/echo ｛ ｝"`, "authentication {\nauth_pass a｛b\n}"} {
+		text := strings.Replace(strings.ReplaceAll(beforePasting, "{", "｛"), "priority 100", line, 1)
+		if d := onlyError(t, text); d.Code != codeLookalike || strings.Contains(d.Hint, "sed") {
+			t.Errorf("%s: %s, hint: %s", line, d, d.Hint)
+		}
+	}
+}
+
+func importText(t *testing.T, conf string) (string, Diagnostics) {
+	t.Helper()
+	text, ds := Merge("all", []string{"d1"}, map[string]string{"d1": "k"}, func(string) Source { return Files{"k": conf} })
+	if ds.HasErrors() {
+		t.Fatal(ds.Text(nil))
+	}
+	return text, ds
+}
+
+func TestImportWritesOneCommentPerLine(t *testing.T) {
+	for line, want := range map[string]string{
+		"10.9.0.101 // old dev eth1": "keepalived uses 10.9.0.101 dev eth1)\n        10.9.0.101 dev eth1\n",
+		"10.9.0.101 // old dev":      "(ignored by keepalived: ",
+	} {
+		text, ds := importText(t, strings.Replace(beforePasting, "10.9.0.101", line, 1))
+		if len(ds) != 1 || strings.Count(text, "# 10.9.0.101") != 1 || !strings.Contains(text, "# "+line+" ") ||
+			!strings.Contains(text, want) {
+			t.Errorf("%s%s", ds.Text(nil), text)
+		}
+	}
+}
+
+func serviceWith(lines string) string {
+	return "virtual_server 192.0.2.1 80 {\nlb_kind DR\nprotocol TCP\n" + lines +
+		"\nreal_server 192.0.2.2 80 {\nTCP_CHECK {\n}\n}\n}\n"
+}
+
+func TestImportExplainsBraceOfUnknownBlock(t *testing.T) {
+	text, ds := importText(t, serviceWith("lb_algo rr\n// real_server 192.0.2.3 80 {\n// weight 1\n// }"))
+	for _, want := range []string{commentsHint, "treats this block's } as the end of the virtual_server block",
+		"the } at k:7:4 has already closed the virtual_server block"} {
+		if !strings.Contains(text, want) || !strings.Contains(ds.Text(nil), want) {
+			t.Errorf("no %q in:\n%s%s", want, ds.Text(nil), text)
+		}
+	}
+}
+
+func TestImportHintsAtSemicolon(t *testing.T) {
+	for _, line := range []string{"lb_algo wrr;", "lvs_sched wrr;"} {
+		// The first service really has no scheduler.
+		_, ds := importText(t, strings.Replace(serviceWith(""), "192.0.2.1", "192.0.2.9", 1)+serviceWith(line))
+		if len(ds) != 3 || ds[0].Hint != "add: lb_algo wlc" || !strings.Contains(ds[1].Hint, semicolonHint) ||
+			!strings.Contains(ds[2].Hint, semicolonHint) {
+			t.Errorf("%s:\n%s", line, ds.Text(nil))
+		}
+	}
+}
+
+func TestPastedBlockCommentOnOneLine(t *testing.T) {
+	for lines, want := range map[string]bool{"/* weight 3 */": false, "/*weight*/": false, "/* old\nweight 3\n*/": true} {
+		conf := serviceWith("lb_algo rr\n" + lines)
+		text, _ := importText(t, conf)
+		for _, out := range []string{text, Lint("k", Files{"k": conf}, Options{}).Text(nil)} {
+			if strings.Contains(out, blockCommentNote) != want {
+				t.Errorf("%q:\n%s", lines, out)
+			}
+		}
 	}
 }

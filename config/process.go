@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -27,6 +28,9 @@ type tree struct {
 	rewritten bool // it replaces a statement that keepalived reads differently than it is written
 	corrected bool // it is a time that keepalived misreads, see correctTime
 	replaced  bool // keepalived uses a part of the line, which follows the comment
+	semicolon bool // a semicolon makes its value invalid
+
+	note string // follows the reason in unused: how an unknown block shifts the braces
 }
 
 // process puts statements together as one of keepalived's processes does. Each reads the whole file
@@ -42,6 +46,9 @@ type process struct {
 	tree  *tree // of last
 	top   []*tree
 
+	early   processLevel // the last block that was closed by the } of an unknown block
+	earlyAt Pos          // of that }
+
 	original original
 }
 
@@ -50,6 +57,8 @@ type processLevel struct {
 	in   *place
 	list bool
 	bare bool // its { is still to come
+
+	unknown bool // it has an unknown block, whose } will close it
 }
 
 var processes = []string{"keepalived", "vrrp", "checker", "bfd"}
@@ -129,8 +138,12 @@ func (p *process) statement(words []word) *stmt {
 			t.unused = "unknown keyword " + places(t.path)
 			if why := invisible(t.kw); why != "" {
 				t.unused += ": " + why
-			} else if strings.HasPrefix(t.kw, "/*") {
+			} else if s.opensComment(0) {
 				t.unused += "; " + blockCommentNote
+			}
+			if p.early.t != nil && p.early.in.lookup(t.kw) != nil {
+				t.note = fmt.Sprintf("; the } at %s has already closed the %s block", p.earlyAt, p.early.t.kw)
+				p.early = processLevel{}
 			}
 		}
 	}
@@ -169,6 +182,13 @@ func (p *process) open(at Pos) {
 			t := list[len(list)-1] // of an unknown block
 			t.text, t.open = t.text+" {", p.seq
 			t.key = "# " + t.text
+			if l.t != nil && t.note == "" {
+				l.unknown = true
+				if isForeignComment(t.kw) {
+					t.note = "; " + commentsHint
+				}
+				t.note += "; keepalived treats this block's } as the end of the " + l.t.kw + " block"
+			}
 			return
 		}
 		p.brace("{", "unexpected {", at)
@@ -184,6 +204,9 @@ func (p *process) close(at Pos) {
 		p.skip--
 	case len(p.stack) > 1:
 		p.skip, p.level().t.end = 0, p.seq
+		if p.level().unknown {
+			p.early, p.earlyAt = *p.level(), at
+		}
 		p.stack = p.stack[:len(p.stack)-1]
 	default:
 		p.skip = 0

@@ -117,7 +117,9 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 		s.errorf(At(main, 0, 0), "no-nodes", "", "specify the directors' names",
 			"there is no director to render %s for", main)
 	}
-	if slices.ContainsFunc(s.list, func(d Diagnostic) bool { return d.Severity == Error && d.Code == codeInvisible }) {
+	if slices.ContainsFunc(s.list, func(d Diagnostic) bool {
+		return d.Severity == Error && (d.Code == codeInvisible || d.Code == codeLookalike)
+	}) {
 		return out, s.close(), false // comparing the fragments that could be read would mislead
 	}
 	readable := !s.list.HasErrors()

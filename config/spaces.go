@@ -47,14 +47,24 @@ func findOddSpaces(name, text string) oddSpaces {
 	return o
 }
 
+// sedBytes escapes the bytes of s that are not printable ASCII, so that sed matches them in any locale.
+func sedBytes(s string) string {
+	var out strings.Builder
+	for _, b := range []byte(s) {
+		if b < ' ' || b > '~' {
+			fmt.Fprintf(&out, `\x%02X`, b)
+		} else {
+			out.WriteByte(b)
+		}
+	}
+	return out.String()
+}
+
 // hint returns a command that repairs the file. If possible, it changes only the indentation.
 func (o oddSpaces) hint() string {
 	var script []string
 	for _, c := range o.runes {
-		from, to := "", ""
-		for _, b := range []byte(string(c)) {
-			from += fmt.Sprintf(`\x%02X`, b)
-		}
+		from, to := sedBytes(string(c)), ""
 		if unicode.IsSpace(c) {
 			to = " "
 		}

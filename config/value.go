@@ -145,7 +145,7 @@ func (c *ctx) bad(w word, kw, hint string, err error) {
 		code = "out-of-range"
 	}
 	if strings.HasSuffix(w.text, ";") {
-		hint = "delete the semicolon; " + hint
+		hint = semicolonHint + "; " + hint
 	} else if strings.Contains(w.text, ",") {
 		hint = "write one entry per line, without commas; " + hint
 	}

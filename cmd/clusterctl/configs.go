@@ -319,20 +319,23 @@ func changedFor(old, now side) []string {
 }
 
 // warnSkippedIncludes reports the includes of a local file that are missing from a comparison.
-func (c *cli) warnSkippedIncludes(s side, ds config.Diagnostics) {
+// It returns whether there are any.
+func (c *cli) warnSkippedIncludes(s side, ds config.Diagnostics) (skipped bool) {
 	if _, stored := s.src.(config.Files); stored {
-		return // a generation has all of its files
+		return false // a generation has all of its files
 	}
 	for _, d := range ds {
 		if d.Code != "include-no-match" && d.Code != "include-unreadable" {
 			continue
 		}
+		skipped = true
 		console.Say(c.Err, "clusterctl: %s: include %s; the comparison may be incomplete\n",
 			console.Clean(d.Pos.String()), console.Clean(d.Message))
 		if d.Hint != "" {
 			console.Say(c.Err, "  hint: %s\n", console.Clean(d.Hint))
 		}
 	}
+	return skipped
 }
 
 func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) error {
@@ -342,8 +345,7 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 		old.src = config.Unmask(g, read.Files) // only an admin gets the passwords
 	}
 	a, ads := config.Parse(old.main, old.src, opt)
-	c.warnSkippedIncludes(old, ads)
-	c.warnSkippedIncludes(now, bds)
+	skippedOld, skippedNew := c.warnSkippedIncludes(old, ads), c.warnSkippedIncludes(now, bds)
 	changes := diff.Of(a, b)
 	was, _ := config.Print(old.main, old.src, opt, config.PrintOptions{})
 	is, _ := config.Print(now.main, now.src, opt, config.PrintOptions{})
@@ -367,7 +369,11 @@ func (c *cli) diff(old, now side, opt config.Options, textOnly, planOnly bool) e
 	}
 	if !textOnly {
 		if len(changes) == 0 {
-			console.Say(c.Out, "nothing changes for director %s\n", console.Clean(opt.ConfigID))
+			caveat := ""
+			if skippedOld || skippedNew {
+				caveat = ", but some includes were not compared"
+			}
+			console.Say(c.Out, "nothing changes for director %s%s\n", console.Clean(opt.ConfigID), caveat)
 			for _, name := range changedFor(old, now) {
 				console.Say(c.Out, "the configuration changes for director %s; to see them, add --node "+
 					"%[1]s\n",
