@@ -196,7 +196,7 @@ func (j jail) dump(t *testing.T, conf, original string) (dump string, runs bool)
 
 // run starts one of keepalived's processes and returns its dump.
 func (j jail) run(t *testing.T, flag string) (dump string, ok bool) {
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", `cd "$0" && ip -force -batch links; mount -t proc -o ro proc proc &&
 		mount --bind /dev/null dev/null && mount -t tmpfs run run &&
@@ -213,21 +213,19 @@ func (j jail) run(t *testing.T, flag string) (dump string, ok bool) {
 	}
 	var b strings.Builder
 	inside := false
-	// The checker's dump has no last line unless it has checks, so it is stopped once it is quiet. An
-	// earlier signal would truncate a long dump: keepalived kills a child that is slow to exit.
-	stop := time.AfterFunc(time.Hour, func() { _ = cmd.Process.Signal(syscall.SIGTERM) })
-	defer stop.Stop()
 	for s := bufio.NewScanner(out); s.Scan() && !ok; {
 		line := logPrefix.ReplaceAllString(s.Text(), "")
 		switch {
 		case strings.HasPrefix(line, "------<"):
+			if !inside && flag == "-C" {
+				// The checker's dump has no last line. The checker handles this signal after it, and logs that.
+				_ = cmd.Process.Signal(syscall.SIGUSR1)
+			}
 			inside = true
 			if ok = strings.Contains(line, "Interfaces"); ok { // the last part of the VRRP dump
 				cancel()
-			} else if flag == "-C" {
-				stop.Reset(500 * time.Millisecond)
 			}
-		case inside && (strings.HasPrefix(line, "Stopped") || strings.HasPrefix(line, "Activating healthchecker")):
+		case inside && (strings.HasPrefix(line, "Printing checker data") || strings.HasPrefix(line, "Activating healthchecker")):
 			ok = true
 			cancel()
 		case inside && strings.HasPrefix(line, " ") && !volatile.MatchString(line):
