@@ -46,7 +46,6 @@ var exceptions = map[string]string{
 	"tls/X448 only":                             "shares no cipher or group with the check",
 	"tls/TLS 1.3 with ffdhe2048 only":           "shares no cipher or group with the check",
 	"tls/5 renegotiations":                      "the server renegotiates too often",
-	"tls/AES256-SHA384 only, no alert":          "the server closed the connection",
 	"udp/min_reply_length without a pattern":    "lower min_reply_length",
 	"udp/max_reply_length without a pattern":    "raise max_reply_length",
 }
