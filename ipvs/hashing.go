@@ -53,7 +53,7 @@ func Reorder(desired, actual Table) (ops []Op) {
 	return ops
 }
 
-// Steps returns the kernel commands that carry out the operation, which is usually the operation
+// Steps returns the kernel commands that implement the operation, which is usually the operation
 // itself. A backend sends them back to back, because the states in between must be brief. The
 // result is appended to steps.
 func (o Op) Steps(steps []Op) []Op {

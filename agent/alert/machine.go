@@ -25,7 +25,7 @@ const (
 	calm      = time.Hour        // after which a thing that has flapped is like any other
 	slack     = 10 * time.Second // between what two directors take for the time of one event
 	late      = 10 * time.Minute // an event that is older than the last one by more: a clock was set
-	keep      = 20000            // things that the others are told of
+	keep      = 20000            // most records that are shared with the other directors
 )
 
 // Machine is one director's. Its caller is one goroutine; times are instants of a clock that never

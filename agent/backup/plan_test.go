@@ -53,8 +53,8 @@ func storeKeys(file *ast.File) (keys []string) {
 	return keys
 }
 
-// TestEveryKeyHasACategory fails when the code gets a new store key, until somebody has decided what
-// a restore does with that key and has documented it.
+// TestEveryKeyHasACategory fails when the code gets a new store key. Decide and document what
+// a restore does with that key.
 func TestEveryKeyHasACategory(t *testing.T) {
 	notKeys := []string{"/api/", "/etc/", "/proc/", "/run/", "/sys/", "/usr/", "/var/",
 		"/pki/ca"} // a key of 506b534, which the conversion of its state drops

@@ -155,7 +155,7 @@ func TestFinishedSplitBrainCountsOnce(t *testing.T) {
 				for second := range 60 {
 					if time.Now().After(ended) {
 						in.SplitBrain = &node.SplitBrain{With: "d2", Lasted: 46 * time.Second,
-							Ended: ended.Add(time.Duration(max(0, second-47)) * time.Millisecond)} // stamped anew
+							Ended: ended.Add(time.Duration(max(0, second-47)) * time.Millisecond)} // each status has a new timestamp
 					}
 					if err := e.Tell("d1", []node.InstanceStatus{in}, 1); err != nil {
 						t.Fatal(err)

@@ -18,7 +18,7 @@ const expireNoDest = "net.ipv4.vs.expire_nodest_conn"
 // out of its service at that moment, whatever expire_nodest_conn says by then.
 const expiryScan = time.Second
 
-// reorder carries out node.OrderDestinations. It runs in the table queue's goroutine.
+// reorder implements node.OrderDestinations. It runs in the table queue's goroutine.
 func (q *tableQueue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event, error) {
 	keys := make([]ipvs.Key, len(want))
 	for i, e := range want {

@@ -19,8 +19,8 @@
 //
 // A verb is a row of the table: name, help, arguments, what to call, what to say. They stand in
 // conf.go (the world, files, the store), hosts.go, wires.go, network.go, platform.go and claims.go,
-// each below the types of its arguments. Whoever adds one writes a row and an optional interface such as
-// [Platform], and implements it in both backends. Help, mistakes, [Explain] and [Shrink] follow from
+// each below the types of its arguments. To add one, write a row and an optional interface such as
+// [Platform], and implement it in both backends. Help, mistakes, [Explain] and [Shrink] follow from
 // the table.
 //
 // The package is pure: a function of the text.

@@ -107,7 +107,7 @@ func (t Postbox) openExtended(ctx context.Context) (*smtpSession, error) {
 		return nil, err
 	}
 	// Without a password any certificate is better than plain text (RFC 7435).
-	tlsConfig := &tls.Config{InsecureSkipVerify: t.user == "", ServerName: host, RootCAs: t.roots, //nolint:gosec // see above
+	tlsConfig := &tls.Config{InsecureSkipVerify: t.user == "", ServerName: host, RootCAs: t.roots,
 		MinVersion: tls.VersionTLS12}
 	optional := &negotiationConn{Conn: s.conn, timeout: min(t.timeout, negotiationTimeout)}
 	conn, policy := s.conn, mail.TLSOpportunistic
