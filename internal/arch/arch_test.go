@@ -18,8 +18,9 @@ import (
 
 const module = "quorate"
 
-// layer lists, for every package, the packages of this module it may import. A package that
-// is missing here fails the test: a new one must be given its place.
+// layer lists, for every package, the packages of this module it may import. A package below X/internal that has no
+// row of its own is part of X: it has the rules of X, and the parts of X may import each other. Any other package
+// without a row fails the test.
 var layer = map[string][]string{
 	"vrrp":                       {},
 	"vrrp/capture":               {"vrrp"},
@@ -236,9 +237,18 @@ var netTypes = []string{"IP", "IPNet", "IPMask", "HardwareAddr", "ParseMAC"}
 var forbiddenTime = []string{"Now", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep", "Since",
 	"Until"}
 
+// owner returns the package whose rules apply to pkg.
+func owner(pkg string) string {
+	if _, listed := layer[pkg]; listed {
+		return pkg
+	}
+	parent, _, _ := strings.Cut(pkg, "/internal/")
+	return parent
+}
+
 func TestImportRules(t *testing.T) {
 	for pkg, files := range sources(t) {
-		allowed, known := layer[pkg]
+		allowed, known := layer[owner(pkg)]
 		if !known {
 			t.Errorf("%s: has no place in the layer table of this test; give it one (imports go down only: cmd -> api, sim -> node -> cluster, config, vrrp, checker, ipvs)", pkg)
 			continue
@@ -250,11 +260,12 @@ func TestImportRules(t *testing.T) {
 				if path == "C" {
 					t.Errorf("%s: no cgo: the binaries are static", at)
 				}
-				if own, ok := strings.CutPrefix(path, module+"/"); ok && !slices.Contains(allowed, own) {
+				if own, ok := strings.CutPrefix(path, module+"/"); ok && !slices.Contains(allowed, own) &&
+					!slices.Contains(allowed, owner(own)) && owner(own) != owner(pkg) {
 					t.Errorf("%s: %s must not import %s: imports go down only, and the pure packages know nothing of each other", at, pkg, own)
 				}
-				if why, ok := forbidden[path]; ok && slices.Contains(pure, pkg) &&
-					excepted[pkg+" "+path] == "" {
+				if why, ok := forbidden[path]; ok && slices.Contains(pure, owner(pkg)) &&
+					excepted[owner(pkg)+" "+path] == "" {
 					t.Errorf("%s: %s is pure and must not import %q: %s", at, pkg, path, why)
 				}
 			}
@@ -264,7 +275,7 @@ func TestImportRules(t *testing.T) {
 
 func TestPurePackages(t *testing.T) {
 	for pkg, files := range sources(t) {
-		if !slices.Contains(pure, pkg) {
+		if !slices.Contains(pure, owner(pkg)) {
 			continue
 		}
 		for _, f := range files {
