@@ -13,4 +13,7 @@
 // Where a need is not met the test is skipped, with a message that names the missing thing and the
 // Debian package that has it. With CI=true in the environment the same message is a failure: there
 // everything is installed, so a skip would only hide that something is no longer tested.
+//
+// No failed test is run again. A test that checks a wall-clock bound can use [Measure], which
+// repeats one measurement if the machine stalled during it.
 package testenv

@@ -72,9 +72,20 @@ func NeedRoot(t testing.TB) {
 	}
 }
 
-// NeedUML skips the test (or fails it when CI=true) unless User Mode Linux can be started.
+// Slow skips the test under go test -short. Call it in tests that take more than about a second or
+// that start labs or servers.
+func Slow(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too slow for -short")
+	}
+}
+
+// NeedUML skips the test (or fails it when CI=true) unless User Mode Linux can be started. It also
+// skips under go test -short.
 func NeedUML(t testing.TB) {
 	t.Helper()
+	Slow(t)
 	if err := uml.Available(); err != nil {
 		Missing(t, "needs User Mode Linux: "+err.Error())
 	}

@@ -1,0 +1,71 @@
+package testenv
+
+import (
+	"testing"
+	"time"
+)
+
+// RepeatMark starts the log line with which Measure announces a second measurement. The test runner
+// counts these lines.
+const RepeatMark = "measuring again after a stall: "
+
+// stallTick is how often WatchStalls wakes up. It underestimates a stall by at most this much.
+const stallTick = 2 * time.Millisecond
+
+// WatchStalls measures how late this process wakes from a sleep. The returned function ends the
+// measurement and returns the longest delay. Call it exactly once.
+func WatchStalls() (stop func() time.Duration) {
+	return watchStalls(time.Sleep)
+}
+
+func watchStalls(sleep func(time.Duration)) func() time.Duration {
+	done, result := make(chan struct{}), make(chan time.Duration)
+	last := time.Now()
+	go func() {
+		var longest time.Duration
+		for {
+			sleep(stallTick)
+			now := time.Now()
+			longest, last = max(longest, now.Sub(last)-stallTick), now
+			select {
+			case <-done:
+				result <- longest
+				return
+			default:
+			}
+		}
+	}()
+	return func() time.Duration {
+		close(done)
+		return <-result
+	}
+}
+
+// Measure checks a wall-clock bound. The function measure returns an error if the bound was missed,
+// and the test then fails, with one exception: if the machine stalled for at least margin during the
+// measurement, Measure logs the stall and calls measure once more. Choose as margin the room that the
+// bound leaves, so that only a stall that can explain the miss counts.
+//
+// Report everything else, such as two owners or a lost connection, with t.Error or t.Fatal. A test
+// that has failed is not measured again.
+func Measure(t testing.TB, margin time.Duration, measure func() error) {
+	t.Helper()
+	measureWith(t, WatchStalls, margin, measure)
+}
+
+func measureWith(t testing.TB, watch func() func() time.Duration, margin time.Duration, measure func() error) {
+	t.Helper()
+	once := func() (stall time.Duration, err error) {
+		stop := watch()
+		defer func() { stall = stop().Round(time.Millisecond) }() // also after t.Fatal
+		return 0, measure()
+	}
+	stall, err := once()
+	if err != nil && stall >= margin && !t.Failed() {
+		t.Logf("%s%v: %v", RepeatMark, stall, err)
+		stall, err = once()
+	}
+	if err != nil {
+		t.Errorf("%v\n(the machine stalled for at most %v)", err, stall)
+	}
+}
