@@ -12,37 +12,12 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"quorate/node/host/supervisor"
 )
-
-// LockName is the file in the run directory that a running clusterd has locked.
-const LockName = "clusterd.lock"
-
-// NoteAlone is what the lock file of a clusterd says: its process, the file that it runs without a
-// cluster, and on a second line its state directory.
-func NoteAlone(file, stateDir string) []byte {
-	return fmt.Appendf(nil, "%d %s\n%s\n", os.Getpid(), file, stateDir)
-}
-
-// ReadNote reads NoteAlone. The lock is not asked: whoever takes it for a moment keeps a clusterd
-// from starting.
-func ReadNote(runDir string) (pid int, file, stateDir string) {
-	b, err := os.ReadFile(filepath.Join(runDir, LockName))
-	if err != nil {
-		return 0, "", "" // only root can read it
-	}
-	line, stateDir, _ := strings.Cut(string(b), "\n")
-	first, file, _ := strings.Cut(line, " ")
-	if pid, err = strconv.Atoi(first); err != nil || pid <= 0 || unix.Kill(pid, 0) != nil {
-		return 0, "", ""
-	}
-	return pid, file, strings.TrimSuffix(stateDir, "\n")
-}
 
 // ListenControl opens RunDir/ctl.sock.
 func ListenControl(dir string) (net.Listener, error) {
@@ -103,18 +78,6 @@ func ShareControl(dir, group string) error {
 	return os.Chown(filepath.Join(dir, "ctl.sock"), -1, gid)
 }
 
-// Standalone is a clusterd without a cluster. Its checker worker listens on RunDir/ctl.sock, and
-// answers with this whatever is no Question, with status 421. What clusterctl makes of answers is
-// in package api, whose libraries are not for each process of clusterd.
-type Standalone struct {
-	Node string `json:"node"` // the name of this host
-	PID  int    `json:"pid"`
-	File string `json:"file"`
-}
-
-// AskPath is where a Question is posted to.
-const AskPath = "/ask"
-
 // serve answers clusterctl until ctx ends.
 func (s *services) serve(ctx context.Context, node string) {
 	sock, err := ListenControl(s.cfg.RunDir)
@@ -129,7 +92,7 @@ func (s *services) serve(ctx context.Context, node string) {
 			if r.URL.Path != AskPath || json.NewDecoder(io.LimitReader(r.Body, 64<<10)).Decode(&q) != nil {
 				pid, file, _ := ReadNote(s.cfg.RunDir)
 				w.WriteHeader(http.StatusMisdirectedRequest)
-				_ = json.NewEncoder(w).Encode(Standalone{node, pid, file})
+				_ = json.NewEncoder(w).Encode(Standalone{Node: node, PID: pid, File: file})
 				return
 			}
 			ctx, cancel := context.WithTimeout(r.Context(), 2*connsLimit)

@@ -30,15 +30,6 @@ const (
 	pause    = 2 * time.Second // for the connections of IPVS
 )
 
-// Piece is one file of a bundle.
-type Piece struct {
-	Name    string   `json:"name"`
-	About   string   `json:"about"` // what it says, or the command that it is the output of
-	Lines   []string `json:"lines,omitempty"`
-	Cut     bool     `json:"cut,omitempty"`     // there was more
-	Missing string   `json:"missing,omitempty"` // why it is not there
-}
-
 // commands are those of the host. A log is cut at its beginning, everything else at its end.
 var commands = []struct {
 	name  string

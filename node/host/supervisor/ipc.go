@@ -1,14 +1,9 @@
 package supervisor
 
 import (
-	"errors"
-	"fmt"
-	"net/netip"
-	"slices"
 	"time"
 
 	"quorate/cluster/holder"
-	"quorate/ipvs"
 	"quorate/node"
 )
 
@@ -88,89 +83,4 @@ type Message struct {
 	Testimony []node.Testimony    `json:"testimony,omitempty"`
 	Want      *holder.Want        `json:"want,omitempty"`
 	Holding   *holder.Holding     `json:"holding,omitempty"`
-}
-
-// Question is what the cluster worker, or without one clusterctl, asks the checker worker because
-// somebody wants to know: it is too much for a regular status. The last ones are about the host,
-// for who is not root, and the vrrp worker answers them as well.
-type Question struct {
-	ID       uint64             `json:"id"`
-	Services *node.ServiceQuery `json:"services,omitempty"` // answered by a node.ServicePage
-	Conns    *ConnQuestion      `json:"conns,omitempty"`    // answered by Conns
-	Examine  bool               `json:"examine,omitempty"`  // answered by a doctor.Report
-	// which virtual servers the firewall rewrites, answered by a list of doctor.SourceNAT
-	SourceNAT bool `json:"source_nat,omitempty"`
-	// the host's state and its logs of so long ago, answered by a list of evidence.Piece
-	Evidence time.Duration `json:"evidence,omitempty"`
-	Stacks   bool          `json:"stacks,omitempty"` // of a worker itself, answered by lines
-	// the name of a network namespace, answered by its interfaces with their networks
-	Networks *string `json:"networks,omitempty"`
-	Ping     *Ping   `json:"ping,omitempty"` // answered by true or false
-	// what another director asks the vrrp worker, answered by a node.Testimony for each
-	Witness []node.AskWitnesses `json:"witness,omitempty"`
-	// what a configuration has the host do (host.Errands), answered by what is wrong with that
-	Errands []byte `json:"errands,omitempty"`
-	Part    int    `json:"part,omitempty"` // of Errands, from 1
-	More    bool   `json:"more,omitempty"` // parts follow
-}
-
-const (
-	maxWords = 256 // bytes of a pattern, which is compared with thousands of names
-	maxConns = 10000
-	// MaxWitness is how many owners one message asks for.
-	MaxWitness = 100
-)
-
-// Check refuses what no cluster worker in its right mind asks.
-func (q *Question) Check() error {
-	var words []string
-	if q.Services != nil {
-		words = append(words, q.Services.Match, q.Services.After)
-	}
-	if q.Conns != nil {
-		words = append(words, q.Conns.State)
-		if q.Conns.Most < 0 || q.Conns.Most > maxConns {
-			return fmt.Errorf("cannot list %d connections: the number is out of range", q.Conns.Most)
-		}
-	}
-	if len(q.Witness) > MaxWitness {
-		return fmt.Errorf("the query asks about %d owners at once, but at most %d can be reported",
-			len(q.Witness), MaxWitness)
-	}
-	if q.Ping != nil && !q.Ping.Addr.IsValid() {
-		return errors.New("the ping request has no address")
-	}
-	if slices.ContainsFunc(words, func(s string) bool { return len(s) > maxWords }) {
-		return fmt.Errorf("the pattern is longer than %d bytes", maxWords)
-	}
-	return nil
-}
-
-// ForChecker says whether one thing is asked of the checker worker.
-func (q *Question) ForChecker() bool {
-	n := 0
-	for _, is := range []bool{q.Services != nil, q.Conns != nil, q.Examine, q.SourceNAT, q.Evidence > 0} {
-		if is {
-			n++
-		}
-	}
-	return n == 1
-}
-
-// Ping asks whether an address answers to an echo request within a time.
-type Ping struct {
-	Addr   netip.Addr    `json:"addr"`
-	Within time.Duration `json:"within"`
-}
-
-// ConnQuestion asks for connections of the kernel.
-type ConnQuestion struct {
-	ipvs.ConnQuery
-	Served bool `json:"served,omitempty"` // without copies of what other directors serve, see lvs_sync_daemon
-}
-
-// Conns are connections of the kernel.
-type Conns struct {
-	ipvs.ConnSum
-	Cut bool `json:"cut,omitempty"` // there were too many to read all in time
 }

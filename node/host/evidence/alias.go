@@ -1,0 +1,6 @@
+package evidence
+
+import "quorate/internal/control"
+
+// Piece is one file of a debug bundle.
+type Piece = control.Piece

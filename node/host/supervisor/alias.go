@@ -1,0 +1,14 @@
+package supervisor
+
+import "quorate/internal/control"
+
+// Queries and replies that messages carry. They are shared with the client library.
+type (
+	Question     = control.Question
+	Ping         = control.Ping
+	ConnQuestion = control.ConnQuestion
+	Conns        = control.Conns
+)
+
+// MaxWitness is the maximum number of peer queries in one message.
+const MaxWitness = control.MaxWitness
