@@ -1,16 +1,16 @@
 // Package node is one director without its host: configurations and events go in, machines decide,
 // actions come out.
 //
-// Read in this order.
+// The package is a facade: alias.go re-exports the names of its internal packages. Read them in this
+// order.
 //
-//  1. node.go: the events that a driver hands in and the actions that it carries out. Package host is
-//     the driver on Linux, package sim the one in virtual time.
-//  2. [Elector], the machine of the vrrp worker, and instance.go: a vrrp.Instance for each
-//     vrrp_instance, with what it tracks and what it adds to the host. Package netstate plans that.
-//  3. [Services], the machine of the checker worker, and service.go: a checker.Pool for each
-//     virtual_server, with its checks. table.go plans the kernel's IPVS table from what they say.
+//  1. internal/event: the events that a driver hands in and the actions that it carries out. Package
+//     host is the driver on Linux, package sim the one in virtual time.
+//  2. internal/elector: [Elector], the machine of the vrrp worker, which decides who holds a VIP.
+//  3. internal/balancer: [Services], the machine of the checker worker, which runs health checks and
+//     keeps the kernel's IPVS table. internal/vserver translates virtual_server blocks for it.
 //
-// Every other file is one subject of one of the two, and is named after it.
+// The two machines share nothing but package event. The golden tests in this directory drive both.
 //
 // A driver has these obligations:
 //

@@ -93,6 +93,33 @@ type director struct {
 	links         map[string]Link         // as last told
 	watch         map[string][]netip.Addr // Watch.Sources
 	conf          *config.Config          // the last one
+	orders        []ServerOrder           // the last ServerOrders
+	kept          RememberServices        // the last one
+}
+
+// sharedCheck is a check as the directors name it to each other, with its real server.
+type sharedCheck struct {
+	id     uint64
+	probe  ProbeID
+	server string
+	misc   bool
+}
+
+func sharedChecks(c *config.Config) (list []sharedCheck) {
+	if c == nil {
+		return nil
+	}
+	for _, v := range c.VirtualServers {
+		for _, r := range v.RealServers {
+			for k, check := range r.Checks {
+				id := CheckID(v, r, k)
+				_, server, _ := strings.Cut(string(id), " > ")
+				server, _, _ = strings.Cut(server, " #")
+				list = append(list, sharedCheck{SharedID(id, check), id, server, check.Misc != nil})
+			}
+		}
+	}
+	return list
 }
 
 func (d *director) run(t *testing.T, td *datadriven.TestData) string {
@@ -125,7 +152,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 			ev.Config.HoldNewcomer(config.OwnLines("test.conf", config.Files{"test.conf": td.Input}), "d4", 1)
 		}
 		if d.conf != nil {
-			for _, x := range JudgeOrders(d.conf, ev.Config, d.s.orders) {
+			for _, x := range JudgeOrders(d.conf, ev.Config, d.orders) {
 				fmt.Fprintf(&b, "%s\n", x)
 			}
 		}
@@ -144,7 +171,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 	case "probation":
 		d.e.Step(d.now, Probation{For: time.Duration(number("seconds", 60)) * time.Second})
 	case "clock": // the wall clock, seconds since 1970
-		d.e.Step(d.now, WallClock{time.Duration(number("unix", 0)) * time.Second})
+		d.e.Step(d.now, WallClock{Unix: time.Duration(number("unix", 0)) * time.Second})
 	case "catch-up":
 		d.e.Step(d.now, CatchUp{})
 	case "caught":
@@ -160,7 +187,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 	case "unfenced":
 		d.e.Step(d.now, Unfenced{Yes: word(0) == "yes"})
 	case "leases":
-		ev := Leases{holder.Holding{Want: d.want - uint64(number("late", 0)),
+		ev := Leases{Holding: holder.Holding{Want: d.want - uint64(number("late", 0)),
 			Until: d.now + time.Duration(number("ms", 4000))*time.Millisecond,
 			Lost:  td.HasArg("lost"), Others: map[string]string{}}}
 		if ev.Until == d.now {
@@ -175,14 +202,14 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.e.Step(d.now, ev)
 	case "begs": // a better director is without the lease that this one has
-		d.e.Step(d.now, Claims{AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
+		d.e.Step(d.now, Claims{AskWitnesses: AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
 			Priority: uint8(number("prio", 100)), Lease: true}})
 	case "silent":
 		d.e.Step(d.now, OwnerSilent{WatchedOwner: WatchedOwner{Interface: "eth0", Patience: 300 * time.Millisecond,
 			Host: netip.MustParseAddr(arg("host", "192.168.2.211")), NeedsBystander: td.HasArg("auto")},
 			For: 150 * time.Millisecond})
 	case "yielded": // another director says that it was owner too
-		d.e.Step(d.now, Claims{AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
+		d.e.Step(d.now, Claims{AskWitnesses: AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
 			Yielded: time.Duration(number("after_ms", 100)) * time.Millisecond}})
 	case "testimony":
 		ev := Testimony{ID: d.doubt, From: word(0), Hears: td.HasArg("age_ms"), Owns: td.HasArg("owns"), Missed: td.HasArg("missed"),
@@ -193,7 +220,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.e.Step(d.now, ev)
 	case "claims": // another director says that it is owner
-		d.e.Step(d.now, Claims{AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
+		d.e.Step(d.now, Claims{AskWitnesses: AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
 			Priority: uint8(number("prio", 100))}})
 	case "echoed": // the owner answers a ping
 		ev := Echoed{ID: d.doubt}
@@ -232,7 +259,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		for _, s := range t.Seen {
 			fmt.Fprintf(&b, "%s told %v ago, answered %v ago\n", MAC(s.MAC), s.Told, s.Answered)
 		}
-		d.e.Step(d.now, Sought{q})
+		d.e.Step(d.now, Sought{AskWitnesses: q})
 	case "testify":
 		a := d.e.Testify(d.now, AskWitnesses{Instance: word(0), Owner: netip.MustParseAddr(word(1))})
 		return fmt.Sprintf("%v %t\n", a.Age, a.Hears)
@@ -272,7 +299,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		d.e = NewElector()
 		d.e.Step(d.now, ev)
 	case "checker-killed": // what it knew is on disk
-		ev := RecoveredServices{Keys: d.s.kept.Keys, Down: d.s.kept.Down}
+		ev := RecoveredServices{Keys: d.kept.Keys, Down: d.kept.Down}
 		d.s = NewServices()
 		d.s.Step(d.now, ev)
 	case "neighbours": // d2 and so on, by their cluster addresses
@@ -314,7 +341,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		d.e.Step(d.now, NotListening{Interface: word(0), Socket: s, Why: strings.ReplaceAll(arg("why", ""),
 			"-", " ")})
 	case "cable":
-		d.s.Step(d.now, Uplinks{[]Uplink{{Interface: word(0), Up: word(1) == "in", To: d.uplinks}}})
+		d.s.Step(d.now, Uplinks{List: []Uplink{{Interface: word(0), Up: word(1) == "in", To: d.uplinks}}})
 	case "mute":
 		why := map[string]string{"yes": "operation not permitted", "no": ""}[word(0)]
 		d.e.Step(d.now, Mute{Interface: "eth0", VRID: uint8(number("vrid", 51)), Why: why})
@@ -449,7 +476,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		if td.HasArg("drain") || o.Instance != "" {
 			list = append(list, o)
 		}
-		d.e.Step(d.now, VIPOrders{list})
+		d.e.Step(d.now, VIPOrders{List: list})
 	case "order":
 		var ev ServerOrders
 		for _, a := range td.CmdArgs {
@@ -457,6 +484,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 			o.Service = strings.Join(a.Vals[1:], "")
 			ev.List = append(ev.List, o.PerService(d.conf)...)
 		}
+		d.orders = ev.List
 		d.s.Step(d.now, ev)
 	case "members":
 		ev := Members{Self: "d1"}
@@ -472,10 +500,10 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		page := checker.Page{Keep: keep}
 		for line := range strings.Lines(td.Input) {
 			f := strings.SplitN(strings.TrimSpace(line)+" ", " ", 3)
-			for id, c := range d.s.sharing.byID {
-				if c.service.servers[c.server].name() == f[0] {
+			for _, c := range sharedChecks(d.conf) {
+				if c.server == f[0] {
 					page.Results = append(page.Results,
-						checker.PageResult{Check: id, Opinion: checker.Opinion{Up: f[1] == "up"},
+						checker.PageResult{Check: c.id, Opinion: checker.Opinion{Up: f[1] == "up"},
 							Detail: strings.TrimSpace(f[2])})
 				}
 			}

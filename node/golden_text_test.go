@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"quorate/checker"
 	"quorate/config"
 	"quorate/ipvs"
+	"quorate/node/internal/vserver"
 	"quorate/vrrp"
 )
 
@@ -51,9 +53,10 @@ func (d *director) text(a Action) []string {
 		}
 		return []string{fmt.Sprintf("remember %v", held)}
 	case RememberServices:
+		d.kept = a
 		var keys []string
 		for _, k := range a.Keys {
-			keys = append(keys, keyName(k))
+			keys = append(keys, vserver.KeyName(k))
 		}
 		if len(a.Down) > 0 {
 			return []string{fmt.Sprintf("remember services %v down %q", keys, a.Down)}
@@ -109,7 +112,7 @@ func (d *director) text(a Action) []string {
 	case TellReached:
 		var out []string
 		for _, r := range a.Services {
-			out = append(out, "service "+r.Service+" "+r.outcome())
+			out = append(out, "service "+r.Service+" "+r.Outcome())
 		}
 		return out
 	case Notify:
@@ -143,9 +146,10 @@ func (d *director) text(a Action) []string {
 			return []string{err.Error()}
 		}
 		text := fmt.Sprintf("publish %s for %v:", a.Topic, page.Keep)
+		checks := sharedChecks(d.conf)
 		for _, r := range page.Results {
-			c := d.s.sharing.byID[r.Check]
-			text += fmt.Sprintf(" %s=%s", c.service.servers[c.server].name(),
+			c := checks[slices.IndexFunc(checks, func(c sharedCheck) bool { return c.id == r.Check })]
+			text += fmt.Sprintf(" %s=%s", c.server,
 				strings.TrimSpace(map[bool]string{true: "up ", false: "down "}[r.Up]+r.Detail))
 		}
 		if text == d.told {
@@ -227,7 +231,7 @@ func (d *director) text(a Action) []string {
 		if a.Off != "" {
 			return []string{"share no connections: " + a.Off}
 		}
-		return []string{fmt.Sprintf("share the connections of %d services", len(a.Known.byKey))}
+		return []string{fmt.Sprintf("share the connections of %d services", a.Known.Len())}
 	case Programmed:
 		if !d.tuned {
 			return nil
@@ -361,7 +365,7 @@ func (d *director) link(l Link) {
 	d.links[l.Name] = l
 	here := map[netip.Addr]bool{}
 	for _, o := range d.links {
-		for _, p := range o.all() {
+		for _, p := range o.All() {
 			here[p.Addr()] = true
 		}
 	}

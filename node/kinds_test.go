@@ -14,7 +14,7 @@ import (
 
 // docs/events.md has every kind of event with its comment, and the machines report no other.
 func TestEventKinds(t *testing.T) {
-	f, err := parser.ParseFile(token.NewFileSet(), "kinds.go", nil, parser.ParseComments)
+	f, err := parser.ParseFile(token.NewFileSet(), "internal/event/kinds.go", nil, parser.ParseComments)
 	if err != nil {
 		t.Fatal(err)
 	}

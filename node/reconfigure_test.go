@@ -52,7 +52,8 @@ func TestSameBlocks(t *testing.T) {
 				w.asked = slices.Delete(w.asked, at, at+1)
 				ok := rapid.Bool().Draw(t, "ok")
 				r := checker.Result{OK: ok, Detail: fmt.Sprint(ok)}
-				if c := w.by[0].s.of(id); ok && c != nil && c.cfg.Misc != nil { // which may be missing
+				if ok && slices.ContainsFunc(sharedChecks(w.by[0].conf),
+					func(c sharedCheck) bool { return c.probe == id && c.misc }) { // which may be missing
 					r.Skipped = rapid.Bool().Draw(t, "skipped")
 				}
 				w.step(ProbeResult{ID: id, Result: r})
@@ -89,8 +90,8 @@ func TestSameBlocks(t *testing.T) {
 			},
 			"publish": func(t *rapid.T) {
 				page := checker.Page{Keep: 5 * time.Second}
-				for _, c := range w.by[0].s.sharing.list {
-					r := checker.PageResult{Check: c.shared.id}
+				for _, c := range sharedChecks(w.by[0].conf) {
+					r := checker.PageResult{Check: c.id}
 					r.Up = rapid.Bool().Draw(t, "up")
 					page.Results = append(page.Results, r)
 				}
@@ -198,6 +199,7 @@ func (w *reloads) configure() {
 				w.blocks[w.global+w.file[n]] = v
 			}
 		}
+		d.conf = c
 		d.s.Step(w.now, Configure{Config: c, Generation: w.gen})
 	}
 	w.compare()

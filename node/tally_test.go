@@ -63,7 +63,7 @@ virtual_server 10.0.0.100 80 { lb_algo rr
 		if diff := cmp.Diff(want, e.Status()[0].Transitions); diff != "" {
 			t.Errorf("%s a reload: %s", when, diff)
 		}
-		if got := e.Trackers(); len(got) != 1 || got[0] != (TrackerStatus{"script", "web", "good", 7, 0}) {
+		if got := e.Trackers(); len(got) != 1 || got[0] != (TrackerStatus{Kind: "script", Name: "web", Health: "good", Exit: 7}) {
 			t.Errorf("%s a reload: %+v", when, got)
 		}
 		list, _ := s.Status(nil)

@@ -14,7 +14,8 @@ import (
 )
 
 // actors are the packages that act on a configuration. Comparing, validating or dumping a setting is not using it.
-var actors = []string{"node", "node/netstate", "node/directors", "node/host", "node/host/bfd", "node/host/conffile",
+var actors = []string{"node/internal/balancer", "node/internal/elector", "node/internal/event", "node/internal/vserver",
+	"node/netstate", "node/directors", "node/host", "node/host/bfd", "node/host/conffile",
 	"node/host/frame", "node/host/generations", "node/host/netns", "node/host/notify", "node/host/numbers", "node/host/proc",
 	"node/host/rtnetlink", "checker/probe", "internal/daemon", "agent", "agent/alert", "agent/messenger",
 	"agent/webhook"}

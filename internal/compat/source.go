@@ -110,8 +110,12 @@ func (s *source) text(e ast.Expr) string {
 // constants returns the values of a package's string constants that have the named type.
 func (s *source) constants(pkg, typeName string) (values []string) {
 	scope := s.packages[module+pkg].Scope()
+	typ := scope.Lookup(typeName)
+	if typ == nil {
+		return nil
+	}
 	for _, name := range scope.Names() {
-		if c, ok := scope.Lookup(name).(*types.Const); ok && c.Type().String() == module+pkg+"."+typeName {
+		if c, ok := scope.Lookup(name).(*types.Const); ok && types.Identical(c.Type(), typ.Type()) {
 			values = append(values, constant.StringVal(c.Val()))
 		}
 	}

@@ -1,0 +1,437 @@
+package node
+
+import (
+	"net/netip"
+	"time"
+
+	"quorate/config"
+	"quorate/node/internal/balancer"
+	"quorate/node/internal/elector"
+	"quorate/node/internal/event"
+	"quorate/node/internal/vserver"
+	"quorate/vrrp"
+)
+
+// Shared by both machines.
+
+type (
+	Condition     = event.Condition
+	Event         = event.Event
+	Configure     = event.Configure
+	Shutdown      = event.Shutdown
+	Tick          = event.Tick
+	Action        = event.Action
+	Shared        = event.Shared
+	Report        = event.Report
+	Entry         = event.Entry
+	EventKind     = event.EventKind
+	Notify        = event.Notify
+	NotifyCommand = event.NotifyCommand
+	ScriptResult  = event.ScriptResult
+	FileNumber    = event.FileNumber
+	ProcessCount  = event.ProcessCount
+	BFDSession    = event.BFDSession
+	RunScript     = event.RunScript
+	WatchTrackers = event.WatchTrackers
+	Reached       = event.Reached
+	TellReached   = event.TellReached
+)
+
+const (
+	PolicyLacks             = event.PolicyLacks
+	PolicyBroken            = event.PolicyBroken
+	EventAuditChange        = event.EventAuditChange
+	EventBFDDown            = event.EventBFDDown
+	EventBFDUp              = event.EventBFDUp
+	EventCheckDisabled      = event.EventCheckDisabled
+	EventCheckDown          = event.EventCheckDown
+	EventCheckFailed        = event.EventCheckFailed
+	EventCheckFlapping      = event.EventCheckFlapping
+	EventCheckHeard         = event.EventCheckHeard
+	EventCheckOverruled     = event.EventCheckOverruled
+	EventCheckRestless      = event.EventCheckRestless
+	EventCheckSilent        = event.EventCheckSilent
+	EventCheckSuspended     = event.EventCheckSuspended
+	EventCheckUnreadable    = event.EventCheckUnreadable
+	EventCheckUp            = event.EventCheckUp
+	EventCheckWeight        = event.EventCheckWeight
+	EventClockJumped        = event.EventClockJumped
+	EventClockSkewed        = event.EventClockSkewed
+	EventClusterGivenUp     = event.EventClusterGivenUp
+	EventClusterUpgrading   = event.EventClusterUpgrading
+	EventConfigApplied      = event.EventConfigApplied
+	EventConfigFailed       = event.EventConfigFailed
+	EventConfigRenamed      = event.EventConfigRenamed
+	EventFileValue          = event.EventFileValue
+	EventFlowsBehind        = event.EventFlowsBehind
+	EventFlowsCaught        = event.EventFlowsCaught
+	EventFlowsCrowded       = event.EventFlowsCrowded
+	EventHostError          = event.EventHostError
+	EventHostRecovered      = event.EventHostRecovered
+	EventHostRepaired       = event.EventHostRepaired
+	EventIPVSDrift          = event.EventIPVSDrift
+	EventIPVSError          = event.EventIPVSError
+	EventIPVSLeft           = event.EventIPVSLeft
+	EventIPVSMissing        = event.EventIPVSMissing
+	EventIPVSOK             = event.EventIPVSOK
+	EventIPVSRefused        = event.EventIPVSRefused
+	EventJournalDisk        = event.EventJournalDisk
+	EventLinkDelayed        = event.EventLinkDelayed
+	EventLinkDown           = event.EventLinkDown
+	EventLinkFlapping       = event.EventLinkFlapping
+	EventLinkLoss           = event.EventLinkLoss
+	EventLinkMAC            = event.EventLinkMAC
+	EventLinkUp             = event.EventLinkUp
+	EventMailFailed         = event.EventMailFailed
+	EventMemberRekeyed      = event.EventMemberRekeyed
+	EventMemberRemoved      = event.EventMemberRemoved
+	EventNotifyDone         = event.EventNotifyDone
+	EventNotifyFailed       = event.EventNotifyFailed
+	EventNotifySlow         = event.EventNotifySlow
+	EventPanicBegun         = event.EventPanicBegun
+	EventPanicOver          = event.EventPanicOver
+	EventPortAddress        = event.EventPortAddress
+	EventPortFlood          = event.EventPortFlood
+	EventPortImpostor       = event.EventPortImpostor
+	EventPortJoin           = event.EventPortJoin
+	EventPortRekeyed        = event.EventPortRekeyed
+	EventPortRemoved        = event.EventPortRemoved
+	EventPortStranger       = event.EventPortStranger
+	EventPortToken          = event.EventPortToken
+	EventPortUnknown        = event.EventPortUnknown
+	EventProcessDown        = event.EventProcessDown
+	EventProcessUp          = event.EventProcessUp
+	EventQuorumGained       = event.EventQuorumGained
+	EventQuorumLost         = event.EventQuorumLost
+	EventScriptDisabled     = event.EventScriptDisabled
+	EventScriptDown         = event.EventScriptDown
+	EventScriptUp           = event.EventScriptUp
+	EventServerDrain        = event.EventServerDrain
+	EventServerDrained      = event.EventServerDrained
+	EventServerMaint        = event.EventServerMaint
+	EventServerReady        = event.EventServerReady
+	EventServiceAddress     = event.EventServiceAddress
+	EventServiceDown        = event.EventServiceDown
+	EventServiceUp          = event.EventServiceUp
+	EventStoreDisk          = event.EventStoreDisk
+	EventVRRPBackup         = event.EventVRRPBackup
+	EventVRRPClaimed        = event.EventVRRPClaimed
+	EventVRRPConfig         = event.EventVRRPConfig
+	EventVRRPConflict       = event.EventVRRPConflict
+	EventVRRPCutOff         = event.EventVRRPCutOff
+	EventVRRPDeaf           = event.EventVRRPDeaf
+	EventVRRPDouble         = event.EventVRRPDouble
+	EventVRRPDuplicate      = event.EventVRRPDuplicate
+	EventVRRPFault          = event.EventVRRPFault
+	EventVRRPFiltered       = event.EventVRRPFiltered
+	EventVRRPGroup          = event.EventVRRPGroup
+	EventVRRPHigherPriority = event.EventVRRPHigherPriority
+	EventVRRPInit           = event.EventVRRPInit
+	EventVRRPInterval       = event.EventVRRPInterval
+	EventVRRPLapse          = event.EventVRRPLapse
+	EventVRRPLeft           = event.EventVRRPLeft
+	EventVRRPLooped         = event.EventVRRPLooped
+	EventVRRPLowerPriority  = event.EventVRRPLowerPriority
+	EventVRRPMaster         = event.EventVRRPMaster
+	EventVRRPMoved          = event.EventVRRPMoved
+	EventVRRPMute           = event.EventVRRPMute
+	EventVRRPNoLease        = event.EventVRRPNoLease
+	EventVRRPOtherDaemon    = event.EventVRRPOtherDaemon
+	EventVRRPOtherList      = event.EventVRRPOtherList
+	EventVRRPPriority       = event.EventVRRPPriority
+	EventVRRPPriorityZero   = event.EventVRRPPriorityZero
+	EventVRRPProbation      = event.EventVRRPProbation
+	EventVRRPRejected       = event.EventVRRPRejected
+	EventVRRPReleased       = event.EventVRRPReleased
+	EventVRRPRepair         = event.EventVRRPRepair
+	EventVRRPSilent         = event.EventVRRPSilent
+	EventVRRPStandIn        = event.EventVRRPStandIn
+	EventVRRPStop           = event.EventVRRPStop
+	EventVRRPStray          = event.EventVRRPStray
+	EventVRRPTwoOwners      = event.EventVRRPTwoOwners
+	EventVRRPUnfound        = event.EventVRRPUnfound
+	EventVRRPUnheard        = event.EventVRRPUnheard
+	EventVRRPUnknownVRID    = event.EventVRRPUnknownVRID
+	EventVRRPWaits          = event.EventVRRPWaits
+	EventWatchdogSilent     = event.EventWatchdogSilent
+	EventWebhookFailed      = event.EventWebhookFailed
+	EventWorkerDied         = event.EventWorkerDied
+	EventWorkerRoot         = event.EventWorkerRoot
+)
+
+// PolicyLine calls [event.PolicyLine].
+func PolicyLine(why string) string {
+	return event.PolicyLine(why)
+}
+
+// Floating calls [event.Floating].
+func Floating(c *config.Config) (out []netip.Addr) {
+	return event.Floating(c)
+}
+
+// The balancer.
+
+type (
+	ServiceQuery      = balancer.ServiceQuery
+	ServicePage       = balancer.ServicePage
+	ServiceDetail     = balancer.ServiceDetail
+	KernelService     = balancer.KernelService
+	KernelServer      = balancer.KernelServer
+	Services          = balancer.Services
+	ServiceStatus     = balancer.ServiceStatus
+	RealServerStatus  = balancer.RealServerStatus
+	Place             = balancer.Place
+	ServiceCounts     = balancer.ServiceCounts
+	ServiceTally      = balancer.ServiceTally
+	ProbeResult       = event.ProbeResult
+	ProbeID           = event.ProbeID
+	RunProbe          = event.RunProbe
+	Members           = event.Members
+	Published         = event.Published
+	Publish           = event.Publish
+	ShareFlows        = event.ShareFlows
+	Programmed        = event.Programmed
+	ServerOrder       = event.ServerOrder
+	ServerOrders      = event.ServerOrders
+	OrderDestinations = event.OrderDestinations
+	OrderPostponed    = event.OrderPostponed
+	RecoveredServices = event.RecoveredServices
+	TableRead         = event.TableRead
+	TableFailed       = event.TableFailed
+	OpsRefused        = event.OpsRefused
+	RememberServices  = event.RememberServices
+	ReadTable         = event.ReadTable
+	ApplyOps          = event.ApplyOps
+	TuneIPVS          = event.TuneIPVS
+	Sysctl            = event.Sysctl
+	CountTable        = event.CountTable
+	TableCounted      = event.TableCounted
+	Present           = event.Present
+	WatchAddresses    = event.WatchAddresses
+	WatchUplinks      = event.WatchUplinks
+	Uplinks           = event.Uplinks
+	Uplink            = event.Uplink
+	FlowServices      = vserver.FlowServices
+)
+
+const (
+	NotChecked = balancer.NotChecked
+	NoCheck    = balancer.NoCheck
+	Anywhere   = balancer.Anywhere
+	Here       = balancer.Here
+	Away       = balancer.Away
+	SharedFrom = balancer.SharedFrom
+)
+
+// NoFlows calls [balancer.NoFlows].
+func NoFlows(c *config.Config, directors int) (why string, at config.Pos) {
+	return balancer.NoFlows(c, directors)
+}
+
+// JudgeFlows calls [balancer.JudgeFlows].
+func JudgeFlows(c *config.Config, directors int) (d config.Diagnostic, is bool) {
+	return balancer.JudgeFlows(c, directors)
+}
+
+// ServersOf calls [balancer.ServersOf].
+func ServersOf(c *config.Config, o ServerOrder) (list []string) {
+	return balancer.ServersOf(c, o)
+}
+
+// JudgeOrders calls [balancer.JudgeOrders].
+func JudgeOrders(was *config.Config, is *config.Config, list []ServerOrder) (found config.Diagnostics) {
+	return balancer.JudgeOrders(was, is, list)
+}
+
+// CheckID calls [balancer.CheckID].
+func CheckID(v *config.VirtualServer, r *config.RealServer, k int) ProbeID {
+	return balancer.CheckID(v, r, k)
+}
+
+// MailedService calls [balancer.MailedService].
+func MailedService(g *config.Global, own config.Value[bool], otherwise bool) bool {
+	return balancer.MailedService(g, own, otherwise)
+}
+
+// CompareServices calls [balancer.CompareServices].
+func CompareServices(a string, b string) int {
+	return balancer.CompareServices(a, b)
+}
+
+// NewServices calls [balancer.NewServices].
+func NewServices() *Services {
+	return balancer.NewServices()
+}
+
+// Homeless calls [balancer.Homeless].
+func Homeless(c *config.Config) (out []netip.Addr) {
+	return balancer.Homeless(c)
+}
+
+// SharedID calls [balancer.SharedID].
+func SharedID(id ProbeID, c *config.Check) uint64 {
+	return balancer.SharedID(id, c)
+}
+
+// ServiceSysctls calls [balancer.ServiceSysctls].
+func ServiceSysctls() []Sysctl {
+	return balancer.ServiceSysctls()
+}
+
+// OpsFailed calls [event.OpsFailed].
+func OpsFailed(err error) Event {
+	return event.OpsFailed(err)
+}
+
+// ServiceName calls [vserver.ServiceName].
+func ServiceName(v *config.VirtualServer) string {
+	return vserver.ServiceName(v)
+}
+
+// The elector.
+
+type (
+	HeardRouter    = elector.HeardRouter
+	Timing         = elector.Timing
+	Detail         = elector.Detail
+	InstanceStatus = elector.InstanceStatus
+	Transitions    = elector.Transitions
+	LaterVIP       = elector.LaterVIP
+	SplitBrain     = elector.SplitBrain
+	Elector        = elector.Elector
+	Lookout        = elector.Lookout
+	TrackerStatus  = elector.TrackerStatus
+	Former         = event.Former
+	Mute           = event.Mute
+	Stage          = event.Stage
+	NotListening   = event.NotListening
+	Received       = event.Received
+	Listen         = event.Listen
+	Socket         = event.Socket
+	SendAdvert     = event.SendAdvert
+	WallClock      = event.WallClock
+	AdvertKeys     = event.AdvertKeys
+	AdvertKey      = event.AdvertKey
+	KeyHolder      = event.KeyHolder
+	Heard          = event.Heard
+	RefreshHeard   = event.RefreshHeard
+	Claimed        = event.Claimed
+	Looped         = event.Looped
+	Outbid         = event.Outbid
+	OwnHostAdvert  = event.OwnHostAdvert
+	Can            = event.Can
+	ArmFence       = event.ArmFence
+	Heartbeat      = event.Heartbeat
+	Unfenced       = event.Unfenced
+	WantLeases     = event.WantLeases
+	Leases         = event.Leases
+	Fence          = event.Fence
+	HeldUntil      = event.HeldUntil
+	Refuse         = event.Refuse
+	Change         = event.Change
+	ChangeFailed   = event.ChangeFailed
+	Missing        = event.Missing
+	PathsChanged   = event.PathsChanged
+	SendARP        = event.SendARP
+	Remember       = event.Remember
+	Recovered      = event.Recovered
+	Probation      = event.Probation
+	Held           = event.Held
+	Owned          = event.Owned
+	SyncDaemons    = event.SyncDaemons
+	Link           = event.Link
+	Watch          = event.Watch
+	VMAC           = event.VMAC
+	VMACs          = event.VMACs
+	WatchOwners    = event.WatchOwners
+	Bystander      = event.Bystander
+	WatchedOwner   = event.WatchedOwner
+	AskOwner       = event.AskOwner
+	Answered       = event.Answered
+	OwnerSilent    = event.OwnerSilent
+	CatchUp        = event.CatchUp
+	Caught         = event.Caught
+	AskCaught      = event.AskCaught
+	Holding        = event.Holding
+	Reign          = event.Reign
+	Neighbour      = event.Neighbour
+	Neighbours     = event.Neighbours
+	Sought         = event.Sought
+	AskSegment     = event.AskSegment
+	Sighting       = event.Sighting
+	Claims         = event.Claims
+	AskWitnesses   = event.AskWitnesses
+	Testimony      = event.Testimony
+	Echoed         = event.Echoed
+	VIPOrder       = event.VIPOrder
+	VIPOrders      = event.VIPOrders
+)
+
+const (
+	HeardEvery        = elector.HeardEvery
+	IfRemovedDirector = elector.IfRemovedDirector
+	LetIn             = elector.LetIn
+	LetThrough        = elector.LetThrough
+	OwnerLast         = elector.OwnerLast
+	AdvertSecret      = event.AdvertSecret
+)
+
+// MAC calls [elector.MAC].
+func MAC(m [6]byte) string {
+	return elector.MAC(m)
+}
+
+// CompareVRRP calls [elector.CompareVRRP].
+func CompareVRRP(was *config.Config, is *config.Config) (settle time.Duration, apart bool, deaf bool) {
+	return elector.CompareVRRP(was, is)
+}
+
+// FreeVRIDs calls [elector.FreeVRIDs].
+func FreeVRIDs(used map[int]bool, n int) []int {
+	return elector.FreeVRIDs(used, n)
+}
+
+// NewElector calls [elector.NewElector].
+func NewElector() *Elector {
+	return elector.NewElector()
+}
+
+// HeartbeatLife calls [elector.HeartbeatLife].
+func HeartbeatLife(c *config.Config) time.Duration {
+	return elector.HeartbeatLife(c)
+}
+
+// FenceLife calls [elector.FenceLife].
+func FenceLife(patience time.Duration) time.Duration {
+	return elector.FenceLife(patience)
+}
+
+// Continuation calls [elector.Continuation].
+func Continuation(c *config.Instance, home []*config.Instance, in []*config.Instance) int {
+	return elector.Continuation(c, home, in)
+}
+
+// MailedState calls [elector.MailedState].
+func MailedState(own config.Value[bool], g *config.Global, state string) bool {
+	return elector.MailedState(own, g, state)
+}
+
+// SourceLine calls [elector.SourceLine].
+func SourceLine(c *config.Instance) (set config.Value[netip.Addr], keyword string) {
+	return elector.SourceLine(c)
+}
+
+// BesideGrace calls [elector.BesideGrace].
+func BesideGrace(interval time.Duration) time.Duration {
+	return elector.BesideGrace(interval)
+}
+
+// VirtualInterfaces calls [elector.VirtualInterfaces].
+func VirtualInterfaces(c *config.Config) []VMAC {
+	return elector.VirtualInterfaces(c)
+}
+
+// SocketOf calls [event.SocketOf].
+func SocketOf(p vrrp.Packet) Socket {
+	return event.SocketOf(p)
+}

@@ -1,0 +1,22 @@
+package balancer
+
+import (
+	"testing"
+
+	"quorate/node/internal/event"
+)
+
+// A program that the host's policy does not let run is there: to install it again is no help.
+func TestStartable(t *testing.T) {
+	t.Parallel()
+	for why, want := range map[string]string{
+		"/etc/quorate/policy" + event.PolicyBroken + "line 3": "as root, fix /etc/quorate/policy; it then takes effect automatically. Alternatively, remove it from the configuration",
+		"/opt/x: no such file or directory":                   "install it; it then takes effect automatically. Alternatively, remove it from the configuration",
+		"/etc/quorate/policy does not let pushed configurations run /opt/x" + event.PolicyLacks +
+			"run /opt/x": "to allow the program, root must add this line to the policy file: run /opt/x; it then takes effect automatically. Alternatively, remove it from the configuration",
+	} {
+		if got := event.StartRemedy(why); got != want {
+			t.Errorf("%s: %s", why, got)
+		}
+	}
+}

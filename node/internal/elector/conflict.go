@@ -1,0 +1,218 @@
+package elector
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/config"
+	"quorate/node/internal/event"
+	"quorate/vrrp"
+)
+
+// conflict reports another virtual router with a VRID of ours: who it is, what that means, what to
+// do.
+func (e *Elector) conflict(i *instance, r *censusRow) {
+	switch r.reject {
+	case vrrp.RejectAddrList, vrrp.RejectAuth, vrrp.RejectAuthType, vrrp.RejectVersion, vrrp.RejectInterval,
+		vrrp.RejectDestination, vrrp.RejectStranger, vrrp.RejectClock:
+	default:
+		return // no other router, but a damaged or forged packet: counted and noted
+	}
+	if !r.known || e.now-r.rejectedAt > reportEvery {
+		return
+	}
+	if i.m.State() == vrrp.Backup && i.m.Master() == r.src &&
+		e.member(r.src) != "" {
+		return // the owner that we obey has switched already, and says both: see Former
+	}
+	if r.Priority == vrrp.PriorityStop { // its last word
+		e.accepted(i, r.src)
+		return
+	}
+	r.judge(e.now, i.m.State() == vrrp.Master || i.m.Master().IsValid())
+	if e.outbids(i, r) {
+		if i.rivaled = e.now; i.m.State() == vrrp.Master && e.now-i.bidAt >= bidPause {
+			i.outbid(e)
+		}
+	}
+	keep := max(evidenceKeep, 3*r.Interval)
+	if e.yields(i, r) { // it waits in silence
+		keep += censusAge
+	}
+	e.witness(i.rival(e, r), keep, 0)
+	more, ok := e.census.limit.allows(e.now, subject{kind: "conflict", where: r.iface, vrid: r.vrid,
+		src: r.src})
+	if !ok {
+		return
+	}
+	forged := e.forgeable(i, r.src)
+	if forged || r.reject == vrrp.RejectStranger || r.reject == vrrp.RejectClock {
+		if !forged {
+			more = e.freeText(r.iface) + more
+		}
+		c := i.rival(e, r)
+		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
+			Detail: c.Text + ": " + c.Todo + more})
+		return
+	}
+	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
+		Detail: fmt.Sprintf(
+			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s): %s. That "+
+				"router's adverts are rejected, and each router keeps its own VIPs. If that router "+
+				"belongs to this instance, give it the same VIPs, version, authentication, advert_int "+
+				"and unicast_peer; otherwise change the virtual_router_id of one router%s%s",
+			r.src, MAC(r.MAC), r.vrid, r.iface, r.Version, r.Priority, words(r.VIPs), r.rejected,
+			e.freeText(r.iface), more)})
+}
+
+// IfRemovedDirector begins the remedy for a foreign VRRP router. It comes before the advice to add a
+// peer line, which would let a removed director take the VIP.
+const IfRemovedDirector = "if the router is a removed director, stop or upgrade its clusterd; "
+
+// rival is the condition that another router uses our VRID. With addresses of ours it is a second
+// owner of them.
+func (i *instance) rival(e *Elector, r *censusRow) event.Condition {
+	c := event.Condition{Kind: event.EventVRRPConflict, Subject: i.cfg.Name, Peer: r.src.String(), MAC: MAC(r.MAC),
+		Todo: fmt.Sprintf("run clusterctl vrid move %s to change the VRID on all directors, or reconfigure "+
+			"the other router",
+			shellescape.Quote(i.cfg.Name))}
+	c.Text = fmt.Sprintf("%s (%s) also uses virtual_router_id %d on %s: %s", r.src, MAC(r.MAC), r.vrid,
+		r.iface, r.rejected)
+	if ours := slices.DeleteFunc(slices.Clone(r.VIPs), func(a netip.Addr) bool {
+		return !slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
+	}); len(ours) > 0 {
+		c.Critical = true
+		c.Text = fmt.Sprintf("%s (%s) also claims %s, and its adverts are rejected: %s", r.src,
+			MAC(r.MAC), words(ours), r.rejected)
+		c.Todo =
+			"stop VRRP on that router, or give it the same authentication, version and VIPs as this cluster"
+	}
+	if r.reject == vrrp.RejectClock {
+		_, c.Todo = vrrp.Explain(r.reject, false)
+	}
+	if r.reject == vrrp.RejectStranger {
+		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s advertises priority %d for %s; it is not a "+
+			"cluster member, so its adverts are ignored",
+			r.src, MAC(r.MAC), r.iface, r.Priority, words(r.VIPs))
+		c.Todo = IfRemovedDirector + fmt.Sprintf("if the router belongs to this instance (keepalived, for "+
+			"example), push a configuration with cluster { peer %s }; otherwise find its switch port and "+
+			"stop VRRP on it", r.src)
+	}
+	if e.yields(i, r) {
+		c.Critical = false
+		c.Todo += ". This condition clears five minutes after that router's last advert"
+		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s tried to take %s with priority %d; the "+
+			"owner advertises a higher priority to keep that router in BACKUP",
+			r.src, MAC(r.MAC), r.iface, words(r.VIPs), r.Priority)
+	}
+	if e.forgeable(i, r.src) {
+		name := e.member(r.src)
+		c.MAC = ""
+		c.Text = fmt.Sprintf("adverts from %s (the address of director %s) are rejected: "+
+			"%s", r.src, name, r.rejected)
+		c.Todo = fmt.Sprintf("if %s has the same generation and keys as the other directors, the adverts "+
+			"are forged: look for a second switch port that sends from %s",
+			name, r.src)
+	}
+	return c
+}
+
+const (
+	bidsMost = 4                      // strangers at a time
+	bidPause = 100 * time.Millisecond // between two answers out of turn
+)
+
+// judge notes what adverts of a stranger tell that the last one does not.
+func (r *censusRow) judge(now time.Duration, owned bool) {
+	if !r.judged {
+		r.judged, r.intrudes = true, owned
+	}
+	if now-r.spoke > 2*r.Interval {
+		r.since = now
+	}
+	r.spoke = now
+}
+
+// outbids says whether it is right to do so with a sender: if it has come while a director was
+// owner, and loses nothing by it but what is ours.
+func (e *Elector) outbids(i *instance, r *censusRow) bool {
+	return r.vridKey == i.key() && r.intrudes && r.reject == vrrp.RejectStranger && r.known &&
+		r.Priority != vrrp.PriorityStop && r.Priority != vrrp.PriorityOwner && r.Dst.IsMulticast() &&
+		r.MAC[0]&1 == 0 && r.MAC != i.virtualMAC() && len(r.VIPs) > 0 && !e.isMember(r.MAC) &&
+		!slices.Contains(e.cluster().Peers, r.src) &&
+		!slices.ContainsFunc(r.VIPs, func(a netip.Addr) bool { return !i.lists(a) })
+}
+
+// yields says whether a stranger gives way: it has not gone on after the first answers.
+func (e *Elector) yields(i *instance, r *censusRow) bool {
+	return e.outbids(i, r) && r.spoke-r.since <= 2*r.Interval
+}
+
+// outbid does so with all of them.
+func (i *instance) outbid(e *Elector) {
+	if i.rivaled == 0 || e.now-i.rivaled > censusAge {
+		return
+	}
+	n := 0
+	for _, r := range e.census.rows {
+		if n == bidsMost || !e.outbids(i, r) {
+			continue
+		}
+		a := vrrp.Advert{Version: r.Version, VRID: r.vrid, Priority: vrrp.PriorityOwner, Addrs: r.VIPs,
+			Interval: i.cfg.AdvertInt.V}
+		if r.Auth == vrrp.AuthPass {
+			a.AuthType, a.AuthData = r.Auth, vrrp.Password(i.cfg.AuthPass.V)
+		}
+		payload, err := a.Append(nil, i.source, r.Dst, i.cfg.V3ChecksumAsV2.V)
+		if err != nil {
+			continue
+		}
+		i.bidAt = e.now
+		n++
+		e.emit(event.Outbid{Interface: r.iface, MAC: r.MAC,
+			Packet: vrrp.Packet{Src: i.source, Dst: r.Dst, TTL: vrrp.TTL, Payload: payload}})
+	}
+}
+
+// lists says whether an address is one of the instance.
+func (i *instance) lists(a netip.Addr) bool {
+	return slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
+}
+
+// isMember reports whether a MAC address belongs to another director.
+func (e *Elector) isMember(mac [6]byte) bool { return e.directorWith(mac) != "" }
+
+// FreeVRIDs proposes ids that nobody uses on a segment, at most n.
+func FreeVRIDs(used map[int]bool, n int) []int {
+	var free []int
+	for id := 1; id <= 255 && len(free) < n; id++ {
+		if !used[id] {
+			free = append(free, id)
+		}
+	}
+	return free
+}
+
+func (e *Elector) freeText(iface string) string {
+	used := map[int]bool{}
+	for k := range e.byVRID {
+		if k.iface == iface {
+			used[int(k.vrid)] = true
+		}
+	}
+	for _, r := range e.census.rows {
+		if r.iface == iface && !r.left(e.now) {
+			used[int(r.vrid)] = true
+		}
+	}
+	free := FreeVRIDs(used, 3)
+	if len(free) == 0 {
+		return " (all VRIDs are in use on this segment)"
+	}
+	return " (free VRIDs: " + strings.Trim(fmt.Sprint(free), "[]") + ")"
+}

@@ -1,0 +1,185 @@
+package elector
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/config"
+	"quorate/node/internal/event"
+	"quorate/vrrp"
+)
+
+// Timing is the takeover timing in an InstanceStatus.
+type Timing = config.Timing
+
+// Detail is an instance with everything that keepalived's dumps show of one.
+type Detail struct {
+	Config         *config.Instance
+	Group          string // its vrrp_sync_group, empty if none
+	Status         InstanceStatus
+	Counters       vrrp.Counters
+	Held           []config.Address // on the host
+	VMAC           string           // its virtual interface, empty without use_vmac
+	Devs           []string         // of each of its addresses, virtual_ipaddress first
+	MasterDown     time.Duration    // master-down interval now in force
+	MasterPriority uint8            // of the owner a backup hears, else 0
+	MasterInterval time.Duration    // of the owner
+	Changed        time.Duration    // instant of the last transition
+	Faults         []vrrp.FaultCause
+}
+
+// Details lists all instances, in file order.
+func (e *Elector) Details() []Detail {
+	out := make([]Detail, 0, len(e.instances))
+	for _, i := range e.instances {
+		d := Detail{Config: i.cfg, Status: i.status(e), Counters: i.m.Counters(),
+			Held: addresses(i.host.Wanted()), MasterDown: i.m.MasterDownInterval(),
+			MasterPriority: i.m.MasterPriority(), MasterInterval: i.m.MasterInterval(),
+			Changed: i.changed, Faults: i.faults}
+		d.VMAC = i.names.own
+		for _, v := range i.all {
+			dev := i.dev(v)
+			if on := e.parent(dev); on != dev {
+				dev += "@" + on // as ip-link(8) writes it
+			}
+			d.Devs = append(d.Devs, dev)
+		}
+		if i.group != nil {
+			d.Group = i.group.cfg.Name
+		}
+		out = append(out, d)
+	}
+	return out
+}
+
+// Status returns one row per instance, in file order.
+func (e *Elector) Status() []InstanceStatus {
+	rows := make([]InstanceStatus, 0, len(e.instances))
+	for _, i := range e.instances {
+		rows = append(rows, i.status(e))
+	}
+	for k, i := range e.instances {
+		if l := e.links[i.cfg.Interface.V]; l != nil && l.Exists {
+			rows[k].MAC = MAC(l.MAC)
+		}
+	}
+	return rows
+}
+
+func (i *instance) status(e *Elector) InstanceStatus {
+	c := i.m.Counters()
+	s := InstanceStatus{
+		Name: i.cfg.Name, Interface: i.cfg.Interface.V, VRID: i.cfg.VRID.V,
+		State: i.m.State().String(), ChangedAt: i.changed,
+		Base: i.cfg.Priority.V, Priority: int(i.m.Priority()), Source: i.source, Master: i.owner(),
+		Reason: i.reason, Detail: i.detail, Cause: i.cause, Trigger: i.trigger, Preempt: !i.cfg.NoPreempt.V,
+		Best: int(i.best), Lowered: i.lowered, Order: i.order,
+		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(e), Timing: e.running.Timing(i.cfg),
+		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
+		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
+		Transitions: slices.Clone(i.moves), SplitBrain: i.double.finished(e.now),
+	}
+	if i.m.State() == vrrp.Master {
+		s.Master = i.source
+	} else if s.Peer = slices.Contains(e.cluster().Peers, s.Master); i.besideOwns(e) {
+		s.Beside = e.shared
+	}
+	if i.group != nil {
+		s.Group = i.group.cfg.Name
+	}
+	for _, v := range i.all {
+		s.VIPs = append(s.VIPs, v.Prefix.Addr().String())
+		if at, ok := i.later[v.Prefix.Addr()]; ok && i.m.State() == vrrp.Master {
+			s.Later = append(s.Later, LaterVIP{VIP: v.Prefix.Addr().String(), SinceAt: at})
+		}
+	}
+	for _, v := range i.cfg.ExcludedVIPs {
+		s.Excluded = append(s.Excluded, v.Prefix.Addr().String())
+	}
+	for r, n := range c.Rejected {
+		n += i.missed[vrrp.RejectReason(r)]
+		if n > 0 {
+			if s.Rejected == nil {
+				s.Rejected = map[string]uint64{}
+			}
+			s.Rejected[vrrp.RejectReason(r).String()] = n
+		}
+	}
+	return s
+}
+
+// State is that of the instance with a VRID on an interface in a family, without all that Status
+// has to gather; "" without one.
+func (e *Elector) State(iface string, vrid int, ipv6 bool) (instance string, state vrrp.State) {
+	for _, i := range e.instances {
+		if i.cfg.VRID.V == vrid && i.cfg.Interface.V == iface && i.is6() == ipv6 {
+			return i.cfg.Name, i.m.State()
+		}
+	}
+	return "", 0
+}
+
+// InstanceStatus is what status shows of a vrrp_instance.
+type InstanceStatus struct {
+	Name      string        `json:"name"`
+	Interface string        `json:"interface"`
+	VRID      int           `json:"vrid"`
+	State     string        `json:"state"` // INIT BACKUP MASTER FAULT
+	Since     time.Time     `json:"since"` // of this state; stamped by the driver from ChangedAt
+	ChangedAt time.Duration `json:"-"`     // instant of the last transition
+	Base      int           `json:"base_priority"`
+	Priority  int           `json:"priority"`                // effective
+	Best      int           `json:"best_priority,omitempty"` // with everything that it tracks in order
+	// what is not, and what that takes: "load exit 1 (-60)"
+	Lowered string          `json:"lowered,omitempty"`
+	Order   *event.VIPOrder `json:"order,omitempty"` // what an operator wants of it now
+	Group   string          `json:"group,omitempty"` // its vrrp_sync_group
+	Source  netip.Addr      `json:"source,omitzero"` // from which it sends adverts
+	MAC     string          `json:"mac,omitempty"`   // Ethernet address of the interface
+	// the owner's address as heard, until that says that it leaves; own when MASTER
+	Master netip.Addr `json:"master"`
+	// in the latest advert of the owner that a BACKUP hears
+	MasterPriority int `json:"master_priority,omitempty"`
+	// that owner is a router which the configuration names as peer
+	Peer bool `json:"peer,omitempty"`
+	// Leased: it may own its addresses only with a majority of the directors, see takeover quorum.
+	Leased bool `json:"leased,omitempty"`
+	// Timing is how soon this director takes over from a silent host. Older versions report none.
+	Timing config.Timing `json:"timing,omitzero"`
+	// another program of this host that is owner while this one is not
+	Beside   string     `json:"beside,omitempty"`
+	VIPs     []string   `json:"vips"`
+	Excluded []string   `json:"excluded,omitempty"` // those of VIPs that adverts do not carry
+	Later    []LaterVIP `json:"later,omitempty"`    // those of an owner that it got after the others
+	Reason   string     `json:"reason"`
+	Detail   string     `json:"detail"`
+	Cause    uint64     `json:"cause,omitempty"` // of the last transition, see Entry
+	Trigger  string     `json:"trigger,omitempty"`
+	Preempt  bool       `json:"preempt"`
+	// the last split brain, for an hour after its end
+	SplitBrain *SplitBrain `json:"split_brain,omitempty"`
+	// counters
+	AdvertsSent     uint64            `json:"adverts_sent"`
+	AdvertsReceived uint64            `json:"adverts_received"`
+	Rejected        map[string]uint64 `json:"rejected,omitempty"` // by reason
+	BecameMaster    uint64            `json:"became_master"`
+	ReleasedMaster  uint64            `json:"released_master,omitempty"`
+	ZeroSent        uint64            `json:"priority_zero_sent,omitempty"`
+	ZeroReceived    uint64            `json:"priority_zero_received,omitempty"`
+	Transitions     []Transitions     `json:"transitions,omitempty"`
+}
+
+// Transitions is how often an instance got into a state for a reason.
+type Transitions struct {
+	To     string `json:"to"`
+	Reason string `json:"reason"`
+	Count  uint64 `json:"count"`
+}
+
+// LaterVIP is an address that an owner got after it had become one.
+type LaterVIP struct {
+	VIP     string        `json:"vip"`
+	Since   time.Time     `json:"since"` // stamped by the driver from SinceAt
+	SinceAt time.Duration `json:"-"`
+}

@@ -1,0 +1,175 @@
+package elector
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/node/internal/event"
+	"quorate/vrrp"
+)
+
+const (
+	reignKept   = 10 * time.Minute       // an audit or two after the network is whole again
+	reignShared = time.Second            // at least; less is part of a change of owner
+	auditSoon   = time.Second            // after adverts of a second owner
+	auditEvery  = 30 * time.Second       // between two questions
+	doubleEvery = 500 * time.Millisecond // while there are two owners
+	doubleGone  = 3 * time.Second        // without an answer of the other one
+	doubleTold  = time.Hour              // for which status mentions it afterwards
+)
+
+// double is another director that is owner at the same time, or was.
+type double struct {
+	with         string
+	since, ended time.Duration
+	told         bool
+	seen         time.Duration // the last answer that said so
+	later, cause string        // who became owner second, and why
+}
+
+// SplitBrain is a finished period in which this director and another one were both MASTER. Only one
+// of the two reports it.
+type SplitBrain struct {
+	With    string        `json:"with"`
+	Lasted  time.Duration `json:"lasted_ns"`
+	Ended   time.Time     `json:"ended"` // stamped by the driver from EndedAt
+	EndedAt time.Duration `json:"-"`
+}
+
+// finished returns the last split brain, if it ended within the last hour. It counts until the other
+// director was last known to be MASTER.
+func (d *double) finished(now time.Duration) *SplitBrain {
+	if !d.told || d.ended <= 0 || now-d.ended >= doubleTold || d.seen-d.since < reignShared {
+		return nil
+	}
+	return &SplitBrain{With: d.with, Lasted: d.seen - d.since, EndedAt: d.seen}
+}
+
+func (d *double) lasts() bool { return d.with != "" && d.ended == 0 }
+
+// holding is what this director answers.
+func (i *instance) holding(e *Elector, now time.Duration, a netip.Addr) *event.Holding {
+	if !a.IsValid() || i.first() != a {
+		return nil
+	}
+	l := e.links[i.dev(i.cfg.VIPs[0])]
+	owner := i.m.State() == vrrp.Master
+	if l == nil || owner && i.kept && i.alive < now || i.besideOwner(e) {
+		return nil
+	}
+	at, has := l.seen[a]
+	if !has {
+		return nil
+	}
+	if owner { // it may have had the address before, and been silent
+		at = max(at, i.changed)
+	}
+	return &event.Holding{For: now - at, Owner: owner}
+}
+
+// reigned is what this director answers about the past.
+func (i *instance) reigned(now time.Duration, a netip.Addr) *event.Reign {
+	r := i.reign
+	told := i.double.told && i.double.since < r.Ended && i.double.ended >= r.Began
+	if a.IsValid() && i.first() == a && r.Ended > 0 && now-r.Ended < reignKept && !told {
+		return &event.Reign{Began: now - r.Began, Ended: now - r.Ended, Why: r.Why}
+	}
+	return nil
+}
+
+// abdicate notes it, in instants, before a transition changes what is known of the state that ends.
+// The timed fence may have silenced the host earlier.
+func (i *instance) abdicate(now time.Duration) {
+	i.reign = event.Reign{Began: i.changed, Ended: now, Why: i.reason + ": " + i.detail}
+	if i.kept {
+		i.reign.Ended = min(now, i.alive)
+	}
+}
+
+// recall tells of two owners of whom nobody knew at the time.
+func (i *instance) recall(e *Elector, with string, r event.Reign) {
+	// The answer may have been delayed, so the end is counted from the question.
+	d := double{with: with, since: max(i.changed, e.now-r.Began), ended: i.proof.asked - r.Ended, told: true,
+		later: "this director", cause: i.reason + ": " + i.detail}
+	if e.now-r.Began > i.changed {
+		d.later, d.cause = with, r.Why
+	}
+	if d.ended-d.since < reignShared || i.double.lasts() || i.double.told && i.double.ended >= d.since {
+		return
+	}
+	d.seen = d.ended
+	i.double = d
+	i.finishSplitBrain(e, with, d.ended)
+	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
+		Detail: fmt.Sprintf(
+			"%s while they could not reach each other; the split brain ended %v ago; %s had become "+
+				"owner (reason %s)",
+			i.doubled(), spell(r.Ended), d.later, d.cause)})
+}
+
+// compare takes the answer of another director. One of them may be part of an election.
+func (i *instance) compare(e *Elector, ev event.Testimony) {
+	d := &i.double
+	ours := e.now - i.changed
+	if h := ev.Holds; h != nil && h.Owner && h.For >= ours {
+		if d.with != ev.From || !d.lasts() {
+			*d = double{with: ev.From, since: e.now - ours, later: "this director",
+				cause: i.reason + ": " + i.detail}
+			i.proof.due = min(i.proof.due, e.now+doubleEvery)
+		} else if !d.told {
+			d.told = true
+			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
+				Detail: fmt.Sprintf("split brain: %s and this director both answer for %v (for %v so far); "+
+					"this director became owner (reason %s)",
+					d.with, i.first(), spell(ours), d.cause)})
+		}
+		d.seen = e.now
+		return
+	}
+	if d.with == ev.From {
+		i.single(e, d.with+" released the VIP")
+	}
+	if ev.Was != nil {
+		i.recall(e, ev.From, *ev.Was)
+	}
+}
+
+// single ends it.
+func (i *instance) single(e *Elector, why string) {
+	d := &i.double
+	if !d.lasts() {
+		return
+	}
+	if i.m.State() == vrrp.Master { // clients may have found the other one
+		i.prove(e)
+		i.finishSplitBrain(e, d.with, d.seen)
+	}
+	if d.ended = e.now; !d.told {
+		i.double = double{}
+		return
+	}
+	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, To: "over", Detail: i.doubled() + ": " + why})
+}
+
+func (i *instance) doubled() string {
+	return fmt.Sprintf("%s and this director were both MASTER for %v (split brain for %v)",
+		i.double.with, i.first(),
+		spell(i.double.ended-i.double.since))
+}
+
+// hadTwo goes on to say so for a while.
+func (i *instance) hadTwo(now time.Duration) (c event.Condition, is bool) {
+	d := &i.double
+	if !d.told || d.ended <= 0 || now-d.ended >= doubleTold {
+		return c, false
+	}
+	return event.Condition{Kind: event.EventVRRPDouble, Subject: i.cfg.Name, Remark: true, Reported: true,
+		SinceAt: d.since,
+		Text:    i.doubled() + "; " + d.later + " had become owner (reason " + d.cause + ")",
+		Todo:    "clusterctl why " + shellescape.Quote(i.cfg.Name)}, true
+}
+
+func spell(d time.Duration) time.Duration { return d.Round(10 * time.Millisecond) }

@@ -1,0 +1,95 @@
+package elector
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/config"
+	"quorate/node/internal/event"
+	"quorate/vrrp"
+)
+
+// HeartbeatLife is how long a Heartbeat lasts. It ends before any backup can have missed enough
+// adverts to take over, even if the next advert was about to be sent.
+func HeartbeatLife(c *config.Config) time.Duration {
+	life := 2 * time.Second
+	for _, i := range c.Instances {
+		adverts := time.Duration(cmp.Or(i.DownTimerAdverts.V, 3))
+		life = min(life, max((adverts-1)*i.AdvertInt.V, i.AdvertInt.V/2))
+	}
+	return life
+}
+
+// FenceLife returns two fifths of a dead interval.
+//
+// Deprecated: the fence does not depend on dead_interval.
+func FenceLife(patience time.Duration) time.Duration { return patience * 2 / 5 }
+
+// evidenceFence is the state behind ArmFence and Heartbeat.
+type evidenceFence struct {
+	changed bool // the VIPs that this host holds may have changed
+	armed   bool // an ArmFence was sent
+	lacks   bool // see Unfenced
+	vips    []netip.Addr
+	life    time.Duration
+	beat    time.Duration // the last Heartbeat
+}
+
+// deadline is a fallback: heartbeats normally go out with adverts and need no timer of their own.
+func (f *evidenceFence) deadline() (time.Duration, bool) {
+	return f.beat + f.life*3/4, len(f.vips) > 0
+}
+
+// fenceChanged makes both fences look at all instances again at the end of the Step.
+func (e *Elector) fenceChanged() { e.fence.changed, e.leaseFence.changed = true, true }
+
+// updateFence keeps the kernel informed about the held VIPs and the daemon's health.
+func (e *Elector) updateFence() {
+	f := &e.fence
+	if !e.can.Fence || e.running == nil {
+		return
+	}
+	lapsed := len(f.vips) > 0 && e.now-f.beat >= f.life
+	// An instance that has not started may have inherited a VIP that the kernel has silenced.
+	if (f.changed || lapsed) && !slices.ContainsFunc(e.instances,
+		func(i *instance) bool { return i.inherited && !i.started && !e.stopped }) {
+		if vips := e.fencedVIPs(); lapsed || !f.armed || !slices.Equal(vips, f.vips) {
+			f.vips, f.armed = vips, true
+			e.emit(event.ArmFence{VIPs: vips})
+		}
+		f.changed, f.life = false, HeartbeatLife(e.running)
+	}
+	if len(f.vips) > 0 && (f.beat == 0 || e.now-f.beat >= f.life*2/5) {
+		f.beat = e.now
+		e.emit(event.Heartbeat{})
+	}
+}
+
+func (e *Elector) fencedVIPs() (list []netip.Addr) {
+	for _, i := range e.instances {
+		if i.m.State() == vrrp.Master && i.fenced(e) {
+			for _, v := range i.all {
+				list = append(list, v.Prefix.Addr())
+			}
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	return slices.Compact(list)
+}
+
+// fenced reports whether the kernel may silence the instance's VIPs. Those of an address owner
+// (priority 255) are the host's own, and another VRRP daemon on this host may serve them too.
+func (i *instance) fenced(e *Elector) bool {
+	return e.shared == "" && !e.stopped && i.cfg.Priority.V != vrrp.PriorityOwner &&
+		e.cluster().Fences(i.cfg.Name)
+}
+
+// cluster returns the cluster block of the running configuration.
+func (e *Elector) cluster() *config.Cluster {
+	if e.running == nil {
+		return &config.Cluster{}
+	}
+	return &e.running.Cluster
+}

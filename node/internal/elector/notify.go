@@ -1,0 +1,155 @@
+package elector
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/config"
+	"quorate/node/internal/event"
+	"quorate/vrrp"
+)
+
+func (i *instance) transition(e *Elector, t vrrp.Transition) {
+	if t.From == vrrp.Master {
+		i.abdicate(e.now)
+		i.reportYield(e, t)
+	}
+	i.holdAfter(e, t)
+	flap := i.flapNote(e, t)
+	i.changed, i.reason, i.detail = e.now, t.Reason.String(), flap+t.Detail
+	i.cause, i.trigger = t.Cause, e.causes.Trigger()
+	i.count(t.To.String())
+	if t.From == vrrp.Master {
+		i.lost(e)
+		i.single(e, "this director released the VIP")
+	}
+	if t.To != vrrp.Master { // who answers for the addresses now may be their owner
+		e.disproved(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed })
+	}
+	if t.To == vrrp.Master && !i.resumes() {
+		i.prove(e)
+	}
+	i.startAudit(e)
+	if t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown {
+		i.claim(e)
+	}
+	e.catchUp.back = e.catchUp.back || t.To == vrrp.Backup &&
+		(t.From == vrrp.Fault || t.Reason == vrrp.ReasonStall)
+	kind := event.EventKind("vrrp." + strings.ToLower(t.To.String()))
+	if t.Reason == vrrp.ReasonShutdown {
+		kind = event.EventVRRPStop
+	}
+	e.report(event.Entry{Instance: i.cfg.Name, Event: kind, From: t.From.String(), To: t.To.String(),
+		Reason: i.reason, Detail: t.Detail, Gap: t.Gap, Warn: t.To == vrrp.Fault})
+	if i.resumes() && i.owned != nil {
+		i.changed, i.reason, i.detail = i.owned.Since, i.owned.Reason, i.owned.Detail
+	}
+	switch {
+	case t.To == vrrp.Init:
+	case i.resumes(): // nothing changed for anybody outside
+		e.tellAgain(i.notification(t.To.String()))
+	default:
+		i.notify(e, t.To.String())
+	}
+}
+
+// flapTime is how soon after yielding a preemption counts as a flap.
+const flapTime = time.Minute
+
+// flapNote is the prefix for the status of a director that takes back VIPs that it has just lost to a
+// takeover. It runs before the transition is recorded.
+func (i *instance) flapNote(e *Elector, t vrrp.Transition) string {
+	yielded := i.reason == vrrp.ReasonHigherPriority.String() || i.reason == vrrp.ReasonStall.String()
+	if t.To != vrrp.Master || t.Reason != vrrp.ReasonPreempt || !yielded || e.now-i.changed > flapTime {
+		return ""
+	}
+	return fmt.Sprintf("flapping, MASTER again %v after stepping down: ", spell(e.now-i.changed))
+}
+
+// count keeps how often it got into a state for the present reason.
+func (i *instance) count(to string) {
+	k := slices.IndexFunc(i.moves, func(m Transitions) bool { return m.To == to && m.Reason == i.reason })
+	if k < 0 {
+		k, i.moves = len(i.moves), append(i.moves, Transitions{To: to, Reason: i.reason})
+	}
+	i.moves[k].Count++
+}
+
+// tellAgain runs the scripts of a notification that were ended with the worker before this one.
+// What else there is to a notification was done then.
+func (e *Elector) tellAgain(n event.Notify) {
+	if slices.Contains(e.recovered.Unfinished, n.Subject()) {
+		n.Fifo, n.Mail = false, false
+		e.notify(n)
+	}
+}
+
+// notify tells of a state, or of something else that keepalived has a word for.
+func (i *instance) notify(e *Elector, state string) { e.notify(i.notification(state)) }
+
+func (i *instance) notification(state string) event.Notify {
+	c := i.cfg
+	specific := map[string]*config.Command{"MASTER": c.NotifyMaster, "BACKUP": c.NotifyBackup,
+		"FAULT": c.NotifyFault, "STOP": c.NotifyStop,
+		"DELETED": c.NotifyDeleted, "MASTER_RX_LOWER_PRI": c.NotifyMasterRxLowerPri}[state]
+	n := event.Notify{Kind: "INSTANCE", Name: c.Name, State: state, Priority: i.m.Priority(),
+		Fifo: hasFifo(i.global), Mail: MailedState(c.SMTPAlert, i.global, state)}
+	generic := c.Notify
+	if state == "MASTER_RX_LOWER_PRI" || strings.HasSuffix(state, "_PRIORITY") { // those of priorities go to pipes alone
+		generic = nil
+	}
+	n.Add(specific, generic)
+	return n
+}
+
+// tell notifies of a note that keepalived has a word for.
+func (i *instance) tell(e *Elector, n vrrp.Note) {
+	state := i.m.State()
+	switch {
+	case (n.Kind == vrrp.NoteLowerPriority || n.Kind == vrrp.NotePriorityZero) && state == vrrp.Master &&
+		!i.cfg.LowerPrioNoAdvert.V:
+		i.notifySecondOwner(e, n.Src)
+	case n.Kind == vrrp.NotePriority && i.cfg.NotifyPriority.V &&
+		(state == vrrp.Master || state == vrrp.Backup):
+		i.notify(e, state.String()+"_PRIORITY")
+	}
+}
+
+// note reports what is no transition, never more than once a minute for the same sender and reason.
+func (i *instance) note(e *Elector, n vrrp.Note) {
+	detail := n.Detail
+	if n.Kind == vrrp.NoteRejected && n.Reject == 0 {
+		i.refusals++
+		return
+	}
+	if n.Kind == vrrp.NoteRejected {
+		if r := e.refused(i, n); r != nil && r.known && !e.forgeable(i, n.Src) {
+			detail += " (sent by " + MAC(r.MAC) + ")"
+		}
+	}
+	if n.Kind == vrrp.NoteOtherList {
+		e.otherList(i, n)
+	}
+	if n.Kind == vrrp.NoteWaits {
+		i.waitsSince = e.now
+		e.catchUp.spared(e.now, e.flowsWait())
+	}
+	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.proof.due < never {
+		i.proof.due = min(i.proof.due, e.now+auditSoon) // since when was it owner as well?
+	}
+	i.tell(e, n)
+	if n.Kind != vrrp.NotePriority {
+		more, ok := i.limit.allows(e.now, subject{kind: "note", note: n.Kind, why: n.Reject, src: n.Src})
+		if !ok {
+			return // counted by reason all the same
+		}
+		detail += more
+	}
+	en := event.Entry{Instance: i.cfg.Name, Event: event.EventKind("vrrp." + n.Kind.String()), Detail: detail}
+	if n.Kind == vrrp.NoteRejected {
+		en.Reason, en.Warn = n.Reject.String(), true
+	}
+	e.report(en)
+}

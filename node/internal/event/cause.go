@@ -1,0 +1,117 @@
+package event
+
+import (
+	"fmt"
+	"time"
+)
+
+// Causes numbers the events of a machine, so that whatever followed from one can be told to be one
+// story: all entries of one Step have the same Cause, and Trigger says which event that was. A
+// number is never used twice on a host: it is the event's instant in milliseconds, or one more than
+// the last.
+type Causes struct {
+	Last    uint64
+	Event   Event
+	adverts uint64
+	First   bool  // see Entry.First
+	begun   bool  // there was a Configure
+	ran     int64 // its generation
+}
+
+// Begin comes before whatever follows from an event.
+func (c *Causes) Begin(now time.Duration, ev Event) {
+	c.Last = max(c.Last+1, uint64(now/time.Millisecond))
+	c.Event, c.First = ev, false
+	switch ev := ev.(type) {
+	case Received:
+		c.adverts++
+	case Configure:
+		// the cluster worker names it after each start
+		c.First = !c.begun || ev.Generation > 0 && ev.Generation == c.ran
+		c.begun, c.ran = true, ev.Generation
+	}
+}
+
+// Timer says that what follows comes of the time that has passed and not of the event.
+func (c *Causes) Timer(now time.Duration) {
+	if _, is := c.Event.(Tick); !is {
+		c.Begin(now, Tick{})
+	}
+}
+
+// Mark writes into an entry what led to it.
+func (c *Causes) Mark(e *Entry) { e.Cause, e.Trigger, e.First = c.Last, c.Trigger(), c.First }
+
+// Trigger describes the event. It is put into words only when an entry needs them, for most packets
+// cause none.
+func (c *Causes) Trigger() string {
+	switch ev := c.Event.(type) {
+	case Tick:
+		return "timer"
+	case Configure:
+		return ev.String()
+	case Stage:
+		return "a generation that is about to be activated"
+	case Former:
+		return "a generation that other directors may still run"
+	case Link:
+		return "link " + ev.Name + " " + LinkWord(ev)
+	case Uplinks:
+		return "interfaces that lead to real servers"
+	case NotListening:
+		if ev.Why == "" {
+			return fmt.Sprintf("socket (%v) on %s is open", ev.Socket, ev.Interface)
+		}
+		return fmt.Sprintf("socket (%v) on %s cannot be opened", ev.Socket, ev.Interface)
+	case Mute:
+		if ev.Why == "" {
+			return fmt.Sprintf("adverts of VRID %d can be sent on %s again", ev.VRID, ev.Interface)
+		}
+		return fmt.Sprintf("adverts of VRID %d cannot be sent on %s", ev.VRID, ev.Interface)
+	case Received:
+		return fmt.Sprintf("packet %d from %s on %s", c.adverts, ev.Packet.Src, ev.Interface)
+	case Heard:
+		return fmt.Sprintf("advert of VRID %d from %s on %s", ev.VRID, ev.Src, ev.Interface)
+	case Claimed:
+		return fmt.Sprintf("%s of %x for %s on %s", ev.What, ev.MAC, ev.Addr, ev.Interface)
+	case Looped:
+		return fmt.Sprintf("looped-back frame on %s", ev.Interface)
+	case ScriptResult:
+		return "script " + ev.Script + " " + ev.Outcome()
+	case FileNumber:
+		return fmt.Sprintf("file %s %d", ev.File, ev.Number)
+	case ProcessCount:
+		return fmt.Sprintf("process %s: %d running", ev.Process, ev.Running)
+	case BFDSession:
+		return fmt.Sprintf("BFD session %s: %s", ev.Name, ev.Why)
+	case Reached:
+		return "service " + ev.Service + " " + ev.Outcome()
+	case ProbeResult:
+		return "probe " + string(ev.ID)
+	case Members, Neighbours:
+		return "cluster membership"
+	case Published:
+		return "check results from " + ev.Member
+	case TableRead, TableFailed:
+		return "kernel IPVS table"
+	case Probation:
+		return "earlier worker crashes"
+	case CatchUp, Caught:
+		return "connection sync"
+	case OwnHostAdvert:
+		return fmt.Sprintf("advert from another daemon on this host, priority %d", ev.Priority)
+	case Shared:
+		return "other daemons on this host"
+	case ChangeFailed:
+		return "refused: " + ev.Op.String()
+	case Missing, PathsChanged:
+		return "host routes and rules"
+	case AdvertKeys:
+		return "advert signing keys"
+	case VIPOrders:
+		return "administrative override"
+	case Shutdown:
+		return "stop"
+	}
+	return ""
+}

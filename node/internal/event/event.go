@@ -1,0 +1,60 @@
+package event
+
+import (
+	"fmt"
+	"net/netip"
+
+	"quorate/config"
+)
+
+// Event is an input of Elector.Step or Services.Step.
+type Event interface{ event() }
+
+// Configure starts with, or changes to, a configuration. The machine keeps whatever did not change.
+type Configure struct {
+	Config     *config.Config
+	Generation int64 // 0 when standalone
+	// no configuration can be had yet: what a worker before this one left in the kernel stays
+	None bool
+}
+
+// String names the configuration in reports.
+func (c Configure) String() string {
+	if c.Generation == 0 {
+		return "configuration"
+	}
+	return fmt.Sprintf("generation %d", c.Generation)
+}
+
+// Shutdown ends the machine: VIPs are released with priority 0, services removed.
+type Shutdown struct{}
+
+// Tick says only that time has passed.
+type Tick struct{}
+
+// Action is an output of Ready, to be carried out in order.
+type Action interface{ action() }
+
+// Shared names the other programs on this host that take part in VRRP; empty: there is none. A
+// keepalived keeps serving while its successor starts beside it, and again on the way back. Neither
+// hears the other, for a router does not want its own adverts back (IP_MULTICAST_LOOP is off). What
+// the other one holds is not to be taken from it. To Services it names those that balance, and
+// comes before Shutdown.
+type Shared struct{ With string }
+
+// Floating lists the addresses that move between directors.
+func Floating(c *config.Config) (out []netip.Addr) {
+	for _, in := range c.Instances {
+		for _, list := range [][]config.Address{in.VIPs, in.ExcludedVIPs} {
+			for _, a := range list {
+				out = append(out, a.Prefix.Addr())
+			}
+		}
+	}
+	return out
+}
+
+func (Configure) event() {}
+func (Shutdown) event()  {}
+func (Tick) event()      {}
+func (Shared) event()    {}

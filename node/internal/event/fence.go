@@ -1,0 +1,71 @@
+package event
+
+import (
+	"net/netip"
+	"time"
+
+	"quorate/cluster/holder"
+)
+
+// Can lists the optional features of the driver. Without them the Elector runs plain VRRP.
+type Can struct {
+	Fence bool // implements ArmFence, Heartbeat and Fence
+	// Deprecated: VIPs have no lifetime, so Renew has no effect.
+	Renew bool
+	Ask   bool // implements AskWitnesses and RefreshHeard
+	Watch bool // runs a Lookout
+	Seek  bool // implements AskSegment
+	// Deprecated: no decision depends on the scheduling class, so Prompt has no effect.
+	Prompt bool
+	Lease  bool // implements WantLeases
+}
+
+// ArmFence lists the VIPs that this host holds. If a successor announces one of them while the
+// Heartbeat is missing, the kernel stops answering for that VIP. Without a successor it keeps
+// serving. Each ArmFence also discards the announcements seen so far.
+type ArmFence struct {
+	VIPs []netip.Addr
+}
+
+// Heartbeat tells the kernel that the daemon is running, for HeartbeatLife. The kernel does not
+// fence a running daemon: the Elector decides what an announcement means.
+type Heartbeat struct{}
+
+// Unfenced reports that the kernel has no fence, or has one again.
+type Unfenced struct{ Yes bool }
+
+// With "takeover quorum" a director holds the addresses of an instance only under a lease, which
+// the store gives to one director at a time. The Elector says which instances want theirs; who
+// speaks with the store (package holder) says which have it, and until when. The fence ends with
+// the lease, whatever becomes of this process.
+
+// WantLeases names all instances that are owner, or would be if they had a lease. One that is not
+// named any more has let go of its addresses: others may have its lease. It is to be said again
+// each second.
+type WantLeases struct{ holder.Want }
+
+// Leases answers it, each time that something has changed or was renewed.
+type Leases struct{ holder.Holding }
+
+// Fence is the timed fence of "takeover quorum": the kernel stops answering for a VIP at a deadline,
+// whatever happens to the daemon, so the next lease holder is the only owner.
+//
+// A VIP that Held does not name keeps its deadline, because a restarted worker may adopt it.
+type Fence struct {
+	Addrs []netip.Addr // the VIPs of all instances that need a lease
+	Held  []HeldUntil
+}
+
+// HeldUntil is the instant at which the host stops answering for an address.
+type HeldUntil struct {
+	Addr  netip.Addr
+	Until time.Duration
+}
+
+func (Can) event()         {}
+func (Unfenced) event()    {}
+func (ArmFence) action()   {}
+func (Heartbeat) action()  {}
+func (WantLeases) action() {}
+func (Leases) event()      {}
+func (Fence) action()      {}

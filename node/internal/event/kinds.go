@@ -1,0 +1,262 @@
+package event
+
+import "strings"
+
+// EventKind names what has happened (Entry) or is wrong (Condition). Logs, the journal, status, the
+// simulator and docs/events.md use these words.
+type EventKind string
+
+// Subject is what the event is about: vrrp, check, config.
+func (k EventKind) Subject() string {
+	s, _, _ := strings.Cut(string(k), ".")
+	return s
+}
+
+// IsNoise reports whether an event comes as often as its source likes, and ends no ownership.
+func (k EventKind) IsNoise() bool {
+	switch k.Subject() {
+	case "check", "notify", "ipvs", "mail", "webhook":
+		return true
+	}
+	return k == EventVRRPRejected || k == EventVRRPUnknownVRID || k == EventVRRPLowerPriority
+}
+
+// All kinds. Each comment is the description in docs/events.md.
+const (
+	// A user requested a change, which may have been refused. See clusterctl audit.
+	EventAuditChange EventKind = "audit.change"
+	// A bfd_instance is down: the neighbour or the path to it has failed.
+	EventBFDDown EventKind = "bfd.down"
+	// A bfd_instance is up.
+	EventBFDUp EventKind = "bfd.up"
+	// A health check is ignored because its script cannot be started or its key cannot be read.
+	EventCheckDisabled EventKind = "check.disabled"
+	// A real server failed its health check.
+	EventCheckDown EventKind = "check.down"
+	// One attempt of a health check failed.
+	EventCheckFailed EventKind = "check.failed"
+	// A real server keeps recovering and failing again.
+	EventCheckFlapping EventKind = "check.flapping"
+	// A check receives updates again after check.silent.
+	EventCheckHeard EventKind = "check.heard"
+	// A real server fails its check here but stays in service, because the other directors reach it.
+	EventCheckOverruled EventKind = "check.overruled"
+	// A peer's shared check results change too often.
+	EventCheckRestless EventKind = "check.restless"
+	// The file of a FILE_CHECK is not being updated, or the agent of an AGENT_CHECK does not answer.
+	EventCheckSilent EventKind = "check.silent"
+	// Health checks were suspended or resumed because of ha_suspend.
+	EventCheckSuspended EventKind = "check.suspended"
+	// A peer's shared check results cannot be read and are ignored.
+	EventCheckUnreadable EventKind = "check.unreadable"
+	// A real server passed its health check.
+	EventCheckUp EventKind = "check.up"
+	// A health check changed the weight of a real server.
+	EventCheckWeight EventKind = "check.weight"
+	// The system clock was stepped.
+	EventClockJumped EventKind = "clock.jumped"
+	// A director's clock differs from the clocks of the other directors.
+	EventClockSkewed EventKind = "clock.skewed"
+	// A director that clusterctl recover dropped from the cluster is still running.
+	EventClusterGivenUp EventKind = "cluster.given-up"
+	// The upgrade from release 506b534 is waiting for a director.
+	EventClusterUpgrading EventKind = "cluster.upgrading"
+	// A worker applied a configuration.
+	EventConfigApplied EventKind = "config.applied"
+	// A worker rejected a configuration and keeps running the previous one.
+	EventConfigFailed EventKind = "config.failed"
+	// A new configuration renamed an instance.
+	EventConfigRenamed EventKind = "config.renamed"
+	// The value of a vrrp_track_file changed.
+	EventFileValue EventKind = "file.value"
+	// Connection sync is behind: some connections would break if this director took over.
+	EventFlowsBehind EventKind = "flows.behind"
+	// The initial connection sync is complete.
+	EventFlowsCaught EventKind = "flows.caught"
+	// The IPVS connection hash table is too small for the number of connections. Raise conn_tab_bits.
+	EventFlowsCrowded EventKind = "flows.crowded"
+	// An operation on this host failed and will be retried.
+	EventHostError EventKind = "host.error"
+	// The operation reported by host.error works again.
+	EventHostRecovered EventKind = "host.recovered"
+	// clusterd reverted changes that another program or a user made on this host.
+	EventHostRepaired EventKind = "host.repaired"
+	// The IPVS table was changed outside clusterd and has been restored.
+	EventIPVSDrift EventKind = "ipvs.drift"
+	// The IPVS table cannot be read or written.
+	EventIPVSError EventKind = "ipvs.error"
+	// IPVS services were left in place for another load balancer daemon on this host.
+	EventIPVSLeft EventKind = "ipvs.left"
+	// The kernel has no IPVS support.
+	EventIPVSMissing EventKind = "ipvs.missing"
+	// An earlier IPVS error has cleared.
+	EventIPVSOK EventKind = "ipvs.ok"
+	// The kernel rejected part of a virtual server.
+	EventIPVSRefused EventKind = "ipvs.refused"
+	// The event journal cannot be written to disk and is kept in memory only.
+	EventJournalDisk EventKind = "journal.disk"
+	// An interface changed state. The change takes effect after the configured delay.
+	EventLinkDelayed EventKind = "link.delayed"
+	// An interface is down.
+	EventLinkDown EventKind = "link.down"
+	// An interface keeps going down and up.
+	EventLinkFlapping EventKind = "link.flapping"
+	// Packet loss on the path to the owner of a VIP is high.
+	EventLinkLoss EventKind = "link.loss"
+	// The MAC address of an interface changed.
+	EventLinkMAC EventKind = "link.mac"
+	// An interface is up again.
+	EventLinkUp EventKind = "link.up"
+	// Notification mail cannot be delivered.
+	EventMailFailed EventKind = "mail.failed"
+	// A director's key was replaced.
+	EventMemberRekeyed EventKind = "member.rekeyed"
+	// A director was removed from the cluster.
+	EventMemberRemoved EventKind = "member.removed"
+	// A notify script finished.
+	EventNotifyDone EventKind = "notify.done"
+	// A notify script failed.
+	EventNotifyFailed EventKind = "notify.failed"
+	// A notify script has been running for 10 seconds.
+	EventNotifySlow EventKind = "notify.slow"
+	// Real servers that fail their checks are kept in service because of panic_threshold.
+	EventPanicBegun EventKind = "panic.begun"
+	// No failed real server is kept in service by panic_threshold any longer.
+	EventPanicOver EventKind = "panic.over"
+	// The cluster port cannot be opened: the host lacks its member address, or the port is in use.
+	EventPortAddress EventKind = "port.address"
+	// The cluster port is flooded with connections that have no member key.
+	EventPortFlood EventKind = "port.flood"
+	// A client used one member's key under another member's name.
+	EventPortImpostor EventKind = "port.impostor"
+	// This director could not process a join request.
+	EventPortJoin EventKind = "port.join"
+	// A client connected with a director's old key, which has been replaced.
+	EventPortRekeyed EventKind = "port.rekeyed"
+	// A removed director is still trying to connect.
+	EventPortRemoved EventKind = "port.removed"
+	// A client without a member key made a request that is reserved for members.
+	EventPortStranger EventKind = "port.stranger"
+	// A join request had an invalid token.
+	EventPortToken EventKind = "port.token"
+	// A client claimed to be a member, but its key is not in the member list.
+	EventPortUnknown EventKind = "port.unknown"
+	// A vrrp_track_process has too few running processes.
+	EventProcessDown EventKind = "process.down"
+	// A vrrp_track_process has enough running processes.
+	EventProcessUp EventKind = "process.up"
+	// A virtual server regained its service quorum.
+	EventQuorumGained EventKind = "quorum.gained"
+	// A virtual server lost its service quorum: the total weight of its healthy real servers is too low.
+	EventQuorumLost EventKind = "quorum.lost"
+	// A vrrp_script cannot be started and is ignored.
+	EventScriptDisabled EventKind = "script.disabled"
+	// A vrrp_script is failing.
+	EventScriptDown EventKind = "script.down"
+	// A vrrp_script is succeeding.
+	EventScriptUp EventKind = "script.up"
+	// An operator drained a real server. It receives no new connections.
+	EventServerDrain EventKind = "server.drain"
+	// The last connection of a draining real server has closed.
+	EventServerDrained EventKind = "server.drained"
+	// An operator put a real server into maintenance mode.
+	EventServerMaint EventKind = "server.maint"
+	// Drain or maintenance mode ended for a real server. Its health checks decide its state again.
+	EventServerReady EventKind = "server.ready"
+	// No director has the IP address of a virtual server.
+	EventServiceAddress EventKind = "service.address"
+	// A track_service failed: this director cannot reach enough of the real servers.
+	EventServiceDown EventKind = "service.down"
+	// A track_service is up: this director reaches the real servers.
+	EventServiceUp EventKind = "service.up"
+	// The state directory is not writable or is low on space.
+	EventStoreDisk EventKind = "store.disk"
+	// An instance entered the BACKUP state.
+	EventVRRPBackup EventKind = "vrrp.backup"
+	// Another host announces or answers for a VIP that this director owns.
+	EventVRRPClaimed EventKind = "vrrp.claimed"
+	// A configuration change was rejected for an instance.
+	EventVRRPConfig EventKind = "vrrp.config"
+	// A foreign VRRP router uses the same virtual_router_id.
+	EventVRRPConflict EventKind = "vrrp.conflict"
+	// This director took over from an owner that sends adverts but does not answer peers or pings.
+	EventVRRPCutOff EventKind = "vrrp.cut-off"
+	// The owner is alive, but this director does not receive its adverts.
+	EventVRRPDeaf EventKind = "vrrp.deaf"
+	// Split brain: two directors answer for a VIP at the same time.
+	EventVRRPDouble EventKind = "vrrp.double"
+	// Another host sends adverts from this director's IP address.
+	EventVRRPDuplicate EventKind = "vrrp.duplicate"
+	// An instance entered the FAULT state and cannot own its VIPs. The event gives the reason.
+	EventVRRPFault EventKind = "vrrp.fault"
+	// Adverts reach the interface, but this host's firewall or rp_filter drops them.
+	EventVRRPFiltered EventKind = "vrrp.filtered"
+	// A vrrp_sync_group changed state.
+	EventVRRPGroup EventKind = "vrrp.group"
+	// An advert with a higher priority arrived, but the election is decided by another instance of the sync
+	// group.
+	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
+	// An instance is in the INIT state and has not started yet.
+	EventVRRPInit EventKind = "vrrp.init"
+	// The owner's advert interval differs from the one configured here.
+	EventVRRPInterval EventKind = "vrrp.interval"
+	// The owner's vrrp worker stalled, so its adverts were late.
+	EventVRRPLapse EventKind = "vrrp.lapse"
+	// VIPs were left in place for another VRRP daemon on this host, which owns them.
+	EventVRRPLeft EventKind = "vrrp.left"
+	// This director receives its own frames: a switch loop, a mirror port or a duplicate MAC address.
+	EventVRRPLooped EventKind = "vrrp.looped"
+	// Another director sent an advert with a lower priority, or reported that it has yielded the VIP.
+	EventVRRPLowerPriority EventKind = "vrrp.lower-priority"
+	// An instance entered the MASTER state and owns its VIPs.
+	EventVRRPMaster EventKind = "vrrp.master"
+	// The MAC address of an advert sender changed. The sender moved, or two hosts share its IP address.
+	EventVRRPMoved EventKind = "vrrp.moved"
+	// This director's adverts cannot be sent, or do not reach the other directors.
+	EventVRRPMute EventKind = "vrrp.mute"
+	// An instance cannot become the owner because it lacks the lease that takeover quorum requires.
+	EventVRRPNoLease EventKind = "vrrp.no-lease"
+	// Another VRRP daemon is running on this host.
+	EventVRRPOtherDaemon EventKind = "vrrp.other-daemon"
+	// Another member advertises a different VIP list for the same instance.
+	EventVRRPOtherList EventKind = "vrrp.other-list"
+	// The effective priority of an instance changed.
+	EventVRRPPriority EventKind = "vrrp.priority"
+	// An owner sent an advert with priority 0 to give up its VIPs.
+	EventVRRPPriorityZero EventKind = "vrrp.priority-zero"
+	// The vrrp worker crashed repeatedly, so this director does not preempt for a while.
+	EventVRRPProbation EventKind = "vrrp.probation"
+	// An advert failed validation.
+	EventVRRPRejected EventKind = "vrrp.rejected"
+	// VIPs were removed from this host because the vrrp worker cannot start.
+	EventVRRPReleased EventKind = "vrrp.released"
+	// A VIP, route or rule was removed outside clusterd and has been added again.
+	EventVRRPRepair EventKind = "vrrp.repair"
+	// The owner's host stopped answering pings, which starts a fast takeover.
+	EventVRRPSilent EventKind = "vrrp.silent"
+	// The vrrp worker cannot start and another director took over, so the VIPs were removed here.
+	EventVRRPStandIn EventKind = "vrrp.stand-in"
+	// An instance stopped and released its VIPs.
+	EventVRRPStop EventKind = "vrrp.stop"
+	// A VIP is configured on this host although this director is not its owner.
+	EventVRRPStray EventKind = "vrrp.stray"
+	// Two routers both claim to be the address owner (priority 255). For split brain, see vrrp.double.
+	EventVRRPTwoOwners EventKind = "vrrp.two-owners"
+	// Other directors cannot resolve a VIP to its owner with ARP or neighbour discovery.
+	EventVRRPUnfound EventKind = "vrrp.unfound"
+	// The owner's adverts are missing for one instance of a sync group but arrive for another, so the group
+	// does not fail over.
+	EventVRRPUnheard EventKind = "vrrp.unheard"
+	// Adverts arrived for a virtual_router_id that is not in the configuration.
+	EventVRRPUnknownVRID EventKind = "vrrp.unknown-vrid"
+	// Preemption is postponed, for example until the initial connection sync is complete.
+	EventVRRPWaits EventKind = "vrrp.waits"
+	// The supervisor is stopped or hung, so a worker that dies is not restarted.
+	EventWatchdogSilent EventKind = "watchdog.silent"
+	// Notifications cannot be delivered to a webhook.
+	EventWebhookFailed EventKind = "webhook.failed"
+	// A worker process exited and was restarted.
+	EventWorkerDied EventKind = "worker.died"
+	// The cluster worker is running as root.
+	EventWorkerRoot EventKind = "worker.root"
+)

@@ -1,0 +1,63 @@
+package event
+
+import (
+	"net/netip"
+	"time"
+)
+
+// WatchOwners lists all owners to probe from now on. It is an action of the Elector.
+type WatchOwners struct {
+	List       []WatchedOwner
+	Bystanders []Bystander
+	Clock      time.Duration // the wall clock at instant 0, which aligns the probes of all backups
+}
+
+// Bystander is a reference host on an owner's segment. If it answers while the owner does not, the
+// fault is not in the network or in this host's own port.
+type Bystander struct {
+	Interface string
+	Addr      netip.Addr
+}
+
+// WatchedOwner is a host to probe.
+type WatchedOwner struct {
+	Interface string
+	Host      netip.Addr    // the source address of its adverts
+	Patience  time.Duration // the dead interval
+	// NeedsBystander: without a reference host the owner is never declared silent. Otherwise that
+	// takes three dead intervals, and also happens when this host's own port is paused.
+	NeedsBystander bool
+
+	// Deprecated: Addr, MAC and From are not used.
+	Addr netip.Addr
+	MAC  [6]byte
+	From netip.Addr
+}
+
+// AskOwner sends one ICMP echo request. A reply comes back as Answered.
+type AskOwner struct {
+	Answered
+	// Deprecated: the kernel chooses the source address.
+	From netip.Addr
+}
+
+// Answered is an echo reply from Addr.
+type Answered struct {
+	Interface string
+	Addr      netip.Addr
+	// Deprecated: MAC is not used.
+	MAC [6]byte
+}
+
+// OwnerSilent reports that an owner has not answered for some time. For 0 means it answers again.
+type OwnerSilent struct {
+	WatchedOwner
+	For time.Duration
+}
+
+func (WatchOwners) action() {}
+func (WatchOwners) event()  {}
+func (AskOwner) action()    {}
+func (Answered) event()     {}
+func (OwnerSilent) action() {}
+func (OwnerSilent) event()  {}

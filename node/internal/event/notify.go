@@ -1,0 +1,61 @@
+package event
+
+import (
+	"fmt"
+	"strings"
+
+	"quorate/config"
+)
+
+// Add appends the specific script and the generic one, which is told what happened (keepalived's
+// order).
+func (n *Notify) Add(specific, generic *config.Command) {
+	if specific != nil {
+		n.Commands = append(n.Commands, NotifyCommand{Command: *specific})
+	}
+	if generic != nil {
+		n.Commands = append(n.Commands,
+			NotifyCommand{Command: *generic, Extra: []string{n.Kind, n.Name, n.State,
+				fmt.Sprint(n.Priority)}})
+	}
+}
+
+// Notify tells the outside what happened, once each: notify commands in order (specific then
+// generic), a line in the named pipes, a mail. The driver runs the batches of one instance one
+// after the other and never two at once.
+type Notify struct {
+	Kind string // INSTANCE, GROUP, VS or RS
+	Name string
+	Of   string // the virtual server of an RS
+	// MASTER BACKUP FAULT STOP DELETED MASTER_RX_LOWER_PRI MASTER_PRIORITY BACKUP_PRIORITY; UP DOWN
+	// of VS and RS
+	State    string
+	Priority uint8  // 0 of all but an INSTANCE
+	Detail   string // why, of VS and RS
+	// Of a virtual server, or that of an RS: the real servers that are up, all of them, and its
+	// quorum.
+	Up, Total, Quorum int
+	Commands          []NotifyCommand
+	Fifo              bool // write Line to notify_fifo and vrrp_notify_fifo
+	Mail              bool
+}
+
+// Subject is whom it is about: INSTANCE NAME, GROUP NAME, VS NAME or RS NAME OF.
+func (n Notify) Subject() string { return strings.TrimSpace(n.Kind + " " + n.Name + " " + n.Of) }
+
+// Line is what keepalived writes to a notify_fifo.
+func (n Notify) Line() string {
+	if n.Kind == "VS" || n.Kind == "RS" {
+		return n.Subject() + " " + n.State + "\n"
+	}
+	return fmt.Sprintf("%s \"%s\" %s %d\n", n.Kind, n.Name, n.State, n.Priority)
+}
+
+// NotifyCommand is one script of a Notify.
+type NotifyCommand struct {
+	Command config.Command
+	// Extra words appended to a generic notify script: INSTANCE NAME STATE PRIORITY.
+	Extra []string
+}
+
+func (Notify) action() {}
