@@ -23,14 +23,14 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 				"an authentication header is present, but this instance uses auth type %v", cfg.AuthType)
 		}
 		var err error
-		if message, err = i.rxAH.Decode(p.Payload); err != nil {
+		if message, err = i.rx.ah.Decode(p.Payload); err != nil {
 			return err
 		}
 	}
 	if err := i.rx.decode(message, p.Src, p.Dst, cfg.NoAddrs); err != nil {
 		return err
 	}
-	a := &i.rx
+	a := &i.rx.Advert
 	if a.Version != cfg.Version {
 		return reject(RejectVersion, "version %d, ours %d", a.Version, cfg.Version)
 	}
@@ -61,15 +61,15 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		return reject(RejectDestination, "sent to %v, expected %s", p.Dst,
 			map[bool]string{true: "unicast", false: "multicast"}[d.unicast()])
 	}
-	i.otherList = nil
+	i.rx.otherList = nil
 	if !i.sameSender(p.Src) {
-		if err := d.checkAddrs(a.Addrs); err != nil && !slices.Contains(i.members, p.Src) {
+		if err := d.checkAddrs(a.Addrs); err != nil && !slices.Contains(i.members.Addrs, p.Src) {
 			return err
 		} else if err != nil {
-			i.otherList = err
+			i.rx.otherList = err
 		}
 	}
-	if i.onlyMembers && !slices.Contains(i.members, p.Src) && d.peer(p.Src) < 0 {
+	if i.members.Only && !slices.Contains(i.members.Addrs, p.Src) && d.peer(p.Src) < 0 {
 		return reject(RejectStranger, "%v is not a member of this cluster", p.Src)
 	}
 	return d.checkPeer(p)
@@ -77,7 +77,7 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 
 // checkAuth is version 2: auth type, then password, or check value and sequence number of the AH.
 func (i *Instance) checkAuth(d *dialect, p Packet) error {
-	a, cfg := &i.rx, &d.cfg
+	a, cfg := &i.rx.Advert, &d.cfg
 	if a.AuthType != cfg.AuthType {
 		return reject(RejectAuthType, "auth type %v, ours %v", a.AuthType, cfg.AuthType)
 	}
@@ -91,16 +91,16 @@ func (i *Instance) checkAuth(d *dialect, p Packet) error {
 			return reject(RejectAuthType,
 				"no authentication header, but this instance uses auth type %v", cfg.AuthType)
 		}
-		if err := d.key.Verify(&i.rxAH, p.Header, p.Payload); err != nil {
+		if err := d.key.Verify(&i.rx.ah, p.Header, p.Payload); err != nil {
 			return err
 		}
-		if d.replayed(i.rxAH.Sequence) {
+		if d.replayed(i.rx.ah.Sequence) {
 			return reject(RejectSequence,
 				"sequence number %d is not newer than %d: a replay, or the sender has not received this "+
 					"host's adverts",
-				i.rxAH.Sequence, d.seq)
+				i.rx.ah.Sequence, d.seq)
 		}
-		d.seq, d.seqOurs = i.rxAH.Sequence, false
+		d.seq, d.seqOurs = i.rx.ah.Sequence, false
 	}
 	return nil
 }
@@ -124,13 +124,13 @@ func (d *dialect) replayed(seq uint32) bool {
 // settle at once. A replay looks the same: there is at most one answer in half an interval, and no
 // timer changes.
 func (i *Instance) answerOldSequence() {
-	if i.state != Master || i.cfg.LowerPrioNoAdvert || i.answeredAt.on && i.now < i.answeredAt.at {
+	if i.state != Master || i.cfg.LowerPrioNoAdvert || i.active.answeredAt.on && i.now < i.active.answeredAt.at {
 		return
 	}
-	if i.advertAt.due(i.now) {
+	if i.active.advertAt.due(i.now) {
 		return // the periodic advert goes out in this Step
 	}
-	i.answeredAt.set(i.now + i.cfg.AdvertInt/2)
+	i.active.answeredAt.set(i.now + i.cfg.AdvertInt/2)
 	i.sendAdvert()
 }
 
@@ -158,7 +158,7 @@ func (d *dialect) checkPeer(p Packet) error {
 
 // noteForm counts kinds of checksums, and remembers which peers need the old one.
 func (i *Instance) noteForm(src netip.Addr) {
-	d := i.heardAs
+	d := i.rx.format
 	switch {
 	case d.cfg.Version != 3 || !src.Is4():
 	case i.rx.Checksum == ChecksumMessage:

@@ -48,7 +48,7 @@ func (g *SyncGroup) yields(m *Instance) bool {
 		func(o *Instance) bool { return o.state != Master }) {
 		return true
 	}
-	c := &m.contest
+	c := &m.active.contest
 	if !c.lost.on || m.now-c.lostLast > m.masterDown(m.cfg.AdvertInt) {
 		c.lost.set(m.now)
 		for _, o := range before { // the answer tells who is better there, sooner than the next regular advert
@@ -58,7 +58,7 @@ func (g *SyncGroup) yields(m *Instance) bool {
 	c.lostLast = m.now
 	heard := m.now - c.lost.at
 	if slices.ContainsFunc(before, func(o *Instance) bool {
-		return o.contest.won.on && m.now-o.contest.won.at <= o.masterDown(o.cfg.AdvertInt)
+		return o.active.contest.won.on && m.now-o.active.contest.won.at <= o.masterDown(o.cfg.AdvertInt)
 	}) {
 		// The other one is to yield. If it goes on, it does not hear us there, and one of the two
 		// must.

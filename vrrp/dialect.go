@@ -72,13 +72,13 @@ func (i *Instance) setDialects(ev SetDialects) {
 
 // check decodes a packet into i.rx and judges it by all that it may look like.
 func (i *Instance) check(p Packet) error {
-	i.heardAs = &i.dialect
+	i.rx.format = &i.dialect
 	err := i.checkAs(&i.dialect, p)
 	for _, d := range i.others {
 		if err == nil {
 			return nil
 		}
-		i.heardAs = d
+		i.rx.format = d
 		other := i.checkAs(d, p)
 		var r *RejectError
 		if other == nil || errors.As(err, &r) && (r.Reason == RejectVRID || r.Reason == RejectVersion) {

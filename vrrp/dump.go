@@ -16,22 +16,22 @@ func (i *Instance) String() string {
 		fmt.Fprintf(&b, " master=%v", i.master)
 	}
 	fmt.Fprintf(&b, " interval=%v", i.masterInt)
-	if i.wants {
+	if i.pending.on {
 		b.WriteString(" wants-master")
 	}
 	for _, t := range [...]struct {
 		name string
 		t    timer
 	}{
-		{"down", i.downAt}, {"advert", i.advertAt}, {"second-garp", i.secondAt},
-		{"lower-garp", i.lowerAt}, {"refresh", i.refreshAt}, {"preempt", i.preemptAt}, {"start", i.startAt},
+		{"down", i.backup.downAt}, {"advert", i.active.advertAt}, {"second-garp", i.active.secondAt},
+		{"lower-garp", i.active.lowerAt}, {"refresh", i.active.refreshAt}, {"preempt", i.backup.preemptAt}, {"start", i.startAt},
 	} {
 		if t.t.on {
 			fmt.Fprintf(&b, " %s@%v", t.name, t.t.at)
 		}
 	}
-	if i.lastReason != 0 {
-		fmt.Fprintf(&b, " last=%v", i.lastReason)
+	if i.last.reason != 0 {
+		fmt.Fprintf(&b, " last=%v", i.last.reason)
 	}
 	return b.String()
 }

@@ -59,8 +59,7 @@ func (p Packet) Whole() []byte {
 }
 
 // Event is an input of Instance.Step: Startup, Shutdown, Tick, Receive, SetFaults, SetPriority,
-// SetSource, SetMute, SetNoPreempt, Vouched, Silent, Heeded, Outranked, Yielded, SetAlternates,
-// SetDialects, SetYieldAfterStall, SetMembers, SetClock, SetKeys, Leave, Take, Reassert or Reconfigure.
+// SetSource, SetAlternates, SetDialects, SetMembers, SetClock, SetKeys, Reassert, Reconfigure or Constrain.
 type Event interface{ event() }
 
 // Startup takes the instance out of Init (RFC 9568 6.4.1).
@@ -108,10 +107,6 @@ type SetPriority struct {
 // SetSource tells the address adverts are sent from: the interface's primary address.
 type SetSource struct{ Addr netip.Addr }
 
-// SetMute tells that no advert of the latest Ready could be sent, and why, each time; empty: one
-// was sent again.
-type SetMute struct{ Why string }
-
 // Reconfigure replaces the configuration and keeps the state: a MASTER stays MASTER
 // and sends one advert at once with the new values (keepalived reload), then Acquire so
 // that the driver reconciles the addresses, and Announce when the list changed. Only a new
@@ -150,7 +145,6 @@ func (Receive) event()       {}
 func (SetFaults) event()     {}
 func (SetPriority) event()   {}
 func (SetSource) event()     {}
-func (SetMute) event()       {}
 func (Reconfigure) event()   {}
 func (SetAlternates) event() {}
 func (SetMembers) event()    {}

@@ -24,176 +24,84 @@ func (i *Instance) transition(to State, r Reason, detail string) {
 	}
 	t := Transition{From: i.state, To: to, Reason: r, Detail: detail, Priority: i.prio, Master: i.master,
 		Cause: cause}
-	if to == Master && i.lastSign > 0 {
-		t.Gap = i.now - i.lastSign
+	if to == Master && i.backup.lastSign > 0 {
+		t.Gap = i.now - i.backup.lastSign
 	}
-	i.lastSign = 0
+	i.backup.lastSign = 0
 	i.push(t)
-	i.state, i.since = to, i.now
-	i.lastReason, i.lastDetail = r, detail
+	i.state, i.last.at = to, i.now
+	i.last.reason, i.last.detail = r, detail
 }
 
+// clearTimers forgets everything that belongs to the state that ends.
 func (i *Instance) clearTimers() {
-	for _, t := range [...]*timer{&i.downAt, &i.advertAt, &i.secondAt, &i.lowerAt, &i.refreshAt, &i.preemptAt,
-		&i.lowerGARPAt, &i.answeredAt, &i.trialAt, &i.leaveAt} {
-		t.clear()
-	}
-	i.zeroFrom, i.lowerFrom, i.spared = netip.Addr{}, netip.Addr{}, netip.Addr{}
-	i.wants, i.deaf, i.awaits = false, "", false
-	i.contest, i.answers = contest{}, 0
+	b := &i.backup
+	b.downAt, b.preemptAt, b.evidence = timer{}, timer{}, ""
+	b.zeroFrom, b.lowerFrom, b.spared = netip.Addr{}, netip.Addr{}, netip.Addr{}
+	i.active, i.pending.on = masterState{}, false
+	i.delivery.trialAt, i.delivery.trialOpen = timer{}, false
 }
 
-// claim becomes MASTER, or says that it would: the members of a sync group wait for each other.
-func (i *Instance) claim(r Reason, detail string) {
-	if i.group == nil && i.unleased == "" && !i.trial(r) {
-		i.becomeMaster(r, detail)
-		return
-	}
-	if !i.wants || i.mute != "" {
-		i.wants, i.wantReason, i.wantDetail = true, r, detail
-	}
-	i.armDown()
+// stepDown releases the VIPs and follows master, which is invalid if there is none.
+func (i *Instance) stepDown(master netip.Addr, r Reason, detail string) {
+	i.push(Release{})
+	i.master = master
+	i.enterBackup(r, detail)
 }
 
-// becomeMaster: advert, addresses, announcements, in this order (RFC 9568 6.4.2). The
-// interval is our own again; keepalived 2.2.7 forgets that and keeps a learned one.
-func (i *Instance) becomeMaster(r Reason, detail string) {
-	i.clearTimers()
-	if r == ReasonMasterDown && i.raisedPrio > i.prio {
-		detail += fmt.Sprintf("; priority raised from %d to %d for a few seconds", i.prio, i.raisedPrio)
-		i.prio = i.raisedPrio
-		i.encodeAnew()
-	}
-	if i.unheeded { // by an owner that is no more
-		i.mute, i.unheeded = "", false
-	}
-	i.masterInt = i.cfg.AdvertInt
-	i.master = i.src
-	i.advertiseNow()
-	i.push(Acquire{})
-	i.announceBlock()
-	i.armRefresh()
-	i.armLeaving()
-	i.transition(Master, r, detail)
-}
-
-func (i *Instance) announceBlock() {
-	i.announce(i.cfg.GARP.MasterRepeat)
-	i.secondAt.clear()
-	if i.cfg.GARP.MasterRepeat > 0 && i.cfg.GARP.MasterDelay > 0 {
-		i.secondAt.set(i.now + i.cfg.GARP.MasterDelay)
-	}
-}
-
-func (i *Instance) armRefresh() {
-	i.refreshAt.clear()
-	if i.cfg.GARP.MasterRefresh > 0 && i.cfg.GARP.MasterRefreshRepeat > 0 {
-		i.refreshAt.set(i.now + i.cfg.GARP.MasterRefresh)
-	}
-}
-
-func (i *Instance) announce(repeat int) {
-	if repeat > 0 {
-		i.announced.set(i.now)
-		i.push(Announce{Repeat: repeat})
-	}
+// yieldToSender is stepDown for the sender of the current advert, whose interval is learned.
+func (i *Instance) yieldToSender(src netip.Addr, r Reason, detail string) {
+	i.push(Release{})
+	i.learn(src)
+	i.master = src
+	i.enterBackup(r, detail)
 }
 
 // enterBackup waits for a full master-down interval, with the interval in force.
 func (i *Instance) enterBackup(r Reason, detail string) {
 	i.clearTimers()
-	i.heard = i.now
+	i.backup.heard = i.now
 	i.armDown()
 	i.transition(Backup, r, detail)
-}
-
-func (i *Instance) armDown() {
-	i.downBase, i.slept, i.silentFor = i.now, 0, 0
-	i.zeroFrom, i.lowerFrom = netip.Addr{}, netip.Addr{}
-	i.downAt.set(i.now + i.masterDown(i.masterInt))
-	if i.awaits {
-		i.downAt.set(i.now + 3*i.masterInt/2)
-	}
-}
-
-// rearmDown recomputes the running timer from the instant it was armed at.
-func (i *Instance) rearmDown() {
-	wait := i.masterDown(i.masterInt)
-	if i.zeroFrom.IsValid() {
-		wait = i.skew(i.masterInt)
-	}
-	i.downAt.set(i.downBase + wait)
 }
 
 func (i *Instance) runTimers() {
 	if i.state == Init && i.startAt.due(i.now) {
 		i.startup(Startup{})
 	}
-	if i.state == Backup && i.downAt.due(i.now) && !i.overslept() {
+	if i.state == Backup && i.backup.downAt.due(i.now) && !i.overslept() {
 		i.masterDownFired()
 	}
 	if i.state != Master {
 		return
 	}
-	if i.advertAt.due(i.now) {
+	if i.active.advertAt.due(i.now) {
 		i.periodicAdvert()
 	}
-	if i.secondAt.due(i.now) {
-		i.secondAt.clear()
+	if i.active.secondAt.due(i.now) {
+		i.active.secondAt.clear()
 		i.announce(i.cfg.GARP.MasterRepeat)
 	}
-	if i.lowerAt.due(i.now) {
-		i.lowerAt.clear()
+	if i.active.lowerAt.due(i.now) {
+		i.active.lowerAt.clear()
 		i.announce(i.cfg.GARP.LowerPrioRepeat)
 	}
-	if i.refreshAt.due(i.now) {
+	if i.active.refreshAt.due(i.now) {
 		i.announce(i.cfg.GARP.MasterRefreshRepeat)
-		i.refreshAt.next(i.now, i.cfg.GARP.MasterRefresh)
+		i.active.refreshAt.next(i.now, i.cfg.GARP.MasterRefresh)
 	}
 }
 
-// overslept gives the owner one interval more, once, when the wait for its adverts ends more than
-// an interval late: this host stood still meanwhile, so what is missing may not have been delivered
-// yet, and an owner on the same machine stood still with us. A priority 0 has been heard, nothing
-// is missing then.
-func (i *Instance) overslept() bool {
-	late := i.now - i.downAt.at
-	if late <= i.masterInt || i.slept > 0 || i.zeroFrom.IsValid() {
-		return false
+func (i *Instance) periodicAdvert() {
+	if i.limits.Resign != "" && i.active.resignAt.due(i.now) {
+		i.resign()
+		return
 	}
-	i.slept = late
-	i.downAt.set(i.now + i.masterInt)
-	return true
-}
-
-func (i *Instance) masterDownFired() {
-	i.ownAgain()
-	silence := inWords(i.now - i.heard)
-	if i.slept > 0 {
-		silence += ", of which this host was stalled for " + inWords(i.slept)
+	i.sendAdvert()
+	if i.limits.YieldAfterStall && i.Stalled(i.now) {
+		i.announceLower() // there may be a successor whose adverts do not arrive
 	}
-	i.lastSign, i.raisedPrio = i.heard, 0
-	switch {
-	case i.zeroFrom.IsValid():
-		i.lastSign = i.downBase // when it said so
-		i.claim(ReasonPriorityZero, fmt.Sprintf("%v sent priority 0, and the skew time of %s has passed",
-			i.zeroFrom,
-			inWords(i.SkewTime())))
-	case i.lowerFrom.IsValid() && i.now-i.lowerSeen < i.masterDown(i.masterInt):
-		i.lastSign = 0 // it serves until it hears of this one
-		i.claim(ReasonPreempt, fmt.Sprintf("priority %d > %d from %v, no higher priority seen for %s",
-			i.prio, i.lowerPrio, i.lowerFrom, silence))
-	case i.silentFor > 0:
-		i.lastSign, i.raisedPrio = max(i.heard, i.silentAt), i.silentPrio
-		i.claim(ReasonMasterDown,
-			fmt.Sprintf("%v stopped answering pings, and no advert from it arrived for %s",
-				i.master, silence))
-	case i.master.IsValid():
-		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from %v for %s", i.master, silence))
-	default:
-		i.lastSign = 0 // there was no owner
-		i.claim(ReasonMasterDown, fmt.Sprintf("no advert from any router for %s", silence))
-	}
+	i.active.advertAt.next(i.now, i.interval())
 }
 
 // receive handles a packet. Init and Fault hear nothing (RFC 9568 6.4.1).
@@ -210,11 +118,11 @@ func (i *Instance) receive(p Packet) {
 	}
 	i.counters.AdvertsReceived++
 	if i.rx.Signed {
-		i.sequences.heard(i.now, p.Src, i.rx.HMAC.Sequence, i.heardAs.cfg.HMAC.Window)
+		i.sequences.heard(i.now, p.Src, i.rx.HMAC.Sequence, i.rx.format.cfg.HMAC.Window)
 	}
-	if i.otherList != nil { // else nothing is allocated
+	if i.rx.otherList != nil { // else nothing is allocated
 		other := new(RejectError)
-		errors.As(i.otherList, &other)
+		errors.As(i.rx.otherList, &other)
 		i.push(Note{Kind: NoteOtherList, Src: p.Src, Detail: other.Detail})
 	}
 	i.noteForm(p.Src)
@@ -224,7 +132,7 @@ func (i *Instance) receive(p Packet) {
 	if i.state == Backup {
 		i.backupReceives(p.Src)
 	} else {
-		i.masterReceives(p)
+		i.masterReceives(p.Src)
 	}
 	if i.rx.Priority != PriorityStop {
 		i.advertHeard.set(i.now)
@@ -255,27 +163,27 @@ func (i *Instance) backupReceives(src netip.Addr) {
 		i.backupHearsStop(src)
 	case good || i.cfg.NoPreempt || i.preemptDelayed() || i.spares(src):
 		if good {
-			i.preemptAt.clear()
-			i.spared = netip.Addr{}
+			i.backup.preemptAt.clear()
+			i.backup.spared = netip.Addr{}
 		}
 		i.learn(src)
-		i.wants, i.deaf = false, ""
-		i.master, i.heard = src, i.now
+		i.pending.on, i.backup.evidence = false, ""
+		i.master, i.backup.heard = src, i.now
 		i.armDown()
-	case i.crossing():
-	case src == i.master && i.lastReason == ReasonHigherPriority && i.now-i.since < i.masterInt/2 && i.group == nil:
+	case i.crossedTrial():
+	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
 		i.claim(ReasonPreempt, fmt.Sprintf(
 			"priority %d > %d from %v, which had advertised a higher priority just before",
 			i.prio, i.rx.Priority, src))
 	default:
-		i.unanswered()
+		i.failTrial()
 		// Discarded: the timer runs on, and we take over when it fires.
 		// It is the owner as far as we know, unless a better one was heard just now.
-		if !i.master.IsValid() || i.master == i.lowerFrom || i.now-i.heard > 2*i.masterInt {
+		if !i.master.IsValid() || i.master == i.backup.lowerFrom || i.now-i.backup.heard > 2*i.masterInt {
 			i.master = src
 		}
-		i.lowerFrom, i.lowerPrio, i.lowerSeen = src, i.rx.Priority, i.now
+		i.backup.lowerFrom, i.backup.lowerPrio, i.backup.lowerSeen = src, i.rx.Priority, i.now
 		i.push(Note{Kind: NoteLowerPriority, Src: src,
 			Detail: fmt.Sprintf("priority %d < %d, discarded", i.rx.Priority, i.prio)})
 	}
@@ -299,9 +207,9 @@ func (i *Instance) backupHearsStop(src netip.Addr) {
 	i.push(Note{Kind: NotePriorityZero, Src: src,
 		Detail: "the owner is stepping down; takeover due in " + inWords(skew)})
 	i.master = src
-	if at := i.now + skew; at < i.downAt.at {
-		i.downBase, i.zeroFrom = i.now, src
-		i.downAt.set(at)
+	if at := i.now + skew; at < i.backup.downAt.at {
+		i.backup.downBase, i.backup.zeroFrom = i.now, src
+		i.backup.downAt.set(at)
 	}
 }
 
@@ -311,16 +219,16 @@ func (i *Instance) preemptDelayed() bool {
 	if i.cfg.PreemptDelay <= 0 {
 		return false
 	}
-	if !i.preemptAt.on {
-		i.preemptAt.set(i.now + i.cfg.PreemptDelay)
+	if !i.backup.preemptAt.on {
+		i.backup.preemptAt.set(i.now + i.cfg.PreemptDelay)
 	}
-	return i.now < i.preemptAt.at
+	return i.now < i.backup.preemptAt.at
 }
 
 // learn takes over the owner's interval (v3, RFC 9568 6.4.2); v2 demands equality before, with ours
 // or that of another dialect.
 func (i *Instance) learn(src netip.Addr) {
-	if i.cfg.Version != 3 || i.heardAs.cfg.Version != 3 {
+	if i.cfg.Version != 3 || i.rx.format.cfg.Version != 3 {
 		i.masterInt = i.rx.Interval
 		return
 	}
@@ -340,14 +248,14 @@ func (i *Instance) learn(src netip.Addr) {
 }
 
 // masterReceives is RFC 9568 6.4.3.
-func (i *Instance) masterReceives(p Packet) {
-	src, theirs := p.Src, i.rx.Priority
+func (i *Instance) masterReceives(src netip.Addr) {
+	theirs := i.rx.Priority
 	switch {
 	case i.prio == PriorityOwner && i.cfg.OwnerIgnoreAdverts:
-	case i.yieldAfterStall && theirs != PriorityStop && i.Stalled(i.now):
+	case i.limits.YieldAfterStall && theirs != PriorityStop && i.Stalled(i.now):
 		i.yieldToSuccessor(src)
-	case i.mute != "" && theirs != PriorityStop && (theirs > i.prio || i.rivalAnnouncesNext()):
-		i.yieldMute(p)
+	case i.delivery.failure != "" && theirs != PriorityStop && (theirs > i.prio || i.senderAnnouncesNext()):
+		i.yieldUnheard(src, theirs)
 	case theirs == PriorityOwner && i.prio == PriorityOwner:
 		i.masterHearsOwner(src)
 	case theirs == PriorityStop:
@@ -387,10 +295,10 @@ func (i *Instance) yield(src netip.Addr, r Reason, detail string) {
 	} else if i.cfg.HigherPrioSendAdvert {
 		i.sendAdvert()
 	}
-	i.push(Release{})
-	i.learn(src)
-	i.master = src
-	i.enterBackup(i.ordered(src, r, detail))
+	if why := i.limits.Resign; why != "" {
+		r, detail = ReasonOrder, fmt.Sprintf("%v took over: %s", src, why)
+	}
+	i.yieldToSender(src, r, detail)
 }
 
 // answersMost is how many adverts are answered out of turn within an advert interval. Several
@@ -401,18 +309,18 @@ const answersMost = 3
 
 // mayAnswer counts an answer out of turn, which goes by multicast to everybody.
 func (i *Instance) mayAnswer() bool {
-	if i.answers == 0 || i.now-i.answersFrom >= i.cfg.AdvertInt {
-		i.answers, i.answersFrom = 0, i.now
+	if i.active.answers == 0 || i.now-i.active.answersFrom >= i.cfg.AdvertInt {
+		i.active.answers, i.active.answersFrom = 0, i.now
 	}
-	i.answers++
-	return i.answers <= answersMost
+	i.active.answers++
+	return i.active.answers <= answersMost
 }
 
 // refuteLower answers a second owner of lower priority at once (RFC 9568 6.4.3) and takes the
 // addresses back from the neighbours' ARP tables.
 func (i *Instance) refuteLower(src netip.Addr) {
-	i.contest.won.set(i.now)
-	i.unsure, i.rivaled = src, i.rx.Priority
+	i.active.contest.won.set(i.now)
+	i.delivery.other, i.delivery.otherPrio = src, i.rx.Priority
 	detail := fmt.Sprintf("priority %d, ours %d: ", i.rx.Priority, i.prio)
 	if i.rx.Priority == i.prio {
 		detail = fmt.Sprintf("equal priority %d, sender's IP address is lower than this host's %v: ",

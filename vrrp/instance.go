@@ -12,111 +12,84 @@ import (
 //
 // # Obligations of the caller
 //
-//  1. Call Step with Tick no earlier than Deadline and soon after; a missed one is made up for by the next Step.
-//  2. Before a Tick, hand in the packets that wait in the socket: they may say that the owner lives.
+//  1. Call Step with Tick no earlier than Deadline and soon after; the next Step makes up for a missed one.
+//  2. Before a Tick, hand in the packets that wait in the socket: they may show that the MASTER is alive.
 //  3. Carry out the actions in order, each even if the one before failed. Payload of a Send is only read.
 //  4. Hand in packets of this VRID only (see [Packet.VRID]), of the right interface, with the TTL that the IP header
 //     has, and the payload cut to the IP total length: short Ethernet frames are padded. For AH (protocol 51) also Header.
 //  5. Send with the packet's TTL and TOS 0xc0, without multicast loopback. A packet with a Header goes out with it (IP_HDRINCL).
-//  6. Tell the faults (link, address, scripts) with SetFaults before Startup; an instance without a source
-//     address is in FAULT by itself. Tell sums of weights with SetPriority, also after a Reconfigure.
+//  6. Report faults (link, address, scripts) with SetFaults before Startup; an instance without a source
+//     address is in FAULT automatically. Report sums of weights with SetPriority, also after a Reconfigure.
 //  7. Acquire and Release may repeat; both must succeed when there is nothing to do.
-//  8. Tell with SetMute when adverts cannot be sent, and when one could again.
-//  9. Limit what is logged of Notes: anyone on the segment can cause them. They are counted in [Counters] anyhow.
+//  8. Report with a [Delivery] when adverts cannot be sent, and when one could be sent again.
+//  9. Limit the logging of Notes: anyone on the segment can cause them. [Counters] counts all of them.
 type Instance struct {
-	dialect            // ours
+	dialect            // this router's own advert format
 	others  []*dialect // see SetDialects
-	heardAs *dialect   // how rx looks
-	prio    uint8      // effective
+	members SetMembers
+	prio    uint8 // effective
 	src     netip.Addr
-	causes  []FaultCause // as told by SetFaults
-	bad     error        // of Validate
+	causes  []FaultCause // from SetFaults
+	bad     error        // from Validate
+	limits  Limits
 
 	state      State
 	now        time.Duration
-	since      time.Duration // of the last transition
+	last       lastTransition
+	master     netip.Addr
 	masterInt  time.Duration // Active_Adver_Interval: ours, or learned (v3)
 	masterPrio uint8         // in the latest advert of master
-	master     netip.Addr
 
-	// BACKUP
-	downAt    timer
-	downBase  time.Duration // when downAt was armed
-	slept     time.Duration // how late downAt was served when it was put off, see overslept
-	heard     time.Duration // last accepted advert
-	zeroFrom  netip.Addr    // valid: downAt was shortened by this sender's priority 0
-	lowerFrom netip.Addr    // valid: a lower priority was discarded since downAt was armed
-	lowerSeen time.Duration
-	lowerPrio uint8
-	preemptAt timer // while on and in the future, a lower priority is accepted
-
-	// MASTER
-	advertAt    timer
-	secondAt    timer // second block of announcements
-	lowerAt     timer // the one after a lower priority was heard
-	refreshAt   timer
-	answers     int // to a lower priority or 0, since answersFrom
-	answersFrom time.Duration
-	lowerGARPAt timer // not before this instant another block for a lower priority
-	answeredAt  timer // not before this instant another answer to an old sequence number
-
-	// two address owners, see masterHearsOwner
-	gaveWay              bool // 254 although the configuration says 255
-	rivals               int  // adverts of the other since rivalFrom
-	rivalFrom, rivalSeen time.Duration
-
-	startAt timer // INIT: the end of a startup delay
-
-	mute    string // why adverts do not leave, see setMute
-	trialAt timer  // BACKUP: not before this instant another trial
+	startAt   timer // INIT: the end of a startup delay
+	backup    backupState
+	pending   pendingClaim
+	active    masterState
+	delivery  delivery
+	twoOwners ownerConflict
 
 	advertHeard timer // the last advert of any other MASTER
 	announced   timer // the last announcement of this router
 
-	unsure   netip.Addr // see Unsure
-	rivaled  uint8      // MASTER: the priority of the worse owner that was heard last
-	unheeded bool       // mute says who does not hear the adverts
-	awaits   bool       // BACKUP: whether a trial has arrived
+	group      *SyncGroup // nil if it is in none
+	groupFault string     // another member is in FAULT
+	refuted    bool       // a lower priority was answered with announcements in this Step
 
-	silentFor  time.Duration // the owner's host answers no more, see Silent; 0: as far as is known it does
-	silentAt   time.Duration // since when
-	silentPrio uint8         // see Silent.Priority
-	raisedPrio uint8         // the same, once the wait is over
-	lastSign   time.Duration // of the owner's life, see Transition.Gap; 0: it has not ended
-	deaf       string        // who hears the owner, see Vouched
-	noPreempt  string        // see SetNoPreempt
-	unleased   string        // see SetLease
-	spared     netip.Addr    // valid: the owner that is left alone because of that
-	sparedFrom time.Duration // downBase when it was first left alone
-
-	yieldAfterStall bool // see SetYieldAfterStall
-
-	leaving string // why another one shall be owner, see Leave
-	leaveAt timer  // MASTER: not before this instant another priority 0
-
-	// sync group, see SyncGroup
-	group      *SyncGroup // nil: it is in none
-	contest    contest
-	wants      bool // BACKUP: would be MASTER if the group let it
-	wantReason Reason
-	wantDetail string
-	groupFault string // another member is in FAULT
-	refuted    bool   // a lower priority was answered with announcements in this Step
-
-	ipID      uint16 // AH
-	rxAH      AH
+	rx        received
+	ipID      uint16    // AH
 	sequences sequences // auth_hmac
 
-	members     []netip.Addr // see SetMembers
-	onlyMembers bool
-	otherList   error // what differs in rx, which is a member's
-
-	rx            Advert
 	cause, ownIDs uint64
 	actions, idle []Action
 	counters      Counters
-	lastReason    Reason
-	lastDetail    string
+}
+
+type lastTransition struct {
+	at     time.Duration
+	reason Reason
+	detail string
+}
+
+// masterState is reset at every transition.
+type masterState struct {
+	advertAt  timer
+	secondAt  timer // the second block of announcements
+	lowerAt   timer // the block after a lower priority was heard
+	refreshAt timer
+	resignAt  timer // the next priority 0, see Limits.Resign
+
+	answers     int // adverts sent out of turn since answersFrom
+	answersFrom time.Duration
+	lowerGARPAt timer // no further block for a lower priority before this instant
+	answeredAt  timer // no further answer to an old sequence number before this instant
+	contest     contest
+}
+
+// received is the packet that is being handled.
+type received struct {
+	Advert
+	ah        AH
+	format    *dialect // that it matched
+	otherList error    // how the address list differs, if the sender is a member
 }
 
 // Counters count since New.
@@ -175,13 +148,13 @@ func (i *Instance) Counters() Counters { return i.counters }
 
 // LastReason returns why the last transition happened, zero before the first; in Fault the cause
 // that holds now.
-func (i *Instance) LastReason() Reason { return i.lastReason }
+func (i *Instance) LastReason() Reason { return i.last.reason }
 
 // LastDetail returns the same in words.
-func (i *Instance) LastDetail() string { return i.lastDetail }
+func (i *Instance) LastDetail() string { return i.last.detail }
 
 // Since returns when the last transition happened.
-func (i *Instance) Since() time.Duration { return i.since }
+func (i *Instance) Since() time.Duration { return i.last.at }
 
 // Faults returns what keeps the instance from electing, first the one reported. A missing
 // or unfit source address counts as a fault of its own.
@@ -256,34 +229,14 @@ func (i *Instance) Step(now time.Duration, ev Event) {
 		i.setSource(e.Addr)
 	case SetPriority:
 		i.setPriority(e)
-	case SetMute:
-		i.setMute(e.Why)
-	case SetNoPreempt:
-		i.setNoPreempt(e.Why)
-	case SetLease:
-		i.setLease(e.Missing)
-	case Heeded:
-		i.heeded(e)
-	case Outranked:
-		i.outranked(e)
-	case Yielded:
-		i.yielded(e)
-	case SetYieldAfterStall:
-		i.yieldAfterStall = e.On
-	case Silent:
-		i.silent(e)
-	case Vouched:
-		i.vouched(e)
-	case Leave:
-		i.leaveFor(e.Why)
-	case Take:
-		i.take(e)
+	case Constrain:
+		i.constrain(e)
 	case SetAlternates:
 		i.cfg.AltAddrs = cloneLists(e.Lists)
 	case SetDialects:
 		i.setDialects(e)
 	case SetMembers:
-		i.members, i.onlyMembers = slices.Clone(e.Addrs), e.Only
+		i.members = SetMembers{slices.Clone(e.Addrs), e.Only}
 	case SetKeys:
 		i.setKeys(e)
 	case SetClock:
@@ -297,6 +250,8 @@ func (i *Instance) Step(now time.Duration, ev Event) {
 		}
 	case Reconfigure:
 		i.reconfigure(e.Config, e.Keep)
+	default:
+		i.constrain(i.translate(ev))
 	}
 	i.runTimers()
 }
@@ -329,8 +284,8 @@ func (i *Instance) startup(e Startup) {
 	}
 	i.elect(ReasonStartup, "")
 	if i.state == Backup && e.Listened > 0 { // one interval remains for adverts that have not been read
-		i.downBase -= min(e.Listened, i.masterDown(i.masterInt)-i.masterInt)
-		i.heard = i.downBase
+		i.backup.downBase -= min(e.Listened, i.masterDown(i.masterInt)-i.masterInt)
+		i.backup.heard = i.backup.downBase
 		i.rearmDown()
 	}
 }
@@ -368,7 +323,7 @@ func (i *Instance) leave(to State, r Reason, detail string) {
 	i.master = netip.Addr{}
 	i.clearTimers()
 	i.masterInt = i.cfg.AdvertInt
-	i.mute, i.unheeded = "", false // of the past, when it is back
+	i.delivery.failure, i.delivery.undelivered = "", false // of the past, when it is back
 	i.ownAgain()
 	i.transition(to, r, detail)
 }
@@ -378,9 +333,9 @@ func (i *Instance) updateFaults() {
 	switch {
 	case i.state == Init:
 	case i.state == Fault && len(f) > 0:
-		i.lastReason, i.lastDetail = f[0].Reason, f[0].Detail // what holds us now
+		i.last.reason, i.last.detail = f[0].Reason, f[0].Detail // what holds us now
 	case i.state == Fault:
-		i.elect(ReasonFaultCleared, "after: "+i.lastDetail)
+		i.elect(ReasonFaultCleared, "after: "+i.last.detail)
 	case len(f) > 0:
 		i.leave(Fault, f[0].Reason, f[0].Detail)
 	}
@@ -402,7 +357,7 @@ func (i *Instance) setSource(ip netip.Addr) {
 
 func (i *Instance) setPriority(e SetPriority) {
 	p := max(e.Priority, 1)
-	if i.gaveWay {
+	if i.twoOwners.gaveWay {
 		return // 255 never changes by weights, and is given back in time
 	}
 	if i.cfg.Priority != PriorityOwner {
@@ -423,11 +378,11 @@ func (i *Instance) setPriority(e SetPriority) {
 // its own or below, or when it is to be left alone: its last advert counts as accepted. Otherwise
 // we would claim the addresses, only to be refuted.
 func (i *Instance) reconsider() {
-	if !i.lowerFrom.IsValid() || i.lowerPrio < i.prio && !i.mustSpare() || i.zeroFrom.IsValid() {
+	if !i.backup.lowerFrom.IsValid() || i.backup.lowerPrio < i.prio && !i.mustSpare() || i.backup.zeroFrom.IsValid() {
 		return
 	}
-	i.master, i.heard, i.downBase = i.lowerFrom, i.lowerSeen, i.lowerSeen
-	i.lowerFrom, i.wants = netip.Addr{}, false
+	i.master, i.backup.heard, i.backup.downBase = i.backup.lowerFrom, i.backup.lowerSeen, i.backup.lowerSeen
+	i.backup.lowerFrom, i.pending.on = netip.Addr{}, false
 }
 
 // changePriority recomputes what depends on it. A MASTER keeps its rhythm, the next advert tells.
@@ -460,13 +415,13 @@ func (i *Instance) reconfigure(cfg Config, keep bool) {
 	old := i.cfg
 	prio := cfg.Priority
 	switch {
-	case i.gaveWay && prio == PriorityOwner:
+	case i.twoOwners.gaveWay && prio == PriorityOwner:
 		prio = i.prio
 	case prio != PriorityOwner && old.Priority != PriorityOwner:
 		// Keep what weights added or took; SetPriority follows if they changed too.
 		prio = uint8(min(max(int(prio)+int(i.prio)-int(old.Priority), 1), PriorityOwner-1))
 	default:
-		i.gaveWay = false
+		i.twoOwners.gaveWay = false
 	}
 	if detail := newIdentity(old, cfg); detail != "" && i.state != Init && (!keep || old.ip6() != cfg.ip6()) {
 		i.leave(Init, ReasonShutdown, detail)

@@ -21,7 +21,7 @@ type watcher struct {
 // step performs one event and fails on a broken invariant.
 func (w *watcher) step(t interface{ Fatalf(string, ...any) }, now time.Duration, ev Event) (sent []Packet) {
 	twin := *w.i
-	twin.actions, twin.idle, twin.rx = nil, nil, Advert{}
+	twin.actions, twin.idle, twin.rx = nil, nil, received{}
 	twin.Step(now, Tick{})
 	w.i.Step(now, ev)
 	left := w.state == Master // priority 0 is allowed while leaving

@@ -138,7 +138,7 @@ var errNotForUs = errors.New("signed with the previous key")
 
 // checkHMAC judges the trailer of i.rx, or that there is none.
 func (i *Instance) checkHMAC(d *dialect, p Packet) error {
-	a, cfg := &i.rx, &d.cfg.HMAC
+	a, cfg := &i.rx.Advert, &d.cfg.HMAC
 	switch {
 	case !a.Signed && (!cfg.on() || cfg.Mode != HMACEnforce):
 		return nil

@@ -172,7 +172,7 @@ func (i *Instance) pushOut(d *dialect, out []outgoing) {
 // advertiseNow sends out of turn and restarts the advert timer.
 func (i *Instance) advertiseNow() {
 	i.sendAdvert()
-	i.advertAt.set(i.now + i.interval())
+	i.active.advertAt.set(i.now + i.interval())
 }
 
 // sendStop sends priority 0. If the host has just lost its source address, the driver has to send

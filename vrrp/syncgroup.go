@@ -77,7 +77,7 @@ func (g *SyncGroup) Dissolve(now time.Duration, cause uint64) {
 			m.groupFault = ""
 			g.direct(now, m, m.updateFaults)
 		}
-		m.wants = false
+		m.pending.on = false
 	}
 	g.collect()
 	g.members = nil
@@ -199,18 +199,13 @@ func (g *SyncGroup) sync(now time.Duration) {
 	g.spreadFaults(now)
 	n := g.count()
 	switch {
-	case n[Init] == 0 && n[Fault] == 0 && g.wanting() > 0 && n[Master]+g.wanting() == len(g.members) &&
-		!g.unleased():
+	case n[Backup] > 0 && ready(g.members...):
 		g.promote(now)
 	case n[Master] > 0 && n[Backup] > 0:
 		why := g.reasonFor(Backup)
 		for _, m := range g.members {
 			if m.state == Master {
-				g.direct(now, m, func() {
-					m.push(Release{})
-					m.master = netip.Addr{} // nobody was heard here
-					m.enterBackup(ReasonGroup, why)
-				})
+				g.direct(now, m, func() { m.stepDown(netip.Addr{}, ReasonGroup, why) })
 			}
 		}
 	}
@@ -240,16 +235,12 @@ func (g *SyncGroup) spreadFaults(now time.Duration) {
 // adverts would make it wait.
 func (g *SyncGroup) promote(now time.Duration) {
 	g.collect()
-	waits := false
-	for _, m := range g.members { // all that must try do so at once: the other owner yields with all its members
-		waits = m.state == Backup && m.trial(m.wantReason) || waits
-	}
-	if waits {
+	if !passTrials(g.members...) {
 		return
 	}
 	for _, k := range g.order() {
 		if m := g.members[k]; m.state == Backup {
-			g.direct(now, m, func() { m.becomeMaster(m.wantReason, m.wantDetail) })
+			g.direct(now, m, func() { m.becomeMaster(m.pending.reason, m.pending.detail) })
 			g.take(k)
 		}
 	}
@@ -262,31 +253,22 @@ func (g *SyncGroup) count() (n [Fault + 1]int) {
 	return n
 }
 
-func (g *SyncGroup) wanting() (n int) {
-	for _, m := range g.members {
-		if m.state == Backup && m.wants {
-			n++
-		}
-	}
-	return n
-}
-
 // reasonFor says in words which member brought the group to a state.
 func (g *SyncGroup) reasonFor(to State) string {
 	m := g.culprit(to)
 	if m == nil {
 		return ""
 	}
-	return strings.TrimSuffix(fmt.Sprintf("%s: %s", m.cfg.Name, m.lastDetail), ": ")
+	return strings.TrimSuffix(fmt.Sprintf("%s: %s", m.cfg.Name, m.last.detail), ": ")
 }
 
 // culprit is a member in that state for a reason of its own, the one that acted if possible.
 func (g *SyncGroup) culprit(to State) *Instance {
-	if m := g.members[g.actor]; m.state == to && m.lastReason != ReasonGroup {
+	if m := g.members[g.actor]; m.state == to && m.last.reason != ReasonGroup {
 		return m
 	}
 	for _, m := range g.members {
-		if m.state == to && m.lastReason != ReasonGroup {
+		if m.state == to && m.last.reason != ReasonGroup {
 			return m
 		}
 	}
@@ -301,7 +283,7 @@ func (g *SyncGroup) settle() {
 	}
 	t := GroupTransition{From: g.state, To: to, Reason: ReasonGroup, Detail: g.reasonFor(to), Cause: g.cause}
 	if m := g.culprit(to); m != nil {
-		t.Reason = m.lastReason
+		t.Reason = m.last.reason
 	}
 	g.state = to
 	g.actions = append(g.actions, GroupAction{-1, t})
@@ -325,8 +307,8 @@ func (g *SyncGroup) whole() (State, bool) {
 // Unheard says since when a BACKUP hears no owner although its sync group waits behind one. It is
 // certain after twice the time that a BACKUP waits alone.
 func (i *Instance) Unheard(now time.Duration) (since time.Duration, is bool) {
-	return i.heard, i.group != nil && i.state == Backup && i.wants && i.wantReason != ReasonPreempt &&
-		i.wantReason != ReasonOrder && i.wantReason != ReasonCutOff && now-i.heard >= 2*i.MasterDownInterval()
+	return i.backup.heard, i.group != nil && i.state == Backup && i.pending.on && !i.pending.preempts() &&
+		now-i.backup.heard >= 2*i.MasterDownInterval()
 }
 
 // String lists the members, one per line.

@@ -422,7 +422,9 @@ func (e *Elector) configure(c event.Configure) {
 	e.configureGroups(c.Config)
 	for _, i := range next {
 		i.timing = c.Config.Timing(i.cfg)
-		i.step(e, vrrp.SetYieldAfterStall{On: i.timing.Auto && i.timing.DeadInterval > 0})
+		limits := i.m.Limits()
+		limits.YieldAfterStall = i.timing.Auto && i.timing.DeadInterval > 0
+		i.step(e, vrrp.Constrain{Limits: limits})
 	}
 	e.needLeases()
 	if e.catchUp.on && e.flowsWait() == 0 {

@@ -32,7 +32,7 @@ func (i *instance) peerYielded(e *Elector, q event.AskWitnesses) {
 	replaced := i.tookOverOnPurpose() && q.Yielded > tenure && tenure < i.m.MasterDownInterval()
 	if name := e.member(q.Owner); name != "" && !replaced {
 		i.heedless.unheard, i.better = false, doubt{}
-		i.step(e, vrrp.Yielded{By: q.Owner, How: name + " was also owner and has stepped down"})
+		i.step(e, vrrp.Constrain{Limits: i.m.Limits(), Directive: vrrp.Reannounce{Router: q.Owner, Evidence: name + " was also owner and has stepped down"}})
 	}
 }
 
@@ -41,7 +41,7 @@ func (i *instance) peerYielded(e *Elector, q event.AskWitnesses) {
 func (i *instance) finishSplitBrain(e *Elector, other string, seen time.Duration) {
 	at := slices.IndexFunc(e.neighbours, func(n event.Neighbour) bool { return n.Name == other })
 	if at >= 0 && i.finished < seen-i.cfg.AdvertInt.V {
-		i.step(e, vrrp.Yielded{By: e.neighbours[at].Host, How: other + " was also owner"})
+		i.step(e, vrrp.Constrain{Limits: i.m.Limits(), Directive: vrrp.Reannounce{Router: e.neighbours[at].Host, Evidence: other + " was also owner"}})
 	}
 }
 

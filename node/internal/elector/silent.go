@@ -108,7 +108,7 @@ func (e *Elector) ownerSilent(ev event.OwnerSilent) {
 			continue // this host lacks connections, so a move is not harmless
 		}
 		if w, ok := i.watchable(e); ok && w == ev.WatchedOwner {
-			i.step(e, vrrp.Silent{Owner: w.Host, For: ev.For, Skew: ev.Patience * 2 / 5, Priority: i.prepareHold()})
+			i.step(e, vrrp.Constrain{Limits: i.m.Limits(), Directive: vrrp.ShortenTimer{Master: w.Host, For: ev.For, Skew: ev.Patience * 2 / 5, Priority: i.prepareHold()}})
 		}
 	}
 }

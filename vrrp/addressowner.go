@@ -3,6 +3,7 @@ package vrrp
 import (
 	"fmt"
 	"net/netip"
+	"time"
 )
 
 // When this many adverts of another address owner, for rivalFor tenths of an interval, have not
@@ -12,6 +13,13 @@ const (
 	rivalFor     = 12
 )
 
+// ownerConflict tracks another router that also has priority 255.
+type ownerConflict struct {
+	gaveWay     bool // this router uses 254 instead
+	adverts     int  // of the other router, from first to last
+	first, last time.Duration
+}
+
 // masterHearsOwner: two hosts say that the addresses are their own, which is a mistake of
 // configuration; RFC 9568 6.4.3 has no rule for it. The one with the lower address gives way at
 // once. One that does not, as RFC 5798 has it and FRR does, is given way to in the end: two owners
@@ -20,17 +28,17 @@ func (i *Instance) masterHearsOwner(src netip.Addr) {
 	i.push(Note{Kind: NoteTwoOwners, Src: src,
 		Detail: "both routers have priority 255, which is reserved for the one host that has the VIP as " +
 			"its real address"})
-	if i.rivals == 0 || i.now-i.rivalSeen > i.masterDown(i.cfg.AdvertInt) {
-		i.rivals, i.rivalFrom = 0, i.now
+	if i.twoOwners.adverts == 0 || i.now-i.twoOwners.last > i.masterDown(i.cfg.AdvertInt) {
+		i.twoOwners.adverts, i.twoOwners.first = 0, i.now
 	}
-	i.rivals, i.rivalSeen = i.rivals+1, i.now
+	i.twoOwners.adverts, i.twoOwners.last = i.twoOwners.adverts+1, i.now
 	switch {
 	case src.Compare(i.src) > 0:
 		i.giveWay()
 		i.yield(src, ReasonHigherAddress, fmt.Sprintf(
 			"equal priority 255 from %v, whose IP address is higher than this host's %v", src,
 			i.src))
-	case i.rivals >= rivalAdverts && i.now-i.rivalFrom >= i.cfg.AdvertInt*rivalFor/10:
+	case i.twoOwners.adverts >= rivalAdverts && i.now-i.twoOwners.first >= i.cfg.AdvertInt*rivalFor/10:
 		i.giveWay()
 		i.yield(src, ReasonHigherPriority,
 			fmt.Sprintf("priority 255 from %v, which does not yield to this host's higher IP address %v",
@@ -43,7 +51,7 @@ func (i *Instance) masterHearsOwner(src netip.Addr) {
 // giveWay is 254 in place of 255, so that the other owner is not pre-empted by us, until nobody is
 // owner.
 func (i *Instance) giveWay() {
-	i.gaveWay, i.rivals = true, 0
+	i.twoOwners.gaveWay, i.twoOwners.adverts = true, 0
 	i.prio = PriorityOwner - 1
 	i.encodeAnew()
 	i.push(Note{Kind: NotePriority, Detail: "255 -> 254: another host also claims to be the address owner " +
@@ -52,8 +60,8 @@ func (i *Instance) giveWay() {
 
 // ownAgain ends that.
 func (i *Instance) ownAgain() {
-	if i.gaveWay {
-		i.gaveWay, i.prio = false, PriorityOwner
+	if i.twoOwners.gaveWay {
+		i.twoOwners.gaveWay, i.prio = false, PriorityOwner
 		i.encodeAnew()
 		i.push(Note{Kind: NotePriority, Detail: "254 -> 255: the other address owner is gone"})
 	}

@@ -1,0 +1,118 @@
+package vrrp
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+)
+
+// delivery is the state of a router whose adverts cannot be sent, or do not arrive.
+//
+// Such a MASTER cannot hold the VIPs by VRRP: the others elect their own, and the two would announce
+// the VIPs in turn forever. So it yields to another MASTER whatever the priorities. With no other
+// MASTER it stays, since clients may still reach it. As a BACKUP it waits as long as priority 1, and
+// preempts only after a trial advert has got through.
+type delivery struct {
+	failure     string
+	undelivered bool  // the adverts are sent, but the other MASTER does not receive them
+	trialAt     timer // no further trial before this instant
+	trialOpen   bool  // it is not yet known whether the last trial arrived
+
+	other     netip.Addr // see OtherMaster
+	otherPrio uint8      // of the last worse MASTER that was heard
+}
+
+// SendFailure returns why this router's adverts do not get through, or "".
+func (i *Instance) SendFailure() string { return i.delivery.failure }
+
+// Undelivered reports whether SendFailure is about adverts that are sent but do not arrive.
+func (i *Instance) Undelivered() bool { return i.delivery.undelivered }
+
+// OtherMaster returns, once, a router that may not receive this router's adverts: a worse MASTER that
+// has not yielded, or the target of a trial advert. The caller can answer with a Delivery.
+func (i *Instance) OtherMaster() netip.Addr {
+	a := i.delivery.other
+	i.delivery.other = netip.Addr{}
+	return a
+}
+
+func (d Delivery) apply(i *Instance) {
+	s := &i.delivery
+	switch {
+	case !d.Peer.IsValid() || d.Failure == "" && s.undelivered:
+		i.setFailure(d.Failure)
+	case d.Failure == "" || i.state != Master:
+	case s.failure != "":
+		i.masterPrio = s.otherPrio
+		i.yieldUnheard(d.Peer, s.otherPrio)
+	case i.prio != PriorityOwner:
+		i.sendStop() // if it does get through, this router's own priority would make the other one yield too
+		i.masterPrio, s.failure, s.undelivered = s.otherPrio, d.Failure, true
+		i.stepDown(d.Peer, ReasonMute, fmt.Sprintf(
+			"%v is also owner, with priority %d, and does not receive this host's adverts", d.Peer, s.otherPrio))
+	}
+}
+
+func (i *Instance) setFailure(why string) {
+	changed := (i.delivery.failure == "") != (why == "")
+	i.delivery.failure, i.delivery.undelivered = why, false
+	// If a trial got through, the other MASTER is already yielding.
+	if i.state == Backup && changed && !(i.Wants() && i.promote()) {
+		i.rearmDown()
+	}
+}
+
+func (i *Instance) yieldUnheard(master netip.Addr, priority uint8) {
+	i.yield(master, ReasonMute, fmt.Sprintf("this host cannot send adverts (%s), and %v is the owner with priority %d",
+		i.delivery.failure, master, priority))
+}
+
+// CrossingTime is how long after a router's announcement another one that arrives may still have
+// been the earlier of the two on the wire.
+const CrossingTime = 50 * time.Millisecond
+
+// senderAnnouncesNext reports whether an advert is the first one of a new MASTER, whose announcement
+// follows. A router that cannot send has no way to ask for another announcement, so if it yielded at
+// any other time, neighbours could keep its MAC address.
+func (i *Instance) senderAnnouncesNext() bool {
+	return (!i.announced.on || i.now-i.announced.at >= CrossingTime) &&
+		(!i.advertHeard.on || i.now-i.advertHeard.at > 2*i.cfg.AdvertInt)
+}
+
+// trial reports whether a preemption has to wait for an advert to get through, and sends one per
+// advert interval.
+func (i *Instance) trial() bool {
+	s := &i.delivery
+	if s.failure == "" || !i.pending.preempts() {
+		return false
+	}
+	if !s.trialAt.on || s.trialAt.due(i.now) {
+		s.trialAt.set(i.now + i.cfg.AdvertInt)
+		i.sendAdvert()
+		if s.undelivered { // if the other MASTER receives it, its adverts stop
+			s.other, s.trialOpen = i.master, true
+		}
+	}
+	return true
+}
+
+// crossedTrial reports whether the current advert may have been sent before the trial arrived.
+func (i *Instance) crossedTrial() bool {
+	return i.delivery.trialOpen && i.now < i.delivery.trialAt.at-i.cfg.AdvertInt*3/4
+}
+
+// failTrial resumes waiting, because the other MASTER has not yielded.
+func (i *Instance) failTrial() {
+	if i.delivery.trialOpen {
+		i.delivery.trialOpen, i.pending.on = false, false
+		i.armDown()
+	}
+}
+
+// rank is the priority that determines the skew time.
+func (i *Instance) rank() uint8 {
+	if i.delivery.failure != "" {
+		return 1
+	}
+	return i.prio
+}

@@ -1,0 +1,114 @@
+package vrrp
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+)
+
+func (i *Instance) forbidden() bool { return i.limits.Forbid != "" && i.cfg.Priority != PriorityOwner }
+
+func (i *Instance) setForbid(why string) {
+	if i.limits.Forbid == why {
+		return
+	}
+	i.limits.Forbid = why
+	switch {
+	case i.state == Master && i.forbidden():
+		i.sendStop()
+		i.stepDown(netip.Addr{}, ReasonNoLease, why)
+	case i.Wants():
+		i.promote()
+	}
+}
+
+func (i *Instance) setNoPreempt(why string) {
+	if i.limits.NoPreempt == why {
+		return
+	}
+	b := &i.backup
+	if why == "" && i.Waits() != "" && !i.cfg.NoPreempt && !i.goodEnough(i.masterPrio) &&
+		!b.zeroFrom.IsValid() && b.shortened.For == 0 {
+		// Preempt when plain VRRP would have, or now if that instant has passed.
+		b.lowerFrom, b.lowerPrio, b.lowerSeen, b.heard = b.spared, i.masterPrio, b.heard, b.sparedFrom
+		b.downBase = max(b.sparedFrom, i.now-i.masterDown(i.masterInt))
+		i.rearmDown()
+	}
+	i.limits.NoPreempt, b.spared = why, netip.Addr{}
+	if i.state == Backup && why != "" {
+		i.reconsider()
+		i.rearmDown()
+	}
+}
+
+func (i *Instance) mustSpare() bool {
+	return i.limits.NoPreempt != "" && i.cfg.Priority != PriorityOwner
+}
+
+// spares reports whether Limits.NoPreempt protects the sender of the current advert, and notes that
+// once per sender.
+func (i *Instance) spares(src netip.Addr) bool {
+	if !i.mustSpare() {
+		return false
+	}
+	if b := &i.backup; b.spared != src {
+		b.spared, b.sparedFrom = src, b.downBase
+		i.push(Note{Kind: NoteWaits, Src: src,
+			Detail: fmt.Sprintf("priority %d > %d, but %v stays owner for now: %s",
+				i.prio, i.rx.Priority, src, i.limits.NoPreempt)})
+	}
+	return true
+}
+
+// Waits returns Limits.NoPreempt while that limit keeps this BACKUP from preempting, and otherwise "".
+func (i *Instance) Waits() string {
+	if i.state != Backup || !i.backup.spared.IsValid() || i.backup.spared != i.master {
+		return ""
+	}
+	return i.limits.NoPreempt
+}
+
+// resignAgain is the number of adverts after which a resigning MASTER repeats priority 0. A router
+// that does not preempt may have started meanwhile.
+const resignAgain = 10
+
+func (i *Instance) setResign(why string) {
+	began := i.limits.Resign == "" && why != ""
+	i.limits.Resign = why
+	if began && i.state == Master {
+		i.resign()
+	}
+}
+
+// resign sends priority 0, and then pauses half an interval longer than the slowest backup waits.
+func (i *Instance) resign() {
+	i.say(PriorityStop)
+	i.counters.PriorityZeroSent++
+	i.active.advertAt.set(i.now + i.cfg.AdvertInt*3/2)
+	i.armResign()
+}
+
+func (i *Instance) armResign() {
+	if i.limits.Resign != "" {
+		i.active.resignAt.set(i.now + resignAgain*i.cfg.AdvertInt)
+	}
+}
+
+// Stalled reports whether a MASTER's advert is so late that a backup may have taken over. The
+// caller should hand in waiting packets before any other event.
+func (i *Instance) Stalled(now time.Duration) bool {
+	if i.state != Master || i.prio == PriorityOwner {
+		return false
+	}
+	// Backups count from the advert before the one that is due, and their skew time may be near zero.
+	return now-i.active.advertAt.at+i.interval() > i.masterDown(i.interval())-i.skew(i.interval())
+}
+
+// yieldToSuccessor steps down after a stall. It must come before the first advert after the stall,
+// which would make the successor yield too.
+func (i *Instance) yieldToSuccessor(src netip.Addr) {
+	detail := fmt.Sprintf("%v took over while this director was stalled (advert %s late)", src,
+		inWords(i.now-i.active.advertAt.at))
+	i.sendStop()
+	i.yieldToSender(src, ReasonStall, detail)
+}
