@@ -5,12 +5,11 @@ import (
 	"errors"
 	"net/http"
 
-	"quorate/node/host"
-	"quorate/node/host/supervisor"
+	"quorate/internal/control"
 )
 
 // errAlone is the answer of a clusterd without a cluster to what only a cluster could tell.
-func errAlone(a host.Standalone) *Error {
+func errAlone(a control.Standalone) *Error {
 	e := Errorf(CodeUnreachable,
 		"this command needs a cluster, but clusterd runs standalone here, with the configuration file %s",
 		a.File).
@@ -23,7 +22,7 @@ func errAlone(a host.Standalone) *Error {
 
 // askAlone asks the checker worker itself if err says that there is no cluster.
 func askAlone[T any](ctx context.Context, c *Client, err error, wanted string,
-	q supervisor.Question) ([]Answer[T], error) {
+	q control.Question) ([]Answer[T], error) {
 	var e *Error
 	if !errors.As(err, &e) || e.alone == "" {
 		return nil, err
@@ -32,6 +31,6 @@ func askAlone[T any](ctx context.Context, c *Client, err error, wanted string,
 		return nil, Errorf(CodeNotFound, "%s runs standalone and cannot query other directors", e.alone)
 	}
 	a := Answer[T]{Node: e.alone}
-	err = c.Call(ctx, http.MethodPost, host.AskPath, q, &a.Got)
+	err = c.Call(ctx, http.MethodPost, control.AskPath, q, &a.Got)
 	return []Answer[T]{a}, err
 }

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/cluster"
+	"quorate/internal/control"
 	"quorate/node"
-	"quorate/node/host"
 )
 
 // DefaultSocket is where clusterd listens for clusterctl on the same host.
@@ -85,7 +85,7 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 	}
 	if res.StatusCode != http.StatusOK {
 		defer res.Body.Close()
-		var a host.Standalone
+		var a control.Standalone
 		if res.StatusCode == http.StatusMisdirectedRequest && c.socket != "" &&
 			json.NewDecoder(io.LimitReader(res.Body, MaxBody)).Decode(&a) == nil {
 			return nil, errAlone(a)
@@ -132,8 +132,8 @@ func (c *Client) explain(err error) error {
 			err).WithHint("check that clusterd is running on that member, and that the cluster port (TCP) " +
 			"is open between the members")
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
-		if pid, file, _ := host.ReadNote(filepath.Dir(c.socket)); file != "" {
-			return errAlone(host.Standalone{PID: pid, File: file})
+		if pid, file, _ := control.ReadLock(filepath.Dir(c.socket)); file != "" {
+			return errAlone(control.Standalone{PID: pid, File: file})
 		}
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what, err).
 			WithHint("check that clusterd is running on this host: systemctl status clusterd. It opens the " +
@@ -150,7 +150,7 @@ func (c *Client) explain(err error) error {
 // will have it once its host is a member. It is empty if none runs, and for one that runs without a
 // cluster.
 func StateDirInUse(socket string) string {
-	_, file, stateDir := host.ReadNote(filepath.Dir(socket))
+	_, file, stateDir := control.ReadLock(filepath.Dir(socket))
 	if file != "" {
 		return ""
 	}
@@ -309,8 +309,8 @@ func (c *Client) Check(ctx context.Context, r CheckRequest) (*CheckResult, error
 	return v, err
 }
 
-// Push pushes a configuration and hands every step to progress; it returns the last one. A push
-// that failed after it began is an *Error.
+// Push sends a configuration, waits for the rollout and returns its last event. It passes the earlier
+// events to progress, unless that is nil. A push that fails after it began returns an *Error.
 func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEvent)) (PushEvent, error) {
 	if r.Again > 0 {
 		r.Main, r.Files = "", nil
@@ -341,7 +341,9 @@ func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEven
 		case "failed":
 			return e, e.Error
 		}
-		progress(e)
+		if progress != nil {
+			progress(e)
+		}
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return PushEvent{}, ctx.Err()

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/cluster"
-	"quorate/node/host"
+	"quorate/internal/control"
 )
 
 func TestRefusedConnections(t *testing.T) {
@@ -41,17 +41,17 @@ func TestStatusOfStandalone(t *testing.T) {
 	}
 	note := func(b []byte) {
 		t.Helper()
-		if err := os.WriteFile(filepath.Join(dir, host.LockName), b, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, control.LockName), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	note(host.NoteAlone("/etc/keepalived/keepalived.conf", "/var/lib/quorate"))
+	note(control.LockContent("/etc/keepalived/keepalived.conf", "/var/lib/quorate"))
 	if e := ask(); !strings.Contains(e.Message,
 		"runs standalone here, with the configuration file /etc/keepalived/keepalived.conf") ||
 		!strings.HasSuffix(e.Hint, fmt.Sprintf("kill -USR1 %d", os.Getpid())) {
 		t.Errorf("%s\n%s", e.Message, e.Hint)
 	}
-	for _, other := range []string{string(host.NoteAlone("", "/var/lib/quorate")), "2147483646 /k.conf\n",
+	for _, other := range []string{string(control.LockContent("", "/var/lib/quorate")), "2147483646 /k.conf\n",
 		"0 /k.conf\n", "x", ""} {
 		note([]byte(other))
 		if e := ask(); !strings.Contains(e.Message, "does not answer") {

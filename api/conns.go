@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"strconv"
 
+	"quorate/internal/control"
 	"quorate/ipvs"
-	"quorate/node/host/supervisor"
 )
 
 // Conns are connections that the directors' kernels balance, each counted where its service is
@@ -32,6 +32,9 @@ type NodeConns struct {
 	Cut   bool   `json:"cut,omitempty"` // there are more: it had no time to read all
 }
 
+// KernelConns is the matching part of one director's connection table.
+type KernelConns = control.Conns
+
 // ConnsRequest asks for connections.
 type ConnsRequest struct {
 	ipvs.ConnQuery
@@ -48,8 +51,8 @@ func (q ConnsRequest) values() url.Values {
 }
 
 // OwnConns asks a director what its kernel has.
-func (c *Client) OwnConns(ctx context.Context, q ConnsRequest) (supervisor.Conns, error) {
-	return get[supervisor.Conns](ctx, c, "/api/v1/node/conns?"+q.values().Encode())
+func (c *Client) OwnConns(ctx context.Context, q ConnsRequest) (KernelConns, error) {
+	return get[KernelConns](ctx, c, "/api/v1/node/conns?"+q.values().Encode())
 }
 
 // Conns asks for connections.
@@ -58,8 +61,8 @@ func (c *Client) Conns(ctx context.Context, q ConnsRequest) (*Conns, error) {
 	if err == nil {
 		return v, nil
 	}
-	got, err := askAlone[supervisor.Conns](ctx, c, err, q.Node,
-		supervisor.Question{Conns: &supervisor.ConnQuestion{ConnQuery: q.ConnQuery}})
+	got, err := askAlone[KernelConns](ctx, c, err, q.Node,
+		control.Question{Conns: &control.ConnQuestion{ConnQuery: q.ConnQuery}})
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +71,7 @@ func (c *Client) Conns(ctx context.Context, q ConnsRequest) (*Conns, error) {
 }
 
 // MergeConns sums up, with so many connections of their own at most.
-func MergeConns(answers []Answer[supervisor.Conns], most int) Conns {
+func MergeConns(answers []Answer[KernelConns], most int) Conns {
 	out := Conns{Conns: []Conn{}, Nodes: []NodeConns{}, Silent: map[string]string{}}
 	for _, a := range answers {
 		if a.Err != nil {

@@ -1,11 +1,12 @@
-// Package api is what programs speak with clusterd: requests and answers of its HTTP API, and a
-// client.
+// Package api is the client library for clusterd's HTTP API, and defines its requests and responses.
+// It imports no netlink, nftables or host code.
 //
-// Every member knows itself (NodeStatus). Package health makes one picture of what all of them say,
-// package why says how a VIP came to its owner.
+// [NewClient] connects to the control socket on a director. Package remote connects from another
+// host with a user's context file. Each member reports its own [NodeStatus]; package health merges
+// these into the status of the cluster, and package why explains who owns a VIP.
 //
-// A member's program may be somebody else's: what it answers is bounded and cleaned where it
-// arrives (answers.go).
+// Responses from other members are untrusted. They are limited in size and sanitized on arrival
+// (answers.go).
 //
 //	GET  /api/v1/node               NodeStatus           GET    /api/v1/tokens           []TokenRecord
 //	GET  /api/v1/status             health.Status        POST   /api/v1/tokens           TokenRequest -> CreatedToken
@@ -14,7 +15,7 @@
 //	GET  /api/v1/events?since=T     Events, of all directors
 //	GET  /api/v1/entries?since=T    []node.Entry         POST   /api/v1/join             with a token instead of a member's key
 //	GET  /api/v1/services?match=P   Services, a page; /api/v1/node/services: as this director has them, a node.ServicePage
-//	GET  /api/v1/conns?any=ADDRESS  Conns; /api/v1/node/conns: what this director's kernel has, host.Conns
+//	GET  /api/v1/conns?any=ADDRESS  Conns; /api/v1/node/conns: what this director's kernel has, KernelConns
 //	POST /api/v1/check              CheckRequest -> CheckResult
 //	POST /api/v1/push               PushRequest -> PushEvent, one per line
 //	POST /api/v1/recover            RecoverRequest -> RecoverResult, from this host only

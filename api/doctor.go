@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"quorate/internal/control"
 	"quorate/node"
 	"quorate/node/doctor"
-	"quorate/node/host/supervisor"
 )
 
 // Examinations are what several directors found wrong with their hosts.
@@ -26,7 +26,7 @@ func (c *Client) Examine(ctx context.Context, name string) (*Examinations, error
 	if err == nil {
 		return v, nil
 	}
-	got, err := askAlone[doctor.Report](ctx, c, err, name, supervisor.Question{Examine: true})
+	got, err := askAlone[doctor.Report](ctx, c, err, name, control.Question{Examine: true})
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (c *Client) ExamineOwn(ctx context.Context) (*Examinations, error) {
 	if err == nil {
 		return &Examinations{Reports: []doctor.Report{r}}, nil
 	}
-	got, err := askAlone[doctor.Report](ctx, c, err, "", supervisor.Question{Examine: true})
+	got, err := askAlone[doctor.Report](ctx, c, err, "", control.Question{Examine: true})
 	if err != nil {
 		return nil, err
 	}

@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"slices"
 
+	"quorate/internal/control"
 	"quorate/node"
-	"quorate/node/host/supervisor"
 )
 
 // Services is a page of the virtual servers, in the order of their addresses, each as the director
@@ -50,7 +50,7 @@ func (c *Client) Services(ctx context.Context, q ServicesRequest) (*Services, er
 		return v, nil
 	}
 	got, err := askAlone[node.ServicePage](ctx, c, err, q.Node,
-		supervisor.Question{Services: &q.ServiceQuery})
+		control.Question{Services: &q.ServiceQuery})
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"fmt"
 
 	"quorate/cluster"
+	"quorate/internal/memberkey"
 )
 
 // ServerName is what programs call a director that know no keys but only certificates, such as
@@ -29,7 +30,7 @@ func named(own tls.Certificate) (*tls.Certificate, error) {
 	if !ok {
 		return nil, errors.New("not an Ed25519 key")
 	}
-	by, t := template(), template()
+	by, t := memberkey.Template(), memberkey.Template()
 	by.Subject = subject(PublicKey(k))
 	t.Subject, t.DNSNames = pkix.Name{CommonName: ServerName}, []string{ServerName}
 	t.KeyUsage, t.ExtKeyUsage = x509.KeyUsageDigitalSignature, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
@@ -47,7 +48,7 @@ func named(own tls.Certificate) (*tls.Certificate, error) {
 // It is the same each time, so that a program that reads the file anew sees that nothing has changed.
 func Authority(k cluster.Key) ([]byte, error) {
 	anybody := ed25519.NewKeyFromSeed(k[:])
-	t := template()
+	t := memberkey.Template()
 	t.Subject = subject(k)
 	t.BasicConstraintsValid, t.IsCA, t.KeyUsage = true, true, x509.KeyUsageCertSign
 	der, err := x509.CreateCertificate(rand.Reader, t, t, ed25519.PublicKey(k[:]), anybody)
@@ -81,14 +82,4 @@ func Directors(name string, ms []cluster.Member) (targets, known []byte, err err
 	}
 	targets, err = json.MarshalIndent(all, "", "  ")
 	return append(targets, '\n'), known, err
-}
-
-// PEM are the certificate and the key of a user for such a program.
-func (c *Context) PEM() (cert, key []byte, err error) {
-	own, err := c.Certificate()
-	if err != nil {
-		return nil, nil, err
-	}
-	key, err = encodeKey(own.PrivateKey.(ed25519.PrivateKey))
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]}), key, err
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"quorate/cluster"
+	"quorate/internal/memberkey"
 )
 
 // Blocks of node.key beside the key itself, of a director that has had another one.
@@ -53,7 +54,7 @@ func (id *Identity) saveKey() error {
 }
 
 func (id *Identity) keyFile() ([]byte, error) {
-	b, err := encodeKey(id.Key)
+	b, err := memberkey.Encode(id.Key)
 	if len(id.Cert.Certificate) > 1 {
 		for _, c := range id.Cert.Certificate {
 			b = append(b, pem.EncodeToMemory(&pem.Block{Type: pemCertificate, Bytes: c})...)
@@ -68,7 +69,7 @@ func (id *Identity) keyFile() ([]byte, error) {
 }
 
 func (id *Identity) readKeyFile(b []byte) (err error) {
-	if id.Key, err = parseKey(b); err != nil {
+	if id.Key, err = memberkey.Parse(b); err != nil {
 		return err
 	}
 	id.Cert = tls.Certificate{PrivateKey: id.Key}

@@ -17,6 +17,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
+	"quorate/internal/durable"
 	"quorate/node/host/statedir"
 )
 
@@ -244,7 +245,7 @@ func (id *Identity) Write(dir string, makeStore func(dir string) error) (err err
 	}
 	for _, name := range []string{"raft", keyName, rosterName, nodeName} {
 		if name == nodeName {
-			if err := syncDir(dir); err != nil {
+			if err := durable.SyncDir(dir); err != nil {
 				return err
 			}
 		}
@@ -254,7 +255,7 @@ func (id *Identity) Write(dir string, makeStore func(dir string) error) (err err
 	}
 	_ = os.Remove(stage)
 	id.Dir = dir
-	return syncDir(dir)
+	return durable.SyncDir(dir)
 }
 
 // nodeName is the file that says who this is.
@@ -289,45 +290,6 @@ func removeParts(dir string) error {
 		errs = append(errs, os.RemoveAll(filepath.Join(dir, name)))
 	}
 	return errors.Join(errs...)
-}
-
-// ReplaceFile writes a file so that whoever reads it, now or after a crash, finds the old content
-// or the new one.
-func ReplaceFile(path string, data []byte) error {
-	if err := WriteSynced(path+".new", data); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
-}
-
-// WriteSynced writes a new private file, in the place of what is there, and has it on disk before
-// it returns. Root does so as well where the cluster worker may write: it follows no link.
-func WriteSynced(path string, data []byte) error {
-	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	if _, err := f.Write(data); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	if err := f.Sync(); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	return f.Close()
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // NewMemberID draws an id that no member has had: a removed id must never come back (raft forbids

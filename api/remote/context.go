@@ -1,9 +1,11 @@
-package identity
+package remote
 
 import (
 	"cmp"
+	"crypto/ed25519"
 	"crypto/tls"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -17,30 +19,32 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/durable"
+	"quorate/internal/memberkey"
 	"quorate/internal/textfile"
 )
 
-// Context is what a user needs to reach a cluster from another machine: a file of his.
+// Context is the content of a context file: a user's credentials and the directors' addresses.
 type Context struct {
 	Version int              `json:"version"` // of the file format; files without this field have version 1
 	Cluster api.ClusterInfo  `json:"cluster"`
 	User    string           `json:"user"`
-	Members []cluster.Member `json:"members"` // whom to ask, and the keys that they must hold
-	Key     string           `json:"key"`     // the user's private one: PEM, or that encrypted
+	Members []cluster.Member `json:"members"` // the directors, with the keys that they must present
+	Key     string           `json:"key"`     // the user's private key in PEM format, optionally encrypted
 
-	open string // Key without its encryption
-	path string
+	plainKey string // Key, decrypted
+	path     string
 }
 
 // contextVersion is the newest format of context files that this release reads, and the one it writes.
 const contextVersion = 1
 
-// NewContext makes the file's content for a user and the private key that was made for him.
+// NewContext returns the context of a new user with the given private key.
 func NewContext(u api.CreatedUser, key []byte) *Context {
 	return &Context{Version: contextVersion, Cluster: u.Cluster, User: u.Name, Members: u.Members, Key: string(key)}
 }
 
-// IsSealed says whether the key is encrypted.
+// IsSealed reports whether the key is encrypted.
 func (c *Context) IsSealed() bool { return strings.HasPrefix(c.Key, armor.Header) }
 
 // Seal encrypts the key with a passphrase.
@@ -55,14 +59,14 @@ func (c *Context) Seal(passphrase string) error {
 	if err != nil {
 		return err
 	}
-	c.open = c.Key
+	c.plainKey = c.Key
 	_, err = io.WriteString(w, c.Key)
 	err = errors.Join(err, w.Close(), lines.Close())
 	c.Key = text.String()
 	return err
 }
 
-// Unseal makes an encrypted key usable.
+// Unseal decrypts the key in memory. The file stays encrypted.
 func (c *Context) Unseal(passphrase string) error {
 	with, err := age.NewScryptIdentity(passphrase)
 	if err != nil {
@@ -73,22 +77,22 @@ func (c *Context) Unseal(passphrase string) error {
 		return api.Errorf(api.CodeUsage, "wrong passphrase for %s", c.path)
 	}
 	b, err := io.ReadAll(io.LimitReader(r, 64<<10))
-	c.open = string(b)
+	c.plainKey = string(b)
 	return err
 }
 
-// NewUserKey makes a key pair: the public half for the cluster, and PEM text for the user's file.
+// NewUserKey generates a key pair. It returns the public key and the private key in PEM format.
 func NewUserKey() (cluster.Key, []byte, error) {
-	k, err := NewKey()
+	k, err := memberkey.New()
 	if err != nil {
 		return cluster.Key{}, nil, err
 	}
-	pem, err := encodeKey(k)
-	return PublicKey(k), pem, err
+	text, err := memberkey.Encode(k)
+	return memberkey.Public(k), text, err
 }
 
-// ContextPath is the file that a context is kept in: what has a slash is a path, a word the name of
-// one below the user's configuration directory.
+// ContextPath returns the file of a context. A name with a slash, or of an existing .context file,
+// is a path. Other names refer to files in the user's configuration directory.
 func ContextPath(name string) (string, error) {
 	if strings.ContainsRune(name, filepath.Separator) {
 		return name, nil
@@ -100,10 +104,10 @@ func ContextPath(name string) (string, error) {
 	return filepath.Join(dir, "quorate", strings.TrimSuffix(name, ContextSuffix)+ContextSuffix), err
 }
 
-// ContextSuffix ends the name of every such file.
+// ContextSuffix is the file name extension of context files.
 const ContextSuffix = ".context"
 
-// LoadContext reads a user's file.
+// LoadContext reads the file that [ContextPath] returns for name.
 func LoadContext(name string) (*Context, error) {
 	path, err := ContextPath(name)
 	if err != nil {
@@ -139,7 +143,7 @@ func LoadContext(name string) (*Context, error) {
 	return nil, api.Errorf(api.CodeUsage, "%s is not a file written by clusterctl user add: %v", path, err)
 }
 
-// Save writes the file, which only its owner can read.
+// Save writes the context file with mode 0600.
 func (c *Context) Save(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -150,14 +154,24 @@ func (c *Context) Save(path string) error {
 		return err
 	}
 	c.path = path
-	return ReplaceFile(path, append(b, '\n'))
+	return durable.ReplaceFile(path, append(b, '\n'))
 }
 
-// Certificate carries the user's key.
+// Certificate returns the user's TLS client certificate.
 func (c *Context) Certificate() (tls.Certificate, error) {
-	key, err := parseKey([]byte(cmp.Or(c.open, c.Key)))
+	key, err := memberkey.Parse([]byte(cmp.Or(c.plainKey, c.Key)))
 	if err != nil {
 		return tls.Certificate{}, api.Errorf(api.CodeUsage, "%s: the key: %v", c.path, err)
 	}
-	return Certificate(key, c.User)
+	return memberkey.Certificate(key, c.User)
+}
+
+// PEM returns the user's certificate and key for other TLS clients, such as Prometheus.
+func (c *Context) PEM() (cert, key []byte, err error) {
+	own, err := c.Certificate()
+	if err != nil {
+		return nil, nil, err
+	}
+	key, err = memberkey.Encode(own.PrivateKey.(ed25519.PrivateKey))
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: own.Certificate[0]}), key, err
 }

@@ -1,4 +1,4 @@
-package identity
+package remote
 
 import (
 	"crypto/ed25519"
@@ -8,6 +8,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/memberkey"
 )
 
 // The key of a sealed context is nowhere in its file, and comes back with the passphrase only.
@@ -38,7 +39,7 @@ func TestSealedContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	cert, err := read.Certificate()
-	if err != nil || PublicKey(cert.PrivateKey.(ed25519.PrivateKey)) != key {
+	if err != nil || memberkey.Public(cert.PrivateKey.(ed25519.PrivateKey)) != key {
 		t.Errorf("another key came back: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package identity
+package remote
 
 import (
 	"crypto/tls"
@@ -10,6 +10,7 @@ import (
 
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/memberkey"
 )
 
 // Everybody's file still has the key of a director that was removed, or had another key before.
@@ -37,11 +38,11 @@ func TestRemovedDirectorIsNotAsked(t *testing.T) {
 			for _, r := range "abcdxyz" {
 				members[r] = cluster.Member{ID: uint64(r), Name: string(r), Address: "192.0.2.1:1", Key: cluster.Key{byte(r)}}
 			}
-			user, err := NewKey()
+			user, err := memberkey.New()
 			if err != nil {
 				t.Fatal(err)
 			}
-			pem, err := encodeKey(user)
+			pem, err := memberkey.Encode(user)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -125,22 +126,22 @@ func TestContextFromBeforeARestore(t *testing.T) {
 // director answers who belongs to the cluster.
 func director(t *testing.T, name, says string, members map[rune]cluster.Member) (cluster.Key, string) {
 	t.Helper()
-	key, err := NewKey()
+	key, err := memberkey.New()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := Certificate(key, name)
+	cert, err := memberkey.Certificate(key, name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", ServerTLS(cert))
+	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{cert}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
 	if says == "" {
 		_ = l.Close()
-		return PublicKey(key), l.Addr().String()
+		return memberkey.Public(key), l.Addr().String()
 	}
 	go func() {
 		_ = http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -153,5 +154,5 @@ func director(t *testing.T, name, says string, members map[rune]cluster.Member) 
 			_ = json.NewEncoder(w).Encode(me)
 		}))
 	}()
-	return PublicKey(key), l.Addr().String()
+	return memberkey.Public(key), l.Addr().String()
 }

@@ -1,0 +1,2 @@
+// Package durable writes private files so that they survive a crash.
+package durable
