@@ -29,6 +29,9 @@ func TestRelease(t *testing.T) {
 	t.Run("references", func(t *testing.T) { testReferences(t, file("deb")) })
 	t.Run("formats", func(t *testing.T) { testFormats(t, file("deb"), file("rpm"), file("tar.gz")) })
 	t.Run("installer", func(t *testing.T) { testInstaller(t, file("tar.gz")) })
+	t.Run("sbom", func(t *testing.T) {
+		testSBOM(t, file("cdx.json"), filepath.Join(here, "quorate_"+version+"_linux_amd64"))
+	})
 	t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
 	t.Run("installed", func(t *testing.T) { testInstalled(t, root, file("deb"), file("rpm"), file("tar.gz")) })
 	// The one computes while the other waits.

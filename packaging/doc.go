@@ -7,6 +7,7 @@
 //	tree.go     what lies where on a host: the same in all packages
 //	archive.go  tar and OCI image
 //	linux.go    deb and rpm, by nfpm
-//	notices.go  licences of what is linked, and the bill of materials
+//	notices.go  licences of what is linked
+//	sbom.go     the bill of materials, by cyclonedx-gomod
 //	install     "make install" and "make uninstall": a shell script that installs the tar archive
 package main
