@@ -31,10 +31,18 @@ func Example() {
 	}
 	fmt.Println("the cluster is", status.Verdict)
 
+	const conf = `virtual_server 192.0.2.1 80 {
+    lb_algo rr
+    lb_kind DR
+    protocol TCP
+    real_server 192.0.2.11 80 {
+    }
+}
+`
 	push := api.PushRequest{
 		ID:    rand.Text(), // reuse it in a retry, so that the push is committed only once
 		Main:  "keepalived.conf",
-		Files: map[string]string{"keepalived.conf": "global_defs {\n    router_id edge\n}\n"},
+		Files: map[string]string{"keepalived.conf": conf},
 	}
 	done, err := client.Push(ctx, push, func(e api.PushEvent) { fmt.Println("step:", e.Step) })
 	if err != nil {
