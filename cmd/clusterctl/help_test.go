@@ -4,6 +4,8 @@ import (
 	"flag"
 	"testing"
 
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/helpcmd"
 	"quorate/internal/daemon"
 	"quorate/internal/manpage"
 	"quorate/internal/manual"
@@ -11,7 +13,7 @@ import (
 
 // The help of every command of clusterctl and clusterd fits a terminal and has readable defaults.
 func TestHelp(t *testing.T) {
-	for _, err := range append(manual.CheckHelp((&cli{}).root()), manual.CheckHelp(daemon.Command())...) {
+	for _, err := range append(manual.CheckHelp(newRoot(new(cli.Session))), manual.CheckHelp(daemon.Command())...) {
 		t.Error(err)
 	}
 }
@@ -21,10 +23,8 @@ func TestCLIDocument(t *testing.T) {
 	t.Setenv("QUORATE_SOCKET", "") // these would show as defaults
 	t.Setenv("QUORATE_CONTEXT", "")
 	rewrite := flag.Lookup("rewrite").Value.String() == "true" // defined by datadriven
-	for part, want := range map[string]string{
-		"clusterctl": manpage.Markdown((&cli{}).root(), exitStatus, ctlFiles),
-		"clusterd":   manpage.Markdown(daemon.Command(), daemonStatus, daemonSignals, daemonFiles),
-	} {
+	for part, page := range helpcmd.Pages(newRoot(new(cli.Session))) {
+		want := manpage.Markdown(page.Command, page.Sections...)
 		if err := manual.Generated("../../docs/cli.md", part, want, rewrite); err != nil {
 			t.Error(err)
 		}

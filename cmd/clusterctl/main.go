@@ -36,9 +36,9 @@ func realMain() int {
 	case <-ctx.Done():
 	}
 	select {
-	case c := <-code: // it had something to put in order
+	case c := <-code: // the command has cleaned up
 		return c
-	case <-time.After(time.Second): // it waits for a file or for standard input
+	case <-time.After(time.Second): // the command is blocked on a file or on standard input
 		return console.Interrupted(os.Stderr)
 	}
 }

@@ -17,9 +17,9 @@ import (
 
 	"quorate/agent"
 	"quorate/api"
-	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
 	"quorate/cluster/flows"
+	"quorate/internal/console"
 	"quorate/ipvs/connsync"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -54,15 +54,15 @@ func TestScripts(t *testing.T) {
 type key struct{}
 
 func cmdEtcd(ts *testscript.TestScript, _ bool, _ []string) {
-	e := etcdtest.Start(ts.Value(key{}).(*lab).t, etcdtest.Config{Members: 3})
+	e := etcdtest.Start(ts.Value(key{}).(*workers).t, etcdtest.Config{Members: 3})
 	ts.Setenv("ETCD", strings.Join(e.Endpoints, ","))
 }
 
 // addresses counts the addresses given out to scripts.
 var addresses atomic.Uint32
 
-// lab is the running cluster workers of one script.
-type lab struct {
+// workers are the running cluster workers of one script.
+type workers struct {
 	t       testing.TB
 	mu      sync.Mutex
 	running map[string]*director
@@ -75,7 +75,7 @@ type director struct {
 }
 
 func setup(e *testscript.Env) error {
-	l := &lab{t: e.T().(testing.TB), running: map[string]*director{}}
+	l := &workers{t: e.T().(testing.TB), running: map[string]*director{}}
 	e.Values[key{}] = l
 	for i := 1; i <= 4; i++ {
 		// IP addresses of their own: a port of 127.0.0.1 found free may be taken before it is
@@ -101,7 +101,7 @@ func setup(e *testscript.Env) error {
 }
 
 func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
-	l := ts.Value(key{}).(*lab)
+	l := ts.Value(key{}).(*workers)
 	name := args[0]
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &director{cancel: cancel, done: make(chan error, 1), checker: newWorker("checker")}
@@ -140,7 +140,7 @@ func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func cmdStop(ts *testscript.TestScript, _ bool, args []string) {
-	l := ts.Value(key{}).(*lab)
+	l := ts.Value(key{}).(*workers)
 	d := l.running[args[0]]
 	d.cancel()
 	ts.Check(<-d.done)
@@ -148,16 +148,11 @@ func cmdStop(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func cmdWait(ts *testscript.TestScript, _ bool, args []string) {
-	cl := api.NewClient(filepath.Join(ts.MkAbs(args[0]+".run"), "ctl.sock"))
-	defer cl.Close()
+	status := []string{"status", "--socket", ts.MkAbs(args[0] + ".run/ctl.sock")}
 	poll(ts, args[0]+" shows "+args[1], func() (bool, string) {
-		st, err := health.Of(context.Background(), cl)
-		if err != nil {
-			return false, err.Error()
-		}
 		var b strings.Builder
-		showStatus(&b, st, view{})
-		return strings.Contains(b.String(), args[1]), b.String()
+		code := execute(context.Background(), status, console.Streams{Out: &b, Err: &b})
+		return code == 0 && strings.Contains(b.String(), args[1]), b.String()
 	})
 }
 
@@ -174,7 +169,7 @@ func poll(ts *testscript.TestScript, what string, f func() (bool, string)) {
 }
 
 func cmdRefuse(ts *testscript.TestScript, _ bool, args []string) {
-	w := ts.Value(key{}).(*lab).running[args[0]].checker
+	w := ts.Value(key{}).(*workers).running[args[0]].checker
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.refuse = strings.Join(args[1:], " ")

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"quorate/api/live"
+	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/manual"
 )
 
 // TestCommandsExist: what the manual tells its reader to type, and what hints and messages tell an
 // operator, are commands and flags that there are.
 func TestCommandsExist(t *testing.T) {
-	root, found := (&cli{}).root(), 0
+	root, found := newRoot(new(cli.Session)), 0
 	err := manual.Everywhere("../..", func(path string, m manual.Mention, strict bool) {
 		if strings.Contains(path, "internal/compat/") { // it runs wrong commands to record their exit status
 			return

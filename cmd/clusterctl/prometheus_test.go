@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/deploy/prometheus"
 )
 
 // TestRunbooks: the commands that alerts name are there.
 func TestRunbooks(t *testing.T) {
-	root := (&cli{}).root()
+	root := newRoot(new(cli.Session))
 	found := regexp.MustCompile(`clusterctl\s+([a-z]+(?: [a-z]+)?)`).FindAllStringSubmatch(prometheus.Rules, -1)
 	if len(found) < 16 {
 		t.Errorf("%d commands", len(found))

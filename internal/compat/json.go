@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"go/ast"
 	"go/types"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 )
 
-// printed adds the JSON that a command prints. It follows every function of the same package that
+// printed adds the JSON that a command prints. It follows every function of the same program that
 // the command refers to.
 func (s *source) printed(l list, command string, body *ast.BlockStmt, seen map[*ast.BlockStmt]bool) {
 	if seen[body] {
@@ -25,10 +26,15 @@ func (s *source) printed(l list, command string, body *ast.BlockStmt, seen map[*
 		if id.Name == "root" { // a command that runs other commands does not own their output
 			continue
 		}
-		if next := s.body(id); next != nil && s.directory(next.Pos()) == s.directory(body.Pos()) {
+		if next := s.body(id); next != nil && sameProgram(s.directory(next.Pos()), s.directory(body.Pos())) {
 			s.printed(l, command, next, seen)
 		}
 	}
+}
+
+// sameProgram reports whether two directories are one package, or siblings in an internal folder.
+func sameProgram(a, b string) bool {
+	return a == b || filepath.Dir(a) == filepath.Dir(b) && filepath.Base(filepath.Dir(a)) == "internal"
 }
 
 // printers are the functions that commands and handlers pass their JSON output to.

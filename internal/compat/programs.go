@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/types"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -30,7 +31,12 @@ func describePrograms(l list, src *source, scratch string) error {
 		if err != nil {
 			return err
 		}
-		bodies := src.bodiesByLine("cmd/" + program)
+		bodies := map[string]*ast.BlockStmt{}
+		for pkg := range src.files {
+			if pkg == "cmd/"+program || strings.HasPrefix(pkg, "cmd/"+program+"/internal/") {
+				maps.Copy(bodies, src.bodiesByLine(pkg))
+			}
+		}
 		for line := range strings.SplitSeq(strings.TrimSpace(string(out)), "\n") {
 			run, ok := strings.CutPrefix(line, "run ")
 			if !ok {
@@ -85,6 +91,9 @@ func (s *source) rootCommand(program string) (expr, imports string) {
 		return "daemon.Command()", `"` + module + `internal/daemon"`
 	}
 	main := s.packages[module+"cmd/"+program]
+	if main.Scope().Lookup("newRoot") != nil && program == "clusterctl" {
+		return "newRoot(new(cli.Session))", `"` + module + `cmd/clusterctl/internal/cli"`
+	}
 	if root, _, _ := types.LookupFieldOrMethod(main.Scope().Lookup("cli").Type(), true, main, "root"); root != nil {
 		return "new(cli).root()", ""
 	}

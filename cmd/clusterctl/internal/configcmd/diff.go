@@ -1,0 +1,164 @@
+package configcmd
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/input"
+	"quorate/config"
+	"quorate/config/diff"
+	"quorate/internal/console"
+	"quorate/internal/textdiff"
+)
+
+func Diff(c *cli.Session) *cobra.Command {
+	var node string
+	var textOnly, planOnly bool
+	var gen int64
+	cmd := &cobra.Command{
+		Use:   "diff [OLD] NEW | diff --gen N [M]",
+		Short: "compare two configurations",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if gen > 0 && len(args) < 2 {
+				return nil
+			}
+			if len(args) != 1 && len(args) != 2 {
+				return console.Usagef("%s: expected NEW or OLD NEW, but got %d arguments", cmd.CommandPath(),
+					len(args))
+			}
+			return nil
+		},
+		Long: `Compare two configurations as one director reads them. The output first lists
+the effects on VIPs, services, real servers and clients, and then the changed
+lines. Passwords are not printed.
+
+Without OLD, compare NEW with the active generation. With --gen, compare
+generation N with generation M, or with the active generation.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			old, now, err := operands(cmd.Context(), c, gen, args)
+			if err != nil {
+				return err
+			}
+			as := directorOrHost(cmd.Context(), c, node, old, now)
+			return showDiff(c, old, now, config.Options{ConfigID: as}, textOnly, planOnly)
+		},
+	}
+	cmd.Flags().StringVar(&node, "node", "", "read the files as director `NAME` (default: this host)")
+	c.CompleteFlag(cmd, "node", cli.MemberNames)
+	cmd.Flags().Int64Var(&gen, "gen", 0, "compare generation `N`")
+	c.CompleteFlag(cmd, "gen", cli.GenerationNumbers)
+	cmd.Flags().BoolVar(&textOnly, "text", false, "show only the changed lines")
+	cmd.Flags().BoolVar(&planOnly, "plan", false, "show only the effects")
+	return cmd
+}
+
+// operands returns the two configurations that diff compares.
+func operands(ctx context.Context, c *cli.Session, gen int64, args []string) (old, now input.Config, err error) {
+	if gen == 0 {
+		if old, err = input.FileOrActive(ctx, c, args[:len(args)-1]); err == nil {
+			now, err = input.FileOrActive(ctx, c, args[len(args)-1:])
+		}
+		return old, now, err
+	}
+	with := int64(0)
+	if len(args) > 0 {
+		if with, err = cli.ParseGeneration(args[0]); err != nil {
+			return old, now, err
+		}
+	}
+	if old, err = input.Generation(ctx, c, gen); err == nil {
+		now, err = input.Generation(ctx, c, with)
+	}
+	return old, now, err
+}
+
+// changedFor returns the directors that have @NAME lines and whose settings differ between old and now.
+func changedFor(old, now input.Config) []string {
+	_, _, before := config.LintTree(old.Main, old.Source, config.Options{})
+	_, _, after := config.LintTree(now.Main, now.Source, config.Options{})
+	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, after))))
+	return slices.DeleteFunc(names, func(name string) bool {
+		a, _ := config.Parse(old.Main, old.Source, config.Options{ConfigID: name})
+		b, _ := config.Parse(now.Main, now.Source, config.Options{ConfigID: name})
+		return len(diff.Of(a, b)) == 0
+	})
+}
+
+// warnSkippedIncludes reports the includes of a local file that are missing from a comparison.
+// It returns whether there are any.
+func warnSkippedIncludes(c *cli.Session, s input.Config, ds config.Diagnostics) (skipped bool) {
+	if _, stored := s.Source.(config.Files); stored {
+		return false // a generation has all of its files
+	}
+	for _, d := range ds {
+		if d.Code != "include-no-match" && d.Code != "include-unreadable" {
+			continue
+		}
+		skipped = true
+		console.Say(c.Err, "clusterctl: %s: include %s; the comparison may be incomplete\n",
+			console.Clean(d.Pos.String()), console.Clean(d.Message))
+		if d.Hint != "" {
+			console.Say(c.Err, "  hint: %s\n", console.Clean(d.Hint))
+		}
+	}
+	return skipped
+}
+
+func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnly, planOnly bool) error {
+	read := &config.Recorder{Source: now.Source}
+	b, bds := config.Parse(now.Main, read, opt)
+	if g, ok := old.Source.(config.Files); ok {
+		old.Source = config.Unmask(g, read.Files) // only an admin gets the passwords
+	}
+	a, ads := config.Parse(old.Main, old.Source, opt)
+	skippedOld, skippedNew := warnSkippedIncludes(c, old, ads), warnSkippedIncludes(c, now, bds)
+	changes := diff.Of(a, b)
+	was, _ := config.Print(old.Main, old.Source, opt, config.PrintOptions{})
+	is, _ := config.Print(now.Main, now.Source, opt, config.PrintOptions{})
+	text := textdiff.Unified(old.Name, now.Name, was, is)
+	if c.Output == "json" {
+		if changes == nil {
+			changes = []diff.Change{}
+		}
+		return c.Print(map[string]any{"node": opt.ConfigID, "changes": changes, "text": text}, nil)
+	}
+	for _, x := range []struct {
+		name string
+		ds   config.Diagnostics
+	}{{old.Name, ads}, {now.Name, bds}} {
+		x.ds = slices.DeleteFunc(slices.Clone(x.ds), func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
+		if n := x.ds.Count(config.Error); n > 0 {
+			console.Say(c.Err,
+				"clusterctl: %s has %s; comparing only the valid parts (for details: clusterctl check)\n",
+				console.Clean(x.name), strings.SplitN(api.Findings(x.ds), ",", 2)[0])
+		}
+	}
+	if !textOnly {
+		if len(changes) == 0 {
+			caveat := ""
+			if skippedOld || skippedNew {
+				caveat = ", but some includes were not compared"
+			}
+			console.Say(c.Out, "nothing changes for director %s%s\n", console.Clean(opt.ConfigID), caveat)
+			for _, name := range changedFor(old, now) {
+				console.Say(c.Out, "the configuration changes for director %s; to see them, add --node "+
+					"%[1]s\n", console.Clean(name))
+			}
+		}
+		for _, x := range changes {
+			console.Say(c.Out, "%s\n", console.Clean(x.String()))
+		}
+	}
+	if !planOnly && text != "" {
+		if !textOnly {
+			console.Say(c.Out, "\n")
+		}
+		console.Say(c.Out, "%s", console.Clean(text))
+	}
+	return nil
+}

@@ -1,0 +1,181 @@
+package configcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/input"
+	"quorate/cmd/clusterctl/lint"
+	"quorate/config"
+	"quorate/internal/console"
+)
+
+func Import(c *cli.Session) *cobra.Command {
+	var out string
+	cmd := &cobra.Command{
+		Use:   "import NAME=FILE...",
+		Short: "merge the directors' keepalived.conf files into one",
+		Args:  cli.SomeArgs("NAME=FILE for each director"),
+		Long: `Merge the keepalived.conf of each director into one file for the cluster. Shared
+lines appear once, and lines that differ get an @NAME prefix. Differences that
+look like mistakes are reported. Comments and layout are kept, and variables and
+includes are expanded. The result contains passwords.
+
+FILE is a copy of a director's /etc/keepalived/keepalived.conf, or the directory
+that contains it. Included files are looked up next to the copy, never in this
+host's /etc. If the copy is under DIR/etc/keepalived, DIR is treated as that
+director's root directory.
+
+Without NAME=, the director is named after the file: d1.conf is for d1. Existing
+@ lines are evaluated for NAME. If the file has none for NAME, a name in the
+path is used instead, so d3=d2 reads the lines for d2.
+
+A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
+Those lines become comments that give the reason, so the result passes check and
+behaves like the original. The exception is a time such as "6;" or "6s", which
+keepalived reads as 6 microseconds: import writes 6 seconds and warns.
+A file whose syntax was damaged by copying (line numbers, no-break spaces,
+full-width braces) is refused.`,
+		Example: "  scp -r d1:/etc/keepalived d1; scp -r d2:/etc/keepalived d2\n  clusterctl import d1 d2 --out keepalived.conf",
+		RunE: func(_ *cobra.Command, args []string) error {
+			src := &lint.Disk{In: c.In}
+			mains := map[string]string{}
+			var nodes []string
+			for _, arg := range args {
+				name, path, named := strings.Cut(arg, "=")
+				if !named {
+					path = arg
+					name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+				}
+				if name == "" || strings.ContainsAny(name, " \t@^{}#!\"") {
+					return console.Usagef("%q is not a valid director name: use NAME=FILE", console.Clean(name))
+				}
+				if mains[name] != "" {
+					return console.Usagef("director %q is given twice: use NAME=FILE with a different NAME "+
+						"for each file", name)
+				}
+				main, err := src.Open(mainFile(path))
+				if err != nil {
+					return err
+				}
+				mains[name] = main
+				nodes = append(nodes, name)
+			}
+			merged := cmp.Or(out, "keepalived.conf")
+			text, ds := config.Merge(merged, nodes, mains,
+				func(node string) config.Source { return directorCopy{src, node, mains[node]} })
+			if text == "" {
+				input.ShowDiagnostics(c.Err, ds, src)
+				return console.ExitCode(api.CodeInvalid.ExitCode())
+			}
+			var faulty error
+			if ds.HasErrors() {
+				faulty = console.ExitCode(api.CodeInvalid.ExitCode())
+			}
+			if c.Output == "json" {
+				return cmp.Or(c.Print(map[string]any{"text": text, "diagnostics": lint.Findings(ds)}, nil), faulty)
+			}
+			input.ShowDiagnostics(c.Err, ds, config.Files{merged: text})
+			if slices.ContainsFunc(ds, func(d config.Diagnostic) bool { return d.Code == config.LeftOut }) {
+				console.Say(c.Err, "clusterctl: %s: lines that keepalived ignores were commented out\n",
+					console.Clean(merged))
+			}
+			for _, d := range ds {
+				if d.Code == config.TimeCorrected {
+					console.Say(c.Err, "clusterctl: %s:%d: CHANGED %s: keepalived used microseconds\n",
+						console.Clean(merged), d.Line, d.Keyword)
+				}
+			}
+			if out == "" {
+				_, err := io.WriteString(c.Out, text)
+				return cmp.Or(err, faulty)
+			}
+			f, err := os.OpenFile(out, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+			if err != nil {
+				return fmt.Errorf("%w (import does not overwrite files)", err)
+			}
+			_, werr := io.WriteString(f, text)
+			if err := cmp.Or(werr, f.Close()); err != nil {
+				return err
+			}
+			if faulty != nil {
+				console.Say(c.Err, "clusterctl: wrote %s, but it has errors: fix them there, then run "+
+					"clusterctl check\n", console.Clean(out))
+			}
+			return faulty
+		},
+	}
+	cmd.Flags().StringVar(&out, "out", "", "write to `FILE`, which must not exist (default: standard output)")
+	return cmd
+}
+
+// configDir is where keepalived.conf is on a director.
+const configDir = "/etc/keepalived"
+
+// mainFile returns the keepalived.conf in a copied directory, or path itself if there is none.
+func mainFile(path string) string {
+	for _, below := range []string{"keepalived.conf", configDir + "/keepalived.conf"} {
+		if st, err := os.Stat(filepath.Join(path, below)); err == nil && !st.IsDir() {
+			return filepath.Join(path, below)
+		}
+	}
+	return path
+}
+
+// directorCopy is a local copy of a director's files. Paths in them refer to the director's file system,
+// never to this host's or to another director's copy.
+type directorCopy struct {
+	*lint.Disk
+	director string
+	main     string
+}
+
+// Glob finds the copies of the files that a pattern matches on the director.
+func (t directorCopy) Glob(pattern string) ([]string, error) {
+	abs, err := filepath.Abs(t.main)
+	if err != nil {
+		return nil, err
+	}
+	dir := filepath.Dir(abs)
+	root, whole := strings.CutSuffix(dir, configDir)
+	beside, home := strings.CutPrefix(pattern, configDir+"/")
+	at := pattern
+	switch {
+	case whole && root == "": // the director is this host
+		return t.Disk.Glob(pattern)
+	case !filepath.IsAbs(pattern), strings.HasPrefix(pattern, dir+"/"):
+	case whole:
+		at = root + pattern
+	case home:
+		at = filepath.Join(filepath.Dir(t.main), beside)
+	default:
+		return nil, config.NotHere{Why: fmt.Sprintf("is a path on %s outside %s", t.director, configDir),
+			Hint: fmt.Sprintf("copy both directories into one local directory DIR, as DIR%s and DIR%s. "+
+				"Then use the argument %s=DIR", configDir, filepath.Dir(pattern), t.director)}
+	}
+	names, err := t.Disk.Glob(at)
+	if err != nil || len(names) > 0 {
+		return names, err
+	}
+	place := at
+	for strings.ContainsAny(place, "*?[") {
+		place = filepath.Dir(place)
+	}
+	if _, err := os.Stat(place); err == nil {
+		return nil, nil // an empty directory
+	}
+	return nil, config.NotHere{Why: fmt.Sprintf("was not copied from %s: %s does not exist", t.director, place),
+		Hint: fmt.Sprintf("run scp -r %s:%s DIR to copy the whole directory, then use the argument %s=DIR. "+
+			"If the path is missing on %s too, create an empty file or directory in the copy",
+			shellescape.Quote(t.director), configDir, t.director, t.director)}
+}

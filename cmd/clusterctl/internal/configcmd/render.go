@@ -1,0 +1,187 @@
+package configcmd
+
+import (
+	"context"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"quorate/agent/identity"
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/input"
+	"quorate/cmd/clusterctl/lint"
+	"quorate/config"
+	"quorate/internal/console"
+	"quorate/internal/textfile"
+)
+
+func Render(c *cli.Session) *cobra.Command {
+	var node string
+	var po config.PrintOptions
+	var schema, fromJSON bool
+	cmd := &cobra.Command{
+		Use: "render [FILE]", Short: "print the configuration as one director reads it",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if schema || len(args) == 0 && !fromJSON {
+				return console.NoArgs(cmd, args)
+			}
+			return console.OneArg("FILE")(cmd, args)
+		},
+		Long: `Print FILE as one director reads it, one statement per line, with conditions,
+variables, repetitions and includes expanded. Use - for standard input. Without
+FILE, print the active generation. Passwords are masked unless you give
+--show-secrets.
+
+With -o json the output is {node, text, statements, tree, diagnostics}.
+"statements" is the text as structured data, and "tree" holds the parsed
+settings without defaults. --from-json converts the statements back into an
+equivalent keepalived.conf, and --schema prints their JSON schema.`,
+		Example: "  clusterctl render --node d2 keepalived.conf\n" +
+			"  clusterctl render --show-secrets -o json keepalived.conf > tree.json\n" +
+			"  clusterctl render --from-json tree.json | clusterctl check -",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if schema {
+				return c.JSON(config.JSONSchema())
+			}
+			file, err := input.FileOrActive(cmd.Context(), c, args)
+			if err != nil {
+				return err
+			}
+			if fromJSON {
+				return renderJSON(c, file)
+			}
+			as := directorOrHost(cmd.Context(), c, node, file)
+			return render(c, file, config.Options{ConfigID: as}, po, len(args) == 0)
+		},
+	}
+	cmd.Flags().StringVar(&node, "node", "", "read the file as director `NAME` (default: this host)")
+	c.CompleteFlag(cmd, "node", cli.MemberNames)
+	cmd.Flags().BoolVar(&po.ShowSecrets, "show-secrets", false, "print passwords and keys")
+	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of \"statements\"")
+	cmd.Flags().BoolVar(&fromJSON, "from-json", false,
+		"convert FILE from the output of -o json to keepalived.conf syntax")
+	cmd.Flags().BoolVar(&po.Origin, "origin", false, "show the file and line that each statement comes from")
+	return cmd
+}
+
+// render prints a configuration as one director reads it. active is set for the active generation.
+func render(c *cli.Session, file input.Config, opt config.Options, po config.PrintOptions, active bool) error {
+	text, _ := config.Print(file.Main, file.Source, opt, po)
+	cfg, ds := config.Parse(file.Main, file.Source, opt)
+	if active && !po.ShowSecrets { // it was valid when pushed, so any error comes from a masked password
+		ds = slices.DeleteFunc(ds, func(d config.Diagnostic) bool { return d.Severity == config.Error })
+	}
+	var err error
+	if c.Output == "json" {
+		if !po.ShowSecrets {
+			cfg.Mask()
+		}
+		statements, _ := config.Statements(file.Main, file.Source, opt, po)
+		err = c.JSON(map[string]any{"node": opt.ConfigID, "text": text, "statements": statements,
+			"tree": explicitSettings(reflect.ValueOf(*cfg)), "diagnostics": lint.Findings(ds)})
+	} else {
+		_, err = io.WriteString(c.Out, text)
+	}
+	if err != nil || !ds.HasErrors() {
+		return err
+	}
+	if c.Output == "table" {
+		ds = slices.DeleteFunc(ds, func(d config.Diagnostic) bool { return d.Severity != config.Error })
+		input.ShowDiagnostics(c.Err, ds, file.Source)
+	}
+	return console.ExitCode(api.CodeInvalid.ExitCode())
+}
+
+// renderJSON converts the output of -o json back to a keepalived.conf.
+func renderJSON(c *cli.Session, file input.Config) error {
+	data, err := file.Source.ReadFile(file.Main)
+	if err != nil {
+		return console.Usagef("cannot read the configuration: %v", err)
+	}
+	text, err := config.FromJSON([]byte(textfile.Text(data)))
+	if err != nil {
+		return &api.Error{Code: api.CodeInvalid, Message: file.Main + ": " + err.Error()}
+	}
+	_, err = io.WriteString(c.Out, text)
+	return err
+}
+
+// directorOrHost is like input.Director, but only warns if the files do not name this host.
+func directorOrHost(ctx context.Context, c *cli.Session, node string, files ...input.Config) string {
+	as, err := input.Director(ctx, c, node, files...)
+	if err != nil {
+		console.Say(c.Err, "clusterctl: %v\n", err)
+	}
+	return as
+}
+
+func Get(c *cli.Session) *cobra.Command {
+	var n int64
+	var node string
+	var secrets bool
+	cmd := &cobra.Command{
+		Use: "get", Short: "print the active configuration, or another generation", Args: console.NoArgs,
+		Long: `Print a pushed configuration as one file, with its includes inlined. An added
+comment records the generation, so that push can detect conflicting changes in
+an edited copy.
+
+Passwords and keys are masked, and push rejects a masked file. Root and users
+with the admin role can print them with --show-secrets.
+To get a copy for editing, run:
+
+  clusterctl get --show-secrets > FILE`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
+			g, err := cl.Generation(ctx, n)
+			if err != nil {
+				return err
+			}
+			if g.Note != "" {
+				console.Say(c.Err, "! generation %d: %s\n", g.Number, g.Note)
+			}
+			if node != "" {
+				if err := identity.CheckName(node); err != nil {
+					return console.Usagef("--node: %v", err)
+				}
+				cfg, ds := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: node})
+				if ds.HasErrors() {
+					return input.Invalid(c, ds, config.Files(g.Files), "")
+				}
+				if !secrets {
+					cfg.Mask()
+				}
+				return c.JSON(explicitSettings(reflect.ValueOf(cfg)))
+			}
+			if !secrets {
+				g.Files = config.MaskSecrets(g.Files)
+			}
+			g.Files[g.Main] = api.WithOrigin(g.Generation)
+			return c.Print(g, func(w io.Writer) {
+				if text, ok := config.Inline(g.Main, config.Files(g.Files)); ok {
+					_, _ = io.WriteString(w, text)
+					return
+				}
+				console.Say(c.Err,
+					"! some includes differ per director, so the files are printed one after another; "+
+						"split the output into separate files before you push it\n")
+				names := slices.DeleteFunc(slices.Sorted(maps.Keys(g.Files)),
+					func(f string) bool { return f == g.Main })
+				for _, name := range append([]string{g.Main}, names...) {
+					console.Say(w, "# ---- %s\n", name)
+					_, _ = io.WriteString(w, g.Files[name])
+				}
+			})
+		},
+	}
+	cmd.Flags().Int64Var(&n, "gen", 0, "print generation `N` (default: the active one)")
+	cmd.Flags().StringVar(&node, "node", "", "print the settings of director `NAME` as JSON, without defaults")
+	c.CompleteFlag(cmd, "gen", cli.GenerationNumbers)
+	c.CompleteFlag(cmd, "node", cli.MemberNames)
+	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "print passwords and keys")
+	return cmd
+}

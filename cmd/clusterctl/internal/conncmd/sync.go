@@ -1,0 +1,108 @@
+package conncmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/sourcenat"
+	"quorate/internal/console"
+)
+
+func Show(c *cli.Session) *cobra.Command {
+	cmd := &cobra.Command{Use: "show", Short: "show state that the directors share"}
+	cmd.AddCommand(&cobra.Command{
+		Use: "sync", Short: "show which connections would survive a failover",
+		Args: console.NoArgs,
+		Long: `Show the state of connection sync. A connection survives a failover if every
+director's kernel has it.
+
+  UNSENT       connections that the owner has not yet sent to the others
+  IN SYNC ON   directors whose tables matched a few seconds ago
+  CONNECTIONS  per director: connections that have been reported to it
+
+The row "all others" covers firewall marks and addresses that belong to no
+vrrp_instance. A connection that ended without its director noticing is counted
+until it times out.
+
+To check the kernels themselves, run "clusterctl sync verify".`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
+			s, err := cl.Sync(ctx)
+			if err != nil {
+				return err
+			}
+			return c.Print(s, func(w io.Writer) { showSync(w, s) })
+		},
+	})
+	return cmd
+}
+
+func showSync(w io.Writer, s *api.Sync) {
+	tw := console.Table(w)
+	if len(s.VIPs) > 0 {
+		console.Say(tw, "VIP\tOWNER\tEPOCH\tCONNECTIONS\tUNSENT\tIN SYNC ON\n")
+	}
+	for _, v := range s.VIPs {
+		name, owner, epoch := "all others", "-", "-"
+		if v.VIP.IsValid() {
+			name, owner, epoch = v.VIP.String(), cmp.Or(v.Owner, "?"), strconv.FormatUint(v.Epoch, 10)
+		}
+		same := strings.Join(v.Same, " ")
+		if len(v.Differ) > 0 {
+			same += ", not on " + strings.Join(v.Differ, " ")
+		}
+		console.Say(tw, "%s\t%s\t%s\t%d\t%d\t%s\n", name, console.Clean(owner), epoch, v.Conns, v.Waiting,
+			console.Clean(strings.TrimPrefix(same, ", ")))
+	}
+	if _ = tw.Flush(); len(s.VIPs) > 0 {
+		console.Say(w, "\n")
+	}
+	console.Say(tw, "DIRECTOR\tCONNECTIONS\tKERNEL\n")
+	for _, n := range s.Nodes {
+		console.Say(tw, "%s\t%d\t%s\n", n.Node, n.Conns, console.Clean(kernelState(n)))
+	}
+	_ = tw.Flush()
+	for _, n := range s.Nodes {
+		for _, why := range slices.Sorted(maps.Keys(n.Dropped)) {
+			console.Say(w, "%s could not sync %d connections: %s\n", n.Node, n.Dropped[why], console.Clean(why))
+		}
+	}
+	sourcenat.List(s.SourceNAT).Show(w)
+	showUnreachable(w, s.Silent)
+}
+
+// showUnreachable names the directors that did not respond.
+func showUnreachable(w io.Writer, silent map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(silent)) {
+		console.Say(w, "! %s does not answer: %s\n", name, console.Clean(silent[name]))
+	}
+}
+
+// kernelState describes how far a director's kernel is in sync with the other directors.
+func kernelState(n api.SyncNode) string {
+	switch {
+	case n.Off != "":
+		return "sync is off: " + n.Off
+	case !n.Joined:
+		return "no updates: this director has just started or cannot reach the others"
+	case !n.Caught:
+		return "initial sync"
+	case n.Again:
+		return "full resync, for example after a real server came back up"
+	case n.Lacks == 1:
+		return "1 change behind"
+	case n.Lacks > 0:
+		return fmt.Sprintf("%d changes behind", n.Lacks)
+	}
+	return "in sync"
+}

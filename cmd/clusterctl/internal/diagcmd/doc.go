@@ -1,0 +1,2 @@
+// Package diagcmd implements the diagnostic commands: doctor, debug, probe, genhash and notify test.
+package diagcmd

@@ -1,0 +1,2 @@
+// Package helpcmd implements the commands that describe the programs: version and man.
+package helpcmd

@@ -1,0 +1,41 @@
+package helpcmd
+
+import (
+	"io"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"quorate/agent/rules"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/internal/buildinfo"
+	"quorate/internal/console"
+)
+
+func Version(c *cli.Session) *cobra.Command {
+	return &cobra.Command{Use: "version",
+		Short: "print the program version and the store schema version",
+		Long: `Print the version of this program and the newest store schema version that it
+supports, shown as "rules".
+
+Directors of different versions can run in one cluster. They use the newest
+schema that all of them support. Features that need a newer schema are refused
+until the last director is upgraded. After that, a host that supports only an
+older schema cannot join.
+
+"clusterctl status" shows the version of each director. See
+docs/compatibility.md for upgrade paths.`,
+		Args: console.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			v := struct {
+				Version string `json:"version"`
+				Rules   int    `json:"rules"`
+				Go      string `json:"go"`
+			}{buildinfo.Version, rules.Version, runtime.Version()}
+			return c.Print(v, func(w io.Writer) {
+				console.Say(w, "clusterctl %v\n", v.Version)
+				console.Say(w, "rules      %d\n", v.Rules)
+				console.Say(w, "built by   %s for %s/%s\n", v.Go, runtime.GOOS, runtime.GOARCH)
+			})
+		}}
+}

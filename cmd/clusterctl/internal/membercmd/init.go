@@ -1,0 +1,227 @@
+package membercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"quorate/agent/backup"
+	"quorate/agent/enroll"
+	"quorate/agent/identity"
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/lint"
+	"quorate/internal/console"
+	"quorate/internal/pulse"
+	"quorate/internal/textfile"
+	"quorate/node/host/statedir"
+)
+
+// startHint is the next step after init and join.
+const startHint = "start clusterd if it is not running:  systemctl enable --now clusterd"
+
+// chooseStateDir returns the directory that init and join write to: --state-dir, or else that of a waiting
+// clusterd. After writing it, call next for the text that tells the user what to do.
+func chooseStateDir(c *cli.Session, cmd *cobra.Command, asked string) (dir string, next func() string) {
+	inUse := api.StateDirInUse(c.Socket)
+	abs, err := filepath.Abs(asked)
+	switch {
+	case inUse == "":
+		return asked, func() string { return startHint }
+	case !cmd.Flags().Changed("state-dir") || err == nil && abs == inUse:
+		return inUse, func() string { return awaitDaemon(cmd.Context(), c) }
+	}
+	return asked, func() string {
+		return fmt.Sprintf("the running clusterd uses the state directory %s: stop clusterd, and start it "+
+			"with --state-dir %s", inUse, asked)
+	}
+}
+
+// awaitDaemon waits until the local clusterd responds as a member. The package has already started it, so
+// "systemctl start" returns at once, and a script's next command would come too early.
+func awaitDaemon(ctx context.Context, c *cli.Session) string {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, cli.DefaultTimeout))
+	defer cancel()
+	cl := api.NewClient(c.Socket)
+	defer cl.Close()
+	for pulse.Sleep(ctx, 100*time.Millisecond) {
+		if _, err := cl.Node(ctx); err == nil {
+			return "clusterd has loaded the new state and is running"
+		}
+	}
+	return "clusterd does not answer yet; check its log:  journalctl -u clusterd"
+}
+
+func Init(c *cli.Session) *cobra.Command {
+	var f clusterFlags
+	cmd := &cobra.Command{
+		Use: "init --address IP[:PORT]", Short: "create a cluster with this host as its first director",
+		Args: console.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.opts.Address == "" {
+				return addressRequired("init", "10.0.0.1")
+			}
+			return createCluster(c, cmd, &f, nil)
+		},
+	}
+	cmd.Flags().StringVar(&f.opts.Cluster, "cluster", "quorate", "`name` of the cluster")
+	f.addFlags(cmd)
+	return cmd
+}
+
+// clusterFlags are the flags of the commands that create a cluster.
+type clusterFlags struct {
+	opts         enroll.InitOptions
+	etcd         etcdFlags
+	unrestricted bool
+}
+
+func (f *clusterFlags) addFlags(cmd *cobra.Command) {
+	hostFlags(cmd, &f.opts.Name, &f.opts.Address, &f.opts.StateDir)
+	f.etcd.add(cmd.Flags())
+	cmd.Flags().IntVar(&f.opts.Uses, "uses", 1, "number of additional directors that can join with the printed token")
+	cmd.Flags().BoolVar(&f.unrestricted, "unrestricted", false,
+		"do not create a script policy: pushed files can then run any program, so anyone who can push has "+
+			"root on every director")
+}
+
+// createCluster makes this host the first director of a new cluster. For a restore, open returns the
+// backup.
+func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open func() (*backup.Backup, error)) (err error) {
+	o := f.opts
+	if o.Etcd, err = etcdAccess(c, &f.etcd); err == nil && open != nil {
+		o.Backup, err = open()
+	}
+	if err != nil {
+		return err
+	}
+	o.Address, o.Now, o.Policy = identity.WithPort(o.Address), time.Now(), !f.unrestricted
+	var next func() string
+	o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
+	res, err := enroll.Init(o)
+	if err != nil {
+		return err
+	}
+	var plan *backup.Plan
+	if o.Backup != nil {
+		plan = new(o.Backup.Plan(o.Now))
+		showRestored(c, o.Backup, plan, res.Unfit)
+	}
+	return showCreated(c, res, o, next(), plan)
+}
+
+func addressRequired(command, example string) error {
+	return console.Usagef("%s: --address is required: the address at which other directors reach this host, "+
+		"for example %s:%s", command, example, identity.DefaultPort)
+}
+
+// hostFlags adds the flags that describe this host as a director.
+func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
+	f := cmd.Flags()
+	f.StringVar(name, "name", lint.ShortHost(),
+		"`name` of this director, as used in @NAME lines (default: the host name up to the first dot)")
+	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
+	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other members reach this host")
+	f.StringVar(stateDir, "state-dir", statedir.Default,
+		"`path` of the state directory for the key and the store; if clusterd is already running, its "+
+			"directory is the default")
+}
+
+// showCreated describes the new cluster, and how the next director joins.
+func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, next string, plan *backup.Plan) error {
+	id := res.Identity
+	return c.Print(struct {
+		Cluster      api.ClusterInfo `json:"cluster"`
+		Name         string          `json:"name"`
+		Address      string          `json:"address"`
+		StateDir     string          `json:"state_dir"`
+		Token        string          `json:"token"`
+		TokenExpires time.Time       `json:"token_expires"`
+		*backup.Plan                 // only after a restore
+	}{id.Cluster, id.Name, id.Address, o.StateDir, res.Token, res.Expires, plan}, func(w io.Writer) {
+		console.Say(w, "cluster %s: this host is %s at %s (state in %s)\n\n", id.Cluster.Name,
+			id.Name, id.Address, o.StateDir)
+		if o.Policy {
+			console.Say(w, "%s lists the programs that pushed files may run; each director has its own "+
+				"copy\n", statedir.PolicyPath(o.StateDir))
+		}
+		console.Say(w, "%s\n", next)
+		whom := "the next director"
+		if o.Uses > 1 {
+			whom = fmt.Sprintf("each of %d more directors", o.Uses)
+		}
+		console.Say(w, "on %s:\n", whom)
+		port := ""
+		if _, p, err := net.SplitHostPort(id.Address); err == nil && p != identity.DefaultPort {
+			port = ":" + p
+		}
+		console.Say(w, "  clusterctl join --name NAME --address IP%v\n", port)
+		console.Say(w, "enter this token when asked (valid until %s):\n  %s\n",
+			res.Expires.Format("2006-01-02 15:04 UTC"), res.Token)
+		console.Say(w, "to add another director: clusterctl token create\n")
+	})
+}
+
+func Join(c *cli.Session) *cobra.Command {
+	var o enroll.JoinOptions
+	cmd := &cobra.Command{
+		Use: "join --address IP[:PORT]", Short: "add this host to an existing cluster",
+		Args: cobra.MaximumNArgs(1),
+		Long: `Add this host to an existing cluster. The join token is read from standard
+input. Both "clusterctl init" and "clusterctl token create" print a token.
+
+You can also pass the token as an argument. Every user on this host can then see
+it while the command runs, and could use it first to join as a director.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if o.Address == "" {
+				return addressRequired("join", "10.0.0.2")
+			}
+			token := strings.Join(args, "")
+			if token == "" || token == "-" {
+				console.Say(c.Err, "join token: ")
+				line, err := textfile.ReadLine(io.LimitReader(c.In, 16<<10))
+				if err != nil && line == "" {
+					return console.Usagef("join: no token on standard input")
+				}
+				token = line
+			}
+			o.Token, o.Address, o.Now, o.Timeout = token, identity.WithPort(o.Address), time.Now,
+				cmp.Or(c.Timeout, cli.DefaultTimeout)
+			var next func() string
+			o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
+			var lacks []string
+			o.Lacks = func(rules []string) { lacks = rules }
+			id, err := enroll.Join(cmd.Context(), o)
+			if err != nil {
+				return err
+			}
+			then := next()
+			return c.Print(map[string]any{"cluster": id.Cluster, "name": id.Name, "address": id.Address,
+				"state_dir": o.StateDir, "members": id.Roster.Members, "policy_lacks": lacks}, func(w io.Writer) {
+				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
+					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
+				if len(lacks) > 0 {
+					console.Say(w, "this host's script policy is stricter than the policy of the director that "+
+						"handled the join. Add these lines to %s, or pushes will be refused:\n",
+						statedir.PolicyPath(o.StateDir))
+				}
+				for _, rule := range lacks {
+					console.Say(w, "  %s\n", console.Clean(rule))
+				}
+				console.Say(w, "%s\n", then)
+			})
+		},
+	}
+	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
+	cmd.Flags().BoolVar(&o.Witness, "witness", false,
+		"join as a witness, the third vote for two directors; a witness runs no VRRP or health checks and "+
+			"receives no pushes")
+	return cmd
+}

@@ -1,0 +1,72 @@
+package membercmd
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/internal/console"
+)
+
+func Recover(c *cli.Session) *cobra.Command {
+	var lost []string
+	var yes bool
+	cmd := &cobra.Command{Use: "recover --lost NAME,…",
+		Short: "continue with one director after permanent loss of the majority", Args: console.NoArgs,
+		Long: `Make this director the only member of the cluster, keeping all of its data.
+Without cluster quorum you cannot push or remove members, so use this command
+when the other directors will never return. VIPs, health checks and IPVS are not
+affected.
+
+Run it on one director only, then join the other hosts again.
+
+recover cannot detect a running backup behind a blocked port. It therefore shows
+what it knows about each lost member and asks for confirmation. If a lost member
+does return, it still belongs to the old cluster. "clusterctl status" reports
+this on both sides and says what to do.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
+			res, err := cl.Recover(ctx, lost, yes)
+			if err == nil && !yes {
+				if err = confirmRecovery(c, res); err == nil {
+					res, err = cl.Recover(ctx, lost, true)
+				}
+			}
+			if err != nil {
+				return err
+			}
+			return c.Print(res, func(w io.Writer) {
+				console.Say(w, "%s continues as the only member, with generation %d; dropped: %s\n", res.Name,
+					res.Generation, strings.Join(res.Lost, ", "))
+				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
+			})
+		}}
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation that the members are permanently lost")
+	cmd.Flags().StringSliceVar(&lost, "lost", nil,
+		"comma-separated `names` of all other members, which are removed")
+	return cmd
+}
+
+// confirmRecovery shows what is known about the lost members and asks for confirmation. A member that is
+// still running would continue as a separate cluster.
+func confirmRecovery(c *cli.Session, res *api.RecoverResult) error {
+	what := fmt.Sprintf("%s would continue without %s", res.Name, strings.Join(res.Lost, ", "))
+	if !c.TTY || c.Output != "table" {
+		return &api.Error{Code: api.CodeUsage, Message: what + ": " +
+			console.Clean(strings.Join(res.Known, " | ")),
+			Hint: fmt.Sprintf("nothing was changed; check each of those members. If they are "+
+				"permanently lost: clusterctl recover --lost %s --yes",
+				shellescape.Quote(strings.Join(res.Lost, ",")))}
+	}
+	for _, l := range res.Known {
+		console.Say(c.Err, "%s\n", console.Clean(l))
+	}
+	return c.Ask(what + ". If any of them is still running, it stays in the old cluster. Are they " +
+		"permanently lost?")
+}

@@ -1,0 +1,2 @@
+// Package overridecmd implements the administrative overrides: drain, undrain, failover and rs.
+package overridecmd

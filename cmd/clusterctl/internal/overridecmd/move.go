@@ -1,0 +1,244 @@
+package overridecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/api/health"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/sourcenat"
+	"quorate/internal/console"
+	"quorate/node/directors"
+)
+
+// moveFlags are the flags of the overrides that move VIPs.
+type moveFlags struct {
+	req api.MoveRequest
+	yes bool
+}
+
+func (m *moveFlags) add(cmd *cobra.Command) {
+	reasonFlags(cmd, &m.req.Why, `reason for the move, shown by "clusterctl status" and "clusterctl why"`)
+	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "end the override automatically after this time")
+	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask for confirmation before VIPs move")
+}
+
+// reasonFlags adds both spellings of the flag that gives the reason for an override.
+func reasonFlags(cmd *cobra.Command, reason *string, usage string) {
+	cmd.Flags().StringVarP(reason, "message", "m", "", usage)
+	cmd.Flags().StringVar(reason, "why", "", "same as --message")
+}
+
+// acceptYes adds --yes to a command that never asks, so that a script can pass the same flags to a
+// command and to the one that undoes it.
+func acceptYes(cmd *cobra.Command) {
+	cmd.Flags().Bool("yes", false, "has no effect: this command never asks for confirmation")
+}
+
+func Drain(c *cli.Session) *cobra.Command {
+	var m moveFlags
+	cmd := &cobra.Command{
+		Use: "drain NODE", Short: "move all VIPs off a director for maintenance",
+		Args: console.OneArg("NODE"), ValidArgsFunction: c.CompleteArg(cli.MemberNames),
+		Long: `Put a director into maintenance mode. The next director in priority order takes
+over its VIPs. The drained director serves them until then, so they stay
+reachable, and its other functions keep running.
+
+The drain lasts until undrain and survives restarts. A drained director takes a
+VIP only if no other director is available. In VRRP terms, it sends priority 0
+when it releases a VIP, and then uses priority 1.`,
+		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m.req.Node = args[0]
+			return move(cmd.Context(), c, &m, func(until string) string {
+				undo := "clusterctl undrain " + shellescape.Quote(args[0])
+				if until != "" {
+					return fmt.Sprintf("%s is drained until %s; to undo earlier: %s", args[0], until, undo)
+				}
+				return fmt.Sprintf("%s is drained; to undo: %s", args[0], undo)
+			})
+		},
+	}
+	m.add(cmd)
+	cmd.Flags().BoolVar(&m.req.Force, "force", false,
+		"drain even if no other director appears able to take over the VIPs")
+	return cmd
+}
+
+func Undrain(c *cli.Session) *cobra.Command {
+	var m moveFlags
+	cmd := &cobra.Command{
+		Use: "undrain NODE", Short: "return a drained director to service", Args: console.OneArg("NODE"),
+		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
+		Long: `End maintenance mode and restore the director's configured priorities. The
+director takes a VIP back if it has the highest priority and preemption is
+allowed.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m.req.Node, m.req.Undo = args[0], true
+			return move(cmd.Context(), c, &m, func(string) string { return args[0] + " is no longer drained" })
+		},
+	}
+	acceptYes(cmd)
+	return cmd
+}
+
+func Failover(c *cli.Session) *cobra.Command {
+	var m moveFlags
+	cmd := &cobra.Command{
+		Use:   "failover VIP|INSTANCE",
+		Short: "move a VIP, with its instance and sync group, to another director",
+		Args:  console.OneArg("VIP, instance or sync group"), ValidArgsFunction: c.CompleteArg(cli.InstanceNames),
+		Long: `Move a VIP to another director immediately, together with the rest of its
+instance and sync group. The new owner gets a priority above all others.
+
+This administrative override lasts until you run "failover --undo", the --for
+time expires, or the new owner loses the VIP. The configured priorities then
+apply again.`,
+		Example: "  clusterctl failover 192.0.2.80 --to d2\n  clusterctl failover --undo 192.0.2.80",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			m.req.Instance = args[0]
+			return move(cmd.Context(), c, &m, func(until string) string {
+				if m.req.Undo {
+					return "the configured priorities apply again"
+				}
+				if until != "" {
+					until += ", until "
+				}
+				return "the override lasts until " + until + "you run clusterctl failover --undo " +
+					shellescape.Quote(args[0]) + ", or until the new owner loses the VIP"
+			})
+		},
+	}
+	m.add(cmd)
+	cmd.Flags().StringVar(&m.req.Node, "to", "",
+		"`name` of the new owner (default: the next director in priority order)")
+	cmd.Flags().BoolVar(&m.req.Undo, "undo", false, "end the override that moved the VIP")
+	c.CompleteFlag(cmd, "to", cli.MemberNames)
+	return cmd
+}
+
+// moveResult is what -o json prints.
+type moveResult struct {
+	api.MoveAnswer
+	Seconds float64 `json:"seconds"`
+}
+
+// move previews an override, asks for confirmation, sets it and waits for the new owners. summary returns
+// the last line of the output, given the time at which the override expires, or "" if it does not.
+func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until string) string) error {
+	ctx, cl, done := c.Client(ctx, cli.DefaultTimeout)
+	defer done()
+	m.req.By, m.req.DryRun = cli.Author(), true
+	plan, err := cl.Move(ctx, m.req)
+	if err != nil {
+		return err
+	}
+	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // confirming an override also confirms its undo
+		effects := append(moveLines(plan.Moves), sourcenat.List(plan.SourceNAT).Lines()...)
+		if err := c.Confirm(strings.Join(effects, "; "), "Continue?", "add --yes"); err != nil {
+			return err
+		}
+	}
+	m.req.DryRun = false
+	began := time.Now()
+	answer, err := cl.Move(ctx, m.req)
+	if err != nil {
+		return err
+	}
+	until := ""
+	if !answer.Until.IsZero() {
+		until = answer.Until.UTC().Format(time.DateTime) + " UTC"
+	}
+	missing := func(st *health.Status) string {
+		return pendingMove(st, answer.Moves, m.req.Instance != "" || m.req.Undo)
+	}
+	late := ""
+	if m.req.Undo { // a preempt_delay may postpone the return for a long time
+		late, err = awaitReturn(ctx, cl, missing)
+	} else {
+		err = cli.Await(ctx, cl, missing)
+	}
+	if err != nil {
+		return err
+	}
+	took := time.Since(began)
+	return c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
+		for _, line := range moveLines(answer.Moves) {
+			console.Say(w, "%s\n", console.Clean(line))
+		}
+		for _, l := range answer.Late {
+			console.Say(w, "some clients may have lost their connections: %s\n", console.Clean(l))
+		}
+		broken := sourcenat.List(answer.SourceNAT)
+		broken.Show(w)
+		switch {
+		case late != "":
+			console.Say(w, "still pending: %s; any preempt_delay starts now\n", console.Clean(late))
+		case broken.Certain():
+			console.Say(w, "moved after %.1f s, but clients of these virtual servers must reconnect\n",
+				took.Seconds())
+		case len(answer.Moves) > 0:
+			console.Say(w, "done after %.1f s\n", took.Seconds())
+		}
+		console.Say(w, "%s\n", console.Clean(summary(until)))
+	})
+}
+
+// returnTimeout is longer than an election with the usual advert intervals.
+const returnTimeout = 10 * time.Second
+
+// awaitReturn waits for VIPs to move back. late describes one that has not after returnTimeout.
+func awaitReturn(ctx context.Context, cl *api.Client, missing func(*health.Status) string) (late string,
+	err error) {
+	ctx, cancel := context.WithTimeout(ctx, returnTimeout)
+	defer cancel()
+	err = cli.Await(ctx, cl, func(st *health.Status) string {
+		late = missing(st)
+		return late
+	})
+	if late != "" && ctx.Err() == context.DeadlineExceeded {
+		err = nil
+	}
+	return late, err
+}
+
+func moveLines(list []directors.Move) (lines []string) {
+	for _, m := range list {
+		line := fmt.Sprintf("%s (%s) moves from %s to %s", console.Name(m.Instance),
+			strings.Join(m.VIPs, ", "), m.From, cmp.Or(m.To, "the next director"))
+		if m.Back {
+			line += fmt.Sprintf(", and back when the override ends, because %s has the higher priority", m.From)
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// pendingMove describes a VIP that has not moved yet, or returns "". The new owner must match only if
+// named is set: after a drain, the fastest router takes over, and that may be a keepalived.
+func pendingMove(st *health.Status, moves []directors.Move, named bool) string {
+	for _, m := range moves {
+		for _, l := range st.VIPs {
+			one := len(l.Owners) == 1 || l.Owner == "" && l.Heard != ""
+			if l.Instance == m.Instance && (!one || l.Owner == m.From || named && l.Owner != m.To) {
+				text := fmt.Sprintf("%s (%s) is on %s", console.Name(m.Instance), l.VIP,
+					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "no director"))
+				for _, p := range st.Problems { // for example, an override that cannot be saved is not applied
+					if p.Subject == l.Owner && l.Owner != "" && p.Verdict != health.Healthy {
+						return text + ", and " + l.Owner + " has a problem: " + console.Clean(p.Text)
+					}
+				}
+				return text
+			}
+		}
+	}
+	return ""
+}

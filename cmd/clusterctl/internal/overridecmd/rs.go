@@ -1,0 +1,95 @@
+package overridecmd
+
+import (
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/internal/console"
+	nodes "quorate/node"
+)
+
+func RS(c *cli.Session) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rs", Short: "drain, disable, restore or reweight a real server",
+		Long: `Set an administrative override for a real server, regardless of its health
+checks. The override applies on all directors and survives restarts and pushes,
+until "rs ready" clears it. status shows who set it and why.
+
+SERVER is an address and port such as 10.0.0.11:80, or 10.0.0.11 for all ports.
+SERVICE is an address and port such as 192.0.2.80:80, or a name shown by status.
+Without SERVICE, the override applies to every service that uses the server.`,
+		Example: "  clusterctl rs drain 192.0.2.81 --why 'kernel update'\n  clusterctl rs ready 192.0.2.81\n  clusterctl rs weight 192.0.2.80:80 192.0.2.81:80 5",
+	}
+	cmd.AddCommand(
+		serverOverrideCmd(c, "drain", "stop new connections; remove the server when idle or after 15 min"),
+		serverOverrideCmd(c, "maint", "remove the server from IPVS immediately (maintenance mode)"),
+		serverOverrideCmd(c, "ready", "clear the override and return to normal operation"),
+		serverOverrideCmd(c, "weight", "override the configured or health-check weight"))
+	return cmd
+}
+
+func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
+	var why string
+	var yes bool
+	words := "[SERVICE] SERVER"
+	most := 2
+	if mode == "weight" {
+		words, most = words+" NUMBER", 3
+	}
+	cmd := &cobra.Command{
+		Use: mode + " " + words, Short: short,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) < most-1 || len(args) > most {
+				return console.Usagef("%s: expected %s", cmd.CommandPath(), words)
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			o := nodes.ServerOrder{Mode: mode, Why: why, By: cli.Author()}
+			if mode == "weight" {
+				n, err := strconv.Atoi(args[len(args)-1])
+				if err != nil {
+					return console.Usagef("%q is not a valid weight", console.Clean(args[len(args)-1]))
+				}
+				o.Mode, o.Weight = "ready", &n
+				args = args[:len(args)-1]
+			}
+			o.Server = args[len(args)-1]
+			if len(args) == 2 {
+				o.Service = args[0]
+			}
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
+			// If the preview fails, the override is still set.
+			before, _ := cl.Services(ctx, api.ServicesRequest{ServiceQuery: nodes.ServiceQuery{Match: o.Server}})
+			if before != nil && o.TakesOut() && !yes {
+				if lost := api.LoseQuorum(before.Services, o); len(lost) > 0 {
+					if err := c.Confirm(strings.Join(lost, "; "), "Continue?", "add --yes"); err != nil {
+						return err
+					}
+				}
+			}
+			covered, err := cl.Order(ctx, o)
+			if err != nil {
+				return err
+			}
+			return c.Print(map[string]any{"servers": covered}, func(w io.Writer) {
+				for _, s := range covered {
+					console.Say(w, "%s: %s\n", s, strings.TrimSuffix(mode+" "+why, " "))
+				}
+			})
+		},
+	}
+	reasonFlags(cmd, &why, "reason, shown by status")
+	if mode == "ready" {
+		acceptYes(cmd)
+	} else {
+		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if a service loses its quorum")
+	}
+	return cmd
+}

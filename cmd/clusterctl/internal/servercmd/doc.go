@@ -1,0 +1,2 @@
+// Package servercmd implements the realserver command, which runs on hosts without a clusterd.
+package servercmd

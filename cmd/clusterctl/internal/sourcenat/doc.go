@@ -1,0 +1,2 @@
+// Package sourcenat reports source NAT rules that break connections when a VIP moves.
+package sourcenat

@@ -1,0 +1,131 @@
+package statuscmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/api/live"
+	"quorate/api/why"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/internal/console"
+	"quorate/node"
+)
+
+func Why(c *cli.Session) *cobra.Command {
+	var since console.Since
+	var before time.Duration
+	cmd := &cobra.Command{
+		Use:   "why [INSTANCE|GROUP|VIP|SERVICE|SERVER]",
+		Short: "explain the last failover or service failure",
+		Args:  console.OneArgAtMost("instance, group, VIP, service or real server"),
+		Long: `Find the last move of a VIP in the journals of all directors, and trace it back
+to its root cause. Without an argument, explain the most recent move of any VIP.
+
+For a service (such as 192.0.2.80:443, or the name of its group), explain the
+last loss of service quorum or, if there was none, the last real server failure.
+
+Each event has a cause number, which it shares with all events that it triggered
+on that director. The number appears in the journal, and in the log as cause=N.`,
+		ValidArgsFunction: c.CompleteArg(cli.InstanceNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
+			s, es, err := live.Why(ctx, cl, strings.Join(args, ""), since.Time(time.Now()), before)
+			if err != nil {
+				if es != nil {
+					warnMissingJournals(c, es)
+				}
+				return err
+			}
+			return c.Print(s, func(w io.Writer) { showStory(w, s) })
+		},
+	}
+	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
+		"search since this long ago, or since a UTC time")
+	console.DurationVar(cmd.Flags(), &before, "before", 10*time.Second,
+		"also show events from this long before the move")
+	return cmd
+}
+
+func showStory(w io.Writer, s *why.Story) {
+	t := s.Transition
+	at := t.Time.UTC().Format("2006-01-02 15:04:05.000 UTC")
+	switch {
+	case t.Event.Subject() != "vrrp":
+		what := map[node.EventKind]string{node.EventQuorumLost: "lost service quorum",
+			node.EventCheckDown: "lost a real server"}[t.Event]
+		until := "and has not recovered"
+		if s.Ended != nil {
+			until = "and recovered after " + api.Ago(s.Ended.Time.Sub(t.Time))
+		}
+		console.Say(w, "%s %s on %s at %s, %s\nbecause     %s\n", console.Name(t.Instance), what, t.Node, at,
+			until, console.Clean(s.Because))
+		showEvidence(w, s)
+		return
+	case t.To == "MASTER" && s.From == t.Node:
+		console.Say(w, "%s returned to %s at %s; no other director remained owner in between\n",
+			console.Name(t.Instance), t.Node, at)
+	case t.To == "MASTER" && s.From != "":
+		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
+	case s.Stayed != "":
+		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
+			s.Stayed, t.Node, at)
+	case why.GaveWay(t):
+		console.Say(w, "%s was released by %s at %s after that director received adverts from another "+
+			"owner\n", console.Name(t.Instance), t.Node, at)
+	case t.From == "MASTER" && s.Silent > 0:
+		console.Say(w, "%s was released by %s at %s; the current owner is unknown because %s not answer\n",
+			console.Name(t.Instance), t.Node, at, map[bool]string{true: "another director does",
+				false: fmt.Sprintf("%d directors do", s.Silent)}[s.Silent == 1])
+	case t.From == "MASTER":
+		console.Say(w, "%s lost its owner %s at %s, and no director has taken over\n", console.Name(t.Instance),
+			t.Node, at)
+	default:
+		console.Say(w, "%s became %s on %s at %s\n", console.Name(t.Instance), t.To, t.Node, at)
+	}
+	console.Say(w, "because     %s\n", console.Clean(s.Because))
+	console.Say(w, "transition  %s: %s -> %s, %s%s\n", t.Node, t.From, t.To, t.Reason,
+		cli.Suffix(console.Clean(t.Detail)))
+	if s.Called != "" {
+		console.Say(w, "name        the instance was named %s at the time\n", console.Name(s.Called))
+	}
+	if u := s.Undone; u != nil {
+		console.Say(w, "earlier     moved from %s to %s at %s, because %s\n", u.From, u.Transition.Node,
+			u.Transition.Time.UTC().Format("15:04:05.000"), console.Clean(u.Because))
+	}
+	showEvidence(w, s)
+}
+
+func showEvidence(w io.Writer, s *why.Story) {
+	for _, part := range []struct {
+		title string
+		list  []string
+		by    string
+	}{{"ruled out", s.RuledOut, ", "}, {"not checked", s.Unseen, "\n            "}} {
+		if len(part.list) > 0 {
+			console.Say(w, "%-12s%s\n", part.title, console.Clean(strings.Join(part.list, part.by)))
+		}
+	}
+	console.Say(w, "cause %d: %s\n", s.Transition.Cause, cmp.Or(console.Clean(s.Transition.Trigger), "unknown"))
+	for _, part := range []struct {
+		title string
+		list  []node.Entry
+	}{{"preceding events", s.Before}, {"events with the same cause", s.Same}} {
+		if len(part.list) == 0 {
+			continue
+		}
+		console.Say(w, "\n%s:\n", part.title)
+		tw := console.Table(w)
+		for _, e := range part.list {
+			console.Say(tw, "  %s\t%s\t%d\t%s\t%s\t%s\n", e.Time.UTC().Format("15:04:05.000"), e.Node,
+				e.Cause, console.Name(e.Instance), e.Event, console.Clean(entryText(e)))
+		}
+		_ = tw.Flush()
+	}
+}
