@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"net/netip"
 	"os"
@@ -26,6 +27,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// The scripts mostly wait for elections and push watches, so run more of them than there are CPUs.
+	_ = flag.Set("test.parallel", "10")
 	testscript.Main(m, map[string]func(){"clusterctl": func() { os.Exit(realMain()) },
 		"listening": listening})
 }
@@ -41,6 +44,7 @@ func TestMain(m *testing.M) {
 //
 // ADDR1 … ADDR4 are free addresses on loopback, DOCS is the directory of the manual.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, testscript.Params{
 		Dir:   "testdata/script",
 		Setup: setup,
@@ -102,6 +106,9 @@ func setup(e *testscript.Env) error {
 
 func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
 	l := ts.Value(key{}).(*workers)
+	if testing.Short() {
+		l.t.Skip("runs a cluster in real time")
+	}
 	name := args[0]
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &director{cancel: cancel, done: make(chan error, 1), checker: newWorker("checker")}

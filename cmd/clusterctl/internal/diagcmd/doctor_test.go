@@ -14,6 +14,9 @@ import (
 
 // A clusterd that hangs does not hold up the search for what is wrong with its host.
 func TestDoctorDoesNotWait(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a timeout")
+	}
 	t.Parallel()
 	c := &cli.Session{Socket: filepath.Join(t.TempDir(), "ctl.sock")}
 	l, err := net.Listen("unix", c.Socket)
