@@ -13,19 +13,20 @@ import (
 	"syscall"
 	"time"
 
+	"quorate/internal/scriptpolicy"
 	"quorate/node/host"
 	"quorate/node/host/clock"
-	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
+
 
 // clusterWorker is what the parent does for the cluster worker, which speaks with the whole network
 // and therefore is not root if the host has a user for it: it opens the control socket, lets the
 // group use that which root has named, and gives the worker what is its own in the state directory.
 type clusterWorker struct {
 	stateDir, runDir, program string
-	policy                    *notify.Policy
+	policy                    *scriptpolicy.Policy
 	log                       *slog.Logger
 
 	mu    sync.Mutex

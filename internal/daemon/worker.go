@@ -15,6 +15,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/procs"
+	"quorate/internal/scriptpolicy"
 	"quorate/node/host"
 	"quorate/node/host/conffile"
 	"quorate/node/host/generations"
@@ -24,6 +25,7 @@ import (
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
+
 
 // workerStatus is how a worker ends: the parent must be able to tell what it chose from a crash.
 func workerStatus(err error) error {
@@ -58,7 +60,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		return err
 	}
 	var gens *generations.Dir
-	var policy *notify.Policy              // what root of this host has written itself may do everything
+	var policy *scriptpolicy.Policy              // what root of this host has written itself may do everything
 	quiet := slog.New(slog.DiscardHandler) // for what another worker says as well
 	said, findings := log, log
 	if once {

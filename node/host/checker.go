@@ -15,11 +15,13 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/ipvs"
 	"quorate/node"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
 	"quorate/node/host/generations"
+	"quorate/node/host/internal/spawn"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/notify"
 	"quorate/node/host/numbers"
@@ -396,10 +398,10 @@ func (s *services) probe(a node.RunProbe) {
 
 // Prober makes single attempts of checks as the checker worker does, with the script users of a
 // configuration, as far as the policy allows. End it with close.
-func Prober(g config.Global, p *notify.Policy) (run func(context.Context,
+func Prober(g config.Global, p *scriptpolicy.Policy) (run func(context.Context,
 	*config.Check) checker.Result, end func()) {
 	s := notify.NewScripts(slog.New(slog.DiscardHandler), func(node.ScriptResult) {})
-	s.SetIdentity(notify.IdentityOf(g))
+	s.SetIdentity(spawn.IdentityOf(g))
 	s.Spawn.Policy = p
 	return func(ctx context.Context, c *config.Check) checker.Result {
 		return attempt(ctx, s, p, c)
@@ -407,11 +409,11 @@ func Prober(g config.Global, p *notify.Policy) (run func(context.Context,
 }
 
 // isPlain says whether a check can go with many others, which ask no policy.
-func isPlain(c *config.Check) bool { return probe.Fits(c) && !notify.TellsSecrets(c.ConnectIP.V) }
+func isPlain(c *config.Check) bool { return probe.Fits(c) && !scriptpolicy.IsMetadata(c.ConnectIP.V) }
 
 // attempt runs a check. One whose files or address the policy does not let it read or ask is left
 // out, and changes nothing.
-func attempt(ctx context.Context, s *notify.Scripts, p *notify.Policy, c *config.Check) checker.Result {
+func attempt(ctx context.Context, s *notify.Scripts, p *scriptpolicy.Policy, c *config.Check) checker.Result {
 	err := p.Checks(c.ConnectIP.V)
 	if c.HTTP != nil && c.HTTP.TLS != nil {
 		for _, f := range c.HTTP.TLS.Read() {
@@ -422,7 +424,7 @@ func attempt(ctx context.Context, s *notify.Scripts, p *notify.Policy, c *config
 		}
 	}
 	if err != nil {
-		return checker.Result{OK: true, Skipped: true, Silent: true, Detail: notify.Lacking(err).Error()}
+		return checker.Result{OK: true, Skipped: true, Silent: true, Detail: scriptpolicy.WithRemedy(err).Error()}
 	}
 	return probe.Run(ctx, probe.Host{Run: s.Run}, c)
 }

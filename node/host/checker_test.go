@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/ipvs"
 	"quorate/ipvs/ipvstest"
 	"quorate/ipvs/kernel"
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
-	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
@@ -404,7 +404,7 @@ func TestChecksOfTheCloud(t *testing.T) {
 	if ds.HasErrors() {
 		t.Fatal(ds)
 	}
-	run, end := Prober(cfg.Global, notify.NewPolicy(path))
+	run, end := Prober(cfg.Global, scriptpolicy.New(path))
 	defer end()
 	c := cfg.VirtualServers[0].RealServers[0].Checks[0]
 	r := run(t.Context(), c)

@@ -12,24 +12,24 @@ import (
 
 	"quorate/config"
 	"quorate/node"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/nft"
 )
 
 // fence implements node.ArmFence and node.Heartbeat, and owns the tables that leaseFence uses too.
 // Transactions run beside the event loop, because another nftables client can block them.
 type fence struct {
-	kernel *rtnetlink.Fence // nil: this process may not open its sockets
-	want   rtnetlink.FenceSpec
+	kernel *nft.Fence // nil: this process may not open its sockets
+	want   nft.FenceSpec
 	needed bool // the configuration fences an instance
 	ipv6   bool // want has an IPv6 VIP
 	known  bool // the machine has said which VIPs it holds
 	dirty  bool // want has to be applied
 	lease  leaseFence
 
-	requests chan *rtnetlink.FenceSpec // nil removes the tables
-	idle     chan struct{}             // closed when the last request is done
-	busy     bool                      // a request is under way
-	applied  *rtnetlink.FenceSpec      // nil: no tables
+	requests chan *nft.FenceSpec // nil removes the tables
+	idle     chan struct{}       // closed when the last request is done
+	busy     bool                // a request is under way
+	applied  *nft.FenceSpec      // nil: no tables
 
 	lacks  bool      // the kernel refuses the tables
 	said   bool      // lacks, as the machine knows it
@@ -39,7 +39,7 @@ type fence struct {
 
 // fenceApplied is the result of a request.
 type fenceApplied struct {
-	spec *rtnetlink.FenceSpec
+	spec *nft.FenceSpec
 	err  error
 }
 
@@ -51,7 +51,7 @@ const fenceRetry = time.Minute
 func GiveGrace(_, _ string) {}
 
 func (f *fence) open(log *slog.Logger) {
-	kernel, err := rtnetlink.OpenFence()
+	kernel, err := nft.OpenFence()
 	if err != nil {
 		f.fail(log, err)
 		return
@@ -69,7 +69,7 @@ func (f *fence) fail(log *slog.Logger, err error) {
 
 // configure takes the lifetimes that a configuration needs.
 func (f *fence) configure(c *config.Config, clustered bool) {
-	next := rtnetlink.FenceSpec{VIPs: f.want.VIPs, Heartbeat: node.HeartbeatLife(c)}
+	next := nft.FenceSpec{VIPs: f.want.VIPs, Heartbeat: node.HeartbeatLife(c)}
 	if clustered {
 		next.Lifetimes = leaseLifetimes(c)
 	}
@@ -95,7 +95,7 @@ func (f *fence) check(e *elector, err error) {
 	switch {
 	case err == nil || f.applied == nil || f.busy:
 	case passing(err) && !errors.Is(err, unix.ENETDOWN): // the next packet follows soon
-	case errors.Is(err, rtnetlink.ErrNoFence):
+	case errors.Is(err, nft.ErrNoFence):
 		f.gone, f.dirty = f.gone || !f.dirty, true
 	default: // without heartbeats the tables could silence a running daemon
 		f.fail(e.log, err)
@@ -125,9 +125,9 @@ func (f *fence) knowsLifetimes() bool {
 	return f.applied != nil && len(f.applied.Lifetimes) > 0 && slices.Equal(f.applied.Lifetimes, f.want.Lifetimes)
 }
 
-func (f *fence) request(e *elector, spec *rtnetlink.FenceSpec) {
+func (f *fence) request(e *elector, spec *nft.FenceSpec) {
 	if f.requests == nil {
-		f.requests, f.idle = make(chan *rtnetlink.FenceSpec, 1), make(chan struct{})
+		f.requests, f.idle = make(chan *nft.FenceSpec, 1), make(chan struct{})
 		go f.work(e.post)
 	}
 	f.busy = true
@@ -138,7 +138,7 @@ func (f *fence) work(post func(any)) {
 	defer close(f.idle)
 	for spec := range f.requests {
 		if spec == nil {
-			_ = rtnetlink.RemoveFence() // it fails only where there can be no tables
+			_ = nft.RemoveFence() // it fails only where there can be no tables
 			post(fenceApplied{})
 		} else {
 			post(fenceApplied{spec, f.kernel.Apply(*spec)})
@@ -161,7 +161,7 @@ func (f *fence) done(e *elector, r fenceApplied) {
 	if f.gone {
 		f.gone = false
 		e.Report(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "firewall",
-			Detail: "restored the nftables tables " + rtnetlink.FenceTable + ", which another program removed or replaced"})
+			Detail: "restored the nftables tables " + nft.FenceTable + ", which another program removed or replaced"})
 	}
 	f.heartbeat(e)
 	f.repeatLeases(e)
@@ -176,7 +176,7 @@ func (f *fence) close() {
 	if f.requests != nil {
 		close(f.requests)
 		<-f.idle
-		_ = rtnetlink.RemoveFence()
+		_ = nft.RemoveFence()
 	}
 	f.kernel.Close()
 }

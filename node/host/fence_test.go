@@ -20,7 +20,7 @@ import (
 	"quorate/internal/testenv"
 	"quorate/ipvs/kernel"
 	"quorate/node/host/hosttest"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/nft"
 )
 
 // ask samples who has an address, from the bridge.
@@ -70,7 +70,7 @@ func (d *director) namespace(t *testing.T) netns.NsHandle {
 func (d *director) awaitSet(t *testing.T, ns netns.NsHandle, family, set string) {
 	t.Helper()
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		out, _ := nftIn(ns, "list", "set", family, rtnetlink.FenceTable, set)
+		out, _ := nftIn(ns, "list", "set", family, nft.FenceTable, set)
 		return strings.Contains(out, "10.9.0.100")
 	}, d.log.String)
 }
@@ -248,7 +248,7 @@ func TestFenceFlushed(t *testing.T) {
 	br := hosttest.Bridge(t)
 	hosttest.AddIP(t, br, "10.9.0.9/24")
 	d := startDirector(t, "a", "10.9.0.1/24", fenceConf(t, t.TempDir(), 150))
-	nft := func(words ...string) string {
+	run := func(words ...string) string {
 		out, err := exec.Command("nsenter", append([]string{"-t", fmt.Sprint(d.cmd.Process.Pid), "-n", "nft"},
 			words...)...).CombinedOutput()
 		if err != nil {
@@ -257,13 +257,13 @@ func TestFenceFlushed(t *testing.T) {
 		return string(out)
 	}
 	fenced := func() bool {
-		out := nft("list", "set", "inet", rtnetlink.FenceTable, "held4")
+		out := run("list", "set", "inet", nft.FenceTable, "held4")
 		return strings.Contains(out, "10.9.0.100")
 	}
 	hosttest.Eventually(t, 10*time.Second, fenced, d.log.String)
 	s := ask(t, netip.MustParseAddr("10.9.0.100"), d.mac(t))
 	time.Sleep(200 * time.Millisecond)
-	nft("flush", "ruleset")
+	run("flush", "ruleset")
 	hosttest.Eventually(t, 5*time.Second, fenced, d.log.String)
 	hosttest.Eventually(t, 5*time.Second, func() bool {
 		return strings.Contains(d.log.String(), "which another program removed or replaced")
@@ -318,7 +318,7 @@ func TestFenceLeft(t *testing.T) {
 		c, err := nftables.New()
 		hosttest.Must(t, err)
 		found, err := c.GetSetElements(&nftables.Set{Name: "held4",
-			Table: &nftables.Table{Name: rtnetlink.FenceTable, Family: nftables.TableFamilyINet}})
+			Table: &nftables.Table{Name: nft.FenceTable, Family: nftables.TableFamilyINet}})
 		if err != nil {
 			return []string{"no table"}
 		}
@@ -350,14 +350,14 @@ func TestUnfenced(t *testing.T) {
 	}
 	v0, _ := hosttest.Cable(t)
 	hosttest.Must(t, netlink.LinkSetName(v0, "eth0"))
-	nft := exec.Command("nft", "-i")
-	in, err := nft.StdinPipe()
+	owner := exec.Command("nft", "-i")
+	in, err := owner.StdinPipe()
 	hosttest.Must(t, err)
-	nft.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	hosttest.Must(t, nft.Start())
-	t.Cleanup(func() { _ = nft.Process.Kill(); _ = nft.Wait() })
+	owner.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	hosttest.Must(t, owner.Start())
+	t.Cleanup(func() { _ = owner.Process.Kill(); _ = owner.Wait() })
 	for _, family := range []string{"arp", "inet"} {
-		_, err := fmt.Fprintf(in, "add table %s %s { flags owner; }\n", family, rtnetlink.FenceTable)
+		_, err := fmt.Fprintf(in, "add table %s %s { flags owner; }\n", family, nft.FenceTable)
 		hosttest.Must(t, err)
 	}
 	c, err := nftables.New()

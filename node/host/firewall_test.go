@@ -18,12 +18,13 @@ import (
 	"quorate/config"
 	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/nft"
 	"quorate/node/host/judge"
 	"quorate/node/host/rtnetlink"
 )
 
 // ownTable counts the tables of ours in the kernel.
-func ownTable(t *testing.T) bool { t.Helper(); return hasTable(t, rtnetlink.FirewallTable) }
+func ownTable(t *testing.T) bool { t.Helper(); return hasTable(t, nft.FirewallTable) }
 
 func hasTable(t *testing.T, name string) bool {
 	t.Helper()
@@ -220,16 +221,16 @@ func TestForeignTable(t *testing.T) {
 		return nil
 	}
 	vip := []netip.Addr{netip.MustParseAddr("10.9.0.100")}
-	q.Style(rtnetlink.TableStyleOf(e.Global), "")
+	q.Style(nft.TableStyleOf(e.Global), "")
 	q.Refuse(vip)
 	if err := result(); err == nil || !strings.Contains(err.Error(), "is left unchanged") {
 		t.Errorf("told %v", err)
 	}
-	q.Style(rtnetlink.TableStyleOf(config.Global{}), "") // the push is taken back
+	q.Style(nft.TableStyleOf(config.Global{}), "") // the push is taken back
 	if err := result(); err != nil || !ownTable(t) {
 		t.Errorf("own table: %v, %v", ownTable(t), err)
 	}
-	q.Style(rtnetlink.TableStyleOf(e.Global), "")
+	q.Style(nft.TableStyleOf(e.Global), "")
 	if err := result(); err == nil || !ownTable(t) {
 		t.Errorf("own table: %v, %v", ownTable(t), err)
 	}

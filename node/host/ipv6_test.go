@@ -24,7 +24,7 @@ import (
 
 	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/neigh"
 )
 
 const ipv6Conf = `vrrp_instance VI_6 {
@@ -123,7 +123,7 @@ func TestTwoIPv6Directors(t *testing.T) {
 			"2001:db8::100 was removed from eth0 by another program")
 	}, why)
 	thief := net.HardwareAddr{2, 0, 0, 0, 0, 0x66}
-	claim, err := rtnetlink.NeighbourFrame(thief, netip.MustParseAddr("2001:db8::100"), false)
+	claim, err := neigh.NeighbourFrame(thief, netip.MustParseAddr("2001:db8::100"), false)
 	hosttest.Must(t, err)
 	drain := make([]byte, 2000)
 	// once: the client's frames never pause that long

@@ -7,11 +7,11 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/conffile"
 	"quorate/node/host/generations"
-	"quorate/node/host/notify"
 )
 
 // keyError says that the file of a key of auth_hmac is of no use.
@@ -94,7 +94,7 @@ func (w *wallClock) news() node.WallClock {
 }
 
 // policyOf is that of pushed configurations; a worker without a cluster has none.
-func policyOf(gens *generations.Dir) *notify.Policy {
+func policyOf(gens *generations.Dir) *scriptpolicy.Policy {
 	if gens == nil {
 		return nil
 	}

@@ -13,12 +13,12 @@ import (
 
 	"quorate/cluster/flows"
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/ipvs/ipvstest"
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
-	"quorate/node/host/notify"
 	"quorate/node/host/supervisor"
 )
 
@@ -65,10 +65,10 @@ func FuzzClusterWorker(f *testing.F) {
 	}
 	log := &hosttest.LogBuffer{}
 	policy := filepath.Join(f.TempDir(), "policy")
-	if err := os.WriteFile(policy, []byte(notify.DefaultPolicy), 0o644); err != nil {
+	if err := os.WriteFile(policy, []byte(scriptpolicy.Default), 0o644); err != nil {
 		f.Fatal(err)
 	}
-	gens := &generations.Dir{Path: f.TempDir(), Policy: notify.NewPolicy(policy)}
+	gens := &generations.Dir{Path: f.TempDir(), Policy: scriptpolicy.New(policy)}
 	table := newTableQueue(log.Logger(), (&slowTable{m: ipvstest.New(nil)}).open, func(node.Event) {})
 	cfg, found := config.Parse("k", config.Files{"k": "global_defs {\n shared_checks 2\n}\n" +
 		fmt.Sprintf(instanceConf, "eth0", 1) + fmt.Sprintf(checkerConf, 80)}, config.Options{})

@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node"
+	"quorate/node/host/internal/spawn"
 	"quorate/node/host/notify"
 )
 
@@ -28,7 +30,7 @@ type outlets struct {
 	mails   bool // else the cluster worker of one director writes for all
 }
 
-func newOutlets(log *slog.Logger, policy *notify.Policy, trouble func(string, error),
+func newOutlets(log *slog.Logger, policy *scriptpolicy.Policy, trouble func(string, error),
 	post func(any)) outlets {
 	o := outlets{scripts: notify.NewScripts(log, func(r node.ScriptResult) { post(r) })}
 	o.scripts.Spawn.Policy = policy
@@ -42,7 +44,7 @@ func newOutlets(log *slog.Logger, policy *notify.Policy, trouble func(string, er
 // this worker writes to.
 func (o *outlets) configure(c *config.Config, cluster bool, pipes ...config.Fifo) {
 	g := c.Global
-	o.scripts.SetIdentity(notify.IdentityOf(g))
+	o.scripts.SetIdentity(spawn.IdentityOf(g))
 	o.scripts.SetNotifyTimeout(g.NotifyScriptTimeout.V)
 	o.fifos.Configure(pipes)
 	if o.mails = !cluster || c.Cluster.Mail.V == config.MailEach; !o.mails {
@@ -69,7 +71,7 @@ func (o *outlets) close() {
 
 // watchPolicy tells until ctx ends which lines of the script policy allow nothing. Else nobody would
 // hear of it before a failover does not run its script.
-func (w *worker) watchPolicy(ctx context.Context, p *notify.Policy,
+func (w *worker) watchPolicy(ctx context.Context, p *scriptpolicy.Policy,
 	every func(context.Context, time.Duration, func())) {
 	var last map[string]node.Condition
 	every(ctx, time.Second, func() {

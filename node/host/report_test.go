@@ -15,6 +15,7 @@ import (
 
 	"quorate/config"
 	"quorate/internal/pulse"
+	"quorate/internal/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/notify"
@@ -63,7 +64,7 @@ func TestWatchPolicy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "policy")
 		w := &worker{reporter: reporter{log: slog.New(slog.DiscardHandler)}, inbox: make(chan any)}
-		go w.watchPolicy(t.Context(), notify.NewPolicy(file), pulse.Every)
+		go w.watchPolicy(t.Context(), scriptpolicy.New(file), pulse.Every)
 		for _, c := range []struct{ text, want string }{
 			{"run usr/bin/curl\n", file + ` line 1 is invalid and allows nothing: "run usr/bin/curl"`},
 			{"run /usr/bin/curl\nrum /x\n", file + ` line 2 is invalid and allows nothing: "rum /x"`},

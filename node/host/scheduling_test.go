@@ -13,14 +13,15 @@ import (
 	"quorate/config"
 	"quorate/node"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/spawn"
 	"quorate/node/host/notify"
 )
 
 // Every thread of a worker gets the place its configuration asks for and loses it again; scripts
 // start in the ordinary one.
 func TestScheduling(t *testing.T) {
-	spawn := notify.NewSpawner()
-	defer spawn.Close()
+	spawner := spawn.New()
+	defer spawner.Close()
 	val := func(n int) config.Value[int] { return config.Value[int]{V: n, Set: true} }
 	var s scheduling
 	if _, err := s.apply(config.Scheduling{CPUs: config.Value[[]int]{V: []int{1023}}}); err == nil ||
@@ -28,7 +29,7 @@ func TestScheduling(t *testing.T) {
 		t.Errorf("a CPU that is not there: %v", err)
 	}
 	text, err := s.apply(config.Scheduling{RTPriority: val(5), CPUs: config.Value[[]int]{V: []int{0}}},
-		spawn.Tid)
+		spawner.Tid)
 	if err != nil && os.Geteuid() != 0 {
 		t.Skip("needs CAP_SYS_NICE")
 	}
@@ -62,7 +63,7 @@ func TestScheduling(t *testing.T) {
 			pinned)
 	}
 	if again, err := s.apply(config.Scheduling{RTPriority: val(5), CPUs: config.Value[[]int]{V: []int{0}}},
-		spawn.Tid); again != "" || err != nil {
+		spawner.Tid); again != "" || err != nil {
 		t.Errorf("the same again: %q %v", again, err)
 	}
 
@@ -89,7 +90,7 @@ func TestScheduling(t *testing.T) {
 	bg, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	w.bg = bg
-	w.schedule(limited, spawn.Tid)
+	w.schedule(limited, spawner.Tid)
 	defer func() { _ = limitRealTime(0) }()
 	for end := time.Now().Add(5 * time.Second); len(w.inbox) == 0 && time.Now().Before(end); {
 		runtime.Gosched()
@@ -104,13 +105,13 @@ func TestScheduling(t *testing.T) {
 	}
 	hosttest.Must(t, limitRealTime(0))
 
-	if text, err := s.apply(config.Scheduling{Nice: val(-3)}, spawn.Tid); err != nil || text != "nice -3" {
+	if text, err := s.apply(config.Scheduling{Nice: val(-3)}, spawner.Tid); err != nil || text != "nice -3" {
 		t.Errorf("%q %v", text, err)
 	}
 	if rr, _, _ := places(); rr != 0 {
 		t.Errorf("%d threads are real-time still", rr)
 	}
-	if text, err := s.apply(config.Scheduling{}, spawn.Tid); err != nil || text != "normal priority" {
+	if text, err := s.apply(config.Scheduling{}, spawner.Tid); err != nil || text != "normal priority" {
 		t.Errorf("%q %v", text, err)
 	}
 }

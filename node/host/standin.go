@@ -13,6 +13,7 @@ import (
 	"quorate/node"
 	"quorate/node/host/beside"
 	"quorate/node/host/frame"
+	"quorate/node/host/internal/nft"
 	"quorate/node/host/rtnetlink"
 	"quorate/node/netstate"
 )
@@ -29,11 +30,11 @@ func RunStandIn(ctx context.Context, runDir string, log *slog.Logger) error {
 		return err
 	}
 	defer mem.close()
-	kernel, err := rtnetlink.NewAddresses()
+	addrs, err := rtnetlink.NewAddresses()
 	if err != nil {
 		return err
 	}
-	defer kernel.Close()
+	defer addrs.Close()
 	inbox := make(chan node.Heard, 64)
 	news := func(v any) {
 		if h, ok := v.(node.Heard); ok {
@@ -77,7 +78,7 @@ func RunStandIn(ctx context.Context, runDir string, log *slog.Logger) error {
 			}
 			// The note comes last: this process is killed when the next worker starts, and what is
 			// forgotten nobody removes any more.
-			err := kernel.All(ops)
+			err := addrs.All(ops)
 			if err == nil {
 				held = slices.DeleteFunc(held, lost)
 				err = mem.save(held)
@@ -103,7 +104,7 @@ func RunRelease(runDir string, log *slog.Logger) error {
 		return err
 	}
 	defer mem.close()
-	defer func() { _ = rtnetlink.RemoveFence() }() // there may be none
+	defer func() { _ = nft.RemoveFence() }() // there may be none
 	owners := beside.OpenOwners(found.Held, log)
 	defer owners.Close()
 	owners.Wait()
@@ -112,14 +113,14 @@ func RunRelease(runDir string, log *slog.Logger) error {
 	if len(ops) == 0 {
 		return nil
 	}
-	kernel, err := rtnetlink.NewAddresses()
+	addrs, err := rtnetlink.NewAddresses()
 	if err != nil {
 		return err
 	}
-	defer kernel.Close()
+	defer addrs.Close()
 	log.Warn("removing VIPs from this host because the vrrp worker cannot start", "event",
 		node.EventVRRPReleased, "removed", list(ops))
-	if err := kernel.All(ops); err != nil {
+	if err := addrs.All(ops); err != nil {
 		return err
 	}
 	return mem.save(nil)

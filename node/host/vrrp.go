@@ -21,6 +21,8 @@ import (
 	"quorate/node/host/clock"
 	"quorate/node/host/frame"
 	"quorate/node/host/generations"
+	"quorate/node/host/internal/neigh"
+	"quorate/node/host/internal/nft"
 	"quorate/node/host/keepalived"
 	"quorate/node/host/lookout"
 	"quorate/node/host/notify"
@@ -248,8 +250,8 @@ func (e *elector) adopt(c *config.Config) {
 	e.urgent = shortestInterval(c, time.Second) < time.Second || len(c.BFDs) > 0
 	e.vips.Store(frame.VirtualAddresses(c))
 	e.fence.configure(c, e.can.Lease)
-	e.install.Pace(rtnetlink.PacesOf(c))
-	style, left := rtnetlink.TableStyleOf(c.Global), ""
+	e.install.Pace(neigh.PacesOf(c))
+	style, left := nft.TableStyleOf(c.Global), ""
 	if e.memory != nil {
 		left, e.memory.left = e.memory.left, ""
 		e.memory.table.Store(&style.Name)

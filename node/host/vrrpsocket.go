@@ -11,7 +11,6 @@ import (
 	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/frame"
-	"quorate/node/host/rtnetlink"
 	"quorate/vrrp"
 )
 
@@ -36,7 +35,7 @@ func openVRRP(name string, index int, kind node.Socket) (*vrrpSocket, error) {
 		family = unix.AF_INET6
 	}
 	if kind.AH {
-		proto = rtnetlink.ProtocolAH
+		proto = unix.IPPROTO_AH
 	}
 	fail := func(err error) (*vrrpSocket, error) {
 		return nil, fmt.Errorf("VRRP socket (%s) on %s: %w", kind, name, err)

@@ -16,7 +16,6 @@ import (
 	"quorate/node/host/clock"
 	"quorate/node/host/frame"
 	"quorate/node/host/proc"
-	"quorate/node/host/rtnetlink"
 	"quorate/vrrp"
 )
 
@@ -73,7 +72,7 @@ var filter = []bpf.Instruction{
 	bpf.LoadAbsolute{Off: 12, Size: 2},
 	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IP, SkipTrue: 3},
 	bpf.LoadAbsolute{Off: 23, Size: 1},
-	bpf.JumpIf{Cond: bpf.JumpEqual, Val: rtnetlink.ProtocolAH, SkipTrue: 4},
+	bpf.JumpIf{Cond: bpf.JumpEqual, Val: unix.IPPROTO_AH, SkipTrue: 4},
 	bpf.Jump{Skip: 2},
 	bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IPV6, SkipTrue: 3},
 	bpf.LoadAbsolute{Off: 20, Size: 1},

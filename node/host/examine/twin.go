@@ -11,7 +11,7 @@ import (
 
 	"quorate/node/doctor"
 	"quorate/node/host/frame"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/neigh"
 )
 
 // twin looks for another host that has this director's own address: it asks the segment, and this
@@ -44,7 +44,7 @@ func whoElse(card *net.Interface, self netip.Addr, own func(net.HardwareAddr) bo
 		return nil // without the right to it
 	}
 	defer func() { _ = unix.Close(fd) }()
-	question, err := rtnetlink.RequestAt([6]byte{}, card.HardwareAddr, netip.Addr{}, self)
+	question, err := neigh.RequestAt([6]byte{}, card.HardwareAddr, netip.Addr{}, self)
 	to := &unix.SockaddrLinklayer{Protocol: frame.Htons(proto), Ifindex: card.Index, Halen: 6,
 		Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}
 	wait := unix.NsecToTimeval(int64(pause))

@@ -18,7 +18,7 @@ import (
 	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/clock"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/neigh"
 	"quorate/vrrp"
 )
 
@@ -189,7 +189,7 @@ func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Ins
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: ip4, SkipTrue: 7},
 		bpf.LoadAbsolute{Off: 23, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.ProtocolNumber, SkipTrue: 1},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: rtnetlink.ProtocolAH, SkipTrue: 3},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.IPPROTO_AH, SkipTrue: 3},
 		bpf.LoadExtension{Num: bpf.ExtRand},
 		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: mask, SkipTrue: 1},
 		bpf.RetConstant{Val: all},
@@ -197,9 +197,9 @@ func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Ins
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: ip6, SkipTrue: 7},
 		bpf.LoadAbsolute{Off: 20, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: vrrp.ProtocolNumber, SkipTrue: 3},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: rtnetlink.ProtocolICMPv6, SkipTrue: 3},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: neigh.ProtocolICMPv6, SkipTrue: 3},
 		bpf.LoadAbsolute{Off: 54, Size: 1},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: rtnetlink.NeighbourAdvertisement, SkipTrue: 1},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: neigh.NeighbourAdvertisement, SkipTrue: 1},
 		bpf.RetConstant{Val: all},
 		bpf.RetConstant{Val: 0},
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: arp, SkipTrue: 1},
@@ -375,8 +375,8 @@ func (m *Monitor) ipv6(mac [6]byte, b []byte) {
 	}
 	src, dst, payload := netip.AddrFrom16([16]byte(b[8:24])), netip.AddrFrom16([16]byte(b[24:40])),
 		b[40:40+size]
-	if b[6] == rtnetlink.ProtocolICMPv6 && len(payload) >= 24 &&
-		payload[0] == rtnetlink.NeighbourAdvertisement && b[7] == 255 {
+	if b[6] == neigh.ProtocolICMPv6 && len(payload) >= 24 &&
+		payload[0] == neigh.NeighbourAdvertisement && b[7] == 255 {
 		m.claim(netip.AddrFrom16([16]byte(payload[8:24])), mac, "neighbour advertisement")
 		return
 	}
@@ -386,7 +386,7 @@ func (m *Monitor) ipv6(mac [6]byte, b []byte) {
 // protocol takes an IP payload.
 func (m *Monitor) protocol(mac [6]byte, src, dst netip.Addr, proto byte, payload []byte) {
 	auth := vrrp.AuthNone
-	if proto == rtnetlink.ProtocolAH {
+	if proto == unix.IPPROTO_AH {
 		var h vrrp.AH
 		var err error
 		if payload, err = h.Decode(payload); err != nil {

@@ -16,7 +16,7 @@ import (
 	"quorate/internal/testenv/oldkernel"
 	"quorate/node"
 	"quorate/node/host/hosttest"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/neigh"
 	"quorate/vrrp"
 )
 
@@ -64,7 +64,7 @@ func TestMonitor(t *testing.T) {
 		hosttest.Must(t, err)
 	}
 	garp := func(mac byte, vip string) []byte {
-		f, err := rtnetlink.GratuitousARP([]byte{2, 0, 0, 0, 0, mac}, netip.MustParseAddr(vip))
+		f, err := neigh.GratuitousARP([]byte{2, 0, 0, 0, 0, mac}, netip.MustParseAddr(vip))
 		hosttest.Must(t, err)
 		return f
 	}
@@ -152,7 +152,7 @@ func TestAnnouncedAndAnswered(t *testing.T) {
 	m := &Monitor{name: "eth0", MAC: [6]byte{2, 0, 0, 0, 0, 1}, vips: &vips,
 		claims: map[claimKey]time.Duration{}, out: func(v any) { got = append(got, v.(node.Claimed).What) }}
 	m.cards.list = func() ([]net.Interface, error) { return nil, nil }
-	f, err := rtnetlink.GratuitousARP([]byte{2, 0, 0, 0, 0, 9}, vip)
+	f, err := neigh.GratuitousARP([]byte{2, 0, 0, 0, 0, 9}, vip)
 	hosttest.Must(t, err)
 	m.frame(f)
 	f[21] = 2 // a reply
@@ -181,7 +181,7 @@ func TestOwnCardClaims(t *testing.T) {
 			{Name: "vrrp.51", HardwareAddr: net.HardwareAddr{0, 0, 0x5e, 0, 1, 51}}}, nil
 	}
 	for _, mac := range [][]byte{{2, 0, 0, 0, 0, 2}, {2, 0, 0, 0, 0, 9}, {0, 0, 0x5e, 0, 1, 51}} {
-		f, err := rtnetlink.GratuitousARP(mac, vip)
+		f, err := neigh.GratuitousARP(mac, vip)
 		hosttest.Must(t, err)
 		m.frame(f)
 	}
@@ -192,7 +192,7 @@ func TestOwnCardClaims(t *testing.T) {
 
 // FuzzMonitor: frames are what anybody on the segment sends.
 func FuzzMonitor(f *testing.F) {
-	garp, err := rtnetlink.GratuitousARP([]byte{2, 0, 0, 0, 0, 9}, netip.MustParseAddr("10.9.0.100"))
+	garp, err := neigh.GratuitousARP([]byte{2, 0, 0, 0, 0, 9}, netip.MustParseAddr("10.9.0.100"))
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/node"
-	"quorate/node/host/rtnetlink"
+	"quorate/node/host/internal/neigh"
 	"quorate/vrrp"
 )
 
@@ -89,7 +89,7 @@ func advertFilter(kind node.Socket) []bpf.Instruction {
 	proto, kindOf, protoAt, dstAt := uint32(vrrp.ProtocolNumber), uint32(unix.ETH_P_IP), uint32(14+9),
 		uint32(14+16)
 	if kind.AH {
-		proto = rtnetlink.ProtocolAH
+		proto = unix.IPPROTO_AH
 	}
 	if kind.IPv6 {
 		kindOf, protoAt, dstAt = unix.ETH_P_IPV6, 14+6, 14+24
@@ -202,7 +202,7 @@ func appendFrame(b []byte, dst, mac [6]byte, p vrrp.Packet) []byte {
 
 // Send transmits an advert from a virtual Ethernet address.
 func (t *Socket) Send(mac [6]byte, p vrrp.Packet) error {
-	return transmit(t.FD, t.index, rtnetlink.MulticastMAC(p.Dst), mac, p)
+	return transmit(t.FD, t.index, neigh.MulticastMAC(p.Dst), mac, p)
 }
 
 func transmit(fd, index int, dst, mac [6]byte, p vrrp.Packet) error {
@@ -224,7 +224,7 @@ func ParseIPv4(b []byte) (vrrp.Packet, bool) {
 	}
 	head, total := int(b[0]&15)*4, int(binary.BigEndian.Uint16(b[2:]))
 	if head < 20 || total < head || total > len(b) || b[9] != vrrp.ProtocolNumber &&
-		b[9] != rtnetlink.ProtocolAH {
+		b[9] != unix.IPPROTO_AH {
 		return vrrp.Packet{}, false
 	}
 	p := vrrp.Packet{
@@ -233,7 +233,7 @@ func ParseIPv4(b []byte) (vrrp.Packet, bool) {
 		TTL:     b[8],
 		Payload: b[head:total],
 	}
-	if b[9] == rtnetlink.ProtocolAH {
+	if b[9] == unix.IPPROTO_AH {
 		p.Proto, p.Header = vrrp.ProtocolAH, b[:head]
 	}
 	return p, true

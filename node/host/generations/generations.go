@@ -16,7 +16,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/node/host/notify"
+	"quorate/internal/scriptpolicy"
 	"quorate/node/host/statedir"
 )
 
@@ -58,7 +58,7 @@ type Dir struct {
 	Path string
 	Self cluster.Member // who this director is to the others
 	// Policy is what they may run and write here.
-	Policy *notify.Policy
+	Policy *scriptpolicy.Policy
 
 	memo  config.Memo // of the one read last
 	state string      // the directory that the cluster worker owns with all below; empty: that above Dir

@@ -11,10 +11,10 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node/host/conffile"
+	"quorate/node/host/internal/nft"
 	"quorate/node/host/netns"
-	"quorate/node/host/notify"
-	"quorate/node/host/rtnetlink"
 	"quorate/node/host/supervisor"
 )
 
@@ -44,7 +44,7 @@ func (e *Errands) Check() error {
 }
 
 // Lacking finds what this host lacks for them, and what its policy forbids.
-func Lacking(e Errands, p *notify.Policy, node string) config.Diagnostics {
+func Lacking(e Errands, p *scriptpolicy.Policy, node string) config.Diagnostics {
 	forbidden := Forbidden(e, p, node)
 	at := map[config.Pos]bool{}
 	for _, d := range forbidden {
@@ -76,8 +76,8 @@ func firewall(e Errands, node string) config.Diagnostics {
 		namespace = ""
 	}
 	err := netns.Do(namespace,
-		func() error { return rtnetlink.CheckTable(rtnetlink.TableStyleOf(e.Global).Name) })
-	var theirs *rtnetlink.ForeignTableError
+		func() error { return nft.CheckTable(nft.TableStyleOf(e.Global).Name) })
+	var theirs *nft.ForeignTableError
 	if !errors.As(err, &theirs) {
 		return nil // without nf_tables there is none
 	}

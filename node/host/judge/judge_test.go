@@ -10,16 +10,16 @@ import (
 	"testing"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node/host/conffile"
 	"quorate/node/host/hosttest"
-	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
 )
 
 // What a director lacks for a configuration is found where the file names it: interfaces, networks,
 // programs.
 func TestJudge(t *testing.T) {
-	if os.Geteuid() != 0 || notify.InUserNamespace() {
+	if os.Geteuid() != 0 || scriptpolicy.InUserNamespace() {
 		t.Skip("needs root: whom scripts run as is judged")
 	}
 	// Not in a temporary directory: nobody but root may change what lies above the scripts.
@@ -188,7 +188,7 @@ func TestExamplesPassThePolicy(t *testing.T) {
 		if ds.HasErrors() {
 			t.Fatal(f, ds)
 		}
-		for _, d := range Forbidden(ErrandsOf(cfg), notify.NewPolicy(path), "d1") {
+		for _, d := range Forbidden(ErrandsOf(cfg), scriptpolicy.New(path), "d1") {
 			t.Errorf("%s: %s", f, d)
 		}
 	}
@@ -232,7 +232,7 @@ vrrp_instance VI_1 {
 }
 `}, config.Options{ConfigID: "d1"})
 	var got []string
-	for _, d := range Forbidden(ErrandsOf(cfg), notify.NewPolicy(path), "d1") {
+	for _, d := range Forbidden(ErrandsOf(cfg), scriptpolicy.New(path), "d1") {
 		got = append(got, fmt.Sprint(d.Line))
 		way := map[int32]string{2: "in /run/keepalived/; ", 5: "in /run/keepalived/; "}[d.Line] // where clusterd.service may write
 		if d.Severity != config.Error || !strings.Contains(d.Hint, way) ||
@@ -255,7 +255,7 @@ func TestForbiddenIsNotLookedAt(t *testing.T) {
 	path, err := statedir.WritePolicy(dir, false)
 	hosttest.Must(t, err)
 	hosttest.Must(t, os.WriteFile(dir+"/there", []byte("#!/secret/interpreter\n"), 0o700))
-	policy := notify.NewPolicy(path)
+	policy := scriptpolicy.New(path)
 	for _, name := range []string{"there", "none"} {
 		for _, user := range []string{"", " no-such-user"} {
 			cfg, _ := config.Parse("k", config.Files{"k": "vrrp_script c {\n script \"" + dir + "/" + name + "\"" +

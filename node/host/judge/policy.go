@@ -7,15 +7,16 @@ import (
 	"strings"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node/host/agentx"
-	"quorate/node/host/notify"
+	"quorate/node/host/internal/spawn"
 )
 
 // CodeForbidden: root of this host does not let pushed configurations do that.
 const CodeForbidden = "policy"
 
 // Forbidden finds what the workers of this host would refuse to run, to write or to read.
-func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics) {
+func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagnostics) {
 	p.Refresh()
 	add := func(pos config.Pos, keyword string, err error) {
 		if err == nil {
@@ -23,7 +24,7 @@ func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics
 		}
 		d := config.Diagnostic{Severity: config.Error, Code: CodeForbidden, Pos: pos, Keyword: keyword,
 			Message: fmt.Sprintf("on %s: %v", node, err), Hint: "fix that on " + node}
-		var f *notify.Forbidden
+		var f *scriptpolicy.Forbidden
 		if errors.As(err, &f) {
 			d.Message = fmt.Sprintf("the policy of %s does not let pushed configurations %s", node, f.What)
 			d.Hint = "put the command into a script in /etc/keepalived/"
@@ -39,9 +40,9 @@ func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics
 		}
 		out = append(out, d)
 	}
-	id := notify.IdentityOf(e.Global)
+	id := spawn.IdentityOf(e.Global)
 	for _, c := range e.Programs {
-		cred, err := notify.Credential(c.Command, id)
+		cred, err := spawn.Credential(c.Command, id)
 		if err != nil {
 			cred = nil // programs says so, if it may look at the program
 		}
@@ -81,7 +82,7 @@ func Forbidden(e Errands, p *notify.Policy, node string) (out config.Diagnostics
 
 // SNMPSocket keeps a pushed file from having root speak with whom it names: where there is a
 // policy, agents elsewhere than usual need a line in it.
-func SNMPSocket(socket string, p *notify.Policy) error {
+func SNMPSocket(socket string, p *scriptpolicy.Policy) error {
 	if socket == agentx.DefaultAddress || socket == strings.TrimPrefix(agentx.DefaultAddress, "unix:") {
 		return nil
 	}
@@ -99,7 +100,7 @@ func SNMPSocket(socket string, p *notify.Policy) error {
 	}
 	named, err := p.Connects(host, port)
 	if err == nil && !named {
-		err = &notify.Forbidden{What: "connect to the SNMP agent at " + address, Line: "connect " + address,
+		err = &scriptpolicy.Forbidden{What: "connect to the SNMP agent at " + address, Line: "connect " + address,
 			By: p.String()}
 	}
 	return err

@@ -15,7 +15,8 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
-	"quorate/node/host/notify"
+	"quorate/internal/scriptpolicy"
+	"quorate/node/host/internal/spawn"
 )
 
 // Codes of what programs finds.
@@ -43,10 +44,10 @@ var until = map[string]string{
 // root runs (keepalived's script security). The keyword of a finding is vrrp_script or MISC_CHECK
 // when something is judged by the program.
 func programs(e Errands, node string) (out config.Diagnostics) {
-	id := notify.IdentityOf(e.Global)
+	id := spawn.IdentityOf(e.Global)
 	nobody := false // script_user is of no use
 	if u := e.Global.ScriptUser; u.Set {
-		if _, err := notify.Credential(config.Command{}, id); err != nil {
+		if _, err := spawn.Credential(config.Command{}, id); err != nil {
 			nobody = true
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoUser, Pos: u.Pos,
 				Keyword: "script_user",
@@ -91,7 +92,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 				path, node)
 			continue
 		}
-		cred, err := notify.Credential(c.Command, id)
+		cred, err := spawn.Credential(c.Command, id)
 		if err != nil && nobody && c.User == "" {
 			continue // said above
 		}
@@ -114,7 +115,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 				"script %s is not executable%s on %s", path, who, node)
 			continue
 		}
-		if line, lacks := notify.Interpreter(path); lacks {
+		if line, lacks := scriptpolicy.Interpreter(path); lacks {
 			hint := "install the interpreter, or fix the first line of the script" + until[c.Block]
 			if strings.HasSuffix(line, "\r") {
 				hint = "the script has Windows line endings: sed -i 's/\\r$//' " + path
@@ -125,7 +126,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		if cred != nil && cred.Uid != 0 {
 			continue
 		}
-		if weak := notify.Trusted(path); weak != nil && id.Secure {
+		if weak := scriptpolicy.Trusted(path); weak != nil && id.Secure {
 			add(CodeUnsafeProgram,
 				"make root the owner and only writer of the named path (chown root, chmod go-w), or run "+
 					"the script as another user",
@@ -138,7 +139,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 				"script %s runs as root on %s, and others can change it: %v", path, node, weak)
 		}
 		for _, file := range handedOn(c.Argv) {
-			if weak := notify.Trusted(file); weak != nil {
+			if weak := scriptpolicy.Trusted(file); weak != nil {
 				add(codeUnsafeFile,
 					"make root the owner and only writer of the named path (chown root, chmod go-w), or "+
 						"run the script as another user. enable_script_security checks only the program "+

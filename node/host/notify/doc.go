@@ -1,7 +1,8 @@
-// Package notify runs the scripts of a configuration, writes to its pipes and sends its mail.
+// Package notify runs the track and notify scripts of a configuration, writes to its FIFOs and sends
+// its mail.
 //
-// Scripts run without a shell, as keepalived has it, with a small environment of their own. The
-// notify scripts of one instance start in order, and a slow script does not hold back later ones.
+// The notify scripts of one instance start in order, and a slow script does not hold back later
+// ones. Package spawn starts the processes, and package scriptpolicy decides which may run.
 //
-// To read first: scripts.go, then queue.go and spawn.go.
+// To read first: scripts.go, then queue.go.
 package notify

@@ -11,7 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node"
+	"quorate/node/host/internal/spawn"
 )
 
 // Fifos are the named pipes in which others read of notifications, one line each, in keepalived's
@@ -19,8 +21,8 @@ import (
 // reader.
 type Fifos struct {
 	Trouble func(key string, err error)
-	Start   func(config.Command, []string) (*process, error)
-	Policy  *Policy // of where pipes are made
+	Start   func(config.Command, []string) (*spawn.Process, error)
+	Policy  *scriptpolicy.Policy // of where pipes are made
 	pipes   []*pipe
 }
 
@@ -28,7 +30,7 @@ type pipe struct {
 	cfg     config.Fifo
 	fd      int
 	created bool
-	script  *process
+	script  *spawn.Process
 }
 
 // Configure opens the pipes of a configuration and starts their scripts; those that go on are left
@@ -148,7 +150,7 @@ func chownTo(fd int, name, group string) error {
 
 func (p *pipe) close() {
 	if p.script != nil {
-		p.script.signal(syscall.SIGTERM)
+		p.script.Signal(syscall.SIGTERM)
 	}
 	_ = unix.Close(p.fd)
 	if p.created {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
+	"quorate/node/host/internal/spawn"
 )
 
 // scriptTimeout is how long startup_script and shutdown_script may run when the configuration does
@@ -14,7 +16,7 @@ const scriptTimeout = 10 * time.Second
 
 // RunStartupScript runs startup_script, if there is one, and waits for it. A configuration that
 // cannot be read has none: whoever is to run it will say why.
-func RunStartupScript(ctx context.Context, load func() (*config.Config, int64, error), p *Policy,
+func RunStartupScript(ctx context.Context, load func() (*config.Config, int64, error), p *scriptpolicy.Policy,
 	log *slog.Logger) {
 	runOnce(ctx, "startup_script", load, p, log, func(g *config.Global) (*config.Command, time.Duration) {
 		return g.StartupScript, g.StartupTimeout.V
@@ -22,14 +24,14 @@ func RunStartupScript(ctx context.Context, load func() (*config.Config, int64, e
 }
 
 // RunShutdownScript runs shutdown_script, if there is one, and waits for it.
-func RunShutdownScript(ctx context.Context, load func() (*config.Config, int64, error), p *Policy,
+func RunShutdownScript(ctx context.Context, load func() (*config.Config, int64, error), p *scriptpolicy.Policy,
 	log *slog.Logger) {
 	runOnce(ctx, "shutdown_script", load, p, log, func(g *config.Global) (*config.Command, time.Duration) {
 		return g.ShutdownScript, g.ShutdownTimeout.V
 	})
 }
 
-func runOnce(ctx context.Context, what string, load func() (*config.Config, int64, error), policy *Policy,
+func runOnce(ctx context.Context, what string, load func() (*config.Config, int64, error), policy *scriptpolicy.Policy,
 	log *slog.Logger, which func(*config.Global) (*config.Command, time.Duration)) {
 	cfg, _, err := load()
 	if cfg == nil {
@@ -43,19 +45,19 @@ func runOnce(ctx context.Context, what string, load func() (*config.Config, int6
 	if limit == 0 {
 		limit = scriptTimeout
 	}
-	s := NewSpawner()
+	s := spawn.New()
 	s.Policy = policy
 	defer s.Close()
-	p, err := s.run(*c, nil, IdentityOf(cfg.Global))
+	p, err := s.Start(*c, nil, spawn.IdentityOf(cfg.Global))
 	if err != nil {
 		log.Warn(what+" cannot be started", "script", name(*c), "error", err)
 		return
 	}
-	if !p.wait(limit, ctx.Done()) {
+	if !p.Wait(limit, ctx.Done()) {
 		log.Warn(what+" was terminated before it finished", "script", name(*c), "limit", limit)
 		return
 	}
-	if code, detail := p.outcome(); code != 0 {
+	if code, detail := p.Outcome(); code != 0 {
 		log.Warn(what+" failed", "script", name(*c), "detail", detail)
 		return
 	}

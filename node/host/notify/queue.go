@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/node"
+	"quorate/node/host/internal/spawn"
 	"quorate/node/host/supervisor"
 )
 
@@ -38,7 +39,7 @@ type transition struct {
 
 // notifyRun is a running notify script.
 type notifyRun struct {
-	*process
+	*spawn.Process
 	began      time.Time
 	superseded bool // the subject has changed its state since
 }
@@ -48,7 +49,7 @@ func (r *notifyRun) await(deadline time.Time) {
 	t := time.NewTimer(time.Until(deadline))
 	defer t.Stop()
 	select {
-	case <-r.done:
+	case <-r.Done():
 	case <-t.C:
 	}
 }
@@ -147,8 +148,8 @@ func (s *Scripts) startNotify(key string, q *queue, n node.Notify, c node.Notify
 		s.tell(news)
 		return nil
 	}
-	r := &notifyRun{process: p, began: time.Now()}
-	news.PID = p.pid
+	r := &notifyRun{Process: p, began: time.Now()}
+	news.PID = p.PID
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q.running = append(q.running, r)
@@ -175,24 +176,24 @@ func (s *Scripts) supervise(r *notifyRun, news Notified, timeout time.Duration) 
 		news.Failed, news.Detail, news.Took = failed, detail, time.Since(r.began).Round(time.Millisecond)
 		return news
 	}
-	for !r.ended() {
+	for !r.Exited() {
 		select {
-		case <-r.done:
+		case <-r.Done():
 		case <-slow.C:
 			still := news
 			still.Slow, still.Took = true, s.pacing.slow
 			s.tell(still)
 		case <-expired:
-			if !r.ended() {
-				r.by.end(r.process)
+			if !r.Exited() {
+				r.Terminate()
 				return ended(true, fmt.Sprintf("killed after notify_script_timeout (%v)", timeout))
 			}
 		case <-s.abandoned:
-			r.abandon()
+			r.Abandon()
 			return ended(true, "still running at shutdown, sent SIGTERM")
 		}
 	}
-	code, detail := r.outcome()
+	code, detail := r.Outcome()
 	return ended(code != 0, detail)
 }
 

@@ -2,6 +2,7 @@ package notify
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"quorate/node"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/spawn"
 )
 
 // awaitWords waits until a file has exactly these words, in any order.
@@ -120,7 +122,11 @@ func TestNotifyStop(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			s, _, log := newTestScripts(t)
 			if way == "runner" {
-				serve(t, s, nil)
+				path := filepath.Join(t.TempDir(), "scripts")
+				l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+				hosttest.Must(t, err)
+				go func() { _ = spawn.Serve(t.Context(), l, nil, nil, s.log) }()
+				s.Spawn.UseRunner(path)
 			}
 			dir := t.TempDir()
 			file, release := filepath.Join(dir, "log"), filepath.Join(dir, "release")

@@ -13,7 +13,9 @@ import (
 
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node"
+	"quorate/node/host/internal/spawn"
 )
 
 // stopLimit is how long notify scripts may run at shutdown, as under keepalived.
@@ -22,7 +24,7 @@ const stopLimit = time.Second
 // Scripts runs track scripts and notify scripts. None of its methods waits for a script.
 type Scripts struct {
 	log   *slog.Logger
-	Spawn *Spawner
+	Spawn *spawn.Spawner
 	out   func(node.ScriptResult)
 	Told  func(Notified) // news of notify scripts; nil: failures are logged
 	// something about whose notify scripts have not ended has changed; nil: nobody writes that down
@@ -33,7 +35,7 @@ type Scripts struct {
 	starters  sync.WaitGroup // goroutines that start notify scripts
 
 	mu            sync.Mutex
-	id            identity
+	id            spawn.Identity
 	notifyTimeout time.Duration
 	tracks        map[string]*track
 	queues        map[string]*queue
@@ -53,25 +55,25 @@ type track struct {
 // NewScripts delivers results to out, which must not block for ever.
 func NewScripts(log *slog.Logger, out func(node.ScriptResult)) *Scripts {
 	life, quit := context.WithCancel(context.Background())
-	return &Scripts{log: log, Spawn: NewSpawner(), out: out, id: identity{umask: scriptUmask},
+	return &Scripts{log: log, Spawn: spawn.New(), out: out, id: spawn.DefaultIdentity(),
 		tracks: map[string]*track{}, queues: map[string]*queue{},
 		strays: map[string]*strays{}, life: life, quit: quit,
 		pacing: defaultPacing, abandoned: make(chan struct{})}
 }
 
 // SetIdentity changes whom scripts run as.
-func (s *Scripts) SetIdentity(id identity) {
+func (s *Scripts) SetIdentity(id spawn.Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.id = id
 }
 
 // Start runs a command that lives beside the rest, as the identity of scripts.
-func (s *Scripts) Start(c config.Command, extra []string) (*process, error) {
+func (s *Scripts) Start(c config.Command, extra []string) (*spawn.Process, error) {
 	s.mu.Lock()
 	id := s.id
 	s.mu.Unlock()
-	return s.Spawn.run(c, extra, id)
+	return s.Spawn.Start(c, extra, id)
 }
 
 // Run runs a command to its end, at most limit, and returns its exit code. ctx and Close end it
@@ -80,7 +82,7 @@ func (s *Scripts) Run(ctx context.Context, c config.Command, limit time.Duration
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
-		return -1, errClosed
+		return -1, spawn.ErrClosed
 	}
 	s.wg.Add(1)
 	s.mu.Unlock()
@@ -92,17 +94,17 @@ func (s *Scripts) Run(ctx context.Context, c config.Command, limit time.Duration
 	if err != nil {
 		return -1, notStarted(c, err)
 	}
-	if !p.wait(limit, ctx.Done()) {
+	if !p.Wait(limit, ctx.Done()) {
 		if ctx.Err() != nil {
 			return -1, ctx.Err()
 		}
-		if p.ended() && p.code >= 0 { // it handled SIGTERM, and keepalived then uses its exit status
-			return p.code, nil
+		if code, _ := p.Outcome(); code >= 0 { // it handled SIGTERM, and keepalived then uses its exit status
+			return code, nil
 		}
 		return -1, fmt.Errorf("timed out after %v", limit)
 	}
 	s.stray(c, p)
-	code, text := p.outcome()
+	code, text := p.Outcome()
 	if code < 0 {
 		return -1, errors.New(text)
 	}
@@ -143,18 +145,18 @@ func (s *Scripts) Track(a node.RunScript) {
 	}()
 }
 
-func (s *Scripts) trackOnce(a node.RunScript, id identity, stop <-chan struct{}) node.ScriptResult {
+func (s *Scripts) trackOnce(a node.RunScript, id spawn.Identity, stop <-chan struct{}) node.ScriptResult {
 	r := node.ScriptResult{Script: a.Script, ExitCode: -1}
-	p, err := s.Spawn.run(a.Command, nil, id)
+	p, err := s.Spawn.Start(a.Command, nil, id)
 	if err != nil {
 		err = notStarted(a.Command, err)
 		r.Disabled = errors.As(err, new(probe.NotStarted))
 		r.Detail = err.Error()
 		return r
 	}
-	if p.wait(a.Timeout, stop) {
+	if p.Wait(a.Timeout, stop) {
 		s.stray(a.Command, p)
-		r.ExitCode, r.Detail = p.outcome()
+		r.ExitCode, r.Detail = p.Outcome()
 	} else {
 		r.Detail = fmt.Sprintf("timed out after %v", a.Timeout)
 	}
@@ -172,8 +174,8 @@ type strays struct {
 const manyStrays = 10
 
 // stray notes what a script leaves behind that runs again and again.
-func (s *Scripts) stray(c config.Command, p *process) {
-	group := p.pid
+func (s *Scripts) stray(c config.Command, p *spawn.Process) {
+	group := p.PID
 	ended := func(g int) bool { return syscall.Kill(-g, 0) == syscall.ESRCH }
 	if ended(group) {
 		return // as nearly always
@@ -193,7 +195,7 @@ func (s *Scripts) stray(c config.Command, p *process) {
 	l.groups = l.groups[1:]
 	if !l.told {
 		l.told = true
-		s.log.Warn("a script leaves processes behind every time it runs", "script", shown(c.Argv),
+		s.log.Warn("a script leaves processes behind every time it runs", "script", scriptpolicy.Masked(c.Argv),
 			"group", group,
 			"remedy", fmt.Sprintf("list them with: pgrep -a -g %d; make the script wait for them or stop them",
 				group))
@@ -203,7 +205,7 @@ func (s *Scripts) stray(c config.Command, p *process) {
 // notStarted makes a probe.NotStarted of why this host cannot run a program, unless it can start
 // none at all for the moment.
 func notStarted(c config.Command, err error) error {
-	for _, passing := range []error{errClosed, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE,
+	for _, passing := range []error{spawn.ErrClosed, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE,
 		syscall.ENFILE} {
 		if errors.Is(err, passing) {
 			return err
@@ -212,7 +214,7 @@ func notStarted(c config.Command, err error) error {
 	why := err.Error()
 	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "fork/exec" {
 		why = at.Path + ": " + at.Err.Error()
-		if program, lacks := Interpreter(at.Path); lacks {
+		if program, lacks := scriptpolicy.Interpreter(at.Path); lacks {
 			why = fmt.Sprintf("%s needs the interpreter %q, which does not exist", at.Path, program)
 		}
 	}

@@ -2,7 +2,6 @@ package notify
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -14,9 +13,11 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/spawn"
 	"quorate/node/host/supervisor"
 )
 
@@ -28,71 +29,6 @@ func newTestScripts(t *testing.T) (*Scripts, chan node.ScriptResult, *hosttest.L
 	out, log := make(chan node.ScriptResult, 10), &hosttest.LogBuffer{}
 	s := NewScripts(log.Logger(), func(r node.ScriptResult) { out <- r })
 	return s, out, log
-}
-
-func TestTrackScript(t *testing.T) {
-	s, out, _ := newTestScripts(t)
-	defer s.Close()
-	trackAll(t, s, out)
-}
-
-func trackAll(t *testing.T, s *Scripts, out chan node.ScriptResult) {
-	dir := t.TempDir()
-	plain := filepath.Join(dir, "plain") // no #! line
-	hosttest.Must(t, os.WriteFile(plain, []byte("echo from $0; exit 4\n"), 0o700))
-	dangling, locked := filepath.Join(dir, "dangling"), filepath.Join(dir, "locked")
-	hosttest.Must(t, os.WriteFile(dangling, []byte("#!/no/such/sh\n"), 0o700))
-	hosttest.Must(t, os.WriteFile(locked, []byte("#!/bin/sh\n"), 0o600))
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	hosttest.Must(t, err)
-	defer port.Close()
-	tests := []struct {
-		name string
-		cmd  config.Command
-		want string // a regular expression
-	}{
-		{"a file that can be read", config.Command{Argv: []string{"<" + plain}}, `^0 exit 0$`},
-		{"a file that cannot", config.Command{Argv: []string{"</nonexistent/x y'$(id)"}},
-			`^[12] exit [12]: .*/nonexistent/x y'\$\(id\): No such file`},
-		{"a file another user may not read", config.Command{Argv: []string{"<" + plain}, User: "nobody"},
-			`^[12] exit [12]: .*Permission denied`},
-		{"a port that answers", config.Command{Argv: []string{"</dev/tcp/" + strings.Replace(port.Addr().String(), ":", "/", 1)}}, `^0 exit 0$`},
-		{"a port that does not", config.Command{Argv: []string{"</dev/tcp/127.0.0.1/1"}}, `^1 exit 1: .*(refused|/1)`},
-		{"good", sh("exit 0"), `^0 exit 0$`},
-		{"bad", sh("echo one; echo; echo two >&2; exit 3"), `^3 exit 3: two$`},
-		{"killed", sh("kill -9 $$"), `^-1 signal 9 \(killed\)$`},
-		{"no #!", config.Command{Argv: []string{plain}}, `^4 exit 4: from ` + plain + `$`},
-		{"not there", config.Command{Argv: []string{"/nonexistent/x"}}, `^disabled /nonexistent/x: no such file or directory$`},
-		{"no interpreter", config.Command{Argv: []string{dangling}},
-			`^disabled .*/dangling needs the interpreter "/no/such/sh", which does not exist$`},
-		{"not executable", config.Command{Argv: []string{locked}}, `^disabled .*/locked: permission denied$`},
-		{"not in PATH", config.Command{Argv: []string{"no-such-program"}}, `^disabled .*no-such-program.*not found`},
-		{"empty", config.Command{}, `^disabled empty command$`},
-		{"control characters", sh(`printf 'a\033[31mb\377\n'; exit 1`), `^1 exit 1: a \[31mb\?$`},
-		{"long line", sh("head -c 100000 /dev/zero | tr '\\0' x; exit 1"), `^1 exit 1: x{200}$`},
-		{"output held open", sh("sleep 30 & exit 0"), `^0 exit 0$`},
-		{"own group, no inherited files",
-			sh(`ls /proc/self/fd | tr '\n' ' '; test $$ = $(ps -o pgid= -p $$)`), `^0 exit 0: 0 1 2 3$`}, // 3 is ls reading
-		{"no such user", config.Command{Argv: []string{"/bin/true"}, User: "nobody-of-that-name"},
-			`^disabled user "nobody-of-that-name" does not exist on this host$`},
-		{"no such group", config.Command{Argv: []string{"/bin/true"}, User: "nobody", Group: "none-such"},
-			`^disabled group "none-such" does not exist on this host$`},
-		{"another user", func() config.Command { c := sh("id -un; exit 1"); c.User = "nobody"; return c }(), `^1 exit 1: nobody$`},
-	}
-	for _, tt := range tests {
-		if tt.cmd.User != "" {
-			testenv.NeedRoot(t)
-		}
-		s.Track(node.RunScript{Script: tt.name, Command: tt.cmd, Timeout: 20 * time.Second})
-		r := <-out
-		got := fmt.Sprintf("%d %s", r.ExitCode, r.Detail)
-		if r.Disabled {
-			got = "disabled " + r.Detail
-		}
-		if r.Script != tt.name || !regexp.MustCompile(tt.want).MatchString(got) {
-			t.Errorf("%s: got %q, want %s", tt.name, got, tt.want)
-		}
-	}
 }
 
 // A script has the surroundings that the manual names, whoever has started clusterd, and nothing
@@ -153,7 +89,7 @@ func TestScriptSurroundings(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", tc.what, got, tc.want)
 		}
 	}
-	s.SetIdentity(IdentityOf(config.Global{Umask: config.Value[int]{V: 0o27, Set: true},
+	s.SetIdentity(spawn.IdentityOf(config.Global{Umask: config.Value[int]{V: 0o27, Set: true},
 		ScriptUser: config.Value[string]{V: me.Username, Set: true}}))
 	if got := run("umask", ""); got != "0027" {
 		t.Errorf("with umask 027: %s", got)
@@ -195,7 +131,7 @@ func TestScriptSecurity(t *testing.T) {
 	}
 	hosttest.Must(t, os.Chmod(path, 0o757))
 	check("not asked for", path, "", "exit 0")
-	s.SetIdentity(identity{Secure: true})
+	s.SetIdentity(spawn.Identity{Secure: true})
 	check("others may write the file", path, "", path+" is not owned by root")
 	check("not run as root", path, "nobody", "exit 0")
 	hosttest.Must(t, os.Chmod(path, 0o755))
@@ -220,7 +156,7 @@ func TestTrackScriptTimeout(t *testing.T) {
 		Command: sh(fmt.Sprintf(`trap '' TERM; (trap '' TERM; echo $$ >>%s; while :; do sleep 1; done) & echo $! >>%s; while :; do sleep 1; done`, file, file))})
 	began := time.Now()
 	r := <-out
-	if r.ExitCode != -1 || r.Detail != "timed out after 100ms" || time.Since(began) < termGrace {
+	if r.ExitCode != -1 || r.Detail != "timed out after 100ms" || time.Since(began) < spawn.TermGrace {
 		t.Errorf("got %+v after %v", r, time.Since(began))
 	}
 	for _, pid := range strings.Fields(hosttest.ReadAll(file)) {
@@ -348,5 +284,33 @@ func TestStrays(t *testing.T) {
 		if err := syscall.Kill(n, syscall.SIGKILL); err != nil {
 			t.Errorf("%d is gone: %v", n, err)
 		}
+	}
+}
+
+// Whoever writes a generation past the checks of a push, as a member with somebody else's program
+// can, gets no further: the worker that is to run it refuses.
+func TestPolicyIsKeptByTheWorker(t *testing.T) {
+	s, _, log := newTestScripts(t)
+	defer s.Close()
+	dir := t.TempDir()
+	hosttest.Must(t, os.WriteFile(filepath.Join(dir, "policy"), []byte("user root\n"), 0o600))
+	s.Spawn.Policy = scriptpolicy.New(filepath.Join(dir, "policy"))
+	if _, err := s.Start(sh("touch "+dir+"/mark"), nil); err == nil ||
+		!strings.Contains(err.Error(), "does not let pushed configurations run") {
+		t.Errorf("started: %v %s", err, log)
+	}
+	if _, err := s.Start(config.Command{Argv: []string{"/usr/bin/id"}}, nil); err == nil ||
+		!strings.HasSuffix(err.Error(), node.PolicyLacks+"run /usr/bin/id") {
+		t.Errorf("the line that would allow it: %v", err)
+	}
+	f := &Fifos{Policy: s.Spawn.Policy, Trouble: func(_ string, err error) {
+		if err == nil {
+			t.Error("a pipe was made")
+		}
+	}}
+	f.Configure([]config.Fifo{{Path: config.Value[string]{V: dir + "/fifo"}}})
+	defer f.Close()
+	if _, err := os.Stat(dir + "/fifo"); err == nil {
+		t.Error("there is a pipe")
 	}
 }

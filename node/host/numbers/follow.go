@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/internal/textfile"
 	"quorate/node"
-	"quorate/node/host/notify"
 )
 
 // lookAgain is how often files are read without a hint: inotify tells nothing of /proc, of network
@@ -26,7 +26,7 @@ const lookAgain = time.Second
 
 // Follow tells the number in each track_file, at once and on every change, until ctx ends. How
 // the files come to be written does not matter: in place, by rename, or after they were missing.
-func Follow(ctx context.Context, list, fresh []*config.TrackFile, policy *notify.Policy,
+func Follow(ctx context.Context, list, fresh []*config.TrackFile, policy *scriptpolicy.Policy,
 	tell func(node.FileNumber), trouble func(key string, err error)) {
 	hints := make(chan struct{}, 1)
 	dirs := map[string]bool{}
@@ -156,7 +156,7 @@ func leadingNumber(text string) (int, error) {
 
 // initFile does what init_file [VALUE] [overwrite] says: the file is made if it is missing, or
 // written in any case.
-func initFile(t *config.TrackFile, policy *notify.Policy) error {
+func initFile(t *config.TrackFile, policy *scriptpolicy.Policy) error {
 	if t.Init == nil {
 		return nil
 	}

@@ -1,124 +1,108 @@
 package rtnetlink
 
 import (
-	"encoding/binary"
-	"fmt"
-	"net"
-	"net/netip"
-	"os"
-	"slices"
-	"strings"
+	"time"
 
-	"github.com/mdlayher/ndp"
-	"golang.org/x/sys/unix"
+	"quorate/node/host/clock"
+	"quorate/node/host/internal/neigh"
 )
 
-var (
-	allHosts    = netip.MustParseAddr("224.0.0.1")
-	allNodes    = netip.MustParseAddr("ff02::1")
-	allNodesMAC = net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}
-)
-
-// NeighbourFrame is an unsolicited neighbour advertisement as keepalived sends it: from the VIP
-// itself to all nodes, hop limit 255, override, router if this host forwards (RFC 4861 7.2.6; RFC
-// 9568 8.2.2).
-func NeighbourFrame(mac net.HardwareAddr, vip netip.Addr, router bool) ([]byte, error) {
-	body, err := ndp.MarshalMessageChecksum(&ndp.NeighborAdvertisement{
-		Router: router, Override: true, TargetAddress: vip,
-		Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: mac}},
-	}, vip, allNodes)
-	if err != nil {
-		return nil, fmt.Errorf("neighbour advertisement for %s from %s: %w", vip, mac, err)
-	}
-	return icmp6Frame(mac, allNodesMAC, vip, allNodes, body), nil
+// Location is an address and the interface that it is announced on.
+type Location struct {
+	Key     HostAddress
+	Segment string // the interface that frames leave by
+	Index   int
+	Mac     [6]byte
 }
 
-// solicitationFrame asks as for duplicates: from no address, so that the answer goes to all nodes
-// (RFC 4862 5.4.2).
-func solicitationFrame(mac net.HardwareAddr, vip netip.Addr) ([]byte, error) {
-	group, err := ndp.SolicitedNodeMulticast(vip)
-	if err != nil {
-		return nil, fmt.Errorf("neighbour solicitation for %s: %w", vip, err)
-	}
-	body, err := ndp.MarshalMessageChecksum(&ndp.NeighborSolicitation{TargetAddress: vip},
-		netip.IPv6Unspecified(), group)
-	if err != nil {
-		return nil, fmt.Errorf("neighbour solicitation for %s from %s: %w", vip, mac, err)
-	}
-	to := MulticastMAC(group)
-	return icmp6Frame(mac, to[:], netip.IPv6Unspecified(), group, body), nil
+func (p Location) target() neigh.Target {
+	return neigh.Target{Key: p.Key.address(), Segment: p.Segment, Index: p.Index, MAC: p.Mac}
 }
 
-// SolicitationAt asks a single host for one of its addresses, or all, if to is zero. It learns
-// nothing from that but the Ethernet address of who asks, for its answer.
-func SolicitationAt(to [6]byte, mac net.HardwareAddr, from, vip netip.Addr) ([]byte, error) {
-	dst := vip
-	if to == [6]byte{} {
-		group, err := ndp.SolicitedNodeMulticast(vip)
-		if err != nil {
-			return nil, fmt.Errorf("neighbour solicitation for %s: %w", vip, err)
+func (a HostAddress) address() neigh.Address { return neigh.Address{Dev: a.Dev, Addr: a.Addr} }
+
+// announcePause follows each batch, so that the device can drain its queue and send adverts.
+const announcePause = time.Millisecond
+
+// AnnounceResult reports that sending on a device has begun to fail, or works again.
+type AnnounceResult struct {
+	Dev string
+	Err error
+}
+
+// Pace sets the announcement rate of the segments in the map, which may share one, and of all others.
+func (q *Installer) Pace(paces map[string]*neigh.Pace, others neigh.Pace) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.schedule.SetPace(paces, others)
+	q.kick()
+}
+
+// Announce queues one gratuitous ARP or unsolicited neighbour advertisement.
+func (q *Installer) Announce(p Location) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.closed {
+		q.schedule.Announce(p.target())
+		q.kick()
+	}
+}
+
+// Announced returns the number of announcements sent.
+func (q *Installer) Announced() uint64 { return q.announced.Load() }
+
+// announce sends the next batch and reports whether there was one. If not, due is the time of the
+// next frame, or 0.
+func (q *Installer) announce() (sent bool, due time.Duration) {
+	now := clock.Instant()
+	q.mu.Lock()
+	b, due := q.schedule.Next(now, func(a neigh.Address) bool {
+		return q.slots[HostAddress{Dev: a.Dev, Addr: a.Addr}] == nil
+	})
+	q.mu.Unlock()
+	for _, p := range b.Announce {
+		if q.noteSend(p, q.sender.Announce(p)) {
+			q.announced.Add(1)
 		}
-		dst, to = group, MulticastMAC(group)
 	}
-	body, err := ndp.MarshalMessageChecksum(&ndp.NeighborSolicitation{TargetAddress: vip,
-		Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: mac}}}, from, dst)
-	if err != nil {
-		return nil, fmt.Errorf("neighbour solicitation for %s from %s: %w", vip, mac, err)
+	for _, p := range b.AnnounceTakeover { // second, so that clients have moved before the predecessor is silent
+		q.noteSend(p, q.sender.AnnounceTakeover(p))
 	}
-	return icmp6Frame(mac, to[:], from, dst, body), nil
+	for _, p := range b.Probe {
+		q.noteSend(p, q.sender.Probe(p))
+	}
+	return len(b.Announce)+len(b.Probe) > 0, due
 }
 
-// icmp6Frame puts the headers around an ICMPv6 message of neighbour discovery: hop limit 255 (RFC
-// 4861 3.1).
-func icmp6Frame(mac, to net.HardwareAddr, from, group netip.Addr, body []byte) []byte {
-	f := make([]byte, 0, 14+40+len(body))
-	f = append(f, to...)
-	f = append(f, mac...)
-	f = append(f, 0x86, 0xdd, 0x60, 0, 0, 0)
-	f = binary.BigEndian.AppendUint16(f, uint16(len(body)))
-	f = append(f, ProtocolICMPv6, 255)
-	src, dst := from.As16(), group.As16()
-	f = append(append(f, src[:]...), dst[:]...)
-	return append(f, body...)
-}
-
-// takeoverFrame announces an IPv4 VIP at the IP layer, for the fence of a dead predecessor: its inet
-// table cannot see a gratuitous ARP. The frame is an ICMP echo reply from the VIP to all hosts with
-// TTL 1. Every interface receives that group, and every other host ignores a reply that it did not
-// ask for.
-func takeoverFrame(mac net.HardwareAddr, vip netip.Addr) []byte {
-	group := MulticastMAC(allHosts)
-	header := slices.Concat([]byte{0x45, 0, 0, 28, 0, 0, 0x40, 0, 1, unix.IPPROTO_ICMP, 0, 0},
-		vip.AsSlice(), allHosts.AsSlice())
-	var sum uint32 // RFC 1071
-	for word := range slices.Chunk(header, 2) {
-		sum += uint32(binary.BigEndian.Uint16(word))
-		sum = sum&0xffff + sum>>16
+// Seek sends one probe for an address that this host does not hold.
+func (q *Installer) Seek(p Location) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.closed {
+		q.schedule.Seek(p.target())
+		q.kick()
 	}
-	binary.BigEndian.PutUint16(header[10:], ^uint16(sum))
-	return slices.Concat(group[:], mac, []byte{8, 0}, header, []byte{icmpEchoReply, 0, 0xff, 0xff, 0, 0, 0, 0})
 }
 
-// forwards says whether this host is an IPv6 router on an interface.
-func forwards(dev string) bool {
-	b, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + dev + "/forwarding")
-	return err == nil && strings.TrimSpace(string(b)) == "1"
-}
-
-const (
-	ProtocolAH             = 51
-	ProtocolICMPv6         = 58
-	NeighbourAdvertisement = 136
-	neighbourSolicitation  = 135
-	icmpEchoReply          = 0
-)
-
-// MulticastMAC is RFC 1112 6.4 and RFC 2464 7.
-func MulticastMAC(a netip.Addr) [6]byte {
-	if a.Is6() {
-		v := a.As16()
-		return [6]byte{0x33, 0x33, v[12], v[13], v[14], v[15]}
+// noteSend reports when sending on a device begins to fail or recovers. It returns whether err is nil.
+func (q *Installer) noteSend(p neigh.Target, err error) bool {
+	if q.sendFailed[p.Key.Dev] != (err != nil) {
+		q.sendFailed[p.Key.Dev] = err != nil
+		q.out(AnnounceResult{p.Key.Dev, err})
 	}
-	v := a.As4()
-	return [6]byte{1, 0, 0x5e, v[1] & 0x7f, v[2], v[3]}
+	return err == nil
+}
+
+// sleep waits for work, or until an instant; 0: none.
+func (q *Installer) sleep(until time.Duration) {
+	if until == 0 {
+		<-q.wake
+		return
+	}
+	t := time.NewTimer(until - clock.Instant())
+	defer t.Stop()
+	select {
+	case <-q.wake:
+	case <-t.C:
+	}
 }

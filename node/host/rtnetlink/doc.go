@@ -1,8 +1,9 @@
-// Package rtnetlink changes and watches the kernel's network: addresses, routes, rules, virtual
-// interfaces, the packets that no_accept refuses, and gratuitous ARP.
+// Package rtnetlink changes and watches the kernel's addresses, routes, rules and virtual
+// interfaces.
 //
-// Installer is the queue for all changes, beside the event loop that must not wait for them. Links,
-// PathWatch and FollowAddresses tell what has changed, whoever did it.
+// Installer queues all changes, because the event loop must not wait for them. It also orders them
+// against the no_accept firewall (package nft) and announcements (package neigh). Links, PathWatch
+// and FollowAddresses report changes, whoever made them.
 //
 // To read first: installer.go, then netlink.go.
 package rtnetlink

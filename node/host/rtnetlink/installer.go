@@ -13,6 +13,8 @@ import (
 
 	"quorate/config"
 	"quorate/node"
+	"quorate/node/host/internal/neigh"
+	"quorate/node/host/internal/nft"
 	"quorate/node/netstate"
 )
 
@@ -32,11 +34,12 @@ type Installer struct {
 	out            func(any)               // changeResult and announceResult
 	save           func([]node.Held) error // may be nil
 	addrs          *addresses
-	announcer      announcer
+	sender         neigh.Sender
+	sendFailed     map[string]bool // by device
 	wake           chan struct{}
 	saveFailed     bool          // last time
 	idle           chan struct{} // closed when everything is done after Close
-	firewall       firewall
+	firewall       nft.Firewall
 	firewallFailed bool // last time
 	virtual        vmacs
 	vmacsFailed    bool
@@ -47,12 +50,13 @@ type Installer struct {
 
 	mu          sync.Mutex
 	busy        bool // operations are under way
+	schedule    *neigh.Schedule
 	slots       map[HostAddress]*slot
 	order       []*slot // those with something to do, first come first served
 	held        []node.Held
 	unsaved     bool
 	refused     []netip.Addr // nil until it is known
-	style       tableStyle
+	style       nft.TableStyle
 	leftTable   string // what a killed worker may have left under another name
 	firewallDue bool   // to be brought in line, or looked at
 	wantVMACs   []node.VMAC
@@ -93,11 +97,10 @@ func NewInstaller(out func(any), save func([]node.Held) error) (*Installer, erro
 		return nil, err
 	}
 	q := &Installer{
-		out: out, save: save, addrs: addrs, announcer: newAnnouncer(),
+		out: out, save: save, addrs: addrs, schedule: neigh.NewSchedule(), sendFailed: map[string]bool{},
 		wake: make(chan struct{}, 1), idle: make(chan struct{}),
-		firewall: firewall{replace: replaceTable},
-		slots:    map[HostAddress]*slot{}, failing: map[string]bool{},
-		style: TableStyleOf(config.Global{}),
+		slots: map[HostAddress]*slot{}, failing: map[string]bool{},
+		style: nft.TableStyleOf(config.Global{}),
 	}
 	go q.run()
 	return q, nil
@@ -128,7 +131,7 @@ func (q *Installer) Change(op Change) {
 	})
 	s.ops = append(s.ops, op)
 	if op.Remove {
-		q.announcer.forget(key)
+		q.schedule.Cancel(key.address())
 	}
 	q.kick()
 }
@@ -162,7 +165,7 @@ func (q *Installer) Refuse(addrs []netip.Addr) {
 
 // Style says what the firewall table is to be like, and which one a worker before this one had;
 // empty: none.
-func (q *Installer) Style(s tableStyle, left string) {
+func (q *Installer) Style(s nft.TableStyle, left string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if left != "" && left != s.Name {
@@ -190,7 +193,8 @@ func (q *Installer) guard() {
 	q.mu.Lock()
 	want, due, quiet, style := q.refused, q.firewallDue, len(q.order) == 0, q.style
 	if q.leftTable != "" {
-		q.firewall.how, q.leftTable = tableStyle{Name: q.leftTable}, ""
+		q.firewall.Adopt(q.leftTable)
+		q.leftTable = ""
 	}
 	q.firewallDue = due && !quiet
 	q.mu.Unlock()
@@ -199,7 +203,7 @@ func (q *Installer) guard() {
 	}
 	gone := q.firewall.Gone()
 	if !quiet {
-		want = append(slices.Clone(want), q.firewall.installed...)
+		want = append(slices.Clone(want), q.firewall.Installed()...)
 		slices.SortFunc(want, netip.Addr.Compare)
 		want = slices.Compact(want)
 	}
@@ -236,7 +240,7 @@ func (q *Installer) kick() {
 func (q *Installer) Close() []error {
 	q.mu.Lock()
 	q.closed = true
-	q.announcer.forgetAll()
+	q.schedule.CancelAll()
 	q.kick()
 	q.mu.Unlock()
 	t := time.NewTimer(closeLimit)
@@ -255,7 +259,7 @@ func (q *Installer) run() {
 	defer close(q.idle)
 	defer func() {
 		q.addrs.Close()
-		q.announcer.close()
+		q.sender.Close()
 	}()
 	for {
 		q.remember()
@@ -337,7 +341,7 @@ func (q *Installer) apply(ops []Change) {
 		}
 		q.mu.Lock()
 		if failed && !op.Remove {
-			q.announcer.forget(op.slot())
+			q.schedule.Cancel(op.slot().address())
 		}
 		closed := q.closed
 		if failed && closed {

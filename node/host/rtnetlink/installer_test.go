@@ -10,6 +10,7 @@ import (
 
 	"quorate/config"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/nft"
 	"quorate/node/netstate"
 )
 
@@ -25,7 +26,7 @@ func TestNoFirewall(t *testing.T) {
 	q.mu.Lock()
 	var broken atomic.Bool
 	broken.Store(true)
-	q.firewall.replace = func(tableStyle, []netip.Addr) error {
+	q.firewall.Replace = func(nft.TableStyle, []netip.Addr) error {
 		if broken.Load() {
 			return errors.New("operation not supported")
 		}

@@ -14,7 +14,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 	"golang.org/x/sys/unix"
 
-	"quorate/node/host/notify"
+	"quorate/internal/scriptpolicy"
 )
 
 // User is the system user that the cluster worker runs as, where there is one.
@@ -26,7 +26,7 @@ type AsRoot struct{ Why, Todo string }
 // Owner is whom the cluster worker is to run as, with that state directory and program: nil is who
 // we are. Without an AsRoot nothing could be better.
 func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
-	if os.Geteuid() != 0 || notify.InUserNamespace() {
+	if os.Geteuid() != 0 || scriptpolicy.InUserNamespace() {
 		return nil, nil // an ordinary user already, as the host sees it
 	}
 	u, err := user.Lookup(User)

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"quorate/internal/scriptpolicy"
 	"quorate/internal/textfile"
-	"quorate/node/host/notify"
 )
 
 // Default is where clusterd keeps its state unless it is told otherwise.
@@ -23,7 +23,7 @@ func PolicyPath(stateDir string) string {
 }
 
 // Policy reads it.
-func Policy(stateDir string) *notify.Policy { return notify.NewPolicy(PolicyPath(stateDir)) }
+func Policy(stateDir string) *scriptpolicy.Policy { return scriptpolicy.New(PolicyPath(stateDir)) }
 
 // WritePolicy begins a new cluster's policy on this host, unless there is one. With anyFile it
 // limits no reading, as those from before it could.
@@ -39,7 +39,7 @@ func WritePolicy(stateDir string, anyFile bool) (path string, err error) {
 	if err != nil {
 		return path, err
 	}
-	text := notify.DefaultPolicy
+	text := scriptpolicy.Default
 	if anyFile {
 		text = strings.ReplaceAll(text, "\nread ", "\n# read ")
 	}

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/scriptpolicy"
 	"quorate/internal/testenv"
-	"quorate/node/host/notify"
 )
 
 func must(t *testing.T, errs ...error) {
@@ -26,7 +26,7 @@ func must(t *testing.T, errs ...error) {
 // nothing that has a second name.
 func TestHandOver(t *testing.T) {
 	testenv.NeedRoot(t)
-	if notify.InUserNamespace() {
+	if scriptpolicy.InUserNamespace() {
 		testenv.Missing(t, "needs other users than root")
 	}
 	to := &syscall.Credential{Uid: 64777, Gid: 64778}

@@ -1,4 +1,4 @@
-package rtnetlink
+package nft
 
 import (
 	"cmp"
@@ -13,29 +13,30 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/node/host/internal/neigh"
 )
 
-// firewall keeps the packets for and from some addresses out of this host: no_accept. It has a
-// table of its own, which nobody else's rules are touched by and which goes with the last address.
-// Every change is one transaction.
-type firewall struct {
-	known     bool         // what is installed
+// Firewall implements no_accept: it drops packets to and from a list of addresses. It uses its own
+// table, which it deletes with the last address. Every change is one transaction.
+type Firewall struct {
+	known     bool         // installed matches the kernel
 	installed []netip.Addr // sorted
-	how       tableStyle   // of what is installed
-	replace   func(tableStyle, []netip.Addr) error
+	how       TableStyle   // of what is installed
+
+	// Replace, if set, is called instead of replacing the kernel's table. It is for tests.
+	Replace func(TableStyle, []netip.Addr) error
 }
 
-// tableStyle is what the configuration says of the table: nftables, nftables_priority and
-// nftables_counters.
-type tableStyle struct {
+// TableStyle holds the settings nftables, nftables_priority and nftables_counters.
+type TableStyle struct {
 	Name     string
 	priority int
 	counters bool
 }
 
-// TableStyleOf never is the zero value.
-func TableStyleOf(g config.Global) tableStyle {
-	s := tableStyle{Name: cmp.Or(g.Nftables.V, FirewallTable), priority: firewallPriority,
+// TableStyleOf returns the configured style, which is never the zero value.
+func TableStyleOf(g config.Global) TableStyle {
+	s := TableStyle{Name: cmp.Or(g.Nftables.V, FirewallTable), priority: firewallPriority,
 		counters: g.NftablesCounters.V}
 	if g.NftablesPriority.Set {
 		s.priority = g.NftablesPriority.V
@@ -44,17 +45,17 @@ func TableStyleOf(g config.Global) tableStyle {
 }
 
 const (
+	// FirewallTable is the default name of the no_accept table.
 	FirewallTable = "quorate"
-	// firewallPriority is before the usual rules, as keepalived's (2.2.7, measured).
+	// firewallPriority precedes the usual rules, like that of keepalived 2.2.7.
 	firewallPriority = -1
 	elementBatch     = 512 // of a set, in one message
 )
 
-// errNoFirewall says what to do about it.
 var errNoFirewall = errors.New("cannot block packets for the VIPs of a no_accept instance, so they are " +
 	"still accepted; does the kernel have nf_tables?")
 
-func (s tableStyle) table() *nftables.Table {
+func (s TableStyle) table() *nftables.Table {
 	return &nftables.Table{Name: s.Name, Family: nftables.TableFamilyINet}
 }
 
@@ -64,7 +65,7 @@ func refusedSets(t *nftables.Table) (v4, v6 *nftables.Set) {
 		&nftables.Set{Table: t, Name: "refused6", KeyType: nftables.TypeIP6Addr, KeyByteOrder: order}
 }
 
-// ForeignTableError tells of a table that has somebody else's rules.
+// ForeignTableError reports a table that holds another program's rules.
 type ForeignTableError struct{ Name string }
 
 func (e *ForeignTableError) Error() string {
@@ -73,8 +74,8 @@ func (e *ForeignTableError) Error() string {
 		e.Name)
 }
 
-// CheckTable returns a ForeignTableError if the table exists and looks unlike those that are made
-// here. A mark would not do: versions from before it made none.
+// CheckTable returns a ForeignTableError if the table exists and its sets and chains are not ours. A
+// marker would not work, because earlier releases set none.
 func CheckTable(name string) error {
 	c, err := nftables.New()
 	if err != nil {
@@ -108,11 +109,17 @@ func CheckTable(name string) error {
 	return nil
 }
 
-// Set makes the list, which is sorted, the addresses that are refused.
-func (f *firewall) Set(how tableStyle, list []netip.Addr) error {
-	if f.how != how && f.how.Name != "" { // the new one comes first: nothing gets through in between
+// Adopt names a table that a killed worker may have left, so that the next Set removes it.
+func (f *Firewall) Adopt(table string) { f.how = TableStyle{Name: table} }
+
+// Installed returns the blocked addresses, sorted. The caller must not modify them.
+func (f *Firewall) Installed() []netip.Addr { return f.installed }
+
+// Set replaces the blocked addresses with a sorted list.
+func (f *Firewall) Set(how TableStyle, list []netip.Addr) error {
+	if f.how != how && f.how.Name != "" { // create the new table first, so that nothing gets through in between
 		if err := f.change(how, list); err != nil {
-			return errors.Join(err, f.Set(f.how, list)) // the old one goes on
+			return errors.Join(err, f.Set(f.how, list)) // keep the old table
 		}
 	}
 	f.how = how
@@ -123,7 +130,7 @@ func (f *firewall) Set(how tableStyle, list []netip.Addr) error {
 		f.installed = slices.Clone(list)
 		return nil
 	}
-	f.known = false // whatever fails: the next one starts anew
+	f.known = false // after a failure, the next call rebuilds the table
 	if err := f.replace(how, list); err != nil {
 		if len(list) == 0 {
 			return nil // there is none to delete, or the kernel has no firewall
@@ -138,10 +145,10 @@ func (f *firewall) Set(how tableStyle, list []netip.Addr) error {
 	return nil
 }
 
-// change makes the table anew after a change of its style.
-func (f *firewall) change(how tableStyle, list []netip.Addr) error {
+// change rebuilds the table in a new style.
+func (f *Firewall) change(how TableStyle, list []netip.Addr) error {
 	was := f.how
-	f.known, f.how = false, tableStyle{}
+	f.known, f.how = false, TableStyle{}
 	if err := f.Set(how, list); err != nil {
 		f.how = was
 		return err
@@ -152,8 +159,8 @@ func (f *firewall) change(how tableStyle, list []netip.Addr) error {
 	return nil
 }
 
-// Gone says whether somebody else removed the table.
-func (f *firewall) Gone() bool {
+// Gone reports whether another program has removed the table.
+func (f *Firewall) Gone() bool {
 	if !f.known || len(f.installed) == 0 {
 		return false
 	}
@@ -169,8 +176,8 @@ func (f *firewall) Gone() bool {
 	return true
 }
 
-// update changes what differs.
-func (f *firewall) update(list []netip.Addr) error {
+// update adds and deletes only the elements that differ.
+func (f *Firewall) update(list []netip.Addr) error {
 	c, err := nftables.New()
 	if err != nil {
 		return err
@@ -210,8 +217,15 @@ func elements(v4, v6 *nftables.Set, list []netip.Addr,
 	return nil
 }
 
-// replaceTable puts a new table in the place of an older one.
-func replaceTable(how tableStyle, list []netip.Addr) error {
+func (f *Firewall) replace(how TableStyle, list []netip.Addr) error {
+	if f.Replace != nil {
+		return f.Replace(how, list)
+	}
+	return replaceTable(how, list)
+}
+
+// replaceTable creates the table, replacing any older one.
+func replaceTable(how TableStyle, list []netip.Addr) error {
 	if err := CheckTable(how.Name); err != nil {
 		return err
 	}
@@ -220,7 +234,7 @@ func replaceTable(how tableStyle, list []netip.Addr) error {
 		return err
 	}
 	t := how.table()
-	c.AddTable(t) // or there might be none to delete
+	c.AddTable(t) // so that the deletion cannot fail
 	c.DelTable(t)
 	if len(list) == 0 {
 		return c.Flush()
@@ -236,47 +250,30 @@ func replaceTable(how tableStyle, list []netip.Addr) error {
 		return err
 	}
 	priority := nftables.ChainPriority(how.priority)
+	verdict := drop()
+	if how.counters {
+		verdict = slices.Concat(terms{&expr.Counter{}}, verdict)
+	}
 	for _, ch := range []struct {
-		name          string
-		hook          *nftables.ChainHook
-		offset4, off6 uint32 // of the address in the header: RFC 791 3.1, RFC 8200 3
-	}{{"input", nftables.ChainHookInput, 16, 24}, {"output", nftables.ChainHookOutput, 12, 8}} {
+		name     string
+		hook     *nftables.ChainHook
+		ip4, ip6 field
+	}{
+		{"input", nftables.ChainHookInput, ip4Dest, ip6Dest},
+		{"output", nftables.ChainHookOutput, ip4Source, ip6Source},
+	} {
 		chain := c.AddChain(&nftables.Chain{Table: t, Name: ch.name, Type: nftables.ChainTypeFilter,
 			Hooknum: ch.hook, Priority: &priority})
-		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: refuse(v4, unix.NFPROTO_IPV4, ch.offset4, 4,
-			how.counters)})
-		// Neighbours may ask for the address itself, or who has it would not be known (RFC 4861
-		// 7.2.2, 7.3.3).
-		for _, kind := range []byte{135, 136} {
-			c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: neighbourDiscovery(kind)})
+		rule := func(parts ...terms) {
+			c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: slices.Concat(parts...)})
 		}
-		c.AddRule(&nftables.Rule{Table: t, Chain: chain, Exprs: refuse(v6, unix.NFPROTO_IPV6, ch.off6, 16,
-			how.counters)})
+		rule(equals(ipFamily, unix.NFPROTO_IPV4), inSet(ch.ip4, v4), verdict)
+		// Neighbour discovery must pass, or the owner could not be resolved (RFC 4861 7.2.2, 7.3.3).
+		for _, kind := range []byte{neigh.NeighbourSolicitation, neigh.NeighbourAdvertisement} {
+			rule(equals(ipProtocol, neigh.ProtocolICMPv6), equals(icmpType, kind),
+				terms{&expr.Verdict{Kind: expr.VerdictAccept}})
+		}
+		rule(equals(ipFamily, unix.NFPROTO_IPV6), inSet(ch.ip6, v6), verdict)
 	}
 	return c.Flush()
-}
-
-// refuse is "ip daddr @set drop" and the like.
-func refuse(set *nftables.Set, family byte, offset, size uint32, count bool) []expr.Any {
-	exprs := []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{family}},
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: size},
-		&expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID},
-	}
-	if count {
-		exprs = append(exprs, &expr.Counter{})
-	}
-	return append(exprs, &expr.Verdict{Kind: expr.VerdictDrop})
-}
-
-// neighbourDiscovery is "icmpv6 type KIND accept".
-func neighbourDiscovery(kind byte) []expr.Any {
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{ProtocolICMPv6}},
-		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 0, Len: 1},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: []byte{kind}},
-		&expr.Verdict{Kind: expr.VerdictAccept},
-	}
 }

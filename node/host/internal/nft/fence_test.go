@@ -1,4 +1,4 @@
-package rtnetlink
+package nft
 
 import (
 	"errors"
@@ -140,7 +140,7 @@ func TestFenceWithoutNFTables(t *testing.T) {
 	for name, call := range map[string]func() error{
 		"Apply":        func() error { return f.Apply(FenceSpec{}) },
 		"RemoveFence":  RemoveFence,
-		"replaceTable": func() error { return replaceTable(tableStyle{Name: FirewallTable}, nil) },
+		"replaceTable": func() error { return replaceTable(TableStyle{Name: FirewallTable}, nil) },
 	} {
 		done := make(chan error, 1)
 		go func() { done <- call() }()

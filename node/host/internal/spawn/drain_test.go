@@ -1,4 +1,4 @@
-package notify
+package spawn_test
 
 import (
 	"os"
@@ -11,6 +11,8 @@ import (
 
 	"quorate/node"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/spawn"
+	"quorate/node/host/notify"
 )
 
 // chatter returns a shell command that starts a background program, and a function that fails the
@@ -36,7 +38,7 @@ func chatter(t *testing.T) (command string, stillRuns func()) {
 func TestBackgroundProgram(t *testing.T) {
 	for _, way := range []string{"direct", "runner"} {
 		t.Run(way, func(t *testing.T) {
-			s, out, _ := newTestScripts(t)
+			s, out := newTestScripts(t)
 			if way == "runner" {
 				serve(t, s, nil)
 			}
@@ -54,24 +56,24 @@ func TestBackgroundProgram(t *testing.T) {
 
 // The runner signals only the script when the process that requested it dies.
 func TestBackgroundProgramOfAbandonedScript(t *testing.T) {
-	s, _, _ := newTestScripts(t)
+	s, _ := newTestScripts(t)
 	defer s.Close()
 	serve(t, s, nil)
 	command, stillRuns := chatter(t)
-	conn, _, first, err := s.Spawn.runner.ask(order{Argv: sh(command + "; exec sleep 60").Argv})
+	conn, pid, err := s.Spawn.Ask(spawn.Request{Argv: sh(command + "; exec sleep 60").Argv})
 	hosttest.Must(t, err)
 	stillRuns()
 	hosttest.Must(t, conn.Close())
-	hosttest.Eventually(t, 10*time.Second, func() bool { return syscall.Kill(first.Pid, 0) != nil },
+	hosttest.Eventually(t, 10*time.Second, func() bool { return syscall.Kill(pid, 0) != nil },
 		func() string { return "the script still runs" })
 	stillRuns()
 }
 
 // drainOf returns the drain process that a Spawner has started, or 0.
-func drainOf(s *Spawner) int {
+func drainOf(s *spawn.Spawner) int {
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
-		if hosttest.ReadAll("/proc/"+e.Name()+"/cmdline") != drainName+"\x00" {
+		if hosttest.ReadAll("/proc/"+e.Name()+"/cmdline") != spawn.DrainName+"\x00" {
 			continue
 		}
 		pid, _ := strconv.Atoi(e.Name())
@@ -87,7 +89,7 @@ func drainOf(s *Spawner) int {
 // with its Spawner.
 func TestDrainProcess(t *testing.T) {
 	out := make(chan node.ScriptResult, 1)
-	s := NewScripts((&hosttest.LogBuffer{}).Logger(), func(r node.ScriptResult) { out <- r })
+	s := notify.NewScripts((&hosttest.LogBuffer{}).Logger(), func(r node.ScriptResult) { out <- r })
 	run := func() (drain int) {
 		t.Helper()
 		s.Track(node.RunScript{Script: "chk", Command: sh("echo last line"), Timeout: 20 * time.Second})

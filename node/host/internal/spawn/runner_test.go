@@ -1,7 +1,8 @@
-package notify
+package spawn_test
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,28 +11,31 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/spawn"
+	"quorate/node/host/notify"
 )
 
 // serve starts a runner, and has s use it.
-func serve(t *testing.T, s *Scripts, policy *Policy) (renew chan struct{}, ended chan error) {
+func serve(t *testing.T, s *notify.Scripts, policy *scriptpolicy.Policy) (renew chan struct{}, ended chan error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "scripts")
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	hosttest.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	renew, ended = make(chan struct{}), make(chan error, 1)
-	go func() { ended <- Serve(ctx, l, policy, renew, s.log) }()
+	go func() { ended <- spawn.Serve(ctx, l, policy, renew, slog.New(slog.DiscardHandler)) }()
 	t.Cleanup(cancel)
-	s.Spawn.runner = runnerOf(path)
+	s.Spawn.UseRunner(path)
 	return renew, ended
 }
 
 // Scripts that another process runs end as those that this one runs, and are told of in the same
 // words.
 func TestRunner(t *testing.T) {
-	s, out, _ := newTestScripts(t)
+	s, out := newTestScripts(t)
 	defer s.Close()
 	serve(t, s, nil)
 	trackAll(t, s, out)
@@ -39,11 +43,11 @@ func TestRunner(t *testing.T) {
 
 // The policy counts where scripts are run, whatever the process thinks that asks for them.
 func TestRunnerHasThePolicy(t *testing.T) {
-	s, out, _ := newTestScripts(t)
+	s, out := newTestScripts(t)
 	defer s.Close()
 	file := filepath.Join(t.TempDir(), "policy")
 	hosttest.Must(t, os.WriteFile(file, []byte("run /usr/bin/true\nuser root\n"), 0o600))
-	serve(t, s, NewPolicy(file))
+	serve(t, s, scriptpolicy.New(file))
 	s.Track(node.RunScript{Script: "a", Command: sh("exit 0"), Timeout: 5 * time.Second})
 	if r := <-out; !strings.Contains(r.Detail, "does not let pushed configurations run /usr/bin/") {
 		t.Errorf("a script ran that the policy does not allow: %+v", r)
@@ -52,17 +56,17 @@ func TestRunnerHasThePolicy(t *testing.T) {
 
 // A script ends when nobody waits for it any more, by its limit or by the death of who asked.
 func TestRunnerEndsScripts(t *testing.T) {
-	s, out, _ := newTestScripts(t)
+	s, out := newTestScripts(t)
 	defer s.Close()
 	serve(t, s, nil)
 	s.Track(node.RunScript{Script: "slow", Command: sh("exec sleep 60"), Timeout: time.Second})
 	if r := <-out; !strings.Contains(r.Detail, "timed out") {
 		t.Errorf("%+v", r)
 	}
-	conn, _, first, err := s.Spawn.runner.ask(order{Argv: []string{"/bin/sleep", "60"}, Umask: scriptUmask})
+	conn, pid, err := s.Spawn.Ask(spawn.Request{Argv: []string{"/bin/sleep", "60"}, Umask: 0o177})
 	hosttest.Must(t, err)
 	hosttest.Must(t, conn.Close())
-	for end := time.Now().Add(5 * time.Second); syscall.Kill(first.Pid,
+	for end := time.Now().Add(5 * time.Second); syscall.Kill(pid,
 		0) == nil; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("it goes on after the death of who asked for it")
@@ -73,7 +77,7 @@ func TestRunnerEndsScripts(t *testing.T) {
 // A runner that is to be replaced lets scripts end, and none is refused meanwhile. Without one they
 // are run all the same.
 func TestRunnerIsReplaced(t *testing.T) {
-	s, out, _ := newTestScripts(t)
+	s, out := newTestScripts(t)
 	defer s.Close()
 	renew, ended := serve(t, s, nil)
 	s.Track(node.RunScript{Script: "first", Command: sh("sleep 0.5; exit 3"), Timeout: 5 * time.Second})

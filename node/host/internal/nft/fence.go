@@ -1,4 +1,4 @@
-package rtnetlink
+package nft
 
 import (
 	"encoding/binary"
@@ -106,18 +106,6 @@ func (f *Fence) Apply(spec FenceSpec) error {
 	}
 	f.style = style
 	return nil
-}
-
-// LayFence installs the tables with a timed fence only.
-//
-// Deprecated: use Fence.Apply.
-func LayFence(lifetimes []time.Duration) error {
-	f, err := OpenFence()
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return f.Apply(FenceSpec{Lifetimes: lifetimes})
 }
 
 // Heartbeat tells the tables that the daemon is running. Set ipv6 if there is an IPv6 VIP.

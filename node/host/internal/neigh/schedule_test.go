@@ -1,4 +1,4 @@
-package rtnetlink
+package neigh
 
 import (
 	"fmt"
@@ -31,12 +31,13 @@ garp_group {
 	if found.HasErrors() {
 		t.Fatal(found)
 	}
-	n := newAnnouncer()
-	n.paces, n.pace = PacesOf(cfg)
+	n := NewSchedule()
+	n.SetPace(PacesOf(cfg))
 	add := func(dev, segment, addr string, times int) {
-		p := Location{Key: HostAddress{Dev: dev, Addr: netip.MustParseAddr(addr)}, Segment: segment}
-		a := &announcement{Location: p, left: times}
-		n.byAddr[p.Key], n.ring = a, append(n.ring, a)
+		p := Target{Key: Address{Dev: dev, Addr: netip.MustParseAddr(addr)}, Segment: segment}
+		for range times {
+			n.Announce(p)
+		}
 	}
 	add("eth0", "eth0", "10.0.0.1", 2)
 	add("vrrp.51", "eth0", "10.0.0.2", 2) // shares the segment
@@ -46,12 +47,12 @@ garp_group {
 	add("eth3", "eth3", "10.0.3.1", 3)
 	var got []string
 	for now := time.Duration(0); now < 10*time.Second; {
-		list, due := n.next(now, func(HostAddress) bool { return true })
+		list, due := n.nextAnnouncements(now, func(Address) bool { return true })
 		for _, p := range list {
 			got = append(got, fmt.Sprintf("%v %s", now.Round(time.Millisecond), p.Key.Addr))
 		}
 		if len(list) > 0 {
-			now += announcePause
+			now += time.Millisecond
 			continue
 		}
 		if due == 0 {
@@ -83,20 +84,20 @@ garp_group {
 // TestAskPace: a second after an announcement, after growing pauses while each answer is followed
 // by one, and then every half minute; not of an address that was given up.
 func TestAskPace(t *testing.T) {
-	n := newAnnouncer()
-	at := func(addr string) Location {
-		return Location{Key: HostAddress{Dev: "eth0", Addr: netip.MustParseAddr(addr)}, Segment: "eth0"}
+	n := NewSchedule()
+	at := func(addr string) Target {
+		return Target{Key: Address{Dev: "eth0", Addr: netip.MustParseAddr(addr)}, Segment: "eth0"}
 	}
 	var got []string
 	answered := map[string]bool{}
 	until := func(end time.Duration) {
 		for now := time.Duration(0); ; {
-			list, due := n.nextAsks(now)
+			list, due := n.nextProbes(now)
 			for _, p := range list {
 				got = append(got, fmt.Sprintf("%v %s", now, p.Key.Addr))
 				if answered[p.Key.Addr.String()] { // the machine announces it again
-					n.askLater(p, now+200*time.Millisecond)
-					_, due = n.nextAsks(now)
+					n.probeLater(p, now+200*time.Millisecond)
+					_, due = n.nextProbes(now)
 				}
 			}
 			if due == 0 || due > end {
@@ -105,14 +106,14 @@ func TestAskPace(t *testing.T) {
 			now = due
 		}
 	}
-	n.askLater(at("10.0.0.1"), 0)
-	n.askLater(at("10.0.0.2"), 0)
-	n.askLater(at("10.0.0.3"), 0)
-	n.askLater(at("10.0.0.1"), 500*time.Millisecond) // asked soon anyhow
-	n.forget(at("10.0.0.2").Key)
+	n.probeLater(at("10.0.0.1"), 0)
+	n.probeLater(at("10.0.0.2"), 0)
+	n.probeLater(at("10.0.0.3"), 0)
+	n.probeLater(at("10.0.0.1"), 500*time.Millisecond) // asked soon anyhow
+	n.Cancel(at("10.0.0.2").Key)
 	until(5 * time.Second)
-	n.askLater(at("10.0.0.1"), 5*time.Second)
-	n.askLater(at("10.0.0.2"), 5*time.Second)
+	n.probeLater(at("10.0.0.1"), 5*time.Second)
+	n.probeLater(at("10.0.0.2"), 5*time.Second)
 	until(time.Minute)
 	if want := []string{"1s 10.0.0.1", "2s 10.0.0.3", "6s 10.0.0.1", "7s 10.0.0.2", "32s 10.0.0.3",
 		"36s 10.0.0.1", "37s 10.0.0.2"}; !slices.Equal(got, want) { // at most one a second
@@ -120,8 +121,8 @@ func TestAskPace(t *testing.T) {
 	}
 
 	got, answered["10.0.0.4"] = nil, true
-	n = newAnnouncer()
-	n.askLater(at("10.0.0.4"), 0)
+	n = NewSchedule()
+	n.probeLater(at("10.0.0.4"), 0)
 	until(40 * time.Second)
 	if want := "1s 2.2s 4.2s 8.2s 12.2s 16.2s 20.2s 24.2s 28.2s 32.2s 36.2s"; strings.Join(got,
 		"") != strings.ReplaceAll(want+" ", " ", " 10.0.0.4") {

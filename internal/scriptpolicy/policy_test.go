@@ -1,4 +1,4 @@
-package notify
+package scriptpolicy
 
 import (
 	"cmp"
@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"testing"
 
-	"quorate/config"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )
@@ -29,9 +28,9 @@ func TestPolicy(t *testing.T) {
 		hosttest.Must(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"), mode))
 	}
 	file := filepath.Join(dir, "policy")
-	hosttest.Must(t, os.WriteFile(file, []byte(DefaultPolicy+"run "+dir+"/scripts/\nrun "+dir+
+	hosttest.Must(t, os.WriteFile(file, []byte(Default+"run "+dir+"/scripts/\nrun "+dir+
 		"/open/\nwrite "+dir+"/out/\nwrite "+dir+"/pipe\nread "+dir+"/open/\nread "+dir+"/secret\nsocket adm viewer\n"), 0o644))
-	p := NewPolicy(file)
+	p := New(file)
 	for line, want := range map[string]string{
 		"DIR/scripts/check.sh --fix 'a b'":                   "",
 		"DIR/scripts/sub/x.sh":                               "",
@@ -93,7 +92,7 @@ func TestPolicy(t *testing.T) {
 	for path, ok := range map[string]bool{dir + "/out/fifo": true, dir + "/out/../policy": false,
 		dir + "/pipe": true, dir + "/pipe2": false, dir + "/pipe/x": false, "/etc/passwd": false} {
 		if _, err := p.Writes(path); (err == nil) != ok ||
-			err != nil && Lacking(err).Error() != err.Error()+node.PolicyLacks+"write "+path {
+			err != nil && WithRemedy(err).Error() != err.Error()+node.PolicyLacks+"write "+path {
 			t.Errorf("write %s: %v", path, err)
 		}
 	}
@@ -110,14 +109,14 @@ func TestPolicy(t *testing.T) {
 	if group, role, err := p.Socket(); group != "adm" || role != "viewer" || err != nil {
 		t.Error(group, role, err)
 	}
-	p = NewPolicy(file)
+	p = New(file)
 	hosttest.Must(t, os.WriteFile(file, []byte("run /etc/keepalived/\nallow everything\n"), 0o644))
 	hosttest.Must(t, os.Chmod(file, 0o666))
 	if _, err := p.Admit(check, nil, nil); err == nil ||
 		!strings.Contains(err.Error(), "is writable by others") {
 		t.Errorf("a policy that anybody can change: %v", err)
 	}
-	if _, err := NewPolicy(file+".none").Admit([]string{"/bin/sh"}, nil, nil); err != nil {
+	if _, err := New(file+".none").Admit([]string{"/bin/sh"}, nil, nil); err != nil {
 		t.Errorf("without a policy: %v", err)
 	}
 }
@@ -147,7 +146,7 @@ func TestPolicyFaults(t *testing.T) {
 		{"connect http://192.0.2.1/", "connect HOST", true, false},
 	} {
 		hosttest.Must(t, os.WriteFile(file, []byte("user root\n"+c.line+" # why\nrun /usr/bin/true\n"), 0o644))
-		p := NewPolicy(file)
+		p := New(file)
 		f := p.Faults()[file+" line 2"]
 		if (f.Text == "") != (c.better == "") || !strings.Contains(f.Todo, c.better) ||
 			f.Text != "" && f.Text != fmt.Sprintf("%s line 2 is invalid and allows nothing: %q",
@@ -164,12 +163,12 @@ func TestPolicyFaults(t *testing.T) {
 			t.Errorf("%s: connects %v", c.line, err)
 		}
 	}
-	hosttest.Must(t, os.WriteFile(file, []byte(DefaultPolicy), 0o644))
-	if f := NewPolicy(file).Faults(); len(f) > 0 {
+	hosttest.Must(t, os.WriteFile(file, []byte(Default), 0o644))
+	if f := New(file).Faults(); len(f) > 0 {
 		t.Errorf("the policy of new clusters: %v", f)
 	}
 	hosttest.Must(t, os.Chmod(file, 0o666))
-	if f := NewPolicy(file).Faults()[file]; !strings.Contains(f.Text, "is writable by others") ||
+	if f := New(file).Faults()[file]; !strings.Contains(f.Text, "is writable by others") ||
 		f.Todo != "as root, fix "+file {
 		t.Errorf("a policy that anybody can change: %+v", f)
 	}
@@ -179,7 +178,7 @@ func TestPolicyFaults(t *testing.T) {
 // be an option.
 func TestPolicyJudgesWhatIsAppended(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "policy")
-	hosttest.Must(t, os.WriteFile(file, []byte(DefaultPolicy+"run /opt/tell --vip\n"), 0o644))
+	hosttest.Must(t, os.WriteFile(file, []byte(Default+"run /opt/tell --vip\n"), 0o644))
 	for _, c := range []struct{ line, name, lacks string }{
 		{"/usr/bin/killall -0 haproxy", "VI_1", ""},
 		{"/usr/bin/killall -0 haproxy", "-9", "none"},
@@ -187,7 +186,7 @@ func TestPolicyJudgesWhatIsAppended(t *testing.T) {
 		{"/opt/tell --vip", "VI_1", "run /opt/tell --vip *"},
 		{"/opt/tell --vip", "-x", "none"},
 	} {
-		got, err := NewPolicy(file).Admit(strings.Fields(c.line), []string{"INSTANCE", c.name, "MASTER",
+		got, err := New(file).Admit(strings.Fields(c.line), []string{"INSTANCE", c.name, "MASTER",
 			"100"}, nil)
 		lacks, f := "", (*Forbidden)(nil)
 		if errors.As(err, &f) {
@@ -208,7 +207,7 @@ func TestFormerDig(t *testing.T) {
 	for line, ok := range map[string]bool{"/usr/bin/dig @::1 example.net +short +time=1": true,
 		"/usr/bin/dig @::1 +tls-keyfile=/root/k x": false, "/usr/bin/dig @::1 +https=x y": false,
 		"/usr/bin/date +short": false} {
-		if _, err := NewPolicy(file).Admit(strings.Fields(line), nil, nil); (err == nil) != ok {
+		if _, err := New(file).Admit(strings.Fields(line), nil, nil); (err == nil) != ok {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
@@ -235,7 +234,7 @@ func TestPolicyInterpreters(t *testing.T) {
 		{"python3", "PASSWORD=x", false},
 	} {
 		hosttest.Must(t, os.WriteFile(script, []byte(c.first+"\n"), 0o700))
-		_, err := NewPolicy(file).Admit([]string{"/usr/bin/" + c.by, script}, nil, nil)
+		_, err := New(file).Admit([]string{"/usr/bin/" + c.by, script}, nil, nil)
 		if (err == nil) != c.ok || err != nil && !strings.Contains(err.Error(),
 			"script's first line is not #!/usr/bin/"+c.by) {
 			t.Errorf("%s, %s: %v", c.by, c.first, err)
@@ -248,7 +247,7 @@ func TestPolicyGroups(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "policy")
 	for rules, want := range map[string]string{"": "group root", "group root\n": ""} {
 		hosttest.Must(t, os.WriteFile(file, []byte("run /usr/bin/true\nuser nobody\n"+rules), 0o644))
-		_, err := NewPolicy(file).Admit([]string{"/usr/bin/true"}, nil,
+		_, err := New(file).Admit([]string{"/usr/bin/true"}, nil,
 			&syscall.Credential{Uid: 65534, Gid: 0})
 		lacks, f := "", (*Forbidden)(nil)
 		if errors.As(err, &f) {
@@ -260,41 +259,13 @@ func TestPolicyGroups(t *testing.T) {
 	}
 }
 
-// Whoever writes a generation past the checks of a push, as a member with somebody else's program
-// can, gets no further: the worker that is to run it refuses.
-func TestPolicyIsKeptByTheWorker(t *testing.T) {
-	s, _, log := newTestScripts(t)
-	defer s.Close()
-	dir := t.TempDir()
-	hosttest.Must(t, os.WriteFile(filepath.Join(dir, "policy"), []byte("user root\n"), 0o600))
-	s.Spawn.Policy = NewPolicy(filepath.Join(dir, "policy"))
-	if _, err := s.Start(sh("touch "+dir+"/mark"), nil); err == nil ||
-		!strings.Contains(err.Error(), "does not let pushed configurations run") {
-		t.Errorf("started: %v %s", err, log)
-	}
-	if _, err := s.Start(config.Command{Argv: []string{"/usr/bin/id"}}, nil); err == nil ||
-		!strings.HasSuffix(err.Error(), node.PolicyLacks+"run /usr/bin/id") {
-		t.Errorf("the line that would allow it: %v", err)
-	}
-	f := &Fifos{Policy: s.Spawn.Policy, Trouble: func(_ string, err error) {
-		if err == nil {
-			t.Error("a pipe was made")
-		}
-	}}
-	f.Configure([]config.Fifo{{Path: config.Value[string]{V: dir + "/fifo"}}})
-	defer f.Close()
-	if _, err := os.Stat(dir + "/fifo"); err == nil {
-		t.Error("there is a pipe")
-	}
-}
-
 func TestPolicyAsEditorsSaveIt(t *testing.T) {
 	const text = "run /usr/bin/date *\r\nuser root\r\n"
 	for _, raw := range []string{text, "\ufeff" + text, strings.ReplaceAll(text, "\n", ""),
 		"\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"} {
 		file := filepath.Join(t.TempDir(), "policy")
 		hosttest.Must(t, os.WriteFile(file, []byte(raw), 0o644))
-		p := NewPolicy(file)
+		p := New(file)
 		if _, err := p.Admit([]string{"/usr/bin/date", "now"}, nil, nil); err != nil || len(p.Faults()) > 0 {
 			t.Errorf("%q: %v, %v", raw, err, p.Faults())
 		}

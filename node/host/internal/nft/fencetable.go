@@ -1,4 +1,4 @@
-package rtnetlink
+package nft
 
 import (
 	"encoding/binary"
@@ -12,6 +12,8 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"quorate/node/host/internal/neigh"
 )
 
 // FenceTable is the name of two nftables tables, in the families arp and inet. They implement two
@@ -24,7 +26,7 @@ import (
 //
 // One table in the netdev family could see both ARP and IP, but its chain would name a device, and
 // a saved ruleset then fails to load at boot, before bonds and VLANs exist. The two tables share no
-// set, so an IPv4 VIP is announced to each of them: see takeoverFrame.
+// set, so an IPv4 VIP is announced to each of them: see neigh.Sender.AnnounceTakeover.
 const FenceTable = "quorate-fence"
 
 const (
@@ -298,10 +300,10 @@ func (b *fenceBuilder) inet() {
 		source, dest               field
 		allHosts                   netip.Addr
 	}{
-		{unix.NFPROTO_IPV4, unix.IPPROTO_ICMP, icmpEchoReply, ip4Source, ip4Dest, allHosts},
-		{unix.NFPROTO_IPV6, ProtocolICMPv6, NeighbourAdvertisement, ip6Source, ip6Dest, allNodes},
+		{unix.NFPROTO_IPV4, unix.IPPROTO_ICMP, neigh.ICMPEchoReply, ip4Source, ip4Dest, neigh.AllHosts},
+		{unix.NFPROTO_IPV6, neigh.ProtocolICMPv6, neigh.NeighbourAdvertisement, ip6Source, ip6Dest, neigh.AllNodes},
 	} {
-		s, family, group := b.vipSets(f.allHosts.Is6()), equals(ipFamily, f.number), MulticastMAC(f.allHosts)
+		s, family, group := b.vipSets(f.allHosts.Is6()), equals(ipFamily, f.number), neigh.MulticastMAC(f.allHosts)
 		b.onLeases(family, firstWord, f.source, s)
 		// The host's own multicast packets are looped back without an Ethernet header, and do not match.
 		b.rule(pre, family, equals(f.dest, f.allHosts.AsSlice()...), equals(ipProtocol, f.icmp),
@@ -316,7 +318,7 @@ func (b *fenceBuilder) inet() {
 		if f.allHosts.Is4() {
 			continue
 		}
-		for _, kind := range []byte{neighbourSolicitation, NeighbourAdvertisement} {
+		for _, kind := range []byte{neigh.NeighbourSolicitation, neigh.NeighbourAdvertisement} {
 			nd := slices.Concat(family, equals(ipProtocol, f.icmp), equals(icmpType, kind))
 			b.rule(out, nd, inSet(f.source, s.lost), b.daemonDead(), drop())
 			if b.timed() {

@@ -1,4 +1,4 @@
-package notify
+package scriptpolicy
 
 import (
 	"net"
@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Connects says where a pushed configuration may have messages go by HTTP. named: the policy has a
-// line for that host. Else its address must pass Reaches, as this host may have a service that
-// believes whoever is here. Without a policy everything is allowed.
+// Connects checks whether a pushed configuration may send HTTP requests to a host. named reports that
+// the policy lists the host, or that there is no policy. Otherwise the address must also pass
+// Reaches, because a local service may trust local clients.
 func (p *Policy) Connects(host, port string) (named bool, err error) {
 	r, err := p.read()
 	if r == nil || err != nil {
@@ -25,21 +25,21 @@ func (p *Policy) Connects(host, port string) (named bool, err error) {
 	return false, nil
 }
 
-// Reaches refuses an address of this host, on whatever interface, and those at which clouds tell a
-// host its secrets. Who has a line for it in the policy does not ask.
+// Reaches refuses this host's own addresses and cloud metadata addresses. It is not needed for hosts
+// that the policy names.
 func (p *Policy) Reaches(a netip.Addr) error {
 	a = a.Unmap().WithZone("")
-	if a.IsLoopback() || a.IsUnspecified() || a.IsLinkLocalUnicast() || a.IsMulticast() || TellsSecrets(a) ||
+	if a.IsLoopback() || a.IsUnspecified() || a.IsLinkLocalUnicast() || a.IsMulticast() || IsMetadata(a) ||
 		isOwn(a) {
 		return &Forbidden{"send messages to " + a.String(), "connect " + a.String(), p.path}
 	}
 	return nil
 }
 
-// Checks refuses a health check of an address at which clouds tell a host its secrets, unless the
-// policy has a line for it: what a check may look for, somebody can guess letter by letter.
+// Checks refuses a health check of a cloud metadata address unless the policy names it, because a
+// pattern match would reveal the response one character at a time.
 func (p *Policy) Checks(a netip.Addr) error {
-	if !TellsSecrets(a) {
+	if !IsMetadata(a) {
 		return nil
 	}
 	a = a.Unmap()
@@ -50,15 +50,15 @@ func (p *Policy) Checks(a netip.Addr) error {
 	return &Forbidden{"check " + a.String(), "connect " + a.String(), p.path}
 }
 
-// TellsSecrets says whether a cloud tells a host its secrets there: Amazon and most others,
-// Alibaba, Azure, and by IPv6 Amazon and Google.
-func TellsSecrets(a netip.Addr) bool {
+// IsMetadata reports whether a is a cloud metadata address: that of Amazon and most others, Alibaba,
+// Azure, or the IPv6 address of Amazon or Google.
+func IsMetadata(a netip.Addr) bool {
 	a = a.Unmap()
 	return a.Is4() && a.IsLinkLocalUnicast() || slices.Contains([]string{"100.100.100.200", "168.63.129.16",
 		"fd00:ec2::254", "fd20:ce::254"}, a.String())
 }
 
-// isOwn says whether an interface of this host has an address, such as a virtual one.
+// isOwn reports whether a is on any local interface, VIPs included.
 func isOwn(a netip.Addr) bool {
 	all, err := net.InterfaceAddrs()
 	return err != nil || slices.ContainsFunc(all, func(own net.Addr) bool {

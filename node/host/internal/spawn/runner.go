@@ -1,4 +1,4 @@
-package notify
+package spawn
 
 import (
 	"context"
@@ -15,25 +15,26 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 )
 
-// RunnerEnv names the socket of a process that runs scripts for this one, see Serve. A clusterd
-// that its unit keeps from much of the host would keep its scripts from that as well.
+// RunnerEnv names the socket of the script runner; see Serve. Without a runner, scripts would inherit
+// the sandbox of clusterd's systemd unit.
 const RunnerEnv = "QUORATE_SCRIPTS"
 
-// errNoRunner: scripts are started by this process itself.
+// errNoRunner makes the Spawner start the script itself.
 var errNoRunner = errors.New("no script runner is available for this process")
 
-// order is what a runner is asked for. The file that comes with it is the network namespace.
-type order struct {
+// request asks the runner to start a script. The descriptor of a network namespace accompanies it.
+type request struct {
 	Argv, Extra       []string
 	User, Group       string // of the command
-	OwnUser, OwnGroup string // of scripts that do not say
+	OwnUser, OwnGroup string // defaults
 	Secure            bool
 	Umask             int
 }
 
-// reply says first that a script was started, or why not, and then how it has ended.
+// reply is sent twice: when the script has started or failed to, and when it has exited.
 type reply struct {
 	Pid   int    `json:",omitempty"`
 	Error string `json:",omitempty"`
@@ -43,35 +44,32 @@ type reply struct {
 	Text  string
 }
 
-// runner is that process, as others see it.
+// runner is a client of the script runner.
 type runner struct {
 	path string
 
 	mu     sync.Mutex
-	absent time.Time // it is not asked before
+	absent time.Time // no new attempt before this time
 }
 
-func runnerOf(path string) *runner {
-	if path == "" {
-		return nil
-	}
-	return &runner{path: path}
-}
+// UseRunner makes s start scripts through the runner at a socket path. New takes the path from
+// RunnerEnv. Call it before the first Start.
+func (s *Spawner) UseRunner(path string) { s.runner = &runner{path: path} }
 
-// A runner that becomes a new version of itself is away for a moment; one that nobody starts is
-// asked again now and then.
+// A runner is unreachable for up to runnerAway while it upgrades. One that stays unreachable is tried
+// again after runnerAbsent.
 const (
 	runnerAway   = time.Second
 	runnerAbsent = 10 * time.Second
 )
 
-func (r *runner) run(s *Spawner, c config.Command, extra []string, id identity) (*process, error) {
+func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) (*Process, error) {
 	if r == nil {
 		return nil, errNoRunner
 	}
 	select {
 	case <-s.done:
-		return nil, errClosed
+		return nil, ErrClosed
 	default:
 	}
 	r.mu.Lock()
@@ -80,7 +78,7 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id identity) 
 	if absent {
 		return nil, errNoRunner
 	}
-	o := order{Argv: c.Argv, Extra: extra, User: c.User, Group: c.Group, OwnUser: id.User, OwnGroup: id.group,
+	o := request{Argv: c.Argv, Extra: extra, User: c.User, Group: c.Group, OwnUser: id.User, OwnGroup: id.group,
 		Secure: id.Secure, Umask: id.umask}
 	for end := time.Now().Add(runnerAway); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		conn, answers, first, err := r.ask(o)
@@ -94,7 +92,7 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id identity) 
 			}
 			return nil, errors.New(first.Error)
 		}
-		p := &process{by: s, pid: first.Pid, done: make(chan struct{})}
+		p := &Process{by: s, PID: first.Pid, done: make(chan struct{})}
 		go func() {
 			last := reply{Code: -1, Text: "the script runner has exited"}
 			_ = answers.Decode(&last)
@@ -110,7 +108,7 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id identity) 
 	return nil, errNoRunner
 }
 
-func (r *runner) ask(o order) (*net.UnixConn, *json.Decoder, reply, error) {
+func (r *runner) ask(o request) (*net.UnixConn, *json.Decoder, reply, error) {
 	var first reply
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: r.path, Net: "unix"})
 	if err != nil {
@@ -119,7 +117,7 @@ func (r *runner) ask(o order) (*net.UnixConn, *json.Decoder, reply, error) {
 	answers := json.NewDecoder(conn)
 	network, err := os.Open("/proc/thread-self/ns/net")
 	if err == nil {
-		b, _ := json.Marshal(o) // texts and numbers
+		b, _ := json.Marshal(o) // cannot fail
 		_, _, err = conn.WriteMsgUnix(append(b, '\n'), unix.UnixRights(int(network.Fd())), nil)
 		_ = network.Close()
 	}
@@ -132,7 +130,7 @@ func (r *runner) ask(o order) (*net.UnixConn, *json.Decoder, reply, error) {
 	return conn, answers, first, err
 }
 
-// enter takes this thread into a network namespace, and back returns it.
+// enter moves the calling thread into a network namespace, and back restores it.
 func enter(network *os.File) (back func() error, err error) {
 	if network == nil {
 		return func() error { return nil }, nil
@@ -147,16 +145,15 @@ func enter(network *os.File) (back func() error, err error) {
 	return func() error { return errors.Join(unix.Setns(int(own.Fd()), unix.CLONE_NEWNET), own.Close()) }, nil
 }
 
-// Serve runs scripts for whoever may connect, until ctx ends. What they may be is up to the policy,
-// whoever asks: a clusterd that somebody has broken into gets no more from here than a pushed
-// configuration does. A script gets SIGTERM when its connection closes. After renew is closed it
-// returns as soon as no script runs.
-func Serve(ctx context.Context, l *net.UnixListener, policy *Policy, renew <-chan struct{},
+// Serve runs scripts for any client of l until ctx ends. It enforces the policy itself, so a
+// compromised clusterd gains no more than a pushed configuration. A script gets SIGTERM when its
+// connection closes. Once renew is closed, Serve returns as soon as no script is running.
+func Serve(ctx context.Context, l *net.UnixListener, policy *scriptpolicy.Policy, renew <-chan struct{},
 	log *slog.Logger) error {
-	s := NewSpawner()
+	s := New()
 	s.Policy, s.runner = policy, nil
 	defer s.Close()
-	var busy sync.RWMutex // read: a script runs
+	var busy sync.RWMutex // read-locked by each running script
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -179,7 +176,7 @@ func Serve(ctx context.Context, l *net.UnixListener, policy *Policy, renew <-cha
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}
-		if !busy.TryRLock() { // it asks again
+		if !busy.TryRLock() { // the client retries
 			_ = conn.Close()
 			return nil
 		}
@@ -191,17 +188,17 @@ func Serve(ctx context.Context, l *net.UnixListener, policy *Policy, renew <-cha
 	}
 }
 
-// orderLimit is more than a command line has that a configuration could name.
-const orderLimit = 1 << 20
+// maxRequest exceeds any command line in a configuration.
+const maxRequest = 1 << 20
 
 func (s *Spawner) serve(conn *net.UnixConn) {
-	o, network, err := readOrder(conn)
+	o, network, err := readRequest(conn)
 	if err != nil {
 		return
 	}
 	answers := json.NewEncoder(conn)
-	p, err := s.run(config.Command{Argv: o.Argv, User: o.User, Group: o.Group}, o.Extra,
-		identity{User: o.OwnUser, group: o.OwnGroup, Secure: o.Secure, umask: o.Umask, network: network})
+	p, err := s.Start(config.Command{Argv: o.Argv, User: o.User, Group: o.Group}, o.Extra,
+		Identity{User: o.OwnUser, group: o.OwnGroup, Secure: o.Secure, umask: o.Umask, network: network})
 	_ = network.Close()
 	if err != nil {
 		r := reply{Error: err.Error()}
@@ -213,28 +210,28 @@ func (s *Spawner) serve(conn *net.UnixConn) {
 		_ = answers.Encode(r)
 		return
 	}
-	_ = answers.Encode(reply{Pid: p.pid})
+	_ = answers.Encode(reply{Pid: p.PID})
 	gone := make(chan struct{})
 	go func() {
-		_, _ = conn.Read(make([]byte, 1)) // nothing more is said
+		_, _ = conn.Read(make([]byte, 1)) // returns when the client closes
 		close(gone)
 	}()
 	select {
 	case <-p.done:
 		_ = answers.Encode(reply{Code: p.code, Text: p.text})
 	case <-gone:
-		p.abandon()
+		p.Abandon()
 	}
 }
 
-func readOrder(conn *net.UnixConn) (o order, network *os.File, err error) {
+func readRequest(conn *net.UnixConn) (o request, network *os.File, err error) {
 	_ = conn.SetReadDeadline(time.Now().Add(5 * time.Second))
 	defer func() { _ = conn.SetReadDeadline(time.Time{}) }()
 	var text []byte
 	buf, rights := make([]byte, 64<<10), make([]byte, unix.CmsgSpace(4))
 	for len(text) == 0 || text[len(text)-1] != '\n' {
 		n, nr, _, _, err := conn.ReadMsgUnix(buf, rights)
-		if err == nil && (n == 0 || len(text) > orderLimit) {
+		if err == nil && (n == 0 || len(text) > maxRequest) {
 			err = errors.New("invalid request")
 		}
 		if err != nil {

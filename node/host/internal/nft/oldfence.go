@@ -1,4 +1,4 @@
-package rtnetlink
+package nft
 
 import (
 	"slices"

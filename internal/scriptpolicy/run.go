@@ -1,0 +1,204 @@
+package scriptpolicy
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/config"
+)
+
+// Masked formats a command for status and logs, with secrets hidden.
+func Masked(argv []string) string {
+	return strings.Join(config.Command{Argv: argv}.Masked().Argv, " ")
+}
+
+// Admit checks whether argv may run with the extra arguments, as cred (nil: the current user). It
+// returns the full command line with the resolved path that was checked.
+func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string, error) {
+	argv = slices.Concat(argv, extra)
+	r, err := p.read()
+	if r == nil || err != nil {
+		return argv, err
+	}
+	if name, ok := r.allowsUser(cred); !ok {
+		return nil, &Forbidden{"run scripts as " + name, "user " + name, p.path}
+	}
+	if name, ok := r.allowsGroup(cred); !ok {
+		return nil, &Forbidden{"run scripts with the group " + name, "group " + name, p.path}
+	}
+	if file, opens := strings.CutPrefix(argv[0], "<"); opens {
+		if at := resolved(file); strings.HasPrefix(at, "/dev/") && !portTest.MatchString(at) {
+			return nil, &Forbidden{"open " + file, "", p.path}
+		} else if !portTest.MatchString(at) {
+			return argv, p.Reads(file)
+		}
+		return argv, nil
+	}
+	path := argv[0]
+	found, err := exec.LookPath(path)
+	switch {
+	case err == nil:
+		path = found
+	case errors.Is(err, exec.ErrNotFound) && !strings.Contains(path, "/"):
+		return argv, nil // not a program, such as "[[ -f /x ]]": it fails to start anyway
+	}
+	argv[0] = resolved(path)
+	program := argv[0]
+	if !r.allows(argv) {
+		// "bash /etc/keepalived/check.sh" is allowed if the script is.
+		reads := interpreters.MatchString(argv[0])
+		switch {
+		case !reads:
+			line := r.suggest(argv, len(argv)-len(extra))
+			return nil, &Forbidden{"run " + Masked(argv), line, p.path}
+		case len(argv) < 2 || !filepath.IsAbs(argv[1]):
+			return nil, &Forbidden{"run " + Masked(argv), "", p.path}
+		}
+		argv[1] = resolved(argv[1])
+		program = argv[1]
+		if st, err := os.Stat(program); !r.allows(argv[1:]) || err == nil && st.Mode()&0o111 == 0 {
+			return nil, &Forbidden{"run " + program, "run " + program + " (and: chmod +x " +
+				shellescape.Quote(program) + ")", p.path}
+		}
+		if !writtenFor(argv[0], program) {
+			return nil, fmt.Errorf("a pushed configuration may not run %s with the interpreter %s, because "+
+				"the script's first line is not #!%s",
+				program, argv[0], argv[0])
+		}
+	}
+	if filepath.Base(argv[0]) == "test" { // its exit status could reveal any file
+		for _, w := range argv[1:] {
+			if strings.Contains(w, "/") {
+				if err := p.Reads(filepath.Join("/", w)); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	if os.Geteuid() == 0 && (cred == nil || cred.Uid == 0) {
+		if err := Trusted(program); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("a pushed configuration may not run this script as root: %w", err)
+		}
+	}
+	return argv, nil
+}
+
+var (
+	portTest     = regexp.MustCompile(`^/dev/(tcp|udp)/[\w.:-]+/\w+$`)
+	interpreters = regexp.MustCompile(`^/usr/bin/((ba|da|k|z)?sh|python[0-9.]*|perl|ruby)$`)
+	shells       = regexp.MustCompile(`^(ba|da|k|z)?sh$`)
+	// plainOption matches the options of dig that cannot name a file.
+	plainOption = regexp.MustCompile(`^\+[a-z]+(=[0-9]+)?$`)
+	harmless    = regexp.MustCompile(`^[\w.:/@%+,-]+$`)
+)
+
+// suggest returns the line that would allow a command whose first n words come from the
+// configuration, or "" if no line can. If the policy already restricts the program's arguments, the
+// line allows only these arguments.
+func (r *rules) suggest(argv []string, n int) string {
+	if !slices.ContainsFunc(r.run, func(rule []string) bool { return rule[0] == argv[0] }) {
+		return "run " + argv[0]
+	}
+	rule := slices.Clone(argv[:n])
+	if slices.ContainsFunc(rule, func(w string) bool {
+		return strings.ContainsAny(w, " \t\n#*") || w == ""
+	}) {
+		return ""
+	}
+	if n < len(argv) {
+		rule = append(rule, "*")
+	}
+	if Masked(rule) != strings.Join(rule, " ") || !fits(rule[1:], argv[1:]) {
+		return ""
+	}
+	return "run " + strings.Join(rule, " ")
+}
+
+func (r *rules) allows(argv []string) bool {
+	return slices.ContainsFunc(r.run, func(rule []string) bool {
+		if strings.HasSuffix(rule[0], "/") {
+			return strings.HasPrefix(argv[0], rule[0])
+		}
+		return rule[0] == argv[0] && (len(rule) == 1 || fits(rule[1:], argv[1:]))
+	})
+}
+
+// isOption includes the options of dig, such as +tls-keyfile=FILE.
+func isOption(word string) bool { return word != "" && strings.ContainsRune("-+", rune(word[0])) }
+
+// fits reports whether args match a rule's argument patterns.
+func fits(rule, args []string) bool {
+	if len(rule) > 0 && rule[0] == "+" {
+		rule, args = rule[1:], slices.DeleteFunc(slices.Clone(args), plainOption.MatchString)
+	}
+	for k, want := range rule {
+		if want == "*" && k == len(rule)-1 {
+			return len(args) > k && !slices.ContainsFunc(args[k:], isOption)
+		}
+		before, after, star := strings.Cut(want, "*")
+		switch {
+		case k >= len(args):
+			return false
+		case !star && args[k] != want:
+			return false
+		case star:
+			middle, ok := strings.CutPrefix(args[k], before)
+			middle, ok2 := strings.CutSuffix(middle, after)
+			if !ok || !ok2 || !harmless.MatchString(middle) || strings.Contains(middle, "..") ||
+				before == "" && isOption(middle) {
+				return false
+			}
+		}
+	}
+	return len(args) == len(rule)
+}
+
+// allowsUser returns the name of cred's user, and whether scripts may run as that user.
+func (r *rules) allowsUser(cred *syscall.Credential) (name string, ok bool) {
+	uid := os.Geteuid()
+	if cred != nil {
+		uid = int(cred.Uid)
+	}
+	name = strconv.Itoa(uid)
+	if cred == nil && uid != 0 || slices.Contains(r.users, name) {
+		return name, true
+	}
+	if u, err := user.LookupId(name); err == nil {
+		name = u.Username
+	}
+	return name, false
+}
+
+// allowsGroup returns the name of cred's group, and whether scripts may use it. The user must be a
+// member, or the policy must name the group.
+func (r *rules) allowsGroup(cred *syscall.Credential) (name string, ok bool) {
+	if cred == nil || cred.Uid == 0 {
+		return "", true // root needs no group
+	}
+	name = strconv.Itoa(int(cred.Gid))
+	if slices.Contains(r.groups, name) {
+		return name, true
+	}
+	if u, err := user.LookupId(strconv.Itoa(int(cred.Uid))); err == nil {
+		own, _ := u.GroupIds()
+		if u.Gid == name || slices.Contains(own, name) {
+			return name, true
+		}
+	}
+	if g, err := user.LookupGroupId(name); err == nil {
+		name = g.Name
+	}
+	return name, false
+}

@@ -1,0 +1,98 @@
+package neigh
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Sender sends frames on any interface through one packet socket, and receives nothing. Closing a
+// packet socket blocks in the kernel, so with one socket for each of hundreds of interfaces a killed
+// worker would take seconds to exit. The zero value is ready, and opens the socket on first use.
+type Sender struct {
+	fd     int
+	opened bool
+}
+
+// sendTimeout limits how long a frame waits for room in a full device queue.
+const sendTimeout = time.Second
+
+func (s *Sender) open() error {
+	// Protocol 0 attaches no receive hook, so that a busy segment costs nothing.
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("ARP socket: %w", err)
+	}
+	if err := unix.SetsockoptTimeval(fd, unix.SOL_SOCKET, unix.SO_SNDTIMEO,
+		&unix.Timeval{Sec: int64(sendTimeout / time.Second)}); err != nil {
+		_ = unix.Close(fd)
+		return fmt.Errorf("ARP socket: %w", err)
+	}
+	s.fd, s.opened = fd, true
+	return nil
+}
+
+// Announce sends one gratuitous ARP, or one unsolicited neighbour advertisement for an IPv6
+// address.
+func (s *Sender) Announce(p Target) error {
+	if p.Key.Addr.Is4() {
+		frame, err := GratuitousARP(p.MAC[:], p.Key.Addr)
+		return s.send(frame, err, p)
+	}
+	frame, err := NeighbourFrame(p.MAC[:], p.Key.Addr, forwards(p.Key.Dev))
+	return s.send(frame, err, p)
+}
+
+// AnnounceTakeover sends the frame that lets a dead predecessor fence its IPv4 traffic.
+func (s *Sender) AnnounceTakeover(p Target) error {
+	return s.send(takeoverFrame(p.MAC[:], p.Key.Addr), nil, p)
+}
+
+// Probe sends an ARP probe or a duplicate address solicitation. Every other host that has the address
+// replies, and no neighbour cache changes.
+func (s *Sender) Probe(p Target) error {
+	if p.Key.Addr.Is4() {
+		frame, err := probeFrame(p.MAC[:], p.Key.Addr)
+		return s.send(frame, err, p)
+	}
+	frame, err := solicitationFrame(p.MAC[:], p.Key.Addr)
+	return s.send(frame, err, p)
+}
+
+func (s *Sender) send(frame []byte, err error, p Target) error {
+	if err == nil && !s.opened {
+		err = s.open()
+	}
+	if err != nil {
+		return err
+	}
+	to := &unix.SockaddrLinklayer{Protocol: uint16(frame[12]) | uint16(frame[13])<<8, Ifindex: p.Index,
+		Halen: 6}
+	copy(to.Addr[:], frame[:6])
+	for {
+		if err = unix.Sendto(s.fd, frame, 0, to); !errors.Is(err, unix.EINTR) {
+			break
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("announcement of %s on %s: %w", p.Key.Addr, p.Key.Dev, err)
+	}
+	return nil
+}
+
+// Close closes the socket.
+func (s *Sender) Close() {
+	if s.opened {
+		_ = unix.Close(s.fd)
+	}
+}
+
+// forwards reports whether IPv6 forwarding is enabled on an interface.
+func forwards(dev string) bool {
+	b, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + dev + "/forwarding")
+	return err == nil && strings.TrimSpace(string(b)) == "1"
+}

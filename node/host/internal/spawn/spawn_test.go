@@ -1,0 +1,93 @@
+package spawn_test
+
+import (
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"quorate/config"
+	"quorate/internal/testenv"
+	"quorate/node"
+	"quorate/node/host/hosttest"
+	"quorate/node/host/notify"
+)
+
+func sh(words string) config.Command { return config.Command{Argv: []string{"/bin/sh", "-c", words}} }
+
+func newTestScripts(t *testing.T) (*notify.Scripts, chan node.ScriptResult) {
+	t.Helper()
+	t.Parallel()
+	out := make(chan node.ScriptResult, 10)
+	return notify.NewScripts(slog.New(slog.DiscardHandler), func(r node.ScriptResult) { out <- r }), out
+}
+
+func TestTrackScript(t *testing.T) {
+	s, out := newTestScripts(t)
+	defer s.Close()
+	trackAll(t, s, out)
+}
+
+func trackAll(t *testing.T, s *notify.Scripts, out chan node.ScriptResult) {
+	dir := t.TempDir()
+	plain := filepath.Join(dir, "plain") // no #! line
+	hosttest.Must(t, os.WriteFile(plain, []byte("echo from $0; exit 4\n"), 0o700))
+	dangling, locked := filepath.Join(dir, "dangling"), filepath.Join(dir, "locked")
+	hosttest.Must(t, os.WriteFile(dangling, []byte("#!/no/such/sh\n"), 0o700))
+	hosttest.Must(t, os.WriteFile(locked, []byte("#!/bin/sh\n"), 0o600))
+	port, err := net.Listen("tcp", "127.0.0.1:0")
+	hosttest.Must(t, err)
+	defer port.Close()
+	tests := []struct {
+		name string
+		cmd  config.Command
+		want string // a regular expression
+	}{
+		{"a file that can be read", config.Command{Argv: []string{"<" + plain}}, `^0 exit 0$`},
+		{"a file that cannot", config.Command{Argv: []string{"</nonexistent/x y'$(id)"}},
+			`^[12] exit [12]: .*/nonexistent/x y'\$\(id\): No such file`},
+		{"a file another user may not read", config.Command{Argv: []string{"<" + plain}, User: "nobody"},
+			`^[12] exit [12]: .*Permission denied`},
+		{"a port that answers", config.Command{Argv: []string{"</dev/tcp/" + strings.Replace(port.Addr().String(), ":", "/", 1)}}, `^0 exit 0$`},
+		{"a port that does not", config.Command{Argv: []string{"</dev/tcp/127.0.0.1/1"}}, `^1 exit 1: .*(refused|/1)`},
+		{"good", sh("exit 0"), `^0 exit 0$`},
+		{"bad", sh("echo one; echo; echo two >&2; exit 3"), `^3 exit 3: two$`},
+		{"killed", sh("kill -9 $$"), `^-1 signal 9 \(killed\)$`},
+		{"no #!", config.Command{Argv: []string{plain}}, `^4 exit 4: from ` + plain + `$`},
+		{"not there", config.Command{Argv: []string{"/nonexistent/x"}}, `^disabled /nonexistent/x: no such file or directory$`},
+		{"no interpreter", config.Command{Argv: []string{dangling}},
+			`^disabled .*/dangling needs the interpreter "/no/such/sh", which does not exist$`},
+		{"not executable", config.Command{Argv: []string{locked}}, `^disabled .*/locked: permission denied$`},
+		{"not in PATH", config.Command{Argv: []string{"no-such-program"}}, `^disabled .*no-such-program.*not found`},
+		{"empty", config.Command{}, `^disabled empty command$`},
+		{"control characters", sh(`printf 'a\033[31mb\377\n'; exit 1`), `^1 exit 1: a \[31mb\?$`},
+		{"long line", sh("head -c 100000 /dev/zero | tr '\\0' x; exit 1"), `^1 exit 1: x{200}$`},
+		{"output held open", sh("sleep 30 & exit 0"), `^0 exit 0$`},
+		{"own group, no inherited files",
+			sh(`ls /proc/self/fd | tr '\n' ' '; test $$ = $(ps -o pgid= -p $$)`), `^0 exit 0: 0 1 2 3$`}, // 3 is ls reading
+		{"no such user", config.Command{Argv: []string{"/bin/true"}, User: "nobody-of-that-name"},
+			`^disabled user "nobody-of-that-name" does not exist on this host$`},
+		{"no such group", config.Command{Argv: []string{"/bin/true"}, User: "nobody", Group: "none-such"},
+			`^disabled group "none-such" does not exist on this host$`},
+		{"another user", func() config.Command { c := sh("id -un; exit 1"); c.User = "nobody"; return c }(), `^1 exit 1: nobody$`},
+	}
+	for _, tt := range tests {
+		if tt.cmd.User != "" {
+			testenv.NeedRoot(t)
+		}
+		s.Track(node.RunScript{Script: tt.name, Command: tt.cmd, Timeout: 20 * time.Second})
+		r := <-out
+		got := fmt.Sprintf("%d %s", r.ExitCode, r.Detail)
+		if r.Disabled {
+			got = "disabled " + r.Detail
+		}
+		if r.Script != tt.name || !regexp.MustCompile(tt.want).MatchString(got) {
+			t.Errorf("%s: got %q, want %s", tt.name, got, tt.want)
+		}
+	}
+}
