@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/balancer"
 	"quorate/node/internal/elector"
 	"quorate/node/internal/event"
+	"quorate/node/internal/liveness"
 	"quorate/node/internal/vserver"
 	"quorate/vrrp"
 )
@@ -299,7 +301,7 @@ type (
 	LaterVIP       = elector.LaterVIP
 	SplitBrain     = elector.SplitBrain
 	Elector        = elector.Elector
-	Lookout        = elector.Lookout
+	Lookout        = liveness.Prober
 	TrackerStatus  = elector.TrackerStatus
 	Former         = event.Former
 	Mute           = event.Mute
@@ -353,16 +355,21 @@ type (
 	Caught         = event.Caught
 	AskCaught      = event.AskCaught
 	Holding        = event.Holding
-	Reign          = event.Reign
+	Tenure         = event.Tenure
+	Reign          = event.Tenure
 	Neighbour      = event.Neighbour
 	Neighbours     = event.Neighbours
 	Sought         = event.Sought
 	AskSegment     = event.AskSegment
-	Sighting       = event.Sighting
+	ARPObservation = event.ARPObservation
+	Sighting       = event.ARPObservation
 	Claims         = event.Claims
-	AskWitnesses   = event.AskWitnesses
-	Testimony      = event.Testimony
-	Echoed         = event.Echoed
+	PeerQuery      = event.PeerQuery
+	AskWitnesses   = event.PeerQuery
+	PeerReply      = event.PeerReply
+	Testimony      = event.PeerReply
+	PingReply      = event.PingReply
+	Echoed         = event.PingReply
 	VIPOrder       = event.VIPOrder
 	VIPOrders      = event.VIPOrders
 )
@@ -381,9 +388,9 @@ func MAC(m [6]byte) string {
 	return elector.MAC(m)
 }
 
-// CompareVRRP calls [elector.CompareVRRP].
+// CompareVRRP calls [admission.Compare].
 func CompareVRRP(was *config.Config, is *config.Config) (settle time.Duration, apart bool, deaf bool) {
-	return elector.CompareVRRP(was, is)
+	return admission.Compare(was, is)
 }
 
 // FreeVRIDs calls [elector.FreeVRIDs].
@@ -406,9 +413,9 @@ func FenceLife(patience time.Duration) time.Duration {
 	return elector.FenceLife(patience)
 }
 
-// Continuation calls [elector.Continuation].
+// Continuation calls [admission.Continuation].
 func Continuation(c *config.Instance, home []*config.Instance, in []*config.Instance) int {
-	return elector.Continuation(c, home, in)
+	return admission.Continuation(c, home, in)
 }
 
 // MailedState calls [elector.MailedState].

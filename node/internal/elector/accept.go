@@ -17,10 +17,10 @@ func (i *instance) accepts() bool {
 
 // refuse tells which addresses of this instance are, or may be, on the host.
 func (i *instance) refuse(e *Elector, held ...[]config.Address) {
-	i.refused = nil
+	i.host.refused = nil
 	if !i.accepts() {
 		for _, a := range slices.Concat(held...) {
-			i.refused = append(i.refused, a.Prefix.Addr())
+			i.host.refused = append(i.host.refused, a.Prefix.Addr())
 		}
 	}
 	e.refuse(false)
@@ -30,12 +30,12 @@ func (i *instance) refuse(e *Elector, held ...[]config.Address) {
 func (e *Elector) refuse(always bool) {
 	var all []netip.Addr
 	for _, i := range e.instances {
-		all = append(all, i.refused...)
+		all = append(all, i.host.refused...)
 	}
 	slices.SortFunc(all, netip.Addr.Compare)
 	all = slices.Compact(all)
-	if always || !slices.Equal(all, e.refusing) {
-		e.refusing, e.refuseTold = all, true
+	if always || !slices.Equal(all, e.host.refused) {
+		e.host.refused, e.host.refusedSent = all, true
 		e.emit(event.Refuse{Addrs: slices.Clone(all)})
 	}
 }
@@ -47,10 +47,10 @@ func (e *Elector) refuseInherited() {
 	for _, i := range e.instances {
 		any = any || !i.accepts()
 		if !i.started {
-			i.refuse(e, addresses(i.host.Left()))
+			i.refuse(e, addresses(i.host.state.Left()))
 		}
 	}
-	if any && !e.refuseTold {
+	if any && !e.host.refusedSent {
 		e.refuse(true) // what a worker of long ago refused goes away
 	}
 }

@@ -12,11 +12,34 @@ import (
 	"quorate/vrrp"
 )
 
+// hostState is the part of the host's network configuration that belongs to no single instance.
+type hostState struct {
+	net         *netstate.State // what the host should have, and has
+	static      netstate.Owner  // static_ipaddress, static_routes and static_rules
+	left        []event.Held    // of removed instances, kept for another VRRP daemon
+	vmacs       []event.VMAC
+	refused     []netip.Addr // the last Refuse
+	refusedSent bool
+}
+
+// instanceHost is an instance's part of the host's network configuration.
+type instanceHost struct {
+	state netstate.Owner // its addresses, routes and rules
+	// own are the VIPs of an address owner (priority 255) that were on the interface before the instance
+	// started. They are neither added nor removed.
+	own       []netip.Addr
+	later     map[netip.Addr]time.Duration // when VIPs were added to those that were already held
+	refused   []netip.Addr                 // for no_accept
+	announced time.Duration                // the last announcement
+	extraAt   time.Duration                // the next garp_extra_if
+	sweepAt   time.Duration                // the next search for stray VIPs
+}
+
 // plan gives the machine of the host's network configuration an event, and puts what follows among
 // the other actions.
 func (e *Elector) plan(ev netstate.Event) {
-	e.net.Step(e.now, ev)
-	for _, op := range e.net.Ready() {
+	e.host.net.Step(e.now, ev)
+	for _, op := range e.host.net.Ready() {
 		e.emit(event.Change{Op: op})
 	}
 }
@@ -24,15 +47,15 @@ func (e *Elector) plan(ev netstate.Event) {
 // retryChanges comes after failures. What is added only now is announced again.
 func (e *Elector) retryChanges() {
 	e.causes.Timer(e.now)
-	e.net.Step(e.now, netstate.Tick{})
-	for _, op := range e.net.Ready() {
+	e.host.net.Step(e.now, netstate.Tick{})
+	for _, op := range e.host.net.Ready() {
 		e.changeAndAnnounce(op)
 	}
 }
 
 func (e *Elector) changeAndAnnounce(op *netstate.Op) {
 	e.emit(event.Change{Op: op})
-	if a := op.Address.Prefix.Addr(); e.vips[a] && !op.Remove { // not of a static one
+	if a := op.Address.Prefix.Addr(); e.index.vips[a] && !op.Remove { // not of a static one
 		e.emit(event.SendARP{Interface: op.Dev, Addr: a})
 	}
 }
@@ -74,7 +97,7 @@ func addresses(list []netstate.Thing) []config.Address {
 // added has the addresses that the instance has added.
 func (i *instance) added() map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
-	for _, a := range addresses(i.host.Wanted()) {
+	for _, a := range addresses(i.host.state.Wanted()) {
 		out[a.Prefix.Addr()] = true
 	}
 	return out
@@ -83,18 +106,18 @@ func (i *instance) added() map[netip.Addr]bool {
 // acquire has the host hold what is configured, and nothing else of this instance.
 func (i *instance) acquire(e *Elector) {
 	want, had := i.vips(), i.added()
-	i.refuse(e, want, addresses(i.host.Held()))
-	ev := netstate.Want{Owner: &i.host, Things: i.things(want), Adopt: i.adopting}
-	if e.shared != "" { // the rest may be the other program's
-		ev.Leave = i.host.Left()
+	i.refuse(e, want, addresses(i.host.state.Held()))
+	ev := netstate.Want{Owner: &i.host.state, Things: i.things(want), Adopt: i.start.adopting}
+	if e.otherDaemon.name != "" { // the rest may be the other program's
+		ev.Leave = i.host.state.Left()
 	}
 	e.plan(ev)
-	if len(had) == 0 || i.later == nil {
-		i.later = map[netip.Addr]time.Duration{}
+	if len(had) == 0 || i.host.later == nil {
+		i.host.later = map[netip.Addr]time.Duration{}
 	}
 	for _, v := range want {
 		if a := v.Prefix.Addr(); len(had) > 0 && !had[a] {
-			i.later[a] = e.now
+			i.host.later[a] = e.now
 		}
 	}
 	i.armExtra(e)
@@ -104,16 +127,16 @@ func (i *instance) acquire(e *Elector) {
 
 // release removes everything, also what a killed predecessor may have left behind.
 func (i *instance) release(e *Elector) {
-	noted := len(i.host.Held()) > 0
-	if e.shared == "" { // else what it never added may be the other program's
-		i.host.Inherit(i.things(i.vips())...)
+	noted := len(i.host.state.Held()) > 0
+	if e.otherDaemon.name == "" { // else what it never added may be the other program's
+		i.host.state.Inherit(i.things(i.vips())...)
 	}
-	e.plan(netstate.Want{Owner: &i.host})
+	e.plan(netstate.Want{Owner: &i.host.state})
 	i.refuse(e)
 	if noted {
 		e.emit(event.Remember{})
 	}
-	i.extraAt = never
+	i.host.extraAt = never
 }
 
 // configureStatic changes the host from what it has of static lines to what it is to have.
@@ -123,9 +146,9 @@ func (e *Elector) configureStatic(c *config.Config) {
 		a.NoTrack = false // whoever deletes a static address, it is put back
 		want = append(want, netstate.Thing{Dev: c.StaticDev(a), Address: a})
 	}
-	noted := len(e.static.Held()) > 0
-	e.plan(netstate.Want{Owner: &e.static, Things: appendPaths(want, c.StaticRoutes, c.StaticRules)})
-	if noted || len(e.static.Held()) > 0 {
+	noted := len(e.host.static.Held()) > 0
+	e.plan(netstate.Want{Owner: &e.host.static, Things: appendPaths(want, c.StaticRoutes, c.StaticRules)})
+	if noted || len(e.host.static.Held()) > 0 {
 		e.emit(event.Remember{})
 	}
 }
@@ -135,15 +158,15 @@ func (e *Elector) repair(was, now event.Link, back bool) {
 	if !now.Exists {
 		return
 	}
-	e.net.Step(e.now, netstate.Interface{Name: now.Name, Had: addressSet(was.All()),
+	e.host.net.Step(e.now, netstate.Interface{Name: now.Name, Had: addressSet(was.All()),
 		Has: addressSet(now.All()), Back: back})
 	lost := map[*netstate.Owner]bool{}
-	for _, op := range e.net.Ready() {
+	for _, op := range e.host.net.Ready() {
 		e.changeAndAnnounce(op)
 		for _, o := range op.Lost {
 			lost[o] = true
 			a, name, what := op.Address.Prefix.Addr().String(), "", "static address "
-			if at := slices.IndexFunc(e.instances, func(i *instance) bool { return &i.host == o }); at >= 0 {
+			if at := slices.IndexFunc(e.instances, func(i *instance) bool { return &i.host.state == o }); at >= 0 {
 				name, what = e.instances[at].cfg.Name, ""
 			}
 			e.countRepair(name, a)
@@ -154,7 +177,7 @@ func (e *Elector) repair(was, now event.Link, back bool) {
 		}
 	}
 	for _, i := range e.instances {
-		if lost[&i.host] { // who removed it may have told the others that the owner leaves
+		if lost[&i.host.state] { // who removed it may have told the others that the owner leaves
 			i.step(e, vrrp.Reassert{})
 		}
 	}

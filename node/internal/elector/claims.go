@@ -33,20 +33,20 @@ func (e *Elector) claimed(ev event.Claimed) {
 				continue
 			}
 			who, peer := "another host", ""
-			if at := slices.IndexFunc(e.census.rows,
-				func(r *censusRow) bool { return r.known && r.MAC == ev.MAC }); at >= 0 {
+			if at := slices.IndexFunc(e.routers.rows,
+				func(r *routerRow) bool { return r.known && r.MAC == ev.MAC }); at >= 0 {
 				// A keepalived that refuses our adverts sends none while it hears them, and keeps
 				// the address.
-				peer = e.census.rows[at].src.String()
+				peer = e.routers.rows[at].src.String()
 				who = peer
 			}
 			if name := e.directorWith(ev.MAC); name != "" && peer == "" {
 				who = "director " + name
 			}
-			lasts := e.witness(i.usurped(who, peer, ev.MAC, ev.Addr, ev.Interface),
+			lasts := e.recordCondition(i.usurped(who, peer, ev.MAC, ev.Addr, ev.Interface),
 				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
-			if !i.yieldToRival(e, ev) && i.answersClaim(e, ev) {
-				e.answerLater(i.dev(v), ev.Addr, !i.double.lasts() && e.stays(ev.MAC, lasts) || i.relieved(e).IsValid())
+			if !i.yieldOnAnnouncement(e, ev) && i.answersClaim(e, ev) {
+				e.answerLater(i.dev(v), ev.Addr, !i.splitBrain.lasts() && e.stays(ev.MAC, lasts) || i.replacedMaster(e).IsValid())
 				e.complainOf(i, ev, "this director announced the VIP again")
 			} else if !e.isMember(ev.MAC) {
 				e.complainOf(i, ev, "the VRRP election will decide the owner")
@@ -59,7 +59,7 @@ func (e *Elector) claimed(ev event.Claimed) {
 // complainOf writes a line in the log. Two owners for a moment are part of every election; a notice is
 // due if it goes on.
 func (e *Elector) complainOf(i *instance, ev event.Claimed, outcome string) {
-	if more, ok := e.census.limit.allows(e.now, subject{kind: "claim", where: ev.Interface + " " +
+	if more, ok := e.routers.limit.allows(e.now, subject{kind: "claim", where: ev.Interface + " " +
 		ev.Addr.String(), mac: ev.MAC}); ok {
 		if name := e.directorWith(ev.MAC); name != "" {
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
@@ -76,9 +76,9 @@ func (e *Elector) complainOf(i *instance, ev event.Claimed, outcome string) {
 
 // directorWith returns the name of the member that has a MAC address, or "".
 func (e *Elector) directorWith(mac [6]byte) string {
-	for _, n := range e.neighbours {
-		if slices.Contains(n.MACs, MAC(mac)) || slices.ContainsFunc(e.census.rows,
-			func(r *censusRow) bool { return r.known && r.MAC == mac && n.Sends(r.src) }) {
+	for _, n := range e.peers.Members {
+		if slices.Contains(n.MACs, MAC(mac)) || slices.ContainsFunc(e.routers.rows,
+			func(r *routerRow) bool { return r.known && r.MAC == mac && n.Sends(r.src) }) {
 			return n.Name
 		}
 	}
@@ -101,12 +101,12 @@ func (i *instance) usurped(who, peer string, mac [6]byte, a netip.Addr, iface st
 
 // elsewhere takes adverts with another virtual_router_id than ours that list an address of ours:
 // whoever sends them answers for it, also when nobody asks.
-func (e *Elector) elsewhere(r *censusRow) {
-	if slices.ContainsFunc(e.neighbours, func(n event.Neighbour) bool { return n.Sends(r.src) }) {
+func (e *Elector) elsewhere(r *routerRow) {
+	if slices.ContainsFunc(e.peers.Members, func(n event.Neighbour) bool { return n.Sends(r.src) }) {
 		return // it runs another generation
 	}
-	if own := e.byVRID[r.vridKey]; own != nil &&
-		!slices.ContainsFunc(r.VIPs, func(a netip.Addr) bool { return !own.lists(a) || e.common[a] }) {
+	if own := e.index.byVRID[r.vridKey]; own != nil &&
+		!slices.ContainsFunc(r.VIPs, func(a netip.Addr) bool { return !own.lists(a) || e.index.common[a] }) {
 		return // the usual case, without a look at all instances
 	}
 	for _, i := range e.instances {
@@ -115,13 +115,13 @@ func (e *Elector) elsewhere(r *censusRow) {
 			continue
 		}
 		if r.Priority == vrrp.PriorityStop {
-			e.disproved(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed && c.MAC == MAC(r.MAC) })
+			e.clearConditions(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed && c.MAC == MAC(r.MAC) })
 			continue
 		}
 		a := r.VIPs[at]
-		lasts := e.witness(i.usurped(r.src.String(), r.src.String(), r.MAC, a, r.iface), evidenceKeep, claimRipe)
+		lasts := e.recordCondition(i.usurped(r.src.String(), r.src.String(), r.MAC, a, r.iface), evidenceKeep, claimRipe)
 		if i.holds(r.iface, a) {
-			e.answerLater(r.iface, a, !i.double.lasts() && e.stays(r.MAC, lasts))
+			e.answerLater(r.iface, a, !i.splitBrain.lasts() && e.stays(r.MAC, lasts))
 			e.complainOf(i, event.Claimed{Interface: r.iface, Addr: a, MAC: r.MAC,
 				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)},
 				"this director announced the VIP again")
@@ -167,8 +167,8 @@ const (
 // stays says whether a claimant is to be fought: he is no director, and takes no part in our
 // elections or goes on after one.
 func (e *Elector) stays(mac [6]byte, lasts bool) bool {
-	return len(e.neighbours) > 0 && !e.isMember(mac) && (lasts ||
-		slices.ContainsFunc(e.census.rows, func(r *censusRow) bool {
+	return len(e.peers.Members) > 0 && !e.isMember(mac) && (lasts ||
+		slices.ContainsFunc(e.routers.rows, func(r *routerRow) bool {
 			return r.known && r.MAC == mac && r.intrudes && r.reject == vrrp.RejectStranger
 		}))
 }

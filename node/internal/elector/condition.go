@@ -12,9 +12,9 @@ import (
 	"quorate/vrrp"
 )
 
-// evidence is a condition that is known only from what arrives: it is over when nothing has
+// observed is a condition that is known only from what arrives: it is over when nothing has
 // confirmed it for a while.
-type evidence struct {
+type observed struct {
 	event.Condition
 	last time.Duration
 	keep time.Duration // without news
@@ -38,29 +38,29 @@ const (
 	repairsBeside = 15 * time.Second
 )
 
-// witness takes news of a condition, and says whether it counts by now.
-func (e *Elector) witness(c event.Condition, keep, ripe time.Duration) bool {
+// recordCondition takes news of a condition, and says whether it counts by now.
+func (e *Elector) recordCondition(c event.Condition, keep, ripe time.Duration) bool {
 	c.Reported = true
-	e.evidence = slices.DeleteFunc(e.evidence, func(v evidence) bool { return e.now-v.last > v.keep })
-	for k := range e.evidence {
-		if v := &e.evidence[k]; v.Key() == c.Key() {
+	e.conditions = slices.DeleteFunc(e.conditions, func(v observed) bool { return e.now-v.last > v.keep })
+	for k := range e.conditions {
+		if v := &e.conditions[k]; v.Key() == c.Key() {
 			c.SinceAt = v.SinceAt
 			keep = max(keep, v.last+v.keep-e.now) // another kind of news may come less often
 			v.Condition, v.last, v.keep = c, e.now, keep
 			return v.last-v.SinceAt >= v.ripe
 		}
 	}
-	if len(e.evidence) < evidenceRows {
+	if len(e.conditions) < evidenceRows {
 		c.SinceAt = e.now
-		e.evidence = append(e.evidence, evidence{Condition: c, last: e.now, keep: keep, ripe: ripe})
+		e.conditions = append(e.conditions, observed{Condition: c, last: e.now, keep: keep, ripe: ripe})
 	}
 	return false
 }
 
-// disproved ends conditions of an instance that are known from what arrived.
-func (e *Elector) disproved(i *instance, is func(event.Condition) bool) {
-	e.evidence = slices.DeleteFunc(e.evidence,
-		func(v evidence) bool { return v.Subject == i.cfg.Name && is(v.Condition) })
+// clearConditions ends conditions of an instance that are known from what arrived.
+func (e *Elector) clearConditions(i *instance, is func(event.Condition) bool) {
+	e.conditions = slices.DeleteFunc(e.conditions,
+		func(v observed) bool { return v.Subject == i.cfg.Name && is(v.Condition) })
 }
 
 // reconsider ends what others were accused of only because of the configuration that an instance
@@ -68,7 +68,7 @@ func (e *Elector) disproved(i *instance, is func(event.Condition) bool) {
 // change.
 func (e *Elector) reconsider(i *instance, next *config.Instance, same bool) {
 	gone := next == nil || next.Name != i.cfg.Name
-	e.disproved(i, func(c event.Condition) bool {
+	e.clearConditions(i, func(c event.Condition) bool {
 		ours := func(v config.Address) bool { return v.Prefix.Addr() == c.Addr }
 		return gone || (c.Kind == event.EventVRRPConflict || c.Kind == event.EventVRRPOtherList) && !same ||
 			c.Kind == event.EventVRRPClaimed && !slices.ContainsFunc(next.VIPs, ours) &&
@@ -82,19 +82,19 @@ func (e *Elector) reconsider(i *instance, next *config.Instance, same bool) {
 	if same {
 		return
 	}
-	for _, r := range e.census.rows {
+	for _, r := range e.routers.rows {
 		if r.vridKey == i.key() {
 			r.reject = 0
 		}
 	}
-	i.refusals = 0
+	i.rx.refused = 0
 }
 
 // accepted ends the conflict with a sender whose adverts the instance takes again: one of the two
 // ran the generation before the other's for a moment.
 func (e *Elector) accepted(i *instance, src netip.Addr) {
-	e.disproved(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPConflict && c.Peer == src.String() })
-	for _, r := range e.census.rows {
+	e.clearConditions(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPConflict && c.Peer == src.String() })
+	for _, r := range e.routers.rows {
 		if r.sender == (sender{i.key(), src}) {
 			r.reject = 0
 		}
@@ -105,7 +105,7 @@ func (e *Elector) accepted(i *instance, src netip.Addr) {
 func (e *Elector) Conditions(now time.Duration) []event.Condition {
 	now = max(now, e.now)
 	out := e.badTrackers()
-	for _, v := range e.evidence {
+	for _, v := range e.conditions {
 		if now-v.last <= v.keep && v.last-v.SinceAt >= v.ripe {
 			v.LastAt = v.last
 			if v.Kind == event.EventVRRPFiltered && slices.ContainsFunc(e.instances,
@@ -116,45 +116,28 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 			out = append(out, v.Condition)
 		}
 	}
+	add := func(c event.Condition, is bool) {
+		if is {
+			out = append(out, c)
+		}
+	}
 	for _, i := range e.instances {
-		if c, is := i.strayed(e, now); is {
-			out = append(out, c)
-		}
-		if c, is := i.muted(); is {
-			out = append(out, c)
-		}
-		if c, is := i.unheard(now); is {
-			out = append(out, c)
-		}
-		if c, is := i.deaf(); is {
-			out = append(out, c)
-		}
-		if c, is := i.relieves(e); is {
-			out = append(out, c)
-		}
-		if c, is := i.unfound(); is {
-			out = append(out, c)
-		}
-		if c, is := i.hadTwo(now); is {
-			out = append(out, c)
-		}
-		if c, is := i.waits(); is {
-			out = append(out, c)
-		}
-		if c, is := i.waitsForLease(e); is {
-			out = append(out, c)
-		}
+		add(i.strayed(e, now))
+		add(i.advertsFail())
+		add(i.unheard(now))
+		add(i.advertsMissing())
+		add(i.forcedTakeover(e))
+		add(i.unfound())
+		add(i.hadTwo(now))
+		add(i.waits())
+		add(i.waitsForLease(e))
 	}
-	for k := range e.contacts {
-		if c := &e.contacts[k]; c.lossy {
-			out = append(out, c.loses())
-		}
-	}
-	if e.shared != "" {
+	out = append(out, e.lossyPaths()...)
+	if e.otherDaemon.name != "" {
 		out = append(out, e.beside())
 	}
-	if e.onProbation {
-		out = append(out, event.Condition{Kind: event.EventVRRPProbation, Reported: true, SinceAt: e.probationFrom,
+	if e.crashLoop.on {
+		out = append(out, event.Condition{Kind: event.EventVRRPProbation, Reported: true, SinceAt: e.crashLoop.since,
 			Text: "the vrrp worker crashed repeatedly, so this director temporarily does not preempt " +
 				"other owners",
 			Todo: "journalctl -u clusterd"})
@@ -194,7 +177,7 @@ func (r repaired) goesOn(now time.Duration) bool {
 // stops, another condition tells.
 func (e *Elector) countRepair(instance, what string) {
 	e.forgetRepairs(func(r repaired) bool { return e.now-r.last >= event.RepairsSpan })
-	if e.shared != "" {
+	if e.otherDaemon.name != "" {
 		return
 	}
 	at := slices.IndexFunc(e.repairs, func(r repaired) bool {

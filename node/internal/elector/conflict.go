@@ -16,7 +16,7 @@ import (
 
 // conflict reports another virtual router with a VRID of ours: who it is, what that means, what to
 // do.
-func (e *Elector) conflict(i *instance, r *censusRow) {
+func (e *Elector) conflict(i *instance, r *routerRow) {
 	switch r.reject {
 	case vrrp.RejectAddrList, vrrp.RejectAuth, vrrp.RejectAuthType, vrrp.RejectVersion, vrrp.RejectInterval,
 		vrrp.RejectDestination, vrrp.RejectStranger, vrrp.RejectClock:
@@ -27,7 +27,7 @@ func (e *Elector) conflict(i *instance, r *censusRow) {
 		return
 	}
 	if i.m.State() == vrrp.Backup && i.m.Master() == r.src &&
-		e.member(r.src) != "" {
+		e.peers.Members.Name(r.src) != "" {
 		return // the owner that we obey has switched already, and says both: see Former
 	}
 	if r.Priority == vrrp.PriorityStop { // its last word
@@ -36,16 +36,16 @@ func (e *Elector) conflict(i *instance, r *censusRow) {
 	}
 	r.judge(e.now, i.m.State() == vrrp.Master || i.m.Master().IsValid())
 	if e.outbids(i, r) {
-		if i.rivaled = e.now; i.m.State() == vrrp.Master && e.now-i.bidAt >= bidPause {
+		if i.foreign.heard = e.now; i.m.State() == vrrp.Master && e.now-i.foreign.sent >= bidPause {
 			i.outbid(e)
 		}
 	}
 	keep := max(evidenceKeep, 3*r.Interval)
 	if e.yields(i, r) { // it waits in silence
-		keep += censusAge
+		keep += routerAge
 	}
-	e.witness(i.rival(e, r), keep, 0)
-	more, ok := e.census.limit.allows(e.now, subject{kind: "conflict", where: r.iface, vrid: r.vrid,
+	e.recordCondition(i.rival(e, r), keep, 0)
+	more, ok := e.routers.limit.allows(e.now, subject{kind: "conflict", where: r.iface, vrid: r.vrid,
 		src: r.src})
 	if !ok {
 		return
@@ -76,7 +76,7 @@ const IfRemovedDirector = "if the router is a removed director, stop or upgrade 
 
 // rival is the condition that another router uses our VRID. With addresses of ours it is a second
 // owner of them.
-func (i *instance) rival(e *Elector, r *censusRow) event.Condition {
+func (i *instance) rival(e *Elector, r *routerRow) event.Condition {
 	c := event.Condition{Kind: event.EventVRRPConflict, Subject: i.cfg.Name, Peer: r.src.String(), MAC: MAC(r.MAC),
 		Todo: fmt.Sprintf("run clusterctl vrid move %s to change the VRID on all directors, or reconfigure "+
 			"the other router",
@@ -111,7 +111,7 @@ func (i *instance) rival(e *Elector, r *censusRow) event.Condition {
 			r.src, MAC(r.MAC), r.iface, words(r.VIPs), r.Priority)
 	}
 	if e.forgeable(i, r.src) {
-		name := e.member(r.src)
+		name := e.peers.Members.Name(r.src)
 		c.MAC = ""
 		c.Text = fmt.Sprintf("adverts from %s (the address of director %s) are rejected: "+
 			"%s", r.src, name, r.rejected)
@@ -122,13 +122,16 @@ func (i *instance) rival(e *Elector, r *censusRow) event.Condition {
 	return c
 }
 
+// suppression records when an instance last heard a foreign router to suppress, and last answered one.
+type suppression struct{ heard, sent time.Duration }
+
 const (
 	bidsMost = 4                      // strangers at a time
 	bidPause = 100 * time.Millisecond // between two answers out of turn
 )
 
 // judge notes what adverts of a stranger tell that the last one does not.
-func (r *censusRow) judge(now time.Duration, owned bool) {
+func (r *routerRow) judge(now time.Duration, owned bool) {
 	if !r.judged {
 		r.judged, r.intrudes = true, owned
 	}
@@ -140,7 +143,7 @@ func (r *censusRow) judge(now time.Duration, owned bool) {
 
 // outbids says whether it is right to do so with a sender: if it has come while a director was
 // owner, and loses nothing by it but what is ours.
-func (e *Elector) outbids(i *instance, r *censusRow) bool {
+func (e *Elector) outbids(i *instance, r *routerRow) bool {
 	return r.vridKey == i.key() && r.intrudes && r.reject == vrrp.RejectStranger && r.known &&
 		r.Priority != vrrp.PriorityStop && r.Priority != vrrp.PriorityOwner && r.Dst.IsMulticast() &&
 		r.MAC[0]&1 == 0 && r.MAC != i.virtualMAC() && len(r.VIPs) > 0 && !e.isMember(r.MAC) &&
@@ -149,17 +152,17 @@ func (e *Elector) outbids(i *instance, r *censusRow) bool {
 }
 
 // yields says whether a stranger gives way: it has not gone on after the first answers.
-func (e *Elector) yields(i *instance, r *censusRow) bool {
+func (e *Elector) yields(i *instance, r *routerRow) bool {
 	return e.outbids(i, r) && r.spoke-r.since <= 2*r.Interval
 }
 
 // outbid does so with all of them.
 func (i *instance) outbid(e *Elector) {
-	if i.rivaled == 0 || e.now-i.rivaled > censusAge {
+	if i.foreign.heard == 0 || e.now-i.foreign.heard > routerAge {
 		return
 	}
 	n := 0
-	for _, r := range e.census.rows {
+	for _, r := range e.routers.rows {
 		if n == bidsMost || !e.outbids(i, r) {
 			continue
 		}
@@ -172,7 +175,7 @@ func (i *instance) outbid(e *Elector) {
 		if err != nil {
 			continue
 		}
-		i.bidAt = e.now
+		i.foreign.sent = e.now
 		n++
 		e.emit(event.Outbid{Interface: r.iface, MAC: r.MAC,
 			Packet: vrrp.Packet{Src: i.source, Dst: r.Dst, TTL: vrrp.TTL, Payload: payload}})
@@ -200,12 +203,12 @@ func FreeVRIDs(used map[int]bool, n int) []int {
 
 func (e *Elector) freeText(iface string) string {
 	used := map[int]bool{}
-	for k := range e.byVRID {
+	for k := range e.index.byVRID {
 		if k.iface == iface {
 			used[int(k.vrid)] = true
 		}
 	}
-	for _, r := range e.census.rows {
+	for _, r := range e.routers.rows {
 		if r.iface == iface && !r.left(e.now) {
 			used[int(r.vrid)] = true
 		}

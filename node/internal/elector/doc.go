@@ -1,2 +1,9 @@
-// Package elector is the state machine of the vrrp worker: it decides which VIPs this director holds.
+// Package elector is the state machine of the vrrp worker. It runs all vrrp_instances of one director
+// and connects the five steps that decide who holds a VIP:
+//
+//	admission -> peers -> policy -> vrrp -> host state
+//
+// The first four are packages of their own. This package decides nothing about ownership: ownership.go
+// collects the policy's input and hands its decision to the protocol. The host state is here: addresses
+// and routes (changes.go), announcements (claims.go, audit.go) and the fences (fence.go, leasefence.go).
 package elector

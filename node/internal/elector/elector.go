@@ -1,96 +1,72 @@
 package elector
 
 import (
-	"fmt"
+	"maps"
 	"math"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
 	"quorate/node/netstate"
 	"quorate/vrrp"
 )
 
-// Elector is the machine of the vrrp worker: all instances of one director, the
-// scripts they track, the addresses they hold.
+// Elector runs all instances of one director, with the scripts that they track and the addresses that
+// they hold.
 type Elector struct {
-	causes        event.Causes
-	now           time.Duration
-	clock         time.Duration // the wall clock less now
-	keys          event.AdvertKeys
-	generation    int64
-	instances     []*instance
-	due           []time.Duration       // deadline of each instance, never for none
-	firstDue      time.Duration         // no deadline in due is earlier
-	byVRID        map[vridKey]*instance // whom a packet is for
-	vips          map[netip.Addr]bool   // every virtual address of ours, held or not
-	common        map[netip.Addr]bool   // those of several instances
-	groups        []*group
-	trackers      []*tracker
-	watching      bool // files or processes
-	links         map[string]*link
-	delayed       []*link // those of interface_up_down_delays
-	unknown       uint64  // packets for a VRID nobody here runs
-	logUnknown    bool    // log_unknown_vrids
-	recovered     event.Recovered
-	probation     time.Duration // its end
-	onProbation   bool
-	probationFrom time.Duration
-	catchUp       catchUp
-	net           *netstate.State // what the host is to have, and has
-	static        netstate.Owner  // static_ipaddress, static_routes and static_rules
-	refusing      []netip.Addr    // as last told to the driver
-	refuseTold    bool
-	shared        string // Shared.With
-	sharedFrom    time.Duration
-	owners        uint64 // see OwnerChanges
-	can           event.Can
-	fence         evidenceFence
-	leaseFence    leaseFence
-	advertDue     time.Duration // see sentAdvert
-	stallAfter    time.Duration
-	watch         watchList
-	questions     uint64 // to witnesses
-	leases        leases
-	left          []event.Held // of no instance, and maybe that program's
-	idle          bool         // Configure.None
-	vmacs         []event.VMAC
-	census        census
-	evidence      []evidence
-	repairs       []repaired
-	answers       []answer // to claims of our addresses
-	handover      handover
-	neighbours    []event.Neighbour
-	running       *config.Config
-	former        []event.Former // which neighbours may still run
-	staged        *config.Config // see Stage
-	// knownBy has the instances that other members have under another virtual_router_id.
-	knownBy   map[vridKey][]*instance
-	vipOrders []event.VIPOrder // see VIPOrders
-	spent     []event.VIPOrder // those of them that are over: what was to be owned is lost
-	reorder   bool             // one is over since the last obey
-	reliefs   []event.VIPOrder // to itself, see contact
-	contacts  []contact        // with owners
-	touchedAt uint64           // owners then
-	stopped   bool
-	out       []event.Action
-}
+	now     time.Duration
+	clock   time.Duration // the wall clock minus now
+	can     event.Can
+	causes  event.Causes
+	out     []event.Action
+	stopped bool
+	idle    bool // Configure.None
 
-// vridKey finds the instance a packet is for.
-type vridKey struct {
-	iface string
-	vrid  uint8
-	v6    bool
+	instances []*instance
+	groups    []*group
+	index     index
+	trackers  []*tracker
+	watching  bool // files, processes, services or BFD sessions
+	links     map[string]*link
+	delayed   []*link // those with interface_up_down_delays
+
+	// Input of the policy:
+	generations admission.Generations
+	keys        event.AdvertKeys
+	peers       *peers.View
+	masters     masters
+	overrides   overrides
+	leases      leases
+	crashLoop   crashLoop
+	sync        initialSync
+
+	// Host state:
+	host        hostState
+	recovered   event.Recovered
+	otherDaemon otherDaemon
+	fence       evidenceFence
+	leaseFence  leaseFence
+	handover    handover
+	answers     []answer // to claims of this director's VIPs
+
+	// For status and the journal:
+	routers    routerTable
+	conditions []observed
+	repairs    []repaired
+	stall      stall
 }
 
 const never = time.Duration(math.MaxInt64)
 
 // NewElector returns a machine that does nothing until its first Configure.
 func NewElector() *Elector {
-	return &Elector{links: map[string]*link{}, net: netstate.New()}
+	e := &Elector{links: map[string]*link{}, host: hostState{net: netstate.New()}}
+	e.peers = peers.NewView(e.emit)
+	return e
 }
 
 // Step takes one input. now never decreases.
@@ -111,42 +87,38 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Recovered:
 		e.recovered = ev
 	case event.Probation:
-		e.onProbation, e.probation, e.probationFrom = true, e.now+ev.For, e.now
-		e.report(event.Entry{Event: event.EventVRRPProbation, Warn: true, Detail: fmt.Sprintf(
-			"the vrrp worker crashed repeatedly: for %v this director does not preempt, and takes over "+
-				"only VIPs that have no owner", ev.For)})
+		e.beginCrashLoop(ev.For)
 	case event.Can:
 		e.can = ev
+		e.updateSettings()
 		e.fenceChanged()
 	case event.Unfenced:
 		e.fence.lacks = ev.Yes
 	case event.OwnerSilent:
-		e.ownerSilent(ev)
-	case event.Testimony:
-		e.testimony(ev)
+		e.masterSilent(ev)
+	case event.PeerReply:
+		e.peers.Reply(e.now, ev)
+		e.applyFindings()
 	case event.Claims:
-		for _, i := range e.instances {
-			if i.cfg.Name == ev.Instance {
-				i.contested(e, ev.AskWitnesses)
-			}
-		}
+		e.peerClaims(ev)
 	case event.Sought:
 		e.sought(ev.AskWitnesses)
 	case event.Leases:
-		e.leasesCame(ev)
-	case event.Echoed:
-		e.echoed(ev)
+		e.setLeases(ev)
+	case event.PingReply:
+		e.peers.Ping(e.now, ev)
+		e.applyFindings()
 	case event.CatchUp:
-		e.catchUp.shared = true
-		e.beginCatchUp()
+		e.sync.enabled = true
+		e.beginSync()
 	case event.Caught:
-		e.caught(ev)
+		e.syncDone(ev)
 	case event.Shared:
 		e.share(ev.With)
 	case event.OwnHostAdvert:
 		e.ownHostAdvert(ev)
 	case event.Former:
-		e.former = append(e.former, ev)
+		e.generations.Add(ev)
 	case event.Stage:
 		e.stage(ev.Config)
 	case event.Link:
@@ -154,7 +126,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.NotListening:
 		e.notListening(ev)
 	case event.Mute:
-		e.mute(ev)
+		e.sendFailed(ev)
 	case event.Received:
 		e.received(ev)
 	case event.Heard:
@@ -175,7 +147,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.tracked(vrrp.TrackService, ev.Service,
 			func(t *tracker) bool { return t.Result(e.now, ev.OK, ev.Outcome()) })
 	case event.ChangeFailed:
-		e.net.Step(e.now, netstate.Failed{Op: ev.Op})
+		e.host.net.Step(e.now, netstate.Failed{Op: ev.Op})
 	case event.Missing:
 		e.report(event.Entry{Event: event.EventVRRPRepair, Warn: true, Repaired: ev.Op.Thing.Kind().String(),
 			Detail: ev.Op.Thing.String() +
@@ -183,29 +155,30 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.PathsChanged:
 		e.plan(netstate.Look{})
 	case event.Neighbours:
-		e.meet(ev.List)
+		e.setMembers(ev.List)
 	case event.AdvertKeys:
 		e.setKeys(ev)
 	case event.VIPOrders:
-		e.takeOrders(ev.List)
+		e.overrides.set(ev.List)
+		e.applyOverrides()
 	case event.Shutdown:
 		e.shutdown()
 		return
 	}
-	_, looked := ev.(event.Tick)
-	e.tick(looked)
-	if e.reorder {
-		e.obey()
+	_, advertsRead := ev.(event.Tick)
+	e.tick(advertsRead)
+	if e.overrides.changed {
+		e.applyOverrides()
 	}
-	if e.catchUp.back {
-		e.beginCatchUp()
+	if e.sync.again {
+		e.beginSync()
 	}
 	e.handOver()
-	e.obeyLeases()
+	e.applyLeases()
 	e.renewLeaseFence()
 	e.silenceLeft()
 	e.updateFence()
-	e.watchOwners()
+	e.pingMasters()
 	e.wantLeases()
 }
 
@@ -213,7 +186,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 func (e *Elector) Ready() []event.Action {
 	out := slices.DeleteFunc(e.out, func(a event.Action) bool { c, ok := a.(event.Change); return ok && c.Void })
 	e.out = nil
-	e.net.Begun()
+	e.host.net.Begun()
 	return out
 }
 
@@ -229,7 +202,7 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	if e.stopped {
 		return 0, false
 	}
-	for _, at := range e.due { // asked after every step: with a thousand instances this has to be cheap
+	for _, at := range e.index.due { // asked after every step: with a thousand instances this has to be cheap
 		if at != never && (!found || at < next) {
 			next, found = at, true
 		}
@@ -243,12 +216,12 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	for _, a := range e.answers {
 		consider(a.due, a.due != never)
 	}
-	consider(e.probation, e.onProbation)
-	consider(e.catchUp.until, e.catchUp.waits())
-	consider(e.net.Deadline())
+	consider(e.crashLoop.until, e.crashLoop.on)
+	consider(e.sync.deadline())
+	consider(e.host.net.Deadline())
 	consider(e.fence.deadline())
-	for _, c := range e.contacts {
-		consider(c.next, true)
+	for _, c := range e.peers.Contacts() {
+		consider(c.Deadline(), true)
 	}
 	consider(e.leases.next, e.leases.next != 0 && e.leases.next != never)
 	return next, found
@@ -257,7 +230,7 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 // Waited reports whether a Tick at now would act on missing adverts: a backup would take over, or a
 // stalled owner would continue. The driver should hand in waiting packets first.
 func (e *Elector) Waited(now time.Duration) bool {
-	for k, at := range e.due {
+	for k, at := range e.index.due {
 		if at <= now && e.instances[k].needsPackets(now) {
 			return true
 		}
@@ -266,24 +239,23 @@ func (e *Elector) Waited(now time.Duration) bool {
 }
 
 func (i *instance) needsPackets(now time.Duration) bool {
-	return i.m.State() == vrrp.Backup || i.m.Stalled(now) || i.listening
+	return i.m.State() == vrrp.Backup || i.m.Stalled(now) || i.start.listening
 }
 
-// tick gives every part whose deadline has come its turn. A wait for adverts ends only if the
-// driver has looked whether some lie unread, as it does before a Tick and not before anything else:
-// a process that has slept takes what it finds one by one, and the first event must not end the
-// waits of other instances, whose adverts come next. Their deadline stays, so that a Tick follows.
-func (e *Elector) tick(looked bool) {
+// tick runs every part whose deadline has come. A wait for adverts ends only if advertsRead, which the
+// driver guarantees before a Tick and before no other event. A worker that was stalled handles its
+// queue one event at a time, and the first must not end the waits of instances whose adverts come next.
+func (e *Elector) tick(advertsRead bool) {
 	if len(e.answers) > 0 {
 		e.answerClaims()
 	}
-	if e.onProbation && e.now >= e.probation {
-		e.endProbation()
+	if e.crashLoop.on && e.now >= e.crashLoop.until {
+		e.endCrashLoop()
 	}
-	if e.catchUp.waits() && e.now >= e.catchUp.until {
-		e.endCatchUp(true)
+	if at, ok := e.sync.deadline(); ok && e.now >= at {
+		e.syncTimedOut()
 	}
-	if at, ok := e.net.Deadline(); ok && e.now >= at {
+	if at, ok := e.host.net.Deadline(); ok && e.now >= at {
 		e.retryChanges()
 	}
 	for _, t := range e.trackers {
@@ -296,66 +268,25 @@ func (e *Elector) tick(looked bool) {
 			e.evaluate()
 		}
 	}
-	e.keepTouch(looked)
-	if e.now < e.firstDue { // most steps are adverts, and must not cost more with more instances
+	e.checkReach(advertsRead)
+	if e.now < e.index.firstDue { // most steps are adverts, and must not cost more with more instances
 		return
 	}
-	for k, at := range e.due {
-		if at <= e.now && (looked || !e.instances[k].needsPackets(e.now)) {
+	for k, at := range e.index.due {
+		if i := e.instances[k]; at <= e.now && (advertsRead || !i.needsPackets(e.now)) {
 			e.causes.Timer(e.now)
-			e.instances[k].endHold(e)
-			e.instances[k].extra(e)
-			e.instances[k].proveAgain(e)
-			e.instances[k].sweep(e)
-			e.instances[k].reclaim(e)
-			if !e.instances[k].started {
-				e.instances[k].evaluate(e)
-			}
-			if looked {
-				e.instances[k].ask(e)
-			}
-			if e.instances[k].doubt.ends == at {
-				e.instances[k].judge(e)
-			}
-			e.instances[k].step(e, vrrp.Tick{})
+			i.tick(e, at, advertsRead)
 		}
 	}
-	e.firstDue = never
-	for _, at := range e.due {
-		e.firstDue = min(e.firstDue, at)
-	}
-}
-
-// index brings what is derived from the list of instances up to date.
-func (e *Elector) index() {
-	e.due, e.firstDue = make([]time.Duration, len(e.instances)), 0
-	e.byVRID, e.knownBy = map[vridKey]*instance{}, map[vridKey][]*instance{}
-	e.vips, e.common = map[netip.Addr]bool{}, map[netip.Addr]bool{}
-	first := map[netip.Addr]*instance{}
-	for k, i := range e.instances {
-		i.at = k
-		i.updateDue(e)
-		key := i.key()
-		if e.byVRID[key] == nil {
-			e.byVRID[key] = i
-		}
-		i.indexForms(e)
-		for _, v := range i.all {
-			a := v.Prefix.Addr()
-			if o := first[a]; o != nil && o != i {
-				e.common[a] = true
-			}
-			first[a] = i
-		}
-		for _, v := range slices.Concat(i.all, addresses(i.host.Wanted())) {
-			e.vips[v.Prefix.Addr()] = true
-		}
+	e.index.firstDue = never
+	for _, at := range e.index.due {
+		e.index.firstDue = min(e.index.firstDue, at)
 	}
 }
 
 func (e *Elector) emit(a event.Action) { e.out = append(e.out, a) }
 
-// notify passes on what somebody is to hear of.
+// notify queues the scripts, FIFO lines and mail of a transition.
 func (e *Elector) notify(n event.Notify) {
 	if len(n.Commands) > 0 || n.Fifo || n.Mail {
 		e.emit(n)
@@ -367,187 +298,8 @@ func (e *Elector) report(en event.Entry) {
 	e.emit(event.Report{Entry: en})
 }
 
-// configure matches instances by interface and VRID, as keepalived does at a reload, so that
-// renaming one keeps its state; what did not change goes on undisturbed. In a cluster one keeps it
-// with another VRID too: the other members know both, see counterpart.
-func (e *Elector) configure(c event.Configure) {
-	clustered := c.Generation > 0 && e.generation > 0
-	e.remember(c)
-	e.staged = nil
-	e.generation, e.idle = c.Generation, c.None
-	e.logUnknown = c.Config.Global.LogUnknownVRIDs.V
-	e.configureTrackers(c.Config)
-
-	e.inheritStatic()
-	e.configureStatic(c.Config)
-	e.fenceChanged()
-	e.watch.anew, e.touchedAt = true, 0
-	names, vmacs := nameVMACs(c.Config)
-	groups := trackedStatic(c.Config)
-	var next []*instance
-	kept := map[*instance]*config.Instance{}
-	for _, ci := range c.Config.Instances {
-		i := e.predecessor(ci, c.Config, clustered)
-		if i != nil && kept[i] == nil && i.names.equal(names[ci]) {
-			kept[i] = ci
-			if was := i.cfg.Name; was != ci.Name {
-				e.report(event.Entry{Event: event.EventConfigRenamed, Instance: ci.Name, Detail: was + event.RenamedTo + ci.Name})
-			}
-		} else {
-			i = newInstance(ci, &c.Config.Global, names[ci], groups[ci.Name])
-			e.tellClock(i)
-			i.m.Step(e.now, e.keys.ForVRRP())
-			if clustered && i.succeeds(e.instances) {
-				i.heir = e.now + i.m.MasterDownInterval() - ci.AdvertInt.V
-			}
-		}
-		next = append(next, i)
-	}
-	old := slices.DeleteFunc(e.instances, func(i *instance) bool { return kept[i] != nil })
-	e.instances = next
-	for _, i := range old {
-		i.at = -1
-	}
-	e.index()
-	e.forget()
-	for _, i := range next {
-		if ci := kept[i]; ci != nil {
-			i.static = groups[ci.Name]
-			i.reconfigure(e, ci, &c.Config.Global)
-		} else {
-			i.learn(e, i.cfg, i.global)
-		}
-	}
-	e.index() // now with the new addresses
-	e.configureGroups(c.Config)
-	for _, i := range next {
-		i.timing = c.Config.Timing(i.cfg)
-		limits := i.m.Limits()
-		limits.YieldAfterStall = i.timing.Auto && i.timing.DeadInterval > 0
-		i.step(e, vrrp.Constrain{Limits: limits})
-	}
-	e.needLeases()
-	if e.catchUp.on && e.flowsWait() == 0 {
-		e.catchUp.on = false
-	}
-	e.restrain()
-	e.inherit()
-	e.refuseInherited()
-	for _, i := range old {
-		state := "FAULT" // keepalived: a deleted instance notifies FAULT unless it has notify_deleted
-		if i.cfg.NotifyDeleted != nil {
-			state = "DELETED"
-		}
-		i.followed = slices.ContainsFunc(next, func(n *instance) bool { return n.heir > 0 && n.shares(i) })
-		i.stop(e, state)
-		if i.lent() {
-			e.leave(i.listHeld()...)
-		}
-		e.reconsider(i, nil, false)
-		e.leaseFence.leaves(i, i.all, nil)
-	}
-	e.fenceChanged()
-	e.configureVMACs(vmacs)
-	e.configureHandover(c.Config)
-
-	wanted := map[string]bool{}
-	for _, t := range e.static.Wanted() {
-		if t.Kind() == netstate.Address {
-			wanted[t.Dev] = true
-		}
-	}
-	for _, i := range e.instances {
-		for _, name := range i.watched {
-			wanted[name] = true
-		}
-	}
-	for _, g := range e.groups {
-		for _, t := range g.cfg.TrackIfaces {
-			wanted[t.Name] = true
-		}
-	}
-	for _, name := range sortedKeys(wanted) {
-		l := e.links[name]
-		if l == nil {
-			l = &link{Link: event.Link{Name: name},
-				tracker: vrrp.NewTracker(vrrp.TrackerConfig{Kind: vrrp.TrackInterface, Name: name})}
-			e.links[name] = l
-		} else if slices.Equal(l.sources, e.sourcesOn(name)) {
-			continue
-		}
-		l.sources = e.sourcesOn(name)
-		e.emit(event.Watch{Interface: name, Sources: l.sources})
-	}
-	e.delayed = nil
-	for _, name := range sortedKeys(e.links) {
-		l := e.links[name]
-		e.delays(l, c.Config.Global.LinkDelays)
-		e.listen(l)
-		if !wanted[name] {
-			delete(e.links, name)
-		}
-	}
-	e.obey()
-	e.evaluate()
-	e.report(event.Entry{Event: event.EventConfigApplied, Generation: c.Generation,
-		Detail: fmt.Sprintf("%s: %d vrrp instances, %s", c, len(e.instances), e.trackersText())})
-}
-
-func (e *Elector) received(ev event.Received) {
-	vrid, _, ok := ev.Packet.VRID()
-	if ok {
-		if i := e.recipient(vridKey{ev.Interface, vrid, ev.Packet.Src.Is6()}, ev.Packet); i != nil {
-			i.gotAt, i.gotFrom = e.now, ev.Packet.Src
-			if i.listening {
-				for _, m := range i.movesWith() { // there is a successor
-					m.evaluate(e)
-				}
-			}
-			if len(e.evidence) > 0 {
-				e.disproved(i, func(c event.Condition) bool {
-					return c.Kind == event.EventVRRPFiltered && c.Peer == ev.Packet.Src.String()
-				})
-			}
-			before, strangers := i.refusals, i.strangers
-			i.step(e, vrrp.Receive{Packet: ev.Packet})
-			i.noteSigned(e)
-			// A wrong signature may be anybody's. A stranger may be an owner that was removed: backups
-			// that testified to its adverts would keep each other from taking over.
-			if i.refusals == before || i.cfg.AuthHMAC == nil && i.strangers == strangers {
-				i.hears(ev.Packet, e.now)
-				i.hold.extend(e.now, ev.Packet.Src)
-				i.reportUnnoticedTenure(e, ev.Packet.Src)
-			}
-			i.reclaim(e)
-			if before > 0 && i.refusals == before {
-				e.accepted(i, ev.Packet.Src)
-			}
-			return
-		}
-	}
-	e.unknown++
-	if e.logUnknown && ok {
-		if more, ok := e.census.limit.allows(e.now, subject{kind: "unknown", where: ev.Interface,
-			vrid: vrid}); ok {
-			detail := fmt.Sprintf("Unknown VRID(%d) received on interface(%s) from %s, ignored%s", vrid,
-				ev.Interface, ev.Packet.Src, more)
-			e.report(event.Entry{Event: event.EventVRRPUnknownVRID, Detail: detail})
-		}
-	}
-}
-
 // Generation is the number of the configuration that runs; 0 before the first or standalone.
-func (e *Elector) Generation() int64 { return e.generation }
-
-// sortedKeys makes iteration over a map independent of Go's map order.
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
-}
+func (e *Elector) Generation() int64 { return e.generations.Number }
 
 // evaluate brings faults, priorities and source addresses of every instance up to date and
 // starts those that were waiting for the first news of their interface or scripts.
@@ -560,7 +312,7 @@ func (e *Elector) evaluate() {
 // shutdown releases everything; nothing happens after it.
 func (e *Elector) shutdown() {
 	for _, i := range e.instances {
-		i.goesOn = i.m.State() == vrrp.Backup && strings.HasPrefix(e.shared, "keepalived")
+		i.continued = i.m.State() == vrrp.Backup && strings.HasPrefix(e.otherDaemon.name, "keepalived")
 	}
 	for _, g := range e.groups {
 		g.g.Shutdown(e.now, e.causes.Last)
@@ -569,20 +321,21 @@ func (e *Elector) shutdown() {
 	for _, i := range e.instances {
 		i.stop(e, "STOP")
 	}
-	if e.shared == "" { // else the other program may need them
+	if e.otherDaemon.name == "" { // else the other program may need them
 		e.configureStatic(&config.Config{})
 	}
 	for _, g := range e.groups { // keepalived tells of groups last
-		if !slices.ContainsFunc(g.members, func(i *instance) bool { return i.goesOn }) {
+		if !slices.ContainsFunc(g.members, func(i *instance) bool { return i.continued }) {
 			g.notify(e, "STOP")
 		}
 	}
 	e.configureVMACs(nil)
 	e.stopped = true
+	e.updateSettings()
 	e.handOver()
 	e.fenceChanged()
 	e.renewLeaseFence()
-	for _, name := range sortedKeys(e.links) {
+	for _, name := range slices.Sorted(maps.Keys(e.links)) {
 		e.listen(e.links[name])
 	}
 }

@@ -13,9 +13,9 @@ import (
 
 // armExtra begins or goes on with it.
 func (i *instance) armExtra(e *Elector) {
-	i.extraAt = never
+	i.host.extraAt = never
 	if len(i.vips()) > 0 && i.cfg.GARPExtra.V > 0 && len(i.extras(e)) > 0 {
-		i.extraAt = e.now + i.cfg.GARPExtra.V
+		i.host.extraAt = e.now + i.cfg.GARPExtra.V
 	}
 }
 
@@ -42,7 +42,7 @@ func (i *instance) extras(e *Elector) []config.Address {
 
 // extra announces what is due.
 func (i *instance) extra(e *Elector) {
-	if i.extraAt > e.now {
+	if i.host.extraAt > e.now {
 		return
 	}
 	for _, v := range i.extras(e) {

@@ -48,18 +48,18 @@ func (e *Elector) fenceChanged() { e.fence.changed, e.leaseFence.changed = true,
 // updateFence keeps the kernel informed about the held VIPs and the daemon's health.
 func (e *Elector) updateFence() {
 	f := &e.fence
-	if !e.can.Fence || e.running == nil {
+	if !e.can.Fence || e.generations.Running == nil {
 		return
 	}
 	lapsed := len(f.vips) > 0 && e.now-f.beat >= f.life
 	// An instance that has not started may have inherited a VIP that the kernel has silenced.
 	if (f.changed || lapsed) && !slices.ContainsFunc(e.instances,
-		func(i *instance) bool { return i.inherited && !i.started && !e.stopped }) {
+		func(i *instance) bool { return i.start.inherited && !i.started && !e.stopped }) {
 		if vips := e.fencedVIPs(); lapsed || !f.armed || !slices.Equal(vips, f.vips) {
 			f.vips, f.armed = vips, true
 			e.emit(event.ArmFence{VIPs: vips})
 		}
-		f.changed, f.life = false, HeartbeatLife(e.running)
+		f.changed, f.life = false, HeartbeatLife(e.generations.Running)
 	}
 	if len(f.vips) > 0 && (f.beat == 0 || e.now-f.beat >= f.life*2/5) {
 		f.beat = e.now
@@ -82,14 +82,14 @@ func (e *Elector) fencedVIPs() (list []netip.Addr) {
 // fenced reports whether the kernel may silence the instance's VIPs. Those of an address owner
 // (priority 255) are the host's own, and another VRRP daemon on this host may serve them too.
 func (i *instance) fenced(e *Elector) bool {
-	return e.shared == "" && !e.stopped && i.cfg.Priority.V != vrrp.PriorityOwner &&
+	return e.otherDaemon.name == "" && !e.stopped && i.cfg.Priority.V != vrrp.PriorityOwner &&
 		e.cluster().Fences(i.cfg.Name)
 }
 
 // cluster returns the cluster block of the running configuration.
 func (e *Elector) cluster() *config.Cluster {
-	if e.running == nil {
+	if e.generations.Running == nil {
 		return &config.Cluster{}
 	}
-	return &e.running.Cluster
+	return &e.generations.Running.Cluster
 }

@@ -18,6 +18,7 @@ type group struct {
 	global  *config.Global
 	g       *vrrp.SyncGroup
 	members []*instance
+	names   []string // of all members in the configuration
 }
 
 // configureGroups ties instances together as a configuration says. A group whose members did not
@@ -56,6 +57,10 @@ func (e *Elector) configureGroups(c *config.Config) {
 		}
 	}
 	for _, g := range e.groups {
+		g.names = nil
+		for _, name := range g.cfg.Members {
+			g.names = append(g.names, name.V)
+		}
 		if g.g != nil {
 			continue
 		}
@@ -83,8 +88,7 @@ func (g *group) carryOut(e *Elector) {
 		}
 	}
 	for _, i := range g.members {
-		i.updateDue(e)
-		i.wonder(e)
+		i.stepped(e)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -29,7 +30,7 @@ func TestSignedByAWrongClock(t *testing.T) {
 		e.Step(0, event.Configure{Config: cfg})
 		e.Step(0, event.Link{Name: "eth0", Exists: true, Up: true,
 			Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}})
-		owner := vrrp.New(vrrpConfig(cfg.Instances[0], &cfg.Global))
+		owner := vrrp.New(admission.RouterConfig(cfg.Instances[0], &cfg.Global))
 		owner.Step(0, vrrp.SetSource{Addr: them})
 		owner.Step(0, vrrp.SetClock{Unix: unix - late})
 		owner.Step(0, vrrp.Startup{Adopt: true})
@@ -44,7 +45,7 @@ func TestSignedByAWrongClock(t *testing.T) {
 				e.Step(now, event.Heard{Interface: "eth0", MAC: [6]byte{2, 0, 0, 0, 0, 2}, Src: them,
 					Dst:  s.Packet.Dst,
 					VRID: 51, Version: 2, Priority: 100, Interval: time.Second,
-					VIPs: addrs(cfg.Instances[0].VIPs), Packets: 1})
+					VIPs: admission.Addrs(cfg.Instances[0].VIPs), Packets: 1})
 			}
 		}
 		var found []string
@@ -87,8 +88,8 @@ func TestSignedClockIsNoted(t *testing.T) {
 		e.Ready()
 		return e
 	}
-	owner := vrrp.New(vrrpConfig(cfg.Instances[0], &cfg.Global))
-	for _, ev := range []vrrp.Event{vrrp.SetSource{Addr: them}, keys.ForVRRP(),
+	owner := vrrp.New(admission.RouterConfig(cfg.Instances[0], &cfg.Global))
+	for _, ev := range []vrrp.Event{vrrp.SetSource{Addr: them}, admission.Keys(keys),
 		vrrp.SetClock{Unix: unix - time.Hour}, vrrp.Startup{Adopt: true}} {
 		owner.Step(0, ev)
 	}
@@ -142,7 +143,7 @@ func TestForgedAdvertsAreNotTheMembers(t *testing.T) {
 			e.Step(0, ev)
 		}
 		forger := vrrp.New(vrrp.Config{Name: "V", Version: 2, VRID: 51, Priority: 200, AdvertInt: time.Second,
-			Addrs: addrs(cfg.Instances[0].VIPs)})
+			Addrs: admission.Addrs(cfg.Instances[0].VIPs)})
 		forger.Step(0, vrrp.SetSource{Addr: them})
 		forger.Step(0, vrrp.Startup{Adopt: true})
 		for now := time.Duration(0); now < 20*time.Second; now += time.Second {
@@ -155,7 +156,7 @@ func TestForgedAdvertsAreNotTheMembers(t *testing.T) {
 			for n, src := range []netip.Addr{us, them, them} {
 				e.Step(now, event.Heard{Interface: "eth0", MAC: [6]byte{2, 0, 0, 0, 0, byte(7 - n)}, Src: src,
 					Dst: vrrp.Group(false), VRID: 51, Version: 2, Priority: 200, Interval: time.Second,
-					VIPs: addrs(cfg.Instances[0].VIPs), Packets: 1})
+					VIPs: admission.Addrs(cfg.Instances[0].VIPs), Packets: 1})
 			}
 		}
 		found := map[event.EventKind]string{}

@@ -7,37 +7,22 @@ import (
 	"strings"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
 
-func (i *instance) is6() bool { return is6(i.cfg) }
-
-// is6 says in which family an instance sends adverts: that of its first address.
-func is6(c *config.Instance) bool { return len(c.VIPs) > 0 && c.VIPs[0].Prefix.Addr().Is6() }
+func (i *instance) is6() bool { return admission.Is6(i.cfg) }
 
 // socket is the kind of packets it sends and hears.
 func (i *instance) socket() event.Socket {
 	s := event.Socket{IPv6: i.is6(), AH: i.cfg.AuthType.V == "AH"}
 	if len(i.cfg.UnicastPeers) == 0 {
-		if s.Group = multicastGroup(i.cfg, i.global); !s.Group.IsValid() {
+		if s.Group = admission.MulticastGroup(i.cfg, i.global); !s.Group.IsValid() {
 			s.Group = vrrp.Group(s.IPv6)
 		}
 	}
 	return s
-}
-
-// multicastGroup is mcast_dst_ip or vrrp_mcast_group4/6, not valid when nothing is set.
-func multicastGroup(c *config.Instance, g *config.Global) netip.Addr {
-	switch {
-	case c.McastDstIP.Set:
-		return c.McastDstIP.V
-	case is6(c) && g.McastGroup6.Set:
-		return g.McastGroup6.V
-	case !is6(c) && g.McastGroup4.Set:
-		return g.McastGroup4.V
-	}
-	return netip.Addr{}
 }
 
 // configuredSource is unicast_src_ip or mcast_src_ip, or the address of an ipvlan.
@@ -56,7 +41,7 @@ func SourceLine(c *config.Instance) (set config.Value[netip.Addr], keyword strin
 	if len(c.UnicastPeers) > 0 && c.UnicastSrcIP.Set {
 		set, keyword = c.UnicastSrcIP, "unicast_src_ip"
 	}
-	set.Set = set.Set && set.V.Is6() == is6(c)
+	set.Set = set.Set && set.V.Is6() == admission.Is6(c)
 	return set, keyword
 }
 
@@ -77,7 +62,7 @@ func (i *instance) key() vridKey {
 // wonder. Another way with other addresses is another virtual router; where nothing but the
 // authentication header differs it is the same one, or a stranger.
 func (i *instance) cannotReceive(ev event.Heard) (vrrp.RejectReason, string) {
-	if slices.ContainsFunc(i.otherForms(), func(d vrrp.Config) bool {
+	if slices.ContainsFunc(i.formats.Others(), func(d vrrp.Config) bool {
 		s := socketOf(d, i.is6())
 		return d.VRID == ev.VRID && s.AH == (ev.Auth == vrrp.AuthAH) && (s.Group == ev.Dst ||
 			!s.Group.IsValid() && !ev.Dst.IsMulticast())
@@ -116,67 +101,5 @@ func (i *instance) virtualMAC() [6]byte { return virtualMAC(i.cfg, i.is6()) }
 
 func (i *instance) matches(c *config.Instance) bool {
 	return i.cfg.Interface.V == c.Interface.V && i.cfg.VRID.V == c.VRID.V && i.cfg.Version.V == c.Version.V &&
-		i.is6() == is6(c)
-}
-
-// vrrpConfig translates the tree.
-func vrrpConfig(c *config.Instance, g *config.Global) vrrp.Config {
-	v := vrrp.Config{
-		Name:                 c.Name,
-		Version:              uint8(c.Version.V),
-		VRID:                 uint8(c.VRID.V),
-		Priority:             uint8(c.Priority.V),
-		AdvertInt:            c.AdvertInt.V,
-		AuthPass:             c.AuthPass.V,
-		HMAC:                 authHMAC(c),
-		Addrs:                addrs(c.VIPs),
-		NoPreempt:            c.NoPreempt.V,
-		PreemptBelow:         uint8(c.PreemptBelow.V),
-		PreemptDelay:         c.PreemptDelay.V,
-		DownTimerAdverts:     c.DownTimerAdverts.V,
-		LowerPrioNoAdvert:    c.LowerPrioNoAdvert.V,
-		HigherPrioSendAdvert: c.HigherPrioSendAdvert.V,
-		GARP: vrrp.GARP{
-			MasterRepeat:        c.GARPMasterRepeat.V,
-			MasterDelay:         c.GARPMasterDelay.V,
-			MasterRefresh:       c.GARPMasterRefresh.V,
-			MasterRefreshRepeat: c.GARPMasterRefreshRepeat.V,
-			LowerPrioRepeat:     c.GARPLowerPrioRepeat.V,
-			LowerPrioDelay:      c.GARPLowerPrioDelay.V,
-		},
-	}
-	v.NoAddrs = c.NoVirtualIPAddress.V && len(c.VIPs) == 0
-	v.McastDst = multicastGroup(c, g)
-	v.SkipCheckAddrs = c.SkipCheckAdvAddr.V
-	v.OwnerIgnoreAdverts = c.OwnerIgnoreAdverts.V
-	v.ChecksumMessageOnly = c.V3ChecksumAsV2.V
-	v.UnicastTTL = uint8(c.UnicastTTL.V)
-	v.CheckUnicastSrc = c.CheckUnicastSrc.V
-	for _, p := range c.UnicastPeers {
-		if p.Addr.Is6() == is6(c) {
-			v.Peers = append(v.Peers, vrrp.Peer{Addr: p.Addr, MinTTL: uint8(p.MinTTL.V),
-				MaxTTL: uint8(p.MaxTTL.V)})
-		}
-	}
-	switch c.OldUnicastChecksum.V {
-	case "on":
-		v.OldUnicast = vrrp.OldUnicastSend
-	case "never":
-		v.OldUnicast = vrrp.OldUnicastNever
-	}
-	switch c.AuthType.V {
-	case "PASS":
-		v.AuthType = vrrp.AuthPass
-	case "AH":
-		v.AuthType = vrrp.AuthAH
-	}
-	return v
-}
-
-func addrs(list []config.Address) []netip.Addr {
-	out := make([]netip.Addr, len(list))
-	for k, a := range list {
-		out[k] = a.Prefix.Addr()
-	}
-	return out
+		i.is6() == admission.Is6(c)
 }

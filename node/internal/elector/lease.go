@@ -7,41 +7,39 @@ import (
 	"time"
 
 	"quorate/cluster/holder"
-	"quorate/config"
 	"quorate/node/internal/event"
+	"quorate/node/internal/policy"
 	"quorate/vrrp"
 )
 
-// leases is what an Elector knows of them.
+// leases is the state of "takeover quorum". The elector says which instances want a lease, and the
+// cluster worker answers which have one.
 type leases struct {
 	event.Leases
-	needed bool          // by an instance of this configuration, or of the one before
-	want   holder.Want   // as last told
-	next   time.Duration // an owner's lease ends
-	heard  bool          // of any
-	// patience: until then an owner whose worker has died waits for news of its leases
-	patience time.Duration
+	needed bool          // by some instance
+	lifted bool          // an instance may still be limited by a lease that it no longer needs
+	want   holder.Want   // as last sent
+	next   time.Duration // the earliest end of a master's lease
+	heard  bool          // an answer has arrived
+	// Until awaitUntil, an instance that the previous worker owned waits for that answer.
+	awaitUntil time.Duration
 }
 
-// lease is what an instance knows of its own.
+// lease is the state of one instance's lease.
 type lease struct {
-	missing string        // why it may not own its addresses, as last told
-	waits   time.Duration // since then it would be owner and may not; 0: that is not so
-	// since is the number of the Want by which it began to want its lease; 0: as a worker before
-	// this one has
-	since uint64
-	// regain: until then an owner may be without, as there was nobody to ask, or no need
-	regain time.Duration
-	begged time.Duration // not before this instant another question for the lease
+	waits   time.Duration // since when it would be master if it had the lease; 0 if it would not
+	since   uint64        // the number of the first Want that named it; 0 if a previous worker sent that
+	grace   time.Duration // see policy.Lease
+	askNext time.Duration // no further RequestLease before this instant
 }
 
-// regainTime is how long an owner may take to get its lease when it begins to need one.
-const regainTime = 2 * time.Second
+// leaseGrace is how long a master may take to get its lease when it begins to need one.
+const leaseGrace = 2 * time.Second
 
-func (e *Elector) leasesCame(l event.Leases) {
+func (e *Elector) setLeases(l event.Leases) {
 	if e.leases.Lost && !l.Lost {
 		for _, i := range e.instances {
-			i.lease.regain = e.now + regainTime
+			i.own.lease.grace = e.now + leaseGrace
 		}
 	}
 	first := !e.leases.heard
@@ -50,25 +48,29 @@ func (e *Elector) leasesCame(l event.Leases) {
 	}
 }
 
-// leasePatience is ample for a word from the cluster worker.
-const leasePatience = 500 * time.Millisecond
+// leaseAwait is ample for an answer from the cluster worker.
+const leaseAwait = 500 * time.Millisecond
 
-// awaitsLease says whether the instance was owner when the worker before this one died, and it is
-// not known yet whether it may go on. Its lease outlasts that for so long.
+// awaitsLease reports whether the previous worker owned the VIPs and it is not yet known whether this one
+// may continue. The lease outlasts the wait.
 func (i *instance) awaitsLease(e *Elector) bool {
-	return e.now-e.recovered.Alive < holder.TTL/2 && i.inherited && !i.started && !e.leases.heard &&
-		e.now < e.leases.patience && i.leased(e)
+	return e.now-e.recovered.Alive < holder.TTL/2 && i.start.inherited && !i.started && !e.leases.heard &&
+		e.now < e.leases.awaitUntil && i.leased()
 }
 
-// leased says whether the instance needs a lease. An address owner has its addresses anyhow, and
-// what another program of this host does nobody can forbid it.
-func (i *instance) leased(e *Elector) bool {
-	return e.can.Lease && e.shared == "" && !e.stopped && i.cfg.Priority.V != vrrp.PriorityOwner &&
-		e.cluster().Leases(i.cfg.Name)
+func (i *instance) leased() bool { return i.own.settings.Leased }
+
+func (i *instance) leaseState(e *Elector) policy.Lease {
+	if !i.leased() {
+		return policy.Lease{}
+	}
+	l := &e.leases
+	return policy.Lease{Granted: i.own.lease.since <= l.Want && slices.Contains(l.Names, i.own.settings.Name),
+		Until: l.Until, Holder: i.leasedBy(e), QuorumLost: l.Lost, Grace: i.own.lease.grace, Problem: l.Why}
 }
 
-// leasedBy is another director that has the lease which the instance wants. It is not known while no
-// majority answers: that one may be dead.
+// leasedBy returns another director that holds the lease. Without a fresh answer from the majority it
+// returns "", because that director may be dead.
 func (i *instance) leasedBy(e *Elector) string {
 	if e.now >= e.leases.Until {
 		return ""
@@ -76,96 +78,43 @@ func (i *instance) leasedBy(e *Elector) string {
 	return e.leases.Others[i.cfg.Name]
 }
 
-// unleased says why the instance may not own its addresses; empty: it may, for so long.
-func (i *instance) unleased(e *Elector) (why string, until time.Duration) {
-	if !e.leases.needed || !i.leased(e) {
-		return "", never
-	}
-	l, owner, lost := &e.leases, i.m.State() == vrrp.Master, e.cluster().LeaseLost(i.cfg.Name)
-	other := i.leasedBy(e)
-	switch {
-	case e.now < l.Until && i.lease.since <= l.Want && slices.Contains(l.Names, i.cfg.Name):
-		return "", l.Until
-	case l.Lost && (lost == config.WithoutQuorumVRRP || owner && lost == config.WithoutQuorumHold):
-		return "", never
-	case other != "":
-		return other + " holds the lease", 0
-	case owner && e.now < i.lease.regain:
-		return "", i.lease.regain
-	case l.Why != "":
-		return l.Why, 0
-	}
-	if owner {
-		return "this director's lease has expired", 0
-	}
-	return "this director has no lease yet", 0
-}
-
-// needLeases comes with a configuration. Who is owner goes on while it asks for its first lease.
-func (e *Elector) needLeases() {
-	was := e.leases.needed
-	if e.leases.patience == 0 {
-		e.leases.patience = e.now + leasePatience
-	}
-	e.leases.needed = e.can.Lease && slices.ContainsFunc(e.instances,
-		func(i *instance) bool { return i.leased(e) })
-	for _, i := range e.instances {
-		if i.m.State() == vrrp.Master && !slices.Contains(e.leases.want.Names, i.cfg.Name) {
-			i.lease.regain = e.now + regainTime
-		}
-	}
-	if was && !e.leases.needed {
-		e.leases.needed = true
-		e.obeyLeases()
-		e.leases.needed = false
-	}
-}
-
-// obeyLeases tells instances whether they may own their addresses.
-func (e *Elector) obeyLeases() {
+// applyLeases runs after every step, because leases end with time.
+func (e *Elector) applyLeases() {
 	l := &e.leases
 	l.next = never
-	if !l.needed {
+	if !l.needed && !l.lifted {
 		return
 	}
-	if !l.heard && e.now < l.patience {
-		l.next = l.patience
+	l.lifted = false
+	if !l.heard && e.now < l.awaitUntil {
+		l.next = l.awaitUntil
 	} else if !l.heard && l.want.Number == 0 {
 		e.evaluate()
 	}
 	for _, i := range e.instances {
-		why, until := i.unleased(e)
-		i.setLease(e, why)
-		if i.m.State() == vrrp.Master {
-			l.next = min(l.next, until)
+		d := i.decide(e, nil)
+		if i.constrain(e, d); i.m.State() == vrrp.Master {
+			l.next = min(l.next, d.HoldUntil)
 		}
 	}
 }
 
-func (i *instance) setLease(e *Elector, missing string) {
-	if missing == i.lease.missing {
-		return
-	}
-	i.lease.missing = missing
-	i.step(e, vrrp.SetLease{Missing: missing})
-}
-
-// wantLeases comes last: what is not wanted any more has been given up before.
+// wantLeases runs last in a step, so VIPs are released before their lease is.
 func (e *Elector) wantLeases() {
 	was := e.leases.want
 	if !e.leases.needed && len(was.Names) == 0 {
 		return
 	}
 	next := holder.Want{Number: was.Number + 1}
-	if was.Number == 0 { // a worker before this one has said something, too
+	if was.Number == 0 { // a previous worker has used numbers too
 		next.Number = uint64(max(e.now, 1))
 	}
 	for _, i := range e.instances {
-		waits, l := i.m.Wants(), &i.lease
-		if !i.started && i.leased(e) {
-			return // it may be owner still
+		waits, l := i.m.Wants(), &i.own.lease
+		if !i.started && i.leased() {
+			return // it may still be master
 		}
-		if !i.leased(e) || !waits && i.m.State() != vrrp.Master {
+		if !i.leased() || !waits && i.m.State() != vrrp.Master {
 			l.since, l.waits = math.MaxUint64, 0
 			continue
 		}
@@ -182,11 +131,9 @@ func (e *Elector) wantLeases() {
 		} else if l.waits == 0 {
 			l.waits = e.now
 		}
-		if by := i.leasedBy(e); waits && by != "" && e.now >= l.begged {
-			l.begged = e.now + i.cfg.AdvertInt.V
-			e.emit(event.AskWitnesses{ID: e.question(), Instance: i.cfg.Name, Owner: i.source,
-				Priority: i.m.Priority(),
-				Of:       by, Lease: true})
+		if by := i.leasedBy(e); waits && by != "" && e.now >= l.askNext {
+			l.askNext = e.now + i.cfg.AdvertInt.V
+			i.peers.RequestLease(e.now, by)
 		}
 	}
 	if !slices.Equal(next.Names, was.Names) || !slices.Equal(next.Owned, was.Owned) || was.Number == 0 {
@@ -195,35 +142,22 @@ func (e *Elector) wantLeases() {
 	}
 }
 
-// begs takes the question of a director that is better, and cannot be owner without the lease that
-// this one has.
-func (i *instance) begs(e *Elector, o event.AskWitnesses) {
-	at := slices.IndexFunc(e.neighbours, func(n event.Neighbour) bool { return n.Sends(o.Owner) })
-	// With the same priority the first one stays owner: the other one obeys its next advert.
-	if at >= 0 && i.leased(e) && o.Priority > i.m.Priority() && i.m.Outranks(o.Owner, o.Priority) {
-		i.turnsDeaf(e)
-		i.step(e, vrrp.Outranked{By: o.Owner, Priority: o.Priority,
-			How: e.neighbours[at].Name + " is waiting for this director's lease"})
-	}
-}
-
-// waitsForLease tells of an instance that would be owner and may not, or that may go on when its
-// lease is over.
+// waitsForLease is the condition that an instance lacks its lease, or that the kernel cannot enforce it.
 func (i *instance) waitsForLease(e *Elector) (c event.Condition, is bool) {
-	if e.fence.lacks && i.leased(e) {
-		return event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.changed,
+	if e.fence.lacks && i.leased() {
+		return event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.last.at,
 			Text: "\"takeover quorum\" cannot be enforced because the kernel has no nftables. If clusterd " +
 				"hangs, this host keeps answering for the VIPs after its lease expires",
 			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
 	}
-	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.lease.waits,
+	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.own.lease.waits,
 		Text: "this director cannot become owner without the lease that \"takeover quorum\" " +
-			"requires: " + i.lease.missing,
+			"requires: " + i.m.Limits().Forbid,
 		Todo: "restore TCP connectivity between the directors; clusterctl member list shows their addresses"}
 	if by := i.leasedBy(e); by != "" {
 		c.Todo = fmt.Sprintf("if this persists, find out why no adverts arrive from %s: tcpdump -ni %s vrrp",
 			by,
 			i.cfg.Interface.V)
 	}
-	return c, i.lease.missing != "" && i.lease.waits != 0
+	return c, i.m.Limits().Forbid != "" && i.own.lease.waits != 0
 }

@@ -18,6 +18,12 @@ type leaseFence struct {
 	left    []netip.Addr // see leaves
 }
 
+// leaseDeadline is an instance's entry in that fence.
+type leaseDeadline struct {
+	armed bool
+	until time.Duration
+}
+
 // renewLeaseFence extends the deadlines. It follows the adverts, but acts at most once per half
 // advert interval for all instances together.
 func (e *Elector) renewLeaseFence() {
@@ -29,7 +35,7 @@ func (e *Elector) renewLeaseFence() {
 	shortest := time.Second
 	for _, i := range e.instances {
 		if !i.timedFence(e) {
-			i.kept = false
+			i.fence.armed = false
 			continue
 		}
 		until, held := i.heldUntil(e)
@@ -40,11 +46,11 @@ func (e *Elector) renewLeaseFence() {
 		}
 		for _, v := range i.all {
 			a.Addrs = append(a.Addrs, v.Prefix.Addr())
-			if held || i.kept {
+			if held || i.fence.armed {
 				a.Held = append(a.Held, event.HeldUntil{Addr: v.Prefix.Addr(), Until: until})
 			}
 		}
-		i.kept, i.alive = held, until
+		i.fence.armed, i.fence.until = held, until
 	}
 	if len(a.Addrs) > 0 || len(f.addrs) > 0 {
 		e.emit(a)
@@ -58,7 +64,7 @@ func (i *instance) grantDeadline(e *Elector) {
 	until, held := i.heldUntil(e)
 	switch {
 	case !e.can.Fence || !i.timedFence(e):
-	case f.changed || i.kept || !held:
+	case f.changed || i.fence.armed || !held:
 		f.changed = true
 		e.renewLeaseFence()
 	default: // hundreds of instances may take over at once: name only this one
@@ -66,7 +72,7 @@ func (i *instance) grantDeadline(e *Elector) {
 		for _, v := range i.all {
 			a.Held = append(a.Held, event.HeldUntil{Addr: v.Prefix.Addr(), Until: until})
 		}
-		i.kept, i.alive = true, until
+		i.fence.armed, i.fence.until = true, until
 		f.next = min(f.next, e.now+i.cfg.AdvertInt.V/2)
 		e.emit(a)
 	}
@@ -76,7 +82,7 @@ func (i *instance) grantDeadline(e *Elector) {
 // without being their owner.
 func (f *leaseFence) leaves(i *instance, had, has []config.Address) {
 	for _, v := range had {
-		if a := v.Prefix.Addr(); i.kept &&
+		if a := v.Prefix.Addr(); i.fence.armed &&
 			!slices.ContainsFunc(has, func(w config.Address) bool { return w.Prefix.Addr() == a }) {
 			f.left = append(f.left, a)
 		}
@@ -88,7 +94,7 @@ func (e *Elector) silenceLeft() {
 	a := event.Fence{Addrs: e.leaseFence.addrs}
 	for _, addr := range e.leaseFence.left {
 		if slices.Contains(a.Addrs, addr) &&
-			!slices.ContainsFunc(e.instances, func(i *instance) bool { return i.kept && i.lists(addr) }) {
+			!slices.ContainsFunc(e.instances, func(i *instance) bool { return i.fence.armed && i.lists(addr) }) {
 			a.Held = append(a.Held, event.HeldUntil{Addr: addr, Until: e.now})
 		}
 	}
@@ -101,8 +107,7 @@ func (e *Elector) silenceLeft() {
 // earlier.
 func (i *instance) heldUntil(e *Elector) (until time.Duration, held bool) {
 	until, held = i.m.HeldUntil()
-	_, lease := i.unleased(e)
-	return min(until, lease), held
+	return min(until, i.decide(e, nil).HoldUntil), held
 }
 
-func (i *instance) timedFence(e *Elector) bool { return i.leased(e) && i.fenced(e) }
+func (i *instance) timedFence(e *Elector) bool { return i.leased() && i.fenced(e) }

@@ -13,38 +13,38 @@ import (
 
 func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	if t.From == vrrp.Master {
-		i.abdicate(e.now)
+		i.endTenure(e.now)
 		i.reportYield(e, t)
 	}
-	i.holdAfter(e, t)
+	i.updateBoost(e, t)
 	flap := i.flapNote(e, t)
-	i.changed, i.reason, i.detail = e.now, t.Reason.String(), flap+t.Detail
-	i.cause, i.trigger = t.Cause, e.causes.Trigger()
+	i.last.at, i.last.reason, i.last.detail = e.now, t.Reason.String(), flap+t.Detail
+	i.last.cause, i.last.trigger = t.Cause, e.causes.Trigger()
 	i.count(t.To.String())
 	if t.From == vrrp.Master {
-		i.lost(e)
+		e.overrides.expire(i.own.override)
 		i.single(e, "this director released the VIP")
 	}
 	if t.To != vrrp.Master { // who answers for the addresses now may be their owner
-		e.disproved(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed })
+		e.clearConditions(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed })
 	}
 	if t.To == vrrp.Master && !i.resumes() {
 		i.prove(e)
 	}
 	i.startAudit(e)
 	if t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown {
-		i.claim(e)
+		i.peers.Announce(e.now)
 	}
-	e.catchUp.back = e.catchUp.back || t.To == vrrp.Backup &&
+	e.sync.again = e.sync.again || t.To == vrrp.Backup &&
 		(t.From == vrrp.Fault || t.Reason == vrrp.ReasonStall)
 	kind := event.EventKind("vrrp." + strings.ToLower(t.To.String()))
 	if t.Reason == vrrp.ReasonShutdown {
 		kind = event.EventVRRPStop
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: kind, From: t.From.String(), To: t.To.String(),
-		Reason: i.reason, Detail: t.Detail, Gap: t.Gap, Warn: t.To == vrrp.Fault})
-	if i.resumes() && i.owned != nil {
-		i.changed, i.reason, i.detail = i.owned.Since, i.owned.Reason, i.owned.Detail
+		Reason: i.last.reason, Detail: t.Detail, Gap: t.Gap, Warn: t.To == vrrp.Fault})
+	if i.resumes() && i.start.owned != nil {
+		i.last.at, i.last.reason, i.last.detail = i.start.owned.Since, i.start.owned.Reason, i.start.owned.Detail
 	}
 	switch {
 	case t.To == vrrp.Init:
@@ -61,18 +61,18 @@ const flapTime = time.Minute
 // flapNote is the prefix for the status of a director that takes back VIPs that it has just lost to a
 // takeover. It runs before the transition is recorded.
 func (i *instance) flapNote(e *Elector, t vrrp.Transition) string {
-	yielded := i.reason == vrrp.ReasonHigherPriority.String() || i.reason == vrrp.ReasonStall.String()
-	if t.To != vrrp.Master || t.Reason != vrrp.ReasonPreempt || !yielded || e.now-i.changed > flapTime {
+	yielded := i.last.reason == vrrp.ReasonHigherPriority.String() || i.last.reason == vrrp.ReasonStall.String()
+	if t.To != vrrp.Master || t.Reason != vrrp.ReasonPreempt || !yielded || e.now-i.last.at > flapTime {
 		return ""
 	}
-	return fmt.Sprintf("flapping, MASTER again %v after stepping down: ", spell(e.now-i.changed))
+	return fmt.Sprintf("flapping, MASTER again %v after stepping down: ", spell(e.now-i.last.at))
 }
 
 // count keeps how often it got into a state for the present reason.
 func (i *instance) count(to string) {
-	k := slices.IndexFunc(i.moves, func(m Transitions) bool { return m.To == to && m.Reason == i.reason })
+	k := slices.IndexFunc(i.moves, func(m Transitions) bool { return m.To == to && m.Reason == i.last.reason })
 	if k < 0 {
-		k, i.moves = len(i.moves), append(i.moves, Transitions{To: to, Reason: i.reason})
+		k, i.moves = len(i.moves), append(i.moves, Transitions{To: to, Reason: i.last.reason})
 	}
 	i.moves[k].Count++
 }
@@ -121,7 +121,7 @@ func (i *instance) tell(e *Elector, n vrrp.Note) {
 func (i *instance) note(e *Elector, n vrrp.Note) {
 	detail := n.Detail
 	if n.Kind == vrrp.NoteRejected && n.Reject == 0 {
-		i.refusals++
+		i.rx.refused++
 		return
 	}
 	if n.Kind == vrrp.NoteRejected {
@@ -133,11 +133,10 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 		e.otherList(i, n)
 	}
 	if n.Kind == vrrp.NoteWaits {
-		i.waitsSince = e.now
-		e.catchUp.spared(e.now, e.flowsWait())
+		i.beginWait(e)
 	}
-	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.proof.due < never {
-		i.proof.due = min(i.proof.due, e.now+auditSoon) // since when was it owner as well?
+	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.audit.due < never {
+		i.audit.due = min(i.audit.due, e.now+auditSoon) // since when was it owner as well?
 	}
 	i.tell(e, n)
 	if n.Kind != vrrp.NotePriority {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/node/netstate"
 	"quorate/vrrp"
@@ -21,19 +22,26 @@ type otherOwner struct {
 	vips  []netip.Addr
 }
 
+// otherDaemon names the other programs on this host that run VRRP.
+type otherDaemon struct {
+	name  string // empty if there is none
+	since time.Duration
+}
+
 // BesideGrace is how long a silent program counts as owner: about as long as a backup waits.
 func BesideGrace(interval time.Duration) time.Duration { return 4 * interval }
 
 // share takes over what the other program left behind when it is gone.
 func (e *Elector) share(with string) {
-	if e.shared == "" && with != "" {
-		e.sharedFrom = e.now
+	if e.otherDaemon.name == "" && with != "" {
+		e.otherDaemon.since = e.now
 		// it removes what it finds as it starts
 		e.forgetRepairs(func(r repaired) bool { return e.now-r.last < repairsBeside })
 	}
-	gone := e.shared != "" && with == ""
+	gone := e.otherDaemon.name != "" && with == ""
 	e.fenceChanged()
-	if e.shared = with; !gone {
+	e.otherDaemon.name = with
+	if e.updateSettings(); !gone {
 		return
 	}
 	for _, i := range e.instances {
@@ -63,8 +71,8 @@ func (i *instance) besideOwns(e *Elector) bool {
 		return l != nil && slices.ContainsFunc(l.All(),
 			func(p netip.Prefix) bool { return p.Addr() == v.Prefix.Addr() })
 	}
-	young := !i.started || e.now-i.changed < BesideGrace(i.cfg.AdvertInt.V)
-	return e.shared != "" && young && !i.other.heard && !i.lent() && slices.ContainsFunc(i.cfg.VIPs, there)
+	young := !i.started || e.now-i.last.at < BesideGrace(i.cfg.AdvertInt.V)
+	return e.otherDaemon.name != "" && young && !i.other.heard && !i.lent() && slices.ContainsFunc(i.cfg.VIPs, there)
 }
 
 // knownOwner is who has the addresses, as far as an instance knows.
@@ -75,7 +83,7 @@ type knownOwner struct {
 
 // OwnerChanges counts how often an instance has learned of another owner, or the wire has brought
 // the first advert of one. That is no transition of its own, and status shows it.
-func (e *Elector) OwnerChanges() uint64 { return e.owners }
+func (e *Elector) OwnerChanges() uint64 { return e.masters.changes }
 
 // owner is the owner's address until that has said that it leaves, or is heard no more.
 func (i *instance) owner() netip.Addr {
@@ -89,8 +97,8 @@ func (i *instance) owner() netip.Addr {
 // does, from the address that is ours as well: an advert must follow before they have waited for
 // their skew time.
 func (e *Elector) ownHostAdvert(ev event.OwnHostAdvert) {
-	i := e.byVRID[vridKey{ev.Interface, ev.VRID, ev.IPv6}]
-	if i == nil || e.shared == "" {
+	i := e.index.byVRID[vridKey{ev.Interface, ev.VRID, ev.IPv6}]
+	if i == nil || e.otherDaemon.name == "" {
 		return
 	}
 	if ev.Priority > 0 {
@@ -108,7 +116,7 @@ func (e *Elector) ownHostAdvert(ev event.OwnHostAdvert) {
 // lends says whether what an instance releases is to stay on the host, because another program is
 // its owner there, or may be.
 func (i *instance) lends(e *Elector) bool {
-	return e.shared != "" && i.other.until > e.now && !i.outranked()
+	return e.otherDaemon.name != "" && i.other.until > e.now && !i.outranked()
 }
 
 // outranked says that a better director is owner. The other program yields to it as well.
@@ -132,11 +140,11 @@ func (i *instance) lend(e *Elector) {
 		advertised := slices.ContainsFunc(i.cfg.VIPs, v.SameAs)
 		return i.other.vips != nil && advertised && !slices.Contains(i.other.vips, v.Prefix.Addr())
 	}
-	stay := slices.DeleteFunc(i.host.Held(), func(t netstate.Thing) bool {
+	stay := slices.DeleteFunc(i.host.state.Held(), func(t netstate.Thing) bool {
 		return t.Kind() == netstate.Address && ours(t.Address)
 	})
-	e.plan(netstate.Want{Owner: &i.host, Leave: stay})
-	i.extraAt = never
+	e.plan(netstate.Want{Owner: &i.host.state, Leave: stay})
+	i.host.extraAt = never
 	i.refuse(e)
 	if len(stay) == 0 {
 		return
@@ -144,8 +152,8 @@ func (i *instance) lend(e *Elector) {
 	e.emit(event.Remember{})
 	if i.other.heard {
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPLeft,
-			Detail: fmt.Sprintf("VIPs left in place for %s, which owns them on this host: %s", e.shared,
-				words(addrs(addresses(stay))))})
+			Detail: fmt.Sprintf("VIPs left in place for %s, which owns them on this host: %s", e.otherDaemon.name,
+				words(admission.Addrs(addresses(stay))))})
 	}
 }
 
@@ -158,7 +166,7 @@ func (i *instance) reclaim(e *Elector) {
 
 // lent says whether something of the instance may be on the host that it does not want there
 // itself.
-func (i *instance) lent() bool { return len(i.host.Left()) > 0 }
+func (i *instance) lent() bool { return len(i.host.state.Left()) > 0 }
 
 // OwnerLast is the order in which other daemons are to be stopped, for who does not know the owner.
 const OwnerLast = ", on the owner's host last"
@@ -167,11 +175,11 @@ const OwnerLast = ", on the owner's host last"
 // one serves nobody: who stopped the other then would take the addresses down.
 func (e *Elector) beside() event.Condition {
 	stop := "remove VRRP from its configuration"
-	if strings.HasPrefix(e.shared, "keepalived") {
+	if strings.HasPrefix(e.otherDaemon.name, "keepalived") {
 		stop = "systemctl disable --now keepalived"
 	}
-	c := event.Condition{Kind: event.EventVRRPOtherDaemon, SinceAt: e.sharedFrom,
-		Text: e.shared + " also runs VRRP on this host; the two daemons do not receive each other's " +
+	c := event.Condition{Kind: event.EventVRRPOtherDaemon, SinceAt: e.otherDaemon.since,
+		Text: e.otherDaemon.name + " also runs VRRP on this host; the two daemons do not receive each other's " +
 			"adverts, so both may become owner",
 		Todo: "stop it" + OwnerLast + ": " + stop}
 	var owns []string
@@ -182,14 +190,14 @@ func (e *Elector) beside() event.Condition {
 	}
 	switch {
 	case e.idle:
-		c.Text = e.shared + " runs VRRP on this host and must keep running until a configuration is pushed"
+		c.Text = e.otherDaemon.name + " runs VRRP on this host and must keep running until a configuration is pushed"
 		c.Todo = "clusterctl push keepalived.conf; once clusterctl status shows the same owner as before, " +
 			"stop the other daemon" + OwnerLast +
 			": " + stop
 	case len(owns) > 0:
 		c.Text = fmt.Sprintf(
 			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",
-			e.shared, event.Abridge(owns))
+			e.otherDaemon.name, event.Abridge(owns))
 	}
 	return c
 }

@@ -8,24 +8,17 @@ import (
 	"quorate/vrrp"
 )
 
-func (e *Elector) endProbation() {
-	e.causes.Timer(e.now)
-	e.onProbation = false
-	e.restrain()
-	e.report(event.Entry{Event: event.EventVRRPProbation, Detail: "no recent crashes: preemption is allowed again"})
-}
-
 // leave removes what belongs to no instance any more. From another program that may have it it is
 // not taken: then when that is gone.
 func (e *Elector) leave(list ...event.Held) {
-	if e.left = append(e.left, list...); e.shared != "" {
+	if e.host.left = append(e.host.left, list...); e.otherDaemon.name != "" {
 		return
 	}
 	var nobody netstate.Owner
-	for _, h := range e.left {
+	for _, h := range e.host.left {
 		nobody.Inherit(h.Thing())
 	}
-	e.left = nil
+	e.host.left = nil
 	e.plan(netstate.Want{Owner: &nobody})
 }
 
@@ -33,7 +26,7 @@ func (e *Elector) leave(list ...event.Held) {
 func (e *Elector) inheritStatic() {
 	for _, h := range e.recovered.Held {
 		if h.Static {
-			e.static.Inherit(h.Thing())
+			e.host.static.Inherit(h.Thing())
 		}
 	}
 }
@@ -48,19 +41,19 @@ func (e *Elector) inherit() {
 			return i.cfg.Interface.V == h.Interface && i.cfg.VRID.V == h.VRID && i.is6() == h.IPv6
 		})
 		if at >= 0 {
-			e.instances[at].sequences, e.instances[at].owned = h.Sequence, h.Owned
+			e.instances[at].start.sequence, e.instances[at].start.owned = h.Sequence, h.Owned
 		}
 		switch {
 		case h.Static: // inheritStatic had it
 		case at >= 0 && (t.Kind() != netstate.Address || e.instances[at].dev(h.Address) == t.Dev):
-			e.instances[at].host.Inherit(t)
-			e.instances[at].inherited = true
+			e.instances[at].host.state.Inherit(t)
+			e.instances[at].start.inherited = true
 		default: // nobody's, or it is on another interface now
 			nobodys = append(nobodys, h)
 		}
 	}
 	for _, i := range e.instances {
-		if e.shared != "" && i.inherited && !i.started && !i.other.heard { // it may be the other program's; its next advert tells
+		if e.otherDaemon.name != "" && i.start.inherited && !i.started && !i.other.heard { // it may be the other program's; its next advert tells
 			i.other.until = e.now + BesideGrace(i.cfg.AdvertInt.V)
 		}
 	}
@@ -77,8 +70,8 @@ const sequencesAhead = 4096
 // replays and take over.
 func (i *instance) noteSequence(e *Elector) {
 	last := i.m.Sequence()
-	if left := i.sequences - last; left < sequencesAhead/2 || left > sequencesAhead {
-		i.sequences = last + sequencesAhead
+	if left := i.start.sequence - last; left < sequencesAhead/2 || left > sequencesAhead {
+		i.start.sequence = last + sequencesAhead
 		e.emit(event.Remember{})
 	}
 }
@@ -89,8 +82,8 @@ func (e *Elector) Held() []event.Held {
 	for _, i := range e.instances {
 		all = append(all, i.listHeld()...)
 	}
-	all = append(all, e.left...)
-	for _, t := range e.static.Held() {
+	all = append(all, e.host.left...)
+	for _, t := range e.host.static.Held() {
 		all = append(all, event.Held{Interface: t.Dev, Static: true}.With(t))
 	}
 	return all
@@ -98,11 +91,11 @@ func (e *Elector) Held() []event.Held {
 
 func (i *instance) listHeld() (all []event.Held) {
 	own := event.Held{Instance: i.cfg.Name, VRID: i.cfg.VRID.V, Interface: i.cfg.Interface.V, IPv6: i.is6(),
-		Sequence: i.sequences, Interval: i.cfg.AdvertInt.V}
+		Sequence: i.start.sequence, Interval: i.cfg.AdvertInt.V}
 	if i.m.State() == vrrp.Master {
-		own.Owned = &event.Owned{Since: i.changed, Reason: i.reason, Detail: i.detail}
+		own.Owned = &event.Owned{Since: i.last.at, Reason: i.last.reason, Detail: i.last.detail}
 	}
-	for _, t := range i.host.Held() {
+	for _, t := range i.host.state.Held() {
 		all = append(all, own.With(t))
 	}
 	return all

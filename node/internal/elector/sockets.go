@@ -11,7 +11,7 @@ import (
 // listen tells the driver which sockets an interface needs, if that has changed.
 func (e *Elector) listen(l *link) {
 	var want []event.Socket
-	tap := slices.ContainsFunc(e.vmacs, func(v event.VMAC) bool { return v.Parent == l.Name && v.IPVLAN == "" })
+	tap := slices.ContainsFunc(e.host.vmacs, func(v event.VMAC) bool { return v.Parent == l.Name && v.IPVLAN == "" })
 	for _, i := range e.instances {
 		s := i.socket()
 		s.Tap = s.Group.IsValid() && tap
@@ -21,7 +21,7 @@ func (e *Elector) listen(l *link) {
 		if !slices.Contains(want, s) {
 			want = append(want, s)
 		}
-		for _, d := range i.otherForms() {
+		for _, d := range i.formats.Others() {
 			o := socketOf(d, i.is6())
 			if o.Tap = o.Group.IsValid() && tap; !slices.Contains(want, o) {
 				want = append(want, o)
@@ -76,7 +76,7 @@ func (e *Elector) source(i *instance) netip.Addr {
 	}
 	usable := func(a netip.Addr) bool { return a.Is4() || a.IsLinkLocalUnicast() }
 	for _, p := range list {
-		if usable(p.Addr()) && !e.vips[p.Addr()] {
+		if usable(p.Addr()) && !e.index.vips[p.Addr()] {
 			return p.Addr()
 		}
 	}

@@ -9,11 +9,14 @@ import (
 	"quorate/vrrp"
 )
 
+// stall detects that the worker did not run when an advert was due.
+type stall struct{ due, after time.Duration }
+
 // sentAdvert records an advert, and the instant after which a missing next one means a stall.
 func (i *instance) sentAdvert(e *Elector) {
-	i.advertised = e.now
-	e.advertDue = e.now + i.cfg.AdvertInt.V
-	e.stallAfter = e.advertDue + max(i.cfg.AdvertInt.V, minStall)
+	i.peers.Sent(e.now)
+	e.stall.due = e.now + i.cfg.AdvertInt.V
+	e.stall.after = e.stall.due + max(i.cfg.AdvertInt.V, minStall)
 }
 
 // minStall keeps ordinary scheduling delays out of the journal when the advert interval is short.
@@ -21,15 +24,15 @@ const minStall = 200 * time.Millisecond
 
 // reportStall records in the journal that an owner woke up more than an advert interval late.
 func (e *Elector) reportStall() {
-	if e.stallAfter == 0 || e.now <= e.stallAfter {
+	if e.stall.after == 0 || e.now <= e.stall.after {
 		return
 	}
-	e.stallAfter = 0
+	e.stall.after = 0
 	if slices.ContainsFunc(e.instances, func(i *instance) bool {
-		return i.m.State() == vrrp.Master && e.now-i.advertised > 2*i.cfg.AdvertInt.V
+		return i.m.State() == vrrp.Master && e.now-i.peers.LastSent() > 2*i.cfg.AdvertInt.V
 	}) {
 		e.report(event.Entry{Event: event.EventVRRPLapse, Warn: true, Detail: fmt.Sprintf(
 			"the vrrp worker was stalled for at least %v; look for high load or a paused virtual machine",
-			spell(e.now-e.advertDue))})
+			spell(e.now-e.stall.due))})
 	}
 }

@@ -42,7 +42,7 @@ func (i *instance) strays(e *Elector) (list []stray) {
 				continue
 			}
 			at, has := l.seen[a]
-			if !has || e.common[a] && slices.ContainsFunc(e.instances,
+			if !has || e.index.common[a] && slices.ContainsFunc(e.instances,
 				func(o *instance) bool { return o.holds(l.Name, a) }) {
 				continue
 			}
@@ -52,7 +52,7 @@ func (i *instance) strays(e *Elector) (list []stray) {
 					p = has
 				}
 			}
-			list = append(list, stray{p, l, max(at, i.changed)})
+			list = append(list, stray{p, l, max(at, i.last.at)})
 		}
 	}
 	return list
@@ -102,8 +102,8 @@ func (i *instance) present(e *Elector) bool {
 // findStrays comes with news of an interface.
 func (e *Elector) findStrays() {
 	for _, i := range e.instances {
-		if i.sweepAt == never && i.m.State() == vrrp.Backup && i.present(e) {
-			i.sweepAt = e.now + strayAfter
+		if i.host.sweepAt == never && i.m.State() == vrrp.Backup && i.present(e) {
+			i.host.sweepAt = e.now + strayAfter
 			i.updateDue(e)
 		}
 	}
@@ -112,16 +112,16 @@ func (e *Elector) findStrays() {
 // sweep removes strays if another owner is heard. From another program of this host that takes part
 // in VRRP nothing is taken.
 func (i *instance) sweep(e *Elector) {
-	if i.sweepAt > e.now {
+	if i.host.sweepAt > e.now {
 		return
 	}
-	i.sweepAt = never
+	i.host.sweepAt = never
 	list := i.strays(e)
 	if len(list) == 0 {
 		return
 	}
-	i.sweepAt = e.now + strayAfter // if one comes again, or is too young
-	if i.m.State() != vrrp.Backup || !i.owner().IsValid() || e.shared != "" {
+	i.host.sweepAt = e.now + strayAfter // if one comes again, or is too young
+	if i.m.State() != vrrp.Backup || !i.owner().IsValid() || e.otherDaemon.name != "" {
 		return
 	}
 	var nobody netstate.Owner

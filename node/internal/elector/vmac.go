@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 )
 
@@ -38,7 +39,7 @@ func (n vmacNames) dev(c *config.Instance, a config.Address) string {
 	if a.Dev != "" {
 		dev = a.Dev
 	}
-	if n.own != "" && (dev == base || dev == n.own) && a.Prefix.Addr().Is6() == is6(c) {
+	if n.own != "" && (dev == base || dev == n.own) && a.Prefix.Addr().Is6() == admission.Is6(c) {
 		return n.own
 	}
 	if on := n.on[onKey(dev, a)]; on != "" && ownVMAC(c, a) {
@@ -100,9 +101,9 @@ func nameVMACs(c *config.Config) (names map[*config.Instance]vmacNames, list []e
 		n := vmacNames{on: map[string]string{}}
 		if v := i.UseVMAC; v != nil {
 			if n.own = v.Name; n.own == "" {
-				n.own = free(prefix, i.VRID.V, is6(i))
+				n.own = free(prefix, i.VRID.V, admission.Is6(i))
 			}
-			own := event.VMAC{Name: n.own, Parent: i.Interface.V, MAC: virtualMAC(i, is6(i)), IPv6: is6(i),
+			own := event.VMAC{Name: n.own, Parent: i.Interface.V, MAC: virtualMAC(i, admission.Is6(i)), IPv6: admission.Is6(i),
 				Group: v.Group, Instance: i.Name}
 			if v.IPVLAN != "" {
 				own.MAC, own.IPVLAN, own.Addr = [6]byte{}, v.IPVLAN, v.Addr
@@ -153,15 +154,15 @@ func (i *instance) transmitMAC() [6]byte {
 
 // configureVMACs tells the driver what has changed.
 func (e *Elector) configureVMACs(list []event.VMAC) {
-	if !slices.Equal(list, e.vmacs) {
-		e.vmacs = list
+	if !slices.Equal(list, e.host.vmacs) {
+		e.host.vmacs = list
 		e.emit(event.VMACs{List: list})
 	}
 }
 
 // parent is the interface on whose segment a virtual interface is; every other one is its own.
 func (e *Elector) parent(dev string) string {
-	for _, v := range e.vmacs {
+	for _, v := range e.host.vmacs {
 		if v.Name == dev {
 			return v.Parent
 		}

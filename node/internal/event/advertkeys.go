@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"quorate/vrrp"
 )
 
 // WallClock tells what the wall clock of the host shows at this instant, as time since 1970: before
@@ -127,17 +125,6 @@ func (k AdvertKeys) Check() error {
 		return fmt.Errorf("the active advert key %d is not in the key set", k.Active)
 	}
 	return nil
-}
-
-func (k AdvertKeys) ForVRRP() vrrp.SetKeys {
-	ev := vrrp.SetKeys{Active: k.Active}
-	if f := k.Former; f != nil {
-		ev.Former = vrrp.HMACKey{ID: f.ID, Secret: string(f.Secret)}
-	}
-	for _, o := range k.Keys {
-		ev.Keys = append(ev.Keys, vrrp.HMACKey{ID: o.ID, Secret: string(o.Secret)})
-	}
-	return ev
 }
 
 func (WallClock) event()  {}

@@ -31,9 +31,9 @@ type Holding struct {
 	Owner bool          `json:"owner"` // else it has the address without being owner
 }
 
-// Reign is the last time that a director was owner and answered for the addresses, in ages. Two that
+// Tenure is the last time that a director was owner and answered for the addresses, in ages. Two that
 // could not speak with each other meanwhile find out by it that they were two.
-type Reign struct {
+type Tenure struct {
 	Began time.Duration `json:"began"`
 	Ended time.Duration `json:"ended"`
 	Why   string        `json:"why"` // it had become owner
@@ -67,7 +67,7 @@ type Neighbours struct{ List []Neighbour }
 // announces it again until that is itself. Then it goes on to ask whether they have it too, see
 // double.
 
-// Sought is a question of another director with AskWitnesses.Seek.
+// Sought is a question of another director with PeerQuery.Seek.
 type Sought struct{ AskWitnesses }
 
 // AskSegment asks who has an address, without saying so of anybody. Answers come as Claimed.
@@ -76,9 +76,9 @@ type AskSegment struct {
 	Addr      netip.Addr
 }
 
-// Sighting is a host that was seen with an address: how long ago it announced it, which all hosts
+// ARPObservation is a host that was seen with an address: how long ago it announced it, which all hosts
 // of the segment hear, and how long ago it answered a question; 0: it did not.
-type Sighting struct {
+type ARPObservation struct {
 	MAC      [6]byte       `json:"mac"`
 	Told     time.Duration `json:"told,omitempty"`
 	Answered time.Duration `json:"answered,omitempty"`
@@ -94,10 +94,10 @@ type Sighting struct {
 // Claims is a question of another director that says of itself to be owner.
 type Claims struct{ AskWitnesses }
 
-// AskWitnesses wants to know from the other directors whether they hear the owner of an instance on
-// their side: this one hears nothing any more and is about to take over. A Testimony follows from
+// PeerQuery wants to know from the other directors whether they hear the owner of an instance on
+// their side: this one hears nothing any more and is about to take over. A PeerReply follows from
 // each that answers; who does not is not waited for.
-type AskWitnesses struct {
+type PeerQuery struct {
 	ID       uint64     `json:"id"`
 	Instance string     `json:"instance"`
 	Owner    netip.Addr `json:"owner"`              // from which it sends adverts
@@ -112,14 +112,17 @@ type AskWitnesses struct {
 	Lease bool `json:"lease,omitempty"`
 	// Yielded is for how long this director was owner before it yielded to Of just now.
 	Yielded time.Duration `json:"yielded,omitempty"`
-	// Interface is where the owner should answer a ping, see Echoed.
+	// Interface is where the owner should answer a ping, see PingReply.
 	Interface string `json:"-"`
-	// Routine: an Echoed answers the question as well, so the driver may try the ping first.
+	// Routine: an PingReply answers the question as well, so the driver may try the ping first.
 	Routine bool `json:"-"`
 }
 
-// Testimony answers it for one director, with what its Elector.Testify says.
-type Testimony struct {
+// AskWitnesses is the name of the embedded field of Claims and Sought, which is public API.
+type AskWitnesses = PeerQuery
+
+// PeerReply answers it for one director, with what its Elector.Testify says.
+type PeerReply struct {
 	ID    uint64        `json:"id"`
 	From  string        `json:"from,omitempty"` // the director
 	Hears bool          `json:"hears,omitempty"`
@@ -128,24 +131,24 @@ type Testimony struct {
 	// Owner and Priority are its own if it is owner as well. Priority is also set with Owns.
 	Owner    netip.Addr `json:"owner,omitzero"`
 	Priority uint8      `json:"priority,omitempty"`
-	// what was asked with AskWitnesses.Addr; nil: it does not have it
-	Holds *Holding   `json:"holds,omitempty"`
-	Seen  []Sighting `json:"seen,omitempty"`
-	Was   *Reign     `json:"was,omitempty"`
+	// what was asked with PeerQuery.Addr; nil: it does not have it
+	Holds *Holding         `json:"holds,omitempty"`
+	Seen  []ARPObservation `json:"seen,omitempty"`
+	Was   *Tenure          `json:"was,omitempty"`
 	// Missed: the owner answers this one neither, see contact.
 	Missed bool `json:"missed,omitempty"`
 }
 
-// Echoed says that the owner that question ID is about has answered a ping on the segment.
-type Echoed struct{ ID uint64 }
+// PingReply says that the owner that question ID is about has answered a ping on the segment.
+type PingReply struct{ ID uint64 }
 
-func (CatchUp) event()       {}
-func (Caught) event()        {}
-func (AskCaught) action()    {}
-func (Neighbours) event()    {}
-func (Sought) event()        {}
-func (AskSegment) action()   {}
-func (Claims) event()        {}
-func (AskWitnesses) action() {}
-func (Testimony) event()     {}
-func (Echoed) event()        {}
+func (CatchUp) event()     {}
+func (Caught) event()      {}
+func (AskCaught) action()  {}
+func (Neighbours) event()  {}
+func (Sought) event()      {}
+func (AskSegment) action() {}
+func (Claims) event()      {}
+func (PeerQuery) action()  {}
+func (PeerReply) event()   {}
+func (PingReply) event()   {}

@@ -19,11 +19,10 @@ const (
 	seekPause  = 200 * time.Millisecond // between two questions to the segment for others
 )
 
-// proof is what an owner knows of whether clients find it.
-type proof struct {
-	due         time.Duration // of the next question; never: there is none
-	asked, last time.Duration // the latest question, and the one before
-	id          uint64
+// audit is what an owner knows of whether clients find it.
+type audit struct {
+	due         time.Duration     // of the next question; never: there is none
+	asked, last time.Duration     // the latest question, and the one before
 	n           int               // questions since the takeover that had the segment asked
 	counts      bool              // the answers tell what came of that
 	bad         map[string]string // what directors say that do not find it, by their names
@@ -49,9 +48,9 @@ func (i *instance) findable() bool {
 
 // prove begins after a takeover.
 func (i *instance) prove(e *Elector) {
-	i.proof = proof{due: never}
-	if e.can.Seek && len(e.neighbours) > 0 && i.first().IsValid() {
-		i.proof.due = e.now + proveAfter
+	i.resetAudit()
+	if e.can.Seek && len(e.peers.Members) > 0 && i.first().IsValid() {
+		i.audit.due = e.now + proveAfter
 	}
 }
 
@@ -59,28 +58,33 @@ func (i *instance) prove(e *Elector) {
 // through a restart, or took it before it had peers. Clients know this owner already, so the ARP
 // verification is skipped.
 func (i *instance) startAudit(e *Elector) {
-	if i.m.State() == vrrp.Master && i.proof.due == never && e.can.Seek && len(e.neighbours) > 0 &&
+	if i.m.State() == vrrp.Master && i.audit.due == never && e.can.Seek && len(e.peers.Members) > 0 &&
 		i.first().IsValid() {
-		i.proof = proof{due: e.now + auditEvery, n: 2}
+		i.audit = audit{due: e.now + auditEvery, n: 2}
 	}
 }
 
-// proveAgain comes with every Tick. Answers count from the second question on: with the first one
+func (i *instance) resetAudit() {
+	i.audit = audit{due: never}
+	i.peers.CancelAudit()
+}
+
+// runAudit comes with every Tick. Answers count from the second question on: with the first one
 // the others begin to ask the segment.
-func (i *instance) proveAgain(e *Elector) {
-	p := &i.proof
+func (i *instance) runAudit(e *Elector) {
+	p := &i.audit
 	if p.due > e.now {
 		return
 	}
 	if i.m.State() != vrrp.Master || !i.first().IsValid() {
-		i.proof = proof{due: never}
+		i.resetAudit()
 		return
 	}
-	if i.double.lasts() && e.now-i.double.seen > doubleGone {
-		i.single(e, i.double.with+" no longer responds")
+	if i.splitBrain.lasts() && e.now-i.splitBrain.seen > doubleGone {
+		i.single(e, i.splitBrain.with+" no longer responds")
 	}
 	pause, seek := auditEvery, i.findable() && (p.n < 2 || len(p.bad) > 0)
-	if i.double.lasts() { // whom clients find is up to chance then
+	if i.splitBrain.lasts() { // whom clients find is up to chance then
 		pause, seek, p.bad = doubleEvery, false, nil
 	}
 	if len(p.bad) > 0 {
@@ -95,16 +99,16 @@ func (i *instance) proveAgain(e *Elector) {
 		pause = min(proveAfter<<min(max(p.n-1, 0), 4), proveMost)
 		p.n++
 	}
-	p.id, p.last, p.asked, p.bad, p.counts = e.question(), p.asked, e.now, nil, seek && p.n > 1
+	p.last, p.asked, p.bad, p.counts = p.asked, e.now, nil, seek && p.n > 1
 	p.due = e.now + pause
-	e.emit(event.AskWitnesses{ID: p.id, Instance: i.cfg.Name, Owner: i.source, Addr: i.first(), Seek: seek})
+	i.peers.Audit(e.now, i.first(), seek)
 }
 
-// proven takes an answer. Who does not hear the owner's adverts either has another trouble, of
+// auditReply takes an answer. Who does not hear the owner's adverts either has another trouble, of
 // which it tells.
-func (i *instance) proven(e *Elector, ev event.Testimony) {
-	p := &i.proof
-	if ev.ID != p.id || i.m.State() != vrrp.Master || !i.first().IsValid() {
+func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
+	p := &i.audit
+	if i.m.State() != vrrp.Master || !i.first().IsValid() {
 		return
 	}
 	i.compare(e, ev)
@@ -118,7 +122,7 @@ func (i *instance) proven(e *Elector, ev event.Testimony) {
 		lately := s.Answered > 0 && s.Answered <= e.now-p.last
 		switch {
 		case s.MAC == l.MAC || s.Own:
-			told, answered = told || s.Told > 0 && s.Told <= e.now-i.changed, answered || lately
+			told, answered = told || s.Told > 0 && s.Told <= e.now-i.last.at, answered || lately
 		case lately:
 			e.claimed(event.Claimed{Interface: e.parent(l.Name), Addr: i.first(), MAC: s.MAC,
 				What: "a reply to " + ev.From})
@@ -150,7 +154,7 @@ const otherAnswers = "another host"
 
 // complain tells of it when it has lasted.
 func (i *instance) complain(e *Elector) {
-	p := &i.proof
+	p := &i.audit
 	if p.since == 0 {
 		p.since = e.now
 	}
@@ -167,13 +171,13 @@ func (i *instance) complain(e *Elector) {
 
 // unfound tells that others do not find this owner.
 func (i *instance) unfound() (c event.Condition, is bool) {
-	if i.m.State() != vrrp.Master || i.proof.text == "" {
+	if i.m.State() != vrrp.Master || i.audit.text == "" {
 		return c, false
 	}
 	return event.Condition{Kind: event.EventVRRPUnfound, Subject: i.cfg.Name, Critical: true, Reported: true,
-		SinceAt: i.proof.since,
+		SinceAt: i.audit.since,
 		Text: fmt.Sprintf("this director owns VIP %v, but clients may be unable to learn its MAC address: %s",
-			i.first(), i.proof.text),
+			i.first(), i.audit.text),
 		Todo: "find what drops ARP or neighbour discovery: check the switch's ARP inspection and port " +
 			"security, and run nft list ruleset on both hosts"}, true
 }
@@ -184,6 +188,12 @@ type spotted struct {
 	told, answered time.Duration
 }
 
+// arpObserver is what a backup sees of the VIP on the segment, for the audits of its master.
+type arpObserver struct {
+	seen     [2]spotted
+	probedAt time.Duration // the last AskSegment
+}
+
 // sighted notes who has the address of another owner, two hosts at a time.
 func (e *Elector) sighted(ev event.Claimed) {
 	for _, i := range e.instances {
@@ -191,7 +201,7 @@ func (e *Elector) sighted(ev event.Claimed) {
 			e.parent(i.dev(i.cfg.VIPs[0])) != ev.Interface {
 			continue
 		}
-		s := &i.seen
+		s := &i.observer.seen
 		if s[0].mac != ev.MAC {
 			s[0], s[1] = s[1], s[0]
 		}
@@ -207,16 +217,16 @@ func (e *Elector) sighted(ev event.Claimed) {
 	}
 }
 
-func (i *instance) sightings(now time.Duration) (list []event.Sighting) {
+func (i *instance) observations(now time.Duration) (list []event.ARPObservation) {
 	age := func(at time.Duration) time.Duration {
 		if at == 0 {
 			return 0
 		}
 		return max(now-at, 1)
 	}
-	for _, s := range i.seen {
+	for _, s := range i.observer.seen {
 		if s.mac != [6]byte{} {
-			list = append(list, event.Sighting{MAC: s.mac, Told: age(s.told), Answered: age(s.answered)})
+			list = append(list, event.ARPObservation{MAC: s.mac, Told: age(s.told), Answered: age(s.answered)})
 		}
 	}
 	return list
@@ -224,12 +234,12 @@ func (i *instance) sightings(now time.Duration) (list []event.Sighting) {
 
 // sought asks the segment for another director. One in FAULT hears the owner as well, and if it did not
 // ask, the owner would take that for a trouble of its own.
-func (e *Elector) sought(q event.AskWitnesses) {
+func (e *Elector) sought(q event.PeerQuery) {
 	for _, i := range e.instances {
 		if i.cfg.Name == q.Instance && i.m.State() != vrrp.Master && q.Addr.IsValid() &&
-			i.first() == q.Addr && e.now-i.soughtAt >= seekPause &&
+			i.first() == q.Addr && e.now-i.observer.probedAt >= seekPause &&
 			e.links[i.cfg.Interface.V] != nil && e.links[i.cfg.Interface.V].up() {
-			i.soughtAt = e.now
+			i.observer.probedAt = e.now
 			e.emit(event.AskSegment{Interface: i.dev(i.cfg.VIPs[0]), Addr: q.Addr})
 		}
 	}

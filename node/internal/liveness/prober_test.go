@@ -1,4 +1,4 @@
-package elector
+package liveness
 
 import (
 	"math/rand/v2"
@@ -9,7 +9,7 @@ import (
 	"quorate/node/internal/event"
 )
 
-// watchedHost is what happens to the host of an owner that a Lookout watches.
+// watchedHost is what happens to the host of an owner that a Prober watches.
 type watchedHost struct {
 	dead         time.Duration // from when on it answers nobody; 0: never
 	auto         bool          // dead_interval auto
@@ -29,7 +29,7 @@ func (h watchedHost) alarms(seed uint64, until time.Duration) (list []time.Durat
 	owner := event.WatchedOwner{Interface: "eth0", Host: netip.MustParseAddr("10.0.0.1"),
 		Patience: 300 * time.Millisecond, NeedsBystander: h.auto}
 	r := rand.New(rand.NewPCG(seed, 1))
-	l := &Lookout{}
+	l := &Prober{}
 	other := event.Bystander{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.3")}
 	away := event.Bystander{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.4")}
 	watch := event.WatchOwners{List: []event.WatchedOwner{owner}}
@@ -75,10 +75,10 @@ func (h watchedHost) alarms(seed uint64, until time.Duration) (list []time.Durat
 	}
 }
 
-// TestLookout proves that an owner which dies is noticed in time, and
+// TestProber proves that an owner which dies is noticed in time, and
 // that for hours a fifth of all frames may be lost each way, and answers take their time, without a
 // false alarm. Who has never answered is never missed.
-func TestLookout(t *testing.T) {
+func TestProber(t *testing.T) {
 	for seed := range uint64(200) {
 		fails := 5*time.Second + time.Duration(seed)*time.Millisecond
 		for what, c := range map[string]struct {

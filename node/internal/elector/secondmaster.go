@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
 	"quorate/vrrp"
 )
 
@@ -14,34 +15,38 @@ import (
 // learns of the second owner from that owner's last advert, from a message over the cluster channel,
 // or from the split-brain check.
 
+// secondMaster is the state for that.
+type secondMaster struct {
+	replaced       netip.Addr    // the master that the instance followed before it took over
+	unnoticedBy    netip.Addr    // see reportUnnoticedTenure
+	won            time.Duration // when it first prevailed over the latest second master
+	answeredMember time.Duration // see answersClaim
+	finished       time.Duration // see notifySecondOwner
+}
+
 // reportYield tells the surviving owner that this director was owner too. It runs before the
 // transition is recorded. The survivor may know nothing if this director took over from a silent owner,
 // or is not heard.
 func (i *instance) reportYield(e *Elector, t vrrp.Transition) {
-	survivor := e.member(t.Master)
-	unnoticed := i.reason == vrrp.ReasonMasterDown.String() || t.Reason == vrrp.ReasonMute
-	if t.To == vrrp.Backup && unnoticed && survivor != "" && e.can.Ask {
-		e.emit(event.AskWitnesses{ID: e.question(), Instance: i.cfg.Name, Owner: i.source, Of: survivor,
-			Yielded: max(e.now-i.changed, 1)})
+	unnoticed := i.last.reason == vrrp.ReasonMasterDown.String() || t.Reason == vrrp.ReasonMute
+	if t.To == vrrp.Backup && unnoticed && e.can.Ask {
+		i.peers.ReportYield(e.now, t.Master, e.now-i.last.at)
 	}
 }
 
-// peerYielded handles that message.
-func (i *instance) peerYielded(e *Elector, q event.AskWitnesses) {
-	tenure := e.now - i.changed
-	replaced := i.tookOverOnPurpose() && q.Yielded > tenure && tenure < i.m.MasterDownInterval()
-	if name := e.member(q.Owner); name != "" && !replaced {
-		i.heedless.unheard, i.better = false, doubt{}
-		i.step(e, vrrp.Constrain{Limits: i.m.Limits(), Directive: vrrp.Reannounce{Router: q.Owner, Evidence: name + " was also owner and has stepped down"}})
-	}
+// replacedOnPurpose reports whether a peer that yielded after the given tenure is only the master that
+// this one has just preempted.
+func (i *instance) replacedOnPurpose(e *Elector, yielded time.Duration) bool {
+	tenure := e.now - i.last.at
+	return i.tookOverOnPurpose() && yielded > tenure && tenure < i.m.MasterDownInterval()
 }
 
 // finishSplitBrain finishes a period with two owners that the split-brain check found, unless that
 // was done after the other owner was last seen.
 func (i *instance) finishSplitBrain(e *Elector, other string, seen time.Duration) {
-	at := slices.IndexFunc(e.neighbours, func(n event.Neighbour) bool { return n.Name == other })
-	if at >= 0 && i.finished < seen-i.cfg.AdvertInt.V {
-		i.step(e, vrrp.Constrain{Limits: i.m.Limits(), Directive: vrrp.Reannounce{Router: e.neighbours[at].Host, Evidence: other + " was also owner"}})
+	at := slices.IndexFunc(e.peers.Members, func(n event.Neighbour) bool { return n.Name == other })
+	if at >= 0 && i.second.finished < seen-i.cfg.AdvertInt.V {
+		i.react(e, peers.PeerYielded{Peer: e.peers.Members[at].Host, Evidence: other + " was also owner"})
 	}
 }
 
@@ -49,15 +54,15 @@ func (i *instance) finishSplitBrain(e *Elector, other string, seen time.Duration
 // within half an advert interval. The last advert of the owner that this director replaced on
 // purpose does not count: notify_master has just run.
 func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
-	if i.finished == 0 || e.now-i.finished > 2*i.cfg.AdvertInt.V {
-		i.won = e.now
+	if i.second.finished == 0 || e.now-i.second.finished > 2*i.cfg.AdvertInt.V {
+		i.second.won = e.now
 	}
 	window := i.cfg.AdvertInt.V / 2
-	if i.finished > 0 && e.now-i.finished < window ||
-		i.tookOverOnPurpose() && e.now-i.m.Since() < window && (src == i.replaced || !i.replaced.IsValid()) {
+	if i.second.finished > 0 && e.now-i.second.finished < window ||
+		i.tookOverOnPurpose() && e.now-i.m.Since() < window && (src == i.second.replaced || !i.second.replaced.IsValid()) {
 		return
 	}
-	i.finished = e.now
+	i.second.finished = e.now
 	i.notify(e, "MASTER_RX_LOWER_PRI")
 }
 
@@ -71,34 +76,33 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	announcement := ev.What != "ARP reply"
 	switch {
-	case i.relieved(e).IsValid() || i.won > 0 && e.now-i.won < i.cfg.AdvertInt.V:
+	case i.replacedMaster(e).IsValid() || i.second.won > 0 && e.now-i.second.won < i.cfg.AdvertInt.V:
 		return true
-	case len(e.neighbours) == 0 && i.outrankedBy(e, ev.MAC):
+	case len(e.peers.Members) == 0 && i.outrankedBy(e, ev.MAC):
 		return false
 	case !e.isMember(ev.MAC):
-		return !announcement || len(e.neighbours) > 0 || !i.inElection(e) && !i.sharesVRID(e, ev.MAC)
+		return !announcement || len(e.peers.Members) > 0 || !i.inElection(e) && !i.sharesVRID(e, ev.MAC)
 	case announcement:
 		return false
 	}
-	if i.answeredMember <= max(i.changed, i.finished) {
-		i.answeredMember = e.now
+	if i.second.answeredMember <= max(i.last.at, i.second.finished) {
+		i.second.answeredMember = e.now
 	}
-	return e.now-i.answeredMember < claimDelay // the replies for all VIPs of the instance come together
+	return e.now-i.second.answeredMember < claimDelay // the replies for all VIPs of the instance come together
 }
 
 // inElection reports whether another router's advert was accepted just now, this owner's adverts do
 // not get out, its own announcements after the takeover are not over yet, or its last advert is so
 // recent that an announcement is probably a better master's answer to it.
 func (i *instance) inElection(e *Elector) bool {
-	heard := i.voices[0].from.IsValid() && e.now-i.voices[0].at < i.m.MasterDownInterval()
-	return heard || i.m.Mute() != "" || e.now-i.changed < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
-		e.now-i.advertised < i.cfg.AdvertInt.V/20
+	return i.peers.HearsRouter(e.now) || i.m.SendFailure() != "" || e.now-i.last.at < i.cfg.GARPMasterDelay.V+i.cfg.AdvertInt.V ||
+		e.now-i.peers.LastSent() < i.cfg.AdvertInt.V/20
 }
 
 // outrankedBy reports whether a MAC address still sends adverts for this virtual router, with at least
 // this instance's priority. The monitor sees them even if this host's firewall drops them.
 func (i *instance) outrankedBy(e *Elector, mac [6]byte) bool {
-	return slices.ContainsFunc(e.census.rows, func(r *censusRow) bool {
+	return slices.ContainsFunc(e.routers.rows, func(r *routerRow) bool {
 		return r.known && r.MAC == mac && r.vridKey == i.key() && r.reject == 0 &&
 			r.Priority >= i.m.Priority() && e.now-r.last < HeardEvery*3/2
 	})
@@ -106,19 +110,19 @@ func (i *instance) outrankedBy(e *Elector, mac [6]byte) bool {
 
 // sharesVRID reports whether a MAC address has sent adverts for this virtual router.
 func (i *instance) sharesVRID(e *Elector, mac [6]byte) bool {
-	return slices.ContainsFunc(e.census.rows,
-		func(r *censusRow) bool { return r.known && r.MAC == mac && r.vridKey == i.key() && r.reject == 0 })
+	return slices.ContainsFunc(e.routers.rows,
+		func(r *routerRow) bool { return r.known && r.MAC == mac && r.vridKey == i.key() && r.reject == 0 })
 }
 
 // reportUnnoticedTenure tells a returning owner that this director replaced it by fast takeover and
 // has since given the VIPs up, for example after a fault of its own.
 func (i *instance) reportUnnoticedTenure(e *Elector, src netip.Addr) {
-	if src != i.unnoticedBy {
+	if src != i.second.unnoticedBy {
 		return
 	}
-	i.unnoticedBy = netip.Addr{}
-	if name := e.member(src); name != "" && i.m.State() != vrrp.Master && e.can.Ask {
-		e.emit(event.AskWitnesses{ID: e.question(), Instance: i.cfg.Name, Owner: i.source, Of: name, Yielded: 1})
+	i.second.unnoticedBy = netip.Addr{}
+	if i.m.State() != vrrp.Master && e.can.Ask {
+		i.peers.ReportYield(e.now, src, 0)
 	}
 }
 

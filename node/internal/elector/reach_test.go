@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -38,7 +39,7 @@ func TestLoss(t *testing.T) {
 			e.Step(0, ev)
 		}
 		owner := vrrp.New(vrrp.Config{Name: "V", Version: 2, VRID: 51, Priority: 200, AdvertInt: time.Second,
-			Addrs: addrs(cfg.Instances[0].VIPs)})
+			Addrs: admission.Addrs(cfg.Instances[0].VIPs)})
 		owner.Step(0, vrrp.SetSource{Addr: them})
 		owner.Step(0, vrrp.Startup{Adopt: true})
 		const step = 100 * time.Millisecond
@@ -51,10 +52,10 @@ func TestLoss(t *testing.T) {
 			}
 			e.Step(now, event.Tick{})
 			for _, a := range e.Ready() {
-				if q, is := a.(event.AskWitnesses); is && q.Owner == them {
-					e.Step(now, event.Testimony{ID: q.ID, From: "d2", Owns: true})
+				if q, is := a.(event.PeerQuery); is && q.Owner == them {
+					e.Step(now, event.PeerReply{ID: q.ID, From: "d2", Owns: true})
 					if !tt.lost(int(now / time.Second)) {
-						e.Step(now, event.Echoed{ID: q.ID})
+						e.Step(now, event.PingReply{ID: q.ID})
 					}
 				}
 			}

@@ -34,9 +34,9 @@ func (e *Elector) Details() []Detail {
 	out := make([]Detail, 0, len(e.instances))
 	for _, i := range e.instances {
 		d := Detail{Config: i.cfg, Status: i.status(e), Counters: i.m.Counters(),
-			Held: addresses(i.host.Wanted()), MasterDown: i.m.MasterDownInterval(),
+			Held: addresses(i.host.state.Wanted()), MasterDown: i.m.MasterDownInterval(),
 			MasterPriority: i.m.MasterPriority(), MasterInterval: i.m.MasterInterval(),
-			Changed: i.changed, Faults: i.faults}
+			Changed: i.last.at, Faults: i.faults}
 		d.VMAC = i.names.own
 		for _, v := range i.all {
 			dev := i.dev(v)
@@ -71,26 +71,26 @@ func (i *instance) status(e *Elector) InstanceStatus {
 	c := i.m.Counters()
 	s := InstanceStatus{
 		Name: i.cfg.Name, Interface: i.cfg.Interface.V, VRID: i.cfg.VRID.V,
-		State: i.m.State().String(), ChangedAt: i.changed,
+		State: i.m.State().String(), ChangedAt: i.last.at,
 		Base: i.cfg.Priority.V, Priority: int(i.m.Priority()), Source: i.source, Master: i.owner(),
-		Reason: i.reason, Detail: i.detail, Cause: i.cause, Trigger: i.trigger, Preempt: !i.cfg.NoPreempt.V,
-		Best: int(i.best), Lowered: i.lowered, Order: i.order,
-		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(e), Timing: e.running.Timing(i.cfg),
+		Reason: i.last.reason, Detail: i.last.detail, Cause: i.last.cause, Trigger: i.last.trigger, Preempt: !i.cfg.NoPreempt.V,
+		Best: int(i.best), Lowered: i.lowered, Order: i.own.override,
+		MasterPriority: int(i.m.MasterPriority()), Leased: i.leased(), Timing: e.generations.Running.Timing(i.cfg),
 		AdvertsSent: c.AdvertsSent, AdvertsReceived: c.AdvertsReceived, BecameMaster: c.BecameMaster,
 		ReleasedMaster: c.ReleasedMaster, ZeroSent: c.PriorityZeroSent, ZeroReceived: c.PriorityZeroReceived,
-		Transitions: slices.Clone(i.moves), SplitBrain: i.double.finished(e.now),
+		Transitions: slices.Clone(i.moves), SplitBrain: i.splitBrain.finished(e.now),
 	}
 	if i.m.State() == vrrp.Master {
 		s.Master = i.source
 	} else if s.Peer = slices.Contains(e.cluster().Peers, s.Master); i.besideOwns(e) {
-		s.Beside = e.shared
+		s.Beside = e.otherDaemon.name
 	}
 	if i.group != nil {
 		s.Group = i.group.cfg.Name
 	}
 	for _, v := range i.all {
 		s.VIPs = append(s.VIPs, v.Prefix.Addr().String())
-		if at, ok := i.later[v.Prefix.Addr()]; ok && i.m.State() == vrrp.Master {
+		if at, ok := i.host.later[v.Prefix.Addr()]; ok && i.m.State() == vrrp.Master {
 			s.Later = append(s.Later, LaterVIP{VIP: v.Prefix.Addr().String(), SinceAt: at})
 		}
 	}
@@ -98,7 +98,7 @@ func (i *instance) status(e *Elector) InstanceStatus {
 		s.Excluded = append(s.Excluded, v.Prefix.Addr().String())
 	}
 	for r, n := range c.Rejected {
-		n += i.missed[vrrp.RejectReason(r)]
+		n += i.rx.missed[vrrp.RejectReason(r)]
 		if n > 0 {
 			if s.Rejected == nil {
 				s.Rejected = map[string]uint64{}

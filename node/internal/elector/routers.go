@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
 	"quorate/vrrp"
 )
 
@@ -39,8 +40,8 @@ type HeardRouter struct {
 }
 
 const (
-	censusRows = 1024                   // senders remembered; forged ones push out the longest silent, not memory
-	censusAge  = 5 * time.Minute        // of silence, then a sender is forgotten
+	maxRouters = 1024                   // senders remembered; forged ones push out the longest silent, not memory
+	routerAge  = 5 * time.Minute        // of silence, then a sender is forgotten
 	leftAfter  = 10 * time.Second       // from its last word: a restart takes a few
 	claimDelay = 200 * time.Millisecond // from a claim to its answer
 	claimEvery = time.Second            // announcements that answer claims of one address
@@ -57,13 +58,13 @@ type sender struct {
 	src netip.Addr
 }
 
-// census is who was heard, in the order of their first packet.
-type census struct {
-	rows  []*censusRow
+// routerTable is who was heard, in the order of their first packet.
+type routerTable struct {
+	rows  []*routerRow
 	limit rateLimit
 }
 
-type censusRow struct {
+type routerRow struct {
 	sender
 	event.Heard
 	packets     uint64
@@ -78,14 +79,14 @@ type censusRow struct {
 	since, spoke     time.Duration // its latest series of refused adverts
 }
 
-func (c *census) row(now time.Duration, key sender) *censusRow {
+func (c *routerTable) row(now time.Duration, key sender) *routerRow {
 	c.age(now)
 	for _, r := range c.rows {
 		if r.sender == key {
 			return r
 		}
 	}
-	if len(c.rows) >= censusRows {
+	if len(c.rows) >= maxRouters {
 		oldest := 0
 		for k, r := range c.rows {
 			if r.last < c.rows[oldest].last {
@@ -94,24 +95,24 @@ func (c *census) row(now time.Duration, key sender) *censusRow {
 		}
 		c.rows = slices.Delete(c.rows, oldest, oldest+1)
 	}
-	r := &censusRow{sender: key, first: now, last: now}
+	r := &routerRow{sender: key, first: now, last: now}
 	c.rows = append(c.rows, r)
 	return r
 }
 
 // left says whether a sender uses its VRID no more.
-func (r *censusRow) left(now time.Duration) bool {
+func (r *routerRow) left(now time.Duration) bool {
 	return r.known && r.Priority == vrrp.PriorityStop && now-r.last >= leftAfter
 }
 
-func (c *census) age(now time.Duration) {
-	c.rows = slices.DeleteFunc(c.rows, func(r *censusRow) bool { return now-r.last > censusAge })
+func (c *routerTable) age(now time.Duration) {
+	c.rows = slices.DeleteFunc(c.rows, func(r *routerRow) bool { return now-r.last > routerAge })
 }
 
 // heard takes news of a sender.
 func (e *Elector) heard(ev event.Heard) {
 	key := sender{vridKey{ev.Interface, ev.VRID, ev.Src.Is6()}, ev.Src}
-	r := e.census.row(e.now, key)
+	r := e.routers.row(e.now, key)
 	before, again := r.last, r.known
 	changed := r.known && r.MAC != ev.MAC
 	was := r.MAC
@@ -119,14 +120,14 @@ func (e *Elector) heard(ev event.Heard) {
 	r.VIPs = slices.Clone(ev.VIPs)
 	r.packets += ev.Packets
 	if changed {
-		e.witness(event.Condition{Kind: event.EventVRRPMoved, Subject: ev.Interface, Peer: ev.Src.String(),
+		e.recordCondition(event.Condition{Kind: event.EventVRRPMoved, Subject: ev.Interface, Peer: ev.Src.String(),
 			MAC: MAC(ev.MAC),
 			Text: fmt.Sprintf(
 				"duplicate IP address: adverts from %s alternate between MAC addresses %s and %s",
 				ev.Src, MAC(was), MAC(ev.MAC)),
-			Todo: "change the IP address of one of the two hosts" + e.forged(e.byVRID[key.vridKey])},
+			Todo: "change the IP address of one of the two hosts" + e.forged(e.index.byVRID[key.vridKey])},
 			evidenceKeep, evidenceRipe)
-		if more, ok := e.census.limit.allows(e.now, subject{kind: "moved", where: ev.Interface,
+		if more, ok := e.routers.limit.allows(e.now, subject{kind: "moved", where: ev.Interface,
 			src: ev.Src}); ok {
 			e.report(event.Entry{Event: event.EventVRRPMoved, Warn: true, Detail: fmt.Sprintf(
 				"%s, which sends adverts for virtual_router_id %d on %s, now has MAC address %s instead of "+
@@ -135,14 +136,14 @@ func (e *Elector) heard(ev event.Heard) {
 		}
 	}
 	e.elsewhere(r)
-	if i := e.byVRID[key.vridKey]; i != nil {
+	if i := e.index.byVRID[key.vridKey]; i != nil {
 		if l := e.links[ev.Interface]; l != nil && ev.Src == i.source && ev.MAC != l.MAC {
-			e.witness(event.Condition{Kind: event.EventVRRPDuplicate, Subject: i.cfg.Name, Critical: true,
+			e.recordCondition(event.Condition{Kind: event.EventVRRPDuplicate, Subject: i.cfg.Name, Critical: true,
 				MAC: MAC(ev.MAC),
 				Text: fmt.Sprintf("another host (%s) sends adverts from this director's IP address %s",
 					MAC(ev.MAC), ev.Src),
 				Todo: "change the IP address of one of the two hosts" + e.forged(i)}, evidenceKeep, 0)
-			if more, ok := e.census.limit.allows(e.now, subject{kind: "source", where: ev.Interface,
+			if more, ok := e.routers.limit.allows(e.now, subject{kind: "source", where: ev.Interface,
 				src: ev.Src}); ok {
 				e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDuplicate, Warn: true,
 					Detail: fmt.Sprintf(
@@ -152,10 +153,10 @@ func (e *Elector) heard(ev event.Heard) {
 			}
 		}
 		if !again || e.now-before > HeardEvery*3/2 {
-			if _, ok := e.census.limit.allows(e.now, subject{kind: "owner", where: ev.Interface,
+			if _, ok := e.routers.limit.allows(e.now, subject{kind: "owner", where: ev.Interface,
 				vrid: ev.VRID,
 				src:  ev.Src}); ok {
-				e.owners++ // status compares who hears whom
+				e.masters.changes++ // status compares who hears whom
 			}
 		}
 		e.unheard(r)
@@ -168,7 +169,7 @@ func (e *Elector) heard(ev event.Heard) {
 
 // forged is what helps if nobody has that address by mistake.
 func (e *Elector) forged(i *instance) string {
-	if i == nil || i.cfg.AuthHMAC != nil || len(e.neighbours) == 0 {
+	if i == nil || i.cfg.AuthHMAC != nil || len(e.peers.Members) == 0 {
 		return ""
 	}
 	return "; if the adverts are forged, push a configuration with cluster { sign_adverts on }"
@@ -177,7 +178,7 @@ func (e *Elector) forged(i *instance) string {
 // filtered notices adverts that the wire brings and the instance does not get: a packet filter of
 // this host, the usual reason why two directors are owner at once. Nothing tells a socket of it.
 // Once may be a moment's congestion.
-func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
+func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 	s, l := i.socket(), e.links[r.iface]
 	// the kernel drops what is for an address that has gone
 	ours := r.Dst == s.Group || !s.Group.IsValid() && r.Dst == e.source(i)
@@ -190,15 +191,19 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 		return
 	}
 	// The signature is not looked at here: nobody forges that this director has lost the majority as well.
-	believed := e.member(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.neighbours[0].Doubtful)
-	if believed {
-		i.followFiltered(e, r, i.gotAt < before)
+	believed := e.peers.Members.Name(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.peers.Members[0].Doubtful)
+	if believed && e.now-i.rx.at > i.m.MasterInterval()*3/2 { // else the previous advert arrived
+		dropped := peers.AdvertDropped{Sender: r.Heard.Src, Priority: r.Priority}
+		if i.rx.at < before {
+			dropped.Evidence = filteredHow
+		}
+		i.react(e, dropped)
 	}
-	if i.gotAt >= before {
+	if i.rx.at >= before {
 		r.missed = 0
 		return
 	}
-	if r.missed++; r.missed < 2 || e.now-i.gotAt < filteredAfter {
+	if r.missed++; r.missed < 2 || e.now-i.rx.at < filteredAfter {
 		return
 	}
 	both := ""
@@ -206,14 +211,12 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 		both = ", which risks split brain"
 	}
 	if believed {
-		i.turnsDeaf(e)
-		i.step(e, vrrp.Outranked{By: r.Heard.Src, Priority: r.Priority,
-			How: filteredHow})
+		i.react(e, peers.BetterMaster{Master: r.Heard.Src, Priority: r.Priority, Evidence: filteredHow})
 	}
-	e.witness(event.Condition{Kind: event.EventVRRPFiltered, Subject: i.cfg.Name, Peer: r.Heard.Src.String(),
+	e.recordCondition(event.Condition{Kind: event.EventVRRPFiltered, Subject: i.cfg.Name, Peer: r.Heard.Src.String(),
 		Text: fmt.Sprintf("this host's firewall (or rp_filter) drops adverts from %s on %s",
 			r.Heard.Src, r.iface), Todo: LetThrough}, evidenceKeep, 0)
-	if more, ok := e.census.limit.allows(e.now, subject{kind: "filtered", where: r.iface, vrid: r.vrid}); ok {
+	if more, ok := e.routers.limit.allows(e.now, subject{kind: "filtered", where: r.iface, vrid: r.vrid}); ok {
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPFiltered, Warn: true, Detail: fmt.Sprintf(
 			"adverts from %s arrive on %s, but this host's firewall (or rp_filter) drops them%s; %s%s",
 			r.Heard.Src, r.iface, both, LetThrough, more)})
@@ -222,27 +225,9 @@ func (e *Elector) filtered(i *instance, r *censusRow, before time.Duration) {
 
 const filteredHow = "this host's firewall (or rp_filter) drops that router's adverts"
 
-// followFiltered keeps a backup waiting when the owner's advert reached the interface but not the
-// socket. Unlike an ARP reply, an advert proves that the owner's daemon is running. The first such
-// advert is not reported, because it may still be on its way to the socket.
-func (i *instance) followFiltered(e *Elector, r *censusRow, again bool) {
-	if i.m.State() != vrrp.Backup || r.Priority == vrrp.PriorityStop || !e.can.Ask ||
-		!e.cluster().Asks(i.cfg.Name) || !i.m.Master().IsValid() && r.Priority < i.m.Priority() {
-		return
-	}
-	switch {
-	case e.now-i.gotAt <= i.m.MasterInterval()*3/2: // the previous advert arrived
-	case again:
-		i.turnsDeaf(e)
-		i.step(e, vrrp.Vouched{Owner: r.Heard.Src, How: filteredHow})
-	default:
-		i.step(e, vrrp.Vouched{Owner: r.Heard.Src})
-	}
-}
-
 // unheard notes adverts that no instance gets, because they travel another way than those of the
 // virtual router they are for.
-func (e *Elector) unheard(r *censusRow) {
+func (e *Elector) unheard(r *routerRow) {
 	var first *instance
 	var reject vrrp.RejectReason
 	var why string
@@ -261,19 +246,19 @@ func (e *Elector) unheard(r *censusRow) {
 	if first == nil {
 		return
 	}
-	if first.missed == nil {
-		first.missed = map[vrrp.RejectReason]uint64{}
+	if first.rx.missed == nil {
+		first.rx.missed = map[vrrp.RejectReason]uint64{}
 	}
-	first.missed[reject] += r.Heard.Packets
+	first.rx.missed[reject] += r.Heard.Packets
 	r.reject, r.rejected, r.rejectedAt = reject, why, e.now
 }
 
 // refused notes that an instance refused an advert, and returns what is known of its sender: nil
 // without one. Who it is, with what, may be known by then or a moment later.
-func (e *Elector) refused(i *instance, n vrrp.Note) *censusRow {
-	i.refusals++
+func (e *Elector) refused(i *instance, n vrrp.Note) *routerRow {
+	i.rx.refused++
 	if n.Reject == vrrp.RejectStranger {
-		i.strangers++
+		i.rx.foreign++
 	}
 	if ev, is := e.causes.Event.(event.Received); is {
 		if vrid, _, ok := ev.Packet.VRID(); ok && vrid != i.key().vrid {
@@ -283,18 +268,18 @@ func (e *Elector) refused(i *instance, n vrrp.Note) *censusRow {
 	if !n.Src.IsValid() {
 		return nil
 	}
-	r := e.census.row(e.now, sender{i.key(), n.Src})
+	r := e.routers.row(e.now, sender{i.key(), n.Src})
 	r.reject, r.rejected, r.rejectedAt, r.last = n.Reject, n.Detail, e.now, e.now
 	e.conflict(i, r)
 	return r
 }
 
 func (e *Elector) looped(ev event.Looped) {
-	e.witness(event.Condition{Kind: event.EventVRRPLooped, Subject: ev.Interface, MAC: MAC(ev.MAC),
+	e.recordCondition(event.Condition{Kind: event.EventVRRPLooped, Subject: ev.Interface, MAC: MAC(ev.MAC),
 		Text: fmt.Sprintf("this director receives its own frames (%s): there is a network loop, a mirror "+
 			"port or a duplicate MAC address", MAC(ev.MAC)),
 		Todo: "find the switch port of " + MAC(ev.MAC)}, evidenceKeep, evidenceRipe)
-	if more, ok := e.census.limit.allows(e.now, subject{kind: "loop", where: ev.Interface}); ok {
+	if more, ok := e.routers.limit.allows(e.now, subject{kind: "loop", where: ev.Interface}); ok {
 		e.report(event.Entry{Event: event.EventVRRPLooped, Warn: true, Detail: fmt.Sprintf(
 			"this director receives its own frames (%s) on %s%s: there is a network loop, a mirror port or "+
 				"a duplicate MAC address", MAC(ev.MAC), ev.Interface, more)})
@@ -305,17 +290,17 @@ func (e *Elector) looped(ev event.Looped) {
 // address.
 func (e *Elector) Census(now time.Duration) []HeardRouter {
 	now = max(now, e.now)
-	e.census.age(now)
-	out := make([]HeardRouter, 0, len(e.census.rows))
-	for _, r := range e.census.rows {
+	e.routers.age(now)
+	out := make([]HeardRouter, 0, len(e.routers.rows))
+	for _, r := range e.routers.rows {
 		h := HeardRouter{Interface: r.iface, VRID: int(r.vrid), Family: "ipv4", Address: r.src,
 			Version: int(r.Version), Priority: int(r.Priority),
 			Interval: r.Interval, Auth: r.Auth.String(), VIPs: []string{}, Packets: r.packets,
-			Ours:    e.byVRID[r.vridKey] != nil,
+			Ours:    e.index.byVRID[r.vridKey] != nil,
 			Left:    r.left(now),
 			FirstAt: r.first, LastAt: r.last}
-		if i := e.byVRID[r.vridKey]; i != nil && i.gotFrom == r.src {
-			h.LastAt = max(r.last, i.gotAt) // the monitor tells every HeardEvery only
+		if i := e.index.byVRID[r.vridKey]; i != nil && i.rx.from == r.src {
+			h.LastAt = max(r.last, i.rx.at) // the monitor tells every HeardEvery only
 		}
 		if r.v6 {
 			h.Family = "ipv6"

@@ -21,8 +21,8 @@ const (
 	doubleTold  = time.Hour              // for which status mentions it afterwards
 )
 
-// double is another director that is owner at the same time, or was.
-type double struct {
+// splitBrain is another director that is owner at the same time, or was.
+type splitBrain struct {
 	with         string
 	since, ended time.Duration
 	told         bool
@@ -41,14 +41,14 @@ type SplitBrain struct {
 
 // finished returns the last split brain, if it ended within the last hour. It counts until the other
 // director was last known to be MASTER.
-func (d *double) finished(now time.Duration) *SplitBrain {
+func (d *splitBrain) finished(now time.Duration) *SplitBrain {
 	if !d.told || d.ended <= 0 || now-d.ended >= doubleTold || d.seen-d.since < reignShared {
 		return nil
 	}
 	return &SplitBrain{With: d.with, Lasted: d.seen - d.since, EndedAt: d.seen}
 }
 
-func (d *double) lasts() bool { return d.with != "" && d.ended == 0 }
+func (d *splitBrain) lasts() bool { return d.with != "" && d.ended == 0 }
 
 // holding is what this director answers.
 func (i *instance) holding(e *Elector, now time.Duration, a netip.Addr) *event.Holding {
@@ -57,7 +57,7 @@ func (i *instance) holding(e *Elector, now time.Duration, a netip.Addr) *event.H
 	}
 	l := e.links[i.dev(i.cfg.VIPs[0])]
 	owner := i.m.State() == vrrp.Master
-	if l == nil || owner && i.kept && i.alive < now || i.besideOwner(e) {
+	if l == nil || owner && i.fence.armed && i.fence.until < now || i.besideOwner(e) {
 		return nil
 	}
 	at, has := l.seen[a]
@@ -65,43 +65,43 @@ func (i *instance) holding(e *Elector, now time.Duration, a netip.Addr) *event.H
 		return nil
 	}
 	if owner { // it may have had the address before, and been silent
-		at = max(at, i.changed)
+		at = max(at, i.last.at)
 	}
 	return &event.Holding{For: now - at, Owner: owner}
 }
 
-// reigned is what this director answers about the past.
-func (i *instance) reigned(now time.Duration, a netip.Addr) *event.Reign {
-	r := i.reign
-	told := i.double.told && i.double.since < r.Ended && i.double.ended >= r.Began
+// lastTenure is what this director answers about the past.
+func (i *instance) lastTenure(now time.Duration, a netip.Addr) *event.Tenure {
+	r := i.tenure
+	told := i.splitBrain.told && i.splitBrain.since < r.Ended && i.splitBrain.ended >= r.Began
 	if a.IsValid() && i.first() == a && r.Ended > 0 && now-r.Ended < reignKept && !told {
-		return &event.Reign{Began: now - r.Began, Ended: now - r.Ended, Why: r.Why}
+		return &event.Tenure{Began: now - r.Began, Ended: now - r.Ended, Why: r.Why}
 	}
 	return nil
 }
 
-// abdicate notes it, in instants, before a transition changes what is known of the state that ends.
+// endTenure notes it, in instants, before a transition changes what is known of the state that ends.
 // The timed fence may have silenced the host earlier.
-func (i *instance) abdicate(now time.Duration) {
-	i.reign = event.Reign{Began: i.changed, Ended: now, Why: i.reason + ": " + i.detail}
-	if i.kept {
-		i.reign.Ended = min(now, i.alive)
+func (i *instance) endTenure(now time.Duration) {
+	i.tenure = event.Tenure{Began: i.last.at, Ended: now, Why: i.last.reason + ": " + i.last.detail}
+	if i.fence.armed {
+		i.tenure.Ended = min(now, i.fence.until)
 	}
 }
 
 // recall tells of two owners of whom nobody knew at the time.
-func (i *instance) recall(e *Elector, with string, r event.Reign) {
+func (i *instance) recall(e *Elector, with string, r event.Tenure) {
 	// The answer may have been delayed, so the end is counted from the question.
-	d := double{with: with, since: max(i.changed, e.now-r.Began), ended: i.proof.asked - r.Ended, told: true,
-		later: "this director", cause: i.reason + ": " + i.detail}
-	if e.now-r.Began > i.changed {
+	d := splitBrain{with: with, since: max(i.last.at, e.now-r.Began), ended: i.audit.asked - r.Ended, told: true,
+		later: "this director", cause: i.last.reason + ": " + i.last.detail}
+	if e.now-r.Began > i.last.at {
 		d.later, d.cause = with, r.Why
 	}
-	if d.ended-d.since < reignShared || i.double.lasts() || i.double.told && i.double.ended >= d.since {
+	if d.ended-d.since < reignShared || i.splitBrain.lasts() || i.splitBrain.told && i.splitBrain.ended >= d.since {
 		return
 	}
 	d.seen = d.ended
-	i.double = d
+	i.splitBrain = d
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
@@ -111,14 +111,14 @@ func (i *instance) recall(e *Elector, with string, r event.Reign) {
 }
 
 // compare takes the answer of another director. One of them may be part of an election.
-func (i *instance) compare(e *Elector, ev event.Testimony) {
-	d := &i.double
-	ours := e.now - i.changed
+func (i *instance) compare(e *Elector, ev event.PeerReply) {
+	d := &i.splitBrain
+	ours := e.now - i.last.at
 	if h := ev.Holds; h != nil && h.Owner && h.For >= ours {
 		if d.with != ev.From || !d.lasts() {
-			*d = double{with: ev.From, since: e.now - ours, later: "this director",
-				cause: i.reason + ": " + i.detail}
-			i.proof.due = min(i.proof.due, e.now+doubleEvery)
+			*d = splitBrain{with: ev.From, since: e.now - ours, later: "this director",
+				cause: i.last.reason + ": " + i.last.detail}
+			i.audit.due = min(i.audit.due, e.now+doubleEvery)
 		} else if !d.told {
 			d.told = true
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
@@ -139,7 +139,7 @@ func (i *instance) compare(e *Elector, ev event.Testimony) {
 
 // single ends it.
 func (i *instance) single(e *Elector, why string) {
-	d := &i.double
+	d := &i.splitBrain
 	if !d.lasts() {
 		return
 	}
@@ -148,7 +148,7 @@ func (i *instance) single(e *Elector, why string) {
 		i.finishSplitBrain(e, d.with, d.seen)
 	}
 	if d.ended = e.now; !d.told {
-		i.double = double{}
+		i.splitBrain = splitBrain{}
 		return
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, To: "over", Detail: i.doubled() + ": " + why})
@@ -156,13 +156,13 @@ func (i *instance) single(e *Elector, why string) {
 
 func (i *instance) doubled() string {
 	return fmt.Sprintf("%s and this director were both MASTER for %v (split brain for %v)",
-		i.double.with, i.first(),
-		spell(i.double.ended-i.double.since))
+		i.splitBrain.with, i.first(),
+		spell(i.splitBrain.ended-i.splitBrain.since))
 }
 
 // hadTwo goes on to say so for a while.
 func (i *instance) hadTwo(now time.Duration) (c event.Condition, is bool) {
-	d := &i.double
+	d := &i.splitBrain
 	if !d.told || d.ended <= 0 || now-d.ended >= doubleTold {
 		return c, false
 	}

@@ -1,4 +1,4 @@
-package elector
+package admission
 
 import (
 	"net/netip"
@@ -12,15 +12,14 @@ import (
 	"quorate/node/internal/event"
 )
 
-// askedWithin is until it is known whether somebody else on the segment has an address that has
-// just been taken: a typing error may name another host's.
+// askedWithin is how long it takes to learn whether another host has a new VIP, as after a typing error.
 const askedWithin = 3 * time.Second
 
-// CompareVRRP says what a new configuration does to the elections of a director. apart: adverts
-// look different, so that a program which knows no Former must switch with all others at once.
-// deaf: an instance moves to another interface, where nobody hears those that have not switched.
-// settle is how long it takes until a director that hears nobody has become owner.
-func CompareVRRP(was, is *config.Config) (settle time.Duration, apart, deaf bool) {
+// Compare returns what a new configuration does to a director's elections. settle is how long they take
+// to finish. apart says that the advert format changes, so a router that knows only one format must
+// switch together with all others. moved says that an instance moves to another interface, where it
+// does not hear the members that have not switched.
+func Compare(was, is *config.Config) (settle time.Duration, apart, moved bool) {
 	if was == nil || is == nil {
 		return 0, false, false
 	}
@@ -34,8 +33,8 @@ func CompareVRRP(was, is *config.Config) (settle time.Duration, apart, deaf bool
 		longest = max(longest, i.AdvertInt.V)
 		// RFC 9568 6.1: three intervals and at most one of skew
 		election = max(election, time.Duration(i.DownTimerAdverts.V+1)*i.AdvertInt.V)
-		at := counterpart(i, is.Instances, was.Instances)
-		deaf = deaf || at < 0 && wentTo(i, was, is)
+		at := Counterpart(i, is.Instances, was.Instances)
+		moved = moved || at < 0 && changedInterface(i, was, is)
 		if at < 0 || !reflect.DeepEqual(onWire(was.Instances[at], &was.Global), onWire(i, &is.Global)) {
 			apart = true
 		}
@@ -44,8 +43,8 @@ func CompareVRRP(was, is *config.Config) (settle time.Duration, apart, deaf bool
 	a.VirtualServers, a.ServerGroups, b.VirtualServers, b.ServerGroups = nil, nil, nil, nil
 	changes := diff.Of(&a, &b)
 	if apart || slices.ContainsFunc(changes, mayMove) {
-		// a better one discards what it hears, and takes over as if it heard nobody
-		return election + time.Second/2 + max(asked, results(is, changes)), apart, deaf
+		// a better backup discards the adverts, and preempts after a full master-down interval
+		return election + time.Second/2 + max(asked, results(is, changes)), apart, moved
 	}
 	if len(changes) > 0 {
 		return longest + time.Second/2 + asked, false, false
@@ -53,8 +52,8 @@ func CompareVRRP(was, is *config.Config) (settle time.Duration, apart, deaf bool
 	return 0, false, false
 }
 
-// wentTo says whether a new instance is one that was on another interface.
-func wentTo(i *config.Instance, was, is *config.Config) bool {
+// changedInterface reports whether a new instance was on another interface.
+func changedInterface(i *config.Instance, was, is *config.Config) bool {
 	there := *i
 	return slices.ContainsFunc(was.Instances, func(o *config.Instance) bool {
 		there.Interface = o.Interface
@@ -63,8 +62,7 @@ func wentTo(i *config.Instance, was, is *config.Config) bool {
 	})
 }
 
-// mayMove says whether a change may give an address to another director: all of an instance but who
-// is told of it, and what is tracked.
+// mayMove reports whether a change can move a VIP. Notifications and announcements cannot.
 func mayMove(c diff.Change) bool {
 	switch c.Kind {
 	case "instance":
@@ -73,13 +71,13 @@ func mayMove(c diff.Change) bool {
 	case "script", "tracker", "group":
 		return true
 	}
-	return strings.Contains(c.Field, "script") // who runs them
+	return strings.Contains(c.Field, "script") // the script user
 }
 
 // resultsMost bounds how long a push waits for scripts.
 const resultsMost = 25 * time.Second
 
-// results is how long scripts take to say something new, if any of them is changed or tracked anew.
+// results returns how long scripts take to reach a verdict, if any is changed or newly tracked.
 func results(is *config.Config, changes []diff.Change) (most time.Duration) {
 	if !slices.ContainsFunc(changes, func(c diff.Change) bool {
 		return c.Kind == "script" || strings.Contains(c.Field, "script")
@@ -92,9 +90,9 @@ func results(is *config.Config, changes []diff.Change) (most time.Duration) {
 	return min(most, resultsMost)
 }
 
-// onWire is what both sides of an advert have to agree on.
+// onWire returns the settings that the sender and the receiver of an advert must agree on.
 func onWire(i *config.Instance, g *config.Global) any {
-	c := vrrpConfig(i, g)
+	c := RouterConfig(i, g)
 	return []any{c.Version, c.VRID, c.AdvertInt, c.AuthType, c.AuthPass, c.HMAC, c.McastDst, c.Peers,
-		c.ChecksumMessageOnly, c.OldUnicast, is6(i)}
+		c.ChecksumMessageOnly, c.OldUnicast, Is6(i)}
 }

@@ -1,0 +1,149 @@
+package peers
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/node/internal/event"
+)
+
+// confirmation is a check that a director is master although its adverts do not arrive. Its own reply
+// is not enough, because its port on the VIP's segment may be dead. It must answer a ping there too.
+type confirmation struct {
+	asked time.Duration
+	addr  netip.Addr
+	name  string // empty if it is not a member
+
+	owns, pinged bool
+	age          time.Duration // of its last advert, by its own account
+	priority     uint8
+
+	// ConfirmMaster only:
+	ends    time.Duration     // of the master-down timer that the query is about
+	replies []event.PeerReply // of the other members
+	tallied bool
+}
+
+func (c *confirmation) evidence() string {
+	return c.name + " confirms that it is the owner, but its adverts do not reach this host"
+}
+
+// Deadline returns when Tick has a query to send.
+func (p *Instance) Deadline(now time.Duration) time.Duration {
+	w, ok := p.router.Wait()
+	at := max(w.At, p.master.asked+w.Every)
+	if p.master.asked == 0 { // the timer was extended without a query
+		at = max(at, now)
+	}
+	if !ok || at >= w.Ends || !p.Ask || len(p.view.Members) == 0 {
+		return never
+	}
+	return max(at, now) // a deadline in the past would make the driver report a delay
+}
+
+// Tick sends a ConfirmMaster query if one is due. The caller has read all waiting adverts.
+func (p *Instance) Tick(now time.Duration) {
+	if p.Deadline(now) > now {
+		return
+	}
+	w, _ := p.router.Wait()
+	p.master = confirmation{asked: now, ends: w.Ends, addr: w.Owner, name: p.view.Members.Name(w.Owner)}
+	p.ask(now, ConfirmMaster, event.PeerQuery{Owner: w.Owner, Interface: p.Interface})
+	p.view.emit(event.RefreshHeard{Interface: p.Interface})
+}
+
+// Expire counts the replies so far if the master-down timer that they are about ends at the given instant.
+func (p *Instance) Expire(now, at time.Duration) {
+	if p.master.ends == at {
+		p.tally(now)
+	}
+}
+
+func (p *Instance) confirmReply(now time.Duration, r event.PeerReply) {
+	c := &p.master
+	if p.router.Evidence() != "" && r.Owner.IsValid() && p.view.Members.Name(r.Owner) == r.From {
+		p.report(MasterChanged{r.Owner})
+	}
+	if r.From == c.name {
+		c.owns, c.age = r.Owns, max(r.Age, 0)
+		p.acceptMasterReply(now)
+		return
+	}
+	others := p.view.Members.except(c.addr)
+	if slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.From == r.From }) ||
+		!slices.ContainsFunc(others, func(n event.Neighbour) bool { return n.Name == r.From }) {
+		return
+	}
+	if c.replies = append(c.replies, r); len(c.replies) == len(others) {
+		p.tally(now)
+	}
+}
+
+// tally finds the master alive if most of the members that replied hear it. A member that has missed
+// an advert itself does not count, because the master may be dead.
+func (p *Instance) tally(now time.Duration) {
+	c := &p.master
+	replies := c.replies
+	c.replies, c.tallied = nil, true
+	w, ok := p.router.Wait()
+	if !ok || w.Ends != c.ends {
+		return
+	}
+	var hear []string
+	age := time.Duration(0)
+	for _, r := range replies {
+		if heard := now - c.asked + max(r.Age, 0); r.Hears && heard < w.Missed && r.Age < w.Every*3/2 {
+			hear = append(hear, r.From)
+			age = max(age, heard)
+		}
+	}
+	if 2*len(hear) <= len(replies) {
+		p.acceptMasterReply(now)
+		return
+	}
+	slices.Sort(hear)
+	p.report(MasterAlive{c.addr, age, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
+}
+
+// acceptMasterReply finds the master alive on its own word. The other members' replies come first,
+// because they show when an advert was last on the wire.
+func (p *Instance) acceptMasterReply(now time.Duration) {
+	c := &p.master
+	if w, ok := p.router.Wait(); c.owns && c.pinged && ok && w.Ends == c.ends &&
+		(c.tallied || len(p.view.Members.except(c.addr)) == 0) {
+		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.evidence()})
+	}
+}
+
+// Announce tells the members of a takeover after missed adverts. Where adverts are filtered, several
+// directors take over, and this is how they learn of each other.
+func (p *Instance) Announce(now time.Duration) {
+	if p.Ask && len(p.view.Members) > 0 {
+		p.ask(now, AnnounceMaster, event.PeerQuery{Owner: p.Source, Priority: p.router.Priority()})
+	}
+}
+
+// Verify checks a member's claim to be master, if that claim outranks this director.
+func (p *Instance) Verify(now time.Duration, src netip.Addr, priority uint8) {
+	if name := p.view.Members.Name(src); name != "" && p.Ask && p.router.Outranks(src, priority) {
+		p.better = confirmation{asked: now, addr: src, name: name, priority: priority}
+		p.ask(now, VerifyMaster, event.PeerQuery{Owner: src, Of: name, Interface: p.Interface})
+	}
+}
+
+func (p *Instance) verifyReply(now time.Duration, r event.PeerReply) {
+	if c := &p.better; r.From == c.name {
+		c.owns, c.priority = r.Owns, cmp.Or(r.Priority, c.priority) // the claim may have been delayed
+		p.acceptBetterMaster(now)
+	}
+}
+
+func (p *Instance) acceptBetterMaster(now time.Duration) {
+	if c := &p.better; c.owns && c.pinged && now-c.asked <= p.Interval {
+		p.view.cancel(&p.open[VerifyMaster])
+		p.report(BetterMaster{c.addr, c.priority, c.evidence()})
+	}
+}

@@ -1,0 +1,155 @@
+package peers
+
+import (
+	"net/netip"
+	"time"
+
+	"quorate/node/internal/event"
+)
+
+// Kind is the purpose of a query. It is not sent: directors of all releases share one wire form, in
+// which the fields that are set tell the receiver what to do.
+type Kind uint8
+
+const (
+	// ConfirmMaster asks all members whether they hear the master whose adverts are overdue here.
+	ConfirmMaster Kind = iota
+	// AnnounceMaster tells all members of a takeover. Another master replies with its priority.
+	AnnounceMaster
+	// VerifyMaster asks a better master whether it still is master.
+	VerifyMaster
+	// AskDelivery asks a worse master whether it receives this director's adverts.
+	AskDelivery
+	// PollDelivery asks all members the same.
+	PollDelivery
+	// Reach asks a master whether it can be reached, and then the other members whether they reach it.
+	Reach
+	// ReachControl pings a third director, to show that pings from this host get through.
+	ReachControl
+	// Audit asks all members whether they hold the VIP too, and whom they see answering for it.
+	Audit
+	// RequestLease asks the holder of a lease to step down. The reply is not used.
+	RequestLease
+	// ReportYield tells the surviving master that this director was master too. The reply is not used.
+	ReportYield
+	numKinds
+)
+
+// KindOf returns the kind of a received query that calls for more than a reply.
+func KindOf(q event.Claims) Kind {
+	switch {
+	case q.Yielded > 0:
+		return ReportYield
+	case q.Lease:
+		return RequestLease
+	}
+	return AnnounceMaster
+}
+
+// route is where the replies to a query go.
+type route struct {
+	kind     Kind
+	instance *Instance // nil for Reach and ReachControl
+	contact  *Contact
+}
+
+// register gives a query an ID and stores it in slot. It cancels the slot's previous query, which
+// bounds the table. IDs start at the current instant, because a previous worker may have asked too.
+func (v *View) register(now time.Duration, slot *uint64, r route) uint64 {
+	v.cancel(slot)
+	v.lastID = max(v.lastID+1, uint64(now))
+	*slot, v.pending[v.lastID] = v.lastID, r
+	return v.lastID
+}
+
+func (v *View) cancel(slot *uint64) {
+	delete(v.pending, *slot)
+	*slot = 0
+}
+
+func (p *Instance) ask(now time.Duration, kind Kind, q event.PeerQuery) {
+	q.ID, q.Instance = p.view.register(now, &p.open[kind], route{kind: kind, instance: p}), p.Name
+	p.view.emit(q)
+}
+
+// Reply hands a member's reply to the check that asked. Replies to cancelled queries only show that
+// the member is reachable.
+func (v *View) Reply(now time.Duration, r event.PeerReply) {
+	for _, c := range v.contacts {
+		if c.Name == r.From {
+			c.reached(now)
+		}
+	}
+	to, ok := v.pending[r.ID]
+	if !ok {
+		return
+	}
+	switch p := to.instance; to.kind {
+	case ConfirmMaster:
+		p.confirmReply(now, r)
+	case AnnounceMaster:
+		if r.Priority > 0 && !r.Owns {
+			p.Verify(now, r.Owner, r.Priority)
+		}
+	case VerifyMaster:
+		p.verifyReply(now, r)
+	case AskDelivery:
+		p.deliveryReply(now, r)
+	case PollDelivery:
+		p.pollReply(r)
+	case Reach:
+		to.contact.pollReply(r)
+	case Audit:
+		p.report(AuditReply{r})
+	}
+}
+
+// Ping hands on the reply to the ping that went with a query.
+func (v *View) Ping(now time.Duration, r event.PingReply) {
+	to, ok := v.pending[r.ID]
+	if !ok {
+		return
+	}
+	switch p := to.instance; to.kind {
+	case ConfirmMaster:
+		p.master.pinged = true
+		p.acceptMasterReply(now)
+	case VerifyMaster:
+		p.better.pinged = true
+		p.acceptBetterMaster(now)
+	case Reach:
+		to.contact.reached(now)
+		to.contact.loss.lost &^= 1
+	case ReachControl:
+		to.contact.pingsWork = true
+	}
+}
+
+// Audit sends an Audit query for a VIP. With seek, the members also ask the segment who has it.
+func (p *Instance) Audit(now time.Duration, vip netip.Addr, seek bool) {
+	p.ask(now, Audit, event.PeerQuery{Owner: p.Source, Addr: vip, Seek: seek})
+}
+
+// CancelAudit drops the replies to the last Audit.
+func (p *Instance) CancelAudit() { p.view.cancel(&p.open[Audit]) }
+
+// RequestLease sends a RequestLease query.
+func (p *Instance) RequestLease(now time.Duration, holder string) {
+	p.ask(now, RequestLease, event.PeerQuery{Owner: p.Source, Priority: p.router.Priority(), Of: holder, Lease: true})
+}
+
+// ReportYield tells the member that sends from survivor for how long this director was master.
+func (p *Instance) ReportYield(now time.Duration, survivor netip.Addr, tenure time.Duration) {
+	if name := p.view.Members.Name(survivor); name != "" {
+		p.ask(now, ReportYield, event.PeerQuery{Owner: p.Source, Of: name, Yielded: max(tenure, 1)})
+	}
+}
+
+// Yielded handles a member's ReportYield, which ends all checks of a second master.
+func (p *Instance) Yielded(src netip.Addr) {
+	if name := p.view.Members.Name(src); name != "" {
+		p.worse.unheard = false
+		p.view.cancel(&p.open[VerifyMaster])
+		p.report(PeerYielded{src, name + " was also owner and has stepped down"})
+	}
+}

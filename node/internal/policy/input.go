@@ -1,0 +1,83 @@
+package policy
+
+import (
+	"time"
+
+	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
+	"quorate/vrrp"
+)
+
+// Input is everything that the policy may depend on.
+type Input struct {
+	Now      time.Duration
+	Settings Settings
+	Router   Router
+	Director Director
+	Lease    Lease
+	Tracks   []vrrp.Tracked
+	Boost    uint8 // the priority of a recent fast takeover; 0 if there was none
+
+	Overrides []event.VIPOrder // all that have not expired, oldest first
+	Applied   *event.VIPOrder  // the Decision.Override that is in force
+	// Commit says that the caller is about to put Decision.Override in force.
+	Commit bool
+
+	Finding peers.Finding // what has just become known; may be nil
+}
+
+// Settings change only with the configuration, the member list and the driver's capabilities.
+type Settings struct {
+	Name          string
+	Group         []string // the members of its sync group
+	Priority      uint8    // as configured
+	Members       int      // the other directors
+	AskPeers      bool     // false with "takeover vrrp"
+	Leased        bool     // "takeover quorum" applies
+	WithoutQuorum string
+	DeadInterval  time.Duration // 0: only missed adverts count
+	Auto          bool          // DeadInterval was chosen by "dead_interval auto"
+	// ForeignPeer says that a unicast peer is not a director. It may have a better priority, and waits
+	// for missed adverts.
+	ForeignPeer bool
+}
+
+// Router is the state of the election.
+type Router struct {
+	State          vrrp.State
+	Priority       uint8
+	HasMaster      bool
+	MasterPriority uint8
+}
+
+// Director is the state of this director as a whole.
+type Director struct {
+	CrashLoop   bool // the vrrp worker crashed repeatedly a short time ago
+	SyncPending bool // the kernel may lack connections that other directors have
+	PushStaged  bool // other members may already run the next generation
+}
+
+// Lease is what is known of the instance's lease.
+type Lease struct {
+	Granted    bool
+	Until      time.Duration // the end of a granted lease
+	Holder     string        // another director that holds it
+	QuorumLost bool
+	Grace      time.Duration // until this instant a master may continue while it asks for its first lease
+	Problem    string        // why the store grants no leases
+}
+
+// Decision is the policy's answer.
+type Decision struct {
+	Constrain vrrp.Constrain
+	Priority  vrrp.Evaluation
+	HoldUntil time.Duration   // the end of the permission to hold the VIP
+	Override  *event.VIPOrder // the one that applies, or nil
+
+	PingMaster  bool // peers.MasterSilent would count, so the master is to be pinged
+	CheckMaster bool // peers.MasterUnreachable would count, so its reachability is to be checked
+	// Force asks the caller to add an override that replaces the master. That override needs the highest
+	// Outbid of the sync group as its priority.
+	Force  bool
+	Outbid int
+}

@@ -1,0 +1,196 @@
+package policy
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/config"
+	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
+	"quorate/vrrp"
+)
+
+const never = time.Duration(math.MaxInt64)
+
+// Decide applies all ownership rules to one instance.
+func Decide(in *Input) Decision {
+	d := Decision{HoldUntil: never}
+	limits := &d.Constrain.Limits
+	// The VIPs of an address owner are the host's own addresses, so nothing can keep it from them.
+	if in.Settings.Priority != vrrp.PriorityOwner {
+		limits.Forbid, d.HoldUntil = in.lease()
+		limits.NoPreempt = in.noPreempt()
+		d.Override = in.override()
+	}
+	drained := d.Override != nil && d.Override.Drains()
+	if drained {
+		limits.Resign = d.Override.String()
+	}
+	// With automatic fast takeover a successor is likely after a stall, and it has the newer connections.
+	limits.YieldAfterStall = in.Settings.Auto && in.Settings.DeadInterval > 0
+
+	base := in.Settings.Priority
+	if d.Override != nil && !drained {
+		base = uint8(d.Override.Priority)
+	}
+	d.Priority = in.priority(base, d.Override)
+	d.Outbid = int(in.Router.MasterPriority) + 1 + int(base) - int(in.Router.Priority)
+
+	fast := in.Router.State == vrrp.Backup && in.Router.HasMaster && in.Settings.DeadInterval > 0 &&
+		in.Settings.Members > 0
+	d.PingMaster = fast && !in.Settings.ForeignPeer
+	// An unreachable master needs a majority against it. With a lease it loses the VIP anyway.
+	d.CheckMaster = fast && in.Settings.AskPeers && in.Settings.Members > 1 && d.Override == nil &&
+		!in.Settings.Leased && in.Router.MasterPriority < vrrp.PriorityOwner-1
+	_, unreachable := in.Finding.(peers.MasterUnreachable)
+	d.Force = unreachable && d.CheckMaster
+
+	if o := d.Override; in.Commit && o != nil && o != in.Applied && !drained {
+		d.Constrain.Directive = claim(o)
+	} else {
+		d.Constrain.Directive = in.directive(d.PingMaster, drained)
+	}
+	return d
+}
+
+// lease answers whether the director may hold the VIP. It returns why not, or until when.
+func (in *Input) lease() (forbid string, until time.Duration) {
+	l, master, mode := &in.Lease, in.Router.State == vrrp.Master, in.Settings.WithoutQuorum
+	switch {
+	case !in.Settings.Leased:
+		return "", never
+	case l.Granted && in.Now < l.Until:
+		return "", l.Until
+	case l.QuorumLost && (mode == config.WithoutQuorumVRRP || master && mode == config.WithoutQuorumHold):
+		return "", never
+	case l.Holder != "":
+		return l.Holder + " holds the lease", 0
+	case master && in.Now < l.Grace:
+		return "", l.Grace
+	case l.Problem != "":
+		return l.Problem, 0
+	case master:
+		return "this director's lease has expired", 0
+	}
+	return "this director has no lease yet", 0
+}
+
+// noPreempt returns why a worse master keeps the VIP for now.
+func (in *Input) noPreempt() string {
+	switch {
+	case in.Director.CrashLoop: // it would lose the VIP again at the next crash
+		return "this director's vrrp worker crashed repeatedly"
+	case in.Director.SyncPending: // the master's connections would break
+		return "this director has not finished its initial connection sync"
+	}
+	return ""
+}
+
+// override selects a drain, or else the latest failover, or else the takeover from an unreachable
+// master. The last two apply to a whole sync group.
+func (in *Input) override() *event.VIPOrder {
+	var found *event.VIPOrder
+	for k := range in.Overrides {
+		o := &in.Overrides[k]
+		if o.Drains() {
+			found = o
+			break
+		}
+		named := o.Instance == in.Settings.Name || slices.Contains(in.Settings.Group, o.Instance)
+		if named && (o.Relieves == "" || found == nil) {
+			found = o
+		}
+	}
+	if found != nil && in.Applied != nil && found.Same(*in.Applied) {
+		return in.Applied
+	}
+	return found
+}
+
+// priority adds the tracking weights to base. A drain replaces the result, and the boost of a fast
+// takeover is a lower bound.
+func (in *Input) priority(base uint8, o *event.VIPOrder) vrrp.Evaluation {
+	p := vrrp.Evaluate(base, in.Tracks)
+	why := ""
+	switch ended := in.Applied; {
+	case o != nil && o.Drains():
+		p.Priority, p.Lowered, p.Detail = 1, "", o.String()
+		return p
+	case o != nil:
+		why = o.String()
+	case ended != nil && ended.Relieves != "":
+		why = ended.Relieves + " responds again"
+	case ended != nil:
+		why = "no longer " + ended.String()
+	}
+	if why != "" {
+		p.Detail = strings.TrimSuffix(why+", "+p.Detail, ", ")
+	}
+	p.Priority = max(p.Priority, in.Boost)
+	return p
+}
+
+// claim begins a failover or a forced takeover. It ignores nopreempt, but still waits for a lease.
+func claim(o *event.VIPOrder) vrrp.Directive {
+	if o.Relieves != "" {
+		return vrrp.Claim{Reason: vrrp.ReasonCutOff, Detail: o.String()}
+	}
+	return vrrp.Claim{Reason: vrrp.ReasonOrder, Detail: o.String()}
+}
+
+// directive returns what follows from the finding: a change of the timer, or a master's reaction to
+// another master.
+func (in *Input) directive(fast, drained bool) vrrp.Directive {
+	switch f := in.Finding.(type) {
+	case peers.MasterSilent:
+		switch {
+		case !fast:
+		case in.Director.PushStaged: // the instance may already have another master
+		case in.Settings.Auto && in.Director.SyncPending && f.For > 0: // the move would not be harmless
+		default:
+			return vrrp.ShortenTimer{Master: f.Master, For: f.For, Skew: in.Settings.DeadInterval * 2 / 5,
+				Priority: in.boost(drained)}
+		}
+	case peers.MasterAlive:
+		return vrrp.ExtendTimer(f)
+	case peers.MasterChanged:
+		return vrrp.ExtendTimer{Master: f.Master, Age: never}
+	case peers.AdvertDropped:
+		if in.Settings.AskPeers && in.Router.State == vrrp.Backup && f.Priority != vrrp.PriorityStop &&
+			(in.Router.HasMaster || f.Priority >= in.Router.Priority) {
+			return vrrp.ExtendTimer{Master: f.Sender, Evidence: f.Evidence}
+		}
+	case peers.BetterMaster:
+		return vrrp.YieldTo(f)
+	case peers.LeaseRequested:
+		// At equal priority the holder stays, and the other director follows its next advert.
+		if in.Settings.Leased && f.Priority > in.Router.Priority {
+			return vrrp.YieldTo{Master: f.Source, Priority: f.Priority,
+				Evidence: f.Member + " is waiting for this director's lease"}
+		}
+	case peers.SendFailed:
+		return vrrp.Delivery{Failure: f.Why}
+	case peers.Delivered:
+		if f.Yes {
+			return vrrp.Delivery{Peer: f.Peer}
+		}
+		return vrrp.Delivery{Peer: f.Peer, Failure: fmt.Sprintf("%v does not receive them", f.Peer)}
+	case peers.PeerYielded:
+		return vrrp.Reannounce{Router: f.Peer, Evidence: f.Evidence}
+	}
+	return nil
+}
+
+// boost returns the priority for an automatic fast takeover, or 0 for the instance's own. The silent
+// master may only be paused. It would return as master and win the VIP back at once, without the
+// connections that were opened meanwhile. Against a higher priority it yields, syncs, and then preempts.
+func (in *Input) boost(drained bool) uint8 {
+	p := in.Router.MasterPriority
+	if !in.Settings.Auto || drained || p == 0 || p >= vrrp.PriorityOwner-1 {
+		return 0
+	}
+	return p + 1
+}
