@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,6 +21,7 @@ func TestWorkerKilled(t *testing.T) {
 	w.standalone("d1", conf)
 	w.standalone("d2", conf)
 	w.owned(15*time.Second, "d1", vip, "d1", "d2")
+	w.checkpointed("d1")
 	start := time.Now()
 	const kills = 4 // the watchdog restarts the first death at once and waits a little longer after each
 	killed := map[int]bool{}
@@ -59,6 +59,20 @@ func TestWorkerKilled(t *testing.T) {
 	}
 }
 
+// checkpointed waits until a new owner has recorded the VIP for its successor. The worker does that
+// after it has added the VIP, so that a slow run directory cannot delay a takeover. A worker that is
+// killed in between is followed by an election.
+func (w *world) checkpointed(host string) {
+	w.Helper()
+	w.eventually(10*time.Second, host+" has recorded the VIP", func() string {
+		held, _ := os.ReadFile(filepath.Join(w.runDir(host), "vrrp-held.json"))
+		if !strings.Contains(string(held), `"owned"`) {
+			return "vrrp-held.json has " + string(held)
+		}
+		return ""
+	})
+}
+
 // "kill -9" of all processes leaves the VIP in place, even if the supervisor dies first.
 func TestSupervisorKilledFirst(t *testing.T) {
 	t.Parallel()
@@ -88,6 +102,7 @@ func TestWorkerFrozen(t *testing.T) {
 	w.start("d1", program(w, "clusterd"), "-n", "-l", "-D", "-f", conf, "-i", "d1", "--run-dir", w.runDir("d1"))
 	w.standalone("d2", conf)
 	w.owned(20*time.Second, "d1", vip, "d1", "d2")
+	w.checkpointed("d1")
 	start := time.Now()
 	frozen := map[int]bool{}
 	for _, worker := range []string{"checker", "vrrp"} {
@@ -170,13 +185,7 @@ func TestWorkerKilledWithoutFile(t *testing.T) {
 	w.start("d1", program(w, "clusterd"), "-n", "-l", "-D", "-f", d1, "-i", "d1", "--run-dir", w.runDir("d1"))
 	w.standalone("d2", conf)
 	w.owned(15*time.Second, "d1", vip, "d1", "d2")
-	w.eventually(5*time.Second, "d1 has saved the checkpoint from which the next worker adopts the VIP", func() string {
-		b, _ := os.ReadFile(filepath.Join(w.runDir("d1"), "vrrp-held.json"))
-		if !strings.Contains(string(b), vip.String()) {
-			return "it contains " + strconv.Quote(string(b))
-		}
-		return ""
-	})
+	w.checkpointed("d1")
 	killed := map[int]bool{}
 	for _, bad := range []string{"# nothing yet\n", "vrrp_instance VI_1 {\n interfaze eth0\n}\n", "", "gone"} {
 		w.write("d1.conf", bad)

@@ -19,4 +19,6 @@ http {
 	}
 }
 END
-exec nginx -e /run/nginx/error.log
+# Without setsid the terminal can hang up before nginx has detached. nginx then reloads at its next
+# signal, which replaces a worker that the page has stopped on purpose.
+exec setsid -w nginx -e /run/nginx/error.log
