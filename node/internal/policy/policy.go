@@ -148,8 +148,8 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 	case peers.MasterSilent:
 		switch {
 		case !fast:
-		case in.Director.PushStaged: // the instance may already have another master
-		case in.Settings.Auto && in.Director.SyncPending && f.For > 0: // the move would not be harmless
+		case f.For > 0 && in.Director.PushStaged: // the instance may already have another master
+		case f.For > 0 && in.Settings.Auto && in.Director.SyncPending: // the move would not be harmless
 		default:
 			return vrrp.ShortenTimer{Master: f.Master, For: f.For, Skew: in.Settings.DeadInterval * 2 / 5,
 				Priority: in.boost(drained)}

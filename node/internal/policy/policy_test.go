@@ -1,0 +1,227 @@
+package policy
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"quorate/config"
+	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
+	"quorate/vrrp"
+)
+
+// fact changes the input of a backup with priority 100 whose master has priority 150, in a cluster of
+// three with fast takeover.
+type fact func(*Input)
+
+const now = 10 * time.Second
+
+var peer = netip.MustParseAddr("10.0.0.2")
+
+func master(in *Input)       { in.Router = Router{State: vrrp.Master, Priority: 100, HasMaster: true} }
+func noMaster(in *Input)     { in.Router.HasMaster, in.Router.MasterPriority = false, 0 }
+func addressOwner(in *Input) { in.Settings.Priority = vrrp.PriorityOwner }
+func plainVRRP(in *Input)    { in.Settings.AskPeers = false }
+func noFast(in *Input)       { in.Settings.DeadInterval = 0 }
+func explicitFast(in *Input) { in.Settings.Auto = false }
+func foreignPeer(in *Input)  { in.Settings.ForeignPeer = true }
+func pair(in *Input)         { in.Settings.Members = 1 }
+func standalone(in *Input)   { in.Settings.Members = 0 }
+func grouped(in *Input)      { in.Settings.Group = []string{"A", "B"} }
+func crashLoop(in *Input)    { in.Director.CrashLoop = true }
+func syncPending(in *Input)  { in.Director.SyncPending = true }
+func pushStaged(in *Input)   { in.Director.PushStaged = true }
+func boosted(in *Input)      { in.Boost = 151 }
+func leased(in *Input)       { in.Settings.Leased = true }
+func granted(in *Input)      { in.Lease.Granted, in.Lease.Until = true, now+4*time.Second }
+func lapsed(in *Input)       { in.Lease.Granted, in.Lease.Until = true, now }
+func heldByPeer(in *Input)   { in.Lease.Holder = "d2" }
+func inGrace(in *Input)      { in.Lease.Grace = now + time.Second }
+func storeDown(in *Input)    { in.Lease.Problem = "no majority" }
+func commit(in *Input)       { in.Commit = true }
+
+func masterAt(p uint8) fact       { return func(in *Input) { in.Router.MasterPriority = p } }
+func found(f peers.Finding) fact  { return func(in *Input) { in.Finding = f } }
+func given(o event.VIPOrder) fact { return func(in *Input) { in.Overrides = append(in.Overrides, o) } }
+func applied(o event.VIPOrder) fact {
+	return func(in *Input) { in.Applied = &o }
+}
+
+func quorumLost(mode string) fact {
+	return func(in *Input) { in.Lease.QuorumLost, in.Settings.WithoutQuorum = true, mode }
+}
+
+func weight(in *Input) {
+	t := vrrp.NewTracker(vrrp.TrackerConfig{Kind: vrrp.TrackInterface, Name: "eth1"})
+	t.Result(0, false, "is down")
+	in.Tracks = []vrrp.Tracked{{Tracker: t, Weight: -30}}
+}
+
+var (
+	drain     = event.VIPOrder{Node: "d1", By: "alice"}
+	failover  = event.VIPOrder{Node: "d1", Instance: "A", Priority: 200, By: "alice"}
+	failoverB = event.VIPOrder{Node: "d1", Instance: "B", Priority: 210, By: "bob"}
+	forced    = event.VIPOrder{Instance: "A", Priority: 151, Relieves: "d2"}
+
+	silent      = found(peers.MasterSilent{Master: peer, For: 300 * time.Millisecond})
+	answersPing = found(peers.MasterSilent{Master: peer})
+	unreachable = found(peers.MasterUnreachable{})
+)
+
+func dropped(p uint8) fact   { return found(peers.AdvertDropped{Sender: peer, Priority: p}) }
+func requested(p uint8) fact { return found(peers.LeaseRequested{Member: "d2", Source: peer, Priority: p}) }
+
+// TestPrecedence lists every rule, and every pair of rules where one overrides the other. want shows
+// how the decision differs from plain VRRP.
+func TestPrecedence(t *testing.T) {
+	const (
+		noLease  = "forbid: this director has no lease yet"
+		crashed  = "no preempt: this director's vrrp worker crashed repeatedly"
+		unsynced = "no preempt: this director has not finished its initial connection sync"
+		drained  = "resign: drained by alice; priority 1"
+	)
+	for _, tt := range []struct {
+		rule  string
+		facts []fact
+		want  string
+	}{
+		{"without a rule, VRRP decides", nil, ""},
+
+		// 1. An address owner.
+		{"address owner over lease", []fact{addressOwner, leased}, "priority 255"},
+		{"address owner over drain", []fact{addressOwner, given(drain)}, "priority 255"},
+		{"address owner over nopreempt", []fact{addressOwner, crashLoop, syncPending}, "priority 255"},
+
+		// 2. May it hold the VIP?
+		{"no lease", []fact{leased}, noLease},
+		{"lease", []fact{leased, granted}, "until 14s"},
+		{"lease has run out", []fact{master, leased, lapsed}, "forbid: this director's lease has expired"},
+		{"lease over lost quorum", []fact{leased, granted, quorumLost(config.WithoutQuorumVRRP)}, "until 14s"},
+		{"without_quorum vrrp", []fact{leased, heldByPeer, quorumLost(config.WithoutQuorumVRRP)}, ""},
+		{"without_quorum hold, master", []fact{master, leased, quorumLost(config.WithoutQuorumHold)}, ""},
+		{"without_quorum hold, backup", []fact{leased, quorumLost(config.WithoutQuorumHold)}, noLease},
+		{"without_quorum release", []fact{master, leased, storeDown, quorumLost("release")}, "forbid: no majority"},
+		{"grace of a master", []fact{master, leased, inGrace, storeDown}, "until 11s"},
+		{"no grace for a backup", []fact{leased, inGrace}, noLease},
+		{"other holder over grace", []fact{master, leased, inGrace, heldByPeer}, "forbid: d2 holds the lease"},
+		{"lease over failover", []fact{leased, given(failover), commit}, noLease + "; priority 200; claim: order"},
+
+		// 3. Overrides.
+		{"drain", []fact{given(drain), commit}, drained},
+		{"failover", []fact{given(failover), commit}, "priority 200; claim: order"},
+		{"forced takeover", []fact{given(forced), commit}, "priority 151; claim: cut-off"},
+		{"an override claims once", []fact{given(failover), applied(failover), commit}, "priority 200"},
+		{"an override claims when it is put in force", []fact{given(failover)}, "priority 200"},
+		{"drain over failover", []fact{given(failover), given(drain), given(failover), commit}, drained},
+		{"drain over forced takeover", []fact{given(drain), given(forced), commit}, drained},
+		{"failover over forced takeover", []fact{given(failover), given(forced)}, "priority 200"},
+		{"failover of another instance", []fact{given(failoverB), commit}, ""},
+		{"the latest failover of a sync group", []fact{grouped, given(failover), given(failoverB)}, "priority 210"},
+
+		// 4. May it preempt?
+		{"crash loop", []fact{crashLoop}, crashed},
+		{"initial sync", []fact{syncPending}, unsynced},
+		{"crash loop over initial sync", []fact{crashLoop, syncPending}, crashed},
+		{"failover over nopreempt", []fact{syncPending, given(failover), commit}, unsynced + "; priority 200; claim: order"},
+
+		// 5. At which priority?
+		{"weights", []fact{weight}, "priority 70"},
+		{"weights apply to a failover", []fact{weight, given(failover)}, "priority 170"},
+		{"boost over weights", []fact{master, weight, boosted}, "priority 151"},
+		{"drain over boost", []fact{master, boosted, given(drain)}, drained},
+
+		// 6. When does its timer end?
+		{"master alive", []fact{found(peers.MasterAlive{Master: peer, Age: time.Second})}, "extend: 1s"},
+		{"a new master is no sign of life", []fact{found(peers.MasterChanged{Master: peer})}, "extend: never"},
+		{"dropped advert", []fact{dropped(150)}, "extend: 0s"},
+		{"dropped advert, takeover vrrp", []fact{dropped(150), plainVRRP}, ""},
+		{"dropped priority 0", []fact{dropped(0)}, ""},
+		{"dropped advert of an unknown better router", []fact{noMaster, dropped(100)}, "extend: 0s"},
+		{"dropped advert of an unknown worse router", []fact{noMaster, dropped(99)}, ""},
+		{"silent master", []fact{silent}, "shorten: boost 151"},
+		{"silent master, explicit dead_interval", []fact{silent, explicitFast}, "shorten: boost 0"},
+		{"no boost to 255", []fact{silent, masterAt(254)}, "shorten: boost 0"},
+		{"no boost when drained", []fact{silent, given(drain)}, drained + "; shorten: boost 0"},
+		{"no fast takeover", []fact{silent, noFast}, ""},
+		{"standalone over silence", []fact{silent, standalone}, ""},
+		{"foreign peer over silence", []fact{silent, foreignPeer}, ""},
+		{"staged push over silence", []fact{silent, pushStaged}, ""},
+		{"initial sync over silence", []fact{silent, syncPending}, unsynced},
+		{"explicit dead_interval over initial sync", []fact{silent, syncPending, explicitFast}, unsynced + "; shorten: boost 0"},
+		{"end of silence over initial sync", []fact{answersPing, syncPending}, unsynced + "; restore timer"},
+		{"end of silence over staged push", []fact{answersPing, pushStaged}, "restore timer"},
+
+		// 7. A master that advertises but cannot be reached.
+		{"unreachable master", []fact{unreachable}, "force at 151"},
+		{"forced priority makes up for weights", []fact{unreachable, func(in *Input) { in.Router.Priority = 70 }}, "force at 181"},
+		{"a pair has no majority", []fact{unreachable, pair}, ""},
+		{"takeover vrrp over unreachable", []fact{unreachable, plainVRRP}, ""},
+		{"no fast takeover over unreachable", []fact{unreachable, noFast}, ""},
+		{"lease over unreachable", []fact{unreachable, leased}, noLease},
+		{"drain over unreachable", []fact{unreachable, given(drain)}, drained},
+		{"no priority left above the master", []fact{unreachable, masterAt(254)}, ""},
+
+		// 8. A second master.
+		{"better master", []fact{master, found(peers.BetterMaster{Master: peer, Priority: 150})}, "yield to 150"},
+		{"lease requested by a better member", []fact{master, leased, granted, requested(101)}, "until 14s; yield to 101"},
+		{"lease requested by an equal member", []fact{master, leased, granted, requested(100)}, "until 14s"},
+		{"lease requested, but not needed", []fact{master, requested(101)}, ""},
+		{"adverts not sent", []fact{master, found(peers.SendFailed{Why: "denied"})}, "delivery: denied"},
+		{"adverts not delivered", []fact{master, found(peers.Delivered{Peer: peer})}, "delivery: 10.0.0.2 does not receive them"},
+		{"adverts delivered", []fact{found(peers.Delivered{Peer: peer, Yes: true})}, "delivery: ok"},
+		{"peer has yielded", []fact{master, found(peers.PeerYielded{Peer: peer})}, "announce again"},
+		{"a master continues after a stall", []fact{master, stalled, explicitFast}, ""},
+		{"with automatic fast takeover it yields", []fact{master, stalled}, "yield after stall"},
+	} {
+		in := Input{Now: now,
+			Settings: Settings{Name: "A", Priority: 100, Members: 2, AskPeers: true,
+				DeadInterval: 300 * time.Millisecond, Auto: true},
+			Router: Router{State: vrrp.Backup, Priority: 100, HasMaster: true, MasterPriority: 150}}
+		for _, f := range tt.facts {
+			f(&in)
+		}
+		if got := describe(Decide(&in), in.Now > now); got != tt.want {
+			t.Errorf("%s:\n got %s\nwant %s", tt.rule, got, tt.want)
+		}
+	}
+}
+
+func stalled(in *Input) { in.Now += time.Minute }
+
+func describe(d Decision, stalled bool) string {
+	var words []string
+	say := func(is bool, format string, args ...any) {
+		if is {
+			words = append(words, fmt.Sprintf(format, args...))
+		}
+	}
+	l := d.Constrain.Limits
+	say(l.Forbid != "", "forbid: %s", l.Forbid)
+	say(l.Forbid == "" && d.HoldUntil != never, "until %v", d.HoldUntil)
+	say(l.NoPreempt != "", "no preempt: %s", l.NoPreempt)
+	say(l.Resign != "", "resign: %s", l.Resign)
+	say(l.YieldAfterStall && stalled, "yield after stall")
+	say(d.Priority.Priority != 100, "priority %d", d.Priority.Priority)
+	say(d.Force, "force at %d", d.Outbid)
+	switch x := d.Constrain.Directive.(type) {
+	case vrrp.Claim:
+		say(true, "claim: %v", x.Reason)
+	case vrrp.ExtendTimer:
+		say(x.Age == never, "extend: never")
+		say(x.Age != never, "extend: %v", x.Age)
+	case vrrp.ShortenTimer:
+		say(x.For == 0, "restore timer")
+		say(x.For != 0, "shorten: boost %d", x.Priority)
+	case vrrp.YieldTo:
+		say(true, "yield to %d", x.Priority)
+	case vrrp.Delivery:
+		say(x.Failure == "", "delivery: ok")
+		say(x.Failure != "", "delivery: %s", x.Failure)
+	case vrrp.Reannounce:
+		say(true, "announce again")
+	}
+	return strings.Join(words, "; ")
+}
