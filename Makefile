@@ -20,7 +20,7 @@ TIMEOUT   ?= 40m
 # "make install" unpacks the tar archive in STAGE below $(DESTDIR)$(PREFIX). The default PREFIX is /usr/local.
 STAGE     := build/stage
 
-.PHONY: all build stage install uninstall demo test bench soak lint release peers clean
+.PHONY: all build stage install uninstall demo test test-fast bench soak lint release peers clean
 all: build stage
 
 build:
@@ -50,7 +50,11 @@ demo: build
 test: build
 	@scripts/peers $(PEERS)
 	$(GO) vet ./...
-	scripts/test $(TIMEOUT)
+	scripts/test -timeout $(TIMEOUT)
+
+# For the edit loop: no labs, guests or servers, and cached results for packages that have not changed.
+test-fast:
+	RAPID_SEED=$${RAPID_SEED:-1} $(GO) test -short ./...
 
 bench: build
 	bench/run

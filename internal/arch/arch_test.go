@@ -195,6 +195,7 @@ var layer = map[string][]string{
 	"deploy":               {},
 
 	"internal/testenv/oldkernel":        {"internal/testenv"},
+	"internal/testenv/runner":           {"internal/testenv"},
 	"checker/probe/internal/lenienttls": {}, // does not authenticate servers: for health checks only
 	"internal/textfile":                 {},
 }

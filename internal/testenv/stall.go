@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -9,8 +10,11 @@ import (
 // counts these lines.
 const RepeatMark = "measuring again after a stall: "
 
+// NoteMark starts a line on standard output that the test runner copies to its summary.
+const NoteMark = "test note: "
+
 // stallTick is how often WatchStalls wakes up. It underestimates a stall by at most this much.
-const stallTick = 2 * time.Millisecond
+const stallTick = 10 * time.Millisecond
 
 // WatchStalls measures how late this process wakes from a sleep. The returned function ends the
 // measurement and returns the longest delay. Call it exactly once.
@@ -51,6 +55,17 @@ func watchStalls(sleep func(time.Duration)) func() time.Duration {
 func Measure(t testing.TB, margin time.Duration, measure func() error) {
 	t.Helper()
 	measureWith(t, WatchStalls, margin, measure)
+}
+
+// LogRepeats logs the repeated measurements in the output of a test that ran in a child process, so
+// that the test runner counts them.
+func LogRepeats(t testing.TB, output string) {
+	t.Helper()
+	for line := range strings.Lines(output) {
+		if strings.Contains(line, RepeatMark) {
+			t.Log(strings.TrimSpace(line))
+		}
+	}
 }
 
 func measureWith(t testing.TB, watch func() func() time.Duration, margin time.Duration, measure func() error) {

@@ -53,6 +53,7 @@ var sbin = []string{"/usr/sbin", "/sbin", "/usr/lib/frr", "/usr/local/sbin"}
 // A tool is a name that is looked up in PATH, then in the sbin directories and FRR's.
 func Need(t testing.TB, tools ...string) {
 	t.Helper()
+	Slow(t)
 	var missing []string
 	for _, tool := range tools {
 		if _, ok := Find(tool); !ok {
@@ -67,13 +68,14 @@ func Need(t testing.TB, tools ...string) {
 // NeedRoot skips the test (or fails it when CI=true) unless it runs as uid 0.
 func NeedRoot(t testing.TB) {
 	t.Helper()
+	Slow(t)
 	if uid := os.Geteuid(); uid != 0 {
 		Missing(t, fmt.Sprintf("needs root, runs as uid %d", uid))
 	}
 }
 
-// Slow skips the test under go test -short. Call it in tests that take more than about a second or
-// that start labs or servers.
+// Slow skips the test under go test -short. Call it in tests that take more than about a second.
+// Need, NeedRoot and NeedUML call it.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -81,8 +83,7 @@ func Slow(t testing.TB) {
 	}
 }
 
-// NeedUML skips the test (or fails it when CI=true) unless User Mode Linux can be started. It also
-// skips under go test -short.
+// NeedUML skips the test (or fails it when CI=true) unless User Mode Linux can be started.
 func NeedUML(t testing.TB) {
 	t.Helper()
 	Slow(t)

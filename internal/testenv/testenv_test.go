@@ -42,6 +42,7 @@ func ends(f func(testing.TB)) string {
 
 // TestNeed shows that an unmet need is told with its package, and that it is a failure in CI.
 func TestNeed(t *testing.T) {
+	testenv.Slow(t) // under -short, Need always skips
 	need := func(tools ...string) func(testing.TB) {
 		return func(tb testing.TB) { testenv.Need(tb, tools...) }
 	}

@@ -1,0 +1,154 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A lane says what may run beside a job.
+type lane int
+
+const (
+	// shared jobs run side by side.
+	shared lane = iota
+	// background jobs only compute. They get the CPU time that the shared jobs leave.
+	background
+	// exclusive jobs measure time on real kernels, and run one at a time after all others. Idle
+	// priority would not protect them from background jobs: Linux divides CPU time between sessions
+	// first, and each guest is a session (see "autogroup" in sched(7)).
+	exclusive
+)
+
+// A rule applies to the packages that match a pattern. As in the go command, "x/..." matches x and
+// every package below it.
+type rule struct {
+	pattern string
+	lane    lane
+	noRace  bool
+}
+
+// rules are tried in order. Without a rule, a package is shared, and runs under the race detector
+// if it is concurrent.
+var rules = []rule{
+	// The detector would make the searches several times slower.
+	{"cmd/clusterlab/...", background, true},
+	{"config/...", background, true},
+	{"internal/compat/...", background, true},
+	{"sim", background, true},
+	{"sim/internal/...", background, true},
+	{"sim/rehearsal/...", background, true},
+	{"sim/swarm/...", background, true},
+
+	// These test separately built programs, or run in User Mode Linux, where the detector cannot start.
+	{"deploy", shared, true},
+	{"netns-tests", exclusive, true},
+	{"sim/demo/...", exclusive, true},
+	{"sim/netns/...", exclusive, true},
+	{"sim/real/...", exclusive, true},
+	{"sim/uml/...", exclusive, true},
+
+	{"checker/probe/...", exclusive, false},
+	{"node/host/...", exclusive, false},
+}
+
+// A timedTest asserts a speed that the race detector makes impossible. It is left out of its
+// package's run, and runs in an exclusive job without the detector.
+type timedTest struct {
+	pattern string
+	name    string // of a test, or a path to a subtest
+}
+
+var timedTests = []timedTest{
+	{"agent/...", "TestFlood"},
+	{"cluster/raftstore/...", "TestConformance/Leader/LargestTxn"},
+	{"cluster/raftstore/...", "TestCrashesLoseNothing"},
+	{"node/host/...", "TestFlood"},
+	{"node/host/...", "TestStatusOfManyServices"},
+}
+
+// defaultBudget applies to packages that scripts/budget does not list.
+const defaultBudget = 20 * time.Second
+
+// A pkg is a package that has tests.
+type pkg struct {
+	path       string // relative to the module
+	concurrent bool   // it starts goroutines or uses locks
+	tests      []string
+}
+
+// A job is one run of go test.
+type job struct {
+	path      string
+	lane      lane
+	race      bool
+	run, skip string // patterns for go test
+	budget    time.Duration
+}
+
+func (j job) String() string {
+	switch {
+	case j.race:
+		return j.path + " (race)"
+	case j.run != "":
+		return j.path + " (timed tests)"
+	}
+	return j.path
+}
+
+func matches(pattern, path string) bool {
+	if root, ok := strings.CutSuffix(pattern, "/..."); ok {
+		return path == root || strings.HasPrefix(path, root+"/")
+	}
+	return path == pattern
+}
+
+// plan returns jobs that together run each test once, with the largest budget first. It also
+// returns the timed tests that no package has.
+func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []timedTest) {
+	unused = slices.Clone(timedTests)
+	for _, p := range pkgs {
+		var r rule
+		if i := slices.IndexFunc(rules, func(r rule) bool { return matches(r.pattern, p.path) }); i >= 0 {
+			r = rules[i]
+		}
+		j := job{path: p.path, lane: r.lane, race: p.concurrent && !r.noRace,
+			budget: cmp.Or(budgets[p.path], defaultBudget)}
+		var timed []string
+		for _, t := range timedTests {
+			top, _, _ := strings.Cut(t.name, "/")
+			if matches(t.pattern, p.path) && slices.Contains(p.tests, top) {
+				unused = slices.DeleteFunc(unused, func(u timedTest) bool { return u == t })
+				timed = append(timed, "^"+strings.ReplaceAll(regexp.QuoteMeta(t.name), "/", "$/^")+"$")
+			}
+		}
+		if j.race && len(timed) > 0 {
+			j.skip = strings.Join(timed, "|")
+			jobs = append(jobs, job{path: p.path, lane: exclusive, run: j.skip, budget: defaultBudget})
+		}
+		jobs = append(jobs, j)
+	}
+	slices.SortStableFunc(jobs, func(a, b job) int { return cmp.Compare(b.budget, a.budget) })
+	return jobs, unused
+}
+
+// parseBudgets reads lines of the form "PACKAGE SECONDS".
+func parseBudgets(text string) (map[string]time.Duration, error) {
+	budgets := map[string]time.Duration{}
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		path, number, _ := strings.Cut(line, " ")
+		seconds, err := strconv.Atoi(number)
+		if err != nil {
+			return nil, fmt.Errorf("budget %q: want a package and seconds", line)
+		}
+		budgets[path] = time.Duration(seconds) * time.Second
+	}
+	return budgets, nil
+}
