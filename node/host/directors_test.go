@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -213,6 +212,12 @@ func TestTwoDirectors(t *testing.T) {
 		return
 	}
 	br := hosttest.Bridge(t)
+	// With adverts every 0.1 s, a stall of 0.2 s can cause an extra election.
+	testenv.Measure(t, 200*time.Millisecond, func() error { return twoDirectors(t, br) })
+}
+
+// twoDirectors returns an error if there were other elections than the expected ones.
+func twoDirectors(t *testing.T, br netlink.Link) error {
 	wire := hosttest.OpenTap(t, br)
 
 	dir := map[string]string{}
@@ -303,17 +308,22 @@ func TestTwoDirectors(t *testing.T) {
 		t.Errorf("a stops with %v\n%s", err, a.log)
 	}
 	owner(b, nil, "a was stopped")
-	told := hosttest.ReadAll(filepath.Join(dir["a"], "told"))
-	// On a machine that is too busy a may lose and regain the election in between.
-	want := `^(B150 M150 )+(B50 (M50 B50 )*M150 )(B150 M150 )*F150 (B150 M150 )+S150 $`
-	short := strings.NewReplacer("INSTANCE VI_1 ", "", "BACKUP ", "B", "MASTER ", "M", "FAULT ", "F", "STOP ", "S",
-		"\n", " ").Replace(told)
-	if !regexp.MustCompile(want).MatchString(short) {
-		t.Errorf("a's notify script was told %q, want %s\n%s", short, want, a.log)
-	}
+	_ = b.cmd.Process.Kill()
+	_ = b.cmd.Wait()
 	if !strings.Contains(b.log.String(), `msg="(VI_1) Entering MASTER STATE"`) {
 		t.Error(b.log)
 	}
+	const want = "BACKUP 150, MASTER 150, " + // first start
+		"BACKUP 150, MASTER 150, " + // restart
+		"BACKUP 50, MASTER 150, " + // script
+		"FAULT 150, BACKUP 150, MASTER 150, " + // cable
+		"STOP 150, "
+	got := strings.NewReplacer("INSTANCE VI_1 ", "", "\n", ", ").Replace(
+		hosttest.ReadAll(filepath.Join(dir["a"], "told")))
+	if got != want {
+		return fmt.Errorf("a's notify script ran with\n%s\nwant\n%s\n%s", got, want, a.log)
+	}
+	return nil
 }
 
 // runDirector runs one in this process, on what the test's namespace has, until the test ends.

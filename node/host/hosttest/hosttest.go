@@ -83,6 +83,7 @@ func inNetns(t *testing.T, await func()) bool {
 	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
 		t.Fatalf("in a network namespace of its own: %v\n%s", err, out)
 	}
+	testenv.LogRepeats(t, string(out))
 	return false
 }
 
