@@ -68,6 +68,9 @@ func (w *world) clusterd(host string) {
 	w.Helper()
 	w.startClusterd(host)
 	w.eventually(20*time.Second, "clusterd on "+host+" answers", func() string {
+		if _, err := os.Stat(w.socket(host)); err != nil { // much cheaper than clusterctl
+			return err.Error()
+		}
 		if _, r := w.tryStatus(host); r.code != 0 && r.out == "" {
 			return r.err
 		}

@@ -25,7 +25,7 @@ func TestDemo(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			occupy(t, guests, 50*time.Second)
+			occupy(t, map[string]demand{"best": foreignGuest, "vip": inNamespaces}[name], estimate(t))
 			keep := t.TempDir()
 			out, err := exec.CommandContext(t.Context(), program(t, "clusterctl"),
 				append(args, "--keep", keep)...).CombinedOutput()
@@ -58,7 +58,7 @@ func TestDemo(t *testing.T) {
 func TestDemoShell(t *testing.T) {
 	t.Parallel()
 	needLab(t)
-	occupy(t, namespaces, 15*time.Second)
+	occupy(t, inNamespaces, 5*time.Second)
 	cmd := exec.CommandContext(t.Context(), program(t, "clusterctl"), "demo", "--shell", "--level", "vip")
 	cmd.Stdin = strings.NewReader(`
 clusterctl init --name d1 --address 192.168.2.210 >made
@@ -87,7 +87,7 @@ func TestDemoInterrupted(t *testing.T) {
 	for _, level := range levels {
 		t.Run(level, func(t *testing.T) {
 			t.Parallel()
-			occupy(t, guests, 10*time.Second)
+			occupy(t, map[string]demand{"uml": foreignGuest, "vip": inNamespaces}[level], 5*time.Second)
 			// Every process of the demo has one of these directories in its command line.
 			tmp, bin := t.TempDir(), t.TempDir()
 			for _, name := range []string{"clusterd", "clusterctl", "clusterlab"} {

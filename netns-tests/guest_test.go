@@ -38,14 +38,11 @@ func inGuest(t *testing.T, prepare ...func() []string) bool {
 	for _, p := range prepare {
 		env = append(env, p()...)
 	}
-	takes, limit, memoryMB := 60*time.Second, 390*time.Second, 0
-	if t.Name() == "TestPlannedMoves" { // counts lost connections: last, when the other labs have left it a whole CPU
-		takes = 0
-		if os.Getenv("QUORATE_SOAK") != "" {
-			limit, memoryMB = 45*time.Minute, 1024
-		}
+	need, limit, memoryMB := busyGuest, 390*time.Second, 0
+	if t.Name() == "TestPlannedMoves" && os.Getenv("QUORATE_SOAK") != "" {
+		need, limit, memoryMB = foreignGuest, 45*time.Minute, 1024 // not from the pool, so on any CPU
 	}
-	occupy(t, guests, takes)
+	occupy(t, need, estimate(t))
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -102,7 +102,7 @@ func address6(host string) netip.Addr {
 func newKernelLab(t *testing.T, kernel oldkernel.Kernel) *kernelLab {
 	t.Helper()
 	needLab(t)
-	occupy(t, namespaces, 45*time.Second)
+	occupy(t, inNamespaces, 40*time.Second)
 	w := openWorld(t, netns.Options{IPv6: true}, "d1", "d2", "d3", "rs1", "rs2", "client", "n1")
 	w.kernel = kernel
 	for _, h := range w.lab.Hosts() {

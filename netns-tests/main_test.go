@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -27,19 +28,22 @@ var blocked error
 // lent are the guests of scenarios, which play one after another in them.
 var lent uml.Pool
 
-// Tests are parallel and occupy rooms; those that measure takeovers run first.
+// Most tests are parallel, and start when the queue admits them (queue_test.go).
 func TestMain(m *testing.M) {
 	if asWorker() {
 		os.Exit(intrude())
 	}
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		_ = f.Value.Set("1000") // those that wait for a room keep nobody from running
+		_ = f.Value.Set("1000") // the queue is the limit
 	}
 	os.Exit(run(m))
 }
 
 func run(m *testing.M) int {
+	if testing.Short() { // every test that needs a lab or a program skips
+		return m.Run()
+	}
 	var env []string
 	if os.Getenv(binEnv) == "" { // outermost: build before the network is gone
 		dir, err := os.MkdirTemp("", "netns-tests-bin")
@@ -54,25 +58,12 @@ func run(m *testing.M) int {
 			return 1
 		}
 		env = append(env, binEnv+"="+dir)
-		for _, name := range []string{"clusterd", "clusterctl", "clusterlab"} {
-			build := exec.Command("go", "build", "-o", filepath.Join(dir, name), "quorate/cmd/"+name)
-			build.Env = append(os.Environ(), "CGO_ENABLED=0")
-			if out, err := build.CombinedOutput(); err != nil {
-				text := fmt.Sprintf("go build quorate/cmd/%s: %v\n%s", name, err, out)
-				if err := os.WriteFile(filepath.Join(dir, name+".err"), []byte(text), 0o644); err != nil {
-					fmt.Fprintln(os.Stderr, err)
-					return 1
-				}
-			}
+		more, err := buildPrograms(dir)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
 		}
-		if selected("TestUpgradeFromRelease") {
-			for _, release := range []string{olderRules, lastRelease} {
-				if err := buildRelease(filepath.Join(dir, release), release); err != nil {
-					env = append(env, noReleaseEnv+"="+err.Error())
-				}
-			}
-		}
-		env = append(env, buildFirstRelease(dir)...)
+		env = append(env, more...)
 	}
 	inside, status, err := netns.Enter(context.Background(), netns.EnterOptions{Env: env})
 	var refused *netns.BlockedError
@@ -90,7 +81,37 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer lent.Close()
+	tests.setLimits(max(1, *maxLabs/2), *maxLabs)
+	go tests.run()
+	if testing.Verbose() && os.Getenv(guestEnv) == "" && os.Getenv("QUORATE_TEST_QEMU") == "" {
+		defer tests.report()
+	}
 	return m.Run()
+}
+
+// buildPrograms builds the programs of this tree into dir, and beside them the releases that the
+// selected tests need. It returns additions to the environment.
+func buildPrograms(dir string) (env []string, err error) {
+	var releases sync.WaitGroup
+	releases.Go(func() {
+		if selected("TestUpgradeFromRelease") {
+			for _, release := range []string{olderRules, lastRelease} {
+				if err := buildRelease(filepath.Join(dir, release), release); err != nil {
+					env = append(env, noReleaseEnv+"="+err.Error())
+				}
+			}
+		}
+		env = append(env, buildFirstRelease(dir)...)
+	})
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/", "quorate/cmd/clusterd",
+		"quorate/cmd/clusterctl", "quorate/cmd/clusterlab")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0")
+	out, err := build.CombinedOutput()
+	releases.Wait()
+	if err != nil {
+		return nil, fmt.Errorf("go build: %w\n%s", err, out)
+	}
+	return env, nil
 }
 
 // clusterUser is whom cluster workers run as, where the tests are root.
@@ -122,6 +143,7 @@ func addUser() error {
 // needLab skips the test where no lab can be opened.
 func needLab(t testing.TB) {
 	t.Helper()
+	testenv.Slow(t)
 	if blocked != nil {
 		testenv.Missing(t, blocked.Error())
 	}
@@ -130,9 +152,6 @@ func needLab(t testing.TB) {
 // program returns the path of clusterd or clusterctl, built from this tree.
 func program(t testing.TB, name string) string {
 	t.Helper()
-	path := filepath.Join(os.Getenv(binEnv), name)
-	if text, err := os.ReadFile(path + ".err"); err == nil {
-		t.Fatal(string(text))
-	}
-	return path
+	testenv.Slow(t)
+	return filepath.Join(os.Getenv(binEnv), name)
 }

@@ -1,101 +1,295 @@
 package netnstests
 
 import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
-// rooms bounds the labs of a kind that run at the same time. The longest begin first, so that none
-// of them is left for the end.
-type rooms struct {
-	mu      sync.Mutex
-	free    int
-	waiting []booking // the longest first
-}
+// A demand is what a test asks of the CPUs. Waiting tests start in this order, and the longest of
+// each demand first, so that no long one is left for the end.
+type demand int
 
-type booking struct {
-	takes time.Duration
-	admit chan struct{}
-}
-
-// Labs wait most of the time. Not so in a guest, where system calls are slow: three directors keep
-// its CPU busy, and with half a CPU their real-time workers starve all others.
-var (
-	namespaces = &rooms{free: 8}
-	guests     = &rooms{free: max(1, runtime.NumCPU()/2)}
+const (
+	// quiet tests measure takeovers to a fifth of a second or less. They start at once, and no other
+	// test starts until they have ended.
+	quiet demand = iota
+	// inNamespaces is a lab on this kernel. It mostly waits.
+	inNamespaces
+	// foreignGuest is a busy guest that another process boots. It may be pinned to any CPU, so it
+	// runs without other guests.
+	foreignGuest
+	// busyGuest holds a whole lab. It needs a CPU of its own: with half of one, its real-time workers
+	// starve all others. Package uml pins the first guests of a process to different CPUs.
+	busyGuest
+	// idleGuests are guests that mostly wait, such as one for each director. They use all CPUs, so
+	// they do not run beside a busy guest.
+	idleGuests
+	demands
 )
 
-// arrivals is how long rooms wait for longer labs before the first one begins: all parallel tests
-// arrive together.
-const arrivals = 200 * time.Millisecond
+var quietTests = []string{"TestThreeDirectors", "TestFastTakeover", "TestStandalone", "TestKeepalivedTakesOver",
+	"TestKeepalivedIsKilled", "TestDeafBackup", "TestUnheardOwner", "TestTransitionTimes", "TestOracle"}
 
-// calm is held for reading by tests that measure takeovers to a fifth of a second or less. All other
-// labs begin after them.
-var calm sync.RWMutex
+// seconds lists how long tests run, where that affects their order. Scenarios state it themselves.
+var seconds = map[string]time.Duration{
+	"TestConnectionsSurvive/form": 1000, // first, because a guest waits for it
 
-// measures are these tests.
-var measures = []string{"TestThreeDirectors", "TestStandalone", "TestKeepalivedTakesOver", "TestKeepalivedIsKilled",
-	"TestDeafBackup", "TestUnheardOwner", "TestTransitionTimes", "TestOracle"}
+	"TestPushesSurviveKills": 150, "TestLossAndLoad": 100, "TestOneMessageForAll": 95, "TestVerdict": 90,
+	"TestPushesHurtNobody": 80, "TestBadPushes": 80, "TestDamagedStateFile": 70, "TestCutOffOwner": 70,
+	"TestMessages": 60, "TestSlowNotifyScript": 50, "TestSplitBrainOfPartitionIsReported": 45,
+	"TestManual/docs-incidents.md": 45, "TestAlertsOfLargePoolAndSplitBrain": 40, "TestEtcdIsGone": 40,
+	"TestMajorityLost": 40, "TestOneOwnerByLease": 40, "TestManual/docs-operate.md": 40,
+	"TestManual/docs-zh-operate.md": 40, "TestManual/docs-examples-nginx-vip.md": 40,
+	"TestManual/docs-examples-postgres.md": 40,
 
-// occupy waits for a room and keeps it until the test has ended. It takes about so long.
-func occupy(t testing.TB, r *rooms, takes time.Duration) {
+	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
+	"TestManualWithIPVS/docs-quickstart.md": 45, "TestManualWithIPVS/docs-ipvs.md": 40,
+	"TestDifferentialOnIPVS/ipvs/power-loss/450ms": 40, "TestConnectionsSurvive": 35,
+	// It takes 50 s, but counts lost connections, and should start after the labs in namespaces.
+	"TestPlannedMoves": 26,
+}
+
+// estimate returns how long the test is expected to run.
+func estimate(t testing.TB) time.Duration { return cmp.Or(seconds[t.Name()], 25) * time.Second }
+
+const (
+	// queueTick is how often the queue starts tests. A new test waits at least this long, because all
+	// parallel tests arrive together and the order should cover them all.
+	queueTick = 500 * time.Millisecond
+	// spareBelow is the CPU usage below which one more lab may start at each tick. With a busy guest
+	// on one of two CPUs, it leaves half of the other one free.
+	spareBelow = 0.75
+	// idleGuestTests is how many tests with idleGuests run at once.
+	idleGuestTests = 3
+	// samplePeriod is the time that one line of the load report covers.
+	samplePeriod = 30 * time.Second
+)
+
+var maxLabs = flag.Int("labs", 16, "the most labs in namespaces that run at once; half as many on a busy machine")
+
+// tests is the queue of this process.
+var tests = &queue{cpus: runtime.GOMAXPROCS(0)}
+
+// A queue decides when parallel tests start.
+type queue struct {
+	cpus int
+
+	mu            sync.Mutex
+	labs, maxLabs int // limits with busy CPUs and with spare CPU time
+	waiting       []*ticket
+	running       [demands]int
+	ended         []*ticket
+	samples       []string
+}
+
+type ticket struct {
+	name           string
+	demand         demand
+	estimate, took time.Duration
+	arrived        time.Time
+	start          chan struct{}
+}
+
+// occupy waits until the test may start, and counts it as running until it ends.
+func occupy(t testing.TB, d demand, estimate time.Duration) {
 	t.Helper()
-	if name, _, _ := strings.Cut(t.Name(), "/"); slices.Contains(measures, name) {
-		calm.RLock()
-		t.Cleanup(calm.RUnlock)
-		return
+	if name, _, _ := strings.Cut(t.Name(), "/"); slices.Contains(quietTests, name) {
+		d = quiet
 	}
-	time.Sleep(arrivals)
-	b := booking{takes, make(chan struct{})}
-	calm.Lock()
-	r.mu.Lock()
-	at := slices.IndexFunc(r.waiting, func(o booking) bool { return o.takes < takes })
-	if at < 0 {
-		at = len(r.waiting)
-	}
-	r.waiting = slices.Insert(r.waiting, at, b)
-	r.mu.Unlock()
-	calm.Unlock()
-	time.AfterFunc(arrivals, func() { r.add(0) })
-	<-b.admit
+	k := &ticket{name: t.Name(), demand: d, estimate: estimate, arrived: time.Now(), start: make(chan struct{})}
+	tests.add(k)
+	<-k.start
 	began := time.Now()
 	t.Cleanup(func() {
-		t.Logf("had a room for %v, was thought to take %v", time.Since(began).Round(time.Second), takes)
-		r.add(1)
+		k.took = time.Since(began).Round(time.Second)
+		t.Logf("ran for %v, estimate %v", k.took, estimate)
+		tests.end(k)
 	})
 }
 
-// add frees rooms and admits who fits.
-func (r *rooms) add(n int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for r.free += n; r.free > 0 && len(r.waiting) > 0; r.free-- {
-		close(r.waiting[0].admit)
-		r.waiting = r.waiting[1:]
+func (q *queue) setLimits(labs, maxLabs int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.labs, q.maxLabs = labs, maxLabs
+}
+
+func (q *queue) add(k *ticket) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if k.demand == quiet {
+		q.running[quiet]++
+		close(k.start)
+		return
+	}
+	q.waiting = append(q.waiting, k)
+	slices.SortStableFunc(q.waiting, func(a, b *ticket) int {
+		return cmp.Or(cmp.Compare(a.demand, b.demand), cmp.Compare(b.estimate, a.estimate))
+	})
+}
+
+func (q *queue) end(k *ticket) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.running[k.demand]--
+	q.ended = append(q.ended, k)
+}
+
+// admit starts the waiting tests that fit. usage is the share of CPU time that is in use.
+func (q *queue) admit(now time.Time, usage float64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.running[quiet] > 0 {
+		return
+	}
+	spare := usage < spareBelow
+	labWaits, guestWaits := false, false // no test overtakes another of its class
+	q.waiting = slices.DeleteFunc(q.waiting, func(k *ticket) bool {
+		n := q.running
+		fits := false
+		switch k.demand {
+		case inNamespaces:
+			fits = n[inNamespaces] < q.labs || spare && n[inNamespaces] < q.maxLabs
+		case foreignGuest:
+			fits = n[foreignGuest]+n[busyGuest]+n[idleGuests] == 0
+		case busyGuest:
+			cpus := max(1, q.cpus/2)
+			if !labWaits && n[inNamespaces] <= q.labs/2 {
+				cpus = q.cpus
+			}
+			fits = n[foreignGuest]+n[idleGuests] == 0 && n[busyGuest] < cpus
+		case idleGuests:
+			fits = n[foreignGuest]+n[busyGuest] == 0 && n[idleGuests] < idleGuestTests
+		}
+		blocked := &guestWaits
+		if k.demand == inNamespaces {
+			blocked = &labWaits
+		}
+		if *blocked = *blocked || !fits || now.Sub(k.arrived) < queueTick; *blocked {
+			return false
+		}
+		q.running[k.demand]++
+		spare = false // until this test shows in the usage
+		close(k.start)
+		return true
+	})
+}
+
+// run admits tests and samples the load until the process ends.
+func (q *queue) run() {
+	began := time.Now()
+	recent := slices.Repeat([]cpuTime{readCPUTime()}, 4) // usage is the mean over these ticks
+	sampled, sampledAt := recent[0], began
+	for now := range time.Tick(queueTick) {
+		cpu := readCPUTime()
+		q.admit(now, cpu.usageSince(recent[0]))
+		recent = append(recent[1:], cpu)
+		if now.Sub(sampledAt) >= samplePeriod {
+			q.mu.Lock()
+			n := q.running
+			q.samples = append(q.samples, fmt.Sprintf("%4.0f s: CPU %3.0f %%, %2d labs, %d tests in guests, %3d waiting",
+				now.Sub(began).Seconds(), 100*cpu.usageSince(sampled), n[quiet]+n[inNamespaces],
+				n[foreignGuest]+n[busyGuest]+n[idleGuests], len(q.waiting)))
+			q.mu.Unlock()
+			sampled, sampledAt = cpu, now
+		}
 	}
 }
 
-// The longest of those that wait is the next.
-func TestRooms(t *testing.T) {
-	r := &rooms{free: 1}
-	var mu sync.Mutex
-	var order []int
-	t.Run("labs", func(t *testing.T) {
-		for _, s := range []int{2, 5, 1, 4, 3} {
-			t.Run("", func(t *testing.T) {
-				t.Parallel()
-				occupy(t, r, time.Duration(s)*time.Second)
-				mu.Lock()
-				defer mu.Unlock()
-				order = append(order, s)
-			})
+// report prints the load over time and the longest tests, for the summary of the test runner.
+func (q *queue) report() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	lines := q.samples
+	slices.SortFunc(q.ended, func(a, b *ticket) int { return cmp.Compare(b.took, a.took) })
+	for _, k := range q.ended {
+		if k.took >= 45*time.Second {
+			lines = append(lines, fmt.Sprintf("%s ran for %v, estimate %v", k.name, k.took, k.estimate))
 		}
-	})
-	if !slices.Equal(order, []int{5, 4, 3, 2, 1}) || r.free != 1 {
-		t.Errorf("%v, %d free", order, r.free)
+	}
+	for _, l := range lines {
+		fmt.Println(testenv.NoteMark + "netns-tests: " + l)
+	}
+}
+
+// cpuTime is the machine's CPU time since boot, in clock ticks.
+type cpuTime struct{ idle, total uint64 }
+
+func readCPUTime() (c cpuTime) {
+	stat, _ := os.ReadFile("/proc/stat")
+	var name string
+	var f [8]uint64 // user, nice, system, idle, iowait, irq, softirq, steal; see proc_stat(5)
+	_, _ = fmt.Sscan(string(stat), &name, &f[0], &f[1], &f[2], &f[3], &f[4], &f[5], &f[6], &f[7])
+	for _, ticks := range f {
+		c.total += ticks
+	}
+	c.idle = f[3] + f[4]
+	return c
+}
+
+// usageSince returns the share of CPU time that was in use, or 1 if that is unknown.
+func (c cpuTime) usageSince(old cpuTime) float64 {
+	if c.total <= old.total {
+		return 1
+	}
+	return 1 - (float64(c.idle)-float64(old.idle))/float64(c.total-old.total)
+}
+
+func TestQueue(t *testing.T) {
+	q := &queue{cpus: 2, labs: 2, maxLabs: 4}
+	now := time.Now()
+	tickets := map[string]*ticket{}
+	for i, c := range []struct {
+		name   string
+		demand demand
+	}{ // the shortest first
+		{"idle2", idleGuests}, {"idle1", idleGuests}, {"busy3", busyGuest}, {"busy2", busyGuest},
+		{"busy1", busyGuest}, {"foreign", foreignGuest}, {"lab5", inNamespaces}, {"lab4", inNamespaces},
+		{"lab3", inNamespaces}, {"lab2", inNamespaces}, {"lab1", inNamespaces}, {"quiet", quiet},
+	} {
+		tickets[c.name] = &ticket{name: c.name, demand: c.demand, estimate: time.Duration(i), arrived: now,
+			start: make(chan struct{})}
+		q.add(tickets[c.name])
+	}
+	for _, step := range []struct {
+		end   string
+		usage float64
+		start string
+	}{
+		{"", 0, ""},
+		{"quiet", 0, "lab1 lab2 foreign"},
+		{"", 0.9, ""},
+		{"", 0.5, "lab3"},
+		{"", 0.5, "lab4"},
+		{"foreign", 0, "busy1"},
+		{"lab1 lab2 lab3", 1, "lab5"},
+		{"lab4", 1, "busy2"},
+		{"busy1 lab5", 1, "busy3"},
+		{"busy2", 0, ""},
+		{"busy3", 1, "idle1 idle2"},
+	} {
+		for name := range strings.FieldsSeq(step.end) {
+			q.end(tickets[name])
+		}
+		before := slices.Clone(q.waiting)
+		q.admit(now.Add(queueTick), step.usage)
+		var started []string
+		for _, k := range before {
+			if !slices.Contains(q.waiting, k) {
+				started = append(started, k.name)
+			}
+		}
+		if got := strings.Join(started, " "); got != step.start {
+			t.Fatalf("after %q ended, at usage %v: %q started, want %q", step.end, step.usage, got, step.start)
+		}
 	}
 }

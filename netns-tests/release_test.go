@@ -48,7 +48,7 @@ git archive --format=tar -o "$2.tar" "$1"
 tar -xf "$2.tar" -C "$2"
 rm "$2.tar"
 cd "$2"
-go build -trimpath -o ../ ./cmd/clusterd ./cmd/clusterctl`, "sh", release, src)
+go build -trimpath -ldflags=-w -o ../ ./cmd/clusterd ./cmd/clusterctl`, "sh", release, src)
 	sh.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := sh.CombinedOutput(); err != nil {
 		return fmt.Errorf("commit %s cannot be built from the history of this repository: %s (%w)", release,

@@ -1,7 +1,7 @@
 package netnstests
 
 import (
-	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -100,15 +100,15 @@ check
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			room := namespaces
+			need := inNamespaces
 			if c.backend == "uml" {
 				testenv.NeedUML(t)
-				room = guests
+				need = idleGuests
 			}
-			occupy(t, room, 20*time.Second)
+			occupy(t, need, 15*time.Second)
 			argv := append(c.before, program(t, "clusterctl"), "sim", "run", "-q", "--backend", c.backend, "--slack",
 				"1s", file)
-			for try := range 2 { // real time on a machine that does other things
+			testenv.Measure(t, 500*time.Millisecond, func() error {
 				cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 				cmd.Dir = dir
 				cmd.Env = append(os.Environ(), "HOME=/", "TMPDIR=/tmp")
@@ -117,14 +117,11 @@ check
 				}
 				cmd.WaitDelay = 10 * time.Second
 				out, err := cmd.CombinedOutput()
-				var exit *exec.ExitError
-				switch {
-				case err == nil && strings.Contains(string(out), "PASS cable"):
-					return
-				case try == 1 || !errors.As(err, &exit) || exit.ExitCode() != 1:
-					t.Fatalf("%v\n%s", err, out)
+				if err == nil && strings.Contains(string(out), "PASS cable") {
+					return nil
 				}
-			}
+				return lateOrFatal(t, fmt.Sprintf("%v\n%s", err, out))
+			})
 		})
 	}
 }

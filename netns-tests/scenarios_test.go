@@ -2,6 +2,7 @@ package netnstests
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -45,18 +46,6 @@ type part struct {
 	guests   bool   // each director is a guest with a kernel of its own
 }
 
-// judge takes what was wrong with a run and returns what is wrong with that.
-func (p part) judge(wrong string) string {
-	if p.fails == "" {
-		return wrong
-	}
-	first, _, _ := strings.Cut(wrong, "\n")
-	if regexp.MustCompile(p.fails).MatchString(first) {
-		return ""
-	}
-	return fmt.Sprintf("this should have failed with %q; it did with %q", p.fails, wrong)
-}
-
 func (p part) String() string {
 	name := p.name
 	for _, node := range slices.Sorted(maps.Keys(p.programs)) {
@@ -96,25 +85,51 @@ func playReal(t *testing.T, parts ...part) {
 	for _, p := range parts {
 		t.Run(p.String(), func(t *testing.T) {
 			t.Parallel()
-			room, takes, slack := namespaces, p.takes(t), 500*time.Millisecond
+			need, slack := inNamespaces, 500*time.Millisecond
 			if p.guests {
 				testenv.NeedUML(t)
-				room, slack = guests, time.Second
+				need, slack = idleGuests, time.Second
 			}
-			tries := 1
-			if p.fails != "" { // within the slack of the others it would pass; and once in a while it is lucky
-				tries, slack = 3, 250*time.Millisecond
+			occupy(t, need, p.takes(t))
+			if p.fails != "" {
+				playControl(t, bin, p)
+				return
 			}
-			occupy(t, room, takes)
-			wrong := ""
-			for range tries {
-				if wrong = p.judge(playPart(t.Context(), bin, slack, p)); wrong == "" {
-					return
-				}
-			}
-			t.Error(wrong)
+			testenv.Measure(t, slack/2, func() error { return lateOrFatal(t, playPart(t.Context(), bin, slack, p)) })
 		})
 	}
+}
+
+// lateClaim matches the failure of an expectation that only bounds a time.
+var lateClaim = regexp.MustCompile(`expectation failed: (\S+ had (an outage|a gap) of|` +
+	`\S+ has been owned by \S+ since|the first \S+ event occurred|real server .* reached weight \S+ only) `)
+
+// lateOrFatal takes the failure of a scenario, or "" if it passed. It returns a missed time bound as
+// an error for testenv.Measure. Any other failure ends the test.
+func lateOrFatal(t *testing.T, failure string) error {
+	t.Helper()
+	if failure == "" {
+		return nil
+	}
+	if !lateClaim.MatchString(failure) {
+		t.Fatal(failure)
+	}
+	return errors.New(failure)
+}
+
+// playControl shows that keepalived can fail a scenario. No quorate director takes part. Whether
+// keepalived fails depends on the phase of its timers, so it plays up to three times.
+func playControl(t *testing.T, bin string, p part) {
+	t.Helper()
+	const slack = 250 * time.Millisecond // keepalived would pass with the usual one
+	for range 3 {
+		failure := playPart(t.Context(), bin, slack, p)
+		if first, _, _ := strings.Cut(failure, "\n"); regexp.MustCompile(p.fails).MatchString(first) {
+			return
+		}
+		t.Logf("keepalived failed with %q", failure)
+	}
+	t.Errorf("keepalived never failed with %q", p.fails)
 }
 
 // shortDir makes a directory for sockets, whose names must be short, which daemons that are not
@@ -282,7 +297,7 @@ func TestOracle(t *testing.T) {
 	t.Parallel()
 	needLab(t)
 	testenv.Need(t, "keepalived", "vrrpd", "zebra")
-	occupy(t, namespaces, 0)
+	occupy(t, quiet, 0)
 	for _, program := range []string{sim.Keepalived, sim.FRR} {
 		for _, name := range []string{"owner-crash", "graceful-stop"} {
 			t.Run(program+"/"+name, func(t *testing.T) {
@@ -321,8 +336,8 @@ func oracle(t *testing.T, program, name string) {
 	if !ok {
 		t.Fatal("no takeover in the simulator")
 	}
-	wrong := ""
-	for range 3 { // real time on a machine that does other things
+	margin := want/20 + 50*time.Millisecond
+	testenv.Measure(t, margin, func() error {
 		dir, err := shortDir()
 		if err != nil {
 			t.Fatal(err)
@@ -336,17 +351,15 @@ func oracle(t *testing.T, program, name string) {
 			t.Fatal(out.Err, out.Skipped, out.Failed)
 		}
 		got, ok := silence(out.Timeline)
-		switch d := (got - want).Abs(); {
-		case !ok:
-			wrong = "no takeover"
-		case d > want/20+50*time.Millisecond:
-			wrong = fmt.Sprintf("takes over after %v, the simulator says %v", got, want)
-		default:
-			t.Logf("%v, simulator %v", got.Round(time.Millisecond), want.Round(time.Millisecond))
-			return
+		if !ok {
+			t.Fatal("no takeover")
 		}
-	}
-	t.Error(wrong)
+		if (got - want).Abs() > margin {
+			return fmt.Errorf("takes over after %v, the simulator says %v", got, want)
+		}
+		t.Logf("%v, simulator %v", got.Round(time.Millisecond), want.Round(time.Millisecond))
+		return nil
+	})
 }
 
 // silence is the time between the last advert of the first owner and the first of the second.
@@ -386,7 +399,7 @@ func TestScenariosInGuests(t *testing.T) {
 func TestServersWithoutIPVS(t *testing.T) {
 	t.Parallel()
 	needLab(t)
-	occupy(t, namespaces, 25*time.Second)
+	occupy(t, inNamespaces, estimate(t))
 	wrong := playPart(t.Context(), filepath.Dir(program(t, "clusterd")), 250*time.Millisecond,
 		part{name: "owner-cut-from-server"})
 	if _, err := os.Stat("/proc/net/ip_vs"); err == nil {
@@ -431,5 +444,20 @@ func TestWhatRealKernelsCannotPlay(t *testing.T) {
 	}
 	if len(skipped) > 21 {
 		t.Errorf("%d scenarios are skipped: %v", len(skipped), skipped)
+	}
+}
+
+// Only a missed time bound may be measured again.
+func TestLateClaim(t *testing.T) {
+	for claim, late := range map[string]bool{
+		"c1 had an outage of 715ms on 10.0.0.100, expected outage<=0s (plus slack)": true,
+		"10.0.0.100 has been owned by d2 since 5s after the last fault":             true,
+		"10.0.0.100 is owned by d1 and d2, expected owner=d1":                       false,
+		"3 connections to 10.0.0.100 were lost since the last fault":                false,
+		"S1 exclusive: VIOLATED": false,
+	} {
+		if lateClaim.MatchString(scenario.Failed("%s", claim).Error()) != late {
+			t.Errorf("%q counts as late: %v", claim, !late)
+		}
 	}
 }

@@ -1,10 +1,14 @@
 package netnstests
 
 import (
-	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
 // Of examples/lvs-dr.conf: advert_int 1 and the priorities.
@@ -21,27 +25,12 @@ func masterDown(host string) time.Duration {
 // slack is what a loaded machine may add.
 const slack = 200 * time.Millisecond
 
-// overslept watches by how much this machine wakes a process too late, and returns the most until then.
-func overslept() (most func() time.Duration) {
-	ctx, cancel := context.WithCancel(context.Background())
-	found := make(chan time.Duration, 1)
-	go func() {
-		var worst time.Duration
-		for last := time.Now(); ctx.Err() == nil; last = time.Now() {
-			time.Sleep(time.Millisecond)
-			worst = max(worst, time.Since(last))
-		}
-		found <- worst
-	}()
-	return func() time.Duration { cancel(); return <-found }
-}
-
 // takesOver waits until next is the owner after the owner dead was killed, and asserts from the
 // capture that it announced itself one master-down interval after the last advert heard: not
-// before, not much later. Tests that call it are in measures.
+// before, not much later. Tests that call it are in quietTests.
 func (w *world) takesOver(dead, next string, others ...string) (announced time.Time) {
 	w.Helper()
-	most := overslept()
+	most := testenv.WatchStalls()
 	w.owned(15*time.Second, next, vip, append(others, next)...)
 	last := w.lastAdvert(dead)
 	w.eventually(2*time.Second, next+" announces "+vip.String(), func() string {
@@ -128,6 +117,54 @@ func TestThreeDirectors(t *testing.T) {
 	w.steady(time.Second, "d2", vip, "d2", "d3")
 	w.decodes("02:00:c0:a8:02:d2 192.168.2.210 224.0.0.18 255 0xc0 2 51 150 1 1 1111 192.168.2.240",
 		"02:00:c0:a8:02:d3 192.168.2.211 224.0.0.18 255 0xc0 2 51 100 1 1 1111 192.168.2.240")
+}
+
+// With the example file, the next director announces the VIP within fastLimit after the owner loses
+// power. Unlike TestDifferential, this test adds nothing to the limit for a noisy machine.
+func TestFastTakeover(t *testing.T) {
+	t.Parallel()
+	const deadInterval = 300 * time.Millisecond
+	directors := []string{"d1", "d2", "d3"}
+	var w *world
+	prepare := func() {
+		w = newWorld(t, directors...)
+		w.form(directors...)
+		w.ctl("d1", "push", w.example("lvs-dr.conf"), "-m", "first")
+		w.owned(15*time.Second, "d1", vip, directors...)
+		w.steady(settleTime, "d1", vip, directors...)
+	}
+	prepare() // outside the measurement, so that a stall during the setup does not count
+	used := false
+	testenv.Measure(t, fastLimit-deadInterval, func() error {
+		if used {
+			prepare()
+		}
+		used = true
+		owner := w.lab.Host("d1")
+		before := time.Now()
+		if err := errors.Join(owner.Kill(syscall.SIGSTOP), owner.Link(false)); err != nil {
+			t.Fatal(err)
+		}
+		silent := time.Now()
+		w.owned(5*time.Second, "d2", vip, "d2", "d3")
+		var announced []time.Time
+		w.eventually(2*time.Second, "d2 announces the VIP", func() string {
+			if announced = w.announced("d2", vip, before); len(announced) == 0 {
+				return "no gratuitous ARP in the capture"
+			}
+			return ""
+		})
+		w.steady(time.Second, "d2", vip, "d2", "d3")
+		if len(w.announced("d3", vip, before)) > 0 {
+			t.Error("d3 announced the VIP too")
+		}
+		took := announced[0].Sub(silent)
+		t.Logf("d2 announced the VIP %v after d1 lost power", took.Round(time.Millisecond))
+		if took > fastLimit {
+			return fmt.Errorf("the takeover took %v, want at most %v", took, fastLimit)
+		}
+		return nil
+	})
 }
 
 // decodes ends the capture and asserts that an independent decoder sees these adverts and nothing

@@ -38,7 +38,7 @@ func TestTypicalFiles(t *testing.T) {
 		return
 	}
 	testenv.Need(t, "keepalived", "dig", "iptables")
-	namespaces = &rooms{free: 2} // a guest has one processor, and its programs' checks time out when they wait for it
+	tests.setLimits(2, 2) // a guest has one processor, and its programs' checks time out when they wait for it
 	for _, name := range []string{"web-dr", "mysql-reads", "dns-udp", "classic", "quorum"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

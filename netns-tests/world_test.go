@@ -1,7 +1,6 @@
 package netnstests
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,19 +50,11 @@ type world struct {
 	blameless bool // the test failed in another lab, so this one's logs are not shown
 }
 
-// long are tests that take longer than most.
-var long = map[string]time.Duration{"TestEtcdIsGone": 45 * time.Second,
-	"TestPushesSurviveKills": 100 * time.Second, "TestPushesHurtNobody": 65 * time.Second,
-	"TestLossAndLoad": 95 * time.Second, "TestOneMessageForAll": 100 * time.Second,
-	"TestAlertsOfLargePoolAndSplitBrain": 55 * time.Second,
-	"TestBadPushes":                      45 * time.Second, "TestDamagedStateFile": 55 * time.Second,
-	"TestSlowNotifyScript": 55 * time.Second, "TestVerdict": 35 * time.Second}
-
 // newWorld opens a lab with hosts named in addresses.
 func newWorld(t testing.TB, hosts ...string) *world {
 	t.Helper()
 	needLab(t)
-	occupy(t, namespaces, cmp.Or(long[t.Name()], 30*time.Second))
+	occupy(t, inNamespaces, estimate(t))
 	return openWorld(t, netns.Options{}, hosts...)
 }
 
@@ -244,17 +235,19 @@ const patience = 4
 func (w *world) eventually(limit time.Duration, what string, ok func() string) {
 	w.Helper()
 	limit *= patience
-	for end := time.Now().Add(limit); ; {
+	for start := time.Now(); ; {
 		began := time.Now()
 		wrong := ok()
 		if wrong == "" {
 			return
 		}
-		if time.Now().After(end) {
+		took, waited := time.Since(began), time.Since(start)
+		if waited > limit {
 			w.Fatalf("%s: not within %v: %s", what, limit, wrong)
 		}
-		// What is waited for needs the processor too, of which a guest has one.
-		time.Sleep(max(10*time.Millisecond, time.Since(began)))
+		// A check that runs a program competes with what it waits for. Its share of the CPU starts at
+		// a half, and falls to a tenth during a long wait.
+		time.Sleep(max(10*time.Millisecond, took+min(8*took, waited/4, 500*time.Millisecond)))
 	}
 }
 
