@@ -13,24 +13,28 @@ import (
 )
 
 const (
-	proveAfter = 300 * time.Millisecond // from a takeover to the first question
-	proveMost  = 4 * time.Second        // between two questions that have the segment asked
-	proveRipe  = 3 * time.Second        // from the first bad answer to the word about it
-	seekPause  = 200 * time.Millisecond // between two questions to the segment for others
+	verifyAfter = 300 * time.Millisecond // from a takeover to the first query
+	verifyEvery = 4 * time.Second        // the longest pause between two verifications
+	verifyRipe  = 3 * time.Second        // from the first failed verification to its report
+	probePause  = 200 * time.Millisecond // between two ARP probes on behalf of other directors
 )
 
-// audit is what an owner knows of whether clients find it.
+// audit is a master's check that clients can resolve its VIP, and that no other director holds it.
+//
+// Only another host on the segment can tell, because announcements get lost and switches filter or answer
+// ARP. So a new master asks the other directors to probe the segment, and announces again until they see
+// its MAC address. Afterwards it keeps asking whether they hold the VIP too, see splitBrain.
 type audit struct {
-	due         time.Duration     // of the next question; never: there is none
-	asked, last time.Duration     // the latest question, and the one before
-	n           int               // questions since the takeover that had the segment asked
-	counts      bool              // the answers tell what came of that
-	bad         map[string]string // what directors say that do not find it, by their names
-	since       time.Duration     // of bad
-	text        string            // what was told of it
+	due         time.Duration     // the next query, or never
+	asked, last time.Duration     // the latest query, and the one before
+	n           int               // verifications since the takeover
+	counts      bool              // the replies contain the result of a probe
+	bad         map[string]string // why each director cannot resolve the VIP
+	since       time.Duration     // the first failed verification
+	text        string            // as reported
 }
 
-// first is the address that questions are about, as all are announced together; not valid: there is
+// first returns the VIP that audits are about, since all are announced together. It is invalid if there is
 // none.
 func (i *instance) first() (a netip.Addr) {
 	if len(i.cfg.VIPs) > 0 {
@@ -39,18 +43,18 @@ func (i *instance) first() (a netip.Addr) {
 	return a
 }
 
-// findable says whether others can tell by its Ethernet address who has it. Owners share a virtual
-// one, and where adverts are unicast, or come by another interface, the others may be on other
+// verifiable reports whether other directors can identify the master by its MAC address. With use_vmac all
+// masters share one. With unicast adverts, or adverts on another interface, the directors may be on other
 // segments.
-func (i *instance) findable() bool {
+func (i *instance) verifiable() bool {
 	return i.first().IsValid() && i.dev(i.cfg.VIPs[0]) == i.cfg.Interface.V && i.socket().Group.IsValid()
 }
 
-// prove begins after a takeover.
-func (i *instance) prove(e *Elector) {
+// verifyARP starts the audit after a takeover.
+func (i *instance) verifyARP(e *Elector) {
 	i.resetAudit()
 	if e.can.Seek && len(e.peers.Members) > 0 && i.first().IsValid() {
-		i.audit.due = e.now + proveAfter
+		i.audit.due = e.now + verifyAfter
 	}
 }
 
@@ -69,8 +73,8 @@ func (i *instance) resetAudit() {
 	i.peers.CancelAudit()
 }
 
-// runAudit comes with every Tick. Answers count from the second question on: with the first one
-// the others begin to ask the segment.
+// runAudit sends the next query if it is due. Replies count from the second query on, because the first
+// only starts the probes.
 func (i *instance) runAudit(e *Elector) {
 	p := &i.audit
 	if p.due > e.now {
@@ -80,23 +84,21 @@ func (i *instance) runAudit(e *Elector) {
 		i.resetAudit()
 		return
 	}
-	if i.splitBrain.lasts() && e.now-i.splitBrain.seen > doubleGone {
-		i.single(e, i.splitBrain.with+" no longer responds")
+	if i.splitBrain.lasts() && e.now-i.splitBrain.seen > splitBrainGone {
+		i.endSplitBrain(e, i.splitBrain.with+" no longer responds")
 	}
-	pause, seek := auditEvery, i.findable() && (p.n < 2 || len(p.bad) > 0)
-	if i.splitBrain.lasts() { // whom clients find is up to chance then
-		pause, seek, p.bad = doubleEvery, false, nil
+	pause, seek := auditEvery, i.verifiable() && (p.n < 2 || len(p.bad) > 0)
+	if i.splitBrain.lasts() { // with two masters, ARP results are random
+		pause, seek, p.bad = splitBrainEvery, false, nil
 	}
 	if len(p.bad) > 0 {
-		i.complain(e)
-		for _, v := range i.all {
-			e.emit(event.SendARP{Interface: i.dev(v), Addr: v.Prefix.Addr()})
-		}
+		i.reportUnresolvable(e)
+		i.announce(e, i.all, 1)
 	} else {
 		p.since, p.text = 0, ""
 	}
 	if seek {
-		pause = min(proveAfter<<min(max(p.n-1, 0), 4), proveMost)
+		pause = min(verifyAfter<<min(max(p.n-1, 0), 4), verifyEvery)
 		p.n++
 	}
 	p.last, p.asked, p.bad, p.counts = p.asked, e.now, nil, seek && p.n > 1
@@ -104,16 +106,16 @@ func (i *instance) runAudit(e *Elector) {
 	i.peers.Audit(e.now, i.first(), seek)
 }
 
-// auditReply takes an answer. Who does not hear the owner's adverts either has another trouble, of
-// which it tells.
+// auditReply evaluates one director's reply. A director that does not receive the adverts either has a
+// different problem, which it reports itself.
 func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
 	p := &i.audit
 	if i.m.State() != vrrp.Master || !i.first().IsValid() {
 		return
 	}
-	i.compare(e, ev)
+	i.checkSplitBrain(e, ev)
 	l := e.links[i.dev(i.cfg.VIPs[0])]
-	if !p.counts || !i.findable() || ev.Holds != nil || !ev.Hears || ev.Age > 2*i.cfg.AdvertInt.V ||
+	if !p.counts || !i.verifiable() || ev.Holds != nil || !ev.Hears || ev.Age > 2*i.cfg.AdvertInt.V ||
 		l == nil {
 		return
 	}
@@ -149,28 +151,28 @@ func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
 	p.bad[ev.From] = why
 }
 
-// otherAnswers stands for what is told as EventVRRPClaimed.
+// otherAnswers marks a failure that is reported as EventVRRPClaimed.
 const otherAnswers = "another host"
 
-// complain tells of it when it has lasted.
-func (i *instance) complain(e *Elector) {
+// reportUnresolvable reports a failed verification once it has lasted.
+func (i *instance) reportUnresolvable(e *Elector) {
 	p := &i.audit
 	if p.since == 0 {
 		p.since = e.now
 	}
-	if e.now-p.since < proveRipe {
+	if e.now-p.since < verifyRipe {
 		return
 	}
 	list := slices.Sorted(maps.Values(p.bad))
 	was := p.text
 	p.text = strings.Join(slices.DeleteFunc(list, func(why string) bool { return why == otherAnswers }), "; ")
-	if c, is := i.unfound(); is && was == "" {
+	if c, is := i.unresolvable(); is && was == "" {
 		e.report(event.Entry{Instance: i.cfg.Name, Event: c.Kind, Warn: true, Detail: c.Text + ": " + c.Todo})
 	}
 }
 
-// unfound tells that others do not find this owner.
-func (i *instance) unfound() (c event.Condition, is bool) {
+// unresolvable is the condition that other directors cannot resolve the VIP to this master.
+func (i *instance) unresolvable() (c event.Condition, is bool) {
 	if i.m.State() != vrrp.Master || i.audit.text == "" {
 		return c, false
 	}
@@ -182,20 +184,20 @@ func (i *instance) unfound() (c event.Condition, is bool) {
 			"security, and run nft list ruleset on both hosts"}, true
 }
 
-// spotted is a host that was seen with the first address of an instance, at these instants.
-type spotted struct {
+// arpSender is a host that announced the VIP or answered for it, at these instants.
+type arpSender struct {
 	mac            [6]byte
 	told, answered time.Duration
 }
 
 // arpObserver is what a backup sees of the VIP on the segment, for the audits of its master.
 type arpObserver struct {
-	seen     [2]spotted
+	seen     [2]arpSender
 	probedAt time.Duration // the last AskSegment
 }
 
-// sighted notes who has the address of another owner, two hosts at a time.
-func (e *Elector) sighted(ev event.Claimed) {
+// observeARP records who has the VIP of another master, for two hosts at a time.
+func (e *Elector) observeARP(ev event.Claimed) {
 	for _, i := range e.instances {
 		if i.m.State() == vrrp.Master || i.first() != ev.Addr ||
 			e.parent(i.dev(i.cfg.VIPs[0])) != ev.Interface {
@@ -206,7 +208,7 @@ func (e *Elector) sighted(ev event.Claimed) {
 			s[0], s[1] = s[1], s[0]
 		}
 		if s[0].mac != ev.MAC {
-			s[0] = spotted{mac: ev.MAC}
+			s[0] = arpSender{mac: ev.MAC}
 		}
 		if ev.What != "ARP reply" {
 			s[0].told = e.now
@@ -232,12 +234,12 @@ func (i *instance) observations(now time.Duration) (list []event.ARPObservation)
 	return list
 }
 
-// sought asks the segment for another director. One in FAULT hears the owner as well, and if it did not
-// ask, the owner would take that for a trouble of its own.
-func (e *Elector) sought(q event.PeerQuery) {
+// probeSegment sends an ARP probe for another director. An instance in FAULT probes too: it also hears the
+// master, which would otherwise blame itself.
+func (e *Elector) probeSegment(q event.PeerQuery) {
 	for _, i := range e.instances {
 		if i.cfg.Name == q.Instance && i.m.State() != vrrp.Master && q.Addr.IsValid() &&
-			i.first() == q.Addr && e.now-i.observer.probedAt >= seekPause &&
+			i.first() == q.Addr && e.now-i.observer.probedAt >= probePause &&
 			e.links[i.cfg.Interface.V] != nil && e.links[i.cfg.Interface.V].up() {
 			i.observer.probedAt = e.now
 			e.emit(event.AskSegment{Interface: i.dev(i.cfg.VIPs[0]), Addr: q.Addr})

@@ -13,18 +13,16 @@ import (
 	"quorate/vrrp"
 )
 
-// claimed answers somebody who says that an address we hold is his: the others are told again where
-// it is.
+// claimed handles another host's claim to a VIP that this director holds, usually by announcing it again.
 func (e *Elector) claimed(ev event.Claimed) {
-	e.sighted(ev)
+	e.observeARP(ev)
 	l := e.links[ev.Interface]
 	if l == nil || ev.MAC == l.MAC {
 		return
 	}
 	for _, i := range e.instances {
-		// Another owner of the group announces itself from the virtual address when it takes over.
-		// It answers from there only if it believes to be the owner all the while: a killed router
-		// whose interface stayed.
+		// A new master announces from the virtual MAC address when it takes over. A reply from there comes
+		// from a killed router whose interface was left behind.
 		if i.m.State() != vrrp.Master || ev.MAC == i.virtualMAC() && ev.What != "ARP reply" {
 			continue
 		}
@@ -35,30 +33,30 @@ func (e *Elector) claimed(ev event.Claimed) {
 			who, peer := "another host", ""
 			if at := slices.IndexFunc(e.routers.rows,
 				func(r *routerRow) bool { return r.known && r.MAC == ev.MAC }); at >= 0 {
-				// A keepalived that refuses our adverts sends none while it hears them, and keeps
-				// the address.
+				// A keepalived that rejects this cluster's adverts sends none while it hears them, but
+				// keeps the VIP.
 				peer = e.routers.rows[at].src.String()
 				who = peer
 			}
 			if name := e.directorWith(ev.MAC); name != "" && peer == "" {
 				who = "director " + name
 			}
-			lasts := e.recordCondition(i.usurped(who, peer, ev.MAC, ev.Addr, ev.Interface),
+			lasts := e.recordCondition(i.addressConflict(who, peer, ev.MAC, ev.Addr, ev.Interface),
 				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
 			if !i.yieldOnAnnouncement(e, ev) && i.answersClaim(e, ev) {
-				e.answerLater(i.dev(v), ev.Addr, !i.splitBrain.lasts() && e.stays(ev.MAC, lasts) || i.replacedMaster(e).IsValid())
-				e.complainOf(i, ev, "this director announced the VIP again")
+				e.answerLater(i.dev(v), ev.Addr, !i.splitBrain.lasts() && e.persistent(ev.MAC, lasts) || i.replacedMaster(e).IsValid())
+				e.reportClaim(i, ev, "this director announced the VIP again")
 			} else if !e.isMember(ev.MAC) {
-				e.complainOf(i, ev, "the VRRP election will decide the owner")
+				e.reportClaim(i, ev, "the VRRP election will decide the owner")
 			}
 			return
 		}
 	}
 }
 
-// complainOf writes a line in the log. Two owners for a moment are part of every election; a notice is
-// due if it goes on.
-func (e *Elector) complainOf(i *instance, ev event.Claimed, outcome string) {
+// reportClaim logs a claim. It becomes a condition only if it lasts, because elections briefly have two
+// masters.
+func (e *Elector) reportClaim(i *instance, ev event.Claimed, outcome string) {
 	if more, ok := e.routers.limit.allows(e.now, subject{kind: "claim", where: ev.Interface + " " +
 		ev.Addr.String(), mac: ev.MAC}); ok {
 		if name := e.directorWith(ev.MAC); name != "" {
@@ -85,7 +83,7 @@ func (e *Elector) directorWith(mac [6]byte) string {
 	return ""
 }
 
-func (i *instance) usurped(who, peer string, mac [6]byte, a netip.Addr, iface string) event.Condition {
+func (i *instance) addressConflict(who, peer string, mac [6]byte, a netip.Addr, iface string) event.Condition {
 	find := fmt.Sprintf("remove %s from %s", a, peer)
 	if peer == "" {
 		find = fmt.Sprintf(
@@ -99,15 +97,15 @@ func (i *instance) usurped(who, peer string, mac [6]byte, a netip.Addr, iface st
 		Todo: find + "; on a real server: sysctl -w net.ipv4.conf.all.arp_ignore=1"}
 }
 
-// elsewhere takes adverts with another virtual_router_id than ours that list an address of ours:
-// whoever sends them answers for it, also when nobody asks.
-func (e *Elector) elsewhere(r *routerRow) {
+// otherVRID handles adverts of another virtual router that list one of this director's VIPs. Their sender
+// answers for the VIP.
+func (e *Elector) otherVRID(r *routerRow) {
 	if slices.ContainsFunc(e.peers.Members, func(n event.Neighbour) bool { return n.Sends(r.src) }) {
 		return // it runs another generation
 	}
 	if own := e.index.byVRID[r.vridKey]; own != nil &&
 		!slices.ContainsFunc(r.VIPs, func(a netip.Addr) bool { return !own.lists(a) || e.index.common[a] }) {
-		return // the usual case, without a look at all instances
+		return // the usual case, which needs no search of all instances
 	}
 	for _, i := range e.instances {
 		at := slices.IndexFunc(r.VIPs, i.lists)
@@ -119,28 +117,28 @@ func (e *Elector) elsewhere(r *routerRow) {
 			continue
 		}
 		a := r.VIPs[at]
-		lasts := e.recordCondition(i.usurped(r.src.String(), r.src.String(), r.MAC, a, r.iface), evidenceKeep, claimRipe)
+		lasts := e.recordCondition(i.addressConflict(r.src.String(), r.src.String(), r.MAC, a, r.iface), evidenceKeep, claimRipe)
 		if i.holds(r.iface, a) {
-			e.answerLater(r.iface, a, !i.splitBrain.lasts() && e.stays(r.MAC, lasts))
-			e.complainOf(i, event.Claimed{Interface: r.iface, Addr: a, MAC: r.MAC,
+			e.answerLater(r.iface, a, !i.splitBrain.lasts() && e.persistent(r.MAC, lasts))
+			e.reportClaim(i, event.Claimed{Interface: r.iface, Addr: a, MAC: r.MAC,
 				What: fmt.Sprintf("adverts with virtual_router_id %d", r.vrid)},
 				"this director announced the VIP again")
 		}
 	}
 }
 
-// answer is an announcement that follows a claim of somebody else.
+// answer is an announcement in response to another host's claim.
 type answer struct {
 	iface string
 	addr  netip.Addr
-	due   time.Duration // never: none is due
-	last  time.Duration // of the one before
-	fight time.Duration // the last claim of somebody who will not step down; 0: there was none
-	since time.Duration // of burst
-	burst int           // answers at once in this second
+	due   time.Duration // never if none is due
+	last  time.Duration // the previous announcement
+	fight time.Duration // the last claim of a host that will not step down; 0 if there was none
+	since time.Duration // the start of burst
+	burst int           // immediate answers in this second
 }
 
-// next is when an address that is fought for is announced again.
+// next returns when a contested VIP is announced again.
 func (a *answer) next(now time.Duration) time.Duration {
 	if a.last == never {
 		return now
@@ -154,29 +152,28 @@ func (a *answer) next(now time.Duration) time.Duration {
 	return max(now, a.last+claimOften)
 }
 
-// An address that somebody else keeps is announced at once when he claims it, a few times a second,
-// since claims come in bursts; and every claimOften, for hosts that ask who has it and believe him.
-// Where he does the same both have a limit.
+// A contested VIP is announced right after each claim, a few times a second, because claims come in
+// bursts. It is also announced every claimOften, for hosts that resolved it to the claimant. The limits
+// hold even if the claimant does the same.
 const (
 	claimSoon  = 20 * time.Millisecond
-	claimBurst = 5 // a second
+	claimBurst = 5 // per second
 	claimOften = 200 * time.Millisecond
-	claimMost  = 16 // addresses at a time
+	claimMost  = 16 // contested VIPs at a time
 )
 
-// stays says whether a claimant is to be fought: he is no director, and takes no part in our
-// elections or goes on after one.
-func (e *Elector) stays(mac [6]byte, lasts bool) bool {
+// persistent reports whether a claimant will not step down: it is not a director, and it takes no part in
+// the elections or continues after one.
+func (e *Elector) persistent(mac [6]byte, lasts bool) bool {
 	return len(e.peers.Members) > 0 && !e.isMember(mac) && (lasts ||
 		slices.ContainsFunc(e.routers.rows, func(r *routerRow) bool {
 			return r.known && r.MAC == mac && r.intrudes && r.reject == vrrp.RejectStranger
 		}))
 }
 
-// answerLater announces an address a moment after a claim, if it is still ours then: of two owners
-// that have just heard each other the loser must have stepped down, or it would have the last word.
-// A claim within a second of the last answer is answered too, at the end of that second. Nobody
-// waits for one who stays (fight).
+// answerLater announces a VIP shortly after a claim, if this director still holds it then. The delay lets
+// the loser of an election step down first, so that it does not announce last. A claim within a second of
+// the last answer is answered at the end of that second. With fight there is no delay.
 func (e *Elector) answerLater(iface string, addr netip.Addr, fight bool) {
 	at := slices.IndexFunc(e.answers, func(a answer) bool { return a.iface == iface && a.addr == addr })
 	if at < 0 {
@@ -208,7 +205,7 @@ func (e *Elector) fights() (n int) {
 	return n
 }
 
-// answerClaims sends what is due, and forgets what was answered long enough ago.
+// answerClaims sends the answers that are due, and forgets old ones.
 func (e *Elector) answerClaims() {
 	e.answers = slices.DeleteFunc(e.answers, func(a answer) bool {
 		return a.due == never && a.last+claimEvery <= e.now

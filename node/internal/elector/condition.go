@@ -12,40 +12,39 @@ import (
 	"quorate/vrrp"
 )
 
-// observed is a condition that is known only from what arrives: it is over when nothing has
-// confirmed it for a while.
+// observed is a condition that is known only from received packets. It ends when none has confirmed it for
+// a while.
 type observed struct {
 	event.Condition
 	last time.Duration
-	keep time.Duration // without news
-	// from the first to the last news before it counts: elections cause moments of the same
+	keep time.Duration // how long it lasts without confirmation
+	// how long it must last to count, since elections cause it briefly
 	ripe time.Duration
 }
 
 const (
-	evidenceRows = 256 // what others send must not grow it
+	evidenceRows = 256 // bounds what other hosts can make this one store
 	evidenceKeep = 35 * time.Second
-	// evidenceRipe is for what may be over at once: two owners that hear each other are one within
-	// an advert interval, and who asks the segment again a second later gets no answer of the
-	// loser. What no election causes counts at once.
+	// evidenceRipe is for conditions that an election can cause. Two masters that hear each other become
+	// one within an advert interval, so the loser does not answer a probe a second later.
 	evidenceRipe = time.Second
-	// the driver asks who answers for an address every four seconds while somebody does
+	// The driver probes a claimed VIP every four seconds.
 	claimKeep = 6 * time.Second
-	// at most: two owners that hear each other are one within an advert interval
+	// The limit for long advert intervals.
 	claimRipe    = 5 * time.Second
-	repairsLeast = 20 * time.Second // without a repair, before that may be over
+	repairsLeast = 20 * time.Second // the shortest time without a repair that ends the condition
 	// repairsBeside is how long a VRRP daemon may run on this host before it is noticed.
 	repairsBeside = 15 * time.Second
 )
 
-// recordCondition takes news of a condition, and says whether it counts by now.
+// recordCondition records a sign of a condition, and reports whether it has lasted long enough to count.
 func (e *Elector) recordCondition(c event.Condition, keep, ripe time.Duration) bool {
 	c.Reported = true
 	e.conditions = slices.DeleteFunc(e.conditions, func(v observed) bool { return e.now-v.last > v.keep })
 	for k := range e.conditions {
 		if v := &e.conditions[k]; v.Key() == c.Key() {
 			c.SinceAt = v.SinceAt
-			keep = max(keep, v.last+v.keep-e.now) // another kind of news may come less often
+			keep = max(keep, v.last+v.keep-e.now) // another kind of sign may be less frequent
 			v.Condition, v.last, v.keep = c, e.now, keep
 			return v.last-v.SinceAt >= v.ripe
 		}
@@ -57,16 +56,15 @@ func (e *Elector) recordCondition(c event.Condition, keep, ripe time.Duration) b
 	return false
 }
 
-// clearConditions ends conditions of an instance that are known from what arrived.
+// clearConditions ends observed conditions of an instance.
 func (e *Elector) clearConditions(i *instance, is func(event.Condition) bool) {
 	e.conditions = slices.DeleteFunc(e.conditions,
 		func(v observed) bool { return v.Subject == i.cfg.Name && is(v.Condition) })
 }
 
-// reconsider ends what others were accused of only because of the configuration that an instance
-// had until now. next is nil if it has left; same says that the protocol does not notice the
-// change.
-func (e *Elector) reconsider(i *instance, next *config.Instance, same bool) {
+// clearStale ends the conditions that were due only to the instance's previous configuration. next is nil
+// if the instance was removed. same says that the protocol settings have not changed.
+func (e *Elector) clearStale(i *instance, next *config.Instance, same bool) {
 	gone := next == nil || next.Name != i.cfg.Name
 	e.clearConditions(i, func(c event.Condition) bool {
 		ours := func(v config.Address) bool { return v.Prefix.Addr() == c.Addr }
@@ -90,8 +88,8 @@ func (e *Elector) reconsider(i *instance, next *config.Instance, same bool) {
 	i.rx.refused = 0
 }
 
-// accepted ends the conflict with a sender whose adverts the instance takes again: one of the two
-// ran the generation before the other's for a moment.
+// accepted ends the conflict with a sender whose adverts are accepted again. One of the two was briefly a
+// generation behind.
 func (e *Elector) accepted(i *instance, src netip.Addr) {
 	e.clearConditions(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPConflict && c.Peer == src.String() })
 	for _, r := range e.routers.rows {
@@ -101,7 +99,7 @@ func (e *Elector) accepted(i *instance, src netip.Addr) {
 	}
 }
 
-// Conditions lists what is wrong at an instant, by kind and subject.
+// Conditions lists the current problems, sorted by kind and subject.
 func (e *Elector) Conditions(now time.Duration) []event.Condition {
 	now = max(now, e.now)
 	out := e.badTrackers()
@@ -110,7 +108,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 			v.LastAt = v.last
 			if v.Kind == event.EventVRRPFiltered && slices.ContainsFunc(e.instances,
 				func(i *instance) bool { return i.cfg.Name == v.Subject && i.m.State() == vrrp.Master }) {
-				// a backup that others help is only deaf
+				// A backup is not at risk, because its peers confirm the master.
 				v.Critical, v.Text = true, v.Text+"; split brain is possible"
 			}
 			out = append(out, v.Condition)
@@ -122,19 +120,19 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		}
 	}
 	for _, i := range e.instances {
-		add(i.strayed(e, now))
+		add(i.strayCondition(e, now))
 		add(i.advertsFail())
-		add(i.unheard(now))
+		add(i.segmentSilent(now))
 		add(i.advertsMissing())
 		add(i.forcedTakeover(e))
-		add(i.unfound())
-		add(i.hadTwo(now))
+		add(i.unresolvable())
+		add(i.recentSplitBrain(now))
 		add(i.waits())
 		add(i.waitsForLease(e))
 	}
 	out = append(out, e.lossyPaths()...)
 	if e.otherDaemon.name != "" {
-		out = append(out, e.beside())
+		out = append(out, e.coexistence())
 	}
 	if e.crashLoop.on {
 		out = append(out, event.Condition{Kind: event.EventVRRPProbation, Reported: true, SinceAt: e.crashLoop.since,
@@ -143,7 +141,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 			Todo: "journalctl -u clusterd"})
 	}
 	for _, r := range e.repairs {
-		if r.goesOn(now) {
+		if r.recurs(now) {
 			out = append(out, event.Condition{Kind: event.EventVRRPRepair, Subject: r.instance, Reported: true,
 				SinceAt: r.first,
 				Text:    fmt.Sprintf("another program keeps removing %s", r.what),
@@ -157,15 +155,15 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 	return out
 }
 
-// repaired counts how often the same had to be put back.
+// repaired counts the repairs of one address.
 type repaired struct {
 	instance, what string
 	first, last    time.Duration
 	n              int
 }
 
-// goesOn says whether it is to be expected again: the pause is no longer than twice the usual one.
-func (r repaired) goesOn(now time.Duration) bool {
+// recurs reports whether another repair is to be expected: the pause is at most twice the usual one.
+func (r repaired) recurs(now time.Duration) bool {
 	if r.n < event.RepairsMany {
 		return false
 	}
@@ -173,8 +171,8 @@ func (r repaired) goesOn(now time.Duration) bool {
 	return now-r.last < min(max(2*usual, repairsLeast), event.RepairsSpan)
 }
 
-// countRepair notes a repair. Of what another VRRP daemon of this host removes as it starts and
-// stops, another condition tells.
+// countRepair records a repair. What another VRRP daemon removes as it starts and stops has its own
+// condition.
 func (e *Elector) countRepair(instance, what string) {
 	e.forgetRepairs(func(r repaired) bool { return e.now-r.last >= event.RepairsSpan })
 	if e.otherDaemon.name != "" {

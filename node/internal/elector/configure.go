@@ -3,7 +3,6 @@ package elector
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"reflect"
 	"slices"
 
@@ -43,7 +42,7 @@ func (e *Elector) configure(c event.Configure) {
 	}
 	e.fenceChanged()
 	e.configureVMACs(vmacs)
-	e.configureHandover(c.Config)
+	e.configureSyncDaemons(c.Config)
 	e.configureLinks(c.Config)
 	e.applyOverrides()
 	e.evaluate()
@@ -99,10 +98,10 @@ func (i *instance) remove(e *Elector) {
 	i.start.succeeded = slices.ContainsFunc(e.instances, func(n *instance) bool { return n.start.inheritUntil > 0 && n.shares(i) })
 	i.stop(e, state)
 	i.peers.Close()
-	if i.lent() {
+	if i.hasLeftovers() {
 		e.leave(i.listHeld()...)
 	}
-	e.reconsider(i, nil, false)
+	e.clearStale(i, nil, false)
 	e.leaseFence.leaves(i, i.all, nil)
 }
 
@@ -189,7 +188,7 @@ func (i *instance) shares(o *instance) bool {
 func (i *instance) reconfigure(e *Elector, c *config.Instance, g *config.Global) {
 	prev, next := admission.RouterConfig(i.cfg, i.global), admission.RouterConfig(c, g)
 	same := reflect.DeepEqual(prev, next)
-	e.reconsider(i, c, same)
+	e.clearStale(i, c, same)
 	if !i.started && e.otherDaemon.name == "" {
 		known := func(t netstate.Thing) bool { return slices.ContainsFunc(i.host.state.Left(), t.SameAs) }
 		i.host.state.Inherit(slices.DeleteFunc(i.things(i.all), known)...)
@@ -207,26 +206,15 @@ func (i *instance) reconfigure(e *Elector, c *config.Instance, g *config.Global)
 	next.AltAddrs = i.formats.Alternates()
 	held, was := i.added(), i.m.State()
 	defer func() {
-		if was == vrrp.Master && i.m.State() == vrrp.Master && slices.Equal(prev.Addrs, next.Addrs) { // else the machine has all announced
+		if was == vrrp.Master && i.m.State() == vrrp.Master && slices.Equal(prev.Addrs, next.Addrs) { // otherwise vrrp announces all VIPs
 			i.announceNew(e, held)
 		}
 	}()
 	if same {
 		if i.m.State() == vrrp.Master {
-			i.acquire(e) // labels, excluded addresses and the like are no business of the protocol
+			i.acquire(e) // labels and excluded addresses are not protocol settings
 		}
 		return
 	}
 	i.step(e, vrrp.Reconfigure{Config: next, Keep: e.generations.Number > 0})
-}
-
-// announceNew announces the VIPs that a reload has added to virtual_ipaddress_excluded.
-func (i *instance) announceNew(e *Elector, before map[netip.Addr]bool) {
-	for range i.cfg.GARPMasterRepeat.V {
-		for _, v := range i.vips() {
-			if !before[v.Prefix.Addr()] {
-				e.emit(event.SendARP{Interface: i.dev(v), Addr: v.Prefix.Addr()})
-			}
-		}
-	}
 }

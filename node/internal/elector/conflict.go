@@ -14,37 +14,36 @@ import (
 	"quorate/vrrp"
 )
 
-// conflict reports another virtual router with a VRID of ours: who it is, what that means, what to
-// do.
+// conflict reports another virtual router that uses one of this director's VRIDs.
 func (e *Elector) conflict(i *instance, r *routerRow) {
 	switch r.reject {
 	case vrrp.RejectAddrList, vrrp.RejectAuth, vrrp.RejectAuthType, vrrp.RejectVersion, vrrp.RejectInterval,
 		vrrp.RejectDestination, vrrp.RejectStranger, vrrp.RejectClock:
 	default:
-		return // no other router, but a damaged or forged packet: counted and noted
+		return // a damaged or forged packet, which is only counted and logged
 	}
 	if !r.known || e.now-r.rejectedAt > reportEvery {
 		return
 	}
 	if i.m.State() == vrrp.Backup && i.m.Master() == r.src &&
 		e.peers.Members.Name(r.src) != "" {
-		return // the owner that we obey has switched already, and says both: see Former
+		return // the master has already switched generations and sends both formats
 	}
-	if r.Priority == vrrp.PriorityStop { // its last word
+	if r.Priority == vrrp.PriorityStop { // it is stopping
 		e.accepted(i, r.src)
 		return
 	}
-	r.judge(e.now, i.m.State() == vrrp.Master || i.m.Master().IsValid())
-	if e.outbids(i, r) {
-		if i.foreign.heard = e.now; i.m.State() == vrrp.Master && e.now-i.foreign.sent >= bidPause {
-			i.outbid(e)
+	r.recordRejected(e.now, i.m.State() == vrrp.Master || i.m.Master().IsValid())
+	if e.suppresses(i, r) {
+		if i.foreign.heard = e.now; i.m.State() == vrrp.Master && e.now-i.foreign.sent >= suppressPause {
+			i.suppressForeign(e)
 		}
 	}
 	keep := max(evidenceKeep, 3*r.Interval)
-	if e.yields(i, r) { // it waits in silence
+	if e.suppressed(i, r) { // a suppressed router sends nothing
 		keep += routerAge
 	}
-	e.recordCondition(i.rival(e, r), keep, 0)
+	e.recordCondition(i.conflictCondition(e, r), keep, 0)
 	more, ok := e.routers.limit.allows(e.now, subject{kind: "conflict", where: r.iface, vrid: r.vrid,
 		src: r.src})
 	if !ok {
@@ -55,7 +54,7 @@ func (e *Elector) conflict(i *instance, r *routerRow) {
 		if !forged {
 			more = e.freeText(r.iface) + more
 		}
-		c := i.rival(e, r)
+		c := i.conflictCondition(e, r)
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
 			Detail: c.Text + ": " + c.Todo + more})
 		return
@@ -74,9 +73,9 @@ func (e *Elector) conflict(i *instance, r *routerRow) {
 // peer line, which would let a removed director take the VIP.
 const IfRemovedDirector = "if the router is a removed director, stop or upgrade its clusterd; "
 
-// rival is the condition that another router uses our VRID. With addresses of ours it is a second
-// owner of them.
-func (i *instance) rival(e *Elector, r *routerRow) event.Condition {
+// conflictCondition describes a VRID conflict. It is critical if the other router also claims the
+// instance's VIPs.
+func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 	c := event.Condition{Kind: event.EventVRRPConflict, Subject: i.cfg.Name, Peer: r.src.String(), MAC: MAC(r.MAC),
 		Todo: fmt.Sprintf("run clusterctl vrid move %s to change the VRID on all directors, or reconfigure "+
 			"the other router",
@@ -84,7 +83,7 @@ func (i *instance) rival(e *Elector, r *routerRow) event.Condition {
 	c.Text = fmt.Sprintf("%s (%s) also uses virtual_router_id %d on %s: %s", r.src, MAC(r.MAC), r.vrid,
 		r.iface, r.rejected)
 	if ours := slices.DeleteFunc(slices.Clone(r.VIPs), func(a netip.Addr) bool {
-		return !slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
+		return !i.lists(a)
 	}); len(ours) > 0 {
 		c.Critical = true
 		c.Text = fmt.Sprintf("%s (%s) also claims %s, and its adverts are rejected: %s", r.src,
@@ -103,7 +102,7 @@ func (i *instance) rival(e *Elector, r *routerRow) event.Condition {
 			"example), push a configuration with cluster { peer %s }; otherwise find its switch port and "+
 			"stop VRRP on it", r.src)
 	}
-	if e.yields(i, r) {
+	if e.suppressed(i, r) {
 		c.Critical = false
 		c.Todo += ". This condition clears five minutes after that router's last advert"
 		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s tried to take %s with priority %d; the "+
@@ -122,16 +121,17 @@ func (i *instance) rival(e *Elector, r *routerRow) event.Condition {
 	return c
 }
 
-// suppression records when an instance last heard a foreign router to suppress, and last answered one.
+// suppression keeps foreign routers in BACKUP, see event.Outbid. It records when one was last heard and
+// last answered.
 type suppression struct{ heard, sent time.Duration }
 
 const (
-	bidsMost = 4                      // strangers at a time
-	bidPause = 100 * time.Millisecond // between two answers out of turn
+	maxSuppressed = 4                      // foreign routers at a time
+	suppressPause = 100 * time.Millisecond // between two answers out of turn
 )
 
-// judge notes what adverts of a stranger tell that the last one does not.
-func (r *routerRow) judge(now time.Duration, owned bool) {
+// recordRejected records what the latest advert alone does not show.
+func (r *routerRow) recordRejected(now time.Duration, owned bool) {
 	if !r.judged {
 		r.judged, r.intrudes = true, owned
 	}
@@ -141,9 +141,9 @@ func (r *routerRow) judge(now time.Duration, owned bool) {
 	r.spoke = now
 }
 
-// outbids says whether it is right to do so with a sender: if it has come while a director was
-// owner, and loses nothing by it but what is ours.
-func (e *Elector) outbids(i *instance, r *routerRow) bool {
+// suppresses reports whether to suppress a foreign router. It must have appeared while a director was
+// master, and have no VIPs other than this instance's.
+func (e *Elector) suppresses(i *instance, r *routerRow) bool {
 	return r.vridKey == i.key() && r.intrudes && r.reject == vrrp.RejectStranger && r.known &&
 		r.Priority != vrrp.PriorityStop && r.Priority != vrrp.PriorityOwner && r.Dst.IsMulticast() &&
 		r.MAC[0]&1 == 0 && r.MAC != i.virtualMAC() && len(r.VIPs) > 0 && !e.isMember(r.MAC) &&
@@ -151,19 +151,19 @@ func (e *Elector) outbids(i *instance, r *routerRow) bool {
 		!slices.ContainsFunc(r.VIPs, func(a netip.Addr) bool { return !i.lists(a) })
 }
 
-// yields says whether a stranger gives way: it has not gone on after the first answers.
-func (e *Elector) yields(i *instance, r *routerRow) bool {
-	return e.outbids(i, r) && r.spoke-r.since <= 2*r.Interval
+// suppressed reports whether a foreign router has stopped advertising after the first answers.
+func (e *Elector) suppressed(i *instance, r *routerRow) bool {
+	return e.suppresses(i, r) && r.spoke-r.since <= 2*r.Interval
 }
 
-// outbid does so with all of them.
-func (i *instance) outbid(e *Elector) {
+// suppressForeign sends an advert to each router that is to be suppressed.
+func (i *instance) suppressForeign(e *Elector) {
 	if i.foreign.heard == 0 || e.now-i.foreign.heard > routerAge {
 		return
 	}
 	n := 0
 	for _, r := range e.routers.rows {
-		if n == bidsMost || !e.outbids(i, r) {
+		if n == maxSuppressed || !e.suppresses(i, r) {
 			continue
 		}
 		a := vrrp.Advert{Version: r.Version, VRID: r.vrid, Priority: vrrp.PriorityOwner, Addrs: r.VIPs,
@@ -182,7 +182,7 @@ func (i *instance) outbid(e *Elector) {
 	}
 }
 
-// lists says whether an address is one of the instance.
+// lists reports whether an address is one of the instance's VIPs.
 func (i *instance) lists(a netip.Addr) bool {
 	return slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
 }
@@ -190,7 +190,7 @@ func (i *instance) lists(a netip.Addr) bool {
 // isMember reports whether a MAC address belongs to another director.
 func (e *Elector) isMember(mac [6]byte) bool { return e.directorWith(mac) != "" }
 
-// FreeVRIDs proposes ids that nobody uses on a segment, at most n.
+// FreeVRIDs returns at most n VRIDs that are not in used.
 func FreeVRIDs(used map[int]bool, n int) []int {
 	var free []int
 	for id := 1; id <= 255 && len(free) < n; id++ {

@@ -5,5 +5,5 @@
 //
 // The first four are packages of their own. This package decides nothing about ownership: ownership.go
 // collects the policy's input and hands its decision to the protocol. The host state is here: addresses
-// and routes (changes.go), announcements (claims.go, audit.go) and the fences (fence.go, leasefence.go).
+// and routes (hoststate.go), announcements (announce.go, claims.go, audit.go) and the fences (fence.go).
 package elector

@@ -50,7 +50,7 @@ type Elector struct {
 	otherDaemon otherDaemon
 	fence       evidenceFence
 	leaseFence  leaseFence
-	handover    handover
+	syncDaemons syncDaemons
 	answers     []answer // to claims of this director's VIPs
 
 	// For status and the journal:
@@ -102,7 +102,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Claims:
 		e.peerClaims(ev)
 	case event.Sought:
-		e.sought(ev.AskWitnesses)
+		e.probeSegment(ev.AskWitnesses)
 	case event.Leases:
 		e.setLeases(ev)
 	case event.PingReply:
@@ -114,7 +114,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	case event.Caught:
 		e.syncDone(ev)
 	case event.Shared:
-		e.share(ev.With)
+		e.setOtherDaemon(ev.With)
 	case event.OwnHostAdvert:
 		e.ownHostAdvert(ev)
 	case event.Former:
@@ -173,7 +173,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	if e.sync.again {
 		e.beginSync()
 	}
-	e.handOver()
+	e.updateSyncDaemons()
 	e.applyLeases()
 	e.renewLeaseFence()
 	e.silenceLeft()
@@ -190,7 +190,7 @@ func (e *Elector) Ready() []event.Action {
 	return out
 }
 
-// Deadline is the next instant at which Step(now, Tick{}) is wanted.
+// Deadline returns when to call Step(now, Tick{}) next.
 func (e *Elector) Deadline() (time.Duration, bool) {
 	var next time.Duration
 	found := false
@@ -202,7 +202,7 @@ func (e *Elector) Deadline() (time.Duration, bool) {
 	if e.stopped {
 		return 0, false
 	}
-	for _, at := range e.index.due { // asked after every step: with a thousand instances this has to be cheap
+	for _, at := range e.index.due { // runs after every step, so it must be cheap
 		if at != never && (!found || at < next) {
 			next, found = at, true
 		}
@@ -298,18 +298,19 @@ func (e *Elector) report(en event.Entry) {
 	e.emit(event.Report{Entry: en})
 }
 
-// Generation is the number of the configuration that runs; 0 before the first or standalone.
+// Generation returns the number of the running configuration; 0 before the first, and on a standalone
+// director.
 func (e *Elector) Generation() int64 { return e.generations.Number }
 
-// evaluate brings faults, priorities and source addresses of every instance up to date and
-// starts those that were waiting for the first news of their interface or scripts.
+// evaluate updates the faults, priority and source address of every instance, and starts those that were
+// waiting for their interface or scripts.
 func (e *Elector) evaluate() {
 	for _, i := range e.instances {
 		i.evaluate(e)
 	}
 }
 
-// shutdown releases everything; nothing happens after it.
+// shutdown releases everything. The machine ignores all later events.
 func (e *Elector) shutdown() {
 	for _, i := range e.instances {
 		i.continued = i.m.State() == vrrp.Backup && strings.HasPrefix(e.otherDaemon.name, "keepalived")
@@ -321,10 +322,10 @@ func (e *Elector) shutdown() {
 	for _, i := range e.instances {
 		i.stop(e, "STOP")
 	}
-	if e.otherDaemon.name == "" { // else the other program may need them
+	if e.otherDaemon.name == "" { // otherwise the other daemon may need them
 		e.configureStatic(&config.Config{})
 	}
-	for _, g := range e.groups { // keepalived tells of groups last
+	for _, g := range e.groups { // keepalived notifies groups last
 		if !slices.ContainsFunc(g.members, func(i *instance) bool { return i.continued }) {
 			g.notify(e, "STOP")
 		}
@@ -332,7 +333,7 @@ func (e *Elector) shutdown() {
 	e.configureVMACs(nil)
 	e.stopped = true
 	e.updateSettings()
-	e.handOver()
+	e.updateSyncDaemons()
 	e.fenceChanged()
 	e.renewLeaseFence()
 	for _, name := range slices.Sorted(maps.Keys(e.links)) {

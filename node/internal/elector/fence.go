@@ -93,3 +93,106 @@ func (e *Elector) cluster() *config.Cluster {
 	}
 	return &e.generations.Running.Cluster
 }
+
+// leaseFence is the state behind Fence.
+type leaseFence struct {
+	stale   bool // an owner has sent an advert since the last Fence
+	changed bool // owners or addresses have changed
+	next    time.Duration
+	addrs   []netip.Addr // of the last Fence
+	left    []netip.Addr // see leaves
+}
+
+// leaseDeadline is an instance's entry in that fence.
+type leaseDeadline struct {
+	armed bool
+	until time.Duration
+}
+
+// renewLeaseFence extends the deadlines. It follows the adverts, but acts at most once per half
+// advert interval for all instances together.
+func (e *Elector) renewLeaseFence() {
+	f := &e.leaseFence
+	if !e.can.Fence || !f.changed && (!f.stale || e.now < f.next) {
+		return
+	}
+	var a event.Fence
+	shortest := time.Second
+	for _, i := range e.instances {
+		if !i.timedFence(e) {
+			i.fence.armed = false
+			continue
+		}
+		until, held := i.heldUntil(e)
+		if held {
+			shortest = min(shortest, i.cfg.AdvertInt.V)
+		} else {
+			until = e.now
+		}
+		for _, v := range i.all {
+			a.Addrs = append(a.Addrs, v.Prefix.Addr())
+			if held || i.fence.armed {
+				a.Held = append(a.Held, event.HeldUntil{Addr: v.Prefix.Addr(), Until: until})
+			}
+		}
+		i.fence.armed, i.fence.until = held, until
+	}
+	if len(a.Addrs) > 0 || len(f.addrs) > 0 {
+		e.emit(a)
+	}
+	*f = leaseFence{next: e.now + shortest/2, addrs: a.Addrs, left: f.left}
+}
+
+// grantDeadline sets the deadline of a new owner's VIPs before they are added.
+func (i *instance) grantDeadline(e *Elector) {
+	f := &e.leaseFence
+	until, held := i.heldUntil(e)
+	switch {
+	case !e.can.Fence || !i.timedFence(e):
+	case f.changed || i.fence.armed || !held:
+		f.changed = true
+		e.renewLeaseFence()
+	default: // hundreds of instances may take over at once: name only this one
+		a := event.Fence{Addrs: f.addrs}
+		for _, v := range i.all {
+			a.Held = append(a.Held, event.HeldUntil{Addr: v.Prefix.Addr(), Until: until})
+		}
+		i.fence.armed, i.fence.until = true, until
+		f.next = min(f.next, e.now+i.cfg.AdvertInt.V/2)
+		e.emit(a)
+	}
+}
+
+// leaves records the addresses that an instance no longer has. Another instance here may get them
+// without being their owner.
+func (f *leaseFence) leaves(i *instance, had, has []config.Address) {
+	for _, v := range had {
+		if a := v.Prefix.Addr(); i.fence.armed &&
+			!slices.ContainsFunc(has, func(w config.Address) bool { return w.Prefix.Addr() == a }) {
+			f.left = append(f.left, a)
+		}
+	}
+}
+
+// silenceLeft ends the deadline of those addresses unless an owner here has taken them over.
+func (e *Elector) silenceLeft() {
+	a := event.Fence{Addrs: e.leaseFence.addrs}
+	for _, addr := range e.leaseFence.left {
+		if slices.Contains(a.Addrs, addr) &&
+			!slices.ContainsFunc(e.instances, func(i *instance) bool { return i.fence.armed && i.lists(addr) }) {
+			a.Held = append(a.Held, event.HeldUntil{Addr: addr, Until: e.now})
+		}
+	}
+	if e.leaseFence.left = nil; len(a.Held) > 0 && e.can.Fence {
+		e.emit(a)
+	}
+}
+
+// heldUntil returns the end of an owner's lease, or of the backups' wait for its adverts if that is
+// earlier.
+func (i *instance) heldUntil(e *Elector) (until time.Duration, held bool) {
+	until, held = i.m.HeldUntil()
+	return min(until, i.decide(e, nil).HoldUntil), held
+}
+
+func (i *instance) timedFence(e *Elector) bool { return i.leased() && i.fenced(e) }

@@ -21,8 +21,8 @@ type group struct {
 	names   []string // of all members in the configuration
 }
 
-// configureGroups ties instances together as a configuration says. A group whose members did not
-// change goes on; the members of another go on in the state they are in.
+// configureGroups forms the sync groups. A group with the same members continues, and the members of any
+// other keep their state.
 func (e *Elector) configureGroups(c *config.Config) {
 	old := e.groups
 	e.groups = nil
@@ -48,7 +48,7 @@ func (e *Elector) configureGroups(c *config.Config) {
 		}
 		e.groups = append(e.groups, &group{cfg: cg, global: &c.Global, members: members})
 	}
-	for _, g := range old { // first let go, then tie anew
+	for _, g := range old { // dissolve before regrouping
 		g.g.Dissolve(e.now, e.causes.Last)
 		g.carryOut(e)
 		for _, i := range g.members {
@@ -73,7 +73,7 @@ func (e *Elector) configureGroups(c *config.Config) {
 	}
 }
 
-// step gives an event to one member and carries out what follows for all.
+// step steps one member and carries out the actions of all.
 func (g *group) step(e *Elector, i *instance, ev vrrp.Event) {
 	g.g.Step(e.now, slices.Index(g.members, i), ev, e.causes.Last)
 	g.carryOut(e)
@@ -99,15 +99,15 @@ func (g *group) transition(e *Elector, t vrrp.GroupTransition) {
 	switch {
 	case t.To == vrrp.Init:
 	case t.From == vrrp.Init && slices.ContainsFunc(g.members, (*instance).resumes): // see instance.transition
-		e.tellAgain(g.notification(t.To.String()))
+		e.rerunScripts(g.notification(t.To.String()))
 	default:
 		g.notify(e, t.To.String())
 	}
 }
 
-// unheard tells that the owner of an instance is not heard and keeps it all the same, since another
-// instance of the group hears it.
-func (i *instance) unheard(now time.Duration) (c event.Condition, is bool) {
+// segmentSilent is the condition that an instance hears no master, but cannot take over because another
+// member of its sync group does.
+func (i *instance) segmentSilent(now time.Duration) (c event.Condition, is bool) {
 	since, is := i.m.Unheard(now)
 	if !is {
 		return c, false
@@ -141,19 +141,19 @@ func (g *group) notification(state string) event.Notify {
 	return n
 }
 
-// othersMaster says whether a member that joins finds all the others MASTER.
+// othersMaster reports whether all other members are MASTER.
 func (g *group) othersMaster(i *instance) bool {
 	return len(g.members) > 1 && !slices.ContainsFunc(g.members,
 		func(o *instance) bool { return o != i && o.m.State() != vrrp.Master })
 }
 
-// hasFifo says whether somebody reads of notifications in a named pipe.
+// hasFifo reports whether notifications go to a FIFO.
 func hasFifo(g *config.Global) bool {
 	return g.NotifyFifo.Path.V != "" || g.VRRPNotifyFifo.Path.V != ""
 }
 
-// MailedState says whether a state is worth a mail: smtp_alert of the instance or group, else
-// smtp_alert_vrrp, else smtp_alert.
+// MailedState reports whether a state is mailed. smtp_alert of the instance or group decides, then
+// smtp_alert_vrrp, then the global smtp_alert.
 func MailedState(own config.Value[bool], g *config.Global, state string) bool {
 	if len(g.NotificationEmail) == 0 || g.SMTPServer.V == "" || state == "FAULT" && g.NoEmailFaults.V ||
 		!slices.Contains([]string{"MASTER", "BACKUP", "FAULT"}, state) {

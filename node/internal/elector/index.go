@@ -74,7 +74,7 @@ func (i *instance) updateDue(e *Elector) {
 	if at, ok := i.m.Deadline(); ok {
 		due = min(due, at)
 	}
-	if i.other.until > e.now && i.lent() {
+	if i.other.until > e.now && i.hasLeftovers() {
 		due = min(due, i.other.until)
 	}
 	if i.start.inheritUntil > e.now && !i.started {

@@ -77,13 +77,13 @@ func (e *Elector) newInstance(c *config.Instance, g *config.Global, n vmacNames,
 	return i
 }
 
-// setConfig takes a configuration and what is often asked of it.
+// setConfig stores a configuration and what is derived from it.
 func (i *instance) setConfig(c *config.Instance, g *config.Global) {
 	i.cfg, i.global = c, g
 	i.all = c.Addresses()
 	for k := range i.all {
 		if i.all[k].Dev == c.Interface.V {
-			i.all[k].Dev = "" // the same, written out
+			i.all[k].Dev = "" // the default, written out
 		}
 	}
 	i.ifaces = []string{c.Interface.V}
@@ -109,7 +109,7 @@ func (i *instance) setConfig(c *config.Instance, g *config.Global) {
 	i.watched = slices.Compact(i.watched)
 }
 
-// vips are the addresses to add while MASTER.
+// vips returns the addresses to add as MASTER.
 func (i *instance) vips() []config.Address {
 	if len(i.host.own) == 0 {
 		return slices.Clone(i.all)
@@ -120,9 +120,9 @@ func (i *instance) vips() []config.Address {
 
 func (i *instance) owns(a netip.Addr) bool { return slices.Contains(i.host.own, a) }
 
-// findOwn tells the host's own addresses from those a killed predecessor left. What that one noted
-// is not the host's own; neither is an address just as it would have been added, unless the
-// interface has no other to live with.
+// findOwn separates the host's own addresses from those that a killed worker left. An address in the
+// checkpoint is not the host's own. Neither is one with the VIP's exact prefix, unless the interface has
+// no other.
 func (i *instance) findOwn(e *Elector) {
 	i.host.own = nil
 	if i.cfg.Priority.V != vrrp.PriorityOwner {
@@ -146,7 +146,7 @@ func (i *instance) findOwn(e *Elector) {
 
 func (i *instance) dev(a config.Address) string { return i.names.dev(i.cfg, a) }
 
-// evaluate tells the protocol machine of faults, priority and source address.
+// evaluate updates the faults, priority and source address, and starts the instance when it is ready.
 func (i *instance) evaluate(e *Elector) {
 	if !i.linksKnown(e) || i.awaitsLease(e) {
 		return
@@ -162,17 +162,17 @@ func (i *instance) evaluate(e *Elector) {
 	if i.start.listening {
 		return
 	}
-	adopt, heir := adoption == adoptNow, !i.started && e.now < i.start.inheritUntil
+	adopt, successor := adoption == adoptNow, !i.started && e.now < i.start.inheritUntil
 	i.own.tracks = i.tracks(e)
 	d := i.decide(e, nil)
-	for !i.started && !adopt && !heir && d.Override != nil && !d.Override.Drains() { // the VIPs were lost meanwhile
+	for !i.started && !adopt && !successor && d.Override != nil && !d.Override.Drains() { // the VIPs were lost meanwhile
 		e.overrides.expire(d.Override)
 		i.own.override = nil
 		d = i.decide(e, nil)
 	}
 	sum := d.Priority
 	i.best, i.lowered = sum.Best, sum.Lowered
-	if !adopt && !heir && !i.started && sum.Waiting {
+	if !adopt && !successor && !i.started && sum.Waiting {
 		return // it might have to start in FAULT
 	}
 	if src := e.source(i); src.IsValid() && src != i.source {
@@ -181,8 +181,8 @@ func (i *instance) evaluate(e *Elector) {
 		i.step(e, vrrp.SetSource{Addr: src})
 	}
 	faults := append(i.currentFaults(e), sum.Faults...)
-	if heir && len(faults) > 0 {
-		return // its virtual interface may be on its way
+	if successor && len(faults) > 0 {
+		return // its virtual interface may not exist yet
 	}
 	if !slices.Equal(faults, i.faults) {
 		i.faults = faults
@@ -196,7 +196,7 @@ func (i *instance) evaluate(e *Elector) {
 		i.updateMembers(e)
 		i.react(e, nil)
 		i.start.adopting = adopt && len(i.faults) == 0 && i.m.Limits().Forbid == ""
-		joins := (heir || i.group != nil && i.group.othersMaster(i)) && len(i.faults) == 0
+		joins := (successor || i.group != nil && i.group.othersMaster(i)) && len(i.faults) == 0
 		if joins {
 			i.own.lease.grace = e.now + leaseGrace
 		}
@@ -211,7 +211,7 @@ func (i *instance) linksKnown(e *Elector) bool {
 	if slices.ContainsFunc(i.watched, unknown) {
 		return false
 	}
-	// An interface that has just come up gets its IPv6 address in a moment: that is no fault to tell of.
+	// An interface that has just come up gets its IPv6 address a moment later, which is not a fault.
 	if l := e.links[i.cfg.Interface.V]; !i.started && i.is6() && l.up() && l.Trying && !e.source(i).IsValid() {
 		return false
 	}
@@ -264,7 +264,7 @@ func (i *instance) noSource() string {
 	return name + " has no IPv4 address of its own"
 }
 
-// step feeds the protocol machine and turns its actions into the host's.
+// step steps the protocol machine and carries out its actions.
 func (i *instance) step(e *Elector, ev vrrp.Event) {
 	if i.group != nil {
 		i.group.step(e, i, ev)
@@ -308,19 +308,19 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 	switch a := a.(type) {
 	case vrrp.Send:
 		if prio, ok := a.Packet.Priority(); ok && prio == vrrp.PriorityStop &&
-			(i.start.succeeded || i.besideOwner(e)) {
-			return // the other program's adverts go on from the same address: the owner does not leave
+			(i.start.succeeded || i.otherIsMaster(e)) {
+			return // another daemon or instance continues to advertise from this address
 		}
 		e.leaseFence.stale = e.leaseFence.stale || i.fence.armed
 		i.sentAdvert(e)
 		e.emit(event.SendAdvert{Interface: i.cfg.Interface.V, Packet: a.Packet, MAC: i.transmitMAC()})
-		i.outbid(e) // also after the last word, or a stranger would be the next owner
+		i.suppressForeign(e) // also after priority 0, or a foreign router would take over
 		if a.Packet.Proto == vrrp.ProtocolAH {
 			i.noteSequence(e)
 		}
 		i.noteSigned(e)
 	case vrrp.Acquire:
-		i.fence.armed, i.fence.until = i.fence.armed || i.start.adopting, 0 // who adopts does not know how long it was silent
+		i.fence.armed, i.fence.until = i.fence.armed || i.start.adopting, 0 // an adopted VIP may have a deadline
 		i.grantDeadline(e)
 		i.acquire(e)
 		e.fence.changed = true
@@ -332,11 +332,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 			return
 		}
 		i.host.announced = e.now
-		for range a.Repeat {
-			for _, v := range i.all { // also those that are the host's own
-				e.emit(event.SendARP{Interface: i.dev(v), Addr: v.Prefix.Addr()})
-			}
-		}
+		i.announce(e, i.all, a.Repeat) // including the host's own addresses
 	case vrrp.Transition:
 		i.transition(e, a)
 	case vrrp.Note:
@@ -344,22 +340,22 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 	}
 }
 
-// stop ends the instance; state is what notify scripts are told, STOP or FAULT.
+// stop ends the instance. state is passed to the notify scripts.
 func (i *instance) stop(e *Elector, state string) {
 	if !i.started {
-		if i.cfg.Priority.V == vrrp.PriorityOwner { // whose own they are was not found out: only what was noted goes
+		if i.cfg.Priority.V == vrrp.PriorityOwner { // findOwn has not run, so remove only what the checkpoint lists
 			for _, v := range i.all {
 				if !slices.ContainsFunc(i.host.state.Left(), i.thing(v).SameAs) {
 					i.host.own = append(i.host.own, v.Prefix.Addr())
 				}
 			}
 		}
-		i.giveUp(e) // it held nothing, but a predecessor may have
+		i.giveUp(e) // a previous worker may have left something
 		return
 	}
 	i.started = false
 	i.step(e, vrrp.Shutdown{})
-	i.continued = i.continued || i.other.heard && i.lends(e)
+	i.continued = i.continued || i.other.heard && i.keepsForOther(e)
 	if state != "STOP" || !i.continued {
 		i.notify(e, state)
 	}

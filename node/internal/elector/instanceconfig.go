@@ -14,7 +14,7 @@ import (
 
 func (i *instance) is6() bool { return admission.Is6(i.cfg) }
 
-// socket is the kind of packets it sends and hears.
+// socket returns the kind of packets that the instance sends and receives.
 func (i *instance) socket() event.Socket {
 	s := event.Socket{IPv6: i.is6(), AH: i.cfg.AuthType.V == "AH"}
 	if len(i.cfg.UnicastPeers) == 0 {
@@ -25,7 +25,7 @@ func (i *instance) socket() event.Socket {
 	return s
 }
 
-// configuredSource is unicast_src_ip or mcast_src_ip, or the address of an ipvlan.
+// configuredSource returns unicast_src_ip, mcast_src_ip or the address of an ipvlan.
 func (i *instance) configuredSource() (netip.Addr, bool) {
 	if i.onIPVLAN() {
 		return i.cfg.UseVMAC.Addr.Addr(), true
@@ -34,8 +34,7 @@ func (i *instance) configuredSource() (netip.Addr, bool) {
 	return set.V, set.Set
 }
 
-// SourceLine is the line that names the address an instance sends from: unicast_src_ip or
-// mcast_src_ip; not Set without one.
+// SourceLine returns the unicast_src_ip or mcast_src_ip line that applies to an instance, if any.
 func SourceLine(c *config.Instance) (set config.Value[netip.Addr], keyword string) {
 	set, keyword = c.McastSrcIP, "mcast_src_ip"
 	if len(c.UnicastPeers) > 0 && c.UnicastSrcIP.Set {
@@ -45,29 +44,27 @@ func SourceLine(c *config.Instance) (set config.Value[netip.Addr], keyword strin
 	return set, keyword
 }
 
-// onIPVLAN says whether it sends from the address of an ipvlan, which comes and goes with that
+// onIPVLAN reports whether the source address is that of an ipvlan, and so exists only with that
 // interface.
 func (i *instance) onIPVLAN() bool {
 	v := i.cfg.UseVMAC
 	return v != nil && v.IPVLAN != "" && v.Addr.IsValid() && !i.is6()
 }
 
-// key is what a packet for this instance has.
 func (i *instance) key() vridKey {
 	return vridKey{i.cfg.Interface.V, uint8(i.cfg.VRID.V), i.is6()}
 }
 
-// cannotReceive says why an instance never gets adverts that its interface hears for its
-// virtual_router_id: they travel another way. Without a word from us each side would be owner and
-// wonder. Another way with other addresses is another virtual router; where nothing but the
-// authentication header differs it is the same one, or a stranger.
+// cannotReceive returns why adverts with the instance's VRID reach the interface but never the socket:
+// they use another destination or protocol. Both routers would be master without knowing why. With other
+// VIPs such a sender is simply another virtual router, unless only AH differs.
 func (i *instance) cannotReceive(ev event.Heard) (vrrp.RejectReason, string) {
 	if slices.ContainsFunc(i.formats.Others(), func(d vrrp.Config) bool {
 		s := socketOf(d, i.is6())
 		return d.VRID == ev.VRID && s.AH == (ev.Auth == vrrp.AuthAH) && (s.Group == ev.Dst ||
 			!s.Group.IsValid() && !ev.Dst.IsMulticast())
 	}) {
-		return 0, "" // it is a member that has not switched yet
+		return 0, "" // a member that has not switched generations yet
 	}
 	ah := i.cfg.AuthType.V == "AH"
 	if ah != (ev.Auth == vrrp.AuthAH) {
@@ -80,7 +77,7 @@ func (i *instance) cannotReceive(ev event.Heard) (vrrp.RejectReason, string) {
 				"the other's adverts", ev.Auth, ours)
 	}
 	if !slices.ContainsFunc(ev.VIPs, func(a netip.Addr) bool {
-		return slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
+		return i.lists(a)
 	}) {
 		return 0, ""
 	}
@@ -102,4 +99,54 @@ func (i *instance) virtualMAC() [6]byte { return virtualMAC(i.cfg, i.is6()) }
 func (i *instance) matches(c *config.Instance) bool {
 	return i.cfg.Interface.V == c.Interface.V && i.cfg.VRID.V == c.VRID.V && i.cfg.Version.V == c.Version.V &&
 		i.is6() == admission.Is6(c)
+}
+
+// routedBy returns the interfaces of routes with dev and of rules with iif or oif. Their failure is a
+// fault unless no_track is set (keepalived 2.2.7).
+func routedBy(c *config.Instance) []string {
+	var out []string
+	for _, r := range c.VirtualRoutes {
+		if r.Dev != "" && !r.NoTrack {
+			out = append(out, r.Dev)
+		}
+	}
+	for _, r := range c.VirtualRules {
+		if !r.NoTrack {
+			out = append(out, r.Interfaces()...)
+		}
+	}
+	return out
+}
+
+// trackedStatic returns, per instance, the interfaces of the static lines that have it in their
+// track_group. Their failure is a fault. A deleted static address is restored and is not (keepalived
+// 2.2.7, measured).
+func trackedStatic(c *config.Config) map[string][]string {
+	out := map[string][]string{}
+	add := func(group string, devs ...string) {
+		for _, g := range c.TrackGroups {
+			if g.Name != group {
+				continue
+			}
+			for _, m := range g.Members {
+				out[m.V] = append(out[m.V], devs...)
+			}
+		}
+	}
+	for _, a := range c.StaticAddresses {
+		if group, ok := a.Option("track_group"); ok {
+			add(group, c.StaticDev(a))
+		}
+	}
+	for _, r := range c.StaticRoutes {
+		if group, ok := r.Option("track_group"); ok && r.Dev != "" {
+			add(group, r.Dev)
+		}
+	}
+	for _, r := range c.StaticRules {
+		if group, ok := r.Option("track_group"); ok {
+			add(group, r.Interfaces()...)
+		}
+	}
+	return out
 }

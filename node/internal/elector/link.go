@@ -11,21 +11,21 @@ import (
 	"quorate/vrrp"
 )
 
-// link is what the machine knows of an interface.
+// link is the state of an interface.
 type link struct {
 	event.Link
 	known        bool // a Link event was seen
 	tracker      *vrrp.Tracker
-	sockets      []event.Socket               // as last told to the driver
-	notListening map[event.Socket]string      // what of them cannot be opened, plain, and why
-	seen         map[netip.Addr]time.Duration // since when the interface has an address
-	sources      []netip.Addr                 // as last told to the driver, see Watch
+	sockets      []event.Socket               // the last Listen
+	notListening map[event.Socket]string      // why sockets cannot be opened, keyed without Tap
+	seen         map[netip.Addr]time.Duration // since when it has each address
+	sources      []netip.Addr                 // the last Watch
 }
 
-// up is the link as it counts: interface_up_down_delays keep a change back for a while.
+// up reports the link state after interface_up_down_delays.
 func (l *link) up() bool { return l.Exists && l.tracker.Health() == vrrp.HealthGood }
 
-// delays sets how long changes are kept back; Elector.delayed are the links where they are.
+// delays applies interface_up_down_delays to a link.
 func (e *Elector) delays(l *link, list []config.LinkDelay) {
 	c := vrrp.TrackerConfig{Kind: vrrp.TrackInterface, Name: l.Name}
 	for _, d := range list {
@@ -37,16 +37,15 @@ func (e *Elector) delays(l *link, list []config.LinkDelay) {
 		e.delayed = append(e.delayed, l)
 		return
 	}
-	if l.known { // one that was being kept back counts now
+	if l.known { // a delayed change takes effect now
 		l.tracker.Result(e.now, l.Exists && l.Up, event.LinkWord(l.Link))
 	}
 }
 
-// link takes news of an interface.
 func (e *Elector) link(ev event.Link) {
 	l := e.links[ev.Name]
 	if l == nil {
-		return // an answer to a Watch of a configuration that is gone
+		return // a late answer to a Watch of an earlier configuration
 	}
 	was, known := l.Link, l.known
 	e.causes.First = !l.known
@@ -61,7 +60,7 @@ func (e *Elector) link(ev event.Link) {
 		}
 		l.seen[p.Addr()] = at
 	}
-	if !ev.Exists { // that counts at once
+	if !ev.Exists { // this is never delayed
 		l.tracker = vrrp.NewTracker(l.tracker.Config())
 	}
 	l.tracker.Result(e.now, ev.Exists && ev.Up, event.LinkWord(ev))
@@ -79,7 +78,8 @@ func (e *Elector) link(ev event.Link) {
 	e.repair(was, ev, known && !was.Exists)
 }
 
-// notListening takes news of a socket. Who hears nobody would be a second owner.
+// notListening records the state of a socket. An instance without one goes to FAULT, or it would become a
+// second master.
 func (e *Elector) notListening(ev event.NotListening) {
 	l := e.links[ev.Interface]
 	if l == nil {
@@ -90,30 +90,6 @@ func (e *Elector) notListening(ev event.NotListening) {
 	}
 	l.notListening[ev.Socket.Plain()] = ev.Why
 	e.evaluate()
-}
-
-// announceFrom announces what is on an interface whose Ethernet address has changed: neighbours
-// send to the old one still.
-func (e *Elector) announceFrom(l event.Link) {
-	n := 0
-	for _, i := range e.instances {
-		if i.m.State() != vrrp.Master {
-			continue
-		}
-		for range i.cfg.GARPMasterRepeat.V {
-			for _, v := range i.all { // also those that are the host's own
-				if i.dev(v) == l.Name {
-					e.emit(event.SendARP{Interface: l.Name, Addr: v.Prefix.Addr()})
-					n++
-				}
-			}
-		}
-	}
-	if n > 0 {
-		e.report(event.Entry{Instance: l.Name, Event: event.EventLinkMAC,
-			Detail: fmt.Sprintf("the MAC address changed to %s; announcing the VIPs with the new address",
-				MAC(l.MAC))})
-	}
 }
 
 func addressSet(list []netip.Prefix) map[netip.Addr]bool {
@@ -132,4 +108,83 @@ func (e *Elector) linkSettled(l *link) {
 		en.Event, en.Warn = event.EventLinkUp, false
 	}
 	e.report(en)
+}
+
+// listen tells the driver which sockets an interface needs, if that has changed.
+func (e *Elector) listen(l *link) {
+	var want []event.Socket
+	tap := slices.ContainsFunc(e.host.vmacs, func(v event.VMAC) bool { return v.Parent == l.Name && v.IPVLAN == "" })
+	for _, i := range e.instances {
+		s := i.socket()
+		s.Tap = s.Group.IsValid() && tap
+		if !l.Exists || e.stopped || i.cfg.Interface.V != l.Name {
+			continue
+		}
+		if !slices.Contains(want, s) {
+			want = append(want, s)
+		}
+		for _, d := range i.formats.Others() {
+			o := socketOf(d, i.is6())
+			if o.Tap = o.Group.IsValid() && tap; !slices.Contains(want, o) {
+				want = append(want, o)
+			}
+		}
+	}
+	if !slices.Equal(want, l.sockets) {
+		l.sockets = want
+		e.emit(event.Listen{Interface: l.Name, Close: len(want) == 0, Sockets: want})
+	}
+}
+
+// socketOf returns the kind of packets that a configuration's adverts are.
+func socketOf(c vrrp.Config, ipv6 bool) event.Socket {
+	s := event.Socket{IPv6: ipv6, AH: c.AuthType == vrrp.AuthAH}
+	if len(c.Peers) == 0 {
+		if s.Group = c.McastDst; !s.Group.IsValid() {
+			s.Group = vrrp.Group(ipv6)
+		}
+	}
+	return s
+}
+
+// sourcesOn returns the configured source addresses of the instances on an interface.
+func (e *Elector) sourcesOn(iface string) []netip.Addr {
+	var list []netip.Addr
+	for _, i := range e.instances {
+		if set, ok := i.configuredSource(); ok && i.cfg.Interface.V == iface && !i.onIPVLAN() {
+			list = append(list, set)
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	return slices.Compact(list)
+}
+
+// source returns the address that an instance sends from: the configured one, or the interface's first
+// IPv4 or link-local IPv6 address that is not a VIP. The kernel lists a VIP first if the primary address
+// was removed and added again. If there is no other, it is an address owner's own VIP (RFC 9568 6.1).
+func (e *Elector) source(i *instance) netip.Addr {
+	l := e.links[i.cfg.Interface.V]
+	if set, ok := i.configuredSource(); ok {
+		if slices.Contains(l.Lacks, set) || i.cfg.TrackSrcIP.V && !addressSet(l.All())[set] {
+			return netip.Addr{} // the kernel sends only from its own addresses
+		}
+		return set
+	}
+	list := l.Addrs
+	if i.is6() {
+		list = l.Addrs6
+	}
+	usable := func(a netip.Addr) bool { return a.Is4() || a.IsLinkLocalUnicast() }
+	for _, p := range list {
+		if usable(p.Addr()) && !e.index.vips[p.Addr()] {
+			return p.Addr()
+		}
+	}
+	for _, p := range list {
+		owns := func(o *instance) bool { return o.cfg.Interface.V == l.Name && o.owns(p.Addr()) }
+		if usable(p.Addr()) && slices.ContainsFunc(e.instances, owns) {
+			return p.Addr()
+		}
+	}
+	return netip.Addr{}
 }

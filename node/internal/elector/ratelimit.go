@@ -9,10 +9,9 @@ import (
 	"quorate/vrrp"
 )
 
-// subject is what a report is about. Of subjects that differ only in who sent what they are about,
-// the packets of a minute can have as many as somebody likes to forge.
+// subject is what a report is about. Forged packets can have any number of senders.
 type subject struct {
-	kind  string // of report
+	kind  string
 	where string // interface or instance
 	vrid  uint8
 	note  vrrp.NoteKind
@@ -21,29 +20,29 @@ type subject struct {
 	mac   [6]byte
 }
 
-// forged is the part of a subject that no sender can choose.
-func (s subject) forged() subject {
+// withoutSender returns the part of a subject that no sender can choose.
+func (s subject) withoutSender() subject {
 	s.src, s.mac = netip.Addr{}, [6]byte{}
 	return s
 }
 
 const (
 	reportEvery   = time.Minute // for the same subject
-	reportSenders = 8           // in that time for subjects that differ in their sender
-	reportRows    = 256         // and in all
+	reportSenders = 8           // in that time, for subjects that differ only in their sender
+	reportRows    = 256         // in total
 )
 
-// rateLimit keeps reports from being repeated, and forged packets from filling the log: whoever
-// reports counts by reason as well.
+// rateLimit keeps repeated reports and forged packets from filling the log. Its callers also keep
+// counters.
 type rateLimit struct{ rows []limitedReport }
 
 type limitedReport struct {
 	subject
 	at    time.Duration
-	quiet int // packets since
+	quiet int // suppressed since then
 }
 
-// allows says whether to report something now; more is what to add to it.
+// allows reports whether to log now. more is a suffix for the message.
 func (t *rateLimit) allows(now time.Duration, s subject) (more string, ok bool) {
 	for k := range t.rows {
 		r := &t.rows[k]
@@ -62,14 +61,14 @@ func (t *rateLimit) allows(now time.Duration, s subject) (more string, ok bool) 
 	}
 	n := 0
 	for _, r := range t.rows {
-		if r.forged() == s.forged() && now-r.at < reportEvery {
+		if r.withoutSender() == s.withoutSender() && now-r.at < reportEvery {
 			n++
 		}
 	}
 	if n >= reportSenders {
 		return "", false
 	}
-	if n == reportSenders-1 && s != s.forged() {
+	if n == reportSenders-1 && s != s.withoutSender() {
 		more = " (for the next minute, further senders of such packets are counted but not logged)"
 	}
 	if len(t.rows) >= reportRows {

@@ -15,8 +15,7 @@ import (
 // HeardEvery is how often the driver repeats what it hears.
 const HeardEvery = 10 * time.Second
 
-// HeardRouter is one sender of adverts: a row of the census. Ours says that this director runs that
-// VRID there too.
+// HeardRouter is a sender of adverts. Ours says that this director runs the same VRID on that interface.
 type HeardRouter struct {
 	Interface string        `json:"interface"`
 	VRID      int           `json:"vrid"`
@@ -30,8 +29,8 @@ type HeardRouter struct {
 	VIPs      []string      `json:"vips"`
 	Packets   uint64        `json:"packets"`
 	Ours      bool          `json:"ours"`
-	Rejected  string        `json:"rejected,omitempty"` // why our instance refuses its adverts
-	// Left: it said that it stops, and no other advert has come since. Its VRID is free.
+	Rejected  string        `json:"rejected,omitempty"` // why this director rejects its adverts
+	// Left says that its last advert had priority 0, so its VRID is free.
 	Left    bool          `json:"left,omitempty"`
 	First   time.Time     `json:"first"` // stamped by the driver from FirstAt
 	Last    time.Time     `json:"last"`
@@ -40,16 +39,16 @@ type HeardRouter struct {
 }
 
 const (
-	maxRouters = 1024                   // senders remembered; forged ones push out the longest silent, not memory
-	routerAge  = 5 * time.Minute        // of silence, then a sender is forgotten
-	leftAfter  = 10 * time.Second       // from its last word: a restart takes a few
+	maxRouters = 1024                   // further senders replace the one that has been silent longest
+	routerAge  = 5 * time.Minute        // a sender is forgotten after this much silence
+	leftAfter  = 10 * time.Second       // from priority 0; a restart takes a few seconds
 	claimDelay = 200 * time.Millisecond // from a claim to its answer
-	claimEvery = time.Second            // announcements that answer claims of one address
-	claimRows  = 256                    // addresses whose claims are answered
+	claimEvery = time.Second            // between answers to claims of one VIP
+	claimRows  = 256                    // VIPs whose claims are answered
 )
 
-// filteredAfter is how long an instance must have got nothing: a socket that overflows for a moment
-// is no packet filter.
+// filteredAfter is how long an instance must have received nothing. A socket that overflows briefly is not
+// a firewall.
 const filteredAfter = 5 * time.Second
 
 // sender identifies a row.
@@ -58,7 +57,7 @@ type sender struct {
 	src netip.Addr
 }
 
-// routerTable is who was heard, in the order of their first packet.
+// routerTable lists the senders of adverts, in the order of their first packet.
 type routerTable struct {
 	rows  []*routerRow
 	limit rateLimit
@@ -69,14 +68,14 @@ type routerRow struct {
 	event.Heard
 	packets     uint64
 	first, last time.Duration
-	known       bool // a Heard came: the MAC is known
+	known       bool // a Heard arrived, so the MAC address is known
 	reject      vrrp.RejectReason
-	rejected    string // in words
+	rejected    string // for people
 	rejectedAt  time.Duration
-	missed      int // how many Heard in a row none of whose packets came to the instance
+	missed      int // consecutive Heard events whose packets did not reach the instance
 
-	judged, intrudes bool          // whether it came while a director was owner, see outbids
-	since, spoke     time.Duration // its latest series of refused adverts
+	judged, intrudes bool          // it appeared while a director was master, see suppresses
+	since, spoke     time.Duration // its latest series of rejected adverts
 }
 
 func (c *routerTable) row(now time.Duration, key sender) *routerRow {
@@ -100,7 +99,7 @@ func (c *routerTable) row(now time.Duration, key sender) *routerRow {
 	return r
 }
 
-// left says whether a sender uses its VRID no more.
+// left reports whether a sender no longer uses its VRID.
 func (r *routerRow) left(now time.Duration) bool {
 	return r.known && r.Priority == vrrp.PriorityStop && now-r.last >= leftAfter
 }
@@ -109,7 +108,6 @@ func (c *routerTable) age(now time.Duration) {
 	c.rows = slices.DeleteFunc(c.rows, func(r *routerRow) bool { return now-r.last > routerAge })
 }
 
-// heard takes news of a sender.
 func (e *Elector) heard(ev event.Heard) {
 	key := sender{vridKey{ev.Interface, ev.VRID, ev.Src.Is6()}, ev.Src}
 	r := e.routers.row(e.now, key)
@@ -125,7 +123,7 @@ func (e *Elector) heard(ev event.Heard) {
 			Text: fmt.Sprintf(
 				"duplicate IP address: adverts from %s alternate between MAC addresses %s and %s",
 				ev.Src, MAC(was), MAC(ev.MAC)),
-			Todo: "change the IP address of one of the two hosts" + e.forged(e.index.byVRID[key.vridKey])},
+			Todo: "change the IP address of one of the two hosts" + e.forgeryRemedy(e.index.byVRID[key.vridKey])},
 			evidenceKeep, evidenceRipe)
 		if more, ok := e.routers.limit.allows(e.now, subject{kind: "moved", where: ev.Interface,
 			src: ev.Src}); ok {
@@ -135,14 +133,14 @@ func (e *Elector) heard(ev event.Heard) {
 				ev.Src, ev.VRID, ev.Interface, MAC(ev.MAC), MAC(was), more)})
 		}
 	}
-	e.elsewhere(r)
+	e.otherVRID(r)
 	if i := e.index.byVRID[key.vridKey]; i != nil {
 		if l := e.links[ev.Interface]; l != nil && ev.Src == i.source && ev.MAC != l.MAC {
 			e.recordCondition(event.Condition{Kind: event.EventVRRPDuplicate, Subject: i.cfg.Name, Critical: true,
 				MAC: MAC(ev.MAC),
 				Text: fmt.Sprintf("another host (%s) sends adverts from this director's IP address %s",
 					MAC(ev.MAC), ev.Src),
-				Todo: "change the IP address of one of the two hosts" + e.forged(i)}, evidenceKeep, 0)
+				Todo: "change the IP address of one of the two hosts" + e.forgeryRemedy(i)}, evidenceKeep, 0)
 			if more, ok := e.routers.limit.allows(e.now, subject{kind: "source", where: ev.Interface,
 				src: ev.Src}); ok {
 				e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDuplicate, Warn: true,
@@ -156,10 +154,10 @@ func (e *Elector) heard(ev event.Heard) {
 			if _, ok := e.routers.limit.allows(e.now, subject{kind: "owner", where: ev.Interface,
 				vrid: ev.VRID,
 				src:  ev.Src}); ok {
-				e.masters.changes++ // status compares who hears whom
+				e.masters.changes++ // status compares which director hears which router
 			}
 		}
-		e.unheard(r)
+		e.recordUnreceivable(r)
 		if again {
 			e.filtered(i, r, before)
 		}
@@ -167,22 +165,22 @@ func (e *Elector) heard(ev event.Heard) {
 	}
 }
 
-// forged is what helps if nobody has that address by mistake.
-func (e *Elector) forged(i *instance) string {
+// forgeryRemedy returns the advice for adverts that may be forged.
+func (e *Elector) forgeryRemedy(i *instance) string {
 	if i == nil || i.cfg.AuthHMAC != nil || len(e.peers.Members) == 0 {
 		return ""
 	}
 	return "; if the adverts are forged, push a configuration with cluster { sign_adverts on }"
 }
 
-// filtered notices adverts that the wire brings and the instance does not get: a packet filter of
-// this host, the usual reason why two directors are owner at once. Nothing tells a socket of it.
-// Once may be a moment's congestion.
+// filtered detects adverts that reach the interface but not the instance. The cause is this host's
+// firewall, the most common reason for two masters, and the socket reports no error. A single miss may be
+// congestion.
 func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 	s, l := i.socket(), e.links[r.iface]
-	// the kernel drops what is for an address that has gone
+	// The kernel drops packets for an address that is gone.
 	ours := r.Dst == s.Group || !s.Group.IsValid() && r.Dst == e.source(i)
-	ours = ours && r.Heard.Src != i.source // nor does it take any from an address of this host
+	ours = ours && r.Heard.Src != i.source // and packets from its own addresses
 	if !ours || i.m.State() == vrrp.Fault || s.AH != (r.Auth == vrrp.AuthAH) ||
 		l == nil ||
 		l.notListening[s.Plain()] != "" ||
@@ -190,7 +188,8 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 		r.missed = 0
 		return
 	}
-	// The signature is not looked at here: nobody forges that this director has lost the majority as well.
+	// The monitor does not check signatures. With auth_hmac an advert is therefore believed only while
+	// this director has no majority, which cannot be forged.
 	believed := e.peers.Members.Name(r.Heard.Src) != "" && (i.cfg.AuthHMAC == nil || e.peers.Members[0].Doubtful)
 	if believed && e.now-i.rx.at > i.m.MasterInterval()*3/2 { // else the previous advert arrived
 		dropped := peers.AdvertDropped{Sender: r.Heard.Src, Priority: r.Priority}
@@ -225,9 +224,8 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 
 const filteredHow = "this host's firewall (or rp_filter) drops that router's adverts"
 
-// unheard notes adverts that no instance gets, because they travel another way than those of the
-// virtual router they are for.
-func (e *Elector) unheard(r *routerRow) {
+// recordUnreceivable records adverts that no instance receives, see cannotReceive.
+func (e *Elector) recordUnreceivable(r *routerRow) {
 	var first *instance
 	var reject vrrp.RejectReason
 	var why string
@@ -253,8 +251,8 @@ func (e *Elector) unheard(r *routerRow) {
 	r.reject, r.rejected, r.rejectedAt = reject, why, e.now
 }
 
-// refused notes that an instance refused an advert, and returns what is known of its sender: nil
-// without one. Who it is, with what, may be known by then or a moment later.
+// refused records a rejected advert and returns its sender's row, or nil. The sender's MAC address and
+// VIPs may become known only a moment later.
 func (e *Elector) refused(i *instance, n vrrp.Note) *routerRow {
 	i.rx.refused++
 	if n.Reject == vrrp.RejectStranger {
@@ -262,7 +260,7 @@ func (e *Elector) refused(i *instance, n vrrp.Note) *routerRow {
 	}
 	if ev, is := e.causes.Event.(event.Received); is {
 		if vrid, _, ok := ev.Packet.VRID(); ok && vrid != i.key().vrid {
-			return nil // it was for an id that members are about to leave, or to take
+			return nil // it was for the VRID of another generation
 		}
 	}
 	if !n.Src.IsValid() {
@@ -286,8 +284,7 @@ func (e *Elector) looped(ev event.Looped) {
 	}
 }
 
-// Census lists who was heard in the last minutes before an instant, by interface, family, id and
-// address.
+// Census lists the routers heard in the last minutes, sorted by interface, family, VRID and address.
 func (e *Elector) Census(now time.Duration) []HeardRouter {
 	now = max(now, e.now)
 	e.routers.age(now)
@@ -300,7 +297,7 @@ func (e *Elector) Census(now time.Duration) []HeardRouter {
 			Left:    r.left(now),
 			FirstAt: r.first, LastAt: r.last}
 		if i := e.index.byVRID[r.vridKey]; i != nil && i.rx.from == r.src {
-			h.LastAt = max(r.last, i.rx.at) // the monitor tells every HeardEvery only
+			h.LastAt = max(r.last, i.rx.at) // the monitor reports only every HeardEvery
 		}
 		if r.v6 {
 			h.Family = "ipv6"
@@ -328,7 +325,7 @@ func (e *Elector) Census(now time.Duration) []HeardRouter {
 	return out
 }
 
-// MAC is an Ethernet address in words.
+// MAC formats a MAC address.
 func MAC(m [6]byte) string {
 	return fmt.Sprintf("%02x:%02x:%02x:%02x:%02x:%02x", m[0], m[1], m[2], m[3], m[4], m[5])
 }

@@ -82,7 +82,7 @@ func (i *instance) status(e *Elector) InstanceStatus {
 	}
 	if i.m.State() == vrrp.Master {
 		s.Master = i.source
-	} else if s.Peer = slices.Contains(e.cluster().Peers, s.Master); i.besideOwns(e) {
+	} else if s.Peer = slices.Contains(e.cluster().Peers, s.Master); i.otherHoldsVIPs(e) {
 		s.Beside = e.otherDaemon.name
 	}
 	if i.group != nil {
@@ -109,8 +109,7 @@ func (i *instance) status(e *Elector) InstanceStatus {
 	return s
 }
 
-// State is that of the instance with a VRID on an interface in a family, without all that Status
-// has to gather; "" without one.
+// State returns the name and state of one instance, or "". It is much cheaper than Status.
 func (e *Elector) State(iface string, vrid int, ipv6 bool) (instance string, state vrrp.State) {
 	for _, i := range e.instances {
 		if i.cfg.VRID.V == vrid && i.cfg.Interface.V == iface && i.is6() == ipv6 {
@@ -130,28 +129,28 @@ type InstanceStatus struct {
 	ChangedAt time.Duration `json:"-"`     // instant of the last transition
 	Base      int           `json:"base_priority"`
 	Priority  int           `json:"priority"`                // effective
-	Best      int           `json:"best_priority,omitempty"` // with everything that it tracks in order
-	// what is not, and what that takes: "load exit 1 (-60)"
+	Best      int           `json:"best_priority,omitempty"` // if everything tracked were healthy
+	// what is not, and what that costs: "load exit 1 (-60)"
 	Lowered string          `json:"lowered,omitempty"`
-	Order   *event.VIPOrder `json:"order,omitempty"` // what an operator wants of it now
+	Order   *event.VIPOrder `json:"order,omitempty"` // the override in force
 	Group   string          `json:"group,omitempty"` // its vrrp_sync_group
-	Source  netip.Addr      `json:"source,omitzero"` // from which it sends adverts
-	MAC     string          `json:"mac,omitempty"`   // Ethernet address of the interface
-	// the owner's address as heard, until that says that it leaves; own when MASTER
+	Source  netip.Addr      `json:"source,omitzero"` // of its adverts
+	MAC     string          `json:"mac,omitempty"`   // of the interface
+	// the master's address until it sends priority 0; this director's own as MASTER
 	Master netip.Addr `json:"master"`
 	// in the latest advert of the owner that a BACKUP hears
 	MasterPriority int `json:"master_priority,omitempty"`
-	// that owner is a router which the configuration names as peer
+	// the master is a router named by a "peer" line
 	Peer bool `json:"peer,omitempty"`
-	// Leased: it may own its addresses only with a majority of the directors, see takeover quorum.
+	// Leased says that "takeover quorum" applies.
 	Leased bool `json:"leased,omitempty"`
 	// Timing is how soon this director takes over from a silent host. Older versions report none.
 	Timing config.Timing `json:"timing,omitzero"`
-	// another program of this host that is owner while this one is not
+	// another daemon on this host that is master while this one is not
 	Beside   string     `json:"beside,omitempty"`
 	VIPs     []string   `json:"vips"`
-	Excluded []string   `json:"excluded,omitempty"` // those of VIPs that adverts do not carry
-	Later    []LaterVIP `json:"later,omitempty"`    // those of an owner that it got after the others
+	Excluded []string   `json:"excluded,omitempty"` // the VIPs that adverts do not carry
+	Later    []LaterVIP `json:"later,omitempty"`    // the VIPs that were added after the takeover
 	Reason   string     `json:"reason"`
 	Detail   string     `json:"detail"`
 	Cause    uint64     `json:"cause,omitempty"` // of the last transition, see Entry
@@ -170,14 +169,14 @@ type InstanceStatus struct {
 	Transitions     []Transitions     `json:"transitions,omitempty"`
 }
 
-// Transitions is how often an instance got into a state for a reason.
+// Transitions counts how often an instance entered a state for a reason.
 type Transitions struct {
 	To     string `json:"to"`
 	Reason string `json:"reason"`
 	Count  uint64 `json:"count"`
 }
 
-// LaterVIP is an address that an owner got after it had become one.
+// LaterVIP is a VIP that was added to an instance that was already master.
 type LaterVIP struct {
 	VIP     string        `json:"vip"`
 	Since   time.Time     `json:"since"` // stamped by the driver from SinceAt

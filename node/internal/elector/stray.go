@@ -15,12 +15,11 @@ import (
 	"quorate/vrrp"
 )
 
-// strayAfter is how long a virtual address may be on a host that does not own it: one that is being
-// removed is still there for a moment.
+// strayAfter is how long a VIP may be on a host that is not its master, since removal takes a moment.
 const strayAfter = 3 * time.Second
 
-// stray is such an address. The host answers for it, so that clients may come here: somebody added
-// it by hand, or another program did.
+// stray is a VIP that an operator or another program added to a backup. The host answers for it and takes
+// client traffic.
 type stray struct {
 	prefix netip.Prefix
 	link   *link
@@ -29,14 +28,14 @@ type stray struct {
 
 func (s stray) String() string { return s.prefix.Addr().String() + " on " + s.link.Name }
 
-// strays lists those of an instance, whose owner this host is not.
+// strays lists the stray VIPs of an instance.
 func (i *instance) strays(e *Elector) (list []stray) {
-	if !i.started || i.m.State() == vrrp.Master || i.besideOwner(e) {
+	if !i.started || i.m.State() == vrrp.Master || i.otherIsMaster(e) {
 		return nil
 	}
 	for _, v := range i.all {
 		a := v.Prefix.Addr()
-		for k, dev := range []string{i.dev(v), i.cfg.Interface.V} { // a virtual interface lies above the other
+		for k, dev := range []string{i.dev(v), i.cfg.Interface.V} { // a virtual interface, and its parent
 			l := e.links[dev]
 			if l == nil || i.owns(a) || k > 0 && dev == i.dev(v) {
 				continue
@@ -58,8 +57,8 @@ func (i *instance) strays(e *Elector) (list []stray) {
 	return list
 }
 
-// strayed tells of those that stay.
-func (i *instance) strayed(e *Elector, now time.Duration) (c event.Condition, is bool) {
+// strayCondition reports the stray VIPs that have lasted.
+func (i *instance) strayCondition(e *Elector, now time.Duration) (c event.Condition, is bool) {
 	c = event.Condition{Kind: event.EventVRRPStray, Subject: i.cfg.Name, Critical: true}
 	var what, todo []string
 	for _, s := range i.strays(e) {
@@ -79,8 +78,7 @@ func (i *instance) strayed(e *Elector, now time.Duration) (c event.Condition, is
 	return c, true
 }
 
-// present says whether any of its addresses is on the host. With thousands of them that is asked
-// often.
+// present reports whether any of the instance's VIPs is on the host. It must be cheap, even for thousands.
 func (i *instance) present(e *Elector) bool {
 	base := e.links[i.cfg.Interface.V]
 	return slices.ContainsFunc(i.all, func(v config.Address) bool {
@@ -99,7 +97,7 @@ func (i *instance) present(e *Elector) bool {
 	})
 }
 
-// findStrays comes with news of an interface.
+// findStrays runs when an interface changes.
 func (e *Elector) findStrays() {
 	for _, i := range e.instances {
 		if i.host.sweepAt == never && i.m.State() == vrrp.Backup && i.present(e) {
@@ -109,8 +107,7 @@ func (e *Elector) findStrays() {
 	}
 }
 
-// sweep removes strays if another owner is heard. From another program of this host that takes part
-// in VRRP nothing is taken.
+// sweep removes stray VIPs if another master is heard and no other VRRP daemon runs on this host.
 func (i *instance) sweep(e *Elector) {
 	if i.host.sweepAt > e.now {
 		return
@@ -120,7 +117,7 @@ func (i *instance) sweep(e *Elector) {
 	if len(list) == 0 {
 		return
 	}
-	i.host.sweepAt = e.now + strayAfter // if one comes again, or is too young
+	i.host.sweepAt = e.now + strayAfter // in case one returns, or is too recent
 	if i.m.State() != vrrp.Backup || !i.owner().IsValid() || e.otherDaemon.name != "" {
 		return
 	}

@@ -9,30 +9,28 @@ import (
 	"quorate/vrrp"
 )
 
-// handover is lvs_sync_daemon: the kernels of a group hand over connections by multicast.
-type handover struct {
-	cfg  *config.SyncDaemon // nil: none
-	of   *instance          // whose state decides on the role; nil: both run
-	runs []ipvs.SyncDaemon  // as last said
+// syncDaemons is the state of lvs_sync_daemon, the kernel's connection sync by multicast.
+type syncDaemons struct {
+	cfg  *config.SyncDaemon // nil if there is none
+	of   *instance          // whose state decides the role; with nil both roles run
+	runs []ipvs.SyncDaemon  // the last SyncDaemons
 }
 
-// configureHandover takes lvs_sync_daemon of a new configuration. Without services there is nothing
-// to hand over.
-func (e *Elector) configureHandover(c *config.Config) {
-	e.handover.cfg, e.handover.of = nil, nil
+// configureSyncDaemons applies lvs_sync_daemon, which needs at least one virtual server.
+func (e *Elector) configureSyncDaemons(c *config.Config) {
+	e.syncDaemons.cfg, e.syncDaemons.of = nil, nil
 	if d := c.SyncDaemon(); d != nil && len(c.VirtualServers) > 0 {
-		e.handover.cfg = d
+		e.syncDaemons.cfg = d
 		if at := slices.IndexFunc(e.instances,
 			func(i *instance) bool { return i.cfg.Name == d.Inst }); at >= 0 {
-			e.handover.of = e.instances[at]
+			e.syncDaemons.of = e.instances[at]
 		}
 	}
 }
 
-// handOver brings the sync daemons in line with the state of the instance: the owner of the address
-// sends, all others receive.
-func (e *Elector) handOver() {
-	h := &e.handover
+// updateSyncDaemons makes the master of the instance send, and all other directors receive.
+func (e *Elector) updateSyncDaemons() {
+	h := &e.syncDaemons
 	if h.cfg == nil && h.runs == nil {
 		return
 	}
@@ -47,7 +45,7 @@ func (e *Elector) handOver() {
 			}
 			switch h.of.m.State() {
 			case vrrp.Init:
-				return // a worker before this one may have left the right one running
+				return // a previous worker may have left the right one running
 			case vrrp.Master:
 				roles = roles[:1]
 			default:

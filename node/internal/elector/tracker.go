@@ -11,16 +11,15 @@ import (
 	"quorate/vrrp"
 )
 
-// tracker is a vrrp_script, track_file, vrrp_track_process or bfd_instance that somebody tracks:
-// what counts its results, and of a script when it runs.
+// tracker is a vrrp_script, track_file, vrrp_track_process, track_service or bfd_instance that is in use.
 type tracker struct {
 	*vrrp.Tracker
-	weight  int // of a line that has none of its own
+	weight  int // for track lines without their own
 	reverse bool
-	same    any // equal after a change of configuration: the verdict is kept (keepalived reload)
+	same    any // if equal after a reload, the verdict is kept, as in keepalived
 
 	judged  bool           // a result has decided the verdict, or confirmed that of init_fail
-	script  *config.Script // nil: something else
+	script  *config.Script // nil for other kinds
 	running bool
 	due     time.Duration // next start
 	since   time.Duration // of the verdict
@@ -36,7 +35,7 @@ type TrackerStatus struct {
 	Value  int    `json:"-"`              // of a file: its number; of a process: how many run
 }
 
-// Trackers lists all that instances track, in file order, interfaces excepted.
+// Trackers lists everything that instances track except interfaces, in file order.
 func (e *Elector) Trackers() []TrackerStatus {
 	out := make([]TrackerStatus, 0, len(e.trackers))
 	for _, t := range e.trackers {
@@ -46,13 +45,13 @@ func (e *Elector) Trackers() []TrackerStatus {
 	return out
 }
 
-// named is what a configuration has by the name that track_script and the like use.
+// named identifies a tracker.
 type named struct {
 	kind vrrp.TrackKind
 	name string
 }
 
-// configureTrackers keeps what an unchanged tracker knows. Those that nobody tracks are left out.
+// configureTrackers keeps the state of unchanged trackers, and leaves out unused ones.
 func (e *Elector) configureTrackers(c *config.Config) {
 	used := map[named]bool{}
 	use := func(kind vrrp.TrackKind, list []config.Track) {
@@ -123,7 +122,7 @@ func (e *Elector) configureTrackers(c *config.Config) {
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackService, Name: name}, &tracker{weight: config.ServiceWeight})
 	}
 	watch.BFDs = c.BFDs
-	for _, b := range c.BFDs { // also those that only checks go by, or nobody: a neighbour that is dead is news
+	for _, b := range c.BFDs { // even if no instance tracks it, a dead neighbour is reported
 		used[named{vrrp.TrackBFD, b.Name}] = true
 		add(vrrp.TrackerConfig{Kind: vrrp.TrackBFD, Name: b.Name},
 			&tracker{weight: b.Weight.V, reverse: b.Reverse, same: b.Neighbor.V})
@@ -144,7 +143,7 @@ func (e *Elector) tracker(kind vrrp.TrackKind, name string) *tracker {
 	return nil
 }
 
-// deadline is when the next run or the end of a delay is due.
+// deadline returns when the next run or the end of a delay is due.
 func (t *tracker) deadline() (time.Duration, bool) {
 	if t.script != nil {
 		return t.due, !t.running
@@ -176,7 +175,7 @@ func (t *tracker) tick(e *Elector) {
 	e.emit(event.RunScript{Script: t.script.Name, Command: t.script.Command, Timeout: timeout})
 }
 
-// tracked takes news of a script, file or process.
+// tracked applies a result to a tracker.
 func (e *Elector) tracked(kind vrrp.TrackKind, name string, take func(*tracker) bool) {
 	if t := e.tracker(kind, name); t != nil && take(t) {
 		e.causes.First, t.judged = !t.judged, true
@@ -195,14 +194,14 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 	})
 }
 
-// changed reports a new verdict and lets it count.
+// changed reports and applies a new verdict.
 func (t *tracker) changed(e *Elector) {
 	c := t.Config()
 	t.since = e.now
 	en := event.Entry{Instance: c.Name, Detail: t.Detail(), To: t.Health().String(),
 		Warn: t.Health() == vrrp.HealthBad}
 	switch {
-	case c.Kind == vrrp.TrackFile: // whether a number is good or bad is up to the weight
+	case c.Kind == vrrp.TrackFile: // the weight decides whether a number is good or bad
 		en.Event, en.To, en.Warn = event.EventFileValue, "", false
 	case t.Health() == vrrp.HealthDisabled:
 		en.Event, en.Warn = event.EventScriptDisabled, true
@@ -215,8 +214,7 @@ func (t *tracker) changed(e *Elector) {
 	e.evaluate()
 }
 
-// badTrackers tells of scripts that are tracked by the file and not by this director, and of BFD
-// sessions that are down.
+// badTrackers returns the conditions for scripts that cannot be started and BFD sessions that are down.
 func (e *Elector) badTrackers() (out []event.Condition) {
 	for _, t := range e.trackers {
 		if c := t.Config(); c.Kind == vrrp.TrackBFD && t.Health() == vrrp.HealthBad {
@@ -236,23 +234,23 @@ func (e *Elector) badTrackers() (out []event.Condition) {
 	return out
 }
 
-// line is one line of a track block of an instance or its group.
+// line translates one line of a track block.
 func (t *tracker) line(l config.Track) vrrp.Tracked {
 	w := t.weight
 	if l.Weight.Set {
 		w = l.Weight.V
 	}
-	// A line's word replaces the tracker's (keepalived 2.2.7, measured).
+	// reverse on the line overrides that of the tracker (keepalived 2.2.7, measured).
 	return vrrp.Tracked{Tracker: t.Tracker, Weight: w, Reverse: l.Reverse || t.reverse && !l.NoReverse}
 }
 
-// tracks are the lines that count for an instance: in a group also the group's, and of those with a
-// weight only what vrrp.InGroup leaves.
+// tracks returns the lines that count for an instance, including those of its sync group. In a group,
+// vrrp.InGroup decides which weighted lines remain.
 func (i *instance) tracks(e *Elector) []vrrp.Tracked {
 	var lines []vrrp.Tracked
 	add := func(kind vrrp.TrackKind, list []config.Track) {
 		for _, l := range list {
-			if t := e.tracker(kind, l.Name); t != nil { // else the configuration reader has refused it
+			if t := e.tracker(kind, l.Name); t != nil { // the parser rejects unknown names
 				lines = append(lines, t.line(l))
 			}
 		}
@@ -282,7 +280,7 @@ func (i *instance) tracks(e *Elector) []vrrp.Tracked {
 	links(slices.DeleteFunc(slices.Clone(g.TrackIfaces),
 		func(t config.Track) bool { return t.Name == i.cfg.Interface.V }))
 	if !g.TrackingWeights.V {
-		lines, _ = vrrp.InGroup(lines) // the configuration reader says what that changes
+		lines, _ = vrrp.InGroup(lines) // the parser warns about the dropped lines
 	}
 	return lines
 }

@@ -13,9 +13,9 @@ import (
 
 // vmacNames are the virtual interfaces of one instance.
 type vmacNames struct {
-	own string // of use_vmac, empty: none
-	// on has those of addresses with use_vmac, or all with use_vmac_addr: by the interface they are
-	// made on, with a 6 in front for IPv6.
+	own string // of use_vmac; empty without it
+	// on maps a parent interface, prefixed with 6 for IPv6, to the virtual interface of addresses with
+	// use_vmac or use_vmac_addr.
 	on map[string]string
 }
 
@@ -31,8 +31,8 @@ func (n vmacNames) equal(m vmacNames) bool {
 	return true
 }
 
-// dev is the interface of an address. Those of the other family and those with a dev of their own
-// stay where they would be without use_vmac (keepalived 2.2.7, measured).
+// dev returns the interface of an address. Addresses of the other family, or with their own dev, ignore
+// use_vmac (keepalived 2.2.7, measured).
 func (n vmacNames) dev(c *config.Instance, a config.Address) string {
 	base := c.Interface.V
 	dev := base
@@ -48,7 +48,7 @@ func (n vmacNames) dev(c *config.Instance, a config.Address) string {
 	return dev
 }
 
-// ownVMAC says whether an address has a virtual interface besides that of its instance.
+// ownVMAC reports whether an address has a virtual interface other than its instance's.
 func ownVMAC(c *config.Instance, a config.Address) bool {
 	return a.UseVMAC || c.VMACAddr.V && a.Dev != "" && a.Dev != c.Interface.V
 }
@@ -60,7 +60,7 @@ func onKey(dev string, a config.Address) string {
 	return dev
 }
 
-// VirtualInterfaces are those that a configuration asks for.
+// VirtualInterfaces returns the virtual interfaces that a configuration needs.
 func VirtualInterfaces(c *config.Config) []event.VMAC {
 	_, list := nameVMACs(c)
 	return list
@@ -127,8 +127,8 @@ func nameVMACs(c *config.Config) (names map[*config.Instance]vmacNames, list []e
 	return names, list
 }
 
-// virtualMAC is the address RFC 9568 7.3 gives the owner, or the one that is configured: with five
-// octets the VRID is the sixth (keepalived 2.2.7, measured).
+// virtualMAC returns the MAC address of RFC 9568 7.3, or the configured one. If that has five octets, the
+// VRID is the sixth (keepalived 2.2.7, measured).
 func virtualMAC(c *config.Instance, six bool) [6]byte {
 	mac := [6]byte{0, 0, 0x5e, 0, 1, uint8(c.VRID.V)}
 	if six {
@@ -138,13 +138,13 @@ func virtualMAC(c *config.Instance, six bool) [6]byte {
 		return mac
 	}
 	for k, s := range strings.SplitN(c.UseVMAC.MAC, ":", 6) {
-		b, _ := strconv.ParseUint(s, 16, 8) // the reader has looked at it
+		b, _ := strconv.ParseUint(s, 16, 8) // validated by the parser
 		mac[k] = byte(b)
 	}
 	return mac
 }
 
-// transmitMAC is the Ethernet address of adverts; zero: that of the interface.
+// transmitMAC returns the source MAC address of adverts; zero means that of the interface.
 func (i *instance) transmitMAC() [6]byte {
 	if i.names.own == "" || i.cfg.VMACXmitBase.V || i.cfg.UseVMAC.IPVLAN != "" {
 		return [6]byte{}
@@ -152,7 +152,7 @@ func (i *instance) transmitMAC() [6]byte {
 	return i.virtualMAC()
 }
 
-// configureVMACs tells the driver what has changed.
+// configureVMACs tells the driver if the virtual interfaces have changed.
 func (e *Elector) configureVMACs(list []event.VMAC) {
 	if !slices.Equal(list, e.host.vmacs) {
 		e.host.vmacs = list
@@ -160,7 +160,7 @@ func (e *Elector) configureVMACs(list []event.VMAC) {
 	}
 }
 
-// parent is the interface on whose segment a virtual interface is; every other one is its own.
+// parent returns the parent of a virtual interface, and any other interface itself.
 func (e *Elector) parent(dev string) string {
 	for _, v := range e.host.vmacs {
 		if v.Name == dev {

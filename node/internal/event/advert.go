@@ -7,15 +7,15 @@ import (
 	"quorate/vrrp"
 )
 
-// Former is a configuration that this director ran before the first Configure, and another member
-// may still run. Those that come later the machine remembers by itself.
+// Former is a generation that this director ran before the first Configure, and that another member may
+// still run.
 type Former struct {
 	Generation int64
 	Config     *config.Config
 }
 
-// Mute tells that none of the adverts of a virtual router that were to be sent at once has left
-// this host, and why: each time, and again with an empty Why when one has.
+// Mute reports each time that none of a virtual router's adverts could be sent. An empty Why reports that
+// one was sent again.
 type Mute struct {
 	Interface string
 	VRID      uint8
@@ -23,13 +23,12 @@ type Mute struct {
 	Why       string
 }
 
-// Stage announces a configuration that the cluster is about to activate. Adverts with its address
-// lists are accepted from now on: some members will switch before this one does. Without a Config
-// that ends.
+// Stage announces a generation that the cluster is about to activate. Its adverts are accepted from now
+// on, because some members switch first. A nil Config ends that.
 type Stage struct{ Config *config.Config }
 
-// NotListening says that a socket which Listen wanted cannot be opened, and why; empty: it is open
-// now. Tap does not matter.
+// NotListening reports why a socket of Listen cannot be opened, or with an empty Why that it is open. Tap
+// is ignored.
 type NotListening struct {
 	Interface string
 	Socket    Socket
@@ -42,20 +41,20 @@ type Received struct {
 	Packet    vrrp.Packet
 }
 
-// Listen says which VRRP sockets an interface is to have from now on; with Close, none.
+// Listen sets the VRRP sockets of an interface. Close removes all.
 type Listen struct {
 	Interface string
 	Close     bool
 	Sockets   []Socket
 }
 
-// Socket is one kind of VRRP packets to hear and to send.
+// Socket is one kind of VRRP packets to send and receive.
 type Socket struct {
 	IPv6  bool
 	AH    bool       // protocol 51 rather than 112
-	Group netip.Addr // the multicast group that is joined; not valid: unicast
-	// Tap is for interfaces with virtual ones on them: adverts from one of their Ethernet addresses
-	// are to be heard too, which the kernel takes for what the virtual interface itself has sent.
+	Group netip.Addr // the multicast group to join; invalid for unicast
+	// Tap also receives adverts from the MAC addresses of virtual interfaces on this one, which the kernel
+	// would drop as looped back.
 	Tap bool
 }
 
@@ -82,7 +81,7 @@ func (s Socket) String() string {
 	return text
 }
 
-// SocketOf is the socket that sends a packet; it may have Tap as well.
+// SocketOf returns the socket that sends a packet, without Tap.
 func SocketOf(p vrrp.Packet) Socket {
 	s := Socket{IPv6: p.Dst.Is6(), AH: p.Proto == vrrp.ProtocolAH}
 	if p.Dst.IsMulticast() {
@@ -96,7 +95,7 @@ func SocketOf(p vrrp.Packet) Socket {
 type SendAdvert struct {
 	Interface string
 	Packet    vrrp.Packet
-	MAC       [6]byte // the source in the Ethernet header, a virtual one; zero: that of the interface
+	MAC       [6]byte // the virtual source MAC address; zero means that of the interface
 }
 
 func (Former) event()       {}

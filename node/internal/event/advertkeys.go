@@ -7,33 +7,31 @@ import (
 	"time"
 )
 
-// WallClock tells what the wall clock of the host shows at this instant, as time since 1970: before
-// the first Configure, and when the clock was set or has drifted by a millisecond. Signed adverts
-// (auth_hmac) carry it.
+// WallClock reports the time since 1970, which signed adverts carry. It comes before the first Configure,
+// and whenever the clock was set or has drifted by a millisecond.
 type WallClock struct{ Unix time.Duration }
 
-// AdvertKeys are what the directors of a cluster derive the keys from with which they sign adverts
-// (sign_adverts), as the store has them. They replace those from before.
+// AdvertKeys are the cluster's secrets for sign_adverts, as kept in the store.
 //
-// A key is replaced in three steps: all get the next one, then all sign with it, then the former
-// one goes. Each is taken when every director has the one before, so that whatever one of them
-// sends, the others can check. When somebody has left, who could go on to sign, nobody is waited for
-// longer than keyPatience: who was away hears from the owner in the former key until it has the new
-// one, and is not obeyed.
+// A key is replaced in three steps: all directors get the next one, all sign with it, and the old one is
+// dropped. Each step waits until every director has taken the previous one, so all adverts can be
+// verified. If a member that knows the key has left, a step waits at most KeyPatience. A director that
+// missed it receives the master's adverts under the Former key until it has the new one, and its own
+// adverts are rejected.
 type AdvertKeys struct {
 	Number int64       `json:"number"` // counts the steps
 	Active uint8       `json:"active"` // id of the key that signs
 	Keys   []AdvertKey `json:"keys"`   // one or two, the newest last
-	// For are the ids of those who belonged to the cluster when the newest was made.
+	// For lists the members at the time the newest key was made.
 	For []uint64 `json:"for"`
-	// At is when this step was taken. Gone: somebody has left who knows the one key of two.
+	// At is when this step was taken. Gone says that a former member knows the older of the two keys.
 	At   time.Time `json:"at,omitzero"`
 	Gone bool      `json:"gone,omitempty"`
-	// Former is the key of those who were away when one was replaced in a hurry.
+	// Former is the key of the directors that missed a forced replacement.
 	Former *AdvertKey `json:"former,omitempty"`
 }
 
-// AdvertKey is one of them.
+// AdvertKey is one signing key.
 type AdvertKey struct {
 	ID     uint8     `json:"id"`
 	Secret []byte    `json:"secret"` // AdvertSecret octets
@@ -43,7 +41,7 @@ type AdvertKey struct {
 const (
 	AdvertSecret  = 32 // octets of a key for adverts
 	advertKeyLife = 24 * time.Hour
-	// KeyPatience is for how long a director that does not answer is waited for when somebody has left.
+	// KeyPatience is how long a step waits for a director after a member has left.
 	KeyPatience = 5 * time.Second
 )
 
@@ -53,17 +51,17 @@ func (k AdvertKey) Format(s fmt.State, _ rune) { fmt.Fprintf(s, "key %d", k.ID) 
 // KeyHolder is a member of the cluster.
 type KeyHolder struct {
 	ID      uint64
-	Witness bool  // it sends and hears no adverts
-	Step    int64 // AdvertKeys.Number that it has
+	Witness bool  // it neither sends nor receives adverts
+	Step    int64 // the AdvertKeys.Number that it has
 }
 
-// KnownTo says whether somebody has a key who is no member any more.
+// KnownTo reports whether a former member knows a key.
 func (k AdvertKeys) KnownTo(member func(id uint64) bool) bool {
 	return k.Gone || slices.ContainsFunc(k.For, func(id uint64) bool { return !member(id) })
 }
 
-// Next is the step that follows. A key lives for a day, and ends when somebody has joined or left.
-// With ok false it is not time yet.
+// Next returns the next step, or false if none is due. A key is replaced after a day, and when a member
+// joins or leaves.
 func (k AdvertKeys) Next(now time.Time, all []KeyHolder,
 	secret [AdvertSecret]byte) (next AdvertKeys, ok bool) {
 	next = k
@@ -109,7 +107,7 @@ func (k AdvertKeys) Next(now time.Time, all []KeyHolder,
 
 func (k AdvertKeys) Newest() AdvertKey { return k.Keys[len(k.Keys)-1] }
 
-// Check says what is wrong with them.
+// Check validates the keys.
 func (k AdvertKeys) Check() error {
 	if len(k.Keys) < 1 || len(k.Keys) > 2 || k.Number < 1 {
 		return fmt.Errorf("invalid advert key set: %d keys (expected 1 or 2), rotation step %d (expected 1 "+

@@ -5,10 +5,8 @@ import (
 	"time"
 )
 
-// Causes numbers the events of a machine, so that whatever followed from one can be told to be one
-// story: all entries of one Step have the same Cause, and Trigger says which event that was. A
-// number is never used twice on a host: it is the event's instant in milliseconds, or one more than
-// the last.
+// Causes numbers the events of a machine, so that all entries of one Step share a Cause and a Trigger. A
+// number is the event's instant in milliseconds, or one more than the last, so it is unique on a host.
 type Causes struct {
 	Last    uint64
 	Event   Event
@@ -18,7 +16,7 @@ type Causes struct {
 	ran     int64 // its generation
 }
 
-// Begin comes before whatever follows from an event.
+// Begin starts the handling of an event.
 func (c *Causes) Begin(now time.Duration, ev Event) {
 	c.Last = max(c.Last+1, uint64(now/time.Millisecond))
 	c.Event, c.First = ev, false
@@ -26,24 +24,23 @@ func (c *Causes) Begin(now time.Duration, ev Event) {
 	case Received:
 		c.adverts++
 	case Configure:
-		// the cluster worker names it after each start
+		// The cluster worker repeats the running generation after each start.
 		c.First = !c.begun || ev.Generation > 0 && ev.Generation == c.ran
 		c.begun, c.ran = true, ev.Generation
 	}
 }
 
-// Timer says that what follows comes of the time that has passed and not of the event.
+// Timer attributes what follows to a timer instead of the event.
 func (c *Causes) Timer(now time.Duration) {
 	if _, is := c.Event.(Tick); !is {
 		c.Begin(now, Tick{})
 	}
 }
 
-// Mark writes into an entry what led to it.
+// Mark writes the cause into an entry.
 func (c *Causes) Mark(e *Entry) { e.Cause, e.Trigger, e.First = c.Last, c.Trigger(), c.First }
 
-// Trigger describes the event. It is put into words only when an entry needs them, for most packets
-// cause none.
+// Trigger describes the event. It is formatted only on demand, because most packets cause no entry.
 func (c *Causes) Trigger() string {
 	switch ev := c.Event.(type) {
 	case Tick:

@@ -8,25 +8,25 @@ import (
 	"time"
 )
 
-// Condition is something wrong that lasts. The journal says when it began and when it was over;
-// status shows it in between.
+// Condition is a problem that lasts. The journal records its start and end, and status shows it in
+// between.
 type Condition struct {
 	Kind     EventKind `json:"kind"`               // as Entry.Event
 	Subject  string    `json:"subject,omitempty"`  // instance, service, interface; empty: the director
 	Text     string    `json:"text"`               // what is wrong, without the subject's name
 	Todo     string    `json:"todo,omitempty"`     // the next command
-	Critical bool      `json:"critical,omitempty"` // clients may reach nobody, or somebody else
+	Critical bool      `json:"critical,omitempty"` // clients may reach no host, or the wrong one
 	Remark   bool      `json:"remark,omitempty"`   // no client and no failover is affected
-	Peer     string    `json:"peer,omitempty"`     // address of the other host that has to do with it
-	// Ethernet address of that host; of vrrp.stray this director's own
+	Peer     string    `json:"peer,omitempty"`     // the address of the other host involved
+	// MAC is that host's MAC address, or for vrrp.stray this director's own.
 	MAC     string        `json:"mac,omitempty"`
 	Addr    netip.Addr    `json:"addr,omitzero"`  // the address that vrrp.claimed is about
 	Since   time.Time     `json:"since,omitzero"` // stamped by the driver from SinceAt
 	SinceAt time.Duration `json:"-"`
-	// when it was seen last, if it is known from what arrives; stamped from LastAt
+	// Last is when an observed condition was last confirmed, stamped from LastAt.
 	Last     time.Time     `json:"last,omitzero"`
 	LastAt   time.Duration `json:"-"`
-	Reported bool          `json:"-"` // the machine reported its beginning; else the driver does
+	Reported bool          `json:"-"` // the machine has logged its start; otherwise the driver does
 }
 
 // Key tells conditions apart.
@@ -38,7 +38,7 @@ const (
 	RepairsSpan = 5 * time.Minute
 )
 
-// Abridge names a few of many.
+// Abridge joins the first few names and counts the rest.
 func Abridge(names []string) string {
 	const most = 4
 	if len(names) <= most {
@@ -47,21 +47,19 @@ func Abridge(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
-// PolicyLacks stands before the line of the script policy that would let a program run, in the
-// detail of a result.
+// PolicyLacks precedes, in a result's detail, the policy line that would allow a program.
 const PolicyLacks = "; missing policy line: "
 
-// PolicyBroken stands behind the name of a script policy that says nothing.
+// PolicyBroken follows the name of a script policy that cannot be used.
 const PolicyBroken = " cannot be used, so nothing is allowed: "
 
-// StartRemedy is what helps where a program cannot be started, and why says so.
+// StartRemedy returns the remedy for a program that cannot be started for the given reason.
 func StartRemedy(why string) string {
 	return cmp.Or(PolicyLine(why), "install it") +
 		"; it then takes effect automatically. Alternatively, remove it from the configuration"
 }
 
-// PolicyLine is the remedy where the script policy refuses a program; empty: something else is
-// wrong.
+// PolicyLine returns the remedy if the script policy refused the program, and otherwise "".
 func PolicyLine(why string) string {
 	if _, line, ok := strings.Cut(why, PolicyLacks); ok {
 		return "to allow the program, root must add this line to the policy file: " + line

@@ -7,9 +7,8 @@ import (
 	"quorate/vrrp"
 )
 
-// Heard tells of VRRP adverts that arrived on an interface, as the wire has them, for this or any
-// other virtual router. The driver sends it when something about a sender is new, and every
-// HeardEvery while it goes on.
+// Heard reports adverts of any virtual router that the monitor saw on an interface. The driver sends it
+// when a sender is new or has changed, and then every HeardEvery.
 type Heard struct {
 	Interface string
 	MAC       [6]byte
@@ -27,8 +26,8 @@ type Heard struct {
 // RefreshHeard asks for a Heard with the next advert on an interface, without waiting for HeardEvery.
 type RefreshHeard struct{ Interface string }
 
-// Claimed tells that another host says it has a virtual address of ours: an ARP packet or an
-// unsolicited neighbour advertisement with that address as its sender's.
+// Claimed reports an ARP packet or unsolicited neighbour advertisement in which another host claims one of
+// this director's VIPs.
 type Claimed struct {
 	Interface string
 	Addr      netip.Addr
@@ -36,33 +35,29 @@ type Claimed struct {
 	What      string // "ARP request", "ARP reply", "neighbour advertisement"
 }
 
-// Looped tells that a frame with our own Ethernet address came in from outside.
+// Looped reports an incoming frame with this host's own MAC address.
 type Looped struct {
 	Interface string
 	MAC       [6]byte
 }
 
-// A stranger that takes part with our id and wants our addresses is a VRRP router like any other: a
-// better advert makes a backup of it, which gives the addresses up. It gets one with the priority
-// of an address owner (RFC 9568 5.2.4) after each advert of ours, as a frame for its Ethernet
-// address alone, since directors go by the priorities that they have.
-
-// Outbid sends an advert to one host.
+// Outbid sends an advert to one host. It keeps a foreign router that wants this cluster's VIPs in BACKUP:
+// after each regular advert, the router gets one with priority 255 (RFC 9568 5.2.4). The frame goes to its
+// MAC address alone, so the directors still see the real priorities.
 type Outbid struct {
 	Interface string
 	MAC       [6]byte
 	Packet    vrrp.Packet
 }
 
-// OwnHostAdvert tells of an advert that left this host and was sent by another program: that
-// program is owner here as well, or says with priority 0 that it leaves.
+// OwnHostAdvert reports an advert that another daemon on this host has sent.
 type OwnHostAdvert struct {
 	Interface string
 	VRID      uint8
 	IPv6      bool
 	Priority  uint8
 	Interval  time.Duration
-	VIPs      []netip.Addr // nil: not known
+	VIPs      []netip.Addr // nil if unknown
 }
 
 func (RefreshHeard) action() {}

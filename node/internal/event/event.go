@@ -14,7 +14,7 @@ type Event interface{ event() }
 type Configure struct {
 	Config     *config.Config
 	Generation int64 // 0 when standalone
-	// no configuration can be had yet: what a worker before this one left in the kernel stays
+	// no configuration is available yet, so what a previous worker left in the kernel stays
 	None bool
 }
 
@@ -35,11 +35,9 @@ type Tick struct{}
 // Action is an output of Ready, to be carried out in order.
 type Action interface{ action() }
 
-// Shared names the other programs on this host that take part in VRRP; empty: there is none. A
-// keepalived keeps serving while its successor starts beside it, and again on the way back. Neither
-// hears the other, for a router does not want its own adverts back (IP_MULTICAST_LOOP is off). What
-// the other one holds is not to be taken from it. To Services it names those that balance, and
-// comes before Shutdown.
+// Shared names the other daemons on this host that run VRRP, or is empty. During a migration keepalived
+// runs beside this daemon. Neither receives the other's adverts (IP_MULTICAST_LOOP is off), and its VIPs
+// must be left in place. For Services it names the daemons that balance, and comes before Shutdown.
 type Shared struct{ With string }
 
 // Floating lists the addresses that move between directors.

@@ -12,8 +12,8 @@ type Can struct {
 	Fence bool // implements ArmFence, Heartbeat and Fence
 	// Deprecated: VIPs have no lifetime, so Renew has no effect.
 	Renew bool
-	Ask   bool // implements AskWitnesses and RefreshHeard
-	Watch bool // runs a Lookout
+	Ask   bool // implements PeerQuery and RefreshHeard
+	Watch bool // runs a liveness prober
 	Seek  bool // implements AskSegment
 	// Deprecated: no decision depends on the scheduling class, so Prompt has no effect.
 	Prompt bool
@@ -34,17 +34,15 @@ type Heartbeat struct{}
 // Unfenced reports that the kernel has no fence, or has one again.
 type Unfenced struct{ Yes bool }
 
-// With "takeover quorum" a director holds the addresses of an instance only under a lease, which
-// the store gives to one director at a time. The Elector says which instances want theirs; who
-// speaks with the store (package holder) says which have it, and until when. The fence ends with
-// the lease, whatever becomes of this process.
+// With "takeover quorum" a director holds an instance's VIPs only under a lease, which the store grants to
+// one director at a time. The Elector says which instances want a lease, and package holder answers which
+// have one and until when.
 
-// WantLeases names all instances that are owner, or would be if they had a lease. One that is not
-// named any more has let go of its addresses: others may have its lease. It is to be said again
-// each second.
+// WantLeases names all instances that are master, or would be with a lease. An instance that is no longer
+// named has released its VIPs. The driver repeats it every second.
 type WantLeases struct{ holder.Want }
 
-// Leases answers it, each time that something has changed or was renewed.
+// Leases answers WantLeases whenever a lease has changed or was renewed.
 type Leases struct{ holder.Holding }
 
 // Fence is the timed fence of "takeover quorum": the kernel stops answering for a VIP at a deadline,

@@ -10,24 +10,21 @@ import (
 	"quorate/node/netstate"
 )
 
-// Refuse says for which addresses packets are to be dropped from now on, and from which: no_accept.
-// The list, which is sorted, replaces the one before. Refusing begins before an address is added
-// and ends after it was removed.
+// Refuse replaces the sorted list of addresses whose packets are dropped (no_accept). An address is listed
+// before it is added, and until it has been removed.
 type Refuse struct{ Addrs []netip.Addr }
 
-// Change adds an address, a route or a rule to the kernel, or removes it. It succeeds if that is so
-// already.
+// Change adds or removes an address, route or rule. It succeeds if there is nothing to do.
 type Change struct{ *netstate.Op }
 
-// ChangeFailed answers a Change that was not carried out. It comes again after a while.
+// ChangeFailed answers a Change that failed. The Change is retried later.
 type ChangeFailed struct{ Change }
 
-// Missing answers a Change with Look: it was not there, and has been added.
+// Missing answers a Change with Look that had to add its resource.
 type Missing struct{ Change }
 
-// PathsChanged says that routes or rules of this host have disappeared, or may have, whosever they
-// were. It follows every Link, for the kernel drops routes with their interface or source address
-// and says nothing.
+// PathsChanged reports that routes or rules may have disappeared. It follows every Link, because the
+// kernel silently drops routes with their interface or source address.
 type PathsChanged struct{}
 
 // SendARP broadcasts one gratuitous ARP request for Addr.
@@ -36,49 +33,46 @@ type SendARP struct {
 	Addr      netip.Addr
 }
 
-// Remember asks to keep Elector.Held where a worker that is started after a crash finds it. Only
-// the last one of a batch matters.
+// Remember asks the driver to checkpoint Elector.Held for the next worker. Only the last one of a batch
+// matters.
 type Remember struct{}
 
 // Recovered reports, before the first Configure, what the previous worker held. An instance that was
 // MASTER continues as MASTER unless another router has taken over; everything else is removed.
 type Recovered struct {
-	Alive time.Duration // instant at which it was last known to work
+	Alive time.Duration // its last sign of life
 	Held  []Held
-	// Unfinished are the instances and groups, as Notify.Subject names them, whose notify scripts
-	// had not ended when it died: they died with it. An instance that goes on as MASTER runs them
-	// again; without that nobody would ever have been told.
+	// Unfinished lists the Notify.Subject of notify scripts that were killed with that worker. An instance
+	// that continues as MASTER runs them again.
 	Unfinished []string
-	// Signed has for each instance whose adverts the cluster signs the clock by which that was done
-	// last, less the machine's: what was recorded before is not to count after a restart.
+	// Signed has, per instance, the last clock of signed adverts minus the machine's clock. It keeps
+	// recorded adverts from being replayed after a restart.
 	Signed map[string]time.Duration
 }
 
-// Probation tells, before the first Configure, that workers before this one crashed one after the
-// other. Until this one has lived for a while it takes no address from another owner: it would lose
-// it at once, again and again.
+// Probation reports, before the first Configure, that the previous workers crashed repeatedly. For the
+// given time this one does not preempt.
 type Probation struct{ For time.Duration }
 
-// Held is something on the host that was added: an address, a route or a rule.
+// Held is an address, route or rule that was added to the host.
 type Held struct {
 	Instance  string `json:"instance"`
 	VRID      int    `json:"vrid"`
 	Interface string `json:"interface"` // of the instance
-	// of the instance: one virtual_router_id may have an instance in each family
+	// IPv6 is the instance's family, since a VRID may have an instance in each.
 	IPv6    bool           `json:"ipv6,omitempty"`
 	Address config.Address `json:"address"`
-	// virtual interface the address is on; empty: as the address says
+	// Dev is the virtual interface of the address, if any.
 	Dev   string        `json:"dev,omitempty"`
-	Route *config.Route `json:"route,omitempty"` // then Address is nothing
-	Rule  *config.Rule  `json:"rule,omitempty"`  // then neither is
-	// no instance's: of static_ipaddress, static_routes or static_rules
+	Route *config.Route `json:"route,omitempty"` // instead of Address
+	Rule  *config.Rule  `json:"rule,omitempty"`  // instead of Address
+	// Static marks static_ipaddress, static_routes and static_rules.
 	Static bool `json:"static,omitempty"`
-	// Owned is since when and why the instance has been owner; a worker that goes on as such has
-	// moved nothing.
+	// Owned is the instance's takeover, which a worker that adopts the VIPs keeps showing.
 	Owned *Owned `json:"owned,omitempty"`
 	// Sequence is above every number that the instance has sent with auth_type AH.
 	Sequence uint32 `json:"sequence,omitempty"`
-	// Interval is that of the instance's adverts.
+	// Interval is the instance's advert_int.
 	Interval time.Duration `json:"interval,omitempty"`
 }
 
@@ -89,7 +83,7 @@ type Owned struct {
 	Detail string        `json:"detail"`
 }
 
-// Thing is what was added.
+// Thing returns the resource.
 func (h Held) Thing() netstate.Thing {
 	return netstate.Thing{Dev: cmp.Or(h.Dev, h.Address.Dev, h.Interface), Address: h.Address, Route: h.Route,
 		Rule: h.Rule}
@@ -104,8 +98,7 @@ func (h Held) With(t netstate.Thing) Held {
 	return h
 }
 
-// SyncDaemons says which of the kernel's sync daemons run from now on, all of them. The driver
-// repeats what fails.
+// SyncDaemons lists all kernel sync daemons that are to run. The driver retries failures.
 type SyncDaemons struct{ Run []ipvs.SyncDaemon }
 
 func (Refuse) action()      {}

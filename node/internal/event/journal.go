@@ -9,7 +9,7 @@ import (
 	"quorate/node/internal/vserver"
 )
 
-// Report hands an entry of the journal to the driver: log it, pass it on.
+// Report hands a journal entry to the driver.
 type Report struct{ Entry Entry }
 
 // Entry is one event of a director's journal. Event uses dotted lower-case words: vrrp.master,
@@ -27,27 +27,26 @@ type Entry struct {
 	Reason   string    `json:"reason,omitempty"`
 	Detail   string    `json:"detail,omitempty"`
 	Warn     bool      `json:"warn,omitempty"`
-	// Gap is how long nobody has answered for the addresses at most, of a takeover.
+	// Gap is, for a takeover, the longest time that the VIPs can have gone unanswered.
 	Gap time.Duration `json:"gap_ns,omitempty"`
 	// Generation is the one that config.applied is about; 0 without a cluster.
 	Generation int64 `json:"generation,omitempty"`
-	// Cause is the number of the event that led to this: entries of one worker with the same one
-	// are one story. 0 when it came from the driver and not from a machine.
+	// Cause numbers the event that led to this entry, and is shared by all entries that it caused in one
+	// worker. It is 0 for entries of the driver.
 	Cause uint64 `json:"cause,omitempty"`
 	// the event in words: "link eth0 is down", "packet 873 from 10.0.0.2 on eth0", "timer"
 	Trigger string `json:"trigger,omitempty"`
-	// First says that the event was the first news of its subject: the first result of a script,
-	// the first state of an interface, the first configuration of the worker or the same one again.
-	// Nothing has changed by it.
+	// First marks an initial state rather than a change: the first result of a script, the first state of
+	// an interface, or a worker's first configuration or the same one again.
 	First bool `json:"first,omitempty"`
-	// Repaired is the kind of thing that somebody else had changed and that was put back: address,
-	// route, rule, interface, firewall, sysctl or service.
+	// Repaired is the kind of resource that was restored after another program changed it: address, route,
+	// rule, interface, firewall, sysctl or service.
 	Repaired string `json:"repaired,omitempty"`
 }
 
 const RenamedTo = " -> "
 
-// Renamed is the name that an instance had before the entry, if it is about another one.
+// Renamed returns the previous name of an instance, if the entry reports a rename.
 func (e Entry) Renamed() (was string, ok bool) {
 	if e.Event != EventConfigRenamed {
 		return "", false

@@ -20,9 +20,8 @@ func (n *Notify) Add(specific, generic *config.Command) {
 	}
 }
 
-// Notify tells the outside what happened, once each: notify commands in order (specific then
-// generic), a line in the named pipes, a mail. The driver runs the batches of one instance one
-// after the other and never two at once.
+// Notify reports a state change once through each channel: the commands in order (specific, then generic),
+// the FIFOs and mail. The driver runs those of one instance one at a time.
 type Notify struct {
 	Kind string // INSTANCE, GROUP, VS or RS
 	Name string
@@ -40,7 +39,7 @@ type Notify struct {
 	Mail              bool
 }
 
-// Subject is whom it is about: INSTANCE NAME, GROUP NAME, VS NAME or RS NAME OF.
+// Subject returns INSTANCE NAME, GROUP NAME, VS NAME or RS NAME OF.
 func (n Notify) Subject() string { return strings.TrimSpace(n.Kind + " " + n.Name + " " + n.Of) }
 
 // Line is what keepalived writes to a notify_fifo.

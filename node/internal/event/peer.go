@@ -6,140 +6,124 @@ import (
 	"time"
 )
 
-// CatchUp says that this host may lack connections that go through other directors: it has just
-// started, or has lost sight of them. With its addresses a living owner would lose those, so it
-// keeps them until a Caught, or for a while.
+// CatchUp reports that this host may lack connections of other directors, after a start or an interruption
+// of connection sync. It does not preempt until a Caught or a timeout.
 type CatchUp struct{}
 
-// Caught says that the kernel has all connections that the directors had at question ID, or that
-// they share none.
+// Caught reports that the kernel has all connections as of AskCaught ID. Off says that the directors share
+// none.
 type Caught struct {
 	ID  uint64
 	Off bool
 }
 
-// AskCaught wants to hear when the kernel has all connections that the directors have now.
+// AskCaught asks for a Caught when the kernel has all connections that the directors have now.
 type AskCaught struct{ ID uint64 }
 
-// An owner asks the other directors all the time whether they have its address too, see proof. They
-// answer from what their kernels have and answer for. Of two owners the one that came later tells
-// of it, since it knows why.
-
-// Holding says that a director has the address of an instance and answers for it.
+// Holding says that a director has an instance's VIP and answers for it.
 type Holding struct {
 	For   time.Duration `json:"for"`
-	Owner bool          `json:"owner"` // else it has the address without being owner
+	Owner bool          `json:"owner"` // false for a stray VIP
 }
 
-// Tenure is the last time that a director was owner and answered for the addresses, in ages. Two that
-// could not speak with each other meanwhile find out by it that they were two.
+// Tenure is the last period in which a director was master, given as ages. It reveals a split brain
+// between directors that could not communicate at the time.
 type Tenure struct {
 	Began time.Duration `json:"began"`
 	Ended time.Duration `json:"ended"`
-	Why   string        `json:"why"` // it had become owner
+	Why   string        `json:"why"` // it became master
 }
 
-// Neighbour is another member of the cluster, as far as adverts tell who it is.
+// Neighbour is another member of the cluster.
 type Neighbour struct {
 	Name    string       `json:"name"`
 	Host    netip.Addr   `json:"host,omitzero"`     // its address in the cluster
-	Sources []netip.Addr `json:"sources,omitempty"` // from which it has said that it sends adverts
+	Sources []netip.Addr `json:"sources,omitempty"` // of its adverts, as it has reported them
 	MACs    []string     `json:"macs,omitempty"`    // of its VRRP interfaces, as formatted by MAC
-	// Generation is what it has said to run; 0: it has not.
+	// Generation is the one that it runs; 0 if unknown.
 	Generation int64 `json:"generation,omitempty"`
-	// Doubtful: this director has no majority, and would not know if others have joined or left.
+	// Doubtful says that this director has no majority, so the member list may be out of date.
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Deprecated: Mortal is always false. A host answers for its VIPs after its daemon has died.
 	Mortal bool `json:"mortal,omitempty"`
 }
 
-// Sends says whether adverts from an address are its own.
+// Sends reports whether adverts from src are this member's.
 func (n Neighbour) Sends(src netip.Addr) bool {
 	return n.Host == src || slices.Contains(n.Sources, src)
 }
 
-// Neighbours are all that are known from now on.
+// Neighbours replaces the list of members.
 type Neighbours struct{ List []Neighbour }
 
-// Whether clients reach a new owner only another host of the segment can tell: announcements get
-// lost, a switch drops them or answers from a table of its own, another host has the address too.
-// So the new owner asks the other directors whom they see with it, has them ask the segment, and
-// announces it again until that is itself. Then it goes on to ask whether they have it too, see
-// double.
-
-// Sought is a question of another director with PeerQuery.Seek.
+// Sought is another director's query with Seek.
 type Sought struct{ AskWitnesses }
 
-// AskSegment asks who has an address, without saying so of anybody. Answers come as Claimed.
+// AskSegment sends an ARP or ND probe that changes no host's cache. Replies arrive as Claimed.
 type AskSegment struct {
 	Interface string
 	Addr      netip.Addr
 }
 
-// ARPObservation is a host that was seen with an address: how long ago it announced it, which all hosts
-// of the segment hear, and how long ago it answered a question; 0: it did not.
+// ARPObservation is a host that was seen with a VIP: how long ago it announced the VIP, and how long ago
+// it answered a probe. 0 means never.
 type ARPObservation struct {
 	MAC      [6]byte       `json:"mac"`
 	Told     time.Duration `json:"told,omitempty"`
 	Answered time.Duration `json:"answered,omitempty"`
-	// Own: it is another interface of the host that asks, whose driver knows. With two on one segment
-	// either answers (arp_ignore 0).
+	// Own is set by the asker's driver for its other interfaces on the segment, which also answer with
+	// arp_ignore 0.
 	Own bool `json:"-"`
 }
 
-// Where adverts are filtered several directors become owner, each of them alone as far as it hears.
-// So whoever has taken over because of silence tells the others, with a question; an owner that
-// learns of a better one in that way makes sure of it, and yields.
-
-// Claims is a question of another director that says of itself to be owner.
+// Claims is another director's query with Priority or Yielded.
 type Claims struct{ AskWitnesses }
 
-// PeerQuery wants to know from the other directors whether they hear the owner of an instance on
-// their side: this one hears nothing any more and is about to take over. A PeerReply follows from
-// each that answers; who does not is not waited for.
+// PeerQuery asks other directors about an instance; peers.Kind lists the purposes. Each director that
+// answers causes a PeerReply, and nothing waits for the others.
 type PeerQuery struct {
 	ID       uint64     `json:"id"`
 	Instance string     `json:"instance"`
-	Owner    netip.Addr `json:"owner"`              // from which it sends adverts
-	Priority uint8      `json:"priority,omitempty"` // of who asks, and is the owner itself
-	// Of is the only director to be asked: the owner is this one, and goes unheeded.
+	Owner    netip.Addr `json:"owner"`              // the source address of the adverts in question
+	Priority uint8      `json:"priority,omitempty"` // of the asker, if it is or would be master
+	// Of, if set, is the only director to ask.
 	Of string `json:"of,omitempty"`
-	// Addr is an address that this director owns: does the other one have it too? With Seek it is
-	// to ask the segment who has it, and to say who was seen with it.
+	// Addr is a VIP of the asker, which wants to know who else holds it. With Seek the receiver also
+	// probes the segment and reports who answers.
 	Addr netip.Addr `json:"addr,omitzero"`
 	Seek bool       `json:"seek,omitempty"`
-	// Lease: this director would be owner, and cannot while Of has the lease.
+	// Lease says that the asker would be master if Of did not hold the lease.
 	Lease bool `json:"lease,omitempty"`
-	// Yielded is for how long this director was owner before it yielded to Of just now.
+	// Yielded is how long the asker was master before it yielded to Of just now.
 	Yielded time.Duration `json:"yielded,omitempty"`
-	// Interface is where the owner should answer a ping, see PingReply.
+	// Interface, if set, is where the driver also pings Owner, see PingReply.
 	Interface string `json:"-"`
-	// Routine: an PingReply answers the question as well, so the driver may try the ping first.
+	// Routine says that a PingReply is answer enough, so the driver may try the ping first.
 	Routine bool `json:"-"`
 }
 
 // AskWitnesses is the name of the embedded field of Claims and Sought, which is public API.
 type AskWitnesses = PeerQuery
 
-// PeerReply answers it for one director, with what its Elector.Testify says.
+// PeerReply is one director's answer, from its Elector.Testify.
 type PeerReply struct {
 	ID    uint64        `json:"id"`
 	From  string        `json:"from,omitempty"` // the director
 	Hears bool          `json:"hears,omitempty"`
-	Age   time.Duration `json:"age,omitempty"`  // since the last advert that it heard, or sent as the owner
-	Owns  bool          `json:"owns,omitempty"` // it is the owner itself
-	// Owner and Priority are its own if it is owner as well. Priority is also set with Owns.
+	Age   time.Duration `json:"age,omitempty"`  // of the last advert that it received, or sent as master
+	Owns  bool          `json:"owns,omitempty"` // it is the master in question
+	// Owner and Priority are its own if it is another master. Priority is also set with Owns.
 	Owner    netip.Addr `json:"owner,omitzero"`
 	Priority uint8      `json:"priority,omitempty"`
-	// what was asked with PeerQuery.Addr; nil: it does not have it
+	// Holds answers PeerQuery.Addr; nil if it does not have the VIP.
 	Holds *Holding         `json:"holds,omitempty"`
 	Seen  []ARPObservation `json:"seen,omitempty"`
 	Was   *Tenure          `json:"was,omitempty"`
-	// Missed: the owner answers this one neither, see contact.
+	// Missed says that the master does not answer this director either.
 	Missed bool `json:"missed,omitempty"`
 }
 
-// PingReply says that the owner that question ID is about has answered a ping on the segment.
+// PingReply reports that the ping of a PeerQuery was answered.
 type PingReply struct{ ID uint64 }
 
 func (CatchUp) event()     {}

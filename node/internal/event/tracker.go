@@ -23,21 +23,20 @@ func (r ScriptResult) Outcome() string {
 	return r.Detail
 }
 
-// FileNumber tells the number in a track_file, at once and on every change; a file that is missing
-// or holds no number is 0.
+// FileNumber reports the number in a track_file, at once and on every change. A missing or invalid file is
+// 0.
 type FileNumber struct {
 	File   string // the name of the track_file
 	Number int
 }
 
-// ProcessCount tells how many processes match a vrrp_track_process, at once and on every change.
+// ProcessCount reports how many processes match a vrrp_track_process, at once and on every change.
 type ProcessCount struct {
 	Process string // its name
 	Running int
 }
 
-// BFDSession tells whether a bfd_instance is up, as soon as that is known and again on every
-// change.
+// BFDSession reports whether a bfd_instance is up, as soon as that is known and on every change.
 type BFDSession struct {
 	Name string
 	Up   bool
@@ -52,14 +51,14 @@ type RunScript struct {
 	Timeout time.Duration
 }
 
-// WatchTrackers says which files and processes are tracked from now on, all of them. Each is to be
-// told of at once and again on every change, see FileNumber, ProcessCount, Reached and BFDSession.
+// WatchTrackers lists everything that is tracked from now on. The driver answers with FileNumber,
+// ProcessCount, Reached and BFDSession.
 type WatchTrackers struct {
 	Files     []*config.TrackFile
 	Processes []*config.TrackProcess
 	Services  []string
-	// BFDs are of the vrrp worker all that there are, since it is the one that runs them, and of
-	// the checker worker those that it has to hear of.
+	// BFDs lists all sessions for the vrrp worker, which runs them, and for the checker worker those that
+	// it follows.
 	BFDs []*config.BFD
 }
 
@@ -70,12 +69,11 @@ type Reached struct {
 	OK      bool
 }
 
-// TellReached is what the checker worker has to say to the vrrp worker: all tracked services,
-// whenever one of them has changed. The vrrp worker goes on with the last word when the checker
-// worker dies.
+// TellReached sends all tracked services from the checker worker to the vrrp worker whenever one changes.
+// If the checker worker dies, the last one stays in force.
 type TellReached struct{ Services []Reached }
 
-// Outcome is the same in words.
+// Outcome describes the result.
 func (r Reached) Outcome() string {
 	if r.OK {
 		return "this director reaches the real servers at least as well as the other directors do"
@@ -83,7 +81,7 @@ func (r Reached) Outcome() string {
 	return "unreachable from this director"
 }
 
-// TrackedServices are the services that instances track, each once.
+// TrackedServices returns the services that instances track, each once.
 func TrackedServices(c *config.Config) (names []string) {
 	for _, i := range c.Instances {
 		for _, t := range i.TrackServices {

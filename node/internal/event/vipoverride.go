@@ -7,34 +7,31 @@ import (
 	"quorate/vrrp"
 )
 
-// VIPOrder is what an operator wants of a director's virtual addresses, until it is taken back.
+// VIPOrder is an administrative override: a drain or a failover.
 type VIPOrder struct {
 	Node string `json:"node"`
-	// Instance is the vrrp_instance that the director is to own, with all of its sync group. Empty:
-	// the director is drained. It gives its addresses to the next in line, and takes one only if
-	// nobody else does.
+	// Instance is the vrrp_instance that the director is to own, with its sync group. If it is empty, the
+	// director is drained: it hands over its VIPs, and takes one only if no other director does.
 	Instance string `json:"instance,omitempty"`
-	// Priority is that of the instance for as long as the director owns it, in place of the
-	// configured one.
+	// Priority replaces the configured one for as long as the director owns the instance.
 	Priority int       `json:"priority,omitempty"`
 	By       string    `json:"by"`
 	Why      string    `json:"why,omitempty"`
 	Time     time.Time `json:"time"`
-	Until    time.Time `json:"until,omitzero"` // zero: no end of its own
-	// Relieves is a director that is cut off. No operator has given this order, but the director to
-	// itself that owns the instance.
+	Until    time.Time `json:"until,omitzero"` // zero if it does not expire
+	// Relieves names an unreachable master. The director that replaces it creates such an override itself.
 	Relieves string `json:"relieves,omitempty"`
 }
 
-// Drains says whether the order is about all addresses of the director.
+// Drains reports whether the override is a drain.
 func (o VIPOrder) Drains() bool { return o.Instance == "" }
 
-// Same says whether both are one order.
+// Same reports whether both are the same override.
 func (o VIPOrder) Same(p VIPOrder) bool {
 	return o.Node == p.Node && o.Instance == p.Instance && o.Time.Equal(p.Time)
 }
 
-// Check says what is wrong with an order.
+// Check validates the override.
 func (o VIPOrder) Check() error {
 	switch {
 	case o.Node == "" && o.Relieves == "":
@@ -47,7 +44,7 @@ func (o VIPOrder) Check() error {
 	return nil
 }
 
-// String says it for logs and status: "drained by root@d1, kernel update".
+// String describes it for logs and status: "drained by root@d1, kernel update".
 func (o VIPOrder) String() string {
 	if o.Relieves != "" {
 		return o.Relieves + " does not respond to peers or ping"
@@ -62,9 +59,8 @@ func (o VIPOrder) String() string {
 	return text
 }
 
-// VIPOrders are all that count for this director from now on. Before the first Configure they are
-// those of the worker before: an order to own an instance counts on only if its addresses are
-// adopted, for the director has lost them else.
+// VIPOrders replaces this director's overrides. A failover that arrives before the first Configure applies
+// only if its VIPs are adopted from the previous worker.
 type VIPOrders struct{ List []VIPOrder }
 
 func (VIPOrders) event() {}

@@ -71,8 +71,10 @@ var (
 	unreachable = found(peers.MasterUnreachable{})
 )
 
-func dropped(p uint8) fact   { return found(peers.AdvertDropped{Sender: peer, Priority: p}) }
-func requested(p uint8) fact { return found(peers.LeaseRequested{Member: "d2", Source: peer, Priority: p}) }
+func dropped(p uint8) fact { return found(peers.AdvertDropped{Sender: peer, Priority: p}) }
+func requested(p uint8) fact {
+	return found(peers.LeaseRequested{Member: "d2", Source: peer, Priority: p})
+}
 
 // TestPrecedence lists every rule, and every pair of rules where one overrides the other. want shows
 // how the decision differs from plain VRRP.

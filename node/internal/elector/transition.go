@@ -23,13 +23,13 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	i.count(t.To.String())
 	if t.From == vrrp.Master {
 		e.overrides.expire(i.own.override)
-		i.single(e, "this director released the VIP")
+		i.endSplitBrain(e, "this director released the VIP")
 	}
-	if t.To != vrrp.Master { // who answers for the addresses now may be their owner
+	if t.To != vrrp.Master { // another host may now answer for the VIPs
 		e.clearConditions(i, func(c event.Condition) bool { return c.Kind == event.EventVRRPClaimed })
 	}
 	if t.To == vrrp.Master && !i.resumes() {
-		i.prove(e)
+		i.verifyARP(e)
 	}
 	i.startAudit(e)
 	if t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown {
@@ -48,8 +48,8 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 	}
 	switch {
 	case t.To == vrrp.Init:
-	case i.resumes(): // nothing changed for anybody outside
-		e.tellAgain(i.notification(t.To.String()))
+	case i.resumes(): // no change is visible outside
+		e.rerunScripts(i.notification(t.To.String()))
 	default:
 		i.notify(e, t.To.String())
 	}
@@ -68,7 +68,7 @@ func (i *instance) flapNote(e *Elector, t vrrp.Transition) string {
 	return fmt.Sprintf("flapping, MASTER again %v after stepping down: ", spell(e.now-i.last.at))
 }
 
-// count keeps how often it got into a state for the present reason.
+// count counts a transition by state and reason.
 func (i *instance) count(to string) {
 	k := slices.IndexFunc(i.moves, func(m Transitions) bool { return m.To == to && m.Reason == i.last.reason })
 	if k < 0 {
@@ -77,16 +77,16 @@ func (i *instance) count(to string) {
 	i.moves[k].Count++
 }
 
-// tellAgain runs the scripts of a notification that were ended with the worker before this one.
-// What else there is to a notification was done then.
-func (e *Elector) tellAgain(n event.Notify) {
+// rerunScripts runs the notify scripts that were killed with the previous worker. Their FIFO lines and
+// mail were already sent.
+func (e *Elector) rerunScripts(n event.Notify) {
 	if slices.Contains(e.recovered.Unfinished, n.Subject()) {
 		n.Fifo, n.Mail = false, false
 		e.notify(n)
 	}
 }
 
-// notify tells of a state, or of something else that keepalived has a word for.
+// notify queues the notifications for one of keepalived's state words.
 func (i *instance) notify(e *Elector, state string) { e.notify(i.notification(state)) }
 
 func (i *instance) notification(state string) event.Notify {
@@ -97,15 +97,15 @@ func (i *instance) notification(state string) event.Notify {
 	n := event.Notify{Kind: "INSTANCE", Name: c.Name, State: state, Priority: i.m.Priority(),
 		Fifo: hasFifo(i.global), Mail: MailedState(c.SMTPAlert, i.global, state)}
 	generic := c.Notify
-	if state == "MASTER_RX_LOWER_PRI" || strings.HasSuffix(state, "_PRIORITY") { // those of priorities go to pipes alone
+	if state == "MASTER_RX_LOWER_PRI" || strings.HasSuffix(state, "_PRIORITY") { // the generic script runs only for states
 		generic = nil
 	}
 	n.Add(specific, generic)
 	return n
 }
 
-// tell notifies of a note that keepalived has a word for.
-func (i *instance) tell(e *Elector, n vrrp.Note) {
+// notifyNote queues the notifications that keepalived has for a note.
+func (i *instance) notifyNote(e *Elector, n vrrp.Note) {
 	state := i.m.State()
 	switch {
 	case (n.Kind == vrrp.NoteLowerPriority || n.Kind == vrrp.NotePriorityZero) && state == vrrp.Master &&
@@ -117,7 +117,8 @@ func (i *instance) tell(e *Elector, n vrrp.Note) {
 	}
 }
 
-// note reports what is no transition, never more than once a minute for the same sender and reason.
+// note handles a protocol event that is not a transition. It is logged at most once a minute per sender
+// and reason.
 func (i *instance) note(e *Elector, n vrrp.Note) {
 	detail := n.Detail
 	if n.Kind == vrrp.NoteRejected && n.Reject == 0 {
@@ -136,13 +137,13 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 		i.beginWait(e)
 	}
 	if n.Kind == vrrp.NoteLowerPriority && i.m.State() == vrrp.Master && i.audit.due < never {
-		i.audit.due = min(i.audit.due, e.now+auditSoon) // since when was it owner as well?
+		i.audit.due = min(i.audit.due, e.now+auditSoon) // find out how long there were two masters
 	}
-	i.tell(e, n)
+	i.notifyNote(e, n)
 	if n.Kind != vrrp.NotePriority {
 		more, ok := i.limit.allows(e.now, subject{kind: "note", note: n.Kind, why: n.Reject, src: n.Src})
 		if !ok {
-			return // counted by reason all the same
+			return // it is still counted
 		}
 		detail += more
 	}
@@ -151,4 +152,32 @@ func (i *instance) note(e *Elector, n vrrp.Note) {
 		en.Reason, en.Warn = n.Reject.String(), true
 	}
 	e.report(en)
+}
+
+// stall detects that the worker did not run when an advert was due.
+type stall struct{ due, after time.Duration }
+
+// sentAdvert records an advert, and the instant after which a missing next one means a stall.
+func (i *instance) sentAdvert(e *Elector) {
+	i.peers.Sent(e.now)
+	e.stall.due = e.now + i.cfg.AdvertInt.V
+	e.stall.after = e.stall.due + max(i.cfg.AdvertInt.V, minStall)
+}
+
+// minStall keeps ordinary scheduling delays out of the journal when the advert interval is short.
+const minStall = 200 * time.Millisecond
+
+// reportStall records in the journal that an owner woke up more than an advert interval late.
+func (e *Elector) reportStall() {
+	if e.stall.after == 0 || e.now <= e.stall.after {
+		return
+	}
+	e.stall.after = 0
+	if slices.ContainsFunc(e.instances, func(i *instance) bool {
+		return i.m.State() == vrrp.Master && e.now-i.peers.LastSent() > 2*i.cfg.AdvertInt.V
+	}) {
+		e.report(event.Entry{Event: event.EventVRRPLapse, Warn: true, Detail: fmt.Sprintf(
+			"the vrrp worker was stalled for at least %v; look for high load or a paused virtual machine",
+			spell(e.now-e.stall.due))})
+	}
 }

@@ -35,8 +35,7 @@ type instanceHost struct {
 	sweepAt   time.Duration                // the next search for stray VIPs
 }
 
-// plan gives the machine of the host's network configuration an event, and puts what follows among
-// the other actions.
+// plan steps the host's network state and queues the resulting changes.
 func (e *Elector) plan(ev netstate.Event) {
 	e.host.net.Step(e.now, ev)
 	for _, op := range e.host.net.Ready() {
@@ -44,7 +43,7 @@ func (e *Elector) plan(ev netstate.Event) {
 	}
 }
 
-// retryChanges comes after failures. What is added only now is announced again.
+// retryChanges repeats failed changes. A VIP that is added only now is announced again.
 func (e *Elector) retryChanges() {
 	e.causes.Timer(e.now)
 	e.host.net.Step(e.now, netstate.Tick{})
@@ -55,12 +54,12 @@ func (e *Elector) retryChanges() {
 
 func (e *Elector) changeAndAnnounce(op *netstate.Op) {
 	e.emit(event.Change{Op: op})
-	if a := op.Address.Prefix.Addr(); e.index.vips[a] && !op.Remove { // not of a static one
+	if a := op.Address.Prefix.Addr(); e.index.vips[a] && !op.Remove { // not for static addresses
 		e.emit(event.SendARP{Interface: op.Dev, Addr: a})
 	}
 }
 
-// things are addresses, and the routes and rules of the instance.
+// things returns the given addresses with the instance's routes and rules.
 func (i *instance) things(addrs []config.Address) []netstate.Thing {
 	var out []netstate.Thing
 	for _, a := range addrs {
@@ -83,7 +82,7 @@ func appendPaths(out []netstate.Thing, routes []config.Route, rules []config.Rul
 	return out
 }
 
-// addresses are those among some things.
+// addresses returns the addresses in list.
 func addresses(list []netstate.Thing) []config.Address {
 	var out []config.Address
 	for _, t := range list {
@@ -94,7 +93,7 @@ func addresses(list []netstate.Thing) []config.Address {
 	return out
 }
 
-// added has the addresses that the instance has added.
+// added returns the addresses that the instance has added.
 func (i *instance) added() map[netip.Addr]bool {
 	out := map[netip.Addr]bool{}
 	for _, a := range addresses(i.host.state.Wanted()) {
@@ -103,12 +102,12 @@ func (i *instance) added() map[netip.Addr]bool {
 	return out
 }
 
-// acquire has the host hold what is configured, and nothing else of this instance.
+// acquire adds what the instance has configured, and removes what it no longer has.
 func (i *instance) acquire(e *Elector) {
 	want, had := i.vips(), i.added()
 	i.refuse(e, want, addresses(i.host.state.Held()))
 	ev := netstate.Want{Owner: &i.host.state, Things: i.things(want), Adopt: i.start.adopting}
-	if e.otherDaemon.name != "" { // the rest may be the other program's
+	if e.otherDaemon.name != "" { // the rest may belong to the other daemon
 		ev.Leave = i.host.state.Left()
 	}
 	e.plan(ev)
@@ -125,10 +124,10 @@ func (i *instance) acquire(e *Elector) {
 	e.emit(event.Remember{})
 }
 
-// release removes everything, also what a killed predecessor may have left behind.
+// release removes everything, including what a killed worker may have left.
 func (i *instance) release(e *Elector) {
 	noted := len(i.host.state.Held()) > 0
-	if e.otherDaemon.name == "" { // else what it never added may be the other program's
+	if e.otherDaemon.name == "" { // otherwise it may belong to the other daemon
 		i.host.state.Inherit(i.things(i.vips())...)
 	}
 	e.plan(netstate.Want{Owner: &i.host.state})
@@ -139,11 +138,11 @@ func (i *instance) release(e *Elector) {
 	i.host.extraAt = never
 }
 
-// configureStatic changes the host from what it has of static lines to what it is to have.
+// configureStatic applies the static addresses, routes and rules.
 func (e *Elector) configureStatic(c *config.Config) {
 	var want []netstate.Thing
 	for _, a := range c.StaticAddresses {
-		a.NoTrack = false // whoever deletes a static address, it is put back
+		a.NoTrack = false // a deleted static address is always restored
 		want = append(want, netstate.Thing{Dev: c.StaticDev(a), Address: a})
 	}
 	noted := len(e.host.static.Held()) > 0
@@ -153,7 +152,7 @@ func (e *Elector) configureStatic(c *config.Config) {
 	}
 }
 
-// repair puts back addresses that somebody took away, or that went with their interface.
+// repair restores addresses that another program removed, or that disappeared with their interface.
 func (e *Elector) repair(was, now event.Link, back bool) {
 	if !now.Exists {
 		return
@@ -177,8 +176,54 @@ func (e *Elector) repair(was, now event.Link, back bool) {
 		}
 	}
 	for _, i := range e.instances {
-		if lost[&i.host.state] { // who removed it may have told the others that the owner leaves
+		if lost[&i.host.state] { // that program may also have sent priority 0
 			i.step(e, vrrp.Reassert{})
 		}
+	}
+}
+
+// accepts reports whether the master takes packets for the VIPs (Accept_Mode, RFC 9568 6.1). An address
+// owner always does.
+func (i *instance) accepts() bool {
+	return i.cfg.Accept.V || i.cfg.Priority.V == vrrp.PriorityOwner
+}
+
+// refuse records which of the instance's addresses are, or may be, on the host.
+func (i *instance) refuse(e *Elector, held ...[]config.Address) {
+	i.host.refused = nil
+	if !i.accepts() {
+		for _, a := range slices.Concat(held...) {
+			i.host.refused = append(i.host.refused, a.Prefix.Addr())
+		}
+	}
+	e.refuse(false)
+}
+
+// refuse sends the addresses of all instances to the driver, if they have changed or always is set.
+func (e *Elector) refuse(always bool) {
+	var all []netip.Addr
+	for _, i := range e.instances {
+		all = append(all, i.host.refused...)
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	all = slices.Compact(all)
+	if always || !slices.Equal(all, e.host.refused) {
+		e.host.refused, e.host.refusedSent = all, true
+		e.emit(event.Refuse{Addrs: slices.Clone(all)})
+	}
+}
+
+// refuseInherited keeps dropping packets for the addresses of the previous worker, until they are removed
+// or adopted.
+func (e *Elector) refuseInherited() {
+	any := false
+	for _, i := range e.instances {
+		any = any || !i.accepts()
+		if !i.started {
+			i.refuse(e, addresses(i.host.state.Left()))
+		}
+	}
+	if any && !e.host.refusedSent {
+		e.refuse(true) // clears what an earlier worker left in the firewall
 	}
 }

@@ -14,11 +14,10 @@ import (
 	"quorate/vrrp"
 )
 
-// otherOwner is what is known of another program of this host as owner of an instance's virtual
-// router.
+// otherOwner says whether another daemon on this host is master of the instance's virtual router.
 type otherOwner struct {
-	until time.Duration // it counts as owner
-	heard bool          // by its adverts; else it only may be
+	until time.Duration // it counts as master until then
+	heard bool          // it sent adverts; otherwise it only may be master
 	vips  []netip.Addr
 }
 
@@ -28,14 +27,16 @@ type otherDaemon struct {
 	since time.Duration
 }
 
-// BesideGrace is how long a silent program counts as owner: about as long as a backup waits.
+// BesideGrace returns how long another daemon counts as master after its last advert: about as long as a
+// backup waits.
 func BesideGrace(interval time.Duration) time.Duration { return 4 * interval }
 
-// share takes over what the other program left behind when it is gone.
-func (e *Elector) share(with string) {
+// setOtherDaemon records the other VRRP daemons. When the last one is gone, it removes what was kept for
+// it.
+func (e *Elector) setOtherDaemon(with string) {
 	if e.otherDaemon.name == "" && with != "" {
 		e.otherDaemon.since = e.now
-		// it removes what it finds as it starts
+		// A starting daemon removes the VIPs that it finds.
 		e.forgetRepairs(func(r repaired) bool { return e.now-r.last < repairsBeside })
 	}
 	gone := e.otherDaemon.name != "" && with == ""
@@ -54,16 +55,15 @@ func (e *Elector) share(with string) {
 	e.leave()
 }
 
-// besideOwner says whether another program of this host is owner of the virtual router, by its
-// adverts.
-func (i *instance) besideOwner(e *Elector) bool {
-	return i.other.heard && i.lends(e)
+// otherIsMaster reports whether another daemon on this host advertises the virtual router.
+func (i *instance) otherIsMaster(e *Elector) bool {
+	return i.other.heard && i.keepsForOther(e)
 }
 
-// besideOwns is the same for status, which need not wait for an advert: what another program than
-// this one has added is the other's.
-func (i *instance) besideOwns(e *Elector) bool {
-	if i.besideOwner(e) {
+// otherHoldsVIPs is otherIsMaster for status, which need not wait for an advert: a VIP that this daemon
+// did not add belongs to the other.
+func (i *instance) otherHoldsVIPs(e *Elector) bool {
+	if i.otherIsMaster(e) {
 		return true
 	}
 	there := func(v config.Address) bool {
@@ -72,20 +72,20 @@ func (i *instance) besideOwns(e *Elector) bool {
 			func(p netip.Prefix) bool { return p.Addr() == v.Prefix.Addr() })
 	}
 	young := !i.started || e.now-i.last.at < BesideGrace(i.cfg.AdvertInt.V)
-	return e.otherDaemon.name != "" && young && !i.other.heard && !i.lent() && slices.ContainsFunc(i.cfg.VIPs, there)
+	return e.otherDaemon.name != "" && young && !i.other.heard && !i.hasLeftovers() && slices.ContainsFunc(i.cfg.VIPs, there)
 }
 
-// knownOwner is who has the addresses, as far as an instance knows.
+// knownOwner is the master as far as an instance knows.
 type knownOwner struct {
 	addr   netip.Addr
 	beside bool
 }
 
-// OwnerChanges counts how often an instance has learned of another owner, or the wire has brought
-// the first advert of one. That is no transition of its own, and status shows it.
+// OwnerChanges counts how often an instance has learned of another master, or a new router was seen on the
+// wire. Status changes then, although there is no transition.
 func (e *Elector) OwnerChanges() uint64 { return e.masters.changes }
 
-// owner is the owner's address until that has said that it leaves, or is heard no more.
+// owner returns the master's address until it has sent priority 0 or is no longer heard.
 func (i *instance) owner() netip.Addr {
 	if i.m.State() == vrrp.Backup && i.m.MasterPriority() == vrrp.PriorityStop || i.m.Deserted() {
 		return netip.Addr{}
@@ -93,9 +93,8 @@ func (i *instance) owner() netip.Addr {
 	return i.m.Master()
 }
 
-// ownHostAdvert takes news of the other program. When it leaves, the others hear that the owner
-// does, from the address that is ours as well: an advert must follow before they have waited for
-// their skew time.
+// ownHostAdvert handles an advert of the other daemon. Its priority 0 comes from this director's address,
+// so a master must advertise before the backups' skew time ends.
 func (e *Elector) ownHostAdvert(ev event.OwnHostAdvert) {
 	i := e.index.byVRID[vridKey{ev.Interface, ev.VRID, ev.IPv6}]
 	if i == nil || e.otherDaemon.name == "" {
@@ -113,29 +112,29 @@ func (e *Elector) ownHostAdvert(ev event.OwnHostAdvert) {
 	i.updateDue(e)
 }
 
-// lends says whether what an instance releases is to stay on the host, because another program is
-// its owner there, or may be.
-func (i *instance) lends(e *Elector) bool {
+// keepsForOther reports whether released VIPs stay on the host, because the other daemon is or may be
+// their master.
+func (i *instance) keepsForOther(e *Elector) bool {
 	return e.otherDaemon.name != "" && i.other.until > e.now && !i.outranked()
 }
 
-// outranked says that a better director is owner. The other program yields to it as well.
+// outranked reports whether a better director is master, to which the other daemon yields too.
 func (i *instance) outranked() bool {
 	return i.m.Master().IsValid() && i.m.MasterPriority() >= i.m.Priority()
 }
 
-// giveUp releases what another program does not need.
+// giveUp releases what the other daemon does not need.
 func (i *instance) giveUp(e *Elector) {
-	if i.lends(e) {
-		i.lend(e)
+	if i.keepsForOther(e) {
+		i.keepForOther(e)
 	} else {
 		i.release(e)
 	}
 }
 
-// lend leaves on the host what the other program has. It is remembered, and removed when that is
-// its owner no more. Addresses that its adverts lack are only ours.
-func (i *instance) lend(e *Elector) {
+// keepForOther leaves the other daemon's VIPs on the host, and removes those that its adverts do not list.
+// The rest is removed when that daemon is no longer master.
+func (i *instance) keepForOther(e *Elector) {
 	ours := func(v config.Address) bool {
 		advertised := slices.ContainsFunc(i.cfg.VIPs, v.SameAs)
 		return i.other.vips != nil && advertised && !slices.Contains(i.other.vips, v.Prefix.Addr())
@@ -157,23 +156,22 @@ func (i *instance) lend(e *Elector) {
 	}
 }
 
-// reclaim removes what was lent when the other program is no owner any more.
+// reclaim removes what was kept for the other daemon once it is no longer master.
 func (i *instance) reclaim(e *Elector) {
-	if i.lent() && i.started && i.m.State() != vrrp.Master && !i.lends(e) {
+	if i.hasLeftovers() && i.started && i.m.State() != vrrp.Master && !i.keepsForOther(e) {
 		i.release(e)
 	}
 }
 
-// lent says whether something of the instance may be on the host that it does not want there
-// itself.
-func (i *instance) lent() bool { return len(i.host.state.Left()) > 0 }
+// hasLeftovers reports whether the host may have something of the instance that it does not want there.
+func (i *instance) hasLeftovers() bool { return len(i.host.state.Left()) > 0 }
 
-// OwnerLast is the order in which other daemons are to be stopped, for who does not know the owner.
+// OwnerLast is the order in which to stop other daemons, for operators who do not know the owner.
 const OwnerLast = ", on the owner's host last"
 
-// beside tells of other programs that take part in VRRP on this host. Without a configuration this
-// one serves nobody: who stopped the other then would take the addresses down.
-func (e *Elector) beside() event.Condition {
+// coexistence is the condition that another daemon runs VRRP on this host. Until this director has a
+// configuration, stopping the other would take the VIPs down.
+func (e *Elector) coexistence() event.Condition {
 	stop := "remove VRRP from its configuration"
 	if strings.HasPrefix(e.otherDaemon.name, "keepalived") {
 		stop = "systemctl disable --now keepalived"
@@ -184,7 +182,7 @@ func (e *Elector) beside() event.Condition {
 		Todo: "stop it" + OwnerLast + ": " + stop}
 	var owns []string
 	for _, i := range e.instances {
-		if i.besideOwner(e) {
+		if i.otherIsMaster(e) {
 			owns = append(owns, i.cfg.Name)
 		}
 	}

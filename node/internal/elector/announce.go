@@ -1,0 +1,82 @@
+package elector
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"quorate/config"
+	"quorate/node/internal/event"
+	"quorate/vrrp"
+)
+
+// announce sends gratuitous ARP or unsolicited neighbour advertisements for the given VIPs.
+func (i *instance) announce(e *Elector, vips []config.Address, repeat int) {
+	for range repeat {
+		for _, v := range vips {
+			e.emit(event.SendARP{Interface: i.dev(v), Addr: v.Prefix.Addr()})
+		}
+	}
+}
+
+// announceNew announces the VIPs that a reload has added to virtual_ipaddress_excluded.
+func (i *instance) announceNew(e *Elector, before map[netip.Addr]bool) {
+	i.announce(e, slices.DeleteFunc(i.vips(), func(v config.Address) bool { return before[v.Prefix.Addr()] }),
+		i.cfg.GARPMasterRepeat.V)
+}
+
+// announceFrom announces the VIPs on an interface whose MAC address has changed.
+func (e *Elector) announceFrom(l event.Link) {
+	before := len(e.out)
+	for _, i := range e.instances {
+		if i.m.State() == vrrp.Master {
+			i.announce(e, slices.DeleteFunc(slices.Clone(i.all), func(v config.Address) bool { return i.dev(v) != l.Name }),
+				i.cfg.GARPMasterRepeat.V)
+		}
+	}
+	if len(e.out) > before {
+		e.report(event.Entry{Instance: l.Name, Event: event.EventLinkMAC, Detail: fmt.Sprintf(
+			"the MAC address changed to %s; announcing the VIPs with the new address", MAC(l.MAC))})
+	}
+}
+
+// A switch forgets a MAC address that sends nothing. Adverts refresh the address of their own interface,
+// and garp_extra_if sends periodic announcements on the others.
+
+// armExtra schedules the next of them.
+func (i *instance) armExtra(e *Elector) {
+	i.host.extraAt = never
+	if len(i.vips()) > 0 && i.cfg.GARPExtra.V > 0 && len(i.extras(e)) > 0 {
+		i.host.extraAt = e.now + i.cfg.GARPExtra.V
+	}
+}
+
+// extras returns the first VIP on each interface that sends no adverts. Without "all", only virtual
+// interfaces count.
+func (i *instance) extras(e *Elector) []config.Address {
+	sends := i.cfg.Interface.V
+	if i.transmitMAC() != ([6]byte{}) {
+		sends = i.names.own
+	}
+	var out []config.Address
+	var seen []string
+	for _, v := range i.all {
+		dev := i.dev(v)
+		if virtual := e.parent(dev) != dev; dev == sends || slices.Contains(seen, dev) || !virtual &&
+			!i.cfg.GARPExtraAll {
+			continue
+		}
+		seen = append(seen, dev)
+		out = append(out, v)
+	}
+	return out
+}
+
+// extra sends the announcements that are due.
+func (i *instance) extra(e *Elector) {
+	if i.host.extraAt > e.now {
+		return
+	}
+	i.announce(e, i.extras(e), 1)
+	i.armExtra(e)
+}
