@@ -11,31 +11,12 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"quorate/cluster"
 	"quorate/config"
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/workertest"
 	"quorate/node/host/supervisor"
 )
-
-const instanceConf = `vrrp_instance VI_1 {
-    interface %s
-    virtual_router_id 51
-    priority 100
-    version 3
-    advert_int 0.05
-    virtual_ipaddress {
-        10.9.0.%d
-    }
-}
-`
-
-func confGeneration(n int64, text string) cluster.Generation {
-	g := cluster.Generation{Number: n, Time: time.Now(), Main: "keepalived.conf",
-		Files: map[string]string{"keepalived.conf": text}}
-	g.Hash = g.ComputeHash()
-	return g
-}
 
 // peer is the cluster worker's end of a connection.
 type peer struct {
@@ -89,7 +70,7 @@ func TestApply(t *testing.T) {
 		return
 	}
 	v0, _ := hosttest.Cable(t)
-	mine, theirs := pairs(t)
+	mine, theirs := workertest.Pair(t)
 	gens := &generations.Dir{Path: filepath.Join(t.TempDir(), "generations")}
 	log := &hosttest.LogBuffer{}
 	p := &peer{t: t, c: theirs, log: log}
@@ -115,13 +96,13 @@ func TestApply(t *testing.T) {
 
 	apply := func(n int64, text string) {
 		t.Helper()
-		hosttest.Must(t, gens.Save(confGeneration(n, text)))
+		hosttest.Must(t, gens.Save(workertest.Generation(n, text)))
 		hosttest.Must(t, gens.SetActive(n))
 		hosttest.Must(t, theirs.Send(supervisor.Message{Kind: supervisor.KindApply, Generation: n}))
 	}
 	hosttest.Must(t, theirs.Send(supervisor.Message{Kind: supervisor.KindApply, Generation: 1}))
 	p.applied(1, "generation 1: open")
-	apply(2, fmt.Sprintf(instanceConf, "v0", 100))
+	apply(2, fmt.Sprintf(workertest.InstanceConf, "v0", 100))
 	p.applied(2, "")
 	p.wait("MASTER", func(m supervisor.Message, s *supervisor.Status) bool {
 		return s != nil && s.Generation == 2 && len(s.Instances) == 1 && s.Instances[0].State == "MASTER" &&
@@ -132,12 +113,12 @@ func TestApply(t *testing.T) {
 	}
 	apply(3, "vrrp_instance VI_1 {\n    virtual_router_idd 51\n}\n")
 	p.applied(3, "keepalived.conf:2")
-	apply(4, fmt.Sprintf(instanceConf, "eth9", 101))
+	apply(4, fmt.Sprintf(workertest.InstanceConf, "eth9", 101))
 	p.applied(4, `this host has no interface "eth9"`)
 	if !hosttest.HasAddress(t, v0, "10.9.0.100") {
 		t.Error("a refused generation cost the address")
 	}
-	apply(5, fmt.Sprintf(instanceConf, "v0", 105))
+	apply(5, fmt.Sprintf(workertest.InstanceConf, "v0", 105))
 	p.applied(5, "")
 	hosttest.Eventually(t, 5*time.Second, func() bool {
 		return hosttest.HasAddress(t, v0, "10.9.0.105") && !hosttest.HasAddress(t, v0, "10.9.0.100")
@@ -201,7 +182,7 @@ func TestRunVRRPStandalone(t *testing.T) {
 		if text == "" {
 			return nil, 0, bad
 		}
-		c, err := (*generations.Dir)(nil).Parser(config.Options{ConfigID: "lb1"})(confGeneration(1, text))
+		c, err := (*generations.Dir)(nil).Parser(config.Options{ConfigID: "lb1"})(workertest.Generation(1, text))
 		return c, 0, err
 	}
 	reload := make(chan struct{})
@@ -209,7 +190,7 @@ func TestRunVRRPStandalone(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	result := make(chan error, 1)
-	texts <- fmt.Sprintf(instanceConf, "v0", 100)
+	texts <- fmt.Sprintf(workertest.InstanceConf, "v0", 100)
 	go func() {
 		result <- RunVRRP(ctx, VRRPConfig{Node: "lb1", Load: load, Logger: log.Logger(), Reload: reload})
 	}()
@@ -225,7 +206,7 @@ func TestRunVRRPStandalone(t *testing.T) {
 		return strings.Contains(log.String(), "config.failed: keepalived.conf:3")
 	}, log.String)
 	reload <- struct{}{}
-	texts <- fmt.Sprintf(instanceConf, "v0", 101)
+	texts <- fmt.Sprintf(workertest.InstanceConf, "v0", 101)
 	hosttest.Eventually(t, 10*time.Second, func() bool {
 		return hosttest.HasAddress(t, v0, "10.9.0.101") && !hosttest.HasAddress(t, v0, "10.9.0.100")
 	}, log.String)

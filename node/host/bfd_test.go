@@ -14,6 +14,7 @@ import (
 	"quorate/internal/testenv"
 	"quorate/ipvs/ipvstest"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/workertest"
 )
 
 // bfdPeer is a neighbour for TestBFD at 10.9.0.2 and 2001:db8::2, and what it logs when its session
@@ -164,7 +165,7 @@ func TestBFDCheck(t *testing.T) {
 			} else {
 				startInside(t, "--worker=a", "director", fmt.Sprintf(bfdAddresses, 1, 1), path, dir)
 			}
-			table := &slowTable{m: ipvstest.New(nil)}
+			table := &workertest.Table{Memory: ipvstest.New(nil)}
 			p, _ := runTestCheckerIn(t, dir, table, hosttest.ReadAll(path)+
 				"virtual_server 10.9.0.101 80 {\n lb_algo rr\n lb_kind DR\n protocol TCP\n real_server 10.9.0.2 80 {\n BFD_CHECK {\n name B\n alpha\n }\n }\n}\n",
 				func(c *CheckerConfig) { c.BFD = alone })

@@ -228,3 +228,8 @@ func RunStartupScript(ctx context.Context, load func() (*config.Config, int64, e
 func RunShutdownScript(ctx context.Context, load func() (*config.Config, int64, error), log *slog.Logger) {
 	notify.RunShutdownScript(ctx, load, nil, log)
 }
+
+// GiveGrace does nothing.
+//
+// Deprecated: a host keeps answering for its VIPs while a crashed worker is restarted.
+func GiveGrace(_, _ string) {}

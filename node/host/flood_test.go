@@ -32,7 +32,7 @@ func TestFlood(t *testing.T) {
 			AuthType: vrrp.AuthPass,
 			Addrs:    []netip.Addr{netip.MustParseAddr("10.9.0.100")}}
 		copy(a.AuthData[:], password)
-		b, err := a.Append(nil, netip.MustParseAddr("10.9.0.2"), group, false)
+		b, err := a.Append(nil, netip.MustParseAddr("10.9.0.2"), vrrp.Group(false), false)
 		hosttest.Must(t, err)
 		return string(b)
 	}

@@ -12,6 +12,7 @@ import (
 	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/workertest"
 )
 
 // TestIPVSInGuest proves on a real kernel what a checker does to its IPVS besides the services:
@@ -69,7 +70,7 @@ virtual_server fd00::100 80 {
 	go func() {
 		done <- RunChecker(ctx, CheckerConfig{Node: "lb1", RunDir: t.TempDir(), Logger: log.Logger(),
 			Load: func() (*config.Config, int64, error) {
-				c, err := (*generations.Dir)(nil).Parser(config.Options{ConfigID: "lb1"})(confGeneration(1, conf))
+				c, err := (*generations.Dir)(nil).Parser(config.Options{ConfigID: "lb1"})(workertest.Generation(1, conf))
 				return c, 1, err
 			}})
 	}()

@@ -13,7 +13,6 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"quorate/config"
 	"quorate/node/host/hosttest"
 )
 
@@ -151,20 +150,4 @@ func TestSourceAddressLost(t *testing.T) {
 	}
 	hosttest.Eventually(t, 10*time.Second, func() bool { return !hosttest.HasAddress(t, v0, "10.9.0.100") },
 		log.String)
-}
-
-func TestRefuseInterfaces(t *testing.T) {
-	var next config.Config
-	next.Instances = []*config.Instance{{Interface: config.Value[string]{V: "nosuch0"}}}
-	if err := refuseInterfaces(nil, &next); err == nil ||
-		!strings.Contains(err.Error(), `this host has no interface "nosuch0"`) {
-		t.Error(err)
-	}
-	if err := refuseInterfaces(&next, &next); err != nil { // it was used before
-		t.Error(err)
-	}
-	next.Global.DynamicInterfaces.V = true
-	if err := refuseInterfaces(nil, &next); err != nil {
-		t.Error(err)
-	}
 }

@@ -2,7 +2,6 @@ package host
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -13,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"quorate/node"
-	"quorate/node/host/hosttest"
 	"quorate/node/host/supervisor"
 )
 
@@ -71,26 +68,3 @@ func testWorker(name string, args []string) int {
 	}
 	return 64
 }
-
-// pair is a connection between two workers.
-func pairs(t *testing.T) (a, b *supervisor.Conn) {
-	t.Helper()
-	fa, fb, err := supervisor.NewPair()
-	hosttest.Must(t, err)
-	conns := [2]*supervisor.Conn{}
-	for i, f := range []*os.File{fa, fb} {
-		conns[i], err = supervisor.OpenConn(f)
-		hosttest.Must(t, errors.Join(err, f.Close()))
-		t.Cleanup(func() { _ = conns[i].Close() })
-	}
-	return conns[0], conns[1]
-}
-
-// doing is a role that carries out actions and has nothing else to do.
-type doing struct {
-	role
-	do func(node.Action)
-}
-
-func (d doing) act(a node.Action) { d.do(a) }
-func (doing) after()              {}

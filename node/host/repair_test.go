@@ -1,10 +1,7 @@
 package host
 
 import (
-	"fmt"
-	"log/slog"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +12,6 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
-	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/rtnetlink"
 	"quorate/sim/wire"
@@ -122,50 +118,5 @@ func TestRepair(t *testing.T) {
 		if took[1] > 20*time.Millisecond || pause[1] > 40*time.Millisecond || took[3] > 250*time.Millisecond {
 			t.Errorf("%s: back after %v, a client's pause %v\n%s", vip, took, pause, d.log)
 		}
-	}
-}
-
-// stepLog is a machine that notes what it is told of an interface.
-type stepLog []string
-
-func (s *stepLog) Step(_ time.Duration, ev node.Event) {
-	if l, ok := ev.(node.Link); ok {
-		*s = append(*s, fmt.Sprint(l.Addrs))
-	}
-}
-func (s *stepLog) Ready() []node.Action            { return nil }
-func (s *stepLog) Deadline() (time.Duration, bool) { return 0, false }
-
-// TestDeletedUnseen: while addresses are being added, a reading does not say what others did, so
-// that the machine is not told of it. An address that such a reading saw, and that was deleted
-// before the next one, is missed all the same.
-func TestDeletedUnseen(t *testing.T) {
-	links, err := rtnetlink.NewLinks(slog.Default(), func(rtnetlink.LinkNews) {})
-	hosttest.Must(t, err)
-	told := &stepLog{}
-	e := &elector{worker: &worker{m: told, role: doing{}}, links: links, ifaces: map[string]*iface{}}
-	at := func(busy bool, gone []netip.Prefix, addrs ...string) {
-		n := rtnetlink.LinkNews{Link: node.Link{Name: "eth0", Exists: true, Up: true}, Index: 7,
-			Settled: func() bool { return !busy }, Gone: gone}
-		for _, a := range addrs {
-			n.Link.Addrs = append(n.Link.Addrs, netip.MustParsePrefix(a))
-		}
-		e.news(n)
-	}
-	const own, vip = "10.9.0.1/24", "10.9.0.100/32"
-	deleted := []netip.Prefix{netip.MustParsePrefix(vip)}
-	at(false, nil, own)
-	at(true, nil, own, vip)
-	at(true, deleted, own)
-	at(false, nil, own)
-	if want := (stepLog{"[" + own + "]", "[" + own + "]", "[" + own + "]", "[" + own + " " + vip + "]",
-		"[" + own + "]"}); !slices.Equal(*told, want) {
-		t.Errorf("told %q, want %q", *told, want)
-	}
-	*told = nil
-	at(false, deleted, own, vip) // deleted and back: nothing to say
-	at(false, deleted, own)
-	if want := (stepLog{"[" + own + " " + vip + "]", "[" + own + "]"}); !slices.Equal(*told, want) {
-		t.Errorf("told %q, want %q", *told, want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"quorate/ipvs/ipvstest"
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/workertest"
 )
 
 // One probe answers the same check of several services, and each of them acts on it. So it is for
@@ -53,7 +54,7 @@ func TestCheckerAsksOnce(t *testing.T) {
 }
 `, 100+n, every.Seconds(), host, port)
 	}
-	table := &slowTable{m: ipvstest.New(nil)}
+	table := &workertest.Table{Memory: ipvstest.New(nil)}
 	began := time.Now()
 	p, _ := runTestChecker(t, table, conf.String())
 	enough := func() bool {
@@ -71,9 +72,9 @@ func TestCheckerAsksOnce(t *testing.T) {
 	}
 	mu.Unlock()
 	web.Close()
-	hosttest.Eventually(t, 15*time.Second, func() bool { return !strings.Contains(table.text(), host) },
-		func() string { return table.text() + p.log.String() })
-	if n := strings.Count(table.text(), "\n"); n != services {
-		t.Errorf("%d services are left:\n%s", n, table.text())
+	hosttest.Eventually(t, 15*time.Second, func() bool { return !strings.Contains(table.Text(), host) },
+		func() string { return table.Text() + p.log.String() })
+	if n := strings.Count(table.Text(), "\n"); n != services {
+		t.Errorf("%d services are left:\n%s", n, table.Text())
 	}
 }

@@ -1,0 +1,3 @@
+// Package checkpoint keeps the files in the run directory from which a restarted worker adopts what
+// its predecessor left in the kernel.
+package checkpoint

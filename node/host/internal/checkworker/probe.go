@@ -1,0 +1,120 @@
+package checkworker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"quorate/checker"
+	"quorate/checker/probe"
+	"quorate/config"
+	"quorate/internal/scriptpolicy"
+	"quorate/node"
+	"quorate/node/host/internal/loop"
+	"quorate/node/host/internal/spawn"
+	"quorate/node/host/notify"
+)
+
+const probeLimit = 20000 // concurrent probes, if descriptors allow; more are queued
+
+// probeSlots limits concurrent probes, because running out of descriptors would look like dead
+// servers. Batched probes use one each and get half of the descriptors. Other probes use up to three.
+func probeSlots() (plain, others int) {
+	var l unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil {
+		l.Cur = 1024
+	}
+	half := int(min(max(l.Cur, 512)-256, 2*probeLimit)) / 2
+	return half, (half + 2) / 3
+}
+
+// prober runs the machine's probes, and posts their results as []probe.Answer.
+type prober struct {
+	loop    *loop.Loop
+	scripts *notify.Scripts
+	policy  *scriptpolicy.Policy
+	batch   *probe.Batch    // runs the plain checks
+	next    []probe.Attempt // plain checks of the current step
+	slots   chan struct{}   // a semaphore for all other checks
+	twins   twins
+}
+
+func newProber(l *loop.Loop, scripts *notify.Scripts, policy *scriptpolicy.Policy) (*prober, error) {
+	plain, others := probeSlots()
+	batch, err := probe.NewBatch(plain, func(list []probe.Answer) { l.Post(list) })
+	if err != nil {
+		return nil, fmt.Errorf("health checks: %w", err)
+	}
+	return &prober{loop: l, scripts: scripts, policy: policy, batch: batch,
+		slots: make(chan struct{}, others), twins: newTwins()}, nil
+}
+
+func (p *prober) start(a node.RunProbe) {
+	switch {
+	case p.twins.joins(a):
+	case isPlain(a.Check):
+		p.next = append(p.next, probe.Attempt{ID: string(a.ID), Check: a.Check})
+	default:
+		go p.run(a)
+	}
+}
+
+// flush starts the batched probes and ends the round.
+func (p *prober) flush() {
+	if len(p.next) > 0 {
+		p.batch.Start(p.next)
+		p.next = nil
+	}
+	clear(p.twins.asking)
+}
+
+// run makes one attempt. Its timeout starts once it has a slot.
+func (p *prober) run(a node.RunProbe) {
+	ctx := p.loop.Context()
+	select {
+	case p.slots <- struct{}{}:
+	case <-ctx.Done():
+		return
+	}
+	began := time.Now()
+	r := attempt(ctx, p.scripts, p.policy, a.Check)
+	<-p.slots
+	p.loop.Post([]probe.Answer{{ID: string(a.ID), Took: time.Since(began), Result: r}})
+}
+
+// NewProber returns a function that runs one attempt of a check as the checker worker would, with the
+// configuration'scripts script user and within the policy. Call end when done.
+func NewProber(g config.Global, p *scriptpolicy.Policy) (run func(context.Context,
+	*config.Check) checker.Result, end func()) {
+	scripts := notify.NewScripts(slog.New(slog.DiscardHandler), func(node.ScriptResult) {})
+	scripts.SetIdentity(spawn.IdentityOf(g))
+	scripts.Spawn.Policy = p
+	return func(ctx context.Context, c *config.Check) checker.Result {
+		return attempt(ctx, scripts, p, c)
+	}, scripts.Close
+}
+
+// isPlain reports whether a check can be batched. Batched checks bypass the policy.
+func isPlain(c *config.Check) bool { return probe.Fits(c) && !scriptpolicy.IsMetadata(c.ConnectIP.V) }
+
+// attempt runs a check. If the policy forbids its files or its address, it is skipped and changes
+// nothing.
+func attempt(ctx context.Context, scripts *notify.Scripts, p *scriptpolicy.Policy, c *config.Check) checker.Result {
+	err := p.Checks(c.ConnectIP.V)
+	if c.HTTP != nil && c.HTTP.TLS != nil {
+		for _, f := range c.HTTP.TLS.Read() {
+			err = cmp.Or(err, p.Reads(f.V))
+		}
+		if ca := c.HTTP.TLS.CA.V; ca != "" && p.Reads(ca) != nil {
+			c = c.WithoutCA() // it only completes the client'scripts chain, so the check can run without it
+		}
+	}
+	if err != nil {
+		return checker.Result{OK: true, Skipped: true, Silent: true, Detail: scriptpolicy.WithRemedy(err).Error()}
+	}
+	return probe.Run(ctx, probe.Host{Run: scripts.Run}, c)
+}

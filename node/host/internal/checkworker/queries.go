@@ -1,0 +1,171 @@
+package checkworker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"quorate/config"
+	"quorate/internal/control"
+	"quorate/ipvs"
+	"quorate/ipvs/kernel"
+	"quorate/node"
+	"quorate/node/host/agentx"
+	"quorate/node/host/evidence"
+	"quorate/node/host/examine"
+	"quorate/node/host/internal/loop"
+	"quorate/node/host/internal/query"
+	"quorate/node/host/keepalived"
+	"quorate/node/host/netns"
+)
+
+const (
+	maxOpen    = 64              // concurrent queries
+	connsLimit = 5 * time.Second // for scanning the kernel's connection table
+)
+
+// inquiry is a query and the function that receives its answer.
+type inquiry struct {
+	control.Question
+	reply func(answer any, err error)
+}
+
+// inquire answers a query from within this process.
+func (w *worker) inquire(ctx context.Context, q control.Question) (any, error) {
+	type result struct {
+		answer any
+		err    error
+	}
+	ch := make(chan result, 1)
+	go w.loop.Post(inquiry{q, func(a any, err error) { ch <- result{a, err} }})
+	select {
+	case r := <-ch:
+		return r.answer, r.err
+	case <-ctx.Done():
+		return nil, query.ErrNoAnswer
+	}
+}
+
+// answer runs in the event loop, where it only copies the machine's state. The rest runs in the
+// background.
+func (w *worker) answer(q inquiry) {
+	if q.Conns != nil {
+		elsewhere := addrSet{}
+		for _, a := range w.vips.all {
+			if q.Conns.Served && !w.vips.here[a] {
+				elsewhere[a] = true
+			}
+		}
+		go w.answerConns(q, elsewhere)
+	}
+	if q.Examine || q.Evidence > 0 {
+		go w.answerHost(q, w.loop.Current())
+	}
+	if q.SourceNAT {
+		go w.answerSourceNAT(q, w.loop.Current())
+	}
+	if q.Services == nil {
+		return
+	}
+	page, err := query.Guard(w.cfg.Log, func() (node.ServicePage, error) {
+		return w.machine.Page(*q.Services, w.vips.here.has), nil
+	})
+	if err != nil {
+		go q.reply(nil, err)
+		return
+	}
+	for _, v := range page.Services {
+		loop.StampServers(v.Servers)
+	}
+	send := func() { q.reply(page, nil) }
+	keys := page.Keys()
+	if len(keys) == 0 {
+		go send()
+		return
+	}
+	w.table.Do(func(b ipvs.Backend) {
+		if b != nil { // otherwise no service is programmed, as the page shows
+			t, err := b.Entries(keys)
+			if err != nil {
+				w.cfg.Log.Warn("cannot read the kernel's counters", "error", err)
+			}
+			page.Read(t)
+		}
+		go send()
+	})
+}
+
+// answerConns scans the kernel's connection table, which may have millions of entries, for one query
+// at a time.
+func (w *worker) answerConns(q inquiry, elsewhere addrSet) {
+	w.conns.Lock()
+	defer w.conns.Unlock()
+	ctx, cancel := context.WithTimeout(w.loop.Context(), connsLimit)
+	defer cancel()
+	n := ipvs.ConnCounter{ConnQuery: q.Conns.ConnQuery}
+	err := netns.Do(w.cfg.IPVSNamespace, func() error {
+		return kernel.Conns(ctx, func(c ipvs.Conn) {
+			if !elsewhere[c.Virtual.Addr()] {
+				n.Add(c)
+			}
+		})
+	})
+	out := control.Conns{ConnSum: n.Sum(), Cut: errors.Is(err, context.DeadlineExceeded)}
+	if out.Cut {
+		err = nil
+	}
+	q.reply(out, err)
+}
+
+var errExamining = errors.New("another check of this host is in progress; try again")
+
+// answerHost answers the queries of clusterctl doctor and clusterctl debug.
+func (w *worker) answerHost(q inquiry, cfg *config.Config) {
+	busy := &w.examining
+	if q.Evidence > 0 {
+		busy = &w.collecting
+	}
+	if !busy.CompareAndSwap(false, true) {
+		q.reply(nil, errExamining)
+		return
+	}
+	defer busy.Store(false)
+	gens := w.cfg.Generations
+	if w.cfg.Alone {
+		gens = nil
+	}
+	r, err := query.Guard(w.cfg.Log, func() (any, error) {
+		if q.Evidence > 0 {
+			return evidence.Host(w.loop.Context(), evidence.ScrubberOf(gens), q.Evidence), nil
+		}
+		return examine.Report(w.loop.Context(), cfg, gens, w.cfg.Node, examine.ListenFor), nil
+	})
+	q.reply(r, err)
+}
+
+// answerSourceNAT reports which virtual servers the firewall rewrites.
+func (w *worker) answerSourceNAT(q inquiry, cfg *config.Config) {
+	q.reply(query.Guard(w.cfg.Log, func() (any, error) { return examine.SourceNAT(w.loop.Context(), cfg) }))
+}
+
+// mib returns the checker part of KEEPALIVED-MIB.
+func (w *worker) mib(ctx context.Context) []agentx.Var {
+	c := loop.Call(ctx, w.loop, func() *config.Config { return w.loop.Current() })
+	if c == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, loop.SNMPTimeout)
+	defer cancel()
+	var all []node.ServiceDetail
+	for q := (node.ServiceQuery{}); ; q.After = all[len(all)-1].Service {
+		answer, err := w.inquire(ctx, control.Question{Services: &q})
+		page, ok := answer.(node.ServicePage)
+		if err != nil || !ok {
+			break
+		}
+		if all = append(all, page.Services...); !page.More || len(page.Services) == 0 {
+			break
+		}
+	}
+	return keepalived.CheckVars(c, all)
+}

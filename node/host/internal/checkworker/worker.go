@@ -1,0 +1,173 @@
+package checkworker
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorate/config"
+	"quorate/node"
+	"quorate/node/host/bfd"
+	"quorate/node/host/clock"
+	"quorate/node/host/internal/checkpoint"
+	"quorate/node/host/internal/ipvstable"
+	"quorate/node/host/internal/loop"
+	"quorate/node/host/internal/reach"
+	"quorate/node/host/internal/report"
+	"quorate/node/host/internal/syncpipe"
+	"quorate/node/host/keepalived"
+	"quorate/node/host/numbers"
+	"quorate/node/host/proc"
+	"quorate/node/host/supervisor"
+)
+
+// Config configures the checker worker. See host.CheckerConfig for the fields.
+type Config struct {
+	loop.Config
+	BFD           bool
+	Alone         bool
+	IPVSNamespace string
+}
+
+const ipvsStop = 3 * time.Second // for removing the services at shutdown
+
+// worker implements loop.Handler.
+type worker struct {
+	cfg     Config
+	loop    *loop.Loop
+	report  *report.Reporter
+	machine *node.Services
+
+	prober     *prober
+	table      *ipvstable.Queue
+	sync       *syncpipe.Manager // nil without a cluster
+	vips       vips
+	checkpoint node.RememberServices
+	unsaved    bool // checkpoint is newer than its file
+	reached    numbers.Board
+	bfd        *bfd.Sessions // nil if the vrrp worker runs the sessions
+	files      loop.TrackFiles
+	notifiers  *loop.Notifiers
+	snmp       loop.SNMP
+
+	trackers, addresses, uplinks, vipWatch loop.Task
+
+	open                  atomic.Int32 // unanswered queries of the cluster worker
+	conns                 sync.Mutex   // held while the kernel's connection table is scanned
+	examining, collecting atomic.Bool  // separate, because clusterctl debug asks for both at once
+}
+
+func newWorker(cfg Config) *worker {
+	cfg.OwnsIPVS, cfg.FreeMemory = true, supervisor.GiveBack
+	w := &worker{cfg: cfg, machine: node.NewServices(), reached: reach.Board(cfg.RunDir)}
+	w.loop = loop.New(cfg.Config, w.machine, w)
+	w.report = w.loop.Reporter()
+	return w
+}
+
+// Run runs the worker until ctx ends, and then removes its services. It returns an error only if it
+// cannot start.
+func Run(ctx context.Context, cfg Config) error {
+	w := newWorker(cfg)
+	if cfg.RunDir != "" {
+		left, err := checkpoint.RecoverServices(cfg.RunDir)
+		if err != nil {
+			cfg.Log.Warn("cannot read what the previous worker programmed into the kernel", "error", err)
+		}
+		w.machine.Step(clock.Instant(), left)
+	}
+	w.machine.Step(clock.Instant(), w.serverOverrides())
+	return w.loop.Run(ctx)
+}
+
+// openKernel creates the queue to IPVS and, in a cluster, connection sync.
+func (w *worker) openKernel() {
+	w.table = ipvstable.New(ipvstable.Config{Log: w.cfg.Log, Open: w.cfg.OpenIPVS, SetError: w.loop.ErrorSink(),
+		Post: func(ev node.Event) { w.loop.Post(ev) }, RunDir: w.cfg.RunDir, Namespace: w.cfg.IPVSNamespace})
+	if w.cfg.Conn != nil {
+		w.sync = syncpipe.New(w.loop.Context(), syncpipe.Config{Log: w.cfg.Log, Conn: w.cfg.Conn, Do: w.loop.Do, Table: w.table,
+			SetCondition: w.report.SetCondition, OpenIPVS: w.cfg.OpenIPVS, Namespace: w.cfg.IPVSNamespace})
+	}
+}
+
+// Start opens the worker's resources and starts its goroutines.
+func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
+	w.notifiers = loop.NewNotifiers(w.loop)
+	w.openKernel()
+	if w.prober, err = newProber(w.loop, w.notifiers.Scripts, w.cfg.Policy()); err != nil {
+		return err
+	}
+	trouble := w.loop.ErrorSink()
+	wg.Go(func() {
+		w.reached.Run(bg, func(err error) { trouble("service state for track_service", err) })
+	})
+	if p := w.cfg.Policy(); p != nil {
+		wg.Go(func() { w.loop.WatchPolicy(bg, p, clock.Every) })
+	}
+	if w.cfg.BFD {
+		w.bfd = bfd.New(func(b node.BFDSession) { w.loop.Post(b) }, nil, w.loop.ErrorSink())
+		wg.Go(func() { w.bfd.Run(bg) })
+	}
+	if w.cfg.Alone {
+		wg.Go(func() { w.serve(bg) })
+	}
+	return nil
+}
+
+// Configure applies a configuration to the host side.
+func (w *worker) Configure(c *config.Config) {
+	w.loop.Schedule(c.Global.CheckerSched, w.notifiers.Scripts.Spawn.Tid)
+	global := c.Global.NotifyFifo
+	global.Script = nil // started by the vrrp worker
+	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.Checker.V, w.mib, keepalived.MIBCheck)
+	w.notifiers.Configure(c, w.cfg.Generations != nil, global, c.Global.LVSNotifyFifo)
+	w.watchVIPs(c)
+}
+
+// Status returns the worker's part of the status.
+func (w *worker) Status() (st supervisor.Status) {
+	st.Services, st.Counts = w.machine.Status(w.vips.here.has)
+	return st
+}
+
+// Conditions returns the machine's conditions.
+func (w *worker) Conditions(now time.Duration) []node.Condition {
+	return append(w.machine.Conditions(now), w.vips.missing...)
+}
+
+// Stopping prepares for the machine's shutdown.
+func (w *worker) Stopping() { w.loop.Step(node.Shared{With: string(proc.FindBalancers())}) }
+
+// Stopped waits for queued work and releases the worker's resources.
+func (w *worker) Stopped() {
+	w.prober.batch.Close()
+	w.notifiers.Close()
+	if w.sync != nil {
+		w.report.SetError("connection sync", w.sync.Close())
+	}
+	if !w.table.Close(ipvsStop) {
+		w.cfg.Log.Error("IPVS is not responding, so services may remain in the kernel", "waited", ipvsStop)
+	}
+}
+
+// Validate accepts every configuration.
+func (*worker) Validate(_, _ *config.Config) error { return nil }
+
+// Reported does nothing.
+func (*worker) Reported(node.Entry) {}
+
+// BeforeTick does nothing: probe results arrive through the inbox.
+func (*worker) BeforeTick() {}
+
+// AfterStep starts the probes of this step.
+func (w *worker) AfterStep() { w.prober.flush() }
+
+// Housekeep does the periodic work.
+func (w *worker) Housekeep() {
+	if w.sync != nil {
+		w.sync.Housekeep()
+	}
+	w.saveCheckpoint()
+	w.vips.findMissing()
+}

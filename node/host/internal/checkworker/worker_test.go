@@ -1,0 +1,197 @@
+package checkworker
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"quorate/checker"
+	"quorate/config"
+	"quorate/internal/scriptpolicy"
+	"quorate/ipvs/ipvstest"
+	"quorate/node"
+	"quorate/node/host/clock"
+	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/loop"
+	"quorate/node/host/internal/workertest"
+	"quorate/node/host/statedir"
+	"quorate/node/host/supervisor"
+)
+
+// manyServices runs n virtual servers with four real servers each, of which every second service
+// has lost all.
+func manyServices(t *testing.T, n int) *node.Services {
+	t.Helper()
+	var b strings.Builder
+	b.WriteString("vrrp_instance V {\n interface eth0\n virtual_router_id 1\n virtual_ipaddress {\n 10.1.0.1\n }\n}\n")
+	for k := range n {
+		fmt.Fprintf(&b, "virtual_server 10.1.0.1 %d {\n lb_algo wlc\n lb_kind DR\n protocol TCP\n", k+1)
+		for r := range 4 {
+			fmt.Fprintf(&b, " real_server 10.2.0.%d %d {\n TCP_CHECK {\n retry 0\n alpha\n }\n }\n", r+1, k+1)
+		}
+		b.WriteString("}\n")
+	}
+	c, ds := config.Parse("c", config.Files{"c": b.String()}, config.Options{})
+	if ds.HasErrors() {
+		t.Fatal(ds)
+	}
+	m := node.NewServices()
+	m.Step(0, node.Configure{Config: c})
+	m.Step(time.Hour, node.Tick{})
+	for _, a := range m.Ready() {
+		if p, ok := a.(node.RunProbe); ok {
+			var port, server int
+			_, _ = fmt.Sscanf(string(p.ID), "tcp 10.1.0.1:%d > 10.2.0.%d:", &port, &server)
+			m.Step(time.Hour, node.ProbeResult{ID: p.ID, Result: checker.Result{OK: port%2 == 0,
+				Detail: "connection refused by the one who should answer"}})
+		}
+	}
+	return m
+}
+
+// fastest is the shortest of several runs: what a loaded machine adds is not what is measured.
+func fastest(f func()) time.Duration {
+	best := time.Hour
+	for range 10 {
+		began := time.Now()
+		f()
+		best = min(best, time.Since(began))
+	}
+	return best
+}
+
+// With ten thousand services of four real servers a regular status has the size that it has with a
+// hundred, and neither that nor a page of details keeps the event loop for longer than a few
+// milliseconds. All pages together have every service once, in order.
+func TestStatusOfManyServices(t *testing.T) {
+	const n = 10000
+	m := manyServices(t, n)
+	here := func(a netip.Addr) bool { return a.String() == "10.1.0.1" }
+	var st supervisor.Status
+	took := fastest(func() { st.Services, st.Counts = m.Status(here) })
+	parts := supervisor.SplitStatus(supervisor.Message{Worker: "checker", Counts: st.Counts}, nil,
+		st.Services, nil)
+	size := 0
+	for _, p := range parts {
+		size += supervisor.JSONLen(p)
+	}
+	t.Logf("regular status: %v, %d messages, %d bytes", took, len(parts), size)
+	if took > 5*time.Millisecond || size > 64<<10 {
+		t.Errorf("it took %v and has %d bytes", took, size)
+	}
+	if want := (node.ServiceCounts{All: n, Here: node.ServiceTally{Services: n,
+		Dead: n / 2}}); st.Counts != want ||
+		len(st.Services) != 20 || st.Services[19].Up != 0 {
+		t.Errorf("counts %+v, want %+v; the %dth worst: %+v", st.Counts, want, len(st.Services),
+			st.Services[len(st.Services)-1])
+	}
+	m.Page(node.ServiceQuery{}, here) // sorts them once
+	if took := fastest(func() {
+		m.Page(node.ServiceQuery{Match: "*:9999", Down: true}, here)
+	}); took > 5*time.Millisecond {
+		t.Errorf("to find one service took %v", took)
+	}
+	if took := fastest(func() {
+		m.Page(node.ServiceQuery{After: "tcp 10.1.0.1:5000"}, here)
+	}); took > 5*time.Millisecond {
+		t.Errorf("a page took %v", took)
+	}
+	seen, pages := 0, 0
+	for q := (node.ServiceQuery{}); ; pages++ {
+		p := m.Page(q, here)
+		for _, v := range p.Services {
+			if seen++; v.Service != fmt.Sprintf("tcp 10.1.0.1:%d", seen) {
+				t.Fatalf("place %d has %s", seen, v.Service)
+			}
+		}
+		if !p.More {
+			break
+		}
+		q.After = p.Services[len(p.Services)-1].Service
+	}
+	if seen != n || pages < 50 {
+		t.Errorf("%d services on %d pages", seen, pages)
+	}
+}
+
+// What a service lacks has been so since it was found, also across a new configuration.
+func TestLackingSince(t *testing.T) {
+	a := netip.MustParseAddr("192.0.2.1")
+	v := &vips{unmanaged: []netip.Addr{a}, here: addrSet{}}
+	began := clock.Instant()
+	v.findMissing()
+	if len(v.missing) != 1 || v.missing[0].SinceAt < began {
+		t.Fatalf("%+v, began %v", v.missing, began)
+	}
+	since := v.missing[0].SinceAt
+	v.here = nil // not known yet
+	v.findMissing()
+	v.here = addrSet{}
+	v.findMissing()
+	if len(v.missing) != 1 || v.missing[0].SinceAt != since {
+		t.Errorf("%+v, want since %v", v.missing, since)
+	}
+	v.here[a] = true
+	v.findMissing()
+	if len(v.missing) != 0 {
+		t.Errorf("%+v", v.missing)
+	}
+}
+
+// TestChecksOfTheCloud: a check cannot find out what a cloud tells this host alone, unless root lets
+// it. What it is not allowed to ask says nothing of the server.
+func TestChecksOfTheCloud(t *testing.T) {
+	if !hosttest.InNetns(t) { // if the guard fails, the request must not reach a real metadata service
+		return
+	}
+	path, err := statedir.WritePolicy(t.TempDir(), false)
+	hosttest.Must(t, err)
+	cfg, ds := config.Parse("k", config.Files{"k": `virtual_server 192.0.2.1 80 {
+    lb_algo rr
+    lb_kind DR
+    protocol TCP
+    real_server 169.254.169.254 80 {
+        HTTP_GET {
+            url {
+                path /latest/meta-data/iam/security-credentials/lb
+                regex ^A
+            }
+        }
+    }
+}
+`}, config.Options{})
+	if ds.HasErrors() {
+		t.Fatal(ds)
+	}
+	run, end := NewProber(cfg.Global, scriptpolicy.New(path))
+	defer end()
+	c := cfg.VirtualServers[0].RealServers[0].Checks[0]
+	r := run(t.Context(), c)
+	if isPlain(c) || !r.Skipped || !strings.Contains(r.Detail, "connect 169.254.169.254") {
+		t.Errorf("%+v", r)
+	}
+}
+
+// quiet is a worker that handles messages and performs no actions.
+type quiet struct{ *worker }
+
+func (quiet) Act(node.Action) {}
+func (quiet) AfterStep()      {}
+
+func FuzzClusterWorker(f *testing.F) {
+	workertest.FuzzMessages(f, func(env workertest.Env) (workertest.Loop, func()) {
+		w := newWorker(Config{Config: loop.Config{Name: "checker", Node: "lb1", Log: env.Log, Conn: env.Conn,
+			Generations: env.Generations, Parse: env.Parse,
+			OpenIPVS: (&workertest.Table{Memory: ipvstest.New(nil)}).Open}})
+		w.loop = loop.New(w.cfg.Config, w.machine, quiet{w})
+		w.openKernel()
+		w.loop.Step(node.Configure{Config: env.Config})
+		w.loop.Step(node.Members{Self: "a", Names: []string{"a", "b", "c"}})
+		return w.loop, func() {
+			w.machine.Step(clock.Instant()+time.Minute, node.Tick{})
+			w.table.Close(time.Minute)
+		}
+	})
+}

@@ -1,0 +1,228 @@
+package ipvstable
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"quorate/ipvs"
+	"quorate/ipvs/kernel"
+	"quorate/node"
+)
+
+// Queue performs operations on the kernel's IPVS table in order and in the background, so that a slow
+// kernel delays no probe result.
+type Queue struct {
+	cfg    Config
+	tuning *tuning
+
+	mu     sync.Mutex
+	jobs   []job
+	closed bool
+	kick   chan struct{}
+	done   chan struct{}
+	b      ipvs.Backend // of the working goroutine
+
+	lastDeletion time.Time // of a service or destination; used by the working goroutine only
+}
+
+// j has at most one field set. An empty job reads the table.
+type job struct {
+	ops  []ipvs.Op
+	note func() error
+	ask  func(ipvs.Backend) (node.Event, error)
+	look func(ipvs.Backend)
+}
+
+// Config configures a Queue. Its functions are called from the queue's goroutine.
+type Config struct {
+	Log       *slog.Logger
+	Open      func(*slog.Logger) (ipvs.Backend, error)
+	Post      func(node.Event)            // receives results for the machine
+	SetError  func(key string, err error) // receives host errors and their recovery
+	RunDir    string                      // where changed settings are saved; empty: nowhere
+	Namespace string                      // of IPVS; empty: the current one
+}
+
+// New starts a Queue.
+func New(cfg Config) *Queue {
+	q := &Queue{cfg: cfg, tuning: newTuning(cfg.Log, cfg.RunDir, cfg.Namespace),
+		kick: make(chan struct{}, 1), done: make(chan struct{})}
+	go q.work()
+	return q
+}
+
+// Tuned reports whether a previous worker has left a sysctl changed. Call it before queueing jobs.
+func (q *Queue) Tuned(sysctl string) bool { return q.tuning.holds(sysctl) }
+
+// Read queues a read of the whole table.
+func (q *Queue) Read() { q.put(job{}) }
+
+// Apply queues changes.
+func (q *Queue) Apply(ops []ipvs.Op) { q.put(job{ops: ops}) }
+
+// Count queues a node.CountTable action.
+func (q *Queue) Count(a node.CountTable) {
+	q.put(job{ask: func(b ipvs.Backend) (node.Event, error) {
+		n, there, err := b.Count(a.One)
+		return node.TableCounted{IPv4: n, There: there}, err
+	}})
+}
+
+// Tune queues a node.TuneIPVS action.
+func (q *Queue) Tune(a node.TuneIPVS) {
+	q.put(job{ask: func(b ipvs.Backend) (node.Event, error) {
+		q.cfg.SetError("IPVS settings", q.tuning.apply(b, a))
+		return nil, nil
+	}})
+}
+
+// Reorder queues a node.OrderDestinations action.
+func (q *Queue) Reorder(want ipvs.Table) {
+	q.put(job{ask: func(b ipvs.Backend) (node.Event, error) { return q.reorder(b, want, q.tuning) }})
+}
+
+// Do queues a call of f. Its argument is nil if IPVS cannot be opened.
+func (q *Queue) Do(f func(ipvs.Backend)) { q.put(job{look: f}) }
+
+// Note queues a write that must precede later changes. Of consecutive notes, only the last is
+// written.
+func (q *Queue) Note(write func() error) { q.put(job{note: write}) }
+
+func (q *Queue) put(j job) {
+	q.mu.Lock()
+	if n := len(q.jobs); j.note != nil && n > 0 && q.jobs[n-1].note != nil {
+		q.jobs[n-1] = j
+	} else {
+		q.jobs = append(q.jobs, j)
+	}
+	q.mu.Unlock()
+	q.wake()
+}
+
+func (q *Queue) wake() {
+	select {
+	case q.kick <- struct{}{}:
+	default:
+	}
+}
+
+// Close waits up to limit for the queued jobs, and reports whether they finished.
+func (q *Queue) Close(limit time.Duration) bool {
+	q.mu.Lock()
+	q.closed = true
+	q.mu.Unlock()
+	q.wake()
+	t := time.NewTimer(limit)
+	defer t.Stop()
+	select {
+	case <-q.done:
+		return true
+	case <-t.C:
+		return false
+	}
+}
+
+func (q *Queue) work() {
+	defer close(q.done)
+	for {
+		q.mu.Lock()
+		var j job
+		some, closed := len(q.jobs) > 0, q.closed
+		if some {
+			j, q.jobs = q.jobs[0], q.jobs[1:]
+		}
+		q.mu.Unlock()
+		switch {
+		case some && j.note != nil:
+			q.cfg.SetError("checkpoint of services", j.note())
+		case some:
+			ev := q.one(j)
+			switch {
+			case ev == nil:
+			case !closed:
+				q.cfg.Post(ev)
+			default:
+				switch f := ev.(type) {
+				case node.TableFailed:
+					q.cfg.Log.Error("ipvs.error while stopping: " + f.Err)
+				case node.OpsRefused:
+					q.cfg.Log.Error("ipvs.refused while stopping: " + f.Refused.Error())
+				}
+			}
+		case closed:
+			q.drop()
+			return
+		default:
+			<-q.kick
+		}
+	}
+}
+
+// one runs a job and returns the event for the machine, or nil.
+func (q *Queue) one(j job) node.Event {
+	if q.b == nil {
+		b, err := q.cfg.Open(q.cfg.Log)
+		if err != nil && j.look != nil {
+			j.look(nil)
+			return nil
+		}
+		if err != nil {
+			return node.TableFailed{Err: err.Error(), Missing: errors.Is(err, kernel.ErrMissing)}
+		}
+		q.b = b
+	}
+	if j.look != nil {
+		j.look(q.b)
+		return nil
+	}
+	if j.ask != nil {
+		ev, err := j.ask(q.b)
+		if err != nil {
+			return q.failed(err)
+		}
+		return ev
+	}
+	if j.ops == nil {
+		t, err := q.b.Table()
+		if err != nil {
+			return q.failed(err)
+		}
+		return node.TableRead{Table: t}
+	}
+	err := q.b.Apply(j.ops)
+	if slices.ContainsFunc(j.ops, func(op ipvs.Op) bool {
+		return op.Kind == ipvs.DeleteDestination || op.Kind == ipvs.DeleteService
+	}) {
+		q.lastDeletion = time.Now()
+	}
+	var refused ipvs.Refused
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &refused):
+		return node.OpsFailed(err)
+	}
+	return q.failed(err)
+}
+
+// failed closes the backend so that the next job reopens it, unless the kernel only refused an
+// operation.
+func (q *Queue) failed(err error) node.Event {
+	var op *ipvs.OpError
+	if !errors.As(err, &op) {
+		q.drop()
+	}
+	return node.TableFailed{Err: err.Error(), Missing: errors.Is(err, kernel.ErrMissing)}
+}
+
+func (q *Queue) drop() {
+	if q.b != nil {
+		if err := q.b.Close(); err != nil {
+			q.cfg.Log.Debug("close IPVS", "error", err)
+		}
+		q.b = nil
+	}
+}

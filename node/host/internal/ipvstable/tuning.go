@@ -1,0 +1,193 @@
+package ipvstable
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"quorate/ipvs"
+	"quorate/node"
+	"quorate/node/host/netns"
+	"quorate/node/host/supervisor"
+)
+
+// tuning implements node.TuneIPVS. It saves the previous values to disk, so that a later worker can
+// restore them.
+type tuning struct {
+	log  *slog.Logger
+	path string                   // empty: nothing is saved
+	in   func(func() error) error // runs a function in the IPVS namespace
+	root string                   // /proc/sys, except in tests
+	kept tunedFile
+}
+
+// tunedFile holds the previous values.
+type tunedFile struct {
+	Boot     string         `json:"boot"`
+	Timeouts *ipvs.Timeouts `json:"timeouts,omitempty"`
+	Set      ipvs.Timeouts  `json:"set,omitzero"` // the values that replaced them
+	Sysctls  []sysctlBefore `json:"sysctls,omitempty"`
+
+	PausedExpiry string `json:"paused_expiry,omitempty"` // expire_nodest_conn before pauseExpiry
+}
+
+type sysctlBefore struct{ Name, Before, Set string }
+
+func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
+	t := &tuning{log: log, root: "/proc/sys", in: func(f func() error) error {
+		return netns.Do(namespace, f)
+	}}
+	if runDir != "" {
+		t.path = filepath.Join(runDir, "ipvs-settings.json")
+		b, err := os.ReadFile(t.path)
+		if err == nil {
+			err = json.Unmarshal(b, &t.kept)
+		}
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			log.Warn("cannot read which IPVS settings the previous worker changed", "error", err)
+		}
+	}
+	if t.kept.Boot != supervisor.BootID() {
+		t.kept = tunedFile{Boot: supervisor.BootID()}
+	}
+	return t
+}
+
+func (t *tuning) apply(b ipvs.Backend, a node.TuneIPVS) error {
+	if err := t.resumeExpiry(); err != nil {
+		t.log.Warn(err.Error())
+	}
+	if a.Restore {
+		return errors.Join(t.restoreTimeouts(b), t.in(func() error {
+			return t.restoreSysctls(func(string) bool { return true })
+		}), t.save())
+	}
+	return errors.Join(t.setTimeouts(b, a.Timeouts), t.in(func() error { return t.setSysctls(a.Sysctls) }))
+}
+
+// holds reports whether clusterd has changed a sysctl.
+func (t *tuning) holds(name string) bool {
+	return slices.ContainsFunc(t.kept.Sysctls, func(k sysctlBefore) bool { return k.Name == name })
+}
+
+// setTimeouts sets the configured timeouts and restores the others.
+func (t *tuning) setTimeouts(b ipvs.Backend, want ipvs.Timeouts) error {
+	if want == (ipvs.Timeouts{}) {
+		return t.restoreTimeouts(b)
+	}
+	if t.kept.Timeouts == nil {
+		before, err := b.SetTimeouts(ipvs.Timeouts{})
+		if err != nil {
+			return err
+		}
+		t.kept.Timeouts = &before
+	}
+	was := t.kept.Timeouts
+	want = ipvs.Timeouts{TCP: cmp.Or(want.TCP, was.TCP), TCPFin: cmp.Or(want.TCPFin, was.TCPFin),
+		UDP: cmp.Or(want.UDP, was.UDP)}
+	t.kept.Set = want
+	if err := t.save(); err != nil {
+		return err
+	}
+	_, err := b.SetTimeouts(want)
+	return err
+}
+
+func (t *tuning) restoreTimeouts(b ipvs.Backend) error {
+	if t.kept.Timeouts == nil {
+		return nil
+	}
+	now, err := b.SetTimeouts(ipvs.Timeouts{})
+	if err == nil && now == t.kept.Set { // unless someone has changed it since
+		_, err = b.SetTimeouts(*t.kept.Timeouts)
+	}
+	if err == nil {
+		t.kept.Timeouts, t.kept.Set = nil, ipvs.Timeouts{}
+	}
+	return err
+}
+
+func (t *tuning) file(name string) string {
+	return filepath.Join(t.root, strings.ReplaceAll(name, ".", "/"))
+}
+
+// setSysctls sets each sysctl only once, so that an operator's later change stays. It restores those
+// that are no longer listed.
+func (t *tuning) setSysctls(list []node.Sysctl) error {
+	errs := []error{t.restoreSysctls(func(name string) bool {
+		return !slices.ContainsFunc(list, func(v node.Sysctl) bool { return v.Name == name })
+	})}
+	for _, v := range list {
+		if t.holds(v.Name) {
+			continue
+		}
+		b, err := os.ReadFile(t.file(v.Name))
+		now := strings.TrimSpace(string(b))
+		switch {
+		case errors.Is(err, os.ErrNotExist), err == nil && now == v.Want: // it is missing in a user namespace
+			continue
+		case err != nil:
+			errs = append(errs, err)
+			continue
+		case now != v.Default && !v.Must:
+			t.log.Warn(v.Name+" was set by another program and clusterd leaves it unchanged, so "+v.Otherwise,
+				"value", now, "recommended", v.Want)
+			continue
+		}
+		t.kept.Sysctls = append(t.kept.Sysctls, sysctlBefore{v.Name, now, v.Want})
+		if err = t.save(); err == nil {
+			err = os.WriteFile(t.file(v.Name), []byte(v.Want), 0)
+		}
+		if err != nil {
+			t.kept.Sysctls = t.kept.Sysctls[:len(t.kept.Sysctls)-1]
+			errs = append(errs, fmt.Errorf("cannot change %s from %s, so %s: %w",
+				v.Name, now, v.Otherwise, err))
+			continue
+		}
+		t.log.Info("set "+v.Name+" until services are removed", "value", v.Want, "before", now)
+	}
+	return errors.Join(errs...)
+}
+
+func (t *tuning) restoreSysctls(which func(name string) bool) error {
+	var errs []error
+	was := t.kept.Sysctls
+	t.kept.Sysctls = nil
+	for _, k := range was {
+		if !which(k.Name) {
+			t.kept.Sysctls = append(t.kept.Sysctls, k)
+			continue
+		}
+		b, err := os.ReadFile(t.file(k.Name))
+		if err == nil && strings.TrimSpace(string(b)) == k.Set { // unless someone has changed it since
+			err = os.WriteFile(t.file(k.Name), []byte(k.Before), 0)
+		}
+		if !errors.Is(err, os.ErrNotExist) { // the module may have been unloaded
+			errs = append(errs, err)
+		}
+	}
+	if len(t.kept.Sysctls) < len(was) {
+		errs = append(errs, t.save())
+	}
+	return errors.Join(errs...)
+}
+
+// save writes the file, or removes it when nothing is left to restore.
+func (t *tuning) save() error {
+	if t.path == "" {
+		return nil
+	}
+	if t.kept.Timeouts == nil && len(t.kept.Sysctls) == 0 && t.kept.PausedExpiry == "" {
+		if err := os.Remove(t.path); !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+		return nil
+	}
+	return supervisor.ReplaceJSON(t.path, t.kept)
+}

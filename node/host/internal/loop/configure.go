@@ -1,0 +1,131 @@
+package loop
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"quorate/config"
+	"quorate/node"
+	"quorate/node/host/generations"
+	"quorate/node/host/supervisor"
+)
+
+// Current returns the running configuration, or nil before the first one.
+func (l *Loop) Current() *config.Config { return l.current }
+
+// begin applies the initial configuration. Without a usable one, a cluster member waits for the next
+// generation and a standalone worker fails.
+func (l *Loop) begin() error {
+	cfg, gen, err := l.cfg.Load()
+	if cfg != nil {
+		l.namespace, l.ipvsNamespace = cfg.Global.NetNamespace.V, cfg.Global.NetNamespaceIPVS
+		if err != nil {
+			l.report.Event(node.Entry{Event: node.EventConfigFailed, Detail: err.Error(), Warn: true})
+		}
+		l.configure(cfg, gen)
+		return nil
+	}
+	if err == nil {
+		err = errors.New("no configuration")
+	}
+	if l.cfg.Conn == nil {
+		return fmt.Errorf("configuration: %w", err)
+	}
+	if errors.Is(err, generations.ErrNone) {
+		l.cfg.Log.Info("there is no generation on this director yet; waiting for the first configuration")
+	} else {
+		l.failed(0, err)
+	}
+	l.use(node.Configure{Config: &config.Config{}, None: true})
+	return nil
+}
+
+func (l *Loop) configure(cfg *config.Config, gen int64) {
+	l.use(node.Configure{Config: cfg, Generation: gen})
+}
+
+func (l *Loop) use(c node.Configure) {
+	cfg, gen := c.Config, c.Generation
+	l.report.DropOutdated(cfg)
+	l.handler.Configure(cfg)
+	l.current, l.generation = cfg, gen
+	l.Step(c)
+	l.dirty = true
+	if gen > 0 {
+		l.applied(supervisor.Message{Generation: gen})
+	}
+	l.releaseAt = time.Now().Add(releaseDelay)
+}
+
+// apply switches to a configuration from the loader, or reports why the old one stays.
+func (l *Loop) apply(got loaded) {
+	if got.err == nil && got.cfg != nil {
+		got.err = l.checkNamespace(got.cfg)
+	}
+	if got.err == nil && got.cfg != nil {
+		got.err = l.handler.Validate(l.current, got.cfg)
+	}
+	switch {
+	case got.cfg == nil || got.err != nil && !got.usable:
+		l.failed(got.gen, got.err)
+		return
+	case got.err != nil:
+		l.report.Event(node.Entry{Event: node.EventConfigFailed, Detail: got.err.Error(), Warn: true})
+	}
+	l.configure(got.cfg, got.gen)
+}
+
+// checkNamespace rejects a change of network namespace at a reload, as keepalived does.
+func (l *Loop) checkNamespace(next *config.Config) error {
+	g := &next.Global
+	if l.cfg.Forced || g.NetNamespace.V == l.namespace &&
+		(!l.cfg.OwnsIPVS || g.NetNamespaceIPVS == l.ipvsNamespace) {
+		return nil
+	}
+	return fmt.Errorf("net_namespace and net_namespace_ipvs cannot change from %q to %q while clusterd "+
+		"runs: restart it on this director to apply the change", l.namespace, g.NetNamespace.V)
+}
+
+// releaseMemory returns the garbage of parsing a configuration, about twice the size of the result,
+// to the OS. It is delayed because applying the configuration also allocates.
+func (l *Loop) releaseMemory() {
+	if l.releaseAt.IsZero() || time.Now().Before(l.releaseAt) {
+		return
+	}
+	l.releaseAt = time.Time{}
+	if l.cfg.GCPercent != 0 {
+		debug.SetGCPercent(l.cfg.GCPercent)
+	}
+	if l.cfg.FreeMemory != nil {
+		go l.cfg.FreeMemory()
+	} else if l.sched.used.RTPriority.V == 0 { // a real-time thread must not wait for the collector
+		go debug.FreeOSMemory()
+	}
+}
+
+func (l *Loop) failed(gen int64, err error) {
+	l.report.Event(node.Entry{Event: node.EventConfigFailed, Detail: err.Error(), Warn: true})
+	l.applied(supervisor.Message{Generation: gen, Error: err.Error()})
+}
+
+// applied acknowledges a KindApply. If the queue is full, housekeeping resends it.
+func (l *Loop) applied(m supervisor.Message) {
+	if l.cfg.Conn == nil {
+		return
+	}
+	m.Kind, m.Worker, m.PID = supervisor.KindApplied, l.cfg.Name, os.Getpid()
+	if len(m.Error) > 8<<10 {
+		m.Error = m.Error[:8<<10] + " …"
+	}
+	l.unsentAck = &m
+	l.resendAck()
+}
+
+func (l *Loop) resendAck() {
+	if l.unsentAck != nil && !errors.Is(l.cfg.Conn.Send(*l.unsentAck), supervisor.ErrFull) {
+		l.unsentAck = nil
+	}
+}

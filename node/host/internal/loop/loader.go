@@ -1,0 +1,174 @@
+package loop
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"quorate/config"
+	"quorate/node"
+)
+
+// FatalError marks an error of Config.Load with which the configuration may run at startup, but is
+// refused at a reload.
+type FatalError struct{ Err error }
+
+func (e *FatalError) Error() string { return e.Err.Error() }
+func (e *FatalError) Unwrap() error { return e.Err }
+
+// request asks for a generation or, without apply, for the result of Config.Load.
+type request struct {
+	apply bool
+	gen   int64
+}
+
+type loaded struct {
+	cfg    *config.Config
+	gen    int64
+	err    error
+	usable bool // cfg can run despite err
+}
+
+// loader reads and parses configurations in the background. A new request replaces a pending one.
+type loader struct {
+	cfg   Config
+	ahead atomic.Pointer[staged] // until it is applied
+	mu    sync.Mutex
+	next  *request
+	kick  chan struct{}
+	out   chan loaded
+}
+
+func newLoader(cfg Config) *loader {
+	return &loader{cfg: cfg, kick: make(chan struct{}, 1), out: make(chan loaded)}
+}
+
+func (l *loader) ask(r request) {
+	l.cfg.Procs.Busy()
+	l.mu.Lock()
+	l.next = &r
+	l.mu.Unlock()
+	select {
+	case l.kick <- struct{}{}:
+	default:
+	}
+}
+
+func (l *loader) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.kick:
+		}
+		l.mu.Lock()
+		r := l.next
+		l.next = nil
+		l.mu.Unlock()
+		if r == nil {
+			continue
+		}
+		got := l.read(*r)
+		select {
+		case <-ctx.Done():
+			return
+		case l.out <- got:
+		}
+	}
+}
+
+func (l *loader) read(r request) (got loaded) {
+	if !r.apply {
+		got.cfg, got.gen, got.err = l.cfg.Load()
+		got.usable = got.cfg != nil && got.err != nil && !errors.As(got.err, new(*FatalError))
+		if got.cfg == nil && got.err == nil {
+			got.err = errors.New("no configuration")
+		}
+		return got
+	}
+	got.gen = r.gen
+	if l.cfg.Generations == nil {
+		got.err = fmt.Errorf("cannot load generation %d: this worker has no directory for stored "+
+			"generations", r.gen)
+		return got
+	}
+	// A message that was queued during a restart may name a generation that is no longer active.
+	if n, err := l.cfg.Generations.ActiveNumber(); err == nil && n != r.gen {
+		got.gen = n
+	}
+	got.cfg, got.err = l.generation(got.gen)
+	return got
+}
+
+// staged is a configuration whose adverts are accepted before it is applied.
+type staged struct {
+	cfg  *config.Config
+	hash string // of its generation
+}
+
+// stage reads a staged generation, or clears it if n is 0. A failure is tolerable: members then
+// reject each other's adverts while their address lists differ.
+func (l *loader) stage(n int64) (cfg *config.Config, ok bool) {
+	l.ahead.Store(nil)
+	if n == 0 {
+		return nil, true
+	}
+	g, err := l.cfg.Generations.Staged().Load(n)
+	if err == nil {
+		cfg, err = l.cfg.Parse(g)
+	}
+	if err != nil {
+		l.cfg.Log.Warn("cannot load the staged generation", "generation", n, "error", err)
+		return nil, false
+	}
+	l.ahead.Store(&staged{cfg, g.Hash})
+	return cfg, true
+}
+
+// generation returns the configuration of generation n, reusing the staged one if it is the same.
+func (l *loader) generation(n int64) (*config.Config, error) {
+	if s := l.ahead.Swap(nil); s != nil {
+		if g, err := l.cfg.Generations.Head(n); err == nil && g.Hash == s.hash && g.MadeFor(l.cfg.Generations.Self) {
+			return s.cfg, nil
+		}
+	}
+	g, err := l.cfg.Generations.Load(n)
+	if err != nil {
+		return nil, err
+	}
+	return l.cfg.Parse(g)
+}
+
+// PreviousConfigs reads the older generations that other members last reported running. It skips
+// those that cannot be read.
+func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
+	if l.cfg.Generations == nil {
+		return nil
+	}
+	active, err := l.cfg.Generations.ActiveNumber()
+	if err != nil {
+		return nil
+	}
+	for _, o := range others {
+		if o.Generation == 0 || o.Generation >= active || slices.ContainsFunc(list,
+			func(f node.Former) bool { return f.Generation == o.Generation }) {
+			continue
+		}
+		g, err := l.cfg.Generations.Load(o.Generation)
+		cfg := (*config.Config)(nil)
+		if err == nil {
+			cfg, err = l.cfg.Parse(g)
+		}
+		if err != nil {
+			l.cfg.Log.Warn("split brain is possible: another member runs a generation that this director cannot "+
+				"load; if its VRRP settings differ, this director may reject that member's adverts",
+				"member", o.Name, "generation", o.Generation, "error", err)
+			continue
+		}
+		list = append(list, node.Former{Generation: o.Generation, Config: cfg})
+	}
+	return list
+}

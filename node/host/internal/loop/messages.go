@@ -1,0 +1,75 @@
+package loop
+
+import (
+	"context"
+	"os"
+
+	"quorate/node"
+	"quorate/node/host/evidence"
+	"quorate/node/host/supervisor"
+)
+
+// listen receives the cluster worker's messages.
+func (l *Loop) listen(ctx context.Context) {
+	parent := os.Getppid()
+	for {
+		m, err := l.cfg.Conn.Recv(ctx)
+		switch {
+		case ctx.Err() != nil:
+			return
+		case os.Getppid() != parent:
+			l.cfg.Log.Warn("the clusterd supervisor has died, so this worker is exiting", "error", err, "remedy",
+				"systemctl start clusterd; if it was killed: journalctl -k | grep -i 'out of memory'")
+			return
+		case err != nil:
+			// The supervisor keeps the other end open while it lives, and its death ends this
+			// process.
+			l.cfg.Log.Warn("lost the connection to the cluster worker; continuing without it", "error", err,
+				"remedy", "run clusterd --upgrade to restart the workers. The cluster worker closed the "+
+					"connection unexpectedly and may be compromised")
+			return
+		default:
+			l.Receive(m)
+		}
+	}
+}
+
+// Hello is passed to Handler.Input when the cluster worker has restarted.
+type Hello struct{}
+
+// Receive dispatches one message from the cluster worker, outside the event loop. The message is
+// untrusted, because the cluster worker faces the network and may be compromised.
+func (l *Loop) Receive(m supervisor.Message) {
+	switch q := m.Question; {
+	case m.Kind == supervisor.KindApply:
+		l.loader.ask(request{apply: true, gen: m.Generation})
+	case m.Kind == supervisor.KindStage && l.cfg.Generations != nil:
+		l.cfg.Procs.Busy()
+		if cfg, ok := l.loader.stage(m.Generation); ok {
+			l.Post(node.Stage{Config: cfg})
+		}
+	case m.Kind == supervisor.KindState:
+		l.Post(node.Published{Member: m.Member, Topic: m.Topic, Data: m.Data})
+	case m.Kind == supervisor.KindHello:
+		l.Do(l.hello)
+	case m.Kind != supervisor.KindAsk:
+		l.handler.Message(m)
+	case q == nil:
+	case q.Check() != nil:
+		l.queries.Deny(q.ID, q.Check())
+	case q.Stacks: // works even if the loop hangs
+		go l.queries.Answer(q.ID, func() (any, error) { return evidence.Stacks(), nil })
+	case q.Networks != nil || q.Ping != nil || len(q.Errands) > 0:
+		l.queries.Ask(*q)
+	default:
+		l.handler.Message(m)
+	}
+}
+
+func (l *Loop) hello() {
+	l.dirty = true
+	if l.generation > 0 {
+		l.applied(supervisor.Message{Generation: l.generation})
+	}
+	l.handler.Input(Hello{})
+}

@@ -1,0 +1,88 @@
+package loop
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"quorate/config"
+	"quorate/internal/scriptpolicy"
+	"quorate/node"
+	"quorate/node/host/internal/spawn"
+	"quorate/node/host/notify"
+)
+
+// mailGrace is how long Close waits for queued mail.
+const mailGrace = 500 * time.Millisecond
+
+// Notifiers are a worker's notify scripts, FIFOs and mail.
+type Notifiers struct {
+	Scripts *notify.Scripts
+	fifos   *notify.Fifos
+	mailer  *notify.Mailer
+	mails   bool // false: one director's cluster worker sends mail for all
+}
+
+// NewNotifiers returns notifiers that report their results to l.
+func NewNotifiers(l *Loop) *Notifiers {
+	o := &Notifiers{Scripts: notify.NewScripts(l.cfg.Log, func(r node.ScriptResult) { l.Post(r) })}
+	o.Scripts.Spawn.Policy = l.cfg.Policy()
+	o.Scripts.Told = func(n notify.Notified) { l.Do(func() { l.report.ScriptResult(n) }) }
+	o.fifos = &notify.Fifos{Trouble: l.report.SetError, Policy: l.cfg.Policy(), Start: o.Scripts.Start}
+	o.mailer = notify.NewMailer(l.cfg.Log, func(err error) { l.Do(func() { l.report.MailResult(err) }) })
+	return o
+}
+
+// Configure applies a configuration. pipes are the FIFOs that this worker writes to.
+func (o *Notifiers) Configure(c *config.Config, clustered bool, pipes ...config.Fifo) {
+	g := c.Global
+	o.Scripts.SetIdentity(spawn.IdentityOf(g))
+	o.Scripts.SetNotifyTimeout(g.NotifyScriptTimeout.V)
+	o.fifos.Configure(pipes)
+	if o.mails = !clustered || c.Cluster.Mail.V == config.MailEach; !o.mails {
+		g.NotificationEmail = nil
+	}
+	o.mailer.Configure(g)
+}
+
+// Notify queues the FIFO lines, mail and scripts of a transition.
+func (o *Notifiers) Notify(n node.Notify) {
+	if n.Fifo {
+		o.fifos.Write(n)
+	}
+	if n.Mail && o.mails {
+		o.mailer.Tell(n)
+	}
+	o.Scripts.Notify(n)
+}
+
+// Close gives scripts and mail a moment to finish.
+func (o *Notifiers) Close() {
+	o.Scripts.Close()
+	o.fifos.Close()
+	o.mailer.Close(mailGrace)
+}
+
+// WatchPolicy reports invalid lines of the script policy until ctx ends. Otherwise they would go
+// unnoticed until a failover cannot run its script.
+func (l *Loop) WatchPolicy(ctx context.Context, p *scriptpolicy.Policy,
+	every func(context.Context, time.Duration, func())) {
+	var last map[string]node.Condition
+	every(ctx, time.Second, func() {
+		was, now := last, p.Faults()
+		if last = now; maps.EqualFunc(was, now, func(a, b node.Condition) bool { return a.Text == b.Text }) {
+			return
+		}
+		l.Do(func() {
+			for _, at := range slices.Sorted(maps.Keys(was)) {
+				if now[at].Text == "" {
+					l.report.SetCondition(at, node.Condition{})
+				}
+			}
+			for _, at := range slices.Sorted(maps.Keys(now)) {
+				l.report.SetCondition(at, now[at])
+			}
+		})
+	})
+}

@@ -1,0 +1,2 @@
+// Package peak tracks the largest duration seen in the last minute.
+package peak

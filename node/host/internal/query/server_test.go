@@ -1,0 +1,28 @@
+package query
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"quorate/internal/control"
+	"quorate/internal/scriptpolicy"
+)
+
+// No query about the host, however malformed, may panic.
+func FuzzErrands(f *testing.F) {
+	for _, text := range []string{"null", "{}", `{"Programs":[null]}`, `{"Programs":[{"Argv":[""]}]}`,
+		`{"Programs":[{"Argv":["<"],"Extra":["x"]}]}`, `{"TrackFiles":[null]}`, `{"SSL":{}}`,
+		`{"TrackFiles":[{"File":{"V":"/x"},"Init":[]}]}`, "/"} {
+		f.Add(text)
+	}
+	file := filepath.Join(f.TempDir(), "policy")
+	if err := os.WriteFile(file, []byte(scriptpolicy.Default), 0o644); err != nil {
+		f.Fatal(err)
+	}
+	s := &Server{policy: scriptpolicy.New(file)}
+	f.Fuzz(func(_ *testing.T, text string) {
+		_, _ = s.aboutHost(control.Question{Errands: []byte(text)})
+		_, _ = s.aboutHost(control.Question{Networks: &text})
+	})
+}

@@ -1,0 +1,94 @@
+package report
+
+import (
+	"fmt"
+
+	"quorate/node"
+	"quorate/node/host/keepalived"
+)
+
+// details returns the lines that keepalived -D logs before and after a state change.
+func details(e node.Entry) (before, after []string) {
+	if e.From == "MASTER" && e.To != "MASTER" {
+		after = append(after, "removing VIPs.")
+	}
+	switch e.Event {
+	case node.EventVRRPMaster:
+		switch e.Reason {
+		case "master-down", "preempt", "priority-zero":
+			before = append(before, "Receive advertisement timeout")
+		}
+		after = append(after, "setting VIPs.")
+	case node.EventVRRPBackup:
+		var theirs, ours int
+		var from string
+		if n, _ := fmt.Sscanf(e.Detail, "priority %d > %d from %s", &theirs, &ours, &from); n == 3 &&
+			e.Reason == "higher-priority" {
+			before = append(before,
+				fmt.Sprintf("Master received advert from %s with higher priority %d, ours %d", from, theirs, ours))
+		}
+	case node.EventVRRPFault, node.EventVRRPStop:
+		if e.From == "MASTER" {
+			before = append(before, "sent 0 priority")
+		}
+	default:
+		return nil, nil
+	}
+	return before, after
+}
+
+// message returns the log message of an entry. State changes use keepalived's wording, because
+// scripts and alerts match on it.
+func message(e node.Entry) string {
+	in := "(" + e.Instance + ") "
+	switch e.Event {
+	case node.EventVRRPMaster, node.EventVRRPFault:
+		return in + "Entering " + e.To + " STATE"
+	case node.EventVRRPBackup:
+		if e.From == "INIT" {
+			return in + "Entering BACKUP STATE (init)"
+		}
+		return in + "Entering BACKUP STATE"
+	case node.EventVRRPStop:
+		return in + "Entering STOP STATE"
+	case node.EventVRRPPriority:
+		var from, to int
+		if n, _ := fmt.Sscanf(e.Detail, "%d -> %d", &from, &to); n == 2 {
+			return in + fmt.Sprintf("Changing effective priority from %d to %d", from, to)
+		}
+	case node.EventVRRPGroup:
+		return "VRRP_Group(" + e.Instance + ") Syncing instances to " + e.To + " state"
+	case node.EventScriptUp:
+		return "VRRP_Script(" + e.Instance + ") succeeded"
+	case node.EventScriptDown:
+		return "VRRP_Script(" + e.Instance + ") failed (" + e.Detail + ")"
+	case node.EventScriptDisabled:
+		if e.Warn { // otherwise the script was enabled again
+			return "Disabling track script " + e.Instance + " (" + e.Detail + ")"
+		}
+	case node.EventFileValue:
+		return "track_file " + e.Instance + ": " + e.Detail
+	case node.EventBFDUp, node.EventBFDDown:
+		return "Received BFD event: instance " + e.Instance + " is in state " + map[bool]string{true: "Down",
+			false: "Up"}[e.Warn] + " (" + e.Detail + ")"
+	case node.EventServiceUp, node.EventServiceDown:
+		return "virtual_server " + e.Instance + " " + e.Detail
+	case node.EventProcessUp, node.EventProcessDown:
+		return "Process " + e.Instance + ": quorum " + map[bool]string{true: "lost",
+			false: "gained"}[e.Warn] + " (" + e.Detail + ")"
+	case node.EventConfigApplied, node.EventConfigFailed, node.EventHostError, node.EventHostRecovered,
+		node.EventMailFailed, node.EventIPVSMissing, node.EventIPVSError:
+		return string(e.Event) + ": " + e.Detail
+	}
+	if words, ok := keepalived.Words(e); ok {
+		return in + words
+	}
+	text := string(e.Event)
+	if e.Detail != "" {
+		text += ": " + e.Detail
+	}
+	if e.Instance != "" {
+		return in + text
+	}
+	return text
+}

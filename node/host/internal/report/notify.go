@@ -1,0 +1,80 @@
+package report
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"quorate/node"
+	"quorate/node/host/notify"
+)
+
+// ScriptResult reports a notify script that has finished or is slow.
+func (r *Reporter) ScriptResult(v notify.Notified) {
+	if r.trackSlow(v); v.Slow {
+		r.Event(node.Entry{Instance: v.Instance, Event: node.EventNotifySlow, To: v.State, Warn: true,
+			Detail: fmt.Sprintf("%s: still running after %v (process %d)", v.Script, v.Took, v.PID)})
+		return
+	}
+	entry := node.Entry{Instance: v.Instance, Event: node.EventNotifyDone, To: v.State,
+		Detail: fmt.Sprintf("%s: %s in %v", v.Script, v.Detail, v.Took)}
+	key := "notify " + v.Instance + " " + v.Script
+	if !v.Failed {
+		r.Clear(key)
+	} else {
+		entry.Event, entry.Warn = node.EventNotifyFailed, true
+		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
+			Text: fmt.Sprintf("the notify script for %s failed: %s: %s", v.State, v.Script, v.Detail),
+			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") +
+				", and perform its actions manually"})
+	}
+	r.Event(entry)
+}
+
+// trackSlow keeps one remark in status for each instance that has slow notify scripts running.
+func (r *Reporter) trackSlow(v notify.Notified) {
+	r.slow = slices.DeleteFunc(r.slow, func(o notify.Notified) bool { return o.PID == v.PID })
+	if v.Slow {
+		r.slow = append(r.slow, v)
+	}
+	own := slices.DeleteFunc(slices.Clone(r.slow),
+		func(o notify.Notified) bool { return o.Instance != v.Instance })
+	key := string(node.EventNotifySlow) + " " + v.Instance
+	if len(own) == 0 {
+		r.Clear(key)
+		return
+	}
+	oldest := own[0]
+	text := fmt.Sprintf("the notify script for %s has been running for more than %v: %s (process %d)",
+		oldest.State, oldest.Took, oldest.Script, oldest.PID)
+	if len(own) > 1 {
+		text += fmt.Sprintf(", and %d more", len(own)-1)
+	}
+	r.keep(key, node.Condition{Kind: node.EventNotifySlow, Subject: v.Instance, Remark: true, Text: text,
+		Todo: fmt.Sprintf("run kill -- -%d if the script hangs. To limit the run time of notify scripts, "+
+			"set notify_script_timeout in global_defs",
+			oldest.PID)})
+}
+
+// MailResult records the result of a delivery. The status text is the same on every director, so that
+// it is shown once; the log has the reason.
+func (r *Reporter) MailResult(err error) {
+	const key = "mail"
+	switch {
+	case errors.Is(err, notify.ErrDropped):
+		r.Clear(key)
+	case err == nil:
+		if _, known := r.open[key]; known {
+			r.Event(node.Entry{Event: node.EventMailFailed, To: "over", Detail: "mail works again"})
+		}
+		r.Clear(key)
+	default:
+		if _, known := r.open[key]; !known {
+			r.Event(node.Entry{Event: node.EventMailFailed, Detail: err.Error(), Warn: true})
+		}
+		r.keep(key, node.Condition{Kind: node.EventMailFailed, Remark: true,
+			Text: "notification mail is not delivered",
+			Todo: "journalctl -u clusterd | grep mail; clusterd retries automatically"})
+	}
+}

@@ -1,0 +1,305 @@
+package syncpipe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"quorate/cluster/flows"
+	"quorate/ipvs"
+	"quorate/ipvs/kernel"
+	"quorate/node"
+	"quorate/node/host/internal/ipvstable"
+	"quorate/node/host/internal/syncdaemon"
+	"quorate/node/host/netns"
+	"quorate/node/host/supervisor"
+)
+
+// Config configures a Manager.
+type Config struct {
+	Log          *slog.Logger
+	Conn         *supervisor.Conn // to the cluster worker
+	Do           func(func())     // runs a function in the event loop
+	SetCondition func(key string, c node.Condition)
+	OpenIPVS     func(*slog.Logger) (ipvs.Backend, error)
+	Namespace    string // of IPVS; empty: the current one
+	Table        *ipvstable.Queue
+}
+
+// Manager runs the kernel's sync daemons on lo, and a pipe between them and the cluster worker. Its
+// methods belong to the event loop.
+type Manager struct {
+	cfg     Config
+	bg      context.Context
+	holders func() string // names the processes that hold the daemons' ports
+	daemons *syncdaemon.Manager
+
+	want  node.ShareFlows
+	runs  bool            // the daemons are running
+	kept  bool            // they were running before this worker started
+	host  *flows.Host     // nil until known
+	ready bool            // the kernel has services
+	pipe  *pipe           // nil: there is none
+	off   string          // why there is no pipe
+	left  bool            // the previous worker was syncing connections
+	owed  bool            // off has not been sent yet
+	ended <-chan struct{} // closed when the last pipe has ended
+}
+
+// New returns an idle Manager. Its pipes end with ctx.
+func New(ctx context.Context, cfg Config) *Manager {
+	ended := make(chan struct{})
+	close(ended)
+	f := &Manager{cfg: cfg, bg: ctx, ended: ended, left: cfg.Table.Tuned("net.ipv4.vs.sync_threshold")}
+	f.daemons = syncdaemon.New(syncdaemon.Config{Log: cfg.Log, Open: cfg.OpenIPVS, Local: true, Do: cfg.Do,
+		Done: f.daemonsUpdated})
+	f.holders = func() (who string) {
+		_ = f.in(func() error { who = kernel.SyncHolders(); return nil })
+		return who
+	}
+	return f
+}
+
+func (f *Manager) in(do func() error) error { return netns.Do(f.cfg.Namespace, do) }
+
+// clean removes what a killed worker leaves in the kernel besides the daemons.
+func (f *Manager) clean() {
+	f.cfg.Table.Do(func(b ipvs.Backend) {
+		if b == nil {
+			return
+		}
+		if err := f.in(func() error { return kernel.RemoveSync(b) }); err != nil {
+			f.cfg.Log.Warn("cannot remove the connection sync settings from the kernel", "error", err)
+		}
+	})
+}
+
+func (f *Manager) open() (kernelConns, error) {
+	b, err := f.cfg.OpenIPVS(f.cfg.Log)
+	if err != nil {
+		return nil, err
+	}
+	k := &syncConns{table: b, in: f.in}
+	err = f.in(func() error {
+		k.Sync, err = kernel.OpenSync()
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(err, b.Close())
+	}
+	var unguarded node.Condition
+	if k.Unguarded != nil {
+		why, _, _ := strings.Cut(k.Unguarded.Error(), "\n")
+		unguarded = node.Condition{Remark: true, Text: why,
+			Todo: "load the nftables kernel module (modprobe nf_tables), or see \"Other users of a " +
+				"director\" in docs/security.md"}
+	}
+	f.cfg.SetCondition("protection of the kernel's sync daemons", unguarded)
+	return k, nil
+}
+
+// Receive handles a message from the cluster worker.
+func (f *Manager) Receive(m supervisor.Flows) {
+	if f.pipe != nil {
+		f.pipe.receive(m)
+	}
+}
+
+// syncConns implements kernelConns in the IPVS namespace.
+type syncConns struct {
+	*kernel.Sync
+	table ipvs.Backend
+	in    func(func() error) error
+}
+
+// Dump lists the kernel's existing connections.
+func (k *syncConns) Dump(ctx context.Context, take func([]byte, int)) error {
+	return k.in(func() error { return kernel.Dump(ctx, take) })
+}
+
+// Arrived keeps the kernel from resetting connections of VIPs that have just arrived.
+func (k *syncConns) Arrived(vips []netip.Addr) error {
+	return k.in(func() error { return kernel.Arrived(vips) })
+}
+
+// Kick is the last user of the table, and closes it.
+func (k *syncConns) Kick(ctx context.Context) error {
+	return errors.Join(k.Sync.Kick(ctx, k.table), k.table.Close())
+}
+
+// Share performs a node.ShareFlows action.
+func (f *Manager) Share(a node.ShareFlows) {
+	f.want = a
+	if a.Off != "" {
+		f.stop(a.Off)
+		if f.left || f.daemons.Wanted() { // otherwise the kernel may not even have IPVS
+			f.left = false
+			f.daemons.Set(nil)
+			f.clean()
+		}
+		return
+	}
+	if f.pipe != nil {
+		f.pipe.known.Store(a.Known)
+	}
+	master, backup := ipvs.LocalDaemons()
+	f.daemons.Set([]ipvs.SyncDaemon{master, backup})
+}
+
+// daemonsUpdated handles the result of starting or stopping the daemons.
+func (f *Manager) daemonsUpdated(r syncdaemon.Result) {
+	err := r.Err
+	if err != nil && len(r.Want) == 0 {
+		f.cfg.Log.Warn("cannot stop the kernel's sync daemons", "error", err)
+	}
+	if len(r.Want) == 0 || f.want.Off != "" {
+		return
+	}
+	if err == nil && !f.runs {
+		f.kept = r.Started == 0
+	}
+	var held node.Condition
+	if errors.Is(err, unix.EADDRINUSE) {
+		if who := f.holders(); who != "" {
+			err = fmt.Errorf("%w: held by %s", err, who)
+		}
+		held = node.Condition{Text: "connection sync is not running: " + err.Error(),
+			Todo: "stop that process; clusterd retries automatically"}
+	}
+	f.cfg.SetCondition("the kernel's sync daemons", held)
+	if f.runs = err == nil; f.runs {
+		f.start()
+	} else {
+		f.stop(err.Error())
+	}
+}
+
+// start opens the pipe once the daemons run and the VIPs are known.
+func (f *Manager) start() {
+	if f.pipe != nil || !f.runs || f.host == nil {
+		return
+	}
+	c, err := f.open()
+	if err != nil {
+		f.stop(err.Error())
+		return
+	}
+	f.pipe, f.off, f.owed = newPipe(f.cfg.Conn, c), "", false
+	f.pipe.known.Store(f.want.Known)
+	f.pipe.restart(f.greeting(true))
+	f.pipe.run(f.bg, !f.kept, func(p *pipe, err error) { f.cfg.Do(func() { f.broke(p, err) }) })
+	f.cfg.Log.Info("connection sync is on")
+}
+
+// greeting returns the messages that a flows.Relay needs first.
+func (f *Manager) greeting(fresh bool) []supervisor.Flows {
+	h := *f.host
+	h.Fresh, h.Kept = fresh, fresh && f.kept
+	list := []supervisor.Flows{{Host: &h}}
+	if f.ready {
+		list = append(list, supervisor.Flows{Programmed: &flows.Programmed{}})
+	}
+	return list
+}
+
+// stop closes the pipe and tells the cluster worker why.
+func (f *Manager) stop(why string) {
+	f.end()
+	if f.off != why {
+		f.off, f.owed = why, true
+		f.cfg.Log.Info("connection sync is off", "because", why)
+		f.Housekeep()
+	}
+}
+
+func (f *Manager) end() {
+	if f.pipe != nil {
+		f.pipe.end()
+		f.ended, f.pipe = f.pipe.ended, nil
+	}
+}
+
+// broke handles a failed pipe. The next check of the daemons reopens it, so the cluster worker is not
+// told.
+func (f *Manager) broke(p *pipe, err error) {
+	if f.pipe != p {
+		return // it was closed on purpose
+	}
+	f.cfg.Log.Warn("connection sync is briefly interrupted", "error", err)
+	f.kept = true
+	f.end()
+}
+
+// Housekeep is called every second. It repeats why sync is off until the message gets through.
+func (f *Manager) Housekeep() {
+	if f.pipe != nil {
+		f.pipe.housekeep()
+	} else if f.owed {
+		f.owed = f.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindFlows, Worker: "checker",
+			Flows: &supervisor.Flows{Off: f.off}}) != nil
+	}
+	f.daemons.Housekeep()
+}
+
+// SetVIPs takes the VIPs of all instances, and the set that this host has.
+func (f *Manager) SetVIPs(moving []netip.Addr, here map[netip.Addr]bool) {
+	h := flows.Host{Moving: moving}
+	for _, a := range moving {
+		if here[a] && !slices.Contains(h.Here, a) {
+			h.Here = append(h.Here, a)
+		}
+	}
+	if f.host != nil && slices.Equal(f.host.Moving, h.Moving) && slices.Equal(f.host.Here, h.Here) {
+		return
+	}
+	if f.pipe != nil {
+		came := slices.DeleteFunc(slices.Clone(h.Here),
+			func(a netip.Addr) bool { return slices.Contains(f.host.Here, a) })
+		if len(came) > 0 {
+			f.pipe.arrived(came)
+		}
+		if left := slices.DeleteFunc(slices.Clone(f.host.Here),
+			func(a netip.Addr) bool { return slices.Contains(h.Here, a) }); len(left) > 0 {
+			f.pipe.left(left)
+		}
+	}
+	if f.host = &h; f.pipe != nil {
+		f.pipe.send(supervisor.Flows{Host: &h})
+	}
+	f.start()
+}
+
+// Programmed records that the kernel has the services and real servers.
+func (f *Manager) Programmed(a node.Programmed) {
+	if f.ready = true; f.pipe != nil {
+		f.pipe.send(supervisor.Flows{Programmed: &flows.Programmed{VIPs: a.VIPs}})
+	}
+}
+
+// Close waits until the pipe and the daemons are gone from the kernel.
+func (f *Manager) Close() error {
+	select {
+	case <-f.ended:
+	case <-time.After(syncdaemon.StopTimeout):
+		return errors.New("IPVS is not responding, so the internal connection sync service (UDP, on " +
+			"127.81.0.1) may remain in the kernel")
+	}
+	return f.daemons.Close()
+}
+
+// Greet brings a restarted cluster worker up to date.
+func (f *Manager) Greet() {
+	if f.pipe != nil {
+		f.pipe.restart(f.greeting(false))
+		return
+	}
+	f.owed = true // an empty reason means that more will follow
+	f.Housekeep()
+}

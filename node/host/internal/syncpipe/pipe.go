@@ -1,0 +1,369 @@
+package syncpipe
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorate/cluster/flows"
+	"quorate/internal/pulse"
+	"quorate/ipvs/connsync"
+	"quorate/node"
+	"quorate/node/host/clock"
+	"quorate/node/host/supervisor"
+)
+
+const (
+	maxInjects = 4096     // more than a healthy cluster worker has in flight
+	readSize   = 32 << 10 // bytes of entries per message, before base64
+	// batchDelay batches entries, so that a busy kernel does not wake this process for each one.
+	batchDelay = 2 * time.Millisecond
+	dumpLimit  = 10 * time.Second // for dumping existing connections
+	// leftLimit bounds the search for half-open connections when their VIP leaves. With flows.LastWords
+	// it stays below the second for which the next owner waits.
+	leftLimit  = 600 * time.Millisecond
+	retryDelay = 5 * time.Millisecond // while the cluster worker's queue is full
+)
+
+// closedTimeout is how many seconds a director keeps a closed connection of a VIP that it does not
+// own. A client may reuse the port, and the owner may then choose another real server. If the VIP
+// moves before that is synchronized, the old entry sends the client to the wrong server, which resets it.
+const closedTimeout = 3
+
+// kernelConns talks to the kernel's sync daemons. Outside tests it wraps a *kernel.Sync.
+type kernelConns interface {
+	Read(b []byte) (entries []byte, count int, err error)
+	Inject(ctx context.Context, entries []byte, count int) error
+	Dump(ctx context.Context, take func(entries []byte, count int)) error
+	Kick(ctx context.Context) error
+	Lost() (unread, garbled uint64)
+	Arrived(vips []netip.Addr) error // see kernel.Arrived
+	Close() error
+}
+
+// pipe carries connections between the kernel and the cluster worker, in both directions.
+type pipe struct {
+	conn  *supervisor.Conn
+	conns kernelConns
+	known atomic.Pointer[node.FlowServices]
+	end   func()
+	ended chan struct{}
+	wake  chan struct{} // there is something to send
+	work  chan struct{} // there is something to inject
+
+	mu       sync.Mutex
+	outbox   []supervisor.Flows // sent before any entries
+	searches int                // running searches for half-open connections, which hold news back
+	heard    backlog
+	injects  []flows.Inject
+	renewed  []flows.Inject // see renew
+	readers  int            // counts cluster worker restarts; replies to an earlier one are dropped
+	greeted  int            // the last reader that was sent its greeting, which is never delayed
+	dropped  map[string]uint64
+	counted  bool // dropped has changed
+}
+
+// Reasons for dropping entries.
+const (
+	dropUnread  = "the cluster worker is not reading the updates"
+	dropUnknown = "the connections belong to a service or real server that this director does not have"
+	dropGarbled = "the sync messages are malformed"
+	dropBusy    = "the kernel sent updates faster than the checker worker could read them"
+	dropVersion = "the kernel's messages cannot be read: is net.ipv4.vs.sync_version 1?"
+)
+
+func newPipe(conn *supervisor.Conn, c kernelConns) *pipe {
+	return &pipe{conn: conn, conns: c, wake: make(chan struct{}, 1), work: make(chan struct{}, 1),
+		ended:   make(chan struct{}),
+		dropped: map[string]uint64{}}
+}
+
+// run starts the pipe. With first, it begins by dumping the existing connections. It calls broke if
+// the pipe fails.
+func (p *pipe) run(bg context.Context, first bool, broke func(*pipe, error)) {
+	ctx, cancel := context.WithCancel(bg)
+	p.end = cancel
+	var wg sync.WaitGroup
+	for _, f := range []func(context.Context) error{p.read, p.inject, p.write, p.conns.Kick} {
+		wg.Go(func() {
+			if err := f(ctx); ctx.Err() == nil {
+				cancel()
+				broke(p, err)
+			}
+		})
+	}
+	if first {
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, dumpLimit)
+			defer cancel()
+			_ = p.conns.Dump(ctx, p.forward) // the kernel reports the rest when they are next used
+		})
+	}
+	go func() {
+		<-ctx.Done()
+		_ = p.conns.Close() // unblocks the goroutines
+		wg.Wait()
+		close(p.ended)
+	}()
+}
+
+func nudge(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// send queues a message for the cluster worker.
+func (p *pipe) send(f supervisor.Flows) {
+	p.mu.Lock()
+	p.outbox = append(p.outbox, f)
+	p.mu.Unlock()
+	nudge(p.wake)
+}
+
+// restart starts over with a new cluster worker, which receives the greeting first.
+func (p *pipe) restart(greeting []supervisor.Flows) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.readers++
+	p.outbox, p.injects, p.counted = greeting, nil, len(p.dropped) > 0
+	p.heard.rewind()
+	nudge(p.wake)
+}
+
+// arrived handles VIPs that have moved to this host. Buffered entries for them are dropped, because
+// another director has updated those connections since.
+func (p *pipe) arrived(vips []netip.Addr) {
+	// This fails without nftables, which was logged. Clients may then be reset.
+	go func() { _ = p.conns.Arrived(vips) }()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.heard.forget(vips)
+}
+
+// left handles VIPs that have moved away. The kernel reports a half-open connection only at the
+// client's next packet, which goes to the next owner, so left searches for them. The relay learns of
+// the move only after the search, because it drops entries that arrive much later.
+func (p *pipe) left(vips []netip.Addr) {
+	p.searching(1)
+	go func() {
+		defer p.searching(-1)
+		ctx, cancel := context.WithTimeout(context.Background(), leftLimit)
+		defer cancel()
+		_ = p.conns.Dump(ctx, func(b []byte, count int) {
+			var half, closed flows.Inject
+			m := connsync.Entries(b, count)
+			for e := m.Next(); e != nil; e = m.Next() {
+				switch {
+				case !slices.Contains(vips, e.Virtual().Addr()):
+				case e.Opens():
+					half.Entries, half.Count = connsync.AppendEntry(half.Entries, e), half.Count+1
+				case e.Over() && e.Timeout() > closedTimeout && p.known.Load().Complete(e):
+					closed.Entries, closed.Count = connsync.AppendEntry(closed.Entries, e), closed.Count+1
+				}
+			}
+			p.forward(half.Entries, half.Count)
+			p.renew(closed)
+		})
+	}()
+}
+
+func (p *pipe) searching(change int) {
+	p.mu.Lock()
+	p.searches += change
+	p.mu.Unlock()
+	nudge(p.wake)
+}
+
+// receive handles a message from the cluster worker.
+func (p *pipe) receive(f supervisor.Flows) {
+	p.mu.Lock()
+	if f.Inject != nil && len(p.injects) < maxInjects {
+		p.injects = append(p.injects, *f.Inject)
+	}
+	p.heard.took(f.Took)
+	p.mu.Unlock()
+	nudge(p.work)
+	nudge(p.wake)
+}
+
+// housekeep is called every second.
+func (p *pipe) housekeep() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.heard.trim(clock.Instant())
+	unread, garbled := p.conns.Lost()
+	for why, n := range map[string]uint64{dropBusy: unread, dropVersion: garbled} {
+		if n != p.dropped[why] {
+			p.dropped[why], p.counted = n, true
+		}
+	}
+	if p.counted {
+		p.counted = false
+		p.outbox = append(p.outbox, supervisor.Flows{Dropped: maps.Clone(p.dropped)})
+		nudge(p.wake)
+	}
+}
+
+func (p *pipe) drop(why string, n int) {
+	if n > 0 {
+		p.mu.Lock()
+		p.dropped[why] += uint64(n)
+		p.counted = true
+		p.mu.Unlock()
+	}
+}
+
+// read forwards the kernel's updates.
+func (p *pipe) read(ctx context.Context) error {
+	for buf := make([]byte, 0, readSize); ; {
+		b, count, err := p.conns.Read(buf)
+		if err != nil {
+			return err
+		}
+		p.forward(b, count)
+		pulse.Sleep(ctx, batchDelay)
+	}
+}
+
+// forward queues kernel entries for the cluster worker, except those of unknown services.
+func (p *pipe) forward(b []byte, count int) {
+	var h flows.Heard
+	var renewed flows.Inject
+	known, m := p.known.Load(), connsync.Entries(b, count)
+	for e := m.Next(); e != nil; e = m.Next() {
+		given := e.IsTemplate() && e.Flags()&connsync.Synced != 0
+		if e, ok := e.Clean(); ok && known.Complete(e) {
+			if given && known.Renew(e) {
+				renewed.Entries = connsync.AppendEntry(renewed.Entries, e)
+				renewed.Count++
+			}
+			h.Entries = connsync.AppendEntry(h.Entries, e)
+			h.Count++
+		}
+	}
+	if h.Count > 0 {
+		p.mu.Lock()
+		lost := p.heard.put(clock.Instant(), h)
+		p.mu.Unlock()
+		p.renew(renewed)
+		p.drop(dropUnread, lost)
+		nudge(p.wake)
+	}
+}
+
+// renew reinjects this host's own entries with a new timeout.
+func (p *pipe) renew(entries flows.Inject) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if entries.Count > 0 && len(p.renewed) < maxInjects {
+		p.renewed = append(p.renewed, entries)
+		nudge(p.work)
+	}
+}
+
+// write sends queued messages and entries to the cluster worker, and waits while its queue is full.
+func (p *pipe) write(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-p.wake:
+		}
+		for {
+			p.mu.Lock()
+			var f supervisor.Flows
+			reader := p.readers
+			if len(p.outbox) > 0 && (p.searches == 0 || p.greeted != p.readers) {
+				f, p.outbox, p.greeted = p.outbox[0], p.outbox[1:], reader
+			} else if c := p.heard.next(); c != nil {
+				f = supervisor.Flows{Heard: &c.conns, Seq: c.seq}
+			} else {
+				p.mu.Unlock()
+				break
+			}
+			p.mu.Unlock()
+			if err := p.writeOne(ctx, reader, f); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func (p *pipe) writeOne(ctx context.Context, reader int, f supervisor.Flows) error {
+	for {
+		err := p.conn.Send(supervisor.Message{Kind: supervisor.KindFlows, Worker: "checker", Flows: &f})
+		if !errors.Is(err, supervisor.ErrFull) || ctx.Err() != nil {
+			return err
+		}
+		pulse.Sleep(ctx, retryDelay)
+		if p.isNew(reader) {
+			return nil
+		}
+	}
+}
+
+func (p *pipe) isNew(reader int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.readers != reader
+}
+
+// inject passes the cluster worker's entries to the kernel.
+func (p *pipe) inject(ctx context.Context) error {
+	var b []byte
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-p.work:
+		}
+		p.mu.Lock()
+		injects, renewed, reader := p.injects, p.renewed, p.readers
+		p.injects, p.renewed = nil, nil
+		p.mu.Unlock()
+		if len(injects)+len(renewed) == 0 {
+			continue
+		}
+		var count int
+		b, count = p.allowed(b[:0], append(renewed, injects...))
+		if err := p.conns.Inject(ctx, b, count); err != nil {
+			return err
+		}
+		if len(injects) > 0 && !p.isNew(reader) {
+			p.send(supervisor.Flows{Injected: &flows.Injected{Seq: injects[len(injects)-1].Seq}})
+		}
+	}
+}
+
+// allowed appends the permitted entries to b. Neither another director nor a compromised cluster
+// worker may send clients to a host that the configuration does not name.
+func (p *pipe) allowed(b []byte, injects []flows.Inject) (all []byte, count int) {
+	refused := 0
+	known := p.known.Load()
+	for _, o := range injects {
+		m := connsync.Entries(o.Entries, o.Count)
+		for e := m.Next(); e != nil; e = m.Next() {
+			if e, ok := e.Clean(); !ok || !known.Complete(e) {
+				refused++
+			} else {
+				if e.Over() && (e.Timeout() == 0 || e.Timeout() > closedTimeout) {
+					e.SetTimeout(closedTimeout)
+				}
+				b = connsync.AppendEntry(b, e)
+				count++
+			}
+		}
+		if m.Err() != nil {
+			p.drop(dropGarbled, 1)
+		}
+	}
+	p.drop(dropUnknown, refused)
+	return b, count
+}

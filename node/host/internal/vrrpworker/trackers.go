@@ -1,0 +1,36 @@
+package vrrpworker
+
+import (
+	"context"
+	"sync"
+
+	"quorate/node"
+	"quorate/node/host/bfd"
+	"quorate/node/host/internal/reach"
+	"quorate/node/host/proc"
+)
+
+// follow replaces the watchers of tracked files, services, BFD sessions and processes.
+func (w *worker) follow(a node.WatchTrackers) {
+	ctx := w.trackers.Restart(w.loop)
+	w.files.Follow(ctx, w.loop, a.Files)
+	if w.cfg.RunDir != "" && len(a.Services) > 0 {
+		go reach.Follow(ctx, w.cfg.RunDir, a.Services, w.loop.Post, w.loop.ErrorSink())
+	}
+	w.bfd.Configure(a.BFDs)
+	if len(a.Processes) > 0 {
+		go proc.Follow(ctx, a.Processes, func(n node.ProcessCount) { w.loop.Post(n) }, w.loop.ErrorSink())
+	}
+}
+
+// startBFD runs the BFD sessions, and publishes their state for the checker worker.
+func (w *worker) startBFD(bg context.Context, wg *sync.WaitGroup) {
+	var publish func(map[string]int)
+	if w.cfg.RunDir != "" {
+		b, trouble := bfd.Board(w.cfg.RunDir), w.loop.ErrorSink()
+		publish = b.Put
+		wg.Go(func() { b.Run(bg, func(err error) { trouble("BFD state for BFD_CHECK", err) }) })
+	}
+	w.bfd = bfd.New(func(b node.BFDSession) { w.loop.Post(b) }, publish, w.loop.ErrorSink())
+	wg.Go(func() { w.bfd.Run(bg) })
+}

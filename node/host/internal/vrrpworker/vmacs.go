@@ -1,0 +1,69 @@
+package vrrpworker
+
+import (
+	"slices"
+
+	"quorate/node"
+	"quorate/node/host/rtnetlink"
+)
+
+// vmacs is the state of the virtual interfaces that the machine wants.
+type vmacs struct {
+	list   []node.VMAC     // nil until the machine has sent one
+	done   map[string]bool // created or failed; link events are ignored until then
+	failed map[string]bool // retried by housekeeping
+}
+
+func (v *vmacs) set(list []node.VMAC) {
+	*v = vmacs{append([]node.VMAC{}, list...), map[string]bool{}, map[string]bool{}}
+}
+
+func (v *vmacs) wants(name string) bool {
+	return slices.ContainsFunc(v.list, func(o node.VMAC) bool { return o.Name == name })
+}
+
+func (v *vmacs) created(name string) bool { return v.done[name] && !v.failed[name] }
+
+// segment returns the parent of a virtual interface, and any other interface unchanged.
+func (v *vmacs) segment(dev string) string {
+	for _, o := range v.list {
+		if o.Name == dev {
+			return o.Parent
+		}
+	}
+	return dev
+}
+
+// vmacDone handles the result of creating a virtual interface, and starts watching it.
+func (w *worker) vmacDone(r rtnetlink.VMACResult) {
+	if r.Name == "" {
+		w.report.SetError("virtual interfaces", r.Err)
+		return
+	}
+	w.report.SetError("virtual interface "+r.Name, r.Err)
+	v := &w.vmacs
+	delete(v.failed, r.Name)
+	if r.Err != nil {
+		v.failed[r.Name] = true
+	}
+	if v.wants(r.Name) && !v.done[r.Name] {
+		v.done[r.Name] = true
+		w.links.Watch(r.Name)
+	}
+}
+
+// vmacPending reports whether a link is a virtual interface that is still being created. One that
+// was deleted is recreated at once, before an instance notices.
+func (w *worker) vmacPending(link node.Link) bool {
+	v := &w.vmacs
+	if !v.wants(link.Name) {
+		return false
+	}
+	if !link.Exists && v.created(link.Name) {
+		w.report.Event(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "interface",
+			Detail: link.Name + " was removed by another program and has been restored"})
+		delete(v.done, link.Name)
+		w.install.VMACs(v.list)
+	}
+	return !v.done[link.Name]
+}

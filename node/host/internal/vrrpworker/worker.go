@@ -1,0 +1,314 @@
+package vrrpworker
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorate/config"
+	"quorate/node"
+	"quorate/node/host/bfd"
+	"quorate/node/host/clock"
+	"quorate/node/host/frame"
+	"quorate/node/host/internal/advert"
+	"quorate/node/host/internal/checkpoint"
+	"quorate/node/host/internal/fencing"
+	"quorate/node/host/internal/loop"
+	"quorate/node/host/internal/neigh"
+	"quorate/node/host/internal/nft"
+	"quorate/node/host/internal/report"
+	"quorate/node/host/internal/syncdaemon"
+	"quorate/node/host/keepalived"
+	"quorate/node/host/lookout"
+	"quorate/node/host/notify"
+	"quorate/node/host/proc"
+	"quorate/node/host/rtnetlink"
+	"quorate/node/host/supervisor"
+	"quorate/vrrp"
+)
+
+// Config configures the vrrp worker.
+type Config struct {
+	loop.Config
+	Dump <-chan keepalived.Dump // requests for keepalived's dump files
+	Show bool                   // log the running configuration at startup
+}
+
+// worker implements loop.Handler.
+type worker struct {
+	cfg          Config
+	loop         *loop.Loop
+	report       *report.Reporter
+	machine      *node.Elector
+	waited       func(now time.Duration) bool // machine.Waited, except in tests
+	wall         wallClock
+	ownerChanges uint64 // as of the last status
+
+	ifaces       map[string]*iface
+	links        *rtnetlink.Links
+	poller       *advert.Poller
+	buf          []byte // for received packets
+	sending      advert.SendTracker
+	notListening []node.NotListening                 // events for the end of this step
+	vips         atomic.Pointer[map[netip.Addr]bool] // all configured VIPs, for the monitors
+
+	install        *rtnetlink.Installer
+	vmacs          vmacs
+	paths          *rtnetlink.PathWatch // nil until there is a route or rule
+	sysctlsChecked time.Time
+	fence          *fencing.Fencer
+	checkpoint     *checkpoint.VIPs // nil without a run directory
+	sync           *syncdaemon.Manager
+
+	peers         peers
+	lookout       *lookout.Driver // nil without a cluster or the privilege
+	others        proc.Others     // other VRRP daemons on this host
+	lookForOthers chan struct{}
+
+	bfd       *bfd.Sessions
+	trackers  loop.Task
+	files     loop.TrackFiles
+	notifiers *loop.Notifiers
+	snmp      loop.SNMP
+}
+
+func newWorker(cfg Config) *worker {
+	cfg.Load = loadWithKeys(cfg.Config)
+	cfg.Parse = parseWithKeys(cfg.Config)
+	w := &worker{cfg: cfg, machine: node.NewElector(), buf: make([]byte, 64<<10), ifaces: map[string]*iface{}}
+	w.loop = loop.New(cfg.Config, w.machine, w)
+	w.report, w.waited = w.loop.Reporter(), w.machine.Waited
+	w.peers = peers{conn: cfg.Conn, post: w.loop.Post, index: func(name string) int { return w.iface(name).state.Index }}
+	w.vips.Store(&map[netip.Addr]bool{})
+	w.sync = syncdaemon.New(syncdaemon.Config{Log: cfg.Log, Open: cfg.OpenIPVS, Do: w.loop.Do,
+		Done: func(r syncdaemon.Result) { w.report.SetError("lvs_sync_daemon", r.Err) }})
+	return w
+}
+
+// Run runs the worker until ctx ends, and then releases its VIPs. It returns an error only if it
+// cannot start.
+func Run(ctx context.Context, cfg Config) (err error) {
+	w := newWorker(cfg)
+	if cfg.RunDir != "" {
+		if w.checkpoint, err = checkpoint.Open(cfg.RunDir); err != nil {
+			return err
+		}
+		defer w.checkpoint.Close()
+		w.recover()
+	}
+	if cfg.Conn != nil {
+		w.lookout = lookout.New(cfg.Log)
+	}
+	w.fence = fencing.New(fencing.Host{Log: cfg.Log, Do: w.loop.Do, Report: w.report.Event,
+		Idle: func() bool { return w.install.Since()() },
+		VIPs: func() map[netip.Addr]bool { return *w.vips.Load() }})
+	w.prime()
+	loop.LockMemory(cfg.Log)
+	if cfg.Show {
+		w.loop.Do(w.logAll)
+	}
+	if cfg.Dump != nil {
+		go w.awaitDumps(ctx)
+	}
+	return w.loop.Run(ctx)
+}
+
+// give gives the machine an event before the loop runs. Its actions wait for the first step.
+func (w *worker) give(ev node.Event) { w.machine.Step(clock.Instant(), ev) }
+
+// recover gives the machine the VIPs that a killed worker held.
+func (w *worker) recover() {
+	found, err := w.checkpoint.Recover()
+	if err != nil {
+		w.cfg.Log.Warn("cannot read which VIPs the previous worker held", "error", err)
+	}
+	if len(found.Held) > 0 {
+		w.cfg.Log.Info("a previous worker held VIPs", "addresses", len(found.Held), "silent",
+			clock.Instant()-found.Alive)
+		w.files.Adopted = true
+		found.Unfinished = notify.RecoverUnfinished(w.cfg.RunDir)
+	}
+	w.give(found)
+	if d := supervisor.OnProbation(); d > 0 {
+		w.give(node.Probation{For: d})
+	}
+}
+
+// prime gives the machine what it must know before its first configuration.
+func (w *worker) prime() {
+	clustered := w.cfg.Conn != nil
+	w.give(node.Can{Fence: true, Ask: clustered, Watch: w.lookout != nil, Seek: clustered, Lease: clustered})
+	w.give(w.wall.event())
+	if w.cfg.Generations != nil { // the cluster worker reports when the initial sync is done
+		w.give(node.CatchUp{})
+	}
+	overrides, err := w.vipOverrides()
+	w.report.SetError(overridesKey, err)
+	w.give(overrides)
+	keys, err := w.cfg.Generations.AdvertKeys()
+	w.report.SetError(signingKeysKey, err)
+	w.give(keys)
+	members := w.readPeers()
+	w.give(members)
+	for _, f := range w.loop.PreviousConfigs(members.List) {
+		w.give(f)
+	}
+	w.others = proc.FindOthers()
+	w.give(node.Shared{With: string(w.others)}) // another daemon may hold the configuration's VIPs
+}
+
+// Start opens the worker's resources and starts its goroutines.
+func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
+	var save func([]node.Held) error
+	if w.checkpoint != nil {
+		save = w.checkpoint.Save
+	}
+	if w.install, err = rtnetlink.NewInstaller(w.loop.Post, save); err != nil {
+		return err
+	}
+	if w.links, err = rtnetlink.NewLinks(w.cfg.Log, func(n rtnetlink.LinkNews) { w.loop.Post(n) }); err != nil {
+		w.install.Close()
+		return err
+	}
+	if w.poller, err = advert.NewPoller(); err != nil {
+		w.install.Close()
+		return err
+	}
+	w.links.Since = w.install.Since
+	w.notifiers = loop.NewNotifiers(w.loop)
+	if w.checkpoint != nil {
+		w.notifiers.Scripts.NoteIn(bg, notify.UnfinishedPath(w.cfg.RunDir),
+			func(err error) { w.loop.PostError("checkpoint of notify scripts", err) })
+	}
+	wg.Go(func() { w.links.Run(bg) })
+	if w.lookout != nil {
+		wg.Go(func() { w.lookout.Run(bg, w.loop.Post) })
+	}
+	w.startBFD(bg, wg)
+	seen := w.others
+	w.lookForOthers = make(chan struct{}, 1)
+	wg.Go(func() { proc.WatchOthersOn(bg, w.lookForOthers, seen, w.loop.Post) })
+	go w.poller.Run(w.loop.Done(), func(fds []int) { w.loop.Post(readable(fds)) },
+		func(err error) { w.loop.PostError("waiting for adverts", err) })
+	return nil
+}
+
+// Validate rejects a configuration that cannot run on this host.
+func (w *worker) Validate(old, next *config.Config) error { return checkInterfaces(old, next) }
+
+// Configure applies a configuration to the host side.
+func (w *worker) Configure(c *config.Config) {
+	w.loop.Schedule(schedulingFor(c, w.lookout != nil && w.cfg.Generations != nil), w.notifiers.Scripts.Spawn.Tid)
+	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.VRRP.V, w.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)
+	w.notifiers.Configure(c, w.cfg.Generations != nil, c.Global.NotifyFifo, c.Global.VRRPNotifyFifo)
+	w.poller.Configure(c)
+	w.loop.AdaptTimers(c)
+	w.vips.Store(frame.VirtualAddresses(c))
+	w.fence.Configure(c, w.cfg.Conn != nil)
+	w.install.Pace(neigh.PacesOf(c))
+	style, left := nft.TableStyleOf(c.Global), ""
+	if w.checkpoint != nil {
+		left = w.checkpoint.SetTable(style.Name)
+	}
+	w.install.Style(style, left)
+	if !slices.ContainsFunc(c.Instances, func(i *config.Instance) bool {
+		return !i.Accept.V && i.Priority.V != vrrp.PriorityOwner
+	}) {
+		w.install.Refuse(nil) // remove what a killed worker may have left
+	}
+	if w.vmacs.list == nil && len(node.VirtualInterfaces(c)) == 0 {
+		w.install.VMACs(nil) // likewise
+	}
+	for _, v := range sysctlsOf(c) {
+		w.report.SetError(v.Name(), v.Set())
+	}
+	for _, i := range w.ifaces {
+		if i.monitor != nil {
+			w.report.SetError("monitor on "+i.name, i.monitor.Refilter())
+		}
+	}
+}
+
+// Status returns the worker's part of the status.
+func (w *worker) Status() supervisor.Status {
+	return supervisor.Status{Instances: w.machine.Status(), Heard: w.machine.Census(clock.Instant()),
+		Trackers: w.machine.Trackers(), ARPs: w.install.Announced(), Spare: w.fence.Margin(), Keys: w.machine.KeysStep()}
+}
+
+// Conditions returns the machine's conditions.
+func (w *worker) Conditions(now time.Duration) []node.Condition { return w.machine.Conditions(now) }
+
+// Stopping prepares for the machine's shutdown.
+func (w *worker) Stopping() { w.fence.Stopping() }
+
+// Stopped waits for queued work and releases the worker's resources.
+func (w *worker) Stopped() {
+	if w.checkpoint != nil && w.checkpoint.Dirty() {
+		w.install.Remember(w.machine.Held())
+	}
+	left := make(chan []error, 1)
+	go func() { left <- w.install.Close() }()
+	w.notifiers.Close()
+	w.report.SetError("lvs_sync_daemon", w.sync.Close())
+	for _, err := range <-left {
+		w.report.SetError(err.Error(), err)
+	}
+	w.fence.Close()
+	for _, i := range w.ifaces {
+		w.closeSockets(i)
+	}
+	w.poller.Close()
+	w.peers.pinger.Close()
+}
+
+// Housekeep retries what has failed, except for changes that the machine retries itself.
+func (w *worker) Housekeep() {
+	if w.wall.moved() {
+		w.loop.Step(w.wall.event())
+	}
+	select {
+	case w.lookForOthers <- struct{}{}:
+	default:
+	}
+	w.install.CheckFirewall()
+	w.fence.Settle()
+	w.peers.requestLeases()
+	w.sync.Housekeep()
+	w.checkSysctls()
+	if len(w.vmacs.failed) > 0 {
+		w.install.VMACs(w.vmacs.list)
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.ifaces)) {
+		w.syncSockets(w.ifaces[name])
+	}
+	w.AfterStep()
+}
+
+const (
+	fastAdverts      = 100 * time.Millisecond
+	realTimePriority = 10
+	fastDeadInterval = 750 * time.Millisecond
+)
+
+// schedulingFor returns the vrrp worker's scheduling. Unless the configuration sets a priority, it
+// selects real-time priority if an advert interval is below fastAdverts, because an ordinary process
+// on a busy host can wait longer than three such intervals. The same applies to short BFD detection
+// times and a short dead_interval.
+func schedulingFor(c *config.Config, clustered bool) config.Scheduling {
+	want := c.Global.VRRPSched
+	if !want.Nice.Set && !want.RTPriority.Set && (loop.ShortestInterval(c, time.Hour) < fastAdverts ||
+		clustered && slices.ContainsFunc(c.Instances, func(i *config.Instance) bool {
+			d := c.Timing(i).DeadInterval
+			return d > 0 && d < fastDeadInterval
+		}) ||
+		slices.ContainsFunc(c.BFDs, func(b *config.BFD) bool {
+			return b.MinTX.V*time.Duration(b.Multiplier.V) < 3*fastAdverts
+		})) {
+		want.RTPriority.V = realTimePriority
+	}
+	return want
+}

@@ -1,0 +1,2 @@
+// Package workertest has the fixtures that the tests of the worker packages share.
+package workertest

@@ -1,0 +1,24 @@
+package host
+
+import (
+	"os"
+
+	"quorate/ipvs/kernel"
+	"quorate/node/host/internal/loop"
+	"quorate/node/host/internal/report"
+	"quorate/node/host/supervisor"
+)
+
+// prepare sets up this process as a worker, and completes c. flush writes the queued log records.
+func prepare(c *loop.Config) (flush func()) {
+	supervisor.SealInherited()
+	NameProcess("clusterd: " + c.Name)
+	if c.OpenIPVS == nil {
+		c.OpenIPVS = kernel.Open
+	}
+	c.Log, flush = report.NewAsyncLogger(c.Log)
+	return flush
+}
+
+// NameProcess sets the command name that ps shows. The kernel keeps 15 bytes.
+func NameProcess(name string) { _ = os.WriteFile("/proc/self/comm", []byte(name), 0) }
