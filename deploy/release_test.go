@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"quorate/agent/rules"
@@ -16,6 +17,9 @@ import (
 
 // TestRelease makes a release in two directories, compares every bit of it, and installs it.
 func TestRelease(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds releases and boots hosts")
+	}
 	testenv.Need(t, "git")
 	root, err := filepath.Abs("..")
 	if err != nil {
@@ -24,6 +28,20 @@ func TestRelease(t *testing.T) {
 	const version, next = "1.0.0+1", "1.0.0+2"
 	here := release(t, root, version)
 	file := func(suffix string) string { return filepath.Join(here, "quorate_"+version+"_amd64."+suffix) }
+
+	// Three sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		t.Run("host", func(t *testing.T) {
+			upgrade := release(t, root, next, "-only", "deb,rpm")
+			testHost(t, file("deb"), filepath.Join(upgrade, "quorate_"+next+"_amd64.deb"))
+		})
+	})
+	wg.Go(func() {
+		t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
+		t.Run("reproducible", func(t *testing.T) { testReproducible(t, root, here, version) })
+	})
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
 	t.Run("references", func(t *testing.T) { testReferences(t, file("deb")) })
@@ -32,18 +50,7 @@ func TestRelease(t *testing.T) {
 	t.Run("sbom", func(t *testing.T) {
 		testSBOM(t, file("cdx.json"), filepath.Join(here, "quorate_"+version+"_linux_amd64"))
 	})
-	t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
 	t.Run("installed", func(t *testing.T) { testInstalled(t, root, file("deb"), file("rpm"), file("tar.gz")) })
-	// The one computes while the other waits.
-	t.Run("reproducible", func(t *testing.T) {
-		t.Parallel()
-		testReproducible(t, root, here, version)
-	})
-	t.Run("host", func(t *testing.T) {
-		t.Parallel()
-		testHost(t, file("deb"), filepath.Join(release(t, root, next, "-only", "deb,rpm"), "quorate_"+next+
-			"_amd64.deb"))
-	})
 }
 
 // copySources copies the files that are tracked or will be, as they are in the work tree.

@@ -21,6 +21,10 @@ import (
 // TestDashboard: a Prometheus that has scraped a director finds data for every query of the Grafana
 // dashboard.
 func TestDashboard(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs Prometheus")
+	}
+	t.Parallel()
 	testenv.Need(t, "prometheus")
 	path, _ := testenv.Find("prometheus")
 	scraped, err := os.ReadFile("../../agent/metrics/testdata/director.txt")

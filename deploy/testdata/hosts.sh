@@ -42,6 +42,7 @@ boot() {
 	ln -s pts/ptmx dev/ptmx
 
 	touch var/lib/dpkg/status # a copy: somebody may install packages on the machine meanwhile
+	mount -t tmpfs tmpfs var/lib/apt/lists # apt would parse the whole archive's index to install one local file
 	rm -rf .dockerenv usr/sbin/policy-rc.d var/lib/man-db/auto-update etc/init.d/* etc/systemd/system/*.wants etc/quorate var/lib/quorate \
 		etc/apt/apt.conf.d/20packagekit
 	sed -i '/^quorate:/d' etc/passwd etc/shadow etc/group etc/gshadow

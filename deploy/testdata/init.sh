@@ -20,7 +20,10 @@ mount -t overlay -o lowerdir=/,upperdir=/mnt/new,workdir=/mnt/work overlay /mnt/
 cd /mnt/root || fail "no /mnt/root"
 
 # What makes this machine a container, or none that runs services.
-touch var/lib/dpkg/status # a copy: somebody may install packages on the host meanwhile
+# Empty package databases: reading the host's takes apt and dpkg minutes here. hosts.sh keeps dpkg's, and so finds file conflicts.
+mount -t tmpfs tmpfs var/lib/apt/lists && mount -t tmpfs tmpfs var/lib/dpkg || fail "cannot hide the package databases"
+mkdir var/lib/dpkg/info var/lib/dpkg/updates var/lib/dpkg/triggers
+touch var/lib/dpkg/status
 # Much work, of which nothing is shown here: manual pages' index, questions of packages, scripts of System V.
 rm -rf var/lib/man-db/auto-update etc/apt/apt.conf.d/70debconf etc/init.d/*
 rm -rf .dockerenv usr/sbin/policy-rc.d lib/modules
