@@ -55,6 +55,9 @@ func leased(k string, id cluster.LeaseID) cluster.Op {
 
 // leaseEnds: a lease lasts while it is kept alive, and its keys go with it in one revision.
 func leaseEnds(t *testing.T, s cluster.Store, p string) {
+	if testing.Short() {
+		t.Skip("waits for a lease to expire")
+	}
 	const ttl = 2 * time.Second
 	id, other := grant(t, s, ttl), grant(t, s, time.Hour)
 	do(t, s, puts(leased(p+"a", id), leased(p+"b", id), leased(p+"moved", id), leased(p+"other", other)))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
+	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -15,6 +16,12 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
 )
+
+func TestMain(m *testing.M) {
+	// The tests mostly wait for elections, leases and timeouts, so run more of them than there are CPUs.
+	_ = flag.Set("test.parallel", "8")
+	m.Run()
+}
 
 const prefix = "/quorate/test/"
 

@@ -34,6 +34,8 @@ type Config struct {
 	Poll time.Duration
 	// LeaderTTL, 20 s: for how long a member that has died leads.
 	LeaderTTL time.Duration
+
+	usageInterval time.Duration // between two checks of how full the etcd is; tests shorten it
 }
 
 // Store is a member's part in a cluster that keeps its state in an etcd. It implements

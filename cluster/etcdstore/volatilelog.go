@@ -1,6 +1,7 @@
 package etcdstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -63,7 +64,7 @@ func OpenLog[M machine](of *Store, name string, fresh, first func() M) (*Log[M],
 		return nil, err
 	}
 	cfg := Config{Self: of.cfg.Self, Roster: func(cluster.Roster) {}, Poll: of.cfg.Poll,
-		SnapshotEvery: 10_000, Logger: of.log.With("log", name)}
+		SnapshotEvery: 10_000, Logger: of.log.With("log", name), usageInterval: of.cfg.usageInterval}
 	l.init(cfg, a, sec, fresh)
 	led := func() bool {
 		of.mu.Lock()
@@ -157,7 +158,7 @@ func (l *Log[M]) send() {
 
 // room says why nothing should be written: when an etcd is full, it is so for all who use it.
 func (l *Log[M]) room() error {
-	if time.Since(l.looked) < 10*time.Second {
+	if time.Since(l.looked) < cmp.Or(l.cfg.usageInterval, 10*time.Second) {
 		return l.full
 	}
 	select {

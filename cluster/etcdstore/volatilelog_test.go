@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -129,7 +130,9 @@ func TestLogLimits(t *testing.T) {
 }
 
 func testLogLimits(t *testing.T, version string) {
-	l := newLab(t, etcdtest.Config{Version: version, Auth: true, Quota: 32 << 20}, 2)
+	l := &lab{t: t, cfg: func(c *Config) { c.usageInterval = 500 * time.Millisecond },
+		etcd: etcdtest.Start(t, etcdtest.Config{Version: version, Auth: true, Prefix: prefix, Quota: 32 << 20})}
+	l.create(2)
 	a, b, root := l.members[0].second(), l.members[1].second(), l.etcd.Client()
 	l.put(a, "/1")
 	l.alike(a, b)

@@ -92,6 +92,7 @@ func tear(t testing.TB, path string, rnd *rand.Rand) int {
 // TestCrashesLoseNothing pushes generations while members crash, with torn logs, and return at
 // random. Each acknowledged generation must be there at the end, on all members alike.
 func TestCrashesLoseNothing(t *testing.T) {
+	slow(t)
 	const generations = 200
 	l := newLab(t)
 	l.cfg = func(c *Config) { c.SnapshotEvery, c.KeepEntries = 50, 10 }
@@ -221,6 +222,7 @@ func pushOne(s *Store, n int64, try int) (hash string, err error) {
 // was written, or refuse; it must never open with anything else, and a cut between two records must
 // not be noticed as damage.
 func TestTruncatedLog(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	m := l.members(1)[0]
 	for i := range 40 {
@@ -291,6 +293,7 @@ func TestTruncatedLog(t *testing.T) {
 
 // TestDamagedLog flips bits in the middle of the log: never accepted in silence.
 func TestDamagedLog(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	m := l.members(1)[0]
 	for i := range 20 {
@@ -403,6 +406,7 @@ func FuzzEndOfLog(f *testing.F) {
 // TestLeaderKilled: the others see that the leader's process has ended, and do not wait for an
 // election time-out.
 func TestLeaderKilled(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	l.cfg = func(c *Config) { c.Tick = 300 * time.Millisecond } // a time-out is 3 s at least
 	ms := l.members(3)

@@ -60,6 +60,7 @@ func faultyLab(t *testing.T) (*lab, map[uint64]*faultyDisk) {
 // TestDiskFailure: a leader whose disk refuses a write acknowledges nothing more and says why; the
 // others go on; it comes back with everything after it was opened again.
 func TestDiskFailure(t *testing.T) {
+	waits(t)
 	for _, c := range []struct {
 		err  error
 		want string
@@ -114,6 +115,7 @@ func TestDiskFailure(t *testing.T) {
 // reads. With room again it goes on by itself, and has everything that was acknowledged, also after
 // it was opened anew.
 func TestDiskFull(t *testing.T) {
+	slow(t)
 	// Small values fill the log from segment to segment; one large value does not fit in a segment
 	// and fails in the middle of its record.
 	for _, size := range []int{100 << 10, 5 << 20} {
@@ -201,6 +203,7 @@ func fillDisk(t *testing.T, size int) {
 // TestFullDiskOfOne: a leader without room hands over, the others go on, and it follows them again
 // when there is room.
 func TestFullDiskOfOne(t *testing.T) {
+	waits(t)
 	l, disks := faultyLab(t)
 	ms := l.members(3)
 	lead := l.leader(ms)

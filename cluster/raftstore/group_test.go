@@ -61,7 +61,7 @@ func (c *tally) Restore(b []byte) error {
 // TestGroups: two groups with different states share the listeners of three members. One that ends
 // does not disturb the other, and a member that joins one late gets its snapshot.
 func TestGroups(t *testing.T) {
-	t.Parallel()
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	var gs []*Group

@@ -10,6 +10,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"math/big"
@@ -26,7 +27,26 @@ import (
 	"quorate/cluster"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "5") // see waits
+	goleak.VerifyTestMain(m)
+}
+
+// slow marks a test that takes more than a second. It runs alone, so it may load the CPU, measure
+// short times, or count the memory and goroutines of the process.
+func slow(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("waits for elections in real time")
+	}
+}
+
+// waits marks a slow test that mostly waits, and runs it beside others of its kind.
+func waits(t *testing.T) {
+	t.Helper()
+	slow(t)
+	t.Parallel()
+}
 
 // quickDir is in memory where that is possible: with elections of a fifth of a second nobody is
 // elected on a disk that takes longer for a write, as one does while other tests are being built.

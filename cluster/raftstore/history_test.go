@@ -20,6 +20,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	l.cfg = func(c *Config) { c.History = clustertest.Small() }
 	ms := l.members(3)
@@ -105,6 +106,7 @@ var register = porcupine.NondeterministicModel{
 // isolated, paused, crash with a torn log and return, and looks for an order of events that
 // explains it. A soak plays hundreds. A history without such an order is kept as HTML in build/.
 func TestLinearizable(t *testing.T) {
+	waits(t)
 	histories, from := 1, uint64(5)
 	if round, err := strconv.ParseUint(os.Getenv("QUORATE_SOAK"), 10, 32); err == nil {
 		histories, from = 200, 1000*round

@@ -148,6 +148,7 @@ func TestIntruder(t *testing.T) {
 // TestUnfinishedMessages: whoever begins large messages and ends none costs no more memory than one
 // ordinary message.
 func TestUnfinishedMessages(t *testing.T) {
+	slow(t)
 	l, ms, in := hostileLab(t, func(*Config) {})
 	heap := func() uint64 {
 		var s runtime.MemStats
@@ -192,6 +193,7 @@ func TestUnfinishedMessages(t *testing.T) {
 // TestInventedMembers: ids that are in no member list cost nothing, and nobody is dialled where a
 // caller says that it lives.
 func TestInventedMembers(t *testing.T) {
+	slow(t)
 	victim, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Fatal(err)

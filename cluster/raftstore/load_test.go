@@ -49,6 +49,7 @@ func throttled(l *lab, rate int) func(*Config) {
 // TestLargeWritesKeepTheLeader: writes that take longer to send than an election time-out do not
 // make the others believe that the leader is dead.
 func TestLargeWritesKeepTheLeader(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	l.cfg = throttled(l, 5<<20)
 	ms := l.members(3)
@@ -71,6 +72,7 @@ func TestLargeWritesKeepTheLeader(t *testing.T) {
 // TestLargeSnapshot: a new member gets a state that is larger than any single message, while the
 // others write and keep their leader. In a soak it is one above half a gigabyte.
 func TestLargeSnapshot(t *testing.T) {
+	slow(t)
 	values := 4
 	if os.Getenv("QUORATE_SOAK") != "" {
 		values = 40

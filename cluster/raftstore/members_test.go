@@ -289,6 +289,7 @@ func TestOneDenialProvesNothing(t *testing.T) {
 
 // TestWipedVoter: a voter that comes back with an empty store under its old id must not vote again.
 func TestWipedVoter(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	ms[2].stop()
@@ -388,6 +389,7 @@ func TestHostileConnections(t *testing.T) {
 // TestMutePeer: a member that hangs (it accepts and reads nothing) neither blocks the others nor
 // fills their memory, and is fed again when it returns.
 func TestMutePeer(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	hung := ms[0]
@@ -468,15 +470,22 @@ func TestAuthorize(t *testing.T) {
 // TestIsolatedLeader: the leader of a minority steps down, what it could not commit is not
 // acknowledged, and it follows the majority afterwards.
 func TestIsolatedLeader(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	lead := l.leader(ms)
 	l.isolate(lead.self.ID, true)
-	_, err := lead.store.Txn(ctxT(t), put("/k", "minority"))
+	// Its connections stay open, so it keeps hoping for an election, and requests run until their deadline.
+	brief := func() context.Context {
+		ctx, cancel := context.WithTimeout(t.Context(), 100*testTick)
+		t.Cleanup(cancel)
+		return ctx
+	}
+	_, err := lead.store.Txn(brief(), put("/k", "minority"))
 	if !errors.Is(err, cluster.ErrNoQuorum) && !errors.Is(err, cluster.ErrTimeout) {
 		t.Fatalf("Txn on an isolated leader: %v", err)
 	}
-	if _, err := lead.store.Get(ctxT(t), "/k"); !errors.Is(err, cluster.ErrNoQuorum) {
+	if _, err := lead.store.Get(brief(), "/k"); !errors.Is(err, cluster.ErrNoQuorum) {
 		t.Fatalf("Get on an isolated leader: %v", err)
 	}
 	for _, m := range ms {
@@ -500,6 +509,7 @@ func TestIsolatedLeader(t *testing.T) {
 // A connection to a host that was cut off stands for long. What counts is when it said something
 // last.
 func TestLastHeard(t *testing.T) {
+	slow(t)
 	l := newLab(t)
 	ms := l.members(3)
 	first := l.leader(ms)

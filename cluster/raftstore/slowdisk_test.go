@@ -32,6 +32,7 @@ func (d *slowDisk) Append(hs *raftpb.HardState, ents []*raftpb.Entry) error {
 // no follower its leader; what the others store is committed without it. A leader whose disk hangs
 // for longer than that hands over, and answers again when the disk does.
 func TestSlowDisk(t *testing.T) {
+	slow(t)
 	l := newLab(t)
 	disks := map[uint64]*slowDisk{}
 	l.cfg = func(c *Config) {
@@ -85,6 +86,7 @@ func TestSlowDisk(t *testing.T) {
 // TestWritesWhileTheStateIsSaved: all members do that at about the same entry, and a large state
 // takes long.
 func TestWritesWhileTheStateIsSaved(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	disks := map[uint64]*slowDisk{}
 	l.cfg = func(c *Config) {
@@ -105,5 +107,6 @@ func TestWritesWhileTheStateIsSaved(t *testing.T) {
 		if time.Since(began) > time.Minute {
 			t.Fatal("no state was saved")
 		}
+		time.Sleep(testTick / 4) // a steady load is enough
 	}
 }

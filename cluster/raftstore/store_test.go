@@ -83,6 +83,7 @@ func TestThreeMembers(t *testing.T) {
 // TestMinority: a member without a majority says so and who is missing, the first time after a
 // while, then at once.
 func TestMinority(t *testing.T) {
+	slow(t)
 	l := newLab(t)
 	ms := l.members(3)
 	ms[1].stop()
@@ -117,6 +118,7 @@ func TestMinority(t *testing.T) {
 
 // TestHandOver: a leader that is closed in order has handed over the lead when Close returns.
 func TestHandOver(t *testing.T) {
+	slow(t)
 	l := newLab(t)
 	l.cfg = func(c *Config) { c.ElectionTicks = 50 } // without it, a second and more
 	ms := l.members(3)
