@@ -38,6 +38,9 @@ func TestJoin(t *testing.T) {
 // TestOverload: while nothing can be told, memory stays bounded. Signs of life are given up first,
 // new connections then, and the end of one is told.
 func TestOverload(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills the queues")
+	}
 	w := newWorld(t, nil, "d1")
 	d := w.directors[0]
 	d.takes(vip, true)
@@ -71,6 +74,9 @@ func TestOverload(t *testing.T) {
 
 // TestFloodWaits: while more comes than can be told, connections that are established go first.
 func TestFloodWaits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("fills the queues")
+	}
 	w := newWorld(t, nil, "d1")
 	d := w.directors[0]
 	d.takes(vip, true)

@@ -200,6 +200,9 @@ func (f *forming) whole() string {
 // TestFormer: whatever happens to directors, in the end all are in one group. The connections are
 // there if some director always had them.
 func TestFormer(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a random search")
+	}
 	seeds, lost := uint64(1000), 0
 	for seed := range seeds {
 		f := newForming(t, seed, 2+int(seed%4))

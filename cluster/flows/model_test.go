@@ -54,6 +54,9 @@ type model struct {
 // TestModel: whatever is late, lost, doubled or restarted, no closed connection comes back, no
 // open one is lost that the others could know of, and all have the same in the end.
 func TestModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a random search")
+	}
 	first, last := uint64(1), *seeds
 	if round, err := strconv.ParseUint(os.Getenv("QUORATE_SOAK"), 10, 32); err == nil {
 		first, last = 1000*round, 1000*round+1000

@@ -12,6 +12,9 @@ import (
 // says so and does not follow that leader. If it is one member alone, the leader is elected anew and
 // brings what is missing.
 func TestRestored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes more than a second")
+	}
 	for _, tt := range []struct {
 		name     string
 		restored []uint64 // the others are down meanwhile
