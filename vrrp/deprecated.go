@@ -6,7 +6,6 @@ import (
 	"time"
 )
 
-
 // SetLease sets Limits.Forbid.
 //
 // Deprecated: Use [Constrain].

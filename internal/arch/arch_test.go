@@ -251,6 +251,17 @@ func owner(pkg string) string {
 	return parent
 }
 
+// withParts returns the given packages and their internal sub-packages.
+func withParts(t *testing.T, list []string) (all []string) {
+	for pkg := range sources(t) {
+		if slices.Contains(list, owner(pkg)) {
+			all = append(all, pkg)
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
 func TestImportRules(t *testing.T) {
 	for pkg, files := range sources(t) {
 		allowed, known := layer[owner(pkg)]

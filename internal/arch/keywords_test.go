@@ -14,8 +14,7 @@ import (
 )
 
 // actors are the packages that act on a configuration. Comparing, validating or dumping a setting is not using it.
-var actors = []string{"node/internal/balancer", "node/internal/elector", "node/internal/event", "node/internal/vserver",
-	"node/netstate", "node/directors", "node/host", "node/host/bfd", "node/host/conffile",
+var actors = []string{"node", "node/netstate", "node/directors", "node/host", "node/host/bfd", "node/host/conffile",
 	"node/host/frame", "node/host/generations", "node/host/netns", "node/host/notify", "node/host/numbers", "node/host/proc",
 	"node/host/rtnetlink", "checker/probe", "internal/daemon", "agent", "agent/alert", "agent/messenger",
 	"agent/webhook"}
@@ -84,7 +83,7 @@ func TestSupportedKeywordsAreUsed(t *testing.T) {
 // unusedFields returns the exported fields of the configuration model, as Type.Field, that no actor reads, either
 // itself, through a function of package config, or through a field that inherits its value.
 func unusedFields(t *testing.T) []string {
-	all, compiled := sources(t), compiledImports(t, actors...)
+	all, compiled := sources(t), compiledImports(t, withParts(t, actors)...)
 	check := func(pkg string) (*types.Package, *types.Info, []*ast.File) {
 		info := &types.Info{Uses: map[*ast.Ident]types.Object{}, Defs: map[*ast.Ident]types.Object{}}
 		var files []*ast.File
@@ -137,7 +136,7 @@ func unusedFields(t *testing.T) []string {
 			return true
 		})
 	}
-	for _, pkg := range actors {
+	for _, pkg := range withParts(t, actors) {
 		_, info, files := check(pkg)
 		for _, f := range files {
 			visit(f, info)
