@@ -88,6 +88,7 @@ var bfdPeers = map[string]bfdPeer{
 // TestBFD: a session with another director, with keepalived and with FRR. An instance that tracks
 // it has its address while the neighbour lives.
 func TestBFD(t *testing.T) {
+	t.Parallel()
 	for name, peer := range bfdPeers {
 		for family, addresses := range map[string][2]string{"IPv4": {"10.9.0.1", "10.9.0.2"},
 			"IPv6": {"2001:db8::1", "2001:db8::2"}} {
@@ -104,6 +105,11 @@ func TestBFD(t *testing.T) {
 				hosttest.Bridge(t)
 				us, they := addresses[0], addresses[1]
 				theirs := peer.start(t, us)
+				// A peer that starts late would cause a bfd.down before the first bfd.up.
+				hosttest.Eventually(t, 20*time.Second, func() bool {
+					sockets := fmt.Sprintf("/proc/%d/net/udp", theirs.cmd.Process.Pid)
+					return strings.Contains(hosttest.ReadAll(sockets)+hosttest.ReadAll(sockets+"6"), ":0EC8 ") // port 3784
+				}, theirs.log.String)
 				ours := startDirector(t, "a", fmt.Sprintf(bfdAddresses, 1, 1), bfdFile(t, 1, they, ""))
 				await := func(what string, limit time.Duration, ok func() bool) time.Duration {
 					t.Helper()
@@ -152,6 +158,7 @@ func TestBFD(t *testing.T) {
 // TestBFDCheck: a real server goes with its session, which the vrrp worker runs, or the checker
 // worker where there is no other one.
 func TestBFDCheck(t *testing.T) {
+	t.Parallel()
 	for _, alone := range []bool{false, true} {
 		t.Run(map[bool]string{false: "vrrp", true: "alone"}[alone], func(t *testing.T) {
 			if !hosttest.InNetns(t) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/ipvs"
 	"quorate/ipvs/ipvstest"
 	"quorate/ipvs/kernel"
@@ -75,6 +76,8 @@ func server(t *testing.T) (first, second net.Listener, port int) {
 }
 
 func TestChecker(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	_, second, port := server(t)
 	foreign := ipvs.Entry{Service: ipvs.Service{Key: ipvs.Key{Protocol: ipvs.TCP,
 		Addr: netip.MustParseAddr("10.0.0.9"),
@@ -124,6 +127,7 @@ func TestChecker(t *testing.T) {
 // What a killed worker put into the kernel and the configuration no longer has is removed by the
 // next one.
 func TestCheckerRemovesLeftServices(t *testing.T) {
+	t.Parallel()
 	_, _, port := server(t)
 	entry := func(addr string) ipvs.Entry {
 		return ipvs.Entry{Service: ipvs.Service{Key: ipvs.Key{Protocol: ipvs.TCP,
@@ -160,6 +164,7 @@ func TestCheckerRemovesLeftServices(t *testing.T) {
 // A server that failed its check under the worker that was killed gets no clients from the next
 // one, not even until its first check.
 func TestCheckerKeepsDeadServersOut(t *testing.T) {
+	t.Parallel()
 	_, second, port := server(t)
 	dir := t.TempDir()
 	table := &workertest.Table{Memory: ipvstest.New(nil)}
@@ -186,6 +191,7 @@ func TestCheckerKeepsDeadServersOut(t *testing.T) {
 }
 
 func TestCheckerWithoutIPVS(t *testing.T) {
+	t.Parallel()
 	_, _, port := server(t)
 	table := &workertest.Table{Memory: ipvstest.New(nil), OpenErrs: []error{kernel.ErrMissing}}
 	p, _ := runTestChecker(t, table, fmt.Sprintf(workertest.CheckerConf, port))

@@ -93,6 +93,7 @@ func awaitAnswers(t *testing.T, s *hosttest.Sampler, why func() string) {
 // it. From then on it answers neither ARP or ND nor clients that still know its MAC address. A
 // stopped worker that wakes up serves again.
 func TestFence(t *testing.T) {
+	t.Parallel()
 	vmac := [6]byte{0, 0, 0x5e, 0, 1, 51}
 	type row struct {
 		name, vip, more string

@@ -2,6 +2,7 @@ package host
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -84,12 +85,15 @@ virtual_server fd00::100 80 {
 		}
 	}
 	for range 2 {
-		run("ipvsadm", "-C")
-		start := time.Now()
-		hosttest.Eventually(t, 5*time.Second, full, log.String)
-		if took := time.Since(start); took > 1500*time.Millisecond { // a second, and the guest's slowness
-			t.Errorf("the table was full again after %v", took)
-		}
+		testenv.Measure(t, 300*time.Millisecond, func() error {
+			run("ipvsadm", "-C")
+			start := time.Now()
+			hosttest.Eventually(t, 5*time.Second, full, log.String)
+			if took := time.Since(start); took > 1500*time.Millisecond { // a second, and the guest's slowness
+				return fmt.Errorf("the table was full again after %v", took)
+			}
+			return nil
+		})
 	}
 	cancel()
 	if err := <-done; err != nil {

@@ -177,6 +177,7 @@ func (f *withFRR) lacks(words ...string) {
 // TestInteropFRR: with a real FRR, as owner and as backup, with each of the Ethernet addresses that
 // we may have.
 func TestInteropFRR(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name, lines, vip string
 		v2               bool
@@ -251,6 +252,7 @@ func TestInteropFRRNoPreempt(t *testing.T) {
 // after one of them was stopped for a while and does not know it, the one with the higher address
 // stays (RFC 9568 6.4.3), once for us and once against us.
 func TestInteropFRREqualPriority(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name, ours string
 		weWin      bool
@@ -277,6 +279,7 @@ func TestInteropFRREqualPriority(t *testing.T) {
 // TestInteropFRRRefused: what FRR does not have. With a password, an authentication header or as
 // unicast there are two owners; ours says with whom and why, once.
 func TestInteropFRRRefused(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct{ name, lines, why string }{
 		{"v2pass", "authentication {\n auth_type PASS\n auth_pass secret\n }", "auth type none, ours pass"},
 		{"v2ah", "authentication {\n auth_type AH\n auth_pass secret\n }",

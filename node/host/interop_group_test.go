@@ -56,6 +56,7 @@ func (m *meeting) owns(what string, yes, no *director, vips ...string) {
 // 9568 6.4.3), once for us and once against us. A backup of equal priority leaves the owner alone
 // whatever its address.
 func TestInteropEqualPriority(t *testing.T) {
+	t.Parallel()
 	const vip = "10.9.0.100"
 	for _, tt := range []struct {
 		name, ours, theirs string
@@ -141,6 +142,7 @@ func TestInteropSyncGroup(t *testing.T) {
 // priority for one of them. keepalived yields to whatever is better, we do so only for the first
 // virtual_router_id: one of the two keeps the addresses.
 func TestInteropCrossedGroup(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name          string
 		first, second int // our priorities, keepalived's are 100

@@ -29,6 +29,7 @@ func execProcess(address string, argv []string) int {
 // TestInterop: with a real keepalived, as owner and as backup, in every mode. Both get the same
 // file.
 func TestInterop(t *testing.T) {
+	t.Parallel()
 	for _, tt := range []struct {
 		name, lines string
 		vip         string
@@ -160,6 +161,7 @@ func interop(t *testing.T, lines, block, vip string, nopreempt bool) {
 // TestTwoAddressOwners: with a keepalived that has priority 255 as well, one of us gives way,
 // whoever has the higher address, and the addresses do not move any more.
 func TestTwoAddressOwners(t *testing.T) {
+	t.Parallel()
 	for name, addrs := range map[string][2]string{"ours is higher": {"10.9.0.2/24", "10.9.0.1/24"},
 		"theirs is higher": {"10.9.0.1/24", "10.9.0.2/24"}} {
 		t.Run(name, func(t *testing.T) {

@@ -203,7 +203,10 @@ func TestIPv6Adoption(t *testing.T) {
 	c, log := start()
 	hosttest.Eventually(t, 15*time.Second, func() bool { return strings.Count(have(), "\n") == 2 },
 		log.String)
-	time.Sleep(100 * time.Millisecond) // the note is written beside the loop
+	hosttest.Eventually(t, 5*time.Second, func() bool { // the checkpoint is written in the background
+		saved := hosttest.ReadAll(filepath.Join(dir, "vrrp-held.json"))
+		return strings.Contains(saved, "2001:db8::101") && strings.Contains(saved, "10.9.0.100")
+	}, log.String)
 	before := have()
 	monitor := exec.Command("ip", "-o", "-6", "monitor", "address")
 	changes := &hosttest.LogBuffer{}

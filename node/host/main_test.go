@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	}
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		_ = f.Value.Set("8") // tests in namespaces of their own mostly wait
+		_ = f.Value.Set("12") // the tests mostly wait for timers, each in its own namespace
 	}
 	os.Exit(m.Run())
 }

@@ -2,19 +2,20 @@ package host
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/vishvananda/netlink"
 
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
 )
 
@@ -48,6 +49,12 @@ func TestManyInstances(t *testing.T) {
 	}
 	v0, _ := hosttest.Cable(t)
 	path := manyConf(t)
+	// An instance steps down when its adverts are three intervals late, so both results depend on time.
+	testenv.Measure(t, 150*time.Millisecond, func() error { return runMany(t, v0, path) })
+}
+
+// runMany starts and stops a worker. It returns an error if instances flap or the stop is slow.
+func runMany(t *testing.T, v0 netlink.Link, path string) (err error) {
 	log := &hosttest.LogBuffer{}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -56,16 +63,6 @@ func TestManyInstances(t *testing.T) {
 		ended <- RunVRRP(ctx, VRRPConfig{Node: "lb", RunDir: t.TempDir(),
 			Logger: slog.New(slog.NewTextHandler(log, nil)),
 			Load:   func() (*config.Config, int64, error) { c, err := parse(path); return c, 0, err }})
-	}()
-	// A machine that gives this process no time at all stalls adverts too, and that is not what is
-	// tested.
-	var overslept atomic.Int64
-	go func() {
-		for ctx.Err() == nil {
-			began := time.Now()
-			time.Sleep(time.Millisecond)
-			overslept.Store(max(overslept.Load(), int64(time.Since(began))))
-		}
 	}()
 	held := func() (n int) {
 		list, _ := netlink.AddrList(v0, netlink.FAMILY_V4)
@@ -82,11 +79,9 @@ func TestManyInstances(t *testing.T) {
 		func() string { return fmt.Sprintf("%d addresses\n%.4000s", held(), log.String()) })
 	t.Logf("all %d addresses after %v", manyInstances*manyVIPs, time.Since(began))
 	time.Sleep(5 * time.Second) // the second block of announcements, and fifty adverts of each
-	if d := time.Duration(overslept.Load()); d > 150*time.Millisecond {
-		t.Logf("this machine stood still for %v: transitions are not judged", d)
-	} else if m, b := count("Entering MASTER STATE"), count("Entering BACKUP STATE"); m != manyInstances ||
+	if m, b := count("Entering MASTER STATE"), count("Entering BACKUP STATE"); m != manyInstances ||
 		b != manyInstances {
-		t.Errorf("%d times MASTER and %d times BACKUP, want each %d times\n%.4000s", m, b, manyInstances,
+		err = fmt.Errorf("%d times MASTER and %d times BACKUP, want each %d times\n%.4000s", m, b, manyInstances,
 			log.String())
 	}
 	for line := range strings.Lines(log.String()) {
@@ -97,13 +92,13 @@ func TestManyInstances(t *testing.T) {
 	began = time.Now()
 	cancel()
 	hosttest.Must(t, <-ended)
-	most := 5 * time.Second
-	if time.Duration(overslept.Load()) > 150*time.Millisecond {
-		most = 30 * time.Second
+	took := time.Since(began)
+	t.Logf("stopping took %v", took)
+	if n := held(); n != 0 {
+		t.Errorf("stopping left %d addresses", n)
 	}
-	if took := time.Since(began); took > most || held() != 0 {
-		t.Errorf("stopping took %v and left %d addresses", took, held())
-	} else {
-		t.Logf("stopping took %v", took)
+	if took > 5*time.Second {
+		err = errors.Join(err, fmt.Errorf("stopping took %v", took))
 	}
+	return err
 }

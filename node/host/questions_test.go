@@ -22,6 +22,7 @@ import (
 // The checker worker answers in parts what does not fit into one message, with what the kernel
 // counts, and says so when it has no IPVS.
 func TestQuestions(t *testing.T) {
+	t.Parallel()
 	table := &workertest.Table{Memory: ipvstest.New(nil)}
 	_, _, port := server(t)
 	conf := fmt.Sprintf(workertest.CheckerConf, port)

@@ -18,6 +18,7 @@ import (
 // The vrrp worker learns from the checker worker whether this director reaches a service that an
 // instance tracks, and goes on with the last word when the checker worker is gone.
 func TestReached(t *testing.T) {
+	t.Parallel()
 	first, second, port := server(t)
 	const name = "10.0.0.100:80"
 	conf := "vrrp_instance V {\n interface lo\n virtual_router_id 1\n virtual_ipaddress {\n 10.0.0.100\n }\n track_service {\n " + name + "\n }\n}\n"

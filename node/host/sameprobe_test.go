@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/ipvs/ipvstest"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/workertest"
@@ -18,6 +19,8 @@ import (
 // One probe answers the same check of several services, and each of them acts on it. So it is for
 // plain checks, which are carried out in batches, and for others.
 func TestCheckerAsksOnce(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	const services, every = 5, 100 * time.Millisecond
 	var mu sync.Mutex
 	asked := map[string]int{}

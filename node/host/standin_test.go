@@ -129,7 +129,7 @@ func TestNotifyAfterKill(t *testing.T) {
 	hosttest.Must(t, os.WriteFile(script, []byte("#!/bin/sh\necho start $* >>"+told+"\nwhile [ -e "+dir+
 		"/hold ]; do sleep 0.1; done\necho end $* >>"+told+"\n"), 0o700))
 	hosttest.Must(t, os.WriteFile(conf,
-		[]byte("vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n version 3\n advert_int 0.2\n notify_master \""+script+
+		[]byte("vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n version 3\n advert_int 1\n notify_master \""+script+
 			" one\"\n virtual_ipaddress {\n 10.9.0.100\n }\n}\n"), 0o600))
 	hosttest.Must(t, os.WriteFile(filepath.Join(dir, "hold"), nil, 0o600))
 	d := startInside(t, "--worker=parent", "crashing", "10.9.0.1/24", conf, dir, filepath.Join(dir, "crash"))

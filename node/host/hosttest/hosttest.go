@@ -31,15 +31,18 @@ func AppendLine(path, line string) {
 	_ = f.Close()
 }
 
-// Eventually waits until ok holds; what is asked for the message only when it does not. The limit is
-// that of a machine that does nothing else, others get four times as long.
+// Eventually waits until ok returns true, and fails the test with the text of what otherwise. limit
+// is what an idle machine needs, and is multiplied by four. Polling slows down as the wait grows, which
+// saves CPU time and adds at most 5 ms or 5 % to the wait.
 func Eventually(t *testing.T, limit time.Duration, ok func() bool, what func() string) {
 	t.Helper()
 	limit *= 4
-	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
+	for began := time.Now(); !ok(); {
+		waited := time.Since(began)
+		if waited > limit {
 			t.Fatalf("not within %v: %s", limit, what())
 		}
+		time.Sleep(min(max(waited/20, 5*time.Millisecond), 25*time.Millisecond))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"quorate/checker"
 	"quorate/config"
 	"quorate/internal/scriptpolicy"
+	"quorate/internal/testenv"
 	"quorate/ipvs/ipvstest"
 	"quorate/node"
 	"quorate/node/host/clock"
@@ -66,6 +67,7 @@ func fastest(f func()) time.Duration {
 // hundred, and neither that nor a page of details keeps the event loop for longer than a few
 // milliseconds. All pages together have every service once, in order.
 func TestStatusOfManyServices(t *testing.T) {
+	testenv.Slow(t)
 	const n = 10000
 	m := manyServices(t, n)
 	here := func(a netip.Addr) bool { return a.String() == "10.1.0.1" }
