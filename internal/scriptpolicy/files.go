@@ -20,7 +20,8 @@ func (p *Policy) Writes(path string) (string, error) {
 	if at := resolved(path); covers(r.write, at) {
 		return at, nil
 	}
-	return "", &Forbidden{"write " + path, "write " + path, p.path} // suggest the file only: its directory may hold scripts
+	// Suggest the file only: its directory may hold scripts.
+	return "", &Forbidden{"write " + path, "write " + path, p.path}
 }
 
 // Reads checks whether a pushed configuration may read a file. The content could otherwise leak

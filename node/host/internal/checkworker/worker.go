@@ -86,8 +86,9 @@ func (w *worker) openKernel() {
 	w.table = ipvstable.New(ipvstable.Config{Log: w.cfg.Log, Open: w.cfg.OpenIPVS, SetError: w.loop.ErrorSink(),
 		Post: func(ev node.Event) { w.loop.Post(ev) }, RunDir: w.cfg.RunDir, Namespace: w.cfg.IPVSNamespace})
 	if w.cfg.Conn != nil {
-		w.sync = syncpipe.New(w.loop.Context(), syncpipe.Config{Log: w.cfg.Log, Conn: w.cfg.Conn, Do: w.loop.Do, Table: w.table,
-			SetCondition: w.report.SetCondition, OpenIPVS: w.cfg.OpenIPVS, Namespace: w.cfg.IPVSNamespace})
+		w.sync = syncpipe.New(w.loop.Context(), syncpipe.Config{Log: w.cfg.Log, Conn: w.cfg.Conn,
+			Do: w.loop.Do, Table: w.table, SetCondition: w.report.SetCondition,
+			OpenIPVS: w.cfg.OpenIPVS, Namespace: w.cfg.IPVSNamespace})
 	}
 }
 

@@ -84,8 +84,8 @@ func (f *Fence) Close() {
 
 // Apply installs spec in one transaction and forgets the announcements seen so far. Working tables
 // keep their heartbeat and their timed fence, which a previous worker may have set. Tables of
-// another version or from a saved ruleset are replaced. Apply may run beside the other methods,
-// but not beside itself.
+// another version or from a saved ruleset are replaced. Apply may run concurrently with the other
+// methods, but not with itself.
 func (f *Fence) Apply(spec FenceSpec) error {
 	err := f.sendIP(commandProbe, localhost4)
 	if err != nil && !errors.Is(err, ErrNoFence) {

@@ -45,7 +45,8 @@ func (r *Reporter) Event(e node.Entry) {
 	}
 	attrs := []any{slog.String("event", string(e.Event))}
 	for _, a := range []struct{ key, value string }{
-		{"instance", e.Instance}, {"from", e.From}, {"to", e.To}, {"reason", e.Reason}, {"detail", e.Detail}, {"trigger", e.Trigger},
+		{"instance", e.Instance}, {"from", e.From}, {"to", e.To}, {"reason", e.Reason},
+		{"detail", e.Detail}, {"trigger", e.Trigger},
 	} {
 		if a.value != "" {
 			attrs = append(attrs, slog.String(a.key, a.value))

@@ -22,7 +22,7 @@ import (
 type Spawner struct {
 	tasks  chan func()
 	done   chan struct{}
-	Tid    int                  // of that thread
+	Tid    int                  // the thread's ID
 	Policy *scriptpolicy.Policy // nil allows everything
 	masks  bool                 // the thread has its own umask
 	runner *runner              // nil: start scripts directly

@@ -58,7 +58,7 @@ type pipe struct {
 
 	mu       sync.Mutex
 	outbox   []supervisor.Flows // sent before any entries
-	searches int                // running searches for half-open connections, which hold news back
+	searches int                // running searches for half-open connections, which delay outbox
 	heard    backlog
 	injects  []flows.Inject
 	renewed  []flows.Inject // see renew

@@ -56,7 +56,9 @@ func (w *worker) mib(ctx context.Context) []agentx.Var {
 		list     []node.Detail
 		trackers []node.TrackerStatus
 	}
-	k := loop.Call(ctx, w.loop, func() known { return known{w.loop.Current(), w.machine.Details(), w.machine.Trackers()} })
+	k := loop.Call(ctx, w.loop, func() known {
+		return known{w.loop.Current(), w.machine.Details(), w.machine.Trackers()}
+	})
 	if k.c == nil {
 		return nil
 	}

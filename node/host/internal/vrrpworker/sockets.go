@@ -166,7 +166,8 @@ func (w *worker) fetchAll() {
 // the next, because replies share a buffer.
 func (w *worker) receive(s *advert.Socket) {
 	err := s.Receive(w.buf, func(p vrrp.Packet) { w.loop.Step(node.Received{Interface: s.Interface, Packet: p}) })
-	if err != nil && !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.ENOBUFS) { // the socket recovers when the interface is up again
+	// After ENETDOWN the socket recovers when the interface is up again.
+	if err != nil && !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.ENOBUFS) {
 		w.dropSocket(s, err)
 	}
 }

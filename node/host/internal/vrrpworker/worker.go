@@ -82,7 +82,8 @@ func newWorker(cfg Config) *worker {
 	w := &worker{cfg: cfg, machine: node.NewElector(), buf: make([]byte, 64<<10), ifaces: map[string]*iface{}}
 	w.loop = loop.New(cfg.Config, w.machine, w)
 	w.report, w.waited = w.loop.Reporter(), w.machine.Waited
-	w.peers = peers{conn: cfg.Conn, post: w.loop.Post, index: func(name string) int { return w.iface(name).state.Index }}
+	w.peers = peers{conn: cfg.Conn, post: w.loop.Post,
+		index: func(name string) int { return w.iface(name).state.Index }}
 	w.vips.Store(&map[netip.Addr]bool{})
 	w.sync = syncdaemon.New(syncdaemon.Config{Log: cfg.Log, Open: cfg.OpenIPVS, Do: w.loop.Do,
 		Done: func(r syncdaemon.Result) { w.report.SetError("lvs_sync_daemon", r.Err) }})
@@ -202,7 +203,8 @@ func (w *worker) Validate(old, next *config.Config) error { return checkInterfac
 
 // Configure applies a configuration to the host side.
 func (w *worker) Configure(c *config.Config) {
-	w.loop.Schedule(schedulingFor(c, w.lookout != nil && w.cfg.Generations != nil), w.notifiers.Scripts.Spawn.Tid)
+	w.loop.Schedule(schedulingFor(c, w.lookout != nil && w.cfg.Generations != nil),
+		w.notifiers.Scripts.Spawn.Tid)
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.VRRP.V, w.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)
 	w.notifiers.Configure(c, w.cfg.Generations != nil, c.Global.NotifyFifo, c.Global.VRRPNotifyFifo)
 	w.poller.Configure(c)
@@ -236,7 +238,8 @@ func (w *worker) Configure(c *config.Config) {
 // Status returns the worker's part of the status.
 func (w *worker) Status() supervisor.Status {
 	return supervisor.Status{Instances: w.machine.Status(), Heard: w.machine.Census(clock.Instant()),
-		Trackers: w.machine.Trackers(), ARPs: w.install.Announced(), Spare: w.fence.Margin(), Keys: w.machine.KeysStep()}
+		Trackers: w.machine.Trackers(), ARPs: w.install.Announced(),
+		Spare: w.fence.Margin(), Keys: w.machine.KeysStep()}
 }
 
 // Conditions returns the machine's conditions.
