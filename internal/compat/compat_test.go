@@ -10,6 +10,9 @@ import (
 const root = "../.."
 
 func TestReleases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the programs")
+	}
 	current, err := Describe(root)
 	if err != nil {
 		t.Fatal(err)
