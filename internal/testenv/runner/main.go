@@ -104,6 +104,8 @@ func run(patterns []string) (ok bool, err error) {
 	endPhase("compile")
 	var idle sync.WaitGroup
 	idle.Go(func() { runAll(tasks[background], runtime.GOMAXPROCS(0)) })
+	runAll(tasks[wide], 1)
+	endPhase("wide")
 	runAll(tasks[shared], *width)
 	endPhase("shared")
 	idle.Wait()

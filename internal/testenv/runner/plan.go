@@ -16,7 +16,10 @@ type lane int
 const (
 	// shared jobs run side by side.
 	shared lane = iota
-	// background jobs only compute. They get the CPU time that the shared jobs leave.
+	// wide jobs run many clusters at once, which lose their leaders if they starve. They run one at a
+	// time, before the shared jobs.
+	wide
+	// background jobs only compute. They get the CPU time that the wide and shared jobs leave.
 	background
 	// exclusive jobs measure time on real kernels, and run one at a time after all others. Idle
 	// priority would not protect them from background jobs: Linux divides CPU time between sessions
@@ -52,6 +55,11 @@ var rules = []rule{
 	{"sim/real/...", exclusive, true},
 	{"sim/uml/...", exclusive, true},
 
+	{"agent", wide, false},
+	{"cluster/etcdstore", wide, false},
+	{"cluster/raftstore", wide, false},
+	{"cmd/clusterctl", wide, false},
+
 	{"checker/probe/...", exclusive, false},
 	{"node/host/...", exclusive, false},
 }
@@ -68,17 +76,22 @@ var timedTests = []timedTest{
 	{"cluster/raftstore/...", "TestConformance/Leader/LargestTxn"},
 	{"cluster/raftstore/...", "TestCrashesLoseNothing"},
 	{"node/host/...", "TestFlood"},
+	{"node/host/...", "TestManyInstances"},
 	{"node/host/...", "TestStatusOfManyServices"},
+	// A killed worker must restart within a few adverts.
+	{"node/host/...", "TestAHAfterKill"},
+	{"node/host/...", "TestCrashLoop"},
+	{"node/host/...", "TestNotifyAfterKill"},
 }
 
 // defaultBudget applies to packages that scripts/budget does not list.
 const defaultBudget = 20 * time.Second
 
-// A pkg is a package that has tests.
+// A pkg is a package of the module.
 type pkg struct {
-	path       string // relative to the module
-	concurrent bool   // it starts goroutines or uses locks
-	tests      []string
+	path       string   // relative to the module
+	concurrent bool     // it starts goroutines or uses locks
+	tests      []string // Test, Fuzz and Example functions
 }
 
 // A job is one run of go test.

@@ -19,7 +19,7 @@ import (
 
 var (
 	concurrency = regexp.MustCompile(`(?m)^\s*go [[:alpha:](]|\.Go\(|AfterFunc\(|"sync(/atomic)?"`)
-	testFunc    = regexp.MustCompile(`(?m)^func (Test\w*)\(`)
+	testFunc    = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Example)\w*)\(`)
 	// skipLine also matches in the logged output of a guest or child process.
 	skipLine = regexp.MustCompile(`^\s*--- SKIP: `)
 )
@@ -47,9 +47,6 @@ func listPackages(patterns []string) ([]pkg, error) {
 		if err := errors.Join(err1, err2); err != nil {
 			return nil, err
 		}
-		if len(tests) == 0 {
-			continue
-		}
 		p := pkg{concurrent: concurrency.Match(code)}
 		_, p.path, _ = strings.Cut(l.ImportPath, "/")
 		for _, m := range testFunc.FindAllSubmatch(tests, -1) {
@@ -63,7 +60,7 @@ func listPackages(patterns []string) ([]pkg, error) {
 			return part.concurrent && matches(pkgs[i].path+"/internal/...", part.path)
 		})
 	}
-	return pkgs, nil
+	return slices.DeleteFunc(pkgs, func(p pkg) bool { return len(p.tests) == 0 }), nil
 }
 
 func concat(dir string, names []string) (text []byte, err error) {

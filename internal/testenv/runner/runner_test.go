@@ -18,6 +18,7 @@ func TestPlan(t *testing.T) {
 		{path: "agent/internal/peers", concurrent: true, tests: []string{"TestFlood", "TestOther"}},
 		{path: "config/internal/syntax", concurrent: true},
 		{path: "configure"},
+		{path: "cluster/raftstore", concurrent: true},
 		{path: "node/host/internal/fence", concurrent: true},
 		{path: "netns-tests", concurrent: true},
 	}, map[string]time.Duration{"netns-tests": time.Hour})
@@ -28,6 +29,7 @@ func TestPlan(t *testing.T) {
 		{path: "agent/internal/peers", race: true, skip: "^TestFlood$", budget: defaultBudget},
 		{path: "config/internal/syntax", lane: background, budget: defaultBudget},
 		{path: "configure", budget: defaultBudget},
+		{path: "cluster/raftstore", lane: wide, race: true, budget: defaultBudget},
 		{path: "node/host/internal/fence", lane: exclusive, race: true, budget: defaultBudget},
 	}
 	if !slices.Equal(jobs, want) {
