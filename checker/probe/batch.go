@@ -69,7 +69,10 @@ type Batch struct {
 	answers []Answer
 	events  [256]unix.EpollEvent
 	buf     [maxShort]byte
-	reader  *bufio.Reader
+
+	// Reused for every response, to avoid allocations.
+	received beginning
+	response response
 }
 
 // Fits reports whether a Batch can carry out a check.
@@ -97,7 +100,7 @@ func NewBatch(limit int, out func([]Answer)) (*Batch, error) {
 		return nil, os.NewSyscallError("fcntl", err)
 	}
 	b := &Batch{out: out, limit: limit, fd: fd, poll: os.NewFile(uintptr(fd), "checks"),
-		reader: bufio.NewReaderSize(nil, pieceSize)}
+		response: response{buf: bufio.NewReaderSize(nil, pieceSize)}}
 	if b.rc, err = b.poll.SyscallConn(); err == nil {
 		err = b.poll.SetReadDeadline(time.Time{})
 	}
@@ -255,9 +258,8 @@ func (b *Batch) begin(list []Attempt) {
 		if !d.asked {
 			events |= unix.EPOLLOUT
 		}
-		if err := unix.EpollCtl(b.fd, unix.EPOLL_CTL_ADD, d.fd,
-			&unix.EpollEvent{Events: events, Fd: p.Fd}); err != nil {
-			b.fail(d, err)
+		if no := epollCtlRaw(b.fd, unix.EPOLL_CTL_ADD, d.fd, events); no != 0 {
+			b.fail(d, no)
 		}
 	}
 }
@@ -318,7 +320,7 @@ func (b *Batch) close(d *dialog) {
 	if d.unheard && !d.Check.BindTo.V.IsValid() && len(*idle) < len(b.events) &&
 		connectRaw(d.fd, netip.AddrPort{}) == 0 {
 		if d.at >= 0 { // it was waited for, and will be waited for again
-			_ = unix.EpollCtl(b.fd, unix.EPOLL_CTL_DEL, d.fd, nil)
+			_ = epollCtlRaw(b.fd, unix.EPOLL_CTL_DEL, d.fd, 0)
 		}
 		*idle = append(*idle, d.fd)
 		return

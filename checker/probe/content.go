@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"quorate/checker"
@@ -28,14 +29,15 @@ func judge(ctx context.Context, c *config.Check, u *config.URL, resp *response) 
 	if problem != "" {
 		return failed("%s%s", place(u), problem)
 	}
-	return good(fmt.Sprintf("%sstatus %d", place(u), resp.status))
+	var digits [3]byte
+	return good("GET " + u.ShownPath() + ": status " + string(strconv.AppendInt(digits[:0], int64(resp.status), 10)))
 }
 
 // broken reports whether an error in the body fails a check, whatever was received before it. As in keepalived, the
 // body may be malformed or short, but the server must not hang. A reset fails the check only without TLS.
 func broken(c *config.Check, err error) bool {
-	var netErr net.Error
-	return errors.As(err, &netErr) && (netErr.Timeout() || c.Kind != "SSL_GET")
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && (netErr.Timeout() || c.Kind != "SSL_GET")
 }
 
 func interrupted(ctx context.Context, c *config.Check, resp *response, err error) string {

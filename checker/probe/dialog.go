@@ -124,10 +124,11 @@ func (b *Batch) read(d *dialog, now time.Time) {
 
 // judge ends a dialog if the answer is long enough to judge it. That may be so before its end.
 func (b *Batch) judge(d *dialog, text []byte, end error) bool {
-	from := &beginning{text: text, end: end}
+	b.received = beginning{text: text, end: end}
+	from, resp := &b.received, &b.response
 	ctx, c, u := context.Background(), d.Check, d.page()
 	var r checker.Result
-	resp, err := readResponse(from, b.reader, u, u.Digest.V != "")
+	err := resp.read(from, u, u.Digest.V != "")
 	switch {
 	case err != nil:
 		r = noPage(ctx, c, u, err)
@@ -176,7 +177,7 @@ func (a Attempt) answer(r checker.Result) Answer {
 // leave has a goroutine read the rest of an answer.
 func (b *Batch) leave(d *dialog, text []byte) {
 	// its socket gets another number, and would be heard of under this one
-	_ = unix.EpollCtl(b.fd, unix.EPOLL_CTL_DEL, d.fd, nil)
+	_ = epollCtlRaw(b.fd, unix.EPOLL_CTL_DEL, d.fd, 0)
 	f := os.NewFile(uintptr(d.fd), "check")
 	b.open[d.fd], d.fd = nil, -1
 	conn, err := net.FileConn(f)

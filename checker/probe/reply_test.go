@@ -33,7 +33,7 @@ func FuzzPieces(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 404 Not found\r\n\r\n"), 30, false)
 	f.Add([]byte("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n"), 50, true)
 	f.Add([]byte("HTTP/1.0 200 OK\r\n\r\nab"), 20, true)
-	b := &Batch{reader: bufio.NewReaderSize(nil, pieceSize)}
+	b := &Batch{response: response{buf: bufio.NewReaderSize(nil, pieceSize)}}
 	judge := func(digest bool, text []byte, end error) (r checker.Result, enough bool) {
 		u := &config.URL{Path: config.Value[string]{V: "/"}}
 		if digest {

@@ -33,7 +33,7 @@ type limitError string
 
 func (e limitError) Error() string { return string(e) }
 
-var errLongPage = limitError(fmt.Sprintf("the response body exceeds %d MiB; check a smaller page", maxPage>>20))
+var errLongPage error = limitError(fmt.Sprintf("the response body exceeds %d MiB; check a smaller page", maxPage>>20))
 
 // response is an HTTP response whose headers have been read. net/http is too strict for health checks: keepalived
 // needs only a status code and an empty line, and status scripts often get little else right.
@@ -53,11 +53,17 @@ type response struct {
 
 // readResponse reads the status line and the headers. If hashed is set, it prepares the digests of the body.
 func readResponse(from io.Reader, buf *bufio.Reader, u *config.URL, hashed bool) (*response, error) {
-	r := &response{from: from, left: maxHead, buf: buf}
+	r := &response{buf: buf}
+	return r, r.read(from, u, hashed)
+}
+
+// read is readResponse for a response that is reused. Only r.buf must be set.
+func (r *response) read(from io.Reader, u *config.URL, hashed bool) error {
+	*r = response{from: from, left: maxHead, buf: r.buf}
 	if hashed || u.Regex.V != "" {
 		r.decoded, r.raw = newBody(u.Regex.V != ""), &rawBody{body: newBody(u.Regex.V != "")}
 	}
-	buf.Reset(r)
+	r.buf.Reset(r)
 	err := r.readHead()
 	// An interim response precedes the real one (RFC 9110, section 15.2). keepalived takes its status code.
 	for err == nil && r.status/100 == 1 && r.status != http.StatusSwitchingProtocols && !wantedCode(u, r.status) {
@@ -66,16 +72,16 @@ func readResponse(from io.Reader, buf *bufio.Reader, u *config.URL, hashed bool)
 	}
 	switch {
 	case errors.Is(err, errLongPage):
-		return nil, fmt.Errorf("the response has more than %d bytes of headers", maxHead)
+		return fmt.Errorf("the response has more than %d bytes of headers", maxHead)
 	case isEOF(err) && r.left == maxHead:
-		return nil, errors.New("the server closed the connection without an answer")
+		return errors.New("the server closed the connection without an answer")
 	case isEOF(err):
-		return nil, errors.New("the response ends before the empty line that must follow its headers")
+		return errors.New("the response ends before the empty line that must follow its headers")
 	case err != nil:
-		return nil, err
+		return err
 	}
 	r.left = maxPage
-	return r, nil
+	return nil
 }
 
 func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
@@ -93,36 +99,40 @@ func (r *response) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readLine returns a line without its LF. It drops what exceeds the buffer.
-func (r *response) readLine() (string, error) {
-	start, err := r.buf.ReadSlice('\n')
-	line := string(start)
+// readLine returns a line without its LF, valid until the next read. It drops what exceeds the buffer.
+func (r *response) readLine() ([]byte, error) {
+	line, err := r.buf.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		line = bytes.Clone(line)
+	}
 	for errors.Is(err, bufio.ErrBufferFull) {
 		_, err = r.buf.ReadSlice('\n')
 	}
-	return strings.TrimSuffix(line, "\n"), err
+	return bytes.TrimSuffix(line, []byte("\n")), err
 }
 
+func endsHeaders(line []byte) bool { return len(line) == 0 || string(line) == "\r" }
+
 // readStatusLine takes the three digits after the first space, whatever precedes it, as keepalived does.
-func (r *response) readStatusLine() (protocol string, err error) {
-	line := ""
-	for !strings.ContainsAny(line, " \r") {
+func (r *response) readStatusLine() (mayChunk bool, err error) {
+	var line []byte
+	for !bytes.ContainsAny(line, " \r") {
 		if line, err = r.readLine(); err != nil {
-			return "", err
+			return false, err
 		}
 	}
-	line = strings.TrimSuffix(line, "\r")
-	protocol, rest, _ := strings.Cut(line, " ")
-	code, _, _ := strings.Cut(strings.TrimLeft(rest, " "), " ")
-	if r.status, err = strconv.Atoi(code); err != nil || len(code) != 3 || r.status < 0 {
-		return "", fmt.Errorf("malformed HTTP response %q", line)
+	line = bytes.TrimSuffix(line, []byte("\r"))
+	protocol, rest, _ := bytes.Cut(line, []byte(" "))
+	code, _, _ := bytes.Cut(bytes.TrimLeft(rest, " "), []byte(" "))
+	if r.status, err = strconv.Atoi(string(code)); err != nil || len(code) != 3 || r.status < 0 {
+		return false, fmt.Errorf("malformed HTTP response %q", line)
 	}
-	return protocol, nil
+	return string(protocol) > "HTTP/1.0", nil
 }
 
 // readHead reads up to an empty line. It ignores all headers except the two that delimit the body.
 func (r *response) readHead() error {
-	protocol, err := r.readStatusLine()
+	mayChunk, err := r.readStatusLine()
 	if err != nil {
 		return err
 	}
@@ -132,25 +142,25 @@ func (r *response) readHead() error {
 		if err != nil {
 			return err
 		}
-		if line == "" || line == "\r" {
+		if endsHeaders(line) {
 			break
 		}
-		name, rest, _ := strings.Cut(line, ":")
+		name, rest, _ := bytes.Cut(line, []byte(":"))
 		switch {
 		case line[0] == ' ' || line[0] == '\t': // continues the previous header
-			if value != nil && strings.TrimSpace(*value) == "" {
-				*value = line
+			if value != nil && *value == "" {
+				*value = string(bytes.TrimSpace(line))
 			}
-		case strings.EqualFold(name, "Content-Length"):
-			value, length = &length, rest
-		case strings.EqualFold(name, "Transfer-Encoding"):
-			value, encoding = &encoding, rest
+		case bytes.EqualFold(name, []byte("Content-Length")):
+			value, length = &length, string(bytes.TrimSpace(rest))
+		case bytes.EqualFold(name, []byte("Transfer-Encoding")):
+			value, encoding = &encoding, string(bytes.TrimSpace(rest))
 		default:
 			value = nil
 		}
 	}
-	r.chunked = protocol > "HTTP/1.0" && strings.EqualFold(strings.TrimSpace(encoding), "chunked")
-	if r.length, err = strconv.ParseInt(strings.TrimSpace(length), 10, 64); err != nil {
+	r.chunked = mayChunk && strings.EqualFold(encoding, "chunked")
+	if r.length, err = strconv.ParseInt(length, 10, 64); err != nil {
 		r.length = -1
 	}
 	if r.status/100 == 1 || r.status == http.StatusNoContent || r.status == http.StatusNotModified {
@@ -171,12 +181,18 @@ func (r *response) readBody(limit int64) error {
 		limit = min(limit, r.length)
 		want = limit
 	}
+	if !r.chunked && limit <= int64(r.buf.Buffered()) { // the usual case, which needs no allocation
+		text, _ := r.buf.Peek(int(limit))
+		_, _ = r.decoded.Write(text)
+		_, err := r.buf.Discard(len(text))
+		return err
+	}
 	n, err := io.Copy(io.Discard, io.TeeReader(io.LimitReader(from, limit), &r.decoded))
 	switch {
 	case err == nil && n < want:
 		return io.ErrUnexpectedEOF
 	case err == nil && n < limit && r.chunked:
-		for line := "trailer"; err == nil && line != "" && line != "\r"; {
+		for line := []byte("trailer"); err == nil && !endsHeaders(line); {
 			line, err = r.readLine()
 		}
 	}

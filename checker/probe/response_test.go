@@ -69,3 +69,24 @@ func FuzzResponse(f *testing.F) {
 		}
 	})
 }
+
+// A Batch evaluates every response with this code, so its allocations add to the CPU time of each check.
+func TestResponseAllocations(t *testing.T) {
+	text := []byte("HTTP/1.1 200 OK\r\nServer: nginx\r\nContent-Type: text/plain\r\nContent-Length: 3\r\n" +
+		"Connection: close\r\n\r\nok\n")
+	c, u := &config.Check{Kind: "HTTP_GET"}, &config.URL{}
+	u.Path.V = "/health"
+	from, resp := bytes.NewReader(nil), &response{buf: bufio.NewReaderSize(nil, pieceSize)}
+	allocations := testing.AllocsPerRun(100, func() {
+		from.Reset(text)
+		if err := resp.read(from, u, false); err != nil {
+			t.Fatal(err)
+		}
+		if r := judge(t.Context(), c, u, resp); r.Detail != "GET /health: status 200" {
+			t.Fatal(r)
+		}
+	})
+	if allocations > 1 {
+		t.Errorf("%v allocations, want only that of the result's text", allocations)
+	}
+}

@@ -63,6 +63,13 @@ func epollRaw(fd int, list []unix.EpollEvent) int {
 	return int(n)
 }
 
+func epollCtlRaw(epoll, op, fd int, events uint32) unix.Errno {
+	ev := unix.EpollEvent{Events: events, Fd: int32(fd)}
+	_, _, no := unix.RawSyscall6(unix.SYS_EPOLL_CTL, uintptr(epoll), uintptr(op), uintptr(fd),
+		uintptr(unsafe.Pointer(&ev)), 0, 0)
+	return no
+}
+
 // connectRaw ends the connection that there is if the address is not valid.
 func connectRaw(fd int, to netip.AddrPort) unix.Errno {
 	var p unsafe.Pointer

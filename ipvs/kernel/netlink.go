@@ -155,7 +155,7 @@ func (n *Netlink) batch(ops []ipvs.Op) ([]error, error) {
 }
 
 func command(k ipvs.OpKind) uint8 {
-	return map[ipvs.OpKind]uint8{ipvs.AddService: cmdNewService, ipvs.EditService: cmdSetService,
+	return [...]uint8{ipvs.AddService: cmdNewService, ipvs.EditService: cmdSetService,
 		ipvs.DeleteService:  cmdDelService,
 		ipvs.AddDestination: cmdNewDest, ipvs.EditDestination: cmdSetDest,
 		ipvs.DeleteDestination: cmdDelDest}[k]
