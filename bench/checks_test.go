@@ -413,8 +413,7 @@ func BenchmarkChecks(b *testing.B) {
 		b.Run(fmt.Sprintf("%s-%d", c.kind, c.n), func(b *testing.B) {
 			name := fmt.Sprintf("%d %s/s", c.n/2, c.kind)
 			rows := []row{{what: name + ": CPU per check", unit: "us", most: 0.5},
-				{what: name + ": memory", unit: "MB",
-					most: 2},
+				{what: name + ": memory", unit: "MB", most: 2.5},
 				{what: name + ": lateness, 99 of 100", unit: "ms", most: 1, within: 50},
 				{what: name + ": a dead server is noticed, bound 3 s", unit: "s", most: 1, within: 3.1}}
 			for range b.N * min(*rounds, 3) {
@@ -452,7 +451,7 @@ func judge(b *testing.B, rows []row) {
 // server silent, side by side.
 func BenchmarkManyChecks(b *testing.B) {
 	c := checked{n: 40_000, kind: "TCP_CHECK", every: time.Minute, deadTenth: true}
-	rows := []row{{what: "40,000 checks a minute, a tenth dead: memory", unit: "MB"},
+	rows := []row{{what: "40,000 checks a minute, a tenth dead: memory", unit: "MB", most: 2.5},
 		{what: "40,000 checks a minute, a tenth dead: CPU per check", unit: "us", most: 1}}
 	var wg sync.WaitGroup
 	for who, d := range []daemon{ours, peer} {

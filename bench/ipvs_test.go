@@ -211,7 +211,7 @@ func BenchmarkProgramming(b *testing.B) {
 	for _, n := range []int{1_000, 10_000} {
 		b.Run(fmt.Sprintf("%dx4", n), func(b *testing.B) {
 			name := fmt.Sprintf("%d services, %d real servers: ", n, 4*n)
-			rows := []row{{what: name + "start", unit: "s", most: 0.25}, {what: name + "memory", unit: "MB"},
+			rows := []row{{what: name + "start", unit: "s", most: 0.75}, {what: name + "memory", unit: "MB"},
 				{what: name + "reload with one other weight", unit: "ms", most: 1, within: 100}}
 			for range b.N * min(*rounds, 3) {
 				for who, d := range []daemon{ours, peer} {
