@@ -9,10 +9,13 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/memberkey"
+	"quorate/internal/testenv"
 )
 
 // The key of a sealed context is nowhere in its file, and comes back with the passphrase only.
 func TestSealedContext(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	key, pem, err := NewUserKey()
 	if err != nil {
 		t.Fatal(err)

@@ -18,6 +18,8 @@ import (
 
 // TestSSLBlock loads keys that OpenSSL wrote, and presents those that load to a server.
 func TestSSLBlock(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	testenv.Need(t, "openssl")
 	s := &oddSite{T: t, dir: t.TempDir()}
 	const out = " -passout pass:s3cr3t -out "

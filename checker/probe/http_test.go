@@ -11,12 +11,14 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/testenv"
 )
 
 // check reads the block of a real server's check as the file has it.
@@ -54,10 +56,29 @@ func attempt(t testing.TB, c *config.Check) checker.Result {
 	return r
 }
 
+// subtests run at the same time, for cases that mostly wait. t.Parallel allows only one per CPU.
+type subtests struct {
+	sync.WaitGroup
+	t *testing.T
+}
+
+func (s *subtests) run(name string, f func(*testing.T)) { s.Go(func() { s.t.Run(name, f) }) }
+
+// timeoutFor returns the connect_timeout line of a case. Only cases that expect a timeout get a
+// short one, so that the others do not depend on the speed of the machine.
+func timeoutFor(want, short string) string {
+	if strings.Contains(want, "no answer within") || strings.Contains(want, "still incomplete") {
+		return "connect_timeout " + short + "\n"
+	}
+	return "connect_timeout 5\n"
+}
+
 func addr(l net.Addr) netip.AddrPort { return l.(*net.TCPAddr).AddrPort() }
 
 // TestPages shows what HTTP_GET and SSL_GET take for good, and the words for everything else.
 func TestPages(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	page := "<html>all is well, 42 users</html>\n"
 	sum := md5.Sum([]byte(page))
 	digest := hex.EncodeToString(sum[:])
@@ -96,6 +117,8 @@ func TestPages(t *testing.T) {
 	t.Cleanup(plain.Close)
 	t.Cleanup(secure.Close)
 	p, s := addr(plain.Listener.Addr()), addr(secure.Listener.Addr())
+	cases := &subtests{t: t}
+	defer cases.Wait()
 	for _, c := range []struct {
 		name, block string // of the url, and {before it}
 		at          netip.AddrPort
@@ -136,8 +159,7 @@ func TestPages(t *testing.T) {
 			"GET /busy: status 503, expected 200-299"},
 		{"TLS to a plain server", "path /", netip.AddrPort{}, false, "GET /: TLS: tls: first record does not look like a TLS handshake"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		cases.run(c.name, func(t *testing.T) {
 			kind := "HTTP_GET"
 			if c.at != p {
 				kind = "SSL_GET"
@@ -145,7 +167,7 @@ func TestPages(t *testing.T) {
 			if !c.at.IsValid() {
 				c.at = p
 			}
-			block := kind + " {\nconnect_timeout 0.3\nurl {\n" + c.block + "\n}\n}"
+			block := kind + " {\n" + timeoutFor(c.want, "0.3") + "url {\n" + c.block + "\n}\n}"
 			r := run(t, c.at, block)
 			if r.OK != c.ok || r.Detail != c.want {
 				t.Errorf("got  %v %s\nwant %v %s", r.OK, r.Detail, c.ok, c.want)
@@ -156,6 +178,8 @@ func TestPages(t *testing.T) {
 
 // TestPoorServers asks servers that are not well below HTTP, or that mean harm.
 func TestPoorServers(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	const head = "HTTP/1.1 200 OK\r\n"
 	say := func(pieces ...string) func(*net.TCPConn) {
 		return func(c *net.TCPConn) {
@@ -178,6 +202,8 @@ func TestPoorServers(t *testing.T) {
 		}
 	}
 	long := strings.Repeat("0123456789abcde\n", 1<<13) // 128 KiB
+	cases := &subtests{t: t}
+	defer cases.Wait()
 	for _, c := range []struct {
 		name   string
 		server func(*net.TCPConn)
@@ -240,8 +266,7 @@ func TestPoorServers(t *testing.T) {
 			"regex ^well$",
 			"GET /: status 200"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
+		cases.run(c.name, func(t *testing.T) {
 			l, at := listen(t, "127.0.0.1:0")
 			go func() {
 				for {
@@ -257,7 +282,7 @@ func TestPoorServers(t *testing.T) {
 					}()
 				}
 			}()
-			k := check(t, at, "HTTP_GET {\nconnect_timeout 0.4\nurl {\npath /\n"+c.wants+"\n}\n}")
+			k := check(t, at, "HTTP_GET {\n"+timeoutFor(c.want, "0.4")+"url {\npath /\n"+c.wants+"\n}\n}")
 			k.DelayLoop.V = time.Second // less than four times connect_timeout, which limits the response
 			r := attempt(t, k)
 			if r.OK != strings.HasSuffix(r.Detail, "status 200") || r.Detail != c.want {

@@ -2,6 +2,7 @@ package probe_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -81,6 +82,14 @@ func startOddServers(t *testing.T) *oddSite {
 // patient is the connect_timeout of all checks whose verdict does not depend on timing.
 const patient = "connect_timeout 120;"
 
+// timed reports whether the verdict depends on a timeout.
+func (o oddServer) timed() bool {
+	if strings.HasPrefix(o.check, "MISC_CHECK") {
+		return strings.Contains(o.check, "misc_timeout")
+	}
+	return !strings.Contains(o.check, patient)
+}
+
 // add makes a check patient unless it has its own connect_timeout.
 func (s *oddSite) add(name string, want verdicts, at netip.AddrPort, kind, settings string) {
 	if kind != "MISC_CHECK" && !strings.Contains(settings, "connect_timeout") {
@@ -120,25 +129,35 @@ func (s *oddSite) ours() []checker.Result {
 	defer end()
 	results := make([]checker.Result, len(s.servers))
 	var wg sync.WaitGroup
+	inBatch := make([]*checker.Result, len(s.servers))
 	slots := make(chan struct{}, 16)
 	for i, v := range cfg.VirtualServers {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			c := v.RealServers[0].Checks[0]
-			if results[i] = run(s.Context(), c); probe.Fits(c) {
-				if b := batched(s, c); b.OK != results[i].OK {
-					s.Errorf("%s: alone %+v, in a batch %+v", s.servers[i].name, results[i], b)
+		start := func(f func()) {
+			wg.Go(func() {
+				if !s.servers[i].timed() { // the others mostly wait
+					slots <- struct{}{}
+					defer func() { <-slots }()
 				}
-			}
-		})
+				f()
+			})
+		}
+		c := v.RealServers[0].Checks[0]
+		start(func() { results[i] = run(s.Context(), c) })
+		if probe.Fits(c) {
+			start(func() { inBatch[i] = new(batched(s, c)) })
+		}
 	}
 	wg.Wait()
+	for i, b := range inBatch {
+		if b != nil && b.OK != results[i].OK {
+			s.Errorf("%s: alone %+v, in a batch %+v", s.servers[i].name, results[i], *b)
+		}
+	}
 	return results
 }
 
-// keepalived returns keepalived's verdicts, which it reads from the IPVS table.
-func (s *oddSite) keepalived() []bool {
+// checkKeepalived reads keepalived's verdicts from the IPVS table, and compares them with the expected ones.
+func (s *oddSite) checkKeepalived(limit time.Duration) error {
 	path, _ := testenv.Find("keepalived")
 	ipvsadm, _ := testenv.Find("ipvsadm")
 	cmd := exec.Command(path, "--dont-fork", "--log-console", "--no-syslog", "--check",
@@ -154,9 +173,8 @@ func (s *oddSite) keepalived() []bool {
 		_ = cmd.Wait()
 	})
 	defer stop()
-	up := make([]bool, len(s.servers))
 	var undecided []string
-	for end := time.Now().Add(150 * time.Second); time.Now().Before(end); time.Sleep(time.Second) {
+	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(time.Second) {
 		var table []byte
 		for range 2 { // the second listing starts after the table was filled
 			if table, _ = exec.Command(ipvsadm, "-Sn").Output(); !bytes.Contains(table, []byte("-a -t 192.0.2.3:1 ")) {
@@ -165,15 +183,18 @@ func (s *oddSite) keepalived() []bool {
 			}
 		}
 		undecided = nil
+		var wrong []error
 		for i, o := range s.servers {
 			stayed := bytes.Contains(table, fmt.Appendf(nil, "-a -t 192.0.2.1:%d ", i+1))
-			up[i] = bytes.Contains(table, fmt.Appendf(nil, "-a -t 192.0.2.2:%d ", i+1))
-			if table == nil || stayed != up[i] {
+			up := bytes.Contains(table, fmt.Appendf(nil, "-a -t 192.0.2.2:%d ", i+1))
+			if table == nil || stayed != up {
 				undecided = append(undecided, o.name)
+			} else if up != o.want.keepalived() {
+				wrong = append(wrong, fmt.Errorf("%s: up is %v for keepalived", o.name, up))
 			}
 		}
 		if undecided == nil {
-			return up
+			return errors.Join(wrong...)
 		}
 	}
 	stop()
@@ -185,8 +206,7 @@ func (s *oddSite) keepalived() []bool {
 			about = append(about, line...)
 		}
 	}
-	s.Errorf("keepalived has no verdict for %q\n%s", undecided, about)
-	return up
+	return fmt.Errorf("keepalived has no verdict for %q\n%s", undecided, about)
 }
 
 func (s *oddSite) write(name, text string) string {
@@ -212,35 +232,45 @@ func (s *oddSite) checkOurs() {
 	}
 }
 
-// TestOddServers checks quorate's verdicts alone, which needs no second kernel.
+// guest is large enough for all servers.
+var guest = testenv.Guest{MemoryMB: 1024, Timeout: 8 * time.Minute}
+
+// TestOddServers checks quorate's verdicts. That needs root, so other users get a guest.
 func TestOddServers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
-	testenv.NeedRoot(t)
+	if os.Geteuid() != 0 && !testenv.InUML(t, guest) {
+		return
+	}
 	startOddServers(t).checkOurs()
 }
 
-// TestLikeKeepalived has keepalived and quorate check the same servers with the same configuration. keepalived runs
+// TestLikeKeepalived checks keepalived's verdicts for the same servers and configuration. keepalived runs
 // no checks without IPVS, so the test runs in a guest.
 func TestLikeKeepalived(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "keepalived", "ipvsadm", "openssl")
-	if !testenv.InUML(t, testenv.Guest{MemoryMB: 1024, Timeout: 8 * time.Minute}) {
+	if !testenv.InUML(t, guest) {
 		return
 	}
 	s := startOddServers(t)
+	// The load of the many checks would distort the few whose verdict depends on timing. In
+	// particular, keepalived never times out a DNS check if it reads a stray datagram after the deadline.
+	untimed, timed := *s, *s
+	untimed.servers, timed.servers = nil, nil
 	count := map[verdicts]int{}
-	for _, timed := range []bool{false, true} { // the load of the many would distort the few that measure time
-		part := *s
-		part.servers = slices.DeleteFunc(slices.Clone(s.servers),
-			func(o oddServer) bool { return strings.Contains(o.check, patient) == timed })
-		for i, up := range part.keepalived() {
-			o := part.servers[i]
-			if count[o.want]++; up != o.want.keepalived() {
-				t.Errorf("%s: up is %v for keepalived", o.name, up)
-			}
+	for _, o := range s.servers {
+		if count[o.want]++; !o.timed() {
+			untimed.servers = append(untimed.servers, o)
+		} else {
+			timed.servers = append(timed.servers, o)
 		}
 	}
-	s.checkOurs()
+	if err := untimed.checkKeepalived(150 * time.Second); err != nil {
+		t.Error(err)
+	}
+	// The tightest case leaves a second between its timeout and the server's reply.
+	testenv.Measure(t, time.Second, func() error { return timed.checkKeepalived(time.Minute) })
 	if count[onlyKeepalivedUp] != len(exceptions) {
 		t.Errorf("%d exceptions, but %d servers for them", len(exceptions), count[onlyKeepalivedUp])
 	}

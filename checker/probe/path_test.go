@@ -21,6 +21,7 @@ import (
 // from its owner and from a backup, with the address on the server's lo and without, with and
 // without a program behind it.
 func TestPath(t *testing.T) {
+	testenv.Slow(t)
 	testenv.Need(t, "ip")
 	testenv.NeedRoot(t)
 	runtime.LockOSThread() // never unlocked: the thread ends with the test, and its namespaces with it

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"quorate/config"
+	"quorate/internal/testenv"
 )
 
 func url(pattern string, options ...string) *config.URL {
@@ -17,6 +18,8 @@ func url(pattern string, options ...string) *config.URL {
 
 // TestLikePCRE2 compares with grep -P, which is PCRE2 as keepalived has it: about bytes.
 func TestLikePCRE2(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	pages := []string{"ok", "a ok-12 é_b", "OK.A, b\tab,ba\x0b ", "aabb--{2} ]o."}
 	for _, pattern := range []string{
 		`o++k`, `a{1,2}+b`, `(?>o+)k`, `[[:alpha:]]+`, `^[[:alpha:]]+$`, `[[:^alpha:][:digit:]]-`,

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+
+	"quorate/internal/testenv"
 )
 
 // what a server of each kind says, when it is well, in the pieces in which it says it.
@@ -31,6 +33,7 @@ var spoken = map[string][]string{
 // TestStates asks one server of each kind in every state that servers are found in, and shows what
 // operators read.
 func TestStates(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	expired := expiredCertificate(t)
 	gone, free := listen(t, "127.0.0.1:0")

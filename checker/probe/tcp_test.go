@@ -14,6 +14,7 @@ import (
 	"quorate/checker"
 	"quorate/checker/probe"
 	"quorate/config"
+	"quorate/internal/testenv"
 )
 
 func listen(t testing.TB, at string) (*net.TCPListener, netip.AddrPort) {
@@ -194,6 +195,7 @@ func TestTCPWords(t *testing.T) {
 // TestBatchOfMany shows that silent servers keep a batch from nothing but their own places, that
 // each gets its answer once, and that what is over the limit waits.
 func TestBatchOfMany(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const n, limit = 3000, 100
 	l, target := listen(t, "127.0.0.1:0")

@@ -7,9 +7,12 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
 func TestTLSConnectionsToFailedServers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const handshakeFailure = "\x15\x03\x03\x00\x02\x02\x28"
 	for _, c := range []struct {
@@ -40,6 +43,7 @@ func TestTLSConnectionsToFailedServers(t *testing.T) {
 
 // Each handshake takes 2.5 s, and the limit is 4 s. With a limit per connection, the second would end with its alert.
 func TestTLSHandshakesShareTimeLimit(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	at := serveTCP(t, "127.0.0.1:0", func(tcp *net.TCPConn) {
 		_, _ = tcp.Read(make([]byte, 1<<14))

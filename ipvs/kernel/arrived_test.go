@@ -9,12 +9,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/testenv"
 	"quorate/ipvs/ipvstest"
 )
 
 // TestArrived calls ports at which nobody listens: the kernel resets such connections, but not of
 // an address that has just come.
 func TestArrived(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
 	withFirewall(t)
 	isReset := func(host string) bool {
 		t.Helper()

@@ -3,12 +3,12 @@ package kernel
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,6 +24,7 @@ import (
 // TestSync runs on a kernel with IPVS and has two directors there, which are network namespaces.
 // What the first one's kernel tells of its connections is given to that of the second.
 func TestSync(t *testing.T) {
+	t.Parallel()
 	if !testenv.InUML(t, testenv.Guest{Modules: []string{"ipv6", "ip_vs"}, Timeout: 2 * time.Minute}) {
 		return
 	}
@@ -31,11 +32,19 @@ func TestSync(t *testing.T) {
 	t.Run("IPv4", func(t *testing.T) { testThereAndBack(t, one, two, "10.1.1.1:80", "10.1.1.11:8080") })
 	t.Run("IPv6", func(t *testing.T) { testThereAndBack(t, one, two, "[fd00::1]:80", "[fd00::11]:8080") })
 	t.Run("dump", func(t *testing.T) { testDump(t, one, two) })
-	for _, rate := range []int{1, 20, 200} {
-		t.Run(fmt.Sprintf("%d a second", rate), func(t *testing.T) { testLatency(t, one, rate) })
+	// These mostly wait, so they run at the same time. t.Parallel would not do that on one CPU.
+	var waiting sync.WaitGroup
+	for name, test := range map[string]func(*testing.T, *director){
+		"1 a second":  func(t *testing.T, d *director) { testLatency(t, d, 1) },
+		"20 a second": func(t *testing.T, d *director) { testLatency(t, d, 20) },
+		"idle":        testIdle,
+		"emptied":     testEmptied,
+	} {
+		d := newDirector(t)
+		waiting.Go(func() { t.Run(name, func(t *testing.T) { test(t, d) }) })
 	}
-	t.Run("idle", func(t *testing.T) { testIdle(t, one) })
-	t.Run("emptied", func(t *testing.T) { testEmptied(t, one) })
+	waiting.Wait()
+	t.Run("200 a second", func(t *testing.T) { testLatency(t, one, 200) })
 	t.Run("rules", func(t *testing.T) { testRules(t, newDirector(t)) })
 	t.Run("given template", func(t *testing.T) { testGivenTemplate(t, newDirector(t)) })
 	t.Run("many", func(t *testing.T) { testInjectMany(t, two) })

@@ -22,6 +22,7 @@ func TestGuest(t *testing.T) {
 		playRole(t)
 		return
 	}
+	t.Parallel()
 	if !testenv.InUML(t, testenv.Guest{Modules: []string{"ipv6", "bridge", "veth", "ipip", "ip6_tunnel", "fou",
 		"ip_gre"}, Timeout: 2 * time.Minute}) {
 		return

@@ -81,6 +81,7 @@ func daemon(t *testing.T, room int) *os.File {
 
 // TestInjectLosesNothing has a daemon that is slow, and has less room than usual.
 func TestInjectLosesNothing(t *testing.T) {
+	testenv.Slow(t)
 	const n = 20_000
 	s := openAlone(t)
 	f := daemon(t, 64<<10)
@@ -111,6 +112,7 @@ func TestInjectLosesNothing(t *testing.T) {
 
 // TestReadMissesNothing has the kernel tell more than is read, and nonsense in between.
 func TestReadMissesNothing(t *testing.T) {
+	testenv.Slow(t)
 	const n = 30_000
 	s := openAlone(t)
 	master, _ := ipvs.LocalDaemons()
