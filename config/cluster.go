@@ -2,10 +2,19 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
+	"quorate/internal/textfile"
 )
 
 // Cluster is the block cluster, of ours: what the directors of a cluster do together.
@@ -119,43 +128,43 @@ func (c *Cluster) Shares() bool { return c.Flows.V || !c.Flows.Set }
 func clusterRules() []rule {
 	const G = "cluster"
 	return []rule{
-		{block: "", keyword: G, open: func(*ctx, *stmt) bool { return true }, note: ours(G)},
-		{block: G, keyword: "flows", args: 1, set: boolean(func(c *ctx) *Value[bool] { return &c.cfg.Cluster.Flows })},
+		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true }, note: ours(G)},
+		{block: G, keyword: "flows", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Cluster.Flows })},
 		{block: G, keyword: "flows_wait", args: 1, set: duration(0, 0, time.Hour,
-			func(c *ctx) *Value[time.Duration] { return &c.cfg.Cluster.FlowsWait })},
+			func(d *decoder) *Value[time.Duration] { return &d.cfg.Cluster.FlowsWait })},
 		{block: G, keyword: "dead_interval", args: anyWords, set: setDeadInterval},
 		{block: G, keyword: "takeover", args: anyWords, set: forInstances(
-			func(c *ctx) *[]ForInstances { return &c.cfg.Cluster.Takeover }, TakeoverVRRP, TakeoverWitness,
+			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.Takeover }, TakeoverVRRP, TakeoverWitness,
 			TakeoverQuorum)},
 		{block: G, keyword: "without_quorum", args: anyWords, set: forInstances(
-			func(c *ctx) *[]ForInstances { return &c.cfg.Cluster.WithoutQuorum }, WithoutQuorumVRRP,
+			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.WithoutQuorum }, WithoutQuorumVRRP,
 			WithoutQuorumHold, WithoutQuorumRelease)},
-		{block: G, keyword: "peer", args: 1, set: func(c *ctx, s *stmt) {
-			if w, ok := c.arg(s, 1, "IP address"); ok {
-				if a, ok := c.ip(w, s.keyword()); ok {
-					c.cfg.Cluster.Peers = append(c.cfg.Cluster.Peers, a)
+		{block: G, keyword: "peer", args: 1, set: func(d *decoder, s *syntax.Stmt) {
+			if w, ok := d.arg(s, 1, "IP address"); ok {
+				if a, ok := d.ip(w, s.Keyword()); ok {
+					d.cfg.Cluster.Peers = append(d.cfg.Cluster.Peers, a)
 				}
 			}
 		}},
 		{block: G, keyword: "fence", args: anyWords, set: forInstances(
-			func(c *ctx) *[]ForInstances { return &c.cfg.Cluster.Fence }, "on", "off")},
+			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.Fence }, "on", "off")},
 		{block: G, keyword: "sign_adverts", args: 1,
-			set: boolean(func(c *ctx) *Value[bool] { return &c.cfg.Cluster.SignAdverts })},
+			set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Cluster.SignAdverts })},
 		{block: G, keyword: "mail", args: 1,
-			set: choice(func(c *ctx) *Value[string] { return &c.cfg.Cluster.Mail }, "once", MailEach)},
+			set: choice(func(d *decoder) *Value[string] { return &d.cfg.Cluster.Mail }, "once", MailEach)},
 		webhookRule(G),
 	}
 }
 
 // forInstances takes one of the values, and names of instances behind it.
-func forInstances(list func(*ctx) *[]ForInstances, values ...string) setter {
-	return func(c *ctx, s *stmt) {
-		w, ok := c.arg(s, 1, "value")
-		if !ok || !c.oneOf(w, s.keyword(), values...) {
+func forInstances(list func(*decoder) *[]ForInstances, values ...string) setter {
+	return func(d *decoder, s *syntax.Stmt) {
+		w, ok := d.arg(s, 1, "value")
+		if !ok || !d.oneOf(w, s.Keyword(), values...) {
 			return
 		}
-		l := list(c)
-		*l = append(*l, ForInstances{Value: w.text, Names: texts(s.words[2:]), Pos: w.pos})
+		l := list(d)
+		*l = append(*l, ForInstances{Value: w.Text, Names: syntax.Texts(s.Words[2:]), Pos: w.Pos})
 	}
 }
 
@@ -172,7 +181,7 @@ type clusterList struct {
 
 // checkNames finds names in the block cluster that none of the instances has. That is an error only
 // where it is known what other directors have: who runs a file already goes on with it.
-func (s *sink) checkNames(severity Severity, c *Cluster, instances []string) {
+func checkNames(s *diag.Sink, severity Severity, c *Cluster, instances []string) {
 	for _, list := range c.lists() {
 		for _, l := range list.lines {
 			for _, n := range l.Names {
@@ -180,44 +189,29 @@ func (s *sink) checkNames(severity Severity, c *Cluster, instances []string) {
 					continue
 				}
 				hint := "write the name of a vrrp_instance"
-				if near, ok := nearest(n, instances); ok {
+				if near, ok := schema.Nearest(n, instances); ok {
 					hint = "did you mean " + near + "?"
 				}
-				s.add(Diagnostic{Severity: severity, Code: "unknown-instance", Pos: l.Pos,
+				s.Add(Diagnostic{Severity: severity, Code: "unknown-instance", Pos: l.Pos,
 					Keyword: list.keyword,
 					Hint:    hint, Message: fmt.Sprintf("%s %s: there is no vrrp_instance %q", list.keyword,
-						l.Value, shorten(n))})
+						l.Value, lex.Shorten(n))})
 			}
 		}
 	}
 }
 
-// aboutNames says whether a finding is one of checkNames.
-func (d Diagnostic) aboutNames() bool {
-	return d.Code == "unknown-instance" && slices.ContainsFunc(new(Cluster).lists(),
-		func(l clusterList) bool { return l.keyword == d.Keyword })
-}
-
-// Alike makes errors of what is one when all directors read the same.
-func (ds Diagnostics) Alike() {
-	for k := range ds {
-		if ds[k].aboutNames() {
-			ds[k].Severity = Error
-		}
-	}
-}
-
 // checkCluster warns of settings that take each other's effect away.
-func (c *ctx) checkCluster() {
-	k := &c.cfg.Cluster
-	ignored := func(at Pos, keyword, hint, why string) { c.warnf(at, "ignored", keyword, hint, "%s", why) }
-	c.checkNames(Warning, k, instanceNames(c.cfg))
+func (d *decoder) checkCluster() {
+	k := &d.cfg.Cluster
+	ignored := func(at Pos, keyword, hint, why string) { d.Warnf(at, "ignored", keyword, hint, "%s", why) }
+	checkNames(d.Sink, Warning, k, instanceNames(d.cfg))
 	for _, list := range k.lists() {
-		c.checkRepeated(list)
+		d.checkRepeated(list)
 	}
-	c.checkLeases()
+	d.checkLeases()
 	for _, l := range k.WithoutQuorum {
-		if !slices.ContainsFunc(c.cfg.Instances, func(i *Instance) bool {
+		if !slices.ContainsFunc(d.cfg.Instances, func(i *Instance) bool {
 			return k.Leases(i.Name) && (len(l.Names) == 0 || slices.Contains(l.Names, i.Name))
 		}) {
 			ignored(l.Pos, "without_quorum", "write \"takeover quorum\", or delete the without_quorum line",
@@ -247,7 +241,7 @@ func (c *ctx) checkCluster() {
 }
 
 // checkRepeated finds lines of which another one takes the place.
-func (c *ctx) checkRepeated(list clusterList) {
+func (d *decoder) checkRepeated(list clusterList) {
 	last := map[string]Pos{} // by instance, empty: all others
 	for _, l := range list.lines {
 		names := l.Names
@@ -258,9 +252,9 @@ func (c *ctx) checkRepeated(list clusterList) {
 			if old, is := last[n]; is {
 				what := list.keyword
 				if n != "" {
-					what += " for " + shorten(n)
+					what += " for " + lex.Shorten(n)
 				}
-				c.warnf(l.Pos, "duplicate-keyword", list.keyword, "set it only once",
+				d.Warnf(l.Pos, "duplicate-keyword", list.keyword, "set it only once",
 					"%s is already set at %s; this line replaces it", what, old)
 			}
 			last[n] = l.Pos
@@ -276,31 +270,163 @@ func instanceNames(c *Config) (names []string) {
 }
 
 // checkLeases warns of what has two owners in spite of takeover quorum.
-func (c *ctx) checkLeases() {
-	at := slices.IndexFunc(c.cfg.Cluster.Takeover,
+func (d *decoder) checkLeases() {
+	at := slices.IndexFunc(d.cfg.Cluster.Takeover,
 		func(l ForInstances) bool { return l.Value == TakeoverQuorum })
 	if at < 0 {
 		return
 	}
-	pos := c.cfg.Cluster.Takeover[at].Pos
+	pos := d.cfg.Cluster.Takeover[at].Pos
 	const code = "two-owners"
-	if len(c.cfg.Cluster.Peers) > 0 {
-		c.warnf(pos, code, "takeover", "use \"takeover quorum\" only in a cluster that has no \"peer\" line",
+	if len(d.cfg.Cluster.Peers) > 0 {
+		d.Warnf(pos, code, "takeover", "use \"takeover quorum\" only in a cluster that has no \"peer\" line",
 			"a peer router does not take a lease, so it can become a second owner")
 	}
-	for _, i := range c.cfg.Instances {
-		if !c.cfg.Cluster.Leases(i.Name) {
+	for _, i := range d.cfg.Instances {
+		if !d.cfg.Cluster.Leases(i.Name) {
 			continue
 		}
 		if i.Priority.V == 255 {
-			c.warnf(i.Priority.Pos, code, "priority", "use a priority of at most 254",
+			d.Warnf(i.Priority.Pos, code, "priority", "use a priority of at most 254",
 				"%s: an address owner (priority 255) holds its VIPs without a lease, so \"takeover "+
 					"quorum\" cannot prevent a second owner", i.Name)
 		}
-		if !c.cfg.Cluster.Fences(i.Name) {
-			c.warnf(pos, code, "takeover", "delete \"fence off\"",
+		if !d.cfg.Cluster.Fences(i.Name) {
+			d.Warnf(pos, code, "takeover", "delete \"fence off\"",
 				"%s: with \"fence off\", a hung director keeps answering for its VIPs after its lease "+
 					"expires", i.Name)
 		}
 	}
+}
+
+// Webhook is a line webhook of the block cluster: somebody who is told by HTTP of what is wrong.
+type Webhook struct {
+	Kind string // one of WebhookKinds
+	// URL often has a password in it, and Secret is one: to sign with, or the routing key of
+	// PagerDuty.
+	URL, Secret string
+	// File has both, a line each, on every director.
+	File     string
+	Severity string // the least that is told: info, warning or critical
+	Pos      Pos
+}
+
+// Severities, from the least.
+const (
+	SeverityInfo     = "info"
+	SeverityWarning  = "warning"
+	SeverityCritical = "critical"
+)
+
+// MailEach of the keyword mail: each director writes by itself, as keepalived does.
+const MailEach = "each"
+
+func webhookRule(block string) rule {
+	return rule{block: block, keyword: "webhook", args: anyWords, set: setWebhook}
+}
+
+// setWebhook reads KIND URL [secret SECRET] [severity LEAST].
+func setWebhook(d *decoder, s *syntax.Stmt) {
+	d.secret(s)
+	kind, ok := d.arg(s, 1, "receiver type")
+	if !ok || !d.oneOf(kind, s.Keyword(), schema.WebhookKinds...) {
+		return
+	}
+	to, ok := d.arg(s, 2, "URL, or file:/PATH")
+	if !ok {
+		return
+	}
+	h := Webhook{Kind: kind.Text, Severity: SeverityWarning, Pos: s.Pos}
+	if strings.Trim(to.Text, "*") == "" {
+		d.masked(to.Pos, s.Keyword())
+		return
+	}
+	if path, is := strings.CutPrefix(to.Text, keyFile); is {
+		if h.File = path; !strings.HasPrefix(path, "/") {
+			d.Errorf(to.Pos, "bad-value", s.Keyword(), "use an absolute path",
+				"the path of the URL file is not absolute")
+			return
+		}
+	} else if err := CheckWebhookURL(to.Text); err != nil {
+		d.Errorf(to.Pos, "bad-value", s.Keyword(), "write a URL that begins with https://, or file:/PATH",
+			"this URL cannot be used: %v", err)
+		return
+	} else {
+		h.URL = to.Text
+	}
+	for k := 3; k < len(s.Words); k += 2 {
+		if !d.oneOf(s.Words[k], s.Keyword(), "secret", "severity") {
+			return
+		}
+		v, ok := d.arg(s, k+1, s.Words[k].Text)
+		switch {
+		case !ok:
+			return
+		case s.Words[k].Text == "secret":
+			if h.Secret = v.Text; strings.Trim(v.Text, "*") == "" {
+				d.masked(v.Pos, s.Keyword())
+				return
+			}
+		case !d.oneOf(v, s.Keyword(), SeverityInfo, SeverityWarning, SeverityCritical):
+			return
+		default:
+			h.Severity = v.Text
+		}
+	}
+	if h.Kind == "pagerduty" && h.Secret == "" && h.File == "" {
+		d.Errorf(s.Pos, "missing-value", s.Keyword(),
+			"add: secret KEY, with the integration key of the PagerDuty service",
+			"PagerDuty requires a routing key")
+		return
+	}
+	d.cfg.Cluster.Webhooks = append(d.cfg.Cluster.Webhooks, h)
+}
+
+// CheckWebhookURL says why nothing could be sent to a URL. The error does not tell it.
+func CheckWebhookURL(text string) error {
+	u, err := url.Parse(text)
+	switch {
+	case err != nil:
+		return errors.New("it is not a URL")
+	case u.Scheme != "https" && u.Scheme != "http":
+		return errors.New("it does not begin with https://")
+	case u.Hostname() == "":
+		return errors.New("it has no host name")
+	}
+	return nil
+}
+
+// WithFile is the webhook with what its file has: the URL in the first line, and a secret in the
+// second if one is needed.
+func (h Webhook) WithFile(text string) (Webhook, error) {
+	text, _ = textfile.Decode(text)
+	lines := strings.Fields(text)
+	if len(lines) == 0 || len(lines) > 2 {
+		return h, fmt.Errorf("%s must have a URL on its first line, and at most a secret on the second", h.File)
+	}
+	if err := CheckWebhookURL(lines[0]); err != nil {
+		return h, fmt.Errorf("%s: the URL in this file cannot be used: %w", h.File, err)
+	}
+	if h.URL = lines[0]; len(lines) > 1 {
+		h.Secret = lines[1]
+	}
+	if h.Kind == "pagerduty" && h.Secret == "" {
+		return h, fmt.Errorf("%s has no routing key on its second line", h.File)
+	}
+	return h, nil
+}
+
+// Host is whom the webhook asks, which may be shown.
+func (h Webhook) Host() string {
+	u, err := url.Parse(h.URL)
+	if err != nil || h.URL == "" {
+		return h.File
+	}
+	return u.Host
+}
+
+// Wants says whether a severity is to be told.
+func (h Webhook) Wants(severity string) bool {
+	all := []string{SeverityInfo, SeverityWarning, SeverityCritical}
+	return slices.Index(all, severity) >= slices.Index(all, h.Severity)
 }

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"quorate/config/internal/schema"
 )
 
 var (
@@ -26,26 +28,26 @@ func configurationSections(t *testing.T) map[string]string {
 }
 
 // ownSection is the heading under which a keyword that keepalived lacks is described.
-func ownSection(k *keyword) string {
-	block := k.block[strings.LastIndexByte(k.block, '.')+1:]
-	if check := theSchema().lookup("virtual_server.real_server", block); check != nil && check.in227 == "" {
+func ownSection(k *schema.Keyword) string {
+	block := k.Block[strings.LastIndexByte(k.Block, '.')+1:]
+	if check := theSchema().Lookup("virtual_server.real_server", block); check != nil && check.In227 == "" {
 		return block
 	}
-	return k.name
+	return k.Name
 }
 
 // Every keyword that keepalived lacks has a section with its syntax, its default and an example that
 // uses it. The settings of a check that keepalived lacks are listed in that check's section.
 func TestOwnKeywordsAreDocumented(t *testing.T) {
 	sections, seen := configurationSections(t), 0
-	for _, p := range theSchema().order {
-		block := p.path[strings.LastIndexByte(p.path, '.')+1:]
-		for _, name := range p.order {
-			if p.keywords[name].in227 != "" {
+	for _, p := range theSchema().Blocks {
+		block := p.Path[strings.LastIndexByte(p.Path, '.')+1:]
+		for _, name := range p.Order {
+			if p.Keywords[name].In227 != "" {
 				continue
 			}
 			seen++
-			if ownSection(p.keywords[name]) != name {
+			if ownSection(p.Keywords[name]) != name {
 				if !strings.Contains(sections[block], "`"+name+"`") {
 					t.Errorf("the section %s does not list %s", block, name)
 				}
@@ -53,9 +55,9 @@ func TestOwnKeywordsAreDocumented(t *testing.T) {
 			}
 			text := sections[name]
 			if !strings.Contains(text, "Syntax: `"+name) || !strings.Contains(text, "Default:") {
-				t.Errorf("%s (in %s) has no section with its syntax and default", name, heading(p.path))
+				t.Errorf("%s (in %s) has no section with its syntax and default", name, heading(p.Path))
 			}
-			if strings.Count(p.path, ".") > 1 && !strings.Contains(text, "`"+block+"`") {
+			if strings.Count(p.Path, ".") > 1 && !strings.Contains(text, "`"+block+"`") {
 				t.Errorf("the section %s does not say that it applies to %s", name, block)
 			}
 			if !regexp.MustCompile(`(?m)^ *` + name + `\b`).MatchString(pageExample.FindString(text)) {

@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"quorate/config/internal/schema"
 )
 
 // Every directive of the table has an example here, with what must come of it: a piece of
@@ -57,7 +59,7 @@ func TestEveryDirective(t *testing.T) {
 		"line length": {long, "[line-too-long]"},
 	}
 	n := 0
-	theSchema().rows(keywordsTSV, func(f []string) {
+	schema.EachRow(func(f []string) {
 		if f[0] != "(parser)" {
 			return
 		}

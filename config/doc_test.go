@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"quorate/config/internal/schema"
 )
 
 const keywordsMD = "../docs/keywords.md"
@@ -40,7 +42,7 @@ func TestKeywordsDocument(t *testing.T) {
 		}
 	}
 	rows := 0
-	theSchema().rows(keywordsTSV, func(f []string) {
+	schema.EachRow(func(f []string) {
 		if f[0] == "(cli)" {
 			return // flags of the daemon
 		}
@@ -130,34 +132,34 @@ func keywordsDocument() string {
 	b.WriteString(keywordsIntro)
 	b.WriteString("\n# Unsupported features\n\nThe status column of a keyword names one of these features in parentheses. " +
 		"All other features are supported.\n\n| feature | status | note |\n|---|---|---|\n")
-	for _, f := range features {
-		if !f.done {
-			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.name, f.status(), cell(f.why))
+	for _, f := range schema.Features {
+		if !f.Done {
+			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.Name, featureStatus(f), cell(f.Why))
 		}
 	}
 	b.WriteString("\n# Keywords by block\n\nA heading in parentheses lists the options within one line.\n")
-	for _, p := range theSchema().order {
+	for _, p := range theSchema().Blocks {
 		fmt.Fprintf(&b, "\n## `%s`\n\n| keyword | value | default | inherited from | tier | in 2.2.7 | status |\n"+
-			"|---|---|---|---|---|---|---|\n", heading(p.path))
-		for _, name := range p.order {
-			k := p.keywords[name]
+			"|---|---|---|---|---|---|---|\n", heading(p.Path))
+		for _, name := range p.Order {
+			k := p.Keywords[name]
 			status := "same as block"
-			if k.feature != nil {
-				if status = k.feature.status(); !k.feature.done {
-					status += " (" + k.feature.name + ")"
+			if k.Feature != nil {
+				if status = featureStatus(k.Feature); !k.Feature.Done {
+					status += " (" + k.Feature.Name + ")"
 				}
 			}
-			in227, tier := k.in227, fmt.Sprint(k.tier)
+			in227, tier := k.In227, fmt.Sprint(k.Tier)
 			if in227 == "" {
 				in227, tier = "[quorate only](configuration.md#"+strings.ToLower(ownSection(k))+")", ""
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", name, cell(valueText(k)), cell(k.def),
-				cell(k.inherits), tier, in227, status)
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s | %s |\n", name, cell(valueText(k)), cell(k.Default),
+				cell(k.Inherits), tier, in227, status)
 		}
 	}
 	b.WriteString("\n# File syntax\n\nAll of keepalived's file syntax is supported.\n\n" +
 		"| directive | form | meaning |\n|---|---|---|\n")
-	theSchema().rows(keywordsTSV, func(f []string) {
+	schema.EachRow(func(f []string) {
 		if f[0] == "(parser)" {
 			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", f[1], cell(f[2]), cell(f[5]))
 		}
@@ -166,20 +168,20 @@ func keywordsDocument() string {
 		"Old files and tutorials contain keywords that keepalived has removed, renamed or never had. quorate warns about\n" +
 		"them and suggests a replacement, except for `nat_mask`, which it ignores silently. A keyword with an empty\n" +
 		"\"treated as\" column has no effect.\n\n| keyword | block | treated as | replacement |\n|---|---|---|---|\n")
-	for _, o := range obsoleteWords {
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", o.word, strings.ReplaceAll(o.blocks, " ", ", "),
-			cell(o.as), cell(o.modern))
+	for _, o := range schema.ObsoleteWords {
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", o.Word, strings.ReplaceAll(o.Blocks, " ", ", "),
+			cell(o.ReadAs), cell(o.Modern))
 	}
 	return b.String()
 }
 
 // valueText describes the value of a keyword. Values with a grammar of their own are shown as
 // keywords.tsv writes them.
-func valueText(k *keyword) string {
-	v := newSpec(k.value)
-	kind, decimals, _ := strings.Cut(v.name, "/")
-	bounds := v.param(0) + " to " + v.param(1)
-	text := k.args
+func valueText(k *schema.Keyword) string {
+	v := schema.ParseSpec(k.Value)
+	kind, decimals, _ := strings.Cut(v.Name, "/")
+	bounds := v.Param(0) + " to " + v.Param(1)
+	text := k.Args
 	if text == "-" {
 		text = ""
 	}
@@ -191,37 +193,37 @@ func valueText(k *keyword) string {
 	case "int":
 		text = bounds
 	case "one", "onei":
-		text = strings.Join(v.params, " or ")
+		text = strings.Join(v.Params, " or ")
 	case "secs", "ms":
 		text = bounds + " " + strings.Replace(kind, "secs", "s", 1)
 		if decimals != "0" {
 			text += ", up to " + decimals + " decimals"
 		}
-		if v.param(2) != "" {
-			text += ", or " + v.param(2)
+		if v.Param(2) != "" {
+			text += ", or " + v.Param(2)
 		}
 	case "ints", "weight", "track", "extraif", "lockint":
 		return text + " (" + bounds + ")"
 	default:
-		if k.isBlock() {
+		if k.IsBlock() {
 			return cmp.Or(text, "block")
 		}
 		// The keywords that only quorate has are not in keywords.tsv.
-		return cmp.Or(text, strings.ToUpper(k.value))
+		return cmp.Or(text, strings.ToUpper(k.Value))
 	}
-	if v.optional {
+	if v.Optional {
 		text += " (optional)"
 	}
 	return text
 }
 
-func (f *feature) status() string {
+func featureStatus(f *schema.Feature) string {
 	switch {
-	case f.done:
+	case f.Done:
 		return "supported"
-	case f.never:
+	case f.Never:
 		return "ignored by design"
-	case f.level == Error:
+	case f.Refuse:
 		return "not implemented, rejected"
 	}
 	return "not implemented, ignored"

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"quorate/config/internal/diag"
 )
 
 // onDisk is a Source whose files have not been stored by a cluster.
@@ -68,7 +70,7 @@ func TestStoredGenerationKeepsItsMeaning(t *testing.T) {
 	if ds.HasErrors() || cfg.Instances[0].Priority.V != 100 {
 		t.Errorf("priority %d\n%s", cfg.Instances[0].Priority.V, ds.Text(nil))
 	}
-	if ds.RejectNew(); !strings.Contains(ds.Errors(), codeQuotes) {
+	if ds.RejectNew(); !strings.Contains(ds.Errors(), diag.CodeQuotes) {
 		t.Errorf("accepted as a new file:\n%s", ds.Text(nil))
 	}
 }

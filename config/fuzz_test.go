@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"quorate/config/internal/diag"
 )
 
 // Whatever the bytes: no panic, an end within a bounded time, positions inside the file,
@@ -32,7 +34,7 @@ func FuzzParse(f *testing.F) {
 		if d := time.Since(start); d > 20*time.Second {
 			t.Fatalf("took %v for %d bytes", d, len(text))
 		}
-		if cfg == nil || len(ds) > 2*maxDiagnostics {
+		if cfg == nil || len(ds) > 2*diag.MaxErrors {
 			t.Fatalf("%d findings", len(ds))
 		}
 		for _, d := range ds {
@@ -57,7 +59,7 @@ func FuzzParse(f *testing.F) {
 // and Lint and NoServices, which keep no service, with Parse.
 func sameWays(main string, src Files, id string) error {
 	cfg, ds, _ := read(main, src, Options{ConfigID: id}, mode{})
-	slow, sds, _ := read(main, src, Options{ConfigID: id}, mode{slow: true})
+	slow, sds, _ := read(main, src, Options{ConfigID: id}, mode{noFastPath: true})
 	if a, b := dump(cfg), dump(slow); a != b {
 		return fmt.Errorf("the long way reads another tree: %s", firstDifference(a, b))
 	}

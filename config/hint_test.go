@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+
+	"quorate/config/internal/schema"
 )
 
 // deleteLine matches the hints that call a line redundant.
@@ -106,9 +108,9 @@ func TestHintsKeepService(t *testing.T) {
 	if slices.ContainsFunc(ds, func(d Diagnostic) bool { return d.Code == "single-member" }) {
 		t.Errorf("a group with scripts is not useless:\n%s", ds.Text(nil))
 	}
-	for _, f := range features {
-		if f.level == Error && !f.done && (f.instead == "" || strings.Contains(f.instead, "delete")) {
-			t.Errorf("%s: what is to be written instead?", f.name)
+	for _, f := range schema.Features {
+		if f.Refuse && !f.Done && (f.Instead == "" || strings.Contains(f.Instead, "delete")) {
+			t.Errorf("%s: what is to be written instead?", f.Name)
 		}
 	}
 }

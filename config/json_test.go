@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"quorate/config/internal/schema"
 )
 
 func compileSchema(t *testing.T) *jsonschema.Schema {
@@ -44,7 +46,7 @@ func instance(t *testing.T, list []Statement) (text []byte, doc any) {
 // Every sample, probe and example goes through JSON and comes back as the same text and the
 // same tree; every file without errors is what the schema describes.
 func TestThroughJSON(t *testing.T) {
-	schema := compileSchema(t)
+	validator := compileSchema(t)
 	opt, po := Options{ConfigID: "d1"}, PrintOptions{ShowSecrets: true}
 	back, valid := 0, 0
 	for name, text := range corpus(t) {
@@ -69,7 +71,7 @@ func TestThroughJSON(t *testing.T) {
 		}
 		if !ds.HasErrors() {
 			valid++
-			if err := schema.Validate(doc); err != nil {
+			if err := validator.Validate(doc); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -81,36 +83,36 @@ func TestThroughJSON(t *testing.T) {
 
 // The schema knows every keyword of the table, allows a good value and refuses what is not one.
 func TestSchemaKnowsEveryKeyword(t *testing.T) {
-	schema := compileSchema(t)
+	validator := compileSchema(t)
 	rows, refused, ranges := 0, 0, 0
-	for _, p := range theSchema().order {
-		for _, name := range p.order {
-			k := p.keywords[name]
-			if strings.HasPrefix(p.path, "(") || !k.statement() || k.isBlock() || k.value == "" {
+	for _, p := range theSchema().Blocks {
+		for _, name := range p.Order {
+			k := p.Keywords[name]
+			if strings.HasPrefix(p.Path, "(") || !k.IsStatement() || k.IsBlock() || k.Value == "" {
 				continue
 			}
 			rows++
 			good, bad := example(k)
-			text, _ := around(p.path, name+" "+good)
+			text, _ := around(p.Path, name+" "+good)
 			list, _ := Statements("k", Files{"k": text}, Options{}, PrintOptions{ShowSecrets: true})
-			if _, doc := instance(t, list); schema.Validate(doc) != nil {
-				t.Errorf("%s.%s %s: %v", p.path, name, good, schema.Validate(doc))
+			if _, doc := instance(t, list); validator.Validate(doc) != nil {
+				t.Errorf("%s.%s %s: %v", p.Path, name, good, validator.Validate(doc))
 			}
-			if bad == "" || newSpec(k.value).jsonForm() == nil {
+			if bad == "" || schema.ParseSpec(k.Value).JSONForm() == nil {
 				continue
 			}
-			text, _ = around(p.path, name+" junk")
+			text, _ = around(p.Path, name+" junk")
 			list, _ = Statements("k", Files{"k": text}, Options{}, PrintOptions{})
-			if _, doc := instance(t, list); schema.Validate(doc) == nil {
-				t.Errorf("%s.%s junk is valid", p.path, name)
+			if _, doc := instance(t, list); validator.Validate(doc) == nil {
+				t.Errorf("%s.%s junk is valid", p.Path, name)
 			}
 			refused++
-			switch v, _, _ := strings.Cut(newSpec(k.value).name, "/"); v {
+			switch v, _, _ := strings.Cut(schema.ParseSpec(k.Value).Name, "/"); v {
 			case "int", "ints", "weight", "secs", "ms":
-				text, _ = around(p.path, name+" "+bad)
+				text, _ = around(p.Path, name+" "+bad)
 				list, _ = Statements("k", Files{"k": text}, Options{}, PrintOptions{})
-				if _, doc := instance(t, list); schema.Validate(doc) == nil {
-					t.Errorf("%s.%s %s is valid: %v", p.path, name, bad, newSpec(k.value).jsonForm())
+				if _, doc := instance(t, list); validator.Validate(doc) == nil {
+					t.Errorf("%s.%s %s is valid: %v", p.Path, name, bad, schema.ParseSpec(k.Value).JSONForm())
 				}
 				ranges++
 			}
@@ -120,7 +122,7 @@ func TestSchemaKnowsEveryKeyword(t *testing.T) {
 		t.Errorf("%d keywords, %d refused, %d of them for their range", rows, refused, ranges)
 	}
 	list, _ := Statements("k", Files{"k": "global_defs {\n ruoter_id x\n}\n"}, Options{}, PrintOptions{})
-	if _, doc := instance(t, list); schema.Validate(doc) == nil {
+	if _, doc := instance(t, list); validator.Validate(doc) == nil {
 		t.Error("an unknown keyword is valid")
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorate/config/internal/schema"
 	"quorate/internal/testenv"
 )
 
@@ -65,13 +66,13 @@ func TestKeepalivedAgrees(t *testing.T) {
 	host := regexp.MustCompile(`doesn't exist|not found|not configured|uid/gid|deprecated|No such file`)
 	const tracked = "vrrp_script T {\nscript /bin/true\n}\ntrack_file T {\nfile /tmp/t\n}\nvrrp_track_process T {\nprocess x\n}\nbfd_instance T {\nneighbor_ip 10.9.9.9\n}\n"
 	compared := 0
-	for _, p := range theSchema().order {
+	for _, p := range theSchema().Blocks {
 		for _, what := range []string{"good", "bad"} {
 			var lines []string
-			var kws []*keyword
-			for _, name := range p.order {
-				k := p.keywords[name]
-				if !k.statement() || k.value == "" || k.kind == "block" || k.in227 != "yes" {
+			var kws []*schema.Keyword
+			for _, name := range p.Order {
+				k := p.Keywords[name]
+				if !k.IsStatement() || k.Value == "" || k.Kind == "block" || k.In227 != "yes" {
 					continue
 				}
 				good, bad := example(k)
@@ -82,17 +83,17 @@ func TestKeepalivedAgrees(t *testing.T) {
 				if what == "bad" && (v == "" || strings.HasPrefix(name, "neighb")) {
 					continue // without its neighbour a bfd_instance is not read to its end
 				}
-				line := k.name + " " + v
-				if k.kind == "listblock" {
-					line = k.name + " " + blockName(k.block, k.name) + " { " + v + " }"
+				line := k.Name + " " + v
+				if k.Kind == "listblock" {
+					line = k.Name + " " + blockName(k.Block, k.Name) + " { " + v + " }"
 				}
 				lines, kws = append(lines, line), append(kws, k)
 			}
 			if len(lines) == 0 {
 				continue
 			}
-			text, at := around(p.path, strings.Join(lines, "\n"))
-			if p.path == "bfd_instance" && what == "bad" {
+			text, at := around(p.Path, strings.Join(lines, "\n"))
+			if p.Path == "bfd_instance" && what == "bad" {
 				text, at = strings.Replace(text, "{\n", "{\nneighbor_ip 10.0.0.9\n", 1), at+1
 			}
 			text, at = tracked+text, at+strings.Count(tracked, "\n")
@@ -110,7 +111,7 @@ func TestKeepalivedAgrees(t *testing.T) {
 			}
 			for i, k := range kws {
 				msg, named := said[at+i]
-				key := fmt.Sprintf("%s %s %s", what, k.block, k.name)
+				key := fmt.Sprintf("%s %s %s", what, k.Block, k.Name)
 				compared++
 				switch {
 				case named == (what == "bad"):

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"quorate/config/internal/schema"
 )
 
 // around returns a file in which line number at is the statement, inside the blocks of path.
@@ -17,7 +19,7 @@ func around(path, statement string) (text string, at int) {
 		}
 		open += part + " " + blockName(place, part) + " {\n"
 		closing += "}\n"
-		place = childPath(place, part)
+		place = schema.ChildPath(place, part)
 	}
 	return open + statement + "\n" + closing, strings.Count(open, "\n") + 1
 }
@@ -41,22 +43,22 @@ func blockName(place, kw string) string {
 
 // example returns a value that values.tsv allows and no default has, and one that it forbids;
 // an empty bad one means that nothing can be wrong.
-func example(k *keyword) (good, bad string) {
-	v := newSpec(k.value)
-	switch name, _, _ := strings.Cut(v.name, "/"); name {
+func example(k *schema.Keyword) (good, bad string) {
+	v := schema.ParseSpec(k.Value)
+	switch name, _, _ := strings.Cut(v.Name, "/"); name {
 	case "flag", "block":
 		return "", ""
 	case "bool":
 		good := "on"
 		return good, "maybe"
 	case "int":
-		lo, hi := v.bounds()
+		lo, hi := v.Bounds()
 		return fmt.Sprint(min(lo+1, hi)), fmt.Sprint(hi + 1)
 	case "ints":
-		return v.param(0), "x"
+		return v.Param(0), "x"
 	case "secs", "ms":
 		good, bad := "2", "x"
-		_, lo, hi := v.timeBounds()
+		_, lo, hi := v.TimeBounds()
 		if name == "ms" && lo > 2e9 {
 			good = "2000"
 		}
@@ -65,7 +67,7 @@ func example(k *keyword) (good, bad string) {
 		}
 		return good, bad
 	case "one", "onei":
-		return v.params[len(v.params)-1], "nosuch"
+		return v.Params[len(v.Params)-1], "nosuch"
 	case "stack":
 		return "1 2", "0 x"
 	case "checks":
@@ -93,7 +95,7 @@ func example(k *keyword) (good, bad string) {
 	case "user", "fifo":
 		return "/tmp/u g", ""
 	case "weight":
-		return "3 reverse", v.param(1) + "0"
+		return "3 reverse", v.Param(1) + "0"
 	case "extraif":
 		return "all 5", "all x"
 	case "timeouts":
@@ -132,7 +134,7 @@ func example(k *keyword) (good, bad string) {
 	case "rules":
 		return "from 10.0.0.0/8 table 5 preference 7", "from 10.0.0.0/8"
 	case "track":
-		return "T weight 5", "T weight " + v.param(1) + "0"
+		return "T weight 5", "T weight " + v.Param(1) + "0"
 	case "peers":
 		return "10.0.0.3 min_ttl 5", "junk"
 	case "linkbeat":
@@ -142,7 +144,7 @@ func example(k *keyword) (good, bad string) {
 	case "entries":
 		return "10.0.0.1-9 80", "10.0.0.9-1 80"
 	}
-	panic("no example for " + k.value)
+	panic("no example for " + k.Value)
 }
 
 // sameTree lists keywords that leave no trace in the tree, and why that is right.
@@ -160,14 +162,14 @@ var sameTree = map[string]string{
 // what the daemon does not carry out is reported as well. So nothing is dropped in silence.
 func TestEveryKeyword(t *testing.T) {
 	n := 0
-	for _, p := range theSchema().order {
-		for _, name := range p.order {
-			k := p.keywords[name]
-			if !k.statement() || k.value == "" { // TestTables knows the few that are our own
+	for _, p := range theSchema().Blocks {
+		for _, name := range p.Order {
+			k := p.Keywords[name]
+			if !k.IsStatement() || k.Value == "" { // TestTables knows the few that are our own
 				continue
 			}
 			n++
-			t.Run(strings.TrimSpace(k.block+" "+name), func(t *testing.T) { testKeyword(t, k) })
+			t.Run(strings.TrimSpace(k.Block+" "+name), func(t *testing.T) { testKeyword(t, k) })
 		}
 	}
 	if n < 500 {
@@ -175,33 +177,33 @@ func TestEveryKeyword(t *testing.T) {
 	}
 }
 
-func testKeyword(t *testing.T, k *keyword) {
+func testKeyword(t *testing.T, k *schema.Keyword) {
 	good, bad := example(k)
 	line := func(v string) string {
-		if k.kind == "listblock" {
-			return k.name + " " + blockName(k.block, k.name) + " { " + v + " }"
+		if k.Kind == "listblock" {
+			return k.Name + " " + blockName(k.Block, k.Name) + " { " + v + " }"
 		}
-		if k.kind == "block" {
-			return k.name + " " + blockName(k.block, k.name) + " { }"
+		if k.Kind == "block" {
+			return k.Name + " " + blockName(k.Block, k.Name) + " { }"
 		}
-		return k.name + " " + v
+		return k.Name + " " + v
 	}
 	before := ""
-	if strings.HasPrefix(k.name, "sorry_server_") {
+	if strings.HasPrefix(k.Name, "sorry_server_") {
 		before = "sorry_server 10.0.0.8 80\n" // needed first
 	}
-	if k.name == "hysteresis" {
+	if k.Name == "hysteresis" {
 		before = "quorum 5\n"
 	}
-	if strings.HasPrefix(k.name, "sh-") || strings.HasPrefix(k.name, "mh-") {
-		before = "lb_algo " + k.name[:2] + "\n"
+	if strings.HasPrefix(k.Name, "sh-") || strings.HasPrefix(k.Name, "mh-") {
+		before = "lb_algo " + k.Name[:2] + "\n"
 	}
-	without, _ := around(k.block, before)
-	text, at := around(k.block, before+line(good))
+	without, _ := around(k.Block, before)
+	text, at := around(k.Block, before+line(good))
 	at += strings.Count(before, "\n")
 	// What lines refer to must exist.
 	others := "vrrp_script T { script /bin/true }\ntrack_file T { file /t }\nvrrp_track_process T { process x }\nbfd_instance T { neighbor_ip 10.9.9.9 }\nvrrp_instance w1 { }\n"
-	if k.feature != nil && k.feature.name == "lvs-sync" { // it needs connections
+	if k.Feature != nil && k.Feature.Name == "lvs-sync" { // it needs connections
 		others += "virtual_server 10.0.0.1 80 { }\n"
 	}
 	without, text = without+others, text+others
@@ -217,17 +219,17 @@ func testKeyword(t *testing.T, k *keyword) {
 		told = told || int(d.Line) == at && (d.Code == "no-effect" || d.Code == "no-effect-yet" ||
 			d.Code == "not-supported-yet")
 	}
-	if dump(a) == dump(b) && sameTree[k.block+" "+k.name] == "" {
+	if dump(a) == dump(b) && sameTree[k.Block+" "+k.Name] == "" {
 		t.Errorf("%q does not get to the tree:\n%s", text, dump(b))
 	}
-	if f := k.feature; f != nil && !f.done && !told && !(f.once && f.name == "mail") {
-		t.Errorf("%s is not carried out, but nothing says so:\n%s%s", k.name, text, ds.Text(nil))
+	if f := k.Feature; f != nil && !f.Done && !told && !(f.Once && f.Name == "mail") {
+		t.Errorf("%s is not carried out, but nothing says so:\n%s%s", k.Name, text, ds.Text(nil))
 	}
-	if k.feature == nil && k.rule == nil && !insideFeature(k.block) {
-		t.Errorf("%s is not carried out, and no feature says so", k.name)
+	if k.Feature == nil && k.Rule == schema.NoRule && !insideFeature(k.Block) {
+		t.Errorf("%s is not carried out, and no feature says so", k.Name)
 	}
 	expect := func(what, statement string, codes ...string) {
-		text, at := around(k.block, before+statement)
+		text, at := around(k.Block, before+statement)
 		at += strings.Count(before, "\n")
 		_, ds := Parse("k", Files{"k": text}, Options{ConfigID: "d1"})
 		if !slices.ContainsFunc(ds, func(d Diagnostic) bool {
@@ -240,10 +242,10 @@ func testKeyword(t *testing.T, k *keyword) {
 		expect("a wrong value", line(bad), "bad-value", "out-of-range", "unmatched-quote", "missing-value",
 			"unknown-option")
 	}
-	if v := newSpec(k.value); good != "" && !v.optional && v.name != "bool" && !k.isBlock() &&
-		v.name != "ipvlan" &&
-		v.name != "vmac" && v.name != "initfile" {
-		expect("a missing value", k.name, "missing-value")
+	if v := schema.ParseSpec(k.Value); good != "" && !v.Optional && v.Name != "bool" && !k.IsBlock() &&
+		v.Name != "ipvlan" &&
+		v.Name != "vmac" && v.Name != "initfile" {
+		expect("a missing value", k.Name, "missing-value")
 	}
 }
 
@@ -254,7 +256,7 @@ func insideFeature(path string) bool {
 		if i := strings.LastIndexByte(path, '.'); i >= 0 {
 			parent, kw = path[:i], path[i+1:]
 		}
-		if k := theSchema().lookup(parent, kw); k != nil && k.feature != nil && k.feature.name != "yes" {
+		if k := theSchema().Lookup(parent, kw); k != nil && k.Feature != nil && k.Feature.Name != "yes" {
 			return true
 		}
 		path = parent
@@ -262,65 +264,26 @@ func insideFeature(path string) bool {
 	return false
 }
 
-// The tables fit together: every row has a value and a feature that exists, no row of
-// values.tsv names a keyword that is not in keywords.tsv, and the rules have none either.
-func TestTables(t *testing.T) {
+// Every keyword has a value, and the rules add only the known extensions to keywords.tsv.
+func TestRulesMatchTables(t *testing.T) {
 	have := map[string]bool{}
-	theSchema().rows(keywordsTSV, func(f []string) {
-		if len(f) != 9 {
-			t.Errorf("keywords.tsv: %d columns in %q", len(f), f)
-		}
+	schema.EachRow(func(f []string) {
 		have[f[0]+" "+f[1]] = true
 	})
-	names := map[string]bool{"block": true, "@": true}
-	for _, f := range features {
-		if names[f.name] {
-			t.Errorf("two features %s", f.name)
-		}
-		names[f.name] = true
-		if !f.done && (f.why == "" || f.level == 0) {
-			t.Errorf("feature %s has no reason or no level", f.name)
-		}
-		if f.done && (f.why != "" || f.instead != "") {
-			t.Errorf("feature %s is supported, so its text is never shown", f.name)
-		}
-	}
-	used := map[string]bool{"readable-script": true, "ipv6": true, "auth-ah": true, "weighted-links": true,
-		"vs-anyport": true, "supplementary-groups": true}
-	theSchema().rows(valuesTSV, func(f []string) {
-		if len(f) != 5 {
-			t.Errorf("values.tsv: %d columns in %q", len(f), f)
-			return
-		}
-		used[f[4]] = true
-		if !names[f[4]] {
-			t.Errorf("values.tsv: no feature %q", f[4])
-		}
-		for kw := range strings.SplitSeq(f[1], ",") {
-			if !slices.ContainsFunc(aliases(f[0]), func(b string) bool { return have[b+" "+kw] }) {
-				t.Errorf("values.tsv: %s %s is not in keywords.tsv", f[0], kw)
-			}
-		}
-	})
-	for name := range names {
-		if !used[name] {
-			t.Errorf("no keyword asks for feature %s", name)
-		}
-	}
-	for _, p := range theSchema().order {
-		for _, name := range p.order {
-			if k := p.keywords[name]; k.value == "" && have[p.path+" "+name] &&
+	for _, p := range theSchema().Blocks {
+		for _, name := range p.Order {
+			if k := p.Keywords[name]; k.Value == "" && have[p.Path+" "+name] &&
 				!strings.HasPrefix(name, "(positional") {
-				t.Errorf("values.tsv has no row for %s %s", p.path, name)
+				t.Errorf("values.tsv has no row for %s %s", p.Path, name)
 			}
 		}
 	}
-	for _, p := range theSchema().order {
-		for _, name := range p.order {
-			if k := p.keywords[name]; k.in227 == "" && !k.isBlock() && name != "smtp_auth" &&
+	for _, p := range theSchema().Blocks {
+		for _, name := range p.Order {
+			if k := p.Keywords[name]; k.In227 == "" && !k.IsBlock() && name != "smtp_auth" &&
 				name != "http_header" && name != "webhook" &&
-				(k.value == "" || k.def == "") {
-				t.Errorf("%s %s: nothing says its value and its default", p.path, name)
+				(k.Value == "" || k.Default == "") {
+				t.Errorf("%s %s: nothing says its value and its default", p.Path, name)
 			}
 		}
 	}

@@ -5,28 +5,28 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"quorate/config/internal/diag"
 )
 
-// The limits of the API and the store are checked in package api.
-func TestLimitsAreDocumented(t *testing.T) {
+func TestListLimitsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/configuration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := strings.ReplaceAll(string(page), ",000", "000")
-	size := fmt.Sprint(MaxBytes>>20, " MiB")
-	for what, limit := range map[string]any{
-		"all of its includes": size, "each include every time": maxFiles, "Nesting of includes": maxIncludeDepth,
-		"Nesting of blocks": maxDepth, "Nesting of variables": maxVariableDepth,
-		"variables are expanded": fmt.Sprint(maxLine>>10, " KiB"), "and repetitions": fmt.Sprint(maxExpansion>>20, " MiB"),
-		"repeated lines": maxSubstitutions, "`~SEQ`": maxRepetitions, "one instance": maxPeers,
-		"`virtual_ipaddress` block": maxVIPs,
-	} {
+	for what, limit := range map[string]int{"one instance": maxPeers, "`virtual_ipaddress` block": maxVIPs} {
 		if row := fmt.Sprintf("%s | %v |", what, limit); !strings.Contains(text, row) {
 			t.Errorf("docs/configuration.md has no row that ends in %q", row)
 		}
 	}
-	if !strings.HasSuffix(ErrTooLarge.Error(), size) {
-		t.Errorf("%q does not state the limit of %s", ErrTooLarge, size)
+}
+
+// Package diag has its own list of the keywords that name instances.
+func TestClusterListsAreKnownToDiag(t *testing.T) {
+	for _, l := range new(Cluster).lists() {
+		if !diag.NamesUnknownInstance(Diagnostic{Code: "unknown-instance", Keyword: l.keyword}) {
+			t.Errorf("diag.NamesUnknownInstance does not know %s", l.keyword)
+		}
 	}
 }

@@ -105,7 +105,7 @@ func TestMemo(t *testing.T) {
 			running, clean = got, clean+1
 			for _, v := range got.VirtualServers {
 				for _, k := range old.blocks {
-					if k.made.Value() == v {
+					if k.service.Value() == v {
 						hits++
 					}
 				}
@@ -164,4 +164,5 @@ func TestMemoLetsGo(t *testing.T) {
 type single []byte
 
 func (s single) ReadFile(string) ([]byte, error) { return s, nil }
-func (s single) Glob(string) ([]string, error)   { return nil, nil }
+
+func (s single) Glob(string) ([]string, error) { return nil, nil }

@@ -2,104 +2,134 @@ package config
 
 import (
 	"net/netip"
+	"reflect"
+	"slices"
 	"time"
+
+	"quorate/config/internal/redact"
 )
 
-// SyncGroup is a vrrp_sync_group block: instances that change state together.
-type SyncGroup struct {
-	Name            string
-	Pos             Pos
-	Members         []Value[string] // names of instances
-	TrackIfaces     []Track
-	TrackScripts    []Track
-	TrackFiles      []Track
-	TrackProcesses  []Track
-	TrackBFDs       []Track
-	NotifyMaster    *Command
-	NotifyBackup    *Command
-	NotifyFault     *Command
-	NotifyStop      *Command
-	Notify          *Command
-	SMTPAlert       Value[bool]
-	TrackingWeights Value[bool] // sync_group_tracking_weight, or its old name global_tracking
-	NotifyPriority  Value[bool] // notify_priority_changes
+// Value is a setting that knows where it was written. Set is false for a default.
+type Value[T any] struct {
+	V   T
+	Set bool
+	Pos Pos
 }
 
-// TrackGroup is a track_group block: instances that are in fault while the interface of a static
-// address, route or rule with its name is.
-type TrackGroup struct {
-	Name    string
-	Pos     Pos
-	Members []Value[string] // names of instances
+// Config is what one director runs: the tree after conditionals, variables and
+// includes were resolved for its config-id. The zero value is an empty configuration.
+type Config struct {
+	Global         Global
+	Cluster        Cluster
+	Scripts        []*Script        // vrrp_script blocks
+	Instances      []*Instance      // vrrp_instance blocks, in file order
+	VirtualServers []*VirtualServer // virtual_server blocks, in file order
+	// What follows is read and checked; feature.go says what of it is carried out.
+	SyncGroups      []*SyncGroup
+	TrackFiles      []*TrackFile
+	TrackProcesses  []*TrackProcess
+	BFDs            []*BFD         // bfd_instance blocks
+	ServerGroups    []*ServerGroup // virtual_server_group blocks
+	SSL             *TLSFiles      // nil without the block
+	GARPGroups      []*GARPGroup
+	TrackGroups     []*TrackGroup
+	StaticAddresses []Address
+	StaticRoutes    []Route
+	StaticRules     []Rule
+	Settings        []Setting // every other statement, see Setting
+
+	services programs          // what services run and look for: LintTree does not keep them
+	timings  map[string]Timing // by instance name; nil outside a cluster
+	servers  []netip.Addr      // see SomeRealServers
 }
 
-// GARPGroup is a garp_group block: the interval holds for Interface alone, and for all of
-// Interfaces together.
-type GARPGroup struct {
-	Pos          Pos
-	GARPInterval Value[time.Duration] // vrrp_garp_interval
-	GNAInterval  Value[time.Duration] // vrrp_gna_interval
-	Interface    Value[string]
-	Interfaces   []Value[string]
+// Global is global_defs.
+type Global struct {
+	SNMP             SNMP
+	RouterID         Value[string]
+	DisableLocalIGMP Value[bool] // disable_local_igmp
+	// nftables: the name of the table that refuses packets (no_accept); quorate
+	Nftables         Value[string]
+	NftablesPriority Value[int]    // nftables_priority: of its chains, -1
+	NftablesCounters Value[bool]   // nftables_counters: its rules count
+	NetNamespace     Value[string] // net_namespace of the top level: the workers live in it
+	// net_namespace_ipvs: Set and empty is the one clusterd was started in
+	NetNamespaceIPVS      Value[string]
+	NotificationEmail     []Value[string]
+	NotificationEmailFrom Value[string]
+	SMTPServer            Value[string] // host, or host:port
+	SMTPConnectTimeout    Value[time.Duration]
+	VRRPVersion           Value[int] // default version of instances, 2
+	ScriptUser            Value[string]
+	ScriptGroup           Value[string]
+	EnableScriptSecurity  Value[bool]
+	Umask                 Value[int] // of scripts, 0177
+	// garp defaults that instances inherit when unset: vrrp_garp_master_* …
+	GARPMasterRepeat        Value[int]
+	GARPMasterDelay         Value[time.Duration]
+	GARPMasterRefresh       Value[time.Duration]
+	GARPMasterRefreshRepeat Value[int]
+	GARPLowerPrioRepeat     Value[int]
+	GARPLowerPrioDelay      Value[time.Duration]
+	LowerPrioNoAdvert       Value[bool]
+	HigherPrioSendAdvert    Value[bool]
+	DownTimerAdverts        Value[int]
+	SMTPAlert               Value[bool] // default of instances
+	SMTPHelo                Value[string]
+	VRRPSched               Scheduling    // of the vrrp worker
+	CheckerSched            Scheduling    // of the checker worker
+	SMTPUser                Value[string] // smtp_auth USER PASSWORD, of ours
+	SMTPPassword            Value[string]
+	SMTPAlertVRRP           Value[bool]
+	SMTPAlertChecker        Value[bool]
+	NoEmailFaults           Value[bool]
+	NoCheckerEmails         Value[bool]
+	LogAllFailures          Value[bool] // checker_log_all_failures
+	// shared_checks, of ours: so many directors check each real server; 0: each for itself
+	SharedChecks      Value[int]
+	VRRPStrict        Value[bool]
+	SkipCheckAdvAddr  Value[bool]
+	CheckUnicastSrc   Value[bool]
+	V3ChecksumAsV2    Value[bool]
+	MinGARP           Value[bool]       // vrrp_min_garp
+	OwnerIgnore       Value[bool]       // vrrp_owner_ignore_adverts
+	McastGroup4       Value[netip.Addr] // 224.0.0.18
+	McastGroup6       Value[netip.Addr] // ff02::12
+	GARPInterval      Value[time.Duration]
+	GNAInterval       Value[time.Duration]
+	GARPExtra         Value[time.Duration] // vrrp_garp_extra_if
+	GARPExtraAll      bool                 // with all
+	StartupDelay      Value[time.Duration]
+	DelayAfterBoot    Value[time.Duration]
+	NotifyPriority    Value[bool] // vrrp_notify_priority_changes
+	NotifyFifo        Fifo
+	VRRPNotifyFifo    Fifo
+	LVSNotifyFifo     Fifo
+	LVSSyncDaemon     *SyncDaemon
+	LVSTimeoutTCP     Value[time.Duration]
+	LVSTimeoutTCPFin  Value[time.Duration]
+	LVSTimeoutUDP     Value[time.Duration]
+	DefaultInterface  Value[string]
+	VMACPrefix        Value[string] // of the names of virtual interfaces: vrrp
+	VMACAddrPrefix    Value[string] // of those for addresses on other interfaces: VMACPrefix
+	RSInitNotifies    Value[bool]
+	LogUnknownVRIDs   Value[bool]
+	DynamicInterfaces Value[bool]
+	StartupScript     *Command // once before anything else, and
+	ShutdownScript    *Command // once after everything else
+	StartupTimeout    Value[time.Duration]
+	ShutdownTimeout   Value[time.Duration]
+	// NotifyScriptTimeout is how long a notify script may run; 0: no limit. keepalived has no such keyword.
+	NotifyScriptTimeout Value[time.Duration]
+	LinkDelays          []LinkDelay // interface_up_down_delays
 }
 
-// Peer is a line of unicast_peer.
-type Peer struct {
-	Addr   netip.Addr
-	MinTTL Value[int] // 0
-	MaxTTL Value[int] // 255
-	Pos    Pos
-}
-
-// VMAC is use_vmac: adverts and addresses use the virtual MAC address of the VRID. Or it is
-// use_ipvlan: the addresses are on an interface of their own, with the MAC address of the one
-// below.
-type VMAC struct {
-	Name    string // of the interface; empty: vrrp.VRID
-	MAC     string // empty: that of the RFC
-	Group   string
-	Netlink bool // netlink_notify_msg
-	// IPVLAN is bridge, private or vepa; empty: use_vmac.
-	IPVLAN string
-	Addr   netip.Prefix // of the ipvlan: adverts come from it; may be invalid with IPv6
-	Pos    Pos
-}
-
-// Option is a word of a line with its value, for what has no field of its own.
-type Option struct {
-	Name, Value string
-	Pos         Pos
-}
-
-// Route is a line of static_routes or virtual_routes.
-type Route struct {
-	Type    string       // unicast, blackhole, unreachable, prohibit, throw ...
-	Dest    netip.Prefix // 0.0.0.0/0 or ::/0 for default
-	Via     netip.Addr   // may be invalid: no gateway
-	Src     netip.Addr
-	Dev     string
-	Table   string // number or name; empty: main
-	Metric  int64
-	NoTrack bool
-	Encap   Encap
-	// Nexthops are several gateways, used by weight.
-	Nexthops []Nexthop
-	Options  []Option // the rest, in written order
-	Text     string   // the line, words joined by single blanks
+// LinkDelay is a line of interface_up_down_delays: how long a change of a link must last before it
+// counts.
+type LinkDelay struct {
+	Iface    string
+	Down, Up time.Duration
 	Pos      Pos
-}
-
-// Rule is a line of static_rules or virtual_rules.
-type Rule struct {
-	From, To   netip.Prefix // invalid: any
-	Table      string       // or lookup
-	Action     string       // instead of a table: goto N, nop, blackhole ...
-	Preference int64        // when none is written, keepalived's: 16384 and down
-	Not        bool
-	NoTrack    bool
-	Options    []Option
-	Text       string
-	Pos        Pos
 }
 
 // Fifo is a pipe that gets a line for each event, and the program that reads it.
@@ -107,6 +137,26 @@ type Fifo struct {
 	Path        Value[string]
 	User, Group string
 	Script      *Command
+}
+
+// Scheduling is what a worker asks of the kernel's scheduler: vrrp_priority, vrrp_rt_priority,
+// vrrp_cpu_affinity, vrrp_no_swap and the same with checker_.
+type Scheduling struct {
+	Nice       Value[int] // -20..19
+	RTPriority Value[int] // 1..99, SCHED_RR; 0: not real-time
+	// RTTime is how long a real-time thread may run without ever sleeping (vrrp_rlimit_rttime,
+	// written in microseconds); not Set: no limit.
+	RTTime Value[time.Duration]
+	CPUs   Value[[]int] // it runs on these only; empty: on all
+	NoSwap Value[bool]  // the vrrp worker's memory is locked in any case
+}
+
+// SNMP is what global_defs says of a sub-agent of the host's SNMP agent (AgentX).
+type SNMP struct {
+	Socket  Value[string] // snmp_socket
+	Traps   Value[bool]   // enable_traps
+	VRRP    Value[bool]   // enable_snmp_vrrp
+	Checker Value[bool]   // enable_snmp_checker
 }
 
 // SyncDaemon returns lvs_sync_daemon, or what its older form in a vrrp_instance says; nil if there
@@ -135,108 +185,98 @@ type SyncDaemon struct {
 	Pos    Pos
 }
 
-// TrackFile is a track_file block: a file with a number, whose value times the weight is
-// added to the priority.
-type TrackFile struct {
-	Name    string
+// Command is a script with its arguments, split as keepalived does (grammar: quoting).
+type Command struct {
+	Argv  []string
+	User  string // empty: script_user, else keepalived_script, else root
+	Group string
+	Pos   Pos
+}
+
+// Setting is a statement that was read and checked by what values.tsv says about it, and
+// that has no field of its own in the tree.
+type Setting struct {
+	Block   string // where it stands, as in keywords.tsv: "", "global_defs", "bfd_instance" ...
+	Owner   string // name of the block of the top level around it: "VI_1"; may be empty
+	Keyword string
+	Values  []string // what was written behind it, without quotes
+	Items   []Setting
 	Pos     Pos
-	File    Value[string]
-	Weight  Value[int] // 1
-	Reverse bool
-	Init    []string // init_file and its words; nil when it was not written
 }
 
-// TrackProcess is a vrrp_track_process block.
-type TrackProcess struct {
-	Name        string
-	Pos         Pos
-	Process     []string // program and its parameters
-	FullCommand Value[bool]
-	ParamMatch  Value[string] // "", initial or partial
-	Weight      Value[int]
-	Reverse     bool
-	Quorum      Value[int] // 1
-	QuorumMax   Value[int] // unlimited: Set is false
-	ForkDelay   Value[time.Duration]
-	TermDelay   Value[time.Duration]
-}
-
-// BFD is a bfd_instance block (RFC 5880).
-type BFD struct {
-	Name       string
-	Pos        Pos
-	Neighbor   Value[netip.Addr]
-	Source     Value[netip.Addr]
-	MinRX      Value[time.Duration] // 10 ms
-	MinTX      Value[time.Duration] // 10 ms
-	IdleTX     Value[time.Duration] // 1 s
-	Multiplier Value[int]           // 5
-	Passive    bool
-	TTL        Value[int] // 255, for IPv6 64
-	MaxHops    Value[int] // 0
-	Multihop   Value[bool]
-	Weight     Value[int]
-	Reverse    bool
-	ForVRRP    bool // vrrp: events go to the elections only
-	ForChecker bool // checker: events go to the checks only
-}
-
-// ServerGroup is a virtual_server_group block.
-type ServerGroup struct {
-	Name    string
-	Pos     Pos
-	Entries []GroupEntry
-}
-
-// GroupEntry is a line of a virtual_server_group: an address, a range or a mark.
-type GroupEntry struct {
-	First, Last netip.Addr // equal for a single address
-	Port        int        // 0: every port
-	FWMark      int64      // 0 when it is an address
-	Family      string     // inet or inet6 for a mark; may be empty
-	Pos         Pos
-}
-
-// Tunnel is the options of lvs_method TUN.
-type Tunnel struct {
-	Type string // ipip, gue or gre
-	Port int    // of gue
-	Csum string // "", nocsum, csum or remcsum
-	Pos  Pos
-}
-
-// SorryServer answers while the real servers are down.
-type SorryServer struct {
-	Addr    Value[netip.Addr]
-	Port    Value[int]
-	Inhibit bool
-	LBKind  Value[string]
-	Tunnel  *Tunnel
-}
-
-// TLSFiles is the SSL block: what SSL_GET shows to a server that asks who is there.
-type TLSFiles struct {
-	CA, Certificate, Key, Password Value[string]
-}
-
-// Read returns the files that a check must be able to read. The ca file is optional.
-func (f *TLSFiles) Read() (files []Value[string]) {
-	for _, v := range []Value[string]{f.Certificate, f.Key} {
-		if v.V != "" {
-			files = append(files, v)
+// Mask puts stars in place of the secrets of a configuration that is about to be shown.
+func (c *Config) Mask() {
+	for _, i := range c.Instances {
+		if i.AuthPass.Set {
+			i.AuthPass.V = Stars
+		}
+		if i.AuthHMAC != nil {
+			for k := range i.AuthHMAC.Keys {
+				i.AuthHMAC.Keys[k].Secret = Stars
+			}
 		}
 	}
-	return files
+	if c.Global.SMTPPassword.Set {
+		c.Global.SMTPPassword.V = Stars
+	}
+	for k := range c.Cluster.Webhooks {
+		c.Cluster.Webhooks[k].URL, c.Cluster.Webhooks[k].Secret = Stars, Stars
+	}
+	if c.SSL != nil && c.SSL.Password.Set {
+		c.SSL.Password.V = Stars
+	}
+	for _, v := range c.VirtualServers {
+		for _, r := range v.RealServers {
+			for _, k := range r.Checks {
+				k.mask()
+			}
+		}
+	}
+	maskSettings(c.Settings)
+	maskCommands(reflect.ValueOf(c).Elem())
 }
 
-// Scheduling is what a worker asks of the kernel's scheduler: vrrp_priority, vrrp_rt_priority,
-// vrrp_cpu_affinity, vrrp_no_swap and the same with checker_.
-type Scheduling struct {
-	Nice       Value[int] // -20..19
-	RTPriority Value[int] // 1..99, SCHED_RR; 0: not real-time
-	// RTTime is how long a real-time thread may run without ever sleeping (vrrp_rlimit_rttime,
-	// written in microseconds); not Set: no limit.
-	RTTime Value[time.Duration]
-	CPUs   Value[[]int] // it runs on these only; empty: on all
-	NoSwap Value[bool]  // the vrrp worker's memory is locked in any case
+func maskSettings(list []Setting) {
+	for i := range list {
+		list[i].Values = list[i].Shown()
+		maskSettings(list[i].Items)
+	}
+}
+
+// Shown are the values of a setting without secrets.
+func (s *Setting) Shown() []string {
+	return redact.InBlock(s.Block).Words(append([]string{s.Keyword}, s.Values...))[1:]
+}
+
+// maskCommands hides the passwords that commands are given.
+func maskCommands(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer:
+		if !v.IsNil() {
+			maskCommands(v.Elem())
+		}
+	case reflect.Slice:
+		for i := range v.Len() {
+			maskCommands(v.Index(i))
+		}
+	case reflect.Struct:
+		if cmd, ok := v.Addr().Interface().(*Command); ok {
+			*cmd = cmd.Masked()
+			return
+		}
+		for i := range v.NumField() {
+			if v.Type().Field(i).IsExported() {
+				maskCommands(v.Field(i))
+			}
+		}
+	}
+}
+
+// Masked is a command without the passwords that it is given. What stands behind one without quotes
+// is its user and group.
+func (c Command) Masked() Command {
+	n := len(c.Argv)
+	words := redact.Masker{}.Words(append(slices.Clone(c.Argv), c.User, c.Group))
+	c.Argv, c.User, c.Group = words[:n:n], words[n], words[n+1]
+	return c
 }

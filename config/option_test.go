@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"quorate/config/internal/schema"
 )
 
 // lineOf has, for each kind of line with options, a file with such a line; %s is the option.
@@ -23,15 +25,15 @@ var lineOf = map[string]string{
 }
 
 // optionExample returns what to write for an option, whole, and a wrong form of it.
-func optionExample(k *keyword) (good, bad string) {
+func optionExample(k *schema.Keyword) (good, bad string) {
 	with := func(good, bad string) (string, string) {
 		if bad != "" {
-			bad = k.name + " " + bad
+			bad = k.Name + " " + bad
 		}
-		return k.name + " " + good, bad
+		return k.Name + " " + good, bad
 	}
-	v := newSpec(k.value)
-	switch k.block + " " + k.name {
+	v := schema.ParseSpec(k.Value)
+	switch k.Block + " " + k.Name {
 	case "(address line) ADDRESS[/PREFIX]":
 		return "dev eth0", "" // the line itself
 	case "(route line) DEST":
@@ -39,15 +41,15 @@ func optionExample(k *keyword) (good, bad string) {
 	case "(track line) NAME":
 		return "weight 3", ""
 	case "(track line) reverse", "(track line) noreverse":
-		return "weight 3 " + k.name, "weight 3 backwards"
+		return "weight 3 " + k.Name, "weight 3 backwards"
 	case "(route line) as":
 		return "", "as to 10.0.0.1" // refused whatever it says
 	case "(route line) gw", "(route line) or":
-		return "gw 10.0.0.1 or 10.0.0.2", k.name + " nowhere"
+		return "gw 10.0.0.1 or 10.0.0.2", k.Name + " nowhere"
 	case "(lvs_method) port":
 		return "type gue port 6080", "type gue port 70000"
 	case "(lvs_method) nocsum", "(lvs_method) csum", "(lvs_method) remcsum":
-		return "type gue port 6080 " + k.name, "type ipip " + k.name
+		return "type gue port 6080 " + k.Name, "type ipip " + k.Name
 	case "(lvs_method) type":
 		return "type gre", "type foo"
 	case "vrrp_instance.use_vmac (MAC)":
@@ -77,17 +79,17 @@ func optionExample(k *keyword) (good, bad string) {
 	case "(rule line) goto":
 		return "goto 50", "goto 5"
 	case "(rule line) priority", "(rule line) preference", "(rule line) order":
-		return k.name + " 99", k.name + " x"
+		return k.Name + " 99", k.Name + " x"
 	case "(rule line) table", "(rule line) lookup":
-		return k.name + " 99", k.name + " 0"
+		return k.Name + " 99", k.Name + " 0"
 	case "(rule line) from":
 		return "from 10.3.0.0/16", "from 10.3.0.0/99"
 	case "global_defs.lvs_sync_daemon (positional VI, ID)":
 		return "X 5", "X 500"
 	}
-	switch v.name {
+	switch v.Name {
 	case "flag":
-		return k.name, ""
+		return k.Name, ""
 	case "dest":
 		return with("10.2.0.0/16", "10.2.0.0/99")
 	case "ip", "via":
@@ -113,44 +115,44 @@ func optionExample(k *keyword) (good, bad string) {
 	case "ports", "range":
 		return with("80-90", "90-80")
 	case "int":
-		return with(v.param(1), "x")
+		return with(v.Param(1), "x")
 	case "word":
 		return with("5", "")
 	case "ifname":
 		return with("eth1", "a_much_too_long_name")
 	case "one":
-		return with(v.params[0], "nosuch")
+		return with(v.Params[0], "nosuch")
 	case "mcast":
 		return with("224.0.0.81", "10.0.0.1")
 	}
-	panic("no example for " + k.block + " " + k.name + ": " + k.value)
+	panic("no example for " + k.Block + " " + k.Name + ": " + k.Value)
 }
 
 // Every option of a line with options gets to the tree; a wrong form of it is reported there.
 func TestEveryOption(t *testing.T) {
 	n := 0
-	for _, p := range theSchema().order {
-		for _, name := range p.order {
-			k := p.keywords[name]
-			if k.statement() {
+	for _, p := range theSchema().Blocks {
+		for _, name := range p.Order {
+			k := p.Keywords[name]
+			if k.IsStatement() {
 				continue
 			}
 			n++
-			t.Run(strings.ReplaceAll(p.path+" "+name, "/", "_"), func(t *testing.T) {
-				template, ok := lineOf[p.path]
+			t.Run(strings.ReplaceAll(p.Path+" "+name, "/", "_"), func(t *testing.T) {
+				template, ok := lineOf[p.Path]
 				if !ok {
-					t.Fatalf("no line with options %s", p.path)
+					t.Fatalf("no line with options %s", p.Path)
 				}
 				good, bad := optionExample(k)
 				if actions := []string{"table", "lookup", "nop", "goto", "l3mdev", "type",
-					"(type)"}; p.path == "(rule line)" && !slices.Contains(actions, name) {
+					"(type)"}; p.Path == "(rule line)" && !slices.Contains(actions, name) {
 					good += " table 5"
 				}
-				if six := []string{"from", "expires", "pref", "inet6"}; p.path == "(route line)" &&
+				if six := []string{"from", "expires", "pref", "inet6"}; p.Path == "(route line)" &&
 					slices.Contains(six, name) {
 					template = strings.Replace(template, "10.1.0.0/16", "2001:db8::/64", 1)
 				}
-				if p.path == "(rule line)" && name == "inet6" {
+				if p.Path == "(rule line)" && name == "inet6" {
 					template = strings.Replace(template, "10.0.0.0/8", "2001:db8::/64", 1)
 				}
 				parse := func(option string) (*Config, Diagnostics) {

@@ -46,7 +46,7 @@ func TestOutline(t *testing.T) {
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("seed %d: an outline differs\n%s", seed, src["k"])
 		}
-		if beginsService(src["k"][strings.Index(src["k"], "\n")+1:]) {
+		if strings.HasPrefix(src["k"][strings.Index(src["k"], "\n")+1:], "virtual_server ") {
 			passed++
 		}
 	}

@@ -1,5 +1,41 @@
 package config
 
+import (
+	"io/fs"
+	"sync"
+	"unsafe"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/paste"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
+)
+
+// The tables are built on first use, because not every process parses a configuration.
+var (
+	theRules  = sync.OnceValue(rules)
+	theSchema = sync.OnceValue(func() *schema.Schema {
+		list := make([]schema.Rule, len(theRules()))
+		for i, r := range theRules() {
+			list[i] = schema.Rule{Block: r.block, Keyword: r.keyword, IsBlock: r.isBlock(), IfListed: r.maybe}
+		}
+		return schema.New(list)
+	})
+)
+
+// Options says for whom a file is read.
+type Options struct {
+	ConfigID string // what @ID and ${_INSTANCE} compare with: the node's name
+	Memo     *Memo  // of the reading before, for Parse; nil: everything is read
+	// NoServices keeps memory small when there are thousands of virtual_server blocks. All are
+	// judged, but the tree has one empty VirtualServer in place of all.
+	NoServices bool
+	// Outline is NoServices for a file that somebody else judges, or has judged: blocks of services
+	// that have nothing to do with what stands around them are passed over, and so are their
+	// faults.
+	Outline bool
+}
+
 // Parse reads the file main and everything it includes for the director opt.ConfigID. The
 // tree holds what could be understood even when there are errors; a caller must not run
 // it then (Diagnostics.HasErrors). Parse never panics and always ends (limits.go).
@@ -57,43 +93,80 @@ func LintTree(main string, src Source, opt Options) (cfg *Config, ds Diagnostics
 	opt.NoServices = true
 	cfg, ds, words := read(main, src, opt, mode{})
 	for _, w := range words {
-		ids = append(ids, w.text)
+		ids = append(ids, w.Text)
 	}
 	return cfg, ds, ids
 }
 
 // mode is how a reading is done; what it finds is always the same.
 type mode struct {
-	slow    bool // no short way for plain lines
-	lacking bool // what is not carried out is no finding
-	memo    *remembered
+	noFastPath       bool // no short way for plain lines
+	allowUnsupported bool // what is not carried out is no finding
+	memo             *memoRun
 }
 
-func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics, []word) {
-	s := &sink{memo: how.memo}
-	r := &reader{src: src, id: opt.ConfigID, sink: s, slow: how.slow, outline: opt.Outline}
-	c := &ctx{sink: s, id: opt.ConfigID, schema: theSchema(), cfg: &Config{}, strict: &r.strict,
-		passed: &r.passed, uses: &r.uses,
-		light: opt.NoServices, lacks: how.lacking}
-	c.into = &c.cfg.Settings
-	c.modes, _ = src.(Modes)
-	r.out = newBuilder(s, theSchema(), c.top)
-	r.out.surplus, r.out.again = r.surplus, c.again
-	r.main(main)
-	if !r.stopped { // otherwise the file is cut off anywhere: more findings would mislead
-		r.out.finish()
-		s.now, s.line = nil, ""
-		c.finish()
-		if !c.used && !r.passed && len(c.cfg.VirtualServers) == 0 && len(r.vars) == 0 && s.errors == 0 {
-			s.warnf(At(main, 0, 0), codeEmpty, "", "check that this is the right file, and that it was saved completely",
+func input(main string, src Source, opt Options) syntax.Input {
+	return syntax.Input{Main: main, Source: src, ConfigID: opt.ConfigID, Schema: theSchema(), Sink: &diag.Sink{}}
+}
+
+// read parses and decodes a configuration. It also returns the config IDs that its conditions name.
+func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics, []syntax.Word) {
+	in := input(main, src, opt)
+	d := &decoder{Sink: in.Sink, id: opt.ConfigID, schema: in.Schema, rules: theRules(), cfg: &Config{},
+		memo: how.memo, noServices: opt.NoServices, allowUnsupported: how.allowUnsupported}
+	d.into = &d.cfg.Settings
+	d.modes, _ = src.(Modes)
+	options := syntax.Options{IncludeCheck: &d.includeCheck, NoFastPath: how.noFastPath}
+	if opt.Outline {
+		options.Skip = d.uses.scan
+	}
+	if m := how.memo; m != nil {
+		m.decoder, options.Cache, options.SharedCache = d, m, m.shared
+	}
+	res := syntax.Parse(in, options, d.top)
+	d.skipped = res.Skipped
+	if res.Complete {
+		d.Statement, d.Line = nil, ""
+		d.finish()
+		if !d.used && !d.skipped && len(d.cfg.VirtualServers) == 0 && !res.HasVariables && !d.List.HasErrors() {
+			d.Warnf(At(main, 0, 0), diag.CodeEmpty, "", "check that this is the right file, and that it was saved completely",
 				"the file configures nothing: it is empty, or has only comments and lines for other directors")
 		}
 	}
-	if s.memo != nil {
-		s.memo.around = c.around()
+	if d.noServices && (d.vs != nil || d.skipped) {
+		d.cfg.VirtualServers = []*VirtualServer{{}}
 	}
-	if c.light && (c.vs != nil || r.passed) {
-		c.cfg.VirtualServers = []*VirtualServer{{}}
+	return d.cfg, paste.Explain(d.Close(), src), res.ConfigIDs
+}
+
+// Modes is a Source that also knows the permissions of files, so that a password in a file
+// that everybody can read is reported.
+type Modes interface {
+	Mode(path string) (fs.FileMode, error)
+}
+
+// Recorder is a Source that remembers everything read through it, so that a push can send
+// the configuration as one bundle. Hand the bundle to the
+// receiving side with the same main path; its Glob finds exactly what was read here.
+type Recorder struct {
+	Source
+	Files Files
+}
+
+var _ Source = (*Recorder)(nil)
+
+// ReadFile reads through and records, once for each file: who reads for the next director gets the
+// same, and nobody changes what a Source has given away.
+func (r *Recorder) ReadFile(p string) ([]byte, error) {
+	if text, ok := r.Files[p]; ok {
+		return unsafe.Slice(unsafe.StringData(text), len(text)), nil
 	}
-	return c.cfg, blameWideBraces(blameOddSpaces(s.close(), src), src), r.ids
+	data, err := r.Source.ReadFile(p)
+	if err == nil {
+		if r.Files == nil {
+			r.Files = Files{}
+		}
+		r.Files[p] = unsafe.String(unsafe.SliceData(data), len(data))
+	}
+	return data, err
 }

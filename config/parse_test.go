@@ -189,38 +189,6 @@ func TestRecorder(t *testing.T) {
 	}
 }
 
-func TestExpandBraces(t *testing.T) {
-	for in, want := range map[string]string{
-		"a":            "a",
-		"a{b,c}d":      "abd acd",
-		"{a,b}{c,d}":   "ac ad bc bd",
-		"x{a,{b,c}y}z": "xaz xbyz xcyz",
-		"x{a":          "x{a",
-		"x{}":          "x",
-		"x{a,}y":       "xay xy",
-		"a}":           "a}",
-	} {
-		if got := strings.Join(expandBraces(in), " "); got != want {
-			t.Errorf("%s: %s, want %s", in, got, want)
-		}
-	}
-	if n := len(expandBraces(strings.Repeat("{a,b}", 1000))); n > maxBranches {
-		t.Errorf("%d branches", n)
-	}
-}
-
-func TestNearest(t *testing.T) {
-	names := []string{"priority", "interface", "version", "virtual_routes", "virtual_router_id"}
-	for in, want := range map[string]string{
-		"priorty": "priority", "PRIORITY": "priority", "itnerface": "interface", "verison": "version",
-		"virtual_router": "virtual_router_id", "xyz": "", "": "",
-	} {
-		if got, _ := nearest(in, names); got != want {
-			t.Errorf("%q: %q, want %q", in, got, want)
-		}
-	}
-}
-
 // fill reads the probe directory into memory, as a Source that refuses executable files.
 func probeFiles(t *testing.T) Files {
 	t.Helper()

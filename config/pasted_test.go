@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"quorate/config/internal/diag"
 )
 
 const beforePasting = `! director 1
@@ -117,7 +119,7 @@ func TestNoCommandForAmbiguousFiles(t *testing.T) {
 		"slash as separator":         numberLines("%d / %s", beforePasting),
 		"unnumbered addresses":       numberLines("%d.%s", "a\nb\nc\n") + flat,
 	} {
-		if d := onlyError(t, text); d.Code != codeLineNumbers || strings.Contains(d.Hint, "sed") {
+		if d := onlyError(t, text); d.Code != diag.CodeLineNumbers || strings.Contains(d.Hint, "sed") {
 			t.Errorf("%s: %s, hint: %s", name, d, d.Hint)
 		}
 	}
@@ -149,11 +151,11 @@ func TestImportReadsIncludedListOfNumberedNames(t *testing.T) {
 
 func TestUnlistedFindingsInLargeFiles(t *testing.T) {
 	var b strings.Builder
-	for i := range maxOfKind + 40 {
+	for i := range diag.MaxPerCode + 40 {
 		fmt.Fprintf(&b, "include missing%d\n", i)
 	}
 	ds := Lint("k", Files{"k": b.String() + beforePasting}, Options{})
-	if len(ds) != maxOfKind+1 || ds[maxOfKind].unlisted() != 40 || ds.Count(Warning) != maxOfKind+40 {
+	if len(ds) != diag.MaxPerCode+1 || ds[diag.MaxPerCode:].Count(Warning) != 40 || ds.Count(Warning) != diag.MaxPerCode+40 {
 		t.Errorf("%d warnings:\n%s", ds.Count(Warning), ds.Text(nil))
 	}
 }
@@ -161,7 +163,7 @@ func TestUnlistedFindingsInLargeFiles(t *testing.T) {
 func TestPastedBracesInValuesGetNoCommand(t *testing.T) {
 	for _, line := range []string{`notify "/bin/echo ｛ ｝"`, "authentication {\nauth_pass a｛b\n}"} {
 		text := strings.Replace(strings.ReplaceAll(beforePasting, "{", "｛"), "priority 100", line, 1)
-		if d := onlyError(t, text); d.Code != codeLookalike || strings.Contains(d.Hint, "sed") {
+		if d := onlyError(t, text); d.Code != diag.CodeLookalike || strings.Contains(d.Hint, "sed") {
 			t.Errorf("%s: %s, hint: %s", line, d, d.Hint)
 		}
 	}
@@ -196,7 +198,7 @@ func serviceWith(lines string) string {
 
 func TestImportExplainsBraceOfUnknownBlock(t *testing.T) {
 	text, ds := importText(t, serviceWith("lb_algo rr\n// real_server 192.0.2.3 80 {\n// weight 1\n// }"))
-	for _, want := range []string{commentsHint, "treats this block's } as the end of the virtual_server block",
+	for _, want := range []string{diag.HintComments, "treats this block's } as the end of the virtual_server block",
 		"the } at k:7:4 has already closed the virtual_server block"} {
 		if !strings.Contains(text, want) || !strings.Contains(ds.Text(nil), want) {
 			t.Errorf("no %q in:\n%s%s", want, ds.Text(nil), text)
@@ -208,8 +210,8 @@ func TestImportHintsAtSemicolon(t *testing.T) {
 	for _, line := range []string{"lb_algo wrr;", "lvs_sched wrr;"} {
 		// The first service really has no scheduler.
 		_, ds := importText(t, strings.Replace(serviceWith(""), "192.0.2.1", "192.0.2.9", 1)+serviceWith(line))
-		if len(ds) != 3 || ds[0].Hint != "add: lb_algo wlc" || !strings.Contains(ds[1].Hint, semicolonHint) ||
-			!strings.Contains(ds[2].Hint, semicolonHint) {
+		if len(ds) != 3 || ds[0].Hint != "add: lb_algo wlc" || !strings.Contains(ds[1].Hint, diag.HintSemicolon) ||
+			!strings.Contains(ds[2].Hint, diag.HintSemicolon) {
 			t.Errorf("%s:\n%s", line, ds.Text(nil))
 		}
 	}
@@ -220,7 +222,7 @@ func TestPastedBlockCommentOnOneLine(t *testing.T) {
 		conf := serviceWith("lb_algo rr\n" + lines)
 		text, _ := importText(t, conf)
 		for _, out := range []string{text, Lint("k", Files{"k": conf}, Options{}).Text(nil)} {
-			if strings.Contains(out, blockCommentNote) != want {
+			if strings.Contains(out, diag.HintBlockComment) != want {
 				t.Errorf("%q:\n%s", lines, out)
 			}
 		}

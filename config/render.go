@@ -6,6 +6,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
 )
 
 // Render reads one file for every director of a cluster and checks what only shows when
@@ -37,7 +42,7 @@ type reading struct {
 	files      Files
 	cfg        *Config
 	found      Diagnostics
-	ids        []word
+	ids        []syntax.Word
 }
 
 // lastTexts is how many files a Renderer knows by heart: those that run, and those that are pushed.
@@ -49,7 +54,7 @@ func (r *Renderer) Parse(main string, src Source, node string) (*Config, Diagnos
 	return cfg, ds
 }
 
-func (r *Renderer) read(main string, src Source, node string) (*Config, Diagnostics, []word) {
+func (r *Renderer) read(main string, src Source, node string) (*Config, Diagnostics, []syntax.Word) {
 	files, inMemory := src.(Files)
 	for _, old := range r.last {
 		if inMemory && old.node == node && old.main == main && maps.Equal(old.files, files) {
@@ -96,7 +101,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	nodes = slices.Compact(nodes)
 	out = make(map[string]*Config, len(nodes))
 	m := merger{index: map[string]int{}}
-	var ids []word
+	var ids []syntax.Word
 	seen := map[string]bool{}
 	for _, node := range nodes {
 		cfg, ds, found := r.read(main, src, node)
@@ -105,47 +110,47 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 			m.add(node, d)
 		}
 		for _, w := range found {
-			if !seen[w.text] {
-				seen[w.text] = true
+			if !seen[w.Text] {
+				seen[w.Text] = true
 				ids = append(ids, w)
 			}
 		}
 	}
-	s := &sink{list: slices.DeleteFunc(m.finish(len(nodes)), Diagnostic.aboutNames)}           // see names
-	s.list = slices.DeleteFunc(s.list, func(d Diagnostic) bool { return d.Code == codeEmpty }) // see renders-empty
+	s := &diag.Sink{List: slices.DeleteFunc(m.finish(len(nodes)), diag.NamesUnknownInstance)}       // see names
+	s.List = slices.DeleteFunc(s.List, func(d Diagnostic) bool { return d.Code == diag.CodeEmpty }) // see renders-empty
 	if len(nodes) == 0 {
-		s.errorf(At(main, 0, 0), "no-nodes", "", "specify the directors' names",
+		s.Errorf(At(main, 0, 0), "no-nodes", "", "specify the directors' names",
 			"there is no director to render %s for", main)
 	}
-	if slices.ContainsFunc(s.list, func(d Diagnostic) bool {
-		return d.Severity == Error && (d.Code == codeInvisible || d.Code == codeLookalike)
+	if slices.ContainsFunc(s.List, func(d Diagnostic) bool {
+		return d.Severity == Error && (d.Code == diag.CodeInvisible || d.Code == diag.CodeLookalike)
 	}) {
-		return out, s.close(), false // comparing the fragments that could be read would mislead
+		return out, s.Close(), false // comparing the fragments that could be read would mislead
 	}
-	readable := !s.list.HasErrors()
+	readable := !s.List.HasErrors()
 	for _, w := range ids {
-		if slices.Contains(nodes, w.text) {
+		if slices.Contains(nodes, w.Text) {
 			continue
 		}
 		hint := "the directors are " + strings.Join(nodes, ", ")
 		// d3 is no slip for d1, but a director that has left, or is still to come.
-		if n, ok := nearest(w.text, nodes); ok && withoutDigits(n) != withoutDigits(w.text) {
+		if n, ok := schema.Nearest(w.Text, nodes); ok && withoutDigits(n) != withoutDigits(w.Text) {
 			hint = "did you mean " + n + "? " + hint
 		} else {
-			hint = "if " + w.text + " has left the cluster, delete the lines that apply only to it; " + hint
+			hint = "if " + w.Text + " has left the cluster, delete the lines that apply only to it; " + hint
 		}
-		s.warnf(w.pos, "unknown-config-id", "@"+w.text, hint, "no director is called %q", w.text)
+		s.Warnf(w.Pos, "unknown-config-id", "@"+w.Text, hint, "no director is called %q", w.Text)
 	}
 	empty := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool {
 		return len(out[node].Instances)+len(out[node].VirtualServers) > 0
 	})
 	if readable && len(empty) > 0 {
-		s.add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,
+		s.Add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,
 			Message: "the file has neither a vrrp_instance nor a virtual_server",
 			Hint: "give every director at least one vrrp_instance or virtual_server; check whether @ " +
 				"prefixes exclude all of these blocks"})
 	}
-	x := across{sink: s, nodes: nodes, hosts: hosts, configs: out, weights: map[string]map[string]int{}}
+	x := crossCheck{Sink: s, nodes: nodes, hosts: hosts, configs: out, weights: map[string]map[string]int{}}
 	for _, node := range nodes {
 		x.weights[node] = trackerWeights(out[node])
 	}
@@ -154,12 +159,12 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	x.addresses()
 	x.numbers()
 	x.scripts()
-	before := s.marks
+	before := s.Marks()
 	x.services()
-	compared = s.marks > before
+	compared = s.Marks() > before
 	x.groups()
 	x.crossed()
-	return out, s.close(), compared
+	return out, s.Close(), compared
 }
 
 func withoutDigits(name string) string {
@@ -199,9 +204,9 @@ func (m *merger) finish(nodes int) Diagnostics {
 	return m.list
 }
 
-// across compares the configurations of different directors.
-type across struct {
-	*sink
+// crossCheck compares the configurations of different directors.
+type crossCheck struct {
+	*diag.Sink
 	nodes   []string
 	configs map[string]*Config
 	hosts   map[string]map[string][]netip.Addr // see RenderOn
@@ -221,7 +226,7 @@ func (p placed) at(pos Pos) string {
 	return pos.String()
 }
 
-func (x *across) instances() {
+func (x *crossCheck) instances() {
 	byName := map[string][]placed{}
 	var names []string
 	for _, node := range x.nodes {
@@ -235,7 +240,7 @@ func (x *across) instances() {
 	for _, name := range names {
 		all := byName[name]
 		if len(all) == 1 && len(x.nodes) > 1 {
-			x.warnf(all[0].Pos, "no-backup", "vrrp_instance", "configure it on another director as well",
+			x.Warnf(all[0].Pos, "no-backup", "vrrp_instance", "configure it on another director as well",
 				"vrrp_instance %s exists on director %s only, so it cannot fail over", name, all[0].node)
 		}
 		x.same(all)
@@ -252,8 +257,8 @@ func (x *across) instances() {
 	}
 }
 
-// discord is what some directors have otherwise than the first.
-type discord struct {
+// mismatch is what some directors have otherwise than the first.
+type mismatch struct {
 	keyword, text string // the text has a place for who has it
 	pos           Pos
 	nodes         []string
@@ -261,9 +266,9 @@ type discord struct {
 
 // same reports what the routers of one virtual router must agree on. A difference makes
 // each discard the other's adverts, so that both own the addresses (RFC 9568 7.1).
-func (x *across) same(all []placed) {
+func (x *crossCheck) same(all []placed) {
 	a := all[0]
-	var found []discord
+	var found []mismatch
 	for _, b := range all[1:] {
 		add := func(kw, text string, pos Pos) {
 			pos = positionOr(pos, b.Pos)
@@ -273,7 +278,7 @@ func (x *across) same(all []placed) {
 					return
 				}
 			}
-			found = append(found, discord{kw, text, pos, []string{b.node}})
+			found = append(found, mismatch{kw, text, pos, []string{b.node}})
 		}
 		differ := func(kw string, pa, pb Pos, va, vb any) {
 			add(kw, fmt.Sprintf("%s is %v on WHO and %v on %s (%s)", kw, vb, va, a.node, a.at(pa)), pb)
@@ -285,7 +290,7 @@ func (x *across) same(all []placed) {
 			differ("version", a.Version.Pos, b.Version.Pos, a.Version.V, b.Version.V)
 		}
 		if a.AdvertInt.V != b.AdvertInt.V {
-			differ("advert_int", a.AdvertInt.Pos, b.AdvertInt.Pos, secs(a.AdvertInt.V), secs(b.AdvertInt.V))
+			differ("advert_int", a.AdvertInt.Pos, b.AdvertInt.Pos, lex.FormatSeconds(a.AdvertInt.V), lex.FormatSeconds(b.AdvertInt.V))
 		}
 		if a.AuthType.V != b.AuthType.V {
 			differ("auth_type", a.AuthType.Pos, b.AuthType.Pos, orNone(a.AuthType.V), orNone(b.AuthType.V))
@@ -311,7 +316,7 @@ func (x *across) same(all []placed) {
 		}
 	}
 	for _, d := range found {
-		x.errorf(d.pos, "nodes-differ", d.keyword,
+		x.Errorf(d.pos, "nodes-differ", d.keyword,
 			"write the setting once for all directors, without an @ prefix",
 			"vrrp_instance %s: %s; both would own the VIPs", a.Name,
 			strings.Replace(d.text, "WHO", strings.Join(d.nodes, ", "), 1))
@@ -350,19 +355,19 @@ func lacking(list, other []Address) Pos {
 
 // refused reports whether a director has an error about a keyword: what it has instead is not what
 // is meant.
-func (x *across) refused(kw, node string) bool {
-	return slices.ContainsFunc(x.list, func(d Diagnostic) bool {
+func (x *crossCheck) refused(kw, node string) bool {
+	return slices.ContainsFunc(x.List, func(d Diagnostic) bool {
 		return d.Severity == Error && d.Keyword == kw && (len(d.Nodes) == 0 || slices.Contains(d.Nodes, node))
 	})
 }
 
 // priorityRefused says whether one of them has a priority that nobody can compare.
-func (x *across) priorityRefused(all []placed) bool {
+func (x *crossCheck) priorityRefused(all []placed) bool {
 	return slices.ContainsFunc(all, func(p placed) bool { return x.refused("priority", p.node) })
 }
 
 // priorities warns about elections that are not decided by the file.
-func (x *across) priorities(name string, all []placed) {
+func (x *crossCheck) priorities(name string, all []placed) {
 	var masters []placed
 	for _, p := range all {
 		if p.State.V == "MASTER" {
@@ -380,14 +385,14 @@ func (x *across) priorities(name string, all []placed) {
 		for _, p := range masters {
 			who = append(who, p.node+" ("+p.at(p.State.Pos)+")")
 		}
-		x.warnf(pos, "several-masters", "state", "write \"state BACKUP\" for all directors; the priority "+
+		x.Warnf(pos, "several-masters", "state", "write \"state BACKUP\" for all directors; the priority "+
 			"decides which one becomes owner",
 			"vrrp_instance %s: state MASTER on %s", name, strings.Join(who, ", "))
 	}
 }
 
 // samePriority finds directors between which nothing in the file decides.
-func (x *across) samePriority(name string, all []placed) {
+func (x *crossCheck) samePriority(name string, all []placed) {
 	for k, p := range all {
 		equal := func(q placed) bool { return q.Priority.V == p.Priority.V }
 		if slices.ContainsFunc(all[:k], equal) {
@@ -407,9 +412,9 @@ func (x *across) samePriority(name string, all []placed) {
 		text := fmt.Sprintf("vrrp_instance %s: priority %d on %s and on %s (%s)", name, p.Priority.V,
 			strings.Join(others, ", "), p.node, p.at(p.Priority.Pos))
 		if p.Priority.V == 255 {
-			x.errorf(pos, "same-priority", "priority", hint, "%s: all of them would own the VIPs at startup", text)
+			x.Errorf(pos, "same-priority", "priority", hint, "%s: all of them would own the VIPs at startup", text)
 		} else {
-			x.warnf(pos, "same-priority", "priority", hint,
+			x.Warnf(pos, "same-priority", "priority", hint,
 				"%s; the highest IP address would win the election", text)
 		}
 	}
@@ -417,33 +422,33 @@ func (x *across) samePriority(name string, all []placed) {
 
 // names finds what the block cluster says of instances that no director has: neither a member, nor
 // who is only named in the file, nor one that is not.
-func (x *across) names(main string, src Source, ids []word) {
+func (x *crossCheck) names(main string, src Source, ids []syntax.Word) {
 	const most = 16 // readings
 	var have []string
-	look := func(s *sink) (found bool) {
+	look := func(s *diag.Sink) (found bool) {
 		for _, node := range x.nodes {
-			s.checkNames(Error, &x.configs[node].Cluster, have)
+			checkNames(s, Error, &x.configs[node].Cluster, have)
 		}
-		return len(s.list) > 0
+		return len(s.List) > 0
 	}
 	for _, node := range x.nodes {
 		have = append(have, instanceNames(x.configs[node])...)
 	}
-	if len(ids) > most || !look(&sink{}) {
+	if len(ids) > most || !look(&diag.Sink{}) {
 		return
 	}
-	for _, id := range append(slices.Clone(ids), word{}) {
-		if !slices.Contains(x.nodes, id.text) {
-			cfg, _, _ := read(main, src, Options{ConfigID: id.text, NoServices: true}, mode{})
+	for _, id := range append(slices.Clone(ids), syntax.Word{}) {
+		if !slices.Contains(x.nodes, id.Text) {
+			cfg, _, _ := read(main, src, Options{ConfigID: id.Text, NoServices: true}, mode{})
 			have = append(have, instanceNames(cfg)...)
 		}
 	}
-	look(x.sink)
+	look(x.Sink)
 }
 
 // numbers finds one virtual_router_id on one network under two names: the directors would
 // take each other's adverts for their own virtual router's.
-func (x *across) numbers() {
+func (x *crossCheck) numbers() {
 	type key struct {
 		iface string
 		vrid  int
@@ -462,7 +467,7 @@ func (x *across) numbers() {
 				continue
 			}
 			if old.node != node && old.Name != i.Name {
-				x.errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
+				x.Errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
 					"use different VRIDs, or the same instance name",
 					"virtual_router_id %d on %s is used by vrrp_instance %s on %s and by %s on %s (%s): "+
 						"the two instances would act as one virtual router",
@@ -474,7 +479,7 @@ func (x *across) numbers() {
 
 // addresses finds a virtual IP that two directors hold under different VRIDs: the two
 // would never hear of each other.
-func (x *across) addresses() {
+func (x *crossCheck) addresses() {
 	seen := map[netip.Addr]placed{}
 	for _, node := range x.nodes {
 		for _, i := range x.configs[node].Instances {
@@ -485,12 +490,41 @@ func (x *across) addresses() {
 					continue
 				}
 				if old.node != node && old.Name != i.Name && old.VRID.V != i.VRID.V {
-					x.errorf(a.Pos, "address-conflict", "virtual_ipaddress",
+					x.Errorf(a.Pos, "address-conflict", "virtual_ipaddress",
 						"list the VIP in the same vrrp_instance on all directors",
 						"%s belongs to vrrp_instance %s (VRID %d) on %s and to %s (VRID %d, %s) on %s: both would own it",
 						a.Prefix.Addr(), i.Name, i.VRID.V, node, old.Name, old.VRID.V, old.Pos, old.node)
 				}
 			}
+		}
+	}
+}
+
+// scripts finds a weight that some directors have and others not, such as one that has joined since:
+// a failure takes the addresses from those, and a little priority from the others.
+func (x *crossCheck) scripts() {
+	have, lack := map[string][]string{}, map[string][]string{}
+	first := map[string]*Script{}
+	var names []string
+	for _, node := range x.nodes {
+		for _, s := range x.configs[node].Scripts {
+			if s.Weight.V == 0 {
+				lack[s.Name] = append(lack[s.Name], node)
+				continue
+			}
+			if have[s.Name] == nil {
+				first[s.Name], names = s, append(names, s.Name)
+			}
+			have[s.Name] = append(have[s.Name], node)
+		}
+	}
+	for _, name := range names {
+		if without := lack[name]; len(without) > 0 {
+			x.Warnf(first[name].Weight.Pos, "nodes-differ", "weight",
+				fmt.Sprintf("add: @%s weight %d", without[0], first[name].Weight.V),
+				"vrrp_script %s has a weight on %s but none on %s. Without a weight, a script failure puts "+
+					"the instance in FAULT", name,
+				strings.Join(have[name], ", "), strings.Join(without, ", "))
 		}
 	}
 }

@@ -4,9 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"quorate/config/internal/lex"
+	"quorate/config/internal/syntax"
 )
 
 // Timing says how soon a backup takes over from an owner whose host has gone silent, and why.
@@ -21,7 +26,7 @@ func (t Timing) String() string {
 	if t.DeadInterval == 0 {
 		return "VRRP"
 	}
-	return "fast (" + secs(t.DeadInterval) + " s)"
+	return "fast (" + lex.FormatSeconds(t.DeadInterval) + " s)"
 }
 
 const (
@@ -43,26 +48,26 @@ func (c *Config) Timing(i *Instance) Timing {
 }
 
 // setDeadInterval reads auto, 0 or SECONDS, followed by any number of instance names.
-func setDeadInterval(c *ctx, s *stmt) {
-	w, ok := c.arg(s, 1, "time in seconds, or auto")
+func setDeadInterval(d *decoder, s *syntax.Stmt) {
+	w, ok := d.arg(s, 1, "time in seconds, or auto")
 	if !ok {
 		return
 	}
-	line := ForInstances{Value: w.text, Names: texts(s.words[2:]), Pos: w.pos}
+	line := ForInstances{Value: w.Text, Names: syntax.Texts(s.Words[2:]), Pos: w.Pos}
 	var explicit Value[time.Duration]
-	if w.text != DeadIntervalAuto {
-		d, err := seconds(w.text, 3, 0, maxDeadInterval)
-		if err == nil && d > 0 && d < minDeadInterval {
+	if w.Text != DeadIntervalAuto {
+		dur, err := lex.ParseSeconds(w.Text, 3, 0, maxDeadInterval)
+		if err == nil && dur > 0 && dur < minDeadInterval {
 			err = errors.New("is shorter than 0.1 s")
 		}
 		if err != nil {
-			c.bad(w, s.keyword(), "write \"auto\", a number of seconds from 0.1 to 10, or 0 for standard "+
+			d.bad(w, s.Keyword(), "write \"auto\", a number of seconds from 0.1 to 10, or 0 for standard "+
 				"VRRP timing", err)
 			return
 		}
-		line.Value, explicit = secs(d), Value[time.Duration]{V: d, Set: true, Pos: w.pos}
+		line.Value, explicit = lex.FormatSeconds(dur), Value[time.Duration]{V: dur, Set: true, Pos: w.Pos}
 	}
-	k := &c.cfg.Cluster
+	k := &d.cfg.Cluster
 	k.DeadIntervals = append(k.DeadIntervals, line)
 	if len(line.Names) == 0 {
 		k.DeadInterval = explicit
@@ -75,7 +80,7 @@ func (c *Cluster) explicitInterval(instance string) Value[time.Duration] {
 	if line == nil || line.Value == DeadIntervalAuto {
 		return Value[time.Duration]{}
 	}
-	d, _ := seconds(line.Value, 3, 0, maxDeadInterval) // validated by setDeadInterval
+	d, _ := lex.ParseSeconds(line.Value, 3, 0, maxDeadInterval) // validated by setDeadInterval
 	return Value[time.Duration]{V: d, Set: true, Pos: line.Pos}
 }
 
@@ -110,43 +115,43 @@ func (c *Config) moveUnits() []moveUnit {
 }
 
 // chooseTimings computes the timing of every instance. It needs their defaults and sync groups.
-func (c *ctx) chooseTimings() {
-	if len(c.cfg.Instances) == 0 {
+func (d *decoder) chooseTimings() {
+	if len(d.cfg.Instances) == 0 {
 		return
 	}
-	uses := c.vipUses()
-	c.cfg.servers = c.uses.sample
-	c.cfg.timings = make(map[string]Timing, len(c.cfg.Instances))
-	for _, u := range c.cfg.moveUnits() {
+	uses := d.vipUses()
+	d.cfg.servers = d.uses.sample
+	d.cfg.timings = make(map[string]Timing, len(d.cfg.Instances))
+	for _, u := range d.cfg.moveUnits() {
 		auto := Timing{DeadInterval: autoDeadInterval, Auto: true, Why: "virtual servers with connection sync"}
-		if why := c.obstacle(u, uses); why != "" {
+		if why := d.obstacle(u, uses); why != "" {
 			auto = Timing{Auto: true, Why: why}
 		}
 		for _, i := range u.members {
 			t := auto
-			if d := c.cfg.Cluster.explicitInterval(i.Name); d.Set {
-				t = c.explicitTiming(i, d.V)
+			if interval := d.cfg.Cluster.explicitInterval(i.Name); interval.Set {
+				t = d.explicitTiming(i, interval.V)
 			}
 			t.Why = strings.Clone(t.Why) // see detach.go
-			c.cfg.timings[strings.Clone(i.Name)] = t
+			d.cfg.timings[strings.Clone(i.Name)] = t
 		}
-		c.checkTiming(u)
+		d.checkTiming(u)
 	}
 }
 
 const peerObstacle = "a peer router waits for missed adverts"
 
-func (c *ctx) explicitTiming(i *Instance, d time.Duration) Timing {
-	setting := "dead_interval " + secs(d)
+func (d *decoder) explicitTiming(i *Instance, dur time.Duration) Timing {
+	setting := "dead_interval " + lex.FormatSeconds(dur)
 	switch {
-	case d == 0:
+	case dur == 0:
 		return Timing{Why: setting + " is set"}
-	case len(c.cfg.Cluster.Peers) > 0:
+	case len(d.cfg.Cluster.Peers) > 0:
 		return Timing{Why: peerObstacle}
-	case d >= i.missedAdverts()+i.skew():
+	case dur >= i.missedAdverts()+i.skew():
 		return Timing{Why: setting + " is no faster than VRRP"}
 	}
-	return Timing{DeadInterval: d, Why: setting + " is set"}
+	return Timing{DeadInterval: dur, Why: setting + " is set"}
 }
 
 // missedAdverts is the part of the master-down interval that all directors have in common.
@@ -165,8 +170,8 @@ func (i *Instance) skew() time.Duration {
 
 // obstacle returns why dead_interval auto leaves a unit at VRRP's timing, or "" if a move is
 // harmless.
-func (c *ctx) obstacle(u moveUnit, uses vipUses) string {
-	cfg := c.cfg
+func (d *decoder) obstacle(u moveUnit, uses vipUses) string {
+	cfg := d.cfg
 	if len(cfg.Cluster.Peers) > 0 {
 		return peerObstacle
 	}
@@ -193,7 +198,7 @@ func (c *ctx) obstacle(u moveUnit, uses vipUses) string {
 		return "connection sync is off (flows off)"
 	case cfg.SyncDaemon() != nil:
 		return "lvs_sync_daemon replaces the cluster's connection sync"
-	case c.facts.mixed != Pos{}:
+	case d.facts.mixed != Pos{}:
 		return "connection sync is off (mixed address families)"
 	}
 	return ""
@@ -209,41 +214,41 @@ func (c *Config) instanceObstacle(i *Instance) string {
 	case c.Cluster.Leases(i.Name):
 		return "takeover quorum is set"
 	case i.missedAdverts() <= autoDeadInterval:
-		return fmt.Sprintf("advert_int %s is already fast enough", secs(i.AdvertInt.V))
+		return fmt.Sprintf("advert_int %s is already fast enough", lex.FormatSeconds(i.AdvertInt.V))
 	case d.Set && d.V != autoDeadInterval:
-		return "dead_interval " + secs(d.V) + " is set"
+		return "dead_interval " + lex.FormatSeconds(d.V) + " is set"
 	}
 	return ""
 }
 
 // checkTiming reports explicit intervals that are risky, or that split a sync group.
-func (c *ctx) checkTiming(u moveUnit) {
+func (d *decoder) checkTiming(u moveUnit) {
 	const keyword = "dead_interval"
 	for _, i := range u.members {
-		t := c.cfg.Timing(i)
+		t := d.cfg.Timing(i)
 		if t.Auto || t.DeadInterval == 0 {
 			continue
 		}
 		if k := slices.IndexFunc(u.members, func(m *Instance) bool {
-			return c.cfg.Timing(m).DeadInterval != t.DeadInterval
+			return d.cfg.Timing(m).DeadInterval != t.DeadInterval
 		}); k >= 0 {
-			c.warnf(c.cfg.Cluster.explicitInterval(i.Name).Pos, "group-timing", keyword,
+			d.Warnf(d.cfg.Cluster.explicitInterval(i.Name).Pos, "group-timing", keyword,
 				"give all instances of the sync group the same dead_interval",
 				"sync group %s moves as a whole, but the takeover timing is %v for %s and %v for %s",
-				u.group.Name, t, i.Name, c.cfg.Timing(u.members[k]), u.members[k].Name)
+				u.group.Name, t, i.Name, d.cfg.Timing(u.members[k]), u.members[k].Name)
 			break
 		}
 	}
-	c.adviseLowerPriority(u)
+	d.adviseLowerPriority(u)
 }
 
 // adviseLowerPriority recommends notify_master_rx_lower_pri. With fast takeover a short pause can
 // make a backup run notify_master and yield again, and the owner never left MASTER, so only this
 // script can undo what the backup did.
-func (c *ctx) adviseLowerPriority(u moveUnit) {
+func (d *decoder) adviseLowerPriority(u moveUnit) {
 	covered := slices.ContainsFunc(u.members, func(i *Instance) bool { return i.NotifyMasterRxLowerPri != nil })
 	for _, i := range u.members {
-		if t := c.cfg.Timing(i); t.Auto || t.DeadInterval == 0 || i.NotifyMasterRxLowerPri != nil {
+		if t := d.cfg.Timing(i); t.Auto || t.DeadInterval == 0 || i.NotifyMasterRxLowerPri != nil {
 			continue
 		}
 		script := i.NotifyMaster
@@ -251,12 +256,213 @@ func (c *ctx) adviseLowerPriority(u moveUnit) {
 			script, covered = u.group.NotifyMaster, true
 		}
 		if script != nil {
-			c.warnf(script.Pos, "notify-fast-takeover", "notify_master",
+			d.Warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
 				"%s: in a cluster with dead_interval %s, a short stall can make a backup take over "+
 					"briefly and run notify_master; the owner does not rerun notify_master afterwards, "+
 					"so the backup's changes stay in effect",
-				i.Name, secs(c.cfg.Timing(i).DeadInterval))
+				i.Name, lex.FormatSeconds(d.cfg.Timing(i).DeadInterval))
 		}
 	}
+}
+
+// serviceFacts is what the choice of a timing needs to know about virtual servers. It is collected
+// in every mode of reading, including those that keep no VirtualServer.
+type serviceFacts struct {
+	addrs  []netip.Addr
+	groups []string
+	nat    []netip.Addr // real servers behind NAT, of services that are not in the tree
+	fwmark bool
+	sample []netip.Addr // see Config.SomeRealServers
+}
+
+// sampleSize bounds Config.SomeRealServers.
+const sampleSize = 16
+
+// SomeRealServers returns the lowest few real server addresses of the file, sorted, whether or not
+// the virtual servers were kept. Fast takeover pings them to check that the network works.
+func (c *Config) SomeRealServers() []netip.Addr { return c.servers }
+
+// addSample keeps the lowest addresses, because an outline does not read services in file order.
+func (f *serviceFacts) addSample(a netip.Addr) {
+	if i, found := slices.BinarySearchFunc(f.sample, a, netip.Addr.Compare); !found && i < sampleSize {
+		f.sample = slices.Insert(f.sample[:min(len(f.sample), sampleSize-1)], i, a)
+	}
+}
+
+// add records a virtual server. kept says that it is in the tree.
+func (f *serviceFacts) add(v *VirtualServer, kept bool) {
+	switch {
+	case v.FWMark.Set:
+		f.fwmark = true
+	case v.Group.Set:
+		f.groups = append(f.groups, v.Group.V)
+	default:
+		f.addrs = append(f.addrs, v.Addr.V)
+	}
+	for _, r := range v.RealServers {
+		f.addSample(r.Addr.V)
+	}
+	if !kept {
+		f.nat = appendNAT(f.nat, v)
+	}
+}
+
+func appendNAT(list []netip.Addr, v *VirtualServer) []netip.Addr {
+	for _, r := range v.RealServers {
+		if r.LBKind.V == "NAT" {
+			list = append(list, r.Addr.V)
+		}
+	}
+	return list
+}
+
+// vipUses says what the VIPs of a configuration are used for.
+type vipUses struct {
+	served map[netip.Addr]bool // by VIP: it carries a virtual server
+	nat    func() []netip.Addr // real servers behind NAT, sorted
+	fwmark bool
+}
+
+func (d *decoder) vipUses() vipUses {
+	f := d.uses
+	u := vipUses{served: map[netip.Addr]bool{}, fwmark: f.fwmark}
+	var vips []netip.Addr
+	for _, i := range d.cfg.Instances {
+		for _, a := range i.Addresses() {
+			vips = append(vips, a.Prefix.Addr())
+		}
+	}
+	slices.SortFunc(vips, netip.Addr.Compare)
+	mark := func(first, last netip.Addr) {
+		k, _ := slices.BinarySearchFunc(vips, first, netip.Addr.Compare)
+		for ; k < len(vips) && vips[k].Compare(last) <= 0; k++ {
+			u.served[vips[k]] = true
+		}
+	}
+	for _, a := range slices.Compact(f.addrs) {
+		mark(a, a)
+	}
+	slices.Sort(f.groups)
+	for _, g := range d.cfg.ServerGroups {
+		if _, used := slices.BinarySearch(f.groups, g.Name); !used {
+			continue
+		}
+		for _, e := range g.Entries {
+			if e.First.IsValid() {
+				mark(e.First, e.Last)
+			} else {
+				u.fwmark = true
+			}
+		}
+	}
+	u.nat = sync.OnceValue(func() []netip.Addr {
+		list := f.nat
+		for _, v := range d.cfg.VirtualServers {
+			list = appendNAT(list, v)
+		}
+		slices.SortFunc(list, netip.Addr.Compare)
+		return list
+	})
+	return u
+}
+
+// gateway reports whether a VIP is plausibly the default gateway of real servers behind NAT.
+func (u vipUses) gateway(vip netip.Prefix) bool {
+	if vip.IsSingleIP() {
+		return false
+	}
+	servers := u.nat()
+	k, _ := slices.BinarySearchFunc(servers, vip.Masked().Addr(), netip.Addr.Compare)
+	return k < len(servers) && vip.Contains(servers[k])
+}
+
+// obstacle returns why the VIPs of a unit rule out automatic fast takeover, or "". Connections to a
+// VIP without a virtual server end on the director itself, so a move breaks them.
+func (u vipUses) obstacle(unit moveUnit) string {
+	var vips []Address
+	for _, i := range unit.members {
+		vips = append(append(vips, i.VIPs...), i.ExcludedVIPs...)
+	}
+	served := func(a Address) bool { return u.served[a.Prefix.Addr()] }
+	why := "no VIP has a virtual server"
+	if slices.ContainsFunc(vips, served) {
+		k := slices.IndexFunc(vips, func(a Address) bool { return !served(a) && !u.gateway(a.Prefix) })
+		if k < 0 {
+			return ""
+		}
+		why = vips[k].Prefix.Addr().String() + " has no virtual server"
+	}
+	if u.fwmark {
+		why += "; for fwmark services, set dead_interval 0.3"
+	}
+	return why
+}
+
+// scan records the facts of a plain virtual_server block without parsing it. It returns false, and
+// records nothing, if the block needs the parser: a fwmark or group service, mixed address
+// families, or unusual braces.
+func (f *serviceFacts) scan(block string) bool {
+	type server struct {
+		addr   netip.Addr
+		method string
+	}
+	var (
+		vip      netip.Addr
+		method   string
+		servers  = make([]server, 0, 32)
+		depth    int
+		inServer bool // the last statement at depth 1 was a real_server
+		before   byte // the delimiter before the statement
+	)
+	for block != "" {
+		end := 0
+		for end < len(block) && block[end] != '\n' && block[end] != '{' && block[end] != '}' {
+			end++
+		}
+		keyword, rest := lex.CutWord(block[:end])
+		if keyword != "" && before == '}' {
+			return false
+		}
+		if keyword != "" && depth == 1 {
+			inServer = keyword == "real_server"
+		}
+		switch keyword {
+		case lex.ServiceKeyword, "real_server", "sorry_server":
+			word, _ := lex.CutWord(rest)
+			addr, err := netip.ParseAddr(word)
+			if depth == 0 {
+				vip = addr
+			}
+			if err != nil || addr.Is4In6() || addr.Zone() != "" || addr.Is4() != vip.Is4() {
+				return false
+			}
+			if depth == 1 && inServer {
+				servers = append(servers, server{addr: addr})
+			}
+		case "lb_kind", "lvs_method":
+			if word, _ := lex.CutWord(rest); depth == 1 {
+				method = word
+			} else if depth == 2 && inServer {
+				servers[len(servers)-1].method = word
+			}
+		}
+		if end == len(block) {
+			break
+		}
+		switch before, block = block[end], block[end+1:]; before {
+		case '{':
+			depth++
+		case '}':
+			depth--
+		}
+	}
+	f.addrs = append(f.addrs, vip)
+	for _, s := range servers {
+		f.addSample(s.addr)
+		if cmp.Or(s.method, method, "NAT") == "NAT" {
+			f.nat = append(f.nat, s.addr)
+		}
+	}
+	return true
 }

@@ -1,26 +1,30 @@
 package config
 
-import "testing"
+import (
+	"testing"
+
+	"quorate/config/internal/schema"
+)
 
 // A keyword without a rule ends up in Config.Settings, which nothing acts on. It must therefore not be listed as
 // supported. TestSupportedKeywordsAreUsed in internal/arch covers the keywords that have a field of their own.
 func TestSupportedKeywordsHaveRules(t *testing.T) {
-	var walk func(p *place)
-	walk = func(p *place) {
-		for _, name := range p.order {
-			k := p.keywords[name]
-			if !k.statement() || k.feature != nil && !k.feature.done {
+	var walk func(p *schema.Block)
+	walk = func(p *schema.Block) {
+		for _, name := range p.Order {
+			k := p.Keywords[name]
+			if !k.IsStatement() || k.Feature != nil && !k.Feature.Done {
 				continue // a warning covers the keyword and what it contains
 			}
-			if k.rule == nil {
-				t.Errorf("%s %s is listed as supported, but has no rule", k.block, name)
+			if k.Rule == schema.NoRule {
+				t.Errorf("%s %s is listed as supported, but has no rule", k.Block, name)
 			}
-			if k.sub != nil {
-				walk(k.sub)
+			if k.Body != nil {
+				walk(k.Body)
 			}
 		}
 	}
-	walk(theSchema().root)
+	walk(theSchema().Root)
 }
 
 // These keywords take effect only through the defaults of an instance.

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"quorate/config/internal/lex"
 )
 
 // Whatever is done with a file that can be read without errors keeps what it says: printing it,
@@ -46,7 +48,7 @@ func FuzzWhole(f *testing.F) {
 		if all != "" && !strings.ContainsAny(one+two, "\x00\ufffd\ufeff") { // U+FFFD also matches invalid UTF-8
 			for _, text := range []string{one, two} {
 				for line := range strings.SplitSeq(text, "\n") {
-					if c := strings.TrimRight(line[commentStart(line):], blanks); !strings.Contains(all, c) {
+					if c := strings.TrimRight(line[lex.CommentStart(line):], lex.Blanks); !strings.Contains(all, c) {
 						t.Fatalf("the comment %q is lost:\n%q\n%q\n%q", c, one, two, all)
 					}
 				}

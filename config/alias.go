@@ -1,0 +1,135 @@
+package config
+
+import (
+	"quorate/config/internal/diag"
+	"quorate/config/internal/format"
+	"quorate/config/internal/importer"
+	"quorate/config/internal/redact"
+	"quorate/config/internal/source"
+)
+
+// This file exports the types and functions that are implemented in the internal packages.
+
+// Positions and diagnostics.
+type (
+	// Pos is the position of a word: File, Line and Column. Lines and columns count from 1, and
+	// columns are in bytes.
+	Pos = diag.Pos
+	// FileName is an interned file name. Its String method returns the name.
+	FileName = diag.FileName
+	// Severity orders diagnostics.
+	Severity = diag.Severity
+	// Diagnostic is one finding: a Severity, a stable Code, a Pos, a Message and a Hint.
+	Diagnostic = diag.Diagnostic
+	// Diagnostics are the findings of one parse. HasErrors reports whether the file must be
+	// rejected, and Format prints them as a compiler does.
+	Diagnostics = diag.Diagnostics
+)
+
+// Severities. push and clusterd -t reject a file that has an Error.
+const (
+	Info    = diag.Info
+	Warning = diag.Warning
+	Error   = diag.Error
+)
+
+// Diagnostic codes that callers act on.
+const (
+	// CodeEncoding marks the note that a file was converted when it was read.
+	CodeEncoding = diag.CodeEncoding
+	// LeftOut marks a line that keepalived ignores, and that Merge commented out.
+	LeftOut = importer.LeftOut
+	// TimeCorrected marks a malformed time that keepalived reads as microseconds. Merge wrote the
+	// intended time or the default, so the result differs from what ran before.
+	TimeCorrected = importer.TimeCorrected
+)
+
+// At returns a position. line and column are 0 if unknown.
+func At(file string, line, column int) Pos { return diag.At(file, line, column) }
+
+// NameOf interns a file name.
+func NameOf(file string) FileName { return diag.NameOf(file) }
+
+// Sources of files.
+type (
+	// Source supplies files to the parser, through ReadFile(path) and Glob(pattern). See [Parse]
+	// for what an implementation must guarantee.
+	Source = source.Source
+	// Files is a Source in memory: a map from path to contents.
+	Files = source.Files
+	// Stored marks a Source whose files were accepted earlier, possibly by an older release.
+	Stored = source.Stored
+	// Environment is a Source that also supplies environment variables, for ${_ENV NAME}.
+	Environment = source.Environment
+	// NotHere is the error of Glob for a pattern that refers to another host.
+	NotHere = source.NotHere
+)
+
+// MaxBytes limits the size of a configuration, with all of its includes.
+const MaxBytes = source.MaxBytes
+
+// ErrTooLarge is what a Source wraps when it refuses to read a file because of MaxBytes.
+var ErrTooLarge = source.ErrTooLarge
+
+// Stars replaces a secret in all output.
+const Stars = redact.Stars
+
+// MaskSecrets returns the files with Stars in place of every secret, also in comments and
+// variables. Parse rejects a masked password, so the result cannot be pushed by mistake.
+func MaskSecrets(files Files) Files { return redact.Files(files) }
+
+// Unmask restores the secrets in shown from the files that it was masked from.
+func Unmask(shown, from Files) Files { return redact.Unmask(shown, from) }
+
+// Secrets returns the words that MaskSecrets hides.
+func Secrets(files Files) []string { return redact.Secrets(files) }
+
+// Output formats.
+type (
+	// PrintOptions controls Print and Statements: ShowSecrets, and Origin for source positions.
+	PrintOptions = format.PrintOptions
+	// Statement is the JSON form of a statement, as described by JSONSchema.
+	Statement = format.Statement
+)
+
+// Format returns a file in the standard layout, without changing its meaning.
+func Format(text string) string { return format.Layout(text) }
+
+// Inline returns the main file with its includes in place. ok is false if an include depends on a
+// director or a variable.
+func Inline(main string, files Files) (text string, ok bool) { return format.Inline(main, files) }
+
+// Print returns what the director opt.ConfigID reads after conditions, variables, repetitions and
+// includes. The text parses to the same Config, unless secrets are masked.
+func Print(main string, src Source, opt Options, po PrintOptions) (string, Diagnostics) {
+	return format.Print(input(main, src, opt), po)
+}
+
+// Statements is like Print, but returns data.
+func Statements(main string, src Source, opt Options, po PrintOptions) ([]Statement, Diagnostics) {
+	return format.Statements(input(main, src, opt), po)
+}
+
+// FromJSON converts a JSON array of statements, or an object with such an array in "statements", to
+// the text of a keepalived.conf.
+func FromJSON(data []byte) (string, error) { return format.FromJSON(data, theSchema()) }
+
+// JSONSchema describes the result of Statements in JSON Schema 2020-12.
+func JSONSchema() map[string]any { return theSchema().JSONSchema() }
+
+// Merge combines the keepalived configurations of several directors into one file called name.
+// mains has each director's main file. Differences get @NAME prefixes, and lines that keepalived
+// ignores are commented out with the reason. The diagnostics refer to the result.
+func Merge(name string, nodes []string, mains map[string]string, src func(node string) Source) (string, Diagnostics) {
+	lint := func(how mode) func(string, Source, string) Diagnostics {
+		return func(main string, src Source, id string) Diagnostics {
+			_, ds, _ := read(main, src, Options{ConfigID: id, NoServices: true}, how)
+			return ds
+		}
+	}
+	return importer.Importer{Schema: theSchema(), Lint: lint(mode{}), LintValues: lint(mode{allowUnsupported: true}),
+		Render: func(main string, src Source, ids []string) Diagnostics {
+			_, ds := Render(main, src, ids)
+			return ds
+		}}.Merge(name, nodes, mains, src)
+}

@@ -1,0 +1,314 @@
+package config
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
+)
+
+// rule is how one keyword is read into fields of the tree. A keyword has one of:
+// set (a statement), open (a block of keywords), or each (a block with an entry per line;
+// open may then name it).
+// Keywords without a rule are read by what values.tsv says about them (generic.go).
+type rule struct {
+	block   string // as in keywords.tsv: "", "vrrp_instance", "virtual_server.real_server" …
+	keyword string
+	args    int                               // words used behind the keyword; more are surplus; anyWords = all
+	set     setter                            //
+	open    func(*decoder, *syntax.Stmt) bool // starts an object; false: the contents are not read
+	close   func(*decoder, *syntax.Stmt)      // after the contents; may be nil
+	each    setter                            // for each entry
+	maybe   bool                              // only where keywords.tsv has the keyword
+	later   bool                              // whether its feature is asked for shows in the whole file
+	note    note                              // a remark that does not depend on the value
+}
+
+func (r *rule) isBlock() bool { return r.open != nil || r.each != nil }
+
+type note struct {
+	severity            Severity
+	code, message, hint string
+}
+
+const anyWords = -1
+
+// rules is every keyword that is carried out, one row for each.
+//
+// # Adding a keyword
+//
+// A row in keywords.tsv when keepalived has a new one, a row in values.tsv with its value
+// and feature: then it is read, checked, reported, documented and tested (TestEveryKeyword).
+// For a field of its own add a rule to the slice of its block (globalRules, routerRules ...)
+//
+//	{block: I, keyword: "garp_master_delay", args: 1, set: duration(0, 0, garpMax, field)},
+//
+// with one of the setters of value.go (integer, duration, boolean, flag, text, choice,
+// address, command ...) or a function of the same shape when the keyword has a grammar of
+// its own (addressLine, routeLine). A keyword block has open and close instead of set, a
+// block with an entry per line has each. args is how many words belong to it; what is
+// written behind them is reported as ignored. A default that depends on another keyword is
+// applied when the block closes, or in finishInstance and finishRealServer when it depends
+// on another block.
+func rules() []rule {
+	return slices.Concat(globalRules(), clusterRules(), snmpRules(), scriptRules(), instanceRules(),
+		hmacRules(),
+		routerRules(),
+		groupRules(), trackGroupRules(), garpGroupRules(), trackerRules(),
+		staticRules(), virtualServerRules(), serviceRules(), realServerRules(), checkRules())
+}
+
+const (
+	maxInt    = 1<<31 - 1
+	maxUint32 = 1<<32 - 1
+)
+
+// decoder turns statements into a Config. The setters of the rules work on its open blocks.
+type decoder struct {
+	*diag.Sink
+	schema           *schema.Schema
+	rules            []rule   // indexed by schema.Keyword.Rule
+	id               string   // the director's config ID
+	modes            Modes    // nil if the source does not know permissions
+	memo             *memoRun // nil without Options.Memo
+	allowUnsupported bool     // do not report unsupported features
+	noServices       bool     // see Options.NoServices
+
+	cfg          *Config
+	includeCheck syntax.IncludeCheck // set by include_check, read by the parser
+	facts        facts
+	uses         serviceFacts
+	fresh        []*VirtualServer // those that did not come from the memo
+	servers      []RealServer     // see fromSlab
+	checks       []Check
+	used         bool // the file has a statement
+	skipped      bool // a service was skipped; see Options.Outline
+
+	// The open blocks.
+	owner   string     // name of the top-level block
+	into    *[]Setting // receives the statements that have no rule
+	script  *Script
+	inst    *Instance
+	group   *SyncGroup
+	garp    *GARPGroup
+	vsg     *ServerGroup
+	vs      *VirtualServer
+	rs      *RealServer
+	check   *Check
+	host    *SMTPHost
+	url     *URL
+	renamed bool // the statement is an obsolete keyword that is decoded as its successor
+}
+
+// top reads a complete statement of the top level.
+func (d *decoder) top(s *syntax.Stmt) {
+	if d.Full() {
+		return
+	}
+	d.owner, d.used = "", true
+	if s.IsBlock && len(s.Words) > 1 {
+		d.owner = s.Words[1].Text
+	}
+	if s.Cacheable {
+		d.memo.marks = d.Marks()
+		d.Record()
+	}
+	d.statement(s)
+}
+
+func (d *decoder) walk(stmts []*syntax.Stmt) {
+	for _, s := range stmts {
+		if d.Full() {
+			return
+		}
+		d.statement(s)
+	}
+}
+
+func (d *decoder) statement(s *syntax.Stmt) {
+	d.Statement = s
+	if s.Def != nil && !d.renamed {
+		d.checkPunctuation(s, 2)
+	}
+	switch k := s.Def; {
+	case k != nil && len(s.Words) > 2 && s.Words[1].Text == "=":
+		d.Errorf(s.Words[1].Pos, "bad-value", k.Name, "delete the =",
+			"%s is followed by \"=\", and keepalived reads the \"=\" as the value", k.Name)
+	case k == nil:
+		if !d.obsolete(s) {
+			d.unknown(s)
+		}
+	case k.Rule != schema.NoRule:
+		d.apply(k, s)
+	default:
+		d.checkVersion(k, s.Pos)
+		d.generic(s)
+	}
+}
+
+func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
+	r, kw := &d.rules[k.Rule], k.Name
+	isBlock := r.isBlock()
+	switch {
+	case isBlock && !s.IsBlock:
+		d.Errorf(s.Pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, but its { is missing", kw)
+		return
+	case !isBlock && s.IsBlock:
+		d.Errorf(s.Open, "unexpected-brace", kw, "remove the braces and keep their contents",
+			"%s takes no block; the block's contents are ignored", kw)
+	}
+	if n := r.note; n.code != "" {
+		d.Add(Diagnostic{Severity: n.severity, Code: n.code, Pos: s.Pos, Keyword: kw, Message: n.message,
+			Hint: n.hint})
+	}
+	if k.In227 != "yes" {
+		d.checkVersion(k, s.Pos)
+	}
+	if k.Feature != nil && !k.Feature.Done && !r.later {
+		d.reportFeature(k, s.Pos)
+	}
+	if r.args != anyWords && len(s.Words) > r.args+1 {
+		d.surplus(s, r.args+1)
+	}
+	switch {
+	case r.set != nil:
+		r.set(d, s)
+	case r.each != nil:
+		if r.open != nil && !r.open(d, s) {
+			return
+		}
+		for _, item := range s.Children {
+			if other := s.Scope.Lookup(item.Keyword()); other != nil && holdsAddresses(kw) {
+				d.Errorf(item.Pos, "unknown-keyword", other.Name, "move it after the } of "+kw,
+					"%s is a setting of %s but appears in %s", other.Name, cmp.Or(s.Path(), "the top level"), kw)
+				continue
+			}
+			d.Statement = item
+			d.checkPunctuation(item, 0)
+			d.noBlock(item, kw)
+			r.each(d, item)
+		}
+	case r.open(d, s):
+		d.walk(s.Children)
+		if r.close != nil {
+			r.close(d, s)
+		}
+	}
+}
+
+// holdsAddresses reports whether every entry of a list begins with an address.
+func holdsAddresses(list string) bool {
+	switch list {
+	case "virtual_ipaddress", "virtual_ipaddress_excluded", "unicast_peer", "static_ipaddress":
+		return true
+	}
+	return false
+}
+
+// surplus reports words that keepalived would swallow without a message.
+func (d *decoder) surplus(s *syntax.Stmt, from int) {
+	w := s.Words[from]
+	hint := "if it is a setting, put it on its own line; here it is ignored"
+	if k := s.Scope.Lookup(w.Text); k != nil && k != s.Def {
+		hint = "start a new line: " + w.Text + " is a separate keyword and needs its own line"
+	} else if w.Text == "=" || w.Text == ";" {
+		hint = "delete it"
+	} else if lex.IsForeignComment(w.Text) {
+		hint = s.CommentHint(from)
+	}
+	if at := s.CaretPos(from); at != w.Pos {
+		d.Warnf(at, "surplus-words", s.Keyword(), hint,
+			"%s uses its value, but the extra words after it are ignored, as in keepalived", s.Keyword())
+		return
+	}
+	d.Warnf(w.Pos, "surplus-words", s.Keyword(), hint,
+		"%q and the rest of the line are ignored, as in keepalived: %s takes no more values", lex.Shorten(w.Text), s.Keyword())
+}
+
+// checkPunctuation reports the comments and semicolons of other languages, which are read as values.
+// The first values words of the statement are required, so // may start a path there.
+func (d *decoder) checkPunctuation(s *syntax.Stmt, values int) {
+	for i, w := range s.Words {
+		if w.Quoted || w.Text == "" {
+			continue
+		}
+		if s.Def.HasOwnQuoting() && strings.Contains(s.Rest.Text, "'") {
+			return // the words are not those of the command
+		}
+		if w.Text[0] == '/' && (w.Text == "//" ||
+			i >= values && (strings.HasPrefix(w.Text, "//") || strings.HasPrefix(w.Text, "/*"))) {
+			if values == 0 {
+				d.ExplainComment(w.Pos, w.Text[:2], s.CommentHint(i))
+			}
+			d.Warnf(s.CaretPos(i), diag.CodeComment, s.Keyword(), s.CommentHint(i),
+				"%s does not start a comment: it is read as a value", w.Text[:2])
+			return
+		}
+		if i == len(s.Words)-1 && w.Text[len(w.Text)-1] == ';' {
+			hint := "delete it, or put the value in double quotes"
+			if s.HasSecret() {
+				hint = "if the peers use it too, put the value in double quotes; otherwise delete it"
+			}
+			d.Warnf(s.CaretPos(i), diag.CodeSemicolon, s.Keyword(), hint,
+				"the semicolon does not end the statement: it becomes part of the value")
+		}
+	}
+}
+
+// checkCut reports a text value that a comment character cuts off, as in /health#top.
+func (d *decoder) checkCut(s *syntax.Stmt) {
+	explained := func(f Diagnostic) bool {
+		return f.Code == "escaped-comment" && f.File == s.Pos.File && f.Line == s.Pos.Line
+	}
+	if s.Cut == syntax.CutsRest && len(s.Words) == 2 && !s.Words[1].Quoted && !slices.ContainsFunc(d.List, explained) {
+		d.Warnf(s.Words[1].Pos, "comment-in-value", s.Keyword(),
+			"if the text after the # or ! belongs to the value, put the whole value in double quotes; "+
+				"otherwise put a space before the comment",
+			"%s is cut off at a # or !, which starts a comment, as in keepalived", s.Keyword())
+	}
+}
+
+// secret reports a secret that ends at a comment, and one in a file that others can read, once per
+// file.
+func (d *decoder) secret(s *syntax.Stmt) {
+	at, kw := s.Pos, s.Keyword()
+	if s.Cut == syntax.CutsRest && len(s.Words) > 1 {
+		d.Warnf(s.Words[len(s.Words)-1].Pos, "comment-in-value", kw,
+			"if the text after the # or ! belongs to the value, quote the whole value on all routers at "+
+				"the same time: "+kw+` "..."`,
+			"%s is cut off at a # or !, which starts a comment, as in keepalived", kw)
+	}
+	d.Mark() // it is said once per file
+	if d.modes == nil || d.facts.exposed[at.File] {
+		return
+	}
+	if d.facts.exposed == nil {
+		d.facts.exposed = map[FileName]bool{}
+	}
+	d.facts.exposed[at.File] = true
+	if mode, err := d.modes.Mode(at.File.String()); err == nil && mode&0o004 != 0 {
+		d.Warnf(at, "readable-secret", kw, "chmod o-rwx "+shellescape.Quote(at.File.String()),
+			"%s has mode %04o: every user of this host can read the %s", at.File, mode.Perm(), kw)
+	}
+}
+
+// masked refuses what was shown in place of a secret.
+func (d *decoder) masked(at Pos, kw string) {
+	d.Errorf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
+		"%s consists only of asterisks: this is the masked form of the password", kw)
+}
+
+// maskedPart warns of the same in a command or a path. A generation that has it runs already, and
+// is not refused at the next start.
+func (d *decoder) maskedPart(at Pos, kw, text string) {
+	if strings.Contains(text, Stars) {
+		d.Warnf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
+			"%s contains the asterisks of a masked password", kw)
+	}
+}

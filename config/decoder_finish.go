@@ -1,0 +1,274 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"quorate/config/internal/schema"
+)
+
+// finish judges what needs the whole file.
+func (d *decoder) finish() {
+	for _, i := range d.cfg.Instances {
+		d.finishInstance(i)
+	}
+	d.checkVRIDs()
+	d.checkTracks()
+	d.checkAddresses()
+	d.checkStrict()
+	d.checkPeers()
+	d.checkServices()
+	d.completeChecks()
+	d.checkSyncDaemon()
+	d.checkGroups()
+	d.checkTrackers()
+	d.checkTrackGroups()
+	d.checkLinkDelays()
+	d.checkVMACs()
+	d.chooseTimings()
+}
+
+// facts is what the checks of the whole file need about objects that Lint does not keep.
+type facts struct {
+	told    map[*schema.Feature]bool
+	mixed   Pos            // the first real server behind a tunnel of the other family
+	weights map[string]int // of scripts
+	slow    bool           // the open virtual_server was told that its checks are slow
+	// real servers of the open virtual_server without a check, and where the first of them is
+	unchecked   int
+	uncheckedAt Pos
+	exposed     map[FileName]bool // files whose permissions were looked at
+	names       map[string]Pos    // "keyword name" of named blocks
+	vips        map[netip.Addr]Pos
+	servers     map[netip.AddrPort]Pos // of the open virtual_server, when it has many
+	seen        map[serviceKey]Pos
+	named       map[string]Pos  // services by mark or group
+	short       []string        // VirtualServer.Short of services that are not in the tree
+	suspended   []string        // of those with ha_suspend
+	kept        []movedService  // whose addresses are noted when they are asked for
+	services    []addrFact      // addresses of services
+	backends    [][]addrFact    // addresses of real servers, in pieces that are never moved
+	groups      []Value[string] // virtual_server group NAME
+	// what FILE_CHECK and BFD_CHECK refer to
+	fileChecks, bfdChecks []Track
+	rules4, rules6        int64 // rules without a preference
+}
+
+// completeChecks gives checks what the file says once for all, and may say below them: the SSL
+// block and global_defs.
+func (d *decoder) completeChecks() {
+	for _, v := range d.fresh {
+		for _, r := range v.RealServers {
+			for _, k := range r.Checks {
+				inherit(&k.LogAllFailures, false, d.cfg.Global.LogAllFailures)
+				switch {
+				case k.Kind == "SSL_GET":
+					k.HTTP.TLS = d.cfg.SSL
+				case k.File != nil && !k.File.Weight.Set:
+					for _, t := range d.cfg.TrackFiles {
+						if t.Name == k.File.TrackFile.V && t.Weight.Set {
+							k.File.Weight.V, k.File.Reverse = t.Weight.V, t.Reverse
+						}
+					}
+				}
+			}
+		}
+	}
+}
+
+// checkVMACs: of two virtual interfaces with one name the second gets the usual one (keepalived
+// 2.2.7, measured).
+func (d *decoder) checkVMACs() {
+	seen := map[string]*Instance{}
+	for _, i := range d.cfg.Instances {
+		if i.UseVMAC == nil || i.UseVMAC.Name == "" {
+			continue
+		}
+		if old := seen[i.UseVMAC.Name]; old != nil {
+			d.Warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or omit the name",
+				"vrrp_instance %s already has a virtual interface %s; this name is ignored, as in keepalived", old.Name, i.UseVMAC.Name)
+			i.UseVMAC.Name = ""
+			continue
+		}
+		seen[i.UseVMAC.Name] = i
+	}
+}
+
+// checkVRIDs: two virtual routers with one id on one network would answer each other.
+func (d *decoder) checkVRIDs() {
+	type key struct {
+		iface   string
+		id      int
+		six     bool
+		unicast bool // may share a number with a multicast router (keepalived 2.2.7, measured)
+		src     netip.Addr
+	}
+	seen := map[key]*Instance{}
+	for _, i := range d.cfg.Instances {
+		if !i.VRID.Set || !i.Interface.Set {
+			continue
+		}
+		k := key{i.Interface.V, i.VRID.V, i.Family.V == 6, len(i.UnicastPeers) > 0, i.UnicastSrcIP.V}
+		if old := seen[k]; old != nil {
+			d.Errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id", "choose another number from 1 to 255",
+				"virtual_router_id %d on %s is already used by vrrp_instance %s at %s", i.VRID.V,
+				i.Interface.V, old.Name, old.VRID.Pos)
+			continue
+		}
+		seen[k] = i
+	}
+}
+
+// checkStrict tells those who copied the line what it does to clients. Who says no_accept knows.
+func (d *decoder) checkStrict() {
+	mute := map[Pos][]string{}
+	for _, i := range d.cfg.Instances {
+		if i.Strict.V && !i.Accept.V && !i.Accept.Set && len(i.VIPs)+len(i.ExcludedVIPs) > 0 {
+			at := cmp.Or(i.Strict.Pos, d.cfg.Global.VRRPStrict.Pos)
+			mute[at] = append(mute[at], i.Name)
+		}
+	}
+	for at, names := range mute {
+		if more := len(names) - 5; more > 0 {
+			names = append(names[:5], fmt.Sprintf("and %d more", more))
+		}
+		d.Warnf(at, "strict-mute", "vrrp_strict",
+			"delete vrrp_strict; if the VIP is a gateway address that only forwards packets, add no_accept "+
+				"to the vrrp_instance",
+			"in strict mode the owner drops all packets to its VIPs, so clients cannot reach a service on them (%s)",
+			strings.Join(names, ", "))
+	}
+}
+
+func (d *decoder) checkAddresses() {
+	seen := map[netip.Addr]string{}
+	for _, i := range d.cfg.Instances {
+		for _, list := range [][]Address{i.VIPs, i.ExcludedVIPs} {
+			for _, a := range list {
+				if owner, ok := seen[a.Prefix.Addr()]; ok {
+					d.Warnf(a.Pos, "duplicate-address", "virtual_ipaddress",
+						"list the VIP in one instance only", "%s also belongs to %s", a.Prefix.Addr(), owner)
+					continue
+				}
+				seen[a.Prefix.Addr()] = fmt.Sprintf("vrrp_instance %s at %s", i.Name, a.Pos)
+			}
+		}
+	}
+}
+
+// checkPeers finds a file in which one instance calls an address its own and another one calls it a
+// peer: it was written for several directors, and each needs lines of its own.
+func (d *decoder) checkPeers() {
+	own := map[netip.Addr]*Instance{}
+	for _, i := range d.cfg.Instances {
+		if i.UnicastSrcIP.Set && own[i.UnicastSrcIP.V] == nil {
+			own[i.UnicastSrcIP.V] = i
+		}
+	}
+	for _, i := range d.cfg.Instances {
+		for _, p := range i.UnicastPeers {
+			if o := own[p.Addr]; o != nil && i.UnicastSrcIP.V != p.Addr {
+				d.Warnf(p.Pos, "own-address", "unicast_peer",
+					"use this director's own addresses; in a shared file, write: @NAME unicast_src_ip ADDRESS",
+					"%s is a unicast_peer here, but is this director's own address in vrrp_instance %s (%s)",
+					p.Addr, o.Name, o.UnicastSrcIP.Pos)
+			}
+		}
+	}
+}
+
+func positionOr(a, b Pos) Pos {
+	if a.Line == 0 {
+		return b
+	}
+	return a
+}
+
+// weights: with nopreempt the priority decides nothing any more once somebody is owner, so
+// a weight that lowers the priority of the owner moves the address only if somebody else
+// preempts - and nobody may.
+func (d *decoder) weights(i *Instance) {
+	if d.facts.weights == nil {
+		d.facts.weights = trackerWeights(d.cfg)
+	}
+	weight := func(kw string, t Track) int {
+		if t.Weight.Set {
+			return t.Weight.V
+		}
+		return d.facts.weights[kw+" "+t.Name]
+	}
+	for _, l := range []struct {
+		kw   string
+		list []Track
+	}{{"track_script", i.TrackScripts}, {"track_interface", i.WeightedIfaces}, {"track_file", i.TrackFiles},
+		{"track_process", i.TrackProcesses}, {"track_service", i.TrackServices}, {"track_bfd", i.TrackBFDs}} {
+		for _, t := range l.list {
+			w := weight(l.kw, t)
+			switch {
+			case w == 0:
+			case i.Priority.V == 255:
+				d.Warnf(t.Pos, "ignored", l.kw, "use a priority below 255",
+					"the weight of %s has no effect: priority 255 is fixed", t.Name)
+			case i.NoPreempt.V:
+				d.Warnf(t.Pos, "nopreempt-weight", l.kw, orFault(l.kw)+"remove nopreempt",
+					"with nopreempt, the VIP does not move when the weight of %s changes the priority: "+
+						"backups do not take over while the owner still sends adverts", t.Name)
+			}
+		}
+	}
+}
+
+// trackerWeights returns the weight that each script, file and process has by itself, by track
+// keyword and name.
+func trackerWeights(cfg *Config) map[string]int {
+	out := make(map[string]int, len(cfg.Scripts))
+	for _, s := range cfg.Scripts {
+		out["track_script "+s.Name] = s.Weight.V
+	}
+	for _, f := range cfg.TrackFiles {
+		out["track_file "+f.Name] = f.Weight.V
+	}
+	for _, p := range cfg.TrackProcesses {
+		out["track_process "+p.Name] = p.Weight.V
+	}
+	for _, b := range cfg.BFDs {
+		out["track_bfd "+b.Name] = b.Weight.V
+	}
+	for _, i := range cfg.Instances {
+		for _, t := range i.TrackServices {
+			out["track_service "+t.Name] = ServiceWeight
+		}
+	}
+	return out
+}
+
+// ServiceWeight is the weight of a track_service line that has none.
+const ServiceWeight = -100
+
+// checkSyncDaemon: the kernel hands over the connections of services, so that a sync daemon without
+// them does nothing.
+func (d *decoder) checkSyncDaemon() {
+	judge := func(at Pos, kw string) {
+		if len(d.facts.seen)+len(d.facts.named) > 0 {
+			d.need("lvs-sync", at, kw, "delete it")
+			if m := d.facts.mixed; m.Line > 0 {
+				d.Errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
+					"the kernel cannot sync connections (%s at %s) while an IPv4 service has an IPv6 real "+
+						"server, or the reverse", kw, at)
+			}
+			return
+		}
+		d.Warnf(at, "ignored", kw, "delete it",
+			"%s syncs the connections of virtual servers, but the file has no virtual_server", kw)
+	}
+	if daemon := d.cfg.Global.LVSSyncDaemon; daemon != nil {
+		judge(daemon.Pos, "lvs_sync_daemon")
+	}
+	for _, i := range d.cfg.Instances {
+		if f := i.LVSSyncInterface; f.Set {
+			judge(f.Pos, "lvs_sync_daemon_interface")
+		}
+	}
+}

@@ -1,0 +1,524 @@
+package config
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
+)
+
+// keepalived keeps most times in 32 bits of microseconds (2.2.7, measured).
+const (
+	garpMax  = 4294 * time.Second
+	microMax = (1<<32 - 1) * time.Microsecond
+)
+
+func globalRules() []rule {
+	g := func(f func(*Global) *Value[int]) intOf {
+		return func(d *decoder) *Value[int] { return f(&d.cfg.Global) }
+	}
+	t := func(f func(*Global) *Value[time.Duration]) timeOf {
+		return func(d *decoder) *Value[time.Duration] { return f(&d.cfg.Global) }
+	}
+	b := func(f func(*Global) *Value[bool]) boolOf {
+		return func(d *decoder) *Value[bool] { return f(&d.cfg.Global) }
+	}
+	s := func(f func(*Global) *Value[string]) textOf {
+		return func(d *decoder) *Value[string] { return f(&d.cfg.Global) }
+	}
+	const G = "global_defs"
+	rules := []rule{
+		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true }},
+		{block: G, keyword: "nftables", args: 1, set: func(d *decoder, s *syntax.Stmt) {
+			if len(s.Words) < 2 {
+				put(d, s, &d.cfg.Global.Nftables, "keepalived", s.Pos) // keepalived's own name for it
+				return
+			}
+			if w := s.Words[1]; len(w.Text) > 31 || w.Text == "" {
+				d.bad(w, "nftables", "write a name of 1 to 31 bytes",
+					fmt.Errorf("%q is not a valid table name", lex.Shorten(w.Text)))
+			} else {
+				put(d, s, &d.cfg.Global.Nftables, w.Text, w.Pos)
+			}
+		}},
+		{block: G, keyword: "nftables_priority", args: 1,
+			set: integer(-1<<31, maxInt, g(func(g *Global) *Value[int] { return &g.NftablesPriority }))},
+		{block: G, keyword: "disable_local_igmp", set: flag(b(func(g *Global) *Value[bool] { return &g.DisableLocalIGMP }))},
+		{block: G, keyword: "nftables_counters", set: flag(b(func(g *Global) *Value[bool] { return &g.NftablesCounters }))},
+		{block: "", keyword: "net_namespace", args: 1, set: func(d *decoder, s *syntax.Stmt) {
+			if w, ok := d.arg(s, 1, "name"); ok && d.namespace(w, s.Keyword()) {
+				put(d, s, &d.cfg.Global.NetNamespace, w.Text, w.Pos)
+			}
+		}},
+		{block: "", keyword: "net_namespace_ipvs", args: 1, set: func(d *decoder, s *syntax.Stmt) {
+			name := ""
+			if len(s.Words) > 1 {
+				name = s.Words[1].Text
+			}
+			if name == "" || d.namespace(s.Words[1], s.Keyword()) {
+				put(d, s, &d.cfg.Global.NetNamespaceIPVS, name, s.Pos)
+			}
+		}},
+		{block: G, keyword: "router_id", args: 1, set: text("name", s(func(g *Global) *Value[string] { return &g.RouterID }))},
+		{block: G, keyword: "notification_email", open: func(d *decoder, s *syntax.Stmt) bool {
+			if len(s.Children) == 0 {
+				d.Warnf(s.Pos, "missing-value", "notification_email",
+					"list one address per line, or delete the block",
+					"notification_email is empty, so no mail is sent")
+			}
+			return true
+		}, each: wordList(func(d *decoder) *[]Value[string] { return &d.cfg.Global.NotificationEmail })},
+		{block: G, keyword: "notification_email_from", args: 1,
+			set: text("mail address", s(func(g *Global) *Value[string] { return &g.NotificationEmailFrom }))},
+		{block: G, keyword: "smtp_server", args: 2, set: smtpServer},
+		{block: G, keyword: "smtp_connect_timeout", args: 1, set: smtpTimeout},
+		{block: G, keyword: "smtp_alert", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SMTPAlert }))},
+		{block: G, keyword: "script_user", args: 2, set: scriptUser},
+		{block: G, keyword: "umask", args: anyWords, set: umask},
+		{block: G, keyword: "enable_script_security", set: flag(b(func(g *Global) *Value[bool] { return &g.EnableScriptSecurity }))},
+		{block: G, keyword: "vrrp_version", args: 1, set: integer(2, 3, g(func(g *Global) *Value[int] { return &g.VRRPVersion }))},
+		{block: G, keyword: "vrrp_garp_master_repeat", args: 1,
+			set: atLeastOne(maxInt, g(func(g *Global) *Value[int] { return &g.GARPMasterRepeat }))},
+		{block: G, keyword: "vrrp_garp_master_delay", args: 1,
+			set: duration(0, 0, garpMax,
+				t(func(g *Global) *Value[time.Duration] { return &g.GARPMasterDelay }))},
+		{block: G, keyword: "vrrp_garp_master_refresh", args: 1,
+			set: duration(0, 0, maxTimer,
+				t(func(g *Global) *Value[time.Duration] { return &g.GARPMasterRefresh }))},
+		{block: G, keyword: "vrrp_garp_master_refresh_repeat", args: 1,
+			set: atLeastOne(maxInt, g(func(g *Global) *Value[int] { return &g.GARPMasterRefreshRepeat }))},
+		{block: G, keyword: "vrrp_garp_lower_prio_repeat", args: 1,
+			set: integer(0, maxInt, g(func(g *Global) *Value[int] { return &g.GARPLowerPrioRepeat }))},
+		{block: G, keyword: "vrrp_garp_lower_prio_delay", args: 1,
+			set: duration(0, 0, garpMax,
+				t(func(g *Global) *Value[time.Duration] { return &g.GARPLowerPrioDelay }))},
+		{block: G, keyword: "vrrp_lower_prio_no_advert", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.LowerPrioNoAdvert }))},
+		{block: G, keyword: "vrrp_higher_prio_send_advert", args: 1,
+			set: boolean(b(func(g *Global) *Value[bool] { return &g.HigherPrioSendAdvert }))},
+		{block: G, keyword: "vrrp_down_timer_adverts", args: 1,
+			set: integer(1, 100, g(func(g *Global) *Value[int] { return &g.DownTimerAdverts }))},
+		{block: G, keyword: "smtp_helo_name", args: 1, set: text("name", s(func(g *Global) *Value[string] { return &g.SMTPHelo }))},
+		{block: G, keyword: "smtp_auth", args: 2, set: smtpAuth, note: ours("smtp_auth")},
+		{block: G, keyword: "smtp_alert_vrrp", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SMTPAlertVRRP }))},
+		{block: G, keyword: "smtp_alert_checker", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SMTPAlertChecker }))},
+		{block: G, keyword: "no_email_faults", set: flag(b(func(g *Global) *Value[bool] { return &g.NoEmailFaults }))},
+		{block: G, keyword: "no_checker_emails", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.NoCheckerEmails }))},
+		{block: G, keyword: "checker_log_all_failures", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.LogAllFailures }))},
+		{block: G, keyword: "shared_checks", args: 1, note: sharedNote,
+			set: integer(2, 100, g(func(g *Global) *Value[int] { return &g.SharedChecks }))},
+		{block: G, keyword: "vrrp_strict", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.VRRPStrict }))},
+		{block: G, keyword: "vrrp_skip_check_adv_addr", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SkipCheckAdvAddr }))},
+		{block: G, keyword: "vrrp_check_unicast_src", set: flag(b(func(g *Global) *Value[bool] { return &g.CheckUnicastSrc }))},
+		{block: G, keyword: "vrrp_min_garp", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.MinGARP }))},
+		{block: G, keyword: "vrrp_owner_ignore_adverts", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.OwnerIgnore }))},
+		{block: G, keyword: "v3_checksum_as_v2", args: anyWords, set: flag(b(func(g *Global) *Value[bool] { return &g.V3ChecksumAsV2 }))},
+		{block: G, keyword: "vrrp_mcast_group4", args: 1,
+			set: mcast(false, func(d *decoder) *Value[netip.Addr] { return &d.cfg.Global.McastGroup4 })},
+		{block: G, keyword: "vrrp_mcast_group6", args: 1,
+			set: mcast(true, func(d *decoder) *Value[netip.Addr] { return &d.cfg.Global.McastGroup6 })},
+		{block: G, keyword: "vrrp_garp_interval", args: 1,
+			set: gap(duration(6, minTimer, microMax,
+				t(func(g *Global) *Value[time.Duration] { return &g.GARPInterval })))},
+		{block: G, keyword: "vrrp_gna_interval", args: 1,
+			set: gap(duration(6, minTimer, microMax,
+				t(func(g *Global) *Value[time.Duration] { return &g.GNAInterval })))},
+		{block: G, keyword: "vrrp_garp_extra_if", args: 2,
+			set: extraIf(t(func(g *Global) *Value[time.Duration] { return &g.GARPExtra }),
+				func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })},
+		{block: G, keyword: "vrrp_vmac_garp_intvl", args: 2,
+			set: extraIf(t(func(g *Global) *Value[time.Duration] { return &g.GARPExtra }),
+				func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })},
+		{block: G, keyword: "vrrp_startup_delay", args: 1, set: duration(6, time.Millisecond, microMax,
+			t(func(g *Global) *Value[time.Duration] { return &g.StartupDelay }))},
+		{block: G, keyword: "vrrp_delay_after_boot", args: 1, set: duration(6, time.Millisecond, microMax,
+			t(func(g *Global) *Value[time.Duration] { return &g.DelayAfterBoot }))},
+		{block: G, keyword: "vrrp_notify_priority_changes", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.NotifyPriority }))},
+		{block: G, keyword: "rs_init_notifies", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.RSInitNotifies }))},
+		{block: G, keyword: "dynamic_interfaces", args: 1, set: func(d *decoder, s *syntax.Stmt) {
+			if len(s.Words) < 2 || d.oneOf(s.Words[1], "dynamic_interfaces", "allow_if_changes") {
+				put(d, s, &d.cfg.Global.DynamicInterfaces, true, s.Pos)
+			}
+		}},
+		{block: "", keyword: "interface_up_down_delays", each: linkDelay},
+		{block: G, keyword: "startup_script", args: anyWords, set: command(func(d *decoder) **Command { return &d.cfg.Global.StartupScript })},
+		{block: G, keyword: "shutdown_script", args: anyWords, set: command(func(d *decoder) **Command { return &d.cfg.Global.ShutdownScript })},
+		{block: G, keyword: "startup_script_timeout", args: 1, set: duration(0, time.Second, 1000*time.Second,
+			func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.StartupTimeout })},
+		{block: G, keyword: "shutdown_script_timeout", args: 1,
+			set: duration(0, time.Second, 1000*time.Second,
+				func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.ShutdownTimeout })},
+		{block: G, keyword: "notify_script_timeout", args: 1, note: ours("notify_script_timeout"),
+			set: duration(0, 0, 24*time.Hour,
+				func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.NotifyScriptTimeout })},
+		{block: G, keyword: "log_unknown_vrids", set: flag(b(func(g *Global) *Value[bool] { return &g.LogUnknownVRIDs }))},
+		{block: G, keyword: "vmac_prefix", args: 1, set: interfaceName(func(d *decoder) *Value[string] { return &d.cfg.Global.VMACPrefix })},
+		{block: G, keyword: "vmac_addr_prefix", args: 1,
+			set: interfaceName(func(d *decoder) *Value[string] { return &d.cfg.Global.VMACAddrPrefix })},
+		{block: G, keyword: "default_interface", args: 1,
+			set: interfaceName(func(d *decoder) *Value[string] { return &d.cfg.Global.DefaultInterface })},
+		{block: G, keyword: "notify_fifo", args: 3, set: fifo(func(d *decoder) *Fifo { return &d.cfg.Global.NotifyFifo })},
+		{block: G, keyword: "vrrp_notify_fifo", args: 3, set: fifo(func(d *decoder) *Fifo { return &d.cfg.Global.VRRPNotifyFifo })},
+		{block: G, keyword: "lvs_notify_fifo", args: 3, set: fifo(func(d *decoder) *Fifo { return &d.cfg.Global.LVSNotifyFifo })},
+		{block: G, keyword: "notify_fifo_script", args: anyWords,
+			set: command(func(d *decoder) **Command { return &d.cfg.Global.NotifyFifo.Script })},
+		{block: G, keyword: "vrrp_notify_fifo_script", args: anyWords,
+			set: command(func(d *decoder) **Command { return &d.cfg.Global.VRRPNotifyFifo.Script })},
+		{block: G, keyword: "lvs_notify_fifo_script", args: anyWords,
+			set: command(func(d *decoder) **Command { return &d.cfg.Global.LVSNotifyFifo.Script })},
+		{block: G, keyword: "lvs_sync_daemon", args: anyWords, later: true, set: syncDaemon},
+		{block: G, keyword: "lvs_timeouts", args: anyWords, set: lvsTimeouts},
+		{block: G, keyword: "include_check", args: anyWords, set: includeCheck},
+	}
+	rules = append(rules, schedulingRules("vrrp",
+		func(d *decoder) *Scheduling { return &d.cfg.Global.VRRPSched })...)
+	return append(rules, schedulingRules("checker",
+		func(d *decoder) *Scheduling { return &d.cfg.Global.CheckerSched })...)
+}
+
+// ours is the remark about a keyword that keepalived does not have.
+func ours(kw string) note {
+	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
+		"if keepalived on HOST also reads this file, put @^HOST before every line of " + kw}
+}
+
+// sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
+var sharedNote = note{Info, "not-in-keepalived",
+	"shared_checks is supported by quorate, but not by keepalived; it needs a cluster of three or more directors, otherwise each director runs its own checks",
+	ours("shared_checks").hint}
+
+func schedulingRules(worker string, of func(*decoder) *Scheduling) []rule {
+	const G = "global_defs"
+	return []rule{
+		{block: G, keyword: worker + "_priority", args: 1, set: integer(-20, 19, func(d *decoder) *Value[int] { return &of(d).Nice })},
+		{block: G, keyword: worker + "_rt_priority", args: 1, set: integer(1, 99, func(d *decoder) *Value[int] { return &of(d).RTPriority })},
+		{block: G, keyword: worker + "_rlimit_rttime", args: 1, set: rtTime(of)},
+		{block: G, keyword: worker + "_rlimit_rtime", args: 1, set: rtTime(of)},
+		{block: G, keyword: worker + "_no_swap", set: flag(func(d *decoder) *Value[bool] { return &of(d).NoSwap })},
+		{block: G, keyword: worker + "_cpu_affinity", args: anyWords, set: func(d *decoder, s *syntax.Stmt) {
+			var cpus []int
+			if _, ok := d.arg(s, 1, "CPU"); !ok {
+				return
+			}
+			for _, w := range s.Words[1:] {
+				n, err := lex.ParseInt(w.Text, 0, maxCPU)
+				if err != nil {
+					d.bad(w, s.Keyword(), "use CPU numbers as listed in /proc/cpuinfo", err)
+					return
+				}
+				cpus = append(cpus, int(n))
+			}
+			put(d, s, &of(d).CPUs, cpus, s.Words[1].Pos)
+		}},
+	}
+}
+
+// rtTime reads microseconds.
+func rtTime(of func(*decoder) *Scheduling) setter {
+	return func(d *decoder, s *syntax.Stmt) {
+		var n Value[int]
+		if integer(1, maxUint32, func(*decoder) *Value[int] { return &n })(d, s); n.Set {
+			put(d, s, &of(d).RTTime, time.Duration(n.V)*time.Microsecond, n.Pos)
+		}
+	}
+}
+
+// maxCPU is the last one that fits the kernel's cpu_set_t.
+const maxCPU = 1023
+
+func smtpServer(d *decoder, s *syntax.Stmt) {
+	host, ok := d.arg(s, 1, "host")
+	if !ok {
+		return
+	}
+	v := host.Text
+	if strings.Contains(v, "/") {
+		d.bad(host, s.Keyword(), "write an IP address or a host name, then a space and the port",
+			fmt.Errorf("%q is neither an IP address nor a host name", lex.Shorten(v)))
+		return
+	}
+	if len(s.Words) > 2 {
+		if _, ok := d.port(s.Words[2], s.Keyword()); !ok {
+			return
+		}
+		v += ":" + s.Words[2].Text
+	}
+	put(d, s, &d.cfg.Global.SMTPServer, v, host.Pos)
+}
+
+// smtpAuth reads USER PASSWORD (RFC 4954).
+func smtpAuth(d *decoder, s *syntax.Stmt) {
+	user, ok := d.arg(s, 1, "user name")
+	if !ok {
+		return
+	}
+	pass, ok := d.arg(s, 2, "password")
+	if !ok {
+		return
+	}
+	d.secret(s)
+	if strings.Trim(pass.Text, "*") == "" {
+		d.masked(pass.Pos, s.Keyword())
+	}
+	put(d, s, &d.cfg.Global.SMTPUser, user.Text, user.Pos)
+	put(d, s, &d.cfg.Global.SMTPPassword, pass.Text, pass.Pos)
+}
+
+func smtpTimeout(d *decoder, s *syntax.Stmt) {
+	f := &d.cfg.Global.SMTPConnectTimeout
+	duration(0, 0, garpMax, func(*decoder) *Value[time.Duration] { return f })(d, s)
+	if f.Set && f.V == 0 {
+		f.V = time.Second
+		d.Warnf(f.Pos, "adjusted", s.Keyword(), "write 1", "%s 0 is treated as 1 second", s.Keyword())
+	}
+}
+
+func scriptUser(d *decoder, s *syntax.Stmt) {
+	user, ok := d.arg(s, 1, "user")
+	if !ok {
+		return
+	}
+	put(d, s, &d.cfg.Global.ScriptUser, user.Text, user.Pos)
+	if group, ok := d.groupName(s, 2); ok {
+		put(d, s, &d.cfg.Global.ScriptGroup, group.Text, group.Pos)
+	}
+}
+
+// permissionBits are the symbols of open(2) without their S_.
+var permissionBits = []struct {
+	name string
+	bits int
+}{{"IRUSR", 0o400}, {"IWUSR", 0o200}, {"IXUSR", 0o100}, {"IRGRP", 0o40}, {"IWGRP", 0o20}, {"IXGRP", 0o10},
+	{"IROTH", 4}, {"IWOTH", 2}, {"IXOTH", 1},
+	{"IRWXU", 0o700}, {"IRWXG", 0o70}, {"IRWXO", 7}}
+
+// umask takes an octal number, or symbols joined by |.
+func umask(d *decoder, s *syntax.Stmt) {
+	first, ok := d.arg(s, 1, "mask")
+	if !ok {
+		return
+	}
+	if n, err := strconv.ParseUint(first.Text, 8, 32); err == nil && n <= 0o777 {
+		if len(s.Words) > 2 {
+			d.surplus(s, 2)
+		}
+		put(d, s, &d.cfg.Global.Umask, int(n), first.Pos)
+		return
+	}
+	var names []string
+	for _, b := range permissionBits {
+		names = append(names, b.name)
+	}
+	mask := 0
+	for name := range strings.SplitSeq(strings.Join(syntax.Texts(s.Words[1:]), ""), "|") {
+		name = strings.Trim(name, lex.Blanks)
+		if !d.oneOf(syntax.Word{Text: name, Pos: first.Pos}, "umask", names...) {
+			return
+		}
+		mask |= permissionBits[slices.Index(names, name)].bits
+	}
+	put(d, s, &d.cfg.Global.Umask, mask, first.Pos)
+}
+
+// group reads an optional [:]GROUP.
+func (d *decoder) groupName(s *syntax.Stmt, i int) (syntax.Word, bool) {
+	if i >= len(s.Words) {
+		return syntax.Word{}, false
+	}
+	w := s.Words[i]
+	if strings.HasPrefix(w.Text, ":") {
+		d.need("supplementary-groups", w.Pos, s.Keyword(), "write the group without the colon")
+		w.Text = w.Text[1:]
+	}
+	return w, w.Text != ""
+}
+
+func interfaceName(field textOf) setter {
+	return func(d *decoder, s *syntax.Stmt) {
+		if w, ok := d.arg(s, 1, "name"); ok && d.ifname(w, s.Keyword()) {
+			put(d, s, field(d), w.Text, w.Pos)
+		}
+	}
+}
+
+func mcast(six bool, field ipOf) setter {
+	name := "mcast4"
+	if six {
+		name = "mcast6"
+	}
+	return func(d *decoder, s *syntax.Stmt) {
+		if w, ok := d.arg(s, 1, "multicast address"); ok && d.wordValue(schema.Spec{Name: name}, s.Keyword(), w) {
+			put(d, s, field(d), netip.MustParseAddr(w.Text), w.Pos)
+		}
+	}
+}
+
+// fifo reads PATH [user [group]].
+func fifo(field func(*decoder) *Fifo) setter {
+	return func(d *decoder, s *syntax.Stmt) {
+		w, ok := d.arg(s, 1, "path")
+		if !ok {
+			return
+		}
+		f := field(d)
+		put(d, s, &f.Path, w.Text, w.Pos)
+		if len(s.Words) > 2 {
+			f.User = s.Words[2].Text
+		}
+		if len(s.Words) > 3 {
+			f.Group = s.Words[3].Text
+		}
+		for _, g := range []*Fifo{&d.cfg.Global.NotifyFifo, &d.cfg.Global.VRRPNotifyFifo,
+			&d.cfg.Global.LVSNotifyFifo} {
+			if g != f && g.Path.Set && g.Path.V == w.Text {
+				d.Errorf(w.Pos, "duplicate-name", s.Keyword(), "use a separate path for each FIFO",
+					"%s is already used for the FIFO at %s", lex.Shorten(w.Text), g.Path.Pos)
+			}
+		}
+	}
+}
+
+// lvsTimeouts reads [tcp S] [tcpfin S] [udp S].
+func lvsTimeouts(d *decoder, s *syntax.Stmt) {
+	if len(s.Words) == 1 {
+		d.arg(s, 1, "timeout")
+		return
+	}
+	if !d.pairs("global_defs.lvs_timeouts", s.Keyword(), s.Words[1:]) {
+		return
+	}
+	g := &d.cfg.Global
+	for i := 1; i+1 < len(s.Words); i += 2 {
+		n, _ := lex.ParseInt(s.Words[i+1].Text, 0, 2678400)
+		v := Value[time.Duration]{V: time.Duration(n) * time.Second, Set: true, Pos: s.Words[i+1].Pos}
+		switch s.Words[i].Text {
+		case "tcp":
+			g.LVSTimeoutTCP = v
+		case "tcpfin":
+			g.LVSTimeoutTCPFin = v
+		case "udp":
+			g.LVSTimeoutUDP = v
+		}
+	}
+}
+
+// syncDaemon reads IF [[inst] INSTANCE] [id N] [maxlen N] [port N] [ttl N] [group IP]. The
+// first definition counts, as in keepalived.
+func syncDaemon(d *decoder, s *syntax.Stmt) {
+	w, ok := d.arg(s, 1, "interface")
+	if !ok || !d.ifname(w, s.Keyword()) {
+		return
+	}
+	const P = "global_defs.lvs_sync_daemon"
+	daemon := &SyncDaemon{Iface: w.Text, Pos: s.Pos}
+	words := s.Words[2:]
+	if len(words) > 0 && d.schema.Option(P, words[0].Text) == nil {
+		daemon.Inst = words[0].Text // the positional form: INSTANCE [ID]
+		words = words[1:]
+		if len(words) > 0 && d.schema.Option(P, words[0].Text) == nil {
+			d.Warnf(words[0].Pos, "obsolete", s.Keyword(), "write: id "+words[0].Text,
+				"%q: the sync daemon's ID must follow the word \"id\"", lex.Shorten(words[0].Text))
+			n, err := lex.ParseInt(words[0].Text, 0, 255)
+			if err != nil {
+				d.bad(words[0], s.Keyword(), "write a number from 0 to 255", err)
+				return
+			}
+			daemon.ID = Value[int]{V: int(n), Set: true, Pos: words[0].Pos}
+			words = words[1:]
+		}
+	}
+	if !d.pairs(P, s.Keyword(), words) {
+		return
+	}
+	for i := 0; i+1 < len(words); i += 2 {
+		v, at := words[i+1].Text, words[i+1].Pos
+		n, _ := lex.ParseInt(v, 0, maxInt)
+		switch num := (Value[int]{V: int(n), Set: true, Pos: at}); words[i].Text {
+		case "inst":
+			daemon.Inst = v
+		case "id":
+			daemon.ID = num
+		case "maxlen":
+			daemon.MaxLen = num
+		case "port":
+			daemon.Port = num
+		case "ttl":
+			daemon.TTL = num
+		case "group":
+			daemon.Group = Value[netip.Addr]{V: netip.MustParseAddr(v), Set: true, Pos: at}
+		}
+	}
+	if old := d.cfg.Global.LVSSyncDaemon; old != nil {
+		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete this line; it is ignored",
+			"%s is already set at %s, and the first setting is used", s.Keyword(), old.Pos)
+		return
+	}
+	d.cfg.Global.LVSSyncDaemon = daemon
+}
+
+// gap takes a 0, which the file that many distributions install has, for what it is: no gap.
+func gap(set setter) setter {
+	return func(d *decoder, s *syntax.Stmt) {
+		if len(s.Words) != 2 || s.Words[1].Text != "0" {
+			set(d, s)
+		}
+	}
+}
+
+// linkDelay reads IF DOWN [UP]; without UP it is as long as DOWN.
+func linkDelay(d *decoder, item *syntax.Stmt) {
+	const kw = "interface_up_down_delays"
+	if !d.linkDelays(kw, item) {
+		return
+	}
+	delay := LinkDelay{Iface: item.Words[0].Text, Pos: item.Pos}
+	delay.Down, _ = lex.ParseSeconds(item.Words[1].Text, 6, 0, 255*time.Second)
+	if delay.Up = delay.Down; len(item.Words) > 2 {
+		delay.Up, _ = lex.ParseSeconds(item.Words[2].Text, 6, 0, 255*time.Second)
+	}
+	for _, old := range d.cfg.Global.LinkDelays {
+		if old.Iface == delay.Iface {
+			d.Warnf(item.Pos, "duplicate-name", kw, "delete this line; it is ignored",
+				"the delays of %s are already set at %s; this line is ignored", delay.Iface, old.Pos)
+			return
+		}
+	}
+	d.cfg.Global.LinkDelays = append(d.cfg.Global.LinkDelays, delay)
+}
+
+// checkLinkDelays finds links that may be down for so long that the others take over before this
+// director gives up.
+func (d *decoder) checkLinkDelays() {
+	for _, delay := range d.cfg.Global.LinkDelays {
+		for _, i := range d.cfg.Instances {
+			limit := time.Duration(i.DownTimerAdverts.V-1) * i.AdvertInt.V
+			if i.Interface.V == delay.Iface && delay.Down >= limit && limit > 0 {
+				d.Warnf(delay.Pos, "long-delay", "interface_up_down_delays", "write less than "+lex.FormatSeconds(limit)+
+					" seconds",
+					"%s may be down for %v before vrrp_instance %s enters FAULT, but another director "+
+						"takes over sooner", delay.Iface, delay.Down, i.Name)
+			}
+		}
+	}
+}
+
+func snmpRules() []rule {
+	const G = "global_defs"
+	on := func(f func(*SNMP) *Value[bool]) setter {
+		return flag(func(d *decoder) *Value[bool] { return f(&d.cfg.Global.SNMP) })
+	}
+	vrrp := on(func(s *SNMP) *Value[bool] { return &s.VRRP })
+	return []rule{
+		{block: G, keyword: "snmp_socket", args: 1,
+			set: text("address", func(d *decoder) *Value[string] { return &d.cfg.Global.SNMP.Socket })},
+		{block: G, keyword: "enable_traps", set: on(func(s *SNMP) *Value[bool] { return &s.Traps })},
+		{block: G, keyword: "enable_snmp_vrrp", set: vrrp},
+		{block: G, keyword: "enable_snmp_keepalived", set: vrrp},
+		{block: G, keyword: "enable_snmp_checker", set: on(func(s *SNMP) *Value[bool] { return &s.Checker })},
+	}
+}

@@ -1,0 +1,126 @@
+package diag
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Severity orders diagnostics.
+type Severity uint8
+
+// Severities. A file with an Error is refused by push and -t; a Warning is reported.
+const (
+	_ Severity = iota
+	Info
+	Warning
+	Error
+)
+
+// Diagnostic is one finding in a file.
+type Diagnostic struct {
+	Severity Severity `json:"severity"`
+	Code     string   `json:"code"` // stable, kebab-case: "unknown-keyword", "out-of-range"
+	Pos
+	Keyword string `json:"keyword"`
+	Message string `json:"message"` // lower case, names the value
+	Hint    string `json:"hint"`    // what to do about it; may be empty
+	// Nodes lists the config IDs that it applies to. Empty means all.
+	Nodes []string `json:"nodes,omitempty"`
+	// More counts the further lines with the same diagnostic. Errors are always listed individually.
+	More int `json:"more,omitempty"`
+}
+
+// String returns the word that operators see: "error", "warning" or "info".
+func (s Severity) String() string {
+	switch s {
+	case Error:
+		return "error"
+	case Warning:
+		return "warning"
+	case Info:
+		return "info"
+	}
+	return fmt.Sprintf("severity(%d)", uint8(s))
+}
+
+// String returns the first line of the output of Format.
+func (d Diagnostic) String() string {
+	return fmt.Sprintf("%s: %s: %s [%s]%s", d.Pos, d.Severity, d.Message, d.Code, d.Extent())
+}
+
+// Extent returns a suffix that gives Nodes and More, or "" if neither is set.
+func (d Diagnostic) Extent() string {
+	s := ""
+	switch {
+	case d.More == 1:
+		s = " (and on 1 more line)"
+	case d.More > 1:
+		s = fmt.Sprintf(" (and on %d more lines)", d.More)
+	}
+	if len(d.Nodes) > 0 {
+		s += " (for " + strings.Join(d.Nodes, ", ") + ")"
+	}
+	return s
+}
+
+// Diagnostics are the findings of one parse, in the order of Sort.
+type Diagnostics []Diagnostic
+
+// HasErrors reports whether the file must be refused.
+func (ds Diagnostics) HasErrors() bool { return ds.Count(Error) > 0 }
+
+const unlistedSuffix = " more findings of this kind are not listed"
+
+// unlisted returns the number of findings that d summarizes, or 0 for an ordinary finding. It is read
+// from the message so that it survives the API.
+func (d Diagnostic) unlisted() int {
+	if count, ok := strings.CutSuffix(d.Message, unlistedSuffix); ok {
+		if n, err := strconv.Atoi(count); err == nil {
+			return n
+		}
+	}
+	return 0
+}
+
+// Count returns how many findings have severity s, including those that are not listed.
+func (ds Diagnostics) Count(s Severity) int {
+	n := 0
+	for _, d := range ds {
+		if d.Severity == s {
+			n += max(1, d.unlisted())
+		}
+	}
+	return n
+}
+
+// Errors returns the first few errors on one line, for a log. One is not enough, because it often
+// follows from the next: a block lacks a keyword that is misspelled inside it.
+func (ds Diagnostics) Errors() string {
+	const most = 5
+	var list []string
+	for _, d := range ds {
+		if d.Severity == Error {
+			list = append(list, d.String())
+		}
+	}
+	if more := len(list) - most; more > 0 {
+		list = append(list[:most], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(list, "; ")
+}
+
+// Sort orders by file, line and column, errors first where they share a place.
+func (ds Diagnostics) Sort() {
+	slices.SortStableFunc(ds, func(a, b Diagnostic) int {
+		return cmp.Or(
+			ComparePos(a.Pos, b.Pos),
+			cmp.Compare(b.Severity, a.Severity),
+			cmp.Compare(a.Code, b.Code),
+			cmp.Compare(a.unlisted(), b.unlisted()),
+			cmp.Compare(a.Message, b.Message),
+		)
+	})
+}

@@ -1,0 +1,229 @@
+package format
+
+import (
+	"strings"
+
+	"quorate/config/internal/lex"
+	"quorate/internal/textfile"
+)
+
+// Layout formats a file: four spaces per level, one space between words, opening braces at the end of
+// their line, and the trailing comments of a block in one column. It keeps comments and directives,
+// and never changes the meaning. Lines with an unclosed quote and the lines of a multi-line variable
+// are left alone. The result is UTF-8 with LF line ends.
+func Layout(text string) string {
+	text, _ = textfile.Decode(text)
+	f := &formatter{}
+	body := false // inside a multi-line variable
+	for raw := range strings.SplitSeq(strings.TrimSuffix(text, "\n"), "\n") {
+		raw = strings.TrimRight(raw, lex.Blanks)
+		if body {
+			f.out = append(f.out, formatted{code: raw, verbatim: true})
+			body = strings.HasSuffix(raw, `\`)
+			continue
+		}
+		trimmed := strings.TrimLeft(raw, lex.Blanks)
+		if _, _, multi, ok := lex.Definition(strings.TrimSpace(lex.SkipConditions(trimmed))); ok && multi {
+			f.line(trimmed, "")
+			body = true
+			continue
+		}
+		f.physical(trimmed)
+	}
+	return f.String()
+}
+
+type formatted struct {
+	depth    int
+	code     string
+	comment  string
+	verbatim bool
+}
+
+type formatter struct {
+	out   []formatted
+	depth int
+}
+
+func (f *formatter) line(code, comment string) {
+	f.out = append(f.out, formatted{depth: f.depth, code: code, comment: comment})
+}
+
+// physical formats one line of the file.
+func (f *formatter) physical(text string) {
+	code, comment, ok := lex.CutComment(text)
+	switch {
+	case text == "":
+		if n := len(f.out); n > 0 && (f.out[n-1].code != "" || f.out[n-1].comment != "") {
+			f.out = append(f.out, formatted{})
+		}
+		return
+	case !ok:
+		f.line(text, "")
+		return
+	case code == "":
+		f.line("", comment)
+		return
+	}
+	if keep := lex.SkipConditions(code); strings.HasPrefix(keep, "include") || strings.HasPrefix(keep, "~") ||
+		strings.HasPrefix(keep, "$") || (keep != code && strings.ContainsAny(code, "{}")) {
+		// Do not split: the braces belong to a pattern or tuple, or a condition covers the whole line.
+		code = squeeze(code)
+		opened, closed := countBraces(code)
+		if strings.HasPrefix(keep, "include") || strings.HasPrefix(keep, "~") {
+			opened, closed = 0, 0
+		}
+		if strings.HasPrefix(keep, "}") {
+			f.depth = max(0, f.depth-1)
+			closed--
+		}
+		f.line(code, comment)
+		f.depth = max(0, f.depth+opened-closed)
+		return
+	}
+	if code == "{" && comment == "" && f.joinBrace() {
+		return
+	}
+	if opened, closed := countBraces(code); opened == closed {
+		if !strings.HasPrefix(code, "}") {
+			f.line(squeeze(code), comment)
+			return
+		}
+	}
+	code, rest := cutBeforeDirective(code)
+	if rest != "" {
+		if comment != "" {
+			rest += " " + comment
+		}
+		defer f.physical(rest)
+		comment = ""
+	}
+	segments := lex.SplitBraces(code)
+	for i, seg := range segments {
+		c := ""
+		if i == len(segments)-1 {
+			c = comment
+		}
+		if i == 0 && seg == "{" && c == "" && f.joinBrace() {
+			continue
+		}
+		if seg == "}" {
+			f.depth = max(0, f.depth-1)
+		}
+		f.line(squeeze(seg), c)
+		if strings.HasSuffix(seg, "{") {
+			f.depth++
+		}
+	}
+}
+
+// joinBrace appends a { to the previous line and reports whether it could. It cannot if that line is a
+// directive.
+func (f *formatter) joinBrace() bool {
+	n := len(f.out)
+	if n == 0 {
+		return false
+	}
+	l := &f.out[n-1]
+	if l.comment != "" || l.code == "" || l.verbatim || strings.IndexByte("@~$", l.code[0]) >= 0 ||
+		strings.HasPrefix(l.code, "include") ||
+		strings.HasSuffix(l.code, "{") || strings.HasSuffix(l.code, "}") {
+		return false
+	}
+	l.code += " {"
+	f.depth++
+	return true
+}
+
+// cutBeforeDirective splits a line after the first brace that is followed by a directive. The rest
+// must stay on one line, because the directive covers all of it.
+func cutBeforeDirective(s string) (code, rest string) {
+	code = s
+	lex.EachBrace(s, func(i int) {
+		next := strings.TrimLeft(s[i+1:], lex.Blanks)
+		_, _, _, def := lex.Definition(next)
+		if rest == "" && (strings.HasPrefix(next, "@") || lex.IsRepetition(next) || def ||
+			strings.HasPrefix(next, "include")) {
+			code, rest = s[:i+1], next
+		}
+	})
+	return code, rest
+}
+
+func countBraces(s string) (opened, closed int) {
+	lex.EachBrace(s, func(i int) {
+		if s[i] == '{' {
+			opened++
+		} else {
+			closed++
+		}
+	})
+	return opened, closed
+}
+
+// squeeze leaves one space between words outside quotes, and one before a final {. Lines with single
+// quotes are not changed.
+func squeeze(s string) string {
+	if strings.IndexByte(s, '\'') >= 0 {
+		return s
+	}
+	var b strings.Builder
+	quoted, blank := false, false
+	for i := 0; i < len(s); i++ {
+		c := s[i]
+		if c == '"' {
+			quoted = !quoted
+		}
+		if !quoted && lex.IsBlank(c) {
+			blank = true
+			continue
+		}
+		if blank {
+			b.WriteByte(' ')
+			blank = false
+		} else if c == '{' && i == len(s)-1 && i > 0 && !quoted && s[i-1] != '$' && !lex.IsBlank(s[i-1]) {
+			b.WriteByte(' ')
+		}
+		b.WriteByte(c)
+	}
+	return b.String()
+}
+
+// commentColumn is the minimum column of trailing comments.
+const commentColumn = 36
+
+// String joins the lines, and aligns the trailing comments of each top-level block.
+func (f *formatter) String() string {
+	for n := len(f.out); n > 0 && f.out[n-1] == (formatted{}); n-- {
+		f.out = f.out[:n-1]
+	}
+	var b strings.Builder
+	for start := 0; start < len(f.out); {
+		end, column := start, commentColumn
+		for end < len(f.out) {
+			l := f.out[end]
+			if l.comment != "" && l.code != "" {
+				column = max(column, 4*l.depth+len(l.code)+2)
+			}
+			if end++; l.depth == 0 && (l.code == "}" || l.code == "") {
+				break
+			}
+		}
+		for _, l := range f.out[start:end] {
+			switch {
+			case l.verbatim:
+				b.WriteString(l.code)
+			case l.code != "" || l.comment != "":
+				b.WriteString(strings.Repeat("    ", l.depth))
+				b.WriteString(l.code)
+				if l.comment != "" && l.code != "" {
+					b.WriteString(strings.Repeat(" ", column-4*l.depth-len(l.code)))
+				}
+				b.WriteString(l.comment)
+			}
+			b.WriteByte('\n')
+		}
+		start = end
+	}
+	return b.String()
+}

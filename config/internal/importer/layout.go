@@ -1,0 +1,250 @@
+package importer
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+	"quorate/config/internal/syntax"
+)
+
+// Merge decides which statements and braces the result has. This file writes them with the comments
+// and the layout of the original files: a line that needs no change is copied as it is.
+
+// physicalLine is a line of an original file.
+type physicalLine struct {
+	text     string
+	pos      diag.Pos
+	first    int      // sequence number of its first statement or brace; see process.seq
+	count    int      // how many it has
+	literal  bool     // it has no condition, variable, repetition or include
+	above    []string // the comments and blank lines that precede it
+	lastUsed int      // sequence number of the last of them that is in the result
+}
+
+func (l *physicalLine) indent() string {
+	return l.text[:len(l.text)-len(strings.TrimLeft(l.text, lex.Blanks))]
+}
+
+func (l *physicalLine) code() string {
+	return strings.Trim(l.text[:lex.CommentStart(l.text)], lex.Blanks)
+}
+
+// tail returns the comment at the end of the line, with the white space before it.
+func (l *physicalLine) tail() string {
+	i := lex.CommentStart(l.text)
+	if i == len(l.text) {
+		return ""
+	}
+	return l.text[len(strings.TrimRight(strings.TrimSuffix(l.text[:i], `\`), lex.Blanks)):]
+}
+
+// original is one director's configuration, line by line, with its includes in place.
+type original struct {
+	lines []*physicalLine
+	bySeq []*physicalLine // index 0 is unused
+	below []string        // the comments after the last statement
+}
+
+var expands = regexp.MustCompile(`(^|[{}])\s*(@|~|include)|\$`)
+
+func (o *original) addLine(l syntax.Line) {
+	p := &physicalLine{text: l.Text, pos: l.Pos}
+	p.literal = !expands.MatchString(p.code())
+	o.lines = append(o.lines, p)
+}
+
+// addToken attributes the next statement or brace to the line that was read last.
+func (o *original) addToken(at diag.Pos) {
+	if o.bySeq == nil {
+		o.bySeq = []*physicalLine{nil}
+	}
+	l := o.lines[len(o.lines)-1]
+	if l.count++; l.count == 1 {
+		l.first = len(o.bySeq)
+	}
+	l.literal = l.literal && at.File == l.pos.File && at.Line == l.pos.Line
+	o.bySeq = append(o.bySeq, l)
+}
+
+// attachComments moves the comments of lines that have nothing in the result to the next line that
+// has. kept holds the lines that are in the result for any director.
+func (o *original) attachComments(kept map[string]bool) {
+	var pending []string
+	for _, l := range o.lines {
+		code := l.code()
+		include := syntax.IsInclude(lex.FirstWord(lex.SkipConditions(code)))
+		switch {
+		case l.lastUsed > 0:
+			l.above, pending = pending, nil
+			if code == "" && l.tail() != "" { // a repetition continued after the end of an include
+				l.above, l.text = append(l.above, l.text), ""
+			}
+		case code == "":
+			pending = append(pending, l.text)
+		case include:
+			pending = append(pending, l.indent()+"# "+strings.TrimLeft(l.text, lex.Blanks))
+		case l.tail() != "" && !kept[l.text]:
+			pending = append(pending, l.indent()+l.text[lex.CommentStart(l.text):])
+		}
+	}
+	o.below = pending
+}
+
+// origin is a statement or brace in a director's original.
+type origin struct {
+	*original
+	seq int
+}
+
+func (o origin) line() *physicalLine { return o.bySeq[o.seq] }
+
+// token is a statement or a brace of the result.
+type token struct {
+	text     string
+	depth    int
+	prefixes []string // the token is written once with each; "" is for all directors
+	from     []origin // the first one gives the layout; empty if the originals lack the token
+	changed  bool     // its text differs from the original
+	opens    bool     // it is the { of the previous token
+	findings []diag.Diagnostic
+}
+
+// lineWriter writes tokens.
+type lineWriter struct {
+	name     string
+	b        strings.Builder
+	lines    int
+	indents  []string // of the last token at each depth
+	findings []diag.Diagnostic
+}
+
+// writeTokens returns the text of the file called name, and the tokens' findings with their
+// positions in it.
+func writeTokens(name string, tokens []*token, originals []*original) (string, []diag.Diagnostic) {
+	kept := map[string]bool{}
+	for _, t := range tokens {
+		for _, o := range t.from {
+			l := o.line()
+			l.lastUsed, kept[l.text] = max(l.lastUsed, o.seq), true
+		}
+	}
+	var below [][]string
+	for _, o := range originals {
+		o.attachComments(kept)
+		below = append(below, o.below)
+	}
+	w := &lineWriter{name: name}
+	for len(tokens) > 0 {
+		tokens = tokens[w.next(tokens):]
+	}
+	w.comments(below)
+	return w.b.String(), w.findings
+}
+
+// unchanged returns how many of the first tokens make up a whole original line, or 0.
+func unchanged(tokens []*token) int {
+	if len(tokens[0].from) == 0 {
+		return 0
+	}
+	first := tokens[0].from[0]
+	l := first.line()
+	if !l.literal || l.count > len(tokens) {
+		return 0
+	}
+	for i, t := range tokens[:l.count] {
+		if t.changed || t.prefixes[0] != "" || len(t.from) == 0 ||
+			t.from[0] != (origin{first.original, l.first + i}) {
+			return 0
+		}
+	}
+	return l.count
+}
+
+// next writes one line, with the comments above it, and returns the number of tokens on that line.
+func (w *lineWriter) next(tokens []*token) int {
+	t := tokens[0]
+	n := unchanged(tokens)
+	copied, text := n > 0, t.text
+	if !copied {
+		if n = 1; len(tokens) > 1 && tokens[1].opens {
+			n, text = 2, text+" {"
+		}
+	}
+	var above [][]string
+	var tails []string
+	for _, k := range tokens[:n] {
+		for _, o := range k.from {
+			l := o.line()
+			above, l.above = append(above, l.above), nil
+			if o.seq == l.lastUsed && l.tail() != "" {
+				tails, l.lastUsed = append(tails, l.tail()), 0
+			}
+		}
+	}
+	indent, tail := w.indent(t), ""
+	if copied {
+		l := t.from[0].line()
+		text, tail = strings.TrimSuffix(l.text[len(indent):], l.tail()), l.tail()
+	} else if len(tails) > 0 {
+		tail = tails[0]
+	}
+	for _, other := range tails { // a line has room for one comment
+		if other = strings.TrimLeft(other, lex.Blanks); other != strings.TrimLeft(tail, lex.Blanks) {
+			above = append(above, []string{indent + other})
+		}
+	}
+	w.comments(above)
+	for _, prefix := range t.prefixes {
+		w.write(indent + prefix + text + tail)
+	}
+	for _, k := range tokens[:n] {
+		for _, d := range k.findings {
+			d.Pos = diag.At(w.name, w.lines, len(indent)+len(t.prefixes[len(t.prefixes)-1])+1+int(d.Column))
+			w.findings = append(w.findings, d)
+		}
+		for len(w.indents) <= k.depth {
+			w.indents = append(w.indents, "")
+		}
+		w.indents[k.depth] = indent
+	}
+	return n
+}
+
+// indent returns the original indentation of a token that started its line, and otherwise one that
+// fits the surrounding lines.
+func (w *lineWriter) indent(t *token) string {
+	if len(t.from) > 0 {
+		if l := t.from[0].line(); l.first == t.from[0].seq {
+			return l.indent()
+		}
+	}
+	switch {
+	case (t.text == "}" || t.text == "# }" || t.opens) && t.depth < len(w.indents):
+		return w.indents[t.depth]
+	case t.depth > 0 && t.depth <= len(w.indents):
+		return w.indents[t.depth-1] + "    "
+	}
+	return ""
+}
+
+// comments writes the comments that several directors have in one place: all of the first list, and
+// from the others what is not there yet.
+func (w *lineWriter) comments(lists [][]string) {
+	written := map[string]bool{}
+	for _, list := range lists {
+		list = slices.DeleteFunc(list, func(c string) bool { return written[strings.Trim(c, lex.Blanks)] })
+		for _, c := range list {
+			written[strings.Trim(c, lex.Blanks)] = true
+			w.write(c)
+		}
+	}
+}
+
+func (w *lineWriter) write(line string) {
+	w.b.WriteString(line)
+	w.b.WriteByte('\n')
+	w.lines++
+}

@@ -1,0 +1,393 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+	"quorate/config/internal/paste"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/source"
+	"quorate/config/internal/syntax"
+)
+
+// Importer converts keepalived configurations. It learns what keepalived rejects from quorate's own
+// validation, which the caller supplies.
+type Importer struct {
+	Schema *schema.Schema
+	// Lint validates a configuration for one director.
+	Lint func(main string, src source.Source, id string) diag.Diagnostics
+	// LintValues is Lint without the diagnostics about features that quorate does not support.
+	LintValues func(main string, src source.Source, id string) diag.Diagnostics
+	// Render validates a configuration for several directors and compares them.
+	Render func(main string, src source.Source, ids []string) diag.Diagnostics
+}
+
+// LeftOut is the diagnostic code for a line that keepalived ignores and Merge commented out.
+const LeftOut = "left-out"
+
+// TimeCorrected is the diagnostic code for a malformed time that keepalived reads as microseconds.
+const TimeCorrected = "time-corrected"
+
+// Merge combines the directors' configurations into one file called name. mains has each director's
+// main file. Common lines appear once, and the others get @NAME prefixes. Comments and layout are
+// kept; variables and includes are expanded. Lines that keepalived ignores are commented out with the
+// reason, so the result means what ran before.
+//
+// The diagnostics refer to the result. They are those of Render, plus one for each difference that
+// looks like a mistake.
+func (im Importer) Merge(name string, nodes []string, mains map[string]string,
+	src func(node string) source.Source) (string, diag.Diagnostics) {
+	nodes = slices.Clone(nodes)
+	slices.Sort(nodes)
+	s := &diag.Sink{}
+	m := &merger{nodes: nodes, Sink: s, name: name, originals: map[string]*original{}}
+	trees := make(map[string][]*node, len(nodes))
+	ids := map[string][]syntax.Word{} // config IDs in each director's conditions
+	known := slices.Clone(nodes)
+	var originals []*original
+	for _, n := range nodes {
+		in := im.readAsKeepalived(mains[n], src(n), n)
+		id := configID(n, mains[n], in.ids)
+		if damage := paste.Damage(im.Lint(mains[n], src(n), id)); len(damage) > 0 {
+			for _, d := range damage {
+				d.Nodes = []string{n}
+				s.Add(d)
+			}
+			continue
+		}
+		if id != n {
+			in = im.readAsKeepalived(mains[n], src(n), id)
+			known = append(known, id)
+			s.Infof(diag.At(name, 0, 0), "unknown-config-id", "@"+id, "", "%s reads the @%s lines of %s", n, id, mains[n])
+		}
+		ids[n], m.originals[n] = in.ids, in.original
+		originals = append(originals, in.original)
+		for _, d := range in.notes {
+			d.Hint = "the result has the settings as written, which may not be what keepalived was running"
+			s.Add(d)
+		}
+		all, found := in.trees, in.errors
+		if !slices.ContainsFunc(found, func(d diag.Diagnostic) bool { return d.Code != "undefined-variable" }) {
+			var fatal diag.Diagnostics
+			if all, fatal = im.markIgnored(all, n); len(fatal) == 0 {
+				found = nil
+			} else if len(found) == 0 {
+				found = fatal // otherwise the undefined variables are the cause: the file is a template
+			}
+		}
+		for _, d := range found {
+			d.Nodes = []string{n}
+			s.Add(d)
+		}
+		trees[n] = all
+	}
+	if s.List.HasErrors() {
+		s.List.Sort()
+		return "", s.List
+	}
+	m.reportUnknownIDs(mains, ids, known)
+	m.level(trees, nodes, 0)
+	text, findings := writeTokens(name, m.tokens, originals)
+	for _, d := range findings {
+		s.Add(d)
+	}
+	ds := im.Render(name, source.Files{name: text}, nodes)
+	ds.RejectNew()
+	referToLeftOut(ds, findings, text)
+	said := map[int32]bool{} // lines for which Render has a more specific diagnostic
+	for _, d := range ds {
+		said[d.Line] = said[d.Line] || d.Code == "nodes-differ"
+	}
+	for _, d := range s.List {
+		if d.Code != "files-differ" || !said[d.Line] {
+			ds = append(ds, d)
+		}
+	}
+	ds.Sort()
+	return text, ds
+}
+
+// referToLeftOut changes the hint for a missing keyword if the block has that keyword in a line that was
+// commented out. The remedy is then to repair that line, not to add the default.
+func referToLeftOut(ds, findings diag.Diagnostics, text string) {
+	leftOut := map[int]diag.Diagnostic{}
+	for _, f := range findings {
+		if f.Code == LeftOut {
+			leftOut[int(f.Line)] = f
+		}
+	}
+	synonyms := map[string]string{"lvs_sched": "lb_algo", "lvs_method": "lb_kind"}
+	lines := strings.Split(text, "\n")
+	for i, d := range ds {
+		if d.Code != "missing-keyword" || d.Line < 1 {
+			continue
+		}
+		depth := 0
+		for n := int(d.Line); n <= len(lines); n++ {
+			if f, ok := leftOut[n]; ok && depth == 1 && cmp.Or(synonyms[f.Keyword], f.Keyword) == d.Keyword {
+				ds[i].Hint = fmt.Sprintf("%s was commented out in line %d: %s", f.Keyword, n, f.Hint)
+				break
+			}
+			code, _, _ := lex.CutComment(lines[n-1])
+			lex.EachBrace(code, func(at int) {
+				if depth++; code[at] == '}' {
+					depth -= 2
+				}
+			})
+			if depth <= 0 && strings.Contains(code, "}") {
+				break
+			}
+		}
+	}
+}
+
+// configID returns the config ID that a director has used so far: its name or a part of its file's
+// path, whichever the conditions mention. keepalived uses the host name up to the first dot.
+func configID(node, main string, ids []syntax.Word) string {
+	path := strings.Split(main, "/")
+	slices.Reverse(path)
+	for _, name := range append([]string{node}, path...) {
+		short, _, _ := strings.Cut(name, ".")
+		for _, id := range []string{strings.TrimSuffix(name, ".conf"), short} {
+			if slices.ContainsFunc(ids, func(w syntax.Word) bool { return w.Text == id }) {
+				return id
+			}
+		}
+	}
+	return node
+}
+
+// reportUnknownIDs warns about conditions that match no director.
+func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]syntax.Word, known []string) {
+	for _, n := range m.nodes {
+		for _, w := range ids[n] {
+			if slices.Contains(known, w.Text) {
+				continue
+			}
+			known = append(known, w.Text)
+			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
+				fmt.Sprintf("if the file comes from %[1]s, pass it as %[1]s=%[2]s; to rename that "+
+					"director, copy the file to %[1]s.conf and pass NAME=%[1]s.conf",
+					w.Text, mains[n]),
+				"no director is called %s (used at %s); lines that apply only to that name are omitted",
+				w.Text, w.Pos)
+		}
+	}
+}
+
+type merger struct {
+	*diag.Sink
+	nodes []string
+	name  string
+
+	originals map[string]*original
+	tokens    []*token
+	// the last token that was commented out, and the reason
+	ignored *token
+	why     string
+}
+
+// perNode are the settings that normally differ between directors. Other differences get a warning.
+var perNode = []string{"router_id", "lvs_id", "priority", "state", "interface", "mcast_src_ip",
+	"unicast_src_ip", "unicast_peer", "notification_email_from",
+	"smtp_helo_name", "dev", "lvs_sync_daemon", "lvs_sync_daemon_interface", "default_interface",
+	"net_namespace", "instance"}
+
+// devWord names the interface in a line of a list.
+var devWord = regexp.MustCompile(` dev \S+`)
+
+// level merges the statements of one block. here lists the directors that have the block.
+func (m *merger) level(trees map[string][]*node, here []string, depth int) {
+	type slot struct {
+		at   map[string]*node
+		next *slot
+	}
+	var head slot
+	index := map[string]*slot{}
+	for _, n := range here {
+		seen := map[string]int{}
+		after := &head
+		for _, t := range trees[n] {
+			// Repeated keywords are matched in order.
+			key := t.key
+			if t.list { // the same route or address on another interface
+				key = devWord.ReplaceAllLiteralString(key, "")
+			}
+			seen[key]++
+			if c := seen[key]; c > 1 {
+				key = fmt.Sprintf("%s\x00%d", key, c-1)
+			}
+			sl := index[key]
+			if sl == nil {
+				sl = &slot{at: map[string]*node{}, next: after.next}
+				after.next, index[key] = sl, sl
+			}
+			sl.at[n], after = t, sl
+		}
+	}
+	for sl := head.next; sl != nil; sl = sl.next {
+		m.slot(sl.at, here, depth)
+	}
+}
+
+// slot merges the directors' versions of one setting.
+func (m *merger) slot(at map[string]*node, here []string, depth int) {
+	var have []string
+	for _, n := range here {
+		if at[n] != nil {
+			have = append(have, n)
+		}
+	}
+	first := at[have[0]]
+	if first.ignored != "" {
+		m.leftOut(at, have, depth)
+		return
+	}
+	if first.block {
+		m.statement(at, have, depth)
+		if len(have) < len(m.nodes) && len(have) < len(here) {
+			m.reportDifference(first, have, "exists on %s only")
+		}
+		m.add(&token{text: "{", depth: depth, prefixes: m.prefixes(have), opens: true,
+			from: m.origins(at, have, func(t *node) int { return t.open })})
+		below := map[string][]*node{}
+		for _, n := range have {
+			below[n] = at[n].children
+		}
+		m.level(below, have, depth+1)
+		m.add(&token{text: "}", depth: depth, prefixes: m.prefixes(have),
+			from: m.origins(at, have, func(t *node) int { return t.end })})
+		return
+	}
+	groups := map[string][]string{}
+	var order []string
+	for _, n := range have {
+		t := at[n].canonical
+		if groups[t] == nil {
+			order = append(order, t)
+		}
+		groups[t] = append(groups[t], n)
+	}
+	for _, t := range order {
+		m.statement(at, groups[t], depth)
+	}
+	onlyDev := first.list && len(have) == len(here)
+	if (len(order) > 1 || len(have) < len(here)) && !onlyDev && !slices.Contains(perNode, first.kw) &&
+		!strings.HasSuffix(first.path, "unicast_peer") {
+		what := "differs between the directors"
+		if len(order) == 1 {
+			what = "exists on %s only"
+		}
+		m.reportDifference(first, have, what)
+	}
+}
+
+// leftOut writes an ignored statement as a comment, with the reason.
+func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
+	t, who := at[have[0]], ""
+	if len(have) < len(m.nodes) {
+		who = strings.Join(have, ", ") + ": "
+	}
+	continues := len(m.tokens) > 0 && m.tokens[len(m.tokens)-1] == m.ignored && t.note == "" &&
+		(who+t.ignored == m.why || t.brace())
+	first := len(m.tokens)
+	m.commentOut(at, have, depth, "# ")
+	if k := m.tokens[first]; t.corrected {
+		k.text += "    (" + who + "CHANGED: " + t.ignored + ")"
+		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: TimeCorrected, Keyword: t.kw,
+			Pos:     diag.Pos{Column: int32(len("# "))},
+			Message: who + "behavior changes: " + t.ignored,
+			Hint:    "check that this is the time you want; the original is at " + t.pos.String()})
+		m.why = ""
+	} else if !continues {
+		note, message, hint := "ignored by keepalived: ", "keepalived ignores this, so it was commented out: ",
+			"fix the line if it should take effect, or delete the comment"
+		if t.replaced {
+			note, message, hint = "replaced: ", "this line was replaced: ", "check the new line, then delete the comment"
+		} else if t.semicolon {
+			hint = diag.HintSemicolon + " and uncomment the line if it should take effect"
+		}
+		k.text += "    (" + who + note + t.ignored + t.note + ")"
+		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: LeftOut, Keyword: t.kw,
+			Pos:     diag.Pos{Column: int32(len("# "))},
+			Message: who + message + t.ignored + t.note, Hint: hint})
+		m.why = who + t.ignored
+	}
+	m.ignored = m.tokens[len(m.tokens)-1]
+}
+
+// commentOut adds a statement and its block as comments, with the text of the first director. The
+// comments of the other directors in that block move to the next line that they have in the result.
+func (m *merger) commentOut(at map[string]*node, have []string, depth int, mark string) {
+	t := at[have[0]]
+	k := &token{text: mark + t.text, depth: depth, prefixes: []string{""}, changed: true,
+		from: append(m.origins(at, have, func(t *node) int { return t.seq }),
+			m.origins(at, have, func(t *node) int { return t.open })...)}
+	m.add(k)
+	if !t.block {
+		return
+	}
+	k.text += " {"
+	for i, c := range t.children {
+		below := map[string]*node{}
+		var same []string
+		for _, n := range have {
+			if list := at[n].children; i < len(list) && list[i].text == c.text {
+				below[n], same = list[i], append(same, n)
+			}
+		}
+		m.commentOut(below, same, depth+1, mark)
+	}
+	m.add(&token{text: mark + "}", depth: depth, prefixes: []string{""}, changed: true,
+		from: m.origins(at, have, func(t *node) int { return t.end })})
+}
+
+// reportDifference reports a difference between the directors at the last token.
+func (m *merger) reportDifference(t *node, have []string, what string) {
+	if strings.Contains(what, "%s") {
+		what = fmt.Sprintf(what, strings.Join(have, ", "))
+	}
+	k := m.tokens[len(m.tokens)-1]
+	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "files-differ", Keyword: t.kw,
+		Message: t.kw + " " + what,
+		Hint:    "if the difference is unintended, write the setting once, without an @ prefix"})
+}
+
+func (m *merger) add(t *token) { m.tokens = append(m.tokens, t) }
+
+// statement adds a statement that the directors in who have in common.
+func (m *merger) statement(at map[string]*node, who []string, depth int) {
+	t := at[who[0]]
+	m.add(&token{text: t.text, depth: depth, prefixes: m.prefixes(who), changed: t.rewritten,
+		from: m.origins(at, who, func(t *node) int { return t.seq })})
+}
+
+// origins finds a statement or one of its braces in the directors' files.
+func (m *merger) origins(at map[string]*node, who []string, seq func(*node) int) (list []origin) {
+	for _, n := range who {
+		if s := seq(at[n]); s > 0 {
+			list = append(list, origin{m.originals[n], s})
+		}
+	}
+	return list
+}
+
+// prefixes returns the conditions under which a line applies to the directors in who.
+func (m *merger) prefixes(who []string) (list []string) {
+	others := slices.DeleteFunc(slices.Clone(m.nodes), func(n string) bool { return slices.Contains(who, n) })
+	switch {
+	case len(others) == 0:
+		return []string{""}
+	case len(others) == 1 && len(who) > 1:
+		return []string{"@^" + others[0] + " "}
+	}
+	for _, n := range who {
+		list = append(list, "@"+n+" ")
+	}
+	return list
+}

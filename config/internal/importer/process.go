@@ -1,0 +1,286 @@
+package importer
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/source"
+	"quorate/config/internal/syntax"
+)
+
+// node is a statement of a director's configuration.
+type node struct {
+	text      string // the line, secrets included
+	canonical string // equal for lines that are equivalent on the wire
+	key       string // matches the same setting across directors
+	kw, path  string
+	block     bool
+	list      bool   // an entry of a list block: its text is its key
+	ignored   string // why keepalived ignores it; empty if it is used
+	pos       diag.Pos
+	seq       int // sequence number in the expanded file
+	children  []*node
+
+	open, end int  // like seq, for the braces; 0 if they are missing
+	rewritten bool // it replaces a statement that keepalived reads differently than it is written
+	corrected bool // it is a time that keepalived misreads, see correctTime
+	replaced  bool // keepalived uses a part of the line, which follows the comment
+	semicolon bool // a semicolon makes its value invalid
+
+	note string // follows ignored: how an unknown block shifts the braces
+}
+
+// process is a syntax.Handler that nests statements as one of keepalived's processes does. Each
+// process reads the whole file and skips the others' blocks by counting braces, so an extra brace
+// affects them differently. The contents of an unknown block belong to the enclosing block: the { is
+// skipped, and the } closes the enclosing block (lib/parser.c, process_stream).
+type process struct {
+	name  string
+	stack []processLevel // the first is the file
+	skip  int            // open braces of a skipped block; -1 before its {
+	seq   int
+	last  *syntax.Stmt // the reader may still fill in its Rest
+	tree  *node        // of last
+	top   []*node
+
+	early   processLevel // the last block that was closed by the } of an unknown block
+	earlyAt diag.Pos     // of that }
+
+	original original
+}
+
+type processLevel struct {
+	t    *node
+	in   *schema.Block
+	list bool
+	bare bool // its { is still to come
+
+	unknown bool // it has an unknown block, whose } will close it
+}
+
+var processes = []string{"keepalived", "vrrp", "checker", "bfd"}
+
+// reads reports whether this process reads a top-level keyword.
+func (p *process) reads(kw string) bool {
+	switch kw {
+	case "global_defs", "cluster":
+		return p.name == "keepalived"
+	case "virtual_server", "virtual_server_group", "SSL":
+		return p.name == "checker"
+	case "bfd_instance":
+		return p.name == "bfd"
+	}
+	return p.name == "vrrp"
+}
+
+func (p *process) level() *processLevel { return &p.stack[len(p.stack)-1] }
+
+// settle completes the node of the last statement.
+func (p *process) settle() {
+	if p.last == nil {
+		return
+	}
+	s, t := p.last, p.tree
+	p.last = nil
+	t.text = s.Text()
+	t.canonical, t.key = t.text, t.kw
+	switch {
+	case t.ignored != "":
+		t.key = "# " + t.text // must not match another director's setting
+	case t.list:
+		t.key = t.text
+	case t.block:
+		t.key = strings.Join(syntax.Texts(s.Words), " ")
+	case t.kw == "auth_pass" && len(s.Words) > 1 && len(s.Words[1].Text) > 8:
+		t.canonical = t.kw + " " + s.Words[1].Text[:8] // only 8 bytes are sent (RFC 2338 5.3.10)
+	}
+}
+
+func (p *process) siblings() []*node {
+	if l := p.level(); l.t != nil {
+		return l.t.children
+	}
+	return p.top
+}
+
+func (p *process) add(t *node) {
+	t.seq = p.seq
+	if l := p.level(); l.t != nil {
+		l.t.children = append(l.t.children, t)
+		return
+	}
+	p.top = append(p.top, t)
+}
+
+func (p *process) Line(l syntax.Line) { p.original.addLine(l) }
+
+func (p *process) AtTopLevel() bool { return len(p.stack) == 1 && p.skip <= 0 }
+
+func (p *process) Statement(words []syntax.Word) *syntax.Stmt {
+	p.settle()
+	p.seq++
+	p.original.addToken(words[0].Pos)
+	s := &syntax.Stmt{Words: slices.Clone(words), Pos: words[0].Pos}
+	if p.skip > 0 {
+		return s
+	}
+	p.skip = 0 // the skipped keyword had no block
+	l := p.level()
+	l.bare = false
+	s.Scope = l.in
+	t := &node{kw: s.Keyword(), path: s.Path(), pos: s.Pos, list: l.list}
+	if !l.list {
+		s.Def = l.in.Lookup(t.kw)
+		if s.Def != nil && len(p.stack) == 1 && !p.reads(t.kw) {
+			p.skip = -1
+			return s
+		}
+		if s.Def == nil && !keptByImport(t.path, t.kw) {
+			t.ignored = "unknown keyword " + schema.Where(t.path)
+			if why := lex.DescribeInvisible(t.kw); why != "" {
+				t.ignored += ": " + why
+			} else if s.OpensComment(0) {
+				t.ignored += "; " + diag.HintBlockComment
+			}
+			if p.early.t != nil && p.early.in.Lookup(t.kw) != nil {
+				t.note = fmt.Sprintf("; the } at %s has already closed the %s block", p.earlyAt, p.early.t.kw)
+				p.early = processLevel{}
+			}
+		}
+	}
+	p.last, p.tree = s, t
+	p.add(t)
+	if s.Def != nil && s.Def.IsBlock() {
+		t.block = true
+		p.stack = append(p.stack, processLevel{t: t, in: s.Def.Body, list: s.Def.Kind == "listblock",
+			bare: true})
+	}
+	return s
+}
+
+// brace reports whether t is a stray brace.
+func (t *node) brace() bool { return t.text == "{" || t.text == "}" }
+
+// brace adds a stray brace.
+func (p *process) brace(text, why string, at diag.Pos) {
+	p.add(&node{text: text, canonical: text, key: "# " + text, kw: text, ignored: why, pos: at})
+}
+
+func (p *process) Open(at diag.Pos) {
+	p.settle()
+	p.seq++
+	p.original.addToken(at)
+	switch l := p.level(); {
+	case p.skip < 0:
+		p.skip = 1
+	case p.skip > 0:
+		p.skip++
+	case l.bare:
+		l.bare, l.t.open = false, p.seq
+	default:
+		if list := p.siblings(); len(list) > 0 && list[len(list)-1].ignored != "" &&
+			!strings.HasSuffix(list[len(list)-1].text, "{") {
+			t := list[len(list)-1] // of an unknown block
+			t.text, t.open = t.text+" {", p.seq
+			t.key = "# " + t.text
+			if l.t != nil && t.note == "" {
+				l.unknown = true
+				if lex.IsForeignComment(t.kw) {
+					t.note = "; " + diag.HintComments
+				}
+				t.note += "; keepalived treats this block's } as the end of the " + l.t.kw + " block"
+			}
+			return
+		}
+		p.brace("{", "unexpected {", at)
+	}
+}
+
+func (p *process) Close(at diag.Pos) {
+	p.settle()
+	p.seq++
+	p.original.addToken(at)
+	switch {
+	case p.skip > 0:
+		p.skip--
+	case len(p.stack) > 1:
+		p.skip, p.level().t.end = 0, p.seq
+		if p.level().unknown {
+			p.early, p.earlyAt = *p.level(), at
+		}
+		p.stack = p.stack[:len(p.stack)-1]
+	default:
+		p.skip = 0
+		p.brace("}", "unexpected }", at)
+	}
+}
+
+// imported is a director's configuration as keepalived reads it.
+type imported struct {
+	trees    []*node
+	original *original
+	errors   diag.Diagnostics // syntax errors, including undefined variables, whose braces open and close blocks
+	notes    diag.Diagnostics // about the encoding of files
+	ids      []syntax.Word    // config IDs in conditions
+}
+
+// readAsKeepalived reads a configuration once for each of keepalived's processes, and combines the
+// results.
+func (im Importer) readAsKeepalived(main string, src source.Source, id string) (in imported) {
+	used := map[int]bool{}
+	var found diag.Diagnostics
+	for _, name := range processes {
+		s := &diag.Sink{}
+		p := &process{name: name, stack: []processLevel{{in: im.Schema.Root}}}
+		res := syntax.Scan(syntax.Input{Main: main, Source: src, ConfigID: id, Sink: s}, p)
+		p.settle()
+		in.trees = append(in.trees, p.top...)
+		markUsed(p.top, used)
+		found, in.ids, in.original = s.List, res.ConfigIDs, &p.original // the same for all processes
+	}
+	slices.SortStableFunc(in.trees, func(a, b *node) int { return cmp.Compare(a.seq, b.seq) })
+	in.trees = dedupIgnored(in.trees, used, map[int]bool{})
+	for _, d := range found {
+		if d.Severity == diag.Error {
+			in.errors = append(in.errors, d)
+		} else if d.Code == diag.CodeEncoding {
+			in.notes = append(in.notes, d)
+		}
+	}
+	return in
+}
+
+func markUsed(list []*node, used map[int]bool) {
+	for _, t := range list {
+		if t.ignored == "" {
+			used[t.seq] = true
+		}
+		markUsed(t.children, used)
+	}
+}
+
+// dedupIgnored removes the ignored nodes that another process uses or has already reported.
+func dedupIgnored(list []*node, used, told map[int]bool) []*node {
+	return slices.DeleteFunc(list, func(t *node) bool {
+		t.children = dedupIgnored(t.children, used, told)
+		if t.ignored == "" {
+			return false
+		}
+		again := used[t.seq] || told[t.seq]
+		told[t.seq] = true
+		return again
+	})
+}
+
+// keptByImport reports whether import keeps a word that keepalived ignores and quorate reads, so
+// that a file means the same whether it is pushed or imported first. Words that would change the
+// adverts are commented out, because both daemons must hear each other during a migration.
+func keptByImport(path, word string) bool {
+	o := schema.FindObsolete(path, word)
+	return o != nil && o.ReadAs != "" && !o.ChangesAdverts
+}

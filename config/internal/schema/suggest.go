@@ -1,0 +1,89 @@
+package schema
+
+import "strings"
+
+// maxCandidates limits the names that a misspelled one is compared with.
+const maxCandidates = 1000
+
+// Nearest returns the keyword of block that kw was probably meant to be.
+func (s *Schema) Nearest(block, kw string) (string, bool) {
+	if p := s.ByPath[block]; p != nil {
+		return Nearest(kw, p.Order)
+	}
+	return "", false
+}
+
+// BlockOf returns the most common block in which kw is a keyword.
+func (s *Schema) BlockOf(kw string) (block string, ok bool) {
+	tier := 9
+	for _, p := range s.Blocks {
+		if k := p.Lookup(kw); k != nil && k.Tier < tier {
+			block, ok, tier = p.Path, true, k.Tier
+		}
+	}
+	return block, ok
+}
+
+// NearestAnywhere is Nearest across all blocks.
+func (s *Schema) NearestAnywhere(kw string) (name, block string, ok bool) {
+	for _, p := range s.Blocks {
+		if strings.HasPrefix(p.Path, "(") {
+			continue
+		}
+		if n, found := Nearest(kw, p.Order); found && p.Lookup(n) != nil {
+			if !ok || Distance(kw, n) < Distance(kw, name) {
+				name, block, ok = n, p.Path, true
+			}
+		}
+	}
+	return name, block, ok
+}
+
+// Nearest returns the first name with the smallest edit distance to word, if it is close enough for a
+// typo.
+func Nearest(word string, names []string) (string, bool) {
+	best, dist := "", 1+max(1, len(word)/3)
+	lower := strings.ToLower(word)
+	for _, n := range names[:min(len(names), maxCandidates)] {
+		if strings.HasPrefix(n, "(") || len(n) > 64 {
+			continue
+		}
+		if strings.HasPrefix(n, lower+"_") && len(n) <= len(word)+4 && dist > 0 {
+			best, dist = n, 0 // virtual_router is a truncated virtual_router_id, not a typo of virtual_routes
+			continue
+		}
+		if max(len(n)-len(word), len(word)-len(n)) >= dist {
+			continue
+		}
+		if d := Distance(lower, strings.ToLower(n)); d < dist {
+			best, dist = n, d
+		}
+	}
+	return best, best != ""
+}
+
+// Distance returns the number of insertions, deletions, substitutions and swaps of adjacent letters
+// that turn a into b (optimal string alignment).
+func Distance(a, b string) int {
+	prev2 := make([]int, len(b)+1)
+	prev := make([]int, len(b)+1)
+	cur := make([]int, len(b)+1)
+	for j := range prev {
+		prev[j] = j
+	}
+	for i := 1; i <= len(a); i++ {
+		cur[0] = i
+		for j := 1; j <= len(b); j++ {
+			cost := 1
+			if a[i-1] == b[j-1] {
+				cost = 0
+			}
+			cur[j] = min(prev[j]+1, cur[j-1]+1, prev[j-1]+cost)
+			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+				cur[j] = min(cur[j], prev2[j-2]+1)
+			}
+		}
+		prev2, prev, cur = prev, cur, prev2
+	}
+	return prev[len(b)]
+}

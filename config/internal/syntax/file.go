@@ -1,0 +1,161 @@
+package syntax
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+	"quorate/config/internal/paste"
+	"quorate/config/internal/source"
+	"quorate/internal/textfile"
+)
+
+func (r *reader) readMain(name string) {
+	if err := r.open(name, diag.Pos{}, nil); err != nil {
+		r.sink.Errorf(diag.At(name, 0, 0), "unreadable", "", "check the path and the permissions",
+			"the configuration cannot be read: %s", trimErr(err, name))
+	}
+	r.run()
+}
+
+// open starts reading a file. from is the position of the include.
+func (r *reader) open(name string, from diag.Pos, parent *frame) error {
+	level := 0
+	for p := parent; p != nil; p = p.parent {
+		if path.Clean(p.file) == path.Clean(name) {
+			r.sink.Errorf(from, "include-cycle", "include",
+				"a file cannot include itself; list the included files one by one",
+				"%q includes itself", name)
+			return nil
+		}
+		level++
+	}
+	if level > maxIncludeDepth {
+		r.sink.Errorf(from, "include-depth", "include", "reduce the nesting of includes",
+			"%q is nested more than %d includes deep", name, maxIncludeDepth)
+		return nil
+	}
+	if r.files++; r.files > maxFiles {
+		r.sink.Errorf(from, "too-many-files", "include", "put the contents into fewer files",
+			"more than %d files are included", maxFiles)
+		r.stop()
+		return nil
+	}
+	data, form, err := source.ReadText(r.src, name)
+	if errors.Is(err, source.ErrTooLarge) { // also for an include, which would otherwise be skipped
+		r.tooLarge(name, from)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if r.bytes += len(data); r.bytes > source.MaxBytes {
+		r.tooLarge(name, from)
+		return nil
+	}
+	if !r.checkFile(name, data, form) {
+		r.stop()
+		return nil
+	}
+	r.frames = append(r.frames, &frame{file: name, name: diag.NameOf(name), data: data, parent: parent,
+		level: level})
+	return nil
+}
+
+func (r *reader) tooLarge(name string, from diag.Pos) {
+	r.sink.Errorf(cmp.Or(from, diag.At(name, 0, 0)), "too-large", "",
+		"check that this is the right file, or divide the services among several clusters",
+		"%q makes the configuration larger than the limit of %d MiB", name, source.MaxBytes>>20)
+	r.stop()
+}
+
+// checkFile reports problems with a file as a whole. It returns false if the file cannot be read.
+func (r *reader) checkFile(name, text string, form textfile.Form) bool {
+	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") ||
+		strings.HasPrefix(text, "\x00\x00\xfe\xff") {
+		r.sink.Errorf(diag.At(name, 1, 0), "bad-byte", "", "save the file as UTF-8",
+			"the file is UTF-32 or damaged UTF-16, and cannot be read")
+		return false
+	}
+	if r.out.AtTopLevel() && paste.HasLineNumbers(text) {
+		r.sink.Errorf(diag.At(name, 0, 0), diag.CodeLineNumbers, "", paste.LineNumbersHint(text, form),
+			"the lines start with line numbers, as if they were copied from a listing")
+		return false
+	}
+	if at, mark := findTemplateMark(name, text); mark != "" {
+		r.sink.Errorf(at, "template", mark, "render the template and pipe the result to clusterctl check -",
+			"%s is template syntax: a director cannot read this file until it is rendered", mark)
+		return false
+	}
+	if form != 0 {
+		r.sink.Infof(diag.At(name, 0, 0), diag.CodeEncoding, "",
+			"if keepalived also needs this file, convert it: clusterctl fmt -w FILE",
+			"the file has %s; quorate reads it, but keepalived cannot", form)
+	}
+	if line := lineWithCR(text); line > 0 {
+		r.sink.Warnf(diag.At(name, line, 0), "mixed-line-ends", "", `convert the line ends: sed -i 's/\r$//; s/\r/\n/g' FILE`,
+			"the file mixes LF and CR line ends; as in keepalived, the CR here does not end the line")
+	}
+	return true
+}
+
+// lineWithCR returns the number of the first line that has a CR between two words, or 0.
+func lineWithCR(text string) int {
+	if !strings.Contains(text, "\r") {
+		return 0
+	}
+	n := 0
+	for line := range strings.SplitSeq(text, "\n") {
+		if n++; strings.Contains(strings.Trim(line, lex.Blanks), "\r") {
+			return n
+		}
+	}
+	return 0
+}
+
+// findTemplateMark finds the first template syntax in a file: Jinja, Go, ERB, or a shell's ${X:-1}.
+// Valid files never contain {{.
+func findTemplateMark(name, data string) (at diag.Pos, mark string) {
+	const maxCandidates = 100 // occurrences in comments or quotes that are skipped
+	marks := []string{"{{"}   // search a large file only for marks that can occur
+	if strings.IndexByte(data, '%') >= 0 {
+		marks = append(marks, "{%", "<%")
+	}
+	if strings.IndexByte(data, '$') >= 0 {
+		marks = append(marks, ":-")
+	}
+	for _, m := range marks {
+		line, rest := 1, data
+		for range maxCandidates {
+			i := strings.Index(rest, m)
+			if i < 0 {
+				break
+			}
+			start := strings.LastIndexByte(rest[:i], '\n') + 1
+			line += strings.Count(rest[:i], "\n")
+			text, next, _ := strings.Cut(rest[start:], "\n")
+			code, _, _ := lex.CutComment(text)
+			if i-start < len(code) && !strings.HasPrefix(rest[i+2:], "{") && strings.Count(code[:i-start],
+				`"`)%2 == 0 {
+				if mark == "" || line < int(at.Line) {
+					at, mark = diag.At(name, line, i-start+1), m
+				}
+				break
+			}
+			line, rest = line+1, next
+		}
+	}
+	if mark == ":-" {
+		mark = "${NAME:-VALUE}"
+	}
+	return at, mark
+}
+
+// trimErr removes the "open NAME: " that would repeat the name in a message.
+func trimErr(err error, name string) string {
+	return strings.TrimPrefix(err.Error(), fmt.Sprintf("open %s: ", name))
+}

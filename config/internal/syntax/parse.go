@@ -1,0 +1,78 @@
+package syntax
+
+import (
+	"quorate/config/internal/diag"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/source"
+)
+
+// Input names a configuration and the director for which it is read.
+type Input struct {
+	Main     string // path of the main file
+	Source   source.Source
+	ConfigID string // compared with @NAME conditions
+	Schema   *schema.Schema
+	Sink     *diag.Sink
+}
+
+// Options adjusts Parse. The zero value parses everything.
+type Options struct {
+	// IncludeCheck is the default strictness of include lines. The callback of Parse updates it when
+	// it sees include_check.
+	IncludeCheck *IncludeCheck
+	// Skip is offered the text of each virtual_server block that has no comments, quotes or
+	// directives. If it returns true, the block is not parsed.
+	Skip func(block string) bool
+	// Cache supplies the virtual_server blocks that an earlier parse has seen.
+	Cache Cache
+	// SharedCache says that Cache serves several config IDs, so blocks with conditions are not cached.
+	SharedCache bool
+	// NoFastPath sends every line through the general reader. Tests compare the two.
+	NoFastPath bool
+}
+
+// Result summarizes a configuration that was read.
+type Result struct {
+	ConfigIDs    []Word // the first use of each name in an @ condition
+	Complete     bool   // false if a limit or an unreadable encoding ended the parse
+	Skipped      bool   // Options.Skip accepted a block
+	HasVariables bool
+}
+
+// Parse reads a configuration and calls each for every top-level statement as soon as it is
+// complete. The statement and its children are reused after each returns.
+func Parse(in Input, opt Options, each func(*Stmt)) Result {
+	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, opt: opt}
+	r.tree = &builder{sink: in.Sink, schema: in.Schema, done: each, surplus: r.surplus,
+		stack: []level{{s: &Stmt{}, in: in.Schema.Root}}}
+	r.out = r.tree
+	r.readMain(in.Main)
+	if !r.stopped { // otherwise the input is cut off, and more diagnostics would mislead
+		r.tree.finish()
+	}
+	return r.result()
+}
+
+// Handler receives the statements and braces of a configuration in order.
+type Handler interface {
+	// Line is called for each physical line, before its statements and braces.
+	Line(Line)
+	// Statement must copy words. The reader fills in Rest, Glued and Cut of the result.
+	Statement(words []Word) *Stmt
+	Open(at diag.Pos)
+	Close(at diag.Pos)
+	// AtTopLevel reports whether no block is open.
+	AtTopLevel() bool
+}
+
+// Scan expands a configuration like Parse, but leaves the nesting of blocks to h. As in keepalived,
+// the braces of an undefined ${NAME} count as block braces.
+func Scan(in Input, h Handler) Result {
+	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, opt: Options{NoFastPath: true}, out: h}
+	r.readMain(in.Main)
+	return r.result()
+}
+
+func (r *reader) result() Result {
+	return Result{ConfigIDs: r.ids, Complete: !r.stopped, Skipped: r.skipped, HasVariables: len(r.vars) > 0}
+}

@@ -1,0 +1,144 @@
+package syntax
+
+import (
+	"crypto/sha256"
+	"strings"
+	"unsafe"
+
+	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
+)
+
+func startsService(text string) bool {
+	return strings.HasPrefix(text, lex.ServiceKeyword) && len(text) > len(lex.ServiceKeyword) &&
+		lex.IsBlank(text[len(lex.ServiceKeyword)])
+}
+
+// skipService skips the service that starts on the next line, if Options.Skip accepts it.
+func (r *reader) skipService(f *frame) bool {
+	b := r.tree
+	if len(b.stack) > 1 || b.lacksBrace() || !startsService(f.data) {
+		return false
+	}
+	n := plainBlockLen(f.data)
+	if n == 0 || !r.opt.Skip(f.data[:n]) {
+		return false
+	}
+	b.flushBlock()
+	r.skipped = true
+	f.lineno += int32(strings.Count(f.data[:n], "\n"))
+	f.data = f.data[n:]
+	return true
+}
+
+// plainBlockLen returns the length of the block at the start of text, to the end of its last line. It
+// returns 0 if the block may contain a comment, quote, variable, condition or include, or if text
+// follows its last brace.
+func plainBlockLen(text string) int {
+	end, depth := 0, 0
+	for {
+		n := strings.IndexByte(text[end:], '}')
+		if n < 0 {
+			return 0
+		}
+		depth += strings.Count(text[end:end+n], "{") - 1
+		if end += n + 1; depth <= 0 {
+			break
+		}
+	}
+	rest, _, more := strings.Cut(text[end:], "\n")
+	if depth < 0 || strings.Trim(rest, lex.Blanks) != "" {
+		return 0
+	}
+	if end += len(rest); more {
+		end++
+	}
+	for _, c := range []byte("\"$@~\\#!") {
+		if strings.IndexByte(text[:end], c) >= 0 {
+			return 0
+		}
+	}
+	if strings.Contains(text[:end], "include") {
+		return 0
+	}
+	return end
+}
+
+// Digest identifies the text of a block.
+type Digest [16]byte
+
+// Cache replaces the parsing of blocks that were seen before. Its owner fills it from statements
+// that are Cacheable.
+type Cache interface {
+	// Find reports whether a block is cached.
+	Find(Digest) bool
+	// Replay delivers the block that Find has just found, which now starts at a position.
+	Replay(at diag.Pos)
+}
+
+// candidate is a block that is being parsed, and is cacheable if it ends where expected.
+type candidate struct {
+	frame       *frame // nil if there is no candidate
+	digest      Digest
+	first, last int32 // line numbers
+	rest        int   // bytes of the file after the block
+	marks       int   // of the sink, at the start
+}
+
+// reuseService takes the service that starts on the next line from the cache, or else makes it the
+// candidate. It assumes that a block ends with the first } in column 1.
+func (r *reader) reuseService(f *frame) bool {
+	b := r.tree
+	if len(b.stack) > 1 || !startsService(f.data) {
+		return false
+	}
+	end := 0
+	for end == 0 || f.data[end-1] != '\n' {
+		n := strings.IndexByte(f.data[end+1:], '}')
+		if n < 0 {
+			return false
+		}
+		end += n + 1
+	}
+	if n := strings.IndexByte(f.data[end:], '\n'); n >= 0 {
+		end += n + 1
+	} else {
+		end = len(f.data)
+	}
+	text := f.data[:end]
+	full := sha256.Sum256(unsafe.Slice(unsafe.StringData(text), len(text)))
+	digest := Digest(full[:len(Digest{})])
+	first := f.lineno + 1
+	last := first + int32(strings.Count(text[:end-1], "\n"))
+	if !b.lacksBrace() && r.opt.Cache.Find(digest) {
+		// If an earlier brace was wrong, there is an error, and the caller parses again without a cache.
+		if b.last != nil {
+			b.flush(b.last)
+		}
+		r.opt.Cache.Replay(diag.Pos{File: f.name, Line: first, Column: 1})
+		f.data, f.line, f.lineno = f.data[end:], "}", last
+		b.closed = diag.Pos{File: f.name, Line: last, Column: 1}
+		return true
+	}
+	if strings.IndexByte(text, '$') < 0 && strings.IndexByte(text, '~') < 0 &&
+		(!r.opt.SharedCache || strings.IndexByte(text, '@') < 0) {
+		r.candidate = candidate{frame: f, digest: digest, first: first, last: last,
+			rest: len(f.data) - end, marks: r.sink.Marks()}
+	}
+	return false
+}
+
+// checkCandidate marks the candidate as cacheable once it has ended where expected, without side
+// effects.
+func (r *reader) checkCandidate(f *frame) {
+	c, b := &r.candidate, r.tree
+	if c.frame != f || len(f.data) > c.rest {
+		return
+	}
+	if len(f.data) == c.rest && len(b.stack) == 1 && b.last != nil && b.last.IsBlock &&
+		b.last.Pos == (diag.Pos{File: f.name, Line: c.first, Column: 1}) &&
+		b.closed.Line == c.last && r.sink.Marks() == c.marks {
+		b.last.Cacheable, b.last.Digest = true, c.digest
+	}
+	c.frame = nil
+}

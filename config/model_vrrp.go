@@ -1,0 +1,284 @@
+package config
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Instance is a vrrp_instance block.
+type Instance struct {
+	Name                    string
+	Pos                     Pos
+	State                   Value[string] // MASTER or BACKUP; a hint only
+	Interface               Value[string]
+	VRID                    Value[int]
+	Priority                Value[int] // 100
+	Version                 Value[int] // 2
+	AdvertInt               Value[time.Duration]
+	NoPreempt               Value[bool]
+	PreemptBelow            Value[int] // of ours; 0: any owner of lower priority is preempted
+	PreemptDelay            Value[time.Duration]
+	AuthType                Value[string] // "", PASS or AH
+	AuthPass                Value[string]
+	AuthHMAC                *AuthHMAC
+	VIPs                    []Address // virtual_ipaddress
+	ExcludedVIPs            []Address // virtual_ipaddress_excluded
+	TrackScripts            []Track
+	TrackIfaces             []Value[string] // track_interface, weight 0 only here
+	NotifyMaster            *Command
+	NotifyBackup            *Command
+	NotifyFault             *Command
+	NotifyStop              *Command
+	Notify                  *Command
+	SMTPAlert               Value[bool]
+	GARPMasterRepeat        Value[int]           // 5
+	GARPMasterDelay         Value[time.Duration] // 5 s
+	GARPMasterRefresh       Value[time.Duration] // 0
+	GARPMasterRefreshRepeat Value[int]           // 1
+	GARPLowerPrioRepeat     Value[int]           // 5
+	GARPLowerPrioDelay      Value[time.Duration] // 5 s
+	GARPExtra               Value[time.Duration] // garp_extra_if: 0, none
+	GARPExtraAll            bool                 // with all: also on interfaces that are not virtual
+	LowerPrioNoAdvert       Value[bool]
+	HigherPrioSendAdvert    Value[bool]
+	DownTimerAdverts        Value[int] // 3
+	// What follows is read and checked; feature.go says what of it is carried out.
+	held           Held       // see HoldNewcomer
+	emptyPeers     Pos        // of a unicast_peer without an address
+	Family         Value[int] // 4 or 6: of the first address; adverts are sent in it. Never Set
+	WeightedIfaces []Track    // lines of track_interface with a weight
+	TrackFiles     []Track
+	// of ours: virtual_servers whose quorum this director should have, by VirtualServer.Short
+	TrackServices          []Track
+	TrackProcesses         []Track
+	TrackBFDs              []Track
+	UnicastPeers           []Peer // not empty: unicast
+	UnicastSrcIP           Value[netip.Addr]
+	UnicastTTL             Value[int]
+	UnicastFaultNoPeer     Value[bool]
+	CheckUnicastSrc        Value[bool]
+	McastSrcIP             Value[netip.Addr]
+	McastDstIP             Value[netip.Addr]
+	TrackSrcIP             Value[bool]
+	UseVMAC                *VMAC
+	VMACXmitBase           Value[bool]
+	VMACAddr               Value[bool]   // use_vmac_addr
+	Accept                 Value[bool]   // true unless no_accept
+	SkipCheckAdvAddr       Value[bool]   // skip_check_adv_addr
+	Strict                 Value[bool]   // strict_mode or vrrp_strict
+	V3ChecksumAsV2         Value[bool]   //
+	DontTrackPrimary       Value[bool]   //
+	PromoteSecondaries     Value[bool]   //
+	OwnerIgnoreAdverts     Value[bool]   //
+	NotifyPriority         Value[bool]   // notify_priority_changes
+	VirtualRoutes          []Route       //
+	VirtualRules           []Rule        //
+	NotifyDeleted          *Command      //
+	NotifyMasterRxLowerPri *Command      //
+	LVSSyncInterface       Value[string] // lvs_sync_daemon_interface, obsolete
+	TimerExpiredBackup     Value[int]    // 254 when written without a value
+	NoVirtualIPAddress     Value[bool]   // no_virtual_ipaddress
+	OldUnicastChecksum     Value[string] // "", on or never
+}
+
+// Addresses are all virtual addresses of the instance, also those that its adverts do not name.
+func (i *Instance) Addresses() []Address { return slices.Concat(i.VIPs, i.ExcludedVIPs) }
+
+// Has reports whether the instance has a virtual address.
+func (i *Instance) Has(vip netip.Addr) bool {
+	return slices.ContainsFunc(i.Addresses(), func(a Address) bool { return a.Prefix.Addr() == vip })
+}
+
+// Preempts is the priority below which a director of priority own takes over from a living owner;
+// 0: it never does.
+func (i *Instance) Preempts(own int) int {
+	if i.NoPreempt.V {
+		return 0
+	}
+	if i.PreemptBelow.V != 0 {
+		return min(own, i.PreemptBelow.V)
+	}
+	return own
+}
+
+// Script is a vrrp_script block.
+type Script struct {
+	Name     string
+	Pos      Pos
+	Command  Command
+	Interval Value[time.Duration] // 1 s
+	Timeout  Value[time.Duration] // = interval when unset
+	Weight   Value[int]           // 0: fault; -253..253
+	Reverse  bool
+	Rise     Value[int] // 1
+	Fall     Value[int] // 1
+	InitFail bool
+}
+
+// Track is one line of a track_script block.
+type Track struct {
+	Name    string
+	Weight  Value[int] // overrides the script's
+	Reverse bool
+	// NoReverse takes back the reverse of the tracker itself; a line with neither word leaves it.
+	NoReverse bool
+	Pos       Pos
+}
+
+// Address is a line of virtual_ipaddress: ADDR[/LEN] [brd B] [dev IF] [scope S] [label L].
+type Address struct {
+	Prefix    netip.Prefix // /32 when no length is written
+	Dev       string       // empty: the instance's interface
+	Label     string
+	Scope     string // "", global, link, host, site, or a number
+	Broadcast string // "", "+", "-" or an address
+	NoTrack   bool
+	UseVMAC   bool
+	// peer, home, -nodad, noprefixroute, preferred_lft ... as written, one blank between words
+	Options string
+	Pos     Pos
+}
+
+// SyncGroup is a vrrp_sync_group block: instances that change state together.
+type SyncGroup struct {
+	Name            string
+	Pos             Pos
+	Members         []Value[string] // names of instances
+	TrackIfaces     []Track
+	TrackScripts    []Track
+	TrackFiles      []Track
+	TrackProcesses  []Track
+	TrackBFDs       []Track
+	NotifyMaster    *Command
+	NotifyBackup    *Command
+	NotifyFault     *Command
+	NotifyStop      *Command
+	Notify          *Command
+	SMTPAlert       Value[bool]
+	TrackingWeights Value[bool] // sync_group_tracking_weight, or its old name global_tracking
+	NotifyPriority  Value[bool] // notify_priority_changes
+}
+
+// TrackGroup is a track_group block: instances that are in fault while the interface of a static
+// address, route or rule with its name is.
+type TrackGroup struct {
+	Name    string
+	Pos     Pos
+	Members []Value[string] // names of instances
+}
+
+// GARPGroup is a garp_group block: the interval holds for Interface alone, and for all of
+// Interfaces together.
+type GARPGroup struct {
+	Pos          Pos
+	GARPInterval Value[time.Duration] // vrrp_garp_interval
+	GNAInterval  Value[time.Duration] // vrrp_gna_interval
+	Interface    Value[string]
+	Interfaces   []Value[string]
+}
+
+// Peer is a line of unicast_peer.
+type Peer struct {
+	Addr   netip.Addr
+	MinTTL Value[int] // 0
+	MaxTTL Value[int] // 255
+	Pos    Pos
+}
+
+// VMAC is use_vmac: adverts and addresses use the virtual MAC address of the VRID. Or it is
+// use_ipvlan: the addresses are on an interface of their own, with the MAC address of the one
+// below.
+type VMAC struct {
+	Name    string // of the interface; empty: vrrp.VRID
+	MAC     string // empty: that of the RFC
+	Group   string
+	Netlink bool // netlink_notify_msg
+	// IPVLAN is bridge, private or vepa; empty: use_vmac.
+	IPVLAN string
+	Addr   netip.Prefix // of the ipvlan: adverts come from it; may be invalid with IPv6
+	Pos    Pos
+}
+
+// Option is a word of a line with its value, for what has no field of its own.
+type Option struct {
+	Name, Value string
+	Pos         Pos
+}
+
+// Route is a line of static_routes or virtual_routes.
+type Route struct {
+	Type    string       // unicast, blackhole, unreachable, prohibit, throw ...
+	Dest    netip.Prefix // 0.0.0.0/0 or ::/0 for default
+	Via     netip.Addr   // may be invalid: no gateway
+	Src     netip.Addr
+	Dev     string
+	Table   string // number or name; empty: main
+	Metric  int64
+	NoTrack bool
+	Encap   Encap
+	// Nexthops are several gateways, used by weight.
+	Nexthops []Nexthop
+	Options  []Option // the rest, in written order
+	Text     string   // the line, words joined by single blanks
+	Pos      Pos
+}
+
+// Rule is a line of static_rules or virtual_rules.
+type Rule struct {
+	From, To   netip.Prefix // invalid: any
+	Table      string       // or lookup
+	Action     string       // instead of a table: goto N, nop, blackhole ...
+	Preference int64        // when none is written, keepalived's: 16384 and down
+	Not        bool
+	NoTrack    bool
+	Options    []Option
+	Text       string
+	Pos        Pos
+}
+
+// TrackFile is a track_file block: a file with a number, whose value times the weight is
+// added to the priority.
+type TrackFile struct {
+	Name    string
+	Pos     Pos
+	File    Value[string]
+	Weight  Value[int] // 1
+	Reverse bool
+	Init    []string // init_file and its words; nil when it was not written
+}
+
+// TrackProcess is a vrrp_track_process block.
+type TrackProcess struct {
+	Name        string
+	Pos         Pos
+	Process     []string // program and its parameters
+	FullCommand Value[bool]
+	ParamMatch  Value[string] // "", initial or partial
+	Weight      Value[int]
+	Reverse     bool
+	Quorum      Value[int] // 1
+	QuorumMax   Value[int] // unlimited: Set is false
+	ForkDelay   Value[time.Duration]
+	TermDelay   Value[time.Duration]
+}
+
+// BFD is a bfd_instance block (RFC 5880).
+type BFD struct {
+	Name       string
+	Pos        Pos
+	Neighbor   Value[netip.Addr]
+	Source     Value[netip.Addr]
+	MinRX      Value[time.Duration] // 10 ms
+	MinTX      Value[time.Duration] // 10 ms
+	IdleTX     Value[time.Duration] // 1 s
+	Multiplier Value[int]           // 5
+	Passive    bool
+	TTL        Value[int] // 255, for IPv6 64
+	MaxHops    Value[int] // 0
+	Multihop   Value[bool]
+	Weight     Value[int]
+	Reverse    bool
+	ForVRRP    bool // vrrp: events go to the elections only
+	ForChecker bool // checker: events go to the checks only
+}

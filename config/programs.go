@@ -1,0 +1,189 @@
+package config
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorate/config/internal/diag"
+)
+
+// Program is a command that the file names to be run.
+type Program struct {
+	Command
+	Block string   // "vrrp_script" or "MISC_CHECK", if something is judged by it
+	Extra []string // words such as are appended when it is run
+}
+
+// Programs returns every program that the file names to be run, in file order: those of scripts,
+// notifications, pipes and MISC_CHECKs. One that several lines name with the same user, files and
+// options comes once. Services are included also after LintTree.
+func (cfg *Config) Programs() []Program {
+	var p programs
+	g := &cfg.Global
+	p.add("", g.StartupScript, g.ShutdownScript)
+	for _, f := range []Fifo{g.NotifyFifo, g.VRRPNotifyFifo, g.LVSNotifyFifo} {
+		p.addTold(f.Script, f.Path.V)
+	}
+	for _, s := range cfg.Scripts {
+		p.add("vrrp_script", &s.Command)
+	}
+	for _, s := range cfg.SyncGroups {
+		p.add("", s.NotifyMaster, s.NotifyBackup, s.NotifyFault, s.NotifyStop)
+		p.addTold(s.Notify, "GROUP", s.Name, "MASTER", "0")
+	}
+	for _, i := range cfg.Instances {
+		p.add("", i.NotifyMaster, i.NotifyBackup, i.NotifyFault, i.NotifyStop, i.NotifyDeleted,
+			i.NotifyMasterRxLowerPri)
+		p.addTold(i.Notify, "INSTANCE", i.Name, "MASTER", "100")
+	}
+	for k := range cfg.services.list {
+		p.take(cfg.services.list[k])
+	}
+	slices.SortStableFunc(p.list, func(a, b Program) int { return diag.ComparePos(a.Pos, b.Pos) })
+	return p.list
+}
+
+// Pattern is a regex of a url, with its options.
+type Pattern struct {
+	Value[string]
+	Options []string
+}
+
+// Patterns returns every regex of the file, each once. Services are included also after LintTree.
+func (cfg *Config) Patterns() []Pattern { return cfg.services.patterns }
+
+// CheckSource is what health checks ask from: the address of a bindto or the interface of a
+// bind_if.
+type CheckSource struct {
+	Value[string]
+	Keyword string
+	Suspend bool // the checks are made only while the director has the service's address (ha_suspend)
+}
+
+// CheckSources returns those of the file, each once. Services are included also after LintTree.
+func (cfg *Config) CheckSources() []CheckSource { return cfg.services.sources }
+
+// UsedSSL returns the SSL block, or nil if no SSL_GET uses it. keepalived does not read the files of
+// an unused block. Services are included also after LintTree.
+func (cfg *Config) UsedSSL() *TLSFiles {
+	if !cfg.services.sslGet {
+		return nil
+	}
+	return cfg.SSL
+}
+
+// programs is a list without repetitions, and so are the patterns and sources beside it.
+type programs struct {
+	list     []Program
+	patterns []Pattern
+	sources  []CheckSource
+	sslGet   bool
+	seen     map[[3]string]bool
+}
+
+func (p *programs) add(block string, cmds ...*Command) {
+	for _, c := range cmds {
+		if c != nil && len(c.Argv) > 0 {
+			p.take(Program{Command: *c, Block: block})
+		}
+	}
+}
+
+// addTold adds a program that is told what happened.
+func (p *programs) addTold(c *Command, extra ...string) {
+	if c != nil && len(c.Argv) > 0 {
+		p.take(Program{Command: *c, Extra: extra})
+	}
+}
+
+func (p *programs) take(c Program) {
+	key := c.Argv[0]
+	for _, words := range [][]string{c.Argv[1:], c.Extra} {
+		for _, w := range words {
+			if strings.Contains(w, "/") || strings.HasPrefix(w, "-") {
+				key += " " + w
+			}
+		}
+	}
+	if len(c.Extra) > 0 {
+		key += " " + c.Extra[0]
+	}
+	if p.first(key, c.User, c.Group) {
+		p.list = append(p.list, c)
+	}
+}
+
+func (p *programs) first(key ...string) bool {
+	k := [3]string(key)
+	if p.seen[k] {
+		return false
+	}
+	if p.seen == nil {
+		p.seen = map[[3]string]bool{}
+	}
+	p.seen[k] = true
+	return true
+}
+
+// addSources adds what a check asks from.
+func (p *programs) addSources(v *VirtualServer, k *Check) {
+	add := func(keyword, word string, pos Pos) {
+		if p.first(keyword, word, strconv.FormatBool(v.HASuspend)) {
+			p.sources = append(p.sources, CheckSource{Value[string]{word, true, pos}, keyword, v.HASuspend})
+		}
+	}
+	if k.BindTo.Set {
+		add("bindto", k.BindTo.V.String(), k.BindTo.Pos)
+	}
+	if k.SMTP != nil {
+		for _, h := range k.SMTP.Hosts {
+			if h.BindTo.Set {
+				add("bindto", h.BindTo.V.String(), h.BindTo.Pos)
+			}
+		}
+	}
+	if k.Bind != nil && k.Bind.Iface.Set {
+		add("bind_if", k.Bind.Iface.V, k.Bind.Iface.Pos)
+	}
+}
+
+// addService adds what a virtual_server that may not be kept runs, looks for and asks from.
+func (p *programs) addService(v *VirtualServer, move shift) {
+	n, m, o := len(p.list), len(p.patterns), len(p.sources)
+	p.add("", v.QuorumUp, v.QuorumDown)
+	for _, r := range v.RealServers {
+		p.add("", r.NotifyUp, r.NotifyDown)
+		for _, k := range r.Checks {
+			p.addSources(v, k)
+			p.sslGet = p.sslGet || k.Kind == "SSL_GET"
+			if k.Misc != nil {
+				p.add("MISC_CHECK", &k.Misc.Command)
+			}
+			if k.HTTP == nil {
+				continue
+			}
+			for _, u := range k.HTTP.URLs {
+				if u.Regex.Set && p.first("regex", u.Regex.V, strings.Join(u.Options, " ")) {
+					p.patterns = append(p.patterns, Pattern{u.Regex, u.Options})
+				}
+			}
+		}
+	}
+	for i := range p.list[n:] {
+		p.list[n+i].Pos = move.of(p.list[n+i].Pos)
+	}
+	for i := range p.patterns[m:] {
+		p.patterns[m+i].Pos = move.of(p.patterns[m+i].Pos)
+	}
+	for i := range p.sources[o:] {
+		p.sources[o+i].Pos = move.of(p.sources[o+i].Pos)
+	}
+}
+
+// runs reports whether a virtual_server has anything for addService.
+func (v *VirtualServer) runs() bool {
+	var p programs
+	p.addService(v, shift{})
+	return len(p.list)+len(p.patterns)+len(p.sources) > 0 || p.sslGet
+}

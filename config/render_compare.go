@@ -1,0 +1,457 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/config/internal/lex"
+)
+
+// mixed refuses an instance with unicast adverts on some directors and multicast on others: each
+// kind discards the other (as in keepalived). The hint has all lines that unicast for all needs.
+func (x *crossCheck) mixed(name string, all []placed) {
+	var uni, multi, lines, lacking []string
+	var first Peer
+	for _, p := range all {
+		if len(p.UnicastPeers) == 0 {
+			multi = append(multi, p.node)
+			if p.emptyPeers.Line == 0 {
+				lacking = append(lacking, p.node)
+			}
+		} else if uni = append(uni, p.node); len(uni) == 1 {
+			first = p.UnicastPeers[0]
+		}
+	}
+	if len(uni) == 0 || len(multi) == 0 {
+		return
+	}
+	for _, to := range all {
+		own := slices.DeleteFunc(slices.Clone(x.hosts[to.node][to.Interface.V]),
+			func(a netip.Addr) bool { return a.Is4() != first.Addr.Is4() })
+		if to.UnicastSrcIP.Set {
+			own = []netip.Addr{to.UnicastSrcIP.V}
+		}
+		addr := "ADDRESS-OF-" + to.node
+		if len(own) > 0 {
+			addr = own[0].String()
+		}
+		var without []string // directors that do not send to it
+		for _, from := range all {
+			k := slices.IndexFunc(from.UnicastPeers,
+				func(u Peer) bool { return slices.Contains(own, u.Addr) })
+			switch {
+			case from.node == to.node:
+			case k >= 0:
+				addr = from.UnicastPeers[k].Addr.String()
+			case len(own) > 0 || len(from.UnicastPeers) == 0 || len(to.UnicastPeers) == 0:
+				without = append(without, from.node)
+			}
+		}
+		if len(without) > 1 && len(without) == len(all)-1 {
+			without = []string{"^" + to.node}
+		}
+		for _, w := range without {
+			lines = append(lines, "@"+w+" "+addr)
+		}
+	}
+	hint := "add to unicast_peer: " + strings.Join(lines, " and ")
+	if len(lacking) > 0 {
+		hint += "; remove the @ prefix from the lines unicast_peer { and }, because the block " +
+			"is missing on " + strings.Join(lacking, ", ")
+	}
+	x.List = slices.DeleteFunc(x.List, func(d Diagnostic) bool { // the hint of this one would be another
+		return d.Code == "no-unicast-peer" &&
+			slices.ContainsFunc(all, func(p placed) bool { return d.Pos == p.emptyPeers })
+	})
+	x.Errorf(first.Pos, "nodes-differ", "unicast_peer", hint,
+		"vrrp_instance %s: unicast on %s and multicast on %s; neither receives the other's adverts, so "+
+			"both would own the VIPs",
+		name, strings.Join(uni, ", "), strings.Join(multi, ", "))
+}
+
+// hears reports what keeps one director from hearing another: then both own the addresses. What is
+// wrong for a whole instance is said for its first pair only.
+func (x *crossCheck) hears(a, b placed, first bool) {
+	if (len(a.UnicastPeers) > 0) != (len(b.UnicastPeers) > 0) {
+		return // see mixed
+	}
+	if len(a.UnicastPeers) == 0 {
+		if a.McastDstIP.V != b.McastDstIP.V {
+			x.Errorf(positionOr(b.McastDstIP.Pos, b.Pos), "nodes-differ", "mcast_dst_ip",
+				"write the setting once for all directors, without an @ prefix",
+				"vrrp_instance %s: %s and %s send adverts to different multicast groups, so both would own the VIPs", a.Name, b.node, a.node)
+		}
+		return
+	}
+	for _, p := range []struct{ from, to placed }{{a, b}, {b, a}} {
+		src := p.to.UnicastSrcIP
+		if !src.Set || slices.ContainsFunc(p.from.UnicastPeers,
+			func(u Peer) bool { return u.Addr == src.V }) {
+			continue
+		}
+		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", "add "+src.V.String()+
+			", unless NAT translates it",
+			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The receiver's "+
+				"unicast_src_ip %s (%s) is missing from the sender's unicast_peer", p.from.Name,
+			p.from.node, p.to.node, src.V, src.Pos)
+	}
+}
+
+// maxReadings bounds how many directors OwnLines reads a file for. A cluster has at most 64
+// members.
+const maxReadings = 100
+
+// OwnLines returns the instances that need lines for each director, with the keyword of these
+// lines: unicast_peer if one of the directors that the file names has peers, else priority if one
+// of them has a priority that others lack. The director that asks may be named nowhere: all lines
+// can be for others (@NAME).
+func OwnLines(main string, src Source) map[string]string {
+	out, everywhere := map[string]string{}, map[string]bool{}
+	ids := []string{""} // a director that the file does not name
+	for k := 0; k < len(ids); k++ {
+		cfg, _, named := LintTree(main, src, Options{ConfigID: ids[k]})
+		for _, i := range cfg.Instances {
+			switch {
+			case len(i.UnicastPeers) > 0 || k == maxReadings:
+				out[i.Name] = "unicast_peer"
+			case k > 0 && i.Priority.Set && out[i.Name] == "" && !everywhere[i.Name]:
+				out[i.Name] = "priority"
+			}
+			if k == 0 {
+				everywhere[i.Name] = i.Priority.Set
+			}
+		}
+		if k == maxReadings {
+			break // nobody knows what the other directors do, so all instances count
+		}
+		for _, id := range named { // a condition can stand in a file that only some directors include
+			if !slices.Contains(ids, id) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return out
+}
+
+// HoldNewcomer notes why instances must not elect on a director that has joined since the file was
+// pushed. Where the others do not send it their adverts it would hear nobody; without a priority of
+// its own the default of 100 could make it the owner of addresses that nobody has prepared it for.
+// lines is what OwnLines returns.
+func (c *Config) HoldNewcomer(lines map[string]string, name string, generation int64) {
+	for _, i := range c.Instances {
+		since := fmt.Sprintf("generation %d was pushed without %s", generation, name)
+		switch {
+		case lines[i.Name] == "unicast_peer":
+			i.held = Held{Keyword: "unicast_peer",
+				Why: since + ", so the other directors do not send it adverts: add it to unicast_peer and push"}
+		case lines[i.Name] == "priority" && !i.Priority.Set:
+			i.held = Held{Keyword: "priority",
+				Why: fmt.Sprintf("%s, so the file sets no priority for this director: add \"@%s priority "+
+					"N\" and push", since, name)}
+		}
+	}
+}
+
+// Held says why an instance must not elect, and which keyword lacks a line for this director. It is
+// empty if it may.
+type Held struct{ Keyword, Why string }
+
+// Held is why the instance must not elect.
+func (i *Instance) Held() Held { return i.held }
+
+// groups finds sync groups with other members on another director: what changes state together here
+// does not there.
+func (x *crossCheck) groups() {
+	type first struct {
+		node string
+		g    *SyncGroup
+	}
+	seen := map[string]first{}
+	for _, node := range x.nodes {
+		for _, g := range x.configs[node].SyncGroups {
+			old, ok := seen[g.Name]
+			if !ok {
+				seen[g.Name] = first{node, g}
+				continue
+			}
+			if va, vb := members(old.g), members(g); !slices.Equal(va, vb) {
+				x.Warnf(g.Pos, "nodes-differ", "group", "write the setting once for all directors, without "+
+					"an @ prefix",
+					"vrrp_sync_group %s: the members are %v on %s and %v on %s (%s); after a takeover they may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
+			}
+		}
+	}
+}
+
+// crossed finds sync groups of which two directors each have the higher priority for another
+// member. A group goes as a whole.
+func (x *crossCheck) crossed() {
+	own := func(node, name string) *Instance {
+		list := x.configs[node].Instances
+		if k := slices.IndexFunc(list, func(i *Instance) bool { return i.Name == name }); k >= 0 {
+			return list[k]
+		}
+		return nil
+	}
+	told := map[string]bool{}
+	for k, a := range x.nodes {
+		for _, b := range x.nodes[k+1:] {
+			for _, g := range x.configs[a].SyncGroups {
+				var here, there *Instance // for which a, and b, has the higher priority
+				for _, m := range g.Members {
+					switch p, q := own(a, m.V), own(b, m.V); {
+					case p == nil || q == nil || p.Priority.V == q.Priority.V:
+					case p.Priority.V > q.Priority.V:
+						here = cmp.Or(here, p)
+					default:
+						there = cmp.Or(there, q)
+					}
+				}
+				if here == nil || there == nil || told[g.Name] {
+					continue
+				}
+				told[g.Name] = true
+				x.Warnf(positionOr(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
+					"give one director the higher priority in all instances of the group",
+					"vrrp_sync_group %s: %s has the higher priority for %s (%d vs. %d) and %s for %s (%d "+
+						"vs. %d); the group moves as a whole, so neither preempts the other", g.Name,
+					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
+					there.Priority.V, own(a, there.Name).Priority.V)
+			}
+		}
+	}
+}
+
+func members(g *SyncGroup) []string {
+	var out []string
+	for _, m := range g.Members {
+		out = append(out, m.V)
+	}
+	slices.Sort(out)
+	return out
+}
+
+// preemption finds nopreempt where it does not do what it was written for, and a state MASTER that
+// loses at once.
+func (x *crossCheck) preemption(name string, all []placed) {
+	top := all[0]
+	var masters []placed
+	for _, p := range all {
+		if p.Priority.V > top.Priority.V {
+			top = p
+		}
+		if p.State.V == "MASTER" {
+			masters = append(masters, p)
+		}
+	}
+	if len(masters) == 1 && masters[0].Priority.V < top.Priority.V {
+		m := masters[0]
+		hint := "give " + m.node + " the highest priority, or write \"state BACKUP\" for all directors"
+		if top.NoPreempt.V {
+			x.Warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
+				"vrrp_instance %s: %s starts as MASTER even if another director owns the VIPs; it has "+
+					"priority %d, which is below priority %d of %s", name, m.node, m.Priority.V,
+				top.Priority.V, top.node)
+		} else {
+			x.Warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
+				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority "+
+					"(%d vs. %d) and takes over the VIPs",
+				name, m.node, top.node, top.Priority.V, m.Priority.V)
+		}
+	}
+	if top.NoPreempt.Set {
+		return // or it is ignored there, which is said
+	}
+	for _, p := range all {
+		if p.NoPreempt.V && p.Priority.V < top.Priority.V {
+			x.Warnf(p.NoPreempt.Pos, "nopreempt-misplaced", "nopreempt", "write nopreempt for all directors",
+				"vrrp_instance %s: nopreempt on %s does not keep the VIPs there: %s has the higher "+
+					"priority (%d vs. %d) and no nopreempt, so it preempts",
+				name, p.node, top.node, top.Priority.V, p.Priority.V)
+			return
+		}
+	}
+}
+
+// timers finds advert intervals that are too short for the number of directors: with n
+// directors that notice at once, skew times (RFC 9568 6.1) must keep them apart.
+func (x *crossCheck) timers(name string, all []placed) {
+	if len(all) < 2 {
+		return
+	}
+	first := all[0]
+	if first.AdvertInt.V < 100*time.Millisecond {
+		x.Warnf(positionOr(first.AdvertInt.Pos, first.Pos), "short-advert-int", "advert_int",
+			"write at least 0.1",
+			"vrrp_instance %s: with %s s between adverts, a backup takes over after %s s; an owner that stalls for that long causes split brain", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
+	}
+	if x.priorityRefused(all) {
+		return
+	}
+	skew := func(p placed) time.Duration {
+		unit := time.Second // RFC 3768 6.1
+		if p.Version.V == 3 {
+			unit = p.AdvertInt.V // RFC 9568 6.1
+		}
+		return time.Duration(256-p.Priority.V) * unit / 256
+	}
+	for k, p := range all {
+		for _, q := range all[:k] {
+			gap := (skew(p) - skew(q)).Abs()
+			if p.Priority.V != q.Priority.V && gap < 2*time.Millisecond {
+				x.Warnf(positionOr(p.Priority.Pos, p.Pos), "close-priorities", "priority",
+					"use priorities that differ by 20 or more, or a longer advert_int",
+					"vrrp_instance %s: with advert_int %s, the directors with priorities %d (%s) and %d "+
+						"(%s) take over within %s of each other, so both briefly own the VIPs",
+					name, lex.FormatSeconds(p.AdvertInt.V), p.Priority.V, p.node, q.Priority.V, q.node, gap)
+				return
+			}
+		}
+	}
+}
+
+// reach finds weights that can never move the addresses: all of them together are less
+// than what lies between the two highest priorities.
+func (x *crossCheck) reach(name string, all []placed) {
+	if len(all) < 2 || x.priorityRefused(all) {
+		return
+	}
+	order := slices.Clone(all)
+	slices.SortStableFunc(order, func(a, b placed) int { return b.Priority.V - a.Priority.V })
+	top, gap := order[0], order[0].Priority.V-order[1].Priority.V
+	sum, at, what := 0, Pos{}, ""
+	for _, t := range slices.Concat(top.TrackScripts, top.WeightedIfaces, top.TrackServices) {
+		w := t.Weight.V
+		if w == 0 && !t.Weight.Set {
+			w = x.weights[top.node]["track_script "+t.Name]
+		}
+		if w == 0 {
+			return // a fault moves them
+		}
+		if w < 0 {
+			w = -w
+		}
+		if sum += w; what == "" {
+			at, what = t.Pos, t.Name
+		}
+	}
+	kw := "track_script"
+	if len(top.TrackServices) > 0 {
+		kw = "track_service"
+	}
+	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
+		x.Warnf(at, "weight-too-small", "weight",
+			fmt.Sprintf("%suse weights of more than %d, or bring the priorities closer together", orFault(kw), gap),
+			"vrrp_instance %s: tracking %s can never move the VIPs away from %s: that director's "+
+				"priority is %d higher than the next highest (%s), but the weights add up to only %d",
+			name, what, top.node, gap, order[1].node, sum)
+	}
+}
+
+// orFault is the beginning of a hint for a tracker whose weight is of no use. A track_service
+// cannot do without.
+func orFault(kw string) string {
+	if kw == "track_service" {
+		return ""
+	}
+	return "write weight 0 (FAULT instead of a lower priority), or "
+}
+
+// services finds virtual servers that directors forward in different ways: after a takeover clients
+// meet another method, scheduler or server, and what is remembered of them does not fit.
+func (x *crossCheck) services() {
+	if !slices.ContainsFunc(x.nodes, func(node string) bool {
+		return !slices.Equal(x.configs[node].VirtualServers, x.configs[x.nodes[0]].VirtualServers)
+	}) {
+		return // the very same objects, see Renderer
+	}
+	type first struct {
+		node string
+		v    *VirtualServer
+	}
+	seen := map[string]first{}
+	var order []string
+	has := map[string][]string{} // service -> directors
+	for _, node := range x.nodes {
+		for _, v := range x.configs[node].VirtualServers {
+			name := v.Name()
+			has[name] = append(has[name], node)
+			old, ok := seen[name]
+			if !ok {
+				seen[name] = first{node, v}
+				order = append(order, name)
+				continue
+			}
+			if old.node == node {
+				continue
+			}
+			for _, f := range []struct {
+				kw        string
+				was, is   any
+				pos, pos2 Pos
+			}{
+				{"lb_kind", orNone(old.v.LBKind.V), orNone(v.LBKind.V), old.v.LBKind.Pos, v.LBKind.Pos},
+				{"lb_algo", orNone(old.v.LBAlgo.V), orNone(v.LBAlgo.V), old.v.LBAlgo.Pos, v.LBAlgo.Pos},
+				{"persistence_timeout", old.v.Persistence.V, v.Persistence.V, old.v.Persistence.Pos, v.Persistence.Pos},
+			} {
+				if f.was != f.is {
+					x.Warnf(positionOr(f.pos2, v.Pos), "nodes-differ", f.kw,
+						"write the setting once for all directors, without an @ prefix",
+						"%s: %s is %v on %s and %v on %s (%s); a failover changes the service for clients", name,
+						f.kw, f.is, node, f.was, old.node, positionOr(f.pos, old.v.Pos))
+				}
+			}
+			for _, d := range []struct {
+				here, there *VirtualServer
+				on, not     string
+			}{{v, old.v, node, old.node}, {old.v, v, old.node, node}} {
+				if r := onlyIn(d.here, d.there); r != nil {
+					x.Warnf(r.Pos, "nodes-differ", "real_server",
+						"write the setting once for all directors, without an @ prefix",
+						"%s: real_server %s is on %s but not on %s; a failover changes the set of real servers", name, r,
+						d.on, d.not)
+				}
+			}
+		}
+	}
+	for _, node := range x.nodes {
+		vips := owned(x.configs[node])
+		for _, name := range order {
+			f := seen[name]
+			if vips[f.v.Addr.V] && !slices.Contains(has[name], node) {
+				x.Warnf(f.v.Pos, "nodes-differ", "virtual_server",
+					"write the setting once for all directors, without an @ prefix",
+					"%s is on %s but not on %s, which can also own the VIP: the service is down after a failover", name, f.node, node)
+			}
+		}
+	}
+}
+
+// onlyIn returns the first real server that a has and b lacks.
+func onlyIn(a, b *VirtualServer) *RealServer {
+	have := make(map[netip.AddrPort]bool, len(b.RealServers))
+	for _, r := range b.RealServers {
+		have[netip.AddrPortFrom(r.Addr.V, uint16(r.Port.V))] = true
+	}
+	for _, r := range a.RealServers {
+		if !have[netip.AddrPortFrom(r.Addr.V, uint16(r.Port.V))] {
+			return r
+		}
+	}
+	return nil
+}
+
+// owned returns the addresses that a director may own.
+func owned(cfg *Config) map[netip.Addr]bool {
+	out := map[netip.Addr]bool{}
+	for _, i := range cfg.Instances {
+		for _, v := range i.Addresses() {
+			out[v.Prefix.Addr()] = true
+		}
+	}
+	return out
+}

@@ -1,0 +1,379 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
+)
+
+func staticRules() []rule {
+	return []rule{
+		{block: "", keyword: "static_ipaddress", each: func(d *decoder, item *syntax.Stmt) {
+			if a, ok := d.addressLine(item, "static_ipaddress"); ok {
+				d.cfg.StaticAddresses = append(d.cfg.StaticAddresses, a)
+			}
+		}},
+		{block: "", keyword: "static_routes", each: routeList(func(d *decoder) *[]Route { return &d.cfg.StaticRoutes }, "static_routes")},
+		{block: "", keyword: "static_rules", each: ruleList(func(d *decoder) *[]Rule { return &d.cfg.StaticRules }, "static_rules")},
+	}
+}
+
+const (
+	routeLine = "(route line)"
+	ruleLine  = "(rule line)"
+)
+
+func routeList(list func(*decoder) *[]Route, kw string) setter {
+	return func(d *decoder, item *syntax.Stmt) {
+		if r, ok := d.routeLine(item, kw); ok {
+			*list(d) = append(*list(d), r)
+		}
+	}
+}
+
+func joined(words []syntax.Word) string { return strings.Join(syntax.Texts(words), " ") }
+
+// lineWords takes the words of a route or rule one by one.
+type lineWords struct {
+	c     *decoder
+	kw    string
+	words []syntax.Word
+	i     int
+}
+
+func (l *lineWords) more() bool { return l.i < len(l.words) }
+
+func (l *lineWords) peek() string {
+	if l.more() {
+		return l.words[l.i].Text
+	}
+	return ""
+}
+
+func (l *lineWords) value(opt syntax.Word) (syntax.Word, bool) {
+	if !l.more() {
+		l.c.Errorf(opt.Pos, "missing-value", l.kw, "write a value after "+opt.Text, "%s needs a value",
+			opt.Text)
+		return syntax.Word{}, false
+	}
+	l.i++
+	return l.words[l.i-1], true
+}
+
+// dest reads a prefix; 0.0.0.0/0 or ::/0 for default, any and all.
+func (l *lineWords) dest(w syntax.Word, six bool) (netip.Prefix, bool) {
+	switch w.Text {
+	case "default", "any", "all":
+		if six {
+			return netip.PrefixFrom(netip.IPv6Unspecified(), 0), true
+		}
+		return netip.PrefixFrom(netip.IPv4Unspecified(), 0), true
+	case "default6":
+		l.c.Warnf(w.Pos, "deprecated", l.kw, "write: inet6 default", "default6 is deprecated")
+		return netip.PrefixFrom(netip.IPv6Unspecified(), 0), true
+	}
+	host, length, slash := strings.Cut(w.Text, "/")
+	a, err := netip.ParseAddr(host)
+	if err != nil || a.Zone() != "" {
+		l.c.bad(w, l.kw, "write a network such as 10.0.0.0/8",
+			fmt.Errorf("%q is not a network", lex.Shorten(w.Text)))
+		return netip.Prefix{}, false
+	}
+	bits := int64(a.BitLen())
+	if slash {
+		if bits, err = lex.ParseInt(length, 0, bits); err != nil {
+			l.c.bad(w, l.kw, fmt.Sprintf("write a prefix length from 0 to %d", a.BitLen()),
+				fmt.Errorf("prefix length %w", err))
+			return netip.Prefix{}, false
+		}
+	}
+	p := netip.PrefixFrom(a, int(bits))
+	if p.Masked() != p {
+		l.c.Warnf(w.Pos, "host-bits", l.kw, "write "+p.Masked().String(),
+			"%s has host bits set, which the kernel clears or rejects", p)
+	}
+	return p, true
+}
+
+func (l *lineWords) ip(opt, w syntax.Word) (netip.Addr, bool) {
+	a, err := netip.ParseAddr(w.Text)
+	if err != nil {
+		l.c.bad(w, l.kw, "write an IP address", fmt.Errorf("%s %q is not an IP address", opt.Text,
+			lex.Shorten(w.Text)))
+	}
+	return a, err == nil
+}
+
+// option reads the value of an option that has no field, by its row in values.tsv.
+func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
+	v := schema.ParseSpec(k.Value)
+	o := Option{Name: w.Text, Pos: w.Pos}
+	switch v.Name {
+	case "flag":
+		return o, true
+	case "rest", "nexthop":
+		o.Value = joined(l.words[l.i:])
+		l.i = len(l.words)
+		if o.Value == "" {
+			_, ok := l.value(w)
+			return o, ok
+		}
+		return o, true
+	case "lockint", "locktime":
+		lock := ""
+		if l.peek() == "lock" {
+			l.i++
+			lock = "lock "
+		}
+		x, ok := l.value(w)
+		if !ok {
+			return o, false
+		}
+		o.Value = lock + x.Text
+		if v.Name == "lockint" {
+			return o, l.c.wordValue(schema.Spec{Name: "int", Params: v.Params}, l.kw+" "+w.Text, x)
+		}
+		if digits := strings.TrimRight(x.Text, "nmus."); digits == "" ||
+			strings.Trim(digits, "0123456789.") != "" {
+			l.c.bad(x, l.kw, "write a time such as 20ms", fmt.Errorf("%s %q is not a time", w.Text,
+				lex.Shorten(x.Text)))
+			return o, false
+		}
+		return o, true
+	}
+	x, ok := l.value(w)
+	if !ok {
+		return o, false
+	}
+	o.Value = x.Text
+	switch v.Name {
+	case "dest":
+		_, ok = l.dest(x, false)
+	case "mark":
+		mark, mask, _ := strings.Cut(x.Text, "/")
+		if !isMark(mark) || (mask != "" && !isMark(mask)) {
+			l.c.bad(x, l.kw, "write a number, or NUMBER/MASK", fmt.Errorf(
+				"%s %q is not a firewall mark", w.Text,
+				lex.Shorten(x.Text)))
+			return o, false
+		}
+	case "ports", "range":
+		most := int64(65535)
+		a, b, isRange := strings.Cut(x.Text, "-")
+		if v.Name == "range" {
+			most = maxUint32
+		} else if !isRange {
+			b = a
+		}
+		lo, err1 := lex.ParseInt(a, 0, most)
+		hi, err2 := lex.ParseInt(b, 0, most)
+		if err1 != nil || err2 != nil || lo > hi {
+			l.c.bad(x, l.kw, "write FIRST-LAST", fmt.Errorf("%s %q is not a range", w.Text, lex.Shorten(x.Text)))
+			return o, false
+		}
+	default:
+		ok = l.c.wordValue(v, l.kw+" "+w.Text, x)
+	}
+	return o, ok
+}
+
+func isMark(s string) bool {
+	digits := strings.TrimPrefix(strings.ToLower(s), "0x")
+	if digits == strings.ToLower(s) {
+		return digits != "" && strings.Trim(digits, "0123456789") == ""
+	}
+	return digits != "" && len(digits) <= 8 && strings.Trim(digits, "0123456789abcdef") == ""
+}
+
+func (l *lineWords) unknown(w syntax.Word, place string) bool {
+	hint := "see ip-route(8) for the route syntax"
+	if place == ruleLine {
+		hint = "see ip-rule(8) for the rule syntax"
+	}
+	if n, ok := l.c.schema.Nearest(place, w.Text); ok {
+		hint = "did you mean " + n + "?"
+	}
+	l.c.Errorf(w.Pos, "unknown-option", l.kw, hint, "unknown option %q", lex.Shorten(w.Text))
+	return false
+}
+
+// routeLine reads [TYPE] [to] DEST OPTIONS; the order of the options is free.
+func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
+	l := &lineWords{c: d, kw: kw, words: item.Words}
+	r := Route{Type: "unicast", Metric: -1, Text: joined(item.Words), Pos: item.Pos}
+	types := schema.ParseSpec(d.schema.ByPath[routeLine].Keywords["(type)"].Value).Params
+	six := strings.Contains(r.Text, "inet6") || strings.Contains(r.Text, "::")
+	haveDest := false
+	var other netip.Addr // of "via GATEWAY or OTHER", which is a route with two legs
+	for l.more() {
+		w := l.words[l.i]
+		l.i++
+		ok := true
+		switch k := d.schema.Option(routeLine, w.Text); {
+		case !haveDest && slices.Contains(types, w.Text):
+			r.Type = w.Text
+		case w.Text == "to" || (k == nil && !haveDest):
+			if w.Text == "to" {
+				if w, ok = l.value(w); !ok {
+					return r, false
+				}
+			}
+			haveDest = true
+			r.Dest, ok = l.dest(w, six)
+		case k == nil:
+			ok = l.unknown(w, routeLine)
+		case w.Text == "via" || w.Text == "gw" || w.Text == "or":
+			if w.Text == "via" && (l.peek() == "inet" || l.peek() == "inet6") {
+				l.i++
+			}
+			if k.In227 == "deprecated" {
+				d.Warnf(w.Pos, "deprecated", kw,
+					"use \"via\"; for several gateways, write \"nexthop via GATEWAY\" for each",
+					"%s is deprecated; keepalived also warns about it", w.Text)
+			}
+			var x syntax.Word
+			if x, ok = l.value(w); ok {
+				var a netip.Addr
+				switch a, ok = l.ip(w, x); {
+				case w.Text != "or":
+					r.Via = a
+				case other.IsValid():
+					d.Warnf(w.Pos, "duplicate-keyword", kw, "write \"nexthop via GATEWAY\" for each gateway",
+						"only the first \"or\" gateway is used, as in keepalived")
+				default:
+					other = a
+				}
+			}
+		case w.Text == "src":
+			var x syntax.Word
+			if x, ok = l.value(w); ok {
+				r.Src, ok = l.ip(w, x)
+			}
+		case w.Text == "no_track":
+			r.NoTrack = true
+		case w.Text == "encap":
+			r.Encap, ok = l.encap(w)
+		default:
+			var o Option
+			if o, ok = l.option(k, w); !ok {
+				break
+			}
+			d.reportFeature(k, w.Pos)
+			switch w.Text {
+			case "nexthop":
+				ok = l.nexthops(&r, o, six)
+			case "dev", "oif":
+				r.Dev = o.Value
+			case "table":
+				r.Table = o.Value
+			case "metric", "priority", "preference":
+				r.Metric, _ = lex.ParseInt(o.Value, 0, 1<<32)
+			case "as":
+				d.Errorf(w.Pos, "bad-value", kw, "remove the as option",
+					"cannot use the option \"as\": the kernel no longer supports NAT routes")
+				ok = false
+			default:
+				r.Options = append(r.Options, o)
+			}
+		}
+		if !ok {
+			return r, false
+		}
+	}
+	if r.Metric < 0 {
+		r.Metric = 0
+	}
+	if !haveDest {
+		d.Errorf(item.Pos, "missing-value", kw, "write: NETWORK/LENGTH via GATEWAY dev INTERFACE",
+			"the route has no destination")
+		return r, false
+	}
+	if !d.routeFamily(&r, kw) {
+		return r, false
+	}
+	if r.Dev == "" && !r.NoTrack && r.Type == "unicast" && len(r.Nexthops) == 0 {
+		d.Warnf(item.Pos, "untracked-route", kw, "add: dev INTERFACE, or no_track",
+			"keepalived 2.2.7 cannot track a route without dev, and warns about it")
+	}
+	switch {
+	case !other.IsValid():
+	case r.Via.IsValid():
+		r.Nexthops = append(r.Nexthops, Nexthop{Via: r.Via, Dev: r.Dev, Weight: 1},
+			Nexthop{Via: other, Dev: r.Dev, Weight: 1})
+	default:
+		r.Via = other
+	}
+	return r, true
+}
+
+// routeFamily judges what only one of the families has.
+func (d *decoder) routeFamily(r *Route, kw string) bool {
+	six := r.Dest.Addr().Is6()
+	for _, o := range r.Options {
+		switch {
+		case o.Name == "inet6" && !six, o.Name == "inet" && six:
+			d.Errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name, "%s cannot be combined with %s", o.Name,
+				r.Dest)
+			return false
+		case !six && (o.Name == "from" || o.Name == "expires" || o.Name == "pref"):
+			d.Errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name, "%s is valid only for IPv6 routes",
+				o.Name)
+			return false
+		case o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived":
+			d.Warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
+				"keepalived replaces protocol %s with its own protocol number, which it needs to track the "+
+					"route", o.Value)
+		}
+	}
+	for _, a := range []netip.Addr{r.Via, r.Src} {
+		if a.IsValid() && a.Is6() != six && !strings.Contains(r.Text, "via inet") {
+			d.Errorf(r.Pos, "mixed-families", kw, "write addresses of one family",
+				"%s does not match the address family of %s", a, r.Dest)
+			return false
+		}
+	}
+	return true
+}
+
+func hasOption(list []Option, name string) bool {
+	for _, o := range list {
+		if o.Name == name {
+			return true
+		}
+	}
+	return false
+}
+
+// SameAs says whether r and s are one route to the kernel.
+func (r Route) SameAs(s Route) bool {
+	return r.Text == s.Text || reflect.DeepEqual(r.kernel(), s.kernel())
+}
+
+func (r Route) kernel() Route {
+	if !hasOption(r.Options, "protocol") {
+		r.NoTrack = false // or it decides whether the protocol counts
+	}
+	r.Text, r.Pos, r.Options = "", Pos{}, kernelOptions(r.Options)
+	return r
+}
+
+// kernelOptions are sorted, without those that only keepalived knows.
+func kernelOptions(list []Option) []Option {
+	var out []Option
+	for _, o := range list {
+		if o.Name != "track_group" && o.Name != "inet" && o.Name != "inet6" {
+			out = append(out, Option{Name: o.Name, Value: o.Value})
+		}
+	}
+	slices.SortFunc(out, func(a, b Option) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Value, b.Value))
+	})
+	return out
+}

@@ -1,0 +1,424 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
+)
+
+// maxPeers of one instance
+const maxPeers = 1000
+
+// routerRules are the keywords of vrrp_instance beyond the election itself: how adverts
+// travel, what is tracked, what else moves with the addresses.
+func routerRules() []rule {
+	const I = "vrrp_instance"
+	b := func(f func(*Instance) *Value[bool]) boolOf { return func(d *decoder) *Value[bool] { return f(d.inst) } }
+	ip := func(f func(*Instance) *Value[netip.Addr]) setter {
+		return address(func(d *decoder) *Value[netip.Addr] { return f(d.inst) })
+	}
+	cmd := func(f func(*Instance) **Command) setter {
+		return command(func(d *decoder) **Command { return f(d.inst) })
+	}
+	tracks := func(kw string, lo, hi int64, list func(*Instance) *[]Track) setter {
+		return trackList(kw, lo, hi, func(d *decoder) *[]Track { return list(d.inst) })
+	}
+	return []rule{
+		{block: I, keyword: "unicast_peer", open: func(d *decoder, s *syntax.Stmt) bool {
+			if len(s.Children) == 0 {
+				d.inst.emptyPeers = s.Pos
+			}
+			return true
+		}, each: peer},
+		{block: I, keyword: "unicast_src_ip", args: 1, set: ip(func(i *Instance) *Value[netip.Addr] { return &i.UnicastSrcIP })},
+		{block: I, keyword: "mcast_src_ip", args: 1, set: ip(func(i *Instance) *Value[netip.Addr] { return &i.McastSrcIP })},
+		{block: I, keyword: "mcast_dst_ip", args: 1, set: func(d *decoder, s *syntax.Stmt) {
+			if w, ok := d.arg(s, 1, "multicast address"); ok && d.wordValue(schema.Spec{Name: "mcast"}, s.Keyword(), w) {
+				put(d, s, &d.inst.McastDstIP, netip.MustParseAddr(w.Text), w.Pos)
+			}
+		}},
+		{block: I, keyword: "unicast_ttl", args: 1, set: integer(0, 255, func(d *decoder) *Value[int] { return &d.inst.UnicastTTL })},
+		{block: I, keyword: "unicast_fault_no_peer", set: flag(b(func(i *Instance) *Value[bool] { return &i.UnicastFaultNoPeer }))},
+		{block: I, keyword: "check_unicast_src", set: flag(b(func(i *Instance) *Value[bool] { return &i.CheckUnicastSrc }))},
+		{block: I, keyword: "old_unicast_checksum", args: 1, set: func(d *decoder, s *syntax.Stmt) {
+			v := "on"
+			if len(s.Words) > 1 {
+				if v = s.Words[1].Text; !d.oneOf(s.Words[1], s.Keyword(), "never") {
+					return
+				}
+			}
+			put(d, s, &d.inst.OldUnicastChecksum, v, s.Pos)
+		}},
+		{block: I, keyword: "track_src_ip", set: flag(b(func(i *Instance) *Value[bool] { return &i.TrackSrcIP }))},
+		{block: I, keyword: "use_vmac", args: anyWords, set: vmac},
+		{block: I, keyword: "use_vmac_addr", set: flag(b(func(i *Instance) *Value[bool] { return &i.VMACAddr }))},
+		{block: I, keyword: "use_ipvlan", args: anyWords, set: ipvlan},
+		{block: I, keyword: "vmac_xmit_base", set: flag(b(func(i *Instance) *Value[bool] { return &i.VMACXmitBase }))},
+		{block: I, keyword: "accept", set: func(d *decoder, s *syntax.Stmt) { put(d, s, &d.inst.Accept, true, s.Pos) }},
+		{block: I, keyword: "no_accept", set: func(d *decoder, s *syntax.Stmt) { put(d, s, &d.inst.Accept, false, s.Pos) }},
+		{block: I, keyword: "skip_check_adv_addr", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.SkipCheckAdvAddr }))},
+		{block: I, keyword: "strict_mode", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.Strict }))},
+		{block: I, keyword: "v3_checksum_as_v2", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.V3ChecksumAsV2 }))},
+		{block: I, keyword: "dont_track_primary", set: flag(b(func(i *Instance) *Value[bool] { return &i.DontTrackPrimary }))},
+		{block: I, keyword: "promote_secondaries", set: flag(b(func(i *Instance) *Value[bool] { return &i.PromoteSecondaries }))},
+		{block: I, keyword: "owner_ignore_adverts", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.OwnerIgnoreAdverts }))},
+		{block: I, keyword: "no_virtual_ipaddress", set: flag(b(func(i *Instance) *Value[bool] { return &i.NoVirtualIPAddress }))},
+		{block: I, keyword: "notify_priority_changes", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.NotifyPriority }))},
+		{block: I, keyword: "notify_deleted", args: anyWords, set: func(d *decoder, s *syntax.Stmt) {
+			if len(s.Words) > 1 {
+				command(func(d *decoder) **Command { return &d.inst.NotifyDeleted })(d, s)
+			}
+		}},
+		{block: I, keyword: "notify_master_rx_lower_pri", args: anyWords,
+			set: cmd(func(i *Instance) **Command { return &i.NotifyMasterRxLowerPri })},
+		{block: I, keyword: "lvs_sync_daemon_interface", args: 1, later: true,
+			set: interfaceName(func(d *decoder) *Value[string] { return &d.inst.LVSSyncInterface })},
+		{block: I, keyword: "timer_expired_backup", args: 1, set: timerExpired},
+		{block: I, keyword: "thread_timer_expired", args: 1, set: timerExpired},
+		{block: I, keyword: "track_file", each: tracks("track_file", -254, 254, func(i *Instance) *[]Track { return &i.TrackFiles })},
+		{block: I, keyword: "track_process", each: tracks("track_process", -254, 254, func(i *Instance) *[]Track { return &i.TrackProcesses })},
+		{block: I, keyword: "track_service", note: ours("track_service"),
+			each: tracks("track_service", -253, 253, func(i *Instance) *[]Track { return &i.TrackServices })},
+		{block: I, keyword: "track_bfd", each: tracks("track_bfd", -253, 253, func(i *Instance) *[]Track { return &i.TrackBFDs })},
+		{block: I, keyword: "virtual_routes", each: routeList(func(d *decoder) *[]Route { return &d.inst.VirtualRoutes }, "virtual_routes")},
+		{block: I, keyword: "virtual_rules", each: ruleList(func(d *decoder) *[]Rule { return &d.inst.VirtualRules }, "virtual_rules")},
+	}
+}
+
+func trackList(kw string, lo, hi int64, list func(*decoder) *[]Track) setter {
+	return func(d *decoder, item *syntax.Stmt) {
+		if t, ok := d.trackLine(item, kw, lo, hi, kw == "track_interface"); ok {
+			*list(d) = append(*list(d), t)
+		}
+	}
+}
+
+func timerExpired(d *decoder, s *syntax.Stmt) {
+	if len(s.Words) == 1 {
+		put(d, s, &d.inst.TimerExpiredBackup, 254, s.Pos)
+		return
+	}
+	integer(1, 254, func(d *decoder) *Value[int] { return &d.inst.TimerExpiredBackup })(d, s)
+}
+
+// peer reads IP [min_ttl N] [max_ttl N].
+func peer(d *decoder, item *syntax.Stmt) {
+	const kw = "unicast_peer"
+	w := d.bare(item.Words[0], kw)
+	a, err := netip.ParseAddr(w.Text)
+	if err != nil || a.Is4In6() {
+		d.bad(w, kw, "write the IP address of another router", fmt.Errorf("%q is not an IP address",
+			lex.Shorten(w.Text)))
+		return
+	}
+	i := d.inst
+	switch {
+	case len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is4() != a.Is4():
+		d.bad(w, kw, "write addresses of one family",
+			fmt.Errorf("%s does not match the address family of the first peer, %s", a, i.UnicastPeers[0].Addr))
+		return
+	case a.IsMulticast():
+		d.bad(w, kw, "write the address of another router", fmt.Errorf("%s is a multicast address", a))
+		return
+	}
+	if len(i.UnicastPeers) == maxPeers {
+		d.Errorf(w.Pos, "out-of-range", kw, "list the directors only", "more than %d peers", maxPeers)
+		return
+	}
+	for _, old := range i.UnicastPeers {
+		if old.Addr == a {
+			d.Warnf(w.Pos, "duplicate-address", kw, "delete this line; it is ignored",
+				"%s is already listed at %s; this line is ignored", a, old.Pos)
+			return
+		}
+	}
+	p := Peer{Addr: a, Pos: w.Pos, MaxTTL: Value[int]{V: 255}}
+	for k := 1; k < len(item.Words); k += 2 {
+		opt := item.Words[k]
+		if !d.oneOf(opt, kw, "min_ttl", "max_ttl") {
+			return
+		}
+		if k+1 == len(item.Words) {
+			d.Errorf(opt.Pos, "missing-value", kw, "write: "+opt.Text+" NUMBER",
+				"%s needs a number from 0 to 255", opt.Text)
+			return
+		}
+		n, err := lex.ParseInt(item.Words[k+1].Text, 0, 255)
+		if err != nil {
+			d.bad(item.Words[k+1], kw, "write a number from 0 to 255", fmt.Errorf("%s %w", opt.Text, err))
+			return
+		}
+		v := Value[int]{V: int(n), Set: true, Pos: item.Words[k+1].Pos}
+		if opt.Text == "min_ttl" {
+			p.MinTTL = v
+		} else {
+			p.MaxTTL = v
+		}
+	}
+	if p.MinTTL.V > p.MaxTTL.V {
+		d.bad(syntax.Word{Pos: p.MinTTL.Pos}, kw, "set min_ttl no higher than max_ttl",
+			fmt.Errorf("min_ttl %d is above max_ttl %d", p.MinTTL.V, p.MaxTTL.V))
+	}
+	i.UnicastPeers = append(i.UnicastPeers, p)
+}
+
+// vmac reads [[name] IF] [MAC] [netlink_notify_msg] [group G].
+func vmac(d *decoder, s *syntax.Stmt) {
+	const kw = "use_vmac"
+	v := &VMAC{Pos: s.Pos}
+	words := s.Words[1:]
+	for len(words) > 0 {
+		w := words[0]
+		words = words[1:]
+		switch {
+		case w.Text == "netlink_notify_msg":
+			v.Netlink = true
+			d.need("vmac-notify", w.Pos, w.Text, "delete the option")
+		case w.Text == "name" || w.Text == "group":
+			if len(words) == 0 {
+				d.Errorf(w.Pos, "missing-value", kw, "write: "+w.Text+" NAME", "%s needs a name", w.Text)
+				return
+			}
+			if w.Text == "group" {
+				v.Group = words[0].Text
+			} else if v.Name = words[0].Text; !d.ifname(words[0], kw) {
+				return
+			}
+			words = words[1:]
+		case strings.Count(w.Text, ":") >= 4:
+			if v.MAC = w.Text; !isMAC(w.Text) {
+				d.bad(w, kw, "write five or six bytes such as 02:00:5e:00:01",
+					fmt.Errorf("%q is not a unicast MAC address", lex.Shorten(w.Text)))
+				return
+			}
+		case v.Name == "" && d.ifname(w, kw):
+			v.Name = w.Text
+			if strings.Contains(w.Text, ":") {
+				d.bad(w, kw, "write the name, then the MAC address",
+					fmt.Errorf("%q is not a valid interface name", lex.Shorten(w.Text)))
+				return
+			}
+		case v.Name == "":
+			return
+		default:
+			d.bad(w, kw, "write: use_vmac [NAME] [MAC] [group GROUP]", fmt.Errorf("does not accept %q",
+				lex.Shorten(w.Text)))
+			return
+		}
+	}
+	if old := d.inst.UseVMAC; old != nil && old.IPVLAN != "" {
+		d.Errorf(s.Pos, "duplicate-keyword", kw, "choose one of the two, the same on all directors",
+			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
+				"exclusive", d.inst.Name, old.Pos)
+		return
+	}
+	d.inst.UseVMAC = v
+}
+
+// isMAC accepts five bytes (the VRID is added) or six, not a group address.
+func isMAC(s string) bool {
+	parts := strings.Split(s, ":")
+	if len(parts) != 5 && len(parts) != 6 {
+		return false
+	}
+	for _, p := range parts {
+		if len(p) < 1 || len(p) > 2 || strings.Trim(p, "0123456789abcdefABCDEF") != "" {
+			return false
+		}
+	}
+	last := parts[0][len(parts[0])-1]
+	return strings.IndexByte("13579bdfBDF", last) < 0 // the group bit
+}
+
+// ipvlan reads [[name] IF] [IP] [bridge|private|vepa] [group G].
+func ipvlan(d *decoder, s *syntax.Stmt) {
+	const kw = "use_ipvlan"
+	v := &VMAC{IPVLAN: "bridge", Pos: s.Pos}
+	mode := false
+	for k := 1; k < len(s.Words); k++ {
+		w := s.Words[k]
+		switch w.Text {
+		case "bridge", "private", "vepa":
+			if mode {
+				d.bad(w, kw, "write one of bridge, private and vepa", fmt.Errorf("already has the mode %s",
+					v.IPVLAN))
+				return
+			}
+			v.IPVLAN, mode = w.Text, true
+			continue
+		case "name", "group":
+			if k++; k == len(s.Words) {
+				d.Errorf(w.Pos, "missing-value", kw, "write: "+w.Text+" NAME", "%s needs a name", w.Text)
+				return
+			}
+			if w.Text == "group" {
+				v.Group = s.Words[k].Text
+				continue
+			}
+			w = s.Words[k]
+		default:
+			if addr, _, _ := strings.Cut(w.Text, "/"); lex.IsAddr(addr) {
+				p, ok := d.prefix(w, kw)
+				if !ok {
+					return
+				}
+				if v.Addr.IsValid() {
+					d.bad(w, kw, "write one address", fmt.Errorf("already has the address %s", v.Addr))
+					return
+				}
+				v.Addr = p
+				continue
+			}
+		}
+		if v.Name != "" {
+			d.bad(w, kw, "write: use_ipvlan [NAME] [ADDRESS/LENGTH] [bridge|private|vepa]",
+				fmt.Errorf("does not accept %q", lex.Shorten(w.Text)))
+			return
+		}
+		if v.Name = w.Text; !d.ifname(w, kw) {
+			return
+		}
+	}
+	if old := d.inst.UseVMAC; old != nil {
+		d.Errorf(s.Pos, "duplicate-keyword", kw, "choose one of the two, the same on all directors",
+			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
+				"exclusive", d.inst.Name, old.Pos)
+		return
+	}
+	d.inst.UseVMAC = v
+}
+
+// finishRouter applies defaults to what routerRules read and judges what does not go together.
+func (d *decoder) finishRouter(i *Instance) {
+	g := &d.cfg.Global
+	inherit(&i.Strict, false, g.VRRPStrict)
+	inherit(&i.SkipCheckAdvAddr, false, g.SkipCheckAdvAddr)
+	inherit(&i.CheckUnicastSrc, false, g.CheckUnicastSrc)
+	inherit(&i.V3ChecksumAsV2, false, g.V3ChecksumAsV2)
+	group := &SyncGroup{}
+	for _, s := range d.cfg.SyncGroups {
+		if s.NotifyPriority.Set && slices.ContainsFunc(s.Members, func(m Value[string]) bool { return m.V == i.Name }) {
+			group = s
+		}
+	}
+	inherit(&i.NotifyPriority, false, group.NotifyPriority, g.NotifyPriority)
+	inherit(&i.OwnerIgnoreAdverts, false, g.OwnerIgnore)
+	if len(i.UnicastPeers) > 0 {
+		def(&i.UnicastTTL, 255)
+	}
+	def(&i.Accept, !i.Strict.V || i.Priority.V == 255)
+
+	if at := i.emptyPeers; at.Line > 0 && len(i.UnicastPeers) == 0 {
+		d.Warnf(at, "no-unicast-peer", "unicast_peer",
+			"list the address of each other director; delete the block only if all of them use multicast",
+			"unicast_peer is empty: vrrp_instance %s uses multicast, as in keepalived, and receives no unicast adverts", i.Name)
+	} else if len(i.UnicastPeers) == 0 {
+		// keepalived, measured: it goes on with multicast and reports it.
+		for _, v := range []struct {
+			kw  string
+			set bool
+			pos Pos
+		}{{"unicast_src_ip", i.UnicastSrcIP.Set, i.UnicastSrcIP.Pos},
+			{"unicast_ttl", i.UnicastTTL.Set, i.UnicastTTL.Pos}, {"check_unicast_src", i.CheckUnicastSrc.Set, i.CheckUnicastSrc.Pos}} {
+			if v.set {
+				d.Warnf(v.pos, "no-unicast-peer", v.kw,
+					"add: unicast_peer { ADDRESS of each other director }",
+					"%s without unicast_peer: vrrp_instance %s uses multicast, as in keepalived", v.kw,
+					i.Name)
+			}
+		}
+	}
+	for _, src := range []struct {
+		kw string
+		v  Value[netip.Addr]
+	}{{"unicast_src_ip", i.UnicastSrcIP}, {"mcast_src_ip", i.McastSrcIP}, {"mcast_dst_ip", i.McastDstIP}} {
+		if src.v.Set && len(i.VIPs) > 0 && src.v.V.Is4() != (i.Family.V == 4) {
+			d.Errorf(src.v.Pos, "mixed-families", src.kw,
+				"use the same address family as virtual_ipaddress",
+				"%s %s does not match the address family of the VIPs (IPv%d)", src.kw, src.v.V, i.Family.V)
+		}
+	}
+	for _, p := range i.UnicastPeers {
+		if p.Addr == i.UnicastSrcIP.V && i.UnicastSrcIP.Set {
+			d.Warnf(p.Pos, "own-address", "unicast_peer", "write @^"+cmp.Or(d.id, "NAME")+
+				" at the start of the line, so that only the other directors use it",
+				"%s is this director's own address (unicast_src_ip)", p.Addr)
+		}
+	}
+	if i.UseVMAC != nil && !i.Interface.Set && len(i.UnicastPeers) > 0 {
+		d.Warnf(i.UseVMAC.Pos, "ignored", "use_vmac", "add: interface NAME",
+			"vrrp_instance %s has no base interface for its virtual interface", i.Name)
+		i.UseVMAC = nil
+	}
+	if v := i.UseVMAC; v != nil && v.IPVLAN != "" {
+		d.finishIPVLAN(i, v)
+	}
+	if len(i.UnicastPeers) > 0 && i.UseVMAC != nil && i.UseVMAC.IPVLAN == "" && !i.VMACXmitBase.Set {
+		d.Warnf(i.UseVMAC.Pos, "adjusted", "use_vmac", "write: vmac_xmit_base",
+			"with unicast_peer, adverts are sent from the base interface, as with vmac_xmit_base")
+		i.VMACXmitBase.V = true
+	}
+	if i.VMACXmitBase.Set && i.UseVMAC == nil {
+		d.Warnf(i.VMACXmitBase.Pos, "ignored", "vmac_xmit_base", "add: use_vmac",
+			"vmac_xmit_base has no effect without use_vmac")
+	}
+	if i.AuthType.V == "AH" {
+		d.ah(i)
+	}
+	if i.TrackSrcIP.V && !i.McastSrcIP.Set && !i.UnicastSrcIP.Set {
+		d.Infof(i.TrackSrcIP.Pos, "ignored", "track_src_ip",
+			"add: mcast_src_ip ADDRESS or unicast_src_ip ADDRESS",
+			"track_src_ip needs an explicitly configured source address")
+	}
+	d.weights(i)
+}
+
+// ah names the traps of the authentication header (RFC 2338 5.3.6.3, dropped in RFC 3768).
+func (d *decoder) ah(i *Instance) {
+	at := i.AuthType.Pos
+	if i.Version.V == 3 {
+		return // there is none in version 3, which is said elsewhere
+	}
+	d.need("auth-ah", at, "auth_type AH", "")
+	switch {
+	case i.State.V == "MASTER" && i.State.Set:
+		d.Warnf(i.State.Pos, "ah-master", "state",
+			"write \"state BACKUP\"; the priority decides who becomes owner",
+			"state MASTER is ignored with auth_type AH, as in keepalived: every director starts as BACKUP to learn the current sequence number")
+	case len(i.UnicastPeers) > 0:
+		d.Warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers",
+			"AH authenticates the packet's IP addresses, so it fails through NAT; many clouds also drop it")
+	default:
+		d.Warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers, or none",
+			"AH was removed from VRRP (RFC 3768): it only protects against misconfiguration, and other "+
+				"routers do not support it")
+	}
+}
+
+// finishIPVLAN judges use_ipvlan.
+func (d *decoder) finishIPVLAN(i *Instance, v *VMAC) {
+	const kw = "use_ipvlan"
+	switch six := i.Family.V == 6; {
+	case !v.Addr.IsValid() && !six:
+		d.Errorf(v.Pos, "missing-value", kw,
+			"write: use_ipvlan ADDRESS/LENGTH, with an address unique to this director",
+			"an IPv4 ipvlan needs a source address for adverts; keepalived puts vrrp_instance %s in FAULT", i.Name)
+	case v.Addr.IsValid() && v.Addr.Addr().Is6() != six:
+		d.Errorf(v.Pos, "mixed-families", kw, "use the same address family as virtual_ipaddress",
+			"%s does not match the address family of the VIPs (IPv%d)", v.Addr, i.Family.V)
+	}
+	for _, o := range d.cfg.Instances {
+		if w := o.UseVMAC; o != i && w != nil && w.IPVLAN != "" && o.Interface.V == i.Interface.V &&
+			w.IPVLAN != v.IPVLAN && i.Name > o.Name {
+			d.Errorf(v.Pos, "bad-value", kw, "write the same mode for both",
+				"all ipvlans on %s must use the same mode, and vrrp_instance %s uses %s", i.Interface.V, o.Name,
+				w.IPVLAN)
+		}
+	}
+}

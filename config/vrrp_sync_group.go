@@ -1,0 +1,270 @@
+package config
+
+import (
+	"slices"
+	"time"
+
+	"quorate/config/internal/lex"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/syntax"
+)
+
+func groupRules() []rule {
+	const G = "vrrp_sync_group"
+	cmd := func(f func(*SyncGroup) **Command) setter {
+		return command(func(d *decoder) **Command { return f(d.group) })
+	}
+	b := func(f func(*SyncGroup) *Value[bool]) boolOf {
+		return func(d *decoder) *Value[bool] { return f(d.group) }
+	}
+	tracks := func(kw string, lo, hi int64, list func(*SyncGroup) *[]Track) setter {
+		return trackList(kw, lo, hi, func(d *decoder) *[]Track { return list(d.group) })
+	}
+	return []rule{
+		{block: "", keyword: G, args: 1, open: openGroup, close: closeGroup},
+		{block: G, keyword: "group", each: wordList(func(d *decoder) *[]Value[string] { return &d.group.Members })},
+		{block: G, keyword: "track_interface", each: tracks("track_interface", -253, 253,
+			func(g *SyncGroup) *[]Track { return &g.TrackIfaces })},
+		{block: G, keyword: "track_script", each: tracks("track_script", -253, 253, func(g *SyncGroup) *[]Track { return &g.TrackScripts })},
+		{block: G, keyword: "track_file", each: tracks("track_file", -254, 254, func(g *SyncGroup) *[]Track { return &g.TrackFiles })},
+		{block: G, keyword: "track_process", each: tracks("track_process", -254, 254, func(g *SyncGroup) *[]Track { return &g.TrackProcesses })},
+		{block: G, keyword: "track_bfd", each: tracks("track_bfd", -253, 253, func(g *SyncGroup) *[]Track { return &g.TrackBFDs })},
+		{block: G, keyword: "notify_master", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyMaster })},
+		{block: G, keyword: "notify_backup", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyBackup })},
+		{block: G, keyword: "notify_fault", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyFault })},
+		{block: G, keyword: "notify_stop", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyStop })},
+		{block: G, keyword: "notify", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.Notify })},
+		{block: G, keyword: "smtp_alert", args: 1, set: boolean(b(func(g *SyncGroup) *Value[bool] { return &g.SMTPAlert }))},
+		{block: G, keyword: "global_tracking", set: flag(b(func(g *SyncGroup) *Value[bool] { return &g.TrackingWeights }))},
+		{block: G, keyword: "sync_group_tracking_weight", set: flag(b(func(g *SyncGroup) *Value[bool] { return &g.TrackingWeights }))},
+		{block: G, keyword: "notify_priority_changes", args: 1, set: boolean(b(func(g *SyncGroup) *Value[bool] { return &g.NotifyPriority }))},
+	}
+}
+
+func openGroup(d *decoder, s *syntax.Stmt) bool {
+	w, ok := d.name(s)
+	if !ok || d.taken(s, w) {
+		return false
+	}
+	d.group = &SyncGroup{Name: w.Text, Pos: s.Pos}
+	d.cfg.SyncGroups = append(d.cfg.SyncGroups, d.group)
+	return true
+}
+
+func closeGroup(d *decoder, s *syntax.Stmt) {
+	g := d.group
+	d.group = nil
+	switch len(g.Members) {
+	case 0:
+		d.Errorf(s.Pos, "missing-keyword", "group", "add: group { INSTANCE INSTANCE }",
+			"vrrp_sync_group %s has no members; keepalived removes it", g.Name)
+	case 1:
+		if len(s.Children) == 1 { // otherwise its scripts and trackers are what it is for
+			d.Warnf(g.Members[0].Pos, "single-member", "group",
+				"add the other instances that should change state together",
+				"vrrp_sync_group %s has only one member, so there is nothing to synchronize", g.Name)
+		}
+	}
+}
+
+// trackGroupRules are those of track_group.
+func trackGroupRules() []rule {
+	const G = "track_group"
+	return []rule{
+		{block: "", keyword: G, args: 1, open: func(d *decoder, s *syntax.Stmt) bool {
+			w, ok := d.name(s)
+			if !ok || d.taken(s, w) {
+				return false
+			}
+			d.cfg.TrackGroups = append(d.cfg.TrackGroups, &TrackGroup{Name: w.Text, Pos: s.Pos})
+			return true
+		}, close: func(d *decoder, s *syntax.Stmt) {
+			if g := lastOf(d.cfg.TrackGroups); len(g.Members) == 0 {
+				d.Warnf(s.Pos, "missing-keyword", G, "add: group { INSTANCE INSTANCE }",
+					"track_group %s has no members", g.Name)
+			}
+		}},
+		{block: G, keyword: "group", each: wordList(func(d *decoder) *[]Value[string] { return &lastOf(d.cfg.TrackGroups).Members })},
+	}
+}
+
+// garpGroupRules are those of garp_group: how fast announcements may be sent.
+func garpGroupRules() []rule {
+	const G = "garp_group"
+	t := func(f func(*GARPGroup) *Value[time.Duration]) timeOf {
+		return func(d *decoder) *Value[time.Duration] { return f(d.garp) }
+	}
+	return []rule{
+		{block: "", keyword: G, open: func(d *decoder, s *syntax.Stmt) bool {
+			d.garp = &GARPGroup{Pos: s.Pos}
+			d.cfg.GARPGroups = append(d.cfg.GARPGroups, d.garp)
+			return true
+		}, close: closeGARPGroup},
+		{block: G, keyword: "garp_interval", args: 1,
+			set: duration(6, 0, microMax,
+				t(func(g *GARPGroup) *Value[time.Duration] { return &g.GARPInterval }))},
+		{block: G, keyword: "gna_interval", args: 1,
+			set: duration(6, 0, microMax,
+				t(func(g *GARPGroup) *Value[time.Duration] { return &g.GNAInterval }))},
+		{block: G, keyword: "interface", args: 1, set: interfaceName(func(d *decoder) *Value[string] { return &d.garp.Interface })},
+		{block: G, keyword: "interfaces", each: wordList(func(d *decoder) *[]Value[string] { return &d.garp.Interfaces })},
+	}
+}
+
+func closeGARPGroup(d *decoder, s *syntax.Stmt) {
+	g := d.garp
+	d.garp = nil
+	if !g.Interface.Set && len(g.Interfaces) == 0 {
+		d.Warnf(s.Pos, "missing-keyword", "garp_group", "add: interfaces { IF IF }",
+			"garp_group has no interface and has no effect")
+	}
+	again := func(name Value[string], before []Value[string]) bool {
+		listed := func(v Value[string]) bool { return v.V == name.V }
+		found := slices.ContainsFunc(before, listed)
+		for _, o := range d.cfg.GARPGroups[:len(d.cfg.GARPGroups)-1] {
+			found = found || listed(o.Interface) || slices.ContainsFunc(o.Interfaces, listed)
+		}
+		if found {
+			d.Warnf(name.Pos, "duplicate-name", "garp_group", "list it once",
+				"%s is already in a garp_group; this entry is ignored, as in keepalived", name.V)
+		}
+		return found
+	}
+	before := []Value[string]{}
+	if g.Interface.Set && again(g.Interface, nil) {
+		g.Interface = Value[string]{}
+	} else if g.Interface.Set {
+		before = append(before, g.Interface)
+	}
+	g.Interfaces = slices.DeleteFunc(g.Interfaces, func(name Value[string]) bool {
+		found := again(name, before)
+		before = append(before, name)
+		return found
+	})
+	if !g.GARPInterval.Set && !g.GNAInterval.Set {
+		d.Warnf(s.Pos, "missing-keyword", "garp_group", "add: garp_interval SECONDS",
+			"garp_group has no interval and has no effect")
+	}
+}
+
+// checkGroups: members must exist, belong to one group, and be more than names.
+func (d *decoder) checkGroups() {
+	byName := map[string]*Instance{}
+	var names []string
+	for _, i := range d.cfg.Instances {
+		byName[i.Name] = i
+		names = append(names, i.Name)
+	}
+	owner := map[string]*SyncGroup{}
+	for _, g := range d.cfg.SyncGroups {
+		kept := g.Members[:0]
+		for _, m := range g.Members {
+			if byName[m.V] == nil {
+				hint := "define vrrp_instance " + m.V
+				if n, ok := schema.Nearest(m.V, names); ok {
+					hint = "did you mean " + n + "?"
+				}
+				d.Errorf(m.Pos, "unknown-instance", "group", hint,
+					"there is no vrrp_instance %q; keepalived omits it from vrrp_sync_group %s",
+					lex.Shorten(m.V), g.Name)
+				continue
+			}
+			if old := owner[m.V]; old != nil {
+				d.Errorf(m.Pos, "duplicate-member", "group", "list each instance in one group only",
+					"vrrp_instance %s is already a member of vrrp_sync_group %s at %s", m.V, old.Name,
+					old.Pos)
+				continue
+			}
+			owner[m.V] = g
+			kept = append(kept, m)
+		}
+		g.Members = kept
+		d.groupWeights(g, byName)
+	}
+	d.checkCluster()
+	if daemon := d.cfg.Global.LVSSyncDaemon; daemon != nil && daemon.Inst != "" && byName[daemon.Inst] == nil {
+		hint := "define vrrp_instance " + daemon.Inst
+		if n, ok := schema.Nearest(daemon.Inst, names); ok {
+			hint = "did you mean " + n + "?"
+		}
+		d.Errorf(daemon.Pos, "unknown-instance", "lvs_sync_daemon", hint,
+			"there is no vrrp_instance %q; keepalived only detects this at startup, and then runs no sync daemon",
+			lex.Shorten(daemon.Inst))
+	}
+}
+
+// groupWeights: a weight would let members want different states, so keepalived takes it
+// away from members of a group unless told otherwise.
+func (d *decoder) groupWeights(g *SyncGroup, byName map[string]*Instance) {
+	if g.TrackingWeights.V {
+		return
+	}
+	weights := trackerWeights(d.cfg)
+	for _, m := range g.Members {
+		i := byName[m.V]
+		lists := []struct {
+			kw   string
+			list []Track
+		}{{"track_script", i.TrackScripts}, {"track_interface", i.WeightedIfaces},
+			{"track_file", i.TrackFiles}, {"track_process", i.TrackProcesses}, {"track_service", i.TrackServices},
+			{"track_bfd", i.TrackBFDs}}
+		for _, l := range lists {
+			for _, t := range l.list {
+				at := t.Weight.Pos
+				if !t.Weight.Set { // the tracker's own
+					t.Weight.V, at = weights[l.kw+" "+t.Name], t.Pos
+				}
+				if t.Weight.V != 0 {
+					d.Warnf(at, "group-weight", "weight", orFault(l.kw)+
+						"write sync_group_tracking_weight in the group",
+						"the weight of %s has no effect in keepalived: the instance is in vrrp_sync_group "+
+							"%s, whose members must all be in the same state", t.Name, g.Name)
+				}
+			}
+		}
+	}
+}
+
+// checkTrackGroups finds static lines that name a track_group nobody defines.
+func (d *decoder) checkTrackGroups() {
+	var names []string
+	have := map[string]bool{}
+	for _, g := range d.cfg.TrackGroups {
+		names = append(names, g.Name)
+		have[g.Name] = true
+		for _, m := range g.Members {
+			if !slices.ContainsFunc(d.cfg.Instances, func(i *Instance) bool { return i.Name == m.V }) {
+				d.Warnf(m.Pos, "unknown-instance", "group", "write the name of a vrrp_instance",
+					"track_group %s: there is no vrrp_instance %q", g.Name, lex.Shorten(m.V))
+			}
+		}
+	}
+	look := func(at Pos, name string) {
+		if have[name] {
+			return
+		}
+		hint := "define track_group " + name + " { group { INSTANCE } }"
+		if n, ok := schema.Nearest(name, names); ok {
+			hint = "did you mean " + n + "?"
+		}
+		d.Errorf(at, "unknown-group", "track_group", hint, "there is no track_group %q", lex.Shorten(name))
+	}
+	for _, a := range d.cfg.StaticAddresses {
+		if name, ok := a.Option("track_group"); ok {
+			look(a.Pos, name)
+		}
+	}
+	options := func(list []Option) {
+		for _, o := range list {
+			if o.Name == "track_group" {
+				look(o.Pos, o.Value)
+			}
+		}
+	}
+	for _, r := range d.cfg.StaticRoutes {
+		options(r.Options)
+	}
+	for _, r := range d.cfg.StaticRules {
+		options(r.Options)
+	}
+}
