@@ -8,9 +8,8 @@ import (
 	"quorate/config/internal/source"
 )
 
-// This file exports the types and functions that are implemented in the internal packages.
+// This file exports what the internal packages implement.
 
-// Positions and diagnostics.
 type (
 	// Pos is the position of a word: File, Line and Column. Lines and columns count from 1, and
 	// columns are in bytes.
@@ -24,6 +23,23 @@ type (
 	// Diagnostics are the findings of one parse. HasErrors reports whether the file must be
 	// rejected, and Format prints them as a compiler does.
 	Diagnostics = diag.Diagnostics
+
+	// Source supplies files to the parser, through ReadFile(path) and Glob(pattern). See [Parse]
+	// for what an implementation must guarantee.
+	Source = source.Source
+	// Files is a Source in memory: a map from path to contents.
+	Files = source.Files
+	// Stored marks a Source whose files were accepted earlier, possibly by an older release.
+	Stored = source.Stored
+	// Environment is a Source that also supplies environment variables, for ${_ENV NAME}.
+	Environment = source.Environment
+	// NotHere is the error of Glob for a pattern that refers to another host.
+	NotHere = source.NotHere
+
+	// PrintOptions controls Print and Statements: ShowSecrets, and Origin for source positions.
+	PrintOptions = format.PrintOptions
+	// Statement is the JSON form of a statement, as described by JSONSchema.
+	Statement = format.Statement
 )
 
 // Severities. push and clusterd -t reject a file that has an Error.
@@ -50,21 +66,6 @@ func At(file string, line, column int) Pos { return diag.At(file, line, column) 
 // NameOf interns a file name.
 func NameOf(file string) FileName { return diag.NameOf(file) }
 
-// Sources of files.
-type (
-	// Source supplies files to the parser, through ReadFile(path) and Glob(pattern). See [Parse]
-	// for what an implementation must guarantee.
-	Source = source.Source
-	// Files is a Source in memory: a map from path to contents.
-	Files = source.Files
-	// Stored marks a Source whose files were accepted earlier, possibly by an older release.
-	Stored = source.Stored
-	// Environment is a Source that also supplies environment variables, for ${_ENV NAME}.
-	Environment = source.Environment
-	// NotHere is the error of Glob for a pattern that refers to another host.
-	NotHere = source.NotHere
-)
-
 // MaxBytes limits the size of a configuration, with all of its includes.
 const MaxBytes = source.MaxBytes
 
@@ -83,14 +84,6 @@ func Unmask(shown, from Files) Files { return redact.Unmask(shown, from) }
 
 // Secrets returns the words that MaskSecrets hides.
 func Secrets(files Files) []string { return redact.Secrets(files) }
-
-// Output formats.
-type (
-	// PrintOptions controls Print and Statements: ShowSecrets, and Origin for source positions.
-	PrintOptions = format.PrintOptions
-	// Statement is the JSON form of a statement, as described by JSONSchema.
-	Statement = format.Statement
-)
 
 // Format returns a file in the standard layout, without changing its meaning.
 func Format(text string) string { return format.Layout(text) }
@@ -121,13 +114,8 @@ func JSONSchema() map[string]any { return theSchema().JSONSchema() }
 // mains has each director's main file. Differences get @NAME prefixes, and lines that keepalived
 // ignores are commented out with the reason. The diagnostics refer to the result.
 func Merge(name string, nodes []string, mains map[string]string, src func(node string) Source) (string, Diagnostics) {
-	lint := func(how mode) func(string, Source, string) Diagnostics {
-		return func(main string, src Source, id string) Diagnostics {
-			_, ds, _ := read(main, src, Options{ConfigID: id, NoServices: true}, how)
-			return ds
-		}
-	}
-	return importer.Importer{Schema: theSchema(), Lint: lint(mode{}), LintValues: lint(mode{allowUnsupported: true}),
+	return importer.Importer{Schema: theSchema(),
+		Lint: func(main string, src Source, id string) Diagnostics { return Lint(main, src, Options{ConfigID: id}) },
 		Render: func(main string, src Source, ids []string) Diagnostics {
 			_, ds := Render(main, src, ids)
 			return ds

@@ -58,8 +58,7 @@ func hmacRules() []rule {
 		{block: H, keyword: "key", args: 2, set: hmacKey},
 		{block: H, keyword: "active_key", args: 1,
 			set: integer(1, 255, func(d *decoder) *Value[int] { return &d.inst.AuthHMAC.ActiveKey })},
-		{block: H, keyword: "time_window", args: 1, set: duration(0, time.Second, hmacWindowMax,
-			func(d *decoder) *Value[time.Duration] { return &d.inst.AuthHMAC.TimeWindow })},
+		{block: H, keyword: "time_window", args: 1, set: duration(0, time.Second, hmacWindowMax, func(d *decoder) *Value[time.Duration] { return &d.inst.AuthHMAC.TimeWindow })},
 		{block: H, keyword: "anti_replay", args: 1, set: choice(
 			func(d *decoder) *Value[string] { return &d.inst.AuthHMAC.AntiReplay }, "time", "monotonic")},
 		{block: H, keyword: "mode", args: 1, set: choice(
@@ -131,7 +130,6 @@ func (d *decoder) finishHMAC(i *Instance) {
 	if h == nil {
 		return
 	}
-	d.need("auth-hmac", h.Pos, "auth_hmac", "")
 	if i.AuthType.Set {
 		d.Warnf(i.AuthType.Pos, "ignored", "authentication",
 			"delete the authentication block; it is ignored",

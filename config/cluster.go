@@ -130,8 +130,7 @@ func clusterRules() []rule {
 	return []rule{
 		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true }, note: ours(G)},
 		{block: G, keyword: "flows", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Cluster.Flows })},
-		{block: G, keyword: "flows_wait", args: 1, set: duration(0, 0, time.Hour,
-			func(d *decoder) *Value[time.Duration] { return &d.cfg.Cluster.FlowsWait })},
+		{block: G, keyword: "flows_wait", args: 1, set: duration(0, 0, time.Hour, func(d *decoder) *Value[time.Duration] { return &d.cfg.Cluster.FlowsWait })},
 		{block: G, keyword: "dead_interval", args: anyWords, set: setDeadInterval},
 		{block: G, keyword: "takeover", args: anyWords, set: forInstances(
 			func(d *decoder) *[]ForInstances { return &d.cfg.Cluster.Takeover }, TakeoverVRRP, TakeoverWitness,
@@ -188,10 +187,7 @@ func checkNames(s *diag.Sink, severity Severity, c *Cluster, instances []string)
 				if slices.Contains(instances, n) {
 					continue
 				}
-				hint := "write the name of a vrrp_instance"
-				if near, ok := schema.Nearest(n, instances); ok {
-					hint = "did you mean " + near + "?"
-				}
+				hint := didYouMean(n, instances, "write the name of a vrrp_instance")
 				s.Add(Diagnostic{Severity: severity, Code: "unknown-instance", Pos: l.Pos,
 					Keyword: list.keyword,
 					Hint:    hint, Message: fmt.Sprintf("%s %s: there is no vrrp_instance %q", list.keyword,

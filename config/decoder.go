@@ -13,21 +13,18 @@ import (
 	"quorate/config/internal/syntax"
 )
 
-// rule is how one keyword is read into fields of the tree. A keyword has one of:
-// set (a statement), open (a block of keywords), or each (a block with an entry per line;
-// open may then name it).
-// Keywords without a rule are read by what values.tsv says about them (generic.go).
+// rule decodes one keyword. It has set for a statement, open for a block of keywords, or each (and
+// optionally open) for a list block. Keywords without a rule go to decoder.generic.
 type rule struct {
 	block   string // as in keywords.tsv: "", "vrrp_instance", "virtual_server.real_server" …
 	keyword string
-	args    int                               // words used behind the keyword; more are surplus; anyWords = all
-	set     setter                            //
-	open    func(*decoder, *syntax.Stmt) bool // starts an object; false: the contents are not read
+	args    int // number of values; more are reported as surplus
+	set     setter
+	open    func(*decoder, *syntax.Stmt) bool // starts an object; false skips the contents
 	close   func(*decoder, *syntax.Stmt)      // after the contents; may be nil
 	each    setter                            // for each entry
-	maybe   bool                              // only where keywords.tsv has the keyword
-	later   bool                              // whether its feature is asked for shows in the whole file
-	note    note                              // a remark that does not depend on the value
+	maybe   bool                              // only if keywords.tsv has the keyword in this block
+	note    note                              // reported for every use
 }
 
 func (r *rule) isBlock() bool { return r.open != nil || r.each != nil }
@@ -39,28 +36,20 @@ type note struct {
 
 const anyWords = -1
 
-// rules is every keyword that is carried out, one row for each.
+// rules returns the rules of all supported keywords.
 //
-// # Adding a keyword
-//
-// A row in keywords.tsv when keepalived has a new one, a row in values.tsv with its value
-// and feature: then it is read, checked, reported, documented and tested (TestEveryKeyword).
-// For a field of its own add a rule to the slice of its block (globalRules, routerRules ...)
+// To add a keyword of keepalived, add rows to keywords.tsv and values.tsv in internal/schema. It is
+// then validated, documented and tested (TestEveryKeyword). To store it in a field, add a rule to
+// the function for its block:
 //
 //	{block: I, keyword: "garp_master_delay", args: 1, set: duration(0, 0, garpMax, field)},
 //
-// with one of the setters of value.go (integer, duration, boolean, flag, text, choice,
-// address, command ...) or a function of the same shape when the keyword has a grammar of
-// its own (addressLine, routeLine). A keyword block has open and close instead of set, a
-// block with an entry per line has each. args is how many words belong to it; what is
-// written behind them is reported as ignored. A default that depends on another keyword is
-// applied when the block closes, or in finishInstance and finishRealServer when it depends
-// on another block.
+// Use a setter from decoder_value.go, or a function of the same type if the keyword has its own
+// grammar. Apply a default that depends on another keyword when the block closes, or in
+// finishInstance or finishRealServer if it depends on another block.
 func rules() []rule {
 	return slices.Concat(globalRules(), clusterRules(), snmpRules(), scriptRules(), instanceRules(),
-		hmacRules(),
-		routerRules(),
-		groupRules(), trackGroupRules(), garpGroupRules(), trackerRules(),
+		hmacRules(), routerRules(), groupRules(), trackGroupRules(), garpGroupRules(), trackerRules(),
 		staticRules(), virtualServerRules(), serviceRules(), realServerRules(), checkRules())
 }
 
@@ -72,13 +61,12 @@ const (
 // decoder turns statements into a Config. The setters of the rules work on its open blocks.
 type decoder struct {
 	*diag.Sink
-	schema           *schema.Schema
-	rules            []rule   // indexed by schema.Keyword.Rule
-	id               string   // the director's config ID
-	modes            Modes    // nil if the source does not know permissions
-	memo             *memoRun // nil without Options.Memo
-	allowUnsupported bool     // do not report unsupported features
-	noServices       bool     // see Options.NoServices
+	schema     *schema.Schema
+	rules      []rule   // indexed by schema.Keyword.Rule
+	id         string   // the director's config ID
+	modes      Modes    // nil if the source does not know permissions
+	memo       *memoRun // nil without Options.Memo
+	noServices bool     // see Options.NoServices
 
 	cfg          *Config
 	includeCheck syntax.IncludeCheck // set by include_check, read by the parser
@@ -91,8 +79,7 @@ type decoder struct {
 	skipped      bool // a service was skipped; see Options.Outline
 
 	// The open blocks.
-	owner   string     // name of the top-level block
-	into    *[]Setting // receives the statements that have no rule
+	owner   string // name of the top-level block
 	script  *Script
 	inst    *Instance
 	group   *SyncGroup
@@ -106,7 +93,7 @@ type decoder struct {
 	renamed bool // the statement is an obsolete keyword that is decoded as its successor
 }
 
-// top reads a complete statement of the top level.
+// top decodes a top-level statement.
 func (d *decoder) top(s *syntax.Stmt) {
 	if d.Full() {
 		return
@@ -154,25 +141,15 @@ func (d *decoder) statement(s *syntax.Stmt) {
 
 func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 	r, kw := &d.rules[k.Rule], k.Name
-	isBlock := r.isBlock()
-	switch {
-	case isBlock && !s.IsBlock:
-		d.Errorf(s.Pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, but its { is missing", kw)
+	if !d.checkBraces(s, r.isBlock()) {
 		return
-	case !isBlock && s.IsBlock:
-		d.Errorf(s.Open, "unexpected-brace", kw, "remove the braces and keep their contents",
-			"%s takes no block; the block's contents are ignored", kw)
 	}
 	if n := r.note; n.code != "" {
 		d.Add(Diagnostic{Severity: n.severity, Code: n.code, Pos: s.Pos, Keyword: kw, Message: n.message,
 			Hint: n.hint})
 	}
-	if k.In227 != "yes" {
-		d.checkVersion(k, s.Pos)
-	}
-	if k.Feature != nil && !k.Feature.Done && !r.later {
-		d.reportFeature(k, s.Pos)
-	}
+	d.checkVersion(k, s.Pos)
+	d.reportFeature(k, s.Pos)
 	if r.args != anyWords && len(s.Words) > r.args+1 {
 		d.surplus(s, r.args+1)
 	}
@@ -189,9 +166,7 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 					"%s is a setting of %s but appears in %s", other.Name, cmp.Or(s.Path(), "the top level"), kw)
 				continue
 			}
-			d.Statement = item
-			d.checkPunctuation(item, 0)
-			d.noBlock(item, kw)
+			d.startEntry(item, kw)
 			r.each(d, item)
 		}
 	case r.open(d, s):
@@ -199,6 +174,29 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 		if r.close != nil {
 			r.close(d, s)
 		}
+	}
+}
+
+// checkBraces reports a missing or unexpected block. It returns false if s cannot be decoded.
+func (d *decoder) checkBraces(s *syntax.Stmt, wantBlock bool) bool {
+	switch kw := s.Def.Name; {
+	case wantBlock && !s.IsBlock:
+		d.Errorf(s.Pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, but its { is missing", kw)
+		return false
+	case !wantBlock && s.IsBlock:
+		d.Errorf(s.Open, "unexpected-brace", kw, "remove the braces and keep their contents",
+			"%s takes no block; the block's contents are ignored", kw)
+	}
+	return true
+}
+
+// startEntry makes an entry of the list kw the current statement, and checks its form.
+func (d *decoder) startEntry(item *syntax.Stmt, kw string) {
+	d.Statement = item
+	d.checkPunctuation(item, 0)
+	if item.IsBlock {
+		d.Errorf(item.Open, "unexpected-brace", item.Keyword(), "remove the braces and keep their contents",
+			"an entry of %s takes no block; the block's contents are ignored", kw)
 	}
 }
 
@@ -211,7 +209,7 @@ func holdsAddresses(list string) bool {
 	return false
 }
 
-// surplus reports words that keepalived would swallow without a message.
+// surplus reports extra words, which keepalived ignores silently.
 func (d *decoder) surplus(s *syntax.Stmt, from int) {
 	w := s.Words[from]
 	hint := "if it is a setting, put it on its own line; here it is ignored"
@@ -274,8 +272,7 @@ func (d *decoder) checkCut(s *syntax.Stmt) {
 	}
 }
 
-// secret reports a secret that ends at a comment, and one in a file that others can read, once per
-// file.
+// secret reports a secret that a comment cuts off, or that is in a world-readable file.
 func (d *decoder) secret(s *syntax.Stmt) {
 	at, kw := s.Pos, s.Keyword()
 	if s.Cut == syntax.CutsRest && len(s.Words) > 1 {
@@ -284,7 +281,7 @@ func (d *decoder) secret(s *syntax.Stmt) {
 				"the same time: "+kw+` "..."`,
 			"%s is cut off at a # or !, which starts a comment, as in keepalived", kw)
 	}
-	d.Mark() // it is said once per file
+	d.Mark() // reported once per file
 	if d.modes == nil || d.facts.exposed[at.File] {
 		return
 	}
@@ -298,14 +295,14 @@ func (d *decoder) secret(s *syntax.Stmt) {
 	}
 }
 
-// masked refuses what was shown in place of a secret.
+// masked rejects the Stars that stand for a secret.
 func (d *decoder) masked(at Pos, kw string) {
 	d.Errorf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
 		"%s consists only of asterisks: this is the masked form of the password", kw)
 }
 
-// maskedPart warns of the same in a command or a path. A generation that has it runs already, and
-// is not refused at the next start.
+// maskedPart reports Stars in a command or path. It only warns, so that a stored generation still
+// starts.
 func (d *decoder) maskedPart(at Pos, kw, text string) {
 	if strings.Contains(text, Stars) {
 		d.Warnf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",

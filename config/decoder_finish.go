@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
-
-	"quorate/config/internal/schema"
 )
 
 // finish judges what needs the whole file.
@@ -32,7 +30,6 @@ func (d *decoder) finish() {
 
 // facts is what the checks of the whole file need about objects that Lint does not keep.
 type facts struct {
-	told    map[*schema.Feature]bool
 	mixed   Pos            // the first real server behind a tunnel of the other family
 	weights map[string]int // of scripts
 	slow    bool           // the open virtual_server was told that its checks are slow
@@ -179,13 +176,6 @@ func (d *decoder) checkPeers() {
 	}
 }
 
-func positionOr(a, b Pos) Pos {
-	if a.Line == 0 {
-		return b
-	}
-	return a
-}
-
 // weights: with nopreempt the priority decides nothing any more once somebody is owner, so
 // a weight that lowers the priority of the owner moves the address only if somebody else
 // preempts - and nobody may.
@@ -252,7 +242,6 @@ const ServiceWeight = -100
 func (d *decoder) checkSyncDaemon() {
 	judge := func(at Pos, kw string) {
 		if len(d.facts.seen)+len(d.facts.named) > 0 {
-			d.need("lvs-sync", at, kw, "delete it")
 			if m := d.facts.mixed; m.Line > 0 {
 				d.Errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
 					"the kernel cannot sync connections (%s at %s) while an IPv4 service has an IPv6 real "+

@@ -1,8 +1,10 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"quorate/config/internal/diag"
@@ -61,7 +63,7 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 	d.Errorf(s.Pos, "unknown-keyword", kw, hint, "unknown block "+what, lex.Shorten(kw), schema.Where(path))
 }
 
-// cutKeyword splits a word as other notations write it: priority=100, priority: 100, nopreempt;
+// cutKeyword splits a word in another language's syntax: priority=100, priority: 100, nopreempt;
 func cutKeyword(word string) (kw, rest string, ok bool) {
 	i := strings.IndexAny(word, "=:;")
 	if i < 1 {
@@ -70,8 +72,7 @@ func cutKeyword(word string) (kw, rest string, ok bool) {
 	return word[:i], word[i+1:], true
 }
 
-// meant is the keyword that an unknown one of a block was probably meant to be; empty when there is
-// none or it is known.
+// meant returns the keyword that an unknown one is probably a typo of, or "".
 func (d *decoder) meant(s *syntax.Stmt) string {
 	if s.Def != nil || lex.IsForeignComment(s.Keyword()) {
 		return ""
@@ -83,7 +84,7 @@ func (d *decoder) meant(s *syntax.Stmt) string {
 	return n
 }
 
-// obsolete recognises a word of old files and says what to write. It reports whether s was one.
+// obsolete handles an obsolete keyword, and reports whether s is one.
 func (d *decoder) obsolete(s *syntax.Stmt) bool {
 	path := s.Path()
 	if o := schema.FindObsolete(path, s.Keyword()); o != nil {
@@ -108,15 +109,15 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 			return true
 		}
 		s.Words[0].Text, s.Def = o.ReadAs, k
-		d.renamed = true // said above, whatever age the other word has
+		d.renamed = true // suppresses further warnings about the keyword
 		d.statement(s)
 		d.renamed = false
 		return true
 	}
-	// Before 1.0 the members of a sync group stood directly in its block.
+	// Before keepalived 1.0, members were listed directly in the sync group's block.
 	if path == "vrrp_sync_group" && !s.IsBlock && len(s.Words) == 1 && d.group != nil {
 		if _, ok := d.schema.Nearest(path, s.Keyword()); ok {
-			return false // a slip of the pen
+			return false // a typo
 		}
 		d.Warnf(s.Pos, "obsolete", s.Keyword(), "write: group { "+s.Keyword()+" }",
 			"%q is a group member in keepalived 0.x syntax, which keepalived no longer accepts", lex.Shorten(s.Keyword()))
@@ -126,8 +127,7 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 	return false
 }
 
-// oldPeers reads addresses that stand on the line itself. Left out, the instance would use
-// multicast.
+// oldPeers reads the addresses of vrrp_unicast_peer. Ignoring them would switch to multicast.
 func oldPeers(d *decoder, s *syntax.Stmt) {
 	for _, w := range s.Words[1:] {
 		a, err := netip.ParseAddr(w.Text)
@@ -140,7 +140,7 @@ func oldPeers(d *decoder, s *syntax.Stmt) {
 	}
 }
 
-// checkVersion says that a keyword is deprecated, or newer than the keepalived of Debian 12.
+// checkVersion reports a keyword that is deprecated, or newer than the keepalived of Debian 12.
 func (d *decoder) checkVersion(k *schema.Keyword, at Pos) {
 	if d.renamed {
 		return
@@ -161,37 +161,23 @@ func (d *decoder) checkVersion(k *schema.Keyword, at Pos) {
 	}
 }
 
-// reportFeature says that a statement asks for something that is not carried out.
+// reportFeature reports a keyword that quorate does not support.
 func (d *decoder) reportFeature(k *schema.Keyword, at Pos) {
 	if f := k.Feature; f != nil && !f.Done {
 		d.unsupported(f, at, k.Name, "in keepalived: "+lowerFirst(k.Meaning))
 	}
 }
 
-// need reports that kw asks for a feature which is not carried out.
+// need reports that kw uses an unsupported feature.
 func (d *decoder) need(name string, at Pos, kw, hint string) {
 	d.unsupported(schema.FeatureNamed(name), at, kw, hint)
 }
 
 func (d *decoder) unsupported(f *schema.Feature, at Pos, kw, hint string) {
-	if d.allowUnsupported {
-		return
-	}
-	if f != nil && f.Once {
-		d.Mark()
-		if d.facts.told == nil {
-			d.facts.told = map[*schema.Feature]bool{}
-		}
-		if d.facts.told[f] {
-			return
-		}
-		d.facts.told[f] = true
-	}
-	if f != nil && f.Instead != "" {
+	if f.Instead != "" {
 		hint = strings.TrimSuffix(f.Instead+"; "+hint, "; ")
 	}
 	switch {
-	case f == nil || f.Done:
 	case f.Never:
 		d.Warnf(at, "no-effect", kw, hint, "%s has no effect in quorate: %s", kw, f.Why)
 	case f.Refuse:
@@ -234,4 +220,214 @@ func includeCheck(d *decoder, s *syntax.Stmt) {
 				"brace_match")
 		}
 	}
+}
+
+// didYouMean returns a hint with the name that word is probably a typo of, or else the fallback.
+func didYouMean(word string, names []string, fallback string) string {
+	if n, ok := schema.Nearest(word, names); ok {
+		return "did you mean " + n + "?"
+	}
+	return fallback
+}
+
+// generic validates a statement whose keyword has no rule, and adds it to Config.Settings.
+func (d *decoder) generic(s *syntax.Stmt) {
+	k := s.Def
+	if !d.checkBraces(s, k.IsBlock()) {
+		return
+	}
+	set := Setting{Block: k.Block, Owner: d.owner, Keyword: k.Name, Pos: s.Pos}
+	ok := true
+	if k.IsBlock() { // linkbeat_interfaces
+		for _, item := range s.Children {
+			d.startEntry(item, k.Name)
+			if d.ifname(item.Words[0], k.Name) &&
+				(len(item.Words) < 2 || d.oneOf(item.Words[1], k.Name, "MII", "ETHTOOL", "IOCTL")) {
+				set.Items = append(set.Items, Setting{Block: k.Body.Path, Owner: d.owner,
+					Keyword: item.Words[0].Text, Values: syntax.Texts(item.Words[1:]), Pos: item.Pos})
+			}
+		}
+	} else {
+		var used int
+		if used, ok = d.statementValue(s); ok && len(s.Words) > used+1 {
+			d.surplus(s, used+1)
+		}
+		set.Values = syntax.Texts(s.Words[1:])
+	}
+	d.Mark()
+	if ok {
+		d.cfg.Settings = append(d.cfg.Settings, set)
+	}
+	d.reportFeature(k, s.Pos)
+}
+
+// statementValue validates the values of a statement, and returns how many of them it uses.
+func (d *decoder) statementValue(s *syntax.Stmt) (used int, ok bool) {
+	v, words := schema.ParseSpec(s.Def.Value), s.Words[1:]
+	switch {
+	case v.Name == "flag", v.Optional && len(words) == 0:
+		return 0, true
+	case v.Name == "bool":
+		_, _, ok := d.boolArg(s)
+		return 1, ok
+	case len(words) == 0:
+		d.arg(s, 1, v.Noun())
+		return 0, false
+	case v.Name != "words" && v.Name != "ints":
+		words = words[:1]
+	}
+	return len(words), !slices.ContainsFunc(words, func(w syntax.Word) bool { return !d.wordValue(v, s.Def.Name, w) })
+}
+
+// wordValue validates one word.
+func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
+	bad := func(hint string, format string, args ...any) bool {
+		d.bad(w, kw, hint, fmt.Errorf(format, args...))
+		return false
+	}
+	switch name, _, _ := strings.Cut(v.Name, "/"); name {
+	case "int", "ints":
+		lo, hi := v.Bounds()
+		if _, err := lex.ParseInt(w.Text, lo, hi); err != nil {
+			d.bad(w, kw, fmt.Sprintf("write a number from %d to %d", lo, hi), err)
+			return false
+		}
+	case "secs":
+		places, lo, hi := v.TimeBounds()
+		if _, err := lex.ParseSeconds(w.Text, places, lo, hi); err != nil {
+			d.bad(w, kw, fmt.Sprintf("write seconds from %s to %s", v.Param(0), v.Param(1)), err)
+			return false
+		}
+	case "ms":
+		places, lo, hi := v.TimeBounds()
+		if _, err := lex.ParseSeconds(w.Text, places, lo, hi); err != nil {
+			return d.badMillis(w, kw, v, err)
+		}
+	case "one":
+		return d.oneOf(w, kw, v.Params...)
+	case "onei":
+		for _, p := range v.Params {
+			if strings.EqualFold(p, w.Text) {
+				return true
+			}
+		}
+		return d.oneOf(w, kw, v.Params...)
+	case "ip":
+		_, err := netip.ParseAddr(w.Text)
+		if err != nil {
+			return bad("write an IPv4 or IPv6 address", "%q is not an IP address", lex.Shorten(w.Text))
+		}
+	case "mcast", "mcast4", "mcast6":
+		a, err := netip.ParseAddr(w.Text)
+		if err != nil || !a.IsMulticast() || (name == "mcast4" && !a.Is4()) ||
+			(name == "mcast6" && !a.Is6()) {
+			return bad("write a multicast address such as 224.0.0.18 or ff02::12",
+				"%q is not a multicast address of the required address family", lex.Shorten(w.Text))
+		}
+	case "ifname":
+		return d.ifname(w, kw)
+	case "path":
+		if !strings.HasPrefix(w.Text, "/") {
+			d.Warnf(w.Pos, "relative-path", kw, "use an absolute path",
+				"%s %q depends on the daemon's working directory", kw, lex.Shorten(w.Text))
+		}
+	case "bufs":
+		if !strings.EqualFold(w.Text, "MTU") && !strings.EqualFold(w.Text, "ADVERT") {
+			if _, err := lex.ParseInt(w.Text, 0, maxInt); err != nil {
+				return bad("write \"MTU\", \"ADVERT\" or a number of bytes", "does not accept %q",
+					lex.Shorten(w.Text))
+			}
+		}
+	case "hex", "hexx":
+		digits := strings.TrimPrefix(w.Text, "0x")
+		allowed := "0123456789abcdefABCDEF"
+		if name == "hexx" {
+			allowed, digits = allowed+"xX", w.Text
+		}
+		if strings.Trim(digits, allowed) != "" {
+			return bad("write pairs of hexadecimal digits", "%q is not hexadecimal", lex.Shorten(w.Text))
+		}
+	case "md5":
+		if len(w.Text) != 32 || strings.Trim(w.Text, "0123456789abcdefABCDEF") != "" {
+			return bad("write the 32 hexadecimal digits that genhash prints", "%q is not an MD5 digest",
+				lex.Shorten(w.Text))
+		}
+	case "domain":
+		name := strings.TrimSuffix(w.Text, ".")
+		if name != "" && (strings.Contains(name, "..") || strings.HasPrefix(name, ".") || len(name) > 253) {
+			return bad("write a name such as example.com", "%q is not a domain name", lex.Shorten(w.Text))
+		}
+	}
+	return true
+}
+
+func (d *decoder) badMillis(w syntax.Word, kw string, v schema.Spec, err error) bool {
+	if errors.Is(err, lex.ErrRange) {
+		err = fmt.Errorf("%s is %w %s..%s milliseconds", lex.Shorten(w.Text), lex.ErrRange, v.Param(0), v.Param(1))
+	} else {
+		err = fmt.Errorf("%q is not a number of milliseconds", lex.Shorten(w.Text))
+	}
+	d.bad(w, kw, fmt.Sprintf("write milliseconds from %s to %s", v.Param(0), v.Param(1)), err)
+	return false
+}
+
+func (d *decoder) statusRange(w syntax.Word, kw string) (lo, hi int, ok bool) {
+	a, b, isRange := strings.Cut(w.Text, "-")
+	if !isRange {
+		b = a
+	}
+	x, err := lex.ParseInt(a, 100, 599)
+	if err == nil {
+		var y int64
+		if y, err = lex.ParseInt(b, 100, 599); err == nil && y < x {
+			err = fmt.Errorf("range %q ends before it begins", lex.Shorten(w.Text))
+		} else {
+			hi = int(y)
+		}
+	}
+	if err != nil {
+		d.bad(w, kw, "write codes from 100 to 599, or ranges such as 200-299", err)
+		return 0, 0, false
+	}
+	return int(x), hi, true
+}
+
+// pairs reads KEY VALUE KEY VALUE ... with the options of a place.
+func (d *decoder) pairs(placePath, kw string, words []syntax.Word) bool {
+	for i := 0; i < len(words); i += 2 {
+		k := d.schema.Option(placePath, words[i].Text)
+		if k == nil {
+			names := d.schema.ByPath[placePath].Order
+			d.bad(words[i], kw, "valid options are "+strings.Join(names, " "),
+				fmt.Errorf("has no option %q", lex.Shorten(words[i].Text)))
+			return false
+		}
+		if i+1 == len(words) {
+			d.Errorf(words[i].Pos, "missing-value", kw, "write: "+words[i].Text+" "+k.Args,
+				"%s needs a value", words[i].Text)
+			return false
+		}
+		if !d.wordValue(schema.ParseSpec(k.Value), kw+" "+k.Name, words[i+1]) {
+			return false
+		}
+	}
+	return true
+}
+
+// linkDelays reads IF DOWN [UP].
+func (d *decoder) linkDelays(kw string, item *syntax.Stmt) bool {
+	if !d.ifname(item.Words[0], kw) {
+		return false
+	}
+	if len(item.Words) < 2 {
+		d.Errorf(item.Pos, "missing-value", kw, "write: INTERFACE DOWN [UP], in seconds",
+			"%s needs a delay for %s", kw, lex.Shorten(item.Words[0].Text))
+		return false
+	}
+	for _, w := range item.Words[1:min(3, len(item.Words))] {
+		if !d.wordValue(schema.Spec{Name: "secs/6", Params: []string{"0", "255"}}, kw, w) {
+			return false
+		}
+	}
+	return true
 }

@@ -260,11 +260,20 @@ func choice(field textOf, names ...string) setter {
 	}
 }
 
-func (d *decoder) oneOf(w syntax.Word, kw string, names ...string) bool {
-	for _, n := range names {
-		if w.Text == n {
-			return true
+// optionalWord stores the value, or bare if there is none. If names are given, only they are valid.
+func optionalWord(bare string, field textOf, names ...string) setter {
+	return func(d *decoder, s *syntax.Stmt) {
+		if len(s.Words) == 1 {
+			put(d, s, field(d), bare, s.Pos)
+		} else if w := s.Words[1]; names == nil || d.oneOf(w, s.Keyword(), names...) {
+			put(d, s, field(d), w.Text, s.Pos)
 		}
+	}
+}
+
+func (d *decoder) oneOf(w syntax.Word, kw string, names ...string) bool {
+	if slices.Contains(names, w.Text) {
+		return true
 	}
 	hint := "write one of " + strings.Join(names, " ")
 	if n, ok := schema.Nearest(w.Text, names); ok {
@@ -416,8 +425,6 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	case len(cmd.Argv) == 0 || cmd.Argv[0] == "":
 		d.Errorf(at, "missing-value", kw, "write the path of a program", "the command of %s is empty", kw)
 		return Command{}, false
-	case strings.HasPrefix(cmd.Argv[0], "<"):
-		d.need("readable-script", at, kw, "use a command such as \"/usr/bin/test -r FILE\"")
 	}
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
@@ -470,4 +477,10 @@ func readTwice(text string) (argv []string) {
 		argv = append(argv, w.Text)
 	}
 	return argv
+}
+
+// newName reads the name of a block, and rejects one that is already in use.
+func (d *decoder) newName(s *syntax.Stmt) (syntax.Word, bool) {
+	w, ok := d.name(s)
+	return w, ok && !d.taken(s, w)
 }

@@ -1,22 +1,18 @@
-// Package config reads keepalived.conf into a typed tree in which every value knows where
-// it was written, and says what is wrong with a file the way a compiler does.
+// Package config parses keepalived.conf into a typed tree in which every value has a source
+// position, and reports problems as a compiler does.
 //
 //	cfg, findings := config.Parse("/etc/keepalived/keepalived.conf", src, config.Options{ConfigID: "d2"})
 //	if findings.HasErrors() { ... findings.Format(os.Stderr, src) ... }
 //
-// No function does I/O: files come through a [Source]. [Parse] reads for one director, [Render] for
-// all directors of a cluster and compares them. Beside these are [Lint], [Format], [Merge]
-// and more for who writes and shows files; package diff compares what was read.
+// The package does no I/O: files come from a [Source]. [Parse] reads a file for one director.
+// [Render] reads it for all directors of a cluster and compares the results. [Lint], [Format] and
+// [Merge] serve the command-line tools, and package diff compares two configurations.
 //
-// Read [Config] first, then follow a line on its way into it:
+// Start with [Config] (model*.go), then follow a line into it:
 //
-//	bytes ──reader.go──▶ logical lines ──tree.go──▶ blocks of the top level, one at a time
-//	      ──interpret.go──▶ fields of Config ──check.go, crosscheck.go──▶ what needs the whole file
+//	bytes ──internal/syntax──▶ statements ──decoder.go──▶ fields of Config ──decoder_finish.go──▶ checks of the whole file
 //
-// The reader does to each line what keepalived does, in its order: comment, @NAME, $NAME=VALUE,
-// repetition, variables, include, braces. Each byte keeps its position, so that a finding points at
-// what was written. interpret.go finds the row in rules of a keyword, which reads it into a field;
-// a keyword without one is checked by its row in values.tsv. Nothing is dropped without a finding.
-//
-// To add a keyword, begin at rules; to say that one is carried out now, at features.
+// Each keyword has a rule in the file that is named after its block, such as vrrp_instance.go. A
+// keyword without a rule is validated against internal/schema/values.tsv. Nothing is dropped without
+// a diagnostic. To add a keyword, see the function rules.
 package config

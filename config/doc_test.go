@@ -102,7 +102,7 @@ func heading(block string) string {
 
 const keywordsIntro = `# keepalived.conf keywords
 
-<!-- Generated from config/keywords.tsv, config/values.tsv and config/feature.go:
+<!-- Generated from keywords.tsv, values.tsv and feature.go in config/internal/schema:
      go test ./config -run TestKeywordsDocument -rewrite -->
 
 quorate parses and validates every keyword of keepalived 2.2.7 to 2.4.3. This page lists each keyword and whether

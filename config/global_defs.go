@@ -20,18 +20,6 @@ const (
 )
 
 func globalRules() []rule {
-	g := func(f func(*Global) *Value[int]) intOf {
-		return func(d *decoder) *Value[int] { return f(&d.cfg.Global) }
-	}
-	t := func(f func(*Global) *Value[time.Duration]) timeOf {
-		return func(d *decoder) *Value[time.Duration] { return f(&d.cfg.Global) }
-	}
-	b := func(f func(*Global) *Value[bool]) boolOf {
-		return func(d *decoder) *Value[bool] { return f(&d.cfg.Global) }
-	}
-	s := func(f func(*Global) *Value[string]) textOf {
-		return func(d *decoder) *Value[string] { return f(&d.cfg.Global) }
-	}
 	const G = "global_defs"
 	rules := []rule{
 		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true }},
@@ -48,9 +36,9 @@ func globalRules() []rule {
 			}
 		}},
 		{block: G, keyword: "nftables_priority", args: 1,
-			set: integer(-1<<31, maxInt, g(func(g *Global) *Value[int] { return &g.NftablesPriority }))},
-		{block: G, keyword: "disable_local_igmp", set: flag(b(func(g *Global) *Value[bool] { return &g.DisableLocalIGMP }))},
-		{block: G, keyword: "nftables_counters", set: flag(b(func(g *Global) *Value[bool] { return &g.NftablesCounters }))},
+			set: integer(-1<<31, maxInt, func(d *decoder) *Value[int] { return &d.cfg.Global.NftablesPriority })},
+		{block: G, keyword: "disable_local_igmp", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.DisableLocalIGMP })},
+		{block: G, keyword: "nftables_counters", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.NftablesCounters })},
 		{block: "", keyword: "net_namespace", args: 1, set: func(d *decoder, s *syntax.Stmt) {
 			if w, ok := d.arg(s, 1, "name"); ok && d.namespace(w, s.Keyword()) {
 				put(d, s, &d.cfg.Global.NetNamespace, w.Text, w.Pos)
@@ -65,7 +53,7 @@ func globalRules() []rule {
 				put(d, s, &d.cfg.Global.NetNamespaceIPVS, name, s.Pos)
 			}
 		}},
-		{block: G, keyword: "router_id", args: 1, set: text("name", s(func(g *Global) *Value[string] { return &g.RouterID }))},
+		{block: G, keyword: "router_id", args: 1, set: text("name", func(d *decoder) *Value[string] { return &d.cfg.Global.RouterID })},
 		{block: G, keyword: "notification_email", open: func(d *decoder, s *syntax.Stmt) bool {
 			if len(s.Children) == 0 {
 				d.Warnf(s.Pos, "missing-value", "notification_email",
@@ -75,71 +63,64 @@ func globalRules() []rule {
 			return true
 		}, each: wordList(func(d *decoder) *[]Value[string] { return &d.cfg.Global.NotificationEmail })},
 		{block: G, keyword: "notification_email_from", args: 1,
-			set: text("mail address", s(func(g *Global) *Value[string] { return &g.NotificationEmailFrom }))},
+			set: text("mail address", func(d *decoder) *Value[string] { return &d.cfg.Global.NotificationEmailFrom })},
 		{block: G, keyword: "smtp_server", args: 2, set: smtpServer},
 		{block: G, keyword: "smtp_connect_timeout", args: 1, set: smtpTimeout},
-		{block: G, keyword: "smtp_alert", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SMTPAlert }))},
+		{block: G, keyword: "smtp_alert", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.SMTPAlert })},
 		{block: G, keyword: "script_user", args: 2, set: scriptUser},
 		{block: G, keyword: "umask", args: anyWords, set: umask},
-		{block: G, keyword: "enable_script_security", set: flag(b(func(g *Global) *Value[bool] { return &g.EnableScriptSecurity }))},
-		{block: G, keyword: "vrrp_version", args: 1, set: integer(2, 3, g(func(g *Global) *Value[int] { return &g.VRRPVersion }))},
+		{block: G, keyword: "enable_script_security", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.EnableScriptSecurity })},
+		{block: G, keyword: "vrrp_version", args: 1, set: integer(2, 3, func(d *decoder) *Value[int] { return &d.cfg.Global.VRRPVersion })},
 		{block: G, keyword: "vrrp_garp_master_repeat", args: 1,
-			set: atLeastOne(maxInt, g(func(g *Global) *Value[int] { return &g.GARPMasterRepeat }))},
+			set: atLeastOne(maxInt, func(d *decoder) *Value[int] { return &d.cfg.Global.GARPMasterRepeat })},
 		{block: G, keyword: "vrrp_garp_master_delay", args: 1,
-			set: duration(0, 0, garpMax,
-				t(func(g *Global) *Value[time.Duration] { return &g.GARPMasterDelay }))},
+			set: duration(0, 0, garpMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPMasterDelay })},
 		{block: G, keyword: "vrrp_garp_master_refresh", args: 1,
-			set: duration(0, 0, maxTimer,
-				t(func(g *Global) *Value[time.Duration] { return &g.GARPMasterRefresh }))},
+			set: duration(0, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPMasterRefresh })},
 		{block: G, keyword: "vrrp_garp_master_refresh_repeat", args: 1,
-			set: atLeastOne(maxInt, g(func(g *Global) *Value[int] { return &g.GARPMasterRefreshRepeat }))},
+			set: atLeastOne(maxInt, func(d *decoder) *Value[int] { return &d.cfg.Global.GARPMasterRefreshRepeat })},
 		{block: G, keyword: "vrrp_garp_lower_prio_repeat", args: 1,
-			set: integer(0, maxInt, g(func(g *Global) *Value[int] { return &g.GARPLowerPrioRepeat }))},
+			set: integer(0, maxInt, func(d *decoder) *Value[int] { return &d.cfg.Global.GARPLowerPrioRepeat })},
 		{block: G, keyword: "vrrp_garp_lower_prio_delay", args: 1,
-			set: duration(0, 0, garpMax,
-				t(func(g *Global) *Value[time.Duration] { return &g.GARPLowerPrioDelay }))},
-		{block: G, keyword: "vrrp_lower_prio_no_advert", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.LowerPrioNoAdvert }))},
+			set: duration(0, 0, garpMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPLowerPrioDelay })},
+		{block: G, keyword: "vrrp_lower_prio_no_advert", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.LowerPrioNoAdvert })},
 		{block: G, keyword: "vrrp_higher_prio_send_advert", args: 1,
-			set: boolean(b(func(g *Global) *Value[bool] { return &g.HigherPrioSendAdvert }))},
+			set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.HigherPrioSendAdvert })},
 		{block: G, keyword: "vrrp_down_timer_adverts", args: 1,
-			set: integer(1, 100, g(func(g *Global) *Value[int] { return &g.DownTimerAdverts }))},
-		{block: G, keyword: "smtp_helo_name", args: 1, set: text("name", s(func(g *Global) *Value[string] { return &g.SMTPHelo }))},
+			set: integer(1, 100, func(d *decoder) *Value[int] { return &d.cfg.Global.DownTimerAdverts })},
+		{block: G, keyword: "smtp_helo_name", args: 1, set: text("name", func(d *decoder) *Value[string] { return &d.cfg.Global.SMTPHelo })},
 		{block: G, keyword: "smtp_auth", args: 2, set: smtpAuth, note: ours("smtp_auth")},
-		{block: G, keyword: "smtp_alert_vrrp", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SMTPAlertVRRP }))},
-		{block: G, keyword: "smtp_alert_checker", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SMTPAlertChecker }))},
-		{block: G, keyword: "no_email_faults", set: flag(b(func(g *Global) *Value[bool] { return &g.NoEmailFaults }))},
-		{block: G, keyword: "no_checker_emails", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.NoCheckerEmails }))},
-		{block: G, keyword: "checker_log_all_failures", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.LogAllFailures }))},
+		{block: G, keyword: "smtp_alert_vrrp", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.SMTPAlertVRRP })},
+		{block: G, keyword: "smtp_alert_checker", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.SMTPAlertChecker })},
+		{block: G, keyword: "no_email_faults", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.NoEmailFaults })},
+		{block: G, keyword: "no_checker_emails", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.NoCheckerEmails })},
+		{block: G, keyword: "checker_log_all_failures", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.LogAllFailures })},
 		{block: G, keyword: "shared_checks", args: 1, note: sharedNote,
-			set: integer(2, 100, g(func(g *Global) *Value[int] { return &g.SharedChecks }))},
-		{block: G, keyword: "vrrp_strict", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.VRRPStrict }))},
-		{block: G, keyword: "vrrp_skip_check_adv_addr", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.SkipCheckAdvAddr }))},
-		{block: G, keyword: "vrrp_check_unicast_src", set: flag(b(func(g *Global) *Value[bool] { return &g.CheckUnicastSrc }))},
-		{block: G, keyword: "vrrp_min_garp", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.MinGARP }))},
-		{block: G, keyword: "vrrp_owner_ignore_adverts", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.OwnerIgnore }))},
-		{block: G, keyword: "v3_checksum_as_v2", args: anyWords, set: flag(b(func(g *Global) *Value[bool] { return &g.V3ChecksumAsV2 }))},
+			set: integer(2, 100, func(d *decoder) *Value[int] { return &d.cfg.Global.SharedChecks })},
+		{block: G, keyword: "vrrp_strict", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.VRRPStrict })},
+		{block: G, keyword: "vrrp_skip_check_adv_addr", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.SkipCheckAdvAddr })},
+		{block: G, keyword: "vrrp_check_unicast_src", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.CheckUnicastSrc })},
+		{block: G, keyword: "vrrp_min_garp", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.MinGARP })},
+		{block: G, keyword: "vrrp_owner_ignore_adverts", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.OwnerIgnore })},
+		{block: G, keyword: "v3_checksum_as_v2", args: anyWords, set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.V3ChecksumAsV2 })},
 		{block: G, keyword: "vrrp_mcast_group4", args: 1,
-			set: mcast(false, func(d *decoder) *Value[netip.Addr] { return &d.cfg.Global.McastGroup4 })},
+			set: mcast("mcast4", func(d *decoder) *Value[netip.Addr] { return &d.cfg.Global.McastGroup4 })},
 		{block: G, keyword: "vrrp_mcast_group6", args: 1,
-			set: mcast(true, func(d *decoder) *Value[netip.Addr] { return &d.cfg.Global.McastGroup6 })},
+			set: mcast("mcast6", func(d *decoder) *Value[netip.Addr] { return &d.cfg.Global.McastGroup6 })},
 		{block: G, keyword: "vrrp_garp_interval", args: 1,
-			set: gap(duration(6, minTimer, microMax,
-				t(func(g *Global) *Value[time.Duration] { return &g.GARPInterval })))},
+			set: gap(duration(6, minTimer, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPInterval }))},
 		{block: G, keyword: "vrrp_gna_interval", args: 1,
-			set: gap(duration(6, minTimer, microMax,
-				t(func(g *Global) *Value[time.Duration] { return &g.GNAInterval })))},
+			set: gap(duration(6, minTimer, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GNAInterval }))},
 		{block: G, keyword: "vrrp_garp_extra_if", args: 2,
-			set: extraIf(t(func(g *Global) *Value[time.Duration] { return &g.GARPExtra }),
+			set: extraIf(func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPExtra },
 				func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })},
 		{block: G, keyword: "vrrp_vmac_garp_intvl", args: 2,
-			set: extraIf(t(func(g *Global) *Value[time.Duration] { return &g.GARPExtra }),
+			set: extraIf(func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPExtra },
 				func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })},
-		{block: G, keyword: "vrrp_startup_delay", args: 1, set: duration(6, time.Millisecond, microMax,
-			t(func(g *Global) *Value[time.Duration] { return &g.StartupDelay }))},
-		{block: G, keyword: "vrrp_delay_after_boot", args: 1, set: duration(6, time.Millisecond, microMax,
-			t(func(g *Global) *Value[time.Duration] { return &g.DelayAfterBoot }))},
-		{block: G, keyword: "vrrp_notify_priority_changes", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.NotifyPriority }))},
-		{block: G, keyword: "rs_init_notifies", args: 1, set: boolean(b(func(g *Global) *Value[bool] { return &g.RSInitNotifies }))},
+		{block: G, keyword: "vrrp_startup_delay", args: 1, set: duration(6, time.Millisecond, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.StartupDelay })},
+		{block: G, keyword: "vrrp_delay_after_boot", args: 1, set: duration(6, time.Millisecond, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.DelayAfterBoot })},
+		{block: G, keyword: "vrrp_notify_priority_changes", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.NotifyPriority })},
+		{block: G, keyword: "rs_init_notifies", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.RSInitNotifies })},
 		{block: G, keyword: "dynamic_interfaces", args: 1, set: func(d *decoder, s *syntax.Stmt) {
 			if len(s.Words) < 2 || d.oneOf(s.Words[1], "dynamic_interfaces", "allow_if_changes") {
 				put(d, s, &d.cfg.Global.DynamicInterfaces, true, s.Pos)
@@ -148,15 +129,12 @@ func globalRules() []rule {
 		{block: "", keyword: "interface_up_down_delays", each: linkDelay},
 		{block: G, keyword: "startup_script", args: anyWords, set: command(func(d *decoder) **Command { return &d.cfg.Global.StartupScript })},
 		{block: G, keyword: "shutdown_script", args: anyWords, set: command(func(d *decoder) **Command { return &d.cfg.Global.ShutdownScript })},
-		{block: G, keyword: "startup_script_timeout", args: 1, set: duration(0, time.Second, 1000*time.Second,
-			func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.StartupTimeout })},
+		{block: G, keyword: "startup_script_timeout", args: 1, set: duration(0, time.Second, 1000*time.Second, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.StartupTimeout })},
 		{block: G, keyword: "shutdown_script_timeout", args: 1,
-			set: duration(0, time.Second, 1000*time.Second,
-				func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.ShutdownTimeout })},
+			set: duration(0, time.Second, 1000*time.Second, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.ShutdownTimeout })},
 		{block: G, keyword: "notify_script_timeout", args: 1, note: ours("notify_script_timeout"),
-			set: duration(0, 0, 24*time.Hour,
-				func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.NotifyScriptTimeout })},
-		{block: G, keyword: "log_unknown_vrids", set: flag(b(func(g *Global) *Value[bool] { return &g.LogUnknownVRIDs }))},
+			set: duration(0, 0, 24*time.Hour, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.NotifyScriptTimeout })},
+		{block: G, keyword: "log_unknown_vrids", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.LogUnknownVRIDs })},
 		{block: G, keyword: "vmac_prefix", args: 1, set: interfaceName(func(d *decoder) *Value[string] { return &d.cfg.Global.VMACPrefix })},
 		{block: G, keyword: "vmac_addr_prefix", args: 1,
 			set: interfaceName(func(d *decoder) *Value[string] { return &d.cfg.Global.VMACAddrPrefix })},
@@ -171,7 +149,7 @@ func globalRules() []rule {
 			set: command(func(d *decoder) **Command { return &d.cfg.Global.VRRPNotifyFifo.Script })},
 		{block: G, keyword: "lvs_notify_fifo_script", args: anyWords,
 			set: command(func(d *decoder) **Command { return &d.cfg.Global.LVSNotifyFifo.Script })},
-		{block: G, keyword: "lvs_sync_daemon", args: anyWords, later: true, set: syncDaemon},
+		{block: G, keyword: "lvs_sync_daemon", args: anyWords, set: syncDaemon},
 		{block: G, keyword: "lvs_timeouts", args: anyWords, set: lvsTimeouts},
 		{block: G, keyword: "include_check", args: anyWords, set: includeCheck},
 	}
@@ -346,11 +324,8 @@ func interfaceName(field textOf) setter {
 	}
 }
 
-func mcast(six bool, field ipOf) setter {
-	name := "mcast4"
-	if six {
-		name = "mcast6"
-	}
+// mcast reads a multicast address. name is its type in values.tsv.
+func mcast(name string, field ipOf) setter {
 	return func(d *decoder, s *syntax.Stmt) {
 		if w, ok := d.arg(s, 1, "multicast address"); ok && d.wordValue(schema.Spec{Name: name}, s.Keyword(), w) {
 			put(d, s, field(d), netip.MustParseAddr(w.Text), w.Pos)
@@ -509,16 +484,13 @@ func (d *decoder) checkLinkDelays() {
 
 func snmpRules() []rule {
 	const G = "global_defs"
-	on := func(f func(*SNMP) *Value[bool]) setter {
-		return flag(func(d *decoder) *Value[bool] { return f(&d.cfg.Global.SNMP) })
-	}
-	vrrp := on(func(s *SNMP) *Value[bool] { return &s.VRRP })
+	vrrp := flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.SNMP.VRRP })
 	return []rule{
 		{block: G, keyword: "snmp_socket", args: 1,
 			set: text("address", func(d *decoder) *Value[string] { return &d.cfg.Global.SNMP.Socket })},
-		{block: G, keyword: "enable_traps", set: on(func(s *SNMP) *Value[bool] { return &s.Traps })},
+		{block: G, keyword: "enable_traps", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.SNMP.Traps })},
 		{block: G, keyword: "enable_snmp_vrrp", set: vrrp},
 		{block: G, keyword: "enable_snmp_keepalived", set: vrrp},
-		{block: G, keyword: "enable_snmp_checker", set: on(func(s *SNMP) *Value[bool] { return &s.Checker })},
+		{block: G, keyword: "enable_snmp_checker", set: flag(func(d *decoder) *Value[bool] { return &d.cfg.Global.SNMP.Checker })},
 	}
 }

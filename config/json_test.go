@@ -8,6 +8,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"quorate/config/internal/schema"
+	"quorate/internal/testenv"
 )
 
 func compileSchema(t *testing.T) *jsonschema.Schema {
@@ -83,6 +84,7 @@ func TestThroughJSON(t *testing.T) {
 
 // The schema knows every keyword of the table, allows a good value and refuses what is not one.
 func TestSchemaKnowsEveryKeyword(t *testing.T) {
+	testenv.Slow(t)
 	validator := compileSchema(t)
 	rows, refused, ranges := 0, 0, 0
 	for _, p := range theSchema().Blocks {

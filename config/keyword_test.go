@@ -203,7 +203,7 @@ func testKeyword(t *testing.T, k *schema.Keyword) {
 	at += strings.Count(before, "\n")
 	// What lines refer to must exist.
 	others := "vrrp_script T { script /bin/true }\ntrack_file T { file /t }\nvrrp_track_process T { process x }\nbfd_instance T { neighbor_ip 10.9.9.9 }\nvrrp_instance w1 { }\n"
-	if k.Feature != nil && k.Feature.Name == "lvs-sync" { // it needs connections
+	if strings.HasPrefix(k.Name, "lvs_sync_daemon") { // it needs connections
 		others += "virtual_server 10.0.0.1 80 { }\n"
 	}
 	without, text = without+others, text+others
@@ -222,7 +222,7 @@ func testKeyword(t *testing.T, k *schema.Keyword) {
 	if dump(a) == dump(b) && sameTree[k.Block+" "+k.Name] == "" {
 		t.Errorf("%q does not get to the tree:\n%s", text, dump(b))
 	}
-	if f := k.Feature; f != nil && !f.Done && !told && !(f.Once && f.Name == "mail") {
+	if f := k.Feature; f != nil && !f.Done && !told {
 		t.Errorf("%s is not carried out, but nothing says so:\n%s%s", k.Name, text, ds.Text(nil))
 	}
 	if k.Feature == nil && k.Rule == schema.NoRule && !insideFeature(k.Block) {

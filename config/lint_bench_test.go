@@ -64,3 +64,21 @@ func BenchmarkReparse10000(b *testing.B) {
 		running = cfg
 	}
 }
+
+// BenchmarkStart10000 is the first parse of each worker.
+func BenchmarkStart10000(b *testing.B) {
+	src := Files{"k": manyServices(10_000)}
+	for name, opt := range map[string]func() Options{
+		"checker": func() Options { return Options{Memo: &Memo{}} },
+		"vrrp":    func() Options { return Options{Outline: true} },
+	} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			for b.Loop() {
+				if _, ds := Parse("k", src, opt()); ds.HasErrors() {
+					b.Fatal(ds[0])
+				}
+			}
+		})
+	}
+}

@@ -14,30 +14,29 @@ import (
 	"quorate/config/internal/syntax"
 )
 
-// Memo makes the next reading of a large file that changed little fast: what a virtual_server block
-// says is not read again, and its object is the one of the reading before, the very same pointer.
-// Findings are those of a reading without a Memo.
+// Memo speeds up the next parse of a large file that has changed little. An unchanged
+// virtual_server block is not parsed again, and yields the same pointer. The diagnostics are the same.
 //
-// It is for who runs a configuration: the positions inside a VirtualServer are those of the reading
-// that made it, and nobody may change one. The zero value is ready; one caller at a time uses it.
-// It holds a digest of each block and no object: what the caller lets go of is read anew.
+// A cached VirtualServer keeps the positions of the parse that created it, and must not be modified.
+// A Memo holds services weakly: those that the caller has dropped are parsed again. The zero value is
+// ready to use. It is not safe for concurrent use.
 type Memo struct {
 	id      string // ConfigID
-	shared  bool   // by several directors: what has conditions is not remembered
-	context string // see ctx.around
+	shared  bool   // serves several directors, so blocks with conditions are not cached
+	context string // see decoder.serviceContext
 	blocks  []cachedService
 }
 
-// cachedService is a block that depends on nothing around it.
+// cachedService is a virtual_server block that does not depend on its surroundings.
 type cachedService struct {
 	sum         syntax.Digest
 	service     weak.Pointer[VirtualServer]
-	hasPrograms bool         // programs, or has patterns
-	findings    *Diagnostics // in it, as they stood when it was made; nil: none
-	servers     []netip.Addr // of its real servers: side by side they are looked through much faster
+	hasPrograms bool         // see VirtualServer.runs
+	findings    *Diagnostics // with their original positions; nil if none
+	servers     []netip.Addr // of the real servers; contiguous, so that scanning them is fast
 }
 
-// maxCachedFindings are the findings in services that are kept for the next reading.
+// maxCachedFindings limits the diagnostics that a Memo keeps.
 const maxCachedFindings = 10_000
 
 // memoRun is the syntax.Cache of one parse.
@@ -66,12 +65,12 @@ func (m *Memo) parse(main string, src Source, opt Options) (*Config, Diagnostics
 		context := r.decoder.serviceContext()
 		switch {
 		case ds.HasErrors() && r.hits == 0:
-			return cfg, ds, ids // what runs goes on, and so does what is known of it
+			return cfg, ds, ids // the old configuration keeps running, so keep its cache
 		case ds.HasErrors():
-			// Where a brace is missing shows in the text of other blocks.
+			// Locating a missing brace needs the text of the other blocks.
 			return read(main, src, opt, mode{})
 		case r.hits > 0 && context != m.context:
-			m.blocks = nil // and once more
+			m.blocks = nil // parse again without the cache
 			continue
 		}
 		cfg.services.seen = nil
@@ -81,7 +80,7 @@ func (m *Memo) parse(main string, src Source, opt Options) (*Config, Diagnostics
 	}
 }
 
-// serviceContext is what the objects of services take from the rest of the file.
+// serviceContext returns the settings that services inherit from the rest of the file.
 func (d *decoder) serviceContext() string {
 	text := fmt.Sprint(d.cfg.Global.LogAllFailures.V)
 	if f := d.cfg.SSL; f != nil {
@@ -90,7 +89,7 @@ func (d *decoder) serviceContext() string {
 	return text
 }
 
-// expected is how many services the file probably has.
+// expected returns the probable number of services.
 func (m *memoRun) expected() int {
 	if m == nil {
 		return 0
@@ -126,8 +125,7 @@ func (m *memoRun) Replay(at Pos) {
 	}
 }
 
-// cacheService notes what was made of a block, unless something in it has an effect elsewhere. What follows
-// is judged in each reading.
+// cacheService caches a decoded service, unless its block has side effects.
 func (d *decoder) cacheService(s *syntax.Stmt, v *VirtualServer) {
 	m := d.memo
 	if m == nil {
@@ -147,7 +145,7 @@ func (d *decoder) cacheService(s *syntax.Stmt, v *VirtualServer) {
 		for _, f := range recorded {
 			if clean := d.Redact(f); clean.Message != f.Message || clean.Hint != f.Hint ||
 				namesLine(f.Message+" "+f.Hint, s.Pos.File.String()) {
-				return // a secret, or a line of the file
+				return // it contains a secret, or a line number that may change
 			}
 		}
 		m.findings += len(recorded)
@@ -160,7 +158,7 @@ func (d *decoder) cacheService(s *syntax.Stmt, v *VirtualServer) {
 	m.next = append(m.next, k)
 }
 
-// namesLine reports whether text has a line of a file in it, as Pos.String writes it.
+// namesLine reports whether text contains "FILE:LINE".
 func namesLine(text, file string) bool {
 	for {
 		_, rest, ok := strings.Cut(text, file+":")
@@ -171,7 +169,7 @@ func namesLine(text, file string) bool {
 	}
 }
 
-// replayService adds a service of the reading before, whose block begins at a position.
+// replayService adds a cached service, whose block now starts at a position.
 func (d *decoder) replayService(k *cachedService, v *VirtualServer, at Pos) {
 	if d.Full() {
 		return
@@ -191,7 +189,7 @@ func (d *decoder) replayService(k *cachedService, v *VirtualServer, at Pos) {
 	}
 }
 
-// shift says how far a block has moved in its file since its object was made.
+// shift is how far a block has moved since it was cached.
 type shift struct {
 	file  FileName
 	lines int32

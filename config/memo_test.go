@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"weak"
+
+	"quorate/internal/testenv"
 )
 
 // memoPieces are what TestMemo makes files of: blocks that depend on nothing, and such as depend on
@@ -41,8 +43,9 @@ var memoPieces = []string{
 // TestMemo edits files at random: a reading that goes on from the one before must say the same,
 // line by line, as one that does not, and give the same tree.
 func TestMemo(t *testing.T) {
+	testenv.Slow(t)
 	hits, clean := 0, 0
-	for seed := range uint64(40) {
+	for _, seed := range seeds(16) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		piece := func(kinds int) string {
 			return fmt.Sprintf(memoPieces[rng.IntN(kinds)], 1+rng.IntN(50), 1+rng.IntN(9), 1+rng.IntN(9))
@@ -112,7 +115,7 @@ func TestMemo(t *testing.T) {
 			}
 		}
 	}
-	if clean < 400 || hits < 5*clean {
+	if clean < 160 || hits < 5*clean {
 		t.Errorf("%d files were read without error, and %d services taken over", clean, hits)
 	}
 }

@@ -19,12 +19,11 @@ type Value[T any] struct {
 // Config is what one director runs: the tree after conditionals, variables and
 // includes were resolved for its config-id. The zero value is an empty configuration.
 type Config struct {
-	Global         Global
-	Cluster        Cluster
-	Scripts        []*Script        // vrrp_script blocks
-	Instances      []*Instance      // vrrp_instance blocks, in file order
-	VirtualServers []*VirtualServer // virtual_server blocks, in file order
-	// What follows is read and checked; feature.go says what of it is carried out.
+	Global          Global
+	Cluster         Cluster
+	Scripts         []*Script        // vrrp_script blocks
+	Instances       []*Instance      // vrrp_instance blocks, in file order
+	VirtualServers  []*VirtualServer // virtual_server blocks, in file order
 	SyncGroups      []*SyncGroup
 	TrackFiles      []*TrackFile
 	TrackProcesses  []*TrackProcess

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -43,12 +45,11 @@ type Instance struct {
 	LowerPrioNoAdvert       Value[bool]
 	HigherPrioSendAdvert    Value[bool]
 	DownTimerAdverts        Value[int] // 3
-	// What follows is read and checked; feature.go says what of it is carried out.
-	held           Held       // see HoldNewcomer
-	emptyPeers     Pos        // of a unicast_peer without an address
-	Family         Value[int] // 4 or 6: of the first address; adverts are sent in it. Never Set
-	WeightedIfaces []Track    // lines of track_interface with a weight
-	TrackFiles     []Track
+	held                    Held       // see HoldNewcomer
+	emptyPeers              Pos        // of a unicast_peer without an address
+	Family                  Value[int] // 4 or 6: of the first address; adverts are sent in it. Never Set
+	WeightedIfaces          []Track    // lines of track_interface with a weight
+	TrackFiles              []Track
 	// of ours: virtual_servers whose quorum this director should have, by VirtualServer.Short
 	TrackServices          []Track
 	TrackProcesses         []Track
@@ -281,4 +282,71 @@ type BFD struct {
 	Reverse    bool
 	ForVRRP    bool // vrrp: events go to the elections only
 	ForChecker bool // checker: events go to the checks only
+}
+
+// maxReadings bounds how many directors OwnLines reads a file for. A cluster has at most 64
+// members.
+const maxReadings = 100
+
+// OwnLines returns the instances that need lines for each director, with the keyword of these
+// lines: unicast_peer if one of the directors that the file names has peers, else priority if one
+// of them has a priority that others lack. The director that asks may be named nowhere: all lines
+// can be for others (@NAME).
+func OwnLines(main string, src Source) map[string]string {
+	out, everywhere := map[string]string{}, map[string]bool{}
+	ids := []string{""} // a director that the file does not name
+	for k := 0; k < len(ids); k++ {
+		cfg, _, named := LintTree(main, src, Options{ConfigID: ids[k]})
+		for _, i := range cfg.Instances {
+			switch {
+			case len(i.UnicastPeers) > 0 || k == maxReadings:
+				out[i.Name] = "unicast_peer"
+			case k > 0 && i.Priority.Set && out[i.Name] == "" && !everywhere[i.Name]:
+				out[i.Name] = "priority"
+			}
+			if k == 0 {
+				everywhere[i.Name] = i.Priority.Set
+			}
+		}
+		if k == maxReadings {
+			break // nobody knows what the other directors do, so all instances count
+		}
+		for _, id := range named { // a condition can stand in a file that only some directors include
+			if !slices.Contains(ids, id) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return out
+}
+
+// HoldNewcomer notes why instances must not elect on a director that has joined since the file was
+// pushed. Where the others do not send it their adverts it would hear nobody; without a priority of
+// its own the default of 100 could make it the owner of addresses that nobody has prepared it for.
+// lines is what OwnLines returns.
+func (c *Config) HoldNewcomer(lines map[string]string, name string, generation int64) {
+	for _, i := range c.Instances {
+		since := fmt.Sprintf("generation %d was pushed without %s", generation, name)
+		switch {
+		case lines[i.Name] == "unicast_peer":
+			i.held = Held{Keyword: "unicast_peer",
+				Why: since + ", so the other directors do not send it adverts: add it to unicast_peer and push"}
+		case lines[i.Name] == "priority" && !i.Priority.Set:
+			i.held = Held{Keyword: "priority",
+				Why: fmt.Sprintf("%s, so the file sets no priority for this director: add \"@%s priority "+
+					"N\" and push", since, name)}
+		}
+	}
+}
+
+// Held says why an instance must not elect, and which keyword lacks a line for this director. It is
+// empty if it may.
+type Held struct{ Keyword, Why string }
+
+// Held is why the instance must not elect.
+func (i *Instance) Held() Held { return i.held }
+
+// StaticDev is the interface of a line of static_ipaddress (keepalived 2.2.7, measured).
+func (c *Config) StaticDev(a Address) string {
+	return cmp.Or(a.Dev, c.Global.DefaultInterface.V, "eth0")
 }

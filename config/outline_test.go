@@ -12,7 +12,7 @@ import (
 // block that is passed over is lost or moves.
 func TestOutline(t *testing.T) {
 	good, passed := 0, 0
-	for seed := range uint64(800) {
+	for _, seed := range seeds(800) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		var b strings.Builder
 		b.WriteString("$WAIT=5\nvirtual_server 10.0.9.9 80 {\n  protocol TCP\n  real_server 10.1.0.9 80 {\n  }\n}\n")

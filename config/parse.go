@@ -23,54 +23,43 @@ var (
 	})
 )
 
-// Options says for whom a file is read.
+// Options controls Parse.
 type Options struct {
-	ConfigID string // what @ID and ${_INSTANCE} compare with: the node's name
-	Memo     *Memo  // of the reading before, for Parse; nil: everything is read
-	// NoServices keeps memory small when there are thousands of virtual_server blocks. All are
-	// judged, but the tree has one empty VirtualServer in place of all.
+	ConfigID string // the director's name, for @ID and ${_INSTANCE}
+	Memo     *Memo  // cache from the previous Parse; may be nil
+	// NoServices saves memory in large files. All virtual_server blocks are validated, but the Config
+	// has one empty VirtualServer in their place.
 	NoServices bool
-	// Outline is NoServices for a file that somebody else judges, or has judged: blocks of services
-	// that have nothing to do with what stands around them are passed over, and so are their
-	// faults.
+	// Outline is NoServices for a file that is validated elsewhere. Self-contained services are
+	// skipped, and their errors are not reported.
 	Outline bool
 }
 
-// Parse reads the file main and everything it includes for the director opt.ConfigID. The
-// tree holds what could be understood even when there are errors; a caller must not run
-// it then (Diagnostics.HasErrors). Parse never panics and always ends (limits.go).
+// Parse reads the file main and its includes for the director opt.ConfigID. It never panics, and
+// its time and memory are bounded for any input.
 //
-// # Defaults
-//
-// After Parse every field of an Instance, a Script, a VirtualServer, a RealServer and a
-// Check can be used without asking whether it was written: V holds the default or what was
-// inherited, and Set says that it stood in the block itself. Global holds only what was
-// written.
+// Every field of an Instance, Script, VirtualServer, RealServer and Check is ready to use: V has
+// the written, inherited or default value, and Set says whether it was written in the block
+// itself. Global has only written values.
 //
 // # Obligations of callers
 //
-//   - Do not run a Config whose Diagnostics have errors: it is the part that was understood.
-//   - A Source must refuse what keepalived refuses to include: directories, files with an
-//     execute permission, anything that is not a regular file. ReadFile returns the error.
-//   - A Source must give the same answers while one Parse or Render goes on, and must not
-//     change bytes it has given away.
-//   - What the file cannot tell is not judged by a reading: whether interfaces, users and
-//     scripts exist, and whether the health checks can use a regex. Programs and Patterns list
-//     them, Subnets judges virtual addresses by the networks it is told; judge.All asks all.
-//   - A Config holds passwords, and so do the commands in it. Findings, Print, Statements and package
-//     diff are without them; whoever shows a Config calls Mask first.
+//   - Do not run a Config whose Diagnostics have errors. It is only the part that was understood.
+//   - A Source must refuse what keepalived refuses to include: directories, executable files, and
+//     anything else that is not a regular file. ReadFile returns the error.
+//   - A Source must give the same answers during one Parse or Render, and never change returned bytes.
+//   - Parse does not check whether interfaces, users and scripts exist, or whether a regex compiles.
+//     Use Programs, Patterns and Subnets for that.
+//   - A Config and its commands contain passwords: call Mask before showing it. Diagnostics, Print,
+//     Statements and package diff hide them.
 //
 // # Differences from keepalived
 //
-// Stricter: undefined ${NAME}, control characters, unknown keywords and wrong values are errors,
-// and a file that has one is not used; Merge alone reads such a file as keepalived does
-// (process.go) and says what it leaves out (leftout.go). More helpful: a script may be defined
-// after its use (with a Warning, since keepalived may read the same file), lines may be longer than
-// 1023 bytes (with a Warning), each finding comes once. ${_RANDOM} depends on the config-id and its
-// number among those of the file only, so that a check, a push and a restart read the same. Where
-// keepalived 2.2.7 and 2.4 differ, 2.4 is followed and an Info says so.
-//
-// Every input is bounded (limits.go), so reading a hostile file costs little.
+// An undefined ${NAME}, a control character, an unknown keyword or an invalid value is an error.
+// Only Merge reads such a file as keepalived does. A script may be defined after its use, and a line
+// may exceed 1023 bytes; both cause a warning. Each diagnostic appears once. ${_RANDOM} is
+// repeatable, so a check, a push and a restart agree. Where keepalived 2.2.7 and 2.4 differ, Parse
+// follows 2.4 and adds a note.
 func Parse(main string, src Source, opt Options) (*Config, Diagnostics) {
 	opt.NoServices = opt.NoServices || opt.Outline
 	if opt.Memo != nil && !opt.NoServices {
@@ -81,14 +70,14 @@ func Parse(main string, src Source, opt Options) (*Config, Diagnostics) {
 	return cfg, ds
 }
 
-// Lint is Parse with NoServices for somebody who wants the findings only.
+// Lint is Parse with NoServices, and returns only the diagnostics.
 func Lint(main string, src Source, opt Options) Diagnostics {
 	_, ds, _ := LintTree(main, src, opt)
 	return ds
 }
 
-// LintTree is Parse with NoServices that also returns the config-ids that conditions of the file
-// name, in the order of their first use: the directors it was written for.
+// LintTree is Parse with NoServices. It also returns the config IDs in the file's conditions, in order
+// of first use.
 func LintTree(main string, src Source, opt Options) (cfg *Config, ds Diagnostics, ids []string) {
 	opt.NoServices = true
 	cfg, ds, words := read(main, src, opt, mode{})
@@ -98,11 +87,10 @@ func LintTree(main string, src Source, opt Options) (cfg *Config, ds Diagnostics
 	return cfg, ds, ids
 }
 
-// mode is how a reading is done; what it finds is always the same.
+// mode selects optimizations, which never change the result.
 type mode struct {
-	noFastPath       bool // no short way for plain lines
-	allowUnsupported bool // what is not carried out is no finding
-	memo             *memoRun
+	noFastPath bool
+	memo       *memoRun
 }
 
 func input(main string, src Source, opt Options) syntax.Input {
@@ -113,8 +101,7 @@ func input(main string, src Source, opt Options) syntax.Input {
 func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics, []syntax.Word) {
 	in := input(main, src, opt)
 	d := &decoder{Sink: in.Sink, id: opt.ConfigID, schema: in.Schema, rules: theRules(), cfg: &Config{},
-		memo: how.memo, noServices: opt.NoServices, allowUnsupported: how.allowUnsupported}
-	d.into = &d.cfg.Settings
+		memo: how.memo, noServices: opt.NoServices}
 	d.modes, _ = src.(Modes)
 	options := syntax.Options{IncludeCheck: &d.includeCheck, NoFastPath: how.noFastPath}
 	if opt.Outline {
@@ -139,15 +126,13 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 	return d.cfg, paste.Explain(d.Close(), src), res.ConfigIDs
 }
 
-// Modes is a Source that also knows the permissions of files, so that a password in a file
-// that everybody can read is reported.
+// Modes is a Source that also knows file permissions, to report passwords in world-readable files.
 type Modes interface {
 	Mode(path string) (fs.FileMode, error)
 }
 
-// Recorder is a Source that remembers everything read through it, so that a push can send
-// the configuration as one bundle. Hand the bundle to the
-// receiving side with the same main path; its Glob finds exactly what was read here.
+// Recorder is a Source that keeps every file read through it, so that a push can send them as one
+// bundle. With the same main path, the bundle's Glob finds exactly what was read here.
 type Recorder struct {
 	Source
 	Files Files
@@ -155,8 +140,7 @@ type Recorder struct {
 
 var _ Source = (*Recorder)(nil)
 
-// ReadFile reads through and records, once for each file: who reads for the next director gets the
-// same, and nobody changes what a Source has given away.
+// ReadFile reads each file only once, so that all directors see the same contents.
 func (r *Recorder) ReadFile(p string) ([]byte, error) {
 	if text, ok := r.Files[p]; ok {
 		return unsafe.Slice(unsafe.StringData(text), len(text)), nil

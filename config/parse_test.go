@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
 // The examples are what people start from: they must render for every director, without
@@ -54,6 +56,7 @@ func many(n int, line string) string {
 
 // A hostile file is refused at once.
 func TestBounded(t *testing.T) {
+	testenv.Slow(t)
 	laughs := "$A=x\n"
 	for c := 'B'; c <= 'Z'; c++ {
 		laughs += fmt.Sprintf("$%c=${%c}${%c}\n", c, c-1, c-1)

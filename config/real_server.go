@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,9 +16,6 @@ import (
 
 func realServerRules() []rule {
 	const R = "virtual_server.real_server"
-	t := func(f func(*RealServer) *Value[time.Duration]) timeOf {
-		return func(d *decoder) *Value[time.Duration] { return f(d.rs) }
-	}
 	kind := method(func(d *decoder) *Value[string] { return &d.rs.LBKind },
 		func(d *decoder) **Tunnel { return &d.rs.Tunnel })
 	return []rule{
@@ -29,14 +27,13 @@ func realServerRules() []rule {
 		{block: R, keyword: "inhibit_on_failure", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.rs.InhibitOnFailure })},
 		{block: R, keyword: "alpha", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.rs.Alpha })},
 		{block: R, keyword: "connect_timeout", args: 1, set: connectTimeout(
-			t(func(r *RealServer) *Value[time.Duration] { return &r.ConnectTimeout }))},
+			func(d *decoder) *Value[time.Duration] { return &d.rs.ConnectTimeout })},
 		{block: R, keyword: "retry", args: 1, set: integer(1, maxUint32, func(d *decoder) *Value[int] { return &d.rs.Retry })},
 		{block: R, keyword: "delay_before_retry", args: 1,
-			set: duration(6, 0, maxTimer,
-				t(func(r *RealServer) *Value[time.Duration] { return &r.DelayBeforeRetry }))},
+			set: duration(6, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.rs.DelayBeforeRetry })},
 		{block: R, keyword: "delay_loop", args: 1, set: delayLoop(
-			t(func(r *RealServer) *Value[time.Duration] { return &r.DelayLoop }))},
-		{block: R, keyword: "warmup", args: 1, set: duration(6, 0, maxTimer, t(func(r *RealServer) *Value[time.Duration] { return &r.Warmup }))},
+			func(d *decoder) *Value[time.Duration] { return &d.rs.DelayLoop })},
+		{block: R, keyword: "warmup", args: 1, set: duration(6, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.rs.Warmup })},
 		{block: R, keyword: "smtp_alert", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.rs.SMTPAlert })},
 		{block: R, keyword: "backup", note: ours("backup"), set: func(d *decoder, _ *syntax.Stmt) { d.rs.Backup = true }},
 		{block: R, keyword: "uthreshold", args: 1, set: integer(0, maxUint32, func(d *decoder) *Value[int] { return &d.rs.UThreshold })},
@@ -125,7 +122,7 @@ const maxWeight = 65535
 func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 	inherit(&r.Weight, 1, v.Weight)
 	if r.Weight.V > maxWeight {
-		at := positionOr(r.Weight.Pos, v.Weight.Pos)
+		at := cmp.Or(r.Weight.Pos, v.Weight.Pos)
 		d.Warnf(at, "weight-too-large", "weight",
 			fmt.Sprintf("scale all weights down so that none exceeds %d", maxWeight),
 			"weight %d is more than IPVS reliably accepts: %d is used", r.Weight.V, maxWeight)
@@ -190,12 +187,9 @@ func fromSlab[T any](slab *[]T, n int) *T {
 }
 
 func urlRules() []rule {
-	t := func(what string, f func(*URL) *Value[string]) setter {
-		return text(what, func(d *decoder) *Value[string] { return f(d.url) })
-	}
 	return []rule{
 		{keyword: "path", args: 1, set: func(d *decoder, s *syntax.Stmt) {
-			t("path", func(u *URL) *Value[string] { return &u.Path })(d, s)
+			text("path", func(d *decoder) *Value[string] { return &d.url.Path })(d, s)
 			d.maskedPart(d.url.Path.Pos, "path", d.url.Path.V)
 		}},
 		{keyword: "digest", args: 1, set: func(d *decoder, s *syntax.Stmt) {
@@ -213,7 +207,7 @@ func urlRules() []rule {
 				}
 			}
 		}},
-		{keyword: "virtualhost", args: 1, set: t("name", func(u *URL) *Value[string] { return &u.VirtualHost })},
+		{keyword: "virtualhost", args: 1, set: text("name", func(d *decoder) *Value[string] { return &d.url.VirtualHost })},
 		{keyword: "regex", args: anyWords, set: regex},
 		{keyword: "regex_no_match", set: func(d *decoder, _ *syntax.Stmt) { d.url.NoMatch = true }},
 		{keyword: "regex_options", args: anyWords, set: func(d *decoder, s *syntax.Stmt) {

@@ -18,12 +18,6 @@ var checkKinds = []string{"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK", "DNS
 // everywhere; the schema says which block has which.
 func checkRules() []rule {
 	const R = "virtual_server.real_server"
-	t := func(f func(*Check) *Value[time.Duration]) timeOf {
-		return func(d *decoder) *Value[time.Duration] { return f(d.check) }
-	}
-	b := func(f func(*HTTPCheck) *Value[bool]) setter {
-		return boolean(func(d *decoder) *Value[bool] { return f(d.check.HTTP) })
-	}
 	retry := integer(0, maxUint32, func(d *decoder) *Value[int] { return &d.check.Retry })
 	common := []rule{
 		{keyword: "connect_ip", args: 1, set: address(func(d *decoder) *Value[netip.Addr] { return &d.check.ConnectIP })},
@@ -33,13 +27,12 @@ func checkRules() []rule {
 		{keyword: "bind_if", args: 1, set: interfaceName(func(d *decoder) *Value[string] { return &d.bind().Iface })},
 		{keyword: "fwmark", args: 1, set: integer(0, maxUint32, func(d *decoder) *Value[int] { return &d.bind().FWMark })},
 		{keyword: "connect_timeout", args: 1, set: connectTimeout(
-			t(func(k *Check) *Value[time.Duration] { return &k.ConnectTimeout }))},
+			func(d *decoder) *Value[time.Duration] { return &d.check.ConnectTimeout })},
 		{keyword: "retry", args: 1, set: retry},
 		{keyword: "delay_before_retry", args: 1,
-			set: duration(6, 0, maxTimer,
-				t(func(k *Check) *Value[time.Duration] { return &k.DelayBeforeRetry }))},
-		{keyword: "delay_loop", args: 1, set: delayLoop(t(func(k *Check) *Value[time.Duration] { return &k.DelayLoop }))},
-		{keyword: "warmup", args: 1, set: duration(6, 0, maxTimer, t(func(k *Check) *Value[time.Duration] { return &k.Warmup }))},
+			set: duration(6, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.check.DelayBeforeRetry })},
+		{keyword: "delay_loop", args: 1, set: delayLoop(func(d *decoder) *Value[time.Duration] { return &d.check.DelayLoop })},
+		{keyword: "warmup", args: 1, set: duration(6, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.check.Warmup })},
 		{keyword: "alpha", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.check.Alpha })},
 		{keyword: "log_all_failures", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.check.LogAllFailures })},
 	}
@@ -54,15 +47,9 @@ func checkRules() []rule {
 					}
 					choice(func(d *decoder) *Value[string] { return &d.check.HTTP.Protocol }, "1.0", "1.1", "1.0C")(d, s)
 				}},
-			{keyword: "enable_sni", args: 1, set: b(func(h *HTTPCheck) *Value[bool] { return &h.SNI })},
-			{keyword: "sni_name", args: 1, set: func(d *decoder, s *syntax.Stmt) {
-				v := ""
-				if len(s.Words) > 1 {
-					v = s.Words[1].Text
-				}
-				put(d, s, &d.check.HTTP.SNIName, v, s.Pos)
-			}},
-			{keyword: "fast_recovery", args: 1, set: b(func(h *HTTPCheck) *Value[bool] { return &h.FastRecovery })},
+			{keyword: "enable_sni", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.check.HTTP.SNI })},
+			{keyword: "sni_name", args: 1, set: optionalWord("", func(d *decoder) *Value[string] { return &d.check.HTTP.SNIName })},
+			{keyword: "fast_recovery", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.check.HTTP.FastRecovery })},
 			{keyword: "url", open: openURL, close: closeURL},
 		},
 		"SMTP_CHECK": {
@@ -108,18 +95,9 @@ func checkRules() []rule {
 				}
 			}},
 			{keyword: "misc_timeout", args: 1,
-				set: duration(0, 0, garpMax, func(d *decoder) *Value[time.Duration] {
-					return &d.check.Misc.Timeout
-				})},
+				set: duration(0, 0, garpMax, func(d *decoder) *Value[time.Duration] { return &d.check.Misc.Timeout })},
 			{keyword: "misc_dynamic", set: func(d *decoder, _ *syntax.Stmt) { d.check.Misc.Dynamic = true }},
-			{keyword: "user", args: 2, set: func(d *decoder, s *syntax.Stmt) {
-				if w, ok := d.arg(s, 1, "user"); ok {
-					d.check.Misc.Command.User = w.Text
-					if g, ok := d.groupName(s, 2); ok {
-						d.check.Misc.Command.Group = g.Text
-					}
-				}
-			}},
+			{keyword: "user", args: 2, set: commandUser(func(d *decoder) *Command { return &d.check.Misc.Command })},
 		},
 		"UDP_CHECK": {
 			{keyword: "payload", args: anyWords, set: hexWords("hex", func(d *decoder) *Value[string] { return &d.check.UDP.Payload })},
@@ -138,7 +116,7 @@ func checkRules() []rule {
 		},
 	}
 	own["SSL_GET"] = append(own["HTTP_GET"], rule{keyword: "tls_compliant", args: 1,
-		set: b(func(h *HTTPCheck) *Value[bool] { return &h.TLSCompliant })})
+		set: boolean(func(d *decoder) *Value[bool] { return &d.check.HTTP.TLSCompliant })})
 	for _, r := range common {
 		switch r.keyword {
 		case "retry", "delay_before_retry", "delay_loop", "warmup", "alpha", "log_all_failures":
@@ -147,17 +125,14 @@ func checkRules() []rule {
 	}
 	own["HTTP_GET.url"], own["SSL_GET.url"] = urlRules(), urlRules()
 
-	pem := func(f func(*TLSFiles) *Value[string]) setter {
-		return text("value", func(d *decoder) *Value[string] { return f(d.cfg.SSL) })
-	}
 	out := []rule{
 		{keyword: "SSL", open: func(d *decoder, _ *syntax.Stmt) bool {
 			d.cfg.SSL = &TLSFiles{}
 			return true
 		}},
-		{block: "SSL", keyword: "ca", args: 1, set: pem(func(f *TLSFiles) *Value[string] { return &f.CA })},
-		{block: "SSL", keyword: "certificate", args: 1, set: pem(func(f *TLSFiles) *Value[string] { return &f.Certificate })},
-		{block: "SSL", keyword: "key", args: 1, set: pem(func(f *TLSFiles) *Value[string] { return &f.Key })},
+		{block: "SSL", keyword: "ca", args: 1, set: text("value", func(d *decoder) *Value[string] { return &d.cfg.SSL.CA })},
+		{block: "SSL", keyword: "certificate", args: 1, set: text("value", func(d *decoder) *Value[string] { return &d.cfg.SSL.Certificate })},
+		{block: "SSL", keyword: "key", args: 1, set: text("value", func(d *decoder) *Value[string] { return &d.cfg.SSL.Key })},
 		{block: "SSL", keyword: "password", args: 1, set: password(func(d *decoder) *Value[string] { return &d.cfg.SSL.Password })},
 	}
 	for _, kind := range []string{"PATH_CHECK", "AGENT_CHECK", "REDIS_CHECK"} {

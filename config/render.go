@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -168,12 +169,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 }
 
 func withoutDigits(name string) string {
-	return strings.Map(func(r rune) rune {
-		if '0' <= r && r <= '9' {
-			return -1
-		}
-		return r
-	}, name)
+	return strings.Join(strings.FieldsFunc(name, func(r rune) bool { return '0' <= r && r <= '9' }), "")
 }
 
 // merger joins findings that several directors share.
@@ -220,10 +216,7 @@ type placed struct {
 }
 
 func (p placed) at(pos Pos) string {
-	if pos.Line == 0 {
-		pos = p.Pos
-	}
-	return pos.String()
+	return cmp.Or(pos, p.Pos).String()
 }
 
 func (x *crossCheck) instances() {
@@ -271,7 +264,7 @@ func (x *crossCheck) same(all []placed) {
 	var found []mismatch
 	for _, b := range all[1:] {
 		add := func(kw, text string, pos Pos) {
-			pos = positionOr(pos, b.Pos)
+			pos = cmp.Or(pos, b.Pos)
 			for i := range found {
 				if d := &found[i]; d.text == text && d.pos == pos {
 					d.nodes = append(d.nodes, b.node)
@@ -293,7 +286,7 @@ func (x *crossCheck) same(all []placed) {
 			differ("advert_int", a.AdvertInt.Pos, b.AdvertInt.Pos, lex.FormatSeconds(a.AdvertInt.V), lex.FormatSeconds(b.AdvertInt.V))
 		}
 		if a.AuthType.V != b.AuthType.V {
-			differ("auth_type", a.AuthType.Pos, b.AuthType.Pos, orNone(a.AuthType.V), orNone(b.AuthType.V))
+			differ("auth_type", a.AuthType.Pos, b.AuthType.Pos, cmp.Or(a.AuthType.V, "none"), cmp.Or(b.AuthType.V, "none"))
 		} else if a.AuthType.V != "" && a.AuthPass.V != b.AuthPass.V {
 			// Passwords are not printed: findings end up in logs.
 			add("auth_pass", fmt.Sprintf("auth_pass on WHO differs from the one on %s (%s)", a.node,
@@ -321,13 +314,6 @@ func (x *crossCheck) same(all []placed) {
 			"vrrp_instance %s: %s; both would own the VIPs", a.Name,
 			strings.Replace(d.text, "WHO", strings.Join(d.nodes, ", "), 1))
 	}
-}
-
-func orNone(s string) string {
-	if s == "" {
-		return "none"
-	}
-	return s
 }
 
 func addrs(list []Address) []netip.Addr {
@@ -377,10 +363,7 @@ func (x *crossCheck) priorities(name string, all []placed) {
 	x.samePriority(name, slices.DeleteFunc(slices.Clone(all),
 		func(p placed) bool { return x.refused("priority", p.node) }))
 	if len(masters) > 1 {
-		pos := masters[1].State.Pos
-		if pos.Line == 0 {
-			pos = masters[1].Pos
-		}
+		pos := cmp.Or(masters[1].State.Pos, masters[1].Pos)
 		var who []string
 		for _, p := range masters {
 			who = append(who, p.node+" ("+p.at(p.State.Pos)+")")
@@ -402,7 +385,7 @@ func (x *crossCheck) samePriority(name string, all []placed) {
 		var pos Pos
 		for _, q := range all[k+1:] {
 			if equal(q) {
-				others, pos = append(others, q.node), positionOr(pos, positionOr(q.Priority.Pos, q.Pos))
+				others, pos = append(others, q.node), cmp.Or(pos, q.Priority.Pos, q.Pos)
 			}
 		}
 		if len(others) == 0 {
@@ -496,35 +479,6 @@ func (x *crossCheck) addresses() {
 						a.Prefix.Addr(), i.Name, i.VRID.V, node, old.Name, old.VRID.V, old.Pos, old.node)
 				}
 			}
-		}
-	}
-}
-
-// scripts finds a weight that some directors have and others not, such as one that has joined since:
-// a failure takes the addresses from those, and a little priority from the others.
-func (x *crossCheck) scripts() {
-	have, lack := map[string][]string{}, map[string][]string{}
-	first := map[string]*Script{}
-	var names []string
-	for _, node := range x.nodes {
-		for _, s := range x.configs[node].Scripts {
-			if s.Weight.V == 0 {
-				lack[s.Name] = append(lack[s.Name], node)
-				continue
-			}
-			if have[s.Name] == nil {
-				first[s.Name], names = s, append(names, s.Name)
-			}
-			have[s.Name] = append(have[s.Name], node)
-		}
-	}
-	for _, name := range names {
-		if without := lack[name]; len(without) > 0 {
-			x.Warnf(first[name].Weight.Pos, "nodes-differ", "weight",
-				fmt.Sprintf("add: @%s weight %d", without[0], first[name].Weight.V),
-				"vrrp_script %s has a weight on %s but none on %s. Without a weight, a script failure puts "+
-					"the instance in FAULT", name,
-				strings.Join(have[name], ", "), strings.Join(without, ", "))
 		}
 	}
 }

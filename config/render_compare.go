@@ -81,7 +81,7 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 	}
 	if len(a.UnicastPeers) == 0 {
 		if a.McastDstIP.V != b.McastDstIP.V {
-			x.Errorf(positionOr(b.McastDstIP.Pos, b.Pos), "nodes-differ", "mcast_dst_ip",
+			x.Errorf(cmp.Or(b.McastDstIP.Pos, b.Pos), "nodes-differ", "mcast_dst_ip",
 				"write the setting once for all directors, without an @ prefix",
 				"vrrp_instance %s: %s and %s send adverts to different multicast groups, so both would own the VIPs", a.Name, b.node, a.node)
 		}
@@ -100,68 +100,6 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 			p.from.node, p.to.node, src.V, src.Pos)
 	}
 }
-
-// maxReadings bounds how many directors OwnLines reads a file for. A cluster has at most 64
-// members.
-const maxReadings = 100
-
-// OwnLines returns the instances that need lines for each director, with the keyword of these
-// lines: unicast_peer if one of the directors that the file names has peers, else priority if one
-// of them has a priority that others lack. The director that asks may be named nowhere: all lines
-// can be for others (@NAME).
-func OwnLines(main string, src Source) map[string]string {
-	out, everywhere := map[string]string{}, map[string]bool{}
-	ids := []string{""} // a director that the file does not name
-	for k := 0; k < len(ids); k++ {
-		cfg, _, named := LintTree(main, src, Options{ConfigID: ids[k]})
-		for _, i := range cfg.Instances {
-			switch {
-			case len(i.UnicastPeers) > 0 || k == maxReadings:
-				out[i.Name] = "unicast_peer"
-			case k > 0 && i.Priority.Set && out[i.Name] == "" && !everywhere[i.Name]:
-				out[i.Name] = "priority"
-			}
-			if k == 0 {
-				everywhere[i.Name] = i.Priority.Set
-			}
-		}
-		if k == maxReadings {
-			break // nobody knows what the other directors do, so all instances count
-		}
-		for _, id := range named { // a condition can stand in a file that only some directors include
-			if !slices.Contains(ids, id) {
-				ids = append(ids, id)
-			}
-		}
-	}
-	return out
-}
-
-// HoldNewcomer notes why instances must not elect on a director that has joined since the file was
-// pushed. Where the others do not send it their adverts it would hear nobody; without a priority of
-// its own the default of 100 could make it the owner of addresses that nobody has prepared it for.
-// lines is what OwnLines returns.
-func (c *Config) HoldNewcomer(lines map[string]string, name string, generation int64) {
-	for _, i := range c.Instances {
-		since := fmt.Sprintf("generation %d was pushed without %s", generation, name)
-		switch {
-		case lines[i.Name] == "unicast_peer":
-			i.held = Held{Keyword: "unicast_peer",
-				Why: since + ", so the other directors do not send it adverts: add it to unicast_peer and push"}
-		case lines[i.Name] == "priority" && !i.Priority.Set:
-			i.held = Held{Keyword: "priority",
-				Why: fmt.Sprintf("%s, so the file sets no priority for this director: add \"@%s priority "+
-					"N\" and push", since, name)}
-		}
-	}
-}
-
-// Held says why an instance must not elect, and which keyword lacks a line for this director. It is
-// empty if it may.
-type Held struct{ Keyword, Why string }
-
-// Held is why the instance must not elect.
-func (i *Instance) Held() Held { return i.held }
 
 // groups finds sync groups with other members on another director: what changes state together here
 // does not there.
@@ -215,7 +153,7 @@ func (x *crossCheck) crossed() {
 					continue
 				}
 				told[g.Name] = true
-				x.Warnf(positionOr(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
+				x.Warnf(cmp.Or(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
 					"vrrp_sync_group %s: %s has the higher priority for %s (%d vs. %d) and %s for %s (%d "+
 						"vs. %d); the group moves as a whole, so neither preempts the other", g.Name,
@@ -226,13 +164,12 @@ func (x *crossCheck) crossed() {
 	}
 }
 
-func members(g *SyncGroup) []string {
-	var out []string
+func members(g *SyncGroup) (names []string) {
 	for _, m := range g.Members {
-		out = append(out, m.V)
+		names = append(names, m.V)
 	}
-	slices.Sort(out)
-	return out
+	slices.Sort(names)
+	return names
 }
 
 // preemption finds nopreempt where it does not do what it was written for, and a state MASTER that
@@ -252,12 +189,12 @@ func (x *crossCheck) preemption(name string, all []placed) {
 		m := masters[0]
 		hint := "give " + m.node + " the highest priority, or write \"state BACKUP\" for all directors"
 		if top.NoPreempt.V {
-			x.Warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
+			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
 				"vrrp_instance %s: %s starts as MASTER even if another director owns the VIPs; it has "+
 					"priority %d, which is below priority %d of %s", name, m.node, m.Priority.V,
 				top.Priority.V, top.node)
 		} else {
-			x.Warnf(positionOr(m.State.Pos, m.Pos), "master-not-first", "state", hint,
+			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
 				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority "+
 					"(%d vs. %d) and takes over the VIPs",
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
@@ -285,7 +222,7 @@ func (x *crossCheck) timers(name string, all []placed) {
 	}
 	first := all[0]
 	if first.AdvertInt.V < 100*time.Millisecond {
-		x.Warnf(positionOr(first.AdvertInt.Pos, first.Pos), "short-advert-int", "advert_int",
+		x.Warnf(cmp.Or(first.AdvertInt.Pos, first.Pos), "short-advert-int", "advert_int",
 			"write at least 0.1",
 			"vrrp_instance %s: with %s s between adverts, a backup takes over after %s s; an owner that stalls for that long causes split brain", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
 	}
@@ -303,7 +240,7 @@ func (x *crossCheck) timers(name string, all []placed) {
 		for _, q := range all[:k] {
 			gap := (skew(p) - skew(q)).Abs()
 			if p.Priority.V != q.Priority.V && gap < 2*time.Millisecond {
-				x.Warnf(positionOr(p.Priority.Pos, p.Pos), "close-priorities", "priority",
+				x.Warnf(cmp.Or(p.Priority.Pos, p.Pos), "close-priorities", "priority",
 					"use priorities that differ by 20 or more, or a longer advert_int",
 					"vrrp_instance %s: with advert_int %s, the directors with priorities %d (%s) and %d "+
 						"(%s) take over within %s of each other, so both briefly own the VIPs",
@@ -394,15 +331,15 @@ func (x *crossCheck) services() {
 				was, is   any
 				pos, pos2 Pos
 			}{
-				{"lb_kind", orNone(old.v.LBKind.V), orNone(v.LBKind.V), old.v.LBKind.Pos, v.LBKind.Pos},
-				{"lb_algo", orNone(old.v.LBAlgo.V), orNone(v.LBAlgo.V), old.v.LBAlgo.Pos, v.LBAlgo.Pos},
+				{"lb_kind", cmp.Or(old.v.LBKind.V, "none"), cmp.Or(v.LBKind.V, "none"), old.v.LBKind.Pos, v.LBKind.Pos},
+				{"lb_algo", cmp.Or(old.v.LBAlgo.V, "none"), cmp.Or(v.LBAlgo.V, "none"), old.v.LBAlgo.Pos, v.LBAlgo.Pos},
 				{"persistence_timeout", old.v.Persistence.V, v.Persistence.V, old.v.Persistence.Pos, v.Persistence.Pos},
 			} {
 				if f.was != f.is {
-					x.Warnf(positionOr(f.pos2, v.Pos), "nodes-differ", f.kw,
+					x.Warnf(cmp.Or(f.pos2, v.Pos), "nodes-differ", f.kw,
 						"write the setting once for all directors, without an @ prefix",
 						"%s: %s is %v on %s and %v on %s (%s); a failover changes the service for clients", name,
-						f.kw, f.is, node, f.was, old.node, positionOr(f.pos, old.v.Pos))
+						f.kw, f.is, node, f.was, old.node, cmp.Or(f.pos, old.v.Pos))
 				}
 			}
 			for _, d := range []struct {
@@ -454,4 +391,33 @@ func owned(cfg *Config) map[netip.Addr]bool {
 		}
 	}
 	return out
+}
+
+// scripts finds a weight that some directors have and others not, such as one that has joined since:
+// a failure takes the addresses from those, and a little priority from the others.
+func (x *crossCheck) scripts() {
+	have, lack := map[string][]string{}, map[string][]string{}
+	first := map[string]*Script{}
+	var names []string
+	for _, node := range x.nodes {
+		for _, s := range x.configs[node].Scripts {
+			if s.Weight.V == 0 {
+				lack[s.Name] = append(lack[s.Name], node)
+				continue
+			}
+			if have[s.Name] == nil {
+				first[s.Name], names = s, append(names, s.Name)
+			}
+			have[s.Name] = append(have[s.Name], node)
+		}
+	}
+	for _, name := range names {
+		if without := lack[name]; len(without) > 0 {
+			x.Warnf(first[name].Weight.Pos, "nodes-differ", "weight",
+				fmt.Sprintf("add: @%s weight %d", without[0], first[name].Weight.V),
+				"vrrp_script %s has a weight on %s but none on %s. Without a weight, a script failure puts "+
+					"the instance in FAULT", name,
+				strings.Join(have[name], ", "), strings.Join(without, ", "))
+		}
+	}
 }

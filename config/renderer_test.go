@@ -6,14 +6,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"quorate/internal/testenv"
 )
 
 // TestRenderer edits a file at random: who has read the one before must say the same of the next
 // one as who has not, for every director.
 func TestRenderer(t *testing.T) {
+	testenv.Slow(t)
 	nodes := []string{"d1", "d2"}
 	clean := 0
-	for seed := range uint64(12) {
+	for _, seed := range seeds(12) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		piece := func(kinds int) string {
 			text := fmt.Sprintf(memoPieces[rng.IntN(kinds)], 1+rng.IntN(50), 1+rng.IntN(9), 1+rng.IntN(9))

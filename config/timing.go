@@ -132,7 +132,7 @@ func (d *decoder) chooseTimings() {
 			if interval := d.cfg.Cluster.explicitInterval(i.Name); interval.Set {
 				t = d.explicitTiming(i, interval.V)
 			}
-			t.Why = strings.Clone(t.Why) // see detach.go
+			t.Why = strings.Clone(t.Why) // see package intern
 			d.cfg.timings[strings.Clone(i.Name)] = t
 		}
 		d.checkTiming(u)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorate/internal/testenv"
 )
 
 func timingInstance(name string, vrid int, vips, more string) string {
@@ -116,13 +118,14 @@ func TestTiming(t *testing.T) {
 
 // The scanner of Options.Outline must agree with the parser however a block is laid out.
 func TestTimingInAnyLayout(t *testing.T) {
+	testenv.Slow(t)
 	pieces := []string{"lb_kind DR", "lvs_method NAT", "lb_algo rr lb_kind DR", "sorry_server 10.1.0.7 80",
 		"real_server 10.1.0.9 80 {\n}", "real_server 10.1.0.9 80 {\nlb_kind DR\n}", "real_server 10.2.0.9 80 { weight 1 }",
 		"real_server 10.1.0.8 80\n{\nTCP_CHECK {\n}\nlvs_method NAT\n}", "real_server 10.1.0.6 80 { lb_kind TUN }",
 		"real_server 10.1.0.5 80", "real_server fd00::1 80 {\nlb_kind TUN\n}"}
 	separators := []string{"\n", "\n", "\n", "\n", "\n\t", "\r\n", " ", ""}
 	valid := 0
-	for seed := range uint64(4000) {
+	for _, seed := range seeds(4000) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var block strings.Builder
 		lines := []string{"virtual_server 10.0.0.1 80 {"}

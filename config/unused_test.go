@@ -1,8 +1,10 @@
 package config
 
 import (
+	"strings"
 	"testing"
 
+	"quorate/config/internal/lex"
 	"quorate/config/internal/schema"
 )
 
@@ -43,5 +45,18 @@ func TestInstanceDefaults(t *testing.T) {
 	}
 	if !a.NotifyPriority.V || b.NotifyPriority.V {
 		t.Errorf("notify_priority_changes is %v for A and %v for B", a.NotifyPriority.V, b.NotifyPriority.V)
+	}
+}
+
+// decoder.generic handles only simple values. A keyword with any other syntax needs a rule.
+func TestKeywordsWithoutRuleAreSimple(t *testing.T) {
+	for _, b := range theSchema().Blocks {
+		for _, k := range b.Keywords {
+			name, _, _ := strings.Cut(schema.ParseSpec(k.Value).Name, "/")
+			if k.IsStatement() && k.Rule == schema.NoRule &&
+				!lex.HasField("flag bool int ints secs one word words text ifname path bufs linkbeat", name) {
+				t.Errorf("%s %s has the value %q, and no rule", b.Path, k.Name, k.Value)
+			}
+		}
 	}
 }

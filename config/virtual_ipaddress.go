@@ -156,15 +156,21 @@ func (a *Address) option(w, v syntax.Word) {
 
 // prefix reads ADDR[/LEN], keeping the host bits; /32 without length.
 func (d *decoder) prefix(w syntax.Word, kw string) (netip.Prefix, bool) {
-	host, length, slash := strings.Cut(w.Text, "/")
+	host, _, _ := strings.Cut(w.Text, "/")
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" || a.Is4In6() {
 		d.bad(w, kw, "write an address such as 192.168.2.240/24 or 2001:db8::240/64",
 			fmt.Errorf("%q is not an IP address", lex.Shorten(host)))
 		return netip.Prefix{}, false
 	}
+	return d.withLength(a, w, kw)
+}
+
+// withLength combines an address with the prefix length in w, if it has one.
+func (d *decoder) withLength(a netip.Addr, w syntax.Word, kw string) (netip.Prefix, bool) {
 	bits := int64(a.BitLen())
-	if slash {
+	if _, length, slash := strings.Cut(w.Text, "/"); slash {
+		var err error
 		if bits, err = lex.ParseInt(length, 0, bits); err != nil {
 			d.bad(w, kw, fmt.Sprintf("write a prefix length from 0 to %d", a.BitLen()),
 				fmt.Errorf("prefix length %w", err))

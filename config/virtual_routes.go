@@ -15,13 +15,12 @@ import (
 
 func staticRules() []rule {
 	return []rule{
-		{block: "", keyword: "static_ipaddress", each: func(d *decoder, item *syntax.Stmt) {
-			if a, ok := d.addressLine(item, "static_ipaddress"); ok {
-				d.cfg.StaticAddresses = append(d.cfg.StaticAddresses, a)
-			}
-		}},
-		{block: "", keyword: "static_routes", each: routeList(func(d *decoder) *[]Route { return &d.cfg.StaticRoutes }, "static_routes")},
-		{block: "", keyword: "static_rules", each: ruleList(func(d *decoder) *[]Rule { return &d.cfg.StaticRules }, "static_rules")},
+		{block: "", keyword: "static_ipaddress",
+			each: listOf((*decoder).addressLine, "static_ipaddress", func(d *decoder) *[]Address { return &d.cfg.StaticAddresses })},
+		{block: "", keyword: "static_routes",
+			each: listOf((*decoder).routeLine, "static_routes", func(d *decoder) *[]Route { return &d.cfg.StaticRoutes })},
+		{block: "", keyword: "static_rules",
+			each: listOf((*decoder).ruleLine, "static_rules", func(d *decoder) *[]Rule { return &d.cfg.StaticRules })},
 	}
 }
 
@@ -30,10 +29,11 @@ const (
 	ruleLine  = "(rule line)"
 )
 
-func routeList(list func(*decoder) *[]Route, kw string) setter {
+// listOf returns the setter of a list block, which appends each entry that decode accepts.
+func listOf[T any](decode func(*decoder, *syntax.Stmt, string) (T, bool), kw string, list func(*decoder) *[]T) setter {
 	return func(d *decoder, item *syntax.Stmt) {
-		if r, ok := d.routeLine(item, kw); ok {
-			*list(d) = append(*list(d), r)
+		if v, ok := decode(d, item, kw); ok {
+			*list(d) = append(*list(d), v)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func joined(words []syntax.Word) string { return strings.Join(syntax.Texts(words
 
 // lineWords takes the words of a route or rule one by one.
 type lineWords struct {
-	c     *decoder
+	d     *decoder
 	kw    string
 	words []syntax.Word
 	i     int
@@ -59,7 +59,7 @@ func (l *lineWords) peek() string {
 
 func (l *lineWords) value(opt syntax.Word) (syntax.Word, bool) {
 	if !l.more() {
-		l.c.Errorf(opt.Pos, "missing-value", l.kw, "write a value after "+opt.Text, "%s needs a value",
+		l.d.Errorf(opt.Pos, "missing-value", l.kw, "write a value after "+opt.Text, "%s needs a value",
 			opt.Text)
 		return syntax.Word{}, false
 	}
@@ -76,27 +76,22 @@ func (l *lineWords) dest(w syntax.Word, six bool) (netip.Prefix, bool) {
 		}
 		return netip.PrefixFrom(netip.IPv4Unspecified(), 0), true
 	case "default6":
-		l.c.Warnf(w.Pos, "deprecated", l.kw, "write: inet6 default", "default6 is deprecated")
+		l.d.Warnf(w.Pos, "deprecated", l.kw, "write: inet6 default", "default6 is deprecated")
 		return netip.PrefixFrom(netip.IPv6Unspecified(), 0), true
 	}
-	host, length, slash := strings.Cut(w.Text, "/")
+	host, _, _ := strings.Cut(w.Text, "/")
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" {
-		l.c.bad(w, l.kw, "write a network such as 10.0.0.0/8",
+		l.d.bad(w, l.kw, "write a network such as 10.0.0.0/8",
 			fmt.Errorf("%q is not a network", lex.Shorten(w.Text)))
 		return netip.Prefix{}, false
 	}
-	bits := int64(a.BitLen())
-	if slash {
-		if bits, err = lex.ParseInt(length, 0, bits); err != nil {
-			l.c.bad(w, l.kw, fmt.Sprintf("write a prefix length from 0 to %d", a.BitLen()),
-				fmt.Errorf("prefix length %w", err))
-			return netip.Prefix{}, false
-		}
+	p, ok := l.d.withLength(a, w, l.kw)
+	if !ok {
+		return p, false
 	}
-	p := netip.PrefixFrom(a, int(bits))
 	if p.Masked() != p {
-		l.c.Warnf(w.Pos, "host-bits", l.kw, "write "+p.Masked().String(),
+		l.d.Warnf(w.Pos, "host-bits", l.kw, "write "+p.Masked().String(),
 			"%s has host bits set, which the kernel clears or rejects", p)
 	}
 	return p, true
@@ -105,7 +100,7 @@ func (l *lineWords) dest(w syntax.Word, six bool) (netip.Prefix, bool) {
 func (l *lineWords) ip(opt, w syntax.Word) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil {
-		l.c.bad(w, l.kw, "write an IP address", fmt.Errorf("%s %q is not an IP address", opt.Text,
+		l.d.bad(w, l.kw, "write an IP address", fmt.Errorf("%s %q is not an IP address", opt.Text,
 			lex.Shorten(w.Text)))
 	}
 	return a, err == nil
@@ -138,11 +133,11 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 		}
 		o.Value = lock + x.Text
 		if v.Name == "lockint" {
-			return o, l.c.wordValue(schema.Spec{Name: "int", Params: v.Params}, l.kw+" "+w.Text, x)
+			return o, l.d.wordValue(schema.Spec{Name: "int", Params: v.Params}, l.kw+" "+w.Text, x)
 		}
 		if digits := strings.TrimRight(x.Text, "nmus."); digits == "" ||
 			strings.Trim(digits, "0123456789.") != "" {
-			l.c.bad(x, l.kw, "write a time such as 20ms", fmt.Errorf("%s %q is not a time", w.Text,
+			l.d.bad(x, l.kw, "write a time such as 20ms", fmt.Errorf("%s %q is not a time", w.Text,
 				lex.Shorten(x.Text)))
 			return o, false
 		}
@@ -159,7 +154,7 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 	case "mark":
 		mark, mask, _ := strings.Cut(x.Text, "/")
 		if !isMark(mark) || (mask != "" && !isMark(mask)) {
-			l.c.bad(x, l.kw, "write a number, or NUMBER/MASK", fmt.Errorf(
+			l.d.bad(x, l.kw, "write a number, or NUMBER/MASK", fmt.Errorf(
 				"%s %q is not a firewall mark", w.Text,
 				lex.Shorten(x.Text)))
 			return o, false
@@ -175,11 +170,11 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 		lo, err1 := lex.ParseInt(a, 0, most)
 		hi, err2 := lex.ParseInt(b, 0, most)
 		if err1 != nil || err2 != nil || lo > hi {
-			l.c.bad(x, l.kw, "write FIRST-LAST", fmt.Errorf("%s %q is not a range", w.Text, lex.Shorten(x.Text)))
+			l.d.bad(x, l.kw, "write FIRST-LAST", fmt.Errorf("%s %q is not a range", w.Text, lex.Shorten(x.Text)))
 			return o, false
 		}
 	default:
-		ok = l.c.wordValue(v, l.kw+" "+w.Text, x)
+		ok = l.d.wordValue(v, l.kw+" "+w.Text, x)
 	}
 	return o, ok
 }
@@ -197,16 +192,16 @@ func (l *lineWords) unknown(w syntax.Word, place string) bool {
 	if place == ruleLine {
 		hint = "see ip-rule(8) for the rule syntax"
 	}
-	if n, ok := l.c.schema.Nearest(place, w.Text); ok {
+	if n, ok := l.d.schema.Nearest(place, w.Text); ok {
 		hint = "did you mean " + n + "?"
 	}
-	l.c.Errorf(w.Pos, "unknown-option", l.kw, hint, "unknown option %q", lex.Shorten(w.Text))
+	l.d.Errorf(w.Pos, "unknown-option", l.kw, hint, "unknown option %q", lex.Shorten(w.Text))
 	return false
 }
 
 // routeLine reads [TYPE] [to] DEST OPTIONS; the order of the options is free.
 func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
-	l := &lineWords{c: d, kw: kw, words: item.Words}
+	l := &lineWords{d: d, kw: kw, words: item.Words}
 	r := Route{Type: "unicast", Metric: -1, Text: joined(item.Words), Pos: item.Pos}
 	types := schema.ParseSpec(d.schema.ByPath[routeLine].Keywords["(type)"].Value).Params
 	six := strings.Contains(r.Text, "inet6") || strings.Contains(r.Text, "::")
@@ -343,12 +338,7 @@ func (d *decoder) routeFamily(r *Route, kw string) bool {
 }
 
 func hasOption(list []Option, name string) bool {
-	for _, o := range list {
-		if o.Name == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(list, func(o Option) bool { return o.Name == name })
 }
 
 // SameAs says whether r and s are one route to the kernel.

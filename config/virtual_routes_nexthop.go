@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -26,7 +25,7 @@ type Nexthop struct {
 // nexthops reads everything behind the first nexthop of a line.
 func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 	bad := func(hint, format string, args ...any) bool {
-		l.c.Errorf(o.Pos, "bad-value", l.kw, hint, "nexthop: "+format, args...)
+		l.d.Errorf(o.Pos, "bad-value", l.kw, hint, "nexthop: "+format, args...)
 		return false
 	}
 	words := strings.Fields(o.Value)
@@ -54,7 +53,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 			continue
 		case "via", "dev", "weight", "realms":
 		case "encap":
-			rest := &lineWords{c: l.c, kw: l.kw}
+			rest := &lineWords{d: l.d, kw: l.kw}
 			for _, s := range words[k+1:] {
 				rest.words = append(rest.words, syntax.Word{Text: s, Pos: o.Pos})
 			}
@@ -86,7 +85,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 			}
 			n.Via = a
 		case "dev":
-			if !l.c.ifname(syntax.Word{Text: v, Pos: o.Pos}, l.kw) {
+			if !l.d.ifname(syntax.Word{Text: v, Pos: o.Pos}, l.kw) {
 				return false
 			}
 			n.Dev = v
@@ -115,11 +114,6 @@ func option(list []Option, names []string) (value string, ok bool) {
 // Option returns what one of the synonyms was set to, and whether one was written.
 func (r Route) Option(names ...string) (string, bool) { return option(r.Options, names) }
 
-// StaticDev is the interface of a line of static_ipaddress (keepalived 2.2.7, measured).
-func (c *Config) StaticDev(a Address) string {
-	return cmp.Or(a.Dev, c.Global.DefaultInterface.V, "eth0")
-}
-
 // Encap is how packets of a route, or of one leg of it, are packed (ip-route(8), encap).
 type Encap struct {
 	Type     string     `json:",omitempty"` // ip, ip6, mpls or ila; empty: not at all
@@ -140,7 +134,7 @@ var encapWords = map[string][]string{
 // encap reads TYPE and what belongs to it; what follows is the route's again.
 func (l *lineWords) encap(opt syntax.Word) (e Encap, ok bool) {
 	bad := func(w syntax.Word, hint, format string, args ...any) (Encap, bool) {
-		l.c.bad(w, l.kw, hint, fmt.Errorf("encap: "+format, args...))
+		l.d.bad(w, l.kw, hint, fmt.Errorf("encap: "+format, args...))
 		return e, false
 	}
 	w, ok := l.value(opt)
@@ -232,7 +226,7 @@ func (l *lineWords) encapNumber(opt syntax.Word, what string, most int64, set fu
 	}
 	n, err := strconv.ParseUint(x.Text, 0, 63)
 	if err != nil || n > uint64(most) {
-		l.c.bad(x, l.kw, fmt.Sprintf("write a number from 0 to %d", most),
+		l.d.bad(x, l.kw, fmt.Sprintf("write a number from 0 to %d", most),
 			fmt.Errorf("encap: %s %q is not a number from 0 to %d", what, lex.Shorten(x.Text), most))
 		return false
 	}

@@ -12,21 +12,13 @@ import (
 	"quorate/config/internal/syntax"
 )
 
-func ruleList(list func(*decoder) *[]Rule, kw string) setter {
-	return func(d *decoder, item *syntax.Stmt) {
-		if r, ok := d.ruleLine(item, kw); ok {
-			*list(d) = append(*list(d), r)
-		}
-	}
-}
-
 // firstPreference is what the first rule of a family without preference gets (keepalived 2.2.7,
 // measured).
 const firstPreference = 16384
 
 // ruleLine reads the selectors and the action of a policy rule.
 func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
-	l := &lineWords{c: d, kw: kw, words: item.Words}
+	l := &lineWords{d: d, kw: kw, words: item.Words}
 	r := Rule{Preference: -1, Text: joined(item.Words), Pos: item.Pos}
 	actions := schema.ParseSpec(d.schema.ByPath[ruleLine].Keywords["(type)"].Value).Params
 	six := strings.Contains(r.Text, "inet6") || strings.Contains(r.Text, "::")
@@ -111,8 +103,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 			return r, false
 		}
 	}
-	switch {
-	case r.Table == "" && r.Action == "":
+	if r.Table == "" && r.Action == "" {
 		d.Errorf(item.Pos, "missing-value", kw, "add: table NUMBER",
 			"the rule has no table and no other action")
 		return r, false

@@ -24,16 +24,13 @@ const (
 
 func virtualServerRules() []rule {
 	const V = "virtual_server"
-	t := func(f func(*VirtualServer) *Value[time.Duration]) timeOf {
-		return func(d *decoder) *Value[time.Duration] { return f(d.vs) }
-	}
 	kind := method(func(d *decoder) *Value[string] { return &d.vs.LBKind },
 		func(d *decoder) **Tunnel { return &d.vs.Tunnel })
 	algo := choice(func(d *decoder) *Value[string] { return &d.vs.LBAlgo }, schedulers...)
 	return []rule{
 		{block: "", keyword: V, args: 2, open: openVirtualServer, close: closeVirtualServer},
 		{block: V, keyword: "delay_loop", args: 1, set: delayLoop(
-			t(func(v *VirtualServer) *Value[time.Duration] { return &v.DelayLoop }))},
+			func(d *decoder) *Value[time.Duration] { return &d.vs.DelayLoop })},
 		{block: V, keyword: "lb_algo", args: 1, set: algo},
 		{block: V, keyword: "lvs_sched", args: 1, set: algo},
 		{block: V, keyword: "lb_kind", args: anyWords, set: kind},
@@ -50,21 +47,14 @@ func virtualServerRules() []rule {
 		}},
 		{block: V, keyword: "alpha", set: flag(func(d *decoder) *Value[bool] { return &d.vs.Alpha })},
 		{block: V, keyword: "inhibit_on_failure", set: flag(func(d *decoder) *Value[bool] { return &d.vs.InhibitOnFailure })},
-		{block: V, keyword: "quorum", args: 1, set: func(d *decoder, s *syntax.Stmt) {
-			atLeastOne(maxUint32, func(d *decoder) *Value[int] { return &d.vs.Quorum })(d, s)
-			if q := d.vs.Quorum; q.V > 1 {
-				d.need("quorum", q.Pos, "quorum", "")
-			}
-		}},
+		{block: V, keyword: "quorum", args: 1, set: atLeastOne(maxUint32, func(d *decoder) *Value[int] { return &d.vs.Quorum })},
 		{block: V, keyword: "connect_timeout", args: 1, set: connectTimeout(
-			t(func(v *VirtualServer) *Value[time.Duration] { return &v.ConnectTimeout }))},
+			func(d *decoder) *Value[time.Duration] { return &d.vs.ConnectTimeout })},
 		{block: V, keyword: "retry", args: 1, set: integer(1, maxUint32, func(d *decoder) *Value[int] { return &d.vs.Retry })},
 		{block: V, keyword: "delay_before_retry", args: 1,
-			set: duration(6, 0, maxTimer,
-				t(func(v *VirtualServer) *Value[time.Duration] { return &v.DelayBeforeRetry }))},
+			set: duration(6, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.vs.DelayBeforeRetry })},
 		{block: V, keyword: "warmup", args: 1,
-			set: duration(6, 0, maxTimer,
-				t(func(v *VirtualServer) *Value[time.Duration] { return &v.Warmup }))},
+			set: duration(6, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.vs.Warmup })},
 		{block: V, keyword: "weight", args: 1, set: integer(1, maxInt, func(d *decoder) *Value[int] { return &d.vs.Weight })},
 	}
 }
@@ -90,14 +80,12 @@ func openVirtualServer(d *decoder, s *syntax.Stmt) bool {
 			return false
 		}
 		v.FWMark = Value[int]{V: int(n), Set: true, Pos: x.Pos}
-		d.need("vs-fwmark", w.Pos, kw+" fwmark", "")
 	case "group":
 		x, ok := d.arg(s, 2, "name of a virtual_server_group")
 		if !ok {
 			return false
 		}
 		v.Group = Value[string]{V: x.Text, Set: true, Pos: x.Pos}
-		d.need("vs-group", w.Pos, kw+" group", "")
 	default:
 		addr, ok := d.ip(w, kw)
 		if !ok {
@@ -116,7 +104,6 @@ func openVirtualServer(d *decoder, s *syntax.Stmt) bool {
 				at = s.Words[2].Pos
 			}
 			v.Port = Value[int]{Set: len(s.Words) > 2, Pos: at}
-			d.need("vs-anyport", at, kw+" without a port", "")
 		}
 	}
 	return true
@@ -189,8 +176,6 @@ func method(field textOf, tunnel func(*decoder) **Tunnel) setter {
 			bad("remove: "+t.Csum, "an ipip tunnel has no checksum")
 		case t.Type != "gue" && t.Csum == "remcsum":
 			bad("write csum", "remcsum is valid only for a gue tunnel, not for %s", t.Type)
-		case t.Type != "ipip":
-			d.need("tunnel", t.Pos, s.Keyword()+" TUN type "+t.Type, "")
 		}
 		*tunnel(d) = t
 	}

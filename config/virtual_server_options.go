@@ -15,9 +15,6 @@ import (
 // virtual_server_group.
 func serviceRules() []rule {
 	const V = "virtual_server"
-	cmd := func(f func(*VirtualServer) **Command) setter {
-		return command(func(d *decoder) **Command { return f(d.vs) })
-	}
 	on := func(f func(*VirtualServer) *bool) setter { return func(d *decoder, _ *syntax.Stmt) { *f(d.vs) = true } }
 	out := []rule{
 		{block: "", keyword: "virtual_server_group", args: 1, open: openServerGroup, each: groupEntry},
@@ -27,18 +24,16 @@ func serviceRules() []rule {
 		{block: V, keyword: "ha_suspend", set: on(func(v *VirtualServer) *bool { return &v.HASuspend })},
 		{block: V, keyword: "omega", set: on(func(v *VirtualServer) *bool { return &v.Omega })},
 		{block: V, keyword: "hysteresis", args: 1, set: integer(0, maxUint32, func(d *decoder) *Value[int] { return &d.vs.Hysteresis })},
-		{block: V, keyword: "quorum_up", args: anyWords, set: cmd(func(v *VirtualServer) **Command { return &v.QuorumUp })},
-		{block: V, keyword: "quorum_down", args: anyWords, set: cmd(func(v *VirtualServer) **Command { return &v.QuorumDown })},
+		{block: V, keyword: "quorum_up", args: anyWords, set: command(func(d *decoder) **Command { return &d.vs.QuorumUp })},
+		{block: V, keyword: "quorum_down", args: anyWords, set: command(func(d *decoder) **Command { return &d.vs.QuorumDown })},
 		{block: V, keyword: "virtualhost", args: 1, set: text("name", func(d *decoder) *Value[string] { return &d.vs.VirtualHost })},
 		{block: V, keyword: "smtp_alert", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.vs.SMTPAlert })},
 		{block: V, keyword: "panic_threshold", args: 1, note: ours("panic_threshold"),
 			set: integer(1, 100, func(d *decoder) *Value[int] { return &d.vs.PanicThreshold })},
 		{block: V, keyword: "slow_start", args: 1, note: ours("slow_start"),
-			set: duration(6, time.Second, time.Hour,
-				func(d *decoder) *Value[time.Duration] { return &d.vs.SlowStart })},
+			set: duration(6, time.Second, time.Hour, func(d *decoder) *Value[time.Duration] { return &d.vs.SlowStart })},
 		{block: V, keyword: "flap_damping", args: 1, note: ours("flap_damping"),
-			set: duration(6, time.Second, time.Hour,
-				func(d *decoder) *Value[time.Duration] { return &d.vs.FlapDamping })},
+			set: duration(6, time.Second, time.Hour, func(d *decoder) *Value[time.Duration] { return &d.vs.FlapDamping })},
 		{block: V, keyword: "owner_only", note: ours("owner_only"), set: on(func(v *VirtualServer) *bool { return &v.OwnerOnly })},
 		{block: V, keyword: "sorry_server", args: 2, set: sorryServer},
 		{block: V, keyword: "sorry_server_inhibit", set: func(d *decoder, s *syntax.Stmt) {
@@ -200,7 +195,7 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 // movedService is a service that is in the tree.
 type movedService struct {
 	*VirtualServer
-	servers []netip.Addr // see known; nil: not known
+	servers []netip.Addr // see cachedService; may be nil
 	shift
 }
 
@@ -292,8 +287,8 @@ func (f *facts) addresses(v *VirtualServer, move shift) {
 }
 
 func openServerGroup(d *decoder, s *syntax.Stmt) bool {
-	w, ok := d.name(s)
-	if !ok || d.taken(s, w) {
+	w, ok := d.newName(s)
+	if !ok {
 		return false
 	}
 	d.vsg = &ServerGroup{Name: w.Text, Pos: s.Pos}

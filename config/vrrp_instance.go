@@ -9,14 +9,6 @@ import (
 )
 
 func instanceRules() []rule {
-	n := func(f func(*Instance) *Value[int]) intOf { return func(d *decoder) *Value[int] { return f(d.inst) } }
-	t := func(f func(*Instance) *Value[time.Duration]) timeOf {
-		return func(d *decoder) *Value[time.Duration] { return f(d.inst) }
-	}
-	b := func(f func(*Instance) *Value[bool]) boolOf { return func(d *decoder) *Value[bool] { return f(d.inst) } }
-	cmd := func(f func(*Instance) **Command) setter {
-		return command(func(d *decoder) **Command { return f(d.inst) })
-	}
 	const (
 		I = "vrrp_instance"
 		A = "vrrp_instance.authentication"
@@ -24,22 +16,16 @@ func instanceRules() []rule {
 	return []rule{
 		{block: "", keyword: I, args: 1, open: openInstance, close: closeInstance},
 		{block: I, keyword: "state", args: 1, set: state},
-		{block: I, keyword: "interface", args: 1, set: func(d *decoder, s *syntax.Stmt) {
-			if w, ok := d.arg(s, 1, "name"); ok && d.ifname(w, "interface") {
-				put(d, s, &d.inst.Interface, w.Text, w.Pos)
-			}
-		}},
-		{block: I, keyword: "virtual_router_id", args: 1, set: integer(1, 255, n(func(i *Instance) *Value[int] { return &i.VRID }))},
-		{block: I, keyword: "priority", args: 1, set: integer(1, 255, n(func(i *Instance) *Value[int] { return &i.Priority }))},
-		{block: I, keyword: "version", args: 1, set: integer(2, 3, n(func(i *Instance) *Value[int] { return &i.Version }))},
-		{block: I, keyword: "advert_int", args: 1, set: duration(6, 10*time.Millisecond, 255*time.Second,
-			t(func(i *Instance) *Value[time.Duration] { return &i.AdvertInt }))},
-		{block: I, keyword: "nopreempt", set: flag(b(func(i *Instance) *Value[bool] { return &i.NoPreempt }))},
+		{block: I, keyword: "interface", args: 1, set: interfaceName(func(d *decoder) *Value[string] { return &d.inst.Interface })},
+		{block: I, keyword: "virtual_router_id", args: 1, set: integer(1, 255, func(d *decoder) *Value[int] { return &d.inst.VRID })},
+		{block: I, keyword: "priority", args: 1, set: integer(1, 255, func(d *decoder) *Value[int] { return &d.inst.Priority })},
+		{block: I, keyword: "version", args: 1, set: integer(2, 3, func(d *decoder) *Value[int] { return &d.inst.Version })},
+		{block: I, keyword: "advert_int", args: 1, set: duration(6, 10*time.Millisecond, 255*time.Second, func(d *decoder) *Value[time.Duration] { return &d.inst.AdvertInt })},
+		{block: I, keyword: "nopreempt", set: flag(func(d *decoder) *Value[bool] { return &d.inst.NoPreempt })},
 		{block: I, keyword: "preempt", set: func(d *decoder, s *syntax.Stmt) { d.inst.NoPreempt = Value[bool]{Set: true, Pos: s.Pos} }},
 		{block: I, keyword: "preempt_below", args: 1, note: ours("preempt_below"),
-			set: integer(2, 254, n(func(i *Instance) *Value[int] { return &i.PreemptBelow }))},
-		{block: I, keyword: "preempt_delay", args: 1, set: duration(6, 0, 1000*time.Second,
-			t(func(i *Instance) *Value[time.Duration] { return &i.PreemptDelay }))},
+			set: integer(2, 254, func(d *decoder) *Value[int] { return &d.inst.PreemptBelow })},
+		{block: I, keyword: "preempt_delay", args: 1, set: duration(6, 0, 1000*time.Second, func(d *decoder) *Value[time.Duration] { return &d.inst.PreemptDelay })},
 		{block: I, keyword: "authentication", open: func(*decoder, *syntax.Stmt) bool { return true }, close: closeAuth},
 		{block: A, keyword: "auth_type", args: 1, set: choice(func(d *decoder) *Value[string] { return &d.inst.AuthType }, "PASS", "AH")},
 		{block: A, keyword: "auth_pass", args: 1, set: password(func(d *decoder) *Value[string] { return &d.inst.AuthPass })},
@@ -47,53 +33,44 @@ func instanceRules() []rule {
 		{block: I, keyword: "virtual_ipaddress_excluded",
 			each: addressList(func(d *decoder) *[]Address { return &d.inst.ExcludedVIPs },
 				"virtual_ipaddress_excluded")},
-		{block: I, keyword: "track_script", each: func(d *decoder, item *syntax.Stmt) {
-			if t, ok := d.trackLine(item, "track_script", -253, 253, false); ok {
-				d.inst.TrackScripts = append(d.inst.TrackScripts, t)
-			}
-		}},
+		{block: I, keyword: "track_script",
+			each: trackList("track_script", -253, 253, func(d *decoder) *[]Track { return &d.inst.TrackScripts })},
 		{block: I, keyword: "track_interface", each: trackInterface},
-		{block: I, keyword: "notify_master", args: anyWords, set: cmd(func(i *Instance) **Command { return &i.NotifyMaster })},
-		{block: I, keyword: "notify_backup", args: anyWords, set: cmd(func(i *Instance) **Command { return &i.NotifyBackup })},
-		{block: I, keyword: "notify_fault", args: anyWords, set: cmd(func(i *Instance) **Command { return &i.NotifyFault })},
-		{block: I, keyword: "notify_stop", args: anyWords, set: cmd(func(i *Instance) **Command { return &i.NotifyStop })},
-		{block: I, keyword: "notify", args: anyWords, set: cmd(func(i *Instance) **Command { return &i.Notify })},
-		{block: I, keyword: "smtp_alert", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.SMTPAlert }))},
+		{block: I, keyword: "notify_master", args: anyWords, set: command(func(d *decoder) **Command { return &d.inst.NotifyMaster })},
+		{block: I, keyword: "notify_backup", args: anyWords, set: command(func(d *decoder) **Command { return &d.inst.NotifyBackup })},
+		{block: I, keyword: "notify_fault", args: anyWords, set: command(func(d *decoder) **Command { return &d.inst.NotifyFault })},
+		{block: I, keyword: "notify_stop", args: anyWords, set: command(func(d *decoder) **Command { return &d.inst.NotifyStop })},
+		{block: I, keyword: "notify", args: anyWords, set: command(func(d *decoder) **Command { return &d.inst.Notify })},
+		{block: I, keyword: "smtp_alert", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.inst.SMTPAlert })},
 		{block: I, keyword: "garp_master_repeat", args: 1,
-			set: atLeastOne(maxInt, n(func(i *Instance) *Value[int] { return &i.GARPMasterRepeat }))},
+			set: atLeastOne(maxInt, func(d *decoder) *Value[int] { return &d.inst.GARPMasterRepeat })},
 		{block: I, keyword: "garp_extra_if", args: 2,
-			set: extraIf(t(func(i *Instance) *Value[time.Duration] { return &i.GARPExtra }),
+			set: extraIf(func(d *decoder) *Value[time.Duration] { return &d.inst.GARPExtra },
 				func(d *decoder) *bool { return &d.inst.GARPExtraAll })},
 		{block: I, keyword: "vmac_garp_intvl", args: 2,
-			set: extraIf(t(func(i *Instance) *Value[time.Duration] { return &i.GARPExtra }),
+			set: extraIf(func(d *decoder) *Value[time.Duration] { return &d.inst.GARPExtra },
 				func(d *decoder) *bool { return &d.inst.GARPExtraAll })},
 		{block: I, keyword: "garp_master_delay", args: 1,
-			set: duration(0, 0, garpMax,
-				t(func(i *Instance) *Value[time.Duration] { return &i.GARPMasterDelay }))},
+			set: duration(0, 0, garpMax, func(d *decoder) *Value[time.Duration] { return &d.inst.GARPMasterDelay })},
 		{block: I, keyword: "garp_master_refresh", args: 1,
-			set: duration(0, 0, maxTimer,
-				t(func(i *Instance) *Value[time.Duration] { return &i.GARPMasterRefresh }))},
+			set: duration(0, 0, maxTimer, func(d *decoder) *Value[time.Duration] { return &d.inst.GARPMasterRefresh })},
 		{block: I, keyword: "garp_master_refresh_repeat", args: 1,
-			set: atLeastOne(maxInt, n(func(i *Instance) *Value[int] { return &i.GARPMasterRefreshRepeat }))},
+			set: atLeastOne(maxInt, func(d *decoder) *Value[int] { return &d.inst.GARPMasterRefreshRepeat })},
 		{block: I, keyword: "garp_lower_prio_repeat", args: 1,
-			set: integer(0, maxInt, n(func(i *Instance) *Value[int] { return &i.GARPLowerPrioRepeat }))},
+			set: integer(0, maxInt, func(d *decoder) *Value[int] { return &d.inst.GARPLowerPrioRepeat })},
 		{block: I, keyword: "garp_lower_prio_delay", args: 1,
-			set: duration(0, 0, garpMax,
-				t(func(i *Instance) *Value[time.Duration] { return &i.GARPLowerPrioDelay }))},
-		{block: I, keyword: "lower_prio_no_advert", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.LowerPrioNoAdvert }))},
+			set: duration(0, 0, garpMax, func(d *decoder) *Value[time.Duration] { return &d.inst.GARPLowerPrioDelay })},
+		{block: I, keyword: "lower_prio_no_advert", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.inst.LowerPrioNoAdvert })},
 		{block: I, keyword: "higher_prio_send_advert", args: 1,
-			set: boolean(b(func(i *Instance) *Value[bool] { return &i.HigherPrioSendAdvert }))},
+			set: boolean(func(d *decoder) *Value[bool] { return &d.inst.HigherPrioSendAdvert })},
 		{block: I, keyword: "down_timer_adverts", args: 1,
-			set: integer(1, 100, n(func(i *Instance) *Value[int] { return &i.DownTimerAdverts }))},
+			set: integer(1, 100, func(d *decoder) *Value[int] { return &d.inst.DownTimerAdverts })},
 	}
 }
 
 func openInstance(d *decoder, s *syntax.Stmt) bool {
-	w, ok := d.name(s)
+	w, ok := d.newName(s)
 	if !ok {
-		return false
-	}
-	if d.taken(s, w) {
 		return false
 	}
 	clear(d.facts.vips)
@@ -122,8 +99,6 @@ func trackInterface(d *decoder, item *syntax.Stmt) {
 		return
 	}
 	if t.Weight.V != 0 {
-		d.need("weighted-links", t.Weight.Pos, "track_interface",
-			"remove the weight if the instance should be in FAULT while the interface is down")
 		d.inst.WeightedIfaces = append(d.inst.WeightedIfaces, t)
 		return
 	}
@@ -155,7 +130,7 @@ func closeAuth(d *decoder, s *syntax.Stmt) {
 	}
 }
 
-// closeInstance judges what needs the whole block. What needs the whole file is in check.go.
+// closeInstance judges what needs the whole block. What needs the whole file is in decoder.finish.
 func closeInstance(d *decoder, s *syntax.Stmt) {
 	i := d.inst
 	written := func(kw string) bool {

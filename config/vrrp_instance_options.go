@@ -8,27 +8,16 @@ import (
 	"strings"
 
 	"quorate/config/internal/lex"
-	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
 )
 
-// maxPeers of one instance
+// maxPeers limits the unicast peers of one instance.
 const maxPeers = 1000
 
 // routerRules are the keywords of vrrp_instance beyond the election itself: how adverts
 // travel, what is tracked, what else moves with the addresses.
 func routerRules() []rule {
 	const I = "vrrp_instance"
-	b := func(f func(*Instance) *Value[bool]) boolOf { return func(d *decoder) *Value[bool] { return f(d.inst) } }
-	ip := func(f func(*Instance) *Value[netip.Addr]) setter {
-		return address(func(d *decoder) *Value[netip.Addr] { return f(d.inst) })
-	}
-	cmd := func(f func(*Instance) **Command) setter {
-		return command(func(d *decoder) **Command { return f(d.inst) })
-	}
-	tracks := func(kw string, lo, hi int64, list func(*Instance) *[]Track) setter {
-		return trackList(kw, lo, hi, func(d *decoder) *[]Track { return list(d.inst) })
-	}
 	return []rule{
 		{block: I, keyword: "unicast_peer", open: func(d *decoder, s *syntax.Stmt) bool {
 			if len(s.Children) == 0 {
@@ -36,58 +25,49 @@ func routerRules() []rule {
 			}
 			return true
 		}, each: peer},
-		{block: I, keyword: "unicast_src_ip", args: 1, set: ip(func(i *Instance) *Value[netip.Addr] { return &i.UnicastSrcIP })},
-		{block: I, keyword: "mcast_src_ip", args: 1, set: ip(func(i *Instance) *Value[netip.Addr] { return &i.McastSrcIP })},
-		{block: I, keyword: "mcast_dst_ip", args: 1, set: func(d *decoder, s *syntax.Stmt) {
-			if w, ok := d.arg(s, 1, "multicast address"); ok && d.wordValue(schema.Spec{Name: "mcast"}, s.Keyword(), w) {
-				put(d, s, &d.inst.McastDstIP, netip.MustParseAddr(w.Text), w.Pos)
-			}
-		}},
+		{block: I, keyword: "unicast_src_ip", args: 1, set: address(func(d *decoder) *Value[netip.Addr] { return &d.inst.UnicastSrcIP })},
+		{block: I, keyword: "mcast_src_ip", args: 1, set: address(func(d *decoder) *Value[netip.Addr] { return &d.inst.McastSrcIP })},
+		{block: I, keyword: "mcast_dst_ip", args: 1, set: mcast("mcast", func(d *decoder) *Value[netip.Addr] { return &d.inst.McastDstIP })},
 		{block: I, keyword: "unicast_ttl", args: 1, set: integer(0, 255, func(d *decoder) *Value[int] { return &d.inst.UnicastTTL })},
-		{block: I, keyword: "unicast_fault_no_peer", set: flag(b(func(i *Instance) *Value[bool] { return &i.UnicastFaultNoPeer }))},
-		{block: I, keyword: "check_unicast_src", set: flag(b(func(i *Instance) *Value[bool] { return &i.CheckUnicastSrc }))},
-		{block: I, keyword: "old_unicast_checksum", args: 1, set: func(d *decoder, s *syntax.Stmt) {
-			v := "on"
-			if len(s.Words) > 1 {
-				if v = s.Words[1].Text; !d.oneOf(s.Words[1], s.Keyword(), "never") {
-					return
-				}
-			}
-			put(d, s, &d.inst.OldUnicastChecksum, v, s.Pos)
-		}},
-		{block: I, keyword: "track_src_ip", set: flag(b(func(i *Instance) *Value[bool] { return &i.TrackSrcIP }))},
+		{block: I, keyword: "unicast_fault_no_peer", set: flag(func(d *decoder) *Value[bool] { return &d.inst.UnicastFaultNoPeer })},
+		{block: I, keyword: "check_unicast_src", set: flag(func(d *decoder) *Value[bool] { return &d.inst.CheckUnicastSrc })},
+		{block: I, keyword: "old_unicast_checksum", args: 1,
+			set: optionalWord("on", func(d *decoder) *Value[string] { return &d.inst.OldUnicastChecksum }, "never")},
+		{block: I, keyword: "track_src_ip", set: flag(func(d *decoder) *Value[bool] { return &d.inst.TrackSrcIP })},
 		{block: I, keyword: "use_vmac", args: anyWords, set: vmac},
-		{block: I, keyword: "use_vmac_addr", set: flag(b(func(i *Instance) *Value[bool] { return &i.VMACAddr }))},
+		{block: I, keyword: "use_vmac_addr", set: flag(func(d *decoder) *Value[bool] { return &d.inst.VMACAddr })},
 		{block: I, keyword: "use_ipvlan", args: anyWords, set: ipvlan},
-		{block: I, keyword: "vmac_xmit_base", set: flag(b(func(i *Instance) *Value[bool] { return &i.VMACXmitBase }))},
+		{block: I, keyword: "vmac_xmit_base", set: flag(func(d *decoder) *Value[bool] { return &d.inst.VMACXmitBase })},
 		{block: I, keyword: "accept", set: func(d *decoder, s *syntax.Stmt) { put(d, s, &d.inst.Accept, true, s.Pos) }},
 		{block: I, keyword: "no_accept", set: func(d *decoder, s *syntax.Stmt) { put(d, s, &d.inst.Accept, false, s.Pos) }},
-		{block: I, keyword: "skip_check_adv_addr", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.SkipCheckAdvAddr }))},
-		{block: I, keyword: "strict_mode", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.Strict }))},
-		{block: I, keyword: "v3_checksum_as_v2", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.V3ChecksumAsV2 }))},
-		{block: I, keyword: "dont_track_primary", set: flag(b(func(i *Instance) *Value[bool] { return &i.DontTrackPrimary }))},
-		{block: I, keyword: "promote_secondaries", set: flag(b(func(i *Instance) *Value[bool] { return &i.PromoteSecondaries }))},
-		{block: I, keyword: "owner_ignore_adverts", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.OwnerIgnoreAdverts }))},
-		{block: I, keyword: "no_virtual_ipaddress", set: flag(b(func(i *Instance) *Value[bool] { return &i.NoVirtualIPAddress }))},
-		{block: I, keyword: "notify_priority_changes", args: 1, set: boolean(b(func(i *Instance) *Value[bool] { return &i.NotifyPriority }))},
+		{block: I, keyword: "skip_check_adv_addr", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.inst.SkipCheckAdvAddr })},
+		{block: I, keyword: "strict_mode", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.inst.Strict })},
+		{block: I, keyword: "v3_checksum_as_v2", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.inst.V3ChecksumAsV2 })},
+		{block: I, keyword: "dont_track_primary", set: flag(func(d *decoder) *Value[bool] { return &d.inst.DontTrackPrimary })},
+		{block: I, keyword: "promote_secondaries", set: flag(func(d *decoder) *Value[bool] { return &d.inst.PromoteSecondaries })},
+		{block: I, keyword: "owner_ignore_adverts", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.inst.OwnerIgnoreAdverts })},
+		{block: I, keyword: "no_virtual_ipaddress", set: flag(func(d *decoder) *Value[bool] { return &d.inst.NoVirtualIPAddress })},
+		{block: I, keyword: "notify_priority_changes", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.inst.NotifyPriority })},
 		{block: I, keyword: "notify_deleted", args: anyWords, set: func(d *decoder, s *syntax.Stmt) {
 			if len(s.Words) > 1 {
 				command(func(d *decoder) **Command { return &d.inst.NotifyDeleted })(d, s)
 			}
 		}},
 		{block: I, keyword: "notify_master_rx_lower_pri", args: anyWords,
-			set: cmd(func(i *Instance) **Command { return &i.NotifyMasterRxLowerPri })},
-		{block: I, keyword: "lvs_sync_daemon_interface", args: 1, later: true,
+			set: command(func(d *decoder) **Command { return &d.inst.NotifyMasterRxLowerPri })},
+		{block: I, keyword: "lvs_sync_daemon_interface", args: 1,
 			set: interfaceName(func(d *decoder) *Value[string] { return &d.inst.LVSSyncInterface })},
 		{block: I, keyword: "timer_expired_backup", args: 1, set: timerExpired},
 		{block: I, keyword: "thread_timer_expired", args: 1, set: timerExpired},
-		{block: I, keyword: "track_file", each: tracks("track_file", -254, 254, func(i *Instance) *[]Track { return &i.TrackFiles })},
-		{block: I, keyword: "track_process", each: tracks("track_process", -254, 254, func(i *Instance) *[]Track { return &i.TrackProcesses })},
+		{block: I, keyword: "track_file", each: trackList("track_file", -254, 254, func(d *decoder) *[]Track { return &d.inst.TrackFiles })},
+		{block: I, keyword: "track_process", each: trackList("track_process", -254, 254, func(d *decoder) *[]Track { return &d.inst.TrackProcesses })},
 		{block: I, keyword: "track_service", note: ours("track_service"),
-			each: tracks("track_service", -253, 253, func(i *Instance) *[]Track { return &i.TrackServices })},
-		{block: I, keyword: "track_bfd", each: tracks("track_bfd", -253, 253, func(i *Instance) *[]Track { return &i.TrackBFDs })},
-		{block: I, keyword: "virtual_routes", each: routeList(func(d *decoder) *[]Route { return &d.inst.VirtualRoutes }, "virtual_routes")},
-		{block: I, keyword: "virtual_rules", each: ruleList(func(d *decoder) *[]Rule { return &d.inst.VirtualRules }, "virtual_rules")},
+			each: trackList("track_service", -253, 253, func(d *decoder) *[]Track { return &d.inst.TrackServices })},
+		{block: I, keyword: "track_bfd", each: trackList("track_bfd", -253, 253, func(d *decoder) *[]Track { return &d.inst.TrackBFDs })},
+		{block: I, keyword: "virtual_routes",
+			each: listOf((*decoder).routeLine, "virtual_routes", func(d *decoder) *[]Route { return &d.inst.VirtualRoutes })},
+		{block: I, keyword: "virtual_rules",
+			each: listOf((*decoder).ruleLine, "virtual_rules", func(d *decoder) *[]Rule { return &d.inst.VirtualRules })},
 	}
 }
 
@@ -212,8 +192,13 @@ func vmac(d *decoder, s *syntax.Stmt) {
 			return
 		}
 	}
-	if old := d.inst.UseVMAC; old != nil && old.IPVLAN != "" {
-		d.Errorf(s.Pos, "duplicate-keyword", kw, "choose one of the two, the same on all directors",
+	d.setVirtualInterface(s, v, true)
+}
+
+// setVirtualInterface stores a use_vmac or use_ipvlan. Only a use_vmac may replace another one.
+func (d *decoder) setVirtualInterface(s *syntax.Stmt, v *VMAC, isVMAC bool) {
+	if old := d.inst.UseVMAC; old != nil && (!isVMAC || old.IPVLAN != "") {
+		d.Errorf(s.Pos, "duplicate-keyword", s.Keyword(), "choose one of the two, the same on all directors",
 			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
 				"exclusive", d.inst.Name, old.Pos)
 		return
@@ -285,13 +270,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 			return
 		}
 	}
-	if old := d.inst.UseVMAC; old != nil {
-		d.Errorf(s.Pos, "duplicate-keyword", kw, "choose one of the two, the same on all directors",
-			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
-				"exclusive", d.inst.Name, old.Pos)
-		return
-	}
-	d.inst.UseVMAC = v
+	d.setVirtualInterface(s, v, false)
 }
 
 // finishRouter applies defaults to what routerRules read and judges what does not go together.
@@ -385,7 +364,6 @@ func (d *decoder) ah(i *Instance) {
 	if i.Version.V == 3 {
 		return // there is none in version 3, which is said elsewhere
 	}
-	d.need("auth-ah", at, "auth_type AH", "")
 	switch {
 	case i.State.V == "MASTER" && i.State.Set:
 		d.Warnf(i.State.Pos, "ah-master", "state",

@@ -5,45 +5,35 @@ import (
 	"time"
 
 	"quorate/config/internal/lex"
-	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
 )
 
 func groupRules() []rule {
 	const G = "vrrp_sync_group"
-	cmd := func(f func(*SyncGroup) **Command) setter {
-		return command(func(d *decoder) **Command { return f(d.group) })
-	}
-	b := func(f func(*SyncGroup) *Value[bool]) boolOf {
-		return func(d *decoder) *Value[bool] { return f(d.group) }
-	}
-	tracks := func(kw string, lo, hi int64, list func(*SyncGroup) *[]Track) setter {
-		return trackList(kw, lo, hi, func(d *decoder) *[]Track { return list(d.group) })
-	}
 	return []rule{
 		{block: "", keyword: G, args: 1, open: openGroup, close: closeGroup},
 		{block: G, keyword: "group", each: wordList(func(d *decoder) *[]Value[string] { return &d.group.Members })},
-		{block: G, keyword: "track_interface", each: tracks("track_interface", -253, 253,
-			func(g *SyncGroup) *[]Track { return &g.TrackIfaces })},
-		{block: G, keyword: "track_script", each: tracks("track_script", -253, 253, func(g *SyncGroup) *[]Track { return &g.TrackScripts })},
-		{block: G, keyword: "track_file", each: tracks("track_file", -254, 254, func(g *SyncGroup) *[]Track { return &g.TrackFiles })},
-		{block: G, keyword: "track_process", each: tracks("track_process", -254, 254, func(g *SyncGroup) *[]Track { return &g.TrackProcesses })},
-		{block: G, keyword: "track_bfd", each: tracks("track_bfd", -253, 253, func(g *SyncGroup) *[]Track { return &g.TrackBFDs })},
-		{block: G, keyword: "notify_master", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyMaster })},
-		{block: G, keyword: "notify_backup", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyBackup })},
-		{block: G, keyword: "notify_fault", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyFault })},
-		{block: G, keyword: "notify_stop", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.NotifyStop })},
-		{block: G, keyword: "notify", args: anyWords, set: cmd(func(g *SyncGroup) **Command { return &g.Notify })},
-		{block: G, keyword: "smtp_alert", args: 1, set: boolean(b(func(g *SyncGroup) *Value[bool] { return &g.SMTPAlert }))},
-		{block: G, keyword: "global_tracking", set: flag(b(func(g *SyncGroup) *Value[bool] { return &g.TrackingWeights }))},
-		{block: G, keyword: "sync_group_tracking_weight", set: flag(b(func(g *SyncGroup) *Value[bool] { return &g.TrackingWeights }))},
-		{block: G, keyword: "notify_priority_changes", args: 1, set: boolean(b(func(g *SyncGroup) *Value[bool] { return &g.NotifyPriority }))},
+		{block: G, keyword: "track_interface", each: trackList("track_interface", -253, 253,
+			func(d *decoder) *[]Track { return &d.group.TrackIfaces })},
+		{block: G, keyword: "track_script", each: trackList("track_script", -253, 253, func(d *decoder) *[]Track { return &d.group.TrackScripts })},
+		{block: G, keyword: "track_file", each: trackList("track_file", -254, 254, func(d *decoder) *[]Track { return &d.group.TrackFiles })},
+		{block: G, keyword: "track_process", each: trackList("track_process", -254, 254, func(d *decoder) *[]Track { return &d.group.TrackProcesses })},
+		{block: G, keyword: "track_bfd", each: trackList("track_bfd", -253, 253, func(d *decoder) *[]Track { return &d.group.TrackBFDs })},
+		{block: G, keyword: "notify_master", args: anyWords, set: command(func(d *decoder) **Command { return &d.group.NotifyMaster })},
+		{block: G, keyword: "notify_backup", args: anyWords, set: command(func(d *decoder) **Command { return &d.group.NotifyBackup })},
+		{block: G, keyword: "notify_fault", args: anyWords, set: command(func(d *decoder) **Command { return &d.group.NotifyFault })},
+		{block: G, keyword: "notify_stop", args: anyWords, set: command(func(d *decoder) **Command { return &d.group.NotifyStop })},
+		{block: G, keyword: "notify", args: anyWords, set: command(func(d *decoder) **Command { return &d.group.Notify })},
+		{block: G, keyword: "smtp_alert", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.group.SMTPAlert })},
+		{block: G, keyword: "global_tracking", set: flag(func(d *decoder) *Value[bool] { return &d.group.TrackingWeights })},
+		{block: G, keyword: "sync_group_tracking_weight", set: flag(func(d *decoder) *Value[bool] { return &d.group.TrackingWeights })},
+		{block: G, keyword: "notify_priority_changes", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.group.NotifyPriority })},
 	}
 }
 
 func openGroup(d *decoder, s *syntax.Stmt) bool {
-	w, ok := d.name(s)
-	if !ok || d.taken(s, w) {
+	w, ok := d.newName(s)
+	if !ok {
 		return false
 	}
 	d.group = &SyncGroup{Name: w.Text, Pos: s.Pos}
@@ -72,8 +62,8 @@ func trackGroupRules() []rule {
 	const G = "track_group"
 	return []rule{
 		{block: "", keyword: G, args: 1, open: func(d *decoder, s *syntax.Stmt) bool {
-			w, ok := d.name(s)
-			if !ok || d.taken(s, w) {
+			w, ok := d.newName(s)
+			if !ok {
 				return false
 			}
 			d.cfg.TrackGroups = append(d.cfg.TrackGroups, &TrackGroup{Name: w.Text, Pos: s.Pos})
@@ -91,9 +81,6 @@ func trackGroupRules() []rule {
 // garpGroupRules are those of garp_group: how fast announcements may be sent.
 func garpGroupRules() []rule {
 	const G = "garp_group"
-	t := func(f func(*GARPGroup) *Value[time.Duration]) timeOf {
-		return func(d *decoder) *Value[time.Duration] { return f(d.garp) }
-	}
 	return []rule{
 		{block: "", keyword: G, open: func(d *decoder, s *syntax.Stmt) bool {
 			d.garp = &GARPGroup{Pos: s.Pos}
@@ -101,11 +88,9 @@ func garpGroupRules() []rule {
 			return true
 		}, close: closeGARPGroup},
 		{block: G, keyword: "garp_interval", args: 1,
-			set: duration(6, 0, microMax,
-				t(func(g *GARPGroup) *Value[time.Duration] { return &g.GARPInterval }))},
+			set: duration(6, 0, microMax, func(d *decoder) *Value[time.Duration] { return &d.garp.GARPInterval })},
 		{block: G, keyword: "gna_interval", args: 1,
-			set: duration(6, 0, microMax,
-				t(func(g *GARPGroup) *Value[time.Duration] { return &g.GNAInterval }))},
+			set: duration(6, 0, microMax, func(d *decoder) *Value[time.Duration] { return &d.garp.GNAInterval })},
 		{block: G, keyword: "interface", args: 1, set: interfaceName(func(d *decoder) *Value[string] { return &d.garp.Interface })},
 		{block: G, keyword: "interfaces", each: wordList(func(d *decoder) *[]Value[string] { return &d.garp.Interfaces })},
 	}
@@ -160,10 +145,7 @@ func (d *decoder) checkGroups() {
 		kept := g.Members[:0]
 		for _, m := range g.Members {
 			if byName[m.V] == nil {
-				hint := "define vrrp_instance " + m.V
-				if n, ok := schema.Nearest(m.V, names); ok {
-					hint = "did you mean " + n + "?"
-				}
+				hint := didYouMean(m.V, names, "define vrrp_instance "+m.V)
 				d.Errorf(m.Pos, "unknown-instance", "group", hint,
 					"there is no vrrp_instance %q; keepalived omits it from vrrp_sync_group %s",
 					lex.Shorten(m.V), g.Name)
@@ -183,10 +165,7 @@ func (d *decoder) checkGroups() {
 	}
 	d.checkCluster()
 	if daemon := d.cfg.Global.LVSSyncDaemon; daemon != nil && daemon.Inst != "" && byName[daemon.Inst] == nil {
-		hint := "define vrrp_instance " + daemon.Inst
-		if n, ok := schema.Nearest(daemon.Inst, names); ok {
-			hint = "did you mean " + n + "?"
-		}
+		hint := didYouMean(daemon.Inst, names, "define vrrp_instance "+daemon.Inst)
 		d.Errorf(daemon.Pos, "unknown-instance", "lvs_sync_daemon", hint,
 			"there is no vrrp_instance %q; keepalived only detects this at startup, and then runs no sync daemon",
 			lex.Shorten(daemon.Inst))
@@ -243,10 +222,7 @@ func (d *decoder) checkTrackGroups() {
 		if have[name] {
 			return
 		}
-		hint := "define track_group " + name + " { group { INSTANCE } }"
-		if n, ok := schema.Nearest(name, names); ok {
-			hint = "did you mean " + n + "?"
-		}
+		hint := didYouMean(name, names, "define track_group "+name+" { group { INSTANCE } }")
 		d.Errorf(at, "unknown-group", "track_group", hint, "there is no track_group %q", lex.Shorten(name))
 	}
 	for _, a := range d.cfg.StaticAddresses {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -30,18 +31,9 @@ func scriptRules() []rule {
 				d.script.Command = cmd
 			}
 		}},
-		{block: S, keyword: "user", args: 2, set: func(d *decoder, s *syntax.Stmt) {
-			if w, ok := d.arg(s, 1, "user"); ok {
-				d.script.Command.User = w.Text
-				if g, ok := d.groupName(s, 2); ok {
-					d.script.Command.Group = g.Text
-				}
-			}
-		}},
-		{block: S, keyword: "interval", args: 1, set: duration(3, time.Millisecond, garpMax,
-			func(d *decoder) *Value[time.Duration] { return &d.script.Interval })},
-		{block: S, keyword: "timeout", args: 1, set: duration(3, time.Millisecond, garpMax,
-			func(d *decoder) *Value[time.Duration] { return &d.script.Timeout })},
+		{block: S, keyword: "user", args: 2, set: commandUser(func(d *decoder) *Command { return &d.script.Command })},
+		{block: S, keyword: "interval", args: 1, set: duration(3, time.Millisecond, garpMax, func(d *decoder) *Value[time.Duration] { return &d.script.Interval })},
+		{block: S, keyword: "timeout", args: 1, set: duration(3, time.Millisecond, garpMax, func(d *decoder) *Value[time.Duration] { return &d.script.Timeout })},
 		{block: S, keyword: "rise", args: 1, set: integer(1, maxInt, func(d *decoder) *Value[int] { return &d.script.Rise })},
 		{block: S, keyword: "fall", args: 1, set: integer(1, maxInt, func(d *decoder) *Value[int] { return &d.script.Fall })},
 		{block: S, keyword: "init_fail", set: func(d *decoder, _ *syntax.Stmt) { d.script.InitFail = true }},
@@ -140,8 +132,8 @@ func trackerRules() []rule {
 	const P = "vrrp_track_process"
 	out := []rule{
 		{block: "", keyword: P, args: 1, open: func(d *decoder, s *syntax.Stmt) bool {
-			w, ok := d.name(s)
-			if !ok || d.taken(s, w) {
+			w, ok := d.newName(s)
+			if !ok {
 				return false
 			}
 			d.cfg.TrackProcesses = append(d.cfg.TrackProcesses, &TrackProcess{Name: w.Text, Pos: s.Pos})
@@ -153,40 +145,29 @@ func trackerRules() []rule {
 			}
 		}},
 		{block: P, keyword: "full_command", set: flag(func(d *decoder) *Value[bool] { return &lastOf(d.cfg.TrackProcesses).FullCommand })},
-		{block: P, keyword: "param_match", args: 1, set: func(d *decoder, s *syntax.Stmt) {
-			v := ""
-			if len(s.Words) > 1 {
-				if v = s.Words[1].Text; !d.oneOf(s.Words[1], "param_match", "initial", "partial") {
-					return
-				}
-			}
-			put(d, s, &lastOf(d.cfg.TrackProcesses).ParamMatch, v, s.Pos)
-		}},
+		{block: P, keyword: "param_match", args: 1, set: optionalWord("",
+			func(d *decoder) *Value[string] { return &lastOf(d.cfg.TrackProcesses).ParamMatch }, "initial", "partial")},
 		{block: P, keyword: "weight", args: 2, set: func(d *decoder, s *syntax.Stmt) {
 			p := lastOf(d.cfg.TrackProcesses)
 			d.weightOf(s, -254, 254, &p.Weight, &p.Reverse)
 		}},
 		{block: P, keyword: "quorum", args: 1, set: integer(1, 65535, func(d *decoder) *Value[int] { return &lastOf(d.cfg.TrackProcesses).Quorum })},
 		{block: P, keyword: "quorum_max", args: 1,
-			set: integer(0, 65535, func(d *decoder) *Value[int] {
-				return &lastOf(d.cfg.TrackProcesses).QuorumMax
-			})},
+			set: integer(0, 65535, func(d *decoder) *Value[int] { return &lastOf(d.cfg.TrackProcesses).QuorumMax })},
 		{block: P, keyword: "delay", args: 1, set: func(d *decoder, s *syntax.Stmt) {
 			p := lastOf(d.cfg.TrackProcesses)
 			duration(6, minTimer, time.Hour, func(*decoder) *Value[time.Duration] { return &p.ForkDelay })(d, s)
 			p.TermDelay = p.ForkDelay
 		}},
-		{block: P, keyword: "fork_delay", args: 1, set: duration(6, minTimer, time.Hour,
-			func(d *decoder) *Value[time.Duration] { return &lastOf(d.cfg.TrackProcesses).ForkDelay })},
-		{block: P, keyword: "terminate_delay", args: 1, set: duration(6, minTimer, time.Hour,
-			func(d *decoder) *Value[time.Duration] { return &lastOf(d.cfg.TrackProcesses).TermDelay })},
+		{block: P, keyword: "fork_delay", args: 1, set: duration(6, minTimer, time.Hour, func(d *decoder) *Value[time.Duration] { return &lastOf(d.cfg.TrackProcesses).ForkDelay })},
+		{block: P, keyword: "terminate_delay", args: 1, set: duration(6, minTimer, time.Hour, func(d *decoder) *Value[time.Duration] { return &lastOf(d.cfg.TrackProcesses).TermDelay })},
 	}
 	out = append(out, bfdRules()...)
 	for _, block := range []string{"track_file", "vrrp_track_file"} {
 		out = append(out,
 			rule{block: "", keyword: block, args: 1, open: func(d *decoder, s *syntax.Stmt) bool {
-				w, ok := d.name(s)
-				if !ok || d.taken(s, w) {
+				w, ok := d.newName(s)
+				if !ok {
 					return false
 				}
 				d.cfg.TrackFiles = append(d.cfg.TrackFiles, &TrackFile{Name: w.Text, Pos: s.Pos,
@@ -244,9 +225,6 @@ func bfdRules() []rule {
 			}
 		}
 	}
-	n := func(lo, hi int64, f func(*BFD) *Value[int]) setter {
-		return integer(lo, hi, func(d *decoder) *Value[int] { return f(lastOf(d.cfg.BFDs)) })
-	}
 	ms := func(lo string, f func(*BFD) *Value[time.Duration]) setter {
 		return func(d *decoder, s *syntax.Stmt) {
 			if w, ok := d.arg(s, 1, "time in milliseconds"); ok &&
@@ -262,8 +240,8 @@ func bfdRules() []rule {
 	neighbor := ip(func(b *BFD) *Value[netip.Addr] { return &b.Neighbor })
 	return []rule{
 		{block: "", keyword: B, args: 1, open: func(d *decoder, s *syntax.Stmt) bool {
-			w, ok := d.name(s)
-			if !ok || d.taken(s, w) {
+			w, ok := d.newName(s)
+			if !ok {
 				return false
 			}
 			if len(w.Text) > 31 {
@@ -279,10 +257,10 @@ func bfdRules() []rule {
 		{block: B, keyword: "min_rx", args: 1, set: ms("1", func(b *BFD) *Value[time.Duration] { return &b.MinRX })},
 		{block: B, keyword: "min_tx", args: 1, set: ms("1", func(b *BFD) *Value[time.Duration] { return &b.MinTX })},
 		{block: B, keyword: "idle_tx", args: 1, set: ms("1000", func(b *BFD) *Value[time.Duration] { return &b.IdleTX })},
-		{block: B, keyword: "multiplier", args: 1, set: n(1, 255, func(b *BFD) *Value[int] { return &b.Multiplier })},
-		{block: B, keyword: "ttl", args: 1, set: n(1, 255, func(b *BFD) *Value[int] { return &b.TTL })},
-		{block: B, keyword: "hoplimit", args: 1, set: n(1, 255, func(b *BFD) *Value[int] { return &b.TTL })},
-		{block: B, keyword: "max_hops", args: 1, set: n(-1, 255, func(b *BFD) *Value[int] { return &b.MaxHops })},
+		{block: B, keyword: "multiplier", args: 1, set: integer(1, 255, func(d *decoder) *Value[int] { return &lastOf(d.cfg.BFDs).Multiplier })},
+		{block: B, keyword: "ttl", args: 1, set: integer(1, 255, func(d *decoder) *Value[int] { return &lastOf(d.cfg.BFDs).TTL })},
+		{block: B, keyword: "hoplimit", args: 1, set: integer(1, 255, func(d *decoder) *Value[int] { return &lastOf(d.cfg.BFDs).TTL })},
+		{block: B, keyword: "max_hops", args: 1, set: integer(-1, 255, func(d *decoder) *Value[int] { return &lastOf(d.cfg.BFDs).MaxHops })},
 		{block: B, keyword: "multihop", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &lastOf(d.cfg.BFDs).Multihop })},
 		{block: B, keyword: "passive", set: on(func(b *BFD) *bool { return &b.Passive })},
 		{block: B, keyword: "vrrp", set: on(func(b *BFD) *bool { return &b.ForVRRP })},
@@ -335,10 +313,7 @@ func (d *decoder) checkTracks() {
 		for _, t := range list {
 			k, ok := index[t.Name]
 			if !ok {
-				hint := "define it above: vrrp_script " + t.Name + " { script \"...\" }"
-				if n, ok := schema.Nearest(t.Name, names); ok {
-					hint = "did you mean " + n + "?"
-				}
+				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
 					"there is no vrrp_script %q: %s does not track it, as in keepalived, so a failure does not move the VIPs", lex.Shorten(t.Name), owner)
 				continue
@@ -390,15 +365,8 @@ func (d *decoder) checkTrackers() {
 			at, ok := defined[t.Name]
 			switch {
 			case !ok:
-				hint := "define it above: " + block + " " + t.Name + " { ... }"
-				names := make([]string, 0, len(defined))
-				for n := range defined {
-					names = append(names, n)
-				}
-				slices.Sort(names)
-				if n, ok := schema.Nearest(t.Name, names); ok {
-					hint = "did you mean " + n + "?"
-				}
+				hint := didYouMean(t.Name, slices.Sorted(maps.Keys(defined)),
+					"define it above: "+block+" "+t.Name+" { ... }")
 				if owner == "" {
 					d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, lex.Shorten(t.Name))
 				} else {
@@ -452,11 +420,20 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 				"virtual_server %s has ha_suspend: a director that has given up the VIPs stops checking "+
 					"the real servers, so it never detects their recovery", lex.Shorten(t.Name))
 		case !slices.Contains(d.shorts(), t.Name):
-			hint := "write ADDRESS:PORT of a virtual_server, the name of its virtual_server_group, or fwmark-N"
-			if n, ok := schema.Nearest(t.Name, d.shorts()); ok {
-				hint = "did you mean " + n + "?"
-			}
+			hint := didYouMean(t.Name, d.shorts(), "write ADDRESS:PORT of a virtual_server, the name of its virtual_server_group, or fwmark-N")
 			d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no virtual_server %q", lex.Shorten(t.Name))
+		}
+	}
+}
+
+// commandUser reads USER [GROUP].
+func commandUser(field func(*decoder) *Command) setter {
+	return func(d *decoder, s *syntax.Stmt) {
+		if w, ok := d.arg(s, 1, "user"); ok {
+			field(d).User = w.Text
+			if g, ok := d.groupName(s, 2); ok {
+				field(d).Group = g.Text
+			}
 		}
 	}
 }

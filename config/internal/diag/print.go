@@ -17,31 +17,27 @@ const maxShown = 400
 
 // Format prints the diagnostics as a compiler does: "file:line:col: error: message [code]", the source
 // line with a caret, and the hint. If src is nil, source lines are omitted.
-func (ds Diagnostics) Format(w io.Writer, src source.Source) error {
-	files := map[FileName]*excerpts{}
-	for _, d := range ds {
-		if _, err := fmt.Fprintln(w, d.String()); err != nil {
-			return err
-		}
-		if text, column, ok := sourceLine(files, src, d.Pos); ok {
-			text, column = window(text, column)
-			if _, err := fmt.Fprintf(w, "  %s\n  %s\n", printable(text), caret(text, column)); err != nil {
-				return err
-			}
-		}
-		if d.Hint != "" {
-			if _, err := fmt.Fprintf(w, "  hint: %s\n", d.Hint); err != nil {
-				return err
-			}
-		}
+func (ds Diagnostics) Format(w io.Writer, src source.Source) (err error) {
+	if len(ds) > 0 {
+		_, err = io.WriteString(w, ds.Text(src))
 	}
-	return nil
+	return err
 }
 
 // Text returns the output of Format.
 func (ds Diagnostics) Text(src source.Source) string {
 	var b strings.Builder
-	_ = ds.Format(&b, src) // a strings.Builder never fails
+	files := map[FileName]*excerpts{}
+	for _, d := range ds {
+		fmt.Fprintln(&b, d)
+		if text, column, ok := sourceLine(files, src, d.Pos); ok {
+			text, column = window(text, column)
+			fmt.Fprintf(&b, "  %s\n  %s\n", printable(text), caret(text, column))
+		}
+		if d.Hint != "" {
+			fmt.Fprintf(&b, "  hint: %s\n", d.Hint)
+		}
+	}
 	return b.String()
 }
 

@@ -1,12 +1,169 @@
 package format
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
 	"strings"
 
 	"quorate/config/internal/diag"
+	"quorate/config/internal/lex"
 	"quorate/config/internal/redact"
+	"quorate/config/internal/schema"
+	"quorate/config/internal/source"
 	"quorate/config/internal/syntax"
 )
+
+// Statement is the JSON form of a statement. Values keep the text of the file, so the conversion is
+// lossless in both directions.
+type Statement struct {
+	Keyword string `json:"keyword"`
+	// Values are the words after the keyword, without quotes.
+	Values []string `json:"values,omitempty"`
+	// Text replaces Values for keywords with their own quoting: commands, regular expressions and
+	// strings with escapes.
+	Text string `json:"text,omitempty"`
+	// Block is nil if the statement has no braces.
+	Block *[]Statement `json:"block,omitempty"`
+}
+
+// Statements is like Print, but returns data.
+func Statements(in syntax.Input, po PrintOptions) ([]Statement, diag.Diagnostics) {
+	list := []Statement{}
+	var m redact.Masker
+	syntax.Parse(in, syntax.Options{}, func(st *syntax.Stmt) { list = append(list, newStatement(st, po.ShowSecrets, &m)) })
+	return list, in.Sink.Close()
+}
+
+func newStatement(s *syntax.Stmt, secrets bool, m *redact.Masker) Statement {
+	d := Statement{Keyword: s.Keyword()}
+	if s.Def.HasOwnQuoting() {
+		if d.Text = syntax.Literal(s.Rest.Text); !secrets {
+			d.Text = redact.Hide(d.Text, m.Line(d.Text))
+		}
+	} else {
+		words := syntax.Texts(s.Words)
+		if !secrets {
+			words = m.Words(words)
+		}
+		if d.Keyword = words[0]; len(words) > 1 {
+			d.Values = words[1:]
+		}
+	}
+	if s.IsBlock {
+		block := make([]Statement, 0, len(s.Children))
+		m.Line(s.Text() + " {")
+		for _, c := range s.Children {
+			block = append(block, newStatement(c, secrets, m))
+		}
+		m.Line("}")
+		d.Block = &block
+	}
+	return d
+}
+
+// FromJSON converts a JSON array of statements, or an object with such an array in "statements", to
+// the text of a keepalived.conf. It rejects unknown members, and values that would not be parsed back
+// as the same statements.
+func FromJSON(data []byte, keywords *schema.Schema) (string, error) {
+	if len(data) > source.MaxBytes {
+		return "", fmt.Errorf("the JSON input is too large: it has %d bytes, and at "+
+			"most %d are read", len(data), source.MaxBytes)
+	}
+	var list []Statement
+	if bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{")) {
+		var doc map[string]json.RawMessage
+		if err := json.Unmarshal(data, &doc); err != nil {
+			return "", fmt.Errorf("not a JSON configuration: %w", err)
+		}
+		if data = doc["statements"]; data == nil {
+			return "", errors.New(`not a JSON configuration: the object has no "statements" member; clusterctl render -o json prints the expected format`)
+		}
+	}
+	dec := json.NewDecoder(bytes.NewReader(data))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(&list); err != nil {
+		return "", fmt.Errorf("not a JSON configuration: %w", err)
+	}
+	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
+		return "", errors.New("not a JSON configuration: unexpected data after the array")
+	}
+	var b strings.Builder
+	for i := range list {
+		if b.Len() > 0 && list[i].Block != nil {
+			b.WriteByte('\n')
+		}
+		if err := list[i].write(&b, keywords, 0); err != nil {
+			return "", err
+		}
+	}
+	text := b.String()
+	again, _ := Print(syntax.Input{Main: "json", Source: source.Files{"json": text}, Schema: keywords, Sink: &diag.Sink{}},
+		PrintOptions{ShowSecrets: true})
+	if again != text {
+		return "", fmt.Errorf(
+			"the JSON contains text that would be parsed differently in a keepalived.conf: %s",
+			difference(text, again))
+	}
+	return text, nil
+}
+
+// difference returns the first line of a that differs from b, with its secrets hidden.
+func difference(a, b string) string {
+	bs := strings.Split(b, "\n")
+	for i, line := range strings.Split(a, "\n") {
+		if i >= len(bs) || bs[i] != line {
+			return fmt.Sprintf("line %d: %q", i+1, lex.Shorten(redact.Text(line)))
+		}
+	}
+	return "the end"
+}
+
+func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int) error {
+	if depth > syntax.MaxDepth {
+		return fmt.Errorf("blocks are nested more than %d deep", syntax.MaxDepth)
+	}
+	indent := strings.Repeat("    ", depth)
+	for _, w := range append([]string{d.Keyword, d.Text}, d.Values...) {
+		if strings.ContainsAny(w, "\n\x00") {
+			return fmt.Errorf("%s: a value contains a line break or a NUL byte, which a configuration line "+
+				"cannot contain", lex.Shorten(d.Keyword))
+		}
+	}
+	if d.Keyword == "" {
+		return errors.New("a statement has no keyword")
+	}
+	if i := strings.IndexAny(d.Keyword, `"'`); i > 0 {
+		if _, known := keywords.BlockOf(d.Keyword[:i]); known {
+			return fmt.Errorf("the keyword %s is followed by a quote; put its value in \"values\" or \"text\"",
+				d.Keyword[:i])
+		}
+	}
+	b.WriteString(indent + syntax.Quote(syntax.Word{Text: d.Keyword}))
+	if d.Text != "" {
+		if len(d.Values) > 0 {
+			return fmt.Errorf("%s has both values and text; only one is allowed", lex.Shorten(d.Keyword))
+		}
+		b.WriteString(" " + d.Text)
+	}
+	for _, v := range d.Values {
+		b.WriteString(" " + syntax.QuoteValue(d.Keyword, syntax.Word{Text: v, Quoted: true}))
+	}
+	if d.Block == nil {
+		b.WriteByte('\n')
+		return nil
+	}
+	b.WriteString(" {\n")
+	for i := range *d.Block {
+		if err := (*d.Block)[i].write(b, keywords, depth+1); err != nil {
+			return err
+		}
+	}
+	b.WriteString(indent + "}\n")
+	return nil
+}
 
 // PrintOptions controls Print and Statements.
 type PrintOptions struct {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
@@ -34,7 +35,7 @@ func writeNodes(b *strings.Builder, list []*node, lines []*node) []*node {
 }
 
 // positionInMessage matches a position in the text from writeNodes, which has no file name.
-var positionInMessage = regexp.MustCompile(` at :[0-9]+:[0-9]+`)
+var positionInMessage = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(` at :[0-9]+:[0-9]+`) })
 
 // maxRounds limits the rounds of markIgnored. Each round removes all the lines that it finds.
 const maxRounds = 20
@@ -45,7 +46,7 @@ func (im Importer) markIgnored(all []*node, id string) ([]*node, diag.Diagnostic
 	for range maxRounds {
 		var b strings.Builder
 		lines := writeNodes(&b, all, nil)
-		ds := im.LintValues("", source.Files{"": b.String()}, id)
+		ds := im.Lint("", source.Files{"": b.String()}, id)
 		lacks := func(d diag.Diagnostic) bool { return d.Code == "missing-keyword" }
 		ds = append(slices.DeleteFunc(slices.Clone(ds), lacks), // missing keywords go last, after their causes
 			slices.DeleteFunc(ds, func(d diag.Diagnostic) bool { return !lacks(d) })...)
@@ -56,7 +57,7 @@ func (im Importer) markIgnored(all []*node, id string) ([]*node, diag.Diagnostic
 				continue
 			}
 			t, column := lines[d.Line-1], int(d.Column)
-			d.Message = positionInMessage.ReplaceAllStringFunc(d.Message, func(at string) string { // map to the original file
+			d.Message = positionInMessage().ReplaceAllStringFunc(d.Message, func(at string) string { // map to the original file
 				if n, err := strconv.Atoi(strings.Split(at, ":")[1]); err == nil && n >= 1 &&
 					n <= len(lines) {
 					return " at " + lines[n-1].pos.String()

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
@@ -48,11 +49,11 @@ type original struct {
 	below []string        // the comments after the last statement
 }
 
-var expands = regexp.MustCompile(`(^|[{}])\s*(@|~|include)|\$`)
+var expands = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[{}])\s*(@|~|include)|\$`) })
 
 func (o *original) addLine(l syntax.Line) {
 	p := &physicalLine{text: l.Text, pos: l.Pos}
-	p.literal = !expands.MatchString(p.code())
+	p.literal = !expands().MatchString(p.code())
 	o.lines = append(o.lines, p)
 }
 

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
@@ -21,8 +22,6 @@ type Importer struct {
 	Schema *schema.Schema
 	// Lint validates a configuration for one director.
 	Lint func(main string, src source.Source, id string) diag.Diagnostics
-	// LintValues is Lint without the diagnostics about features that quorate does not support.
-	LintValues func(main string, src source.Source, id string) diag.Diagnostics
 	// Render validates a configuration for several directors and compares them.
 	Render func(main string, src source.Source, ids []string) diag.Diagnostics
 }
@@ -199,7 +198,7 @@ var perNode = []string{"router_id", "lvs_id", "priority", "state", "interface", 
 	"net_namespace", "instance"}
 
 // devWord names the interface in a line of a list.
-var devWord = regexp.MustCompile(` dev \S+`)
+var devWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(` dev \S+`) })
 
 // level merges the statements of one block. here lists the directors that have the block.
 func (m *merger) level(trees map[string][]*node, here []string, depth int) {
@@ -216,7 +215,7 @@ func (m *merger) level(trees map[string][]*node, here []string, depth int) {
 			// Repeated keywords are matched in order.
 			key := t.key
 			if t.list { // the same route or address on another interface
-				key = devWord.ReplaceAllLiteralString(key, "")
+				key = devWord().ReplaceAllLiteralString(key, "")
 			}
 			seen[key]++
 			if c := seen[key]; c > 1 {

@@ -46,8 +46,10 @@ func usedPart(t *node, k *schema.Keyword, d diag.Diagnostic, column int) string 
 		words[at].Quoted = true // the semicolon is part of the name
 	case at > 0 && lex.HasField("use_vmac use_ipvlan", t.kw):
 		words = slices.Delete(words, at, at+1)
-	case t.kw == "status_code":
-		words = usedOfStatusCodes(words, at)
+	case t.kw == "status_code": // keepalived keeps the other codes
+		if words = slices.Delete(words, at, at+1); len(words) < 2 {
+			return ""
+		}
 	case t.list && at > 0 && (strings.HasSuffix(t.path, ".unicast_peer") || strings.Contains(t.path, ".track_")):
 		words = usedOfEntry(t, k, words, at, d)
 	case t.list && strings.HasSuffix(t.path, "_routes") && at == 0:
@@ -140,14 +142,6 @@ func usedOfEntry(t *node, k *schema.Keyword, words []syntax.Word, at int, d diag
 		return slices.Delete(words, at, at+1)
 	}
 	return nil
-}
-
-// usedOfStatusCodes returns a status_code line whose word at is wrong. keepalived keeps the others.
-func usedOfStatusCodes(words []syntax.Word, at int) []syntax.Word {
-	if words = slices.Delete(words, at, at+1); len(words) < 2 {
-		return nil
-	}
-	return words
 }
 
 // usedOfNumber returns the words of a statement whose word at should be a number. keepalived uses the

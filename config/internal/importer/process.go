@@ -117,14 +117,19 @@ func (p *process) add(t *node) {
 	p.top = append(p.top, t)
 }
 
+// advance starts the next statement or brace.
+func (p *process) advance(at diag.Pos) {
+	p.settle()
+	p.seq++
+	p.original.addToken(at)
+}
+
 func (p *process) Line(l syntax.Line) { p.original.addLine(l) }
 
 func (p *process) AtTopLevel() bool { return len(p.stack) == 1 && p.skip <= 0 }
 
 func (p *process) Statement(words []syntax.Word) *syntax.Stmt {
-	p.settle()
-	p.seq++
-	p.original.addToken(words[0].Pos)
+	p.advance(words[0].Pos)
 	s := &syntax.Stmt{Words: slices.Clone(words), Pos: words[0].Pos}
 	if p.skip > 0 {
 		return s
@@ -172,9 +177,7 @@ func (p *process) brace(text, why string, at diag.Pos) {
 }
 
 func (p *process) Open(at diag.Pos) {
-	p.settle()
-	p.seq++
-	p.original.addToken(at)
+	p.advance(at)
 	switch l := p.level(); {
 	case p.skip < 0:
 		p.skip = 1
@@ -202,9 +205,7 @@ func (p *process) Open(at diag.Pos) {
 }
 
 func (p *process) Close(at diag.Pos) {
-	p.settle()
-	p.seq++
-	p.original.addToken(at)
+	p.advance(at)
 	switch {
 	case p.skip > 0:
 		p.skip--

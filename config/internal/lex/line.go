@@ -27,21 +27,14 @@ func CommentStart(line string) int {
 // CutComment splits a line at its comment. ok is false if a quote is unclosed or the comment character
 // is escaped.
 func CutComment(s string) (code, comment string, ok bool) {
-	quoted := false
-	for i := 0; i < len(s); i++ {
-		switch s[i] {
-		case '"':
-			quoted = !quoted
-		case '#', '!':
-			if !quoted && (i == 0 || s[i-1] != '\\') {
-				return strings.TrimRight(s[:i], Blanks), s[i:], true
-			}
-			if !quoted {
-				return s, "", false
-			}
-		}
+	switch i := CommentStart(s); {
+	case i == len(s):
+		return s, "", strings.Count(s, `"`)%2 == 0
+	case i > 0 && s[i-1] == '\\':
+		return s, "", false
+	default:
+		return strings.TrimRight(s[:i], Blanks), s[i:], true
 	}
-	return s, "", !quoted
 }
 
 // IsForeignComment reports whether a word starts a comment in another language. Hints must not suggest

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
 
 	"quorate/config/internal/diag"
@@ -98,7 +99,7 @@ type wideBraces struct {
 	inValue bool // some may be part of a value, which a command must not change
 }
 
-var wideBraceInWord = regexp.MustCompile(`｛[^\s｝]|[^\s｛｝]｝`)
+var wideBraceInWord = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`｛[^\s｝]|[^\s｛｝]｝`) })
 
 func findWideBraces(name, text string) wideBraces {
 	w := wideBraces{lines: map[int32]bool{}}
@@ -120,7 +121,7 @@ func findWideBraces(name, text string) wideBraces {
 				w.lines[int32(n)] = true
 			}
 		}
-		w.inValue = w.inValue || w.lines[int32(n)] && wideBraceInWord.MatchString(code)
+		w.inValue = w.inValue || w.lines[int32(n)] && wideBraceInWord().MatchString(code)
 	}
 	return w
 }

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -14,27 +15,27 @@ import (
 // numberLayout is one way in which a listing numbers its lines. The pattern means the same to Go and
 // to sed -E, so it can be tried on the file before it is suggested.
 type numberLayout struct {
-	pattern *regexp.Regexp
+	pattern string
 	ownLine bool // the numbers are on separate lines
 	gaps    bool // a separator ends the number, so lines may be missing, as in the output of grep -n
 }
 
 var numberLayouts = []numberLayout{
-	{pattern: regexp.MustCompile(`^ *[0-9]+[.:]?[[:space:]]*$`), ownLine: true},
-	{pattern: regexp.MustCompile(`^ *[0-9]+:`), gaps: true},
-	{pattern: regexp.MustCompile(`^ *[0-9]+\. ?`), gaps: true},
-	{pattern: regexp.MustCompile(`^ *[0-9]+([[:blank:]]|\r?$)`), gaps: true},
-	{pattern: regexp.MustCompile(`^[0-9]+`)},
-	{pattern: regexp.MustCompile(`^ *[0-9]+`)},
+	{pattern: `^ *[0-9]+[.:]?[[:space:]]*$`, ownLine: true},
+	{pattern: `^ *[0-9]+:`, gaps: true},
+	{pattern: `^ *[0-9]+\. ?`, gaps: true},
+	{pattern: `^ *[0-9]+([[:blank:]]|\r?$)`, gaps: true},
+	{pattern: `^[0-9]+`},
+	{pattern: `^ *[0-9]+`},
 }
 
-var startsWithIPv4 = regexp.MustCompile(`^[0-9]{1,3}(\.[0-9]{1,3}){3}([^.0-9]|$)`)
+var startsWithIPv4 = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[0-9]{1,3}(\.[0-9]{1,3}){3}([^.0-9]|$)`) })
 
 // lineNumber returns the number that starts a line, unless it is part of an address.
 func lineNumber(line string) (n int, ok bool) {
 	line = strings.TrimLeft(line, lex.Blanks)
 	n, err := strconv.Atoi(line[:len(line)-len(strings.TrimLeft(line, "0123456789"))])
-	return n, err == nil && !startsWithIPv4.MatchString(line) && !lex.IsAddrOrPrefix(lex.FirstWord(line))
+	return n, err == nil && !startsWithIPv4().MatchString(line) && !lex.IsAddrOrPrefix(lex.FirstWord(line))
 }
 
 // HasLineNumbers reports whether the first line and two of the next four start with a number. Blank
@@ -57,10 +58,10 @@ func HasLineNumbers(text string) bool {
 
 // fits reports whether the pattern matches all line numbers in text and nothing else.
 func (l numberLayout) fits(text string) bool {
-	last := -1
+	pattern, last := regexp.MustCompile(l.pattern), -1
 	for line := range strings.SplitSeq(text, "\n") {
 		n, numbered := lineNumber(line)
-		if numbered != l.pattern.MatchString(line) {
+		if numbered != pattern.MatchString(line) {
 			return false
 		}
 		if !numbered {
@@ -110,7 +111,7 @@ func separatorPattern(text, sep string) string {
 		space = "[[:blank:]]?"
 	}
 	pattern := `^ *[0-9]+` + regexp.QuoteMeta(mark) + space
-	if l := (numberLayout{pattern: regexp.MustCompile(pattern), gaps: true}); !l.fits(text) {
+	if l := (numberLayout{pattern: pattern, gaps: true}); !l.fits(text) {
 		return ""
 	}
 	return sedBytes(pattern)
@@ -134,9 +135,9 @@ func removalCommand(text string) string {
 		switch {
 		case !l.fits(text):
 		case l.ownLine:
-			return "remove them: sed -E '/" + l.pattern.String() + "/d' FILE >NEW"
+			return "remove them: sed -E '/" + l.pattern + "/d' FILE >NEW"
 		default:
-			return "remove them: sed -E 's/" + l.pattern.String() + "//' FILE >NEW"
+			return "remove them: sed -E 's/" + l.pattern + "//' FILE >NEW"
 		}
 	}
 	return noCommand

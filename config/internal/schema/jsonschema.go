@@ -2,6 +2,7 @@ package schema
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"quorate/config/internal/lex"
@@ -10,7 +11,7 @@ import (
 // JSONSchema describes the JSON form of a configuration in JSON Schema 2020-12. Each block has a
 // definition, with one alternative per keyword. The alternative gives the keyword's meaning, default
 // and range, and if possible the form of its first value. Values are strings, so numeric ranges are
-// regular expressions too (numberrange.go).
+// regular expressions too.
 func (s *Schema) JSONSchema() map[string]any {
 	type object = map[string]any
 	defs := object{}
@@ -18,34 +19,26 @@ func (s *Schema) JSONSchema() map[string]any {
 		if strings.HasPrefix(p.Path, "(") {
 			continue // options of a line are values in JSON
 		}
-		var any []object
-		seen := map[string]bool{}
-		add := func(name string, k *Keyword) {
-			if seen[name] {
-				return
-			}
-			seen[name] = true
-			any = append(any, k.jsonSchema(name))
-		}
+		var alternatives []object
 		for _, name := range p.Order {
 			if k := p.Keywords[name]; k.IsStatement() {
-				add(name, k)
+				alternatives = append(alternatives, k.jsonSchema())
 			}
 		}
 		for _, o := range ObsoleteWords {
 			if lex.HasField(o.Blocks, p.Path) {
-				any = append(any, object{"properties": object{"keyword": object{"const": o.Word}},
+				alternatives = append(alternatives, object{"properties": object{"keyword": object{"const": o.Word}},
 					"deprecated": true, "description": o.Word + " " + o.Why})
 			}
 		}
 		if p.Path == "vrrp_sync_group" { // keepalived 0.x syntax
-			any = append(any, object{"properties": object{"keyword": object{"not": object{"enum": p.Order}},
+			alternatives = append(alternatives, object{"properties": object{"keyword": object{"not": object{"enum": p.Order}},
 				"values": object{"maxItems": 0}, "block": false},
 				"deprecated": true, "description": "an instance name; list it in a group block instead"})
 		}
 		items := object{"$ref": "#/$defs/statement"}
-		if len(any) > 0 {
-			items["anyOf"] = any
+		if len(alternatives) > 0 {
+			items["anyOf"] = alternatives
 		}
 		defs[blockDef(p.Path)] = object{"type": "array", "items": items}
 	}
@@ -76,9 +69,9 @@ func blockDef(path string) string {
 	return "block " + path
 }
 
-func (k *Keyword) jsonSchema(name string) map[string]any {
+func (k *Keyword) jsonSchema() map[string]any {
 	type object = map[string]any
-	props := object{"keyword": object{"const": name}}
+	props := object{"keyword": object{"const": k.Name}}
 	out := object{"properties": props}
 	what := k.Meaning
 	for _, part := range [][2]string{{"arguments", k.Args}, {"default", k.Default}, {"range", k.Range}} {
@@ -137,4 +130,77 @@ func (v Spec) JSONForm() map[string]any {
 		return object{"pattern": "^[0-9A-Fa-f]{32}$"}
 	}
 	return nil
+}
+
+// wholeNumbers returns a regular expression for the integers from lo to hi, with optional leading
+// zeros. JSON Schema has no ranges for strings.
+func wholeNumbers(lo, hi int64) string {
+	var alt []string
+	if lo < 0 {
+		alt = append(alt, "-0*(?:"+strings.Join(digitRanges(uint64(max(0, -hi)), uint64(-lo)), "|")+")")
+	}
+	if hi >= 0 {
+		alt = append(alt, "0*(?:"+strings.Join(digitRanges(uint64(max(0, lo)), uint64(hi)), "|")+")")
+	}
+	return "(?:" + strings.Join(alt, "|") + ")"
+}
+
+// decimals is like wholeNumbers but allows a fraction. It matches from the integer part of lo to hi.
+func decimals(lo, hi string) string {
+	whole := func(s string) int64 {
+		w, _, _ := strings.Cut(s, ".")
+		n, _ := strconv.ParseInt(w, 10, 64)
+		return n
+	}
+	top, frac, _ := strings.Cut(hi, ".")
+	out := "0*" + top + "(?:\\.0*)?"
+	if frac != "" { // 4294.967295: any fraction up to that length is close enough
+		out = "0*" + top + "(?:\\.[0-9]*)?"
+	}
+	if a, b := whole(lo), whole(hi)-1; a <= b {
+		out += "|" + wholeNumbers(a, b) + "(?:\\.[0-9]*)?"
+		if a == 0 {
+			out += "|\\.[0-9]+"
+		}
+	}
+	return "(?:" + out + ")"
+}
+
+// digitRanges splits lo..hi where the number of digits or a leading digit changes, and writes one
+// expression for each piece.
+func digitRanges(lo, hi uint64) []string {
+	stops := []uint64{hi}
+	for p := uint64(10); p <= 10*hi; p *= 10 {
+		if nines := lo - lo%p + p - 1; nines < hi { // 37 -> 39, 99, 999 ...
+			stops = append(stops, nines)
+		}
+		if zeros := hi + 1 - (hi+1)%p; zeros > lo && zeros <= hi { // 254 -> 250, 200 ..., less one
+			stops = append(stops, zeros-1)
+		}
+	}
+	slices.Sort(stops)
+	stops = slices.Compact(stops)
+	var out []string
+	for from := lo; len(stops) > 0; stops = stops[1:] {
+		out = append(out, digitPattern(strconv.FormatUint(from, 10), strconv.FormatUint(stops[0], 10)))
+		from = stops[0] + 1
+	}
+	return out
+}
+
+// digitPattern matches a to b. They must have equal length and a common prefix; after the first digit
+// that differs, a has only 0s and b only 9s.
+func digitPattern(a, b string) string {
+	var p strings.Builder
+	for i := range len(a) {
+		switch {
+		case a[i] == b[i]:
+			p.WriteByte(a[i])
+		case a[i] == '0' && b[i] == '9':
+			p.WriteString("[0-9]")
+		default:
+			p.WriteString("[" + a[i:i+1] + "-" + b[i:i+1] + "]")
+		}
+	}
+	return p.String()
 }

@@ -91,9 +91,10 @@ func (s *Schema) addKeywords() {
 
 func (s *Schema) addValues(features map[string]*Feature) {
 	rows(valuesTSV, func(f []string) {
+		names := strings.Split(f[1], ",")
 		for _, path := range expandBlockAlias(f[0]) {
 			b := s.ByPath[path]
-			for name := range strings.SplitSeq(f[1], ",") {
+			for _, name := range names {
 				k := b.Keywords[name]
 				if k == nil {
 					continue // not every check has every setting

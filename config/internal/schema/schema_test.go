@@ -28,8 +28,7 @@ func TestTables(t *testing.T) {
 			t.Errorf("feature %s is supported, so its text is never shown", f.Name)
 		}
 	}
-	used := map[string]bool{"readable-script": true, "ipv6": true, "auth-ah": true, "weighted-links": true,
-		"vs-anyport": true, "supplementary-groups": true}
+	used := map[string]bool{"supplementary-groups": true}
 	rows(valuesTSV, func(f []string) {
 		if len(f) != 5 {
 			t.Errorf("values.tsv: %d columns in %q", len(f), f)

@@ -6,5 +6,5 @@
 // variables, include, braces. Every byte keeps its position, so that a diagnostic points at what was
 // written. Plain lines take a shortcut (fast.go), and whole services can be skipped or taken from a
 // cache (skip.go). The builder uses the schema to locate missing and extra braces (brace.go).
-// limits.go bounds the time and memory that any input can cost.
+// The limits in parse.go bound the time and memory that any input can cost.
 package syntax

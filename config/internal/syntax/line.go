@@ -60,13 +60,8 @@ func Literal(s string) string {
 		return s
 	}
 	return strings.Map(func(r rune) rune {
-		switch r {
-		case literalOpen:
-			return '{'
-		case literalClose:
-			return '}'
-		case literalDollar:
-			return '$'
+		if r >= literalOpen && r <= literalDollar {
+			return rune("{}$"[r-literalOpen])
 		}
 		return r
 	}, s)

@@ -47,7 +47,6 @@ type frame struct {
 	body   []Line // remaining lines of a variable; nil for a file
 	depth  int    // nesting of variables
 	parent *frame // the file that includes this one
-	level  int    // nesting of includes
 	rep    *repetition
 }
 
@@ -98,17 +97,12 @@ func (r *reader) run() {
 			}
 			continue
 		}
-		l, ok := f.next()
-		if !ok {
+		if l, ok := f.next(); !ok {
 			r.frames = r.frames[:len(r.frames)-1]
-			continue
-		}
-		if f.body == nil && !r.checkLine(l) {
-			continue
-		}
-		r.logicalLine(l, f)
-		if r.sink.Full() {
-			r.stop()
+		} else if f.body != nil || r.checkLine(l) {
+			if r.logicalLine(l, f); r.sink.Full() {
+				r.stop()
+			}
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (r *reader) repeat(f *frame) {
 		if i < len(rep.values[rep.next]) {
 			v = rep.values[rep.next][i]
 		}
-		r.vars[n] = &variable{value: v, pos: rep.rest.Pos}
+		r.vars[n] = &variable{value: v}
 	}
 	rep.next++
 	r.expanded += len(rep.rest.Text)

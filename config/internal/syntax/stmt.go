@@ -80,7 +80,6 @@ func QuoteValue(kw string, w Word) string {
 	return s
 }
 
-// Masker returns a masker for the statement's text.
 func (s *Stmt) Masker() redact.Masker { return redact.InBlock(s.Path()) }
 
 func (s *Stmt) HasSecret() bool {

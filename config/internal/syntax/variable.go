@@ -18,7 +18,6 @@ import (
 type variable struct {
 	value string
 	body  []Line // the lines of a multi-line definition
-	pos   diag.Pos
 }
 
 // define stores a definition that starts the line and reports whether there was one.
@@ -33,7 +32,7 @@ func (r *reader) define(l Line, f *frame) bool {
 		}
 		return false
 	}
-	v := &variable{value: value, pos: l.Pos}
+	v := &variable{value: value}
 	if multi {
 		v.value, v.body = "", r.body(f)
 	} else if strings.HasSuffix(value, `\`) {
@@ -216,9 +215,7 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 			return Line{}, true, r.useBody(Line{Text: string(text), at: at}, pos, name, body, f)
 		default:
 			if r.expanded += len(value); r.expanded > maxExpansion {
-				r.sink.Errorf(pos, "expansion-too-large", "$"+name, "use fewer variables",
-					"variable expansion exceeds %d bytes at $%s", maxExpansion, name)
-				r.stop()
+				r.expandedTooMuch(pos, name)
 				return Line{}, false, false
 			}
 			if len(text)+len(value) > maxLine {
@@ -241,6 +238,12 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		out.at = []diag.Pos{}
 	}
 	return out, true, true
+}
+
+func (r *reader) expandedTooMuch(at diag.Pos, name string) {
+	r.sink.Errorf(at, "expansion-too-large", "$"+name, "use fewer variables",
+		"variable expansion exceeds %d bytes at $%s", maxExpansion, name)
+	r.stop()
 }
 
 func (r *reader) tooDeep(at diag.Pos, name string) {
@@ -398,9 +401,7 @@ func (r *reader) useBody(head Line, at diag.Pos, name string, body []Line, f *fr
 	}
 	depth := f.depth + 1
 	if r.expanded > maxExpansion {
-		r.sink.Errorf(at, "expansion-too-large", "$"+name, "use fewer variables",
-			"variable expansion exceeds %d bytes at $%s", maxExpansion, name)
-		r.stop()
+		r.expandedTooMuch(at, name)
 		return false
 	}
 	if depth > maxVariableDepth {
