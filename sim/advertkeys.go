@@ -23,10 +23,10 @@ func (w *World) firstKeys(store *cluster.Machine) node.AdvertKeys {
 }
 
 // keyHolders are the members as one of them sees them.
-func (w *World) keyHolders(by *Host) (all []node.KeyHolder) {
-	for k, h := range w.members {
-		o := node.KeyHolder{ID: uint64(k + 1), Step: h.keys.Number}
-		if by != nil && (!h.works() || h != by && !linked(by, h)) {
+func (w *World) keyHolders(by *daemon) (all []node.KeyHolder) {
+	for k, d := range w.members {
+		o := node.KeyHolder{ID: uint64(k + 1), Step: d.keys.Number}
+		if by != nil && (!d.works() || d != by && !by.k.Linked(d.k.View)) {
 			o.Step = -1 // it does not answer
 		}
 		all = append(all, o)
@@ -47,9 +47,9 @@ func (w *World) secret(step int64) (s [node.AdvertSecret]byte) {
 func (w *World) turnKeys() {
 	w.turning = false
 	signs := false
-	for _, h := range w.members {
-		signs = signs || h.conf != nil && h.conf.SignsForCluster()
-		if m := h.store; m != nil && m.leads && !m.paused() {
+	for _, d := range w.members {
+		signs = signs || d.conf != nil && d.conf.SignsForCluster()
+		if m := d.store; m != nil && m.leads && !m.Paused() {
 			m.turnKeys()
 		}
 	}
@@ -67,12 +67,12 @@ func (w *World) turnLater() {
 
 func (m *storeMember) turnKeys() {
 	is, kv := m.advertKeys()
-	w := m.h.w
-	if next, due := is.Next(time.Unix(0, int64(w.now)), w.keyHolders(m.h), w.secret(is.Number)); due {
+	w := m.d.w
+	if next, due := is.Next(time.Unix(0, int64(w.Now())), w.keyHolders(m.d), w.secret(is.Number)); due {
 		m.txn(cluster.CompareAndSwap(cluster.KeyAdvertKeys, kv.ModRev, next),
 			func(res cluster.TxnResult, err error) {
 				if err == nil && res.Succeeded {
-					w.note(m.h.Name, EventStore,
+					w.note(m.d.Name, EventStore,
 						fmt.Sprintf("keys for adverts, step %d: key %d signs adverts, %d keys are known",
 							next.Number, next.Active, len(next.Keys)))
 				}
@@ -90,11 +90,11 @@ func (m *storeMember) advertKeys() (k node.AdvertKeys, kv cluster.KV) {
 func (m *storeMember) takeKeys() {
 	k, _ := m.advertKeys()
 	switch {
-	case m.h.store != m || k.Number <= m.h.keys.Number:
-	case m.paused():
-		m.h.w.after(stageWithin, m.takeKeys)
+	case m.d.store != m || k.Number <= m.d.keys.Number:
+	case m.Paused():
+		m.d.w.after(stageWithin, m.takeKeys)
 	default:
-		m.h.keys = k
-		m.h.feed(k)
+		m.d.keys = k
+		m.d.feed(k)
 	}
 }

@@ -1,13 +1,16 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"quorate/config"
+	"quorate/sim/internal/invariant"
+	"quorate/sim/internal/kernel"
+	"quorate/sim/internal/neverworse"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
 )
@@ -78,7 +81,7 @@ func (r replay) play(opt Options, original *World) (*World, error) {
 			return nil, scenario.Cannot("keepalived has no equivalent of %q", step.Text)
 		case scenario.Run:
 			if r.variant > 0 && i+1 < len(r.steps) && r.steps[i+1].Fault && w.loaded() {
-				w.Run(w.now + jitter(dice, args.For, len(w.faults) == 0))
+				w.Run(w.Now() + jitter(dice, args.For, len(w.faults) == 0))
 				continue
 			}
 		}
@@ -87,7 +90,7 @@ func (r replay) play(opt Options, original *World) (*World, error) {
 			return nil, fmt.Errorf("replay of %q: %w", step.Text, err)
 		}
 	}
-	w.Run(w.now + r.settle)
+	w.Run(w.Now() + r.settle)
 	return w, nil
 }
 
@@ -106,12 +109,12 @@ func (w *World) activateAsIn(original *World) {
 	for _, a := range original.activations {
 		w.after(a.at, func() {
 			h := w.Host(a.host)
-			h.conf = a.conf
-			w.judge.learn()
-			if h.proc != nil {
-				h.reload()
+			h.d.conf = a.conf
+			w.check.Configured()
+			if h.d.proc != nil {
+				h.d.reload()
 			} else {
-				h.start()
+				h.d.start()
 			}
 		})
 	}
@@ -122,54 +125,21 @@ func (w *World) loaded() bool {
 	return slices.ContainsFunc(w.hosts, func(h *Host) bool { return len(h.loads) > 0 })
 }
 
-// observedFault is a fault that happened while clients were watching.
-type observedFault struct {
-	scenario.Step
-	at time.Duration
-	// adverts is when each master had sent its latest advert.
-	adverts []lastAdvert
-	// servers is which director had last answered each client's echo requests.
-	servers []lastServer
-}
-
-// master reports whether a director was sending adverts when the fault happened.
-func (f observedFault) master(director string) bool {
-	return slices.ContainsFunc(f.adverts, func(a lastAdvert) bool { return a.host == director })
-}
-
-// metAdvert reports whether the fault came so soon after an advert that the other world may not have
-// sent that advert yet.
-func (f observedFault) metAdvert() bool {
-	return slices.ContainsFunc(f.adverts, func(a lastAdvert) bool { return f.at-a.at < time.Millisecond })
-}
-
-type lastServer struct {
-	vip      netip.Addr
-	director string
-}
-
-type lastAdvert struct {
-	host string
-	vrid uint8
-	ipv6 bool
-	at   time.Duration
-}
-
 // noteFault records a step that is about to be played, if it is a fault that clients can observe.
 func (w *World) noteFault(step scenario.Step) {
 	if !step.Fault || !w.loaded() {
 		return
 	}
-	f := observedFault{Step: step, at: w.now}
+	f := neverworse.Fault{Step: step, At: w.Now()}
 	for _, h := range w.hosts {
 		for _, l := range h.loads {
 			if l.port == 0 {
-				f.servers = append(f.servers, lastServer{l.vip, l.server})
+				f.Servers = append(f.Servers, neverworse.Server{VIP: l.vip, Director: l.server})
 			}
 		}
-		for _, s := range h.adverts {
+		for _, s := range h.d.adverts {
 			if s.active {
-				f.adverts = append(f.adverts, lastAdvert{h.Name, s.vrid, s.ipv6, s.last})
+				f.Adverts = append(f.Adverts, neverworse.Advert{Host: h.Name, VRID: s.vrid, IPv6: s.ipv6, At: s.last})
 			}
 		}
 	}
@@ -183,10 +153,119 @@ func (b backend) showBaseline() (string, error) {
 		return "", err
 	}
 	var text strings.Builder
-	for _, e := range w.journal {
+	for _, e := range w.Journal() {
 		if e.Shown() {
 			text.WriteString(e.String() + "\n")
 		}
 	}
 	return text.String(), nil
+}
+
+// observe records the conditions of all loads, so that a fault between two requests is not missed.
+func (w *World) observe() {
+	for _, h := range w.hosts {
+		for _, l := range h.loads {
+			l.observe()
+		}
+	}
+}
+
+// observe records the load's conditions if they have changed.
+func (l *load) observe() {
+	var was neverworse.Conditions
+	if n := len(l.met); n > 0 {
+		was = l.met[n-1]
+	}
+	w := l.h.w
+	now := neverworse.Conditions{From: was.From, Target: was.Target, Disturbed: w.syncImpaired()}
+	for i := range l.h.k.Segments() {
+		if e := l.h.k.Neighbour(i, l.vip); e.Valid {
+			now.Target = w.net.HostOf(e.MAC)
+		}
+	}
+	if h := w.Host(now.Target); h != nil {
+		now.Stranded = h.k.On() && slices.ContainsFunc(h.k.NICs(), func(n *kernel.NIC) bool {
+			return n.Has(l.vip) && (h.k.Frozen() || !invariant.Connected(h.d.view, l.h.d.view, n.Segment))
+		})
+	}
+	owners := 0
+	for _, h := range w.hosts {
+		if h.d.works() && h.k.Local(l.vip) {
+			owners++
+		}
+	}
+	if now.TwoOwners = owners > 1; now != was {
+		now.From = w.Now()
+		l.met = append(l.met, now)
+	}
+}
+
+func (w *World) syncImpaired() bool {
+	for _, a := range w.hosts {
+		if !a.director {
+			continue
+		}
+		if !a.d.works() || a.k.Frozen() || len(a.k.Addrs(0)) == 0 {
+			return true
+		}
+		for _, b := range w.hosts {
+			if b.director && a != b && (!a.k.Linked(b.k.View) || a.k.Lossy(b.k.View, 0, wire.ClassRaft)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// record describes the run so far for package neverworse.
+func (w *World) record() *neverworse.Run {
+	r := &neverworse.Run{Now: w.Now(), Journal: w.Journal(), Conditions: w.history.Conditions(), Faults: w.faults,
+		Configs: map[string]*config.Config{}}
+	for _, a := range w.activations {
+		r.Pushed = append(r.Pushed, a.conf)
+	}
+	for _, h := range w.hosts {
+		if h.d.conf != nil {
+			r.Configs[h.Name] = h.d.conf
+		}
+		for _, l := range h.loads {
+			r.Loads = append(r.Loads, &neverworse.Load{Client: h.Name, VIP: l.vip, Every: l.every, Ping: l.port == 0,
+				LongLived: l.held != nil, Unserved: l.unserved, Overdue: l.overdue(), Moves: l.moves, Broken: l.broken,
+				Met: l.met, Outages: l.outages(), Fallbacks: l.fallbacks, End: w.Now()})
+		}
+	}
+	return r
+}
+
+// ExpectNeverWorse compares the run so far with its baseline.
+func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
+	if len(b.w.faults) == 0 {
+		return "", errors.New("nothing to compare: the scenario needs a \"load\" line followed by a fault")
+	}
+	plain, err := replay{steps: b.steps}.baseline(b.w)
+	if err != nil {
+		return "", err
+	}
+	res, err := neverworse.Compare(b.w.record(), plain.record(),
+		func(variant int, settle time.Duration) (*neverworse.Run, *neverworse.Run, error) {
+			ours, plain, err := replay{b.steps, variant, settle}.pair(b.Session)
+			if err != nil {
+				return nil, nil, err
+			}
+			return ours.record(), plain.record(), nil
+		})
+	result := "same as plain VRRP"
+	switch {
+	case err != nil:
+		return "", err
+	case len(res.Excused) > 0:
+		for _, r := range res.Excused {
+			b.compared = append(b.compared, "worse than plain VRRP, "+r)
+		}
+		return "ok: worse than plain VRRP, " + strings.Join(res.Excused, ", ") + "\n", nil
+	case res.Better:
+		result = "better than plain VRRP"
+	}
+	b.compared = append(b.compared, result)
+	return "ok: " + result + "\n", nil
 }

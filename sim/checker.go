@@ -9,8 +9,12 @@ import (
 
 	"quorate/checker"
 	"quorate/cluster/flows"
+	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/sim/internal/invariant"
+	"quorate/sim/internal/kernel"
+	"quorate/sim/internal/sched"
 )
 
 // worker is the checker worker of a director's daemon: node.Services, the machine that clusterd
@@ -22,59 +26,63 @@ type worker struct {
 	backlog []node.Event // while it is stopped
 	feeding bool
 	wake    uint64
-	verdict oracle // what this worker has to find
+	verdict *invariant.Services // what this worker has to find
 	vips    []netip.Addr
 	uplinks []netip.Addr // of real servers, see node.WatchUplinks
 	here    []netip.Addr // those of vips that the host had when it was told last
 }
 
 // startWorker begins, or goes on with what is left of the worker before.
-func (h *Host) startWorker() {
-	h.checks = &worker{m: node.NewServices(), verdict: oracle{}}
-	if len(h.kept.Keys) > 0 || len(h.kept.Down) > 0 {
-		if len(h.kept.Down) > 0 {
-			h.knew++
+func (d *daemon) startWorker() {
+	c := &worker{m: node.NewServices()}
+	c.verdict = d.w.check.WatchServices(d.view, func(q node.ServiceQuery) node.ServicePage { return c.m.Page(q, nil) })
+	d.checks = c
+	if len(d.kept.Keys) > 0 || len(d.kept.Down) > 0 {
+		if len(d.kept.Down) > 0 {
+			d.knew++
 		}
-		h.feedWorker(node.RecoveredServices{Keys: h.kept.Keys, Down: h.kept.Down})
+		d.feedWorker(node.RecoveredServices{Keys: d.kept.Keys, Down: d.kept.Down})
 	}
-	h.tellMembers()
+	d.tellMembers()
 }
 
 // configureWorker hands on what the daemon was given.
-func (h *Host) configureWorker(ev node.Configure) {
-	if ev.Config == nil || h.w.opt.Programs[h.Name] == FRR || h.proc == nil {
+func (d *daemon) configureWorker(ev node.Configure) {
+	if ev.Config == nil || d.w.opt.Programs[d.Name] == FRR || d.proc == nil {
 		return
 	}
-	if h.checks == nil {
-		if len(ev.Config.VirtualServers) == 0 && len(h.kept.Keys) == 0 {
-			h.proc.unserved = ev
+	if d.checks == nil {
+		if len(ev.Config.VirtualServers) == 0 && len(d.kept.Keys) == 0 {
+			d.proc.unserved = ev
 			return
 		}
-		h.startWorker()
-		if was := h.proc.unserved; was.Config != nil { // the services are no part of its first one
-			h.feedWorker(was)
+		d.startWorker()
+		if was := d.proc.unserved; was.Config != nil { // the services are no part of its first one
+			d.feedWorker(was)
 		}
 	}
-	h.w.readyServers(ev.Config)
-	h.w.disturbed = h.w.now
-	h.feedWorker(ev)
+	d.w.readyServers(ev.Config)
+	d.w.net.Disturbed = d.w.Now()
+	d.feedWorker(ev)
 }
 
 // endWorker: the process is gone, and so are its connections; what it put into the kernel stays.
-func (h *Host) endWorker() {
-	if h.checks != nil {
-		h.checks.wake++
+func (d *daemon) endWorker() {
+	if d.checks != nil {
+		d.checks.wake++
+		d.checks.verdict.Close()
+		d.k.DropConns()
 	}
-	h.checks, h.dials = nil, nil
+	d.checks = nil
 }
 
 // feedWorker gives the machine an event and carries out its actions until it rests.
-func (h *Host) feedWorker(ev node.Event) {
-	c := h.checks
+func (d *daemon) feedWorker(ev node.Event) {
+	c := d.checks
 	if c == nil {
 		return
 	}
-	if h.proc.paused {
+	if d.proc.paused {
 		if _, tick := ev.(node.Tick); !tick {
 			c.backlog = append(c.backlog, ev)
 		}
@@ -86,166 +94,184 @@ func (h *Host) feedWorker(ev node.Event) {
 	}
 	c.feeding = true
 	for steps := 0; len(c.pending) > 0; steps++ {
-		if steps > restingSteps {
-			h.w.raiseStorm("the checker on %s is still busy after %d steps without time advancing",
-				h.Name, steps)
+		if steps > sched.MaxSteps {
+			d.w.sched.RaiseStorm("the checker on %s is still busy after %d steps without time advancing",
+				d.Name, steps)
 			break
 		}
 		ev := c.pending[0]
 		c.pending = c.pending[:copy(c.pending, c.pending[1:])]
-		c.verdict.saw(h.mono(), ev)
-		c.m.Step(h.mono(), ev)
+		c.verdict.Saw(d.k.Mono(), ev)
+		c.m.Step(d.k.Mono(), ev)
 		for acts := c.m.Ready(); len(acts) > 0; acts = c.m.Ready() {
 			for _, a := range acts {
-				h.actWorker(c, a)
+				d.actWorker(c, a)
 			}
 		}
 	}
 	c.feeding = false
-	if h.checks == c {
-		h.w.judge.services(h, c)
-		h.armWorker(c)
+	if d.checks == c {
+		c.verdict.Idle()
+		d.armWorker(c)
 	}
 }
 
 // resumeWorker lets it go on after a stop.
-func (h *Host) resumeWorker() {
-	c := h.checks
+func (d *daemon) resumeWorker() {
+	c := d.checks
 	if c == nil {
 		return
 	}
 	waiting := c.backlog
 	c.backlog = nil
 	for _, ev := range append(waiting, node.Tick{}) {
-		if h.checks == c {
-			h.feedWorker(ev)
+		if d.checks == c {
+			d.feedWorker(ev)
 		}
 	}
 }
 
 // armWorker schedules the wake-up that the machine wants next.
-func (h *Host) armWorker(c *worker) {
+func (d *daemon) armWorker(c *worker) {
 	c.wake++
-	d, ok := c.m.Deadline()
+	due, ok := c.m.Deadline()
 	if !ok {
 		return
 	}
 	gen := c.wake
-	h.w.after(max(h.clock.when(d)-h.w.now, 0), func() {
-		if h.checks == c && c.wake == gen {
-			h.feedWorker(node.Tick{})
+	d.w.after(max(d.k.When(due)-d.w.Now(), 0), func() {
+		if d.checks == c && c.wake == gen {
+			d.feedWorker(node.Tick{})
 		}
 	})
 }
 
-func (h *Host) actWorker(c *worker, a node.Action) {
+func (d *daemon) actWorker(c *worker, a node.Action) {
 	switch a := a.(type) {
 	case node.RunProbe:
-		c.verdict.asked(a.ID)
-		h.probe(c, a)
+		c.verdict.Probing(a.ID)
+		d.probe(c, a)
 	case node.ReadTable:
-		c.pending = append(c.pending, node.TableRead{Table: h.kernelIPVS().table.Clone()})
+		c.pending = append(c.pending, node.TableRead{Table: d.k.ReadIPVS()})
 	case node.CountTable:
-		n, there, _ := h.kernelIPVS().mem.Count(a.One) // never closed
+		n, there := d.k.CountIPVS(a.One)
 		c.pending = append(c.pending, node.TableCounted{IPv4: n, There: there})
 	case node.ShareFlows:
-		h.share(a)
+		d.share(a)
 	case node.Programmed:
-		if h.sharing != nil {
-			h.sharing.feed(flows.Programmed{VIPs: a.VIPs})
+		if d.sharing != nil {
+			d.sharing.feed(flows.Programmed{VIPs: a.VIPs})
 		}
 	case node.TuneIPVS: // nothing here times out
 	case node.OrderDestinations: // the simulated sh always uses the servers in address order
 	case node.ApplyOps:
-		l := h.kernelIPVS()
-		for _, op := range a.Ops {
-			h.w.note(h.Name, EventKernel, op.String())
-		}
-		if err := l.mem.Apply(a.Ops); err != nil {
-			h.w.note(h.Name, EventKernel, err.Error())
+		if err := d.k.ApplyIPVS(a.Ops); err != nil {
 			c.pending = append(c.pending, node.OpsFailed(err))
 		}
-		l.changed(h.w.now)
-		h.picture(append(ipvs.Table{}, l.table...))
+		table, _ := d.k.IPVSTable()
+		d.w.history.SetTable(d.Name, append(ipvs.Table{}, table...))
 	case node.RememberServices:
-		h.kept = node.RememberServices{Keys: slices.Clone(a.Keys), Down: slices.Clone(a.Down)}
+		d.kept = node.RememberServices{Keys: slices.Clone(a.Keys), Down: slices.Clone(a.Down)}
 	case node.WatchAddresses:
 		c.vips = a.Addrs
-		c.pending = append(c.pending, node.Present{Addrs: h.present(c)})
+		c.pending = append(c.pending, node.Present{Addrs: d.present(c)})
 	case node.WatchUplinks:
 		c.uplinks = a.To
-		c.pending = append(c.pending, h.waysOf(c))
+		c.pending = append(c.pending, d.waysOf(c))
 	case node.Publish:
-		h.publish(a)
+		d.publish(a)
 	case node.WatchTrackers:
 		for _, f := range a.Files {
 			c.pending = append(c.pending,
-				node.FileNumber{File: f.Name, Number: h.tracked["track_file "+f.Name]})
+				node.FileNumber{File: f.Name, Number: d.tracked["track_file "+f.Name]})
 		}
 		for _, b := range a.BFDs {
 			c.pending = append(c.pending, node.BFDSession{Name: b.Name, Up: true, Why: "up"})
 		}
 	case node.TellReached:
-		h.reached = a.Services
+		d.reached = a.Services
 		for _, r := range a.Services {
-			h.feed(r)
+			d.feed(r)
 		}
 	case node.Notify:
-		h.w.record(Event{Host: h.Name, Kind: EventNotify, Entry: node.Entry{Instance: a.Name, To: a.State},
+		d.w.log.Record(Event{Host: d.Name, Kind: EventNotify, Entry: node.Entry{Instance: a.Name, To: a.State},
 			Text: "notify " + strings.TrimSpace(a.Line())})
 	case node.Report:
-		h.w.record(Event{Host: h.Name, Kind: EventReport, Entry: a.Entry, Text: reportText(a.Entry)})
+		d.w.log.Report(d.Name, a.Entry)
 	default:
 		what := fmt.Sprintf("not simulated: %T", a)
-		if h.drops[what]++; h.drops[what] == 1 {
-			h.w.note(h.Name, EventKernel, what)
+		if d.k.Drop(what) == 1 {
+			d.w.note(d.Name, EventKernel, what)
 		}
 	}
 }
 
 // present are the addresses that the worker asks for and this host has.
-func (h *Host) present(c *worker) []netip.Addr {
-	c.here = slices.DeleteFunc(slices.Clone(c.vips), func(a netip.Addr) bool { return !h.local(a) })
+func (d *daemon) present(c *worker) []netip.Addr {
+	c.here = slices.DeleteFunc(slices.Clone(c.vips), func(a netip.Addr) bool { return !d.k.Local(a) })
 	return c.here
 }
 
 // tellPresent tells the worker when an address that it asks for has come or gone.
-func (h *Host) tellPresent() {
-	if c := h.checks; c != nil && len(c.vips) > 0 {
-		if old := c.here; !slices.Equal(old, h.present(c)) {
-			h.feedWorker(node.Present{Addrs: c.here})
+func (d *daemon) tellPresent() {
+	if c := d.checks; c != nil && len(c.vips) > 0 {
+		if old := c.here; !slices.Equal(old, d.present(c)) {
+			d.feedWorker(node.Present{Addrs: c.here})
 		}
 	}
-}
-
-// OverTCP reports whether the simulator has a kind of check.
-func OverTCP(kind string) bool {
-	return slices.Contains([]string{"TCP_CHECK", "HTTP_GET", "SSL_GET", "SMTP_CHECK"}, kind)
 }
 
 // scriptProbe is how long a probe lasts that is no connection.
 const scriptProbe = time.Millisecond
 
-// probe is one attempt of a check. Checks that ask a question over TCP need its answer, a TCP_CHECK
-// needs the connection; what is no connection succeeds, which is said once.
-func (h *Host) probe(c *worker, a node.RunProbe) {
-	tell := func(ans answer) {
-		if h.checks == c {
-			h.feedWorker(node.ProbeResult{ID: a.ID, Result: checker.Result{OK: ans.ok, Detail: ans.detail}})
+// probe runs one attempt of a check. A TCP_CHECK needs the connection, and other checks over TCP need
+// a response. Checks that are not simulated pass, which is logged once.
+func (d *daemon) probe(c *worker, a node.RunProbe) {
+	done := func(r kernel.Result) {
+		if d.checks == c {
+			d.feedWorker(node.ProbeResult{ID: a.ID, Result: checker.Result{OK: r.OK, Detail: r.Detail}})
 		}
 	}
-	d := dial{again: true, done: tell}
-	switch {
-	case a.Check.Kind == "TCP_CHECK":
-	case OverTCP(a.Check.Kind):
-		d.question = true
-	default:
-		if what := "not simulated: " + a.Check.Kind; h.drops[what] == 0 {
-			h.drops[what]++
-			h.w.note(h.Name, EventKernel, what+", it always succeeds")
-		}
-		h.w.after(scriptProbe, func() { tell(answer{ok: true, detail: "not simulated"}) })
+	if OverTCP(a.Check.Kind) {
+		d.k.Dial(kernel.Dialer{Remote: a.Check.Target(), Source: a.Check.BindTo.V, Timeout: a.Check.ConnectTimeout.V,
+			Request: a.Check.Kind != "TCP_CHECK", RetrySYN: true, Done: done})
 		return
 	}
-	h.dial(a.Check.Target(), a.Check.BindTo.V, a.Check.ConnectTimeout.V, d)
+	if what := "not simulated: " + a.Check.Kind; d.k.Drops()[what] == 0 {
+		d.k.Drop(what)
+		d.w.note(d.Name, EventKernel, what+", it always succeeds")
+	}
+	d.w.after(scriptProbe, func() { done(kernel.Result{OK: true, Detail: "not simulated"}) })
+}
+
+// waysOf are the cards that lead to real servers. Those behind a router are on none of them.
+func (d *daemon) waysOf(c *worker) (ev node.Uplinks) {
+	for _, n := range d.k.NICs() {
+		u := node.Uplink{Interface: n.Name, Up: n.Up()}
+		for _, a := range c.uplinks {
+			if slices.ContainsFunc(d.k.Addrs(n.Segment), func(p netip.Prefix) bool { return p.Contains(a) }) {
+				u.To = append(u.To, a)
+			}
+		}
+		if len(u.To) > 0 {
+			ev.List = append(ev.List, u)
+		}
+	}
+	return ev
+}
+
+// readyServers does on real servers what their administrator has done before a service can work
+// with direct routing: its address is on lo, and nobody is told by ARP (arp_ignore 1, arp_announce
+// 2).
+func (w *World) readyServers(c *config.Config) {
+	for _, v := range c.VirtualServers {
+		if !v.Addr.V.Is4() {
+			continue
+		}
+		for _, a := range v.Servers() {
+			if i := slices.IndexFunc(w.hosts, func(h *Host) bool { return h.server && h.k.BootsWith(a.Addr()) }); i >= 0 {
+				w.hosts[i].k.AddLoopback(v.Addr.V)
+			}
+		}
+	}
 }

@@ -14,7 +14,7 @@ func (s *Session) Coverage() map[string]int {
 	if s.w == nil {
 		return n
 	}
-	for _, e := range s.w.journal {
+	for _, e := range s.w.Journal() {
 		switch e.Kind {
 		case EventReport:
 			switch {
@@ -58,15 +58,15 @@ func (s *Session) Coverage() map[string]int {
 			}
 		}
 	}
-	for _, h := range s.w.judge.history {
-		if h.vip.Is6() && h.at > 0 && len(h.held) == 1 {
+	for _, h := range s.w.check.History() {
+		if h.VIP.Is6() && h.At > 0 && len(h.Held) == 1 {
 			n["an IPv6 VIP has an owner again"]++
 		}
 	}
 	for _, result := range s.compared {
 		n[result]++
 	}
-	for _, lan := range s.w.lans {
+	for _, lan := range s.w.net.LANs {
 		if lan.Dropped() > 0 {
 			n["a rate-limited link drops frames"]++
 		}
@@ -75,16 +75,16 @@ func (s *Session) Coverage() map[string]int {
 		}
 	}
 	for _, h := range s.w.hosts {
-		n["a daemon that restarts after being killed remembers which real servers were down"] += h.knew
-		if h.generation > 1 {
+		n["a daemon that restarts after being killed remembers which real servers were down"] += h.d.knew
+		if h.d.generation > 1 {
 			n["a push reaches a member"]++
 		}
 	}
 	n["a retried push finds its earlier attempt"] += s.w.found
 	n["a member is brought up to date by a snapshot"] += s.w.installed
 	n["an acknowledged write is read back from another director"] += s.w.reads
-	for _, h := range s.w.members {
-		n["a store restarts from a partially written log"] += h.disk.torn
+	for _, d := range s.w.members {
+		n["a store restarts from a partially written log"] += d.disk.Torn
 	}
 	if s.w.refused > 0 {
 		n["a push is refused without a majority"] += s.w.refused

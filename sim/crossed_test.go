@@ -75,9 +75,9 @@ vrrp_instance B {
 	healed := w.Now()
 	for w.Now() < healed+30*time.Second {
 		w.Run(w.Now() + step)
-		var one []*Host
-		for _, v := range w.judge.vips {
-			switch on := w.judge.holders(v); len(on) {
+		var one []string
+		for _, v := range w.check.VIPs() {
+			switch on := w.check.Owners(v); len(on) {
 			case 0:
 				without += step
 			case 1:

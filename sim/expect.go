@@ -8,12 +8,14 @@ import (
 	"strings"
 	"time"
 
+	"quorate/ipvs"
+	"quorate/sim/internal/sched"
 	"quorate/sim/scenario"
 )
 
 // vip is the VIP asked about; it need not be named if there is only one.
 func (b backend) vip(named netip.Addr) (netip.Addr, error) {
-	vips := b.w.judge.vips
+	vips := b.w.check.VIPs()
 	switch {
 	case named.IsValid() && !slices.Contains(vips, named):
 		return named, fmt.Errorf("%v is not a configured VIP: expected one of %v", named, vips)
@@ -43,7 +45,7 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 			return "", err
 		}
 	}
-	since, held := b.w.judge.since(vip, c.Holds)
+	since, held := b.w.check.Since(vip, c.Holds)
 	if !c.Holds(held) {
 		if len(held) == 0 {
 			return "", scenario.Failed("%v has no owner, expected %s", vip, c.Text)
@@ -54,34 +56,13 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 	if c.Within > 0 && took > c.Within {
 		return "", scenario.Failed("%v has been owned by %s since %s (%s after the last fault), "+
 			"expected within=%v",
-			vip, scenario.Owners(held), stamp(since), seconds(took), c.Within)
+			vip, scenario.Owners(held), sched.Stamp(since), sched.Seconds(took), c.Within)
 	}
 	if took < 0 {
 		return fmt.Sprintf("ok: %v is owned by %s all the while\n", vip, scenario.Owners(held)), nil
 	}
 	return fmt.Sprintf("ok: %v is owned by %s since %s, %s after the fault\n", vip, scenario.Owners(held),
-		stamp(since), seconds(took)), nil
-}
-
-// since returns who holds a VIP now and since when holds was true without a break.
-func (j *judge) since(vip netip.Addr, holds func([]string) bool) (time.Duration, []string) {
-	var since time.Duration
-	var now []string
-	first := true
-	for i := len(j.history) - 1; i >= 0; i-- {
-		h := j.history[i]
-		if h.vip != vip {
-			continue
-		}
-		if first {
-			now, first = h.held, false
-		}
-		if !holds(h.held) {
-			break
-		}
-		since = h.at
-	}
-	return since, now
+		sched.Stamp(since), sched.Seconds(took)), nil
 }
 
 func (b backend) ExpectClient(c scenario.Client) (string, error) {
@@ -110,14 +91,14 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 	for _, o := range c.Outage {
 		if !o.Holds(int64(l.outage())) {
 			return "", scenario.Failed("%s had an outage of %s on %v, expected outage%v", h.Name,
-				seconds(l.outage()), l.vip, o)
+				sched.Seconds(l.outage()), l.vip, o)
 		}
-		said = append(said, "longest outage "+seconds(l.outage()))
+		said = append(said, "longest outage "+sched.Seconds(l.outage()))
 	}
 	if len(c.Served) > 0 {
-		if !slices.Contains(c.Served, l.server) || l.gapIsOutage(h.w.now-l.last) {
+		if !slices.Contains(c.Served, l.server) || l.gapIsOutage(h.w.Now()-l.last) {
 			return "", scenario.Failed("%s was last served by %q %s ago, expected served=%s",
-				h.Name, l.server, seconds(h.w.now-l.last), strings.Join(c.Served, "|"))
+				h.Name, l.server, sched.Seconds(h.w.Now()-l.last), strings.Join(c.Served, "|"))
 		}
 		said = append(said, "served by "+l.server)
 	}
@@ -159,7 +140,7 @@ func (b backend) ExpectEvent(c scenario.Event) (string, error) {
 	}
 	var n int64
 	var first time.Duration
-	for _, e := range b.w.journal[b.marked:] {
+	for _, e := range b.w.Journal()[b.marked:] {
 		match := e.Kind == EventReport && string(e.Entry.Event) == c.Event
 		if c.Notify != "" {
 			match = e.Kind == EventNotify && e.Entry.To == c.Notify
@@ -183,12 +164,12 @@ func (b backend) ExpectEvent(c scenario.Event) (string, error) {
 	if c.Within > 0 && n > 0 && first-b.mark > c.Within {
 		return "", scenario.Failed("the first %s %s occurred %s after the last fault, expected within=%v",
 			what, noun,
-			seconds(first-b.mark), c.Within)
+			sched.Seconds(first-b.mark), c.Within)
 	}
 	if n == 0 {
 		return fmt.Sprintf("ok: no %s\n", what), nil
 	}
-	return fmt.Sprintf("ok: %d× %s, the first %s after the fault\n", n, what, seconds(first-b.mark)), nil
+	return fmt.Sprintf("ok: %d× %s, the first %s after the fault\n", n, what, sched.Seconds(first-b.mark)), nil
 }
 
 func (b backend) ExpectRejected(c scenario.Rejected) (string, error) {
@@ -200,7 +181,7 @@ func (b backend) ExpectRejected(c scenario.Rejected) (string, error) {
 		return "", err
 	}
 	var n uint64
-	for _, st := range node.proc.m.Status() {
+	for _, st := range node.d.proc.m.Status() {
 		n += st.Rejected[c.Reason]
 	}
 	if broken, ok := scenario.Broken(c.Counts, int64(n)); ok {
@@ -217,16 +198,16 @@ func (b backend) ExpectAdverts(c scenario.Adverts) (string, error) {
 		return "", err
 	}
 	sending := false
-	for _, st := range h.adverts {
+	for _, st := range h.d.adverts {
 		if !st.active {
 			continue
 		}
 		sending = true
-		gap := max(st.maxGap, h.w.now-st.last)
+		gap := max(st.maxGap, h.w.Now()-st.last)
 		if broken, ok := scenario.Broken(c.Gap, int64(gap)); ok {
 			return "", scenario.Failed("%s had a gap of %s between adverts for VRID %d, expected gap%v",
 				h.Name,
-				seconds(gap), st.vrid, broken)
+				sched.Seconds(gap), st.vrid, broken)
 		}
 	}
 	if !sending {
@@ -243,10 +224,10 @@ func (b backend) ExpectGeneration(c scenario.Generation) (string, error) {
 	}
 	var names []string
 	for _, h := range b.w.hosts {
-		if !h.director || !h.works() || one != nil && h != one {
+		if !h.director || !h.d.works() || one != nil && h != one {
 			continue
 		}
-		m, ok := h.proc.m.(interface{ Generation() int64 })
+		m, ok := h.d.proc.m.(interface{ Generation() int64 })
 		if !ok {
 			return "", errors.New("this simulated daemon does not report its generation")
 		}
@@ -263,44 +244,92 @@ func (b backend) ExpectGeneration(c scenario.Generation) (string, error) {
 }
 
 func (b backend) Check(c scenario.Check) (string, error) {
-	judge := &b.w.judge
-	var lines []string
-	ok := true
-	if !c.Live {
-		line, good := judge.exclusive()
-		lines, ok = append(lines, line), good
-	}
-	if line, good := judge.byLease(); line != "" {
-		lines, ok = append(lines, line), ok && good
-	}
-	line, good := judge.lawful()
-	lines, ok = append(lines, line), ok && good
-	services, good := judge.balanced()
-	lines, ok = append(lines, services...), ok && good
-	if line, good := judge.together(); line != "" {
-		lines, ok = append(lines, line), ok && good
-	}
-	shared, good := judge.shared()
-	lines, ok = append(lines, shared...), ok && good
-	if !c.Safe {
-		more, good := judge.liveness()
-		lines, ok = append(lines, more...), ok && good
-	}
-	safe := true
-	if b.w.members != nil {
-		line, safe = judge.consistent()
-		lines = append(lines, line)
-	}
-	if !c.Safe {
-		more, good := judge.agreed()
-		lines, ok = append(lines, more...), ok && good
-	}
-	text := strings.Join(lines, "\n") + "\n"
-	if ok && safe && c.Violated {
+	r, storeSafe := b.w.check.Check(!c.Live, !c.Safe, b.w.history.LastLeaderChange())
+	text := strings.Join(r.Lines, "\n")
+	switch {
+	case storeSafe && r.Failed == c.Violated:
+		return text + "\n", nil
+	case storeSafe && c.Violated:
 		text = "expected a violation, but all invariants hold:\n" + text
 	}
-	if ok == c.Violated || !safe { // nothing excuses a store that forgets
-		return "", scenario.Failed("%s", strings.TrimSuffix(text, "\n"))
+	return "", scenario.Failed("%s", text)
+}
+
+// ExpectWeight asks the kernel's table of one director, or of every one whose checker works.
+func (b backend) ExpectWeight(c scenario.Weight) (string, error) {
+	h, err := b.host(c.Server)
+	if err != nil {
+		return "", err
 	}
-	return text, nil
+	if !h.server {
+		return "", fmt.Errorf("%s is not a real server", h.Name)
+	}
+	one, err := b.node(c.Node)
+	if err != nil {
+		return "", err
+	}
+	var names []string
+	var latest time.Duration
+	for _, d := range b.w.hosts {
+		if one != nil && d != one || one == nil && (d.d.checks == nil || !d.d.works()) {
+			continue
+		}
+		since, bad := d.weightSince(h, c)
+		if bad != "" {
+			return "", scenario.Failed("real server %s on %s %s, expected weight=%s",
+				h.Name, d.Name, bad, c.Text())
+		}
+		if took := since - b.mark; c.Within > 0 && took > c.Within {
+			return "", scenario.Failed("real server %s on %s reached weight %s at %s (%s after the last "+
+				"fault), expected within=%v",
+				h.Name, d.Name, c.Text(), sched.Stamp(since), sched.Seconds(took), c.Within)
+		}
+		names, latest = append(names, d.Name), max(latest, since)
+	}
+	if len(names) == 0 {
+		return "", scenario.Failed("no director is running health checks")
+	}
+	if took := latest - b.mark; took >= 0 {
+		return fmt.Sprintf("ok: weight of %s is %s on %s, %s after the fault\n", h.Name, c.Text(),
+			strings.Join(names, " "), sched.Seconds(took)), nil
+	}
+	return fmt.Sprintf("ok: weight of %s is %s on %s all the while\n", h.Name, c.Text(),
+		strings.Join(names, " ")), nil
+}
+
+// weights are those of a real server in all services, or those of one VIP.
+func weights(table ipvs.Table, h *Host, vip netip.Addr) (list []int) {
+	for _, e := range table {
+		if vip.IsValid() && e.Service.Addr != vip {
+			continue
+		}
+		for _, d := range e.Destinations {
+			if h.k.BootsWith(d.Addr) {
+				list = append(list, d.Weight)
+			}
+		}
+	}
+	return list
+}
+
+// weightSince returns since when the host's IPVS table has had a real server with the expected weight.
+// bad describes what the table has instead.
+func (h *Host) weightSince(server *Host, c scenario.Weight) (since time.Duration, bad string) {
+	if _, used := h.k.IPVSTable(); !used && c.Weight >= 0 {
+		return 0, "has no weight because the IPVS table is empty"
+	}
+	history := h.k.IPVSHistory()
+	for i, t := range slices.Backward(history) {
+		switch list := weights(t.Table, server, c.VIP); {
+		case c.Holds(list):
+			since = t.At
+		case i < len(history)-1:
+			return since, ""
+		case len(list) > 0:
+			return 0, fmt.Sprintf("has weight %v", list)
+		default:
+			return 0, "is not in the IPVS table"
+		}
+	}
+	return since, ""
 }

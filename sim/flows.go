@@ -9,9 +9,10 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/flows"
-	"quorate/cluster/replica"
 	"quorate/ipvs/connsync"
 	"quorate/node"
+	"quorate/sim/internal/sched"
+	"quorate/sim/internal/store"
 	"quorate/sim/wire"
 )
 
@@ -19,7 +20,7 @@ import (
 // sync daemons and the raft group, driven as package agent/flows drives it. It lives and dies with
 // the daemon.
 type sharing struct {
-	h       *Host
+	d       *daemon
 	relay   *flows.Relay
 	known   *node.FlowServices
 	pending []flows.Event
@@ -33,9 +34,9 @@ type sharing struct {
 	table  *flows.Table // the last one that was whole
 	silent map[string]time.Duration
 	tasks  []flows.Task
-	doing  *raftMember // has been asked for the first of them
-	modRev int64       // of the Formation that they are about
-	seen   int64       // the last one of it that the store had
+	doing  *store.Member // has been asked for the first of them
+	modRev int64         // of the Formation that they are about
+	seen   int64         // the last one of it that the store had
 }
 
 const (
@@ -51,54 +52,50 @@ const (
 
 // share carries out what the checker worker has decided: connections are shared from now on, or
 // not.
-func (h *Host) share(a node.ShareFlows) {
-	l := h.kernelIPVS()
+func (d *daemon) share(a node.ShareFlows) {
 	if a.Off != "" {
-		h.endSharing()
-		l.sync = nil
-		h.feed(node.Caught{Off: true})
+		d.endSharing()
+		d.k.StopSync()
+		d.feed(node.Caught{Off: true})
 		return
 	}
-	kept := l.sync != nil
-	if !kept {
-		l.sync = &syncing{chance: wire.NewStream(h.w.opt.Seed, fmt.Sprintf("sync/%s/%v", h.Name, h.w.now))}
-	}
-	if h.sharing != nil {
-		h.sharing.known = a.Known
-		h.tellMoving(false, false)
+	kept := d.k.StartSync()
+	if d.sharing != nil {
+		d.sharing.known = a.Known
+		d.tellMoving(false, false)
 		return
 	}
-	lives := wire.NewStream(h.w.opt.Seed, fmt.Sprintf("lives/%s/%v", h.Name, h.w.now))
-	h.sharing = &sharing{h: h, relay: flows.NewRelay(h.Name), known: a.Known,
-		table: flows.NewTable(h.w.opt.Seed), silent: map[string]time.Duration{},
-		former: flows.NewFormer(h.Name, func() uint64 { return lives.Uint64()>>1 + 1 })}
-	h.tellMoving(true, kept)
-	h.dump()
-	h.sharing.look()
+	lives := wire.NewStream(d.w.opt.Seed, fmt.Sprintf("lives/%s/%v", d.Name, d.w.Now()))
+	d.sharing = &sharing{d: d, relay: flows.NewRelay(d.Name), known: a.Known,
+		table: flows.NewTable(d.w.opt.Seed), silent: map[string]time.Duration{},
+		former: flows.NewFormer(d.Name, func() uint64 { return lives.Uint64()>>1 + 1 })}
+	d.tellMoving(true, kept)
+	d.k.SyncAll()
+	d.sharing.look()
 }
 
-func (h *Host) endSharing() {
-	if f := h.sharing; f != nil {
+func (d *daemon) endSharing() {
+	if f := d.sharing; f != nil {
 		f.leave()
-		h.sharing = nil
+		d.sharing = nil
 	}
 }
 
 // tellMoving says which addresses there are, and which of them this host has.
-func (h *Host) tellMoving(fresh, kept bool) {
-	f := h.sharing
-	if f == nil || h.conf == nil {
+func (d *daemon) tellMoving(fresh, kept bool) {
+	f := d.sharing
+	if f == nil || d.conf == nil {
 		return
 	}
 	ev := flows.Host{Fresh: fresh, Kept: kept}
-	for _, i := range h.conf.Instances {
+	for _, i := range d.conf.Instances {
 		for _, a := range i.Addresses() {
 			if !slices.Contains(ev.Moving, a.Prefix.Addr()) {
 				ev.Moving = append(ev.Moving, a.Prefix.Addr())
 			}
 		}
 	}
-	ev.Here = slices.DeleteFunc(slices.Clone(ev.Moving), func(a netip.Addr) bool { return !h.local(a) })
+	ev.Here = slices.DeleteFunc(slices.Clone(ev.Moving), func(a netip.Addr) bool { return !d.k.Local(a) })
 	if !fresh && slices.Equal(ev.Moving, f.host.Moving) && slices.Equal(ev.Here, f.host.Here) {
 		return
 	}
@@ -107,10 +104,10 @@ func (h *Host) tellMoving(fresh, kept bool) {
 }
 
 // heard takes what the kernel says.
-func (h *Host) heard(entries []byte, count int) {
-	if h.sharing != nil {
-		entries, count = h.sharing.complete(entries, count)
-		h.sharing.feed(flows.Heard{Entries: entries, Count: count})
+func (d *daemon) heard(entries []byte, count int) {
+	if d.sharing != nil {
+		entries, count = d.sharing.complete(entries, count)
+		d.sharing.feed(flows.Heard{Entries: entries, Count: count})
 	}
 }
 
@@ -129,29 +126,29 @@ func (f *sharing) complete(entries []byte, count int) (b []byte, n int) {
 // view is the table as it is now.
 func (f *sharing) view() *flows.Table {
 	if f.group != nil && f.group.joined {
-		f.table = f.group.rep.State().(*flows.Table)
+		return f.group.Replica.State().(*flows.Table)
 	}
 	return f.table
 }
 
 // feed gives the relay an event and carries out its actions until it rests.
 func (f *sharing) feed(ev flows.Event) {
-	if _, tick := ev.(flows.Tick); !tick || !f.paused() {
+	if _, tick := ev.(flows.Tick); !tick || !f.Paused() {
 		f.pending = append(f.pending, ev)
 	}
-	if f.feeding || f.paused() {
+	if f.feeding || f.Paused() {
 		return
 	}
 	f.feeding = true
 	for steps := 0; len(f.pending) > 0; steps++ {
-		if steps > restingSteps {
-			f.h.w.raiseStorm("connection sync on %s is still busy after %d steps without time advancing",
-				f.h.Name, steps)
+		if steps > sched.MaxSteps {
+			f.d.w.sched.RaiseStorm("connection sync on %s is still busy after %d steps without time advancing",
+				f.d.Name, steps)
 			break
 		}
 		ev := f.pending[0]
 		f.pending = f.pending[1:]
-		f.relay.Step(f.h.mono(), f.view(), ev)
+		f.relay.Step(f.d.k.Mono(), f.view(), ev)
 		for _, a := range f.relay.Ready() {
 			f.act(a)
 		}
@@ -163,59 +160,55 @@ func (f *sharing) feed(ev flows.Event) {
 // resume takes what has waited while the process was paused.
 func (f *sharing) resume() {
 	if f.group != nil {
-		f.group.proceed()
+		f.group.Resume()
 	}
 	f.feed(flows.Tick{})
 }
 
-func (f *sharing) paused() bool { return f.h.proc == nil || f.h.proc.paused }
+func (f *sharing) Paused() bool { return f.d.proc == nil || f.d.proc.paused }
 
 // arm schedules the wake-up that the relay wants next.
 func (f *sharing) arm() {
 	f.wake++
-	d, ok := f.relay.Deadline()
+	due, ok := f.relay.Deadline()
 	if !ok {
 		return
 	}
 	gen := f.wake
-	f.h.w.after(max(f.h.clock.when(d)-f.h.w.now, 0), func() {
-		if f.h.sharing == f && f.wake == gen {
+	f.d.w.after(max(f.d.k.When(due)-f.d.w.Now(), 0), func() {
+		if f.d.sharing == f && f.wake == gen {
 			f.feed(flows.Tick{})
 		}
 	})
 }
 
 func (f *sharing) act(a flows.Action) {
-	h := f.h
+	d := f.d
 	switch a := a.(type) {
 	case flows.Propose:
 		answer := func(res any, err error) {
-			if h.sharing == f {
+			if d.sharing == f {
 				f.feed(flows.Answered{ID: a.ID, Result: res, Err: err})
 			}
 		}
 		if f.group == nil {
-			h.w.after(0, func() { answer(nil, cluster.ErrNoQuorum) })
+			d.w.after(0, func() { answer(nil, cluster.ErrNoQuorum) })
 			return
 		}
 		f.group.propose(a.Entry, answer)
 	case flows.Inject:
-		l := h.lvs
-		h.w.after(injectTakes, func() {
-			if h.lvs != l || l == nil {
-				return
-			}
-			if h.sharing == f {
-				h.inject(f.complete(a.Entries, a.Count))
+		d.w.after(injectTakes, func() {
+			if d.sharing == f {
+				d.k.Inject(f.complete(a.Entries, a.Count))
 				f.feed(flows.Injected{Seq: a.Seq})
 			}
 		})
 	case flows.Caught:
-		h.w.note(h.Name, EventStore, "has all connections")
+		d.w.note(d.Name, EventStore, "has all connections")
 	case flows.Behind:
-		h.feed(node.CatchUp{})
+		d.feed(node.CatchUp{})
 	case flows.Complete:
-		h.feed(node.Caught{ID: a.ID})
+		d.feed(node.Caught{ID: a.ID})
 	}
 }
 
@@ -223,8 +216,8 @@ func (f *sharing) act(a flows.Action) {
 func (f *sharing) confirm(id uint64) {
 	f.asked = id
 	again := func() {
-		f.h.w.after(confirmPause, func() {
-			if f.h.sharing == f && f.asked == id {
+		f.d.w.after(confirmPause, func() {
+			if f.d.sharing == f && f.asked == id {
 				f.confirm(id)
 			}
 		})
@@ -234,10 +227,10 @@ func (f *sharing) confirm(id uint64) {
 		again()
 		return
 	}
-	m.ask(func(id cluster.RequestID) replica.Event { return replica.Read{ID: id} }, func(a replica.Answer) {
-		if a.Err != nil {
+	m.Read(func(err error) {
+		if err != nil {
 			again()
-		} else if f.h.sharing == f && f.asked == id {
+		} else if f.d.sharing == f && f.asked == id {
 			f.feed(flows.Current{ID: id})
 		}
 	})
@@ -245,22 +238,22 @@ func (f *sharing) confirm(id uint64) {
 
 // look has the Former see what there is, now and every second.
 func (f *sharing) look() {
-	if f.h.sharing == f {
+	if f.d.sharing == f {
 		f.form()
-		f.h.w.after(formEvery, f.look)
+		f.d.w.after(formEvery, f.look)
 	}
 }
 
 // form does what the Former wants, one thing after the other.
 func (f *sharing) form() {
-	m := f.h.store
-	if f.h.sharing != f || f.doing != nil && !f.doing.ended || m == nil || m.paused() ||
-		!m.rep.Status().HasQuorum {
+	m := f.d.store
+	if f.d.sharing != f || f.doing != nil && !f.doing.Ended() || m == nil || m.Paused() ||
+		!m.Replica.Status().HasQuorum {
 		return
 	}
 	f.doing = nil
 	if len(f.tasks) == 0 {
-		f.tasks = f.former.Step(f.h.mono(), f.sight(m))
+		f.tasks = f.former.Step(f.d.k.Mono(), f.sight(m))
 		if len(f.tasks) == 0 {
 			return
 		}
@@ -269,24 +262,24 @@ func (f *sharing) form() {
 	f.tasks = f.tasks[1:]
 	done := func(err error) {
 		if f.doing = nil; err == nil {
-			f.h.w.after(0, f.form)
+			f.d.w.after(0, f.form)
 		} else {
 			f.tasks = nil // it is looked at again soon
 		}
 	}
 	switch t := t.(type) {
 	case flows.Write:
-		f.doing = &m.raftMember
+		f.doing = m.Member
 		m.txn(cluster.CompareAndSwap(flows.KeyGroup, f.modRev, t.Formation),
 			func(_ cluster.TxnResult, err error) { done(err) })
 	case flows.Enter:
 		f.enter(t)
 		done(nil)
 	case flows.Admit:
-		f.doing = &f.group.raftMember
+		f.doing = f.group.Member
 		f.group.admit(t.Member, done)
 	case flows.Dismiss:
-		f.doing = &f.group.raftMember
+		f.doing = f.group.Member
 		f.group.dismiss(t.ID, done)
 	}
 }
@@ -295,20 +288,20 @@ func (f *sharing) sight(m *storeMember) flows.Sight {
 	var s flows.Sight
 	kv, _ := m.keys().Get(flows.KeyGroup)
 	if f.modRev = kv.ModRev; kv.ModRev > 0 && json.Unmarshal(kv.Value, &s.Formation) != nil {
-		f.h.w.judge.violated("key %s does not contain a valid connection sync group", flows.KeyGroup)
+		f.d.w.check.StoreViolation("key %s does not contain a valid connection sync group", flows.KeyGroup)
 	}
-	for _, o := range f.h.w.members {
+	for _, o := range f.d.w.members {
 		s.Directors = append(s.Directors, o.Name)
-		if o == f.h || o.store != nil && linked(f.h, o) {
+		if o == f.d || o.store != nil && f.d.k.Linked(o.k.View) {
 			delete(f.silent, o.Name)
 		} else if since, known := f.silent[o.Name]; !known {
-			f.silent[o.Name] = f.h.w.now
-		} else if f.h.w.now-since >= unreachedAfter {
+			f.silent[o.Name] = f.d.w.Now()
+		} else if f.d.w.Now()-since >= unreachedAfter {
 			s.Silent = append(s.Silent, o.Name)
 		}
 	}
 	if f.group != nil {
-		s.Open, s.Group, s.Joined = f.group.group, f.group.status(), f.group.joined
+		s.Open, s.Group, s.Joined = f.group.Group, f.group.status(), f.group.joined
 	}
 	return s
 }

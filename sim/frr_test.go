@@ -24,7 +24,7 @@ func TestFRRProfile(t *testing.T) {
 		return s
 	}
 	announcements := func(s *Session, host string) (n int) {
-		for _, e := range s.w.journal {
+		for _, e := range s.w.Journal() {
 			if e.Host == host && strings.HasPrefix(e.Text, "arping") {
 				n++
 			}
@@ -38,7 +38,7 @@ func TestFRRProfile(t *testing.T) {
 	v2 := strings.Replace(conf, " version 3\n", " authentication {\n auth_type PASS\n auth_pass secret\n }\n", 1)
 	for frr, owners := range map[string]string{"": "d1", " frr=(d2)": "d1 and d2"} {
 		s := world(t, frr, v2)
-		if got := scenario.Owners(s.w.judge.heldNow(vip)); got != owners {
+		if got := scenario.Owners(s.w.check.Owners(vip)); got != owners {
 			t.Errorf("with a password and%q: owned by %s, want %s", frr, got, owners)
 		}
 	}
@@ -56,9 +56,9 @@ func TestFRRProfile(t *testing.T) {
 		}
 		for range 20 {
 			s.w.injectAdvert(src, payload)
-			s.w.Run(s.w.now + 500*time.Millisecond)
+			s.w.Run(s.w.Now() + 500*time.Millisecond)
 		}
-		if got := scenario.Owners(s.w.judge.heldNow(vip)); got != owners {
+		if got := scenario.Owners(s.w.check.Owners(vip)); got != owners {
 			t.Errorf("message-only check sum and%q: owned by %s, want %s", frr, got, owners)
 		}
 	}
@@ -67,6 +67,6 @@ func TestFRRProfile(t *testing.T) {
 // injectAdvert hands a payload to every director's card.
 func (w *World) injectAdvert(src netip.Addr, payload []byte) {
 	c := w.Host("c1")
-	w.transmit(c, c.nics[0], w.build.Packet(wire.MulticastMAC(vrrpGroup()), c.nics[0].mac,
-		wire.IP{TTL: vrrp.TTL, Protocol: vrrp.ProtocolNumber, Src: src, Dst: vrrpGroup()}, payload))
+	c.k.SendIP(c.k.NICs()[0], wire.MulticastMAC(vrrp.Group(false)),
+		wire.IP{TTL: vrrp.TTL, Protocol: vrrp.ProtocolNumber, Src: src, Dst: vrrp.Group(false)}, payload)
 }

@@ -214,7 +214,7 @@ func benchmark(b *testing.B, more string) {
 		w.Run(w.Now() + time.Minute)
 	}
 	b.ReportMetric((w.Now()-start).Seconds()/b.Elapsed().Seconds(), "sim-s/s")
-	if len(w.judge.holders(w.judge.vips[0])) != 1 {
+	if len(w.check.Owners(w.check.VIPs()[0])) != 1 {
 		b.Fatal("not one owner")
 	}
 }

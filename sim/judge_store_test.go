@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
+	"quorate/cluster"
 	"quorate/cluster/replica"
 	"quorate/sim/scenario"
 )
@@ -28,10 +28,10 @@ func TestForgottenWritesAreJudged(t *testing.T) {
 	}
 	// forget takes away the entries after the first snapshot, but neither the term nor the vote.
 	forget := func(h *Host) {
-		first := h.disk.state.Snapshot.GetMetadata()
-		h.disk.state.Entries = nil
-		h.disk.state.HardState = &raftpb.HardState{Term: h.disk.state.HardState.Term,
-			Vote:   h.disk.state.HardState.Vote,
+		first := h.d.disk.State.Snapshot.GetMetadata()
+		h.d.disk.State.Entries = nil
+		h.d.disk.State.HardState = &raftpb.HardState{Term: h.d.disk.State.HardState.Term,
+			Vote:   h.d.disk.State.HardState.Vote,
 			Commit: new(first.GetIndex())}
 	}
 	for _, tt := range []struct {
@@ -62,7 +62,7 @@ func TestForgottenWritesAreJudged(t *testing.T) {
 				t.Fatal(err)
 			}
 			var all []string
-			for _, e := range s.w.journal {
+			for _, e := range s.w.Journal() {
 				if e.Kind == EventViolation {
 					all = append(all, e.Text)
 				}
@@ -98,27 +98,30 @@ func TestStormsEndTheRun(t *testing.T) {
 		{"a timer that is always due", func(w *World) {
 			h := w.Host("d1")
 			var again func()
-			again = func() { h.feed(nil); w.after(500*time.Nanosecond, again) }
+			again = func() { h.d.feed(nil); w.after(500*time.Nanosecond, again) }
 			w.after(0, again)
 		}, "the simulation is in a feedback loop"},
 		{"messages of the store", func(w *World) {
-			m := w.Host("d3").store
+			m := w.Host("d3").d.store
 			var again func()
 			again = func() {
-				m.send(proto.Clone(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &m.id,
-					To:   new(uint64(2)),
-					Term: new(uint64(1))}).(*raftpb.Message))
+				m.Feed(replica.Received{Message: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(),
+					From: new(uint64(1)), To: &m.ID, Term: new(uint64(2))}}) // each gets a response
 				w.after(100*time.Microsecond, again)
 			}
 			w.after(0, again)
 		}, "has sent 5001 store messages within"},
 		{"a store that is always behind", func(w *World) {
-			m := w.Host("d1").store
+			m := w.Host("d1").d.store
 			w.after(0, func() {
-				for range 2 * restingSteps {
-					m.inbox = append(m.inbox, replica.Unreachable{ID: 2})
+				// Each request is answered at once, and the answer submits the next one.
+				var again func(replica.Answer)
+				again = func(replica.Answer) {
+					m.Ask(func(id cluster.RequestID) replica.Event { return replica.Read{ID: id} }, again)
+					m.Feed(replica.GiveUp{Err: cluster.ErrNoQuorum})
 				}
-				m.proceed()
+				again(replica.Answer{})
+				m.Feed(replica.GiveUp{Err: cluster.ErrNoQuorum})
 			})
 		}, "the store on d1 is still busy"},
 	} {

@@ -89,7 +89,7 @@ func TestSyncGroupsAreJudged(t *testing.T) {
 					said += e.Text + "\n"
 				}
 			}
-			line, ok := s.World().judge.together()
+			line, ok := checked(s.World(), "S6")
 			if (tt.want == "") != ok || !strings.Contains(said, tt.want) {
 				t.Errorf("said %q, want %q; %s", said, tt.want, line)
 			}

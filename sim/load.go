@@ -7,6 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"quorate/sim/internal/kernel"
+	"quorate/sim/internal/neverworse"
+	"quorate/sim/internal/sched"
 	"quorate/sim/wire"
 )
 
@@ -43,8 +46,8 @@ type load struct {
 	// For comparisons with plain VRRP, over the whole run:
 	unserved time.Duration // the sum of overdue
 	moves    int           // changes of server
-	broken   []brokenConn
-	met      []conditions
+	broken   []neverworse.BrokenConn
+	met      []neverworse.Conditions
 	// fallbacks are the times for which the client, after being served by another director, was served
 	// by one whose daemon did not run.
 	fallbacks []Span
@@ -53,7 +56,7 @@ type load struct {
 // startLoad begins sending now.
 func (h *Host) startLoad(vip netip.Addr, port uint16, every time.Duration, keep bool) *load {
 	l := &load{h: h, vip: vip, port: port, every: every, id: uint16(len(h.loads) + 1),
-		open: map[uint16]bool{}, begun: h.w.now, last: h.w.now}
+		open: map[uint16]bool{}, begun: h.w.Now(), last: h.w.Now()}
 	h.loads = append(h.loads, l)
 	for range heldOpen {
 		if keep {
@@ -66,20 +69,20 @@ func (h *Host) startLoad(vip netip.Addr, port uint16, every time.Duration, keep 
 
 func (l *load) tick() {
 	l.observe()
-	if l.h.on && l.held != nil {
+	if l.h.k.On() && l.held != nil {
 		l.held[l.turn].ask()
 		l.turn = (l.turn + 1) % len(l.held)
-	} else if l.h.on && l.port > 0 {
+	} else if l.h.k.On() && l.port > 0 {
 		l.sent++
 		l.connect()
-	} else if l.h.on {
+	} else if l.h.k.On() {
 		l.seq++
 		if l.open[l.seq] {
 			l.lost++ // 65,536 requests ago and never answered
 		}
 		l.open[l.seq] = true
 		l.sent++
-		l.h.sendEcho(netip.Addr{}, l.vip, wire.Echo{Type: wire.EchoRequest, ID: l.id, Seq: l.seq})
+		l.h.k.Ping(l.vip, l.id, l.seq)
 	}
 	l.h.w.after(l.every, l.tick)
 }
@@ -95,7 +98,7 @@ func (l *load) answered(seq uint16, from wire.MAC) {
 		return // a duplicate
 	}
 	delete(l.open, seq)
-	l.served(l.h.w.byMAC(from))
+	l.served(l.h.w.net.HostOf(from))
 }
 
 // Patience is how long a client waits for the answer to one question.
@@ -103,16 +106,16 @@ const Patience = time.Second
 
 // connect asks one question.
 func (l *load) connect() {
-	begun := l.h.w.now
-	l.h.dial(netip.AddrPortFrom(l.vip, l.port), netip.Addr{}, Patience,
-		dial{question: true, done: func(a answer) {
-			if a.ok {
-				l.served(a.server)
+	begun := l.h.w.Now()
+	l.h.k.Dial(kernel.Dialer{Remote: netip.AddrPortFrom(l.vip, l.port), Timeout: Patience, Request: true,
+		Done: func(a kernel.Result) {
+			if a.OK {
+				l.served(a.Server)
 				return
 			}
 			l.lost++
 			if begun >= l.marked { // else it is of the time before the last fault
-				l.lose(a.detail)
+				l.lose(a.Detail)
 			}
 		}})
 }
@@ -139,7 +142,7 @@ func (l *load) why() string {
 
 // served is an answer.
 func (l *load) served(server string) {
-	now := l.h.w.now
+	now := l.h.w.Now()
 	gap := now - l.last
 	outage := l.gapIsOutage(gap)
 	l.good++
@@ -158,7 +161,7 @@ func (l *load) served(server string) {
 	case l.server == "" && !outage:
 		l.note("%v is served by %s", l.vip, server)
 	case outage:
-		l.note("%v is served by %s after %s without an answer", l.vip, server, seconds(gap))
+		l.note("%v is served by %s after %s without an answer", l.vip, server, sched.Seconds(gap))
 	case server != l.server && l.port > 0: // a balancer at work
 	case server != l.server:
 		l.note("%v is served by %s now, without a gap", l.vip, server)
@@ -169,17 +172,17 @@ func (l *load) served(server string) {
 func (l *load) noteFallback(server string) {
 	h, n := l.h.w.Host(server), len(l.fallbacks)
 	switch {
-	case h == nil || !h.director || h.works():
+	case h == nil || !h.director || h.d.works():
 	case l.server != "" && l.server != server:
-		l.fallbacks = append(l.fallbacks, Span{From: l.h.w.now, To: l.h.w.now, What: server})
+		l.fallbacks = append(l.fallbacks, Span{From: l.h.w.Now(), To: l.h.w.Now(), What: server})
 	case n > 0 && l.fallbacks[n-1].To == l.last:
-		l.fallbacks[n-1].To = l.h.w.now
+		l.fallbacks[n-1].To = l.h.w.Now()
 	}
 }
 
 // overdue is how late the next answer is. Jitter of less than half an interval does not count.
 func (l *load) overdue() time.Duration {
-	if late := l.h.w.now - l.last - l.every; late > l.every/2 {
+	if late := l.h.w.Now() - l.last - l.every; late > l.every/2 {
 		return late
 	}
 	return 0
@@ -192,13 +195,111 @@ func (l *load) note(format string, args ...any) {
 // outage is the longest time without an answer since the last fault verb, one that still
 // lasts included.
 func (l *load) outage() time.Duration {
-	if gap := l.h.w.now - l.last; l.gapIsOutage(gap) {
+	if gap := l.h.w.Now() - l.last; l.gapIsOutage(gap) {
 		return max(l.longest, gap)
 	}
 	return l.longest
 }
 
-// seconds prints a duration to the millisecond, cut off.
-func seconds(d time.Duration) string {
-	return fmt.Sprintf("%d.%03ds", d.Milliseconds()/1000, d.Milliseconds()%1000)
+// held is a connection that a client keeps open and asks on again and again. TCP sends a question
+// again until it is answered. Servers keep no state of connections, so the client looks whether it
+// is still the same one that answers: another one would have reset the connection.
+type held struct {
+	l       *load
+	d       *kernel.Conn // nil: it is closed
+	server  string
+	seq     uint32 // of the last question
+	waiting bool   // for its answer
+	asked   time.Duration
+	since   time.Duration // when its SYN was sent
+}
+
+const (
+	heldOpen    = 10 // connections of a client
+	tcpFirstRTO = 200 * time.Millisecond
+)
+
+// ask opens the connection if need be, else it asks if there is nothing to wait for.
+func (c *held) ask() {
+	switch {
+	case c.d == nil || !c.d.Open():
+		c.open()
+	case c.d.Connected() && !c.waiting:
+		c.l.sent++
+		c.seq++
+		c.waiting, c.asked = true, c.l.h.w.Now()
+		c.say(tcpFirstRTO)
+	}
+}
+
+func (c *held) open() {
+	*c = held{l: c.l, since: c.l.h.w.Now()}
+	c.d = c.l.h.k.Dial(kernel.Dialer{Remote: netip.AddrPortFrom(c.l.vip, c.l.port), Timeout: Patience, Stream: c,
+		Done: func(a kernel.Result) {
+			connected := c.d != nil && c.d.Connected()
+			if c.d = nil; connected {
+				c.l.lost++
+				c.l.broken = append(c.l.broken, neverworse.BrokenConn{Slot: slices.Index(c.l.held, c), Opened: c.since,
+					Broke: c.l.h.w.Now()})
+				c.l.lose(a.Detail)
+			}
+		}})
+}
+
+func (c *held) Connected() { c.l.opened++ }
+
+// say sends the question, and again after a time that doubles.
+func (c *held) say(again time.Duration) {
+	d, seq, w := c.d, c.seq, c.l.h.w
+	d.Send(wire.TCP{Seq: seq, Ack: seq, Flags: wire.PSH | wire.ACK}, []byte("?"))
+	w.after(again, func() {
+		switch {
+		case c.d != d || c.seq != seq || !c.waiting || !d.Open():
+		case w.Now()-c.asked >= neverworse.ConnTimeout:
+			d.Send(wire.TCP{Seq: seq + 1, Ack: seq, Flags: wire.FIN | wire.ACK}, nil)
+			d.Close(kernel.Result{Detail: "no answer within " + neverworse.ConnTimeout.String()})
+		default:
+			c.say(2 * again)
+		}
+	})
+}
+
+func (c *held) Received(ack uint32, server string) {
+	switch {
+	case !c.waiting || ack != c.seq+1:
+	case c.server != "" && c.server != server:
+		c.d.Close(kernel.Result{Detail: "connection reset by " + server})
+	default:
+		c.server, c.waiting = server, false
+		c.l.served(server)
+	}
+}
+
+// connected is how many connections are open.
+func (l *load) connected() (n int) {
+	for _, c := range l.held {
+		if c.d != nil && c.d.Connected() && c.d.Open() {
+			n++
+		}
+	}
+	return n
+}
+
+// silent is how many of them have no answer and should have.
+func (l *load) silent() (n int) {
+	for _, c := range l.held {
+		if c.d != nil && c.waiting && c.d.Open() && l.h.w.Now()-c.asked >= Patience {
+			n++
+		}
+	}
+	return n
+}
+
+// Outages are the client's stretches without an answer, the present one included.
+func (l *load) outages() []Span {
+	out := slices.Clone(l.gaps)
+	if l.gapIsOutage(l.h.w.Now() - l.last) {
+		out = append(out, Span{From: l.last, To: l.h.w.Now(), What: "no answer"})
+	}
+	return out
 }

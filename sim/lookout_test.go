@@ -77,8 +77,8 @@ func busyCluster(t *testing.T, seed uint64, s *Session, configure,
 }
 `+block, "%s", configure)
 	do("", "run 30s")
-	from := len(s.w.journal)
-	for end := s.w.now + 5*time.Minute; s.w.now < end; {
+	from := len(s.w.Journal())
+	for end := s.w.Now() + 5*time.Minute; s.w.Now() < end; {
 		switch dice.Below(12) {
 		case 0:
 			do("", "loss *>* 1/%d", 5+dice.Below(20))
@@ -105,7 +105,7 @@ func busyCluster(t *testing.T, seed uint64, s *Session, configure,
 		}
 		do("", "run %v", ms(1500))
 	}
-	for _, e := range s.w.journal[from:] {
+	for _, e := range s.w.Journal()[from:] {
 		if e.Kind != EventReport || e.Entry.Event != node.EventVRRPMaster {
 			continue
 		}

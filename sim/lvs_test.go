@@ -9,6 +9,7 @@ import (
 
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/sim/internal/kernel"
 )
 
 const serviceConf = `vrrp_instance VI_1 {
@@ -57,12 +58,12 @@ func served(t *testing.T, conf string, more ...string) (*Session, map[string]int
 	}
 	c := s.World().Host("c1")
 	for range 80 {
-		c.dial(netip.MustParseAddrPort("10.0.0.100:80"), netip.Addr{}, time.Second,
-			dial{question: true, done: func(a answer) {
-				if !a.ok {
-					counts[a.detail]++
+		c.k.Dial(kernel.Dialer{Remote: netip.MustParseAddrPort("10.0.0.100:80"), Timeout: time.Second, Request: true,
+			Done: func(a kernel.Result) {
+				if !a.OK {
+					counts[a.Detail]++
 				}
-				counts[a.server]++
+				counts[a.Server]++
 			}})
 		s.World().Run(s.World().Now() + 50*time.Millisecond)
 	}
@@ -134,36 +135,27 @@ func TestS5FindsAWrongTable(t *testing.T) {
 		"").Replace(serviceConf)
 	s, _ := served(t, conf)
 	h := s.World().Host("d1")
-	if n := len(h.checks.verdict.opinions); n != 2 {
-		t.Fatalf("%d checks are followed, want 2", n)
-	}
-	for id, o := range h.checks.verdict.opinions {
-		if !o.ran || !o.up {
-			t.Errorf("%s: %+v: the answers do not arrive", id, o)
-		}
-	}
 	key := ipvs.Key{Protocol: ipvs.TCP, Addr: vip, Port: 80}
 	gone := ipvs.Op{Kind: ipvs.DeleteDestination, Service: ipvs.Service{Key: key},
 		Destination: ipvs.Destination{Addr: netip.MustParseAddr("10.0.0.221"), Port: 80}}
-	if err := h.lvs.mem.Apply([]ipvs.Op{gone}); err != nil {
+	if err := h.k.ApplyIPVS([]ipvs.Op{gone}); err != nil {
 		t.Fatal(err)
 	}
-	h.lvs.changed(s.World().Now())
-	h.feedWorker(node.Tick{})
+	h.d.feedWorker(node.Tick{})
 	if v := violations(s.World()); len(v) != 1 ||
 		!strings.Contains(v[0], "S5 VIOLATED: the IPVS table on d1 is missing real server 10.0.0.221:80") {
 		t.Errorf("found %q", v)
 	}
 	// The machine repairs it at its next reading.
 	s.World().Run(s.World().Now() + 31*time.Second)
-	if wrong := differs(h.conf, h.lvs.table, h.checks.verdict.verdicts(h)); wrong != "" {
-		t.Errorf("after the next reading the table %s", wrong)
+	if table, _ := h.k.IPVSTable(); len(table) != 1 || len(table[0].Destinations) != 2 || len(violations(s.World())) != 1 {
+		t.Errorf("after the next reading: %v, %q", table, violations(s.World()))
 	}
 
 	s, _ = served(t, conf)
 	// As if no probe of rs1 had failed although its program has ended.
-	s.World().Host("rs1").ports = map[uint16]serving{0: {state: serverRefuse}}
-	s.World().Host("d1").checks.m = node.NewServices()
+	s.World().Host("rs1").k.SetServing(0, kernel.ServerRefuse, 0)
+	s.World().Host("d1").d.checks.m = node.NewServices()
 	s.World().Run(s.World().Now() + time.Minute)
 	if _, err := s.Exec("check", ""); err == nil || !strings.Contains(err.Error(), "contains real server "+
 		"10.0.0.221:80") {

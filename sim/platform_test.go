@@ -96,12 +96,12 @@ func TestPlatformFaults(t *testing.T) {
 }
 
 func TestSwitchAnswersARPForDeadHost(t *testing.T) {
-	for setup, want := range map[string]neighState{"arp-proxy on": neighReachable, "": neighIncomplete} {
+	for setup, want := range map[string]string{"arp-proxy on": "REACHABLE", "": "INCOMPLETE"} {
 		s, err := playLines(t, setup, "crash d1 d2\nrun 60s")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := s.w.Host("c1").nics[0].neigh[vip].state; got != want {
+		if got := s.w.Host("c1").k.Neighbour(0, vip).State; got != want {
 			t.Errorf("%q: the client's entry is %v, want %v", setup, got, want)
 		}
 	}

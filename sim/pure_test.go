@@ -31,8 +31,12 @@ func TestVirtualTimeIsPure(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	internal, err := filepath.Glob("internal/*/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
 	checked := 0
-	for _, name := range append(files, more...) {
+	for _, name := range slices.Concat(files, more, internal) {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}

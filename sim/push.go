@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"quorate/cluster"
-	"quorate/cluster/replica"
 	"quorate/cluster/rollout"
 	"quorate/config"
 	"quorate/node"
@@ -39,7 +38,7 @@ func (b backend) Stage(c scenario.Conf) error {
 		return err
 	}
 	for i, h := range hosts {
-		h.feed(node.Stage{Config: withoutVMAC(confs[i])})
+		h.d.feed(node.Stage{Config: withoutVMAC(confs[i])})
 	}
 	return nil
 }
@@ -53,12 +52,13 @@ func (b backend) Push(c scenario.Push) error {
 	if c.Once {
 		p.tries = pushTries
 	}
-	var at *Host
+	var at *daemon
 	if c.At != "" {
-		var err error
-		if at, err = b.host(c.At); err != nil {
+		h, err := b.host(c.At)
+		if err != nil {
 			return err
 		}
+		at = h.d
 	}
 	w.form()
 	if len(w.members) == 0 {
@@ -101,14 +101,14 @@ type push struct {
 }
 
 // begin talks to a director: the one named, or the first that reaches a majority, or the first.
-func (p *push) begin(at *Host) {
+func (p *push) begin(at *daemon) {
 	p.m = nil
 	if at != nil {
 		p.m = at.store
 	} else {
-		for _, h := range p.w.members {
-			if h.store != nil && !h.store.paused() && (p.m == nil || !p.m.electing() && h.store.electing()) {
-				p.m = h.store
+		for _, d := range p.w.members {
+			if d.store != nil && !d.store.Paused() && (p.m == nil || !p.m.Electing() && d.store.Electing()) {
+				p.m = d.store
 			}
 		}
 	}
@@ -118,11 +118,11 @@ func (p *push) begin(at *Host) {
 	}
 	p.watch(p.m)
 	var names []string
-	for _, h := range p.w.members {
-		names = append(names, h.Name)
+	for _, d := range p.w.members {
+		names = append(names, d.Name)
 	}
-	p.machine = rollout.NewPush(p.w.now, rollout.Request{Generation: p.gen, Members: names, Wait: pushWait,
-		Trial: &rollout.Terms{By: p.m.h.Name, Most: checksWithin}, Packed: true}, p.m)
+	p.machine = rollout.NewPush(p.w.Now(), rollout.Request{Generation: p.gen, Members: names, Wait: pushWait,
+		Trial: &rollout.Terms{By: p.m.d.Name, Most: checksWithin}, Packed: true}, p.m)
 	p.work()
 }
 
@@ -131,8 +131,8 @@ func (p *push) watch(m *storeMember) {
 	p.w.after(pushPause, func() {
 		switch {
 		case p.m != m:
-		case m.h.store != m:
-			p.again(m.h.Name + " does not answer any more")
+		case m.d.store != m:
+			p.again(m.d.Name + " does not answer any more")
 		default:
 			p.watch(m)
 		}
@@ -143,7 +143,7 @@ func (p *push) watch(m *storeMember) {
 func (p *push) end(format string, args ...any) {
 	host := ""
 	if p.m != nil {
-		host = p.m.h.Name
+		host = p.m.d.Name
 	}
 	p.m = nil
 	p.w.note(host, EventStore, p.gen.ID+": "+fmt.Sprintf(format, args...))
@@ -169,7 +169,7 @@ func (p *push) again(why string) {
 }
 
 func (p *push) step(ev rollout.Event) {
-	p.machine.Step(p.w.now, ev)
+	p.machine.Step(p.w.Now(), ev)
 	p.work()
 }
 
@@ -182,7 +182,7 @@ func (p *push) work() {
 		}
 	}
 	if at, ok := p.machine.Deadline(); ok {
-		p.w.after(max(at-p.w.now, 0), func() {
+		p.w.after(max(at-p.w.Now(), 0), func() {
 			if due, still := p.machine.Deadline(); p.m == m && still && due == at {
 				p.step(rollout.Tick{})
 			}
@@ -199,11 +199,10 @@ func (p *push) act(a rollout.Action) {
 	}
 	switch a := a.(type) {
 	case rollout.Read:
-		m.ask(func(id cluster.RequestID) replica.Event { return replica.Read{ID: id} },
-			func(a replica.Answer) {
-				kv, _ := m.keys().Get(cluster.KeyActive)
-				answer(rollout.BaseRead{Active: kv, Err: a.Err})
-			})
+		m.Read(func(err error) {
+			kv, _ := m.keys().Get(cluster.KeyActive)
+			answer(rollout.BaseRead{Active: kv, Err: err})
+		})
 	case rollout.Compare:
 		same := a.Active.Number > 0 && a.Active.Hash == p.gen.ComputeHash()
 		p.w.after(0, func() { answer(rollout.Compared{Unchanged: same}) })
@@ -222,9 +221,9 @@ func (p *push) act(a rollout.Action) {
 			answer(rollout.Committed{Succeeded: res.Succeeded, Rev: res.Rev, Err: err})
 		})
 	case rollout.Withdraw:
-		for _, h := range p.w.members {
-			if slices.Contains(a.Members, h.Name) && h.store != nil && (h == m.h || linked(m.h, h)) {
-				h.store.follow(rollout.Withdrawn{Hash: a.Hash})
+		for _, d := range p.w.members {
+			if slices.Contains(a.Members, d.Name) && d.store != nil && (d == m.d || m.d.k.Linked(d.k.View)) {
+				d.store.follow(rollout.Withdrawn{Hash: a.Hash})
 			}
 		}
 	case rollout.Accepted:
@@ -232,8 +231,8 @@ func (p *push) act(a rollout.Action) {
 			p.w.found++
 		}
 		p.unsure, p.tried = false, true
-		p.w.judge.acknowledged(m, cluster.GenerationKey(a.Generation.Number), a.Generation.ID)
-		p.w.note(m.h.Name, EventStore, fmt.Sprintf("%s: generation %d committed", p.gen.ID,
+		p.w.check.Acknowledged(m.d.view, cluster.GenerationKey(a.Generation.Number), a.Generation.ID)
+		p.w.note(m.d.Name, EventStore, fmt.Sprintf("%s: generation %d committed", p.gen.ID,
 			a.Generation.Number))
 	case rollout.GoingBack:
 		p.wentBack(a)
@@ -249,24 +248,24 @@ func (p *push) ask(a rollout.Ask, answer func(rollout.Event)) {
 	m, when := p.m, wire.NewStream(p.w.opt.Seed, "stage/"+p.gen.ID)
 	g := p.gen
 	g.Number, g.Hash = a.Number, p.gen.ComputeHash()
-	for _, h := range p.w.members {
+	for _, d := range p.w.members {
 		took := when.Between(wire.Range{Max: stageWithin})
-		if h != m.h && (!h.on || h.store == nil && !h.works() || h.store != nil && h.store.paused() ||
-			!linked(m.h, h)) {
+		if d != m.d && (!d.k.On() || d.store == nil && !d.works() || d.store != nil && d.store.Paused() ||
+			!m.d.k.Linked(d.k.View)) {
 			continue
 		}
 		var err error
-		if h.disk.full && h.works() {
-			if err = errors.New("its disk is full"); owner(h) {
-				p.refuses = h.Name
+		if d.disk.Full && d.works() {
+			if err = errors.New("its disk is full"); owner(d) {
+				p.refuses = d.Name
 			}
 		}
 		p.w.after(took, func() {
-			if h.store != nil && h.works() {
-				h.store.follow(rollout.Offered{Generation: g})
+			if d.store != nil && d.works() {
+				d.store.follow(rollout.Offered{Generation: g})
 			}
 		})
-		p.w.after(stageWithin, func() { answer(rollout.Answered{Member: h.Name, Err: err}) })
+		p.w.after(stageWithin, func() { answer(rollout.Answered{Member: d.Name, Err: err}) })
 	}
 }
 
@@ -292,197 +291,79 @@ func (p *push) ended(a rollout.End) {
 	}
 }
 
-// LocalRange is what this member has applied.
-func (m *storeMember) LocalRange(prefix string) ([]cluster.KV, int64) {
-	return m.keys().Range(prefix), m.keys().Rev()
+// checksWithin is how long a push waits for the health checks that it has changed.
+const checksWithin = 30 * time.Second
+
+// compare is what the new configuration does to elections, of all directors.
+func (p *push) compare(m *storeMember) (settle time.Duration, apart bool) {
+	was, err := cluster.Generations(m.keys().Range(cluster.PrefixGenerations)).Read(p.machine.Base().Number)
+	if err != nil {
+		return 0, false
+	}
+	for _, d := range p.w.members {
+		read := func(g cluster.Generation) *config.Config {
+			c, _ := ReadConf(d.Name, g.Files[g.Main], len(p.w.opt.Nets6) > 0)
+			return c
+		}
+		s, _, deaf := node.CompareVRRP(read(was), read(p.gen))
+		settle, apart = max(settle, s), apart || deaf
+	}
+	return settle, apart
 }
 
-// follow hands an event to the machine that brings generations to this director.
-func (m *storeMember) follow(ev rollout.Event) {
-	m.follower.Step(m.h.mono(), ev)
-	for _, a := range m.follower.Ready() {
-		m.carryOut(a)
-	}
-	if at, ok := m.follower.Deadline(); ok {
-		m.h.w.after(max(at-m.h.mono(), 0), func() {
-			if m.h.store == m {
-				m.follow(rollout.Tick{})
+// look is how far the directors are with generation n, as far as m can see, and how they are.
+func (p *push) look(m *storeMember, n int64) (ev rollout.Seen) {
+	var now []directors.Health
+	for _, d := range p.w.members {
+		prog := rollout.Progress{Member: d.Name, State: rollout.Waiting}
+		if d.store == nil || d.store.Paused() || d != m.d && !m.d.k.Linked(d.k.View) {
+			prog.State = rollout.Silent
+			ev.Directors = append(ev.Directors, prog)
+			continue
+		}
+		switch {
+		case d.generation >= n:
+			prog.State = rollout.Running
+		case d.disk.Full:
+			prog.State, prog.Unsaved = rollout.Refusing, true
+		}
+		is := directors.Health{Director: d.Name}
+		if d.proc != nil {
+			is.Instances, is.Trackers = d.proc.m.Status(), d.proc.m.Trackers()
+		}
+		if d.checks != nil {
+			is.Services, is.Counts = d.checks.m.Status(d.k.Local)
+		}
+		for _, in := range is.Instances {
+			if in.State == "MASTER" {
+				prog.Owns += len(in.VIPs)
 			}
-		})
-	}
-}
-
-func (m *storeMember) carryOut(a rollout.Action) {
-	h := m.h
-	switch a := a.(type) {
-	case rollout.CatchUp:
-		m.ask(func(id cluster.RequestID) replica.Event { return replica.Read{ID: id} },
-			func(a replica.Answer) { m.follow(rollout.CaughtUp{Err: a.Err}) })
-	case rollout.Save:
-		when := wire.NewStream(h.w.opt.Seed, fmt.Sprintf("activate/%s/%d/%d", h.Name, a.Generation.Number,
-			h.stores))
-		h.w.after(when.Between(wire.Range{Max: h.w.spread[a.Generation.ID]}), m.save)
-	case rollout.Activate:
-		m.activate(a.Generation)
-	case rollout.Stage:
-		if a.Generation.Number == 0 {
-			h.feed(node.Stage{})
-		} else if conf := h.w.render(h, a.Generation); conf != nil && h.works() {
-			h.feed(node.Stage{Config: withoutVMAC(conf)})
 		}
+		ev.Directors, now, ev.Pending = append(ev.Directors, prog), append(now, is), ev.Pending+is.Pending()
 	}
-}
-
-// save is the moment at which a generation is on the disk. One whose process is paused gets there
-// when it goes on.
-func (m *storeMember) save() {
-	switch {
-	case m.h.store != m:
-	case m.paused():
-		m.h.w.after(stageWithin, m.save)
-	default:
-		m.follow(rollout.Saved{})
-	}
-}
-
-// activate is the moment at which a director switches.
-func (m *storeMember) activate(g cluster.Generation) {
-	h := m.h
-	conf := h.w.render(h, g)
-	if conf == nil {
-		return
-	}
-	h.w.judge.activates(m, g)
-	h.keepFormer()
-	h.w.activations = append(h.w.activations, activation{h.w.now, h.Name, conf})
-	h.conf, h.generation, h.saved = conf, g.Number, g
-	h.w.tellLater(stageWithin)
-	h.w.judge.learn()
-	if h.proc == nil {
-		h.start()
-	} else {
-		h.w.ran(h)
-		h.reload()
-	}
-}
-
-// render is what a generation means to a host; nil if it cannot be read, which the pusher has seen
-// to.
-func (w *World) render(h *Host, g cluster.Generation) *config.Config {
-	c, err := ReadConf(h.Name, g.Files[g.Main], len(w.opt.Nets6) > 0)
-	if err != nil {
-		w.note(h.Name, EventViolation, "S3 VIOLATED: a committed generation cannot be read: "+err.Error())
-		return nil
-	}
-	return c
-}
-
-// rendered reads a configuration for several directors.
-func (s *Session) rendered(c scenario.Conf) ([]*Host, []*config.Config, error) {
-	hosts, err := s.hosts(c.Nodes)
-	if err != nil {
-		return nil, nil, err
-	}
-	confs := make([]*config.Config, len(hosts))
-	for i, h := range hosts {
-		if !h.director {
-			return nil, nil, fmt.Errorf("%s is not a director", h.Name)
+	if n == 0 {
+		p.was = now
+		for i := range ev.Directors {
+			prog := &ev.Directors[i]
+			c, _ := ReadConf(prog.Member, p.gen.Files[p.gen.Main], len(p.w.opt.Nets6) > 0)
+			_, _, prog.Takes = directors.Takes(now, prog.Member, c)
 		}
-		if confs[i], err = s.readConf(h.Name, c.Text); err != nil {
-			return nil, nil, err
-		}
+		return ev
 	}
-	return hosts, confs, nil
-}
-
-// ConfError says what is wrong in the configuration that a directive has as input. Lines count from
-// the first line of the input.
-type ConfError struct {
-	Node        string
-	Diagnostics []config.Diagnostic // errors only, at least one
-}
-
-func (e *ConfError) Error() string {
-	var all []string
-	for _, d := range e.Diagnostics {
-		text := fmt.Sprintf("line %d of the configuration, column %d: %s: %s",
-			d.Line, d.Column, d.Keyword, d.Message)
-		if d.Hint != "" {
-			text += " (" + d.Hint + ")"
-		}
-		all = append(all, text)
+	ev.Worse, ev.Unowned = directors.Worse(p.was, now, n)
+	for _, m := range directors.Coming(p.was, now) {
+		ev.Moving = append(ev.Moving, m.Instance)
 	}
-	return fmt.Sprintf("%s is not valid on %s: %s", ConfName, e.Node, strings.Join(all, "; "))
+	return ev
 }
 
-// InputAt is where the input is wrong: an unknown keyword first, since what is missing is missing
-// because of it.
-func (e *ConfError) InputAt() (line, column int) {
-	i := slices.IndexFunc(e.Diagnostics, func(d config.Diagnostic) bool {
-		return d.Code == "unknown-keyword"
-	})
-	d := e.Diagnostics[max(i, 0)]
-	return int(d.Line), int(d.Column)
+// wentBack tells that a generation has failed.
+func (p *push) wentBack(a rollout.GoingBack) {
+	p.w.note(p.m.d.Name, EventStore, p.gen.ID+": worse: "+strings.Join(a.Worse, "; "))
+	p.w.note(p.m.d.Name, EventStore, p.gen.ID+": "+a.Generation.Message)
 }
 
-// ConfName is what a scenario's configuration is called in diagnostics.
-const ConfName = "keepalived.conf"
-
-func (s *Session) readConf(node, input string) (*config.Config, error) {
-	return ReadConf(node, input, len(s.w.opt.Nets6) > 0)
-}
-
-// ReadConf reads a configuration as a node does; v6 says whether its world has IPv6.
-func ReadConf(node, input string, v6 bool) (*config.Config, error) {
-	c, diags := config.Parse(ConfName, config.Files{ConfName: input}, config.Options{ConfigID: node})
-	bad := &ConfError{Node: node}
-	for _, d := range diags {
-		if d.Severity == config.Error && !playable(d) {
-			bad.Diagnostics = append(bad.Diagnostics, d)
-		}
-	}
-	switch {
-	case len(bad.Diagnostics) > 0:
-		return nil, bad
-	case len(c.Instances) == 0:
-		return nil, fmt.Errorf("there is no vrrp_instance for %s, so there is no VIP to simulate", node)
-	}
-	for _, i := range c.Instances {
-		if k := slices.IndexFunc(i.Addresses(),
-			func(a config.Address) bool { return a.Prefix.Addr().Is6() }); k >= 0 && !v6 {
-			a := i.Addresses()[k]
-			return nil, &ConfError{Node: node,
-				Diagnostics: []config.Diagnostic{{Severity: config.Error, Pos: a.Pos,
-					Keyword: "virtual_ipaddress",
-					Message: fmt.Sprintf("%v: the simulated network has no IPv6",
-						a.Prefix),
-					Hint: "add nets6=(2001:db8::/64) to the world verb"}}}
-		}
-	}
-	for _, v := range c.VirtualServers {
-		if v.Addr.V.Is6() {
-			return nil, &ConfError{Node: node,
-				Diagnostics: []config.Diagnostic{{Severity: config.Error, Pos: v.Addr.Pos,
-					Keyword: "virtual_server", Message: fmt.Sprintf("%v: the simulator balances IPv4 only",
-						v.Addr.V)}}}
-		}
-	}
-	return c, nil
-}
-
-// playable reports whether the simulator can play what the daemon refuses: checks that it does not
-// have yet.
-func playable(d config.Diagnostic) bool {
-	return d.Code == "not-supported-yet" &&
-		slices.Contains([]string{"HTTP_GET", "SSL_GET", "SMTP_CHECK", "MISC_CHECK", "DNS_CHECK", "UDP_CHECK",
-			"PING_CHECK", "FILE_CHECK"}, d.Keyword)
-}
-
-// works reports whether a director's daemon runs.
-func (h *Host) works() bool { return h.on && h.proc != nil && !h.proc.paused }
-
-// linked reports whether the stores of two directors exchange messages, both ways.
-func linked(a, b *Host) bool {
-	n, m := a.nics[0], b.nics[0]
-	return n.lan.Reaches(n.port, m.port, wire.ClassRaft) && n.lan.Reaches(m.port, n.port, wire.ClassRaft)
+func owner(d *daemon) bool {
+	return d.proc != nil && slices.ContainsFunc(d.proc.m.Status(),
+		func(in node.InstanceStatus) bool { return in.State == "MASTER" })
 }

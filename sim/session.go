@@ -49,7 +49,7 @@ func (s *Session) World() *World { return s.w }
 func (s *Session) Exec(line, input string) (string, error) {
 	var held func(netip.Addr) []string
 	if s.w != nil {
-		held = s.w.judge.heldNow
+		held = s.w.check.Owners
 	}
 	step, err := s.lang.ReadNow(line, input, held)
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *Session) Exec(line, input string) (string, error) {
 	}
 	if step.Fault && s.w != nil {
 		s.setMark()
-		s.faults = append(s.faults, Fault{At: s.w.now, Text: step.Text})
+		s.faults = append(s.faults, Fault{At: s.w.Now(), Text: step.Text})
 		s.w.noteFault(step)
 	}
 	out, err := step.Do(backend{s})
@@ -66,7 +66,7 @@ func (s *Session) Exec(line, input string) (string, error) {
 		if err != nil {
 			said = strings.TrimPrefix(err.Error(), scenario.ErrExpect.Error()+": ")
 		}
-		s.verdicts = append(s.verdicts, Verdict{At: s.w.now, Text: step.Text, OK: err == nil,
+		s.verdicts = append(s.verdicts, Verdict{At: s.w.Now(), Text: step.Text, OK: err == nil,
 			Said: strings.TrimSuffix(said, "\n")})
 	}
 	var cannot *scenario.CannotError
@@ -85,8 +85,8 @@ func (s *Session) Exec(line, input string) (string, error) {
 		}
 	}
 	out = s.fresh() + out
-	if s.w.storm != "" {
-		return "", scenario.Failed("%s\n%s", s.w.storm, strings.TrimSuffix(out, "\n"))
+	if s.w.sched.Storm() != "" {
+		return "", scenario.Failed("%s\n%s", s.w.sched.Storm(), strings.TrimSuffix(out, "\n"))
 	}
 	if out == "" {
 		out = "ok\n"
@@ -120,25 +120,19 @@ func (s *Session) Play(f *scenario.File, show func(d scenario.Directive, out str
 	return wrong, nil
 }
 
-// Fault is a directive that did something to the world.
-type Fault struct {
-	At   time.Duration
-	Text string
-}
-
 // Faults are the directives so far that did something to the world, in order.
 func (s *Session) Faults() []Fault { return s.faults }
 
 // setMark starts a new count for within=, outage and advert gaps.
 func (s *Session) setMark() {
-	s.mark, s.marked = s.w.now, len(s.w.journal)
-	s.w.disturbed = s.w.now
+	s.mark, s.marked = s.w.Now(), len(s.w.Journal())
+	s.w.net.Disturbed = s.w.Now()
 	for _, h := range s.w.hosts {
-		for i := range h.adverts {
-			h.adverts[i].maxGap = 0
+		for i := range h.d.adverts {
+			h.d.adverts[i].maxGap = 0
 		}
 		for _, l := range h.loads {
-			l.longest, l.lostSince, l.reasons, l.marked = 0, 0, nil, s.w.now
+			l.longest, l.lostSince, l.reasons, l.marked = 0, 0, nil, s.w.Now()
 			l.opened = l.connected()
 		}
 	}
@@ -153,12 +147,12 @@ func (s *Session) fresh() string {
 		return ""
 	}
 	var b strings.Builder
-	for _, e := range s.w.journal[s.printed:] {
+	for _, e := range s.w.Journal()[s.printed:] {
 		if e.Shown() {
 			b.WriteString(e.String() + "\n")
 		}
 	}
-	s.printed = len(s.w.journal)
+	s.printed = len(s.w.Journal())
 	return b.String()
 }
 
@@ -185,19 +179,4 @@ func (s *Session) names() (names []string) {
 		names = append(names, h.Name)
 	}
 	return names
-}
-
-// daemon reports why there is none that could be told something.
-func (h *Host) daemon() error {
-	switch {
-	case h.server:
-		return fmt.Errorf("%s is a real server and runs no daemon", h.Name)
-	case !h.director:
-		return fmt.Errorf("%s is a client and runs no daemon", h.Name)
-	case !h.on:
-		return fmt.Errorf("%s has crashed: start it first", h.Name)
-	case h.proc == nil:
-		return fmt.Errorf("no daemon is running on %s: start it first", h.Name)
-	}
-	return h.scheduled()
 }

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
+	"quorate/ipvs"
+	"quorate/node/netstate"
+	"quorate/sim/internal/sched"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
 )
@@ -27,11 +29,11 @@ func (b backend) Show(c scenario.Show) (string, error) {
 }
 
 func (w *World) showOwners(b *strings.Builder) {
-	for _, vip := range w.judge.vips {
-		since, held := w.judge.since(vip, func(h []string) bool {
-			return slices.Equal(h, w.judge.heldNow(vip))
+	for _, vip := range w.check.VIPs() {
+		since, held := w.check.Since(vip, func(h []string) bool {
+			return slices.Equal(h, w.check.Owners(vip))
 		})
-		fmt.Fprintf(b, "%v %s since %s\n", vip, scenario.Owners(held), stamp(since))
+		fmt.Fprintf(b, "%v %s since %s\n", vip, scenario.Owners(held), sched.Stamp(since))
 	}
 }
 
@@ -40,15 +42,13 @@ func (w *World) showARP(b *strings.Builder) {
 		if h.director || h.server {
 			continue
 		}
-		for _, n := range h.nics {
-			entries := slices.SortedFunc(maps.Values(n.neigh),
-				func(a, b *neighbour) int { return a.addr.Compare(b.addr) })
-			for _, e := range entries {
-				fmt.Fprintf(b, "%s: %v dev %s", h.Name, e.addr, n.name)
-				if e.state != neighIncomplete && e.state != neighFailed {
-					fmt.Fprintf(b, " lladdr %v (%s)", e.mac, w.byMAC(e.mac))
+		for _, n := range h.k.NICs() {
+			for _, e := range h.k.Neighbours(n.Segment) {
+				fmt.Fprintf(b, "%s: %v dev %s", h.Name, e.Addr, n.Name)
+				if e.Valid {
+					fmt.Fprintf(b, " lladdr %v (%s)", e.MAC, w.net.HostOf(e.MAC))
 				}
-				fmt.Fprintf(b, " %v\n", e.state)
+				fmt.Fprintf(b, " %v\n", e.State)
 			}
 		}
 	}
@@ -56,18 +56,18 @@ func (w *World) showARP(b *strings.Builder) {
 
 func (w *World) showState(b *strings.Builder) {
 	for _, h := range w.hosts {
-		if !h.director || !h.on || h.proc == nil {
-			fmt.Fprintln(b, h.describe())
+		if !h.director || !h.k.On() || h.d.proc == nil {
+			fmt.Fprintln(b, h.d.view.Describe())
 			continue
 		}
 		paused := ""
-		if h.proc.paused {
+		if h.d.proc.paused {
 			paused = " (paused)"
 		}
-		for _, st := range h.proc.m.Status() {
+		for _, st := range h.d.proc.m.Status() {
 			fmt.Fprintf(b, "%s%s %s %s priority %d since %s reason=%s", h.Name, paused, st.Name, st.State,
 				st.Priority,
-				stamp(h.clock.when(st.ChangedAt)), st.Reason)
+				sched.Stamp(h.k.When(st.ChangedAt)), st.Reason)
 			if st.Master.IsValid() {
 				fmt.Fprintf(b, " master %v", st.Master)
 			}
@@ -78,8 +78,8 @@ func (w *World) showState(b *strings.Builder) {
 
 func (w *World) showCounters(b *strings.Builder) {
 	for _, h := range w.hosts {
-		if h.proc != nil {
-			for _, st := range h.proc.m.Status() {
+		if h.d.proc != nil {
+			for _, st := range h.d.proc.m.Status() {
 				fmt.Fprintf(b, "%s %s sent %d received %d became_master %d", h.Name, st.Name, st.AdvertsSent,
 					st.AdvertsReceived, st.BecameMaster)
 				for _, reason := range slices.Sorted(maps.Keys(st.Rejected)) {
@@ -90,13 +90,14 @@ func (w *World) showCounters(b *strings.Builder) {
 		}
 		for _, l := range h.loads {
 			fmt.Fprintf(b, "%s %v sent %d answered %d without answer for %s in all\n", h.Name, l.vip, l.sent,
-				l.good, seconds(l.total))
+				l.good, sched.Seconds(l.total))
 		}
-		for _, reason := range slices.Sorted(maps.Keys(h.drops)) {
-			fmt.Fprintf(b, "%s dropped %d: %s\n", h.Name, h.drops[reason], reason)
+		drops := h.k.Drops()
+		for _, reason := range slices.Sorted(maps.Keys(drops)) {
+			fmt.Fprintf(b, "%s dropped %d: %s\n", h.Name, drops[reason], reason)
 		}
 	}
-	for _, lan := range w.lans {
+	for _, lan := range w.net.LANs {
 		var lost uint64
 		for i := range lan.Ports() {
 			for k := range lan.Ports() {
@@ -134,12 +135,51 @@ func (b backend) Trace() (string, error) {
 	return fmt.Sprintf("trace=%016x tasks=%d frames=%d\n", hash, tasks, frames), nil
 }
 
-// heldNow is the newest entry of a VIP's history.
-func (j *judge) heldNow(vip netip.Addr) []string {
-	for i := len(j.history) - 1; i >= 0; i-- {
-		if j.history[i].vip == vip {
-			return j.history[i].held
+// showIPVS prints the kernels' tables with their connections.
+func (w *World) showIPVS(b *strings.Builder) {
+	for _, h := range w.hosts {
+		table, _ := h.k.IPVSTable()
+		if !h.k.On() {
+			continue
+		}
+		for _, e := range table {
+			fmt.Fprintf(b, "%s ipvsadm -A %s\n", h.Name, e.Service)
+			for _, d := range e.Destinations {
+				active, inactive := h.k.ConnCounts(e.Service.Key, d.AddrPort())
+				op := ipvs.Op{Kind: ipvs.AddDestination, Service: e.Service, Destination: d}
+				fmt.Fprintf(b, "%s %s  active %d inactive %d\n", h.Name, op, active, inactive)
+			}
 		}
 	}
-	return nil
+}
+
+// showPaths prints the routes and rules of directors, as the commands that made them.
+func (w *World) showPaths(b *strings.Builder) {
+	for _, h := range w.hosts {
+		for _, t := range h.k.Paths() {
+			if h.k.On() {
+				fmt.Fprintf(b, "%s: %v\n", h.Name, &netstate.Op{Thing: t})
+			}
+		}
+	}
+}
+
+// showSwitch prints what the switches have learned.
+func (w *World) showSwitch(b *strings.Builder) {
+	for _, lan := range w.net.LANs {
+		for _, e := range lan.Table() {
+			fmt.Fprintf(b, "%s: %v at the port of %s, seen %s\n", lan.Name, e.MAC, lan.Port(e.Port).Host,
+				sched.Stamp(e.Seen))
+		}
+		if !lan.Snooping() {
+			continue
+		}
+		var names []string
+		for i := range lan.Ports() {
+			if lan.Wants(i) {
+				names = append(names, lan.Port(i).Host)
+			}
+		}
+		fmt.Fprintf(b, "%s: 224.0.0.18 goes to %s\n", lan.Name, scenario.Owners(names))
+	}
 }

@@ -84,7 +84,7 @@ func splitBrain(t *testing.T, fault string, s *Session, configure, block string)
 }
 `+block)
 	do("run 15s", "")
-	began := s.w.now
+	began := s.w.Now()
 	do(fault, "")
 	do("run 30s", "")
 	var times [3]time.Duration // with so many owners
@@ -100,15 +100,15 @@ func splitBrain(t *testing.T, fault string, s *Session, configure, block string)
 	if deaf("d1") {
 		owners = 0
 	}
-	for _, h := range s.w.judge.history {
-		if h.vip == vip {
-			until(h.at)
-			if owners = len(h.held); slices.ContainsFunc(h.held, deaf) {
+	for _, h := range s.w.check.History() {
+		if h.VIP == vip {
+			until(h.At)
+			if owners = len(h.Held); slices.ContainsFunc(h.Held, deaf) {
 				owners--
 			}
 		}
 	}
-	until(s.w.now)
+	until(s.w.Now())
 	var words []string
 	for k, what := range []string{2: "two owners", 0: "nobody"} {
 		switch d := times[k]; {

@@ -14,12 +14,18 @@ import (
 	"quorate/cluster/holder"
 	"quorate/cluster/replica"
 	"quorate/cluster/rollout"
+	"quorate/config"
+	"quorate/node"
+	"quorate/sim/internal/invariant"
+	"quorate/sim/internal/kernel"
+	"quorate/sim/internal/store"
 	"quorate/sim/wire"
 )
 
 // storeMember is a director's part of the replicated store.
 type storeMember struct {
-	raftMember
+	*store.Member
+	d        *daemon
 	led      uint64 // the last term in which it was leader
 	leads    bool
 	follower *rollout.Follower
@@ -37,126 +43,123 @@ func (w *World) form() {
 	if w.members != nil {
 		return
 	}
-	w.lanes.formed = w.now
+	w.history.StoreFormed()
+	var views []*invariant.Host
 	var list []cluster.Member
 	for _, h := range w.hosts {
-		if h.director && w.opt.Programs[h.Name] == "" {
-			w.members = append(w.members, h)
-			list = append(list, cluster.Member{ID: uint64(len(w.members)), Name: h.Name,
-				Address: fmt.Sprintf("%v:%d", h.nics[0].base.Addr(), storePort)})
+		if d := h.d; d.ours {
+			views = append(views, d.view)
+			w.members = append(w.members, d)
+			list = append(list, cluster.Member{ID: uint64(len(w.members)), Name: d.Name,
+				Address: fmt.Sprintf("%v:%d", d.k.NICs()[0].Base.Addr(), wire.PortRaft)})
 		}
 	}
+	model := cluster.NewMachine()
+	w.firstKeys(model)
+	w.check.Formed(views, model)
 	begin := emptyStore()
 	keys := w.firstKeys(begin.(*cluster.Keyspace).Machine)
 	first, err := replica.First(w.opt.Seed|1, list, begin)
 	if err != nil {
 		panic("sim: " + err.Error()) // names and addresses
 	}
-	for _, h := range w.members {
-		h.disk, h.keys = newDisk(w, h.Name, first), keys
+	for _, d := range w.members {
+		d.disk, d.keys = store.NewDisk(wire.NewStream(w.opt.Seed, "disk/"+d.Name), first), keys
+		d.k.OpenClusterPort()
 	}
-	for _, h := range w.members {
-		h.tellMembers()
-		h.feed(h.keys)
+	for _, d := range w.members {
+		d.tellMembers()
+		d.feed(d.keys)
 	}
 	var caller *storeMember
-	for _, h := range w.members {
-		if h.on && (h.proc != nil || !h.ran) {
-			h.openStore()
-			if caller == nil && !h.store.paused() {
-				caller = h.store
+	for _, d := range w.members {
+		if d.k.On() && (d.proc != nil || !d.ran) {
+			d.openStore()
+			if caller == nil && !d.store.Paused() {
+				caller = d.store
 			}
 		}
 	}
 	if caller != nil {
-		caller.feed(replica.Elect{})
+		caller.Feed(replica.Elect{})
 	}
 }
 
 // openStore starts the host's member from its disk.
-func (h *Host) openStore() {
-	if h.disk == nil || h.store != nil {
+func (d *daemon) openStore() {
+	if d.disk == nil || d.store != nil {
 		return
 	}
-	h.stores++
-	m := &storeMember{follower: rollout.NewFollower(h.Name, h.saved)}
-	m.raftMember = raftMember{h: h, id: uint64(slices.Index(h.w.members, h) + 1), user: m,
-		asks: map[cluster.RequestID]func(replica.Answer){}}
-	m.keeper = rollout.NewKeeper(h.Name, time.Unix(0, 0).UTC(), m)
+	d.stores++
+	m := &storeMember{d: d, follower: rollout.NewFollower(d.Name, d.saved)}
+	id := uint64(slices.Index(d.w.members, d) + 1)
+	m.keeper = rollout.NewKeeper(d.Name, time.Unix(0, 0).UTC(), m)
 	m.follower.Follow(m)
-	m.start = h.stores<<8 | m.id
-	chance := wire.NewStream(h.w.opt.Seed, fmt.Sprintf("election/%s/%d", h.Name, h.stores))
-	from := h.disk.state
+	chance := wire.NewStream(d.w.opt.Seed, fmt.Sprintf("election/%s/%d", d.Name, d.stores))
+	from := d.disk.State
 	from.Entries = slices.Clone(from.Entries)
 	var err error
-	m.rep, err = replica.New(h.mono(), replica.Config{
-		Self: cluster.Member{ID: m.id, Name: h.Name, Address: fmt.Sprintf("%v:%d", h.nics[0].base.Addr(),
-			storePort)}, Start: m.start,
-		Tick: 100 * time.Millisecond, ElectionTicks: 10,
-		Jitter: func(n int) int { return int(chance.Below(uint64(n))) }, NoQuorumAfter: 2 * time.Second,
-		SnapshotEvery: 10, SnapshotBytes: 1 << 20, KeepEntries: 5, // so that short runs see snapshots
-		Machine: emptyStore,
-	}, from)
+	self := cluster.Member{ID: id, Name: d.Name, Address: fmt.Sprintf("%v:%d", d.k.NICs()[0].Base.Addr(), wire.PortRaft)}
+	m.Member, err = store.NewMember(d.w.sched, d.k, m, store.Config{Size: len(d.w.members), Seed: chance,
+		Replica: replica.Config{Self: self, Start: d.stores<<8 | id, Machine: emptyStore,
+			SnapshotEvery: 10, KeepEntries: 5, // so that short runs see snapshots
+		}}, from)
 	if err == nil {
-		h.store = m
-		h.w.brokenStore(h, "")
-		m.work()
-		err = m.rep.Campaign()
+		d.store = m
+		d.w.history.SetStoreState(d.Name, "")
+		err = m.Start()
 	}
 	if err != nil {
-		h.w.judge.violated("the store on %s failed to start from its data on disk: %v", h.Name, err)
-		h.storeFailed(err)
-		return
+		d.w.check.StoreViolation("the store on %s failed to start from its data on disk: %v", d.Name, err)
+		d.storeFailed(err)
 	}
-	m.work()
 }
 
 // emptyStore is what the members agree on, before they have.
 func emptyStore() cluster.StateMachine { return cluster.NewKeyspace(cluster.HistoryLimit{}, nil) }
 
 // keys is what the member has applied.
-func (m *storeMember) keys() *cluster.Machine { return m.rep.State().(*cluster.Keyspace).Machine }
+func (m *storeMember) keys() *cluster.Machine { return m.Replica.State().(*cluster.Keyspace).Machine }
 
 // endStore ends the member without a word.
-func (h *Host) endStore() {
-	if h.store != nil && h.store.leads {
-		h.w.led(h, 0)
+func (d *daemon) endStore() {
+	if d.store != nil && d.store.leads {
+		d.w.history.SetTerm(d.Name, 0)
 	}
-	if h.disk != nil {
-		h.disk.crash()
+	if d.disk != nil {
+		d.disk.Crash()
 	}
-	if h.store != nil {
-		h.store.ended = true
+	if d.store != nil {
+		d.store.End()
 	}
-	h.store = nil
+	d.store = nil
 }
 
 // storeFailed ends a member that cannot go on. VRRP does.
-func (h *Host) storeFailed(err error) {
-	h.endStore()
-	h.w.note(h.Name, EventStore, "store has failed: "+err.Error())
-	h.w.brokenStore(h, "store failed: "+err.Error())
+func (d *daemon) storeFailed(err error) {
+	d.endStore()
+	d.w.note(d.Name, EventStore, "store has failed: "+err.Error())
+	d.w.history.SetStoreState(d.Name, "store failed: "+err.Error())
 }
 
-func (m *storeMember) act(a replica.Action) {
-	w := m.h.w
+func (m *storeMember) Act(a replica.Action) {
+	w := m.d.w
 	switch a := a.(type) {
 	case replica.Save:
 		if a.Snapshot != nil {
-			w.judge.applied(m) // as long as the disk has the entries
+			w.check.Applied(m.d.view) // as long as the disk has the entries
 		}
-		took, err := m.h.disk.write(a)
+		took, err := m.d.disk.Write(a)
 		if err != nil {
-			m.h.storeFailed(err)
+			m.d.storeFailed(err)
 			return
 		}
 		w.after(took, func() {
-			if m.h.store != m {
+			if m.d.store != m {
 				return
 			}
-			m.h.disk.sync()
-			m.synced = true
-			m.proceed()
+			m.d.disk.Sync()
+			m.Saved()
 		})
 	case replica.Keep:
 		m.saveState(a.Whole())
@@ -165,7 +168,7 @@ func (m *storeMember) act(a replica.Action) {
 			w.installed++
 		}
 	case replica.Applied:
-		w.judge.applied(m)
+		w.check.Applied(m.d.view)
 		if kv, _ := m.keys().Get(cluster.KeyActive); kv.ModRev != m.active {
 			m.active = kv.ModRev
 			m.follow(rollout.Changed{})
@@ -173,13 +176,13 @@ func (m *storeMember) act(a replica.Action) {
 		}
 		if kv, _ := m.keys().Get(cluster.KeyAdvertKeys); kv.ModRev != m.keysAt {
 			if m.keysAt = kv.ModRev; m.keysAt > 1 { // else they are the first ones
-				w.after(m.h.disk.chance.Between(wire.Range{Max: activateWithin}), m.takeKeys)
+				w.after(m.d.disk.Chance.Between(wire.Range{Max: activateWithin}), m.takeKeys)
 			}
 		}
 		if m.leases != nil && m.keys().Rev() != m.leases.seen {
-			w.after(0, func() { m.h.lease(holder.Tick{}) })
+			w.after(0, func() { m.d.lease(holder.Tick{}) })
 		}
-		if f := m.h.sharing; f != nil {
+		if f := m.d.sharing; f != nil {
 			if kv, _ := m.keys().Get(flows.KeyGroup); kv.ModRev != f.seen {
 				f.seen = kv.ModRev
 				w.after(0, f.form)
@@ -190,48 +193,200 @@ func (m *storeMember) act(a replica.Action) {
 			a.Err = errors.New("closed")
 		} else {
 			// nothing here may remove a member or spoil its log
-			w.judge.violated("the store on %s stopped unexpectedly: %v", m.h.Name, a.Err)
+			w.check.StoreViolation("the store on %s stopped unexpectedly: %v", m.d.Name, a.Err)
 		}
-		m.h.storeFailed(a.Err)
+		m.d.storeFailed(a.Err)
 	}
 }
 
 // saveState has the disk keep the state. When that is full it is tried again.
 func (m *storeMember) saveState(s *raftpb.Snapshot) {
-	d := m.h.disk
-	m.h.w.after(d.chance.Between(d.latency), func() {
+	disk := m.d.disk
+	m.d.w.after(disk.Chance.Between(disk.Latency), func() {
 		switch {
-		case m.h.store != m:
-		case d.full:
-			m.h.w.after(time.Second, func() { m.saveState(s) })
+		case m.d.store != m:
+		case disk.Full:
+			m.d.w.after(time.Second, func() { m.saveState(s) })
 		default:
-			m.h.w.judge.applied(m) // as long as the disk has the entries
-			d.keep(s)
-			m.feed(replica.Kept{})
+			m.d.w.check.Applied(m.d.view) // as long as the disk has the entries
+			disk.SaveSnapshot(s)
+			m.Feed(replica.Kept{})
 		}
 	})
 }
 
-func (m *storeMember) rests() { m.h.w.judge.leads(m) }
-
-func (m *storeMember) whois(id uint64) *Host { return m.h.w.members[id-1] }
-
-func (m *storeMember) electing() bool {
+func (m *storeMember) Electing() bool {
 	n := 0
-	for _, h := range m.h.w.members {
-		if h == m.h || h.store != nil && linked(m.h, h) {
+	for _, d := range m.d.w.members {
+		if d == m.d || d.store != nil && m.d.k.Linked(d.k.View) {
 			n++
 		}
 	}
-	return 2*n > len(m.h.w.members)
+	return 2*n > len(m.d.w.members)
 }
 
 // txn asks for a transaction.
 func (m *storeMember) txn(t cluster.Txn, done func(cluster.TxnResult, error)) {
-	m.ask(func(id cluster.RequestID) replica.Event {
+	m.Ask(func(id cluster.RequestID) replica.Event {
 		return replica.Propose{ID: id, Data: cluster.Command{ID: id, Txn: t}.Encode()}
 	}, func(a replica.Answer) {
 		res, _ := a.Result.(cluster.TxnResult)
 		done(res, a.Err)
 	})
+}
+
+// repair makes a disk good again and opens a store that has failed.
+func (d *daemon) repair() {
+	d.disk.Repair()
+	if d.store == nil && d.k.On() && (d.proc != nil || !d.ran) {
+		d.openStore()
+	}
+}
+
+// lease asks for a change of a lease.
+func (m *storeMember) lease(l cluster.LeaseChange, done func(cluster.LeaseID, error)) {
+	m.Ask(func(id cluster.RequestID) replica.Event {
+		return replica.Propose{ID: id, Data: cluster.Command{ID: id, Lease: l}.Encode()}
+	}, func(a replica.Answer) {
+		id, _ := a.Result.(cluster.LeaseID)
+		done(id, a.Err)
+	})
+}
+
+// ran notes the generation that a director runs.
+func (w *World) ran(d *daemon) {
+	if w.members == nil {
+		return
+	}
+	n := d.generation
+	if d.proc == nil {
+		n = 0
+	}
+	w.history.SetGeneration(d.Name, n)
+}
+
+// keep hands an event to the machine that ends trials of which nothing more is heard.
+func (m *storeMember) keep(ev rollout.Event) {
+	m.keeper.Step(m.d.k.Mono(), ev, m.Replica.Status().Leader == m.ID)
+	for _, a := range m.keeper.Ready() {
+		switch a := a.(type) {
+		case rollout.Commit:
+			m.txn(a.Txn, func(cluster.TxnResult, error) {})
+		case rollout.GoingBack:
+			m.d.w.note(m.d.Name, EventStore, a.Generation.Message)
+		}
+	}
+	if at, on := m.keeper.Deadline(); on && at != m.keeps {
+		m.keeps = at
+		m.d.w.after(max(m.d.k.When(at)-m.d.w.Now(), 0), func() {
+			if m.d.store == m && m.keeps == at {
+				m.keeps = 0 // the clock may have slowed down meanwhile
+				m.keep(rollout.Tick{})
+			}
+		})
+	}
+}
+
+func (m *storeMember) Paused() bool { return m.d.proc != nil && m.d.proc.paused }
+
+func (m *storeMember) Peer(id uint64) *kernel.Kernel { return m.d.w.members[id-1].k }
+
+// Idle records a change of leadership.
+func (m *storeMember) Idle() {
+	w := m.d.w
+	term, leads := m.Replica.Leads()
+	if m.leads && !leads {
+		w.history.SetTerm(m.d.Name, 0)
+	}
+	if m.leads = leads; !leads || term == m.led {
+		return
+	}
+	m.led = term
+	w.history.SetTerm(m.d.Name, term)
+	w.check.Elected(m.d.view, term)
+	w.note(m.d.Name, EventStore, fmt.Sprintf("leads the store in term %d", term))
+}
+
+// LocalRange is what this member has applied.
+func (m *storeMember) LocalRange(prefix string) ([]cluster.KV, int64) {
+	return m.keys().Range(prefix), m.keys().Rev()
+}
+
+// follow hands an event to the machine that brings generations to this director.
+func (m *storeMember) follow(ev rollout.Event) {
+	m.follower.Step(m.d.k.Mono(), ev)
+	for _, a := range m.follower.Ready() {
+		m.carryOut(a)
+	}
+	if at, ok := m.follower.Deadline(); ok {
+		m.d.w.after(max(at-m.d.k.Mono(), 0), func() {
+			if m.d.store == m {
+				m.follow(rollout.Tick{})
+			}
+		})
+	}
+}
+
+func (m *storeMember) carryOut(a rollout.Action) {
+	d := m.d
+	switch a := a.(type) {
+	case rollout.CatchUp:
+		m.Read(func(err error) { m.follow(rollout.CaughtUp{Err: err}) })
+	case rollout.Save:
+		when := wire.NewStream(d.w.opt.Seed, fmt.Sprintf("activate/%s/%d/%d", d.Name, a.Generation.Number,
+			d.stores))
+		d.w.after(when.Between(wire.Range{Max: d.w.spread[a.Generation.ID]}), m.save)
+	case rollout.Activate:
+		m.activate(a.Generation)
+	case rollout.Stage:
+		if a.Generation.Number == 0 {
+			d.feed(node.Stage{})
+		} else if conf := d.w.render(d, a.Generation); conf != nil && d.works() {
+			d.feed(node.Stage{Config: withoutVMAC(conf)})
+		}
+	}
+}
+
+// save is the moment at which a generation is on the disk. One whose process is paused gets there
+// when it goes on.
+func (m *storeMember) save() {
+	switch {
+	case m.d.store != m:
+	case m.Paused():
+		m.d.w.after(stageWithin, m.save)
+	default:
+		m.follow(rollout.Saved{})
+	}
+}
+
+// activate is the moment at which a director switches.
+func (m *storeMember) activate(g cluster.Generation) {
+	d := m.d
+	conf := d.w.render(d, g)
+	if conf == nil {
+		return
+	}
+	d.w.check.Activating(d.view, g)
+	d.keepFormer()
+	d.w.activations = append(d.w.activations, activation{d.w.Now(), d.Name, conf})
+	d.conf, d.generation, d.saved = conf, g.Number, g
+	d.w.tellLater(stageWithin)
+	d.w.check.Configured()
+	if d.proc == nil {
+		d.start()
+	} else {
+		d.w.ran(d)
+		d.reload()
+	}
+}
+
+// render is what a generation means to a host; nil if it cannot be read, which the pusher has seen
+// to.
+func (w *World) render(d *daemon, g cluster.Generation) *config.Config {
+	c, err := ReadConf(d.Name, g.Files[g.Main], len(w.opt.Nets6) > 0)
+	if err != nil {
+		w.note(d.Name, EventViolation, "S3 VIOLATED: a committed generation cannot be read: "+err.Error())
+		return nil
+	}
+	return c
 }

@@ -4,7 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"quorate/config"
+	"quorate/node"
+	"quorate/node/directors"
+	"quorate/sim/internal/kernel"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
 )
@@ -55,15 +60,15 @@ func (b backend) Conf(c scenario.Conf) error {
 		return err
 	}
 	for i, h := range hosts {
-		h.conf = confs[i]
+		h.d.conf = confs[i]
 	}
-	b.w.judge.learn()
+	b.w.check.Configured()
 	for _, h := range hosts {
 		switch {
-		case h.proc != nil:
-			h.reload()
-		case h.on && !h.ran:
-			h.start()
+		case h.d.proc != nil:
+			h.d.reload()
+		case h.k.On() && !h.d.ran:
+			h.d.start()
 		}
 	}
 	return nil
@@ -86,7 +91,7 @@ func (b backend) Load(c scenario.Load) error {
 }
 
 func (b backend) Run(c scenario.Run) error {
-	b.w.Run(b.w.now + c.For)
+	b.w.Run(b.w.Now() + c.For)
 	return nil
 }
 
@@ -110,10 +115,10 @@ func stop(h *Host) error {
 	if err := h.daemon(); err != nil {
 		return err
 	}
-	if h.proc.paused {
+	if h.d.proc.paused {
 		return fmt.Errorf("%s is paused and would not see SIGTERM: resume or kill it", h.Name)
 	}
-	h.stop()
+	h.d.stop()
 	return nil
 }
 
@@ -122,14 +127,14 @@ func (b backend) Kill(hosts []string) error {
 		if err := h.daemon(); err != nil {
 			return err
 		}
-		h.kill()
+		h.d.kill()
 		return nil
 	})
 }
 
 func (b backend) Crash(hosts []string) error {
 	return b.each(hosts, func(h *Host) error {
-		if !h.on {
+		if !h.k.On() {
 			return fmt.Errorf("%s has already crashed", h.Name)
 		}
 		h.crash()
@@ -143,24 +148,23 @@ func start(h *Host) error {
 	if err := h.scheduled(); err != nil {
 		return err
 	}
-	if h.on && (h.proc != nil || !h.director) {
+	if h.k.On() && (h.d.proc != nil || !h.director) {
 		return fmt.Errorf("%s is already running", h.Name)
 	}
-	if !h.on {
+	if !h.k.On() {
 		h.boot()
-		h.w.judge.look()
 	}
 	if !h.director {
 		return nil
 	}
-	if h.conf == nil && h.disk != nil {
-		h.openStore() // which brings it one
+	if h.d.conf == nil && h.d.disk != nil {
+		h.d.openStore() // which brings it one
 		return nil
 	}
-	if h.conf == nil {
+	if h.d.conf == nil {
 		return fmt.Errorf("%s has no configuration: install one with the \"conf\" verb", h.Name)
 	}
-	h.start()
+	h.d.start()
 	return nil
 }
 
@@ -169,7 +173,7 @@ func (b backend) Restart(hosts []string) error {
 		if err := stop(h); err != nil {
 			return err
 		}
-		h.start()
+		h.d.start()
 		return nil
 	})
 }
@@ -182,18 +186,18 @@ func (b backend) Pause(c scenario.Pause) error {
 	if err != nil {
 		return err
 	}
-	if h.proc.paused {
+	if h.d.proc.paused {
 		return fmt.Errorf("%s is already paused", h.Name)
 	}
 	if c.For > 0 {
-		p := h.proc
+		p := h.d.proc
 		b.w.after(c.For, func() {
-			if h.proc == p && p.paused {
-				h.resume()
+			if h.d.proc == p && p.paused {
+				h.d.resume()
 			}
 		})
 	}
-	h.pause()
+	h.d.pause()
 	return nil
 }
 
@@ -202,10 +206,10 @@ func (b backend) Resume(hosts []string) error {
 		if err := h.daemon(); err != nil {
 			return err
 		}
-		if !h.proc.paused {
+		if !h.d.proc.paused {
 			return fmt.Errorf("%s is not paused", h.Name)
 		}
-		h.resume()
+		h.d.resume()
 		return nil
 	})
 }
@@ -213,29 +217,30 @@ func (b backend) Resume(hosts []string) error {
 func (b backend) Recover() error {
 	for _, h := range b.w.hosts {
 		h.thaw()
-		h.scripts, h.tracked, h.ports = nil, nil, nil
-		h.serverLife()
-		if h.proc != nil {
-			for _, ev := range h.trackerNews() {
-				h.feed(ev)
+		h.d.scripts, h.d.tracked = nil, nil
+		h.k.SetServing(0, kernel.ServerUp, 0)
+		h.recordFaults()
+		if h.d.proc != nil {
+			for _, ev := range h.d.trackerNews() {
+				h.d.feed(ev)
 			}
 		}
-		for _, n := range h.nics {
-			h.setHalf(n, false, false)
-			h.setNIC(n, true)
+		for _, n := range h.k.NICs() {
+			h.k.SetOneWay(n, false, false)
+			h.setCarrier(n, true)
 		}
-		h.filtered, h.closed = false, false
-		if h.proc != nil && h.proc.paused {
-			h.resume()
+		h.k.SetFilter(false, false)
+		if h.d.proc != nil && h.d.proc.paused {
+			h.d.resume()
 		}
-		if !h.on || h.proc == nil && h.conf != nil {
+		if !h.k.On() || h.d.proc == nil && h.d.conf != nil {
 			if err := start(h); err != nil {
 				return err
 			}
 		}
 	}
-	for _, h := range b.w.members {
-		h.repair()
+	for _, d := range b.w.members {
+		d.repair()
 	}
 	return nil
 }
@@ -246,13 +251,13 @@ func (b backend) Script(c scenario.Script) error {
 	if err != nil {
 		return err
 	}
-	if !h.hasScript(c.Name) {
+	if !h.d.hasScript(c.Name) {
 		return fmt.Errorf("%s has no vrrp_script %q in its configuration", h.Name, c.Name)
 	}
-	if h.scripts == nil {
-		h.scripts = map[string]scriptState{}
+	if h.d.scripts == nil {
+		h.d.scripts = map[string]scriptState{}
 	}
-	h.scripts[c.Name] = scriptState{exit: c.Exit, flap: c.Flap, since: b.w.now}
+	h.d.scripts[c.Name] = scriptState{exit: c.Exit, flap: c.Flap, since: b.w.Now()}
 	return nil
 }
 
@@ -264,10 +269,121 @@ func (b backend) Clock(c scenario.Clock) error {
 	case err != nil:
 		return err
 	case c.Step != 0:
-		h.wall += c.Step
-		h.tellClock()
+		h.d.wall += c.Step
+		h.d.tellClock()
 	default:
-		h.setDrift(c.PPM)
+		h.k.SetDrift(c.PPM)
+		h.d.clockChanged()
 	}
 	return nil
+}
+
+// HostPause pauses machines, all at the same instant.
+func (b backend) HostPause(c scenario.HostPause) error {
+	return b.each(c.Hosts, func(h *Host) error {
+		if !h.k.On() {
+			return fmt.Errorf("%s has crashed: start it first", h.Name)
+		}
+		if err := h.scheduled(); err != nil {
+			return err
+		}
+		h.freeze(c.For, c.StopClock)
+		return nil
+	})
+}
+
+// Track sets what a track_file has or how many processes of a vrrp_track_process run.
+func (b backend) Track(c scenario.Track) error {
+	h, err := b.host(c.Node)
+	if err != nil {
+		return err
+	}
+	block, n := "track_file", c.Number
+	known := h.d.conf != nil && slices.ContainsFunc(h.d.conf.TrackFiles,
+		func(f *config.TrackFile) bool { return f.Name == c.Name })
+	if c.Count >= 0 {
+		block, n = "vrrp_track_process", c.Count
+		known = h.d.conf != nil && slices.ContainsFunc(h.d.conf.TrackProcesses,
+			func(p *config.TrackProcess) bool { return p.Name == c.Name })
+	}
+	if !known {
+		return fmt.Errorf("%s has no %s %q in its configuration", h.Name, block, c.Name)
+	}
+	if h.d.tracked == nil {
+		h.d.tracked = map[string]int{}
+	}
+	h.d.tracked[block+" "+c.Name] = n
+	if h.d.proc != nil {
+		for _, ev := range h.d.trackerNews() {
+			h.d.feed(ev)
+		}
+	}
+	return nil
+}
+
+// Server sets what a real server's program does with connections.
+func (b backend) Server(c scenario.Server) error {
+	h, err := b.host(c.Name)
+	if err != nil {
+		return err
+	}
+	if !h.server {
+		return fmt.Errorf("%s is not a real server: expected a name listed in real= on the \"world\" "+
+			"line", h.Name)
+	}
+	state := map[string]kernel.ServerState{"up": kernel.ServerUp, "down": kernel.ServerDown, "hang": kernel.ServerHang,
+		"refuse": kernel.ServerRefuse}[c.State]
+	h.k.SetServing(c.Port, state, c.Flap)
+	h.recordFaults()
+	return nil
+}
+
+// Move gives the order that clusterctl drain and failover give. All directors know it at once: how
+// it gets to them is the store's part.
+func (b backend) Move(c scenario.Move) error {
+	w := b.w
+	d := directors.All{Orders: w.orders}
+	for _, h := range w.hosts {
+		if !h.director || w.opt.Programs[h.Name] != "" {
+			continue
+		}
+		x := directors.One{Name: h.Name}
+		if h.d.proc != nil && !h.d.proc.paused {
+			x.Instances = h.d.proc.m.Status()
+		}
+		d.List = append(d.List, x)
+	}
+	o := node.VIPOrder{Node: c.Node, By: "operator", Time: time.Unix(0, int64(w.Now())).UTC()}
+	var next []node.VIPOrder
+	var err error
+	switch {
+	case c.Instance != "" && c.Undo:
+		next, _, err = d.Failback(c.Instance)
+	case c.Instance != "":
+		next, _, err = d.Failover(c.Instance, o)
+	case c.Undo:
+		next, _, err = d.Undrain(c.Node)
+	default:
+		next, _, err = d.Drain(o, false)
+	}
+	var no *directors.Refusal
+	if errors.As(err, &no) {
+		if c.Try {
+			return nil
+		}
+		return fmt.Errorf("%s (%s)", no.Why, no.Todo)
+	}
+	w.orders = next
+	for _, h := range w.hosts {
+		if h.director && w.opt.Programs[h.Name] == "" {
+			h.d.feed(w.ordersFor(h.d))
+		}
+	}
+	return nil
+}
+
+// ordersFor are those about one director, which are on its disk.
+func (w *World) ordersFor(d *daemon) node.VIPOrders {
+	return node.VIPOrders{List: slices.DeleteFunc(slices.Clone(w.orders),
+		func(o node.VIPOrder) bool { return o.Node != d.Name })}
 }

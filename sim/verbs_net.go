@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 
+	"quorate/config"
+	"quorate/sim/internal/kernel"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
 	"quorate/vrrp"
@@ -18,36 +20,29 @@ func (b backend) NIC(c scenario.NIC) error {
 	if err != nil {
 		return err
 	}
-	h.setHalf(n, c.State == "deaf", c.State == "mute")
-	h.setNIC(n, c.State != "down")
+	h.k.SetOneWay(n, c.State == "deaf", c.State == "mute")
+	h.setCarrier(n, c.State != "down")
 	return nil
 }
 
 func (b backend) Wires(change func([]scenario.Segment) error) error {
-	defer b.w.judge.look()
-	segments := make([]scenario.Segment, len(b.w.lans))
-	for i, lan := range b.w.lans {
-		segments[i] = scenario.Segment{LAN: lan, Card: b.w.hosts[0].nics[i].name}
+	defer b.w.check.Look()
+	segments := make([]scenario.Segment, len(b.w.net.LANs))
+	for i, lan := range b.w.net.LANs {
+		segments[i] = scenario.Segment{LAN: lan, Card: b.w.hosts[0].k.NICs()[i].Name}
 	}
 	return change(segments)
 }
 
 // IGMP says what switches do with multicast.
 func (b backend) IGMP(c scenario.IGMP) error {
-	b.w.querier++
-	for i, lan := range b.w.lans {
-		lan.Snoop(c.Age)
-		if c.Query > 0 {
-			b.w.query(i, c.Query)
-		}
-	}
-	b.w.judge.look()
+	b.w.net.SetSnooping(c.Age, c.Query)
 	return nil
 }
 
 // STP sets what spanning tree costs: ports are blocked that long after their link came up.
 func (b backend) STP(c scenario.STP) error {
-	b.w.stp = c.For
+	b.w.net.STP = c.For
 	return nil
 }
 
@@ -61,15 +56,13 @@ func (b backend) Addr(c scenario.Addr) error {
 	switch {
 	case err != nil:
 		return err
-	case !h.on:
+	case !h.k.On():
 		return fmt.Errorf("%s has crashed: start it first", h.Name)
-	case c.Do == "add" && !n.add(c.Addr):
+	case c.Do == "add" && !h.k.AddAddress(n, config.Address{Prefix: c.Addr}):
 		return fmt.Errorf("%s already has the address %v", h.Name, c.Addr)
-	case c.Do == "del" && !n.remove(c.Addr):
-		return fmt.Errorf("%s has no address %v on %s", h.Name, c.Addr, n.name)
+	case c.Do == "del" && !h.k.RemoveAddress(n, config.Address{Prefix: c.Addr}):
+		return fmt.Errorf("%s has no address %v on %s", h.Name, c.Addr, n.Name)
 	}
-	b.w.note(h.Name, EventKernel, fmt.Sprintf("ip addr %s %v dev %s", c.Do, c.Addr, n.name))
-	h.addressChanged(n)
 	return nil
 }
 
@@ -83,7 +76,7 @@ func (b backend) GARP(c scenario.GARP) error {
 	if err != nil {
 		return err
 	}
-	b.w.transmit(h, n, b.w.build.Announcement(n.mac, c.Addr))
+	h.k.Announce(n, c.Addr)
 	return nil
 }
 
@@ -93,16 +86,14 @@ func (b backend) Advert(c scenario.Advert) error {
 	if err != nil {
 		return err
 	}
-	n := h.nics[0]
-	forged, err := Forge(c, n.base.Addr(), n.mac)
+	n := h.k.NICs()[0]
+	forged, err := Forge(c, n.Base.Addr(), n.MAC)
 	if err != nil {
 		return err
 	}
 	var send func(left int)
 	send = func(left int) {
-		h.ipID++
-		forged.IP.ID = h.ipID
-		b.w.transmit(h, n, forged.Frame(b.w.build))
+		h.k.SendIP(n, wire.MulticastMAC(forged.IP.Dst), forged.IP, forged.payload)
 		if left > 1 {
 			b.w.after(c.Every, func() { send(left - 1) })
 		}
@@ -146,4 +137,62 @@ func Forge(c scenario.Advert, own netip.Addr, mac wire.MAC) (Forged, error) {
 // Frame puts it on the wire.
 func (f Forged) Frame(b *wire.Builder) []byte {
 	return b.Packet(wire.MulticastMAC(f.IP.Dst), f.mac, f.IP, f.payload)
+}
+
+func (b backend) hostCard(host, card string) (*Host, *kernel.NIC, error) {
+	h, err := b.host(host)
+	if err != nil {
+		return nil, nil, err
+	}
+	n, err := h.card(card)
+	return h, n, err
+}
+
+// PortPause makes a switch port drop everything for a while.
+func (b backend) PortPause(c scenario.PortPause) error {
+	h, n, err := b.hostCard(c.Host, c.Card)
+	if err != nil {
+		return err
+	}
+	h.k.PausePort(n, c.For)
+	return nil
+}
+
+// AddrFlush removes all addresses from an interface and restores the host's own later.
+func (b backend) AddrFlush(c scenario.AddrFlush) error {
+	h, n, err := b.hostCard(c.Host, c.Card)
+	if err != nil {
+		return err
+	}
+	if !h.k.On() {
+		return fmt.Errorf("%s has crashed: start it first", h.Name)
+	}
+	if err := h.scheduled(); err != nil {
+		return err
+	}
+	h.k.FlushAddresses(n, c.For)
+	return nil
+}
+
+// ARPCache sets how long a host trusts its neighbor entries.
+func (b backend) ARPCache(c scenario.ARPCache) error {
+	h, err := b.host(c.Host)
+	if err == nil {
+		h.k.SetARPTimeout(c.Timeout)
+	}
+	return err
+}
+
+// Filter switches the packet filter of a host.
+func (b backend) Filter(c scenario.Filter) error {
+	h, err := b.host(c.Host)
+	if err != nil {
+		return err
+	}
+	if !h.director {
+		return fmt.Errorf("%s is not a director and has no adverts to filter", h.Name)
+	}
+	h.k.SetFilter(c.On, c.Closed)
+	b.w.check.Look()
+	return nil
 }

@@ -1,10 +1,14 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"quorate/cluster"
+	"quorate/sim/internal/invariant"
+	"quorate/sim/internal/store"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
 )
@@ -20,17 +24,16 @@ func (b backend) Put(c scenario.Put) error {
 		if err != nil {
 			return err
 		}
-		if h.disk == nil {
+		if h.d.disk == nil {
 			return fmt.Errorf("%s is not a member of the cluster", h.Name)
 		}
-		if m = h.store; m == nil {
+		if m = h.d.store; m == nil {
 			return fmt.Errorf("the store is not running on %s", h.Name)
 		}
 	}
-	for _, h := range w.members {
-		if h.store != nil && !h.store.paused() && (m == nil || c.At == "" && !m.electing() &&
-			h.store.electing()) {
-			m = h.store
+	for _, d := range w.members {
+		if d.store != nil && !d.store.Paused() && (m == nil || c.At == "" && !m.Electing() && d.store.Electing()) {
+			m = d.store
 		}
 	}
 	t := cluster.Txn{Then: []cluster.Op{{Key: key, Value: []byte(c.Value)}}}
@@ -42,7 +45,7 @@ func (b backend) Put(c scenario.Put) error {
 		return nil
 	}
 	w.after(0, func() {
-		if m.h.store != m {
+		if m.d.store != m {
 			return
 		}
 		if c.Lease > 0 {
@@ -51,18 +54,17 @@ func (b backend) Put(c scenario.Put) error {
 				if err != nil {
 					text = fmt.Sprintf("put %s: %v", key, err)
 				}
-				w.note(m.h.Name, EventStore, text)
+				w.note(m.d.Name, EventStore, text)
 			})
 			return
 		}
 		m.txn(t, func(res cluster.TxnResult, err error) {
 			if err != nil {
-				w.note(m.h.Name, EventStore, fmt.Sprintf("put %s: %v", key, err))
+				w.note(m.d.Name, EventStore, fmt.Sprintf("put %s: %v", key, err))
 				return
 			}
-			w.note(m.h.Name, EventStore, fmt.Sprintf("put %s: done, revision %d", key, res.Rev))
-			w.judge.acknowledged(m, key, "")
-			w.judge.readBack(m)
+			w.note(m.d.Name, EventStore, fmt.Sprintf("put %s: done, revision %d", key, res.Rev))
+			w.readBack(m, w.check.Acknowledged(m.d.view, key, ""))
 		})
 	})
 	return nil
@@ -75,25 +77,71 @@ func (b backend) Disk(c scenario.Disk) error {
 		return err
 	}
 	b.w.form()
-	switch d := h.disk; {
+	switch d := h.d.disk; {
 	case d == nil:
 		return fmt.Errorf("%s has no store", h.Name)
 	case c.Full:
-		d.full = true
+		d.Full = true
 	case c.OK:
-		h.repair()
+		h.d.repair()
 	case c.Crash != "":
-		d.fate = fate(slices.Index(scenario.Fates(), c.Crash))
+		d.Fate = store.Fate(slices.Index(scenario.Fates(), c.Crash))
 	default:
-		d.latency = wire.Range{Min: c.Slow, Max: c.Slow}
+		d.Latency = wire.Range{Min: c.Slow, Max: c.Slow}
 	}
 	return nil
 }
 
-// repair makes a disk good again and opens a store that has failed.
-func (h *Host) repair() {
-	h.disk.full, h.disk.latency, h.disk.fate = false, syncLatency, fateByChance
-	if h.store == nil && h.on && (h.proc != nil || !h.ran) {
-		h.openStore()
+// keepAliveTimes is how many times within its time to live a lease is kept alive.
+const keepAliveTimes = 3
+
+// keepByLease makes a lease, writes the key with it, and goes on to keep it alive.
+func (w *World) keepByLease(m *storeMember, op cluster.Op, ttl time.Duration, done func(error)) {
+	c := &invariant.Lease{Key: op.Key, TTL: ttl, Until: w.Now() + ttl} // a slow answer makes it no longer
+	m.lease(cluster.LeaseChange{Kind: cluster.LeaseGrant, Time: ttl}, func(id cluster.LeaseID, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		c.ID, op.Lease = id, id
+		m.txn(cluster.Txn{Then: []cluster.Op{op}}, func(_ cluster.TxnResult, err error) {
+			if done(err); err == nil {
+				w.check.WatchLease(m.d.view, c)
+				w.after(ttl/keepAliveTimes, func() { w.keepAlive(m, c) })
+			}
+		})
+	})
+}
+
+func (w *World) keepAlive(m *storeMember, c *invariant.Lease) {
+	if m.d.store != m || c.Ended {
+		return
+	}
+	if !m.Paused() {
+		asked := w.Now()
+		m.lease(cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: c.ID},
+			func(_ cluster.LeaseID, err error) {
+				switch {
+				case err == nil:
+					c.Until = max(c.Until, asked+c.TTL)
+				case errors.Is(err, cluster.ErrLeaseNotFound):
+					c.Ended = true
+				}
+			})
+	}
+	w.after(c.TTL/keepAliveTimes, func() { w.keepAlive(m, c) })
+}
+
+// readBack reads from every member but the writer, and checks those that can answer.
+func (w *World) readBack(writer *storeMember, check func(*invariant.Host)) {
+	for _, d := range w.members {
+		if m := d.store; m != nil && m != writer {
+			m.Read(func(err error) {
+				if err == nil {
+					w.reads++
+					check(d.view)
+				}
+			})
+		}
 	}
 }

@@ -1,0 +1,92 @@
+package invariant
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/sim/internal/journal"
+)
+
+// Checker checks all invariants of one run. The simulator reports events to it as they happen.
+type Checker struct {
+	world World
+	hosts []*Host
+
+	vips    []netip.Addr // of all current and earlier configurations
+	pairs   []pair
+	history []Ownership
+	store   storeState
+
+	violations [8]int // by the number of the invariant
+}
+
+// New returns a checker for a world's hosts.
+func New(world World, hosts []*Host) *Checker { return &Checker{world: world, hosts: hosts} }
+
+// The safety invariants, S1 to S7.
+const (
+	exclusive = iota + 1
+	leased
+	consistent
+	validAdverts
+	balanced
+	ordered
+	synced
+)
+
+func (j *Checker) violate(invariant int, format string, args ...any) {
+	j.violations[invariant]++
+	j.world.Note("", journal.Violation, fmt.Sprintf("S%d VIOLATED: ", invariant)+fmt.Sprintf(format, args...))
+}
+
+// Report is the result of some checks.
+type Report struct {
+	Lines  []string
+	Failed bool
+}
+
+func (r *Report) add(line string, ok bool) {
+	r.Lines, r.Failed = append(r.Lines, line), r.Failed || !ok
+}
+
+func (j *Checker) tally(r *Report, invariant int, name string) {
+	if n := j.violations[invariant]; n > 0 {
+		r.add(fmt.Sprintf("S%d %s: VIOLATED %d times", invariant, name, n), false)
+	} else {
+		r.add(fmt.Sprintf("S%d %s: ok", invariant, name), true)
+	}
+}
+
+// Check summarizes the run so far, optionally without S1 or without the liveness of VIPs and the
+// store. storeSafe is the result of S3, which does not count for r.Failed because no scenario may
+// expect it to be violated. lastElection is when the store's leader last changed.
+func (j *Checker) Check(withS1, withLiveness bool, lastElection time.Duration) (r Report, storeSafe bool) {
+	if withS1 {
+		j.tally(&r, exclusive, "exclusive")
+	}
+	if slices.ContainsFunc(j.hosts, func(h *Host) bool { wanted, _ := h.Leases(); return wanted }) {
+		j.tally(&r, leased, "by lease")
+	}
+	j.tally(&r, validAdverts, "adverts")
+	j.checkServices(&r)
+	if j.violations[ordered] > 0 ||
+		slices.ContainsFunc(j.hosts, func(h *Host) bool { return h.Config() != nil && len(h.Config().SyncGroups) > 0 }) {
+		j.tally(&r, ordered, "sync groups")
+	}
+	j.checkFlows(&r)
+	if withLiveness {
+		j.checkLiveness(&r)
+	}
+	if j.store.members == nil {
+		return r, true
+	}
+	var s3 Report
+	j.tally(&s3, consistent, "store")
+	r.Lines = append(r.Lines, s3.Lines...)
+	if withLiveness {
+		r.add(j.converged(lastElection))
+	}
+	return r, !s3.Failed
+}

@@ -1,0 +1,154 @@
+package invariant
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/cluster/flows"
+	"quorate/sim/internal/kernel"
+	"quorate/sim/wire"
+)
+
+// S7 covers connection sync:
+//
+//   - Only the owner of a VIP syncs its connections.
+//   - A connection that a kernel saw close is never restored, unless the VIP moved before the close
+//     was in the log.
+//   - Directors that all reach each other have equal tables, and their kernels have the connections
+//     of the owner's kernel.
+
+// FlowChange checks that a change which a director has applied came from the VIP's owner.
+func (j *Checker) FlowChange(t FlowTable, c flows.Change) {
+	if v := t.VIP(c.VIP); c.VIP.IsValid() && v.Epoch > 0 && c.Rev == t.Rev() && v.Owner != c.From {
+		j.violate(synced, "%s synced connections for %v, but the owner of that VIP is %s", c.From, c.VIP, v.Owner)
+	}
+}
+
+// Overwriting checks an update that connection sync applies to an existing connection. A close that
+// was not in the log when another director claimed the VIP is lost: all directors keep the connection
+// until it times out. The same goes for a close that a second owner saw, because that owner may have
+// reset a connection that it did not know.
+func (j *Checker) Overwriting(h *Host, old kernel.Flow, established bool) {
+	if old.Injected || old.Active || !established {
+		return
+	}
+	table, _ := h.ConnSync()
+	owner := table.VIP(old.Virtual.Addr()).Owner
+	if lost := !old.Replicated && owner != "" && owner != h.Name(); !lost && !j.hadTwo(old.Virtual.Addr()) {
+		j.violate(synced, "%s saw the connection from client %v close, but connection sync restored it",
+			h.Name(), old.Client)
+	}
+}
+
+// checkFlows adds nothing if no director syncs connections.
+func (j *Checker) checkFlows(r *Report) {
+	list := slices.DeleteFunc(slices.Clone(j.store.members), func(h *Host) bool {
+		_, group := h.ConnSync()
+		return group == 0 || !h.Active()
+	})
+	if len(list) == 0 && j.violations[synced] == 0 {
+		return
+	}
+	j.tally(r, synced, "connections")
+	if len(list) < 2 || !mesh(list) {
+		return
+	}
+	if wrong := j.unequal(list); wrong != "" {
+		r.add("L1 connections: VIOLATED: "+wrong, false)
+		return
+	}
+	var counts []string
+	for _, h := range list {
+		counts = append(counts, fmt.Sprintf("%s %d", h.Name(), len(h.Flows())))
+	}
+	r.add("L1 connections: ok, "+strings.Join(counts, " "), true)
+}
+
+// mesh reports whether the directors are in one sync group and all reach each other without loss.
+func mesh(list []*Host) bool {
+	_, first := list[0].ConnSync()
+	for _, a := range list {
+		if _, group := a.ConnSync(); group != first ||
+			slices.ContainsFunc(list, func(b *Host) bool { return !reliablyLinked(a, b) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func reliablyLinked(a, b *Host) bool {
+	return a == b || a.Linked(b.View) && !lossy(a, b, 0, wire.ClassRaft)
+}
+
+// settled is how long a connection may take to reach the other kernels.
+const settled = time.Second
+
+// unequal describes a difference between the directors' connections, or returns "".
+func (j *Checker) unequal(list []*Host) string {
+	first := list[0]
+	for _, h := range list[1:] {
+		a, _ := first.ConnSync()
+		b, _ := h.ConnSync()
+		if a.Rev() == b.Rev() &&
+			!slices.Equal(a.VIPs(), b.VIPs()) {
+			return fmt.Sprintf("the connection sync tables of %s and %s differ at revision %d",
+				first.Name(), h.Name(), a.Rev())
+		}
+	}
+	for _, vip := range j.vips {
+		owner := slices.IndexFunc(list, func(h *Host) bool { return h.AnswersFor(vip) })
+		if held := j.Owners(vip); owner < 0 || len(held) != 1 || held[0] != list[owner].Name() {
+			continue
+		}
+		for _, h := range list {
+			if h != list[owner] {
+				if wrong := j.lacks(list[owner], h, vip); wrong != "" {
+					return wrong
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// lacks compares the connections of a VIP in the owner's kernel and in another director's.
+func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
+	// Updates from before the owner took over do not count. A connection in use is synced again.
+	since, _ := j.Since(vip, func(held []string) bool { return len(held) == 1 && held[0] == owner.Name() })
+	due := func(c kernel.Flow) bool {
+		return c.Virtual.Addr() == vip && j.world.Now()-c.Synced >= settled && c.Synced >= since
+	}
+	for _, c := range owner.Flows() {
+		if o, ok := h.Flow(c.Client, c.Virtual); due(c) && c.SyncedEstablished && c.Active && (!ok || o.Server != c.Server) {
+			return fmt.Sprintf("%s has no IPVS entry for the connection from %v to %v (real server %v)",
+				h.Name(), c.Client, c.Virtual, c.Server)
+		}
+	}
+	for _, c := range h.Flows() {
+		if o, ok := owner.Flow(c.Client, c.Virtual); c.Active && ok && !o.Active && due(o) {
+			return fmt.Sprintf("%s still has the connection of client %v to %v, although the owner saw it closed",
+				h.Name(), c.Client, c.Virtual)
+		}
+	}
+	return ""
+}
+
+// hadTwo reports whether a VIP had two owners in the last minute, which is how long connections
+// take to end.
+func (j *Checker) hadTwo(vip netip.Addr) bool {
+	for _, o := range slices.Backward(j.history) {
+		if o.VIP != vip {
+			continue
+		}
+		if len(o.Held) > 1 {
+			return true
+		}
+		if j.world.Now()-o.At > time.Minute {
+			return false
+		}
+	}
+	return false
+}

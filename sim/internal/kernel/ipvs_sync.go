@@ -1,0 +1,200 @@
+package kernel
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"quorate/ipvs"
+	"quorate/ipvs/connsync"
+	"quorate/sim/wire"
+)
+
+// This file models the IPVS sync daemons on lo (ip_vs_sync.c), with sync_threshold "3 0" and
+// sync_refresh_period 10. The master daemon sends a connection when it is established, closed or
+// reset, and every ten seconds while it has traffic. The backup daemon binds a received connection to
+// the real servers that are in the table at that moment, and never later. Received connections are
+// not sent on.
+
+// syncRefresh is sync_refresh_period.
+const syncRefresh = 10 * time.Second
+
+// syncDelay is how long a connection takes to reach user space, as measured on real kernels.
+var syncDelay = wire.Range{Min: 20 * time.Millisecond, Max: 120 * time.Millisecond}
+
+// TCP states of a connection (ip_vs.h).
+const (
+	stateEstablished = 1
+	stateSynRecv     = 3
+	stateFinWait     = 4
+	stateClose       = 6
+	stateAssured     = 1 // of a template
+)
+
+// syncQueue holds the connections that the master daemon has not sent yet.
+type syncQueue struct {
+	entries []byte
+	count   int
+	chance  *wire.Stream
+}
+
+// forwards maps forwarding methods to the kernel's numbers.
+var forwards = map[ipvs.Forward]connsync.Flags{ipvs.NAT: 0, ipvs.Tunnel: 2, ipvs.Direct: 3}
+
+// StartSync starts the sync daemons and reports whether they were running already.
+func (k *Kernel) StartSync() (wasRunning bool) {
+	l := k.useIPVS()
+	if l.sync != nil {
+		return true
+	}
+	l.sync = &syncQueue{chance: wire.NewStream(k.net.seed, fmt.Sprintf("sync/%s/%v", k.name, k.now()))}
+	return false
+}
+
+// StopSync stops the sync daemons.
+func (k *Kernel) StopSync() { k.useIPVS().sync = nil }
+
+// queueSync adds a connection to the master daemon's next message.
+func (k *Kernel) queueSync(c connsync.Conn) {
+	s := k.lvs.sync
+	e, err := c.Entry()
+	if s == nil || err != nil {
+		return
+	}
+	s.entries = connsync.AppendEntry(s.entries, e)
+	if s.count++; s.count > 1 {
+		return // a message is already scheduled
+	}
+	l := k.lvs
+	k.net.sched.After(s.chance.Between(syncDelay), func() {
+		if k.lvs != l {
+			return // the host has crashed
+		}
+		entries, count := s.entries, s.count
+		s.entries, s.count = nil, 0
+		k.user.SyncMessage(entries, count)
+	})
+}
+
+// syncConn sends a connection if its state has changed or a refresh is due.
+func (k *Kernel) syncConn(c *ipvsConn, wait time.Duration) {
+	if c.state == stateSynRecv || c.state == c.syncedState && k.now()-c.synced < syncRefresh {
+		return
+	}
+	k.sendConn(c, wait)
+}
+
+func (k *Kernel) sendConn(c *ipvsConn, wait time.Duration) {
+	c.synced, c.syncedState = k.now(), c.state
+	k.queueSync(connsync.Conn{Protocol: wire.ProtoTCP, Flags: forwards[c.fwd], State: c.state,
+		Client:  c.key.client,
+		Virtual: c.key.virtual, Server: c.dest.dest, Timeout: uint32(max(wait, time.Second) / time.Second)})
+}
+
+// SyncAll sends all existing connections, like a read of /proc/net/ip_vs_conn.
+func (k *Kernel) SyncAll() {
+	for _, key := range sortedConns(k.lvs) {
+		c := k.lvs.conns[key]
+		k.sendConn(c, c.until-k.now())
+	}
+}
+
+func sortedConns(l *ipvsState) []connKey {
+	return slices.SortedFunc(maps.Keys(l.conns), func(a, b connKey) int {
+		if c := a.client.Compare(b.client); c != 0 {
+			return c
+		}
+		return a.virtual.Compare(b.virtual)
+	})
+}
+
+// syncTemplate sends a persistence template if it is new or a refresh is due.
+func (k *Kernel) syncTemplate(key templateKey, t *template) {
+	if t.synced != 0 && k.now()-t.synced < syncRefresh {
+		return
+	}
+	t.synced = k.now()
+	k.queueSync(connsync.Conn{Protocol: wire.ProtoTCP, Flags: connsync.Template | connsync.Inactive,
+		State:  stateAssured,
+		Client: netip.AddrPortFrom(key.client, 0), Virtual: netip.AddrPortFrom(key.service.Addr, key.service.Port),
+		Server: t.dest, Timeout: uint32((t.until - k.now()) / time.Second)})
+}
+
+// Inject passes connections to the backup daemon.
+func (k *Kernel) Inject(entries []byte, count int) {
+	m := connsync.Entries(entries, count)
+	for e := m.Next(); e != nil; e = m.Next() {
+		if c := e.Conn(); e.IsTemplate() {
+			k.injectTemplate(c)
+		} else {
+			k.injectConn(c)
+		}
+	}
+}
+
+// injectTemplate adds or refreshes a template. An existing one keeps its real server.
+func (k *Kernel) injectTemplate(c connsync.Conn) {
+	key := templateKey{ipvs.Key{Protocol: ipvs.TCP, Addr: c.Virtual.Addr(), Port: c.Virtual.Port()},
+		c.Client.Addr()}
+	t := k.lvs.templates[key]
+	if t == nil || k.now() >= t.until {
+		t = &template{dest: c.Server}
+		k.lvs.templates[key] = t
+	}
+	t.until = k.now() + time.Duration(c.Timeout)*time.Second
+}
+
+func (k *Kernel) injectConn(c connsync.Conn) {
+	l := k.lvs
+	key := connKey{c.Client, c.Virtual}
+	old := l.conns[key]
+	if old != nil {
+		k.user.Overwriting(old.copy(), c.State == stateEstablished)
+	}
+	if old != nil && old.dest.dest != c.Server {
+		if c.Flags&connsync.Inactive != 0 {
+			return // a late update of the connection that old replaced
+		}
+		k.expire(old)
+		old = nil
+	}
+	conn := old
+	if conn == nil {
+		conn = &ipvsConn{key: key, fwd: ipvs.NAT}
+		conn.dest.dest = c.Server
+		for f, n := range forwards {
+			if n == c.Flags&connsync.ForwardMask {
+				conn.fwd = f
+			}
+		}
+		l.conns[key] = conn
+	}
+	if e, ok := l.find(c.Virtual); ok && !conn.bound {
+		if d, there := destination(e, c.Server); there {
+			k.uncount(conn)
+			conn.bound, conn.fwd, conn.dest.service = true, d.Forward, e.Service.Key
+		}
+	}
+	if conn.fwd == ipvs.NAT {
+		l.back[connKey{c.Client, c.Server}] = conn
+	}
+	conn.state, conn.injected, conn.replicated = c.State, true, true
+	wait := time.Duration(c.Timeout) * time.Second
+	if wait == 0 {
+		wait = connEstablished
+	}
+	k.setTimeout(conn, c.State == stateEstablished, wait)
+}
+
+// MarkReplicated records that the cluster's log has these connection states.
+func (k *Kernel) MarkReplicated(entries []byte, count int) {
+	m := connsync.Entries(entries, count)
+	for e := m.Next(); e != nil; e = m.Next() {
+		logged := e.Conn()
+		if c := k.lvs.conns[connKey{logged.Client, logged.Virtual}]; c != nil && c.state == logged.State {
+			c.replicated = true
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package sim
+
+import (
+	"encoding/json"
+	"net/netip"
+	"time"
+
+	"quorate/cluster"
+	"quorate/node"
+	"quorate/sim/internal/kernel"
+	"quorate/sim/wire"
+	"quorate/vrrp"
+)
+
+// What directors that are a cluster ask each other about owners, and answer. The real ones do so in
+// a request over the same connections.
+const (
+	topicWitness   = "witness"
+	topicTestimony = "testimony"
+)
+
+// askWitnesses asks the other members whether they hear an owner, or one of them.
+func (d *daemon) askWitnesses(a node.AskWitnesses) {
+	if a.Interface != "" && a.Owner.Is4() {
+		d.pinged++
+		d.pings[d.pinged%uint16(len(d.pings))] = a.ID
+		d.k.Ping(a.Owner, pingID, d.pinged)
+	}
+	for _, o := range d.w.members {
+		if o != d && (a.Of == "" || a.Of == o.Name) {
+			d.write(o, topicWitness, cluster.JSON(a))
+		}
+	}
+}
+
+// pingID marks pings of a director, which are not a client's.
+const pingID = 0xffff
+
+// ponged hands on that an owner has answered.
+func (d *daemon) ponged(seq uint16) {
+	if d.works() {
+		d.feed(node.Echoed{ID: d.pings[seq%uint16(len(d.pings))]})
+	}
+}
+
+// testify answers another member. A process that stands still does not, and who asks does not wait.
+func (d *daemon) testify(to *daemon, data []byte) {
+	var q node.AskWitnesses
+	if json.Unmarshal(data, &q) == nil && d.works() {
+		d.write(to, topicTestimony, cluster.JSON(d.proc.m.Testify(d.k.Mono(), q)))
+		if q.Priority > 0 || q.Yielded > 0 {
+			d.feed(node.Claims{AskWitnesses: q})
+		}
+		if q.Seek {
+			d.feed(node.Sought{AskWitnesses: q})
+		}
+	}
+}
+
+// testified hands the answer on.
+func (d *daemon) testified(from *daemon, data []byte) {
+	var t node.Testimony
+	if json.Unmarshal(data, &t) == nil && d.works() {
+		t.From = from.Name
+		d.feed(t)
+	}
+}
+
+// seekSpan is for how long answers are looked for.
+const seekSpan = time.Second
+
+// lookout is a process's node.Lookout with its timer.
+type lookout struct {
+	m    node.Lookout
+	wake uint64 // generation of the timer
+	// heard is when the process was told of who sends adverts from an address.
+	heard map[sender]time.Duration
+}
+
+// sender is who sends adverts for a virtual router.
+type sender struct {
+	from netip.Addr
+	vrid uint8
+}
+
+// probeID marks the echo requests of a Lookout.
+const probeID = 0xfffe
+
+// lookOut gives the Lookout an input and carries out its actions.
+func (d *daemon) lookOut(p *process, ev node.Event) {
+	l := &p.lookout
+	l.m.Step(d.k.Mono(), ev)
+	for _, a := range l.m.Ready() {
+		switch a := a.(type) {
+		case node.AskOwner:
+			if n := d.k.NIC(a.Interface); n != nil {
+				d.k.PingOn(n, a.Addr, probeID)
+			}
+		case node.OwnerSilent:
+			d.feed(a)
+		}
+	}
+	if _, reply := ev.(node.Answered); reply {
+		return // a reply does not move the deadline
+	}
+	l.wake++
+	gen := l.wake
+	if at, ok := l.m.Deadline(); ok {
+		d.w.after(max(d.k.When(at)-d.w.Now(), 0), func() { d.lookAgain(p, gen) })
+	}
+}
+
+// probeAnswered hands an echo reply to the Lookout.
+func (d *daemon) probeAnswered(n *kernel.NIC, from netip.Addr) {
+	if d.works() {
+		d.lookOut(d.proc, node.Answered{Interface: n.Name, Addr: from})
+	}
+}
+
+// lookAgain comes at its deadline. A process that is stopped asks nothing.
+func (d *daemon) lookAgain(p *process, gen uint64) {
+	switch {
+	case d.proc != p || !d.k.On() || p.lookout.wake != gen:
+	case p.paused:
+		d.w.after(10*time.Millisecond, func() { d.lookAgain(p, gen) })
+	default:
+		d.lookOut(p, node.Tick{})
+	}
+}
+
+// hearsOf tells of the Ethernet address of whoever sends adverts, as the driver's monitor does.
+func (d *daemon) hearsOf(n *kernel.NIC, f wire.Frame) {
+	if d.proc == nil || d.proc.paused || !d.ours || d.store == nil {
+		return
+	}
+	p := vrrp.Packet{Payload: f.Payload}
+	vrid, version, _ := p.VRID()
+	l, from := &d.proc.lookout, sender{f.IP.Src, vrid}
+	if at, ok := l.heard[from]; ok && d.w.Now()-at < node.HeardEvery {
+		return
+	}
+	if l.heard == nil {
+		l.heard = map[sender]time.Duration{}
+	}
+	l.heard[from] = d.w.Now()
+	priority, _ := p.Priority()
+	d.feed(node.Heard{Interface: n.Name, MAC: f.Src, Src: f.IP.Src, Dst: f.IP.Dst, VRID: vrid,
+		Version:  version,
+		Priority: priority, Interval: time.Second, Packets: 1})
+}
