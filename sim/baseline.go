@@ -16,7 +16,7 @@ import (
 )
 
 // A baseline is a replay of a scenario with keepalived on every director. This file plays baselines
-// and variants; neverworse.go compares them.
+// and variants; package neverworse compares them.
 
 // activation is the instant at which a director loaded a pushed configuration.
 type activation struct {

@@ -21,7 +21,7 @@ type flowsMember struct {
 	failed  string
 	joined  bool // the whole table is here
 	joining bool
-	judged  int64              // revision up to which the judge has looked at changes
+	judged  int64              // revision up to which changes were checked
 	had     bool               // a majority
 	met     map[uint64]*daemon // who has sent something, which a new member needs to know whom to answer
 }

@@ -64,7 +64,7 @@ func (s *Session) Timeline() Timeline {
 	return t
 }
 
-// bar reads who held a VIP out of the judge's history.
+// bar builds a VIP's bar from the ownership history.
 func (w *World) bar(vip netip.Addr) Bar {
 	return MakeBar(vip.String(), w.Now(), func(yield func(time.Duration, []string)) {
 		for _, h := range w.check.History() {

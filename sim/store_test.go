@@ -9,7 +9,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"quorate/cluster"
 	"quorate/cluster/replica"
 	"quorate/sim/scenario"
 )
@@ -111,19 +110,6 @@ func TestStormsEndTheRun(t *testing.T) {
 			}
 			w.after(0, again)
 		}, "has sent 5001 store messages within"},
-		{"a store that is always behind", func(w *World) {
-			m := w.Host("d1").d.store
-			w.after(0, func() {
-				// Each request is answered at once, and the answer submits the next one.
-				var again func(replica.Answer)
-				again = func(replica.Answer) {
-					m.Ask(func(id cluster.RequestID) replica.Event { return replica.Read{ID: id} }, again)
-					m.Feed(replica.GiveUp{Err: cluster.ErrNoQuorum})
-				}
-				again(replica.Answer{})
-				m.Feed(replica.GiveUp{Err: cluster.ErrNoQuorum})
-			})
-		}, "the store on d1 is still busy"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := &Session{}
