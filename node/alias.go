@@ -225,24 +225,24 @@ const (
 	SharedFrom = balancer.SharedFrom
 )
 
-// NoFlows calls [balancer.NoFlows].
+// NoFlows calls [balancer.ConnSyncDisabled].
 func NoFlows(c *config.Config, directors int) (why string, at config.Pos) {
-	return balancer.NoFlows(c, directors)
+	return balancer.ConnSyncDisabled(c, directors)
 }
 
-// JudgeFlows calls [balancer.JudgeFlows].
+// JudgeFlows calls [balancer.LintConnSync].
 func JudgeFlows(c *config.Config, directors int) (d config.Diagnostic, is bool) {
-	return balancer.JudgeFlows(c, directors)
+	return balancer.LintConnSync(c, directors)
 }
 
-// ServersOf calls [balancer.ServersOf].
+// ServersOf calls [balancer.OverrideTargets].
 func ServersOf(c *config.Config, o ServerOrder) (list []string) {
-	return balancer.ServersOf(c, o)
+	return balancer.OverrideTargets(c, o)
 }
 
-// JudgeOrders calls [balancer.JudgeOrders].
+// JudgeOrders calls [balancer.LintOverrides].
 func JudgeOrders(was *config.Config, is *config.Config, list []ServerOrder) (found config.Diagnostics) {
-	return balancer.JudgeOrders(was, is, list)
+	return balancer.LintOverrides(was, is, list)
 }
 
 // CheckID calls [balancer.CheckID].
@@ -250,9 +250,9 @@ func CheckID(v *config.VirtualServer, r *config.RealServer, k int) ProbeID {
 	return balancer.CheckID(v, r, k)
 }
 
-// MailedService calls [balancer.MailedService].
+// MailedService calls [balancer.MailEnabled].
 func MailedService(g *config.Global, own config.Value[bool], otherwise bool) bool {
-	return balancer.MailedService(g, own, otherwise)
+	return balancer.MailEnabled(g, own, otherwise)
 }
 
 // CompareServices calls [balancer.CompareServices].
@@ -265,9 +265,9 @@ func NewServices() *Services {
 	return balancer.NewServices()
 }
 
-// Homeless calls [balancer.Homeless].
+// Homeless calls [balancer.UnmanagedAddresses].
 func Homeless(c *config.Config) (out []netip.Addr) {
-	return balancer.Homeless(c)
+	return balancer.UnmanagedAddresses(c)
 }
 
 // SharedID calls [balancer.SharedID].

@@ -2,10 +2,8 @@ package balancer
 
 // Missing says what this host lacks to run the services, and is empty if it lacks nothing.
 //
-// Deprecated: Use [Services.Conditions] and look for [EventIPVSMissing].
+// Deprecated: Use [Services.Conditions] and look for EventIPVSMissing.
 func (s *Services) Missing() string {
-	if !s.lacking {
-		return ""
-	}
-	return s.failing
+	why, _ := s.table.Missing()
+	return why
 }

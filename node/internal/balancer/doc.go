@@ -1,2 +1,14 @@
-// Package balancer is the state machine of the checker worker: it runs health checks and keeps the IPVS table.
+// Package balancer is the state machine of the checker worker: it runs health checks and keeps the
+// IPVS table.
+//
+// [Services] routes events to parts that each own their state. Data flows one way:
+//
+//	checks (checks.go)        schedules probes and reaches verdicts, alone or with peers (shared.go, peers.go)
+//	overrides (overrides.go)  applies an operator's drain, maint and weight
+//	  -> pools (pools.go)     decides which real servers get clients, and reports that (notify.go)
+//	  -> Services.plan        builds the desired entries of the services that changed
+//	  -> package reconcile    brings the kernel's table in line
+//
+// All parts work on the service, server and check records of service.go, which reconfigure.go creates
+// and carries over from one configuration to the next. status.go and page.go only read them.
 package balancer

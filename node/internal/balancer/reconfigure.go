@@ -1,418 +1,260 @@
 package balancer
 
 import (
-	"cmp"
-	"container/heap"
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"quorate/checker"
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/internal/event"
-	"quorate/node/internal/vserver"
 )
 
-// change is what a new configuration does to the services of the one before.
-type change struct {
-	fresh []*service          // new, or in place of one whose block is another now
-	left  map[string]*service // which went, or have one in their place, by name
-	moved bool                // those that go on are in another order
-}
-
-// before finds what each new service was: the one with its name, else one that is gone and had an
-// address of it, as when a virtual_server_group gets another name.
-func (c change) before() map[*service]*service {
-	out, gone := map[*service]*service{}, map[ipvs.Key]*service{}
-	for _, v := range c.fresh {
-		if old := c.left[v.name]; old != nil {
-			out[v] = old
-		}
-	}
-	if len(out) == len(c.left) || len(out) == len(c.fresh) {
-		return out
-	}
-	heirs := map[string]bool{}
-	for _, old := range out {
-		heirs[old.name] = true
-	}
-	for name, old := range c.left {
-		for _, f := range old.fronts {
-			if !heirs[name] {
-				gone[f.Key] = old
-			}
-		}
-	}
-	for _, v := range c.fresh {
-		for _, f := range v.fronts {
-			if old := gone[f.Key]; out[v] == nil && old != nil && !heirs[old.name] {
-				out[v], heirs[old.name] = old, true
-			}
-		}
-	}
-	return out
-}
-
-// has reports whether a service of before is no more.
-func (c change) has(v *service) bool { return c.left[v.name] == v }
-
-// configure takes a new configuration. A service whose block is the very same config.VirtualServer
-// goes on as it is and costs next to nothing: a file may have ten thousand, of which a reload
-// changes one.
+// configure applies a configuration. A service whose block is the same *config.VirtualServer as before
+// is left alone and costs almost nothing: a file may have ten thousand, of which a reload changes one.
 //
-// Of the others every check whose parameters did not change keeps its verdict and its timers. One
-// that did change begins anew, but with the verdict that there was: a server that is known to be
-// dead gets no clients because somebody edited its check, and one that is known to be alive loses
-// them only after as many failures as the new check wants.
+// In the other services, a check with unchanged parameters keeps its verdict and its timers. An edited
+// check restarts from the old verdict, so a dead server gets no clients because its check was edited,
+// and a live one loses them only after as many failures as the new check requires.
 func (s *Services) configure(ev event.Configure) {
+	now, cfg := s.out.now, ev.Config
 	first := s.global == nil && !ev.None
-	c := s.replace(ev.Config)
-	s.none, s.all = ev.None, s.all || first
-	drained := s.leave(c)
-	begun := s.adopt(c, ev.Config.ServerGroups)
-	s.edited, s.newcomers = nil, nil
-	for _, b := range begun {
-		if b.before.Up && !b.doubted && !first {
-			b.edited = int32(ev.Generation)
-			s.edited = append(s.edited, b.check)
-		}
-	}
-	s.pair(c, begun)
-	s.start(begun)
-	if len(c.fresh)+len(c.left) > 0 || c.moved {
-		s.sorted = nil
-	}
-	s.floating = map[netip.Addr]bool{}
-	for _, a := range event.Floating(ev.Config) {
-		s.floating[a] = true
-	}
-	if !ev.None {
-		s.global = &ev.Config.Global
-		s.track(ev.Config)
-	}
-	s.flows.none, _ = NoFlows(ev.Config, 2)
-	s.flows.fresh = true
-	s.watchTrackers(ev.Config)
-	s.watchVIPs()
-	s.watchUplinks()
-	judged := s.share()
+	generation := int32(ev.Generation)
 	if first {
-		s.downs = nil
+		generation = 0 // nothing counts as added or edited
+		s.table.Invalidate()
 	}
-	for _, v := range c.fresh {
-		if !first && v.was == nil {
-			v.added = int32(ev.Generation)
-		}
-		for n, r := range v.servers {
-			if !first && (v.was == nil || v.was[n] < 0) {
-				r.added = int32(ev.Generation)
-				if v.was != nil && len(r.checks) > 0 {
-					s.newcomers = append(s.newcomers, r)
-				}
-			}
-			for _, k := range r.checks {
-				s.due.put(k)
-				if !ev.None {
-					s.noteDown(k)
-				}
-			}
-		}
-		v.configurePool(s.now)
+
+	d := s.replaceServices(cfg)
+	s.checks.remove(d)
+	s.pools.remove(d)
+	s.assignFrontends(cfg.ServerGroups)
+	d.findPredecessors()
+	starts := make([]pendingStart, 0, d.addedChecks)
+	for _, a := range d.added {
+		starts = s.adopt(a, starts)
 	}
-	for k := range s.refused {
-		s.refused[k].due, s.all = s.now, true // a module may have been loaded for it
+	s.pools.flaps.prune(s.byName)
+	findTwins(s.services, d, starts)
+	s.checks.start(starts)
+	s.view.configure(cfg, d, starts, generation)
+
+	s.configured = !ev.None
+	if s.configured {
+		s.global, s.pools.notifier.global = &cfg.Global, &cfg.Global
+		s.checks.peers.wantJudges = cfg.Global.SharedChecks.V
+		s.tracking.configure(cfg, s.services)
 	}
-	if !s.known {
-		s.readDue = s.now
-	}
-	if !s.configured() {
-		s.failing, s.lacking = "", false // nothing needs the table
-	}
-	s.report(event.Entry{Event: event.EventConfigApplied, Generation: ev.Generation,
-		Detail: fmt.Sprintf("%s: %d virtual servers, %d checks", ev, len(s.services), s.checks)})
-	for _, v := range c.fresh {
-		s.pooled(v, "")
-	}
-	slices.SortFunc(s.waiting, inFile)
-	s.drainAgain(c.fresh, drained)
-	if len(s.orders) > 0 {
-		s.order(s.orders) // a service may have another name or address now
-	}
+	s.connSync.configure(cfg)
+	s.checks.watchTrackers(cfg, s.services)
+	s.vips.watch(&s.out, s.services)
+	s.pools.uplinks.watch(&s.out, s.services)
+	sharingChanged := s.checks.updateSharing(s.services)
 	if first {
-		s.greet()
+		s.checks.down.Reset()
 	}
-	if judged {
-		s.followAll(s.services...)
-	} else {
-		s.followAll(c.fresh...)
-	}
-}
-
-// replace finds out what has changed, and makes the services that are new.
-func (s *Services) replace(c *config.Config) change {
-	same := make(map[*config.VirtualServer]*service, len(s.services))
-	for _, v := range s.services {
-		same[v.cfg] = v
-	}
-	out := change{left: map[string]*service{}}
-	next, last := make([]*service, len(c.VirtualServers)), -1
-	for k, cv := range c.VirtualServers {
-		v := same[cv]
-		if v == nil {
-			continue
-		}
-		delete(same, cv)
-		next[k], out.moved, last = v, out.moved || v.order < last, v.order
-	}
-	for _, v := range same {
-		out.left[v.name] = v
-	}
-	for k, cv := range c.VirtualServers {
-		if next[k] == nil {
-			next[k] = newService(cv)
-			out.fresh = append(out.fresh, next[k])
-		}
-	}
-	s.services = next
-	return out
-}
-
-// leave forgets the services that have left. It returns which of their servers were being drained.
-func (s *Services) leave(c change) (drained []draining) {
-	for _, v := range c.left {
-		s.lose(v.fronts)
-		delete(s.named, v.name)
-		for _, r := range v.servers {
-			s.checks -= len(r.checks)
-			for _, k := range r.checks {
-				if k.heap >= 0 {
-					heap.Remove(&s.due, int(k.heap))
-				}
-				if k.skipped != nil {
-					s.skipped--
-				}
-				s.forgetDown(k)
+	for _, a := range d.added {
+		for c := range checksOf(a.service) {
+			s.checks.timers.update(c)
+			if s.configured {
+				s.checks.updateDown(c)
 			}
 		}
+		a.configurePool(now, a.oldIndex)
 	}
-	s.changed = slices.DeleteFunc(s.changed, c.has)
-	s.waiting = slices.DeleteFunc(s.waiting, c.has)
-	s.draining = slices.DeleteFunc(s.draining, func(d draining) bool {
-		if c.has(d.service) {
-			drained = append(drained, d)
-			return true
-		}
-		return false
-	})
-	for k, v := range s.services {
-		v.order = k
-	}
-	if c.moved {
-		heap.Init(&s.due) // equal instants are in the order of the file
-	}
-	return drained
-}
+	s.table.Configure(now, s.configured, len(s.services) > 0)
 
-// lose notes what a service has no more.
-func (s *Services) lose(list []ipvs.Service) {
-	for _, f := range list {
-		s.gone = append(s.gone, f.Key)
+	s.out.Report(event.Entry{Event: event.EventConfigApplied, Generation: ev.Generation,
+		Detail: fmt.Sprintf("%s: %d virtual servers, %d checks", ev, len(s.services), s.checks.total)})
+	for _, a := range d.added {
+		s.pools.settle(a.service, "")
 	}
-}
-
-// beginner is a check that is to begin.
-type beginner struct {
-	*check
-	before  checker.Opinion // see checker.Config
-	doubted bool            // the check before this one has not succeeded
-}
-
-// adopt gives the new services their place, and what is known of those before them. It returns the
-// checks that are to begin.
-func (s *Services) adopt(c change, groups []*config.ServerGroup) (begun []beginner) {
-	taken := make(map[ipvs.Key]bool, len(s.services))
-	for _, v := range s.services {
-		if was := v.fronts; v.claim(groups, taken) {
-			s.lose(was)
-			s.touch(v)
-		}
+	slices.SortFunc(s.pools.timed, fileOrder)
+	s.overrides.reconfigure(s.services, d)
+	if first {
+		s.pools.notifier.starting(s.services)
 	}
-	before := c.before()
-	for _, v := range c.fresh {
-		old := before[v]
-		if old != nil {
-			v.follow(old)
-		}
-		s.named[v.name] = v
-		names := v.names(s.orders)
-		for n, r := range v.servers {
-			list := make([]check, len(r.cfg.Checks))
-			r.checks = make([]*check, len(list))
-			s.checks += len(list)
-			if old == nil || v.was[n] < 0 {
-				r.changed, r.order = s.now, find(s.orders, r, names)
-			}
-			r.detail = NotChecked
-			if len(r.cfg.Checks) == 0 {
-				r.detail = NoCheck
-			}
-			alive := old.alive(v.was, n) || s.global == nil && s.leftAlive(v, r)
-			for k, cc := range r.cfg.Checks {
-				c := &list[k]
-				*c = check{cfg: cc, service: v, server: int32(n), place: int32(k), heap: -1}
-				r.checks[k] = c
-				was, of := old.check(v.was, n, k)
-				if was != nil {
-					c.edited = was.edited
-				}
-				switch {
-				case was != nil && was.cfg.SameAs(cc) && old.name == v.name: // else what was asked is answered to nobody
-					c.m, c.begun, c.down, c.skipped = was.m, true, was.down, was.skipped
-					c.passed = was.passed
-					c.silent, c.rests, c.shared = was.silent, was.rests, was.shared
-					if c.skipped != nil {
-						s.skipped++
-					}
-					r.detail = of.detail
-					if why, fails := of.fails[c.place]; fails {
-						r.fail(c.place, why)
-					}
-				default:
-					r.failed = false
-					if _, failed := slices.BinarySearch(s.downs, c.id()); failed || was != nil &&
-						!was.opinion().Up {
-						c.down, r.detail = true, wasDown
-					}
-					b := beginner{check: c, before: checker.Opinion{Up: alive}, doubted: was != nil &&
-						!was.passed}
-					if alive && old != nil {
-						r.changed = old.servers[v.was[n]].changed
-					}
-					if alive && was != nil && was.cfg.Kind == cc.Kind {
-						b.before = was.opinion()
-					}
-					begun = append(begun, b)
-				}
-			}
-		}
-		v.paused = s.suspends(v)
-	}
-	s.forgetFlaps()
-	return begun
-}
-
-// check is the k-th one of the server that has the n-th place now; nil if there was none.
-func (s *service) check(was []int, n, k int) (*check, *server) {
-	if s == nil || was[n] < 0 || k >= len(s.servers[was[n]].checks) {
-		return nil, nil
-	}
-	r := s.servers[was[n]]
-	return r.checks[k], r
-}
-
-// alive reports whether the server that has the n-th place now was up, by answers to all its
-// checks.
-func (s *service) alive(was []int, n int) bool {
-	if s == nil || was[n] < 0 {
-		return false
-	}
-	return !slices.ContainsFunc(s.servers[was[n]].checks,
-		func(c *check) bool { return !c.known() || !c.opinion().Up })
-}
-
-// leftAlive reports whether a server was up when the worker before this one ended.
-func (s *Services) leftAlive(v *service, r *server) bool {
-	for _, f := range v.fronts {
-		if _, known := slices.BinarySearchFunc(s.managed, f.Key, ipvs.Key.Compare); !known {
-			return false
-		}
-	}
-	for k := range r.cfg.Checks {
-		if _, down := slices.BinarySearch(s.downs, checkID(v.name, r.name(), k)); down {
-			return false
-		}
-	}
-	return true
-}
-
-// start begins checks. The first probes are spread over the check's own interval, or its warmup,
-// so that a large configuration does not start with a burst.
-func (s *Services) start(list []beginner) {
-	for k, c := range list {
-		spread := c.cfg.DelayLoop.V
-		if c.cfg.Warmup.Set {
-			spread = c.cfg.Warmup.V
-		}
-		c.m.Init(checker.Config{
-			DelayLoop: c.cfg.DelayLoop.V, Retry: c.cfg.Retry.V, DelayBeforeRetry: c.cfg.DelayBeforeRetry.V,
-			Alpha:  c.cfg.Alpha.V || c.down,
-			Offset: c.offset(s.now, spread*time.Duration(k)/time.Duration(len(list))),
-			Told:   c.cfg.Told(), Before: c.before,
-		})
-		c.begun = true
-		if c.rests = c.service.paused && !c.cfg.Told(); !c.rests {
-			c.m.Step(s.now, checker.Start{})
-		}
-	}
-}
-
-// claim takes the addresses that no service above it has: of two blocks with one address the first
-// counts. It reports whether they are others than before.
-func (s *service) claim(groups []*config.ServerGroup, taken map[ipvs.Key]bool) bool {
-	list := s.fronts
-	if list == nil || s.less || s.cfg.Group.Set {
-		list, s.less = vserver.Fronts(s.cfg, groups), false
-	}
-	twice := func(f ipvs.Service) bool {
-		was := taken[f.Key]
-		taken[f.Key] = true
-		return was
-	}
-	if at := slices.IndexFunc(list, twice); at >= 0 {
-		s.less = true
-		list = append(slices.Clone(list[:at]), slices.DeleteFunc(slices.Clone(list[at+1:]), twice)...)
-	}
-	if slices.Equal(list, s.fronts) {
-		return false
-	}
-	s.fronts = list
-	return true
-}
-
-// inFile orders services as the file does.
-func inFile(a, b *service) int { return cmp.Compare(a.order, b.order) }
-
-// watchTrackers asks for what FILE_CHECKs and BFD_CHECKs depend on.
-func (s *Services) watchTrackers(c *config.Config) {
-	if len(c.TrackFiles)+len(c.BFDs) == 0 && !s.watches {
+	if sharingChanged {
+		s.checks.refresh(s.services...)
 		return
 	}
-	used, sessions := map[string]bool{}, map[string]bool{}
+	for _, a := range d.added {
+		s.checks.refresh(a.service)
+	}
+}
+
+// diff is what a configuration does to the services. An edited block is both removed and added.
+type diff struct {
+	added       []*addition // in file order
+	addedChecks int
+	removed     map[string]*service // by name
+	reordered   bool                // the unchanged services are in a different order
+}
+
+// addition is a new service, with the one that it replaces.
+type addition struct {
+	*service
+	old      *service // nil: none
+	oldIndex []int    // the index in old.servers of each server, or -1; nil without old
+}
+
+// oldServer returns the server that the k-th one replaces, or nil.
+func (a *addition) oldServer(k int) *server {
+	if a.old == nil || a.oldIndex[k] < 0 {
+		return nil
+	}
+	return &a.old.servers[a.oldIndex[k]]
+}
+
+func (d *diff) removes(v *service) bool { return d.removed[v.name] == v }
+
+// replaceServices builds the new list of services.
+func (s *Services) replaceServices(c *config.Config) *diff {
+	unmatched := make(map[*config.VirtualServer]*service, len(s.services))
 	for _, v := range s.services {
-		for _, r := range v.servers {
-			for _, k := range r.checks {
-				if k.cfg.File != nil {
-					used[k.cfg.File.TrackFile.V] = true
-				}
-				sessions[k.cfg.BFD.V] = true
+		unmatched[v.cfg] = v
+	}
+	d, last := &diff{removed: map[string]*service{}}, int32(-1)
+	s.services = make([]*service, len(c.VirtualServers))
+	for k, cfg := range c.VirtualServers {
+		v := unmatched[cfg]
+		if v == nil {
+			v = newService(cfg)
+			d.added, d.addedChecks = append(d.added, &addition{service: v}), d.addedChecks+len(v.checks)
+		} else {
+			delete(unmatched, cfg)
+			d.reordered, last = d.reordered || v.index < last, v.index
+		}
+		s.services[k], v.index = v, int32(k)
+	}
+	for _, v := range unmatched {
+		d.removed[v.name] = v
+		delete(s.byName, v.name)
+		s.table.Release(v.frontends)
+	}
+	return d
+}
+
+// assignFrontends distributes the addresses among the services.
+func (s *Services) assignFrontends(groups []*config.ServerGroup) {
+	taken := make(map[ipvs.Key]bool, len(s.services))
+	for _, v := range s.services {
+		if old := v.frontends; v.claimFrontends(groups, taken) {
+			s.table.Release(old)
+			s.pools.markChanged(v)
+		}
+	}
+}
+
+// findPredecessors sets addition.old to the removed service with the same name, or else to one that
+// had one of the same addresses, as when a virtual_server_group is renamed.
+func (d *diff) findPredecessors() {
+	replaced := map[*service]bool{}
+	for _, a := range d.added {
+		if a.old = d.removed[a.name]; a.old != nil {
+			replaced[a.old] = true
+		}
+	}
+	byKey := map[ipvs.Key]*service{}
+	for _, old := range d.removed {
+		for _, f := range old.frontends {
+			if !replaced[old] {
+				byKey[f.Key] = old
 			}
 		}
 	}
-	var watch event.WatchTrackers
-	for _, t := range c.TrackFiles {
-		if used[t.Name] {
-			watch.Files = append(watch.Files, t)
+	for _, a := range d.added {
+		for _, f := range a.frontends {
+			if old := byKey[f.Key]; a.old == nil && old != nil && !replaced[old] {
+				a.old, replaced[old] = old, true
+			}
 		}
 	}
-	for _, b := range c.BFDs {
-		if sessions[b.Name] {
-			watch.BFDs = append(watch.BFDs, b)
+}
+
+// inheritServers takes over the old service's pool, and the history of the servers that both have.
+func (a *addition) inheritServers() {
+	index := make(map[netip.AddrPort]int, len(a.old.servers))
+	for k, r := range each(a.old.servers) {
+		index[r.endpoint()] = k
+	}
+	a.pool, a.oldIndex = a.old.pool, make([]int, len(a.servers))
+	for k, r := range each(a.servers) {
+		a.oldIndex[k] = -1
+		if at, found := index[r.endpoint()]; found {
+			old := &a.old.servers[at]
+			a.oldIndex[k] = at
+			r.override, r.drained, r.changedAt = old.override, old.drained, old.changedAt
+			r.hasFailed, r.took, r.misses = old.hasFailed, old.took, old.misses
 		}
 	}
-	if n := len(watch.Files) + len(watch.BFDs); n > 0 || s.watches {
-		s.watches = n > 0
-		s.emit(watch)
+}
+
+// adopt initialises an added service from its predecessor, or from the previous worker's checkpoint.
+// It appends the checks that must be started to starts.
+func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
+	if a.old != nil {
+		a.inheritServers()
 	}
+	s.byName[a.name] = a.service
+	a.suspended = s.vips.suspends(a.service)
+	names := s.overrides.namesOf(a.service)
+	for k, r := range each(a.servers) {
+		old := a.oldServer(k)
+		if old == nil {
+			r.changedAt, r.override = s.out.now, findOverride(s.overrides.list, r.endpoint(), names)
+		}
+		r.detail = NotChecked
+		if len(r.checks) == 0 {
+			r.detail = NoCheck
+		}
+		up := old != nil && old.provenUp() || s.global == nil && s.recoveredUp(a.service, r)
+		for i, c := range each(r.checks) {
+			var was *check
+			if old != nil && i < len(old.checks) {
+				was = &old.checks[i]
+				c.editedIn = was.editedIn
+			}
+			// Under another service name, the result of a running probe would not find its check.
+			if was != nil && was.cfg.SameAs(c.cfg) && a.old.name == a.name {
+				s.checks.inherit(c, was)
+			} else {
+				starts = append(starts, s.checks.prepare(c, was, up))
+			}
+		}
+	}
+	s.checks.total += len(a.checks)
+	return starts
+}
+
+func (r *server) provenUp() bool {
+	for _, c := range each(r.checks) {
+		if !c.provenUp() {
+			return false
+		}
+	}
+	return true
+}
+
+// recoveredUp reports whether a server was up when the previous worker ended.
+func (s *Services) recoveredUp(v *service, r *server) bool {
+	for _, f := range v.frontends {
+		if !s.table.Manages(f.Key) {
+			return false
+		}
+	}
+	for _, c := range each(r.checks) {
+		if s.checks.isListedDown(c) {
+			return false
+		}
+	}
+	return true
+}
+
+// pendingStart is a new or edited check that has not been started yet.
+type pendingStart struct {
+	*check
+	initial checker.Opinion // checker.Config.Before
+	doubted bool            // the last probe of the check that it replaces did not succeed
 }

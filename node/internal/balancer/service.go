@@ -1,6 +1,9 @@
 package balancer
 
 import (
+	"cmp"
+	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -14,198 +17,140 @@ import (
 	"quorate/node/internal/vserver"
 )
 
-// service is one virtual_server: a pool of real servers, and the services of the kernel that lead
-// to it. These are several when a virtual_server_group names several addresses.
+// service is one virtual_server.
 type service struct {
 	cfg       *config.VirtualServer
 	name      string
-	order     int // in the file
-	fronts    []ipvs.Service
-	less      bool // another service has a part of its addresses
+	frontends []ipvs.Service // more than one with a virtual_server_group
 	pool      *checker.Pool
-	servers   []*server
-	was       []int // places of the servers in the configuration before; nil: there was none
-	dirty     bool  // it is in Services.changed
-	waits     bool  // it is in Services.waiting: its pool has a deadline
-	unordered bool  // its destinations are due for OrderDestinations
-	ticked    time.Duration
-	paused    bool // its checks rest, see ha_suspend
-	up        int  // servers, as last counted
-	ordered   int  // servers that an operator has said something of
-	taken     int  // of those that are up: servers that an order keeps new clients from
-	place     nameOrder
-	added     int32 // the generation that brought it; 0: the first one, or one before the last
+	servers   []server
+	checks    []check       // of all servers
+	steppedAt time.Duration // the pool's last step
+	index     int32         // in the file
+	addedIn   int32         // the generation that added it; 0 if it was there at startup
+
+	// Server counts as of the pool's last step, so a status need not visit every server.
+	up         int32
+	overridden int32
+	takenOut   int32 // up, but an override keeps new clients away
+
+	shadowed  bool // an earlier virtual_server has some of its addresses
+	suspended bool // ha_suspend, and the VIP is elsewhere
+	changed   bool // listed in pools.changed
+	timed     bool // listed in pools.timed
+	unordered bool // due for an OrderDestinations
 }
 
 // server is one real_server of a service.
 type server struct {
-	cfg     *config.RealServer
-	port    uint16 // in the table
-	added   int32  // the generation that brought it; 0: the first one, or one before the last
-	checks  []*check
-	changed time.Duration // when it went up or down
-	detail  string
-	fails   map[int32]string   // of several checks: those that fail, by place, and why
-	order   *event.ServerOrder // of an operator; nil: none
-	drained bool               // and so its line is gone
-	failed  bool               // since it has these checks
-	took    time.Duration      // the last attempt of a check
-	misses  uint32             // attempts that have failed
+	cfg       *config.RealServer
+	checks    []check            // a part of service.checks
+	detail    string             // explains its state
+	failures  map[int32]string   // with several checks: why each failing one fails, by index
+	override  *event.ServerOrder // nil: none
+	changedAt time.Duration      // when it went up or down
+	took      time.Duration      // the last probe
+	misses    uint32             // failed probes
+	addedIn   int32              // as service.addedIn
+	port      uint16             // in the IPVS table
+	drained   bool               // its drain has ended and it has left the table
+	hasFailed bool               // since its checks last changed
 }
 
-// check is one health check. There may be tens of thousands, so that it is kept small.
+// check is one health check. There may be tens of thousands, so it is kept small.
 type check struct {
-	m       checker.Check
-	cfg     *config.Check
-	service *service
-	shared  *shared  // nil: this director alone decides
-	skipped *skipped // nil: it is made
-	first   *check   // of those that ask for the same; nil: it is the only one
-	server  int32    // its place in service.servers
-	place   int32    // in server.checks
-	heap    int32    // among the deadlines; -1: it has none
-	edited  int32    // the generation that changed it, while it has not succeeded since; 0: none
-	begun   bool
-	passed  bool // the last answer was good
-	rests   bool // it is paused, see Services.rest
-	silent  bool // who was asked last did not answer, which says nothing of the server
-	// it begins DOWN: the check before it, with other parameters or in another process, had failed
-	down  bool
-	noted bool // it is in Services.downs
+	m           checker.Check
+	cfg         *config.Check
+	service     *service
+	shared      *sharedCheck // nil: this director decides alone
+	skipped     *skip        // nil: the probe can be run
+	leader      *check       // of its twins; nil: it has none
+	serverIndex int32        // in service.servers
+	index       int32        // in server.checks
+	timer       int32        // index in checks.timers; -1: not waiting
+	editedIn    int32        // the generation that changed it, until it succeeds; else 0
+	started     bool
+	passed      bool // the last probe succeeded
+	paused      bool
+	silent      bool // the last probe got no reply, which says nothing about the server
+	startedDown bool // it had failed with its previous parameters, or in the previous worker
+	listedDown  bool // in checks.down
 }
 
-// explain notes what a check has said. Of several checks the first that fails explains its server.
-func (r *server) explain(c *check, detail string, up bool) {
-	r.detail = detail
-	if len(r.checks) == 1 {
-		return
+func newService(cfg *config.VirtualServer) *service {
+	n := 0
+	for _, r := range cfg.RealServers {
+		n += len(r.Checks)
 	}
-	if delete(r.fails, c.place); !up {
-		r.fail(c.place, c.cfg.Kind+" "+detail)
+	v := &service{cfg: cfg, name: vserver.ServiceName(cfg), pool: checker.NewPool(),
+		servers: make([]server, len(cfg.RealServers)), checks: make([]check, 0, n)}
+	for k, r := range cfg.RealServers {
+		first := len(v.checks)
+		for i, c := range r.Checks {
+			v.checks = append(v.checks, check{cfg: c, service: v, serverIndex: int32(k), index: int32(i), timer: -1})
+		}
+		v.servers[k] = server{cfg: r, port: vserver.Endpoint(cfg, r).Port(), checks: v.checks[first:]}
 	}
-	for k := len(r.checks) - 1; k >= 0; k-- {
-		if why, fails := r.fails[int32(k)]; fails {
-			r.detail = why
+	return v
+}
+
+// each iterates over pointers to the elements of a slice.
+func each[T any](list []T) iter.Seq2[int, *T] {
+	return func(yield func(int, *T) bool) {
+		for k := range list {
+			if !yield(k, &list[k]) {
+				return
+			}
 		}
 	}
 }
 
-func (r *server) fail(place int32, why string) {
-	if r.fails == nil {
-		r.fails = map[int32]string{}
-	}
-	r.fails[place] = why
-}
-
-// id stays the same across generations.
-func (c *check) id() event.ProbeID {
-	return checkID(c.service.name, c.service.servers[c.server].name(), int(c.place))
-}
-
-// of finds the check with an ID; nil if there is none.
-func (s *Services) of(id event.ProbeID) *check {
-	name, rest, _ := strings.Cut(string(id), idServer)
-	at, place, _ := strings.Cut(rest, idPlace)
-	v := s.named[name]
-	addr, err := netip.ParseAddrPort(at)
-	k, no := strconv.Atoi(place)
-	if v == nil || err != nil || no != nil {
-		return nil
-	}
-	for _, r := range v.servers {
-		if r.port == addr.Port() && r.cfg.Addr.V == addr.Addr() && k >= 0 && k < len(r.checks) {
-			return r.checks[k]
-		}
-	}
-	return nil
-}
-
-func newService(v *config.VirtualServer) *service {
-	s := &service{cfg: v, name: vserver.ServiceName(v), pool: checker.NewPool()}
-	list := make([]server, len(v.RealServers))
-	s.servers = make([]*server, len(list))
-	for k, r := range v.RealServers {
-		list[k] = server{cfg: r, port: vserver.Destination(v, r).Port}
-		s.servers[k] = &list[k]
-	}
-	return s
-}
-
-// follow takes over what the pool of an earlier configuration knows.
-func (s *service) follow(old *service) {
-	places := make(map[netip.AddrPort]int, len(old.servers))
-	for k, r := range old.servers {
-		places[r.at()] = k
-	}
-	s.pool = old.pool
-	for _, r := range s.servers {
-		k, known := places[r.at()]
-		if known {
-			r.drained, r.changed = old.servers[k].drained, old.servers[k].changed
-			r.order = old.servers[k].order
-			r.failed, r.took, r.misses = old.servers[k].failed, old.servers[k].took, old.servers[k].misses
-		} else {
-			k = -1
-		}
-		s.was = append(s.was, k)
-	}
-}
-
-// configurePool tells the pool of its servers and of what their checks say.
-func (s *service) configurePool(now time.Duration) {
-	p := checker.PoolConfig{Quorum: s.cfg.Quorum.V, Hysteresis: s.cfg.Hysteresis.V,
-		Sorry: s.cfg.SorryServer != nil, SorryInhibit: s.cfg.SorryServer != nil && s.cfg.SorryServer.Inhibit,
-		PanicThreshold: s.cfg.PanicThreshold.V, SlowStart: s.cfg.SlowStart.V, Damping: s.cfg.FlapDamping.V}
-	for _, r := range s.servers {
-		c := checker.ServerConfig{Weight: r.cfg.Weight.V, Inhibit: r.cfg.InhibitOnFailure.V,
-			Backup: r.cfg.Backup, Order: r.order.PoolOrder()}
-		if r.drained {
-			c.Order.Mode = checker.Maint
-		}
-		for _, k := range r.checks {
-			c.Checks = append(c.Checks, k.opinion())
-		}
-		p.Servers = append(p.Servers, c)
-	}
-	was := make([]bool, len(s.was))
-	for k, at := range s.was {
-		was[k] = at >= 0 && s.pool.Up(at)
-	}
-	s.pool.Step(now, checker.Configure{PoolConfig: p, Was: s.was})
-	for k, at := range s.was {
-		if at >= 0 && s.pool.Up(k) != was[k] {
-			s.servers[k].changed = now
+// checksOf iterates over the checks of some services.
+func checksOf(services ...*service) iter.Seq[*check] {
+	return func(yield func(*check) bool) {
+		for _, v := range services {
+			for k := range v.checks {
+				if !yield(&v.checks[k]) {
+					return
+				}
+			}
 		}
 	}
 }
 
-// wanted is what the kernel's table should have of it.
-func (s *service) wanted(now time.Duration) ipvs.Table {
-	list := make([]ipvs.Destination, 0, len(s.servers)+1)
-	maglev := s.cfg.LBAlgo.V == "mh"
+func fileOrder(a, b *service) int { return cmp.Compare(a.index, b.index) }
+
+// appendEntries appends the service's desired entries to t.
+func (v *service) appendEntries(t ipvs.Table, now time.Duration, vips *localVIPs) ipvs.Table {
+	list := make([]ipvs.Destination, 0, len(v.servers))
+	maglev, quiesced := v.cfg.LBAlgo.V == "mh", false
 	add := func(d ipvs.Destination, weight int) {
-		if maglev { // so that a server at weight 0 has the same slots on every director
+		if maglev { // so a server at weight 0 has the same slots on every director
 			d.ReservedWeight = min(max(d.Weight, 1), ipvs.MaxWeight)
 		}
 		d.Weight = min(weight, ipvs.MaxWeight)
 		list = append(list, d)
 	}
-	for k, r := range s.servers {
-		if l := s.pool.Line(now, k); l.In {
-			add(vserver.Destination(s.cfg, r.cfg), l.Weight)
+	for k, r := range each(v.servers) {
+		if l := v.pool.Line(now, k); l.In {
+			add(vserver.Destination(v.cfg, r.cfg), l.Weight)
 		}
 	}
-	if l := s.pool.SorryLine(); l.In {
-		add(vserver.SorryDestination(s.cfg, 1), l.Weight)
+	if l := v.pool.SorryLine(); l.In {
+		add(vserver.SorryDestination(v.cfg), l.Weight)
 	}
 	if maglev {
 		ipvs.BalanceMH(list)
 	}
-	silent := slices.ContainsFunc(list, func(d ipvs.Destination) bool { return d.Weight == 0 })
-	var t ipvs.Table
-	for _, f := range s.fronts {
-		if silent && (f.Scheduler == "sh" || f.Scheduler == "mh") {
-			// or clients whose hash is a server of weight 0 are refused (ip_vs_sh.c, ip_vs_mh.c)
+	for k := range list {
+		quiesced = quiesced || list[k].Weight == 0
+	}
+	for _, f := range v.frontends {
+		if v.cfg.OwnerOnly && f.FWMark == 0 && !vips.present[f.Addr] {
+			continue
+		}
+		if quiesced && (f.Scheduler == "sh" || f.Scheduler == "mh") {
+			// Otherwise clients that hash to a server of weight 0 are refused (ip_vs_sh.c, ip_vs_mh.c).
 			f.Flags |= ipvs.SchedFallback
 		}
 		t = append(t, ipvs.Entry{Service: f, Destinations: list})
@@ -213,37 +158,122 @@ func (s *service) wanted(now time.Duration) ipvs.Table {
 	return t
 }
 
-// ordered is what an operator has said about it, for status.
-func (r *server) ordered() string {
-	if !r.order.Active() {
-		return ""
+func (r *server) endpoint() netip.AddrPort { return netip.AddrPortFrom(r.cfg.Addr.V, r.port) }
+
+func (r *server) name() string { return r.endpoint().String() }
+
+// explain records a check's result. With several checks, the first that fails explains the server.
+func (r *server) explain(c *check, detail string, up bool) {
+	r.detail = detail
+	if len(r.checks) == 1 {
+		return
 	}
-	what, rest, _ := strings.Cut(r.order.String(), ", ")
-	if !r.order.Time.IsZero() {
-		what += " since " + r.order.Time.UTC().Format("2006-01-02 15:04 UTC")
+	if delete(r.failures, c.index); !up {
+		r.setFailure(c.index, c.cfg.Kind+" "+detail)
 	}
-	if r.drained {
-		what = "drained: " + what
+	for k := range r.checks {
+		if why, fails := r.failures[int32(k)]; fails {
+			r.detail = why
+			return
+		}
 	}
-	return what + ", " + rest
 }
 
-func (r *server) at() netip.AddrPort { return netip.AddrPortFrom(r.cfg.Addr.V, r.port) }
-
-func (r *server) name() string { return r.at().String() }
-
-// CheckID is the ID of the probes of a real server's k-th check.
-func CheckID(v *config.VirtualServer, r *config.RealServer, k int) event.ProbeID {
-	d := vserver.Destination(v, r)
-	return checkID(vserver.ServiceName(v), netip.AddrPortFrom(d.Addr, d.Port).String(), k)
+func (r *server) setFailure(check int32, why string) {
+	if r.failures == nil {
+		r.failures = map[int32]string{}
+	}
+	r.failures[check] = why
 }
 
-func checkID(service, server string, k int) event.ProbeID {
-	return event.ProbeID(service + idServer + server + idPlace + strconv.Itoa(k))
+func (c *check) server() *server { return &c.service.servers[c.serverIndex] }
+
+// opinion is the verdict that counts: the cluster's if the check is shared, else this director's.
+func (c *check) opinion() checker.Opinion {
+	if c.shared != nil {
+		return c.shared.verdict
+	}
+	return c.m.Opinion()
 }
 
-// What is in an ID before the server and before the place of its check.
+// provenUp reports whether the check is up because of a result, and not only as its initial state.
+func (c *check) provenUp() bool {
+	return c.opinion().Up && (c.startedDown || c.m.Ran() || c.shared != nil && len(c.shared.panel.Reports()) > 0)
+}
+
+// label names a check and its target: "TCP_CHECK to 192.168.2.11:80".
+func (c *check) label() string {
+	if !c.cfg.Asks() {
+		return c.cfg.Kind
+	}
+	return c.cfg.Kind + " to " + c.cfg.Target().String()
+}
+
+// entry returns a journal entry about a result of the check.
+func (c *check) entry(kind event.EventKind, detail string) event.Entry {
+	return event.Entry{Instance: c.service.name, Event: kind,
+		Detail: fmt.Sprintf("%s: %s %s", c.server().name(), c.label(), detail)}
+}
+
+// A ProbeID is SERVICE > SERVER #INDEX, and stays the same across generations.
 const (
-	idServer = " > "
-	idPlace  = " #"
+	serverSeparator = " > "
+	indexSeparator  = " #"
 )
+
+// CheckID returns the ProbeID of a real server's k-th check.
+func CheckID(v *config.VirtualServer, r *config.RealServer, k int) event.ProbeID {
+	return probeID(vserver.ServiceName(v), vserver.Endpoint(v, r), k)
+}
+
+// id is built for each probe, because storing it would make a check half as large again.
+func (c *check) id() event.ProbeID {
+	return probeID(c.service.name, c.server().endpoint(), int(c.index))
+}
+
+func probeID(service string, server netip.AddrPort, k int) event.ProbeID {
+	b := append(append(make([]byte, 0, 128), service...), serverSeparator...)
+	b = append(server.AppendTo(b), indexSeparator...)
+	return event.ProbeID(strconv.AppendInt(b, int64(k), 10))
+}
+
+// findCheck returns the check with an ID, or nil.
+func findCheck(byName map[string]*service, id event.ProbeID) *check {
+	name, rest, _ := strings.Cut(string(id), serverSeparator)
+	endpoint, index, _ := strings.Cut(rest, indexSeparator)
+	v := byName[name]
+	at, addrErr := netip.ParseAddrPort(endpoint)
+	k, indexErr := strconv.Atoi(index)
+	if v == nil || addrErr != nil || indexErr != nil || k < 0 {
+		return nil
+	}
+	for _, r := range each(v.servers) {
+		if r.port == at.Port() && r.cfg.Addr.V == at.Addr() && k < len(r.checks) {
+			return &r.checks[k]
+		}
+	}
+	return nil
+}
+
+// claimFrontends gives the service those of its addresses that are not taken: if two blocks have the
+// same address, the first wins. It reports whether the frontends changed.
+func (v *service) claimFrontends(groups []*config.ServerGroup, taken map[ipvs.Key]bool) bool {
+	list := v.frontends
+	if list == nil || v.shadowed || v.cfg.Group.Set {
+		list, v.shadowed = vserver.Frontends(v.cfg, groups), false
+	}
+	isTaken := func(f ipvs.Service) bool {
+		was := taken[f.Key]
+		taken[f.Key] = true
+		return was
+	}
+	if at := slices.IndexFunc(list, isTaken); at >= 0 {
+		v.shadowed = true
+		list = append(slices.Clone(list[:at]), slices.DeleteFunc(slices.Clone(list[at+1:]), isTaken)...)
+	}
+	if slices.Equal(list, v.frontends) {
+		return false
+	}
+	v.frontends = list
+	return true
+}

@@ -1,12 +1,13 @@
 package balancer
 
 import (
+	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node/internal/event"
 )
 
-// ServiceSysctls are set while there are services. They lead clients away from servers that are out
-// of service. By default the kernel drops what they send until the connection times out, which for
+// ServiceSysctls are set while there are services. They move clients away from servers that are out
+// of service. By default the kernel drops their packets until the connection times out, which for
 // TCP takes 15 minutes.
 func ServiceSysctls() []event.Sysctl {
 	return []event.Sysctl{
@@ -19,38 +20,43 @@ func ServiceSysctls() []event.Sysctl {
 	}
 }
 
-// flowSysctls have the kernel tell of a connection once when it is established, when it closes, and
-// every ten seconds while it is used.
-func flowSysctls() []event.Sysctl {
-	const rare = "the kernel sends too few or too many connection sync updates"
+// connSyncSysctls make the kernel report a connection when it is established, when it closes, and
+// every ten seconds while it is in use.
+func connSyncSysctls() []event.Sysctl {
+	const otherwise = "the kernel sends too few or too many connection sync updates"
 	return []event.Sysctl{
-		{Name: "net.ipv4.vs.sync_threshold", Default: "3\t50", Want: "3\t0", Otherwise: rare},
-		{Name: "net.ipv4.vs.sync_refresh_period", Default: "0", Want: "10", Otherwise: rare},
+		{Name: "net.ipv4.vs.sync_threshold", Default: "3\t50", Want: "3\t0", Otherwise: otherwise},
+		{Name: "net.ipv4.vs.sync_refresh_period", Default: "0", Want: "10", Otherwise: otherwise},
 		{Name: "net.ipv4.vs.sync_version", Default: "1", Want: "1", Must: true},
-		// with it this host would balance nothing
+		// If set, this host would not balance anything.
 		{Name: "net.ipv4.vs.backup_only", Default: "0", Want: "0", Must: true},
 	}
 }
 
-// tune asks for the settings once there are services, and for those of before when there are none
-// any more.
-func (s *Services) tune() {
-	want := event.TuneIPVS{Restore: true}
-	if len(s.services) > 0 && !s.stopped {
-		g := s.global
-		want = event.TuneIPVS{Timeouts: ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V,
-			UDP: g.LVSTimeoutUDP.V}}
-	}
-	if !want.Restore {
-		want.Sysctls = ServiceSysctls()
-		if s.flows.on() {
-			want.Sysctls = append(want.Sysctls, flowSysctls()...)
-		}
-	}
-	if want.Restore == s.tuned.Restore && want.Timeouts == s.tuned.Timeouts &&
-		len(want.Sysctls) == len(s.tuned.Sysctls) {
+// tuning is the last TuneIPVS: the kernel-wide IPVS settings that this director has asked for.
+type tuning struct {
+	applied  bool
+	timeouts ipvs.Timeouts
+	connSync bool
+}
+
+func (t *tuning) apply(out *outbox, g *config.Global, connSync bool) {
+	want := tuning{true, ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V, UDP: g.LVSTimeoutUDP.V},
+		connSync}
+	if *t == want {
 		return
 	}
-	s.tuned = want
-	s.emit(want)
+	*t = want
+	a := event.TuneIPVS{Timeouts: t.timeouts, Sysctls: ServiceSysctls()}
+	if connSync {
+		a.Sysctls = append(a.Sysctls, connSyncSysctls()...)
+	}
+	out.Emit(a)
+}
+
+func (t *tuning) restore(out *outbox) {
+	if t.applied {
+		*t = tuning{}
+		out.Emit(event.TuneIPVS{Restore: true})
+	}
 }

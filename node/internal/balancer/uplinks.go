@@ -11,92 +11,94 @@ import (
 	"quorate/node/internal/event"
 )
 
-// uplink is what the machine remembers of one.
-type uplink struct {
-	event.Uplink
-	downs []time.Duration // when it went down, the last ones
-	back  time.Duration   // when it came up again
-}
-
 const (
-	// uplinkSettles is how long servers may seem dead after the cable is back: a switch port with
-	// spanning tree passes nothing for 30 s.
-	uplinkSettles  = 35 * time.Second
-	uplinkNetworks = 256 // a file may name servers anywhere
+	// uplinkGrace is how long servers may seem dead after a link returns: a switch port with spanning
+	// tree forwards nothing for 30 s.
+	uplinkGrace       = 35 * time.Second
+	maxUplinkNetworks = 256
 )
 
-// serverNetwork is what servers have in common that are reached in the same way.
-func serverNetwork(a netip.Addr) netip.Prefix {
+// uplinks follows the interfaces that lead to real servers, so a flapping link is reported once
+// instead of every server behind it.
+type uplinks struct {
+	watched []netip.Addr
+	links   []uplink
+}
+
+type uplink struct {
+	event.Uplink
+	downAt []time.Duration // the recent times that it went down
+	upAt   time.Duration
+}
+
+// networkOf returns a prefix whose servers are assumed to be behind the same interface.
+func networkOf(a netip.Addr) netip.Prefix {
 	bits := 24
 	if a.Is6() {
 		bits = 64
 	}
-	p, _ := a.Prefix(bits) // fails for no valid address
+	p, _ := a.Prefix(bits) // cannot fail for a valid address
 	return p
 }
 
-// watchUplinks asks for those that the configuration needs.
-func (s *Services) watchUplinks() {
+// watch subscribes to the uplink of each network with checked servers.
+func (u *uplinks) watch(out *outbox, services []*service) {
 	seen := map[netip.Prefix]bool{}
 	var to []netip.Addr
-	for _, v := range s.services {
-		for _, r := range v.servers {
-			if n := serverNetwork(r.cfg.Addr.V); len(r.checks) > 0 && !seen[n] && len(to) < uplinkNetworks {
-				seen[n], to = true, append(to, r.cfg.Addr.V)
-			}
+	for c := range checksOf(services...) {
+		if len(to) == maxUplinkNetworks {
+			break
+		}
+		if a := c.server().cfg.Addr.V; !seen[networkOf(a)] {
+			seen[networkOf(a)], to = true, append(to, a)
 		}
 	}
 	slices.SortFunc(to, netip.Addr.Compare)
-	if !slices.Equal(to, s.uplinksTo) {
-		s.uplinksTo = to
-		s.emit(event.WatchUplinks{To: to})
+	if !slices.Equal(to, u.watched) {
+		u.watched = to
+		out.Emit(event.WatchUplinks{To: to})
 	}
 }
 
-func (s *Services) uplinked(list []event.Uplink) {
+func (u *uplinks) update(now time.Duration, list []event.Uplink) {
 	var next []uplink
-	for _, l := range list {
-		u := uplink{Uplink: l}
-		was := event.Uplink{Up: true}
-		if at := slices.IndexFunc(s.uplinks, func(o uplink) bool { return o.Interface == l.Interface }); at >= 0 {
-			u = s.uplinks[at]
-			was, u.Uplink = u.Uplink, l
+	for _, ev := range list {
+		l := uplink{Uplink: event.Uplink{Up: true}}
+		if at := slices.IndexFunc(u.links, func(o uplink) bool { return o.Interface == ev.Interface }); at >= 0 {
+			l = u.links[at]
 		}
 		switch {
-		case was.Up && !l.Up:
-			u.downs = append(slices.DeleteFunc(u.downs, func(at time.Duration) bool { return s.now-at > flapSpan }),
-				s.now)
-		case !was.Up && l.Up:
-			u.back = s.now
+		case l.Up && !ev.Up:
+			l.downAt = append(l.recentDowns(now), now)
+		case !l.Up && ev.Up:
+			l.upAt = now
 		}
-		next = append(next, u)
+		l.Uplink = ev
+		next = append(next, l)
 	}
-	s.uplinks = next
+	u.links = next
 }
 
-// unplugged reports whether this host's own interface is why a real server seems to fail.
-func (s *Services) unplugged(r *server) bool {
-	n := serverNetwork(r.cfg.Addr.V)
-	return slices.ContainsFunc(s.uplinks, func(u uplink) bool {
-		return (!u.Up || len(u.downs) > 0 && s.now-u.back <= uplinkSettles) && slices.ContainsFunc(u.To, n.Contains)
+func (l *uplink) recentDowns(now time.Duration) []time.Duration {
+	at, _ := slices.BinarySearch(l.downAt, now-flapWindow)
+	return l.downAt[at:]
+}
+
+// explainFailure reports whether this host's link to a server is down or has only just returned.
+func (u *uplinks) explainFailure(now time.Duration, server netip.Addr) bool {
+	network := networkOf(server)
+	return slices.ContainsFunc(u.links, func(l uplink) bool {
+		return (!l.Up || len(l.downAt) > 0 && now-l.upAt <= uplinkGrace) && slices.ContainsFunc(l.To, network.Contains)
 	})
 }
 
-// looseCables tells of interfaces that come and go, in place of all the real servers behind them.
-func (s *Services) looseCables(now time.Duration) (out []event.Condition) {
-	for _, u := range s.uplinks {
-		n := 0
-		for _, at := range u.downs {
-			if now-at <= flapSpan {
-				n++
-			}
-		}
-		if n >= flapTimes {
-			out = append(out, event.Condition{Kind: event.EventLinkFlapping, Subject: u.Interface, SinceAt: u.downs[len(u.downs)-n],
+func (u *uplinks) conditions(now time.Duration) (out []event.Condition) {
+	for _, l := range u.links {
+		if downs := l.recentDowns(now); len(downs) >= flapLimit {
+			out = append(out, event.Condition{Kind: event.EventLinkFlapping, Subject: l.Interface, SinceAt: downs[0],
 				Text: fmt.Sprintf("went down %d times in ten minutes, which may also have caused health "+
-					"checks to fail", n),
-				Todo: "check the cable and the switch port: ip -s link show " +
-					shellescape.Quote(u.Interface)})
+					"checks to fail", len(downs)),
+				Todo: "check the cable and the switch port: ip -s link show " + shellescape.Quote(l.Interface)})
 		}
 	}
 	return out

@@ -14,33 +14,32 @@ type ProbeResult struct {
 	checker.Result
 }
 
-// ProbeID names one check: index words that stay the same across generations.
+// ProbeID identifies a health check. It stays the same across generations.
 type ProbeID string
 
 // RunProbe asks for one health-check attempt.
 type RunProbe struct {
 	ID    ProbeID
 	Check *config.Check
-	// Twins: there are others with this very Check. Of those that are asked for together one
-	// attempt answers all.
+	// Twins means that other checks have the same Check pointer. One attempt may answer all those that are
+	// requested together.
 	Twins bool
 }
 
-// Members are the directors of the cluster as far as is known, this one included, whenever they
-// change.
+// Members lists the known directors of the cluster, including this one. It is sent on every change.
 type Members struct {
 	Self  string
 	Names []string
 }
 
-// Published is what another director says about a topic now. It replaces what it said before.
+// Published is another director's message on a topic. It replaces the previous one.
 type Published struct {
 	Member, Topic string
 	Data          []byte
 }
 
-// Publish tells all other directors something; each gets it as a Published, or a later one of the
-// same topic, or nothing.
+// Publish sends a message to all other directors. Delivery is best effort, and a later message on the same
+// topic may replace it.
 type Publish struct {
 	Topic string
 	Data  []byte

@@ -6,15 +6,14 @@ import (
 	"quorate/node/internal/vserver"
 )
 
-// ShareFlows says whether this director shares its LVS connections with the others from now on, see
-// package cluster/flows.
+// ShareFlows turns connection sync with the other directors on or off. See package cluster/flows.
 type ShareFlows struct {
-	Off   string // why not; empty: it does
+	Off   string // why it is off; empty: on
 	Known *vserver.FlowServices
 }
 
-// Programmed follows the changes that give services and real servers to the kernel: connections of
-// others can be bound to them now. No VIPs: all.
+// Programmed follows an ApplyOps that adds services or destinations, to which synced connections can now
+// be bound. No VIPs means all.
 type Programmed struct{ VIPs []netip.Addr }
 
 func (ShareFlows) action() {}

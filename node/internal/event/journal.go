@@ -57,7 +57,7 @@ func (e Entry) Renamed() (was string, ok bool) {
 // About reports whether an entry is about an instance, a service by any of its names, or a real
 // server by its address, with or without its port.
 func (e Entry) About(name string) bool {
-	if slices.Contains(vserver.CallNames(e.Instance), name) {
+	if slices.Contains(vserver.Aliases(e.Instance), name) {
 		return true
 	}
 	addr, port := vserver.ParseEndpoint(name)

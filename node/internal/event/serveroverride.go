@@ -2,7 +2,6 @@ package event
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -12,27 +11,27 @@ import (
 	"quorate/node/internal/vserver"
 )
 
-// ServerOrder is what an operator wants of a real server, on all directors and until the next
-// order.
+// ServerOrder is an operator's override for a real server. It applies on all directors until the next one
+// replaces it.
 type ServerOrder struct {
-	// as status names it, or an address of it; empty: every service that has the server
+	// Service is a name or an address of the service; empty: every service that has the server.
 	Service string `json:"service,omitempty"`
-	// 192.168.2.221:80, or without a port every one of that address
+	// Server is 192.168.2.221:80, or an address alone for all its ports.
 	Server string    `json:"server"`
 	Mode   string    `json:"mode"`             // ready, drain or maint
-	Weight *int      `json:"weight,omitempty"` // instead of the configured one and those of checks
+	Weight *int      `json:"weight,omitempty"` // replaces the configured weight and that of checks
 	By     string    `json:"by"`
 	Why    string    `json:"why,omitempty"`
 	Time   time.Time `json:"time"`
 }
 
-// Modes of a ServerOrder.
-var serverModes = map[string]checker.Mode{"ready": checker.Ready, "drain": checker.Drain,
+// ServerModes maps the values of ServerOrder.Mode to those of the pool.
+var ServerModes = map[string]checker.Mode{"ready": checker.Ready, "drain": checker.Drain,
 	"maint": checker.Maint}
 
-// Check says what is wrong with an order.
+// Check validates the mode and the weight.
 func (o ServerOrder) Check() error {
-	switch _, known := serverModes[o.Mode]; {
+	switch _, known := ServerModes[o.Mode]; {
 	case !known:
 		return fmt.Errorf("invalid mode %q: must be ready, drain or maint", o.Mode)
 	case o.Weight != nil && (*o.Weight < 0 || *o.Weight > ipvs.MaxWeight):
@@ -41,23 +40,23 @@ func (o ServerOrder) Check() error {
 	return nil
 }
 
-// Covers reports whether an order is about a server ("192.168.2.221:80") of a service with these
-// names.
+// Covers reports whether the override applies to a server ("192.168.2.221:80", with address addr) of the
+// service with these names.
 func (o ServerOrder) Covers(server, addr string, names ...string) bool {
 	return (o.Server == server || o.Server == addr) && (o.Service == "" ||
-		slices.ContainsFunc(names, func(n string) bool { return slices.Contains(vserver.CallNames(n), o.Service) }))
+		slices.ContainsFunc(names, func(n string) bool { return slices.Contains(vserver.Aliases(n), o.Service) }))
 }
 
-func (o ServerOrder) Servers(v *config.VirtualServer, groups []*config.ServerGroup) (list []string) {
+// CoveredServers lists the real servers of a virtual_server to which an override applies.
+func CoveredServers(o ServerOrder, v *config.VirtualServer, groups []*config.ServerGroup) (list []string) {
 	var names []string
 	for _, r := range v.RealServers {
-		d := vserver.Destination(v, r)
-		at, addr := netip.AddrPortFrom(d.Addr, d.Port).String(), d.Addr.String()
+		at, addr := vserver.Endpoint(v, r).String(), r.Addr.V.String()
 		if o.Server != at && o.Server != addr {
 			continue
 		}
 		if names == nil {
-			names = vserver.AllNames(vserver.ServiceName(v), vserver.Fronts(v, groups))
+			names = vserver.Names(vserver.ServiceName(v), vserver.Frontends(v, groups))
 		}
 		if o.Covers(at, addr, names...) {
 			list = append(list, at)
@@ -66,15 +65,15 @@ func (o ServerOrder) Servers(v *config.VirtualServer, groups []*config.ServerGro
 	return list
 }
 
-// PerService makes of an order those that are kept: one for each service that it names and, if that
-// is a group or a mark, one for its first address. So it goes on when a push renames the group.
+// PerService expands an override into those that are stored: one for each service that it names and, for a
+// group or a firewall mark, one for its first address. The latter survives a renaming of the group.
 func (o ServerOrder) PerService(c *config.Config) (list []ServerOrder) {
 	if o.Service == "" {
 		return []ServerOrder{o}
 	}
 	for _, v := range c.VirtualServers {
-		if len(o.Servers(v, c.ServerGroups)) > 0 {
-			names := vserver.AllNames(vserver.ServiceName(v), vserver.Fronts(v, c.ServerGroups))
+		if len(CoveredServers(o, v, c.ServerGroups)) > 0 {
+			names := vserver.Names(vserver.ServiceName(v), vserver.Frontends(v, c.ServerGroups))
 			for _, name := range names[:min(2, len(names))] {
 				one := o
 				one.Service = name
@@ -85,30 +84,15 @@ func (o ServerOrder) PerService(c *config.Config) (list []ServerOrder) {
 	return list
 }
 
-// ServerOrders are all that count from now on.
+// ServerOrders replaces the list of overrides.
 type ServerOrders struct{ List []ServerOrder }
 
-// PoolOrder is what the pool is told.
-func (o *ServerOrder) PoolOrder() (out checker.Order) {
-	if o == nil {
-		return out
-	}
-	out.Mode = serverModes[o.Mode]
-	if o.Weight != nil {
-		out.Weight = checker.Weight{Sets: true, N: *o.Weight}
-	}
-	return out
-}
-
-// Active reports whether there is an order that does not only end what an older one said.
-func (o *ServerOrder) Active() bool { return o != nil && (o.Mode != "ready" || o.Weight != nil) }
-
-// TakesOut reports whether a server gets no new clients by an order.
+// TakesOut reports whether the override keeps new clients from the server. o may be nil.
 func (o *ServerOrder) TakesOut() bool {
 	return o != nil && (o.Mode != "ready" || o.Weight != nil && *o.Weight == 0)
 }
 
-// String says it for logs and status: "drain, by root, kernel update".
+// String describes the override for logs and status: "drain, by root, kernel update".
 func (o *ServerOrder) String() string {
 	text := o.Mode
 	if o.Weight != nil {

@@ -14,30 +14,29 @@ type OrderDestinations struct{ Table ipvs.Table }
 // OrderPostponed asks for the OrderDestinations to be repeated.
 type OrderPostponed struct{}
 
-// RecoveredServices tells, before the first Configure, what the checker worker before this one
-// knew: the services it may have left in the kernel, of which those that the configuration does not
-// have are removed, and the checks that were down, whose real servers stay away until they answer.
-// The other real servers of these services were up.
+// RecoveredServices is the previous checker worker's checkpoint, sent before the first Configure. Keys
+// lists the services that it may have left in the kernel; those not in the configuration are deleted. Down
+// lists its failed checks, whose real servers stay out until they pass. The other real servers of these
+// services were up.
 type RecoveredServices struct {
 	Keys []ipvs.Key
 	Down []ProbeID
 }
 
-// TableRead answers ReadTable; it and TableFailed are the only news of the kernel's IPVS table.
+// TableRead answers ReadTable.
 type TableRead struct{ Table ipvs.Table }
 
-// TableFailed says that reading or changing the IPVS table failed. Missing means the kernel has no
+// TableFailed says that reading or changing the IPVS table failed. Missing means that the kernel has no
 // IPVS at all.
 type TableFailed struct {
 	Err     string
 	Missing bool
 }
 
-// OpsRefused says which operations of an ApplyOps the kernel did not take. All others were carried
-// out.
+// OpsRefused lists the operations of an ApplyOps that the kernel rejected. All others were applied.
 type OpsRefused struct{ Refused ipvs.Refused }
 
-// OpsFailed is the answer to an ApplyOps that ended with an error.
+// OpsFailed converts the error of an ApplyOps into the event that answers it.
 func OpsFailed(err error) Event {
 	var r ipvs.Refused
 	if errors.As(err, &r) {
@@ -46,8 +45,8 @@ func OpsFailed(err error) Event {
 	return TableFailed{Err: err.Error()}
 }
 
-// RememberServices asks to keep the keys and the checks that are down where a checker worker that
-// is started after a crash finds them, before the next ApplyOps is carried out.
+// RememberServices asks the driver to save a checkpoint for RecoveredServices, before it carries out the
+// next ApplyOps.
 type RememberServices struct {
 	Keys []ipvs.Key
 	Down []ProbeID
@@ -60,31 +59,31 @@ type ReadTable struct{}
 // OpsFailed.
 type ApplyOps struct{ Ops []ipvs.Op }
 
-// TuneIPVS sets what the kernel has for all services together. The driver keeps what was there
-// before; Restore puts that back.
+// TuneIPVS changes the kernel-wide IPVS settings. The driver saves the previous values, and Restore puts
+// them back.
 type TuneIPVS struct {
 	Restore  bool
-	Timeouts ipvs.Timeouts // what is 0 is as before
+	Timeouts ipvs.Timeouts // 0 leaves a timeout unchanged
 	Sysctls  []Sysctl
 }
 
-// Sysctl is a setting of the kernel that is set once and then left alone. One that is not as the
-// kernel has it by itself was set by somebody, and stays.
+// Sysctl is a kernel setting that is set once and not enforced afterwards. If an administrator has changed
+// it from its default, it is left alone.
 type Sysctl struct {
 	Name          string
 	Default, Want string
-	Otherwise     string // what happens as long as it is not as wanted
-	Must          bool   // it does not matter who has set it
+	Otherwise     string // the consequence of any value but Want
+	Must          bool   // set it even against an administrator's value
 }
 
-// CountTable asks for a TableCounted, which costs the same whatever the table has. The kernel
-// counts services of IPv4 only, so that one of IPv6 is looked for as well, each time another one.
+// CountTable asks for a TableCounted, whose cost does not depend on the size of the table. The kernel
+// counts only IPv4 services, so each request also looks up One, a different IPv6 service each time.
 type CountTable struct{ One ipvs.Key }
 
 // TableCounted answers CountTable.
 type TableCounted struct {
 	IPv4  int
-	There bool // the one of IPv6
+	There bool // CountTable.One exists
 }
 
 func (OrderDestinations) action() {}

@@ -2,22 +2,21 @@ package event
 
 import "net/netip"
 
-// Present says which of the addresses of a WatchAddresses this host has, at once and on every
+// Present lists the addresses of WatchAddresses that this host has. It is sent at once and on every
 // change.
 type Present struct{ Addrs []netip.Addr }
 
-// WatchAddresses asks for Present events, about all that is wanted from now on.
+// WatchAddresses replaces the list of addresses that Present reports on.
 type WatchAddresses struct{ Addrs []netip.Addr }
 
-// WatchUplinks asks through which interfaces this host reaches its real servers: To has one address
-// of each network of theirs.
+// WatchUplinks asks through which interfaces this host reaches its real servers. To has one address from
+// each of their networks.
 type WatchUplinks struct{ To []netip.Addr }
 
-// Uplinks answers it, at once and on every change. An interface that is down still leads where it
-// has led to.
+// Uplinks answers WatchUplinks, at once and on every change. An interface that goes down keeps its To.
 type Uplinks struct{ List []Uplink }
 
-// Uplink is such an interface.
+// Uplink is an interface that leads to real servers.
 type Uplink struct {
 	Interface string
 	Up        bool // administratively up and with carrier

@@ -2,8 +2,8 @@ package vserver
 
 import (
 	"encoding/binary"
-	"iter"
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/config"
@@ -11,46 +11,45 @@ import (
 	"quorate/ipvs/connsync"
 )
 
-// FlowServices are the services of a configuration with their real servers. It never changes, and
-// may be asked from anywhere.
+// FlowServices indexes the services and real servers of a configuration for connection sync. It is
+// immutable, and so safe for concurrent use.
 type FlowServices struct {
 	byKey map[ipvs.Key]flowService
 	marks []ipvs.Key // those of firewall marks
 }
 
 type flowService struct {
-	servers     flowServers
-	persistence uint32 // seconds
+	servers     []flowServer // sorted by address; nil: there is no such service
+	persistence uint32       // seconds
 }
 
-// flowServers are the real servers of a service by their address: there may be many, and many
-// connections.
-type flowServers map[netip.Addr][]flowServer
-
 type flowServer struct {
+	addr    netip.Addr
 	port    uint16
 	forward connsync.Flags
 }
 
-func (f flowServers) add(d ipvs.Destination) {
-	f[d.Addr] = append(f[d.Addr], flowServer{d.Port, byKernel[d.Forward]})
+func newFlowServer(d ipvs.Destination) flowServer {
+	return flowServer{d.Addr, d.Port, forwardFlags[d.Forward]}
 }
 
-// NewFlowServices indexes virtual servers, each given with its IPVS services.
-func NewFlowServices(all iter.Seq2[*config.VirtualServer, []ipvs.Service]) *FlowServices {
-	f := &FlowServices{byKey: map[ipvs.Key]flowService{}}
-	for v, fronts := range all {
-		servers := make(flowServers, len(v.RealServers)+1)
+// NewFlowServices indexes n virtual servers. at returns the k-th one with its frontends.
+func NewFlowServices(n int, at func(k int) (*config.VirtualServer, []ipvs.Service)) *FlowServices {
+	f := &FlowServices{byKey: make(map[ipvs.Key]flowService, n)}
+	for k := range n {
+		v, frontends := at(k)
+		servers := make([]flowServer, 0, len(v.RealServers))
 		for _, r := range v.RealServers {
-			servers.add(Destination(v, r))
+			servers = append(servers, newFlowServer(Destination(v, r)))
 		}
 		if v.SorryServer != nil {
-			servers.add(SorryDestination(v, 1))
+			servers = append(servers, newFlowServer(SorryDestination(v)))
 		}
-		for _, front := range fronts {
-			f.byKey[front.Key] = flowService{servers, uint32(front.Persistence / time.Second)}
-			if front.FWMark != 0 {
-				f.marks = append(f.marks, front.Key)
+		slices.SortStableFunc(servers, func(a, b flowServer) int { return a.addr.Compare(b.addr) })
+		for _, s := range frontends {
+			f.byKey[s.Key] = flowService{servers, uint32(s.Persistence / time.Second)}
+			if s.FWMark != 0 {
+				f.marks = append(f.marks, s.Key)
 			}
 		}
 	}
@@ -60,15 +59,15 @@ func NewFlowServices(all iter.Seq2[*config.VirtualServer, []ipvs.Service]) *Flow
 // Len returns the number of IPVS services.
 func (f *FlowServices) Len() int { return len(f.byKey) }
 
-// Complete fills in what the configuration says of a connection: how its real server is reached,
-// and a firewall mark that nobody has told. It reports false if there is no such service, or if it
-// does not have the real server: nobody else may send clients there.
+// Complete fills in a connection's forwarding method, and its firewall mark if the sender gave none. It
+// reports false if the service is unknown or lacks the real server, so a peer cannot direct clients
+// elsewhere.
 func (f *FlowServices) Complete(e connsync.Entry) bool {
 	if v := f.find(e); v.servers != nil {
-		return v.servers.complete(e)
+		return v.complete(e)
 	}
 	for _, k := range f.marks {
-		if e.Mark() == 0 && k.Addr.Is6() == e.Is6() && f.byKey[k].servers.complete(e) {
+		if e.Mark() == 0 && k.Addr.Is6() == e.Is6() && f.byKey[k].complete(e) {
 			e.SetMark(k.FWMark)
 			return true
 		}
@@ -76,9 +75,9 @@ func (f *FlowServices) Complete(e connsync.Entry) bool {
 	return false
 }
 
-// Renew has a template last as long as its service says, and reports whether it had less. The kernel
-// has a template that it was given last as long as it was told, however often the client comes. That
-// may have been the rest of its time.
+// Renew raises a template's timeout to its service's persistence_timeout, and reports whether it was
+// lower. The kernel keeps using the timeout that a synced template came with, which may have been only its
+// remaining time.
 func (f *FlowServices) Renew(e connsync.Entry) bool {
 	full := f.find(e).persistence
 	if e.Timeout() >= full {
@@ -88,32 +87,33 @@ func (f *FlowServices) Renew(e connsync.Entry) bool {
 	return true
 }
 
-func (f flowServers) complete(e connsync.Entry) bool {
-	at := e.Server()
-	for _, r := range f[at.Addr()] {
-		if r.fits(e) {
-			e.SetForward(r.forward)
+func (v flowService) complete(e connsync.Entry) bool {
+	addr := e.Server().Addr()
+	k, _ := slices.BinarySearchFunc(v.servers, addr, func(r flowServer, a netip.Addr) int { return r.addr.Compare(a) })
+	for ; k < len(v.servers) && v.servers[k].addr == addr; k++ {
+		if v.servers[k].matchesPort(e) {
+			e.SetForward(v.servers[k].forward)
 			return true
 		}
 	}
 	return false
 }
 
-// byKernel numbers how packets reach a real server as the kernel does (include/uapi/linux/ip_vs.h).
-var byKernel = map[ipvs.Forward]connsync.Flags{ipvs.NAT: 0, ipvs.Tunnel: 2, ipvs.Direct: 3}
+// forwardFlags has the kernel's numbers for the forwarding methods (include/uapi/linux/ip_vs.h).
+var forwardFlags = map[ipvs.Forward]connsync.Flags{ipvs.NAT: 0, ipvs.Tunnel: 2, ipvs.Direct: 3}
 
-// fits compares the ports. Of a service on every port they are what the client asks for, and its
-// templates have none.
-func (r flowServer) fits(e connsync.Entry) bool {
+// matchesPort allows for services on port 0: their connections keep the client's destination port, and
+// their templates have none.
+func (r flowServer) matchesPort(e connsync.Entry) bool {
 	port := e.Server().Port()
 	return port == r.port || port == e.Virtual().Port() && r.port == 0 || port == 0 && e.IsTemplate()
 }
 
-// find looks for the service as the kernel does (ip_vs_service_find).
+// find looks up the service as the kernel does (ip_vs_service_find).
 func (f *FlowServices) find(e connsync.Entry) flowService {
 	to := e.Virtual()
 	mark := e.Mark()
-	if e.Protocol() == 0 { // a template of a mark, which it has instead of an address
+	if e.Protocol() == 0 { // a firewall mark's template stores the mark as its address
 		mark = binary.BigEndian.Uint32(to.Addr().AsSlice())
 	}
 	if mark != 0 {

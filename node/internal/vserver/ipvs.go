@@ -10,8 +10,8 @@ import (
 	"quorate/ipvs"
 )
 
-// Fronts are the services of the kernel that a virtual_server stands for.
-func Fronts(v *config.VirtualServer, groups []*config.ServerGroup) []ipvs.Service {
+// Frontends returns the IPVS services of a virtual_server: one, or those of its virtual_server_group.
+func Frontends(v *config.VirtualServer, groups []*config.ServerGroup) []ipvs.Service {
 	base := ipvs.Service{
 		Scheduler: v.LBAlgo.V, Persistence: time.Duration(v.Persistence.V) * time.Second,
 		Netmask: persistenceMask(v), Flags: flags(v),
@@ -21,13 +21,13 @@ func Fronts(v *config.VirtualServer, groups []*config.ServerGroup) []ipvs.Servic
 		s := base
 		s.Key = k
 		if k.FWMark == 0 && k.Port == 0 && s.Persistence == 0 {
-			s.Persistence = anyPortPersistence // the kernel takes a service on every port only with it
+			s.Persistence = anyPortPersistence // the kernel requires persistence for port 0
 		}
 		return s
 	}
 	switch {
 	case v.FWMark.Set:
-		return []ipvs.Service{one(markKey(uint32(v.FWMark.V), markFamily(v, v.IPFamily.V)))}
+		return []ipvs.Service{one(markKey(uint32(v.FWMark.V), markIs6(v, v.IPFamily.V)))}
 	case !v.Group.Set:
 		return []ipvs.Service{one(ipvs.Key{Protocol: Protocol(v.Protocol.V), Addr: v.Addr.V,
 			Port: uint16(v.Port.V)})}
@@ -39,7 +39,7 @@ func Fronts(v *config.VirtualServer, groups []*config.ServerGroup) []ipvs.Servic
 	var out []ipvs.Service
 	for _, e := range groups[at].Entries {
 		if e.FWMark != 0 {
-			out = append(out, one(markKey(uint32(e.FWMark), markFamily(v, e.Family))))
+			out = append(out, one(markKey(uint32(e.FWMark), markIs6(v, e.Family))))
 			continue
 		}
 		for a := e.First; ; a = a.Next() {
@@ -52,25 +52,24 @@ func Fronts(v *config.VirtualServer, groups []*config.ServerGroup) []ipvs.Servic
 	return out
 }
 
-// anyPortPersistence is what keepalived uses for a service without a port whose file has no
-// persistence_timeout.
+// anyPortPersistence is keepalived's persistence_timeout for a service with port 0 that sets none.
 const anyPortPersistence = 360 * time.Second
 
-// markFamily: a mark has no address, so that the file or its real servers say which traffic is
-// meant.
-func markFamily(v *config.VirtualServer, says string) (six bool) {
+// markIs6 finds the address family of a firewall mark: the given one, else the block's ip_family, else
+// that of the first real server.
+func markIs6(v *config.VirtualServer, family string) (is6 bool) {
 	switch {
-	case says != "":
-		return says == "inet6"
+	case family != "":
+		return family == "inet6"
 	case v.IPFamily.Set:
 		return v.IPFamily.V == "inet6"
 	}
 	return len(v.RealServers) > 0 && v.RealServers[0].Addr.V.Is6()
 }
 
-func markKey(mark uint32, six bool) ipvs.Key {
+func markKey(mark uint32, is6 bool) ipvs.Key {
 	k := ipvs.Key{FWMark: mark}
-	if six {
+	if is6 {
 		k.Addr = netip.IPv6Unspecified()
 	}
 	return k
@@ -93,8 +92,8 @@ func flags(v *config.VirtualServer) (f ipvs.Flags) {
 	return f
 }
 
-// persistenceMask is persistence_granularity, of an IPv6 service a prefix length; not valid: the
-// whole address.
+// persistenceMask returns persistence_granularity, which is a prefix length for IPv6. An invalid result
+// means the whole address.
 func persistenceMask(v *config.VirtualServer) netip.Addr {
 	if v.Addr.V.Is6() && v.PersistenceBits > 0 {
 		return ipvs.Mask(v.PersistenceBits, true)
@@ -102,6 +101,7 @@ func persistenceMask(v *config.VirtualServer) netip.Addr {
 	return v.PersistenceGranularity.V
 }
 
+// Destination returns the IPVS destination of a real server, with its configured weight.
 func Destination(v *config.VirtualServer, r *config.RealServer) ipvs.Destination {
 	kind, tunnel := v.LBKind.V, v.Tunnel
 	if r.LBKind.Set {
@@ -112,29 +112,42 @@ func Destination(v *config.VirtualServer, r *config.RealServer) ipvs.Destination
 	return d
 }
 
-func SorryDestination(v *config.VirtualServer, weight int) ipvs.Destination {
+// SorryDestination returns the IPVS destination of the sorry server, with weight 1.
+func SorryDestination(v *config.VirtualServer) ipvs.Destination {
 	s := v.SorryServer
 	tunnel := s.Tunnel
 	if !s.LBKind.Set {
 		tunnel = v.Tunnel
 	}
 	d := destination(v, s.Addr.V, s.Port.V, s.LBKind.V, tunnel)
-	d.Weight = weight
+	d.Weight = 1
 	return d
 }
 
 func destination(v *config.VirtualServer, addr netip.Addr, port int, kind string,
 	t *config.Tunnel) ipvs.Destination {
-	d := ipvs.Destination{Addr: addr, Port: uint16(port), Forward: forward(kind)}
+	d := ipvs.Destination{Addr: addr, Port: serverPort(v, port, kind), Forward: forward(kind)}
 	if d.Forward == ipvs.Tunnel && t != nil {
 		d.Encap = ipvs.Encap{Type: encapTypes[t.Type], Port: uint16(t.Port), Checksum: checksums[t.Csum]}
 	}
-	if d.Forward != ipvs.NAT && v.Addr.Set {
-		// the packet is not rewritten, so it arrives at the service's port (keepalived corrects it
-		// too)
-		d.Port = uint16(v.Port.V)
-	}
 	return d
+}
+
+// Endpoint returns the address and port of Destination.
+func Endpoint(v *config.VirtualServer, r *config.RealServer) netip.AddrPort {
+	kind := v.LBKind.V
+	if r.LBKind.Set {
+		kind = r.LBKind.V
+	}
+	return netip.AddrPortFrom(r.Addr.V, serverPort(v, r.Port.V, kind))
+}
+
+// serverPort corrects a configured port as keepalived does: without NAT, packets keep the service's port.
+func serverPort(v *config.VirtualServer, port int, kind string) uint16 {
+	if forward(kind) != ipvs.NAT && v.Addr.Set {
+		port = v.Port.V
+	}
+	return uint16(port)
 }
 
 var (
@@ -143,6 +156,7 @@ var (
 		"csum": ipvs.FullChecksum, "remcsum": ipvs.RemoteChecksum}
 )
 
+// Protocol translates the protocol keyword. The default is TCP.
 func Protocol(s string) ipvs.Protocol {
 	switch strings.ToUpper(s) {
 	case "UDP":

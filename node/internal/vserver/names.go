@@ -11,7 +11,7 @@ import (
 	"quorate/ipvs"
 )
 
-// ServiceName is what logs and status call a virtual_server: "tcp 192.168.2.240:80", "fwmark 7",
+// ServiceName returns the name of a virtual_server in logs and status: "tcp 192.168.2.240:80", "fwmark 7",
 // "group web tcp".
 func ServiceName(v *config.VirtualServer) string {
 	switch {
@@ -24,9 +24,9 @@ func ServiceName(v *config.VirtualServer) string {
 		Port: uint16(v.Port.V)})
 }
 
-// CallNames are all that a service may be called: "tcp 192.0.2.80:443" and "192.0.2.80:443" (of
-// both protocols), "group web tcp", "web tcp" and "web", "fwmark 7", "7" and "fwmark-7".
-func CallNames(service string) []string {
+// Aliases returns the spellings that users may give for a service name: "tcp 192.0.2.80:443" and
+// "192.0.2.80:443" (any protocol); "group web tcp", "web tcp" and "web"; "fwmark 7", "7" and "fwmark-7".
+func Aliases(service string) []string {
 	kind, plain, _ := strings.Cut(service, " ")
 	short, _, _ := strings.Cut(plain, " ")
 	if kind == "fwmark" {
@@ -35,20 +35,21 @@ func CallNames(service string) []string {
 	return []string{service, plain, short}
 }
 
-// AllNames are what status calls a service and, if that is another name, each address or mark that
-// it has: "group web tcp", "tcp 192.0.2.80:443", "fwm 7".
-func AllNames(name string, fronts []ipvs.Service) []string {
+// Names returns a service name followed by the differing names of its frontends: "group web tcp", "tcp
+// 192.0.2.80:443", "fwm 7".
+func Names(name string, frontends []ipvs.Service) []string {
 	list := []string{name}
-	for _, f := range fronts {
+	for _, f := range frontends {
 		protocol, address, _ := f.Listing()
-		if at := FrontName(protocol, address); at != name {
+		if at := FrontendName(protocol, address); at != name {
 			list = append(list, at)
 		}
 	}
 	return list
 }
 
-func FrontName(protocol, address string) string { return strings.ToLower(protocol) + " " + address }
+// FrontendName names an IPVS service by the results of ipvs.Service.Listing.
+func FrontendName(protocol, address string) string { return strings.ToLower(protocol) + " " + address }
 
 // ParseEndpoint parses an IP address with an optional port. For any other text the address is invalid.
 func ParseEndpoint(text string) (addr netip.Addr, port uint16) {
@@ -59,7 +60,7 @@ func ParseEndpoint(text string) (addr netip.Addr, port uint16) {
 	return addr, 0
 }
 
-// KeyName is the same of a service in the kernel.
+// KeyName is ServiceName for a service in the IPVS table.
 func KeyName(k ipvs.Key) string {
 	if k.FWMark != 0 {
 		return fmt.Sprintf("fwmark %d", k.FWMark)

@@ -1,4 +1,4 @@
-package balancer
+package reconcile
 
 import (
 	"net/netip"
@@ -6,12 +6,17 @@ import (
 	"time"
 
 	"quorate/ipvs"
+	"quorate/node/internal/event"
 )
 
-// TestManyRefused proves that a kernel without the scheduler of ten thousand services does not hold
-// up the machine, which has checks to serve: the work grows with the number of refusals, not with
-// its square, which is half a minute.
-func TestManyRefused(t *testing.T) {
+type discard struct{}
+
+func (discard) Emit(event.Action)  {}
+func (discard) Report(event.Entry) {}
+
+// A kernel that lacks the scheduler of ten thousand services must not hold up health checks. Work
+// that is quadratic in the number of rejections takes half a minute.
+func TestManyRejected(t *testing.T) {
 	t.Parallel()
 	var want ipvs.Table
 	for i := range 10000 {
@@ -31,22 +36,21 @@ func TestManyRefused(t *testing.T) {
 			refused = append(refused, &ipvs.OpError{Op: op, Err: ipvs.ErrNoScheduler})
 		}
 	}
-	s := NewServices()
+	s := New(discard{}, &DownChecks{})
 	start := time.Now()
 	for range 3 {
-		s.opsRefused(refused)
-		if left := s.tryable(ops); len(left) != 0 {
+		s.Rejected(0, refused)
+		if left := s.withoutRejected(0, ops); len(left) != 0 {
 			t.Fatalf("%d operations are tried again at once", len(left))
 		}
 	}
-	if n := len(s.refusals()); n != len(want) {
+	if n := len(s.Rejections()); n != len(want) {
 		t.Errorf("%d services are named, want %d", n, len(want))
 	}
-	if took := time.Since(start); took > 20*time.Second { // a busy machine needs up to 12
+	if took := time.Since(start); took > 5*time.Second {
 		t.Errorf("it took %v", took)
 	}
-	s.now += refusedMost
-	if left := s.tryable(ops); len(left) != len(ops) {
+	if left := s.withoutRejected(maxBackoff, ops); len(left) != len(ops) {
 		t.Errorf("later %d of %d operations are tried", len(left), len(ops))
 	}
 }

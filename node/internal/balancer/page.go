@@ -13,38 +13,38 @@ import (
 
 // ServiceQuery asks for virtual servers in the order of their addresses, a page at a time.
 type ServiceQuery struct {
-	Match string `json:"match,omitempty"` // see Matches; empty: all
-	After string `json:"after,omitempty"` // the last one that is known already
-	Down  bool   `json:"down,omitempty"`  // only those that are not well
+	Match string `json:"match,omitempty"` // see matcher; empty: all
+	After string `json:"after,omitempty"` // the last service of the previous page
+	Down  bool   `json:"down,omitempty"`  // only those that need attention
 }
 
 // ServicePage answers a ServiceQuery.
 type ServicePage struct {
 	Services []ServiceDetail `json:"services"`
-	More     bool            `json:"more,omitempty"` // there are more behind the last one
-	// Held are the addresses of vrrp_instances that this host has, if only services were asked for
-	// that are not well: of its own others are well.
+	More     bool            `json:"more,omitempty"` // another page follows
+	// Held lists the VIPs on this host. It is set only for a query with Down, where it shows that the unlisted
+	// services on those VIPs are well.
 	Held []netip.Addr `json:"held,omitempty"`
 }
 
-// ServiceDetail is a virtual server with what the kernel says of it.
+// ServiceDetail is a virtual server's status with its entries in the IPVS table.
 type ServiceDetail struct {
 	ServiceStatus
-	// the services of the kernel that lead to it, the first ones
+	// Fronts lists its first IPVS services.
 	Fronts []KernelService `json:"kernel"`
-	More   int             `json:"more,omitempty"` // how many there are besides
+	More   int             `json:"more,omitempty"` // how many more it has
 }
 
-// Names are what an order may call it.
+// Names returns the names by which an override may refer to the service.
 func (d ServiceDetail) Names() []string {
 	list := []string{d.Service}
 	for _, f := range d.Fronts {
-		list = append(list, vserver.FrontName(f.Protocol, f.Address))
+		list = append(list, vserver.FrontendName(f.Protocol, f.Address))
 	}
 	return list
 }
 
-// KernelService is a service in the kernel's table, in the words of "ipvsadm -Ln".
+// KernelService is a service in the IPVS table, formatted as by "ipvsadm -Ln".
 type KernelService struct {
 	Protocol  string `json:"protocol"`
 	Address   string `json:"address"` // or firewall mark
@@ -56,8 +56,7 @@ type KernelService struct {
 	key ipvs.Key
 }
 
-// KernelServer is a real server in the kernel's table, of all services together if there are
-// several.
+// KernelServer is a destination in the IPVS table, summed over the services of a group.
 type KernelServer struct {
 	Forward    string `json:"forward"`
 	Weight     int    `json:"weight"`
@@ -68,27 +67,20 @@ type KernelServer struct {
 }
 
 const (
-	pageObjects = 500 // services and servers of a page: so many are listed in well under a millisecond
-	frontsShown = 64
+	maxPageObjects   = 500 // services and servers; listing them takes well under a millisecond
+	maxPageFrontends = 64
 )
 
-// Page answers a query, without what the kernel says, see ServicePage.Read.
+// Page answers a query. ServicePage.Read adds the kernel's data to the result. here is as for Status.
 func (s *Services) Page(q ServiceQuery, here func(netip.Addr) bool) (p ServicePage) {
-	if s.sorted == nil {
-		s.sorted = slices.Clone(s.services)
-		for _, v := range s.sorted {
-			v.place = placeOf(v.name)
-		}
-		slices.SortStableFunc(s.sorted, func(a, b *service) int { return a.place.compare(b.place) })
-	}
-	first := 0
+	sorted := s.view.sort(s.services)
 	if q.After != "" {
-		after := placeOf(q.After)
-		first, _ = slices.BinarySearchFunc(s.sorted, after,
-			func(v *service, a nameOrder) int { return cmp.Or(v.place.compare(a), -1) })
+		first, _ := slices.BinarySearchFunc(sorted, sortKeyOf(q.After),
+			func(v sortedService, after sortKey) int { return cmp.Or(v.key.compare(after), -1) })
+		sorted = sorted[first:]
 	}
 	if q.Down && here != nil {
-		for a := range s.floating {
+		for a := range s.view.vips {
 			if here(a) {
 				p.Held = append(p.Held, a)
 			}
@@ -97,36 +89,40 @@ func (s *Services) Page(q ServiceQuery, here func(netip.Addr) bool) (p ServicePa
 	}
 	m := newMatcher(q.Match)
 	objects := 0
-	for _, v := range s.sorted[first:] {
-		if q.Down && v.well() || !m.matches(v) {
+	for _, v := range sorted {
+		if q.Down && v.well() || !m.matches(v.service) {
 			continue
 		}
-		weight := 1 + len(v.servers) + min(len(v.fronts), frontsShown)
-		if p.More = objects > 0 && objects+weight > pageObjects; p.More {
+		size := 1 + len(v.servers) + min(len(v.frontends), maxPageFrontends)
+		if p.More = objects > 0 && objects+size > maxPageObjects; p.More {
 			break
 		}
-		objects += weight
-		p.Services = append(p.Services, s.detail(v, here))
+		objects += size
+		p.Services = append(p.Services, s.detail(v.service, here))
 	}
 	return p
 }
 
+func (v *service) well() bool {
+	return int(v.up) == len(v.servers) && v.pool.Held() && v.overridden == 0
+}
+
 func (s *Services) detail(v *service, here func(netip.Addr) bool) ServiceDetail {
-	d := ServiceDetail{ServiceStatus: s.status(v, here), More: max(0, len(v.fronts)-frontsShown)}
-	for _, f := range v.fronts[:len(v.fronts)-d.More] {
+	d := ServiceDetail{ServiceStatus: s.status(v, here), More: max(0, len(v.frontends)-maxPageFrontends)}
+	for _, f := range v.frontends[:len(v.frontends)-d.More] {
 		k := KernelService{Scheduler: f.Scheduler, Missing: true, key: f.Key}
 		k.Protocol, k.Address, k.Flags = f.Listing()
 		d.Fronts = append(d.Fronts, k)
 	}
 	if v.cfg.SorryServer != nil {
-		sorry := vserver.SorryDestination(v.cfg, 1)
+		sorry := vserver.SorryDestination(v.cfg)
 		d.Servers = append(d.Servers, RealServerStatus{Server: sorry.AddrPort().String(), Sorry: true,
 			Up: v.pool.SorryLine().Weight > 0})
 	}
 	return d
 }
 
-// Keys are the services of the kernel that a page is about.
+// Keys returns the IPVS services on the page.
 func (p ServicePage) Keys() (keys []ipvs.Key) {
 	for _, v := range p.Services {
 		for _, f := range v.Fronts {
@@ -136,7 +132,7 @@ func (p ServicePage) Keys() (keys []ipvs.Key) {
 	return keys
 }
 
-// Read adds what the kernel says of Keys.
+// Read adds the kernel's entries for Keys to the page.
 func (p ServicePage) Read(t ipvs.Table) {
 	have := make(map[ipvs.Key]ipvs.Entry, len(t))
 	for _, e := range t {
@@ -155,8 +151,8 @@ func (p ServicePage) Read(t ipvs.Table) {
 		}
 		for k := range v.Fronts {
 			f := &v.Fronts[k]
-			e, there := have[f.key]
-			if !there {
+			e, found := have[f.key]
+			if !found {
 				continue
 			}
 			f.Missing, f.Scheduler, f.Stats = false, e.Service.Scheduler, ipvs.Stats{}
@@ -164,11 +160,12 @@ func (p ServicePage) Read(t ipvs.Table) {
 			f.Protocol, f.Address, f.Flags = e.Service.Listing()
 			for _, d := range e.Destinations {
 				r := servers[d.AddrPort()]
-				if r == nil && d.Forward != ipvs.NAT { // it has the port of the service, of which a group may have several
+				if r == nil && d.Forward != ipvs.NAT {
+					// The destination has the service's port, and a group may have several.
 					r = servers[netip.AddrPortFrom(d.Addr, 0)]
 				}
 				if r == nil {
-					continue // somebody else's, which is repaired within seconds
+					continue // added by another program; the next read removes it
 				}
 				if r.Kernel == nil {
 					r.Kernel = &KernelServer{Forward: d.Forward.Listing(), Weight: d.Weight}
@@ -182,9 +179,9 @@ func (p ServicePage) Read(t ipvs.Table) {
 	}
 }
 
-// matcher is a pattern for services: the name as status shows it or a part of it that stands for
-// itself ("192.0.2.80:80", "192.0.2.80", the name of a group, a firewall mark), with "*" for any
-// text; or the address of a real server, with or without its port.
+// matcher selects services by name or alias ("tcp 192.0.2.80:80", "192.0.2.80:80", a group, a firewall
+// mark), in which "*" matches any text, or by the address of the service or of a real server, with an
+// optional port.
 type matcher struct {
 	text string
 	addr netip.Addr
@@ -203,15 +200,15 @@ func (m matcher) matches(v *service) bool {
 	}
 	if m.addr.IsValid() {
 		is := func(a netip.Addr, port uint16) bool { return a == m.addr && (m.port == 0 || m.port == port) }
-		return slices.ContainsFunc(v.fronts, func(f ipvs.Service) bool {
+		return slices.ContainsFunc(v.frontends, func(f ipvs.Service) bool {
 			return f.FWMark == 0 && is(f.Addr, f.Port)
 		}) ||
-			slices.ContainsFunc(v.servers, func(r *server) bool { return is(r.cfg.Addr.V, r.port) })
+			slices.ContainsFunc(v.servers, func(r server) bool { return is(r.cfg.Addr.V, r.port) })
 	}
-	return slices.ContainsFunc(vserver.CallNames(v.name), func(name string) bool { return glob(m.text, name) })
+	return slices.ContainsFunc(vserver.Aliases(v.name), func(name string) bool { return glob(m.text, name) })
 }
 
-// glob reports whether a text is as a pattern says, in which "*" is any text.
+// glob matches text against a pattern in which "*" stands for any text.
 func glob(pattern, text string) bool {
 	parts := strings.Split(pattern, "*")
 	if len(parts) == 1 {
@@ -231,18 +228,33 @@ func glob(pattern, text string) bool {
 	return strings.HasSuffix(rest, parts[len(parts)-1])
 }
 
-// nameOrder is where the name of a service stands among others: by address, then marks, then
-// groups.
-type nameOrder struct {
+// sortKey orders service names: addresses first, then firewall marks, then groups.
+type sortKey struct {
 	kind int
 	addr netip.AddrPort
 	mark uint64
 	name string
 }
 
-func placeOf(name string) nameOrder {
+type sortedService struct {
+	*service
+	key sortKey
+}
+
+func (w *view) sort(services []*service) []sortedService {
+	if w.sorted == nil {
+		w.sorted = make([]sortedService, len(services))
+		for k, v := range services {
+			w.sorted[k] = sortedService{v, sortKeyOf(v.name)}
+		}
+		slices.SortStableFunc(w.sorted, func(a, b sortedService) int { return a.key.compare(b.key) })
+	}
+	return w.sorted
+}
+
+func sortKeyOf(name string) sortKey {
 	word, rest, _ := strings.Cut(name, " ")
-	o := nameOrder{kind: 2, name: name}
+	o := sortKey{kind: 2, name: name}
 	if a, err := netip.ParseAddrPort(rest); err == nil {
 		o.kind, o.addr = 0, a
 	} else if word == "fwmark" {
@@ -253,10 +265,10 @@ func placeOf(name string) nameOrder {
 	return o
 }
 
-func (a nameOrder) compare(b nameOrder) int {
+func (a sortKey) compare(b sortKey) int {
 	return cmp.Or(cmp.Compare(a.kind, b.kind), a.addr.Compare(b.addr), cmp.Compare(a.mark, b.mark),
 		cmp.Compare(a.name, b.name))
 }
 
-// CompareServices orders names of services as pages have them.
-func CompareServices(a, b string) int { return placeOf(a).compare(placeOf(b)) }
+// CompareServices orders service names as pages do.
+func CompareServices(a, b string) int { return sortKeyOf(a).compare(sortKeyOf(b)) }

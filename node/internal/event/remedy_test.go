@@ -1,4 +1,4 @@
-package balancer
+package event_test
 
 import (
 	"testing"

@@ -1,0 +1,194 @@
+package balancer
+
+import (
+	"slices"
+	"time"
+
+	"quorate/config"
+	"quorate/ipvs"
+	"quorate/node/internal/balancer/reconcile"
+	"quorate/node/internal/event"
+)
+
+// Services is the machine of the checker worker: the virtual servers of one director, the health
+// checks of their real servers, and the IPVS table that follows from both.
+type Services struct {
+	out         outbox
+	global      *config.Global // nil before the first configuration
+	configured  bool           // false before the first Configure, and after one with None
+	stopped     bool
+	otherDaemon string // Shared.With
+
+	services []*service // in file order
+	byName   map[string]*service
+
+	checks    checks
+	overrides overrides
+	pools     pools
+	table     *reconcile.Reconciler
+	vips      localVIPs
+	hashOrder hashOrder
+	tuning    tuning
+	connSync  connSync
+	tracking  tracking
+	view      view
+}
+
+// outbox has the time and the cause of the current step, and collects the actions of all parts.
+type outbox struct {
+	now     time.Duration
+	causes  event.Causes
+	actions []event.Action
+}
+
+// Emit queues an action.
+func (o *outbox) Emit(a event.Action) { o.actions = append(o.actions, a) }
+
+// Report queues a journal entry.
+func (o *outbox) Report(en event.Entry) {
+	o.causes.Mark(&en)
+	o.Emit(event.Report{Entry: en})
+}
+
+// NewServices returns a machine that does nothing until its first Configure.
+func NewServices() *Services {
+	s := &Services{byName: map[string]*service{}}
+	out := &s.out
+	s.table = reconcile.New(out, &s.checks.down)
+	s.pools = pools{out: out, notifier: notifier{out: out}}
+	s.checks = checks{out: out, pools: &s.pools, peers: peers{unreadable: map[string]bool{}}}
+	s.overrides = overrides{out: out, pools: &s.pools, readTableBy: s.table.ReadBy}
+	return s
+}
+
+// Step takes one input. now never decreases.
+func (s *Services) Step(now time.Duration, ev event.Event) {
+	now = max(s.out.now, now)
+	s.out.now = now
+	if s.stopped {
+		return
+	}
+	s.out.causes.Begin(now, ev)
+	switch ev := ev.(type) {
+	case event.RecoveredServices:
+		s.table.Recover(ev)
+	case event.Configure:
+		s.configure(ev)
+	case event.ProbeResult:
+		if c := findCheck(s.byName, ev.ID); c != nil {
+			s.checks.probeResult(c, ev)
+		}
+	case event.FileNumber:
+		s.checks.fileChanged(s.services, ev)
+	case event.BFDSession:
+		s.checks.sessionChanged(s.services, ev)
+	case event.Members:
+		s.checks.setMembers(s.services, ev)
+	case event.Published:
+		s.checks.receive(ev)
+	case event.ServerOrders:
+		s.overrides.set(s.services, ev.List)
+	case event.TableRead:
+		s.table.Read(now, ev.Table)
+		s.hashOrder.mark(s.services) // the model does not record the order of destinations
+		s.overrides.finishDrains(ev.Table)
+	case event.TableCounted:
+		s.table.Counted(now, ev)
+	case event.TableFailed:
+		s.table.Failed(now, ev)
+	case event.OpsRefused:
+		s.table.Rejected(now, ev.Refused)
+	case event.OrderPostponed:
+		s.hashOrder.mark(s.services)
+	case event.Present:
+		s.setLocalVIPs(ev.Addrs)
+	case event.Uplinks:
+		s.pools.uplinks.update(now, ev.List)
+	case event.Shared:
+		s.otherDaemon = ev.With
+	case event.Shutdown:
+		s.shutdown()
+		return
+	}
+	s.checks.tick()
+	s.pools.tick()
+	s.table.Tick(now, len(s.pools.changed) > 0)
+	s.checks.publish()
+	s.tracking.update(&s.out, &s.checks.peers)
+	if s.configured {
+		s.connSync.update(&s.out, s.table, s.checks.peers.members.Names, s.services)
+	}
+	s.plan()
+	if s.table.Known() {
+		s.hashOrder.reorder(&s.out, s.services, &s.vips)
+	}
+}
+
+// Ready returns what to do now, in order, and forgets it.
+func (s *Services) Ready() []event.Action {
+	actions := s.table.Flush(s.out.actions)
+	s.out.actions = nil
+	return actions
+}
+
+// Deadline is the next instant at which Step(now, Tick{}) is wanted.
+func (s *Services) Deadline() (next time.Duration, found bool) {
+	if s.stopped {
+		return 0, false
+	}
+	consider := func(t time.Duration, ok bool) {
+		if ok && (!found || t < next) {
+			next, found = t, true
+		}
+	}
+	consider(s.checks.timers.next())
+	consider(s.checks.peers.deadline())
+	for _, v := range s.pools.timed {
+		consider(v.pool.Deadline(s.out.now))
+	}
+	consider(s.table.Deadline())
+	consider(s.hashOrder.next, s.hashOrder.pending && s.table.Known())
+	return next, found
+}
+
+// plan hands the reconciler the desired entries of the changed services, or of all if it needs them.
+func (s *Services) plan() {
+	if !s.table.WantsPlan(len(s.pools.changed) > 0) || s.vips.undecided() {
+		return
+	}
+	list := s.pools.takeChanged()
+	if s.table.WantsAll() {
+		list = s.services
+	}
+	want := make(ipvs.Table, 0, len(list))
+	for _, v := range list {
+		want = v.appendEntries(want, s.out.now, &s.vips)
+	}
+	s.hashOrder.mark(list)
+	if len(s.services) > 0 {
+		s.tuning.apply(&s.out, s.global, s.connSync.enabled())
+	} else {
+		s.tuning.restore(&s.out)
+	}
+	s.connSync.programmed(&s.out, s.table.Plan(s.out.now, want))
+}
+
+func (s *Services) shutdown() {
+	s.stopped = true
+	s.pools.notifier.stopping(s.services)
+	s.table.Shutdown(s.otherDaemon)
+	s.connSync.stop(&s.out)
+	s.tuning.restore(&s.out)
+}
+
+// Conditions lists what keeps the services from running as they should.
+func (s *Services) Conditions(now time.Duration) []event.Condition {
+	return slices.Concat(
+		s.table.Rejections(),
+		s.checks.peers.overruledCondition(),
+		s.checks.peers.flappingCondition(s.out.now),
+		s.checks.skippedConditions(s.services),
+		s.pools.uplinks.conditions(now),
+		s.pools.flaps.conditions(now, s.byName),
+		s.table.Conditions(now))
+}

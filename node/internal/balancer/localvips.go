@@ -1,0 +1,68 @@
+package balancer
+
+import (
+	"net/netip"
+	"slices"
+
+	"quorate/node/internal/event"
+)
+
+// localVIPs tracks which VIPs are on this host. Only the director that has the VIP checks a service
+// with ha_suspend, or installs one with owner_only.
+type localVIPs struct {
+	watched   []netip.Addr
+	present   map[netip.Addr]bool
+	waiting   bool // for the first Present after a WatchAddresses
+	ownerOnly bool // some service has owner_only
+}
+
+func (l *localVIPs) watch(out *outbox, services []*service) {
+	var list []netip.Addr
+	l.ownerOnly = false
+	for _, v := range services {
+		if v.cfg.HASuspend {
+			list = append(list, v.cfg.Addr.V)
+		}
+		if v.cfg.OwnerOnly {
+			l.ownerOnly = true
+			for _, f := range v.frontends {
+				if f.FWMark == 0 {
+					list = append(list, f.Addr)
+				}
+			}
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	if list = slices.Compact(list); !slices.Equal(list, l.watched) {
+		l.watched, l.waiting = list, len(list) > 0
+		out.Emit(event.WatchAddresses{Addrs: list})
+	}
+}
+
+// undecided reports whether it is still unknown which services belong in the table. The table is left
+// alone until then, because the previous worker may have left the owner's services in it.
+func (l *localVIPs) undecided() bool { return l.ownerOnly && l.waiting }
+
+func (l *localVIPs) suspends(v *service) bool { return v.cfg.HASuspend && !l.present[v.cfg.Addr.V] }
+
+// setLocalVIPs suspends or resumes the checks of services whose VIP has moved. Their verdicts stay.
+func (s *Services) setLocalVIPs(addrs []netip.Addr) {
+	s.vips.present, s.vips.waiting = make(map[netip.Addr]bool, len(addrs)), false
+	for _, a := range addrs {
+		s.vips.present[a] = true
+	}
+	if s.vips.ownerOnly {
+		s.table.Invalidate()
+	}
+	for _, v := range s.services {
+		if v.suspended == s.vips.suspends(v) {
+			continue
+		}
+		detail := "checks resumed: the VIP is on this host"
+		if v.suspended = !v.suspended; v.suspended {
+			detail = "checks suspended: the VIP is not on this host"
+		}
+		s.checks.refresh(v)
+		s.out.Report(event.Entry{Instance: v.name, Event: event.EventCheckSuspended, Detail: detail})
+	}
+}

@@ -1,0 +1,258 @@
+package balancer
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/checker"
+	"quorate/config"
+	"quorate/ipvs"
+	"quorate/node/internal/event"
+	"quorate/node/internal/vserver"
+)
+
+const (
+	drainTimeout = 15 * time.Minute // the remaining connections are dropped then
+	drainPoll    = 5 * time.Second
+)
+
+// overrides applies operators' ServerOrders to the real servers, and ends drains.
+type overrides struct {
+	out         *outbox
+	pools       *pools
+	readTableBy func(time.Duration) // requests connection counts for finishDrains
+	list        []event.ServerOrder
+	drains      []drain
+}
+
+// drain is a server that gets no new clients, and leaves the table when the last one has gone.
+type drain struct {
+	service *service
+	server  int
+	since   time.Duration
+}
+
+// set replaces the list of overrides.
+func (o *overrides) set(services []*service, list []event.ServerOrder) {
+	type change struct {
+		server int
+		to     *event.ServerOrder
+	}
+	o.list = list
+	for _, v := range services {
+		names := o.namesOf(v)
+		var changes []change
+		for k, r := range each(v.servers) {
+			if to := findOverride(list, r.endpoint(), names); !sameOverride(r.override, to) {
+				changes = append(changes, change{k, to})
+			}
+		}
+		// Returning servers come first, so the service does not lose its quorum in between.
+		slices.SortStableFunc(changes, func(a, b change) int {
+			return cmp.Compare(poolOrder(a.to).Mode, poolOrder(b.to).Mode)
+		})
+		for _, c := range changes {
+			o.apply(v, c.server, c.to)
+		}
+		if len(changes) > 0 {
+			o.pools.settle(v, "")
+		}
+	}
+}
+
+// apply sets a server's override, or clears it if to is nil.
+func (o *overrides) apply(v *service, k int, to *event.ServerOrder) {
+	r := &v.servers[k]
+	r.override, r.drained = to, false
+	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool { return d.service == v && d.server == k })
+	v.pool.Step(o.out.now, checker.Ordered{Server: k, Order: poolOrder(to)})
+	if r.draining() {
+		o.drains = append(o.drains, drain{v, k, o.out.now})
+		o.poll()
+	}
+	en := event.Entry{Instance: v.name, Event: event.EventServerReady, Detail: r.name() + " follows its health checks again"}
+	if to != nil {
+		en.Event, en.Detail = event.EventKind("server."+to.Mode), r.name()+": "+to.String()
+	}
+	o.out.Report(en)
+}
+
+func (r *server) draining() bool { return poolOrder(r.override).Mode == checker.Drain && !r.drained }
+
+func (o *overrides) poll() {
+	if len(o.drains) > 0 {
+		o.readTableBy(o.out.now + drainPoll)
+	}
+}
+
+// reconfigure moves drains to the new services, with their start times. After a restart they start now.
+func (o *overrides) reconfigure(services []*service, d *diff) {
+	before := slices.Clone(o.drains)
+	o.drains = slices.DeleteFunc(o.drains, func(x drain) bool { return d.removes(x.service) })
+	for _, a := range d.added {
+		for k, r := range each(a.servers) {
+			if !r.draining() {
+				continue
+			}
+			since := o.out.now
+			for _, x := range before {
+				if x.service == a.old && x.server == a.oldIndex[k] {
+					since = x.since
+				}
+			}
+			o.drains = append(o.drains, drain{a.service, k, since})
+		}
+	}
+	slices.SortStableFunc(o.drains, func(a, b drain) int {
+		return cmp.Or(fileOrder(a.service, b.service), cmp.Compare(a.server, b.server))
+	})
+	o.poll()
+	if len(o.list) > 0 {
+		o.set(services, o.list) // a service may have a new name or address
+	}
+}
+
+// finishDrains removes the draining servers that have no connections in t, or have timed out.
+func (o *overrides) finishDrains(t ipvs.Table) {
+	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool {
+		v, r, conns := d.service, &d.service.servers[d.server], d.connections(t)
+		if conns > 0 && o.out.now-d.since < drainTimeout {
+			return false
+		}
+		detail := r.name() + " has no connections left"
+		if conns > 0 {
+			detail = fmt.Sprintf("%s still has %d connections after %v; dropping them", r.name(), conns, drainTimeout)
+		}
+		o.out.Report(event.Entry{Instance: v.name, Event: event.EventServerDrained, Detail: detail})
+		r.drained = true
+		v.pool.Step(o.out.now, checker.Ordered{Server: d.server, Order: checker.Order{Mode: checker.Maint}})
+		o.pools.settle(v, "")
+		return true
+	})
+	o.poll()
+}
+
+func (d drain) connections(t ipvs.Table) (n uint32) {
+	for _, f := range d.service.frontends {
+		e, _ := t.Get(f.Key)
+		for _, x := range e.Destinations {
+			if x.AddrPort() == d.service.servers[d.server].endpoint() {
+				n += x.ActiveConns
+				if f.Protocol != ipvs.TCP { // only TCP shows when a client has finished
+					n += x.InactiveConns
+				}
+			}
+		}
+	}
+	return n
+}
+
+// namesOf returns the names that overrides may use for a service, if there are any overrides.
+func (o *overrides) namesOf(v *service) []string {
+	if len(o.list) == 0 {
+		return nil
+	}
+	return vserver.Names(v.name, v.frontends)
+}
+
+// findOverride returns the last override for a server of the service with these names, or nil.
+func findOverride(list []event.ServerOrder, server netip.AddrPort, names []string) *event.ServerOrder {
+	if len(list) == 0 {
+		return nil
+	}
+	endpoint, addr := server.String(), server.Addr().String()
+	for k := len(list) - 1; k >= 0; k-- {
+		if list[k].Covers(endpoint, addr, names...) {
+			return &list[k]
+		}
+	}
+	return nil
+}
+
+func sameOverride(a, b *event.ServerOrder) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return a.Time.Equal(b.Time) && a.Mode == b.Mode
+}
+
+// hasEffect is false for nil, and for an override that only cancels an older one.
+func hasEffect(o *event.ServerOrder) bool { return o != nil && (o.Mode != "ready" || o.Weight != nil) }
+
+func poolOrder(o *event.ServerOrder) (out checker.Order) {
+	if o == nil {
+		return out
+	}
+	out.Mode = event.ServerModes[o.Mode]
+	if o.Weight != nil {
+		out.Weight = checker.Weight{Sets: true, N: *o.Weight}
+	}
+	return out
+}
+
+// OverrideTargets lists the servers that an override applies to, as "tcp 192.168.2.240:80 >
+// 192.168.2.221:80". The override may name the service without its protocol.
+func OverrideTargets(c *config.Config, o event.ServerOrder) (list []string) {
+	for _, v := range c.VirtualServers {
+		for _, server := range event.CoveredServers(o, v, c.ServerGroups) {
+			list = append(list, vserver.ServiceName(v)+serverSeparator+server)
+		}
+	}
+	return list
+}
+
+// LintOverrides warns about servers that an override keeps out of a service, and that the next
+// configuration puts back because the service has both a new name and a new address.
+func LintOverrides(prev, next *config.Config, list []event.ServerOrder) (found config.Diagnostics) {
+	if len(list) == 0 {
+		return nil
+	}
+	// visit calls f for each real server of the services that c has and other does not.
+	visit := func(c, other *config.Config, f func(*config.VirtualServer, netip.AddrPort, *event.ServerOrder)) {
+		common := map[string]bool{}
+		for _, v := range other.VirtualServers {
+			common[vserver.ServiceName(v)] = true
+		}
+		for _, v := range c.VirtualServers {
+			if name := vserver.ServiceName(v); !common[name] {
+				names := vserver.Names(name, vserver.Frontends(v, c.ServerGroups))
+				for _, r := range v.RealServers {
+					server := vserver.Endpoint(v, r)
+					f(v, server, findOverride(list, server, names))
+				}
+			}
+		}
+	}
+	type orphan struct {
+		service  string
+		override *event.ServerOrder
+	}
+	orphans := map[netip.Addr]orphan{}
+	visit(prev, next, func(v *config.VirtualServer, server netip.AddrPort, o *event.ServerOrder) {
+		if o.TakesOut() {
+			orphans[server.Addr()] = orphan{vserver.ServiceName(v), o}
+		}
+	})
+	visit(next, prev, func(v *config.VirtualServer, server netip.AddrPort, o *event.ServerOrder) {
+		old, orphaned := orphans[server.Addr()]
+		if !orphaned || o != nil {
+			return
+		}
+		mode := old.override.Mode
+		if mode == "ready" { // with weight 0
+			mode = "maint"
+		}
+		found = append(found, config.Diagnostic{Severity: config.Warning, Code: "order-ends",
+			Pos: v.Pos, Keyword: "virtual_server",
+			Message: fmt.Sprintf("%s will receive new connections again, because its override (%s) "+
+				"applies only to %s, which this configuration removes", server, old.override, old.service),
+			Hint: fmt.Sprintf("to keep it out of every service: clusterctl rs %s %s",
+				shellescape.Quote(mode), shellescape.Quote(server.Addr().String()))})
+	})
+	return found
+}

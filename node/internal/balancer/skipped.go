@@ -1,0 +1,75 @@
+package balancer
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"quorate/node/internal/event"
+)
+
+// skip says why this host cannot run a check: a MISC_CHECK's program cannot be started, or another
+// kind of check may not read its files.
+type skip struct {
+	why   string
+	since time.Duration
+}
+
+func (cs *checks) updateSkipped(c *check, ev event.ProbeResult) {
+	switch {
+	case !ev.Skipped && c.skipped != nil:
+		c.skipped = nil
+		cs.skipped--
+	case ev.Skipped && c.skipped == nil:
+		c.skipped = &skip{ev.Detail, cs.out.now}
+		cs.skipped++
+	}
+}
+
+// skippedConditions returns one condition for each program or kind of check that is skipped.
+func (cs *checks) skippedConditions(services []*service) (out []event.Condition) {
+	if cs.skipped == 0 {
+		return nil
+	}
+	type group struct {
+		skip   // the oldest
+		effect string
+		checks int
+	}
+	groups := map[string]group{}
+	for c := range checksOf(services...) {
+		if c.skipped == nil {
+			continue
+		}
+		subject, effect := c.cfg.Kind, "keep their last state"
+		if c.cfg.Misc != nil {
+			subject, effect = c.cfg.Misc.Command.Argv[0], "stay in service even if they fail"
+		}
+		g, seen := groups[subject]
+		if !seen || c.skipped.since < g.since {
+			g.skip = *c.skipped
+		}
+		groups[subject] = group{g.skip, effect, g.checks + 1}
+	}
+	for _, subject := range slices.Sorted(maps.Keys(groups)) {
+		g := groups[subject]
+		out = append(out, event.Condition{Kind: event.EventCheckDisabled, Subject: subject, SinceAt: g.since,
+			Text: fmt.Sprintf("%s; the real servers that it checks %s (checks: %d)", g.why, g.effect, g.checks),
+			Todo: event.StartRemedy(g.why)})
+	}
+	return out
+}
+
+// updateSilent logs when a check that acts only on replies stops getting them, and when they resume.
+func (cs *checks) updateSilent(c *check, ev event.ProbeResult) {
+	if ev.Silent == c.silent || ev.Skipped {
+		return
+	}
+	c.silent = ev.Silent
+	en := c.entry(event.EventCheckHeard, ev.Detail)
+	if ev.Silent {
+		en.Event, en.Warn = event.EventCheckSilent, true
+	}
+	cs.out.Report(en)
+}
