@@ -13,7 +13,7 @@ import (
 )
 
 // benchConfig has virtual servers whose real servers have one HTTP check each.
-func benchConfig(b *testing.B, services, servers int, option string) *config.Config {
+func benchConfig(b testing.TB, services, servers int, option string) *config.Config {
 	var text strings.Builder
 	for v := range services {
 		fmt.Fprintf(&text, "virtual_server 10.1.%d.%d 80 {\n lb_algo wrr\n lb_kind NAT\n protocol TCP\n delay_loop 5\n %s\n",

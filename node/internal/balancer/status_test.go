@@ -39,3 +39,25 @@ func TestStatusListsTheLatestFailure(t *testing.T) {
 		t.Errorf("%s failed last, but the status has %+v", last, rows[0])
 	}
 }
+
+func TestStatusOfManyServicesListsTheWorstFirst(t *testing.T) {
+	s := startOnEmptyTable(benchConfig(t, 30, 2, ""), nil)
+	s.Step(0, event.ServerOrders{List: []event.ServerOrder{{Server: "10.2.0.44", Mode: "drain"}}})
+	s.Step(10*time.Second, event.Tick{})
+	for _, a := range s.Ready() {
+		if p, is := a.(event.RunProbe); is {
+			fails := slices.Contains([]string{"10.2.0.50", "10.2.0.56", "10.2.0.57"}, p.Check.ConnectIP.V.String())
+			s.Step(10*time.Second, event.ProbeResult{ID: p.ID, Result: checker.Result{OK: !fails}})
+		}
+	}
+	rows, counts := s.Status(nil)
+	if want := (ServiceTally{Services: 30, Partly: 1, Dead: 1}); counts.Anywhere != want || len(rows) != maxStatusServices {
+		t.Fatalf("%d rows and %+v, want %d and %+v", len(rows), counts.Anywhere, maxStatusServices, want)
+	}
+	// Dead, half down, drained, and then in file order.
+	for k, host := range []int{28, 25, 22, 0, 1} {
+		if want := fmt.Sprintf("tcp 10.1.0.%d:80", host); rows[k].Service != want {
+			t.Errorf("row %d is %s, want %s", k, rows[k].Service, want)
+		}
+	}
+}
