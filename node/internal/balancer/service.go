@@ -237,8 +237,9 @@ func probeID(service string, server netip.AddrPort, k int) event.ProbeID {
 	return event.ProbeID(strconv.AppendInt(b, int64(k), 10))
 }
 
-// findCheck returns the check with an ID, or nil.
-func findCheck(byName map[string]*service, id event.ProbeID) *check {
+// findCheck returns the check with an ID, or nil. Without NAT, real servers that differ only in their
+// port have the same endpoint and so the same IDs. A check whose probe is running is then preferred.
+func findCheck(byName map[string]*service, id event.ProbeID) (first *check) {
 	name, rest, _ := strings.Cut(string(id), serverSeparator)
 	endpoint, index, _ := strings.Cut(rest, indexSeparator)
 	v := byName[name]
@@ -248,11 +249,16 @@ func findCheck(byName map[string]*service, id event.ProbeID) *check {
 		return nil
 	}
 	for _, r := range each(v.servers) {
-		if r.port == at.Port() && r.cfg.Addr.V == at.Addr() && k < len(r.checks) {
-			return &r.checks[k]
+		if r.port != at.Port() || r.cfg.Addr.V != at.Addr() || k >= len(r.checks) {
+			continue
 		}
+		c := &r.checks[k]
+		if c.timer < 0 && !c.paused && !c.cfg.Told() {
+			return c
+		}
+		first = cmp.Or(first, c)
 	}
-	return nil
+	return first
 }
 
 // claimFrontends gives the service those of its addresses that are not taken: if two blocks have the

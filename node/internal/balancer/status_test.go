@@ -61,3 +61,26 @@ func TestStatusOfManyServicesListsTheWorstFirst(t *testing.T) {
 		}
 	}
 }
+
+// With DR both servers get the service's port, so their checks have the same ProbeID.
+func TestServersWithOneEndpointBothGoDown(t *testing.T) {
+	const check = " {\n TCP_CHECK {\n }\n }\n"
+	c, ds := config.Parse("k", config.Files{"k": "virtual_server 10.0.0.1 80 {\n lb_algo rr\n lb_kind DR\n protocol TCP\n" +
+		" real_server 10.0.1.1 80" + check + " real_server 10.0.1.1 81" + check + "}\n"}, config.Options{})
+	if ds.HasErrors() {
+		t.Fatal(ds)
+	}
+	s := NewServices()
+	s.Step(0, event.Configure{Config: c})
+	for now := time.Duration(0); now < 5*time.Minute; now += time.Second {
+		s.Step(now, event.Tick{})
+		for _, a := range s.Ready() {
+			if p, is := a.(event.RunProbe); is {
+				s.Step(now, event.ProbeResult{ID: p.ID, Result: checker.Result{Detail: "refused"}})
+			}
+		}
+	}
+	if rows, _ := s.Status(nil); rows[0].Up != 0 {
+		t.Errorf("every probe failed, but the status has %+v", rows[0].Servers)
+	}
+}
