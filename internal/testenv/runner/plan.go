@@ -38,6 +38,9 @@ type rule struct {
 // rules are tried in order. Without a rule, a package is shared, and runs under the race detector
 // if it is concurrent.
 var rules = []rule{
+	// Its guest would not stay at idle priority.
+	{"config/internal/importer", shared, true},
+
 	// The detector would make the searches several times slower.
 	{"cmd/clusterlab/...", background, true},
 	{"config/...", background, true},
