@@ -20,7 +20,6 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-
 // clusterWorker is what the parent does for the cluster worker, which speaks with the whole network
 // and therefore is not root if the host has a user for it: it opens the control socket, lets the
 // group use that which root has named, and gives the worker what is its own in the state directory.

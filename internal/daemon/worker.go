@@ -26,7 +26,6 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-
 // workerStatus is how a worker ends: the parent must be able to tell what it chose from a crash.
 func workerStatus(err error) error {
 	var exit *exitError
@@ -60,7 +59,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		return err
 	}
 	var gens *generations.Dir
-	var policy *scriptpolicy.Policy              // what root of this host has written itself may do everything
+	var policy *scriptpolicy.Policy        // what root of this host has written itself may do everything
 	quiet := slog.New(slog.DiscardHandler) // for what another worker says as well
 	said, findings := log, log
 	if once {
