@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"quorate/config/internal/diag"
+	"quorate/config/internal/intern"
 	"quorate/config/internal/paste"
 	"quorate/config/internal/schema"
 	"quorate/config/internal/syntax"
@@ -67,6 +68,10 @@ func Parse(main string, src Source, opt Options) (*Config, Diagnostics) {
 		return cfg, ds
 	}
 	cfg, ds, _ := read(main, src, opt, mode{})
+	if opt.Memo != nil && !ds.HasErrors() { // a daemon keeps cfg, which must not pin the file's text
+		cfg.services.seen = nil
+		restLayout().Intern(unsafe.Pointer(cfg), intern.Pool{})
+	}
 	return cfg, ds
 }
 
