@@ -72,7 +72,7 @@ func TestSupportedKeywordsAreUsed(t *testing.T) {
 				t.Errorf("nothing reads config.%s, but docs/keywords.md does not list %s as ignored: %q", field, keyword, rows)
 			}
 		case carrier == "" || slices.Contains(unused, carrier):
-			t.Errorf("nothing acts on config.%s: implement its keyword, or mark it as unsupported in config/values.tsv", field)
+			t.Errorf("nothing acts on config.%s: implement its keyword, or mark it as unsupported in config/internal/schema/values.tsv", field)
 		}
 	}
 	for _, listed := range []map[string]string{resolvedByParser, unsupported} {

@@ -197,8 +197,10 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 			w.later(c, err)
 		}
 	}
-	debug.SetGCPercent(10) // it has next to nothing to keep
-	time.AfterFunc(2*time.Second, GiveBack)
+	time.AfterFunc(2*time.Second, func() { // an earlier collection would compete with the starting workers
+		debug.SetGCPercent(10) // the supervisor's heap is tiny
+		GiveBack()
+	})
 	look.SetPulse(lookEvery)
 	for {
 		select {
