@@ -205,7 +205,7 @@ func (w *World) syncImpaired() bool {
 		if !a.director {
 			continue
 		}
-		if !a.d.works() || a.k.Frozen() || len(a.k.Addrs(0)) == 0 {
+		if !a.d.works() || a.k.Frozen() || !a.k.HasAddrs(0) {
 			return true
 		}
 		for _, b := range w.hosts {

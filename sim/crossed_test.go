@@ -10,6 +10,9 @@ import (
 // better priority for one of them, the group must end up with one owner as fast as with priorities
 // that agree: no address is without an owner meanwhile.
 func TestCrossedPriorities(t *testing.T) {
+	if testing.Short() {
+		t.Skip("plays many scenarios")
+	}
 	t.Parallel()
 	const seeds = 60
 	for _, lans := range []int{1, 2} {

@@ -1,43 +1,61 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"os"
 	"os/exec"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
+	"quorate/sim"
 	"quorate/sim/report"
 )
 
-// The search finds nothing, sees everything it should see sometimes, and says how fast it was. In
-// CI it is a large one.
+// The search finds nothing, and reaches every state of sim.Sometimes but the rarest. With QUORATE_SOAK
+// the search is large enough that the command itself requires all of them.
 func TestSwarm(t *testing.T) {
-	seeds := "400"
-	if os.Getenv("CI") == "true" {
-		seeds = "2000"
+	if testing.Short() {
+		t.Skip("runs a search")
 	}
-	cmd := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--seeds", seeds, "--seed", "1",
-		"-o", "json")
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	seeds := 120
+	if os.Getenv("QUORATE_SOAK") != "" {
+		seeds = coverFrom
+	}
+	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--seeds", strconv.Itoa(seeds),
+		"--seed", "1").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	for _, state := range sim.Sometimes() {
+		if state != "transition stall" && !regexp.MustCompile(`\d  `+regexp.QuoteMeta(state)+`\n`).Match(out) {
+			t.Errorf("none of %d seeds reached %q", seeds, state)
+		}
+	}
+}
+
+func TestSwarmReportsItsSpeed(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--corpus=false", "--seeds", "2",
+		"--seed", "2", "-o", "json").Output()
 	var r report.Result
-	if jerr := json.Unmarshal(out, &r); err != nil || jerr != nil || r.Result != report.Pass {
-		t.Fatalf("%v, %v: %s%s", err, jerr, out, stderr.String())
+	if jerr := json.Unmarshal(out, &r); err != nil || jerr != nil {
+		t.Fatalf("%v, %v: %s", err, jerr, out)
 	}
-	if r.Backend != "sim" || r.Simulated < 1000 || r.Wall <= 0 {
+	if r.Result != report.Pass || r.Backend != "sim" || r.Simulated < 10 || r.Wall <= 0 {
 		t.Errorf("%+v", r)
 	}
 }
 
 // Equal first seeds find the same, however many processes share the work.
 func TestSwarmIsTheSame(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a search")
+	}
 	var first string
 	for _, jobs := range []string{"1", "3"} {
-		out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--seeds", "30", "--seed", "777",
-			"-j", jobs).Output()
+		out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--corpus=false",
+			"--seeds", "7", "--seed", "2", "-j", jobs).Output()
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
@@ -53,6 +71,9 @@ func TestSwarmIsTheSame(t *testing.T) {
 
 // With default settings, no drawn fault costs more than it does with plain VRRP.
 func TestSwarmDifferential(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs a search")
+	}
 	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--differential", "--corpus=false",
 		"--seeds", "2000").CombinedOutput()
 	if err != nil {

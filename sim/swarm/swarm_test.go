@@ -38,6 +38,9 @@ func attempt(text string, machine func() sim.Machine) (printed string, err error
 // TestRandomScenarios searches: go test ./sim/swarm -run Random -seeds 100000. A failing seed is shrunk
 // and printed as a scenario; fixed, it belongs into corpus. The tests of cmd/clusterlab play more.
 func TestRandomScenarios(t *testing.T) {
+	if testing.Short() {
+		t.Skip("plays many scenarios")
+	}
 	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 20)); seed++ {
 		text := Random(seed)
 		_, err := attempt(text, nil)
@@ -56,6 +59,9 @@ func TestRandomScenarios(t *testing.T) {
 // TestRandomLeases searches for two owners of an address that only one may have. For a large search
 // clusterctl sim swarm --leases uses all processors.
 func TestRandomLeases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("plays many scenarios")
+	}
 	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 400)); seed++ {
 		if printed, err := attempt(Leases(seed), nil); err != nil {
 			t.Fatalf("seed %d: %v\n\n%s\n--- it prints\n%s", seed, err, Leases(seed), printed)
@@ -81,6 +87,9 @@ func (m *mutant) Ready() []node.Action {
 
 // The search must bite: each of these mistakes has to be found within a few seeds.
 func TestRandomScenariosFindMistakes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("plays many scenarios")
+	}
 	tests := []struct {
 		name string
 		m    mutant
@@ -152,6 +161,9 @@ func TestShrinkKeepsTheWait(t *testing.T) {
 // Equal seeds give equal runs, to the last octet on a wire, also on a machine that is busy: with
 // the store, its disks and real servers.
 func TestSeedsAreTheSameUnderLoad(t *testing.T) {
+	if testing.Short() {
+		t.Skip("plays many scenarios")
+	}
 	defer debug.SetGCPercent(debug.SetGCPercent(5))
 	for _, features := range [][]string{{"push", "\ndisk ", " crash=lost", "\nput "},
 		{"virtual_server", "push"},

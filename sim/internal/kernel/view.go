@@ -52,6 +52,9 @@ func (v View) SegmentTo(a netip.Addr) (int, bool) {
 // Addrs returns the current addresses on a segment.
 func (v View) Addrs(segment int) []netip.Prefix { return slices.Clone(v.k.nics[segment].addrs) }
 
+// HasAddrs reports whether the host has any address on a segment.
+func (v View) HasAddrs(segment int) bool { return len(v.k.nics[segment].addrs) > 0 }
+
 // OwnAddrs returns the addresses that the host has on a segment after boot.
 func (v View) OwnAddrs(segment int) []netip.Prefix { return slices.Clone(v.k.nics[segment].own) }
 
