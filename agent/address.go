@@ -17,6 +17,7 @@ import (
 
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/pulse"
@@ -33,15 +34,15 @@ const moveBudget = 10 * time.Second
 // knows when its host has the address; the store there tells the others.
 func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 	var req api.AddressRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	says(r, "member address %s %s", r.PathValue("name"), req.Address)
+	httpreq.Describe(r, "member address %s %s", r.PathValue("name"), req.Address)
 	if err := identity.CheckAddress(req.Address); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%v", err)
 	}
-	name, self := r.PathValue("name"), s.id.Load()
-	members := s.members()
+	name, self := r.PathValue("name"), s.self.ID()
+	members := s.self.Members()
 	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name })
 	if i < 0 {
 		return nil, api.Errorf(api.CodeNotFound, "no member is named %q",
@@ -58,7 +59,7 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 	if members[i].ID == self.ID {
 		err = s.nextAddress(req.Address)
 		res.Here = hasAddress(api.HostOf(cluster.Member{Address: req.Address}))
-		s.log.Info("changing this director's address", "address", req.Address, "by", s.author(r, ""))
+		s.self.Log.Info("changing this director's address", "address", req.Address, "by", s.author(r, ""))
 	} else if res, err = s.fleet.Client(members[i]).SetAddress(r.Context(), name, req.Address); err != nil {
 		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
 			err = api.Errorf(c, "%v", err).
@@ -74,14 +75,14 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 
 // nextAddress has keepListening go over to an address.
 func (s *Server) nextAddress(address string) error {
-	next := *s.id.Load()
+	next := *s.self.ID()
 	if next.Next = address; next.Next == next.Address {
 		next.Next = "" // also takes back what was to come
 	}
 	if err := next.Save(); err != nil {
 		return api.Errorf(api.CodeStore, "the new address cannot be saved: %v", err)
 	}
-	s.id.Store(&next)
+	s.self.SetID(&next)
 	s.tellNext(cmp.Or(next.Next, next.Address))
 	return nil
 }
@@ -92,7 +93,7 @@ const topicAddress = "address"
 
 func (s *Server) tellNext(address string) {
 	if err := s.streams.Publish(topicAddress, cluster.JSON(address)); err != nil {
-		s.log.Warn("cannot publish this director's new address", "error", err)
+		s.self.Log.Warn("cannot publish this director's new address", "error", err)
 	}
 }
 
@@ -104,7 +105,7 @@ func (s *Server) hearNext(from cluster.Member, data []byte) {
 		err = identity.CheckAddress(address)
 	}
 	if err != nil {
-		s.log.Warn("ignoring an invalid address change from a member", "member", from.Name, "error", err)
+		s.self.Log.Warn("ignoring an invalid address change from a member", "member", from.Name, "error", err)
 		return
 	}
 	s.mu.Lock()
@@ -129,7 +130,7 @@ func (s *Server) nextOf(m cluster.Member) string {
 func (s *Server) hearAddress(ctx context.Context, name, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, moveBudget)
 	defer cancel()
-	for !slices.ContainsFunc(s.members(), func(m cluster.Member) bool {
+	for !slices.ContainsFunc(s.self.Members(), func(m cluster.Member) bool {
 		return m.Name == name && m.Address == address
 	}) {
 		select {
@@ -159,10 +160,10 @@ func (s *Server) keepListening(ctx context.Context, first net.Listener, serve fu
 		serve(l)
 	}
 	if first != nil {
-		listen(first, s.id.Load().Address)
+		listen(first, s.self.ID().Address)
 	}
 	for looks := 0; ; looks++ {
-		id := s.id.Load()
+		id := s.self.ID()
 		var failed error
 		for _, a := range []string{id.Address, id.Next} {
 			if a == "" || open[a] {
@@ -193,12 +194,12 @@ func (s *Server) moved(was *identity.Identity) {
 	id := *was
 	id.Address, id.Next = id.Next, ""
 	if err := id.Save(); err != nil {
-		s.log.Error("cannot save the new address; it applies only until clusterd restarts", "error", err)
+		s.self.Log.Error("cannot save the new address; it applies only until clusterd restarts", "error", err)
 	}
-	if !s.id.CompareAndSwap(was, &id) {
+	if !s.self.SwapID(was, &id) {
 		return // yet another one was asked for
 	}
-	s.log.Info("this director's address has changed", "address", id.Address, "before", was.Address)
+	s.self.Log.Info("this director's address has changed", "address", id.Address, "before", was.Address)
 	s.reopenStore()
 }
 
@@ -239,7 +240,7 @@ func (s *Server) reachableAt(id *identity.Identity, failed error) {
 	if id.Next != "" {
 		s.tellNext(id.Next) // who has begun since does not know
 	}
-	s.finding(c, "the cluster's port")
+	s.self.SetCondition(c, "the cluster's port")
 }
 
 // hasAddress says whether the host has an address; true also when nobody can say.

@@ -18,6 +18,7 @@ import (
 	"quorate/agent/enroll"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/api"
@@ -47,7 +48,7 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 
 func (s *Server) admit(r *http.Request) (any, error) {
 	from := r.RemoteAddr
-	if err := s.wrongTokens.Blocked(from, s.now()); err != nil {
+	if err := s.wrongTokens.Blocked(from, s.self.Now()); err != nil {
 		s.turnAway(inbound.WrongToken, "", "", from)
 		return nil, err
 	}
@@ -64,23 +65,23 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	token, rec, err := findToken(ctx, st, tok)
 	if err != nil {
 		if api.AsError(err).Code == api.CodeDenied {
-			s.wrongTokens.Note(from, s.now())
+			s.wrongTokens.Note(from, s.self.Now())
 			s.turnAway(inbound.WrongToken, "", "", from)
 		}
 		return nil, err
 	}
-	if _, err := identity.Spend(rec, api.Host{Name: req.Name, Address: req.Address}, s.now()); err != nil {
+	if _, err := identity.Spend(rec, api.Host{Name: req.Name, Address: req.Address}, s.self.Now()); err != nil {
 		return nil, err
 	}
 	if err := fits(r, req, st); err != nil {
 		return nil, err
 	}
-	key := keyOf(r)
+	key := httpreq.Key(r)
 	if key == (cluster.Key{}) {
 		return nil, api.Errorf(api.CodeUsage,
 			"join: the new member presented no Ed25519 key")
 	}
-	if c, ok := r.Context().Value(connKey{}).(net.Conn); ok {
+	if c := httpreq.Conn(r); c != nil {
 		if g, ok := inbound.Of(c); ok {
 			s.inbound.Keep(g) // a flood of strangers must not interrupt this
 		}
@@ -98,7 +99,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	}
 	m := cluster.Member{Name: req.Name, Address: req.Address, Key: key, Learner: true, Witness: req.Witness}
 	m.ID = enroll.FormerID(recoveryOf(st), st.Status().Members, m)
-	if r := s.trust.Roster(); m.ID == 0 || r.WasRemoved(m.ID) {
+	if r := s.self.Trust.Roster(); m.ID == 0 || r.WasRemoved(m.ID) {
 		if m.ID, err = identity.NewMemberID(); err != nil {
 			return nil, err
 		}
@@ -109,9 +110,9 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	if err := s.enter(ctx, r, st, m, old, rec.Replaces); err != nil {
 		return nil, err
 	}
-	s.log.Info("member admitted", "name", m.Name, "address", m.Address, "id", m.ID, "token", tok.Hash()[:12],
+	s.self.Log.Info("member admitted", "name", m.Name, "address", m.Address, "id", m.ID, "token", tok.Hash()[:12],
 		"from", from)
-	s.audit(node.Entry{Time: s.now().UTC(), Node: s.id.Load().Name, Event: node.EventAuditChange,
+	s.self.Audit(node.Entry{Time: s.self.Now().UTC(), Node: s.self.Name(), Event: node.EventAuditChange,
 		Instance: "join token " + tok.Hash()[:12], Trigger: identity.SourceOf(from).String(),
 		To: "join " + m.Name + " at " + m.Address, Detail: "done"})
 	return s.admission(info, st, m), nil
@@ -120,7 +121,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 // readJoin reads a request without believing anything of it.
 func readJoin(r *http.Request) (req enroll.Request, tok identity.Token, err error) {
 	r.Body = http.MaxBytesReader(nil, r.Body, enroll.MaxBody)
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return req, tok, err
 	}
 	if err := errors.Join(identity.CheckName(req.Name), identity.CheckAddress(req.Address)); err != nil {
@@ -180,10 +181,10 @@ func (s *Server) admission(info api.ClusterInfo, st storage.Store, m cluster.Mem
 	if !slices.ContainsFunc(members, func(x cluster.Member) bool { return x.ID == m.ID }) {
 		members = append(slices.Clone(members), m) // admitted by the leader, not applied here yet
 	}
-	_, err := os.Stat(s.gens.Policy.String())
+	_, err := os.Stat(s.self.Gens.Policy.String())
 	return enroll.Admission{Cluster: info, ID: m.ID, Members: members,
 		Policy: !errors.Is(err, fs.ErrNotExist),
-		Rules:  statedir.PolicyRules(s.cfg.StateDir), Etcd: storage.EtcdOf(st)}
+		Rules:  statedir.PolicyRules(s.self.Dir), Etcd: storage.EtcdOf(st)}
 }
 
 const joinBudget = 20 * time.Second
@@ -200,7 +201,7 @@ func (s *Server) claim(ctx context.Context, st cluster.Store, m cluster.Member, 
 		return err
 	}
 	for {
-		spent, err := identity.Spend(rec, api.Host{Name: m.Name, Address: m.Address}, s.now())
+		spent, err := identity.Spend(rec, api.Host{Name: m.Name, Address: m.Address}, s.self.Now())
 		if err != nil {
 			return err
 		}
@@ -256,7 +257,7 @@ func (s *Server) nameFree(ctx context.Context, st cluster.Store,
 		case m.Name == name:
 			return nil, api.Errorf(api.CodeConflict, "the name %q is taken by the member at %s", name,
 				m.Address).
-				WithHint("%s", s.instead(ctx, m, "--name, such as "+api.FreeName(name, s.isNamed)))
+				WithHint("%s", s.instead(ctx, m, "--name, such as "+api.FreeName(name, s.self.HasMember)))
 		case m.Address == address:
 			return nil, api.Errorf(api.CodeConflict, "the address %s belongs to the member %q", address,
 				m.Name).

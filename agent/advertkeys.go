@@ -35,10 +35,10 @@ func (s *Server) takeKeys(ctx context.Context, st cluster.Store) (changed bool, 
 	}
 	k, err := readKeys(kv)
 	if err == nil {
-		changed, err = s.gens.SaveAdvertKeys(k)
+		changed, err = s.self.Gens.SaveAdvertKeys(k)
 	}
 	if err != nil {
-		s.log.Error("cannot save the advert signing keys; retrying", "error", err)
+		s.self.Log.Error("cannot save the advert signing keys; retrying", "error", err)
 	}
 	return changed && err == nil, err
 }
@@ -61,7 +61,7 @@ func (s *Server) turnKeys(ctx context.Context, st cluster.Store, all []health.Re
 	kv, have := cluster.LocalKey(st, cluster.KeyAdvertKeys)
 	is, err := readKeys(kv)
 	if have && err != nil {
-		s.log.Error("cannot read the advert signing keys", "error", err)
+		s.self.Log.Error("cannot read the advert signing keys", "error", err)
 		return
 	}
 	var members []node.KeyHolder
@@ -71,17 +71,17 @@ func (s *Server) turnKeys(ctx context.Context, st cluster.Store, all []health.Re
 	}
 	var secret [node.AdvertSecret]byte
 	_, _ = rand.Read(secret[:]) // it never fails
-	next, due := is.Next(s.now(), members, secret)
+	next, due := is.Next(s.self.Now(), members, secret)
 	if !due {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeBudget)
 	defer cancel()
 	if _, err = st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyAdvertKeys, kv.ModRev, next)); err != nil {
-		s.log.Warn("cannot update the advert signing keys; retrying", "error", err)
+		s.self.Log.Warn("cannot update the advert signing keys; retrying", "error", err)
 		return
 	}
-	s.log.Info("updated the advert signing keys",
+	s.self.Log.Info("updated the advert signing keys",
 		"step", next.Number, "keys", len(next.Keys), "signs", next.Active)
 }
 

@@ -60,7 +60,7 @@ func TestAdvertKeysAreReplaced(t *testing.T) {
 		now = now.Add(c.later)
 		s.turnKeys(context.Background(), st, c.all)
 		_, err := s.takeKeys(context.Background(), st)
-		saved, serr := s.gens.AdvertKeys()
+		saved, serr := s.self.Gens.AdvertKeys()
 		if got := fmt.Sprint(saved.Number, saved.Active, len(saved.Keys)); err != nil || serr != nil ||
 			got != c.want {
 			t.Errorf("%d: %s, want %s; %v, %v", k, got, c.want, err, serr)
@@ -73,7 +73,7 @@ func TestAdvertKeysAreReplaced(t *testing.T) {
 	if _, err := s.takeKeys(context.Background(), st); err == nil {
 		t.Error("without a majority")
 	}
-	if k, err := s.gens.AdvertKeys(); err != nil || k.Number != 5 {
+	if k, err := s.self.Gens.AdvertKeys(); err != nil || k.Number != 5 {
 		t.Error("the saved ones are gone", k, err)
 	}
 }

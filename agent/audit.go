@@ -1,28 +1,16 @@
 package agent
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
 	"strings"
 
+	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/node"
 )
-
-// deed is a change that somebody has asked for. The handler says what it is, in words.
-type deed struct{ what string }
-
-type deedKey struct{}
-
-// says names the change that a request asks for. Without it the request itself is named.
-func says(r *http.Request, format string, args ...any) {
-	if d, ok := r.Context().Value(deedKey{}).(*deed); ok {
-		d.what = api.OneLine(fmt.Sprintf(format, args...), 300)
-	}
-}
 
 // isChange says whether a request is one that has to be noted, even if it is not refused: it
 // changes something, or takes everything away. What directors ask each other on behalf of somebody
@@ -36,28 +24,23 @@ func isChange(r *http.Request) bool {
 // it.
 func (s *Server) audited(w http.ResponseWriter, r *http.Request,
 	serve func(http.ResponseWriter, *http.Request)) {
-	d := &deed{what: api.OneLine(strings.TrimPrefix(r.URL.Path, "/api/v1/"), 200)}
+	action := api.OneLine(strings.TrimPrefix(r.URL.Path, "/api/v1/"), 200)
 	if r.Method != http.MethodPost {
-		d.what = strings.ToLower(r.Method) + " " + d.what
+		action = strings.ToLower(r.Method) + " " + action
 	}
 	// before: the key that says who it is may be replaced by this
-	e := node.Entry{Node: s.id.Load().Name, Event: node.EventAuditChange, Instance: s.author(r, ""),
+	e := node.Entry{Node: s.self.Name(), Event: node.EventAuditChange, Instance: s.author(r, ""),
 		Trigger: origin(r)}
 	out := &lastAnswer{ResponseWriter: w, status: http.StatusOK}
-	serve(out, r.WithContext(context.WithValue(r.Context(), deedKey{}, d)))
-	e.Time, e.To = s.now().UTC(), d.what
+	serve(out, httpreq.WithAction(r, &action))
+	e.Time, e.To = s.self.Now().UTC(), action
 	e.Detail, e.Warn = out.outcome()
-	s.audit(e)
-}
-
-func (s *Server) audit(e node.Entry) {
-	s.journal.Add(e)
-	s.log.Info("audit: "+e.To, "by", e.Instance, "from", e.Trigger, "result", e.Detail)
+	s.self.Audit(e)
 }
 
 // origin is where a request came from.
 func origin(r *http.Request) string {
-	if c, ok := r.Context().Value(connKey{}).(*net.UnixConn); ok {
+	if c, ok := httpreq.Conn(r).(*net.UnixConn); ok {
 		if login := peerLogin(c); login != "" {
 			return "control socket, logged in as " + login
 		}
@@ -80,7 +63,7 @@ func (s *Server) isKnown(r *http.Request) bool {
 	if r.TLS == nil {
 		return true
 	}
-	_, user := s.userOf(keyOf(r))
+	_, user := s.userOf(httpreq.Key(r))
 	return user || s.isMember(r)
 }
 

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -18,35 +17,29 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/cluster"
 )
-
-type connKey struct{}
-
-// withConn puts a request's connection into its context.
-func withConn(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, c)
-}
 
 // author names who sent a request, by what this director knows itself: the user at the other end of
 // the control socket, or the member whose key the connection has shown. What the client says of
 // itself, such as the person behind sudo, is added as such.
 func (s *Server) author(r *http.Request, says string) string {
 	name := "unknown"
-	switch c := r.Context().Value(connKey{}).(type) {
+	switch c := httpreq.Conn(r).(type) {
 	case *net.UnixConn:
 		name = peerUser(c)
 		if says == name {
 			says = ""
 		}
-		name += "@" + s.id.Load().Name
+		name += "@" + s.self.Name()
 	case *tls.Conn:
 		if k, ok := identity.PeerKey(c.ConnectionState()); ok {
-			if m, ok := s.trust.Holder(k); ok {
-				name = "member " + m.Name + "@" + s.id.Load().Name
+			if m, ok := s.self.Trust.Holder(k); ok {
+				name = "member " + m.Name + "@" + s.self.Name()
 			} else if u, ok := s.userOf(k); ok {
-				name = "user " + u.Name + "@" + s.id.Load().Name
+				name = "user " + u.Name + "@" + s.self.Name()
 			}
 		}
 	case inside:
@@ -62,22 +55,14 @@ func (s *Server) author(r *http.Request, says string) string {
 
 // roleByKey is what the holder of the key that a connection has shown may do. Directors are admins:
 // whoever has such a key can also write into the store.
-func (s *Server) roleByKey(r *http.Request) api.Role { return s.roleOfKey(keyOf(r)) }
-
-// keyOf is the key that the sender of a request has proved to hold. Nobody has the zero key.
-func keyOf(r *http.Request) (k cluster.Key) {
-	if r.TLS != nil {
-		k, _ = identity.PeerKey(*r.TLS)
-	}
-	return k
-}
+func (s *Server) roleByKey(r *http.Request) api.Role { return s.roleOfKey(httpreq.Key(r)) }
 
 // roleOfKey is what a key is good for now.
 func (s *Server) roleOfKey(k cluster.Key) api.Role {
-	if _, ok := s.trust.Holder(k); ok {
+	if _, ok := s.self.Trust.Holder(k); ok {
 		return api.Admin
 	}
-	if u, ok := s.userOf(k); ok && !u.Expired(s.now()) {
+	if u, ok := s.userOf(k); ok && !u.Expired(s.self.Now()) {
 		return u.Role
 	}
 	return api.Anybody
@@ -86,7 +71,7 @@ func (s *Server) roleOfKey(k cluster.Key) api.Role {
 // roleBySocket is what a user of this host may do: root, and who runs clusterd, everything, others
 // what root has given to the group of the socket, without which they cannot connect.
 func (s *Server) roleBySocket(r *http.Request) api.Role {
-	c, ok := r.Context().Value(connKey{}).(*net.UnixConn)
+	c, ok := httpreq.Conn(r).(*net.UnixConn)
 	if !ok {
 		return api.Anybody
 	}
@@ -97,7 +82,7 @@ func (s *Server) roleBySocket(r *http.Request) api.Role {
 	if cred.Uid == 0 || int(cred.Uid) == os.Geteuid() {
 		return api.Admin
 	}
-	group, role, err := s.gens.Policy.Socket()
+	group, role, err := s.self.Gens.Policy.Socket()
 	if err != nil || group == "" || !api.Role(role).Known() {
 		return api.Anybody
 	}
@@ -119,7 +104,7 @@ func otherUser(c net.Conn) (uid uint32, other bool) {
 
 // isMember says whether a request comes from another director.
 func (s *Server) isMember(r *http.Request) bool {
-	_, ok := s.trust.Holder(keyOf(r))
+	_, ok := s.self.Trust.Holder(httpreq.Key(r))
 	return ok
 }
 
@@ -128,7 +113,7 @@ func (s *Server) denial(r *http.Request, role, needs api.Role) *api.Error {
 	e := api.Errorf(api.CodeDenied, "%s",
 		api.NotMember).WithHint("run clusterctl on a director, or ask a cluster admin to create a key for " +
 		"you with clusterctl user add")
-	k := keyOf(r)
+	k := httpreq.Key(r)
 	u, user := s.userOf(k)
 	switch {
 	case role != api.Anybody:
@@ -137,14 +122,14 @@ func (s *Server) denial(r *http.Request, role, needs api.Role) *api.Error {
 	case r.TLS == nil:
 		return api.Errorf(api.CodeDenied, "%s may not use the control socket", s.author(r, "")).
 			WithHint("run the command as root, or ask root to grant access in %s; for example, the line "+
-				"\"socket adm viewer\" gives the group \"adm\" the role \"viewer\"", s.gens.Policy)
+				"\"socket adm viewer\" gives the group \"adm\" the role \"viewer\"", s.self.Gens.Policy)
 	case user:
 		return api.Errorf(api.CodeDenied, "the key of user %s expired at %s", u.Name, api.Day(u.Expires)).
 			WithHint("ask a cluster admin to run: clusterctl user remove %[1]s; clusterctl user add %[1]s "+
 				"--role %v",
 				shellescape.Quote(u.Name), u.Role)
 	}
-	_, former := s.trust.FormerHolder(k)
+	_, former := s.self.Trust.FormerHolder(k)
 	if said := s.leftBehind(k); said != "" {
 		e.Message += "; " + said
 	} else if k != (cluster.Key{}) && !former { // who was removed is noted as he connects

@@ -71,7 +71,7 @@ func TestCheckSourceIsMissing(t *testing.T) {
 	}
 	g := cluster.Generation{Number: 1, ID: "a", Author: "alice", Main: "k.conf", Files: files}
 	g.Hash = g.ComputeHash()
-	if err := errors.Join(s.gens.Save(g), s.gens.SetActive(1)); err != nil {
+	if err := errors.Join(s.self.Gens.Save(g), s.self.Gens.SetActive(1)); err != nil {
 		t.Fatal(err)
 	}
 	if got := severity(); got != config.Warning {

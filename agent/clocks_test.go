@@ -42,7 +42,7 @@ func TestSkewsAreTold(t *testing.T) {
 			reports = append(reports, r)
 		}
 		known = s.tellSkews(known, reports)
-		if es := s.journal.List(time.Time{}); len(es) != c.told {
+		if es := s.self.Journal.List(time.Time{}); len(es) != c.told {
 			t.Errorf("%d: told %+v", k, es)
 		}
 	}

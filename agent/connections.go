@@ -21,12 +21,12 @@ import (
 // openFlows prepares this director's part in sharing LVS connections. It begins when the checker
 // worker says so.
 func (s *Server) openFlows() {
-	s.flows = flows.New(flows.Config{Self: s.id.Load().Name, Open: s.openFlowLog, Caught: s.caughtUp,
+	s.flows = flows.New(flows.Config{Self: s.self.Name(), Open: s.openFlowLog, Caught: s.caughtUp,
 		Behind: func() { s.tellVRRP(supervisor.Message{Kind: supervisor.KindBehind}) },
 		Complete: func(id uint64, off bool) {
 			s.tellVRRP(supervisor.Message{Kind: supervisor.KindCaught, ID: id, Off: off})
 		},
-		Logger: s.log.With("part", "flows"),
+		Logger: s.self.Log.With("part", "flows"),
 		Send: func(f supervisor.Flows) error {
 			return s.workerFor["checker"].conn.Send(supervisor.Message{Kind: supervisor.KindFlows,
 				Worker: "checker",
@@ -40,9 +40,9 @@ func (s *Server) openFlows() {
 // openFlowLog takes part where the directors keep all connections: in a raft group of their own, or
 // in an etcd that has the store too.
 func (s *Server) openFlowLog() flows.Log {
-	p := flows.OpenPlace(flows.GroupConfig{Self: s.id.Load().Name, Store: s.flowStore, Dial: s.dialFlows,
-		Whose: s.callerOf, Templates: filepath.Join(s.cfg.StateDir, "templates"),
-		Logger: s.log.With("part", "flows")})
+	p := flows.OpenPlace(flows.GroupConfig{Self: s.self.Name(), Store: s.flowStore, Dial: s.dialFlows,
+		Whose: s.callerOf, Templates: filepath.Join(s.self.Dir, "templates"),
+		Logger: s.self.Log.With("part", "flows")})
 	s.flowPlace.Store(p)
 	return p
 }
@@ -65,7 +65,7 @@ func (s *Server) flowStore() cluster.Store {
 }
 
 func (s *Server) dialFlows(ctx context.Context, director string) (net.Conn, error) {
-	for _, m := range s.members() {
+	for _, m := range s.self.Members() {
 		if m.Name == director {
 			return s.fleet.Dial(ctx, m.ID, m.Address, identity.ProtoFlows)
 		}

@@ -18,6 +18,7 @@ import (
 	"quorate/agent/browser"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/node"
@@ -45,10 +46,10 @@ const (
 )
 
 func (s *Server) newDashboard(addr net.Addr) *dashboard {
-	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.cfg.StateDir}, conns: inbound.NewQueue(addr),
+	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.self.Dir}, conns: inbound.NewQueue(addr),
 		calls: inbound.NewQueue(addr)}
 	d.certs.Unusable = func(err error) {
-		s.log.Warn("the dashboard uses a self-signed certificate", "error", err, "next",
+		s.self.Log.Warn("the dashboard uses a self-signed certificate", "error", err, "next",
 			"put the certificate and key into the file named in the error, and make the file readable by "+
 				"the user \"quorate\"")
 	}
@@ -58,7 +59,7 @@ func (s *Server) newDashboard(addr net.Addr) *dashboard {
 		return near, nil
 	}, IdleConnTimeout: time.Minute}
 	d.page = web.New(web.Config{Client: d.client("", ""), Who: d.who, Enter: d.enter, Leave: d.leave,
-		Stay: d.stay, Others: d.others, Token: d.token, Now: s.now})
+		Stay: d.stay, Others: d.others, Token: d.token, Now: s.self.Now})
 	return d
 }
 
@@ -84,10 +85,10 @@ func (d *dashboard) tls(h *tls.ClientHelloInfo) (*tls.Config, error) {
 	if slices.Contains(h.SignatureSchemes, tls.Ed25519) {
 		return nil, nil
 	}
-	id := d.s.id.Load()
+	id := d.s.self.ID()
 	cert, err := d.certs.Get(id.Name, id.Address)
 	if err != nil {
-		d.s.log.Warn("cannot serve the dashboard", "error", err)
+		d.s.self.Log.Warn("cannot serve the dashboard", "error", err)
 		return nil, err
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{identity.ProtoHTTP},
@@ -96,7 +97,7 @@ func (d *dashboard) tls(h *tls.ClientHelloInfo) (*tls.Config, error) {
 
 // client asks this director in a visitor's name; without one as the page itself, which only looks.
 func (d *dashboard) client(ticket, from string) *api.Client {
-	return api.NewRemoteClient(d.s.id.Load().Name, fromInside{d.way, ticket, from})
+	return api.NewRemoteClient(d.s.self.Name(), fromInside{d.way, ticket, from})
 }
 
 type fromInside struct {
@@ -115,8 +116,8 @@ func (f fromInside) RoundTrip(r *http.Request) (*http.Response, error) {
 // ticket judges one now. Who has come by way of another director is named so: nobody but that one
 // knows it, and nobody writes into the store in the name of another.
 func (s *Server) ticket(text string) (browser.Ticket, error) {
-	id := s.id.Load()
-	t, err := browser.Read(text, s.now(), s.trust.Member, func(k cluster.Key) api.Role {
+	id := s.self.ID()
+	t, err := browser.Read(text, s.self.Now(), s.self.Trust.Member, func(k cluster.Key) api.Role {
 		if k == identity.PublicKey(id.Key) {
 			return api.Admin
 		}
@@ -126,7 +127,7 @@ func (s *Server) ticket(text string) (browser.Ticket, error) {
 		return browser.Ticket{}, api.Errorf(api.CodeDenied, "this link was revoked by a logout: ask for a new one")
 	}
 	if err == nil && t.By != id.ID {
-		m, _ := s.trust.Member(t.By)
+		m, _ := s.self.Trust.Member(t.By)
 		_, said, ok := strings.Cut(t.Name, " (says ")
 		if !ok {
 			said = t.Name
@@ -146,7 +147,7 @@ func (s *Server) visitor(r *http.Request) (t browser.Ticket, ok bool) {
 }
 
 func isInside(r *http.Request) bool {
-	_, ok := r.Context().Value(connKey{}).(inside)
+	_, ok := httpreq.Conn(r).(inside)
 	return ok
 }
 
@@ -174,7 +175,7 @@ func (d *dashboard) who(r *http.Request, pass string) (v web.Visitor, ok bool) {
 
 // stay keeps a flood of strangers from ending the connection of a page that is kept up to date.
 func (d *dashboard) stay(r *http.Request) (end func()) {
-	c, _ := r.Context().Value(connKey{}).(*tls.Conn)
+	c, _ := httpreq.Conn(r).(*tls.Conn)
 	g, ok := inbound.Of(c)
 	if !ok {
 		return func() {}
@@ -190,7 +191,7 @@ func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time
 	}
 	if err != nil {
 		// nobody can guess one
-		d.s.log.Debug("invalid dashboard token", "from", r.RemoteAddr, "error", err)
+		d.s.self.Log.Debug("invalid dashboard token", "from", r.RemoteAddr, "error", err)
 		return "", ends, err
 	}
 	t.Ends, t.Opens = t.Opens, 0
@@ -198,7 +199,7 @@ func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time
 }
 
 func (d *dashboard) sign(t browser.Ticket) string {
-	id := d.s.id.Load()
+	id := d.s.self.ID()
 	return t.Sign(id.ID, id.Key)
 }
 
@@ -209,12 +210,12 @@ func (d *dashboard) leave(r *http.Request, pass string) error {
 		return nil //nolint:nilerr // it lets nobody in any more
 	}
 	from, _, _ := net.SplitHostPort(r.RemoteAddr)
-	e := node.Entry{Node: d.s.id.Load().Name, Event: node.EventAuditChange, Instance: t.Name,
-		Trigger: "dashboard, from " + from, To: "log out", Time: d.s.now().UTC(), Detail: "done"}
+	e := node.Entry{Node: d.s.self.Name(), Event: node.EventAuditChange, Instance: t.Name,
+		Trigger: "dashboard, from " + from, To: "log out", Time: d.s.self.Now().UTC(), Detail: "done"}
 	if err = d.s.logOut(r.Context(), t); err != nil {
 		e.Detail, e.Warn = "failed: "+api.AsError(err).Message, true
 	}
-	d.s.audit(e)
+	d.s.self.Audit(e)
 	return err
 }
 
@@ -240,7 +241,7 @@ func (s *Server) logOut(ctx context.Context, t browser.Ticket) error {
 		var list []identity.Logout
 		_ = json.Unmarshal(kv.Value, &list) // there is none yet
 		list = identity.AddLogout(list, identity.Logout{ID: t.ID, Ends: t.Ends, Of: t.Keys[0].String()[:8]},
-			s.now())
+			s.self.Now())
 		var res cluster.TxnResult
 		res, err = st.Txn(ctx, cluster.CompareAndSwap(identity.KeyLogouts, kv.ModRev, list))
 		done = res.Succeeded // else somebody else has logged out at the same time
@@ -257,8 +258,8 @@ func (s *Server) logOut(ctx context.Context, t browser.Ticket) error {
 }
 
 func (d *dashboard) others() (out []web.Other) {
-	for _, m := range d.s.members() {
-		if m.ID != d.s.id.Load().ID {
+	for _, m := range d.s.self.Members() {
+		if m.ID != d.s.self.ID().ID {
 			out = append(out, web.Other{Name: m.Name, URL: "https://" + m.Address})
 		}
 	}
@@ -271,17 +272,17 @@ func (d *dashboard) token(pass string) string {
 	if err != nil {
 		return ""
 	}
-	t.Opens, t.Ends = t.Ends, min(t.Ends, d.s.now().Add(browser.PassLasts).Unix())
+	t.Opens, t.Ends = t.Ends, min(t.Ends, d.s.self.Now().Add(browser.PassLasts).Unix())
 	return d.sign(t)
 }
 
 // handleLink makes a link by which a browser gets in, with no more rights than who asks for it has.
 func (s *Server) handleLink(r *http.Request) (any, error) {
 	var req api.LinkRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	role := roleOf(r)
+	role := httpreq.Role(r)
 	if req.Role != "" {
 		if !req.Role.Known() || !role.May(req.Role) {
 			return nil, api.Errorf(api.CodeDenied, "%s cannot grant the role %q", s.author(r, ""),
@@ -295,12 +296,12 @@ func (s *Server) handleLink(r *http.Request) (any, error) {
 	if req.Lasts < time.Minute || req.Lasts > browser.MaxSession {
 		return nil, api.Errorf(api.CodeUsage, "a login must last between a minute and a year, not %v", req.Lasts)
 	}
-	says(r, "dashboard --link for %s, %v", role.WithArticle(), req.Lasts)
-	id, now := s.id.Load(), s.now()
+	httpreq.Describe(r, "dashboard --link for %s, %v", role.WithArticle(), req.Lasts)
+	id, now := s.self.ID(), s.self.Now()
 	t := browser.Ticket{ID: rand.Text(), Name: s.author(r, ""), Role: role, Ends: now.Add(browser.LinkLasts).Unix(),
 		Opens: now.Add(req.Lasts).Unix()}
 	if r.TLS != nil {
-		t.Keys = []cluster.Key{keyOf(r)}
+		t.Keys = []cluster.Key{httpreq.Key(r)}
 	} else if v, ok := s.visitor(r); ok {
 		t.ID, t.Keys, t.Opens = v.ID, v.Keys, min(t.Opens, v.Ends)
 	}

@@ -55,7 +55,7 @@ func (s *Server) evidence(ctx context.Context, since time.Duration) (all []evide
 		stacks = append(stacks, p)
 	}
 	if err := s.ask(ctx, supervisor.Question{Evidence: since}, &all); err != nil {
-		all = evidence.Host(context.WithoutCancel(ctx), evidence.ScrubberOf(&s.gens), since)
+		all = evidence.Host(context.WithoutCancel(ctx), evidence.ScrubberOf(s.self.Gens), since)
 	}
 	return append(all, stacks...), nil
 }

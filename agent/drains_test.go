@@ -12,6 +12,7 @@ import (
 
 	"quorate/agent/backup"
 	"quorate/agent/enroll"
+	"quorate/agent/internal/local"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/api/health"
@@ -24,7 +25,7 @@ import (
 // awaitDrains waits until the file that a member's vrrp worker reads has exactly these drains.
 func awaitDrains(t *testing.T, m *member, names ...string) {
 	t.Helper()
-	gens := &generations.Dir{Path: generationsDir(m.dir)}
+	gens := &generations.Dir{Path: local.GenerationsDir(m.dir)}
 	eventually(t, fmt.Sprintf("%s has the drains %v", m.name, names), func() error {
 		list, err := gens.VIPOrders()
 		if !slices.EqualFunc(list, names, func(o node.VIPOrder, name string) bool { return o.Drains() && o.Node == name }) {

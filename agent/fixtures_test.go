@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/node/host/generations"
@@ -140,7 +141,7 @@ func (f *fixture) pushes(via *member, n int64, to ...*member) {
 	})
 	for _, m := range to {
 		eventually(f, m.name+" saves the push", func() error {
-			g, err := (&generations.Dir{Path: generationsDir(m.dir)}).Active()
+			g, err := (&generations.Dir{Path: local.GenerationsDir(m.dir)}).Active()
 			if err == nil && (g.Number != n || !maps.Equal(g.Files, r.Files)) {
 				err = fmt.Errorf("generation %d is active", g.Number)
 			}
@@ -194,7 +195,7 @@ func TestStateFixtures(t *testing.T) {
 			t.Parallel()
 			f := openFixture(t, tc.commit)
 			for name, want := range map[string]int64{"d1": 4, "d3": 3} { // what VRRP boots from
-				gens := generations.Dir{Path: generationsDir(filepath.Join(f.dir, name))}
+				gens := generations.Dir{Path: local.GenerationsDir(filepath.Join(f.dir, name))}
 				if g, err := gens.Active(); err != nil || g.Number != want {
 					t.Errorf("%s boots from generation %d, want %d: %v", name, g.Number, want, err)
 				}
@@ -204,7 +205,7 @@ func TestStateFixtures(t *testing.T) {
 			for _, m := range ms {
 				f.hasHistory(m, 4)
 			}
-			saved := generations.Dir{Path: generationsDir(ms[2].dir)}
+			saved := generations.Dir{Path: local.GenerationsDir(ms[2].dir)}
 			f.pushes(ms[2], 5, ms...)
 			if list, err := saved.Orders(); tc.rs && (err != nil || len(list) != 1 || list[0].Why != "new disk") {
 				t.Errorf("real server overrides: %+v %v", list, err)

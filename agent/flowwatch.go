@@ -35,13 +35,13 @@ func (s *Server) watchFlows(ctx context.Context) {
 				"connections would break if this director took over"
 			c.Todo = "clusterctl show sync"
 		}
-		s.finding(c, "connection sync")
+		s.self.SetCondition(c, "connection sync")
 		if rows == 0 && now.Conns > 0 {
 			head, _ := os.ReadFile("/proc/net/ip_vs")
 			rows = connRows(string(head))
 		}
 		if c := crowd(rows, now.Conns); c.Text != "" { // for good: it takes a boot to change that
-			s.finding(c, "IPVS")
+			s.self.SetCondition(c, "IPVS")
 			rows = math.MaxInt
 		}
 		last = now

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"quorate/agent/internal/local"
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/api"
@@ -26,16 +27,16 @@ const (
 // loadActive finds what this director ran before it was restarted.
 func (s *Server) loadActive() {
 	var g cluster.Generation
-	n, err := s.gens.ActiveNumber()
+	n, err := s.self.Gens.ActiveNumber()
 	switch {
 	case err == nil:
-		if g, err = s.gens.Load(n); err != nil {
+		if g, err = s.self.Gens.Load(n); err != nil {
 			g = cluster.Generation{Number: n} // and without a hash, so that it is saved anew
 		}
 	case !errors.Is(err, generations.ErrNone):
-		s.log.Error("cannot determine the active generation on disk", "error", err)
+		s.self.Log.Error("cannot determine the active generation on disk", "error", err)
 	}
-	s.follow(rollout.NewFollower(s.id.Load().Name, g))
+	s.follow(rollout.NewFollower(s.self.Name(), g))
 }
 
 // follow begins anew with what is on the disk.
@@ -59,7 +60,7 @@ func (s *Server) publish() {
 	s.gen = g
 	s.mu.Unlock()
 	if f.Err != nil && (g.Error != was.Error || g.Failed != was.Failed) {
-		s.log.Error("cannot load the active generation; keeping the previous one", "generation", g.Failed,
+		s.self.Log.Error("cannot load the active generation; keeping the previous one", "generation", g.Failed,
 			"error", f.Err)
 	}
 }
@@ -78,10 +79,10 @@ func (s *Server) rollout(ev rollout.Event) {
 			case rollout.CatchUp:
 				ev = rollout.CaughtUp{Err: s.catchUp()}
 			case rollout.Save:
-				ev = rollout.Saved{Err: errors.Join(s.gens.Save(a.Generation),
-					s.gens.SetActive(a.Generation.Number))}
+				ev = rollout.Saved{Err: errors.Join(s.self.Gens.Save(a.Generation),
+					s.self.Gens.SetActive(a.Generation.Number))}
 			case rollout.Activate:
-				s.log.Info("generation saved", "generation", a.Generation.Number, "author",
+				s.self.Log.Info("generation saved", "generation", a.Generation.Number, "author",
 					a.Generation.Author)
 				for _, w := range s.workers {
 					s.tellWorker(w)
@@ -112,8 +113,8 @@ func (s *Server) catchUp() error {
 // to the other members; without it the push goes on.
 func (s *Server) stage(g cluster.Generation) {
 	if g.Number > 0 {
-		if err := s.gens.Staged().Save(g); err != nil {
-			s.log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
+		if err := s.self.Gens.Staged().Save(g); err != nil {
+			s.self.Log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
 			return
 		}
 	}
@@ -123,7 +124,7 @@ func (s *Server) stage(g cluster.Generation) {
 		}
 		if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindStage, Worker: w.name,
 			Generation: g.Number}); err != nil {
-			s.log.Warn("cannot send a staged generation to a worker", "worker", w.name, "generation",
+			s.self.Log.Warn("cannot send a staged generation to a worker", "worker", w.name, "generation",
 				g.Number, "error", err)
 		}
 	}
@@ -134,7 +135,7 @@ func (s *Server) stage(g cluster.Generation) {
 func (s *Server) runStore(ctx context.Context) {
 	pause := openRetryMin
 	for ctx.Err() == nil {
-		opened := s.now()
+		opened := s.self.Now()
 		err := errRemoved
 		if s.removed == nil { // nobody else writes it
 			err = s.openAndFollow(ctx)
@@ -144,7 +145,7 @@ func (s *Server) runStore(ctx context.Context) {
 			continue
 		}
 		if errors.Is(err, errMoved) {
-			s.trust.Reopen()
+			s.self.Trust.Reopen()
 			continue
 		}
 		if errors.Is(err, rules.ErrMigrated) {
@@ -163,11 +164,11 @@ func (s *Server) runStore(ctx context.Context) {
 			s.leave(ctx)
 			return
 		}
-		s.trust.Reopen()
-		if s.now().Sub(opened) > openRetryMax {
+		s.self.Trust.Reopen()
+		if s.self.Now().Sub(opened) > openRetryMax {
 			pause = openRetryMin
 		}
-		s.log.Error("the store is not open; VRRP and health checks continue; retrying", "error", err, "in", pause)
+		s.self.Log.Error("the store is not open; VRRP and health checks continue; retrying", "error", err, "in", pause)
 		s.mu.Lock()
 		s.storeErr = err.Error()
 		s.mu.Unlock()
@@ -179,12 +180,12 @@ func (s *Server) runStore(ctx context.Context) {
 
 // openAndFollow opens the store and follows the active generation; it returns why it had to stop.
 func (s *Server) openAndFollow(ctx context.Context) error {
-	id := s.id.Load()
-	st, err := storage.Or(s.cfg.Storage).Open(storage.Config{Dir: raftDir(s.cfg.StateDir), Self: id.Self(),
+	id := s.self.ID()
+	st, err := storage.Or(s.cfg.Storage).Open(storage.Config{Dir: local.RaftDir(s.self.Dir), Self: id.Self(),
 		Key: id.Key, Former: id.Former,
-		Seeds: s.trust.Roster().Members,
-		Dial:  s.dialStore, Authorize: s.authorize, Roster: s.setRoster, Rules: rules.Judge{Now: s.now},
-		Logger: s.log.With("part", "store")})
+		Seeds: s.self.Trust.Roster().Members,
+		Dial:  s.dialStore, Authorize: s.authorize, Roster: s.setRoster, Rules: rules.Judge{Now: s.self.Now},
+		Logger: s.self.Log.With("part", "store")})
 	if err != nil {
 		return err
 	}
@@ -199,7 +200,7 @@ func (s *Server) openAndFollow(ctx context.Context) error {
 		s.store = nil
 		s.mu.Unlock()
 		if err := st.Close(); err != nil {
-			s.log.Warn("cannot close the store", "error", err)
+			s.self.Log.Warn("cannot close the store", "error", err)
 		}
 	}()
 	octx, end := context.WithCancel(ctx)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -63,19 +64,19 @@ func (s *Server) known(ctx context.Context) (*known, error) {
 			add(g, "")
 		}
 	}
-	if g, err := s.gens.Active(); err == nil && g.Number > k.active {
+	if g, err := s.self.Gens.Active(); err == nil && g.Number > k.active {
 		add(g, noteHere)
 		if !sure {
 			k.active = g.Number
 		}
 	}
 	if !sure {
-		s.onDisk(&s.gens, func(g cluster.Generation) {
+		s.onDisk(s.self.Gens, func(g cluster.Generation) {
 			if g.Number < k.active {
 				add(g, "")
 			}
 		})
-		s.onDisk(s.gens.Staged(), func(g cluster.Generation) {
+		s.onDisk(s.self.Gens.Staged(), func(g cluster.Generation) {
 			if g.Number > k.active {
 				add(g, noteUnknown)
 			}
@@ -97,7 +98,7 @@ func (s *Server) known(ctx context.Context) (*known, error) {
 func (s *Server) onDisk(dir *generations.Dir, take func(cluster.Generation)) {
 	numbers, err := dir.List()
 	if err != nil {
-		s.log.Warn("cannot list the saved generations", "error", err)
+		s.self.Log.Warn("cannot list the saved generations", "error", err)
 	}
 	for _, n := range numbers {
 		if g, err := dir.Load(n); err == nil {
@@ -119,7 +120,7 @@ func (s *Server) handleGenerations(r *http.Request) (any, error) {
 		if n, ok := rollout.TakenBack(g.ID); ok {
 			taken[n] = true
 		}
-		if !roleOf(r).May(api.Admin) {
+		if !httpreq.Role(r).May(api.Admin) {
 			g.Hash = "" // see handleGeneration
 		}
 		out = append(out, api.GenerationInfo{Number: g.Number, ID: g.ID, Author: g.Author, Time: g.Time,
@@ -155,7 +156,7 @@ func (k *known) previous() int64 {
 // could try passwords until it fits.
 func (s *Server) handleGeneration(r *http.Request) (any, error) {
 	g, err := s.generation(r.Context(), r.PathValue("n"))
-	if err == nil && !roleOf(r).May(api.Admin) {
+	if err == nil && !httpreq.Role(r).May(api.Admin) {
 		g.Files, g.Hash = api.WithoutOrigin(config.MaskSecrets(g.Files)), ""
 	}
 	return g, err
@@ -213,7 +214,7 @@ func (s *Server) handleKeep(*http.Request) (any, error) {
 // handleKeepSet changes that for the pushes to come.
 func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 	var k cluster.Keep
-	if err := readJSON(r, &k); err != nil {
+	if err := httpreq.ReadJSON(r, &k); err != nil {
 		return nil, err
 	}
 	if err := k.Check(); err != nil {
@@ -232,7 +233,7 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 		Value: cluster.JSON(k)}}}); err != nil {
 		return nil, err
 	}
-	s.log.Info("history retention changed", "generations", k.Generations, "days", k.Days, "by",
+	s.self.Log.Info("history retention changed", "generations", k.Generations, "days", k.Days, "by",
 		s.author(r, ""))
 	return k, nil
 }

@@ -42,11 +42,11 @@ func TestNewestGeneration(t *testing.T) {
 		}
 		s := offlineServer(t, st)
 		for n := int64(1); n <= 3; n++ {
-			if err := s.gens.Save(gen(n)); err != nil {
+			if err := s.self.Gens.Save(gen(n)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := s.gens.SetActive(3); err != nil {
+		if err := s.self.Gens.SetActive(3); err != nil {
 			t.Fatal(err)
 		}
 		s.check(api.CheckRequest{Main: "k.conf", Files: conf("10.0.0.4"), Stage: 4, Author: "bob",
@@ -83,7 +83,7 @@ func TestNewestGeneration(t *testing.T) {
 			t.Errorf("%s: history %s, want %s; active %d %q", tc.name, got, tc.want, g.Number, g.Note)
 		}
 		if ns := s.nodeStatus(); tc.down &&
-			health.Merge("d1", []health.Report{{Member: s.id.Load().Self(), Status: &ns}},
+			health.Merge("d1", []health.Report{{Member: s.self.ID().Self(), Status: &ns}},
 				time.Now()).Generation != 3 {
 			t.Errorf("%s: status shows %+v", tc.name, ns.Generation)
 		}

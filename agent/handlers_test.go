@@ -41,7 +41,7 @@ func offlineServer(t testing.TB, st *memStorage) *Server {
 		t.Fatal(err)
 	}
 	if st != nil {
-		s.store = &memReplica{s: st, self: s.id.Load().Self()}
+		s.store = &memReplica{s: st, self: s.self.ID().Self()}
 	}
 	return s
 }
@@ -156,7 +156,7 @@ func TestEntries(t *testing.T) {
 	s := offlineServer(t, newMemStorage())
 	t0 := time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 	for i := range 3 {
-		s.journal.Add(node.Entry{Time: t0.Add(time.Duration(i) * time.Minute), Event: "vrrp.master",
+		s.self.Journal.Add(node.Entry{Time: t0.Add(time.Duration(i) * time.Minute), Event: "vrrp.master",
 			Detail: fmt.Sprint(i)})
 	}
 	w := httptest.NewRecorder()

@@ -32,7 +32,7 @@ func (s *Server) flowsOf(ctx context.Context, wanted func(name string) bool) []a
 	ctx, cancel := context.WithTimeout(ctx, fleet.StatusBudget)
 	defer cancel()
 	witness := map[string]bool{}
-	for _, m := range s.members() {
+	for _, m := range s.self.Members() {
 		witness[m.Name] = m.Witness
 	}
 	return fleet.Ask(ctx, s.fleet, func(name string) bool { return !witness[name] && wanted(name) },

@@ -10,6 +10,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
@@ -27,7 +28,7 @@ func (s *Server) turnAway(why inbound.Why, member, detail, remote string) {
 	if (why == inbound.NoKey || why == inbound.UnknownKey) && s.isLostAt(identity.SourceOf(remote)) {
 		return
 	}
-	s.callers.Note(why, member, detail, identity.SourceOf(remote), s.now(), s.log)
+	s.callers.Note(why, member, detail, identity.SourceOf(remote), s.self.Now(), s.self.Log)
 }
 
 // acceptMembers does the TLS handshakes and hands each connection to the store or to one of the
@@ -40,14 +41,14 @@ func (s *Server) acceptMembers(ctx context.Context, l net.Listener, members, str
 			if ctx.Err() != nil {
 				return
 			}
-			s.log.Warn("accept", "error", err)
+			s.self.Log.Warn("accept", "error", err)
 			if !pulse.Sleep(ctx, 100*time.Millisecond) { // out of file descriptors, for example
 				return
 			}
 			continue
 		}
 		g := s.inbound.Add(nowait.Conn(c))
-		cfg := identity.ServerTLS(s.id.Load().Cert) // which may have another key by now
+		cfg := identity.ServerTLS(s.self.ID().Cert) // which may have another key by now
 		start(func() {
 			browser := false
 			cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -68,7 +69,7 @@ func (s *Server) welcome(ctx context.Context, g *inbound.Conn, c *tls.Conn, brow
 	cancel()
 	if err != nil {
 		if !errors.Is(err, context.Canceled) {
-			s.log.Debug("refused a connection", "peer", c.RemoteAddr().String(), "error", err)
+			s.self.Log.Debug("refused a connection", "peer", c.RemoteAddr().String(), "error", err)
 			s.turnAway(inbound.NoKey, "", "", g.RemoteAddr().String())
 		}
 		_ = g.Close()
@@ -79,7 +80,7 @@ func (s *Server) welcome(ctx context.Context, g *inbound.Conn, c *tls.Conn, brow
 		return
 	}
 	cs := c.ConnectionState()
-	s.trust.Shown(identity.PeerKeys(cs))
+	s.self.Trust.Shown(identity.PeerKeys(cs))
 	m, known := s.recognise(g, cs)
 	// Some programs name no protocol.
 	isHTTP := cs.NegotiatedProtocol == identity.ProtoHTTP || cs.NegotiatedProtocol == ""
@@ -123,12 +124,12 @@ func (s *Server) unrecognised(g *inbound.Conn, cs tls.ConnectionState) {
 	if s.knock(k) {
 		return
 	}
-	if was, removed := s.trust.FormerHolder(k); ok && removed {
-		if s.now().Sub(time.Unix(0, s.lastRemoval.Load())) < removalLearned {
+	if was, removed := s.self.Trust.FormerHolder(k); ok && removed {
+		if s.self.Now().Sub(time.Unix(0, s.lastRemoval.Load())) < removalLearned {
 			return
 		}
 		why, member = inbound.FormerMember, was
-		if _, stays := s.trust.Member(was.ID); stays {
+		if _, stays := s.self.Trust.Member(was.ID); stays {
 			why = inbound.ReplacedKey
 		}
 	} else if ok && cs.NegotiatedProtocol == identity.ProtoRaft {
@@ -144,11 +145,11 @@ func (s *Server) recognise(g *inbound.Conn, cs tls.ConnectionState) (cluster.Mem
 	if !ok {
 		return cluster.Member{}, false
 	}
-	if _, ok := s.trust.Holder(k); !ok {
+	if _, ok := s.self.Trust.Holder(k); !ok {
 		return cluster.Member{}, false
 	}
 	s.inbound.Identify(g, k, false)
-	return s.trust.Holder(k) // again: a removal in between did not find the connection
+	return s.self.Trust.Holder(k) // again: a removal in between did not find the connection
 }
 
 // authorize says whether who made a connection for the store may speak for the member that it
@@ -178,13 +179,13 @@ func (s *Server) authorize(c net.Conn, claimed cluster.Member) (address string, 
 func memberHTTP(h http.Handler) *http.Server {
 	return &http.Server{Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: time.Minute,
 		IdleTimeout:    2 * time.Minute,
-		MaxHeaderBytes: 64 << 10, ConnContext: withConn}
+		MaxHeaderBytes: 64 << 10, ConnContext: httpreq.WithConn}
 }
 
 func strangerHTTP(h http.Handler) *http.Server {
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: 3 * time.Second, ReadTimeout: 5 * time.Second,
 		WriteTimeout:   2 * joinBudget,
-		MaxHeaderBytes: 4 << 10, ConnContext: withConn}
+		MaxHeaderBytes: 4 << 10, ConnContext: httpreq.WithConn}
 	srv.SetKeepAlivesEnabled(false)
 	return srv
 }

@@ -30,9 +30,9 @@ func (s *Server) raiseRules(ctx context.Context, st cluster.Store) {
 				_, err := st.Txn(tctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, v))
 				cancel()
 				if err == nil {
-					s.log.Info("all members support validating committed changes; validation is now enabled", "rules", v)
+					s.self.Log.Info("all members support validating committed changes; validation is now enabled", "rules", v)
 				} else {
-					s.log.Warn("cannot enable validation of committed changes; retrying", "error", err)
+					s.self.Log.Warn("cannot enable validation of committed changes; retrying", "error", err)
 				}
 			}
 		}
@@ -102,11 +102,11 @@ func (s *Server) tellSkews(known map[string]time.Duration,
 }
 
 func (s *Server) tellClock(e node.Entry) {
-	e.Time, e.Node, e.Event = s.now(), s.id.Load().Name, node.EventClockSkewed
+	e.Time, e.Node, e.Event = s.self.Now(), s.self.Name(), node.EventClockSkewed
 	if e.Warn {
-		s.log.Warn("clocks differ", "detail", e.Detail)
+		s.self.Log.Warn("clocks differ", "detail", e.Detail)
 	} else {
-		s.log.Info("clocks agree", "detail", e.Detail)
+		s.self.Log.Info("clocks agree", "detail", e.Detail)
 	}
-	s.journal.Add(e)
+	s.self.Journal.Add(e)
 }

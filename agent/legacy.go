@@ -30,7 +30,7 @@ const (
 // 506b534. See package legacy.
 func (s *Server) completeUpgrade(ctx context.Context, u *legacy.Upgrade) {
 	const what = "the upgrade from 506b534"
-	s.log.Info("this state directory was converted from release 506b534; the old files are kept until "+
+	s.self.Log.Info("this state directory was converted from release 506b534; the old files are kept until "+
 		"all directors are upgraded", "kept", u.Kept)
 	logged := ""
 	for pulse.Sleep(ctx, upgradeLook) {
@@ -40,19 +40,19 @@ func (s *Server) completeUpgrade(ctx context.Context, u *legacy.Upgrade) {
 		var err error
 		if st != nil && !done {
 			if done, err = advanceUpgrade(ctx, st, u); time.Since(s.began) > upgradeGrace {
-				s.finding(upgradeCondition(st, u), what)
+				s.self.SetCondition(upgradeCondition(st, u), what)
 			}
 		}
 		if done {
 			if err = u.Finish(); err == nil {
-				s.finding(node.Condition{Kind: node.EventClusterUpgrading}, what)
-				s.log.Info("the files of release 506b534 are no longer needed and were deleted")
+				s.self.SetCondition(node.Condition{Kind: node.EventClusterUpgrading}, what)
+				s.self.Log.Info("the files of release 506b534 are no longer needed and were deleted")
 				return
 			}
 		}
 		if err != nil && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
-			s.log.Warn("cannot complete "+what+" yet; retrying", "error", err)
+			s.self.Log.Warn("cannot complete "+what+" yet; retrying", "error", err)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (s *Server) publishMACs(list []node.InstanceStatus) {
 		}
 	}
 	if err := s.streams.Publish(topicMACs, cluster.JSON(macs)); err != nil {
-		s.log.Warn("cannot publish this director's MAC addresses", "error", err)
+		s.self.Log.Warn("cannot publish this director's MAC addresses", "error", err)
 	}
 }
 
@@ -30,7 +30,7 @@ func (s *Server) receiveMACs(from cluster.Member, data []byte) {
 	err := json.Unmarshal(data, &macs)
 	if err != nil || len(macs) > push.MaxAddresses ||
 		slices.ContainsFunc(macs, func(m string) bool { return len(m) != len("00:00:00:00:00:00") }) {
-		s.log.Warn("ignoring an invalid list of MAC addresses", "member", from.Name, "error", err)
+		s.self.Log.Warn("ignoring an invalid list of MAC addresses", "member", from.Name, "error", err)
 		return
 	}
 	s.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/messenger"
 	"quorate/api"
 	"quorate/cluster"
@@ -16,10 +17,10 @@ import (
 const topicAlerts = "alerts"
 
 func (s *Server) openMessenger() {
-	s.messenger = messenger.New(messenger.Config{Dir: s.cfg.StateDir, Fleet: s.fleet, Feed: s.events,
-		Policy: s.gens.Policy, Log: s.log.With("part", "messages"),
+	s.messenger = messenger.New(messenger.Config{Dir: s.self.Dir, Fleet: s.fleet, Feed: s.events,
+		Policy: s.self.Gens.Policy, Log: s.self.Log.With("part", "messages"),
 		Publish:  func(b []byte) error { return s.streams.Publish(topicAlerts, b) },
-		Finding:  func(c node.Condition) { s.finding(c, "messages") },
+		Finding:  func(c node.Condition) { s.self.SetCondition(c, "messages") },
 		Services: s.ownServices,
 		Store:    func() cluster.Store { return s.storeNow() }})
 }
@@ -29,7 +30,7 @@ func (s *Server) openMessenger() {
 func (s *Server) tellMessenger() {
 	s.informing.Lock()
 	defer s.informing.Unlock()
-	g, err := s.gens.Active()
+	g, err := s.self.Gens.Active()
 	if err != nil {
 		return // the status says so
 	}
@@ -40,7 +41,7 @@ func (s *Server) tellMessenger() {
 	}
 	c := &config.Config{}
 	if named {
-		if cfg, ds := s.renderer.Parse(g.Main, g.Files, s.id.Load().Name); cfg != nil && !ds.HasErrors() {
+		if cfg, ds := s.renderer.Parse(g.Main, g.Files, s.self.Name()); cfg != nil && !ds.HasErrors() {
 			c = cfg
 		}
 	}
@@ -48,12 +49,12 @@ func (s *Server) tellMessenger() {
 }
 
 func (s *Server) handleNotifyTest(r *http.Request) (any, error) {
-	says(r, "a test message to all recipients")
-	cfg, err := s.running()
+	httpreq.Describe(r, "a test message to all recipients")
+	cfg, err := s.self.ActiveConfig()
 	if err != nil {
 		return nil, err
 	}
-	return api.NotifyTest{From: s.id.Load().Name,
+	return api.NotifyTest{From: s.self.Name(),
 		Deliveries: s.messenger.Test(r.Context(), cfg, s.author(r, ""))}, nil
 }
 
@@ -61,10 +62,10 @@ func (s *Server) handleNotifyTest(r *http.Request) (any, error) {
 // quorum, and changes nothing.
 func (s *Server) handleDeliver(r *http.Request) (any, error) {
 	var l messenger.Letter
-	if err := readJSON(r, &l); err != nil {
+	if err := httpreq.ReadJSON(r, &l); err != nil {
 		return nil, err
 	}
-	cfg, err := s.running()
+	cfg, err := s.self.ActiveConfig()
 	if err != nil {
 		return nil, err
 	}

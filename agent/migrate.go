@@ -13,6 +13,8 @@ import (
 
 	"quorate/agent/backup"
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/local"
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/api"
@@ -102,10 +104,10 @@ func (s *Server) nextStore(ctx context.Context) error {
 	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, migrateBudget)
 	defer cancel()
-	self, dir, roster := s.id.Load().Self(), raftDir(s.cfg.StateDir), s.trust.Roster()
+	self, dir, roster := s.self.ID().Self(), local.RaftDir(s.self.Dir), s.self.Trust.Roster()
 	err := m.make(ctx, dir, self, roster)
 	if err == nil {
-		s.log.Info("this director has switched to another store", "etcd", m.Etcd != nil, "number", m.Number)
+		s.self.Log.Info("this director has switched to another store", "etcd", m.Etcd != nil, "number", m.Number)
 	}
 	return err
 }
@@ -163,17 +165,17 @@ func (s *Server) lookForMigration(ctx context.Context, st storage.Store, reports
 	var ask cluster.Member
 	here := hereNumber(st)
 	for _, r := range reports {
-		if r.Status != nil && r.Member.ID != s.id.Load().ID && r.Status.Migrations > here {
+		if r.Status != nil && r.Member.ID != s.self.ID().ID && r.Status.Migrations > here {
 			ahead, ask = append(ahead, r.Member.ID), r.Member
 		}
 	}
-	if !cluster.ProvesRemoval(st.Status().Members, s.id.Load().ID, ahead) {
+	if !cluster.ProvesRemoval(st.Status().Members, s.self.ID().ID, ahead) {
 		return
 	}
 	var told StoreAnswer
 	if err := s.fleet.Client(ask).Call(ctx, http.MethodGet, "/api/v1/store", nil, &told); err != nil ||
 		told.Number <= here {
-		s.log.Warn("the other directors use another store, but did not report which one",
+		s.self.Log.Warn("the other directors use another store, but did not report which one",
 			"asked", ask.Name, "error", err)
 		return
 	}
@@ -254,7 +256,7 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 // handleMigrate moves the cluster to another store.
 func (s *Server) handleMigrate(r *http.Request) (any, error) {
 	var req MigrateRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), migrateBudget)
@@ -310,9 +312,9 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 	if !done.Succeeded {
 		return nil, api.Errorf(api.CodeConflict, "the cluster is currently migrating to another store")
 	}
-	s.log.Warn("the cluster is migrating to another store", "etcd", next.Etcd != nil, "by", s.author(r, ""))
+	s.self.Log.Warn("the cluster is migrating to another store", "etcd", next.Etcd != nil, "by", s.author(r, ""))
 	res.Done, res.Behind = s.migrated(ctx, next.Number)
-	if !slices.Contains(res.Done, s.id.Load().Name) {
+	if !slices.Contains(res.Done, s.self.Name()) {
 		return nil, api.Errorf(api.CodeTimeout,
 			"the cluster is migrating to another store, but %s does not use it yet",
 			strings.Join(res.Behind, ", ")).
@@ -365,7 +367,7 @@ func (s *Server) allReach(ctx context.Context, a *storage.EtcdAccess) error {
 		return api.Errorf(api.CodeUsage, "%v", err).WithHint("nothing was changed")
 	}
 	for _, rep := range s.fleet.Reports(ctx) {
-		if rep.Status == nil || rep.Member.ID == s.id.Load().ID {
+		if rep.Status == nil || rep.Member.ID == s.self.ID().ID {
 			continue
 		}
 		if err := s.fleet.Client(rep.Member).Call(ctx, http.MethodPost, "/api/v1/store",
@@ -381,16 +383,16 @@ func (s *Server) allReach(ctx context.Context, a *storage.EtcdAccess) error {
 // handleSnapshot hands out everything that the store holds at one revision. Without a quorum that
 // is what this member has, which the backup says.
 func (s *Server) handleSnapshot(r *http.Request) (any, error) {
-	says(r, "snapshot save, with all passwords")
+	httpreq.Describe(r, "snapshot save, with all passwords")
 	st, err := s.openStore()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), catchUpBudget)
 	defer cancel()
-	id := s.id.Load()
-	b := &backup.Backup{Head: backup.Head{Cluster: id.Cluster, Members: s.members(), By: id.Name,
-		Version: s.cfg.Version, Time: s.now().UTC()}}
+	id := s.self.ID()
+	b := &backup.Backup{Head: backup.Head{Cluster: id.Cluster, Members: s.self.Members(), By: id.Name,
+		Version: s.cfg.Version, Time: s.self.Now().UTC()}}
 	if b.KVs, b.Rev, err = st.Range(ctx, ""); err != nil {
 		b.KVs, b.Rev = st.LocalRange("")
 	}

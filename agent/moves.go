@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -20,16 +21,16 @@ import (
 // owns an address is VRRP, to which the directors are told to give other priorities.
 func (s *Server) handleMove(r *http.Request) (any, error) {
 	var req api.MoveRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	says(r, "%s", req)
+	httpreq.Describe(r, "%s", req)
 	if req.Node == "" && req.Instance == "" || req.For < 0 {
 		return nil, api.Errorf(api.CodeUsage,
 			"a drain or failover must name a director or an instance, and its duration must not be negative")
 	}
 	o := node.VIPOrder{Node: req.Node, By: s.author(r, req.By), Why: api.OneLine(req.Why, 200),
-		Time: s.now().UTC()}
+		Time: s.self.Now().UTC()}
 	if req.For > 0 {
 		o.Until = o.Time.Add(req.For)
 	}
@@ -87,7 +88,7 @@ func (s *Server) move(ctx context.Context, st cluster.Store, req api.MoveRequest
 			return answer, withoutOrders(err, req, all)
 		}
 		if res.Succeeded {
-			s.log.Info("administrative override for VIPs", "node", req.Node, "instance", req.Instance, "undo",
+			s.self.Log.Info("administrative override for VIPs", "node", req.Node, "instance", req.Instance, "undo",
 				req.Undo, "by", o.By, "why", o.Why)
 			return answer, nil
 		}
@@ -189,9 +190,9 @@ func (s *Server) takeVIPOrders(ctx context.Context, st cluster.Store,
 		}
 	}
 	list = slices.DeleteFunc(slices.Clone(list), s.expired)
-	changed, serr := s.gens.SaveVIPOrders(list)
+	changed, serr := s.self.Gens.SaveVIPOrders(list)
 	if serr != nil {
-		s.log.Error("cannot save the administrative overrides for VIPs; retrying", "error", serr)
+		s.self.Log.Error("cannot save the administrative overrides for VIPs; retrying", "error", serr)
 	}
 	s.mu.Lock()
 	s.vipOrders = list
@@ -199,14 +200,16 @@ func (s *Server) takeVIPOrders(ctx context.Context, st cluster.Store,
 	return changed && serr == nil, errors.Join(err, serr)
 }
 
-func (s *Server) expired(o node.VIPOrder) bool { return !o.Until.IsZero() && s.now().After(o.Until) }
+func (s *Server) expired(o node.VIPOrder) bool {
+	return !o.Until.IsZero() && s.self.Now().After(o.Until)
+}
 
 // endsOrder says whether this member is to take an order out of the store: its own when it has lost
 // what it was to own, and as the leader those whose time or director has gone.
 func (s *Server) endsOrder(o node.VIPOrder, st cluster.Store, settled bool) bool {
 	now := st.Status()
 	if now.Leader == now.Self.ID &&
-		(s.expired(o) || !s.isNamed(o.Node) && (!o.Drains() || wasRemoved(st, o.Node))) {
+		(s.expired(o) || !s.self.HasMember(o.Node) && (!o.Drains() || wasRemoved(st, o.Node))) {
 		return true
 	}
 	if o.Node != now.Self.Name || o.Drains() || !settled || !slices.ContainsFunc(s.knownVIPOrders(), o.Same) {
@@ -215,12 +218,8 @@ func (s *Server) endsOrder(o node.VIPOrder, st cluster.Store, settled bool) bool
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.workerFor["vrrp"]
-	return w != nil && w.status(s.now()).Alive && !slices.ContainsFunc(w.report.Instances,
+	return w != nil && w.status(s.self.Now()).Alive && !slices.ContainsFunc(w.report.Instances,
 		func(i node.InstanceStatus) bool { return i.Order != nil && i.Order.Same(o) })
-}
-
-func (s *Server) isNamed(name string) bool {
-	return slices.ContainsFunc(s.members(), func(m cluster.Member) bool { return m.Name == name })
 }
 
 func (s *Server) knownVIPOrders() []node.VIPOrder {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"quorate/agent/internal/local"
 	"quorate/cluster"
 	"quorate/node"
 	"quorate/node/host/generations"
@@ -25,7 +26,7 @@ func TestNeighbours(t *testing.T) {
 		}
 	}
 	known := func(want ...node.Neighbour) error {
-		list, err := (&generations.Dir{Path: generationsDir(ms[0].dir)}).Neighbours()
+		list, err := (&generations.Dir{Path: local.GenerationsDir(ms[0].dir)}).Neighbours()
 		told := false
 		ms[0].vrrp.set(func() { told = ms[0].vrrp.state[" "].Kind == supervisor.KindMembers })
 		if !told || err != nil || !slices.EqualFunc(list, want, func(a, b node.Neighbour) bool {

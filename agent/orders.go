@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/internal/pulse"
 	"quorate/node"
-	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
 )
 
@@ -24,15 +24,15 @@ import (
 // next order about that server; one with mode ready and no weight takes it back.
 func (s *Server) handleOrder(r *http.Request) (any, error) {
 	var o node.ServerOrder
-	if err := readJSON(r, &o); err != nil {
+	if err := httpreq.ReadJSON(r, &o); err != nil {
 		return nil, err
 	}
-	o.By, o.Why, o.Time = s.author(r, o.By), api.Printable(o.Why, 200), s.now().UTC()
-	says(r, "real server %s: %s", o.Server, o.String())
+	o.By, o.Why, o.Time = s.author(r, o.By), api.Printable(o.Why, 200), s.self.Now().UTC()
+	httpreq.Describe(r, "real server %s: %s", o.Server, o.String())
 	if err := o.Check(); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%v", err)
 	}
-	cfg, err := s.running()
+	cfg, err := s.self.ActiveConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func (s *Server) handleOrder(r *http.Request) (any, error) {
 	for {
 		list, rev, err := storedOrders[node.ServerOrder](ctx, st, cluster.KeyOrders)
 		if errors.Is(err, errOrders) { // the next one makes it good, with those that count here
-			list, err = s.gens.Orders()
+			list, err = s.self.Gens.Orders()
 		}
 		if err != nil {
 			return nil, err
@@ -81,7 +81,7 @@ func (s *Server) handleOrder(r *http.Request) (any, error) {
 			return nil, err
 		}
 		if res.Succeeded {
-			s.log.Info("administrative override for a real server", "server", o.Server, "order", o.String())
+			s.self.Log.Info("administrative override for a real server", "server", o.Server, "order", o.String())
 			return covered, nil
 		}
 	}
@@ -89,31 +89,15 @@ func (s *Server) handleOrder(r *http.Request) (any, error) {
 
 // endsOrders finds what a new configuration does to orders.
 func (s *Server) endsOrders(cfg *config.Config) config.Diagnostics {
-	list, err := s.gens.Orders()
+	list, err := s.self.Gens.Orders()
 	if err != nil || !slices.ContainsFunc(list, func(o node.ServerOrder) bool { return o.Service != "" }) {
 		return nil
 	}
-	active, err := s.running()
+	active, err := s.self.ActiveConfig()
 	if err != nil {
 		return nil
 	}
 	return node.JudgeOrders(active, cfg, list)
-}
-
-// running is the configuration that this director runs, as it reads it.
-func (s *Server) running() (*config.Config, error) {
-	g, err := s.gens.Active()
-	var older *generations.FallbackError
-	if err != nil && !errors.As(err, &older) {
-		return nil, api.Errorf(api.CodeNotFound,
-			"no configuration has been pushed yet").WithHint("clusterctl push keepalived.conf")
-	}
-	cfg, ds := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: s.id.Load().Name})
-	if ds.HasErrors() {
-		return nil, api.Errorf(api.CodeInvalid, "generation %d cannot be read: %s", g.Number,
-			api.Findings(ds))
-	}
-	return cfg, nil
 }
 
 // storedOrders reads a list of orders, and its revision.
@@ -183,8 +167,8 @@ func (s *Server) takeOrders(ctx context.Context, st cluster.Store) (changed bool
 	if err != nil {
 		return false, err
 	}
-	if changed, err = s.gens.SaveOrders(list); err != nil {
-		s.log.Error("cannot save the administrative overrides for real servers; retrying", "error", err)
+	if changed, err = s.self.Gens.SaveOrders(list); err != nil {
+		s.self.Log.Error("cannot save the administrative overrides for real servers; retrying", "error", err)
 	}
 	return changed && err == nil, err
 }

@@ -25,20 +25,20 @@ func TestOrdersWithoutQuorum(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	st, err := mem.Open(storage.Config{Dir: dir, Self: s.id.Load().Self(), Roster: func(raftstore.Roster) {}})
+	st, err := mem.Open(storage.Config{Dir: dir, Self: s.self.ID().Self(), Roster: func(raftstore.Roster) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer st.Close()
 	list := []node.ServerOrder{{Server: "10.0.0.11:80", Mode: "drain", By: "root@d1"}}
-	if _, err := s.gens.SaveOrders(list); err != nil {
+	if _, err := s.self.Gens.SaveOrders(list); err != nil {
 		t.Fatal(err)
 	}
 	mem.down = true
 	if changed, err := s.takeOrders(t.Context(), st); changed || err == nil {
 		t.Errorf("without quorum: changed %v, %v", changed, err)
 	}
-	if kept, err := s.gens.Orders(); err != nil || len(kept) != 1 {
+	if kept, err := s.self.Gens.Orders(); err != nil || len(kept) != 1 {
 		t.Errorf("the order is lost: %v, %v", kept, err)
 	}
 	mem.down = false

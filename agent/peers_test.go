@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/agent/enroll"
+	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/config"
 	"quorate/node/host/generations"
@@ -71,7 +72,7 @@ func TestNewcomerWaitsForPush(t *testing.T) {
 		}
 		var got string
 		eventually(t, fmt.Sprintf("%s has generation %d", m.name, n), func() error {
-			gens := &generations.Dir{Path: generationsDir(m.dir), Self: self}
+			gens := &generations.Dir{Path: local.GenerationsDir(m.dir), Self: self}
 			cfg, number, err := generations.LoadActive(gens, config.Options{ConfigID: m.name})()
 			if err != nil || number != n {
 				return fmt.Errorf("generation %d, %w", number, err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/push"
 	"quorate/agent/rules"
 	"quorate/agent/webhook"
@@ -31,7 +32,7 @@ const diagNoList = "no-such-interface"
 // needs.
 func (s *Server) handleCheck(r *http.Request) (any, error) {
 	var req api.CheckRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
 	var err error
@@ -42,7 +43,7 @@ func (s *Server) handleCheck(r *http.Request) (any, error) {
 }
 
 func (s *Server) check(req api.CheckRequest) *api.CheckResult {
-	name := s.id.Load().Name
+	name := s.self.Name()
 	cfg, diags := s.renderer.Parse(req.Main, req.Files, name)
 	namespace := ""
 	if cfg != nil {
@@ -73,24 +74,22 @@ func (s *Server) check(req api.CheckRequest) *api.CheckResult {
 		}
 		diags = append(diags, push.CheckVRIDs(cfg, st.Heard, st.Instances, s.ofMember, name,
 			req.ForceVRID)...)
-		diags = append(diags, push.CheckReachable(cfg, s.members(), name)...)
-		for _, d := range webhook.Judge(cfg, s.gens.Policy, name) {
+		diags = append(diags, push.CheckReachable(cfg, s.self.Members(), name)...)
+		for _, d := range webhook.Judge(cfg, s.self.Gens.Policy, name) {
 			d.Nodes = []string{name}
 			diags = append(diags, d)
 		}
-		if d, is := node.JudgeFlows(cfg, len(s.members())); is {
+		if d, is := node.JudgeFlows(cfg, len(s.self.Members())); is {
 			d.Severity = config.Warning
 			diags = append(diags, d)
 		}
 	}
-	s.probing.Lock()
-	err = identity.CheckWritable(s.cfg.StateDir, bundleSize(req))
-	s.probing.Unlock()
+	err = s.self.CheckWritable(bundleSize(req))
 	if err != nil {
 		d := config.Diagnostic{Severity: config.Warning, Code: push.CannotSave,
 			Pos: config.At(req.Main, 0, 0), Nodes: []string{name},
 			Message: fmt.Sprintf("%s cannot save a configuration: %v", name, err),
-			Hint:    fmt.Sprintf("on %s: %s", name, identity.Remedy(err, s.cfg.StateDir))}
+			Hint:    fmt.Sprintf("on %s: %s", name, identity.Remedy(err, s.self.Dir))}
 		if slices.ContainsFunc(s.nodeStatus().Instances,
 			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
 			d.Severity = config.Error
@@ -101,11 +100,11 @@ func (s *Server) check(req api.CheckRequest) *api.CheckResult {
 	}
 	diags.Sort()
 	if req.Stage > 0 && !diags.HasErrors() {
-		g := cluster.Generation{Number: req.Stage, ID: "staged", Author: req.Author, Time: s.now().UTC(),
+		g := cluster.Generation{Number: req.Stage, ID: "staged", Author: req.Author, Time: s.self.Now().UTC(),
 			Message: api.OneLine(req.Message, rules.MaxMessage), Main: req.Main, Files: req.Files}
 		g.Recall(req.Known)
 		if err := g.Seal(); err != nil {
-			s.log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
+			s.self.Log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
 		} else {
 			s.rollout(rollout.Offered{Generation: g})
 		}
@@ -131,8 +130,8 @@ func lacksSource(cfg *config.Config, running []node.InstanceStatus, line config.
 
 // lacksAlready says whether the active configuration has the same finding.
 func (s *Server) lacksAlready(d config.Diagnostic, ifs map[string][]netip.Prefix) bool {
-	name := s.id.Load().Name
-	active, _, _ := generations.LoadActive(&s.gens, config.Options{ConfigID: name})()
+	name := s.self.Name()
+	active, _, _ := generations.LoadActive(s.self.Gens, config.Options{ConfigID: name})()
 	return active != nil && slices.ContainsFunc(judge.Networks(active, ifs, judge.AnyDirector),
 		func(o config.Diagnostic) bool { return o.Code == d.Code && o.Message == d.Message })
 }
@@ -149,7 +148,7 @@ func bundleSize(req api.CheckRequest) int {
 // handleWithdraw hears that the push which staged some files has changed nothing.
 func (s *Server) handleWithdraw(r *http.Request) (any, error) {
 	var req push.WithdrawRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
 	s.rollout(rollout.Withdrawn{Hash: req.Hash})
@@ -160,7 +159,7 @@ func (s *Server) handleWithdraw(r *http.Request) (any, error) {
 // passed what this director can check by itself. Else it is refused with 422.
 func (s *Server) handlePush(r *http.Request) (any, error) {
 	var q api.PushRequest
-	if err := readJSON(r, &q); err != nil {
+	if err := httpreq.ReadJSON(r, &q); err != nil {
 		return nil, err
 	}
 	var err error
@@ -190,7 +189,7 @@ func (s *Server) handlePush(r *http.Request) (any, error) {
 			len(q.Files))
 	}
 	q.Author = s.author(r, q.Author)
-	says(r, "push %s", strings.TrimSpace(q.Path+" "+q.Message))
+	httpreq.Describe(r, "push %s", strings.TrimSpace(q.Path+" "+q.Message))
 	run, err := s.pushes.Begin(r.Context(), q)
 	if err != nil {
 		return nil, err
@@ -208,7 +207,7 @@ func (s *Server) handlePush(r *http.Request) (any, error) {
 // handleConfirm has the generation stay that waits for it.
 func (s *Server) handleConfirm(r *http.Request) (any, error) {
 	var q api.ConfirmRequest
-	if err := readJSON(r, &q); err != nil {
+	if err := httpreq.ReadJSON(r, &q); err != nil {
 		return nil, err
 	}
 	st, err := s.openStore()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"quorate/agent/enroll"
+	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
@@ -74,7 +75,7 @@ func TestPushReachesEveryDirector(t *testing.T) {
 		}
 	}
 	for _, m := range ms {
-		g, err := (&generations.Dir{Path: generationsDir(m.dir)}).Active()
+		g, err := (&generations.Dir{Path: local.GenerationsDir(m.dir)}).Active()
 		if err != nil || g.Number != 1 || !strings.HasSuffix(g.Author, " (says alice)") ||
 			g.Files["k.conf"] != conf("10.0.0.100")["k.conf"] {
 			t.Errorf("%s: on disk %+v %v", m.name, g, err)
@@ -243,7 +244,7 @@ func TestStoreThatDoesNotOpen(t *testing.T) {
 		Now:     time.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	gens := generations.Dir{Path: generationsDir(dir)}
+	gens := generations.Dir{Path: local.GenerationsDir(dir)}
 	g := cluster.Generation{Number: 4, Main: "k.conf", Files: conf("10.0.0.100")}
 	g.Hash = g.ComputeHash()
 	if err := errors.Join(gens.Save(g), gens.SetActive(4)); err != nil {
@@ -352,7 +353,7 @@ func TestStoreThatFails(t *testing.T) {
 func TestGenerationThatCannotBeSaved(t *testing.T) {
 	t.Parallel()
 	_, ms := testCluster(t, 1)
-	block := generationsDir(ms[0].dir)
+	block := local.GenerationsDir(ms[0].dir)
 	eventually(t, "a file where the directory should be", func() error {
 		return errors.Join(os.RemoveAll(block), os.WriteFile(block, nil, 0o600))
 	})
@@ -375,7 +376,7 @@ func TestGenerationThatCannotBeSaved(t *testing.T) {
 func TestPushPastAFullDisk(t *testing.T) {
 	t.Parallel()
 	st, ms := testCluster(t, 2)
-	rev, probe, block := st.m.Rev(), filepath.Join(ms[1].dir, ".probe"), generationsDir(ms[1].dir)
+	rev, probe, block := st.m.Rev(), filepath.Join(ms[1].dir, ".probe"), local.GenerationsDir(ms[1].dir)
 	eventually(t, "no probe is under way", func() error {
 		return os.Mkdir(probe, 0o700) // stands for a full disk: the probe fails
 	})
@@ -459,7 +460,7 @@ func TestPushTakenBack(t *testing.T) {
 		t.Errorf("steps\n%s", text)
 	}
 	for _, m := range ms {
-		g, err := (&generations.Dir{Path: generationsDir(m.dir)}).Active()
+		g, err := (&generations.Dir{Path: local.GenerationsDir(m.dir)}).Active()
 		if err != nil || g.Number != 3 || g.Files["k.conf"] != conf("10.0.0.100")["k.conf"] ||
 			g.Author != "clusterd@d2" {
 			t.Errorf("%s runs %+v %v", m.name, g, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorate/agent/enroll"
+	"quorate/agent/internal/local"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/api/health"
@@ -63,7 +64,7 @@ func TestRealStore(t *testing.T) {
 	d1.stop()
 	d2.stop()
 	// Every log file of d2 is overwritten: nothing in it can be read any more.
-	err = filepath.WalkDir(raftDir(d2.dir), func(p string, e os.DirEntry, err error) error {
+	err = filepath.WalkDir(local.RaftDir(d2.dir), func(p string, e os.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
 			return err
 		}
@@ -90,7 +91,7 @@ func TestRealStore(t *testing.T) {
 	if err != nil || s.Verdict == health.Healthy || s.Generation != 1 {
 		t.Errorf("%+v %v", s, err)
 	}
-	if g, err := (&generations.Dir{Path: generationsDir(d2.dir)}).Active(); err != nil || g.Number != 1 {
+	if g, err := (&generations.Dir{Path: local.GenerationsDir(d2.dir)}).Active(); err != nil || g.Number != 1 {
 		t.Errorf("%+v %v", g, err)
 	}
 }

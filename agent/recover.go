@@ -16,6 +16,8 @@ import (
 
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/local"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/api/health"
@@ -38,24 +40,24 @@ type recovery struct {
 // are lost, and with them the majority that every change needs. VRRP and health checks do not
 // notice.
 func (s *Server) handleRecover(r *http.Request) (any, error) {
-	if _, ok := r.Context().Value(connKey{}).(*net.UnixConn); !ok {
+	if _, ok := httpreq.Conn(r).(*net.UnixConn); !ok {
 		return nil, api.Errorf(api.CodeDenied, "only a local user of this host can recover the cluster "+
 			"without the other members")
 	}
 	var req api.RecoverRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
 	what := "recover: check the state of %s"
 	if req.Sure {
 		what = "recover without %s"
 	}
-	says(r, what, strings.Join(req.Lost, ", "))
+	httpreq.Describe(r, what, strings.Join(req.Lost, ", "))
 	st, err := s.openStore()
 	if err != nil {
 		return nil, err
 	}
-	self := s.id.Load()
+	self := s.self.ID()
 	rec, err := s.lost(st, req.Lost)
 	if err != nil {
 		return nil, err
@@ -87,7 +89,7 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 		Value: cluster.JSON(rec)}); err != nil {
 		return nil, fmt.Errorf("revoke the join tokens: %w", err)
 	}
-	s.log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
+	s.self.Log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
 		"by", s.author(r, ""))
 	return api.RecoverResult{Name: self.Name, Lost: names, Generation: activeNumber(st), Kept: kept,
 		Known: known}, nil
@@ -96,11 +98,11 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 // lost is what becomes of the cluster without the members that the operator has named, which must be
 // all others.
 func (s *Server) lost(st storage.Store, named []string) (rec api.Recovery, err error) {
-	self := s.id.Load()
-	rec = api.Recovery{By: self.Name, Time: s.now().UTC().Truncate(time.Second),
+	self := s.self.ID()
+	rec = api.Recovery{By: self.Name, Time: s.self.Now().UTC().Truncate(time.Second),
 		Sources: map[string][]netip.Addr{}}
 	var others []string
-	for _, m := range s.members() {
+	for _, m := range s.self.Members() {
 		if m.ID != self.ID {
 			others, rec.Lost = append(others, m.Name), append(rec.Lost, m)
 			rec.Sources[m.Name] = s.sourcesOf(m.Name)
@@ -131,7 +133,7 @@ func (s *Server) lost(st storage.Store, named []string) (rec api.Recovery, err e
 
 // noneLives refuses to give up a member of which there is a sign of life.
 func (s *Server) noneLives(reports []health.Report) error {
-	self := s.id.Load()
+	self := s.self.ID()
 	for _, rep := range reports {
 		if rep.Denied {
 			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, but does not recognize "+
@@ -148,10 +150,10 @@ func (s *Server) noneLives(reports []health.Report) error {
 	if m, h := s.heardMember(); m != "" {
 		return api.Errorf(api.CodeConflict,
 			"%s is running, or died a moment ago: its last VRRP advert arrived on %s %s ago",
-			m, h.Interface, s.now().Sub(h.Last).Round(time.Second)).
+			m, h.Interface, s.self.Now().Sub(h.Last).Round(time.Second)).
 			WithHint("try again in %v; if that member's adverts still arrive, it is not lost, only "+
 				"unreachable from this director: open TCP %s between the two hosts",
-				(heardLately - s.now().Sub(h.Last) + time.Second).Round(time.Second), port(self.Address))
+				(heardLately - s.self.Now().Sub(h.Last) + time.Second).Round(time.Second), port(self.Address))
 	}
 	return nil
 }
@@ -182,15 +184,15 @@ func (s *Server) becomeOnly() (kept string, err error) {
 // lastSigns says of each other member why it is silent and when it was heard last. A backup that
 // lives behind a closed port looks the same as one that has burnt down: only the operator can tell.
 func (s *Server) lastSigns(st storage.Store, reports []health.Report) (lines []string) {
-	now, heard := s.now(), s.nodeStatus().Heard
-	view := &health.Status{From: s.id.Load().Name}
+	now, heard := s.self.Now(), s.nodeStatus().Heard
+	view := &health.Status{From: s.self.Name()}
 	for _, rep := range reports {
-		if rep.Member.ID == s.id.Load().ID {
+		if rep.Member.ID == s.self.ID().ID {
 			continue
 		}
 		line, _ := view.Silence(rep, reports)
 		if up := st.LastHeard(rep.Member.ID); up.IsZero() {
-			line += fmt.Sprintf("; no message from it since clusterd started here at %s", api.Day(s.started))
+			line += fmt.Sprintf("; no message from it since clusterd started here at %s", api.Day(s.self.Started))
 		} else {
 			line += fmt.Sprintf("; last message at %s, %s ago", up.UTC().Format("15:04:05 UTC"),
 				now.Sub(up).Round(time.Second))
@@ -230,10 +232,10 @@ func (s *Server) recovered(a *recovery) bool {
 // heardMember is another member that advertises on a network of this director. One that is backup
 // says nothing there.
 func (s *Server) heardMember() (name string, heard node.HeardRouter) {
-	self := s.id.Load()
+	self := s.self.ID()
 	for _, h := range s.nodeStatus().Heard {
-		for _, m := range s.members() {
-			if m.ID != self.ID && s.sends(m, h.Address) && s.now().Sub(h.Last) < heardLately {
+		for _, m := range s.self.Members() {
+			if m.ID != self.ID && s.sends(m, h.Address) && s.self.Now().Sub(h.Last) < heardLately {
 				return m.Name, h
 			}
 		}
@@ -256,7 +258,7 @@ func (s *Server) replaceStore() {
 	s.recovery = nil
 	s.mu.Unlock()
 	if a != nil {
-		a.kept, a.err = storage.Or(s.cfg.Storage).Recover(raftDir(s.cfg.StateDir), s.id.Load().Self())
+		a.kept, a.err = storage.Or(s.cfg.Storage).Recover(local.RaftDir(s.self.Dir), s.self.ID().Self())
 		close(a.done)
 	}
 }
@@ -304,10 +306,10 @@ func (s *Server) knock(k cluster.Key) bool {
 	if s.back == nil {
 		s.back = map[cluster.Key]time.Time{}
 	}
-	if s.now().Sub(s.back[k]) > lostFor {
-		s.log.Warn("a member that was dropped by recovery is connecting: "+r.Says(m), "next", s.joinAnew(r, m))
+	if s.self.Now().Sub(s.back[k]) > lostFor {
+		s.self.Log.Warn("a member that was dropped by recovery is connecting: "+r.Says(m), "next", s.joinAnew(r, m))
 	}
-	s.back[k] = s.now()
+	s.back[k] = s.self.Now()
 	return true
 }
 
@@ -320,7 +322,7 @@ func (s *Server) isLostAt(a netip.Addr) bool {
 	if r == nil {
 		return false
 	}
-	return slices.ContainsFunc(r.Lost, livesAt(a)) && !slices.ContainsFunc(s.members(), livesAt(a))
+	return slices.ContainsFunc(r.Lost, livesAt(a)) && !slices.ContainsFunc(s.self.Members(), livesAt(a))
 }
 
 func livesAt(a netip.Addr) func(cluster.Member) bool {
@@ -333,13 +335,13 @@ func (s *Server) leftBehind(k cluster.Key) string {
 	defer s.mu.Unlock()
 	r := recoveryOf(s.store)
 	if m, ok := r.LostMember(k); ok {
-		return r.Says(m) + fleet.JoinsAs + r.NameFor(m, s.isNamed)
+		return r.Says(m) + fleet.JoinsAs + r.NameFor(m, s.self.HasMember)
 	}
 	return ""
 }
 
 func (s *Server) joinAnew(r *api.Recovery, m cluster.Member) string {
-	return api.JoinAnew(m, r.By, r.NameFor(m, s.isNamed))
+	return api.JoinAnew(m, r.By, r.NameFor(m, s.self.HasMember))
 }
 
 // returned are the members that were given up and live, unless their hosts have joined anew. s.mu is
@@ -349,7 +351,7 @@ func (s *Server) returned(r *api.Recovery, now time.Time) (list []node.Condition
 		return nil
 	}
 	for _, m := range r.Lost {
-		if now.Sub(s.back[m.Key]) < lostFor && !slices.ContainsFunc(s.members(), livesAt(api.HostOf(m))) {
+		if now.Sub(s.back[m.Key]) < lostFor && !slices.ContainsFunc(s.self.Members(), livesAt(api.HostOf(m))) {
 			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: r.Says(m) +
 				"; it is still running",
 				Todo: s.joinAnew(r, m)})

@@ -10,6 +10,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -23,8 +24,8 @@ import (
 // nothing.
 func (s *Server) handleMemberRekey(r *http.Request) (any, error) {
 	name := r.PathValue("name")
-	says(r, "member rekey %s", name)
-	members := s.members()
+	httpreq.Describe(r, "member rekey %s", name)
+	members := s.self.Members()
 	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name })
 	if i < 0 {
 		return nil, api.Errorf(api.CodeNotFound, "no member is named %q",
@@ -32,7 +33,7 @@ func (s *Server) handleMemberRekey(r *http.Request) (any, error) {
 	}
 	var res api.RekeyResult
 	var err error
-	if members[i].ID == s.id.Load().ID {
+	if members[i].ID == s.self.ID().ID {
 		res, err = s.rekey(r)
 	} else if res, err = s.fleet.Client(members[i]).RekeyMember(r.Context(), name); err != nil &&
 		api.AsError(err).Code == api.CodeUnreachable {
@@ -65,11 +66,11 @@ func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 	if err := revokeTokens(ctx, st); err != nil {
 		return res, err
 	}
-	id := s.id.Load()
+	id := s.self.ID()
 	if _, err := st.Get(ctx, identity.KeyCluster); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return res, err // the others would not hear of it
 	}
-	if m, ok := s.trust.Member(id.ID); ok && m.Key != id.Self().Key {
+	if m, ok := s.self.Trust.Member(id.ID); ok && m.Key != id.Self().Key {
 		return res, api.Errorf(api.CodeConflict,
 			"%s already has a new key, which is being distributed to the other directors",
 			id.Name).WithHint("repeat the command in a moment")
@@ -81,8 +82,8 @@ func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 	}
 	s.setKeys(next)
 	by := s.author(r, "")
-	s.log.Warn("this director's key was replaced", "by", by)
-	s.journal.Add(node.Entry{Time: s.now().UTC(), Node: id.Name, Event: node.EventMemberRekeyed,
+	s.self.Log.Warn("this director's key was replaced", "by", by)
+	s.self.Journal.Add(node.Entry{Time: s.self.Now().UTC(), Node: id.Name, Event: node.EventMemberRekeyed,
 		Detail: id.Name + ", by " + by})
 	// Not at once: who has asked for it is answered over a connection that ends with the old key.
 	time.AfterFunc(listenEvery/4, s.reopenStore)
@@ -92,10 +93,10 @@ func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 // setKeys takes over the keys of an identity that may be older in other respects.
 func (s *Server) setKeys(from *identity.Identity) {
 	for {
-		was := s.id.Load()
+		was := s.self.ID()
 		id := *was
 		id.Key, id.Cert, id.Former = from.Key, from.Cert, from.Former
-		if s.id.CompareAndSwap(was, &id) {
+		if s.self.SwapID(was, &id) {
 			return
 		}
 	}
@@ -139,21 +140,21 @@ const formerFor = time.Minute
 func (s *Server) forgetKeys() {
 	s.rekeying.Lock()
 	defer s.rekeying.Unlock()
-	id := s.id.Load()
-	m, _ := s.trust.Member(id.ID)
-	if len(id.Former) == 0 || m.Key != id.Self().Key || !s.trust.IsCurrent() {
+	id := s.self.ID()
+	m, _ := s.self.Trust.Member(id.ID)
+	if len(id.Former) == 0 || m.Key != id.Self().Key || !s.self.Trust.IsCurrent() {
 		s.knownSince = time.Time{}
 		return
 	}
 	if s.knownSince.IsZero() {
-		s.knownSince = s.now()
+		s.knownSince = s.self.Now()
 	}
-	if s.now().Sub(s.knownSince) < formerFor {
+	if s.self.Now().Sub(s.knownSince) < formerFor {
 		return
 	}
 	next, err := id.Forget()
 	if err != nil {
-		s.log.Error("cannot delete the previous key; retrying", "error", err)
+		s.self.Log.Error("cannot delete the previous key; retrying", "error", err)
 		return
 	}
 	s.setKeys(next)

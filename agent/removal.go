@@ -17,6 +17,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
@@ -35,7 +36,7 @@ const removeBudget = 2 * storeBudget
 func (s *Server) handleMemberRemove(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), removeBudget)
 	defer cancel()
-	says(r, "member remove %s", r.PathValue("name"))
+	httpreq.Describe(r, "member remove %s", r.PathValue("name"))
 	return s.takeOut(ctx, r, r.PathValue("name"))
 }
 
@@ -50,7 +51,7 @@ func (s *Server) takeOut(ctx context.Context, r *http.Request, name string) (clu
 		now := st.Status()
 		to, known := remover(now, name)
 		switch {
-		case !now.HasQuorum || !known || to.ID == s.id.Load().ID:
+		case !now.HasQuorum || !known || to.ID == s.self.ID().ID:
 			gone, err = s.removeMember(ctx, r, st, name)
 		case s.isMember(r): // who asks does so again, elsewhere
 			return gone, cluster.ErrNotLeader
@@ -103,7 +104,7 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 	if err := st.MayRemove(ctx, m.ID); err != nil {
 		return m, notRemoved(name, err)
 	}
-	if c, ok := r.Context().Value(connKey{}).(*tls.Conn); ok {
+	if c, ok := httpreq.Conn(r).(*tls.Conn); ok {
 		k, _ := identity.PeerKey(c.ConnectionState())
 		if g, ok := inbound.Of(c); ok && k == m.Key {
 			s.inbound.Keep(g) // to hear the answer
@@ -129,8 +130,8 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 			"%s is removed, but join tokens that it may know could not be revoked: %v", name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
-	s.log.Warn("member removed", "name", m.Name, "by", s.author(r, ""))
-	s.journal.Add(node.Entry{Time: s.now().UTC(), Node: s.id.Load().Name, Event: node.EventMemberRemoved,
+	s.self.Log.Warn("member removed", "name", m.Name, "by", s.author(r, ""))
+	s.self.Journal.Add(node.Entry{Time: s.self.Now().UTC(), Node: s.self.Name(), Event: node.EventMemberRemoved,
 		Detail: m.Name + ", by " + s.author(r, "")})
 	return m, nil
 }
@@ -152,10 +153,10 @@ func (s *Server) handOver(ctx context.Context, st cluster.Store, name, by string
 	if !owns() {
 		return
 	}
-	now := s.now().UTC()
+	now := s.self.Now().UTC()
 	if _, err := s.move(ctx, st, api.MoveRequest{Node: name}, node.VIPOrder{Node: name, By: by,
 		Why: "it is being removed", Time: now, Until: now.Add(time.Minute)}); err != nil {
-		s.log.Info("failed to move the VIPs off a member that is being removed", "name", name, "error", err)
+		s.self.Log.Info("failed to move the VIPs off a member that is being removed", "name", name, "error", err)
 		return
 	}
 	for owns() && ctx.Err() == nil {
@@ -237,14 +238,14 @@ func lastRemovedAt(st cluster.Store, addr netip.Addr) (name string) {
 func (s *Server) leave(ctx context.Context) {
 	s.mu.Lock()
 	if s.removed == nil {
-		s.removed = &api.Removal{Time: s.now().UTC().Truncate(time.Second)}
+		s.removed = &api.Removal{Time: s.self.Now().UTC().Truncate(time.Second)}
 	}
 	r := s.removed
 	s.mu.Unlock()
-	s.log.Error("this director was removed from the cluster: releasing its VIPs and services", "next",
-		api.RemovedTodo(s.id.Load().Self()))
+	s.self.Log.Error("this director was removed from the cluster: releasing its VIPs and services", "next",
+		api.RemovedTodo(s.self.ID().Self()))
 	for ctx.Err() == nil {
-		err := identity.ReplaceFile(filepath.Join(s.cfg.StateDir, identity.RemovalName),
+		err := identity.ReplaceFile(filepath.Join(s.self.Dir, identity.RemovalName),
 			append(cluster.JSON(r), '\n'))
 		if err == nil {
 			err = s.runNothing()
@@ -252,7 +253,7 @@ func (s *Server) leave(ctx context.Context) {
 		if err == nil {
 			break
 		}
-		s.log.Error("cannot release all VIPs and services; retrying", "error", err, "remedy",
+		s.self.Log.Error("cannot release all VIPs and services; retrying", "error", err, "remedy",
 			"systemctl stop clusterd also releases them")
 		pulse.Sleep(ctx, openRetryMin)
 	}
@@ -268,20 +269,20 @@ func (s *Server) leave(ctx context.Context) {
 // runNothing makes an empty configuration the one that the workers run.
 func (s *Server) runNothing() error {
 	const id, main = "removed", "removed.conf"
-	if g, err := s.gens.Active(); err == nil && g.ID == id {
+	if g, err := s.self.Gens.Active(); err == nil && g.ID == id {
 		return nil
 	}
 	s.mu.Lock()
 	n := s.gen.Saved + 1
 	s.mu.Unlock()
-	g := cluster.Generation{Number: n, ID: id, Author: "clusterd", Time: s.now().UTC(),
+	g := cluster.Generation{Number: n, ID: id, Author: "clusterd", Time: s.self.Now().UTC(),
 		Message: "removed from the cluster", Main: main,
 		Files: map[string]string{main: "# This director was removed from its cluster.\n"}}
 	g.Hash = g.ComputeHash()
-	if err := errors.Join(s.gens.Save(g), s.gens.SetActive(n)); err != nil {
+	if err := errors.Join(s.self.Gens.Save(g), s.self.Gens.SetActive(n)); err != nil {
 		return err
 	}
-	s.follow(rollout.NewFollower(s.id.Load().Name, g))
+	s.follow(rollout.NewFollower(s.self.Name(), g))
 	for _, w := range s.workers {
 		s.tellWorker(w)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/agent/enroll"
+	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
@@ -27,7 +28,7 @@ func TestRemovedMemberGivesUp(t *testing.T) {
 	}
 	runs := func(m *member) cluster.Generation {
 		t.Helper()
-		g, err := (&generations.Dir{Path: generationsDir(m.dir)}).Active()
+		g, err := (&generations.Dir{Path: local.GenerationsDir(m.dir)}).Active()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +110,7 @@ func TestStillMember(t *testing.T) {
 	st := newMemStorage()
 	s := offlineServer(t, st)
 	member := true
-	s.store = away{&memReplica{s: st, self: s.id.Load().Self()}, func() { member = false }}
+	s.store = away{&memReplica{s: st, self: s.self.ID().Self()}, func() { member = false }}
 	h := s.handler(func(*http.Request) api.Role {
 		if member {
 			return api.Admin

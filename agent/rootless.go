@@ -22,7 +22,7 @@ func (s *Server) askRoot(ctx context.Context, q supervisor.Question, to any) err
 	ctx, cancel := context.WithTimeout(ctx, hostBudget)
 	defer cancel()
 	for _, name := range []string{"checker", "vrrp"} {
-		w, now := s.workerFor[name], s.now()
+		w, now := s.workerFor[name], s.self.Now()
 		if w == nil {
 			continue
 		}
@@ -66,7 +66,7 @@ func (s *Server) ping(ctx context.Context, a netip.Addr) (answered bool, err err
 func (s *Server) judge(cfg *config.Config, ifs map[string][]netip.Prefix) (found config.Diagnostics) {
 	errands := judge.ErrandsOf(cfg)
 	if !s.cfg.Confined {
-		found = judge.Lacking(errands, s.gens.Policy, judge.AnyDirector)
+		found = judge.Lacking(errands, s.self.Gens.Policy, judge.AnyDirector)
 	} else if q, err := judge.Question(errands); err != nil {
 		found = config.Diagnostics{notJudged(err)}
 	} else if err := s.askRoot(context.Background(), q, &found); err != nil {
@@ -74,7 +74,7 @@ func (s *Server) judge(cfg *config.Config, ifs map[string][]netip.Prefix) (found
 	}
 	// said by clusterd -t; a push need not say it every time
 	found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == judge.CodeNoSecurity })
-	if keys, err := s.gens.AdvertKeys(); cfg.SignsForCluster() && (err != nil || keys.Number == 0) {
+	if keys, err := s.self.Gens.AdvertKeys(); cfg.SignsForCluster() && (err != nil || keys.Number == 0) {
 		found = append(found, noKeys(cfg))
 	}
 	if ifs != nil {

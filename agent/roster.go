@@ -16,25 +16,25 @@ import (
 // setRoster takes over the store's member list. Whoever is not in it any more loses his connections
 // before this returns.
 func (s *Server) setRoster(r raftstore.Roster) {
-	if s.trust.Set(r) {
-		s.lastRemoval.Store(s.now().UnixNano())
+	if s.self.Trust.Set(r) {
+		s.lastRemoval.Store(s.self.Now().UnixNano())
 	}
 	s.sweep()
 }
 
 func (s *Server) sweep() {
 	s.inbound.Sweep(func(k cluster.Key, user bool) bool {
-		_, ok := s.trust.Holder(k)
+		_, ok := s.self.Trust.Holder(k)
 		return ok || user // the store, which may be calling, knows who those are: runTrust asks it
 	})
-	s.streamTo(s.members())
+	s.streamTo(s.self.Members())
 }
 
 // sweepUsers ends the connections of users who were removed, or have expired.
 func (s *Server) sweepUsers() {
 	users := s.users() // before: the store may be busy, and nobody could connect meanwhile
 	s.inbound.Sweep(func(k cluster.Key, user bool) bool {
-		_, member := s.trust.Holder(k)
+		_, member := s.self.Trust.Holder(k)
 		return !user || member || slices.ContainsFunc(users, func(u api.User) bool { return u.Key == k })
 	})
 }
@@ -53,23 +53,23 @@ func (s *Server) runTrust(ctx context.Context) {
 		case <-tick.C:
 			tick.Reset(pulse.Next(pause))
 			s.cfg.Procs.Look()
-			s.callers.Tell(s.now(), s.log)
+			s.callers.Tell(s.self.Now(), s.self.Log)
 			s.sweepUsers()
 			if s.owesMembers.Load() {
-				s.streamTo(s.members())
+				s.streamTo(s.self.Members())
 			}
 			s.catchUpTrust(ctx)
 			s.forgetKeys()
-		case <-s.trust.Changed:
+		case <-s.self.Trust.Changed:
 		}
 		others.know(s)
-		err := s.trust.Save()
+		err := s.self.Trust.Save()
 		switch {
 		case err == nil:
 			said = ""
 		case said != err.Error():
 			said = err.Error()
-			s.log.Error("cannot save the member list; trying again", "error", err)
+			s.self.Log.Error("cannot save the member list; trying again", "error", err)
 		}
 	}
 }
@@ -85,13 +85,13 @@ func (s *Server) catchUpTrust(ctx context.Context) {
 		return // nobody answers it any more
 	}
 	if st != nil && st.Status().HasQuorum {
-		if s.trust.IsCurrent() {
+		if s.self.Trust.IsCurrent() {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
 		defer cancel()
 		if _, err := st.Get(ctx, identity.KeyCluster); err == nil || errors.Is(err, cluster.ErrNotFound) {
-			s.trust.Settle()
+			s.self.Trust.Settle()
 			s.sweep()
 		}
 		return
@@ -103,12 +103,12 @@ func (s *Server) catchUpTrust(ctx context.Context) {
 	for _, r := range reports {
 		if r.GivenUp != "" && s.gaveUp != r.Member.Name {
 			s.gaveUp = r.Member.Name
-			s.log.Error("another member has recovered the cluster without this director",
+			s.self.Log.Error("another member has recovered the cluster without this director",
 				"member", r.Member.Name, "says",
-				r.GivenUp, "next", api.JoinAnew(s.id.Load().Self(), r.Member.Name, r.JoinAs))
+				r.GivenUp, "next", api.JoinAnew(s.self.ID().Self(), r.Member.Name, r.JoinAs))
 		}
-		if r.Status != nil && r.Status.Name != s.id.Load().Name && r.Status.Store.HasQuorum {
-			s.trust.Learn(r.Status.Store.Members)
+		if r.Status != nil && r.Status.Name != s.self.Name() && r.Status.Store.HasQuorum {
+			s.self.Trust.Learn(r.Status.Store.Members)
 		}
 	}
 }

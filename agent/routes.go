@@ -1,11 +1,11 @@
 package agent
 
 import (
-	"context"
 	_ "embed"
 	"io"
 	"net/http"
 
+	"quorate/agent/internal/httpreq"
 	"quorate/api"
 )
 
@@ -22,7 +22,7 @@ func (s *Server) routes() []route {
 		{"POST /api/v1/join", api.Anybody, s.handleJoin},
 		{"GET /api/v1/node", api.Viewer, func(*http.Request) (any, error) { return s.nodeStatus(), nil }},
 		{"GET /api/v1/me", api.Viewer, func(r *http.Request) (any, error) {
-			return api.Me{Name: s.author(r, ""), Role: roleOf(r), Members: s.members()}, nil
+			return api.Me{Name: s.author(r, ""), Role: httpreq.Role(r), Members: s.self.Members()}, nil
 		}},
 		{"GET /api/v1/status", api.Viewer, func(r *http.Request) (any, error) {
 			return s.fleet.Status(r.Context()), nil
@@ -80,14 +80,6 @@ func (s *Server) routes() []route {
 	}
 }
 
-type roleKey struct{}
-
-// roleOf is the role of whoever sent a request that is being answered.
-func roleOf(r *http.Request) api.Role {
-	role, _ := r.Context().Value(roleKey{}).(api.Role)
-	return role
-}
-
 // handler serves the API. who says what the sender of a request may do.
 func (s *Server) handler(who func(*http.Request) api.Role) http.Handler {
 	mux := http.NewServeMux()
@@ -105,13 +97,13 @@ func (s *Server) handler(who func(*http.Request) api.Role) http.Handler {
 				return
 			}
 			if r.TLS != nil && r.Method == http.MethodPost {
-				done, err := s.inbound.Turn(r.Context(), keyOf(r))
+				done, err := s.inbound.Turn(r.Context(), httpreq.Key(r))
 				if err != nil {
 					return // the sender has gone away
 				}
 				defer done()
 			}
-			answer(w, r.WithContext(context.WithValue(r.Context(), roleKey{}, who(r))), q.serve)
+			answer(w, httpreq.WithRole(r, who(r)), q.serve)
 		}
 		mux.HandleFunc(q.pattern, func(w http.ResponseWriter, r *http.Request) {
 			if r.Method != http.MethodGet {

@@ -24,10 +24,6 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-func generationsDir(state string) string { return filepath.Join(state, "generations") }
-
-func raftDir(state string) string { return filepath.Join(state, "raft") }
-
 // Run is the cluster worker: it opens the store and serves until ctx ends. It fails at once when
 // the state directory is of no use. A store that cannot be opened is no reason to fail, nor is an
 // address that the host does not have, or a port that somebody else has: all are tried again.
@@ -45,7 +41,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	s.loadActive()
-	id := s.id.Load()
+	id := s.self.ID()
 	tcp, err := fleet.Listen(ctx, id.Address)
 	if err != nil && !isAway(err) && !isTaken(err) {
 		return fmt.Errorf("listen for members on %s (from %s): %w", id.Address,
@@ -69,7 +65,7 @@ func Run(ctx context.Context, cfg Config) error {
 	for _, w := range s.workers {
 		workers.Go(func() { s.runWorker(ctx, w) })
 	}
-	s.streamTo(s.members())
+	s.streamTo(s.self.Members())
 	start(func() { s.runStore(ctx) })
 	start(func() { s.runTrust(ctx) })
 	start(func() { s.flows.Run(ctx) })
@@ -77,30 +73,30 @@ func Run(ctx context.Context, cfg Config) error {
 	start(s.tellMessenger)
 	start(func() { s.watchDisk(ctx) })
 	start(func() { s.watchFlows(ctx) })
-	if err := s.journal.Open(cfg.StateDir); err != nil {
-		s.log.Warn("the journal of the previous process is incomplete", "error", err)
+	if err := s.self.Journal.Open(cfg.StateDir); err != nil {
+		s.self.Log.Warn("the journal of the previous process is incomplete", "error", err)
 	}
 	s.reportDamage(damage)
 	if upgrade != nil {
 		start(func() { s.completeUpgrade(ctx, upgrade) })
 	}
 	if e, ok := supervisor.PredecessorDied("cluster"); ok {
-		e.Time, e.Node = s.now(), id.Name
-		s.journal.Add(e)
+		e.Time, e.Node = s.self.Now(), id.Name
+		s.self.Journal.Add(e)
 	}
 	// until the workers' last words are in it
 	writing, written := context.WithCancel(context.WithoutCancel(ctx))
 	defer written()
-	start(func() { s.journal.Run(writing, s.journalIs) })
+	start(func() { s.self.Journal.Run(writing, s.journalIs) })
 	if cfg.Watchdog != nil {
 		start(func() { s.watchWatchdog(ctx) })
 	}
 
 	end := s.serve(ctx, tcp, sock, start)
 	if err := supervisor.NotifyReady(); err != nil {
-		s.log.Warn("cannot notify the supervisor that this worker is ready", "error", err)
+		s.self.Log.Warn("cannot notify the supervisor that this worker is ready", "error", err)
 	}
-	s.log.Info("cluster worker is running", "node", id.Name, "address", id.Address, "socket",
+	s.self.Log.Info("cluster worker is running", "node", id.Name, "address", id.Address, "socket",
 		filepath.Join(cfg.RunDir, "ctl.sock"))
 	s.tellRights()
 
@@ -124,16 +120,16 @@ func (s *Server) serve(ctx context.Context, tcp, sock net.Listener, start func(f
 		})
 	})
 	member, stranger := memberHTTP(s.forMembers), strangerHTTP(s.forMembers)
-	local := memberHTTP(s.handler(s.roleBySocket))
-	local.ConnState = (&inbound.Local{User: otherUser}).Watch
-	local.ReadHeaderTimeout = 10 * time.Second
+	ctl := memberHTTP(s.handler(s.roleBySocket))
+	ctl.ConnState = (&inbound.Local{User: otherUser}).Watch
+	ctl.ReadHeaderTimeout = 10 * time.Second
 	start(func() { _ = member.Serve(members) }) // these end with ErrServerClosed
 	start(func() { _ = stranger.Serve(strangers) })
-	start(func() { _ = local.Serve(sock) })
+	start(func() { _ = ctl.Serve(sock) })
 	endPages := s.dashboard.start(start)
 	return func() {
 		endPages()
-		for _, c := range []io.Closer{members, strangers, member, stranger, local} {
+		for _, c := range []io.Closer{members, strangers, member, stranger, ctl} {
 			_ = c.Close()
 		}
 	}
@@ -142,15 +138,13 @@ func (s *Server) serve(ctx context.Context, tcp, sock net.Listener, start func(f
 // tellRights says when more is allowed on this host than need be.
 func (s *Server) tellRights() {
 	if why, todo, _ := strings.Cut(s.cfg.AsRoot, "\n"); why != "" {
-		c := node.Condition{Kind: node.EventWorkerRoot, Remark: true, Since: s.now(), Todo: todo,
+		c := node.Condition{Kind: node.EventWorkerRoot, Todo: todo,
 			Text: "the cluster worker runs as root, so compromising it gives root access: " + why}
-		s.log.Warn(c.Text, "next", c.Todo)
-		s.mu.Lock()
-		s.wrong = append(s.wrong, c)
-		s.mu.Unlock()
+		s.self.Log.Warn(c.Text, "next", c.Todo)
+		s.self.AddRemark(c)
 	}
-	if _, err := os.Stat(s.gens.Policy.String()); errors.Is(err, fs.ErrNotExist) {
-		s.log.Info("pushed configurations may run any program on this host as root", "next",
+	if _, err := os.Stat(s.self.Gens.Policy.String()); errors.Is(err, fs.ErrNotExist) {
+		s.self.Log.Info("pushed configurations may run any program on this host as root", "next",
 			"clusterctl policy --help")
 	}
 }

@@ -20,7 +20,7 @@ import (
 	"quorate/agent/flows"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
-	"quorate/agent/journal"
+	"quorate/agent/internal/local"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
 	"quorate/agent/metrics"
@@ -33,8 +33,6 @@ import (
 	"quorate/cluster/stream"
 	"quorate/internal/procs"
 	"quorate/node"
-	"quorate/node/host/generations"
-	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
 
@@ -75,10 +73,7 @@ type Config struct {
 // serves the API.
 type Server struct {
 	cfg     Config
-	log     *slog.Logger
-	now     func() time.Time
-	id      atomic.Pointer[identity.Identity]
-	trust   *identity.Trust
+	self    *local.Self
 	inbound inbound.Conns
 
 	fleet       *fleet.Members
@@ -96,10 +91,7 @@ type Server struct {
 	lastRemoval atomic.Int64 // of a member, in nanoseconds
 	pushes      *push.Director
 	renderer    push.Renderer
-	gens        generations.Dir
-	started     time.Time
-	began       time.Time // the same, by a clock that never jumps
-	journal     *journal.Journal
+	began       time.Time // by the monotonic clock
 	events      *events.Feed
 	metrics     metrics.Exporter
 	messenger   *messenger.Messenger
@@ -107,7 +99,6 @@ type Server struct {
 	gaveUp      string     // the member that was logged to have gone on without this one; runTrust's
 	rekeying    sync.Mutex // one change of this director's keys at a time
 	knownSince  time.Time  // when the others had its key, while it has older ones
-	probing     sync.Mutex // one probe of the state directory at a time: they share a file name
 
 	following sync.Mutex // guards follower, which reads the store; taken before mu
 	follower  *rollout.Follower
@@ -120,7 +111,6 @@ type Server struct {
 	stopStore context.CancelCauseFunc   // ends following the open store
 	recovery  *recovery                 // what runStore shall do with the closed one
 	migration *migration                // what replaces it
-	wrong     []node.Condition          // see finding
 	back      map[cluster.Key]time.Time // when members that were given up have called
 	gen       api.GenerationStatus
 	trialEnds time.Time
@@ -140,30 +130,19 @@ type Server struct {
 
 // newServer reads the identity and prepares a server; nothing runs yet.
 func newServer(cfg Config) (*Server, error) {
-	id, err := identity.LoadIdentity(cfg.StateDir)
+	self, err := local.Open(cfg.StateDir, cfg.Logger, cfg.Now)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, log: cfg.Logger, now: cfg.Now, storeErr: "not open yet",
+	s := &Server{cfg: cfg, self: self, began: time.Now(), storeErr: "not open yet",
 		tried: make(chan struct{}), workerFor: map[string]*workerState{}}
-	if s.log == nil {
-		s.log = slog.New(slog.DiscardHandler)
-	}
-	if s.now == nil {
-		s.now = time.Now
-	}
-	s.journal = journal.New(id.Name, s.now)
 	if s.cfg.Interfaces == nil {
 		s.cfg.Interfaces = s.networksIn
 	}
 	if s.removed, err = identity.LoadRemoval(cfg.StateDir); err != nil {
 		return nil, err
 	}
-	s.started, s.began = s.now(), time.Now()
-	s.id.Store(id)
-	s.trust = identity.NewTrust(id)
-	s.gens = generations.Dir{Path: generationsDir(cfg.StateDir), Policy: statedir.Policy(cfg.StateDir)}
-	s.follower = rollout.NewFollower(id.Name, cluster.Generation{})
+	s.follower = rollout.NewFollower(self.Name(), cluster.Generation{})
 	for name, w := range map[string]Worker{"vrrp": cfg.VRRP, "checker": cfg.Checker} {
 		if !isNil(w) {
 			s.workerFor[name] = &workerState{name: name, conn: w}
@@ -177,11 +156,11 @@ func newServer(cfg Config) (*Server, error) {
 	s.openFlows()
 	s.openLeases()
 	s.openStreams()
-	s.events = events.New(s.fleet, s.journal, s.author)
+	s.events = events.New(s.fleet, s.self.Journal, s.author)
 	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.flowStatus, Services: s.ownServices,
-		Events: s.journal.Counts, Publish: s.streams.Publish}
+		Events: s.self.Journal.Counts, Publish: s.streams.Publish}
 	s.openMessenger()
-	s.pushes = &push.Director{Fleet: s.fleet, Renderer: &s.renderer, Log: s.log, Check: s.check,
+	s.pushes = &push.Director{Fleet: s.fleet, Renderer: &s.renderer, Log: s.self.Log, Check: s.check,
 		Follow: s.rollout,
 		Store:  func() (cluster.Store, error) { return s.openStore() }}
 	s.pushes.Open(cfg.StateDir)
@@ -224,10 +203,10 @@ func (s *Server) openStore() (storage.Store, error) {
 	}
 	if s.removed != nil {
 		return nil, api.Errorf(api.CodeStore, "%s was removed from the cluster",
-			s.id.Load().Name).WithHint("%s", api.RemovedTodo(s.id.Load().Self()))
+			s.self.Name()).WithHint("%s", api.RemovedTodo(s.self.ID().Self()))
 	}
 	if s.store == nil {
-		return nil, api.Errorf(api.CodeStore, "the store of %s is not open: %s", s.id.Load().Name,
+		return nil, api.Errorf(api.CodeStore, "the store of %s is not open: %s", s.self.Name(),
 			cmp.Or(s.storeErr, "it is being opened")).
 			WithHint("VRRP and health checks continue with the last configuration; the store reopens " +
 				"automatically once the cause is fixed")
@@ -287,26 +266,13 @@ func writeError(w http.ResponseWriter, e *api.Error) {
 	_ = json.NewEncoder(w).Encode(e)
 }
 
-func readJSON(r *http.Request, to any) error {
-	d := json.NewDecoder(r.Body)
-	d.DisallowUnknownFields()
-	if err := d.Decode(to); err != nil {
-		var big *http.MaxBytesError
-		if errors.As(err, &big) {
-			return api.Errorf(api.CodeUsage, "the request is larger than %d bytes", big.Limit)
-		}
-		return api.Errorf(api.CodeUsage, "request body: %v", err)
-	}
-	return nil
-}
-
 // nodeStatus is this director's own view; it never waits.
 func (s *Server) nodeStatus() api.NodeStatus {
-	id := s.id.Load()
-	now := s.now()
+	id := s.self.ID()
+	now := s.self.Now()
 	st := api.NodeStatus{Name: id.Name, Address: id.Address, Cluster: id.Cluster, Version: s.cfg.Version,
 		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(),
-		Started: s.started, Time: now}
+		Started: s.self.Started, Time: now}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st.Generation, st.StoreError, st.Removed = s.gen, s.storeErr, s.removed
@@ -318,10 +284,10 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		st.Migrations = hereNumber(s.store)
 		st.StoreError = st.Store.Failed
 	} else {
-		st.Store = cluster.Status{Self: id.Self(), Members: s.trust.Roster().Members}
+		st.Store = cluster.Status{Self: id.Self(), Members: s.self.Trust.Roster().Members}
 	}
 	st.Recovered, st.Orders, st.Repairs = recoveryOf(s.store), s.vipOrders, s.repairs
-	st.Conditions = slices.Concat(s.wrong, s.callers.Conditions(now), s.returned(st.Recovered, now),
+	st.Conditions = slices.Concat(s.self.Conditions(), s.callers.Conditions(now), s.returned(st.Recovered, now),
 		s.putBack(now))
 	for _, w := range s.workers {
 		st.Workers = append(st.Workers, w.status(now))
@@ -340,12 +306,9 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	return st
 }
 
-// members are the cluster's members as far as this one knows, itself included.
-func (s *Server) members() []cluster.Member { return s.fleet.All() }
-
 // handleDirectors answers the files by which Prometheus knows the directors.
 func (s *Server) handleDirectors(r *http.Request) (any, error) {
-	targets, known, err := identity.Directors(s.id.Load().Cluster.Name, s.members())
+	targets, known, err := identity.Directors(s.self.ID().Cluster.Name, s.self.Members())
 	if err != nil {
 		return nil, err
 	}

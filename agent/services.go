@@ -53,7 +53,7 @@ func (s *Server) ask(ctx context.Context, q supervisor.Question, to any) error {
 }
 
 func (s *Server) askWorker(ctx context.Context, kind string, q supervisor.Question, to any) error {
-	w, name := s.workerFor[kind], s.id.Load().Name
+	w, name := s.workerFor[kind], s.self.Name()
 	if w == nil {
 		return api.Errorf(api.CodeNotFound, "no %s worker runs on %s", kind,
 			name).WithHint("clusterd was started with -P (VRRP only) or -C (health checks and IPVS only)")

@@ -28,7 +28,7 @@ func (s *Server) ownSourceNAT(ctx context.Context) ([]api.SourceNAT, error) {
 	err := s.ask(ctx, supervisor.Question{SourceNAT: true}, &found)
 	list := make([]api.SourceNAT, len(found))
 	for i, n := range found {
-		list[i] = api.SourceNAT{Node: s.id.Load().Name, SourceNAT: n}
+		list[i] = api.SourceNAT{Node: s.self.Name(), SourceNAT: n}
 	}
 	return list, err
 }

@@ -7,12 +7,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/local"
 	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/generations"
@@ -28,7 +28,7 @@ const (
 
 // mendStateDir restores damaged files from their spare copies, and returns a sentence for each.
 func mendStateDir(dir string) []string {
-	reports := (&generations.Dir{Path: generationsDir(dir)}).Repair()
+	reports := (&generations.Dir{Path: local.GenerationsDir(dir)}).Repair()
 	if report := statedir.NodeFile(dir).Repair(identity.ReplaceFile); report != "" {
 		reports = append(reports, report)
 	}
@@ -38,8 +38,8 @@ func mendStateDir(dir string) []string {
 // reportDamage writes what mendStateDir found to the log and the journal.
 func (s *Server) reportDamage(reports []string) {
 	for _, text := range reports {
-		s.log.Warn(text)
-		s.journal.Add(node.Entry{Time: s.now(), Node: s.id.Load().Name, Event: node.EventStoreDisk,
+		s.self.Log.Warn(text)
+		s.self.Journal.Add(node.Entry{Time: s.self.Now(), Node: s.self.Name(), Event: node.EventStoreDisk,
 			Detail: text, Warn: true})
 	}
 }
@@ -50,9 +50,9 @@ func (s *Server) journalIs(err error) {
 	c := node.Condition{Kind: node.EventJournalDisk}
 	if err != nil {
 		c.Text, c.Todo = fmt.Sprintf("the journal is kept in memory only: %v", err),
-			identity.Remedy(err, s.cfg.StateDir)
+			identity.Remedy(err, s.self.Dir)
 	}
-	s.finding(c, "the journal")
+	s.self.SetCondition(c, "the journal")
 }
 
 // watchWatchdog looks until ctx ends whether clusterd's parent process lives.
@@ -64,7 +64,7 @@ func (s *Server) watchWatchdog(ctx context.Context) {
 				"now will not be restarted", pid)
 			c.Todo = fmt.Sprintf("kill -CONT %d; if that does not help: systemctl restart clusterd", pid)
 		}
-		s.finding(c, "the supervisor")
+		s.self.SetCondition(c, "the supervisor")
 	}
 }
 
@@ -80,7 +80,7 @@ func (s *Server) watchDisk(ctx context.Context) {
 		case c = <-found:
 		case <-time.After(diskPatience):
 			s.diskIs(node.Condition{Text: fmt.Sprintf("the disk of %s has not responded for %v",
-				s.cfg.StateDir, diskPatience), Todo: "check the output of dmesg for a broken disk or a " +
+				s.self.Dir, diskPatience), Todo: "check the output of dmesg for a broken disk or a " +
 				"lost mount"})
 			select {
 			case c = <-found:
@@ -99,10 +99,10 @@ func (s *Server) watchDisk(ctx context.Context) {
 
 // lookAtDisk returns what is wrong with the state directory; without a Text nothing.
 func (s *Server) lookAtDisk() node.Condition {
-	dir := s.cfg.StateDir
+	dir := s.self.Dir
 	lost := "before restarting clusterd, save the configuration: clusterctl get --show-secrets > " +
 		"keepalived.conf; then " +
-		identity.Anew(s.id.Load(), dir, len(s.members()))
+		identity.Anew(s.self.ID(), dir, len(s.self.Members()))
 	if _, err := statedir.Member(dir); err == nil {
 		f := statedir.NodeFile(dir)
 		if b, err := statedir.ReadFile(dir, f.Name); err != nil || f.Check(b) != nil {
@@ -110,14 +110,14 @@ func (s *Server) lookAtDisk() node.Condition {
 				Todo: "run systemctl restart clusterd to restore the file from its spare copy"}
 		}
 	}
-	for _, path := range []string{filepath.Join(dir, "node.json"), raftDir(dir)} {
+	for _, path := range []string{filepath.Join(dir, "node.json"), local.RaftDir(dir)} {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return node.Condition{Text: path + " was deleted", Todo: lost}
 		}
 	}
 	if id, err := identity.LoadIdentity(dir); err != nil {
 		return node.Condition{Text: "the state directory is damaged: " + err.Error(), Todo: lost}
-	} else if id.ID != s.id.Load().ID {
+	} else if id.ID != s.self.ID().ID {
 		return node.Condition{Text: fmt.Sprintf("%s is now another member's state directory (%s)", dir,
 			id.Name), Todo: "if you replaced the directory on purpose, run: systemctl restart clusterd"}
 	}
@@ -126,9 +126,7 @@ func (s *Server) lookAtDisk() node.Condition {
 			"; no push will reach this director",
 			Todo: identity.Remedy(unix.ENOSPC, dir)}
 	}
-	s.probing.Lock()
-	defer s.probing.Unlock()
-	if err := identity.CheckWritable(dir, diskProbe); err != nil {
+	if err := s.self.CheckWritable(diskProbe); err != nil {
 		return node.Condition{Text: fmt.Sprintf("cannot write to the state directory: %v; no push will reach this director", err), Todo: identity.Remedy(err, dir)}
 	}
 	return node.Condition{}
@@ -136,39 +134,5 @@ func (s *Server) lookAtDisk() node.Condition {
 
 func (s *Server) diskIs(c node.Condition) {
 	c.Kind = node.EventStoreDisk
-	s.finding(c, "the state directory")
-}
-
-// finding keeps what is wrong, one of each kind, and writes into the journal when it is new or
-// over. Without a Text nothing is wrong.
-func (s *Server) finding(c node.Condition, what string) {
-	c.Since = s.now()
-	s.mu.Lock()
-	if c.Kind == node.EventJournalDisk && slices.ContainsFunc(s.wrong,
-		func(o node.Condition) bool { return o.Kind == node.EventStoreDisk }) {
-		c.Text = "" // all is said
-	}
-	var was node.Condition
-	if at := slices.IndexFunc(s.wrong, func(o node.Condition) bool { return o.Kind == c.Kind }); at >= 0 {
-		was = s.wrong[at]
-		s.wrong = slices.Delete(s.wrong, at, at+1)
-	}
-	if c.Text != "" {
-		if c.Text == was.Text {
-			c.Since = was.Since
-		}
-		s.wrong = append(s.wrong, c)
-	}
-	s.mu.Unlock()
-	if c.Text == was.Text {
-		return
-	}
-	e := node.Entry{Time: s.now(), Node: s.id.Load().Name, Event: c.Kind, Detail: c.Text, Warn: true}
-	if c.Text == "" {
-		e.To, e.Warn, e.Detail = "over", false, "resolved: "+was.Text
-		s.log.Info(what+" is healthy again", "was", was.Text)
-	} else {
-		s.log.Error(what, "error", c.Text, "todo", c.Todo)
-	}
-	s.journal.Add(e)
+	s.self.SetCondition(c, "the state directory")
 }

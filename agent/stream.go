@@ -17,6 +17,7 @@ import (
 
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/metrics"
 	"quorate/agent/push"
 	"quorate/api"
@@ -30,14 +31,14 @@ import (
 // openStreams prepares the lines to the other members. What a worker publishes goes to the workers
 // of the same kind on all of them.
 func (s *Server) openStreams() {
-	saved, _ := s.gens.Neighbours() // or they say it anew
+	saved, _ := s.self.Gens.Neighbours() // or they say it anew
 	for _, n := range saved {
 		s.setSources(n.Name, n.Sources)
 	}
-	s.fleet = &fleet.Members{Self: s.id.Load, Trust: s.trust, Now: s.now, Own: s.nodeStatus,
+	s.fleet = &fleet.Members{Self: s.self.ID, Trust: s.self.Trust, Now: s.self.Now, Own: s.nodeStatus,
 		Sources: s.sourcesOf, Ping: s.ping, Next: s.nextOf}
-	s.streams = stream.New(stream.Config{Self: s.id.Load().ID, Heard: s.hear, Answer: s.answerMember,
-		Logger: s.log.With("part", "stream"),
+	s.streams = stream.New(stream.Config{Self: s.self.ID().ID, Heard: s.hear, Answer: s.answerMember,
+		Logger: s.self.Log.With("part", "stream"),
 		Dial: func(ctx context.Context, m cluster.Member) (net.Conn, error) {
 			return s.fleet.Dial(ctx, m.ID, m.Address, identity.ProtoStream)
 		}})
@@ -58,11 +59,11 @@ func (s *Server) hear(from cluster.Member, topic string, data []byte) {
 		s.hearNext(from, data)
 	case metrics.TopicOwns:
 		if err := s.metrics.Hear(from.Name, data); err != nil {
-			s.log.Warn("ignoring an invalid ownership report from a member", "member", from.Name, "error", err)
+			s.self.Log.Warn("ignoring an invalid ownership report from a member", "member", from.Name, "error", err)
 		}
 	case topicAlerts:
 		if err := s.messenger.Hear(data); err != nil {
-			s.log.Warn("ignoring an invalid record of sent notifications from a member", "member", from.Name, "error", err)
+			s.self.Log.Warn("ignoring an invalid record of sent notifications from a member", "member", from.Name, "error", err)
 		}
 	default:
 		if w := s.workerFor["checker"]; w != nil {
@@ -79,7 +80,7 @@ func (s *Server) streamTo(members []cluster.Member) {
 	if w == nil {
 		return
 	}
-	m := supervisor.Message{Kind: supervisor.KindMembers, Worker: w.name, Member: s.id.Load().Name}
+	m := supervisor.Message{Kind: supervisor.KindMembers, Worker: w.name, Member: s.self.Name()}
 	for _, o := range members {
 		if !o.Witness { // which checks nothing
 			m.Members = append(m.Members, o.Name)
@@ -87,7 +88,7 @@ func (s *Server) streamTo(members []cluster.Member) {
 	}
 	err := w.conn.Send(m)
 	if err != nil {
-		s.log.Debug("cannot send the member list to a worker; retrying", "worker", w.name, "error", err)
+		s.self.Log.Debug("cannot send the member list to a worker; retrying", "worker", w.name, "error", err)
 	}
 	s.owesMembers.Store(err != nil)
 }
@@ -107,7 +108,7 @@ func (s *Server) answerMember(ctx context.Context, _ cluster.Member, conn net.Co
 	state := c.ConnectionState()
 	req.TLS, req.RemoteAddr = &state, conn.RemoteAddr().String()
 	w := &recorded{header: http.Header{}, status: http.StatusOK}
-	s.forMembers.ServeHTTP(w, req.WithContext(withConn(ctx, conn)))
+	s.forMembers.ServeHTTP(w, req.WithContext(httpreq.WithConn(ctx, conn)))
 	res := http.Response{StatusCode: w.status, ProtoMajor: 1, ProtoMinor: 1, Header: w.header,
 		Body: io.NopCloser(&w.body), ContentLength: int64(w.body.Len())}
 	var out bytes.Buffer
@@ -140,9 +141,9 @@ func (s *Server) tellSources(list []node.InstanceStatus) {
 	s.publishMACs(list)
 	own, _ := net.InterfaceAddrs()
 	sources := sourcesOf(list, own)
-	s.setSources(s.id.Load().Name, sources)
+	s.setSources(s.self.Name(), sources)
 	if err := s.streams.Publish(topicSources, cluster.JSON(sources)); err != nil {
-		s.log.Warn("cannot publish this director's advert source addresses", "error", err)
+		s.self.Log.Warn("cannot publish this director's advert source addresses", "error", err)
 	}
 }
 
@@ -176,7 +177,7 @@ func sourcesOf(list []node.InstanceStatus, own []net.Addr) (sources []netip.Addr
 func (s *Server) hearSources(from cluster.Member, data []byte) {
 	var sources []netip.Addr
 	if err := json.Unmarshal(data, &sources); err != nil || len(sources) > push.MaxAddresses {
-		s.log.Warn("ignoring invalid advert source addresses from a member", "member", from.Name, "error", err)
+		s.self.Log.Warn("ignoring invalid advert source addresses from a member", "member", from.Name, "error", err)
 		return
 	}
 	s.setSources(from.Name, sources)
@@ -202,7 +203,7 @@ func (s *Server) sourcesOf(name string) []netip.Addr {
 
 // ofMember says whether adverts from an address are a member's own.
 func (s *Server) ofMember(a netip.Addr) bool {
-	return slices.ContainsFunc(s.members(), func(m cluster.Member) bool { return s.sends(m, a) })
+	return slices.ContainsFunc(s.self.Members(), func(m cluster.Member) bool { return s.sends(m, a) })
 }
 
 func (s *Server) sends(m cluster.Member, a netip.Addr) bool {
@@ -215,15 +216,15 @@ func (s *Server) tellOwned(list []node.InstanceStatus) {
 	if st := s.storeNow(); st != nil {
 		leader = st.Status().Leader
 	}
-	if err := s.metrics.Tell(s.id.Load().Name, list, leader); err != nil {
-		s.log.Warn("cannot publish which VIPs this director owns", "error", err)
+	if err := s.metrics.Tell(s.self.Name(), list, leader); err != nil {
+		s.self.Log.Warn("cannot publish which VIPs this director owns", "error", err)
 	}
 }
 
 // tellRuns says which generation this director runs.
 func (s *Server) tellRuns(generation int64) {
 	if err := s.streams.Publish(topicRuns, cluster.JSON(generation)); err != nil {
-		s.log.Warn("cannot publish which generation this director runs", "error", err)
+		s.self.Log.Warn("cannot publish which generation this director runs", "error", err)
 	}
 }
 
@@ -231,7 +232,7 @@ func (s *Server) tellRuns(generation int64) {
 func (s *Server) hearRuns(from cluster.Member, data []byte) {
 	var n int64
 	if err := json.Unmarshal(data, &n); err != nil || n < 1 {
-		s.log.Warn("ignoring an invalid generation report from a member", "member", from.Name, "error", err)
+		s.self.Log.Warn("ignoring an invalid generation report from a member", "member", from.Name, "error", err)
 		return
 	}
 	s.mu.Lock()
@@ -265,12 +266,12 @@ func (n *neighbourhood) know(s *Server) {
 		return
 	}
 	if n.list == nil {
-		n.list, _ = s.gens.Neighbours() // or they are written anew
+		n.list, _ = s.self.Gens.Neighbours() // or they are written anew
 	}
 	list, alone := []node.Neighbour{}, n.alone(s)
 	s.mu.Lock()
-	for _, m := range s.members() {
-		if m.Witness || m.Name == s.id.Load().Name {
+	for _, m := range s.self.Members() {
+		if m.Witness || m.Name == s.self.Name() {
 			continue
 		}
 		o := node.Neighbour{Name: m.Name, Host: api.HostOf(m), Sources: s.sources[m.Name],
@@ -286,11 +287,11 @@ func (n *neighbourhood) know(s *Server) {
 		return
 	}
 	n.list = list
-	_, err := s.gens.SaveNeighbours(list)
+	_, err := s.self.Gens.SaveNeighbours(list)
 	if err == nil {
 		err = w.conn.Send(supervisor.Message{Kind: supervisor.KindMembers, Worker: w.name})
 	}
 	if n.saved = err == nil; !n.saved {
-		s.log.Debug("cannot send the member list to the vrrp worker; retrying", "error", err)
+		s.self.Log.Debug("cannot send the member list to the vrrp worker; retrying", "error", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -42,15 +43,15 @@ func (s *Server) handleTokens(r *http.Request) (any, error) {
 // handleTokenCreate makes a join token and forgets the ones that expired a day ago.
 func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 	var req api.TokenRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
 	if req.Replaces != "" {
-		says(r, "member replace %s (token valid for %s)", req.Replaces, req.TTL)
+		httpreq.Describe(r, "member replace %s (token valid for %s)", req.Replaces, req.TTL)
 	} else {
-		says(r, "token create for %d hosts, valid for %s", max(req.Uses, 1), req.TTL)
+		httpreq.Describe(r, "token create for %d hosts, valid for %s", max(req.Uses, 1), req.TTL)
 	}
-	now := s.now()
+	now := s.self.Now()
 	rec, err := identity.NewTokenRecord(req, s.author(r, req.By), now)
 	if err != nil {
 		return nil, err
@@ -63,16 +64,16 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 		if err := rules.Understood(st, 2, "a token to replace a member"); err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(s.members(), func(m cluster.Member) bool { return m.Name == req.Replaces }) {
+		if !slices.ContainsFunc(s.self.Members(), func(m cluster.Member) bool { return m.Name == req.Replaces }) {
 			return nil, api.Errorf(api.CodeNotFound, "no member is named %q", req.Replaces).
 				WithHint("clusterctl member list; to add a director: clusterctl token create")
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
 	defer cancel()
-	self := s.id.Load().Self()
+	self := s.self.ID().Self()
 	named := []cluster.Member{self}
-	for _, m := range s.members() {
+	for _, m := range s.self.Members() {
 		if m.ID != self.ID && m.Key != (cluster.Key{}) && len(named) < 5 && m.Name != req.Replaces {
 			named = append(named, m)
 		}

@@ -20,6 +20,7 @@ import (
 	"quorate/agent/enroll"
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
+	"quorate/agent/internal/local"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
@@ -272,7 +273,7 @@ func TestStolenKeys(t *testing.T) {
 		}
 	})
 	d1.stop()
-	if err := os.Rename(raftDir(d1.dir), raftDir(d1.dir)+".away"); err != nil {
+	if err := os.Rename(local.RaftDir(d1.dir), local.RaftDir(d1.dir)+".away"); err != nil {
 		t.Fatal(err)
 	}
 	d1 = startDamaged(t, d1.dir)
@@ -283,7 +284,7 @@ func TestStolenKeys(t *testing.T) {
 		}
 	})
 	d1.stop()
-	if err := os.Rename(raftDir(d1.dir)+".away", raftDir(d1.dir)); err != nil {
+	if err := os.Rename(local.RaftDir(d1.dir)+".away", local.RaftDir(d1.dir)); err != nil {
 		t.Fatal(err)
 	}
 	d1 = startMember(t, nil, d1.dir, nil)

@@ -12,6 +12,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -41,7 +42,7 @@ func (s *Server) users() (out []api.User) {
 		return nil
 	}
 	for _, kv := range first(st.LocalRange(identity.KeyUsers)) {
-		if u, err := rules.ReadUser(kv); err == nil && !u.Expired(s.now()) {
+		if u, err := rules.ReadUser(kv); err == nil && !u.Expired(s.self.Now()) {
 			out = append(out, u)
 		}
 	}
@@ -72,7 +73,7 @@ func (s *Server) handleUsers(r *http.Request) (any, error) {
 // handleUserAdd makes a user, or refuses if there is one of that name or with that key.
 func (s *Server) handleUserAdd(r *http.Request) (any, error) {
 	var req api.UserRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
 	if err := identity.CheckName(req.Name); err != nil {
@@ -86,7 +87,7 @@ func (s *Server) handleUserAdd(r *http.Request) (any, error) {
 			req.TTL)
 	}
 	u := api.User{Name: req.Name, Role: req.Role, Key: req.Key, By: s.author(r, req.By),
-		Created: s.now().UTC().Truncate(time.Second)}
+		Created: s.self.Now().UTC().Truncate(time.Second)}
 	if req.TTL > 0 {
 		u.Expires = u.Created.Add(req.TTL)
 	}
@@ -96,10 +97,10 @@ func (s *Server) handleUserAdd(r *http.Request) (any, error) {
 // handleRekey gives a user another key. That the connection holds the old one is the proof.
 func (s *Server) handleRekey(r *http.Request) (any, error) {
 	var req api.RekeyRequest
-	if err := readJSON(r, &req); err != nil {
+	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	u, ok := s.userOf(keyOf(r))
+	u, ok := s.userOf(httpreq.Key(r))
 	if !ok {
 		return nil, api.Errorf(api.CodeUsage, "\"clusterctl user rekey\" replaces the caller's own key, so "+
 			"it must be run with a user's context").
@@ -116,9 +117,9 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 		return nil, api.Errorf(api.CodeUsage, "a user needs a key")
 	}
 	if was != nil {
-		says(r, "user rekey")
+		httpreq.Describe(r, "user rekey")
 	} else {
-		says(r, "user add %s as %s", u.Name, u.Role)
+		httpreq.Describe(r, "user add %s as %s", u.Name, u.Role)
 	}
 	st, err := s.openStore()
 	if err != nil {
@@ -127,7 +128,7 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 	if err := rules.Understood(st, 2, "users"); err != nil {
 		return nil, err
 	}
-	if _, taken := s.trust.Holder(u.Key); taken || u.Key == s.id.Load().Self().Key {
+	if _, taken := s.self.Trust.Holder(u.Key); taken || u.Key == s.self.ID().Self().Key {
 		return nil, api.Errorf(api.CodeConflict, "that key belongs to a director")
 	}
 	if o, taken := s.userOf(u.Key); taken {
@@ -165,13 +166,13 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 			u.Name).
 			WithHint("clusterctl user list")
 	}
-	return api.CreatedUser{User: u, Cluster: s.id.Load().Cluster, Members: s.members()}, nil
+	return api.CreatedUser{User: u, Cluster: s.self.ID().Cluster, Members: s.self.Members()}, nil
 }
 
 // handleUserRemove makes a user's key useless. Connections that it has open end within a second.
 func (s *Server) handleUserRemove(r *http.Request) (any, error) {
 	name := r.PathValue("name")
-	says(r, "user remove %s", name)
+	httpreq.Describe(r, "user remove %s", name)
 	st, err := s.openStore()
 	if err != nil {
 		return nil, err

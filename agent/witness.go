@@ -35,10 +35,10 @@ func (s *Server) askWitnesses(ctx context.Context, w *workerState, list []node.A
 	ctx, cancel := context.WithTimeout(ctx, witnessBudget)
 	defer cancel()
 	var wg sync.WaitGroup
-	for _, m := range s.members() {
+	for _, m := range s.self.Members() {
 		its := slices.DeleteFunc(slices.Clone(list),
 			func(q node.AskWitnesses) bool { return q.Of != "" && q.Of != m.Name })
-		if m.Witness || m.ID == s.id.Load().ID || len(its) == 0 { // a witness hears no adverts
+		if m.Witness || m.ID == s.self.ID().ID || len(its) == 0 { // a witness hears no adverts
 			continue
 		}
 		wg.Go(func() { s.askWitness(ctx, w, m, its) })
@@ -55,7 +55,7 @@ func (s *Server) askWitness(ctx context.Context, w *workerState, m cluster.Membe
 		err = w.conn.Send(supervisor.Message{Kind: supervisor.KindWitness, Worker: w.name, Testimony: got})
 	}
 	if err != nil {
-		s.log.Debug("a director did not answer a peer confirmation query", "member", m.Name, "error", err)
+		s.self.Log.Debug("a director did not answer a peer confirmation query", "member", m.Name, "error", err)
 	}
 }
 
@@ -76,7 +76,7 @@ func (s *Server) handleWitness(r *http.Request) (any, error) {
 
 // openLeases prepares this director's part in who may own virtual addresses (takeover quorum).
 func (s *Server) openLeases() {
-	s.leases = leases.New(leases.Config{Self: s.id.Load().Name, Lost: s.nobodyLeads,
+	s.leases = leases.New(leases.Config{Self: s.self.Name(), Lost: s.nobodyLeads,
 		Tell: func(h holder.Holding) {
 			s.tellVRRP(supervisor.Message{Kind: supervisor.KindLeases, Holding: &h})
 		}})
@@ -90,12 +90,12 @@ func (s *Server) nobodyLeads(ctx context.Context) bool {
 	var wg sync.WaitGroup
 	var same, led atomic.Int64
 	voters := 0
-	for _, m := range s.members() {
+	for _, m := range s.self.Members() {
 		if m.Learner {
 			continue
 		}
 		voters++
-		if m.ID == s.id.Load().ID {
+		if m.ID == s.self.ID().ID {
 			same.Add(1)
 			continue
 		}

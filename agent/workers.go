@@ -72,11 +72,11 @@ func (s *Server) runWorker(ctx context.Context, w *workerState) {
 	// It may have started before this one: it says again what it runs, and learns what it should.
 	if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: "cluster",
 		PID: os.Getpid()}); err != nil {
-		s.log.Warn("cannot send the handshake to a worker", "worker", w.name, "error", err)
+		s.self.Log.Warn("cannot send the handshake to a worker", "worker", w.name, "error", err)
 	}
 	s.tellWorker(w)
 	if err := s.listen(ctx, w); ctx.Err() == nil {
-		s.log.Error("lost the connection to a worker", "worker", w.name, "error", err)
+		s.self.Log.Error("lost the connection to a worker", "worker", w.name, "error", err)
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
@@ -123,7 +123,7 @@ func (s *Server) fromWorker(w *workerState, m supervisor.Message) {
 	}
 	s.mu.Lock()
 	was := w.err
-	whole := w.note(m, s.now())
+	whole := w.note(m, s.self.Now())
 	report, applied := w.report, w.applied
 	s.mu.Unlock()
 	if whole && len(report.Instances) > 0 {
@@ -139,26 +139,26 @@ func (s *Server) fromWorker(w *workerState, m supervisor.Message) {
 	}
 	switch {
 	case m.Kind == supervisor.KindHello:
-		s.log.Info("worker started", "worker", w.name, "pid", m.PID)
+		s.self.Log.Info("worker started", "worker", w.name, "pid", m.PID)
 		s.tellWorker(w)
 		if w.name == "vrrp" {
 			s.rollout(rollout.Restarted{})
 		}
-		s.streamTo(s.members())
+		s.streamTo(s.self.Members())
 	case m.Kind == supervisor.KindState:
 		if err := s.streams.Publish(m.Topic, m.Data); err != nil {
-			s.log.Debug("a worker published state that cannot be sent to the other directors",
+			s.self.Log.Debug("a worker published state that cannot be sent to the other directors",
 				"worker", w.name, "error", err)
 		}
 	case m.Kind == supervisor.KindEntry && m.Entry != nil:
 		e := *m.Entry
 		if e.Node == "" {
-			e.Node = s.id.Load().Name
+			e.Node = s.self.Name()
 		}
 		s.countRepair(e)
-		s.journal.Add(e)
+		s.self.Journal.Add(e)
 	case m.Kind == supervisor.KindApplied && m.Error != "" && m.Error != was:
-		s.log.Error("worker cannot run a generation", "worker", w.name, "generation", m.Generation, "error",
+		s.self.Log.Error("worker cannot run a generation", "worker", w.name, "generation", m.Generation, "error",
 			m.Error)
 	}
 }
@@ -220,7 +220,7 @@ func (s *Server) countRepair(e node.Entry) {
 		s.repairs = map[string]int{}
 	}
 	s.repairs[e.Repaired]++
-	s.repaired = s.now()
+	s.repaired = s.self.Now()
 	if !slices.Contains(s.repairsIn, string(e.Event)) {
 		s.repairsIn = append(s.repairsIn, string(e.Event))
 	}
@@ -249,8 +249,8 @@ func (s *Server) putBack(now time.Time) []node.Condition {
 // caughtUp is called when this director has the connections of the others for the first time.
 func (s *Server) caughtUp() {
 	f := s.flowStatus()
-	s.log.Info("initial connection sync is complete", "connections", f.Conns)
-	s.journal.Add(node.Entry{Time: s.now(), Node: s.id.Load().Name, Event: node.EventFlowsCaught,
+	s.self.Log.Info("initial connection sync is complete", "connections", f.Conns)
+	s.self.Journal.Add(node.Entry{Time: s.self.Now(), Node: s.self.Name(), Event: node.EventFlowsCaught,
 		Detail: fmt.Sprintf("initial connection sync is complete (%d connections)", f.Conns)})
 }
 
@@ -262,7 +262,7 @@ func (s *Server) tellVRRP(m supervisor.Message) {
 	}
 	m.Worker = w.name
 	if err := w.conn.Send(m); err != nil {
-		s.log.Warn("cannot tell a worker which VIPs it may own or must wait for", "worker", w.name, "error", err)
+		s.self.Log.Warn("cannot tell a worker which VIPs it may own or must wait for", "worker", w.name, "error", err)
 	}
 }
 
@@ -271,14 +271,14 @@ func (s *Server) tellVRRP(m supervisor.Message) {
 func (s *Server) tellWorker(w *workerState) {
 	s.mu.Lock()
 	n := s.gen.Saved
-	w.asked = s.now()
+	w.asked = s.self.Now()
 	s.mu.Unlock()
 	if n == 0 {
 		return
 	}
 	if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindApply, Worker: w.name,
 		Generation: n}); err != nil {
-		s.log.Warn("cannot send a generation to a worker; retrying", "worker", w.name,
+		s.self.Log.Warn("cannot send a generation to a worker; retrying", "worker", w.name,
 			"generation", n, "error", err)
 	}
 }
@@ -295,7 +295,7 @@ func (s *Server) nudge() {
 	var late []*workerState
 	for _, w := range s.workers {
 		if s.gen.Saved > 0 && w.applied != s.gen.Saved && (w.failed != s.gen.Saved ||
-			s.now().Sub(w.asked) >= refusedAgain) {
+			s.self.Now().Sub(w.asked) >= refusedAgain) {
 			late = append(late, w)
 		}
 	}

@@ -95,7 +95,7 @@ func TestWorkerState(t *testing.T) {
 	if now = now.Add(repairsTold); told() {
 		t.Error("status mentions it for ever")
 	}
-	es := slices.DeleteFunc(s.journal.List(time.Time{}),
+	es := slices.DeleteFunc(s.self.Journal.List(time.Time{}),
 		func(e node.Entry) bool { return e.Event == node.EventClockJumped }) // this test's clock does
 	if len(es) != 3 || es[0].Node != "d1" {
 		t.Errorf("journal %+v", es)
