@@ -24,9 +24,6 @@ import (
 	"quorate/node"
 )
 
-// errMoved ends following the store, which is opened again under the new address or key.
-var errMoved = errors.New("this director's address or key has changed")
-
 // moveBudget is within what time the others have heard of a new address, if the host has it.
 const moveBudget = 10 * time.Second
 
@@ -200,17 +197,7 @@ func (s *Server) moved(was *identity.Identity) {
 		return // yet another one was asked for
 	}
 	s.self.Log.Info("this director's address has changed", "address", id.Address, "before", was.Address)
-	s.reopenStore()
-}
-
-// reopenStore has the store opened with what this director is now, which it tells the others.
-func (s *Server) reopenStore() {
-	s.mu.Lock()
-	stop := s.stopStore
-	s.mu.Unlock()
-	if stop != nil {
-		stop(errMoved)
-	}
+	s.store.Reopen()
 }
 
 // reachableAt tells of an address that the host does not have (any more), or whose port another

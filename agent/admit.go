@@ -19,6 +19,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/api"
@@ -56,7 +57,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -93,12 +94,12 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	if err := callBack(ctx, req.Address, req.Nonce); err != nil {
 		return nil, err
 	}
-	info, err := clusterInfo(ctx, st)
+	info, err := localstore.ClusterInfo(ctx, st)
 	if err != nil {
 		return nil, err
 	}
 	m := cluster.Member{Name: req.Name, Address: req.Address, Key: key, Learner: true, Witness: req.Witness}
-	m.ID = enroll.FormerID(recoveryOf(st), st.Status().Members, m)
+	m.ID = enroll.FormerID(localstore.LastRecovery(st), st.Status().Members, m)
 	if r := s.self.Trust.Roster(); m.ID == 0 || r.WasRemoved(m.ID) {
 		if m.ID, err = identity.NewMemberID(); err != nil {
 			return nil, err
@@ -306,17 +307,4 @@ func callBack(ctx context.Context, address, nonce string) error {
 		return fail("another program answers there")
 	}
 	return nil
-}
-
-// clusterInfo reads the cluster's name from the store.
-func clusterInfo(ctx context.Context, st cluster.Store) (api.ClusterInfo, error) {
-	var info api.ClusterInfo
-	kv, err := st.Get(ctx, identity.KeyCluster)
-	if err != nil {
-		return info, fmt.Errorf("read %s: %w", identity.KeyCluster, err)
-	}
-	if err := json.Unmarshal(kv.Value, &info); err != nil {
-		return info, fmt.Errorf("stored %s: %w", identity.KeyCluster, err)
-	}
-	return info, nil
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/api/health"
@@ -24,7 +25,7 @@ func (s *Server) keyBook() orderBook {
 // takeKeys saves what a majority knows, for the vrrp worker. Without one the saved keys stay: the
 // others go on to take them until this director has the next ones.
 func (s *Server) takeKeys(ctx context.Context, st cluster.Store) (changed bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
+	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
 	defer cancel()
 	kv, err := st.Get(ctx, cluster.KeyAdvertKeys)
 	if errors.Is(err, cluster.ErrNotFound) {
@@ -75,7 +76,7 @@ func (s *Server) turnKeys(ctx context.Context, st cluster.Store, all []health.Re
 	if !due {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeBudget)
+	ctx, cancel := context.WithTimeout(ctx, localstore.Timeout)
 	defer cancel()
 	if _, err = st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyAdvertKeys, kv.ModRev, next)); err != nil {
 		s.self.Log.Warn("cannot update the advert signing keys; retrying", "error", err)

@@ -130,7 +130,7 @@ func (s *Server) denial(r *http.Request, role, needs api.Role) *api.Error {
 				shellescape.Quote(u.Name), u.Role)
 	}
 	_, former := s.self.Trust.FormerHolder(k)
-	if said := s.leftBehind(k); said != "" {
+	if said := s.store.LostMessage(k); said != "" {
 		e.Message += "; " + said
 	} else if k != (cluster.Key{}) && !former { // who was removed is noted as he connects
 		s.turnAway(inbound.StrangeRequest, "", r.Method+" "+api.OneLine(r.URL.Path, 100), r.RemoteAddr)

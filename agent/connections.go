@@ -57,7 +57,7 @@ func (s *Server) findFlows(name string) *raftstore.Group {
 
 // flowStore is the store while all members understand what is said there of the group.
 func (s *Server) flowStore() cluster.Store {
-	st := s.storeNow()
+	st := s.store.Current()
 	if st == nil || rules.Understood(st, 4, "") != nil {
 		return nil
 	}

@@ -19,6 +19,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/node"
@@ -221,7 +222,7 @@ func (d *dashboard) leave(r *http.Request, pass string) error {
 
 // loggedOut says whether a log-in was ended, by this director's copy of the store.
 func (s *Server) loggedOut(id string) bool {
-	st := s.storeNow()
+	st := s.store.Current()
 	if st == nil {
 		return false
 	}
@@ -230,9 +231,9 @@ func (s *Server) loggedOut(id string) bool {
 }
 
 func (s *Server) logOut(ctx context.Context, t browser.Ticket) error {
-	ctx, cancel := context.WithTimeout(ctx, storeBudget)
+	ctx, cancel := context.WithTimeout(ctx, localstore.Timeout)
 	defer cancel()
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	for done := false; err == nil && !done; {
 		var kv cluster.KV
 		if kv, err = st.Get(ctx, identity.KeyLogouts); err != nil && !errors.Is(err, cluster.ErrNotFound) {

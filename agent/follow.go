@@ -4,24 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
-	"quorate/agent/internal/local"
-	"quorate/agent/rules"
-	"quorate/agent/storage"
+	"quorate/agent/internal/localstore"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/internal/pulse"
 	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
-)
-
-// Pauses between attempts to open a store that cannot be opened.
-const (
-	openRetryMin = time.Second
-	openRetryMax = 30 * time.Second
 )
 
 // loadActive finds what this director ran before it was restarted.
@@ -97,16 +88,11 @@ func (s *Server) rollout(ev rollout.Event) {
 
 // catchUp makes this member's copy of the store current.
 func (s *Server) catchUp() error {
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), catchUpBudget)
-	defer cancel()
-	if _, err = st.Get(ctx, cluster.KeyActive); errors.Is(err, cluster.ErrNotFound) {
-		return nil
-	}
-	return err
+	return localstore.Sync(context.Background(), st, cluster.KeyActive, localstore.SyncTimeout)
 }
 
 // stage hands a configuration to the vrrp worker, or with no number takes it back. It is a courtesy
@@ -129,110 +115,6 @@ func (s *Server) stage(g cluster.Generation) {
 		}
 	}
 }
-
-// runStore keeps the store open until ctx ends: one that cannot be opened, or that the disk failed,
-// is opened again.
-func (s *Server) runStore(ctx context.Context) {
-	pause := openRetryMin
-	for ctx.Err() == nil {
-		opened := s.self.Now()
-		err := errRemoved
-		if s.removed == nil { // nobody else writes it
-			err = s.openAndFollow(ctx)
-		}
-		if errors.Is(err, errRecover) {
-			s.replaceStore()
-			continue
-		}
-		if errors.Is(err, errMoved) {
-			s.self.Trust.Reopen()
-			continue
-		}
-		if errors.Is(err, rules.ErrMigrated) {
-			if err = s.nextStore(ctx); err == nil {
-				continue
-			}
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		if errors.Is(err, errRemoved) {
-			s.mu.Lock()
-			s.storeErr = err.Error()
-			s.mu.Unlock()
-			s.triedOnce.Do(func() { close(s.tried) })
-			s.leave(ctx)
-			return
-		}
-		s.self.Trust.Reopen()
-		if s.self.Now().Sub(opened) > openRetryMax {
-			pause = openRetryMin
-		}
-		s.self.Log.Error("the store is not open; VRRP and health checks continue; retrying", "error", err, "in", pause)
-		s.mu.Lock()
-		s.storeErr = err.Error()
-		s.mu.Unlock()
-		s.triedOnce.Do(func() { close(s.tried) })
-		pulse.Sleep(ctx, pause)
-		pause = min(2*pause, openRetryMax)
-	}
-}
-
-// openAndFollow opens the store and follows the active generation; it returns why it had to stop.
-func (s *Server) openAndFollow(ctx context.Context) error {
-	id := s.self.ID()
-	st, err := storage.Or(s.cfg.Storage).Open(storage.Config{Dir: local.RaftDir(s.self.Dir), Self: id.Self(),
-		Key: id.Key, Former: id.Former,
-		Seeds: s.self.Trust.Roster().Members,
-		Dial:  s.dialStore, Authorize: s.authorize, Roster: s.setRoster, Rules: rules.Judge{Now: s.self.Now},
-		Logger: s.self.Log.With("part", "store")})
-	if err != nil {
-		return err
-	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	s.mu.Lock()
-	s.store, s.storeErr, s.stopStore = st, "", stop
-	s.mu.Unlock()
-	s.triedOnce.Do(func() { close(s.tried) })
-	defer func() {
-		s.mu.Lock()
-		s.store = nil
-		s.mu.Unlock()
-		if err := st.Close(); err != nil {
-			s.self.Log.Warn("cannot close the store", "error", err)
-		}
-	}()
-	octx, end := context.WithCancel(ctx)
-	var beside sync.WaitGroup
-	beside.Go(func() { s.followOrders(octx, st, s.serverBook()) })
-	beside.Go(func() { s.followOrders(octx, st, s.vipBook(st)) })
-	beside.Go(func() { s.followOrders(octx, st, s.keyBook()) })
-	beside.Go(func() { s.leases.Run(octx, st) })
-	beside.Go(func() { s.raiseRules(octx, st) })
-	beside.Go(func() {
-		s.pushes.KeepTrials(octx, st, func(at time.Time) {
-			s.mu.Lock()
-			s.trialEnds = at
-			s.mu.Unlock()
-		})
-	})
-	beside.Go(func() { s.lookAfter(octx, st) })
-	beside.Go(func() { s.followMigration(octx, st, stop) })
-	err = s.followStore(ctx, st)
-	end()
-	beside.Wait()
-	switch {
-	case st.Status().Removed:
-		return errRemoved
-	case errors.Is(context.Cause(ctx), errRecover), errors.Is(context.Cause(ctx), errMoved),
-		errors.Is(context.Cause(ctx), rules.ErrMigrated):
-		return context.Cause(ctx)
-	}
-	return err
-}
-
-var errRemoved = errors.New("this director was removed from the cluster")
 
 // followStore brings every newly active generation to this director's disk and workers. It ends
 // with ctx or when the store fails.
@@ -270,7 +152,7 @@ func (s *Server) wait(ctx context.Context, st cluster.Store, w cluster.Watcher) 
 			return fmt.Errorf("follow the store: %w", err)
 		}
 		if now := st.Status(); now.Removed {
-			return errRemoved
+			return localstore.ErrRemoved
 		} else if now.Failed != "" {
 			return fmt.Errorf("%s: %w", now.Failed, cluster.ErrFailed)
 		}

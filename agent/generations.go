@@ -3,13 +3,12 @@ package agent
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strconv"
-	"time"
 
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -25,18 +24,6 @@ type known struct {
 	st     cluster.Store    // has the files of those that lack them here
 	list   []api.Generation // newest first
 	active int64            // 0: none
-}
-
-// catchUpBudget is enough for an election and well below what clusterctl waits for an answer.
-const catchUpBudget = 5 * time.Second
-
-// catchUp waits until this member's copy has everything that was acknowledged before, as a director
-// that has just started may not. Without a quorum nobody can say, and it reports false.
-func catchUp(ctx context.Context, st cluster.Store) bool {
-	ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
-	defer cancel()
-	_, err := st.Get(ctx, cluster.KeyActive)
-	return err == nil || errors.Is(err, cluster.ErrNotFound)
 }
 
 // Notes of generations.
@@ -55,11 +42,11 @@ func (s *Server) known(ctx context.Context) (*known, error) {
 			k.list = append(k.list, api.Generation{Generation: g, Note: note})
 		}
 	}
-	st, serr := s.openStore()
+	st, serr := s.store.Get()
 	sure := false
 	if serr == nil {
-		k.st, sure = st, catchUp(ctx, st)
-		k.active = activeNumber(st)
+		k.st, sure = st, localstore.Sync(ctx, st, cluster.KeyActive, localstore.SyncTimeout) == nil
+		k.active = localstore.ActiveNumber(st)
 		for _, g := range cluster.LocalGenerations(st).Heads() {
 			add(g, "")
 		}
@@ -168,7 +155,7 @@ func (s *Server) generation(ctx context.Context, word string) (none api.Generati
 		return none, api.Errorf(api.CodeUsage, "invalid generation %q: expected a positive number or "+
 			"\"active\"", word)
 	}
-	if st, err := s.openStore(); err == nil && word != "active" {
+	if st, err := s.store.Get(); err == nil && word != "active" {
 		if g, err := cluster.LocalGenerations(st).Read(n); err == nil {
 			return api.Generation{Generation: g}, nil
 		}
@@ -195,15 +182,9 @@ func (s *Server) generation(ctx context.Context, word string) (none api.Generati
 		n).WithHint("clusterctl history lists them")
 }
 
-func activeNumber(st cluster.Store) int64 {
-	kv, _ := cluster.LocalKey(st, cluster.KeyActive)
-	p, _ := cluster.LocalGenerations(st).Newest(kv)
-	return p.Number
-}
-
 // handleKeep says how much of the history stays.
 func (s *Server) handleKeep(*http.Request) (any, error) {
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -220,14 +201,14 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 	if err := k.Check(); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%v", err)
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
 	if err := rules.Understood(st, 2, "history retention"); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	if _, err := st.Txn(ctx, cluster.Txn{Then: []cluster.Op{{Key: cluster.KeyKeep,
 		Value: cluster.JSON(k)}}}); err != nil {

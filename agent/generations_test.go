@@ -53,7 +53,7 @@ func TestNewestGeneration(t *testing.T) {
 			Message: "the fourth"})
 		s.loadActive()
 		if st.down = tc.down; tc.closed {
-			s.store, s.cfg.OpenPatience = nil, time.Millisecond
+			s.store.Attach(nil, nil)
 		}
 		ask := func(path string, to any) {
 			t.Helper()

@@ -41,7 +41,7 @@ func offlineServer(t testing.TB, st *memStorage) *Server {
 		t.Fatal(err)
 	}
 	if st != nil {
-		s.store = &memReplica{s: st, self: s.self.ID().Self()}
+		s.store.Attach(&memReplica{s: st, self: s.self.ID().Self()}, nil)
 	}
 	return s
 }

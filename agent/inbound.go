@@ -25,7 +25,7 @@ const handshakeBudget = 5 * time.Second
 // director that was given up are its attempts to find its old cluster: no flood, and nobody to
 // block.
 func (s *Server) turnAway(why inbound.Why, member, detail, remote string) {
-	if (why == inbound.NoKey || why == inbound.UnknownKey) && s.isLostAt(identity.SourceOf(remote)) {
+	if (why == inbound.NoKey || why == inbound.UnknownKey) && s.store.IsLostAt(identity.SourceOf(remote)) {
 		return
 	}
 	s.callers.Note(why, member, detail, identity.SourceOf(remote), s.self.Now(), s.self.Log)
@@ -96,7 +96,7 @@ func (s *Server) welcome(ctx context.Context, g *inbound.Conn, c *tls.Conn, brow
 	case cs.NegotiatedProtocol == identity.ProtoRaft:
 		// The store reads a hello from whoever shows some key, and asks authorize before anything
 		// else.
-		if st, err := s.openStore(); err == nil && len(cs.PeerCertificates) > 0 {
+		if st, err := s.store.Get(); err == nil && len(cs.PeerCertificates) > 0 {
 			st.HandleConn(c)
 			return
 		}
@@ -121,7 +121,7 @@ const removalLearned = 10 * time.Second
 func (s *Server) unrecognised(g *inbound.Conn, cs tls.ConnectionState) {
 	why, member := inbound.NoKey, cluster.Member{}
 	k, ok := identity.PeerKey(cs)
-	if s.knock(k) {
+	if s.store.NoteLost(k) {
 		return
 	}
 	if was, removed := s.self.Trust.FormerHolder(k); ok && removed {
@@ -163,7 +163,7 @@ func (s *Server) authorize(c net.Conn, claimed cluster.Member) (address string, 
 	switch {
 	case !ok:
 		k, _ := identity.PeerKey(c.(*tls.Conn).ConnectionState())
-		if said := s.leftBehind(k); said != "" {
+		if said := s.store.LostMessage(k); said != "" {
 			return "", errors.New(said)
 		}
 		return "", errors.New("the peer's key is not in the member list")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api/health"
 	"quorate/cluster"
@@ -26,7 +27,7 @@ func (s *Server) raiseRules(ctx context.Context, st cluster.Store) {
 		}
 		if now := st.Status(); now.Leader == now.Self.ID {
 			if v := s.allUnderstand(ctx, len(now.Members)); v > rules.VersionOf(kv) {
-				tctx, cancel := context.WithTimeout(ctx, storeBudget)
+				tctx, cancel := context.WithTimeout(ctx, localstore.Timeout)
 				_, err := st.Txn(tctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, v))
 				cancel()
 				if err == nil {

@@ -10,6 +10,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/agent/internal/legacy"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/cluster"
@@ -34,9 +35,7 @@ func (s *Server) completeUpgrade(ctx context.Context, u *legacy.Upgrade) {
 		"all directors are upgraded", "kept", u.Kept)
 	logged := ""
 	for pulse.Sleep(ctx, upgradeLook) {
-		s.mu.Lock()
-		st, done := s.store, s.removed != nil
-		s.mu.Unlock()
+		st, done := s.store.State()
 		var err error
 		if st != nil && !done {
 			if done, err = advanceUpgrade(ctx, st, u); time.Since(s.began) > upgradeGrace {
@@ -59,7 +58,7 @@ func (s *Server) completeUpgrade(ctx context.Context, u *legacy.Upgrade) {
 
 // advanceUpgrade takes the next step, and reports whether the upgrade is complete.
 func advanceUpgrade(ctx context.Context, st cluster.Store, u *legacy.Upgrade) (done bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, storeBudget)
+	ctx, cancel := context.WithTimeout(ctx, localstore.Timeout)
 	defer cancel()
 	now := st.Status()
 	if !now.HasQuorum {
@@ -76,7 +75,7 @@ func advanceUpgrade(ctx context.Context, st cluster.Store, u *legacy.Upgrade) (d
 		return false, nil // the store proposes the new key
 	}
 	// Existing join tokens are from 506b534, or may name this director's provisional key.
-	if err := u.RevokeOnce(func() error { return revokeTokens(ctx, st) }); err != nil {
+	if err := u.RevokeOnce(func() error { return localstore.RevokeTokens(ctx, st) }); err != nil {
 		return false, err
 	}
 	return !slices.ContainsFunc(now.Members, u.Provisional), nil

@@ -22,7 +22,7 @@ func (s *Server) openMessenger() {
 		Publish:  func(b []byte) error { return s.streams.Publish(topicAlerts, b) },
 		Finding:  func(c node.Condition) { s.self.SetCondition(c, "messages") },
 		Services: s.ownServices,
-		Store:    func() cluster.Store { return s.storeNow() }})
+		Store:    func() cluster.Store { return s.store.Current() }})
 }
 
 // tellMessenger has it tell whom the configuration names that is saved here. Most of one that names

@@ -2,11 +2,8 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +11,7 @@ import (
 	"quorate/agent/backup"
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
-	"quorate/agent/internal/local"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/api"
@@ -47,123 +44,12 @@ type MigrateResult struct {
 	Behind []string `json:"behind"` // they follow when they answer again
 }
 
-// migrateBudget is for reading and writing the whole store on every director.
-const migrateBudget = time.Minute
-
-// lingering is how long a director still answers for the store that ended: others may not know yet
-// that its end is committed.
-const lingering = time.Second
-
-// migration is one that this director is to follow.
-type migration struct {
-	rules.Migration
-	content []byte // of the store that ended; nil: it was told of it, and others have the content
-}
-
-// followMigration waits for the end of the store.
-func (s *Server) followMigration(ctx context.Context, st storage.Store, stop context.CancelCauseFunc) {
-	for ctx.Err() == nil {
-		_, rev := st.LocalRange(rules.KeyNext)
-		kv, ended := cluster.LocalKey(st, rules.KeyNext)
-		var m migration
-		state, ok := st.(interface{ Content() []byte })
-		if ended && ok && json.Unmarshal(kv.Value, &m.Migration) == nil {
-			if !pulse.Sleep(ctx, lingering) {
-				return
-			}
-			m.content = state.Content()
-			s.migrate(m, stop)
-			return
-		}
-		w := st.Watch(rules.KeyNext, rev+1)
-		_, err := w.Next(ctx)
-		w.Close()
-		if err != nil && !errors.Is(err, cluster.ErrCompacted) {
-			return
-		}
-	}
-}
-
-// migrate has runStore close the store, which stop ends, and open the next one.
-func (s *Server) migrate(m migration, stop context.CancelCauseFunc) {
-	s.mu.Lock()
-	s.migration = &m
-	if stop == nil {
-		stop = s.stopStore
-	}
-	s.mu.Unlock()
-	stop(rules.ErrMigrated)
-}
-
-// nextStore makes the store that the closed one has named. After an error that one is opened again,
-// which leads back here.
-func (s *Server) nextStore(ctx context.Context) error {
-	s.mu.Lock()
-	m := s.migration
-	s.migration = nil
-	s.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, migrateBudget)
-	defer cancel()
-	self, dir, roster := s.self.ID().Self(), local.RaftDir(s.self.Dir), s.self.Trust.Roster()
-	err := m.make(ctx, dir, self, roster)
-	if err == nil {
-		s.self.Log.Info("this director has switched to another store", "etcd", m.Etcd != nil, "number", m.Number)
-	}
-	return err
-}
-
-// make leaves dir with the new store. A crash leaves the old one or the new one: an etcd counts as
-// soon as its copy is there, and an embedded store as soon as that is gone.
-func (m *migration) make(ctx context.Context, dir string, self cluster.Member, roster cluster.Roster) error {
-	keys, whole := cluster.NewKeyspace(cluster.HistoryLimit{}, nil), m.content != nil
-	if whole {
-		if err := keys.Restore(m.content); err != nil {
-			return err
-		}
-	}
-	if here, _ := keys.Get(rules.KeyHere); string(here.Value) != string(cluster.JSON(m.Migration)) { // else it is from there
-		keys.Machine.Apply(cluster.Txn{Then: []cluster.Op{{Key: rules.KeyNext},
-			{Key: rules.KeyHere, Value: cluster.JSON(m.Migration)}}})
-	}
-	switch {
-	case m.Etcd != nil && whole:
-		if err := etcdstore.Create(ctx, dir, self, m.Etcd, roster, keys); err != nil {
-			return err
-		}
-	case m.Etcd != nil:
-		if err := etcdstore.Join(dir, self, *m.Etcd); err != nil {
-			return err
-		}
-	default:
-		if err := raftstore.Discard(dir); err != nil { // of an attempt that was interrupted
-			return err
-		}
-		if err := raftstore.Found(dir, self, m.Group, roster.Members, keys, whole); err != nil {
-			return err
-		}
-		left, err := etcdstore.Leave(dir)
-		if err == nil {
-			err = os.Remove(left) // the new one has it all
-		}
-		return err
-	}
-	return raftstore.Discard(dir)
-}
-
-// hereNumber is how many migrations have led to the store.
-func hereNumber(st cluster.Store) int {
-	var m rules.Migration
-	kv, _ := cluster.LocalKey(st, rules.KeyHere)
-	_ = json.Unmarshal(kv.Value, &m) // none: 0
-	return m.Number
-}
-
 // lookForMigration follows a migration that this director has missed. One director's word is not
 // enough, as with a removal.
 func (s *Server) lookForMigration(ctx context.Context, st storage.Store, reports []health.Report) {
 	var ahead []uint64
 	var ask cluster.Member
-	here := hereNumber(st)
+	here := localstore.LastMigration(st).Number
 	for _, r := range reports {
 		if r.Status != nil && r.Member.ID != s.self.ID().ID && r.Status.Migrations > here {
 			ahead, ask = append(ahead, r.Member.ID), r.Member
@@ -179,7 +65,7 @@ func (s *Server) lookForMigration(ctx context.Context, st storage.Store, reports
 			"asked", ask.Name, "error", err)
 		return
 	}
-	s.migrate(migration{Migration: told.Migration}, nil)
+	s.store.Migrate(localstore.Migration{Migration: told.Migration})
 }
 
 // handleStore tells a member which store the cluster uses, with what opens it.
@@ -187,13 +73,11 @@ func (s *Server) handleStore(r *http.Request) (any, error) {
 	if !s.isMember(r) {
 		return nil, api.Errorf(api.CodeDenied, "only directors of the cluster may read the store's access details")
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
-	var a StoreAnswer
-	kv, _ := cluster.LocalKey(st, rules.KeyHere)
-	_ = json.Unmarshal(kv.Value, &a.Migration) // none: 0
+	a := StoreAnswer{Migration: localstore.LastMigration(st)}
 	a.Etcd = storage.EtcdOf(st)
 	if state, ok := st.(*raftstore.Store); ok && r.URL.Query().Has("content") && !st.Status().HasQuorum {
 		a.Content = state.Content()
@@ -206,7 +90,7 @@ func (s *Server) handleStore(r *http.Request) (any, error) {
 // newest copy; the others take it over from there, so that all begin with the same.
 func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error) {
 	own, ok := st.(*etcdstore.Store)
-	now, here := st.Status(), hereNumber(st)
+	now, here := st.Status(), localstore.LastMigration(st).Number
 	switch {
 	case !ok:
 		return nil, api.Errorf(api.CodeUsage, "the cluster already uses the built-in raft store")
@@ -215,7 +99,7 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 			"--etcd-lost does not apply, because etcd is still "+
 				"responding").WithHint("clusterctl migrate --to raft")
 	}
-	m, told := migration{Migration: rules.Migration{Number: here + 1}, content: own.Content()}, false
+	m, told := localstore.Migration{Migration: rules.Migration{Number: here + 1}, Content: own.Content()}, false
 	var err error
 	if m.Group, err = identity.NewMemberID(); err != nil {
 		return nil, err
@@ -229,7 +113,7 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 				&a); err != nil {
 				return nil, err
 			}
-			m, told = migration{a.Migration, a.Content}, true
+			m, told = localstore.Migration{Migration: a.Migration, Content: a.Content}, true
 		case rep.Status.Store.Applied > now.Applied:
 			err = api.Errorf(api.CodeConflict, "%s has newer data than this director", rep.Member.Name).
 				WithHint("nothing was changed; run the same command on that director first")
@@ -238,8 +122,8 @@ func (s *Server) withoutEtcd(ctx context.Context, st storage.Store) (any, error)
 	if err != nil && !told {
 		return nil, err
 	}
-	s.migrate(m, nil)
-	if _, err := s.reopened(ctx, func(st storage.Store) bool { return storage.EtcdOf(st) == nil }); err != nil {
+	s.store.Migrate(m)
+	if _, err := s.store.WaitReady(ctx, func(st storage.Store) bool { return storage.EtcdOf(st) == nil }); err != nil {
 		return nil, err
 	}
 	res := MigrateResult{Done: []string{}, Behind: []string{}}
@@ -259,7 +143,7 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), migrateBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.MigrateTimeout)
 	defer cancel()
 	if req.Try {
 		if req.Etcd == nil {
@@ -267,9 +151,9 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 		}
 		return MigrateResult{}, req.Etcd.Prepare(ctx)
 	}
-	st, err := s.openStore()
-	if err != nil && !s.storeFailed() { // the same command on another director may have started that
-		st, err = s.reopened(ctx, func(storage.Store) bool { return true })
+	st, err := s.store.Get()
+	if err != nil && !s.store.Failed() { // the same command on another director may have started that
+		st, err = s.store.WaitReady(ctx, func(storage.Store) bool { return true })
 	}
 	if err != nil {
 		return nil, err
@@ -284,7 +168,7 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 	if err := rules.Understood(st, 2, "migrating to another store"); err != nil {
 		return nil, err
 	}
-	next := rules.Migration{Number: hereNumber(st) + 1, Etcd: req.Etcd}
+	next := rules.Migration{Number: localstore.LastMigration(st).Number + 1, Etcd: req.Etcd}
 	if next.Group, err = identity.NewMemberID(); err != nil {
 		return nil, err
 	}
@@ -293,7 +177,7 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 		res.Was = was.Prefix
 	}
 	if next.Etcd != nil {
-		info, err := clusterInfo(ctx, st)
+		info, err := localstore.ClusterInfo(ctx, st)
 		if err != nil {
 			return nil, err
 		}
@@ -384,11 +268,11 @@ func (s *Server) allReach(ctx context.Context, a *storage.EtcdAccess) error {
 // is what this member has, which the backup says.
 func (s *Server) handleSnapshot(r *http.Request) (any, error) {
 	httpreq.Describe(r, "snapshot save, with all passwords")
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), catchUpBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.SyncTimeout)
 	defer cancel()
 	id := s.self.ID()
 	b := &backup.Backup{Head: backup.Head{Cluster: id.Cluster, Members: s.self.Members(), By: id.Name,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -34,12 +35,12 @@ func (s *Server) handleMove(r *http.Request) (any, error) {
 	if req.For > 0 {
 		o.Until = o.Time.Add(req.For)
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
 	move := func(req api.MoveRequest) (api.MoveAnswer, error) {
-		ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+		ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 		defer cancel()
 		return s.move(ctx, st, req, o)
 	}
@@ -177,7 +178,7 @@ const orderSettles = 7 * time.Second
 // is over. settled says that the vrrp worker's status tells which of the saved ones count.
 func (s *Server) takeVIPOrders(ctx context.Context, st cluster.Store,
 	settled bool) (changed bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
+	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
 	defer cancel()
 	list, rev, err := storedOrders[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -45,11 +46,11 @@ func (s *Server) handleOrder(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeNotFound, "there is no real server %s%s", o.Server,
 			of).WithHint("clusterctl services lists them")
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	for {
 		list, rev, err := storedOrders[node.ServerOrder](ctx, st, cluster.KeyOrders)
@@ -161,7 +162,7 @@ func (s *Server) followOrders(ctx context.Context, st cluster.Store, b orderBook
 // the store may be old, or not read to its end after a start, and a drained server would get
 // clients again.
 func (s *Server) takeOrders(ctx context.Context, st cluster.Store) (changed bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
+	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
 	defer cancel()
 	list, _, err := storedOrders[node.ServerOrder](ctx, st, cluster.KeyOrders)
 	if err != nil {

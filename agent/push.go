@@ -210,7 +210,7 @@ func (s *Server) handleConfirm(r *http.Request) (any, error) {
 	if err := httpreq.ReadJSON(r, &q); err != nil {
 		return nil, err
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}

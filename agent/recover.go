@@ -2,8 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -14,27 +12,15 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/agent/fleet"
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
-	"quorate/agent/internal/local"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
-	"quorate/internal/pulse"
 	"quorate/node"
 )
-
-// errRecover ends following the store, so that it can be replaced.
-var errRecover = errors.New("the store is being replaced with a single-member store")
-
-// recovery is a request to runStore.
-type recovery struct {
-	kept string
-	err  error
-	done chan struct{}
-}
 
 // handleRecover makes this director the only member of its cluster, without asking the others: they
 // are lost, and with them the majority that every change needs. VRRP and health checks do not
@@ -53,7 +39,7 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 		what = "recover without %s"
 	}
 	httpreq.Describe(r, what, strings.Join(req.Lost, ", "))
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -75,23 +61,23 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 	if !req.Sure {
 		return api.RecoverResult{Name: self.Name, Lost: names, Known: known}, nil
 	}
-	kept, err := s.becomeOnly()
+	kept, err := s.store.Recover()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
-	if st, err = s.reopened(ctx, func(st storage.Store) bool { return st.Status().HasQuorum }); err != nil {
+	if st, err = s.store.WaitReady(ctx, func(st storage.Store) bool { return st.Status().HasQuorum }); err != nil {
 		return nil, err
 	}
 	// They name the lost ones, who would let a newcomer into the old cluster.
-	if err := revokeTokens(r.Context(), st, cluster.Op{Key: identity.KeyRecovered,
+	if err := localstore.RevokeTokens(r.Context(), st, cluster.Op{Key: identity.KeyRecovered,
 		Value: cluster.JSON(rec)}); err != nil {
 		return nil, fmt.Errorf("revoke the join tokens: %w", err)
 	}
 	s.self.Log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
 		"by", s.author(r, ""))
-	return api.RecoverResult{Name: self.Name, Lost: names, Generation: activeNumber(st), Kept: kept,
+	return api.RecoverResult{Name: self.Name, Lost: names, Generation: localstore.ActiveNumber(st), Kept: kept,
 		Known: known}, nil
 }
 
@@ -158,29 +144,6 @@ func (s *Server) noneLives(reports []health.Report) error {
 	return nil
 }
 
-// becomeOnly has runStore replace the store by that of a cluster of one. kept is where the old one is.
-func (s *Server) becomeOnly() (kept string, err error) {
-	a := &recovery{done: make(chan struct{})}
-	s.mu.Lock()
-	stop, busy := s.stopStore, s.recovery != nil
-	if !busy {
-		s.recovery = a
-	}
-	s.mu.Unlock()
-	if busy {
-		return "", api.Errorf(api.CodeConflict, "another recovery of this director is in progress")
-	}
-	stop(errRecover)
-	if !s.recovered(a) {
-		return "", api.Errorf(api.CodeTimeout,
-			"the store did not close; it is unchanged").WithHint("clusterctl status shows its state")
-	}
-	if a.err != nil {
-		return "", api.Errorf(api.CodeStore, "the store is unchanged: %v", a.err)
-	}
-	return a.kept, nil
-}
-
 // lastSigns says of each other member why it is silent and when it was heard last. A backup that
 // lives behind a closed port looks the same as one that has burnt down: only the operator can tell.
 func (s *Server) lastSigns(st storage.Store, reports []health.Report) (lines []string) {
@@ -209,26 +172,6 @@ func (s *Server) lastSigns(st storage.Store, reports []health.Report) (lines []s
 	return lines
 }
 
-// recovered waits until runStore has dealt with a. It takes a back when the store was closed for
-// another reason meanwhile, or hangs.
-func (s *Server) recovered(a *recovery) bool {
-	select {
-	case <-a.done:
-		return true
-	case <-time.After(storeBudget):
-	}
-	s.mu.Lock()
-	waits := s.recovery == a
-	if waits {
-		s.recovery = nil
-	}
-	s.mu.Unlock()
-	if !waits { // it is being replaced at this moment
-		<-a.done
-	}
-	return !waits
-}
-
 // heardMember is another member that advertises on a network of this director. One that is backup
 // says nothing there.
 func (s *Server) heardMember() (name string, heard node.HeardRouter) {
@@ -249,113 +192,4 @@ const heardLately = 15 * time.Second
 func port(address string) string {
 	_, p, _ := net.SplitHostPort(address)
 	return p
-}
-
-// replaceStore does what handleRecover asked for, while the store is closed.
-func (s *Server) replaceStore() {
-	s.mu.Lock()
-	a := s.recovery
-	s.recovery = nil
-	s.mu.Unlock()
-	if a != nil {
-		a.kept, a.err = storage.Or(s.cfg.Storage).Recover(local.RaftDir(s.self.Dir), s.self.ID().Self())
-		close(a.done)
-	}
-}
-
-// reopened waits until the store that has taken the place of another one is open and ready.
-func (s *Server) reopened(ctx context.Context, ready func(storage.Store) bool) (storage.Store, error) {
-	for {
-		s.mu.Lock()
-		st, why := s.store, s.storeErr
-		s.mu.Unlock()
-		if st != nil && ready(st) {
-			return st, nil
-		}
-		if !pulse.Sleep(ctx, 50*time.Millisecond) {
-			return nil, api.Errorf(api.CodeTimeout, "the store was replaced, but is not open yet: %s",
-				why).WithHint("clusterctl status")
-		}
-	}
-}
-
-func recoveryOf(st storage.Store) *api.Recovery {
-	if st == nil {
-		return nil
-	}
-	r := &api.Recovery{}
-	if kv, ok := cluster.LocalKey(st, identity.KeyRecovered); !ok || json.Unmarshal(kv.Value, r) != nil {
-		return nil
-	}
-	return r
-}
-
-// lostFor is how long a member that was given up counts as living after it has called. It does so
-// every few seconds.
-const lostFor = time.Minute
-
-// knock notes that somebody calls who was given up, and reports whether it is one.
-func (s *Server) knock(k cluster.Key) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := recoveryOf(s.store)
-	m, ok := r.LostMember(k)
-	if !ok {
-		return false
-	}
-	if s.back == nil {
-		s.back = map[cluster.Key]time.Time{}
-	}
-	if s.self.Now().Sub(s.back[k]) > lostFor {
-		s.self.Log.Warn("a member that was dropped by recovery is connecting: "+r.Says(m), "next", s.joinAnew(r, m))
-	}
-	s.back[k] = s.self.Now()
-	return true
-}
-
-// isLostAt says whether a member that was given up had that address, which no other one has now. A
-// connection from there without its key may be of a new director that joins.
-func (s *Server) isLostAt(a netip.Addr) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := recoveryOf(s.store)
-	if r == nil {
-		return false
-	}
-	return slices.ContainsFunc(r.Lost, livesAt(a)) && !slices.ContainsFunc(s.self.Members(), livesAt(a))
-}
-
-func livesAt(a netip.Addr) func(cluster.Member) bool {
-	return func(m cluster.Member) bool { return a.IsValid() && api.HostOf(m) == a }
-}
-
-// leftBehind is what a member that was given up is told; empty for others.
-func (s *Server) leftBehind(k cluster.Key) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	r := recoveryOf(s.store)
-	if m, ok := r.LostMember(k); ok {
-		return r.Says(m) + fleet.JoinsAs + r.NameFor(m, s.self.HasMember)
-	}
-	return ""
-}
-
-func (s *Server) joinAnew(r *api.Recovery, m cluster.Member) string {
-	return api.JoinAnew(m, r.By, r.NameFor(m, s.self.HasMember))
-}
-
-// returned are the members that were given up and live, unless their hosts have joined anew. s.mu is
-// held.
-func (s *Server) returned(r *api.Recovery, now time.Time) (list []node.Condition) {
-	if r == nil {
-		return nil
-	}
-	for _, m := range r.Lost {
-		if now.Sub(s.back[m.Key]) < lostFor && !slices.ContainsFunc(s.self.Members(), livesAt(api.HostOf(m))) {
-			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: r.Says(m) +
-				"; it is still running",
-				Todo: s.joinAnew(r, m)})
-		}
-	}
-	return list
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"quorate/agent/enroll"
@@ -188,17 +187,4 @@ func TestRecover(t *testing.T) {
 		func(p health.Problem) bool { return strings.Contains(p.Text, "the old d2") }) {
 		t.Errorf("who has joined anew is taken for the old d2: %+v, %v", st, err)
 	}
-}
-
-// A store that does not close in time is left alone, and the next attempt is not refused because of
-// the one before.
-func TestRecoverIsTakenBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &Server{}
-		a := &recovery{done: make(chan struct{})}
-		s.recovery = a
-		if s.recovered(a) || s.recovery != nil {
-			t.Error("nobody dealt with it, and it is still there")
-		}
-	})
 }

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"time"
@@ -11,6 +10,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -53,21 +53,21 @@ func (s *Server) handleMemberRekey(r *http.Request) (any, error) {
 func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 	s.rekeying.Lock()
 	defer s.rekeying.Unlock()
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return res, err
 	}
 	if err := rules.Understood(st, 3, "replacing a director's key"); err != nil {
 		return res, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	// Tokens name the old key: who has stolen it could pose as this director to a host that joins.
-	if err := revokeTokens(ctx, st); err != nil {
+	if err := localstore.RevokeTokens(ctx, st); err != nil {
 		return res, err
 	}
 	id := s.self.ID()
-	if _, err := st.Get(ctx, identity.KeyCluster); err != nil && !errors.Is(err, cluster.ErrNotFound) {
+	if err := localstore.Sync(ctx, st, identity.KeyCluster, localstore.Timeout); err != nil {
 		return res, err // the others would not hear of it
 	}
 	if m, ok := s.self.Trust.Member(id.ID); ok && m.Key != id.Self().Key {
@@ -86,7 +86,7 @@ func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 	s.self.Journal.Add(node.Entry{Time: s.self.Now().UTC(), Node: id.Name, Event: node.EventMemberRekeyed,
 		Detail: id.Name + ", by " + by})
 	// Not at once: who has asked for it is answered over a connection that ends with the old key.
-	time.AfterFunc(listenEvery/4, s.reopenStore)
+	time.AfterFunc(listenEvery/4, s.store.Reopen)
 	return api.RekeyResult{Name: id.Name, Key: next.Self().Key}, nil
 }
 

@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
@@ -29,7 +28,7 @@ import (
 
 // removeBudget is how long a removal may take: the leader may have to hand over first, and those
 // who stay must learn of it.
-const removeBudget = 2 * storeBudget
+const removeBudget = 2 * localstore.Timeout
 
 // handleMemberRemove takes a member out of the cluster for good: it can come back only by joining
 // anew.
@@ -44,7 +43,7 @@ func (s *Server) handleMemberRemove(r *http.Request) (any, error) {
 func (s *Server) takeOut(ctx context.Context, r *http.Request, name string) (cluster.Member, error) {
 	for {
 		var gone cluster.Member
-		st, err := s.openStore()
+		st, err := s.store.Get()
 		if err != nil {
 			return gone, err
 		}
@@ -114,7 +113,7 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 	// The removed member may know the join tokens that are under way, and is named in them as one
 	// to ask. They go before it does, so that none is left if this stops half-way, and those that
 	// it made meanwhile go after it.
-	if err := revokeTokens(ctx, st, cluster.Op{Key: identity.KeyRemoved + name,
+	if err := localstore.RevokeTokens(ctx, st, cluster.Op{Key: identity.KeyRemoved + name,
 		Value: cluster.JSON(m)}); err != nil {
 		return m, fmt.Errorf("revoke the join tokens before %s is removed: %w", name, err)
 	}
@@ -125,7 +124,7 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 		}
 		return m, notRemoved(name, err)
 	}
-	if err := revokeTokens(ctx, st); err != nil {
+	if err := localstore.RevokeTokens(ctx, st); err != nil {
 		return m, api.Errorf(api.CodeStore,
 			"%s is removed, but join tokens that it may know could not be revoked: %v", name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
@@ -196,74 +195,6 @@ func notKnown(name string, err error) error {
 			"Keep the removed host off the network, start clusterd on the missing directors, then "+
 			"repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
-}
-
-// nameRemovedRouters rewrites the conditions about foreign VRRP routers that advertise from the
-// address of a removed member. The vrrp worker, which raises them, knows only the current members.
-func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, st cluster.Store) {
-	for i := range conditions {
-		c := &conditions[i]
-		otherwise, foreign := strings.CutPrefix(c.Todo, node.IfRemovedDirector)
-		addr, err := netip.ParseAddr(c.Peer)
-		if !foreign || err != nil || slices.ContainsFunc(members, livesAt(addr)) {
-			continue
-		}
-		if name := lastRemovedAt(st, addr); name != "" {
-			c.Text += fmt.Sprintf("; %v was the address of %s, which was removed from the cluster", addr, name)
-			c.Todo = fmt.Sprintf("stop clusterd on %s, or upgrade it if it runs release 506b534, which cannot "+
-				"learn of its removal. Do not make it a peer: it could take the VIP with an outdated "+
-				"configuration. Only if that address has been reused: %s", name, otherwise)
-		}
-	}
-}
-
-// lastRemovedAt returns the name of the most recently removed member with this address, or "".
-func lastRemovedAt(st cluster.Store, addr netip.Addr) (name string) {
-	var newest int64
-	for _, kv := range first(st.LocalRange(identity.KeyRemoved)) {
-		var m cluster.Member
-		if json.Unmarshal(kv.Value, &m) == nil && livesAt(addr)(m) && kv.ModRev > newest {
-			name, newest = m.Name, kv.ModRev
-		}
-	}
-	return name
-}
-
-// leave is what a removed director does: it gives up its addresses and services and holds none from
-// then on, also after a restart. The others go on to change the configuration without it, and
-// whoever kept an old one would be a second owner.
-//
-// Only the store says that a director was removed, and only with proof (cluster.ProvesRemoval, or
-// the change in its log): no lost quorum and no broken disk ends here.
-func (s *Server) leave(ctx context.Context) {
-	s.mu.Lock()
-	if s.removed == nil {
-		s.removed = &api.Removal{Time: s.self.Now().UTC().Truncate(time.Second)}
-	}
-	r := s.removed
-	s.mu.Unlock()
-	s.self.Log.Error("this director was removed from the cluster: releasing its VIPs and services", "next",
-		api.RemovedTodo(s.self.ID().Self()))
-	for ctx.Err() == nil {
-		err := identity.ReplaceFile(filepath.Join(s.self.Dir, identity.RemovalName),
-			append(cluster.JSON(r), '\n'))
-		if err == nil {
-			err = s.runNothing()
-		}
-		if err == nil {
-			break
-		}
-		s.self.Log.Error("cannot release all VIPs and services; retrying", "error", err, "remedy",
-			"systemctl stop clusterd also releases them")
-		pulse.Sleep(ctx, openRetryMin)
-	}
-	for ctx.Err() == nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(2 * time.Second):
-			s.nudge()
-		}
-	}
 }
 
 // runNothing makes an empty configuration the one that the workers run.

@@ -110,7 +110,7 @@ func TestStillMember(t *testing.T) {
 	st := newMemStorage()
 	s := offlineServer(t, st)
 	member := true
-	s.store = away{&memReplica{s: st, self: s.self.ID().Self()}, func() { member = false }}
+	s.store.Attach(away{&memReplica{s: st, self: s.self.ID().Self()}, func() { member = false }}, nil)
 	h := s.handler(func(*http.Request) api.Role {
 		if member {
 			return api.Admin

@@ -2,11 +2,11 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
 	"quorate/agent/identity"
+	"quorate/agent/internal/localstore"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
@@ -78,9 +78,7 @@ func (s *Server) runTrust(ctx context.Context) {
 // leader, the members that are known whom else there is: those who joined while this director was
 // off may be all that is left.
 func (s *Server) catchUpTrust(ctx context.Context) {
-	s.mu.Lock()
-	st, removed := s.store, s.removed != nil
-	s.mu.Unlock()
+	st, removed := s.store.State()
 	if removed {
 		return // nobody answers it any more
 	}
@@ -88,9 +86,7 @@ func (s *Server) catchUpTrust(ctx context.Context) {
 		if s.self.Trust.IsCurrent() {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
-		defer cancel()
-		if _, err := st.Get(ctx, identity.KeyCluster); err == nil || errors.Is(err, cluster.ErrNotFound) {
+		if localstore.Sync(ctx, st, identity.KeyCluster, localstore.SyncTimeout) == nil {
 			s.self.Trust.Settle()
 			s.sweep()
 		}

@@ -17,7 +17,10 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/agent/internal/legacy"
+	"quorate/agent/internal/localstore"
+	"quorate/cluster"
 	"quorate/internal/procs"
+	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host"
 	"quorate/node/host/statedir"
@@ -66,7 +69,7 @@ func Run(ctx context.Context, cfg Config) error {
 		workers.Go(func() { s.runWorker(ctx, w) })
 	}
 	s.streamTo(s.self.Members())
-	start(func() { s.runStore(ctx) })
+	start(func() { s.keepStoreOpen(ctx) })
 	start(func() { s.runTrust(ctx) })
 	start(func() { s.flows.Run(ctx) })
 	start(func() { s.messenger.Run(ctx) })
@@ -191,8 +194,35 @@ func RunWorker(ctx context.Context, cfg Config) error {
 	return Run(ctx, cfg)
 }
 
-func (s *Server) dialStore(ctx context.Context, id uint64, address string) (net.Conn, error) {
-	return s.fleet.Dial(ctx, id, address, identity.ProtoRaft)
-}
-
 func first[A, B any](a A, _ B) A { return a }
+
+// keepStoreOpen runs everything that needs the open store.
+func (s *Server) keepStoreOpen(ctx context.Context) {
+	s.store.Run(ctx, localstore.Hooks{
+		Dial: func(ctx context.Context, id uint64, address string) (net.Conn, error) {
+			return s.fleet.Dial(ctx, id, address, identity.ProtoRaft)
+		},
+		Authorize: s.authorize,
+		Roster:    s.setRoster,
+		Follow:    s.followStore,
+		Release:   s.runNothing,
+		Tasks: []func(context.Context, cluster.Store){
+			func(ctx context.Context, st cluster.Store) { s.followOrders(ctx, st, s.serverBook()) },
+			func(ctx context.Context, st cluster.Store) { s.followOrders(ctx, st, s.vipBook(st)) },
+			func(ctx context.Context, st cluster.Store) { s.followOrders(ctx, st, s.keyBook()) },
+			s.leases.Run,
+			s.raiseRules,
+			s.lookAfter,
+			func(ctx context.Context, st cluster.Store) {
+				s.pushes.KeepTrials(ctx, st, func(at time.Time) {
+					s.mu.Lock()
+					s.trialEnds = at
+					s.mu.Unlock()
+				})
+			},
+		}})
+	// This director was removed, and the workers may have missed the empty generation.
+	for pulse.Sleep(ctx, 2*time.Second) {
+		s.nudge()
+	}
+}

@@ -1,10 +1,8 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -21,6 +19,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/agent/internal/local"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
 	"quorate/agent/metrics"
@@ -74,6 +73,7 @@ type Config struct {
 type Server struct {
 	cfg     Config
 	self    *local.Self
+	store   *localstore.Manager
 	inbound inbound.Conns
 
 	fleet       *fleet.Members
@@ -104,17 +104,8 @@ type Server struct {
 	follower  *rollout.Follower
 
 	mu        sync.Mutex
-	store     storage.Store
-	storeErr  string
-	tried     chan struct{} // closed when opening the store has succeeded or failed once
-	triedOnce sync.Once
-	stopStore context.CancelCauseFunc   // ends following the open store
-	recovery  *recovery                 // what runStore shall do with the closed one
-	migration *migration                // what replaces it
-	back      map[cluster.Key]time.Time // when members that were given up have called
 	gen       api.GenerationStatus
 	trialEnds time.Time
-	removed   *api.Removal // nil: a present member
 	vipOrders []node.VIPOrder
 	repairs   map[string]int          // see countRepair
 	repaired  time.Time               // the last of them
@@ -134,12 +125,11 @@ func newServer(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, self: self, began: time.Now(), storeErr: "not open yet",
-		tried: make(chan struct{}), workerFor: map[string]*workerState{}}
+	s := &Server{cfg: cfg, self: self, began: time.Now(), workerFor: map[string]*workerState{}}
 	if s.cfg.Interfaces == nil {
 		s.cfg.Interfaces = s.networksIn
 	}
-	if s.removed, err = identity.LoadRemoval(cfg.StateDir); err != nil {
+	if s.store, err = localstore.New(self, cfg.Storage, cfg.OpenPatience); err != nil {
 		return nil, err
 	}
 	s.follower = rollout.NewFollower(self.Name(), cluster.Generation{})
@@ -162,7 +152,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.openMessenger()
 	s.pushes = &push.Director{Fleet: s.fleet, Renderer: &s.renderer, Log: s.self.Log, Check: s.check,
 		Follow: s.rollout,
-		Store:  func() (cluster.Store, error) { return s.openStore() }}
+		Store:  func() (cluster.Store, error) { return s.store.Get() }}
 	s.pushes.Open(cfg.StateDir)
 	s.forMembers = s.handler(s.roleByKey)
 	return s, nil
@@ -175,53 +165,6 @@ func isNil(w Worker) bool {
 	return w == nil || ok && c == nil
 }
 
-// openPatience is how long a request waits for a store that is being opened for the first time: an
-// operator who has just started clusterd should not be told to come back.
-const openPatience = 5 * time.Second
-
-// storeBudget is how long a request waits for the store to answer.
-const storeBudget = 10 * time.Second
-
-// storeNow is the store if it is open; nil: it is not.
-func (s *Server) storeNow() storage.Store {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.store
-}
-
-// openStore is the open store, or why there is none.
-func (s *Server) openStore() (storage.Store, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.store == nil {
-		s.mu.Unlock()
-		select {
-		case <-s.tried:
-		case <-time.After(cmp.Or(s.cfg.OpenPatience, openPatience)):
-		}
-		s.mu.Lock()
-	}
-	if s.removed != nil {
-		return nil, api.Errorf(api.CodeStore, "%s was removed from the cluster",
-			s.self.Name()).WithHint("%s", api.RemovedTodo(s.self.ID().Self()))
-	}
-	if s.store == nil {
-		return nil, api.Errorf(api.CodeStore, "the store of %s is not open: %s", s.self.Name(),
-			cmp.Or(s.storeErr, "it is being opened")).
-			WithHint("VRRP and health checks continue with the last configuration; the store reopens " +
-				"automatically once the cause is fixed")
-	}
-	return s.store, nil
-}
-
-// storeFailed reports whether an error keeps the store closed. Without one, it is closed only for a
-// moment, while the director follows a migration.
-func (s *Server) storeFailed() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.storeErr != "" || s.removed != nil
-}
-
 // stillMay judges who wants to change something by the present lists of members and users: this
 // director may have been away when the sender was removed.
 func (s *Server) stillMay(r *http.Request, who func(*http.Request) api.Role, needs api.Role) error {
@@ -229,13 +172,11 @@ func (s *Server) stillMay(r *http.Request, who func(*http.Request) api.Role, nee
 		r.URL.Path == "/api/v1/deliver" {
 		return nil
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
-	defer cancel()
-	if _, err := st.Get(ctx, identity.KeyCluster); err != nil && !errors.Is(err, cluster.ErrNotFound) { // a read through the leader
+	if err := localstore.Sync(r.Context(), st, identity.KeyCluster, localstore.Timeout); err != nil {
 		return err
 	}
 	if role := who(r); !role.May(needs) {
@@ -274,21 +215,11 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(),
 		Started: s.self.Started, Time: now}
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	st.Generation, st.StoreError, st.Removed = s.gen, s.storeErr, s.removed
+	st.Generation = s.gen
 	if s.gen.Trial != nil {
 		st.Generation.TrialEnds = s.trialEnds
 	}
-	if s.store != nil {
-		st.Store = s.store.Status()
-		st.Migrations = hereNumber(s.store)
-		st.StoreError = st.Store.Failed
-	} else {
-		st.Store = cluster.Status{Self: id.Self(), Members: s.self.Trust.Roster().Members}
-	}
-	st.Recovered, st.Orders, st.Repairs = recoveryOf(s.store), s.vipOrders, s.repairs
-	st.Conditions = slices.Concat(s.self.Conditions(), s.callers.Conditions(now), s.returned(st.Recovered, now),
-		s.putBack(now))
+	st.Orders, st.Repairs, st.Conditions = s.vipOrders, s.repairs, s.putBack(now)
 	for _, w := range s.workers {
 		st.Workers = append(st.Workers, w.status(now))
 		st.Instances = append(st.Instances, w.report.Instances...)
@@ -299,9 +230,9 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		st.Heard = append(st.Heard, w.report.Heard...)
 		st.Trackers = append(st.Trackers, w.report.Trackers...)
 	}
-	if s.store != nil {
-		nameRemovedRouters(st.Conditions, st.Store.Members, s.store)
-	}
+	s.mu.Unlock()
+	s.store.Describe(&st)
+	st.Conditions = slices.Concat(s.self.Conditions(), s.callers.Conditions(now), st.Conditions)
 	st.Missing, st.CertExpires = api.MissingOf(st.Conditions), identity.CertificateExpiry()
 	return st
 }

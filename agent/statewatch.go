@@ -121,7 +121,7 @@ func (s *Server) lookAtDisk() node.Condition {
 		return node.Condition{Text: fmt.Sprintf("%s is now another member's state directory (%s)", dir,
 			id.Name), Todo: "if you replaced the directory on purpose, run: systemctl restart clusterd"}
 	}
-	if st := s.storeNow(); st != nil && st.Status().Full != "" { // a little file may still fit
+	if st := s.store.Current(); st != nil && st.Status().Full != "" { // a little file may still fit
 		return node.Condition{Text: "the store rejects writes: " + st.Status().Full +
 			"; no push will reach this director",
 			Todo: identity.Remedy(unix.ENOSPC, dir)}

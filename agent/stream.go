@@ -213,7 +213,7 @@ func (s *Server) sends(m cluster.Member, a netip.Addr) bool {
 // tellOwned says which instances this director owns.
 func (s *Server) tellOwned(list []node.InstanceStatus) {
 	leader := uint64(0)
-	if st := s.storeNow(); st != nil {
+	if st := s.store.Current(); st != nil {
 		leader = st.Status().Leader
 	}
 	if err := s.metrics.Tell(s.self.Name(), list, leader); err != nil {
@@ -253,7 +253,7 @@ type neighbourhood struct {
 // alone says whether this director has had no majority for a while. Who belongs to the cluster may
 // have changed meanwhile.
 func (n *neighbourhood) alone(s *Server) bool {
-	if st := s.storeNow(); st != nil && st.Status().HasQuorum {
+	if st := s.store.Current(); st != nil && st.Status().HasQuorum {
 		n.quorum = time.Now()
 	}
 	return time.Since(n.quorum) > 3*time.Second

@@ -10,6 +10,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -17,11 +18,11 @@ import (
 
 // handleTokens lists the join tokens that exist; the secrets are nowhere kept.
 func (s *Server) handleTokens(r *http.Request) (any, error) {
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	kvs, _, err := st.Range(ctx, identity.KeyTokens)
 	if err != nil {
@@ -56,7 +57,7 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 				WithHint("clusterctl member list; to add a director: clusterctl token create")
 		}
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	self := s.self.ID().Self()
 	named := []cluster.Member{self}
@@ -105,11 +106,11 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 // handleTokenRevoke removes a token, named by its hash or the beginning of it.
 func (s *Server) handleTokenRevoke(r *http.Request) (any, error) {
 	prefix := r.PathValue("hash")
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	kvs, _, err := st.Range(ctx, identity.KeyTokens+prefix)
 	if err != nil {
@@ -127,21 +128,4 @@ func (s *Server) handleTokenRevoke(r *http.Request) (any, error) {
 		return nil, err
 	}
 	return map[string]string{"revoked": strings.TrimPrefix(kvs[0].Key, identity.KeyTokens)}, nil
-}
-
-// revokeTokens makes every join token useless, and writes more.
-func revokeTokens(ctx context.Context, st cluster.Store, more ...cluster.Op) error {
-	kvs, _, err := st.Range(ctx, identity.KeyTokens)
-	if err != nil || len(kvs)+len(more) == 0 {
-		return err
-	}
-	for _, kv := range kvs {
-		more = append(more, cluster.Op{Key: kv.Key})
-	}
-	for part := range slices.Chunk(more, cluster.MaxTxnOps) {
-		if _, err := st.Txn(ctx, cluster.Txn{Then: part}); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -20,7 +21,7 @@ import (
 
 // userOf is the user whose key that is, by this director's copy of the store.
 func (s *Server) userOf(k cluster.Key) (api.User, bool) {
-	st := s.storeNow()
+	st := s.store.Current()
 	if st == nil || k == (cluster.Key{}) {
 		return api.User{}, false
 	}
@@ -37,7 +38,7 @@ func (s *Server) userOf(k cluster.Key) (api.User, bool) {
 
 // users are those whose keys are good now.
 func (s *Server) users() (out []api.User) {
-	st := s.storeNow()
+	st := s.store.Current()
 	if st == nil {
 		return nil
 	}
@@ -51,11 +52,11 @@ func (s *Server) users() (out []api.User) {
 
 // handleUsers lists who may use the cluster from elsewhere.
 func (s *Server) handleUsers(r *http.Request) (any, error) {
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	kvs, _, err := st.Range(ctx, identity.KeyUsers)
 	if err != nil {
@@ -121,7 +122,7 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 	} else {
 		httpreq.Describe(r, "user add %s as %s", u.Name, u.Role)
 	}
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -134,7 +135,7 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 	if o, taken := s.userOf(u.Key); taken {
 		return nil, api.Errorf(api.CodeConflict, "that key belongs to user %s", o.Name)
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	kvs, _, err := st.Range(ctx, identity.KeyUsers)
 	if err != nil {
@@ -173,11 +174,11 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 func (s *Server) handleUserRemove(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	httpreq.Describe(r, "user remove %s", name)
-	st, err := s.openStore()
+	st, err := s.store.Get()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), storeBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
 	kv, err := st.Get(ctx, identity.KeyUsers+name)
 	if errors.Is(err, cluster.ErrNotFound) {

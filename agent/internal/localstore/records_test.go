@@ -1,4 +1,4 @@
-package agent
+package localstore
 
 import (
 	"strings"
