@@ -17,11 +17,6 @@ import (
 	"quorate/node"
 )
 
-// keyBook follows the keys for adverts.
-func (s *Server) keyBook() orderBook {
-	return orderBook{cluster.KeyAdvertKeys, "vrrp", s.takeKeys, func() bool { return false }}
-}
-
 // takeKeys saves what a majority knows, for the vrrp worker. Without one the saved keys stay: the
 // others go on to take them until this director has the next ones.
 func (s *Server) takeKeys(ctx context.Context, st cluster.Store) (changed bool, err error) {

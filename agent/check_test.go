@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"quorate/agent/internal/workers"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
@@ -22,8 +23,8 @@ func TestCheckAsksTheHost(t *testing.T) {
 		return map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("10.0.0.11/24")}}, nil
 	}
 	const good = "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 100\n virtual_ipaddress {\n  10.0.0.100\n }\n}\n"
-	s.workers = append(s.workers, &workerState{name: "vrrp", report: supervisor.Status{Instances: []node.InstanceStatus{
-		{Name: "HURT", State: "FAULT", Reason: "no-address"}}}})
+	s.workers.Observe(workers.VRRP, supervisor.Message{Kind: supervisor.KindStatus, Part: 1, Last: true,
+		Instances: []node.InstanceStatus{{Name: "HURT", State: "FAULT", Reason: "no-address"}}})
 	for _, c := range []struct {
 		what, file, code string
 		line             int

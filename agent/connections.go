@@ -11,6 +11,7 @@ import (
 	"quorate/agent/flows"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/workers"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -22,17 +23,15 @@ import (
 // worker says so.
 func (s *Server) openFlows() {
 	s.flows = flows.New(flows.Config{Self: s.self.Name(), Open: s.openFlowLog, Caught: s.caughtUp,
-		Behind: func() { s.tellVRRP(supervisor.Message{Kind: supervisor.KindBehind}) },
+		Behind: func() { s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindBehind}) },
 		Complete: func(id uint64, off bool) {
-			s.tellVRRP(supervisor.Message{Kind: supervisor.KindCaught, ID: id, Off: off})
+			s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindCaught, ID: id, Off: off})
 		},
 		Logger: s.self.Log.With("part", "flows"),
 		Send: func(f supervisor.Flows) error {
-			return s.workerFor["checker"].conn.Send(supervisor.Message{Kind: supervisor.KindFlows,
-				Worker: "checker",
-				Flows:  &f})
+			return s.workers.Send(workers.Checker, supervisor.Message{Kind: supervisor.KindFlows, Flows: &f})
 		}})
-	if s.workerFor["checker"] == nil {
+	if !s.workers.Has(workers.Checker) {
 		s.flows.Hear(supervisor.Flows{Off: "no checker worker runs here"})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/agent/fleet"
+	"quorate/agent/internal/workers"
 	"quorate/api"
 	"quorate/node/host/evidence"
 	"quorate/node/host/supervisor"
@@ -48,13 +49,13 @@ func (s *Server) evidence(ctx context.Context, since time.Duration) (all []evide
 	for _, name := range []string{"vrrp", "checker"} {
 		p := evidence.Piece{Name: "stacks/" + name + ".txt", About: "goroutine dump"}
 		brief, cancel := context.WithTimeout(ctx, stacksBudget)
-		if err := s.askWorker(brief, name, supervisor.Question{Stacks: true}, &p.Lines); err != nil {
+		if err := s.workers.Ask(brief, name, supervisor.Question{Stacks: true}, &p.Lines); err != nil {
 			p.Missing = err.Error()
 		}
 		cancel()
 		stacks = append(stacks, p)
 	}
-	if err := s.ask(ctx, supervisor.Question{Evidence: since}, &all); err != nil {
+	if err := s.workers.Ask(ctx, workers.Checker, supervisor.Question{Evidence: since}, &all); err != nil {
 		all = evidence.Host(context.WithoutCancel(ctx), evidence.ScrubberOf(s.self.Gens), since)
 	}
 	return append(all, stacks...), nil

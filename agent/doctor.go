@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/agent/fleet"
+	"quorate/agent/internal/workers"
 	"quorate/api"
 	"quorate/node/doctor"
 	"quorate/node/host/examine"
@@ -25,7 +26,7 @@ func (s *Server) handleOwnDoctor(r *http.Request) (any, error) {
 
 // examine has the checker worker look, which is root, and adds what status knows.
 func (s *Server) examine(ctx context.Context) (r doctor.Report, err error) {
-	if err := s.ask(ctx, supervisor.Question{Examine: true}, &r); err != nil {
+	if err := s.workers.Ask(ctx, workers.Checker, supervisor.Question{Examine: true}, &r); err != nil {
 		return r, err
 	}
 	own := s.nodeStatus()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/workers"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
@@ -46,6 +47,7 @@ func (s *Server) publish() {
 	if f.Err != nil {
 		g.Error = f.Err.Error()
 	}
+	s.workers.SetGeneration(g.Saved)
 	s.mu.Lock()
 	was := s.gen
 	s.gen = g
@@ -75,9 +77,7 @@ func (s *Server) rollout(ev rollout.Event) {
 			case rollout.Activate:
 				s.self.Log.Info("generation saved", "generation", a.Generation.Number, "author",
 					a.Generation.Author)
-				for _, w := range s.workers {
-					s.tellWorker(w)
-				}
+				s.workers.Apply()
 				go s.tellMessenger()
 			case rollout.Stage:
 				s.stage(a.Generation)
@@ -104,15 +104,10 @@ func (s *Server) stage(g cluster.Generation) {
 			return
 		}
 	}
-	for _, w := range s.workers {
-		if w.name != "vrrp" {
-			continue
-		}
-		if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindStage, Worker: w.name,
-			Generation: g.Number}); err != nil {
-			s.self.Log.Warn("cannot send a staged generation to a worker", "worker", w.name, "generation",
-				g.Number, "error", err)
-		}
+	m := supervisor.Message{Kind: supervisor.KindStage, Generation: g.Number}
+	if err := s.workers.Send(workers.VRRP, m); err != nil {
+		s.self.Log.Warn("cannot send a staged generation to a worker", "worker", workers.VRRP,
+			"generation", g.Number, "error", err)
 	}
 }
 
@@ -157,6 +152,6 @@ func (s *Server) wait(ctx context.Context, st cluster.Store, w cluster.Watcher) 
 			return fmt.Errorf("%s: %w", now.Failed, cluster.ErrFailed)
 		}
 		s.rollout(rollout.Tick{})
-		s.nudge()
+		s.workers.Retry()
 	}
 }

@@ -33,7 +33,7 @@ func offlineServer(t testing.TB, st *memStorage) *Server {
 		Now:      time.Now()}); err != nil {
 		t.Fatal(err)
 	}
-	s, err := newServer(Config{StateDir: dir, OpenPatience: time.Millisecond,
+	s, err := newServer(Config{StateDir: dir, OpenPatience: time.Millisecond, VRRP: newFakeWorker("vrrp"),
 		Interfaces: func(string) (map[string][]netip.Prefix, error) {
 			return map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("10.0.0.11/0")}}, nil
 		}})

@@ -11,6 +11,7 @@ import (
 
 	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/workers"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
@@ -155,20 +156,23 @@ func (s *Server) directors(ctx context.Context) (d directors.All) {
 
 // vipBook is looked at again while an order may end by itself, and by the leader while there is
 // any: its director may leave the cluster.
-func (s *Server) vipBook(st cluster.Store) orderBook {
+func (s *Server) followVIPOrders(ctx context.Context, st cluster.Store) {
 	began := time.Now()
-	return orderBook{cluster.KeyVIPOrders, "vrrp", func(ctx context.Context, st cluster.Store) (bool, error) {
+	save := func(ctx context.Context, st cluster.Store) (bool, error) {
 		changed, err := s.takeVIPOrders(ctx, st, time.Since(began) > orderSettles)
 		if changed {
 			began = time.Now()
 		}
 		return changed, err
-	}, func() bool {
+	}
+	poll := func() bool {
 		now := st.Status()
 		return slices.ContainsFunc(s.knownVIPOrders(), func(o node.VIPOrder) bool {
 			return now.Leader == now.Self.ID || !o.Drains() || !o.Until.IsZero()
 		})
-	}}
+	}
+	s.workers.Follow(ctx, st, workers.Mirror{Key: cluster.KeyVIPOrders, Worker: workers.VRRP, Save: save,
+		Poll: poll})
 }
 
 // orderSettles is after which time the vrrp worker has heard of an order, and its status has come.
@@ -216,10 +220,8 @@ func (s *Server) endsOrder(o node.VIPOrder, st cluster.Store, settled bool) bool
 	if o.Node != now.Self.Name || o.Drains() || !settled || !slices.ContainsFunc(s.knownVIPOrders(), o.Same) {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	w := s.workerFor["vrrp"]
-	return w != nil && w.status(s.self.Now()).Alive && !slices.ContainsFunc(w.report.Instances,
+	instances, alive := s.workers.Instances(workers.VRRP)
+	return alive && !slices.ContainsFunc(instances,
 		func(i node.InstanceStatus) bool { return i.Order != nil && i.Order.Same(o) })
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
@@ -16,9 +15,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
-	"quorate/internal/pulse"
 	"quorate/node"
-	"quorate/node/host/supervisor"
 )
 
 // handleOrder keeps what an operator says of a real server, for all directors. It counts until the
@@ -119,44 +116,6 @@ func storedOrders[T interface{ Check() error }](ctx context.Context, st cluster.
 }
 
 var errOrders = errors.New("the store holds invalid overrides")
-
-// orderBook is a list of orders in the store that each director follows.
-type orderBook struct {
-	key, worker string
-	// take saves what a majority knows, and reports whether that is news for the worker.
-	take func(context.Context, cluster.Store) (changed bool, err error)
-	// pending says whether to look again although nothing changes.
-	pending func() bool
-}
-
-func (s *Server) serverBook() orderBook {
-	return orderBook{cluster.KeyOrders, "checker", s.takeOrders, func() bool { return false }}
-}
-
-// followOrders brings the operators' orders to this director's disk and its worker, until ctx ends.
-func (s *Server) followOrders(ctx context.Context, st cluster.Store, b orderBook) {
-	const again = 5 * time.Second
-	owed := false // the worker has not heard of the last change
-	for ctx.Err() == nil {
-		_, rev := st.LocalRange(b.key)
-		w := st.Watch(b.key, rev+1)
-		changed, err := b.take(ctx, st)
-		owed = owed || changed
-		if c := s.workerFor[b.worker]; c != nil && owed {
-			owed = c.conn.Send(supervisor.Message{Kind: supervisor.KindOrders, Worker: c.name}) != nil
-		}
-		tctx, cancel := ctx, context.CancelFunc(func() {})
-		if err != nil || owed || b.pending() {
-			tctx, cancel = context.WithTimeout(ctx, again)
-		}
-		_, err = w.Next(tctx)
-		cancel()
-		w.Close()
-		if err != nil && tctx.Err() == nil { // the store has failed, which others tell
-			pulse.Sleep(ctx, again)
-		}
-	}
-}
 
 // takeOrders saves what a majority knows. Without one the saved orders stay: this member's copy of
 // the store may be old, or not read to its end after a start, and a drained server would get

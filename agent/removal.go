@@ -214,8 +214,6 @@ func (s *Server) runNothing() error {
 		return err
 	}
 	s.follow(rollout.NewFollower(s.self.Name(), g))
-	for _, w := range s.workers {
-		s.tellWorker(w)
-	}
+	s.workers.Apply()
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"quorate/agent/inbound"
 	"quorate/agent/internal/legacy"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/workers"
 	"quorate/cluster"
 	"quorate/internal/procs"
 	"quorate/internal/pulse"
@@ -63,11 +64,9 @@ func Run(ctx context.Context, cfg Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.pushes.Life = ctx
-	var wg, workers sync.WaitGroup
+	var wg, readers sync.WaitGroup
 	start := func(f func()) { wg.Go(f) }
-	for _, w := range s.workers {
-		workers.Go(func() { s.runWorker(ctx, w) })
-	}
+	readers.Go(func() { s.workers.Run(ctx, s.fromWorker) })
 	s.streamTo(s.self.Members())
 	start(func() { s.keepStoreOpen(ctx) })
 	start(func() { s.runTrust(ctx) })
@@ -106,7 +105,7 @@ func Run(ctx context.Context, cfg Config) error {
 	<-ctx.Done()
 	end()
 	s.streams.Close()
-	workers.Wait()
+	readers.Wait()
 	written()
 	wg.Wait()
 	return nil
@@ -198,6 +197,12 @@ func first[A, B any](a A, _ B) A { return a }
 
 // keepStoreOpen runs everything that needs the open store.
 func (s *Server) keepStoreOpen(ctx context.Context) {
+	type task = func(context.Context, cluster.Store)
+	mirror := func(key, worker string, save func(context.Context, cluster.Store) (bool, error)) task {
+		return func(ctx context.Context, st cluster.Store) {
+			s.workers.Follow(ctx, st, workers.Mirror{Key: key, Worker: worker, Save: save})
+		}
+	}
 	s.store.Run(ctx, localstore.Hooks{
 		Dial: func(ctx context.Context, id uint64, address string) (net.Conn, error) {
 			return s.fleet.Dial(ctx, id, address, identity.ProtoRaft)
@@ -206,10 +211,10 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 		Roster:    s.setRoster,
 		Follow:    s.followStore,
 		Release:   s.runNothing,
-		Tasks: []func(context.Context, cluster.Store){
-			func(ctx context.Context, st cluster.Store) { s.followOrders(ctx, st, s.serverBook()) },
-			func(ctx context.Context, st cluster.Store) { s.followOrders(ctx, st, s.vipBook(st)) },
-			func(ctx context.Context, st cluster.Store) { s.followOrders(ctx, st, s.keyBook()) },
+		Tasks: []task{
+			mirror(cluster.KeyOrders, workers.Checker, s.takeOrders),
+			mirror(cluster.KeyAdvertKeys, workers.VRRP, s.takeKeys),
+			s.followVIPOrders,
 			s.leases.Run,
 			s.raiseRules,
 			s.lookAfter,
@@ -223,6 +228,6 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 		}})
 	// This director was removed, and the workers may have missed the empty generation.
 	for pulse.Sleep(ctx, 2*time.Second) {
-		s.nudge()
+		s.workers.Retry()
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"quorate/agent/inbound"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
 	"quorate/agent/metrics"
@@ -74,6 +75,7 @@ type Server struct {
 	cfg     Config
 	self    *local.Self
 	store   *localstore.Manager
+	workers *workers.Set
 	inbound inbound.Conns
 
 	fleet       *fleet.Members
@@ -107,16 +109,11 @@ type Server struct {
 	gen       api.GenerationStatus
 	trialEnds time.Time
 	vipOrders []node.VIPOrder
-	repairs   map[string]int          // see countRepair
-	repaired  time.Time               // the last of them
-	repairsIn []string                // the kinds of events that tell of them
 	macs      map[string][]string     // see receiveMACs, by member
 	sources   map[string][]netip.Addr // see hearSources, by member
 	runs      map[string]int64        // which generation, see topicRuns
 	next      map[string]string       // see topicAddress
 	asking    atomic.Int64            // see maxWitness
-	workers   []*workerState
-	workerFor map[string]*workerState
 }
 
 // newServer reads the identity and prepares a server; nothing runs yet.
@@ -125,24 +122,14 @@ func newServer(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, self: self, began: time.Now(), workerFor: map[string]*workerState{}}
+	s := &Server{cfg: cfg, self: self, began: time.Now(), workers: workers.New(self, cfg.VRRP, cfg.Checker, cfg.Confined)}
 	if s.cfg.Interfaces == nil {
-		s.cfg.Interfaces = s.networksIn
+		s.cfg.Interfaces = s.workers.Networks
 	}
 	if s.store, err = localstore.New(self, cfg.Storage, cfg.OpenPatience); err != nil {
 		return nil, err
 	}
 	s.follower = rollout.NewFollower(self.Name(), cluster.Generation{})
-	for name, w := range map[string]Worker{"vrrp": cfg.VRRP, "checker": cfg.Checker} {
-		if !isNil(w) {
-			s.workerFor[name] = &workerState{name: name, conn: w}
-		}
-	}
-	for _, name := range []string{"vrrp", "checker"} {
-		if w := s.workerFor[name]; w != nil {
-			s.workers = append(s.workers, w)
-		}
-	}
 	s.openFlows()
 	s.openLeases()
 	s.openStreams()
@@ -156,13 +143,6 @@ func newServer(cfg Config) (*Server, error) {
 	s.pushes.Open(cfg.StateDir)
 	s.forMembers = s.handler(s.roleByKey)
 	return s, nil
-}
-
-// isNil also recognises a nil *host.Conn in the interface, which is what a caller without that
-// worker hands in.
-func isNil(w Worker) bool {
-	c, ok := w.(*supervisor.Conn)
-	return w == nil || ok && c == nil
 }
 
 // stillMay judges who wants to change something by the present lists of members and users: this
@@ -214,22 +194,13 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	st := api.NodeStatus{Name: id.Name, Address: id.Address, Cluster: id.Cluster, Version: s.cfg.Version,
 		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(),
 		Started: s.self.Started, Time: now}
+	s.workers.Describe(&st)
 	s.mu.Lock()
 	st.Generation = s.gen
 	if s.gen.Trial != nil {
 		st.Generation.TrialEnds = s.trialEnds
 	}
-	st.Orders, st.Repairs, st.Conditions = s.vipOrders, s.repairs, s.putBack(now)
-	for _, w := range s.workers {
-		st.Workers = append(st.Workers, w.status(now))
-		st.Instances = append(st.Instances, w.report.Instances...)
-		if w.name == "checker" {
-			st.Services, st.Counts = w.report.Services, w.report.Counts
-		}
-		st.Conditions = append(st.Conditions, w.report.Conditions...)
-		st.Heard = append(st.Heard, w.report.Heard...)
-		st.Trackers = append(st.Trackers, w.report.Trackers...)
-	}
+	st.Orders = s.vipOrders
 	s.mu.Unlock()
 	s.store.Describe(&st)
 	st.Conditions = slices.Concat(s.self.Conditions(), s.callers.Conditions(now), st.Conditions)

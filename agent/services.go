@@ -2,17 +2,16 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"slices"
 	"strconv"
 	"time"
 
 	"quorate/agent/fleet"
+	"quorate/agent/internal/workers"
 	"quorate/api"
 	"quorate/ipvs"
 	"quorate/node"
-	"quorate/node/host"
 	"quorate/node/host/supervisor"
 )
 
@@ -44,26 +43,7 @@ func (s *Server) handleOwnServices(r *http.Request) (any, error) {
 }
 
 func (s *Server) ownServices(ctx context.Context, q node.ServiceQuery) (p node.ServicePage, err error) {
-	return p, s.ask(ctx, supervisor.Question{Services: &q}, &p)
-}
-
-// ask asks the checker worker of this director.
-func (s *Server) ask(ctx context.Context, q supervisor.Question, to any) error {
-	return s.askWorker(ctx, "checker", q, to)
-}
-
-func (s *Server) askWorker(ctx context.Context, kind string, q supervisor.Question, to any) error {
-	w, name := s.workerFor[kind], s.self.Name()
-	if w == nil {
-		return api.Errorf(api.CodeNotFound, "no %s worker runs on %s", kind,
-			name).WithHint("clusterd was started with -P (VRRP only) or -C (health checks and IPVS only)")
-	}
-	err := w.asker.Ask(ctx, w.conn.Send, q, to)
-	if errors.Is(err, host.ErrNoAnswer) {
-		return api.Errorf(api.CodeTimeout, "the %s worker of %s does not answer",
-			kind, name).WithHint("clusterctl status; on %s: journalctl -u clusterd", name)
-	}
-	return err
+	return p, s.workers.Ask(ctx, workers.Checker, supervisor.Question{Services: &q}, &p)
 }
 
 // handleServices asks the directors and takes of each service what the one says that has its
@@ -122,7 +102,7 @@ func (s *Server) handleOwnConns(r *http.Request) (any, error) {
 }
 
 func (s *Server) ownConns(ctx context.Context, q api.ConnsRequest) (c supervisor.Conns, err error) {
-	return c, s.ask(ctx, supervisor.Question{Conns: &supervisor.ConnQuestion{ConnQuery: q.ConnQuery,
+	return c, s.workers.Ask(ctx, workers.Checker, supervisor.Question{Conns: &supervisor.ConnQuestion{ConnQuery: q.ConnQuery,
 		Served: q.Node == ""}}, &c)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/agent/fleet"
+	"quorate/agent/internal/workers"
 	"quorate/api"
 	"quorate/node/directors"
 	"quorate/node/doctor"
@@ -25,7 +26,7 @@ func (s *Server) handleOwnSourceNAT(r *http.Request) (any, error) {
 // ownSourceNAT asks the checker worker, which may read the firewall.
 func (s *Server) ownSourceNAT(ctx context.Context) ([]api.SourceNAT, error) {
 	var found []doctor.SourceNAT
-	err := s.ask(ctx, supervisor.Question{SourceNAT: true}, &found)
+	err := s.workers.Ask(ctx, workers.Checker, supervisor.Question{SourceNAT: true}, &found)
 	list := make([]api.SourceNAT, len(found))
 	for i, n := range found {
 		list[i] = api.SourceNAT{Node: s.self.Name(), SourceNAT: n}

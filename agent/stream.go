@@ -18,6 +18,7 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/workers"
 	"quorate/agent/metrics"
 	"quorate/agent/push"
 	"quorate/api"
@@ -36,7 +37,7 @@ func (s *Server) openStreams() {
 		s.setSources(n.Name, n.Sources)
 	}
 	s.fleet = &fleet.Members{Self: s.self.ID, Trust: s.self.Trust, Now: s.self.Now, Own: s.nodeStatus,
-		Sources: s.sourcesOf, Ping: s.ping, Next: s.nextOf}
+		Sources: s.sourcesOf, Ping: s.workers.Ping, Next: s.nextOf}
 	s.streams = stream.New(stream.Config{Self: s.self.ID().ID, Heard: s.hear, Answer: s.answerMember,
 		Logger: s.self.Log.With("part", "stream"),
 		Dial: func(ctx context.Context, m cluster.Member) (net.Conn, error) {
@@ -66,29 +67,23 @@ func (s *Server) hear(from cluster.Member, topic string, data []byte) {
 			s.self.Log.Warn("ignoring an invalid record of sent notifications from a member", "member", from.Name, "error", err)
 		}
 	default:
-		if w := s.workerFor["checker"]; w != nil {
-			_ = w.conn.Send(supervisor.Message{Kind: supervisor.KindState, Worker: w.name, Member: from.Name,
-				Topic: topic, Data: data})
-		}
+		_ = s.workers.Send(workers.Checker, supervisor.Message{Kind: supervisor.KindState, Member: from.Name,
+			Topic: topic, Data: data})
 	}
 }
 
 // streamTo has lines to the members that there are, and tells the checker worker who they are.
 func (s *Server) streamTo(members []cluster.Member) {
 	s.streams.SetMembers(members)
-	w := s.workerFor["checker"]
-	if w == nil {
-		return
-	}
-	m := supervisor.Message{Kind: supervisor.KindMembers, Worker: w.name, Member: s.self.Name()}
+	m := supervisor.Message{Kind: supervisor.KindMembers, Member: s.self.Name()}
 	for _, o := range members {
 		if !o.Witness { // which checks nothing
 			m.Members = append(m.Members, o.Name)
 		}
 	}
-	err := w.conn.Send(m)
+	err := s.workers.Send(workers.Checker, m)
 	if err != nil {
-		s.self.Log.Debug("cannot send the member list to a worker; retrying", "worker", w.name, "error", err)
+		s.self.Log.Debug("cannot send the member list to a worker; retrying", "worker", workers.Checker, "error", err)
 	}
 	s.owesMembers.Store(err != nil)
 }
@@ -210,17 +205,6 @@ func (s *Server) sends(m cluster.Member, a netip.Addr) bool {
 	return health.Report{Member: m, Sources: s.sourcesOf(m.Name)}.Sends(a)
 }
 
-// tellOwned says which instances this director owns.
-func (s *Server) tellOwned(list []node.InstanceStatus) {
-	leader := uint64(0)
-	if st := s.store.Current(); st != nil {
-		leader = st.Status().Leader
-	}
-	if err := s.metrics.Tell(s.self.Name(), list, leader); err != nil {
-		s.self.Log.Warn("cannot publish which VIPs this director owns", "error", err)
-	}
-}
-
 // tellRuns says which generation this director runs.
 func (s *Server) tellRuns(generation int64) {
 	if err := s.streams.Publish(topicRuns, cluster.JSON(generation)); err != nil {
@@ -261,8 +245,7 @@ func (n *neighbourhood) alone(s *Server) bool {
 
 // know brings it up to date. What a member has said counts until it says something else.
 func (n *neighbourhood) know(s *Server) {
-	w := s.workerFor["vrrp"]
-	if w == nil {
+	if !s.workers.Has(workers.VRRP) {
 		return
 	}
 	if n.list == nil {
@@ -289,7 +272,7 @@ func (n *neighbourhood) know(s *Server) {
 	n.list = list
 	_, err := s.self.Gens.SaveNeighbours(list)
 	if err == nil {
-		err = w.conn.Send(supervisor.Message{Kind: supervisor.KindMembers, Worker: w.name})
+		err = s.workers.Send(workers.VRRP, supervisor.Message{Kind: supervisor.KindMembers})
 	}
 	if n.saved = err == nil; !n.saved {
 		s.self.Log.Debug("cannot send the member list to the vrrp worker; retrying", "error", err)

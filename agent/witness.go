@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
 	"quorate/api"
 	"quorate/cluster"
@@ -27,7 +28,7 @@ const (
 
 // askWitnesses asks the other directors for the vrrp worker. Each answer is handed on as it comes:
 // a dead director holds up nobody.
-func (s *Server) askWitnesses(ctx context.Context, w *workerState, list []node.AskWitnesses) {
+func (s *Server) askWitnesses(ctx context.Context, list []node.AskWitnesses) {
 	defer s.asking.Add(-1)
 	if s.asking.Add(1) > maxWitness {
 		return
@@ -41,18 +42,18 @@ func (s *Server) askWitnesses(ctx context.Context, w *workerState, list []node.A
 		if m.Witness || m.ID == s.self.ID().ID || len(its) == 0 { // a witness hears no adverts
 			continue
 		}
-		wg.Go(func() { s.askWitness(ctx, w, m, its) })
+		wg.Go(func() { s.askWitness(ctx, m, its) })
 	}
 	wg.Wait()
 }
 
-func (s *Server) askWitness(ctx context.Context, w *workerState, m cluster.Member, list []node.AskWitnesses) {
+func (s *Server) askWitness(ctx context.Context, m cluster.Member, list []node.AskWitnesses) {
 	got, err := s.fleet.Client(m).Testify(ctx, list)
 	if err == nil && len(got) <= len(list) {
 		for i := range got {
 			got[i].From = m.Name
 		}
-		err = w.conn.Send(supervisor.Message{Kind: supervisor.KindWitness, Worker: w.name, Testimony: got})
+		err = s.workers.Send(workers.VRRP, supervisor.Message{Kind: supervisor.KindWitness, Testimony: got})
 	}
 	if err != nil {
 		s.self.Log.Debug("a director did not answer a peer confirmation query", "member", m.Name, "error", err)
@@ -71,14 +72,14 @@ func (s *Server) handleWitness(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), witnessBudget)
 	defer cancel()
-	return out, s.askWorker(ctx, "vrrp", q, &out)
+	return out, s.workers.Ask(ctx, "vrrp", q, &out)
 }
 
 // openLeases prepares this director's part in who may own virtual addresses (takeover quorum).
 func (s *Server) openLeases() {
 	s.leases = leases.New(leases.Config{Self: s.self.Name(), Lost: s.nobodyLeads,
 		Tell: func(h holder.Holding) {
-			s.tellVRRP(supervisor.Message{Kind: supervisor.KindLeases, Holding: &h})
+			s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindLeases, Holding: &h})
 		}})
 }
 

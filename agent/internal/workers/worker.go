@@ -1,0 +1,92 @@
+package workers
+
+import (
+	"time"
+
+	"quorate/api"
+	"quorate/node/host"
+	"quorate/node/host/supervisor"
+)
+
+const (
+	// aliveFor is how long a worker counts as alive after its last message; it sends a heartbeat
+	// every second. A backup takes over after about 3.6 s, and by then the report of a hung owner
+	// must no longer count.
+	aliveFor = 3 * time.Second
+	// aliveForOld applies to a worker of an older version, which sends no heartbeats but a status
+	// every 5 s.
+	aliveForOld = 16 * time.Second
+)
+
+// worker is the state of one worker, guarded by Set.mu.
+type worker struct {
+	name    string
+	conn    Conn
+	pid     int
+	seen    time.Time
+	beats   bool // it sends heartbeats
+	applied int64
+	failed  int64
+	err     string
+	asked   time.Time // when it was last asked to run a generation
+	parts   supervisor.Assembler
+	report  supervisor.Status
+	asker   host.Asker  // has its own lock
+	starts  []time.Time // the latest restarts
+}
+
+func (w *worker) status(now time.Time) api.WorkerStatus {
+	restarts := 0
+	for _, at := range w.starts {
+		if now.Sub(at) < api.StartsSpan {
+			restarts++
+		}
+	}
+	timeout := aliveForOld
+	if w.beats {
+		timeout = aliveFor
+	}
+	return api.WorkerStatus{Restarts: restarts, Worker: w.name, PID: w.pid, Seen: w.seen, Applied: w.applied,
+		Failed: w.failed, Error: w.err, Late: w.report.Late, Spare: w.report.Spare, Keys: w.report.Keys,
+		ARPs:     w.report.ARPs,
+		Reported: w.report.Generation,
+		Alive:    !w.seen.IsZero() && now.Sub(w.seen) < timeout}
+}
+
+// observe applies a message, and reports whether it completes a status report.
+func (w *worker) observe(m supervisor.Message, now time.Time) (complete bool) {
+	w.seen = now
+	restarted := m.PID != 0 && w.pid != 0 && m.PID != w.pid
+	if restarted {
+		w.starts = append(w.starts[max(0, len(w.starts)-api.MaxStarts+1):], now)
+	}
+	if restarted || m.Kind == supervisor.KindHello {
+		// A new process runs what it finds on disk, and reports that.
+		w.applied, w.failed, w.err, w.parts = 0, 0, "", supervisor.Assembler{}
+		w.beats = false
+	}
+	if m.PID != 0 {
+		w.pid = m.PID
+	}
+	switch m.Kind {
+	case supervisor.KindAlive:
+		w.beats = true
+	case supervisor.KindApplied:
+		if m.Error != "" {
+			w.failed, w.err = m.Generation, m.Error
+			break
+		}
+		if w.applied = m.Generation; w.failed <= w.applied {
+			w.failed, w.err = 0, ""
+		}
+	case supervisor.KindStatus:
+		st, complete := w.parts.Add(m)
+		if complete {
+			w.report = st
+			// This makes up for a lost KindApplied. An old report must not undo a newer one.
+			w.applied = max(w.applied, st.Generation)
+		}
+		return complete
+	}
+	return false
+}
