@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -80,47 +79,8 @@ func (s *Server) nextAddress(address string) error {
 		return api.Errorf(api.CodeStore, "the new address cannot be saved: %v", err)
 	}
 	s.self.SetID(&next)
-	s.tellNext(cmp.Or(next.Next, next.Address))
+	s.peers.PublishAddress(cmp.Or(next.Next, next.Address))
 	return nil
-}
-
-// topicAddress is where a director is to be reached once its host has that address. Should the old
-// one go before, the others know why it is silent.
-const topicAddress = "address"
-
-func (s *Server) tellNext(address string) {
-	if err := s.streams.Publish(topicAddress, cluster.JSON(address)); err != nil {
-		s.self.Log.Warn("cannot publish this director's new address", "error", err)
-	}
-}
-
-// hearNext takes what another member says of that.
-func (s *Server) hearNext(from cluster.Member, data []byte) {
-	var address string
-	err := json.Unmarshal(data, &address)
-	if err == nil {
-		err = identity.CheckAddress(address)
-	}
-	if err != nil {
-		s.self.Log.Warn("ignoring an invalid address change from a member", "member", from.Name, "error", err)
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.next == nil {
-		s.next = map[string]string{}
-	}
-	s.next[from.Name] = address
-}
-
-// nextOf is the address that a member is to have; empty: the one that it has.
-func (s *Server) nextOf(m cluster.Member) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if next := s.next[m.Name]; next != m.Address {
-		return next
-	}
-	return ""
 }
 
 // hearAddress waits until the member list has the address.
@@ -225,7 +185,7 @@ func (s *Server) reachableAt(id *identity.Identity, failed error) {
 		}
 	}
 	if id.Next != "" {
-		s.tellNext(id.Next) // who has begun since does not know
+		s.peers.PublishAddress(id.Next) // who has begun since does not know
 	}
 	s.self.SetCondition(c, "the cluster's port")
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"quorate/agent/internal/workers"
+	"quorate/agent/metrics"
+	"quorate/cluster"
 	"quorate/cluster/rollout"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -14,7 +16,7 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 	vrrp := name == workers.VRRP
 	switch {
 	case vrrp && m.Kind == supervisor.KindWitness:
-		go s.askWitnesses(ctx, m.Witness)
+		go s.peers.Query(ctx, m.Witness)
 		return
 	case vrrp && m.Kind == supervisor.KindCaught:
 		s.flows.Ask(m.ID)
@@ -35,10 +37,10 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 	}
 	u := s.workers.Observe(name, m)
 	if u.Complete && len(u.Instances) > 0 {
-		s.tellSources(u.Instances)
+		s.peers.PublishInstances(u.Instances)
 	}
 	if vrrp && u.Applied > 0 && (m.Kind == supervisor.KindApplied || m.Kind == supervisor.KindStatus) {
-		s.tellRuns(u.Applied)
+		s.peers.PublishGeneration(u.Applied)
 	}
 	if vrrp && (u.Complete || m.Kind == supervisor.KindAlive) {
 		s.publishOwned(u.Instances)
@@ -46,11 +48,11 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 	switch m.Kind {
 	case supervisor.KindHello:
 		if vrrp {
-			s.rollout(rollout.Restarted{})
+			s.follower.Step(rollout.Restarted{})
 		}
-		s.streamTo(s.self.Members())
+		s.peers.SyncMembers()
 	case supervisor.KindState:
-		if err := s.streams.Publish(m.Topic, m.Data); err != nil {
+		if err := s.peers.Publish(m.Topic, m.Data); err != nil {
 			s.self.Log.Debug("a worker published state that cannot be sent to the other directors",
 				"worker", name, "error", err)
 		}
@@ -66,4 +68,24 @@ func (s *Server) publishOwned(list []node.InstanceStatus) {
 	if err := s.metrics.Tell(s.self.Name(), list, leaderID); err != nil {
 		s.self.Log.Warn("cannot publish which VIPs this director owns", "error", err)
 	}
+}
+
+// fromPeer routes the topics of the metrics and the notifications, and reports whether it knows the
+// topic.
+func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
+	switch topic {
+	case metrics.TopicOwns:
+		if err := s.metrics.Hear(from.Name, data); err != nil {
+			s.self.Log.Warn("ignoring an invalid ownership report from a member", "member", from.Name,
+				"error", err)
+		}
+	case topicAlerts:
+		if err := s.messenger.Hear(data); err != nil {
+			s.self.Log.Warn("ignoring an invalid record of sent notifications from a member",
+				"member", from.Name, "error", err)
+		}
+	default:
+		return false
+	}
+	return true
 }

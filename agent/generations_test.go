@@ -51,7 +51,7 @@ func TestNewestGeneration(t *testing.T) {
 		}
 		s.check(api.CheckRequest{Main: "k.conf", Files: conf("10.0.0.4"), Stage: 4, Author: "bob",
 			Message: "the fourth"})
-		s.loadActive()
+		s.follower.Load()
 		if st.down = tc.down; tc.closed {
 			s.store.Attach(nil, nil)
 		}

@@ -104,7 +104,7 @@ func (s *Server) welcome(ctx context.Context, g *inbound.Conn, c *tls.Conn, brow
 	case known && cs.NegotiatedProtocol == identity.ProtoFlows:
 		raftstore.HandleConn(c, s.findFlows)
 	case known && cs.NegotiatedProtocol == identity.ProtoStream:
-		s.streams.Handle(c, m)
+		s.peers.Handle(c, m)
 	case known:
 		members.Push(ctx, c)
 	default:

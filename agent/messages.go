@@ -19,7 +19,7 @@ const topicAlerts = "alerts"
 func (s *Server) openMessenger() {
 	s.messenger = messenger.New(messenger.Config{Dir: s.self.Dir, Fleet: s.fleet, Feed: s.events,
 		Policy: s.self.Gens.Policy, Log: s.self.Log.With("part", "messages"),
-		Publish:  func(b []byte) error { return s.streams.Publish(topicAlerts, b) },
+		Publish:  func(b []byte) error { return s.peers.Publish(topicAlerts, b) },
 		Finding:  func(c node.Condition) { s.self.SetCondition(c, "messages") },
 		Services: s.ownServices,
 		Store:    func() cluster.Store { return s.store.Current() }})

@@ -72,7 +72,7 @@ func (s *Server) check(req api.CheckRequest) *api.CheckResult {
 			d.Nodes = []string{name}
 			diags = append(diags, d)
 		}
-		diags = append(diags, push.CheckVRIDs(cfg, st.Heard, st.Instances, s.ofMember, name,
+		diags = append(diags, push.CheckVRIDs(cfg, st.Heard, st.Instances, s.peers.IsMemberSource, name,
 			req.ForceVRID)...)
 		diags = append(diags, push.CheckReachable(cfg, s.self.Members(), name)...)
 		for _, d := range webhook.Judge(cfg, s.self.Gens.Policy, name) {
@@ -106,7 +106,7 @@ func (s *Server) check(req api.CheckRequest) *api.CheckResult {
 		if err := g.Seal(); err != nil {
 			s.self.Log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
 		} else {
-			s.rollout(rollout.Offered{Generation: g})
+			s.follower.Step(rollout.Offered{Generation: g})
 		}
 	}
 	res := &api.CheckResult{Node: name, Diagnostics: diags}
@@ -151,7 +151,7 @@ func (s *Server) handleWithdraw(r *http.Request) (any, error) {
 	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	s.rollout(rollout.Withdrawn{Hash: req.Hash})
+	s.follower.Step(rollout.Withdrawn{Hash: req.Hash})
 	return struct{}{}, nil
 }
 

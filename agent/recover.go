@@ -91,7 +91,7 @@ func (s *Server) lost(st storage.Store, named []string) (rec api.Recovery, err e
 	for _, m := range s.self.Members() {
 		if m.ID != self.ID {
 			others, rec.Lost = append(others, m.Name), append(rec.Lost, m)
-			rec.Sources[m.Name] = s.sourcesOf(m.Name)
+			rec.Sources[m.Name] = s.peers.Sources(m.Name)
 		}
 	}
 	for _, n := range named {
@@ -178,7 +178,7 @@ func (s *Server) heardMember() (name string, heard node.HeardRouter) {
 	self := s.self.ID()
 	for _, h := range s.nodeStatus().Heard {
 		for _, m := range s.self.Members() {
-			if m.ID != self.ID && s.sends(m, h.Address) && s.self.Now().Sub(h.Last) < heardLately {
+			if m.ID != self.ID && s.peers.Sends(m, h.Address) && s.self.Now().Sub(h.Last) < heardLately {
 				return m.Name, h
 			}
 		}

@@ -20,7 +20,6 @@ import (
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/cluster/rollout"
 	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/directors"
@@ -195,25 +194,4 @@ func notKnown(name string, err error) error {
 			"Keep the removed host off the network, start clusterd on the missing directors, then "+
 			"repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
-}
-
-// runNothing makes an empty configuration the one that the workers run.
-func (s *Server) runNothing() error {
-	const id, main = "removed", "removed.conf"
-	if g, err := s.self.Gens.Active(); err == nil && g.ID == id {
-		return nil
-	}
-	s.mu.Lock()
-	n := s.gen.Saved + 1
-	s.mu.Unlock()
-	g := cluster.Generation{Number: n, ID: id, Author: "clusterd", Time: s.self.Now().UTC(),
-		Message: "removed from the cluster", Main: main,
-		Files: map[string]string{main: "# This director was removed from its cluster.\n"}}
-	g.Hash = g.ComputeHash()
-	if err := errors.Join(s.self.Gens.Save(g), s.self.Gens.SetActive(n)); err != nil {
-		return err
-	}
-	s.follow(rollout.NewFollower(s.self.Name(), g))
-	s.workers.Apply()
-	return nil
 }

@@ -27,7 +27,7 @@ func (s *Server) sweep() {
 		_, ok := s.self.Trust.Holder(k)
 		return ok || user // the store, which may be calling, knows who those are: runTrust asks it
 	})
-	s.streamTo(s.self.Members())
+	s.peers.SyncMembers()
 }
 
 // sweepUsers ends the connections of users who were removed, or have expired.
@@ -46,7 +46,6 @@ func (s *Server) runTrust(ctx context.Context) {
 	tick := time.NewTimer(pulse.Next(pause))
 	defer tick.Stop()
 	said := ""
-	var others neighbourhood
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -55,14 +54,12 @@ func (s *Server) runTrust(ctx context.Context) {
 			s.cfg.Procs.Look()
 			s.callers.Tell(s.self.Now(), s.self.Log)
 			s.sweepUsers()
-			if s.owesMembers.Load() {
-				s.streamTo(s.self.Members())
-			}
+			s.peers.RetryMembers()
 			s.catchUpTrust(ctx)
 			s.forgetKeys()
 		case <-s.self.Trust.Changed:
 		}
-		others.know(s)
+		s.peers.SyncVRRP()
 		err := s.self.Trust.Save()
 		switch {
 		case err == nil:

@@ -69,7 +69,7 @@ func (s *Server) routes() []route {
 		{"POST /api/v1/recover", api.Admin, s.handleRecover},
 		{"POST /api/v1/store", api.Admin, s.handleMigrate},
 		// what directors ask each other
-		{"GET /api/v1/node/witness", api.Admin, s.handleWitness},
+		{"GET /api/v1/node/witness", api.Admin, s.peers.HandleQuery},
 		{"GET /api/v1/store", api.Admin, s.handleStore},
 		{"POST /api/v1/check", api.Admin, s.handleCheck},
 		{"POST /api/v1/withdraw", api.Admin, s.handleWithdraw},

@@ -44,7 +44,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	s.loadActive()
+	s.follower.Load()
 	id := s.self.ID()
 	tcp, err := fleet.Listen(ctx, id.Address)
 	if err != nil && !isAway(err) && !isTaken(err) {
@@ -67,7 +67,7 @@ func Run(ctx context.Context, cfg Config) error {
 	var wg, readers sync.WaitGroup
 	start := func(f func()) { wg.Go(f) }
 	readers.Go(func() { s.workers.Run(ctx, s.fromWorker) })
-	s.streamTo(s.self.Members())
+	s.peers.SyncMembers()
 	start(func() { s.keepStoreOpen(ctx) })
 	start(func() { s.runTrust(ctx) })
 	start(func() { s.flows.Run(ctx) })
@@ -104,7 +104,7 @@ func Run(ctx context.Context, cfg Config) error {
 
 	<-ctx.Done()
 	end()
-	s.streams.Close()
+	s.peers.Close()
 	readers.Wait()
 	written()
 	wg.Wait()
@@ -209,8 +209,8 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 		},
 		Authorize: s.authorize,
 		Roster:    s.setRoster,
-		Follow:    s.followStore,
-		Release:   s.runNothing,
+		Follow:    s.follower.Run,
+		Release:   s.follower.Release,
 		Tasks: []task{
 			mirror(cluster.KeyOrders, workers.Checker, s.takeOrders),
 			mirror(cluster.KeyAdvertKeys, workers.VRRP, s.takeKeys),
@@ -218,13 +218,7 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 			s.leases.Run,
 			s.raiseRules,
 			s.lookAfter,
-			func(ctx context.Context, st cluster.Store) {
-				s.pushes.KeepTrials(ctx, st, func(at time.Time) {
-					s.mu.Lock()
-					s.trialEnds = at
-					s.mu.Unlock()
-				})
-			},
+			func(ctx context.Context, st cluster.Store) { s.pushes.KeepTrials(ctx, st, s.follower.SetTrialEnd) },
 		}})
 	// This director was removed, and the workers may have missed the empty generation.
 	for pulse.Sleep(ctx, 2*time.Second) {

@@ -18,8 +18,10 @@ import (
 	"quorate/agent/flows"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/follower"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/peers"
 	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
@@ -29,8 +31,6 @@ import (
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
-	"quorate/cluster/rollout"
-	"quorate/cluster/stream"
 	"quorate/internal/procs"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -72,19 +72,19 @@ type Config struct {
 // Server is one member's cluster worker: it owns the store, follows the active generation and
 // serves the API.
 type Server struct {
-	cfg     Config
-	self    *local.Self
-	store   *localstore.Manager
-	workers *workers.Set
-	inbound inbound.Conns
+	cfg      Config
+	self     *local.Self
+	store    *localstore.Manager
+	workers  *workers.Set
+	peers    *peers.Set
+	follower *follower.Follower
+	inbound  inbound.Conns
 
-	fleet       *fleet.Members
-	streams     *stream.Streams // to the other members
-	flows       *flows.Sharing
-	leases      *leases.Keeper
-	flowPlace   atomic.Pointer[flows.Place] // the last one; nil: there was none
-	forMembers  http.Handler                // the API, for those who have a member's key
-	owesMembers atomic.Bool                 // the checker worker was not told who they are
+	fleet      *fleet.Members
+	flows      *flows.Sharing
+	leases     *leases.Keeper
+	flowPlace  atomic.Pointer[flows.Place] // the last one; nil: there was none
+	forMembers http.Handler                // the API, for those who have a member's key
 
 	dashboard *dashboard
 
@@ -102,18 +102,8 @@ type Server struct {
 	rekeying    sync.Mutex // one change of this director's keys at a time
 	knownSince  time.Time  // when the others had its key, while it has older ones
 
-	following sync.Mutex // guards follower, which reads the store; taken before mu
-	follower  *rollout.Follower
-
 	mu        sync.Mutex
-	gen       api.GenerationStatus
-	trialEnds time.Time
 	vipOrders []node.VIPOrder
-	macs      map[string][]string     // see receiveMACs, by member
-	sources   map[string][]netip.Addr // see hearSources, by member
-	runs      map[string]int64        // which generation, see topicRuns
-	next      map[string]string       // see topicAddress
-	asking    atomic.Int64            // see maxWitness
 }
 
 // newServer reads the identity and prepares a server; nothing runs yet.
@@ -129,16 +119,18 @@ func newServer(cfg Config) (*Server, error) {
 	if s.store, err = localstore.New(self, cfg.Storage, cfg.OpenPatience); err != nil {
 		return nil, err
 	}
-	s.follower = rollout.NewFollower(self.Name(), cluster.Generation{})
+	s.peers = peers.New(self, s.store, s.workers,
+		peers.Hooks{Status: s.nodeStatus, Answer: s.answerMember, Receive: s.fromPeer})
+	s.fleet = s.peers.Fleet
+	s.follower = follower.New(self, s.store, s.workers, cfg.Procs, s.tellMessenger)
 	s.openFlows()
 	s.openLeases()
-	s.openStreams()
 	s.events = events.New(s.fleet, s.self.Journal, s.author)
 	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.flowStatus, Services: s.ownServices,
-		Events: s.self.Journal.Counts, Publish: s.streams.Publish}
+		Events: s.self.Journal.Counts, Publish: s.peers.Publish}
 	s.openMessenger()
 	s.pushes = &push.Director{Fleet: s.fleet, Renderer: &s.renderer, Log: s.self.Log, Check: s.check,
-		Follow: s.rollout,
+		Follow: s.follower.Step,
 		Store:  func() (cluster.Store, error) { return s.store.Get() }}
 	s.pushes.Open(cfg.StateDir)
 	s.forMembers = s.handler(s.roleByKey)
@@ -195,13 +187,7 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(),
 		Started: s.self.Started, Time: now}
 	s.workers.Describe(&st)
-	s.mu.Lock()
-	st.Generation = s.gen
-	if s.gen.Trial != nil {
-		st.Generation.TrialEnds = s.trialEnds
-	}
-	st.Orders = s.vipOrders
-	s.mu.Unlock()
+	st.Orders, st.Generation = s.knownVIPOrders(), s.follower.Status()
 	s.store.Describe(&st)
 	st.Conditions = slices.Concat(s.self.Conditions(), s.callers.Conditions(now), st.Conditions)
 	st.Missing, st.CertExpires = api.MissingOf(st.Conditions), identity.CertificateExpiry()

@@ -1,0 +1,170 @@
+package peers
+
+import (
+	"encoding/json"
+	"net"
+	"net/netip"
+	"slices"
+
+	"quorate/agent/identity"
+	"quorate/agent/push"
+	"quorate/api/health"
+	"quorate/cluster"
+	"quorate/node"
+)
+
+// Topics that a director publishes about itself.
+const (
+	// topicSources lists its advert source addresses, by which the other vrrp workers recognise its
+	// adverts even while the cluster is unreachable.
+	topicSources = "sources"
+	// topicMACs lists the MAC addresses of its VRRP interfaces, by which the others recognise its
+	// announcements even if they have never received one of its adverts.
+	topicMACs = "macs"
+	// topicRuns is the generation that its vrrp worker runs. Adverts may differ between generations.
+	topicRuns = "runs"
+	// topicAddress is the cluster address that it will use once its host has it. If the old address
+	// disappears first, the others can explain why the director is unreachable.
+	topicAddress = "address"
+)
+
+func (s *Set) publishJSON(topic string, v any, what string) {
+	if err := s.Publish(topic, cluster.JSON(v)); err != nil {
+		s.self.Log.Warn("cannot publish "+what, "error", err)
+	}
+}
+
+// PublishInstances publishes the MAC and advert source addresses of this director.
+func (s *Set) PublishInstances(list []node.InstanceStatus) {
+	var macs []string
+	for _, i := range list {
+		if i.MAC != "" && !slices.Contains(macs, i.MAC) && len(macs) < push.MaxAddresses {
+			macs = append(macs, i.MAC)
+		}
+	}
+	s.publishJSON(topicMACs, macs, "this director's MAC addresses")
+	own, _ := net.InterfaceAddrs()
+	sources := advertSources(list, own)
+	s.setSources(s.self.Name(), sources)
+	s.publishJSON(topicSources, sources, "this director's advert source addresses")
+}
+
+// advertSources returns the source addresses of the instances, followed by the host's other
+// addresses except VIPs. A future instance may send from one of those, and the peers must know it
+// in advance.
+func advertSources(list []node.InstanceStatus, own []net.Addr) (sources []netip.Addr) {
+	virtual := map[string]bool{}
+	add := func(a netip.Addr) {
+		if a.IsValid() && !a.IsLoopback() && !virtual[a.String()] && !slices.Contains(sources, a) &&
+			len(sources) < push.MaxAddresses {
+			sources = append(sources, a)
+		}
+	}
+	for _, i := range list {
+		for _, v := range slices.Concat(i.VIPs, i.Excluded) {
+			virtual[v] = true
+		}
+	}
+	for _, i := range list {
+		add(i.Source)
+	}
+	for _, a := range own {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			add(p.Addr().Unmap().WithZone(""))
+		}
+	}
+	return sources
+}
+
+// PublishGeneration publishes which generation the vrrp worker runs.
+func (s *Set) PublishGeneration(generation int64) {
+	s.publishJSON(topicRuns, generation, "which generation this director runs")
+}
+
+// PublishAddress publishes the cluster address that this director is changing to.
+func (s *Set) PublishAddress(address string) {
+	s.publishJSON(topicAddress, address, "this director's new address")
+}
+
+func (s *Set) receiveMACs(from cluster.Member, data []byte) {
+	var macs []string
+	err := json.Unmarshal(data, &macs)
+	if err != nil || len(macs) > push.MaxAddresses ||
+		slices.ContainsFunc(macs, func(m string) bool { return len(m) != len("00:00:00:00:00:00") }) {
+		s.self.Log.Warn("ignoring an invalid list of MAC addresses", "member", from.Name, "error", err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.macs[from.Name] = macs
+}
+
+func (s *Set) receiveSources(from cluster.Member, data []byte) {
+	var sources []netip.Addr
+	if err := json.Unmarshal(data, &sources); err != nil || len(sources) > push.MaxAddresses {
+		s.self.Log.Warn("ignoring invalid advert source addresses from a member", "member", from.Name, "error", err)
+		return
+	}
+	s.setSources(from.Name, sources)
+}
+
+func (s *Set) setSources(name string, sources []netip.Addr) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(sources) > 0 { // a worker that is starting reports none
+		s.sources[name] = sources
+	}
+}
+
+func (s *Set) receiveGeneration(from cluster.Member, data []byte) {
+	var n int64
+	if err := json.Unmarshal(data, &n); err != nil || n < 1 {
+		s.self.Log.Warn("ignoring an invalid generation report from a member", "member", from.Name, "error", err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.generations[from.Name] = n
+}
+
+func (s *Set) receiveAddress(from cluster.Member, data []byte) {
+	var address string
+	err := json.Unmarshal(data, &address)
+	if err == nil {
+		err = identity.CheckAddress(address)
+	}
+	if err != nil {
+		s.self.Log.Warn("ignoring an invalid address change from a member", "member", from.Name, "error", err)
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.next[from.Name] = address
+}
+
+// nextAddress returns the address that m is changing to, or "".
+func (s *Set) nextAddress(m cluster.Member) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if next := s.next[m.Name]; next != m.Address {
+		return next
+	}
+	return ""
+}
+
+// Sources returns the advert source addresses that a member last published.
+func (s *Set) Sources(name string) []netip.Addr {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.sources[name])
+}
+
+// IsMemberSource reports whether adverts from a are sent by a member.
+func (s *Set) IsMemberSource(a netip.Addr) bool {
+	return slices.ContainsFunc(s.self.Members(), func(m cluster.Member) bool { return s.Sends(m, a) })
+}
+
+// Sends reports whether m sends adverts from a.
+func (s *Set) Sends(m cluster.Member, a netip.Addr) bool {
+	return health.Report{Member: m, Sources: s.Sources(m.Name)}.Sends(a)
+}
