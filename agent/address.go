@@ -55,7 +55,7 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 	if members[i].ID == self.ID {
 		err = s.nextAddress(req.Address)
 		res.Here = hasAddress(api.HostOf(cluster.Member{Address: req.Address}))
-		s.self.Log.Info("changing this director's address", "address", req.Address, "by", s.author(r, ""))
+		s.self.Log.Info("changing this director's address", "address", req.Address, "by", s.auth.Author(r, ""))
 	} else if res, err = s.fleet.Client(members[i]).SetAddress(r.Context(), name, req.Address); err != nil {
 		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
 			err = api.Errorf(c, "%v", err).
@@ -63,7 +63,7 @@ func (s *Server) handleMemberAddress(r *http.Request) (any, error) {
 					"director, which then notifies the other directors")
 		}
 	}
-	if err == nil && res.Here && !s.isMember(r) {
+	if err == nil && res.Here && !s.auth.IsMember(r) {
 		res.Known = s.hearAddress(r.Context(), name, req.Address)
 	}
 	return res, err

@@ -42,7 +42,7 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 		return nil, e
 	}
 	// Why is a matter of this host, and whoever asks may be anybody.
-	s.turnAway(inbound.NotServed, "", e.Message, r.RemoteAddr)
+	s.gate.Reject(inbound.NotServed, "", e.Message, r.RemoteAddr)
 	return nil, api.Errorf(api.CodeStore, "this member cannot accept joins now").
 		WithHint("run clusterctl status on a member to see the cause; fix the cause, then join again")
 }
@@ -50,7 +50,7 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 func (s *Server) admit(r *http.Request) (any, error) {
 	from := r.RemoteAddr
 	if err := s.wrongTokens.Blocked(from, s.self.Now()); err != nil {
-		s.turnAway(inbound.WrongToken, "", "", from)
+		s.gate.Reject(inbound.WrongToken, "", "", from)
 		return nil, err
 	}
 	req, tok, err := readJoin(r)
@@ -67,7 +67,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	if err != nil {
 		if api.AsError(err).Code == api.CodeDenied {
 			s.wrongTokens.Note(from, s.self.Now())
-			s.turnAway(inbound.WrongToken, "", "", from)
+			s.gate.Reject(inbound.WrongToken, "", "", from)
 		}
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	}
 	if c := httpreq.Conn(r); c != nil {
 		if g, ok := inbound.Of(c); ok {
-			s.inbound.Keep(g) // a flood of strangers must not interrupt this
+			s.gate.Conns.Keep(g) // a flood of strangers must not interrupt this
 		}
 	}
 	old, err := s.nameFree(ctx, st, req.Name, req.Address, rec.Replaces)

@@ -3,10 +3,10 @@ package agent
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
 
+	"quorate/agent/internal/auth"
 	"quorate/agent/internal/httpreq"
 	"quorate/api"
 	"quorate/node"
@@ -29,42 +29,13 @@ func (s *Server) audited(w http.ResponseWriter, r *http.Request,
 		action = strings.ToLower(r.Method) + " " + action
 	}
 	// before: the key that says who it is may be replaced by this
-	e := node.Entry{Node: s.self.Name(), Event: node.EventAuditChange, Instance: s.author(r, ""),
-		Trigger: origin(r)}
+	e := node.Entry{Node: s.self.Name(), Event: node.EventAuditChange, Instance: s.auth.Author(r, ""),
+		Trigger: auth.Origin(r)}
 	out := &lastAnswer{ResponseWriter: w, status: http.StatusOK}
 	serve(out, httpreq.WithAction(r, &action))
 	e.Time, e.To = s.self.Now().UTC(), action
 	e.Detail, e.Warn = out.outcome()
 	s.self.Audit(e)
-}
-
-// origin is where a request came from.
-func origin(r *http.Request) string {
-	if c, ok := httpreq.Conn(r).(*net.UnixConn); ok {
-		if login := peerLogin(c); login != "" {
-			return "control socket, logged in as " + login
-		}
-		return "control socket"
-	}
-	if isInside(r) {
-		from, _, _ := net.SplitHostPort(r.Header.Get(fromHeader))
-		return "dashboard, from " + from
-	}
-	from, _, err := net.SplitHostPort(r.RemoteAddr)
-	if err != nil {
-		return "nowhere"
-	}
-	return from
-}
-
-// isKnown says whether a request comes from somebody with a name: what strangers try is counted,
-// and would push out the rest.
-func (s *Server) isKnown(r *http.Request) bool {
-	if r.TLS == nil {
-		return true
-	}
-	_, user := s.userOf(httpreq.Key(r))
-	return user || s.isMember(r)
 }
 
 // lastAnswer keeps the last line of an answer: that of a push says how it ended.

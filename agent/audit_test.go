@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/agent/internal/auth"
 	"quorate/api"
 	"quorate/node"
 	"quorate/node/host"
@@ -56,7 +57,7 @@ func TestAudit(t *testing.T) {
 	if _, _, err := ms[1].push(t, r); err != nil {
 		t.Fatal(err)
 	}
-	me := userName(uint32(os.Geteuid()))
+	me := auth.UserName(uint32(os.Geteuid()))
 	want := []string{
 		"join d2 at " + ms[1].addr + " | done",
 		"d1 | " + me + "@d1 | control socket | user add alice as viewer | done",

@@ -1,25 +1,19 @@
 package agent
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"quorate/agent/browser"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/auth"
 	"quorate/agent/internal/httpreq"
-	"quorate/agent/internal/localstore"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/node"
@@ -37,15 +31,6 @@ type dashboard struct {
 	way   *http.Transport
 }
 
-// inside is a connection that does not leave the process.
-type inside struct{ net.Conn }
-
-// Headers of requests from inside: the visitor's ticket, and where he is.
-const (
-	ticketHeader = "Quorate-Ticket"
-	fromHeader   = "Quorate-From"
-)
-
 func (s *Server) newDashboard(addr net.Addr) *dashboard {
 	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.self.Dir}, conns: inbound.NewQueue(addr),
 		calls: inbound.NewQueue(addr)}
@@ -56,7 +41,7 @@ func (s *Server) newDashboard(addr net.Addr) *dashboard {
 	}
 	d.way = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		near, far := net.Pipe()
-		d.calls.Push(ctx, inside{far})
+		d.calls.Push(ctx, auth.Internal{Conn: far})
 		return near, nil
 	}, IdleConnTimeout: time.Minute}
 	d.page = web.New(web.Config{Client: d.client("", ""), Who: d.who, Enter: d.enter, Leave: d.leave,
@@ -66,7 +51,7 @@ func (s *Server) newDashboard(addr net.Addr) *dashboard {
 
 // start serves until close.
 func (d *dashboard) start(run func(func())) (end func()) {
-	api := memberHTTP(d.s.handler(d.s.roleInside))
+	api := memberHTTP(d.s.handler(d.s.auth.RoleByTicket))
 	pages := memberHTTP(d.page)
 	pages.MaxHeaderBytes = 16 << 10
 	run(func() { _ = api.Serve(d.calls) }) // these end with ErrServerClosed
@@ -109,64 +94,14 @@ type fromInside struct {
 func (f fromInside) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Scheme = "http"
-	r.Header.Set(ticketHeader, f.ticket)
-	r.Header.Set(fromHeader, f.from)
+	r.Header.Set(auth.TicketHeader, f.ticket)
+	r.Header.Set(auth.FromHeader, f.from)
 	return f.way.RoundTrip(r)
-}
-
-// ticket judges one now. Who has come by way of another director is named so: nobody but that one
-// knows it, and nobody writes into the store in the name of another.
-func (s *Server) ticket(text string) (browser.Ticket, error) {
-	id := s.self.ID()
-	t, err := browser.Read(text, s.self.Now(), s.self.Trust.Member, func(k cluster.Key) api.Role {
-		if k == identity.PublicKey(id.Key) {
-			return api.Admin
-		}
-		return s.roleOfKey(k)
-	})
-	if err == nil && s.loggedOut(t.ID) {
-		return browser.Ticket{}, api.Errorf(api.CodeDenied, "this link was revoked by a logout: ask for a new one")
-	}
-	if err == nil && t.By != id.ID {
-		m, _ := s.self.Trust.Member(t.By)
-		_, said, ok := strings.Cut(t.Name, " (says ")
-		if !ok {
-			said = t.Name
-		}
-		t.Name = fmt.Sprintf("member %s@%s (says %s)", m.Name, id.Name, api.Printable(said, 64))
-	}
-	return t, err
-}
-
-// visitor is who has sent a request from inside.
-func (s *Server) visitor(r *http.Request) (t browser.Ticket, ok bool) {
-	if !isInside(r) || r.Header.Get(ticketHeader) == "" {
-		return t, false
-	}
-	t, err := s.ticket(r.Header.Get(ticketHeader))
-	return t, err == nil
-}
-
-func isInside(r *http.Request) bool {
-	_, ok := httpreq.Conn(r).(inside)
-	return ok
-}
-
-// roleInside is what the sender of a request from inside may do.
-func (s *Server) roleInside(r *http.Request) api.Role {
-	if !isInside(r) {
-		return api.Anybody
-	}
-	if r.Header.Get(ticketHeader) == "" {
-		return api.Viewer
-	}
-	t, _ := s.visitor(r)
-	return t.Role
 }
 
 // who reads the ticket that a browser has shown.
 func (d *dashboard) who(r *http.Request, pass string) (v web.Visitor, ok bool) {
-	t, err := d.s.ticket(pass)
+	t, err := d.s.auth.Ticket(pass)
 	if err != nil || t.Opens != 0 {
 		return v, false
 	}
@@ -181,11 +116,11 @@ func (d *dashboard) stay(r *http.Request) (end func()) {
 	if !ok {
 		return func() {}
 	}
-	return d.s.inbound.Keep(g)
+	return d.s.gate.Conns.Keep(g)
 }
 
 func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time.Time, err error) {
-	t, err := d.s.ticket(token)
+	t, err := d.s.auth.Ticket(token)
 	if err == nil && t.Opens == 0 {
 		err = api.Errorf(api.CodeDenied, "that token belongs to an existing browser session and cannot be "+
 			"used to log in")
@@ -206,56 +141,18 @@ func (d *dashboard) sign(t browser.Ticket) string {
 
 // leave ends a log-in on all directors, also in other browsers that have opened the same link.
 func (d *dashboard) leave(r *http.Request, pass string) error {
-	t, err := d.s.ticket(pass)
+	t, err := d.s.auth.Ticket(pass)
 	if err != nil {
 		return nil //nolint:nilerr // it lets nobody in any more
 	}
 	from, _, _ := net.SplitHostPort(r.RemoteAddr)
 	e := node.Entry{Node: d.s.self.Name(), Event: node.EventAuditChange, Instance: t.Name,
 		Trigger: "dashboard, from " + from, To: "log out", Time: d.s.self.Now().UTC(), Detail: "done"}
-	if err = d.s.logOut(r.Context(), t); err != nil {
+	if err = d.s.auth.LogOut(r.Context(), t); err != nil {
 		e.Detail, e.Warn = "failed: "+api.AsError(err).Message, true
 	}
 	d.s.self.Audit(e)
 	return err
-}
-
-// loggedOut says whether a log-in was ended, by this director's copy of the store.
-func (s *Server) loggedOut(id string) bool {
-	st := s.store.Current()
-	if st == nil {
-		return false
-	}
-	kv, _ := cluster.LocalKey(st, identity.KeyLogouts)
-	return bytes.Contains(kv.Value, []byte(strconv.Quote(id)))
-}
-
-func (s *Server) logOut(ctx context.Context, t browser.Ticket) error {
-	ctx, cancel := context.WithTimeout(ctx, localstore.Timeout)
-	defer cancel()
-	st, err := s.store.Get()
-	for done := false; err == nil && !done; {
-		var kv cluster.KV
-		if kv, err = st.Get(ctx, identity.KeyLogouts); err != nil && !errors.Is(err, cluster.ErrNotFound) {
-			break
-		}
-		var list []identity.Logout
-		_ = json.Unmarshal(kv.Value, &list) // there is none yet
-		list = identity.AddLogout(list, identity.Logout{ID: t.ID, Ends: t.Ends, Of: t.Keys[0].String()[:8]},
-			s.self.Now())
-		var res cluster.TxnResult
-		res, err = st.Txn(ctx, cluster.CompareAndSwap(identity.KeyLogouts, kv.ModRev, list))
-		done = res.Succeeded // else somebody else has logged out at the same time
-	}
-	if err != nil {
-		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but the directors could not "+
-			"revoke the login: %v",
-			err).WithHint("anyone who copied the session token can use it until %s. To revoke the token "+
-			"sooner, run clusterctl user rekey (if you logged in as root, run clusterctl member "+
-			"rekey instead)",
-			api.Day(time.Unix(t.Ends, 0)))
-	}
-	return nil
 }
 
 func (d *dashboard) others() (out []web.Other) {
@@ -269,7 +166,7 @@ func (d *dashboard) others() (out []web.Other) {
 
 // token lets a visitor into the dashboard of another director.
 func (d *dashboard) token(pass string) string {
-	t, err := d.s.ticket(pass)
+	t, err := d.s.auth.Ticket(pass)
 	if err != nil {
 		return ""
 	}
@@ -286,7 +183,7 @@ func (s *Server) handleLink(r *http.Request) (any, error) {
 	role := httpreq.Role(r)
 	if req.Role != "" {
 		if !req.Role.Known() || !role.May(req.Role) {
-			return nil, api.Errorf(api.CodeDenied, "%s cannot grant the role %q", s.author(r, ""),
+			return nil, api.Errorf(api.CodeDenied, "%s cannot grant the role %q", s.auth.Author(r, ""),
 				req.Role)
 		}
 		role = req.Role
@@ -299,11 +196,11 @@ func (s *Server) handleLink(r *http.Request) (any, error) {
 	}
 	httpreq.Describe(r, "dashboard --link for %s, %v", role.WithArticle(), req.Lasts)
 	id, now := s.self.ID(), s.self.Now()
-	t := browser.Ticket{ID: rand.Text(), Name: s.author(r, ""), Role: role, Ends: now.Add(browser.LinkLasts).Unix(),
+	t := browser.Ticket{ID: rand.Text(), Name: s.auth.Author(r, ""), Role: role, Ends: now.Add(browser.LinkLasts).Unix(),
 		Opens: now.Add(req.Lasts).Unix()}
 	if r.TLS != nil {
 		t.Keys = []cluster.Key{httpreq.Key(r)}
-	} else if v, ok := s.visitor(r); ok {
+	} else if v, ok := s.auth.Visitor(r); ok {
 		t.ID, t.Keys, t.Opens = v.ID, v.Keys, min(t.Opens, v.Ends)
 	}
 	a := api.Link{Token: t.Sign(id.ID, id.Key), Role: role, Opened: time.Unix(t.Ends, 0).UTC(),

@@ -19,7 +19,7 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 		go s.peers.Query(ctx, m.Witness)
 		return
 	case vrrp && m.Kind == supervisor.KindCaught:
-		s.flows.Ask(m.ID)
+		s.connsync.Sharing.Ask(m.ID)
 		return
 	case vrrp && m.Want != nil:
 		s.leases.Want(*m.Want)
@@ -30,7 +30,7 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 		if m.Flows.Heard != nil {
 			s.cfg.Procs.Busy()
 		}
-		s.flows.Hear(*m.Flows)
+		s.connsync.Sharing.Hear(*m.Flows)
 	}
 	if m.Kind == supervisor.KindFlows {
 		return

@@ -215,6 +215,6 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 		return nil, err
 	}
 	s.self.Log.Info("history retention changed", "generations", k.Generations, "days", k.Days, "by",
-		s.author(r, ""))
+		s.auth.Author(r, ""))
 	return k, nil
 }

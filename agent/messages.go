@@ -55,7 +55,7 @@ func (s *Server) handleNotifyTest(r *http.Request) (any, error) {
 		return nil, err
 	}
 	return api.NotifyTest{From: s.self.Name(),
-		Deliveries: s.messenger.Test(r.Context(), cfg, s.author(r, ""))}, nil
+		Deliveries: s.messenger.Test(r.Context(), cfg, s.auth.Author(r, ""))}, nil
 }
 
 // handleDeliver sends a message for a director that does not reach who is to get it. That needs no

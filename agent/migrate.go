@@ -70,7 +70,7 @@ func (s *Server) lookForMigration(ctx context.Context, st storage.Store, reports
 
 // handleStore tells a member which store the cluster uses, with what opens it.
 func (s *Server) handleStore(r *http.Request) (any, error) {
-	if !s.isMember(r) {
+	if !s.auth.IsMember(r) {
 		return nil, api.Errorf(api.CodeDenied, "only directors of the cluster may read the store's access details")
 	}
 	st, err := s.store.Get()
@@ -196,7 +196,7 @@ func (s *Server) handleMigrate(r *http.Request) (any, error) {
 	if !done.Succeeded {
 		return nil, api.Errorf(api.CodeConflict, "the cluster is currently migrating to another store")
 	}
-	s.self.Log.Warn("the cluster is migrating to another store", "etcd", next.Etcd != nil, "by", s.author(r, ""))
+	s.self.Log.Warn("the cluster is migrating to another store", "etcd", next.Etcd != nil, "by", s.auth.Author(r, ""))
 	res.Done, res.Behind = s.migrated(ctx, next.Number)
 	if !slices.Contains(res.Done, s.self.Name()) {
 		return nil, api.Errorf(api.CodeTimeout,

@@ -35,7 +35,7 @@ func TestOrdersWithoutQuorum(t *testing.T) {
 		t.Fatal(err)
 	}
 	mem.down = true
-	if changed, err := s.takeOrders(t.Context(), st); changed || err == nil {
+	if changed, err := s.overrides.SaveServers(t.Context(), st); changed || err == nil {
 		t.Errorf("without quorum: changed %v, %v", changed, err)
 	}
 	if kept, err := s.self.Gens.Orders(); err != nil || len(kept) != 1 {
@@ -46,7 +46,7 @@ func TestOrdersWithoutQuorum(t *testing.T) {
 		cluster.Txn{Then: []cluster.Op{{Key: cluster.KeyOrders, Value: []byte("[]")}}}); err != nil {
 		t.Fatal(err)
 	}
-	if changed, err := s.takeOrders(t.Context(), st); !changed || err != nil {
+	if changed, err := s.overrides.SaveServers(t.Context(), st); !changed || err != nil {
 		t.Errorf("with quorum: changed %v, %v", changed, err)
 	}
 }

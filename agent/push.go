@@ -188,7 +188,7 @@ func (s *Server) handlePush(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeUsage, "push: main file %q is not among the %d files sent", q.Main,
 			len(q.Files))
 	}
-	q.Author = s.author(r, q.Author)
+	q.Author = s.auth.Author(r, q.Author)
 	httpreq.Describe(r, "push %s", strings.TrimSpace(q.Path+" "+q.Message))
 	run, err := s.pushes.Begin(r.Context(), q)
 	if err != nil {

@@ -76,7 +76,7 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 		return nil, fmt.Errorf("revoke the join tokens: %w", err)
 	}
 	s.self.Log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
-		"by", s.author(r, ""))
+		"by", s.auth.Author(r, ""))
 	return api.RecoverResult{Name: self.Name, Lost: names, Generation: localstore.ActiveNumber(st), Kept: kept,
 		Known: known}, nil
 }

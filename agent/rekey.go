@@ -43,7 +43,7 @@ func (s *Server) handleMemberRekey(r *http.Request) (any, error) {
 			"the director: clusterctl member remove %s",
 			shellescape.Quote(name))
 	}
-	if err == nil && !s.isMember(r) {
+	if err == nil && !s.auth.IsMember(r) {
 		s.hearKey(r.Context(), &res)
 	}
 	return res, err
@@ -81,7 +81,7 @@ func (s *Server) rekey(r *http.Request) (res api.RekeyResult, err error) {
 			WithHint("the old key stays in use")
 	}
 	s.setKeys(next)
-	by := s.author(r, "")
+	by := s.auth.Author(r, "")
 	s.self.Log.Warn("this director's key was replaced", "by", by)
 	s.self.Journal.Add(node.Entry{Time: s.self.Now().UTC(), Node: id.Name, Event: node.EventMemberRekeyed,
 		Detail: id.Name + ", by " + by})

@@ -22,7 +22,6 @@ import (
 	"quorate/cluster"
 	"quorate/internal/pulse"
 	"quorate/node"
-	"quorate/node/directors"
 )
 
 // removeBudget is how long a removal may take: the leader may have to hand over first, and those
@@ -51,12 +50,12 @@ func (s *Server) takeOut(ctx context.Context, r *http.Request, name string) (clu
 		switch {
 		case !now.HasQuorum || !known || to.ID == s.self.ID().ID:
 			gone, err = s.removeMember(ctx, r, st, name)
-		case s.isMember(r): // who asks does so again, elsewhere
+		case s.auth.IsMember(r): // who asks does so again, elsewhere
 			return gone, cluster.ErrNotLeader
 		default: // the standing connection may end with a membership, before the answer
 			gone, err = api.NewMemberClient(to, s.fleet.Direct(to)).RemoveMember(ctx, name)
 		}
-		if err == nil || api.AsError(err).Code != api.CodeNotLeader || s.isMember(r) || ctx.Err() != nil {
+		if err == nil || api.AsError(err).Code != api.CodeNotLeader || s.auth.IsMember(r) || ctx.Err() != nil {
 			return gone, err
 		}
 		pulse.Sleep(ctx, 100*time.Millisecond)
@@ -105,10 +104,10 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 	if c, ok := httpreq.Conn(r).(*tls.Conn); ok {
 		k, _ := identity.PeerKey(c.ConnectionState())
 		if g, ok := inbound.Of(c); ok && k == m.Key {
-			s.inbound.Keep(g) // to hear the answer
+			s.gate.Conns.Keep(g) // to hear the answer
 		}
 	}
-	s.handOver(ctx, st, m.Name, s.author(r, ""))
+	s.overrides.Evacuate(ctx, st, m.Name, s.auth.Author(r, ""))
 	// The removed member may know the join tokens that are under way, and is named in them as one
 	// to ask. They go before it does, so that none is left if this stops half-way, and those that
 	// it made meanwhile go after it.
@@ -128,38 +127,10 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 			"%s is removed, but join tokens that it may know could not be revoked: %v", name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
-	s.self.Log.Warn("member removed", "name", m.Name, "by", s.author(r, ""))
+	s.self.Log.Warn("member removed", "name", m.Name, "by", s.auth.Author(r, ""))
 	s.self.Journal.Add(node.Entry{Time: s.self.Now().UTC(), Node: s.self.Name(), Event: node.EventMemberRemoved,
-		Detail: m.Name + ", by " + s.author(r, "")})
+		Detail: m.Name + ", by " + s.auth.Author(r, "")})
 	return m, nil
-}
-
-// handOverBudget is enough for a takeover with an advert_int of some seconds.
-const handOverBudget = 8 * time.Second
-
-// handOver has others take what a member owns that is to be removed, and waits for them. Whatever
-// comes of it, the member gives up everything when it learns of its removal.
-func (s *Server) handOver(ctx context.Context, st cluster.Store, name, by string) {
-	ctx, cancel := context.WithTimeout(ctx, handOverBudget)
-	defer cancel()
-	owns := func() bool {
-		return slices.ContainsFunc(s.directors(ctx).List, func(d directors.One) bool {
-			return d.Name == name && slices.ContainsFunc(d.Instances,
-				func(i node.InstanceStatus) bool { return i.State == "MASTER" })
-		})
-	}
-	if !owns() {
-		return
-	}
-	now := s.self.Now().UTC()
-	if _, err := s.move(ctx, st, api.MoveRequest{Node: name}, node.VIPOrder{Node: name, By: by,
-		Why: "it is being removed", Time: now, Until: now.Add(time.Minute)}); err != nil {
-		s.self.Log.Info("failed to move the VIPs off a member that is being removed", "name", name, "error", err)
-		return
-	}
-	for owns() && ctx.Err() == nil {
-		pulse.Sleep(ctx, 200*time.Millisecond)
-	}
 }
 
 // notRemoved explains why a member is one still.

@@ -2,13 +2,11 @@ package agent
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/localstore"
 	"quorate/api"
-	"quorate/cluster"
 	"quorate/cluster/raftstore"
 	"quorate/internal/pulse"
 )
@@ -16,27 +14,13 @@ import (
 // setRoster takes over the store's member list. Whoever is not in it any more loses his connections
 // before this returns.
 func (s *Server) setRoster(r raftstore.Roster) {
-	if s.self.Trust.Set(r) {
-		s.lastRemoval.Store(s.self.Now().UnixNano())
-	}
+	s.gate.SetRoster(r)
 	s.sweep()
 }
 
 func (s *Server) sweep() {
-	s.inbound.Sweep(func(k cluster.Key, user bool) bool {
-		_, ok := s.self.Trust.Holder(k)
-		return ok || user // the store, which may be calling, knows who those are: runTrust asks it
-	})
+	s.gate.DisconnectFormerMembers()
 	s.peers.SyncMembers()
-}
-
-// sweepUsers ends the connections of users who were removed, or have expired.
-func (s *Server) sweepUsers() {
-	users := s.users() // before: the store may be busy, and nobody could connect meanwhile
-	s.inbound.Sweep(func(k cluster.Key, user bool) bool {
-		_, member := s.self.Trust.Holder(k)
-		return !user || member || slices.ContainsFunc(users, func(u api.User) bool { return u.Key == k })
-	})
 }
 
 // runTrust keeps the saved member list up to date, and looks for members that the store does not
@@ -52,8 +36,8 @@ func (s *Server) runTrust(ctx context.Context) {
 		case <-tick.C:
 			tick.Reset(pulse.Next(pause))
 			s.cfg.Procs.Look()
-			s.callers.Tell(s.self.Now(), s.self.Log)
-			s.sweepUsers()
+			s.gate.Callers.Tell(s.self.Now(), s.self.Log)
+			s.auth.DisconnectFormerUsers()
 			s.peers.RetryMembers()
 			s.catchUpTrust(ctx)
 			s.forgetKeys()

@@ -22,7 +22,7 @@ func (s *Server) routes() []route {
 		{"POST /api/v1/join", api.Anybody, s.handleJoin},
 		{"GET /api/v1/node", api.Viewer, func(*http.Request) (any, error) { return s.nodeStatus(), nil }},
 		{"GET /api/v1/me", api.Viewer, func(r *http.Request) (any, error) {
-			return api.Me{Name: s.author(r, ""), Role: httpreq.Role(r), Members: s.self.Members()}, nil
+			return api.Me{Name: s.auth.Author(r, ""), Role: httpreq.Role(r), Members: s.self.Members()}, nil
 		}},
 		{"GET /api/v1/status", api.Viewer, func(r *http.Request) (any, error) {
 			return s.fleet.Status(r.Context()), nil
@@ -31,9 +31,9 @@ func (s *Server) routes() []route {
 		{"GET /api/v1/node/services", api.Viewer, s.handleOwnServices},
 		{"GET /api/v1/conns", api.Viewer, s.handleConns},
 		{"GET /api/v1/node/conns", api.Viewer, s.handleOwnConns},
-		{"GET /api/v1/flows", api.Viewer, s.handleFlows},
-		{"GET /api/v1/node/flows", api.Viewer, s.handleOwnFlows},
-		{"GET /api/v1/node/source-nat", api.Viewer, s.handleOwnSourceNAT},
+		{"GET /api/v1/flows", api.Viewer, s.connsync.HandleCluster},
+		{"GET /api/v1/node/flows", api.Viewer, s.connsync.HandleLocal},
+		{"GET /api/v1/node/source-nat", api.Viewer, s.connsync.HandleSourceNAT},
 		{"GET /api/v1/doctor", api.Viewer, s.handleDoctor},
 		{"GET /api/v1/node/doctor", api.Viewer, s.handleOwnDoctor},
 		{"GET /metrics", api.Viewer, s.metrics.Serve},
@@ -44,20 +44,20 @@ func (s *Server) routes() []route {
 		{"GET /api/v1/entries", api.Viewer, s.events.Entries},
 		{"GET /api/v1/events", api.Viewer, s.events.Events},
 		{"GET /api/v1/openapi.json", api.Viewer, handleOpenAPI},
-		{"POST /api/v1/key", api.Viewer, s.handleRekey},
+		{"POST /api/v1/key", api.Viewer, s.auth.HandleUserRekey},
 		{"POST /api/v1/links", api.Viewer, s.handleLink},
 		{"POST /api/v1/push", api.Operator, s.handlePush},
 		{"POST /api/v1/confirm", api.Operator, s.handleConfirm},
-		{"POST /api/v1/orders", api.Operator, s.handleOrder},
-		{"POST /api/v1/moves", api.Operator, s.handleMove},
+		{"POST /api/v1/orders", api.Operator, s.overrides.HandleServer},
+		{"POST /api/v1/moves", api.Operator, s.overrides.HandleMove},
 		{"POST /api/v1/notify/test", api.Operator, s.handleNotifyTest},
 		{"POST /api/v1/history", api.Admin, s.handleKeepSet},
 		{"GET /api/v1/tokens", api.Admin, s.handleTokens},
 		{"POST /api/v1/tokens", api.Admin, s.handleTokenCreate},
 		{"DELETE /api/v1/tokens/{hash}", api.Admin, s.handleTokenRevoke},
-		{"GET /api/v1/users", api.Admin, s.handleUsers},
-		{"POST /api/v1/users", api.Admin, s.handleUserAdd},
-		{"DELETE /api/v1/users/{name}", api.Admin, s.handleUserRemove},
+		{"GET /api/v1/users", api.Admin, s.auth.HandleUsers},
+		{"POST /api/v1/users", api.Admin, s.auth.HandleUserAdd},
+		{"DELETE /api/v1/users/{name}", api.Admin, s.auth.HandleUserRemove},
 		{"GET /api/v1/audit", api.Admin, s.events.Audit},
 		{"GET /api/v1/node/audit", api.Admin, s.events.OwnAudit},
 		{"DELETE /api/v1/members/{name}", api.Admin, s.handleMemberRemove},
@@ -89,15 +89,15 @@ func (s *Server) handler(who func(*http.Request) api.Role) http.Handler {
 	for _, q := range s.routes() {
 		serve := func(w http.ResponseWriter, r *http.Request) {
 			if role := who(r); !role.May(q.needs) {
-				writeError(w, s.denial(r, role, q.needs))
+				writeError(w, s.auth.Deny(r, role, q.needs))
 				return
 			}
-			if err := s.stillMay(r, who, q.needs); err != nil {
+			if err := s.auth.Recheck(r, who, q.needs); err != nil {
 				writeError(w, api.AsError(err))
 				return
 			}
 			if r.TLS != nil && r.Method == http.MethodPost {
-				done, err := s.inbound.Turn(r.Context(), httpreq.Key(r))
+				done, err := s.gate.Conns.Turn(r.Context(), httpreq.Key(r))
 				if err != nil {
 					return // the sender has gone away
 				}
@@ -112,7 +112,7 @@ func (s *Server) handler(who func(*http.Request) api.Role) http.Handler {
 			switch {
 			case q.needs == api.Anybody:
 				answer(w, r, q.serve)
-			case (isChange(r) || !who(r).May(q.needs)) && s.isKnown(r):
+			case (isChange(r) || !who(r).May(q.needs)) && s.auth.IsKnown(r):
 				s.audited(w, r, serve)
 			default:
 				serve(w, r)

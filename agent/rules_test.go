@@ -13,6 +13,7 @@ import (
 	"quorate/agent/enroll"
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
+	"quorate/agent/internal/overrides"
 	"quorate/agent/rules"
 	"quorate/agent/storage"
 	"quorate/api"
@@ -173,7 +174,7 @@ func TestRepair(t *testing.T) {
 			Mode: "drain"}); err != nil {
 			t.Error(err)
 		}
-		if list, _, err := storedOrders[node.ServerOrder](t.Context(), &memReplica{s: st}, cluster.KeyOrders); err != nil || len(list) != 1 {
+		if list, _, err := overrides.Read[node.ServerOrder](t.Context(), &memReplica{s: st}, cluster.KeyOrders); err != nil || len(list) != 1 {
 			t.Errorf("orders: %+v %v", list, err)
 		}
 		ms[0].stop()

@@ -16,6 +16,7 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/auth"
 	"quorate/agent/internal/legacy"
 	"quorate/agent/internal/localstore"
 	"quorate/agent/internal/workers"
@@ -70,11 +71,11 @@ func Run(ctx context.Context, cfg Config) error {
 	s.peers.SyncMembers()
 	start(func() { s.keepStoreOpen(ctx) })
 	start(func() { s.runTrust(ctx) })
-	start(func() { s.flows.Run(ctx) })
+	start(func() { s.connsync.Sharing.Run(ctx) })
 	start(func() { s.messenger.Run(ctx) })
 	start(s.tellMessenger)
 	start(func() { s.watchDisk(ctx) })
-	start(func() { s.watchFlows(ctx) })
+	start(func() { s.connsync.Watch(ctx) })
 	if err := s.self.Journal.Open(cfg.StateDir); err != nil {
 		s.self.Log.Warn("the journal of the previous process is incomplete", "error", err)
 	}
@@ -122,8 +123,8 @@ func (s *Server) serve(ctx context.Context, tcp, sock net.Listener, start func(f
 		})
 	})
 	member, stranger := memberHTTP(s.forMembers), strangerHTTP(s.forMembers)
-	ctl := memberHTTP(s.handler(s.roleBySocket))
-	ctl.ConnState = (&inbound.Local{User: otherUser}).Watch
+	ctl := memberHTTP(s.handler(s.auth.RoleBySocket))
+	ctl.ConnState = (&inbound.Local{User: auth.NonRootUser}).Watch
 	ctl.ReadHeaderTimeout = 10 * time.Second
 	start(func() { _ = member.Serve(members) }) // these end with ErrServerClosed
 	start(func() { _ = stranger.Serve(strangers) })
@@ -193,8 +194,6 @@ func RunWorker(ctx context.Context, cfg Config) error {
 	return Run(ctx, cfg)
 }
 
-func first[A, B any](a A, _ B) A { return a }
-
 // keepStoreOpen runs everything that needs the open store.
 func (s *Server) keepStoreOpen(ctx context.Context) {
 	type task = func(context.Context, cluster.Store)
@@ -207,14 +206,14 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 		Dial: func(ctx context.Context, id uint64, address string) (net.Conn, error) {
 			return s.fleet.Dial(ctx, id, address, identity.ProtoRaft)
 		},
-		Authorize: s.authorize,
+		Authorize: s.gate.AuthorizeStore,
 		Roster:    s.setRoster,
 		Follow:    s.follower.Run,
 		Release:   s.follower.Release,
 		Tasks: []task{
-			mirror(cluster.KeyOrders, workers.Checker, s.takeOrders),
+			mirror(cluster.KeyOrders, workers.Checker, s.overrides.SaveServers),
 			mirror(cluster.KeyAdvertKeys, workers.VRRP, s.takeKeys),
-			s.followVIPOrders,
+			s.overrides.FollowVIPs,
 			s.leases.Run,
 			s.raiseRules,
 			s.lookAfter,

@@ -10,17 +10,17 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"quorate/agent/events"
 	"quorate/agent/fleet"
-	"quorate/agent/flows"
 	"quorate/agent/identity"
-	"quorate/agent/inbound"
+	"quorate/agent/internal/auth"
+	"quorate/agent/internal/connsync"
 	"quorate/agent/internal/follower"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/overrides"
 	"quorate/agent/internal/peers"
 	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
@@ -32,7 +32,6 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/internal/procs"
-	"quorate/node"
 	"quorate/node/host/supervisor"
 )
 
@@ -72,25 +71,24 @@ type Config struct {
 // Server is one member's cluster worker: it owns the store, follows the active generation and
 // serves the API.
 type Server struct {
-	cfg      Config
-	self     *local.Self
-	store    *localstore.Manager
-	workers  *workers.Set
-	peers    *peers.Set
-	follower *follower.Follower
-	inbound  inbound.Conns
+	cfg       Config
+	self      *local.Self
+	store     *localstore.Manager
+	workers   *workers.Set
+	peers     *peers.Set
+	follower  *follower.Follower
+	gate      *auth.Gate
+	auth      *auth.Authenticator
+	connsync  *connsync.Service
+	overrides *overrides.Service
 
 	fleet      *fleet.Members
-	flows      *flows.Sharing
 	leases     *leases.Keeper
-	flowPlace  atomic.Pointer[flows.Place] // the last one; nil: there was none
-	forMembers http.Handler                // the API, for those who have a member's key
+	forMembers http.Handler // the API, for those who have a member's key
 
 	dashboard *dashboard
 
 	wrongTokens identity.JoinLimit
-	callers     inbound.Callers
-	lastRemoval atomic.Int64 // of a member, in nanoseconds
 	pushes      *push.Director
 	renderer    push.Renderer
 	began       time.Time // by the monotonic clock
@@ -102,8 +100,6 @@ type Server struct {
 	rekeying    sync.Mutex // one change of this director's keys at a time
 	knownSince  time.Time  // when the others had its key, while it has older ones
 
-	mu        sync.Mutex
-	vipOrders []node.VIPOrder
 }
 
 // newServer reads the identity and prepares a server; nothing runs yet.
@@ -123,38 +119,22 @@ func newServer(cfg Config) (*Server, error) {
 		peers.Hooks{Status: s.nodeStatus, Answer: s.answerMember, Receive: s.fromPeer})
 	s.fleet = s.peers.Fleet
 	s.follower = follower.New(self, s.store, s.workers, cfg.Procs, s.tellMessenger)
-	s.openFlows()
+	s.gate = &auth.Gate{Self: self, Store: s.store}
+	s.auth = &auth.Authenticator{Self: self, Store: s.store, Gate: s.gate}
+	s.connsync = connsync.New(self, s.store, s.workers, s.fleet, s.gate)
+	s.overrides = &overrides.Service{Self: self, Store: s.store, Auth: s.auth, Workers: s.workers,
+		Fleet: s.fleet, ConnSync: s.connsync}
 	s.openLeases()
-	s.events = events.New(s.fleet, s.self.Journal, s.author)
-	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.flowStatus, Services: s.ownServices,
+	s.events = events.New(s.fleet, s.self.Journal, s.auth.Author)
+	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.connsync.Sharing.Status, Services: s.ownServices,
 		Events: s.self.Journal.Counts, Publish: s.peers.Publish}
 	s.openMessenger()
 	s.pushes = &push.Director{Fleet: s.fleet, Renderer: &s.renderer, Log: s.self.Log, Check: s.check,
 		Follow: s.follower.Step,
 		Store:  func() (cluster.Store, error) { return s.store.Get() }}
 	s.pushes.Open(cfg.StateDir)
-	s.forMembers = s.handler(s.roleByKey)
+	s.forMembers = s.handler(s.auth.RoleByKey)
 	return s, nil
-}
-
-// stillMay judges who wants to change something by the present lists of members and users: this
-// director may have been away when the sender was removed.
-func (s *Server) stillMay(r *http.Request, who func(*http.Request) api.Role, needs api.Role) error {
-	if r.TLS == nil && !isInside(r) || r.Method == http.MethodGet || r.URL.Path == "/api/v1/check" ||
-		r.URL.Path == "/api/v1/deliver" {
-		return nil
-	}
-	st, err := s.store.Get()
-	if err != nil {
-		return err
-	}
-	if err := localstore.Sync(r.Context(), st, identity.KeyCluster, localstore.Timeout); err != nil {
-		return err
-	}
-	if role := who(r); !role.May(needs) {
-		return s.denial(r, role, needs)
-	}
-	return nil
 }
 
 // answer sends what f returns as JSON, or has it write itself.
@@ -187,9 +167,9 @@ func (s *Server) nodeStatus() api.NodeStatus {
 		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(),
 		Started: s.self.Started, Time: now}
 	s.workers.Describe(&st)
-	st.Orders, st.Generation = s.knownVIPOrders(), s.follower.Status()
+	st.Orders, st.Generation = s.overrides.VIPs(), s.follower.Status()
 	s.store.Describe(&st)
-	st.Conditions = slices.Concat(s.self.Conditions(), s.callers.Conditions(now), st.Conditions)
+	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(now), st.Conditions)
 	st.Missing, st.CertExpires = api.MissingOf(st.Conditions), identity.CertificateExpiry()
 	return st
 }

@@ -53,7 +53,7 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 		httpreq.Describe(r, "token create for %d hosts, valid for %s", max(req.Uses, 1), req.TTL)
 	}
 	now := s.self.Now()
-	rec, err := identity.NewTokenRecord(req, s.author(r, req.By), now)
+	rec, err := identity.NewTokenRecord(req, s.auth.Author(r, req.By), now)
 	if err != nil {
 		return nil, err
 	}

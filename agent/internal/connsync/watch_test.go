@@ -1,4 +1,4 @@
-package agent
+package connsync
 
 import (
 	"strings"
@@ -16,7 +16,7 @@ func TestCrowd(t *testing.T) {
 		{"IP Virtual Server version 1.2.1 (size=262144)\nProt ", 2_000_000, ""},
 		{"", 2_000_000, ""},
 	} {
-		got := crowd(connRows(c.proc), c.conns).Text
+		got := crowdedCondition(hashBuckets(c.proc), c.conns).Text
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%.50q with %d connections: %q", c.proc, c.conns, got)
 		}

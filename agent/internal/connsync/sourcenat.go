@@ -1,4 +1,4 @@
-package agent
+package connsync
 
 import (
 	"context"
@@ -14,17 +14,19 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-// sourceNATBudget is how long a director may take to read its firewall.
-const sourceNATBudget = 5 * time.Second
+// sourceNATTimeout is how long a director may take to read its firewall.
+const sourceNATTimeout = 5 * time.Second
 
-func (s *Server) handleOwnSourceNAT(r *http.Request) (any, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), sourceNATBudget)
+// HandleSourceNAT lists the virtual servers whose connections this director rewrites with source
+// NAT.
+func (s *Service) HandleSourceNAT(r *http.Request) (any, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), sourceNATTimeout)
 	defer cancel()
-	return s.ownSourceNAT(ctx)
+	return s.localSourceNAT(ctx)
 }
 
-// ownSourceNAT asks the checker worker, which may read the firewall.
-func (s *Server) ownSourceNAT(ctx context.Context) ([]api.SourceNAT, error) {
+// localSourceNAT asks the checker worker, which may read the firewall.
+func (s *Service) localSourceNAT(ctx context.Context) ([]api.SourceNAT, error) {
 	var found []doctor.SourceNAT
 	err := s.workers.Ask(ctx, workers.Checker, supervisor.Question{SourceNAT: true}, &found)
 	list := make([]api.SourceNAT, len(found))
@@ -36,16 +38,16 @@ func (s *Server) ownSourceNAT(ctx context.Context) ([]api.SourceNAT, error) {
 
 // sourceNATOf asks those of the wanted directors that share connections. A director of an older
 // version contributes nothing.
-func (s *Server) sourceNATOf(ctx context.Context, states []api.Answer[api.Flows],
+func (s *Service) sourceNATOf(ctx context.Context, states []api.Answer[api.Flows],
 	wanted func(name string) bool) (list []api.SourceNAT) {
-	ctx, cancel := context.WithTimeout(ctx, sourceNATBudget)
+	ctx, cancel := context.WithTimeout(ctx, sourceNATTimeout)
 	defer cancel()
 	asked := func(name string) bool {
 		return wanted(name) && slices.ContainsFunc(states, func(a api.Answer[api.Flows]) bool {
 			return a.Node == name && a.Err == nil && a.Got.Off == ""
 		})
 	}
-	for _, a := range fleet.Ask(ctx, s.fleet, asked, s.ownSourceNAT,
+	for _, a := range fleet.Ask(ctx, s.fleet, asked, s.localSourceNAT,
 		func(ctx context.Context, c *api.Client) ([]api.SourceNAT, error) { return c.OwnSourceNAT(ctx) }) {
 		if a.Err != nil && (ctx.Err() != nil || api.AsError(a.Err).Code == api.CodeTimeout) {
 			list = append(list, api.SourceNAT{Node: a.Node, Unchecked: true})
@@ -58,16 +60,16 @@ func (s *Server) sourceNATOf(ctx context.Context, states []api.Answer[api.Flows]
 	return list
 }
 
-// brokenBy lists the virtual servers whose connections the moves break. Source NAT on either the old
+// BrokenBy lists the virtual servers whose connections the moves break. Source NAT on either the old
 // or the new owner changes the address that the real server sees.
-func (s *Server) brokenBy(ctx context.Context, moves []directors.Move) []api.SourceNAT {
+func (s *Service) BrokenBy(ctx context.Context, moves []directors.Move) []api.SourceNAT {
 	if len(moves) == 0 {
 		return nil
 	}
 	involved := func(name string) bool {
 		return slices.ContainsFunc(moves, func(m directors.Move) bool { return m.From == name || m.To == name })
 	}
-	list := s.sourceNATOf(ctx, s.flowsOf(ctx, involved), involved)
+	list := s.sourceNATOf(ctx, s.states(ctx, involved), involved)
 	return slices.DeleteFunc(list, func(n api.SourceNAT) bool {
 		return n.VIP.IsValid() && !slices.ContainsFunc(moves, func(m directors.Move) bool {
 			return slices.Contains(m.VIPs, n.VIP.String())

@@ -1,4 +1,4 @@
-package agent
+package connsync
 
 import (
 	"strings"
@@ -42,14 +42,14 @@ func TestHandover(t *testing.T) {
 	} {
 		h := handover{moves: moves, goals: map[string]int64{}}
 		for k, l := range looks {
-			late := h.look([]api.Answer[api.Flows]{{Node: "d1", Got: l.d1}, {Node: "d2", Got: l.d2}})
+			late := h.poll([]api.Answer[api.Flows]{{Node: "d1", Got: l.d1}, {Node: "d2", Got: l.d2}})
 			if got := strings.Join(late, "; "); got != l.want {
 				t.Errorf("%s: look %d says %q, want %q", name, k+1, got, l.want)
 			}
 		}
 	}
 	h := handover{moves: []directors.Move{{From: "10.0.0.7", To: "d2"}, {From: "d1"}}, goals: map[string]int64{}}
-	if late := h.look([]api.Answer[api.Flows]{{Node: "d1", Got: owner(1, 0)},
+	if late := h.poll([]api.Answer[api.Flows]{{Node: "d1", Got: owner(1, 0)},
 		{Node: "d2", Got: next(0)}}); late != nil {
 		t.Errorf("a keepalived, or nobody in particular, is waited for: %v", late)
 	}

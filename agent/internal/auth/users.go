@@ -1,7 +1,6 @@
-package agent
+package auth
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net/http"
@@ -19,40 +18,9 @@ import (
 	"quorate/cluster"
 )
 
-// userOf is the user whose key that is, by this director's copy of the store.
-func (s *Server) userOf(k cluster.Key) (api.User, bool) {
-	st := s.store.Current()
-	if st == nil || k == (cluster.Key{}) {
-		return api.User{}, false
-	}
-	for _, kv := range first(st.LocalRange(identity.KeyUsers)) {
-		if !bytes.Contains(kv.Value, []byte(k.String())) {
-			continue // no need to read it
-		}
-		if u, err := rules.ReadUser(kv); err == nil && u.Key == k {
-			return u, true
-		}
-	}
-	return api.User{}, false
-}
-
-// users are those whose keys are good now.
-func (s *Server) users() (out []api.User) {
-	st := s.store.Current()
-	if st == nil {
-		return nil
-	}
-	for _, kv := range first(st.LocalRange(identity.KeyUsers)) {
-		if u, err := rules.ReadUser(kv); err == nil && !u.Expired(s.self.Now()) {
-			out = append(out, u)
-		}
-	}
-	return out
-}
-
-// handleUsers lists who may use the cluster from elsewhere.
-func (s *Server) handleUsers(r *http.Request) (any, error) {
-	st, err := s.store.Get()
+// HandleUsers lists the users.
+func (a *Authenticator) HandleUsers(r *http.Request) (any, error) {
+	st, err := a.Store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -64,15 +32,15 @@ func (s *Server) handleUsers(r *http.Request) (any, error) {
 	}
 	out := []api.User{}
 	for _, kv := range kvs {
-		if u, err := rules.ReadUser(kv); err == nil { // what cannot be read lets nobody in
+		if u, err := rules.ReadUser(kv); err == nil { // an unreadable record grants nothing
 			out = append(out, u)
 		}
 	}
 	return out, nil
 }
 
-// handleUserAdd makes a user, or refuses if there is one of that name or with that key.
-func (s *Server) handleUserAdd(r *http.Request) (any, error) {
+// HandleUserAdd adds a user, unless the name or key is taken.
+func (a *Authenticator) HandleUserAdd(r *http.Request) (any, error) {
 	var req api.UserRequest
 	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
@@ -87,21 +55,21 @@ func (s *Server) handleUserAdd(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeUsage, "invalid user lifetime %s: it must be between 0 and 100 years",
 			req.TTL)
 	}
-	u := api.User{Name: req.Name, Role: req.Role, Key: req.Key, By: s.author(r, req.By),
-		Created: s.self.Now().UTC().Truncate(time.Second)}
+	u := api.User{Name: req.Name, Role: req.Role, Key: req.Key, By: a.Author(r, req.By),
+		Created: a.Self.Now().UTC().Truncate(time.Second)}
 	if req.TTL > 0 {
 		u.Expires = u.Created.Add(req.TTL)
 	}
-	return s.putUser(r, u, nil)
+	return a.putUser(r, u, nil)
 }
 
-// handleRekey gives a user another key. That the connection holds the old one is the proof.
-func (s *Server) handleRekey(r *http.Request) (any, error) {
+// HandleUserRekey replaces the caller's key. The connection proves possession of the old one.
+func (a *Authenticator) HandleUserRekey(r *http.Request) (any, error) {
 	var req api.RekeyRequest
 	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
 	}
-	u, ok := s.userOf(httpreq.Key(r))
+	u, ok := a.userOf(httpreq.Key(r))
 	if !ok {
 		return nil, api.Errorf(api.CodeUsage, "\"clusterctl user rekey\" replaces the caller's own key, so "+
 			"it must be run with a user's context").
@@ -109,11 +77,11 @@ func (s *Server) handleRekey(r *http.Request) (any, error) {
 	}
 	was := u
 	u.Key = req.Key
-	return s.putUser(r, u, &was)
+	return a.putUser(r, u, &was)
 }
 
-// putUser writes a user who is new, or was what was says.
-func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error) {
+// putUser writes a new user, or replaces was.
+func (a *Authenticator) putUser(r *http.Request, u api.User, was *api.User) (any, error) {
 	if u.Key == (cluster.Key{}) {
 		return nil, api.Errorf(api.CodeUsage, "a user needs a key")
 	}
@@ -122,17 +90,17 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 	} else {
 		httpreq.Describe(r, "user add %s as %s", u.Name, u.Role)
 	}
-	st, err := s.store.Get()
+	st, err := a.Store.Get()
 	if err != nil {
 		return nil, err
 	}
 	if err := rules.Understood(st, 2, "users"); err != nil {
 		return nil, err
 	}
-	if _, taken := s.self.Trust.Holder(u.Key); taken || u.Key == s.self.ID().Self().Key {
+	if _, taken := a.Self.Trust.Holder(u.Key); taken || u.Key == a.Self.ID().Self().Key {
 		return nil, api.Errorf(api.CodeConflict, "that key belongs to a director")
 	}
-	if o, taken := s.userOf(u.Key); taken {
+	if o, taken := a.userOf(u.Key); taken {
 		return nil, api.Errorf(api.CodeConflict, "that key belongs to user %s", o.Name)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
@@ -167,14 +135,14 @@ func (s *Server) putUser(r *http.Request, u api.User, was *api.User) (any, error
 			u.Name).
 			WithHint("clusterctl user list")
 	}
-	return api.CreatedUser{User: u, Cluster: s.self.ID().Cluster, Members: s.self.Members()}, nil
+	return api.CreatedUser{User: u, Cluster: a.Self.ID().Cluster, Members: a.Self.Members()}, nil
 }
 
-// handleUserRemove makes a user's key useless. Connections that it has open end within a second.
-func (s *Server) handleUserRemove(r *http.Request) (any, error) {
+// HandleUserRemove removes a user. The user's connections are closed within a second.
+func (a *Authenticator) HandleUserRemove(r *http.Request) (any, error) {
 	name := r.PathValue("name")
 	httpreq.Describe(r, "user remove %s", name)
-	st, err := s.store.Get()
+	st, err := a.Store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +159,7 @@ func (s *Server) handleUserRemove(r *http.Request) (any, error) {
 		return nil, err
 	}
 	u, err := rules.ReadUser(kv)
-	if err != nil { // it let nobody in
+	if err != nil { // the record granted nothing
 		u = api.User{Name: name}
 	}
 	return u, nil

@@ -1,0 +1,75 @@
+package connsync
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorate/api"
+	"quorate/internal/pulse"
+	"quorate/node"
+)
+
+// watchInterval is how often the sync state is checked. A lag is reported when two checks in a row
+// find it.
+const watchInterval = 5 * time.Second
+
+// Watch reports, until ctx ends, when a takeover by this director would break connections.
+func (s *Service) Watch(ctx context.Context) {
+	var last api.Flows
+	behind, wasInSync := false, false
+	buckets := 0 // hash buckets of IPVS; 0 while unknown
+	for pulse.Sleep(ctx, pulse.Next(watchInterval)) {
+		now := s.Sharing.Status()
+		was := behind
+		behind = isBehind(last, now)
+		wasInSync = wasInSync || now.Off == "" && !behind
+		// During an upgrade from an older version there may be no peer to sync with.
+		c := node.Condition{Kind: node.EventFlowsBehind, Remark: !wasInSync}
+		if behind && was {
+			c.Text = "some synced connections are missing from this director's IPVS table; those " +
+				"connections would break if this director took over"
+			c.Todo = "clusterctl show sync"
+		}
+		s.self.SetCondition(c, "connection sync")
+		if buckets == 0 && now.Conns > 0 {
+			head, _ := os.ReadFile("/proc/net/ip_vs")
+			buckets = hashBuckets(string(head))
+		}
+		if c := crowdedCondition(buckets, now.Conns); c.Text != "" { // permanent: only a reboot changes the table size
+			s.self.SetCondition(c, "IPVS")
+			buckets = math.MaxInt
+		}
+		last = now
+	}
+}
+
+// hashBuckets parses the size of the IPVS connection table from /proc/net/ip_vs, or returns 0.
+func hashBuckets(procIPVS string) int {
+	_, size, _ := strings.Cut(procIPVS, "(size=")
+	size, _, _ = strings.Cut(size, ")")
+	buckets, _ := strconv.Atoi(size)
+	return buckets
+}
+
+// crowdedCondition returns a remark if the hash chains of the connection table are long.
+func crowdedCondition(buckets, conns int) (c node.Condition) {
+	if buckets > 0 && conns/buckets >= 16 {
+		c = node.Condition{Kind: node.EventFlowsCrowded, Remark: true,
+			Text: fmt.Sprintf("IPVS has %d hash buckets for %d connections: each packet lookup searches "+
+				"about %d entries",
+				buckets, conns, conns/buckets),
+			Todo: "add the line \"options ip_vs conn_tab_bits=18\" to /etc/modprobe.d/ip_vs.conf; the " +
+				"setting takes effect after a reboot"}
+	}
+	return c
+}
+
+// isBehind reports whether the kernel lacks connections that were known at the last check.
+func isBehind(last, now api.Flows) bool {
+	return now.Off == "" && (!now.Joined || !now.Caught || now.Injected < last.Rev)
+}

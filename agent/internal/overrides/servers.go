@@ -1,0 +1,137 @@
+package overrides
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+
+	"quorate/agent/fleet"
+	"quorate/agent/internal/auth"
+	"quorate/agent/internal/connsync"
+	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/local"
+	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/workers"
+	"quorate/agent/rules"
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/node"
+)
+
+// Service serves and follows the overrides.
+type Service struct {
+	Self     *local.Self
+	Store    *localstore.Manager
+	Auth     *auth.Authenticator
+	Workers  *workers.Set
+	Fleet    *fleet.Members
+	ConnSync *connsync.Service
+
+	mu   sync.Mutex
+	vips []node.VIPOrder // the saved VIP overrides; replaced on change, because statuses share it
+}
+
+// HandleServer stores an override for a real server on all directors. It applies until the next one
+// for that server; mode "ready" without a weight clears it.
+func (s *Service) HandleServer(r *http.Request) (any, error) {
+	var o node.ServerOrder
+	if err := httpreq.ReadJSON(r, &o); err != nil {
+		return nil, err
+	}
+	o.By, o.Why, o.Time = s.Auth.Author(r, o.By), api.Printable(o.Why, 200), s.Self.Now().UTC()
+	httpreq.Describe(r, "real server %s: %s", o.Server, o.String())
+	if err := o.Check(); err != nil {
+		return nil, api.Errorf(api.CodeUsage, "%v", err)
+	}
+	cfg, err := s.Self.ActiveConfig()
+	if err != nil {
+		return nil, err
+	}
+	covered := node.ServersOf(cfg, o)
+	if len(covered) == 0 {
+		of := ""
+		if o.Service != "" {
+			of = " of " + o.Service
+		}
+		return nil, api.Errorf(api.CodeNotFound, "there is no real server %s%s", o.Server,
+			of).WithHint("clusterctl services lists them")
+	}
+	st, err := s.Store.Get()
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
+	defer cancel()
+	for {
+		list, rev, err := Read[node.ServerOrder](ctx, st, cluster.KeyOrders)
+		if errors.Is(err, errInvalid) { // repair the list from the local copy
+			list, err = s.Self.Gens.Orders()
+		}
+		if err != nil {
+			return nil, err
+		}
+		// Drop overrides that the new one covers completely, or whose server is no longer
+		// configured.
+		list = slices.DeleteFunc(list, func(old node.ServerOrder) bool {
+			return !slices.ContainsFunc(node.ServersOf(cfg, old),
+				func(x string) bool { return !slices.Contains(covered, x) })
+		})
+		still := slices.ContainsFunc(list, func(old node.ServerOrder) bool {
+			return slices.ContainsFunc(node.ServersOf(cfg, old),
+				func(x string) bool { return slices.Contains(covered, x) })
+		})
+		if o.Mode != "ready" || o.Weight != nil || still {
+			list = append(list, o.PerService(cfg)...)
+		}
+		if len(list) > rules.MaxOrders {
+			return nil, api.Errorf(api.CodeUsage, "%d real servers already have an override",
+				rules.MaxOrders).WithHint("make the change in the configuration file and push it")
+		}
+		res, err := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyOrders, rev, list))
+		if err != nil {
+			return nil, err
+		}
+		if res.Succeeded {
+			s.Self.Log.Info("administrative override for a real server", "server", o.Server, "order", o.String())
+			return covered, nil
+		}
+	}
+}
+
+// SaveServers copies the real server overrides to disk. Without quorum the saved ones stay: the
+// local replica may be stale or still loading, and a drained server would get clients again.
+func (s *Service) SaveServers(ctx context.Context, st cluster.Store) (changed bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
+	defer cancel()
+	list, _, err := Read[node.ServerOrder](ctx, st, cluster.KeyOrders)
+	if err != nil {
+		return false, err
+	}
+	if changed, err = s.Self.Gens.SaveOrders(list); err != nil {
+		s.Self.Log.Error("cannot save the administrative overrides for real servers; retrying", "error", err)
+	}
+	return changed && err == nil, err
+}
+
+var errInvalid = errors.New("the store holds invalid overrides")
+
+// Read returns a list of overrides and its revision.
+func Read[T interface{ Check() error }](ctx context.Context, st cluster.Store,
+	key string) (list []T, rev int64, err error) {
+	kv, err := st.Get(ctx, key)
+	if errors.Is(err, cluster.ErrNotFound) {
+		return nil, 0, nil
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("%s: %w", key, err)
+	}
+	if json.Unmarshal(kv.Value, &list) != nil ||
+		slices.ContainsFunc(list, func(o T) bool { return o.Check() != nil }) {
+		return nil, kv.ModRev, errInvalid
+	}
+	return list, kv.ModRev, nil
+}

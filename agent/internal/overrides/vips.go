@@ -1,0 +1,279 @@
+package overrides
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/workers"
+	"quorate/agent/rules"
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/internal/pulse"
+	"quorate/node"
+	"quorate/node/directors"
+)
+
+// HandleMove drains a director, fails an instance over, or undoes either. VRRP still elects the
+// owner; the override only changes the priorities.
+func (s *Service) HandleMove(r *http.Request) (any, error) {
+	var req api.MoveRequest
+	if err := httpreq.ReadJSON(r, &req); err != nil {
+		return nil, err
+	}
+	httpreq.Describe(r, "%s", req)
+	if req.Node == "" && req.Instance == "" || req.For < 0 {
+		return nil, api.Errorf(api.CodeUsage,
+			"a drain or failover must name a director or an instance, and its duration must not be negative")
+	}
+	o := node.VIPOrder{Node: req.Node, By: s.Auth.Author(r, req.By), Why: api.OneLine(req.Why, 200),
+		Time: s.Self.Now().UTC()}
+	if req.For > 0 {
+		o.Until = o.Time.Add(req.For)
+	}
+	st, err := s.Store.Get()
+	if err != nil {
+		return nil, err
+	}
+	move := func(req api.MoveRequest) (api.MoveAnswer, error) {
+		ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
+		defer cancel()
+		return s.move(ctx, st, req, o)
+	}
+	first := req
+	first.DryRun = true
+	planned, err := move(first)
+	if err != nil {
+		return nil, err
+	}
+	if planned.SourceNAT = s.ConnSync.BrokenBy(r.Context(), planned.Moves); req.DryRun {
+		return planned, nil
+	}
+	late := s.ConnSync.AwaitHandover(r.Context(), planned.Moves)
+	answer, err := move(req)
+	answer.Late, answer.SourceNAT = late, planned.SourceNAT
+	return answer, err
+}
+
+// move stores an override, unless it cannot take effect.
+func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveRequest,
+	o node.VIPOrder) (answer api.MoveAnswer, err error) {
+	all := s.directors(ctx)
+	for {
+		list, rev, err := Read[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
+		if err != nil && !errors.Is(err, errInvalid) {
+			return answer, explainNoQuorum(err, req, all)
+		}
+		all.Orders = list
+		next, moves, err := plan(all, req, o)
+		var no *directors.Refusal
+		switch {
+		case errors.As(err, &no):
+			return answer, api.Errorf(api.CodeConflict, "%s", no.Why).WithHint("%s", no.Todo)
+		case len(next) > rules.MaxVIPOrders:
+			return answer, api.Errorf(api.CodeUsage, "%d overrides are already in effect", rules.MaxVIPOrders)
+		}
+		if err := rules.Understood(st, 2, "an administrative override for VIPs"); err != nil {
+			return answer, err
+		}
+		answer = api.MoveAnswer{Moves: moves, Until: o.Until}
+		if req.DryRun {
+			return answer, nil
+		}
+		res, err := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyVIPOrders, rev, next))
+		if err != nil {
+			return answer, explainNoQuorum(err, req, all)
+		}
+		if res.Succeeded {
+			s.Self.Log.Info("administrative override for VIPs", "node", req.Node, "instance", req.Instance, "undo",
+				req.Undo, "by", o.By, "why", o.Why)
+			return answer, nil
+		}
+	}
+}
+
+func plan(d directors.All, req api.MoveRequest, o node.VIPOrder) ([]node.VIPOrder, []directors.Move, error) {
+	switch {
+	case req.Instance != "" && req.Undo:
+		return d.Failback(req.Instance)
+	case req.Instance != "":
+		return d.Failover(req.Instance, o)
+	case req.Undo:
+		return d.Undrain(req.Node)
+	}
+	return d.Drain(o, req.Force)
+}
+
+// explainNoQuorum adds a hint on how to move VIPs while no override can be stored.
+func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
+	e := api.AsError(err)
+	if e.Code != api.CodeNoQuorum || req.Undo {
+		return e
+	}
+	e.Hint = "the request cannot be stored without cluster quorum, so no VIP has moved. "
+	var electing []string
+	for _, x := range d.List {
+		if x.Instances != nil {
+			electing = append(electing, x.Name)
+		}
+	}
+	if len(electing) > 1 {
+		e.Hint += "Stopping a director also hands over its VIPs: systemctl stop clusterd"
+	} else {
+		e.Hint += "No other director is available to take over a VIP: keep clusterd running on " +
+			strings.Join(electing, "") + " until clusterctl status shows a second director"
+	}
+	return e
+}
+
+// directors collects the instances of all members.
+func (s *Service) directors(ctx context.Context) (d directors.All) {
+	reports := s.Fleet.Reports(ctx)
+	s.Fleet.Reached(ctx, reports)
+	d.Found = map[netip.Addr]string{}
+	for _, r := range reports {
+		if r.Member.Witness {
+			continue
+		}
+		if r.Reached != "" {
+			for _, a := range append([]netip.Addr{api.HostOf(r.Member)}, r.Sources...) {
+				d.Found[a] = r.Reached
+			}
+		}
+		x := directors.One{Name: r.Member.Name}
+		if r.Status != nil && r.Status.Electing() {
+			x.Instances = r.Status.Instances
+		}
+		d.List = append(d.List, x)
+	}
+	return d
+}
+
+// evacuateTimeout is enough for a takeover with an advert_int of a few seconds.
+const evacuateTimeout = 8 * time.Second
+
+// Evacuate moves the VIPs off a member that is about to be removed, and waits for the takeover.
+// Even if that fails, the member releases them when it learns of its removal.
+func (s *Service) Evacuate(ctx context.Context, st cluster.Store, name, by string) {
+	ctx, cancel := context.WithTimeout(ctx, evacuateTimeout)
+	defer cancel()
+	owns := func() bool {
+		return slices.ContainsFunc(s.directors(ctx).List, func(d directors.One) bool {
+			return d.Name == name && slices.ContainsFunc(d.Instances,
+				func(i node.InstanceStatus) bool { return i.State == "MASTER" })
+		})
+	}
+	if !owns() {
+		return
+	}
+	now := s.Self.Now().UTC()
+	if _, err := s.move(ctx, st, api.MoveRequest{Node: name}, node.VIPOrder{Node: name, By: by,
+		Why: "it is being removed", Time: now, Until: now.Add(time.Minute)}); err != nil {
+		s.Self.Log.Info("failed to move the VIPs off a member that is being removed", "name", name, "error", err)
+		return
+	}
+	for owns() && ctx.Err() == nil {
+		pulse.Sleep(ctx, 200*time.Millisecond)
+	}
+}
+
+// FollowVIPs copies the VIP overrides to disk until ctx ends. It polls while an override can end
+// automatically, and on the leader while there is any, because its director may leave the cluster.
+func (s *Service) FollowVIPs(ctx context.Context, st cluster.Store) {
+	began := time.Now()
+	save := func(ctx context.Context, st cluster.Store) (bool, error) {
+		changed, err := s.saveVIPs(ctx, st, time.Since(began) > settleTime)
+		if changed {
+			began = time.Now()
+		}
+		return changed, err
+	}
+	poll := func() bool {
+		now := st.Status()
+		return slices.ContainsFunc(s.VIPs(), func(o node.VIPOrder) bool {
+			return now.Leader == now.Self.ID || !o.Drains() || !o.Until.IsZero()
+		})
+	}
+	s.Workers.Follow(ctx, st, workers.Mirror{Key: cluster.KeyVIPOrders, Worker: workers.VRRP, Save: save,
+		Poll: poll})
+}
+
+// settleTime is how long the vrrp worker may take to apply an override and report it.
+const settleTime = 7 * time.Second
+
+// saveVIPs deletes the overrides that have ended and copies the rest to disk. Without quorum the
+// saved ones stay until they expire. settled means that the vrrp worker's report reflects the saved
+// overrides.
+func (s *Service) saveVIPs(ctx context.Context, st cluster.Store,
+	settled bool) (changed bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
+	defer cancel()
+	list, rev, err := Read[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
+	if err != nil {
+		list = s.VIPs()
+	} else if rest := slices.DeleteFunc(slices.Clone(list),
+		func(o node.VIPOrder) bool { return s.hasEnded(o, st, settled) }); len(rest) < len(list) {
+		_, terr := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyVIPOrders, rev, rest))
+		if err = terr; err == nil {
+			list = rest // if another member was faster, its write triggers the next call
+		}
+	}
+	list = slices.DeleteFunc(slices.Clone(list), s.expired)
+	changed, serr := s.Self.Gens.SaveVIPOrders(list)
+	if serr != nil {
+		s.Self.Log.Error("cannot save the administrative overrides for VIPs; retrying", "error", serr)
+	}
+	s.mu.Lock()
+	s.vips = list
+	s.mu.Unlock()
+	return changed && serr == nil, errors.Join(err, serr)
+}
+
+func (s *Service) expired(o node.VIPOrder) bool {
+	return !o.Until.IsZero() && s.Self.Now().After(o.Until)
+}
+
+// hasEnded reports whether this member should delete o from the store. A director deletes its own
+// failover once it has lost the instance. The leader deletes overrides that have expired or whose
+// director has left.
+func (s *Service) hasEnded(o node.VIPOrder, st cluster.Store, settled bool) bool {
+	now := st.Status()
+	if now.Leader == now.Self.ID &&
+		(s.expired(o) || !s.Self.HasMember(o.Node) && (!o.Drains() || wasRemoved(st, o.Node))) {
+		return true
+	}
+	if o.Node != now.Self.Name || o.Drains() || !settled || !slices.ContainsFunc(s.VIPs(), o.Same) {
+		return false
+	}
+	instances, alive := s.Workers.Instances(workers.VRRP)
+	return alive && !slices.ContainsFunc(instances,
+		func(i node.InstanceStatus) bool { return i.Order != nil && i.Order.Same(o) })
+}
+
+// wasRemoved reports whether the last member with this name left by "member remove". Such a member's
+// drain ends. A member lost in a recovery or restore was not removed: its drain waits for the next
+// director that joins under its name.
+func wasRemoved(st cluster.Store, name string) bool {
+	var removed, joined cluster.Member
+	kv, ok := cluster.LocalKey(st, identity.KeyRemoved+name)
+	if !ok || json.Unmarshal(kv.Value, &removed) != nil {
+		return false
+	}
+	kv, ok = cluster.LocalKey(st, rules.KeyJoins+name) // the founding member has no join record
+	return !ok || json.Unmarshal(kv.Value, &joined) != nil || joined.ID == removed.ID
+}
+
+// VIPs returns the VIP overrides in effect on this director.
+func (s *Service) VIPs() []node.VIPOrder {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.vips
+}
