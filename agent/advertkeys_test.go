@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/agent/enroll"
+	"quorate/agent/internal/advertkeys"
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
@@ -27,7 +28,7 @@ func TestAdvertKeysAreReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	st := &memReplica{s: mem}
-	if !wantsKeys(st) {
+	if !advertkeys.Urgent(st) {
 		t.Error("nobody misses keys")
 	}
 	report := func(steps ...int64) (all []health.Report) {
@@ -58,19 +59,19 @@ func TestAdvertKeysAreReplaced(t *testing.T) {
 		{0, report(4, 4), "5 2 2"}, // d3 has left, and knows the key
 	} {
 		now = now.Add(c.later)
-		s.turnKeys(context.Background(), st, c.all)
-		_, err := s.takeKeys(context.Background(), st)
+		s.keys.Rotate(context.Background(), st, c.all)
+		_, err := s.keys.Save(context.Background(), st)
 		saved, serr := s.self.Gens.AdvertKeys()
 		if got := fmt.Sprint(saved.Number, saved.Active, len(saved.Keys)); err != nil || serr != nil ||
 			got != c.want {
 			t.Errorf("%d: %s, want %s; %v, %v", k, got, c.want, err, serr)
 		}
 	}
-	if !wantsKeys(st) { // members have other ids here
+	if !advertkeys.Urgent(st) { // members have other ids here
 		t.Error("who has the keys has left, and nobody minds")
 	}
 	mem.set(func() { mem.down = true })
-	if _, err := s.takeKeys(context.Background(), st); err == nil {
+	if _, err := s.keys.Save(context.Background(), st); err == nil {
 		t.Error("without a majority")
 	}
 	if k, err := s.self.Gens.AdvertKeys(); err != nil || k.Number != 5 {

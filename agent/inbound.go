@@ -11,6 +11,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/membership"
 	"quorate/api"
 	"quorate/cluster/raftstore"
 	"quorate/internal/nowait"
@@ -111,7 +112,7 @@ func memberHTTP(h http.Handler) *http.Server {
 
 func strangerHTTP(h http.Handler) *http.Server {
 	srv := &http.Server{Handler: h, ReadHeaderTimeout: 3 * time.Second, ReadTimeout: 5 * time.Second,
-		WriteTimeout:   2 * joinBudget,
+		WriteTimeout:   2 * membership.JoinTimeout,
 		MaxHeaderBytes: 4 << 10, ConnContext: httpreq.WithConn}
 	srv.SetKeepAlivesEnabled(false)
 	return srv

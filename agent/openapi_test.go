@@ -193,7 +193,8 @@ func describe(t *testing.T) []byte {
 			ExportTopLevelSchema: true}),
 		openapi3gen.CreateTypeNameGenerator(func(t reflect.Type) string {
 			// who has made a client of the description keeps its names when a type moves
-			return strings.Replace(strings.TrimPrefix(t.String(), "struct "), "health.", "api.", 1)
+			return strings.NewReplacer("health.", "api.", "storeadmin.", "agent.").
+				Replace(strings.TrimPrefix(t.String(), "struct "))
 		}))
 	content := func(kind string, v any) openapi3.Content {
 		if v == nil {

@@ -19,6 +19,7 @@ import (
 	"quorate/agent/internal/auth"
 	"quorate/agent/internal/legacy"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/membership"
 	"quorate/agent/internal/workers"
 	"quorate/cluster"
 	"quorate/internal/procs"
@@ -48,7 +49,7 @@ func Run(ctx context.Context, cfg Config) error {
 	s.follower.Load()
 	id := s.self.ID()
 	tcp, err := fleet.Listen(ctx, id.Address)
-	if err != nil && !isAway(err) && !isTaken(err) {
+	if err != nil && !membership.IsTemporary(err) {
 		return fmt.Errorf("listen for members on %s (from %s): %w", id.Address,
 			filepath.Join(cfg.StateDir, "node.json"), err)
 	}
@@ -70,7 +71,7 @@ func Run(ctx context.Context, cfg Config) error {
 	readers.Go(func() { s.workers.Run(ctx, s.fromWorker) })
 	s.peers.SyncMembers()
 	start(func() { s.keepStoreOpen(ctx) })
-	start(func() { s.runTrust(ctx) })
+	start(func() { s.members.Run(ctx) })
 	start(func() { s.connsync.Sharing.Run(ctx) })
 	start(func() { s.messenger.Run(ctx) })
 	start(s.tellMessenger)
@@ -81,7 +82,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	s.reportDamage(damage)
 	if upgrade != nil {
-		start(func() { s.completeUpgrade(ctx, upgrade) })
+		start(func() { s.storeAdmin.CompleteUpgrade(ctx, upgrade) })
 	}
 	if e, ok := supervisor.PredecessorDied("cluster"); ok {
 		e.Time, e.Node = s.self.Now(), id.Name
@@ -118,7 +119,7 @@ func (s *Server) serve(ctx context.Context, tcp, sock net.Listener, start func(f
 	members, strangers := inbound.NewQueue(sock.Addr()), inbound.NewQueue(sock.Addr())
 	s.dashboard = s.newDashboard(sock.Addr())
 	start(func() {
-		s.keepListening(ctx, tcp, func(l net.Listener) {
+		s.members.Listen(ctx, tcp, func(l net.Listener) {
 			start(func() { s.acceptMembers(ctx, l, members, strangers, start) })
 		})
 	})
@@ -207,16 +208,16 @@ func (s *Server) keepStoreOpen(ctx context.Context) {
 			return s.fleet.Dial(ctx, id, address, identity.ProtoRaft)
 		},
 		Authorize: s.gate.AuthorizeStore,
-		Roster:    s.setRoster,
+		Roster:    s.members.SetRoster,
 		Follow:    s.follower.Run,
 		Release:   s.follower.Release,
 		Tasks: []task{
 			mirror(cluster.KeyOrders, workers.Checker, s.overrides.SaveServers),
-			mirror(cluster.KeyAdvertKeys, workers.VRRP, s.takeKeys),
+			mirror(cluster.KeyAdvertKeys, workers.VRRP, s.keys.Save),
 			s.overrides.FollowVIPs,
 			s.leases.Run,
-			s.raiseRules,
-			s.lookAfter,
+			s.leader.RaiseSchema,
+			s.leader.Survey,
 			func(ctx context.Context, st cluster.Store) { s.pushes.KeepTrials(ctx, st, s.follower.SetTrialEnd) },
 		}})
 	// This director was removed, and the workers may have missed the empty generation.

@@ -15,13 +15,17 @@ import (
 	"quorate/agent/events"
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
+	"quorate/agent/internal/advertkeys"
 	"quorate/agent/internal/auth"
 	"quorate/agent/internal/connsync"
 	"quorate/agent/internal/follower"
+	"quorate/agent/internal/leader"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/membership"
 	"quorate/agent/internal/overrides"
 	"quorate/agent/internal/peers"
+	"quorate/agent/internal/storeadmin"
 	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
@@ -71,16 +75,20 @@ type Config struct {
 // Server is one member's cluster worker: it owns the store, follows the active generation and
 // serves the API.
 type Server struct {
-	cfg       Config
-	self      *local.Self
-	store     *localstore.Manager
-	workers   *workers.Set
-	peers     *peers.Set
-	follower  *follower.Follower
-	gate      *auth.Gate
-	auth      *auth.Authenticator
-	connsync  *connsync.Service
-	overrides *overrides.Service
+	cfg        Config
+	self       *local.Self
+	store      *localstore.Manager
+	workers    *workers.Set
+	peers      *peers.Set
+	follower   *follower.Follower
+	gate       *auth.Gate
+	auth       *auth.Authenticator
+	connsync   *connsync.Service
+	overrides  *overrides.Service
+	members    *membership.Service
+	storeAdmin *storeadmin.Service
+	keys       advertkeys.Keeper
+	leader     *leader.Duties
 
 	fleet      *fleet.Members
 	leases     *leases.Keeper
@@ -88,17 +96,12 @@ type Server struct {
 
 	dashboard *dashboard
 
-	wrongTokens identity.JoinLimit
-	pushes      *push.Director
-	renderer    push.Renderer
-	began       time.Time // by the monotonic clock
-	events      *events.Feed
-	metrics     metrics.Exporter
-	messenger   *messenger.Messenger
-	informing   sync.Mutex // it is told of one configuration at a time
-	gaveUp      string     // the member that was logged to have gone on without this one; runTrust's
-	rekeying    sync.Mutex // one change of this director's keys at a time
-	knownSince  time.Time  // when the others had its key, while it has older ones
+	pushes    *push.Director
+	renderer  push.Renderer
+	events    *events.Feed
+	metrics   metrics.Exporter
+	messenger *messenger.Messenger
+	informing sync.Mutex // it is told of one configuration at a time
 
 }
 
@@ -108,7 +111,7 @@ func newServer(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, self: self, began: time.Now(), workers: workers.New(self, cfg.VRRP, cfg.Checker, cfg.Confined)}
+	s := &Server{cfg: cfg, self: self, workers: workers.New(self, cfg.VRRP, cfg.Checker, cfg.Confined)}
 	if s.cfg.Interfaces == nil {
 		s.cfg.Interfaces = s.workers.Networks
 	}
@@ -124,6 +127,12 @@ func newServer(cfg Config) (*Server, error) {
 	s.connsync = connsync.New(self, s.store, s.workers, s.fleet, s.gate)
 	s.overrides = &overrides.Service{Self: self, Store: s.store, Auth: s.auth, Workers: s.workers,
 		Fleet: s.fleet, ConnSync: s.connsync}
+	s.storeAdmin = &storeadmin.Service{Self: self, Store: s.store, Auth: s.auth, Peers: s.peers,
+		Fleet: s.fleet, Version: cfg.Version}
+	s.members = &membership.Service{Self: self, Store: s.store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
+		Fleet: s.fleet, Overrides: s.overrides, Procs: cfg.Procs, NoQuorum: s.storeAdmin.FollowMissedMigration}
+	s.keys = advertkeys.Keeper{Self: self}
+	s.leader = &leader.Duties{Self: self, Fleet: s.fleet, Keys: s.keys}
 	s.openLeases()
 	s.events = events.New(s.fleet, s.self.Journal, s.auth.Author)
 	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.connsync.Sharing.Status, Services: s.ownServices,

@@ -1,4 +1,4 @@
-package agent
+package storeadmin
 
 import (
 	"context"
@@ -22,10 +22,9 @@ import (
 	"quorate/node"
 )
 
-// handleRecover makes this director the only member of its cluster, without asking the others: they
-// are lost, and with them the majority that every change needs. VRRP and health checks do not
-// notice.
-func (s *Server) handleRecover(r *http.Request) (any, error) {
+// HandleRecover makes this director the only member, without the consent of the others: they are
+// lost, and with them the majority that any change needs. VRRP and health checks are not affected.
+func (s *Service) HandleRecover(r *http.Request) (any, error) {
 	if _, ok := httpreq.Conn(r).(*net.UnixConn); !ok {
 		return nil, api.Errorf(api.CodeDenied, "only a local user of this host can recover the cluster "+
 			"without the other members")
@@ -39,12 +38,12 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 		what = "recover without %s"
 	}
 	httpreq.Describe(r, what, strings.Join(req.Lost, ", "))
-	st, err := s.store.Get()
+	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}
-	self := s.self.ID()
-	rec, err := s.lost(st, req.Lost)
+	self := s.Self.ID()
+	rec, err := s.planRecovery(st, req.Lost)
 	if err != nil {
 		return nil, err
 	}
@@ -53,45 +52,44 @@ func (s *Server) handleRecover(r *http.Request) (any, error) {
 		names = append(names, m.Name)
 	}
 	slices.Sort(names)
-	reports := s.fleet.Reports(r.Context())
-	if err := s.noneLives(reports); err != nil {
+	reports := s.Fleet.Reports(r.Context())
+	if err := s.checkAllLost(reports); err != nil {
 		return nil, err
 	}
-	known := s.lastSigns(st, reports)
+	known := s.lastContacts(st, reports)
 	if !req.Sure {
 		return api.RecoverResult{Name: self.Name, Lost: names, Known: known}, nil
 	}
-	kept, err := s.store.Recover()
+	kept, err := s.Store.Recover()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
-	if st, err = s.store.WaitReady(ctx, func(st storage.Store) bool { return st.Status().HasQuorum }); err != nil {
+	if st, err = s.Store.WaitReady(ctx, func(st storage.Store) bool { return st.Status().HasQuorum }); err != nil {
 		return nil, err
 	}
-	// They name the lost ones, who would let a newcomer into the old cluster.
+	// The tokens name the lost members, which would admit a new host to the old cluster.
 	if err := localstore.RevokeTokens(r.Context(), st, cluster.Op{Key: identity.KeyRecovered,
 		Value: cluster.JSON(rec)}); err != nil {
 		return nil, fmt.Errorf("revoke the join tokens: %w", err)
 	}
-	s.self.Log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
-		"by", s.auth.Author(r, ""))
+	s.Self.Log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
+		"by", s.Auth.Author(r, ""))
 	return api.RecoverResult{Name: self.Name, Lost: names, Generation: localstore.ActiveNumber(st), Kept: kept,
 		Known: known}, nil
 }
 
-// lost is what becomes of the cluster without the members that the operator has named, which must be
-// all others.
-func (s *Server) lost(st storage.Store, named []string) (rec api.Recovery, err error) {
-	self := s.self.ID()
-	rec = api.Recovery{By: self.Name, Time: s.self.Now().UTC().Truncate(time.Second),
+// planRecovery checks that named lists all other members, and returns the record of the recovery.
+func (s *Service) planRecovery(st storage.Store, named []string) (rec api.Recovery, err error) {
+	self := s.Self.ID()
+	rec = api.Recovery{By: self.Name, Time: s.Self.Now().UTC().Truncate(time.Second),
 		Sources: map[string][]netip.Addr{}}
 	var others []string
-	for _, m := range s.self.Members() {
+	for _, m := range s.Self.Members() {
 		if m.ID != self.ID {
 			others, rec.Lost = append(others, m.Name), append(rec.Lost, m)
-			rec.Sources[m.Name] = s.peers.Sources(m.Name)
+			rec.Sources[m.Name] = s.Peers.Sources(m.Name)
 		}
 	}
 	for _, n := range named {
@@ -117,9 +115,9 @@ func (s *Server) lost(st storage.Store, named []string) (rec api.Recovery, err e
 	return rec, nil
 }
 
-// noneLives refuses to give up a member of which there is a sign of life.
-func (s *Server) noneLives(reports []health.Report) error {
-	self := s.self.ID()
+// checkAllLost refuses to drop a member that shows any sign of life.
+func (s *Service) checkAllLost(reports []health.Report) error {
+	self := s.Self.ID()
 	for _, rep := range reports {
 		if rep.Denied {
 			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, but does not recognize "+
@@ -133,29 +131,30 @@ func (s *Server) noneLives(reports []health.Report) error {
 					"first stop clusterd on that member and empty its state directory", rep.Member.Name)
 		}
 	}
-	if m, h := s.heardMember(); m != "" {
+	_, port, _ := net.SplitHostPort(self.Address)
+	if m, h := s.advertisingMember(); m != "" {
 		return api.Errorf(api.CodeConflict,
 			"%s is running, or died a moment ago: its last VRRP advert arrived on %s %s ago",
-			m, h.Interface, s.self.Now().Sub(h.Last).Round(time.Second)).
+			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
 			WithHint("try again in %v; if that member's adverts still arrive, it is not lost, only "+
 				"unreachable from this director: open TCP %s between the two hosts",
-				(heardLately - s.self.Now().Sub(h.Last) + time.Second).Round(time.Second), port(self.Address))
+				(recentAdvert - s.Self.Now().Sub(h.Last) + time.Second).Round(time.Second), port)
 	}
 	return nil
 }
 
-// lastSigns says of each other member why it is silent and when it was heard last. A backup that
-// lives behind a closed port looks the same as one that has burnt down: only the operator can tell.
-func (s *Server) lastSigns(st storage.Store, reports []health.Report) (lines []string) {
-	now, heard := s.self.Now(), s.nodeStatus().Heard
-	view := &health.Status{From: s.self.Name()}
+// lastContacts describes why each other member is unreachable and when it was last heard. A backup
+// behind a blocked port looks the same as a destroyed one; only the operator can tell them apart.
+func (s *Service) lastContacts(st storage.Store, reports []health.Report) (lines []string) {
+	now, heard := s.Self.Now(), s.Fleet.Own().Heard
+	view := &health.Status{From: s.Self.Name()}
 	for _, rep := range reports {
-		if rep.Member.ID == s.self.ID().ID {
+		if rep.Member.ID == s.Self.ID().ID {
 			continue
 		}
 		line, _ := view.Silence(rep, reports)
 		if up := st.LastHeard(rep.Member.ID); up.IsZero() {
-			line += fmt.Sprintf("; no message from it since clusterd started here at %s", api.Day(s.self.Started))
+			line += fmt.Sprintf("; no message from it since clusterd started here at %s", api.Day(s.Self.Started))
 		} else {
 			line += fmt.Sprintf("; last message at %s, %s ago", up.UTC().Format("15:04:05 UTC"),
 				now.Sub(up).Round(time.Second))
@@ -172,13 +171,13 @@ func (s *Server) lastSigns(st storage.Store, reports []health.Report) (lines []s
 	return lines
 }
 
-// heardMember is another member that advertises on a network of this director. One that is backup
-// says nothing there.
-func (s *Server) heardMember() (name string, heard node.HeardRouter) {
-	self := s.self.ID()
-	for _, h := range s.nodeStatus().Heard {
-		for _, m := range s.self.Members() {
-			if m.ID != self.ID && s.peers.Sends(m, h.Address) && s.self.Now().Sub(h.Last) < heardLately {
+// advertisingMember returns a member whose adverts this director has recently received. Backups
+// send none.
+func (s *Service) advertisingMember() (name string, heard node.HeardRouter) {
+	self := s.Self.ID()
+	for _, h := range s.Fleet.Own().Heard {
+		for _, m := range s.Self.Members() {
+			if m.ID != self.ID && s.Peers.Sends(m, h.Address) && s.Self.Now().Sub(h.Last) < recentAdvert {
 				return m.Name, h
 			}
 		}
@@ -186,10 +185,5 @@ func (s *Server) heardMember() (name string, heard node.HeardRouter) {
 	return "", heard
 }
 
-// heardLately is longer than a worker waits before it reports, and than most intervals of adverts.
-const heardLately = 15 * time.Second
-
-func port(address string) string {
-	_, p, _ := net.SplitHostPort(address)
-	return p
-}
+// recentAdvert is longer than the worker's reporting interval and most advert intervals.
+const recentAdvert = 15 * time.Second

@@ -1,29 +1,25 @@
-package agent
+package leader
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
-	"quorate/agent/enroll"
+	"quorate/agent/identity"
+	"quorate/agent/internal/local"
+	"quorate/agent/journal"
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
 )
 
-// A clock that differs is told of once, and once when it is right again; silence is neither.
+// TestSkewsAreTold checks that a skew is reported once when it begins and once when it ends, and
+// that a missing answer is neither.
 func TestSkewsAreTold(t *testing.T) {
-	dir := t.TempDir() + "/d1"
-	mem := newMemStorage()
-	if _, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: "127.0.0.1:8470", StateDir: dir,
-		Storage: mem,
-		Now:     time.Now()}); err != nil {
-		t.Fatal(err)
-	}
-	s, err := newServer(Config{StateDir: dir, Storage: mem})
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := &local.Self{Log: slog.New(slog.DiscardHandler), Now: time.Now, Journal: journal.New("d1", time.Now)}
+	self.SetID(&identity.Identity{Name: "d1"})
+	d := &Duties{Self: self}
 	known := map[string]time.Duration{}
 	for k, c := range []struct {
 		ahead  time.Duration // of d3
@@ -41,8 +37,8 @@ func TestSkewsAreTold(t *testing.T) {
 			}
 			reports = append(reports, r)
 		}
-		known = s.tellSkews(known, reports)
-		if es := s.self.Journal.List(time.Time{}); len(es) != c.told {
+		known = d.reportSkews(known, reports)
+		if es := d.Self.Journal.List(time.Time{}); len(es) != c.told {
 			t.Errorf("%d: told %+v", k, es)
 		}
 	}

@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import (
 	"context"
@@ -29,9 +29,12 @@ import (
 	"quorate/node/host/statedir"
 )
 
-// handleJoin admits a director. It is the one request that needs no key of the member list: the
-// token's secret stands for it.
-func (s *Server) handleJoin(r *http.Request) (any, error) {
+// JoinTimeout bounds the admission of a member.
+const JoinTimeout = 20 * time.Second
+
+// HandleJoin admits a director. It is the only request that needs no known key; the token's secret
+// authenticates it.
+func (s *Service) HandleJoin(r *http.Request) (any, error) {
 	v, err := s.admit(r)
 	if err == nil {
 		return v, nil
@@ -41,40 +44,40 @@ func (s *Server) handleJoin(r *http.Request) (any, error) {
 	case api.CodeUsage, api.CodeConflict, api.CodeDenied:
 		return nil, e
 	}
-	// Why is a matter of this host, and whoever asks may be anybody.
-	s.gate.Reject(inbound.NotServed, "", e.Message, r.RemoteAddr)
+	// The caller is not authenticated, so the cause is not disclosed.
+	s.Gate.Reject(inbound.NotServed, "", e.Message, r.RemoteAddr)
 	return nil, api.Errorf(api.CodeStore, "this member cannot accept joins now").
 		WithHint("run clusterctl status on a member to see the cause; fix the cause, then join again")
 }
 
-func (s *Server) admit(r *http.Request) (any, error) {
+func (s *Service) admit(r *http.Request) (any, error) {
 	from := r.RemoteAddr
-	if err := s.wrongTokens.Blocked(from, s.self.Now()); err != nil {
-		s.gate.Reject(inbound.WrongToken, "", "", from)
+	if err := s.wrongTokens.Blocked(from, s.Self.Now()); err != nil {
+		s.Gate.Reject(inbound.WrongToken, "", "", from)
 		return nil, err
 	}
 	req, tok, err := readJoin(r)
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.store.Get()
+	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), joinBudget)
+	ctx, cancel := context.WithTimeout(r.Context(), JoinTimeout)
 	defer cancel()
 	token, rec, err := findToken(ctx, st, tok)
 	if err != nil {
 		if api.AsError(err).Code == api.CodeDenied {
-			s.wrongTokens.Note(from, s.self.Now())
-			s.gate.Reject(inbound.WrongToken, "", "", from)
+			s.wrongTokens.Note(from, s.Self.Now())
+			s.Gate.Reject(inbound.WrongToken, "", "", from)
 		}
 		return nil, err
 	}
-	if _, err := identity.Spend(rec, api.Host{Name: req.Name, Address: req.Address}, s.self.Now()); err != nil {
+	if _, err := identity.Spend(rec, api.Host{Name: req.Name, Address: req.Address}, s.Self.Now()); err != nil {
 		return nil, err
 	}
-	if err := fits(r, req, st); err != nil {
+	if err := checkCompatible(r, req, st); err != nil {
 		return nil, err
 	}
 	key := httpreq.Key(r)
@@ -84,7 +87,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	}
 	if c := httpreq.Conn(r); c != nil {
 		if g, ok := inbound.Of(c); ok {
-			s.gate.Conns.Keep(g) // a flood of strangers must not interrupt this
+			s.Gate.Conns.Keep(g) // a flood of strangers must not interrupt this
 		}
 	}
 	old, err := s.nameFree(ctx, st, req.Name, req.Address, rec.Replaces)
@@ -100,7 +103,7 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	}
 	m := cluster.Member{Name: req.Name, Address: req.Address, Key: key, Learner: true, Witness: req.Witness}
 	m.ID = enroll.FormerID(localstore.LastRecovery(st), st.Status().Members, m)
-	if r := s.self.Trust.Roster(); m.ID == 0 || r.WasRemoved(m.ID) {
+	if r := s.Self.Trust.Roster(); m.ID == 0 || r.WasRemoved(m.ID) {
 		if m.ID, err = identity.NewMemberID(); err != nil {
 			return nil, err
 		}
@@ -108,18 +111,18 @@ func (s *Server) admit(r *http.Request) (any, error) {
 	if err := s.claim(ctx, st, m, tok, token, rec); err != nil {
 		return nil, err
 	}
-	if err := s.enter(ctx, r, st, m, old, rec.Replaces); err != nil {
+	if err := s.addMember(ctx, r, st, m, old, rec.Replaces); err != nil {
 		return nil, err
 	}
-	s.self.Log.Info("member admitted", "name", m.Name, "address", m.Address, "id", m.ID, "token", tok.Hash()[:12],
+	s.Self.Log.Info("member admitted", "name", m.Name, "address", m.Address, "id", m.ID, "token", tok.Hash()[:12],
 		"from", from)
-	s.self.Audit(node.Entry{Time: s.self.Now().UTC(), Node: s.self.Name(), Event: node.EventAuditChange,
+	s.Self.Audit(node.Entry{Time: s.Self.Now().UTC(), Node: s.Self.Name(), Event: node.EventAuditChange,
 		Instance: "join token " + tok.Hash()[:12], Trigger: identity.SourceOf(from).String(),
 		To: "join " + m.Name + " at " + m.Address, Detail: "done"})
 	return s.admission(info, st, m), nil
 }
 
-// readJoin reads a request without believing anything of it.
+// readJoin decodes and validates a join request.
 func readJoin(r *http.Request) (req enroll.Request, tok identity.Token, err error) {
 	r.Body = http.MaxBytesReader(nil, r.Body, enroll.MaxBody)
 	if err := httpreq.ReadJSON(r, &req); err != nil {
@@ -137,8 +140,9 @@ func readJoin(r *http.Request) (req enroll.Request, tok identity.Token, err erro
 	return req, tok, nil
 }
 
-// fits checks that the program of the new host knows the cluster's rules, and that a witness is of use.
-func fits(r *http.Request, req enroll.Request, st storage.Store) error {
+// checkCompatible checks that the new host supports the store's schema version, and that a witness
+// makes sense in this cluster.
+func checkCompatible(r *http.Request, req enroll.Request, st storage.Store) error {
 	if kv, ok := cluster.LocalKey(st, rules.KeyVersion); ok && !slices.Contains(r.Header.Values(rules.Header),
 		string(kv.Value)) {
 		return api.Errorf(api.CodeConflict, "%s runs an older version than this cluster requires",
@@ -156,9 +160,9 @@ func fits(r *http.Request, req enroll.Request, st storage.Store) error {
 	return rules.Understood(st, 2, "adding a witness")
 }
 
-// enter writes a new member into the member list, after those whose place it takes have left it: old, a
-// learner of the same name that never came to vote, and the member that the token replaces.
-func (s *Server) enter(ctx context.Context, r *http.Request, st storage.Store, m cluster.Member,
+// addMember adds m to the member list. It first removes the members that m replaces: old, a learner
+// of the same name that never became a voter, and the member named by the token.
+func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Store, m cluster.Member,
 	old *cluster.Member, replaces string) error {
 	if old != nil {
 		if err := st.RemoveMember(ctx, old.ID); err != nil {
@@ -166,7 +170,7 @@ func (s *Server) enter(ctx context.Context, r *http.Request, st storage.Store, m
 		}
 	}
 	if replaces != "" {
-		if _, err := s.takeOut(ctx, r, replaces); err != nil && api.AsError(err).Code != api.CodeNotFound {
+		if _, err := s.remove(ctx, r, replaces); err != nil && api.AsError(err).Code != api.CodeNotFound {
 			return err
 		}
 	}
@@ -176,23 +180,21 @@ func (s *Server) enter(ctx context.Context, r *http.Request, st storage.Store, m
 	return nil
 }
 
-// admission is what the new member is told.
-func (s *Server) admission(info api.ClusterInfo, st storage.Store, m cluster.Member) enroll.Admission {
+// admission builds the reply to the new member.
+func (s *Service) admission(info api.ClusterInfo, st storage.Store, m cluster.Member) enroll.Admission {
 	members := st.Status().Members
 	if !slices.ContainsFunc(members, func(x cluster.Member) bool { return x.ID == m.ID }) {
 		members = append(slices.Clone(members), m) // admitted by the leader, not applied here yet
 	}
-	_, err := os.Stat(s.self.Gens.Policy.String())
+	_, err := os.Stat(s.Self.Gens.Policy.String())
 	return enroll.Admission{Cluster: info, ID: m.ID, Members: members,
 		Policy: !errors.Is(err, fs.ErrNotExist),
-		Rules:  statedir.PolicyRules(s.self.Dir), Etcd: storage.EtcdOf(st)}
+		Rules:  statedir.PolicyRules(s.Self.Dir), Etcd: storage.EtcdOf(st)}
 }
 
-const joinBudget = 20 * time.Second
-
-// claim spends a use of the token and takes the name, both or neither: in the whole cluster one
-// host at a time is admitted under a name, and none more than the token allows.
-func (s *Server) claim(ctx context.Context, st cluster.Store, m cluster.Member, tok identity.Token,
+// claim spends one use of the token and reserves the name in one transaction. So only one host at a
+// time is admitted under a name, and no more hosts than the token allows.
+func (s *Service) claim(ctx context.Context, st cluster.Store, m cluster.Member, tok identity.Token,
 	token cluster.KV, rec api.TokenRecord) error {
 	name := rules.KeyJoins + m.Name
 	var rev int64
@@ -202,7 +204,7 @@ func (s *Server) claim(ctx context.Context, st cluster.Store, m cluster.Member, 
 		return err
 	}
 	for {
-		spent, err := identity.Spend(rec, api.Host{Name: m.Name, Address: m.Address}, s.self.Now())
+		spent, err := identity.Spend(rec, api.Host{Name: m.Name, Address: m.Address}, s.Self.Now())
 		if err != nil {
 			return err
 		}
@@ -225,7 +227,7 @@ func (s *Server) claim(ctx context.Context, st cluster.Store, m cluster.Member, 
 	}
 }
 
-// findToken reads what the store has of a join token.
+// findToken reads the record of a join token.
 func findToken(ctx context.Context, st cluster.Store, t identity.Token) (cluster.KV, api.TokenRecord, error) {
 	var rec api.TokenRecord
 	kv, err := st.Get(ctx, identity.KeyTokens+t.Hash())
@@ -245,33 +247,33 @@ func findToken(ctx context.Context, st cluster.Store, t identity.Token) (cluster
 	return kv, rec, nil
 }
 
-// nameFree checks that neither name nor address belongs to a member. A learner of the same name and
-// address never got to vote and is whoever asks now (the callback proves the address): it is
-// returned to be replaced. Those of the member going are free.
-func (s *Server) nameFree(ctx context.Context, st cluster.Store,
-	name, address, going string) (replace *cluster.Member, err error) {
+// nameFree checks that neither name nor address belongs to a member other than leaving. A learner
+// with the same name and address is an earlier attempt of the caller (the callback proves the
+// address), and is returned to be replaced.
+func (s *Service) nameFree(ctx context.Context, st cluster.Store,
+	name, address, leaving string) (replace *cluster.Member, err error) {
 	for _, m := range st.Status().Members {
 		switch {
-		case m.Name == going:
+		case m.Name == leaving:
 		case m.Name == name && m.Address == address && m.Learner:
 			return &m, nil
 		case m.Name == name:
 			return nil, api.Errorf(api.CodeConflict, "the name %q is taken by the member at %s", name,
 				m.Address).
-				WithHint("%s", s.instead(ctx, m, "--name, such as "+api.FreeName(name, s.self.HasMember)))
+				WithHint("%s", s.conflictHint(ctx, m, "--name, such as "+api.FreeName(name, s.Self.HasMember)))
 		case m.Address == address:
 			return nil, api.Errorf(api.CodeConflict, "the address %s belongs to the member %q", address,
 				m.Name).
-				WithHint("%s", s.instead(ctx, m, "--address"))
+				WithHint("%s", s.conflictHint(ctx, m, "--address"))
 		}
 	}
 	return nil, nil
 }
 
-// instead is what a newcomer can do that wants what a member has. One that lives is not to be
-// removed for it.
-func (s *Server) instead(ctx context.Context, m cluster.Member, other string) string {
-	if slices.ContainsFunc(s.fleet.Reports(ctx), func(r health.Report) bool {
+// conflictHint suggests what to do when m has the name or address that a new member wants. It
+// suggests removing m only if m is not running.
+func (s *Service) conflictHint(ctx context.Context, m cluster.Member, other string) string {
+	if slices.ContainsFunc(s.Fleet.Reports(ctx), func(r health.Report) bool {
 		return r.Member.ID == m.ID && r.Status != nil
 	}) {
 		return fmt.Sprintf("%s is running: choose another %s", m.Name, other)

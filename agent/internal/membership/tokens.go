@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import (
 	"context"
@@ -16,9 +16,9 @@ import (
 	"quorate/cluster"
 )
 
-// handleTokens lists the join tokens that exist; the secrets are nowhere kept.
-func (s *Server) handleTokens(r *http.Request) (any, error) {
-	st, err := s.store.Get()
+// HandleTokens lists the join tokens. Their secrets are not stored.
+func (s *Service) HandleTokens(r *http.Request) (any, error) {
+	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (s *Server) handleTokens(r *http.Request) (any, error) {
 	for _, kv := range kvs {
 		var t api.TokenRecord
 		if json.Unmarshal(kv.Value, &t) != nil {
-			continue // it admits nobody, and goes when the next one is made
+			continue // it admits nobody, and is deleted when the next token is created
 		}
 		t.Hash = strings.TrimPrefix(kv.Key, identity.KeyTokens)
 		out = append(out, t)
@@ -41,8 +41,8 @@ func (s *Server) handleTokens(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// handleTokenCreate makes a join token and forgets the ones that expired a day ago.
-func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
+// HandleTokenCreate creates a join token, and deletes those that expired more than a day ago.
+func (s *Service) HandleTokenCreate(r *http.Request) (any, error) {
 	var req api.TokenRequest
 	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
@@ -52,12 +52,12 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 	} else {
 		httpreq.Describe(r, "token create for %d hosts, valid for %s", max(req.Uses, 1), req.TTL)
 	}
-	now := s.self.Now()
-	rec, err := identity.NewTokenRecord(req, s.auth.Author(r, req.By), now)
+	now := s.Self.Now()
+	rec, err := identity.NewTokenRecord(req, s.Auth.Author(r, req.By), now)
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.store.Get()
+	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -65,16 +65,16 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 		if err := rules.Understood(st, 2, "a token to replace a member"); err != nil {
 			return nil, err
 		}
-		if !slices.ContainsFunc(s.self.Members(), func(m cluster.Member) bool { return m.Name == req.Replaces }) {
+		if !s.Self.HasMember(req.Replaces) {
 			return nil, api.Errorf(api.CodeNotFound, "no member is named %q", req.Replaces).
 				WithHint("clusterctl member list; to add a director: clusterctl token create")
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
-	self := s.self.ID().Self()
+	self := s.Self.ID().Self()
 	named := []cluster.Member{self}
-	for _, m := range s.self.Members() {
+	for _, m := range s.Self.Members() {
 		if m.ID != self.ID && m.Key != (cluster.Key{}) && len(named) < 5 && m.Name != req.Replaces {
 			named = append(named, m)
 		}
@@ -103,10 +103,10 @@ func (s *Server) handleTokenCreate(r *http.Request) (any, error) {
 	return api.CreatedToken{Token: tok.String(), Hash: tok.Hash(), Expires: rec.Expires}, nil
 }
 
-// handleTokenRevoke removes a token, named by its hash or the beginning of it.
-func (s *Server) handleTokenRevoke(r *http.Request) (any, error) {
+// HandleTokenRevoke deletes the token with a given hash or hash prefix.
+func (s *Service) HandleTokenRevoke(r *http.Request) (any, error) {
 	prefix := r.PathValue("hash")
-	st, err := s.store.Get()
+	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package agent
+package storeadmin
 
 import (
 	"context"
@@ -19,39 +19,39 @@ import (
 )
 
 const (
-	// upgradeLook is the interval at which an upgrade from 506b534 is advanced.
-	upgradeLook = 250 * time.Millisecond
+	// upgradeInterval is the interval at which an upgrade from 506b534 is advanced.
+	upgradeInterval = 250 * time.Millisecond
 	// upgradeGrace is how long directors that start together may take before status reports them.
 	upgradeGrace = 3 * time.Second
 	// upgradeSilence is longer than the pause between two messages of a running member.
 	upgradeSilence = 15 * time.Second
 )
 
-// completeUpgrade runs until no member has a provisional key, and then deletes the files of
+// CompleteUpgrade runs until no member has a provisional key, and then deletes the files of
 // 506b534. See package legacy.
-func (s *Server) completeUpgrade(ctx context.Context, u *legacy.Upgrade) {
+func (s *Service) CompleteUpgrade(ctx context.Context, u *legacy.Upgrade) {
 	const what = "the upgrade from 506b534"
-	s.self.Log.Info("this state directory was converted from release 506b534; the old files are kept until "+
+	s.Self.Log.Info("this state directory was converted from release 506b534; the old files are kept until "+
 		"all directors are upgraded", "kept", u.Kept)
-	logged := ""
-	for pulse.Sleep(ctx, upgradeLook) {
-		st, done := s.store.State()
+	logged, began := "", time.Now()
+	for pulse.Sleep(ctx, upgradeInterval) {
+		st, done := s.Store.State()
 		var err error
 		if st != nil && !done {
-			if done, err = advanceUpgrade(ctx, st, u); time.Since(s.began) > upgradeGrace {
-				s.self.SetCondition(upgradeCondition(st, u), what)
+			if done, err = advanceUpgrade(ctx, st, u); time.Since(began) > upgradeGrace {
+				s.Self.SetCondition(upgradeCondition(st, u), what)
 			}
 		}
 		if done {
 			if err = u.Finish(); err == nil {
-				s.self.SetCondition(node.Condition{Kind: node.EventClusterUpgrading}, what)
-				s.self.Log.Info("the files of release 506b534 are no longer needed and were deleted")
+				s.Self.SetCondition(node.Condition{Kind: node.EventClusterUpgrading}, what)
+				s.Self.Log.Info("the files of release 506b534 are no longer needed and were deleted")
 				return
 			}
 		}
 		if err != nil && err.Error() != logged && ctx.Err() == nil {
 			logged = err.Error()
-			s.self.Log.Warn("cannot complete "+what+" yet; retrying", "error", err)
+			s.Self.Log.Warn("cannot complete "+what+" yet; retrying", "error", err)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func advanceUpgrade(ctx context.Context, st cluster.Store, u *legacy.Upgrade) (d
 	if !now.HasQuorum {
 		return false, nil
 	}
-	// Replacing a key needs a newer schema version, and raiseRules would wait for every member.
+	// Replacing a key needs a newer schema version, and leader.RaiseSchema would wait for every member.
 	if kv, _ := cluster.LocalKey(st, rules.KeyVersion); rules.VersionOf(kv) < legacy.SchemaVersion {
 		if now.Leader == now.Self.ID { // a second proposal would be reported as invalid
 			_, err = st.Txn(ctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, legacy.SchemaVersion))

@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import (
 	"context"
@@ -24,47 +24,46 @@ import (
 	"quorate/node"
 )
 
-// removeBudget is how long a removal may take: the leader may have to hand over first, and those
-// who stay must learn of it.
-const removeBudget = 2 * localstore.Timeout
+// removeTimeout allows for a transfer of leadership, and for the remaining members to learn of the
+// removal.
+const removeTimeout = 2 * localstore.Timeout
 
-// handleMemberRemove takes a member out of the cluster for good: it can come back only by joining
-// anew.
-func (s *Server) handleMemberRemove(r *http.Request) (any, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), removeBudget)
+// HandleRemove removes a member permanently. It can return only by joining again.
+func (s *Service) HandleRemove(r *http.Request) (any, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), removeTimeout)
 	defer cancel()
 	httpreq.Describe(r, "member remove %s", r.PathValue("name"))
-	return s.takeOut(ctx, r, r.PathValue("name"))
+	return s.remove(ctx, r, r.PathValue("name"))
 }
 
-// takeOut does so, wherever the leader is. r is whose wish that is.
-func (s *Server) takeOut(ctx context.Context, r *http.Request, name string) (cluster.Member, error) {
+// remove removes a member here, or forwards the request to the member that can.
+func (s *Service) remove(ctx context.Context, r *http.Request, name string) (cluster.Member, error) {
 	for {
 		var gone cluster.Member
-		st, err := s.store.Get()
+		st, err := s.Store.Get()
 		if err != nil {
 			return gone, err
 		}
 		now := st.Status()
 		to, known := remover(now, name)
 		switch {
-		case !now.HasQuorum || !known || to.ID == s.self.ID().ID:
-			gone, err = s.removeMember(ctx, r, st, name)
-		case s.auth.IsMember(r): // who asks does so again, elsewhere
+		case !now.HasQuorum || !known || to.ID == s.Self.ID().ID:
+			gone, err = s.removeHere(ctx, r, st, name)
+		case s.Auth.IsMember(r): // the forwarding member tries another one
 			return gone, cluster.ErrNotLeader
-		default: // the standing connection may end with a membership, before the answer
-			gone, err = api.NewMemberClient(to, s.fleet.Direct(to)).RemoveMember(ctx, name)
+		default: // use a new connection: the removal may close the stream before the reply arrives
+			gone, err = api.NewMemberClient(to, s.Fleet.Direct(to)).RemoveMember(ctx, name)
 		}
-		if err == nil || api.AsError(err).Code != api.CodeNotLeader || s.auth.IsMember(r) || ctx.Err() != nil {
+		if err == nil || api.AsError(err).Code != api.CodeNotLeader || s.Auth.IsMember(r) || ctx.Err() != nil {
 			return gone, err
 		}
 		pulse.Sleep(ctx, 100*time.Millisecond)
 	}
 }
 
-// remover is who takes that member out: the leader, which alone knows who would be missing. With an
-// etcd anybody can but the member itself, whose last step, revoking join tokens, the store would
-// refuse.
+// remover selects the member that carries out a removal. With raft it is the leader, which alone
+// knows whether quorum would remain. With etcd it is any member except the one removed, because the
+// store would refuse that member's last step, revoking the join tokens.
 func remover(now cluster.Status, name string) (cluster.Member, bool) {
 	if now.Etcd != nil && now.Self.Name != name {
 		return now.Self, true
@@ -81,8 +80,7 @@ func remover(now cluster.Status, name string) (cluster.Member, bool) {
 	return now.Members[i], true
 }
 
-// removeMember does so here.
-func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.Store,
+func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.Store,
 	name string) (cluster.Member, error) {
 	members := st.Status().Members
 	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == name })
@@ -104,13 +102,13 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 	if c, ok := httpreq.Conn(r).(*tls.Conn); ok {
 		k, _ := identity.PeerKey(c.ConnectionState())
 		if g, ok := inbound.Of(c); ok && k == m.Key {
-			s.gate.Conns.Keep(g) // to hear the answer
+			s.Gate.Conns.Keep(g) // so that the removed member gets the reply
 		}
 	}
-	s.overrides.Evacuate(ctx, st, m.Name, s.auth.Author(r, ""))
-	// The removed member may know the join tokens that are under way, and is named in them as one
-	// to ask. They go before it does, so that none is left if this stops half-way, and those that
-	// it made meanwhile go after it.
+	s.Overrides.Evacuate(ctx, st, m.Name, s.Auth.Author(r, ""))
+	// The removed member may know the outstanding join tokens, and they name it as a contact. They
+	// are revoked before the removal, so that none is left if this stops halfway, and again
+	// afterwards, in case it created more.
 	if err := localstore.RevokeTokens(ctx, st, cluster.Op{Key: identity.KeyRemoved + name,
 		Value: cluster.JSON(m)}); err != nil {
 		return m, fmt.Errorf("revoke the join tokens before %s is removed: %w", name, err)
@@ -118,7 +116,7 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 	if err := st.RemoveMember(ctx, m.ID); err != nil {
 		if !slices.ContainsFunc(st.Status().Members, func(o cluster.Member) bool { return o.ID == m.ID }) &&
 			!errors.Is(err, cluster.ErrNotLeader) {
-			return m, notKnown(name, err)
+			return m, notReplicated(name, err)
 		}
 		return m, notRemoved(name, err)
 	}
@@ -127,18 +125,18 @@ func (s *Server) removeMember(ctx context.Context, r *http.Request, st storage.S
 			"%s is removed, but join tokens that it may know could not be revoked: %v", name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
-	s.self.Log.Warn("member removed", "name", m.Name, "by", s.auth.Author(r, ""))
-	s.self.Journal.Add(node.Entry{Time: s.self.Now().UTC(), Node: s.self.Name(), Event: node.EventMemberRemoved,
-		Detail: m.Name + ", by " + s.auth.Author(r, "")})
+	s.Self.Log.Warn("member removed", "name", m.Name, "by", s.Auth.Author(r, ""))
+	s.Self.Journal.Add(node.Entry{Time: s.Self.Now().UTC(), Node: s.Self.Name(), Event: node.EventMemberRemoved,
+		Detail: m.Name + ", by " + s.Auth.Author(r, "")})
 	return m, nil
 }
 
-// notRemoved explains why a member is one still.
+// notRemoved explains why a removal was refused.
 func notRemoved(name string, err error) error {
 	var needed *cluster.NeededError
 	var elsewhere *cluster.StoreError
 	switch {
-	case errors.As(err, &elsewhere): // says what to do
+	case errors.As(err, &elsewhere): // it already has a hint
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
 		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %s", name, needed).
@@ -156,8 +154,8 @@ func notRemoved(name string, err error) error {
 	return fmt.Errorf("remove %s: %w", name, err)
 }
 
-// notKnown is the error of a removal that has happened, and that too few know of.
-func notKnown(name string, err error) error {
+// notReplicated is the error for a removal that has happened but has not reached a majority.
+func notReplicated(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
 		"%s is removed, but the removal has not reached a majority of the remaining members yet: %v",
 		name, err).

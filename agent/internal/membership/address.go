@@ -1,0 +1,201 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"syscall"
+	"time"
+
+	"al.essio.dev/pkg/shellescape"
+
+	"quorate/agent/fleet"
+	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/internal/pulse"
+	"quorate/node"
+)
+
+// announceTimeout is how long a request waits for the cluster to learn a new address or key.
+const announceTimeout = 10 * time.Second
+
+// HandleAddress changes a member's cluster address. The request is forwarded to that member,
+// because only it knows when its host has the address. Its store then announces the change.
+func (s *Service) HandleAddress(r *http.Request) (any, error) {
+	var req api.AddressRequest
+	if err := httpreq.ReadJSON(r, &req); err != nil {
+		return nil, err
+	}
+	httpreq.Describe(r, "member address %s %s", r.PathValue("name"), req.Address)
+	if err := identity.CheckAddress(req.Address); err != nil {
+		return nil, api.Errorf(api.CodeUsage, "%v", err)
+	}
+	name := r.PathValue("name")
+	member, err := s.member(name)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range s.Self.Members() {
+		if m.Address == req.Address && m.Name != name {
+			return nil, api.Errorf(api.CodeConflict, "the address %s is already used by %s",
+				req.Address, m.Name)
+		}
+	}
+	res := api.AddressResult{Name: name, Address: req.Address}
+	if member.ID == s.Self.ID().ID {
+		err = s.setNextAddress(req.Address)
+		res.Here = hasAddress(api.HostOf(cluster.Member{Address: req.Address}))
+		s.Self.Log.Info("changing this director's address", "address", req.Address, "by", s.Auth.Author(r, ""))
+	} else if res, err = s.Fleet.Client(member).SetAddress(r.Context(), name, req.Address); err != nil {
+		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
+			err = api.Errorf(c, "%v", err).
+				WithHint("if that director already has the new address, run the same command on that " +
+					"director, which then notifies the other directors")
+		}
+	}
+	if err == nil && res.Here && !s.Auth.IsMember(r) {
+		res.Known = s.awaitAddress(r.Context(), name, req.Address)
+	}
+	return res, err
+}
+
+// setNextAddress saves the address that Listen should switch to.
+func (s *Service) setNextAddress(address string) error {
+	next := *s.Self.ID()
+	if next.Next = address; next.Next == next.Address {
+		next.Next = "" // this cancels a pending change
+	}
+	if err := next.Save(); err != nil {
+		return api.Errorf(api.CodeStore, "the new address cannot be saved: %v", err)
+	}
+	s.Self.SetID(&next)
+	s.Peers.PublishAddress(cmp.Or(next.Next, next.Address))
+	return nil
+}
+
+// awaitAddress waits until the member list has the new address.
+func (s *Service) awaitAddress(ctx context.Context, name, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
+	defer cancel()
+	for {
+		if m, _ := s.Self.Member(name); m.Address == address {
+			return true
+		}
+		if !pulse.Sleep(ctx, 50*time.Millisecond) {
+			return false
+		}
+	}
+}
+
+// listenInterval is how often Listen retries. The delay also lets the reply to an address change go
+// out before the connections to the old address are closed.
+const listenInterval = time.Second
+
+// addressCheckEvery is the number of those rounds between checks of the host's addresses.
+const addressCheckEvery = 5
+
+// Listen opens the cluster port on the current and the pending address as soon as the host has
+// them, and passes each listener to serve. first, if not nil, is already open. An old address stays
+// open until clusterd restarts, because other members may still use it.
+func (s *Service) Listen(ctx context.Context, first net.Listener, serve func(net.Listener)) {
+	open := map[string]bool{}
+	listen := func(l net.Listener, address string) {
+		open[address] = true
+		context.AfterFunc(ctx, func() { _ = l.Close() })
+		serve(l)
+	}
+	if first != nil {
+		listen(first, s.Self.ID().Address)
+	}
+	for round := 0; ; round++ {
+		id := s.Self.ID()
+		var failed error
+		for _, a := range []string{id.Address, id.Next} {
+			if a == "" || open[a] {
+				continue
+			}
+			l, err := fleet.Listen(ctx, a)
+			if err == nil {
+				listen(l, a)
+			} else if a == id.Address {
+				failed = err
+			}
+		}
+		if id.Next != "" && open[id.Next] {
+			s.switchAddress(id)
+			continue
+		}
+		if ctx.Err() == nil && (failed != nil || round%addressCheckEvery == 0) {
+			s.reportReachability(id, failed)
+		}
+		if !pulse.Sleep(ctx, pulse.Next(listenInterval)) {
+			return
+		}
+	}
+}
+
+// switchAddress makes the pending address the current one.
+func (s *Service) switchAddress(was *identity.Identity) {
+	id := *was
+	id.Address, id.Next = id.Next, ""
+	if err := id.Save(); err != nil {
+		s.Self.Log.Error("cannot save the new address; it applies only until clusterd restarts", "error", err)
+	}
+	if !s.Self.SwapID(was, &id) {
+		return // the identity has changed again
+	}
+	s.Self.Log.Info("this director's address has changed", "address", id.Address, "before", was.Address)
+	s.Store.Reopen()
+}
+
+// reportReachability sets a condition if the host lacks the cluster address, or another program
+// uses the port.
+func (s *Service) reportReachability(id *identity.Identity, failed error) {
+	c := node.Condition{Kind: node.EventPortAddress}
+	switch host := api.HostOf(id.Self()); {
+	case failed != nil:
+		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: %v", id.Address, failed)
+	case !hasAddress(host):
+		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: the host does not "+
+			"have that address", id.Address)
+	}
+	if isTaken(failed) { // any local user can take the port while clusterd is stopped
+		_, port, _ := net.SplitHostPort(id.Address)
+		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: another program "+
+			"is using that port", id.Address)
+		c.Todo = fmt.Sprintf("stop that program; to find it, run as root on %s: ss -ltnp sport = :%s", id.Name, port)
+	} else if c.Text != "" {
+		c.Todo = fmt.Sprintf("if the host's address has changed permanently, run: clusterctl member "+
+			"address %s IP",
+			shellescape.Quote(id.Name))
+		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
+			c.Todo = fmt.Sprintf("add the new address %s to the host; %s", next, c.Todo)
+		}
+	}
+	if id.Next != "" {
+		s.Peers.PublishAddress(id.Next) // for members that have started since
+	}
+	s.Self.SetCondition(c, "the cluster's port")
+}
+
+// hasAddress reports whether the host has ip. It returns true if that cannot be determined.
+func hasAddress(ip netip.Addr) bool {
+	all, err := net.InterfaceAddrs()
+	return err != nil || !ip.IsValid() || ip.IsLoopback() || slices.ContainsFunc(all, func(a net.Addr) bool {
+		n, ok := a.(*net.IPNet)
+		return ok && n.IP.Equal(ip.AsSlice())
+	})
+}
+
+// IsTemporary reports whether Listen retries after this error from opening the port: the host lacks
+// the address, or the port is in use.
+func IsTemporary(err error) bool { return errors.Is(err, syscall.EADDRNOTAVAIL) || isTaken(err) }
+
+func isTaken(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
