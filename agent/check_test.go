@@ -19,7 +19,7 @@ import (
 // What a push asks every director: its interfaces, their networks, the programs it would run.
 func TestCheckAsksTheHost(t *testing.T) {
 	s := offlineServer(t, nil)
-	s.cfg.Interfaces = func(string) (map[string][]netip.Prefix, error) {
+	s.configs.Interfaces = func(string) (map[string][]netip.Prefix, error) {
 		return map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("10.0.0.11/24")}}, nil
 	}
 	const good = "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 100\n virtual_ipaddress {\n  10.0.0.100\n }\n}\n"
@@ -41,7 +41,7 @@ func TestCheckAsksTheHost(t *testing.T) {
 		{"an address of another network", strings.Replace(good, "10.0.0.100", "10.0.9.100", 1), "address-off-subnet", 6, config.Info},
 		{"no such script", strings.Replace(good, " priority", " notify /nowhere/n.sh\n priority", 1), "script-missing", 4, config.Warning},
 	} {
-		r := s.check(api.CheckRequest{Main: "k.conf", Files: map[string]string{"k.conf": c.file}})
+		r := s.configs.Check(api.CheckRequest{Main: "k.conf", Files: map[string]string{"k.conf": c.file}})
 		found := slices.ContainsFunc(r.Diagnostics, func(d config.Diagnostic) bool {
 			return d.Code == c.code && int(d.Line) == c.line && d.Severity == c.severity &&
 				slices.Equal(d.Nodes, []string{"d1"})
@@ -60,7 +60,7 @@ func TestCheckSourceIsMissing(t *testing.T) {
 	files := map[string]string{"k.conf": "virtual_server 10.0.0.100 80 {\n lb_algo rr\n lb_kind DR\n protocol TCP\n" +
 		" real_server 10.0.0.2 80 {\n  TCP_CHECK {\n   bindto 10.0.0.12\n  }\n }\n}\n"}
 	severity := func() config.Severity {
-		for _, d := range s.check(api.CheckRequest{Main: "k.conf", Files: files}).Diagnostics {
+		for _, d := range s.configs.Check(api.CheckRequest{Main: "k.conf", Files: files}).Diagnostics {
 			if d.Code == judge.CodeNoCheckSource && d.Line == 7 {
 				return d.Severity
 			}

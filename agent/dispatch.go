@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 
+	"quorate/agent/internal/notifier"
 	"quorate/agent/internal/workers"
 	"quorate/agent/metrics"
 	"quorate/cluster"
@@ -79,8 +80,8 @@ func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
 			s.self.Log.Warn("ignoring an invalid ownership report from a member", "member", from.Name,
 				"error", err)
 		}
-	case topicAlerts:
-		if err := s.messenger.Hear(data); err != nil {
+	case notifier.Topic:
+		if err := s.notifier.Messenger.Hear(data); err != nil {
 			s.self.Log.Warn("ignoring an invalid record of sent notifications from a member",
 				"member", from.Name, "error", err)
 		}

@@ -1,35 +1,49 @@
-// Package agent is the cluster worker of clusterd: the store, what members tell each other, and the
-// handlers of the API.
+// Package agent is the cluster worker of clusterd: the store, the traffic between members, and the
+// API.
 //
-// # Becoming a member
+// Server only wires components together. server.go builds them, run.go starts their loops,
+// routes.go maps requests to their handlers, and dispatch.go routes messages from the other workers
+// and members. The components are in agent/internal. These own state, each behind its own lock:
 //
-// Package enroll makes a host a member. The transaction that admits it also spends a use of a join
-// token (admit.go). A member that is taken out gives up its addresses and services (removal.go) as
-// soon as its store has proof of it, and for good.
+//	local       identity, member list, conditions
+//	localstore  the open store, its failure, removal, pending migration or recovery
+//	workers     what the vrrp and checker workers run and report
+//	peers       streams, and what other members publish about themselves
+//	follower    the active generation on disk
+//	overrides   drains, failovers and real server overrides
+//	membership  joins, removals, changes of address and key
+//	auth        connections on the cluster port, callers and roles
+//	httpapi     listeners, request authorisation, audit, dashboard
 //
-// # Running
+// The others (configs, storeadmin, connsync, inspect, notifier, leader, advertkeys, monitor) are
+// handlers and loops on top of those.
 //
-// Run opens the store and listens twice. On the member's address one TLS listener serves the store
-// (ALPN quorate-raft/1), the streams (quorate-stream/1) and the API (http/1.1). On RunDir/ctl.sock
-// the same API serves root and the group that root has named; the kernel says which user that is.
-// routes.go is who may send which request, audit.go notes what came of those that change something.
-// Package inbound bounds the connections of strangers and of each member, and drops the oldest
-// rather than refuse a newcomer. What a member proposes to the leader is held to the rules of the
-// API (package rules).
+// # Listeners
 //
-// follow.go keeps what the workers run up to date. Nothing they do waits for it: if the store
-// cannot be opened, because the disk is full or the log damaged, the API says so and the attempt is
-// repeated, while the other workers go on with what is on the disk.
+// One TLS listener on the member's address serves the store (ALPN quorate-raft/1), connection sync,
+// the streams (quorate-stream/1) and the API (http/1.1). RunDir/ctl.sock serves the same API to
+// root
+// and to a group that root has chosen; the kernel identifies the user. Writes that a member
+// proposes
+// to the leader must pass the same rules as API requests (package rules).
 //
-// # Push
+// The other workers never wait for this one. If the store cannot be opened, because the disk is
+// full
+// or the log is damaged, the API reports it and the attempt is repeated, while they keep running
+// what is on disk.
 //
-// Package push drives the machine of a push. push.go has its requests, and what this director
-// says of a configuration when it is asked, here or elsewhere.
+// # Lock order
 //
-// # Journal
+// A component does not call another one while it holds its state lock, with these exceptions. A
+// lock
+// on the left may be held while taking one on the right:
 //
-// Every member keeps its last events (package journal). Any member lays the journals of all side by
-// side (package events).
+//	membership.rekeying -> localstore.mu -> the store's own locks
+//	follower.stepping   -> follower.mu, workers.mu, the store's own locks
+//	the store's own locks -> the locks of identity.Trust, inbound.Conns and stream.Streams
 //
-// To read first: run.go, then routes.go, then the handler that you are after.
+// The last line is membership.SetRoster, which the store calls and which must therefore not use
+// localstore. The methods of local.Self take only leaf locks, and may be called anywhere. A status
+// is
+// not one snapshot; nodeStatus reads its parts in an order that keeps them consistent.
 package agent

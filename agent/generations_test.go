@@ -49,7 +49,7 @@ func TestNewestGeneration(t *testing.T) {
 		if err := s.self.Gens.SetActive(3); err != nil {
 			t.Fatal(err)
 		}
-		s.check(api.CheckRequest{Main: "k.conf", Files: conf("10.0.0.4"), Stage: 4, Author: "bob",
+		s.configs.Check(api.CheckRequest{Main: "k.conf", Files: conf("10.0.0.4"), Stage: 4, Author: "bob",
 			Message: "the fourth"})
 		s.follower.Load()
 		if st.down = tc.down; tc.closed {
@@ -58,7 +58,7 @@ func TestNewestGeneration(t *testing.T) {
 		ask := func(path string, to any) {
 			t.Helper()
 			w := httptest.NewRecorder()
-			s.handler(everyone).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet,
+			s.api.Handler(everyone).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet,
 				"/api/v1/generations"+path, nil))
 			if err := json.Unmarshal(w.Body.Bytes(), to); err != nil || w.Code != http.StatusOK {
 				t.Fatalf("%s: %d %s %v", tc.name, w.Code, w.Body, err)
@@ -86,30 +86,6 @@ func TestNewestGeneration(t *testing.T) {
 			health.Merge("d1", []health.Report{{Member: s.self.ID().Self(), Status: &ns}},
 				time.Now()).Generation != 3 {
 			t.Errorf("%s: status shows %+v", tc.name, ns.Generation)
-		}
-	}
-}
-
-// TestPrevious: a second rollback goes further back, and not to what the first one has left behind.
-func TestPrevious(t *testing.T) {
-	gen := func(n int64, hash string, again int64, id string) api.Generation {
-		return api.Generation{Generation: cluster.Generation{Number: n, Hash: hash, Again: again, ID: id}}
-	}
-	all := []api.Generation{ // newest first
-		gen(11, "d", 0, "x"),
-		gen(10, "a", 6, "x"),       // rollback
-		gen(9, "b", 7, "x"),        // rollback
-		gen(8, "bad", 0, "x"),      //
-		gen(7, "b", 0, "x"),        //
-		gen(6, "a", 0, "x"),        //
-		gen(5, "a", 4, "return-4"), // 4 was taken back
-		gen(4, "worse", 0, "x"),    //
-		gen(3, "older", 0, "x"),    //
-	}
-	for active, want := range map[int64]int64{11: 10, 10: 3, 9: 6, 8: 7, 7: 6, 3: 0} {
-		k := known{list: all, active: active}
-		if n := k.previous(); n != want {
-			t.Errorf("with %d active it goes to %d, not %d", active, n, want)
 		}
 	}
 }

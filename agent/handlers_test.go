@@ -52,12 +52,12 @@ func everyone(*http.Request) api.Role { return api.Admin }
 // there is something to do.
 func TestRequests(t *testing.T) {
 	st := newMemStorage()
-	h := offlineServer(t, st).handler(everyone)
+	h := offlineServer(t, st).api.Handler(everyone)
 	g := cluster.Generation{ID: "a", Author: "alice", Main: "k.conf", Files: conf("10.0.0.100")}
 	if err := g.Prepare(cluster.KV{}); err != nil {
 		t.Fatal(err)
 	}
-	closed := offlineServer(t, nil).handler(everyone)
+	closed := offlineServer(t, nil).api.Handler(everyone)
 	for _, tc := range []struct {
 		h            http.Handler
 		method, path string
@@ -134,7 +134,7 @@ func TestRequests(t *testing.T) {
 // was pushed, and shows what it has when nobody answers.
 func TestGenerationsCatchUp(t *testing.T) {
 	st := newMemStorage()
-	h := offlineServer(t, st).handler(everyone)
+	h := offlineServer(t, st).api.Handler(everyone)
 	g := cluster.Generation{ID: "a", Author: "alice", Main: "k.conf", Files: conf("10.0.0.100")}
 	if err := g.Prepare(cluster.KV{}); err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestEntries(t *testing.T) {
 			Detail: fmt.Sprint(i)})
 	}
 	w := httptest.NewRecorder()
-	s.handler(everyone).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET",
+	s.api.Handler(everyone).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET",
 		"/api/v1/entries?since="+
 			t0.Add(time.Minute).Format(time.RFC3339), nil))
 	var es []node.Entry
@@ -196,7 +196,7 @@ func TestCodes(t *testing.T) {
 // FuzzRequests: no body, however odd, makes a handler panic or answer something else than JSON.
 func FuzzRequests(f *testing.F) {
 	s := offlineServer(f, nil)
-	h := s.handler(everyone)
+	h := s.api.Handler(everyone)
 	paths := []string{"/api/v1/join", "/api/v1/push", "/api/v1/check", "/api/v1/tokens"}
 	f.Add(0, []byte(`{"name":"d2","address":"10.0.0.2:1","secret":"AAAAAAAAAAAAAAAAAAAAAA==","csr":"","nonce":""}`))
 	f.Add(1, cluster.JSON(request("a", "10.0.0.100")))

@@ -209,20 +209,20 @@ func describe(t *testing.T) []byte {
 	failed := openapi3.NewResponse().WithDescription("what failed, and what to do about it").
 		WithContent(content("application/json", api.Error{}))
 	for _, q := range (&Server{}).routes() {
-		method, path, ok := strings.Cut(q.pattern, " ")
-		o, known := operations[q.pattern]
+		method, path, ok := strings.Cut(q.Pattern, " ")
+		o, known := operations[q.Pattern]
 		switch {
 		case !ok:
 			continue
 		case !known:
-			t.Errorf("%s is not described in operations, above", q.pattern)
+			t.Errorf("%s is not described in operations, above", q.Pattern)
 			continue
 		}
 		op := openapi3.NewOperation()
 		op.Summary, op.OperationID = o.summary,
 			strings.Trim(strings.NewReplacer("/api/v1/", "-", "/", "-", "{", "", "}", "",
 				".json", "").Replace(strings.ToLower(method)+path), "-")
-		op.Extensions = map[string]any{"x-role": q.needs}
+		op.Extensions = map[string]any{"x-role": q.Needs}
 		for name := range strings.FieldsSeq(o.query) {
 			op.AddParameter(openapi3.NewQueryParameter(name).WithSchema(openapi3.NewStringSchema()))
 		}

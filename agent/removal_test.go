@@ -111,7 +111,7 @@ func TestStillMember(t *testing.T) {
 	s := offlineServer(t, st)
 	member := true
 	s.store.Attach(away{&memReplica{s: st, self: s.self.ID().Self()}, func() { member = false }}, nil)
-	h := s.handler(func(*http.Request) api.Role {
+	h := s.api.Handler(func(*http.Request) api.Role {
 		if member {
 			return api.Admin
 		}

@@ -2,128 +2,80 @@ package agent
 
 import (
 	_ "embed"
-	"io"
 	"net/http"
 
+	"quorate/agent/internal/httpapi"
 	"quorate/agent/internal/httpreq"
 	"quorate/api"
 )
 
-// route is a request of the API: who may send it, and what answers it.
-type route struct {
-	pattern string
-	needs   api.Role
-	serve   func(*http.Request) (any, error)
-}
-
-// routes are who may do what. docs/security.md has the same table.
-func (s *Server) routes() []route {
-	return []route{
-		{"POST /api/v1/join", api.Anybody, s.members.HandleJoin},
-		{"GET /api/v1/node", api.Viewer, func(*http.Request) (any, error) { return s.nodeStatus(), nil }},
-		{"GET /api/v1/me", api.Viewer, func(r *http.Request) (any, error) {
+// routes lists the requests of the API and the role that each needs. docs/security.md has the same
+// table.
+func (s *Server) routes() []httpapi.Route {
+	return []httpapi.Route{
+		route("POST /api/v1/join", api.Anybody, s.members.HandleJoin),
+		route("GET /api/v1/node", api.Viewer, func(*http.Request) (any, error) { return s.nodeStatus(), nil }),
+		route("GET /api/v1/me", api.Viewer, func(r *http.Request) (any, error) {
 			return api.Me{Name: s.auth.Author(r, ""), Role: httpreq.Role(r), Members: s.self.Members()}, nil
-		}},
-		{"GET /api/v1/status", api.Viewer, func(r *http.Request) (any, error) {
+		}),
+		route("GET /api/v1/status", api.Viewer, func(r *http.Request) (any, error) {
 			return s.fleet.Status(r.Context()), nil
-		}},
-		{"GET /api/v1/services", api.Viewer, s.handleServices},
-		{"GET /api/v1/node/services", api.Viewer, s.handleOwnServices},
-		{"GET /api/v1/conns", api.Viewer, s.handleConns},
-		{"GET /api/v1/node/conns", api.Viewer, s.handleOwnConns},
-		{"GET /api/v1/flows", api.Viewer, s.connsync.HandleCluster},
-		{"GET /api/v1/node/flows", api.Viewer, s.connsync.HandleLocal},
-		{"GET /api/v1/node/source-nat", api.Viewer, s.connsync.HandleSourceNAT},
-		{"GET /api/v1/doctor", api.Viewer, s.handleDoctor},
-		{"GET /api/v1/node/doctor", api.Viewer, s.handleOwnDoctor},
-		{"GET /metrics", api.Viewer, s.metrics.Serve},
-		{"GET /metrics/{file}", api.Viewer, s.handleDirectors},
-		{"GET /api/v1/generations", api.Viewer, s.handleGenerations},
-		{"GET /api/v1/history", api.Viewer, s.handleKeep},
-		{"GET /api/v1/generations/{n}", api.Viewer, s.handleGeneration}, // secrets are for admins
-		{"GET /api/v1/entries", api.Viewer, s.events.Entries},
-		{"GET /api/v1/events", api.Viewer, s.events.Events},
-		{"GET /api/v1/openapi.json", api.Viewer, handleOpenAPI},
-		{"POST /api/v1/key", api.Viewer, s.auth.HandleUserRekey},
-		{"POST /api/v1/links", api.Viewer, s.handleLink},
-		{"POST /api/v1/push", api.Operator, s.handlePush},
-		{"POST /api/v1/confirm", api.Operator, s.handleConfirm},
-		{"POST /api/v1/orders", api.Operator, s.overrides.HandleServer},
-		{"POST /api/v1/moves", api.Operator, s.overrides.HandleMove},
-		{"POST /api/v1/notify/test", api.Operator, s.handleNotifyTest},
-		{"POST /api/v1/history", api.Admin, s.handleKeepSet},
-		{"GET /api/v1/tokens", api.Admin, s.members.HandleTokens},
-		{"POST /api/v1/tokens", api.Admin, s.members.HandleTokenCreate},
-		{"DELETE /api/v1/tokens/{hash}", api.Admin, s.members.HandleTokenRevoke},
-		{"GET /api/v1/users", api.Admin, s.auth.HandleUsers},
-		{"POST /api/v1/users", api.Admin, s.auth.HandleUserAdd},
-		{"DELETE /api/v1/users/{name}", api.Admin, s.auth.HandleUserRemove},
-		{"GET /api/v1/audit", api.Admin, s.events.Audit},
-		{"GET /api/v1/node/audit", api.Admin, s.events.OwnAudit},
-		{"DELETE /api/v1/members/{name}", api.Admin, s.members.HandleRemove},
-		{"POST /api/v1/members/{name}/address", api.Admin, s.members.HandleAddress},
-		{"POST /api/v1/members/{name}/key", api.Admin, s.members.HandleRekey},
-		{"GET /api/v1/debug", api.Admin, s.handleDebug},
-		{"GET /api/v1/node/debug", api.Admin, s.handleOwnDebug},
-		{"GET /api/v1/snapshot", api.Admin, s.storeAdmin.HandleSnapshot},
-		{"POST /api/v1/recover", api.Admin, s.storeAdmin.HandleRecover},
-		{"POST /api/v1/store", api.Admin, s.storeAdmin.HandleMigrate},
-		// what directors ask each other
-		{"GET /api/v1/node/witness", api.Admin, s.peers.HandleQuery},
-		{"GET /api/v1/store", api.Admin, s.storeAdmin.HandleStore},
-		{"POST /api/v1/check", api.Admin, s.handleCheck},
-		{"POST /api/v1/withdraw", api.Admin, s.handleWithdraw},
-		{"POST /api/v1/deliver", api.Admin, s.handleDeliver},
-		{"/", api.Viewer, func(r *http.Request) (any, error) {
+		}),
+		route("GET /api/v1/services", api.Viewer, s.inspect.HandleServices),
+		route("GET /api/v1/node/services", api.Viewer, s.inspect.HandleLocalServices),
+		route("GET /api/v1/conns", api.Viewer, s.inspect.HandleConns),
+		route("GET /api/v1/node/conns", api.Viewer, s.inspect.HandleLocalConns),
+		route("GET /api/v1/flows", api.Viewer, s.connsync.HandleCluster),
+		route("GET /api/v1/node/flows", api.Viewer, s.connsync.HandleLocal),
+		route("GET /api/v1/node/source-nat", api.Viewer, s.connsync.HandleSourceNAT),
+		route("GET /api/v1/doctor", api.Viewer, s.inspect.HandleDoctor),
+		route("GET /api/v1/node/doctor", api.Viewer, s.inspect.HandleLocalDoctor),
+		route("GET /metrics", api.Viewer, s.metrics.Serve),
+		route("GET /metrics/{file}", api.Viewer, s.inspect.HandleTargets),
+		route("GET /api/v1/generations", api.Viewer, s.configs.HandleGenerations),
+		route("GET /api/v1/history", api.Viewer, s.configs.HandleRetention),
+		route("GET /api/v1/generations/{n}", api.Viewer, s.configs.HandleGeneration), // secrets are for admins
+		route("GET /api/v1/entries", api.Viewer, s.events.Entries),
+		route("GET /api/v1/events", api.Viewer, s.events.Events),
+		route("GET /api/v1/openapi.json", api.Viewer, handleOpenAPI),
+		route("POST /api/v1/key", api.Viewer, s.auth.HandleUserRekey),
+		route("POST /api/v1/links", api.Viewer, s.api.HandleLink),
+		route("POST /api/v1/push", api.Operator, s.configs.HandlePush),
+		route("POST /api/v1/confirm", api.Operator, s.configs.HandleConfirm),
+		route("POST /api/v1/orders", api.Operator, s.overrides.HandleServer),
+		route("POST /api/v1/moves", api.Operator, s.overrides.HandleMove),
+		route("POST /api/v1/notify/test", api.Operator, s.notifier.HandleTest),
+		route("POST /api/v1/history", api.Admin, s.configs.HandleSetRetention),
+		route("GET /api/v1/tokens", api.Admin, s.members.HandleTokens),
+		route("POST /api/v1/tokens", api.Admin, s.members.HandleTokenCreate),
+		route("DELETE /api/v1/tokens/{hash}", api.Admin, s.members.HandleTokenRevoke),
+		route("GET /api/v1/users", api.Admin, s.auth.HandleUsers),
+		route("POST /api/v1/users", api.Admin, s.auth.HandleUserAdd),
+		route("DELETE /api/v1/users/{name}", api.Admin, s.auth.HandleUserRemove),
+		route("GET /api/v1/audit", api.Admin, s.events.Audit),
+		route("GET /api/v1/node/audit", api.Admin, s.events.OwnAudit),
+		route("DELETE /api/v1/members/{name}", api.Admin, s.members.HandleRemove),
+		route("POST /api/v1/members/{name}/address", api.Admin, s.members.HandleAddress),
+		route("POST /api/v1/members/{name}/key", api.Admin, s.members.HandleRekey),
+		route("GET /api/v1/debug", api.Admin, s.inspect.HandleDebug),
+		route("GET /api/v1/node/debug", api.Admin, s.inspect.HandleLocalDebug),
+		route("GET /api/v1/snapshot", api.Admin, s.storeAdmin.HandleSnapshot),
+		route("POST /api/v1/recover", api.Admin, s.storeAdmin.HandleRecover),
+		route("POST /api/v1/store", api.Admin, s.storeAdmin.HandleMigrate),
+		// Requests between directors.
+		route("GET /api/v1/node/witness", api.Admin, s.peers.HandleQuery),
+		route("GET /api/v1/store", api.Admin, s.storeAdmin.HandleStore),
+		route("POST /api/v1/check", api.Admin, s.configs.HandleCheck),
+		route("POST /api/v1/withdraw", api.Admin, s.configs.HandleWithdraw),
+		route("POST /api/v1/deliver", api.Admin, s.notifier.HandleDeliver),
+		route("/", api.Viewer, func(r *http.Request) (any, error) {
 			return nil, api.Errorf(api.CodeNotFound, "no such request: %s %s", r.Method, r.URL.Path)
-		}},
+		}),
 	}
 }
 
-// handler serves the API. who says what the sender of a request may do.
-func (s *Server) handler(who func(*http.Request) api.Role) http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, "ok\n")
-	})
-	for _, q := range s.routes() {
-		serve := func(w http.ResponseWriter, r *http.Request) {
-			if role := who(r); !role.May(q.needs) {
-				writeError(w, s.auth.Deny(r, role, q.needs))
-				return
-			}
-			if err := s.auth.Recheck(r, who, q.needs); err != nil {
-				writeError(w, api.AsError(err))
-				return
-			}
-			if r.TLS != nil && r.Method == http.MethodPost {
-				done, err := s.gate.Conns.Turn(r.Context(), httpreq.Key(r))
-				if err != nil {
-					return // the sender has gone away
-				}
-				defer done()
-			}
-			answer(w, httpreq.WithRole(r, who(r)), q.serve)
-		}
-		mux.HandleFunc(q.pattern, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method != http.MethodGet {
-				s.cfg.Procs.Busy()
-			}
-			switch {
-			case q.needs == api.Anybody:
-				answer(w, r, q.serve)
-			case (isChange(r) || !who(r).May(q.needs)) && s.auth.IsKnown(r):
-				s.audited(w, r, serve)
-			default:
-				serve(w, r)
-			}
-		})
-	}
-	return mux
-}
-
-// openAPI describes every request. go test ./agent -run TestOpenAPI -rewrite writes it, from the
-// routes and the types that their handlers read and answer.
+// openAPI describes every request. It is generated from the routes and their types by go test
+// ./agent -run TestOpenAPI -rewrite.
 //
 //go:embed openapi.json
 var openAPI []byte
@@ -131,6 +83,10 @@ var openAPI []byte
 func handleOpenAPI(*http.Request) (any, error) {
 	return func(w http.ResponseWriter) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(openAPI) // the client is gone, there is no one to tell
+		_, _ = w.Write(openAPI) // fails only if the client has disconnected
 	}, nil
+}
+
+func route(pattern string, needs api.Role, serve func(*http.Request) (any, error)) httpapi.Route {
+	return httpapi.Route{Pattern: pattern, Needs: needs, Serve: serve}
 }

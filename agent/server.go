@@ -2,14 +2,11 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
-	"net/http"
 	"net/netip"
 	"os"
 	"slices"
 	"strconv"
-	"sync"
 	"time"
 
 	"quorate/agent/events"
@@ -17,12 +14,17 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/internal/advertkeys"
 	"quorate/agent/internal/auth"
+	"quorate/agent/internal/configs"
 	"quorate/agent/internal/connsync"
 	"quorate/agent/internal/follower"
+	"quorate/agent/internal/httpapi"
+	"quorate/agent/internal/inspect"
 	"quorate/agent/internal/leader"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
 	"quorate/agent/internal/membership"
+	"quorate/agent/internal/monitor"
+	"quorate/agent/internal/notifier"
 	"quorate/agent/internal/overrides"
 	"quorate/agent/internal/peers"
 	"quorate/agent/internal/storeadmin"
@@ -35,11 +37,13 @@ import (
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/cluster/holder"
 	"quorate/internal/procs"
+	"quorate/node"
 	"quorate/node/host/supervisor"
 )
 
-// Worker is the cluster worker's end of the pair to another worker; *host.Conn is one.
+// Worker is the cluster worker's connection to another worker, such as a *host.Conn.
 type Worker interface {
 	Send(supervisor.Message) error
 	Recv(context.Context) (supervisor.Message, error)
@@ -72,135 +76,109 @@ type Config struct {
 	OpenPatience time.Duration
 }
 
-// Server is one member's cluster worker: it owns the store, follows the active generation and
-// serves the API.
+// Server is one member's cluster worker. It wires the components together and has no state of its
+// own.
 type Server struct {
-	cfg        Config
-	self       *local.Self
-	store      *localstore.Manager
-	workers    *workers.Set
-	peers      *peers.Set
-	follower   *follower.Follower
-	gate       *auth.Gate
-	auth       *auth.Authenticator
+	cfg Config
+
+	self     *local.Self
+	store    *localstore.Manager
+	workers  *workers.Set
+	peers    *peers.Set
+	fleet    *fleet.Members
+	follower *follower.Follower
+	gate     *auth.Gate
+	auth     *auth.Authenticator
+	api      *httpapi.Server
+
 	connsync   *connsync.Service
 	overrides  *overrides.Service
 	members    *membership.Service
 	storeAdmin *storeadmin.Service
-	keys       advertkeys.Keeper
-	leader     *leader.Duties
+	configs    *configs.Service
+	inspect    *inspect.Service
+	notifier   *notifier.Service
 
-	fleet      *fleet.Members
-	leases     *leases.Keeper
-	forMembers http.Handler // the API, for those who have a member's key
-
-	dashboard *dashboard
-
-	pushes    *push.Director
-	renderer  push.Renderer
-	events    *events.Feed
-	metrics   metrics.Exporter
-	messenger *messenger.Messenger
-	informing sync.Mutex // it is told of one configuration at a time
-
+	keys    advertkeys.Keeper
+	leader  *leader.Duties
+	monitor *monitor.Monitor
+	leases  *leases.Keeper
+	events  *events.Feed
+	metrics metrics.Exporter
 }
 
-// newServer reads the identity and prepares a server; nothing runs yet.
+// newServer reads the identity and builds the components; nothing runs yet.
 func newServer(cfg Config) (*Server, error) {
 	self, err := local.Open(cfg.StateDir, cfg.Logger, cfg.Now)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, self: self, workers: workers.New(self, cfg.VRRP, cfg.Checker, cfg.Confined)}
-	if s.cfg.Interfaces == nil {
-		s.cfg.Interfaces = s.workers.Networks
-	}
-	if s.store, err = localstore.New(self, cfg.Storage, cfg.OpenPatience); err != nil {
+	store, err := localstore.New(self, cfg.Storage, cfg.OpenPatience)
+	if err != nil {
 		return nil, err
 	}
-	s.peers = peers.New(self, s.store, s.workers,
-		peers.Hooks{Status: s.nodeStatus, Answer: s.answerMember, Receive: s.fromPeer})
+	s := &Server{cfg: cfg, self: self, store: store}
+	s.workers = workers.New(self, cfg.VRRP, cfg.Checker, cfg.Confined)
+	s.gate = &auth.Gate{Self: self, Store: store}
+	s.auth = &auth.Authenticator{Self: self, Store: store, Gate: s.gate}
+	s.api = &httpapi.Server{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Procs: cfg.Procs}
+	s.peers = peers.New(self, store, s.workers,
+		peers.Hooks{Status: s.nodeStatus, Answer: s.api.ServeStreamRequest, Receive: s.fromPeer})
 	s.fleet = s.peers.Fleet
-	s.follower = follower.New(self, s.store, s.workers, cfg.Procs, s.tellMessenger)
-	s.gate = &auth.Gate{Self: self, Store: s.store}
-	s.auth = &auth.Authenticator{Self: self, Store: s.store, Gate: s.gate}
-	s.connsync = connsync.New(self, s.store, s.workers, s.fleet, s.gate)
-	s.overrides = &overrides.Service{Self: self, Store: s.store, Auth: s.auth, Workers: s.workers,
+	s.connsync = connsync.New(self, store, s.workers, s.fleet, s.gate)
+	s.api.Peers, s.api.FindGroup = s.peers, s.connsync.FindGroup
+
+	s.overrides = &overrides.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers,
 		Fleet: s.fleet, ConnSync: s.connsync}
-	s.storeAdmin = &storeadmin.Service{Self: self, Store: s.store, Auth: s.auth, Peers: s.peers,
+	s.storeAdmin = &storeadmin.Service{Self: self, Store: store, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Version: cfg.Version}
-	s.members = &membership.Service{Self: self, Store: s.store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
+	s.members = &membership.Service{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Overrides: s.overrides, Procs: cfg.Procs, NoQuorum: s.storeAdmin.FollowMissedMigration}
+	s.inspect = &inspect.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
 	s.keys = advertkeys.Keeper{Self: self}
 	s.leader = &leader.Duties{Self: self, Fleet: s.fleet, Keys: s.keys}
-	s.openLeases()
-	s.events = events.New(s.fleet, s.self.Journal, s.auth.Author)
-	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.connsync.Sharing.Status, Services: s.ownServices,
-		Events: s.self.Journal.Counts, Publish: s.peers.Publish}
-	s.openMessenger()
-	s.pushes = &push.Director{Fleet: s.fleet, Renderer: &s.renderer, Log: s.self.Log, Check: s.check,
-		Follow: s.follower.Step,
-		Store:  func() (cluster.Store, error) { return s.store.Get() }}
-	s.pushes.Open(cfg.StateDir)
-	s.forMembers = s.handler(s.auth.RoleByKey)
+	s.monitor = &monitor.Monitor{Self: self, Store: store}
+	s.leases = leases.New(leases.Config{Self: self.Name(), Lost: s.peers.QuorumLostEverywhere,
+		Tell: func(h holder.Holding) {
+			s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindLeases, Holding: &h})
+		}})
+	s.events = events.New(s.fleet, self.Journal, s.auth.Author)
+	s.metrics = metrics.Exporter{Node: s.nodeStatus, Flows: s.connsync.Sharing.Status,
+		Services: s.inspect.LocalServices, Events: self.Journal.Counts, Publish: s.peers.Publish}
+
+	renderer := &push.Renderer{}
+	s.notifier = &notifier.Service{Self: self, Auth: s.auth, Renderer: renderer,
+		Messenger: messenger.New(messenger.Config{Dir: self.Dir, Fleet: s.fleet, Feed: s.events,
+			Policy: self.Gens.Policy, Log: self.Log.With("part", "messages"), Services: s.inspect.LocalServices,
+			Publish: func(b []byte) error { return s.peers.Publish(notifier.Topic, b) },
+			Finding: func(c node.Condition) { self.SetCondition(c, "messages") },
+			Store:   func() cluster.Store { return store.Current() }})}
+	s.follower = follower.New(self, store, s.workers, cfg.Procs, s.notifier.Reload)
+	s.configs = &configs.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers, Peers: s.peers,
+		Follower: s.follower, Interfaces: cfg.Interfaces}
+	if cfg.Interfaces == nil {
+		s.configs.Interfaces = s.workers.Networks
+	}
+	s.configs.Pushes = &push.Director{Fleet: s.fleet, Renderer: renderer, Log: self.Log, Check: s.configs.Check,
+		Follow: s.follower.Step, Store: func() (cluster.Store, error) { return store.Get() }}
+	s.configs.Pushes.Open(self.Dir)
+	s.api.SetRoutes(s.routes())
 	return s, nil
 }
 
-// answer sends what f returns as JSON, or has it write itself.
-func answer(w http.ResponseWriter, r *http.Request, f func(*http.Request) (any, error)) {
-	r.Body = http.MaxBytesReader(w, r.Body, api.MaxBody)
-	v, err := f(r)
-	if err != nil {
-		writeError(w, api.AsError(err))
-		return
-	}
-	if st, ok := v.(func(http.ResponseWriter)); ok {
-		st(w)
-		return
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // the client is gone, there is no one to tell
-}
-
-func writeError(w http.ResponseWriter, e *api.Error) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(e.Code.HTTPStatus())
-	_ = json.NewEncoder(w).Encode(e)
-}
-
-// nodeStatus is this director's own view; it never waits.
+// nodeStatus returns this director's own view without blocking.
 func (s *Server) nodeStatus() api.NodeStatus {
 	id := s.self.ID()
-	now := s.self.Now()
 	st := api.NodeStatus{Name: id.Name, Address: id.Address, Cluster: id.Cluster, Version: s.cfg.Version,
-		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(),
-		Started: s.self.Started, Time: now}
+		Rules: strconv.Itoa(rules.Version), PID: os.Getpid(), Started: s.self.Started, Time: s.self.Now(),
+		CertExpires: identity.CertificateExpiry()}
+	// Changes flow from the store to the disk to the workers. Reading in the opposite order ensures
+	// that no part is ahead of its source, such as a worker running a generation that is not yet
+	// saved.
 	s.workers.Describe(&st)
 	st.Orders, st.Generation = s.overrides.VIPs(), s.follower.Status()
 	s.store.Describe(&st)
-	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(now), st.Conditions)
-	st.Missing, st.CertExpires = api.MissingOf(st.Conditions), identity.CertificateExpiry()
+	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(st.Time), st.Conditions)
+	st.Missing = api.MissingOf(st.Conditions)
 	return st
-}
-
-// handleDirectors answers the files by which Prometheus knows the directors.
-func (s *Server) handleDirectors(r *http.Request) (any, error) {
-	targets, known, err := identity.Directors(s.self.ID().Cluster.Name, s.self.Members())
-	if err != nil {
-		return nil, err
-	}
-	file, kind := targets, "application/json"
-	switch r.PathValue("file") {
-	case identity.TargetsFile:
-	case identity.KnownFile:
-		file, kind = known, "application/x-pem-file"
-	default:
-		return nil, api.Errorf(api.CodeNotFound, "%s does not exist; the available files are %s and %s",
-			r.URL.Path, identity.TargetsFile,
-			identity.KnownFile)
-	}
-	return func(w http.ResponseWriter) {
-		w.Header().Set("Content-Type", kind)
-		_, _ = w.Write(file) // the client is gone, there is no one to tell
-	}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/agent/internal/monitor"
 	"quorate/api/health"
 	"quorate/node"
 	"quorate/node/host/supervisor"
@@ -56,7 +57,7 @@ func TestOwnTroubles(t *testing.T) {
 	began := time.Now()
 	eventually(t, "both are told", says("d1: the clusterd supervisor (PID ", "is stopped or hung",
 		"-> on d1: kill -CONT ", "d1: the journal is kept in memory only: "))
-	if took := time.Since(began); took > diskEvery {
+	if took := time.Since(began); took > monitor.DiskInterval {
 		t.Errorf("after %v", took)
 	}
 	watchdog.Store(false)

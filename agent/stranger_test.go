@@ -36,8 +36,8 @@ func TestStrangersLearnNothing(t *testing.T) {
 	t.Parallel()
 	routes := []string{"GET /", "PUT /api/v1/none", "GET /api/v1/join", "GET /healthz"}
 	for _, q := range (&Server{}).routes() {
-		if q.pattern != "/" {
-			routes = append(routes, q.pattern)
+		if q.Pattern != "/" {
+			routes = append(routes, q.Pattern)
 		}
 	}
 	path := "/var/lib/quorate-secret/raft/wal/0.wal"

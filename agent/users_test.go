@@ -118,8 +118,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 	}
 	table := rights(t)
 	for _, q := range (&Server{}).routes() {
-		if _, ok := table[q.pattern]; !ok && q.pattern != "/" {
-			t.Errorf("docs/security.md does not say who may send %s", q.pattern)
+		if _, ok := table[q.Pattern]; !ok && q.Pattern != "/" {
+			t.Errorf("docs/security.md does not say who may send %s", q.Pattern)
 		}
 	}
 	var wg sync.WaitGroup

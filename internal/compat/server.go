@@ -18,7 +18,8 @@ var routePattern = regexp.MustCompile(`^(GET|POST|PUT|PATCH|DELETE) /\S*$`)
 
 // routes finds each pattern that is followed by a handler, in a call, a table row or a map.
 func (s *source) routes(l list) {
-	for n := range nodes[ast.Expr](slices.Concat(s.files["api"], s.files["agent"], s.files["web"])...) {
+	files := slices.Concat(s.files["api"], s.files["agent"], s.files["agent/internal/httpapi"], s.files["web"])
+	for n := range nodes[ast.Expr](files...) {
 		var parts []ast.Expr
 		switch n := n.(type) {
 		case *ast.CallExpr:
@@ -90,7 +91,7 @@ func (s *source) input(l list, route string, body *ast.BlockStmt, seen map[*ast.
 			if key := s.text(call.Args[0]); key != "" {
 				l.add("route %s parameter %s", route, key)
 			}
-		case f.Name() == "readJSON":
+		case f.Name() == "ReadJSON", f.Name() == "readJSON": // the second in older releases
 			fields := list{}
 			s.addType(fields, "json "+route+" request", "", s.info.TypeOf(call.Args[1]), false, nil)
 			for line := range fields { // whether Go omits a field says nothing about what is accepted

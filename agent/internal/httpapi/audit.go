@@ -1,4 +1,4 @@
-package agent
+package httpapi
 
 import (
 	"encoding/json"
@@ -12,45 +12,44 @@ import (
 	"quorate/node"
 )
 
-// isChange says whether a request is one that has to be noted, even if it is not refused: it
-// changes something, or takes everything away. What directors ask each other on behalf of somebody
-// is noted where that one asked.
+// isChange reports whether a request is audited even if it is allowed: it changes something, or
+// exports everything. Requests that directors send each other on a caller's behalf are audited
+// where the caller made them.
 func isChange(r *http.Request) bool {
 	return r.URL.Path == "/api/v1/snapshot" || r.Method != http.MethodGet && r.URL.Path != "/api/v1/check" &&
 		r.URL.Path != "/api/v1/withdraw" && r.URL.Path != "/api/v1/deliver"
 }
 
-// audited serves a request for a change, and notes who wanted what, from where, and what came of
-// it.
+// audited serves a request and records the caller, origin, action and outcome.
 func (s *Server) audited(w http.ResponseWriter, r *http.Request,
 	serve func(http.ResponseWriter, *http.Request)) {
 	action := api.OneLine(strings.TrimPrefix(r.URL.Path, "/api/v1/"), 200)
 	if r.Method != http.MethodPost {
 		action = strings.ToLower(r.Method) + " " + action
 	}
-	// before: the key that says who it is may be replaced by this
-	e := node.Entry{Node: s.self.Name(), Event: node.EventAuditChange, Instance: s.auth.Author(r, ""),
+	// Name the caller first, because the request may replace the caller's key.
+	e := node.Entry{Node: s.Self.Name(), Event: node.EventAuditChange, Instance: s.Auth.Author(r, ""),
 		Trigger: auth.Origin(r)}
-	out := &lastAnswer{ResponseWriter: w, status: http.StatusOK}
+	out := &auditWriter{ResponseWriter: w, status: http.StatusOK}
 	serve(out, httpreq.WithAction(r, &action))
-	e.Time, e.To = s.self.Now().UTC(), action
+	e.Time, e.To = s.Self.Now().UTC(), action
 	e.Detail, e.Warn = out.outcome()
-	s.self.Audit(e)
+	s.Self.Audit(e)
 }
 
-// lastAnswer keeps the last line of an answer: that of a push says how it ended.
-type lastAnswer struct {
+// auditWriter keeps the status and the last write of a response. For a push, that is its outcome.
+type auditWriter struct {
 	http.ResponseWriter
 	status int
 	last   []byte
 }
 
-func (a *lastAnswer) WriteHeader(status int) {
+func (a *auditWriter) WriteHeader(status int) {
 	a.status = status
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *lastAnswer) Write(b []byte) (int, error) {
+func (a *auditWriter) Write(b []byte) (int, error) {
 	if a.last = a.last[:0]; len(b) < 1<<20 {
 		a.last = append(a.last, b...)
 	}
@@ -58,10 +57,10 @@ func (a *lastAnswer) Write(b []byte) (int, error) {
 }
 
 // Unwrap is for http.ResponseController.
-func (a *lastAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *auditWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-// outcome is what came of the request, and whether it was refused or failed.
-func (a *lastAnswer) outcome() (string, bool) {
+// outcome describes the result of the request, and reports whether it was denied or failed.
+func (a *auditWriter) outcome() (string, bool) {
 	if a.status != http.StatusOK {
 		e := api.Error{}
 		_ = json.Unmarshal(a.last, &e)

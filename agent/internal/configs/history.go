@@ -1,4 +1,4 @@
-package agent
+package configs
 
 import (
 	"cmp"
@@ -17,11 +17,11 @@ import (
 	"quorate/node/host/generations"
 )
 
-// known are the generations that this director has, wherever: in its copy of the store, saved for
-// its workers, or only staged for a push whose end it has not heard of. After a restart without
-// quorum the store's copy may lack what runs here.
-type known struct {
-	st     cluster.Store    // has the files of those that lack them here
+// history lists every generation that this director has: in its replica, saved for its workers, or
+// staged for a push with unknown outcome. After a restart without quorum, the replica may lack the
+// running one.
+type history struct {
+	st     cluster.Store    // has the files that list omits
 	list   []api.Generation // newest first
 	active int64            // 0: none
 }
@@ -34,43 +34,43 @@ const (
 	noteUnknown = "the push may have taken effect; this cannot be verified without cluster quorum"
 )
 
-// known gathers them. It fails only if there is none and the store cannot say why.
-func (s *Server) known(ctx context.Context) (*known, error) {
-	k := &known{}
+// readHistory collects the generations. It fails only if there are none and the store is closed.
+func (s *Service) readHistory(ctx context.Context) (*history, error) {
+	k := &history{}
 	add := func(g cluster.Generation, note string) {
 		if !slices.ContainsFunc(k.list, func(o api.Generation) bool { return o.Number == g.Number }) {
 			k.list = append(k.list, api.Generation{Generation: g, Note: note})
 		}
 	}
-	st, serr := s.store.Get()
-	sure := false
+	st, serr := s.Store.Get()
+	synced := false
 	if serr == nil {
-		k.st, sure = st, localstore.Sync(ctx, st, cluster.KeyActive, localstore.SyncTimeout) == nil
+		k.st, synced = st, localstore.Sync(ctx, st, cluster.KeyActive, localstore.SyncTimeout) == nil
 		k.active = localstore.ActiveNumber(st)
 		for _, g := range cluster.LocalGenerations(st).Heads() {
 			add(g, "")
 		}
 	}
-	if g, err := s.self.Gens.Active(); err == nil && g.Number > k.active {
+	if g, err := s.Self.Gens.Active(); err == nil && g.Number > k.active {
 		add(g, noteHere)
-		if !sure {
+		if !synced {
 			k.active = g.Number
 		}
 	}
-	if !sure {
-		s.onDisk(s.self.Gens, func(g cluster.Generation) {
+	if !synced {
+		s.onDisk(s.Self.Gens, func(g cluster.Generation) {
 			if g.Number < k.active {
 				add(g, "")
 			}
 		})
-		s.onDisk(s.self.Gens.Staged(), func(g cluster.Generation) {
+		s.onDisk(s.Self.Gens.Staged(), func(g cluster.Generation) {
 			if g.Number > k.active {
 				add(g, noteUnknown)
 			}
 		})
 	}
 	for i := range k.list {
-		if g := &k.list[i]; g.Number == k.active && !sure {
+		if g := &k.list[i]; g.Number == k.active && !synced {
 			g.Note = noteNewest
 		}
 	}
@@ -82,10 +82,10 @@ func (s *Server) known(ctx context.Context) (*known, error) {
 }
 
 // onDisk reads the intact generations of a directory.
-func (s *Server) onDisk(dir *generations.Dir, take func(cluster.Generation)) {
+func (s *Service) onDisk(dir *generations.Dir, take func(cluster.Generation)) {
 	numbers, err := dir.List()
 	if err != nil {
-		s.self.Log.Warn("cannot list the saved generations", "error", err)
+		s.Self.Log.Warn("cannot list the saved generations", "error", err)
 	}
 	for _, n := range numbers {
 		if g, err := dir.Load(n); err == nil {
@@ -94,54 +94,58 @@ func (s *Server) onDisk(dir *generations.Dir, take func(cluster.Generation)) {
 	}
 }
 
-// handleGenerations lists what was pushed, newest first. It needs no quorum and no store.
-func (s *Server) handleGenerations(r *http.Request) (any, error) {
-	k, err := s.known(r.Context())
+// HandleGenerations lists the generations, newest first. It works without quorum and without the
+// store.
+func (s *Service) HandleGenerations(r *http.Request) (any, error) {
+	k, err := s.readHistory(r.Context())
 	if err != nil {
 		return nil, err
 	}
 	out := []api.GenerationInfo{}
-	taken := map[int64]bool{}
-	previous := k.previous()
-	for _, g := range k.list { // newest first
-		if n, ok := rollout.TakenBack(g.ID); ok {
-			taken[n] = true
-		}
+	previous, rolledBack := k.previous(), k.rolledBack()
+	for _, g := range k.list {
 		if !httpreq.Role(r).May(api.Admin) {
-			g.Hash = "" // see handleGeneration
+			g.Hash = "" // see HandleGeneration
 		}
 		out = append(out, api.GenerationInfo{Number: g.Number, ID: g.ID, Author: g.Author, Time: g.Time,
 			Message: g.Message,
 			Main:    g.Main, Hash: g.Hash, Active: g.Number == k.active, Note: g.Note,
-			TakenBack: taken[g.Number],
+			TakenBack: rolledBack[g.Number],
 			Previous:  g.Number == previous})
 	}
 	return out, nil
 }
 
-// previous is where a rollback goes: the newest generation before the active one that is another
-// and has stayed; 0: there is none. Who went back before goes further back.
-func (k *known) previous() int64 {
+// rolledBack returns the generations that were rolled back automatically.
+func (k *history) rolledBack() map[int64]bool {
+	numbers := map[int64]bool{}
+	for _, g := range k.list {
+		if n, ok := rollout.TakenBack(g.ID); ok {
+			numbers[n] = true
+		}
+	}
+	return numbers
+}
+
+// previous returns the target of a rollback, or 0: the newest generation before the active one that
+// differs from it and was not rolled back. A repeated rollback goes further back.
+func (k *history) previous() int64 {
 	i := slices.IndexFunc(k.list, func(g api.Generation) bool { return g.Number == k.active })
 	if i < 0 {
 		return 0
 	}
-	active, taken := k.list[i], map[int64]bool{}
+	active, rolledBack := k.list[i], k.rolledBack()
 	for _, g := range k.list { // newest first
-		if n, ok := rollout.TakenBack(g.ID); ok {
-			taken[n] = true
-		}
-		if g.Number < cmp.Or(active.Again, active.Number) && g.Hash != active.Hash && !taken[g.Number] {
+		if g.Number < cmp.Or(active.Again, active.Number) && g.Hash != active.Hash && !rolledBack[g.Number] {
 			return g.Number
 		}
 	}
 	return 0
 }
 
-// handleGeneration answers one generation with its files; "active" stands for the number of the
-// active one. Passwords and keys in them are for admins, and so is the hash: who has all the rest
-// could try passwords until it fits.
-func (s *Server) handleGeneration(r *http.Request) (any, error) {
+// HandleGeneration returns one generation with its files; "active" names the active one. Only
+// admins see the secrets and the hash, which would let others test guessed passwords.
+func (s *Service) HandleGeneration(r *http.Request) (any, error) {
 	g, err := s.generation(r.Context(), r.PathValue("n"))
 	if err == nil && !httpreq.Role(r).May(api.Admin) {
 		g.Files, g.Hash = api.WithoutOrigin(config.MaskSecrets(g.Files)), ""
@@ -149,18 +153,18 @@ func (s *Server) handleGeneration(r *http.Request) (any, error) {
 	return g, err
 }
 
-func (s *Server) generation(ctx context.Context, word string) (none api.Generation, err error) {
+func (s *Service) generation(ctx context.Context, word string) (none api.Generation, err error) {
 	n, err := strconv.ParseInt(word, 10, 64)
 	if word != "active" && (err != nil || n < 1) {
 		return none, api.Errorf(api.CodeUsage, "invalid generation %q: expected a positive number or "+
 			"\"active\"", word)
 	}
-	if st, err := s.store.Get(); err == nil && word != "active" {
+	if st, err := s.Store.Get(); err == nil && word != "active" {
 		if g, err := cluster.LocalGenerations(st).Read(n); err == nil {
 			return api.Generation{Generation: g}, nil
 		}
 	}
-	k, err := s.known(ctx)
+	k, err := s.readHistory(ctx)
 	if err != nil {
 		return none, err
 	}
@@ -182,9 +186,9 @@ func (s *Server) generation(ctx context.Context, word string) (none api.Generati
 		n).WithHint("clusterctl history lists them")
 }
 
-// handleKeep says how much of the history stays.
-func (s *Server) handleKeep(*http.Request) (any, error) {
-	st, err := s.store.Get()
+// HandleRetention returns the history retention.
+func (s *Service) HandleRetention(*http.Request) (any, error) {
+	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -192,8 +196,8 @@ func (s *Server) handleKeep(*http.Request) (any, error) {
 	return cluster.DecodeKeep(kv.Value), nil
 }
 
-// handleKeepSet changes that for the pushes to come.
-func (s *Server) handleKeepSet(r *http.Request) (any, error) {
+// HandleSetRetention changes the history retention for future pushes.
+func (s *Service) HandleSetRetention(r *http.Request) (any, error) {
 	var k cluster.Keep
 	if err := httpreq.ReadJSON(r, &k); err != nil {
 		return nil, err
@@ -201,7 +205,7 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 	if err := k.Check(); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%v", err)
 	}
-	st, err := s.store.Get()
+	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}
@@ -214,7 +218,7 @@ func (s *Server) handleKeepSet(r *http.Request) (any, error) {
 		Value: cluster.JSON(k)}}}); err != nil {
 		return nil, err
 	}
-	s.self.Log.Info("history retention changed", "generations", k.Generations, "days", k.Days, "by",
-		s.auth.Author(r, ""))
+	s.Self.Log.Info("history retention changed", "generations", k.Generations, "days", k.Days, "by",
+		s.Auth.Author(r, ""))
 	return k, nil
 }

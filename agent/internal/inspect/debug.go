@@ -1,4 +1,4 @@
-package agent
+package inspect
 
 import (
 	"context"
@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	debugBudget  = evidence.Limit + 3*time.Second
-	stacksBudget = 2 * time.Second
-	maxSince     = 7 * 24 * time.Hour
+	debugTimeout  = evidence.Limit + 3*time.Second
+	stacksTimeout = 2 * time.Second
+	maxSince      = 7 * 24 * time.Hour
 )
 
 func sinceOf(r *http.Request) (time.Duration, error) {
@@ -31,38 +31,39 @@ func sinceOf(r *http.Request) (time.Duration, error) {
 	return d, nil
 }
 
-// handleOwnDebug answers what this host says of itself. The checker worker looks, which is root;
-// what it cannot answer any more this process sees as well as it may.
-func (s *Server) handleOwnDebug(r *http.Request) (any, error) {
+// HandleLocalDebug returns the debug data of this host.
+func (s *Service) HandleLocalDebug(r *http.Request) (any, error) {
 	since, err := sinceOf(r)
 	if err != nil {
 		return nil, err
 	}
-	return s.evidence(r.Context(), since)
+	return s.debugData(r.Context(), since)
 }
 
-func (s *Server) evidence(ctx context.Context, since time.Duration) (all []evidence.Piece, err error) {
-	ctx, cancel := context.WithTimeout(ctx, debugBudget)
+// debugData asks the checker worker, which runs as root. If it does not answer, this process
+// collects what its own privileges allow.
+func (s *Service) debugData(ctx context.Context, since time.Duration) (all []evidence.Piece, err error) {
+	ctx, cancel := context.WithTimeout(ctx, debugTimeout)
 	defer cancel()
 	stacks := []evidence.Piece{{Name: "stacks/cluster.txt", About: "goroutine dump",
 		Lines: evidence.Stacks()}}
 	for _, name := range []string{"vrrp", "checker"} {
 		p := evidence.Piece{Name: "stacks/" + name + ".txt", About: "goroutine dump"}
-		brief, cancel := context.WithTimeout(ctx, stacksBudget)
-		if err := s.workers.Ask(brief, name, supervisor.Question{Stacks: true}, &p.Lines); err != nil {
+		brief, cancel := context.WithTimeout(ctx, stacksTimeout)
+		if err := s.Workers.Ask(brief, name, supervisor.Question{Stacks: true}, &p.Lines); err != nil {
 			p.Missing = err.Error()
 		}
 		cancel()
 		stacks = append(stacks, p)
 	}
-	if err := s.workers.Ask(ctx, workers.Checker, supervisor.Question{Evidence: since}, &all); err != nil {
-		all = evidence.Host(context.WithoutCancel(ctx), evidence.ScrubberOf(s.self.Gens), since)
+	if err := s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Evidence: since}, &all); err != nil {
+		all = evidence.Host(context.WithoutCancel(ctx), evidence.ScrubberOf(s.Self.Gens), since)
 	}
 	return append(all, stacks...), nil
 }
 
-// handleDebug passes the question on to one director.
-func (s *Server) handleDebug(r *http.Request) (any, error) {
+// HandleDebug returns the debug data of one director.
+func (s *Service) HandleDebug(r *http.Request) (any, error) {
 	since, err := sinceOf(r)
 	if err != nil {
 		return nil, err
@@ -71,10 +72,10 @@ func (s *Server) handleDebug(r *http.Request) (any, error) {
 	if wanted == "" {
 		return nil, api.Errorf(api.CodeUsage, "no node was specified")
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), debugBudget+time.Second)
+	ctx, cancel := context.WithTimeout(r.Context(), debugTimeout+time.Second)
 	defer cancel()
-	answers := fleet.Ask(ctx, s.fleet, func(name string) bool { return wanted == name },
-		func(ctx context.Context) ([]evidence.Piece, error) { return s.evidence(ctx, since) },
+	answers := fleet.Ask(ctx, s.Fleet, func(name string) bool { return wanted == name },
+		func(ctx context.Context) ([]evidence.Piece, error) { return s.debugData(ctx, since) },
 		func(ctx context.Context, c *api.Client) ([]evidence.Piece, error) {
 			return c.OwnEvidence(ctx, since)
 		})

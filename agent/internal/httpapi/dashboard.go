@@ -1,4 +1,4 @@
-package agent
+package httpapi
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"quorate/agent/browser"
@@ -20,88 +21,89 @@ import (
 	"quorate/web"
 )
 
-// dashboard serves browsers on the port of the cluster. What a visitor does there goes through the
-// same API as everything else, in his name.
+// dashboard serves browsers on the cluster port. Each action of a visitor goes through the API, in
+// the visitor's name.
 type dashboard struct {
-	s     *Server
-	certs browser.Certificates
-	page  *web.Server
-	conns *inbound.Queue // of browsers
-	calls *inbound.Queue // to the API, from within this process
-	way   *http.Transport
+	s         *Server
+	certs     browser.Certificates
+	page      *web.Server
+	conns     *inbound.Queue // from browsers
+	calls     *inbound.Queue // from the dashboard to the API
+	transport *http.Transport
 }
 
 func (s *Server) newDashboard(addr net.Addr) *dashboard {
-	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.self.Dir}, conns: inbound.NewQueue(addr),
+	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.Self.Dir}, conns: inbound.NewQueue(addr),
 		calls: inbound.NewQueue(addr)}
 	d.certs.Unusable = func(err error) {
-		s.self.Log.Warn("the dashboard uses a self-signed certificate", "error", err, "next",
+		s.Self.Log.Warn("the dashboard uses a self-signed certificate", "error", err, "next",
 			"put the certificate and key into the file named in the error, and make the file readable by "+
 				"the user \"quorate\"")
 	}
-	d.way = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	d.transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		near, far := net.Pipe()
 		d.calls.Push(ctx, auth.Internal{Conn: far})
 		return near, nil
 	}, IdleConnTimeout: time.Minute}
 	d.page = web.New(web.Config{Client: d.client("", ""), Who: d.who, Enter: d.enter, Leave: d.leave,
-		Stay: d.stay, Others: d.others, Token: d.token, Now: s.self.Now})
+		Stay: d.stay, Others: s.otherDashboards, Token: d.token, Now: s.Self.Now})
 	return d
 }
 
-// start serves until close.
-func (d *dashboard) start(run func(func())) (end func()) {
-	api := memberHTTP(d.s.handler(d.s.auth.RoleByTicket))
-	pages := memberHTTP(d.page)
+// start serves in goroutines of wg until stop is called.
+func (d *dashboard) start(wg *sync.WaitGroup) (stop func()) {
+	calls := newHTTPServer(d.s.Handler(d.s.Auth.RoleByTicket))
+	pages := newHTTPServer(d.page)
 	pages.MaxHeaderBytes = 16 << 10
-	run(func() { _ = api.Serve(d.calls) }) // these end with ErrServerClosed
-	run(func() { _ = pages.Serve(d.conns) })
+	wg.Go(func() { _ = calls.Serve(d.calls) }) // these end with ErrServerClosed
+	wg.Go(func() { _ = pages.Serve(d.conns) })
 	return func() {
 		_ = d.conns.Close()
 		_ = pages.Close()
 		d.page.Close()
-		d.way.CloseIdleConnections()
+		d.transport.CloseIdleConnections()
 		_ = d.calls.Close()
-		_ = api.Close()
+		_ = calls.Close()
 	}
 }
 
-// tls is for a client that cannot take the certificate of a director: a browser.
+// tls returns the configuration for a browser, or nil for other clients. Browsers do not accept the
+// directors' Ed25519 certificates.
 func (d *dashboard) tls(h *tls.ClientHelloInfo) (*tls.Config, error) {
 	if slices.Contains(h.SignatureSchemes, tls.Ed25519) {
 		return nil, nil
 	}
-	id := d.s.self.ID()
+	id := d.s.Self.ID()
 	cert, err := d.certs.Get(id.Name, id.Address)
 	if err != nil {
-		d.s.self.Log.Warn("cannot serve the dashboard", "error", err)
+		d.s.Self.Log.Warn("cannot serve the dashboard", "error", err)
 		return nil, err
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{identity.ProtoHTTP},
 		Certificates: []tls.Certificate{*cert}, SessionTicketsDisabled: true}, nil
 }
 
-// client asks this director in a visitor's name; without one as the page itself, which only looks.
+// client calls the API in a visitor's name. Without a ticket it can only read.
 func (d *dashboard) client(ticket, from string) *api.Client {
-	return api.NewRemoteClient(d.s.self.Name(), fromInside{d.way, ticket, from})
+	return api.NewRemoteClient(d.s.Self.Name(), ticketTransport{d.transport, ticket, from})
 }
 
-type fromInside struct {
-	way          *http.Transport
+type ticketTransport struct {
+	transport    *http.Transport
 	ticket, from string
 }
 
-func (f fromInside) RoundTrip(r *http.Request) (*http.Response, error) {
+func (f ticketTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
 	r.URL.Scheme = "http"
 	r.Header.Set(auth.TicketHeader, f.ticket)
 	r.Header.Set(auth.FromHeader, f.from)
-	return f.way.RoundTrip(r)
+	return f.transport.RoundTrip(r)
 }
 
-// who reads the ticket that a browser has shown.
+// who identifies a visitor by the session ticket.
 func (d *dashboard) who(r *http.Request, pass string) (v web.Visitor, ok bool) {
-	t, err := d.s.auth.Ticket(pass)
+	t, err := d.s.Auth.Ticket(pass)
 	if err != nil || t.Opens != 0 {
 		return v, false
 	}
@@ -109,25 +111,26 @@ func (d *dashboard) who(r *http.Request, pass string) (v web.Visitor, ok bool) {
 		true
 }
 
-// stay keeps a flood of strangers from ending the connection of a page that is kept up to date.
+// stay protects the connection of a live page from being dropped in a flood of unknown callers.
 func (d *dashboard) stay(r *http.Request) (end func()) {
 	c, _ := httpreq.Conn(r).(*tls.Conn)
 	g, ok := inbound.Of(c)
 	if !ok {
 		return func() {}
 	}
-	return d.s.gate.Conns.Keep(g)
+	return d.s.Gate.Conns.Keep(g)
 }
 
+// enter exchanges a login token for a session ticket.
 func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time.Time, err error) {
-	t, err := d.s.auth.Ticket(token)
+	t, err := d.s.Auth.Ticket(token)
 	if err == nil && t.Opens == 0 {
 		err = api.Errorf(api.CodeDenied, "that token belongs to an existing browser session and cannot be "+
 			"used to log in")
 	}
 	if err != nil {
-		// nobody can guess one
-		d.s.self.Log.Debug("invalid dashboard token", "from", r.RemoteAddr, "error", err)
+		// Tokens cannot be guessed, so this needs no warning.
+		d.s.Self.Log.Debug("invalid dashboard token", "from", r.RemoteAddr, "error", err)
 		return "", ends, err
 	}
 	t.Ends, t.Opens = t.Opens, 0
@@ -135,47 +138,48 @@ func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time
 }
 
 func (d *dashboard) sign(t browser.Ticket) string {
-	id := d.s.self.ID()
+	id := d.s.Self.ID()
 	return t.Sign(id.ID, id.Key)
 }
 
-// leave ends a log-in on all directors, also in other browsers that have opened the same link.
+// leave ends a login on all directors, including other browsers that opened the same link.
 func (d *dashboard) leave(r *http.Request, pass string) error {
-	t, err := d.s.auth.Ticket(pass)
+	t, err := d.s.Auth.Ticket(pass)
 	if err != nil {
-		return nil //nolint:nilerr // it lets nobody in any more
+		return nil //nolint:nilerr // the ticket is already invalid
 	}
 	from, _, _ := net.SplitHostPort(r.RemoteAddr)
-	e := node.Entry{Node: d.s.self.Name(), Event: node.EventAuditChange, Instance: t.Name,
-		Trigger: "dashboard, from " + from, To: "log out", Time: d.s.self.Now().UTC(), Detail: "done"}
-	if err = d.s.auth.LogOut(r.Context(), t); err != nil {
+	e := node.Entry{Node: d.s.Self.Name(), Event: node.EventAuditChange, Instance: t.Name,
+		Trigger: "dashboard, from " + from, To: "log out", Time: d.s.Self.Now().UTC(), Detail: "done"}
+	if err = d.s.Auth.LogOut(r.Context(), t); err != nil {
 		e.Detail, e.Warn = "failed: "+api.AsError(err).Message, true
 	}
-	d.s.self.Audit(e)
+	d.s.Self.Audit(e)
 	return err
 }
 
-func (d *dashboard) others() (out []web.Other) {
-	for _, m := range d.s.self.Members() {
-		if m.ID != d.s.self.ID().ID {
-			out = append(out, web.Other{Name: m.Name, URL: "https://" + m.Address})
+// otherDashboards lists the dashboards of the other directors.
+func (s *Server) otherDashboards() (list []web.Other) {
+	for _, m := range s.Self.Members() {
+		if m.ID != s.Self.ID().ID {
+			list = append(list, web.Other{Name: m.Name, URL: "https://" + m.Address})
 		}
 	}
-	return out
+	return list
 }
 
-// token lets a visitor into the dashboard of another director.
+// token returns a login token for another director's dashboard.
 func (d *dashboard) token(pass string) string {
-	t, err := d.s.auth.Ticket(pass)
+	t, err := d.s.Auth.Ticket(pass)
 	if err != nil {
 		return ""
 	}
-	t.Opens, t.Ends = t.Ends, min(t.Ends, d.s.self.Now().Add(browser.PassLasts).Unix())
+	t.Opens, t.Ends = t.Ends, min(t.Ends, d.s.Self.Now().Add(browser.PassLasts).Unix())
 	return d.sign(t)
 }
 
-// handleLink makes a link by which a browser gets in, with no more rights than who asks for it has.
-func (s *Server) handleLink(r *http.Request) (any, error) {
+// HandleLink creates a dashboard login link with at most the caller's role.
+func (s *Server) HandleLink(r *http.Request) (any, error) {
 	var req api.LinkRequest
 	if err := httpreq.ReadJSON(r, &req); err != nil {
 		return nil, err
@@ -183,7 +187,7 @@ func (s *Server) handleLink(r *http.Request) (any, error) {
 	role := httpreq.Role(r)
 	if req.Role != "" {
 		if !req.Role.Known() || !role.May(req.Role) {
-			return nil, api.Errorf(api.CodeDenied, "%s cannot grant the role %q", s.auth.Author(r, ""),
+			return nil, api.Errorf(api.CodeDenied, "%s cannot grant the role %q", s.Auth.Author(r, ""),
 				req.Role)
 		}
 		role = req.Role
@@ -195,17 +199,17 @@ func (s *Server) handleLink(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeUsage, "a login must last between a minute and a year, not %v", req.Lasts)
 	}
 	httpreq.Describe(r, "dashboard --link for %s, %v", role.WithArticle(), req.Lasts)
-	id, now := s.self.ID(), s.self.Now()
-	t := browser.Ticket{ID: rand.Text(), Name: s.auth.Author(r, ""), Role: role, Ends: now.Add(browser.LinkLasts).Unix(),
+	id, now := s.Self.ID(), s.Self.Now()
+	t := browser.Ticket{ID: rand.Text(), Name: s.Auth.Author(r, ""), Role: role, Ends: now.Add(browser.LinkLasts).Unix(),
 		Opens: now.Add(req.Lasts).Unix()}
 	if r.TLS != nil {
 		t.Keys = []cluster.Key{httpreq.Key(r)}
-	} else if v, ok := s.auth.Visitor(r); ok {
+	} else if v, ok := s.Auth.Visitor(r); ok {
 		t.ID, t.Keys, t.Opens = v.ID, v.Keys, min(t.Opens, v.Ends)
 	}
 	a := api.Link{Token: t.Sign(id.ID, id.Key), Role: role, Opened: time.Unix(t.Ends, 0).UTC(),
 		Ends: time.Unix(t.Opens, 0).UTC(), URLs: []string{"https://" + id.Address + "/login"}}
-	for _, o := range s.dashboard.others() {
+	for _, o := range s.otherDashboards() {
 		a.URLs = append(a.URLs, o.URL+"/login")
 	}
 	return a, nil

@@ -1,0 +1,180 @@
+package configs
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+
+	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
+	"quorate/agent/push"
+	"quorate/agent/rules"
+	"quorate/agent/webhook"
+	"quorate/api"
+	"quorate/cluster"
+	"quorate/cluster/rollout"
+	"quorate/config"
+	"quorate/node"
+	"quorate/node/host/generations"
+	"quorate/node/host/judge"
+	"quorate/vrrp"
+)
+
+// codeNoInterfaces is the diagnostic code for a failure to list the interfaces.
+const codeNoInterfaces = "no-such-interface"
+
+// HandleCheck serves Check to the director that runs a push.
+func (s *Service) HandleCheck(r *http.Request) (any, error) {
+	var req api.CheckRequest
+	if err := httpreq.ReadJSON(r, &req); err != nil {
+		return nil, err
+	}
+	var err error
+	if req.Known, err = api.Unbundle(req.Packed, &req.Main, &req.Files); err != nil {
+		return nil, err
+	}
+	return s.Check(req), nil
+}
+
+// Check parses a configuration for this director and checks that this host can run it. If the
+// request asks for it and there are no errors, the configuration is staged.
+func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
+	name := s.Self.Name()
+	cfg, diags := s.Pushes.Renderer.Parse(req.Main, req.Files, name)
+	namespace := ""
+	if cfg != nil {
+		namespace = cfg.Global.NetNamespace.V
+	}
+	st := s.Peers.Fleet.Own()
+	ifs, err := s.Interfaces(namespace)
+	if err != nil {
+		diags = append(diags, config.Diagnostic{Severity: config.Warning, Code: codeNoInterfaces,
+			Message: "cannot list this host's interfaces: " + err.Error()})
+	}
+	if cfg != nil {
+		found := s.checkHost(cfg, ifs)
+		if len(found) > 0 { // parse again without the cache, for exact line numbers
+			cfg, diags = config.Parse(req.Main, config.Files(req.Files), config.Options{ConfigID: name})
+			found = s.checkHost(cfg, ifs)
+		}
+		for _, d := range found {
+			if d.Code == judge.CodeNoSource && lacksSource(cfg, st.Instances, d.Pos) {
+				// The instance is already in FAULT for this reason, which must not block other
+				// changes.
+				d.Severity = config.Warning
+			}
+			if d.Code == judge.CodeNoCheckSource && !s.lacksAlready(d, ifs) {
+				d.Severity = config.Error
+			}
+			d.Nodes = []string{name}
+			diags = append(diags, d)
+		}
+		diags = append(diags, push.CheckVRIDs(cfg, st.Heard, st.Instances, s.Peers.IsMemberSource, name,
+			req.ForceVRID)...)
+		diags = append(diags, push.CheckReachable(cfg, s.Self.Members(), name)...)
+		for _, d := range webhook.Judge(cfg, s.Self.Gens.Policy, name) {
+			d.Nodes = []string{name}
+			diags = append(diags, d)
+		}
+		if d, is := node.JudgeFlows(cfg, len(s.Self.Members())); is {
+			d.Severity = config.Warning
+			diags = append(diags, d)
+		}
+	}
+	err = s.Self.CheckWritable(bundleSize(req))
+	if err != nil {
+		d := config.Diagnostic{Severity: config.Warning, Code: push.CannotSave,
+			Pos: config.At(req.Main, 0, 0), Nodes: []string{name},
+			Message: fmt.Sprintf("%s cannot save a configuration: %v", name, err),
+			Hint:    fmt.Sprintf("on %s: %s", name, identity.Remedy(err, s.Self.Dir))}
+		if slices.ContainsFunc(s.Peers.Fleet.Own().Instances,
+			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
+			d.Severity = config.Error
+			d.Hint += "; that director owns VIPs and would keep the old configuration. To push " +
+				"anyway, use --force"
+		}
+		diags = append(diags, d)
+	}
+	diags.Sort()
+	if req.Stage > 0 && !diags.HasErrors() {
+		g := cluster.Generation{Number: req.Stage, ID: "staged", Author: req.Author, Time: s.Self.Now().UTC(),
+			Message: api.OneLine(req.Message, rules.MaxMessage), Main: req.Main, Files: req.Files}
+		g.Recall(req.Known)
+		if err := g.Seal(); err != nil {
+			s.Self.Log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
+		} else {
+			s.Follower.Step(rollout.Offered{Generation: g})
+		}
+	}
+	res := &api.CheckResult{Node: name, Diagnostics: diags}
+	if cfg != nil {
+		res.Addresses = push.OwnAddresses(cfg, ifs)
+	}
+	return res
+}
+
+// checkHost finds what this host lacks or forbids for a configuration. Interfaces are not checked
+// if ifs is nil.
+func (s *Service) checkHost(cfg *config.Config, ifs map[string][]netip.Prefix) (found config.Diagnostics) {
+	found = s.Workers.Lacking(cfg)
+	// clusterd -t reports this one; repeating it on every push would be noise.
+	found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == judge.CodeNoSecurity })
+	if keys, err := s.Self.Gens.AdvertKeys(); cfg.SignsForCluster() && (err != nil || keys.Number == 0) {
+		found = append(found, noKeys(cfg))
+	}
+	if ifs != nil {
+		found = append(found, judge.Networks(cfg, ifs, judge.AnyDirector)...)
+	}
+	return append(found, s.checkOverrides(cfg)...)
+}
+
+// noKeys is the error for a configuration that signs adverts before there are keys.
+func noKeys(cfg *config.Config) config.Diagnostic {
+	return config.Diagnostic{Severity: config.Error, Code: "no-key", Pos: cfg.Cluster.SignAdverts.Pos,
+		Keyword: "sign_adverts", Message: "this director has no advert signing keys yet",
+		Hint: "the keys are created a few seconds after all directors run this version: clusterctl status " +
+			"shows the versions"}
+}
+
+// checkOverrides reports how a new configuration affects the real server overrides.
+func (s *Service) checkOverrides(cfg *config.Config) config.Diagnostics {
+	list, err := s.Self.Gens.Orders()
+	if err != nil || !slices.ContainsFunc(list, func(o node.ServerOrder) bool { return o.Service != "" }) {
+		return nil
+	}
+	active, err := s.Self.ActiveConfig()
+	if err != nil {
+		return nil
+	}
+	return node.JudgeOrders(active, cfg, list)
+}
+
+// lacksSource reports whether the instance at line is running here, in FAULT for lack of a source
+// address.
+func lacksSource(cfg *config.Config, running []node.InstanceStatus, line config.Pos) bool {
+	return slices.ContainsFunc(cfg.Instances, func(in *config.Instance) bool {
+		set, _ := node.SourceLine(in)
+		return set.Pos == line && slices.ContainsFunc(running, func(r node.InstanceStatus) bool {
+			return r.Name == in.Name && r.State == vrrp.Fault.String() &&
+				r.Reason == vrrp.ReasonNoAddress.String()
+		})
+	})
+}
+
+// lacksAlready reports whether the active configuration has the same diagnostic.
+func (s *Service) lacksAlready(d config.Diagnostic, ifs map[string][]netip.Prefix) bool {
+	name := s.Self.Name()
+	active, _, _ := generations.LoadActive(s.Self.Gens, config.Options{ConfigID: name})()
+	return active != nil && slices.ContainsFunc(judge.Networks(active, ifs, judge.AnyDirector),
+		func(o config.Diagnostic) bool { return o.Code == d.Code && o.Message == d.Message })
+}
+
+// bundleSize is a generous estimate of a generation's compressed size on disk.
+func bundleSize(req api.CheckRequest) int {
+	n := 64 << 10
+	for _, text := range req.Files {
+		n += len(text) / 4
+	}
+	return n
+}

@@ -1,0 +1,107 @@
+package configs
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"quorate/agent/internal/auth"
+	"quorate/agent/internal/follower"
+	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/local"
+	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/peers"
+	"quorate/agent/internal/workers"
+	"quorate/agent/push"
+	"quorate/api"
+	"quorate/cluster/rollout"
+	"quorate/config"
+)
+
+// Service serves the requests about configurations.
+type Service struct {
+	Self     *local.Self
+	Store    *localstore.Manager
+	Auth     *auth.Authenticator
+	Workers  *workers.Set
+	Peers    *peers.Set
+	Follower *follower.Follower
+	Pushes   *push.Director
+	// Interfaces lists the addresses of each interface in a network namespace.
+	Interfaces func(namespace string) (map[string][]netip.Prefix, error)
+}
+
+// HandlePush streams the progress of a push as one PushEvent per line. A file that fails this
+// director's own checks is refused with status 422 instead.
+func (s *Service) HandlePush(r *http.Request) (any, error) {
+	var q api.PushRequest
+	if err := httpreq.ReadJSON(r, &q); err != nil {
+		return nil, err
+	}
+	var err error
+	if q.Known, err = api.Unbundle(q.Packed, &q.Main, &q.Files); err != nil {
+		return nil, err
+	}
+	q.Packed = nil
+	if len(q.Path) > 4096 {
+		return nil, api.Errorf(api.CodeUsage, "push: the path is too long (%d characters)", len(q.Path))
+	}
+	if q.ID == "" || len(q.ID) > 64 {
+		return nil, api.Errorf(api.CodeUsage,
+			"push: an id of 1 to 64 characters is required, so that a retried push can be matched to the "+
+				"earlier attempt")
+	}
+	if q.Again > 0 {
+		g, err := s.generation(r.Context(), strconv.FormatInt(q.Again, 10))
+		if err != nil {
+			return nil, err
+		}
+		q.Main, q.Files, q.Again = g.Main, g.Files, cmp.Or(g.Again, g.Number)
+	} else {
+		q.Files = config.Files(q.Files).Decoded() // for clients other than clusterctl
+	}
+	if _, ok := q.Files[q.Main]; !ok {
+		return nil, api.Errorf(api.CodeUsage, "push: main file %q is not among the %d files sent", q.Main,
+			len(q.Files))
+	}
+	q.Author = s.Auth.Author(r, q.Author)
+	httpreq.Describe(r, "push %s", strings.TrimSpace(q.Path+" "+q.Message))
+	run, err := s.Pushes.Begin(r.Context(), q)
+	if err != nil {
+		return nil, err
+	}
+	return func(w http.ResponseWriter) {
+		w.Header().Set("Content-Type", "application/x-ndjson")
+		enc, rc := json.NewEncoder(w), http.NewResponseController(w)
+		run(func(e api.PushEvent) {
+			_ = enc.Encode(e) // fails only if the client has disconnected
+			_ = rc.Flush()
+		})
+	}, nil
+}
+
+// HandleWithdraw drops the staged files of a push that changed nothing.
+func (s *Service) HandleWithdraw(r *http.Request) (any, error) {
+	var req push.WithdrawRequest
+	if err := httpreq.ReadJSON(r, &req); err != nil {
+		return nil, err
+	}
+	s.Follower.Step(rollout.Withdrawn{Hash: req.Hash})
+	return struct{}{}, nil
+}
+
+// HandleConfirm makes a provisional generation permanent.
+func (s *Service) HandleConfirm(r *http.Request) (any, error) {
+	var q api.ConfirmRequest
+	if err := httpreq.ReadJSON(r, &q); err != nil {
+		return nil, err
+	}
+	st, err := s.Store.Get()
+	if err != nil {
+		return nil, err
+	}
+	return push.Confirm(r.Context(), st, q)
+}

@@ -1,0 +1,60 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"quorate/agent/fleet"
+	"quorate/agent/internal/workers"
+	"quorate/api"
+	"quorate/node/doctor"
+	"quorate/node/host/examine"
+	"quorate/node/host/supervisor"
+)
+
+// doctorTimeout allows for the worker's own time limit.
+const doctorTimeout = examine.Limit + 2*time.Second
+
+// HandleLocalDoctor returns the doctor report of this host.
+func (s *Service) HandleLocalDoctor(r *http.Request) (any, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), doctorTimeout)
+	defer cancel()
+	return s.examine(ctx)
+}
+
+// examine gets a report from the checker worker, which runs as root, and adds the conditions of the
+// status.
+func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
+	if err := s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Examine: true}, &r); err != nil {
+		return r, err
+	}
+	own := s.Fleet.Own()
+	r.Host, r.For = own.Name, "a director without a configuration"
+	if n := own.Generation.Saved; n > 0 {
+		r.For = fmt.Sprintf("generation %d", n)
+	}
+	api.AddConditions(&r, own.Conditions)
+	return r, nil
+}
+
+// HandleDoctor returns the doctor report of one director, or of all.
+func (s *Service) HandleDoctor(r *http.Request) (any, error) {
+	wanted := r.URL.Query().Get("node")
+	ctx, cancel := context.WithTimeout(r.Context(), doctorTimeout+time.Second)
+	defer cancel()
+	answers := fleet.Ask(ctx, s.Fleet, func(name string) bool { return wanted == "" || wanted == name },
+		s.examine,
+		func(ctx context.Context, c *api.Client) (doctor.Report, error) {
+			all, err := c.ExamineOwn(ctx)
+			if err != nil || len(all.Reports) == 0 {
+				return doctor.Report{}, err
+			}
+			return all.Reports[0], nil
+		})
+	if err := fleet.Asked(wanted, answers); err != nil {
+		return nil, err
+	}
+	return api.MergeExaminations(answers), nil
+}

@@ -1,0 +1,157 @@
+package inspect
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"quorate/agent/fleet"
+	"quorate/agent/identity"
+	"quorate/agent/internal/local"
+	"quorate/agent/internal/workers"
+	"quorate/api"
+	"quorate/ipvs"
+	"quorate/node"
+	"quorate/node/host/supervisor"
+)
+
+// Service serves the queries.
+type Service struct {
+	Self    *local.Self
+	Workers *workers.Set
+	Fleet   *fleet.Members
+}
+
+const (
+	servicesTimeout = 3 * time.Second
+	connsTimeout    = 12 * time.Second
+	maxPattern      = 256
+)
+
+func servicesRequest(r *http.Request) (q api.ServicesRequest, err error) {
+	v := r.URL.Query()
+	q = api.ServicesRequest{ServiceQuery: node.ServiceQuery{Match: v.Get("match"), After: v.Get("after"),
+		Down: v.Get("down") != ""}, Node: v.Get("node"), Without: v["without"]}
+	if max(len(q.Match), len(q.After)) > maxPattern {
+		return q, api.Errorf(api.CodeUsage, "the pattern has more than %d characters", maxPattern)
+	}
+	return q, nil
+}
+
+// HandleLocalServices returns the services of this director's checker worker.
+func (s *Service) HandleLocalServices(r *http.Request) (any, error) {
+	q, err := servicesRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), servicesTimeout)
+	defer cancel()
+	return s.LocalServices(ctx, q.ServiceQuery)
+}
+
+// LocalServices returns one page of the checker worker's services.
+func (s *Service) LocalServices(ctx context.Context, q node.ServiceQuery) (p node.ServicePage, err error) {
+	return p, s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Services: &q}, &p)
+}
+
+// HandleServices returns each service as reported by the director that owns its VIP.
+func (s *Service) HandleServices(r *http.Request) (any, error) {
+	q, err := servicesRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), servicesTimeout)
+	defer cancel()
+	answers := fleet.Ask(ctx, s.Fleet, func(name string) bool {
+		return q.Node == name || q.Node == "" && !slices.Contains(q.Without, name)
+	},
+		func(ctx context.Context) (node.ServicePage, error) { return s.LocalServices(ctx, q.ServiceQuery) },
+		func(ctx context.Context, c *api.Client) (node.ServicePage, error) {
+			return c.OwnServices(ctx, q.ServiceQuery)
+		})
+	if err := fleet.Asked(q.Node, answers); err != nil {
+		return nil, err
+	}
+	return api.MergeServices(answers, q.Down && q.Node == ""), nil
+}
+
+func connsRequest(r *http.Request) (q api.ConnsRequest, err error) {
+	v := r.URL.Query()
+	for name, to := range map[string]*ipvs.Endpoint{"any": &q.Any, "client": &q.Client, "virtual": &q.Virtual,
+		"server": &q.Server} {
+		if *to, err = ipvs.ParseEndpoint(v.Get(name)); err != nil {
+			return q, api.Errorf(api.CodeUsage, "%s: %v", name, err)
+		}
+	}
+	q.State, q.Node = v.Get("state"), v.Get("node")
+	if most := v.Get("most"); most != "" {
+		if q.Most, err = strconv.Atoi(most); err != nil || q.Most < 0 || q.Most > api.MaxConns {
+			return q, api.Errorf(api.CodeUsage, "invalid \"most\" parameter %q: expected a number from 0 "+
+				"to %d", most, api.MaxConns)
+		}
+	}
+	if len(q.State) > maxPattern {
+		return q, api.Errorf(api.CodeUsage, "the state filter has more than %d characters", maxPattern)
+	}
+	return q, nil
+}
+
+// HandleLocalConns returns this kernel's connections: all of them with ?node=, otherwise those that
+// are served here.
+func (s *Service) HandleLocalConns(r *http.Request) (any, error) {
+	q, err := connsRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), connsTimeout)
+	defer cancel()
+	return s.localConns(ctx, q)
+}
+
+func (s *Service) localConns(ctx context.Context, q api.ConnsRequest) (c supervisor.Conns, err error) {
+	return c, s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Conns: &supervisor.ConnQuestion{ConnQuery: q.ConnQuery,
+		Served: q.Node == ""}}, &c)
+}
+
+// HandleConns merges the connections of all directors.
+func (s *Service) HandleConns(r *http.Request) (any, error) {
+	q, err := connsRequest(r)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), connsTimeout)
+	defer cancel()
+	answers := fleet.Ask(ctx, s.Fleet, func(name string) bool { return q.Node == "" || q.Node == name },
+		func(ctx context.Context) (supervisor.Conns, error) { return s.localConns(ctx, q) },
+		func(ctx context.Context, c *api.Client) (supervisor.Conns, error) {
+			return c.OwnConns(ctx, q)
+		})
+	if err := fleet.Asked(q.Node, answers); err != nil {
+		return nil, err
+	}
+	return api.MergeConns(answers, q.Most), nil
+}
+
+// HandleTargets returns the files with which Prometheus finds and authenticates the directors.
+func (s *Service) HandleTargets(r *http.Request) (any, error) {
+	targets, known, err := identity.Directors(s.Self.ID().Cluster.Name, s.Self.Members())
+	if err != nil {
+		return nil, err
+	}
+	file, kind := targets, "application/json"
+	switch r.PathValue("file") {
+	case identity.TargetsFile:
+	case identity.KnownFile:
+		file, kind = known, "application/x-pem-file"
+	default:
+		return nil, api.Errorf(api.CodeNotFound, "%s does not exist; the available files are %s and %s",
+			r.URL.Path, identity.TargetsFile,
+			identity.KnownFile)
+	}
+	return func(w http.ResponseWriter) {
+		w.Header().Set("Content-Type", kind)
+		_, _ = w.Write(file) // fails only if the client has disconnected
+	}, nil
+}

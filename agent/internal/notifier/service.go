@@ -1,0 +1,77 @@
+package notifier
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"quorate/agent/internal/auth"
+	"quorate/agent/internal/httpreq"
+	"quorate/agent/internal/local"
+	"quorate/agent/messenger"
+	"quorate/agent/push"
+	"quorate/api"
+	"quorate/config"
+)
+
+// Topic carries the record of sent notifications, so that the next leader does not repeat them.
+const Topic = "alerts"
+
+// Service configures a Messenger and serves its requests.
+type Service struct {
+	Self      *local.Self
+	Auth      *auth.Authenticator
+	Messenger *messenger.Messenger
+	Renderer  *push.Renderer
+
+	mu sync.Mutex // serialises Reload
+}
+
+// Reload gives the Messenger the recipients of the active generation. A configuration that names
+// none is not parsed.
+func (s *Service) Reload() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	g, err := s.Self.Gens.Active()
+	if err != nil {
+		return // the status reports it
+	}
+	named := false
+	for _, text := range g.Files {
+		named = named || slices.ContainsFunc([]string{"notification_email", "webhook"},
+			func(word string) bool { return strings.Contains(text, word) })
+	}
+	c := &config.Config{}
+	if named {
+		if cfg, ds := s.Renderer.Parse(g.Main, g.Files, s.Self.Name()); cfg != nil && !ds.HasErrors() {
+			c = cfg
+		}
+	}
+	s.Messenger.Configure(c)
+}
+
+// HandleTest sends a test message to all recipients.
+func (s *Service) HandleTest(r *http.Request) (any, error) {
+	httpreq.Describe(r, "a test message to all recipients")
+	cfg, err := s.Self.ActiveConfig()
+	if err != nil {
+		return nil, err
+	}
+	return api.NotifyTest{From: s.Self.Name(),
+		Deliveries: s.Messenger.Test(r.Context(), cfg, s.Auth.Author(r, ""))}, nil
+}
+
+// HandleDeliver relays a message for a director that cannot reach the recipient. It needs no quorum
+// and changes nothing.
+func (s *Service) HandleDeliver(r *http.Request) (any, error) {
+	var l messenger.Letter
+	if err := httpreq.ReadJSON(r, &l); err != nil {
+		return nil, err
+	}
+	cfg, err := s.Self.ActiveConfig()
+	if err != nil {
+		return nil, err
+	}
+	return s.Messenger.Deliver(r.Context(), cfg, l), nil
+}
