@@ -93,11 +93,11 @@ func (f *Follower) publish() {
 	if m.Err != nil {
 		g.Error = m.Err.Error()
 	}
-	f.workers.SetGeneration(g.Saved)
 	f.mu.Lock()
 	was := f.status
 	f.status = g
 	f.mu.Unlock()
+	f.workers.SetGeneration(g.Saved) // last, so that no worker is ahead of the status
 	if m.Err != nil && (g.Error != was.Error || g.Failed != was.Failed) {
 		f.self.Log.Error("cannot load the active generation; keeping the previous one", "generation", g.Failed,
 			"error", m.Err)
