@@ -36,6 +36,9 @@ type fixture struct {
 
 func openFixture(t *testing.T, commit string) *fixture {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("waits for elections")
+	}
 	// The member addresses are part of the archive, so only one test on this host can use it.
 	for end := time.Now().Add(5 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		lock, err := net.Listen("unix", "@quorate-state-fixture-"+commit)

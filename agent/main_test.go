@@ -10,7 +10,7 @@ import (
 // Nothing that a server or a client started outlives it.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	// the tests of pushes wait for elections
+	// Most tests wait for elections and timers, and use little CPU.
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
 		_ = f.Value.Set("8")
 	}

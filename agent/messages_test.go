@@ -16,6 +16,9 @@ import (
 // The leader tells people of a problem. Without a majority there is none, and one of the directors
 // that see each other tells them of that.
 func TestMessagesWithoutQuorum(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for timers")
+	}
 	t.Parallel()
 	var mu sync.Mutex
 	var got []alert.Message

@@ -21,6 +21,9 @@ import (
 // A removed director gives up what it runs and knows it after a restart. A lost quorum or a broken
 // store does nothing of the kind.
 func TestRemovedMemberGivesUp(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for timers")
+	}
 	t.Parallel()
 	st, ms := testCluster(t, 3)
 	if _, _, err := ms[0].push(t, request("a", "10.0.0.100")); err != nil {
@@ -35,7 +38,13 @@ func TestRemovedMemberGivesUp(t *testing.T) {
 		return g
 	}
 	st.set(func() { st.down, st.failed = true, "disk full" })
-	time.Sleep(3 * time.Second) // longer than the store is looked at
+	eventually(t, "d3 closes its store", func() error {
+		n, err := ms[2].Node(t.Context())
+		if err == nil && !strings.Contains(n.StoreError, cluster.ErrFailed.Error()) {
+			err = api.Errorf(api.CodeInternal, "store error %q", n.StoreError)
+		}
+		return err
+	})
 	st.set(func() { st.down, st.failed = false, "" })
 	if g := runs(ms[2]); g.ID != "a" {
 		t.Fatalf("without quorum and store it runs %q", g.ID)

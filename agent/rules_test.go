@@ -185,9 +185,15 @@ func TestRepair(t *testing.T) {
 // committed by the rules that all of them know, and not while one is silent. A host whose program
 // knows less does not join from then on.
 func TestRulesBegin(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for timers")
+	}
 	t.Parallel()
 	for _, was := range [][]byte{nil, []byte("1")} {
-		rulesBegin(t, was)
+		t.Run("version="+string(was), func(t *testing.T) {
+			t.Parallel()
+			rulesBegin(t, was)
+		})
 	}
 }
 

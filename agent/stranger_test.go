@@ -33,6 +33,9 @@ func (s stuckStorage) Open(c storage.Config) (storage.Store, error) {
 // Whoever is no member learns nothing of this director or its cluster, whatever is asked for and
 // whatever state the director is in.
 func TestStrangersLearnNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for timers")
+	}
 	t.Parallel()
 	routes := []string{"GET /", "PUT /api/v1/none", "GET /api/v1/join", "GET /healthz"}
 	for _, q := range (&Server{}).routes() {

@@ -113,6 +113,9 @@ func realCluster(t *testing.T, n int) []*member { return storedCluster(t, n, nil
 // storedCluster makes directors d1 to dN with real stores, on an etcd if there is one.
 func storedCluster(t *testing.T, n int, etcd *storage.EtcdAccess) []*member {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("waits for elections")
+	}
 	base := t.TempDir()
 	res, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t),
 		StateDir: filepath.Join(base, "d1"),

@@ -154,6 +154,9 @@ func wait(t testing.TB, l Log, want int) {
 
 // TestEtcd: who comes late has the same table as the others.
 func TestEtcd(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs an etcd")
+	}
 	t.Parallel()
 	stores, logs := etcdLogs(t, etcdtest.Start(t, etcdtest.Config{}))
 	join(t, logs...)
@@ -183,6 +186,9 @@ func TestEtcd(t *testing.T) {
 
 // TestPlace: where the store has moved, the connections are too.
 func TestPlace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("needs an etcd")
+	}
 	t.Parallel()
 	stores, logs := etcdLogs(t, etcdtest.Start(t, etcdtest.Config{}))
 	join(t, logs...)

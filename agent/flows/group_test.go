@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net"
@@ -25,7 +26,14 @@ import (
 	"quorate/ipvs/connsync"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	flag.Parse()
+	// The tests wait for elections, and use little CPU.
+	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
+		_ = f.Value.Set("8")
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // lab is several directors in this process, with one store.
 type lab struct {
@@ -52,6 +60,9 @@ func (l *lab) Status() cluster.Status {
 }
 
 func newLab(t testing.TB, directors ...string) *lab {
+	if testing.Short() {
+		t.Skip("waits for elections")
+	}
 	dir := t.TempDir()
 	self := cluster.Member{ID: 1, Name: "store", Address: "store"}
 	if err := raftstore.Bootstrap(dir, self, nil); err != nil {
@@ -213,6 +224,7 @@ func (l *lab) whole(n int) {
 
 // TestGroup: whoever starts again gets the whole table, also where most have.
 func TestGroup(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, "d1", "d2", "d3")
 	l.whole(0)
 	l.tell("d1", 0, 300)
@@ -241,6 +253,7 @@ func TestGroup(t *testing.T) {
 
 // TestTwo: of two directors one is no majority.
 func TestTwo(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, "d1", "d2")
 	l.whole(0)
 	l.tell("d1", 0, 300)
@@ -254,6 +267,7 @@ func TestTwo(t *testing.T) {
 
 // TestTemplates: clients keep their servers when all directors were down.
 func TestTemplates(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, "d1", "d2")
 	l.whole(0)
 	l.tell("d1", 0, 10)
@@ -275,6 +289,7 @@ func TestTemplates(t *testing.T) {
 
 // TestImpostor: a director speaks for its present life only.
 func TestImpostor(t *testing.T) {
+	t.Parallel()
 	l := newLab(t, "d1", "d2")
 	l.whole(0)
 	was, _ := l.groups["d2"].Status()

@@ -8,8 +8,8 @@ import (
 	"quorate/node/directors"
 )
 
-// A move waits until the next owner's kernel has what the present one knew when it was asked for,
-// and for nobody who cannot have it.
+// A move waits until the new owner's kernel has the connections that the old owner knew when the move
+// was requested. It does not wait for a director without connection sync.
 func TestHandover(t *testing.T) {
 	moves := []directors.Move{{Instance: "VI_1", From: "d1", To: "d2"}, {Instance: "VI_2", From: "d1", To: "d2"}}
 	owner := func(rev int64, waiting int) api.Flows {
