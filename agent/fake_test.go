@@ -245,11 +245,19 @@ func newFakeWorker(name string) *fakeWorker {
 }
 
 func (w *fakeWorker) Recv(ctx context.Context) (supervisor.Message, error) {
-	select {
-	case <-ctx.Done():
-		return supervisor.Message{}, ctx.Err()
-	case m := <-w.out:
-		return m, nil
+	for {
+		select {
+		case <-ctx.Done():
+			return supervisor.Message{}, ctx.Err()
+		case m := <-w.out:
+			return m, nil
+		case <-time.After(5 * time.Second):
+			// Like a real worker, an idle one must not count as dead in a long test.
+			deaf := false
+			if w.set(func() { deaf = w.deaf }); !deaf {
+				return supervisor.Message{Kind: "idle", Worker: w.name}, nil
+			}
+		}
 	}
 }
 
