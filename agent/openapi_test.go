@@ -7,6 +7,7 @@ import (
 	stdflag "flag"
 	"net/http"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -191,11 +192,7 @@ func describe(t *testing.T) []byte {
 	gen := openapi3gen.NewGenerator(openapi3gen.SchemaCustomizer(asText),
 		openapi3gen.CreateComponentSchemas(openapi3gen.ExportComponentSchemasOptions{ExportComponentSchemas: true,
 			ExportTopLevelSchema: true}),
-		openapi3gen.CreateTypeNameGenerator(func(t reflect.Type) string {
-			// who has made a client of the description keeps its names when a type moves
-			return strings.NewReplacer("health.", "api.", "storeadmin.", "agent.").
-				Replace(strings.TrimPrefix(t.String(), "struct "))
-		}))
+		openapi3gen.CreateTypeNameGenerator(schemaName))
 	content := func(kind string, v any) openapi3.Content {
 		if v == nil {
 			return openapi3.Content{kind: &openapi3.MediaType{}}
@@ -250,7 +247,7 @@ func describe(t *testing.T) []byte {
 	}
 	for of := range gen.Types { // the generator does not say what these refer to
 		if of.Kind() == reflect.Struct && isText(of) {
-			doc.Components.Schemas[of.String()] = openapi3.NewSchemaRef("", openapi3.NewStringSchema())
+			doc.Components.Schemas[schemaName(of)] = openapi3.NewSchemaRef("", openapi3.NewStringSchema())
 		}
 	}
 	text, err := json.MarshalIndent(doc, "", " ")
@@ -281,4 +278,27 @@ func asText(_ string, t reflect.Type, _ reflect.StructTag, s *openapi3.Schema) e
 		*s = *openapi3.NewStringSchema()
 	}
 	return nil
+}
+
+// renamedSchemas has the published names of types that cannot be matched by their own name.
+var renamedSchemas = map[string]string{
+	"control.Conns":        "supervisor.Conns",
+	"control.Piece":        "evidence.Piece",
+	"event.ARPObservation": "node.Sighting",
+	"event.PeerReply":      "node.Testimony",
+	"event.Tenure":         "node.Reign",
+}
+
+// schemaName names the schema of a type. Generated clients depend on these names, so a type that
+// has moved to an internal package keeps the name under which it was published.
+func schemaName(t reflect.Type) string {
+	name := strings.Replace(strings.TrimPrefix(t.String(), "struct "), "health.", "api.", 1)
+	if published, ok := renamedSchemas[name]; ok {
+		return published
+	}
+	if strings.Contains(t.PkgPath(), "/internal/") {
+		owner, _, _ := strings.Cut(t.PkgPath(), "/internal/")
+		return filepath.Base(owner) + "." + t.Name()
+	}
+	return name
 }
