@@ -40,9 +40,10 @@ type daemon struct {
 	stateDir
 
 	// Set by the scenario.
-	scripts map[string]scriptState
-	tracked map[string]int // by block and name
-	wall    time.Duration  // offset of the wall clock
+	scripts   map[string]scriptState
+	tracked   map[string]int // by block and name
+	wall      time.Duration  // offset of the wall clock
+	probation time.Duration  // of the process that is being started
 
 	want      holder.Want      // the VIP leases that the vrrp worker asks for
 	runs      map[string]int64 // the generations that other members have reported
@@ -141,6 +142,9 @@ func (d *daemon) start() {
 	}
 	if len(d.held)+len(d.signed) > 0 { // first: what is fed counts as a sign of life
 		d.feed(node.Recovered{Alive: d.alive, Held: d.held, Signed: d.signed})
+	}
+	if d.probation > 0 {
+		d.feed(node.Probation{For: d.probation})
 	}
 	d.tellClock()
 	if d.disk != nil {

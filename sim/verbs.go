@@ -144,6 +144,15 @@ func (b backend) Crash(hosts []string) error {
 
 func (b backend) Start(hosts []string) error { return b.each(hosts, start) }
 
+// Respawn starts daemons on probation, for as long as the real supervisor does.
+func (b backend) Respawn(nodes []string) error {
+	return b.each(nodes, func(h *Host) error {
+		h.d.probation = time.Minute
+		defer func() { h.d.probation = 0 }()
+		return start(h)
+	})
+}
+
 func start(h *Host) error {
 	if err := h.scheduled(); err != nil {
 		return err

@@ -196,6 +196,9 @@ func hostVerbs() []verb {
 			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "HOSTS starts."),
+		onHosts("respawn", "NODE", "starts a killed daemon as the supervisor does after repeated crashes: "+
+			"it does not preempt for a minute",
+			respawn, "The daemon on HOSTS is started after repeated crashes."),
 		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),
 		fault("pause", "freezes a daemon, as SIGSTOP does; the kernel keeps running",
@@ -323,4 +326,17 @@ func hostVerbs() []verb {
 		fault("mark", "resets the counters and timers that 'expect' checks, as every fault does",
 			none, func(Backend, nothing) error { return nil }, nil),
 	}
+}
+
+// Supervisor is a backend that can start daemons as if they were in a crash loop.
+type Supervisor interface {
+	Respawn(nodes []string) error
+}
+
+func respawn(b Backend, nodes []string) error {
+	s, err := extension[Supervisor](b)
+	if err != nil {
+		return err
+	}
+	return s.Respawn(nodes)
 }

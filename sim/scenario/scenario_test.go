@@ -104,7 +104,7 @@ func TestEveryVerbIsUsed(t *testing.T) {
 		for _, text := range texts {
 			used = used || strings.Contains(text, "\n"+name+" ") || strings.Contains(text, "\n"+name+"\n")
 		}
-		if !used && name != "recover" { // random scenarios have it
+		if !used && name != "recover" && name != "respawn" { // random scenarios have these
 			t.Errorf("no scenario uses %s", name)
 		}
 	}
