@@ -13,7 +13,7 @@ import (
 // default settings, and one to three faults. Half of the scenarios have a single fault, because
 // there nothing is left to chance and no gain can hide a loss.
 func Differential(seed uint64) string {
-	g := &differential{generator: generator{dice: wire.NewStream(seed, "differential")}}
+	g := &differential{generator: generator{writer: writer{dice: wire.NewStream(seed, "differential")}}}
 	g.drawWorld()
 	fmt.Fprintf(&g.b, "# Random scenario of seed %d, compared with plain VRRP.\n", seed)
 	g.start(seed)

@@ -13,7 +13,7 @@ import (
 // clocks run as differently as they may, and whoever owns it loses touch with the others. No two
 // directors may have it at any instant.
 func Leases(seed uint64) string {
-	g := &generator{dice: wire.NewStream(seed, "leases/scenario"), nodes: []string{"d1", "d2", "d3"},
+	g := &generator{writer: writer{dice: wire.NewStream(seed, "leases/scenario")}, nodes: []string{"d1", "d2", "d3"},
 		state: []nodeState{nodeRuns, nodeRuns, nodeRuns}}
 	best, prio := 0, [3]int{}
 	for i := range prio {
@@ -80,7 +80,7 @@ cluster {
 // quorum is Random for addresses that need a lease, with whatever else may happen to a
 // cluster. Leases is the search for two owners of one.
 func quorum(seed uint64) string {
-	g := &generator{dice: wire.NewStream(seed, "scenario"), vrid: 51, leases: true,
+	g := &generator{writer: writer{dice: wire.NewStream(seed, "scenario")}, vrid: 51, leases: true,
 		store: wire.NewStream(seed, "store"), ears: wire.NewStream(seed, "ears"),
 		hand: wire.NewStream(seed, "hand")}
 	g.cluster(seed)

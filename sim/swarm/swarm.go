@@ -17,14 +17,19 @@ import (
 //
 // Half the time some directors stay broken after the faults, for ever: the others must do without
 // them. The text is an ordinary scenario: what a search finds can be kept as a file.
+//
+// Some seeds go to the generators of leases and of the ownership rules instead.
 func Random(seed uint64) string {
+	if wire.NewStream(seed, "ownership").Below(8) == 0 {
+		return Ownership(seed)
+	}
 	switch wire.NewStream(seed, "leases").Below(10) {
 	case 0:
 		return quorum(seed)
 	case 1:
 		return Leases(seed)
 	}
-	g := &generator{dice: wire.NewStream(seed, "scenario"), vrid: 51}
+	g := &generator{writer: writer{dice: wire.NewStream(seed, "scenario")}, vrid: 51}
 	// What came later has streams of its own, so that other seeds stay what they were.
 	g.group = wire.NewStream(seed, "group").Below(6) == 0
 	g.shapes = wire.NewStream(seed, "shapes").Below(3) == 0
@@ -45,8 +50,7 @@ func Random(seed uint64) string {
 }
 
 type generator struct {
-	b     strings.Builder
-	dice  *wire.Stream
+	writer
 	nodes []string
 	state []nodeState
 	dark  []bool // pulled cables
@@ -92,13 +96,19 @@ const (
 	nodeCrashed
 )
 
-func (g *generator) below(n int) int { return int(g.dice.Below(uint64(n))) }
+// writer holds the text of a scenario so far, and the source of its random choices.
+type writer struct {
+	b    strings.Builder
+	dice *wire.Stream
+}
 
-func (g *generator) say(format string, args ...any) {
+func (g *writer) below(n int) int { return int(g.dice.Below(uint64(n))) }
+
+func (g *writer) say(format string, args ...any) {
 	fmt.Fprintf(&g.b, format+"\n----\n\n", args...)
 }
 
-func (g *generator) run(d time.Duration) { g.say("run %v", d.Round(time.Millisecond)) }
+func (g *writer) run(d time.Duration) { g.say("run %v", d.Round(time.Millisecond)) }
 
 // cluster draws two to four directors, versions, intervals, priorities and what else a file may
 // say.
