@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -25,20 +26,31 @@ const root = "../.."
 const within = 2000
 
 // What shows a bug once shows it each time, until the scenarios or the machines change.
-var rewrite = flag.Bool("rewrite", false, "search for each bug anew, and note its seed in bugs.txt")
+var rewrite = flag.Bool("rewrite", false, "record in bugs.txt the seeds that had to be searched for")
 
 // bug is a replacement in one file.
 type bug struct {
 	name, file, what string
 	old, new         []string
 	line             int
-	seed             int // the first one that has shown it; 0: none is noted
+	seed             int    // one that finds it; 0 if none is recorded
+	mode             string // the flag of "sim swarm" that selects the search; "" for the default one
 }
 
-// differential reports whether a bug is one for the comparison with plain VRRP to find.
-func differential(name string) bool { return strings.HasPrefix(name, "worse-") }
+// generators are the searches, by mode.
+var generators = map[string]func(uint64) string{
+	"": swarm.Random, "differential": swarm.Differential, "leases": swarm.Leases,
+}
 
-func searchFlag(name string) string { return fmt.Sprintf("--differential=%v", differential(name)) }
+// search returns the arguments that run the bug's search over a range of seeds.
+func (b bug) search(first, seeds int) []string {
+	args := []string{"sim", "swarm", "--corpus=false", "--sample=0", "--seed", fmt.Sprint(first),
+		"--seeds", fmt.Sprint(seeds)}
+	if b.mode != "" {
+		args = append(args, "--"+b.mode)
+	}
+	return args
+}
 
 // read parses bugs.txt.
 func read(t *testing.T) (list []bug) {
@@ -54,11 +66,15 @@ func read(t *testing.T) (list []bug) {
 			head, what, ok := strings.Cut(line, ": ")
 			words := strings.Fields(head)
 			if !ok || len(words) != 3 && len(words) != 4 {
-				t.Fatalf("bugs.txt:%d: want bug NAME FILE [SEED]: what is wrong", n+1)
+				t.Fatalf("bugs.txt:%d: want bug NAME FILE [[MODE/]SEED]: what is wrong", n+1)
 			}
 			b := bug{name: words[1], file: words[2], what: what, line: n + 1}
 			if len(words) == 4 {
-				b.seed, _ = strconv.Atoi(words[3])
+				mode, seed := path.Split(words[3])
+				b.mode = strings.TrimSuffix(mode, "/")
+				if b.seed, err = strconv.Atoi(seed); err != nil || generators[b.mode] == nil {
+					t.Fatalf("bugs.txt:%d: invalid mode or seed %q", n+1, words[3])
+				}
 			}
 			list = append(list, b)
 		case strings.HasPrefix(line, "- ") && len(list) > 0:
@@ -140,12 +156,11 @@ func TestEveryBugIsFound(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	swarm := func(t *testing.T, name string, on bool, first, seeds int) (out string, found bool, seed int) {
-		cmd := exec.Command(bin, "sim", "swarm", "--corpus=false", "--sample=0", "--seed", fmt.Sprint(first),
-			"--seeds", fmt.Sprint(seeds), "-o", "json", searchFlag(name))
+	search := func(t *testing.T, bug *bug, on bool, first, seeds int) (out string, found bool, seed int) {
+		cmd := exec.Command(bin, append(bug.search(first, seeds), "-o", "json")...)
 		cmd.Env = os.Environ()
 		if on {
-			cmd.Env = append(cmd.Env, "QUORATE_PLANTED="+name)
+			cmd.Env = append(cmd.Env, "QUORATE_PLANTED="+bug.name)
 		}
 		b, err := cmd.CombinedOutput()
 		var r struct {
@@ -154,7 +169,7 @@ func TestEveryBugIsFound(t *testing.T) {
 			Reason string `json:"reason"`
 		}
 		if jerr := json.Unmarshal(b, &r); jerr != nil {
-			t.Fatalf("%s: %v, %v\n%s", name, err, jerr, b)
+			t.Fatalf("%s: %v, %v\n%s", bug.name, err, jerr, b)
 		}
 		if r.Result == "fail" && strings.HasPrefix(r.Reason, "never") {
 			return r.Reason, false, 0
@@ -171,18 +186,18 @@ func TestEveryBugIsFound(t *testing.T) {
 		t.Run(b.name, func(t *testing.T) {
 			var out string
 			found, seed := false, 0
-			if b.seed > 0 && b.seed <= within && !*rewrite {
-				out, found, seed = swarm(t, b.name, true, b.seed, 1)
+			if b.seed > 0 && b.seed <= within {
+				out, found, seed = search(t, b, true, b.seed, 1)
 			}
 			if !found {
-				out, found, seed = swarm(t, b.name, true, 1, within)
+				out, found, seed = search(t, b, true, 1, within)
 				t.Log("a search: to save it, run this test with -rewrite")
 			}
 			if !found {
 				t.Fatalf("%d seeds did not show: %s", within, b.what)
 			}
 			t.Logf("found by seed %d: %s", seed, out)
-			if out, found, _ := swarm(t, b.name, false, seed, 1); found {
+			if out, found, _ := search(t, b, false, seed, 1); found {
 				t.Errorf("so it is without the bug: %s", out)
 			}
 			b.seed = seed
@@ -209,7 +224,8 @@ func note(t *testing.T, list []bug) {
 	lines := strings.Split(string(text), "\n")
 	for _, b := range list {
 		if b.seed > 0 {
-			lines[b.line-1] = fmt.Sprintf("bug %s %s %d: %s", b.name, b.file, b.seed, b.what)
+			lines[b.line-1] = fmt.Sprintf("bug %s %s %s: %s", b.name, b.file,
+				path.Join(b.mode, strconv.Itoa(b.seed)), b.what)
 		}
 	}
 	if err := os.WriteFile("bugs.txt", []byte(strings.Join(lines, "\n")), 0o644); err != nil {
@@ -220,9 +236,7 @@ func note(t *testing.T, list []bug) {
 // keep writes the scenario that shows a bug, cut down, for package corpus.
 func keep(t *testing.T, bin, dir string, b bug, seed int) {
 	out := t.TempDir()
-	cmd := exec.Command(bin, "sim", "swarm", "--corpus=false", "--sample=0", "--seeds", "1", "--seed",
-		fmt.Sprint(seed),
-		"--out", out, searchFlag(b.name))
+	cmd := exec.Command(bin, append(b.search(seed, 1), "--out", out)...)
 	cmd.Env = append(os.Environ(), "QUORATE_PLANTED="+b.name)
 	said, _ := cmd.CombinedOutput() // it fails, that is the point
 	text, err := os.ReadFile(filepath.Join(out, fmt.Sprintf("seed-%d.txt", seed)))
@@ -232,11 +246,7 @@ func keep(t *testing.T, bin, dir string, b bug, seed int) {
 	_, body, _ := strings.Cut(string(text), "\nworld ")
 	if !holds("world " + body) {
 		// cut down too far: it fails for another reason as well
-		draw := swarm.Random
-		if differential(b.name) {
-			draw = swarm.Differential
-		}
-		_, body, _ = strings.Cut(draw(uint64(seed)), "\nworld ")
+		_, body, _ = strings.Cut(generators[b.mode](uint64(seed)), "\nworld ")
 	}
 	head := fmt.Sprintf("# Shows the planted bug %s: %s.\n# Seed %d, cut down.\n", b.name, b.what, seed)
 	if err := os.WriteFile(filepath.Join(dir, b.name+".txt"), []byte(head+"world "+body), 0o644); err != nil {
