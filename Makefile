@@ -66,6 +66,7 @@ soak: build
 
 lint:
 	$(GO) run $(LINT) run ./...
+	cd internal/compat/internal/apidiff && $(GO) run $(LINT) run ./...
 
 # Everything that a release consists of, into dist/: binaries, deb, rpm, tar, image, bill of materials, SHA256SUMS.
 ARCH ?= amd64,arm64
