@@ -41,6 +41,8 @@ func (s *Service) CompleteUpgrade(ctx context.Context, u *legacy.Upgrade) {
 			if done, err = advanceUpgrade(ctx, st, u); time.Since(began) > upgradeGrace {
 				s.Self.SetCondition(upgradeCondition(st, u), what)
 			}
+			// Until the member list is known to be current, the provisional keys in the saved list are accepted.
+			done = done && s.Self.Trust.IsCurrent()
 		}
 		if done {
 			if err = u.Finish(); err == nil {
