@@ -42,7 +42,8 @@ type Holding struct {
 	// Others have the lease of an instance that wants it here: the director, by the instance.
 	Others map[string]string `json:"others,omitempty"`
 	// Lost: nobody gives leases, and no other part of the cluster does either: most directors are
-	// in touch with this one and say the same.
+	// in touch with this one and say the same. It takes effect at Until, before which other directors
+	// may still have leases. It is reported earlier, so that an owner knows it when its own lease ends.
 	Lost bool   `json:"lost,omitempty"`
 	Why  string `json:"why,omitempty"` // no more leases come, for people
 }
@@ -339,7 +340,7 @@ func (h *Holder) changes() (t cluster.Txn) {
 }
 
 func (h *Holder) holding() (is Holding) {
-	is.Lost = h.lost && h.now >= max(h.until, h.others)
+	is.Lost = h.lost && h.now >= h.others
 	is.Until, is.Want = h.until, h.number
 	if h.now >= h.until {
 		is.Until, is.Why = 0, h.why

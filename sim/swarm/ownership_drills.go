@@ -236,9 +236,8 @@ func (d *drill) storeDown() {
 	d.say("crash d1")
 	d.run(d.between(10*time.Second, 20*time.Second))
 	switch mode {
-	case "vrrp":
+	case "vrrp", "hold":
 		d.say("expect owner=%s", d.master())
-	case "hold": // only the backups are checked: the master may learn too late that the store is down
 		d.say("expect event=vrrp.master count=0")
 	case "release":
 		d.say("expect owners=0")

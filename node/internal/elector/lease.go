@@ -37,7 +37,7 @@ type lease struct {
 const leaseGrace = 2 * time.Second
 
 func (e *Elector) setLeases(l event.Leases) {
-	if e.leases.Lost && !l.Lost {
+	if e.leases.Lost && e.now >= e.leases.Until && !l.Lost {
 		for _, i := range e.instances {
 			i.own.lease.grace = e.now + leaseGrace
 		}
@@ -95,6 +95,8 @@ func (e *Elector) applyLeases() {
 		d := i.decide(e, nil)
 		if i.constrain(e, d); i.m.State() == vrrp.Master {
 			l.next = min(l.next, d.HoldUntil)
+			// The fence ended with the lease, but without_quorum lets the master continue.
+			e.leaseFence.changed = e.leaseFence.changed || l.Lost && i.fence.armed && i.fence.until <= e.now
 		}
 	}
 }

@@ -60,7 +60,7 @@ type Director struct {
 // Lease is what is known of the instance's lease.
 type Lease struct {
 	Granted    bool
-	Until      time.Duration // the end of a granted lease
+	Until      time.Duration // the end of this director's leases
 	Holder     string        // another director that holds it
 	QuorumLost bool
 	Grace      time.Duration // until this instant a master may continue while it asks for its first lease

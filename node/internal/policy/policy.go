@@ -64,7 +64,8 @@ func (in *Input) lease() (forbid string, until time.Duration) {
 		return "", never
 	case l.Granted && in.Now < l.Until:
 		return "", l.Until
-	case l.QuorumLost && (mode == config.WithoutQuorumVRRP || master && mode == config.WithoutQuorumHold):
+	case l.QuorumLost && in.Now >= l.Until && // until then other directors may have leases too
+		(mode == config.WithoutQuorumVRRP || master && mode == config.WithoutQuorumHold):
 		return "", never
 	case l.Holder != "":
 		return l.Holder + " holds the lease", 0
