@@ -47,7 +47,7 @@ func TestLabelValuesAreComplete(t *testing.T) {
 	repairs := append(matches(t, "node", ".go", `Repaired: +"([^"]+)"`),
 		netstate.Address.String(), netstate.Route.String(), netstate.Rule.String())
 	drops := append(matches(t, "agent/flows/run.go", ".go", `\{(?:d\.\w+|full), "([^"]+)"\}`),
-		matches(t, "node/host/flowpipe.go", ".go", `\tdrop\w+ += "([^"]+)"`)...)
+		matches(t, "node/host/internal/syncpipe", ".go", `\tdrop\w+ += "([^"]+)"`)...)
 	for _, list := range [][2][]string{{repairKinds, repairs}, {flowDropReasons, drops}} {
 		if want := slices.Compact(slices.Sorted(slices.Values(list[1]))); !slices.Equal(list[0], want) {
 			t.Errorf("got  %q\nwant %q", list[0], want)
