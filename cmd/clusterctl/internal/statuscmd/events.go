@@ -16,12 +16,11 @@ import (
 	"quorate/internal/console"
 	"quorate/internal/pulse"
 	"quorate/node"
-	nodes "quorate/node"
 )
 
 func Events(c *cli.Session) *cobra.Command {
 	var since console.Since
-	var node string
+	var director string
 	var watch bool
 	cmd := &cobra.Command{Use: "events [NAME]", Short: "list recent events from all directors",
 		Args: console.OneArgAtMost("NAME; quote a name that contains a space"),
@@ -32,8 +31,8 @@ services) or a real server address. With NAME, the list goes back 30 days by
 default.`,
 		Example:           "  clusterctl events --since 10m\n  clusterctl events -w -o jsonl | jq 'select(.warn)'",
 		ValidArgsFunction: c.CompleteArg(cli.InstanceNames), RunE: func(cmd *cobra.Command, args []string) error {
-			wanted := func(e nodes.Entry) bool {
-				return (node == "" || e.Node == node) && (len(args) == 0 || e.About(args[0]))
+			wanted := func(e node.Entry) bool {
+				return (director == "" || e.Node == director) && (len(args) == 0 || e.About(args[0]))
 			}
 			if watch {
 				from := time.Now()
@@ -52,7 +51,7 @@ default.`,
 				return err
 			}
 			warnMissingJournals(c, all)
-			es := slices.DeleteFunc(all.Entries, func(e nodes.Entry) bool { return !wanted(e) })
+			es := slices.DeleteFunc(all.Entries, func(e node.Entry) bool { return !wanted(e) })
 			if c.Output == "jsonl" {
 				for _, e := range es {
 					_ = json.NewEncoder(c.Out).Encode(e)
@@ -75,7 +74,7 @@ default.`,
 		}}
 	console.SinceVar(cmd.Flags(), &since, "since", time.Hour,
 		"show events since this long ago, or since a UTC time; without --since, -w shows only new events")
-	cmd.Flags().StringVar(&node, "node", "", "only events from director `NAME`")
+	cmd.Flags().StringVar(&director, "node", "", "only events from director `NAME`")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
 		"follow new events until interrupted, or until --timeout expires")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
@@ -83,7 +82,7 @@ default.`,
 }
 
 // watchEvents prints events as they occur, and reconnects when clusterd restarts.
-func watchEvents(ctx context.Context, c *cli.Session, since time.Time, wanted func(nodes.Entry) bool) error {
+func watchEvents(ctx context.Context, c *cli.Session, since time.Time, wanted func(node.Entry) bool) error {
 	ctx, cl, done := c.ClientFor(ctx, cmp.Or(c.Timeout, cli.Forever))
 	defer done()
 	for {
