@@ -45,7 +45,7 @@ var memoPieces = []string{
 func TestMemo(t *testing.T) {
 	testenv.Slow(t)
 	hits, clean := 0, 0
-	for _, seed := range seeds(16) {
+	for _, seed := range seeds(40) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		piece := func(kinds int) string {
 			return fmt.Sprintf(memoPieces[rng.IntN(kinds)], 1+rng.IntN(50), 1+rng.IntN(9), 1+rng.IntN(9))
