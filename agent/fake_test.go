@@ -236,8 +236,8 @@ type fakeWorker struct {
 	got    []int64
 	state  map[string]supervisor.Message // by member and topic; what came last
 	// testify is what it hears, and testimony what others have said of that.
-	testify   func([]node.AskWitnesses) []node.Testimony
-	testimony []node.Testimony
+	testify   func([]node.PeerQuery) []node.PeerReply
+	testimony []node.PeerReply
 }
 
 func newFakeWorker(name string) *fakeWorker {

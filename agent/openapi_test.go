@@ -122,7 +122,7 @@ var operations = map[string]operation{
 	"POST /api/v1/recover": {summary: "makes a director the only member after the others were lost; control socket only", in: api.RecoverRequest{}, out: api.RecoverResult{}},
 	"POST /api/v1/store":   {summary: "migrates the cluster to another store: etcd or the built-in raft store", in: MigrateRequest{}, out: MigrateResult{}},
 	"GET /api/v1/node/witness": {summary: "peer confirmation: whether a director hears the owners of VIPs; for directors only",
-		query: "of", out: []node.Testimony{}, unserved: true},
+		query: "of", out: []node.PeerReply{}, unserved: true},
 	"GET /api/v1/store": {summary: "which store the cluster uses, for directors only",
 		query: "content", out: StoreAnswer{}, unserved: true},
 	"POST /api/v1/check": {summary: "validates a configuration on one director",

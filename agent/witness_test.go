@@ -19,9 +19,9 @@ func TestWitnesses(t *testing.T) {
 	_, ms := testCluster(t, 4)
 	for i, m := range ms {
 		m.vrrp.set(func() {
-			m.vrrp.testify = func(list []node.AskWitnesses) (out []node.Testimony) {
+			m.vrrp.testify = func(list []node.PeerQuery) (out []node.PeerReply) {
 				for _, q := range list {
-					out = append(out, node.Testimony{ID: q.ID, From: "somebody", Hears: true,
+					out = append(out, node.PeerReply{ID: q.ID, From: "somebody", Hears: true,
 						Age: time.Duration(i) * time.Second})
 				}
 				return out
@@ -31,17 +31,17 @@ func TestWitnesses(t *testing.T) {
 	ms[3].stop()
 	owner := netip.MustParseAddr("192.0.2.1")
 	asked := uint64(0)
-	answers := func(of string, want ...node.Testimony) {
+	answers := func(of string, want ...node.PeerReply) {
 		t.Helper()
 		eventually(t, "answers", func() error {
 			asked++
 			ms[0].vrrp.set(func() { ms[0].vrrp.testimony = nil })
 			ms[0].vrrp.out <- supervisor.Message{Kind: supervisor.KindWitness, Worker: "vrrp",
-				Witness: []node.AskWitnesses{{ID: asked, Instance: "VI_1", Owner: owner, Of: of}}}
+				Witness: []node.PeerQuery{{ID: asked, Instance: "VI_1", Owner: owner, Of: of}}}
 			time.Sleep(100 * time.Millisecond)
-			var got []node.Testimony
+			var got []node.PeerReply
 			ms[0].vrrp.set(func() { got = slices.Clone(ms[0].vrrp.testimony) })
-			slices.SortFunc(got, func(a, b node.Testimony) int { return int(a.Age - b.Age) })
+			slices.SortFunc(got, func(a, b node.PeerReply) int { return int(a.Age - b.Age) })
 			for i := range want {
 				want[i].ID, want[i].Hears = asked, true
 			}
@@ -51,7 +51,7 @@ func TestWitnesses(t *testing.T) {
 			return nil
 		})
 	}
-	answers("", node.Testimony{From: "d2", Age: time.Second},
-		node.Testimony{From: "d3", Age: 2 * time.Second})
-	answers("d3", node.Testimony{From: "d3", Age: 2 * time.Second})
+	answers("", node.PeerReply{From: "d2", Age: time.Second},
+		node.PeerReply{From: "d3", Age: 2 * time.Second})
+	answers("d3", node.PeerReply{From: "d3", Age: 2 * time.Second})
 }

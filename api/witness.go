@@ -12,12 +12,12 @@ import (
 
 // Testify asks a director whether it hears the owners of addresses: another one does not, and is
 // about to take over.
-func (c *Client) Testify(ctx context.Context, list []node.AskWitnesses) ([]node.Testimony, error) {
+func (c *Client) Testify(ctx context.Context, list []node.PeerQuery) ([]node.PeerReply, error) {
 	b, err := json.Marshal(list)
 	if err != nil {
 		return nil, err
 	}
-	return get[[]node.Testimony](ctx, c, "/api/v1/node/witness?"+url.Values{"of": {string(b)}}.Encode())
+	return get[[]node.PeerReply](ctx, c, "/api/v1/node/witness?"+url.Values{"of": {string(b)}}.Encode())
 }
 
 // seekTime is how long a segment has for its answer.
@@ -25,7 +25,7 @@ const seekTime = 150 * time.Millisecond
 
 // Finds has a director ask its segment who has addresses, and says whether an owner has answered. The
 // first testimony is from before the question.
-func (c *Client) Finds(ctx context.Context, list []node.AskWitnesses) bool {
+func (c *Client) Finds(ctx context.Context, list []node.PeerQuery) bool {
 	if _, err := c.Testify(ctx, list); err != nil {
 		return false
 	}
@@ -39,8 +39,8 @@ func (c *Client) Finds(ctx context.Context, list []node.AskWitnesses) bool {
 }
 
 // answered says whether the owner's adverts arrive and somebody has just answered for its address.
-func answered(t node.Testimony) bool {
-	return t.Hears && slices.ContainsFunc(t.Seen, func(s node.Sighting) bool {
+func answered(t node.PeerReply) bool {
+	return t.Hears && slices.ContainsFunc(t.Seen, func(s node.ARPObservation) bool {
 		return s.Answered > 0 && s.Answered < 2*seekTime
 	})
 }

@@ -11,15 +11,15 @@ import (
 func TestAnswered(t *testing.T) {
 	for _, c := range []struct {
 		hears bool
-		seen  node.Sighting
+		seen  node.ARPObservation
 		want  bool
 	}{
-		{true, node.Sighting{Answered: 10 * time.Millisecond}, true},
-		{true, node.Sighting{Told: 10 * time.Millisecond}, false},
-		{true, node.Sighting{Answered: 2 * time.Second}, false},
-		{false, node.Sighting{Answered: 10 * time.Millisecond}, false},
+		{true, node.ARPObservation{Answered: 10 * time.Millisecond}, true},
+		{true, node.ARPObservation{Told: 10 * time.Millisecond}, false},
+		{true, node.ARPObservation{Answered: 2 * time.Second}, false},
+		{false, node.ARPObservation{Answered: 10 * time.Millisecond}, false},
 	} {
-		if got := answered(node.Testimony{Hears: c.hears, Seen: []node.Sighting{c.seen}}); got != c.want {
+		if got := answered(node.PeerReply{Hears: c.hears, Seen: []node.ARPObservation{c.seen}}); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

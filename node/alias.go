@@ -356,20 +356,15 @@ type (
 	AskCaught      = event.AskCaught
 	Holding        = event.Holding
 	Tenure         = event.Tenure
-	Reign          = event.Tenure
 	Neighbour      = event.Neighbour
 	Neighbours     = event.Neighbours
 	Sought         = event.Sought
 	AskSegment     = event.AskSegment
 	ARPObservation = event.ARPObservation
-	Sighting       = event.ARPObservation
 	Claims         = event.Claims
 	PeerQuery      = event.PeerQuery
-	AskWitnesses   = event.PeerQuery
 	PeerReply      = event.PeerReply
-	Testimony      = event.PeerReply
 	PingReply      = event.PingReply
-	Echoed         = event.PingReply
 	VIPOrder       = event.VIPOrder
 	VIPOrders      = event.VIPOrders
 )
@@ -442,3 +437,18 @@ func VirtualInterfaces(c *config.Config) []VMAC {
 func SocketOf(p vrrp.Packet) Socket {
 	return event.SocketOf(p)
 }
+
+// Former names.
+
+type (
+	// Deprecated: Use [PeerQuery].
+	AskWitnesses = PeerQuery
+	// Deprecated: Use [PeerReply].
+	Testimony = PeerReply
+	// Deprecated: Use [PingReply].
+	Echoed = PingReply
+	// Deprecated: Use [Tenure].
+	Reign = Tenure
+	// Deprecated: Use [ARPObservation].
+	Sighting = ARPObservation
+)

@@ -32,7 +32,7 @@ import (
 //	silent [mac=N]                    the host with that Ethernet address no longer answers for its addresses
 //	leases [VI_1 …] [VI_2:d2 …] [ms=N] [lost]   those that it has, for so long, and whose the others are; lost: nobody gives any
 //	begs IP prio=N                    a better director wants to be owner of VI_1 and is without the lease that this one has
-//	testimony d3 [age_ms=N]           answers AskWitnesses: how long ago d3 heard the owner, or that it does not
+//	testimony d3 [age_ms=N]           answers a PeerQuery: how long ago d3 heard the owner, or that it does not
 //	testify INSTANCE IP               what this one would answer
 //	found d3 [deaf] [told1=MS] [answered1=MS] [told9=MS] [answered9=MS] [own] [holds=S [stray]]   whom d3 sees with the address, this host (1) or another one (9; own: it is a second card of this one), and how long ago
 //	sought IP                         another director asks who has the address
@@ -87,7 +87,7 @@ type director struct {
 	uplinks       []netip.Addr            // its addresses
 	told          string                  // the last Publish
 	question      uint64                  // the last AskCaught
-	doubt         uint64                  // the last AskWitnesses
+	doubt         uint64                  // the last PeerQuery
 	want          uint64                  // the last WantLeases
 	answers       []Event                 // to an ApplyOps that failed, and to CountTable
 	links         map[string]Link         // as last told
@@ -202,17 +202,17 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.e.Step(d.now, ev)
 	case "begs": // a better director is without the lease that this one has
-		d.e.Step(d.now, Claims{AskWitnesses: AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
+		d.e.Step(d.now, Claims{AskWitnesses: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
 			Priority: uint8(number("prio", 100)), Lease: true}})
 	case "silent":
 		d.e.Step(d.now, OwnerSilent{WatchedOwner: WatchedOwner{Interface: "eth0", Patience: 300 * time.Millisecond,
 			Host: netip.MustParseAddr(arg("host", "192.168.2.211")), NeedsBystander: td.HasArg("auto")},
 			For: 150 * time.Millisecond})
 	case "yielded": // another director says that it was owner too
-		d.e.Step(d.now, Claims{AskWitnesses: AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
+		d.e.Step(d.now, Claims{AskWitnesses: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
 			Yielded: time.Duration(number("after_ms", 100)) * time.Millisecond}})
 	case "testimony":
-		ev := Testimony{ID: d.doubt, From: word(0), Hears: td.HasArg("age_ms"), Owns: td.HasArg("owns"), Missed: td.HasArg("missed"),
+		ev := PeerReply{ID: d.doubt, From: word(0), Hears: td.HasArg("age_ms"), Owns: td.HasArg("owns"), Missed: td.HasArg("missed"),
 			Priority: uint8(number("prio", 0)),
 			Age:      time.Duration(number("age_ms", 0)) * time.Millisecond}
 		if ev.Priority > 0 { // it is owner as well
@@ -220,18 +220,18 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.e.Step(d.now, ev)
 	case "claims": // another director says that it is owner
-		d.e.Step(d.now, Claims{AskWitnesses: AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
+		d.e.Step(d.now, Claims{AskWitnesses: PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(word(0)),
 			Priority: uint8(number("prio", 100))}})
 	case "echoed": // the owner answers a ping
-		ev := Echoed{ID: d.doubt}
+		ev := PingReply{ID: d.doubt}
 		if td.HasArg("other") { // another director, which was pinged at the same time
 			ev.ID++
 		}
 		d.e.Step(d.now, ev)
 	case "found": // another director tells whom it sees with the address
-		ev := Testimony{ID: d.doubt, From: word(0), Hears: !td.HasArg("deaf")}
+		ev := PeerReply{ID: d.doubt, From: word(0), Hears: !td.HasArg("deaf")}
 		for _, mac := range []int{1, 9} {
-			s := Sighting{MAC: [6]byte{2, 0, 0, 0, 0, byte(mac)},
+			s := ARPObservation{MAC: [6]byte{2, 0, 0, 0, 0, byte(mac)},
 				Told:     time.Duration(number(fmt.Sprintf("told%d", mac), 0)) * time.Millisecond,
 				Answered: time.Duration(number(fmt.Sprintf("answered%d", mac), 0)) * time.Millisecond,
 				Own:      mac == 9 && td.HasArg("own")}
@@ -242,12 +242,12 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 				Owner: !td.HasArg("stray")}
 		}
 		if td.HasArg("began") {
-			ev.Was = &Reign{Began: time.Duration(number("began", 0)) * time.Second,
+			ev.Was = &Tenure{Began: time.Duration(number("began", 0)) * time.Second,
 				Ended: time.Duration(number("ended", 0)) * time.Second, Why: "master-down: silence"}
 		}
 		d.e.Step(d.now, ev)
 	case "sought": // another director asks who has an address
-		q := AskWitnesses{Instance: "VI_1", Owner: netip.MustParseAddr(arg("owner", "192.168.2.211")),
+		q := PeerQuery{Instance: "VI_1", Owner: netip.MustParseAddr(arg("owner", "192.168.2.211")),
 			Addr: netip.MustParseAddr(word(0)), Seek: true}
 		t := d.e.Testify(d.now, q)
 		if h := t.Holds; h != nil {
@@ -261,7 +261,7 @@ func (d *director) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.e.Step(d.now, Sought{AskWitnesses: q})
 	case "testify":
-		a := d.e.Testify(d.now, AskWitnesses{Instance: word(0), Owner: netip.MustParseAddr(word(1))})
+		a := d.e.Testify(d.now, PeerQuery{Instance: word(0), Owner: netip.MustParseAddr(word(1))})
 		return fmt.Sprintf("%v %t\n", a.Age, a.Hears)
 	case "shared":
 		ev := Shared{With: map[string]string{"yes": "keepalived (pid 42)"}[td.CmdArgs[0].Key]}

@@ -169,7 +169,7 @@ func (d *director) text(a Action) []string {
 	case WantLeases:
 		d.want = a.Number
 		return []string{"want leases " + strings.Join(a.Names, " ")}
-	case AskWitnesses:
+	case PeerQuery:
 		d.doubt = a.ID
 		if a.Addr.IsValid() {
 			return []string{fmt.Sprintf("ask the other directors %s %v of %s",

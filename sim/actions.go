@@ -57,7 +57,7 @@ func (d *daemon) act(p *process, a node.Action) {
 		clear(p.lookout.heard)
 	case node.WatchOwners:
 		d.lookOut(p, a)
-	case node.AskWitnesses:
+	case node.PeerQuery:
 		d.askWitnesses(a)
 	case node.WantLeases:
 		d.wantLeases(a)

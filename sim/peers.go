@@ -20,7 +20,7 @@ const (
 )
 
 // askWitnesses asks the other members whether they hear an owner, or one of them.
-func (d *daemon) askWitnesses(a node.AskWitnesses) {
+func (d *daemon) askWitnesses(a node.PeerQuery) {
 	if a.Interface != "" && a.Owner.Is4() {
 		d.pinged++
 		d.pings[d.pinged%uint16(len(d.pings))] = a.ID
@@ -39,13 +39,13 @@ const pingID = 0xffff
 // ponged hands on that an owner has answered.
 func (d *daemon) ponged(seq uint16) {
 	if d.works() {
-		d.feed(node.Echoed{ID: d.pings[seq%uint16(len(d.pings))]})
+		d.feed(node.PingReply{ID: d.pings[seq%uint16(len(d.pings))]})
 	}
 }
 
 // testify answers another member. A process that stands still does not, and who asks does not wait.
 func (d *daemon) testify(to *daemon, data []byte) {
-	var q node.AskWitnesses
+	var q node.PeerQuery
 	if json.Unmarshal(data, &q) == nil && d.works() {
 		d.write(to, topicTestimony, cluster.JSON(d.proc.m.Testify(d.k.Mono(), q)))
 		if q.Priority > 0 || q.Yielded > 0 {
@@ -59,7 +59,7 @@ func (d *daemon) testify(to *daemon, data []byte) {
 
 // testified hands the answer on.
 func (d *daemon) testified(from *daemon, data []byte) {
-	var t node.Testimony
+	var t node.PeerReply
 	if json.Unmarshal(data, &t) == nil && d.works() {
 		t.From = from.Name
 		d.feed(t)

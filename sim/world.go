@@ -25,7 +25,7 @@ type Machine interface {
 	State(iface string, vrid int, ipv6 bool) (instance string, state vrrp.State)
 	Held() []node.Held
 	Signed() map[string]time.Duration
-	Testify(now time.Duration, q node.AskWitnesses) node.Testimony
+	Testify(now time.Duration, q node.PeerQuery) node.PeerReply
 }
 
 // World is everything there is: hosts, wires and the queue of what happens next.

@@ -146,13 +146,13 @@ func (r Report) Shut(reports []Report) bool {
 
 // Questions are what another member is to be asked about addresses that this one owns: who has them
 // on its segment? A few are enough.
-func (r Report) Questions(by Report) (list []node.AskWitnesses) {
+func (r Report) Questions(by Report) (list []node.PeerQuery) {
 	for _, in := range by.Status.Instances {
 		if in.State != "BACKUP" || !r.Sends(in.Master) || len(in.VIPs) == 0 {
 			continue
 		}
 		if a, ok := VIPAddr(in.VIPs[0]); ok && len(list) < 4 {
-			list = append(list, node.AskWitnesses{Instance: in.Name, Owner: in.Master, Addr: a, Seek: true})
+			list = append(list, node.PeerQuery{Instance: in.Name, Owner: in.Master, Addr: a, Seek: true})
 		}
 	}
 	return list

@@ -27,8 +27,8 @@ type Question struct {
 	// Networks names a network namespace. Reply: its interfaces and their prefixes.
 	Networks *string `json:"networks,omitempty"`
 	Ping     *Ping   `json:"ping,omitempty"` // reply: bool
-	// Witness holds a peer's queries to the vrrp worker. Reply: one node.Testimony for each.
-	Witness []node.AskWitnesses `json:"witness,omitempty"`
+	// Witness holds a peer's queries to the vrrp worker. Reply: one node.PeerReply for each.
+	Witness []node.PeerQuery `json:"witness,omitempty"`
 	// Errands is a JSON judge.Errands: what a configuration needs from the host. Reply: diagnostics.
 	Errands []byte `json:"errands,omitempty"`
 	Part    int    `json:"part,omitempty"` // index of this part of Errands, from 1

@@ -70,7 +70,7 @@ const (
 
 // Query relays the vrrp worker's queries to the other directors. Each reply is forwarded as it
 // arrives, so a dead director delays nothing.
-func (s *Set) Query(ctx context.Context, list []node.AskWitnesses) {
+func (s *Set) Query(ctx context.Context, list []node.PeerQuery) {
 	defer s.queries.Add(-1)
 	if s.queries.Add(1) > maxQueries {
 		return
@@ -80,7 +80,7 @@ func (s *Set) Query(ctx context.Context, list []node.AskWitnesses) {
 	var wg sync.WaitGroup
 	for _, m := range s.self.Members() {
 		queries := slices.DeleteFunc(slices.Clone(list),
-			func(q node.AskWitnesses) bool { return q.Of != "" && q.Of != m.Name })
+			func(q node.PeerQuery) bool { return q.Of != "" && q.Of != m.Name })
 		if m.Witness || m.ID == s.self.ID().ID || len(queries) == 0 { // a witness hears no adverts
 			continue
 		}
@@ -89,7 +89,7 @@ func (s *Set) Query(ctx context.Context, list []node.AskWitnesses) {
 	wg.Wait()
 }
 
-func (s *Set) queryMember(ctx context.Context, m cluster.Member, list []node.AskWitnesses) {
+func (s *Set) queryMember(ctx context.Context, m cluster.Member, list []node.PeerQuery) {
 	got, err := s.Fleet.Client(m).Testify(ctx, list)
 	if err == nil && len(got) <= len(list) {
 		for i := range got {
@@ -108,7 +108,7 @@ func (s *Set) HandleQuery(r *http.Request) (any, error) {
 	if err := json.Unmarshal([]byte(r.URL.Query().Get("of")), &q.Witness); err != nil || q.Check() != nil {
 		return nil, api.Errorf(api.CodeUsage, "invalid list of owners: %v %v", err, q.Check())
 	}
-	out := []node.Testimony{}
+	out := []node.PeerReply{}
 	if len(q.Witness) == 0 {
 		return out, nil
 	}

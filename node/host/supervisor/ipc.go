@@ -68,19 +68,19 @@ type Message struct {
 	Trackers   []node.TrackerStatus `json:"trackers,omitempty"`
 	Conditions []node.Condition     `json:"conditions,omitempty"` // what is wrong and not over
 	// of a status, from 1, so that a receiver notices a lost one
-	Part      int                 `json:"part,omitempty"`
-	Last      bool                `json:"last,omitempty"`
-	Entry     *node.Entry         `json:"entry,omitempty"`
-	Member    string              `json:"member,omitempty"`
-	Members   []string            `json:"members,omitempty"`
-	Topic     string              `json:"topic,omitempty"`
-	Question  *Question           `json:"question,omitempty"`
-	Flows     *Flows              `json:"flows,omitempty"`
-	ID        uint64              `json:"id,omitempty"`
-	Off       bool                `json:"off,omitempty"`
-	Data      []byte              `json:"data,omitempty"`
-	Witness   []node.AskWitnesses `json:"witness,omitempty"` // at most MaxWitness
-	Testimony []node.Testimony    `json:"testimony,omitempty"`
-	Want      *holder.Want        `json:"want,omitempty"`
-	Holding   *holder.Holding     `json:"holding,omitempty"`
+	Part      int              `json:"part,omitempty"`
+	Last      bool             `json:"last,omitempty"`
+	Entry     *node.Entry      `json:"entry,omitempty"`
+	Member    string           `json:"member,omitempty"`
+	Members   []string         `json:"members,omitempty"`
+	Topic     string           `json:"topic,omitempty"`
+	Question  *Question        `json:"question,omitempty"`
+	Flows     *Flows           `json:"flows,omitempty"`
+	ID        uint64           `json:"id,omitempty"`
+	Off       bool             `json:"off,omitempty"`
+	Data      []byte           `json:"data,omitempty"`
+	Witness   []node.PeerQuery `json:"witness,omitempty"` // at most MaxWitness
+	Testimony []node.PeerReply `json:"testimony,omitempty"`
+	Want      *holder.Want     `json:"want,omitempty"`
+	Holding   *holder.Holding  `json:"holding,omitempty"`
 }

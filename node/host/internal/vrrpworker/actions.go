@@ -76,7 +76,7 @@ func (w *worker) Act(a node.Action) {
 			_ = w.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindCaught, Worker: w.cfg.Name,
 				ID: a.ID})
 		}
-	case node.AskWitnesses:
+	case node.PeerQuery:
 		w.peers.pending = append(w.peers.pending, a)
 	case node.WantLeases:
 		w.peers.want = a.Want

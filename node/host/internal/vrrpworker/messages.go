@@ -61,7 +61,7 @@ func (w *worker) readPeers() node.Neighbours {
 // answerPeer answers another director's queries, after reading any queued adverts.
 func (w *worker) answerPeer(q control.Question) {
 	w.fetchAll()
-	now, out := clock.Instant(), []node.Testimony{}
+	now, out := clock.Instant(), []node.PeerReply{}
 	for _, ask := range q.Witness {
 		out = append(out, w.machine.Testify(now, ask))
 		if ask.Priority > 0 || ask.Yielded > 0 {

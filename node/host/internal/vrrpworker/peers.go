@@ -20,13 +20,13 @@ type peers struct {
 	post    func(any)
 	index   func(iface string) int
 	pinger  lookout.Echoes
-	pending []node.AskWitnesses // queries of the current step
-	want    holder.Want         // the latest lease request
-	cards   frame.Cards         // used by replied only
+	pending []node.PeerQuery // queries of the current step
+	want    holder.Want      // the latest lease request
+	cards   frame.Cards      // used by replied only
 }
 
 // replied passes the peers' replies to the machine. It runs outside the event loop.
-func (p *peers) replied(list []node.Testimony) {
+func (p *peers) replied(list []node.PeerReply) {
 	for _, t := range list {
 		for k := range t.Seen {
 			t.Seen[k].Own = p.cards.Own(t.Seen[k].MAC, clock.Instant())
@@ -43,12 +43,12 @@ func (p *peers) flush() {
 	}
 	list := p.pending
 	p.pending = nil
-	p.send(slices.DeleteFunc(slices.Clone(list), func(q node.AskWitnesses) bool { return q.Routine }))
+	p.send(slices.DeleteFunc(slices.Clone(list), func(q node.PeerQuery) bool { return q.Routine }))
 	type target struct {
 		addr  netip.Addr
 		scope int
 	}
-	owners := map[target][]node.AskWitnesses{}
+	owners := map[target][]node.PeerQuery{}
 	for _, q := range list {
 		if t := (target{addr: q.Owner}); q.Interface != "" {
 			if q.Owner.IsLinkLocalUnicast() {
@@ -62,7 +62,7 @@ func (p *peers) flush() {
 	}
 }
 
-func (p *peers) send(list []node.AskWitnesses) {
+func (p *peers) send(list []node.PeerQuery) {
 	for part := range slices.Chunk(list, control.MaxWitness) {
 		_ = p.conn.Send(supervisor.Message{Kind: supervisor.KindWitness, Worker: "vrrp",
 			Witness: part})
@@ -78,13 +78,13 @@ const (
 )
 
 // ping pings the master that the queries are about. A missing reply proves nothing.
-func (p *peers) ping(owner netip.Addr, scope int, queries []node.AskWitnesses) {
-	routine := slices.DeleteFunc(slices.Clone(queries), func(q node.AskWitnesses) bool { return !q.Routine })
+func (p *peers) ping(owner netip.Addr, scope int, queries []node.PeerQuery) {
+	routine := slices.DeleteFunc(slices.Clone(queries), func(q node.PeerQuery) bool { return !q.Routine })
 	unanswered := time.AfterFunc(pingHeadStart, func() { p.send(routine) })
 	_ = p.pinger.Ping(owner, scope, pingTimeout, func() {
 		unanswered.Stop()
 		for _, q := range queries {
-			p.post(node.Echoed{ID: q.ID})
+			p.post(node.PingReply{ID: q.ID})
 		}
 	})
 }

@@ -25,14 +25,14 @@ func TestRoutineQuestionsTryThePingFirst(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	ask := func(id uint64, owner string, routine bool) {
-		p.pending = []node.AskWitnesses{{ID: id, Owner: netip.MustParseAddr(owner), Interface: "v0", Routine: routine}}
+		p.pending = []node.PeerQuery{{ID: id, Owner: netip.MustParseAddr(owner), Interface: "v0", Routine: routine}}
 		p.flush()
 	}
 	for id, owner := range []string{"10.9.0.1", "::1", "10.9.0.1"} {
 		ask(uint64(id), owner, id < 2)
 		select {
 		case got := <-inbox:
-			if got != (node.Echoed{ID: uint64(id)}) {
+			if got != (node.PingReply{ID: uint64(id)}) {
 				t.Fatalf("question %d: %#v", id, got)
 			}
 		case <-ctx.Done():
