@@ -119,7 +119,6 @@ func TestLeftovers(t *testing.T) {
 		return c
 	}
 	kill := func(c *exec.Cmd) {
-		time.Sleep(50 * time.Millisecond) // the note is written beside the loop
 		hosttest.Must(t, c.Process.Kill())
 		_ = c.Wait()
 	}
@@ -145,6 +144,12 @@ func TestLeftovers(t *testing.T) {
 				strings.Contains(now, "vrrp.52") &&
 				strings.Contains(now, "10.33.0.0/16") && strings.Contains(now, "10.9.0.102")
 		}, func() string { return host() + log.String() })
+		var checkpoint []byte // is written after the changes
+		hosttest.Eventually(t, 10*time.Second, func() bool {
+			checkpoint, _ = os.ReadFile(filepath.Join(dir, "vrrp-held.json"))
+			return !slices.ContainsFunc([]string{"gate", "10.9.0.110", "2001:db8:30::/48", "10.33.0.0/16", "10.9.0.102"},
+				func(s string) bool { return !strings.Contains(string(checkpoint), s) })
+		}, func() string { return string(checkpoint) })
 		if strings.Contains(log.String(), "host.error") {
 			t.Errorf("%s", log)
 		}
