@@ -13,12 +13,14 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 	"quorate/node"
 )
 
 // A director has another address with one command, whoever leads, and without a restart. One that
 // its host does not have yet counts as soon as it has.
 func TestMemberAddress(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := realCluster(t, 3)
 	d1, d2 := ms[0], ms[1]

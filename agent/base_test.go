@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"quorate/api"
+	"quorate/internal/testenv"
 )
 
 // Three directors push different files at once: one takes effect, the others learn that they were
@@ -56,6 +57,7 @@ func TestPushAtOnce(t *testing.T) {
 // A file that was pushed before and lacks what others pushed since is refused, until its pusher
 // names what it replaces.
 func TestPushOfAStaleFile(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	n := 0
@@ -96,6 +98,7 @@ func TestPushOfAStaleFile(t *testing.T) {
 // Several people are root on one host: an old file of one undoes nothing of another in silence,
 // also if it was copied.
 func TestPushOfAnOldFileAsRoot(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 1)
 	n := 0
@@ -134,6 +137,7 @@ func TestPushOfAnOldFileAsRoot(t *testing.T) {
 // Two people edit what clusterctl get has printed. The second to push learns of the first one's
 // change, also if both are the same user of the same director.
 func TestPushOfWhatGetPrinted(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	n := 0
@@ -184,6 +188,7 @@ func TestPushOfWhatGetPrinted(t *testing.T) {
 // Of two pushes at the same moment the loser stays refused when it is repeated, until its file has
 // the winner's change or its pusher names what he replaces. It does so after a restart too.
 func TestRefusedPushStaysRefused(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, path := range []string{"/b.conf", ""} {
 		_, ms := testCluster(t, 1)
@@ -245,6 +250,7 @@ func TestRefusedPushStaysRefused(t *testing.T) {
 
 // A copy of an older file that nobody has pushed before would undo what others have changed since.
 func TestPushOfACopy(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	push := func(m *member, id, author, path string, change ...string) error {

@@ -48,6 +48,7 @@ func enter(t *testing.T, asks *api.Client, at *member) string {
 // TestVisitorsLoseTheirRights: what somebody may do in a browser ends with the key by which he got
 // in, on whichever director he is.
 func TestVisitorsLoseTheirRights(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := realCluster(t, 3)
 	alice := newUser(t, ms[0], api.UserRequest{Name: "alice", Role: api.Operator})
@@ -97,6 +98,7 @@ func TestVisitorsLoseTheirRights(t *testing.T) {
 // TestVisitorOfAnotherDirector: who has come by way of another director can change things, and is
 // named so that the others take it.
 func TestVisitorOfAnotherDirector(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := realCluster(t, 3)
 	for i, at := range ms { // one of them leads, and would write what it likes

@@ -18,6 +18,7 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/generations"
 )
@@ -70,6 +71,7 @@ func restoreStored(t *testing.T) *member {
 // A drain from a c5548a8c backup waits for its director to join, and ends when that director is
 // removed.
 func TestRestoreKeepsDrains(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	d1 := restoreStored(t)
 	awaitDrains(t, d1, "d3")
@@ -92,6 +94,7 @@ func TestRestoreKeepsDrains(t *testing.T) {
 // The drain of a lost director survives "recover", even if an earlier member of that name was
 // removed, and it can be cleared without the director.
 func TestRecoverKeepsDrains(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := storedCluster(t, 2, nil)
 	d1 := ms[0]
@@ -115,6 +118,7 @@ func TestRecoverKeepsDrains(t *testing.T) {
 
 // A migration to etcd and back changes no key other than the record of the migration.
 func TestMigrateKeepsEveryKey(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{Version: etcdtest.RootStatus, Auth: true, ByCert: true, Prefix: "/quorate/"})
 	d1 := restoreStored(t)

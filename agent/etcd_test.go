@@ -11,6 +11,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/testenv"
 )
 
 func onEtcd(e *etcdtest.Cluster) *storage.EtcdAccess {
@@ -35,6 +36,7 @@ func runs(t *testing.T, ms []*member, generation int64) {
 // TestEtcd: a cluster whose store is in an etcd behaves as any other. Without the etcd its
 // directors run what they ran, also after a restart, and a push is told what is missing.
 func TestEtcd(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{Members: 3, Auth: true, Prefix: "/quorate/"})
 	ms := storedCluster(t, 3, onEtcd(e))

@@ -19,6 +19,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
 	"quorate/api"
+	"quorate/internal/testenv"
 )
 
 // flood keeps n connections to an address open until the context ends, each begun by begin, and
@@ -52,6 +53,7 @@ func flood(ctx context.Context, addr string, n int, pause time.Duration, begin f
 // that the members have. The cluster restarts its leader, elects another, commits, and lets a host
 // with a token join meanwhile.
 func TestFlood(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := realCluster(t, 3)
 	tok, err := ms[0].CreateToken(t.Context(), api.TokenRequest{TTL: time.Hour})

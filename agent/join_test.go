@@ -20,6 +20,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 	"quorate/node/host/notify"
 	"quorate/node/host/statedir"
 )
@@ -164,6 +165,7 @@ func TestJoinRefused(t *testing.T) {
 // To admit a director is no trouble: nobody calls it as a member while it still listens for the
 // callback, or says that it is unreachable before it was started.
 func TestJoinIsQuiet(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "d1")
 	res, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t), StateDir: dir, Uses: 2,

@@ -15,6 +15,7 @@ import (
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 // largeRequest has more than 16 MiB, in one file for each of 1,500 services.
@@ -55,6 +56,7 @@ func schemaVersion(t *testing.T, m *member) (version string, b *backup.Backup) {
 
 // A large configuration goes through push, the store, get, a backup and a restore.
 func TestLargeConfiguration(t *testing.T) {
+	testenv.Slow(t)
 	ms := realCluster(t, 2)
 	r := largeRequest("large")
 	if _, steps, err := ms[1].push(t, r); err != nil {
@@ -83,6 +85,7 @@ func TestLargeConfiguration(t *testing.T) {
 }
 
 func TestTooLargeChangesNothing(t *testing.T) {
+	testenv.Slow(t)
 	st, ms := testCluster(t, 3)
 	ms[2].stop()
 	_, _, err := ms[0].push(t, largeRequest("member down"))

@@ -31,12 +31,14 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 const firstRelease = "506b534"
 
 // These tests share the addresses of one archive, so they run one after another.
 func TestUpgradeFrom506b534(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	t.Run("trust", upgradeEndsTrustInTheAuthority)
 	t.Run("late", upgradeWithALateDirector)

@@ -13,6 +13,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/testenv"
 )
 
 func migrate(t *testing.T, m *member, to *storage.EtcdAccess) (res MigrateResult, err error) {
@@ -24,6 +25,7 @@ func migrate(t *testing.T, m *member, to *storage.EtcdAccess) (res MigrateResult
 // TestMigrate: a cluster moves into an etcd and back with its history. Directors that were off
 // follow, and those that run go on running what they ran.
 func TestMigrate(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{})
 	ms := storedCluster(t, 3, nil)
@@ -95,6 +97,7 @@ func TestMigrate(t *testing.T) {
 // TestMigratedWhilePushing: of pushes at the moment of a migration each is in the next store, or
 // was refused.
 func TestMigratedWhilePushing(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{})
 	ms := storedCluster(t, 2, nil)
@@ -136,6 +139,7 @@ func TestMigratedWhilePushing(t *testing.T) {
 // TestEtcdLost: when the etcd has burnt down the directors go on with what they have, one after the
 // other.
 func TestEtcdLost(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{})
 	ms := storedCluster(t, 3, onEtcd(e))
@@ -162,6 +166,7 @@ func TestEtcdLost(t *testing.T) {
 // TestEtcdRebuilt: when the etcd was set up anew beneath them, directors run what they ran, status
 // has the way out, and that leads back into the new etcd.
 func TestEtcdRebuilt(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{})
 	ms := storedCluster(t, 2, onEtcd(e))

@@ -13,6 +13,7 @@ import (
 	"quorate/agent/internal/local"
 	"quorate/api"
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 	"quorate/node/host/statedir"
 )
@@ -37,6 +38,7 @@ func unicastConf(peers ...int) map[string]string {
 // push has passed with it, and no push passes that leaves it out. The same file pushed again is
 // enough where it names the newcomer already.
 func TestNewcomerWaitsForPush(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	st := newMemStorage()
 	dir := filepath.Join(t.TempDir(), "d1")

@@ -17,6 +17,7 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/generations"
 	"quorate/node/host/supervisor"
@@ -103,6 +104,7 @@ func TestPushReachesEveryDirector(t *testing.T) {
 
 // A push whose answer is lost, at the store or on the way to the pusher, takes effect once.
 func TestPushRetryFindsItsOwn(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	st, ms := testCluster(t, 2)
 	st.set(func() { st.lossy = 1 })
@@ -374,6 +376,7 @@ func TestGenerationThatCannotBeSaved(t *testing.T) {
 // A push goes past a director that has no room for the file, which gets it when there is some. One
 // that owns addresses refuses it before it is committed, unless told otherwise.
 func TestPushPastAFullDisk(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	st, ms := testCluster(t, 2)
 	rev, probe, block := st.m.Rev(), filepath.Join(ms[1].dir, ".probe"), local.GenerationsDir(ms[1].dir)
@@ -437,6 +440,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 // TestPushTakenBack: what gets worse by a push is named, the owner of the VIP never runs it, and
 // all have the files of before again.
 func TestPushTakenBack(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	st, ms := testCluster(t, 3)
 	for i, m := range ms {

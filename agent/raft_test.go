@@ -16,6 +16,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 	"quorate/node/host/generations"
 )
 
@@ -29,6 +30,7 @@ func (failInit) InitMember(string, cluster.Member) error {
 // With the real store: a half-made member is replaced by the second attempt, a push survives the
 // restart of all, and a log that the store cannot read leaves the director with what it ran.
 func TestRealStore(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	base := t.TempDir()
 	res, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t),

@@ -11,6 +11,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/testenv"
 )
 
 func identityOf(t *testing.T, m *member) *identity.Identity {
@@ -89,6 +90,7 @@ func testRekey(t *testing.T, ms []*member) {
 // A director that dies after its new key is on the disk, and before anybody else knows it, comes
 // back. So does one that was off while all others got other keys.
 func TestRekeyMissed(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := realCluster(t, 3)
 	ms[1].stop()
@@ -135,6 +137,7 @@ func TestRekeyMissed(t *testing.T) {
 
 // The key from before is deleted a minute after it was replaced.
 func TestFormerKeyIsDeleted(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	dir := t.TempDir() + "/d1"
 	if _, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t), StateDir: dir,

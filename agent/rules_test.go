@@ -19,6 +19,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 	"quorate/node"
 )
 
@@ -40,6 +41,7 @@ func (o outlaw) Open(c storage.Config) (storage.Store, error) {
 // TestOutlaw: what a member writes past the API neither enters the store of the others nor adds a
 // member, and they say whose it is. What it and others do through the API passes.
 func TestOutlaw(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	base := t.TempDir()
 	res, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t),

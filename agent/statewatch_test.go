@@ -11,6 +11,7 @@ import (
 
 	"quorate/agent/internal/monitor"
 	"quorate/api/health"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -23,6 +24,7 @@ func (f *frozen) Silent() bool { return f.Load() }
 // A director says at once what only it can know of its own processes and its disk, and that it is
 // over.
 func TestOwnTroubles(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	st, ms := testCluster(t, 1)
 	ms[0].stop()

@@ -28,6 +28,7 @@ import (
 	"quorate/cluster/etcdstore/etcdtest"
 	"quorate/cluster/flows"
 	"quorate/cluster/holder"
+	"quorate/internal/testenv"
 	"quorate/node"
 )
 
@@ -145,6 +146,7 @@ func describeStored(t *testing.T, b *backup.Backup, all cluster.Generations, kv 
 }
 
 func TestStoredBackup(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := storedBackup(t)
 	got := fmt.Sprintf("format %d of %s by %s, confirmed=%t\n", b.Format, b.Cluster.Name, b.By, b.Confirmed)
@@ -194,6 +196,7 @@ d3 at 192.0.2.3:8377
 
 // Each context has the cluster's directors, and the private key of the user that the store lists.
 func TestStoredContexts(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := storedBackup(t)
 	for user, sealed := range map[string]bool{"alice": false, "bob": true} {
@@ -256,6 +259,7 @@ func loadStoredEtcd(t *testing.T, c *clientv3.Client) uint64 {
 // local copy, and with no copy. Either way the member replays the log across a change of the cluster
 // secret, and must end up with exactly what the backup holds.
 func TestStoredEtcd(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := storedBackup(t)
 	self := b.Members[slices.IndexFunc(b.Members, func(m cluster.Member) bool { return m.Name == "d2" })]

@@ -26,6 +26,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/raftstore"
 	"quorate/cluster/stream"
+	"quorate/internal/testenv"
 )
 
 // intruder has a key, of whomever, and speaks to a member's port as it likes.
@@ -166,6 +167,7 @@ func voters(t *testing.T, of *member, n int) {
 // raft port nor from the API, whether the store is open or not. It could end a cluster, or make
 // every director run a script of its choice.
 func TestStolenKeys(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := realCluster(t, 3)
 	d1, d2, d3 := ms[0], ms[1], ms[2]
@@ -345,6 +347,7 @@ func TestDialChecksTheKey(t *testing.T) {
 // A director that was admitted and started much later finds the cluster, though its leader joined
 // after it and the one that admitted it is gone.
 func TestJoinerFindsNewMembers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ms := realCluster(t, 2)
 	tok, err := ms[0].CreateToken(t.Context(), api.TokenRequest{TTL: time.Hour, Uses: 2})
@@ -405,6 +408,7 @@ func TestJoinerFindsNewMembers(t *testing.T) {
 
 // The author of a push is who the director knows it to be. What the client says is a remark.
 func TestAuthor(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	d2, err := identity.LoadIdentity(ms[1].dir)

@@ -23,6 +23,7 @@ import (
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/node/host/judge"
 	"quorate/node/host/statedir"
 )
@@ -74,6 +75,7 @@ func contextClient(t *testing.T, c *identity.Context) *api.Client {
 // TestWhoMayDoWhat sends every request of the API as everybody whom docs/security.md names, and
 // gets what its table says.
 func TestWhoMayDoWhat(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 3)
 	if _, _, err := ms[0].push(t, request("a", "10.0.0.100")); err != nil {
@@ -183,6 +185,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 // TestContext: a user's file leads to whichever director answers, shows no passwords, and follows
 // the cluster. A new key makes the old one worthless.
 func TestContext(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	r := request("a", "10.0.0.100")
@@ -306,6 +309,7 @@ func TestPolicyOfJoiners(t *testing.T) {
 
 // What a user holds open, such as a stream of events, ends when he is removed.
 func TestRemovedUserLosesConnections(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 1)
 	open := func(name string, protocol ...string) net.Conn {
@@ -343,6 +347,7 @@ func TestRemovedUserLosesConnections(t *testing.T) {
 // A user is the same person with the same files on whichever director answers: what others have
 // pushed meanwhile is not undone in silence.
 func TestUserPushesByAnyDirector(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	alice := newUser(t, ms[0], api.UserRequest{Name: "alice", Role: api.Operator})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
 )
 
@@ -55,6 +56,7 @@ func TestPulse(t *testing.T) {
 
 // A worker that is stopped, or whose loop hangs, is replaced; one that goes on is left alone.
 func TestWatchReplacesFrozen(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "events")
 	_, _, log := start(t, WatchConfig{Workers: []Worker{{Name: "vrrp", Args: []string{"steady", file}},
@@ -88,6 +90,7 @@ func TestWatchReplacesFrozen(t *testing.T) {
 
 // Workers notice a watchdog that is stopped, and that it goes on.
 func TestFrozenWatchdog(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "events")
 	cmd := exec.Command("/proc/self/exe", "--worker=watchdog", "watchdog", file, "watches")
