@@ -362,14 +362,19 @@ func oracle(t *testing.T, program, name string) {
 	})
 }
 
-// silence is the time between the last advert of the first owner and the first of the second.
+// silence is the time between the last advert of the owner that the last fault hits and the first advert
+// of its successor. Earlier changes do not count: if the best router starts late, another one is owner first.
 func silence(tl sim.Timeline) (time.Duration, bool) {
+	if len(tl.Faults) == 0 {
+		return 0, false
+	}
+	fault := tl.Faults[len(tl.Faults)-1].At
 	var owner string
 	var last time.Duration
 	for _, f := range tl.Frames {
 		switch {
 		case f.Kind != "advert":
-		case owner == "":
+		case f.At <= fault:
 			owner, last = f.Host, f.At
 		case f.Host == owner:
 			last = f.At
