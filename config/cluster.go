@@ -295,7 +295,7 @@ func (d *decoder) checkLeases() {
 	}
 }
 
-// Webhook is a line webhook of the block cluster: somebody who is told by HTTP of what is wrong.
+// Webhook is a webhook line of the cluster block: an HTTP endpoint that is notified of problems.
 type Webhook struct {
 	Kind string // one of WebhookKinds
 	// URL often has a password in it, and Secret is one: to sign with, or the routing key of

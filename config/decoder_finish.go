@@ -176,9 +176,8 @@ func (d *decoder) checkPeers() {
 	}
 }
 
-// weights: with nopreempt the priority decides nothing any more once somebody is owner, so
-// a weight that lowers the priority of the owner moves the address only if somebody else
-// preempts - and nobody may.
+// weights warns about tracking weights under nopreempt. A lower priority moves the VIP only if another
+// director preempts, which nopreempt forbids.
 func (d *decoder) weights(i *Instance) {
 	if d.facts.weights == nil {
 		d.facts.weights = trackerWeights(d.cfg)

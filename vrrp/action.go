@@ -60,9 +60,9 @@ const (
 	NoteInterval                // v3: the owner's interval differs from ours
 	NoteConfig                  // a Reconfigure was refused
 	NoteOtherList               // a member of the cluster advertises other addresses, see SetMembers
-	NoteWaits                   // an owner of lower priority is left alone, see SetNoPreempt
+	NoteWaits                   // an owner of lower priority is left alone, see Limits.NoPreempt
 	NoteSilent                  // the owner's host no longer answers, see Silent
-	NoteDeaf                    // others hear the owner and this host does not, see Vouched
+	NoteDeaf                    // others hear the owner and this host does not, see ExtendTimer
 )
 
 // RejectReason says which receive check a packet failed; the words are metric labels too.

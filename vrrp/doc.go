@@ -17,7 +17,9 @@
 // same actions. In steady state (BACKUP hears an advert, MASTER sends one) nothing is allocated.
 //
 // Read [State] first, which has the picture of an election, then fsm.go, which is that picture in
-// code. [Config] says where other programs decide otherwise, [Instance] what a driver owes it.
+// code, with the master-down timer in downtimer.go and the takeover in promote.go. [Constrain] is the
+// only input that overrides the election.
+// [Config] says where other programs decide otherwise, [Instance] what a driver owes it.
 // Around the instance stand a [SyncGroup], whose members are MASTER together or not at all, and
 // [Tracker] with [Evaluate], which turn results of scripts, interfaces and files into priority and
 // faults.

@@ -126,7 +126,7 @@ const (
 //   - Priority 0 counts from the owner only, and never lengthens a wait.
 //   - v3 over IPv4 is accepted with either checksum; Config.ChecksumMessageOnly says which one is sent.
 //   - Of two hosts with priority 255 one gives way, as 254, until nobody is owner (rival.go); RFC 9568 has no rule for that.
-//   - A MASTER whose adverts do not leave its host yields to any owner that it hears (mute.go); it would fight for the addresses for ever.
+//   - A MASTER whose adverts do not leave its host yields to any owner that it hears (delivery.go); it would fight for the addresses for ever.
 //     One whose adverts do not arrive does so too, as soon as it is told (unheeded.go).
 //   - A BACKUP that others tell that they hear the owner waits on (vouched.go).
 //   - A MASTER that hears priority 0 announces its addresses again, because the sender was MASTER too.

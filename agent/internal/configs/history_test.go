@@ -20,7 +20,7 @@ func TestPrevious(t *testing.T) {
 		gen(8, "bad", 0, "x"),      //
 		gen(7, "b", 0, "x"),        //
 		gen(6, "a", 0, "x"),        //
-		gen(5, "a", 4, "return-4"), // 4 was taken back
+		gen(5, "a", 4, "return-4"), // 4 was rolled back
 		gen(4, "worse", 0, "x"),    //
 		gen(3, "older", 0, "x"),    //
 	}

@@ -104,7 +104,7 @@ func (f *Follower) publish() {
 	}
 }
 
-// Step passes an event to the machine and carries out its actions.
+// Step passes an event to the machine and performs its actions.
 func (f *Follower) Step(ev rollout.Event) {
 	for ev != nil {
 		f.stepping.Lock()

@@ -34,7 +34,7 @@ type Manager struct {
 	store     storage.Store             // nil while closed
 	failure   string                    // why it is closed; empty while it is being replaced
 	stop      context.CancelCauseFunc   // makes Run close the store
-	recovery  *recovery                 // for Run to carry out once the store is closed
+	recovery  *recovery                 // for Run to perform once the store is closed
 	migration *Migration                // likewise
 	removed   *api.Removal              // nil while this director is a member
 	lostSeen  map[cluster.Key]time.Time // last connection of each member dropped by a recovery

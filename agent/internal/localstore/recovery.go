@@ -46,7 +46,7 @@ func (mgr *Manager) Recover() (kept string, err error) {
 	return a.kept, nil
 }
 
-// awaitRecovery waits until Run has carried out a. It withdraws a if the store hangs, or was closed
+// awaitRecovery waits until Run has performed a. It withdraws a if the store hangs, or was closed
 // for another reason.
 func (mgr *Manager) awaitRecovery(a *recovery) bool {
 	select {
@@ -66,7 +66,7 @@ func (mgr *Manager) awaitRecovery(a *recovery) bool {
 	return !waits
 }
 
-// replaceStore carries out a pending recovery while the store is closed.
+// replaceStore performs a pending recovery while the store is closed.
 func (mgr *Manager) replaceStore() {
 	mgr.mu.Lock()
 	a := mgr.recovery

@@ -61,7 +61,7 @@ func (s *Service) remove(ctx context.Context, r *http.Request, name string) (clu
 	}
 }
 
-// remover selects the member that carries out a removal. With raft it is the leader, which alone
+// remover selects the member that performs a removal. With raft it is the leader, which alone
 // knows whether quorum would remain. With etcd it is any member except the one removed, because the
 // store would refuse that member's last step, revoking the join tokens.
 func remover(now cluster.Status, name string) (cluster.Member, bool) {

@@ -1,6 +1,6 @@
 // Package policy decides who holds a VIP, wherever that is more than plain VRRP.
 //
 // [Decide] is a pure function. It answers four questions for one instance: may this director hold the
-// VIP, may it preempt, at which priority, and when does its master-down timer end. policy.go has all
+// VIP, may it preempt, at which priority, and when does its master-down timer end. policy.go has the
 // rules, and TestPrecedence shows which rule wins where two meet.
 package policy
