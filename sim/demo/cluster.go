@@ -164,10 +164,14 @@ type status struct {
 	} `json:"nodes"`
 }
 
-// best is the director with the highest priority; empty: not all have told theirs.
-func (st status) best() (name string) {
+// best returns the director with the highest priority other than except, or "" if one of them has
+// not reported its priority yet.
+func (st status) best(except string) (name string) {
 	highest := 0
 	for _, n := range st.Nodes {
+		if n.Name == except {
+			continue
+		}
 		if len(n.Instances) == 0 {
 			return ""
 		}

@@ -126,7 +126,7 @@ func (s *session) play(ctx context.Context) (*report, error) {
 	defer watched.Wait()
 	defer stopWatching()
 
-	old, err := s.waitBest(ctx)
+	old, next, err := s.waitBest(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -165,10 +165,11 @@ func (s *session) play(ctx context.Context) (*report, error) {
 	if err := sleep(ctx, watchAfter); err != nil {
 		return nil, err
 	}
-	served := s.waitSettled(ctx)
-	if owner, err = s.waitOwner(ctx, 0); err != nil {
+	rep := &report{fault: s.Fault, hit: hit, began: s.began, from: old, held: len(s.client.held)}
+	if err := s.waitSuccessor(ctx, next, rep); err != nil {
 		return nil, err
 	}
+	rep.recovered = s.waitSettled(ctx)
 	stopLoading()
 	loaded.Wait()
 	stopWatching()
@@ -176,15 +177,8 @@ func (s *session) play(ctx context.Context) (*report, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	rep := &report{fault: s.Fault, hit: hit, began: s.began, from: old, to: owner,
-		measure: measured(s.client.finished(from)), moves: s.moves, entries: s.transitions(),
-		recovered: served, held: len(s.client.held)}
+	rep.measure, rep.moves, rep.entries = measured(s.client.finished(from)), s.moves, s.transitions()
 	rep.survived, rep.died = s.client.survivors()
-	if st, err := s.status(ctx, s.director(owner)); err == nil {
-		rep.verdict, rep.believed = st.Verdict, st.owner(vip.String())
-	} else {
-		rep.verdict = "unknown: " + err.Error()
-	}
 	return rep, nil
 }
 
@@ -361,11 +355,13 @@ func (s *session) waitOwner(ctx context.Context, steady time.Duration) (owner st
 	return owner, err
 }
 
-// waitBest waits until the director with the best priority is owner. One that started later leaves
-// the address to another one until its kernel has that one's connections.
-func (s *session) waitBest(ctx context.Context) (owner string, err error) {
-	if s.level == VIP { // its example has nopreempt, so the first owner stays
-		return s.waitOwner(ctx, steadyOwner)
+// waitBest waits until the director with the highest priority is the owner, and also returns the
+// one with the next priority. A director that started later preempts only after it has synced the
+// owner's connections. With nopreempt, the first owner stays and next is empty.
+func (s *session) waitBest(ctx context.Context) (owner, next string, err error) {
+	if s.level == VIP { // its example has nopreempt
+		owner, err = s.waitOwner(ctx, steadyOwner)
+		return owner, "", err
 	}
 	err = s.poll(ctx, electLimit+shareLimit, "the highest-priority director to become owner", func() error {
 		if owner, err = s.waitOwner(ctx, steadyOwner); err != nil {
@@ -375,12 +371,41 @@ func (s *session) waitBest(ctx context.Context) (owner string, err error) {
 		if err != nil {
 			return err
 		}
-		if best := st.best(); best != owner {
+		if best := st.best(""); best != owner {
 			return fmt.Errorf("%s is the owner, expected %s", owner, best)
+		}
+		next = st.best(owner)
+		return nil
+	})
+	return owner, next, err
+}
+
+// waitSuccessor waits until next, if given, is the owner and status agrees with the kernels. On a busy
+// machine, a director with a lower priority can take over first and be preempted later. It records
+// the last observation in rep, which judges it.
+func (s *session) waitSuccessor(ctx context.Context, next string, rep *report) error {
+	err := s.poll(ctx, electLimit, vip.String()+" to have exactly one owner", func() error {
+		owners := s.owners()
+		if len(owners) != 1 {
+			rep.to = ""
+			return fmt.Errorf("current owners: %v", owners)
+		}
+		rep.to = owners[0]
+		st, err := s.status(ctx, s.director(rep.to))
+		if err != nil {
+			rep.verdict, rep.believed = "unknown: "+err.Error(), ""
+			return err
+		}
+		rep.verdict, rep.believed = st.Verdict, st.owner(vip.String())
+		if rep.believed != rep.to || next != "" && next != rep.to {
+			return errors.New("the election has not settled")
 		}
 		return nil
 	})
-	return owner, err
+	if rep.to == "" {
+		return err
+	}
+	return nil
 }
 
 // waitServed waits until the client is answered, and returns from when on it counts.
