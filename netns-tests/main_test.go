@@ -81,7 +81,7 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer lent.Close()
-	tests.setLimits(max(1, *maxLabs/2), *maxLabs)
+	tests.setLimits(max(1, *maxLabs/4), *maxLabs)
 	go tests.run()
 	if testing.Verbose() && os.Getenv(guestEnv) == "" && os.Getenv("QUORATE_TEST_QEMU") == "" {
 		defer tests.report()

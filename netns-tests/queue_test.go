@@ -25,12 +25,12 @@ const (
 	quiet demand = iota
 	// inNamespaces is a lab on this kernel. It mostly waits.
 	inNamespaces
-	// foreignGuest is a busy guest that another process boots. It may be pinned to any CPU, so it
-	// runs without other guests.
-	foreignGuest
 	// busyGuest holds a whole lab. It needs a CPU of its own: with half of one, its real-time workers
 	// starve all others. Package uml pins the first guests of a process to different CPUs.
 	busyGuest
+	// foreignGuest is a busy guest that another process boots. It may be pinned to any CPU, so it
+	// runs without other guests and after most labs.
+	foreignGuest
 	// idleGuests are guests that mostly wait, such as one for each director. They use all CPUs, so
 	// they do not run beside a busy guest.
 	idleGuests
@@ -75,7 +75,7 @@ const (
 	samplePeriod = 30 * time.Second
 )
 
-var maxLabs = flag.Int("labs", 16, "the most labs in namespaces that run at once; half as many on a busy machine")
+var maxLabs = flag.Int("labs", 16, "the most labs in namespaces that run at once; a quarter as many on a busy machine")
 
 // tests is the queue of this process.
 var tests = &queue{cpus: runtime.GOMAXPROCS(0)}
@@ -155,15 +155,15 @@ func (q *queue) admit(now time.Time, usage float64) {
 	labWaits, guestWaits := false, false // no test overtakes another of its class
 	q.waiting = slices.DeleteFunc(q.waiting, func(k *ticket) bool {
 		n := q.running
-		fits := false
+		fits, fewLabs := false, !labWaits && n[inNamespaces] <= q.labs
 		switch k.demand {
 		case inNamespaces:
 			fits = n[inNamespaces] < q.labs || spare && n[inNamespaces] < q.maxLabs
 		case foreignGuest:
-			fits = n[foreignGuest]+n[busyGuest]+n[idleGuests] == 0
+			fits = fewLabs && n[foreignGuest]+n[busyGuest]+n[idleGuests] == 0
 		case busyGuest:
 			cpus := max(1, q.cpus/2)
-			if !labWaits && n[inNamespaces] <= q.labs/2 {
+			if fewLabs {
 				cpus = q.cpus
 			}
 			fits = n[foreignGuest]+n[idleGuests] == 0 && n[busyGuest] < cpus
@@ -252,8 +252,8 @@ func TestQueue(t *testing.T) {
 		name   string
 		demand demand
 	}{ // the shortest first
-		{"idle2", idleGuests}, {"idle1", idleGuests}, {"busy3", busyGuest}, {"busy2", busyGuest},
-		{"busy1", busyGuest}, {"foreign", foreignGuest}, {"lab5", inNamespaces}, {"lab4", inNamespaces},
+		{"idle2", idleGuests}, {"idle1", idleGuests}, {"foreign", foreignGuest}, {"busy3", busyGuest},
+		{"busy2", busyGuest}, {"busy1", busyGuest}, {"lab5", inNamespaces}, {"lab4", inNamespaces},
 		{"lab3", inNamespaces}, {"lab2", inNamespaces}, {"lab1", inNamespaces}, {"quiet", quiet},
 	} {
 		tickets[c.name] = &ticket{name: c.name, demand: c.demand, estimate: time.Duration(i), arrived: now,
@@ -266,16 +266,17 @@ func TestQueue(t *testing.T) {
 		start string
 	}{
 		{"", 0, ""},
-		{"quiet", 0, "lab1 lab2 foreign"},
+		{"quiet", 0, "lab1 lab2 busy1"},
 		{"", 0.9, ""},
 		{"", 0.5, "lab3"},
 		{"", 0.5, "lab4"},
-		{"foreign", 0, "busy1"},
-		{"lab1 lab2 lab3", 1, "lab5"},
-		{"lab4", 1, "busy2"},
-		{"busy1 lab5", 1, "busy3"},
+		{"lab1", 1, ""},
+		{"", 0.5, "lab5"},
+		{"lab2 lab3", 1, "busy2"},
+		{"busy1 lab4", 1, "busy3"},
 		{"busy2", 0, ""},
-		{"busy3", 1, "idle1 idle2"},
+		{"busy3 lab5", 1, "foreign"},
+		{"foreign", 1, "idle1 idle2"},
 	} {
 		for name := range strings.FieldsSeq(step.end) {
 			q.end(tickets[name])

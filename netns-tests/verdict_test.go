@@ -100,18 +100,18 @@ func TestVerdict(t *testing.T) {
 	// all: another one takes over.
 	run("d1", "iptables", "-w", "-A", "INPUT", "-i", "eth0", "-p", "tcp", "--dport", clusterPort, "-j",
 		"DROP")
-	w.eventually(45*time.Second, "the owner says that nobody gets through", func() string {
-		if out := w.ctl("d1", "status"); !strings.Contains(out,
-			"! d1: not reachable from d2, d3") {
-			return out
-		}
-		return ""
-	})
+	ownerSays := func(what, want string) {
+		w.eventually(45*time.Second, what, func() string {
+			if out := w.ctl("d1", "status"); !strings.Contains(out, want) {
+				return out
+			}
+			return ""
+		})
+	}
+	ownerSays("the owner says that its port is closed", "! d1: not reachable from d2, d3")
 	run("d1", "iptables", "-w", "-I", "INPUT", "-i", "eth0", "-j", "DROP")
 	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it sends adverts but receives no traffic, so other directors have taken over VI_1")
-	if out := w.ctl("d1", "status"); !strings.Contains(out, "requests and pings get no reply") {
-		t.Errorf("the owner says\n%s", out)
-	}
+	ownerSays("the owner says that nothing gets in", "requests and pings get no reply")
 	run("d1", "iptables", "-w", "-F", "INPUT")
 	says("it is open again", "HEALTHY\n")
 
