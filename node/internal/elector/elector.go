@@ -81,6 +81,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	}
 	e.causes.Begin(e.now, ev)
 	e.reportStall()
+	e.expireLeases(ev)
 	switch ev := ev.(type) {
 	case event.Configure:
 		e.configure(ev)

@@ -78,6 +78,14 @@ func (i *instance) leasedBy(e *Elector) string {
 	return e.leases.Others[i.cfg.Name]
 }
 
+// expireLeases runs before an event is handled. After a stall, a master whose lease has ended would
+// otherwise send one more advert, and the director that now holds the lease would yield to it.
+func (e *Elector) expireLeases(ev event.Event) {
+	if _, renewal := ev.(event.Leases); !renewal && e.leases.next != 0 && e.now >= e.leases.next {
+		e.applyLeases()
+	}
+}
+
 // applyLeases runs after every step, because leases end with time.
 func (e *Elector) applyLeases() {
 	l := &e.leases
