@@ -68,7 +68,7 @@ func (p *Instance) confirmReply(now time.Duration, r event.PeerReply) {
 		p.report(MasterChanged{r.Owner})
 	}
 	if r.From == c.name {
-		c.owns, c.age = r.Owns, max(r.Age, 0)
+		c.owns, c.age, c.priority = r.Owns, max(r.Age, 0), r.Priority
 		p.acceptMasterReply(now)
 		return
 	}
@@ -105,7 +105,7 @@ func (p *Instance) tally(now time.Duration) {
 		return
 	}
 	slices.Sort(hear)
-	p.report(MasterAlive{c.addr, age, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
+	p.report(MasterAlive{c.addr, age, 0, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
 }
 
 // acceptMasterReply finds the master alive on its own word. The other members' replies come first,
@@ -114,7 +114,7 @@ func (p *Instance) acceptMasterReply(now time.Duration) {
 	c := &p.master
 	if w, ok := p.router.Wait(); c.owns && c.pinged && ok && w.Ends == c.ends &&
 		(c.tallied || len(p.view.Members.except(c.addr)) == 0) {
-		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.evidence()})
+		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.priority, c.evidence()})
 	}
 }
 

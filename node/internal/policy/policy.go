@@ -13,7 +13,10 @@ import (
 	"quorate/vrrp"
 )
 
-const never = time.Duration(math.MaxInt64)
+const (
+	never           = time.Duration(math.MaxInt64)
+	drainedPriority = 1
+)
 
 // Decide applies all ownership rules to one instance.
 func Decide(in *Input) Decision {
@@ -118,7 +121,7 @@ func (in *Input) priority(base uint8, o *event.VIPOrder) vrrp.Evaluation {
 	why := ""
 	switch ended := in.Applied; {
 	case o != nil && o.Drains():
-		p.Priority, p.Lowered, p.Detail = 1, "", o.String()
+		p.Priority, p.Lowered, p.Detail = drainedPriority, "", o.String()
 		return p
 	case o != nil:
 		why = o.String()
@@ -156,7 +159,10 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 				Priority: in.boost(drained)}
 		}
 	case peers.MasterAlive:
-		return vrrp.ExtendTimer(f)
+		// A drained master waits for a successor, but its priority 0 does not arrive either.
+		if f.Priority != drainedPriority || in.Router.Priority == drainedPriority {
+			return vrrp.ExtendTimer{Master: f.Master, Age: f.Age, Evidence: f.Evidence}
+		}
 	case peers.MasterChanged:
 		return vrrp.ExtendTimer{Master: f.Master, Age: never}
 	case peers.AdvertDropped:
