@@ -148,8 +148,8 @@ func (p *past) ownerBefore(t node.Entry) (who string, since time.Time) {
 	}
 	var last reign
 	for _, r := range p.reigns() {
-		if t.Reason == "order" && r.by != "" && r.who == t.Node && t.Time.Sub(r.at) <= api.MoveSpan {
-			continue // the same move, which the old owner has told of first
+		if r.by != "" && r.who == t.Node && t.Time.Sub(r.at) <= handoverSpan(t) {
+			continue // the same move, which the old owner logged first
 		}
 		if r.at.Before(t.Time) && (who == "" || r.who == who) {
 			last = r
@@ -162,6 +162,16 @@ func (p *past) ownerBefore(t node.Entry) (who string, since time.Time) {
 		who = heard
 	}
 	return who, last.at
+}
+
+// handoverSpan is how long before the takeover t the previous owner may have yielded to it, as it does
+// before it gives up a lease. An earlier yield was to another daemon on that host, because a director
+// that starts as a backup waits longer.
+func handoverSpan(t node.Entry) time.Duration {
+	if t.Reason == "order" {
+		return api.MoveSpan
+	}
+	return time.Second
 }
 
 // livedOn says whether a director that was not heard any more has gone on all the same: it answers,
