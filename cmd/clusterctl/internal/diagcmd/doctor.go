@@ -97,6 +97,12 @@ The exit code is 1 if something needs fixing.`,
 	return cmd
 }
 
+var noAnswer = doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
+	Found: "clusterd does not answer on this host",
+	Why:   "this director accepts no pushes and may own no VIP",
+	Fix:   "systemctl restart clusterd",
+	Note:  "to find the cause: journalctl -u clusterd; to collect diagnostics: clusterctl debug"}
+
 // examineLocal asks the local clusterd, whose workers run as root. If it does not respond, this process
 // examines the host.
 func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Examinations, error) {
@@ -115,6 +121,7 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 	if e := api.AsError(err); e.Code != api.CodeUnreachable && e.Code != api.CodeTimeout {
 		return nil, err
 	}
+	hung := api.AsError(err).Code == api.CodeTimeout
 	var note string
 	if _, serr := os.Stat(c.Socket); serr == nil {
 		note = "clusterd: " + err.Error()
@@ -124,7 +131,7 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 		return nil, api.Errorf(api.CodeDenied, "cannot read %s", stateDir).WithHint("run clusterctl doctor as root")
 	}
 	if err != nil {
-		if _, err := os.Stat(keepalivedConf); err == nil {
+		if _, err := os.Stat(keepalivedConf); err == nil && !hung {
 			return examineForFile(ctx, c, keepalivedConf, "", examine.ListenFor)
 		}
 		r := examine.Report(ctx, nil, nil, lint.ShortHost(), 0)
@@ -133,8 +140,10 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 			r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 				Found: "clusterd cannot run on this host", Why: "this director owns no VIP and accepts no pushes",
 				Note: err.Error()})
-			r.Sort()
+		} else if hung { // it runs standalone, or with another state directory
+			r.For, r.Findings = "a director whose configuration is unknown", append(r.Findings, noAnswer)
 		}
+		r.Sort()
 		return &api.Examinations{Reports: []doctor.Report{r}}, nil
 	}
 	gens := &generations.Dir{Path: filepath.Join(stateDir, "generations"), Self: me,
@@ -147,12 +156,8 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 	if f, damaged := damagedRoster(stateDir); damaged {
 		r.Findings = append(r.Findings, f)
 		r.Sort()
-	} else if cfg != nil { // clusterd has run here before
-		r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
-			Found: "clusterd does not answer on this host",
-			Why:   "this director accepts no pushes and may own no VIP",
-			Fix:   "systemctl restart clusterd",
-			Note:  "to find the cause: journalctl -u clusterd; to collect diagnostics: clusterctl debug"})
+	} else if cfg != nil || hung { // clusterd has run here before
+		r.Findings = append(r.Findings, noAnswer)
 		r.Sort()
 	}
 	r.For = "generation " + strconv.FormatInt(n, 10)

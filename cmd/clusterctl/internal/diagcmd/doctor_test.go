@@ -5,11 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/node/doctor"
 )
 
 // A clusterd that hangs does not hold up the search for what is wrong with its host.
@@ -27,7 +29,10 @@ func TestDoctorDoesNotWait(t *testing.T) {
 	began := time.Now()
 	got, err := examineLocal(t.Context(), c, t.TempDir())
 	if took := time.Since(began); err != nil || len(got.Reports) != 1 || took > doctorTimeout {
-		t.Errorf("after %v: %+v %v", took, got, err)
+		t.Fatalf("after %v: %+v %v", took, got, err)
+	}
+	if !slices.ContainsFunc(got.Reports[0].Findings, func(f doctor.Finding) bool { return f.Found == noAnswer.Found }) {
+		t.Errorf("the hang is not reported without a state directory: %+v", got.Reports[0])
 	}
 }
 
