@@ -86,7 +86,8 @@ func nothingChanged(err error) error {
 		}
 		e.Message = "nothing was changed: " + strings.Replace(e.Message, "; the outcome is unknown", "", 1)
 		if !errors.As(err, new(*cluster.StoreError)) && e.Code == api.CodeNoQuorum {
-			e.Hint = "a majority of the members must be up and reachable to change the configuration (clusterctl status shows who is missing); VRRP and checks keep working with the active one"
+			e.Hint = "a majority of the members must be up and reachable to change the configuration; " +
+				"clusterctl status shows which are missing, and whether the VIPs are served"
 		}
 	}
 	return &e
