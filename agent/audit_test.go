@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -17,6 +19,7 @@ import (
 
 	"quorate/agent/internal/auth"
 	"quorate/api"
+	"quorate/cluster"
 	"quorate/node"
 	"quorate/node/host"
 	"quorate/node/host/statedir"
@@ -87,6 +90,47 @@ func TestAudit(t *testing.T) {
 	ms[0].stop()
 	ms[0] = startMember(t, st, ms[0].dir, nil)
 	check("after a restart")
+}
+
+// writeSpy calls a function with each write that would reach the client.
+type writeSpy struct {
+	*httptest.ResponseRecorder
+	wrote func(text string)
+}
+
+func (w writeSpy) Write(b []byte) (int, error) {
+	w.wrote(string(b))
+	return w.ResponseRecorder.Write(b)
+}
+
+// A client that has seen the outcome of a request finds it in the audit log. The progress of a push
+// is not delayed.
+func TestAuditPrecedesOutcome(t *testing.T) {
+	dryRun, stale := request("a", "10.0.0.100"), request("b", "10.0.0.100")
+	dryRun.DryRun, stale.IfRev = true, new(int64(7))
+	for _, tc := range []struct {
+		path    string
+		body    any
+		outcome string
+	}{
+		{"push", dryRun, `"step":"done"`},
+		{"push", stale, `"step":"failed"`},
+		{"tokens", api.TokenRequest{TTL: time.Hour}, `"token":`},
+		{"tokens", api.TokenRequest{}, `"code":"usage"`},
+	} {
+		s := offlineServer(t, newMemStorage())
+		w := writeSpy{httptest.NewRecorder(), func(text string) {
+			audited := len(s.self.Journal.Audit(time.Time{})) > 0
+			if audited != strings.Contains(text, tc.outcome) {
+				t.Errorf("%s: audited=%t when the client gets %s", tc.path, audited, text)
+			}
+		}}
+		s.api.Handler(everyone).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost,
+			"/api/v1/"+tc.path, bytes.NewReader(cluster.JSON(tc.body))))
+		if !strings.Contains(w.Body.String(), tc.outcome) || w.Flushed != (tc.path == "push") {
+			t.Errorf("%s: flushed=%t, want %s in %s", tc.path, w.Flushed, tc.outcome, w.Body)
+		}
+	}
 }
 
 // asNobody runs f on a thread that belongs to the user nobody and a group.

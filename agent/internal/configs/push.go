@@ -77,8 +77,10 @@ func (s *Service) HandlePush(r *http.Request) (any, error) {
 		w.Header().Set("Content-Type", "application/x-ndjson")
 		enc, rc := json.NewEncoder(w), http.NewResponseController(w)
 		run(func(e api.PushEvent) {
-			_ = enc.Encode(e) // fails only if the client has disconnected
-			_ = rc.Flush()
+			_ = enc.Encode(e)                           // fails only if the client has disconnected
+			if e.Step != "done" && e.Step != "failed" { // the outcome is sent after it is audited
+				_ = rc.Flush()
+			}
 		})
 	}, nil
 }

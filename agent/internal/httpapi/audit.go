@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -20,7 +21,8 @@ func isChange(r *http.Request) bool {
 		r.URL.Path != "/api/v1/withdraw" && r.URL.Path != "/api/v1/deliver"
 }
 
-// audited serves a request and records the caller, origin, action and outcome.
+// audited serves a request and records the caller, origin, action and outcome. The entry is in the
+// journal before the client can see the outcome.
 func (s *Server) audited(w http.ResponseWriter, r *http.Request,
 	serve func(http.ResponseWriter, *http.Request)) {
 	action := api.OneLine(strings.TrimPrefix(r.URL.Path, "/api/v1/"), 200)
@@ -35,13 +37,16 @@ func (s *Server) audited(w http.ResponseWriter, r *http.Request,
 	e.Time, e.To = s.Self.Now().UTC(), action
 	e.Detail, e.Warn = out.outcome()
 	s.Self.Audit(e)
+	_ = out.release() // fails only if the client has disconnected
 }
 
-// auditWriter keeps the status and the last write of a response. For a push, that is its outcome.
+// auditWriter keeps the status and the last write of a response, which has the outcome. It holds
+// that write back until the next write or flush.
 type auditWriter struct {
 	http.ResponseWriter
 	status int
 	last   []byte
+	held   bool // last has not been passed on yet
 }
 
 func (a *auditWriter) WriteHeader(status int) {
@@ -50,14 +55,24 @@ func (a *auditWriter) WriteHeader(status int) {
 }
 
 func (a *auditWriter) Write(b []byte) (int, error) {
-	if a.last = a.last[:0]; len(b) < 1<<20 {
-		a.last = append(a.last, b...)
-	}
-	return a.ResponseWriter.Write(b)
+	err := a.release()
+	a.last, a.held = append(a.last[:0], b...), true // even after an error: the outcome is still audited
+	return len(b), err
 }
 
-// Unwrap is for http.ResponseController.
-func (a *auditWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *auditWriter) release() error {
+	if !a.held {
+		return nil
+	}
+	a.held = false
+	_, err := a.ResponseWriter.Write(a.last)
+	return err
+}
+
+// FlushError is for http.ResponseController.
+func (a *auditWriter) FlushError() error {
+	return errors.Join(a.release(), http.NewResponseController(a.ResponseWriter).Flush())
+}
 
 // outcome describes the result of the request, and reports whether it was denied or failed.
 func (a *auditWriter) outcome() (string, bool) {
