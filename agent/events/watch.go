@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"quorate/api"
@@ -23,17 +24,23 @@ const (
 	feedAgain    = 2 * time.Second  // after a director has not answered, and between looks at the member list
 )
 
-// followEvents tells of the events of every member until ctx ends.
-func (f *Feed) followEvents(ctx context.Context) {
+// followEvents tells of the events of every member until ctx ends. It closes ready when the first
+// request to each member has returned.
+func (f *Feed) followEvents(ctx context.Context, ready chan<- struct{}) {
 	asked := map[uint64]context.CancelFunc{}
-	for ctx.Err() == nil {
+	for first := true; ctx.Err() == nil; first = false {
+		var starting sync.WaitGroup
 		now := map[uint64]bool{}
 		for _, m := range f.fleet.All() {
 			if now[m.ID] = true; asked[m.ID] == nil {
 				mctx, cancel := context.WithCancel(ctx)
 				asked[m.ID] = cancel
-				go f.followMember(mctx, m)
+				starting.Add(1)
+				go f.followMember(mctx, m, sync.OnceFunc(starting.Done))
 			}
+		}
+		if first {
+			go func() { starting.Wait(); close(ready) }()
 		}
 		for id, end := range asked {
 			if !now[id] {
@@ -48,7 +55,8 @@ func (f *Feed) followEvents(ctx context.Context) {
 	}
 }
 
-func (f *Feed) followMember(ctx context.Context, m cluster.Member) {
+func (f *Feed) followMember(ctx context.Context, m cluster.Member, started func()) {
+	defer started()
 	var seen time.Time // by the member's clock
 	next := func(after string) (api.NewEntries, error) { return f.entriesAfter(ctx, after, seen), nil }
 	if m.ID != f.fleet.Self().ID {
@@ -61,6 +69,7 @@ func (f *Feed) followMember(ctx context.Context, m cluster.Member) {
 	silent, after := false, ""
 	for ctx.Err() == nil {
 		n, err := next(after)
+		started()
 		if ctx.Err() != nil {
 			return
 		}
@@ -164,6 +173,7 @@ func (f *Feed) watchEvents(r *http.Request, since time.Time) (any, error) {
 			}
 			return to.Flush()
 		}
+		f.watchers.awaitReady() // or an event could fall between the backlog and the live events
 		told := map[string]bool{}
 		if !since.IsZero() {
 			all := f.Since(r.Context(), since)

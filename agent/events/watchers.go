@@ -4,7 +4,9 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"time"
 
+	"quorate/agent/fleet"
 	"quorate/api"
 )
 
@@ -14,11 +16,13 @@ type watchers struct {
 	mu   sync.Mutex
 	all  map[chan api.News]string // and who reads them
 	stop context.CancelFunc
+	// ready is closed once every director is followed, or is known not to answer.
+	ready chan struct{}
 }
 
 // join adds a watcher, and begins to ask with the first one. Of too many one goes of whoever has the
 // most, so that nobody keeps others out; nil: that would be who asks.
-func (w *watchers) join(ask func(context.Context), who string) chan api.News {
+func (w *watchers) join(ask func(ctx context.Context, ready chan<- struct{}), who string) chan api.News {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.all) >= maxWatchers {
@@ -40,12 +44,24 @@ func (w *watchers) join(ask func(context.Context), who string) chan api.News {
 	}
 	if len(w.all) == 0 {
 		ctx, cancel := context.WithCancel(context.Background())
-		w.all, w.stop = map[chan api.News]string{}, cancel
-		go ask(ctx)
+		w.all, w.stop, w.ready = map[chan api.News]string{}, cancel, make(chan struct{})
+		go ask(ctx, w.ready)
 	}
 	c := make(chan api.News, watcherQueue)
 	w.all[c] = who
 	return c
+}
+
+// awaitReady waits until the watchers get all further events. A director that is slow to answer
+// delays it for at most fleet.StatusBudget.
+func (w *watchers) awaitReady() {
+	w.mu.Lock()
+	ready := w.ready
+	w.mu.Unlock()
+	select {
+	case <-ready:
+	case <-time.After(fleet.StatusBudget):
+	}
 }
 
 func (w *watchers) leave(c chan api.News) {

@@ -11,7 +11,7 @@ import (
 func TestWatchersAreBounded(t *testing.T) {
 	var w watchers
 	asking := make(chan context.Context, 9)
-	ask := func(ctx context.Context) { asking <- ctx }
+	ask := func(ctx context.Context, _ chan<- struct{}) { asking <- ctx }
 	slow := w.join(ask, "root")
 	for range maxWatchers - 1 {
 		if w.join(ask, "alice") == nil {
