@@ -60,6 +60,10 @@ func Run(ctx context.Context, cfg Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.configs.Pushes.Life = ctx
+	// Open counts every entry as saved, so it must precede anything that adds one.
+	if err := s.self.Journal.Open(cfg.StateDir); err != nil {
+		s.self.Log.Warn("the journal of the previous process is incomplete", "error", err)
+	}
 	var wg, readers sync.WaitGroup
 	readers.Go(func() { s.workers.Run(ctx, s.fromWorker) })
 	s.peers.SyncMembers()
@@ -70,9 +74,6 @@ func Run(ctx context.Context, cfg Config) error {
 	wg.Go(s.notifier.Reload)
 	wg.Go(func() { s.monitor.WatchDisk(ctx) })
 	wg.Go(func() { s.connsync.Watch(ctx) })
-	if err := s.self.Journal.Open(cfg.StateDir); err != nil {
-		s.self.Log.Warn("the journal of the previous process is incomplete", "error", err)
-	}
 	s.monitor.ReportRepairs(damage)
 	if upgrade != nil {
 		wg.Go(func() { s.storeAdmin.CompleteUpgrade(ctx, upgrade) })

@@ -1,7 +1,8 @@
 package agent
 
 import (
-	"fmt"
+	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,28 +11,41 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-// What the workers have said before the end is in the file, even if it was not read by then.
-func TestJournalHasTheLastWords(t *testing.T) {
-	_, ms := testCluster(t, 1)
-	m := ms[0]
+// backlog is a worker with queued journal entries.
+type backlog struct {
+	left int
+	late bool // the entries become readable only when the server stops
+}
+
+func (*backlog) Send(supervisor.Message) error { return nil }
+
+func (b *backlog) Recv(ctx context.Context) (supervisor.Message, error) {
+	if b.late || b.left == 0 {
+		<-ctx.Done()
+		b.late = false
+		return supervisor.Message{}, ctx.Err()
+	}
+	b.left--
+	e := node.Entry{Time: time.Now(), Instance: "VI_1", Event: node.EventVRRPMaster}
+	return supervisor.Message{Kind: supervisor.KindEntry, Entry: &e}, nil
+}
+
+// The journal file gets the entries that are still queued when the server stops, and those that were
+// queued before it started.
+func TestJournalHasQueuedEntries(t *testing.T) {
+	t.Parallel()
+	st, ms := testCluster(t, 1)
+	ms[0].stop()
 	const n = 50
-	for k := range n {
-		e := node.Entry{Time: time.Now(), Instance: "VI_1", Event: node.EventVRRPMaster,
-			Detail: fmt.Sprint(k)}
-		m.vrrp.out <- supervisor.Message{Kind: supervisor.KindEntry, Entry: &e}
-	}
-	m.stop()
-	j := journal.New("d1", time.Now)
-	if err := j.Open(m.dir); err != nil {
-		t.Fatal(err)
-	}
-	got := 0
-	for _, e := range j.List(time.Time{}) {
-		if e.Instance == "VI_1" {
-			got++
+	for round, late := range []bool{true, false, false, false} {
+		startMember(t, st, ms[0].dir, func(c *Config, _ *member) { c.VRRP = &backlog{n, late} }).stop()
+		j := journal.New("d1", time.Now)
+		if err := j.Open(ms[0].dir); err != nil {
+			t.Fatal(err)
 		}
-	}
-	if got != n {
-		t.Errorf("%d of %d entries", got, n)
+		got := slices.DeleteFunc(j.List(time.Time{}), func(e node.Entry) bool { return e.Instance != "VI_1" })
+		if want := (round + 1) * n; len(got) != want {
+			t.Fatalf("after start %d: %d of %d entries", round+1, len(got), want)
+		}
 	}
 }
