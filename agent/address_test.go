@@ -45,6 +45,7 @@ func TestMemberAddress(t *testing.T) {
 		if id, err := identity.LoadIdentity(m.dir); err != nil || id.Address != next {
 			t.Errorf("saved: %+v, %v", id, err)
 		}
+		settled(t, ms...)
 	}
 	if last, _, err := d2.push(t, request("a", "10.0.0.100")); err != nil || last.Generation != 1 {
 		t.Errorf("push: %+v, %v", last, err)
@@ -72,7 +73,7 @@ func TestMemberAddress(t *testing.T) {
 // reached when he is gone.
 func TestPortIsTaken(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", freeAddress(t))
 	if err != nil {
 		t.Fatal(err)
 	}

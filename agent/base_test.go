@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"quorate/api"
-	"quorate/internal/testenv"
 )
 
 // Three directors push different files at once: one takes effect, the others learn that they were
@@ -57,13 +56,12 @@ func TestPushAtOnce(t *testing.T) {
 // A file that was pushed before and lacks what others pushed since is refused, until its pusher
 // names what it replaces.
 func TestPushOfAStaleFile(t *testing.T) {
-	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	n := 0
 	push := func(m *member, author, path, vip string, ifRev int64) error {
 		n++
-		r := request(fmt.Sprint("push ", n), vip)
+		r := immediate(fmt.Sprint("push ", n), vip)
 		r.Author, r.Path = author, path
 		if ifRev > 0 {
 			r.IfRev = &ifRev
@@ -98,13 +96,12 @@ func TestPushOfAStaleFile(t *testing.T) {
 // Several people are root on one host: an old file of one undoes nothing of another in silence,
 // also if it was copied.
 func TestPushOfAnOldFileAsRoot(t *testing.T) {
-	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 1)
 	n := 0
 	push := func(author, path, vip string) error {
 		n++
-		r := request(fmt.Sprint("push ", n), vip)
+		r := immediate(fmt.Sprint("push ", n), vip)
 		r.Author, r.Path = author, path
 		_, _, err := ms[0].push(t, r)
 		return err
@@ -137,13 +134,12 @@ func TestPushOfAnOldFileAsRoot(t *testing.T) {
 // Two people edit what clusterctl get has printed. The second to push learns of the first one's
 // change, also if both are the same user of the same director.
 func TestPushOfWhatGetPrinted(t *testing.T) {
-	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	n := 0
 	push := func(path, text string) (api.PushEvent, error) {
 		n++
-		r := request(fmt.Sprint("push ", n), "")
+		r := immediate(fmt.Sprint("push ", n), "")
 		r.Path, r.Main, r.Files = path, path, map[string]string{path: text}
 		last, _, err := ms[0].push(t, r)
 		return last, err
@@ -188,14 +184,13 @@ func TestPushOfWhatGetPrinted(t *testing.T) {
 // Of two pushes at the same moment the loser stays refused when it is repeated, until its file has
 // the winner's change or its pusher names what he replaces. It does so after a restart too.
 func TestRefusedPushStaysRefused(t *testing.T) {
-	testenv.Slow(t)
 	t.Parallel()
 	for _, path := range []string{"/b.conf", ""} {
 		_, ms := testCluster(t, 1)
 		n := 0
 		push := func(path, vips string, base int64, change func(*api.PushRequest)) error {
 			n++
-			r := request(fmt.Sprint("push ", n), vips)
+			r := immediate(fmt.Sprint("push ", n), vips)
 			r.Path, r.Base = path, &base
 			if change != nil {
 				change(&r)
@@ -250,11 +245,10 @@ func TestRefusedPushStaysRefused(t *testing.T) {
 
 // A copy of an older file that nobody has pushed before would undo what others have changed since.
 func TestPushOfACopy(t *testing.T) {
-	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	push := func(m *member, id, author, path string, change ...string) error {
-		r := request(id, "10.0.0.1")
+		r := immediate(id, "10.0.0.1")
 		r.Author, r.Path = author, path
 		for name, text := range r.Files {
 			r.Files[name] = strings.NewReplacer(change...).Replace(text +

@@ -52,6 +52,7 @@ func TestVisitorsLoseTheirRights(t *testing.T) {
 	t.Parallel()
 	ms := realCluster(t, 3)
 	alice := newUser(t, ms[0], api.UserRequest{Name: "alice", Role: api.Operator})
+	settled(t, ms...) // every director knows alice
 	stolen := intruder{identityOf(t, ms[2])}
 	byUser, byRoot := enter(t, contextClient(t, alice), ms[1]), enter(t, ms[0].Client, ms[1])
 	byMember := enter(t, stolen.client(ms[0]), ms[1])

@@ -23,14 +23,18 @@ func onEtcd(e *etcdtest.Cluster) *storage.EtcdAccess {
 func runs(t *testing.T, ms []*member, generation int64) {
 	t.Helper()
 	for _, m := range ms {
-		eventually(t, fmt.Sprintf("%s runs generation %d", m.name, generation), func() error {
-			n, err := m.Node(t.Context())
-			if err != nil || n.Generation.Saved != generation || !n.Workers[0].Runs(generation) {
-				return fmt.Errorf("%+v %w", n, err)
-			}
-			return nil
-		})
+		eventually(t, fmt.Sprintf("%s runs generation %d", m.name, generation),
+			func() error { return m.running(t, generation) })
 	}
+}
+
+// running returns an error unless the member has saved the generation and runs it.
+func (m *member) running(t *testing.T, generation int64) error {
+	n, err := m.Node(t.Context())
+	if err == nil && (n.Generation.Saved != generation || !n.Workers[0].Runs(generation)) {
+		err = fmt.Errorf("%+v", n)
+	}
+	return err
 }
 
 // TestEtcd: a cluster whose store is in an etcd behaves as any other. Without the etcd its
@@ -80,11 +84,13 @@ func TestEtcd(t *testing.T) {
 	ms[1].stop()
 	ms[1] = startMember(t, nil, ms[1].dir, nil)
 	runs(t, ms, 1)
-	s, err := health.Of(t.Context(), ms[1].Client)
-	if err != nil || s.Quorum || s.Verdict != health.Degraded || !strings.Contains(s.Problems[0].Text,
-		"etcd at ") {
-		t.Errorf("status without the etcd: %+v, %v", s, err)
-	}
+	eventually(t, "status names the missing etcd", func() error {
+		s, err := health.Of(t.Context(), ms[1].Client)
+		if err == nil && (s.Quorum || s.Verdict != health.Degraded || !strings.Contains(s.Problems[0].Text, "etcd at ")) {
+			err = fmt.Errorf("%+v", s)
+		}
+		return err
+	})
 	for i := range e.Endpoints {
 		e.Restart(i)
 	}

@@ -78,7 +78,7 @@ func TestWatch(t *testing.T) {
 	}
 	began := time.Now()
 	happens(ms[0], 1, began)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()
 	seen := map[uint64]int{}
 	over := errors.New("all is told")
@@ -89,12 +89,12 @@ func TestWatch(t *testing.T) {
 		case n.Entry == nil || n.Entry.Instance == "":
 			return nil
 		}
-		if d := n.Entry.Time.Sub(began).Abs(); d > time.Minute {
+		if d := n.Entry.Time.Sub(began).Abs(); d > wrong/2 {
 			t.Errorf("%s tells of %v by its own clock", n.Node, d)
 		}
 		switch seen[n.Entry.Cause]++; n.Entry.Cause {
 		case 1:
-			time.AfterFunc(time.Second, func() { happens(ms[1], 2, time.Now().Add(wrong)) })
+			time.AfterFunc(time.Second, func() { happens(ms[1], 2, time.Now().Add(wrong)) }) // not in the backlog
 		case 2:
 			ms[1].stop()
 		}

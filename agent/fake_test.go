@@ -182,20 +182,11 @@ func (r *memReplica) Status() cluster.Status {
 	st := cluster.Status{Self: r.self, Members: slices.Clone(r.s.members), Term: 3, HasQuorum: !r.s.down,
 		Rev: r.s.m.Rev(), Failed: r.s.failed}
 	st.Removed = !slices.ContainsFunc(st.Members, func(m cluster.Member) bool { return m.ID == r.self.ID })
-	slices.SortFunc(st.Members, func(a, b cluster.Member) int { return cmpString(a.Name, b.Name) })
+	slices.SortFunc(st.Members, func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) })
 	if st.HasQuorum && len(r.s.members) > 0 {
 		st.Leader = r.s.members[0].ID
 	}
 	return st
-}
-
-func cmpString(a, b string) int {
-	if a < b {
-		return -1
-	} else if a > b {
-		return 1
-	}
-	return 0
 }
 
 func (r *memReplica) HandleConn(c net.Conn) { _ = c.Close() }
@@ -279,6 +270,12 @@ func (w *fakeWorker) Send(m supervisor.Message) error {
 			Last: true, Data: cluster.JSON(w.testify(m.Question.Witness))}
 		return nil
 	}
+	// Without an answer, the server waits and then collects the debug data of this host.
+	if q := m.Question; q != nil && (q.Evidence > 0 || q.Stacks || q.Examine) {
+		w.out <- supervisor.Message{Kind: supervisor.KindAnswer, Worker: w.name, ID: q.ID, Part: 1, Last: true,
+			Data: []byte("null")}
+		return nil
+	}
 	if m.Kind == supervisor.KindWitness {
 		w.testimony = append(w.testimony, m.Testimony...)
 		return nil
@@ -310,6 +307,35 @@ type member struct {
 	vrrp, checker   *fakeWorker
 	damaged         bool // its store will not open
 	stop            func()
+	server          *Server
+}
+
+// run starts the member's server, which ends with the test at the latest.
+func (m *member) run(t testing.TB, cfg Config) {
+	built := make(chan *Server, 1)
+	cfg.built = func(s *Server) {
+		// A stopped member refuses connections, so this only keeps a starved one from counting as down.
+		s.fleet.Timeout = 10 * time.Second
+		built <- s
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- Run(ctx, cfg) }()
+	select {
+	case m.server = <-built:
+	case err := <-done:
+		cancel()
+		t.Fatalf("%s: %v", m.name, err)
+	}
+	m.Client = api.NewClient(filepath.Join(cfg.RunDir, "ctl.sock"))
+	m.stop = sync.OnceFunc(func() {
+		cancel()
+		m.Close()
+		if err := <-done; err != nil {
+			t.Errorf("%s: %v", m.name, err)
+		}
+	})
+	t.Cleanup(m.stop)
 }
 
 // addresses counts what freeAddress has given out.
@@ -340,20 +366,9 @@ func startMember(t *testing.T, st storage.Maker, dir string, tune func(*Config, 
 	if tune != nil {
 		tune(&cfg, m)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- Run(ctx, cfg) }()
-	m.Client = api.NewClient(filepath.Join(cfg.RunDir, "ctl.sock"))
-	m.stop = sync.OnceFunc(func() {
-		cancel()
-		m.Close()
-		if err := <-done; err != nil {
-			t.Errorf("%s: %v", m.name, err)
-		}
-	})
-	t.Cleanup(m.stop)
+	m.run(t, cfg)
 	eventually(t, m.name+" answers", func() error {
-		n, err := m.Node(ctx)
+		n, err := m.Node(t.Context())
 		if ms, ok := st.(*memStorage); err == nil && n.StoreError != "" && !m.damaged &&
 			(!ok || ms.openErr == nil) {
 			return errors.New(n.StoreError)
@@ -374,15 +389,23 @@ func shortDir(t testing.TB) string {
 	return d
 }
 
+// waitLimit bounds a wait for something that must happen. It is far above the product's timers.
+const waitLimit = 90 * time.Second
+
+// eventually polls f until it succeeds.
 func eventually(t testing.TB, what string, f func() error) {
 	t.Helper()
-	var err error
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if err = f(); err == nil {
+	end := time.Now().Add(waitLimit)
+	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+		err := f()
+		if err == nil {
 			return
 		}
+		if time.Now().After(end) {
+			t.Fatalf("%s: not within %v: %v", what, waitLimit, err)
+		}
+		time.Sleep(pause)
 	}
-	t.Fatalf("%s: not within 20 s: %v", what, err)
 }
 
 // testCluster makes a cluster of members d1, d2, … that share one memStorage.
@@ -399,6 +422,10 @@ func testCluster(t *testing.T, n int) (*memStorage, []*member) {
 		t.Fatal(err)
 	}
 	ms = append(ms, startMember(t, st, dir, nil))
+	// After this write, the store changes only at the test's request.
+	eventually(t, "the leader creates the advert keys", func() error {
+		return second((&memReplica{s: st}).Get(t.Context(), cluster.KeyAdvertKeys))
+	})
 	for i := 2; i <= n; i++ {
 		dir := filepath.Join(t.TempDir(), fmt.Sprint("d", i))
 		o := enroll.JoinOptions{Token: res.Token, Name: fmt.Sprint("d", i), Address: freeAddress(t),

@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -87,19 +86,8 @@ func (f *fixture) start(name string) *member {
 		Now: f.now, Interfaces: func(string) (map[string][]netip.Prefix, error) {
 			return map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("192.0.2.11/0")}}, nil
 		}}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- Run(ctx, cfg) }()
-	m.Client = api.NewClient(filepath.Join(cfg.RunDir, "ctl.sock"))
-	m.stop = sync.OnceFunc(func() {
-		cancel()
-		m.Close()
-		if err := <-done; err != nil {
-			f.Errorf("%s: %v", name, err)
-		}
-	})
-	f.Cleanup(m.stop)
-	eventually(f, name+" answers", func() error { return second(m.Node(ctx)) })
+	m.run(f, cfg)
+	eventually(f, name+" answers", func() error { return second(m.Node(f.Context())) })
 	return m
 }
 
@@ -210,13 +198,17 @@ func TestStateFixtures(t *testing.T) {
 			}
 			saved := generations.Dir{Path: local.GenerationsDir(ms[2].dir)}
 			f.pushes(ms[2], 5, ms...)
-			if list, err := saved.Orders(); tc.rs && (err != nil || len(list) != 1 || list[0].Why != "new disk") {
-				t.Errorf("real server overrides: %+v %v", list, err)
+			if tc.rs {
+				eventually(t, "d3 has the real server override", func() error {
+					list, err := saved.Orders()
+					if err == nil && (len(list) != 1 || list[0].Why != "new disk") {
+						err = fmt.Errorf("it has %+v", list)
+					}
+					return err
+				})
 			}
 			if tc.users {
-				if list, err := saved.VIPOrders(); err != nil || len(list) != 1 || list[0].Node != "d2" {
-					t.Errorf("drained directors: %+v %v", list, err)
-				}
+				awaitDrains(t, ms[2], "d2")
 				c, err := identity.LoadContext(filepath.Join(f.dir, "alice.context"))
 				if err != nil {
 					t.Fatal(err)
@@ -265,7 +257,7 @@ func TestNewerStateDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := tree(t, dir)
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 		err := Run(ctx, Config{StateDir: dir, RunDir: shortDir(t), Storage: newMemStorage()})
 		cancel()
 		want := path + " was written by a newer release (format version 2; this release reads up to 1)"

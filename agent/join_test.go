@@ -30,7 +30,7 @@ func joinOptions(t *testing.T, st storage.Maker, token, name string) enroll.Join
 	return enroll.JoinOptions{Token: token, Name: name, Address: freeAddress(t),
 		StateDir: filepath.Join(t.TempDir(), name),
 		Storage:  st,
-		Now:      time.Now, Timeout: 20 * time.Second}
+		Now:      time.Now, Timeout: waitLimit}
 }
 
 func TestJoin(t *testing.T) {
@@ -166,7 +166,10 @@ func TestJoinRefused(t *testing.T) {
 // callback, or says that it is unreachable before it was started.
 func TestJoinIsQuiet(t *testing.T) {
 	testenv.Slow(t)
-	t.Parallel()
+	testenv.Measure(t, 500*time.Millisecond, func() error { return joinQuietly(t) })
+}
+
+func joinQuietly(t *testing.T) error {
 	dir := filepath.Join(t.TempDir(), "d1")
 	res, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t), StateDir: dir, Uses: 2,
 		Now: time.Now()})
@@ -191,13 +194,14 @@ func TestJoinIsQuiet(t *testing.T) {
 	startMember(t, nil, o.StateDir, nil)
 	voters(t, d1, 2)
 	if took := time.Since(began); took > storage.JoinEnds {
-		t.Errorf("d2 votes %v after its start", took)
+		return fmt.Errorf("d2 votes %v after its start", took)
 	}
 	joinReal(t, res.Token, "d3") // started at once
 	voters(t, d1, 3)
 	if strings.Contains(text.String(), "level=WARN") || strings.Contains(text.String(), "TLS handshake") {
 		t.Errorf("d1 has logged\n%s", text.String())
 	}
+	return nil
 }
 
 // A director whose disk refused after it was admitted can repeat the command: it replaces the
@@ -290,14 +294,11 @@ func TestWrongTokens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var mu sync.Mutex
-	var text strings.Builder
+	var text syncText
+	now := time.Now()
 	startMember(t, st, dir, func(c *Config, _ *member) {
-		c.Logger = slog.New(slog.NewTextHandler(writerFunc(func(b []byte) (int, error) {
-			mu.Lock()
-			defer mu.Unlock()
-			return text.Write(b)
-		}), nil))
+		c.Logger = slog.New(slog.NewTextHandler(&text, nil))
+		c.Now = func() time.Time { return now } // so that the pause of one second does not end
 	})
 	wrong := mustParse(t, res.Token)
 	wrong.Secret[0] ^= 1
@@ -313,17 +314,11 @@ func TestWrongTokens(t *testing.T) {
 		!strings.Contains(err.Error(), "too many invalid join tokens") {
 		t.Errorf("got %v", err)
 	}
-	mu.Lock()
-	defer mu.Unlock()
 	if n := strings.Count(text.String(), "wrong token"); n != 1 ||
 		!strings.Contains(text.String(), "from=127.0.0.1") {
 		t.Errorf("%d lines about it:\n%s", n, &text)
 	}
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 // The policy of a host is its root's: a newcomer hears of what others add to theirs, and gets none
 // of it.

@@ -18,12 +18,11 @@ import (
 	"quorate/internal/testenv"
 )
 
-// largeRequest has more than 16 MiB, in one file for each of 1,500 services.
-func largeRequest(id string) api.PushRequest {
+// largeRequest has one file of about 11 KiB for each service, so 1,500 make more than 16 MiB.
+func largeRequest(id string, services int) api.PushRequest {
 	r := request(id, "192.0.2.1")
-	r.Wait = time.Minute
 	notes := strings.Repeat("# "+strings.Repeat("history ", 120)+"\n", 12)
-	for i := range 1500 {
+	for i := range services {
 		name := fmt.Sprintf("services/%d.conf", i)
 		r.Files["k.conf"] += "include " + name + "\n"
 		r.Files[name] = notes + fmt.Sprintf("virtual_server 192.0.2.1 %d {\n lb_algo rr\n lb_kind DR\n protocol TCP\n"+
@@ -58,7 +57,7 @@ func schemaVersion(t *testing.T, m *member) (version string, b *backup.Backup) {
 func TestLargeConfiguration(t *testing.T) {
 	testenv.Slow(t)
 	ms := realCluster(t, 2)
-	r := largeRequest("large")
+	r := largeRequest("large", 1500)
 	if _, steps, err := ms[1].push(t, r); err != nil {
 		t.Fatal(err, steps)
 	}
@@ -84,11 +83,27 @@ func TestLargeConfiguration(t *testing.T) {
 	}
 }
 
+// Files of more than 256 KiB travel compressed, to the API and between the members.
+func TestBundledConfiguration(t *testing.T) {
+	t.Parallel()
+	_, ms := testCluster(t, 2)
+	r := largeRequest("bundled", 25)
+	if api.Bundle(cluster.Generation{Main: r.Main, Files: r.Files}) == nil {
+		t.Fatal("the files are too small")
+	}
+	if _, steps, err := ms[1].push(t, r); err != nil {
+		t.Fatal(err, steps)
+	}
+	if g, err := ms[0].Generation(t.Context(), 0); err != nil || !maps.Equal(g.Files, r.Files) {
+		t.Errorf("%d files, %v", len(g.Files), err)
+	}
+}
+
 func TestTooLargeChangesNothing(t *testing.T) {
 	testenv.Slow(t)
 	st, ms := testCluster(t, 3)
 	ms[2].stop()
-	_, _, err := ms[0].push(t, largeRequest("member down"))
+	_, _, err := ms[0].push(t, largeRequest("member down", 1500))
 	wantCode(t, err, api.CodeConflict, "down or too old: d3")
 
 	r := request("too large", "192.0.2.1")

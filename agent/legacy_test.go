@@ -167,7 +167,7 @@ func upgradeEndsTrustInTheAuthority(t *testing.T) {
 
 	join := func(token string) error {
 		return second(enroll.Join(t.Context(), enroll.JoinOptions{Token: token, Name: "d7",
-			Address: freeAddress(t), StateDir: t.TempDir(), Now: f.now, Timeout: 20 * time.Second}))
+			Address: freeAddress(t), StateDir: t.TempDir(), Now: f.now, Timeout: waitLimit}))
 	}
 	old := strings.TrimSpace(f.read("token"))
 	wantCode(t, join(old), api.CodeUsage, "created by release 506b534")
@@ -238,7 +238,7 @@ func upgradeWithALostDirector(t *testing.T) {
 				}
 				if _, err := enroll.Join(t.Context(), enroll.JoinOptions{Token: token.Token, Name: "d3",
 					Address: freeAddress(t), StateDir: filepath.Join(f.dir, "new"), Now: f.now,
-					Timeout: 20 * time.Second}); err != nil {
+					Timeout: waitLimit}); err != nil {
 					t.Fatal(err)
 				}
 				ms = append(ms, f.start("new"))
@@ -305,7 +305,7 @@ func upgradeOfRemovedDirectors(t *testing.T) {
 
 	// d6 never received the CA key, so it cannot be converted.
 	dir := filepath.Join(f.dir, "d6")
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()
 	err := Run(ctx, Config{StateDir: dir, RunDir: shortDir(t)})
 	if err == nil || !strings.Contains(err.Error(), "never received the cluster's data: rejoin this director") {

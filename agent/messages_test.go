@@ -51,12 +51,15 @@ func TestMessagesWithoutQuorum(t *testing.T) {
 		}
 		return list
 	}
-	for end := time.Now().Add(time.Minute); len(told()) == 0 && time.Now().Before(end); {
-		time.Sleep(100 * time.Millisecond)
-	}
+	eventually(t, "a message about the lost quorum", func() error {
+		if len(told()) == 0 {
+			return errors.New("none")
+		}
+		return nil
+	})
 	time.Sleep(3 * time.Second) // for the other one
 	if list := told(); len(list) != 1 {
-		t.Errorf("%d messages say that there is no quorum: %+v", len(list), got)
+		t.Errorf("%d messages say that there is no quorum: %+v", len(list), list)
 	}
 	test, err := ms[1].TestNotify(t.Context())
 	if err != nil || len(test.Deliveries) != 1 || test.Deliveries[0].Error != "" || test.From != "d2" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"quorate/agent/rules"
 	"quorate/agent/storage"
@@ -101,19 +102,20 @@ func TestMigratedWhilePushing(t *testing.T) {
 	t.Parallel()
 	e := etcdtest.Start(t, etcdtest.Config{})
 	ms := storedCluster(t, 2, nil)
-	acked, moved := make(chan int), make(chan struct{})
+	acked, moved := make(chan int, 1), make(chan struct{})
 	go func() {
 		n := 0
-		for i := range 100 {
+		defer func() { acked <- n }()
+		for i := 0; ; i++ {
+			if _, _, err := ms[1].push(t, request(fmt.Sprint("p", i), fmt.Sprintf("10.0.0.%d", 100+i%100))); err == nil {
+				n++
+			}
 			select {
 			case <-moved:
-				acked <- n
 				return
-			default:
-			}
-			if _, _, err := ms[1].push(t,
-				request(fmt.Sprint("p", i), fmt.Sprintf("10.0.0.%d", 100+i))); err == nil {
-				n++
+			case <-t.Context().Done():
+				return
+			case <-time.After(10 * time.Millisecond): // pushes fail at once while the store is closed
 			}
 		}
 	}()
@@ -131,9 +133,16 @@ func TestMigratedWhilePushing(t *testing.T) {
 	n := <-acked
 	gens, err := ms[0].Generations(t.Context())
 	if err != nil || len(gens) < n || n < 1 {
-		t.Errorf("%d pushes were acknowledged, %d generations are there, %v", n, len(gens), err)
+		t.Fatalf("%d pushes were acknowledged, %d generations are there, %v", n, len(gens), err)
 	}
-	runs(t, ms, gens[0].Number)
+	// The push that the migration interrupted may be rolled back at any moment.
+	eventually(t, "both run the newest generation", func() error {
+		gens, err := ms[0].Generations(t.Context())
+		if err != nil {
+			return err
+		}
+		return errors.Join(ms[0].running(t, gens[0].Number), ms[1].running(t, gens[0].Number))
+	})
 }
 
 // TestEtcdLost: when the etcd has burnt down the directors go on with what they have, one after the
@@ -152,6 +161,7 @@ func TestEtcdLost(t *testing.T) {
 	if err := lost(ms[0]); err == nil || !strings.Contains(err.Error(), "etcd is still responding") {
 		t.Errorf("while it answers: %v", err)
 	}
+	settled(t, ms...) // or d1 would refuse because another copy is newer
 	e.Kill(0)
 	for _, m := range ms[:2] { // the third believes two
 		eventually(t, m.name+" goes on without the etcd", func() error { return lost(m) })
@@ -172,6 +182,7 @@ func TestEtcdRebuilt(t *testing.T) {
 	ms := storedCluster(t, 2, onEtcd(e))
 	eventually(t, "push", func() error { _, _, err := ms[1].push(t, request("a", "10.0.0.100")); return err })
 	runs(t, ms, 1)
+	settled(t, ms...) // or d1 would refuse because another copy is newer
 	e.Kill(0)
 	e.Forget(0)
 	e.Restart(0)
@@ -190,6 +201,7 @@ func TestEtcdRebuilt(t *testing.T) {
 		t.Errorf("a push is told %+v", err)
 	}
 	runs(t, ms, 1)
+	losesQuorum(t, ms[1])
 	for _, m := range ms {
 		if err := m.Call(t.Context(), http.MethodPost, "/api/v1/store", MigrateRequest{Lost: true},
 			&MigrateResult{}); err != nil && !strings.Contains(err.Error(), "already") {

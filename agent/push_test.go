@@ -39,7 +39,14 @@ func conf(vip string) map[string]string {
 }
 
 func request(id, vip string) api.PushRequest {
-	return api.PushRequest{ID: id, Author: "alice", Main: "k.conf", Files: conf(vip), Wait: 10 * time.Second}
+	return api.PushRequest{ID: id, Author: "alice", Main: "k.conf", Files: conf(vip), Wait: time.Minute}
+}
+
+// immediate is request for a push that is not provisional, and so is not watched for seconds.
+func immediate(id, vip string) api.PushRequest {
+	r := request(id, vip)
+	r.Watch = new(time.Duration(0))
+	return r
 }
 
 // push pushes and returns the last event and all steps as lines.
@@ -209,6 +216,7 @@ func TestPushPastAnAbsentMember(t *testing.T) {
 // A director that cannot run what was committed, or says nothing, is named. The first generation
 // stays all the same, a later one is taken back.
 func TestPushThatDoesNotArrive(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	ms[1].checker.set(func() { ms[1].checker.refuse = "ipvs: no memory" })
@@ -221,9 +229,9 @@ func TestPushThatDoesNotArrive(t *testing.T) {
 	ms[1].checker.set(func() { ms[1].checker.refuse = "" })
 	ms[1].vrrp.set(func() { ms[1].vrrp.deaf = true })
 	r := request("b", "10.0.0.101")
-	r.Wait = 500 * time.Millisecond
+	r.Wait = 4 * time.Second // the healthy workers must make it
 	_, _, err = ms[0].push(t, r)
-	wantCode(t, err, api.CodeRollout, "generation 2 was rolled back: d2: vrrp worker still applying it, after 500ms")
+	wantCode(t, err, api.CodeRollout, "generation 2 was rolled back: d2: vrrp worker still applying it, after 4s")
 	// The message was dropped, not the order: it is repeated.
 	ms[1].vrrp.set(func() { ms[1].vrrp.deaf = false })
 	eventually(t, "d2 runs generation 3", func() error {
@@ -299,7 +307,7 @@ func TestPushesRace(t *testing.T) {
 	for i := range got {
 		wg.Go(func() {
 			r := request(fmt.Sprint("p", i), fmt.Sprintf("10.0.0.%d", 100+i))
-			r.Wait = time.Minute
+			r.Wait = 5 * time.Minute
 			last, _, err := ms[i%3].push(t, r)
 			if err != nil {
 				t.Error(err)
@@ -380,11 +388,9 @@ func TestPushPastAFullDisk(t *testing.T) {
 	t.Parallel()
 	st, ms := testCluster(t, 2)
 	rev, probe, block := st.m.Rev(), filepath.Join(ms[1].dir, ".probe"), local.GenerationsDir(ms[1].dir)
-	eventually(t, "no probe is under way", func() error {
-		return os.Mkdir(probe, 0o700) // stands for a full disk: the probe fails
-	})
 	eventually(t, "nothing can be saved", func() error {
-		return errors.Join(os.WriteFile(filepath.Join(probe, "x"), nil, 0o600), os.RemoveAll(block),
+		// A directory with content makes the probe fail like a full disk.
+		return errors.Join(os.MkdirAll(filepath.Join(probe, "x"), 0o700), os.RemoveAll(block),
 			os.WriteFile(block, nil, 0o600))
 	})
 	is := func(state string) {
@@ -474,14 +480,12 @@ func TestPushTakenBack(t *testing.T) {
 	if last, _, err := ms[1].push(t, request("c", "10.0.0.102")); err != nil || last.Generation != 4 {
 		t.Errorf("%+v %v", last, err)
 	}
-	// A generation that nobody confirms goes by itself; while it waits, others are told.
+	// A generation that nobody confirms is rolled back automatically.
 	r := request("d", "10.0.0.103")
 	r.Confirm = 2 * time.Second
 	if last, _, err := ms[1].push(t, r); err != nil || last.Generation != 5 {
 		t.Errorf("%+v %v", last, err)
 	}
-	_, _, err = ms[0].push(t, request("e", "10.0.0.104"))
-	wantCode(t, err, api.CodeConflict, "generation 5 is still provisional")
 	eventually(t, "all run generation 6", func() error {
 		for _, m := range ms {
 			if n, err := m.Node(t.Context()); err != nil || n.Generation.Saved != 6 || !n.Workers[0].Runs(6) {
@@ -490,11 +494,14 @@ func TestPushTakenBack(t *testing.T) {
 		}
 		return nil
 	})
+	// While a generation waits for confirmation, other pushes are refused.
 	r = request("f", "10.0.0.105")
-	r.Confirm = time.Minute
+	r.Confirm = 10 * time.Minute
 	if _, _, err := ms[1].push(t, r); err != nil {
 		t.Fatal(err)
 	}
+	_, _, err = ms[0].push(t, request("e", "10.0.0.104"))
+	wantCode(t, err, api.CodeConflict, "generation 7 is still provisional")
 	if c, err := ms[0].Confirm(t.Context(), 0); err != nil || c.Generation != 7 {
 		t.Errorf("%+v %v", c, err)
 	}

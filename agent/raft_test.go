@@ -43,7 +43,7 @@ func TestRealStore(t *testing.T) {
 	o := enroll.JoinOptions{Token: res.Token, Name: "d2", Address: freeAddress(t),
 		StateDir: filepath.Join(base, "d2"),
 		Now:      time.Now,
-		Storage:  failInit{}, Timeout: 20 * time.Second}
+		Storage:  failInit{}, Timeout: waitLimit}
 	eventually(t, "d1 admits d2", func() error {
 		_, err := enroll.Join(t.Context(), o)
 		if e := api.AsError(err); e == nil || !strings.Contains(e.Message, "was admitted, but") {
@@ -63,6 +63,7 @@ func TestRealStore(t *testing.T) {
 		}
 		return err
 	})
+	runs(t, []*member{d1, d2}, 1)
 	d1.stop()
 	d2.stop()
 	// Every log file of d2 is overwritten: nothing in it can be read any more.

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -15,6 +14,7 @@ import (
 	"quorate/api"
 	"quorate/api/health"
 	"quorate/cluster"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -29,6 +29,7 @@ func parts(w *fakeWorker, heard node.HeardRouter) []supervisor.Message {
 // pushed, its workers do not notice, and it takes pushes again. It does so only when told of each
 // of the others, and not while there is a quorum or one of them answers.
 func TestRecover(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	base := t.TempDir()
 	res, err := enroll.Init(enroll.InitOptions{Name: "d1", Address: freeAddress(t),
@@ -42,12 +43,13 @@ func TestRecover(t *testing.T) {
 	for _, name := range []string{"d2", "d3"} {
 		o := enroll.JoinOptions{Token: res.Token, Name: name, Address: freeAddress(t),
 			StateDir: filepath.Join(base, name),
-			Now:      time.Now, Timeout: 20 * time.Second}
+			Now:      time.Now, Timeout: waitLimit}
 		eventually(t, "d1 admits "+name, func() error { _, err := enroll.Join(t.Context(), o); return err })
 		others = append(others, startMember(t, nil, o.StateDir, nil))
 	}
 	voters(t, d1, 3) // while they are learners d1 is a majority
 	eventually(t, "push", func() error { _, _, err := d1.push(t, request("a", "10.0.0.100")); return err })
+	runs(t, others, 1)
 	refused := func(why string, lost ...string) {
 		t.Helper()
 		if _, err := d1.Recover(t.Context(), lost, true); err == nil || !strings.Contains(err.Error(), why) {
@@ -58,12 +60,7 @@ func TestRecover(t *testing.T) {
 	for _, m := range others {
 		m.stop()
 	}
-	eventually(t, "d1 has no quorum", func() error {
-		if n, err := d1.Node(t.Context()); err != nil || n.Store.HasQuorum {
-			return errors.Join(err, errors.New("it has"))
-		}
-		return nil
-	})
+	losesQuorum(t, d1)
 	refused("--lost must name them all", "d2")
 	refused(`no other member is named "d4"`, "d2", "d3", "d4")
 	// The port of d2 is closed, but it lives: it advertises.
@@ -101,6 +98,7 @@ func TestRecover(t *testing.T) {
 		t.Errorf("push: %+v, %v", last, err)
 	}
 	// Those that come back after all have no say here, and hear nothing.
+	settled(t, d1)
 	back := startMember(t, nil, others[0].dir, nil)
 	if st, err := health.Of(t.Context(), d1.Client); err != nil || len(st.Nodes) != 1 {
 		t.Errorf("members of the recovered cluster: %+v, %v", st, err)

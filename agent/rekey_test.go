@@ -41,6 +41,8 @@ func testRekey(t *testing.T, ms []*member) {
 		t.Fatal(err)
 	}
 	for i, m := range ms {
+		// A director that has just opened its store accepts the keys of its saved list for up to a second.
+		settled(t, ms...)
 		old := intruder{identityOf(t, m)}
 		elsewhere := *old.id
 		elsewhere.Dir = t.TempDir()
@@ -49,9 +51,9 @@ func testRekey(t *testing.T, ms []*member) {
 			t.Fatal(err)
 		}
 		on := ms[(i+1)%3]
-		open := old.dial(t, on, identity.ProtoHTTP)
 		eventually(t, "the old key is good on "+on.name,
 			func() error { return second(old.client(on).Node(t.Context())) })
+		open := old.idle(t, on)
 		res, err := on.RekeyMember(t.Context(), m.name)
 		if err != nil || !res.Known || len(res.Behind) > 0 || res.Key == old.id.Self().Key {
 			t.Fatalf("%s: %+v, %v", m.name, res, err)
@@ -108,6 +110,7 @@ func TestRekeyMissed(t *testing.T) {
 	})
 	for _, m := range ms[:2] {
 		for range 2 {
+			settled(t, ms[:2]...)
 			if res, err := ms[0].RekeyMember(t.Context(), m.name); err != nil || !res.Known ||
 				!slices.Equal(res.Behind, []string{"d3"}) {
 				t.Fatalf("%s: %+v, %v", m.name, res, err)
@@ -124,6 +127,7 @@ func TestRekeyMissed(t *testing.T) {
 
 	ms[0].stop()
 	ms[1].stop()
+	losesQuorum(t, ms[2])
 	before := identityOf(t, ms[2]).Self().Key
 	if _, err := ms[2].RekeyMember(t.Context(), "d3"); api.AsError(err) == nil ||
 		api.AsError(err).Code != api.CodeNoQuorum || identityOf(t, ms[2]).Self().Key != before {

@@ -35,7 +35,7 @@ func TestMissingAndCertificateInStatus(t *testing.T) {
 
 	var own api.NodeStatus
 	var all health.Status
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(waitLimit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if err := m.Call(t.Context(), http.MethodGet, "/api/v1/node", nil, &own); err != nil {
 			t.Fatal(err)
 		}

@@ -55,7 +55,7 @@ func TestOutlaw(t *testing.T) {
 	join := func(name, token string) string {
 		o := enroll.JoinOptions{Token: token, Name: name, Address: freeAddress(t),
 			StateDir: filepath.Join(base, name),
-			Now:      time.Now, Timeout: 20 * time.Second}
+			Now:      time.Now, Timeout: waitLimit}
 		eventually(t, name+" joins", func() error { _, err := enroll.Join(t.Context(), o); return err })
 		return o.StateDir
 	}
@@ -67,10 +67,13 @@ func TestOutlaw(t *testing.T) {
 		_, _, err := d3.push(t, request("a", "10.0.0.100"))
 		return err
 	})
-	for now := st.Status(); now.Leader == now.Self.ID; now = st.Status() { // this machine is busy
+	voters(t, d1, 3)
+	settled(t, d1, d2, d3)
+	for now := st.Status(); now.Leader == now.Self.ID; now = st.Status() { // after an election under load
 		d3.stop() // which hands over
 		d3 = startMember(t, law, d3.dir, nil)
 		st = <-law.open
+		settled(t, d1, d2, d3)
 	}
 	short := func(f func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
@@ -111,6 +114,7 @@ func TestOutlaw(t *testing.T) {
 	if last, _, err := d2.push(t, request("b", "10.0.0.101")); err != nil || last.Generation != 2 {
 		t.Errorf("%+v %v", last, err)
 	}
+	settled(t, d1, d2, d3)
 	if ms := st.Status().Members; len(ms) != 4 {
 		t.Errorf("members %+v", ms)
 	}
@@ -119,8 +123,9 @@ func TestOutlaw(t *testing.T) {
 // TestRepair: what an older version let a member write in place of generations, orders and tokens
 // is replaced by the next push, order and token, and hides nothing else.
 func TestRepair(t *testing.T) {
+	t.Parallel()
 	with := func(id, vip string) api.PushRequest {
-		r := request(id, vip)
+		r := immediate(id, vip)
 		r.Files["k.conf"] += "virtual_server 10.0.0.50 80 {\n  lb_kind DR\n  protocol TCP\n  real_server 10.0.0.9 80 {\n  }\n}\n"
 		return r
 	}

@@ -74,6 +74,7 @@ type Config struct {
 	Now          func() time.Time
 	Interfaces   func(namespace string) (map[string][]netip.Prefix, error) // host.NetworksIn
 	OpenPatience time.Duration
+	built        func(*Server) // called before anything runs
 }
 
 // Server is one member's cluster worker. It wires the components together and has no state of its
@@ -163,6 +164,9 @@ func newServer(cfg Config) (*Server, error) {
 		Follow: s.follower.Step, Store: func() (cluster.Store, error) { return store.Get() }}
 	s.configs.Pushes.Open(self.Dir)
 	s.api.SetRoutes(s.routes())
+	if cfg.built != nil {
+		cfg.built(s)
+	}
 	return s, nil
 }
 

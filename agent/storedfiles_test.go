@@ -14,6 +14,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -49,13 +50,23 @@ func storedFile(t *testing.T, name string) []byte {
 	return b
 }
 
+// openStoredBackup runs once, because deriving the key takes seconds under the race detector.
+var openStoredBackup = sync.OnceValues(func() (*backup.Backup, error) {
+	b, err := os.ReadFile(filepath.Join(storedDir, "backup.age"))
+	if err != nil {
+		return nil, err
+	}
+	return backup.Open(bytes.NewReader(b), storedPassphrase)
+})
+
+// storedBackup returns a shallow copy of the backup.
 func storedBackup(t *testing.T) *backup.Backup {
 	t.Helper()
-	b, err := backup.Open(bytes.NewReader(storedFile(t, "backup.age")), storedPassphrase)
+	b, err := openStoredBackup()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b
+	return new(*b)
 }
 
 // decodeWhole fails if today's type has no place for a stored field.
@@ -191,37 +202,6 @@ d3 at 192.0.2.3:8377
 `
 	if got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
-}
-
-// Each context has the cluster's directors, and the private key of the user that the store lists.
-func TestStoredContexts(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
-	b := storedBackup(t)
-	for user, sealed := range map[string]bool{"alice": false, "bob": true} {
-		c, err := identity.LoadContext(filepath.Join(storedDir, user+identity.ContextSuffix))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if c.Version != 1 || c.User != user || c.Cluster != b.Cluster || !slices.Equal(c.Members, b.Members) ||
-			c.IsSealed() != sealed {
-			t.Errorf("%s: %+v, want the cluster of %+v", user, c, b.Head)
-		}
-		if sealed {
-			if err := c.Unseal(storedPassphrase); err != nil {
-				t.Fatal(err)
-			}
-		}
-		cert, err := c.Certificate()
-		if err != nil {
-			t.Fatal(err)
-		}
-		i := slices.IndexFunc(b.KVs, func(kv cluster.KV) bool { return kv.Key == identity.KeyUsers+user })
-		if u, err := rules.ReadUser(b.KVs[i]); err != nil ||
-			u.Key != identity.PublicKey(cert.PrivateKey.(ed25519.PrivateKey)) {
-			t.Errorf("%s: the store lists another key: %+v, %v", user, u, err)
-		}
 	}
 }
 

@@ -49,6 +49,18 @@ func (i intruder) dial(t *testing.T, to *member, proto string) net.Conn {
 	return c
 }
 
+// idle returns an API connection that has served a request. Unlike a new one, the server would keep
+// it open for minutes.
+func (i intruder) idle(t *testing.T, to *member) net.Conn {
+	t.Helper()
+	c := i.dial(t, to, identity.ProtoHTTP)
+	_, _ = io.WriteString(c, "GET /healthz HTTP/1.1\r\nHost: d1\r\n\r\n")
+	if _, err := c.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
 // client calls a member's API with the intruder's key.
 func (i intruder) client(to *member) *api.Client {
 	id, err := identity.LoadIdentity(to.dir)
@@ -67,7 +79,7 @@ func (i intruder) client(to *member) *api.Client {
 func (i intruder) hello(t *testing.T, to *member, as cluster.Member) (net.Conn, map[string]any) {
 	t.Helper()
 	c := i.dial(t, to, identity.ProtoRaft)
-	_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(waitLimit))
 	target, err := identity.LoadIdentity(to.dir)
 	if err != nil {
 		t.Fatal(err)
@@ -99,8 +111,10 @@ func sendFrame(t *testing.T, c net.Conn, kind byte, b []byte) {
 }
 
 // closedSoon says whether the other side ends a connection by itself.
-func closedSoon(c net.Conn) error {
-	_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
+func closedSoon(c net.Conn) error { return closedWithin(c, 5*time.Second) }
+
+func closedWithin(c net.Conn, limit time.Duration) error {
+	_ = c.SetReadDeadline(time.Now().Add(limit))
 	_, err := io.Copy(io.Discard, c)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return errors.New("the connection is still open")
@@ -130,14 +144,47 @@ func storedCluster(t *testing.T, n int, etcd *storage.EtcdAccess) []*member {
 		ms = append(ms, joinReal(t, res.Token, fmt.Sprint("d", i)))
 	}
 	voters(t, ms[0], n)
+	settled(t, ms...)
 	return ms
+}
+
+// settled waits until the members follow the same leader, have applied the same writes, and trust
+// only the keys in the current member list.
+func settled(t *testing.T, ms ...*member) {
+	t.Helper()
+	eventually(t, "the members are in sync", func() error {
+		var first cluster.Status
+		for i, m := range ms {
+			st := m.server.nodeStatus().Store
+			if i == 0 {
+				first = st
+			}
+			if current := m.server.self.Trust.IsCurrent(); !current || !st.HasQuorum ||
+				st.Leader != first.Leader || st.Applied != first.Applied {
+				return fmt.Errorf("%s: current=%t, %+v; %s: %+v", m.name, current, st, ms[0].name, first)
+			}
+		}
+		return nil
+	})
+}
+
+// losesQuorum waits until a member has noticed that it has no quorum.
+func losesQuorum(t *testing.T, m *member) {
+	t.Helper()
+	eventually(t, m.name+" has no quorum", func() error {
+		n, err := m.Node(t.Context())
+		if err == nil && n.Store.HasQuorum {
+			err = fmt.Errorf("%+v", n.Store)
+		}
+		return err
+	})
 }
 
 func joinReal(t *testing.T, token, name string) *member {
 	t.Helper()
 	o := enroll.JoinOptions{Token: token, Name: name, Address: freeAddress(t),
 		StateDir: filepath.Join(t.TempDir(), name),
-		Now:      time.Now, Timeout: 20 * time.Second}
+		Now:      time.Now, Timeout: waitLimit}
 	if _, err := enroll.Join(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +241,7 @@ func TestStolenKeys(t *testing.T) {
 
 	// What d3 holds open ends with its membership.
 	d3.stop()
-	https, raft := removed.dial(t, d1, identity.ProtoHTTP), net.Conn(nil)
+	https, raft := removed.idle(t, d1), net.Conn(nil)
 	eventually(t, "d3's key opens a raft connection while it is a member", func() error {
 		var a map[string]any
 		if raft, a = removed.hello(t, d1, removed.id.Self()); a["ok"] != true {
@@ -408,7 +455,6 @@ func TestJoinerFindsNewMembers(t *testing.T) {
 
 // The author of a push is who the director knows it to be. What the client says is a remark.
 func TestAuthor(t *testing.T) {
-	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	d2, err := identity.LoadIdentity(ms[1].dir)
@@ -428,7 +474,7 @@ func TestAuthor(t *testing.T) {
 		{ms[0].Client, "bob@d9 (root)\x1b[2J\n", me.Username + "@d1 (says bob@d9 root[2J)"},
 		{intruder{d2}.client(ms[0]), "root@d1", "member d2@d1 (says root@d1)"},
 	} {
-		r := request(fmt.Sprint(i), fmt.Sprintf("10.0.0.%d", 100+i))
+		r := immediate(fmt.Sprint(i), fmt.Sprintf("10.0.0.%d", 100+i))
 		r.Author = tc.says
 		last, err := tc.c.Push(t.Context(), r, func(api.PushEvent) {})
 		if err != nil {

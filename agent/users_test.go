@@ -223,12 +223,13 @@ func TestContext(t *testing.T) {
 	if now, err := identity.LoadContext(path); err != nil || len(now.Members) != 2 {
 		t.Errorf("two of its directors do not exist: %+v %v", now, err)
 	}
-	r = request("b", "10.0.0.101")
+	r = immediate("b", "10.0.0.101")
 	r.Author = "bob"
 	if _, err := cl.Push(t.Context(), r, func(api.PushEvent) {}); err != nil {
 		t.Fatal(err)
 	}
-	if g, err = ms[0].Generation(t.Context(), 0); err != nil || g.Author != "user alice@d1 (says bob)" {
+	if g, err = ms[0].Generation(t.Context(), 0); err != nil ||
+		!regexp.MustCompile(`^user alice@d[12] \(says bob\)$`).MatchString(g.Author) { // whichever answered first
 		t.Errorf("the author is %q (%v)", g.Author, err)
 	}
 	// He goes back without knowing the passwords.
@@ -335,11 +336,11 @@ func TestRemovedUserLosesConnections(t *testing.T) {
 		if _, err := ms[0].RemoveUser(t.Context(), name); err != nil {
 			t.Fatal(err)
 		}
-		if err := closedSoon(goes); err != nil {
+		if err := closedWithin(goes, waitLimit); err != nil {
 			t.Errorf("%s, who was removed: %v", name, err)
 		}
 	}
-	if err := closedSoon(stays); err == nil {
+	if err := closedWithin(stays, 2*time.Second); err == nil {
 		t.Error("the other one has lost his connection as well")
 	}
 }
@@ -347,7 +348,6 @@ func TestRemovedUserLosesConnections(t *testing.T) {
 // A user is the same person with the same files on whichever director answers: what others have
 // pushed meanwhile is not undone in silence.
 func TestUserPushesByAnyDirector(t *testing.T) {
-	testenv.Slow(t)
 	t.Parallel()
 	_, ms := testCluster(t, 2)
 	alice := newUser(t, ms[0], api.UserRequest{Name: "alice", Role: api.Operator})
@@ -355,7 +355,7 @@ func TestUserPushesByAnyDirector(t *testing.T) {
 		one := identity.Context{User: "alice", Key: alice.Key,
 			Members: slices.DeleteFunc(slices.Clone(alice.Members),
 				func(m cluster.Member) bool { return m.Address != by.addr })}
-		r := request(id, vip)
+		r := immediate(id, vip)
 		r.Path = "/home/alice/k.conf"
 		_, err := contextClient(t, &one).Push(t.Context(), r, func(api.PushEvent) {})
 		return err
@@ -365,7 +365,7 @@ func TestUserPushesByAnyDirector(t *testing.T) {
 			t.Fatalf("her own, by another director each time: %v", err)
 		}
 	}
-	if _, _, err := ms[0].push(t, request("c", "10.0.0.102")); err != nil {
+	if _, _, err := ms[0].push(t, immediate("c", "10.0.0.102")); err != nil {
 		t.Fatal(err)
 	}
 	if err := push(ms[0], "d", "10.0.0.103"); api.AsError(err) == nil ||

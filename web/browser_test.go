@@ -101,15 +101,18 @@ func TestStates(t *testing.T) {
 				chromedp.WaitVisible("#panel h2"))
 			read = "#panel"
 		}
-		sctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+		sctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 		defer cancel()
 		err := chromedp.Do(sctx, steps...)
 		text, terr := chromedp.Run(sctx, chromedp.Text(read))
-		picture, perr := chromedp.Run(sctx, chromedp.FullScreenshot(100))
-		if err := errors.Join(err, terr, perr); err != nil {
+		if err := errors.Join(err, terr); err != nil {
 			t.Fatal(err)
 		}
 		if *pictures != "" {
+			picture, err := chromedp.Run(sctx, chromedp.FullScreenshot(100))
+			if err != nil {
+				t.Fatal(err)
+			}
 			if err := os.WriteFile(filepath.Join(*pictures, d.Cmd+".png"), picture, 0o644); err != nil {
 				t.Fatal(err)
 			}

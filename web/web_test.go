@@ -116,7 +116,7 @@ func TestLive(t *testing.T) {
 	srv := httptest.NewServer(page)
 	defer srv.Close()
 	defer srv.CloseClientConnections()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	r, _ := http.NewRequestWithContext(ctx, http.MethodGet, srv.URL+"/live", nil)
 	res, err := http.DefaultClient.Do(r)

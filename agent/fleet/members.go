@@ -31,6 +31,8 @@ type Members struct {
 	Sources func(name string) []netip.Addr
 	// Next is the address that a member is to have instead of its present one; empty: none.
 	Next func(m cluster.Member) string
+	// Timeout is how long Reports waits for a member. The default is StatusBudget.
+	Timeout time.Duration
 }
 
 // All are the members as far as this one knows, itself included.

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"os"
@@ -26,7 +27,7 @@ func (f *Members) Reports(ctx context.Context) []health.Report {
 	members := f.All()
 	out := make([]health.Report, len(members))
 	self := f.Self()
-	ctx, cancel := context.WithTimeout(ctx, StatusBudget)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(f.Timeout, StatusBudget))
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, m := range members {

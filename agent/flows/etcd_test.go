@@ -175,6 +175,7 @@ func TestEtcd(t *testing.T) {
 	logs[2] = openLog(t, stores[2], "")
 	join(t, logs[2])
 	wait(t, logs[2], n)
+	wait(t, logs[0], n) // the proposer may apply its entries last
 	var digests []uint64
 	for _, l := range logs {
 		l.View(func(t *flows.Table) { digests = append(digests, t.VIP(netip.Addr{}).Digest) })

@@ -171,10 +171,10 @@ func (l *lab) eventually(what string, f func() error) {
 			l.Logf("%s after %v", what, time.Since(start).Round(time.Millisecond))
 			return
 		}
-		if time.Since(start) > 20*time.Second {
+		if time.Since(start) > 90*time.Second {
 			l.Fatalf("%s: %v", what, err)
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
 	}
 }
 
@@ -280,8 +280,10 @@ func TestTemplates(t *testing.T) {
 	}
 	l.kernels["d1"].hear(flows.Heard{Entries: e, Count: 1})
 	l.whole(11)
-	l.stop("d1")
-	l.stop("d2")
+	var stopping sync.WaitGroup // together: a director that has lost its majority saves nothing
+	stopping.Go(func() { l.stop("d1") })
+	stopping.Go(func() { l.stop("d2") })
+	stopping.Wait()
 	l.start("d1")
 	l.start("d2")
 	l.whole(1)

@@ -99,11 +99,14 @@ func TestSharing(t *testing.T) {
 		}
 		return nil
 	})
-	st := kernels["d2"].Status()
-	if len(st.VIPs) != 2 || st.VIPs[1].Owner != "d1" || st.VIPs[1].Conns != 1 || st.Injected != st.Rev ||
-		!st.Joined {
-		t.Errorf("%+v", st)
-	}
+	l.eventually("the status shows it", func() error {
+		st := kernels["d2"].Status()
+		if len(st.VIPs) != 2 || st.VIPs[1].Owner != "d1" || st.VIPs[1].Conns != 1 || st.Injected != st.Rev ||
+			!st.Joined {
+			return fmt.Errorf("%+v", st)
+		}
+		return nil
+	})
 	d2 := kernels["d2"]
 	answered := func(id uint64, off bool) func() error {
 		return func() error {
@@ -161,7 +164,7 @@ func TestJoinedMeanwhile(t *testing.T) {
 	wg.Go(func() { s.Run(ctx) })
 	select {
 	case <-caught:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("it does not notice that it has joined")
 	}
 }

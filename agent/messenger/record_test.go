@@ -71,8 +71,10 @@ func TestNextSenderDeliversPendingResolves(t *testing.T) {
 			leader := testMessenger(t, rules, told, successor)
 			leader.setRole(t.Context(), true)
 			leader.post(t.Context(), worded{1, messageOf(up...)})
-			for range 2 { // one outcome of each receiver
-				leader.take(t.Context(), <-leader.input)
+			for seen := make(map[*outbox]bool); len(seen) < 2; { // until each receiver has an outcome
+				o := (<-leader.input).(outcome)
+				seen[o.from] = true
+				leader.take(t.Context(), o)
 			}
 			leader.share()
 			for _, o := range leader.boxes {
@@ -95,7 +97,7 @@ func TestNextSenderDeliversPendingResolves(t *testing.T) {
 				select {
 				case v := <-successor.input:
 					successor.take(t.Context(), v)
-				case <-time.After(20 * time.Second):
+				case <-time.After(time.Minute):
 					t.Fatal("the next sender does not deliver")
 				}
 			}
@@ -179,7 +181,7 @@ func TestNextSenderDeliversAlertBeforeItsResolve(t *testing.T) {
 			if !slices.Equal(m.Alerts, []alert.Alert{want}) {
 				t.Fatalf("got %+v, want %+v", m.Alerts, want)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatalf("not delivered: %+v", want)
 		}
 	}

@@ -33,7 +33,7 @@ func TestRemovedDirectorIsNotAsked(t *testing.T) {
 		"an older version":           {[]string{"-", "-"}, "a", "ab"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			// Not parallel: the directors must answer within pollGrace, and a closed port must stay closed.
 			members := map[rune]cluster.Member{}
 			for _, r := range "abcdxyz" {
 				members[r] = cluster.Member{ID: uint64(r), Name: string(r), Address: "192.0.2.1:1", Key: cluster.Key{byte(r)}}
