@@ -20,9 +20,10 @@ func errAlone(a control.Standalone) *Error {
 	return e
 }
 
-// askAlone asks the checker worker itself if err says that there is no cluster.
-func askAlone[T any](ctx context.Context, c *Client, err error, wanted string,
-	q control.Question) ([]Answer[T], error) {
+// askAlone asks the checker worker itself if err says that there is no cluster, and returns the
+// answer in the form that merge gives to those of a cluster.
+func askAlone[T, M any](ctx context.Context, c *Client, err error, wanted string,
+	q control.Question, merge func([]Answer[T]) M) (*M, error) {
 	var e *Error
 	if !errors.As(err, &e) || e.alone == "" {
 		return nil, err
@@ -30,7 +31,9 @@ func askAlone[T any](ctx context.Context, c *Client, err error, wanted string,
 	if wanted != "" && wanted != e.alone {
 		return nil, Errorf(CodeNotFound, "%s runs standalone and cannot query other directors", e.alone)
 	}
-	a := Answer[T]{Node: e.alone}
-	err = c.Call(ctx, http.MethodPost, control.AskPath, q, &a.Got)
-	return []Answer[T]{a}, err
+	got, err := call[T](ctx, c, http.MethodPost, control.AskPath, q)
+	if err != nil {
+		return nil, err
+	}
+	return new(merge([]Answer[T]{{Node: e.alone, Got: got}})), nil
 }

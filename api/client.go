@@ -179,10 +179,15 @@ func (c *Client) Call(ctx context.Context, method, path string, body, to any) er
 // maxAnswer bounds an answer: the status of a hundred directors with a thousand services each.
 const maxAnswer = 256 << 20
 
-func get[T any](ctx context.Context, c *Client, path string) (T, error) {
+// call is Call with a typed response.
+func call[T any](ctx context.Context, c *Client, method, path string, body any) (T, error) {
 	var v T
-	err := c.Call(ctx, http.MethodGet, path, nil, &v)
+	err := c.Call(ctx, method, path, body, &v)
 	return v, err
+}
+
+func get[T any](ctx context.Context, c *Client, path string) (T, error) {
+	return call[T](ctx, c, http.MethodGet, path, nil)
 }
 
 // Node is the member's own view of itself.
@@ -227,38 +232,29 @@ func (c *Client) Tokens(ctx context.Context) ([]TokenRecord, error) {
 
 // CreateToken makes a join token.
 func (c *Client) CreateToken(ctx context.Context, r TokenRequest) (CreatedToken, error) {
-	var t CreatedToken
-	err := c.Call(ctx, http.MethodPost, "/api/v1/tokens", r, &t)
-	return t, err
+	return call[CreatedToken](ctx, c, http.MethodPost, "/api/v1/tokens", r)
 }
 
 // RevokeToken removes the token whose hash begins with prefix and returns its whole hash.
 func (c *Client) RevokeToken(ctx context.Context, prefix string) (string, error) {
-	var t map[string]string
-	err := c.Call(ctx, http.MethodDelete, "/api/v1/tokens/"+url.PathEscape(prefix), nil, &t)
+	t, err := call[map[string]string](ctx, c, http.MethodDelete, "/api/v1/tokens/"+url.PathEscape(prefix), nil)
 	return t["revoked"], err
 }
 
 // RemoveMember takes a member out of the cluster.
 func (c *Client) RemoveMember(ctx context.Context, name string) (cluster.Member, error) {
-	var m cluster.Member
-	err := c.Call(ctx, http.MethodDelete, "/api/v1/members/"+url.PathEscape(name), nil, &m)
-	return m, err
+	return call[cluster.Member](ctx, c, http.MethodDelete, "/api/v1/members/"+url.PathEscape(name), nil)
 }
 
 // SetAddress has a member reached at another address, now or once its host has that.
 func (c *Client) SetAddress(ctx context.Context, name, address string) (AddressResult, error) {
-	var v AddressResult
-	err := c.Call(ctx, http.MethodPost, "/api/v1/members/"+url.PathEscape(name)+"/address",
-		AddressRequest{address}, &v)
-	return v, err
+	return call[AddressResult](ctx, c, http.MethodPost, "/api/v1/members/"+url.PathEscape(name)+"/address",
+		AddressRequest{address})
 }
 
 // RekeyMember has a director replace its key.
 func (c *Client) RekeyMember(ctx context.Context, name string) (RekeyResult, error) {
-	var v RekeyResult
-	err := c.Call(ctx, http.MethodPost, "/api/v1/members/"+url.PathEscape(name)+"/key", nil, &v)
-	return v, err
+	return call[RekeyResult](ctx, c, http.MethodPost, "/api/v1/members/"+url.PathEscape(name)+"/key", nil)
 }
 
 // Snapshot is everything that the cluster's store holds, as package agent/backup reads it. The
@@ -274,8 +270,7 @@ func (c *Client) Snapshot(ctx context.Context) (io.ReadCloser, error) {
 // Order says something of a real server to all directors, and returns which it is about, as
 // "SERVICE > SERVER".
 func (c *Client) Order(ctx context.Context, o node.ServerOrder) (covered []string, err error) {
-	err = c.Call(ctx, http.MethodPost, "/api/v1/orders", o, &covered)
-	return covered, err
+	return call[[]string](ctx, c, http.MethodPost, "/api/v1/orders", o)
 }
 
 // Recover makes the director that is asked the only member of its cluster; lost names all others.
@@ -356,9 +351,7 @@ func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEven
 
 // Confirm has a generation stay that waits for it; 0: whichever does.
 func (c *Client) Confirm(ctx context.Context, generation int64) (ConfirmRequest, error) {
-	var r ConfirmRequest
-	err := c.Call(ctx, http.MethodPost, "/api/v1/confirm", ConfirmRequest{Generation: generation}, &r)
-	return r, err
+	return call[ConfirmRequest](ctx, c, http.MethodPost, "/api/v1/confirm", ConfirmRequest{Generation: generation})
 }
 
 // MaxBody bounds what is read of a request or an answer: a configuration of a thousand services is

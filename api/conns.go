@@ -61,13 +61,8 @@ func (c *Client) Conns(ctx context.Context, q ConnsRequest) (*Conns, error) {
 	if err == nil {
 		return v, nil
 	}
-	got, err := askAlone[KernelConns](ctx, c, err, q.Node,
-		control.Question{Conns: &control.ConnQuestion{ConnQuery: q.ConnQuery}})
-	if err != nil {
-		return nil, err
-	}
-	all := MergeConns(got, q.Most)
-	return &all, nil
+	return askAlone(ctx, c, err, q.Node, control.Question{Conns: &control.ConnQuestion{ConnQuery: q.ConnQuery}},
+		func(got []Answer[KernelConns]) Conns { return MergeConns(got, q.Most) })
 }
 
 // MergeConns sums up, with so many connections of their own at most.

@@ -26,12 +26,7 @@ func (c *Client) Examine(ctx context.Context, name string) (*Examinations, error
 	if err == nil {
 		return v, nil
 	}
-	got, err := askAlone[doctor.Report](ctx, c, err, name, control.Question{Examine: true})
-	if err != nil {
-		return nil, err
-	}
-	all := MergeExaminations(got)
-	return &all, nil
+	return askAlone(ctx, c, err, name, control.Question{Examine: true}, MergeExaminations)
 }
 
 // ExamineOwn has the director that is called look at its host.
@@ -40,12 +35,7 @@ func (c *Client) ExamineOwn(ctx context.Context) (*Examinations, error) {
 	if err == nil {
 		return &Examinations{Reports: []doctor.Report{r}}, nil
 	}
-	got, err := askAlone[doctor.Report](ctx, c, err, "", control.Question{Examine: true})
-	if err != nil {
-		return nil, err
-	}
-	all := MergeExaminations(got)
-	return &all, nil
+	return askAlone(ctx, c, err, "", control.Question{Examine: true}, MergeExaminations)
 }
 
 // MergeExaminations puts those together that have answered.

@@ -57,9 +57,7 @@ type MoveAnswer struct {
 
 // Move sends an order about virtual addresses.
 func (c *Client) Move(ctx context.Context, r MoveRequest) (MoveAnswer, error) {
-	var a MoveAnswer
-	err := c.Call(ctx, http.MethodPost, "/api/v1/moves", r, &a)
-	return a, err
+	return call[MoveAnswer](ctx, c, http.MethodPost, "/api/v1/moves", r)
 }
 
 // MoveSpan is the longest time between the two halves of one move: directors see it at slightly

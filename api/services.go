@@ -49,13 +49,8 @@ func (c *Client) Services(ctx context.Context, q ServicesRequest) (*Services, er
 	if err == nil {
 		return v, nil
 	}
-	got, err := askAlone[node.ServicePage](ctx, c, err, q.Node,
-		control.Question{Services: &q.ServiceQuery})
-	if err != nil {
-		return nil, err
-	}
-	all := MergeServices(got, false)
-	return &all, nil
+	return askAlone(ctx, c, err, q.Node, control.Question{Services: &q.ServiceQuery},
+		func(got []Answer[node.ServicePage]) Services { return MergeServices(got, false) })
 }
 
 // OwnServices asks a director how its checker worker sees them.

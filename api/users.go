@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"quorate/cluster"
@@ -23,14 +24,7 @@ const (
 // Roles are all of them, the least first.
 var Roles = []Role{Viewer, Operator, Admin}
 
-func (r Role) rank() int {
-	for k, o := range Roles {
-		if r == o {
-			return k + 1
-		}
-	}
-	return 0
-}
+func (r Role) rank() int { return slices.Index(Roles, r) + 1 }
 
 // Known says whether there is such a role.
 func (r Role) Known() bool { return r.rank() > 0 }
@@ -73,8 +67,7 @@ type Link struct {
 
 // Link asks for one.
 func (c *Client) Link(ctx context.Context, r LinkRequest) (l Link, err error) {
-	err = c.Call(ctx, http.MethodPost, "/api/v1/links", r, &l)
-	return l, err
+	return call[Link](ctx, c, http.MethodPost, "/api/v1/links", r)
 }
 
 // NotMember is what a director says to those whose key it does not know.
@@ -119,23 +112,17 @@ func (c *Client) Users(ctx context.Context) ([]User, error) {
 
 // AddUser makes a user.
 func (c *Client) AddUser(ctx context.Context, r UserRequest) (CreatedUser, error) {
-	var u CreatedUser
-	err := c.Call(ctx, http.MethodPost, "/api/v1/users", r, &u)
-	return u, err
+	return call[CreatedUser](ctx, c, http.MethodPost, "/api/v1/users", r)
 }
 
 // RemoveUser makes a user's key useless.
 func (c *Client) RemoveUser(ctx context.Context, name string) (User, error) {
-	var u User
-	err := c.Call(ctx, http.MethodDelete, "/api/v1/users/"+url.PathEscape(name), nil, &u)
-	return u, err
+	return call[User](ctx, c, http.MethodDelete, "/api/v1/users/"+url.PathEscape(name), nil)
 }
 
 // Rekey gives the user who asks another key.
 func (c *Client) Rekey(ctx context.Context, k cluster.Key) (CreatedUser, error) {
-	var u CreatedUser
-	err := c.Call(ctx, http.MethodPost, "/api/v1/key", RekeyRequest{Key: k}, &u)
-	return u, err
+	return call[CreatedUser](ctx, c, http.MethodPost, "/api/v1/key", RekeyRequest{Key: k})
 }
 
 // RekeyRequest is the body of POST /api/v1/key. The connection proves the old key.
