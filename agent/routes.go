@@ -38,36 +38,36 @@ func (s *Server) routes() []httpapi.Route {
 		route("GET /api/v1/entries", api.Viewer, s.events.Entries),
 		route("GET /api/v1/events", api.Viewer, s.events.Events),
 		route("GET /api/v1/openapi.json", api.Viewer, handleOpenAPI),
-		route("POST /api/v1/key", api.Viewer, s.auth.HandleUserRekey),
-		route("POST /api/v1/links", api.Viewer, s.api.HandleLink),
-		route("POST /api/v1/push", api.Operator, s.configs.HandlePush),
-		route("POST /api/v1/confirm", api.Operator, s.configs.HandleConfirm),
-		route("POST /api/v1/orders", api.Operator, s.overrides.HandleServer),
-		route("POST /api/v1/moves", api.Operator, s.overrides.HandleMove),
+		route("POST /api/v1/key", api.Viewer, httpreq.JSON(s.auth.HandleUserRekey)),
+		route("POST /api/v1/links", api.Viewer, httpreq.JSON(s.api.HandleLink)),
+		route("POST /api/v1/push", api.Operator, httpreq.JSON(s.configs.HandlePush)),
+		route("POST /api/v1/confirm", api.Operator, httpreq.JSON(s.configs.HandleConfirm)),
+		route("POST /api/v1/orders", api.Operator, httpreq.JSON(s.overrides.HandleServer)),
+		route("POST /api/v1/moves", api.Operator, httpreq.JSON(s.overrides.HandleMove)),
 		route("POST /api/v1/notify/test", api.Operator, s.notifier.HandleTest),
-		route("POST /api/v1/history", api.Admin, s.configs.HandleSetRetention),
+		route("POST /api/v1/history", api.Admin, httpreq.JSON(s.configs.HandleSetRetention)),
 		route("GET /api/v1/tokens", api.Admin, s.members.HandleTokens),
-		route("POST /api/v1/tokens", api.Admin, s.members.HandleTokenCreate),
+		route("POST /api/v1/tokens", api.Admin, httpreq.JSON(s.members.HandleTokenCreate)),
 		route("DELETE /api/v1/tokens/{hash}", api.Admin, s.members.HandleTokenRevoke),
 		route("GET /api/v1/users", api.Admin, s.auth.HandleUsers),
-		route("POST /api/v1/users", api.Admin, s.auth.HandleUserAdd),
+		route("POST /api/v1/users", api.Admin, httpreq.JSON(s.auth.HandleUserAdd)),
 		route("DELETE /api/v1/users/{name}", api.Admin, s.auth.HandleUserRemove),
 		route("GET /api/v1/audit", api.Admin, s.events.Audit),
 		route("GET /api/v1/node/audit", api.Admin, s.events.OwnAudit),
 		route("DELETE /api/v1/members/{name}", api.Admin, s.members.HandleRemove),
-		route("POST /api/v1/members/{name}/address", api.Admin, s.members.HandleAddress),
+		route("POST /api/v1/members/{name}/address", api.Admin, httpreq.JSON(s.members.HandleAddress)),
 		route("POST /api/v1/members/{name}/key", api.Admin, s.members.HandleRekey),
 		route("GET /api/v1/debug", api.Admin, s.inspect.HandleDebug),
 		route("GET /api/v1/node/debug", api.Admin, s.inspect.HandleLocalDebug),
 		route("GET /api/v1/snapshot", api.Admin, s.storeAdmin.HandleSnapshot),
 		route("POST /api/v1/recover", api.Admin, s.storeAdmin.HandleRecover),
-		route("POST /api/v1/store", api.Admin, s.storeAdmin.HandleMigrate),
+		route("POST /api/v1/store", api.Admin, httpreq.JSON(s.storeAdmin.HandleMigrate)),
 		// Requests between directors.
 		route("GET /api/v1/node/witness", api.Admin, s.peers.HandleQuery),
 		route("GET /api/v1/store", api.Admin, s.storeAdmin.HandleStore),
-		route("POST /api/v1/check", api.Admin, s.configs.HandleCheck),
-		route("POST /api/v1/withdraw", api.Admin, s.configs.HandleWithdraw),
-		route("POST /api/v1/deliver", api.Admin, s.notifier.HandleDeliver),
+		route("POST /api/v1/check", api.Admin, httpreq.JSON(s.configs.HandleCheck)),
+		route("POST /api/v1/withdraw", api.Admin, httpreq.JSON(s.configs.HandleWithdraw)),
+		route("POST /api/v1/deliver", api.Admin, httpreq.JSON(s.notifier.HandleDeliver)),
 		route("/", api.Viewer, func(r *http.Request) (any, error) {
 			return nil, api.Errorf(api.CodeNotFound, "no such request: %s %s", r.Method, r.URL.Path)
 		}),
@@ -81,10 +81,7 @@ func (s *Server) routes() []httpapi.Route {
 var openAPI []byte
 
 func handleOpenAPI(*http.Request) (any, error) {
-	return func(w http.ResponseWriter) {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(openAPI) // fails only if the client has disconnected
-	}, nil
+	return httpreq.File("application/json", openAPI), nil
 }
 
 func route(pattern string, needs api.Role, serve func(*http.Request) (any, error)) httpapi.Route {

@@ -40,11 +40,7 @@ func (a *Authenticator) HandleUsers(r *http.Request) (any, error) {
 }
 
 // HandleUserAdd adds a user, unless the name or key is taken.
-func (a *Authenticator) HandleUserAdd(r *http.Request) (any, error) {
-	var req api.UserRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (a *Authenticator) HandleUserAdd(r *http.Request, req api.UserRequest) (any, error) {
 	if err := identity.CheckName(req.Name); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%s", strings.Replace(err.Error(), "node", "user", 1))
 	}
@@ -64,11 +60,7 @@ func (a *Authenticator) HandleUserAdd(r *http.Request) (any, error) {
 }
 
 // HandleUserRekey replaces the caller's key. The connection proves possession of the old one.
-func (a *Authenticator) HandleUserRekey(r *http.Request) (any, error) {
-	var req api.RekeyRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (a *Authenticator) HandleUserRekey(r *http.Request, req api.RekeyRequest) (any, error) {
 	u, ok := a.userOf(httpreq.Key(r))
 	if !ok {
 		return nil, api.Errorf(api.CodeUsage, "\"clusterctl user rekey\" replaces the caller's own key, so "+

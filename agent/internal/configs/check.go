@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"quorate/agent/identity"
-	"quorate/agent/internal/httpreq"
 	"quorate/agent/push"
 	"quorate/agent/rules"
 	"quorate/agent/webhook"
@@ -25,11 +24,7 @@ import (
 const codeNoInterfaces = "no-such-interface"
 
 // HandleCheck serves Check to the director that runs a push.
-func (s *Service) HandleCheck(r *http.Request) (any, error) {
-	var req api.CheckRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleCheck(_ *http.Request, req api.CheckRequest) (any, error) {
 	var err error
 	if req.Known, err = api.Unbundle(req.Packed, &req.Main, &req.Files); err != nil {
 		return nil, err

@@ -197,11 +197,7 @@ func (s *Service) HandleRetention(*http.Request) (any, error) {
 }
 
 // HandleSetRetention changes the history retention for future pushes.
-func (s *Service) HandleSetRetention(r *http.Request) (any, error) {
-	var k cluster.Keep
-	if err := httpreq.ReadJSON(r, &k); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleSetRetention(r *http.Request, k cluster.Keep) (any, error) {
 	if err := k.Check(); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%v", err)
 	}

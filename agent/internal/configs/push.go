@@ -36,11 +36,7 @@ type Service struct {
 
 // HandlePush streams the progress of a push as one PushEvent per line. A file that fails this
 // director's own checks is refused with status 422 instead.
-func (s *Service) HandlePush(r *http.Request) (any, error) {
-	var q api.PushRequest
-	if err := httpreq.ReadJSON(r, &q); err != nil {
-		return nil, err
-	}
+func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 	var err error
 	if q.Known, err = api.Unbundle(q.Packed, &q.Main, &q.Files); err != nil {
 		return nil, err
@@ -86,21 +82,13 @@ func (s *Service) HandlePush(r *http.Request) (any, error) {
 }
 
 // HandleWithdraw drops the staged files of a push that changed nothing.
-func (s *Service) HandleWithdraw(r *http.Request) (any, error) {
-	var req push.WithdrawRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleWithdraw(_ *http.Request, req push.WithdrawRequest) (any, error) {
 	s.Follower.Step(rollout.Withdrawn{Hash: req.Hash})
 	return struct{}{}, nil
 }
 
 // HandleConfirm makes a provisional generation permanent.
-func (s *Service) HandleConfirm(r *http.Request) (any, error) {
-	var q api.ConfirmRequest
-	if err := httpreq.ReadJSON(r, &q); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleConfirm(r *http.Request, q api.ConfirmRequest) (any, error) {
 	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err

@@ -179,11 +179,7 @@ func (d *dashboard) token(pass string) string {
 }
 
 // HandleLink creates a dashboard login link with at most the caller's role.
-func (s *Server) HandleLink(r *http.Request) (any, error) {
-	var req api.LinkRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (s *Server) HandleLink(r *http.Request, req api.LinkRequest) (any, error) {
 	role := httpreq.Role(r)
 	if req.Role != "" {
 		if !req.Role.Known() || !role.May(req.Role) {

@@ -33,6 +33,25 @@ func ReadJSON(r *http.Request, to any) error {
 	return nil
 }
 
+// JSON adapts a handler that takes the decoded request body.
+func JSON[T any](serve func(*http.Request, T) (any, error)) func(*http.Request) (any, error) {
+	return func(r *http.Request) (any, error) {
+		var body T
+		if err := ReadJSON(r, &body); err != nil {
+			return nil, err
+		}
+		return serve(r, body)
+	}
+}
+
+// File is a handler's result that is sent as it is.
+func File(contentType string, data []byte) func(http.ResponseWriter) {
+	return func(w http.ResponseWriter) {
+		w.Header().Set("Content-Type", contentType)
+		_, _ = w.Write(data) // fails only if the client has disconnected
+	}
+}
+
 // WithConn stores a connection in the context of its requests.
 func WithConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)

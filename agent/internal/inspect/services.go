@@ -9,6 +9,7 @@ import (
 
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
+	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/workers"
 	"quorate/api"
@@ -140,18 +141,12 @@ func (s *Service) HandleTargets(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, kind := targets, "application/json"
 	switch r.PathValue("file") {
 	case identity.TargetsFile:
+		return httpreq.File("application/json", targets), nil
 	case identity.KnownFile:
-		file, kind = known, "application/x-pem-file"
-	default:
-		return nil, api.Errorf(api.CodeNotFound, "%s does not exist; the available files are %s and %s",
-			r.URL.Path, identity.TargetsFile,
-			identity.KnownFile)
+		return httpreq.File("application/x-pem-file", known), nil
 	}
-	return func(w http.ResponseWriter) {
-		w.Header().Set("Content-Type", kind)
-		_, _ = w.Write(file) // fails only if the client has disconnected
-	}, nil
+	return nil, api.Errorf(api.CodeNotFound, "%s does not exist; the available files are %s and %s",
+		r.URL.Path, identity.TargetsFile, identity.KnownFile)
 }

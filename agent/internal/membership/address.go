@@ -28,11 +28,7 @@ const announceTimeout = 10 * time.Second
 
 // HandleAddress changes a member's cluster address. The request is forwarded to that member,
 // because only it knows when its host has the address. Its store then announces the change.
-func (s *Service) HandleAddress(r *http.Request) (any, error) {
-	var req api.AddressRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleAddress(r *http.Request, req api.AddressRequest) (any, error) {
 	httpreq.Describe(r, "member address %s %s", r.PathValue("name"), req.Address)
 	if err := identity.CheckAddress(req.Address); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%v", err)

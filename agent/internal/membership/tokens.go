@@ -42,11 +42,7 @@ func (s *Service) HandleTokens(r *http.Request) (any, error) {
 }
 
 // HandleTokenCreate creates a join token, and deletes those that expired more than a day ago.
-func (s *Service) HandleTokenCreate(r *http.Request) (any, error) {
-	var req api.TokenRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleTokenCreate(r *http.Request, req api.TokenRequest) (any, error) {
 	if req.Replaces != "" {
 		httpreq.Describe(r, "member replace %s (token valid for %s)", req.Replaces, req.TTL)
 	} else {

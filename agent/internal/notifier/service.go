@@ -64,11 +64,7 @@ func (s *Service) HandleTest(r *http.Request) (any, error) {
 
 // HandleDeliver relays a message for a director that cannot reach the recipient. It needs no quorum
 // and changes nothing.
-func (s *Service) HandleDeliver(r *http.Request) (any, error) {
-	var l messenger.Letter
-	if err := httpreq.ReadJSON(r, &l); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleDeliver(r *http.Request, l messenger.Letter) (any, error) {
 	cfg, err := s.Self.ActiveConfig()
 	if err != nil {
 		return nil, err

@@ -37,11 +37,7 @@ type Service struct {
 
 // HandleServer stores an override for a real server on all directors. It applies until the next one
 // for that server; mode "ready" without a weight clears it.
-func (s *Service) HandleServer(r *http.Request) (any, error) {
-	var o node.ServerOrder
-	if err := httpreq.ReadJSON(r, &o); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleServer(r *http.Request, o node.ServerOrder) (any, error) {
 	o.By, o.Why, o.Time = s.Auth.Author(r, o.By), api.Printable(o.Why, 200), s.Self.Now().UTC()
 	httpreq.Describe(r, "real server %s: %s", o.Server, o.String())
 	if err := o.Check(); err != nil {

@@ -24,11 +24,7 @@ import (
 
 // HandleMove drains a director, fails an instance over, or undoes either. VRRP still elects the
 // owner; the override only changes the priorities.
-func (s *Service) HandleMove(r *http.Request) (any, error) {
-	var req api.MoveRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) {
 	httpreq.Describe(r, "%s", req)
 	if req.Node == "" && req.Instance == "" || req.For < 0 {
 		return nil, api.Errorf(api.CodeUsage,

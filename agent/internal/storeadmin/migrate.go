@@ -11,7 +11,6 @@ import (
 	"quorate/agent/fleet"
 	"quorate/agent/identity"
 	"quorate/agent/internal/auth"
-	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
 	"quorate/agent/internal/peers"
@@ -58,11 +57,7 @@ type MigrateResult struct {
 }
 
 // HandleMigrate moves the cluster to another store.
-func (s *Service) HandleMigrate(r *http.Request) (any, error) {
-	var req MigrateRequest
-	if err := httpreq.ReadJSON(r, &req); err != nil {
-		return nil, err
-	}
+func (s *Service) HandleMigrate(r *http.Request, req MigrateRequest) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), localstore.MigrateTimeout)
 	defer cancel()
 	if req.Try {
