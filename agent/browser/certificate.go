@@ -1,7 +1,6 @@
 package browser
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -13,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -108,12 +106,9 @@ func newCertificate(name, host string) (cert *tls.Certificate, text []byte, err 
 	if err != nil {
 		return nil, nil, err
 	}
-	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
-	if err != nil {
-		return nil, nil, err
-	}
 	now := time.Now()
-	t := &x509.Certificate{SerialNumber: serial, Subject: pkix.Name{CommonName: maker},
+	// CreateCertificate draws the serial number.
+	t := &x509.Certificate{Subject: pkix.Name{CommonName: maker},
 		NotBefore: now.AddDate(0, 0, -1), NotAfter: now.AddDate(10, 0, 0),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames: []string{name}, IPAddresses: []net.IP{net.ParseIP(host)}}
@@ -125,15 +120,11 @@ func newCertificate(name, host string) (cert *tls.Certificate, text []byte, err 
 	if err != nil {
 		return nil, nil, err
 	}
-	var out bytes.Buffer
-	err = errors.Join(pem.Encode(&out, &pem.Block{Type: "CERTIFICATE", Bytes: der}),
-		pem.Encode(&out, &pem.Block{Type: "PRIVATE KEY", Bytes: priv}))
+	text = append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: priv})...)
+	pair, err := tls.X509KeyPair(text, text)
 	if err != nil {
 		return nil, nil, err
 	}
-	pair, err := tls.X509KeyPair(out.Bytes(), out.Bytes())
-	if err != nil {
-		return nil, nil, err
-	}
-	return &pair, out.Bytes(), nil
+	return &pair, text, nil
 }

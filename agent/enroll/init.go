@@ -1,6 +1,7 @@
 package enroll
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -56,9 +57,7 @@ func Init(o InitOptions) (*InitResult, error) {
 	if o.Backup != nil {
 		o.Cluster = o.Backup.Cluster.Name
 	}
-	if o.Cluster == "" {
-		o.Cluster = "quorate"
-	}
+	o.Cluster = cmp.Or(o.Cluster, "quorate")
 	if err := identity.CheckName(o.Cluster); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "cluster name: %v", err)
 	}
@@ -75,9 +74,7 @@ func Init(o InitOptions) (*InitResult, error) {
 		return nil, err
 	}
 	var cid [8]byte
-	if _, err := rand.Read(cid[:]); err != nil {
-		return nil, err
-	}
+	_, _ = rand.Read(cid[:]) // it never fails
 	id.Cluster.ID = hex.EncodeToString(cid[:])
 	var content []cluster.Op
 	if o.Backup != nil {

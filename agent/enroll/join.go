@@ -95,9 +95,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 		defer cancel()
 	}
 	nonce := make([]byte, NonceLen/2)
-	if _, err := rand.Read(nonce); err != nil {
-		return nil, err
-	}
+	_, _ = rand.Read(nonce) // it never fails
 	req := Request{Secret: tok.Secret[:], Name: o.Name, Address: o.Address,
 		Nonce: hex.EncodeToString(nonce), Witness: o.Witness}
 	id := &identity.Identity{Name: o.Name, Address: o.Address, Witness: o.Witness}

@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
-	"time"
 
 	"quorate/cluster/etcdstore"
 	"quorate/cluster/flows"
+	"quorate/internal/pulse"
 )
 
 // inEtcd is the Log in the etcd that has the cluster's store.
@@ -32,13 +32,8 @@ func openEtcd(st *etcdstore.Store, file string, log *slog.Logger) (Log, error) {
 		return nil, err
 	}
 	l.ended.Go(func() {
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(saveEvery):
-				l.templates.save(l)
-			}
+		for pulse.Sleep(ctx, saveEvery) {
+			l.templates.save(l)
 		}
 	})
 	return l, nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"time"
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore"
@@ -17,7 +16,7 @@ import (
 // etcd. It changes when the store moves from one to the other, and begins anew then.
 type Place struct {
 	cfg   GroupConfig
-	stop  chan struct{}
+	stop  context.CancelFunc
 	ended sync.WaitGroup
 
 	mu      sync.Mutex
@@ -34,18 +33,10 @@ func OpenPlace(cfg GroupConfig) *Place {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	p := &Place{cfg: cfg, stop: make(chan struct{}), blank: flows.NewTable(0), changed: make(chan struct{})}
+	ctx, stop := context.WithCancel(context.Background())
+	p := &Place{cfg: cfg, stop: stop, blank: flows.NewTable(0), changed: make(chan struct{})}
 	p.move()
-	p.ended.Go(func() {
-		for {
-			select {
-			case <-p.stop:
-				return
-			case <-time.After(pulse.Next(look)):
-				p.move()
-			}
-		}
-	})
+	p.ended.Go(func() { pulse.Every(ctx, look, p.move) })
 	return p
 }
 
@@ -139,7 +130,7 @@ func (p *Place) Barrier(ctx context.Context) error {
 
 // Close implements Log.
 func (p *Place) Close() error {
-	close(p.stop)
+	p.stop()
 	p.ended.Wait()
 	if p.now == nil {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"sync"
 	"time"
@@ -311,9 +312,7 @@ func (s *Sharing) Status() api.Flows {
 	s.mu.Lock()
 	log, relay := s.log, s.relay
 	st := api.Flows{Off: s.off, Caught: s.caught, Dropped: map[string]uint64{}}
-	for why, n := range s.kernel {
-		st.Dropped[why] = n
-	}
+	maps.Copy(st.Dropped, s.kernel)
 	s.mu.Unlock()
 	if log == nil {
 		if st.Off == "" {

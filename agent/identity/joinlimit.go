@@ -86,18 +86,12 @@ func (t *JoinLimit) makeRoom() {
 	delete(t.from, oldest)
 }
 
+// Source is whom connections from an address are counted for.
+func Source(a net.Addr) netip.Addr { return SourceOf(a.String()) }
+
 // SourceOf is whom a request from HOST:PORT is counted for.
 func SourceOf(remote string) netip.Addr {
 	ap, err := netip.ParseAddrPort(remote)
-	if err != nil {
-		return netip.Addr{}
-	}
-	return Source(net.TCPAddrFromAddrPort(ap))
-}
-
-// Source is whom connections from an address are counted for.
-func Source(a net.Addr) netip.Addr {
-	ap, err := netip.ParseAddrPort(a.String())
 	if err != nil {
 		return netip.Addr{}
 	}

@@ -190,10 +190,8 @@ const stagingName = ".new"
 // one: everything is written to a staging directory, synced and renamed, node.json last. makeStore
 // makes the store's directory at the given path.
 func (id *Identity) Write(dir string, makeStore func(dir string) error) (err error) {
-	made := false
-	if _, serr := os.Stat(dir); errors.Is(serr, fs.ErrNotExist) {
-		made = true
-	}
+	_, serr := os.Stat(dir)
+	made := errors.Is(serr, fs.ErrNotExist)
 	if err := makeDir(dir); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 
 	"quorate/agent/identity"
@@ -41,6 +42,9 @@ type Conn struct {
 	kept bool
 }
 
+// droppable reports whether the connection counts towards the limits on strangers.
+func (g *Conn) droppable() bool { return g.key == (cluster.Key{}) && !g.kept }
+
 // Add lets a connection in and makes room for it.
 func (d *Conns) Add(c net.Conn) *Conn {
 	g := &Conn{Conn: c, all: d, from: identity.Source(c.RemoteAddr())}
@@ -50,7 +54,7 @@ func (d *Conns) Add(c net.Conn) *Conn {
 	// of equals the one whose connections are older
 	count, all, busiest := map[netip.Addr]int{}, 0, netip.Addr{}
 	for _, o := range d.conns {
-		if o.key != (cluster.Key{}) || o.kept {
+		if !o.droppable() {
 			continue
 		}
 		all++
@@ -60,13 +64,9 @@ func (d *Conns) Add(c net.Conn) *Conn {
 	}
 	switch {
 	case count[g.from] > MaxFromAddress:
-		d.dropOldest(func(o *Conn) bool {
-			return o.key == (cluster.Key{}) && !o.kept && o.from == g.from
-		})
+		d.dropOldest(func(o *Conn) bool { return o.droppable() && o.from == g.from })
 	case all > maxStrangers:
-		d.dropOldest(func(o *Conn) bool {
-			return o.key == (cluster.Key{}) && !o.kept && o.from == busiest
-		})
+		d.dropOldest(func(o *Conn) bool { return o.droppable() && o.from == busiest })
 	}
 	return g
 }
@@ -100,12 +100,9 @@ func (d *Conns) Keep(g *Conn) (end func()) {
 }
 
 func (d *Conns) dropOldest(which func(*Conn) bool) {
-	for i, o := range d.conns {
-		if which(o) {
-			d.conns = append(d.conns[:i], d.conns[i+1:]...)
-			_ = o.Conn.Close()
-			return
-		}
+	if i := slices.IndexFunc(d.conns, which); i >= 0 {
+		_ = d.conns[i].Conn.Close()
+		d.conns = slices.Delete(d.conns, i, i+1)
 	}
 }
 
@@ -134,27 +131,19 @@ func (d *Conns) Sweep(trusted func(k cluster.Key, user bool) bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.turns, func(k cluster.Key, _ chan struct{}) bool { return !trusted(k, true) })
-	rest := d.conns[:0]
-	for _, g := range d.conns {
-		if g.key != (cluster.Key{}) && !trusted(g.key, g.user) && !g.kept {
+	d.conns = slices.DeleteFunc(d.conns, func(g *Conn) bool {
+		drop := g.key != (cluster.Key{}) && !trusted(g.key, g.user) && !g.kept
+		if drop {
 			_ = g.Conn.Close()
-			continue
 		}
-		rest = append(rest, g)
-	}
-	clear(d.conns[len(rest):])
-	d.conns = rest
+		return drop
+	})
 }
 
 // Close implements net.Conn.
 func (g *Conn) Close() error {
 	g.all.mu.Lock()
-	for i, o := range g.all.conns {
-		if o == g {
-			g.all.conns = append(g.all.conns[:i], g.all.conns[i+1:]...)
-			break
-		}
-	}
+	g.all.conns = slices.DeleteFunc(g.all.conns, func(o *Conn) bool { return o == g })
 	g.all.mu.Unlock()
 	return g.Conn.Close()
 }

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -503,19 +504,16 @@ func (m *Messenger) Test(ctx context.Context, c *config.Config, by string) []api
 	m.sign(&msg)
 	list := receivers(&rules, m.cfg.Policy, nil, true)
 	out := make([]api.Delivery, len(list))
-	done := make(chan struct{})
+	var wg sync.WaitGroup
 	for k, r := range list {
-		go func() {
+		wg.Go(func() {
 			answer, err := r.send(ctx, msg)
 			out[k] = api.Delivery{To: r.name, Answer: least(answer)}
 			if err != nil {
 				out[k].Error = err.Error()
 			}
-			done <- struct{}{}
-		}()
+		})
 	}
-	for range list {
-		<-done
-	}
+	wg.Wait()
 	return out
 }

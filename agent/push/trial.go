@@ -87,11 +87,7 @@ func (p *push) compare() (settle time.Duration, apart bool, err error) {
 	if err != nil {
 		return 0, false, nil //nolint:nilerr // there is none, or one that nobody can read
 	}
-	var names []string
-	for name := range p.configs {
-		names = append(names, name)
-	}
-	was, _ := p.Renderer.Render(g.Main, g.Files, names)
+	was, _ := p.Renderer.Render(g.Main, g.Files, slices.Collect(maps.Keys(p.configs)))
 	// Programs that know version 3 understand those that have switched, and are understood.
 	bilingual := rules.Understood(p.st, 3, "") == nil
 	for name, is := range p.configs {

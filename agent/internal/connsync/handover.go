@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/internal/pulse"
 	"quorate/node/directors"
 )
 
@@ -33,10 +34,8 @@ func (s *Service) AwaitHandover(ctx context.Context, moves []directors.Move) (la
 		if late = h.poll(s.states(ctx, everyone)); len(late) == 0 {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !pulse.Sleep(ctx, handoverPoll) {
 			return late
-		case <-time.After(handoverPoll):
 		}
 	}
 }
