@@ -48,7 +48,7 @@ func (f *Feed) Entries(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if r.URL.Query().Has("after") {
-		return f.newEntries(r, since), nil
+		return f.entriesAfter(r.Context(), r.URL.Query().Get("after"), since), nil
 	}
 	return f.dated(f.journal.List(since)), nil
 }

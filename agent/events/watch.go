@@ -100,11 +100,6 @@ func (f *Feed) followMember(ctx context.Context, m cluster.Member, started func(
 	}
 }
 
-// newEntries answers as soon as there are entries behind those that the client knows.
-func (f *Feed) newEntries(r *http.Request, since time.Time) api.NewEntries {
-	return f.entriesAfter(r.Context(), r.URL.Query().Get("after"), since)
-}
-
 // entriesAfter waits for entries behind a number that this process has given out. Behind one of a
 // process before it they are those since an instant; without a number it only says where to begin.
 func (f *Feed) entriesAfter(ctx context.Context, after string, since time.Time) api.NewEntries {

@@ -43,6 +43,19 @@ func OwnAddresses(cfg *config.Config, ifs map[string][]netip.Prefix) map[string]
 	return out
 }
 
+// allAddresses returns the set of the addresses of all interfaces of all hosts.
+func allAddresses(hosts map[string]map[string][]netip.Addr) map[netip.Addr]bool {
+	all := map[netip.Addr]bool{}
+	for _, ifs := range hosts {
+		for _, list := range ifs {
+			for _, a := range list {
+				all[a] = true
+			}
+		}
+	}
+	return all
+}
+
 // checkPeers finds directors to which another one does not send its unicast adverts: they hear no
 // owner and take the addresses as well. hosts are the addresses of those that answered, silent the
 // cluster addresses of the others. A peer that is none of them may be the missing director behind a
@@ -51,16 +64,9 @@ func OwnAddresses(cfg *config.Config, ifs map[string][]netip.Prefix) map[string]
 func checkPeers(configs map[string]*config.Config, hosts map[string]map[string][]netip.Addr,
 	silent []netip.Addr) (ds []config.Diagnostic, missing map[string]bool) {
 	missing = map[string]bool{}
-	known := map[netip.Addr]bool{}
+	known := allAddresses(hosts)
 	for _, a := range silent {
 		known[a] = true
-	}
-	for _, ifs := range hosts {
-		for _, list := range ifs {
-			for _, a := range list {
-				known[a] = true
-			}
-		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(hosts)) {
 		if configs[name] == nil {
@@ -193,12 +199,7 @@ func (p *push) sentTo(missing map[string]bool) []string {
 // dropsPeer says whether the file lacks a unicast_peer of the generation before that no director
 // which answered has as its address.
 func (p *push) dropsPeer(before cluster.Generation) bool {
-	known := map[netip.Addr]bool{}
-	for _, ifs := range p.hosts {
-		for _, a := range slices.Concat(slices.Collect(maps.Values(ifs))...) {
-			known[a] = true
-		}
-	}
+	known := allAddresses(p.hosts)
 	for name := range p.must {
 		was, _ := config.Parse(before.Main, config.Files(before.Files), config.Options{ConfigID: name})
 		if was == nil || p.configs[name] == nil {

@@ -19,20 +19,11 @@ import (
 // follow. began notes when that was, by the clock of each member.
 func unreached(reports []health.Report, configs map[string]*config.Config,
 	hosts map[string]map[string][]netip.Addr, began map[string]time.Time) (names []string, alive bool) {
-	answers := func(a netip.Addr) bool {
-		for _, ifs := range hosts {
-			for _, list := range ifs {
-				if slices.Contains(list, a) {
-					return true
-				}
-			}
-		}
-		return false
-	}
 	if len(hosts) == 0 || !slices.ContainsFunc(reports,
 		func(r health.Report) bool { return r.Status == nil }) {
 		return nil, false // all have answered; or, of a repeated push, nobody was asked
 	}
+	answering := allAddresses(hosts)
 	for _, r := range reports {
 		if r.Status == nil {
 			continue
@@ -41,7 +32,7 @@ func unreached(reports []health.Report, configs map[string]*config.Config,
 			began[r.Member.Name] = r.Status.Time
 		}
 		for _, in := range r.Status.Instances {
-			if in.State != "BACKUP" || !in.Master.IsValid() || answers(in.Master) {
+			if in.State != "BACKUP" || !in.Master.IsValid() || answering[in.Master] {
 				continue
 			}
 			var heard node.HeardRouter

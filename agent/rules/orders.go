@@ -15,20 +15,28 @@ import (
 // MaxVIPOrders bounds what operators have ordered about virtual addresses and not taken back.
 const MaxVIPOrders = 1000
 
-// vipOrders judges what a member writes about virtual addresses.
-func (w write) vipOrders(value []byte) error {
-	var list, was []node.VIPOrder
-	if _, seen := w.seen[cluster.KeyVIPOrders]; !seen {
-		return errors.New("an update of the overrides must check the key's current revision")
+// decodeOverrides returns the new and the stored list of overrides under key.
+func decodeOverrides[T any](w write, key string, value []byte, limit int) (list, was []T, err error) {
+	if _, seen := w.seen[key]; !seen {
+		return nil, nil, errors.New("an update of the overrides must check the key's current revision")
 	}
 	if err := json.Unmarshal(value, &list); err != nil {
+		return nil, nil, err
+	}
+	if len(list) > limit {
+		return nil, nil, fmt.Errorf("too many overrides (%d); the limit is %d", len(list), limit)
+	}
+	kv, _ := w.p.State.Get(key)
+	_ = json.Unmarshal(kv.Value, &was) // what cannot be read is replaced
+	return list, was, nil
+}
+
+// vipOrders judges what a member writes about virtual addresses.
+func (w write) vipOrders(value []byte) error {
+	list, was, err := decodeOverrides[node.VIPOrder](w, cluster.KeyVIPOrders, value, MaxVIPOrders)
+	if err != nil {
 		return err
 	}
-	if len(list) > MaxVIPOrders {
-		return fmt.Errorf("too many overrides (%d); the limit is %d", len(list), MaxVIPOrders)
-	}
-	kv, _ := w.p.State.Get(cluster.KeyVIPOrders)
-	_ = json.Unmarshal(kv.Value, &was) // what cannot be read is replaced
 	for _, o := range list {
 		if err := errors.Join(o.Check(), identity.CheckName(o.Node)); err != nil {
 			return err
@@ -51,18 +59,10 @@ func (w write) vipOrders(value []byte) error {
 const MaxOrders = 1000
 
 func (w write) orders(value []byte) error {
-	var list, was []node.ServerOrder
-	if _, seen := w.seen[cluster.KeyOrders]; !seen {
-		return errors.New("an update of the overrides must check the key's current revision")
-	}
-	if err := json.Unmarshal(value, &list); err != nil {
+	list, was, err := decodeOverrides[node.ServerOrder](w, cluster.KeyOrders, value, MaxOrders)
+	if err != nil {
 		return err
 	}
-	if len(list) > MaxOrders {
-		return fmt.Errorf("too many overrides (%d); the limit is %d", len(list), MaxOrders)
-	}
-	kv, _ := w.p.State.Get(cluster.KeyOrders)
-	_ = json.Unmarshal(kv.Value, &was) // what cannot be read is replaced
 	known := map[string]bool{}
 	for _, o := range was {
 		b, _ := json.Marshal(o)

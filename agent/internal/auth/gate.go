@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -90,6 +91,8 @@ func (gate *Gate) Recognise(g *inbound.Conn, cs tls.ConnectionState) (cluster.Me
 	return gate.Self.Trust.Holder(k) // check again: a removal in between would have missed the connection
 }
 
+var errUnknownKey = errors.New("the peer's key is not in the member list")
+
 // MemberOf returns the member that has opened c.
 func (gate *Gate) MemberOf(c net.Conn) (cluster.Member, error) {
 	g, ok := inbound.Of(c)
@@ -98,7 +101,7 @@ func (gate *Gate) MemberOf(c net.Conn) (cluster.Member, error) {
 	}
 	m, ok := gate.Recognise(g, c.(*tls.Conn).ConnectionState())
 	if !ok {
-		return cluster.Member{}, errors.New("the peer's key is not in the member list")
+		return cluster.Member{}, errUnknownKey
 	}
 	return m, nil
 }
@@ -106,20 +109,15 @@ func (gate *Gate) MemberOf(c net.Conn) (cluster.Member, error) {
 // AuthorizeStore checks that the peer of a store connection is the member that it claims to be, and
 // returns that member's address.
 func (gate *Gate) AuthorizeStore(c net.Conn, claimed cluster.Member) (address string, err error) {
-	g, ok := inbound.Of(c)
-	if !ok {
-		return "", errors.New("the connection was not accepted by this listener")
-	}
-	m, ok := gate.Recognise(g, c.(*tls.Conn).ConnectionState())
+	m, err := gate.MemberOf(c)
 	switch {
-	case !ok:
+	case errors.Is(err, errUnknownKey):
 		k, _ := identity.PeerKey(c.(*tls.Conn).ConnectionState())
-		if said := gate.Store.LostMessage(k); said != "" {
-			return "", errors.New(said)
-		}
-		return "", errors.New("the peer's key is not in the member list")
+		return "", errors.New(cmp.Or(gate.Store.LostMessage(k), err.Error()))
+	case err != nil:
+		return "", err
 	case m.ID != claimed.ID:
-		gate.Reject(inbound.Impostor, m.Name, "", g.RemoteAddr().String())
+		gate.Reject(inbound.Impostor, m.Name, "", c.RemoteAddr().String())
 		return "", errors.New("the peer's key belongs to another member: " + m.Name)
 	}
 	return m.Address, nil
