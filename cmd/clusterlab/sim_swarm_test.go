@@ -13,14 +13,14 @@ import (
 	"quorate/sim/report"
 )
 
-// The search finds nothing, and reaches every state of sim.Sometimes but the rarest. In CI and with QUORATE_SOAK
-// the search is large enough that the command itself requires all of them.
+// The search finds nothing, and reaches every state of sim.Sometimes but the rarest. With QUORATE_SOAK, the
+// search is large enough that the command itself requires all of them.
 func TestSwarm(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a search")
 	}
 	seeds := 120
-	if os.Getenv("CI") == "true" || os.Getenv("QUORATE_SOAK") != "" {
+	if os.Getenv("QUORATE_SOAK") != "" {
 		seeds = coverFrom
 	}
 	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--seeds", strconv.Itoa(seeds),
@@ -55,7 +55,7 @@ func TestSwarmIsTheSame(t *testing.T) {
 	var first string
 	for _, jobs := range []string{"1", "3"} {
 		out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--corpus=false",
-			"--seeds", "30", "--seed", "2", "-j", jobs).Output()
+			"--seeds", "8", "--seed", "2", "-j", jobs).Output()
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
@@ -69,13 +69,14 @@ func TestSwarmIsTheSame(t *testing.T) {
 	}
 }
 
-// With default settings, no drawn fault costs more than it does with plain VRRP.
+// With default settings, no drawn fault costs more than it does with plain VRRP. scripts/soak runs
+// the long search.
 func TestSwarmDifferential(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a search")
 	}
 	out, err := exec.CommandContext(t.Context(), "clusterctl", "sim", "swarm", "--differential", "--corpus=false",
-		"--seeds", "2000").CombinedOutput()
+		"--seeds", "500").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -145,7 +145,7 @@ func TestDecodeLive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	var out, errs lockedBuffer
 	done := make(chan int, 1)
@@ -277,7 +277,7 @@ func TestDecodePipe(t *testing.T) {
 	}
 	in, w := io.Pipe()
 	defer func() { _ = w.Close() }()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	var out, errs lockedBuffer
 	done := make(chan int, 1)

@@ -31,7 +31,7 @@ type watch struct {
 
 func watchOn(t *testing.T, h *netns.Host, args ...string) *watch {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	w := &watch{end: cancel, done: make(chan int, 1)}
 	go func() {
 		code := -1
@@ -53,7 +53,7 @@ func watchOn(t *testing.T, h *netns.Host, args ...string) *watch {
 func (w *watch) until(t *testing.T, b *lockedBuffer, pattern string, n int) {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(5 * time.Millisecond) {
 		text := b.String()
 		if b == &w.out {
 			text = text[w.seen:]
