@@ -175,12 +175,12 @@ func (l *Lab) plugIn(h *Host) error {
 
 // carrierTimeout is generous: the kernel tells of a carrier from a work queue, late on a busy
 // machine.
-const carrierTimeout = 10 * time.Second
+const carrierTimeout = time.Minute
 
 // waitUp waits until the kernel has noticed the carrier of a device; before that a bridge port
 // drops everything.
 func waitUp(nl *netlink.Handle, device string) error {
-	for end := time.Now().Add(carrierTimeout); ; time.Sleep(200 * time.Microsecond) {
+	for end := time.Now().Add(carrierTimeout); ; time.Sleep(time.Millisecond) {
 		link, err := nl.LinkByName(device)
 		if err != nil {
 			return err

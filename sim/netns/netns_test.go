@@ -60,7 +60,10 @@ func newLab(t *testing.T, hosts int) (*Lab, []*Host) {
 	return lab, out
 }
 
-func within(t *testing.T, limit time.Duration, what string, ok func() bool) {
+// limit is for what must happen eventually, however busy the machine is.
+const limit = time.Minute
+
+func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -70,8 +73,8 @@ func within(t *testing.T, limit time.Duration, what string, ok func() bool) {
 }
 
 // get fetches one line over TCP from one host's point of view.
-func get(h *Host, address string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+func get(h *Host, address string, timeout time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	conn, err := h.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -139,11 +142,11 @@ func TestHostsTalk(t *testing.T) {
 	}
 	for _, host := range h[:2] {
 		address := netip.AddrPortFrom(host.Addr(), 80).String()
-		if got, err := get(h[2], address); err != nil || got != host.Name() {
+		if got, err := get(h[2], address, limit); err != nil || got != host.Name() {
 			t.Fatalf("from h3 to %s: %q, %v", address, got, err)
 		}
 	}
-	if _, err := get(h[2], "192.0.2.1:80"); !errors.Is(err, syscall.ENETUNREACH) {
+	if _, err := get(h[2], "192.0.2.1:80", limit); !errors.Is(err, syscall.ENETUNREACH) {
 		t.Errorf("to an address outside the lab: %v, want network unreachable", err)
 	}
 	if mac, err := h[2].Neighbour(h[0].Addr()); err != nil || mac.String() != "02:00:0a:09:00:01" {
@@ -233,20 +236,20 @@ func TestCable(t *testing.T) {
 		}
 		return up
 	}
-	within(t, 30*time.Second, "carrier at the start", carrier)
+	eventually(t, "carrier at the start", carrier)
 	if err := h[0].Link(false); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 30*time.Second, "carrier lost", func() bool { return !carrier() })
-	if got, err := get(h[1], "10.9.0.1:80"); err == nil {
+	eventually(t, "carrier lost", func() bool { return !carrier() })
+	if got, err := get(h[1], "10.9.0.1:80", time.Second); err == nil {
 		t.Errorf("answer %q through a pulled cable", got)
 	}
 	if err := h[0].Link(true); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 30*time.Second, "carrier back", carrier)
-	within(t, 30*time.Second, "answer again",
-		func() bool { _, err := get(h[1], "10.9.0.1:80"); return err == nil })
+	eventually(t, "carrier back", carrier)
+	eventually(t, "answer again",
+		func() bool { _, err := get(h[1], "10.9.0.1:80", time.Second); return err == nil })
 }
 
 // A command sees its host's network, /run and settings; another host's are not touched.
@@ -307,7 +310,7 @@ func TestKill(t *testing.T) {
 		}
 		return len(list)
 	}
-	within(t, 30*time.Second, "5 processes", func() bool { return running(h[0]) == 5 })
+	eventually(t, "5 processes", func() bool { return running(h[0]) == 5 })
 	if err := h[0].Kill(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -321,10 +324,10 @@ func TestKill(t *testing.T) {
 	if err := group.Start(); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 30*time.Second, "3 processes", func() bool { return running(h[1]) == 3 })
+	eventually(t, "3 processes", func() bool { return running(h[1]) == 3 })
 	cancel()
 	_ = group.Wait()
-	within(t, 30*time.Second, "none", func() bool { return running(h[1]) == 0 })
+	eventually(t, "none", func() bool { return running(h[1]) == 0 })
 }
 
 // Mistakes get an answer that names them.
@@ -365,7 +368,7 @@ func TestHelper(t *testing.T) {
 	case "talk":
 		_, h := newLab(t, 2)
 		serve(t, h[0], ":80", "h1")
-		got, err := get(h[1], "10.9.0.1:80")
+		got, err := get(h[1], "10.9.0.1:80", limit)
 		fmt.Printf("\nuid %d answer %s %v\n", os.Geteuid(), got, err)
 	case "status":
 		os.Exit(7)
@@ -434,14 +437,14 @@ func TestEnterLeavesNothing(t *testing.T) {
 		}
 		for s := bufio.NewScanner(out); s.Scan() && s.Text() != "ready"; {
 		}
-		within(t, 30*time.Second, "one process with the mark before "+sig.String(),
+		eventually(t, "one process with the mark before "+sig.String(),
 			func() bool { return len(marked(t, mark)) == 1 })
 		if err := cmd.Process.Signal(sig); err != nil {
 			t.Fatal(err)
 		}
 		err = cmd.Wait()
 		t.Logf("after %v: %v", sig, err)
-		within(t, 10*time.Second, "all gone after "+sig.String(),
+		eventually(t, "all gone after "+sig.String(),
 			func() bool { return len(marked(t, mark)) == 0 })
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 const (
 	killSignal  = syscall.SIGKILL
-	killTimeout = 10 * time.Second // a process in uninterruptible sleep may outlive it
+	killTimeout = time.Minute // a process in uninterruptible sleep may outlive it
 )
 
 // Cmd is an exec.Cmd that starts on its host. Set the embedded fields as usual; Start, Run,

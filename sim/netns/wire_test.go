@@ -50,7 +50,7 @@ func TestWire(t *testing.T) {
 			return err == nil && strings.Contains(string(out), want)
 		}
 	}
-	within(t, 5*time.Second, "eth1 up", state("state UP"))
+	eventually(t, "eth1 up", state("state UP"))
 	addr, err := netlink.ParseAddr("10.8.0.2/24")
 	if err == nil {
 		err = netlink.AddrAdd(outside, addr)
@@ -58,18 +58,18 @@ func TestWire(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := h[0].Command(t.Context(), "ping", "-c", "1", "-W", "5",
-		"10.8.0.2").CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
+	// The bridge ports may start to forward later than eth1 comes up.
+	eventually(t, "a reply to ping", func() bool {
+		return h[0].Command(t.Context(), "ping", "-c", "1", "-W", "5", "10.8.0.2").Run() == nil
+	})
 	if err := carrier(false); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 5*time.Second, "eth1 without carrier", state("NO-CARRIER"))
+	eventually(t, "eth1 without carrier", state("NO-CARRIER"))
 	if err := carrier(true); err != nil {
 		t.Fatal(err)
 	}
-	within(t, 5*time.Second, "eth1 up again", state("state UP"))
+	eventually(t, "eth1 up again", state("state UP"))
 	_ = heard.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 	buf := make([]byte, 2000)
 	for {

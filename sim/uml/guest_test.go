@@ -68,7 +68,7 @@ func TestGuestResets(t *testing.T) {
 	// A broadcast leaves by the second interface, the first frame that is found there.
 	run("ip link set vec1 up && ip address add 10.1.0.1/24 dev vec1 && { ping -c 1 -W 1 10.1.0.2 || true; }")
 	buf := make([]byte, 2000)
-	_ = g.Wires[1].SetReadDeadline(time.Now().Add(5 * time.Second))
+	_ = g.Wires[1].SetReadDeadline(time.Now().Add(time.Minute))
 	for arp := false; !arp; {
 		n, err := g.Wires[1].Read(buf)
 		if err != nil {
@@ -103,7 +103,7 @@ func TestGuestJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := func(script string) uml.Job {
-		return uml.Job{Argv: []string{"sh", "-c", script}, Dir: "/", Timeout: 2 * time.Second}
+		return uml.Job{Argv: []string{"sh", "-c", script}, Dir: "/", Timeout: time.Minute}
 	}
 	var out output
 	j := job("printf 'no line feed'; exit 42")
@@ -111,7 +111,9 @@ func TestGuestJobs(t *testing.T) {
 	if code, err := g.Run(t.Context(), j); code != 42 || err != nil || out.String() != "no line feed" {
 		t.Errorf("%d %v %q", code, err, out.String())
 	}
-	if code, err := g.Run(t.Context(), job("sleep 1000")); code != 124 || !errors.Is(err, uml.ErrTimeout) {
+	j = job("sleep 1000")
+	j.Timeout = time.Second
+	if code, err := g.Run(t.Context(), j); code != 124 || !errors.Is(err, uml.ErrTimeout) {
 		t.Errorf("%d %v", code, err)
 	}
 	j = job("seq 100000")

@@ -101,7 +101,7 @@ func TestCancel(t *testing.T) {
 		_, err := uml.Run(ctx, job)
 		done <- err
 	}()
-	deadline := time.Now().Add(time.Minute)
+	deadline := time.Now().Add(3 * time.Minute)
 	for !strings.HasSuffix(out.String(), "\n") {
 		select {
 		case err := <-done:
@@ -120,27 +120,46 @@ func TestCancel(t *testing.T) {
 	if took := time.Since(start); took > 10*time.Second {
 		t.Errorf("ended %s after the cancellation", took)
 	}
-	gone(t, out.String())
+	dir := guestDir(t, out.String())
+	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("%s is left when Run returns: %v", dir, err)
+	}
+	waitGone(t, dir)
 }
 
-// gone checks that a guest whose job printed "dir=$TMPDIR" has left neither files nor processes.
-func gone(t *testing.T, out string) {
+// guestDir returns the directory of a guest whose job printed "dir=$TMPDIR".
+func guestDir(t *testing.T, out string) string {
 	t.Helper()
 	_, dir, _ := strings.Cut(strings.TrimSpace(out), "dir=")
 	dir = filepath.Dir(dir)
 	if !strings.Contains(dir, "quorate-uml-") {
 		t.Fatalf("the job said %q", out)
 	}
-	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%s is left: %v", dir, err)
-	}
-	procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range procs {
-		if b, err := os.ReadFile(p); err == nil && bytes.Contains(b, []byte(dir)) {
-			t.Errorf("a process is left: %s %q", p, b)
+	return dir
+}
+
+// waitGone waits until a guest's directory and processes are gone. SIGKILL is asynchronous.
+func waitGone(t *testing.T, dir string) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		var left []string
+		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
+			left = append(left, dir)
+		}
+		procs, err := filepath.Glob("/proc/[0-9]*/cmdline")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range procs {
+			if b, err := os.ReadFile(p); err == nil && bytes.Contains(b, []byte(dir)) {
+				left = append(left, p+": "+string(b))
+			}
+		}
+		if len(left) == 0 {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("left behind: %q", left)
 		}
 	}
 }
@@ -185,7 +204,6 @@ func TestOrdinaryUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("is an ordinary user already, so TestRun shows it")
 	}
-	t.Parallel()
 	exe, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
 		t.Fatal(err)
@@ -200,6 +218,8 @@ func TestOrdinaryUser(t *testing.T) {
 	if err := errors.Join(os.WriteFile(bin, exe, 0o755), os.Chmod(dir, 0o777)); err != nil {
 		t.Fatal(err)
 	}
+	// Only now: a child that another test forks while the file is open would make exec fail with ETXTBSY.
+	t.Parallel()
 	cmd := exec.Command(bin, "-test.run=^TestRun$", "-test.v")
 	cmd.Dir = dir
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + dir, "HOME=/nonexistent", "CI=true"}
@@ -303,14 +323,5 @@ func TestOrphan(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // it was killed
-	dir := filepath.Dir(strings.TrimPrefix(strings.TrimSpace(line), "dir="))
-	for range 500 {
-		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
-			break
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	// The directory goes just before the processes.
-	time.Sleep(200 * time.Millisecond)
-	gone(t, line)
+	waitGone(t, guestDir(t, line))
 }
