@@ -139,20 +139,23 @@ func (s *session) form() error {
 	})
 }
 
+// waitLimit bounds the waits that are not part of a scenario's time, such as for a process to start
+// or exit. Many labs may share the CPUs.
+const waitLimit = 2 * time.Minute
+
 // until waits for something that always comes.
 func (s *session) until(what string, ok func() bool) error {
-	for end := time.Now().Add(30 * time.Second); ; {
+	for end := time.Now().Add(waitLimit); ; {
 		began := time.Now()
 		if ok() {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("timed out after 30 s waiting for %s", what)
+			return fmt.Errorf("timed out after %v waiting for %s", waitLimit, what)
 		}
-		select {
-		case <-s.ctx.Done():
-			return s.ctx.Err()
-		case <-time.After(max(10*time.Millisecond, time.Since(began))): // what is waited for needs the processor too
+		// What is waited for needs CPU time too.
+		if err := s.sleep(max(10*time.Millisecond, time.Since(began))); err != nil {
+			return err
 		}
 	}
 }
@@ -269,12 +272,8 @@ func (p *push) operate() (said string) {
 	s := p.s
 	said = "no director answers"
 	for try := range pushTries {
-		if try > 0 {
-			select {
-			case <-s.ctx.Done():
-				return "cancelled because the scenario ended"
-			case <-time.After(pushPause):
-			}
+		if try > 0 && s.sleep(pushPause) != nil {
+			return "cancelled because the scenario ended"
 		}
 		list, most := s.reaching()
 		if p.at != nil && try == 0 {

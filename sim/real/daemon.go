@@ -87,14 +87,15 @@ func (h *host) startDaemon() error {
 			args = append(args, "-P")
 		}
 	}
+	// Before the start, because the daemon may log its first state before Start returns.
+	if st, err := os.Stat(h.logPath()); err == nil {
+		h.logged = st.Size()
+	}
 	daemon, err := h.Start(h.s.ctx, append([]string{program}, args...), h.log, h.log)
 	if err != nil {
 		return err
 	}
 	h.s.set(func() { h.daemon, h.gone, h.ran, h.paused = daemon, make(chan struct{}), true, false })
-	if st, err := os.Stat(h.logPath()); err == nil {
-		h.logged = st.Size()
-	}
 	h.condition("")
 	gone := h.gone
 	go func() { _, _ = daemon.Wait(); close(gone) }() // how it ended is in its log
@@ -104,7 +105,11 @@ func (h *host) startDaemon() error {
 // ready waits until a daemon that was started takes part, and returns when; what a process needs
 // to start is not the scenario's time. One that never says so is left to the expectations.
 func (h *host) ready() time.Duration {
-	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	limit := waitLimit
+	if c := h.conf; c == nil || len(c.Instances) == 0 || c.Global.StartupDelay.V > 0 || !h.cards[0].up {
+		limit = 15 * time.Second // it may have no state to log
+	}
+	for end := time.Now().Add(limit); time.Now().Before(end) && h.s.ctx.Err() == nil; {
 		b, err := os.ReadFile(h.logPath())
 		if err == nil && int64(len(b)) > h.logged && (bytes.Contains(b[h.logged:], []byte(" STATE")) ||
 			bytes.Contains(b[h.logged:], []byte("-> Backup"))) {
@@ -113,7 +118,7 @@ func (h *host) ready() time.Duration {
 		select {
 		case <-h.gone:
 			return h.s.fabric.now()
-		default:
+		case <-time.After(5 * time.Millisecond):
 		}
 	}
 	return h.s.fabric.now()
@@ -130,8 +135,8 @@ func (h *host) reload() error {
 func (h *host) ended() error {
 	select {
 	case <-h.gone:
-	case <-time.After(10 * time.Second):
-		return fmt.Errorf("the daemon on %s is still running after 10 s", h.name)
+	case <-time.After(waitLimit):
+		return fmt.Errorf("the daemon on %s is still running after %v", h.name, waitLimit)
 	}
 	h.s.set(func() { h.daemon = nil })
 	return nil

@@ -34,10 +34,7 @@ type guest struct {
 	spoilt bool // its clocks do not show what others would expect
 }
 
-const (
-	agentPatience = 30 * time.Second
-	guestLife     = time.Hour
-)
+const guestLife = time.Hour
 
 // lendGuest takes a guest with so many network devices from the pool and starts the agent there.
 func lendGuest(ctx context.Context, pool *uml.Pool, name string, devices int,
@@ -60,7 +57,7 @@ func lendGuest(ctx context.Context, pool *uml.Pool, name string, devices int,
 		g.why = fmt.Errorf("the guest of %s: %w", name, err)
 		_ = lent.Line.SetReadDeadline(time.Unix(1, 0)) // nothing comes any more
 	}()
-	_ = lent.Line.SetReadDeadline(time.Now().Add(agentPatience))
+	_ = lent.Line.SetReadDeadline(time.Now().Add(waitLimit))
 	err = hear(lent.Line, hello(word))
 	if err == nil {
 		_, err = io.WriteString(lent.Line, hello(word))
@@ -121,7 +118,7 @@ func (g *guest) end() {
 	g.rpc.Go("Agent.End", true, new(bool), nil) // it has no time to answer
 	select {
 	case <-g.ended:
-	case <-time.After(agentPatience):
+	case <-time.After(waitLimit):
 		g.uml.Close()
 	}
 	_ = g.rpc.Close()

@@ -115,12 +115,12 @@ func TestGuest(t *testing.T) {
 	})
 	t.Run("frames", func(t *testing.T) {
 		// It asks for a neighbour by the second card; what comes in there answers.
-		p, err := g.Start(ctx, []string{"ping", "-c", "1", "-W", "5", "10.1.0.2"}, nil, nil)
+		p, err := g.Start(ctx, []string{"ping", "-c", "1", "-W", "60", "10.1.0.2"}, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		b, us, buf := wire.NewBuilder(), wire.MAC{2, 0, 10, 1, 0, 2}, make([]byte, 2000)
-		_ = g.frames[1].SetReadDeadline(time.Now().Add(10 * time.Second))
+		_ = g.frames[1].SetReadDeadline(time.Now().Add(time.Minute))
 		for answered := false; !answered; {
 			n, err := g.frames[1].Read(buf)
 			if err != nil {
@@ -162,28 +162,29 @@ func TestGuest(t *testing.T) {
 			!slices.Contains(list, netip.MustParsePrefix("10.0.0.100/32")) {
 			t.Error(list, err)
 		}
-		if err := errors.Join(g.carrier("eth0", false), g.DeleteAddress("eth0", "10.0.0.100/32"),
-			g.carrier("eth0", true)); err != nil {
-			t.Fatal(err)
-		}
-		vip := netip.MustParseAddr("10.0.0.100")
-		want := []func(Change) bool{
-			func(c Change) bool { return c.Addr == vip && c.New && c.Index == links[0] },
-			func(c Change) bool { return c.Name == "eth0" && !c.Up },
-			func(c Change) bool { return c.Name == "eth0" && c.Up },
-		}
-		gone := false
-		for end := time.After(10 * time.Second); len(want) > 0 || !gone; {
-			select {
-			case c := <-changes:
-				gone = gone || c.Addr == vip && !c.New
-				if len(want) > 0 && want[0](c) {
-					want = want[1:]
+		// One change at a time: the kernel may report nothing about a carrier that returns at once.
+		await := func(what string, err error, match func(Change) bool) {
+			t.Helper()
+			if err != nil {
+				t.Fatalf("%s: %v", what, err)
+			}
+			for end := time.After(time.Minute); ; {
+				select {
+				case c := <-changes:
+					if c.Index == links[0] && match(c) {
+						return
+					}
+				case <-end:
+					t.Fatalf("%s was not reported", what)
 				}
-			case <-end:
-				t.Fatalf("%d changes were not told; address gone: %v", len(want), gone)
 			}
 		}
+		vip := netip.MustParseAddr("10.0.0.100")
+		await("the new address", nil, func(c Change) bool { return c.Addr == vip && c.New })
+		await("link down", g.carrier("eth0", false), func(c Change) bool { return c.Name == "eth0" && !c.Up })
+		await("the deleted address", g.DeleteAddress("eth0", "10.0.0.100/32"),
+			func(c Change) bool { return c.Addr == vip && !c.New })
+		await("link up", g.carrier("eth0", true), func(c Change) bool { return c.Name == "eth0" && c.Up })
 	})
 	t.Run("IPVS", func(t *testing.T) {
 		testenv.Need(t, "ipvsadm")
@@ -206,10 +207,26 @@ func TestGuest(t *testing.T) {
 			}
 			return up
 		}
+		// A reading is taken at some instant during its request. rate measures until that uncertainty,
+		// and the 10 ms resolution of the uptime, amount to less than 2%.
 		rate := func() float64 {
-			from, began := uptime(), time.Now()
-			time.Sleep(3 * time.Second)
-			return (uptime() - from) / time.Since(began).Seconds()
+			read := func() (up float64, at time.Time, margin time.Duration) {
+				began := time.Now()
+				up = uptime()
+				margin = time.Since(began) / 2
+				return up, began.Add(margin), margin + 5*time.Millisecond
+			}
+			from, began, first := read()
+			for {
+				time.Sleep(500 * time.Millisecond)
+				to, ended, second := read()
+				if elapsed := ended.Sub(began); first+second < elapsed/50 {
+					return (to - from) / elapsed.Seconds()
+				}
+				if second < first/2 {
+					from, began, first = to, ended, second
+				}
+			}
 		}
 		if err := g.Clock(-10*365*24*time.Hour, 0); err != nil {
 			t.Fatal(err)
@@ -270,7 +287,11 @@ func TestGuestLentAgain(t *testing.T) {
 		if _, err := g.Start(t.Context(), []string{"sh", "-c", "trap '' TERM; yes"}, nil, nil); err != nil { // says much that nobody hears
 			t.Fatal(err)
 		}
-		if n := strings.Count(said(t, g, "ps", "-e", "-o", "comm="), "yes\n"); n != 1 {
+		n := 0
+		for end := time.Now().Add(time.Minute); n == 0 && time.Now().Before(end); { // until the shell has started it
+			n = strings.Count(said(t, g, "ps", "-e", "-o", "comm="), "yes\n")
+		}
+		if n != 1 {
 			t.Errorf("round %d: %d processes", round, n)
 		}
 		if clock {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorate/config"
@@ -138,6 +139,7 @@ type session struct {
 	stp    time.Duration
 	// querier counts the verbs igmp, so that a querier knows when it is told to stop.
 	querier int
+	flaps   atomic.Int64 // counts the verbs script, each of which ends the flapping before it
 	vips    []netip.Addr
 	faults  []sim.Fault
 	claims  []sim.Verdict

@@ -21,9 +21,8 @@ import (
 
 // program is what listens on a port of a real server, in this process.
 type program struct {
-	state string // up, down, hang, refuse
-	gen   int    // of its flapping
-	end   func()
+	gen int // of its flapping
+	end func()
 }
 
 // readyServer is what the administrator of a real server does for direct routing, and starts its
@@ -43,7 +42,7 @@ func (s *session) readyServers(c *config.Config) error {
 				continue
 			}
 			h.ports[port] = &program{}
-			if err := h.serve(port, "up"); err != nil {
+			if err := h.serve(port, "up", 0); err != nil {
 				return err
 			}
 		}
@@ -69,60 +68,46 @@ func (s *session) Server(c scenario.Server) error {
 		return err
 	}
 	h.condition(map[string]string{"down": "no answer", "hang": "hangs", "refuse": "refuses"}[c.State])
-	for port, p := range h.ports {
+	for port := range h.ports {
 		if c.Port != 0 && port != int(c.Port) {
 			continue
 		}
-		p.gen++
-		if err := h.serve(port, c.State); err != nil {
+		if err := h.serve(port, c.State, c.Flap); err != nil {
 			return err
-		}
-		if c.Flap > 0 {
-			h.flap(port, c.State, c.Flap, p.gen)
 		}
 	}
 	return nil
 }
 
-// flap lets a port work and not work in turn.
-func (h *host) flap(port int, state string, every time.Duration, gen int) {
-	bad := true
-	var turn func()
-	turn = func() {
-		h.s.serving.Lock()
-		defer h.s.serving.Unlock()
-		if h.ports[port].gen != gen || h.s.ctx.Err() != nil {
-			return
-		}
-		next := state
-		if bad {
-			next = "up"
-		}
-		bad = !bad
-		_ = h.change(port, next) // shows in the next expectation
-		time.AfterFunc(every, turn)
-	}
-	time.AfterFunc(every, turn)
-}
-
-// serve makes a port do something else from now on.
-func (h *host) serve(port int, state string) error {
+// serve puts a port into a state. If flap is positive, the port alternates between that state and "up".
+func (h *host) serve(port int, state string, flap time.Duration) error {
 	h.s.serving.Lock()
 	defer h.s.serving.Unlock()
-	return h.change(port, state)
+	p := h.ports[port]
+	p.gen++
+	gen := p.gen
+	h.s.repeat(flap, func(n int) bool {
+		h.s.serving.Lock()
+		defer h.s.serving.Unlock()
+		if p.gen != gen {
+			return false
+		}
+		_ = h.change(p, port, []string{state, "up"}[n%2]) // shows in the next expectation
+		return true
+	})
+	return h.change(p, port, state)
 }
 
-func (h *host) change(port int, state string) (err error) {
-	p := h.ports[port]
+func (h *host) change(p *program, port int, state string) (err error) {
 	if p.end != nil {
 		p.end()
 	}
-	p.end, p.state = nil, state
+	p.end = nil
 	switch state {
 	case "refuse":
 		return nil
 	case "down":
-		p.end, err = h.full(port)
+		p.end, err = h.blackhole(port)
 		return err
 	}
 	ln, err := h.ns.Listen("tcp4", ":"+strconv.Itoa(port))
@@ -170,39 +155,25 @@ func answer(ctx context.Context, conn net.Conn, state, name string) {
 // questionHeld is a question after which others follow.
 const questionHeld = "+"
 
-// full makes a listener whose queue is full, so that the kernel drops every further SYN.
-func (h *host) full(port int) (end func(), err error) {
+// blackhole opens a listener whose socket filter drops every SYN.
+func (h *host) blackhole(port int) (end func(), err error) {
 	fd := -1
 	err = h.ns.Do(func() error {
 		if fd, err = unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
 			return err
 		}
-		return errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
+		dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+		return errors.Join(unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll),
+			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
 			unix.Bind(fd, &unix.SockaddrInet4{Port: port}), unix.Listen(fd, 0))
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: port %d: %w", h.name, port, err)
 	}
-	var held []net.Conn
-	end = func() {
+	return func() {
 		_ = unix.Shutdown(fd, unix.SHUT_RDWR) // a process that is being started may have a copy of it
 		_ = unix.Close(fd)
-		for _, c := range held {
-			_ = c.Close()
-		}
-	}
-	for range 8 {
-		ctx, cancel := context.WithTimeout(h.s.ctx, 200*time.Millisecond)
-		c, err := h.ns.DialContext(ctx, "tcp4", "127.0.0.1:"+strconv.Itoa(port))
-		cancel()
-		if err != nil {
-			return end, nil // full
-		}
-		held = append(held, c)
-	}
-	end()
-	return nil, fmt.Errorf("%s: port %d: cannot fill the listen queue to simulate a server that is down",
-		h.name, port)
+	}, nil
 }
 
 // connect waits for a second at most.

@@ -1,6 +1,7 @@
 package real
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -60,10 +61,8 @@ func (s *session) Run(c scenario.Run) error {
 		}
 		s.judge()
 		s.sample()
-		select {
-		case <-s.ctx.Done():
-			return s.ctx.Err()
-		case <-time.After(min(left, 10*time.Millisecond)):
+		if err := s.sleep(min(left, 10*time.Millisecond)); err != nil {
+			return err
 		}
 	}
 }
@@ -76,9 +75,8 @@ func (s *session) Recover() error {
 				return err
 			}
 		}
-		for port, p := range h.ports {
-			p.gen++
-			if err := h.serve(port, "up"); err != nil {
+		for port := range h.ports {
+			if err := h.serve(port, "up", 0); err != nil {
 				return err
 			}
 		}
@@ -116,7 +114,9 @@ func (s *session) Pause(c scenario.Pause) error {
 	s.set(func() { h.paused = true })
 	h.condition("paused")
 	if c.For > 0 {
-		time.AfterFunc(c.For, func() { _ = h.resume() }) // what it may fail with shows in the next claim
+		timer := time.AfterFunc(c.For, func() { _ = h.resume() }) // what it may fail with shows in the next claim
+		// Once the lab is closed, the ID of its namespace may belong to a host of another lab.
+		context.AfterFunc(s.ctx, func() { timer.Stop() })
 	}
 	return nil
 }
@@ -149,31 +149,40 @@ func (s *session) Script(c scenario.Script) error {
 	if !ok {
 		return fmt.Errorf("%s has no vrrp_script %s", h.name, c.Name)
 	}
-	var gen int
-	s.set(func() { s.watch.flaps++; gen = s.watch.flaps })
+	gen := s.flaps.Add(1)
 	exit := func(code int) error { return h.Write(file, fmt.Appendln(nil, code), 0o644) }
-	if err := exit(c.Exit); err != nil || c.Flap == 0 {
+	if err := exit(c.Exit); err != nil {
 		return err
 	}
-	bad := false
-	var turn func()
-	turn = func() {
-		s.watch.Lock()
-		old := s.watch.flaps != gen
-		s.watch.Unlock()
-		if old || s.ctx.Err() != nil {
-			return
+	s.repeat(c.Flap, func(n int) bool {
+		if s.flaps.Load() != gen {
+			return false
 		}
-		code := 0
-		if bad {
-			code = c.Exit
-		}
-		bad = !bad
-		_ = exit(code) // shows in the next claim
-		time.AfterFunc(c.Flap, turn)
-	}
-	time.AfterFunc(c.Flap, turn)
+		_ = exit([]int{c.Exit, 0}[n%2]) // shows in the next claim
+		return true
+	})
 	return nil
+}
+
+// repeat calls f with 1, 2, 3 and so on after each interval, until f returns false or the scenario
+// ends. It does nothing if the interval is zero.
+func (s *session) repeat(interval time.Duration, f func(n int) bool) {
+	if interval <= 0 {
+		return
+	}
+	go func() {
+		for n := 1; s.sleep(interval) == nil && f(n); n++ {
+		}
+	}()
+}
+
+// sleep waits for d. It returns an error if the scenario has ended.
+func (s *session) sleep(d time.Duration) error {
+	select {
+	case <-s.ctx.Done():
+	case <-time.After(d):
+	}
+	return s.ctx.Err()
 }
 
 // scriptLine finds the program of a vrrp_script block.

@@ -29,7 +29,6 @@ type watcher struct {
 	dropped int
 	pairs   map[string]time.Duration // since when two hosts that hear each other hold a VIP
 	broken  []string                 // violations of S1
-	flaps   int
 	loads   []*load
 	done    chan struct{}
 }
