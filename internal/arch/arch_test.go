@@ -95,7 +95,7 @@ var layer = map[string][]string{
 		"node/netstate", "sim/scenario", "sim/wire", "vrrp"},
 	"sim/replay":    {"vrrp/capture"},
 	"sim/report":    {"sim"},
-	"sim/rehearsal": {"sim", "sim/scenario", "config", "vrrp"},
+	"sim/rehearsal": {"sim", "sim/scenario", "config", "node", "vrrp"},
 	"sim/swarm":     {"sim/wire", "cluster/holder"},
 	"sim/real": {"internal/sibling", "sim", "sim/netns", "sim/scenario", "sim/uml", "sim/wire", "config", "vrrp", "ipvs",
 		"ipvs/kernel"},
@@ -234,7 +234,6 @@ var forbidden = map[string]string{
 // excepted are imports of pure packages that bring in names only, with the reason.
 var excepted = map[string]string{
 	"config sync":           "OnceValue, for a table that never changes",
-	"sim/wire net":          "gopacket's layers take net.IP and net.HardwareAddr; TestPurePackages refuses the rest",
 	"ipvs/ipvstest syscall": "the kernel's error numbers",
 }
 

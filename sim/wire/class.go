@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -37,17 +38,14 @@ func classNames() [classes]string {
 // ParseClass reads "vrrp" or "arp+garp".
 func ParseClass(s string) (Class, error) {
 	var c Class
-next:
+	names := classNames()
 	for name := range strings.SplitSeq(s, "+") {
-		for i, n := range classNames() {
-			if n == name {
-				c |= 1 << i
-				continue next
-			}
+		i := slices.Index(names[:], name)
+		if i < 0 {
+			return 0, fmt.Errorf("%q: expected one of %s, or several joined with +", name,
+				strings.Join(names[:], " "))
 		}
-		names := classNames()
-		return 0, fmt.Errorf("%q: expected one of %s, or several joined with +", name,
-			strings.Join(names[:], " "))
+		c |= 1 << i
 	}
 	return c, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/gopacket"
+	"github.com/google/gopacket/layers"
 )
 
 // A filter on one class lets the others through, and Reaches says so.
@@ -100,8 +101,8 @@ func TestCorrupt(t *testing.T) {
 	}
 }
 
-// The builder's own IPv4 header is the one that gopacket builds.
-func TestIPv4IsWhatGopacketBuilds(t *testing.T) {
+// IPv4 packets, echo messages and ARP packets equal those that gopacket builds.
+func TestFramesAreWhatGopacketBuilds(t *testing.T) {
 	b := NewBuilder()
 	rnd := NewStream(1, "ipv4")
 	for range 2000 {
@@ -113,14 +114,33 @@ func TestIPv4IsWhatGopacketBuilds(t *testing.T) {
 			payload[i] = byte(rnd.Uint64())
 		}
 		dst, src := MulticastMAC(h.Dst), MAC{2, 0, 0, 0, 0, byte(rnd.Uint64())}
-		if got, want := b.Packet(dst, src, h, payload), b.slowIPv4(dst, src, h, payload); !bytes.Equal(got, want) {
-			t.Fatalf("%x\nnot\n%x", got, want)
-		}
+		eth := &layers.Ethernet{DstMAC: dst[:], SrcMAC: src[:], EthernetType: layers.EthernetTypeIPv4}
+		ip := &layers.IPv4{Version: 4, TOS: h.TOS, Id: h.ID, TTL: h.TTL, Protocol: ProtoVRRP,
+			SrcIP: h.Src.AsSlice(), DstIP: h.Dst.AsSlice()}
+		compareFrame(t, b.Packet(dst, src, h, payload), 34+len(payload), eth, ip, gopacket.Payload(payload))
+
+		e := Echo{Type: uint8(rnd.Below(2)) * EchoRequest, ID: uint16(rnd.Uint64()), Seq: uint16(rnd.Uint64())}
+		ip.Protocol = ProtoICMP
+		compareFrame(t, b.Echo(dst, src, h, e), 42, eth, ip,
+			&layers.ICMPv4{TypeCode: layers.CreateICMPv4TypeCode(e.Type, 0), Id: e.ID, Seq: e.Seq})
+
+		a := ARP{Op: uint16(1 + rnd.Below(2)), SenderMAC: src, SenderIP: h.Src, TargetMAC: dst, TargetIP: h.Dst}
+		eth.EthernetType = layers.EthernetTypeARP
+		compareFrame(t, b.ARP(dst, src, a), 42, eth, &layers.ARP{AddrType: layers.LinkTypeEthernet,
+			Protocol: layers.EthernetTypeIPv4, Operation: a.Op, SourceHwAddress: src[:], SourceProtAddress: ip.SrcIP,
+			DstHwAddress: dst[:], DstProtAddress: ip.DstIP})
 	}
 }
 
-// slowIPv4 is the same by gopacket.
-func (b *Builder) slowIPv4(dst, src MAC, h IP, payload []byte) []byte {
-	b.header(dst, src, h)
-	return b.done(&b.eth, &b.ip, gopacket.Payload(payload))
+// compareFrame compares a frame with the first size bytes of gopacket's, which is padded.
+func compareFrame(t *testing.T, got []byte, size int, l ...gopacket.SerializableLayer) {
+	t.Helper()
+	buf := gopacket.NewSerializeBuffer()
+	options := gopacket.SerializeOptions{FixLengths: true, ComputeChecksums: true}
+	if err := gopacket.SerializeLayers(buf, options, l...); err != nil {
+		t.Fatal(err)
+	}
+	if want := buf.Bytes()[:size]; !bytes.Equal(got, want) {
+		t.Fatalf("got  %x\nwant %x", got, want)
+	}
 }

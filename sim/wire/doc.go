@@ -16,7 +16,7 @@
 //     its own, as switches do whose trunk is broken. A path may be slow or carry small packets only (shape.go).
 //   - With [LAN.Snoop] the switch looks at IGMP and sends a group only to who has asked for it; [LAN.Query] is a
 //     querier's question, [Builder.Report] a host's answer.
-//   - Frames are built by [Builder] with gopacket's layers and read by [Parse], which
+//   - Frames are built by [Builder] and read by [Parse], which
 //     is written for this package: every length is checked, nothing is allocated, and
 //     a fuzz test compares it with gopacket. IPv6 and its neighbour discovery are in ipv6.go.
 //   - [Pcap] writes what left and what arrived at each card, one pcapng interface per

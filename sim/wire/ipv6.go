@@ -54,31 +54,22 @@ func (m MAC) LinkLocal() netip.Addr {
 func sum6(src, dst netip.Addr, proto uint8, message []byte) uint16 {
 	from, to := src.As16(), dst.As16()
 	sum := uint32(len(message)) + uint32(proto)
-	for _, part := range [...]uint16{checksum(from[:]), checksum(to[:]), checksum(message)} {
-		sum += uint32(^part) // sums of parts of even length add up
-	}
-	for sum>>16 != 0 {
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
+	sum += uint32(^checksum(from[:])) + uint32(^checksum(to[:])) // sums of parts of even length add up
+	return checksumOver(sum, message)
 }
 
 // packet6 builds an IPv6 packet; a message of ICMPv6 is summed.
 func packet6(dst, src MAC, h IP, payload []byte) []byte {
-	f := make([]byte, EthernetHeader+ipv6Header+len(payload))
-	copy(f, dst[:])
-	copy(f[6:], src[:])
-	binary.BigEndian.PutUint16(f[12:], EtherIPv6)
-	ip := f[EthernetHeader:]
+	var ip [ipv6Header]byte
 	ip[0], ip[1] = 0x60|h.TOS>>4, h.TOS<<4
 	binary.BigEndian.PutUint16(ip[4:], uint16(len(payload)))
 	ip[6], ip[7] = h.Protocol, h.TTL
 	from, to := h.Src.As16(), h.Dst.As16()
 	copy(ip[8:], from[:])
 	copy(ip[24:], to[:])
-	copy(ip[ipv6Header:], payload)
+	f := ethernet(dst, src, EtherIPv6, ip[:], payload)
 	if h.Protocol == ProtoICMP6 && len(payload) >= 4 {
-		m := ip[ipv6Header:]
+		m := f[EthernetHeader+ipv6Header:]
 		m[2], m[3] = 0, 0
 		binary.BigEndian.PutUint16(m[2:], sum6(h.Src, h.Dst, ProtoICMP6, m))
 	}
@@ -161,18 +152,6 @@ func ParseND(ip IP, m []byte) (n ND, ok bool) {
 		o = o[size:]
 	}
 	return n, !n.Target.IsMulticast()
-}
-
-// echo6 is the ICMPv6 message of an echo, not summed.
-func echo6(e Echo) []byte {
-	m := make([]byte, 8)
-	m[0] = echoRequest6
-	if e.Type == EchoReply {
-		m[0] = echoReply6
-	}
-	binary.BigEndian.PutUint16(m[4:], e.ID)
-	binary.BigEndian.PutUint16(m[6:], e.Seq)
-	return m
 }
 
 // ParseEcho6 is ParseEcho for ICMPv6, which Parse has summed.

@@ -2,7 +2,9 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -158,11 +160,7 @@ func (l *LAN) SetUp(port int, up bool) {
 		l.snoop.forgetPort(port)
 	}
 	for _, table := range l.cam {
-		for mac, e := range table { // order is of no consequence
-			if e.port == port {
-				delete(table, mac)
-			}
-		}
+		maps.DeleteFunc(table, func(_ MAC, e camEntry) bool { return e.port == port })
 	}
 }
 
@@ -174,11 +172,7 @@ func (l *LAN) Split(side []int) {
 	for i := range l.ports {
 		l.ports[i].side = side[i]
 		for len(l.cam) <= side[i] {
-			table := make(map[MAC]camEntry, len(merged))
-			for mac, e := range merged {
-				table[mac] = e
-			}
-			l.cam = append(l.cam, table)
+			l.cam = append(l.cam, maps.Clone(merged))
 		}
 	}
 }
@@ -337,21 +331,12 @@ func (l *LAN) Send(now time.Duration, from int, frame []byte) []Delivery {
 	return l.out
 }
 
-func (l *LAN) camAge() time.Duration {
-	if l.age == 0 {
-		return camAge
-	}
-	return l.age
-}
+func (l *LAN) camAge() time.Duration { return cmp.Or(l.age, camAge) }
 
 // room reports whether an address table takes one more, without those that are too old.
 func (l *LAN) room(table map[MAC]camEntry, now time.Duration) bool {
 	if l.capacity > 0 && len(table) >= l.capacity {
-		for mac, e := range table { // order is of no consequence
-			if now-e.seen >= l.camAge() {
-				delete(table, mac)
-			}
-		}
+		maps.DeleteFunc(table, func(_ MAC, e camEntry) bool { return now-e.seen >= l.camAge() })
 	}
 	return l.capacity == 0 || len(table) < l.capacity
 }
@@ -377,10 +362,7 @@ func (l *LAN) forward(now time.Duration, from, to int, frame []byte) {
 	if p.dup.Chance(p.Dup) {
 		copies = 2
 	}
-	r := p.Delay
-	if r == (Range{}) {
-		r = l.Delay
-	}
+	r := cmp.Or(p.Delay, l.Delay)
 	for range copies {
 		at := left + p.delay.Between(r)
 		if p.reorder.Chance(p.Reorder) {

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"encoding/binary"
+	"maps"
 	"net/netip"
 	"time"
 )
@@ -123,11 +124,7 @@ func (s *snooping) learn(now time.Duration, port int, frame []byte) {
 
 // forgetPort drops what a port has asked for, as switches do when its link goes down.
 func (s *snooping) forgetPort(port int) {
-	for k := range s.groups { // order is of no consequence
-		if k.port == port {
-			delete(s.groups, k)
-		}
-	}
+	maps.DeleteFunc(s.groups, func(k groupPort, _ time.Duration) bool { return k.port == port })
 }
 
 // Query is what a querier asks every so often, by default every QueryInterval: which groups does
@@ -173,38 +170,8 @@ func (b *Builder) Report(src MAC, from, group netip.Addr, join bool) []byte {
 // igmp wraps a message, whose check sum it sets: TTL 1, router alert, precedence of network control
 // (RFC 3376 4).
 func (b *Builder) igmp(src MAC, from, to netip.Addr, m []byte) []byte {
-	const head = ipv4Min + 4
 	binary.BigEndian.PutUint16(m[2:], checksum(m))
-	dst := MulticastMAC(to)
-	f := make([]byte, EthernetHeader+head+len(m))
-	copy(f, dst[:])
-	copy(f[6:], src[:])
-	binary.BigEndian.PutUint16(f[12:], EtherIPv4)
-	ip := f[EthernetHeader:]
-	ip[0], ip[1] = 0x46, 0xc0
-	binary.BigEndian.PutUint16(ip[2:], uint16(head+len(m)))
-	ip[8], ip[9] = 1, ProtoIGMP
-	s, d := from.As4(), to.As4()
-	copy(ip[12:], s[:])
-	copy(ip[16:], d[:])
-	binary.BigEndian.PutUint32(ip[20:], routerAlert)
-	binary.BigEndian.PutUint16(ip[10:], checksum(ip[:head]))
-	copy(ip[head:], m)
-	return f
-}
-
-// Raw builds a frame around an IPv4 header that somebody else has made; length and check sum are
-// set, as Linux does for a raw socket with IP_HDRINCL.
-func (b *Builder) Raw(dst, src MAC, header, payload []byte) []byte {
-	f := make([]byte, EthernetHeader+len(header)+len(payload))
-	copy(f, dst[:])
-	copy(f[6:], src[:])
-	binary.BigEndian.PutUint16(f[12:], EtherIPv4)
-	ip := f[EthernetHeader:]
-	copy(ip, header)
-	binary.BigEndian.PutUint16(ip[2:], uint16(len(header)+len(payload)))
-	ip[10], ip[11] = 0, 0
-	binary.BigEndian.PutUint16(ip[10:], checksum(ip[:len(header)]))
-	copy(ip[len(header):], payload)
-	return f
+	header := ipv4Header(IP{TOS: 0xc0, TTL: 1, Protocol: ProtoIGMP, Src: from, Dst: to})
+	header[0]++ // one word of options
+	return b.Raw(MulticastMAC(to), src, binary.BigEndian.AppendUint32(header[:], routerAlert), m)
 }

@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 )
 
 // ProtoTCP is TCP's IP protocol number.
@@ -90,17 +91,10 @@ const (
 // Refused is the ICMP message "port unreachable" that answers a TCP packet (RFC 792): its header
 // and the first eight octets behind it are given back.
 func Refused(h IP, segment []byte) []byte {
-	b := make([]byte, icmpHeader+ipv4Min+8)
-	b[0], b[1] = icmpUnreachable, codePort
-	ip := b[icmpHeader:]
-	ip[0], ip[1], ip[8], ip[9] = 0x45, h.TOS, h.TTL, ProtoTCP
-	binary.BigEndian.PutUint16(ip[2:], uint16(ipv4Min+len(segment)))
-	binary.BigEndian.PutUint16(ip[4:], h.ID)
-	from, to := h.Src.As4(), h.Dst.As4()
-	copy(ip[12:], from[:])
-	copy(ip[16:], to[:])
-	binary.BigEndian.PutUint16(ip[10:], checksum(ip[:ipv4Min]))
-	copy(ip[ipv4Min:], segment[:8])
+	h.Protocol = ProtoTCP
+	icmp, ip := [icmpHeader]byte{icmpUnreachable, codePort}, ipv4Header(h)
+	finishIPv4(ip[:], len(segment))
+	b := slices.Concat(icmp[:], ip[:], segment[:8])
 	binary.BigEndian.PutUint16(b[2:], checksum(b))
 	return b
 }
