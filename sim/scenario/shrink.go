@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -39,13 +40,14 @@ func Shrink(text string, fails func(text string) error) string {
 		}
 	}
 	same := sameFailure(first)
+	stillFails := func(parts ...[]Directive) bool { return same(fails(render(slices.Concat(parts...)))) }
 	left := whole[head:max(head, tail)]
 	rest := whole[max(head, tail):]
 	for size := max(1, len(left)/2); size > 0; {
 		removed := false
 		for at := len(left) - size; at >= 0; at -= size {
 			shorter := slices.Concat(left[:at], left[at+size:])
-			if same(fails(render(slices.Concat(whole[:head], shorter, rest)))) {
+			if stillFails(whole[:head], shorter, rest) {
 				left, removed = shorter, true
 				at = min(at, len(left))
 			}
@@ -59,14 +61,12 @@ func Shrink(text string, fails func(text string) error) string {
 			continue
 		}
 		shorter := slices.Concat(rest[:i], rest[i+1:])
-		if same(fails(render(slices.Concat(whole[:head], left, shorter)))) {
+		if stillFails(whole[:head], left, shorter) {
 			rest = shorter
 		}
 	}
-	list := slices.Concat(whole[:head], left, rest)
-	list = lang.dropNodes(list, func(l []Directive) bool { return same(fails(render(l))) })
-	list = lang.roundTimes(list, func(l []Directive) bool { return same(fails(render(l))) })
-	return render(list)
+	list := lang.dropNodes(slices.Concat(whole[:head], left, rest), stillFails)
+	return render(lang.roundTimes(list, stillFails))
 }
 
 func (l *Language) fault(d Directive) bool {
@@ -106,24 +106,14 @@ func gist(err error) string {
 		}
 		text = strings.Join(lines, "")
 	}
-	var b strings.Builder
-	digit := false
-	for _, r := range text {
-		isDigit := r >= '0' && r <= '9' || r == '.' && digit
-		if !isDigit || !digit {
-			if isDigit {
-				r = '#'
-			}
-			b.WriteRune(r)
-		}
-		digit = isDigit
-	}
-	return b.String()
+	return digits.ReplaceAllString(text, "#")
 }
+
+var digits = regexp.MustCompile(`[0-9][0-9.]*`)
 
 // dropNodes leaves out directors one after the other, the last first, for as long as it still
 // fails.
-func (l *Language) dropNodes(list []Directive, fails func([]Directive) bool) []Directive {
+func (l *Language) dropNodes(list []Directive, fails func(...[]Directive) bool) []Directive {
 	s, err := l.Read(list[0].Text, "")
 	world, ok := s.Args.(World)
 	if err != nil || !ok {
@@ -147,7 +137,7 @@ func (l *Language) withoutNode(list []Directive, name string) []Directive {
 		for _, f := range fields {
 			from, to, path := strings.Cut(f, ">")
 			switch {
-			case strings.Contains(f, "(") || strings.Contains(f, "{") || strings.Contains(f, "}"):
+			case strings.ContainsAny(f, "({}"):
 				f = removeWord(f, name)
 			case f == name || path && (from == name || to == name):
 				continue
@@ -191,7 +181,7 @@ func removeWord(s, name string) string {
 }
 
 // roundTimes makes the times that pass round, to seconds if it still fails, else to tenths.
-func (l *Language) roundTimes(list []Directive, fails func([]Directive) bool) []Directive {
+func (l *Language) roundTimes(list []Directive, fails func(...[]Directive) bool) []Directive {
 	for i, d := range list {
 		s, err := l.Read(d.Text, d.Input)
 		run, ok := s.Args.(Run)

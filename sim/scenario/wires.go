@@ -146,11 +146,7 @@ func (s *Split) check() error {
 
 // of tells on which side each host is.
 func (s Split) of(hosts []string) ([]int, error) {
-	side := make([]int, len(hosts))
-	others := -1
-	for i := range side {
-		side[i] = -1
-	}
+	side, others := slices.Repeat([]int{-1}, len(hosts)), -1
 	for n, names := range s.Sides {
 		for _, name := range names {
 			if name == "*" {
