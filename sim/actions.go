@@ -82,12 +82,8 @@ func (d *daemon) act(p *process, a node.Action) {
 	case node.Report:
 		d.report(a.Entry)
 	default:
-		// A configuration may ask for what this kernel has not: mail, virtual MAC addresses. It is
-		// said once.
-		what := fmt.Sprintf("not simulated: %T", a)
-		if d.k.Drop(what) == 1 {
-			d.w.note(d.Name, EventKernel, what)
-		}
+		// A configuration may ask for what this kernel has not: mail, virtual MAC addresses.
+		d.notSimulated(fmt.Sprintf("%T", a), "")
 	}
 }
 
@@ -154,6 +150,15 @@ func (d *daemon) trackerNews() (news []node.Event) {
 		news = append(news, node.BFDSession{Name: b.Name, Up: true, Why: "up"})
 	}
 	return news
+}
+
+// tellTrackers passes a change of the tracked files and processes to a running daemon.
+func (d *daemon) tellTrackers() {
+	if d.proc != nil {
+		for _, ev := range d.trackerNews() {
+			d.feed(ev)
+		}
+	}
 }
 
 func (d *daemon) hasScript(name string) bool {
@@ -239,25 +244,24 @@ func (d *daemon) sendAdvert(a node.SendAdvert) {
 // letOut asks the packet filter about an advert. The kernel refuses to send one that it drops,
 // which the process is told, as it is when one gets out again.
 func (d *daemon) letOut(a node.SendAdvert) bool {
-	p := d.proc
-	if p == nil || !d.k.DropsAdverts() && len(p.mute) == 0 {
+	p, drops := d.proc, d.k.DropsAdverts()
+	if p == nil || !drops && len(p.mute) == 0 {
 		return true
 	}
 	m := muteOf(a.Interface, a.Packet)
-	at := slices.Index(p.mute, m)
-	switch {
-	case d.k.DropsAdverts() && at < 0:
-		p.mute = append(p.mute, m)
-	case !d.k.DropsAdverts() && at >= 0:
-		p.mute = slices.Delete(p.mute, at, at+1)
-	case !d.k.DropsAdverts():
-		return true
-	}
-	if d.k.DropsAdverts() {
+	switch at := slices.Index(p.mute, m); {
+	case drops:
+		if at < 0 {
+			p.mute = append(p.mute, m)
+		}
 		m.Why = "operation not permitted"
+	case at < 0:
+		return true
+	default:
+		p.mute = slices.Delete(p.mute, at, at+1)
 	}
 	p.pending = append(p.pending, m)
-	return !d.k.DropsAdverts()
+	return !drops
 }
 
 func muteOf(iface string, p vrrp.Packet) node.Mute {

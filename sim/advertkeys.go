@@ -26,7 +26,7 @@ func (w *World) firstKeys(store *cluster.Machine) node.AdvertKeys {
 func (w *World) keyHolders(by *daemon) (all []node.KeyHolder) {
 	for k, d := range w.members {
 		o := node.KeyHolder{ID: uint64(k + 1), Step: d.keys.Number}
-		if by != nil && (!d.works() || d != by && !by.k.Linked(d.k.View)) {
+		if by != nil && (!d.works() || !by.reaches(d)) {
 			o.Step = -1 // it does not answer
 		}
 		all = append(all, o)

@@ -152,13 +152,7 @@ func (b backend) showBaseline() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var text strings.Builder
-	for _, e := range w.Journal() {
-		if e.Shown() {
-			text.WriteString(e.String() + "\n")
-		}
-	}
-	return text.String(), nil
+	return formatEvents(w.Journal()), nil
 }
 
 // observe records the conditions of all loads, so that a fault between two requests is not missed.

@@ -25,7 +25,7 @@ type worker struct {
 	pending []node.Event
 	backlog []node.Event // while it is stopped
 	feeding bool
-	wake    uint64
+	wake    sched.Alarm
 	verdict *invariant.Services // what this worker has to find
 	vips    []netip.Addr
 	uplinks []netip.Addr // of real servers, see node.WatchUplinks
@@ -69,7 +69,7 @@ func (d *daemon) configureWorker(ev node.Configure) {
 // endWorker: the process is gone, and so are its connections; what it put into the kernel stays.
 func (d *daemon) endWorker() {
 	if d.checks != nil {
-		d.checks.wake++
+		d.checks.wake.Stop()
 		d.checks.verdict.Close()
 		d.k.DropConns()
 	}
@@ -93,14 +93,7 @@ func (d *daemon) feedWorker(ev node.Event) {
 		return
 	}
 	c.feeding = true
-	for steps := 0; len(c.pending) > 0; steps++ {
-		if steps > sched.MaxSteps {
-			d.w.sched.RaiseStorm("the checker on %s is still busy after %d steps without time advancing",
-				d.Name, steps)
-			break
-		}
-		ev := c.pending[0]
-		c.pending = c.pending[:copy(c.pending, c.pending[1:])]
+	drain(d, "the checker", &c.pending, func(ev node.Event) {
 		c.verdict.Saw(d.k.Mono(), ev)
 		c.m.Step(d.k.Mono(), ev)
 		for acts := c.m.Ready(); len(acts) > 0; acts = c.m.Ready() {
@@ -108,7 +101,7 @@ func (d *daemon) feedWorker(ev node.Event) {
 				d.actWorker(c, a)
 			}
 		}
-	}
+	})
 	c.feeding = false
 	if d.checks == c {
 		c.verdict.Idle()
@@ -133,17 +126,7 @@ func (d *daemon) resumeWorker() {
 
 // armWorker schedules the wake-up that the machine wants next.
 func (d *daemon) armWorker(c *worker) {
-	c.wake++
-	due, ok := c.m.Deadline()
-	if !ok {
-		return
-	}
-	gen := c.wake
-	d.w.after(max(d.k.When(due)-d.w.Now(), 0), func() {
-		if d.checks == c && c.wake == gen {
-			d.feedWorker(node.Tick{})
-		}
-	})
+	d.setAlarm(&c.wake, c.m.Deadline, func() { d.feedWorker(node.Tick{}) })
 }
 
 func (d *daemon) actWorker(c *worker, a node.Action) {
@@ -199,10 +182,7 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 	case node.Report:
 		d.w.log.Report(d.Name, a.Entry)
 	default:
-		what := fmt.Sprintf("not simulated: %T", a)
-		if d.k.Drop(what) == 1 {
-			d.w.note(d.Name, EventKernel, what)
-		}
+		d.notSimulated(fmt.Sprintf("%T", a), "")
 	}
 }
 
@@ -237,9 +217,8 @@ func (d *daemon) probe(c *worker, a node.RunProbe) {
 			Request: a.Check.Kind != "TCP_CHECK", RetrySYN: true, Done: done})
 		return
 	}
-	if what := "not simulated: " + a.Check.Kind; d.k.Drops()[what] == 0 {
-		d.k.Drop(what)
-		d.w.note(d.Name, EventKernel, what+", it always succeeds")
+	if d.k.Drops()["not simulated: "+a.Check.Kind] == 0 {
+		d.notSimulated(a.Check.Kind, ", it always succeeds")
 	}
 	d.w.after(scriptProbe, func() { done(kernel.Result{OK: true, Detail: "not simulated"}) })
 }

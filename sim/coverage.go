@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"maps"
 	"slices"
 	"strings"
 )
@@ -13,6 +12,17 @@ func (s *Session) Coverage() map[string]int {
 	n := map[string]int{}
 	if s.w == nil {
 		return n
+	}
+	mentions := []struct {
+		kind        EventKind
+		text, state string
+	}{
+		{EventOwners, "outside S1", "two owners cannot reach each other"},
+		{EventStore, "disk full", "a full disk stops a store"},
+		{EventClient, "without a gap", "the owner changes and a client notices nothing"},
+		{EventClient, "without an answer", "a client is without service"},
+		{EventClient, "has no real server", "an owner has no real server left"},
+		{EventClient, "connection refused", "a client connects to a dead real server"},
 	}
 	for _, e := range s.w.Journal() {
 		switch e.Kind {
@@ -28,10 +38,6 @@ func (s *Session) Coverage() map[string]int {
 			case slices.Contains([]string{"vrrp", "script", "check"}, e.Entry.Event.Subject()):
 				n[string(e.Entry.Event)]++
 			}
-		case EventOwners:
-			if strings.Contains(e.Text, "outside S1") {
-				n["two owners cannot reach each other"]++
-			}
 		case EventViolation:
 			if strings.HasPrefix(e.Text, "S1") {
 				n["a split brain outlasts the master-down interval"]++
@@ -40,21 +46,10 @@ func (s *Session) Coverage() map[string]int {
 			if strings.HasPrefix(e.Text, "leads") && !strings.HasSuffix(e.Text, "term 2") {
 				n["the store elects a new leader"]++
 			}
-			if strings.Contains(e.Text, "disk full") {
-				n["a full disk stops a store"]++
-			}
-		case EventClient:
-			if strings.Contains(e.Text, "without a gap") {
-				n["the owner changes and a client notices nothing"]++
-			}
-			if strings.Contains(e.Text, "without an answer") {
-				n["a client is without service"]++
-			}
-			if strings.Contains(e.Text, "has no real server") {
-				n["an owner has no real server left"]++
-			}
-			if strings.Contains(e.Text, "connection refused") {
-				n["a client connects to a dead real server"]++
+		}
+		for _, m := range mentions {
+			if e.Kind == m.kind && strings.Contains(e.Text, m.text) {
+				n[m.state]++
 			}
 		}
 	}
@@ -130,7 +125,7 @@ func Never(total map[string]int) []string {
 
 // AddCoverage adds up counts.
 func AddCoverage(total, more map[string]int) {
-	for _, k := range slices.Sorted(maps.Keys(more)) {
-		total[k] += more[k]
+	for k, n := range more {
+		total[k] += n
 	}
 }

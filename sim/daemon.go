@@ -97,6 +97,40 @@ type process struct {
 // works reports whether a director's daemon runs.
 func (d *daemon) works() bool { return d.k.On() && d.proc != nil && !d.proc.paused }
 
+// setAlarm has f called at a state machine's next deadline, on the host's monotonic clock.
+func (d *daemon) setAlarm(a *sched.Alarm, deadline func() (time.Duration, bool), f func()) {
+	a.Stop()
+	if due, ok := deadline(); ok {
+		d.w.sched.SetAlarm(a, d.k.When(due), f)
+	}
+}
+
+// drain passes the queued events to step, including those that step adds.
+func drain[E any](d *daemon, part string, queue *[]E, step func(E)) {
+	for steps := 0; len(*queue) > 0; steps++ {
+		if steps > sched.MaxSteps {
+			d.w.sched.RaiseStorm("%s on %s is still busy after %d steps without time advancing", part, d.Name, steps)
+			return
+		}
+		ev := (*queue)[0]
+		*queue = slices.Delete(*queue, 0, 1) // keeps its memory
+		step(ev)
+	}
+}
+
+// notSimulated counts something that the simulator leaves out, and logs it once.
+func (d *daemon) notSimulated(what, note string) {
+	if what = "not simulated: " + what; d.k.Drop(what) == 1 {
+		d.w.note(d.Name, EventKernel, what+note)
+	}
+}
+
+// reaches reports whether cluster traffic passes between two members, or they are the same.
+func (d *daemon) reaches(o *daemon) bool { return d == o || d.k.Linked(o.k.View) }
+
+// storeRuns reports whether the daemon's store member exists and is not paused.
+func (d *daemon) storeRuns() bool { return d.store != nil && !d.store.Paused() }
+
 // clockChanged sets all timers again.
 func (d *daemon) clockChanged() {
 	if d.proc != nil {
@@ -136,9 +170,9 @@ func (d *daemon) start() {
 	d.w.ran(d)
 	switch d.w.opt.Programs[d.Name] {
 	case Keepalived:
-		d.proc.m = newKeepalived(d.proc.m)
+		d.proc.m = &keepalived{Machine: d.proc.m}
 	case FRR:
-		d.proc.m = newFRR(d.proc.m)
+		d.proc.m = &frr{Machine: d.proc.m}
 	}
 	if len(d.held)+len(d.signed) > 0 { // first: what is fed counts as a sign of life
 		d.feed(node.Recovered{Alive: d.alive, Held: d.held, Signed: d.signed})
@@ -188,9 +222,7 @@ func (d *daemon) simulated() *config.Config {
 	if !slices.ContainsFunc(d.conf.Instances, func(i *config.Instance) bool { return i.UseVMAC != nil }) {
 		return d.conf
 	}
-	if d.k.Drop("use_vmac") == 1 {
-		d.w.note(d.Name, EventKernel, "not simulated: use_vmac")
-	}
+	d.notSimulated("use_vmac", "")
 	return withoutVMAC(d.conf)
 }
 
@@ -314,21 +346,14 @@ func (d *daemon) feed(ev node.Event) {
 		return // an action changed the kernel, which reports it: the loop below will get to it
 	}
 	p.feeding = true
-	for steps := 0; len(p.pending) > 0; steps++ {
-		if steps > sched.MaxSteps {
-			d.w.sched.RaiseStorm("the daemon on %s is still busy after %d steps without time advancing",
-				d.Name, steps)
-			break
-		}
-		ev := p.pending[0]
-		p.pending = p.pending[:copy(p.pending, p.pending[1:])] // keeps its memory
+	drain(d, "the daemon", &p.pending, func(ev node.Event) {
 		p.m.Step(d.k.Mono(), ev)
 		for acts := p.m.Ready(); len(acts) > 0; acts = p.m.Ready() {
 			for _, a := range acts {
 				d.act(p, a)
 			}
 		}
-	}
+	})
 	p.feeding = false
 	d.w.check.Idle(d.view)
 	d.alive = d.k.Mono()

@@ -45,7 +45,7 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 			return "", err
 		}
 	}
-	since, held := b.w.check.Since(vip, c.Holds)
+	since, held := b.w.check.History().Since(vip, c.Holds)
 	if !c.Holds(held) {
 		if len(held) == 0 {
 			return "", scenario.Failed("%v has no owner, expected %s", vip, c.Text)

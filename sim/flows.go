@@ -25,7 +25,7 @@ type sharing struct {
 	known   *node.FlowServices
 	pending []flows.Event
 	feeding bool
-	wake    uint64
+	wake    sched.Alarm
 	host    flows.Host
 	asked   uint64 // the last question of the Elector
 
@@ -140,19 +140,12 @@ func (f *sharing) feed(ev flows.Event) {
 		return
 	}
 	f.feeding = true
-	for steps := 0; len(f.pending) > 0; steps++ {
-		if steps > sched.MaxSteps {
-			f.d.w.sched.RaiseStorm("connection sync on %s is still busy after %d steps without time advancing",
-				f.d.Name, steps)
-			break
-		}
-		ev := f.pending[0]
-		f.pending = f.pending[1:]
+	drain(f.d, "connection sync", &f.pending, func(ev flows.Event) {
 		f.relay.Step(f.d.k.Mono(), f.view(), ev)
 		for _, a := range f.relay.Ready() {
 			f.act(a)
 		}
-	}
+	})
 	f.feeding = false
 	f.arm()
 }
@@ -169,14 +162,8 @@ func (f *sharing) Paused() bool { return f.d.proc == nil || f.d.proc.paused }
 
 // arm schedules the wake-up that the relay wants next.
 func (f *sharing) arm() {
-	f.wake++
-	due, ok := f.relay.Deadline()
-	if !ok {
-		return
-	}
-	gen := f.wake
-	f.d.w.after(max(f.d.k.When(due)-f.d.w.Now(), 0), func() {
-		if f.d.sharing == f && f.wake == gen {
+	f.d.setAlarm(&f.wake, f.relay.Deadline, func() {
+		if f.d.sharing == f {
 			f.feed(flows.Tick{})
 		}
 	})

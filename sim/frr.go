@@ -26,8 +26,6 @@ type frr struct {
 	instances []*config.Instance
 }
 
-func newFRR(m Machine) Machine { return &frr{Machine: m} }
-
 func (f *frr) Step(now time.Duration, ev node.Event) {
 	switch e := ev.(type) {
 	case node.Recovered, node.Claimed, node.Mute:
@@ -35,15 +33,13 @@ func (f *frr) Step(now time.Duration, ev node.Event) {
 	case node.Configure:
 		e.Config = asFRR(e.Config)
 		f.instances = e.Config.Instances
-		f.Machine.Step(now, e)
-		return
+		ev = e
 	case node.Received:
 		if !sumOK(e.Packet) {
 			return
 		}
 		e.Packet.Payload = f.anyList(e.Interface, e.Packet)
-		f.Machine.Step(now, e)
-		return
+		ev = e
 	}
 	f.Machine.Step(now, ev)
 }

@@ -48,7 +48,7 @@ func golden(t *testing.T, path string) {
 		}
 		out, err := s.Exec(line, d.Input)
 		if errors.Is(err, scenario.ErrExpect) {
-			t.Fatalf("%s: %v\nnot shown yet:\n%s", d.Pos, err, s.fresh())
+			t.Fatalf("%s: %v\nnot shown yet:\n%s", d.Pos, err, s.Fresh())
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", d.Pos, err)

@@ -6,6 +6,7 @@ import (
 	"quorate/cluster"
 	"quorate/cluster/holder"
 	"quorate/node"
+	"quorate/sim/internal/sched"
 )
 
 // leaseholder has the leases of a director (takeover quorum), for as long as its store runs.
@@ -13,7 +14,7 @@ type leaseholder struct {
 	*holder.Holder
 	seen int64 // revision of the keys that it knows
 	lost bool  // whether nobody gives leases, as last told
-	wait uint64
+	wake sched.Alarm
 }
 
 // wantLeases says what the vrrp worker wants, and again each second.
@@ -57,15 +58,11 @@ func (d *daemon) lease(ev holder.Event) {
 	for _, a := range l.Ready() {
 		m.askStore(a)
 	}
-	l.wait++
-	wait := l.wait
-	if at, ok := l.Deadline(); ok {
-		d.w.after(d.k.When(at)-d.w.Now(), func() {
-			if d.store == m && l.wait == wait {
-				d.lease(holder.Tick{})
-			}
-		})
-	}
+	d.setAlarm(&l.wake, l.Deadline, func() {
+		if d.store == m {
+			d.lease(holder.Tick{})
+		}
+	})
 }
 
 func (m *storeMember) askStore(a holder.Action) {
@@ -111,7 +108,7 @@ func (m *storeMember) nobodyLeads() bool {
 	same := 0
 	for _, d := range m.d.w.members {
 		switch {
-		case d.store == nil || d.store.Paused() || d != m.d && !m.d.k.Linked(d.k.View):
+		case !d.storeRuns() || !m.d.reaches(d):
 		case d.store.Replica.Status().HasQuorum:
 			return false
 		default:

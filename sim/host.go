@@ -23,8 +23,8 @@ type Host struct {
 	k                *kernel.Kernel
 	d                *daemon // never started on clients and real servers
 	loads            []*load
-	pauses           uint64 // host pauses so far
-	faults           string // a real server's last recorded condition
+	pauseEnd         sched.Alarm // of a host pause
+	faults           string      // a real server's last recorded condition
 }
 
 func (w *World) addHost(name string, nics []kernel.Interface, director, server bool) {
@@ -75,13 +75,7 @@ func (h *Host) freeze(d time.Duration, stopClock bool) {
 	} else {
 		h.k.Freeze(0)
 	}
-	h.pauses++
-	this := h.pauses
-	h.w.after(d, func() {
-		if h.pauses == this {
-			h.thaw()
-		}
-	})
+	h.w.sched.SetAlarm(&h.pauseEnd, h.w.Now()+d, h.thaw)
 }
 
 // thaw ends a host pause. The kernel processes its queues before the daemon runs.
@@ -122,23 +116,18 @@ func (h *Host) daemon() error {
 		return fmt.Errorf("%s is a real server and runs no daemon", h.Name)
 	case !h.director:
 		return fmt.Errorf("%s is a client and runs no daemon", h.Name)
-	case !h.k.On():
-		return fmt.Errorf("%s has crashed: start it first", h.Name)
-	case h.d.proc == nil:
+	case h.k.On() && h.d.proc == nil:
 		return fmt.Errorf("no daemon is running on %s: start it first", h.Name)
 	}
-	return h.scheduled()
+	return h.running()
 }
 
-// card is the interface of that name, the first without one.
-func (h *Host) card(name string) (*kernel.NIC, error) {
-	if name == "" {
-		return h.k.NICs()[0], nil
+// running returns an error if the host has crashed or is paused.
+func (h *Host) running() error {
+	if !h.k.On() {
+		return fmt.Errorf("%s has crashed: start it first", h.Name)
 	}
-	if n := h.k.NIC(name); n != nil {
-		return n, nil
-	}
-	return nil, fmt.Errorf("%s has no interface %q", h.Name, name)
+	return h.scheduled()
 }
 
 // setCarrier connects or disconnects the cable of a NIC.

@@ -44,8 +44,6 @@ type heldBack struct {
 	advert   *node.SendAdvert
 }
 
-func newKeepalived(m Machine) Machine { return &keepalived{Machine: m} }
-
 func (k *keepalived) Step(now time.Duration, ev node.Event) {
 	k.now, k.answering = max(k.now, now), false
 	switch e := ev.(type) {

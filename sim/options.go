@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -56,14 +57,10 @@ const (
 
 // New builds a world in which every host is up and no director runs yet.
 func New(opt Options) (*World, error) {
-	if opt.LANs == 0 {
-		opt.LANs = max(1, len(opt.Ifaces))
-	}
+	opt.LANs = cmp.Or(opt.LANs, len(opt.Ifaces), 1)
+	opt.Delay = cmp.Or(opt.Delay, wire.Range{Min: 50 * time.Microsecond, Max: 500 * time.Microsecond})
 	if !opt.Net.IsValid() {
 		opt.Net = netip.MustParsePrefix("10.0.0.0/24")
-	}
-	if opt.Delay == (wire.Range{}) {
-		opt.Delay = wire.Range{Min: 50 * time.Microsecond, Max: 500 * time.Microsecond}
 	}
 	if opt.NewMachine == nil {
 		opt.NewMachine = func() Machine { return node.NewElector() }
@@ -128,7 +125,7 @@ func New(opt Options) (*World, error) {
 			return nil, fmt.Errorf("duplicate host name in %v", names)
 		}
 	}
-	w := &World{opt: opt, chance: wire.NewStream(opt.Seed, "world")}
+	w := &World{opt: opt, chance: wire.NewStream(opt.Seed, "world"), spread: map[string]time.Duration{}}
 	w.sched = sched.New(opt.Seed, opt.Shuffle, func(text string) { w.note("", EventViolation, text) })
 	w.log, w.history = journal.New(w.sched), timeline.NewRecorder(w.sched.Now)
 	w.net = kernel.NewNetwork(opt.Seed, w.sched, w.log, func() { w.check.Look() })
@@ -334,8 +331,8 @@ func (e *ConfError) InputAt() (line, column int) {
 // ConfName is what a scenario's configuration is called in diagnostics.
 const ConfName = "keepalived.conf"
 
-func (s *Session) readConf(node, input string) (*config.Config, error) {
-	return ReadConf(node, input, len(s.w.opt.Nets6) > 0)
+func (w *World) readConf(node, input string) (*config.Config, error) {
+	return ReadConf(node, input, len(w.opt.Nets6) > 0)
 }
 
 // rendered reads a configuration for several directors.
@@ -349,7 +346,7 @@ func (s *Session) rendered(c scenario.Conf) ([]*Host, []*config.Config, error) {
 		if !h.director {
 			return nil, nil, fmt.Errorf("%s is not a director", h.Name)
 		}
-		if confs[i], err = s.readConf(h.Name, c.Text); err != nil {
+		if confs[i], err = s.w.readConf(h.Name, c.Text); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -371,24 +368,23 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 	case len(c.Instances) == 0:
 		return nil, fmt.Errorf("there is no vrrp_instance for %s, so there is no VIP to simulate", node)
 	}
+	unsupported := func(d config.Diagnostic) error {
+		d.Severity = config.Error
+		return &ConfError{Node: node, Diagnostics: []config.Diagnostic{d}}
+	}
 	for _, i := range c.Instances {
-		if k := slices.IndexFunc(i.Addresses(),
-			func(a config.Address) bool { return a.Prefix.Addr().Is6() }); k >= 0 && !v6 {
-			a := i.Addresses()[k]
-			return nil, &ConfError{Node: node,
-				Diagnostics: []config.Diagnostic{{Severity: config.Error, Pos: a.Pos,
-					Keyword: "virtual_ipaddress",
-					Message: fmt.Sprintf("%v: the simulated network has no IPv6",
-						a.Prefix),
-					Hint: "add nets6=(2001:db8::/64) to the world verb"}}}
+		for _, a := range i.Addresses() {
+			if a.Prefix.Addr().Is6() && !v6 {
+				return nil, unsupported(config.Diagnostic{Pos: a.Pos, Keyword: "virtual_ipaddress",
+					Message: fmt.Sprintf("%v: the simulated network has no IPv6", a.Prefix),
+					Hint:    "add nets6=(2001:db8::/64) to the world verb"})
+			}
 		}
 	}
 	for _, v := range c.VirtualServers {
 		if v.Addr.V.Is6() {
-			return nil, &ConfError{Node: node,
-				Diagnostics: []config.Diagnostic{{Severity: config.Error, Pos: v.Addr.Pos,
-					Keyword: "virtual_server", Message: fmt.Sprintf("%v: the simulator balances IPv4 only",
-						v.Addr.V)}}}
+			return nil, unsupported(config.Diagnostic{Pos: v.Addr.Pos, Keyword: "virtual_server",
+				Message: fmt.Sprintf("%v: the simulator balances IPv4 only", v.Addr.V)})
 		}
 	}
 	return c, nil

@@ -8,6 +8,7 @@ import (
 	"quorate/cluster"
 	"quorate/node"
 	"quorate/sim/internal/kernel"
+	"quorate/sim/internal/sched"
 	"quorate/sim/wire"
 	"quorate/vrrp"
 )
@@ -72,7 +73,7 @@ const seekSpan = time.Second
 // lookout is a process's node.Lookout with its timer.
 type lookout struct {
 	m    node.Lookout
-	wake uint64 // generation of the timer
+	wake sched.Alarm
 	// heard is when the process was told of who sends adverts from an address.
 	heard map[sender]time.Duration
 }
@@ -103,11 +104,7 @@ func (d *daemon) lookOut(p *process, ev node.Event) {
 	if _, reply := ev.(node.Answered); reply {
 		return // a reply does not move the deadline
 	}
-	l.wake++
-	gen := l.wake
-	if at, ok := l.m.Deadline(); ok {
-		d.w.after(max(d.k.When(at)-d.w.Now(), 0), func() { d.lookAgain(p, gen) })
-	}
+	d.setAlarm(&l.wake, l.m.Deadline, func() { d.lookAgain(p) })
 }
 
 // probeAnswered hands an echo reply to the Lookout.
@@ -118,11 +115,11 @@ func (d *daemon) probeAnswered(n *kernel.NIC, from netip.Addr) {
 }
 
 // lookAgain comes at its deadline. A process that is stopped asks nothing.
-func (d *daemon) lookAgain(p *process, gen uint64) {
+func (d *daemon) lookAgain(p *process) {
 	switch {
-	case d.proc != p || !d.k.On() || p.lookout.wake != gen:
+	case d.proc != p || !d.k.On():
 	case p.paused:
-		d.w.after(10*time.Millisecond, func() { d.lookAgain(p, gen) })
+		d.w.sched.SetAlarm(&p.lookout.wake, d.w.Now()+10*time.Millisecond, func() { d.lookAgain(p) })
 	default:
 		d.lookOut(p, node.Tick{})
 	}

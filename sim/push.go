@@ -48,7 +48,7 @@ func (b backend) Stage(c scenario.Conf) error {
 // been applied there. What becomes of it is told in the time line.
 func (b backend) Push(c scenario.Push) error {
 	w := b.w
-	p := &push{w: w, spread: c.Spread}
+	p := &push{w: w}
 	if c.Once {
 		p.tries = pushTries
 	}
@@ -65,7 +65,7 @@ func (b backend) Push(c scenario.Push) error {
 		return errors.New("no director has a store: they all run keepalived or FRR")
 	}
 	for _, h := range w.members {
-		if _, err := b.readConf(h.Name, c.Text); err != nil {
+		if _, err := w.readConf(h.Name, c.Text); err != nil {
 			return err
 		}
 	}
@@ -77,10 +77,7 @@ func (b backend) Push(c scenario.Push) error {
 		ID: fmt.Sprintf("push-%d", w.pushes), Author: "operator", Time: time.Unix(0, 0).UTC(),
 		Main: ConfName, Files: map[string]string{ConfName: c.Text},
 	}
-	if w.spread == nil {
-		w.spread = map[string]time.Duration{}
-	}
-	w.spread[p.gen.ID] = p.spread
+	w.spread[p.gen.ID] = c.Spread
 	w.after(0, func() { p.begin(at) })
 	return nil
 }
@@ -90,7 +87,6 @@ func (b backend) Push(c scenario.Push) error {
 type push struct {
 	w       *World
 	gen     cluster.Generation
-	spread  time.Duration
 	m       *storeMember // that director
 	machine *rollout.Push
 	tries   int
@@ -102,15 +98,9 @@ type push struct {
 
 // begin talks to a director: the one named, or the first that reaches a majority, or the first.
 func (p *push) begin(at *daemon) {
-	p.m = nil
+	p.m = p.w.anyStore()
 	if at != nil {
 		p.m = at.store
-	} else {
-		for _, d := range p.w.members {
-			if d.store != nil && !d.store.Paused() && (p.m == nil || !p.m.Electing() && d.store.Electing()) {
-				p.m = d.store
-			}
-		}
 	}
 	if p.tries++; p.m == nil {
 		p.again("no director answers")
@@ -124,6 +114,16 @@ func (p *push) begin(at *daemon) {
 	p.machine = rollout.NewPush(p.w.Now(), rollout.Request{Generation: p.gen, Members: names, Wait: pushWait,
 		Trial: &rollout.Terms{By: p.m.d.Name, Most: checksWithin}, Packed: true}, p.m)
 	p.work()
+}
+
+// anyStore returns the first running member that reaches a majority, or else the first, or nil.
+func (w *World) anyStore() (m *storeMember) {
+	for _, d := range w.members {
+		if d.storeRuns() && (m == nil || !m.Electing() && d.store.Electing()) {
+			m = d.store
+		}
+	}
+	return m
 }
 
 // watch notices that the director or its store is gone, whose answer then never comes.
@@ -222,7 +222,7 @@ func (p *push) act(a rollout.Action) {
 		})
 	case rollout.Withdraw:
 		for _, d := range p.w.members {
-			if slices.Contains(a.Members, d.Name) && d.store != nil && (d == m.d || m.d.k.Linked(d.k.View)) {
+			if slices.Contains(a.Members, d.Name) && d.store != nil && m.d.reaches(d) {
 				d.store.follow(rollout.Withdrawn{Hash: a.Hash})
 			}
 		}
@@ -302,7 +302,7 @@ func (p *push) compare(m *storeMember) (settle time.Duration, apart bool) {
 	}
 	for _, d := range p.w.members {
 		read := func(g cluster.Generation) *config.Config {
-			c, _ := ReadConf(d.Name, g.Files[g.Main], len(p.w.opt.Nets6) > 0)
+			c, _ := p.w.readConf(d.Name, g.Files[g.Main])
 			return c
 		}
 		s, _, deaf := node.CompareVRRP(read(was), read(p.gen))
@@ -316,7 +316,7 @@ func (p *push) look(m *storeMember, n int64) (ev rollout.Seen) {
 	var now []directors.Health
 	for _, d := range p.w.members {
 		prog := rollout.Progress{Member: d.Name, State: rollout.Waiting}
-		if d.store == nil || d.store.Paused() || d != m.d && !m.d.k.Linked(d.k.View) {
+		if !d.storeRuns() || !m.d.reaches(d) {
 			prog.State = rollout.Silent
 			ev.Directors = append(ev.Directors, prog)
 			continue
@@ -345,7 +345,7 @@ func (p *push) look(m *storeMember, n int64) (ev rollout.Seen) {
 		p.was = now
 		for i := range ev.Directors {
 			prog := &ev.Directors[i]
-			c, _ := ReadConf(prog.Member, p.gen.Files[p.gen.Main], len(p.w.opt.Nets6) > 0)
+			c, _ := p.w.readConf(prog.Member, p.gen.Files[p.gen.Main])
 			_, _, prog.Takes = directors.Takes(now, prog.Member, c)
 		}
 		return ev

@@ -84,7 +84,7 @@ func (s *Session) Exec(line, input string) (string, error) {
 			return "", fmt.Errorf("%s: cannot write the capture: %w", step.Verb, err)
 		}
 	}
-	out = s.fresh() + out
+	out = s.Fresh() + out
 	if s.w.sched.Storm() != "" {
 		return "", scenario.Failed("%s\n%s", s.w.sched.Storm(), strings.TrimSuffix(out, "\n"))
 	}
@@ -138,21 +138,23 @@ func (s *Session) setMark() {
 	}
 }
 
-// Fresh prints what happened since the last directive, for the one that failed.
-func (s *Session) Fresh() string { return s.fresh() }
-
-// fresh prints what happened since the last directive.
-func (s *Session) fresh() string {
+// Fresh prints what happened since the last directive. Call it after one that failed.
+func (s *Session) Fresh() string {
 	if s.w == nil {
 		return ""
 	}
+	events := s.w.Journal()[s.printed:]
+	s.printed += len(events)
+	return formatEvents(events)
+}
+
+func formatEvents(events []Event) string {
 	var b strings.Builder
-	for _, e := range s.w.Journal()[s.printed:] {
+	for _, e := range events {
 		if e.Shown() {
 			b.WriteString(e.String() + "\n")
 		}
 	}
-	s.printed = len(s.w.Journal())
 	return b.String()
 }
 

@@ -11,7 +11,6 @@ import (
 	"quorate/node/netstate"
 	"quorate/sim/internal/sched"
 	"quorate/sim/scenario"
-	"quorate/sim/wire"
 )
 
 // Show prints what there is.
@@ -30,9 +29,8 @@ func (b backend) Show(c scenario.Show) (string, error) {
 
 func (w *World) showOwners(b *strings.Builder) {
 	for _, vip := range w.check.VIPs() {
-		since, held := w.check.Since(vip, func(h []string) bool {
-			return slices.Equal(h, w.check.Owners(vip))
-		})
+		held := w.check.Owners(vip)
+		since, _ := w.check.History().Since(vip, func(h []string) bool { return slices.Equal(h, held) })
 		fmt.Fprintf(b, "%v %s since %s\n", vip, scenario.Owners(held), sched.Stamp(since))
 	}
 }
@@ -120,13 +118,9 @@ func (b backend) Pcap(c scenario.Pcap) error {
 	if err != nil {
 		return fmt.Errorf("cannot create %s: %w", c.File, err)
 	}
-	p, err := wire.NewPcap(out, b.w.Cards())
-	if err != nil {
-		return err
-	}
-	b.w.Capture(p)
-	b.recording = true
-	return nil
+	err = b.w.captureTo(out)
+	b.recording = err == nil
+	return err
 }
 
 // Trace prints the fingerprint of the run.

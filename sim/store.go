@@ -50,8 +50,7 @@ func (w *World) form() {
 		if d := h.d; d.ours {
 			views = append(views, d.view)
 			w.members = append(w.members, d)
-			list = append(list, cluster.Member{ID: uint64(len(w.members)), Name: d.Name,
-				Address: fmt.Sprintf("%v:%d", d.k.NICs()[0].Base.Addr(), wire.PortRaft)})
+			list = append(list, d.member())
 		}
 	}
 	model := cluster.NewMachine()
@@ -85,6 +84,12 @@ func (w *World) form() {
 	}
 }
 
+// member is the daemon's entry in the store's roster.
+func (d *daemon) member() cluster.Member {
+	return cluster.Member{ID: uint64(slices.Index(d.w.members, d) + 1), Name: d.Name,
+		Address: fmt.Sprintf("%v:%d", d.k.NICs()[0].Base.Addr(), wire.PortRaft)}
+}
+
 // openStore starts the host's member from its disk.
 func (d *daemon) openStore() {
 	if d.disk == nil || d.store != nil {
@@ -92,16 +97,15 @@ func (d *daemon) openStore() {
 	}
 	d.stores++
 	m := &storeMember{d: d, follower: rollout.NewFollower(d.Name, d.saved)}
-	id := uint64(slices.Index(d.w.members, d) + 1)
 	m.keeper = rollout.NewKeeper(d.Name, time.Unix(0, 0).UTC(), m)
 	m.follower.Follow(m)
 	chance := wire.NewStream(d.w.opt.Seed, fmt.Sprintf("election/%s/%d", d.Name, d.stores))
 	from := d.disk.State
 	from.Entries = slices.Clone(from.Entries)
 	var err error
-	self := cluster.Member{ID: id, Name: d.Name, Address: fmt.Sprintf("%v:%d", d.k.NICs()[0].Base.Addr(), wire.PortRaft)}
+	self := d.member()
 	m.Member, err = store.NewMember(d.w.sched, d.k, m, store.Config{Size: len(d.w.members), Seed: chance,
-		Replica: replica.Config{Self: self, Start: d.stores<<8 | id, Machine: emptyStore,
+		Replica: replica.Config{Self: self, Start: d.stores<<8 | self.ID, Machine: emptyStore,
 			SnapshotEvery: 10, KeepEntries: 5, // so that short runs see snapshots
 		}}, from)
 	if err == nil {
@@ -225,14 +229,20 @@ func (m *storeMember) Electing() bool {
 	return 2*n > len(m.d.w.members)
 }
 
-// txn asks for a transaction.
-func (m *storeMember) txn(t cluster.Txn, done func(cluster.TxnResult, error)) {
+// propose submits a command whose result is an R.
+func propose[R any](m *storeMember, c cluster.Command, done func(R, error)) {
 	m.Ask(func(id cluster.RequestID) replica.Event {
-		return replica.Propose{ID: id, Data: cluster.Command{ID: id, Txn: t}.Encode()}
+		c.ID = id
+		return replica.Propose{ID: id, Data: c.Encode()}
 	}, func(a replica.Answer) {
-		res, _ := a.Result.(cluster.TxnResult)
+		res, _ := a.Result.(R)
 		done(res, a.Err)
 	})
+}
+
+// txn asks for a transaction.
+func (m *storeMember) txn(t cluster.Txn, done func(cluster.TxnResult, error)) {
+	propose(m, cluster.Command{Txn: t}, done)
 }
 
 // repair makes a disk good again and opens a store that has failed.
@@ -245,12 +255,7 @@ func (d *daemon) repair() {
 
 // lease asks for a change of a lease.
 func (m *storeMember) lease(l cluster.LeaseChange, done func(cluster.LeaseID, error)) {
-	m.Ask(func(id cluster.RequestID) replica.Event {
-		return replica.Propose{ID: id, Data: cluster.Command{ID: id, Lease: l}.Encode()}
-	}, func(a replica.Answer) {
-		id, _ := a.Result.(cluster.LeaseID)
-		done(id, a.Err)
-	})
+	propose(m, cluster.Command{Lease: l}, done)
 }
 
 // ran notes the generation that a director runs.
@@ -383,7 +388,7 @@ func (m *storeMember) activate(g cluster.Generation) {
 // render is what a generation means to a host; nil if it cannot be read, which the pusher has seen
 // to.
 func (w *World) render(d *daemon, g cluster.Generation) *config.Config {
-	c, err := ReadConf(d.Name, g.Files[g.Main], len(w.opt.Nets6) > 0)
+	c, err := w.readConf(d.Name, g.Files[g.Main])
 	if err != nil {
 		w.note(d.Name, EventViolation, "S3 VIOLATED: a committed generation cannot be read: "+err.Error())
 		return nil

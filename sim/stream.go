@@ -176,7 +176,7 @@ func (w *World) tellGenerations() {
 		for _, o := range w.members {
 			switch {
 			case o == d || d.runs[o.Name] == o.generation:
-			case d.store == nil || d.store.Paused() || o.store == nil || o.store.Paused() || !d.k.Linked(o.k.View):
+			case !d.storeRuns() || !o.storeRuns() || !d.reaches(o):
 				owed = true
 			default:
 				if d.runs == nil {

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"net/netip"
 	"time"
 
 	"quorate/sim/wire"
@@ -42,7 +41,7 @@ func (s *Session) Timeline() Timeline {
 		}
 	}
 	for _, vip := range w.check.VIPs() {
-		t.VIPs = append(t.VIPs, w.bar(vip))
+		t.VIPs = append(t.VIPs, w.check.History().Bar(vip, w.Now()))
 	}
 	for _, e := range w.Journal() {
 		if e.Shown() {
@@ -62,17 +61,6 @@ func (s *Session) Timeline() Timeline {
 	}
 	t.Frames, t.Dropped = s.frames, s.framesLeft
 	return t
-}
-
-// bar builds a VIP's bar from the ownership history.
-func (w *World) bar(vip netip.Addr) Bar {
-	return MakeBar(vip.String(), w.Now(), func(yield func(time.Duration, []string)) {
-		for _, h := range w.check.History() {
-			if h.VIP == vip {
-				yield(h.At, h.Held)
-			}
-		}
-	})
 }
 
 // maxFrames bounds what a picture lists; a capture has everything.

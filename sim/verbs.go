@@ -11,7 +11,6 @@ import (
 	"quorate/node/directors"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/scenario"
-	"quorate/sim/wire"
 )
 
 // backend does what scenarios say in the world of its session.
@@ -37,19 +36,16 @@ func (b backend) World(c scenario.World) error {
 	if s.Seed != nil {
 		opt.Seed = *s.Seed
 	}
-	if s.w, err = New(opt); err != nil {
-		s.w = nil
+	w, err := New(opt)
+	if err != nil {
 		return err
 	}
+	s.w = w
 	if s.wantFrames {
 		s.w.Watch(s.sawFrame)
 	}
 	if s.Record != nil {
-		p, err := wire.NewPcap(s.Record, s.w.Cards())
-		if err != nil {
-			return err
-		}
-		s.w.Capture(p)
+		return w.captureTo(s.Record)
 	}
 	return nil
 }
@@ -229,11 +225,7 @@ func (b backend) Recover() error {
 		h.d.scripts, h.d.tracked = nil, nil
 		h.k.SetServing(0, kernel.ServerUp, 0)
 		h.recordFaults()
-		if h.d.proc != nil {
-			for _, ev := range h.d.trackerNews() {
-				h.d.feed(ev)
-			}
-		}
+		h.d.tellTrackers()
 		for _, n := range h.k.NICs() {
 			h.k.SetOneWay(n, false, false)
 			h.setCarrier(n, true)
@@ -290,10 +282,7 @@ func (b backend) Clock(c scenario.Clock) error {
 // HostPause pauses machines, all at the same instant.
 func (b backend) HostPause(c scenario.HostPause) error {
 	return b.each(c.Hosts, func(h *Host) error {
-		if !h.k.On() {
-			return fmt.Errorf("%s has crashed: start it first", h.Name)
-		}
-		if err := h.scheduled(); err != nil {
+		if err := h.running(); err != nil {
 			return err
 		}
 		h.freeze(c.For, c.StopClock)
@@ -322,11 +311,7 @@ func (b backend) Track(c scenario.Track) error {
 		h.d.tracked = map[string]int{}
 	}
 	h.d.tracked[block+" "+c.Name] = n
-	if h.d.proc != nil {
-		for _, ev := range h.d.trackerNews() {
-			h.d.feed(ev)
-		}
-	}
+	h.d.tellTrackers()
 	return nil
 }
 
@@ -353,7 +338,7 @@ func (b backend) Move(c scenario.Move) error {
 	w := b.w
 	d := directors.All{Orders: w.orders}
 	for _, h := range w.hosts {
-		if !h.director || w.opt.Programs[h.Name] != "" {
+		if !h.d.ours {
 			continue
 		}
 		x := directors.One{Name: h.Name}
@@ -384,7 +369,7 @@ func (b backend) Move(c scenario.Move) error {
 	}
 	w.orders = next
 	for _, h := range w.hosts {
-		if h.director && w.opt.Programs[h.Name] == "" {
+		if h.d.ours {
 			h.d.feed(w.ordersFor(h.d))
 		}
 	}

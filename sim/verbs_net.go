@@ -12,11 +12,7 @@ import (
 )
 
 func (b backend) NIC(c scenario.NIC) error {
-	h, err := b.host(c.Host)
-	if err != nil {
-		return err
-	}
-	n, err := h.card(c.Card)
+	h, n, err := b.hostCard(c.Host, c.Card)
 	if err != nil {
 		return err
 	}
@@ -48,11 +44,7 @@ func (b backend) STP(c scenario.STP) error {
 
 // Addr does what an operator does with ip addr, or a second machine with the same address.
 func (b backend) Addr(c scenario.Addr) error {
-	h, err := b.host(c.Host)
-	if err != nil {
-		return err
-	}
-	n, err := h.card(c.Card)
+	h, n, err := b.hostCard(c.Host, c.Card)
 	switch {
 	case err != nil:
 		return err
@@ -68,11 +60,7 @@ func (b backend) Addr(c scenario.Addr) error {
 
 // GARP announces an address from a host, whether or not it has it.
 func (b backend) GARP(c scenario.GARP) error {
-	h, err := b.host(c.Host)
-	if err != nil {
-		return err
-	}
-	n, err := h.card(c.Card)
+	h, n, err := b.hostCard(c.Host, c.Card)
 	if err != nil {
 		return err
 	}
@@ -139,13 +127,18 @@ func (f Forged) Frame(b *wire.Builder) []byte {
 	return b.Packet(wire.MulticastMAC(f.IP.Dst), f.mac, f.IP, f.payload)
 }
 
+// hostCard returns a host and its named interface, or its first if card is empty.
 func (b backend) hostCard(host, card string) (*Host, *kernel.NIC, error) {
 	h, err := b.host(host)
 	if err != nil {
 		return nil, nil, err
 	}
-	n, err := h.card(card)
-	return h, n, err
+	for _, n := range h.k.NICs() {
+		if card == "" || card == n.Name {
+			return h, n, nil
+		}
+	}
+	return nil, nil, fmt.Errorf("%s has no interface %q", h.Name, card)
 }
 
 // PortPause makes a switch port drop everything for a while.
@@ -164,10 +157,7 @@ func (b backend) AddrFlush(c scenario.AddrFlush) error {
 	if err != nil {
 		return err
 	}
-	if !h.k.On() {
-		return fmt.Errorf("%s has crashed: start it first", h.Name)
-	}
-	if err := h.scheduled(); err != nil {
+	if err := h.running(); err != nil {
 		return err
 	}
 	h.k.FlushAddresses(n, c.For)

@@ -18,7 +18,7 @@ import (
 func (b backend) Put(c scenario.Put) error {
 	w, key := b.w, c.Key
 	w.form()
-	var m *storeMember
+	m := w.anyStore()
 	if c.At != "" {
 		h, err := b.host(c.At)
 		if err != nil {
@@ -29,11 +29,6 @@ func (b backend) Put(c scenario.Put) error {
 		}
 		if m = h.d.store; m == nil {
 			return fmt.Errorf("the store is not running on %s", h.Name)
-		}
-	}
-	for _, d := range w.members {
-		if d.store != nil && !d.store.Paused() && (m == nil || c.At == "" && !m.Electing() && d.store.Electing()) {
-			m = d.store
 		}
 	}
 	t := cluster.Txn{Then: []cluster.Op{{Key: key, Value: []byte(c.Value)}}}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"io"
 	"net/netip"
 	"time"
 
@@ -92,6 +93,15 @@ func (w *World) Host(name string) *Host {
 
 // Capture writes every frame from now on to p, which must have the interfaces of Cards.
 func (w *World) Capture(p *wire.Pcap) { w.pcaps, w.net.Tap = append(w.pcaps, p), w.capture }
+
+// captureTo writes every frame from now on as pcapng.
+func (w *World) captureTo(out io.Writer) error {
+	p, err := wire.NewPcap(out, w.cards)
+	if err == nil {
+		w.Capture(p)
+	}
+	return err
+}
 
 // Frame is a frame as Watch hands it out. Data must not be changed.
 type Frame struct {

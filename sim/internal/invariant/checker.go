@@ -16,7 +16,7 @@ type Checker struct {
 
 	vips    []netip.Addr // of all current and earlier configurations
 	pairs   []pair
-	history []Ownership
+	history History
 	store   storeState
 
 	violations [8]int // by the number of the invariant

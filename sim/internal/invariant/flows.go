@@ -117,7 +117,7 @@ func (j *Checker) unequal(list []*Host) string {
 // lacks compares the connections of a VIP in the owner's kernel and in another director's.
 func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 	// Updates from before the owner took over do not count. A connection in use is synced again.
-	since, _ := j.Since(vip, func(held []string) bool { return len(held) == 1 && held[0] == owner.Name() })
+	since, _ := j.history.Since(vip, func(held []string) bool { return len(held) == 1 && held[0] == owner.Name() })
 	due := func(c kernel.Flow) bool {
 		return c.Virtual.Addr() == vip && j.world.Now()-c.Synced >= settled && c.Synced >= since
 	}

@@ -108,7 +108,10 @@ func (j *Checker) Transition(h *Host, en node.Entry) {
 		t.notified = "" // an intermediate state may have no script
 	}
 	t.state = en.To
-	j.disorder(h, wrong, "reported a transition of %s from %s to %s %s", en.Instance, en.From, en.To)
+	if wrong != "" {
+		j.violate(ordered, "%s reported a transition of %s from %s to %s %s",
+			h.Name(), en.Instance, en.From, en.To, wrong)
+	}
 }
 
 // Notified checks a notification. Those about priorities and packets are not states, and are
@@ -128,12 +131,7 @@ func (j *Checker) Notified(h *Host, a node.Notify) {
 		wrong = "although the state is " + t.state
 	}
 	t.notified = a.State
-	j.disorder(h, wrong, "sent the notification %s %s %s %s", a.Kind, a.Name, a.State)
-}
-
-func (j *Checker) disorder(h *Host, wrong, format string, args ...any) {
-	if wrong == "" {
-		return
+	if wrong != "" {
+		j.violate(ordered, "%s sent the notification %s %s %s %s", h.Name(), a.Kind, a.Name, a.State, wrong)
 	}
-	j.violate(ordered, "%s %s", h.Name(), fmt.Sprintf(format, append(args, wrong)...))
 }

@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"quorate/config"
 	"quorate/sim/internal/journal"
 	"quorate/sim/internal/sched"
+	"quorate/sim/internal/timeline"
 	"quorate/sim/wire"
 )
 
@@ -37,20 +39,14 @@ type Ownership struct {
 	Held []string
 }
 
-// processing is allowed in addition to the protocol's own times.
-const processing = time.Millisecond
-
-// VIPs returns the VIPs of all current and earlier configurations, sorted.
-func (j *Checker) VIPs() []netip.Addr { return j.vips }
-
-// History returns all changes of ownership, in order.
-func (j *Checker) History() []Ownership { return j.history }
+// History lists changes of ownership, oldest first.
+type History []Ownership
 
 // Owners returns the current owners of a VIP.
-func (j *Checker) Owners(vip netip.Addr) []string {
-	for i := len(j.history) - 1; i >= 0; i-- {
-		if j.history[i].VIP == vip {
-			return j.history[i].Held
+func (h History) Owners(vip netip.Addr) []string {
+	for _, o := range slices.Backward(h) {
+		if o.VIP == vip {
+			return o.Held
 		}
 	}
 	return nil
@@ -58,25 +54,48 @@ func (j *Checker) Owners(vip netip.Addr) []string {
 
 // Since returns the current owners of a VIP, and the instant since which holds has been true of its
 // owners without a break.
-func (j *Checker) Since(vip netip.Addr, holds func([]string) bool) (time.Duration, []string) {
-	var since time.Duration
-	var now []string
-	first := true
-	for i := len(j.history) - 1; i >= 0; i-- {
-		h := j.history[i]
-		if h.VIP != vip {
+func (h History) Since(vip netip.Addr, holds func([]string) bool) (since time.Duration, owners []string) {
+	for _, o := range slices.Backward(h) {
+		if o.VIP != vip {
 			continue
 		}
-		if first {
-			now, first = h.Held, false
-		}
-		if !holds(h.Held) {
+		if !holds(o.Held) {
 			break
 		}
-		since = h.At
+		since = o.At
 	}
-	return since, now
+	return since, h.Owners(vip)
 }
+
+// Record appends the owners of a VIP, unless they are unchanged.
+func (h *History) Record(vip netip.Addr, at time.Duration, owners []string) {
+	if was := h.Owners(vip); was == nil || !slices.Equal(was, owners) {
+		*h = append(*h, Ownership{vip, at, append([]string{}, owners...)})
+	}
+}
+
+// Bar builds the picture of a VIP's owners.
+func (h History) Bar(vip netip.Addr, end time.Duration) timeline.Bar {
+	return timeline.MakeBar(vip.String(), end, func(yield func(time.Duration, []string)) {
+		for _, o := range h {
+			if o.VIP == vip {
+				yield(o.At, o.Held)
+			}
+		}
+	})
+}
+
+// processing is allowed in addition to the protocol's own times.
+const processing = time.Millisecond
+
+// VIPs returns the VIPs of all current and earlier configurations, sorted.
+func (j *Checker) VIPs() []netip.Addr { return j.vips }
+
+// History returns all changes of ownership, in order.
+func (j *Checker) History() History { return j.history }
+
+// Owners returns the current owners of a VIP.
+func (j *Checker) Owners(vip netip.Addr) []string { return j.history.Owners(vip) }
 
 // Configured must be called after a director's configuration has changed.
 func (j *Checker) Configured() {
@@ -138,7 +157,7 @@ func rivals(vip netip.Addr, a, b *Host) bool {
 func (j *Checker) Look() {
 	for _, vip := range j.vips {
 		held := j.holders(vip)
-		j.record(vip, held)
+		j.history.Record(vip, j.world.Now(), names(held))
 		for k, a := range held {
 			for _, b := range held[k+1:] {
 				j.trackPair(vip, a, b)
@@ -163,12 +182,6 @@ func names(hosts []*Host) []string {
 		list[i] = h.Name()
 	}
 	return list
-}
-
-func (j *Checker) record(vip netip.Addr, held []*Host) {
-	if now, was := names(held), j.Owners(vip); was == nil || !slices.Equal(was, now) {
-		j.history = append(j.history, Ownership{vip, j.world.Now(), now})
-	}
 }
 
 // trackPair starts the clock of S1 when two owners become connected.
@@ -268,10 +281,7 @@ func MasterDown(i *config.Instance) time.Duration {
 
 // MasterDownAt is the master-down interval at an effective priority.
 func MasterDownAt(i *config.Instance, priority int) time.Duration {
-	adverts := i.DownTimerAdverts.V
-	if adverts == 0 {
-		adverts = 3
-	}
+	adverts := cmp.Or(i.DownTimerAdverts.V, 3)
 	unit := time.Second
 	if i.Version.V == 3 {
 		unit = i.AdvertInt.V

@@ -135,7 +135,7 @@ func (o *Services) configured(c *config.Config) {
 		}
 		o.index(v)
 		was, known := lost[fmt.Sprint(v, v.Protocol.V)]
-		if live, _ := o.live(v); !known {
+		if live, _ := liveWeight(v, o.up); !known {
 			was = live < v.Quorum.V
 		}
 		o.lost[v] = was
@@ -207,11 +207,11 @@ func (o *Services) lostNames() map[string]bool {
 	return m
 }
 
-// live returns the total weight of the servers that are up, and whether all are.
-func (o *Services) live(v *config.VirtualServer) (sum int, all bool) {
+// liveWeight returns the total weight of the servers that are up, and whether all are.
+func liveWeight(v *config.VirtualServer, up func(*config.RealServer) bool) (sum int, all bool) {
 	all = true
 	for _, r := range v.RealServers {
-		if o.up(v, r) {
+		if up(r) {
 			sum += r.Weight.V
 		} else {
 			all = false
@@ -222,7 +222,7 @@ func (o *Services) live(v *config.VirtualServer) (sum int, all bool) {
 
 // count updates a service's quorum from the verdicts.
 func (o *Services) count(v *config.VirtualServer) {
-	sum, all := o.live(v)
+	sum, all := liveWeight(v, o.up)
 	if o.lost[v] {
 		o.lost[v] = sum < v.Quorum.V+v.Hysteresis.V && !(all && sum >= v.Quorum.V)
 	} else {
@@ -232,7 +232,7 @@ func (o *Services) count(v *config.VirtualServer) {
 }
 
 // up is the verdict on a real server.
-func (o *Services) up(_ *config.VirtualServer, r *config.RealServer) bool {
+func (o *Services) up(r *config.RealServer) bool {
 	return !slices.ContainsFunc(o.byServer[r], func(p *checkState) bool { return !p.up })
 }
 
@@ -276,7 +276,7 @@ func keysOf(c *config.Config, v *config.VirtualServer) (keys []ipvs.Key) {
 
 // verdicts is the expected state that a table is compared with.
 type verdicts struct {
-	up   func(*config.VirtualServer, *config.RealServer) bool
+	up   func(*config.RealServer) bool
 	lost func(*config.VirtualServer) (lost, known bool)
 	here func(netip.Addr) bool // the director has the address
 }
@@ -348,7 +348,7 @@ func wrongServers(v *config.VirtualServer, e ipvs.Entry, is verdicts, sorry bool
 		return e.Service.Port // only NAT changes the port
 	}
 	for _, r := range v.RealServers {
-		if wrong := compare(netip.AddrPortFrom(r.Addr.V, port(r.LBKind.V, r.Port.V)), is.up(v, r) && !sorry,
+		if wrong := compare(netip.AddrPortFrom(r.Addr.V, port(r.LBKind.V, r.Port.V)), is.up(r) && !sorry,
 			r.InhibitOnFailure.V, r.Weight.V); wrong != "" {
 			return wrong
 		}
@@ -425,7 +425,7 @@ func (j *Checker) compareWithServers(h *Host, table ipvs.Table) string {
 		}
 	}
 	unknown := false
-	answers := func(_ *config.VirtualServer, r *config.RealServer) bool {
+	answers := func(r *config.RealServer) bool {
 		for _, k := range r.Checks {
 			good, known := j.passes(h, k)
 			if h.services.shared() {
@@ -439,14 +439,7 @@ func (j *Checker) compareWithServers(h *Host, table ipvs.Table) string {
 		return true
 	}
 	wrong := differs(c, table, verdicts{answers, func(v *config.VirtualServer) (lost, known bool) {
-		sum, all := 0, true
-		for _, r := range v.RealServers {
-			if answers(v, r) {
-				sum += r.Weight.V
-			} else {
-				all = false
-			}
-		}
+		sum, all := liveWeight(v, answers)
 		lost = sum == 0 || sum < v.Quorum.V-v.Hysteresis.V
 		// Within the hysteresis, the result depends on the history.
 		return lost, lost || all || sum >= v.Quorum.V+v.Hysteresis.V

@@ -35,21 +35,10 @@ const (
 )
 
 func (k Kind) String() string {
-	switch k {
-	case Report:
-		return "report"
-	case Kernel:
-		return "kernel"
-	case Client:
-		return "client"
-	case Owners:
-		return "owners"
-	case Violation:
-		return "violation"
-	case Store:
-		return "store"
-	case Notify:
-		return "notify"
+	names := [...]string{Report: "report", Kernel: "kernel", Client: "client", Owners: "owners",
+		Violation: "violation", Notify: "notify", Store: "store"}
+	if k > 0 && int(k) < len(names) {
+		return names[k]
 	}
 	return fmt.Sprintf("EventKind(%d)", uint8(k))
 }

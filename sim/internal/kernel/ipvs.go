@@ -22,7 +22,7 @@ type ipvsState struct {
 	conns     map[connKey]*ipvsConn
 	back      map[connKey]*ipvsConn // NAT: by client and real server
 	templates map[templateKey]*template
-	counts    map[destKey]*connCount
+	counts    map[destKey]connCount
 	cursors   map[ipvs.Key]*cursor
 	warned    map[string]bool
 	sync      *syncQueue // nil unless the sync daemons run
@@ -87,7 +87,7 @@ const (
 func (k *Kernel) useIPVS() *ipvsState {
 	if k.lvs == nil {
 		k.lvs = &ipvsState{conns: map[connKey]*ipvsConn{}, back: map[connKey]*ipvsConn{},
-			templates: map[templateKey]*template{}, counts: map[destKey]*connCount{},
+			templates: map[templateKey]*template{}, counts: map[destKey]connCount{},
 			cursors: map[ipvs.Key]*cursor{}, warned: map[string]bool{}}
 	}
 	return k.lvs
@@ -259,15 +259,12 @@ func (k *Kernel) expire(c *ipvsConn) {
 
 func (l *ipvsState) count(c *ipvsConn, by int) {
 	n := l.counts[c.dest]
-	if n == nil {
-		n = &connCount{}
-		l.counts[c.dest] = n
-	}
 	if c.active {
 		n.active += by
 	} else {
 		n.inactive += by
 	}
+	l.counts[c.dest] = n
 }
 
 // schedule picks a real server for a new connection. It returns false if none accepts connections.
@@ -292,8 +289,7 @@ func (k *Kernel) schedule(e ipvs.Entry, client netip.Addr) (ipvs.Destination, bo
 	}
 	open := slices.DeleteFunc(slices.Clone(e.Destinations), func(d ipvs.Destination) bool {
 		n := l.counts[destKey{e.Service.Key, d.AddrPort()}]
-		return d.Weight <= 0 || d.UpperThreshold > 0 && n != nil &&
-			n.active+n.inactive >= int(d.UpperThreshold)
+		return d.Weight <= 0 || d.UpperThreshold > 0 && n.active+n.inactive >= int(d.UpperThreshold)
 	})
 	if len(open) == 0 {
 		return ipvs.Destination{}, false
@@ -339,10 +335,7 @@ func (k *Kernel) choose(e ipvs.Entry, open []ipvs.Destination, client netip.Addr
 	best, least := 0, 0
 	for i, d := range open {
 		n := l.counts[destKey{e.Service.Key, d.AddrPort()}]
-		load := 0
-		if n != nil {
-			load = n.active*256 + n.inactive
-		}
+		load := n.active*256 + n.inactive
 		if i == 0 || !weighted && load < least || weighted && load*open[best].Weight < least*d.Weight {
 			best, least = i, load
 		}

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -103,10 +104,7 @@ func (k *Kernel) SyncAll() {
 
 func sortedConns(l *ipvsState) []connKey {
 	return slices.SortedFunc(maps.Keys(l.conns), func(a, b connKey) int {
-		if c := a.client.Compare(b.client); c != 0 {
-			return c
-		}
-		return a.virtual.Compare(b.virtual)
+		return cmp.Or(a.client.Compare(b.client), a.virtual.Compare(b.virtual))
 	})
 }
 
@@ -181,10 +179,7 @@ func (k *Kernel) injectConn(c connsync.Conn) {
 		l.back[connKey{c.Client, c.Server}] = conn
 	}
 	conn.state, conn.injected, conn.replicated = c.State, true, true
-	wait := time.Duration(c.Timeout) * time.Second
-	if wait == 0 {
-		wait = connEstablished
-	}
+	wait := cmp.Or(time.Duration(c.Timeout)*time.Second, connEstablished)
 	k.setTimeout(conn, c.State == stateEstablished, wait)
 }
 

@@ -10,6 +10,7 @@ import (
 	"quorate/config"
 	"quorate/node"
 	"quorate/node/netstate"
+	"quorate/sim/internal/sched"
 	"quorate/sim/wire"
 )
 
@@ -45,7 +46,7 @@ type NIC struct {
 	listening bool          // VRRP sockets are open
 	sockets   []node.Socket // if empty, every advert is accepted
 	neigh     map[netip.Addr]*neighbour
-	block     uint64 // generation of the spanning tree timer
+	unblock   sched.Alarm // ends the block by spanning tree
 }
 
 // NICs returns the host's NICs, by segment.
@@ -144,18 +145,15 @@ func (k *Kernel) SetCarrier(n *NIC, up bool) {
 // blockPort blocks the switch port of a NIC that just got carrier, for as long as spanning tree
 // needs.
 func (k *Kernel) blockPort(n *NIC) {
-	n.block++
+	n.unblock.Stop()
 	n.lan.SetBlocked(n.port, k.net.STP > 0)
 	if k.net.STP == 0 {
 		return
 	}
-	gen := n.block
-	k.net.sched.After(k.net.STP, func() {
-		if n.block == gen {
-			n.lan.SetBlocked(n.port, false)
-			k.net.Disturbed = k.now()
-			k.net.changed()
-		}
+	k.net.sched.SetAlarm(&n.unblock, k.now()+k.net.STP, func() {
+		n.lan.SetBlocked(n.port, false)
+		k.net.Disturbed = k.now()
+		k.net.changed()
 	})
 }
 

@@ -112,11 +112,7 @@ func (e *neighbour) set(k *Kernel, s neighState) {
 
 func (k *Kernel) sendTo(n *NIC, e *neighbour, p packet) {
 	if p.tcp != nil {
-		dst := p.dst
-		if !dst.IsValid() {
-			dst = e.addr
-		}
-		k.SendIP(n, e.mac, wire.IP{TTL: 64, Protocol: wire.ProtoTCP, Src: p.src, Dst: dst}, p.tcp)
+		k.SendIP(n, e.mac, wire.IP{TTL: 64, Protocol: wire.ProtoTCP, Src: p.src, Dst: cmp.Or(p.dst, e.addr)}, p.tcp)
 		return
 	}
 	k.ipID++
@@ -129,16 +125,21 @@ func (k *Kernel) sendTo(n *NIC, e *neighbour, p packet) {
 func (k *Kernel) solicit(n *NIC, e *neighbour) {
 	e.probes++
 	if e.addr.Is6() {
-		k.solicit6(n, e)
-		return
+		group := wire.SolicitedNode(e.addr) // RFC 4861 7.2.2
+		to, dst := group, wire.MulticastMAC(group)
+		if e.state == neighProbe {
+			to, dst = e.addr, e.mac
+		}
+		k.Transmit(n, k.net.build.ND(dst, n.MAC, n.Source(e.addr), to, wire.ND{Target: e.addr, MAC: n.MAC}))
+	} else {
+		dst := wire.Broadcast
+		if e.state == neighProbe {
+			dst = e.mac
+		}
+		k.Transmit(n, k.net.build.ARP(dst, n.MAC, wire.ARP{
+			Op: wire.ARPRequest, SenderMAC: n.MAC, SenderIP: n.Base.Addr(), TargetIP: e.addr,
+		}))
 	}
-	dst := wire.Broadcast
-	if e.state == neighProbe {
-		dst = e.mac
-	}
-	k.Transmit(n, k.net.build.ARP(dst, n.MAC, wire.ARP{
-		Op: wire.ARPRequest, SenderMAC: n.MAC, SenderIP: n.Base.Addr(), TargetIP: e.addr,
-	}))
 	k.neighTimer(n, e, neighRetransTime)
 }
 
@@ -192,19 +193,15 @@ func (k *Kernel) inputARP(n *NIC, a wire.ARP) {
 	}
 	forUs := k.AnswersFor(a.TargetIP)
 	e := n.neigh[a.SenderIP]
+	probe := a.Op == wire.ARPRequest && a.SenderIP.IsUnspecified() // updates no entry
 	switch {
-	case a.Op == wire.ARPRequest && a.SenderIP.IsUnspecified(): // a probe, which updates no entry
-		if forUs {
-			k.Transmit(n, k.net.build.ARP(a.SenderMAC, n.MAC, wire.ARP{Op: wire.ARPReply, SenderMAC: n.MAC,
-				SenderIP: a.TargetIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}))
+	case a.Op == wire.ARPRequest && forUs && (probe || a.SenderIP != a.TargetIP):
+		if !probe {
+			k.learnARP(n, n.entry(a.SenderIP), a, neighStale)
 		}
-	case a.Op == wire.ARPRequest && forUs && a.SenderIP != a.TargetIP:
-		k.learnARP(n, n.entry(a.SenderIP), a, neighStale)
-		k.Transmit(n, k.net.build.ARP(a.SenderMAC, n.MAC, wire.ARP{
-			Op: wire.ARPReply, SenderMAC: n.MAC, SenderIP: a.TargetIP, TargetMAC: a.SenderMAC,
-			TargetIP: a.SenderIP,
-		}))
-	case e == nil || k.Local(a.SenderIP):
+		k.Transmit(n, k.net.build.ARP(a.SenderMAC, n.MAC, wire.ARP{Op: wire.ARPReply, SenderMAC: n.MAC,
+			SenderIP: a.TargetIP, TargetMAC: a.SenderMAC, TargetIP: a.SenderIP}))
+	case probe || e == nil || k.Local(a.SenderIP):
 	case a.Op == wire.ARPReply && forUs:
 		k.learnARP(n, e, a, neighReachable)
 	default:
@@ -251,4 +248,51 @@ func (k *Kernel) Probe(n *NIC, a netip.Addr) {
 	}
 	k.Transmit(n, k.net.build.ARP(wire.Broadcast, n.MAC,
 		wire.ARP{Op: wire.ARPRequest, SenderMAC: n.MAC, SenderIP: netip.IPv4Unspecified(), TargetIP: a}))
+}
+
+// inputND answers solicitations for local addresses, and learns as Linux does (net/ipv6/ndisc.c): a
+// solicitation for this host creates an entry, and an advertisement only updates one. There is no
+// locktime.
+func (k *Kernel) inputND(n *NIC, ip wire.IP, nd wire.ND) {
+	if nd.Advertise {
+		k.inputNA(n, nd)
+		return
+	}
+	if !n.Has(nd.Target) || k.Fenced(nd.Target) || k.Local(ip.Src) {
+		return
+	}
+	if ip.Src.IsUnspecified() { // duplicate address detection
+		k.Announce(n, nd.Target)
+		return
+	}
+	if nd.MAC != (wire.MAC{}) {
+		k.learn(n, n.entry(ip.Src), nd.MAC, neighStale)
+	}
+	k.Transmit(n, k.net.build.ND(nd.MAC, n.MAC, nd.Target, ip.Src,
+		wire.ND{Advertise: true, Solicited: true, Override: true, Target: nd.Target, MAC: n.MAC}))
+}
+
+// inputNA implements the table in RFC 4861, appendix C.
+func (k *Kernel) inputNA(n *NIC, nd wire.ND) {
+	if k.Local(nd.Target) {
+		k.drops["nd: local address announced by another host"]++
+	}
+	if !nd.Solicited {
+		k.inputAnnouncement(nd.Target)
+	}
+	k.user.Claimed(n, nd.Target, nd.MAC, "neighbour advertisement")
+	e := n.neigh[nd.Target]
+	if e == nil || k.Local(nd.Target) || nd.MAC == (wire.MAC{}) {
+		return
+	}
+	switch {
+	case e.valid() && e.mac != nd.MAC && !nd.Override:
+		if e.state == neighReachable {
+			e.set(k, neighStale)
+		}
+	case nd.Solicited:
+		k.learn(n, e, nd.MAC, neighReachable)
+	default:
+		k.learn(n, e, nd.MAC, neighStale)
+	}
 }

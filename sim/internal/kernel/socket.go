@@ -1,12 +1,12 @@
 package kernel
 
 import (
-	"net/netip"
 	"slices"
 	"time"
 
 	"quorate/node"
 	"quorate/sim/wire"
+	"quorate/vrrp"
 )
 
 // Listen opens VRRP sockets on a NIC, or closes them all. The kernel reports the first join and the
@@ -41,15 +41,13 @@ func (n *NIC) accepts(p wire.IP, ah bool) bool {
 // joined reports whether the NIC is a member of the VRRP multicast group.
 func (n *NIC) joined() bool {
 	return n.listening && slices.ContainsFunc(n.sockets,
-		func(s node.Socket) bool { return s.Group == vrrpGroup() })
+		func(s node.Socket) bool { return s.Group == vrrp.Group(false) })
 }
-
-func vrrpGroup() netip.Addr { return netip.AddrFrom4([4]byte{224, 0, 0, 18}) }
 
 // sendIGMPReport sends an IGMPv3 report for the VRRP group.
 func (k *Kernel) sendIGMPReport(n *NIC) {
 	if n.lan.Snooping() {
-		k.Transmit(n, k.net.build.Report(n.MAC, n.Base.Addr(), vrrpGroup(), n.joined()))
+		k.Transmit(n, k.net.build.Report(n.MAC, n.Base.Addr(), vrrp.Group(false), n.joined()))
 	}
 }
 

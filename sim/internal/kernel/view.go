@@ -169,10 +169,8 @@ func (v View) IPVSHistory() []TableAt {
 
 // ConnCounts returns the connection counts of a real server in the IPVS table.
 func (v View) ConnCounts(service ipvs.Key, server netip.AddrPort) (active, inactive int) {
-	if c := v.k.lvs.counts[destKey{service, server}]; c != nil {
-		return c.active, c.inactive
-	}
-	return 0, 0
+	c := v.k.lvs.counts[destKey{service, server}]
+	return c.active, c.inactive
 }
 
 // Flow is a copy of an IPVS connection entry.

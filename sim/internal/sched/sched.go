@@ -103,6 +103,24 @@ func (s *Scheduler) After(d time.Duration, f func()) {
 	s.queue.push(task{at: s.now + d, kind: kindFunc, run: f})
 }
 
+// Alarm is a deadline whose function is given when it is set. Unlike with a Timer, a deadline that was
+// replaced still counts as a task.
+type Alarm struct{ gen uint64 }
+
+// Stop cancels the pending deadline.
+func (a *Alarm) Stop() { a.gen++ }
+
+// SetAlarm replaces the deadline of an alarm. A deadline in the past is due now.
+func (s *Scheduler) SetAlarm(a *Alarm, at time.Duration, f func()) {
+	a.gen++
+	gen := a.gen
+	s.After(max(at-s.now, 0), func() {
+		if a.gen == gen {
+			f()
+		}
+	})
+}
+
 // Deliver hands a frame to a port after d.
 func (s *Scheduler) Deliver(d time.Duration, to Port, frame []byte) {
 	s.queue.push(task{at: s.now + d, kind: kindFrame, port: to, frame: frame})

@@ -17,7 +17,7 @@ type Condition struct {
 	Host, What string
 }
 
-// change is a new leader term or generation of a director. Zero ends the previous one.
+// change is a new leader term of a director. Zero ends the previous one.
 type change struct {
 	at     time.Duration
 	host   string
@@ -36,7 +36,7 @@ type Recorder struct {
 	tables      map[string][]tableAt // by director
 	formed      time.Duration
 	terms       []change
-	generations []change
+	generations []Condition
 	storeStates []Condition
 }
 
@@ -78,7 +78,11 @@ func (r *Recorder) LastLeaderChange() time.Duration {
 
 // SetGeneration records the generation that a director runs, or 0 if its daemon has ended.
 func (r *Recorder) SetGeneration(host string, generation int64) {
-	r.generations = append(r.generations, change{r.now(), host, uint64(generation)})
+	c := Condition{At: r.now(), Host: host}
+	if generation > 0 {
+		c.What = fmt.Sprintf("generation %d", generation)
+	}
+	r.generations = append(r.generations, c)
 }
 
 // SetStoreState records why a director's store failed, or with "" that it runs.
@@ -104,14 +108,6 @@ func (r *Recorder) spans(changes []Condition, host string) (list []Span) {
 // Lane builds a director's lane from its conditions and the journal.
 func (r *Recorder) Lane(host string, events []journal.Event) Lane {
 	lane := Lane{Name: host, Condition: r.spans(r.conditions, host)}
-	track := func(name string) *Track {
-		i := slices.IndexFunc(lane.Instances, func(t Track) bool { return t.Name == name })
-		if i < 0 {
-			lane.Instances = append(lane.Instances, Track{Name: name})
-			i = len(lane.Instances) - 1
-		}
-		return &lane.Instances[i]
-	}
 	end := func(at time.Duration) {
 		for i := range lane.Instances {
 			closeSpan(lane.Instances[i].Spans, at)
@@ -125,7 +121,7 @@ func (r *Recorder) Lane(host string, events []journal.Event) Lane {
 	for _, e := range events {
 		if e.Host == host && e.Kind == journal.Report && e.Entry.To != "" && e.Entry.From != "" {
 			steps = append(steps, step{e.At, func() {
-				t := track(e.Entry.Instance)
+				t := track(&lane.Instances, e.Entry.Instance)
 				closeSpan(t.Spans, e.At)
 				t.Spans = append(t.Spans, Span{From: e.At, To: -1, What: e.Entry.To, Why: e.Text})
 			}})
@@ -216,20 +212,8 @@ func (r *Recorder) StoreLanes(members []string) *StoreLanes {
 	}
 	s.None = Gaps(s.Leaders, r.formed, r.now())
 	for _, host := range members {
-		var spans []Span
-		for _, g := range r.generations {
-			if g.host != host {
-				continue
-			}
-			closeSpan(spans, g.at)
-			if g.number > 0 {
-				spans = append(spans,
-					Span{From: g.at, To: -1, What: fmt.Sprintf("generation %d", g.number)})
-			}
-		}
-		closeSpan(spans, r.now())
-		s.Members = append(s.Members,
-			Lane{Name: host, Instances: []Track{{Spans: spans}}, Condition: r.spans(r.storeStates, host)})
+		s.Members = append(s.Members, Lane{Name: host, Instances: []Track{{Spans: r.spans(r.generations, host)}},
+			Condition: r.spans(r.storeStates, host)})
 	}
 	return s
 }

@@ -97,6 +97,15 @@ func closeSpan(list []Span, at time.Duration) {
 	}
 }
 
+// track returns the track with a name, and appends it if it is new.
+func track(list *[]Track, name string) *Track {
+	i := slices.IndexFunc(*list, func(t Track) bool { return t.Name == name })
+	if i < 0 {
+		i, *list = len(*list), append(*list, Track{Name: name})
+	}
+	return &(*list)[i]
+}
+
 // MakeBar builds the bar of a VIP from its changes of owner.
 func MakeBar(vip string, end time.Duration, each func(func(at time.Duration, held []string))) Bar {
 	b := Bar{VIP: vip}
@@ -203,16 +212,11 @@ func (l *ServerLane) Track(name string) TableSpans { return TableSpans{l, name} 
 
 // Weight records the weight from an instant on, or -1 for Out.
 func (t TableSpans) Weight(at time.Duration, weight int) {
-	i := slices.IndexFunc(t.lane.Tables, func(tr Track) bool { return tr.Name == t.track })
-	if i < 0 {
-		t.lane.Tables = append(t.lane.Tables, Track{Name: t.track})
-		i = len(t.lane.Tables) - 1
-	}
 	what := Out
 	if weight >= 0 {
 		what = fmt.Sprintf("weight %d", weight)
 	}
-	spans := &t.lane.Tables[i].Spans
+	spans := &track(&t.lane.Tables, t.track).Spans
 	if n := len(*spans); n > 0 && (*spans)[n-1].To < 0 && (*spans)[n-1].What == what {
 		return
 	}
