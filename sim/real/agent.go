@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"quorate/sim"
 	"quorate/sim/netns"
@@ -41,7 +42,7 @@ func ServeAgent() (bool, error) {
 	if err != nil {
 		return true, err
 	}
-	if err := rawMode(tty); err != nil {
+	if err := withFD(tty, func(fd int) error { _, err := term.MakeRaw(fd); return err }); err != nil {
 		return true, fmt.Errorf("%s: %w", agentTTY, err)
 	}
 	if err := os.MkdirAll(netns.Scratch, 0o755); err != nil {

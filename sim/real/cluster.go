@@ -3,7 +3,6 @@ package real
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -55,19 +54,19 @@ func (h *host) stateDir() string { return filepath.Join(h.s.p.Dir, h.name+".stat
 func (h *host) socket() string { return filepath.Join(h.runDir(), "ctl.sock") }
 
 // ctl runs clusterctl on a director and returns what it printed.
-func (h *host) ctl(ctx context.Context, args ...string) ([]byte, error) {
+func (h *host) ctl(args ...string) ([]byte, error) {
 	var out bytes.Buffer
-	_, err := h.ctlTo(ctx, &out, args...)
+	_, err := h.ctlTo(&out, args...)
 	return out.Bytes(), err
 }
 
 // ctlTo runs clusterctl on a director and returns its exit status as well.
-func (h *host) ctlTo(ctx context.Context, out io.Writer, args ...string) (code int, err error) {
+func (h *host) ctlTo(out io.Writer, args ...string) (code int, err error) {
 	program, err := sibling.Find(h.s.p.BinDir, sibling.Clusterctl)
 	if err != nil {
 		return 0, err
 	}
-	code, err = run(ctx, h, out, append([]string{program, "--socket", h.socket()}, args...)...)
+	code, err = run(h.s.ctx, h, out, append([]string{program, "--socket", h.socket()}, args...)...)
 	if err != nil {
 		err = fmt.Errorf("clusterctl %s on %s: %w", args[0], h.name, err)
 	}
@@ -106,7 +105,7 @@ func (s *session) form() error {
 			args = append([]string{"init", "--unrestricted", "--uses",
 				strconv.Itoa(max(len(s.members)-1, 1))}, args...)
 		}
-		out, err := h.ctl(s.ctx, args...)
+		out, err := h.ctl(args...)
 		if err != nil {
 			return err
 		}
@@ -126,17 +125,7 @@ func (s *session) form() error {
 			return err
 		}
 	}
-	first := s.members[0]
-	return s.until("all directors to join the cluster", func() bool {
-		st, err := first.status(s.ctx)
-		voters := 0
-		for _, n := range st.Nodes {
-			if n.State != "unreachable" && n.Role != "learner" {
-				voters++
-			}
-		}
-		return err == nil && voters == len(s.members)
-	})
+	return s.until("all directors to join the cluster", func() bool { return s.members[0].voters() == len(s.members) })
 }
 
 // waitLimit bounds the waits that are not part of a scenario's time, such as for a process to start
@@ -160,21 +149,21 @@ func (s *session) until(what string, ok func() bool) error {
 	}
 }
 
-// memberStatus is what "clusterctl status -o json" says, as far as it matters here.
-type memberStatus struct {
-	Quorum bool
-	Nodes  []struct {
-		Name, State, Role string
-		Generation        int64
+// voters counts the voting members that a director reaches. It is 0 if the director does not answer.
+func (h *host) voters() (n int) {
+	var status struct {
+		Nodes []struct{ State, Role string }
 	}
-}
-
-func (h *host) status(ctx context.Context) (st memberStatus, err error) {
-	out, err := h.ctl(ctx, "status", "-o", "json") // a bad verdict is an exit status too
-	if len(out) == 0 {
-		return st, err
+	out, _ := h.ctl("status", "-o", "json") // a bad verdict is an exit status too
+	if json.Unmarshal(out, &status) != nil {
+		return 0
 	}
-	return st, json.Unmarshal(out, &st)
+	for _, node := range status.Nodes {
+		if node.State != "unreachable" && node.Role != "learner" {
+			n++
+		}
+	}
+	return n
 }
 
 // Push is "clusterctl push" by an operator who tries again, with the same id, where there was no
@@ -284,7 +273,7 @@ func (p *push) operate() (said string) {
 				continue
 			}
 			p.unfinished = nil
-			code, err := h.ctlTo(s.ctx, p, "push", p.file, "-m", p.id, "--id", p.id, "--timeout",
+			code, err := h.ctlTo(p, "push", p.file, "-m", p.id, "--id", p.id, "--timeout",
 				pushWait.String(), "-o", "jsonl")
 			switch {
 			case err == nil:
@@ -418,7 +407,7 @@ func (s *session) Put(c scenario.Put) error {
 			if !s.serves(h) {
 				continue
 			}
-			if _, err := h.ctl(s.ctx, "token", "create", "-o", "json", "--timeout", "3s"); err != nil {
+			if _, err := h.ctl("token", "create", "-o", "json", "--timeout", "3s"); err != nil {
 				said = err.Error()
 				continue
 			}
@@ -459,13 +448,13 @@ func (s *session) storeWrong() (wrong []string) {
 	if 2*len(up) <= len(s.members) || len(promised) == 0 {
 		return nil
 	}
-	history, err := up[0].ctl(s.ctx, "history", "-o", "json")
+	history, err := up[0].ctl("history", "-o", "json")
 	if err != nil {
 		return []string{"the store on " + up[0].name + " does not respond, " +
 			"although a majority is reachable: " +
 			err.Error()}
 	}
-	list, err := up[0].ctl(s.ctx, "token", "list", "-o", "json")
+	list, err := up[0].ctl("token", "list", "-o", "json")
 	var made []json.RawMessage
 	if err = cmp.Or(err, json.Unmarshal(list, &made)); err != nil {
 		return []string{err.Error()}

@@ -18,7 +18,7 @@
 // are judged (ipvs.go), else what is said of them and of connections through them is left out,
 // and the scenario ends as skipped, saying so.
 //
-// The directors of a scenario that pushes are a cluster (cluster.go, disk.go), made and pushed to
+// The directors of a scenario that pushes are a cluster (cluster.go), made and pushed to
 // with clusterctl; those of any other run from files.
 //
 // # Machines

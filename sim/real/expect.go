@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"quorate/config"
 	"quorate/sim"
 	"quorate/sim/scenario"
 	"quorate/sim/wire"
@@ -76,7 +77,7 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 	}
 	s.watch.Lock()
 	defer s.watch.Unlock()
-	since, held := s.watch.since(vip, c.Holds)
+	since, held := s.watch.history.Since(vip, c.Holds)
 	if !c.Holds(held) {
 		if len(held) == 0 {
 			return "", scenario.Failed("%v has no owner, expected %s", vip, c.Text)
@@ -375,15 +376,7 @@ func (h *host) configured(vip netip.Addr, card string) bool {
 	if h.conf == nil {
 		return false
 	}
-	for _, i := range h.conf.Instances {
-		if i.Interface.V != card {
-			continue
-		}
-		for _, v := range i.Addresses() {
-			if v.Prefix.Addr() == vip {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(h.conf.Instances, func(i *config.Instance) bool {
+		return i.Interface.V == card && i.Has(vip)
+	})
 }

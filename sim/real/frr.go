@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -159,14 +158,8 @@ func (w *watcher) virtual(h *host, mac net.HardwareAddr, up bool) {
 		if k < 0 || !bytes.Equal(virtualMAC(i.VRID.V), mac) {
 			continue
 		}
-		c := h.cards[k]
 		for _, v := range i.VIPs {
-			addr := v.Prefix.Addr()
-			list := slices.DeleteFunc(slices.Clone(w.has[c]), func(a netip.Addr) bool { return a == addr })
-			if up {
-				list = append(list, addr)
-			}
-			w.has[c] = list
+			w.setAddress(h.cards[k], v.Prefix.Addr(), up)
 		}
 	}
 }

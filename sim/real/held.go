@@ -37,7 +37,7 @@ func (l *load) hold(c *held, first time.Duration) {
 	var answers *bufio.Reader
 	for {
 		select {
-		case <-l.done:
+		case <-s.ctx.Done():
 			if conn != nil {
 				_ = conn.Close()
 			}

@@ -4,10 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"os"
 	"sync"
-
-	"golang.org/x/sys/unix"
 )
 
 // The line between a player and its agent is a terminal on the agent's side. Once a terminal has
@@ -138,24 +135,3 @@ func (l *agentLine) Write(b []byte) (done int, err error) {
 }
 
 func (l *agentLine) Close() error { return l.tty.Close() }
-
-// rawMode has a terminal pass on octets as they are (termios(3), cfmakeraw).
-func rawMode(tty *os.File) error {
-	rc, err := tty.SyscallConn()
-	if err != nil {
-		return err
-	}
-	ctlErr := rc.Control(func(fd uintptr) {
-		var t *unix.Termios
-		if t, err = unix.IoctlGetTermios(int(fd), unix.TCGETS); err != nil {
-			return
-		}
-		t.Iflag &^= unix.IGNBRK | unix.BRKINT | unix.PARMRK | unix.ISTRIP | unix.INLCR | unix.IGNCR | unix.ICRNL | unix.IXON
-		t.Oflag &^= unix.OPOST
-		t.Lflag &^= unix.ECHO | unix.ECHONL | unix.ICANON | unix.ISIG | unix.IEXTEN
-		t.Cflag = t.Cflag&^(unix.CSIZE|unix.PARENB) | unix.CS8
-		t.Cc[unix.VMIN], t.Cc[unix.VTIME] = 1, 0
-		err = unix.IoctlSetTermios(int(fd), unix.TCSETS, t)
-	})
-	return errors.Join(ctlErr, err)
-}

@@ -1,12 +1,10 @@
 package real
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"quorate/sim"
@@ -32,8 +30,6 @@ type load struct {
 	longest time.Duration // since the last fault
 	gaps    []sim.Span
 	conn    net.PacketConn
-	done    chan struct{}
-	once    sync.Once
 
 	held      []*held // connections that stay open
 	opened    int     // how many of them have been open since the last fault
@@ -51,7 +47,7 @@ func (s *session) Load(c scenario.Load) error {
 	if err != nil {
 		return err
 	}
-	l := &load{vip: c.VIP, port: c.Port, host: h, every: c.Every, s: s, done: make(chan struct{})}
+	l := &load{vip: c.VIP, port: c.Port, host: h, every: c.Every, s: s}
 	network := "ip4:icmp"
 	l.src = h.cards[0].base.Addr()
 	if l.vip.Is6() {
@@ -95,6 +91,7 @@ func (s *session) Load(c scenario.Load) error {
 }
 
 func (l *load) run() {
+	defer func() { _ = l.conn.Close() }()
 	tick := time.NewTicker(l.every)
 	defer tick.Stop()
 	drain := make([]byte, 2048)
@@ -102,11 +99,8 @@ func (l *load) run() {
 		l.s.watch.Lock()
 		l.asked(l.s.fabric.now(), uint64(seq))
 		l.s.watch.Unlock()
-		_, err := l.conn.WriteTo(wire.EchoMessage(wire.Echo{Type: wire.EchoRequest, ID: 7, Seq: seq},
-			l.vip.Is6()), &net.IPAddr{IP: l.vip.AsSlice()})
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
+		_, _ = l.conn.WriteTo(wire.EchoMessage(wire.Echo{Type: wire.EchoRequest, ID: 7, Seq: seq},
+			l.vip.Is6()), &net.IPAddr{IP: l.vip.AsSlice()}) // an error is a lost request
 		// Answers are counted on the wire; here they only must not pile up.
 		_ = l.conn.SetReadDeadline(time.Now().Add(time.Microsecond))
 		for {
@@ -115,7 +109,7 @@ func (l *load) run() {
 			}
 		}
 		select {
-		case <-l.done:
+		case <-l.s.ctx.Done():
 			return
 		case <-tick.C:
 		}
@@ -142,7 +136,7 @@ func (l *load) connect() {
 			}
 		}()
 		select {
-		case <-l.done:
+		case <-l.s.ctx.Done():
 			return
 		case <-tick.C:
 		}
@@ -159,15 +153,6 @@ func (l *load) lose(err error) {
 	}
 	l.lost++
 	l.reasons[err.Error()]++
-}
-
-func (l *load) stop() {
-	l.once.Do(func() {
-		close(l.done)
-		if l.conn != nil {
-			_ = l.conn.Close()
-		}
-	})
 }
 
 // asked and answered measure what a client misses: the time from a question that got no answer to

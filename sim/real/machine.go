@@ -201,8 +201,6 @@ func logEnd(b []byte) (end int) {
 	return end
 }
 
-const rtmNewLink = 16 // RTM_NEWLINK
-
 func (o own) Watch(done <-chan struct{}, tell func(Change)) error {
 	addrs, links := make(chan netlink.AddrUpdate, 64), make(chan netlink.LinkUpdate, 64)
 	// The sockets belong to the namespace in which they are opened.
@@ -222,7 +220,7 @@ func (o own) Watch(done <-chan struct{}, tell func(Change)) error {
 	go func() {
 		for u := range links {
 			a := u.Attrs()
-			tell(Change{Index: a.Index, Name: a.Name, MAC: a.HardwareAddr, Up: u.Header.Type == rtmNewLink &&
+			tell(Change{Index: a.Index, Name: a.Name, MAC: a.HardwareAddr, Up: u.Header.Type == unix.RTM_NEWLINK &&
 				a.OperState == netlink.OperUp})
 		}
 	}()
@@ -235,9 +233,8 @@ func (o own) Clock(step time.Duration, ppm int64) error {
 		tv := unix.NsecToTimeval(time.Now().Add(step).UnixNano())
 		return os.NewSyscallError("settimeofday", unix.Settimeofday(&tv))
 	}
-	const adjFrequency, adjTick = 0x0002, 0x4000 // linux/timex.h
 	// adjtimex(2): 100 ppm are 1 µs more in each tick of 10 ms; what is left is set in 2^-16 ppm.
-	_, err := unix.Adjtimex(&unix.Timex{Modes: adjTick | adjFrequency, Tick: 10_000 + ppm/100,
+	_, err := unix.Adjtimex(&unix.Timex{Modes: unix.ADJ_TICK | unix.ADJ_FREQUENCY, Tick: 10_000 + ppm/100,
 		Freq: ppm % 100 << 16})
 	return os.NewSyscallError("adjtimex", err)
 }

@@ -196,7 +196,6 @@ type host struct {
 	log      *hostLog      // of its programs
 	gone     chan struct{} // closed when the daemon has ended
 	conf     *config.Config
-	text     string
 	scripts  map[string]string // file with the exit code, by vrrp_script
 	files    map[string]string // file with the number, by track_file
 	macvlans []string          // that were made for FRR
@@ -286,9 +285,6 @@ func (s *session) close() {
 	s.cancel()
 	s.pushing.Wait()
 	for _, h := range s.hosts {
-		for _, l := range h.loads {
-			l.stop()
-		}
 		s.serving.Lock()
 		for _, p := range h.ports {
 			if p.end != nil {
@@ -361,14 +357,16 @@ func (s *session) World(c scenario.World) error {
 			ports: map[int]*program{}, scripts: map[string]string{}, files: map[string]string{},
 		}
 		s.hosts = append(s.hosts, h)
-		if err := s.makeMachine(h, info); err != nil {
-			return err
-		}
 		var links []int
 		if h.guest != nil {
-			if links, err = h.guest.setUp(s.p.Dir, info.Cards); err != nil {
-				return err
-			}
+			h.machine = h.guest
+			links, err = h.guest.setUp(s.p.Dir, info.Cards)
+		} else {
+			h.ns, err = s.lab.AddHost(info.Name, info.Cards[0].Addr.String())
+			h.machine = own{h.ns, s.p.Dir}
+		}
+		if err != nil {
+			return err
 		}
 		for lan, c := range info.Cards {
 			var p *port
@@ -434,18 +432,6 @@ func (s *session) lendGuests(infos []sim.HostInfo) (guests map[string]*guest, er
 	}
 	wg.Wait()
 	return guests, err
-}
-
-// makeMachine makes what a host is: its guest, or a namespace of the lab.
-func (s *session) makeMachine(h *host, info sim.HostInfo) (err error) {
-	if h.guest != nil {
-		h.machine = h.guest
-		return nil
-	}
-	if h.ns, err = s.lab.AddHost(info.Name, info.Cards[0].Addr.String()); err == nil {
-		h.machine = own{h.ns, s.p.Dir}
-	}
-	return err
 }
 
 // parseConf reads the configuration as a director does.

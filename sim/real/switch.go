@@ -1,13 +1,13 @@
 package real
 
 import (
-	"container/heap"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"sort"
 	"sync"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -35,7 +35,7 @@ type fabric struct {
 	lans  []*wire.LAN
 	ports [][]*port // of each segment, in the order of hosts
 	start time.Time
-	queue deliveries
+	queue []delivery // in the order of arrival
 	wake  chan struct{}
 	done  chan struct{}
 	wg    sync.WaitGroup
@@ -48,28 +48,9 @@ type fabric struct {
 // delivery is a frame on its way.
 type delivery struct {
 	at    time.Duration
-	seq   uint64
 	lan   int
 	port  int
 	frame []byte
-}
-
-type deliveries struct {
-	list []delivery
-	seq  uint64
-}
-
-func (d *deliveries) Len() int { return len(d.list) }
-func (d *deliveries) Less(i, k int) bool {
-	a, b := &d.list[i], &d.list[k]
-	return a.at < b.at || a.at == b.at && a.seq < b.seq
-}
-func (d *deliveries) Swap(i, k int) { d.list[i], d.list[k] = d.list[k], d.list[i] }
-func (d *deliveries) Push(x any)    { d.list = append(d.list, x.(delivery)) }
-func (d *deliveries) Pop() any {
-	last := d.list[len(d.list)-1]
-	d.list = d.list[:len(d.list)-1]
-	return last
 }
 
 func newFabric(lans []*wire.LAN) *fabric {
@@ -78,13 +59,6 @@ func newFabric(lans []*wire.LAN) *fabric {
 }
 
 func (f *fabric) now() time.Duration { return time.Since(f.start) }
-
-// ifreq is struct ifreq of linux/if.h as TUNSETIFF reads it.
-type ifreq struct {
-	name  [unix.IFNAMSIZ]byte
-	flags uint16
-	_     [22]byte
-}
 
 // open makes the device.
 func (p *port) open(h *netns.Host, card string) error {
@@ -110,11 +84,13 @@ func openTAP(card string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("/dev/net/tun: %w", err)
 	}
-	req := ifreq{flags: unix.IFF_TAP | unix.IFF_NO_PI}
-	copy(req.name[:unix.IFNAMSIZ-1], card)
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.TUNSETIFF,
-		uintptr(unsafe.Pointer(&req))); errno != 0 {
-		return nil, errors.Join(fmt.Errorf("create a TAP device: %w", errno), unix.Close(fd))
+	req, err := unix.NewIfreq(card)
+	if err == nil {
+		req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
+		err = unix.IoctlIfreq(fd, unix.TUNSETIFF, req)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("create a TAP device: %w", err), unix.Close(fd))
 	}
 	return os.NewFile(uintptr(fd), card), nil
 }
@@ -193,9 +169,9 @@ func (f *fabric) send(lan, from int, frame []byte) {
 // put queues what a switch wants delivered; the lock is held.
 func (f *fabric) put(now time.Duration, lan int, out []wire.Delivery, frame []byte) {
 	for _, d := range out {
-		f.queue.seq++
-		heap.Push(&f.queue, delivery{at: now + d.After, seq: f.queue.seq, lan: lan, port: d.Port,
-			frame: d.Content(frame)})
+		at := now + d.After
+		i := sort.Search(len(f.queue), func(i int) bool { return f.queue[i].at > at })
+		f.queue = slices.Insert(f.queue, i, delivery{at, lan, d.Port, d.Content(frame)})
 	}
 	select {
 	case f.wake <- struct{}{}:
@@ -218,16 +194,15 @@ func (f *fabric) deliver() {
 		f.mu.Lock()
 		now := f.now()
 		var due []delivery
-		for f.queue.Len() > 0 && f.queue.list[0].at <= now {
-			d := heap.Pop(&f.queue).(delivery)
-			if f.lans[d.lan].Port(d.port).Up {
+		for ; len(f.queue) > 0 && f.queue[0].at <= now; f.queue = f.queue[1:] {
+			if d := f.queue[0]; f.lans[d.lan].Port(d.port).Up {
 				f.seen(now, d.lan, d.port, false, d.frame)
 				due = append(due, d)
 			}
 		}
 		wait := time.Hour
-		if f.queue.Len() > 0 {
-			wait = f.queue.list[0].at - now
+		if len(f.queue) > 0 {
+			wait = f.queue[0].at - now
 		}
 		f.mu.Unlock()
 		for _, d := range due {
@@ -263,22 +238,25 @@ func (f *fabric) carrier(lan, i int, up bool) error {
 }
 
 func (p *port) tapCarrier(up bool) error {
-	on := int32(0)
+	on := 0
 	if up {
 		on = 1
 	}
-	rc, err := p.tap.SyscallConn()
+	err := withFD(p.tap, func(fd int) error { return unix.IoctlSetPointerInt(fd, unix.TUNSETCARRIER, on) })
+	if err != nil {
+		return fmt.Errorf("carrier of %s: %w", p.name, err)
+	}
+	return nil
+}
+
+// withFD calls f with the descriptor of a file. Unlike File.Fd, it never makes the file blocking.
+func withFD(file *os.File, f func(fd int) error) error {
+	rc, err := file.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var errno unix.Errno
-	err = rc.Control(func(fd uintptr) {
-		_, _, errno = unix.Syscall(unix.SYS_IOCTL, fd, unix.TUNSETCARRIER, uintptr(unsafe.Pointer(&on)))
-	})
-	if err == nil && errno != 0 {
-		err = fmt.Errorf("carrier of %s: %w", p.name, errno)
-	}
-	return err
+	ctlErr := rc.Control(func(fd uintptr) { err = f(int(fd)) })
+	return errors.Join(ctlErr, err)
 }
 
 func (f *fabric) close() {

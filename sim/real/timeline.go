@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/sim"
+	"quorate/sim/internal/timeline"
 	"quorate/sim/scenario"
 )
 
@@ -41,19 +42,13 @@ func (s *session) timeline(f *scenario.File) sim.Timeline {
 		}
 	}
 	for _, vip := range s.vips {
-		t.VIPs = append(t.VIPs, sim.MakeBar(vip.String(), end, func(yield func(time.Duration, []string)) {
-			for _, h := range s.watch.history {
-				if h.vip == vip {
-					yield(h.at, h.held)
-				}
-			}
-		}))
+		t.VIPs = append(t.VIPs, s.watch.history.Bar(vip, end))
 	}
 	t.Events = append(t.Events, s.news...)
 	t.Store = s.storeLanes(end)
 	for _, h := range s.watch.history {
-		t.Events = append(t.Events, sim.Moment{At: h.at, Kind: "kernel",
-			Text: fmt.Sprintf("%v held by %v", h.vip, h.held)})
+		t.Events = append(t.Events, sim.Moment{At: h.At, Kind: "kernel",
+			Text: fmt.Sprintf("%v held by %v", h.VIP, h.Held)})
 	}
 	slices.SortStableFunc(t.Events, func(a, b sim.Moment) int { return cmp.Compare(a.At, b.At) })
 	return t
@@ -164,50 +159,41 @@ func (s *session) storeLanes(end time.Duration) *sim.StoreLanes {
 	if len(s.members) == 0 {
 		return nil
 	}
-	lanes := &sim.StoreLanes{}
+	var at time.Duration
+	r := timeline.NewRecorder(func() time.Duration { return at })
+	var names []string
 	for _, h := range s.members {
 		list, err := h.events()
 		if err != nil {
 			continue // told with the director's lane
 		}
-		var leads, runs []sim.Span
-		shut := func(spans []sim.Span, at time.Duration) {
-			if n := len(spans); n > 0 && spans[n-1].To == end {
-				spans[n-1].To = at
-			}
-		}
-		var deaths []time.Duration
-		for _, c := range h.life {
-			if c.What == "crashed" || c.What == "killed" || c.What == "stopped" {
-				deaths = append(deaths, c.From)
+		names = append(names, h.name)
+		life := h.life
+		recordExits := func(until time.Duration) {
+			for ; len(life) > 0 && life[0].From <= until; life = life[1:] {
+				if c := life[0]; c.What == "crashed" || c.What == "killed" || c.What == "stopped" {
+					at = c.From
+					r.SetTerm(h.name, 0)
+					r.SetGeneration(h.name, 0)
+				}
 			}
 		}
 		for _, e := range list {
-			at := e.at
-			for len(deaths) > 0 && deaths[0] <= at {
-				shut(leads, deaths[0])
-				shut(runs, deaths[0])
-				deaths = deaths[1:]
-			}
-			switch {
+			recordExits(e.at)
+			switch at = e.at; {
+			case e.Part == "store" && e.Self:
+				r.SetTerm(h.name, e.Term)
 			case e.Part == "store":
-				if shut(leads, at); e.Self {
-					leads = append(leads, sim.Span{From: at, To: end, What: h.name,
-						Why: fmt.Sprintf("term %d", e.Term)})
-				}
+				r.SetTerm(h.name, 0)
 			case e.Generation > 0:
-				shut(runs, at)
-				runs = append(runs,
-					sim.Span{From: at, To: end, What: fmt.Sprintf("generation %d", e.Generation)})
+				r.SetGeneration(h.name, e.Generation)
 			}
 		}
-		for _, at := range deaths {
-			shut(leads, at)
-			shut(runs, at)
-		}
-		lanes.Leaders = append(lanes.Leaders, leads...)
-		lanes.Members = append(lanes.Members, sim.Lane{Name: h.name, Instances: []sim.Track{{Spans: runs}}})
+		recordExits(end)
 	}
+	at = end
+	lanes := r.StoreLanes(names)
+	lanes.None = nil // the leaders are not in order yet
 	slices.SortStableFunc(lanes.Leaders, func(a, b sim.Span) int { return cmp.Compare(a.From, b.From) })
 	if len(lanes.Leaders) > 0 {
 		lanes.None = sim.Gaps(lanes.Leaders, lanes.Leaders[0].From, end)

@@ -25,15 +25,19 @@ var _ interface {
 
 // each does something to hosts at the same time.
 func (s *session) each(names []string, f func(*host) error) error {
-	var todo []func() error
-	for _, name := range names {
-		h, err := s.host(name)
-		if err != nil {
-			return err
+	hosts := make([]*host, len(names))
+	errs := make([]error, len(names))
+	for i, name := range names {
+		if hosts[i], errs[i] = s.host(name); errs[i] != nil {
+			return errs[i]
 		}
-		todo = append(todo, func() error { return f(h) })
 	}
-	return atOnce(todo)
+	var wg sync.WaitGroup
+	for i, h := range hosts {
+		wg.Go(func() { errs[i] = f(h) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }
 
 func (s *session) Stop(hosts []string) error   { return s.each(hosts, (*host).stop) }
@@ -197,7 +201,6 @@ func (s *session) Stage(scenario.Conf) error {
 
 // Conf writes each director's file and starts or reloads its daemon.
 func (s *session) Conf(c scenario.Conf) error {
-	var todo []func() error
 	for _, name := range c.Nodes {
 		h, err := s.host(name)
 		if err != nil {
@@ -210,17 +213,16 @@ func (s *session) Conf(c scenario.Conf) error {
 		if err := h.configure(c.Text); err != nil {
 			return err
 		}
-		todo = append(todo, func() error {
-			switch {
-			case h.daemon != nil:
-				return h.reload()
-			case h.on && !h.ran:
-				return h.startDaemon()
-			}
-			return nil
-		})
 	}
-	return atOnce(todo)
+	return s.each(c.Nodes, func(h *host) error {
+		switch {
+		case h.daemon != nil:
+			return h.reload()
+		case h.on && !h.ran:
+			return h.startDaemon()
+		}
+		return nil
+	})
 }
 
 // configure writes a director's file, in which scripts and files are those of this run.
@@ -244,30 +246,26 @@ func (h *host) configure(text string) error {
 		s.addVIPs(c)
 		s.watch.look(s)
 	})
-	h.text = scriptLine.ReplaceAllStringFunc(text, func(m string) string {
-		parts := scriptLine.FindStringSubmatch(m)
-		path, err2 := h.makeScript(parts[2])
-		err = errors.Join(err, err2)
-		return parts[1] + `"` + path + `"`
-	})
-	if err != nil {
+	if text, err = substitute(text, scriptLine, h.makeScript); err != nil {
 		return err
 	}
-	if h.text, err = h.ownFiles(h.text); err != nil {
+	if text, err = substitute(text, fileLine, h.makeTrackFile); err != nil {
 		return err
 	}
-	return h.Write(h.confPath(), []byte(h.text+"\n"), 0o644)
+	return h.Write(h.confPath(), []byte(text+"\n"), 0o644)
 }
 
-// atOnce does several things at the same time.
-func atOnce(todo []func() error) error {
-	errs := make([]error, len(todo))
-	var wg sync.WaitGroup
-	for i, f := range todo {
-		wg.Go(func() { errs[i] = f() })
-	}
-	wg.Wait()
-	return errors.Join(errs...)
+// substitute replaces the path in each matching block by the one that create returns for the block's
+// name. A scenario must not depend on the files of this machine.
+func substitute(text string, block *regexp.Regexp, create func(name string) (string, error)) (string, error) {
+	var errs []error
+	text = block.ReplaceAllStringFunc(text, func(m string) string {
+		parts := block.FindStringSubmatch(m)
+		path, err := create(parts[2])
+		errs = append(errs, err)
+		return parts[1] + `"` + path + `"`
+	})
+	return text, errors.Join(errs...)
 }
 
 // addVIPs has the watcher look at a configuration's VIPs; the lock is held.
@@ -293,4 +291,32 @@ func (h *host) makeScript(name string) (string, error) {
 	h.scripts[name] = state
 	return path, errors.Join(h.Write(state, []byte("0\n"), 0o644),
 		h.Write(path, []byte("#!/bin/sh\nread code <"+state+"\nexit $code\n"), 0o755))
+}
+
+// fileLine finds the path in a track_file block.
+var fileLine = regexp.MustCompile(`(?s)(track_file\s+(\S+)\s*\{[^}]*?\bfile\s+)("[^"]*"|\S+)`)
+
+// makeTrackFile creates the file of a track_file, unless it exists.
+func (h *host) makeTrackFile(name string) (string, error) {
+	if path, known := h.files[name]; known {
+		return path, nil
+	}
+	path := filepath.Join(h.s.p.Dir, h.name+"-"+name+".number")
+	h.files[name] = path
+	return path, h.Write(path, []byte("0\n"), 0o644)
+}
+
+func (s *session) Track(c scenario.Track) error {
+	h, err := s.host(c.Node)
+	if err != nil {
+		return err
+	}
+	if c.Count >= 0 {
+		return scenario.Cannot("tracked processes are not started on real kernels")
+	}
+	file, ok := h.files[c.Name]
+	if !ok {
+		return fmt.Errorf("%s has no track_file %s", h.name, c.Name)
+	}
+	return h.Write(file, fmt.Appendln(nil, c.Number), 0o644)
 }

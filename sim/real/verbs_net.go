@@ -196,3 +196,20 @@ func (h *host) dropRule(insert bool, match4, match6 string) error {
 	}
 	return nil
 }
+
+// PortPause makes a switch port drop everything for a while.
+func (s *session) PortPause(p scenario.PortPause) error {
+	h, c, err := s.card(p.Host, p.Card)
+	if err != nil {
+		return err
+	}
+	s.fabric.mu.Lock()
+	defer s.fabric.mu.Unlock()
+	resume := s.fabric.lans[c.lan].PausePort(h.index)
+	time.AfterFunc(p.For, func() {
+		s.fabric.mu.Lock()
+		defer s.fabric.mu.Unlock()
+		resume()
+	})
+	return nil
+}

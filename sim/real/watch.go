@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/sim"
+	"quorate/sim/internal/invariant"
 	"quorate/sim/wire"
 	"quorate/vrrp"
 )
@@ -23,21 +24,13 @@ type watcher struct {
 	has     map[*card][]netip.Addr // addresses, as the kernels report them
 	missed  map[asked]int          // questions in a row without an answer, see probe.go
 	where   map[wire.MAC]string    // the host that last sent from an address that is no card's own
-	history []holding
+	history invariant.History
 	adverts map[string]*advertGap // by host
 	frames  []sim.Moment
 	dropped int
 	pairs   map[string]time.Duration // since when two hosts that hear each other hold a VIP
 	broken  []string                 // violations of S1
 	loads   []*load
-	done    chan struct{}
-}
-
-// holding is who held a VIP from an instant on.
-type holding struct {
-	vip  netip.Addr
-	at   time.Duration
-	held []string
 }
 
 // advertGap is the longest pause between a host's adverts since the last fault, within one
@@ -50,10 +43,9 @@ type advertGap struct {
 // begin listens to the addresses of every host.
 func (w *watcher) begin(s *session) error {
 	w.has, w.where, w.missed = map[*card][]netip.Addr{}, map[wire.MAC]string{}, map[asked]int{}
-	w.adverts, w.pairs, w.done = map[string]*advertGap{}, map[string]time.Duration{}, make(chan struct{})
-	go func() { <-s.ctx.Done(); close(w.done) }()
+	w.adverts, w.pairs = map[string]*advertGap{}, map[string]time.Duration{}
 	for _, h := range s.hosts {
-		if err := h.Watch(w.done, func(u Change) { w.changed(h, u) }); err != nil {
+		if err := h.Watch(s.ctx.Done(), func(u Change) { w.changed(h, u) }); err != nil {
 			return err
 		}
 	}
@@ -75,15 +67,16 @@ func (w *watcher) changed(h *host, u Change) {
 	if i < 0 {
 		return
 	}
-	c := h.cards[i]
-	list := w.has[c]
-	if u.New && !slices.Contains(list, u.Addr) {
-		list = append(list, u.Addr)
-	} else if !u.New {
-		list = slices.DeleteFunc(slices.Clone(list), func(a netip.Addr) bool { return a == u.Addr })
-	}
-	w.has[c] = list
+	w.setAddress(h.cards[i], u.Addr, u.New)
 	w.look(h.s)
+}
+
+// setAddress records whether a card has an address. The lock is held.
+func (w *watcher) setAddress(c *card, addr netip.Addr, present bool) {
+	w.has[c] = slices.DeleteFunc(w.has[c], func(a netip.Addr) bool { return a == addr })
+	if present {
+		w.has[c] = append(w.has[c], addr)
+	}
 }
 
 // reset starts a new count; the lock is held.
@@ -121,11 +114,7 @@ func (w *watcher) holds(h *host, c *card, vip netip.Addr) bool {
 func (w *watcher) look(s *session) {
 	now := s.fabric.now()
 	for _, vip := range s.vips {
-		held := w.holders(s, vip)
-		if i := w.newest(vip); i >= 0 && slices.Equal(w.history[i].held, held) {
-			continue
-		}
-		w.history = append(w.history, holding{vip, now, held})
+		w.history.Record(vip, now, w.holders(s, vip))
 	}
 	for name, g := range w.adverts {
 		if !slices.ContainsFunc(s.vips, func(vip netip.Addr) bool {
@@ -134,33 +123,6 @@ func (w *watcher) look(s *session) {
 			g.active = false
 		}
 	}
-}
-
-func (w *watcher) newest(vip netip.Addr) int {
-	for i := len(w.history) - 1; i >= 0; i-- {
-		if w.history[i].vip == vip {
-			return i
-		}
-	}
-	return -1
-}
-
-// since returns who holds a VIP and since when holds was true without a break.
-func (w *watcher) since(vip netip.Addr, holds func([]string) bool) (at time.Duration, now []string) {
-	for i := len(w.history) - 1; i >= 0; i-- {
-		h := w.history[i]
-		if h.vip != vip {
-			continue
-		}
-		if at == 0 && now == nil {
-			now = h.held
-		}
-		if !holds(h.held) {
-			break
-		}
-		at = h.at
-	}
-	return at, now
 }
 
 // saw is told of every frame, under the fabric's lock.

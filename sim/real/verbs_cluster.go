@@ -1,6 +1,7 @@
 package real
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -30,4 +31,28 @@ func (s *session) Disk(c scenario.Disk) error {
 		h.torn = c.Crash == "torn"
 	}
 	return nil
+}
+
+// Move is clusterctl drain, undrain or failover on the first director that runs.
+func (s *session) Move(c scenario.Move) error {
+	for _, h := range s.members {
+		if h.daemon == nil || h.paused {
+			continue
+		}
+		args := []string{"drain", c.Node}
+		switch {
+		case c.Instance != "" && c.Undo:
+			args = []string{"failover", "--undo", c.Instance}
+		case c.Instance != "":
+			args = []string{"failover", c.Instance, "--to", c.Node}
+		case c.Undo:
+			args[0] = "undrain"
+		}
+		if !c.Undo {
+			args = append(args, "--yes")
+		}
+		_, err := h.ctl(args...)
+		return err
+	}
+	return errors.New("no running director can accept the command")
 }
