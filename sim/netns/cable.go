@@ -3,6 +3,7 @@ package netns
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 
 	"github.com/vishvananda/netlink"
@@ -23,27 +24,16 @@ type Cable struct {
 // down.
 func (h *Host) Cable(card string) (*Cable, error) {
 	l := h.lab
-	l.mu.Lock()
-	l.cables++
-	name := fmt.Sprintf("cable%d", l.cables)
-	l.mu.Unlock()
-	attrs := netlink.NewLinkAttrs()
-	attrs.Name = name
-	if err := l.fabric.nl.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: card,
-		PeerNamespace: netlink.NsFd(h.ns.Fd())}); err != nil {
+	name, err := h.addVeth(card)
+	if err != nil {
 		return nil, fmt.Errorf("lab: host %s: veth %s: %w", h.name, card, err)
 	}
 	c := &Cable{fabric: l.fabric}
 	fd := -1
-	err := h.Do(func() error { return checksumInSoftware(card) })
-	if err == nil {
-		c.far, err = l.fabric.nl.LinkByName(name)
-	}
+	c.far, err = l.fabric.nl.LinkByName(name)
 	if err == nil {
 		// The far end is no host: it says nothing itself.
-		if err = l.fabric.Sysctl("net.ipv6.conf."+name+".disable_ipv6", "1"); errors.Is(err, errNoSysctl) {
-			err = nil
-		}
+		err = l.fabric.disableIPv6(name)
 	}
 	if err == nil {
 		err = l.fabric.nl.LinkSetUp(c.far)
@@ -70,4 +60,78 @@ func (c *Cable) Carrier(up bool) error {
 		return c.fabric.nl.LinkSetUp(c.far)
 	}
 	return c.fabric.nl.LinkSetDown(c.far)
+}
+
+// addVeth gives the host a card whose peer is in the switch's namespace, and returns the peer's name.
+func (h *Host) addVeth(card string) (peer string, err error) {
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name = fmt.Sprintf("cable%d", h.lab.cables.Add(1))
+	err = h.lab.fabric.nl.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: card,
+		PeerNamespace: netlink.NsFd(h.ns.Fd())})
+	if err == nil {
+		err = h.Do(func() error { return checksumInSoftware(card) })
+	}
+	return attrs.Name, err
+}
+
+// disableIPv6 turns IPv6 off on a device, or on "all" or "default". A kernel without IPv6 is no error.
+func (h *Host) disableIPv6(device string) error {
+	if err := h.Sysctl("net.ipv6.conf."+device+".disable_ipv6", "1"); !errors.Is(err, errNoSysctl) {
+		return err
+	}
+	return nil
+}
+
+// Wire gives the host a card whose cable leads to a device of this process's own namespace, as the
+// network device of a virtual machine is: what the host sends leaves by the device, and what
+// arrives there reaches the host. The device moves to the namespace of the switch; the card is
+// down. carrier plugs the cable in or pulls it.
+func (h *Host) Wire(card, device string) (carrier func(up bool) error, err error) {
+	l, nl := h.lab, h.lab.fabric.nl
+	fail := func(err error) (func(bool) error, error) {
+		return nil, fmt.Errorf("lab: host %s: wire %s to %s: %w", h.name, card, device, err)
+	}
+	// Neither end of the cable is a host: they say nothing themselves.
+	if err := l.fabric.disableIPv6("default"); err != nil {
+		return fail(err)
+	}
+	outside, err := netlink.LinkByName(device)
+	if err != nil {
+		return fail(err)
+	}
+	if err := netlink.LinkSetNsFd(outside, int(l.fabric.ns.Fd())); err != nil {
+		return fail(err)
+	}
+	// A switch with two ports that knows nothing: what comes in at one goes out at the other.
+	snooping := false
+	br := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs(), MulticastSnooping: &snooping}
+	br.Name, br.HardwareAddr = fmt.Sprintf("hub%d", l.cables.Add(1)), net.HardwareAddr{0x02, 0, 0, 0, 0, 0x02}
+	if err := nl.LinkAdd(br); err != nil {
+		return fail(err)
+	}
+	near, err := h.addVeth(card)
+	if err != nil {
+		return fail(err)
+	}
+	var cable netlink.Link
+	for _, name := range []string{device, near} {
+		port, err := nl.LinkByName(name)
+		if err == nil {
+			err = nl.LinkSetMaster(port, br)
+		}
+		if err == nil {
+			err = nl.LinkSetLearning(port, false)
+		}
+		if err == nil {
+			err = nl.LinkSetUp(port)
+		}
+		if err != nil {
+			return fail(err)
+		}
+		cable = port
+	}
+	if err := nl.LinkSetUp(br); err != nil {
+		return fail(err)
+	}
+	return (&Cable{far: cable, fabric: l.fabric}).Carrier, nil
 }

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -277,15 +278,7 @@ func (h *Host) Addresses(device string) ([]netip.Prefix, error) {
 // HasAddress says whether eth0 has the address now, whatever a daemon believes.
 func (h *Host) HasAddress(addr netip.Addr) (bool, error) {
 	list, err := h.Addresses(cableName)
-	if err != nil {
-		return false, err
-	}
-	for _, p := range list {
-		if p.Addr() == addr {
-			return true, nil
-		}
-	}
-	return false, nil
+	return slices.ContainsFunc(list, func(p netip.Prefix) bool { return p.Addr() == addr }), err
 }
 
 // Neighbour returns the Ethernet address that this host would send packets for addr to, nil if it

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -33,10 +34,10 @@ type Lab struct {
 	options Options
 	fabric  *Host // the namespace of the switch; it has the bridge and nothing else
 	bridge  netlink.Link
+	cables  atomic.Int64 // numbers the devices of Cable and Wire
 
 	mu     sync.Mutex
 	hosts  []*Host // in the order they were added
-	cables int     // that were made, see Cable
 	closed bool
 }
 
@@ -121,11 +122,8 @@ func MAC(addr netip.Addr) net.HardwareAddr {
 // plugIn lays the cable: a veth pair with one end on the bridge and eth0 in the host.
 func (l *Lab) plugIn(h *Host) error {
 	if !l.options.IPv6 {
-		for _, key := range []string{"net.ipv6.conf.all.disable_ipv6", "net.ipv6.conf.default.disable_ipv6"} {
-			// A kernel without IPv6 has no such file and nothing to switch off.
-			if err := h.Sysctl(key, "1"); err != nil && !errors.Is(err, errNoSysctl) {
-				return err
-			}
+		if err := errors.Join(h.disableIPv6("all"), h.disableIPv6("default")); err != nil {
+			return err
 		}
 	}
 	attrs := netlink.NewLinkAttrs()

@@ -1,6 +1,7 @@
 package uml
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"errors"
@@ -9,9 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"golang.org/x/sys/unix"
 )
 
@@ -99,12 +103,7 @@ func Run(ctx context.Context, job Job) (exitCode int, err error) {
 
 // complete fills in what the job leaves to this package, and refuses what cannot work.
 func (j *Job) complete() (err error) {
-	if j.MemoryMB == 0 {
-		j.MemoryMB = DefaultMemoryMB
-	}
-	if j.Timeout == 0 {
-		j.Timeout = DefaultTimeout
-	}
+	j.MemoryMB, j.Timeout = cmp.Or(j.MemoryMB, DefaultMemoryMB), cmp.Or(j.Timeout, DefaultTimeout)
 	if j.Dir == "" {
 		if j.Dir, err = os.Getwd(); err != nil {
 			return err
@@ -131,11 +130,11 @@ func (j Job) validate() error {
 			strings.Join(own(), ", "))
 	}
 	for _, e := range j.Env {
-		if name, _, ok := strings.Cut(e, "="); !ok || !isName(name) {
+		if !envName.MatchString(e) {
 			return fmt.Errorf("environment %q is not of the form NAME=value", e)
 		}
 	}
-	for _, m := range append(append([]string{}, j.Modules...), j.KernelArgs...) {
+	for _, m := range slices.Concat(j.Modules, j.KernelArgs) {
 		if m == "" || strings.ContainsAny(m, " \t\n\"'") {
 			return fmt.Errorf("%q is not a valid module name or kernel argument", m)
 		}
@@ -147,12 +146,7 @@ func (j Job) validate() error {
 func own() []string { return []string{"/proc", "/sys", "/dev", "/run"} }
 
 func hidden(path string) bool {
-	for _, o := range own() {
-		if path == o || strings.HasPrefix(path, o+"/") {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(own(), func(dir string) bool { return strings.HasPrefix(path+"/", dir+"/") })
 }
 
 const dirPrefix = "quorate-uml-"
@@ -274,25 +268,10 @@ func jobScript(job Job, dir string) string {
 	env := append([]string{"HOME=" + dir + "/tmp", "TMPDIR=" + dir + "/tmp", "LANG=C.UTF-8"}, job.Env...)
 	for _, e := range env {
 		name, value, _ := strings.Cut(e, "=")
-		fmt.Fprintf(&b, "export %s=%s\n", name, quote(value))
+		fmt.Fprintf(&b, "export %s=%s\n", name, shellescape.Quote(value))
 	}
-	fmt.Fprintf(&b, "cd %s || exit 126\nexec", quote(job.Dir))
-	for _, a := range job.Argv {
-		b.WriteString(" " + quote(a))
-	}
-	b.WriteString("\n")
+	fmt.Fprintf(&b, "cd %s || exit 126\nexec %s\n", shellescape.Quote(job.Dir), shellescape.QuoteCommand(job.Argv))
 	return b.String()
 }
 
-// quote makes one word of s for a shell.
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-
-func isName(s string) bool {
-	for i, r := range s {
-		letter := r == '_' || (r >= 'A' && r <= 'Z') || (r >= 'a' && r <= 'z')
-		if !letter && (i == 0 || r < '0' || r > '9') {
-			return false
-		}
-	}
-	return s != ""
-}
+var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
