@@ -3,7 +3,6 @@ package rehearsal
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"path"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node"
 	"quorate/sim"
 	"quorate/sim/scenario"
 	"quorate/vrrp"
@@ -62,13 +62,6 @@ const (
 	unheard      // no real server is left
 )
 
-// instanceStatus is what is needed of node.InstanceStatus.
-type instanceStatus struct {
-	state, reason, detail string
-	priority              int
-	rejected              string // why it refuses adverts, empty if it does not
-}
-
 // settle is how long directors have to agree on owners, and to go back to the better one.
 const settle = time.Minute
 
@@ -81,14 +74,11 @@ func (o *operator) opening(cluster bool) string {
 	if cluster {
 		b.WriteString(o.push())
 	}
-	for _, m := range o.nodes {
-		if cluster {
-			continue
-		}
-		fmt.Fprintf(&b, "conf %s\n%s\n%s\n\n", m.name, m.text, scenario.Rule)
-	}
 	late := time.Duration(0)
 	for _, m := range o.nodes {
+		if !cluster {
+			b.WriteString(directive("conf " + m.name + "\n" + m.text))
+		}
 		late = max(late, m.conf.Global.StartupDelay.V)
 	}
 	return b.String() + directive(runs(settle+late)...)
@@ -121,14 +111,9 @@ func (o *operator) look() error {
 		return err
 	}
 	for _, m := range o.nodes {
-		m.status = map[string]instanceStatus{}
+		m.status = map[string]node.InstanceStatus{}
 		for _, st := range s.World().Host(m.name).Status() {
-			own := instanceStatus{state: st.State, reason: st.Reason, detail: st.Detail,
-				priority: st.Priority}
-			for _, why := range slices.Sorted(maps.Keys(st.Rejected)) {
-				own.rejected = why
-			}
-			m.status[st.Name] = own
+			m.status[st.Name] = st
 		}
 	}
 	return nil
@@ -137,7 +122,7 @@ func (o *operator) look() error {
 // masters are the directors that are MASTER of an instance when all is well.
 func (o *operator) masters(instance string) (list []*member) {
 	for _, m := range o.nodes {
-		if m.status[instance].state == vrrp.Master.String() {
+		if m.status[instance].State == vrrp.Master.String() {
 			list = append(list, m)
 		}
 	}
@@ -181,7 +166,7 @@ func (o *operator) phase(k kind, f *flock, did, text string) phase {
 		p.bound, p.advert = max(p.bound, sim.MasterDown(i)+10*time.Second), max(p.advert, i.AdvertInt.V)
 		for _, m := range o.nodes {
 			if other := m.instance(i.Name); m != f.owner && other != nil {
-				p.worst = max(p.worst, sim.MasterDownAt(other, m.status[i.Name].priority))
+				p.worst = max(p.worst, sim.MasterDownAt(other, m.status[i.Name].Priority))
 			}
 		}
 		if len(i.Addresses()) == 0 {

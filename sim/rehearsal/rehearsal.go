@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node"
 	"quorate/sim"
 )
 
@@ -56,7 +57,7 @@ type member struct {
 	own  map[string]netip.Addr // addresses that the files say it has, by interface
 	addr netip.Addr            // the first that adverts come from
 	// status is what its instances come to when all is well.
-	status map[string]instanceStatus
+	status map[string]node.InstanceStatus
 }
 
 func (m *member) instance(name string) *config.Instance {

@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -34,6 +35,13 @@ type lot struct {
 	again  time.Duration // the same, after everything was repaired
 	end    []string
 	asked  bool
+}
+
+// sawOwner sets the takeover time if a host is the first new owner during the fault.
+func (f *lot) sawOwner(host string, s sim.Span, begin, repaired time.Duration) {
+	if f.took < 0 && s.To > begin && s.From <= repaired && !slices.Contains(f.before, host) {
+		f.took = max(s.From-begin, 0)
+	}
 }
 
 // Judge reads out of the picture of a run what happened to every VIP. failed is what Play
@@ -122,9 +130,8 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 			after: t.Owners(v.String(), repaired-1), took: -1, end: t.Owners(v.String(), end-1)}
 		for _, b := range t.VIPs {
 			for _, s := range b.Spans {
-				if b.VIP == f.name && s.To > begin && s.From <= repaired && !slices.Contains(f.before,
-					s.What) && f.took < 0 {
-					f.took = max(s.From-begin, 0)
+				if b.VIP == f.name {
+					f.sawOwner(s.What, s, begin, repaired)
 				}
 			}
 		}
@@ -142,9 +149,8 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 		for _, h := range t.Hosts {
 			for _, i := range h.Instances {
 				for _, s := range i.Spans {
-					if i.Name == name && s.What == vrrp.Master.String() && s.To > begin &&
-						s.From <= repaired && !slices.Contains(f.before, h.Name) && f.took < 0 {
-						f.took = max(s.From-begin, 0)
+					if i.Name == name && s.What == vrrp.Master.String() {
+						f.sawOwner(h.Name, s, begin, repaired)
 					}
 				}
 			}
@@ -320,10 +326,11 @@ func (o *operator) reason(name string, owners []string) string {
 	for _, m := range o.nodes {
 		st := m.status[instance]
 		switch {
-		case st.rejected != "" && len(owners) > 1:
-			return fmt.Sprintf(": %s rejects the other's adverts (%s)", m.name, st.rejected)
-		case len(owners) == 0 && st.state == vrrp.Fault.String():
-			return fmt.Sprintf(": %s is in FAULT (%s %s)", m.name, st.reason, st.detail)
+		case len(st.Rejected) > 0 && len(owners) > 1:
+			return fmt.Sprintf(": %s rejects the other's adverts (%s)", m.name,
+				slices.Max(slices.Collect(maps.Keys(st.Rejected))))
+		case len(owners) == 0 && st.State == vrrp.Fault.String():
+			return fmt.Sprintf(": %s is in FAULT (%s %s)", m.name, st.Reason, st.Detail)
 		}
 	}
 	if len(owners) > 1 {
@@ -350,14 +357,11 @@ func (o *operator) weight(p phase, f lot) string {
 	instance := o.instanceOf(f.name)
 	var own, best *member
 	for _, m := range o.nodes {
-		switch i := m.instance(instance); {
-		case m.name == f.before[0]:
+		if m.name == f.before[0] {
 			own = m
-		case i == nil:
-		default:
-			if best == nil || m.status[instance].priority > best.status[instance].priority {
-				best = m
-			}
+		} else if m.instance(instance) != nil &&
+			(best == nil || m.status[instance].Priority > best.status[instance].Priority) {
+			best = m
 		}
 	}
 	if own == nil || best == nil || own.instance(instance) == nil {
@@ -376,7 +380,7 @@ func (o *operator) weight(p phase, f lot) string {
 			"the VIP would move",
 			name, g.Name)
 	}
-	has, other := own.status[instance].priority, best.status[instance].priority
+	has, other := own.status[instance].Priority, best.status[instance].Priority
 	falls := fmt.Sprintf(": its priority falls from %d to %d", has, max(has-weight, 1))
 	below := best.instance(instance).Preempts(other)
 	if below == 0 {

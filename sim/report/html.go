@@ -62,22 +62,14 @@ func paragraphs(comment string) string {
 
 // withFaults are the events and what was done to the world, in order.
 func withFaults(t sim.Timeline) []sim.Moment {
-	all := slices.Clone(t.Events)
+	var all []sim.Moment
 	for _, f := range t.Faults {
 		if label(f.Text) != "" {
 			all = append(all, sim.Moment{At: f.At, Host: "-", Kind: "fault", Text: f.Text})
 		}
 	}
 	// A fault comes before what it brings about.
-	slices.SortStableFunc(all, func(a, b sim.Moment) int {
-		return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(rank(a), rank(b)))
-	})
+	all = append(all, t.Events...)
+	slices.SortStableFunc(all, func(a, b sim.Moment) int { return cmp.Compare(a.At, b.At) })
 	return all
-}
-
-func rank(m sim.Moment) int {
-	if m.Kind == "fault" {
-		return 0
-	}
-	return 1
 }

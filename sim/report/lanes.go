@@ -19,7 +19,7 @@ func (d *drawing) servers() {
 	}
 	d.section("REAL SERVERS")
 	for _, s := range d.t.Servers {
-		d.say(`<text class="name" x="10" y="%d">%s</text>`, d.y+barH/2+4, html.EscapeString(s.Name))
+		d.name(s.Name)
 		d.right(s.Addr, d.y+barH/2+4)
 		d.lane(barH)
 		d.span("good", "", sim.Span{To: d.t.End}, d.y+4, barH-8, "", "", s.Name+" is up")
@@ -27,8 +27,7 @@ func (d *drawing) servers() {
 			d.span("none", "", c, d.y, barH, c.What, "plain", fmt.Sprintf("%s %s %s – %s", s.Name, c.What,
 				at(c.From), at(c.To)))
 		}
-		d.say("</g>\n")
-		d.y += barH + 2
+		d.endRow(barH + 2)
 		for _, tr := range s.Tables {
 			d.dot(tr.Name)
 			d.right(tr.Name, d.y+rowH/2+4)
@@ -46,8 +45,7 @@ func (d *drawing) servers() {
 						s.Name, tr.Name, sp.What, at(sp.From),
 						at(sp.To)))
 			}
-			d.say("</g>\n")
-			d.y += rowH + 1
+			d.endRow(rowH + 1)
 		}
 		d.y += gap
 	}
@@ -60,7 +58,7 @@ func (d *drawing) store() {
 		return
 	}
 	d.section("STORE")
-	d.say(`<text class="name" x="10" y="%d">raft</text>`, d.y+barH/2+4)
+	d.name("raft")
 	d.lane(barH)
 	for _, sp := range s.None {
 		d.span("none", "", sp, d.y, barH, "no leader", "plain", fmt.Sprintf("the store has no leader %s – %s",
@@ -70,8 +68,7 @@ func (d *drawing) store() {
 		d.span("", "fill:"+d.colour(sp.What), sp, d.y, barH, sp.What+" · "+sp.Why, "in",
 			fmt.Sprintf("%s leads the store, %s, %s – %s", sp.What, sp.Why, at(sp.From), at(sp.To)))
 	}
-	d.say("</g>\n")
-	d.y += barH + 2
+	d.endRow(barH + 2)
 	for _, m := range s.Members {
 		d.dot(m.Name)
 		d.right(m.Name, d.y+rowH/2+4)
@@ -90,8 +87,7 @@ func (d *drawing) store() {
 			d.span("cond", "", c, d.y, rowH, c.What, "what", fmt.Sprintf("%s: %s %s – %s", m.Name, c.What,
 				at(c.From), at(c.To)))
 		}
-		d.say("</g>\n")
-		d.y += rowH + 1
+		d.endRow(rowH + 1)
 	}
 	d.y += gap
 }
@@ -100,6 +96,16 @@ func (d *drawing) store() {
 func (d *drawing) lane(h int) {
 	d.say(`<rect class="lane" x="%d" y="%d" width="%d" height="%d"/><g clip-path="url(#plot)">`, left, d.y,
 		width-left-right, h)
+}
+
+// endRow closes the group of a row and moves down.
+func (d *drawing) endRow(height int) {
+	d.say("</g>\n")
+	d.y += height
+}
+
+func (d *drawing) name(text string) {
+	d.say(`<text class="name" x="10" y="%d">%s</text>`, d.y+barH/2+4, html.EscapeString(text))
 }
 
 // dot shows the colour of the director whose name begins a row's.

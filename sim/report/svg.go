@@ -164,8 +164,7 @@ func (d *drawing) axis() {
 	for at := time.Duration(0); at <= d.t.End; at += step(d.t.End) {
 		d.say(`<text class="tick" text-anchor="middle" x="%.2f" y="%d">%s</text>`, d.x(at), d.y+10, tick(at))
 	}
-	d.say("</g>\n")
-	d.y += 20
+	d.endRow(20)
 }
 
 func tick(at time.Duration) string {
@@ -275,8 +274,7 @@ func (d *drawing) lanes() {
 				d.span("", "fill:"+stateColour(s.What), s, d.y, barH, "", "",
 					fmt.Sprintf("%s %s %s – %s\n%s", h.Name, s.What, at(s.From), at(s.To), s.Why))
 			}
-			d.say("</g>\n")
-			d.y += barH + 2
+			d.endRow(barH + 2)
 		}
 		d.say(`<g clip-path="url(#plot)">`)
 		for _, s := range h.Condition {
@@ -293,8 +291,7 @@ func (d *drawing) lanes() {
 				d.mark(f.At, fmt.Sprintf(`<rect class="advert" x="-.6" y="%d" width="1.2" height="6"><title>%s %s</title></rect>`, d.y, at(f.At), html.EscapeString(f.Text)))
 			}
 		}
-		d.say("</g>\n")
-		d.y += gap + 4
+		d.endRow(gap + 4)
 	}
 }
 
@@ -329,7 +326,8 @@ func (d *drawing) vips() {
 	}
 	d.section("VIP OWNERS")
 	for _, v := range d.t.VIPs {
-		d.say(`<text class="name" x="10" y="%d">%s</text><rect class="lane" x="%d" y="%d" width="%d" height="%d"/><g clip-path="url(#plot)">`, d.y+barH/2+4, html.EscapeString(v.VIP), left, d.y, width-left-right, barH)
+		d.name(v.VIP)
+		d.lane(barH)
 		for _, s := range v.None {
 			d.span("none", "", s, d.y, barH, "no owner", "plain", fmt.Sprintf("%s: no owner %s – %s", v.VIP,
 				at(s.From), at(s.To)))
@@ -350,8 +348,7 @@ func (d *drawing) vips() {
 			d.span("overlap", "", s, d.y, barH, text, "in", fmt.Sprintf("%s on %s at once, %s – %s", v.VIP,
 				text, at(s.From), at(s.To)))
 		}
-		d.say("</g>\n")
-		d.y += barH + gap
+		d.endRow(barH + gap)
 	}
 }
 
@@ -364,8 +361,8 @@ func (d *drawing) clients() {
 		if len(d.t.Clients) > 1 {
 			d.right(c.VIP, d.y+barH/2+4)
 		}
-		d.say(`<text class="name" x="10" y="%d">%s</text><rect class="lane" x="%d" y="%d" width="%d" height="%d"/><g clip-path="url(#plot)">`,
-			d.y+barH/2+4, html.EscapeString(c.Client), left, d.y, width-left-right, barH)
+		d.name(c.Client)
+		d.lane(barH)
 		title := fmt.Sprintf("%s sends requests to %s; longest outage %.3fs", c.Client, c.VIP,
 			c.Longest.Seconds())
 		d.span("good", "", sim.Span{From: c.From, To: d.t.End}, d.y+4, barH-8, "", "", title)
@@ -373,8 +370,7 @@ func (d *drawing) clients() {
 			d.span("out", "", o, d.y, barH, fmt.Sprintf("%.2fs", (o.To-o.From).Seconds()), "in",
 				fmt.Sprintf("%s: no answer from %s %s – %s", c.Client, c.VIP, at(o.From), at(o.To)))
 		}
-		d.say("</g>\n")
-		d.y += barH + gap
+		d.endRow(barH + gap)
 	}
 }
 
@@ -392,8 +388,7 @@ func (d *drawing) claims() {
 		d.mark(e.At, fmt.Sprintf(`<text class="%s" text-anchor="middle" font-size="15" font-weight="700" y="%d">%s<title>%s
 %s</title></text>`, class, d.y+12, sign, html.EscapeString(e.Text), html.EscapeString(e.Said)))
 	}
-	d.say("</g>\n")
-	d.y += 20
+	d.endRow(20)
 }
 
 func at(t time.Duration) string { return fmt.Sprintf("+%.3fs", t.Seconds()) }
