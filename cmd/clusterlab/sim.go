@@ -3,14 +3,13 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -166,7 +165,7 @@ func (c *cli) simRun(ctx context.Context, o simOptions, args []string) error {
 // simPlay plays one scenario in virtual time.
 func (c *cli) simPlay(o simOptions, f scenarioFile, of int) (report.Result, error) {
 	if f.own != nil && f.own.Text == "" {
-		return ownResult(f, report.Result{Scenario: f.name, Backend: "sim"}, sim.Timeline{}, nil), nil
+		return ownResult(f, report.Result{Scenario: f.name, Backend: "sim"}, &sim.Timeline{}, nil), nil
 	}
 	run := newSimRun(o, f)
 	show := io.Discard
@@ -183,11 +182,9 @@ func (c *cli) simPlay(o simOptions, f scenarioFile, of int) (report.Result, erro
 		}
 	}
 	if f.own != nil {
-		r = ownResult(f, r, run.timeline, run.failed)
-		run.timeline.Comment = r.Reason
-		run.timeline.Expects = append(run.timeline.Expects, ownClaim(r, run.timeline.End))
+		r = ownResult(f, r, &run.timeline, run.failed)
 	}
-	if err := run.write(o, of); err != nil {
+	if err := writeFiles(o, run.pcap.Bytes(), run.timeline, f.name, of); err != nil {
 		return r, err
 	}
 	if f.own == nil || c.Output != "table" {
@@ -230,12 +227,7 @@ func simFigures(r report.Result) string {
 	if r.Backend == "sim" {
 		text += fmt.Sprintf(" simulated in %.3fs  trace %s", r.Wall, r.Trace)
 	}
-	names := make([]string, 0, len(r.OutageMS))
-	for n := range r.OutageMS {
-		names = append(names, n)
-	}
-	slices.Sort(names)
-	for _, n := range names {
+	for _, n := range slices.Sorted(maps.Keys(r.OutageMS)) {
 		text += fmt.Sprintf("  %s without service %.3fs", n, float64(r.OutageMS[n])/1000)
 	}
 	return text
@@ -276,26 +268,33 @@ type simRunner struct {
 	f        scenarioFile
 	s        *sim.Session
 	pcap     bytes.Buffer
-	files    map[string]*bytes.Buffer // what the scenario's own pcap verb wrote
-	failed   error                    // an expectation that did not hold
+	failed   error // an expectation that did not hold
 	timeline sim.Timeline
 	// differing are the steps whose output is not the expected one, in a run that reached its end.
 	differing []sim.Mismatch
 }
 
 func newSimRun(o simOptions, f scenarioFile) *simRunner {
-	run := &simRunner{o: o, f: f, files: map[string]*bytes.Buffer{}}
-	run.s = &sim.Session{
-		Create: func(name string) (io.Writer, error) {
-			run.files[name] = &bytes.Buffer{}
-			return run.files[name], nil
-		},
-		Programs: o.programs,
-	}
+	return &simRunner{o: o, f: f, s: o.session()}
+}
+
+// session returns a new session. It discards what a scenario's own pcap verb writes.
+func (o simOptions) session() *sim.Session {
+	s := &sim.Session{Programs: o.programs, Create: func(string) (io.Writer, error) { return io.Discard, nil }}
 	if o.seedSet {
-		run.s.Seed = &o.seed
+		s.Seed = &o.seed
 	}
-	return run
+	return s
+}
+
+// playText runs a scenario in a new session, without comparing its output.
+func (o simOptions) playText(path, text string) (*sim.Session, error) {
+	s := o.session()
+	sc, err := scenario.Parse(path, text)
+	if err == nil {
+		_, err = s.Play(sc, nil)
+	}
+	return s, err
 }
 
 // play returns an error only for what is no result: a scenario that cannot be carried out.
@@ -362,22 +361,13 @@ func (run *simRunner) play(show io.Writer, record bool, pause func()) (report.Re
 	return r, nil
 }
 
-// write leaves pictures and captures where they are wanted.
-func (run *simRunner) write(o simOptions, of int) error {
-	if o.pcap != "" {
-		if err := os.WriteFile(target(o.pcap, run.f.name, ".pcapng", of), run.pcap.Bytes(),
-			0o644); err != nil {
-			return err
-		}
-	}
-	return writePictures(o, run.timeline, run.f.name, of)
-}
-
-func writePictures(o simOptions, t sim.Timeline, name string, of int) error {
+// writeFiles writes the capture and the pictures that the flags ask for.
+func writeFiles(o simOptions, pcap []byte, t sim.Timeline, name string, of int) error {
 	for _, p := range []struct {
 		to, ext string
 		draw    func(io.Writer, sim.Timeline) error
-	}{{o.html, ".html", report.HTML}, {o.svg, ".svg", report.SVG}} {
+	}{{o.html, ".html", report.HTML}, {o.svg, ".svg", report.SVG},
+		{o.pcap, ".pcapng", func(w io.Writer, _ sim.Timeline) error { _, err := w.Write(pcap); return err }}} {
 		if p.to == "" {
 			continue
 		}
@@ -438,6 +428,3 @@ func (c *cli) simVerifyCmd() *cobra.Command {
 	f.StringVar(&o.junit, "junit", "", "write the results as JUnit XML to `FILE`")
 	return cmd
 }
-
-// workers is how many processes search at once.
-func workers(n int) int { return cmp.Or(n, runtime.NumCPU()) }

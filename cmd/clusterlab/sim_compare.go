@@ -1,17 +1,13 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"quorate/api"
-	"quorate/config"
 	"quorate/internal/console"
-	"quorate/sim"
 	"quorate/sim/rehearsal"
 )
 
@@ -38,14 +34,8 @@ not have exactly one owner.`,
 				files[i] = own
 			}
 			change, err := rehearsal.Compare(files[0], files[1], nodes, owners)
-			var bad *sim.ConfError
-			if errors.As(err, &bad) {
-				// a terminal that is gone cannot be told
-				_ = config.Diagnostics(bad.Diagnostics).Format(c.Err, files[1][0].Source)
-				return console.ExitCode(api.CodeInvalid.ExitCode())
-			}
 			if err != nil {
-				return console.Usagef("%v", err)
+				return c.confError(err, files[1])
 			}
 			if err := c.Print(change, func(w io.Writer) { showChange(w, change) }); err != nil {
 				return err

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"quorate/internal/console"
-	"quorate/sim"
 	"quorate/sim/scenario"
 )
 
@@ -51,18 +50,10 @@ func (c *cli) simListCmd() *cobra.Command {
 // summary takes the first sentence of a comment and the incidents it names.
 func summary(name, comment string) listed {
 	flat := strings.Join(strings.Fields(comment), " ")
-	l := listed{Name: name, Proves: flat}
-	if i := strings.Index(flat, "Incidents of this class: "); i >= 0 {
-		l.Incidents = flat[i+len("Incidents of this class: "):]
-		l.Proves = strings.TrimSpace(flat[:i])
-	}
-	if i := strings.Index(l.Proves, ". "); i >= 0 {
-		l.Proves = l.Proves[:i+1]
-	}
-	if i := strings.Index(l.Proves, " Proves: "); i >= 0 {
-		l.Proves = l.Proves[:i]
-	}
-	return l
+	proves, incidents, _ := strings.Cut(flat, "Incidents of this class: ")
+	proves = strings.SplitAfter(proves, ". ")[0]
+	proves, _, _ = strings.Cut(proves, " Proves: ")
+	return listed{Name: name, Proves: strings.TrimSpace(proves), Incidents: incidents}
 }
 
 func (c *cli) simExplainCmd() *cobra.Command {
@@ -124,7 +115,7 @@ func (c *cli) simShrinkCmd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fails := func(text string) error { return simFails(f.path, text, o) }
+			fails := func(text string) error { _, err := o.playText(f.path, text); return err }
 			first := fails(f.text)
 			if first == nil {
 				return fmt.Errorf("%s does not fail: nothing to shrink", f.path)
@@ -145,18 +136,4 @@ func (c *cli) simShrinkCmd() *cobra.Command {
 	cmd.Flags().BoolVarP(&write, "write", "w", false, "write the result back to FILE")
 	cmd.Flags().Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	return cmd
-}
-
-// simFails plays a text and returns what Play does.
-func simFails(path, text string, o simOptions) error {
-	sc, err := scenario.Parse(path, text)
-	if err != nil {
-		return err
-	}
-	s := &sim.Session{Create: func(string) (io.Writer, error) { return io.Discard, nil }}
-	if o.seedSet {
-		s.Seed = &o.seed
-	}
-	_, err = s.Play(sc, nil)
-	return err
 }

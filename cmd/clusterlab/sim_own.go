@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"al.essio.dev/pkg/shellescape"
 
@@ -79,15 +78,8 @@ func (c *cli) ownCases(o *simOptions, args []string) ([]scenarioFile, error) {
 		return nil, err
 	}
 	plan, err := rehearsal.For(own, names, o.backend == "netns" || o.backend == "uml")
-	var bad *sim.ConfError
-	if errors.As(err, &bad) {
-		i := max(0, slices.IndexFunc(own, func(f rehearsal.File) bool { return f.Node == bad.Node }))
-		// a terminal that is gone cannot be told
-		_ = config.Diagnostics(bad.Diagnostics).Format(c.Err, own[i].Source)
-		return nil, console.ExitCode(api.CodeInvalid.ExitCode())
-	}
 	if err != nil {
-		return nil, console.Usagef("%v", err)
+		return nil, c.confError(err, own)
 	}
 	o.head = plan.Head
 	var files []scenarioFile
@@ -106,20 +98,27 @@ func (c *cli) ownCases(o *simOptions, args []string) ([]scenarioFile, error) {
 	return files, nil
 }
 
-// ownResult is what a case of --conf came to, for every VIP.
-func ownResult(f scenarioFile, r report.Result, t sim.Timeline, failed error) report.Result {
-	if r.Result == report.Skip {
-		return r
+// confError prints the diagnostics of an invalid file. Any other error of a rehearsal is a usage error.
+func (c *cli) confError(err error, files []rehearsal.File) error {
+	var bad *sim.ConfError
+	if !errors.As(err, &bad) {
+		return console.Usagef("%v", err)
 	}
-	found := f.own.Judge(t, failed)
-	r.Result, r.Reason = report.Outcome(found.Result), found.Said
-	return r
+	i := max(0, slices.IndexFunc(files, func(f rehearsal.File) bool { return f.Node == bad.Node }))
+	_ = config.Diagnostics(bad.Diagnostics).Format(c.Err, files[i].Source) // the terminal may be gone
+	return console.ExitCode(api.CodeInvalid.ExitCode())
 }
 
-// ownClaim puts the verdict among the claims of the picture, which would all hold where a VIP
-// stays and should not.
-func ownClaim(r report.Result, at time.Duration) sim.Verdict {
-	return sim.Verdict{At: at, Text: r.Scenario, OK: r.Result != report.Fail, Said: r.Reason}
+// ownResult evaluates a case of --conf for every VIP. It adds the verdict to the picture, whose other
+// claims all hold when a VIP stays where it should not.
+func ownResult(f scenarioFile, r report.Result, t *sim.Timeline, failed error) report.Result {
+	if r.Result != report.Skip {
+		found := f.own.Judge(*t, failed)
+		r.Result, r.Reason = report.Outcome(found.Result), found.Said
+	}
+	t.Comment = r.Reason
+	t.Expects = append(t.Expects, sim.Verdict{At: t.End, Text: r.Scenario, OK: r.Result != report.Fail, Said: r.Reason})
+	return r
 }
 
 // ownSummary prints the verdict, a line per case, and what to do next.

@@ -123,7 +123,7 @@ func (c *cli) realPlay(ctx context.Context, o simOptions, programs map[string]st
 	r := report.Result{Scenario: f.name, Backend: o.backend, Result: report.Pass,
 		OutageMS: map[string]int64{}}
 	if f.own != nil && f.own.Text == "" {
-		return ownResult(f, r, sim.Timeline{}, nil), nil
+		return ownResult(f, r, &sim.Timeline{}, nil), nil
 	}
 	sc, err := scenario.Parse(f.path, f.text)
 	if err != nil {
@@ -153,29 +153,20 @@ func (c *cli) realPlay(ctx context.Context, o simOptions, programs map[string]st
 	start := time.Now()
 	out := p.Play(ctx, sc)
 	r.Wall, r.Simulated, r.Seed = time.Since(start).Seconds(), out.Elapsed.Seconds(), out.Seed
-	if out.Outages != nil {
-		r.OutageMS = report.Outages(out.Outages)
-	}
+	r.OutageMS = report.Outages(out.Outages)
 	switch {
 	case out.Err != nil:
 		return r, out.Err
 	case f.own != nil && out.Skipped == "":
-		r = ownResult(f, r, out.Timeline, out.Failed)
-		out.Timeline.Comment = r.Reason
-		out.Timeline.Expects = append(out.Timeline.Expects, ownClaim(r, out.Timeline.End))
+		r = ownResult(f, r, &out.Timeline, out.Failed)
 	case out.Failed != nil:
 		r.Result, r.Reason = report.Fail, out.Failed.Error()+pushesSaid(out.Timeline)+realLogs(dir)
 	case out.Skipped != "":
 		r.Result, r.Reason = report.Skip, out.Skipped
 		return r, nil
 	}
-	if o.pcap != "" {
-		if err := os.WriteFile(target(o.pcap, f.name, ".pcapng", of), pcap.Bytes(), 0o644); err != nil {
-			return r, err
-		}
-	}
 	out.Timeline.Scenario = f.name
-	return r, writePictures(o, out.Timeline, f.name, of)
+	return r, writeFiles(o, pcap.Bytes(), out.Timeline, f.name, of)
 }
 
 // pushesSaid is what operators were told, for the reader of a failure.
@@ -197,8 +188,7 @@ func realLogs(dir string) string {
 		if err != nil {
 			continue
 		}
-		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-		fmt.Fprintf(&b, "\n---- %s\n%s", filepath.Base(n), strings.Join(lines[max(0, len(lines)-12):], "\n"))
+		fmt.Fprintf(&b, "\n---- %s\n%s", filepath.Base(n), lastLines(string(text), 12))
 	}
 	return b.String()
 }
@@ -269,10 +259,6 @@ func (c *cli) guestPlay(ctx context.Context, argv []string, f scenarioFile) (rep
 		}
 	}
 	var out, screen bytes.Buffer
-	answer := func() []byte { // it is the last line
-		b := bytes.TrimSpace(out.Bytes())
-		return b[bytes.LastIndexByte(b, '\n')+1:]
-	}
 	code, err := uml.Run(ctx, uml.Job{Argv: argv, Env: []string{simGuest + "=1"},
 		Timeout: cmp.Or(c.Timeout, limit), Stdout: &out, Console: &screen})
 	switch {
@@ -281,13 +267,16 @@ func (c *cli) guestPlay(ctx context.Context, argv []string, f scenarioFile) (rep
 		return r, nil
 	case ctx.Err() != nil:
 		return r, ctx.Err()
-	case err == nil && json.Unmarshal(answer(), &r) == nil:
+	case err == nil && json.Unmarshal([]byte(lastLines(out.String(), 1)), &r) == nil:
 		return r, nil
 	case err == nil:
 		err = fmt.Errorf("exited with status %d and printed %q", code, out.String())
 	}
-	lines := strings.Split(strings.TrimSpace(screen.String()), "\n")
-	r.Result, r.Reason = report.Fail, fmt.Sprintf("the guest failed: %v\n%s", err,
-		strings.Join(lines[max(0, len(lines)-20):], "\n"))
+	r.Result, r.Reason = report.Fail, fmt.Sprintf("the guest failed: %v\n%s", err, lastLines(screen.String(), 20))
 	return r, nil
+}
+
+func lastLines(text string, n int) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }

@@ -2,16 +2,17 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -172,11 +173,7 @@ func (c *cli) swarmWork(ctx context.Context, o swarmOptions) error {
 }
 
 func swarmPlay(text string) (s *sim.Session, trace uint64, err error) {
-	s = &sim.Session{Create: func(string) (io.Writer, error) { return io.Discard, nil }}
-	sc, err := scenario.Parse("random", text)
-	if err == nil {
-		_, err = s.Play(sc, nil)
-	}
+	s, err = simOptions{}.playText("random", text)
 	if w := s.World(); w != nil {
 		trace, _, _ = w.Trace()
 	}
@@ -204,7 +201,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 			console.Say(c.Out, "%d scenarios from earlier searches pass\n", n)
 		}
 	}
-	jobs := workers(o.jobs)
+	jobs := cmp.Or(o.jobs, runtime.NumCPU())
 	if o.seeds > 0 {
 		jobs = min(jobs, o.seeds)
 	}
