@@ -3,9 +3,12 @@ package checkworker
 import (
 	"fmt"
 	"net/netip"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"quorate/checker"
 	"quorate/config"
@@ -52,15 +55,19 @@ func manyServices(t *testing.T, n int) *node.Services {
 	return m
 }
 
-// fastest is the shortest of several runs: what a loaded machine adds is not what is measured.
-func fastest(f func()) time.Duration {
-	best := time.Hour
-	for range 10 {
-		began := time.Now()
+// cpuTime returns the mean CPU time of a call of f. Unlike wall time, it excludes waiting for a CPU.
+func cpuTime(t *testing.T, f func()) time.Duration {
+	const calls = 10
+	runtime.GC() // the garbage of the setup
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var before, after unix.Timespec
+	hosttest.Must(t, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before))
+	for range calls {
 		f()
-		best = min(best, time.Since(began))
 	}
-	return best
+	hosttest.Must(t, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &after))
+	return time.Duration(after.Nano()-before.Nano()) / calls
 }
 
 // With ten thousand services of four real servers a regular status has the size that it has with a
@@ -72,7 +79,7 @@ func TestStatusOfManyServices(t *testing.T) {
 	m := manyServices(t, n)
 	here := func(a netip.Addr) bool { return a.String() == "10.1.0.1" }
 	var st supervisor.Status
-	took := fastest(func() { st.Services, st.Counts = m.Status(here) })
+	took := cpuTime(t, func() { st.Services, st.Counts = m.Status(here) })
 	parts := supervisor.SplitStatus(supervisor.Message{Worker: "checker", Counts: st.Counts}, nil,
 		st.Services, nil)
 	size := 0
@@ -90,12 +97,12 @@ func TestStatusOfManyServices(t *testing.T) {
 			st.Services[len(st.Services)-1])
 	}
 	m.Page(node.ServiceQuery{}, here) // sorts them once
-	if took := fastest(func() {
+	if took := cpuTime(t, func() {
 		m.Page(node.ServiceQuery{Match: "*:9999", Down: true}, here)
 	}); took > 5*time.Millisecond {
 		t.Errorf("to find one service took %v", took)
 	}
-	if took := fastest(func() {
+	if took := cpuTime(t, func() {
 		m.Page(node.ServiceQuery{After: "tcp 10.1.0.1:5000"}, here)
 	}); took > 5*time.Millisecond {
 		t.Errorf("a page took %v", took)
