@@ -91,9 +91,10 @@ func TestAddressOptions(t *testing.T) {
 		}
 	}
 	ours := startDirector(t, "o", "10.9.0.1/24", path)
-	if got := settled(ours); got != want {
-		t.Fatalf("we have\n%s\nkeepalived had\n%s\n%s", got, want, ours.log)
-	}
+	hosttest.Eventually(t, 15*time.Second, func() bool { return shown(ours) == want },
+		func() string {
+			return "we have\n" + shown(ours) + "\nkeepalived had\n" + want + "\n" + ours.log.String()
+		})
 	if strings.Contains(ours.log.String(), "host.error") {
 		t.Errorf("%s", ours.log)
 	}

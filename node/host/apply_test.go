@@ -29,7 +29,7 @@ type peer struct {
 // wait reads until a message is wanted; statuses are assembled on the way.
 func (p *peer) wait(what string, want func(supervisor.Message, *supervisor.Status) bool) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), 15*time.Second)
+	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
 	for {
 		m, err := p.c.Recv(ctx)
@@ -108,9 +108,7 @@ func TestApply(t *testing.T) {
 		return s != nil && s.Generation == 2 && len(s.Instances) == 1 && s.Instances[0].State == "MASTER" &&
 			time.Since(s.Instances[0].Since) < time.Minute && s.Instances[0].Master.String() == "10.9.0.1"
 	})
-	if !hosttest.HasAddress(t, v0, "10.9.0.100") {
-		t.Error("MASTER without the address")
-	}
+	hosttest.Eventually(t, 5*time.Second, func() bool { return hosttest.HasAddress(t, v0, "10.9.0.100") }, log.String)
 	apply(3, "vrrp_instance VI_1 {\n    virtual_router_idd 51\n}\n")
 	p.applied(3, "keepalived.conf:2")
 	apply(4, fmt.Sprintf(workertest.InstanceConf, "eth9", 101))

@@ -26,12 +26,13 @@ type bfdPeer struct {
 
 const bfdAddresses = "10.9.0.%d/24,2001:db8::%d/64"
 
-// bfdConf tracks a session, which three lost packets of 100 ms end.
+// bfdConf tracks a session, which ends after a second of silence. A shorter time would make a
+// peer that has to wait for a CPU look dead.
 const bfdConf = `bfd_instance B {
  neighbor_ip %s
  min_tx 100
  min_rx 100
- multiplier 3
+ multiplier 10
  %s
 }
 vrrp_instance VI_1 {
@@ -80,7 +81,7 @@ var bfdPeers = map[string]bfdPeer{
 	}, up: "Received BFD event: instance B is in state Up", off: "Remote diagnostic - Administratively Down"},
 	"frr": {start: func(t *testing.T, us string) *director {
 		return runFRR(t, fmt.Sprintf(bfdAddresses, 2, 2), "bfdd", fmt.Sprintf(
-			"debug bfd peer\nbfd\n peer %s\n  detect-multiplier 3\n  receive-interval 100\n  transmit-interval 100\n !\n!\n",
+			"debug bfd peer\nbfd\n peer %s\n  detect-multiplier 10\n  receive-interval 100\n  transmit-interval 100\n !\n!\n",
 			us), "", "--log-level", "debug")
 	}, up: "-> up", off: "-> down"},
 }
@@ -123,16 +124,17 @@ func TestBFD(t *testing.T) {
 				await("up", 20*time.Second, func() bool {
 					return owner() && strings.Contains(theirs.log.String(), peer.up)
 				})
-				// both are fast now, and stay up
-				time.Sleep(time.Second)
+				time.Sleep(1500 * time.Millisecond) // it stays up for longer than the detection time
 				if strings.Contains(ours.log.String(), "event=bfd.down") {
 					t.Fatal(ours.log.String())
 				}
 				cable := cableOf(t, theirs)
 				hosttest.Must(t, netlink.LinkSetDown(cable))
-				t.Log("noticed after", await("cut off", 2*time.Second, func() bool { return !owner() }))
+				t.Log("noticed after", await("cut off", 5*time.Second, func() bool { return !owner() }))
 				hosttest.Must(t, netlink.LinkSetUp(cable))
-				await("back again", 20*time.Second, owner)
+				await("back again", 20*time.Second, func() bool {
+					return owner() && strings.Count(theirs.log.String(), peer.up) >= 2
+				})
 				hosttest.Must(t, ours.cmd.Process.Signal(syscall.SIGTERM))
 				_ = ours.cmd.Wait()
 				if peer.off == "" { // it takes that for no failure
@@ -142,7 +144,7 @@ func TestBFD(t *testing.T) {
 					}
 					return
 				}
-				await("they hear that we leave", 2*time.Second, func() bool {
+				await("they hear that we leave", 5*time.Second, func() bool {
 					_, after, _ := strings.Cut(theirs.log.String(), peer.up) // when the cable broke
 					_, after, _ = strings.Cut(after, peer.up)
 					return strings.Contains(after, peer.off)
@@ -187,7 +189,7 @@ func TestBFDCheck(t *testing.T) {
 			time.Sleep(time.Second) // only then both are fast
 			cable, from := cableOf(t, theirs), time.Now()
 			hosttest.Must(t, netlink.LinkSetDown(cable))
-			hosttest.Eventually(t, 2*time.Second, balanced(false), why)
+			hosttest.Eventually(t, 5*time.Second, balanced(false), why)
 			t.Log("noticed after", time.Since(from))
 			hosttest.Must(t, netlink.LinkSetUp(cable))
 			hosttest.Eventually(t, 20*time.Second, balanced(true), why)

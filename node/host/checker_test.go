@@ -105,7 +105,8 @@ func TestChecker(t *testing.T) {
 	})
 
 	// While the kernel takes its time, verdicts go on.
-	table.Locked(func() { table.Delay = time.Second })
+	gate := make(chan struct{})
+	table.Locked(func() { table.Gate = gate })
 	again, err := net.Listen("tcp", second.Addr().String())
 	hosttest.Must(t, err)
 	defer func() { _ = again.Close() }()
@@ -115,6 +116,7 @@ func TestChecker(t *testing.T) {
 	if got := table.Text(); strings.Contains(got, "127.0.0.2") {
 		t.Errorf("the slow kernel was not slow: %s", got)
 	}
+	close(gate)
 	expect("10.0.0.9:9\n10.0.0.100:80 127.0.0.1/3 127.0.0.2/4\n")
 
 	table.Locked(func() { table.Delay = 200 * time.Millisecond })

@@ -22,7 +22,6 @@ func TestConflict(t *testing.T) {
 		return
 	}
 	br := hosttest.Bridge(t)
-	wire := hosttest.OpenTap(t, br)
 	dir := t.TempDir()
 	conf := func(name, vip string) string {
 		path := filepath.Join(dir, name)
@@ -40,14 +39,16 @@ func TestConflict(t *testing.T) {
 	hosttest.Eventually(t, 5*time.Second,
 		func() bool { return ours.holds("10.9.0.100") && theirs.holds("10.9.0.200") }, why)
 	// Our adverts go on at their interval while theirs arrive.
-	var at []time.Time
-	for len(at) < 11 {
-		wire.Next(0x0800, func(f []byte) bool { return len(f) > 34 && f[23] == 112 && f[29] == 1 })
-		at = append(at, time.Now())
-	}
-	if took := at[10].Sub(at[0]); took > 3*time.Second {
-		t.Errorf("ten adverts took %v, want 2 s\n%s", took, why())
-	}
+	testenv.Measure(t, 500*time.Millisecond, func() error {
+		wire, began := hosttest.OpenTap(t, br), time.Now()
+		for range 10 {
+			wire.Next(0x0800, func(f []byte) bool { return len(f) > 34 && f[23] == 112 && f[29] == 1 })
+		}
+		if took := time.Since(began); took > 3*time.Second {
+			return fmt.Errorf("ten adverts took %v, want 2 s\n%s", took, why())
+		}
+		return nil
+	})
 	if n := strings.Count(ours.log.String(), "msg=\"(V) vrrp.conflict"); n != 1 {
 		t.Errorf("told %d times\n%s", n, why())
 	}

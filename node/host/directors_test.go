@@ -103,7 +103,7 @@ func awaitEth0(addresses string, dad bool) error {
 		return err
 	}
 	// The kernel reports the carrier a moment later. Until then a daemon begins in FAULT.
-	for range 400 {
+	for range 6000 {
 		if l, err := netlink.LinkByName("eth0"); err == nil && l.Attrs().RawFlags&unix.IFF_RUNNING != 0 {
 			break
 		}
@@ -165,6 +165,19 @@ func startInside(t *testing.T, args ...string) *director {
 	hosttest.Must(t, netlink.LinkSetNsFd(peer, int(ns)))
 	hosttest.Must(t, d.h.LinkSetName(peer, "eth0"))
 	return d
+}
+
+// awaitLog waits until the log contains text.
+func (d *director) awaitLog(t *testing.T, text string) {
+	t.Helper()
+	hosttest.Eventually(t, 10*time.Second, func() bool { return strings.Contains(d.log.String(), text) },
+		func() string { return "no " + text + " in\n" + d.log.String() })
+}
+
+// awaitBackup waits until the daemon has started and takes part in the election.
+func (d *director) awaitBackup(t *testing.T) {
+	t.Helper()
+	d.awaitLog(t, "Entering BACKUP STATE")
 }
 
 // holds judges the kernel of the director, not what it says.

@@ -158,10 +158,11 @@ func TestFence(t *testing.T) {
 				return strings.Count(rules, "{ "+c.vip+" }") == want
 			}, why)
 			b.unplug(t)
+			s.Close()
 			time.Sleep(300 * time.Millisecond) // for answers that are on their way
-			fenced := time.Now()
+			s = ask(t, vip, stations...)       // the first sampler may have unread answers
 			time.Sleep(500 * time.Millisecond)
-			if n := len(s.Since(fenced)); n > 0 {
+			if n := len(s.Since(time.Time{})); n > 0 {
 				t.Fatalf("%d answers after the successor's announcement\n%s", n, why())
 			}
 			if c.how == syscall.SIGSTOP {
@@ -263,21 +264,22 @@ func TestFenceFlushed(t *testing.T) {
 	}
 	hosttest.Eventually(t, 10*time.Second, fenced, d.log.String)
 	s := ask(t, netip.MustParseAddr("10.9.0.100"), d.mac(t))
-	time.Sleep(200 * time.Millisecond)
-	run("flush", "ruleset")
-	hosttest.Eventually(t, 5*time.Second, fenced, d.log.String)
-	hosttest.Eventually(t, 5*time.Second, func() bool {
-		return strings.Contains(d.log.String(), "which another program removed or replaced")
-	}, d.log.String)
-	time.Sleep(time.Second)
-	gap := time.Duration(0)
-	list := s.Of(d.mac(t), time.Time{})
-	for k := range list[1:] {
-		gap = max(gap, list[k+1].Sub(list[k]))
-	}
-	if gap > 150*time.Millisecond {
-		t.Errorf("no answer for %v\n%s", gap, d.log)
-	}
+	restored := func() int { return strings.Count(d.log.String(), "which another program removed or replaced") }
+	testenv.Measure(t, 100*time.Millisecond, func() error {
+		began, before := time.Now(), restored()
+		awaitAnswers(t, s, d.log.String)
+		run("flush", "ruleset")
+		hosttest.Eventually(t, 10*time.Second, func() bool { return restored() > before && fenced() }, d.log.String)
+		time.Sleep(time.Second)
+		awaitAnswers(t, s, d.log.String)
+		list := s.Of(d.mac(t), began)
+		for k := range list[1:] {
+			if gap := list[k+1].Sub(list[k]); gap > 150*time.Millisecond {
+				return fmt.Errorf("no answer for %v\n%s", gap, d.log)
+			}
+		}
+		return nil
+	})
 	h, err := netns.GetFromPid(d.cmd.Process.Pid)
 	hosttest.Must(t, err)
 	defer func() { _ = h.Close() }()

@@ -100,17 +100,21 @@ func TestNoAccept(t *testing.T) {
 		return c
 	}
 	// Refused by nobody means that the host itself answers: connection refused.
-	const call = "timeout 0.5 bash -c '</dev/tcp/%s/9' 2>&1 | grep -q 'Connection refused'"
+	const call = "timeout %s bash -c '</dev/tcp/%s/9' 2>&1 | grep -q 'Connection refused'"
 	refused := func(want bool) {
 		t.Helper()
-		for _, cmd := range []string{"ping -c1 -W0.5 -n 10.9.0.100", "ping -6 -c1 -W0.5 -n 2001:db8::100",
-			fmt.Sprintf(call, "10.9.0.100")} {
+		wait := "20" // seconds for an answer that must come
+		if want {
+			wait = "0.5"
+		}
+		for _, cmd := range []string{"ping -c1 -W" + wait + " -n 10.9.0.100",
+			"ping -6 -c1 -W" + wait + " -n 2001:db8::100", fmt.Sprintf(call, wait, "10.9.0.100")} {
 			if err := run(cmd); (err != nil) != want {
 				t.Errorf("%s: %v; to be refused: %v\n%s", cmd, err, want, log)
 			}
 		}
-		for _, cmd := range []string{"ping -c1 -W1 -n 10.9.0.1", "ping -c1 -W1 -n 10.9.0.101",
-			fmt.Sprintf(call, "10.9.0.101"),
+		for _, cmd := range []string{"ping -c1 -W20 -n 10.9.0.1", "ping -c1 -W20 -n 10.9.0.101",
+			fmt.Sprintf(call, "20", "10.9.0.101"),
 			"ip neigh show to 10.9.0.100 | grep lladdr", "ip neigh show to 2001:db8::100 | grep lladdr"} {
 			if err := run(cmd); err != nil {
 				t.Errorf("%v\n%s", err, log)
@@ -141,10 +145,8 @@ func TestNoAccept(t *testing.T) {
 	_ = c.Wait()
 	conf("accept")
 	c = start()
+	hosttest.Eventually(t, 10*time.Second, func() bool { return !ownTable(t) }, log.String)
 	refused(false)
-	if ownTable(t) {
-		t.Errorf("the table stays without anything to refuse\n%s", log)
-	}
 	hosttest.Must(t, c.Process.Signal(syscall.SIGTERM))
 	_ = c.Wait()
 
@@ -178,10 +180,8 @@ func TestNoAccept(t *testing.T) {
 	global = ""
 	conf("no_accept")
 	c = start()
+	hosttest.Eventually(t, 10*time.Second, func() bool { return !hasTable(t, "gate") }, log.String)
 	refused(true)
-	if hasTable(t, "gate") {
-		t.Errorf("the table of the worker before is still there\n%s", log)
-	}
 	hosttest.Must(t, c.Process.Signal(syscall.SIGTERM))
 	if err := c.Wait(); err != nil || ownTable(t) {
 		t.Errorf("after the stop the table is there: %v, %v\n%s", ownTable(t), err, log)

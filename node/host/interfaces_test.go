@@ -43,6 +43,7 @@ func TestInterfaceChanges(t *testing.T) {
 	hosttest.Must(t, os.WriteFile(path,
 		[]byte("global_defs {\nvrrp_version 3\nvrrp_garp_master_repeat 2\nvrrp_garp_master_delay 600\n}\nvrrp_instance VI_1 {\ninterface eth0\nvirtual_router_id 51\npriority 200\nadvert_int 0.2\nvirtual_ipaddress {\n10.9.0.100\n}\n"+
 			"virtual_ipaddress_excluded {\n10.8.0.100/24 dev eth1\n}\nvirtual_routes {\n10.30.0.0/16 dev eth1\n10.31.0.0/16 nexthop via 10.9.0.77 dev eth0 nexthop via 10.8.0.77 dev eth1\n}\n}\n"), 0o600))
+	wire := hosttest.OpenTap(t, v1)
 	log := runDirectorReload(t, path, nil)
 	sh := func(words string) string {
 		t.Helper()
@@ -75,13 +76,17 @@ func TestInterfaceChanges(t *testing.T) {
 	states := func() int { return strings.Count(log.String(), " FAULT STATE") }
 	is(all)
 
-	wire := hosttest.OpenTap(t, v1)
+	announcement := func(f []byte) bool {
+		return net.IP(f[28:32]).String() == "10.9.0.100" && net.IP(f[38:42]).String() == "10.9.0.100"
+	}
+	for range 2 { // from the old MAC address
+		wire.Next(0x0806, announcement)
+	}
+	hosttest.Eventually(t, 10*time.Second, func() bool { return strings.Contains(log.String(), "MASTER STATE") }, log.String)
 	was := states()
 	sh("ip link set eth0 address 02:00:00:00:00:77")
 	for range 2 {
-		garp := wire.Next(0x0806, func(f []byte) bool {
-			return net.IP(f[28:32]).String() == "10.9.0.100" && net.IP(f[38:42]).String() == "10.9.0.100"
-		})
+		garp := wire.Next(0x0806, announcement)
 		if got := net.HardwareAddr(garp[6:12]).String() + " " +
 			net.HardwareAddr(garp[22:28]).String(); got != "02:00:00:00:00:77 02:00:00:00:00:77" {
 			t.Errorf("announced from %s\n%s", got, log)

@@ -113,6 +113,7 @@ func (f *withFRR) start(address string, priority int, v2 bool, lines string) {
 		fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority %d\n %s\n %s\n virtual_ipaddress {\n %s\n }\n}\n",
 			priority, version, lines, f.vip), 0o600))
 	f.ours = startDirector(f.T, "o", address, path)
+	f.ours.awaitBackup(f.T)
 }
 
 // alone waits until FRR is owner. A macvlan is up from the start, and put down when FRR finds that

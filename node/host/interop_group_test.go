@@ -72,7 +72,8 @@ func TestInteropEqualPriority(t *testing.T) {
 			theirs := startKeepalived(m.T, tt.theirs, conf)
 			m.owns("they are first", theirs, nil, vip)
 			ours := startDirector(t, "o", tt.ours, conf)
-			time.Sleep(1500 * time.Millisecond)
+			ours.awaitBackup(t)
+			time.Sleep(time.Second) // longer than the master-down interval
 			m.owns("whoever is first stays", theirs, ours, vip)
 			// keepalived stops for a while and does not know it when it goes on: now there are two.
 			worker := childOf(t, theirs.cmd.Process.Pid)
@@ -166,7 +167,8 @@ func TestInteropCrossedGroup(t *testing.T) {
 			theirs := startKeepalived(m.T, "10.9.0.2/24", conf("theirs", 100, 100))
 			m.owns("they are alone", theirs, nil, vips...)
 			ours := startDirector(t, "o", "10.9.0.1/24", conf("ours", tt.first, tt.second))
-			time.Sleep(time.Second)
+			ours.awaitBackup(t)
+			time.Sleep(time.Second) // longer than the master-down interval
 			m.owns("neither has all priorities, so nothing moves", theirs, ours, vips...)
 			// keepalived stops for a while and does not know it when it goes on: now there are two.
 			worker := childOf(t, theirs.cmd.Process.Pid)

@@ -136,6 +136,7 @@ func interop(t *testing.T, lines, block, vip string, nopreempt bool) {
 			theirs = startKeepalived(t, "10.9.0.2/24,2001:db8::2/64", theirsConf)
 		}
 	}
+	theirs.awaitBackup(t)
 	time.Sleep(1500 * time.Millisecond) // they hear us as BACKUP
 	owner(ours, theirs, "we still have it")
 	refused()
@@ -147,7 +148,8 @@ func interop(t *testing.T, lines, block, vip string, nopreempt bool) {
 
 	ours = startDirector(t, "o", "10.9.0.1/24,2001:db8::1/64", oursConf)
 	if nopreempt {
-		time.Sleep(2 * time.Second)
+		ours.awaitBackup(t)
+		time.Sleep(time.Second) // longer than the master-down interval
 		owner(theirs, ours, "they keep it")
 		refused()
 		hosttest.Must(t, theirs.cmd.Process.Signal(syscall.SIGTERM))

@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"quorate/node/host/hosttest"
+	"quorate/node/host/internal/nft"
 )
 
 // everythingConf puts something of every kind on the host.
@@ -126,8 +127,9 @@ func TestLeftovers(t *testing.T) {
 	v0, err := netlink.LinkByName("eth0")
 	hosttest.Must(t, err)
 	c := start(plain)
-	hosttest.Eventually(t, 10*time.Second, func() bool { return hosttest.HasAddress(t, v0, "10.9.0.240") },
-		log.String)
+	hosttest.Eventually(t, 10*time.Second, func() bool { // the fence is installed in the background
+		return hosttest.HasAddress(t, v0, "10.9.0.240") && hasTable(t, nft.FenceTable)
+	}, log.String)
 	kill(c)
 	before := host()
 	for k, next := range []string{

@@ -40,12 +40,12 @@ func TestMailLikeKeepalived(t *testing.T) {
 		return strings.Join(hosttest.Letters(ours.smtp), "\n") + "\n\n" +
 			strings.Join(hosttest.Letters(theirs.smtp), "\n")
 	}
-	await := func(what string, subjects ...string) {
+	await := func(what string, times int, subjects ...string) {
 		t.Helper()
 		for _, s := range both {
 			hosttest.Eventually(t, 20*time.Second, func() bool {
 				for _, want := range subjects {
-					if !strings.Contains(strings.Join(hosttest.Letters(s.smtp), "\n"), want) {
+					if strings.Count(strings.Join(hosttest.Letters(s.smtp), "\n"), want) < times {
 						return false
 					}
 				}
@@ -53,21 +53,17 @@ func TestMailLikeKeepalived(t *testing.T) {
 			}, func() string { return what + "\n" + told() + "\n" + s.log.String() })
 		}
 	}
-	await("start", "Instance V1 - Entering MASTER", "Instance V2 - Entering MASTER",
-		"Group G - Entering MASTER")
+	master := []string{"Instance V1 - Entering MASTER", "Instance V2 - Entering MASTER", "Group G - Entering MASTER"}
+	await("start", 1, master...)
 	for _, s := range both {
 		s.set(t, "1")
 	}
-	await("fault", "Instance V1 - Entering FAULT", "Group G - Entering FAULT")
+	await("fault", 1, "Instance V1 - Entering FAULT", "Group G - Entering FAULT")
 	time.Sleep(500 * time.Millisecond)
 	for _, s := range both {
 		s.set(t, "0")
 	}
-	for k, s := range both {
-		hosttest.Eventually(t, 20*time.Second, func() bool { return s.holds(fmt.Sprintf("10.9.0.%d1", 7+k)) },
-			func() string { return told() + s.log.String() })
-	}
-	time.Sleep(500 * time.Millisecond)
+	await("recovery", 2, master...)
 	for _, s := range both {
 		hosttest.Must(t, s.cmd.Process.Signal(unix.SIGTERM))
 		_ = s.cmd.Wait()

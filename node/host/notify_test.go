@@ -2,6 +2,7 @@ package host
 
 import (
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -79,7 +80,7 @@ func TestNotifyLikeKeepalived(t *testing.T) {
 	type side struct {
 		*director
 		dir   string
-		lines chan string
+		piped hosttest.LogBuffer
 	}
 	open := func(n int) *side {
 		dir, err := os.MkdirTemp("/run", "quorate-test-") // where keepalived runs scripts
@@ -95,19 +96,8 @@ func TestNotifyLikeKeepalived(t *testing.T) {
 		f, err := os.OpenFile(filepath.Join(dir, "fifo"), os.O_RDWR, 0)
 		hosttest.Must(t, err)
 		t.Cleanup(func() { _ = f.Close() })
-		s := &side{dir: dir, lines: make(chan string, 1000)}
-		go func() {
-			b := make([]byte, 64<<10)
-			for {
-				n, err := f.Read(b)
-				if err != nil {
-					return
-				}
-				for line := range strings.Lines(string(b[:n])) {
-					s.lines <- line
-				}
-			}
-		}()
+		s := &side{dir: dir}
+		go func() { _, _ = io.Copy(&s.piped, f) }()
 		return s
 	}
 	ours, theirs := open(7), open(8)
@@ -178,10 +168,8 @@ func TestNotifyLikeKeepalived(t *testing.T) {
 	})
 	piped := func(s *side) string {
 		of := map[string]string{}
-		for len(s.lines) > 0 {
-			line := <-s.lines
-			subject := strings.Fields(line)[1]
-			of[subject] += line
+		for line := range strings.Lines(s.piped.String()) {
+			of[strings.Fields(line)[1]] += line
 		}
 		text := ""
 		for _, k := range slices.Sorted(maps.Keys(of)) {
@@ -189,9 +177,9 @@ func TestNotifyLikeKeepalived(t *testing.T) {
 		}
 		return text
 	}
-	if o, k := piped(ours), piped(theirs); o != k ||
-		!strings.Contains(o, "INSTANCE \"V3\" MASTER_RX_LOWER_PRI 100\n") ||
-		!strings.Contains(o, "GROUP \"G\" STOP 0\n") {
-		t.Errorf("pipe, ours:\n%s\nkeepalived's:\n%s", o, k)
-	}
+	hosttest.Eventually(t, 5*time.Second, func() bool {
+		o := piped(ours)
+		return o == piped(theirs) && strings.Contains(o, "INSTANCE \"V3\" MASTER_RX_LOWER_PRI 100\n") &&
+			strings.Contains(o, "GROUP \"G\" STOP 0\n")
+	}, func() string { return "pipe, ours:\n" + piped(ours) + "\nkeepalived's:\n" + piped(theirs) })
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ func TestQuestions(t *testing.T) {
 	})
 
 	var a Asker
-	answers := 0
+	var answers atomic.Int32
 	go func() {
 		for {
 			m, err := p.c.Recv(t.Context())
@@ -47,17 +48,17 @@ func TestQuestions(t *testing.T) {
 				return
 			}
 			if m.Kind == supervisor.KindAnswer {
-				answers++
+				answers.Add(1)
 				a.Take(m)
 			}
 		}
 	}()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var page node.ServicePage
 	hosttest.Must(t, a.Ask(ctx, p.c.Send, supervisor.Question{Services: &node.ServiceQuery{}}, &page))
-	if len(page.Services) < 100 || !page.More || answers < 2 {
-		t.Errorf("%d services in %d messages, more: %t", len(page.Services), answers, page.More)
+	if len(page.Services) < 100 || !page.More || answers.Load() < 2 {
+		t.Errorf("%d services in %d messages, more: %t", len(page.Services), answers.Load(), page.More)
 	}
 	if s := page.Services[0]; s.Service != "tcp 10.0.0.100:80" || s.Fronts[0].Missing ||
 		s.Servers[0].Kernel == nil ||

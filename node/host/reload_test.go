@@ -2,6 +2,7 @@ package host
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
@@ -83,9 +85,10 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 	reload := make(chan struct{})
 	log := runDirectorReload(t, path, reload)
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		return hosttest.HasAddress(t, v0, "10.9.0.120") && run("ping -c1 -W1 -n 10.9.0.100") == nil
+		return strings.Contains(log.String(), "MASTER STATE") && hosttest.HasAddress(t, v0, "10.9.0.120") &&
+			run("ping -c1 -W1 -n 10.9.0.100") == nil && exec.Command("sh", "-c", "ip rule | grep -q 10.30.0.0").Run() == nil
 	}, log.String)
-	transitions := func() int { return strings.Count(log.String(), " STATE") }
+	transitions := func() int { return strings.Count(log.String(), "(VI_1) Entering") }
 	began := transitions()
 
 	monitor := exec.Command("ip", "-o", "monitor", "address", "route", "rule", "link")
@@ -93,6 +96,18 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 	monitor.Stdout = changes
 	hosttest.Must(t, monitor.Start())
 	t.Cleanup(func() { _ = monitor.Process.Kill(); _ = monitor.Wait() })
+	// catchUp waits until the monitor has printed all earlier changes, by adding a route of its own.
+	marks := 0
+	catchUp := func() {
+		marks++
+		mark := &netlink.Route{Type: unix.RTN_BLACKHOLE, Dst: netlink.NewIPNet(net.IPv4(198, 51, 100, byte(marks)))}
+		hosttest.Eventually(t, 10*time.Second, func() bool {
+			mark.Priority++ // again and again, because the monitor may not have subscribed yet
+			hosttest.Must(t, netlink.RouteAdd(mark))
+			return strings.Contains(changes.String(), mark.Dst.IP.String()+" ")
+		}, changes.String)
+	}
+	catchUp()
 	pinged := make(chan string, 1)
 	stopPing := filepath.Join(t.TempDir(), "stop")
 	go func() {
@@ -107,7 +122,7 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 		what   string
 		change func(*settings)
 		only   string // of these addresses and networks
-		sees   string // one of them that comes or goes, and so is waited for
+		sees   string // patterns of the changes to wait for, separated by commas
 	}{
 		{"the same file", func(s *settings) {}, "", ""},
 		{"an address more", func(s *settings) { s.vips += "\n10.9.0.102" }, "10.9.0.102", "10.9.0.102"},
@@ -127,7 +142,7 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 		}, "", ""},
 		{"another gateway", func(s *settings) {
 			s.routes = "10.31.0.0/16 dev eth0\n10.30.0.0/16 via 10.9.0.78 dev eth0\n10.32.0.0/16 dev eth0"
-		}, "10.30.0.0", "10.9.0.78"},
+		}, "10.30.0.0", "10.9.0.78,Deleted.*10.9.0.77"},
 		{"a route less", func(s *settings) {
 			s.routes = "10.31.0.0/16 dev eth0\n10.30.0.0/16 via 10.9.0.78 dev eth0"
 		}, "10.32.0.0", "Deleted 10.32.0.0"},
@@ -138,11 +153,11 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 		{"a rule less", func(s *settings) { s.rules = "from 10.30.0.0/16 preference 100 table 5" }, "10.33.0.0", "Deleted.*10.33.0.0"},
 		{"static lines", func(s *settings) {
 			s.top = "static_ipaddress {\n10.8.0.5/24 dev eth0\n}\nstatic_routes {\n10.20.0.0/16 dev eth0\n}"
-		}, "10.8.0 10.20.0.0", "10.20.0.0"},
+		}, "10.8.0 10.20.0.0", "10.8.0.5/24,10.20.0.0"},
 		{"static lines tracked", func(s *settings) {
 			s.top = "track_group G {\ngroup {\nVI_1\n}\n}\nstatic_ipaddress {\n10.8.0.5/24 dev eth0 track_group G\n}\nstatic_routes {\n10.20.0.0/16 dev eth0 track_group G\n}"
 		}, "", ""},
-		{"no static lines", func(s *settings) { s.top = "" }, "10.8.0 10.20.0.0", "Deleted.*10.20.0.0"},
+		{"no static lines", func(s *settings) { s.top = "" }, "10.8.0 10.20.0.0", "Deleted.*10.8.0.5/24,Deleted.*10.20.0.0"},
 		{"a lower priority", func(s *settings) { s.priority = "150" }, "", ""},
 		{"a higher one", func(s *settings) { s.priority = "210" }, "", ""},
 		{"a slower interval", func(s *settings) { s.interval = "2" }, "", ""},
@@ -177,20 +192,21 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 		hosttest.Eventually(t, 5*time.Second, func() bool {
 			return strings.Count(log.String(), "config.applied:") > applied
 		}, func() string { return step.what + log.String() })
-		if step.sees != "" {
-			seen := regexp.MustCompile(step.sees)
+		for pattern := range strings.SplitSeq(step.sees, ",") {
+			seen := regexp.MustCompile(pattern)
 			hosttest.Eventually(t, 5*time.Second,
 				func() bool { return seen.MatchString(changes.String()[before:]) },
 				func() string { return step.what + ": " + changes.String()[before:] + log.String() })
 		}
 		if strings.HasSuffix(step.what, "one more") || step.what == "an address more" { // clients may know somebody else by it
-			hosttest.Eventually(t, 2*time.Second,
+			hosttest.Eventually(t, 5*time.Second,
 				func() bool { return strings.Contains(announced.String(), step.only) },
 				func() string { return step.what + " was not announced: " + log.String() })
 		}
 		time.Sleep(30 * time.Millisecond) // whatever else there is
+		catchUp()
 		for line := range strings.Lines(changes.String()[before:]) {
-			mine := false
+			mine := strings.Contains(line, "198.51.100.")
 			for word := range strings.FieldsSeq(step.only) {
 				mine = mine || strings.Contains(line, word)
 			}
@@ -199,11 +215,9 @@ func TestReloadLeavesTheRestAlone(t *testing.T) {
 				t.Errorf("%s: the kernel tells of %s", step.what, line)
 			}
 		}
-		if n := transitions(); step.what != "another instance" && step.what != "without it" && n != began ||
-			strings.Contains(log.String(), "(VI_1) Entering STOP") {
-			t.Errorf("%s: %d changes of state\n%s", step.what, n-began, log)
+		if n := transitions(); n != began {
+			t.Fatalf("%s: %d changes of state\n%s", step.what, n-began, log)
 		}
-		began = transitions()
 	}
 	hosttest.Must(t, os.WriteFile(stopPing, nil, 0o600))
 	out := <-pinged

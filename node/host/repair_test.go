@@ -1,6 +1,7 @@
 package host
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -12,17 +13,17 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
+	"quorate/internal/testenv"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/rtnetlink"
 	"quorate/sim/wire"
 )
 
 // TestRepair: an address that somebody deletes by hand is back within milliseconds of the kernel's
-// word of it, in both families, and a client that asks every two milliseconds hardly sees that. Not
-// in each of seven rounds, since other tests run at the same time, but what looks only now and then
-// would be late in most of them.
+// word of it, in both families, and a client that asks every two milliseconds hardly sees that. The
+// bounds apply to quantiles of seven rounds: a worker that only polled would miss them in most.
 func TestRepair(t *testing.T) {
-	if !hosttest.InNetns(t) {
+	if !hosttest.AloneInNetns(t) {
 		return
 	}
 	br := hosttest.Bridge(t)
@@ -36,12 +37,13 @@ func TestRepair(t *testing.T) {
 	hosttest.Must(t, err)
 	defer func() { _ = ns.Close() }()
 	changes, done := make(chan netlink.AddrUpdate, 64), make(chan struct{})
-	hosttest.Must(t, netlink.AddrSubscribeAt(ns, changes, done))
+	hosttest.Must(t, netlink.AddrSubscribeWithOptions(changes, done,
+		netlink.AddrSubscribeOptions{Namespace: &ns, ListExisting: true}))
 	defer close(done)
 	// back waits until an address is added; with deleted, after it was deleted.
 	back := func(vip string, deleted bool) {
 		t.Helper()
-		for end := time.After(10 * time.Second); ; {
+		for end := time.After(40 * time.Second); ; {
 			select {
 			case u := <-changes:
 				switch here := u.LinkAddress.IP.String() == vip; {
@@ -92,7 +94,7 @@ func TestRepair(t *testing.T) {
 	}()
 	defer func() { _ = client.Close() }()
 
-	for _, vip := range []string{"10.9.0.100", "2001:db8::100"} {
+	measure := func(vip string) error {
 		var took, pause []time.Duration
 		for range 7 {
 			for last := <-answers; time.Since(last) > 5*time.Millisecond; last = <-answers { // those of now
@@ -106,7 +108,7 @@ func TestRepair(t *testing.T) {
 				select {
 				case at := <-answers:
 					last, longest = at, max(longest, at.Sub(last))
-				case <-time.After(5 * time.Second):
+				case <-time.After(20 * time.Second):
 					t.Fatalf("no answer\n%s", d.log)
 				}
 			}
@@ -116,7 +118,11 @@ func TestRepair(t *testing.T) {
 		slices.Sort(pause)
 		t.Logf("%s: back after %v, a client's pause %v", vip, took, pause)
 		if took[1] > 20*time.Millisecond || pause[1] > 40*time.Millisecond || took[3] > 250*time.Millisecond {
-			t.Errorf("%s: back after %v, a client's pause %v\n%s", vip, took, pause, d.log)
+			return fmt.Errorf("%s: back after %v, a client's pause %v\n%s", vip, took, pause, d.log)
 		}
+		return nil
+	}
+	for _, vip := range []string{"10.9.0.100", "2001:db8::100"} {
+		testenv.Measure(t, 20*time.Millisecond, func() error { return measure(vip) })
 	}
 }

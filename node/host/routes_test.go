@@ -124,12 +124,10 @@ func TestRoutes(t *testing.T) {
 	_ = theirs.cmd.Wait()
 
 	ours := startDirector(t, "o", "10.9.0.1/24", path)
-	hosttest.Eventually(t, 10*time.Second,
-		func() bool { return strings.Contains(ours.paths(), "10.20.0.0/16 via") },
-		ours.log.String)
-	if got := settled(ours); got != want {
-		t.Fatalf("we have\n%s\nkeepalived had\n%s\n%s", got, want, ours.log)
-	}
+	hosttest.Eventually(t, 15*time.Second, func() bool { return ours.paths() == want },
+		func() string {
+			return "we have\n" + ours.paths() + "\nkeepalived had\n" + want + "\n" + ours.log.String()
+		})
 	if bad := "host.error"; strings.Contains(ours.log.String(), bad) {
 		t.Errorf("%s", ours.log)
 	}
@@ -153,10 +151,8 @@ func TestRoutes(t *testing.T) {
 		hosttest.Eventually(t, 10*time.Second, func() bool { return ours.paths() == want },
 			func() string { return cmd + ":\n" + ours.paths() + ours.log.String() })
 	}
-	if !strings.Contains(ours.log.String(),
-		"vrrp.repair: rule from 10.30.0.0/16 to 10.31.0.0/16 table 200 preference 100 was missing and has been restored") {
-		t.Errorf("nobody was told\n%s", ours.log)
-	}
+	ours.awaitLog(t,
+		"vrrp.repair: rule from 10.30.0.0/16 to 10.31.0.0/16 table 200 preference 100 was missing and has been restored")
 	ours.ip("addr del 10.8.0.1/24 dev eth0")
 	hosttest.Eventually(t, 10*time.Second, func() bool { return ours.holds("10.8.0.1") }, ours.log.String)
 

@@ -101,10 +101,11 @@ func TestAHAfterKill(t *testing.T) {
 	}
 	ours := startInside(t, "--worker=parent", "crashing", "10.9.0.1/24", conf("150"), dir,
 		filepath.Join(dir, "crash"))
-	theirs := startKeepalived(t, "10.9.0.2/24", conf("100"))
+	hosttest.Eventually(t, 10*time.Second, func() bool { return ours.holds("10.9.0.100") }, ours.log.String)
+	theirs := startKeepalived(t, "10.9.0.2/24", conf("100")) // only now, or it could win the first election
 	why := func() string { return "ours:\n" + ours.log.String() + "\nkeepalived:\n" + theirs.log.String() }
-	hosttest.Eventually(t, 10*time.Second, func() bool { return ours.holds("10.9.0.100") }, why)
-	time.Sleep(1500 * time.Millisecond) // it has heard more than one number
+	theirs.awaitBackup(t)
+	time.Sleep(2200 * time.Millisecond) // it has heard more than one number
 	hosttest.Must(t, syscall.Kill(childOf(t, ours.cmd.Process.Pid), syscall.SIGKILL))
 	hosttest.Eventually(t, 10*time.Second, func() bool {
 		return strings.Contains(ours.log.String(), "the VIPs are still on this host")

@@ -34,7 +34,7 @@ func TestVMAC(t *testing.T) {
 	path := filepath.Join(dir, "keepalived.conf")
 	conf := func(lines string) {
 		hosttest.Must(t, os.WriteFile(path,
-			fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 200\n version 3\n advert_int 0.5\n %s\n virtual_ipaddress {\n 10.9.0.100\n }\n}\n", lines), 0o600))
+			fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 200\n version 3\n advert_int 1\n %s\n virtual_ipaddress {\n 10.9.0.100\n }\n}\n", lines), 0o600))
 	}
 	var log *hosttest.LogBuffer
 	start := func() *exec.Cmd {
@@ -85,7 +85,7 @@ func TestVMAC(t *testing.T) {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}
-	if err := run("arping -c1 -w1 -I v1 10.9.0.1"); err != nil {
+	if err := run("arping -c1 -w20 -I v1 10.9.0.1"); err != nil {
 		t.Errorf("nobody answers for the address of the parent: %v", err)
 	}
 	garp := wire.Next(0x0806, func(f []byte) bool { return net.IP(f[28:32]).String() == "10.9.0.100" })

@@ -80,6 +80,7 @@ var timedTests = []timedTest{
 	{"cluster/raftstore/...", "TestCrashesLoseNothing"},
 	{"node/host/...", "TestFlood"},
 	{"node/host/...", "TestManyInstances"},
+	{"node/host", "TestRepair"},
 	{"node/host/...", "TestStatusOfManyServices"},
 	// A killed worker must restart within a few adverts.
 	{"node/host/...", "TestAHAfterKill"},

@@ -32,7 +32,7 @@ func TestAlarm(t *testing.T) {
 		}
 	}
 	a.Set(1) // long ago
-	time.Sleep(50 * time.Millisecond)
+	hosttest.Eventually(t, 10*time.Second, func() bool { return len(a.C) > 0 }, func() string { return "no ring" })
 	a.Set(clock.Instant() + time.Hour)
 	if ring() {
 		t.Error("it rang for an instant that was replaced")

@@ -32,18 +32,28 @@ func AppendLine(path, line string) {
 }
 
 // Eventually waits until ok returns true, and fails the test with the text of what otherwise. limit
-// is what an idle machine needs, and is multiplied by four. Polling slows down as the wait grows, which
-// saves CPU time and adds at most 5 ms or 5 % to the wait.
+// is what an idle machine needs, and is multiplied by four. To save CPU time, the polling interval grows
+// from 5 to 25 ms with the wait, and up to 75 ms if ok is slow.
 func Eventually(t *testing.T, limit time.Duration, ok func() bool, what func() string) {
 	t.Helper()
 	limit *= 4
-	for began := time.Now(); !ok(); {
-		waited := time.Since(began)
+	began := time.Now()
+	for polled := began; !ok(); polled = time.Now() {
+		waited, cost := time.Since(began), time.Since(polled)
 		if waited > limit {
 			t.Fatalf("not within %v: %s", limit, what())
 		}
-		time.Sleep(min(max(waited/20, 5*time.Millisecond), 25*time.Millisecond))
+		time.Sleep(max(5*time.Millisecond, min(waited/20, 25*time.Millisecond), min(3*cost, 75*time.Millisecond)))
 	}
+}
+
+// WriteScript writes an executable file. A process that was forked while the file is open would make
+// its execution fail with ETXTBSY, so forks wait.
+func WriteScript(t *testing.T, path, text string) {
+	t.Helper()
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	Must(t, os.WriteFile(path, []byte(text), 0o700))
 }
 
 // ReadAll is the content of a file; nothing if there is none.
@@ -112,10 +122,13 @@ func Cable(t *testing.T) (v0, v1 netlink.Link) {
 		Must(t, err)
 		Must(t, netlink.LinkSetUp(l))
 	}
-	v0, err := netlink.LinkByName("v0")
-	Must(t, err)
-	v1, err = netlink.LinkByName("v1")
-	Must(t, err)
+	Eventually(t, 10*time.Second, func() bool { // until the kernel reports the carrier, it drops frames
+		var err0, err1 error
+		v0, err0 = netlink.LinkByName("v0")
+		v1, err1 = netlink.LinkByName("v1")
+		Must(t, errors.Join(err0, err1))
+		return v0.Attrs().OperState == netlink.OperUp && v1.Attrs().OperState == netlink.OperUp
+	}, func() string { return "no carrier" })
 	AddIP(t, v0, "10.9.0.1/24")
 	return v0, v1
 }
@@ -217,7 +230,7 @@ func OpenTap(t *testing.T, l netlink.Link) *tap {
 // Next returns the next frame of an Ethernet type that came in by the cable.
 func (p *tap) Next(etherType uint16, want func([]byte) bool) []byte {
 	p.t.Helper()
-	Must(p.t, p.C.SetReadDeadline(time.Now().Add(10*time.Second)))
+	Must(p.t, p.C.SetReadDeadline(time.Now().Add(40*time.Second)))
 	buf := make([]byte, 2000)
 	for {
 		n, _, err := p.C.ReadFrom(buf)

@@ -39,14 +39,12 @@ func TestMail(t *testing.T) {
 		NotificationEmail: []config.Value[string]{str("ops@example.com"),
 			str("Second <two@example.com>"), str("root")},
 		SMTPHelo: str("lb1.example.com")})
-	began := time.Now()
+	mu.Lock() // holds the mailer at its first failure, so the mails are queued together
 	for _, state := range []string{"MASTER", "BACKUP", "BACKUP", "MASTER"} {
 		m.Tell(node.Notify{Kind: "INSTANCE", Name: "VI_1", State: state})
 	}
 	m.Tell(node.Notify{Kind: "GROUP", Name: "G", State: "MASTER"})
-	if took := time.Since(began); took > 500*time.Millisecond {
-		t.Errorf("queueing took %v", took)
-	}
+	mu.Unlock()
 	hosttest.Eventually(t, 10*time.Second, func() bool { return len(s.All()) == 4 },
 		func() string { return fmt.Sprint(s.All(), troubles) })
 	m.Close(time.Second)

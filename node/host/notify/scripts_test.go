@@ -113,7 +113,7 @@ func TestScriptSecurity(t *testing.T) {
 	t.Cleanup(func() { hosttest.Must(t, os.RemoveAll(dir)) })
 	hosttest.Must(t, os.Chmod(dir, 0o755))
 	path := filepath.Join(dir, "chk")
-	hosttest.Must(t, os.WriteFile(path, []byte("#!/bin/sh\nexit 0\n"), 0o755))
+	hosttest.WriteScript(t, path, "#!/bin/sh\nexit 0\n")
 	link := filepath.Join(t.TempDir(), "link")
 	hosttest.Must(t, os.Symlink(path, link))
 	s, out, _ := newTestScripts(t)
@@ -151,13 +151,18 @@ func TestTrackScriptTimeout(t *testing.T) {
 	s, out, _ := newTestScripts(t)
 	defer s.Close()
 	file := filepath.Join(t.TempDir(), "pids")
+	s.Track(node.RunScript{Script: "slow", Timeout: 100 * time.Millisecond, Command: sh("sleep 60")})
+	if r := <-out; r.ExitCode != -1 || r.Detail != "timed out after 100ms" {
+		t.Errorf("got %+v", r)
+	}
+
 	// It ignores TERM, and so does its child; both must be gone.
-	s.Track(node.RunScript{Script: "deaf", Timeout: 100 * time.Millisecond,
-		Command: sh(fmt.Sprintf(`trap '' TERM; (trap '' TERM; echo $$ >>%s; while :; do sleep 1; done) & echo $! >>%s; while :; do sleep 1; done`, file, file))})
-	began := time.Now()
-	r := <-out
-	if r.ExitCode != -1 || r.Detail != "timed out after 100ms" || time.Since(began) < spawn.TermGrace {
-		t.Errorf("got %+v after %v", r, time.Since(began))
+	p, err := s.Start(sh("trap '' TERM; sleep 60 & echo $$ $! >"+file+"; while :; do sleep 1; done"), nil)
+	hosttest.Must(t, err)
+	hosttest.Eventually(t, 10*time.Second, func() bool { return strings.HasSuffix(hosttest.ReadAll(file), "\n") },
+		func() string { return "not started" })
+	if began := time.Now(); p.Wait(0, nil) || time.Since(began) < spawn.TermGrace {
+		t.Errorf("it ended after %v", time.Since(began))
 	}
 	for _, pid := range strings.Fields(hosttest.ReadAll(file)) {
 		var n int
@@ -209,8 +214,7 @@ func TestNotifyOrder(t *testing.T) {
 	s.pacing.order, s.pacing.headStart = time.Minute, time.Minute // these scripts count as quick
 	file := filepath.Join(t.TempDir(), "log")
 	script := filepath.Join(t.TempDir(), "notify")
-	hosttest.Must(t, os.WriteFile(script, []byte("#!/bin/sh\necho \"$0 $*\" | sed 's#.*/##' >>"+file+"\n"),
-		0o700))
+	hosttest.WriteScript(t, script, "#!/bin/sh\necho \"$0 $*\" | sed 's#.*/##' >>"+file+"\n")
 	generic := node.NotifyCommand{Command: config.Command{Argv: []string{script, "own word"}},
 		Extra: []string{"INSTANCE", "VI_1", "MASTER", "150"}}
 	first := notifyTo("VI_1", "BACKUP", "sleep 0.3; echo slow >>"+file)

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"quorate/config"
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 )
@@ -102,16 +105,23 @@ func TestFollowFiles(t *testing.T) {
 	hosttest.Must(t, os.Mkdir(dir, 0o700))
 	hosttest.Must(t, os.WriteFile(path, []byte("3\n"), 0o600))
 	next(3)
-	time.Sleep(lookAgain + 100*time.Millisecond) // now the directory is watched
-	began := time.Now()
-	hosttest.Must(t, os.WriteFile(path+".new", []byte("-4"), 0o600))
-	hosttest.Must(t, os.Rename(path+".new", path))
-	next(-4)
-	if took := time.Since(began); took > lookAgain/2 {
-		t.Errorf("took %v: inotify did not tell", took)
+	replace := func(text string) {
+		hosttest.Must(t, os.WriteFile(path+".new", []byte(text), 0o600))
+		hosttest.Must(t, os.Rename(path+".new", path))
 	}
-	// cut first: that it is empty for a moment must not be seen
-	hosttest.Must(t, os.WriteFile(path, []byte("99999999999"), 0o600))
+	value := -3
+	testenv.Measure(t, lookAgain/4, func() error {
+		time.Sleep(lookAgain + 100*time.Millisecond) // now the directory is watched
+		value--
+		began := time.Now()
+		replace(strconv.Itoa(value))
+		next(value)
+		if took := time.Since(began); took > lookAgain/2 {
+			return fmt.Errorf("took %v: inotify did not tell", took)
+		}
+		return nil
+	})
+	replace("99999999999")
 	for text := ""; !strings.Contains(text, "ignored"); {
 		select {
 		case text = <-errs:
@@ -121,7 +131,7 @@ func TestFollowFiles(t *testing.T) {
 			t.Fatal("no error")
 		}
 	}
-	hosttest.Must(t, os.WriteFile(path, []byte("8"), 0o600))
+	replace("8")
 	next(8)
 	hosttest.Must(t, os.WriteFile(path, nil, 0o600))
 	next(0)
@@ -129,6 +139,18 @@ func TestFollowFiles(t *testing.T) {
 	next(9)
 	hosttest.Must(t, os.Remove(path))
 	next(0)
+}
+
+// A file that is rewritten in place is empty for a moment, which must not be read as 0.
+func TestBrieflyEmptyFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "f")
+		hosttest.Must(t, os.WriteFile(path, nil, 0o600))
+		time.AfterFunc(emptyFor/2, func() { hosttest.AppendLine(path, "7") })
+		if n, err := readNumber(path); n != 7 || err != nil {
+			t.Errorf("got %d, %v", n, err)
+		}
+	})
 }
 
 func TestNumberAsEditorsSaveIt(t *testing.T) {

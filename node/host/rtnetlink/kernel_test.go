@@ -200,7 +200,6 @@ func TestLinks(t *testing.T) {
 	hosttest.AddIP(t, later, "10.7.9.9/32")
 	close(gate)
 	expect("later", "exists true up true mac 020000000009 addrs [10.7.9.9/32]")
-	if !strings.Contains(log.String(), "no buffer space") {
-		t.Errorf("the kernel dropped nothing, the test proves nothing:\n%s", log)
-	}
+	hosttest.Eventually(t, 10*time.Second, func() bool { return strings.Contains(log.String(), "no buffer space") },
+		func() string { return "the kernel dropped nothing, the test proves nothing:\n" + log.String() })
 }

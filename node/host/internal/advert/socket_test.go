@@ -119,10 +119,10 @@ func TestAdvertOnTheWire(t *testing.T) {
 			Payload: []byte("again")}) == nil
 	}, func() string { return "the socket does not survive down and up" })
 	ears.Close()
-	hosttest.Must(t, s.Close())
 	if err := <-ended; !errors.Is(err, os.ErrClosed) {
 		t.Errorf("after Close: %v", err)
 	}
+	hosttest.Must(t, s.Close())
 	if _, err := Open("none", 99, node.Socket{Group: group}); err == nil ||
 		!strings.Contains(err.Error(), "none") {
 		t.Errorf("on no interface: %v", err)

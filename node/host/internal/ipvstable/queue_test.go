@@ -75,12 +75,14 @@ func TestTableQueue(t *testing.T) {
 		!strings.Contains(table.Text(), "10.0.0.1:97") {
 		t.Errorf("one of two refused: %+v, left\n%s", ev, table.Text())
 	}
-	table.Locked(func() { table.Delay = 300 * time.Millisecond })
+	gate := make(chan struct{})
+	table.Locked(func() { table.Gate = gate })
 	q.Apply(svc(100))
 	if q.Close(10 * time.Millisecond) {
 		t.Error("closed before it was done")
 	}
-	if !q.Close(10*time.Second) || !strings.Contains(table.Text(), "10.0.0.1:100") {
+	close(gate)
+	if !q.Close(time.Minute) || !strings.Contains(table.Text(), "10.0.0.1:100") {
 		t.Error("what was queued is not done")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"quorate/config"
@@ -87,7 +88,10 @@ func (s *stuck) Write(p []byte) (int, error) {
 	return s.LogBuffer.Write(p)
 }
 
-func TestAsyncLogNeverWaits(t *testing.T) {
+// The clock of the bubble stands still while records are written, so flush cannot time out.
+func TestAsyncLogNeverWaits(t *testing.T) { synctest.Test(t, asyncLogNeverWaits) }
+
+func asyncLogNeverWaits(t *testing.T) {
 	target := &stuck{gate: make(chan struct{})}
 	log, flush := NewAsyncLogger(slog.New(slog.NewTextHandler(target, nil)))
 	for range 5000 {

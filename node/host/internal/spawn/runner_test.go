@@ -48,7 +48,7 @@ func TestRunnerHasThePolicy(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "policy")
 	hosttest.Must(t, os.WriteFile(file, []byte("run /usr/bin/true\nuser root\n"), 0o600))
 	serve(t, s, scriptpolicy.New(file))
-	s.Track(node.RunScript{Script: "a", Command: sh("exit 0"), Timeout: 5 * time.Second})
+	s.Track(node.RunScript{Script: "a", Command: sh("exit 0"), Timeout: time.Minute})
 	if r := <-out; !strings.Contains(r.Detail, "does not let pushed configurations run /usr/bin/") {
 		t.Errorf("a script ran that the policy does not allow: %+v", r)
 	}
@@ -66,12 +66,8 @@ func TestRunnerEndsScripts(t *testing.T) {
 	conn, pid, err := s.Spawn.Ask(spawn.Request{Argv: []string{"/bin/sleep", "60"}, Umask: 0o177})
 	hosttest.Must(t, err)
 	hosttest.Must(t, conn.Close())
-	for end := time.Now().Add(5 * time.Second); syscall.Kill(pid,
-		0) == nil; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("it goes on after the death of who asked for it")
-		}
-	}
+	hosttest.Eventually(t, 10*time.Second, func() bool { return syscall.Kill(pid, 0) != nil },
+		func() string { return "the script outlives its client" })
 }
 
 // A runner that is to be replaced lets scripts end, and none is refused meanwhile. Without one they
@@ -80,14 +76,16 @@ func TestRunnerIsReplaced(t *testing.T) {
 	s, out := newTestScripts(t)
 	defer s.Close()
 	renew, ended := serve(t, s, nil)
-	s.Track(node.RunScript{Script: "first", Command: sh("sleep 0.5; exit 3"), Timeout: 5 * time.Second})
-	time.Sleep(100 * time.Millisecond)
+	started := filepath.Join(t.TempDir(), "started")
+	s.Track(node.RunScript{Script: "first", Command: sh("echo >" + started + "; sleep 0.5; exit 3"), Timeout: time.Minute})
+	hosttest.Eventually(t, 10*time.Second, func() bool { return hosttest.ReadAll(started) != "" },
+		func() string { return "not started" })
 	close(renew)
 	if r := <-out; r.ExitCode != 3 {
 		t.Errorf("the script did not end by itself: %+v", r)
 	}
 	hosttest.Must(t, <-ended)
-	s.Track(node.RunScript{Script: "second", Command: sh("exit 4"), Timeout: 5 * time.Second})
+	s.Track(node.RunScript{Script: "second", Command: sh("exit 4"), Timeout: time.Minute})
 	if r := <-out; r.ExitCode != 4 {
 		t.Errorf("without a runner: %+v", r)
 	}

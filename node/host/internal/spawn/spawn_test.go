@@ -36,9 +36,9 @@ func TestTrackScript(t *testing.T) {
 func trackAll(t *testing.T, s *notify.Scripts, out chan node.ScriptResult) {
 	dir := t.TempDir()
 	plain := filepath.Join(dir, "plain") // no #! line
-	hosttest.Must(t, os.WriteFile(plain, []byte("echo from $0; exit 4\n"), 0o700))
+	hosttest.WriteScript(t, plain, "echo from $0; exit 4\n")
 	dangling, locked := filepath.Join(dir, "dangling"), filepath.Join(dir, "locked")
-	hosttest.Must(t, os.WriteFile(dangling, []byte("#!/no/such/sh\n"), 0o700))
+	hosttest.WriteScript(t, dangling, "#!/no/such/sh\n")
 	hosttest.Must(t, os.WriteFile(locked, []byte("#!/bin/sh\n"), 0o600))
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	hosttest.Must(t, err)

@@ -7,12 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/vishvananda/netlink"
 
 	"quorate/config"
 	"quorate/internal/testenv"
@@ -42,13 +39,7 @@ func TestBesideKeepalived(t *testing.T) {
 	k.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	hosttest.Must(t, k.Start())
 	vip := netip.MustParsePrefix("10.9.0.100/24")
-	there := func() bool {
-		describe, err := netlink.AddrList(v0, netlink.FAMILY_V4)
-		hosttest.Must(t, err)
-		return slices.ContainsFunc(describe, func(a netlink.Addr) bool {
-			return a.IP.String() == vip.Addr().String()
-		})
-	}
+	there := func() bool { return hosttest.HasAddress(t, v0, vip.Addr().String()) }
 	hosttest.Eventually(t, 10*time.Second, there, log.String)
 
 	saved, err := checkpoint.Open(dir)

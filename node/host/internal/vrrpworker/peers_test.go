@@ -2,11 +2,13 @@ package vrrpworker
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/node"
 	"quorate/node/host/hosttest"
 	"quorate/node/host/internal/workertest"
@@ -18,6 +20,11 @@ func TestRoutineQuestionsTryThePingFirst(t *testing.T) {
 		return
 	}
 	hosttest.Cable(t)
+	testenv.Measure(t, pingHeadStart/2, func() error { return askRoutinely(t) })
+}
+
+// askRoutinely returns an error if the wrong queries were sent, as happens after a late ping reply.
+func askRoutinely(t *testing.T) error {
 	ours, theirs := workertest.Pair(t)
 	inbox := make(chan any, 8)
 	p := &peers{conn: ours, post: func(v any) { inbox <- v }}
@@ -47,6 +54,7 @@ func TestRoutineQuestionsTryThePingFirst(t *testing.T) {
 		asked = append(asked, m.Witness[0].ID)
 	}
 	if !slices.Equal(asked, []uint64{2, 3}) || len(inbox) > 0 {
-		t.Errorf("questions %v were passed on, want 2 and 3; %d more echoes", asked, len(inbox))
+		return fmt.Errorf("questions %v were passed on, want 2 and 3; %d more echoes", asked, len(inbox))
 	}
+	return nil
 }

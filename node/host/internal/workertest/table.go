@@ -17,6 +17,7 @@ type Table struct {
 	mu       sync.Mutex
 	Memory   *ipvstest.Memory
 	Delay    time.Duration // of each Apply
+	Gate     chan struct{} // if set, Apply waits until it is closed
 	OpenErrs []error       // returned by the next calls of Open
 	ApplyErr error
 }
@@ -52,8 +53,11 @@ func (s *Table) Entries(keys []ipvs.Key) (ipvs.Table, error) {
 
 func (s *Table) Apply(ops []ipvs.Op) error {
 	s.mu.Lock()
-	pause, fail := s.Delay, s.ApplyErr
+	pause, gate, fail := s.Delay, s.Gate, s.ApplyErr
 	s.mu.Unlock()
+	if gate != nil {
+		<-gate
+	}
 	time.Sleep(pause)
 	if fail != nil {
 		return fail
