@@ -34,7 +34,7 @@ type Monitor struct {
 	out   func(any)
 	f     *os.File
 	rc    syscall.RawConn
-	bell  *doorbell
+	epoll *nowait.Epoll
 	ended atomic.Bool
 
 	heard  map[heardKey]*heardSender
@@ -97,39 +97,46 @@ func VirtualAddresses(c *config.Config) *map[netip.Addr]bool {
 // OpenMonitor starts to listen on an Ethernet interface.
 func OpenMonitor(name string, index int, mac [6]byte, vips *atomic.Pointer[map[netip.Addr]bool],
 	out func(any)) (*Monitor, error) {
+	fail := func(err error) (*Monitor, error) { return nil, fmt.Errorf("monitor on %s: %w", name, err) }
 	// 0: nothing until bound. Without SOCK_NONBLOCK it stays out of Go's poller; all calls have
 	// MSG_DONTWAIT.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("monitor on %s: %w", name, err)
-	}
-	skipOutgoing(fd)
-	err = errors.Join(
-		attachFilter(fd, mac, *vips.Load(), false),
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 1<<20),
-		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: Htons(unix.ETH_P_ALL), Ifindex: index}),
-	)
-	if err != nil {
-		_ = unix.Close(fd)
-		return nil, fmt.Errorf("monitor on %s: %w", name, err)
+		return fail(err)
 	}
 	m := &Monitor{name: name, index: index, MAC: mac, vips: vips, out: out,
 		f:     os.NewFile(uintptr(fd), "monitor-"+name),
 		heard: map[heardKey]*heardSender{}, claims: map[claimKey]time.Duration{}}
 	if m.rc, err = m.f.SyscallConn(); err == nil {
-		m.bell, err = newDoorbell(m.rc)
+		m.epoll, err = nowait.NewEpoll()
 	}
 	if err != nil {
 		_ = m.f.Close()
-		return nil, fmt.Errorf("monitor on %s: %w", name, err)
+		return fail(err)
 	}
-	pause, err := clock.NewAlarm()
+	skipOutgoing(fd)
+	err = errors.Join(
+		m.Refilter(),
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 1<<20),
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: Htons(unix.ETH_P_ALL), Ifindex: index}),
+		m.epoll.Arm(unix.EPOLL_CTL_ADD, fd),
+	)
+	var pause *clock.Alarm
+	if err == nil {
+		pause, err = clock.NewAlarm()
+	}
 	if err != nil {
 		_ = m.Close()
-		return nil, fmt.Errorf("monitor on %s: %w", name, err)
+		return fail(err)
 	}
 	go m.run(pause)
 	return m, nil
+}
+
+// control calls f with the socket, unless it is closed.
+func (m *Monitor) control(f func(fd int) error) (err error) {
+	closed := m.rc.Control(func(fd uintptr) { err = f(int(fd)) })
+	return errors.Join(closed, err)
 }
 
 // Htons is a number in the order of the network.
@@ -137,11 +144,7 @@ func Htons(v uint16) uint16 { return v<<8 | v>>8 }
 
 // Refilter takes the present virtual addresses into the kernel's filter.
 func (m *Monitor) Refilter() error {
-	var ferr error
-	err := m.rc.Control(func(fd uintptr) {
-		ferr = attachFilter(int(fd), m.MAC, *m.vips.Load(), m.sample.Load())
-	})
-	return errors.Join(err, ferr)
+	return m.control(func(fd int) error { return Attach(fd, monitorFilter(m.MAC, *m.vips.Load(), m.sample.Load())) })
 }
 
 // Again has everybody who is still heard told anew.
@@ -149,20 +152,13 @@ func (m *Monitor) Again() { m.again.Store(true) }
 
 // Send transmits an advert to one host.
 func (m *Monitor) Send(to [6]byte, p vrrp.Packet) error {
-	var serr error
-	err := m.rc.Control(func(fd uintptr) { serr = transmit(int(fd), m.index, to, m.MAC, p) })
-	return errors.Join(err, serr)
+	return m.control(func(fd int) error { return transmit(fd, m.index, to, m.MAC, p) })
 }
 
 // Close ends it.
 func (m *Monitor) Close() error {
 	m.ended.Store(true)
-	return errors.Join(m.bell.close(), m.f.Close())
-}
-
-// attachFilter lets only what matters wake this process.
-func attachFilter(fd int, mac [6]byte, vips map[netip.Addr]bool, sample bool) error {
-	return Attach(fd, monitorFilter(mac, vips, sample))
+	return errors.Join(m.epoll.Close(), m.f.Close())
 }
 
 // monitorFilter passes incoming VRRP over IPv4 and IPv6, neighbour advertisements, and ARP from a
@@ -235,10 +231,14 @@ func monitorFilter(mac [6]byte, vips map[netip.Addr]bool, sample bool) []bpf.Ins
 func (m *Monitor) run(pause *clock.Alarm) {
 	defer pause.Close()
 	buf := make([]byte, 9<<10)
+	var events [1]unix.EpollEvent
 	for !m.ended.Load() {
 		var n int
 		var rerr error
-		err := m.bell.wait()
+		err := m.control(func(fd int) error { return m.epoll.Arm(unix.EPOLL_CTL_MOD, fd) })
+		if err == nil {
+			_, err = m.epoll.Wait(events[:])
+		}
 		before := m.now
 		m.now = clock.Instant()
 		for err == nil && rerr == nil { // all that is there

@@ -2,16 +2,14 @@ package advert
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"sync/atomic"
-	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/loop"
 )
@@ -31,45 +29,33 @@ func gatherFor(c *config.Config) time.Duration {
 // Poller signals readable sockets but never reads them: a packet held by another goroutine would be
 // invisible when the machine is about to declare a timeout. Only the event loop reads, adds and
 // removes sockets. A socket is signalled once and then not until it is rearmed. Under load this
-// batches packets, because a wake-up costs more than a packet. Go's poller wakes for every packet
-// even when nobody waits, so it only watches the epoll descriptor.
+// batches packets, because a wake-up costs more than a packet.
 type Poller struct {
-	f       *os.File // the epoll descriptor
-	rc      syscall.RawConn
+	epoll   *nowait.Epoll
 	sockets map[int]*Socket // by descriptor
 	taken   chan struct{}   // the signalled sockets were read
 	pause   *clock.Alarm    // for batching; Run closes it
 	gather  atomic.Int64    // nanoseconds; see gatherFor
-	closed  atomic.Bool
 }
 
 // NewPoller returns a Poller without sockets.
 func NewPoller() (*Poller, error) {
-	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	epoll, err := nowait.NewEpoll()
 	if err != nil {
-		return nil, fmt.Errorf("epoll: %w", err)
-	}
-	if err := unix.SetNonblock(fd, true); err != nil { // required by Go's poller
-		_ = unix.Close(fd)
-		return nil, fmt.Errorf("epoll: %w", err)
-	}
-	a := &Poller{f: os.NewFile(uintptr(fd), "arrivals"), sockets: map[int]*Socket{},
-		taken: make(chan struct{}, 1)}
-	if a.rc, err = a.f.SyscallConn(); err != nil {
-		_ = a.f.Close()
-		return nil, fmt.Errorf("epoll: %w", err)
-	}
-	if a.pause, err = clock.NewAlarm(); err != nil {
-		_ = a.f.Close()
 		return nil, err
 	}
-	return a, nil
+	pause, err := clock.NewAlarm()
+	if err != nil {
+		_ = epoll.Close()
+		return nil, err
+	}
+	return &Poller{epoll: epoll, pause: pause, sockets: map[int]*Socket{}, taken: make(chan struct{}, 1)}, nil
 }
 
 // Add starts watching a socket.
 func (a *Poller) Add(s *Socket) error {
 	a.sockets[s.listener()] = s
-	return a.control(unix.EPOLL_CTL_ADD, s.listener())
+	return a.epoll.Arm(unix.EPOLL_CTL_ADD, s.listener())
 }
 
 // Remove must be called before a socket is closed.
@@ -77,51 +63,20 @@ func (a *Poller) Remove(s *Socket) { delete(a.sockets, s.listener()) }
 
 // rearm allows a descriptor to be signalled again, immediately if data is left. A closed descriptor
 // is ignored.
-func (a *Poller) rearm(fd int) { _ = a.control(unix.EPOLL_CTL_MOD, fd) }
-
-func (a *Poller) control(op, fd int) error {
-	var cerr error
-	err := a.rc.Control(func(epoll uintptr) {
-		cerr = unix.EpollCtl(int(epoll), op, fd, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLONESHOT,
-			Fd: int32(fd)})
-	})
-	if err = errors.Join(err, cerr); err != nil {
-		return fmt.Errorf("epoll: %w", err)
-	}
-	return nil
-}
+func (a *Poller) rearm(fd int) { _ = a.epoll.Arm(unix.EPOLL_CTL_MOD, fd) }
 
 // wait returns the descriptors with pending data or errors, or os.ErrClosed.
 func (a *Poller) wait() (fds []int, err error) {
 	var events [64]unix.EpollEvent
-	var n int
-	var werr error
-	err = a.rc.Read(func(fd uintptr) bool {
-		// A raw call, because with a timeout of 0 it never waits: see package nowait.
-		r, _, errno := unix.RawSyscall6(unix.SYS_EPOLL_PWAIT, fd, uintptr(unsafe.Pointer(&events)),
-			uintptr(len(events)), 0, 0, 0)
-		if n, werr = int(r), nil; errno != 0 {
-			n, werr = 0, errno
-		}
-		return n > 0 || werr != nil && !errors.Is(werr, unix.EINTR)
-	})
-	if a.closed.Load() {
-		return nil, os.ErrClosed
-	}
-	if err == nil {
-		err = werr
-	}
-	for _, ev := range events[:max(n, 0)] {
+	n, err := a.epoll.Wait(events[:])
+	for _, ev := range events[:n] {
 		fds = append(fds, int(ev.Fd))
 	}
 	return fds, err
 }
 
 // Close stops Run.
-func (a *Poller) Close() {
-	a.closed.Store(true)
-	_ = a.f.Close()
-}
+func (a *Poller) Close() { _ = a.epoll.Close() }
 
 // Configure adapts batching to the advert intervals of a configuration.
 func (a *Poller) Configure(c *config.Config) { a.gather.Store(int64(gatherFor(c))) }
