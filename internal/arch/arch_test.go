@@ -79,7 +79,7 @@ var layer = map[string][]string{
 	"node/host/bfd": {"bfd", "config", "node", "node/host/clock", "node/host/numbers", "vrrp"},
 	"node/host/keepalived": {"node/host/agentx", "node/host/clock", "ipvs", "node/host/rtnetlink", "node",
 		"config", "vrrp"},
-	"node/host/lookout":    {"internal/nowait", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
+	"node/host/lookout":    {"node/host/internal/neigh", "internal/nowait", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
 	"node/host/netns":      {"config", "ipvs", "ipvs/kernel", "node/host/rtnetlink"},
 	"node/host/notify":     {"internal/scriptpolicy", "node/host/internal/spawn", "internal/textfile", "internal/nowait", "checker/probe", "config", "node", "node/host/supervisor"},
 	"node/host/numbers":    {"internal/scriptpolicy", "internal/textfile", "config", "node", "node/host/supervisor"},

@@ -320,7 +320,9 @@ func (m *Monitor) frame(f []byte) {
 	case unix.ETH_P_ARP:
 		m.arp(body)
 	case unix.ETH_P_IP:
-		m.ipv4(src, body)
+		if p, ok := ParseIPv4(body); ok {
+			m.protocol(src, p.Src, p.Dst, body[9], p.Payload)
+		}
 	case unix.ETH_P_IPV6:
 		m.ipv6(src, body)
 	}
@@ -351,18 +353,6 @@ func (m *Monitor) claim(addr netip.Addr, mac [6]byte, what string) {
 		return
 	}
 	m.out(node.Claimed{Interface: m.name, Addr: addr, MAC: mac, What: what})
-}
-
-func (m *Monitor) ipv4(mac [6]byte, b []byte) {
-	if len(b) < 20 || b[0]>>4 != 4 {
-		return
-	}
-	head, total := int(b[0]&15)*4, int(binary.BigEndian.Uint16(b[2:]))
-	if head < 20 || total < head || total > len(b) {
-		return
-	}
-	src, dst := netip.AddrFrom4([4]byte(b[12:16])), netip.AddrFrom4([4]byte(b[16:20]))
-	m.protocol(mac, src, dst, b[9], b[head:total])
 }
 
 func (m *Monitor) ipv6(mac [6]byte, b []byte) {

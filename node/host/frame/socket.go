@@ -144,7 +144,7 @@ func Parse(f []byte, six bool) (vrrp.Packet, bool) {
 			head = int(b[0]&15) * 4
 		}
 		if head < 20 || head > len(b) || binary.BigEndian.Uint16(b[6:])&0x3fff != 0 ||
-			headerSum(b[:head]) != 0 {
+			neigh.Checksum(b[:head]) != 0 {
 			return vrrp.Packet{}, false
 		}
 		return ParseIPv4(b)
@@ -160,18 +160,6 @@ func Parse(f []byte, six bool) (vrrp.Packet, bool) {
 		Src: netip.AddrFrom16([16]byte(b[8:24])), Dst: netip.AddrFrom16([16]byte(b[24:40])), TTL: b[7],
 		Payload: b[40 : 40+size],
 	}, true
-}
-
-// headerSum is zero for a good IPv4 header (RFC 1071).
-func headerSum(b []byte) uint16 {
-	sum := uint32(0)
-	for k := 0; k+1 < len(b); k += 2 {
-		sum += uint32(binary.BigEndian.Uint16(b[k:]))
-	}
-	for sum>>16 != 0 {
-		sum = sum&0xffff + sum>>16
-	}
-	return ^uint16(sum)
 }
 
 // appendFrame puts the headers around a multicast advert: as keepalived 2.2.7 sends it, but for the
@@ -196,7 +184,7 @@ func appendFrame(b []byte, dst, mac [6]byte, p vrrp.Packet) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(20+len(p.Payload)))
 	b = append(b, 0, 0, 0, 0, vrrp.TTL, vrrp.ProtocolNumber, 0, 0)
 	b = append(append(b, src[:]...), to[:]...)
-	binary.BigEndian.PutUint16(b[start+10:], headerSum(b[start:start+20]))
+	binary.BigEndian.PutUint16(b[start+10:], neigh.Checksum(b[start:start+20]))
 	return append(b, p.Payload...)
 }
 
@@ -207,14 +195,7 @@ func (t *Socket) Send(mac [6]byte, p vrrp.Packet) error {
 
 func transmit(fd, index int, dst, mac [6]byte, p vrrp.Packet) error {
 	frame := appendFrame(make([]byte, 0, 14+40+len(p.Header)+len(p.Payload)), dst, mac, p)
-	to := &unix.SockaddrLinklayer{Protocol: uint16(frame[12]) | uint16(frame[13])<<8, Ifindex: index,
-		Halen: 6}
-	copy(to.Addr[:], frame[:6])
-	for {
-		if err := unix.Sendto(fd, frame, unix.MSG_DONTWAIT, to); !errors.Is(err, unix.EINTR) {
-			return err
-		}
-	}
+	return neigh.SendFrame(fd, index, frame, unix.MSG_DONTWAIT)
 }
 
 // ParseIPv4 takes a packet as a raw socket delivers it: with its IP header, checked by the kernel.

@@ -1,6 +1,7 @@
 package hosttest
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -252,14 +253,7 @@ func (p *tap) Put(src, dst string, ttl, proto byte, payload string) {
 	s, d := netip.MustParseAddr(src).As4(), netip.MustParseAddr(dst).As4()
 	ip := []byte{0x45, 0xc0, 0, byte(20 + len(payload)), 0, 1, 0, 0, ttl, proto, 0, 0}
 	ip = append(append(ip, s[:]...), d[:]...)
-	sum := uint32(0)
-	for i := 0; i < 20; i += 2 {
-		sum += uint32(ip[i])<<8 | uint32(ip[i+1])
-	}
-	for sum>>16 > 0 {
-		sum = sum&0xffff + sum>>16
-	}
-	ip[10], ip[11] = byte(^sum>>8), byte(^sum)
+	binary.BigEndian.PutUint16(ip[10:], sum(ip))
 	f := append(append(append([]byte(nil), mac...), 2, 0, 0, 0, 0, 2, 8, 0), ip...)
 	_, err := p.C.WriteTo(append(f, payload...), &packet.Addr{HardwareAddr: mac})
 	Must(p.t, err)

@@ -12,6 +12,7 @@ import (
 
 	"quorate/internal/nowait"
 	"quorate/node/host/frame"
+	"quorate/node/host/internal/neigh"
 )
 
 // pinger is a raw ICMP socket. The Driver keeps it out of Go's poller, so a reply wakes nobody.
@@ -71,9 +72,7 @@ func (p *pinger) send(to netip.Addr, ifindex int) error {
 		return nowait.SendIP(p.fd, b[:], nil, to, ifindex, 0)
 	}
 	b[0] = echoRequest4
-	sum := uint32(echoRequest4)<<8 + uint32(p.id) + uint32(p.seq)
-	sum = sum&0xffff + sum>>16
-	binary.BigEndian.PutUint16(b[2:], ^uint16(sum+sum>>16))
+	binary.BigEndian.PutUint16(b[2:], neigh.Checksum(b[:]))
 	return nowait.SendIP(p.fd, b[:], nil, to, 0, 0)
 }
 

@@ -11,18 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const etherTypeARP = 0x0806
+var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // GratuitousARP is a gratuitous ARP as keepalived and FRR send it: a request from and for the VIP,
 // everything broadcast, 42 octets (RFC 5944 4.6 and RFC 9568 8.1.2 allow requests).
 func GratuitousARP(mac net.HardwareAddr, vip netip.Addr) ([]byte, error) {
-	broadcast := net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
-	return requestFrame(mac, vip, broadcast, vip)
-}
-
-// probeFrame is an ARP probe (RFC 5227 1.1).
-func probeFrame(mac net.HardwareAddr, vip netip.Addr) ([]byte, error) {
-	return requestFrame(mac, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), vip)
+	return requestFrame(mac, vip, broadcastMAC, vip)
 }
 
 // RequestAt builds an ARP request to the host with MAC address to, or a broadcast if to is zero.
@@ -48,11 +42,7 @@ func requestFrame(mac net.HardwareAddr, from netip.Addr, target net.HardwareAddr
 	if err != nil {
 		return nil, err
 	}
-	frame := make([]byte, 0, 14+len(b))
-	frame = append(frame, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)
-	frame = append(frame, mac...)
-	frame = append(frame, etherTypeARP>>8, etherTypeARP&0xff)
-	return append(frame, b...), nil
+	return slices.Concat(broadcastMAC, mac, []byte{8, 6}, b), nil
 }
 
 // takeoverFrame announces an IPv4 VIP at the IP layer, for the fence of a dead predecessor: its inet
@@ -63,11 +53,17 @@ func takeoverFrame(mac net.HardwareAddr, vip netip.Addr) []byte {
 	group := MulticastMAC(AllHosts)
 	header := slices.Concat([]byte{0x45, 0, 0, 28, 0, 0, 0x40, 0, 1, unix.IPPROTO_ICMP, 0, 0},
 		vip.AsSlice(), AllHosts.AsSlice())
-	var sum uint32 // RFC 1071
-	for word := range slices.Chunk(header, 2) {
-		sum += uint32(binary.BigEndian.Uint16(word))
+	binary.BigEndian.PutUint16(header[10:], Checksum(header))
+	return slices.Concat(group[:], mac, []byte{8, 0}, header, []byte{ICMPEchoReply, 0, 0xff, 0xff, 0, 0, 0, 0})
+}
+
+// Checksum returns the Internet checksum (RFC 1071) of an even number of bytes. It is 0 if they include
+// their correct checksum.
+func Checksum(b []byte) uint16 {
+	var sum uint32
+	for ; len(b) >= 2; b = b[2:] {
+		sum += uint32(binary.BigEndian.Uint16(b))
 		sum = sum&0xffff + sum>>16
 	}
-	binary.BigEndian.PutUint16(header[10:], ^uint16(sum))
-	return slices.Concat(group[:], mac, []byte{8, 0}, header, []byte{ICMPEchoReply, 0, 0xff, 0xff, 0, 0, 0, 0})
+	return ^uint16(sum)
 }

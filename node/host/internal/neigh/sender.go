@@ -3,6 +3,7 @@ package neigh
 import (
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"strings"
 	"time"
@@ -56,7 +57,7 @@ func (s *Sender) AnnounceTakeover(p Target) error {
 // replies, and no neighbour cache changes.
 func (s *Sender) Probe(p Target) error {
 	if p.Key.Addr.Is4() {
-		frame, err := probeFrame(p.MAC[:], p.Key.Addr)
+		frame, err := RequestAt([6]byte{}, p.MAC[:], netip.IPv4Unspecified(), p.Key.Addr) // RFC 5227 1.1
 		return s.send(frame, err, p)
 	}
 	frame, err := solicitationFrame(p.MAC[:], p.Key.Addr)
@@ -70,18 +71,21 @@ func (s *Sender) send(frame []byte, err error, p Target) error {
 	if err != nil {
 		return err
 	}
-	to := &unix.SockaddrLinklayer{Protocol: uint16(frame[12]) | uint16(frame[13])<<8, Ifindex: p.Index,
-		Halen: 6}
-	copy(to.Addr[:], frame[:6])
-	for {
-		if err = unix.Sendto(s.fd, frame, 0, to); !errors.Is(err, unix.EINTR) {
-			break
-		}
-	}
-	if err != nil {
+	if err := SendFrame(s.fd, p.Index, frame, 0); err != nil {
 		return fmt.Errorf("announcement of %s on %s: %w", p.Key.Addr, p.Key.Dev, err)
 	}
 	return nil
+}
+
+// SendFrame sends an Ethernet frame through a packet socket, on the interface with the given index.
+func SendFrame(fd, index int, frame []byte, flags int) error {
+	to := &unix.SockaddrLinklayer{Protocol: uint16(frame[12]) | uint16(frame[13])<<8, Ifindex: index, Halen: 6}
+	copy(to.Addr[:], frame[:6])
+	for {
+		if err := unix.Sendto(fd, frame, flags, to); !errors.Is(err, unix.EINTR) {
+			return err
+		}
+	}
 }
 
 // Close closes the socket.
