@@ -82,7 +82,7 @@ var layer = map[string][]string{
 	"node/host/lookout":    {"node/host/internal/neigh", "internal/nowait", "node", "node/host/clock", "node/host/frame", "node/host/rtnetlink"},
 	"node/host/netns":      {"config", "ipvs", "ipvs/kernel", "node/host/rtnetlink"},
 	"node/host/notify":     {"internal/scriptpolicy", "node/host/internal/spawn", "internal/textfile", "internal/nowait", "checker/probe", "config", "node", "node/host/supervisor"},
-	"node/host/numbers":    {"internal/scriptpolicy", "internal/textfile", "config", "node", "node/host/supervisor"},
+	"node/host/numbers":    {"internal/nowait", "internal/scriptpolicy", "internal/textfile", "config", "node", "node/host/supervisor"},
 	"node/host/proc":       {"internal/nowait", "node", "config", "vrrp"},
 	"node/host/realserver": {"node/host/supervisor"},
 	"node/host/rtnetlink":  {"node/host/internal/neigh", "node/host/internal/nft", "internal/nowait", "node/host/clock", "node", "node/netstate", "config", "internal/pulse"},

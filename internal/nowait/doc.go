@@ -1,4 +1,4 @@
-// Package nowait has system calls that return at once, made without telling the Go runtime.
+// Package nowait has operations that return at once, mainly system calls that bypass the Go runtime.
 //
 // An ordinary system call wakes the runtime's monitor thread, which then polls every 20 µs until the
 // process is idle again. In a mostly idle process that costs more than the call. The runtime cannot

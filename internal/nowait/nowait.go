@@ -31,6 +31,14 @@ func WriteStart(fd int, b []byte) (int, error) { return call(unix.SYS_PWRITE64, 
 // Rewind has the next Read of a file begin at its start.
 func Rewind(fd int) { _, _, _ = unix.RawSyscall(unix.SYS_LSEEK, uintptr(fd), 0, unix.SEEK_SET) }
 
+// Signal wakes the receiver of a buffered channel, unless a signal is already pending.
+func Signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 func call(trap uintptr, fd int, b []byte, flags int) (int, error) {
 	for {
 		n, _, errno := unix.RawSyscall6(trap, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(b))),

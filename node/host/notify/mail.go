@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node"
 )
 
@@ -82,10 +83,7 @@ func (m *Mailer) Configure(g config.Global) {
 	if m.to = t; len(t.to) == 0 || g.SMTPServer.V == "" {
 		m.queue = nil
 	}
-	select {
-	case m.changed <- struct{}{}:
-	default:
-	}
+	nowait.Signal(m.changed)
 }
 
 // mailWords are the subject and the text about a notification (keepalived 2.2.7, measured).
@@ -126,10 +124,7 @@ func (m *Mailer) Tell(n node.Notify) {
 		m.dropped++
 	}
 	m.queue = append(m.queue, letter{who: who, subject: subject, body: body, at: time.Now(), times: 1})
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	nowait.Signal(m.wake)
 }
 
 // Close gives the queue a last moment.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/internal/spawn"
 	"quorate/node/host/supervisor"
@@ -216,10 +217,7 @@ func (s *Scripts) changed(key string, q *queue) {
 	if !q.starting && len(q.running) == 0 {
 		delete(s.queues, key)
 	}
-	select {
-	case s.note <- struct{}{}:
-	default: // a note is due already, or nobody writes notes
-	}
+	nowait.Signal(s.note) // nil if nobody writes notes
 }
 
 // NoteIn records in a file, until ctx ends, which subjects have unfinished notify scripts. Those

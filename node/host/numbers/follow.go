@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/internal/scriptpolicy"
 	"quorate/internal/textfile"
 	"quorate/node"
@@ -40,10 +41,7 @@ func Follow(ctx context.Context, list, fresh []*config.TrackFile, policy *script
 				if _, err := f.Read(buf); err != nil {
 					return
 				}
-				select {
-				case hints <- struct{}{}:
-				default:
-				}
+				nowait.Signal(hints)
 			}
 		}()
 	}

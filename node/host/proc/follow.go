@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node"
 )
 
@@ -72,10 +73,7 @@ func awaitEnd(pid int, ended chan<- struct{}) *os.File {
 	fd, err := unix.PidfdOpen(pid, 0) // Linux 5.3; PIDFD_NONBLOCK would need 5.10
 	if err != nil {
 		if errors.Is(err, unix.ESRCH) {
-			select {
-			case ended <- struct{}{}: // between the scan and now
-			default:
-			}
+			nowait.Signal(ended) // between the scan and now
 		}
 		return nil
 	}
@@ -92,10 +90,7 @@ func awaitEnd(pid int, ended chan<- struct{}) *os.File {
 			return n > 0 || err != nil && !errors.Is(err, unix.EINTR)
 		}
 		if raw.Read(over) == nil {
-			select {
-			case ended <- struct{}{}:
-			default:
-			}
+			nowait.Signal(ended)
 		}
 	}()
 	return f

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/internal/neigh"
 	"quorate/node/host/internal/nft"
@@ -229,12 +230,7 @@ func (q *Installer) Busy() bool {
 	return q.unsaved
 }
 
-func (q *Installer) kick() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
-}
+func (q *Installer) kick() { nowait.Signal(q.wake) }
 
 // Close carries out what is queued, except announcements, and returns what could not be done.
 func (q *Installer) Close() []error {

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/nowait"
 	"quorate/internal/pulse"
 	"quorate/node"
 )
@@ -83,10 +84,7 @@ func (l *Links) Watch(name string) {
 	l.mu.Lock()
 	l.watched[name] = true
 	l.mu.Unlock()
-	select {
-	case l.kick <- struct{}{}:
-	default:
-	}
+	nowait.Signal(l.kick)
 }
 
 // Run delivers news until ctx ends.
@@ -283,10 +281,7 @@ func (l *Links) read(last map[string]LinkNews, full bool) error {
 			// The addresses follow; that an interface went down must not wait for them.
 			was, known := last[name]
 			if n.Link.Exists && (!known || was.Index != n.Index) {
-				select { // nobody may ever tell of an address of it
-				case l.kick <- struct{}{}:
-				default:
-				}
+				nowait.Signal(l.kick) // nobody may ever tell of an address of it
 				continue
 			}
 			if n.Link.Exists {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"quorate/internal/nowait"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node"
@@ -99,14 +100,7 @@ func (q *Queue) put(j job) {
 		q.jobs = append(q.jobs, j)
 	}
 	q.mu.Unlock()
-	q.wake()
-}
-
-func (q *Queue) wake() {
-	select {
-	case q.kick <- struct{}{}:
-	default:
-	}
+	nowait.Signal(q.kick)
 }
 
 // Close waits up to limit for the queued jobs, and reports whether they finished.
@@ -114,7 +108,7 @@ func (q *Queue) Close(limit time.Duration) bool {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
-	q.wake()
+	nowait.Signal(q.kick)
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	select {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node"
 )
 
@@ -51,10 +52,7 @@ func (l *loader) ask(r request) {
 	l.mu.Lock()
 	l.next = &r
 	l.mu.Unlock()
-	select {
-	case l.kick <- struct{}{}:
-	default:
-	}
+	nowait.Signal(l.kick)
 }
 
 func (l *loader) run(ctx context.Context) {

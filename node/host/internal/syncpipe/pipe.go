@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorate/cluster/flows"
+	"quorate/internal/nowait"
 	"quorate/internal/pulse"
 	"quorate/ipvs/connsync"
 	"quorate/node"
@@ -112,19 +113,12 @@ func (p *pipe) run(bg context.Context, first bool, broke func(*pipe, error)) {
 	}()
 }
 
-func nudge(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // send queues a message for the cluster worker.
 func (p *pipe) send(f supervisor.Flows) {
 	p.mu.Lock()
 	p.outbox = append(p.outbox, f)
 	p.mu.Unlock()
-	nudge(p.wake)
+	nowait.Signal(p.wake)
 }
 
 // restart starts over with a new cluster worker, which receives the greeting first.
@@ -134,7 +128,7 @@ func (p *pipe) restart(greeting []supervisor.Flows) {
 	p.readers++
 	p.outbox, p.injects, p.counted = greeting, nil, len(p.dropped) > 0
 	p.heard.rewind()
-	nudge(p.wake)
+	nowait.Signal(p.wake)
 }
 
 // arrived handles VIPs that have moved to this host. Buffered entries for them are dropped, because
@@ -178,7 +172,7 @@ func (p *pipe) searching(change int) {
 	p.mu.Lock()
 	p.searches += change
 	p.mu.Unlock()
-	nudge(p.wake)
+	nowait.Signal(p.wake)
 }
 
 // receive handles a message from the cluster worker.
@@ -189,8 +183,8 @@ func (p *pipe) receive(f supervisor.Flows) {
 	}
 	p.heard.took(f.Took)
 	p.mu.Unlock()
-	nudge(p.work)
-	nudge(p.wake)
+	nowait.Signal(p.work)
+	nowait.Signal(p.wake)
 }
 
 // housekeep is called every second.
@@ -207,7 +201,7 @@ func (p *pipe) housekeep() {
 	if p.counted {
 		p.counted = false
 		p.outbox = append(p.outbox, supervisor.Flows{Dropped: maps.Clone(p.dropped)})
-		nudge(p.wake)
+		nowait.Signal(p.wake)
 	}
 }
 
@@ -254,7 +248,7 @@ func (p *pipe) forward(b []byte, count int) {
 		p.mu.Unlock()
 		p.renew(renewed)
 		p.drop(dropUnread, lost)
-		nudge(p.wake)
+		nowait.Signal(p.wake)
 	}
 }
 
@@ -264,7 +258,7 @@ func (p *pipe) renew(entries flows.Inject) {
 	defer p.mu.Unlock()
 	if entries.Count > 0 && len(p.renewed) < maxInjects {
 		p.renewed = append(p.renewed, entries)
-		nudge(p.work)
+		nowait.Signal(p.work)
 	}
 }
 

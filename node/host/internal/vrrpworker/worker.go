@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/nowait"
 	"quorate/node"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
@@ -273,10 +274,7 @@ func (w *worker) Housekeep() {
 	if w.wall.moved() {
 		w.loop.Step(w.wall.event())
 	}
-	select {
-	case w.lookForOthers <- struct{}{}:
-	default:
-	}
+	nowait.Signal(w.lookForOthers)
 	w.install.CheckFirewall()
 	w.fence.Settle()
 	w.peers.requestLeases()
