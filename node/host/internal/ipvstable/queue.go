@@ -29,12 +29,9 @@ type Queue struct {
 	lastDeletion time.Time // of a service or destination; used by the working goroutine only
 }
 
-// j has at most one field set. An empty job reads the table.
 type job struct {
-	ops  []ipvs.Op
-	note func() error
-	ask  func(ipvs.Backend) (node.Event, error)
-	look func(ipvs.Backend)
+	run  func() node.Event // returns the event for the machine, or nil
+	note bool              // see Note
 }
 
 // Config configures a Queue. Its functions are called from the queue's goroutine.
@@ -59,42 +56,74 @@ func New(cfg Config) *Queue {
 func (q *Queue) Tuned(sysctl string) bool { return q.tuning.holds(sysctl) }
 
 // Read queues a read of the whole table.
-func (q *Queue) Read() { q.put(job{}) }
+func (q *Queue) Read() {
+	q.call(func(b ipvs.Backend) (node.Event, error) {
+		t, err := b.Table()
+		return node.TableRead{Table: t}, err
+	})
+}
 
 // Apply queues changes.
-func (q *Queue) Apply(ops []ipvs.Op) { q.put(job{ops: ops}) }
+func (q *Queue) Apply(ops []ipvs.Op) {
+	q.call(func(b ipvs.Backend) (node.Event, error) { return q.apply(b, ops) })
+}
 
 // Count queues a node.CountTable action.
 func (q *Queue) Count(a node.CountTable) {
-	q.put(job{ask: func(b ipvs.Backend) (node.Event, error) {
+	q.call(func(b ipvs.Backend) (node.Event, error) {
 		n, there, err := b.Count(a.One)
 		return node.TableCounted{IPv4: n, There: there}, err
-	}})
+	})
 }
 
 // Tune queues a node.TuneIPVS action.
 func (q *Queue) Tune(a node.TuneIPVS) {
-	q.put(job{ask: func(b ipvs.Backend) (node.Event, error) {
+	q.call(func(b ipvs.Backend) (node.Event, error) {
 		q.cfg.SetError("IPVS settings", q.tuning.apply(b, a))
 		return nil, nil
-	}})
+	})
 }
 
 // Reorder queues a node.OrderDestinations action.
 func (q *Queue) Reorder(want ipvs.Table) {
-	q.put(job{ask: func(b ipvs.Backend) (node.Event, error) { return q.reorder(b, want, q.tuning) }})
+	q.call(func(b ipvs.Backend) (node.Event, error) { return q.reorder(b, want, q.tuning) })
 }
 
 // Do queues a call of f. Its argument is nil if IPVS cannot be opened.
-func (q *Queue) Do(f func(ipvs.Backend)) { q.put(job{look: f}) }
+func (q *Queue) Do(f func(ipvs.Backend)) {
+	q.put(job{run: func() node.Event {
+		_ = q.open()
+		f(q.b)
+		return nil
+	}})
+}
 
 // Note queues a write that must precede later changes. Of consecutive notes, only the last is
 // written.
-func (q *Queue) Note(write func() error) { q.put(job{note: write}) }
+func (q *Queue) Note(write func() error) {
+	q.put(job{note: true, run: func() node.Event {
+		q.cfg.SetError("checkpoint of services", write())
+		return nil
+	}})
+}
+
+// call queues a call of f with the open backend. The machine gets the event, or the failure.
+func (q *Queue) call(f func(ipvs.Backend) (node.Event, error)) {
+	q.put(job{run: func() node.Event {
+		if err := q.open(); err != nil {
+			return q.failed(err)
+		}
+		ev, err := f(q.b)
+		if err != nil {
+			return q.failed(err)
+		}
+		return ev
+	}})
+}
 
 func (q *Queue) put(j job) {
 	q.mu.Lock()
-	if n := len(q.jobs); j.note != nil && n > 0 && q.jobs[n-1].note != nil {
+	if n := len(q.jobs); j.note && n > 0 && q.jobs[n-1].note {
 		q.jobs[n-1] = j
 	} else {
 		q.jobs = append(q.jobs, j)
@@ -109,12 +138,10 @@ func (q *Queue) Close(limit time.Duration) bool {
 	q.closed = true
 	q.mu.Unlock()
 	nowait.Signal(q.kick)
-	t := time.NewTimer(limit)
-	defer t.Stop()
 	select {
 	case <-q.done:
 		return true
-	case <-t.C:
+	case <-time.After(limit):
 		return false
 	}
 }
@@ -130,21 +157,16 @@ func (q *Queue) work() {
 		}
 		q.mu.Unlock()
 		switch {
-		case some && j.note != nil:
-			q.cfg.SetError("checkpoint of services", j.note())
+		case some && closed:
+			switch ev := j.run().(type) {
+			case node.TableFailed:
+				q.cfg.Log.Error("ipvs.error while stopping: " + ev.Err)
+			case node.OpsRefused:
+				q.cfg.Log.Error("ipvs.refused while stopping: " + ev.Refused.Error())
+			}
 		case some:
-			ev := q.one(j)
-			switch {
-			case ev == nil:
-			case !closed:
+			if ev := j.run(); ev != nil {
 				q.cfg.Post(ev)
-			default:
-				switch f := ev.(type) {
-				case node.TableFailed:
-					q.cfg.Log.Error("ipvs.error while stopping: " + f.Err)
-				case node.OpsRefused:
-					q.cfg.Log.Error("ipvs.refused while stopping: " + f.Refused.Error())
-				}
 			}
 		case closed:
 			q.drop()
@@ -155,51 +177,29 @@ func (q *Queue) work() {
 	}
 }
 
-// one runs a job and returns the event for the machine, or nil.
-func (q *Queue) one(j job) node.Event {
-	if q.b == nil {
-		b, err := q.cfg.Open(q.cfg.Log)
-		if err != nil && j.look != nil {
-			j.look(nil)
-			return nil
-		}
-		if err != nil {
-			return node.TableFailed{Err: err.Error(), Missing: errors.Is(err, kernel.ErrMissing)}
-		}
-		q.b = b
-	}
-	if j.look != nil {
-		j.look(q.b)
+// open opens the backend unless it is open.
+func (q *Queue) open() error {
+	if q.b != nil {
 		return nil
 	}
-	if j.ask != nil {
-		ev, err := j.ask(q.b)
-		if err != nil {
-			return q.failed(err)
-		}
-		return ev
+	b, err := q.cfg.Open(q.cfg.Log)
+	if err == nil {
+		q.b = b
 	}
-	if j.ops == nil {
-		t, err := q.b.Table()
-		if err != nil {
-			return q.failed(err)
-		}
-		return node.TableRead{Table: t}
-	}
-	err := q.b.Apply(j.ops)
-	if slices.ContainsFunc(j.ops, func(op ipvs.Op) bool {
+	return err
+}
+
+func (q *Queue) apply(b ipvs.Backend, ops []ipvs.Op) (node.Event, error) {
+	err := b.Apply(ops)
+	if slices.ContainsFunc(ops, func(op ipvs.Op) bool {
 		return op.Kind == ipvs.DeleteDestination || op.Kind == ipvs.DeleteService
 	}) {
 		q.lastDeletion = time.Now()
 	}
-	var refused ipvs.Refused
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &refused):
-		return node.OpsFailed(err)
+	if errors.As(err, new(ipvs.Refused)) {
+		return node.OpsFailed(err), nil
 	}
-	return q.failed(err)
+	return nil, err
 }
 
 // failed closes the backend so that the next job reopens it, unless the kernel only refused an

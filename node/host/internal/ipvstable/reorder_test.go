@@ -44,7 +44,7 @@ func TestReorderProtectsConnections(t *testing.T) {
 
 	os.Remove(sysctl)
 	os.WriteFile(sysctl, []byte("1"), 0o644)
-	q.one(job{ops: []ipvs.Op{{Kind: ipvs.DeleteService, Service: ipvs.Service{Key: ipvs.Key{FWMark: 2}}}}})
+	_, _ = q.apply(kernel, []ipvs.Op{{Kind: ipvs.DeleteService, Service: ipvs.Service{Key: ipvs.Key{FWMark: 2}}}})
 	kernel.Log = nil
 	if ev, _ := q.reorder(kernel, want, tn); ev != (node.OrderPostponed{}) || len(kernel.Log) > 0 {
 		t.Errorf("right after a deletion: %v, applied %v", ev, kernel.Log)
