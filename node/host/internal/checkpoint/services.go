@@ -25,14 +25,7 @@ func ServicesPath(dir string) string { return filepath.Join(dir, "checker-servic
 // RecoverServices reads the previous checker worker's checkpoint, if it is from this boot.
 func RecoverServices(dir string) (node.RecoveredServices, error) {
 	var f servicesFile
-	b, err := os.ReadFile(ServicesPath(dir))
-	if errors.Is(err, os.ErrNotExist) {
-		return node.RecoveredServices{}, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &f)
-	}
-	if err != nil || f.Boot != supervisor.BootID() {
+	if err := ReadJSON(ServicesPath(dir), &f); err != nil || f.Boot != supervisor.BootID() {
 		return node.RecoveredServices{}, err
 	}
 	return node.RecoveredServices{Keys: f.Services, Down: f.Down}, nil
@@ -42,4 +35,16 @@ func RecoverServices(dir string) (node.RecoveredServices, error) {
 func SaveServices(dir string, a node.RememberServices) error {
 	return supervisor.ReplaceJSON(ServicesPath(dir),
 		servicesFile{Boot: supervisor.BootID(), Services: a.Keys, Down: a.Down})
+}
+
+// ReadJSON decodes a checkpoint file into v. A missing file leaves v unchanged and is not an error.
+func ReadJSON(path string, v any) error {
+	b, err := os.ReadFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, v)
 }

@@ -90,12 +90,12 @@ func (c *VIPs) Recover() (node.Recovered, error) {
 	}
 	c.left = h.Table
 	c.signed.Store(&h.Signed)
+	found := node.Recovered{Held: h.Held, Signed: h.Signed}
 	var at [beatSize]byte
-	if n, _ := c.alive.ReadAt(at[:], 0); n < len(at) {
-		return node.Recovered{Held: h.Held, Signed: h.Signed}, nil // it died before its first heartbeat
+	if n, _ := c.alive.ReadAt(at[:], 0); n == len(at) { // or it died before its first heartbeat
+		found.Alive = time.Duration(binary.LittleEndian.Uint64(at[:]))
 	}
-	return node.Recovered{Alive: time.Duration(binary.LittleEndian.Uint64(at[:])), Held: h.Held,
-		Signed: h.Signed}, nil
+	return found, nil
 }
 
 // beat records that the worker is alive, with one write to the page cache.

@@ -2,7 +2,6 @@ package ipvstable
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +12,7 @@ import (
 
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/host/internal/checkpoint"
 	"quorate/node/host/netns"
 	"quorate/node/host/supervisor"
 )
@@ -45,11 +45,7 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 	}}
 	if runDir != "" {
 		t.path = filepath.Join(runDir, "ipvs-settings.json")
-		b, err := os.ReadFile(t.path)
-		if err == nil {
-			err = json.Unmarshal(b, &t.kept)
-		}
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := checkpoint.ReadJSON(t.path, &t.kept); err != nil {
 			log.Warn("cannot read which IPVS settings the previous worker changed", "error", err)
 		}
 	}

@@ -25,7 +25,7 @@ func (l *Loop) begin() error {
 		if err != nil {
 			l.report.Event(node.Entry{Event: node.EventConfigFailed, Detail: err.Error(), Warn: true})
 		}
-		l.configure(cfg, gen)
+		l.use(node.Configure{Config: cfg, Generation: gen})
 		return nil
 	}
 	if err == nil {
@@ -41,10 +41,6 @@ func (l *Loop) begin() error {
 	}
 	l.use(node.Configure{Config: &config.Config{}, None: true})
 	return nil
-}
-
-func (l *Loop) configure(cfg *config.Config, gen int64) {
-	l.use(node.Configure{Config: cfg, Generation: gen})
 }
 
 func (l *Loop) use(c node.Configure) {
@@ -75,7 +71,7 @@ func (l *Loop) apply(got loaded) {
 	case got.err != nil:
 		l.report.Event(node.Entry{Event: node.EventConfigFailed, Detail: got.err.Error(), Warn: true})
 	}
-	l.configure(got.cfg, got.gen)
+	l.use(node.Configure{Config: got.cfg, Generation: got.gen})
 }
 
 // checkNamespace rejects a change of network namespace at a reload, as keepalived does.

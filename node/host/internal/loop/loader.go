@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"quorate/config"
@@ -37,8 +36,7 @@ type loaded struct {
 type loader struct {
 	cfg   Config
 	ahead atomic.Pointer[staged] // until it is applied
-	mu    sync.Mutex
-	next  *request
+	next  atomic.Pointer[request]
 	kick  chan struct{}
 	out   chan loaded
 }
@@ -49,9 +47,7 @@ func newLoader(cfg Config) *loader {
 
 func (l *loader) ask(r request) {
 	l.cfg.Procs.Busy()
-	l.mu.Lock()
-	l.next = &r
-	l.mu.Unlock()
+	l.next.Store(&r)
 	nowait.Signal(l.kick)
 }
 
@@ -62,10 +58,7 @@ func (l *loader) run(ctx context.Context) {
 			return
 		case <-l.kick:
 		}
-		l.mu.Lock()
-		r := l.next
-		l.next = nil
-		l.mu.Unlock()
+		r := l.next.Swap(nil)
 		if r == nil {
 			continue
 		}
@@ -133,6 +126,11 @@ func (l *loader) generation(n int64) (*config.Config, error) {
 			return s.cfg, nil
 		}
 	}
+	return l.parse(n)
+}
+
+// parse reads generation n from the disk.
+func (l *loader) parse(n int64) (*config.Config, error) {
 	g, err := l.cfg.Generations.Load(n)
 	if err != nil {
 		return nil, err
@@ -155,11 +153,7 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 			func(f node.Former) bool { return f.Generation == o.Generation }) {
 			continue
 		}
-		g, err := l.cfg.Generations.Load(o.Generation)
-		cfg := (*config.Config)(nil)
-		if err == nil {
-			cfg, err = l.cfg.Parse(g)
-		}
+		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
 			l.cfg.Log.Warn("split brain is possible: another member runs a generation that this director cannot "+
 				"load; if its VRRP settings differ, this director may reject that member's adverts",

@@ -83,26 +83,22 @@ func (s *scheduling) apply(want config.Scheduling, spare ...int) (string, error)
 	for _, tid := range spare {
 		done[tid] = true
 	}
-	var errs []error
-	for more := true; more && errs == nil; { // a thread may start another one meanwhile
+	for more := true; more; { // a thread may start another one meanwhile
 		more = false
-		tids, err := threads()
+		tasks, err := os.ReadDir("/proc/self/task")
 		if err != nil {
-			return "", err
+			return "", fmt.Errorf("cannot list this process's threads: %w", err)
 		}
-		for _, tid := range tids {
-			if done[tid] {
+		for _, task := range tasks {
+			tid, err := strconv.Atoi(task.Name())
+			if err != nil || done[tid] {
 				continue
 			}
 			done[tid], more = true, true
 			if err := errors.Join(place(tid, &cpus, &attr)...); err != nil && !errors.Is(err, unix.ESRCH) {
-				errs = append(errs, err)
-				break // the other threads would fail too
+				return "", err // the other threads would fail too
 			}
 		}
-	}
-	if errs != nil {
-		return "", errs[0]
 	}
 	if want.RTTime.Set || s.used.RTTime.Set {
 		if err := limitRealTime(want.RTTime.V); err != nil {
@@ -171,20 +167,6 @@ func place(tid int, cpus *unix.CPUSet, attr *unix.SchedAttr) (errs []error) {
 		errs = append(errs, fmt.Errorf("priority: %w (needs CAP_SYS_NICE, and a control group whose cpu.rt_runtime_us is not 0)", err))
 	}
 	return errs
-}
-
-func threads() ([]int, error) {
-	list, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return nil, fmt.Errorf("cannot list this process's threads: %w", err)
-	}
-	var tids []int
-	for _, e := range list {
-		if n, err := strconv.Atoi(e.Name()); err == nil {
-			tids = append(tids, n)
-		}
-	}
-	return tids, nil
 }
 
 // SchedulingText describes scheduling settings. It omits NoSwap, which cannot be undone.

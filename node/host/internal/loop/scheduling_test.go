@@ -1,8 +1,10 @@
 package loop
 
 import (
+	"fmt"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -110,4 +112,18 @@ func TestScheduling(t *testing.T) {
 	if text, err := s.apply(config.Scheduling{}, spawner.Tid); err != nil || text != "normal priority" {
 		t.Errorf("%q %v", text, err)
 	}
+}
+
+func threads() ([]int, error) {
+	list, err := os.ReadDir("/proc/self/task")
+	if err != nil {
+		return nil, fmt.Errorf("cannot list this process's threads: %w", err)
+	}
+	var tids []int
+	for _, e := range list {
+		if n, err := strconv.Atoi(e.Name()); err == nil {
+			tids = append(tids, n)
+		}
+	}
+	return tids, nil
 }

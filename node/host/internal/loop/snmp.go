@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -23,10 +24,7 @@ const SNMPTimeout = 3 * time.Second
 // ServeSNMP starts, keeps or stops the subagent, as a configuration requires.
 func (l *Loop) ServeSNMP(s *SNMP, g *config.Global, wanted bool, view func(context.Context) []agentx.Var,
 	trees ...agentx.OID) {
-	socket := agentx.DefaultAddress
-	if g.SNMP.Socket.V != "" {
-		socket = g.SNMP.Socket.V
-	}
+	socket := cmp.Or(g.SNMP.Socket.V, agentx.DefaultAddress)
 	wanted = wanted || g.SNMP.Traps.V
 	is := func(err error) {
 		c := node.Condition{Remark: true,

@@ -1,6 +1,9 @@
 package peak
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Window tracks the maximum of a duration over the last minute. The zero value is ready.
 type Window struct {
@@ -19,11 +22,7 @@ func (l *Window) Add(now, d time.Duration) {
 // Max returns the largest value of the last 60 to 70 seconds.
 func (l *Window) Max(now time.Duration) time.Duration {
 	l.advance(now)
-	var m time.Duration
-	for _, d := range l.worst {
-		m = max(m, d)
-	}
-	return m
+	return slices.Max(l.worst[:])
 }
 
 func (l *Window) advance(now time.Duration) {

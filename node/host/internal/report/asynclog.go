@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
@@ -28,9 +29,7 @@ type queuedRecord struct {
 // NewAsyncLogger returns a logger that writes to l in the background, and a function that stops it
 // after briefly waiting for queued records. Do not log after calling it.
 func NewAsyncLogger(l *slog.Logger) (*slog.Logger, func()) {
-	if l == nil {
-		l = slog.Default()
-	}
+	l = cmp.Or(l, slog.Default())
 	q := &logQueue{records: make(chan *queuedRecord, 4096), idle: make(chan struct{})}
 	end := make(chan struct{})
 	go func() {
@@ -40,14 +39,10 @@ func NewAsyncLogger(l *slog.Logger) (*slog.Logger, func()) {
 			case rec := <-q.records:
 				q.write(rec)
 			case <-end:
-				for {
-					select {
-					case rec := <-q.records:
-						q.write(rec)
-					default:
-						return
-					}
+				for len(q.records) > 0 {
+					q.write(<-q.records)
 				}
+				return
 			}
 		}
 	}()

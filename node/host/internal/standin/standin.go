@@ -143,14 +143,6 @@ func describe(ops []rtnetlink.Change) string {
 	return strings.Join(what, ", ")
 }
 
-func changeOf(op *netstate.Op) rtnetlink.Change {
-	c := rtnetlink.Change{Op: op}
-	if i, err := net.InterfaceByName(op.Dev); err == nil {
-		c.Index = i.Index
-	}
-	return c
-}
-
 // removals returns the changes that undo held, in the order that the worker would use.
 func removals(held []node.Held) (ops []rtnetlink.Change) {
 	var things []netstate.Thing
@@ -162,7 +154,11 @@ func removals(held []node.Held) (ops []rtnetlink.Change) {
 	owner.Inherit(things...)
 	s.Step(0, netstate.Want{Owner: &owner})
 	for _, op := range s.Ready() {
-		ops = append(ops, changeOf(op))
+		c := rtnetlink.Change{Op: op}
+		if i, err := net.InterfaceByName(op.Dev); err == nil {
+			c.Index = i.Index
+		}
+		ops = append(ops, c)
 	}
 	return ops
 }

@@ -60,7 +60,7 @@ func (w *worker) Act(a node.Action) {
 			monitor.Again()
 		}
 	case node.SendARP:
-		w.announce(a)
+		w.sendFrame(w.install.Announce, a.Interface, a.Addr)
 	case node.Remember:
 		if w.checkpoint != nil {
 			w.checkpoint.MarkDirty()
@@ -82,7 +82,7 @@ func (w *worker) Act(a node.Action) {
 		w.peers.want = a.Want
 		w.peers.requestLeases()
 	case node.AskSegment:
-		w.seek(a)
+		w.sendFrame(w.install.Seek, a.Interface, a.Addr)
 	default:
 		w.report.SetError(fmt.Sprintf("action %T", a), fmt.Errorf("the vrrp worker does not support %T", a))
 	}

@@ -71,21 +71,11 @@ func (w *worker) watchPaths() {
 	go w.paths.Run(w.loop.Context())
 }
 
-func (w *worker) announce(a node.SendARP) {
-	if at, ok := w.location(a.Interface, a.Addr); ok {
-		w.install.Announce(at)
+// sendFrame queues an announcement or a probe with send. It skips interfaces without a MAC address,
+// such as lo and tunnels.
+func (w *worker) sendFrame(send func(rtnetlink.Location), dev string, a netip.Addr) {
+	if s := w.iface(dev).state; s.Index != 0 && s.Link.MAC != [6]byte{} {
+		send(rtnetlink.Location{Key: rtnetlink.HostAddress{Dev: dev, Addr: a}, Segment: w.vmacs.segment(dev),
+			Index: s.Index, Mac: s.Link.MAC})
 	}
-}
-
-func (w *worker) seek(a node.AskSegment) {
-	if at, ok := w.location(a.Interface, a.Addr); ok {
-		w.install.Seek(at)
-	}
-}
-
-// location returns false for interfaces without a MAC address, such as lo and tunnels.
-func (w *worker) location(dev string, a netip.Addr) (at rtnetlink.Location, ok bool) {
-	i := w.iface(dev)
-	return rtnetlink.Location{Key: rtnetlink.HostAddress{Dev: dev, Addr: a}, Segment: w.vmacs.segment(dev),
-		Index: i.state.Index, Mac: i.state.Link.MAC}, i.state.Index != 0 && i.state.Link.MAC != [6]byte{}
 }

@@ -21,14 +21,10 @@ func checkInterfaces(old, next *config.Config) error {
 	if next.Global.DynamicInterfaces.V {
 		return nil
 	}
-	before := map[string]bool{}
-	for name := range usedInterfaces(old) {
-		before[name] = true
-	}
-	used := usedInterfaces(next)
+	before, used := usedInterfaces(old), usedInterfaces(next)
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(used)) {
-		if !before[name] && !rtnetlink.InterfaceExists(name) {
+		if _, known := before[name]; !known && !rtnetlink.InterfaceExists(name) {
 			errs = append(errs, fmt.Errorf("%s: this host has no interface %q", used[name], name))
 		}
 	}
@@ -43,7 +39,7 @@ func usedInterfaces(c *config.Config) map[string]config.Pos {
 	}
 	for _, i := range c.Instances {
 		out[i.Interface.V] = i.Interface.Pos
-		for _, a := range append(append([]config.Address(nil), i.VIPs...), i.ExcludedVIPs...) {
+		for _, a := range slices.Concat(i.VIPs, i.ExcludedVIPs) {
 			if a.Dev != "" {
 				out[a.Dev] = a.Pos
 			}
@@ -69,7 +65,7 @@ func usedInterfaces(c *config.Config) map[string]config.Pos {
 func (w *worker) iface(name string) *iface {
 	i := w.ifaces[name]
 	if i == nil {
-		i = &iface{name: name, vrrp: map[node.Socket]*advert.Socket{}}
+		i = &iface{name: name, vrrp: map[node.Socket]*advert.Socket{}, unopened: map[node.Socket]string{}}
 		w.ifaces[name] = i
 	}
 	return i

@@ -32,11 +32,9 @@ func (w *worker) syncSockets(i *iface) {
 		return
 	}
 	if i.monitor == nil && i.state.Link.MAC != [6]byte{} {
-		monitor, err := frame.OpenMonitor(i.name, i.state.Index, i.state.Link.MAC, &w.vips, w.loop.Post)
+		var err error
+		i.monitor, err = frame.OpenMonitor(i.name, i.state.Index, i.state.Link.MAC, &w.vips, w.loop.Post)
 		w.report.SetError("monitor on "+i.name, err)
-		if err == nil {
-			i.monitor = monitor
-		}
 	}
 	for _, kind := range i.listen {
 		if i.vrrp[kind] != nil {
@@ -70,9 +68,6 @@ func (w *worker) noteOpen(i *iface, kind node.Socket, err error) {
 	}
 	if kind.Tap = false; i.unopened[kind] == why {
 		return
-	}
-	if i.unopened == nil {
-		i.unopened = map[node.Socket]string{}
 	}
 	i.unopened[kind] = why
 	w.notListening = append(w.notListening, node.NotListening{Interface: i.name, Socket: kind, Why: why})
@@ -123,16 +118,12 @@ func (w *worker) closeSockets(i *iface) {
 
 // syncTap keeps a tap on each VRRP interface while another VRRP daemon runs on this host.
 func (w *worker) syncTap(i *iface) {
-	wanted := w.others != "" && len(i.listen) > 0 && i.state.Index != 0
-	switch {
-	case wanted && i.tap == nil:
-		t, err := beside.Open(i.name, i.state.Index, w.loop.Post)
-		w.report.SetError("adverts of other programs on "+i.name, err)
-		if err == nil {
-			i.tap = t
-		}
-	case !wanted && i.tap != nil:
+	if w.others == "" || len(i.listen) == 0 || i.state.Index == 0 {
 		i.closeTap()
+	} else if i.tap == nil {
+		var err error
+		i.tap, err = beside.Open(i.name, i.state.Index, w.loop.Post)
+		w.report.SetError("adverts of other programs on "+i.name, err)
 	}
 }
 

@@ -46,8 +46,8 @@ type worker struct {
 	report       *report.Reporter
 	machine      *node.Elector
 	waited       func(now time.Duration) bool // machine.Waited, except in tests
-	wall         wallClock
-	ownerChanges uint64 // as of the last status
+	wallOffset   time.Duration                // from the monotonic to the wall clock, as last given to the machine
+	ownerChanges uint64                       // as of the last status
 
 	ifaces       map[string]*iface
 	links        *rtnetlink.Links
@@ -144,7 +144,7 @@ func (w *worker) recover() {
 func (w *worker) prime() {
 	clustered := w.cfg.Conn != nil
 	w.give(node.Can{Fence: true, Ask: clustered, Watch: w.lookout != nil, Seek: clustered, Lease: clustered})
-	w.give(w.wall.event())
+	w.syncWallClock(w.give)
 	if w.cfg.Generations != nil { // the cluster worker reports when the initial sync is done
 		w.give(node.CatchUp{})
 	}
@@ -161,6 +161,16 @@ func (w *worker) prime() {
 	}
 	w.others = proc.FindOthers()
 	w.give(node.Shared{With: string(w.others)}) // another daemon may hold the configuration's VIPs
+}
+
+// syncWallClock passes the wall time to step if that clock was set or has drifted by more than a
+// millisecond.
+func (w *worker) syncWallClock(step func(node.Event)) {
+	now, unix := clock.Instant(), time.Duration(time.Now().UnixNano())
+	if (unix - now - w.wallOffset).Abs() > time.Millisecond {
+		w.wallOffset = unix - now
+		step(node.WallClock{Unix: unix})
+	}
 }
 
 // Start opens the worker's resources and starts its goroutines.
@@ -271,9 +281,7 @@ func (w *worker) Stopped() {
 
 // Housekeep retries what has failed, except for changes that the machine retries itself.
 func (w *worker) Housekeep() {
-	if w.wall.moved() {
-		w.loop.Step(w.wall.event())
-	}
+	w.syncWallClock(w.loop.Step)
 	nowait.Signal(w.lookForOthers)
 	w.install.CheckFirewall()
 	w.fence.Settle()
