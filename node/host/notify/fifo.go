@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/user"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -39,45 +40,32 @@ func (f *Fifos) Configure(pipes []config.Fifo) {
 	old := f.pipes
 	f.pipes = nil
 	for _, c := range pipes {
-		if c.Path.V == "" || f.has(c.Path.V) {
+		same := func(p *pipe) bool { return p.cfg.Path.V == c.Path.V }
+		if c.Path.V == "" || slices.ContainsFunc(f.pipes, same) {
+			continue
+		}
+		if k := slices.IndexFunc(old, same); k >= 0 {
+			f.pipes = append(f.pipes, old[k])
+			old = slices.Delete(old, k, k+1)
 			continue
 		}
 		var p *pipe
-		for k, o := range old {
-			if o != nil && o.cfg.Path.V == c.Path.V {
-				p, old[k] = o, nil
-			}
+		path, err := f.Policy.Writes(c.Path.V)
+		if err == nil {
+			p, err = openPipe(c, path)
 		}
-		if p == nil {
-			path, err := f.Policy.Writes(c.Path.V)
-			if err == nil {
-				p, err = openPipe(c, path)
-			}
-			f.Trouble("notify_fifo "+c.Path.V, err)
-			if err != nil {
-				continue
-			}
-			if c.Script != nil {
-				p.script, err = f.Start(*c.Script, []string{c.Path.V})
-				f.Trouble("notify_fifo_script for "+c.Path.V, err)
-			}
+		if f.Trouble("notify_fifo "+c.Path.V, err); err != nil {
+			continue
+		}
+		if c.Script != nil {
+			p.script, err = f.Start(*c.Script, []string{c.Path.V})
+			f.Trouble("notify_fifo_script for "+c.Path.V, err)
 		}
 		f.pipes = append(f.pipes, p)
 	}
-	for _, o := range old {
-		if o != nil {
-			o.close()
-		}
+	for _, p := range old {
+		p.close()
 	}
-}
-
-func (f *Fifos) has(path string) bool {
-	for _, p := range f.pipes {
-		if p.cfg.Path.V == path {
-			return true
-		}
-	}
-	return false
 }
 
 // Write tells of a notification.
@@ -93,12 +81,7 @@ func (f *Fifos) Write(n node.Notify) {
 }
 
 // Close ends the scripts and removes the pipes that were made here.
-func (f *Fifos) Close() {
-	for _, p := range f.pipes {
-		p.close()
-	}
-	f.pipes = nil
-}
+func (f *Fifos) Close() { f.Configure(nil) }
 
 // openPipe makes the pipe if it is not there. It is opened for both directions, so that it can be
 // before anybody reads, and so that a reader may come and go.

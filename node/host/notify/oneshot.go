@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -42,9 +43,7 @@ func runOnce(ctx context.Context, what string, load func() (*config.Config, int6
 	if c == nil {
 		return
 	}
-	if limit == 0 {
-		limit = scriptTimeout
-	}
+	limit = cmp.Or(limit, scriptTimeout)
 	s := spawn.New()
 	s.Policy = policy
 	defer s.Close()

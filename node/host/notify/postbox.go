@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	netmail "net/mail"
 	"net/netip"
@@ -63,15 +64,10 @@ func PostboxOf(g config.Global) Postbox {
 		t.to = append(t.to, mailbox(a.V, hostPart(t.server)))
 	}
 	host, _ := os.Hostname()
-	if t.router == "" {
-		t.router = host
-	}
 	if t.helo == "" || !strings.Contains(t.from, "@") {
 		t.host = host
 	}
-	if t.helo == "" {
-		t.helo = host
-	}
+	t.router, t.helo = cmp.Or(t.router, host), cmp.Or(t.helo, host)
 	t.from = mailbox(cmp.Or(t.from, "keepalived"), host)
 	if t.timeout <= 0 {
 		t.timeout = 30 * time.Second
@@ -125,6 +121,7 @@ func (t Postbox) requiresTLS() bool { return t.user != "" || t.implicitTLS }
 // falls back to keepalived's plain SMTP if EHLO or STARTTLS fails, unless the configuration asks for
 // TLS. A password is sent only over TLS, to a server with a valid certificate.
 func (t Postbox) Send(ctx context.Context, m Mail) (answer string, err error) {
+	t.state = cmp.Or(t.state, NewRelayState(slog.New(slog.DiscardHandler)))
 	t = t.qualified(ctx, t.state.canonicalName)
 	content, err := t.compose(m)
 	if err != nil {
@@ -141,7 +138,7 @@ func (t Postbox) Send(ctx context.Context, m Mail) (answer string, err error) {
 			return "", err
 		}
 		for _, err := range skipped {
-			t.state.skipped(t.server, err)
+			t.state.log.Warn("mail was not sent to one recipient", "server", t.server, "error", err)
 			answer += fmt.Sprintf(" (skipped %v)", err)
 		}
 		return answer, nil

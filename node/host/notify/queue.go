@@ -47,11 +47,9 @@ type notifyRun struct {
 
 // await waits until the script has ended or the deadline has passed.
 func (r *notifyRun) await(deadline time.Time) {
-	t := time.NewTimer(time.Until(deadline))
-	defer t.Stop()
 	select {
 	case <-r.Done():
-	case <-t.C:
+	case <-time.After(time.Until(deadline)):
 	}
 }
 
@@ -167,8 +165,7 @@ func (s *Scripts) startNotify(key string, q *queue, n node.Notify, c node.Notify
 
 // supervise waits for a script, reports it if it is slow, and returns how it ended.
 func (s *Scripts) supervise(r *notifyRun, news Notified, timeout time.Duration) Notified {
-	slow := time.NewTimer(s.pacing.slow)
-	defer slow.Stop()
+	slow := time.After(s.pacing.slow)
 	var expired <-chan time.Time
 	if timeout > 0 {
 		expired = time.After(timeout)
@@ -180,7 +177,7 @@ func (s *Scripts) supervise(r *notifyRun, news Notified, timeout time.Duration) 
 	for !r.Exited() {
 		select {
 		case <-r.Done():
-		case <-slow.C:
+		case <-slow:
 			still := news
 			still.Slow, still.Took = true, s.pacing.slow
 			s.tell(still)

@@ -15,8 +15,7 @@ const plainFor = time.Hour
 // lookupEvery limits how often a mail waits for a name server that does not answer.
 const lookupEvery = 5 * time.Minute
 
-// RelayState remembers across mails that a server needs plain SMTP, and logs that once. A nil
-// RelayState remembers and logs nothing.
+// RelayState remembers across mails that a server needs plain SMTP, and logs that once.
 type RelayState struct {
 	log *slog.Logger
 
@@ -33,9 +32,6 @@ func NewRelayState(log *slog.Logger) *RelayState { return &RelayState{log: log} 
 
 // canonicalName resolves this host's name. If that fails, it returns the last known result.
 func (r *RelayState) canonicalName(ctx context.Context, host string) (string, error) {
-	if r == nil {
-		return net.DefaultResolver.LookupCNAME(ctx, host)
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.lookedUp) > lookupEvery {
@@ -48,9 +44,6 @@ func (r *RelayState) canonicalName(ctx context.Context, host string) (string, er
 }
 
 func (r *RelayState) needsPlain(server string) bool {
-	if r == nil {
-		return false
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.server == server && time.Now().Before(r.until)
@@ -58,9 +51,6 @@ func (r *RelayState) needsPlain(server string) bool {
 
 // fellBack records that plain SMTP worked after the negotiation had failed with cause.
 func (r *RelayState) fellBack(server string, cause error) {
-	if r == nil {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.server != server {
@@ -71,18 +61,9 @@ func (r *RelayState) fellBack(server string, cause error) {
 
 // renegotiate makes the next mail try STARTTLS. If recovered is set, a later fallback is logged again.
 func (r *RelayState) renegotiate(recovered bool) {
-	if r == nil {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.until = (time.Time{}); recovered {
 		r.server = ""
-	}
-}
-
-func (r *RelayState) skipped(server string, err error) {
-	if r != nil {
-		r.log.Warn("mail was not sent to one recipient", "server", server, "error", err)
 	}
 }

@@ -129,9 +129,7 @@ func (s *Scripts) Track(a node.RunScript) {
 	t := &track{argv: a.Command.Argv, stop: make(chan struct{})}
 	s.tracks[a.Script] = t
 	id := s.id
-	s.wg.Add(1)
-	go func() {
-		defer s.wg.Done()
+	s.wg.Go(func() {
 		r := s.trackOnce(a, id, t.stop)
 		s.mu.Lock()
 		current := s.tracks[a.Script] == t
@@ -142,7 +140,7 @@ func (s *Scripts) Track(a node.RunScript) {
 		if current {
 			s.out(r)
 		}
-	}()
+	})
 }
 
 func (s *Scripts) trackOnce(a node.RunScript, id spawn.Identity, stop <-chan struct{}) node.ScriptResult {

@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -15,7 +14,7 @@ import (
 type output struct {
 	read, write *os.File
 	release     *os.File // closing it hands the pipe over to the drain process
-	last        lastLine
+	last        lastLine // belongs to the copying goroutine until copied is closed
 	copied      chan struct{}
 }
 
@@ -62,7 +61,6 @@ func (o *output) finish() string {
 
 // lastLine keeps the last non-empty line of an output, at most 200 bytes of it.
 type lastLine struct {
-	mu   sync.Mutex
 	line []byte // complete
 	part []byte // not ended yet
 }
@@ -70,14 +68,10 @@ type lastLine struct {
 const lineLimit = 200
 
 func (l *lastLine) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	n := len(b)
 	for len(b) > 0 {
 		piece, rest, ended := bytes.Cut(b, []byte("\n"))
-		if room := lineLimit - len(l.part); room > 0 {
-			l.part = append(l.part, piece[:min(room, len(piece))]...)
-		}
+		l.part = append(l.part, piece[:min(lineLimit-len(l.part), len(piece))]...)
 		if ended {
 			if len(bytes.TrimSpace(l.part)) > 0 {
 				l.line = append(l.line[:0], l.part...)
@@ -90,8 +84,6 @@ func (l *lastLine) Write(b []byte) (int, error) {
 }
 
 func (l *lastLine) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	b := l.line
 	if len(bytes.TrimSpace(l.part)) > 0 {
 		b = l.part

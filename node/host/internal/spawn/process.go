@@ -49,13 +49,10 @@ func (p *Process) Exited() bool {
 // Wait reports whether the script exits within limit and before stop is closed. Otherwise it
 // terminates the script's process group.
 func (p *Process) Wait(limit time.Duration, stop <-chan struct{}) bool {
-	t := time.NewTimer(limit)
-	defer t.Stop()
 	select {
 	case <-p.done:
-		return true
 	case <-stop:
-	case <-t.C:
+	case <-time.After(limit):
 	}
 	if p.Exited() {
 		return true
@@ -74,11 +71,9 @@ func (p *Process) Terminate() {
 	s.ending[p] = true
 	s.mu.Unlock()
 	p.Signal(syscall.SIGTERM)
-	t := time.NewTimer(TermGrace)
-	defer t.Stop()
 	select {
 	case <-p.done:
-	case <-t.C:
+	case <-time.After(TermGrace):
 	}
 	s.mu.Lock()
 	delete(s.ending, p)

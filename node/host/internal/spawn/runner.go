@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -46,10 +47,8 @@ type reply struct {
 
 // runner is a client of the script runner.
 type runner struct {
-	path string
-
-	mu     sync.Mutex
-	absent time.Time // no new attempt before this time
+	path   string
+	absent atomic.Pointer[time.Time] // no new attempt before this time
 }
 
 // UseRunner makes s start scripts through the runner at a socket path. New takes the path from
@@ -72,10 +71,7 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		return nil, ErrClosed
 	default:
 	}
-	r.mu.Lock()
-	absent := time.Now().Before(r.absent)
-	r.mu.Unlock()
-	if absent {
+	if until := r.absent.Load(); until != nil && time.Now().Before(*until) {
 		return nil, errNoRunner
 	}
 	o := request{Argv: c.Argv, Extra: extra, User: c.User, Group: c.Group, OwnUser: id.User, OwnGroup: id.group,
@@ -102,9 +98,7 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		}()
 		return p, nil
 	}
-	r.mu.Lock()
-	r.absent = time.Now().Add(runnerAbsent)
-	r.mu.Unlock()
+	r.absent.Store(new(time.Now().Add(runnerAbsent)))
 	return nil, errNoRunner
 }
 
