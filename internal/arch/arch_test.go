@@ -66,7 +66,7 @@ var layer = map[string][]string{
 	"node/host/clock":       {"internal/pulse"},
 	"node/host/conffile":    {"internal/textfile", "checker/probe", "config", "node/host/supervisor"},
 	"node/host/frame":       {"node/host/internal/neigh", "internal/nowait", "node/host/clock", "node/host/rtnetlink", "node", "config", "vrrp"},
-	"node/host/generations": {"internal/scriptpolicy", "cluster", "config", "node", "node/host/statedir"},
+	"node/host/generations": {"internal/durable", "internal/scriptpolicy", "cluster", "config", "node", "node/host/statedir"},
 	"internal/scriptpolicy": {"config", "internal/nowait", "internal/textfile", "node"},
 	"node/host/internal/workertest": {"cluster", "config", "internal/scriptpolicy", "ipvs", "ipvs/ipvstest", "node",
 		"node/host/generations", "node/host/hosttest", "node/host/supervisor"},

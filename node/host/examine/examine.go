@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -52,11 +53,7 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 		})
 	}
 	f.Sysctls = map[string]string{}
-	names := make([]string, 0, len(f.Interfaces))
-	for name := range f.Interfaces {
-		names = append(names, name)
-	}
-	for _, name := range doctor.Sysctls(names) {
+	for _, name := range doctor.Sysctls(slices.Collect(maps.Keys(f.Interfaces))) {
 		if b, err := os.ReadFile("/proc/sys/" + name); err == nil {
 			f.Sysctls[name] = strings.TrimSpace(string(b))
 		}

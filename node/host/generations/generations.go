@@ -16,6 +16,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/config"
+	"quorate/internal/durable"
 	"quorate/internal/scriptpolicy"
 	"quorate/node/host/statedir"
 )
@@ -328,11 +329,7 @@ func (s *Dir) write(path string, b []byte) (err error) {
 	if err = os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	d, err := os.Open(s.Path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.SyncDir(s.Path)
 }
 
 // Staged is where generations lie that the cluster is about to activate, beside those that were.

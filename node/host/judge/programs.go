@@ -2,7 +2,6 @@ package judge
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -76,10 +75,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			ownerless = &c
 		}
 		path, err := exec.LookPath(c.Argv[0])
-		if err != nil && !errors.Is(err, os.ErrPermission) {
-			path = c.Argv[0]
-		} else if path == "" {
-			path = c.Argv[0] // there, but not executable
+		if err != nil {
+			path = c.Argv[0] // it may be there, but not executable
 		}
 		st, err := os.Stat(path)
 		if err != nil && shellWords.MatchString(path) {

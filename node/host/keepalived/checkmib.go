@@ -2,7 +2,6 @@ package keepalived
 
 import (
 	"net/netip"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,11 +11,6 @@ import (
 	"quorate/node"
 	"quorate/node/host/agentx"
 )
-
-func hostName() string {
-	name, _ := os.Hostname()
-	return name
-}
 
 // number is the place of a word in a list, from 1, or what stands for all others.
 func number(list, word string, others int) int {

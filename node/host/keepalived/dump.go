@@ -177,10 +177,7 @@ func quoted(c *config.Command) string {
 func addressLines(d node.Detail, list []config.Address, first int) []string {
 	var out []string
 	for k, a := range list {
-		dev, scope := d.Devs[first+k], a.Scope
-		if scope == "" {
-			scope = "global"
-		}
+		dev, scope := d.Devs[first+k], cmp.Or(a.Scope, "global")
 		line := a.Prefix.String()
 		if a.Prefix.IsSingleIP() {
 			line = a.Prefix.Addr().String()
@@ -329,13 +326,8 @@ func (k Dump) Write(dir string, list []node.Detail, heard []node.HeardRouter) (s
 	}
 	path := filepath.Join(dir, k.String())
 	_, err = f.Write(append(b, '\n'))
-	if cerr := f.Chmod(0o644); err == nil { // for monitoring, as keepalived's; nothing in it is secret
-		err = cerr
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
+	// Readable for monitoring, like keepalived's file. It contains no secrets.
+	if err = cmp.Or(err, f.Chmod(0o644), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

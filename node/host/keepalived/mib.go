@@ -1,8 +1,10 @@
 package keepalived
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 
@@ -63,10 +65,8 @@ func globalMIB(g *config.Global) (t table) {
 }
 
 func routerID(g *config.Global) string {
-	if g.RouterID.V == "" {
-		return hostName()
-	}
-	return g.RouterID.V
+	host, _ := os.Hostname()
+	return cmp.Or(g.RouterID.V, host)
 }
 
 // VRRPVars are the global values, and the tables of sync groups, instances, addresses and of what

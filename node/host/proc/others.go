@@ -20,7 +20,7 @@ type Others string
 
 // WatchOthersOn looks at once and at each signal on look, until ctx ends. seen is what is known
 // already.
-func WatchOthersOn(ctx context.Context, look <-chan struct{}, seen Others, post func(any)) {
+func WatchOthersOn[T any](ctx context.Context, look <-chan T, seen Others, post func(any)) {
 	tables := openSocketTables()
 	defer tables.close()
 	var before map[string]bool
@@ -42,10 +42,7 @@ func WatchOthersOn(ctx context.Context, look <-chan struct{}, seen Others, post 
 
 // FindOthers reads who has such sockets.
 func FindOthers() Others {
-	sockets := vrrpSockets()
-	for link := range openFiles("self") {
-		delete(sockets, link)
-	}
+	sockets := foreignSockets()
 	if len(sockets) == 0 {
 		return ""
 	}
@@ -55,11 +52,7 @@ func FindOthers() Others {
 		if _, err := strconv.Atoi(d.Name()); err != nil {
 			continue
 		}
-		has := isSpeaker(d.Name())
-		for link := range openFiles(d.Name()) {
-			has = has || sockets[link]
-		}
-		if has {
+		if isSpeaker(d.Name()) || holdsAny(d.Name(), sockets) {
 			name, _ := os.ReadFile(filepath.Join("/proc", d.Name(), "comm"))
 			found = append(found, fmt.Sprintf("%s (pid %s)", strings.TrimSpace(string(name)), d.Name()))
 		}
@@ -102,14 +95,27 @@ func sameNetwork(pid string) bool {
 	return err == nil && terr == nil && os.SameFile(ours, theirs)
 }
 
-// openFiles are the targets of a process's descriptors.
-func openFiles(pid string) map[string]bool {
-	links := map[string]bool{}
+// foreignSockets returns the VRRP sockets that this process does not have open.
+func foreignSockets() map[string]bool {
+	sockets := vrrpSockets()
+	for _, link := range openFiles("self") {
+		delete(sockets, link)
+	}
+	return sockets
+}
+
+// holdsAny reports whether a process has one of the sockets open.
+func holdsAny(pid string, sockets map[string]bool) bool {
+	return slices.ContainsFunc(openFiles(pid), func(link string) bool { return sockets[link] })
+}
+
+// openFiles returns the targets of a process's descriptors.
+func openFiles(pid string) (links []string) {
 	dir := filepath.Join("/proc", pid, "fd")
 	fds, _ := os.ReadDir(dir)
 	for _, fd := range fds {
 		if to, err := os.Readlink(filepath.Join(dir, fd.Name())); err == nil {
-			links[to] = true
+			links = append(links, to)
 		}
 	}
 	return links
@@ -118,10 +124,7 @@ func openFiles(pid string) map[string]bool {
 // FindBalancers names the keepalived processes that program this network namespace's IPVS table: of
 // a keepalived's children the one that has no VRRP socket.
 func FindBalancers() Others {
-	sockets := vrrpSockets()
-	for link := range openFiles("self") {
-		delete(sockets, link)
-	}
+	sockets := foreignSockets()
 	var found []string
 	hidden := map[string]string{} // by parent, the last child, which is the one for VRRP
 	dirs, _ := os.ReadDir("/proc")
@@ -136,12 +139,8 @@ func FindBalancers() Others {
 		if of, _ := processOf(parent); !strings.HasPrefix(of, keepalived) || !sameNetwork(d.Name()) {
 			continue
 		}
-		votes := false
-		for link := range openFiles(d.Name()) {
-			votes = votes || sockets[link]
-		}
 		program := fmt.Sprintf("%s (pid %s)", name, d.Name())
-		if !votes {
+		if !holdsAny(d.Name(), sockets) {
 			found = append(found, program)
 		}
 		if isHidden(d.Name()) {

@@ -192,9 +192,7 @@ func (r Settings) note(before map[string]string) error {
 	if b, err := os.ReadFile(r.notes()); err == nil {
 		first := map[string]string{}
 		if json.Unmarshal(b, &first) == nil {
-			for k, v := range first {
-				before[k] = v
-			}
+			maps.Copy(before, first)
 		}
 	}
 	if len(before) == 0 {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -257,21 +258,15 @@ const forever = ^uint32(0)
 // addressFlags are those of linux/if_addr.h. Detection of duplicates would keep a taken-over
 // address silent for a second; -nodad asks for it all the same.
 func addressFlags(c config.Address) (flags uint32) {
-	list := []struct {
-		word string
-		flag uint32
-	}{{"noprefixroute", unix.IFA_F_NOPREFIXROUTE}, {"autojoin", unix.IFA_F_MCAUTOJOIN}}
+	toggles := map[string]uint32{"noprefixroute": unix.IFA_F_NOPREFIXROUTE, "autojoin": unix.IFA_F_MCAUTOJOIN}
 	if c.Prefix.Addr().Is6() {
 		flags = unix.IFA_F_NODAD
-		list = append(list, []struct {
-			word string
-			flag uint32
-		}{{"home", unix.IFA_F_HOMEADDRESS}, {"mngtmpaddr", unix.IFA_F_MANAGETEMPADDR},
-			{"-nodad", unix.IFA_F_NODAD}}...)
+		maps.Copy(toggles, map[string]uint32{"home": unix.IFA_F_HOMEADDRESS,
+			"mngtmpaddr": unix.IFA_F_MANAGETEMPADDR, "-nodad": unix.IFA_F_NODAD})
 	}
-	for _, f := range list {
-		if _, ok := c.Option(f.word); ok {
-			flags ^= f.flag
+	for word, flag := range toggles {
+		if _, ok := c.Option(word); ok {
+			flags ^= flag
 		}
 	}
 	return flags
@@ -302,16 +297,9 @@ func broadcast(c config.Address) (net.IP, error) {
 		if c.Prefix.Bits() > 30 {
 			return nil, nil // no host part to set
 		}
-		v4 := c.Prefix.Addr().As4()
-		b := make(net.IP, 4)
-		host := uint32(uint64(^uint32(0)) >> c.Prefix.Bits())
-		for i := range b {
-			m := byte(host >> (24 - 8*i))
-			if c.Broadcast == "+" {
-				b[i] = v4[i] | m
-			} else {
-				b[i] = v4[i] &^ m
-			}
+		b := c.Prefix.Masked().Addr().AsSlice()
+		if c.Broadcast == "+" {
+			binary.BigEndian.PutUint32(b, binary.BigEndian.Uint32(b)|^uint32(0)>>c.Prefix.Bits())
 		}
 		return b, nil
 	}

@@ -99,10 +99,8 @@ func (q *Installer) sleep(until time.Duration) {
 		<-q.wake
 		return
 	}
-	t := time.NewTimer(until - clock.Instant())
-	defer t.Stop()
 	select {
 	case <-q.wake:
-	case <-t.C:
+	case <-time.After(until - clock.Instant()):
 	}
 }

@@ -239,11 +239,9 @@ func (q *Installer) Close() []error {
 	q.schedule.CancelAll()
 	q.kick()
 	q.mu.Unlock()
-	t := time.NewTimer(closeLimit)
-	defer t.Stop()
 	select {
 	case <-q.idle:
-	case <-t.C:
+	case <-time.After(closeLimit):
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		return append(q.failures, fmt.Errorf("%d changes were not made within %v", len(q.order), closeLimit))
@@ -253,10 +251,8 @@ func (q *Installer) Close() []error {
 
 func (q *Installer) run() {
 	defer close(q.idle)
-	defer func() {
-		q.addrs.Close()
-		q.sender.Close()
-	}()
+	defer q.sender.Close()
+	defer q.addrs.Close()
 	for {
 		q.remember()
 		q.makeVMACs()

@@ -1,7 +1,6 @@
 package rtnetlink
 
 import (
-	"bufio"
 	"fmt"
 	"net"
 	"os"
@@ -47,13 +46,9 @@ func iprouteNumber(file, word string) (uint32, error) {
 
 // lookUp finds "NUMBER NAME" in a file.
 func lookUp(path, name string) (uint32, bool) {
-	f, err := os.Open(path)
-	if err != nil {
-		return 0, false
-	}
-	defer func() { _ = f.Close() }()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		line, _, _ := strings.Cut(s.Text(), "#")
+	b, _ := os.ReadFile(path) // most of the files do not exist
+	for line := range strings.Lines(string(b)) {
+		line, _, _ = strings.Cut(line, "#")
 		w := strings.Fields(line)
 		if len(w) < 2 || w[1] != name {
 			continue
@@ -87,6 +82,22 @@ func tos(word string) (uint8, error) {
 	}
 	named, err := iprouteNumber("rt_dsfield", word)
 	return uint8(named), err
+}
+
+var scopes = map[string]int{"": unix.RT_SCOPE_UNIVERSE, "global": unix.RT_SCOPE_UNIVERSE,
+	"site": unix.RT_SCOPE_SITE, "link": unix.RT_SCOPE_LINK, "host": unix.RT_SCOPE_HOST,
+	"nowhere": unix.RT_SCOPE_NOWHERE}
+
+// scopeNumber translates a scope of ip-address(8).
+func scopeNumber(word string) (int, error) {
+	if n, ok := scopes[word]; ok {
+		return n, nil
+	}
+	n, err := strconv.ParseUint(word, 10, 8)
+	if err != nil {
+		return 0, fmt.Errorf("scope %q: must be global, site, link, host or a number up to 255", word)
+	}
+	return int(n), nil
 }
 
 // interfaceIndex finds an interface.

@@ -58,12 +58,8 @@ func (p *PathWatch) session(ctx context.Context) error {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := f.Read(buf)
-		if err != nil {
-			if errors.Is(err, unix.ENOBUFS) { // too many at once: some were lost
-				n = 0
-			} else {
-				return err
-			}
+		if err != nil && !errors.Is(err, unix.ENOBUFS) { // ENOBUFS: notifications were lost
+			return err
 		}
 		if err != nil || deletes(buf[:n]) {
 			p.out(PathsChanged{})

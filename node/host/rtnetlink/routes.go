@@ -86,11 +86,8 @@ func (op routeOp) head() (h routeHead, err error) {
 	switch r.Type { // as ip-route(8) has it; keepalived's unicast routes have the widest scope (2.2.7, measured)
 	case "local", "nat":
 		h.Scope = unix.RT_SCOPE_HOST
-	case "broadcast", "multicast", "anycast":
+	case "broadcast", "anycast":
 		h.Scope = unix.RT_SCOPE_LINK
-	}
-	if r.Type == "multicast" {
-		h.Scope = unix.RT_SCOPE_UNIVERSE
 	}
 	if r.Table != "" {
 		if h.table, err = iprouteNumber("rt_tables", r.Table); err != nil {

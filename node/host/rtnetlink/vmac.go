@@ -220,10 +220,9 @@ func addVMAC(v node.VMAC, attrs netlink.LinkAttrs) error {
 
 // waitUp gives a new interface time to be up; that it is not, others tell.
 func waitUp(name string, parent netlink.Link) {
-	const up = unix.IFF_UP | unix.IFF_RUNNING
-	for end := time.Now().Add(vmacPatience); parent.Attrs().RawFlags&up == up &&
+	for end := time.Now().Add(vmacPatience); works(parent.Attrs()) &&
 		time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
-		if l, err := netlink.LinkByName(name); err != nil || l.Attrs().RawFlags&up == up {
+		if l, err := netlink.LinkByName(name); err != nil || works(l.Attrs()) {
 			return
 		}
 	}
