@@ -47,7 +47,7 @@ func runOnce(ctx context.Context, what string, load func() (*config.Config, int6
 	s := spawn.New()
 	s.Policy = policy
 	defer s.Close()
-	p, err := s.Start(*c, nil, spawn.IdentityOf(cfg.Global))
+	p, err := spawn.Start(s, *c, nil, spawn.IdentityOf(cfg.Global))
 	if err != nil {
 		log.Warn(what+" cannot be started", "script", name(*c), "error", err)
 		return

@@ -126,7 +126,7 @@ func TestNotifyStop(t *testing.T) {
 				l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 				hosttest.Must(t, err)
 				go func() { _ = spawn.Serve(t.Context(), l, nil, nil, s.log) }()
-				s.Spawn.UseRunner(path)
+				spawn.UseRunner(s.Spawn, path)
 			}
 			dir := t.TempDir()
 			file, release := filepath.Join(dir, "log"), filepath.Join(dir, "release")

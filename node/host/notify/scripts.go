@@ -73,7 +73,7 @@ func (s *Scripts) Start(c config.Command, extra []string) (*spawn.Process, error
 	s.mu.Lock()
 	id := s.id
 	s.mu.Unlock()
-	return s.Spawn.Start(c, extra, id)
+	return spawn.Start(s.Spawn, c, extra, id)
 }
 
 // Run runs a command to its end, at most limit, and returns its exit code. ctx and Close end it
@@ -145,7 +145,7 @@ func (s *Scripts) Track(a node.RunScript) {
 
 func (s *Scripts) trackOnce(a node.RunScript, id spawn.Identity, stop <-chan struct{}) node.ScriptResult {
 	r := node.ScriptResult{Script: a.Script, ExitCode: -1}
-	p, err := s.Spawn.Start(a.Command, nil, id)
+	p, err := spawn.Start(s.Spawn, a.Command, nil, id)
 	if err != nil {
 		err = notStarted(a.Command, err)
 		r.Disabled = errors.As(err, new(probe.NotStarted))

@@ -10,12 +10,19 @@ import (
 	"quorate/node/host/internal/nft"
 )
 
-type (
-	// Fence controls the nftables tables that silence this host for its VIPs.
-	Fence = nft.Fence
-	// ForeignTableError reports an nftables table that holds another program's rules.
-	ForeignTableError = nft.ForeignTableError
-)
+// Fence controls the timed fence in the nftables tables that silence this host for its VIPs.
+type Fence struct{ timedFence }
+
+// timedFence is the public part of nft.Fence.
+type timedFence interface {
+	Keep(list []netip.Addr, lifetime time.Duration) error
+	Silence(list []netip.Addr) error
+	Free(list []netip.Addr) error
+	Close()
+}
+
+// ForeignTableError reports an nftables table that holds another program's rules.
+type ForeignTableError = nft.ForeignTableError
 
 // Names of nftables tables.
 const (
@@ -34,13 +41,17 @@ const (
 var ErrNoFence = nft.ErrNoFence
 
 // OpenFence opens the sockets that control the fence.
-func OpenFence() (*Fence, error) { return nft.OpenFence() }
+func OpenFence() (*Fence, error) {
+	f, err := nft.OpenFence()
+	if err != nil {
+		return nil, err
+	}
+	return &Fence{f}, nil
+}
 
 // LayFence installs the tables with a timed fence only.
-//
-// Deprecated: use Fence.Apply.
 func LayFence(lifetimes []time.Duration) error {
-	f, err := OpenFence()
+	f, err := nft.OpenFence()
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ type runner struct {
 
 // UseRunner makes s start scripts through the runner at a socket path. New takes the path from
 // RunnerEnv. Call it before the first Start.
-func (s *Spawner) UseRunner(path string) { s.runner = &runner{path: path} }
+func UseRunner(s *Spawner, path string) { s.runner = &runner{path: path} }
 
 // A runner is unreachable for up to runnerAway while it upgrades. One that stays unreachable is tried
 // again after runnerAbsent.
@@ -191,7 +191,7 @@ func (s *Spawner) serve(conn *net.UnixConn) {
 		return
 	}
 	answers := json.NewEncoder(conn)
-	p, err := s.Start(config.Command{Argv: o.Argv, User: o.User, Group: o.Group}, o.Extra,
+	p, err := Start(s, config.Command{Argv: o.Argv, User: o.User, Group: o.Group}, o.Extra,
 		Identity{User: o.OwnUser, group: o.OwnGroup, Secure: o.Secure, umask: o.Umask, network: network})
 	_ = network.Close()
 	if err != nil {

@@ -28,7 +28,7 @@ func serve(t *testing.T, s *notify.Scripts, policy *scriptpolicy.Policy) (renew 
 	renew, ended = make(chan struct{}), make(chan error, 1)
 	go func() { ended <- spawn.Serve(ctx, l, policy, renew, slog.New(slog.DiscardHandler)) }()
 	t.Cleanup(cancel)
-	s.Spawn.UseRunner(path)
+	spawn.UseRunner(s.Spawn, path)
 	return renew, ended
 }
 

@@ -37,7 +37,7 @@ func New() *Spawner {
 	supervisor.SealInherited()
 	s := &Spawner{tasks: make(chan func()), done: make(chan struct{}), ending: map[*Process]bool{}}
 	if path := os.Getenv(RunnerEnv); path != "" {
-		s.UseRunner(path)
+		UseRunner(s, path)
 	}
 	started := make(chan struct{})
 	go func() {
@@ -109,8 +109,9 @@ func (s *Spawner) Close() {
 	}
 }
 
-// Start runs a command in its own process group.
-func (s *Spawner) Start(c config.Command, extra []string, id Identity) (*Process, error) {
+// Start runs a command in its own process group. It is not a method, because package notify exports
+// Spawner.
+func Start(s *Spawner, c config.Command, extra []string, id Identity) (*Process, error) {
 	if len(c.Argv) == 0 {
 		return nil, errors.New("empty command")
 	}
