@@ -83,6 +83,7 @@ func TestAddressOptions(t *testing.T) {
 	want := settled(theirs)
 	hosttest.Must(t, theirs.cmd.Process.Signal(syscall.SIGTERM))
 	_ = theirs.cmd.Wait()
+	theirs.unplug(t) // its namespace lives on, and may still answer for the addresses
 	for _, word := range []string{"peer 10.7.0.3/32", "eth0:v", "home", "mngtmpaddr", "noprefixroute",
 		"brd 10.9.0.250",
 		"scope site", "deprecated"} {

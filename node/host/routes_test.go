@@ -122,6 +122,7 @@ func TestRoutes(t *testing.T) {
 	want := settled(theirs)
 	hosttest.Must(t, theirs.cmd.Process.Signal(syscall.SIGTERM))
 	_ = theirs.cmd.Wait()
+	theirs.unplug(t) // its namespace lives on, and may still answer for the addresses
 
 	ours := startDirector(t, "o", "10.9.0.1/24", path)
 	hosttest.Eventually(t, 15*time.Second, func() bool { return ours.paths() == want },
