@@ -88,7 +88,9 @@ virtual_server fd00::100 80 {
 		testenv.Measure(t, 300*time.Millisecond, func() error {
 			run("ipvsadm", "-C")
 			start := time.Now()
-			hosttest.Eventually(t, 5*time.Second, full, log.String)
+			for !full() && time.Since(start) < 20*time.Second {
+				time.Sleep(10 * time.Millisecond)
+			}
 			if took := time.Since(start); took > 1500*time.Millisecond { // a second, and the guest's slowness
 				return fmt.Errorf("the table was full again after %v", took)
 			}

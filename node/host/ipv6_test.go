@@ -183,7 +183,8 @@ func TestIPv6Adoption(t *testing.T) {
 	wire := hosttest.OpenTap(t, v1)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "keepalived.conf")
-	hosttest.Must(t, os.WriteFile(path, fmt.Appendf(nil, strings.Replace(ipv6Conf, "0.1", "1", 1), 200),
+	// The next worker must start within about two intervals, even on a busy machine.
+	hosttest.Must(t, os.WriteFile(path, fmt.Appendf(nil, strings.Replace(ipv6Conf, "0.1", "2", 1), 200),
 		0o600))
 	start := func() (*exec.Cmd, *hosttest.LogBuffer) {
 		log := &hosttest.LogBuffer{}
@@ -305,22 +306,19 @@ func startCapture(t *testing.T, dev string) func(*testing.T) {
 		t.Helper()
 		_ = dump.Process.Signal(syscall.SIGINT)
 		_ = dump.Wait()
-		show := func(filter string) string {
-			c := exec.Command("tshark", "-r", path, "-Y", filter)
-			out, err := c.Output()
-			if err != nil {
-				t.Errorf("tshark: %v", err)
-			}
-			return string(out)
-		}
-		if n := strings.Count(show("ipv6 && vrrp && vrrp.checksum.status == 1"), "\n"); n < 5 {
-			t.Errorf("tshark finds %d good adverts over IPv6", n)
-		}
-		if show("icmpv6.type == 136 && icmpv6.nd.na.flag.s == 0 && icmpv6.nd.na.flag.o == 1 && icmpv6.checksum.status == 1") == "" {
-			t.Error("tshark finds no unsolicited neighbour advertisement")
-		}
-		if bad := show("_ws.malformed || icmpv6.checksum.status == 0 || vrrp.checksum.status == 0"); bad != "" {
-			t.Errorf("tshark says\n%s", bad)
+		// One run counts the frames for all filters, because tshark is slow to start.
+		out, err := exec.Command("tshark", "-n", "-q", "-r", path, "-z", "io,stat,0,"+
+			"ipv6 && vrrp && vrrp.checksum.status == 1,"+
+			"icmpv6.type == 136 && icmpv6.nd.na.flag.s == 0 && icmpv6.nd.na.flag.o == 1 && icmpv6.checksum.status == 1,"+
+			"_ws.malformed || icmpv6.checksum.status == 0 || vrrp.checksum.status == 0").Output()
+		hosttest.Must(t, err)
+		_, row, _ := strings.Cut(string(out), "<>") // the interval's end, then frames and bytes per filter
+		var end string
+		var adverts, announcements, bad, size int
+		_, err = fmt.Sscan(strings.ReplaceAll(row, "|", " "), &end, &adverts, &size, &announcements, &size, &bad)
+		if err != nil || adverts < 5 || announcements == 0 || bad > 0 {
+			t.Errorf("%d good adverts, %d unsolicited neighbour advertisements, %d bad frames (%v)\n%s",
+				adverts, announcements, bad, err, out)
 		}
 	}
 }

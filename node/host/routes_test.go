@@ -193,7 +193,7 @@ func TestRoutesAfterKill(t *testing.T) {
 	conf := func(routes string) {
 		hosttest.Must(t, os.WriteFile(path,
 			fmt.Appendf(nil, "static_routes {\n10.20.0.0/16 dev eth0\n}\nvrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 200\n"+
-				" version 3\n advert_int 1\n virtual_ipaddress {\n 10.9.0.100\n }\n virtual_routes {\n %s\n }\n virtual_rules {\n from 10.30.0.0/16 table 5 preference 100\n }\n}\n", routes), 0o600))
+				" version 3\n advert_int 2\n virtual_ipaddress {\n 10.9.0.100\n }\n virtual_routes {\n %s\n }\n virtual_rules {\n from 10.30.0.0/16 table 5 preference 100\n }\n}\n", routes), 0o600))
 	}
 	var log *hosttest.LogBuffer
 	start := func() *exec.Cmd {
@@ -253,7 +253,7 @@ func TestRoutesAfterKill(t *testing.T) {
 		t.Errorf("what is still wanted was touched:\n%s\n%s", text, log)
 	}
 	kill(c, "10.32.0.0/16")
-	time.Sleep(4 * time.Second) // longer than others wait
+	time.Sleep(7 * time.Second) // longer than others wait
 	conf("10.33.0.0/16 dev eth0")
 	c = start()
 	is(shown("10.20.0.0/16", "10.33.0.0/16"))

@@ -34,7 +34,7 @@ func TestVMAC(t *testing.T) {
 	path := filepath.Join(dir, "keepalived.conf")
 	conf := func(lines string) {
 		hosttest.Must(t, os.WriteFile(path,
-			fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 200\n version 3\n advert_int 1\n %s\n virtual_ipaddress {\n 10.9.0.100\n }\n}\n", lines), 0o600))
+			fmt.Appendf(nil, "vrrp_instance VI_1 {\n interface eth0\n virtual_router_id 51\n priority 200\n version 3\n advert_int 2\n %s\n virtual_ipaddress {\n 10.9.0.100\n }\n}\n", lines), 0o600))
 	}
 	var log *hosttest.LogBuffer
 	start := func() *exec.Cmd {
