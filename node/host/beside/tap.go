@@ -202,7 +202,7 @@ func OpenOwners(held []node.Held, log *slog.Logger) *Owners {
 		}
 		t, err := Open(i.Name, i.Index, b.take)
 		if err != nil {
-			log.Warn("cannot detect whether another program on this host is also owner", "error", err)
+			log.Warn("cannot detect whether another program on this host holds the same VIPs", "error", err)
 			continue
 		}
 		b.taps = append(b.taps, t)
