@@ -77,8 +77,9 @@ func Load(path string, opt config.Options, kept Kept, log,
 			files = decoded
 		} else if old, _, oldErr := parse(remembered{files}); oldErr == nil {
 			// keepalived starts with this file, because it takes a lone CR for white space.
-			log.Error("a file with CR line ends has errors; reading it as one line, as keepalived does",
-				"error", err, "remedy", "convert it with clusterctl fmt -w FILE, fix the errors and reload")
+			log.Error("a configuration file has CR line ends and contains errors; treating each CR as "+
+				"white space, as keepalived does",
+				"error", err, "remedy", "convert the file with clusterctl fmt -w FILE, fix the errors and reload")
 			cfg, err = old, nil
 		}
 		if err == nil {
@@ -104,15 +105,15 @@ func Load(path string, opt config.Options, kept Kept, log,
 		if err != nil {
 			cfg := goOn()
 			if cfg == nil && !full && found.HasErrors() { // somebody tries his old file
-				err = fmt.Errorf("%w; keepalived ignores most such lines; to write a copy without these "+
-					"lines, run clusterctl import %s --out NEW",
+				err = fmt.Errorf("%w; keepalived ignores most invalid lines, but clusterd does not. To write "+
+					"a copy of the file without them, run clusterctl import %s --out NEW",
 					err, shellescape.Quote(cmp.Or(opt.ConfigID, "d1")+"="+path))
 			}
 			if cfg == nil {
 				return nil, 0, err
 			}
-			log.Error("the file cannot be used; continuing with the previous configuration", "error", err, "remedy",
-				"fix the file and reload")
+			log.Error("cannot load the configuration file; continuing with the previous configuration",
+				"error", err, "remedy", "fix the file and reload")
 			return cfg, 0, nil
 		}
 		full = full || some(files)
