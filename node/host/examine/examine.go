@@ -39,8 +39,8 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	defer cancel()
 	if os.Geteuid() != 0 {
 		f.Unseen = append(f.Unseen,
-			"the firewall, other users' processes and the path to other directors: these checks need root; "+
-				"run clusterctl doctor with sudo")
+			"the firewall, other users' processes and the network path to other directors: these checks "+
+				"need root; run clusterctl doctor with sudo")
 	}
 	interfaces(&f)
 	var heard sync.WaitGroup
