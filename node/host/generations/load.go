@@ -19,7 +19,7 @@ func (s *Dir) Parser(opt config.Options) func(cluster.Generation) (*config.Confi
 		src := config.Files(g.Files)
 		cfg, found := config.Parse(g.Main, src, opt)
 		if found.HasErrors() {
-			return nil, fmt.Errorf("generation %d does not parse for node %s: %s", g.Number, opt.ConfigID,
+			return nil, fmt.Errorf("generation %d has configuration errors on %s: %s", g.Number, opt.ConfigID,
 				found.Errors())
 		}
 		if !g.MadeFor(self) {
