@@ -156,7 +156,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
 			l.cfg.Log.Warn("split brain is possible: another member runs a generation that this director cannot "+
-				"load; if its VRRP settings differ, this director may reject that member's adverts",
+				"load; if that generation has different VRRP settings, this director may reject the "+
+				"member's adverts",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

@@ -19,7 +19,8 @@ func (l *Loop) listen(ctx context.Context) {
 			return
 		case os.Getppid() != parent:
 			l.cfg.Log.Warn("the clusterd supervisor has died, so this worker is exiting", "error", err, "remedy",
-				"systemctl start clusterd; if it was killed: journalctl -k | grep -i 'out of memory'")
+				"run systemctl start clusterd. To see whether the kernel killed the supervisor, run "+
+					"journalctl -k | grep -i 'out of memory'")
 			return
 		case err != nil:
 			// The supervisor keeps the other end open while it lives, and its death ends this
