@@ -27,7 +27,7 @@ func (r *Reporter) ScriptResult(v notify.Notified) {
 		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
 			Text: fmt.Sprintf("the notify script for %s failed: %s: %s", v.State, v.Script, v.Detail),
 			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") +
-				", and perform its actions manually"})
+				"; then do manually what the failed script should have done"})
 	}
 	r.Event(entry)
 }

@@ -156,9 +156,10 @@ func TestMailTrouble(t *testing.T) {
 // A notify script that the policy refuses is not broken: the remedy is the line that it lacks.
 func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
-		"exit 1": "fix the script, and perform its actions manually",
+		"exit 1": "fix the script; then do manually what the failed script should have done",
 		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "to allow the program, " +
-			"root must add this line to the policy file: run /opt/told, and perform its actions manually",
+			"root must add this line to the policy file: run /opt/told; " +
+			"then do manually what the failed script should have done",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})
