@@ -171,7 +171,7 @@ func (f *Manager) daemonsUpdated(r syncdaemon.Result) {
 			err = fmt.Errorf("%w: held by %s", err, who)
 		}
 		held = node.Condition{Text: "connection sync is not running: " + err.Error(),
-			Todo: "stop that process; clusterd retries automatically"}
+			Todo: "stop the process that uses the port; clusterd retries automatically"}
 	}
 	f.cfg.SetCondition("the kernel's sync daemons", held)
 	if f.runs = err == nil; f.runs {
