@@ -83,8 +83,8 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 		if !exists || in.UseVMAC != nil && in.UseVMAC.IPVLAN != "" {
 			continue // said elsewhere, or it brings the address along
 		}
-		family, six, hint := "IPv4", in.Family.V == 6, "assign an address (DHCP may still provide one), "+
-			"or use another interface"
+		family, six, hint := "IPv4", in.Family.V == 6, "assign an address to the interface, wait for DHCP "+
+			"to assign one, or use another interface"
 		if six {
 			family = "link-local IPv6"
 			hint = "if IPv6 is disabled, run sysctl -w net.ipv6.conf." +

@@ -23,7 +23,7 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 			return
 		}
 		d := config.Diagnostic{Severity: config.Error, Code: CodeForbidden, Pos: pos, Keyword: keyword,
-			Message: fmt.Sprintf("on %s: %v", node, err), Hint: "fix that on " + node}
+			Message: fmt.Sprintf("on %s: %v", node, err), Hint: "fix this error on " + node}
 		var f *scriptpolicy.Forbidden
 		if errors.As(err, &f) {
 			d.Message = fmt.Sprintf("the policy of %s does not let pushed configurations %s", node, f.What)

@@ -95,7 +95,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if err != nil {
 			add(CodeNoProgram,
-				"create the user on that host, or specify another user (script_user, or after the command)",
+				"create the user on that host, or specify another user, either with script_user or for "+
+					"this script only",
 				"script %s cannot be run on %s: %v", path, node, err)
 			continue
 		}
@@ -125,23 +126,23 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if weak := scriptpolicy.Trusted(path); weak != nil && id.Secure {
 			add(CodeUnsafeProgram,
-				"make root the owner and only writer of the named path (chown root, chmod go-w), or run "+
+				"make the reported path owned and writable only by root (chown root, chmod go-w), or run "+
 					"the script as another user",
 				"script %s is never run on %s (enable_script_security): %v", path, node, weak)
 		} else if weak != nil {
 			add(CodeUnsafeProgram,
-				"make root the owner and only writer of the named path (chown root, chmod go-w), or run "+
+				"make the reported path owned and writable only by root (chown root, chmod go-w), or run "+
 					"the script as another user. With enable_script_security, clusterd refuses to run such "+
 					"scripts",
-				"script %s runs as root on %s, and others can change it: %v", path, node, weak)
+				"script %s runs as root on %s, but other users can modify the script: %v", path, node, weak)
 		}
 		for _, file := range handedOn(c.Argv) {
 			if weak := scriptpolicy.Trusted(file); weak != nil {
 				add(codeUnsafeFile,
-					"make root the owner and only writer of the named path (chown root, chmod go-w), or "+
+					"make the reported path owned and writable only by root (chown root, chmod go-w), or "+
 						"run the script as another user. enable_script_security checks only the program "+
 						"itself, not the files that it runs",
-					"%s runs %s as root on %s, and others can change it: %v", path, file, node, weak)
+					"%s runs %s as root on %s, but other users can modify that file: %v", path, file, node, weak)
 			}
 		}
 	}
