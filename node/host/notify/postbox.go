@@ -138,7 +138,7 @@ func (t Postbox) Send(ctx context.Context, m Mail) (answer string, err error) {
 			return "", err
 		}
 		for _, err := range skipped {
-			t.state.log.Warn("mail was not sent to one recipient", "server", t.server, "error", err)
+			t.state.log.Warn("mail was not sent to one of its recipients", "server", t.server, "error", err)
 			answer += fmt.Sprintf(" (skipped %v)", err)
 		}
 		return answer, nil

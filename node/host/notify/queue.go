@@ -92,8 +92,8 @@ func (s *Scripts) Notify(n node.Notify) {
 		s.queues[key] = q
 	}
 	if len(q.waiting) >= notifyQueue {
-		s.log.Warn("notify scripts cannot keep up; one was dropped", "instance", n.Name, "state",
-			q.waiting[0].State)
+		s.log.Warn("notify scripts cannot keep up; skipped the oldest queued notification",
+			"instance", n.Name, "state", q.waiting[0].State)
 		q.waiting = q.waiting[1:]
 	}
 	q.waiting = append(q.waiting, transition{n, time.Now()})

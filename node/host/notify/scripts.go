@@ -195,8 +195,8 @@ func (s *Scripts) stray(c config.Command, p *spawn.Process) {
 		l.told = true
 		s.log.Warn("a script leaves processes behind every time it runs", "script", scriptpolicy.Masked(c.Argv),
 			"group", group,
-			"remedy", fmt.Sprintf("list them with: pgrep -a -g %d; make the script wait for them or stop them",
-				group))
+			"remedy", fmt.Sprintf("list the processes with pgrep -a -g %d; change the script so that it "+
+				"waits for them or stops them", group))
 	}
 }
 
