@@ -93,7 +93,7 @@ func (l *Links) Run(ctx context.Context) {
 	last := map[string]LinkNews{}
 	for ctx.Err() == nil {
 		if err := l.session(ctx, last); err != nil && ctx.Err() == nil {
-			l.log.Warn("Netlink: subscription lost, reading everything again", "error", err)
+			l.log.Warn("Netlink: subscription lost; reading all interfaces and addresses again", "error", err)
 			pulse.Sleep(ctx, linkRetry/10)
 		}
 	}
