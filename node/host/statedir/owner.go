@@ -39,7 +39,7 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 	gid, gerr := strconv.ParseUint(u.Gid, 10, 32)
 	if errors.Join(err, gerr) != nil || uid == 0 || gid == 0 {
 		return nil, &AsRoot{fmt.Sprintf("user %s has uid %s and gid %s", User, u.Uid, u.Gid),
-			"give that user another uid and gid (neither may be 0), then run clusterd --upgrade"}
+			"give user " + User + " a uid and gid other than 0, then run clusterd --upgrade"}
 	}
 	// HandOver would give away what was linked into the directory.
 	if b, err := os.ReadFile("/proc/sys/fs/protected_hardlinks"); err != nil ||
