@@ -102,8 +102,9 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"`NODE`=keepalived or NODE=frr runs that program on NODE instead of clusterd (Debian's build, or a "+
-			"model in virtual time); with --conf, this flag names the directors instead")
+		"`NODE`=keepalived or NODE=frr runs that program on NODE instead of clusterd (the sim backend uses a "+
+			"model, the others use Debian's build); with --conf, the NODE values also name the directors, "+
+			"and the program is optional")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"simulate failures of the VIP owners in this keepalived.conf; positional arguments choose which "+
 			"failure cases to run; repeat as NAME=`FILE` if each director has its own file")
@@ -116,10 +117,10 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 	f.BoolVar(&o.step, "step", false, "pause after each scenario step until you press Enter")
 	f.BoolVarP(&o.quiet, "quiet", "q", false, "print only results, without timelines")
 	f.IntVarP(&o.jobs, "jobs", "j", 1,
-		"number of scenarios to run in parallel (netns and uml backends); too many overload the machine "+
-			"and delay failovers")
+		"number of scenarios to run in parallel (netns and uml backends); a high number can overload the "+
+			"machine and delay failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
-		"extend every time limit by 20% plus this much (netns and uml backends)")
+		"extend every time limit by 20% plus this duration (netns and uml backends)")
 	f.StringVar(&o.binDir, "bin-dir", "",
 		"with the netns or uml backend, look for clusterd in `DIR` (default: the one installed with "+
 			"this program)")

@@ -104,8 +104,8 @@ func checkUpdate(o simOptions, files []scenarioFile) error {
 		return nil
 	}
 	if o.backend != "sim" || o.seedSet || len(o.nodes) > 0 || len(o.conf) > 0 {
-		return console.Usagef("--update records a plain run in virtual time: " +
-			"remove --backend, --seed, --node and --conf")
+		return console.Usagef("--update cannot be combined with --backend, --seed, --node or --conf: " +
+			"it records the scenario as written, in virtual time")
 	}
 	for _, f := range files {
 		if !f.onDisk {

@@ -133,7 +133,7 @@ func (c *cli) simShrinkCmd() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().BoolVarP(&write, "write", "w", false, "write the result back to FILE")
+	cmd.Flags().BoolVarP(&write, "write", "w", false, "overwrite FILE with the reduced scenario")
 	cmd.Flags().Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	return cmd
 }
