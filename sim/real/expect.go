@@ -108,8 +108,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 		loads = slices.DeleteFunc(slices.Clone(loads), func(l *load) bool { return l.vip != c.VIP })
 	}
 	if len(loads) != 1 {
-		return "", fmt.Errorf("%s sends requests to %d VIPs, want exactly one: name the "+
-			"VIP with vip=", h.name, len(loads))
+		return "", fmt.Errorf("%s sends requests to %d VIPs: start the requests with a \"load\" line, "+
+			"and select one VIP with vip=", h.name, len(loads))
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {

@@ -51,7 +51,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		}
 	case scenario.Clock:
 		if !guests {
-			return "namespaces share the host's clock, which must not be changed"
+			return "the \"clock\" verb needs --backend sim or uml: network namespaces share this machine's clock"
 		}
 	case scenario.HostPause:
 		return noHostPause
@@ -85,7 +85,8 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 	case scenario.Cut:
 		raft := a.Proto != wire.Everything && a.Proto&wire.ClassRaft != 0
 		if s.cluster && raft && a.List[0] != (scenario.Path{From: "*", To: "*"}) {
-			return "the store uses TCP, which stops in both directions if one direction is cut"
+			return "cutting raft traffic between chosen hosts needs virtual time: the real store uses TCP, " +
+				"which stops in both directions if one direction is cut"
 		}
 	}
 	return ""
@@ -93,12 +94,13 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 
 // Reasons for skipping the verbs that only the simulator plays.
 const (
-	noHostPause = "a host's kernel cannot be paused here; host pauses need virtual time"
+	noHostPause = "the \"host-pause\" verb needs virtual time: this backend cannot pause a host's kernel"
 	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on, so this " +
 		"step needs virtual time"
 	noARPCache = "a router's ARP cache needs virtual time: real clients are Linux hosts, which verify " +
 		"their ARP entries"
-	noReplay = "a comparison needs a replay with the same timing, which only virtual time has"
+	noReplay = "a comparison with plain VRRP needs virtual time: real kernels cannot repeat a run with " +
+		"the same timing"
 )
 
 func (s *session) HostPause(scenario.HostPause) error { return scenario.Cannot(noHostPause) }

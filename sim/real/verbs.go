@@ -138,7 +138,7 @@ func (s *session) Clock(c scenario.Clock) error {
 		return err
 	}
 	if h.guest == nil {
-		return scenario.Cannot("%s shares its clock with other hosts", h.name)
+		return scenario.Cannot("cannot change the clock of %s, which shares it with other hosts", h.name)
 	}
 	return h.Clock(c.Step, c.PPM)
 }
@@ -207,7 +207,7 @@ func (s *session) Conf(c scenario.Conf) error {
 			return err
 		}
 		if h.member {
-			return scenario.Cannot("%s is a member of a cluster, which takes its configuration from pushes",
+			return scenario.Cannot("%s is a cluster member: change its configuration with the \"push\" verb",
 				h.name)
 		}
 		if err := h.configure(c.Text); err != nil {
@@ -312,7 +312,7 @@ func (s *session) Track(c scenario.Track) error {
 		return err
 	}
 	if c.Count >= 0 {
-		return scenario.Cannot("tracked processes are not started on real kernels")
+		return scenario.Cannot("simulating vrrp_track_process needs virtual time")
 	}
 	file, ok := h.files[c.Name]
 	if !ok {
