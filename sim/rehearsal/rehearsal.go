@@ -201,7 +201,8 @@ func (o *operator) refused(path string, found config.Diagnostics) {
 	if len(about) == 0 {
 		return
 	}
-	text := fmt.Sprintf("clusterd rejects %s because of %s: see clusterctl check. It is simulated anyway.", path, listed(about))
+	text := fmt.Sprintf("clusterd rejects %s because of %s: see clusterctl check. The file is simulated anyway.",
+		path, listed(about))
 	if !slices.Contains(o.head, text) {
 		o.say("%s", text)
 	}

@@ -342,7 +342,7 @@ func (o *operator) reason(name string, owners []string) string {
 				return fmt.Sprintf(": virtual_router_id is %d on %s and %d on %s", a.VRID.V, o.nodes[0].name,
 					b.VRID.V, m.name)
 			case len(a.UnicastPeers) > 0 || len(b.UnicastPeers) > 0:
-				return ": compare unicast_peer with the addresses of the directors"
+				return ": check that unicast_peer lists the other directors' addresses"
 			}
 		}
 	}
