@@ -186,7 +186,7 @@ func confVerbs() []verb {
 				case d.OK:
 					what = "works"
 				case d.Crash == "chance":
-					what = "gives a random result for a write that a power failure interrupts"
+					what = "chooses at random what happens to a write during a power failure"
 				case d.Crash != "":
 					what = "treats a write during a power failure as " + d.Crash
 				}

@@ -218,8 +218,8 @@ func hostVerbs() []verb {
 			"starts every host that has a configuration",
 			none, func(b Backend, _ nothing) error { return errors.Join(heal(b), b.Recover()) },
 			func(nothing) string { return "Everything is repaired and started." }),
-		fault("drain", "moves a director's VIPs to the highest-priority backup and keeps them away, as "+
-			"clusterctl drain does; with 'try', a refusal does not fail the scenario",
+		fault("drain", "moves a director's VIPs to the highest-priority backup and keeps them off the "+
+			"director, as clusterctl drain does; with 'try', a refusal does not fail the scenario",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
 			func(m Move) string { return "An operator drains " + m.Node + "." }),
 		fault("undrain", "ends a drain",

@@ -191,7 +191,8 @@ func networkVerbs() []verb {
 				}
 				return "The switches' MAC address tables are limited: …."
 			}),
-		fault("stp", "makes switches block a port for this long after its link comes up; 0s turns that off",
+		fault("stp", "makes switches block a port for the given time after its link comes up; "+
+			"0s disables blocking",
 			func(s *STP) []arg { return []arg{at("a duration", duration("30s", &s.For, 0))} },
 			Backend.STP,
 			func(s STP) string {
