@@ -122,7 +122,7 @@ timeline   seconds since the fault
      +0.10  client: last lost request sent
      +3.59  d2: VI_1 BACKUP -> MASTER, master_down: no advert
      +3.60  d2: kernel has 192.168.2.240
-     +3.71  client: first successful response after that
+     +3.71  client: first successful response after the gap
 owner      d1 -> d2   (status on d2: d2, DEGRADED)
 requests   3 sent, 1 lost
 gap        all requests lost for 0.05 s, starting at +0.10 s

@@ -73,7 +73,7 @@ func (r *report) timeline() []line {
 		add(r.measure.LastLost, "client: last lost request sent")
 	}
 	if r.measure.FirstGood >= 0 {
-		add(r.measure.FirstGood, "client: first successful response after that")
+		add(r.measure.FirstGood, "client: first successful response after the gap")
 	}
 	slices.SortStableFunc(out, func(a, b line) int { return int(a.at - b.at) })
 	return out
