@@ -103,8 +103,8 @@ func (h *Host) thaw() {
 // scheduled returns an error if the host is paused and therefore cannot run a command.
 func (h *Host) scheduled() error {
 	if h.k.Frozen() {
-		return fmt.Errorf("%s is paused by host-pause: wait for the pause to end with run, "+
-			"or end it with recover", h.Name)
+		return fmt.Errorf("%s is paused by host-pause: add a \"run\" line to wait until the pause ends, "+
+			"or a \"recover\" line to end it now", h.Name)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (h *Host) daemon() error {
 	case !h.director:
 		return fmt.Errorf("%s is a client and runs no daemon", h.Name)
 	case h.k.On() && h.d.proc == nil:
-		return fmt.Errorf("no daemon is running on %s: start it first", h.Name)
+		return fmt.Errorf("no daemon is running on %s: add the line \"start %s\" first", h.Name, h.Name)
 	}
 	return h.running()
 }

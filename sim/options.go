@@ -97,7 +97,7 @@ func New(opt Options) (*World, error) {
 	}
 	switch names := slices.Concat(opt.Nodes, opt.Clients, real); {
 	case len(opt.Nodes) == 0:
-		return nil, fmt.Errorf("a world needs at least one node")
+		return nil, fmt.Errorf("the \"world\" line needs at least one director in nodes=")
 	case len(opt.Nodes) > maxNodes || len(opt.Clients) > maxClients:
 		return nil, fmt.Errorf("%d nodes and %d clients: expected at most %d nodes and %d clients",
 			len(opt.Nodes), len(opt.Clients),

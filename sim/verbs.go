@@ -112,7 +112,7 @@ func stop(h *Host) error {
 		return err
 	}
 	if h.d.proc.paused {
-		return fmt.Errorf("%s is paused and would not see SIGTERM: resume or kill it", h.Name)
+		return fmt.Errorf("the daemon on %s is paused and cannot handle SIGTERM: use \"resume\" or \"kill\"", h.Name)
 	}
 	h.d.stop()
 	return nil

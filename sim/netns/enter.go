@@ -68,7 +68,7 @@ func Enter(ctx context.Context, o EnterOptions) (inside bool, status int, err er
 		runInit()
 	case "":
 	default:
-		return false, 0, fmt.Errorf("environment variable %s=%q: must not be set", phaseVar, phase)
+		return false, 0, fmt.Errorf("environment variable %s=%q is for internal use: unset it", phaseVar, phase)
 	}
 	const private = unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWIPC
 	attempts := []uintptr{private | unix.CLONE_NEWUSER}

@@ -190,8 +190,8 @@ func prepare(job Job) (dir string, lock *os.File, err error) {
 		return "", nil, err
 	}
 	if strings.ContainsAny(base, " \t\n\"'") {
-		return "", nil, fmt.Errorf("the directory for temporary files, %q, has a path that cannot be "+
-			"passed on the kernel command line; set TMPDIR", base)
+		return "", nil, fmt.Errorf("the temporary directory %q cannot be passed on the kernel command line; "+
+			"set TMPDIR to a path without spaces or quotes", base)
 	}
 	sweep(base)
 	if dir, err = os.MkdirTemp(base, dirPrefix); err != nil {
