@@ -75,8 +75,10 @@ type decoder struct {
 	fresh        []*VirtualServer // those that did not come from the memo
 	servers      []RealServer     // see fromSlab
 	checks       []Check
-	used         bool // the file has a statement
-	skipped      bool // a service was skipped; see Options.Outline
+	spareChecks  []*Check            // replaced by shared ones
+	shared       map[checkKey]*Check // the latest of each key; nil without Options.ShareChecks
+	used         bool                // the file has a statement
+	skipped      bool                // a service was skipped; see Options.Outline
 
 	// The open blocks.
 	owner   string // name of the top-level block

@@ -484,6 +484,17 @@ func (k *Check) Asks() bool { return k.Misc == nil && k.File == nil && !k.BFD.Se
 // Told reports whether a check makes no attempts: its results come by themselves.
 func (k *Check) Told() bool { return k.File != nil || k.BFD.Set }
 
+// For returns the check as it applies to the real server at addr. That is k itself, unless k is shared;
+// see Options.ShareChecks.
+func (k *Check) For(addr netip.Addr) *Check {
+	if k.ConnectIP.V.IsValid() {
+		return k
+	}
+	own := *k
+	own.ConnectIP.V = addr
+	return &own
+}
+
 // Target is whom it asks.
 func (k *Check) Target() netip.AddrPort {
 	return netip.AddrPortFrom(k.ConnectIP.V, uint16(k.ConnectPort.V))

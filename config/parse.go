@@ -34,6 +34,10 @@ type Options struct {
 	// Outline is NoServices for a file that is validated elsewhere. Self-contained services are
 	// skipped, and their errors are not reported.
 	Outline bool
+	// ShareChecks saves memory in large files. Real servers whose TCP_CHECK, HTTP_GET or SSL_GET blocks
+	// are equal may share one Check, which has no ConnectIP and the positions of one of the blocks.
+	// Use Check.For to complete it. A Memo that was filled with this option returns such checks too.
+	ShareChecks bool
 }
 
 // Parse reads the file main and its includes for the director opt.ConfigID. It never panics, and
@@ -107,6 +111,9 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 	in := input(main, src, opt)
 	d := &decoder{Sink: in.Sink, id: opt.ConfigID, schema: in.Schema, rules: theRules(), cfg: &Config{},
 		memo: how.memo, noServices: opt.NoServices}
+	if opt.ShareChecks && !opt.NoServices {
+		d.shared = map[checkKey]*Check{}
+	}
 	d.modes, _ = src.(Modes)
 	options := syntax.Options{IncludeCheck: &d.includeCheck, NoFastPath: how.noFastPath}
 	if opt.Outline {

@@ -111,7 +111,7 @@ func (d *decoder) newServer() *RealServer {
 			return old
 		}
 	}
-	return fromSlab(&d.servers, 10)
+	return fromSlab(&d.servers, 12)
 }
 
 // maxWeight is that of package ipvs: the kernel's netlink clients read weights back as 16 bits.
@@ -176,10 +176,11 @@ func (d *decoder) otherPort(port Value[int], v *VirtualServer, method, kw string
 }
 
 // fromSlab returns a new value. They are allocated n at a time: a large file has tens of thousands
-// of them.
+// of them. Choose n so that the slab almost fills a size class of the allocator.
 func fromSlab[T any](slab *[]T, n int) *T {
 	if len(*slab) == 0 {
 		*slab = make([]T, n)
+		clear(*slab) // a new page that is read before it is written faults twice
 	}
 	v := &(*slab)[0]
 	*slab = (*slab)[1:]

@@ -2,6 +2,8 @@ package config
 
 import (
 	"net/netip"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -238,7 +240,78 @@ func (d *decoder) newCheck() *Check {
 			return old
 		}
 	}
+	if n := len(d.spareChecks); n > 0 {
+		k := d.spareChecks[n-1]
+		*k, d.spareChecks = Check{}, d.spareChecks[:n-1]
+		return k
+	}
 	return fromSlab(&d.checks, 11)
+}
+
+// checkKey selects the check that a new one is compared with.
+type checkKey struct {
+	kind string
+	port int
+}
+
+// shareChecks implements Options.ShareChecks for a finished service.
+func (d *decoder) shareChecks(v *VirtualServer) {
+	if d.shared == nil {
+		return
+	}
+	for _, r := range v.RealServers {
+		for i, k := range r.Checks {
+			if !k.shareable() {
+				continue
+			}
+			k.ConnectIP.V = netip.Addr{}
+			key := checkKey{k.Kind, k.ConnectPort.V}
+			if old := d.shared[key]; old != nil && equalSettings(reflect.ValueOf(old), reflect.ValueOf(k)) {
+				r.Checks[i], d.spareChecks = old, append(d.spareChecks, k)
+			} else {
+				d.shared[key] = k
+			}
+		}
+	}
+}
+
+// shareable reports whether a check goes to its real server's address, and has no setting whose
+// position is reported later; see programs.addService.
+func (k *Check) shareable() bool {
+	if k.ConnectIP.Set || k.BindTo.Set || k.Bind != nil {
+		return false
+	}
+	return k.Kind == "TCP_CHECK" ||
+		k.HTTP != nil && !slices.ContainsFunc(k.HTTP.URLs, func(u *URL) bool { return u.Regex.Set })
+}
+
+// equalSettings compares two values of the same type deeply, but ignores positions.
+func equalSettings(a, b reflect.Value) bool {
+	switch a.Kind() {
+	case reflect.Pointer:
+		return a.Equal(b) || !a.IsNil() && !b.IsNil() && equalSettings(a.Elem(), b.Elem())
+	case reflect.Slice:
+		if a.Len() != b.Len() {
+			return false
+		}
+		for i := range a.Len() {
+			if !equalSettings(a.Index(i), b.Index(i)) {
+				return false
+			}
+		}
+		return true
+	case reflect.Struct:
+		if a.Type() == reflect.TypeFor[Pos]() {
+			return true
+		}
+		for i := range a.NumField() {
+			if !equalSettings(a.Field(i), b.Field(i)) {
+				return false
+			}
+		}
+		return true
+	}
+	return a.Equal(b)
 }
 
 func closeCheck(d *decoder, s *syntax.Stmt) {

@@ -285,6 +285,7 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 	for _, rs := range v.RealServers {
 		d.finishRealServer(v, rs)
 	}
+	d.shareChecks(v)
 	d.cacheService(s, v)
 	d.rememberService(v, nil, shift{})
 	d.cfg.services.addService(v, shift{})

@@ -20,12 +20,15 @@ import (
 
 // Attempt asks a Batch to carry out a check once.
 type Attempt struct {
-	ID    string
-	Check *config.Check
+	ID     string
+	Check  *config.Check
+	Server netip.Addr // completes a shared Check; see config.Check.For
 
 	url   int // of an HTTP_GET: how many are good already
 	began time.Time
 }
+
+func (a *Attempt) target() netip.AddrPort { return a.Check.For(a.Server).Target() }
 
 // Answer is what came of the Attempt with the same ID.
 type Answer struct {
@@ -113,7 +116,7 @@ func NewBatch(limit int, out func([]Answer)) (*Batch, error) {
 	return b, nil
 }
 
-// Start adds attempts. It does not wait.
+// Start adds attempts. It does not wait, and does not keep list.
 func (b *Batch) Start(list []Attempt) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -265,7 +268,7 @@ func (b *Batch) begin(list []Attempt) {
 }
 
 func (b *Batch) connect(d *dialog) error {
-	to, from := d.Check.Target(), d.Check.BindTo.V
+	to, from := d.target(), d.Check.BindTo.V
 	fd, err := b.socket(to.Addr().Is4(), from.IsValid())
 	if err != nil {
 		return err
@@ -314,7 +317,7 @@ func (b *Batch) close(d *dialog) {
 	}
 	b.open[d.fd] = nil
 	idle := &b.idle[1]
-	if d.Check.Target().Addr().Is4() {
+	if d.target().Addr().Is4() {
 		idle = &b.idle[0]
 	}
 	if d.unheard && !d.Check.BindTo.V.IsValid() && len(*idle) < len(b.events) &&

@@ -54,10 +54,10 @@ func (d *dialog) question(b []byte) []byte {
 				from = netip.AddrPortFrom(netip.AddrFrom16(sa.Addr), uint16(sa.Port))
 			}
 		}
-		b = append(b, preamble(v, from, d.Check.Target())...)
+		b = append(b, preamble(v, from, d.target())...)
 	}
 	if d.Check.HTTP != nil {
-		b = request(b, d.Check, d.page())
+		b = request(b, d.Check.For(d.Server), d.page())
 	}
 	return b
 }
@@ -264,13 +264,13 @@ func (b *Batch) fail(d *dialog, err error) {
 	}
 	switch {
 	case d.Check.HTTP == nil:
-		b.end(d, failed("%s", words(ctx, err, d.Check)))
+		b.end(d, failed("%s", words(ctx, err, d.Check.For(d.Server))))
 	case len(d.answered) > 0: // which may say more than the error
 		if !b.judge(d, d.answered, err) {
 			panic("an answer with an end is not enough")
 		}
 	default:
-		b.end(d, noPage(ctx, d.Check, d.page(), err))
+		b.end(d, noPage(ctx, d.Check.For(d.Server), d.page(), err))
 	}
 }
 

@@ -46,7 +46,9 @@ func batched(t testing.TB, c *config.Check) checker.Result {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	b.Start([]probe.Attempt{{ID: "one", Check: c}})
+	shared := *c // as the checker worker has it; see config.Options.ShareChecks
+	shared.ConnectIP.V = netip.Addr{}
+	b.Start([]probe.Attempt{{ID: "one", Check: &shared, Server: c.ConnectIP.V}})
 	select {
 	case list := <-out:
 		if len(list) != 1 || list[0].ID != "one" {

@@ -75,7 +75,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	if s.worker == shutdownScript || s.worker == release { // as what ran until now says
 		kept = conffile.Kept{Path: s.keptConfig("vrrp"), First: supervisor.InheritAll}
 	}
-	opt := config.Options{ConfigID: name, NoServices: s.worker != "checker"}
+	opt := config.Options{ConfigID: name, NoServices: s.worker != "checker", ShareChecks: true}
 	load := conffile.Load(s.file, opt, kept, said, findings)
 	if s.file == "" {
 		self, err := statedir.Member(s.stateDir)

@@ -292,7 +292,7 @@ func (p *patient) filterChecks() {
 	p.services(func(v *config.VirtualServer, _ string) {
 		for _, r := range v.RealServers {
 			for _, k := range r.Checks {
-				if to := k.Target(); to.IsValid() {
+				if to := k.For(r.Addr.V).Target(); to.IsValid() {
 					p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: p.towards(to.Addr()),
 						Dst: to.Addr(), Proto: tcp,
 						DPort: int(to.Port()), Flags: "syn"}, "health checks of "+to.String())

@@ -47,7 +47,7 @@ type CheckerConfig struct {
 // error only if it cannot start.
 func RunChecker(ctx context.Context, cfg CheckerConfig) error {
 	c := loop.Config{Name: "checker", Node: cfg.Node, Log: cfg.Logger, Load: cfg.Load, Reload: cfg.Reload,
-		Parse: cfg.Generations.Parser(config.Options{ConfigID: cfg.Node}),
+		Parse: cfg.Generations.Parser(config.Options{ConfigID: cfg.Node, ShareChecks: true}),
 		Conn:  cfg.Conn, Generations: cfg.Generations, RunDir: cfg.RunDir, OpenIPVS: cfg.OpenIPVS,
 		Forced: cfg.Forced, Keep: cfg.Keep, GCPercent: cfg.GCPercent}
 	flush := prepare(&c)

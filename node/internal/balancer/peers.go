@@ -83,7 +83,7 @@ func (p *peers) reset(now time.Duration) {
 // add shares a check, with the panel that it has or with a new one.
 func (p *peers) add(now time.Duration, c *check) {
 	if c.shared == nil {
-		c.shared = &sharedCheck{id: SharedID(c.id(), c.cfg), verdict: c.m.Opinion(),
+		c.shared = &sharedCheck{id: SharedID(c.id(), c.complete()), verdict: c.m.Opinion(),
 			panel: checker.NewPanel(now, checker.PanelConfig{Self: p.members.Self,
 				Subject: c.service.name + serverSeparator + c.server().name(), Judges: p.judges, Alive: p.alive(now),
 				Patience: detectionTime(c.cfg), Verdict: c.m.Opinion(), Hold: max(minHold, c.cfg.DelayLoop.V/2)})}

@@ -217,7 +217,7 @@ func (s *Services) adopt(a *addition, starts []pendingStart) []pendingStart {
 				c.editedIn = was.editedIn
 			}
 			// Under another service name, the result of a running probe would not find its check.
-			if was != nil && was.cfg.SameAs(c.cfg) && a.old.name == a.name {
+			if was != nil && was.sameAs(c) && a.old.name == a.name {
 				s.checks.inherit(c, was)
 			} else {
 				starts = append(starts, s.checks.prepare(c, was, up))

@@ -60,7 +60,7 @@ type server struct {
 // check is one health check. There may be tens of thousands, so it is kept small.
 type check struct {
 	m           checker.Check
-	cfg         *config.Check
+	cfg         *config.Check // may lack the address; see complete
 	service     *service
 	shared      *sharedCheck // nil: this director decides alone
 	skipped     *skip        // nil: the probe can be run
@@ -188,6 +188,13 @@ func (r *server) setFailure(check int32, why string) {
 
 func (c *check) server() *server { return &c.service.servers[c.serverIndex] }
 
+// complete returns the check's settings with its address, which cfg lacks if real servers share it.
+func (c *check) complete() *config.Check { return c.cfg.For(c.server().cfg.Addr.V) }
+
+func (c *check) target() netip.AddrPort { return c.complete().Target() }
+
+func (c *check) sameAs(o *check) bool { return c.complete().SameAs(o.complete()) }
+
 // opinion is the verdict that counts: the cluster's if the check is shared, else this director's.
 func (c *check) opinion() checker.Opinion {
 	if c.shared != nil {
@@ -206,7 +213,7 @@ func (c *check) label() string {
 	if !c.cfg.Asks() {
 		return c.cfg.Kind
 	}
-	return c.cfg.Kind + " to " + c.cfg.Target().String()
+	return c.cfg.Kind + " to " + c.target().String()
 }
 
 // entry returns a journal entry about a result of the check.

@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -17,12 +18,12 @@ const maxVariants = 50
 func findTwins(services []*service, d *diff, starts []pendingStart) {
 	leaders := make(map[netip.AddrPort]*check, len(starts)) // the first of each target
 	for _, c := range starts {
-		leaders[c.cfg.Target()] = nil
+		leaders[c.target()] = nil
 	}
 	for _, v := range d.removed {
 		for c := range checksOf(v) {
 			if c.leader != nil {
-				leaders[c.cfg.Target()] = nil
+				leaders[c.target()] = nil
 			}
 		}
 	}
@@ -31,7 +32,7 @@ func findTwins(services []*service, d *diff, starts []pendingStart) {
 	}
 	variants := map[netip.AddrPort][]*check{} // the further leaders of a target
 	group := func(c *check) {
-		target := c.cfg.Target()
+		target := c.target()
 		leader, regroup := leaders[target]
 		if !regroup {
 			return
@@ -41,9 +42,9 @@ func findTwins(services []*service, d *diff, starts []pendingStart) {
 			leaders[target] = c
 			return
 		}
-		if !leader.cfg.SameAs(c.cfg) {
+		if !leader.sameAs(c) {
 			list := variants[target]
-			at := slices.IndexFunc(list, func(o *check) bool { return o.cfg.SameAs(c.cfg) })
+			at := slices.IndexFunc(list, c.sameAs)
 			if at < 0 {
 				if len(list) < maxVariants {
 					variants[target] = append(list, c)
@@ -78,8 +79,10 @@ func (c *check) firstDelay(now, usual time.Duration) time.Duration {
 }
 
 func (c *check) probe() event.RunProbe {
-	if c.leader == nil {
-		return event.RunProbe{ID: c.id(), Check: c.cfg}
+	from := cmp.Or(c.leader, c)
+	p := event.RunProbe{ID: c.id(), Check: from.cfg, Twins: c.leader != nil}
+	if !from.cfg.ConnectIP.V.IsValid() {
+		p.Server = from.server().cfg.Addr.V
 	}
-	return event.RunProbe{ID: c.id(), Check: c.leader.cfg, Twins: true}
+	return p
 }

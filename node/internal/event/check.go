@@ -1,6 +1,7 @@
 package event
 
 import (
+	"net/netip"
 	"time"
 
 	"quorate/checker"
@@ -21,8 +22,10 @@ type ProbeID string
 type RunProbe struct {
 	ID    ProbeID
 	Check *config.Check
-	// Twins means that other checks have the same Check pointer. One attempt may answer all those that are
-	// requested together.
+	// Server is set if Check is shared by several real servers. The check to run is Check.For(Server).
+	Server netip.Addr
+	// Twins means that other checks have the same Check pointer and Server. One attempt may answer all
+	// those that are requested together.
 	Twins bool
 }
 

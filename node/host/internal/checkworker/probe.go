@@ -56,8 +56,8 @@ func newProber(l *loop.Loop, scripts *notify.Scripts, policy *scriptpolicy.Polic
 func (p *prober) start(a node.RunProbe) {
 	switch {
 	case p.twins.joins(a):
-	case isPlain(a.Check):
-		p.next = append(p.next, probe.Attempt{ID: string(a.ID), Check: a.Check})
+	case isPlain(a.Check.For(a.Server)):
+		p.next = append(p.next, probe.Attempt{ID: string(a.ID), Check: a.Check, Server: a.Server})
 	default:
 		go p.run(a)
 	}
@@ -67,7 +67,8 @@ func (p *prober) start(a node.RunProbe) {
 func (p *prober) flush() {
 	if len(p.next) > 0 {
 		p.batch.Start(p.next)
-		p.next = nil
+		clear(p.next)
+		p.next = p.next[:0]
 	}
 	clear(p.twins.asking)
 }
@@ -81,13 +82,13 @@ func (p *prober) run(a node.RunProbe) {
 		return
 	}
 	began := time.Now()
-	r := attempt(ctx, p.scripts, p.policy, a.Check)
+	r := attempt(ctx, p.scripts, p.policy, a.Check.For(a.Server))
 	<-p.slots
 	p.loop.Post([]probe.Answer{{ID: string(a.ID), Took: time.Since(began), Result: r}})
 }
 
 // NewProber returns a function that runs one attempt of a check as the checker worker would, with the
-// configuration'scripts script user and within the policy. Call end when done.
+// configuration's script user and within the policy. Call end when done.
 func NewProber(g config.Global, p *scriptpolicy.Policy) (run func(context.Context,
 	*config.Check) checker.Result, end func()) {
 	scripts := notify.NewScripts(slog.New(slog.DiscardHandler), func(node.ScriptResult) {})
@@ -110,7 +111,7 @@ func attempt(ctx context.Context, scripts *notify.Scripts, p *scriptpolicy.Polic
 			err = cmp.Or(err, p.Reads(f.V))
 		}
 		if ca := c.HTTP.TLS.CA.V; ca != "" && p.Reads(ca) != nil {
-			c = c.WithoutCA() // it only completes the client'scripts chain, so the check can run without it
+			c = c.WithoutCA() // it only completes the client's chain, so the check can run without it
 		}
 	}
 	if err != nil {
