@@ -121,6 +121,7 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 	}
 	if m := how.memo; m != nil {
 		m.decoder, options.Cache, options.SharedCache = d, m, m.shared
+		d.facts.kept = make([]movedService, 0, m.expected()+1)
 	}
 	res := syntax.Parse(in, options, d.top)
 	d.skipped = res.Skipped

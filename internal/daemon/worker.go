@@ -47,9 +47,13 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	}
 	processors := min(2, runtime.GOMAXPROCS(0)) // one goroutine decides; more would only pass work around
 	runtime.GOMAXPROCS(processors)
-	// until a configuration runs: what is read stays, and collecting it would keep its services
-	// waiting
-	debug.SetGCPercent(200)
+	// Until a configuration runs, a collection delays it. The checker keeps most of what it parses, so
+	// there is also little to collect.
+	if s.worker == "checker" {
+		debug.SetGCPercent(400)
+	} else {
+		debug.SetGCPercent(200)
+	}
 	name, err := s.nodeName()
 	once := s.worker == startupScript || s.worker == shutdownScript || s.worker == release
 	if err != nil && once {
@@ -99,8 +103,9 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 			}
 			return again()
 		}
-		used = true
-		return first, gen, firstErr
+		cfg := first
+		first, used = nil, true // so that a reload frees it
+		return cfg, gen, firstErr
 	}
 	namespace := cmp.Or(s.namespace, global.NetNamespace.V)
 	if err := netns.Enter(namespace); err != nil {

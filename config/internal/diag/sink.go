@@ -2,9 +2,9 @@ package diag
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"quorate/config/internal/lex"
 	"quorate/config/internal/redact"
@@ -71,8 +71,14 @@ func (s *Sink) StopRecording() (recorded Diagnostics, ok bool) {
 
 type codeCount struct {
 	n    int
-	last Diagnostic           // by position; the summary of unlisted findings goes there
-	seen map[string]*repeated // by file, keyword, message and hint
+	last Diagnostic // by position; the summary of unlisted findings goes there
+	seen map[wording]*repeated
+}
+
+// wording is what the repetitions of a diagnostic have in common.
+type wording struct {
+	file                   FileName
+	keyword, message, hint string
 }
 
 // repeated is a diagnostic that occurs on several lines.
@@ -100,10 +106,10 @@ func (s *Sink) Add(d Diagnostic) {
 			if s.byCode == nil {
 				s.byCode = map[string]*codeCount{}
 			}
-			k = &codeCount{last: d, seen: map[string]*repeated{}}
+			k = &codeCount{last: d, seen: map[wording]*repeated{}}
 			s.byCode[d.Code] = k
 		}
-		key := strings.Join([]string{d.File.String(), d.Keyword, d.Message, d.Hint}, "\x00")
+		key := wording{d.File, d.Keyword, d.Message, d.Hint}
 		if r := k.seen[key]; r != nil && len(d.Nodes) == 0 {
 			if r.last.Line != d.Line { // a repetition of one line counts once
 				s.List[r.at].More++
@@ -151,18 +157,11 @@ func (s *Sink) Redact(d Diagnostic) Diagnostic {
 // Close adds summaries of the unlisted diagnostics, removes redundant ones, and returns the sorted
 // list.
 func (s *Sink) Close() Diagnostics {
-	codes := make([]string, 0, len(s.byCode))
-	for code, k := range s.byCode {
-		if k.n > MaxPerCode {
-			codes = append(codes, code)
+	for _, code := range slices.Sorted(maps.Keys(s.byCode)) {
+		if k := s.byCode[code]; k.n > MaxPerCode {
+			s.List = append(s.List, Diagnostic{Severity: k.last.Severity, Code: code, Pos: k.last.Pos,
+				Keyword: k.last.Keyword, Message: strconv.Itoa(k.n-MaxPerCode) + unlistedSuffix})
 		}
-	}
-	slices.Sort(codes)
-	for _, code := range codes {
-		k := s.byCode[code]
-		s.List = append(s.List, Diagnostic{Severity: k.last.Severity, Code: code, Pos: k.last.Pos,
-			Keyword: k.last.Keyword,
-			Message: strconv.Itoa(k.n-MaxPerCode) + unlistedSuffix})
 	}
 	idle := map[Pos]bool{} // lines that are ignored need no deprecation warning
 	for _, d := range s.List {

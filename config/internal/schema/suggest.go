@@ -1,6 +1,9 @@
 package schema
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // maxCandidates limits the names that a misspelled one is compared with.
 const maxCandidates = 1000
@@ -65,9 +68,9 @@ func Nearest(word string, names []string) (string, bool) {
 // Distance returns the number of insertions, deletions, substitutions and swaps of adjacent letters
 // that turn a into b (optimal string alignment).
 func Distance(a, b string) int {
-	prev2 := make([]int, len(b)+1)
-	prev := make([]int, len(b)+1)
-	cur := make([]int, len(b)+1)
+	n := len(b) + 1
+	rows := slices.Grow(make([]int, 0, 128), 3*n)[:3*n] // on the stack, unless b is longer than any keyword
+	prev2, prev, cur := rows[:n], rows[n:2*n], rows[2*n:]
 	for j := range prev {
 		prev[j] = j
 	}

@@ -2,6 +2,8 @@ package checkworker
 
 import (
 	"context"
+	"runtime"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,11 +61,24 @@ type worker struct {
 }
 
 func newWorker(cfg Config) *worker {
-	cfg.OwnsIPVS, cfg.FreeMemory = true, supervisor.GiveBack
+	cfg.OwnsIPVS, cfg.FreeMemory = true, func() { freeMemory(cfg.GCPercent) }
 	w := &worker{cfg: cfg, machine: node.NewServices(), reached: reach.Board(cfg.RunDir)}
 	w.loop = loop.New(cfg.Config, w.machine, w)
 	w.report = w.loop.Reporter()
 	return w
+}
+
+// minGarbage is the least garbage that is worth a collection, whose cost has a large fixed part.
+const minGarbage = 2 << 20
+
+// freeMemory returns unused memory to the OS, and raises a GC percentage that is too low for a small heap.
+func freeMemory(gcPercent int) {
+	supervisor.GiveBack()
+	if gcPercent > 0 {
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		debug.SetGCPercent(max(gcPercent, int(min(100*minGarbage/m.HeapAlloc, 100))))
+	}
 }
 
 // Run runs the worker until ctx ends, and then removes its services. It returns an error only if it
