@@ -143,11 +143,11 @@ func numbered(text string) string {
 // TestMemoLetsGo: a tree that is run for months does not keep the text that it was read from.
 func TestMemoLetsGo(t *testing.T) {
 	read := 0
-	for _, text := range corpus(t) {
+	for _, text := range append(corpus(t), checkedTwice("TCP_CHECK {;}")["k"]) {
 		memo := &Memo{}
 		data := []byte(text + strings.Repeat("# no part of the tree\n", 50))
 		held := weak.Make(&data[0])
-		cfg, ds := Parse("k", single(data), Options{ConfigID: "d1", Memo: memo})
+		cfg, ds := Parse("k", single(data), Options{ConfigID: "d1", Memo: memo, ShareChecks: true})
 		if data = nil; ds.HasErrors() {
 			continue
 		}

@@ -242,7 +242,7 @@ func (d *decoder) newCheck() *Check {
 	}
 	if n := len(d.spareChecks); n > 0 {
 		k := d.spareChecks[n-1]
-		*k, d.spareChecks = Check{}, d.spareChecks[:n-1]
+		d.spareChecks = d.spareChecks[:n-1]
 		return k
 	}
 	return fromSlab(&d.checks, 11)
@@ -267,6 +267,7 @@ func (d *decoder) shareChecks(v *VirtualServer) {
 			k.ConnectIP.V = netip.Addr{}
 			key := checkKey{k.Kind, k.ConnectPort.V}
 			if old := d.shared[key]; old != nil && equalSettings(reflect.ValueOf(old), reflect.ValueOf(k)) {
+				*k = Check{} // its slab may live on, and must not pin the file's text
 				r.Checks[i], d.spareChecks = old, append(d.spareChecks, k)
 			} else {
 				d.shared[key] = k
