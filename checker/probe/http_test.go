@@ -67,10 +67,10 @@ func (s *subtests) run(name string, f func(*testing.T)) { s.Go(func() { s.t.Run(
 // timeoutFor returns the connect_timeout line of a case. Only cases that expect a timeout get a
 // short one, so that the others do not depend on the speed of the machine.
 func timeoutFor(want, short string) string {
-	if strings.Contains(want, "no answer within") || strings.Contains(want, "still incomplete") {
+	if strings.Contains(want, " within ") || strings.Contains(want, "still incomplete") {
 		return "connect_timeout " + short + "\n"
 	}
-	return "connect_timeout 5\n"
+	return "connect_timeout 30\n"
 }
 
 func addr(l net.Addr) netip.AddrPort { return l.(*net.TCPAddr).AddrPort() }
@@ -146,8 +146,8 @@ func TestPages(t *testing.T) {
 			`GET /: the page does not match regex "(?<=^.............)well"`},
 		{"a regex too late", "path /\nregex \"users\"\nregex_max_offset 10", p, false, `GET /: the page does not match regex "users"`},
 		{"a hostile regex", "path /xs\nregex \"(x+x+)+y\"", p, false, `GET /xs: regex "(x+x+)+y": gave up after 1s; simplify the pattern`},
-		{"silence", "path /hangs", p, false, "GET /hangs: no answer within 300ms"},
-		{"silence by TLS", "path /hangs", s, false, "GET /hangs: no answer within 300ms"},
+		{"silence", "path /hangs", p, false, "GET /hangs: no answer within 1s"},
+		{"silence by TLS", "path /hangs", s, false, "GET /hangs: no answer within 1s"},
 		{"an endless page", "path /endless\ndigest " + digest, p, false,
 			"GET /endless: the response body exceeds 16 MiB; check a smaller page"},
 		{"endless headers", "path /headers", p, false, "GET /headers: the response has more than 65536 bytes of headers"},
@@ -167,7 +167,7 @@ func TestPages(t *testing.T) {
 			if !c.at.IsValid() {
 				c.at = p
 			}
-			block := kind + " {\n" + timeoutFor(c.want, "0.3") + "url {\n" + c.block + "\n}\n}"
+			block := kind + " {\n" + timeoutFor(c.want, "1") + "url {\n" + c.block + "\n}\n}"
 			r := run(t, c.at, block)
 			if r.OK != c.ok || r.Detail != c.want {
 				t.Errorf("got  %v %s\nwant %v %s", r.OK, r.Detail, c.ok, c.want)
@@ -223,15 +223,15 @@ func TestPoorServers(t *testing.T) {
 		{"hangs in an answer whose status counts", func(c *net.TCPConn) {
 			say(head + "Content-Length: 9\r\n\r\nhalf")(c)
 			wait(c)
-		}, "", "GET /: after 4 bytes: no answer within 400ms"},
+		}, "", "GET /: after 4 bytes: no answer within 1s"},
 		{"a page without an end, whose status counts", endless(head+"\r\n", long, 0), "", "GET /: status 200"},
 		{"half a head", say(head + "Content"), "",
 			"GET /: the response ends before the empty line that must follow its headers"},
 		{"half a head and silence", func(c *net.TCPConn) { say(head + "Content")(c); wait(c) }, "",
-			"GET /: no answer within 400ms"},
+			"GET /: no answer within 1s"},
 		{"a repeated secret", say("s3cr3t\r\n\r\n"), "}\nhttp_header X-Key s3cr3t\nurl {\npath /",
 			`GET /: malformed HTTP response "********"`},
-		{"silence", wait, "", "GET /: no answer within 400ms"},
+		{"silence", wait, "", "GET /: no answer within 1s"},
 		{"another protocol", func(c *net.TCPConn) { say("SSH-2.0-OpenSSH_9\r\n")(c); wait(c) }, "",
 			`GET /: malformed HTTP response "SSH-2.0-OpenSSH_9"`},
 		{"half a page", say(head + "Content-Length: 9\r\n\r\nhalf"), "regex x", "GET /: after 4 bytes: the server closed the connection"},
@@ -260,7 +260,7 @@ func TestPoorServers(t *testing.T) {
 			"GET /: the response body exceeds 16 MiB; check a smaller page"},
 		{"a long page", say(head + "\r\n" + long + "well"), "regex well$", "GET /: status 200"},
 		{"a head in drops", endless(head, "X: y\r\n", 50*time.Millisecond), "",
-			"GET /: the response is still incomplete after 1.6s; raise connect_timeout"},
+			"GET /: the response is still incomplete after 4s; raise connect_timeout"},
 		{"many pieces", say(strings.SplitAfter(head+
 			"A: b\r\nC: d\r\nE: f\r\nG: h\r\nI: j\r\nK: l\r\nM: n\r\nO: p\r\n\r\nwell", "\n")...),
 			"regex ^well$",
@@ -275,14 +275,14 @@ func TestPoorServers(t *testing.T) {
 						return
 					}
 					go func() {
-						_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+						_ = conn.SetDeadline(time.Now().Add(2 * time.Minute))
 						_, _ = conn.Read(make([]byte, 1024))
 						c.server(conn)
 						_ = conn.Close()
 					}()
 				}
 			}()
-			k := check(t, at, "HTTP_GET {\n"+timeoutFor(c.want, "0.4")+"url {\npath /\n"+c.wants+"\n}\n}")
+			k := check(t, at, "HTTP_GET {\n"+timeoutFor(c.want, "1")+"url {\npath /\n"+c.wants+"\n}\n}")
 			k.DelayLoop.V = time.Second // less than four times connect_timeout, which limits the response
 			r := attempt(t, k)
 			if r.OK != strings.HasSuffix(r.Detail, "status 200") || r.Detail != c.want {

@@ -61,14 +61,14 @@ func TestMail(t *testing.T) {
 		{well, "", true, "HELO smtpchecker.keepalived.org accepted"},
 		{busy, "", false, `greeting: 421 "too busy"`},
 		{hostile, "", false, (`greeting: 421 "\x1b[2Jgo\a away ` + strings.Repeat("x", 300))[:300] + `…"`},
-		{silent, "", false, "greeting: no answer within 200ms"},
+		{silent, "", false, "greeting: no answer within 500ms"},
 		{strict, "", false, `HELO smtpchecker.keepalived.org: 500 "what?"`},
 		{strict, "helo_name lb.example.net", true, "HELO lb.example.net accepted"},
 		{silent, fmt.Sprintf("host {\nconnect_port %d\n}\nhost {\nconnect_port %d\n}", well.Port(), busy.Port()), false,
 			busy.String() + `: greeting: 421 "too busy"`},
 		{busy, fmt.Sprintf("host {\nconnect_port %d\n}", busy.Port()), false, `greeting: 421 "too busy"`},
 	} {
-		if r := run(t, c.at, "SMTP_CHECK {\nconnect_timeout 0.2\n"+c.block+"\n}"); r.OK != c.ok ||
+		if r := run(t, c.at, "SMTP_CHECK {\n"+timeoutFor(c.want, "0.5")+c.block+"\n}"); r.OK != c.ok ||
 			r.Detail != c.want {
 			t.Errorf("%s: got %v %s, want %v %s", c.block, r.OK, r.Detail, c.ok, c.want)
 		}
@@ -107,7 +107,7 @@ func TestDNS(t *testing.T) {
 		{"name gone.example.net", false, "SOA gone.example.net.: answered NXDOMAIN"},
 		{"name slow.example.net", false, "SOA slow.example.net.: no answer within 200ms"},
 	} {
-		if r := run(t, at, "DNS_CHECK {\nconnect_timeout 0.2\n"+c.block+"\n}"); r.OK != c.ok ||
+		if r := run(t, at, "DNS_CHECK {\n"+timeoutFor(c.want, "0.2")+c.block+"\n}"); r.OK != c.ok ||
 			r.Detail != c.want {
 			t.Errorf("%s: got %v %s, want %v %s", c.block, r.OK, r.Detail, c.ok, c.want)
 		}
@@ -160,7 +160,7 @@ func TestDatagram(t *testing.T) {
 		{at(echo), "payload 0102ff\nrequire_reply 01\nmin_reply_length 4", false,
 			"the reply has 3 bytes, expected 4 to 255"},
 	} {
-		if r := run(t, c.at, "UDP_CHECK {\nconnect_timeout 0.1\n"+c.block+"\n}"); r.OK != c.ok ||
+		if r := run(t, c.at, "UDP_CHECK {\n"+timeoutFor(c.want, "0.1")+c.block+"\n}"); r.OK != c.ok ||
 			r.Detail != c.want {
 			t.Errorf("%s: got %v %s, want %v %s", c.block, r.OK, r.Detail, c.ok, c.want)
 		}
@@ -171,7 +171,11 @@ func TestDatagram(t *testing.T) {
 func TestPing(t *testing.T) {
 	for at, want := range map[string]string{"127.0.0.1": "answered", "::1": "answered",
 		"240.0.0.1": "network is unreachable"} {
-		r := run(t, netip.AddrPortFrom(netip.MustParseAddr(at), 80), "PING_CHECK {\nconnect_timeout 0.2\n}")
+		timeout := "0.2"
+		if want == "answered" {
+			timeout = "30"
+		}
+		r := run(t, netip.AddrPortFrom(netip.MustParseAddr(at), 80), "PING_CHECK {\nconnect_timeout "+timeout+"\n}")
 		if !r.OK && strings.Contains(r.Detail, "forbidden") && os.Geteuid() != 0 {
 			testenv.Missing(t, "an ordinary user may not send echo requests here")
 		}

@@ -47,14 +47,18 @@ func TestPath(t *testing.T) {
 	must(t, err)
 	defer l.Close()
 	must(t, netns.Set(director))
-	ask := func(port uint16) checker.Result {
-		c := check(t, netip.MustParseAddrPort("10.0.0.11:80"), "TCP_CHECK {\nconnect_timeout 0.3\n}")
+	ask := func(port uint16, timeout string) checker.Result {
+		c := check(t, netip.MustParseAddrPort("10.0.0.11:80"), "TCP_CHECK {\nconnect_timeout "+timeout+"\n}")
 		c.Kind, c.Path = "PATH_CHECK", pathOf(netip.AddrPortFrom(netip.MustParseAddr("10.0.0.100"), port))
 		return probe.Run(t.Context(), probe.Host{}, c)
 	}
 	want := func(name string, port uint16, ok bool, words string) {
 		t.Helper()
-		if r := ask(port); r.OK != ok || !strings.HasPrefix(r.Detail, words) {
+		timeout := "30"
+		if strings.Contains(words, "does not answer") {
+			timeout = "0.3"
+		}
+		if r := ask(port, timeout); r.OK != ok || !strings.HasPrefix(r.Detail, words) {
 			t.Errorf("%s: got %v %s, want %v %s", name, r.OK, r.Detail, ok, words)
 		}
 	}

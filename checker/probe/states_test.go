@@ -36,8 +36,7 @@ func TestStates(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	expired := expiredCertificate(t)
-	gone, free := listen(t, "127.0.0.1:0")
-	_ = gone.Close()
+	_, free := bound(t) // no other test can take its port
 	lost := full(t)
 	datadriven.RunTest(t, "testdata/states.txt", func(t *testing.T, d *datadriven.TestData) string {
 		kind := d.CmdArgs[0].Key
@@ -51,7 +50,11 @@ func TestStates(t *testing.T) {
 				if !at.IsValid() {
 					at = inState(t, state, words, strings.HasSuffix(kind, "_GET"), kind == "SSL_GET", expired)
 				}
-				block := fmt.Sprintf("%s {\nconnect_port %d\nconnect_timeout 0.3\n%s\n}", kind, at.Port(),
+				timeout := "30"
+				if state == "slow" || state == "hanging" || state == "half-open" {
+					timeout = "1"
+				}
+				block := fmt.Sprintf("%s {\nconnect_port %d\nconnect_timeout %s\n%s\n}", kind, at.Port(), timeout,
 					d.Input)
 				r := run(t, at, block)
 				results[i] = fmt.Sprintf("%-10s %s\n", state, show(r))
@@ -69,7 +72,7 @@ func inState(t *testing.T, state string, words []string, asks, secure bool,
 	speak := func(raw *net.TCPConn) {
 		words := words
 		defer func() { _ = raw.Close() }()
-		_ = raw.SetDeadline(time.Now().Add(5 * time.Second))
+		_ = raw.SetDeadline(time.Now().Add(time.Minute))
 		c := net.Conn(raw)
 		if secure {
 			c = tls.Server(raw, &tls.Config{Certificates: []tls.Certificate{cert}})
@@ -92,13 +95,13 @@ func inState(t *testing.T, state string, words []string, asks, secure bool,
 		}
 		for _, w := range words {
 			if state == "slow" { // altogether longer than connect_timeout, which is for each step
-				time.Sleep(150 * time.Millisecond)
+				time.Sleep(400 * time.Millisecond)
 			}
 			if _, err := io.WriteString(c, w); err != nil {
 				return
 			}
 			if state == "reset" {
-				time.Sleep(20 * time.Millisecond)
+				time.Sleep(500 * time.Millisecond) // for the client to connect and read
 				_ = raw.SetLinger(0)
 				return
 			}

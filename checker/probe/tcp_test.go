@@ -55,7 +55,7 @@ func batched(t testing.TB, c *config.Check) checker.Result {
 			t.Fatalf("got %+v", list)
 		}
 		return list[0].Result
-	case <-time.After(20 * time.Second):
+	case <-time.After(2 * time.Minute):
 		t.Fatal("no answer")
 	}
 	return checker.Result{}
@@ -249,26 +249,27 @@ func TestBatchOfMany(t *testing.T) {
 	}
 }
 
+// bound returns a TCP socket on a loopback port. It refuses connections until it listens.
+func bound(t *testing.T) (fd int, at netip.AddrPort) {
+	t.Helper()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	must(t, err)
+	t.Cleanup(func() { _ = syscall.Close(fd) })
+	must(t, syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
+	sa, err := syscall.Getsockname(fd)
+	must(t, err)
+	return fd, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(sa.(*syscall.SockaddrInet4).Port))
+}
+
 // full returns the address of a listener whose queue is full, so that the kernel drops every
 // further SYN.
 func full(t *testing.T) netip.AddrPort {
 	t.Helper()
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = syscall.Close(fd) })
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Listen(fd, 0); err != nil {
-		t.Fatal(err)
-	}
-	sa, err := syscall.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(sa.(*syscall.SockaddrInet4).Port))
+	fd, at := bound(t)
+	must(t, syscall.Listen(fd, 0))
+	first, err := net.Dial("tcp", at.String()) // without a timeout, which a stall could pass for a full queue
+	must(t, err)
+	t.Cleanup(func() { _ = first.Close() })
 	for range 8 {
 		c, err := net.DialTimeout("tcp", at.String(), 100*time.Millisecond)
 		if err != nil {

@@ -100,10 +100,10 @@ func TestFrozenWatchdog(t *testing.T) {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
 	})
-	time.Sleep(2 * time.Second) // it has begun to give signs
-	hosttest.Must(t, cmd.Process.Signal(syscall.SIGSTOP))
 	noted := func() string { return hosttest.ReadAll(file) }
-	hosttest.Eventually(t, 30*time.Second, func() bool { return noted() == "silent true\n" }, noted)
+	hosttest.Eventually(t, 30*time.Second, func() bool { return noted() == "watching\n" }, noted)
+	hosttest.Must(t, cmd.Process.Signal(syscall.SIGSTOP))
+	hosttest.Eventually(t, 30*time.Second, func() bool { return noted() == "watching\nsilent true\n" }, noted)
 	hosttest.Must(t, cmd.Process.Signal(syscall.SIGCONT))
-	hosttest.Eventually(t, 30*time.Second, func() bool { return noted() == "silent true\nsilent false\n" }, noted)
+	hosttest.Eventually(t, 30*time.Second, func() bool { return noted() == "watching\nsilent true\nsilent false\n" }, noted)
 }

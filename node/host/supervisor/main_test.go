@@ -59,6 +59,7 @@ func testWorker(name string, args []string) int {
 			}
 		}
 	case "watches": // watches FILE: notes when the watchdog gives no sign, and when it does again
+		hosttest.AppendLine(args[1], "watching")
 		_ = NotifyReady()
 		for sign, was := InheritedWatchdog(), false; ; time.Sleep(time.Second) {
 			if now := sign.Silent(); now != was {
