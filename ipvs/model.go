@@ -57,7 +57,7 @@ func (m Model) put(e Entry) {
 	e.Service.Key = Key{}
 	s := m.settings[e.Service]
 	if s == nil {
-		s = &e.Service
+		s = new(e.Service) // a copy, so that e stays on the stack
 		m.settings[e.Service] = s
 	}
 	list := make([]destination, len(e.Destinations))

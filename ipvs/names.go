@@ -5,78 +5,40 @@ import (
 	"strings"
 )
 
-// String returns "tcp", "udp" or "sctp".
-func (p Protocol) String() string {
-	switch p {
-	case TCP:
-		return "tcp"
-	case UDP:
-		return "udp"
-	case SCTP:
-		return "sctp"
+var (
+	protocolNames = map[Protocol]string{TCP: "tcp", UDP: "udp", SCTP: "sctp"}
+	forwardNames  = map[Forward]string{NAT: "nat", Direct: "direct", Tunnel: "tunnel"}
+	encapNames    = map[EncapType]string{IPIP: "ipip", GUE: "gue", GRE: "gre"}
+	roleNames     = map[SyncRole]string{SyncMaster: "master", SyncBackup: "backup"}
+	opNames       = map[OpKind]string{AddService: "add-service", EditService: "edit-service",
+		DeleteService: "delete-service", AddDestination: "add-destination", EditDestination: "edit-destination",
+		DeleteDestination: "delete-destination", MoveDestination: "move-destination"}
+	checksumOptions = map[Checksum]string{NoChecksum: "--tun-nocsum", FullChecksum: "--tun-csum",
+		RemoteChecksum: "--tun-remcsum"}
+)
+
+// nameOf returns the name of a constant, or "kind(N)" if it has none.
+func nameOf[T ~uint8](names map[T]string, v T, kind string) string {
+	if name, ok := names[v]; ok {
+		return name
 	}
-	return fmt.Sprintf("protocol(%d)", uint8(p))
+	return fmt.Sprintf("%s(%d)", kind, uint8(v))
 }
+
+// String returns "tcp", "udp" or "sctp".
+func (p Protocol) String() string { return nameOf(protocolNames, p, "protocol") }
 
 // String returns "nat", "direct" or "tunnel".
-func (f Forward) String() string {
-	switch f {
-	case NAT:
-		return "nat"
-	case Direct:
-		return "direct"
-	case Tunnel:
-		return "tunnel"
-	}
-	return fmt.Sprintf("forward(%d)", uint8(f))
-}
+func (f Forward) String() string { return nameOf(forwardNames, f, "forward") }
 
 // String returns "ipip", "gue" or "gre".
-func (t EncapType) String() string {
-	switch t {
-	case IPIP:
-		return "ipip"
-	case GUE:
-		return "gue"
-	case GRE:
-		return "gre"
-	}
-	return fmt.Sprintf("tunnel(%d)", uint8(t))
-}
+func (t EncapType) String() string { return nameOf(encapNames, t, "tunnel") }
 
-// option is what ipvsadm calls it.
-func (c Checksum) option() string {
-	switch c {
-	case NoChecksum:
-		return "--tun-nocsum"
-	case FullChecksum:
-		return "--tun-csum"
-	case RemoteChecksum:
-		return "--tun-remcsum"
-	}
-	return fmt.Sprintf("checksum(%d)", uint8(c))
-}
+// String returns "master" or "backup".
+func (r SyncRole) String() string { return nameOf(roleNames, r, "role") }
 
 // String returns for example "add-service".
-func (k OpKind) String() string {
-	switch k {
-	case AddService:
-		return "add-service"
-	case EditService:
-		return "edit-service"
-	case DeleteService:
-		return "delete-service"
-	case AddDestination:
-		return "add-destination"
-	case EditDestination:
-		return "edit-destination"
-	case DeleteDestination:
-		return "delete-destination"
-	case MoveDestination:
-		return "move-destination"
-	}
-	return fmt.Sprintf("op(%d)", uint8(k))
-}
+func (k OpKind) String() string { return nameOf(opNames, k, "op") }
 
 // String returns the flags as "one-packet,fallback,port,flag-3", and "" for none.
 func (f Flags) String() string {

@@ -1,5 +1,7 @@
 package ipvs
 
+import "slices"
+
 // Plan returns the operations that turn the actual table into the desired one, in the order to
 // carry them out.
 //
@@ -136,11 +138,5 @@ func forService(d Destination, s Service) Destination {
 }
 
 func dedup(list []Destination) []Destination {
-	out := list[:0]
-	for _, d := range list {
-		if len(out) == 0 || out[len(out)-1].AddrPort() != d.AddrPort() {
-			out = append(out, d)
-		}
-	}
-	return out
+	return slices.CompactFunc(list, func(a, b Destination) bool { return a.AddrPort() == b.AddrPort() })
 }

@@ -3,6 +3,7 @@ package ipvs
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -23,17 +24,6 @@ const (
 	SyncMaster          // multicasts this host's connections
 	SyncBackup          // takes over those of others
 )
-
-// String returns "master" or "backup".
-func (r SyncRole) String() string {
-	switch r {
-	case SyncMaster:
-		return "master"
-	case SyncBackup:
-		return "backup"
-	}
-	return fmt.Sprintf("role(%d)", uint8(r))
-}
 
 // SyncDaemon is a thread of the kernel that hands over connections by multicast. There is at most
 // one of each role.
@@ -105,21 +95,13 @@ func (d SyncDaemon) same(running SyncDaemon) bool {
 // those of want run and no others that are mine; nil: all are. One that is as it should be is not
 // touched: a master that stops loses what it has not sent yet, up to three seconds of connections.
 func PlanDaemons(want, running []SyncDaemon, mine func(SyncDaemon) bool) (stop, start []SyncDaemon) {
-	has := func(list []SyncDaemon, same func(SyncDaemon) bool) bool {
-		for _, d := range list {
-			if same(d) {
-				return true
-			}
-		}
-		return false
-	}
 	for _, r := range running {
-		if (mine == nil || mine(r)) && !has(want, func(w SyncDaemon) bool { return w.same(r) }) {
+		if (mine == nil || mine(r)) && !slices.ContainsFunc(want, func(w SyncDaemon) bool { return w.same(r) }) {
 			stop = append(stop, r)
 		}
 	}
 	for _, w := range want {
-		if !has(running, w.same) {
+		if !slices.ContainsFunc(running, w.same) {
 			start = append(start, w)
 		}
 	}

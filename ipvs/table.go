@@ -1,7 +1,9 @@
 package ipvs
 
 import (
+	"bytes"
 	"cmp"
+	"math/bits"
 	"net/netip"
 	"slices"
 )
@@ -120,36 +122,24 @@ func allOnes(mask netip.Addr) bool {
 
 // PrefixLen returns the length of a contiguous mask in address form, and false for any other.
 func PrefixLen(mask netip.Addr) (int, bool) {
-	n, ended := 0, false
+	ones := 0
 	for _, b := range mask.AsSlice() {
-		for bit := 7; bit >= 0; bit-- {
-			one := b>>bit&1 == 1
-			if one && ended {
-				return 0, false
-			}
-			if one {
-				n++
-			}
-			ended = ended || !one
-		}
+		ones += bits.OnesCount8(b)
 	}
-	return n, mask.IsValid()
+	if !mask.IsValid() || mask.WithZone("") != Mask(ones, mask.Is6()) {
+		return 0, false
+	}
+	return ones, true
 }
 
 // Mask returns a netmask of n bits in address form, of IPv6 or IPv4; invalid when there is no such
 // mask.
 func Mask(n int, is6 bool) netip.Addr {
-	ones := netip.AddrFrom4([4]byte{0xff, 0xff, 0xff, 0xff})
+	size := 4
 	if is6 {
-		b := [16]byte{}
-		for i := range b {
-			b[i] = 0xff
-		}
-		ones = netip.AddrFrom16(b)
+		size = 16
 	}
-	p, err := ones.Prefix(n)
-	if err != nil {
-		return netip.Addr{}
-	}
+	ones, _ := netip.AddrFromSlice(bytes.Repeat([]byte{0xff}, size))
+	p, _ := ones.Prefix(n) // zero if n is out of range
 	return p.Addr()
 }

@@ -118,17 +118,14 @@ func (e Encap) String() string {
 		s += " --tun-port " + strconv.Itoa(int(e.Port))
 	}
 	if e.Type != IPIP {
-		s += " " + e.Checksum.option()
+		s += " " + nameOf(checksumOptions, e.Checksum, "checksum")
 	}
 	return s
 }
 
 // String returns the destination as ipvsadm options, "-r 192.168.2.11:80 -g -w 3".
 func (d Destination) String() string {
-	forward := map[Forward]string{NAT: "-m", Direct: "-g", Tunnel: "-i"}[d.Forward]
-	if forward == "" {
-		forward = d.Forward.String()
-	}
+	forward := nameOf(map[Forward]string{NAT: "-m", Direct: "-g", Tunnel: "-i"}, d.Forward, "forward")
 	s := fmt.Sprintf("-r %s %s -w %d", d.AddrPort(), forward, d.Weight)
 	if e := d.Encap; d.Forward == Tunnel && e != (Encap{}) {
 		s += " " + e.String()
