@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -172,9 +173,7 @@ func run(cmd *cobra.Command, s *settings) error {
 		return s.replaceRunning(ctx)
 	}
 	if s.test {
-		if s.file == "" {
-			s.file = defaultFile
-		}
+		s.file = cmp.Or(s.file, defaultFile)
 		return test(s)
 	}
 	upgraded := supervisor.Upgraded()
@@ -259,9 +258,7 @@ func (s *settings) fork() error {
 	if err := os.MkdirAll(s.runDir, 0o755); err != nil {
 		return &exitError{exitFatal, err}
 	}
-	if s.logFile == "" {
-		s.logFile = filepath.Join(s.runDir, "clusterd.log")
-	}
+	s.logFile = cmp.Or(s.logFile, filepath.Join(s.runDir, "clusterd.log"))
 	out, err := os.OpenFile(s.logFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
 		return &exitError{exitFatal, err}

@@ -260,21 +260,11 @@ func (w *watchdog) prepare() error {
 	if len(w.Workers) == 0 {
 		return errors.New("no worker to run")
 	}
-	if w.Logger == nil {
-		w.Logger = slog.Default()
-	}
-	if w.Settled == 0 {
-		w.Settled = time.Minute
-	}
-	if w.StopTimeout == 0 {
-		w.StopTimeout = 5 * time.Second
-	}
-	if w.Executable == "" {
-		w.Executable = "/proc/self/exe"
-	}
-	if w.Ready == "" {
-		w.Ready = w.Workers[0].Name
-	}
+	w.Logger = cmp.Or(w.Logger, slog.Default())
+	w.Settled = cmp.Or(w.Settled, time.Minute)
+	w.StopTimeout = cmp.Or(w.StopTimeout, 5*time.Second)
+	w.Executable = cmp.Or(w.Executable, "/proc/self/exe")
+	w.Ready = cmp.Or(w.Ready, w.Workers[0].Name)
 	w.deaths = make(chan death)
 	w.starts = make(chan *child)
 	w.steady = make(chan *exec.Cmd)
@@ -387,11 +377,9 @@ func deliver[T any](w *watchdog, ch chan<- T, v T) {
 // workerEnv is our environment without what is meant for this process alone.
 func workerEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(s string) bool {
-		return strings.HasPrefix(s, "NOTIFY_SOCKET=") || strings.HasPrefix(s, "WATCHDOG_") ||
-			strings.HasPrefix(s, envConns+"=") || strings.HasPrefix(s, EnvReady+"=") ||
-			strings.HasPrefix(s, envSign+"=") || strings.HasPrefix(s, envDied+"=") ||
-			strings.HasPrefix(s, envProbation+"=") || strings.HasPrefix(s, envInherits+"=") ||
-			strings.HasPrefix(s, envAsRoot+"=")
+		name, _, _ := strings.Cut(s, "=")
+		return strings.HasPrefix(name, "WATCHDOG_") || slices.Contains([]string{"NOTIFY_SOCKET", envConns, EnvReady,
+			envSign, envDied, envProbation, envInherits, envAsRoot}, name)
 	})
 }
 
