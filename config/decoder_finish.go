@@ -179,14 +179,23 @@ func (d *decoder) checkPeers() {
 // weights warns about tracking weights under nopreempt. A lower priority moves the VIP only if another
 // director preempts, which nopreempt forbids.
 func (d *decoder) weights(i *Instance) {
+	d.eachWeighted(i, func(kw string, t Track) {
+		switch {
+		case i.Priority.V == 255:
+			d.Warnf(t.Pos, "ignored", kw, "use a priority below 255",
+				"the weight of %s has no effect: priority 255 is fixed", t.Name)
+		case i.NoPreempt.V:
+			d.Warnf(t.Pos, "nopreempt-weight", kw, orFault(kw)+"remove nopreempt",
+				"with nopreempt, the VIP does not move when the weight of %s changes the priority: "+
+					"backups do not take over while the owner still sends adverts", t.Name)
+		}
+	})
+}
+
+// eachWeighted calls f for each tracker of an instance whose weight, on its line or of its own, is not 0.
+func (d *decoder) eachWeighted(i *Instance, f func(kw string, t Track)) {
 	if d.facts.weights == nil {
 		d.facts.weights = trackerWeights(d.cfg)
-	}
-	weight := func(kw string, t Track) int {
-		if t.Weight.Set {
-			return t.Weight.V
-		}
-		return d.facts.weights[kw+" "+t.Name]
 	}
 	for _, l := range []struct {
 		kw   string
@@ -194,16 +203,8 @@ func (d *decoder) weights(i *Instance) {
 	}{{"track_script", i.TrackScripts}, {"track_interface", i.WeightedIfaces}, {"track_file", i.TrackFiles},
 		{"track_process", i.TrackProcesses}, {"track_service", i.TrackServices}, {"track_bfd", i.TrackBFDs}} {
 		for _, t := range l.list {
-			w := weight(l.kw, t)
-			switch {
-			case w == 0:
-			case i.Priority.V == 255:
-				d.Warnf(t.Pos, "ignored", l.kw, "use a priority below 255",
-					"the weight of %s has no effect: priority 255 is fixed", t.Name)
-			case i.NoPreempt.V:
-				d.Warnf(t.Pos, "nopreempt-weight", l.kw, orFault(l.kw)+"remove nopreempt",
-					"with nopreempt, the VIP does not move when the weight of %s changes the priority: "+
-						"backups do not take over while the owner still sends adverts", t.Name)
+			if def(&t.Weight, d.facts.weights[l.kw+" "+t.Name]); t.Weight.V != 0 {
+				f(l.kw, t)
 			}
 		}
 	}

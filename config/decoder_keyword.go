@@ -288,10 +288,7 @@ func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
 	switch name, _, _ := strings.Cut(v.Name, "/"); name {
 	case "int", "ints":
 		lo, hi := v.Bounds()
-		if _, err := lex.ParseInt(w.Text, lo, hi); err != nil {
-			d.bad(w, kw, fmt.Sprintf("write a number from %d to %d", lo, hi), err)
-			return false
-		}
+		return d.number(w, kw, "", lo, hi).Set
 	case "secs":
 		places, lo, hi := v.TimeBounds()
 		if _, err := lex.ParseSeconds(w.Text, places, lo, hi); err != nil {
@@ -306,12 +303,8 @@ func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
 	case "one":
 		return d.oneOf(w, kw, v.Params...)
 	case "onei":
-		for _, p := range v.Params {
-			if strings.EqualFold(p, w.Text) {
-				return true
-			}
-		}
-		return d.oneOf(w, kw, v.Params...)
+		return slices.ContainsFunc(v.Params, func(p string) bool { return strings.EqualFold(p, w.Text) }) ||
+			d.oneOf(w, kw, v.Params...)
 	case "ip":
 		_, err := netip.ParseAddr(w.Text)
 		if err != nil {

@@ -91,17 +91,26 @@ func (d *decoder) bad(w syntax.Word, kw, hint string, err error) {
 
 func integer(lo, hi int64, field intOf) setter {
 	return func(d *decoder, s *syntax.Stmt) {
-		w, ok := d.arg(s, 1, "number")
-		if !ok {
-			return
+		if w, ok := d.arg(s, 1, "number"); ok {
+			if n := d.number(w, s.Keyword(), "", lo, hi); n.Set {
+				put(d, s, field(d), n.V, w.Pos)
+			}
 		}
-		n, err := lex.ParseInt(w.Text, lo, hi)
-		if err != nil {
-			d.bad(w, s.Keyword(), fmt.Sprintf("write a number from %d to %d", lo, hi), err)
-			return
-		}
-		put(d, s, field(d), int(n), w.Pos)
 	}
+}
+
+// number reads an integer. After an error, the result is not Set. option names the number in the error,
+// if the keyword does not.
+func (d *decoder) number(w syntax.Word, kw, option string, lo, hi int64) Value[int] {
+	n, err := lex.ParseInt(w.Text, lo, hi)
+	if err == nil {
+		return Value[int]{V: int(n), Set: true, Pos: w.Pos}
+	}
+	if option != "" {
+		err = fmt.Errorf("%s %w", option, err)
+	}
+	d.bad(w, kw, fmt.Sprintf("write a number from %d to %d", lo, hi), err)
+	return Value[int]{}
 }
 
 // atLeastOne is an integer for which keepalived takes 0 as 1.
@@ -326,9 +335,9 @@ func (d *decoder) ip(w syntax.Word, kw string) (netip.Addr, bool) {
 	return a, true
 }
 
-// port reads a port of a service, 1..65535.
-func (d *decoder) port(w syntax.Word, kw string) (int, bool) {
-	n, err := lex.ParseInt(w.Text, 1, 65535)
+// port reads a port from lo to 65535. lo is 1, or 0 where that stands for any port.
+func (d *decoder) port(w syntax.Word, kw string, lo int64) (int, bool) {
+	n, err := lex.ParseInt(w.Text, lo, 65535)
 	if err != nil {
 		d.bad(w, kw, "write a port from 1 to 65535", fmt.Errorf("port %w", err))
 		return 0, false

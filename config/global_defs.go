@@ -21,6 +21,8 @@ const (
 
 func globalRules() []rule {
 	const G = "global_defs"
+	globalExtraIf := extraIf(func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPExtra },
+		func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })
 	rules := []rule{
 		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true }},
 		{block: G, keyword: "nftables", args: 1, set: func(d *decoder, s *syntax.Stmt) {
@@ -111,12 +113,8 @@ func globalRules() []rule {
 			set: gap(duration(6, minTimer, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPInterval }))},
 		{block: G, keyword: "vrrp_gna_interval", args: 1,
 			set: gap(duration(6, minTimer, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GNAInterval }))},
-		{block: G, keyword: "vrrp_garp_extra_if", args: 2,
-			set: extraIf(func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPExtra },
-				func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })},
-		{block: G, keyword: "vrrp_vmac_garp_intvl", args: 2,
-			set: extraIf(func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.GARPExtra },
-				func(d *decoder) *bool { return &d.cfg.Global.GARPExtraAll })},
+		{block: G, keyword: "vrrp_garp_extra_if", args: 2, set: globalExtraIf},
+		{block: G, keyword: "vrrp_vmac_garp_intvl", args: 2, set: globalExtraIf},
 		{block: G, keyword: "vrrp_startup_delay", args: 1, set: duration(6, time.Millisecond, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.StartupDelay })},
 		{block: G, keyword: "vrrp_delay_after_boot", args: 1, set: duration(6, time.Millisecond, microMax, func(d *decoder) *Value[time.Duration] { return &d.cfg.Global.DelayAfterBoot })},
 		{block: G, keyword: "vrrp_notify_priority_changes", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Global.NotifyPriority })},
@@ -221,7 +219,7 @@ func smtpServer(d *decoder, s *syntax.Stmt) {
 		return
 	}
 	if len(s.Words) > 2 {
-		if _, ok := d.port(s.Words[2], s.Keyword()); !ok {
+		if _, ok := d.port(s.Words[2], s.Keyword(), 1); !ok {
 			return
 		}
 		v += ":" + s.Words[2].Text
@@ -398,12 +396,9 @@ func syncDaemon(d *decoder, s *syntax.Stmt) {
 		if len(words) > 0 && d.schema.Option(P, words[0].Text) == nil {
 			d.Warnf(words[0].Pos, "obsolete", s.Keyword(), "write: id "+words[0].Text,
 				"%q: the sync daemon's ID must follow the word \"id\"", lex.Shorten(words[0].Text))
-			n, err := lex.ParseInt(words[0].Text, 0, 255)
-			if err != nil {
-				d.bad(words[0], s.Keyword(), "write a number from 0 to 255", err)
+			if daemon.ID = d.number(words[0], s.Keyword(), "", 0, 255); !daemon.ID.Set {
 				return
 			}
-			daemon.ID = Value[int]{V: int(n), Set: true, Pos: words[0].Pos}
 			words = words[1:]
 		}
 	}

@@ -143,7 +143,9 @@ func numbered(text string) string {
 // TestMemoLetsGo: a tree that is run for months does not keep the text that it was read from.
 func TestMemoLetsGo(t *testing.T) {
 	read := 0
-	for _, text := range append(corpus(t), checkedTwice("TCP_CHECK {;}")["k"]) {
+	texts := corpus(t)
+	texts["shared checks"] = checkedTwice("TCP_CHECK {;}")["k"]
+	for _, text := range texts {
 		memo := &Memo{}
 		data := []byte(text + strings.Repeat("# no part of the tree\n", 50))
 		held := weak.Make(&data[0])

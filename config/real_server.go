@@ -56,7 +56,7 @@ func openRealServer(d *decoder, s *syntax.Stmt) bool {
 	}
 	port, at := d.vs.Port.V, w.Pos // without a port the service's
 	if len(s.Words) > 2 && s.Words[2].Text != "0" {
-		if port, ok = d.port(s.Words[2], kw); !ok {
+		if port, ok = d.port(s.Words[2], kw, 1); !ok {
 			return false
 		}
 		at = s.Words[2].Pos
@@ -158,12 +158,7 @@ func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 		inherit(&k.DelayBeforeRetry, pause, r.DelayBeforeRetry, v.DelayBeforeRetry)
 		inherit(&k.DelayLoop, r.DelayLoop.V)
 		inherit(&k.Alpha, r.Alpha.V)
-		if !k.Warmup.Set {
-			k.Warmup.V = k.DelayLoop.V
-			if r.Warmup.Set || v.Warmup.Set {
-				k.Warmup.V = r.Warmup.V
-			}
-		}
+		inherit(&k.Warmup, k.DelayLoop.V, r.Warmup, v.Warmup)
 		d.finishCheck(v, r, k)
 	}
 }
@@ -240,10 +235,8 @@ func openURL(d *decoder, s *syntax.Stmt) bool {
 
 func closeURL(d *decoder, s *syntax.Stmt) {
 	if !d.url.Path.Set {
-		for _, child := range s.Children {
-			if child.Keyword() == "path" {
-				return
-			}
+		if s.Has("path") {
+			return // already reported there
 		}
 		d.Errorf(s.Pos, "missing-keyword", "path", "add: path /", "the url has no path")
 	}

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -318,12 +319,7 @@ func equalSettings(a, b reflect.Value) bool {
 func closeCheck(d *decoder, s *syntax.Stmt) {
 	k := d.check
 	need := func(ok bool, kw, hint string) {
-		for _, child := range s.Children {
-			if child.Keyword() == kw {
-				return // reported there
-			}
-		}
-		if !ok {
+		if !ok && !s.Has(kw) { // a bad line has its own error
 			d.Errorf(s.Pos, "missing-keyword", kw, hint, "%s of real_server %s has no %s", k.Kind, d.rs, kw)
 		}
 	}
@@ -373,9 +369,7 @@ func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		def(&k.UDP.MaxReply, 255)
 	}
 	if k.Misc != nil {
-		if k.Misc.Timeout.V == 0 {
-			k.Misc.Timeout.V = k.DelayLoop.V
-		}
+		k.Misc.Timeout.V = cmp.Or(k.Misc.Timeout.V, k.DelayLoop.V)
 		if k.Misc.Timeout.V > k.DelayLoop.V {
 			d.Warnf(k.Misc.Timeout.Pos, "check-too-slow", "misc_timeout",
 				"set misc_timeout lower than delay_loop",

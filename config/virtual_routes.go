@@ -202,7 +202,7 @@ func (l *lineWords) unknown(w syntax.Word, place string) bool {
 // routeLine reads [TYPE] [to] DEST OPTIONS; the order of the options is free.
 func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 	l := &lineWords{d: d, kw: kw, words: item.Words}
-	r := Route{Type: "unicast", Metric: -1, Text: joined(item.Words), Pos: item.Pos}
+	r := Route{Type: "unicast", Text: joined(item.Words), Pos: item.Pos}
 	types := schema.ParseSpec(d.schema.ByPath[routeLine].Keywords["(type)"].Value).Params
 	six := strings.Contains(r.Text, "inet6") || strings.Contains(r.Text, "::")
 	haveDest := false
@@ -281,9 +281,6 @@ func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 		if !ok {
 			return r, false
 		}
-	}
-	if r.Metric < 0 {
-		r.Metric = 0
 	}
 	if !haveDest {
 		d.Errorf(item.Pos, "missing-value", kw, "write: NETWORK/LENGTH via GATEWAY dev INTERFACE",

@@ -74,12 +74,8 @@ func openVirtualServer(d *decoder, s *syntax.Stmt) bool {
 		if !ok {
 			return false
 		}
-		n, err := lex.ParseInt(x.Text, 0, 1<<32-1)
-		if err != nil {
-			d.bad(x, kw, "write a number from 0 to 4294967295", fmt.Errorf("fwmark %w", err))
-			return false
-		}
-		v.FWMark = Value[int]{V: int(n), Set: true, Pos: x.Pos}
+		v.FWMark = d.number(x, kw, "fwmark", 0, maxUint32)
+		return v.FWMark.Set
 	case "group":
 		x, ok := d.arg(s, 2, "name of a virtual_server_group")
 		if !ok {
@@ -92,19 +88,16 @@ func openVirtualServer(d *decoder, s *syntax.Stmt) bool {
 			return false
 		}
 		v.Addr = Value[netip.Addr]{V: addr, Set: true, Pos: w.Pos}
-		if len(s.Words) > 2 && s.Words[2].Text != "0" {
-			port, ok := d.port(s.Words[2], kw)
-			if !ok {
-				return false
+		port := Value[int]{Pos: w.Pos}
+		if len(s.Words) > 2 {
+			port = Value[int]{Set: true, Pos: s.Words[2].Pos}
+			if s.Words[2].Text != "0" {
+				if port.V, ok = d.port(s.Words[2], kw, 1); !ok {
+					return false
+				}
 			}
-			v.Port = Value[int]{V: port, Set: true, Pos: s.Words[2].Pos}
-		} else {
-			at := w.Pos
-			if len(s.Words) > 2 {
-				at = s.Words[2].Pos
-			}
-			v.Port = Value[int]{Set: len(s.Words) > 2, Pos: at}
 		}
+		v.Port = port
 	}
 	return true
 }
@@ -160,7 +153,7 @@ func method(field textOf, tunnel func(*decoder) **Tunnel) setter {
 				}
 				continue
 			}
-			if t.Port, ok = d.port(x, s.Keyword()); !ok {
+			if t.Port, ok = d.port(x, s.Keyword(), 1); !ok {
 				return
 			}
 		}
@@ -220,15 +213,13 @@ func granularity(d *decoder, s *syntax.Stmt) {
 	}
 	put(d, s, &d.vs.PersistenceGranularity, mask, w.Pos)
 	bits := binary.BigEndian.Uint32(mask.AsSlice())
-	if n := leadingOnes(bits); bits<<n != 0 {
+	if n := mathbits.LeadingZeros32(^bits); bits<<n != 0 {
 		d.Infof(w.Pos, "bad-value", s.Keyword(), "write a netmask such as 255.255.255.0",
 			"netmask %s is not contiguous", mask)
 	} else {
 		d.vs.PersistenceBits = n
 	}
 }
-
-func leadingOnes(x uint32) int { return mathbits.LeadingZeros32(^x) }
 
 func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 	v := d.vs

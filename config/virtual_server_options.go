@@ -85,12 +85,11 @@ func sorryServer(d *decoder, s *syntax.Stmt) {
 	sorry := &SorryServer{Addr: Value[netip.Addr]{V: a, Set: true, Pos: w.Pos},
 		Port: Value[int]{V: d.vs.Port.V, Pos: w.Pos}}
 	if len(s.Words) > 2 {
-		n, err := lex.ParseInt(s.Words[2].Text, 0, 65535)
-		if err != nil {
-			d.bad(s.Words[2], s.Keyword(), "write a port from 1 to 65535", fmt.Errorf("port %w", err))
+		n, ok := d.port(s.Words[2], s.Keyword(), 0)
+		if !ok {
 			return
 		}
-		sorry.Port = Value[int]{V: int(n), Set: true, Pos: s.Words[2].Pos}
+		sorry.Port = Value[int]{V: n, Set: true, Pos: s.Words[2].Pos}
 	}
 	if d.vs.SorryServer != nil {
 		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete the line at "+
@@ -131,12 +130,9 @@ func groupEntry(d *decoder, item *syntax.Stmt) {
 		return
 	}
 	if len(item.Words) > 1 {
-		n, err := lex.ParseInt(item.Words[1].Text, 0, 65535)
-		if err != nil {
-			d.bad(item.Words[1], kw, "write a port from 1 to 65535", fmt.Errorf("port %w", err))
+		if e.Port, ok = d.port(item.Words[1], kw, 0); !ok {
 			return
 		}
-		e.Port = int(n)
 	}
 	if len(item.Words) > 2 {
 		d.surplus(item, 2)

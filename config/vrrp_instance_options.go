@@ -129,12 +129,10 @@ func peer(d *decoder, item *syntax.Stmt) {
 				"%s needs a number from 0 to 255", opt.Text)
 			return
 		}
-		n, err := lex.ParseInt(item.Words[k+1].Text, 0, 255)
-		if err != nil {
-			d.bad(item.Words[k+1], kw, "write a number from 0 to 255", fmt.Errorf("%s %w", opt.Text, err))
+		v := d.number(item.Words[k+1], kw, opt.Text, 0, 255)
+		if !v.Set {
 			return
 		}
-		v := Value[int]{V: int(n), Set: true, Pos: item.Words[k+1].Pos}
 		if opt.Text == "min_ttl" {
 			p.MinTTL = v
 		} else {

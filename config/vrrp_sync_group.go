@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -178,29 +179,13 @@ func (d *decoder) groupWeights(g *SyncGroup, byName map[string]*Instance) {
 	if g.TrackingWeights.V {
 		return
 	}
-	weights := trackerWeights(d.cfg)
 	for _, m := range g.Members {
-		i := byName[m.V]
-		lists := []struct {
-			kw   string
-			list []Track
-		}{{"track_script", i.TrackScripts}, {"track_interface", i.WeightedIfaces},
-			{"track_file", i.TrackFiles}, {"track_process", i.TrackProcesses}, {"track_service", i.TrackServices},
-			{"track_bfd", i.TrackBFDs}}
-		for _, l := range lists {
-			for _, t := range l.list {
-				at := t.Weight.Pos
-				if !t.Weight.Set { // the tracker's own
-					t.Weight.V, at = weights[l.kw+" "+t.Name], t.Pos
-				}
-				if t.Weight.V != 0 {
-					d.Warnf(at, "group-weight", "weight", orFault(l.kw)+
-						"write sync_group_tracking_weight in the group",
-						"the weight of %s has no effect in keepalived: the instance is in vrrp_sync_group "+
-							"%s, whose members must all be in the same state", t.Name, g.Name)
-				}
-			}
-		}
+		d.eachWeighted(byName[m.V], func(kw string, t Track) {
+			d.Warnf(cmp.Or(t.Weight.Pos, t.Pos), "group-weight", "weight",
+				orFault(kw)+"write sync_group_tracking_weight in the group",
+				"the weight of %s has no effect in keepalived: the instance is in vrrp_sync_group "+
+					"%s, whose members must all be in the same state", t.Name, g.Name)
+		})
 	}
 }
 

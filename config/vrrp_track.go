@@ -19,9 +19,8 @@ func scriptRules() []rule {
 		{block: "", keyword: S, args: 1, open: openScript, close: closeScript},
 		{block: S, keyword: "script", args: anyWords, set: func(d *decoder, s *syntax.Stmt) {
 			if cmd, ok := d.commandOf(s); ok {
-				user, group := d.script.Command.User, d.script.Command.Group
-				if cmd.User == "" {
-					cmd.User, cmd.Group = user, group // a user line above
+				if old := d.script.Command; cmd.User == "" {
+					cmd.User, cmd.Group = old.User, old.Group // a user line above
 				}
 				if len(d.script.Command.Argv) > 0 {
 					d.Warnf(s.Pos, "duplicate-keyword", "script", "delete the line at "+
@@ -70,10 +69,8 @@ func closeScript(d *decoder, s *syntax.Stmt) {
 	def(&sc.Rise, 1)
 	def(&sc.Fall, 1)
 	if len(sc.Command.Argv) == 0 {
-		for _, child := range s.Children {
-			if child.Keyword() == "script" {
-				return // already reported there
-			}
+		if s.Has("script") {
+			return // already reported there
 		}
 		d.Errorf(s.Pos, "missing-keyword", "script", `add: script "/path/to/program arguments"`,
 			"vrrp_script %s has no script", sc.Name)
@@ -106,12 +103,9 @@ func (d *decoder) trackLine(item *syntax.Stmt, kw string, lo, hi int64, reverseO
 			"weight needs a number from %d to %d", lo, hi)
 		return t, false
 	}
-	n, err := lex.ParseInt(words[1].Text, lo, hi)
-	if err != nil {
-		d.bad(words[1], kw, fmt.Sprintf("write a number from %d to %d", lo, hi), fmt.Errorf("weight %w", err))
+	if t.Weight = d.number(words[1], kw, "weight", lo, hi); !t.Weight.Set {
 		return t, false
 	}
-	t.Weight = Value[int]{V: int(n), Set: true, Pos: words[1].Pos}
 	if len(words) > 2 {
 		names := []string{"reverse", "noreverse"}
 		if reverseOnly {
@@ -278,11 +272,7 @@ func closeBFD(d *decoder, s *syntax.Stmt) {
 	def(&b.MinTX, 10*time.Millisecond)
 	def(&b.IdleTX, time.Second)
 	def(&b.Multiplier, 5)
-	written := false
-	for _, child := range s.Children {
-		written = written || strings.HasPrefix(child.Keyword(), "neighb")
-	}
-	if !written {
+	if !slices.ContainsFunc(s.Children, func(c *syntax.Stmt) bool { return strings.HasPrefix(c.Keyword(), "neighb") }) {
 		d.Errorf(s.Pos, "missing-keyword", "neighbor_ip", "add: neighbor_ip ADDRESS",
 			"bfd_instance %s has no neighbor_ip", b.Name)
 	}
@@ -300,10 +290,10 @@ func closeBFD(d *decoder, s *syntax.Stmt) {
 }
 
 func (d *decoder) checkTracks() {
-	index := map[string]int{}
+	byName := map[string]*Script{}
 	names := make([]string, 0, len(d.cfg.Scripts))
-	for k, s := range d.cfg.Scripts {
-		index[s.Name] = k
+	for _, s := range d.cfg.Scripts {
+		byName[s.Name] = s
 		names = append(names, s.Name)
 	}
 	used := map[string]bool{}
@@ -311,7 +301,7 @@ func (d *decoder) checkTracks() {
 		mine := map[string]bool{}
 		kept := list[:0]
 		for _, t := range list {
-			k, ok := index[t.Name]
+			s, ok := byName[t.Name]
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
@@ -324,7 +314,7 @@ func (d *decoder) checkTracks() {
 				continue
 			}
 			mine[t.Name], used[t.Name] = true, true
-			if s := d.cfg.Scripts[k]; s.Pos.File == t.Pos.File && s.Pos.Line > t.Pos.Line {
+			if s.Pos.File == t.Pos.File && s.Pos.Line > t.Pos.Line {
 				d.Warnf(t.Pos, "defined-later", "track_script", "move the vrrp_script above its first use",
 					"vrrp_script %q is defined below, at %s; keepalived would not find it", t.Name, s.Pos)
 			}
@@ -401,14 +391,9 @@ func (d *decoder) checkTrackers() {
 // servers are dead.
 func (d *decoder) checkTrackedServices(i *Instance) {
 	const kw = "track_service"
-	if len(i.TrackServices) == 0 {
-		return
-	}
 	for k := range i.TrackServices {
 		t := &i.TrackServices[k]
-		if !t.Weight.Set {
-			t.Weight.V = ServiceWeight
-		}
+		def(&t.Weight, ServiceWeight)
 		switch {
 		case t.Weight.V == 0:
 			d.Errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("write: %s weight %d", t.Name,

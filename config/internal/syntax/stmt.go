@@ -31,6 +31,11 @@ type Stmt struct {
 
 func (s *Stmt) Keyword() string { return s.Words[0].Text }
 
+// Has reports whether the block has a statement with a keyword.
+func (s *Stmt) Has(keyword string) bool {
+	return slices.ContainsFunc(s.Children, func(c *Stmt) bool { return c.Keyword() == keyword })
+}
+
 func (s *Stmt) Path() string {
 	if s.Scope == nil {
 		return schema.UnknownPath
