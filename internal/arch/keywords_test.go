@@ -35,8 +35,6 @@ var resolvedByParser = map[string]string{
 	"Global.VRRPStrict":     "Instance.Accept",
 	"Instance.Family":       "Instance.Version",
 	"Instance.State":        "Instance.Priority",
-	"RealServer.Warmup":     "Check.Warmup",
-	"VirtualServer.Warmup":  "Check.Warmup",
 	"Instance.Strict":       "Instance.Accept",
 	"Global.MinGARP":        "Instance.GARPMasterRepeat",
 }
