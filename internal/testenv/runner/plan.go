@@ -67,8 +67,8 @@ var rules = []rule{
 	{"node/host/...", exclusive, false},
 }
 
-// A timedTest asserts a speed that the race detector makes impossible. It is left out of its
-// package's run, and runs in an exclusive job without the detector.
+// A timedTest asserts a speed that the race detector or idle priority makes impossible. It is left
+// out of its package's run, and runs in an exclusive job without the detector.
 type timedTest struct {
 	pattern string
 	name    string // of a test, or a path to a subtest
@@ -76,6 +76,11 @@ type timedTest struct {
 
 var timedTests = []timedTest{
 	{"agent/...", "TestFlood"},
+	{"agent/...", "TestJoinIsQuiet"},
+	// Parsing and storing 17 MiB must fit into the timeouts of a push.
+	{"agent/...", "TestLargeConfiguration"},
+	{"agent/...", "TestTooLargeChangesNothing"},
+	{"cmd/clusterlab", "TestDecodeKeepalived"},
 	{"cluster/raftstore/...", "TestConformance/Leader/LargestTxn"},
 	{"cluster/raftstore/...", "TestCrashesLoseNothing"},
 	{"node/host/...", "TestFlood"},
@@ -143,7 +148,7 @@ func plan(pkgs []pkg, budgets map[string]time.Duration) (jobs []job, unused []ti
 				timed = append(timed, "^"+strings.ReplaceAll(regexp.QuoteMeta(t.name), "/", "$/^")+"$")
 			}
 		}
-		if j.race && len(timed) > 0 {
+		if (j.race || j.lane == background) && len(timed) > 0 {
 			j.skip = strings.Join(timed, "|")
 			jobs = append(jobs, job{path: p.path, lane: exclusive, run: j.skip, budget: defaultBudget})
 		}
