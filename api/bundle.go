@@ -30,7 +30,7 @@ const MaxBundle = 11 << 20
 func checkSize(g *cluster.Generation, packed []byte) error {
 	const hint = "nothing was changed; remove what is not needed, or divide the services among several clusters"
 	if n := g.Size(); n > cluster.MaxGenerationBytes {
-		return Errorf(CodeInvalid, "the files for all directors have %d bytes; the limit is %d MiB", n,
+		return Errorf(CodeInvalid, "the files for all directors total %d bytes; the limit is %d MiB", n,
 			cluster.MaxGenerationBytes>>20).WithHint(hint)
 	}
 	if len(packed) > MaxBundle {

@@ -362,7 +362,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 			s.unleased.Text += fmt.Sprintf(", even to pings: %s is cut off, or the other members are "+
 				"down", s.From)
 		} else if len(silent) > 0 && len(strange) == 0 && s.Etcd == "" {
-			s.unleased.Text += "; start clusterd there, or continue without them: clusterctl recover"
+			s.unleased.Text += "; start clusterd on the missing members, or continue without them: " +
+				"clusterctl recover"
 		}
 	}
 	s.note(Degraded, s.Cluster, text+"; "+goesOn+"the configuration is read-only", todo)
@@ -461,8 +462,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 	for _, x := range list {
 		switch {
 		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s, because one of the two "+
-				"stalled or was cut off: %s",
+			s.note(Healthy, name, fmt.Sprintf("%[1]s: ignoring some messages from %[2]s, because %[1]s or "+
+				"%[2]s stalled or was cut off: %[3]s",
 				name, x.Member, x.Reason), x.Todo)
 		case x.Member != "":
 			// It is well itself, and any member can bring it to that.
@@ -500,9 +501,9 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s has version %s, but this generation runs on directors with version %s: "+
-				"install that version on %s",
-				member, version, v, member)
+			todo = fmt.Sprintf("%s has version %s, but the directors that can run this generation have "+
+				"version %s: install %s on %s",
+				member, version, v, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo
 	}

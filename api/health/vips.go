@@ -68,7 +68,7 @@ func (s *Status) mergeVIPs(reports []Report) {
 						"runs a different configuration", name,
 						v, cmp.Or(l.Owner, l.Heard)),
 					"run clusterctl status, and check that "+cmp.Or(l.Owner, l.Heard)+
-						" is reachable; once it is, it fetches the configuration automatically")
+						" is reachable; a reachable director fetches the configuration automatically")
 				l = VIPLine{VIP: v, Instance: name, VRID: l.VRID, Owners: []string{}, Next: l.Next}
 			}
 			l.addedLater(claims[name])
@@ -376,7 +376,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			text = fmt.Sprintf("%s: owned by %s; clusterd takes over in a few seconds", l.Instance, l.Beside)
 		}
 		s.note(Degraded, l.Instance, text,
-			"keep the other daemon running until a director is shown as owner by clusterctl status")
+			"keep the other daemon running until a director owns the VIP; to check: clusterctl status")
 	case l.Heard != "" && l.Owner != "":
 		if !slices.ContainsFunc(cs, func(c claim) bool { return c.node == l.Owner }) {
 			return // it does not answer, which was said with what it owns

@@ -211,7 +211,7 @@ func Step(e api.PushEvent) string {
 	case e.Step == "render":
 		return with("Parsed for " + strings.Join(e.Nodes, ", ") + ".")
 	case e.Step == "ask" && e.OK && e.Detail == "":
-		return e.Node + " can run it."
+		return e.Node + " can run the configuration."
 	case e.Step == "commit":
 		return with(fmt.Sprintf("Generation %d is committed.", e.Generation))
 	case e.Step == "watch":
@@ -219,7 +219,7 @@ func Step(e api.PushEvent) string {
 	case e.Step == "return":
 		return with(fmt.Sprintf("Rolling back, as generation %d", e.Generation))
 	case e.Step == "done" && e.Result == "checked":
-		return with("All directors can run it. Nothing was changed.")
+		return with("All directors can run the configuration. Nothing was changed.")
 	case e.Step == "done" && e.Result == "unchanged":
 		return with(fmt.Sprintf("Generation %d already has the same files.", e.Generation))
 	case e.Step == "done":

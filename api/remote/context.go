@@ -136,7 +136,7 @@ func LoadContext(name string) (*Context, error) {
 	case c.Version < 1:
 		err = fmt.Errorf("invalid format version %d", c.Version)
 	case len(c.Members) == 0 || c.User == "":
-		err = errors.New("it names no user or no directors")
+		err = errors.New("the user name or the list of directors is missing")
 	default:
 		return c, nil
 	}

@@ -16,7 +16,7 @@ func TestContextVersion(t *testing.T) {
 		`{"members": {}, "version": 2}`: "has format version 2",
 		`{"version": 0, ` + rest:        "invalid format version 0",
 		`{"version": "1", ` + rest:      "is not a file written by clusterctl user add",
-		`{"version": 1}`:                "it names no user or no directors",
+		`{"version": 1}`:                "the user name or the list of directors is missing",
 	} {
 		path := filepath.Join(t.TempDir(), "lab.context")
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
