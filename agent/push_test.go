@@ -199,7 +199,8 @@ func TestPushPastAnAbsentMember(t *testing.T) {
 	if err != nil || last.Result != "active" {
 		t.Fatalf("%+v %v", last, err)
 	}
-	if !strings.Contains(strings.Join(steps, "\n"), "ask d3 false does not answer; will receive it when it is back") {
+	if !strings.Contains(strings.Join(steps, "\n"),
+		"ask d3 false does not answer; will receive the push when back online") {
 		t.Errorf("steps\n%s", strings.Join(steps, "\n"))
 	}
 	back := startMember(t, st, ms[2].dir, nil)
@@ -427,7 +428,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	for n, vip := range []string{"10.0.0.100", "10.0.0.101"} {
 		last, steps, err := ms[0].push(t, request(fmt.Sprint("a", n), vip))
 		if err != nil || last.Generation != int64(n+1) ||
-			!strings.Contains(strings.Join(steps, "\n"), "will receive it when its disk has free space") {
+			!strings.Contains(strings.Join(steps, "\n"), "will receive the push when its disk has free space") {
 			t.Errorf("%+v %v\n%s", last, err, strings.Join(steps, "\n"))
 		}
 	}

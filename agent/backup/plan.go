@@ -59,17 +59,19 @@ var categories = []category{
 	{identity.KeyUsers, "users", "users", true, "they need new .context files"},
 
 	{identity.KeyCluster, "cluster_id", "cluster ID", false, "the new cluster keeps the name and gets a new ID"},
-	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses this release's"},
-	{identity.KeyTokens, "join_tokens", "join tokens", false, "they trust the old directors' keys"},
+	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses the installed version"},
+	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
 	{identity.KeyRemoved, "removals", "removal records", false, "they describe members of the old cluster"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "all logins to the old cluster end"},
-	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false, "the lost hosts know them; new ones are made"},
-	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire their own"},
-	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors form their own"},
-	{rules.KeyHere, "store_location", "store location", false, "the new store is built in, or where --etcd says"},
-	{rules.KeyNext, "migration", "unfinished migration", false, "it would close the new store"},
+	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
+		"the old keys are still on the lost hosts, so the new cluster creates new keys"},
+	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},
+	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors form a new group"},
+	{rules.KeyHere, "store_location", "store location", false,
+		"the new cluster uses the built-in store, unless you pass --etcd"},
+	{rules.KeyNext, "migration", "unfinished migration", false, "the migration applies only to the old store"},
 }
 
 // hostData is what users may expect in a backup, although it is not in the store.
@@ -91,7 +93,8 @@ func (b *Backup) CheckSchema() error {
 		}
 		if n, err := strconv.Atoi(string(kv.Value)); err != nil || n > rules.Version {
 			return api.Errorf(api.CodeConflict,
-				"the cluster of this backup ran a newer version (%s) than this host has", b.Version).
+				"the backup is from a cluster that ran a newer version (%s) than the one on this host",
+				b.Version).
 				WithHint("install that version here first; nothing was changed")
 		}
 	}

@@ -132,7 +132,8 @@ func (m *Messenger) Run(ctx context.Context) {
 	var before []alert.Told
 	m.kept, _ = os.ReadFile(path) // else people are told again
 	if err := json.Unmarshal(m.kept, &before); err != nil && len(m.kept) > 0 {
-		m.cfg.Log.Warn("the record of sent notifications is lost", "error", err)
+		m.cfg.Log.Warn("the record of sent notifications is damaged; some notifications may be sent again",
+			"error", err)
 	}
 	m.machine = alert.New(clock.Instant(), before)
 	m.inherit(before)

@@ -53,7 +53,7 @@ func completeServices(ctx context.Context, st *health.Status, page pageFunc) err
 		return nil
 	}
 	if n := st.Counts.Partly + st.Counts.Dead; n > maxListed {
-		return fmt.Errorf("%d services are unhealthy; the limit is %d real servers", n, maxListed)
+		return fmt.Errorf("%d services are unhealthy, but at most %d real servers can be listed", n, maxListed)
 	}
 	var directors []string
 	for _, n := range st.Nodes {

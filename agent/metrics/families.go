@@ -45,7 +45,8 @@ var own = []family{
 		"number of directors that own the instance, as known to this director; 0 means no owner, 2 means " +
 			"split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"time during which two directors both owned the instance (split brain); after a partition, one of the two adds it"},
+		"time during which two directors both owned the instance (split brain); split brain during a " +
+			"network partition is counted only after the partition heals"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},
@@ -69,7 +70,7 @@ var own = []family{
 	{"quorate_services", gauge, "state",
 		"virtual servers by state: ok, partly (some real servers are down) or dead (all are down)"},
 	{"quorate_service_served", gauge, "service",
-		"whether the virtual server's VIP is on this host; also 1 if the address is on every host"},
+		"whether the virtual server's VIP is on this host; always 1 if the virtual server has no VIP"},
 	{"quorate_service_quorum_lost", gauge, "service", "whether the total weight of healthy real servers " +
 		"is below the service quorum"},
 	{"quorate_service_real_servers", gauge, "service state", "real servers of the virtual server by " +

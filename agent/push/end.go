@@ -59,7 +59,8 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 				"generation %d is committed, but after %s these directors do not run it yet: %s",
 				p.gen.Number,
 				p.req.Wait, list(e.Late, " (", ")", ", ")).
-				WithHint("they apply it as soon as they can; clusterctl status shows the progress. %s", p.wayBack())
+				WithHint("those directors apply the generation as soon as they can; clusterctl status shows "+
+					"the progress. %s", p.wayBack())
 	case rollout.Missed:
 		return api.PushEvent{}, p.notReached(e.Missed)
 	case rollout.Returned:
@@ -163,7 +164,7 @@ func (p *push) wayBack() string {
 	if p.gen.Number == 1 {
 		return "There is no earlier generation to roll back to: push a corrected file"
 	}
-	return "It was not rolled back; to roll back: clusterctl rollback"
+	return "The generation was not rolled back; to roll back: clusterctl rollback"
 }
 
 // returned is the error of a push after which something got worse.

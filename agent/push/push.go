@@ -264,7 +264,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	for _, o := range p.opinions {
 		e := api.PushEvent{Step: "ask", Node: o.name, OK: o.err == nil}
 		if o.err != nil {
-			e.Detail = "does not answer; will receive it when it is back: " + api.AsError(o.err).Message
+			e.Detail = "does not answer; will receive the push when back online: " + api.AsError(o.err).Message
 		} else {
 			mine := config.Diagnostics{}
 			for _, d := range found {
@@ -325,7 +325,7 @@ func progress(r health.Report, n int64) rollout.Progress {
 		return is(rollout.Silent, "does not answer: "+r.Err)
 	case n == 0 || r.Status.Generation.Saved < n:
 		if why := cutOff(r.Status); why != "" {
-			return is(rollout.Silent, "will receive it when it is in sync with the cluster again: "+why)
+			return is(rollout.Silent, "will receive the push when back in sync with the cluster: "+why)
 		}
 	}
 	for _, in := range r.Status.Instances {

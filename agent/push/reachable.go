@@ -28,7 +28,7 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 	add := func(pos config.Pos, keyword string, m cluster.Member, is string) {
 		out = append(out, config.Diagnostic{Severity: config.Error, Code: diagMemberAddress, Pos: pos,
 			Keyword: keyword,
-			Message: fmt.Sprintf("%s by which the cluster reaches %s: %s would become unreachable, and "+
+			Message: fmt.Sprintf("%s at which the other members reach %s: %s would become unreachable, and "+
 				"another push could not fix that", is, m.Name, m.Name),
 			Hint: fmt.Sprintf("use another address; or change the cluster address of %s: clusterctl "+
 				"member address %s ADDRESS",

@@ -51,8 +51,8 @@ func (p *push) terms() (*rollout.Terms, error) {
 			return nil, err
 		}
 		p.early = append(p.early, api.PushEvent{Step: "trial",
-			Detail: "some directors do not support provisional pushes: all apply it at once, without " +
-				"automatic rollback"})
+			Detail: "some directors do not support provisional pushes: all directors apply the " +
+				"configuration at once, without automatic rollback"})
 		return nil, nil
 	}
 	return t, nil
@@ -230,7 +230,7 @@ func (p *push) order(all []rollout.Progress) error {
 		}
 		if from == "" {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from a router that holds it and does not answer: there would be two owners",
+				"%s would take %s from a VRRP router that does not answer: there would be two owners",
 				d.Member, addr).WithHint("nothing was changed; clusterctl status shows the router. Push " +
 				"again when that router answers or no longer holds the VIP")
 		}

@@ -18,7 +18,7 @@ func Judge(c *config.Config, p *notify.Policy, node string) (out config.Diagnost
 		}
 		d := config.Diagnostic{Severity: config.Warning, Code: "webhook", Pos: h.Pos, Keyword: "webhook",
 			Message: fmt.Sprintf("%s would not be able to call this webhook: %v", node, err),
-			Hint:    "put the URL into that file on " + node + ", readable by the group quorate"}
+			Hint:    "on " + node + ", put the URL into the webhook's file and let the group quorate read the file"}
 		var f *notify.Forbidden
 		if errors.As(err, &f) {
 			d.Severity, d.Code = config.Error, judge.CodeForbidden

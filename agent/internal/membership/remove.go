@@ -111,7 +111,7 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	// afterwards, in case it created more.
 	if err := localstore.RevokeTokens(ctx, st, cluster.Op{Key: identity.KeyRemoved + name,
 		Value: cluster.JSON(m)}); err != nil {
-		return m, fmt.Errorf("revoke the join tokens before %s is removed: %w", name, err)
+		return m, fmt.Errorf("cannot revoke the join tokens before removing %s: %w", name, err)
 	}
 	if err := st.RemoveMember(ctx, m.ID); err != nil {
 		if !slices.ContainsFunc(st.Status().Members, func(o cluster.Member) bool { return o.ID == m.ID }) &&
@@ -122,7 +122,8 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	}
 	if err := localstore.RevokeTokens(ctx, st); err != nil {
 		return m, api.Errorf(api.CodeStore,
-			"%s is removed, but join tokens that it may know could not be revoked: %v", name, err).
+			"%[1]s is removed, but revoking the join tokens failed, and %[1]s may know some of them: %[2]v",
+			name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
 	s.Self.Log.Warn("member removed", "name", m.Name, "by", s.Auth.Author(r, ""))

@@ -84,7 +84,7 @@ func (s *Service) HandleServer(r *http.Request, o node.ServerOrder) (any, error)
 			list = append(list, o.PerService(cfg)...)
 		}
 		if len(list) > rules.MaxOrders {
-			return nil, api.Errorf(api.CodeUsage, "%d real servers already have an override",
+			return nil, api.Errorf(api.CodeUsage, "too many real server overrides; the limit is %d",
 				rules.MaxOrders).WithHint("make the change in the configuration file and push it")
 		}
 		res, err := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyOrders, rev, list))

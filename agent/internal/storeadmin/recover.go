@@ -154,7 +154,8 @@ func (s *Service) lastContacts(st storage.Store, reports []health.Report) (lines
 		}
 		line, _ := view.Silence(rep, reports)
 		if up := st.LastHeard(rep.Member.ID); up.IsZero() {
-			line += fmt.Sprintf("; no message from it since clusterd started here at %s", api.Day(s.Self.Started))
+			line += fmt.Sprintf("; no message from that member since clusterd started here at %s",
+				api.Day(s.Self.Started))
 		} else {
 			line += fmt.Sprintf("; last message at %s, %s ago", up.UTC().Format("15:04:05 UTC"),
 				now.Sub(up).Round(time.Second))
