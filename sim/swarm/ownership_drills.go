@@ -189,8 +189,12 @@ func (d *drill) closedFirewall() {
 }
 
 // advertsFiltered: no adverts arrive anywhere, and the master loses power. If several backups take
-// over, all but one yield.
+// over, all but one yield. One time in three, the two masters come from a partition instead.
 func (d *drill) advertsFiltered() {
+	if d.seed%3 == 0 {
+		d.splitThenFilter()
+		return
+	}
 	d.start()
 	d.say("cut *>* proto=vrrp")
 	d.run(d.between(5*time.Second, 10*time.Second))
@@ -198,6 +202,19 @@ func (d *drill) advertsFiltered() {
 	d.say("crash %s", d.master())
 	d.run(10 * time.Second)
 	d.say("expect owners=1")
+}
+
+// splitThenFilter: a backup takes over in a partition, which heals for everything but adverts. The
+// split-brain check makes it yield.
+func (d *drill) splitThenFilter() {
+	d.start()
+	alone := d.anyBackup()
+	d.say("split {%s}/{*}", alone)
+	d.run(d.between(5*time.Second, 10*time.Second))
+	d.say("heal")
+	d.say("cut *>%[1]s %[1]s>* proto=vrrp", alone)
+	d.run(45 * time.Second)
+	d.say("expect owner=%s", d.master())
 }
 
 // sendFailure: a master whose own firewall rejects its adverts yields, even without a cluster.

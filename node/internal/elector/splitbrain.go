@@ -127,7 +127,9 @@ func (i *instance) checkSplitBrain(e *Elector, ev event.PeerReply) {
 					"this director became owner (reason %s)",
 					d.with, i.first(), spell(ours), d.cause)})
 		}
-		d.seen = e.now
+		if d.seen = e.now; d.told { // adverts have not settled it, so the priorities are compared by query
+			i.peers.Announce(e.now)
+		}
 		return
 	}
 	if d.with == ev.From {
