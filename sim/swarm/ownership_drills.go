@@ -165,14 +165,14 @@ func (d *drill) foreignPeer() {
 	d.say("expect event=vrrp.master count=1")
 }
 
-// deafBackup: the last backup receives no adverts and stays a backup, also after a planned move.
+// deafBackup: the last backup receives no adverts and stays a backup, also after a planned move or a stop.
 func (d *drill) deafBackup() {
 	d.start()
 	deaf := d.nodes[len(d.nodes)-1]
 	d.say("cut *>%s proto=vrrp", deaf)
 	d.run(d.between(8*time.Second, 15*time.Second))
 	d.undisturbed()
-	d.say("%s", []string{"drain " + d.master(), "failover VI_1 " + d.successor()}[d.below(2)])
+	d.say("%s", []string{"drain " + d.master(), "failover VI_1 " + d.successor(), "stop " + d.master()}[d.below(3)])
 	d.run(20 * time.Second)
 	d.say("expect owner=%s", d.successor())
 	d.say("expect event=vrrp.master node=%s count=0", deaf)

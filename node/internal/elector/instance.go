@@ -296,11 +296,11 @@ func (i *instance) tick(e *Elector, due time.Duration, advertsRead bool) {
 	if !i.started {
 		i.evaluate(e)
 	}
+	i.peers.Expire(e.now, due)
+	e.applyFindings()
 	if advertsRead {
 		i.peers.Tick(e.now)
 	}
-	i.peers.Expire(e.now, due)
-	e.applyFindings()
 	i.step(e, vrrp.Tick{})
 }
 

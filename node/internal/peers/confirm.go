@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/node/internal/event"
+	"quorate/vrrp"
 )
 
 // confirmation is a check that a director is master although its adverts do not arrive. Its own reply
@@ -25,11 +26,16 @@ type confirmation struct {
 	ends    time.Duration     // of the master-down timer that the query is about
 	replies []event.PeerReply // of the other members
 	tallied bool
+	// followUp says that the master had changed since the previous query about the same timer.
+	followUp bool
 }
 
 func (c *confirmation) evidence() string {
 	return c.name + " confirms that it is the owner, but its adverts do not reach this host"
 }
+
+// outdated reports whether the running timer has got another master since this query.
+func (c *confirmation) outdated(w vrrp.Wait) bool { return c.ends == w.Ends && c.addr != w.Owner }
 
 // Deadline returns when Tick has a query to send.
 func (p *Instance) Deadline(now time.Duration) time.Duration {
@@ -37,6 +43,10 @@ func (p *Instance) Deadline(now time.Duration) time.Duration {
 	at := max(w.At, p.master.asked+w.Every)
 	if p.master.asked == 0 { // the timer was extended without a query
 		at = max(at, now)
+	}
+	// A new master is asked about at once. Not twice in a row, because two masters would each name themselves.
+	if p.master.outdated(w) && !p.master.followUp {
+		at = max(w.At, now)
 	}
 	if !ok || at >= w.Ends || !p.Ask || len(p.view.Members) == 0 {
 		return never
@@ -50,14 +60,17 @@ func (p *Instance) Tick(now time.Duration) {
 		return
 	}
 	w, _ := p.router.Wait()
-	p.master = confirmation{asked: now, ends: w.Ends, addr: w.Owner, name: p.view.Members.Name(w.Owner)}
+	p.master = confirmation{asked: now, ends: w.Ends, addr: w.Owner, name: p.view.Members.Name(w.Owner),
+		followUp: p.master.outdated(w)}
 	p.ask(now, ConfirmMaster, event.PeerQuery{Owner: w.Owner, Interface: p.Interface})
 	p.view.emit(event.RefreshHeard{Interface: p.Interface})
 }
 
-// Expire counts the replies so far if the master-down timer that they are about ends at the given instant.
+// Expire counts the replies so far, because a member that is down never completes them. It does so if
+// the master-down timer that they are about ends at the given instant, or if the next query is due: the
+// timer may end before that one is answered.
 func (p *Instance) Expire(now, at time.Duration) {
-	if p.master.ends == at {
+	if p.master.ends == at || !p.master.tallied && p.Deadline(now) <= now {
 		p.tally(now)
 	}
 }
