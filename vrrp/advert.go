@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -111,10 +112,7 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 		return dst, err
 	}
 	start := len(dst)
-	typ := a.Type
-	if typ == 0 {
-		typ = TypeAdvert
-	}
+	typ := cmp.Or(a.Type, TypeAdvert)
 	if typ > 0xf {
 		return dst, fmt.Errorf("message type %d does not fit into 4 bits", typ)
 	}
@@ -140,13 +138,7 @@ func (a *Advert) AppendForm(dst []byte, src, dstIP netip.Addr, form ChecksumForm
 		dst = append(dst, 0, 0)
 	}
 	for _, ip := range a.Addrs {
-		if size == 4 {
-			b := ip.As4()
-			dst = append(dst, b[:]...)
-		} else {
-			b := ip.As16()
-			dst = append(dst, b[:]...)
-		}
+		dst = append(dst, ip.AsSlice()...)
 	}
 	if a.Version == 2 {
 		dst = append(dst, a.AuthData[:]...)
@@ -317,12 +309,8 @@ func (a *Advert) valid(count int, empty bool) error {
 
 func (a *Advert) addresses(payload []byte, count, size int) {
 	for i := range count {
-		b := payload[headerLen+i*size:]
-		if size == 4 {
-			a.Addrs = append(a.Addrs, netip.AddrFrom4([4]byte(b[:4])))
-		} else {
-			a.Addrs = append(a.Addrs, netip.AddrFrom16([16]byte(b[:16])))
-		}
+		ip, _ := netip.AddrFromSlice(payload[headerLen+i*size:][:size])
+		a.Addrs = append(a.Addrs, ip)
 	}
 }
 
@@ -369,15 +357,8 @@ func onesSum(sum uint32, b []byte) uint32 {
 // or the IPv6 one of RFC 8200 8.1, whose words differ only in the addresses as the upper
 // half of the 32-bit length is zero.
 func pseudoSum(sum uint32, src, dst netip.Addr, length int) uint32 {
-	for _, ip := range [2]netip.Addr{src, dst} {
-		if ip.Is4() {
-			b := ip.As4()
-			sum = onesSum(sum, b[:])
-		} else {
-			b := ip.As16()
-			sum = onesSum(sum, b[:])
-		}
-	}
+	sum = onesSum(sum, src.AsSlice())
+	sum = onesSum(sum, dst.AsSlice())
 	return sum + ProtocolNumber + uint32(length)
 }
 

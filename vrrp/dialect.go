@@ -3,6 +3,7 @@ package vrrp
 import (
 	"errors"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -122,10 +123,5 @@ func (d *dialect) unicast() bool { return len(d.cfg.Peers) > 0 }
 
 // peer returns the index of a peer, or -1.
 func (d *dialect) peer(a netip.Addr) int {
-	for n := range d.cfg.Peers {
-		if d.cfg.Peers[n].Addr == a {
-			return n
-		}
-	}
-	return -1
+	return slices.IndexFunc(d.cfg.Peers, func(p Peer) bool { return p.Addr == a })
 }

@@ -21,23 +21,20 @@ type Packet struct {
 	Payload []byte
 }
 
-// VRID is VRIDOf for a packet with or without an authentication header: which instance it is for.
-func (p Packet) VRID() (vrid, version uint8, ok bool) {
-	if p.Proto != ProtocolAH {
-		return VRIDOf(p.Payload)
+// message returns the payload without its authentication header.
+func (p Packet) message() []byte {
+	if p.Proto == ProtocolAH {
+		return p.Payload[min(AHLen, len(p.Payload)):]
 	}
-	if len(p.Payload) < AHLen {
-		return 0, 0, false
-	}
-	return VRIDOf(p.Payload[AHLen:])
+	return p.Payload
 }
+
+// VRID is VRIDOf for a packet with or without an authentication header: which instance it is for.
+func (p Packet) VRID() (vrid, version uint8, ok bool) { return VRIDOf(p.message()) }
 
 // Priority returns the one in the advert; ok is false for a packet too short to have one.
 func (p Packet) Priority() (priority uint8, ok bool) {
-	b := p.Payload
-	if p.Proto == ProtocolAH {
-		b = b[min(AHLen, len(b)):]
-	}
+	b := p.message()
 	if len(b) < headerLen {
 		return 0, false
 	}

@@ -203,14 +203,10 @@ var zeros [hmacSumLen]byte
 // one virtual router or sender is none of another.
 func (s *hmacSigner) compute(src netip.Addr, signed []byte) (sum [hmacSumLen]byte) {
 	s.head = [20]byte{4, signed[0] >> 4, signed[1]}
-	if src.Is4() {
-		a := src.As4()
-		copy(s.head[4:], a[:])
-	} else {
-		a := src.As16()
+	if !src.Is4() {
 		s.head[0] = 6
-		copy(s.head[4:], a[:])
 	}
+	copy(s.head[4:], src.AsSlice())
 	s.mac.Reset()
 	s.mac.Write(s.head[:])
 	s.mac.Write(signed[:6])

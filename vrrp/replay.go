@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"encoding/binary"
 	"errors"
@@ -99,11 +100,7 @@ func (q *sequences) stale(now time.Duration, src netip.Addr, seq uint64) (age ti
 	if slices.ContainsFunc(q.marks, func(m mark) bool { return m.src == src && now-m.at <= staleAfter }) {
 		return 0, false
 	}
-	clock := q.signed
-	if clock == 0 {
-		clock = q.epoch
-	}
-	age = clock + now - timeOf(seq)
+	age = cmp.Or(q.signed, q.epoch) + now - timeOf(seq)
 	return age, age > staleAfter
 }
 

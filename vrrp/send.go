@@ -1,6 +1,7 @@
 package vrrp
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/netip"
 )
@@ -39,16 +40,10 @@ func (i *Instance) encode(d *dialect, prio uint8) []outgoing {
 		Interval: d.cfg.AdvertInt, Addrs: d.cfg.Addrs, Empty: d.cfg.NoAddrs,
 	}
 	if !d.unicast() {
-		dst := d.cfg.McastDst
-		if !dst.IsValid() {
-			dst = Group(d.cfg.ip6())
-		}
+		dst := cmp.Or(d.cfg.McastDst, Group(d.cfg.ip6()))
 		return []outgoing{i.encodeTo(d, &a, dst, TTL, d.form(ChecksumPseudo))}
 	}
-	ttl := d.cfg.UnicastTTL
-	if ttl == 0 {
-		ttl = TTL
-	}
+	ttl := cmp.Or(d.cfg.UnicastTTL, TTL)
 	out := make([]outgoing, len(d.cfg.Peers))
 	for n, p := range d.cfg.Peers {
 		form := ChecksumPseudo

@@ -2,159 +2,101 @@ package vrrp
 
 import "strconv"
 
-// unknown names a value outside its enumeration.
-func unknown(kind string, n uint8) string { return kind + "(" + strconv.Itoa(int(n)) + ")" }
+// enumName looks up the name of a value. One without a name is shown as kind(n).
+func enumName(names []string, kind string, n uint8) string {
+	if int(n) < len(names) && names[n] != "" {
+		return names[n]
+	}
+	return kind + "(" + strconv.Itoa(int(n)) + ")"
+}
+
+var stateNames = []string{
+	Init:   "INIT",
+	Backup: "BACKUP",
+	Master: "MASTER",
+	Fault:  "FAULT",
+}
 
 // String returns the word operators know from keepalived: INIT, BACKUP, MASTER or FAULT.
-func (s State) String() string {
-	switch s {
-	case Init:
-		return "INIT"
-	case Backup:
-		return "BACKUP"
-	case Master:
-		return "MASTER"
-	case Fault:
-		return "FAULT"
-	}
-	return unknown("State", uint8(s))
+func (s State) String() string { return enumName(stateNames, "State", uint8(s)) }
+
+var reasonNames = []string{
+	ReasonStartup:        "startup",
+	ReasonOwner:          "owner",
+	ReasonMasterDown:     "master-down",
+	ReasonPriorityZero:   "priority-zero",
+	ReasonPreempt:        "preempt",
+	ReasonHigherPriority: "higher-priority",
+	ReasonHigherAddress:  "higher-address",
+	ReasonInterfaceDown:  "interface-down",
+	ReasonNoAddress:      "no-address",
+	ReasonNoSocket:       "no-socket",
+	ReasonNotPeer:        "not-a-peer",
+	ReasonTrackFailed:    "track-failed",
+	ReasonFaultCleared:   "fault-cleared",
+	ReasonShutdown:       "shutdown",
+	ReasonStall:          "stall",
+	ReasonBadConfig:      "bad-config",
+	ReasonGroup:          "sync-group",
+	ReasonNoPriority:     "no-priority",
+	ReasonMute:           "mute",
+	ReasonOrder:          "order",
+	ReasonNoLease:        "no-lease",
+	ReasonCutOff:         "cut-off",
 }
 
 // String returns a stable word, the same in logs, API, metrics and golden files.
-func (r Reason) String() string {
-	switch r {
-	case ReasonStartup:
-		return "startup"
-	case ReasonOwner:
-		return "owner"
-	case ReasonMasterDown:
-		return "master-down"
-	case ReasonPriorityZero:
-		return "priority-zero"
-	case ReasonPreempt:
-		return "preempt"
-	case ReasonHigherPriority:
-		return "higher-priority"
-	case ReasonHigherAddress:
-		return "higher-address"
-	case ReasonInterfaceDown:
-		return "interface-down"
-	case ReasonNoAddress:
-		return "no-address"
-	case ReasonNoSocket:
-		return "no-socket"
-	case ReasonNotPeer:
-		return "not-a-peer"
-	case ReasonTrackFailed:
-		return "track-failed"
-	case ReasonFaultCleared:
-		return "fault-cleared"
-	case ReasonShutdown:
-		return "shutdown"
-	case ReasonStall:
-		return "stall"
-	case ReasonBadConfig:
-		return "bad-config"
-	case ReasonGroup:
-		return "sync-group"
-	case ReasonNoPriority:
-		return "no-priority"
-	case ReasonMute:
-		return "mute"
-	case ReasonOrder:
-		return "order"
-	case ReasonNoLease:
-		return "no-lease"
-	case ReasonCutOff:
-		return "cut-off"
-	}
-	return unknown("Reason", uint8(r))
+func (r Reason) String() string { return enumName(reasonNames, "Reason", uint8(r)) }
+
+var authTypeNames = []string{
+	AuthNone: "none",
+	AuthPass: "pass",
+	AuthAH:   "ah",
 }
 
 // String returns none, pass or ah.
-func (t AuthType) String() string {
-	switch t {
-	case AuthNone:
-		return "none"
-	case AuthPass:
-		return "pass"
-	case AuthAH:
-		return "ah"
-	}
-	return unknown("AuthType", uint8(t))
+func (t AuthType) String() string { return enumName(authTypeNames, "AuthType", uint8(t)) }
+
+var noteKindNames = []string{
+	NoteRejected:       "rejected",
+	NoteHigherPriority: "higher-priority",
+	NoteLowerPriority:  "lower-priority",
+	NotePriorityZero:   "priority-zero",
+	NotePriority:       "priority",
+	NoteTwoOwners:      "two-owners",
+	NoteInterval:       "interval",
+	NoteConfig:         "config",
+	NoteOtherList:      "other-list",
+	NoteWaits:          "waits",
+	NoteSilent:         "silent",
+	NoteDeaf:           "deaf",
 }
 
 // String returns a stable word.
-func (k NoteKind) String() string {
-	switch k {
-	case NoteRejected:
-		return "rejected"
-	case NoteHigherPriority:
-		return "higher-priority"
-	case NoteLowerPriority:
-		return "lower-priority"
-	case NotePriorityZero:
-		return "priority-zero"
-	case NotePriority:
-		return "priority"
-	case NoteTwoOwners:
-		return "two-owners"
-	case NoteInterval:
-		return "interval"
-	case NoteConfig:
-		return "config"
-	case NoteOtherList:
-		return "other-list"
-	case NoteWaits:
-		return "waits"
-	case NoteSilent:
-		return "silent"
-	case NoteDeaf:
-		return "deaf"
-	}
-	return unknown("NoteKind", uint8(k))
+func (k NoteKind) String() string { return enumName(noteKindNames, "NoteKind", uint8(k)) }
+
+var rejectReasonNames = []string{
+	0:                 "accepted",
+	RejectShort:       "length",
+	RejectTTL:         "ttl",
+	RejectVersion:     "version",
+	RejectType:        "type",
+	RejectChecksum:    "checksum",
+	RejectVRID:        "vrid",
+	RejectAuthType:    "auth_type",
+	RejectAuth:        "auth",
+	RejectInterval:    "interval",
+	RejectAddrList:    "addr_list",
+	RejectOwnSource:   "own_source",
+	RejectSequence:    "sequence",
+	RejectDestination: "destination",
+	RejectPeer:        "peer",
+	RejectStranger:    "stranger",
+	RejectClock:       "clock",
 }
 
 // String returns the metric label; "accepted" for the zero value.
-func (r RejectReason) String() string {
-	switch r {
-	case 0:
-		return "accepted"
-	case RejectShort:
-		return "length"
-	case RejectTTL:
-		return "ttl"
-	case RejectVersion:
-		return "version"
-	case RejectType:
-		return "type"
-	case RejectChecksum:
-		return "checksum"
-	case RejectVRID:
-		return "vrid"
-	case RejectAuthType:
-		return "auth_type"
-	case RejectAuth:
-		return "auth"
-	case RejectInterval:
-		return "interval"
-	case RejectAddrList:
-		return "addr_list"
-	case RejectOwnSource:
-		return "own_source"
-	case RejectSequence:
-		return "sequence"
-	case RejectDestination:
-		return "destination"
-	case RejectPeer:
-		return "peer"
-	case RejectStranger:
-		return "stranger"
-	case RejectClock:
-		return "clock"
-	}
-	return unknown("RejectReason", uint8(r))
-}
+func (r RejectReason) String() string { return enumName(rejectReasonNames, "RejectReason", uint8(r)) }
 
 // RejectReasons returns every reason, in order, for whoever exports one counter each.
 func RejectReasons() []RejectReason {
@@ -165,49 +107,33 @@ func RejectReasons() []RejectReason {
 	return all
 }
 
+var checksumFormNames = []string{
+	ChecksumMessage:    "message",
+	ChecksumPseudo:     "pseudo-header",
+	ChecksumOldUnicast: "old-unicast",
+}
+
 // String tells which sum an advert carried.
-func (f ChecksumForm) String() string {
-	switch f {
-	case ChecksumMessage:
-		return "message"
-	case ChecksumPseudo:
-		return "pseudo-header"
-	case ChecksumOldUnicast:
-		return "old-unicast"
-	}
-	return unknown("ChecksumForm", uint8(f))
+func (f ChecksumForm) String() string { return enumName(checksumFormNames, "ChecksumForm", uint8(f)) }
+
+var trackKindNames = []string{
+	TrackInterface: "interface",
+	TrackScript:    "script",
+	TrackProcess:   "process",
+	TrackFile:      "file",
+	TrackService:   "service",
+	TrackBFD:       "bfd",
 }
 
 // String returns interface, script, process, file, service or bfd.
-func (k TrackKind) String() string {
-	switch k {
-	case TrackInterface:
-		return "interface"
-	case TrackScript:
-		return "script"
-	case TrackProcess:
-		return "process"
-	case TrackFile:
-		return "file"
-	case TrackService:
-		return "service"
-	case TrackBFD:
-		return "bfd"
-	}
-	return unknown("TrackKind", uint8(k))
+func (k TrackKind) String() string { return enumName(trackKindNames, "TrackKind", uint8(k)) }
+
+var healthNames = []string{
+	HealthUnknown:  "unknown",
+	HealthGood:     "good",
+	HealthBad:      "bad",
+	HealthDisabled: "disabled",
 }
 
 // String returns unknown, good, bad or disabled.
-func (h Health) String() string {
-	switch h {
-	case HealthUnknown:
-		return "unknown"
-	case HealthGood:
-		return "good"
-	case HealthBad:
-		return "bad"
-	case HealthDisabled:
-		return "disabled"
-	}
-	return unknown("Health", uint8(h))
-}
+func (h Health) String() string { return enumName(healthNames, "Health", uint8(h)) }

@@ -1,6 +1,9 @@
 package vrrp
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // timer is one deadline. Nothing has to be stopped or can leak: the caller asks for the earliest.
 type timer struct {
@@ -48,10 +51,7 @@ func Skew(version, prio uint8, interval time.Duration) time.Duration {
 // MasterDown is Active_Down_Interval (Master_Down_Interval of RFC 3768 and 5798): so many missing
 // adverts (0 = 3) and the skew time.
 func MasterDown(version, prio uint8, interval time.Duration, adverts int) time.Duration {
-	if adverts == 0 {
-		adverts = 3
-	}
-	return time.Duration(adverts)*interval + Skew(version, prio, interval)
+	return time.Duration(cmp.Or(adverts, 3))*interval + Skew(version, prio, interval)
 }
 
 func (i *Instance) skew(interval time.Duration) time.Duration {
