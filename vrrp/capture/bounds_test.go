@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -44,7 +45,7 @@ func TestBounded(t *testing.T) {
 		}
 		tag := binary.BigEndian.AppendUint16([]byte{0x81, 0}, uint16(n/512%4095+1))
 		b = slices.Concat(b[:12], tag, b[12:])
-		d.Frame(Frame{N: n + 1, Time: time.Unix(1000, int64(n)*1e6), Interface: decimal(uint(n % 5000)),
+		d.Frame(Frame{N: n + 1, Time: time.Unix(1000, int64(n)*1e6), Interface: strconv.Itoa(n % 5000),
 			Link: LinkEthernet, Data: b, Length: len(b)})
 	}
 	used := heap() - before

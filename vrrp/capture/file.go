@@ -10,6 +10,8 @@ import (
 	"io"
 	"iter"
 	"math/bits"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -144,10 +146,7 @@ func (c *Reader) take(n int) ([]byte, error) {
 	for len(c.buf) < n {
 		step := min(n-len(c.buf), 64<<10)
 		old := len(c.buf)
-		if cap(c.buf) < old+step {
-			c.buf = append(make([]byte, 0, max(2*cap(c.buf), old+step)), c.buf...)
-		}
-		c.buf = c.buf[:old+step]
+		c.buf = slices.Grow(c.buf, step)[:old+step]
 		k, err := io.ReadFull(c.r, c.buf[old:])
 		if err != nil {
 			c.buf = c.buf[:old+k]
@@ -299,7 +298,7 @@ func (c *Reader) describe(b []byte) error {
 		o = o[min((size+3)&^3, len(o)):]
 	}
 	if i.name == "" {
-		i.name = "if" + decimal(uint(len(c.interfaces)))
+		i.name = "if" + strconv.Itoa(len(c.interfaces))
 	}
 	c.interfaces = append(c.interfaces, i)
 	return nil

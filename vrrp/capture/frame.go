@@ -2,6 +2,7 @@ package capture
 
 import (
 	"encoding/binary"
+	"strconv"
 	"time"
 )
 
@@ -92,7 +93,7 @@ func (f Frame) link() (p netPacket, ok bool) {
 		if b[11] == 6 {
 			p.mac = MAC(b[12:18])
 		}
-		p.port = path(p.port, "if"+decimal(uint(binary.BigEndian.Uint32(b[4:]))))
+		p.port = path(p.port, "if"+strconv.FormatUint(uint64(binary.BigEndian.Uint32(b[4:])), 10))
 		p.ether, p.body = binary.BigEndian.Uint16(b), b[20:]
 	case LinkRaw, LinkIPv4, LinkIPv6, linkRawBSD, linkRawOBSD:
 		p.body, raw = b, true
@@ -145,12 +146,12 @@ func (p *netPacket) tags() {
 		switch p.ether {
 		case etherVLAN, etherQinQ, etherQOld:
 			if id := binary.BigEndian.Uint16(p.body) & 0xfff; id != 0 { // 0 is a priority tag, no VLAN
-				name = path(name, "vlan"+decimal(uint(id)))
+				name = path(name, "vlan"+strconv.FormatUint(uint64(id), 10))
 			}
 			p.ether, p.body = binary.BigEndian.Uint16(p.body[2:]), p.body[4:]
 		case etherMPLS:
 			label := binary.BigEndian.Uint32(p.body)
-			name = path(name, "mpls"+decimal(uint(label>>12)))
+			name = path(name, "mpls"+strconv.FormatUint(uint64(label>>12), 10))
 			if p.body = p.body[4:]; label&0x100 != 0 { // the bottom of the stack
 				p.unlabelled()
 			}
@@ -186,16 +187,4 @@ func path(a, b string) string {
 		return a + b
 	}
 	return a + "/" + b
-}
-
-func decimal(n uint) string {
-	var b [20]byte
-	i := len(b)
-	for {
-		i--
-		b[i] = byte('0' + n%10)
-		if n /= 10; n == 0 {
-			return string(b[i:])
-		}
-	}
 }

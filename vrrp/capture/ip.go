@@ -3,6 +3,7 @@ package capture
 import (
 	"encoding/binary"
 	"net/netip"
+	"strconv"
 )
 
 // IP protocols and extension headers of interest (besides those of package vrrp).
@@ -56,8 +57,8 @@ func readIPv4(b []byte, cut bool) (ip ipPacket, ok bool) {
 	head, total := int(b[0]&0xf)*4, int(binary.BigEndian.Uint16(b[2:]))
 	switch {
 	case head < 20 || total < head:
-		ip.fault = &fault{"ip_header", "IPv4 header length " + decimal(uint(head)) + " in a packet of " +
-			decimal(uint(total))}
+		ip.fault = &fault{"ip_header", "IPv4 header length " + strconv.FormatUint(uint64(head), 10) + " in a packet of " +
+			strconv.FormatUint(uint64(total), 10)}
 		return ip, true
 	case len(b) < head:
 		ip.fault = short(total, len(b), cut)
@@ -78,11 +79,11 @@ func readIPv4(b []byte, cut bool) (ip ipPacket, ok bool) {
 
 func short(want, have int, cut bool) *fault {
 	if cut {
-		return &fault{"truncated", "the capture holds " + decimal(uint(have)) + " of " + decimal(uint(want)) +
+		return &fault{"truncated", "the capture holds " + strconv.FormatUint(uint64(have), 10) + " of " + strconv.FormatUint(uint64(want), 10) +
 			" octets; capture with a larger snap length (tcpdump -s 0)"}
 	}
-	return &fault{"length", "the IP header says " + decimal(uint(want)) + " octets, but the packet has " +
-		decimal(uint(have))}
+	return &fault{"length", "the IP header says " + strconv.FormatUint(uint64(want), 10) + " octets, but the packet has " +
+		strconv.FormatUint(uint64(have), 10)}
 }
 
 func readIPv6(b []byte, cut bool) (ip ipPacket, ok bool) {

@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -63,21 +64,15 @@ var linkNames = map[LinkType]string{
 func (d *Decoder) notes() (out []string) {
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	for _, t := range slices.Sorted(maps.Keys(d.skipped)) {
-		name := linkNames[t]
-		if name == "" {
-			name = "see https://www.tcpdump.org/linktypes.html"
-		}
+		name := cmp.Or(linkNames[t], "see https://www.tcpdump.org/linktypes.html")
 		say("%s of unsupported link type %d (%s): capture on an Ethernet interface, or with -i any",
 			count(d.skipped[t], "frame"), t, name)
 	}
-	cut, unchecked := 0, 0
+	cut := 0
 	for _, f := range d.refusals {
 		if f.Word == "truncated" {
 			cut += f.Packets
 		}
-	}
-	if d.key == nil {
-		unchecked = d.headers
 	}
 	if cut > 0 {
 		say("%s truncated by the snap length, too short to identify and ignored: capture with tcpdump -s 0", count(cut, "packet"))
@@ -85,9 +80,9 @@ func (d *Decoder) notes() (out []string) {
 	if d.cut > 0 {
 		say("%s truncated by the snap length: checksums, passwords and the remaining addresses were not checked; capture with tcpdump -s 0", count(d.cut, "advert"))
 	}
-	if unchecked > 0 {
+	if d.key == nil && d.headers > 0 {
 		say("%s not verified: pass the password with --auth-pass",
-			count(unchecked, "authentication header"))
+			count(d.headers, "authentication header"))
 	}
 	lost := d.lost
 	for _, q := range d.parts {

@@ -2,6 +2,7 @@ package capture
 
 import (
 	"cmp"
+	"hash/crc32"
 	"net/netip"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ type datagram struct {
 	src        netip.Addr
 	mac        MAC
 	id         uint16
-	sum        uint64 // of the message
+	sum        uint32 // of the message
 	at         time.Time
 }
 
@@ -33,7 +34,7 @@ const (
 
 // recognise joins the ports of two copies of one advert.
 func (d *Decoder) recognise(p *packet) {
-	g := datagram{p.link.port, p.link.vlan, p.ip.src, p.link.mac, p.ip.id, fnv(p.ip.payload), p.frame.Time}
+	g := datagram{p.link.port, p.link.vlan, p.ip.src, p.link.mac, p.ip.id, crc32.ChecksumIEEE(p.ip.payload), p.frame.Time}
 	for _, o := range d.recent {
 		if o.port != g.port && o.src == g.src && o.mac == g.mac && o.id == g.id && o.sum == g.sum &&
 			(o.vlan == g.vlan || g.id != 0 && (o.vlan == "" || g.vlan == "")) && !g.at.IsZero() &&
@@ -50,14 +51,6 @@ func (d *Decoder) recognise(p *packet) {
 		d.recent = slices.Delete(d.recent, 0, recentLimit/2)
 	}
 	d.recent = append(d.recent, g)
-}
-
-func fnv(b []byte) uint64 {
-	h := uint64(14695981039346656037)
-	for _, c := range b {
-		h = (h ^ uint64(c)) * 1099511628211
-	}
-	return h
 }
 
 // segment is the name of all ports that are joined with this one.

@@ -2,6 +2,7 @@ package capture
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net/netip"
 	"slices"
 	"time"
@@ -59,7 +60,7 @@ type speaker struct {
 
 	// the last advert
 	id    uint16 // of the IPv4 packet
-	sum   uint64 // of the message
+	sum   uint32 // of the message
 	seen  time.Duration
 	n     int
 	again int // how many were repeated
@@ -471,7 +472,7 @@ func (r *router) speakerOf(mac MAC) *speaker {
 // same when nothing in them differs, nobody made the sender repeat itself, and no timer could.
 func (r *router) repeats(s *speaker, p *packet, now time.Duration) bool {
 	switch {
-	case s.n == 0 || now-s.seen >= p.advert.Interval/2 || s.sum != fnv(p.ip.payload) || s.mac != p.link.mac:
+	case s.n == 0 || now-s.seen >= p.advert.Interval/2 || s.sum != crc32.ChecksumIEEE(p.ip.payload) || s.mac != p.link.mac:
 		return false
 	case p.ip.id != 0:
 		return p.ip.id == s.id
@@ -482,7 +483,7 @@ func (r *router) repeats(s *speaker, p *packet, now time.Duration) bool {
 
 func (s *speaker) heard(r *router, p *packet, now time.Duration) {
 	r.spoke = s
-	s.mac, s.id, s.seen, s.n, s.sum = p.link.mac, p.ip.id, now, p.frame.N, fnv(p.ip.payload)
+	s.mac, s.id, s.seen, s.n, s.sum = p.link.mac, p.ip.id, now, p.frame.N, crc32.ChecksumIEEE(p.ip.payload)
 }
 
 // loop makes a conflict of datagrams that come again and again. A single one may have been doubled

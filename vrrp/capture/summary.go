@@ -140,22 +140,16 @@ func (d *Decoder) Summary() Summary {
 	}
 	s.ports = len(ports)
 	for _, u := range d.owners {
-		to, toN, why := u.end, u.endN, u.ended
-		if u.active { // the capture goes on: look, do not touch
-			v := *u
-			if v.expire(end); v.active {
-				to, toN, why = v.last, v.lastN, "end"
-				if v.superBy != nil {
-					to, toN, why = v.superAt, v.superN, "outranked"
-				}
-			} else {
-				to, toN, why = v.end, v.endN, v.ended
-			}
+		closed := *u // a copy, because the capture may continue
+		if closed.expire(end); closed.active && u.superBy != nil {
+			closed.close("outranked", u.superAt, u.superN)
+		} else if closed.active {
+			closed.close("end", u.last, u.lastN)
 		}
 		s.Owners = append(s.Owners, Owner{VRID: u.r.key.vrid, Family: u.r.family(), Interface: u.r.key.port,
 			Src: u.src.String(), MAC: u.mac.text(), Priority: u.prio, VIPs: texts(u.addrs),
-			From: d.instant(u.r, u.first, u.firstN), To: d.instant(u.r, to, toN), Adverts: u.adverts,
-			Ended: why, Foreign: u.foreign, interval: u.interval})
+			From: d.instant(u.r, u.first, u.firstN), To: d.instant(u.r, closed.end, closed.endN), Adverts: u.adverts,
+			Ended: closed.ended, Foreign: u.foreign, interval: u.interval})
 	}
 	for _, e := range d.elections {
 		e.VRID, e.Family, e.Interface = e.run.r.key.vrid, e.run.r.family(), e.run.r.key.port

@@ -1,6 +1,9 @@
 package capture
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"strconv"
+)
 
 // IP protocols and UDP ports of tunnels.
 const (
@@ -43,7 +46,7 @@ func (p netPacket) inside(ip ipPacket) (in netPacket, ok bool) {
 			return in, false
 		}
 		port, b := binary.BigEndian.Uint16(b[2:]), b[8:]
-		vni := decimal(uint(binary.BigEndian.Uint32(b[4:]) >> 8))
+		vni := strconv.FormatUint(uint64(binary.BigEndian.Uint32(b[4:])>>8), 10)
 		switch {
 		case (port == portVXLAN || port == portOTV) && b[0] == 0x08:
 			return p.enter("vxlan"+vni, etherBridged, b[8:])
@@ -70,7 +73,7 @@ func (p netPacket) insideGRE(b []byte) (in netPacket, ok bool) {
 		if len(b) < size+4 {
 			return in, false
 		}
-		name += decimal(uint(binary.BigEndian.Uint32(b[size:])))
+		name += strconv.FormatUint(uint64(binary.BigEndian.Uint32(b[size:])), 10)
 		size += 4
 	}
 	if flags&seq != 0 {
@@ -95,7 +98,7 @@ func (p netPacket) insideGRE(b []byte) (in netPacket, ok bool) {
 	}
 	if ether == etherERSPAN2 || ether == etherERSPAN3 {
 		if name = "erspan"; mirror > 0 {
-			name += decimal(uint(binary.BigEndian.Uint16(b[2:]) & 0x3ff)) // the session
+			name += strconv.FormatUint(uint64(binary.BigEndian.Uint16(b[2:])&0x3ff), 10) // the session
 		}
 		ether = etherBridged
 	}
