@@ -13,6 +13,7 @@ import (
 	"quorate/checker"
 	"quorate/config"
 	"quorate/ipvs"
+	"quorate/node/internal/event"
 	"quorate/node/internal/vserver"
 	"quorate/vrrp"
 )
@@ -112,7 +113,7 @@ func (d *director) text(a Action) []string {
 	case TellReached:
 		var out []string
 		for _, r := range a.Services {
-			out = append(out, "service "+r.Service+" "+r.Outcome())
+			out = append(out, "service "+r.Service+" "+event.ReachedOutcome(r))
 		}
 		return out
 	case Notify:
@@ -365,7 +366,7 @@ func (d *director) link(l Link) {
 	d.links[l.Name] = l
 	here := map[netip.Addr]bool{}
 	for _, o := range d.links {
-		for _, p := range o.All() {
+		for _, p := range slices.Concat(o.Addrs, o.Addrs6) {
 			here[p.Addr()] = true
 		}
 	}

@@ -38,7 +38,7 @@ func (n *notifier) service(v *service, up bool, why string) {
 // emit completes a notification, and drops it if it has no recipient.
 func (n *notifier) emit(v *service, up bool, command *config.Command, a event.Notify) {
 	g := n.global
-	a.Add(command, nil)
+	event.AddCommands(&a, command, nil)
 	a.Fifo = g != nil && (g.NotifyFifo.Path.V != "" || g.LVSNotifyFifo.Path.V != "")
 	traps := g != nil && g.SNMP.Traps.V
 	if !a.Fifo && !a.Mail && !traps && len(a.Commands) == 0 {

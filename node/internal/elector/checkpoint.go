@@ -1,7 +1,7 @@
 package elector
 
 import (
-	"net/netip"
+	"cmp"
 	"slices"
 	"time"
 
@@ -87,7 +87,7 @@ func (e *Elector) Held() []event.Held {
 	}
 	all = append(all, e.host.left...)
 	for _, t := range e.host.static.Held() {
-		all = append(all, event.Held{Interface: t.Dev, Static: true}.With(t))
+		all = append(all, heldWith(event.Held{Interface: t.Dev, Static: true}, t))
 	}
 	return all
 }
@@ -99,7 +99,7 @@ func (i *instance) listHeld() (all []event.Held) {
 		own.Owned = &event.Owned{Since: i.last.at, Reason: i.last.reason, Detail: i.last.detail}
 	}
 	for _, t := range i.host.state.Held() {
-		all = append(all, own.With(t))
+		all = append(all, heldWith(own, t))
 	}
 	return all
 }
@@ -182,9 +182,7 @@ func (i *instance) givesUp(e *Elector) bool {
 // stillOnHost reports whether the previous worker held all VIPs and they are still there.
 func (i *instance) stillOnHost(e *Elector) bool {
 	return !slices.ContainsFunc(i.vips(), func(v config.Address) bool {
-		onHost := func(p netip.Prefix) bool { return p.Addr() == v.Prefix.Addr() }
-		return !slices.ContainsFunc(i.host.state.Left(), i.thing(v).SameAs) ||
-			!slices.ContainsFunc(e.links[i.dev(v)].All(), onHost)
+		return !slices.ContainsFunc(i.host.state.Left(), i.thing(v).SameAs) || !e.links[i.dev(v)].has(v.Prefix.Addr())
 	})
 }
 
@@ -236,3 +234,12 @@ func (e *Elector) setKeys(ev event.AdvertKeys) {
 
 // KeysStep returns the AdvertKeys.Number in use.
 func (e *Elector) KeysStep() int64 { return e.keys.Number }
+
+// heldWith returns h with an address, route or rule filled in. It is the inverse of Held.Thing.
+func heldWith(h event.Held, t netstate.Thing) event.Held {
+	h.Address, h.Route, h.Rule = t.Address, t.Route, t.Rule
+	if t.Kind() == netstate.Address && t.Dev != cmp.Or(t.Address.Dev, h.Interface) {
+		h.Dev = t.Dev
+	}
+	return h
+}

@@ -10,6 +10,7 @@ import (
 
 	"quorate/config"
 	"quorate/node/internal/event"
+	"quorate/node/internal/peers"
 	"quorate/vrrp"
 )
 
@@ -76,7 +77,7 @@ func (e *Elector) reportClaim(i *instance, ev event.Claimed, outcome string) {
 func (e *Elector) directorWith(mac [6]byte) string {
 	for _, n := range e.peers.Members {
 		if slices.Contains(n.MACs, MAC(mac)) || slices.ContainsFunc(e.routers.rows,
-			func(r *routerRow) bool { return r.known && r.MAC == mac && n.Sends(r.src) }) {
+			func(r *routerRow) bool { return r.known && r.MAC == mac && peers.Sends(n, r.src) }) {
 			return n.Name
 		}
 	}
@@ -100,7 +101,7 @@ func (i *instance) addressConflict(who, peer string, mac [6]byte, a netip.Addr, 
 // otherVRID handles adverts of another virtual router that list one of this director's VIPs. Their sender
 // answers for the VIP.
 func (e *Elector) otherVRID(r *routerRow) {
-	if slices.ContainsFunc(e.peers.Members, func(n event.Neighbour) bool { return n.Sends(r.src) }) {
+	if e.peers.Members.Name(r.src) != "" {
 		return // it runs another generation
 	}
 	if own := e.index.byVRID[r.vridKey]; own != nil &&

@@ -42,7 +42,7 @@ func (e *Elector) recordCondition(c event.Condition, keep, ripe time.Duration) b
 	c.Reported = true
 	e.conditions = slices.DeleteFunc(e.conditions, func(v observed) bool { return e.now-v.last > v.keep })
 	for k := range e.conditions {
-		if v := &e.conditions[k]; v.Key() == c.Key() {
+		if v := &e.conditions[k]; v.Kind == c.Kind && v.Subject == c.Subject {
 			c.SinceAt = v.SinceAt
 			keep = max(keep, v.last+v.keep-e.now) // another kind of sign may be less frequent
 			v.Condition, v.last, v.keep = c, e.now, keep

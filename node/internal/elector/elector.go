@@ -146,7 +146,7 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.tracked(vrrp.TrackBFD, ev.Name, func(t *tracker) bool { return t.Result(e.now, ev.Up, ev.Why) })
 	case event.Reached:
 		e.tracked(vrrp.TrackService, ev.Service,
-			func(t *tracker) bool { return t.Result(e.now, ev.OK, ev.Outcome()) })
+			func(t *tracker) bool { return t.Result(e.now, ev.OK, event.ReachedOutcome(ev)) })
 	case event.ChangeFailed:
 		e.host.net.Step(e.now, netstate.Failed{Op: ev.Op})
 	case event.Missing:

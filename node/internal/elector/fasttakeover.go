@@ -55,7 +55,7 @@ func (e *Elector) referenceHosts(list []event.WatchedOwner) (out []event.Bystand
 		var hosts []netip.Addr
 		for _, n := range e.peers.Members {
 			addrs := append([]netip.Addr{n.Host}, n.Sources...)
-			if at := slices.IndexFunc(addrs, e.links[w.Interface].onLink); at >= 0 && !n.Sends(w.Host) {
+			if at := slices.IndexFunc(addrs, e.links[w.Interface].onLink); at >= 0 && !peers.Sends(n, w.Host) {
 				hosts = append(hosts, addrs[at])
 			}
 		}
@@ -63,7 +63,7 @@ func (e *Elector) referenceHosts(list []event.WatchedOwner) (out []event.Bystand
 		for _, addr := range append(hosts, e.generations.Running.SomeRealServers()...) {
 			o := event.Bystander{Interface: w.Interface, Addr: addr}
 			if len(out)-first < maxReferenceHosts && e.links[w.Interface].onLink(addr) && !slices.Contains(out, o) &&
-				!slices.ContainsFunc(e.peers.Members, func(n event.Neighbour) bool { return n.Sends(w.Host) && n.Sends(addr) }) {
+				!slices.ContainsFunc(e.peers.Members, func(n event.Neighbour) bool { return peers.Sends(n, w.Host) && peers.Sends(n, addr) }) {
 				out = append(out, o)
 			}
 		}
@@ -73,8 +73,7 @@ func (e *Elector) referenceHosts(list []event.WatchedOwner) (out []event.Bystand
 
 // onLink reports whether an address belongs to another host in one of the interface's subnets.
 func (l *link) onLink(a netip.Addr) bool {
-	_, own := l.seen[a]
-	return !own && slices.ContainsFunc(l.All(), func(p netip.Prefix) bool { return p.Contains(a) })
+	return !l.has(a) && slices.ContainsFunc(prefixes(l.Link), func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 func (i *instance) pingTarget() event.WatchedOwner {

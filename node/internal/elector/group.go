@@ -137,7 +137,7 @@ func (g *group) notification(state string) event.Notify {
 		"FAULT": g.cfg.NotifyFault, "STOP": g.cfg.NotifyStop}[state]
 	n := event.Notify{Kind: "GROUP", Name: g.cfg.Name, State: state, Fifo: hasFifo(g.global),
 		Mail: MailedState(g.cfg.SMTPAlert, g.global, state)}
-	n.Add(specific, g.cfg.Notify)
+	event.AddCommands(&n, specific, g.cfg.Notify)
 	return n
 }
 

@@ -268,7 +268,7 @@ func TestAdvertKeysWithoutThoseWhoLeft(t *testing.T) {
 			now = now.Add(25 * time.Hour)
 			k, _ = k.Next(now, all, [event.AdvertSecret]byte{99})
 		}
-		known := k.Newest().ID
+		known := k.Keys[len(k.Keys)-1].ID
 		all = all[:len(all)-1]
 		if got := turn(len(all) - 1); got != waits || len(k.Keys) != 1 || k.Active == signed ||
 			k.Active == known || k.Former == nil || k.Former.ID != signed {

@@ -134,8 +134,8 @@ func (i *instance) findOwn(e *Elector) {
 		if l == nil || slices.ContainsFunc(held, i.thing(v).SameAs) {
 			continue
 		}
-		for _, p := range l.All() {
-			alone := !slices.ContainsFunc(l.All(), func(p netip.Prefix) bool { return !e.index.vips[p.Addr()] })
+		for _, p := range prefixes(l.Link) {
+			alone := !slices.ContainsFunc(prefixes(l.Link), func(p netip.Prefix) bool { return !e.index.vips[p.Addr()] })
 			if p.Addr() == v.Prefix.Addr() && (p != v.Prefix || alone) {
 				i.host.own = append(i.host.own, p.Addr())
 				break
@@ -236,9 +236,9 @@ func (i *instance) currentFaults(e *Elector) []vrrp.FaultCause {
 		case !l.up():
 			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonInterfaceDown, Detail: name +
 				" is down"})
-		case name == i.cfg.Interface.V && l.notListening[i.socket().Plain()] != "":
+		case name == i.cfg.Interface.V && l.notListening[i.socket()] != "":
 			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoSocket,
-				Detail: l.notListening[i.socket().Plain()]})
+				Detail: l.notListening[i.socket()]})
 		case name == i.cfg.Interface.V && !e.source(i).IsValid():
 			faults = append(faults, vrrp.FaultCause{Reason: vrrp.ReasonNoAddress, Detail: i.noSource()})
 		}

@@ -25,6 +25,18 @@ type link struct {
 // up reports the link state after interface_up_down_delays.
 func (l *link) up() bool { return l.Exists && l.tracker.Health() == vrrp.HealthGood }
 
+// has reports whether the interface has an address. l may be nil.
+func (l *link) has(a netip.Addr) bool {
+	if l == nil {
+		return false
+	}
+	_, ok := l.seen[a]
+	return ok
+}
+
+// prefixes returns an interface's addresses of both families.
+func prefixes(l event.Link) []netip.Prefix { return slices.Concat(l.Addrs, l.Addrs6) }
+
 // delays applies interface_up_down_delays to a link.
 func (e *Elector) delays(l *link, list []config.LinkDelay) {
 	c := vrrp.TrackerConfig{Kind: vrrp.TrackInterface, Name: l.Name}
@@ -53,7 +65,7 @@ func (e *Elector) link(ev event.Link) {
 	l.Addrs, l.Addrs6, l.Lacks = slices.Clone(ev.Addrs), slices.Clone(ev.Addrs6), slices.Clone(ev.Lacks)
 	before := l.seen
 	l.seen = make(map[netip.Addr]time.Duration, len(l.Addrs)+len(l.Addrs6))
-	for _, p := range l.All() {
+	for _, p := range prefixes(l.Link) {
 		at, known := before[p.Addr()]
 		if !known {
 			at = e.now
@@ -88,7 +100,8 @@ func (e *Elector) notListening(ev event.NotListening) {
 	if l.notListening == nil {
 		l.notListening = map[event.Socket]string{}
 	}
-	l.notListening[ev.Socket.Plain()] = ev.Why
+	ev.Socket.Tap = false // it depends on other interfaces
+	l.notListening[ev.Socket] = ev.Why
 	e.evaluate()
 }
 
@@ -165,7 +178,7 @@ func (e *Elector) sourcesOn(iface string) []netip.Addr {
 func (e *Elector) source(i *instance) netip.Addr {
 	l := e.links[i.cfg.Interface.V]
 	if set, ok := i.configuredSource(); ok {
-		if slices.Contains(l.Lacks, set) || i.cfg.TrackSrcIP.V && !addressSet(l.All())[set] {
+		if slices.Contains(l.Lacks, set) || i.cfg.TrackSrcIP.V && !l.has(set) {
 			return netip.Addr{} // the kernel sends only from its own addresses
 		}
 		return set

@@ -66,11 +66,7 @@ func (i *instance) otherHoldsVIPs(e *Elector) bool {
 	if i.otherIsMaster(e) {
 		return true
 	}
-	there := func(v config.Address) bool {
-		l := e.links[i.dev(v)]
-		return l != nil && slices.ContainsFunc(l.All(),
-			func(p netip.Prefix) bool { return p.Addr() == v.Prefix.Addr() })
-	}
+	there := func(v config.Address) bool { return e.links[i.dev(v)].has(v.Prefix.Addr()) }
 	young := !i.started || e.now-i.last.at < BesideGrace(i.cfg.AdvertInt.V)
 	return e.otherDaemon.name != "" && young && !i.other.heard && !i.hasLeftovers() && slices.ContainsFunc(i.cfg.VIPs, there)
 }

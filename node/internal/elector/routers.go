@@ -183,7 +183,7 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 	ours = ours && r.Heard.Src != i.source // and packets from its own addresses
 	if !ours || i.m.State() == vrrp.Fault || s.AH != (r.Auth == vrrp.AuthAH) ||
 		l == nil ||
-		l.notListening[s.Plain()] != "" ||
+		l.notListening[s] != "" ||
 		!i.started {
 		r.missed = 0
 		return

@@ -46,7 +46,7 @@ func (i *instance) strays(e *Elector) (list []stray) {
 				continue
 			}
 			p := netip.PrefixFrom(a, a.BitLen())
-			for _, has := range l.All() {
+			for _, has := range prefixes(l.Link) {
 				if has.Addr() == a {
 					p = has
 				}
@@ -86,14 +86,7 @@ func (i *instance) present(e *Elector) bool {
 		if dev := i.dev(v); dev != i.cfg.Interface.V {
 			l = e.links[dev]
 		}
-		for _, l := range []*link{l, base} {
-			if l != nil {
-				if _, has := l.seen[a]; has {
-					return true
-				}
-			}
-		}
-		return false
+		return l.has(a) || base.has(a)
 	})
 }
 

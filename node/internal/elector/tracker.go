@@ -187,10 +187,10 @@ func (e *Elector) scriptResult(ev event.ScriptResult) {
 	e.tracked(vrrp.TrackScript, ev.Script, func(t *tracker) bool {
 		t.running, t.exit = false, ev.ExitCode
 		if ev.Disabled {
-			return t.Disable(ev.Outcome())
+			return t.Disable(event.ScriptOutcome(ev))
 		}
 		t.judged = t.judged || ev.ExitCode != 0 && t.Health() == vrrp.HealthBad
-		return t.Result(e.now, ev.ExitCode == 0, ev.Outcome())
+		return t.Result(e.now, ev.ExitCode == 0, event.ScriptOutcome(ev))
 	})
 }
 

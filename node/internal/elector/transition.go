@@ -100,7 +100,7 @@ func (i *instance) notification(state string) event.Notify {
 	if state == "MASTER_RX_LOWER_PRI" || strings.HasSuffix(state, "_PRIORITY") { // the generic script runs only for states
 		generic = nil
 	}
-	n.Add(specific, generic)
+	event.AddCommands(&n, specific, generic)
 	return n
 }
 

@@ -58,12 +58,6 @@ type Socket struct {
 	Tap bool
 }
 
-// Plain is the kind without Tap, which depends on other interfaces.
-func (s Socket) Plain() Socket {
-	s.Tap = false
-	return s
-}
-
 // String names what differs from the ordinary one.
 func (s Socket) String() string {
 	text := "unicast"

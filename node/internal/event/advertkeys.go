@@ -81,10 +81,10 @@ func (k AdvertKeys) Next(now time.Time, all []KeyHolder,
 		if k.Former == nil {
 			next.Former = &k.Keys[0]
 		}
-		next.Active, next.Keys, next.Gone = k.Newest().ID, next.Keys[1:], false
+		next.Active, next.Keys, next.Gone = k.newest().ID, next.Keys[1:], false
 		return next, true
-	case len(k.Keys) > 1 && k.Active != k.Newest().ID:
-		next.Active = k.Newest().ID
+	case len(k.Keys) > 1 && k.Active != k.newest().ID:
+		next.Active = k.newest().ID
 		return next, true
 	case len(k.Keys) > 1:
 		next.Keys, next.Gone = next.Keys[1:], false
@@ -92,12 +92,12 @@ func (k AdvertKeys) Next(now time.Time, all []KeyHolder,
 	case k.Former != nil && !late:
 		next.Former = nil
 		return next, true
-	case len(k.Keys) == 1 && now.Sub(k.Newest().Made).Abs() < advertKeyLife && slices.Equal(members, k.For):
+	case len(k.Keys) == 1 && now.Sub(k.newest().Made).Abs() < advertKeyLife && slices.Equal(members, k.For):
 		return k, false
 	}
 	made := AdvertKey{ID: 1, Secret: secret[:], Made: now.UTC()}
 	if len(k.Keys) > 0 {
-		made.ID = k.Newest().ID%255 + 1
+		made.ID = k.newest().ID%255 + 1
 	} else {
 		next.Active = made.ID
 	}
@@ -105,7 +105,7 @@ func (k AdvertKeys) Next(now time.Time, all []KeyHolder,
 	return next, true
 }
 
-func (k AdvertKeys) Newest() AdvertKey { return k.Keys[len(k.Keys)-1] }
+func (k AdvertKeys) newest() AdvertKey { return k.Keys[len(k.Keys)-1] }
 
 // Check validates the keys.
 func (k AdvertKeys) Check() error {

@@ -74,7 +74,7 @@ func (c *Causes) Trigger() string {
 	case Looped:
 		return fmt.Sprintf("looped-back frame on %s", ev.Interface)
 	case ScriptResult:
-		return "script " + ev.Script + " " + ev.Outcome()
+		return "script " + ev.Script + " " + ScriptOutcome(ev)
 	case FileNumber:
 		return fmt.Sprintf("file %s %d", ev.File, ev.Number)
 	case ProcessCount:
@@ -82,7 +82,7 @@ func (c *Causes) Trigger() string {
 	case BFDSession:
 		return fmt.Sprintf("BFD session %s: %s", ev.Name, ev.Why)
 	case Reached:
-		return "service " + ev.Service + " " + ev.Outcome()
+		return "service " + ev.Service + " " + ReachedOutcome(ev)
 	case ProbeResult:
 		return "probe " + string(ev.ID)
 	case Members, Neighbours:

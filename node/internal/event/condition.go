@@ -29,9 +29,6 @@ type Condition struct {
 	Reported bool          `json:"-"` // the machine has logged its start; otherwise the driver does
 }
 
-// Key tells conditions apart.
-func (c Condition) Key() [2]string { return [2]string{string(c.Kind), c.Subject} }
-
 // RepairsMany repairs of one resource within repairsSpan show that another program keeps undoing them.
 const (
 	RepairsMany = 3

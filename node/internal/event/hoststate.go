@@ -89,15 +89,6 @@ func (h Held) Thing() netstate.Thing {
 		Rule: h.Rule}
 }
 
-// With notes a thing for the same instance.
-func (h Held) With(t netstate.Thing) Held {
-	h.Address, h.Route, h.Rule = t.Address, t.Route, t.Rule
-	if t.Kind() == netstate.Address && t.Dev != cmp.Or(t.Address.Dev, h.Interface) {
-		h.Dev = t.Dev
-	}
-	return h
-}
-
 // SyncDaemons lists all kernel sync daemons that are to run. The driver retries failures.
 type SyncDaemons struct{ Run []ipvs.SyncDaemon }
 

@@ -1,9 +1,6 @@
 package event
 
-import (
-	"net/netip"
-	"slices"
-)
+import "net/netip"
 
 // LinkWord describes the state of an interface.
 func LinkWord(l Link) string {
@@ -30,9 +27,6 @@ type Link struct {
 	// Lacks lists the Watch.Sources that no interface of this host has.
 	Lacks []netip.Addr
 }
-
-// All addresses of both families.
-func (l Link) All() []netip.Prefix { return slices.Concat(l.Addrs, l.Addrs6) }
 
 // Watch asks for Link events about an interface, now and on every change.
 type Watch struct {

@@ -7,16 +7,15 @@ import (
 	"quorate/config"
 )
 
-// Add appends the specific script and the generic one, which is told what happened (keepalived's
-// order).
-func (n *Notify) Add(specific, generic *config.Command) {
+// AddCommands appends the specific script and then the generic one, which gets the transition as its
+// arguments. That is keepalived's order.
+func AddCommands(n *Notify, specific, generic *config.Command) {
 	if specific != nil {
 		n.Commands = append(n.Commands, NotifyCommand{Command: *specific})
 	}
 	if generic != nil {
-		n.Commands = append(n.Commands,
-			NotifyCommand{Command: *generic, Extra: []string{n.Kind, n.Name, n.State,
-				fmt.Sprint(n.Priority)}})
+		args := []string{n.Kind, n.Name, n.State, fmt.Sprint(n.Priority)}
+		n.Commands = append(n.Commands, NotifyCommand{Command: *generic, Extra: args})
 	}
 }
 

@@ -2,7 +2,6 @@ package event
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 )
 
@@ -46,11 +45,6 @@ type Neighbour struct {
 	Doubtful bool `json:"doubtful,omitempty"`
 	// Deprecated: Mortal is always false. A host answers for its VIPs after its daemon has died.
 	Mortal bool `json:"mortal,omitempty"`
-}
-
-// Sends reports whether adverts from src are this member's.
-func (n Neighbour) Sends(src netip.Addr) bool {
-	return n.Host == src || slices.Contains(n.Sources, src)
 }
 
 // Neighbours replaces the list of members.

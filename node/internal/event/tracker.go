@@ -16,7 +16,8 @@ type ScriptResult struct {
 	Disabled bool   // it cannot be started, which says nothing about what it checks
 }
 
-func (r ScriptResult) Outcome() string {
+// ScriptOutcome describes how a script ended.
+func ScriptOutcome(r ScriptResult) string {
 	if r.Detail == "" {
 		return fmt.Sprintf("exit %d", r.ExitCode)
 	}
@@ -73,8 +74,8 @@ type Reached struct {
 // If the checker worker dies, the last one stays in force.
 type TellReached struct{ Services []Reached }
 
-// Outcome describes the result.
-func (r Reached) Outcome() string {
+// ReachedOutcome describes the result.
+func ReachedOutcome(r Reached) string {
 	if r.OK {
 		return "this director reaches the real servers at least as well as the other directors do"
 	}

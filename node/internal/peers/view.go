@@ -12,13 +12,18 @@ import (
 
 const never = time.Duration(math.MaxInt64)
 
+// Sends reports whether adverts from src are the member's.
+func Sends(n event.Neighbour, src netip.Addr) bool {
+	return n.Host == src || slices.Contains(n.Sources, src)
+}
+
 // Members are the other directors of the cluster.
 type Members []event.Neighbour
 
 // Name returns the member that sends adverts from src, or "".
 func (m Members) Name(src netip.Addr) string {
 	for _, n := range m {
-		if n.Sends(src) {
+		if Sends(n, src) {
 			return n.Name
 		}
 	}
@@ -27,7 +32,7 @@ func (m Members) Name(src netip.Addr) string {
 
 // except returns the members other than the one that sends from src.
 func (m Members) except(src netip.Addr) Members {
-	return slices.DeleteFunc(slices.Clone(m), func(n event.Neighbour) bool { return n.Sends(src) })
+	return slices.DeleteFunc(slices.Clone(m), func(n event.Neighbour) bool { return Sends(n, src) })
 }
 
 // View is the peer view of one director.
