@@ -50,10 +50,14 @@ func (i *instance) verifiable() bool {
 	return i.first().IsValid() && i.dev(i.cfg.VIPs[0]) == i.cfg.Interface.V && i.socket().Group.IsValid()
 }
 
+func (i *instance) canAudit(e *Elector) bool {
+	return e.can.Seek && len(e.peers.Members) > 0 && i.first().IsValid()
+}
+
 // verifyARP starts the audit after a takeover.
 func (i *instance) verifyARP(e *Elector) {
 	i.resetAudit()
-	if e.can.Seek && len(e.peers.Members) > 0 && i.first().IsValid() {
+	if i.canAudit(e) {
 		i.audit.due = e.now + verifyAfter
 	}
 }
@@ -62,8 +66,7 @@ func (i *instance) verifyARP(e *Elector) {
 // through a restart, or took it before it had peers. Clients know this owner already, so the ARP
 // verification is skipped.
 func (i *instance) startAudit(e *Elector) {
-	if i.m.State() == vrrp.Master && i.audit.due == never && e.can.Seek && len(e.peers.Members) > 0 &&
-		i.first().IsValid() {
+	if i.m.State() == vrrp.Master && i.audit.due == never && i.canAudit(e) {
 		i.audit = audit{due: e.now + auditEvery, n: 2}
 	}
 }

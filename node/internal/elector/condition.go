@@ -67,16 +67,10 @@ func (e *Elector) clearConditions(i *instance, is func(event.Condition) bool) {
 func (e *Elector) clearStale(i *instance, next *config.Instance, same bool) {
 	gone := next == nil || next.Name != i.cfg.Name
 	e.clearConditions(i, func(c event.Condition) bool {
-		ours := func(v config.Address) bool { return v.Prefix.Addr() == c.Addr }
 		return gone || (c.Kind == event.EventVRRPConflict || c.Kind == event.EventVRRPOtherList) && !same ||
-			c.Kind == event.EventVRRPClaimed && !slices.ContainsFunc(next.VIPs, ours) &&
-				!slices.ContainsFunc(next.ExcludedVIPs, ours)
+			c.Kind == event.EventVRRPClaimed && !next.Has(c.Addr)
 	})
-	e.forgetRepairs(func(r repaired) bool {
-		same := func(v config.Address) bool { return v.Prefix.Addr().String() == r.what }
-		return r.instance == i.cfg.Name && (gone || !slices.ContainsFunc(next.VIPs, same) &&
-			!slices.ContainsFunc(next.ExcludedVIPs, same))
-	})
+	e.forgetRepairs(func(r repaired) bool { return r.instance == i.cfg.Name && (gone || !next.Has(r.addr)) })
 	if same {
 		return
 	}
@@ -144,7 +138,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		if r.recurs(now) {
 			out = append(out, event.Condition{Kind: event.EventVRRPRepair, Subject: r.instance, Reported: true,
 				SinceAt: r.first,
-				Text:    fmt.Sprintf("another program keeps removing %s", r.what),
+				Text:    fmt.Sprintf("another program keeps removing %s", r.addr),
 				Todo: "find the program (NetworkManager, systemd-networkd, a script) and configure it " +
 					"to leave the VIPs alone"})
 		}
@@ -157,9 +151,10 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 
 // repaired counts the repairs of one address.
 type repaired struct {
-	instance, what string
-	first, last    time.Duration
-	n              int
+	instance    string
+	addr        netip.Addr
+	first, last time.Duration
+	n           int
 }
 
 // recurs reports whether another repair is to be expected: the pause is at most twice the usual one.
@@ -173,17 +168,15 @@ func (r repaired) recurs(now time.Duration) bool {
 
 // countRepair records a repair. What another VRRP daemon removes as it starts and stops has its own
 // condition.
-func (e *Elector) countRepair(instance, what string) {
+func (e *Elector) countRepair(instance string, a netip.Addr) {
 	e.forgetRepairs(func(r repaired) bool { return e.now-r.last >= event.RepairsSpan })
 	if e.otherDaemon.name != "" {
 		return
 	}
-	at := slices.IndexFunc(e.repairs, func(r repaired) bool {
-		return r.instance == instance && r.what == what
-	})
+	at := slices.IndexFunc(e.repairs, func(r repaired) bool { return r.instance == instance && r.addr == a })
 	if at < 0 {
 		at = len(e.repairs)
-		e.repairs = append(e.repairs, repaired{instance: instance, what: what, first: e.now})
+		e.repairs = append(e.repairs, repaired{instance: instance, addr: a, first: e.now})
 	}
 	e.repairs[at].last = e.now
 	e.repairs[at].n++

@@ -177,10 +177,7 @@ func (i *instance) succeeds(before []*instance) (is bool) {
 }
 
 func (i *instance) shares(o *instance) bool {
-	return slices.ContainsFunc(i.all, func(v config.Address) bool {
-		return slices.ContainsFunc(o.all,
-			func(w config.Address) bool { return w.Prefix.Addr() == v.Prefix.Addr() })
-	})
+	return slices.ContainsFunc(i.all, func(v config.Address) bool { return o.lists(v.Prefix.Addr()) })
 }
 
 // reconfigure keeps the state. The previous VIP list stays accepted until the next change, because other

@@ -9,7 +9,6 @@ import (
 
 	"al.essio.dev/pkg/shellescape"
 
-	"quorate/config"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -183,9 +182,7 @@ func (i *instance) suppressForeign(e *Elector) {
 }
 
 // lists reports whether an address is one of the instance's VIPs.
-func (i *instance) lists(a netip.Addr) bool {
-	return slices.ContainsFunc(i.all, func(v config.Address) bool { return v.Prefix.Addr() == a })
-}
+func (i *instance) lists(a netip.Addr) bool { return contains(i.all, a) }
 
 // isMember reports whether a MAC address belongs to another director.
 func (e *Elector) isMember(mac [6]byte) bool { return e.directorWith(mac) != "" }

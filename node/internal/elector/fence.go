@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/vrrp"
 )
@@ -70,9 +71,7 @@ func (e *Elector) updateFence() {
 func (e *Elector) fencedVIPs() (list []netip.Addr) {
 	for _, i := range e.instances {
 		if i.m.State() == vrrp.Master && i.fenced(e) {
-			for _, v := range i.all {
-				list = append(list, v.Prefix.Addr())
-			}
+			list = append(list, admission.Addrs(i.all)...)
 		}
 	}
 	slices.SortFunc(list, netip.Addr.Compare)
@@ -167,8 +166,7 @@ func (i *instance) grantDeadline(e *Elector) {
 // without being their owner.
 func (f *leaseFence) leaves(i *instance, had, has []config.Address) {
 	for _, v := range had {
-		if a := v.Prefix.Addr(); i.fence.armed &&
-			!slices.ContainsFunc(has, func(w config.Address) bool { return w.Prefix.Addr() == a }) {
+		if a := v.Prefix.Addr(); i.fence.armed && !contains(has, a) {
 			f.left = append(f.left, a)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/node/internal/admission"
 	"quorate/node/internal/event"
 	"quorate/node/netstate"
 	"quorate/vrrp"
@@ -164,7 +165,7 @@ func (e *Elector) repair(was, now event.Link, back bool) {
 		e.changeAndAnnounce(op)
 		for _, o := range op.Lost {
 			lost[o] = true
-			a, name, what := op.Address.Prefix.Addr().String(), "", "static address "
+			a, name, what := op.Address.Prefix.Addr(), "", "static address "
 			if at := slices.IndexFunc(e.instances, func(i *instance) bool { return &i.host.state == o }); at >= 0 {
 				name, what = e.instances[at].cfg.Name, ""
 			}
@@ -192,9 +193,7 @@ func (i *instance) accepts() bool {
 func (i *instance) refuse(e *Elector, held ...[]config.Address) {
 	i.host.refused = nil
 	if !i.accepts() {
-		for _, a := range slices.Concat(held...) {
-			i.host.refused = append(i.host.refused, a.Prefix.Addr())
-		}
+		i.host.refused = admission.Addrs(slices.Concat(held...))
 	}
 	e.refuse(false)
 }
@@ -226,4 +225,9 @@ func (e *Elector) refuseInherited() {
 	if any && !e.host.refusedSent {
 		e.refuse(true) // clears what an earlier worker left in the firewall
 	}
+}
+
+// contains reports whether list has an IP address, with any prefix length.
+func contains(list []config.Address, a netip.Addr) bool {
+	return slices.ContainsFunc(list, func(v config.Address) bool { return v.Prefix.Addr() == a })
 }

@@ -1,6 +1,7 @@
 package elector
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,9 +19,7 @@ func (i *instance) is6() bool { return admission.Is6(i.cfg) }
 func (i *instance) socket() event.Socket {
 	s := event.Socket{IPv6: i.is6(), AH: i.cfg.AuthType.V == "AH"}
 	if len(i.cfg.UnicastPeers) == 0 {
-		if s.Group = admission.MulticastGroup(i.cfg, i.global); !s.Group.IsValid() {
-			s.Group = vrrp.Group(s.IPv6)
-		}
+		s.Group = cmp.Or(admission.MulticastGroup(i.cfg, i.global), vrrp.Group(s.IPv6))
 	}
 	return s
 }
@@ -76,9 +75,7 @@ func (i *instance) cannotReceive(ev event.Heard) (vrrp.RejectReason, string) {
 			fmt.Sprintf("auth type %v, ours %s: AH is a different IP protocol, so neither router receives "+
 				"the other's adverts", ev.Auth, ours)
 	}
-	if !slices.ContainsFunc(ev.VIPs, func(a netip.Addr) bool {
-		return i.lists(a)
-	}) {
+	if !slices.ContainsFunc(ev.VIPs, i.lists) {
 		return 0, ""
 	}
 	switch group := i.socket().Group; {

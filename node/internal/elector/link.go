@@ -1,6 +1,7 @@
 package elector
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -153,9 +154,7 @@ func (e *Elector) listen(l *link) {
 func socketOf(c vrrp.Config, ipv6 bool) event.Socket {
 	s := event.Socket{IPv6: ipv6, AH: c.AuthType == vrrp.AuthAH}
 	if len(c.Peers) == 0 {
-		if s.Group = c.McastDst; !s.Group.IsValid() {
-			s.Group = vrrp.Group(ipv6)
-		}
+		s.Group = cmp.Or(c.McastDst, vrrp.Group(ipv6))
 	}
 	return s
 }

@@ -1,6 +1,7 @@
 package elector
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -86,13 +87,8 @@ func (c *routerTable) row(now time.Duration, key sender) *routerRow {
 		}
 	}
 	if len(c.rows) >= maxRouters {
-		oldest := 0
-		for k, r := range c.rows {
-			if r.last < c.rows[oldest].last {
-				oldest = k
-			}
-		}
-		c.rows = slices.Delete(c.rows, oldest, oldest+1)
+		oldest := slices.MinFunc(c.rows, func(a, b *routerRow) int { return cmp.Compare(a.last, b.last) })
+		c.rows = slices.DeleteFunc(c.rows, func(r *routerRow) bool { return r == oldest })
 	}
 	r := &routerRow{sender: key, first: now, last: now}
 	c.rows = append(c.rows, r)
@@ -181,10 +177,8 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 	// The kernel drops packets for an address that is gone.
 	ours := r.Dst == s.Group || !s.Group.IsValid() && r.Dst == e.source(i)
 	ours = ours && r.Heard.Src != i.source // and packets from its own addresses
-	if !ours || i.m.State() == vrrp.Fault || s.AH != (r.Auth == vrrp.AuthAH) ||
-		l == nil ||
-		l.notListening[s] != "" ||
-		!i.started {
+	listens := i.started && i.m.State() != vrrp.Fault && l != nil && l.notListening[s] == ""
+	if !ours || !listens || s.AH != (r.Auth == vrrp.AuthAH) {
 		r.missed = 0
 		return
 	}
@@ -314,13 +308,7 @@ func (e *Elector) Census(now time.Duration) []HeardRouter {
 		out = append(out, h)
 	}
 	slices.SortFunc(out, func(a, b HeardRouter) int {
-		if c := strings.Compare(a.Interface+a.Family, b.Interface+b.Family); c != 0 {
-			return c
-		}
-		if a.VRID != b.VRID {
-			return a.VRID - b.VRID
-		}
-		return a.Address.Compare(b.Address)
+		return cmp.Or(cmp.Compare(a.Interface+a.Family, b.Interface+b.Family), a.VRID-b.VRID, a.Address.Compare(b.Address))
 	})
 	return out
 }
@@ -330,21 +318,16 @@ func MAC(m [6]byte) string {
 	return fmt.Sprintf("%02x:%02x:%02x:%02x:%02x:%02x", m[0], m[1], m[2], m[3], m[4], m[5])
 }
 
+// words lists the first few addresses and counts the rest.
 func words(list []netip.Addr) string {
 	const most = 8
-	var b strings.Builder
-	for k, a := range list {
-		if k == most {
-			fmt.Fprintf(&b, " and %d more", len(list)-most)
-			break
-		}
-		if k > 0 {
-			b.WriteString(", ")
-		}
-		b.WriteString(a.String())
+	var shown []string
+	for _, a := range list[:min(len(list), most)] {
+		shown = append(shown, a.String())
 	}
-	if b.Len() == 0 {
-		return "no addresses"
+	text := cmp.Or(strings.Join(shown, ", "), "no addresses")
+	if len(list) > most {
+		text += fmt.Sprintf(" and %d more", len(list)-most)
 	}
-	return b.String()
+	return text
 }

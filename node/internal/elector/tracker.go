@@ -292,17 +292,14 @@ func (e *Elector) trackersText() string {
 		n[t.Config().Kind]++
 	}
 	text := fmt.Sprintf("%d tracked scripts", n[vrrp.TrackScript])
-	if k := n[vrrp.TrackFile]; k > 0 {
-		text += fmt.Sprintf(", %d files", k)
+	count := func(kind vrrp.TrackKind, plural string) {
+		if n[kind] > 0 {
+			text += fmt.Sprintf(", %d %s", n[kind], plural)
+		}
 	}
-	if k := n[vrrp.TrackProcess]; k > 0 {
-		text += fmt.Sprintf(", %d processes", k)
-	}
-	if k := n[vrrp.TrackService]; k > 0 {
-		text += fmt.Sprintf(", %d services", k)
-	}
-	if k := n[vrrp.TrackBFD]; k > 0 {
-		text += fmt.Sprintf(", %d BFD sessions", k)
-	}
+	count(vrrp.TrackFile, "files")
+	count(vrrp.TrackProcess, "processes")
+	count(vrrp.TrackService, "services")
+	count(vrrp.TrackBFD, "BFD sessions")
 	return text
 }

@@ -1,7 +1,9 @@
 package elector
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,26 +21,13 @@ type vmacNames struct {
 	on map[string]string
 }
 
-func (n vmacNames) equal(m vmacNames) bool {
-	if n.own != m.own || len(n.on) != len(m.on) {
-		return false
-	}
-	for k, v := range n.on {
-		if m.on[k] != v {
-			return false
-		}
-	}
-	return true
-}
+func (n vmacNames) equal(m vmacNames) bool { return n.own == m.own && maps.Equal(n.on, m.on) }
 
 // dev returns the interface of an address. Addresses of the other family, or with their own dev, ignore
 // use_vmac (keepalived 2.2.7, measured).
 func (n vmacNames) dev(c *config.Instance, a config.Address) string {
 	base := c.Interface.V
-	dev := base
-	if a.Dev != "" {
-		dev = a.Dev
-	}
+	dev := cmp.Or(a.Dev, base)
 	if n.own != "" && (dev == base || dev == n.own) && a.Prefix.Addr().Is6() == admission.Is6(c) {
 		return n.own
 	}
@@ -89,14 +78,8 @@ func nameVMACs(c *config.Config) (names map[*config.Instance]vmacNames, list []e
 		taken[name] = true
 		return name
 	}
-	prefix := "vrrp"
-	if c.Global.VMACPrefix.V != "" {
-		prefix = c.Global.VMACPrefix.V
-	}
-	addrPrefix := prefix
-	if c.Global.VMACAddrPrefix.V != "" {
-		addrPrefix = c.Global.VMACAddrPrefix.V
-	}
+	prefix := cmp.Or(c.Global.VMACPrefix.V, "vrrp")
+	addrPrefix := cmp.Or(c.Global.VMACAddrPrefix.V, prefix)
 	for _, i := range c.Instances {
 		n := vmacNames{on: map[string]string{}}
 		if v := i.UseVMAC; v != nil {

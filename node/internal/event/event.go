@@ -43,10 +43,8 @@ type Shared struct{ With string }
 // Floating lists the addresses that move between directors.
 func Floating(c *config.Config) (out []netip.Addr) {
 	for _, in := range c.Instances {
-		for _, list := range [][]config.Address{in.VIPs, in.ExcludedVIPs} {
-			for _, a := range list {
-				out = append(out, a.Prefix.Addr())
-			}
+		for _, a := range in.Addresses() {
+			out = append(out, a.Prefix.Addr())
 		}
 	}
 	return out
