@@ -403,10 +403,10 @@ func HeartbeatLife(c *config.Config) time.Duration {
 	return elector.HeartbeatLife(c)
 }
 
-// FenceLife calls [elector.FenceLife].
-func FenceLife(patience time.Duration) time.Duration {
-	return elector.FenceLife(patience)
-}
+// FenceLife returns two fifths of a dead interval.
+//
+// Deprecated: the fence does not depend on dead_interval.
+func FenceLife(patience time.Duration) time.Duration { return patience * 2 / 5 }
 
 // Continuation calls [admission.Continuation].
 func Continuation(c *config.Instance, home []*config.Instance, in []*config.Instance) int {

@@ -2,6 +2,7 @@ package elector
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -242,4 +243,24 @@ func heldWith(h event.Held, t netstate.Thing) event.Held {
 		h.Dev = t.Dev
 	}
 	return h
+}
+
+// crashLoop is the period after repeated crashes of the vrrp worker.
+type crashLoop struct {
+	on           bool
+	since, until time.Duration
+}
+
+func (e *Elector) beginCrashLoop(d time.Duration) {
+	e.crashLoop = crashLoop{true, e.now, e.now + d}
+	e.report(event.Entry{Event: event.EventVRRPProbation, Warn: true, Detail: fmt.Sprintf(
+		"the vrrp worker crashed repeatedly: for %v this director does not preempt, and takes over "+
+			"only VIPs that have no owner", d)})
+}
+
+func (e *Elector) endCrashLoop() {
+	e.causes.Timer(e.now)
+	e.crashLoop.on = false
+	e.constrainAll()
+	e.report(event.Entry{Event: event.EventVRRPProbation, Detail: "no recent crashes: preemption is allowed again"})
 }

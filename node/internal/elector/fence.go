@@ -23,11 +23,6 @@ func HeartbeatLife(c *config.Config) time.Duration {
 	return life
 }
 
-// FenceLife returns two fifths of a dead interval.
-//
-// Deprecated: the fence does not depend on dead_interval.
-func FenceLife(patience time.Duration) time.Duration { return patience * 2 / 5 }
-
 // evidenceFence is the state behind ArmFence and Heartbeat.
 type evidenceFence struct {
 	changed bool // the VIPs that this host holds may have changed
