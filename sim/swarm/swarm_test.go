@@ -19,7 +19,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seed", 1, "first seed of the random scenarios")
 	seeds     = flag.Int("seeds", 0,
-		"number of random scenarios (0: 20 of the long ones, 400 of the short ones)")
+		"number of random scenarios (0: 20 of the long ones, 100 of the short ones)")
 )
 
 // attempt plays a scenario and returns its error, if any, and what it printed.
@@ -56,13 +56,13 @@ func TestRandomScenarios(t *testing.T) {
 	}
 }
 
-// TestRandomLeases searches for two owners of an address that only one may have. For a large search
-// clusterctl sim swarm --leases uses all processors.
+// TestRandomLeases searches for two owners of an address that only one may have. scripts/soak runs the
+// large search, with clusterctl sim swarm --leases.
 func TestRandomLeases(t *testing.T) {
 	if testing.Short() {
 		t.Skip("plays many scenarios")
 	}
-	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 400)); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+uint64(cmp.Or(*seeds, 100)); seed++ {
 		if printed, err := attempt(Leases(seed), nil); err != nil {
 			t.Fatalf("seed %d: %v\n\n%s\n--- it prints\n%s", seed, err, Leases(seed), printed)
 		}
@@ -164,7 +164,20 @@ func TestSeedsAreTheSameUnderLoad(t *testing.T) {
 	if testing.Short() {
 		t.Skip("plays many scenarios")
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(5))
+	trace := func(seed uint64) string {
+		sc, err := scenario.Parse("random", Random(seed))
+		if err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+			return ""
+		}
+		s := new(sim.Session)
+		if _, err := s.Play(sc, nil); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+		hash, tasks, frames := s.World().Trace()
+		return fmt.Sprintf("%016x after %d tasks, %d frames", hash, tasks, frames)
+	}
+	alone := map[uint64]string{}
 	for _, features := range [][]string{{"push", "\ndisk ", " crash=lost", "\nput "},
 		{"virtual_server", "push"},
 		{"virtual_server", "\ndisk "}, {"\nput ", "shuffle"}} {
@@ -172,29 +185,16 @@ func TestSeedsAreTheSameUnderLoad(t *testing.T) {
 		for slices.ContainsFunc(features, func(f string) bool { return !strings.Contains(Random(seed), f) }) {
 			seed++
 		}
-		var traces [3]string
-		play := func(i int) {
-			sc, err := scenario.Parse("random", Random(seed))
-			if err == nil {
-				s := new(sim.Session)
-				_, err = s.Play(sc, nil)
-				hash, tasks, frames := s.World().Trace()
-				traces[i] = fmt.Sprintf("%016x after %d tasks, %d frames", hash, tasks, frames)
-			}
-			if err != nil {
-				t.Errorf("seed %d: %v", seed, err)
-			}
-		}
-		play(0) // alone, then all at once
-		var wg sync.WaitGroup
-		for i := 1; i < len(traces); i++ {
-			wg.Go(func() { play(i) })
-		}
-		wg.Wait()
-		for _, trace := range traces {
-			if trace != traces[0] {
-				t.Errorf("seed %d with %q: one run is %s, another one %s", seed, features, traces[0], trace)
-			}
-		}
+		alone[seed] = trace(seed)
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(5))
+	var wg sync.WaitGroup
+	for seed, want := range alone {
+		wg.Go(func() {
+			if got := trace(seed); got != want {
+				t.Errorf("seed %d: alone %s, under load %s", seed, want, got)
+			}
+		})
+	}
+	wg.Wait()
 }
