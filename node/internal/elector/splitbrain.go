@@ -237,10 +237,10 @@ func (i *instance) notifySecondOwner(e *Elector, src netip.Addr) {
 // answersClaim reports whether to announce again after a claim. Two masters that cannot hear each
 // other's adverts both serve clients, and every answer would move the clients again. So an
 // announcement is left to the election if it comes from a director, unless this owner has just won
-// that election. A standalone owner has no member list, so it takes any host for a director that has
-// sent adverts or announces during an election. A director's reply to a probe is answered once,
-// because its daemon may be dead and its fence may have missed the announcement. A standalone owner
-// never answers a better master that still sends adverts.
+// that election. A standalone owner has no member list, so it takes any host for a director that
+// announces during an election. A director's reply to a probe is answered once, because its daemon
+// may be dead and its fence may have missed the announcement. A standalone owner never answers a
+// better master that still sends adverts.
 func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	announcement := ev.What != "ARP reply"
 	switch {
@@ -249,7 +249,7 @@ func (i *instance) answersClaim(e *Elector, ev event.Claimed) bool {
 	case len(e.peers.Members) == 0 && i.outrankedBy(e, ev.MAC):
 		return false
 	case !e.isMember(ev.MAC):
-		return !announcement || len(e.peers.Members) > 0 || !i.inElection(e) && !i.sharesVRID(e, ev.MAC)
+		return !announcement || len(e.peers.Members) > 0 || !i.inElection(e)
 	case announcement:
 		return false
 	}
@@ -274,12 +274,6 @@ func (i *instance) outrankedBy(e *Elector, mac [6]byte) bool {
 		return r.known && r.MAC == mac && r.vridKey == i.key() && r.reject == 0 &&
 			r.Priority >= i.m.Priority() && e.now-r.last < HeardEvery*3/2
 	})
-}
-
-// sharesVRID reports whether a MAC address has sent adverts for this virtual router.
-func (i *instance) sharesVRID(e *Elector, mac [6]byte) bool {
-	return slices.ContainsFunc(e.routers.rows,
-		func(r *routerRow) bool { return r.known && r.MAC == mac && r.vridKey == i.key() && r.reject == 0 })
 }
 
 // reportUnnoticedTenure tells a returning owner that this director replaced it by fast takeover and
