@@ -224,7 +224,7 @@ func (d *decoder) surplus(s *syntax.Stmt, from int) {
 	}
 	if at := s.CaretPos(from); at != w.Pos {
 		d.Warnf(at, "surplus-words", s.Keyword(), hint,
-			"%s uses its value, but the extra words after it are ignored, as in keepalived", s.Keyword())
+			"the extra words after the value of %s are ignored, as in keepalived", s.Keyword())
 		return
 	}
 	d.Warnf(w.Pos, "surplus-words", s.Keyword(), hint,
@@ -251,9 +251,10 @@ func (d *decoder) checkPunctuation(s *syntax.Stmt, values int) {
 			return
 		}
 		if i == len(s.Words)-1 && w.Text[len(w.Text)-1] == ';' {
-			hint := "delete it, or put the value in double quotes"
+			hint := "delete the semicolon, or put the value in double quotes"
 			if s.HasSecret() {
-				hint = "if the peers use it too, put the value in double quotes; otherwise delete it"
+				hint = "delete the semicolon; if it is part of the secret on the other routers, put the " +
+					"value in double quotes instead"
 			}
 			d.Warnf(s.CaretPos(i), diag.CodeSemicolon, s.Keyword(), hint,
 				"the semicolon does not end the statement: it becomes part of the value")

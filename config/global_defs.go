@@ -470,8 +470,8 @@ func (d *decoder) checkLinkDelays() {
 			if i.Interface.V == delay.Iface && delay.Down >= limit && limit > 0 {
 				d.Warnf(delay.Pos, "long-delay", "interface_up_down_delays", "write less than "+lex.FormatSeconds(limit)+
 					" seconds",
-					"%s may be down for %v before vrrp_instance %s enters FAULT, but another director "+
-						"takes over sooner", delay.Iface, delay.Down, i.Name)
+					"when %s goes down, vrrp_instance %s waits %v before entering FAULT; another "+
+						"director may take over during that delay", delay.Iface, i.Name, delay.Down)
 			}
 		}
 	}

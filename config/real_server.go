@@ -167,7 +167,7 @@ func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 func (d *decoder) otherPort(port Value[int], v *VirtualServer, method, kw string) {
 	d.Warnf(port.Pos, "adjusted", kw,
 		"use the virtual_server's port, and set up the servers to listen on it: only NAT changes ports",
-		"with %s, a real server receives packets on port %d, so %d is used instead of %d", method, v.Port.V, v.Port.V, port.V)
+		"%s does not change ports, so the virtual_server's port %d is used instead of %d", method, v.Port.V, port.V)
 }
 
 // fromSlab returns a new value. They are allocated n at a time: a large file has tens of thousands

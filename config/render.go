@@ -395,7 +395,8 @@ func (x *crossCheck) samePriority(name string, all []placed) {
 		text := fmt.Sprintf("vrrp_instance %s: priority %d on %s and on %s (%s)", name, p.Priority.V,
 			strings.Join(others, ", "), p.node, p.at(p.Priority.Pos))
 		if p.Priority.V == 255 {
-			x.Errorf(pos, "same-priority", "priority", hint, "%s: all of them would own the VIPs at startup", text)
+			x.Errorf(pos, "same-priority", "priority", hint,
+				"%s: each of these directors would own the VIPs at startup", text)
 		} else {
 			x.Warnf(pos, "same-priority", "priority", hint,
 				"%s; the highest IP address would win the election", text)
@@ -475,7 +476,7 @@ func (x *crossCheck) addresses() {
 				if old.node != node && old.Name != i.Name && old.VRID.V != i.VRID.V {
 					x.Errorf(a.Pos, "address-conflict", "virtual_ipaddress",
 						"list the VIP in the same vrrp_instance on all directors",
-						"%s belongs to vrrp_instance %s (VRID %d) on %s and to %s (VRID %d, %s) on %s: both would own it",
+						"%s belongs to vrrp_instance %s (VRID %d) on %s and to %s (VRID %d, %s) on %s: both directors would own the VIP",
 						a.Prefix.Addr(), i.Name, i.VRID.V, node, old.Name, old.VRID.V, old.Pos, old.node)
 				}
 			}

@@ -190,9 +190,9 @@ func (x *crossCheck) preemption(name string, all []placed) {
 		hint := "give " + m.node + " the highest priority, or write \"state BACKUP\" for all directors"
 		if top.NoPreempt.V {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: %s starts as MASTER even if another director owns the VIPs; it has "+
-					"priority %d, which is below priority %d of %s", name, m.node, m.Priority.V,
-				top.Priority.V, top.node)
+				"vrrp_instance %s: state MASTER makes %s claim the VIPs at startup even if another "+
+					"director owns them, although %s has the higher priority (%d vs. %d)",
+				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		} else {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
 				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority "+
@@ -362,7 +362,7 @@ func (x *crossCheck) services() {
 			if vips[f.v.Addr.V] && !slices.Contains(has[name], node) {
 				x.Warnf(f.v.Pos, "nodes-differ", "virtual_server",
 					"write the setting once for all directors, without an @ prefix",
-					"%s is on %s but not on %s, which can also own the VIP: the service is down after a failover", name, f.node, node)
+					"%s is on %s but not on %s; the service is down after a failover to %[3]s", name, f.node, node)
 			}
 		}
 	}

@@ -296,7 +296,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 			"all real servers of virtual_server %s have weight 0, so it accepts no new connections", v)
 	case v.Quorum.Set && v.Quorum.V > total && len(v.RealServers) > 0:
 		d.Warnf(v.Quorum.Pos, "out-of-range", "quorum", fmt.Sprintf("write a quorum of at most %d", total),
-			"quorum %d exceeds the total weight of the real servers (%d) and can never be reached; keepalived lowers it", v.Quorum.V, total)
+			"quorum %d exceeds the total weight of the real servers (%d) and can never be reached; "+
+				"the quorum is lowered, as in keepalived", v.Quorum.V, total)
 		v.Quorum.V = max(1, total)
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
@@ -315,7 +316,7 @@ func (d *decoder) finishService(v *VirtualServer) {
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
 		d.Warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set hysteresis lower than quorum",
-			"hysteresis %d must be below quorum %d; keepalived lowers it", v.Hysteresis.V, v.Quorum.V)
+			"hysteresis %d must be below quorum %d; the hysteresis is lowered, as in keepalived", v.Hysteresis.V, v.Quorum.V)
 		v.Hysteresis.V = v.Quorum.V - 1
 	}
 	if v.OPS && v.Protocol.V != "UDP" {
@@ -413,7 +414,7 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets %d of the %d slots of sh, because the weights of virtual_server %s add "+
-				"up to %d", first, slots, shSlots, v, total)
+			"real server %s gets %d of the %d slots in the hash table of lb_algo sh, because the "+
+				"weights of virtual_server %s add up to %d", first, slots, shSlots, v, total)
 	}
 }

@@ -155,7 +155,7 @@ func closeInstance(d *decoder, s *syntax.Stmt) {
 	} else if len(i.VIPs) == 0 && !i.NoVirtualIPAddress.V {
 		d.Warnf(i.ExcludedVIPs[0].Pos, "no-advertised-address", "virtual_ipaddress_excluded",
 			"move one address from virtual_ipaddress_excluded to virtual_ipaddress",
-			"vrrp_instance %s advertises no address; keepalived advertises the first excluded one", i.Name)
+			"vrrp_instance %s has only excluded VIPs, so the first one is advertised anyway, as in keepalived", i.Name)
 		i.VIPs, i.ExcludedVIPs = i.ExcludedVIPs[:1:1], i.ExcludedVIPs[1:]
 	}
 	if !i.Priority.Set {

@@ -365,7 +365,7 @@ func (d *decoder) checkTrackers() {
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
 				d.Warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",
-					"%s %s is defined at %s; keepalived would not find it", block, t.Name, at)
+					"%s %s is defined below, at %s; keepalived would not find it", block, t.Name, at)
 			}
 			return !ok
 		})

@@ -128,7 +128,7 @@ func findWideBraces(name, text string) wideBraces {
 
 func (w wideBraces) hint() string {
 	if w.inValue {
-		return "retype them as { and }; a command cannot safely tell them from the values in this file"
+		return "retype them as { and }; replacing them automatically could change values in this file"
 	}
 	return "replace them: sed 's/" + sedBytes("｛") + "/{/g; s/" + sedBytes("｝") + "/}/g' FILE >NEW"
 }

@@ -110,7 +110,7 @@ func (r *reader) sequence(l Line, f *frame) bool {
 	if isList {
 		for _, tuple := range args[1:] {
 			if len(tuple) > len(names) {
-				return bad(open, usage, "%q has more values than there are names",
+				return bad(open, usage, "%q has more values than there are variable names",
 					lex.Shorten(strings.Join(tuple, ",")))
 			}
 			rep.values = append(rep.values, tuple)
