@@ -48,7 +48,7 @@ func (d *tlsDialer) connect(ctx context.Context, u *config.URL) (io.ReadWriter, 
 		return conn, hangUp, nil
 	}
 	return nil, nil, fmt.Errorf("%w; the server needs a client certificate, or shares no cipher or group with the "+
-		"check: enable AES or ChaCha20, and ECDHE with X25519 or P-256, on it", err)
+		"check: on the server, enable AES or ChaCha20, and ECDHE with X25519 or P-256", err)
 }
 
 func serverName(c *config.Check, u *config.URL) string {
