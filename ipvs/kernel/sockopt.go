@@ -36,7 +36,7 @@ const (
 )
 
 // errChanged: the table changed while it was read, readAttempts times.
-var errChanged = errors.New("the table changes faster than it can be read")
+var errChanged = errors.New("the IPVS table changes faster than it can be read")
 
 // Sockopt is an ipvs.Backend over socket options. It sees and makes IPv4 services only.
 type Sockopt struct {
