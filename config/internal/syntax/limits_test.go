@@ -18,7 +18,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 	text := strings.ReplaceAll(string(page), ",000", "000")
 	size := fmt.Sprint(source.MaxBytes>>20, " MiB")
 	for what, limit := range map[string]any{
-		"all of its includes": size, "each include every time": maxFiles, "Nesting of includes": maxIncludeDepth,
+		"all of its includes": size, "each time it is included)": maxFiles, "Nesting of includes": maxIncludeDepth,
 		"Nesting of blocks": MaxDepth, "Nesting of variables": maxVariableDepth,
 		"variables are expanded": fmt.Sprint(maxLine>>10, " KiB"), "and repetitions": fmt.Sprint(maxExpansion>>20, " MiB"),
 		"repeated lines": maxSubstitutions, "`~SEQ`": maxRepetitions,
