@@ -62,7 +62,7 @@ func Conformance(t *testing.T, open Open) {
 }
 
 func ctx(t *testing.T) context.Context {
-	c, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	c, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return c
 }
@@ -71,7 +71,7 @@ func do(t *testing.T, s cluster.Store, txn cluster.Txn) cluster.TxnResult {
 	t.Helper()
 	res, err := s.Txn(ctx(t), txn)
 	if err != nil {
-		t.Fatalf("Txn %+v: %v", txn, err)
+		t.Fatalf("Txn with %d compares and %d operations: %v", len(txn.If), len(txn.Then)+len(txn.Else), err)
 	}
 	return res
 }

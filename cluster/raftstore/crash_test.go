@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 // crash ends a member as a killed process would: what the store has not synced is what the files
@@ -92,23 +93,22 @@ func tear(t testing.TB, path string, rnd *rand.Rand) int {
 // TestCrashesLoseNothing pushes generations while members crash, with torn logs, and return at
 // random. Each acknowledged generation must be there at the end, on all members alike.
 func TestCrashesLoseNothing(t *testing.T) {
-	slow(t)
-	const generations = 200
+	waits(t)
+	const generations, perCrash = 200, 12
 	l := newLab(t)
-	l.cfg = func(c *Config) { c.SnapshotEvery, c.KeepEntries = 50, 10 }
+	l.cfg = func(c *Config) {
+		quickElections(c)
+		c.SnapshotEvery, c.KeepEntries = 50, 10
+	}
 	ms := l.members(3)
 	rnd := rand.New(rand.NewPCG(1, 2))
 
-	crashes := 0
-	stop, stopped := make(chan struct{}), make(chan struct{})
+	// Crashes follow the pushes and not the clock, so a slow machine makes progress between them.
+	crashNow, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
-		for {
-			select {
-			case <-stop:
-				return
-			case <-time.After(time.Duration(150+rnd.IntN(250)) * time.Millisecond):
-			}
+		for range crashNow {
+			time.Sleep(time.Duration(rnd.IntN(5000)) * time.Microsecond) // at any point of a push
 			// One or, seldom, all of them.
 			down := []*labMember{ms[rnd.IntN(3)]}
 			if rnd.IntN(5) == 0 {
@@ -116,7 +116,6 @@ func TestCrashesLoseNothing(t *testing.T) {
 			}
 			for _, m := range down {
 				m.crash(rnd)
-				crashes++
 			}
 			time.Sleep(time.Duration(rnd.IntN(200)) * time.Millisecond)
 			for _, m := range down {
@@ -128,33 +127,36 @@ func TestCrashesLoseNothing(t *testing.T) {
 	}()
 
 	acked := map[int64]string{}
-	deadline := time.Now().Add(25 * time.Second)
-	for n, try := int64(1), 0; n <= generations && time.Now().Before(deadline) && !t.Failed(); try++ {
+	progress := time.Now()
+	for n, try := int64(1), 0; n <= generations && time.Since(progress) < patience && !t.Failed(); try++ {
 		s := ms[rnd2(try)].get()
 		if s == nil {
+			time.Sleep(time.Millisecond)
 			continue
 		}
 		hash, err := pushOne(s, n, try)
-		if err == nil {
-			acked[n] = hash
-			n++
-			time.Sleep(10 * time.Millisecond) // spread over many crashes
+		if err != nil {
+			time.Sleep(testTick)
+			continue
 		}
+		if n%perCrash == 0 {
+			select {
+			case crashNow <- struct{}{}:
+			case <-stopped:
+			}
+		}
+		acked[n], progress = hash, time.Now()
+		n++
 	}
-	close(stop)
+	close(crashNow)
 	<-stopped
 	if len(acked) != generations {
-		t.Errorf("only %d of %d generations were accepted in time", len(acked), generations)
-	}
-	if crashes < 5 {
-		t.Errorf("only %d crashes", crashes)
+		t.Fatalf("only %d of %d generations were accepted", len(acked), generations)
 	}
 	var first []cluster.KV
 	for _, m := range ms {
-		kvs, rev, err := m.get().Range(ctxT(t), "")
-		if err != nil {
-			t.Fatalf("%s: %v", m.self.Name, err)
-		}
+		l.eventually(m.self.Name+" has caught up", func() error { return m.get().Barrier(ctxT(t)) })
+		kvs, rev := m.get().LocalRange("")
 		if first == nil {
 			first = kvs
 		}
@@ -406,9 +408,13 @@ func FuzzEndOfLog(f *testing.F) {
 // TestLeaderKilled: the others see that the leader's process has ended, and do not wait for an
 // election time-out.
 func TestLeaderKilled(t *testing.T) {
-	waits(t)
+	slow(t)
+	testenv.Measure(t, 500*time.Millisecond, func() error { return killLeader(t) })
+}
+
+func killLeader(t *testing.T) error {
 	l := newLab(t)
-	l.cfg = func(c *Config) { c.Tick = 300 * time.Millisecond } // a time-out is 3 s at least
+	l.cfg = func(c *Config) { c.Tick, c.ElectionTicks = 300*time.Millisecond, 10 }
 	ms := l.members(3)
 	lead := l.leader(ms)
 	_ = lead.ln.Close()
@@ -423,6 +429,7 @@ func TestLeaderKilled(t *testing.T) {
 		}
 	}
 	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("the next leader took %v", took)
+		return fmt.Errorf("the next leader took %v", took)
 	}
+	return nil
 }

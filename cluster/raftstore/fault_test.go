@@ -145,7 +145,7 @@ func fillDisk(t *testing.T, size int) {
 	if err := Bootstrap(store, self, nil); err != nil {
 		t.Fatal(err)
 	}
-	s, err := Open(Config{Dir: store, Self: self, Tick: testTick})
+	s, err := Open(Config{Dir: store, Self: self, Tick: testTick, RequestTimeout: patience})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +183,7 @@ func fillDisk(t *testing.T, size int) {
 		if _, err = s.Txn(ctxT(t), put("/again", "1")); err == nil {
 			break
 		}
-		if full(err, cluster.ErrReadOnly); time.Since(began) > 10*time.Second {
+		if full(err, cluster.ErrReadOnly); time.Since(began) > patience {
 			t.Fatal("it does not notice that there is room")
 		}
 	}

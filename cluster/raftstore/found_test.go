@@ -9,6 +9,7 @@ import (
 // TestFound: members who begin a store together have what each of them was given. One that was
 // given nothing gets it from them, and votes.
 func TestFound(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	ms := []*labMember{l.member(1), l.member(2), l.member(3)}
 	var all []cluster.Member

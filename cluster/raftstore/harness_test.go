@@ -9,14 +9,15 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/big"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -59,9 +60,26 @@ func quickDir(t testing.TB) string {
 	return dir
 }
 
-// testTick is short, so that elections take a fifth of a second, and long enough for a busy
-// machine.
-const testTick = 20 * time.Millisecond
+// The lab has the product's election timeout of one second. Its ticks are shorter, which speeds up
+// the work that is done once per tick, such as promoting a learner.
+const (
+	testTick          = 20 * time.Millisecond
+	testElectionTicks = 50
+)
+
+// patience limits a wait for something that must happen eventually.
+const patience = time.Minute
+
+// quickElections is for tests that cause many elections and tolerate unplanned ones.
+func quickElections(c *Config) {
+	c.ElectionTicks, c.NoQuorumAfter = 10, 600*time.Millisecond
+}
+
+// stableLeader is for tests that move megabytes and need no election. Under the race detector on a
+// busy machine, copying one large entry can block a member for most of a second.
+func stableLeader(c *Config) {
+	c.ElectionTicks, c.RequestTimeout = 5*testElectionTicks, patience
+}
 
 // lab is a set of members in this process. Each has a TLS listener on loopback; links between them
 // can be cut.
@@ -187,7 +205,7 @@ func (m *labMember) accept() {
 
 func (m *labMember) config() Config {
 	c := Config{
-		Dir: m.dir, Self: m.self, Tick: testTick, NoQuorumAfter: 600 * time.Millisecond,
+		Dir: m.dir, Self: m.self, Tick: testTick, ElectionTicks: testElectionTicks,
 		RequestTimeout: 10 * time.Second,
 		Dial: func(ctx context.Context, _ uint64, addr string) (net.Conn, error) {
 			return (&tls.Dialer{Config: m.lab.tls}).DialContext(ctx, "tcp", addr)
@@ -260,6 +278,9 @@ func (l *lab) close() {
 		if _, err := os.Stat(m.dir); err != nil {
 			l.t.Errorf("the files of %s were removed before its store was closed: %v", m.self.Name, err)
 		}
+		if s := m.get(); s != nil {
+			s.abrupt.Store(true) // the last leader would wait in vain for a successor
+		}
 		m.stop()
 		_ = m.ln.Close()
 		m.wg.Wait()
@@ -303,7 +324,7 @@ func (l *lab) members(n int) []*labMember {
 
 func (l *lab) eventually(what string, f func() error) {
 	l.t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(patience)
 	for {
 		err := f()
 		if err == nil {
@@ -316,26 +337,33 @@ func (l *lab) eventually(what string, f func() error) {
 	}
 }
 
-// leader waits for a running member that leads and returns it.
+// leader waits until all running members of ms follow the same one of them, and returns it. A write
+// through a member that still follows an earlier leader would fail.
 func (l *lab) leader(ms []*labMember) *labMember {
 	l.t.Helper()
 	var found *labMember
 	l.eventually("a leader", func() error {
+		found = nil
+		leaders := map[uint64]bool{}
 		for _, m := range ms {
 			if s := m.get(); s != nil {
-				if st := s.Status(); st.Leader == m.self.ID && st.HasQuorum {
+				st := s.Status()
+				leaders[st.Leader] = true
+				if st.Leader == m.self.ID && st.HasQuorum {
 					found = m
-					return nil
 				}
 			}
 		}
-		return errors.New("none")
+		if found == nil || len(leaders) > 1 {
+			return fmt.Errorf("the members follow %v", slices.Sorted(maps.Keys(leaders)))
+		}
+		return nil
 	})
 	return found
 }
 
 func ctxT(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -21,36 +20,19 @@ import (
 
 func TestConformance(t *testing.T) {
 	waits(t)
-	l := newLab(t)
-	l.cfg = func(c *Config) { c.History = clustertest.Small() }
-	ms := l.members(3)
-	lead := l.leader(ms)
-	var follower *labMember
-	for _, m := range ms {
-		if m != lead {
-			follower = m
-		}
+	for name, offset := range map[string]uint64{"Leader": 0, "Follower": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t)
+			l.cfg = func(c *Config) {
+				stableLeader(c)
+				c.History = clustertest.Small()
+			}
+			ms := l.members(3)
+			m := ms[(l.leader(ms).self.ID-1+offset)%3]
+			clustertest.Conformance(t, func(*testing.T) cluster.Store { return m.store })
+		})
 	}
-	t.Run("Leader", func(t *testing.T) {
-		clustertest.Conformance(t, func(*testing.T) cluster.Store { return lead.store })
-	})
-	// The keys of the first run are in the way of the second.
-	kvs, _, err := lead.store.Range(ctxT(t), "/test/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for some := range slices.Chunk(kvs, cluster.MaxTxnOps) {
-		var clean cluster.Txn
-		for _, kv := range some {
-			clean.Then = append(clean.Then, cluster.Op{Key: kv.Key})
-		}
-		if _, err := lead.store.Txn(ctxT(t), clean); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Run("Follower", func(t *testing.T) {
-		clustertest.Conformance(t, func(*testing.T) cluster.Store { return follower.store })
-	})
 }
 
 // registerOp is an input of the model of one key: a read, a blind write, or a write that expects a
@@ -118,6 +100,7 @@ func TestLinearizable(t *testing.T) {
 
 func linearizable(t *testing.T, seed uint64) {
 	l := newLab(t)
+	l.cfg = quickElections
 	first := l.member(1)
 	if err := Bootstrap(first.dir, first.self, nil); err != nil { // revision 0: the key's history is the store's
 		t.Fatal(err)
@@ -146,7 +129,7 @@ func linearizable(t *testing.T, seed uint64) {
 	var mu sync.Mutex
 	var history []porcupine.Operation
 	answered := 0
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	var wg sync.WaitGroup
 	for c := range 6 {
@@ -193,7 +176,14 @@ func linearizable(t *testing.T, seed uint64) {
 		})
 	}
 	rnd := rand.New(rand.NewPCG(seed, 6))
-	for ctx.Err() == nil {
+	// A slow machine needs more time for a history of useful length.
+	const minAnswered = 100
+	enough := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return answered >= minAnswered && time.Since(start) > 5*time.Second
+	}
+	for ctx.Err() == nil && !enough() {
 		m := ms[rnd.IntN(3)]
 		switch rnd.IntN(4) {
 		case 0:
@@ -214,8 +204,9 @@ func linearizable(t *testing.T, seed uint64) {
 		}
 		time.Sleep(time.Duration(300+rnd.IntN(200)) * time.Millisecond)
 	}
+	cancel()
 	wg.Wait()
-	if answered < 100 {
+	if answered < minAnswered {
 		t.Errorf("only %d of %d operations were answered", answered, len(history))
 	}
 	result, info := porcupine.CheckOperationsVerbose(register.ToModel(), history, 15*time.Second)
@@ -258,7 +249,7 @@ func BenchmarkTxn(b *testing.B) {
 		for _, clients := range []int{1, 64} {
 			b.Run(fmt.Sprintf("members=%d/clients=%d", members, clients), func(b *testing.B) {
 				l := newLab(b)
-				l.cfg = func(c *Config) { c.Tick = 100 * time.Millisecond }
+				l.cfg = func(c *Config) { c.Tick, c.ElectionTicks = 100*time.Millisecond, 10 }
 				ms := l.members(members)
 				s := l.leader(ms).store
 				b.ResetTimer()

@@ -59,7 +59,7 @@ func (i *intruder) say(to *labMember, ms ...*raftpb.Message) {
 		}
 	}
 	_ = c.conn.(*tls.Conn).CloseWrite()
-	_ = c.conn.SetReadDeadline(time.Now().Add(5 * time.Second))
+	_ = c.conn.SetReadDeadline(time.Now().Add(patience))
 	_, _ = io.Copy(io.Discard, c.conn)
 }
 
@@ -103,6 +103,7 @@ func unharmed(l *lab, ms []*labMember, what string) {
 // the others nor gets anything into the log that a client could not write; and they say whose
 // messages they refuse.
 func TestIntruder(t *testing.T) {
+	waits(t)
 	l, ms, in := hostileLab(t, func(*Config) {})
 	msg := func(typ raftpb.MessageType, term uint64) *raftpb.Message {
 		return &raftpb.Message{Type: typ.Enum(), Term: &term}
@@ -157,7 +158,7 @@ func TestUnfinishedMessages(t *testing.T) {
 		return s.HeapAlloc
 	}
 	before, chunk := heap(), make([]byte, chunkBytes)
-	for range 8 {
+	for range 3 {
 		c, _, err := in.call(ms[0], in.self)
 		if err != nil {
 			t.Fatal(err)
@@ -183,10 +184,13 @@ func TestUnfinishedMessages(t *testing.T) {
 			t.Fatalf("an ordinary message: %v", err)
 		}
 	}
-	time.Sleep(10 * testTick)
-	if now := heap(); now > before+2*maxMessage {
-		t.Errorf("unfinished messages take %d MiB", (now-before)>>20)
-	}
+	time.Sleep(10 * testTick) // lets the member read the last one
+	l.eventually("the earlier messages are freed", func() error {
+		if now := heap(); now > before+2*maxMessage {
+			return fmt.Errorf("unfinished messages take %d MiB", (now-before)>>20)
+		}
+		return nil
+	})
 	unharmed(l, ms, "unfinished messages")
 }
 

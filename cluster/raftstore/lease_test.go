@@ -15,6 +15,14 @@ func TestLeaseNeedsAllMembers(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	ms := l.members(3)
+	for _, m := range ms[:2] { // a later handshake would overwrite the version that older sets
+		l.eventually(m.self.Name+" is connected to lb3", func() error {
+			if ok, why := m.store.tr.reachable(3); !ok {
+				return errors.New(why)
+			}
+			return nil
+		})
+	}
 	older := func(version int) {
 		for _, m := range ms[:2] {
 			p := m.store.tr.peers[3]

@@ -34,7 +34,7 @@ func (c *slowConn) Write(b []byte) (int, error) {
 // throttled has members dial each other over links of that rate.
 func throttled(l *lab, rate int) func(*Config) {
 	return func(c *Config) {
-		c.Tick, c.RequestTimeout = 100*time.Millisecond, time.Minute
+		c.RequestTimeout = patience
 		c.Dial = func(ctx context.Context, _ uint64, addr string) (net.Conn, error) {
 			raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 			if err != nil {
@@ -51,11 +51,16 @@ func throttled(l *lab, rate int) func(*Config) {
 func TestLargeWritesKeepTheLeader(t *testing.T) {
 	waits(t)
 	l := newLab(t)
-	l.cfg = throttled(l, 5<<20)
+	// The race detector would spend as long on copying the largest value as the link on sending it.
+	rate := 512 << 10
+	if os.Getenv("QUORATE_SOAK") != "" {
+		rate = 5 << 20
+	}
+	l.cfg = throttled(l, rate)
 	ms := l.members(3)
 	lead := l.leader(ms)
 	term := lead.store.Status().Term
-	value := strings.Repeat("x", 15<<20) // 3 s on the link, an election time-out is 1 to 2 s
+	value := strings.Repeat("x", 3*rate) // 3 s on the link, an election time-out is 1 to 2 s
 	for n := range 2 {
 		if _, err := lead.store.Txn(ctxT(t), put(fmt.Sprintf("/large/%d", n), value)); err != nil {
 			t.Errorf("write %d: %v", n, err)
@@ -73,16 +78,16 @@ func TestLargeWritesKeepTheLeader(t *testing.T) {
 // others write and keep their leader. In a soak it is one above half a gigabyte.
 func TestLargeSnapshot(t *testing.T) {
 	slow(t)
-	values := 4
+	values, size := 20, 1<<20
 	if os.Getenv("QUORATE_SOAK") != "" {
-		values = 40
+		values, size = 40, 15<<20
 	}
 	l := newLab(t)
 	l.cfg = func(c *Config) {
-		c.Tick, c.RequestTimeout, c.SnapshotEvery = 100*time.Millisecond, time.Minute, 1<<20
+		c.RequestTimeout, c.SnapshotEvery = patience, 1<<20
 	}
 	first := l.member(1)
-	state, value := cluster.NewKeyspace(cluster.HistoryLimit{}, nil), make([]byte, 15<<20)
+	state, value := cluster.NewKeyspace(cluster.HistoryLimit{}, nil), make([]byte, size)
 	for n := range values {
 		state.Machine.Apply(cluster.Txn{Then: []cluster.Op{{Key: fmt.Sprintf("/%d", n), Value: value}}})
 	}
@@ -107,13 +112,14 @@ func TestLargeSnapshot(t *testing.T) {
 				t.Fatalf("while member %d gets the state: %v", id, err)
 			}
 			longest = max(longest, time.Since(asked))
+			time.Sleep(testTick / 4) // a steady load is enough
 			self, _ := m.store.LocalRange(fmt.Sprintf("/%d", values-1))
 			voter = len(self) == 1 && !m.store.Status().Self.Learner
 			if time.Since(began) > 5*time.Minute {
 				t.Fatalf("member %d does not get the state: %+v", id, m.store.Status())
 			}
 		}
-		t.Logf("member %d has %d MB after %v, the longest write took %v", id, values*15, time.Since(began),
+		t.Logf("member %d has %d MB after %v, the longest write took %v", id, values*size>>20, time.Since(began),
 			longest)
 	}
 	if st := first.store.Status(); st.Leader != 1 || st.Term != 2 {

@@ -77,7 +77,10 @@ func TestJoinUnderLoad(t *testing.T) {
 // snapshot, larger than one frame.
 func TestFarBehind(t *testing.T) {
 	l := newLab(t)
-	l.cfg = func(c *Config) { c.SnapshotEvery, c.KeepEntries = 20, 5 }
+	l.cfg = func(c *Config) {
+		stableLeader(c)
+		c.SnapshotEvery, c.KeepEntries = 20, 5
+	}
 	ms := l.members(3)
 	ms[2].stop()
 	big := strings.Repeat("0123456789abcdef", 8<<10) // 128 KiB
@@ -110,7 +113,10 @@ func TestFarBehind(t *testing.T) {
 // nobody yet takes it.
 func TestLargeState(t *testing.T) {
 	l := newLab(t)
-	l.cfg = func(c *Config) { c.SnapshotBytes = 1 << 20 }
+	l.cfg = func(c *Config) {
+		stableLeader(c)
+		c.SnapshotBytes = 1 << 20
+	}
 	m := l.members(1)[0]
 	for i := range 2 {
 		if _, err := m.store.Txn(ctxT(t),
@@ -145,10 +151,15 @@ func TestLogIsBounded(t *testing.T) {
 		}
 	}
 	s := m.store
+	l.eventually("the last snapshot shortens the log", func() error {
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+		if first, applied := s.rep.Kept(), s.rep.Applied(); applied-first > 12 {
+			return fmt.Errorf("entries %d to %d are in memory", first, applied)
+		}
+		return nil
+	})
 	m.stop()
-	if first, applied := s.rep.Kept(), s.Status().Applied; applied-first > 12 {
-		t.Errorf("entries %d to %d are in memory", first, applied)
-	}
 	var size int64
 	err := filepath.WalkDir(m.dir, func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
@@ -171,6 +182,7 @@ func TestLogIsBounded(t *testing.T) {
 
 // TestRemove: a removed member stops and says why, connected or not, and its id is spent.
 func TestRemove(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	if err := l.remove(ms, 3); err != nil {
@@ -391,6 +403,7 @@ func TestHostileConnections(t *testing.T) {
 func TestMutePeer(t *testing.T) {
 	waits(t)
 	l := newLab(t)
+	l.cfg = stableLeader
 	ms := l.members(3)
 	hung := ms[0]
 	if l.leader(ms) == hung {
@@ -485,6 +498,12 @@ func TestIsolatedLeader(t *testing.T) {
 	if !errors.Is(err, cluster.ErrNoQuorum) && !errors.Is(err, cluster.ErrTimeout) {
 		t.Fatalf("Txn on an isolated leader: %v", err)
 	}
+	l.eventually("it steps down", func() error {
+		if lead.store.Status().HasQuorum {
+			return errors.New("it still leads")
+		}
+		return nil
+	})
 	if _, err := lead.store.Get(brief(), "/k"); !errors.Is(err, cluster.ErrNoQuorum) {
 		t.Fatalf("Get on an isolated leader: %v", err)
 	}
@@ -509,7 +528,7 @@ func TestIsolatedLeader(t *testing.T) {
 // A connection to a host that was cut off stands for long. What counts is when it said something
 // last.
 func TestLastHeard(t *testing.T) {
-	slow(t)
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	first := l.leader(ms)

@@ -13,6 +13,7 @@ import (
 // TestRecover: the last member goes on alone with all that it has on disk, and those that were
 // given up are none of its members when they come back after all.
 func TestRecover(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	if _, err := ms[0].store.Txn(ctxT(t), put("/a", "kept")); err != nil {

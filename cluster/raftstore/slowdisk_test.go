@@ -10,17 +10,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// slowDisk takes that long for each write, and for each state.
+// slowDisk delays each write to the log.
 type slowDisk struct {
 	Disk
-	takes, keeps atomic.Int64
-	kept         atomic.Int64
-}
-
-func (d *slowDisk) KeepState(s *raftpb.Snapshot) error {
-	time.Sleep(time.Duration(d.keeps.Load()))
-	d.kept.Add(1)
-	return d.Disk.KeepState(s)
+	takes atomic.Int64
 }
 
 func (d *slowDisk) Append(hs *raftpb.HardState, ents []*raftpb.Entry) error {
@@ -34,16 +27,17 @@ func (d *slowDisk) Append(hs *raftpb.HardState, ents []*raftpb.Entry) error {
 func TestSlowDisk(t *testing.T) {
 	slow(t)
 	l := newLab(t)
+	const electionTicks = 20
 	disks := map[uint64]*slowDisk{}
 	l.cfg = func(c *Config) {
 		d := &slowDisk{Disk: OpenDisk(c.Dir, nil)}
-		c.Disk, disks[c.Self.ID] = d, d
+		c.Disk, disks[c.Self.ID], c.ElectionTicks = d, d, electionTicks
 	}
 	ms := l.members(3)
 	lead := l.leader(ms)
 	term := lead.store.Status().Term
 	others := []*labMember{ms[lead.self.ID%3], ms[(lead.self.ID+1)%3]}
-	timeout := 10 * testTick
+	timeout := electionTicks * testTick
 	for _, slow := range []*labMember{lead, others[0]} {
 		disks[slow.self.ID].takes.Store(int64(3 * timeout))
 		for n := range 5 {
@@ -78,35 +72,47 @@ func TestSlowDisk(t *testing.T) {
 		return nil
 	})
 	disks[lead.self.ID].takes.Store(0)
+	l.leader(ms)
 	if _, err := lead.store.Txn(ctxT(t), put("/again", "x")); err != nil {
 		t.Error(err)
 	}
 }
 
+// gatedDisk does not save a state until release is closed.
+type gatedDisk struct {
+	Disk
+	waiting *atomic.Int64
+	release <-chan struct{}
+}
+
+func (d gatedDisk) KeepState(s *raftpb.Snapshot) error {
+	d.waiting.Add(1)
+	<-d.release
+	return d.Disk.KeepState(s)
+}
+
 // TestWritesWhileTheStateIsSaved: all members do that at about the same entry, and a large state
 // takes long.
 func TestWritesWhileTheStateIsSaved(t *testing.T) {
-	waits(t)
+	t.Parallel()
 	l := newLab(t)
-	disks := map[uint64]*slowDisk{}
+	var waiting atomic.Int64
 	l.cfg = func(c *Config) {
-		d := &slowDisk{Disk: OpenDisk(c.Dir, nil)}
-		d.keeps.Store(int64(3 * time.Second))
-		c.Disk, disks[c.Self.ID], c.SnapshotEvery = d, d, 20
+		c.Disk, c.SnapshotEvery = gatedDisk{OpenDisk(c.Dir, nil), &waiting, t.Context().Done()}, 20
 	}
 	lead := l.leader(l.members(3))
-	began := time.Now()
-	for n := 0; disks[lead.self.ID].kept.Load() == 0; n++ {
-		asked := time.Now()
-		if _, err := lead.store.Txn(ctxT(t), put("/key", fmt.Sprint(n))); err != nil {
+	write := func() {
+		if _, err := lead.store.Txn(ctxT(t), put("/key", "x")); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(asked); took > time.Second {
-			t.Fatalf("write %d took %v", n, took)
+	}
+	l.eventually("all members save their state", func() error {
+		if write(); waiting.Load() < 3 {
+			return fmt.Errorf("%d do", waiting.Load())
 		}
-		if time.Since(began) > time.Minute {
-			t.Fatal("no state was saved")
-		}
-		time.Sleep(testTick / 4) // a steady load is enough
+		return nil
+	})
+	for range 100 { // several more snapshots become due
+		write()
 	}
 }

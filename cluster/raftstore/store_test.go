@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/testenv"
 )
 
 func TestSingleMember(t *testing.T) {
@@ -44,6 +45,7 @@ func TestSingleMember(t *testing.T) {
 // TestThreeMembers: writes are seen everywhere, survive the loss of the leader, and all of them
 // survive a restart of all.
 func TestThreeMembers(t *testing.T) {
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	for i := range 30 {
@@ -83,7 +85,7 @@ func TestThreeMembers(t *testing.T) {
 // TestMinority: a member without a majority says so and who is missing, the first time after a
 // while, then at once.
 func TestMinority(t *testing.T) {
-	slow(t)
+	waits(t)
 	l := newLab(t)
 	ms := l.members(3)
 	ms[1].stop()
@@ -94,13 +96,16 @@ func TestMinority(t *testing.T) {
 		!strings.Contains(err.Error(), "lb2 at 127.0.0.1:") {
 		t.Fatalf("Txn without quorum: %v", err)
 	}
-	start := time.Now()
-	if _, err := s.Get(ctxT(t), "/boot"); !errors.Is(err, cluster.ErrNoQuorum) {
-		t.Fatalf("Get without quorum: %v", err)
-	}
-	if d := time.Since(start); d > 100*time.Millisecond {
-		t.Errorf("the second refusal took %v", d)
-	}
+	testenv.Measure(t, 50*time.Millisecond, func() error {
+		start := time.Now()
+		if _, err := s.Get(ctxT(t), "/boot"); !errors.Is(err, cluster.ErrNoQuorum) {
+			t.Fatalf("Get without quorum: %v", err)
+		}
+		if d := time.Since(start); d > 100*time.Millisecond {
+			return fmt.Errorf("the second refusal took %v", d)
+		}
+		return nil
+	})
 	if kvs, _ := s.LocalRange("/boot"); len(kvs) != 1 {
 		t.Errorf("LocalRange without quorum: %v", kvs)
 	}
@@ -120,7 +125,7 @@ func TestMinority(t *testing.T) {
 func TestHandOver(t *testing.T) {
 	slow(t)
 	l := newLab(t)
-	l.cfg = func(c *Config) { c.ElectionTicks = 50 } // without it, a second and more
+	l.cfg = stableLeader
 	ms := l.members(3)
 	lead := l.leader(ms)
 	s := lead.store
@@ -128,6 +133,7 @@ func TestHandOver(t *testing.T) {
 	if st := s.Status(); st.Leader == lead.self.ID {
 		t.Errorf("closed as the leader: %+v", st)
 	}
+	l.leader(ms)
 	for _, m := range ms {
 		if m != lead {
 			if _, err := m.store.Txn(ctxT(t), put("/k", "v")); err != nil {

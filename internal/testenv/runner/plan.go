@@ -81,8 +81,6 @@ var timedTests = []timedTest{
 	{"agent/...", "TestLargeConfiguration"},
 	{"agent/...", "TestTooLargeChangesNothing"},
 	{"cmd/clusterlab", "TestDecodeKeepalived"},
-	{"cluster/raftstore/...", "TestConformance/Leader/LargestTxn"},
-	{"cluster/raftstore/...", "TestCrashesLoseNothing"},
 	{"node/host/...", "TestFlood"},
 	{"node/host/...", "TestManyInstances"},
 	{"node/host", "TestRepair"},
