@@ -244,7 +244,7 @@ func TestTruncatedLog(t *testing.T) {
 	}
 	opened, refused := 0, 0
 	for at := 1; at < end+16; at += 61 {
-		dir := filepath.Join(t.TempDir(), "c")
+		dir := filepath.Join(quickDir(t), "c")
 		if err := os.CopyFS(dir, os.DirFS(m.dir)); err != nil {
 			t.Fatal(err)
 		}

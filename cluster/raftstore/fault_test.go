@@ -116,6 +116,7 @@ func TestDiskFailure(t *testing.T) {
 // it was opened anew.
 func TestDiskFull(t *testing.T) {
 	slow(t)
+	realSegments(t)
 	// Small values fill the log from segment to segment; one large value does not fit in a segment
 	// and fails in the middle of its record.
 	for _, size := range []int{100 << 10, 5 << 20} {

@@ -22,6 +22,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/goleak"
 
@@ -30,7 +31,16 @@ import (
 
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "5") // see waits
+	// Tests copy and scan whole log files hundreds of times. Small ones also rotate more often.
+	wal.SegmentSizeBytes = 128 << 10
 	goleak.VerifyTestMain(m)
+}
+
+// realSegments gives a test that runs alone the product's size of log files.
+func realSegments(t *testing.T) {
+	small := wal.SegmentSizeBytes
+	wal.SegmentSizeBytes = segmentBytes
+	t.Cleanup(func() { wal.SegmentSizeBytes = small })
 }
 
 // slow marks a test that takes more than a second. It runs alone, so it may load the CPU, measure

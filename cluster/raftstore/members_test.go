@@ -142,6 +142,7 @@ func TestLargeState(t *testing.T) {
 // TestLogIsBounded: large values make a snapshot before there are many, and neither memory nor disk
 // keeps them all.
 func TestLogIsBounded(t *testing.T) {
+	realSegments(t)
 	l := newLab(t)
 	l.cfg = func(c *Config) { c.SnapshotBytes = 4 << 20 }
 	m := l.members(1)[0]
