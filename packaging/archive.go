@@ -3,7 +3,6 @@ package main
 import (
 	"archive/tar"
 	"bytes"
-	"compress/gzip"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -15,22 +14,28 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // tar writes what the packages have, to be unpacked at the root of a host that takes neither.
 func (r *release) tar(arch string, tree []file) error {
-	f, err := os.Create(r.name(arch, ".tar.gz"))
-	if err != nil {
+	var content bytes.Buffer
+	if err := writeTar(&content, tree, r.date); err != nil {
 		return err
 	}
-	z := gzip.NewWriter(f)
-	if err := writeTar(z, tree, r.date); err != nil {
-		return err
-	}
-	if err := z.Close(); err != nil {
-		return err
-	}
-	return f.Close()
+	return os.WriteFile(r.name(arch, ".tar.gz"), packed(content.Bytes(), gzip.DefaultCompression), 0o644)
+}
+
+// packed compresses without a name or a time. This gzip is several times faster than that of the
+// standard library.
+func packed(content []byte, level int) []byte {
+	var b bytes.Buffer
+	w, _ := gzip.NewWriterLevel(&b, level)
+	w.ModTime = time.Unix(0, 0)
+	_, _ = w.Write(content) // memory does not fail
+	_ = w.Close()
+	return b.Bytes()
 }
 
 // writeTar writes files, each behind its directories, all of them root's.
@@ -117,7 +122,7 @@ func (r *release) image(arch string, tree []file) (err error) {
 	if err != nil {
 		return err
 	}
-	layer, err := addBlob("layer.v1.tar+gzip", packed(content))
+	layer, err := addBlob("layer.v1.tar+gzip", packed(content, gzip.DefaultCompression))
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func (r *release) rpm(arch string, tree []file) error {
 		"license": "Apache-2.0",
 		"depends": []string{"/bin/sh"},
 		"rpm": fields{"summary": summary, "buildhost": "localhost", "packager": maintainer,
-			"compression": compression},
+			"compression": compression + ":6"}, // the default of 9 takes several times as long
 	})
 }
 

@@ -1,13 +1,13 @@
 package main
 
 import (
-	"bytes"
-	"compress/gzip"
 	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"strings"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // file is one of a package.
@@ -90,7 +90,7 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 	log := fmt.Sprintf("quorate (%s) stable; urgency=medium\n\n  * See CHANGELOG.md for the changes in "+
 		"this release.\n\n -- %s  %s\n",
 		r.version, maintainer, r.date.Format("Mon, 02 Jan 2006 15:04:05 -0700"))
-	return all, add(docDir+"changelog.gz", packed([]byte(log)))
+	return all, add(docDir+"changelog.gz", packed([]byte(log), gzip.BestCompression))
 }
 
 // generated adds the manual pages and completions that the programs in native write.
@@ -110,7 +110,7 @@ func (r *release) generated(stage, native string, add func(string, []byte) error
 			return err
 		}
 		if err := add("/usr/share/man/man"+strings.TrimPrefix(filepath.Ext(page), ".")+"/"+
-			filepath.Base(page)+".gz", packed(text)); err != nil {
+			filepath.Base(page)+".gz", packed(text, gzip.BestCompression)); err != nil {
 			return err
 		}
 	}
@@ -128,13 +128,4 @@ func (r *release) generated(stage, native string, add func(string, []byte) error
 		}
 	}
 	return nil
-}
-
-// packed compresses without a name or a time.
-func packed(text []byte) []byte {
-	var b bytes.Buffer
-	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression)
-	_, _ = w.Write(text) // memory does not fail
-	_ = w.Close()
-	return b.Bytes()
 }
