@@ -67,7 +67,7 @@ echo '# mine' >>etc/apparmor.d/clusterd`)
 
 // testInstalled installs each form of a release on a host with systemd, as docs/install.md says,
 // and uses it there. The hosts have neither the sources nor Go.
-func testInstalled(t *testing.T, root, deb, rpm, tar string) {
+func testInstalled(t *testing.T, root, clone, deb, rpm, tar string) {
 	testenv.Need(t, "make", "dpkg", "rpm", "setarch", "setpriv")
 	all := freshHosts(t, "deb=192.0.2.1", "tar=192.0.2.2", "clone=192.0.2.3")
 	home := filepath.Join(all.dir, "home")
@@ -76,8 +76,9 @@ func testInstalled(t *testing.T, root, deb, rpm, tar string) {
 			t.Fatal(err)
 		}
 	}
-	copySources(t, root, filepath.Join(home, "clone"))
-	sh(t, `make -C "$1/clone" stage VERSION=1.0.0+3`, home)
+	if err := os.Rename(clone, filepath.Join(home, "clone")); err != nil {
+		t.Fatal(err)
+	}
 
 	// Without IPVS on this machine, level auto boots a guest, which takes minutes on all three hosts.
 	level := "vip"

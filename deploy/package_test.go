@@ -13,6 +13,9 @@ import (
 	"quorate/sim/uml"
 )
 
+// epoch is the date of every build.
+const epoch = "1700000000"
+
 // release makes the files of a release of that version, and returns the directory where they are.
 func release(t *testing.T, root, version string, more ...string) string {
 	t.Helper()
@@ -20,7 +23,7 @@ func release(t *testing.T, root, version string, more ...string) string {
 	out := t.TempDir()
 	cmd := exec.Command("go", append([]string{"run", "./packaging", "-root", root, "-out", out, "-version",
 		version,
-		"-arch", "amd64", "-epoch", "1700000000"}, more...)...)
+		"-arch", "amd64", "-epoch", epoch}, more...)...)
 	cmd.Dir = root
 	if text, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, text)

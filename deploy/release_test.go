@@ -15,7 +15,7 @@ import (
 	"quorate/internal/testenv"
 )
 
-// TestRelease makes a release in two directories, compares every bit of it, and installs it.
+// TestRelease makes a release, installs it, and compares it with a build from a copy of the sources.
 func TestRelease(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds releases and boots hosts")
@@ -40,7 +40,6 @@ func TestRelease(t *testing.T) {
 	})
 	wg.Go(func() {
 		t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
-		t.Run("reproducible", func(t *testing.T) { testReproducible(t, root, here, version) })
 	})
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
@@ -50,7 +49,13 @@ func TestRelease(t *testing.T) {
 	t.Run("sbom", func(t *testing.T) {
 		testSBOM(t, file("cdx.json"), filepath.Join(here, "quorate_"+version+"_linux_amd64"))
 	})
-	t.Run("installed", func(t *testing.T) { testInstalled(t, root, file("deb"), file("rpm"), file("tar.gz")) })
+	clone := filepath.Join(t.TempDir(), "another/place")
+	copySources(t, root, clone)
+	sh(t, `SOURCE_DATE_EPOCH=$3 make -C "$1" stage VERSION="$2"`, clone, version, epoch)
+	t.Run("reproducible", func(t *testing.T) { testReproducible(t, clone, here, version) })
+	t.Run("installed", func(t *testing.T) {
+		testInstalled(t, root, clone, file("deb"), file("rpm"), file("tar.gz"))
+	})
 }
 
 // copySources copies the files that are tracked or will be, as they are in the work tree.
@@ -64,18 +69,24 @@ git ls-files --cached --others --exclude-standard | while read -r f; do [ ! -e "
 	}
 }
 
-func testReproducible(t *testing.T, root, here, version string) {
-	other := filepath.Join(t.TempDir(), "another/place")
-	copySources(t, root, other)
-	first, second := sums(t, here), sums(t, release(t, other, version))
-	for name, sum := range first {
-		if second[name] != sum {
+// testReproducible compares the release with what "make stage" has built in clone: the programs, and
+// the tar archive, which has every file of the packages. A soak compares a whole second release.
+func testReproducible(t *testing.T, clone, here, version string) {
+	// Three programs, a deb, an rpm, a tar, an image, the bill of materials, and SHA256SUMS.
+	const files = 9
+	first, second, want := sums(t, here), sums(t, filepath.Join(clone, "build/stage")), 4
+	delete(second, "SHA256SUMS")
+	delete(second, "version")
+	if os.Getenv("QUORATE_SOAK") != "" {
+		second, want = sums(t, release(t, clone, version)), files
+	}
+	for name, sum := range second {
+		if first[name] != sum {
 			t.Errorf("%s differs", name)
 		}
 	}
-	// Three programs, a deb, an rpm, a tar, an image, the bill of materials, and SHA256SUMS.
-	if len(first) != 9 || len(second) != len(first) {
-		t.Errorf("the releases consist of %d and %d files, want 9", len(first), len(second))
+	if len(first) != files || len(second) != want {
+		t.Errorf("the builds consist of %d and %d files, want %d and %d", len(first), len(second), files, want)
 	}
 	check := exec.Command("sha256sum", "--check", "--quiet", "SHA256SUMS")
 	check.Dir = here
