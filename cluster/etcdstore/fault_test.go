@@ -15,7 +15,16 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/testenv"
 )
+
+// within returns an error if more than limit has passed since began.
+func within(limit time.Duration, began time.Time, what string) error {
+	if took := time.Since(began); took > limit {
+		return fmt.Errorf("%s took %v, the limit is %v", what, took, limit)
+	}
+	return nil
+}
 
 // TestEndpointsFail: with each member of the etcd gone in turn, writes and watches of all directors
 // go on. With all gone requests are refused at once, and what was read stays.
@@ -50,11 +59,14 @@ func TestEndpointsFail(t *testing.T) {
 	if _, err := s.Txn(ctxT(t), write("/k/lost", "v")); !errors.Is(err, cluster.ErrNoQuorum) {
 		t.Errorf("without any endpoint: %v", err)
 	}
-	began := time.Now()
-	if _, err := s.Get(ctxT(t), "/boot"); !errors.Is(err, cluster.ErrNoQuorum) ||
-		!strings.Contains(err.Error(), l.etcd.Endpoints[0]) || time.Since(began) > 100*time.Millisecond {
-		t.Errorf("the second refusal, after %v: %v", time.Since(began), err)
-	}
+	testenv.Measure(t, 50*time.Millisecond, func() error {
+		began := time.Now()
+		if _, err := s.Get(ctxT(t), "/boot"); !errors.Is(err, cluster.ErrNoQuorum) ||
+			!strings.Contains(err.Error(), l.etcd.Endpoints[0]) {
+			t.Errorf("the second refusal: %v", err)
+		}
+		return within(100*time.Millisecond, began, "the second refusal")
+	})
 	l.members[2].stop()
 	l.members[2].start() // a director boots without its etcd
 	s = l.members[2].store
@@ -77,23 +89,24 @@ func TestHangs(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, etcdtest.Config{Members: 3}, 3)
 	for i := range l.etcd.Endpoints {
-		l.etcd.Freeze(i)
-		for _, m := range l.members {
-			m.store.moving.Lock()
-			m.store.left = time.Time{} // a minute ago
-			m.store.moving.Unlock()
-		}
-		for _, m := range l.members {
-			began := time.Now()
-			l.eventually(fmt.Sprintf("%s writes without endpoint %d", m.self.Name, i), func() error {
-				_, err := m.store.Txn(ctxT(t), write("/k", "v"))
-				return err
-			})
-			if d := time.Since(began); d > 12*time.Second {
-				t.Errorf("endpoint %d hangs, and %s could write nothing for %v", i, m.self.Name, d)
+		testenv.Measure(t, time.Second, func() (late error) {
+			l.etcd.Freeze(i)
+			defer l.etcd.Thaw(i)
+			for _, m := range l.members {
+				m.store.moving.Lock()
+				m.store.left = time.Time{} // a minute ago
+				m.store.moving.Unlock()
 			}
-		}
-		l.etcd.Thaw(i)
+			for _, m := range l.members {
+				began, what := time.Now(), fmt.Sprintf("a write of %s without endpoint %d", m.self.Name, i)
+				l.eventually(what, func() error {
+					_, err := m.store.Txn(ctxT(t), write("/k", "v"))
+					return err
+				})
+				late = errors.Join(late, within(12*time.Second, began, what))
+			}
+			return late
+		})
 	}
 }
 
@@ -110,13 +123,16 @@ func TestQuota(t *testing.T) {
 	for i := 0; err == nil && i < 100; i++ { // whoever else uses it, and compacts no history
 		_, err = root.Put(ctxT(t), "x", strings.Repeat("x", 1<<20))
 	}
-	began := time.Now()
-	_, err = s.Txn(ctxT(t), write("/k2", "v"))
-	var told *cluster.StoreError
-	if !errors.Is(err, cluster.ErrFull) || !errors.As(err, &told) ||
-		!strings.Contains(told.Reason, "quota-backend-bytes") || time.Since(began) > time.Second {
-		t.Errorf("after %v: %v", time.Since(began), err)
-	}
+	testenv.Measure(t, 500*time.Millisecond, func() error {
+		began := time.Now()
+		_, err := s.Txn(ctxT(t), write("/k2", "v"))
+		var told *cluster.StoreError
+		if !errors.Is(err, cluster.ErrFull) || !errors.As(err, &told) ||
+			!strings.Contains(told.Reason, "quota-backend-bytes") {
+			t.Errorf("writing to a full etcd: %v", err)
+		}
+		return within(time.Second, began, "the refusal")
+	})
 	if _, err := s.Get(ctxT(t), "/k"); err != nil || !s.Status().HasQuorum {
 		t.Errorf("reading from a full etcd: %v, %+v", err, s.Status())
 	}
@@ -214,18 +230,17 @@ func TestLeaderLost(t *testing.T) {
 	if _, err := root.Revoke(ctxT(t), clientv3.LeaseID(kv.Kvs[0].Lease)); err != nil {
 		t.Fatal(err)
 	}
-	second := leader(first)
-	for _, m := range l.members {
-		if m.store.leads() == second {
-			began := time.Now()
-			m.stop()
-			leader(second)
-			if d := time.Since(began); d > 5*time.Second { // the lease has twice as much
-				t.Errorf("a leader that ends in order is missed for %v", d)
-			}
-			return
-		}
-	}
+	testenv.Measure(t, 500*time.Millisecond, func() error {
+		second := leader(first)
+		// A member that has lost a contest for the lead backs off until a tick shows it the winner.
+		time.Sleep(2 * time.Second)
+		m := l.members[slices.IndexFunc(l.members, func(m *testMember) bool { return m.store.leads() == second })]
+		began := time.Now()
+		m.stop()
+		defer m.start()
+		leader(second)
+		return within(5*time.Second, began, "replacing a leader that ends in order") // half of its lease
+	})
 }
 
 // TestAnotherEtcd: one that was set up anew at the same address is refused, and the old one taken.

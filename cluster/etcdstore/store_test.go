@@ -2,6 +2,7 @@ package etcdstore
 
 import (
 	"testing"
+	"time"
 
 	"quorate/cluster"
 	"quorate/cluster/clustertest"
@@ -13,7 +14,7 @@ import (
 func TestConformance(t *testing.T) {
 	t.Parallel()
 	for name, cfg := range map[string]etcdtest.Config{
-		"Oldest":     {Members: 3, Auth: true},
+		"Oldest":     {Members: 3, Auth: true, Election: 5 * time.Second},
 		"Current":    {Version: etcdtest.Current, Auth: true, ByCert: true},
 		"RootStatus": {Version: etcdtest.RootStatus, Auth: true},
 	} {

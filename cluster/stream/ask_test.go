@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"quorate/cluster"
@@ -20,11 +21,15 @@ import (
 func (l *lab) answer(ctx context.Context, from cluster.Member, _ net.Conn, question []byte) ([]byte, error) {
 	var n int
 	switch q := string(question); {
-	case q == "hang":
+	case strings.HasPrefix(q, "hang"):
+		note := func(state string) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			l.heard[0][q] = state
+		}
+		note("began")
 		<-ctx.Done()
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.heard[0]["hang ended"] = "yes"
+		note("ended")
 		return nil, ctx.Err()
 	case q == "fail":
 		return nil, errors.New("no idea")
@@ -113,16 +118,18 @@ func TestAskersLeave(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 2)
 	l.connected()
-	if _, err := l.ask(1, 0, 100*time.Millisecond, "hang"); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("%v", err)
-	}
-	l.until("the answer is given up", nil, func() bool { return l.heard[0]["hang ended"] != "" })
+	l.until("the question arrives", func() { // the question may expire before it is sent
+		if _, err := l.ask(1, 0, 100*time.Millisecond, "hang"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("%v", err)
+		}
+	}, func() bool { return l.heard[0]["hang"] != "" })
+	l.until("the answer has ended", nil, func() bool { return l.heard[0]["hang"] == "ended" })
 	broke := make(chan error, 1)
 	go func() {
-		_, err := l.ask(1, 0, 20*time.Second, "hang")
+		_, err := l.ask(1, 0, time.Minute, "hang again")
 		broke <- err
 	}()
-	time.Sleep(50 * time.Millisecond)
+	l.until("the second question arrives", nil, func() bool { return l.heard[0]["hang again"] == "began" })
 	l.stream(0).Close()
 	l.start(0)
 	if err := <-broke; err == nil || errors.Is(err, context.DeadlineExceeded) {
@@ -135,6 +142,11 @@ func TestAskersLeave(t *testing.T) {
 // is told.
 func TestHostileAskers(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, hostileAskers) // no question may expire before the last one has arrived
+}
+
+func hostileAskers(t *testing.T) {
+	defer time.Sleep(time.Second) // lets them expire
 	s := New(Config{Self: 1, Answer: func(ctx context.Context, _ cluster.Member, _ net.Conn,
 		_ []byte) ([]byte, error) {
 		<-ctx.Done()

@@ -78,7 +78,7 @@ scrape_configs:
 		return len(answer.Data.Result), nil
 	}
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		if n, err := ask(`count_over_time(up[1m]) > 3`); n > 0 {
+		if n, err := ask(`sum_over_time(up[1m]) > 3`); n > 0 {
 			break
 		} else if time.Now().After(end) {
 			t.Fatalf("nothing is scraped: %v\n%s", err, log.String())
@@ -88,10 +88,15 @@ scrape_configs:
 	if len(queries) < 20 {
 		t.Errorf("the dashboard has %d queries", len(queries))
 	}
+	end := time.Now().Add(time.Minute)
 	for _, q := range queries {
-		if n, err := ask(strings.NewReplacer("$cluster", "lab", "$__rate_interval",
-			"1m").Replace(q)); err != nil ||
-			n == 0 {
+		expr := strings.NewReplacer("$cluster", "lab", "$__rate_interval", "1m").Replace(q)
+		n, err := ask(expr)
+		for n == 0 && err == nil && time.Now().Before(end) { // a scrape that times out hides all series
+			time.Sleep(100 * time.Millisecond)
+			n, err = ask(expr)
+		}
+		if err != nil || n == 0 {
 			t.Errorf("%s: %d series, %v", q, n, err)
 		}
 	}
