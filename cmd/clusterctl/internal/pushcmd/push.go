@@ -212,7 +212,7 @@ func (p *pusher) push(ctx context.Context, cl *api.Client) error {
 		}
 	})
 	if errors.Is(err, context.Canceled) {
-		reportInterrupted(ctx, p.c, cl, req.ID)
+		reportInterrupted(ctx, p.c, cl, req.ID, events)
 	}
 	if err != nil {
 		if e := api.AsError(err); len(e.Diagnostics) > 0 && p.c.Output == "table" {
@@ -247,7 +247,17 @@ func (p *pusher) push(ctx context.Context, cl *api.Client) error {
 
 // reportInterrupted prints the state of an interrupted push. A committed push continues without
 // clusterctl.
-func reportInterrupted(ctx context.Context, c *cli.Session, cl *api.Client, id string) {
+func reportInterrupted(ctx context.Context, c *cli.Session, cl *api.Client, id string, events []api.PushEvent) {
+	const continues = "generation %d was committed and its rollout continues; to follow it: " +
+		"clusterctl status; to roll back: clusterctl rollback\n"
+	step := func(name string) int {
+		return slices.IndexFunc(events, func(e api.PushEvent) bool { return e.Step == name })
+	}
+	// During the watch the outcome is known, and a busy director might not answer in time.
+	if i := step("commit"); i >= 0 && step("watch") > i && step("return") < 0 {
+		console.Say(c.Err, continues, events[i].Generation)
+		return
+	}
 	time.Sleep(interruptedWait)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*interruptedWait)
 	defer cancel()
@@ -260,8 +270,7 @@ func reportInterrupted(ctx context.Context, c *cli.Session, cl *api.Client, id s
 	case i < 0:
 		console.Say(c.Err, "nothing was committed\n")
 	case list[i].Active:
-		console.Say(c.Err, "generation %d was committed and its rollout continues; to follow it: "+
-			"clusterctl status; to roll back: clusterctl rollback\n", list[i].Number)
+		console.Say(c.Err, continues, list[i].Number)
 	default:
 		console.Say(c.Err, "generation %d was committed, but is no longer active; see clusterctl history\n",
 			list[i].Number)
