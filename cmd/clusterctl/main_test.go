@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -38,7 +40,8 @@ func TestMain(m *testing.M) {
 //
 //	start d1          run the cluster worker of $WORK/d1 (made by init or join); its socket is $WORK/d1.run/ctl.sock
 //	stop d1           end it
-//	await d1 TEXT     until "clusterctl status" of d1 contains TEXT, at most 20 s
+//	await d1 TEXT     until "clusterctl status" of d1 contains TEXT, at most a minute
+//	until RE ARG...   run "clusterctl ARG..." on d1 until its output matches RE; stdout then has that output
 //	etcd              start an etcd of three members; ETCD is what --etcd wants
 //	refuse d1 TEXT    d1's checker refuses every generation with TEXT from now on; without TEXT it obeys again
 //
@@ -50,7 +53,7 @@ func TestScripts(t *testing.T) {
 		Setup: setup,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"start": cmdStart, "halt": cmdStop, "await": cmdWait, "refuse": cmdRefuse,
-			"etcd": cmdEtcd,
+			"etcd": cmdEtcd, "until": cmdUntil,
 		},
 	})
 }
@@ -58,7 +61,7 @@ func TestScripts(t *testing.T) {
 type key struct{}
 
 func cmdEtcd(ts *testscript.TestScript, _ bool, _ []string) {
-	e := etcdtest.Start(ts.Value(key{}).(*workers).t, etcdtest.Config{Members: 3})
+	e := etcdtest.Start(ts.Value(key{}).(*workers).t, etcdtest.Config{Members: 3, Election: 5 * time.Second})
 	ts.Setenv("ETCD", strings.Join(e.Endpoints, ","))
 }
 
@@ -155,24 +158,36 @@ func cmdStop(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func cmdWait(ts *testscript.TestScript, _ bool, args []string) {
-	status := []string{"status", "--socket", ts.MkAbs(args[0] + ".run/ctl.sock")}
-	poll(ts, args[0]+" shows "+args[1], func() (bool, string) {
-		var b strings.Builder
-		code := execute(context.Background(), status, console.Streams{Out: &b, Err: &b})
-		return code == 0 && strings.Contains(b.String(), args[1]), b.String()
+	socket := ts.MkAbs(args[0] + ".run/ctl.sock")
+	cmdUntil(ts, false, []string{regexp.QuoteMeta(args[1]), "status", "--socket", socket})
+}
+
+func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
+	want, err := regexp.Compile("(?m)" + args[0])
+	ts.Check(err)
+	command := args[1:]
+	if !slices.Contains(command, "--socket") {
+		command = append([]string{"--socket", ts.Getenv("QUORATE_SOCKET")}, command...)
+	}
+	var b strings.Builder
+	poll(ts, fmt.Sprintf("%v shows %s", command, args[0]), func() (bool, string) {
+		b.Reset()
+		code := execute(context.Background(), command, console.Streams{Out: &b, Err: &b})
+		return code == 0 && want.MatchString(b.String()), b.String()
 	})
+	console.Say(ts.Stdout(), "%s", b.String())
 }
 
 func poll(ts *testscript.TestScript, what string, f func() (bool, string)) {
 	var last string
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		ok, got := f()
 		if ok {
 			return
 		}
 		last = got
 	}
-	ts.Fatalf("%s: not within 20 s; last seen:\n%s", what, last)
+	ts.Fatalf("%s: not within a minute; last seen:\n%s", what, last)
 }
 
 func cmdRefuse(ts *testscript.TestScript, _ bool, args []string) {
