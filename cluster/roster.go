@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,12 +54,7 @@ func (r *Roster) Clash(m Member) (Member, bool) {
 func (r *Roster) Put(m Member) {
 	ms := slices.DeleteFunc(slices.Clone(r.Members), func(o Member) bool { return o.ID == m.ID })
 	ms = append(ms, m)
-	slices.SortFunc(ms, func(a, b Member) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(ms, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	r.Members = ms
 }
 

@@ -141,15 +141,15 @@ func (s *replica[M]) rekey(c change) error {
 // AddMember lists a member. It is a learner until its own store has the cluster's state.
 func (s *Store) AddMember(ctx context.Context, m cluster.Member) error {
 	m.Learner = true
-	return s.proposeMember(ctx, m)
+	return s.proposeJSON(ctx, kindMember, m)
 }
 
-func (s *replica[M]) proposeMember(ctx context.Context, m cluster.Member) error {
-	b, err := json.Marshal(m)
+func (s *replica[M]) proposeJSON(ctx context.Context, k kind, content any) error {
+	b, err := json.Marshal(content)
 	if err != nil {
 		return err
 	}
-	_, err = s.propose(ctx, kindMember, b, 0)
+	_, err = s.propose(ctx, k, b, 0)
 	return err
 }
 
@@ -171,12 +171,7 @@ func (s *Store) RemoveMember(ctx context.Context, id uint64) error {
 	if !known {
 		return fmt.Errorf("no member has id %d", id)
 	}
-	b, err := json.Marshal(change{ID: id})
-	if err != nil {
-		return err
-	}
-	_, err = s.propose(ctx, kindRemoval, b, 0)
-	return err
+	return s.proposeJSON(ctx, kindRemoval, change{ID: id})
 }
 
 // present tells the others of this member what has changed: that it has the state, or has another
@@ -186,11 +181,7 @@ func (s *replica[M]) present() {
 	old, known := s.Roster.Find(s.cfg.Self.ID)
 	s.mu.Unlock()
 	if k := s.cfg.Self.Key; known && k != old.Key && k != (cluster.Key{}) {
-		b, err := json.Marshal(change{old.ID, k, old.Key})
-		if err == nil {
-			_, err = s.propose(s.ctx, kindRekey, b, 0)
-		}
-		if err != nil && s.ctx.Err() == nil {
+		if err := s.proposeJSON(s.ctx, kindRekey, change{old.ID, k, old.Key}); err != nil && s.ctx.Err() == nil {
 			s.log.Warn("cannot publish this member's key; retrying", "error", err)
 		}
 		return
@@ -200,7 +191,7 @@ func (s *replica[M]) present() {
 	if !known || old == is {
 		return
 	}
-	if err := s.proposeMember(s.ctx, is); err != nil && s.ctx.Err() == nil {
+	if err := s.proposeJSON(s.ctx, kindMember, is); err != nil && s.ctx.Err() == nil {
 		s.log.Warn("cannot publish this member's address; retrying", "error", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"quorate/cluster"
+	"quorate/internal/durable"
 )
 
 // position is a place in the log.
@@ -57,11 +58,7 @@ func (c savedCopy) write(dir string, keys []byte) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return durable.SyncDir(dir)
 }
 
 func readCopy(dir string, keys *cluster.Keyspace) (c savedCopy, err error) {

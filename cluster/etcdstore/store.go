@@ -1,6 +1,7 @@
 package etcdstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"fmt"
@@ -56,15 +57,9 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.Roster == nil {
 		cfg.Roster = func(cluster.Roster) {}
 	}
-	if cfg.SnapshotEvery == 0 {
-		cfg.SnapshotEvery = 1000 + cfg.Self.ID%250 // clusters that share an etcd take turns
-	}
-	if cfg.Poll == 0 {
-		cfg.Poll = time.Minute
-	}
-	if cfg.LeaderTTL == 0 {
-		cfg.LeaderTTL = 20 * time.Second
-	}
+	cfg.SnapshotEvery = cmp.Or(cfg.SnapshotEvery, 1000+cfg.Self.ID%250) // clusters that share an etcd take turns
+	cfg.Poll = cmp.Or(cfg.Poll, time.Minute)
+	cfg.LeaderTTL = cmp.Or(cfg.LeaderTTL, 20*time.Second)
 	fresh := func() *cluster.Keyspace { return cluster.NewKeyspace(cfg.History, cfg.Rules) }
 	keys := fresh()
 	c, err := readCopy(cfg.Dir, keys)
@@ -114,7 +109,7 @@ func (s *Store) Txn(ctx context.Context, t cluster.Txn) (cluster.TxnResult, erro
 	if err != nil {
 		return cluster.TxnResult{}, err
 	}
-	res, err := s.execute(ctx, cluster.Command{Txn: t}, 0)
+	res, err := s.execute(ctx, cluster.Command{Txn: t})
 	done, _ := res.(cluster.TxnResult)
 	return done, err
 }
@@ -139,12 +134,12 @@ func (s *Store) Revoke(ctx context.Context, id cluster.LeaseID) error {
 }
 
 func (s *Store) changeLease(ctx context.Context, l cluster.LeaseChange) (any, error) {
-	return s.execute(ctx, cluster.Command{Lease: l}, 0)
+	return s.execute(ctx, cluster.Command{Lease: l})
 }
 
 // execute has a command written. One that does not come from the leader is judged as the leader's
 // would be in other stores: here, since its author is who writes it.
-func (s *Store) execute(ctx context.Context, c cluster.Command, fence int64) (any, error) {
+func (s *Store) execute(ctx context.Context, c cluster.Command) (any, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
@@ -157,5 +152,5 @@ func (s *Store) execute(ctx context.Context, c cluster.Command, fence int64) (an
 			return nil, err
 		}
 	}
-	return s.propose(ctx, kindCommand, b, fence)
+	return s.propose(ctx, kindCommand, b, 0)
 }

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,27 +98,13 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	if c.Tick == 0 {
-		c.Tick = 100 * time.Millisecond
-	}
-	if c.ElectionTicks == 0 {
-		c.ElectionTicks = 10
-	}
-	if c.NoQuorumAfter == 0 {
-		c.NoQuorumAfter = 2 * time.Second
-	}
-	if c.RequestTimeout == 0 {
-		c.RequestTimeout = 5 * time.Second
-	}
-	if c.SnapshotEvery == 0 {
-		c.SnapshotEvery = 10_000
-	}
-	if c.SnapshotBytes == 0 {
-		c.SnapshotBytes = 64 << 20
-	}
-	if c.KeepEntries == 0 {
-		c.KeepEntries = 5_000
-	}
+	c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, 10)
+	c.NoQuorumAfter = cmp.Or(c.NoQuorumAfter, 2*time.Second)
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, 5*time.Second)
+	c.SnapshotEvery = cmp.Or(c.SnapshotEvery, 10_000)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 64<<20)
+	c.KeepEntries = cmp.Or(c.KeepEntries, 5_000)
 	if c.Authorize == nil {
 		c.Authorize = func(net.Conn, cluster.Member) (string, error) { return "", nil }
 	}

@@ -22,6 +22,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/replica"
+	"quorate/internal/durable"
 )
 
 // Disk keeps what raft must not forget. The store calls Load first, and from one goroutine at a
@@ -300,13 +301,13 @@ func createStore(dir string, self cluster.Member, s *raftpb.Snapshot) (err error
 	if err = errors.Join(err, d.Close()); err != nil {
 		return fmt.Errorf("create store in %s: %w", tmp, err)
 	}
-	if err := syncDir(tmp); err != nil {
+	if err := durable.SyncDir(tmp); err != nil {
 		return err
 	}
 	if err := os.Rename(tmp, final); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return durable.SyncDir(dir)
 }
 
 // private takes away what others than the owner may do with the files below dir: they hold
@@ -322,14 +323,6 @@ func private(dir string) error {
 		}
 		return os.Chmod(path, info.Mode().Perm()&0o700)
 	})
-}
-
-func syncDir(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
 }
 
 // diskReason says in an operator's words why a write failed.

@@ -2,13 +2,15 @@ package raftstore
 
 import (
 	"bufio"
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -96,14 +98,9 @@ func OpenGroup(cfg Config) (*Group, error) {
 		done:    make(chan struct{}),
 		looped:  make(chan struct{}),
 	}
-	g.tr = newTransport(g, cfg.Dial, g.log)
-	g.tr.wait = cfg.HeadStart
-	prefix, err := randomUint64()
-	if err == nil {
-		g.ids.prefix = prefix
-		err = g.load()
-	}
-	if err != nil {
+	g.ids.prefix = randomID()
+	g.tr = newTransport(g)
+	if err := g.load(); err != nil {
 		g.tr.close()
 		return nil, errors.Join(fmt.Errorf("open store: %w", err), cfg.Disk.Close())
 	}
@@ -276,42 +273,30 @@ func (g *Group) stopped() error {
 // electing says that there is no leader but nothing stands in the way of one: a majority sees each
 // other. A request that comes now waits for its time-out rather than fail at once.
 func (g *Group) electing() bool {
-	voters, reached := 0, 0
+	voters, missing := g.missingVoters()
+	return voters-len(missing) > voters/2
+}
+
+// missingVoters counts the voters, and describes each one that this member is not connected to.
+func (g *Group) missingVoters() (voters int, missing []string) {
 	for _, m := range g.Status().Members {
 		if m.Learner {
 			continue
 		}
 		voters++
-		if m.ID == g.cfg.Self.ID {
-			reached++
-		} else if ok, _ := g.tr.reachable(m.ID); ok {
-			reached++
+		if ok, why := g.tr.reachable(m.ID); !ok && m.ID != g.cfg.Self.ID {
+			missing = append(missing, fmt.Sprintf("%s at %s: %s", m.Name, m.Address, cmp.Or(why, "not connected")))
 		}
 	}
-	return reached > voters/2
+	return voters, missing
 }
 
 // noQuorum explains what is missing, from what this member sees of the others.
 func (g *Group) noQuorum() error {
-	st := g.Status()
-	var missing []string
-	voters, reached := 0, 1
-	for _, m := range st.Members {
-		if m.Learner {
-			continue
-		}
-		voters++
-		if m.ID == g.cfg.Self.ID {
-			continue
-		}
-		if ok, why := g.tr.reachable(m.ID); ok {
-			reached++
-		} else {
-			if why == "" {
-				why = "not connected"
-			}
-			missing = append(missing, fmt.Sprintf("%s at %s: %s", m.Name, m.Address, why))
-		}
+	voters, missing := g.missingVoters()
+	reached := voters - len(missing)
+	if st := g.Status(); st.Self.Learner || !slices.Contains(st.Members, st.Self) {
+		reached++ // this member is counted even if it does not vote
 	}
 	switch {
 	case voters == 0:
@@ -331,11 +316,8 @@ type idSource struct {
 }
 
 func (i *idSource) next() (id cluster.RequestID) {
-	n := i.n.Add(1)
-	for k := range 8 {
-		id[k] = byte(i.prefix >> (56 - 8*k))
-		id[8+k] = byte(n >> (56 - 8*k))
-	}
+	binary.BigEndian.PutUint64(id[:8], i.prefix)
+	binary.BigEndian.PutUint64(id[8:], i.n.Add(1))
 	return id
 }
 
@@ -349,10 +331,4 @@ func (g *Group) timeoutError(cause error) error {
 		cause = why
 	}
 	return fmt.Errorf("%w (%w)", cluster.ErrTimeout, cause)
-}
-
-// bound returns a timer channel for the time a request may take.
-func bound(d time.Duration) (<-chan time.Time, func() bool) {
-	t := time.NewTimer(min(d, math.MaxInt64))
-	return t.C, t.Stop
 }

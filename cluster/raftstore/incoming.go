@@ -121,7 +121,7 @@ func (t *transport) serve(conn net.Conn, said *hello) error {
 	t.conns[conn] = h.From.ID
 	t.mu.Unlock()
 	a := t.owner.admit(h)
-	listed, denied := t.owner.authorize(conn, h)
+	listed, denied := t.owner.cfg.Authorize(conn, h.From)
 	switch {
 	case denied == nil:
 	case a.Removed: // it is told so, though its key is worth nothing any more
@@ -260,7 +260,7 @@ func (t *transport) read(conn net.Conn, h hello) error {
 		}
 		if p.m.GetType() == raftpb.MsgSnap && t.owner.leads(h.From.ID) {
 			// What cannot be read is refused by the replica, which says so.
-			if content, err := replica.ReadSnapshot(p.m.GetSnapshot(), t.owner.machine()); err == nil {
+			if content, err := replica.ReadSnapshot(p.m.GetSnapshot(), t.owner.cfg.Machine()); err == nil {
 				p.content = content
 			}
 		}

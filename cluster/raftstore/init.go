@@ -13,6 +13,7 @@ import (
 
 	"quorate/cluster"
 	"quorate/cluster/replica"
+	"quorate/internal/durable"
 )
 
 // Bootstrap creates the store of the first member of a new cluster below dir, which must not hold
@@ -36,12 +37,8 @@ func BootstrapGroup(dir string, self cluster.Member, m cluster.StateMachine) err
 	if err := cluster.CheckMember(self); err != nil {
 		return err
 	}
-	id, err := randomUint64()
-	if err != nil {
-		return err
-	}
 	self.Learner = false
-	first, err := replica.First(id, []cluster.Member{self}, m)
+	first, err := replica.First(randomID(), []cluster.Member{self}, m)
 	if err != nil {
 		return err
 	}
@@ -77,16 +74,14 @@ func Found(dir string, self cluster.Member, id uint64, members []cluster.Member,
 // Discard deletes the store below dir, which must be closed.
 func Discard(dir string) error { return os.RemoveAll(filepath.Join(dir, storeSubdir)) }
 
-func randomUint64() (uint64, error) {
-	var b [8]byte
-	for {
-		if _, err := rand.Read(b[:]); err != nil {
-			return 0, err
-		}
-		if v := binary.BigEndian.Uint64(b[:]) >> 1; v != 0 {
-			return v, nil
-		}
+// randomID returns a number between 1 and 2^63-1.
+func randomID() (id uint64) {
+	for id == 0 {
+		var b [8]byte
+		_, _ = rand.Read(b[:]) // never fails
+		id = binary.BigEndian.Uint64(b[:]) >> 1
 	}
+	return id
 }
 
 // Recover turns the store below dir, which must be closed, into that of the only member of a new
@@ -104,10 +99,7 @@ func Recover(dir string, self cluster.Member, rules cluster.Rules,
 		return "", fmt.Errorf("%s is the store of member %d (%s), not of %d (%s)", dir, l.Self.ID,
 			l.Self.Name, self.ID, self.Name)
 	}
-	id, err := randomUint64()
-	if err != nil {
-		return "", err
-	}
+	id := randomID()
 	first, err := replica.Recover(id, self, replica.State{Snapshot: l.Snapshot, HardState: l.HardState,
 		Entries: l.Entries}, cluster.NewKeyspace(cluster.HistoryLimit{}, rules))
 	if err != nil {
@@ -130,5 +122,5 @@ func Recover(dir string, self cluster.Member, rules cluster.Rules,
 			os.RemoveAll(next))
 	}
 	kept = filepath.Join(dir, fmt.Sprintf("before-%016x", id))
-	return kept, errors.Join(os.Rename(next, kept), syncDir(dir))
+	return kept, errors.Join(os.Rename(next, kept), durable.SyncDir(dir))
 }

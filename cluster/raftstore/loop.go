@@ -1,8 +1,10 @@
 package raftstore
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
 	"time"
 
@@ -166,6 +168,9 @@ func (g *Group) ready() []replica.Action {
 	return g.rep.Ready()
 }
 
+var logLevels = map[replica.Level]slog.Level{replica.LevelDebug: slog.LevelDebug, replica.LevelInfo: slog.LevelInfo,
+	replica.LevelWarn: slog.LevelWarn, replica.LevelError: slog.LevelError}
+
 func (g *Group) act(a replica.Action) error {
 	switch a := a.(type) {
 	case replica.Save:
@@ -202,7 +207,7 @@ func (g *Group) act(a replica.Action) error {
 			}
 		}
 	case replica.Report:
-		g.logged(a)
+		g.log.Log(context.Background(), logLevels[a.Level], a.Text, a.Args...)
 	case replica.Stop:
 		if a.Err != nil {
 			return a.Err

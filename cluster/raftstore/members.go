@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -155,6 +154,7 @@ func (g *Group) hello(to uint64) hello {
 		To:   to, Start: g.ids.prefix, Fresh: g.rep.Fresh(), Reads: cluster.CommandVersion}
 }
 
+// admit validates an incoming hello.
 func (g *Group) admit(h hello) answer {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -195,10 +195,7 @@ func outdated(name string) string {
 	return name + " runs an older version that can no longer read the log: upgrade it"
 }
 
-func (g *Group) authorize(conn net.Conn, h hello) (string, error) {
-	return g.cfg.Authorize(conn, h.From)
-}
-
+// vet validates the answer to this member's hello.
 func (g *Group) vet(to uint64, a answer) error {
 	g.mu.RLock()
 	own, members := g.rep.Roster().Cluster, g.rep.Roster().Members
@@ -244,10 +241,10 @@ func (g *Group) denied(by uint64, says bool, members []cluster.Member) bool {
 	return says && cluster.ProvesRemoval(members, g.cfg.Self.ID, g.denials)
 }
 
-func (g *Group) machine() cluster.StateMachine { return g.cfg.Machine() }
-
+// leads reports whether that member is the present leader.
 func (g *Group) leads(id uint64) bool { return g.status.Load().Leader == id }
 
+// received returns false if the store is closing.
 func (g *Group) received(p parcel) bool {
 	select {
 	case g.recv <- p:
@@ -278,5 +275,3 @@ func (g *Group) reported(r report) {
 	case <-g.done:
 	}
 }
-
-var _ identity = (*Group)(nil)

@@ -30,17 +30,22 @@ type peer struct {
 	tries int
 	guest bool // it is in no member list of ours; it is forgotten when its connection ends
 	isNew bool // it was added while this store ran, and has not been connected yet
+	told  bool // that it is not up was logged
+
+	conn  net.Conn // while there is one
+	start uint64   // the peer's hello.Start at its other end
+	link
+
+	heard time.Time // under transport.mu
+}
+
+// link is the state of the connection to a peer.
+type link struct {
 	up    bool
 	why   string    // the last error, while not up
 	until time.Time // when it was up last, while not up
 	known time.Time // since when it is a member, or has called: who has just begun is not reached at once
-	told  bool      // that it is not up was logged
-
-	conn  net.Conn // while there is one
-	start uint64   // the peer's hello.Start at its other end
-	reads int      // its answer.Reads
-
-	heard time.Time // under transport.mu
+	reads int       // its answer.Reads
 }
 
 func (p *peer) setAddr(a string) {
@@ -59,12 +64,6 @@ func (p *peer) place() string {
 		return p.moved
 	}
 	return p.addr
-}
-
-func (p *peer) state() (addr string, up bool, why string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.addr, p.up, p.why
 }
 
 func (p *peer) awaited() bool {
@@ -149,7 +148,7 @@ func (p *peer) run() {
 	}()
 	backoff, notBefore := minBackoff, time.Time{}
 	if p.awaited() {
-		notBefore = time.Now().Add(p.t.wait)
+		notBefore = time.Now().Add(p.t.owner.cfg.HeadStart)
 	}
 	ping := time.NewTicker(pingEvery)
 	defer ping.Stop()
@@ -195,7 +194,7 @@ func (p *peer) run() {
 				}
 				if errors.Is(err, syscall.ECONNREFUSED) && !p.t.calls(p.id) {
 					p.t.owner.reported(report{id: p.id, gone: true})
-				} else if time.Since(p.t.lastUp(p.id)) < time.Second {
+				} else if p.t.justUp(p.id) {
 					// a process that ends has its port for some milliseconds
 					time.AfterFunc(minBackoff/5, p.wake)
 				}
@@ -268,7 +267,7 @@ func newOutgoing(conn net.Conn) *outgoing {
 func (p *peer) connect() (*outgoing, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, handshakeTimeout)
 	defer cancel()
-	conn, err := p.t.dial(ctx, p.id, p.place())
+	conn, err := p.t.owner.cfg.Dial(ctx, p.id, p.place())
 	if err != nil {
 		return nil, err
 	}

@@ -44,8 +44,7 @@ func (g *Group) submit(ctx context.Context, limit time.Duration,
 		return nil, fmt.Errorf("%w: %w", cluster.ErrReadOnly, why)
 	}
 
-	timer, stop := bound(limit)
-	defer stop()
+	timer := time.After(limit)
 	select {
 	case g.work <- ev:
 	case <-g.done:

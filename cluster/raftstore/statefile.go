@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"quorate/cluster"
+	"quorate/internal/durable"
 )
 
 // syncBytes is how much of a state is written between two syncs. The log has its own, which may
@@ -99,7 +100,7 @@ func (d *walDisk) writeState(s *raftpb.Snapshot, name string) (err error) {
 	if err = os.Rename(unfinished, filepath.Join(dir, name)); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return durable.SyncDir(dir)
 }
 
 // compact removes what the newest snapshots have made superfluous, and nothing that Load needs.

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -153,10 +154,4 @@ func torn(frame []byte) bool {
 }
 
 // lastNonZero returns the length of b without the zeros at its end.
-func lastNonZero(b []byte) int {
-	n := len(b)
-	for n > 0 && b[n-1] == 0 {
-		n--
-	}
-	return n
-}
+func lastNonZero(b []byte) int { return len(bytes.TrimRight(b, "\x00")) }

@@ -41,21 +41,6 @@ type report struct {
 	gone    bool // its process has ended
 }
 
-// identity is what the transport says about its own member and what it knows about others.
-// It is called from connection goroutines.
-type identity interface {
-	hello(to uint64) hello
-	// admit judges an incoming hello, vet the answer to our own.
-	admit(h hello) answer
-	vet(to uint64, a answer) error
-	authorize(conn net.Conn, h hello) (address string, err error)
-	// leads reports whether that member is the present leader.
-	leads(id uint64) bool
-	machine() cluster.StateMachine // an empty one
-	received(p parcel) bool        // false: stop, the store is closing
-	reported(r report)
-}
-
 // transport moves messages between members over connections that the owner of the listener and
 // Config.Dial provide.
 //
@@ -68,10 +53,8 @@ type identity interface {
 // at the host that the connection came from, on the port that it names. What one caller can cost is
 // bounded, see incoming.go; what its messages may say is package replica's matter.
 type transport struct {
-	owner identity
+	owner *Group
 	log   *slog.Logger
-	dial  func(ctx context.Context, id uint64, addr string) (net.Conn, error)
-	wait  time.Duration // Config.HeadStart
 
 	ctx  context.Context
 	stop context.CancelFunc
@@ -84,10 +67,8 @@ type transport struct {
 	loggedAt time.Time // the last line about a refused connection
 }
 
-func newTransport(owner identity, dial func(context.Context, uint64, string) (net.Conn,
-	error), log *slog.Logger) *transport {
-	t := &transport{owner: owner, log: log, dial: dial, peers: make(map[uint64]*peer),
-		conns: make(map[net.Conn]uint64)}
+func newTransport(owner *Group) *transport {
+	t := &transport{owner: owner, log: owner.log, peers: make(map[uint64]*peer), conns: make(map[net.Conn]uint64)}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	return t
 }
@@ -111,7 +92,7 @@ func (t *transport) setPeer(id uint64, addr string, isNew bool) {
 
 // addPeer starts the connection to a member. t.mu is held.
 func (t *transport) addPeer(id uint64, addr string, guest, isNew bool) *peer {
-	p := &peer{known: time.Now(), id: id, addr: addr, guest: guest, isNew: isNew,
+	p := &peer{link: link{known: time.Now()}, id: id, addr: addr, guest: guest, isNew: isNew,
 		queue: make(chan sending, sendQueue), quick: make(chan sending, sendQueue),
 		kick: make(chan struct{}, 1), t: t}
 	if !isNew {
@@ -123,11 +104,27 @@ func (t *transport) addPeer(id uint64, addr string, guest, isNew bool) *peer {
 	return p
 }
 
+// peer returns nil for an unknown member.
+func (t *transport) peer(id uint64) *peer {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.peers[id]
+}
+
+// link returns the state of the connection to a member.
+func (t *transport) link(id uint64) (l link, known bool) {
+	p := t.peer(id)
+	if p == nil {
+		return link{}, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.link, true
+}
+
 // hangUp ends the connection to a member that has another key, unless that was shown already.
 func (t *transport) hangUp(m cluster.Member) {
-	t.mu.Lock()
-	p := t.peers[m.ID]
-	t.mu.Unlock()
+	p := t.peer(m.ID)
 	if p == nil {
 		return
 	}
@@ -161,43 +158,23 @@ func (t *transport) removePeer(id uint64) {
 
 // reachable reports for a peer whether its connection stands, and if not why.
 func (t *transport) reachable(id uint64) (bool, string) {
-	t.mu.Lock()
-	p := t.peers[id]
-	t.mu.Unlock()
-	if p == nil {
+	l, known := t.link(id)
+	if !known {
 		return false, "address unknown"
 	}
-	_, up, why := p.state()
-	return up, why
+	return l.up, l.why
 }
 
 // reads reports whether a member is connected and reads that version of commands.
 func (t *transport) reads(id uint64, version int) bool {
-	t.mu.Lock()
-	p := t.peers[id]
-	t.mu.Unlock()
-	if p == nil {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.up && p.reads >= version
+	l, _ := t.link(id)
+	return l.up && l.reads >= version
 }
 
-// lastUp is when this store had a connection to a member last; zero: never.
-func (t *transport) lastUp(id uint64) time.Time {
-	t.mu.Lock()
-	p := t.peers[id]
-	t.mu.Unlock()
-	if p == nil {
-		return time.Time{}
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.up {
-		return time.Now()
-	}
-	return p.until
+// justUp reports whether there was a connection to a member within the last second.
+func (t *transport) justUp(id uint64) bool {
+	l, _ := t.link(id)
+	return l.up || time.Since(l.until) < time.Second
 }
 
 // heard notes that a member has said something, if only a ping.
@@ -225,23 +202,13 @@ const unreachedAfter = 5 * time.Second
 
 // unreached says whether attempts to connect to a member have failed for a while.
 func (t *transport) unreached(id uint64) bool {
-	t.mu.Lock()
-	p := t.peers[id]
-	t.mu.Unlock()
-	if p == nil {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return !p.up && p.why != "" && time.Since(p.until) > unreachedAfter &&
-		time.Since(p.known) > unreachedAfter
+	l, _ := t.link(id)
+	return !l.up && l.why != "" && time.Since(l.until) > unreachedAfter && time.Since(l.known) > unreachedAfter
 }
 
 // send queues a message and reports whether it did. It never blocks.
 func (t *transport) send(to uint64, s sending) bool {
-	t.mu.Lock()
-	p := t.peers[to]
-	t.mu.Unlock()
+	p := t.peer(to)
 	if p == nil {
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 // TestUnreachedWhileGreeted reads a peer's state while the peer connects to us. It needs the race
 // detector to find unlocked access.
 func TestUnreachedWhileGreeted(t *testing.T) {
-	p := &peer{why: "connection refused", known: time.Now().Add(-2 * unreachedAfter)}
+	p := &peer{link: link{why: "connection refused", known: time.Now().Add(-2 * unreachedAfter)}}
 	tr := &transport{peers: map[uint64]*peer{2: p}}
 	if !tr.unreached(2) {
 		t.Error("a peer that has been down for long is not reported")
