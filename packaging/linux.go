@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -74,15 +75,13 @@ func (r *release) pack(arch string, tree []file, format string, config fields) (
 			"mtime": r.date.Format(time.RFC3339), "owner": "root", "group": "root"}})
 	}
 	script := func(name string) string { return filepath.Join(r.root, "deploy/package", name) }
-	for key, value := range (fields{"name": "quorate", "arch": arch, "platform": "linux",
+	maps.Copy(config, fields{"name": "quorate", "arch": arch, "platform": "linux",
 		"version":        r.version,
 		"version_schema": "none", "section": "net", "priority": "optional", "maintainer": maintainer,
 		"description": description, "mtime": r.date.Format(time.RFC3339), "disable_globbing": true,
 		"contents": contents,
 		"scripts": fields{"preinstall": script("preinstall"), "postinstall": script("postinstall"),
-			"preremove": script("preremove"), "postremove": script("postremove")}}) {
-		config[key] = value
-	}
+			"preremove": script("preremove"), "postremove": script("postremove")}})
 	text, err := json.Marshal(config)
 	if err != nil {
 		return err

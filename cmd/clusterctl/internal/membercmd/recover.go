@@ -1,6 +1,7 @@
 package membercmd
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -29,9 +30,7 @@ recover cannot detect a running backup behind a blocked port. It therefore shows
 what it knows about each lost member and asks for confirmation. If a lost member
 does return, it still belongs to the old cluster. "clusterctl status" reports
 this on both sides and says what to do.`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
-			defer done()
+		RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
 			res, err := cl.Recover(ctx, lost, yes)
 			if err == nil && !yes {
 				if err = confirmRecovery(c, res); err == nil {
@@ -46,7 +45,7 @@ this on both sides and says what to do.`,
 					res.Generation, strings.Join(res.Lost, ", "))
 				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
 			})
-		}}
+		})}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation that the members are permanently lost")
 	cmd.Flags().StringSliceVar(&lost, "lost", nil,
 		"comma-separated `names` of all other members, which are removed")
