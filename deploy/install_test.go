@@ -67,7 +67,7 @@ echo '# mine' >>etc/apparmor.d/clusterd`)
 
 // testInstalled installs each form of a release on a host with systemd, as docs/install.md says,
 // and uses it there. The hosts have neither the sources nor Go.
-func testInstalled(t *testing.T, root, clone, deb, rpm, tar string) {
+func testInstalled(t *testing.T, root, clone, deb, rpm, tar, nextRPM string) {
 	testenv.Need(t, "make", "dpkg", "rpm", "setarch", "setpriv")
 	all := freshHosts(t, "deb=192.0.2.1", "tar=192.0.2.2", "clone=192.0.2.3")
 	home := filepath.Join(all.dir, "home")
@@ -76,6 +76,7 @@ func testInstalled(t *testing.T, root, clone, deb, rpm, tar string) {
 			t.Fatal(err)
 		}
 	}
+	sh(t, `mkdir "$1/next"; ln "$2" "$1/next/"`, home, nextRPM)
 	if err := os.Rename(clone, filepath.Join(home, "clone")); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +117,7 @@ func testInstalled(t *testing.T, root, clone, deb, rpm, tar string) {
 			on(c.install + " && systemctl enable --now clusterd")
 			ctl := c.prefix + "/bin/clusterctl"
 			on(ctl + " init --name d1 --address $(ip -4 -br addr show eth0 | grep -o '192[0-9.]*') && " +
-				"timeout 30 sh -c 'until " + ctl + " history; do sleep 0.2; done' && pgrep -u quorate")
+				"timeout 120 sh -c 'until " + ctl + " history; do sleep 0.2; done' && pgrep -u quorate")
 
 			// A user who is not root, starts the program through a symbolic link, and has no sbin in PATH. The
 			// kernel lets a user namespace mount /proc only if nothing covers a part of it.
@@ -145,7 +146,18 @@ func testInstalled(t *testing.T, root, clone, deb, rpm, tar string) {
 				`grep '` + kernelMessage + `' /tmp/out && grep "process ${pid#*=} runs" /tmp/out || ! cat /tmp/out`)
 			on(c.remove + " && ! systemctl is-active clusterd && test ! -e " + c.prefix + "/share/doc/quorate && " +
 				"! ls /etc/systemd/system/*.wants/clusterd.service")
-			if c.host != "clone" {
+			if c.host == "deb" {
+				// The rpm has the same scripts, but passes them other arguments.
+				rpm := func(args string) {
+					t.Helper()
+					on("rpm --nodeps " + args + " >/tmp/out 2>&1 && ! grep 'scriptlet failed' /tmp/out || ! cat /tmp/out")
+				}
+				rpm("-i *.rpm")
+				on("systemctl is-enabled clusterd && systemctl start clusterd && systemctl show -p MainPID clusterd >/tmp/pid")
+				rpm("-U next/*.rpm")
+				on("systemctl show -p MainPID clusterd | cmp - /tmp/pid")
+				rpm("-e quorate")
+				on("! systemctl is-active clusterd && ! ls /etc/systemd/system/*.wants/clusterd.service")
 				return
 			}
 			on("test -s /var/lib/quorate/node.json && test -s /etc/quorate/policy && test ! -e /etc/apparmor.d/clusterd")

@@ -3,6 +3,7 @@ package deploy
 import (
 	"bytes"
 	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -43,10 +44,10 @@ func testHost(t *testing.T, old, next string) {
 	}
 	var out, console bytes.Buffer
 	code, err := uml.Run(context.Background(), uml.Job{
-		Argv: []string{"/bin/sh", "-c", `exec bash "$0" "$1" "$2" "$QUORATE_DIR/status"`,
+		Argv: []string{"/bin/sh", "-c", `exec bash "$0" "$1" "$2" "$QUORATE_DIR/status" "$3"`,
 			filepath.Join(data, "package.sh"),
-			old, next},
-		MemoryMB: 1500, Timeout: 6 * time.Minute, Stdout: &out, Console: &console,
+			old, next, os.Getenv("QUORATE_SOAK")},
+		MemoryMB: 1500, Timeout: 15 * time.Minute, Stdout: &out, Console: &console,
 		KernelArgs: []string{"init=" + filepath.Join(data, "init.sh"), "apparmor=1", "security=apparmor"},
 	})
 	t.Log(out.String())

@@ -32,15 +32,9 @@ func TestRelease(t *testing.T) {
 	// Three sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() {
-		t.Run("host", func(t *testing.T) {
-			upgrade := release(t, root, next, "-only", "deb,rpm")
-			testHost(t, file("deb"), filepath.Join(upgrade, "quorate_"+next+"_amd64.deb"))
-		})
-	})
-	wg.Go(func() {
-		t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
-	})
+	wg.Go(func() { t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) }) })
+	upgrade := filepath.Join(release(t, root, next, "-only", "deb,rpm"), "quorate_"+next+"_amd64.")
+	wg.Go(func() { t.Run("host", func(t *testing.T) { testHost(t, file("deb"), upgrade+"deb") }) })
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
 	t.Run("references", func(t *testing.T) { testReferences(t, file("deb")) })
@@ -54,7 +48,7 @@ func TestRelease(t *testing.T) {
 	sh(t, `SOURCE_DATE_EPOCH=$3 make -C "$1" stage VERSION="$2"`, clone, version, epoch)
 	t.Run("reproducible", func(t *testing.T) { testReproducible(t, clone, here, version) })
 	t.Run("installed", func(t *testing.T) {
-		testInstalled(t, root, clone, file("deb"), file("rpm"), file("tar.gz"))
+		testInstalled(t, root, clone, file("deb"), file("rpm"), file("tar.gz"), upgrade+"rpm")
 	})
 }
 
@@ -113,7 +107,7 @@ func sums(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// testRPM installs the rpm into an empty directory. Its scripts are run by testHost.
+// testRPM installs the rpm into an empty directory. Its scripts are run by testInstalled.
 func testRPM(t *testing.T, file string) {
 	testenv.Need(t, "rpm")
 	testenv.NeedRoot(t)

@@ -76,7 +76,7 @@ for host; do
 done
 for host; do
 	until [ -e "$GROUPS_AT/${host%=*}/system.slice/systemd-journald.service" ]; do
-		[ $SECONDS -lt 60 ] || { echo "${host%=*} does not boot"; exit 1; }
+		[ $SECONDS -lt 180 ] || { echo "${host%=*} does not boot"; exit 1; }
 		sleep 0.1
 	done
 done

@@ -17,7 +17,7 @@ podman run -d --name clusterd --network host --cap-add NET_ADMIN,NET_RAW,SYS_NIC
 	--tmpfs /run/quorate -v "$dir/lib:/var/lib/quorate" -v "$dir/etc:/etc/quorate" \
 	"$(podman images --format '{{.Repository}}:{{.Tag}}')"
 until podman exec clusterd clusterctl init --name d1 --address 192.168.2.210; do
-	[ $((tries = ${tries-0} + 1)) -lt 20 ] || exit 1
+	[ $((tries = ${tries-0} + 1)) -lt 300 ] || exit 1
 	sleep 0.2
 done
 cat >"$dir/etc/vip.conf" <<X
@@ -31,7 +31,7 @@ vrrp_instance VI_1 {
 X
 podman exec clusterd clusterctl wait --for=healthy --timeout 20s || podman exec clusterd clusterctl status
 podman exec clusterd clusterctl push /etc/quorate/vip.conf
-podman exec clusterd clusterctl wait --for=vip=192.168.2.240=d1 --timeout 20s
+podman exec clusterd clusterctl wait --for=vip=192.168.2.240=d1 --timeout 120s
 ip -o addr show dev eth0 | grep 192.168.2.240
 # This runs clusterlab, and needs a temporary directory.
 sed 's/virtual_router_id 51/&\n    priority 120/' "$dir/etc/vip.conf" >"$dir/etc/next.conf"

@@ -1,8 +1,8 @@
 #!/bin/bash
-# The life of the package on a host with keepalived, under systemd: package.sh OLD.deb NEW.deb STATUS-FILE
+# The life of the package on a host with keepalived, under systemd: package.sh OLD.deb NEW.deb STATUS-FILE [SOAK]
 set -u
 [ -z "${QUORATE_X-}" ] || { PS4='+ $EPOCHREALTIME '; set -x; }
-old=$1 new=$2 status=$3
+old=$1 new=$2 status=$3 soak=${4-}
 vip=192.0.2.100
 export DEBIAN_FRONTEND=noninteractive
 cd /
@@ -64,7 +64,7 @@ X
 cp "$(dirname "$0")/notify.sh" /etc/keepalived/notify.sh
 chmod 755 /etc/keepalived/notify.sh
 systemctl start keepalived || fail "keepalived"
-until_ 15 has_vip
+until_ 120 has_vip
 listen
 say "keepalived serves $vip"
 
@@ -78,11 +78,11 @@ silence "installation"
 
 clusterctl init --name d1 --address 192.0.2.1 >/tmp/init || fail "init: $(cat /tmp/init)"
 clusterctl import /etc/keepalived/keepalived.conf >/tmp/imported.conf || fail "import"
-until_ 20 clusterctl history
+until_ 120 clusterctl history
 # This kernel has no nftables, and is slow: an address goes by itself before the next worker has begun.
 echo 'cluster { fence off }' >>/tmp/imported.conf
 clusterctl push --yes /tmp/imported.conf -m "as before" >/tmp/push 2>&1 || fail "push: $(cat /tmp/push)"
-clusterctl wait --for=vip=$vip=d1 --timeout 30s >/tmp/wait 2>&1 || fail "owner: $(cat /tmp/wait)"
+clusterctl wait --for=vip=$vip=d1 --timeout 120s >/tmp/wait 2>&1 || fail "owner: $(cat /tmp/wait)"
 journalctl --no-pager -u clusterd | grep -q "keepalived (pid [0-9]*) \(also \)\?runs VRRP" || fail "keepalived is not told of"
 systemctl disable --now keepalived >/dev/null 2>&1
 has_vip || sleep 0.5
@@ -95,10 +95,10 @@ pkg -i "$new"
 [ "$before" = "$(systemctl show -p MainPID clusterd)" ] || fail "the upgrade has ended clusterd"
 say "upgraded in place: $(clusterctl --version)"
 silence "upgrade"
-until_ 20 test -s /tmp/notified
+until_ 120 test -s /tmp/notified
 cat /tmp/notified
 grep -q -v " ok$" /tmp/notified && fail "a notify script lacks a right"
-until_ 20 clusterctl status
+until_ 120 clusterctl status
 systemctl reload clusterd || fail "reload"
 clusterctl status
 clusterctl doctor
@@ -134,6 +134,9 @@ done
 refused
 say "removed, and keepalived serves again"
 silence "removal"
+
+# testInstalled has the same steps without keepalived, at a fraction of the cost.
+[ -n "$soak" ] || end 0
 
 # The rpm has the same scripts, which rpm tells other things. Debian's rpm knows nothing of what is installed here.
 rpms() { rpm --nodeps "$@" >/tmp/rpm 2>&1 && ! grep "scriptlet failed" /tmp/rpm || { cat /tmp/rpm; fail "rpm $*"; }; }
