@@ -1,6 +1,7 @@
 package manual
 
 import (
+	"bytes"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -30,8 +31,12 @@ func Everywhere(dir string, visit func(path string, m Mention, strict bool)) err
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
 		}
+		source, err := os.ReadFile(path)
+		if err != nil || !bytes.Contains(source, []byte("clusterctl ")) {
+			return err
+		}
 		set := token.NewFileSet()
-		file, err := parser.ParseFile(set, path, nil, parser.SkipObjectResolution)
+		file, err := parser.ParseFile(set, path, source, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}

@@ -42,6 +42,9 @@ func Mentions(page string) (out []Mention) {
 
 // InText finds the command lines in a text.
 func InText(line int, text string) (out []Mention) {
+	if !strings.Contains(text, "clusterctl") { // much faster than the pattern
+		return nil
+	}
 	for _, m := range called.FindAllStringSubmatch(text, -1) {
 		command, _, _ := strings.Cut(m[1], "\n")
 		command, _, _ = strings.Cut(command, ". ") // prose follows

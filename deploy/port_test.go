@@ -1,4 +1,4 @@
-package main
+package deploy
 
 import (
 	"fmt"
@@ -17,13 +17,13 @@ func TestOnePort(t *testing.T) {
 	if got := fmt.Sprint(wire.PortRaft); got != identity.DefaultPort {
 		t.Errorf("the simulated store listens on %s, the real one on %s", got, identity.DefaultPort)
 	}
-	files, err := filepath.Glob("../../docs/*.md")
+	files, err := filepath.Glob("../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	address := regexp.MustCompile(`(?:--address |leader +|follower +|TCP port,? )(?:[\d.]+:)?(\d{4,5})\b`)
 	found := 0
-	for _, f := range append(files, "../../README.md") {
+	for _, f := range append(files, "../README.md") {
 		text, err := os.ReadFile(f)
 		if err != nil {
 			t.Fatal(err)
