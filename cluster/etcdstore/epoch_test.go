@@ -2,8 +2,10 @@ package etcdstore
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
+	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
 )
 
@@ -39,4 +41,30 @@ func TestSnapshotAfterRemoval(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// A write that is queued on a member when that member is removed must not reach the log. It would be
+// sealed with the old secret, and the other members would refuse the log from there on.
+func TestQueuedWriteOfRemovedMember(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, etcdtest.Config{}, 2)
+	s, gone := l.members[0].store, l.members[1].store
+	id := cluster.RequestID{1}
+	p := &proposal{ctx: ctxT(t), id: id, done: make(chan outcome, 1),
+		body: slices.Concat([]byte{byte(kindCommand)}, id[:], cluster.Command{Txn: write("/late", "v")}.Encode())}
+	gone.mu.Lock()
+	gone.waiters[id] = p
+	gone.mu.Unlock()
+	if err := s.RemoveMember(ctxT(t), 2); err != nil {
+		t.Fatal(err)
+	}
+	for batch := []*proposal{p}; len(batch) > 0; {
+		batch = gone.writeOnce(batch)
+	}
+	if _, err := s.Get(ctxT(t), "/late"); !errors.Is(err, cluster.ErrNotFound) {
+		t.Errorf("read on the remaining member: %v", err)
+	}
+	if o := <-p.done; !errors.Is(o.err, errRemoved) {
+		t.Errorf("write on the removed member: %v", o.err)
+	}
 }

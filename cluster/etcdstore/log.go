@@ -334,6 +334,18 @@ func (s *replica[M]) writeOnce(batch []*proposal) []*proposal {
 	if len(batch) == 0 {
 		return nil
 	}
+	if s.removed || s.Roster.WasRemoved(s.cfg.Self.ID) { // only the roster survives a restart
+		// This member lacks the current secret. The others would take its entry for a forgery, and stop.
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, p := range batch {
+			if s.waiters[p.id] != nil {
+				delete(s.waiters, p.id)
+				p.done <- outcome{err: errRemoved}
+			}
+		}
+		return nil
+	}
 	now := batch
 	if i := slices.IndexFunc(batch, func(p *proposal) bool {
 		return kind(p.body[0]).closes() || kind(p.body[0]) == kindEnd
