@@ -351,8 +351,12 @@ func full(t *testing.T, s cluster.Store, p string) {
 	value := strings.Repeat("x", 1<<20)
 	var err error
 	n := 0
-	for ; n < 40 && !errors.Is(err, cluster.ErrFull); n++ { // a slow machine may time out
-		_, err = s.Txn(ctx(t), puts(put(fmt.Sprintf("%s%d", p, n), value)))
+	for ; n < 40 && !errors.Is(err, cluster.ErrFull); n++ {
+		// A write that times out may still be applied, so the next key has to wait for it.
+		limit := ctx(t)
+		for err = cluster.ErrTimeout; errors.Is(err, cluster.ErrTimeout) && limit.Err() == nil; {
+			_, err = s.Txn(limit, puts(put(fmt.Sprintf("%s%d", p, n), value)))
+		}
 	}
 	if n == 40 || !strings.Contains(err.Error(), " MB, and the limit is 16") {
 		t.Fatalf("after %d times %d bytes: %v", n, len(value), err)
