@@ -67,7 +67,7 @@ func (p *patient) checkClock() {
 	}
 	if p.Synced != nil && !*p.Synced {
 		p.add(h, "timedatectl set-ntp true", "this host's clock is not synchronized by NTP").Note =
-			"without systemd-timesyncd: apt install chrony, or dnf install chrony"
+			"if systemd-timesyncd is missing, run apt install chrony or dnf install chrony"
 	}
 }
 

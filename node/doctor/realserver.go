@@ -89,7 +89,7 @@ func (p *patient) serverAddress() {
 				del := "ip addr del " + shellescape.Quote(x.String()) + " dev " + shellescape.Quote(dev)
 				switch {
 				case !quiet:
-					p.add(Critical, del+" && "+s.setup(), "%s is on %s, which answers ARP for it", s.VIP,
+					p.add(Critical, del+" && "+s.setup(), "%s is on %s, which answers ARP for the VIP", s.VIP,
 						dev).Why =
 						"clients bypass the directors and reach only this server"
 				case x.Bits() != s.VIP.BitLen():
