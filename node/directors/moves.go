@@ -339,7 +339,7 @@ func (d All) fit(name string, owner claim) error {
 func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStatus) string {
 	switch {
 	case in == nil:
-		return "it does not answer, or has no such instance"
+		return "it does not respond, or does not run this vrrp_instance"
 	case slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }):
 		return "it is drained"
 	case in.State != vrrp.Backup.String():
