@@ -52,8 +52,9 @@ const PolicyBroken = " cannot be used, so nothing is allowed: "
 
 // StartRemedy returns the remedy for a program that cannot be started for the given reason.
 func StartRemedy(why string) string {
-	return cmp.Or(PolicyLine(why), "install it") +
-		"; it then takes effect automatically. Alternatively, remove it from the configuration"
+	return cmp.Or(PolicyLine(why), "install the file") +
+		"; the fix takes effect automatically. Alternatively, remove the script or check from the " +
+		"configuration"
 }
 
 // PolicyLine returns the remedy if the script policy refused the program, and otherwise "".
