@@ -178,7 +178,7 @@ func (d *Decoder) advert(p *packet) string {
 	if r == nil || len(p.advert.Addrs) > maxKept-d.kept {
 		if len(d.routers) >= maxRouters || len(p.advert.Addrs) > maxKept-d.kept {
 			d.forgotten++
-			return p.describe() + "; not compared with other adverts: too many to track"
+			return p.describe() + "; not compared with other adverts: too many VRIDs or addresses"
 		}
 		r = &router{key: key, clock: d.clock}
 		d.index[key] = r
@@ -215,7 +215,8 @@ func (d *Decoder) advert(p *packet) string {
 	}
 	s := r.speaker(p)
 	if r.repeats(s, p, d.now) {
-		text += fmt.Sprintf("; the same datagram as packet %d: a loop, or captured twice", s.n)
+		text += fmt.Sprintf("; the same datagram as packet %d: the network has a loop, or the packet was "+
+			"captured twice", s.n)
 		d.loop(r, s, p)
 	}
 	s.heard(r, p, d.now)

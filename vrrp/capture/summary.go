@@ -249,7 +249,7 @@ func explain(c *conflict) (meaning, remedy string) {
 		return "another host answers for a VIP: clients that use its MAC address lose their connections",
 			"remove the address from the host with this MAC address; a killed router may have left it behind"
 	case has("foreign_owner"):
-		return "two VRIDs claim one address: two hosts answer for it",
+		return "two VRIDs claim the same VIP, so two hosts answer for that VIP",
 			"assign each VIP to one VRID only"
 	case has("loop"):
 		return "duplicate packets: the network has a loop (a bridge, a bond, spanning tree off), or the " +
