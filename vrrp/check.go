@@ -41,8 +41,8 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		return reject(RejectOwnSource, "sent from this host's own address %v", p.Src)
 	}
 	if a.Checksum == ChecksumOldUnicast && cfg.OldUnicast == OldUnicastNever {
-		return reject(RejectChecksum, "the checksum was computed over a pseudo-header of %v, which "+
-			"\"old_unicast_checksum never\" rejects",
+		return reject(RejectChecksum, "the advert uses the old unicast checksum (pseudo-header with %v), "+
+			"but this instance has \"old_unicast_checksum never\"",
 			group4)
 	}
 	if err := i.checkHMAC(d, p); err != nil {

@@ -152,7 +152,7 @@ func Strict(cfg Config) (Config, []string) {
 		}
 		return is
 	}
-	if drop(cfg.AuthType != AuthNone, "authentication is ignored: RFC 3768 removed it") {
+	if drop(cfg.AuthType != AuthNone, "authentication is ignored: strict mode does not allow it (RFC 3768)") {
 		cfg.AuthType, cfg.AuthPass = AuthNone, ""
 	}
 	if drop(len(cfg.Peers) > 0, "unicast_peer is ignored: strict mode allows only multicast adverts") {
@@ -162,7 +162,7 @@ func Strict(cfg Config) (Config, []string) {
 		cfg.PreemptDelay = 0
 	}
 	if drop(cfg.DownTimerAdverts != 0 && cfg.DownTimerAdverts != 3,
-		"down_timer_adverts is ignored: strict mode fixes it at 3") {
+		"down_timer_adverts is ignored: strict mode always uses 3") {
 		cfg.DownTimerAdverts = 0
 	}
 	if drop(cfg.HigherPrioSendAdvert, "higher_prio_send_advert is ignored") {
