@@ -100,7 +100,7 @@ func warnSkippedIncludes(c *cli.Session, s input.Config, ds config.Diagnostics) 
 			continue
 		}
 		skipped = true
-		console.Say(c.Err, "clusterctl: %s: include %s; the comparison may be incomplete\n",
+		console.Say(c.Err, "clusterctl: %s: the comparison may be incomplete: the included path %s\n",
 			console.Clean(d.Pos.String()), console.Clean(d.Message))
 		if d.Hint != "" {
 			console.Say(c.Err, "  hint: %s\n", console.Clean(d.Hint))
@@ -146,8 +146,8 @@ func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnl
 			}
 			console.Say(c.Out, "nothing changes for director %s%s\n", console.Clean(opt.ConfigID), caveat)
 			for _, name := range changedFor(old, now) {
-				console.Say(c.Out, "the configuration changes for director %s; to see them, add --node "+
-					"%[1]s\n", console.Clean(name))
+				console.Say(c.Out, "the configurations differ for director %s; to see the changes, add "+
+					"--node %[1]s\n", console.Clean(name))
 			}
 		}
 		for _, x := range changes {

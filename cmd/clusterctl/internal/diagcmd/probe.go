@@ -53,8 +53,8 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Context != "" && file == "" { // anyone who can push would be root on this host
-				return console.Usagef("probe runs MISC_CHECK scripts locally: run it on a director, or " +
-					"use -f FILE")
+				return console.Usagef("with --context, probe would run the cluster's MISC_CHECK scripts on " +
+					"this host: run it on a director, or use -f FILE")
 			}
 			var files []string
 			if file != "" {

@@ -43,7 +43,7 @@ func (e *etcdFlags) add(f *pflag.FlagSet) {
 func etcdAccess(c *cli.Session, e *etcdFlags) (*storage.EtcdAccess, error) {
 	if len(e.endpoints) == 0 {
 		if e.ca+e.cert+e.key+e.user+e.passwordFile != "" {
-			return nil, console.Usagef("the other --etcd- options need --etcd https://HOST:2379,…")
+			return nil, console.Usagef("the --etcd-* options need --etcd https://HOST:2379,…")
 		}
 		return nil, nil //nolint:nilnil // etcd is optional
 	}
@@ -118,7 +118,8 @@ another, until a majority has switched. The others follow automatically.`,
 				if behind := strings.Join(res.Behind, ", "); lost && behind != "" {
 					console.Say(w, "run the same command on a majority of the directors; still pending: %s\n", behind)
 				} else if behind != "" {
-					console.Say(w, "still pending: %s; they migrate when they are reachable again\n", behind)
+					console.Say(w, "not migrated yet: %s; each director migrates when it is reachable again\n",
+						behind)
 				}
 				if res.Was != "" {
 					console.Say(w, "after all directors have migrated, delete the old store: etcdctl del "+

@@ -114,8 +114,9 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 				}) {
 					console.Say(w,
 						"the removed director does not answer, and may still claim its VIPs. Make sure that it "+
-							"is powered off or that its clusterd is stopped. It releases them when it contacts "+
-							"the cluster again, unless it runs release 506b534, which cannot learn of the removal.\n")
+							"is powered off or that its clusterd is stopped. The director releases the VIPs when "+
+							"it contacts the cluster again, unless it runs release 506b534, which cannot detect "+
+							"the removal.\n")
 				}
 			})
 		})}

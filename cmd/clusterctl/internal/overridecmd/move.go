@@ -181,7 +181,8 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		broken.Show(w)
 		switch {
 		case late != "":
-			console.Say(w, "still pending: %s; any preempt_delay starts now\n", console.Clean(late))
+			console.Say(w, "not moved back yet: %s; a preempt_delay, if configured, starts now\n",
+				console.Clean(late))
 		case broken.Certain():
 			console.Say(w, "moved after %.1f s, but clients of these virtual servers must reconnect\n",
 				took.Seconds())

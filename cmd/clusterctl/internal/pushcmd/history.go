@@ -91,8 +91,8 @@ func showHistory(w io.Writer, gens []api.GenerationInfo, own *api.NodeStatus) {
 	}
 	_ = tw.Flush()
 	if own.StoreError != "" || !own.Store.HasQuorum {
-		console.Say(w, "! no cluster quorum: this is the list on %s; other members may have newer "+
-			"generations\n", own.Name)
+		console.Say(w, "! no cluster quorum: showing the local history of %s; other members may have "+
+			"newer generations\n", own.Name)
 	}
 	for _, g := range gens {
 		if g.Note != "" {

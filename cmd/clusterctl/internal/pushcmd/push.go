@@ -157,7 +157,7 @@ func (p *pusher) confirmRemovedVIPs(st *health.Status, read map[string]*config.C
 	var gone []string
 	for _, v := range st.VIPs {
 		if a, ok := health.VIPAddr(v.VIP); ok && !stays[a] && len(v.Owners) > 0 && p.c.Output == "table" {
-			console.Say(p.c.Out, "removed    %s of %s: no director will answer for it\n", a,
+			console.Say(p.c.Out, "removed    %s of %s: no director will answer for this VIP\n", a,
 				console.Name(v.Instance))
 			gone = append(gone, a.String())
 		}

@@ -128,7 +128,7 @@ func moveVRID(main string, files map[string]string, directors []string, instance
 		}
 		if from < 0 || end <= from {
 			return "", api.Errorf(api.CodeConflict, "%s:%d: the virtual_router_id of %s is not a literal number",
-				p.File, p.Line, instance).WithHint("change it where it is defined: clusterctl edit")
+				p.File, p.Line, instance).WithHint("run clusterctl edit and change the VRID where it is defined")
 		}
 		old = line[from:end]
 		lines[p.Line-1] = line[:from] + strconv.Itoa(id) + line[end:]
