@@ -83,7 +83,10 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 	}
 	e.causes.Begin(e.now, ev)
 	e.reportStall()
-	e.expireLeases(ev)
+	if l, is := ev.(event.Leases); is { // it may renew a lease
+		e.setLeases(l)
+	}
+	e.expireLeases()
 	switch ev := ev.(type) {
 	case event.Configure:
 		e.configure(ev)
@@ -106,8 +109,6 @@ func (e *Elector) Step(now time.Duration, ev event.Event) {
 		e.peerClaims(ev)
 	case event.Sought:
 		e.probeSegment(ev.AskWitnesses)
-	case event.Leases:
-		e.setLeases(ev)
 	case event.PingReply:
 		e.peers.Ping(e.now, ev)
 		e.applyFindings()

@@ -78,10 +78,10 @@ func (i *instance) leasedBy(e *Elector) string {
 	return e.leases.Others[i.cfg.Name]
 }
 
-// expireLeases runs before an event is handled. After a stall, a master whose lease has ended would
-// otherwise send one more advert, and the director that now holds the lease would yield to it.
-func (e *Elector) expireLeases(ev event.Event) {
-	if _, renewal := ev.(event.Leases); !renewal && e.leases.next != 0 && e.now >= e.leases.next {
+// expireLeases runs before anything can send an advert. After a stall, a master whose lease has ended
+// would otherwise send one more, and the director that now holds the lease would yield to it.
+func (e *Elector) expireLeases() {
+	if e.leases.next != 0 && e.now >= e.leases.next {
 		e.applyLeases()
 	}
 }

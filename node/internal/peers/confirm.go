@@ -18,9 +18,9 @@ type confirmation struct {
 	addr  netip.Addr
 	name  string // empty if it is not a member
 
-	owns, pinged bool
-	age          time.Duration // of its last advert, by its own account
-	priority     uint8
+	owns, resigns, pinged bool
+	age                   time.Duration // of its last advert, by its own account
+	priority              uint8
 
 	// ConfirmMaster only:
 	ends    time.Duration     // of the master-down timer that the query is about
@@ -81,7 +81,7 @@ func (p *Instance) confirmReply(now time.Duration, r event.PeerReply) {
 		p.report(MasterChanged{r.Owner})
 	}
 	if r.From == c.name {
-		c.owns, c.age, c.priority = r.Owns, max(r.Age, 0), r.Priority
+		c.owns, c.resigns, c.age = r.Owns, r.Resigns, max(r.Age, 0)
 		p.acceptMasterReply(now)
 		return
 	}
@@ -118,7 +118,7 @@ func (p *Instance) tally(now time.Duration) {
 		return
 	}
 	slices.Sort(hear)
-	p.report(MasterAlive{c.addr, age, 0, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
+	p.report(MasterAlive{c.addr, age, false, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
 }
 
 // acceptMasterReply finds the master alive on its own word. The other members' replies come first,
@@ -127,7 +127,7 @@ func (p *Instance) acceptMasterReply(now time.Duration) {
 	c := &p.master
 	if w, ok := p.router.Wait(); c.owns && c.pinged && ok && w.Ends == c.ends &&
 		(c.tallied || len(p.view.Members.except(c.addr)) == 0) {
-		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.priority, c.evidence()})
+		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.resigns, c.evidence()})
 	}
 }
 

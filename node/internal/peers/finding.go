@@ -15,7 +15,7 @@ type Finding interface{ finding() }
 type MasterAlive struct {
 	Master   netip.Addr
 	Age      time.Duration
-	Priority uint8 // as the master reported it; 0 if only other members replied
+	Resigns  bool // by its own reply; false if the finding rests on other members, who can succeed it
 	Evidence string
 }
 

@@ -72,6 +72,7 @@ type Router interface {
 	MasterDownInterval() time.Duration
 	Wait() (vrrp.Wait, bool)
 	Evidence() string
+	Limits() vrrp.Limits
 }
 
 // Local describes an instance on this director.
@@ -145,6 +146,7 @@ func (p *Instance) Answer(now time.Duration, q event.PeerQuery, r *event.PeerRep
 		switch {
 		case p.Source == q.Owner:
 			r.Owns, r.Age, r.Priority = true, now-p.sent, p.router.Priority()
+			r.Resigns = p.router.Limits().Resign != ""
 			return
 		case q.Priority > 0:
 			r.Owner, r.Priority = p.Source, p.router.Priority()

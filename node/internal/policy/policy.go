@@ -13,10 +13,7 @@ import (
 	"quorate/vrrp"
 )
 
-const (
-	never           = time.Duration(math.MaxInt64)
-	drainedPriority = 1
-)
+const never = time.Duration(math.MaxInt64)
 
 // Decide applies all ownership rules to one instance.
 func Decide(in *Input) Decision {
@@ -121,7 +118,7 @@ func (in *Input) priority(base uint8, o *event.VIPOrder) vrrp.Evaluation {
 	why := ""
 	switch ended := in.Applied; {
 	case o != nil && o.Drains():
-		p.Priority, p.Lowered, p.Detail = drainedPriority, "", o.String()
+		p.Priority, p.Lowered, p.Detail = 1, "", o.String()
 		return p
 	case o != nil:
 		why = o.String()
@@ -160,7 +157,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		}
 	case peers.MasterAlive:
 		// A drained master waits for a successor, but its priority 0 does not arrive either.
-		if f.Priority != drainedPriority || in.Router.Priority == drainedPriority {
+		if !f.Resigns || drained {
 			return vrrp.ExtendTimer{Master: f.Master, Age: f.Age, Evidence: f.Evidence}
 		}
 	case peers.MasterChanged:

@@ -140,9 +140,9 @@ func TestPrecedence(t *testing.T) {
 
 		// 6. When does its timer end?
 		{"master alive", []fact{found(peers.MasterAlive{Master: peer, Age: time.Second})}, "extend: 1s"},
-		{"drain over master alive", []fact{found(peers.MasterAlive{Master: peer, Priority: 1})}, ""},
-		{"both drained", []fact{found(peers.MasterAlive{Master: peer, Priority: 1}),
-			func(in *Input) { in.Router.Priority = 1 }}, "extend: 0s"},
+		{"drain over master alive", []fact{found(peers.MasterAlive{Master: peer, Resigns: true})}, ""},
+		{"both drained", []fact{found(peers.MasterAlive{Master: peer, Resigns: true}), given(drain)},
+			drained + "; extend: 0s"},
 		{"a new master is no sign of life", []fact{found(peers.MasterChanged{Master: peer})}, "extend: never"},
 		{"dropped advert", []fact{dropped(150)}, "extend: 0s"},
 		{"dropped advert, takeover vrrp", []fact{dropped(150), plainVRRP}, ""},
