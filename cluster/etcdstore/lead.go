@@ -69,7 +69,7 @@ func (s *replica[M]) lead() {
 		case <-time.After(tick):
 		}
 		s.mu.Lock()
-		ready := s.hasQuorum() && s.At.Rev > 0 && !s.removed
+		ready := s.hasQuorum() && s.At.Rev > 0 && !s.wasRemoved()
 		vacant, now := s.leader.rev == 0, s.secret.epoch
 		s.mu.Unlock()
 		if !ready {

@@ -334,7 +334,7 @@ func (s *replica[M]) writeOnce(batch []*proposal) []*proposal {
 	if len(batch) == 0 {
 		return nil
 	}
-	if s.removed || s.Roster.WasRemoved(s.cfg.Self.ID) { // only the roster survives a restart
+	if s.wasRemoved() {
 		// This member lacks the current secret. The others would take its entry for a forgery, and stop.
 		s.mu.Lock()
 		defer s.mu.Unlock()

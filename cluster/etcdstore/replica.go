@@ -80,6 +80,9 @@ func (s *replica[M]) init(cfg Config, a Access, sec secret, fresh func() M) {
 	s.ctx, s.stop = context.WithCancel(context.Background())
 }
 
+// wasRemoved also asks the roster, because only that survives a restart.
+func (s *replica[M]) wasRemoved() bool { return s.removed || s.Roster.WasRemoved(s.cfg.Self.ID) }
+
 func (s *replica[M]) start() {
 	s.wg.Go(s.run)
 	s.wg.Go(s.write)
