@@ -81,12 +81,18 @@ func TestEtcd(t *testing.T) {
 		!strings.Contains(told.Hint, "etcdctl") {
 		t.Errorf("push without the etcd: %+v", err)
 	}
+	for _, m := range ms {
+		losesQuorum(t, m)
+	}
 	ms[1].stop()
 	ms[1] = startMember(t, nil, ms[1].dir, nil)
 	runs(t, ms, 1)
 	eventually(t, "status names the missing etcd", func() error {
 		s, err := health.Of(t.Context(), ms[1].Client)
-		if err == nil && (s.Quorum || s.Verdict != health.Degraded || !strings.Contains(s.Problems[0].Text, "etcd at ")) {
+		if err == nil && (s.Quorum || s.Verdict == health.Healthy) {
+			t.Fatalf("status without the etcd: %+v", s)
+		}
+		if err == nil && (s.Verdict != health.Degraded || !strings.Contains(s.Problems[0].Text, "etcd at ")) {
 			err = fmt.Errorf("%+v", s)
 		}
 		return err

@@ -89,7 +89,7 @@ func TestWatch(t *testing.T) {
 		case n.Entry == nil || n.Entry.Instance == "":
 			return nil
 		}
-		if d := n.Entry.Time.Sub(began).Abs(); d > wrong/2 {
+		if d := n.Entry.Time.Sub(began); d < -time.Minute || d > time.Since(began)+time.Minute {
 			t.Errorf("%s tells of %v by its own clock", n.Node, d)
 		}
 		switch seen[n.Entry.Cause]++; n.Entry.Cause {

@@ -193,13 +193,14 @@ func joinQuietly(t *testing.T) error {
 	began := time.Now()
 	startMember(t, nil, o.StateDir, nil)
 	voters(t, d1, 2)
-	if took := time.Since(began); took > storage.JoinEnds {
-		return fmt.Errorf("d2 votes %v after its start", took)
-	}
+	took := time.Since(began)
 	joinReal(t, res.Token, "d3") // started at once
 	voters(t, d1, 3)
 	if strings.Contains(text.String(), "level=WARN") || strings.Contains(text.String(), "TLS handshake") {
 		t.Errorf("d1 has logged\n%s", text.String())
+	}
+	if took > storage.JoinEnds {
+		return fmt.Errorf("d2 votes %v after its start", took)
 	}
 	return nil
 }

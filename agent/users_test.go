@@ -336,11 +336,11 @@ func TestRemovedUserLosesConnections(t *testing.T) {
 		if _, err := ms[0].RemoveUser(t.Context(), name); err != nil {
 			t.Fatal(err)
 		}
-		if err := closedWithin(goes, waitLimit); err != nil {
+		if err := closedSoon(goes); err != nil {
 			t.Errorf("%s, who was removed: %v", name, err)
 		}
 	}
-	if err := closedWithin(stays, 2*time.Second); err == nil {
+	if err := closedSoon(stays); err == nil {
 		t.Error("the other one has lost his connection as well")
 	}
 }

@@ -357,6 +357,9 @@ func full(t *testing.T, s cluster.Store, p string) {
 		for err = cluster.ErrTimeout; errors.Is(err, cluster.ErrTimeout) && limit.Err() == nil; {
 			_, err = s.Txn(limit, puts(put(fmt.Sprintf("%s%d", p, n), value)))
 		}
+		if limit.Err() != nil {
+			t.Fatalf("write %d: %v", n, err)
+		}
 	}
 	if n == 40 || !strings.Contains(err.Error(), " MB, and the limit is 16") {
 		t.Fatalf("after %d times %d bytes: %v", n, len(value), err)

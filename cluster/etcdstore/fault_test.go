@@ -231,9 +231,10 @@ func TestLeaderLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Measure(t, 500*time.Millisecond, func() error {
-		second := leader(first)
+		leader(first)
 		// A member that has lost a contest for the lead backs off until a tick shows it the winner.
 		time.Sleep(2 * time.Second)
+		second := leader(first)
 		m := l.members[slices.IndexFunc(l.members, func(m *testMember) bool { return m.store.leads() == second })]
 		began := time.Now()
 		m.stop()

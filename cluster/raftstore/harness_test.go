@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 }
 
 // realSegments gives a test that runs alone the product's size of log files.
-func realSegments(t *testing.T) {
+func realSegments(t testing.TB) {
 	small := wal.SegmentSizeBytes
 	wal.SegmentSizeBytes = segmentBytes
 	t.Cleanup(func() { wal.SegmentSizeBytes = small })

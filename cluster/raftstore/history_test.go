@@ -245,6 +245,7 @@ func runRegister(ctx context.Context, s *Store, key string, in registerOp) regis
 
 // BenchmarkTxn measures acknowledged writes, fsync included, from 1 and from 64 clients.
 func BenchmarkTxn(b *testing.B) {
+	realSegments(b)
 	for _, members := range []int{1, 3} {
 		for _, clients := range []int{1, 64} {
 			b.Run(fmt.Sprintf("members=%d/clients=%d", members, clients), func(b *testing.B) {

@@ -185,12 +185,12 @@ func TestUnfinishedMessages(t *testing.T) {
 		}
 	}
 	time.Sleep(10 * testTick) // lets the member read the last one
-	l.eventually("the earlier messages are freed", func() error {
-		if now := heap(); now > before+2*maxMessage {
-			return fmt.Errorf("unfinished messages take %d MiB", (now-before)>>20)
+	// The member may still be reading, but must not have closed the idle connection.
+	for end := time.Now().Add(idleTimeout / 3); heap() > before+2*maxMessage; time.Sleep(10 * testTick) {
+		if time.Now().After(end) {
+			t.Fatalf("unfinished messages take %d MiB", (heap()-before)>>20)
 		}
-		return nil
-	})
+	}
 	unharmed(l, ms, "unfinished messages")
 }
 

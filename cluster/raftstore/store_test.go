@@ -85,7 +85,7 @@ func TestThreeMembers(t *testing.T) {
 // TestMinority: a member without a majority says so and who is missing, the first time after a
 // while, then at once.
 func TestMinority(t *testing.T) {
-	waits(t)
+	slow(t)
 	l := newLab(t)
 	ms := l.members(3)
 	ms[1].stop()

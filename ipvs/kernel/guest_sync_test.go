@@ -382,7 +382,7 @@ func testEmptied(t *testing.T, d *director) {
 		apply1(t, d.b, parse(t, syncedServices))
 		var c net.Conn
 		for began := time.Now(); services() < 2; time.Sleep(20 * time.Millisecond) {
-			if time.Since(began) > time.Minute {
+			if time.Since(began) > 2*kickCalm {
 				t.Fatal("the private service does not come back")
 			}
 			var err error

@@ -26,13 +26,13 @@ type bfdPeer struct {
 
 const bfdAddresses = "10.9.0.%d/24,2001:db8::%d/64"
 
-// bfdConf tracks a session, which ends after a second of silence. A shorter time would make a
-// peer that has to wait for a CPU look dead.
+// bfdConf tracks a session, which ends after 0.7 s of silence. That lets a peer wait for a
+// CPU, but is shorter than the interval of a sender that has stayed at its slow initial rate.
 const bfdConf = `bfd_instance B {
  neighbor_ip %s
  min_tx 100
  min_rx 100
- multiplier 10
+ multiplier 7
  %s
 }
 vrrp_instance VI_1 {
@@ -81,7 +81,7 @@ var bfdPeers = map[string]bfdPeer{
 	}, up: "Received BFD event: instance B is in state Up", off: "Remote diagnostic - Administratively Down"},
 	"frr": {start: func(t *testing.T, us string) *director {
 		return runFRR(t, fmt.Sprintf(bfdAddresses, 2, 2), "bfdd", fmt.Sprintf(
-			"debug bfd peer\nbfd\n peer %s\n  detect-multiplier 10\n  receive-interval 100\n  transmit-interval 100\n !\n!\n",
+			"debug bfd peer\nbfd\n peer %s\n  detect-multiplier 7\n  receive-interval 100\n  transmit-interval 100\n !\n!\n",
 			us), "", "--log-level", "debug")
 	}, up: "-> up", off: "-> down"},
 }
@@ -138,7 +138,7 @@ func TestBFD(t *testing.T) {
 				hosttest.Must(t, ours.cmd.Process.Signal(syscall.SIGTERM))
 				_ = ours.cmd.Wait()
 				if peer.off == "" { // it takes that for no failure
-					time.Sleep(time.Second)
+					time.Sleep(1500 * time.Millisecond)
 					if n := strings.Count(theirs.log.String(), "event=bfd.down"); n != 1 {
 						t.Errorf("down %d times\n%s", n, theirs.log)
 					}

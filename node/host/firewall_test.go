@@ -180,6 +180,7 @@ func TestNoAccept(t *testing.T) {
 	global = ""
 	conf("no_accept")
 	c = start()
+	refused(true)
 	hosttest.Eventually(t, 10*time.Second, func() bool { return !hasTable(t, "gate") }, log.String)
 	refused(true)
 	hosttest.Must(t, c.Process.Signal(syscall.SIGTERM))

@@ -53,8 +53,11 @@ func askRoutinely(t *testing.T) error {
 		hosttest.Must(t, err)
 		asked = append(asked, m.Witness[0].ID)
 	}
+	if asked[0] < 2 {
+		return fmt.Errorf("query %d was passed on although its ping was answered", asked[0])
+	}
 	if !slices.Equal(asked, []uint64{2, 3}) || len(inbox) > 0 {
-		return fmt.Errorf("questions %v were passed on, want 2 and 3; %d more echoes", asked, len(inbox))
+		t.Errorf("queries %v were passed on, want 2 and 3; %d more echoes", asked, len(inbox))
 	}
 	return nil
 }
