@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -75,13 +74,15 @@ func (r *release) pack(arch string, tree []file, format string, config fields) (
 			"mtime": r.date.Format(time.RFC3339), "owner": "root", "group": "root"}})
 	}
 	script := func(name string) string { return filepath.Join(r.root, "deploy/package", name) }
-	maps.Copy(config, fields{"name": "quorate", "arch": arch, "platform": "linux",
+	for key, value := range (fields{"name": "quorate", "arch": arch, "platform": "linux",
 		"version":        r.version,
 		"version_schema": "none", "section": "net", "priority": "optional", "maintainer": maintainer,
 		"description": description, "mtime": r.date.Format(time.RFC3339), "disable_globbing": true,
 		"contents": contents,
 		"scripts": fields{"preinstall": script("preinstall"), "postinstall": script("postinstall"),
-			"preremove": script("preremove"), "postremove": script("postremove")}})
+			"preremove": script("preremove"), "postremove": script("postremove")}}) {
+		config[key] = value
+	}
 	text, err := json.Marshal(config)
 	if err != nil {
 		return err

@@ -133,7 +133,9 @@ func expiry(u api.User) string {
 
 func userListCmd(c *cli.Session) *cobra.Command {
 	return &cobra.Command{Use: "list", Short: "list users, who created them and when they expire",
-		Args: console.NoArgs, RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		Args: console.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			us, err := cl.Users(ctx)
 			if err != nil {
 				return err
@@ -154,19 +156,21 @@ func userListCmd(c *cli.Session) *cobra.Command {
 				}
 				_ = tw.Flush()
 			})
-		})}
+		}}
 }
 
 func userRemoveCmd(c *cli.Session) *cobra.Command {
 	return &cobra.Command{Use: "remove NAME", Short: "revoke a user's key on all directors",
 		Args: console.OneArg("NAME"), ValidArgsFunction: c.CompleteArg(userNames),
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			u, err := cl.RemoveUser(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			return c.Print(u, func(w io.Writer) { console.Say(w, "removed user %s\n", u.Name) })
-		})}
+		}}
 }
 
 func userNames(ctx context.Context, cl *api.Client) (out []string) {

@@ -54,15 +54,6 @@ func (c *Session) Client(ctx context.Context, def time.Duration) (context.Contex
 	return c.ClientFor(ctx, cmp.Or(c.Timeout, def))
 }
 
-// Run returns the RunE of a command that calls the cluster, with the default time limit.
-func (c *Session) Run(f func(context.Context, *api.Client, []string) error) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		ctx, cl, done := c.Client(cmd.Context(), DefaultTimeout)
-		defer done()
-		return f(ctx, cl, args)
-	}
-}
-
 // ClientFor is like Client, but ignores --timeout. A push passes that value to the server, which then
 // reports what timed out.
 func (c *Session) ClientFor(ctx context.Context, limit time.Duration) (context.Context, *api.Client, func()) {

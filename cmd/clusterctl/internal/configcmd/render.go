@@ -134,7 +134,9 @@ with the admin role can print them with --show-secrets.
 To get a copy for editing, run:
 
   clusterctl get --show-secrets > FILE`,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			g, err := cl.Generation(ctx, n)
 			if err != nil {
 				return err
@@ -174,7 +176,7 @@ To get a copy for editing, run:
 					_, _ = io.WriteString(w, g.Files[name])
 				}
 			})
-		}),
+		},
 	}
 	cmd.Flags().Int64Var(&n, "gen", 0, "print generation `N` (default: the active one)")
 	cmd.Flags().StringVar(&node, "node", "", "print the settings of director `NAME` as JSON, without defaults")

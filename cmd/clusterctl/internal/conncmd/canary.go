@@ -53,7 +53,9 @@ not a director (see "clusterctl user add").
 The exit code is 1 if a kernel is missing a connection, or if source NAT
 prevents connections from surviving a failover.`,
 		Example: "  clusterctl sync verify\n  clusterctl --context admin sync verify 192.0.2.80:443",
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			s, err := cl.Sync(ctx)
 			if err != nil {
 				return err
@@ -91,7 +93,7 @@ prevents connections from surviving a failover.`,
 			}
 			return cmp.Or(c.Print(x, func(w io.Writer) { showCanary(w, x) }),
 				cli.FailIf(len(x.Missing) > 0 || x.SourceNAT.Certain()))
-		}),
+		},
 	})
 	return cmd
 }

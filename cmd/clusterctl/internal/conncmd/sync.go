@@ -2,7 +2,6 @@ package conncmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -35,13 +34,15 @@ vrrp_instance. A connection that ended without its director noticing is counted
 until it times out.
 
 To check the kernels themselves, run "clusterctl sync verify".`,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			s, err := cl.Sync(ctx)
 			if err != nil {
 				return err
 			}
 			return c.Print(s, func(w io.Writer) { showSync(w, s) })
-		}),
+		},
 	})
 	return cmd
 }

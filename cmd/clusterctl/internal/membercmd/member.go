@@ -39,14 +39,16 @@ type memberLine struct {
 
 func memberListCmd(c *cli.Session) *cobra.Command {
 	return &cobra.Command{Use: "list", Short: "list the members and how many of them may fail",
-		Args: console.NoArgs, RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		Args: console.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			st, err := health.Of(ctx, cl)
 			if err != nil {
 				return err
 			}
 			lines := membersOf(st)
 			return c.Print(lines, func(w io.Writer) { showMembers(w, st, lines) })
-		})}
+		}}
 }
 
 func membersOf(st *health.Status) []memberLine {
@@ -85,7 +87,9 @@ that still runs it. To return, a removed director must join again.
 
 Removing a director that owns VIPs requires confirmation on the terminal, or
 --yes.`,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			st, err := health.Of(ctx, cl)
 			if err != nil {
 				return err
@@ -119,7 +123,7 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 							"the removal.\n")
 				}
 			})
-		})}
+		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if the director owns VIPs")
 	return cmd
 }
@@ -132,7 +136,9 @@ func memberReplaceCmd(c *cli.Session) *cobra.Command {
 		Long: `Create a join token for one replacement host. Nothing changes until that host
 joins. OLD is then removed in the same step, whether or not it is running, and
 the new host can reuse its name and address.`,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			req.Replaces = args[0]
 			t, err := cl.CreateToken(ctx, req)
 			if err != nil {
@@ -144,7 +150,7 @@ the new host can reuse its name and address.`,
 					shellescape.Quote(req.Replaces), t.Expires.Format("2006-01-02 15:04 UTC"), t.Token)
 				console.Say(w, "the old %s is removed when the new host joins\n", req.Replaces)
 			})
-		})}
+		}}
 	console.DurationVar(cmd.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
 	return cmd
 }
@@ -167,7 +173,9 @@ undrain it.`,
 			}
 			return nil
 		},
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			st, err := health.Of(ctx, cl)
 			if err != nil {
 				return err
@@ -189,7 +197,7 @@ undrain it.`,
 				}
 				warnOldAddress(ctx, c, cl, st, res)
 			})
-		})}
+		}}
 }
 
 func memberRekeyCmd(c *cli.Session) *cobra.Command {
@@ -204,7 +212,9 @@ are also encrypted with a new secret.
 
 The director remains a member. Nothing restarts, and VRRP and health checks are
 not affected. If the old key was stolen, see docs/security.md for further steps.`,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			name := strings.Join(args, "")
 			if name == "" {
 				st, err := cl.Node(ctx)
@@ -231,7 +241,7 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 						strings.Join(res.Behind, ", "))
 				}
 			})
-		})}
+		}}
 }
 
 // warnOldAddress warns if the active configuration contains the director's previous address.

@@ -1,7 +1,6 @@
 package membercmd
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -30,7 +29,9 @@ recover cannot detect a running backup behind a blocked port. It therefore shows
 what it knows about each lost member and asks for confirmation. If a lost member
 does return, it still belongs to the old cluster. "clusterctl status" reports
 this on both sides and says what to do.`,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			res, err := cl.Recover(ctx, lost, yes)
 			if err == nil && !yes {
 				if err = confirmRecovery(c, res); err == nil {
@@ -45,7 +46,7 @@ this on both sides and says what to do.`,
 					res.Generation, strings.Join(res.Lost, ", "))
 				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
 			})
-		})}
+		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation that the members are permanently lost")
 	cmd.Flags().StringSliceVar(&lost, "lost", nil,
 		"comma-separated `names` of all other members, which are removed")

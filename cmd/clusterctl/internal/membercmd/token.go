@@ -20,18 +20,22 @@ func Token(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{Use: "token", Short: "create, list or revoke join tokens"}
 	var req api.TokenRequest
 	create := &cobra.Command{Use: "create", Short: "create a join token", Args: console.NoArgs,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			req.By = cli.Author()
 			t, err := cl.CreateToken(ctx, req)
 			if err != nil {
 				return err
 			}
 			return c.Print(t, func(w io.Writer) { console.Say(w, "%s\n", t.Token) })
-		})}
+		}}
 	console.DurationVar(create.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
 	create.Flags().IntVar(&req.Uses, "uses", 1, "number of directors that can join with the token")
 	list := &cobra.Command{Use: "list", Short: "list join tokens, without their secrets", Args: console.NoArgs,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			ts, err := cl.Tokens(ctx)
 			if err != nil {
 				return err
@@ -57,11 +61,13 @@ func Token(c *cli.Session) *cobra.Command {
 				}
 				_ = tw.Flush()
 			})
-		})}
+		}}
 	revoke := &cobra.Command{Use: "revoke TOKEN",
 		Short: "revoke a join token, given the token or its hash",
 		Args:  console.OneArg("TOKEN"), ValidArgsFunction: c.CompleteArg(tokenHashes),
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			hash := args[0]
 			if t, err := identity.ParseToken(hash); err == nil {
 				hash = t.Hash()
@@ -72,7 +78,7 @@ func Token(c *cli.Session) *cobra.Command {
 			}
 			return c.Print(map[string]string{"revoked": full},
 				func(w io.Writer) { console.Say(w, "revoked %.12s\n", full) })
-		})}
+		}}
 	cmd.AddCommand(create, list, revoke)
 	return cmd
 }

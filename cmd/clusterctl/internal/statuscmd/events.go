@@ -143,7 +143,9 @@ rejected. Each director keeps the last 1000.
 
 WHO is the authenticated caller, identified by the key of the connection or by
 the user at the control socket.`,
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			all, err := cl.Audit(ctx, since.Time(time.Now()))
 			if err != nil {
 				return err
@@ -171,7 +173,7 @@ the user at the control socket.`,
 				}
 				_ = tw.Flush()
 			})
-		})}
+		}}
 	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
 		"show requests since this long ago, or since a UTC time")
 	return cmd

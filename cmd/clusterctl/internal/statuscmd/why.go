@@ -2,7 +2,6 @@ package statuscmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -34,7 +33,9 @@ last loss of service quorum or, if there was none, the last real server failure.
 Each event has a cause number, which it shares with all events that it triggered
 on that director. The number appears in the journal, and in the log as cause=N.`,
 		ValidArgsFunction: c.CompleteArg(cli.InstanceNames),
-		RunE: c.Run(func(ctx context.Context, cl *api.Client, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
+			defer done()
 			s, es, err := live.Why(ctx, cl, strings.Join(args, ""), since.Time(time.Now()), before)
 			if err != nil {
 				if es != nil {
@@ -43,7 +44,7 @@ on that director. The number appears in the journal, and in the log as cause=N.`
 				return err
 			}
 			return c.Print(s, func(w io.Writer) { showStory(w, s) })
-		}),
+		},
 	}
 	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
 		"search since this long ago, or since a UTC time")
