@@ -37,6 +37,12 @@ func (s *source) routes(l list) {
 			continue
 		}
 		l.add("route %s", pattern)
+		if call, ok := handler.(*ast.CallExpr); ok {
+			if f := s.function(call.Fun); f != nil && f.FullName() == module+"agent/internal/httpreq.JSON" {
+				handler = call.Args[0] // it takes the decoded body
+				s.request(l, pattern, s.info.TypeOf(handler).(*types.Signature).Params().At(1).Type())
+			}
+		}
 		if body := s.body(handler); body != nil {
 			s.exchange(l, pattern, body, map[*ast.BlockStmt]bool{})
 		}
@@ -92,17 +98,22 @@ func (s *source) input(l list, route string, body *ast.BlockStmt, seen map[*ast.
 				l.add("route %s parameter %s", route, key)
 			}
 		case f.Name() == "ReadJSON", f.Name() == "readJSON": // the second in older releases
-			fields := list{}
-			s.addType(fields, "json "+route+" request", "", s.info.TypeOf(call.Args[1]), false, nil)
-			for line := range fields { // whether Go omits a field says nothing about what is accepted
-				l[strings.TrimSuffix(line, " always")] = true
-			}
+			s.request(l, route, s.info.TypeOf(call.Args[1]))
 		case slices.ContainsFunc(call.Args, func(arg ast.Expr) bool {
 			t := s.info.TypeOf(arg).String()
 			return t == "*net/http.Request" || t == "net/url.Values"
 		}):
 			s.input(l, route, s.bodies[f], seen)
 		}
+	}
+}
+
+// request adds the fields of a request body of type t.
+func (s *source) request(l list, route string, t types.Type) {
+	fields := list{}
+	s.addType(fields, "json "+route+" request", "", t, false, nil)
+	for line := range fields { // whether Go omits a field says nothing about what is accepted
+		l[strings.TrimSuffix(line, " always")] = true
 	}
 }
 
