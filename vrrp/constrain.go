@@ -62,6 +62,9 @@ type ShortenTimer struct {
 	Master netip.Addr
 	For    time.Duration
 	Skew   time.Duration // the skew time of priority 0
+	// Late is how long ago the caller should have noticed. Up to half of the skew time counts as passed,
+	// so that a busy backup still takes over before one with a lower priority.
+	Late time.Duration
 	// Priority, if higher than this router's own, is used from the takeover until the next SetPriority.
 	Priority uint8
 }

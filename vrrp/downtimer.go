@@ -158,7 +158,8 @@ func (d ShortenTimer) apply(i *Instance) {
 	if (!ok || w.Owner != d.Master) && !resigned || !d.Master.IsValid() {
 		return
 	}
-	at := i.now + time.Duration(256-int(i.rank()))*d.Skew/256
+	skew := time.Duration(256-int(i.rank())) * d.Skew / 256
+	at := i.now + skew - min(d.Late, skew/2)
 	if !resigned { // a later advert shows that only the replies were lost
 		at += max(0, b.heard-(i.now-d.For))
 	}

@@ -84,7 +84,7 @@ func (i *instance) pingTarget() event.WatchedOwner {
 func (e *Elector) masterSilent(ev event.OwnerSilent) {
 	for _, i := range e.instances {
 		if i.pingTarget() == ev.WatchedOwner {
-			i.react(e, peers.MasterSilent{Master: ev.Host, For: ev.For})
+			i.react(e, peers.MasterSilent{Master: ev.Host, For: ev.For, Late: ev.Late})
 		}
 	}
 }

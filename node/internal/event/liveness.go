@@ -52,7 +52,8 @@ type Answered struct {
 // OwnerSilent reports that an owner has not answered for some time. For 0 means it answers again.
 type OwnerSilent struct {
 	WatchedOwner
-	For time.Duration
+	For  time.Duration
+	Late time.Duration // how much earlier this would have been known with punctual timers
 }
 
 func (WatchOwners) action() {}

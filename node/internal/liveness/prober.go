@@ -40,6 +40,7 @@ type watch struct {
 	answers  int           // since it is watched, up to trustReplies
 	answered time.Duration // the last reply
 	asked    int           // probes since then
+	hurried  time.Duration // the second of them, with which rapid probing began
 	others   int           // replies of references since then
 	other    time.Duration // the last of those
 	next     time.Duration // probe
@@ -159,30 +160,38 @@ func (w *watch) recentPause(now time.Duration) time.Duration {
 	return w.pause
 }
 
-// isSilent decides whether the owner is gone. A host that has paused recently gets twice as long as
-// that pause.
-func (l *Prober) isSilent(w *watch) bool {
+// rapid is the probe period while replies are missing.
+func (w *watch) rapid() time.Duration { return w.Patience / 150 }
+
+// isSilent decides whether the owner is gone, and returns how late that decision is. A host that has
+// paused recently gets twice as long as that pause.
+func (l *Prober) isSilent(w *watch) (late time.Duration, silent bool) {
 	if w.answers < trustReplies || w.asked < silentProbes {
-		return false
+		return 0, false
 	}
 	least := w.Patience * 9 / 20 // the rest of the dead interval is for the probe period and the skew time
 	if w.others < referenceReplies || l.now-w.other > w.Patience/5 {
 		if w.NeedsBystander || slices.ContainsFunc(l.references,
 			func(o *reference) bool { return o.Interface == w.Interface && o.answers }) {
-			return false
+			return 0, false
 		}
 		least = aloneFactor * w.Patience
 	}
-	return l.now-w.answered >= max(least, 2*w.recentPause(l.now))
+	due := w.answered + max(least, 2*w.recentPause(l.now))
+	// Each probe is timed from the previous one, so the delays of a busy host add up.
+	punctual := max(due+w.rapid(), w.hurried+silentProbes*w.rapid())
+	return max(0, l.now-punctual), l.now >= due
 }
 
 // probe evaluates the probes so far and sends the next one.
 func (l *Prober) probe(w *watch) {
-	if !w.silent && l.isSilent(w) {
+	if late, silent := l.isSilent(w); silent && !w.silent {
 		w.silent = true
-		l.out = append(l.out, event.OwnerSilent{WatchedOwner: w.WatchedOwner, For: l.now - w.answered})
+		l.out = append(l.out, event.OwnerSilent{WatchedOwner: w.WatchedOwner, For: l.now - w.answered, Late: late})
 	}
-	w.asked++
+	if w.asked++; w.asked == 2 {
+		w.hurried = l.now
+	}
 	l.ping(w.Interface, w.Host)
 	trusted := w.answers == trustReplies
 	switch {
@@ -206,7 +215,7 @@ func (l *Prober) probe(w *watch) {
 	case w.silent: // a takeover is imminent, and a reply cancels it
 		w.next = l.now + w.Patience/30
 	default:
-		w.next = l.now + w.Patience/150
+		w.next = l.now + w.rapid()
 	}
 }
 

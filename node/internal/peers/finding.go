@@ -27,6 +27,7 @@ type MasterChanged struct{ Master netip.Addr }
 type MasterSilent struct {
 	Master netip.Addr
 	For    time.Duration
+	Late   time.Duration // see event.OwnerSilent
 }
 
 // MasterUnreachable says that the master sends adverts, but answers neither pings nor a majority of

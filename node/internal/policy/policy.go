@@ -153,7 +153,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		case f.For > 0 && in.Settings.Auto && in.Director.SyncPending: // the move would not be harmless
 		default:
 			return vrrp.ShortenTimer{Master: f.Master, For: f.For, Skew: in.Settings.DeadInterval * 2 / 5,
-				Priority: in.boost(drained)}
+				Late: f.Late, Priority: in.boost(drained)}
 		}
 	case peers.MasterAlive:
 		// A drained master waits for a successor, but its priority 0 does not arrive either.
