@@ -42,9 +42,9 @@ func TestTLSConnectionsToFailedServers(t *testing.T) {
 }
 
 // Each handshake takes 2.5 s, and the limit is 4 s. With a limit per connection, the second would end with its alert.
+// It runs alone, because a server that waits 0.6 s for a CPU would exceed connect_timeout.
 func TestTLSHandshakesShareTimeLimit(t *testing.T) {
 	testenv.Slow(t)
-	t.Parallel()
 	at := serveTCP(t, "127.0.0.1:0", func(tcp *net.TCPConn) {
 		_, _ = tcp.Read(make([]byte, 1<<14))
 		const internalError = 80
