@@ -14,7 +14,7 @@ func TestShortenTimerMakesUpForLateness(t *testing.T) {
 	} {
 		cfg := testConfig()
 		i := startedBackup(cfg)
-		i.Step(0, packetOf(t, cfg, peer, 150))
+		i.Step(0, Receive{packetOf(t, cfg, peer, 150)})
 		i.Step(now, Constrain{Directive: ShortenTimer{Master: peer, For: now, Skew: 256 * time.Millisecond, Late: late}})
 		if at, _ := i.Deadline(); at != now+want {
 			t.Errorf("noticed %v late: takes over after %v, want %v", late, at-now, want)
