@@ -91,8 +91,8 @@ func (c *cli) simRunCmd() *cobra.Command {
 	}
 	o.flags(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
-		"rewrite the expected output in FILE where it differs, unless an expect or check step fails or an "+
-			"invariant is newly violated")
+		"replace the expected output in FILE with this run's output; FILE is not changed if an expect or "+
+			"check step fails, or if the run violates an invariant that FILE does not list as violated")
 	return cmd
 }
 
@@ -102,12 +102,12 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"`NODE`=keepalived or NODE=frr runs that program on NODE instead of clusterd (the sim backend uses a "+
-			"model, the others use Debian's build); with --conf, the NODE values also name the directors, "+
-			"and the program is optional")
+		"run keepalived or FRR on a director instead of clusterd: give `NODE`=keepalived or NODE=frr (the "+
+			"sim backend uses a model of the program, the others use Debian's build); with --conf, this "+
+			"flag also names the directors, and NODE alone runs clusterd")
 	f.StringArrayVar(&o.conf, "conf", nil,
-		"simulate failures of the VIP owners in this keepalived.conf; positional arguments choose which "+
-			"failure cases to run; repeat as NAME=`FILE` if each director has its own file")
+		"simulate failures of the VIP owners in this keepalived.conf; to run only some failure cases, name "+
+			"them as arguments; if each director has its own file, repeat the flag with NAME=`FILE`")
 	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	f.StringVar(&o.html, "html", "", "write an HTML timeline to `PATH` (a directory for several scenarios)")
 	f.StringVar(&o.svg, "svg", "", "write an SVG timeline to `PATH` (a directory for several scenarios)")
@@ -120,7 +120,7 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"number of scenarios to run in parallel (netns and uml backends); a high number can overload the "+
 			"machine and delay failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
-		"extend every time limit by 20% plus this duration (netns and uml backends)")
+		"with the netns or uml backend, extend each time limit in the scenario by 20% and then by this duration")
 	f.StringVar(&o.binDir, "bin-dir", "",
 		"with the netns or uml backend, look for clusterd in `DIR` (default: the one installed with "+
 			"this program)")

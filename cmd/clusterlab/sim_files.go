@@ -105,7 +105,7 @@ func checkUpdate(o simOptions, files []scenarioFile) error {
 	}
 	if o.backend != "sim" || o.seedSet || len(o.nodes) > 0 || len(o.conf) > 0 {
 		return console.Usagef("--update cannot be combined with --backend, --seed, --node or --conf: " +
-			"it records the scenario as written, in virtual time")
+			"the expected output must come from the unchanged scenario on the sim backend")
 	}
 	for _, f := range files {
 		if !f.onDisk {

@@ -241,7 +241,8 @@ func (c *cli) guestPlay(ctx context.Context, argv []string, f scenarioFile) (rep
 	r := report.Result{Scenario: f.name, Backend: "uml", OutageMS: map[string]int64{}}
 	if f.own != nil {
 		r.Result, r.Reason = report.Skip,
-			"--conf needs network namespaces to observe the guests from outside: run as root"
+			"--conf with --backend uml needs network namespaces, which are not available: run as root, "+
+				"or use --backend sim"
 		return r, nil
 	}
 	sc, err := scenario.Parse(f.path, f.text)

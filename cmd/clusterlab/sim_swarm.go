@@ -123,8 +123,8 @@ script.`,
 	f.BoolVar(&o.leases, "leases", false,
 		"search only for split brain on VIPs configured with \"takeover quorum\"")
 	f.BoolVar(&o.differential, "differential", false,
-		"search only for faults that cause more downtime, lost connections or notify script runs than with "+
-			"plain VRRP")
+		"search only for scenarios in which clusterd does worse than plain VRRP: longer outages, more lost "+
+			"connections or more notify script runs")
 	f.IntVar(&o.sample, "sample", 20, "run every `N`th seed twice; 0 disables this check")
 	f.BoolVar(&o.worker, "worker", false, "")
 	f.IntVar(&o.step, "step", 1, "")
