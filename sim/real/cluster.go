@@ -83,7 +83,7 @@ func (s *session) form() error {
 		}
 	}
 	if len(s.members) == 0 {
-		return errors.New("no director has a store: they all run keepalived or FRR")
+		return errors.New("this step needs a director that runs clusterd, but all run keepalived or FRR")
 	}
 	s.generations = map[string]generation{}
 	token := ""
@@ -390,7 +390,7 @@ func (s *session) ExpectGeneration(c scenario.Generation) (string, error) {
 // never be lost, as any key.
 func (s *session) Put(c scenario.Put) error {
 	if c.Lease > 0 {
-		return scenario.Cannot("\"put\" with lease= needs virtual time: the API of a real cluster does not " +
+		return scenario.Cannot("\"put\" with lease= needs --backend sim: the API of a real cluster does not " +
 			"offer leases")
 	}
 	list, _ := s.reaching()

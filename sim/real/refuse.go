@@ -12,7 +12,7 @@ import (
 const longest = 2 * time.Minute
 
 const stagedAlone = "real daemons stage a configuration only during a push; the \"stage\" verb on its own " +
-	"needs virtual time"
+	"needs --backend sim"
 
 // Refuse says why a scenario cannot be played, with guests for its directors or without; nil if it
 // can.
@@ -63,11 +63,11 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "\"push once\" needs virtual time: real members might all activate the configuration " +
+			return "\"push once\" needs --backend sim: real members might all activate the configuration " +
 				"before the pushing director dies"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
-			return "a pushed configuration cannot use vrrp_script or track_file on real kernels"
+			return "pushing a configuration with vrrp_script or track_file needs --backend sim"
 		}
 	case scenario.Move:
 		if !s.cluster {
@@ -77,15 +77,15 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 	case scenario.Disk:
 		switch {
 		case a.Crash == "lost":
-			return "crash=lost needs virtual time: killing a real process does not lose data that it has " +
+			return "crash=lost needs --backend sim: killing a real process does not lose data that it has " +
 				"written"
 		case a.Slow > 0:
-			return "a slow disk needs virtual time"
+			return "a slow disk needs --backend sim"
 		}
 	case scenario.Cut:
 		raft := a.Proto != wire.Everything && a.Proto&wire.ClassRaft != 0
 		if s.cluster && raft && a.List[0] != (scenario.Path{From: "*", To: "*"}) {
-			return "cutting raft traffic between chosen hosts needs virtual time: the real store uses TCP, " +
+			return "cutting raft traffic between chosen hosts needs --backend sim: the real store uses TCP, " +
 				"which stops in both directions if one direction is cut"
 		}
 	}
@@ -94,12 +94,12 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 
 // Reasons for skipping the verbs that only the simulator plays.
 const (
-	noHostPause = "the \"host-pause\" verb needs virtual time: this backend cannot pause a host's kernel"
+	noHostPause = "the \"host-pause\" verb needs --backend sim: this backend cannot pause a host's kernel"
 	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on, so this " +
-		"step needs virtual time"
-	noARPCache = "a router's ARP cache needs virtual time: real clients are Linux hosts, which verify " +
+		"step needs --backend sim"
+	noARPCache = "a router's ARP cache needs --backend sim: real clients are Linux hosts, which verify " +
 		"their ARP entries"
-	noReplay = "a comparison with plain VRRP needs virtual time: real kernels cannot repeat a run with " +
+	noReplay = "a comparison with plain VRRP needs --backend sim: real kernels cannot repeat a run with " +
 		"the same timing"
 )
 

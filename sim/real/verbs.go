@@ -138,7 +138,7 @@ func (s *session) Clock(c scenario.Clock) error {
 		return err
 	}
 	if h.guest == nil {
-		return scenario.Cannot("cannot change the clock of %s, which shares it with other hosts", h.name)
+		return scenario.Cannot("%s shares this machine's clock, so changing its clock needs --backend sim", h.name)
 	}
 	return h.Clock(c.Step, c.PPM)
 }
@@ -234,7 +234,8 @@ func (h *host) configure(text string) error {
 	}
 	for _, i := range c.Instances {
 		if s.p.Backend == "uml" && i.AdvertInt.V < guestInterval {
-			return scenario.Cannot("advert_int %v: a guest has one slow CPU and needs at least %v",
+			return scenario.Cannot("advert_int %v is too short for the slow CPU of a uml guest: use at least %v, "+
+				"or another backend",
 				i.AdvertInt.V, guestInterval)
 		}
 	}
@@ -312,7 +313,7 @@ func (s *session) Track(c scenario.Track) error {
 		return err
 	}
 	if c.Count >= 0 {
-		return scenario.Cannot("simulating vrrp_track_process needs virtual time")
+		return scenario.Cannot("simulating vrrp_track_process needs --backend sim")
 	}
 	file, ok := h.files[c.Name]
 	if !ok {
