@@ -78,7 +78,7 @@ type Client struct {
 
 func (c *Client) check() error {
 	if len(c.Outage)+len(c.Lost)+len(c.Served) == 0 {
-		return errors.New("client= needs outage<=…, outage>=…, lost<=… or served=…")
+		return errors.New("client= needs a condition to check: add outage<=…, outage>=…, lost<=… or served=…")
 	}
 	return nil
 }

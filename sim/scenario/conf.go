@@ -93,8 +93,9 @@ func nodes(to *[]string) arg { return hostList("NODE", to) }
 
 func confVerbs() []verb {
 	return []verb{
-		fault("world", "creates the hosts and the network; d1 is 10.0.0.1, the first client 10.0.0.201, "+
-			"rs1 10.0.0.221; first= is added to the number of each director",
+		fault("world", "creates the hosts and the network; by default, d1 has the address 10.0.0.1, the "+
+			"first client has 10.0.0.201 and rs1 has 10.0.0.221; 'first=N' adds N to the last byte of "+
+			"each director's address",
 			func(w *World) []arg {
 				return []arg{
 					key("nodes", list("(d1,d2)", &w.Nodes)),
@@ -154,8 +155,8 @@ func confVerbs() []verb {
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
 		act("put", "writes a key to the replicated store unconditionally; an acknowledged write must never "+
-			"be lost, and every later read must return it; with 'lease=', the key expires when the director "+
-			"has been dead for that long, and not before",
+			"be lost, and every later read must return it; with 'lease=', the key expires only after "+
+			"the director that wrote it has been dead for the given time",
 			func(p *Put) []arg {
 				return []arg{
 					at("a key", text("KEY", &p.Key)),
@@ -168,7 +169,7 @@ func confVerbs() []verb {
 			func(p Put) string { return "The key " + p.Key + " is written to the store." }),
 		fault("disk", "sets how a director's disk behaves from now on: 'full' rejects writes, 'ok' "+
 			"restores the disk and reopens a failed store, 'slow=' delays every write, and 'crash=' sets "+
-			"what happens to a write during a power failure",
+			"how much of a write survives if a power failure interrupts it",
 			func(d *Disk) []arg {
 				return []arg{node(&d.Node), oneOf(
 					flag("full", &d.Full),
@@ -186,9 +187,10 @@ func confVerbs() []verb {
 				case d.OK:
 					what = "works"
 				case d.Crash == "chance":
-					what = "chooses at random what happens to a write during a power failure"
+					what = "keeps all, part or none of a write that a power failure interrupts, at random"
 				case d.Crash != "":
-					what = "treats a write during a power failure as " + d.Crash
+					what = "keeps " + map[string]string{"kept": "all", "torn": "part", "lost": "none"}[d.Crash] +
+						" of a write that a power failure interrupts"
 				}
 				return "The disk of " + d.Node + " " + what + "."
 			}),

@@ -70,7 +70,7 @@ func Parse(name, text string) (*File, error) {
 		for n++; n < len(lines) && lines[n] != Rule; n++ {
 		}
 		if n >= len(lines) {
-			return nil, fmt.Errorf("%s: %q is not followed by a %q line: every verb needs one, "+
+			return nil, fmt.Errorf("%s: %q is not followed by a %q line: add that line after every verb, "+
 				"even if no output is expected",
 				at(d.Line-1), d.Text, Rule)
 		}

@@ -196,8 +196,8 @@ func hostVerbs() []verb {
 			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "HOSTS starts."),
-		onHosts("respawn", "NODE", "starts a killed daemon as the supervisor does after repeated crashes: "+
-			"it does not preempt for a minute",
+		onHosts("respawn", "NODE", "restarts a killed daemon as if it had crashed repeatedly: "+
+			"the daemon does not preempt for one minute",
 			respawn, "The daemon on HOSTS is started after repeated crashes."),
 		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),

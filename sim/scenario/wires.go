@@ -267,8 +267,8 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random; with the 'timed' option, drops depend only on a frame's "+
-			"kind and send time, so runs with different traffic lose the same frames",
+		fault("loss", "drops frames at random; with 'timed', only a frame's kind and send time decide "+
+			"whether it is dropped, so two runs lose the same frames even if their other traffic differs",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),
