@@ -329,8 +329,8 @@ func (o *operator) trackers() (list []Case) {
 		for _, f := range m.conf.TrackFiles {
 			if c := "file-" + f.Name; !slices.ContainsFunc(list,
 				func(other Case) bool { return other.Name == c }) {
-				list = append(list, Case{Name: c, o: o, Why: "the number in " + f.File.V +
-					" is not known in advance; to set it, write a scenario with the track verb"})
+				list = append(list, Case{Name: c, o: o, Why: "the value in the track_file " + f.File.V +
+					" is not known in advance; to test a value, write a scenario with the \"track\" verb"})
 			}
 		}
 		for _, i := range m.conf.Instances {
@@ -345,7 +345,7 @@ func (o *operator) trackers() (list []Case) {
 				func(other Case) bool { return other.Name == c }) {
 				list = append(list,
 					Case{Name: c, o: o, Wrong: "a script failure has no effect: there is no vrrp_script " +
-						name + ", and its line in track_script is ignored"})
+						name + ", so the track_script entry with that name is ignored"})
 			}
 		}
 	}

@@ -376,8 +376,8 @@ func (o *operator) weight(p phase, f lot) string {
 	}
 	if g := own.weightless(instance); g != nil {
 		_, name, _ := strings.Cut(p.tracker, "-")
-		return fmt.Sprintf(": %s has a weight, so it is ignored in vrrp_sync_group %s. Without a weight "+
-			"the VIP would move",
+		return fmt.Sprintf(": %s has a weight, and weighted trackers are ignored in vrrp_sync_group %s. "+
+			"Without a weight the VIP would move",
 			name, g.Name)
 	}
 	has, other := own.status[instance].Priority, best.status[instance].Priority
