@@ -27,7 +27,7 @@ func Shell(ctx context.Context, o Options) error {
 		return err
 	}
 	if o.Level == UML {
-		return errors.New("level uml: a guest has no shell; use --level netns or vip")
+		return errors.New("--shell does not work with --level uml: use --level netns or vip")
 	}
 	inside, status, err := netns.Enter(ctx, netns.EnterOptions{})
 	switch {
