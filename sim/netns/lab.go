@@ -83,7 +83,7 @@ func (l *Lab) AddHost(name, cidr string) (*Host, error) {
 			"192.168.2.210/24", name, cidr)
 	}
 	if name == "" || len(name) > 15 || name == bridgeName || name == "lo" {
-		return nil, fmt.Errorf("lab: host name %q: want 1 to 15 characters, not %q or \"lo\"", name,
+		return nil, fmt.Errorf("lab: host name %q: want 1 to 15 characters; the names %q and \"lo\" are reserved", name,
 			bridgeName)
 	}
 	l.mu.Lock()
