@@ -129,7 +129,8 @@ func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 	}
 	for _, c := range h.Flows() {
 		if o, ok := owner.Flow(c.Client, c.Virtual); c.Active && ok && !o.Active && due(o) {
-			return fmt.Sprintf("%s still has the connection of client %v to %v, although the owner saw it closed",
+			return fmt.Sprintf("%s still has the connection of client %v to %v, "+
+				"although the VIP owner saw that connection close",
 				h.Name(), c.Client, c.Virtual)
 		}
 	}
