@@ -51,8 +51,8 @@ type Result struct {
 func Compare(ours, plain *Run, replay Replay) (Result, error) {
 	c := compare(ours, plain)
 	if !c.samePhase(0) && !ours.Faults[0].metAdvert() && !plain.Faults[0].metAdvert() {
-		return Result{}, errors.New("cannot compare the runs: at the first fault, " +
-			"plain VRRP has different owners or different advert timing; " +
+		return Result{}, errors.New("cannot compare this run with plain VRRP: " +
+			"the two runs already differ in VIP owners or advert timing when the first fault occurs; " +
 			"let the scenario run longer before that fault")
 	}
 	var excused []string
