@@ -40,7 +40,7 @@ func OptionsOf(c scenario.World, programs map[string]string) (Options, error) {
 			opt.Programs[name] = FRR
 		}
 		if slices.Contains(c.Keepalived, name) && slices.Contains(c.FRR, name) {
-			return opt, fmt.Errorf("%s is assigned two programs: expected only one", name)
+			return opt, fmt.Errorf("%s is listed in both keepalived= and frr=: remove it from one list", name)
 		}
 	}
 	maps.Copy(opt.Programs, programs)

@@ -62,7 +62,7 @@ func (b backend) Push(c scenario.Push) error {
 	}
 	w.form()
 	if len(w.members) == 0 {
-		return errors.New("no director has a store: they all run keepalived or FRR")
+		return errors.New("this step needs a director that runs clusterd, but all run keepalived or FRR")
 	}
 	for _, h := range w.members {
 		if _, err := w.readConf(h.Name, c.Text); err != nil {

@@ -109,7 +109,7 @@ func (w *World) showCounters(b *strings.Builder) {
 // Pcap records frames from now on.
 func (b backend) Pcap(c scenario.Pcap) error {
 	if b.Create == nil {
-		return errors.New("this run has no output directory")
+		return errors.New("cannot write the capture: this run has no output directory")
 	}
 	if b.recording {
 		return errors.New("a capture is already running")
