@@ -299,8 +299,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"the owner of %s, %v, is unreachable from this director, but %s still sees its adverts and "+
-				"ARP or NDP replies for the VIP; a failover would cause split brain",
+			"the owner of %s, %v, is unreachable from this director, but %s still sees the owner's "+
+				"adverts and its ARP or NDP replies for the VIP; a failover would cause split brain",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {
