@@ -34,7 +34,7 @@ func addressChecks() []Check {
 			"this director accepts packets for the VIP even when it is not the owner",
 			(*patient).checkLoopback},
 		{"nonlocal-bind",
-			"net.ipv4.ip_nonlocal_bind, if a program listens on a VIP or names one in its configuration under /etc",
+			"net.ipv4.ip_nonlocal_bind, if a program listens on a VIP or its configuration under /etc contains a VIP",
 			"the program cannot start on a backup, so the service is down after a failover",
 			(*patient).checkNonlocal},
 		{"cloud",

@@ -22,7 +22,7 @@ func kernelChecks() []Check {
 			"the parts of the configuration that need the module cannot be applied",
 			(*patient).checkModules},
 		{"nftables",
-			"Kernel support for nftables, which the fence needs (the nft program is not required)",
+			"Kernel support for nftables, which clusterd needs to fence this host (the nft program is not required)",
 			"without the fence, this host keeps answering for its VIPs after clusterd crashes or hangs, as with keepalived",
 			(*patient).checkNFTables},
 		{"ipvs-settings",

@@ -153,7 +153,7 @@ func (p *patient) checkAdverts() {
 		owns, others := p.has(i.VIPs[0].Prefix.Addr()), p.owners(i)
 		switch {
 		case owns && len(others) > 0:
-			p.add(Critical, "", "this host holds %s, but %s also sends adverts for it",
+			p.add(Critical, "", "this host holds VIP %s, but %s also sends adverts for that VIP",
 				i.VIPs[0].Prefix.Addr(),
 				others[0].Src).Note =
 				"check both firewalls: run clusterctl doctor on each host"
