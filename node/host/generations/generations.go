@@ -30,7 +30,7 @@ const activeName = "active"
 // Errors of Generations. Test with errors.Is.
 var (
 	// ErrNone means that this director has never been given a configuration.
-	ErrNone = errors.New("no generation on this director yet")
+	ErrNone = errors.New("this director has no configuration generation yet")
 	// ErrDamaged means that a file is there but is not what was written.
 	ErrDamaged = errors.New("damaged")
 )

@@ -153,8 +153,8 @@ func (s *Socket) Send(p vrrp.Packet) error {
 	payload := p.Payload
 	if s.AH {
 		if payload = p.Whole(); payload == nil {
-			return fmt.Errorf("cannot send an advert on %s from %s: the packet has no header for AH to "+
-				"authenticate", s.Interface, p.Src)
+			return fmt.Errorf("cannot send an advert on %s from %s: AH authentication needs the packet's "+
+				"IP header, which is missing", s.Interface, p.Src)
 		}
 	}
 	if p.Src != s.src { // the source rarely changes

@@ -88,7 +88,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.RunDir != "" {
 		left, err := checkpoint.RecoverServices(cfg.RunDir)
 		if err != nil {
-			cfg.Log.Warn("cannot read what the previous worker programmed into the kernel", "error", err)
+			cfg.Log.Warn("cannot read which IPVS services the previous checker worker left in the kernel", "error", err)
 		}
 		w.machine.Step(clock.Instant(), left)
 	}

@@ -67,8 +67,8 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot switch off %s, so directors may send a client to different "+
-				"real servers: %w", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot switch off %s to reorder the real servers, so the directors "+
+				"may send the same client to different real servers: %w", expireNoDest, err), t.save())
 		}
 		return nil
 	})

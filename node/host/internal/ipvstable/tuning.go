@@ -132,7 +132,7 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 			errs = append(errs, err)
 			continue
 		case now != v.Default && !v.Must:
-			t.log.Warn(v.Name+" was set by another program and clusterd leaves it unchanged, so "+v.Otherwise,
+			t.log.Warn(v.Name+" was set by another program, and clusterd does not override it; as a result, "+v.Otherwise,
 				"value", now, "recommended", v.Want)
 			continue
 		}

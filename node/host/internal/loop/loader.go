@@ -155,8 +155,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("split brain is possible: another member runs a generation that this director cannot "+
-				"load; if that generation has different VRRP settings, this director may reject the "+
+			l.cfg.Log.Warn("split brain is possible: this director cannot load the older configuration generation "+
+				"that another member runs; if the VRRP settings differ, this director may reject that "+
 				"member's adverts",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue

@@ -161,10 +161,12 @@ func (l *Loop) yield() {
 
 func place(tid int, cpus *unix.CPUSet, attr *unix.SchedAttr) (errs []error) {
 	if err := unix.SchedSetaffinity(tid, cpus); err != nil {
-		errs = append(errs, fmt.Errorf("CPU affinity: %w (does this host have these CPUs?)", err))
+		errs = append(errs, fmt.Errorf("cannot set the CPU affinity: %w (check that this host has the "+
+			"configured CPUs)", err))
 	}
 	if err := unix.SchedSetAttr(tid, attr, 0); err != nil {
-		errs = append(errs, fmt.Errorf("priority: %w (needs CAP_SYS_NICE, and a control group whose cpu.rt_runtime_us is not 0)", err))
+		errs = append(errs, fmt.Errorf("cannot set the scheduling priority: %w (clusterd needs CAP_SYS_NICE, "+
+			"and a control group whose cpu.rt_runtime_us is not 0)", err))
 	}
 	return errs
 }

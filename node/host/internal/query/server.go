@@ -158,7 +158,8 @@ func (s *Server) Reply(id uint64, answer any, why error) {
 	}
 	data, err := json.Marshal(answer)
 	if err != nil || len(data) > maxAnswer {
-		s.Deny(id, fmt.Errorf("an answer of %d bytes cannot be sent (%v)", len(data), err))
+		s.Deny(id, fmt.Errorf("the answer to the query is too large or cannot be encoded (%d bytes, "+
+			"encoding error: %v)", len(data), err))
 		return
 	}
 	m := supervisor.Message{Kind: supervisor.KindAnswer, Worker: s.name, ID: id}
