@@ -251,7 +251,7 @@ func LintOverrides(prev, next *config.Config, list []event.ServerOrder) (found c
 			Pos: v.Pos, Keyword: "virtual_server",
 			Message: fmt.Sprintf("%s will receive new connections again, because its override (%s) "+
 				"applies only to %s, which this configuration removes", server, old.override, old.service),
-			Hint: fmt.Sprintf("to keep it out of every service: clusterctl rs %s %s",
+			Hint: fmt.Sprintf("to keep the real server out of every service, run clusterctl rs %s %s",
 				shellescape.Quote(mode), shellescape.Quote(server.Addr().String()))})
 	})
 	return found

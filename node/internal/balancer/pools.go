@@ -92,7 +92,8 @@ func (p *pools) settle(v *service, why string) {
 				p.notifier.server(v, r, a.Up, why)
 			}
 		case checker.ServerReturned:
-			p.notifier.server(v, &v.servers[a.Server], true, "healthy for long enough to satisfy flap_damping")
+			p.notifier.server(v, &v.servers[a.Server], true, "the real server has stayed healthy for as long as "+
+				"flap_damping requires")
 		case checker.QuorumChanged:
 			en := event.Entry{Instance: v.name, Event: event.EventQuorumGained, To: "up", Detail: a.String()}
 			if !a.Held {

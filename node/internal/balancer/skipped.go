@@ -55,7 +55,7 @@ func (cs *checks) skippedConditions(services []*service) (out []event.Condition)
 	for _, subject := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[subject]
 		out = append(out, event.Condition{Kind: event.EventCheckDisabled, Subject: subject, SinceAt: g.since,
-			Text: fmt.Sprintf("%s; the real servers that it checks %s (checks: %d)", g.why, g.effect, g.checks),
+			Text: fmt.Sprintf("%s; the affected real servers %s (checks skipped: %d)", g.why, g.effect, g.checks),
 			Todo: event.StartRemedy(g.why)})
 	}
 	return out
