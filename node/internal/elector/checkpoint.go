@@ -262,5 +262,6 @@ func (e *Elector) endCrashLoop() {
 	e.causes.Timer(e.now)
 	e.crashLoop.on = false
 	e.constrainAll()
-	e.report(event.Entry{Event: event.EventVRRPProbation, Detail: "no recent crashes: preemption is allowed again"})
+	e.report(event.Entry{Event: event.EventVRRPProbation, Detail: "the vrrp worker has not crashed recently: " +
+		"preemption is allowed again"})
 }

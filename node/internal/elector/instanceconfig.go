@@ -80,13 +80,16 @@ func (i *instance) cannotReceive(ev event.Heard) (vrrp.RejectReason, string) {
 	}
 	switch group := i.socket().Group; {
 	case !group.IsValid() && ev.Dst.IsMulticast():
-		return vrrp.RejectDestination, fmt.Sprintf("sent to %v, but this instance uses unicast_peer", ev.Dst)
+		return vrrp.RejectDestination, fmt.Sprintf("the advert was sent to %v, but this instance uses "+
+			"unicast_peer", ev.Dst)
 	case group.IsValid() && ev.Dst.IsMulticast() && ev.Dst != group:
-		return vrrp.RejectDestination, fmt.Sprintf("sent to %v, but this instance uses multicast group %v",
+		return vrrp.RejectDestination, fmt.Sprintf("the advert was sent to %v, but this instance uses "+
+			"multicast group %v",
 			ev.Dst, group)
 	case group.IsValid() && !ev.Dst.IsMulticast():
 		return vrrp.RejectDestination, fmt.Sprintf(
-			"sent by unicast to %v, but this instance has no unicast_peer", ev.Dst)
+			"the advert was sent by unicast to %v, but this "+
+				"instance has no unicast_peer", ev.Dst)
 	}
 	return 0, ""
 }
