@@ -251,8 +251,8 @@ func (d *Decoder) neighbour(p *packet) (vrid uint8, text string) {
 	if p.fault == nil && !p.addr.IsValid() { // a probe (RFC 5227)
 		if routers := d.vips[hostKey{p.link.port, p.arp.tpa}]; len(routers) > 0 {
 			vrid = routers[0].key.vrid
-			text += fmt.Sprintf(" It is a VIP of VRID %d. The sender would take this address if no host "+
-				"answered the probe", vrid)
+			text += fmt.Sprintf(" It is a VIP of VRID %d. If no host answers the probe, the "+
+				"sender will take this address", vrid)
 		}
 		return vrid, text
 	}

@@ -89,7 +89,8 @@ func (d *Decoder) notes() (out []string) {
 		lost += len(q.frames)
 	}
 	if lost > 0 {
-		say("%s of adverts that are incomplete in the capture; hosts discard such adverts", count(lost, "fragment"))
+		say("%s could not be reassembled because other fragments are missing from the capture; hosts "+
+			"discard incomplete adverts", count(lost, "fragment"))
 	}
 	if d.count.Steps > 0 {
 		say("the capture's clock went backwards %s, or several captures were joined; "+

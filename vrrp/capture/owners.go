@@ -186,7 +186,7 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 	case me.adverts > 1 && !prev.active:
 		e.cause, e.text = "remaining",
 			fmt.Sprintf(
-				"this router was already advertising as owner; %v was last heard %s earlier", prev.src,
+				"this router was already advertising as a second owner; %v was last heard %s earlier", prev.src,
 				human(d.age(prev.last)))
 	case me.adverts > 1 && !me.outranks(prev):
 		return // the owner lives: see overlap

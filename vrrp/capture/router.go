@@ -103,8 +103,8 @@ func (f *profile) differs(p *packet) *fault {
 	case a.Version == 3 && !p.advertIs6() && a.Checksum != f.form && !p.part && !f.part &&
 		a.Checksum != vrrp.ChecksumOldUnicast && f.form != vrrp.ChecksumOldUnicast:
 		return bad(vrrp.RejectChecksum,
-			"checksum covers the %s, but should cover the %s: keepalived 2.2.7 and FRR 8.4 reject this; "+
-				"use the same v3_checksum_as_v2 setting on all routers",
+			"checksum covers the %s, but should cover the %s: keepalived 2.2.7 and FRR 8.4 reject such "+
+				"adverts; use the same v3_checksum_as_v2 setting on all routers",
 			sumOf(a.Checksum), sumOf(f.form))
 	}
 	return nil
@@ -278,8 +278,8 @@ func (d *Decoder) ownSource(r *router, p *packet) bool {
 	known := ok && h.mac != p.link.mac && !p.link.mac.virtual(p.vrid) && !h.mac.virtual(p.vrid)
 	if known && d.now-h.seen < 4*p.advert.Interval {
 		p.refuse(vrrp.RejectOwnSource.String(),
-			"source %v belongs to %v (packet %d), but this advert came from %v: it is forged or looped "+
-				"back, or two hosts use the same IP address",
+			"source %v belongs to %v (packet %d), but this advert came from %v: the advert is forged or "+
+				"looped back, or two hosts use the same IP address",
 			p.ip.src, h.mac, h.n, p.link.mac)
 		d.conflict(r, p, nil, side{src: p.ip.src, mac: p.link.mac, vips: p.advert.Addrs})
 		return true
