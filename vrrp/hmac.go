@@ -101,7 +101,7 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 	}
 	if a.Derived != "" {
 		if len(a.Keys) > 0 {
-			bad("explicit keys cannot be combined with the cluster's keys")
+			bad("keys in the configuration cannot be combined with the cluster's own signing keys")
 		}
 		return errs
 	}
@@ -117,7 +117,7 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 		bad("active_key %d is not one of the keys", a.Active)
 	}
 	if a.Mode > HMACReceiveOnly {
-		bad("mode %d: use \"enforce\", \"permissive\" or \"receive-only\"", a.Mode)
+		bad("mode %d is invalid: use \"enforce\", \"permissive\" or \"receive-only\"", a.Mode)
 	}
 	if a.Window < 0 || a.Window > hmacWindowMax || a.Window%time.Second != 0 {
 		bad("time_window %v: use whole seconds from 1 to 300", a.Window)

@@ -332,7 +332,7 @@ func InGroup(lines []Tracked) (kept []Tracked, said []string) {
 			l.Weight = 0
 		default:
 			said = append(said,
-				fmt.Sprintf("%s: ignored in a sync group, as it has weight %d; set "+
+				fmt.Sprintf("%s is ignored because it has weight %d and the instance is in a sync group; set "+
 					"sync_group_tracking_weight to keep tracking it", l.cfg.Name, l.Weight))
 			continue
 		}
