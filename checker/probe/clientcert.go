@@ -145,7 +145,7 @@ func parseCertificate(f *config.TLSFiles, chain, key, authorities []byte) (*tls.
 		if public, ok := leaf.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); ok && !public.Equal(signer.Public()) {
 			return nil, &sslError{CodeBadSSLFile, "key", f.Key.Pos,
 				fmt.Sprintf("the key in %s does not belong to the certificate in %s", f.Key.V, f.Certificate.V),
-				"name the key that the certificate was issued for"}
+				"set \"key\" to the private key of this certificate"}
 		}
 		if len(cert.Certificate) == 1 {
 			cert.Certificate = append(cert.Certificate, issuers(leaf, authorities)...)

@@ -47,8 +47,8 @@ func (d *tlsDialer) connect(ctx context.Context, u *config.URL) (io.ReadWriter, 
 	if conn, hangUp, again := d.handshake(ctx, standardTLS(c, u, nil)); again == nil {
 		return conn, hangUp, nil
 	}
-	return nil, nil, fmt.Errorf("%w; the server needs a client certificate, or shares no cipher or group with the "+
-		"check: on the server, enable AES or ChaCha20, and ECDHE with X25519 or P-256", err)
+	return nil, nil, fmt.Errorf("%w; the server either needs a client certificate or shares no cipher or group "+
+		"with the check; in the second case, enable ECDHE (X25519 or P-256) and AES or ChaCha20 on it", err)
 }
 
 func serverName(c *config.Check, u *config.URL) string {
