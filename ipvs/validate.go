@@ -56,7 +56,7 @@ func (e Entry) Validate() error {
 func (k Key) Validate() error {
 	if k.FWMark != 0 {
 		if k.Addr.IsValid() && !k.Addr.IsUnspecified() {
-			return fmt.Errorf("service %s: has a firewall mark and the address %s; use one of them", k,
+			return fmt.Errorf("service %s has both a firewall mark and the address %s; use only one", k,
 				k.Addr)
 		}
 		return nil

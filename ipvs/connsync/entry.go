@@ -87,8 +87,8 @@ func cut(b []byte) (Entry, error) {
 	case size&^sizeBits != 0:
 		return nil, fmt.Errorf("unsupported entry version %d", size>>12)
 	case int(size) < base || int(size) > len(b):
-		return nil, fmt.Errorf("the entry claims to have %d bytes, but at least %d are needed and %d are "+
-			"available",
+		return nil, fmt.Errorf("the entry's length field says %d bytes; expected at least %d, and at most "+
+			"the %d left in the message",
 			size, base, len(b))
 	}
 	e := Entry(b[:size:size])

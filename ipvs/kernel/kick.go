@@ -84,7 +84,7 @@ func removeKick() []ipvs.Op {
 func (s *Sync) Kick(ctx context.Context, b ipvs.Backend) error {
 	add := ipvs.Plan(ipvs.Table{kickEntry()}, nil, nil)
 	if err := b.Apply(add); err != nil {
-		return fmt.Errorf("ipvs: adding the temporary service that triggers immediate connection sync: %w",
+		return fmt.Errorf("ipvs: cannot add the temporary service that triggers immediate connection sync: %w",
 			err)
 	}
 	calm, added := time.Duration(0), time.Now()
