@@ -177,7 +177,7 @@ func (d *decoder) clusterKeys(i *Instance) {
 	case !on.V || i.AuthHMAC != nil || len(d.cfg.Cluster.Peers) > 0:
 	case i.AuthType.Set:
 		d.Warnf(i.AuthType.Pos, "ignored", "authentication",
-			"delete the authentication block, which is weaker",
+			"delete the authentication block: a password is weaker than signed adverts",
 			"sign_adverts has no effect on vrrp_instance %s, which has a password", i.Name)
 	default:
 		i.AuthHMAC = &AuthHMAC{Pos: on.Pos, Cluster: true}

@@ -276,7 +276,7 @@ func (d *decoder) checkLeases() {
 	const code = "two-owners"
 	if len(d.cfg.Cluster.Peers) > 0 {
 		d.Warnf(pos, code, "takeover", "use \"takeover quorum\" only in a cluster that has no \"peer\" line",
-			"a peer router does not take a lease, so it can become a second owner")
+			"a router in a \"peer\" line needs no lease to take over, so it can become a second owner")
 	}
 	for _, i := range d.cfg.Instances {
 		if !d.cfg.Cluster.Leases(i.Name) {

@@ -214,7 +214,7 @@ func holdsAddresses(list string) bool {
 // surplus reports extra words, which keepalived ignores silently.
 func (d *decoder) surplus(s *syntax.Stmt, from int) {
 	w := s.Words[from]
-	hint := "if it is a setting, put it on its own line; here it is ignored"
+	hint := "if the extra text is a setting, put it on its own line"
 	if k := s.Scope.Lookup(w.Text); k != nil && k != s.Def {
 		hint = "start a new line: " + w.Text + " is a separate keyword and needs its own line"
 	} else if w.Text == "=" || w.Text == ";" {

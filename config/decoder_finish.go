@@ -85,7 +85,8 @@ func (d *decoder) checkVMACs() {
 		}
 		if old := seen[i.UseVMAC.Name]; old != nil {
 			d.Warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or omit the name",
-				"vrrp_instance %s already has a virtual interface %s; this name is ignored, as in keepalived", old.Name, i.UseVMAC.Name)
+				"vrrp_instance %s already uses the interface name %s, so the name is ignored here, as in keepalived",
+				old.Name, i.UseVMAC.Name)
 			i.UseVMAC.Name = ""
 			continue
 		}
@@ -169,7 +170,7 @@ func (d *decoder) checkPeers() {
 			if o := own[p.Addr]; o != nil && i.UnicastSrcIP.V != p.Addr {
 				d.Warnf(p.Pos, "own-address", "unicast_peer",
 					"use this director's own addresses; in a shared file, write: @NAME unicast_src_ip ADDRESS",
-					"%s is a unicast_peer here, but is this director's own address in vrrp_instance %s (%s)",
+					"unicast_peer %s is also this director's unicast_src_ip in vrrp_instance %s (%s)",
 					p.Addr, o.Name, o.UnicastSrcIP.Pos)
 			}
 		}

@@ -21,7 +21,7 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 	if unseen != "" {
 		what, hint = "%q %s: "+unseen, "retype the word with ordinary spaces around it"
 		if strings.HasPrefix(kw, lex.ByteOrderMark) {
-			hint = "joining files can leave one here; remove it: sed -i 's/^\\xEF\\xBB\\xBF//' FILE"
+			hint = "remove the byte order mark, which can come from joining files: sed -i 's/^\\xEF\\xBB\\xBF//' FILE"
 		}
 	} else if paste.IsLineNumber(kw) && len(s.Words) > 1 {
 		hint = diag.HintLineNumber
@@ -322,7 +322,7 @@ func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
 	case "path":
 		if !strings.HasPrefix(w.Text, "/") {
 			d.Warnf(w.Pos, "relative-path", kw, "use an absolute path",
-				"%s %q depends on the daemon's working directory", kw, lex.Shorten(w.Text))
+				"%s %q is a relative path, so it depends on the daemon's working directory", kw, lex.Shorten(w.Text))
 		}
 	case "bufs":
 		if !strings.EqualFold(w.Text, "MTU") && !strings.EqualFold(w.Text, "ADVERT") {

@@ -447,7 +447,7 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 		if !parts[0].Quoted {
 			d.Infof(s.Rest.PosAt(parts[1].Offset), "script-user", kw,
 				"to pass arguments, put the whole command in double quotes",
-				"%q is the user that runs the command, not an argument", lex.Shorten(cmd.User))
+				"%q is read as the user that runs the command, not as an argument", lex.Shorten(cmd.User))
 		}
 	}
 	if len(parts) > 2 {

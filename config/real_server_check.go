@@ -356,7 +356,7 @@ func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 			d.Errorf(k.Pos, "bad-value", k.Kind,
 				"delete PATH_CHECK, or use it in a virtual_server with an IPv4 address, a port, \"protocol "+
 					"TCP\" and \"lvs_method DR\"",
-				"PATH_CHECK tests whether a real server accepts packets for the VIP, which only direct routing needs")
+				"PATH_CHECK works only in an IPv4 TCP service that has a port and uses direct routing")
 		}
 	}
 	if k.Kind == "AGENT_CHECK" {
@@ -373,7 +373,7 @@ func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		if k.Misc.Timeout.V > k.DelayLoop.V {
 			d.Warnf(k.Misc.Timeout.Pos, "check-too-slow", "misc_timeout",
 				"set misc_timeout lower than delay_loop",
-				"the script may run for %s s, but is due to start every %s s (delay_loop)",
+				"misc_timeout lets the script run for %s s, but delay_loop schedules it every %s s",
 				lex.FormatSeconds(k.Misc.Timeout.V),
 				lex.FormatSeconds(k.DelayLoop.V))
 		}

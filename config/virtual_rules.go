@@ -113,7 +113,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		v6 := (r.From.IsValid() && r.From.Addr().Is6()) || (r.To.IsValid() && r.To.Addr().Is6())
 		if (o.Name == "inet6" && v4) || (o.Name == "inet" && v6) {
 			d.Errorf(o.Pos, "mixed-families", kw, "remove: "+o.Name,
-				"%s does not match the rule's addresses", o.Name)
+				"%s does not match the address family of the rule's \"from\" or \"to\"", o.Name)
 			return r, false
 		}
 		if o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived" {

@@ -328,7 +328,7 @@ func (d *decoder) finishInstance(i *Instance) {
 	i.WeightedIfaces = slices.DeleteFunc(i.WeightedIfaces, func(t Track) bool { return own(t.Name, t.Pos) })
 	if i.PromoteSecondaries.V && i.UseVMAC != nil {
 		d.Warnf(i.PromoteSecondaries.Pos, "ignored", "promote_secondaries", "delete it",
-			"a virtual interface promotes secondary addresses anyway")
+			"promote_secondaries has no effect: it is always enabled on a virtual interface")
 	}
 }
 

@@ -196,7 +196,7 @@ func vmac(d *decoder, s *syntax.Stmt) {
 // setVirtualInterface stores a use_vmac or use_ipvlan. Only a use_vmac may replace another one.
 func (d *decoder) setVirtualInterface(s *syntax.Stmt, v *VMAC, isVMAC bool) {
 	if old := d.inst.UseVMAC; old != nil && (!isVMAC || old.IPVLAN != "") {
-		d.Errorf(s.Pos, "duplicate-keyword", s.Keyword(), "choose one of the two, the same on all directors",
+		d.Errorf(s.Pos, "duplicate-keyword", s.Keyword(), "use either use_vmac or use_ipvlan, the same on all directors",
 			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
 				"exclusive", d.inst.Name, old.Pos)
 		return
@@ -392,8 +392,8 @@ func (d *decoder) finishIPVLAN(i *Instance, v *VMAC) {
 	for _, o := range d.cfg.Instances {
 		if w := o.UseVMAC; o != i && w != nil && w.IPVLAN != "" && o.Interface.V == i.Interface.V &&
 			w.IPVLAN != v.IPVLAN && i.Name > o.Name {
-			d.Errorf(v.Pos, "bad-value", kw, "write the same mode for both",
-				"all ipvlans on %s must use the same mode, and vrrp_instance %s uses %s", i.Interface.V, o.Name,
+			d.Errorf(v.Pos, "bad-value", kw, "use the same ipvlan mode in both instances",
+				"all ipvlans on %s must use the same mode, but vrrp_instance %s uses %s", i.Interface.V, o.Name,
 				w.IPVLAN)
 		}
 	}

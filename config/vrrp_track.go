@@ -398,7 +398,8 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 		case t.Weight.V == 0:
 			d.Errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("write: %s weight %d", t.Name,
 				ServiceWeight),
-				"weight 0 means FAULT: if the real servers of %s are down, every director gives up the VIPs", lex.Shorten(t.Name))
+				"weight 0 is not allowed: if the real servers of %s went down, every director would enter "+
+					"FAULT and give up the VIPs", lex.Shorten(t.Name))
 		case d.skipped: // it may be one of those that an outline does not have
 		case slices.Contains(d.facts.suspended, t.Name):
 			d.Errorf(t.Pos, "conflict", kw, "remove either track_service or ha_suspend",

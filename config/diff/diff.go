@@ -327,7 +327,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 			return "the owner does not change; VRRP routers outside the cluster need the same change"
 		case field == "Priority":
 			if from.NoPreempt.V && to.NoPreempt.V {
-				return "affects the next election; nopreempt keeps the current owner"
+				return "the new priority applies to the next election; nopreempt keeps the current owner"
 			}
 			return "the VIPs may move to another director"
 		}

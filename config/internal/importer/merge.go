@@ -67,7 +67,7 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 		ids[n], m.originals[n] = in.ids, in.original
 		originals = append(originals, in.original)
 		for _, d := range in.notes {
-			d.Hint = "the result has the settings as written, which may not be what keepalived was running"
+			d.Hint = "check the imported settings: they match this file, but keepalived may have run with others"
 			s.Add(d)
 		}
 		all, found := in.trees, in.errors
@@ -301,7 +301,7 @@ func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
 		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: TimeCorrected, Keyword: t.kw,
 			Pos:     diag.Pos{Column: int32(len("# "))},
 			Message: who + "behavior changes: " + t.ignored,
-			Hint:    "check that this is the time you want; the original is at " + t.pos.String()})
+			Hint:    "check that this is the duration you want; the original line is at " + t.pos.String()})
 		m.why = ""
 	} else if !continues {
 		note, message, hint := "ignored by keepalived: ", "keepalived ignores this, so it was commented out: ",

@@ -229,7 +229,7 @@ func correctTime(t *node, k *schema.Keyword, used string) (with, why string) {
 	}
 	why = fmt.Sprintf("keepalived reads this as \"%s %s\" (microseconds, not seconds); ", t.kw, misread)
 	if meant == "" {
-		return "", why + "import removed it, so the default applies"
+		return "", why + "import removed the setting, so the default applies"
 	}
 	with = t.kw + " " + meant
 	return with, why + fmt.Sprintf("import wrote %q", with)

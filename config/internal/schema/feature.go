@@ -26,7 +26,7 @@ var Features = []*Feature{
 	{Name: "yes", Done: true},
 	{Name: "vrf", Why: "the instance's sockets are not bound to the VRF; set interface to a member of the VRF"},
 	{Name: "fault-no-peer", Why: "an instance without unicast peers uses multicast instead of entering FAULT"},
-	{Name: "native-ipv6", Never: true, Why: "an instance has the address family of its VIPs"},
+	{Name: "native-ipv6", Never: true, Why: "the VIPs determine whether an instance uses IPv4 or IPv6"},
 	{Name: "vmac-notify", Why: "no additional netlink message is sent for the base interface"},
 	{Name: "boot-delay", Why: "VRRP starts regardless of the uptime; use vrrp_startup_delay"},
 	{Name: "bfd-consumer", Never: true,
@@ -37,7 +37,7 @@ var Features = []*Feature{
 	{Name: "iptables", Never: true, Why: "no_accept is implemented with nftables, in a separate table"},
 	{Name: "nft-ifindex", Never: true, Why: "the firewall rules match addresses only, not interfaces"},
 	{Name: "nft-ipvs", Never: true, Why: "no firewall mark is set for a virtual_server_group"},
-	{Name: "fifo-on-reload", Why: "a reload writes only the states that change to the FIFOs"},
+	{Name: "fifo-on-reload", Why: "on a reload, the FIFOs receive only the states that have changed"},
 	{Name: "snmp-rfc", Why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
 	{Name: "snmp-age", Never: true, Why: "SNMP data about services is at most 5 seconds old"},
 	{Name: "snmp-name", Why: "SNMP reports only the address, not the configured name"},
@@ -68,7 +68,7 @@ var Features = []*Feature{
 	{Name: "debug", Never: true, Why: "keepalived ignores this keyword too; for debug logs, run clusterd -D"},
 	{Name: "buffers", Never: true, Why: "clusterd sizes its buffers automatically"},
 	{Name: "reload-time", Never: true, Why: "a configuration takes effect when it is pushed"},
-	{Name: "other-design", Never: true, Why: "the setting does not apply to clusterd's design"},
+	{Name: "other-design", Never: true, Why: "clusterd works differently and does not need this setting"},
 }
 
 // FeatureNamed returns an entry of Features, which must exist.

@@ -24,7 +24,7 @@ type Obsolete struct {
 var ObsoleteWords = []Obsolete{
 	{Blocks: "global_defs", Word: "lvs_id", Modern: "router_id NAME", Why: "was renamed to router_id in keepalived 1.1", ReadAs: "router_id"},
 	{Blocks: "virtual_server", Word: "nat_mask",
-		Why: "only applied to LVS in Linux 2.2 and has been removed; NAT needs no mask", Silent: true},
+		Why: "was used only by LVS in Linux 2.2 and has been removed; NAT needs no mask", Silent: true},
 	{Blocks: "vrrp_instance vrrp_sync_group", Word: "lvs_sync_daemon_inteface",
 		Modern: "lvs_sync_daemon INTERFACE INSTANCE in global_defs; a cluster does not need it",
 		Why:    "is a common misspelling of lvs_sync_daemon_interface, and keepalived ignores it"},

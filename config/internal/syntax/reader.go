@@ -236,7 +236,7 @@ func (r *reader) split(l Line, f *frame) {
 				if !ok {
 					if hasUnmatchedClose(covered.Text) {
 						r.sink.Warnf(rest.Pos, "conditional-brace", "@", "put the } on a line of its own",
-							"the @ condition also covers the }, so the block is not closed on director %q",
+							"the } is on an @ line that director %q skips, so the block stays open there",
 							r.id)
 					}
 					return

@@ -198,7 +198,7 @@ func (rep *repetition) count(args [][]string, hex bool) (why string) {
 	}
 	switch {
 	case step == 0 || (end > start && step < 0) || (end < start && step > 0):
-		return fmt.Sprintf("a step of %d never leads from %d to %d", step, start, end)
+		return fmt.Sprintf("cannot count from %d to %d in steps of %d", start, end, step)
 	case hex && (start < 0 || end < 0):
 		return "~SEQx takes no negative numbers"
 	case (end-start)/step > maxRepetitions:
