@@ -157,8 +157,8 @@ func isFull(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.Err
 func (s *replica[M]) full(err error) error {
 	return &cluster.StoreError{Err: cluster.ErrFull, Reason: "etcd at " +
 		strings.Join(s.access.Endpoints, ", ") + ": " + explain(err) + "; nothing was written",
-		Todo: "etcdctl compact REVISION, etcdctl defrag --cluster, then etcdctl alarm disarm; if it fills " +
-			"up again, raise the quota. VRRP and health checks keep working meanwhile"}
+		Todo: "to free space, run etcdctl compact REVISION, etcdctl defrag --cluster, then etcdctl alarm disarm; " +
+			"if etcd fills up again, raise its quota. VRRP and health checks keep working meanwhile"}
 }
 
 // explain says an error of the client in an operator's words.

@@ -67,7 +67,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("this member's copy of the store: %w", err)
 	}
 	if c.Self != cfg.Self.ID {
-		return nil, fmt.Errorf("%s holds the copy of the store that belongs to member %d, not to member %d "+
+		return nil, fmt.Errorf("the copy of the store in %s belongs to member %d, but this host is member %d "+
 			"(%s)", cfg.Dir, c.Self, cfg.Self.ID,
 			cfg.Self.Name)
 	}
