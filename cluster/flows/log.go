@@ -141,7 +141,8 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 	case kindElapsed:
 		d := elapsed(r.number())
 		if d < 0 || time.Duration(d) > maxElapsed {
-			return nil, fmt.Errorf("the elapsed time %v is out of range", time.Duration(d))
+			return nil, fmt.Errorf("a connection sync entry advances the clock by %v, which is out of range",
+				time.Duration(d))
 		}
 		c = d
 	case kindBatch:
@@ -160,7 +161,8 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 		for len(r.b) > 0 && r.err == nil {
 			l.vips = append(l.vips, claimed{r.addr(), r.number()})
 			if !l.vips[len(l.vips)-1].addr.IsValid() || len(l.vips) > maxClaimed {
-				return nil, errors.New("the claim lists an invalid VIP or too many VIPs")
+				return nil, errors.New("a connection sync entry claims or releases an invalid VIP, or too many " +
+					"VIPs")
 			}
 		}
 		c = l
@@ -177,8 +179,8 @@ func (p *part) check() error {
 	m := connsync.Entries(p.entries, p.count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		if len(e) > maxConn || p.vip.IsValid() && virtual(e) != p.vip {
-			return fmt.Errorf("the record of a connection to %v (%d bytes) is too long or does not belong "+
-				"in the batch for VIP %v", e.Virtual(), len(e), p.vip)
+			return fmt.Errorf("the connection sync batch for VIP %v has an invalid record: it is for another "+
+				"VIP, or too long (destination %v, %d bytes)", p.vip, e.Virtual(), len(e))
 		}
 	}
 	return m.Err()
