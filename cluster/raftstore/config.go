@@ -93,7 +93,7 @@ func (c Config) withDefaults() (Config, error) {
 			maxGroupName)
 	}
 	if c.Machine == nil {
-		return c, errors.New("no state machine for the group")
+		return c, errors.New("the raft group's configuration has no state machine")
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -163,8 +163,8 @@ func (d *walDisk) Load() (Loaded, error) {
 		start.Index, start.Term = new(l.Snapshot.GetMetadata().GetIndex()),
 			new(l.Snapshot.GetMetadata().GetTerm())
 	} else if newest > 0 {
-		return l, fmt.Errorf("there is no readable snapshot in %s, but the log needs the one at index %d: "+
-			"%s", snapDir,
+		return l, fmt.Errorf("there is no readable snapshot in %s, but the raft log needs the snapshot at index "+
+			"%d: %s", snapDir,
 			newest, remedy)
 	}
 	if start.GetIndex() < newest {

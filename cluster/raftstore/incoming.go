@@ -280,8 +280,8 @@ func unpack(b []byte) (parcel, error) {
 		for rest := b; len(rest) > 0; fields++ {
 			_, _, n := protowire.ConsumeField(rest)
 			if n < 0 || fields > maxEntries {
-				return p, fmt.Errorf("the message (%d bytes) is malformed or has too many fields "+
-					"(stopped after %d)", len(b),
+				return p, fmt.Errorf("the raft message (%d bytes) is malformed or has too many fields: parsing "+
+					"stopped after %d fields", len(b),
 					fields)
 			}
 			rest = rest[n:]

@@ -30,7 +30,8 @@ func (g *Group) keep(k replica.Keep) error {
 			return err
 		}
 		if !told {
-			g.log.Error("the state cannot be saved; trying again", "error", &diskError{err})
+			g.log.Error("cannot save the store's state because the disk is full; retrying",
+				"error", &diskError{err})
 		}
 		select {
 		case <-g.done:
