@@ -86,8 +86,8 @@ const (
 const (
 	awaitLate = "no action is needed if this clears within a minute; otherwise check whether %[1]s is " +
 		"overloaded or disconnected: run top and clusterctl status there"
-	findLate = "check whether %[1]s is overloaded or disconnected: run top and clusterctl status there; if " +
-		"it is neither, it may be compromised; remove it: clusterctl member remove %[1]s"
+	findLate = "check whether %[1]s is overloaded or disconnected: run top and clusterctl status there. If you " +
+		"find neither problem, the host may be compromised: run clusterctl member remove %[1]s"
 )
 
 func (r *Replica) sender(id uint64) *sender {
