@@ -171,8 +171,8 @@ func (f *Follower) older(active int64) {
 		f.out = append(f.out, CatchUp{})
 		return
 	}
-	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d, "+
-		"which the other directors do not have. Their state directories were restored from older copies",
+	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d, which the "+
+		"other directors do not have because their state directories were restored from older copies",
 		active, f.status.Saved.Number))
 	f.later()
 }
