@@ -156,7 +156,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		ls = append(ls, l)
 	}
 	if r.err == nil && last == 0 {
-		r.fail("the lease section is present, but no lease was ever granted")
+		r.fail("the snapshot has a lease section, but records that no lease was ever granted")
 	}
 	return last, ls
 }
