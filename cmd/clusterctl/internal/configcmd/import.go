@@ -160,8 +160,8 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 		at = filepath.Join(filepath.Dir(t.main), beside)
 	default:
 		return nil, config.NotHere{Why: fmt.Sprintf("is a path on %s outside %s", t.director, configDir),
-			Hint: fmt.Sprintf("copy both directories into one local directory DIR, as DIR%s and DIR%s. "+
-				"Then use the argument %s=DIR", configDir, filepath.Dir(pattern), t.director)}
+			Hint: fmt.Sprintf("create a local directory DIR, copy %s to DIR%[1]s and %[2]s to DIR%[2]s, then use "+
+				"the argument %[3]s=DIR", configDir, filepath.Dir(pattern), t.director)}
 	}
 	names, err := t.Disk.Glob(at)
 	if err != nil || len(names) > 0 {
