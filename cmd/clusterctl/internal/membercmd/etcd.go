@@ -129,7 +129,7 @@ another, until a majority has switched. The others follow automatically.`,
 		}}
 	cmd.Flags().StringVar(&to, "to", "", "target `store`: etcd, or raft (built into the directors)")
 	cmd.Flags().BoolVar(&lost, "etcd-lost", false,
-		"continue with the directors' local data; use this if etcd is permanently lost")
+		"migrate from the directors' local copies of the store; use this if etcd is permanently lost")
 	etcd.add(cmd.Flags())
 	return cmd
 }

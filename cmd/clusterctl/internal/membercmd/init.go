@@ -221,7 +221,7 @@ it while the command runs, and could use it first to join as a director.`,
 	}
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
 	cmd.Flags().BoolVar(&o.Witness, "witness", false,
-		"join as a witness, the third vote for two directors; a witness runs no VRRP or health checks and "+
-			"receives no pushes")
+		"join as a witness, which gives a two-director cluster a third vote; a witness runs no VRRP or health "+
+			"checks and receives no pushes")
 	return cmd
 }
