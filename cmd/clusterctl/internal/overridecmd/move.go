@@ -181,7 +181,7 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		broken.Show(w)
 		switch {
 		case late != "":
-			console.Say(w, "not moved back yet: %s; a preempt_delay, if configured, starts now\n",
+			console.Say(w, "not moved back yet: %s; if the instance has a preempt_delay, that delay starts now\n",
 				console.Clean(late))
 		case broken.Certain():
 			console.Say(w, "moved after %.1f s, but clients of these virtual servers must reconnect\n",
