@@ -39,8 +39,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active (0: none exists yet), otherwise exit with status 7. The "+
-			"push overwrites any changes that others made in generation N")
+		"push only if generation `N` is active, otherwise exit with status 7; use 0 for the first push. The push "+
+			"replaces generation N, including any changes that others made in it")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -58,7 +58,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 		"run the configuration on director `NAME` alone first, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0, "roll back unless \"clusterctl confirm\" is run within this time")
 	f.BoolVar(&p.yes, "yes", false, "do not ask for confirmation, even if a VIP is removed")
-	f.StringVar(&p.req.ID, "id", "", "`ID` of an earlier push to retry; the same ID is never pushed twice")
+	f.StringVar(&p.req.ID, "id", "", "retry the push with this `ID`; if that push was already committed, it is "+
+		"not repeated")
 	// -1 means "not given", which the help should not print as a default.
 	f.Lookup("if-rev").DefValue, f.Lookup("watch").DefValue = "0", "0"
 	p.c.CompleteFlag(cmd, "if-rev", cli.GenerationNumbers)

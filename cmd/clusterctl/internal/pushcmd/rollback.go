@@ -42,8 +42,8 @@ func Rollback(c *cli.Session) *cobra.Command {
 			}
 			if n < 1 {
 				return api.Errorf(api.CodeUsage, "there is no generation before %d to roll back to", active.Number).
-					WithHint("generations that were rolled back or have the same content are skipped; " +
-						"to choose one: clusterctl history, then clusterctl rollback --to NUMBER")
+					WithHint("rollback skips generations that were rolled back or have the same content as the " +
+						"active one; to choose one: clusterctl history, then clusterctl rollback --to NUMBER")
 			}
 			g, err := cl.Generation(ctx, n)
 			if err != nil {
