@@ -73,7 +73,7 @@ default.`,
 			})
 		}}
 	console.SinceVar(cmd.Flags(), &since, "since", time.Hour,
-		"show events since this long ago, or since a UTC time; without --since, -w shows only new events")
+		"how far back to show events: a duration or a UTC time; without --since, -w shows only new events")
 	cmd.Flags().StringVar(&director, "node", "", "only events from director `NAME`")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
 		"follow new events until interrupted, or until --timeout expires")
@@ -175,6 +175,6 @@ the user at the control socket.`,
 			})
 		}}
 	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
-		"show requests since this long ago, or since a UTC time")
+		"how far back to show requests: a duration or a UTC time")
 	return cmd
 }

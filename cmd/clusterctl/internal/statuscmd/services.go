@@ -58,7 +58,8 @@ rates.`,
 	cmd.Flags().BoolVar(&q.Down, "down", false,
 		"show only services that are below their quorum, or have a real server that is down or has an "+
 			"override from \"clusterctl rs\"")
-	cmd.Flags().StringVar(&q.Node, "node", "", "show the table of director `NAME`, regardless of who owns the VIPs")
+	cmd.Flags().StringVar(&q.Node, "node", "", "show the services as director `NAME` sees them, even if it does "+
+		"not own their VIPs")
 	cmd.Flags().BoolVar(&rate, "rate", false, "show connections, packets and bytes per second")
 	cmd.Flags().BoolVar(&stats, "stats", false,
 		"show total connections, packets and bytes since the service was created")

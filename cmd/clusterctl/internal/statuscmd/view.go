@@ -175,7 +175,7 @@ func (v view) vips(w io.Writer, s *health.Status) {
 	}
 	_ = tw.Flush()
 	if more > 0 {
-		console.Say(w, "and %d more, none of which moved more recently than those above; to list all: "+
+		console.Say(w, "and %d more (ownership problems and recent moves come first); to list all: "+
 			"clusterctl status | less\n", more)
 	}
 }

@@ -47,9 +47,9 @@ on that director. The number appears in the journal, and in the log as cause=N.`
 		},
 	}
 	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
-		"search since this long ago, or since a UTC time")
+		"how far back to search: a duration or a UTC time")
 	console.DurationVar(cmd.Flags(), &before, "before", 10*time.Second,
-		"also show events from this long before the move")
+		"how far back to show events before the failover or failure")
 	return cmd
 }
 
