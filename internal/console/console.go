@@ -79,7 +79,7 @@ func (c *Console) Flags(root *cobra.Command, more map[string]string) {
 		"output `format`: table or json; some commands also accept jsonl (push, rollback, edit, events), "+
 			"sarif (check) or wide (services)")
 	DurationVar(f, &c.Timeout, "timeout", 0,
-		"time limit for the command (default: 30s; a push also waits 30s for the directors)")
+		"time limit for the command; for a push, how long each step waits for the directors (default: 30s)")
 	f.StringVar(&c.Color, "color", "auto",
 		"`when` to use color: auto, always or never; auto respects NO_COLOR")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
