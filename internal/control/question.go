@@ -55,7 +55,7 @@ func (q *Question) Check() error {
 		}
 	}
 	if len(q.Witness) > MaxWitness {
-		return fmt.Errorf("the query asks about %d owners at once, but at most %d can be reported",
+		return fmt.Errorf("the request contains %d queries from other directors; the limit is %d",
 			len(q.Witness), MaxWitness)
 	}
 	if q.Ping != nil && !q.Ping.Addr.IsValid() {
