@@ -76,9 +76,9 @@ func (c *clusterWorker) share() error {
 	}
 	if st, serr := os.Stat(c.policy.String()); group != "" && c.user != nil && serr == nil &&
 		st.Mode()&0o004 == 0 {
-		err = fmt.Errorf("the cluster worker (user %s) cannot give group %s access, because the worker "+
-			"cannot read the policy file %s: run chmod 644 on that file",
-			statedir.User, group, c.policy)
+		err = fmt.Errorf("group %s cannot use the control socket, because the cluster worker (user %s) cannot "+
+			"read the policy file %s: run chmod 644 on that file",
+			group, statedir.User, c.policy)
 	}
 	return err
 }

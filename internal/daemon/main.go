@@ -290,7 +290,8 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	if !s.vrrpOnly && !witness {
 		add("checker")
 	} else if err := host.ForgetReached(s.runDir); err != nil {
-		log.Warn("The service state used by track_service may be out of date", "error", err)
+		log.Warn("Cannot clear the saved service state; track_service may act on outdated results",
+			"error", err)
 	}
 	if s.file == "" {
 		add("cluster")
