@@ -159,7 +159,8 @@ func (r *rules) addPath(words []string) (better string) {
 		return strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") +
 			", if that is the correct path"
 	case strings.Contains(given, "*"):
-		return "a line for each file, or one line for the whole directory with / at the end of its path"
+		return "a line for each file, or one line with the directory's path and a trailing / (wildcards are not " +
+			"supported in paths)"
 	case !dir && err == nil && st.IsDir():
 		return word + " " + given + "/"
 	}
