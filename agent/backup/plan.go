@@ -62,7 +62,7 @@ var categories = []category{
 	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses the installed version"},
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
-	{identity.KeyRemoved, "removals", "removal records", false, "they describe members of the old cluster"},
+	{identity.KeyRemoved, "removals", "removal records", false, "the records apply only to the old cluster"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "all logins to the old cluster end"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
@@ -77,7 +77,7 @@ var categories = []category{
 // hostData is what users may expect in a backup, although it is not in the store.
 var hostData = []Item{
 	{Kind: "script_policy", What: "script policy", Note: "not in a backup; each host has its own file"},
-	{Kind: "journals", What: "events and audit log", Note: "not in a backup; each host has its own"},
+	{Kind: "journals", What: "events and audit log", Note: "not in a backup; each host keeps its own logs"},
 	{Kind: "connections", What: "IPVS connections and persistence templates", Note: "not in a backup"},
 }
 
@@ -165,8 +165,8 @@ func describe(item Item, key string, kvs []cluster.KV) Item {
 		}
 	case cluster.KeyActive:
 		if a, err := cluster.DecodeActive(kv.Value); err == nil && a.Trial != nil {
-			item.Note = fmt.Sprintf("generation %d was provisional, and is rolled back to %d when clusterd "+
-				"has run for %v", a.Number, a.Trial.Before.Number, a.Trial.For())
+			item.Note = fmt.Sprintf("generation %d was provisional; the cluster rolls back to generation %d "+
+				"after clusterd has run for %v", a.Number, a.Trial.Before.Number, a.Trial.For())
 			if a.Trial.Confirm {
 				item.Note += "; to keep it: clusterctl confirm"
 			}
@@ -211,7 +211,7 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 		case !o.Until.IsZero() && now.After(o.Until):
 			item.Note = "it expired at " + api.Day(o.Until)
 		case !o.Drains():
-			item.Note = fmt.Sprintf("the configured priorities apply after a restore; to repeat it: "+
+			item.Note = fmt.Sprintf("the configured priorities apply after a restore; to fail over again: "+
 				"clusterctl failover %s --to %s", shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
 		default:
 			item.Note = "applies to the new director named " + o.Node
