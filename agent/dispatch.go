@@ -54,7 +54,7 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 		s.peers.SyncMembers()
 	case supervisor.KindState:
 		if err := s.peers.Publish(m.Topic, m.Data); err != nil {
-			s.self.Log.Debug("a worker published state that cannot be sent to the other directors",
+			s.self.Log.Debug("cannot send a worker's state to the other directors",
 				"worker", name, "error", err)
 		}
 	}
