@@ -192,7 +192,7 @@ func askToJoin(ctx context.Context, tok identity.Token, req Request,
 				return resp, nil
 			case errors.Is(err, errForeignKey):
 				foreign = api.Errorf(api.CodeDenied,
-					"the host at %s does not hold the key that the join token names", m.Address).
+					"the host at %s does not hold the key listed in the join token", m.Address).
 					WithHint("the token belongs to another cluster, or that member has been replaced: " +
 						"create a new token on a member of the cluster you want to join (clusterctl token " +
 						"create); if that does not help, something is intercepting the connection")
