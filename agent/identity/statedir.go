@@ -148,7 +148,7 @@ func CheckFree(dir string) error {
 				"(data stored only there is lost)")
 	} else if errors.Is(err, errUnconverted) {
 		return api.Errorf(api.CodeConflict, "%v", err).
-			WithHint("the director stays in its cluster, so init and join are not needed; to start over " +
+			WithHint("this director is still a cluster member, so init and join are not needed; to start over " +
 				"instead, stop clusterd and move the directory away")
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return api.Errorf(api.CodeConflict, "state directory %s is in use and damaged: %v", dir,
