@@ -55,7 +55,7 @@ var kinds = map[Why]struct {
 		"a host sends member-only requests with an unknown key",
 		"if clusterctl member list shows that host, the host has only just joined and no action is needed; " +
 			"otherwise block the source address"},
-	NoKey: {node.EventPortFlood, 120, 120, "a flood of connections from clients that present no member key",
+	NoKey: {node.EventPortFlood, 120, 120, "clients without a member key are flooding the cluster port",
 		"block the address, or open the cluster port to members only"},
 	WrongToken: {node.EventPortToken, 1, 20, "refused joins: wrong token",
 		"clusterctl token list shows the valid tokens"},
