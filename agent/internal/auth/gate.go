@@ -97,7 +97,7 @@ var errUnknownKey = errors.New("the peer's key is not in the member list")
 func (gate *Gate) MemberOf(c net.Conn) (cluster.Member, error) {
 	g, ok := inbound.Of(c)
 	if !ok {
-		return cluster.Member{}, errors.New("the connection was not accepted by this listener")
+		return cluster.Member{}, errors.New("the connection did not arrive on the cluster port")
 	}
 	m, ok := gate.Recognise(g, c.(*tls.Conn).ConnectionState())
 	if !ok {
