@@ -38,7 +38,8 @@ func (mgr *Manager) Recover() (kept string, err error) {
 	stop(errRecover)
 	if !mgr.awaitRecovery(a) {
 		return "", api.Errorf(api.CodeTimeout,
-			"the store did not close; it is unchanged").WithHint("clusterctl status shows its state")
+			"recovery timed out while closing the store; the store is unchanged").
+			WithHint("clusterctl status shows whether the store is open")
 	}
 	if a.err != nil {
 		return "", api.Errorf(api.CodeStore, "the store is unchanged: %v", a.err)
@@ -105,7 +106,7 @@ func (mgr *Manager) NoteLost(k cluster.Key) bool {
 		return false
 	}
 	if mgr.self.Now().Sub(mgr.lostSeen[k]) > lostAliveFor {
-		mgr.self.Log.Warn("a member that was dropped by recovery is connecting: "+r.Says(m), "next", mgr.rejoinHint(r, m))
+		mgr.self.Log.Warn("a former member is trying to connect: "+r.Says(m), "next", mgr.rejoinHint(r, m))
 	}
 	mgr.lostSeen[k] = mgr.self.Now()
 	return true
