@@ -122,7 +122,7 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	}
 	if err := localstore.RevokeTokens(ctx, st); err != nil {
 		return m, api.Errorf(api.CodeStore,
-			"%[1]s is removed, but revoking the join tokens failed, and %[1]s may know some of them: %[2]v",
+			"%[1]s is removed, but could rejoin with a join token that it knows: cannot revoke the tokens: %[2]v",
 			name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}

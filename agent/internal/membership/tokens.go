@@ -63,7 +63,7 @@ func (s *Service) HandleTokenCreate(r *http.Request, req api.TokenRequest) (any,
 		}
 		if !s.Self.HasMember(req.Replaces) {
 			return nil, api.Errorf(api.CodeNotFound, "no member is named %q", req.Replaces).
-				WithHint("clusterctl member list; to add a director: clusterctl token create")
+				WithHint("clusterctl member list shows the names; to add a director: clusterctl token create")
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
