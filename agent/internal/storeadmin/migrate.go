@@ -248,7 +248,7 @@ func (s *Service) FollowMissedMigration(ctx context.Context, st storage.Store, r
 	var reply StoreAnswer
 	if err := s.Fleet.Client(ask).Call(ctx, http.MethodGet, "/api/v1/store", nil, &reply); err != nil ||
 		reply.Number <= here {
-		s.Self.Log.Warn("the other directors use another store, but did not report which one",
+		s.Self.Log.Warn("the other directors have migrated to another store, but its access details could not be fetched",
 			"asked", ask.Name, "error", err)
 		return
 	}
