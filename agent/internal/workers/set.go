@@ -81,7 +81,7 @@ func (s *Set) Send(name string, m supervisor.Message) error {
 // failure.
 func (s *Set) NotifyVRRP(m supervisor.Message) {
 	if err := s.Send(VRRP, m); err != nil {
-		s.self.Log.Warn("cannot tell a worker which VIPs it may own or must wait for", "worker", VRRP, "error", err)
+		s.self.Log.Warn("cannot tell the vrrp worker which VIPs this director may own", "worker", VRRP, "error", err)
 	}
 }
 
