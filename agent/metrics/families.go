@@ -76,7 +76,7 @@ var own = []family{
 	{"quorate_service_real_servers", gauge, "service state", "real servers of the virtual server by " +
 		"state: up or down"},
 	{"quorate_real_server_up", gauge, ofServer,
-		"whether the real server passes its health checks; absent while they are suspended"},
+		"whether the real server passes its health checks; absent while the checks are suspended"},
 	{"quorate_check_duration_seconds", gauge, ofServer,
 		"duration of the last health check attempt, accurate to about 5 ms"},
 	{"quorate_check_failures_total", counter, ofServer, "failed health check attempts"},
@@ -104,7 +104,7 @@ var own = []family{
 			"all its workers"},
 	{"quorate_generation_drift", gauge, "", "how many generations this director lags behind the cluster"},
 	{"quorate_generation_failed", gauge, "worker",
-		"whether the worker rejects the generation that it should run"},
+		"whether the vrrp or checker worker failed to apply the current configuration generation"},
 	{"quorate_generation_on_trial", gauge, "", "whether the active generation is provisional and may " +
 		"still be rolled back"},
 
@@ -113,7 +113,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest time by which the worker missed a deadline, such as sending an advert, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"shortest time that was left on the fence timer at any renewal in the last minute (only with " +
+		"shortest time left before the fence timer would have expired, over the last minute (only with " +
 			"'takeover quorum')"},
 	{"quorate_repairs_total", counter, "kind",
 		"changes to the host by other programs that clusterd has reverted"},
@@ -122,7 +122,7 @@ var own = []family{
 	{"quorate_flows_joined", gauge, "", "whether this director is syncing connections with the other directors"},
 	{"quorate_flows_caught_up", gauge, "",
 		"whether this director has finished its initial connection sync"},
-	{"quorate_flows_connections", gauge, "", "connections of all directors known to this director"},
+	{"quorate_flows_connections", gauge, "", "connections in this director's sync table, from all directors"},
 	{"quorate_flows_waiting", gauge, "", "connections waiting to be sent to the other directors"},
 	{"quorate_flows_lacking_changes", gauge, "", "changes to the connection table not yet applied to this " +
 		"director's kernel"},
