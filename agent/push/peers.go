@@ -132,7 +132,8 @@ func notSentTo(configs map[string]*config.Config, name string, in *config.Instan
 	d := config.Diagnostic{Severity: config.Error, Code: diagNotPeer, Pos: at, Keyword: "unicast_peer",
 		Nodes: lacking,
 		Message: fmt.Sprintf("vrrp_instance %s: %s would receive no adverts from %s, whose unicast_peer "+
-			"list lacks its address %s: there would be two owners", in.Name, name, strings.Join(lacking, ", "), addr),
+			"list lacks the address of %s (%s): there would be two owners",
+			in.Name, name, strings.Join(lacking, ", "), name, addr),
 		Hint: "add to unicast_peer: " + strings.Join(lines, " and ")}
 	if unknown {
 		d.Hint += fmt.Sprintf("; add the address even if the list already has a NAT address of %s, because "+

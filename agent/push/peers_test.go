@@ -36,7 +36,7 @@ func TestCheckPeers(t *testing.T) {
 	}{
 		{what: "complete", peers: []int{1, 2, 3, 4}},
 		{what: "a newcomer is missing everywhere", peers: []int{1, 2, 3}, severity: config.Error,
-			want: "d4 would receive no adverts from d1, d2, d3, whose unicast_peer list lacks its address 192.0.2.4",
+			want: "d4 would receive no adverts from d1, d2, d3, whose unicast_peer list lacks the address of d4 (192.0.2.4)",
 			hint: "add to unicast_peer: @^d4 192.0.2.4"},
 		{what: "missing on one", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4",
 			to: "@d1 192.0.2.4\n        @d3 192.0.2.4", severity: config.Error,

@@ -368,7 +368,7 @@ func cutOff(st *api.NodeStatus) string {
 	case st.StoreError != "":
 		return st.StoreError
 	case !st.Store.HasQuorum:
-		return "it has no contact with a leader"
+		return "it cannot reach the cluster leader"
 	}
 	for _, x := range st.Store.Refused {
 		if x.Member != "" {

@@ -29,7 +29,7 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 		out = append(out, config.Diagnostic{Severity: config.Error, Code: diagMemberAddress, Pos: pos,
 			Keyword: keyword,
 			Message: fmt.Sprintf("%s at which the other members reach %s: %s would become unreachable, and "+
-				"another push could not fix that", is, m.Name, m.Name),
+				"could not receive a corrected configuration", is, m.Name, m.Name),
 			Hint: fmt.Sprintf("use another address; or change the cluster address of %s: clusterctl "+
 				"member address %s ADDRESS",
 				m.Name, shellescape.Quote(m.Name))})

@@ -28,8 +28,8 @@ func (p *push) allowSize(ctx context.Context) error {
 		}
 	}
 	if len(others) > 0 {
-		return api.Errorf(api.CodeConflict, "the configuration is larger than %d MiB, which needs support from "+
-			"every member; down or too old: %s", cluster.MaxFileBytes>>20, strings.Join(others, ", ")).
+		return api.Errorf(api.CodeConflict, "every member must support a configuration larger than %d MiB, "+
+			"but these members are down or too old: %s", cluster.MaxFileBytes>>20, strings.Join(others, ", ")).
 			WithHint("nothing was changed; start or upgrade these members and retry")
 	}
 	if p.req.DryRun {

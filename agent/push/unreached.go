@@ -113,8 +113,8 @@ func outranks(was, is map[string]*config.Config, answer map[string]bool, name st
 	for _, i := range was[name].Instances {
 		now := best(is, i.Name)
 		if now > 0 && i.Preempts(i.Priority.V) > now && best(was, i.Name) >= i.Priority.V {
-			out = append(out, fmt.Sprintf("may take over %s: if it is running, it keeps its old priority "+
-				"%d, while the other directors will have at most %d",
+			out = append(out, fmt.Sprintf("may take over %s if it is still running: it keeps its old priority "+
+				"%d, and the other directors will have priority %d or lower",
 				i.Name, i.Priority.V, now))
 		}
 	}
