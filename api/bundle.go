@@ -30,8 +30,8 @@ const MaxBundle = 11 << 20
 func checkSize(g *cluster.Generation, packed []byte) error {
 	const hint = "nothing was changed; remove what is not needed, or divide the services among several clusters"
 	if n := g.Size(); n > cluster.MaxGenerationBytes {
-		return Errorf(CodeInvalid, "the files for all directors total %d bytes; the limit is %d MiB", n,
-			cluster.MaxGenerationBytes>>20).WithHint(hint)
+		return Errorf(CodeInvalid, "the configuration files of all directors add up to %d bytes; "+
+			"the limit is %d MiB", n, cluster.MaxGenerationBytes>>20).WithHint(hint)
 	}
 	if len(packed) > MaxBundle {
 		return Errorf(CodeInvalid, "the files have %d bytes after compression; the limit is %d MiB", len(packed),

@@ -146,7 +146,7 @@ func LoseQuorum(all []Service, o node.ServerOrder) (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s loses service quorum: no other real server is up", s.Service))
 			if weight > 0 {
 				lines[len(lines)-1] = fmt.Sprintf("%s loses service quorum: the remaining real servers "+
-					"have weight %d of the required %d", s.Service, weight, s.Quorum)
+					"have a total weight of %d, but the quorum is %d", s.Service, weight, s.Quorum)
 			}
 		}
 	}
