@@ -52,7 +52,7 @@ func (s *Story) exclude(ev *api.Events, t node.Entry) {
 		_, silent := ev.Silent[name]
 		switch _, err := netip.ParseAddr(name); {
 		case err == nil:
-			s.Unseen = append(s.Unseen, name+" is not a director: check its own log")
+			s.Unseen = append(s.Unseen, name+" is not a director: check that host's log")
 		case silent:
 		case at < 0:
 			s.Unseen = append(s.Unseen, "the journal of "+name+" is empty")
