@@ -145,8 +145,10 @@ func testLogLimits(t *testing.T, version string) {
 	l.put(b, "/2")
 	l.alike(a, b)
 
-	for range 20 {
-		if _, err := root.Put(ctxT(t), "x", strings.Repeat("x", 1<<20)); err != nil {
+	// Small values, because etcd copies a page with several of them at each commit, which would use up
+	// the other half of the quota.
+	for range 150 {
+		if _, err := root.Put(ctxT(t), "x", strings.Repeat("x", 128<<10)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -80,7 +80,13 @@ var timedTests = []timedTest{
 	// Parsing and storing 17 MiB must fit into the timeouts of a push.
 	{"agent/...", "TestLargeConfiguration"},
 	{"agent/...", "TestTooLargeChangesNothing"},
+	// Sealing and writing 8 MiB must fit into the timeout of one request to etcd.
+	{"cluster/etcdstore", "TestConformance/Oldest/LargestTxn"},
+	{"cluster/etcdstore", "TestConformance/Current/LargestTxn"},
+	{"cluster/etcdstore", "TestConformance/RootStatus/LargestTxn"},
+	// Real daemons with adverts every 200 ms.
 	{"cmd/clusterlab", "TestDecodeKeepalived"},
+	// Bounds on CPU time and delays.
 	{"node/host/...", "TestFlood"},
 	{"node/host/...", "TestManyInstances"},
 	{"node/host", "TestRepair"},
