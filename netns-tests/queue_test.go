@@ -26,7 +26,8 @@ const (
 	// inNamespaces is a lab on this kernel. It mostly waits.
 	inNamespaces
 	// busyGuest holds a whole lab. It needs a CPU of its own: with half of one, its real-time workers
-	// starve all others. Package uml pins the first guests of a process to different CPUs.
+	// starve all others. So it runs after most labs. Package uml pins the first guests of a process to
+	// different CPUs.
 	busyGuest
 	// foreignGuest is a busy guest that another process boots. It may be pinned to any CPU, so it
 	// runs without other guests and after most labs.
@@ -66,8 +67,7 @@ const (
 	// queueTick is how often the queue starts tests. A new test waits at least this long, because all
 	// parallel tests arrive together and the order should cover them all.
 	queueTick = 500 * time.Millisecond
-	// spareBelow is the CPU usage below which one more lab may start at each tick. With a busy guest
-	// on one of two CPUs, it leaves half of the other one free.
+	// spareBelow is the CPU usage below which one more lab may start at each tick.
 	spareBelow = 0.75
 	// idleGuestTests is how many tests with idleGuests run at once.
 	idleGuestTests = 3
@@ -162,11 +162,11 @@ func (q *queue) admit(now time.Time, usage float64) {
 		case foreignGuest:
 			fits = fewLabs && n[foreignGuest]+n[busyGuest]+n[idleGuests] == 0
 		case busyGuest:
-			cpus := max(1, q.cpus/2)
-			if fewLabs {
-				cpus = q.cpus
+			cpus := q.cpus
+			if n[inNamespaces] > 0 {
+				cpus = max(1, q.cpus/2)
 			}
-			fits = n[foreignGuest]+n[idleGuests] == 0 && n[busyGuest] < cpus
+			fits = fewLabs && n[foreignGuest]+n[idleGuests] == 0 && n[busyGuest] < cpus
 		case idleGuests:
 			fits = n[foreignGuest]+n[busyGuest] == 0 && n[idleGuests] < idleGuestTests
 		}
@@ -266,16 +266,17 @@ func TestQueue(t *testing.T) {
 		start string
 	}{
 		{"", 0, ""},
-		{"quiet", 0, "lab1 lab2 busy1"},
+		{"quiet", 0, "lab1 lab2"},
 		{"", 0.9, ""},
 		{"", 0.5, "lab3"},
 		{"", 0.5, "lab4"},
 		{"lab1", 1, ""},
 		{"", 0.5, "lab5"},
-		{"lab2 lab3", 1, "busy2"},
-		{"busy1 lab4", 1, "busy3"},
+		{"lab2 lab3", 1, "busy1"},
+		{"lab4 lab5", 1, "busy2"},
+		{"busy1", 1, "busy3"},
 		{"busy2", 0, ""},
-		{"busy3 lab5", 1, "foreign"},
+		{"busy3", 1, "foreign"},
 		{"foreign", 1, "idle1 idle2"},
 	} {
 		for name := range strings.FieldsSeq(step.end) {
