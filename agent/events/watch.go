@@ -181,7 +181,7 @@ func (f *Feed) watchEvents(r *http.Request, since time.Time) (any, error) {
 		}
 		sign := time.NewTicker(watchSign)
 		defer sign.Stop()
-		if _, err := fmt.Fprint(w, ": from here on as it happens\n\n"); err != nil || to.Flush() != nil {
+		if _, err := fmt.Fprint(w, ": live events follow\n\n"); err != nil || to.Flush() != nil {
 			return
 		}
 		for {

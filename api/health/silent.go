@@ -60,7 +60,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			fmt.Sprintf("on %s: ip route get %v; ip -br addr", s.From, host)
 	case r.Next != "" && !is(syscall.ECONNREFUSED):
 		return text + fmt.Sprintf("; it will be reachable at %s once its host has that address", r.Next),
-			fmt.Sprintf("on %s: ip -br addr; add the missing address to the host", name)
+			fmt.Sprintf("on %s: add the missing address; to list the addresses, run ip -br addr", name)
 	case len(cut) > 0:
 		return text + fmt.Sprintf("; it is up, but its adverts for %s do not arrive, so that network "+
 				"segment is partitioned", strings.Join(cut, ", ")),
