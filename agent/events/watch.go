@@ -24,7 +24,7 @@ const (
 	feedAgain    = 2 * time.Second  // after a director has not answered, and between looks at the member list
 )
 
-// followEvents tells of the events of every member until ctx ends. It closes ready when the first
+// followEvents reports the events of every member until ctx ends. It closes ready when the first
 // request to each member has returned.
 func (f *Feed) followEvents(ctx context.Context, ready chan<- struct{}) {
 	asked := map[uint64]context.CancelFunc{}

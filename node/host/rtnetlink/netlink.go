@@ -281,7 +281,7 @@ func (l *Links) read(last map[string]LinkNews, full bool) error {
 			// The addresses follow; that an interface went down must not wait for them.
 			was, known := last[name]
 			if n.Link.Exists && (!known || was.Index != n.Index) {
-				nowait.Signal(l.kick) // nobody may ever tell of an address of it
+				nowait.Signal(l.kick) // a new interface may never get an address event
 				continue
 			}
 			if n.Link.Exists {
