@@ -16,7 +16,7 @@ import (
 //	1.2 d1 VI_1 vrrp.master BACKUP>MASTER preempt 7 priority 100 > 90     second, director, instance, event, states, reason, cause, detail
 //
 // "-" stands for nothing, "~" for a blank, and first:EVENT is one with node.Entry.First. A state
-// may end with /0.3s, the time without an owner. Director dN is at 10.0.0.N.
+// may end with /0.3s, the time without an owner, and a cause with /TRIGGER. Director dN is at 10.0.0.N.
 func Events(input string) (*api.Events, error) {
 	var es []node.Entry
 	for line := range strings.Lines(input) {
@@ -31,7 +31,8 @@ func Events(input string) (*api.Events, error) {
 			}
 		}
 		at, err := strconv.ParseFloat(w[0], 64)
-		cause, cerr := strconv.ParseUint(w[6], 10, 64)
+		number, trigger, _ := strings.Cut(w[6], "/")
+		cause, cerr := strconv.ParseUint(number, 10, 64)
 		if err != nil || cerr != nil {
 			return nil, fmt.Errorf("line %q", line)
 		}
@@ -40,7 +41,7 @@ func Events(input string) (*api.Events, error) {
 		event, first := strings.CutPrefix(w[3], "first:")
 		e := node.Entry{Time: Now.Add(time.Duration(at * float64(time.Second))), Node: w[1], Instance: w[2],
 			Event: node.EventKind(event), First: first, From: from, To: to, Reason: w[5], Cause: cause,
-			Detail: w[7]}
+			Trigger: trigger, Detail: w[7]}
 		e.Gap, _ = time.ParseDuration(gap)
 		es = append(es, e)
 	}

@@ -78,20 +78,43 @@ const (
 )
 
 // movesUntil counts the changes of owner in the flapSpan before a move, except those that an operator
-// asked for. The journal of one of the two owners is enough, so an owner that crashes is counted too.
+// asked for. It returns 0 if the last one is such a move. The journal of one of the two owners is enough,
+// so an owner that crashes is counted too.
 func (p *past) movesUntil(end time.Time) (n int) {
-	list := p.reigns()
-	for k, r := range list {
-		if k == 0 || r.who == list[k-1].who || end.Sub(r.at) > flapSpan {
-			continue
-		}
-		if !slices.ContainsFunc(p.states, func(e node.Entry) bool {
-			return e.Reason == "order" && e.Time.Sub(r.at).Abs() <= api.MoveSpan
-		}) {
+	list := slices.CompactFunc(p.reigns(), func(a, b reign) bool { return a.who == b.who })
+	for k := len(list) - 1; k > 0 && end.Sub(list[k].at) <= flapSpan; k-- {
+		if !p.requested(list[k-1], list[k]) {
 			n++
+		} else if n == 0 {
+			break
 		}
 	}
 	return n
+}
+
+// overrideTrigger is the node.Entry.Trigger of an operator's drain or failover, and of its end.
+const overrideTrigger = "administrative override"
+
+// requested reports whether an operator caused a change of owner. Only some of those transitions have the
+// reason "order". After an undrain, for example, the priority changes and an ordinary preemption follows.
+func (p *past) requested(from, to reign) bool {
+	override := false
+	for _, e := range p.Entries {
+		if e.Event == node.EventVRRPPriority && (e.Node == from.who || e.Node == to.who) &&
+			e.Time.After(from.at) && !e.Time.After(to.at) {
+			override = e.Trigger == overrideTrigger
+		}
+	}
+	for _, e := range p.states {
+		switch {
+		case e.Time.Sub(to.at).Abs() > api.MoveSpan:
+		case e.Reason == "order":
+			return true
+		case e.Node == to.who && e.Reason == "master-down", e.Node == from.who && e.From == "MASTER" && e.To != "BACKUP":
+			override = false // the owner failed or was stopped
+		}
+	}
+	return override
 }
 
 // lastMove finds the last takeover, what the owner before said when it left, and who that was. If

@@ -38,6 +38,11 @@ type Story struct {
 	Same []node.Entry `json:"same"`
 }
 
+// DuringStall reports whether the second owner held the VIP while Stayed was stalled.
+func (s *Story) DuringStall() bool {
+	return s.Root != nil && s.Root.Event == node.EventVRRPLapse && s.Root.Node == s.Stayed
+}
+
 // causeSpan is how far apart entries with one cause may be: after a reboot numbers come again.
 const causeSpan = time.Minute
 
@@ -154,7 +159,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	}
 	if latest {
 		p.addLaterEvents(s)
-		if n := p.movesUntil(t.Time); n > flapMoves && t.Reason != "order" {
+		if n := p.movesUntil(t.Time); n > flapMoves {
 			s.Because += fmt.Sprintf("; flapping: at least %d moves in %.0f minutes", n, flapSpan.Minutes())
 		}
 	}
