@@ -140,6 +140,8 @@ func (a *Address) tell(ev *api.Events, now time.Time) {
 		a.Moved = fmt.Sprintf("back on %s %s", t.Node, at)
 	case t.To == "MASTER":
 		a.Moved = fmt.Sprintf("%s %s", t.Node, at)
+	case s.DuringStall():
+		a.Moved = fmt.Sprintf("on %s until %s, while %s was stalled", t.Node, t.Time.UTC().Format("15:04"), s.Stayed)
 	case s.Stayed != "":
 		a.Moved = fmt.Sprintf("stayed with %s; %s was also MASTER until %s", s.Stayed, t.Node,
 			t.Time.UTC().Format("15:04"))

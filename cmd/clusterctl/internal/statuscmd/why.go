@@ -1,7 +1,6 @@
 package statuscmd
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -73,6 +72,9 @@ func showStory(w io.Writer, s *why.Story) {
 			console.Name(t.Instance), t.Node, at)
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
+	case s.DuringStall():
+		console.Say(w, "%s moved to %s while %s was stalled, until %s; %s never left MASTER\n",
+			console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
 	case s.Stayed != "":
 		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)
@@ -112,7 +114,9 @@ func showEvidence(w io.Writer, s *why.Story) {
 			console.Say(w, "%-12s%s\n", part.title, console.Clean(strings.Join(part.list, part.by)))
 		}
 	}
-	console.Say(w, "cause %d: %s\n", s.Transition.Cause, cmp.Or(console.Clean(s.Transition.Trigger), "unknown"))
+	if t := s.Transition; t.Trigger != "" {
+		console.Say(w, "cause %d: %s\n", t.Cause, console.Clean(t.Trigger))
+	}
 	for _, part := range []struct {
 		title string
 		list  []node.Entry
