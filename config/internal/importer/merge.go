@@ -97,6 +97,9 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 	}
 	ds := im.Render(name, source.Files{name: text}, nodes)
 	ds.RejectNew()
+	if m.sharedSource { // the peer lists cannot be checked against wrong source addresses
+		ds = slices.DeleteFunc(ds, func(d diag.Diagnostic) bool { return d.Code == "peer-missing" })
+	}
 	referToLeftOut(ds, findings, text)
 	said := map[int32]bool{} // lines for which Render has a more specific diagnostic
 	for _, d := range ds {
@@ -189,6 +192,8 @@ type merger struct {
 	// the last token that was commented out, and the reason
 	ignored *token
 	why     string
+
+	sharedSource bool // see reportSharedSource
 }
 
 // perNode are the settings that normally differ between directors. Other differences get a warning.
@@ -274,6 +279,9 @@ func (m *merger) slot(at map[string]*node, here []string, depth int) {
 	}
 	for _, t := range order {
 		m.statement(at, groups[t], depth)
+		if first.kw == "unicast_src_ip" && len(groups[t]) > 1 {
+			m.reportSharedSource(groups[t])
+		}
 	}
 	onlyDev := first.list && len(have) == len(here)
 	if (len(order) > 1 || len(have) < len(here)) && !onlyDev && !slices.Contains(perNode, first.kw) &&
@@ -355,6 +363,17 @@ func (m *merger) reportDifference(t *node, have []string, what string) {
 	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "files-differ", Keyword: t.kw,
 		Message: t.kw + " " + what,
 		Hint:    "if the difference is unintended, write the setting once, without an @ prefix"})
+}
+
+// reportSharedSource reports that the last token gives several directors one unicast_src_ip, as when a new
+// director is imported from another director's file.
+func (m *merger) reportSharedSource(who []string) {
+	k := m.tokens[len(m.tokens)-1]
+	m.sharedSource = true
+	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "same-source", Keyword: "unicast_src_ip",
+		Message: strings.Join(who, " and ") + " have the same unicast_src_ip, but each director must send from its own address",
+		Hint: `replace the unicast_src_ip lines with one "@NAME unicast_src_ip ADDRESS" per director, and the ` +
+			`entries of unicast_peer with one "@^NAME ADDRESS" per director; then run clusterctl check`})
 }
 
 func (m *merger) add(t *token) { m.tokens = append(m.tokens, t) }
