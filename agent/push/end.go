@@ -1,6 +1,7 @@
 package push
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,10 +12,12 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
+	"quorate/internal/pulse"
+	"quorate/node"
 )
 
 // end is what the pusher hears last.
-func (p *push) end(e rollout.End) (api.PushEvent, error) {
+func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 	done := api.PushEvent{Step: "done", OK: true, Base: p.baseNumber()}
 	switch e.Outcome {
 	case rollout.Unchanged:
@@ -26,7 +29,11 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 		return done, nil
 	case rollout.Active:
 		p.tellLater()
-		for _, x := range newProblems(p.Fleet.Self().Name, p.before, p.after) {
+		found := newProblems(p.Fleet.Self().Name, p.before, p.after)
+		if done.Base == 0 && (p.req.Watch == nil || *p.req.Watch > 0) {
+			found = p.foreignRouters(ctx)
+		}
+		for _, x := range found {
 			p.emit(api.PushEvent{Step: "found", Detail: x, Generation: p.gen.Number})
 		}
 		done.Result, done.Generation = "active", p.gen.Number
@@ -71,9 +78,32 @@ func (p *push) end(e rollout.End) (api.PushEvent, error) {
 	return api.PushEvent{}, e.Err
 }
 
+// foreignRouters listens for one advert interval after the first push, and returns the problems that
+// involve other VRRP routers. A director hears nothing until it has a configuration, so CheckVRIDs could
+// not find them. Other problems are left out, because the first election is still in progress.
+func (p *push) foreignRouters(ctx context.Context) []string {
+	const longest, margin = 3 * time.Second, 300 * time.Millisecond
+	var interval time.Duration
+	for _, c := range p.configs {
+		for _, in := range c.Instances {
+			interval = max(interval, in.AdvertInt.V, time.Second)
+		}
+	}
+	if interval == 0 || !pulse.Sleep(ctx, min(interval, longest)+margin) {
+		return nil
+	}
+	after := p.Fleet.Reports(ctx)
+	return foundLines(slices.DeleteFunc(problems(p.Fleet.Self().Name, after), func(x health.Problem) bool {
+		return !slices.ContainsFunc(after, func(r health.Report) bool {
+			return r.Status != nil && slices.ContainsFunc(r.Status.Heard,
+				func(h node.HeardRouter) bool { return h.MAC != "" && strings.Contains(x.Text, h.MAC) })
+		})
+	}))
+}
+
 // newProblems are those that clusterctl status has named only since the push. They were no reason
 // to take it back.
-func newProblems(self string, before, after []health.Report) (out []string) {
+func newProblems(self string, before, after []health.Report) []string {
 	if len(before) == 0 || len(after) == 0 {
 		return nil // nobody has watched
 	}
@@ -85,20 +115,25 @@ func newProblems(self string, before, after []health.Report) (out []string) {
 			return r
 		}, text)
 	}
-	list := func(reports []health.Report) (list []health.Problem) {
-		for _, r := range reports {
-			if r.Member.Name == self && r.Status != nil {
-				list = health.Merge(self, reports, r.Status.Time).Problems
-			}
-		}
-		return slices.DeleteFunc(list, func(x health.Problem) bool { return x.Verdict == health.Healthy })
-	}
 	old := map[string]bool{}
-	for _, x := range list(before) {
+	for _, x := range problems(self, before) {
 		old[words(x.Text)] = true
 	}
-	fresh := slices.DeleteFunc(list(after), func(x health.Problem) bool { return old[words(x.Text)] })
-	for _, x := range health.Grouped(fresh) {
+	return foundLines(slices.DeleteFunc(problems(self, after), func(x health.Problem) bool { return old[words(x.Text)] }))
+}
+
+// problems returns what clusterctl status on self would report, without the remarks.
+func problems(self string, reports []health.Report) (list []health.Problem) {
+	for _, r := range reports {
+		if r.Member.Name == self && r.Status != nil {
+			list = health.Merge(self, reports, r.Status.Time).Problems
+		}
+	}
+	return slices.DeleteFunc(list, func(x health.Problem) bool { return x.Verdict == health.Healthy })
+}
+
+func foundLines(list []health.Problem) (out []string) {
+	for _, x := range health.Grouped(list) {
 		out = append(out, x.Text+"   -> "+x.Todo)
 	}
 	return out[:min(len(out), 5)]

@@ -116,7 +116,7 @@ func (p *push) run(ctx context.Context) (api.PushEvent, error) {
 	for {
 		for _, a := range p.m.Ready() {
 			if end, ok := a.(rollout.End); ok {
-				return p.end(end)
+				return p.end(ctx, end)
 			}
 			if ev := p.act(ctx, a); ev != nil {
 				p.events <- ev

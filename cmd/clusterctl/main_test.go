@@ -43,6 +43,7 @@ func TestMain(m *testing.M) {
 //	await d1 TEXT     until "clusterctl status" of d1 contains TEXT, at most a minute
 //	until RE ARG...   run "clusterctl ARG..." on d1 until its output matches RE; stdout then has that output
 //	etcd              start an etcd of three members; ETCD is what --etcd wants
+//	foreign d1        d1's vrrp worker follows a router that is not a member, once it has a configuration
 //	refuse d1 TEXT    d1's checker refuses every generation with TEXT from now on; without TEXT it obeys again
 //
 // ADDR1 … ADDR4 are free addresses on loopback, DOCS is the directory of the manual.
@@ -53,7 +54,7 @@ func TestScripts(t *testing.T) {
 		Setup: setup,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"start": cmdStart, "halt": cmdStop, "await": cmdWait, "refuse": cmdRefuse,
-			"etcd": cmdEtcd, "until": cmdUntil,
+			"etcd": cmdEtcd, "until": cmdUntil, "foreign": cmdForeign,
 		},
 	})
 }
@@ -79,6 +80,7 @@ type director struct {
 	cancel  context.CancelFunc
 	done    chan error
 	checker *worker
+	vrrp    *worker
 }
 
 func setup(e *testscript.Env) error {
@@ -114,8 +116,8 @@ func cmdStart(ts *testscript.TestScript, _ bool, args []string) {
 	}
 	name := args[0]
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &director{cancel: cancel, done: make(chan error, 1), checker: newWorker("checker")}
 	vrrp := newWorker("vrrp")
+	d := &director{cancel: cancel, done: make(chan error, 1), checker: newWorker("checker"), vrrp: vrrp}
 	d.checker.owner = strings.HasSuffix(name, "1")
 	e, err := connsync.Conn{Protocol: unix.IPPROTO_TCP, State: 1, Timeout: 900,
 		Client:  netip.MustParseAddrPort("10.0.0.9:99"),
@@ -197,6 +199,17 @@ func cmdRefuse(ts *testscript.TestScript, _ bool, args []string) {
 	w.refuse = strings.Join(args[1:], " ")
 }
 
+func cmdForeign(ts *testscript.TestScript, _ bool, args []string) {
+	w := ts.Value(key{}).(*workers).running[args[0]].vrrp
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	in := w.insts[0]
+	in.State, in.Master = "BACKUP", netip.MustParseAddr("10.0.0.9")
+	w.insts = []node.InstanceStatus{in}
+	w.heard = []node.HeardRouter{{Interface: "eth0", Family: "ipv4", VRID: 51, Address: in.Master,
+		MAC: "02:00:00:00:00:09", Priority: 200, VIPs: []string{"10.0.0.100"}, Ours: true}}
+}
+
 // worker stands for the vrrp or checker worker: it runs what it is told, at once, and says so once
 // a second.
 type worker struct {
@@ -207,6 +220,7 @@ type worker struct {
 	gen    int64
 	refuse string
 	insts  []node.InstanceStatus
+	heard  []node.HeardRouter
 	owner  bool   // of the address, with one connection
 	conn   []byte // as the kernel tells of it
 }
@@ -284,10 +298,10 @@ func (w *worker) Recv(ctx context.Context) (supervisor.Message, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	insts := w.insts
+	insts, heard := w.insts, w.heard
 	if w.gen == 0 {
-		insts = nil
+		insts, heard = nil, nil
 	}
 	return supervisor.SplitStatus(supervisor.Message{Worker: w.name, PID: 42, Generation: w.gen}, insts, nil,
-		nil)[0], nil
+		nil, heard...)[0], nil
 }
