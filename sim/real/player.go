@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"quorate/config"
@@ -139,7 +138,6 @@ type session struct {
 	stp    time.Duration
 	// querier counts the verbs igmp, so that a querier knows when it is told to stop.
 	querier int
-	flaps   atomic.Int64 // counts the verbs script, each of which ends the flapping before it
 	vips    []netip.Addr
 	faults  []sim.Fault
 	claims  []sim.Verdict
@@ -197,6 +195,8 @@ type host struct {
 	gone     chan struct{} // closed when the daemon has ended
 	conf     *config.Config
 	scripts  map[string]string // file with the exit code, by vrrp_script
+	results  map[string]int    // calls of setResult, by file
+	flapping sync.Mutex        // guards results and the writes to those files
 	files    map[string]string // file with the number, by track_file
 	macvlans []string          // that were made for FRR
 	loads    []*load
@@ -354,7 +354,8 @@ func (s *session) World(c scenario.World) error {
 		h := &host{
 			s: s, guest: guests[info.Name], name: info.Name, program: w.Program(info.Name), index: i,
 			director: info.Director, server: info.Server, on: true, logged: -1,
-			ports: map[int]*program{}, scripts: map[string]string{}, files: map[string]string{},
+			results: map[string]int{},
+			ports:   map[int]*program{}, scripts: map[string]string{}, files: map[string]string{},
 		}
 		s.hosts = append(s.hosts, h)
 		var links []int

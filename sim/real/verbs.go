@@ -75,7 +75,7 @@ func (s *session) Recover() error {
 	for _, h := range s.hosts {
 		for _, file := range slices.Concat(slices.Collect(maps.Values(h.scripts)),
 			slices.Collect(maps.Values(h.files))) {
-			if err := h.Write(file, []byte("0\n"), 0o644); err != nil {
+			if err := h.setResult(file, 0, 0); err != nil {
 				return err
 			}
 		}
@@ -153,19 +153,27 @@ func (s *session) Script(c scenario.Script) error {
 	if !ok {
 		return fmt.Errorf("%s has no vrrp_script %s", h.name, c.Name)
 	}
-	gen := s.flaps.Add(1)
-	exit := func(code int) error { return h.Write(file, fmt.Appendln(nil, code), 0o644) }
-	if err := exit(c.Exit); err != nil {
-		return err
-	}
-	s.repeat(c.Flap, func(n int) bool {
-		if s.flaps.Load() != gen {
+	return h.setResult(file, c.Exit, c.Flap)
+}
+
+// setResult writes a number to the file of a script or tracker, and ends any flapping of that file. If flap
+// is positive, the file alternates between the number and 0.
+func (h *host) setResult(file string, number int, flap time.Duration) error {
+	h.flapping.Lock()
+	defer h.flapping.Unlock()
+	h.results[file]++
+	gen := h.results[file]
+	write := func(n int) error { return h.Write(file, fmt.Appendln(nil, []int{number, 0}[n%2]), 0o644) }
+	h.s.repeat(flap, func(n int) bool {
+		h.flapping.Lock()
+		defer h.flapping.Unlock()
+		if h.results[file] != gen {
 			return false
 		}
-		_ = exit([]int{c.Exit, 0}[n%2]) // shows in the next claim
+		_ = write(n) // shows in the next expectation
 		return true
 	})
-	return nil
+	return write(0)
 }
 
 // repeat calls f with 1, 2, 3 and so on after each interval, until f returns false or the scenario
