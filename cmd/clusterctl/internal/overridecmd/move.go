@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/internal/sourcenat"
 	"quorate/internal/console"
+	"quorate/internal/pulse"
+	"quorate/node"
 	"quorate/node/directors"
 )
 
@@ -147,6 +150,10 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 			return err
 		}
 	}
+	before, err := cl.Node(ctx)
+	if err != nil {
+		return err
+	}
 	m.req.DryRun = false
 	began := time.Now()
 	answer, err := cl.Move(ctx, m.req)
@@ -170,6 +177,7 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		return err
 	}
 	took := time.Since(began)
+	awaitOverrides(ctx, cl, before.Orders)
 	return c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
 		for _, line := range moveLines(answer.Moves) {
 			console.Say(w, "%s\n", console.Clean(line))
@@ -191,6 +199,19 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		}
 		console.Say(w, "%s\n", console.Clean(summary(until)))
 	})
+}
+
+// awaitOverrides waits until the director has read the changed overrides back from the store, so that the
+// next status shows them. It gives up silently: the change is stored, and may already have expired.
+func awaitOverrides(ctx context.Context, cl *api.Client, old []node.VIPOrder) {
+	ctx, cancel := context.WithTimeout(ctx, returnTimeout)
+	defer cancel()
+	for {
+		st, err := cl.Node(ctx)
+		if err != nil || !slices.EqualFunc(st.Orders, old, node.VIPOrder.Same) || !pulse.Sleep(ctx, 20*time.Millisecond) {
+			return
+		}
+	}
 }
 
 // returnTimeout is longer than an election with the usual advert intervals.
