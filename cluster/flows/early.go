@@ -14,24 +14,24 @@ import (
 const (
 	holdEarly = 5 * time.Second
 	maxEarly  = 50_000 // the oldest report is dropped first
+	// reuseAfter is how soon a client may use the port of a closed connection again.
+	reuseAfter = 3 * time.Second
 )
 
 // earlyReport is a report for a VIP that was not known to be on this host.
 type earlyReport struct {
 	entry connsync.Entry
-	at    time.Duration
-	known bool // the table had the connection, so dropping the report is not counted as a loss
-	// replayed is set until a restarted worker joins a group. It is sent the reports of the last
-	// seconds again, so at does not give the age of the report.
-	replayed bool
+	at    time.Duration // when the relay received it
+	made  time.Duration // when the kernel made it, which is seconds earlier for a replayed report
+	known bool          // the table had the connection, so dropping the report is not counted as a loss
 }
 
 // hold keeps a report until its VIP arrives.
-func (r *Relay) hold(e connsync.Entry, known bool) {
+func (r *Relay) hold(e connsync.Entry, age time.Duration, known bool) {
 	if len(r.early) == maxEarly {
 		r.dropOldestEarly()
 	}
-	r.early = append(r.early, earlyReport{slices.Clone(e), r.now, known, r.sink.kept && !r.sink.began})
+	r.early = append(r.early, earlyReport{slices.Clone(e), r.now, r.now - age, known})
 }
 
 // expireEarly drops the reports whose VIP has not arrived in time.
@@ -69,19 +69,20 @@ func (r *Relay) adoptEarly() {
 		return true
 	})
 	for _, e := range adopted {
-		r.report(e)
+		r.report(e, 0)
 	}
 }
 
 // outdated reports whether newer information about the connection may exist. A report is current
-// if it came closer to the VIP's arrival than to its previous departure. An older one may date from
-// this host's previous time as owner, so it may only add a connection or complete a handshake.
+// if it came less than reuseAfter before the VIP's arrival, and closer to the arrival than to the
+// previous departure. An older one may date from this host's previous time as owner, even one too
+// short to be noticed, so it may only add a connection or complete a handshake.
 func (r *Relay) outdated(a *address, h earlyReport) bool {
 	var space keySpace
 	if at, reported := r.sink.own[string(appendKey(space[:0], h.entry))]; reported && at >= a.since {
 		return true
 	}
-	if !h.replayed && a.since-h.at <= max(LastWords, h.at-a.earlier) {
+	if lead := a.since - h.made; lead < reuseAfter && lead <= max(LastWords, h.made-a.earlier) {
 		return false
 	}
 	row := r.t.row(h.entry)

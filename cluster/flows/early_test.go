@@ -63,7 +63,7 @@ func TestReportBeforeJoining(t *testing.T) {
 	d1, d2 := w.directors[0], w.directors[1]
 	d2.stop()
 	d2.start(true) // joins when time next runs
-	hear := func(c connsync.Conn) { d2.step(Heard{entry(t, c), 1}) }
+	hear := func(c connsync.Conn) { d2.step(Heard{Entries: entry(t, c), Count: 1}) }
 	hear(conn(1, vip, established))
 	hear(conn(2, vip, synReceived))
 	d2.takes(vip, true)
@@ -71,6 +71,35 @@ func TestReportBeforeJoining(t *testing.T) {
 	w.run(2 * time.Second)
 	d1.wantState(1, established)
 	d1.wantState(2, established)
+}
+
+// TestEarlyReportAfterRestart: a VIP arrives before a restarted worker has joined. A new report that
+// precedes the arrival replaces the table's entry, and a replayed one does not.
+func TestEarlyReportAfterRestart(t *testing.T) {
+	for age, want := range map[time.Duration]uint16{0: established, 3 * time.Second: closed} {
+		t.Run(fmt.Sprint(age), func(t *testing.T) {
+			w := newWorld(t, nil, "d1", "d2")
+			d1, d2 := w.directors[0], w.directors[1]
+			d1.takes(vip, true)
+			d1.says(conn(1, vip, established))
+			w.run(time.Second)
+			d1.says(conn(1, vip, closed))
+			w.run(time.Second)
+			d1.takes(vip, false)
+			w.run(time.Second)
+
+			d2.stop()
+			d2.start(true) // joins when time next runs
+			c := conn(1, vip, established)
+			e := entry(t, c)
+			d2.kernel[string(appendKey(nil, e))] = c
+			d2.step(Heard{Entries: e, Count: 1, Age: age})
+			d2.takes(vip, true)
+			w.run(2 * time.Second)
+			d1.wantState(1, want)
+			d2.wantState(1, want)
+		})
+	}
 }
 
 // TestLateReportIsNotAdopted: a report from a director's previous time as owner does not reopen a
@@ -94,13 +123,30 @@ func TestLateReportIsNotAdopted(t *testing.T) {
 	d2.wantState(1, closed)
 }
 
+// TestReportOfUnnoticedVIP: a director closes a connection while it holds a VIP too briefly for the
+// relay to notice. When the VIP returns, that report does not close the port's next connection.
+func TestReportOfUnnoticedVIP(t *testing.T) {
+	w := newWorld(t, nil, "d1", "d2")
+	d1, d2 := w.directors[0], w.directors[1]
+	w.run(time.Minute)
+	d2.says(conn(1, vip, closed))
+	d1.takes(vip, true)
+	w.run(reuseAfter)
+	d1.says(conn(1, vip, established))
+	w.run(time.Second)
+	d1.takes(vip, false)
+	d2.takes(vip, true)
+	w.run(2 * time.Second)
+	d1.wantState(1, established)
+}
+
 // TestEarlyReportsAreBounded: reports for a VIP that never arrives are dropped and counted.
 func TestEarlyReportsAreBounded(t *testing.T) {
 	w := newWorld(t, nil, "d1")
 	d1 := w.directors[0]
 	w.run(time.Second)
 	for k := range maxEarly + 10 {
-		d1.step(Heard{entry(t, conn(k, vip, established)), 1})
+		d1.step(Heard{Entries: entry(t, conn(k, vip, established)), Count: 1})
 	}
 	if held, dropped := len(d1.relay.early), d1.relay.Drops().Elsewhere; held != maxEarly || dropped != 10 {
 		t.Errorf("%d reports held and %d dropped, want %d and 10", held, dropped, maxEarly)

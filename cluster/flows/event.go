@@ -2,6 +2,7 @@ package flows
 
 import (
 	"net/netip"
+	"time"
 
 	"quorate/cluster"
 )
@@ -40,6 +41,8 @@ type Programmed struct{ VIPs []netip.Addr }
 type Heard struct {
 	Entries []byte
 	Count   int
+	// Age is how long the checker worker has kept the entries. Older workers leave it zero.
+	Age time.Duration `json:",omitempty"`
 }
 
 // Injected says that the kernel has an Inject.

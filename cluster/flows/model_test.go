@@ -70,7 +70,11 @@ func TestModel(t *testing.T) {
 			t.Fatalf("play it again: go test ./cluster/flows -run TestModel -seed %d", s)
 		}
 	}
-	for _, s := range []uint64{186, 1392} { // a former owner rejoins with outdated reports
+	for _, s := range []uint64{
+		186, 1392, // a former owner rejoins with outdated reports
+		668,  // a port is reused just before a restarted worker learns of its VIP
+		3175, // a director holds a VIP too briefly to notice, and gets it again
+	} {
 		t.Run("", func(t *testing.T) { play(t, s) })
 	}
 	t.Logf("%d connections ended with their director before it could tell", lost)

@@ -292,7 +292,7 @@ func (r *Relay) heard(h Heard) {
 	m := connsync.Entries(h.Entries, h.Count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		if e, ok := e.Clean(); ok {
-			r.report(e)
+			r.report(e, h.Age)
 		}
 	}
 	if m.Err() != nil {
@@ -301,7 +301,7 @@ func (r *Relay) heard(h Heard) {
 }
 
 // report queues one connection for the other directors, unless they do not need it.
-func (r *Relay) report(e connsync.Entry) {
+func (r *Relay) report(e connsync.Entry, age time.Duration) {
 	a := r.find(virtual(e))
 	if a == nil {
 		a = r.rest
@@ -309,7 +309,7 @@ func (r *Relay) report(e connsync.Entry) {
 	known, equal, lasts := r.t.compare(e)
 	if !a.here && r.now-a.since > LastWords {
 		if !equal || !lasts {
-			r.hold(e, known)
+			r.hold(e, age, known)
 		}
 		return
 	}

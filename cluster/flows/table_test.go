@@ -145,7 +145,7 @@ func BenchmarkHeard(b *testing.B) {
 			words = connsync.AppendEntry(words, entry(b, c))
 		}
 		now += time.Millisecond
-		d.relay.Step(now, d.table, Heard{words, each})
+		d.relay.Step(now, d.table, Heard{Entries: words, Count: each})
 		for _, a := range d.relay.Ready() {
 			if p, is := a.(Propose); is {
 				res := apply(b, d.table, p.Entry(cluster.RequestID{}))

@@ -202,7 +202,7 @@ func (d *director) start(kept bool) {
 	d.step(Programmed{})
 	for _, x := range d.buffer {
 		if x.at >= d.now-5*time.Second {
-			d.step(Heard{x.entry, 1})
+			d.step(Heard{Entries: x.entry, Count: 1, Age: d.now - x.at})
 		}
 	}
 	d.after(d.upTo(time.Second), func() {
@@ -431,7 +431,7 @@ func (d *director) says(list ...connsync.Conn) {
 	work := d.work
 	d.after(d.heardAt-d.now, func() {
 		if d.work == work { // else it was said again
-			d.step(Heard{b, len(list)})
+			d.step(Heard{Entries: b, Count: len(list)})
 		}
 	})
 }

@@ -277,6 +277,7 @@ func (p *pipe) write(ctx context.Context) error {
 			if len(p.outbox) > 0 && (p.searches == 0 || p.greeted != p.readers) {
 				f, p.outbox, p.greeted = p.outbox[0], p.outbox[1:], reader
 			} else if c := p.heard.next(); c != nil {
+				c.conns.Age = clock.Instant() - c.at
 				f = supervisor.Flows{Heard: &c.conns, Seq: c.seq}
 			} else {
 				p.mu.Unlock()

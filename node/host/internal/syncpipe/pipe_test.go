@@ -100,10 +100,13 @@ virtual_server 10.0.0.100 80 {
 	good := connTo(t, 1, "10.0.0.100:80", "10.0.0.1:80", 0)
 	want := connTo(t, 1, "10.0.0.100:80", "10.0.0.1:80", 3) // as the configuration has it
 	k.out <- append(connTo(t, 2, "10.0.0.99:80", "10.0.0.1:80", 0), good...)
+	age := time.Duration(-1) // a replayed entry is older than it was the first time
 	for range 2 {
-		if h := next().Heard; h == nil || h.Count != 1 || string(h.Entries) != string(want) {
+		h := next().Heard
+		if h == nil || h.Count != 1 || string(h.Entries) != string(want) || h.Age <= age {
 			t.Fatalf("heard %+v", h)
 		}
+		age = h.Age
 		p.receive(supervisor.Flows{Took: 1})
 		p.restart([]supervisor.Flows{{Host: &flows.Host{}}})
 		if f := next(); f.Host == nil {
