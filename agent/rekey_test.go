@@ -1,16 +1,20 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"quorate/agent/enroll"
 	"quorate/agent/identity"
 	"quorate/api"
+	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
+	"quorate/internal/pulse"
 	"quorate/internal/testenv"
 )
 
@@ -35,14 +39,29 @@ func TestRekey(t *testing.T) {
 	})
 }
 
+// keepUnconfirmed treats m's store as just opened for as long as it lists the key of was. m then
+// accepts that key until it next confirms the member list, up to a second after the key was replaced.
+func keepUnconfirmed(t *testing.T, m *member, was cluster.Member) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for pulse.Sleep(ctx, 10*time.Millisecond) {
+			if now, _ := m.server.self.Trust.Member(was.ID); now.Key != was.Key {
+				return
+			}
+			m.server.self.Trust.Reopen()
+		}
+	})
+	return func() { cancel(); wg.Wait() }
+}
+
 func testRekey(t *testing.T, ms []*member) {
 	tok, err := ms[0].CreateToken(t.Context(), api.TokenRequest{TTL: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, m := range ms {
-		// A director that has just opened its store accepts the keys of its saved list for up to a second.
-		settled(t, ms...)
+		settled(t, ms...) // the previous round may have caused an election
 		old := intruder{identityOf(t, m)}
 		elsewhere := *old.id
 		elsewhere.Dir = t.TempDir()
@@ -54,12 +73,11 @@ func testRekey(t *testing.T, ms []*member) {
 		eventually(t, "the old key is good on "+on.name,
 			func() error { return second(old.client(on).Node(t.Context())) })
 		open := old.idle(t, on)
+		stop := keepUnconfirmed(t, on, old.id.Self())
 		res, err := on.RekeyMember(t.Context(), m.name)
+		stop()
 		if err != nil || !res.Known || len(res.Behind) > 0 || res.Key == old.id.Self().Key {
 			t.Fatalf("%s: %+v, %v", m.name, res, err)
-		}
-		if err := closedSoon(open); err != nil {
-			t.Errorf("a connection with the old key of %s: %v", m.name, err)
 		}
 		for _, to := range ms {
 			if to == m {
@@ -71,6 +89,9 @@ func testRekey(t *testing.T, ms []*member) {
 					t.Errorf("%s key of %s on %s: %v", what, m.name, to.name, e)
 				}
 			}
+		}
+		if err := closedSoon(open); err != nil {
+			t.Errorf("a connection with the old key of %s: %v", m.name, err)
 		}
 	}
 	if _, err := enroll.Join(t.Context(), joinOptions(t, nil, tok.Token, "d9")); api.AsError(err) == nil {

@@ -182,6 +182,7 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	s.workers.Describe(&st)
 	st.Orders, st.Generation = s.overrides.VIPs(), s.follower.Status()
 	s.store.Describe(&st)
+	st.StaleKeys = s.self.Trust.StaleKeys(st.Store.Members)
 	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(st.Time), st.Conditions)
 	st.Missing = api.MissingOf(st.Conditions)
 	return st

@@ -566,6 +566,32 @@ func TestReplacedKeyIsKnown(t *testing.T) {
 	}
 }
 
+// A director reports a replaced key for exactly as long as it accepts that key.
+func TestStaleKeys(t *testing.T) {
+	list := func(key byte) raftstore.Roster {
+		return raftstore.Roster{Members: []cluster.Member{{ID: 2, Name: "d2", Key: cluster.Key{key}}}}
+	}
+	tr := identity.NewTrust(&identity.Identity{ID: 1, Dir: t.TempDir(), Roster: list(1)})
+	for _, step := range []struct {
+		what     string
+		do       func()
+		old, now byte
+		stale    bool
+	}{
+		{"a new key before the list is confirmed", func() { tr.Set(list(2)) }, 1, 2, true},
+		{"the list is confirmed", tr.Settle, 1, 2, false},
+		{"the store has a key that it has not passed on", func() {}, 2, 3, true},
+		{"the store passes it on", func() { tr.Set(list(3)) }, 2, 3, false},
+	} {
+		step.do()
+		_, accepted := tr.Holder(cluster.Key{step.old})
+		names := tr.StaleKeys(list(step.now).Members)
+		if accepted != step.stale || (strings.Join(names, " ") == "d2") != step.stale {
+			t.Errorf("%s: old key accepted: %t, reported for %q", step.what, accepted, names)
+		}
+	}
+}
+
 // keyless is how somebody connects who has no key at all.
 func keyless(t *testing.T, to *member) *tls.Config {
 	t.Helper()

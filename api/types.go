@@ -52,6 +52,9 @@ type NodeStatus struct {
 	// Migrations is how often the cluster has moved to another store, as far as this director
 	// knows.
 	Migrations int `json:"migrations,omitempty"`
+	// StaleKeys names the members for which this director accepts a key that Store does not list. After
+	// its store has opened, a director accepts its saved member list until the leader confirms the store's.
+	StaleKeys []string `json:"stale_keys,omitempty"`
 }
 
 // MissingOf lists what a host lacks according to its conditions: IPVS, as "IPVS: reason", and each

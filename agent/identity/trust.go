@@ -201,11 +201,25 @@ func (t *Trust) Holder(k cluster.Key) (cluster.Member, bool) {
 }
 
 func (t *Trust) holder(k cluster.Key) (cluster.Member, bool) {
-	is := func(m cluster.Member) bool { return m.Key == k }
-	if slices.ContainsFunc(t.former, is) {
-		return cluster.Member{}, false
+	return t.find(func(m cluster.Member) bool { return m.Key == k && !t.retired(k) })
+}
+
+func (t *Trust) retired(k cluster.Key) bool {
+	return slices.ContainsFunc(t.former, func(m cluster.Member) bool { return m.Key == k })
+}
+
+// StaleKeys names the other members in list for which a different key is accepted.
+func (t *Trust) StaleKeys(list []cluster.Member) (names []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, m := range list {
+		if _, stale := t.find(func(o cluster.Member) bool {
+			return o.ID == m.ID && o.ID != t.self && o.Key != m.Key && !t.retired(o.Key)
+		}); stale {
+			names = append(names, m.Name)
+		}
 	}
-	return t.find(is)
+	return names
 }
 
 // FormerHolder is the removed member that a key belonged to, or the member that has another one

@@ -13,6 +13,7 @@ import (
 	"quorate/agent/internal/localstore"
 	"quorate/agent/rules"
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/internal/pulse"
 	"quorate/node"
@@ -98,33 +99,34 @@ func (s *Service) setKeys(from *identity.Identity) {
 	}
 }
 
-// awaitKey waits until every reachable director has the new key, and lists those that do not.
+// awaitKey waits until every reachable director refuses the old key.
 func (s *Service) awaitKey(ctx context.Context, res *api.RekeyResult) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
-	for {
-		silent := 0
-		res.Known, res.Behind = false, nil
-		for _, r := range s.Fleet.Reports(ctx) {
-			switch {
-			case r.Status == nil:
-				silent++
-				res.Behind = append(res.Behind, r.Member.Name)
-			case !slices.ContainsFunc(r.Status.Store.Members, func(m cluster.Member) bool {
-				return m.Name == res.Name && m.Key == res.Key
-			}):
-				res.Behind = append(res.Behind, r.Member.Name)
-			default:
-				res.Known = true
-			}
-		}
-		if res.Known && len(res.Behind) == silent {
-			return
-		}
+	for !keyReplaced(s.Fleet.Reports(ctx), res) {
 		if !pulse.Sleep(ctx, 100*time.Millisecond) {
 			return
 		}
 	}
+}
+
+// keyReplaced sets Known and Behind, and reports whether only unreachable directors are behind.
+func keyReplaced(reports []health.Report, res *api.RekeyResult) bool {
+	silent := 0
+	res.Known, res.Behind = false, nil
+	for _, r := range reports {
+		if r.Status == nil {
+			silent++
+		} else if slices.ContainsFunc(r.Status.Store.Members, func(m cluster.Member) bool {
+			return m.Name == res.Name && m.Key == res.Key
+		}) {
+			if res.Known = true; !slices.Contains(r.Status.StaleKeys, res.Name) {
+				continue
+			}
+		}
+		res.Behind = append(res.Behind, r.Member.Name)
+	}
+	return res.Known && len(res.Behind) == silent
 }
 
 // keepOldKeys is how long old keys are kept after the cluster has the new one. The local copy of an
