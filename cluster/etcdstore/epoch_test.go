@@ -1,9 +1,14 @@
 package etcdstore
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"quorate/cluster"
 	"quorate/cluster/etcdstore/etcdtest"
@@ -49,22 +54,88 @@ func TestQueuedWriteOfRemovedMember(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, etcdtest.Config{}, 2)
 	s, gone := l.members[0].store, l.members[1].store
-	id := cluster.RequestID{1}
-	p := &proposal{ctx: ctxT(t), id: id, done: make(chan outcome, 1),
-		body: slices.Concat([]byte{byte(kindCommand)}, id[:], cluster.Command{Txn: write("/late", "v")}.Encode())}
-	gone.mu.Lock()
-	gone.waiters[id] = p
-	gone.mu.Unlock()
+	p := queueWrite(t, gone)
 	if err := s.RemoveMember(ctxT(t), 2); err != nil {
 		t.Fatal(err)
 	}
+	wantDropped(t, p, gone, s)
+}
+
+// The same holds after a restart, when only the saved member list records the removal.
+func TestWriteOfRestartedRemovedMember(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, etcdtest.Config{}, 2)
+	s, gone := l.members[0].store, l.members[1]
+	if err := s.RemoveMember(ctxT(t), 2); err != nil {
+		t.Fatal(err)
+	}
+	l.eventually("the member learns of its removal", func() error {
+		if !gone.store.Status().Removed {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	gone.stop()
+	gone.start()
+	wantDropped(t, queueWrite(t, gone.store), gone.store, s)
+}
+
+// queueWrite returns a write that s has accepted but not yet sent.
+func queueWrite(t *testing.T, s *Store) *proposal {
+	id := cluster.RequestID{1}
+	p := &proposal{ctx: ctxT(t), id: id, done: make(chan outcome, 1),
+		body: slices.Concat([]byte{byte(kindCommand)}, id[:], cluster.Command{Txn: write("/late", "v")}.Encode())}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waiters[id] = p
+	return p
+}
+
+// wantDropped makes the removed member send p, and checks that p does not reach the log.
+func wantDropped(t *testing.T, p *proposal, gone, remaining *Store) {
+	t.Helper()
 	for batch := []*proposal{p}; len(batch) > 0; {
 		batch = gone.writeOnce(batch)
 	}
-	if _, err := s.Get(ctxT(t), "/late"); !errors.Is(err, cluster.ErrNotFound) {
-		t.Errorf("read on the remaining member: %v", err)
+	if _, err := remaining.Get(ctxT(t), "/late"); !errors.Is(err, cluster.ErrNotFound) {
+		t.Fatalf("read on the remaining member: %v", err)
 	}
 	if o := <-p.done; !errors.Is(o.err, errRemoved) {
 		t.Errorf("write on the removed member: %v", o.err)
+	}
+}
+
+// refusedLeases counts and refuses requests for an etcd lease.
+type refusedLeases struct {
+	clientv3.Lease
+	asked int
+}
+
+func (l *refusedLeases) Grant(context.Context, int64) (*clientv3.LeaseGrantResponse, error) {
+	l.asked++
+	return nil, errors.New("refused")
+}
+
+// A removed member that restarts must not take a vacant lead. It cannot write, so no lease would expire.
+func TestRestartedRemovedMemberDoesNotLead(t *testing.T) {
+	for _, removed := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			self := cluster.Member{ID: 2, Name: "lb2"}
+			s := &Store{}
+			s.connection = newConnection(Access{})
+			s.init(Config{Self: self, Poll: time.Hour}, Access{}, secret{},
+				func() *cluster.Keyspace { return cluster.NewKeyspace(cluster.HistoryLimit{}, nil) })
+			s.At.Rev, s.contact.last = 1, time.Now()
+			if s.Roster.Put(self); removed {
+				s.Roster.Remove(self.ID)
+			}
+			leases := &refusedLeases{}
+			s.client.Store(&clientv3.Client{Lease: leases})
+			time.AfterFunc(time.Minute, s.stop)
+			s.lead()
+			if (leases.asked == 0) != removed {
+				t.Errorf("removed=%t: %d attempts to take the lead", removed, leases.asked)
+			}
+		})
 	}
 }
