@@ -67,6 +67,33 @@ func TestMail(t *testing.T) {
 	}
 }
 
+// Tell returns while the server has accepted the mailer's connection and has not answered.
+func TestTellDoesNotWaitForServer(t *testing.T) {
+	ln, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	hosttest.Must(t, err)
+	defer ln.Close()
+	hosttest.Must(t, ln.SetDeadline(time.Now().Add(time.Minute)))
+	m := newMailer((&hosttest.LogBuffer{}).Logger(), time.Hour, func(error) {})
+	defer m.Close(0)
+	str := func(s string) config.Value[string] { return config.Value[string]{V: s, Set: true} }
+	m.Configure(config.Global{SMTPServer: str(ln.Addr().String()), SMTPHelo: str("lb1.example.com"),
+		SMTPConnectTimeout:    config.Value[time.Duration]{V: time.Minute, Set: true},
+		NotificationEmailFrom: str("lb@example.com"), NotificationEmail: []config.Value[string]{str("ops@example.com")}})
+	m.Tell(node.Notify{Kind: "GROUP", Name: "G", State: "MASTER"})
+	c, err := ln.Accept()
+	hosttest.Must(t, err)
+	defer c.Close()
+
+	for k := range 2 * mailQueue { // a full queue must not block either
+		m.Tell(node.Notify{Kind: "INSTANCE", Name: fmt.Sprint("VI_", k), State: "MASTER"})
+	}
+	// The mailer hangs up only after its timeout, so it is still waiting if it answers the greeting.
+	_, _ = fmt.Fprint(c, "220 ready\r\n")
+	if _, err := c.Read(make([]byte, 1)); err != nil {
+		t.Errorf("Tell returned only after the mailer had given up: %v", err)
+	}
+}
+
 // An address without @ is a mailbox of the mail server, and the sender's one of this host.
 func TestMailboxWithoutHost(t *testing.T) {
 	host, err := os.Hostname()
