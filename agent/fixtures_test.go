@@ -19,6 +19,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/internal/local"
+	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/node/host/generations"
@@ -110,7 +111,7 @@ func (f *fixture) hasHistory(m *member, last int64) {
 			f.read(fmt.Sprintf("pushed/%d/conf.d/web.conf", n))}
 		if got := slices.Sorted(maps.Values(g.Files)); !slices.Equal(got, want) || g.Files[g.Main] != want[0] ||
 			g.Message != fmt.Sprint("change ", n) || !strings.Contains(g.Author, "root") {
-			f.Errorf("generation %d on %s is %+v", n, m.name, g)
+			f.Errorf("generation %d on %s is %+.1000v", n, m.name, g)
 		}
 	}
 }
@@ -173,6 +174,7 @@ func TestStateFixtures(t *testing.T) {
 	for _, tc := range []struct {
 		commit            string
 		tokens, rs, users bool // releases with users also have drain
+		large             bool // generation 3 has more than 16 MiB, so the schema version is 6
 	}{
 		{commit: "506b534"},
 		{commit: "cdc031ae", tokens: true, rs: true},
@@ -181,6 +183,7 @@ func TestStateFixtures(t *testing.T) {
 		{commit: "47dc9c44", tokens: true, rs: true, users: true},
 		{commit: "407ea95e", tokens: true, rs: true, users: true},
 		{commit: "c5548a8c", tokens: true, rs: true, users: true},
+		{commit: "c58fca19", tokens: true, rs: true, users: true, large: true},
 	} {
 		t.Run(tc.commit, func(t *testing.T) {
 			t.Parallel()
@@ -195,6 +198,10 @@ func TestStateFixtures(t *testing.T) {
 			f.agree(ms...)
 			for _, m := range ms {
 				f.hasHistory(m, 4)
+				if kv, _ := cluster.LocalKey(m.server.store.Current(), rules.KeyVersion); tc.large &&
+					rules.VersionOf(kv) < 6 {
+					t.Errorf("%s has schema version %s", m.name, kv.Value)
+				}
 			}
 			saved := generations.Dir{Path: local.GenerationsDir(ms[2].dir)}
 			f.pushes(ms[2], 5, ms...)
