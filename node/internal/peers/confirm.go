@@ -80,17 +80,17 @@ func (p *Instance) confirmReply(now time.Duration, r event.PeerReply) {
 	if p.router.Evidence() != "" && r.Owner.IsValid() && p.view.Members.Name(r.Owner) == r.From {
 		p.report(MasterChanged{r.Owner})
 	}
+	others := p.view.Members.except(c.addr)
 	if r.From == c.name {
 		c.owns, c.resigns, c.age = r.Owns, r.Resigns, max(r.Age, 0)
 		p.acceptMasterReply(now)
-		return
+	} else if !slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.From == r.From }) &&
+		slices.ContainsFunc(others, func(n event.Neighbour) bool { return n.Name == r.From }) {
+		c.replies = append(c.replies, r)
 	}
-	others := p.view.Members.except(c.addr)
-	if slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.From == r.From }) ||
-		!slices.ContainsFunc(others, func(n event.Neighbour) bool { return n.Name == r.From }) {
-		return
-	}
-	if c.replies = append(c.replies, r); len(c.replies) == len(others) {
+	// What the reply of a drained member means depends on whether the master is drained too.
+	if len(others) > 0 && len(c.replies) == len(others) &&
+		(c.owns || !slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.Resigns })) {
 		p.tally(now)
 	}
 }
@@ -106,11 +106,11 @@ func (p *Instance) tally(now time.Duration) {
 		return
 	}
 	var hear []string
-	age := time.Duration(0)
+	age, resigns := time.Duration(0), c.owns && c.resigns
 	for _, r := range replies {
 		if heard := now - c.asked + max(r.Age, 0); r.Hears && heard < w.Missed && r.Age < w.Every*3/2 {
 			hear = append(hear, r.From)
-			age = max(age, heard)
+			age, resigns = max(age, heard), resigns && r.Resigns
 		}
 	}
 	if 2*len(hear) <= len(replies) {
@@ -118,7 +118,7 @@ func (p *Instance) tally(now time.Duration) {
 		return
 	}
 	slices.Sort(hear)
-	p.report(MasterAlive{c.addr, age, false, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
+	p.report(MasterAlive{c.addr, age, resigns, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
 }
 
 // acceptMasterReply finds the master alive on its own word. The other members' replies come first,

@@ -15,7 +15,7 @@ type Finding interface{ finding() }
 type MasterAlive struct {
 	Master   netip.Addr
 	Age      time.Duration
-	Resigns  bool // by its own reply; false if the finding rests on other members, who can succeed it
+	Resigns  bool // it is drained, and so is every member that the finding rests on
 	Evidence string
 }
 

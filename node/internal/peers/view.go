@@ -142,11 +142,11 @@ func (p *Instance) LastSent() time.Duration { return p.sent }
 
 // Answer adds what this instance knows to the reply to another director's query.
 func (p *Instance) Answer(now time.Duration, q event.PeerQuery, r *event.PeerReply) {
+	r.Resigns = p.router.Limits().Resign != ""
 	if p.router.State() == vrrp.Master {
 		switch {
 		case p.Source == q.Owner:
 			r.Owns, r.Age, r.Priority = true, now-p.sent, p.router.Priority()
-			r.Resigns = p.router.Limits().Resign != ""
 			return
 		case q.Priority > 0:
 			r.Owner, r.Priority = p.Source, p.router.Priority()
