@@ -23,12 +23,8 @@ func (i *Instance) announce(repeat int) {
 }
 
 func (d Reannounce) apply(i *Instance) {
-	if i.state == Backup && i.master == d.Router && i.last.reason == ReasonHigherPriority && i.backup.evidence != "" &&
-		i.now-i.last.at < i.masterInt {
-		i.backup.downBase, i.backup.zeroFrom = i.now, d.Router // each has yielded to the other
-		i.backup.downAt.set(i.now)
-	}
 	if i.state != Master {
+		i.undoYield(d.Router)
 		return
 	}
 	i.push(Note{Kind: NoteLowerPriority, Src: d.Router, Detail: d.Evidence + ": announced the VIPs again"})

@@ -3,6 +3,7 @@ package vrrp
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 )
 
@@ -77,7 +78,8 @@ type Delivery struct {
 }
 
 // Reannounce tells a MASTER that Router was MASTER too and has stepped down, so neighbours may have
-// learned the wrong MAC address. It stands in for that router's last advert, which can be lost.
+// learned the wrong MAC address. It stands in for that router's last advert, which can be lost. A BACKUP
+// that has just yielded to that router takes over again.
 type Reannounce struct {
 	Router   netip.Addr
 	Evidence string
@@ -119,4 +121,24 @@ func (d YieldTo) apply(i *Instance) {
 	i.stepDown(d.Master, ReasonHigherPriority,
 		fmt.Sprintf("priority %d from %v, ours %d: %s", d.Priority, d.Master, i.prio, d.Evidence))
 	i.backup.evidence = d.Evidence
+}
+
+// undoYield takes over again if this router, or its sync group, has just stepped down for a MASTER that has
+// stepped down too. The report may be old, so that MASTER's priority 0 must confirm it if its adverts arrive.
+func (i *Instance) undoYield(router netip.Addr) {
+	together := []*Instance{i}
+	if i.group != nil {
+		together = i.group.members
+	}
+	yielded := func(m *Instance) bool {
+		return m.state == Backup && m.last.reason == ReasonHigherPriority && i.now-m.last.at < m.masterInt &&
+			(m.backup.evidence != "" || m.backup.zeroFrom.IsValid())
+	}
+	if i.master.IsValid() && i.master != router || !slices.ContainsFunc(together, yielded) {
+		return
+	}
+	for _, m := range together {
+		m.pending = pendingClaim{true, ReasonPriorityZero, fmt.Sprintf("%v and this director yielded to each other", router)}
+	}
+	i.promote()
 }

@@ -206,7 +206,8 @@ func (i *instance) reportYield(e *Elector, t vrrp.Transition) {
 // this one has just preempted.
 func (i *instance) replacedOnPurpose(e *Elector, yielded time.Duration) bool {
 	tenure := e.now - i.last.at
-	return i.tookOverOnPurpose() && yielded > tenure && tenure < i.m.MasterDownInterval()
+	return i.m.State() == vrrp.Master && i.tookOverOnPurpose() && yielded > tenure &&
+		tenure < i.m.MasterDownInterval()
 }
 
 // finishSplitBrain finishes a period with two owners that the split-brain check found, unless that

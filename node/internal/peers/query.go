@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"quorate/node/internal/event"
+	"quorate/vrrp"
 )
 
 // Kind is the purpose of a query. It is not sent: directors of all releases share one wire form, in
@@ -150,6 +151,9 @@ func (p *Instance) Yielded(src netip.Addr) {
 	if name := p.view.Members.Name(src); name != "" {
 		p.worse.unheard = false
 		p.view.cancel(&p.open[VerifyMaster])
+		if p.router.State() == vrrp.Master { // a backup needs the reply about its trial advert
+			p.view.cancel(&p.open[AskDelivery])
+		}
 		p.report(PeerYielded{src, name + " was also owner and has stepped down"})
 	}
 }
