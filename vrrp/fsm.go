@@ -184,6 +184,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 			i.master = src
 		}
 		i.backup.lowerFrom, i.backup.lowerPrio, i.backup.lowerSeen = src, i.rx.Priority, i.now
+		i.delivery.otherPrio = i.rx.Priority
 		i.push(Note{Kind: NoteLowerPriority, Src: src,
 			Detail: fmt.Sprintf("priority %d < %d, discarded", i.rx.Priority, i.prio)})
 	}

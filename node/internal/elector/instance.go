@@ -328,7 +328,7 @@ func (i *instance) handle(e *Elector, a vrrp.Action) {
 		e.fence.changed, e.leaseFence.changed = true, e.leaseFence.changed || i.fence.armed
 		i.giveUp(e)
 	case vrrp.Announce:
-		if i.peers.AwaitsAnnouncement(e.now) {
+		if i.withholdsAnnouncements(e) {
 			return
 		}
 		i.host.announced = e.now

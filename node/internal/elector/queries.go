@@ -67,16 +67,33 @@ func (e *Elector) sendFailed(ev event.Mute) {
 	}
 }
 
+// preemptionFailed reports whether this master has been unable to send adverts since it preempted, and
+// still hears the other master. It has taken the clients, and cannot ask for the announcement that would
+// take them back. A standalone director sends one unasked, in answer to the claim.
+func (i *instance) preemptionFailed(e *Elector) bool {
+	return i.m.LastReason() == vrrp.ReasonPreempt && i.m.SendFailure() != "" &&
+		i.own.failingSince-i.m.Since() < vrrp.CrossingTime && i.peers.HearsRouter(e.now)
+}
+
+// withholdsAnnouncements reports whether the instance leaves the last announcement to another master. After a
+// failed preemption it does so only until its second block is due, because keepalived never answers.
+func (i *instance) withholdsAnnouncements(e *Elector) bool {
+	return i.peers.AwaitsAnnouncement(e.now) || i.preemptionFailed(e) && e.now-i.m.Since() < i.cfg.GARPMasterDelay.V
+}
+
 // yieldOnAnnouncement reports whether the instance is waiting for a worse master to announce the VIP.
 // It yields if the claim is that announcement, and certainly later than its own last one.
 func (i *instance) yieldOnAnnouncement(e *Elector, ev event.Claimed) bool {
-	if !i.peers.AwaitsAnnouncement(e.now) {
+	_, src := i.peers.WorseMaster()
+	if i.preemptionFailed(e) {
+		src = i.peers.LastSender()
+	} else if !i.peers.AwaitsAnnouncement(e.now) {
 		return false
 	}
-	_, src := i.peers.WorseMaster()
-	if ev.What != "ARP reply" && e.now-i.host.announced >= vrrp.CrossingTime && slices.ContainsFunc(e.routers.rows,
-		func(r *routerRow) bool { return r.known && r.MAC == ev.MAC && r.src == src }) {
-		i.peers.Announced()
+	otherHost := slices.ContainsFunc(e.routers.rows,
+		func(r *routerRow) bool { return r.known && r.sender == sender{i.key(), src} && r.MAC != ev.MAC })
+	if ev.What != "ARP reply" && !otherHost && e.now-i.host.announced >= vrrp.CrossingTime {
+		i.peers.Announced(src)
 		e.applyFindings()
 	}
 	return true

@@ -102,7 +102,7 @@ func (p *Instance) notDelivered(now time.Duration, reachable bool) bool {
 	if !w.unheard || !reachable && !p.VirtualMAC {
 		return false
 	}
-	p.Announced()
+	p.Announced(w.src)
 	return true
 }
 
@@ -112,10 +112,10 @@ func (p *Instance) AwaitsAnnouncement(now time.Duration) bool {
 	return p.worse.unheard && now-p.worse.last <= 2*p.Interval
 }
 
-// Announced ends that wait.
-func (p *Instance) Announced() {
+// Announced ends that wait: src, which does not receive this director's adverts, has announced the VIPs.
+func (p *Instance) Announced(src netip.Addr) {
 	p.worse.unheard = false
-	p.report(Delivered{p.worse.src, false})
+	p.report(Delivered{src, false})
 }
 
 // WorseMaster returns the director that CheckDelivery last asked.

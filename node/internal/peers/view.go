@@ -134,6 +134,9 @@ func (p *Instance) HearsRouter(now time.Duration) bool {
 	return p.senders[0].addr.IsValid() && now-p.senders[0].at < p.router.MasterDownInterval()
 }
 
+// LastSender returns the source of the last accepted advert.
+func (p *Instance) LastSender() netip.Addr { return p.senders[0].addr }
+
 // Sent records an advert of this director.
 func (p *Instance) Sent(now time.Duration) { p.sent = now }
 
