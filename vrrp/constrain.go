@@ -137,8 +137,9 @@ func (i *Instance) undoYield(router netip.Addr) {
 	if i.master.IsValid() && i.master != router || !slices.ContainsFunc(together, yielded) {
 		return
 	}
+	detail := fmt.Sprintf("%v and this director yielded to each other", router)
 	for _, m := range together {
-		m.pending = pendingClaim{true, ReasonPriorityZero, fmt.Sprintf("%v and this director yielded to each other", router)}
+		m.pending = pendingClaim{true, ReasonPriorityZero, detail}
 	}
 	i.promote()
 }

@@ -118,7 +118,8 @@ func (p *Instance) tally(now time.Duration) {
 		return
 	}
 	slices.Sort(hear)
-	p.report(MasterAlive{c.addr, age, resigns, "its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
+	p.report(MasterAlive{c.addr, age, resigns,
+		"its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
 }
 
 // acceptMasterReply finds the master alive on its own word. The other members' replies come first,
