@@ -170,7 +170,7 @@ func upgradeEndsTrustInTheAuthority(t *testing.T) {
 			Address: freeAddress(t), StateDir: t.TempDir(), Now: f.now, Timeout: waitLimit}))
 	}
 	old := strings.TrimSpace(f.read("token"))
-	wantCode(t, join(old), api.CodeUsage, "created by release 506b534")
+	wantCode(t, join(old), api.CodeUsage, "created by an older release (506b534)")
 	raw, _ := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(old, "quorate1."))
 	var fields struct{ S []byte }
 	if err := json.NewDecoder(bytes.NewReader(raw)).Decode(&fields); err != nil {

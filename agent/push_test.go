@@ -428,7 +428,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	for n, vip := range []string{"10.0.0.100", "10.0.0.101"} {
 		last, steps, err := ms[0].push(t, request(fmt.Sprint("a", n), vip))
 		if err != nil || last.Generation != int64(n+1) ||
-			!strings.Contains(strings.Join(steps, "\n"), "will receive the push when its disk has free space") {
+			!strings.Contains(strings.Join(steps, "\n"), "will apply the push when its disk has free space") {
 			t.Errorf("%+v %v\n%s", last, err, strings.Join(steps, "\n"))
 		}
 	}

@@ -61,7 +61,7 @@ func TestRecover(t *testing.T) {
 		m.stop()
 	}
 	losesQuorum(t, d1)
-	refused("--lost must name them all", "d2")
+	refused("it must list all other members", "d2")
 	refused(`no other member is named "d4"`, "d2", "d3", "d4")
 	// The port of d2 is closed, but it lives: it advertises.
 	gone, _, _ := net.SplitHostPort(others[0].addr)

@@ -13,9 +13,9 @@ func errAlone(a control.Standalone) *Error {
 	e := Errorf(CodeUnreachable,
 		"this command needs a cluster, but clusterd runs standalone here, with the configuration file %s",
 		a.File).
-		WithHint("to list the real servers: clusterctl services; for state changes, see the clusterd log; "+
-			"to dump the VRRP state to keepalived.data in $TMPDIR (/run/quorate under systemd, "+
-			"otherwise /tmp): kill -USR1 %d", a.PID)
+		WithHint("clusterctl services lists the real servers, and the clusterd log has the state changes. "+
+			"kill -USR1 %d writes the VRRP state to keepalived.data in $TMPDIR (/run/quorate under "+
+			"systemd, otherwise /tmp)", a.PID)
 	e.alone = a.Node
 	return e
 }

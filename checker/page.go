@@ -79,7 +79,7 @@ var errPage = errors.New("check result batch is truncated")
 // DecodePage reads what another director has sent. Nothing in it is believed to be in order.
 func DecodePage(b []byte) (p Page, err error) {
 	if len(b) == 0 || b[0] != pageVersion {
-		return p, errors.New("check result batch has an unsupported version")
+		return p, errors.New("another director sent its health check results in an unsupported format")
 	}
 	keep, n := binary.Uvarint(b[1:])
 	if n <= 0 {

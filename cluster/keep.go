@@ -130,7 +130,7 @@ func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []
 	surplus := all.Surplus(DecodeKeep(keep.Value), active, g.Time)
 	for _, key := range deleted {
 		if !slices.Contains(surplus, key) {
-			return g, fmt.Errorf("history retention does not allow deleting %s", key)
+			return g, fmt.Errorf("%s may not be deleted: the history settings say to keep it", key)
 		}
 	}
 	return g, nil

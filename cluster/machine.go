@@ -20,7 +20,7 @@ const (
 // it is replicated; afterwards Machine.Apply accepts everything.
 func (t Txn) Check() error {
 	if n := len(t.If) + len(t.Then) + len(t.Else); n > MaxTxnOps {
-		return fmt.Errorf("transaction has %d compares and operations; at most %d are allowed: split it", n,
+		return fmt.Errorf("transaction has %d conditions and operations; at most %d are allowed: split it", n,
 			MaxTxnOps)
 	}
 	size := 0

@@ -156,7 +156,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		ls = append(ls, l)
 	}
 	if r.err == nil && last == 0 {
-		r.fail("the snapshot has a lease section, but records that no lease was ever granted")
+		r.fail("the snapshot is inconsistent: it has a lease section, but its highest lease ID is 0")
 	}
 	return last, ls
 }

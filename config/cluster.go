@@ -222,15 +222,15 @@ func (d *decoder) checkCluster() {
 		if k.SignAdverts.V {
 			ignored(k.SignAdverts.Pos, "sign_adverts",
 				"delete sign_adverts, or add an auth_hmac block with a key that all routers share",
-				"a router listed in a \"peer\" line does not have the cluster's keys, so adverts are not "+
-					"signed")
+				"adverts are not signed, because the router in the \"peer\" line does not have the "+
+					"cluster's signing keys")
 		}
 		for _, l := range k.DeadIntervals {
 			if l.Value != DeadIntervalAuto && l.Value != "0" {
 				ignored(l.Pos, "dead_interval", "delete dead_interval, or delete the \"peer\" line once "+
 					"that router is gone",
-					"dead_interval has no effect with a peer router: that router detects a failure only by "+
-						"missed adverts")
+					"dead_interval has no effect in a cluster with a \"peer\" line: the router in that "+
+						"line detects a failure only by missed adverts")
 			}
 		}
 	}
@@ -276,7 +276,8 @@ func (d *decoder) checkLeases() {
 	const code = "two-owners"
 	if len(d.cfg.Cluster.Peers) > 0 {
 		d.Warnf(pos, code, "takeover", "use \"takeover quorum\" only in a cluster that has no \"peer\" line",
-			"a router in a \"peer\" line needs no lease to take over, so it can become a second owner")
+			"a router in a \"peer\" line takes over without asking the cluster, so a VIP can have two "+
+				"owners despite \"takeover quorum\"")
 	}
 	for _, i := range d.cfg.Instances {
 		if !d.cfg.Cluster.Leases(i.Name) {
@@ -407,7 +408,7 @@ func (h Webhook) WithFile(text string) (Webhook, error) {
 		h.Secret = lines[1]
 	}
 	if h.Kind == "pagerduty" && h.Secret == "" {
-		return h, fmt.Errorf("%s has no routing key on its second line", h.File)
+		return h, fmt.Errorf("%s has no PagerDuty integration key (routing key) on its second line", h.File)
 	}
 	return h, nil
 }

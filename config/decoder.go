@@ -280,8 +280,8 @@ func (d *decoder) secret(s *syntax.Stmt) {
 	at, kw := s.Pos, s.Keyword()
 	if s.Cut == syntax.CutsRest && len(s.Words) > 1 {
 		d.Warnf(s.Words[len(s.Words)-1].Pos, "comment-in-value", kw,
-			"if the text after the # or ! belongs to the value, quote the whole value on all routers at "+
-				"the same time: "+kw+` "..."`,
+			"to include the text after the # or !, quote the whole value, and make that change on all "+
+				"routers at the same time: "+kw+` "..."`,
 			"%s is cut off at a # or !, which starts a comment, as in keepalived", kw)
 	}
 	d.Mark() // reported once per file

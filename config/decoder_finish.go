@@ -85,7 +85,8 @@ func (d *decoder) checkVMACs() {
 		}
 		if old := seen[i.UseVMAC.Name]; old != nil {
 			d.Warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or omit the name",
-				"vrrp_instance %s already uses the interface name %s, so the name is ignored here, as in keepalived",
+				"vrrp_instance %s already uses the interface name %s, so this instance gets a default "+
+					"name, as in keepalived",
 				old.Name, i.UseVMAC.Name)
 			i.UseVMAC.Name = ""
 			continue
@@ -187,8 +188,8 @@ func (d *decoder) weights(i *Instance) {
 				"the weight of %s has no effect: priority 255 is fixed", t.Name)
 		case i.NoPreempt.V:
 			d.Warnf(t.Pos, "nopreempt-weight", kw, orFault(kw)+"remove nopreempt",
-				"with nopreempt, the VIP does not move when the weight of %s changes the priority: "+
-					"backups do not take over while the owner still sends adverts", t.Name)
+				"the weight of %s cannot move the VIP: with nopreempt, backups do not take over from an "+
+					"owner that still sends adverts, whatever its priority", t.Name)
 		}
 	})
 }
@@ -245,8 +246,8 @@ func (d *decoder) checkSyncDaemon() {
 		if len(d.facts.seen)+len(d.facts.named) > 0 {
 			if m := d.facts.mixed; m.Line > 0 {
 				d.Errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
-					"the kernel cannot sync connections (%s at %s) while an IPv4 service has an IPv6 real "+
-						"server, or the reverse", kw, at)
+					"the kernel cannot sync connections (%s at %s) if a service and one of its real "+
+						"servers are of different address families", kw, at)
 			}
 			return
 		}

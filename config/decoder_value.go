@@ -438,8 +438,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
 			"put single quotes around the argument, inside the command's double quotes: \"/bin/sh -c 'one two'\"; or call a script file",
-			"backslashes are interpreted once, as in keepalived 2.3.2 and later; older versions interpret "+
-				"them twice and pass different arguments")
+			"backslashes in this command are interpreted once, as in keepalived 2.3.2 and later; older "+
+				"versions interpret them twice, so the script may now get different arguments")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {

@@ -165,7 +165,8 @@ func ours(kw string) note {
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
 var sharedNote = note{Info, "not-in-keepalived",
-	"shared_checks is supported by quorate, but not by keepalived; it needs a cluster of three or more directors, otherwise each director runs its own checks",
+	"shared_checks is supported by quorate, but not by keepalived. It takes effect only in a cluster of " +
+		"three or more directors",
 	ours("shared_checks").hint}
 
 func schedulingRules(worker string, of func(*decoder) *Scheduling) []rule {

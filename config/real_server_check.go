@@ -333,7 +333,8 @@ func closeCheck(d *decoder, s *syntax.Stmt) {
 	case "BFD_CHECK":
 		need(k.BFD.Set, "name", "add: name NAME")
 	case "AGENT_CHECK":
-		need(k.ConnectPort.Set, "connect_port", "add the port on which the agent answers: connect_port 9707")
+		need(k.ConnectPort.Set, "connect_port", "add the port of the health agent on the real server: "+
+			"connect_port 9707")
 	}
 }
 

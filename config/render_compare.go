@@ -95,8 +95,8 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 		}
 		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", "add "+src.V.String()+
 			", unless NAT translates it",
-			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The receiver's "+
-				"unicast_src_ip %s (%s) is missing from the sender's unicast_peer", p.from.Name,
+			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. Its "+
+				"unicast_peer list lacks the other director's unicast_src_ip %s (%s)", p.from.Name,
 			p.from.node, p.to.node, src.V, src.Pos)
 	}
 }
@@ -119,7 +119,8 @@ func (x *crossCheck) groups() {
 			if va, vb := members(old.g), members(g); !slices.Equal(va, vb) {
 				x.Warnf(g.Pos, "nodes-differ", "group", "write the setting once for all directors, without "+
 					"an @ prefix",
-					"vrrp_sync_group %s: the members are %v on %s and %v on %s (%s); after a takeover they may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
+					"vrrp_sync_group %s: the members are %v on %s and %v on %s (%s); after a takeover, "+
+						"these instances may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
 			}
 		}
 	}
@@ -191,7 +192,7 @@ func (x *crossCheck) preemption(name string, all []placed) {
 		if top.NoPreempt.V {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
 				"vrrp_instance %s: state MASTER makes %s claim the VIPs at startup even if another "+
-					"director owns them, although %s has the higher priority (%d vs. %d)",
+					"director owns them. But %s has the higher priority (%d vs. %d)",
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		} else {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
@@ -283,8 +284,8 @@ func (x *crossCheck) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse weights of more than %d, or bring the priorities closer together", orFault(kw), gap),
-			"vrrp_instance %s: tracking %s can never move the VIPs away from %s: that director's "+
-				"priority is %d higher than the next highest (%s), but the weights add up to only %d",
+			"vrrp_instance %s: tracking %s can never move the VIPs away from %s. That director's priority "+
+				"is %d higher than the next highest (%s), but the weights add up to only %d",
 			name, what, top.node, gap, order[1].node, sum)
 	}
 }

@@ -87,7 +87,7 @@ func state(d *decoder, s *syntax.Stmt) {
 	}
 	if f := &d.inst.State; f.Set && f.V == "MASTER" && w.Text != "MASTER" {
 		d.Warnf(s.Pos, "duplicate-keyword", "state", "delete this line; it is ignored",
-			"state is already MASTER at %s, and this line does not change it", f.Pos)
+			"state is already MASTER at %s, and a second state line cannot change MASTER to BACKUP", f.Pos)
 		return
 	}
 	put(d, s, &d.inst.State, w.Text, w.Pos)
@@ -155,7 +155,8 @@ func closeInstance(d *decoder, s *syntax.Stmt) {
 	} else if len(i.VIPs) == 0 && !i.NoVirtualIPAddress.V {
 		d.Warnf(i.ExcludedVIPs[0].Pos, "no-advertised-address", "virtual_ipaddress_excluded",
 			"move one address from virtual_ipaddress_excluded to virtual_ipaddress",
-			"vrrp_instance %s has only excluded VIPs, so the first one is advertised anyway, as in keepalived", i.Name)
+			"vrrp_instance %s has all its VIPs in virtual_ipaddress_excluded; the first one is advertised, "+
+				"as in keepalived", i.Name)
 		i.VIPs, i.ExcludedVIPs = i.ExcludedVIPs[:1:1], i.ExcludedVIPs[1:]
 	}
 	if !i.Priority.Set {
@@ -246,7 +247,9 @@ func (d *decoder) finishInstance(i *Instance) {
 		if a := i.VIPs[0]; !a.Prefix.Addr().IsLinkLocalUnicast() { // RFC 9568 5.2.9
 			d.Warnf(a.Pos, "first-address", "virtual_ipaddress",
 				"add a link-local address, such as fe80::51, as the first one",
-				"the first IPv6 address of a virtual router should be link-local, and %s is not: other routers still accept the adverts, but hosts that use router advertisements need a link-local address", a.Prefix.Addr())
+				"the first IPv6 address of a virtual router should be link-local, and %s is not. VRRP "+
+					"works without one, but hosts that use this router as their gateway through router "+
+					"advertisements need it", a.Prefix.Addr())
 		}
 	} else {
 		inherit(&i.Version, 2, g.VRRPVersion)
@@ -258,7 +261,7 @@ func (d *decoder) finishInstance(i *Instance) {
 				"vrrp_instance %s has no virtual IP address, and keepalived does not start with such an instance in version 3", i.Name)
 		} else {
 			d.Warnf(no.Pos, "no-address", "virtual_ipaddress",
-				hint+"; ignore this warning if the notify scripts move the address",
+				hint+"; ignore this warning if the notify scripts manage the IP address",
 				"vrrp_instance %s has no virtual IP address: it only elects an owner and runs the notify scripts, as in keepalived", i.Name)
 		}
 	}
@@ -373,7 +376,7 @@ func (d *decoder) enforceStrict(i *Instance) {
 	}
 	if i.DownTimerAdverts.V != 3 {
 		if i.DownTimerAdverts.Set {
-			drop(i.DownTimerAdverts.Pos, "down_timer_adverts", "the RFC fixes the value at 3")
+			drop(i.DownTimerAdverts.Pos, "down_timer_adverts", "the RFC requires 3 missed adverts")
 		}
 		i.DownTimerAdverts.V = 3
 	}
@@ -388,7 +391,7 @@ func (d *decoder) enforceStrict(i *Instance) {
 	i.GARPLowerPrioRepeat.V, i.GARPLowerPrioDelay.V = 0, time.Duration(0)
 	if i.LowerPrioNoAdvert.Set && !i.LowerPrioNoAdvert.V {
 		drop(i.LowerPrioNoAdvert.Pos, "lower_prio_no_advert off",
-			"a lower-priority advert is not answered (RFC 5798 6.4.3)")
+			"an owner must not answer a lower-priority advert (RFC 5798 6.4.3)")
 	}
 	if i.HigherPrioSendAdvert.Set && i.HigherPrioSendAdvert.V {
 		drop(i.HigherPrioSendAdvert.Pos, "higher_prio_send_advert", "a master that steps down sends no "+

@@ -338,7 +338,7 @@ func (d *decoder) finishRouter(i *Instance) {
 	}
 	if len(i.UnicastPeers) > 0 && i.UseVMAC != nil && i.UseVMAC.IPVLAN == "" && !i.VMACXmitBase.Set {
 		d.Warnf(i.UseVMAC.Pos, "adjusted", "use_vmac", "write: vmac_xmit_base",
-			"with unicast_peer, adverts are sent from the base interface, as with vmac_xmit_base")
+			"unicast_peer implies vmac_xmit_base: adverts are sent from the base interface")
 		i.VMACXmitBase.V = true
 	}
 	if i.VMACXmitBase.Set && i.UseVMAC == nil {
@@ -372,8 +372,8 @@ func (d *decoder) ah(i *Instance) {
 			"AH authenticates the packet's IP addresses, so it fails through NAT; many clouds also drop it")
 	default:
 		d.Warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers, or none",
-			"AH was removed from VRRP (RFC 3768): it only protects against misconfiguration, and other "+
-				"routers do not support it")
+			"AH was removed from VRRP (RFC 3768). AH only protects against misconfiguration, and most VRRP "+
+				"implementations do not support it")
 	}
 }
 
@@ -384,7 +384,8 @@ func (d *decoder) finishIPVLAN(i *Instance, v *VMAC) {
 	case !v.Addr.IsValid() && !six:
 		d.Errorf(v.Pos, "missing-value", kw,
 			"write: use_ipvlan ADDRESS/LENGTH, with an address unique to this director",
-			"an IPv4 ipvlan needs a source address for adverts; keepalived puts vrrp_instance %s in FAULT", i.Name)
+			"vrrp_instance %s has no source address for its adverts: an IPv4 ipvlan needs an address of "+
+				"its own", i.Name)
 	case v.Addr.IsValid() && v.Addr.Addr().Is6() != six:
 		d.Errorf(v.Pos, "mixed-families", kw, "use the same address family as virtual_ipaddress",
 			"%s does not match the address family of the VIPs (IPv%d)", v.Addr, i.Family.V)

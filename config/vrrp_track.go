@@ -305,7 +305,8 @@ func (d *decoder) checkTracks() {
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
-					"there is no vrrp_script %q: %s does not track it, as in keepalived, so a failure does not move the VIPs", lex.Shorten(t.Name), owner)
+					"there is no vrrp_script %q, so %s does not track it, as in keepalived. A failure of "+
+						"that script does not move the VIPs", lex.Shorten(t.Name), owner)
 				continue
 			}
 			if mine[t.Name] {
@@ -316,7 +317,8 @@ func (d *decoder) checkTracks() {
 			mine[t.Name], used[t.Name] = true, true
 			if s.Pos.File == t.Pos.File && s.Pos.Line > t.Pos.Line {
 				d.Warnf(t.Pos, "defined-later", "track_script", "move the vrrp_script above its first use",
-					"vrrp_script %q is defined below, at %s; keepalived would not find it", t.Name, s.Pos)
+					"vrrp_script %q is defined below, at %s; clusterd finds it there, but keepalived "+
+						"would not", t.Name, s.Pos)
 			}
 			kept = append(kept, t)
 		}
@@ -398,8 +400,8 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 		case t.Weight.V == 0:
 			d.Errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("write: %s weight %d", t.Name,
 				ServiceWeight),
-				"weight 0 is not allowed: if the real servers of %s went down, every director would enter "+
-					"FAULT and give up the VIPs", lex.Shorten(t.Name))
+				"weight 0 is not allowed in track_service: if the real servers of %s went down, every "+
+					"director would enter FAULT and give up the VIPs", lex.Shorten(t.Name))
 		case d.skipped: // it may be one of those that an outline does not have
 		case slices.Contains(d.facts.suspended, t.Name):
 			d.Errorf(t.Pos, "conflict", kw, "remove either track_service or ha_suspend",

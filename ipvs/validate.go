@@ -124,7 +124,7 @@ func (d Destination) Validate(of Key) error {
 		return fmt.Errorf("destination %s: not a valid real server address", d.AddrPort())
 	case d.Addr.Unmap().Is6() != of.Is6() && d.Forward != Tunnel:
 		return fmt.Errorf(
-			"destination %s: its address family differs from the service's, which only a tunnel supports",
+			"destination %s: its address family differs from the service's; that needs tunnel forwarding",
 			d.AddrPort())
 	case d.Addr.Zone() != "":
 		return fmt.Errorf("destination %s: the address has an IPv6 zone, which the kernel's table cannot "+

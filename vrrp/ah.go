@@ -106,8 +106,8 @@ func (k *AHKey) Verify(h *AH, header, payload []byte) error {
 	}
 	if want := k.ICV(header, payload); !hmac.Equal(want[:], h.ICV[:]) {
 		return reject(RejectAuth,
-			"check value of the authentication header is wrong: the password differs, or the "+
-				"packet was altered")
+			"the integrity check value (ICV) of the authentication header is wrong: the password differs, "+
+				"or the packet was altered")
 	}
 	return nil
 }

@@ -28,8 +28,9 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 			"if it is a keepalived that shares these VIPs, add cluster { peer ADDRESS } on all " +
 				"directors; otherwise find the switch port of this MAC address"
 	case r == RejectChecksum:
-		return "the advert is corrupt or uses another checksum form: version 3 members may differ in the " +
-				"pseudo-header, and keepalived 2.2.7 and FRR 8.4 accept only one form",
+		return "the advert is corrupt, or its sender computes the checksum differently: version 3 routers " +
+				"disagree on whether it covers a pseudo-header, and keepalived 2.2.7 and FRR 8.4 accept " +
+				"only one form",
 			"set v3_checksum_as_v2 (keepalived) and checksum-with-ipv4-pseudoheader (FRR) so that all " +
 				"members use the same form"
 	case r == RejectDestination:

@@ -101,7 +101,7 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 	}
 	if a.Derived != "" {
 		if len(a.Keys) > 0 {
-			bad("keys in the configuration cannot be combined with the cluster's own signing keys")
+			bad("keys cannot be listed here when sign_adverts provides them")
 		}
 		return errs
 	}

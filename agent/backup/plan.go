@@ -62,13 +62,15 @@ var categories = []category{
 	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses the installed version"},
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
-	{identity.KeyRemoved, "removals", "removal records", false, "the records apply only to the old cluster"},
+	{identity.KeyRemoved, "removals", "removal records", false, "they list members that were removed from " +
+		"the old cluster"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "all logins to the old cluster end"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
 		"the old keys are still on the lost hosts, so the new cluster creates new keys"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},
-	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors form a new group"},
+	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors start connection " +
+		"sync from scratch"},
 	{rules.KeyHere, "store_location", "store location", false,
 		"the new cluster uses the built-in store, unless you pass --etcd"},
 	{rules.KeyNext, "migration", "unfinished migration", false, "the migration applies only to the old store"},
@@ -134,7 +136,7 @@ func (b *Backup) Plan(now time.Time) Plan {
 	}
 	for _, kv := range rest {
 		p.LeftOut = append(p.LeftOut, Item{Kind: "unknown", What: fmt.Sprintf("key %.100q", kv.Key), Count: 1,
-			Note: "this release does not use it"})
+			Note: "this version of quorate does not use this key"})
 	}
 	p.LeftOut = append(p.LeftOut, hostData...)
 	slices.SortStableFunc(restored, func(a, b cluster.KV) int { return cmp.Compare(a.ModRev, b.ModRev) })
@@ -165,8 +167,8 @@ func describe(item Item, key string, kvs []cluster.KV) Item {
 		}
 	case cluster.KeyActive:
 		if a, err := cluster.DecodeActive(kv.Value); err == nil && a.Trial != nil {
-			item.Note = fmt.Sprintf("generation %d was provisional; the cluster rolls back to generation %d "+
-				"after clusterd has run for %v", a.Number, a.Trial.Before.Number, a.Trial.For())
+			item.Note = fmt.Sprintf("generation %d was not yet confirmed, so the cluster will roll back to "+
+				"generation %d once clusterd has run for %v", a.Number, a.Trial.Before.Number, a.Trial.For())
 			if a.Trial.Confirm {
 				item.Note += "; to keep it: clusterctl confirm"
 			}

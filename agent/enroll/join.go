@@ -135,8 +135,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	})); err != nil {
 		return nil, api.Errorf(api.CodeInternal,
 			"%s was admitted, but its state directory could not be written: %v", o.Name, err).
-			WithHint("make %s writable and repeat the command; the new join replaces the member entry that "+
-				"this attempt left behind",
+			WithHint("make %s writable and repeat the command; it replaces the incomplete member entry",
 				o.StateDir)
 	}
 	has := statedir.PolicyRules(o.StateDir)
@@ -193,9 +192,10 @@ func askToJoin(ctx context.Context, tok identity.Token, req Request,
 			case errors.Is(err, errForeignKey):
 				foreign = api.Errorf(api.CodeDenied,
 					"the host at %s does not hold the key listed in the join token", m.Address).
-					WithHint("the token belongs to another cluster, or that member has been replaced: " +
-						"create a new token on a member of the cluster you want to join (clusterctl token " +
-						"create); if that does not help, something is intercepting the connection")
+					WithHint("the token belongs to another cluster, or the member that issued it has been " +
+						"replaced. Create a new token on a member of the cluster you want to join " +
+						"(clusterctl token create). If the error persists, something is intercepting the " +
+						"connection")
 				tried[i] = m.Address + " (" + foreign.Message + ")"
 				continue
 			case errors.As(err, &e) && e.Code == api.CodeStore:

@@ -93,10 +93,10 @@ func LoadIdentity(dir string) (*Identity, error) {
 	}
 	incomplete := func(err error) error {
 		// clusterd must stop first, or it would keep its VIPs as a foreign router after the removal.
-		return fmt.Errorf("state directory %s is incomplete or damaged: %w; on %[3]s: systemctl stop "+
-			"clusterd; mv %[4]s %[4]s.old; on another director: clusterctl member remove %[3]s; clusterctl "+
-			"token create; then on %[3]s: clusterctl join --name %[3]s --address %[5]s; systemctl start "+
-			"clusterd", dir, err, shellescape.Quote(id.Name), shellescape.Quote(dir),
+		return fmt.Errorf("state directory %s is incomplete or damaged: %w. To rejoin, run on %[3]s: "+
+			"systemctl stop clusterd; mv %[4]s %[4]s.old. Then on another director: clusterctl member "+
+			"remove %[3]s; clusterctl token create. Then on %[3]s: clusterctl join --name %[3]s --address "+
+			"%[5]s; systemctl start clusterd", dir, err, shellescape.Quote(id.Name), shellescape.Quote(dir),
 			shellescape.Quote(id.Address))
 	}
 	if b, err = os.ReadFile(filepath.Join(dir, keyName)); err != nil {

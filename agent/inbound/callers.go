@@ -41,8 +41,7 @@ var kinds = map[Why]struct {
 	FormerMember: {node.EventPortRemoved, 1, 20,
 		"%s was removed from the cluster but keeps connecting; its requests are rejected",
 		"run systemctl stop clusterd on the removed host; to add the host again, run clusterctl join " +
-			"there. If the connections come from another host, the key was stolen: block the source " +
-			"address"},
+			"there. If the source address is not that host's, its key was stolen: block the source address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"a host connects with the previous key of %s; its requests are rejected",
 		"that key comes from a copy of the director's state directory: find out who has such a copy, and " +

@@ -36,14 +36,14 @@ var own = []family{
 	{"quorate_events_total", counter, "event",
 		"events on this director by kind; docs/events.md lists the kinds"},
 	{"quorate_left_out", gauge, "what",
-		"number of items omitted from the metrics because there are too many, by type (instances, vips, " +
-			"trackers, flows, services, or real_servers of the exported services)"},
+		"number of items omitted from the metrics because there are too many, by type: instances, vips, " +
+			"trackers, flows, services or real_servers"},
 
 	{"quorate_vrrp_state", gauge, ofInstance + " state",
 		"1 for the instance's current state: init, backup, master or fault"},
 	{"quorate_vrrp_owners", gauge, "vrrp_instance",
-		"number of directors that own the instance, as known to this director; 0 means no owner, 2 means " +
-			"split brain"},
+		"number of directors that are MASTER for the instance, as known to this director; 0 means no " +
+			"owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
 		"time during which two directors both owned the instance (split brain); split brain during a " +
 			"network partition is counted only after the partition heals"},
@@ -100,8 +100,8 @@ var own = []family{
 	{"quorate_raft_applied_index", gauge, "", "index of the last log entry that this director has applied"},
 
 	{"quorate_generation", gauge, "stage",
-		"generation number at each stage: committed in the cluster, saved on this director, applied by " +
-			"all its workers"},
+		"configuration generation that is committed in the cluster, saved on this director, or applied by " +
+			"all its workers (see the stage label)"},
 	{"quorate_generation_drift", gauge, "", "how many generations this director lags behind the cluster"},
 	{"quorate_generation_failed", gauge, "worker",
 		"whether the vrrp or checker worker failed to apply the current configuration generation"},
@@ -111,10 +111,10 @@ var own = []family{
 	{"quorate_worker_up", gauge, "worker", "whether the vrrp or checker worker is responding"},
 	{"quorate_worker_restarts", gauge, "worker", "restarts of the worker in the last ten minutes"},
 	{"quorate_worker_lateness_seconds", gauge, "worker",
-		"longest time by which the worker missed a deadline, such as sending an advert, in the last minute"},
+		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"shortest time left before the fence timer would have expired, over the last minute (only with " +
-			"'takeover quorum')"},
+		"lowest time left on the fence timer in the last minute; at 0, the fence blocks this director's " +
+			"VIPs (only with 'takeover quorum')"},
 	{"quorate_repairs_total", counter, "kind",
 		"changes to the host by other programs that clusterd has reverted"},
 

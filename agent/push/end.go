@@ -52,7 +52,7 @@ func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 		}
 		return api.PushEvent{},
 			api.Errorf(api.CodeInvalid, "%v",
-				e.Err).WithHint("nothing was changed; the files of a configuration must fit into one transaction")
+				e.Err).WithHint("nothing was changed; reduce the size or the number of the configuration files")
 	case rollout.Raced:
 		return api.PushEvent{}, api.Errorf(api.CodeConflict, "%d other pushes were committed first",
 			rollout.MaxRaces).WithHint("nothing was changed; push again")
@@ -152,8 +152,8 @@ func (p *push) tellLater() {
 		}
 		if delay > 0 {
 			p.emit(api.PushEvent{Step: "later", OK: true, Node: m.To, Detail: fmt.Sprintf(
-				"%s moves to %s when its preempt_delay of %v is over; use --watch %v to make a push wait "+
-					"for the move", m.Instance, m.To,
+				"%s moves to %s when its preempt_delay of %v is over; to wait for such a move, push with "+
+					"--watch %v", m.Instance, m.To,
 				delay, (delay + time.Minute).Truncate(time.Minute))})
 		}
 	}
@@ -222,6 +222,6 @@ func (p *push) abandoned(err error) error {
 	e.Message = fmt.Sprintf("generation %d is provisional, and the decision to keep it or roll it back "+
 		"cannot be stored: %s", p.gen.Number,
 		e.Message)
-	e.Hint = "the cluster rolls back automatically once it has cluster quorum; then push again"
+	e.Hint = "the cluster rolls back automatically when its quorum returns; after that, push again"
 	return &e
 }

@@ -53,7 +53,7 @@ func (w write) token(hash string, value []byte) error {
 	case w.p.By == nil:
 		return nil
 	case t.Replaces != "" && ruled(w.p.State) < 2:
-		return errors.New("some members do not support replacement tokens")
+		return errors.New("some members run a version without clusterctl member replace; upgrade them first")
 	case w.count(identity.KeyTokens) > MaxTokens:
 		return fmt.Errorf("too many join tokens; the limit is %d", MaxTokens)
 	case t.Created.After(w.Now().Add(24 * time.Hour)): // clocks differ

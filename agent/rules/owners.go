@@ -40,7 +40,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	case is.Director != w.p.By.Name:
 		return fmt.Errorf("%s may not claim an instance on behalf of %q", w.p.By.Name, is.Director)
 	case op.Lease == 0:
-		return errors.New("an owner record without a lease is not allowed")
+		return errors.New("a record of a VIP's owner must be attached to a lease")
 	case name == "" || len(name) > maxInstance || !utf8.ValidString(name):
 		return errors.New("invalid instance name")
 	case w.count(holder.Prefix) > maxOwned:

@@ -203,13 +203,13 @@ func (w write) push() error {
 	case Needed(&g) > ruled(w.p.State):
 		return errors.New("the generation is larger than some members can read")
 	case g.Pointer() != ptr:
-		return fmt.Errorf("the transaction is inconsistent: it holds generation %d, but the "+
-			"active-generation pointer has another hash or number", g.Number)
+		return fmt.Errorf("the push is inconsistent: it stores generation %d, but activates a generation "+
+			"with another hash or number", g.Number)
 	case w.p.By == nil:
 		return nil
 	case len(deleted) > 0 && g.Time.After(w.Now().Add(24*time.Hour)): // clocks differ
-		return fmt.Errorf("a push may not delete old generations when the push's timestamp, %s, is more "+
-			"than a day in the future", api.Day(g.Time))
+		return fmt.Errorf("the push is dated %s, more than a day in the future, so it may not delete old "+
+			"generations; check the clock", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
 		return errors.New("the generation has no id, or its id or message is too long or not printable")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):
@@ -239,8 +239,8 @@ func (w write) trial(active cluster.KV, last cluster.Pointer) (whole bool, err e
 		slices.ContainsFunc(t.Only, func(n string) bool { return identity.CheckName(n) != nil }):
 		return false, errors.New("the provisional push lists too many directors or an invalid director name")
 	case whole && t.Before != was.Trial.Before, !whole && t.Before != last:
-		return false, fmt.Errorf("the push names generation %d for its rollback, but that generation "+
-			"was not the active one before the push", t.Before.Number)
+		return false, fmt.Errorf("the push would roll back to generation %d, but that generation was not "+
+			"the active one before the push", t.Before.Number)
 	}
 	return whole, nil
 }
@@ -273,7 +273,7 @@ func (r Judge) Lease(p cluster.Proposal, l cluster.LeaseChange) error {
 		return err
 	}
 	if ruled(p.State) < 5 {
-		return errors.New("leases are not enabled in this cluster yet")
+		return errors.New("VIP leases are not available until all members are upgraded")
 	}
 	return ownerLease(p, l)
 }
@@ -305,7 +305,7 @@ func (r Judge) Member(p cluster.Proposal, m cluster.Member, joins bool) error {
 	kv, _ := p.State.Get(KeyJoins + m.Name)
 	if json.Unmarshal(kv.Value, &admitted) != nil || admitted.ID != m.ID || admitted.Key != m.Key ||
 		admitted.Address != m.Address || admitted.Witness != m.Witness && ruled(p.State) >= 2 {
-		return fmt.Errorf("no join token has admitted %s at %s with that key", m.Name, m.Address)
+		return fmt.Errorf("%s at %s has not presented a join token for that key", m.Name, m.Address)
 	}
 	return nil
 }

@@ -18,7 +18,8 @@ func Judge(c *config.Config, p *notify.Policy, node string) (out config.Diagnost
 		}
 		d := config.Diagnostic{Severity: config.Warning, Code: "webhook", Pos: h.Pos, Keyword: "webhook",
 			Message: fmt.Sprintf("%s would not be able to call this webhook: %v", node, err),
-			Hint:    "on " + node + ", put the URL into the webhook's file and let the group quorate read the file"}
+			Hint: "on " + node + ", put the URL into the file that the webhook names, and make that " +
+				"file readable by the group \"quorate\""}
 		var f *notify.Forbidden
 		if errors.As(err, &f) {
 			d.Severity, d.Code = config.Error, judge.CodeForbidden

@@ -160,8 +160,9 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	}
 	if others := sv.alone(reports); others != "" && !byOrder {
 		text += "; " + others
-		todo = fmt.Sprintf("check the route from %s to the real servers; on %s: ip route get %v; "+
-			"to move the VIP automatically in such cases, configure track_service", sv.On, sv.On,
+		todo = fmt.Sprintf("check the route from %s to the real servers; on %s: ip route get %v. To move "+
+			"the VIP automatically when its real servers are unreachable, configure "+
+			"track_service", sv.On, sv.On,
 			sv.firstDown())
 	}
 	if fault := s.ownFault(reports); fault != "" && sv.Up == 0 { // it sees no server because of that, and others most likely serve

@@ -471,7 +471,7 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 				x.Reason), cmp.Or(x.Todo, api.Intruded(x.Member)))
 		case name == s.From: // all members say the same
 			s.note(Degraded, s.Cluster, x.Reason, cmp.Or(x.Todo,
-				"to find the member that wrote this entry, run on the current and previous leaders: "+
+				"to find the member that wrote the invalid entry, run on the current and previous leaders: "+
 					"journalctl -u clusterd"))
 		}
 	}
@@ -501,8 +501,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s has version %s, but the directors that can run this generation have "+
-				"version %s: install %s on %s",
+			todo = fmt.Sprintf("%s has version %s, which cannot run this generation, but version %s can: "+
+				"install %s on %s",
 				member, version, v, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo

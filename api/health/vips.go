@@ -376,13 +376,13 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			text = fmt.Sprintf("%s: owned by %s; clusterd takes over in a few seconds", l.Instance, l.Beside)
 		}
 		s.note(Degraded, l.Instance, text,
-			"keep the other daemon running until a director owns the VIP; to check: clusterctl status")
+			"keep the other VRRP daemon running until a director owns the VIP; to check: clusterctl status")
 	case l.Heard != "" && l.Owner != "":
 		if !slices.ContainsFunc(cs, func(c claim) bool { return c.node == l.Owner }) {
 			return // it does not answer, which was said with what it owns
 		}
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: owned by %s, which sent the latest adverts but does not report owning it",
+			fmt.Sprintf("%s: %s sent the latest adverts, but its status does not say that it is the owner",
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,

@@ -196,7 +196,7 @@ func (t *transport) excludeRemoved(lists map[int][]cluster.Member) error {
 			names = append(names, t.endpoints[i].member.Name)
 		}
 		slices.Sort(names)
-		return api.Errorf(api.CodeConflict, "%s each report that the other is not a cluster member",
+		return api.Errorf(api.CodeConflict, "%s disagree: each says that the other is not a cluster member",
 			strings.Join(names, " and ")).
 			WithHint("a removed director may be compromised: run clusterctl member list on each of these "+
 				"hosts to find out which was removed, then delete that director from %s",
@@ -278,9 +278,9 @@ func (t *transport) noneReached(errs []error) error {
 	}
 	return api.Errorf(api.CodeUnreachable, "cannot reach any director of cluster %s: %v",
 		t.context.Cluster.Name, errors.Join(errs...)).
-		WithHint("the cluster may have been restored from a backup, or the director or its key replaced. If so, "+
-			"an admin issues a new context file on a director: clusterctl user remove %[1]s; clusterctl user "+
-			"add %[1]s --role ROLE. If not, another host has taken the director's address",
+		WithHint("the director or its key may have been replaced, or the cluster restored from a backup. "+
+			"If so, an admin issues a new context file on a director: clusterctl user remove %[1]s; "+
+			"clusterctl user add %[1]s --role ROLE. If not, another host has taken the director's address",
 			shellescape.Quote(t.context.User))
 }
 

@@ -27,7 +27,7 @@ func TestRemovedDirectorIsNotAsked(t *testing.T) {
 		"a removed one":              {[]string{"a", "bc", "bc"}, "b", "bc"},
 		"a removed one with friends": {[]string{"axyz", "bc", "bc"}, "b", "bc"},
 		"one that has not heard":     {[]string{"ab", "b"}, "b", "b"},
-		"a removed one, one is dead": {[]string{"a", "b", ""}, "a and b each report that the other is not a cluster member", "abc"},
+		"a removed one, one is dead": {[]string{"a", "b", ""}, "a and b disagree: each says that the other is not a cluster member", "abc"},
 		"an old key":                 {[]string{"abc", "Abc", "Abc"}, "b", "Abc"},
 		"the first one of several":   {[]string{"ab"}, "a", "ab"},
 		"an older version":           {[]string{"-", "-"}, "a", "ab"},

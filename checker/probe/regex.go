@@ -89,7 +89,7 @@ func JudgePatterns(cfg *config.Config) (out config.Diagnostics) {
 			out = append(out, config.Diagnostic{Severity: config.Error, Code: "bad-regex", Pos: p.Pos,
 				Keyword: "regex",
 				Message: fmt.Sprintf("regex %q cannot be used: %v", p.V, err),
-				Hint:    "use PCRE2 syntax, without recursion, (?|...), (*VERB) and (?C)"})
+				Hint:    "use PCRE2 syntax; recursion, (?|...), (*VERB) and (?C) are not supported"})
 		}
 	}
 	return out

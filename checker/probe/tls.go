@@ -47,8 +47,9 @@ func (d *tlsDialer) connect(ctx context.Context, u *config.URL) (io.ReadWriter, 
 	if conn, hangUp, again := d.handshake(ctx, standardTLS(c, u, nil)); again == nil {
 		return conn, hangUp, nil
 	}
-	return nil, nil, fmt.Errorf("%w; the server either needs a client certificate or shares no cipher or group "+
-		"with the check; in the second case, enable ECDHE (X25519 or P-256) and AES or ChaCha20 on it", err)
+	return nil, nil, fmt.Errorf("%w; the server either needs a client certificate or shares no cipher or "+
+		"group with the check. For the check, the server must offer ECDHE (X25519 or P-256) with AES or "+
+		"ChaCha20", err)
 }
 
 func serverName(c *config.Check, u *config.URL) string {

@@ -165,7 +165,7 @@ func (s *replica[M]) take(ctx context.Context, kv *mvccpb.KeyValue) error {
 		return nil
 	}
 	if key != s.key(keyLog, s.At.Index+1) {
-		return wrong("etcd has lost change %d of this cluster's log", s.At.Index+1).
+		return wrong("etcd has lost change %d of this cluster's data", s.At.Index+1).
 			todo(todoRestored)
 	}
 	body, err := s.secret.open(key, s.At.Chain, kv.GetValue())

@@ -68,12 +68,12 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		return secret{}, err
 	}
 	if kv == nil {
-		return secret{}, wrong("the secret for key epoch %d is missing in the etcd cluster",
+		return secret{}, wrong("encryption key %d of this cluster is missing in the etcd cluster",
 			before.epoch+1).todo(todoRestored)
 	}
 	b, err := before.open(key, nil, kv.Value)
 	if err != nil {
-		return secret{}, wrong("cannot read the secret for key epoch %d: %w", before.epoch+1, err)
+		return secret{}, wrong("cannot read encryption key %d of this cluster: %w", before.epoch+1, err)
 	}
 	var all secrets
 	if err := json.Unmarshal(b, &all); err != nil {

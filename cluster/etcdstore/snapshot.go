@@ -76,8 +76,8 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	for id, p := range s.waiters {
 		if p.sent > 0 { // whether it is in the snapshot cannot be seen
 			delete(s.waiters, id)
-			p.done <- outcome{err: fmt.Errorf("%w: this member caught up from a snapshot, which does not "+
-				"show whether the request was applied",
+			p.done <- outcome{err: fmt.Errorf("%w: the request may or may not have been applied, because "+
+				"this member caught up from a snapshot in the meantime",
 				cluster.ErrTimeout)}
 		}
 	}

@@ -130,4 +130,4 @@ func (s *replica[M]) getPieces(ctx context.Context, sec secret, prefix string, c
 }
 
 // errGone: a snapshot has replaced what was read.
-var errGone = errors.New("it was deleted during the read")
+var errGone = errors.New("a snapshot replaced the key while it was being read")

@@ -36,7 +36,7 @@ const (
 )
 
 // errPatience: others are about to begin the log, or this member has not heard yet of its secret.
-var errPatience = errors.New("the connection sync log is about to restart")
+var errPatience = errors.New("connection sync through etcd is restarting")
 
 // derive is the secret of another log of the cluster.
 func (s secret) derive(name string) (secret, error) {

@@ -141,7 +141,7 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 	case kindElapsed:
 		d := elapsed(r.number())
 		if d < 0 || time.Duration(d) > maxElapsed {
-			return nil, fmt.Errorf("a connection sync entry advances the clock by %v, which is out of range",
+			return nil, fmt.Errorf("invalid connection sync entry: its elapsed time of %v is out of range",
 				time.Duration(d))
 		}
 		c = d
@@ -179,8 +179,8 @@ func (p *part) check() error {
 	m := connsync.Entries(p.entries, p.count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		if len(e) > maxConn || p.vip.IsValid() && virtual(e) != p.vip {
-			return fmt.Errorf("the connection sync batch for VIP %v has an invalid record: it is for another "+
-				"VIP, or too long (destination %v, %d bytes)", p.vip, e.Virtual(), len(e))
+			return fmt.Errorf("the connection sync batch for VIP %v has an invalid record (destination %v, "+
+				"%d bytes)", p.vip, e.Virtual(), len(e))
 		}
 	}
 	return m.Err()

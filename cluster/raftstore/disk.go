@@ -191,7 +191,8 @@ func (d *walDisk) Load() (Loaded, error) {
 	}
 	if l.Snapshot == nil && !m.Self.Learner {
 		_ = w.Close()
-		return l, fmt.Errorf("log %s: the record of the first snapshot is missing: %s", walDir, remedy)
+		return l, fmt.Errorf("log %s is damaged: the record of the first snapshot is "+
+			"missing: %s", walDir, remedy)
 	}
 	d.w, l.Self, l.HardState, l.Entries = w, m.Self, hs, ents
 	return l, nil

@@ -93,7 +93,7 @@ func (s *Store) readable(c cluster.Command) error {
 	}
 	for _, m := range s.Status().Members {
 		if m.ID != s.cfg.Self.ID && !s.tr.reads(m.ID, c.Version()) {
-			return fmt.Errorf("leases are not available yet: %s is not connected, or runs an older version",
+			return fmt.Errorf("VIP leases are not available yet: %s is not connected, or runs an older version",
 				m.Name)
 		}
 	}

@@ -11,13 +11,13 @@ import (
 // that goes back to its snapshot.
 const (
 	restoredHere   = "the sender is faulty, or this member's disk was restored from an older copy"
-	restoredOthers = "the sender is faulty, or most members were restored from older copies and " +
-		"only this member has the changes committed since then"
+	restoredOthers = "the sender is faulty, or most members were restored from older copies and have lost " +
+		"changes that this member still has"
 
 	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
-	keepThenRejoin = "save the configuration that %[1]s runs if you still need it; then run clusterctl " +
-		"member remove %[1]s, move its state directory away and join again"
+	keepThenRejoin = "if you still need the configuration that %[1]s runs, save it with clusterctl get. " +
+		"Then run clusterctl member remove %[1]s, move its state directory away and join again"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to

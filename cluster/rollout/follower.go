@@ -126,7 +126,8 @@ func (f *Follower) look() {
 	active := on.Runs(f.name)
 	if f.status.Committed, f.status.Trial = newest.Number, on.Trial; !intact {
 		f.status.Committed = 0
-		f.fail(0, fmt.Errorf("%s does not point to a valid generation: a member wrote an invalid value",
+		f.fail(0, fmt.Errorf("a member wrote an invalid value to the store key %s, which selects the "+
+			"active generation",
 			cluster.KeyActive))
 		return
 	}
@@ -171,8 +172,9 @@ func (f *Follower) older(active int64) {
 		f.out = append(f.out, CatchUp{})
 		return
 	}
-	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d, which the "+
-		"other directors do not have because their state directories were restored from older copies",
+	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d. The "+
+		"other directors have lost that generation because their state directories were restored from "+
+		"older copies",
 		active, f.status.Saved.Number))
 	f.later()
 }

@@ -44,7 +44,7 @@ on the first.`,
 	}
 	f := cmd.Flags()
 	f.StringVar((*string)(&o.Level), "level", "auto",
-		"`level` of the lab: auto, netns (this kernel's IPVS), uml (a guest kernel's IPVS) or vip (no IPVS)")
+		"`mode` of the lab: auto, netns (this kernel's IPVS), uml (a guest kernel's IPVS) or vip (no IPVS)")
 	f.StringVar((*string)(&o.Fault), "fault", "power",
 		"`fault` to inject on the owner: power (switch off), cable (link down), kill (SIGKILL) or hang "+
 			"(SIGSTOP)")

@@ -91,8 +91,8 @@ func (c *cli) simRunCmd() *cobra.Command {
 	}
 	o.flags(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
-		"replace the expected output in FILE with this run's output; FILE is not changed if an expect or "+
-			"check step fails, or if the run violates an invariant that FILE does not list as violated")
+		"replace the expected output in FILE with this run's output, unless an expect or check step fails "+
+			"or the run has a new invariant violation")
 	return cmd
 }
 
@@ -102,12 +102,11 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"run keepalived or FRR on a director instead of clusterd: give `NODE`=keepalived or NODE=frr (the "+
-			"sim backend uses a model of the program, the others use Debian's build); with --conf, this "+
-			"flag also names the directors, and NODE alone runs clusterd")
+		"choose what a director runs: `NODE` for clusterd, NODE=keepalived or NODE=frr. The sim backend "+
+			"uses models of these programs. With --conf, repeat this flag to name the directors")
 	f.StringArrayVar(&o.conf, "conf", nil,
-		"simulate failures of the VIP owners in this keepalived.conf; to run only some failure cases, name "+
-			"them as arguments; if each director has its own file, repeat the flag with NAME=`FILE`")
+		"simulate failures of the VIP owners in this keepalived.conf. If each director has its own file, "+
+			"repeat the flag as NAME=`FILE`. Arguments select single failure cases")
 	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	f.StringVar(&o.html, "html", "", "write an HTML timeline to `PATH` (a directory for several scenarios)")
 	f.StringVar(&o.svg, "svg", "", "write an SVG timeline to `PATH` (a directory for several scenarios)")
@@ -120,7 +119,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"number of scenarios to run in parallel (netns and uml backends); a high number can overload the "+
 			"machine and delay failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
-		"with the netns or uml backend, extend each time limit in the scenario by 20% and then by this duration")
+		"extra time that real daemons (netns and uml backends) get for each time limit in the scenario, on "+
+			"top of a fixed 20%")
 	f.StringVar(&o.binDir, "bin-dir", "",
 		"with the netns or uml backend, look for clusterd in `DIR` (default: the one installed with "+
 			"this program)")

@@ -70,7 +70,7 @@ func showChange(w io.Writer, c *rehearsal.Change) {
 		say("vip", m.String())
 	}
 	if stay > 0 {
-		say("vip", fmt.Sprintf("%d of %d VIPs keep their owner and answer without interruption", stay,
+		say("vip", fmt.Sprintf("%d of %d VIPs keep their owner and are not interrupted", stay,
 			len(c.VIPs)))
 	}
 	same, better, fresh := 0, 0, 0

@@ -92,7 +92,8 @@ func (c *cli) ownCases(o *simOptions, args []string) ([]scenarioFile, error) {
 	}
 	for _, a := range args {
 		if !slices.Contains(all, a) {
-			return nil, console.Usagef("--conf has no case %q: choose from %s", a, strings.Join(all, " "))
+			return nil, console.Usagef("unknown failure case %q for --conf: choose "+
+				"from %s", a, strings.Join(all, " "))
 		}
 	}
 	return files, nil

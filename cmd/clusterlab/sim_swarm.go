@@ -100,8 +100,8 @@ script.`,
 			case o.minutes < 0:
 				return console.Usagef("--minutes %v: expected a positive number of minutes", o.minutes)
 			case o.sample < 0:
-				return console.Usagef("--sample %d: must be 0 or more (N runs every Nth seed twice; "+
-					"0 disables this check)", o.sample)
+				return console.Usagef("--sample %d: expected a positive number, or 0 to disable the "+
+					"determinism check", o.sample)
 			case o.leases && o.differential:
 				return console.Usagef("--leases and --differential are separate searches: give one of them")
 			case o.minutes > 0 && !cmd.Flags().Changed("seeds"):
@@ -125,7 +125,8 @@ script.`,
 	f.BoolVar(&o.differential, "differential", false,
 		"search only for scenarios in which clusterd does worse than plain VRRP: longer outages, more lost "+
 			"connections or more notify script runs")
-	f.IntVar(&o.sample, "sample", 20, "run every `N`th seed twice; 0 disables this check")
+	f.IntVar(&o.sample, "sample", 20, "run every `N`th seed twice to check that the simulation is "+
+		"deterministic; 0 disables this check")
 	f.BoolVar(&o.worker, "worker", false, "")
 	f.IntVar(&o.step, "step", 1, "")
 	for _, hidden := range []string{"worker", "step"} {

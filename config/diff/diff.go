@@ -302,7 +302,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 	case from == nil:
 		d.add(Change{Op: "add", Kind: "instance", Object: name, To: show(reflect.ValueOf(to.VIPs)),
 			Effect: "an election begins; " + show(reflect.ValueOf(to.VIPs)) + " will be added on the " +
-				"director that wins"})
+				"director that wins the election"})
 		return
 	case to == nil:
 		d.add(Change{Op: "remove", Kind: "instance", Object: name})

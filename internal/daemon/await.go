@@ -43,7 +43,7 @@ func (s *settings) awaitMembership(ctx context.Context, log *slog.Logger) (bool,
 		supervisor.SignalJSON, supervisor.SignalUpgrade)
 	defer signal.Stop(sigs)
 	words := []any{"state_dir", s.stateDir, "next",
-		"clusterctl init (first director) or clusterctl join --address IP (the others); clusterd then " +
+		"run clusterctl init (first director) or clusterctl join --address IP (the others); clusterd then " +
 			"continues automatically"}
 	if _, err := os.Stat(defaultFile); err == nil {
 		words = append(words, "not_read", defaultFile, "standalone", "clusterd -f "+defaultFile)

@@ -191,7 +191,8 @@ func run(cmd *cobra.Command, s *settings) error {
 	case err == nil:
 		defer release()
 	case upgraded: // the workers before were killed with their addresses in place: to end now would leave those behind
-		log.Error("The upgraded clusterd continues without the lock on its run directory", "error", err)
+		log.Error("The upgraded clusterd cannot lock its run directory; it keeps running and "+
+			"retries", "error", err)
 		_ = s.writePID() // --upgrade waits for it
 		defer func() { _ = os.Remove(s.pidPath()) }()
 		go s.lockWhenFree()
@@ -290,7 +291,8 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	if !s.vrrpOnly && !witness {
 		add("checker")
 	} else if err := host.ForgetReached(s.runDir); err != nil {
-		log.Warn("Cannot clear the saved service state; track_service may act on outdated results",
+		log.Warn("Cannot delete the health check results of an earlier run; track_service may act on "+
+			"outdated results",
 			"error", err)
 	}
 	if s.file == "" {

@@ -19,7 +19,8 @@ const (
 )
 
 // Remedy says how to fix a NotFoundError.
-const Remedy = "make build, make install and the packages each provide all three programs"
+const Remedy = "reinstall quorate: \"make build\", \"make install\" and the packages each provide all " +
+	"three programs"
 
 // NotFoundError reports where Find looked for a program.
 type NotFoundError struct {

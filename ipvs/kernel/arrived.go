@@ -69,7 +69,7 @@ func Arrived(list []netip.Addr) error {
 		}})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("nftables: cannot protect connections to new VIPs from being reset: %w", err)
+		return fmt.Errorf("nftables: cannot add the rule that stops TCP resets just after a takeover: %w", err)
 	}
 	return nil
 }

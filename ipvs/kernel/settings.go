@@ -66,8 +66,8 @@ func runDaemons(want, running []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) bool
 		case errors.Is(err, unix.ENODEV):
 			err = fmt.Errorf("there is no interface %s: %w", d.Interface, err)
 		case errors.Is(err, unix.EINVAL):
-			err = fmt.Errorf("the kernel cannot run a sync daemon while an IPv4 service has an IPv6 real "+
-				"server, or the reverse: %w", err)
+			err = fmt.Errorf("the kernel cannot run a sync daemon if a service and one of its real servers "+
+				"are of different address families: %w", err)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("ipvsadm %s: %w", d, err))

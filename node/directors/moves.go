@@ -72,10 +72,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 			to = other
 		}
 		if to == nil && !force {
-			return nil, nil, refuse("make another director available first, or use --force. With --force, "+
-				"the drained director keeps its VIPs until another router takes over. You need --force "+
-				"if the backup runs keepalived, because keepalived cannot be detected in the BACKUP "+
-				"state",
+			return nil, nil, refuse("make another director available first, or use --force. A backup that "+
+				"runs keepalived cannot be detected, so it also needs --force. With --force, the drained "+
+				"director keeps its VIPs until another router takes over",
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}

@@ -19,7 +19,7 @@ func addressChecks() []Check {
 			(*patient).checkForwarding},
 		{"redirects",
 			"net.ipv4.conf.*.send_redirects, if NAT real servers are in the same subnet as the VIP",
-			"ICMP redirects make replies bypass the director, and clients drop them",
+			"ICMP redirects make replies bypass the director, and clients drop those replies",
 			(*patient).checkRedirects},
 		{"rp-filter",
 			"net.ipv4.conf.*.rp_filter, if client traffic arrives on an interface without the default route",
@@ -34,12 +34,12 @@ func addressChecks() []Check {
 			"this director accepts packets for the VIP even when it is not the owner",
 			(*patient).checkLoopback},
 		{"nonlocal-bind",
-			"net.ipv4.ip_nonlocal_bind, if a program listens on a VIP or its configuration under /etc contains a VIP",
+			"net.ipv4.ip_nonlocal_bind, if a program listens on a VIP or a file under /etc names a VIP",
 			"the program cannot start on a backup, so the service is down after a failover",
 			(*patient).checkNonlocal},
 		{"cloud",
 			"Whether the host runs in a cloud, or on VMware with use_vmac",
-			"such networks do not deliver adverts or gratuitous ARP",
+			"cloud and VMware networks may not deliver adverts or gratuitous ARP",
 			(*patient).checkCloud},
 		{"loss",
 			"Packet loss to the other directors",
@@ -122,8 +122,8 @@ func (p *patient) checkRedirects() {
 		p.add(Warning, setSysctl("net.ipv4.conf.all.send_redirects=0",
 			dotted("net/ipv4/conf/"+dev+"/send_redirects")+"=0"),
 			"send_redirects is on, and real server %s is in the same subnet as its VIP", r.Addr.V).Note =
-			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0; clients in that subnet " +
-				"need lvs_method DR"
+			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0. If clients are in that " +
+				"subnet too, use lvs_method DR"
 	})
 }
 
@@ -159,7 +159,7 @@ func (p *patient) checkARP() {
 				p.perInterface(other, "arp_announce") < 2) {
 				p.add(Warning, setSysctl("net.ipv4.conf.all.arp_ignore=1",
 					"net.ipv4.conf.all.arp_announce=2"),
-					"%s and %s are in the same subnet, and both answer ARP for %s", dev, other, a)
+					"interfaces %s and %s are in the same subnet, and both answer ARP for %s", dev, other, a)
 			}
 		}
 	})

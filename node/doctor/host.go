@@ -86,7 +86,7 @@ func (p *patient) checkLimits() {
 	if p.Swap && !r.Locked {
 		p.add(Remark, drop("LimitMEMLOCK=infinity"),
 			"the memory of clusterd's vrrp worker is not locked, and this host has swap").Why =
-			"swapping can delay adverts until a backup takes over"
+			"swapping can delay adverts for so long that a backup takes over"
 	}
 }
 

@@ -22,11 +22,13 @@ func kernelChecks() []Check {
 			"the parts of the configuration that need the module cannot be applied",
 			(*patient).checkModules},
 		{"nftables",
-			"Kernel support for nftables, which clusterd needs to fence this host (the nft program is not required)",
-			"without the fence, this host keeps answering for its VIPs after clusterd crashes or hangs, as with keepalived",
+			"Kernel support for nftables, which blocks this host's VIPs after clusterd has failed (the nft " +
+				"program is not required)",
+			"if clusterd crashes or hangs, this host keeps answering for its VIPs after a takeover, as it " +
+				"would with keepalived",
 			(*patient).checkNFTables},
 		{"ipvs-settings",
-			"The net.ipv4.vs.* sysctls that clusterd sets if they still have their default values",
+			"Whether the net.ipv4.vs.* sysctls have the values that clusterd needs",
 			"clients stay on real servers that are out of service",
 			(*patient).checkIPVS},
 		{"lro",

@@ -36,7 +36,8 @@ func packetChecks() []Check {
 				"master-down interval",
 			(*patient).filterPings},
 		{"service-filter",
-			"Firewall rules for virtual server ports, including non-SYN packets; the firewall sees them before IPVS",
+			"Firewall rules for virtual server ports, including non-SYN packets (the firewall filters " +
+				"packets before IPVS sees them)",
 			"clients cannot reach the service although its real servers are up",
 			(*patient).filterServices},
 		{"answer-filter",

@@ -112,7 +112,7 @@ func Run(ctx context.Context, o Options) error {
 	defer stop()
 	if text != "" { // the process outside of the guest cleans up
 		if err := ipvsUsable(); err != nil {
-			return fmt.Errorf("level uml: IPVS is not available in the guest kernel: %w", err)
+			return fmt.Errorf("--level uml: IPVS is not available in the User Mode Linux guest: %w", err)
 		}
 		return show(ctx, o, UML, g.Why)
 	}

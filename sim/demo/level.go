@@ -33,7 +33,8 @@ func choose(want Level, ipvs, guest func() error) (Level, string, error) {
 		return Netns, "this kernel has IPVS", nil
 	}
 	if want == Netns {
-		return "", "", fmt.Errorf("level netns: %w\n  remedy: modprobe ip_vs and run as root, or --level uml, or --level vip", noIPVS)
+		return "", "", fmt.Errorf("--level netns: %w\n  remedy: run modprobe ip_vs and start the demo as "+
+			"root, or use --level uml or --level vip", noIPVS)
 	}
 	noGuest := guest()
 	if noGuest == nil {

@@ -58,7 +58,7 @@ func newHost(l *Lab, name string) (*Host, error) {
 // unshare moves the calling thread into new namespaces and opens what h needs of them.
 func (h *Host) unshare() error {
 	if err := unix.Unshare(unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_FS); err != nil {
-		return fmt.Errorf("unshare: %w (run as root, or call netns.Enter first)", err)
+		return fmt.Errorf("unshare: %w (run as root, or allow unprivileged user namespaces)", err)
 	}
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)

@@ -11,8 +11,8 @@ import (
 // longest is how much real time a verb run may take.
 const longest = 2 * time.Minute
 
-const stagedAlone = "real daemons stage a configuration only during a push; the \"stage\" verb on its own " +
-	"needs --backend sim"
+const stagedAlone = "the \"stage\" verb needs --backend sim: real daemons stage a configuration only as " +
+	"part of a push"
 
 // Refuse says why a scenario cannot be played, with guests for its directors or without; nil if it
 // can.
@@ -63,16 +63,16 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "\"push once\" needs --backend sim: real members might all activate the configuration " +
-				"before the pushing director dies"
+			return "\"push once\" needs --backend sim: with real daemons, the push might finish before the " +
+				"pushing director dies"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
 			return "pushing a configuration with vrrp_script or track_file needs --backend sim"
 		}
 	case scenario.Move:
 		if !s.cluster {
-			return "a standalone clusterd does not support drain or failover: install the configuration " +
-				"with the \"push\" verb"
+			return "drain and failover need a cluster, and the daemons form one only if the scenario " +
+				"installs its configuration with the \"push\" verb"
 		}
 	case scenario.Disk:
 		switch {

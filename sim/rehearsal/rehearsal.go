@@ -264,7 +264,8 @@ func (o *operator) compare(path string) {
 	if o.same {
 		remedy = " If each director has its own file, pass them all: --conf d1=FILE --conf d2=FILE."
 	}
-	o.say("The file is the same for every director: they have the same priority (%s)%s, so none is preferred.%s", strings.Join(prios, ", "), master, remedy)
+	o.say("All directors read the same file, and have the same priority (%s)%s, so none is "+
+		"preferred.%s", strings.Join(prios, ", "), master, remedy)
 }
 
 // mirror takes a file with unicast_peer for that of the first director. The others have the same

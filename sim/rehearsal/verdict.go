@@ -387,8 +387,8 @@ func (o *operator) weight(p phase, f lot) string {
 		return falls + fmt.Sprintf(", but nopreempt keeps %s (%d) from taking over. Without a weight the "+
 			"VIP would move", best.name, other)
 	}
-	return falls + fmt.Sprintf(", and %s has %d. The VIP would move with a weight above %d, "+
-		"or with no weight",
+	return falls + fmt.Sprintf(", and %s has priority %d. The VIP would move with a weight above %d, or "+
+		"with no weight",
 		best.name,
 		other, has-below)
 }

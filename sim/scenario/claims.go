@@ -220,8 +220,8 @@ func claim[A any](help string, args func(*A) []arg, do func(Backend, A) (string,
 
 func claimVerbs() []verb {
 	return []verb{
-		claim("checks who owns the VIP; in every 'expect' line, 'within=' and 'outage' are measured from "+
-			"the last fault",
+		claim("checks who owns the VIP; 'within=' counts from the last fault, as do 'within=' and 'outage' "+
+			"in every other 'expect' line",
 			func(o *Owner) []arg {
 				o.Count = -1
 				return []arg{
@@ -288,9 +288,9 @@ func claimVerbs() []verb {
 				return []arg{key("generation", number("2", &g.Number, 0, 1<<40)), onNode(&g.Node)}
 			},
 			Backend.ExpectGeneration),
-		ask("expect", "replays the scenario with keepalived on every director and fails if this run is "+
-			"worse: an outage that is over 100ms longer, a connection that only this run breaks, or an "+
-			"extra notify script",
+		ask("expect", "replays the scenario with keepalived on every director, and fails if quorate does "+
+			"worse: an outage that is over 100ms longer, an extra broken connection, or an extra run of a "+
+			"notify script",
 			func(*NeverWorse) []arg { return []arg{flag("never-worse", new(bool))} },
 			func(b Backend, n NeverWorse) (string, error) {
 				base, err := extension[Baseline](b)

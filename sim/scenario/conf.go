@@ -139,10 +139,9 @@ func confVerbs() []verb {
 				}
 				return names(c.Nodes) + " is told which configuration is about to be activated."
 			}),
-		fault("push", "pushes a configuration to the named director, or to one that reaches a majority. "+
-			"The configuration is staged, committed to the replicated store, and activated by each member "+
-			"within the 'spread=' time. If the pushing director dies, the push is retried on another "+
-			"director, unless 'once' is given. The timeline shows the outcome",
+		fault("push", "pushes a configuration to the named director, or to any director that has a quorum. "+
+			"Each member activates it within the 'spread=' time. If the pushing director dies, the push is "+
+			"retried on another director, unless 'once' is given. The timeline shows the outcome",
 			func(p *Push) []arg {
 				p.Spread = 200 * time.Millisecond
 				return []arg{
@@ -154,9 +153,9 @@ func confVerbs() []verb {
 			},
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
-		act("put", "writes a key to the replicated store unconditionally; an acknowledged write must never "+
-			"be lost, and every later read must return it; with 'lease=', the key expires only after "+
-			"the director that wrote it has been dead for the given time",
+		act("put", "writes a key to the replicated store. The simulator checks that every later read "+
+			"returns an acknowledged write. With 'lease=', the key expires once the director that wrote it "+
+			"has been dead for that time",
 			func(p *Put) []arg {
 				return []arg{
 					at("a key", text("KEY", &p.Key)),
@@ -187,7 +186,7 @@ func confVerbs() []verb {
 				case d.OK:
 					what = "works"
 				case d.Crash == "chance":
-					what = "keeps all, part or none of a write that a power failure interrupts, at random"
+					what = "randomly keeps all, part or none of a write that a power failure interrupts"
 				case d.Crash != "":
 					what = "keeps " + map[string]string{"kept": "all", "torn": "part", "lost": "none"}[d.Crash] +
 						" of a write that a power failure interrupts"

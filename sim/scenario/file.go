@@ -119,8 +119,7 @@ func expected(lines []string, n int, at func(int) string) (string, int, error) {
 			}
 			b.WriteString(lines[n] + "\n")
 		}
-		return "", 0, fmt.Errorf("%s: this block of expected output starts with two %q lines, so it must "+
-			"also end with two",
+		return "", 0, fmt.Errorf("%s: this block of expected output is not closed: end it with two %q lines",
 			at(first), Rule)
 	}
 	for ; n < len(lines) && strings.TrimSpace(lines[n]) != ""; n++ {

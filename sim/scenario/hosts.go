@@ -218,8 +218,8 @@ func hostVerbs() []verb {
 			"starts every host that has a configuration",
 			none, func(b Backend, _ nothing) error { return errors.Join(heal(b), b.Recover()) },
 			func(nothing) string { return "Everything is repaired and started." }),
-		fault("drain", "moves a director's VIPs to the highest-priority backup and keeps them off the "+
-			"director, as clusterctl drain does; with 'try', a refusal does not fail the scenario",
+		fault("drain", "moves a director's VIPs to the highest-priority backup until 'undrain', as "+
+			"clusterctl drain does; with 'try', the scenario continues if the cluster refuses the drain",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
 			func(m Move) string { return "An operator drains " + m.Node + "." }),
 		fault("undrain", "ends a drain",
@@ -229,7 +229,7 @@ func hostVerbs() []verb {
 			}, Backend.Move,
 			func(m Move) string { return m.Node + " is no longer drained." }),
 		fault("failover", "moves an instance to the named director, or to the highest-priority backup; "+
-			"'undo' ends the override",
+			"'undo' returns to the configured priorities",
 			func(m *Move) []arg {
 				return []arg{at("an instance or VIP", text("INSTANCE", &m.Instance)),
 					opt(flag("undo", &m.Undo)), opt(flag("try", &m.Try)),

@@ -46,7 +46,7 @@ type IGMP struct {
 
 func (i *IGMP) check() error {
 	if i.State == "off" && (i.Age != 0 || i.Query != 0) {
-		return errors.New("unexpected argument \"age\" or \"querier\": they apply only with IGMP snooping on")
+		return errors.New("\"age\" and \"querier\" apply only with IGMP snooping on")
 	}
 	if i.State == "on" && i.Age == 0 {
 		i.Age = wire.GroupAge

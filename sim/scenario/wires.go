@@ -134,7 +134,7 @@ type Split struct {
 func (s *Split) check() error {
 	for g := range strings.SplitSeq(s.text, "/") {
 		if !strings.HasPrefix(g, "{") || !strings.HasSuffix(g, "}") {
-			return fmt.Errorf("side %q is not in curly brackets", g)
+			return fmt.Errorf("each side of a partition must be in curly brackets, but %q is not", g)
 		}
 		s.Sides = append(s.Sides, split(g[1:len(g)-1]))
 	}
@@ -267,8 +267,8 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random; with 'timed', only a frame's kind and send time decide "+
-			"whether it is dropped, so two runs lose the same frames even if their other traffic differs",
+		fault("loss", "drops frames at random; with 'timed', two runs lose the same frames even if their "+
+			"other traffic differs, because only the kind and send time of a frame count",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),

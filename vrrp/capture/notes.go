@@ -75,7 +75,8 @@ func (d *Decoder) notes() (out []string) {
 		}
 	}
 	if cut > 0 {
-		say("%s truncated by the snap length, too short to identify and ignored: capture with tcpdump -s 0", count(cut, "packet"))
+		say("ignored %s that the snap length cut too short to identify: capture with "+
+			"tcpdump -s 0", count(cut, "packet"))
 	}
 	if d.cut > 0 {
 		say("%s truncated by the snap length: checksums, passwords and the remaining addresses were not checked; capture with tcpdump -s 0", count(d.cut, "advert"))

@@ -230,7 +230,7 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 	case me.prio > prev.prio:
 		e.cause, e.text = "preempt", fmt.Sprintf("priority %d > %d of %v", me.prio, prev.prio, prev.src)
 	case me.outranks(prev):
-		e.cause, e.text = "higher-address", fmt.Sprintf("same priority %d as %v, whose address is lower",
+		e.cause, e.text = "higher-address", fmt.Sprintf("same priority %d as %v, but a higher IP address",
 			me.prio, prev.src)
 	default:
 		return // it claims, but the owner lives: see overlap

@@ -209,8 +209,8 @@ func (d *Decoder) advert(p *packet) string {
 	}
 	if p.proto == ProtoAH && f.hasSeq && p.ah.Sequence <= f.seq && f == r.ref && d.now-before > 3*f.interval {
 		// Nobody else was there to be heard from: a restarted router counts from 1.
-		text += fmt.Sprintf("; the sequence numbers restarted, and routers that already received number %d "+
-			"reject this advert", f.seq)
+		text += fmt.Sprintf("; the sequence numbers restarted, so routers that have already seen sequence "+
+			"number %d reject this advert as a replay", f.seq)
 		f.hasSeq = false
 	}
 	s := r.speaker(p)
@@ -380,7 +380,8 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 	}
 	f.seen = d.now
 	if p.proto == ProtoVRRP && p.advertIs6() && !p.ip.src.IsLinkLocalUnicast() && p.ip.dst.IsMulticast() {
-		note = join(note, "source is not link-local, which RFC 9568 5.1.2.1 requires and keepalived does not check")
+		note = join(note, "the source address is not link-local; RFC 9568 5.1.2.1 requires a link-local "+
+			"source, but keepalived does not check it")
 	}
 	if p.fault == nil {
 		d.remember(r, p)

@@ -112,9 +112,9 @@ func (a *Authenticator) LogOut(ctx context.Context, t browser.Ticket) error {
 	if err != nil {
 		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but the directors could not "+
 			"revoke the login: %v",
-			err).WithHint("anyone who copied the session token can use it until %s. To revoke the token "+
-			"sooner, run clusterctl user rekey (if you logged in as root, run clusterctl member "+
-			"rekey instead)",
+			err).WithHint("anyone who copied the session token can use it until %s. To revoke it sooner, "+
+			"replace the key you logged in with: clusterctl user rekey for a user, or clusterctl member "+
+			"rekey for root",
 			api.Day(time.Unix(t.Ends, 0)))
 	}
 	return nil

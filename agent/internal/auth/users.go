@@ -64,7 +64,7 @@ func (a *Authenticator) HandleUserRekey(r *http.Request, req api.RekeyRequest) (
 	u, ok := a.userOf(httpreq.Key(r))
 	if !ok {
 		return nil, api.Errorf(api.CodeUsage, "\"clusterctl user rekey\" replaces the caller's own key, so "+
-			"it must be run with a user's context").
+			"it needs that user's context file (--context)").
 			WithHint("clusterctl --context NAME user rekey")
 	}
 	was := u

@@ -30,7 +30,7 @@ type history struct {
 const (
 	noteNewest = "the newest generation on this director; the cluster has no quorum, so a newer one may " +
 		"exist"
-	noteHere    = "this director runs this generation, but the other directors do not know it"
+	noteHere    = "only this director has this generation; it is unknown to the other directors"
 	noteUnknown = "the push may have taken effect; this cannot be verified without cluster quorum"
 )
 

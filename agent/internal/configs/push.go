@@ -47,8 +47,7 @@ func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 	}
 	if q.ID == "" || len(q.ID) > 64 {
 		return nil, api.Errorf(api.CodeUsage,
-			"push: an id of 1 to 64 characters is required, so that a retried push can be matched to the "+
-				"earlier attempt")
+			"push: the request needs an id of 1 to 64 characters, which identifies it if it is retried")
 	}
 	if q.Again > 0 {
 		g, err := s.generation(r.Context(), strconv.FormatInt(q.Again, 10))

@@ -40,9 +40,10 @@ func (d *Duties) RaiseSchema(ctx context.Context, st cluster.Store) {
 				_, err := st.Txn(tctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, v))
 				cancel()
 				if err == nil {
-					d.Self.Log.Info("all members support validating committed changes; validation is now enabled", "rules", v)
+					d.Self.Log.Info("upgraded the store schema, because all members support the new "+
+						"version", "rules", v)
 				} else {
-					d.Self.Log.Warn("cannot enable validation of committed changes; retrying", "error", err)
+					d.Self.Log.Warn("cannot upgrade the store schema; retrying", "error", err)
 				}
 			}
 		}

@@ -154,8 +154,8 @@ func checkCompatible(r *http.Request, req enroll.Request, st storage.Store) erro
 	case !req.Witness:
 		return nil
 	case storage.EtcdOf(st) != nil:
-		return api.Errorf(api.CodeUsage, "a witness (a member that only votes) cannot join this cluster, "+
-			"because etcd provides the cluster quorum")
+		return api.Errorf(api.CodeUsage, "a witness (a member that only votes) cannot join this cluster: "+
+			"with an external etcd, members do not vote")
 	}
 	return rules.Understood(st, 2, "adding a witness")
 }

@@ -122,7 +122,7 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	}
 	if err := localstore.RevokeTokens(ctx, st); err != nil {
 		return m, api.Errorf(api.CodeStore,
-			"%[1]s is removed, but could rejoin with a join token that it knows: cannot revoke the tokens: %[2]v",
+			"%[1]s is removed, but it could rejoin, because the join tokens could not be revoked: %[2]v",
 			name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
@@ -160,8 +160,7 @@ func notReplicated(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
 		"%s is removed, but the removal has not reached a majority of the remaining members yet: %v",
 		name, err).
-		WithHint("%[1]s could still form a majority with the members that do not know about the removal. "+
-			"Keep the removed host off the network, start clusterd on the missing directors, then "+
-			"repeat: clusterctl member remove %[1]s",
+		WithHint("until then, %[1]s could still act as a member. Keep the removed host off the network, "+
+			"start clusterd on the missing directors, then repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
 }

@@ -130,7 +130,8 @@ func (m *Monitor) checkDisk() node.Condition {
 		f := statedir.NodeFile(dir)
 		if b, err := statedir.ReadFile(dir, f.Name); err != nil || f.Check(b) != nil {
 			return node.Condition{Text: filepath.Join(dir, f.Name) + " is missing or damaged",
-				Todo: "run systemctl restart clusterd to restore the file from its spare copy"}
+				Todo: "run systemctl restart clusterd, which restores the file from a second copy in the " +
+					"state directory"}
 		}
 	}
 	for _, path := range []string{filepath.Join(dir, "node.json"), local.RaftDir(dir)} {
@@ -141,7 +142,8 @@ func (m *Monitor) checkDisk() node.Condition {
 	if id, err := identity.LoadIdentity(dir); err != nil {
 		return node.Condition{Text: "the state directory is damaged: " + err.Error(), Todo: lost}
 	} else if id.ID != m.Self.ID().ID {
-		return node.Condition{Text: fmt.Sprintf("%s is now another member's state directory (%s)", dir,
+		return node.Condition{Text: fmt.Sprintf("the state directory %s was replaced with that of another "+
+			"member (%s)", dir,
 			id.Name), Todo: "if you replaced the directory on purpose, run: systemctl restart clusterd"}
 	}
 	if st := m.Store.Current(); st != nil && st.Status().Full != "" { // the small probe file might still fit

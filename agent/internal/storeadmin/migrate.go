@@ -115,7 +115,7 @@ func (s *Service) HandleMigrate(r *http.Request, req MigrateRequest) (any, error
 	res.Done, res.Behind = s.awaitMigration(ctx, next.Number)
 	if !slices.Contains(res.Done, s.Self.Name()) {
 		return nil, api.Errorf(api.CodeTimeout,
-			"the cluster is migrating to another store, but %s does not use it yet",
+			"the cluster is migrating to another store, but %s has not switched yet",
 			strings.Join(res.Behind, ", ")).
 			WithHint("clusterctl status shows what is missing; clusterd retries automatically, and VRRP " +
 				"and health checks continue")
@@ -248,7 +248,8 @@ func (s *Service) FollowMissedMigration(ctx context.Context, st storage.Store, r
 	var reply StoreAnswer
 	if err := s.Fleet.Client(ask).Call(ctx, http.MethodGet, "/api/v1/store", nil, &reply); err != nil ||
 		reply.Number <= here {
-		s.Self.Log.Warn("the other directors have migrated to another store, but its access details could not be fetched",
+		s.Self.Log.Warn("the other directors have migrated to another store, but this director cannot "+
+			"fetch the new store's settings from them",
 			"asked", ask.Name, "error", err)
 		return
 	}

@@ -26,8 +26,8 @@ import (
 // lost, and with them the majority that any change needs. VRRP and health checks are not affected.
 func (s *Service) HandleRecover(r *http.Request) (any, error) {
 	if _, ok := httpreq.Conn(r).(*net.UnixConn); !ok {
-		return nil, api.Errorf(api.CodeDenied, "only a local user of this host can recover the cluster "+
-			"without the other members")
+		return nil, api.Errorf(api.CodeDenied, "recovery must be started on the surviving director itself, "+
+			"not through a remote context")
 	}
 	var req api.RecoverRequest
 	if err := httpreq.ReadJSON(r, &req); err != nil {
@@ -108,8 +108,8 @@ func (s *Service) planRecovery(st storage.Store, named []string) (rec api.Recove
 			"the cluster has quorum: no recovery is needed").WithHint("to remove a single director: clusterctl member remove NAME")
 	case !slices.Equal(slices.Compact(named), others):
 		return rec, api.Errorf(api.CodeUsage,
-			"--lost names %q, but the other members are %q; recovery removes every other member, so --lost "+
-				"must name them all", named, others).
+			"--lost lists %q, but it must list all other members: %q. Recovery removes every other "+
+				"member", named, others).
 			WithHint("clusterctl recover --lost %s", shellescape.Quote(strings.Join(others, ",")))
 	}
 	return rec, nil

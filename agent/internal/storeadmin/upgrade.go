@@ -98,8 +98,8 @@ func upgradeCondition(st storage.Store, u *legacy.Upgrade) node.Condition {
 		return c
 	}
 	list := strings.Join(names, ", ")
-	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s; until then, anyone who has the "+
-		"old certificate authority's key can pose as %[1]s", list)
+	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s; until it is upgraded, anyone who "+
+		"has the old certificate authority's key can pose as %[1]s", list)
 	c.Todo = fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", list)
 	if now.HasQuorum {
 		c.Todo += fmt.Sprintf("; if %[1]s is permanently lost: clusterctl member remove %[1]s",

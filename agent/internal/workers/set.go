@@ -106,7 +106,7 @@ func (s *Set) run(ctx context.Context, w *worker, handle Handler) {
 	// The worker may have started first. The handshake makes it repeat its status.
 	if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: "cluster",
 		PID: os.Getpid()}); err != nil {
-		s.self.Log.Warn("cannot send the handshake to a worker", "worker", w.name, "error", err)
+		s.self.Log.Warn("cannot ask a worker process for its status", "worker", w.name, "error", err)
 	}
 	s.apply(w)
 	if err := s.listen(ctx, w, handle); ctx.Err() == nil {

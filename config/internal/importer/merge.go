@@ -67,7 +67,7 @@ func (im Importer) Merge(name string, nodes []string, mains map[string]string,
 		ids[n], m.originals[n] = in.ids, in.original
 		originals = append(originals, in.original)
 		for _, d := range in.notes {
-			d.Hint = "check the imported settings: they match this file, but keepalived may have run with others"
+			d.Hint = "check the imported settings: keepalived may have read this file differently"
 			s.Add(d)
 		}
 		all, found := in.trees, in.errors

@@ -34,7 +34,8 @@ func (s *Schema) JSONSchema() map[string]any {
 		if p.Path == "vrrp_sync_group" { // keepalived 0.x syntax
 			alternatives = append(alternatives, object{"properties": object{"keyword": object{"not": object{"enum": p.Order}},
 				"values": object{"maxItems": 0}, "block": false},
-				"deprecated": true, "description": "an instance name; list it in a group block instead"})
+				"deprecated": true, "description": "deprecated syntax for a member of the sync group; list " +
+					"the instance in a group block instead"})
 		}
 		items := object{"$ref": "#/$defs/statement"}
 		if len(alternatives) > 0 {

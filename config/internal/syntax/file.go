@@ -31,7 +31,7 @@ func (r *reader) open(name string, from diag.Pos, parent *frame) error {
 	for p := parent; p != nil; p = p.parent {
 		if path.Clean(p.file) == path.Clean(name) {
 			r.sink.Errorf(from, "include-cycle", "include",
-				"a file cannot include itself; list the included files one by one",
+				"a file cannot include itself; if a wildcard matches it, list the included files one by one",
 				"%q includes itself", name)
 			return nil
 		}

@@ -236,7 +236,8 @@ func (r *reader) split(l Line, f *frame) {
 				if !ok {
 					if hasUnmatchedClose(covered.Text) {
 						r.sink.Warnf(rest.Pos, "conditional-brace", "@", "put the } on a line of its own",
-							"the } is on an @ line that director %q skips, so the block stays open there",
+							"this } is on an @ line that director %q skips, so the block is not closed for "+
+								"that director",
 							r.id)
 					}
 					return

@@ -41,7 +41,8 @@ func (r *reader) repeat(f *frame) {
 	r.expanded += len(rep.rest.Text)
 	if r.substitutions++; r.substitutions > maxSubstitutions || r.expanded > maxExpansion {
 		r.sink.Errorf(rep.rest.Pos, "expansion-too-large", "~", "repeat fewer lines",
-			"lines are repeated more than %d times, or grow beyond %d bytes", maxSubstitutions, maxExpansion)
+			"the limit for repeated lines is exceeded: at most %d repetitions and "+
+				"%d bytes", maxSubstitutions, maxExpansion)
 		r.stop()
 		return
 	}

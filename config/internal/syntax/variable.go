@@ -318,7 +318,7 @@ func (r *reader) environment(name string, at diag.Pos) string {
 	default:
 		v, set := env.Env(arg)
 		if !set {
-			r.sink.Warnf(at, "undefined-variable", "${"+name+"}", "set it in the daemon's unit file",
+			r.sink.Warnf(at, "undefined-variable", "${"+name+"}", "set the variable in clusterd's systemd unit",
 				"the environment variable %s is not set and expands to nothing", lex.Shorten(arg))
 		}
 		r.sink.Infof(at, "newer-keyword", "${"+name+"}", "",

@@ -59,8 +59,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 			}
 			cfg, _, err := parse(remembered{before})
 			if err != nil {
-				log.Warn("the previous configuration is no longer valid; reading the configuration "+
-					"file instead", "error", err)
+				log.Warn("the restarted worker cannot use the saved configuration; reading the "+
+					"configuration file instead", "error", err)
 			}
 			return cfg
 		}
@@ -118,8 +118,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		full = full || some(files)
 		if err := kept.write(files); err != nil {
-			log.Warn("cannot save the running configuration: if a worker dies, its replacement reads the "+
-				"file, which may have changed by then", "error", err)
+			log.Warn("cannot save the running configuration; a restarted worker would read the "+
+				"configuration file instead, including changes that were not reloaded", "error", err)
 		}
 		return cfg, 0, nil
 	}

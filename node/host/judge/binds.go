@@ -45,8 +45,8 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 		switch {
 		case floating[key]:
 			d.Code = codeSourceMoves
-			d.Message = fmt.Sprintf("health checks use VIP %s as their source, so the checked real servers "+
-				"would be DOWN on %s whenever that director does not own the VIP", s.V, name)
+			d.Message = fmt.Sprintf("whenever %[2]s does not own VIP %[1]s, the checked real servers would "+
+				"be DOWN there, because the health checks use that VIP as their source", s.V, name)
 			d.Hint = "add ha_suspend to the virtual_server, or use an address that the director always has"
 		case s.Keyword == "bind_if":
 			d.Message = fmt.Sprintf("%s has no interface %q, %s", name, s.V, down)

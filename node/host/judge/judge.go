@@ -106,7 +106,8 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 				Keyword: keyword,
 				Message: fmt.Sprintf("%s has no address %s, the advert source of vrrp_instance %s: the "+
 					"instance would be in FAULT", name, set.V, in.Name),
-				Hint: fmt.Sprintf("%s has %s; set the address per director: @DIRECTOR %s ADDRESS",
+				Hint: fmt.Sprintf("the addresses on %s are: %s; set the address per director: @DIRECTOR %s "+
+					"ADDRESS",
 					in.Interface.V, cmp.Or(strings.Join(fit, " "), "none"), keyword)})
 		case len(fit) == 0:
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: "interface-without-address",

@@ -113,8 +113,8 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for, and no script is here", strings.Replace(instance("notify DIR/none.sh"),
 			"enable_script_security", "", 1), "info: scripts are run without enable_script_security"},
 		{"keepalived drops the script", strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
-			"d1 has no user \"keepalived_script\", and script_user is not set. " +
-				"keepalived would disable the script at k:"},
+			"d1 has no user \"keepalived_script\", and script_user is not set, " +
+				"so clusterd runs the script at k:"},
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
 			"scripts are run without enable_script_security"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
@@ -123,7 +123,7 @@ func TestJudge(t *testing.T) {
 				"keepalived"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),
 			"script DIR/plain.sh is not executable on d1 [script-not-runnable]; chmod +x DIR/plain.sh; " +
-				"until this is fixed, the real servers of this check stay in service unchecked"},
+				"until this is fixed, the check is skipped and its real servers stay in service"},
 		{"a check from an address that is there", service("TCP_CHECK { bindto 10.0.0.11\n bind_if eth1 }"), ""},
 		{"a check from another director's address", service("TCP_CHECK { bindto 10.0.0.12 }\n HTTP_GET { bindto 10.0.0.12\n url { path / } }"),
 			"d1 has no address 10.0.0.12, which health checks use as their source, so the checked real " +
@@ -132,7 +132,7 @@ func TestJudge(t *testing.T) {
 		{"a check over an interface that is not there", service("TCP_CHECK { bind_if eth9 }"),
 			`d1 has no interface "eth9", which health checks use as their source`},
 		{"a check from a virtual address", instance("") + service("TCP_CHECK { bindto 10.0.0.1 }"),
-			"VIP 10.0.0.1 as their source, so the checked real servers would be DOWN on d1 whenever"},
+			"whenever d1 does not own VIP 10.0.0.1, the checked real servers would be DOWN there"},
 		{"a check that is made only with the virtual address",
 			instance("") + strings.Replace(service("TCP_CHECK { bindto 10.0.0.1 }"), "lb_algo",
 				"ha_suspend\n lb_algo",

@@ -30,8 +30,8 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 			d.Hint = "put the command into a script in /etc/keepalived/"
 			switch {
 			case strings.HasPrefix(f.Line, "write "):
-				d.Hint = fmt.Sprintf("use a file in /run/keepalived/; or, as root on that director, add "+
-					"the path to ReadWritePaths in clusterd.service and add this line to %s: %s",
+				d.Hint = fmt.Sprintf("use a file in /run/keepalived/. To use this path instead, add it to "+
+					"ReadWritePaths in clusterd.service on that director, and add this line to %s: %s",
 					f.By, f.Line)
 			case f.Line != "":
 				d.Hint = fmt.Sprintf("use only what the policy file %s allows; or, as root on that "+

@@ -34,7 +34,7 @@ const (
 // until is what happens while a program cannot be run (keepalived 2.2.7, measured).
 var until = map[string]string{
 	"vrrp_script": "; until this is fixed, instances ignore this script, as in keepalived",
-	"MISC_CHECK": "; until this is fixed, the real servers of this check stay in service unchecked, as in " +
+	"MISC_CHECK": "; until this is fixed, the check is skipped and its real servers stay in service, as in " +
 		"keepalived",
 }
 
@@ -161,10 +161,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf("%s has no user \"keepalived_script\", and script_user is not set. "+
-				"keepalived would disable the script at %s and all other scripts without an explicit "+
-				"user, so their failures would cause no failover. Unlike keepalived, clusterd runs "+
-				"these scripts as root", node,
+			Message: fmt.Sprintf("%s has no user \"keepalived_script\", and script_user is not set, so "+
+				"clusterd runs the script at %s and all other scripts without an explicit user as root. "+
+				"keepalived would disable these scripts, so their failures would cause no failover", node,
 				ownerless.Pos)})
 	}
 	return out

@@ -39,7 +39,8 @@ type socket struct {
 func New(log *slog.Logger) *Driver {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
 	if err != nil {
-		log.Info("fast takeover is off: cannot send pings", "error", err)
+		log.Info("fast takeover is off, because clusterd cannot open a raw socket to ping the "+
+			"VIP owner", "error", err)
 		return nil
 	}
 	_ = unix.Close(fd)

@@ -44,7 +44,8 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 	// HandOver would give away what was linked into the directory.
 	if b, err := os.ReadFile("/proc/sys/fs/protected_hardlinks"); err != nil ||
 		strings.TrimSpace(string(b)) == "0" {
-		return nil, &AsRoot{"users of this host can create hard links to other users' files",
+		return nil, &AsRoot{"fs.protected_hardlinks is off, so a local user could link another user's file " +
+			"into the state directory",
 			"run sysctl -w fs.protected_hardlinks=1 and save the setting in /etc/sysctl.d/, then run " +
 				"clusterd --upgrade"}
 	}

@@ -97,7 +97,7 @@ var meaning = map[string]string{
 	"vrrp": "no adverts are sent, so another director takes over the VIPs; the VIPs are then removed from " +
 		"this host",
 	"checker": "real servers are not checked; the IPVS tables stay as they are",
-	"cluster": "pushes and status reports are unavailable; VIPs and services continue unchanged",
+	"cluster": "clusterctl push and status are unavailable; VIPs and services continue unchanged",
 }
 
 // crashed tells of a death. When it becomes a row that is said once, with what it means; later ones

@@ -32,9 +32,8 @@ func ConnSyncDisabled(c *config.Config, directors int) (why string, at config.Po
 	for _, v := range c.VirtualServers {
 		for _, r := range v.RealServers {
 			if v.Addr.V.IsValid() && v.Addr.V.Is6() != r.Addr.V.Is6() {
-				return fmt.Sprintf("virtual_server %v tunnels to real server %v, and the kernel cannot "+
-					"sync connections while any service mixes IPv4 and IPv6 between its VIP and its "+
-					"real servers",
+				return fmt.Sprintf("the kernel cannot sync connections, because virtual_server %v and its "+
+					"real server %v mix IPv4 and IPv6",
 					v, r.Addr.V), r.Pos
 			}
 		}

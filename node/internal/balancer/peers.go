@@ -182,8 +182,8 @@ func (p *peers) flappingCondition(now time.Duration) []event.Condition {
 	if len(names) == 0 {
 		return nil
 	}
-	c.Text = fmt.Sprintf("check results from %s change more often than the checks run, so this director "+
-		"ignores most of the changes",
+	c.Text = fmt.Sprintf("%s sends changes of its check results faster than the checks can produce them, "+
+		"so this director ignores most of the changes",
 		strings.Join(names, ", "))
 	c.Todo = fmt.Sprintf("the usual cause is high load or a flapping link. On %s, run \"top\" and "+
 		"\"journalctl -u clusterd\". If you find neither cause, the host may be compromised; remove it "+

@@ -57,8 +57,8 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 		Text: fmt.Sprintf("this director receives no adverts from the owner %v, so a failover could be delayed: %s",
 			i.m.Master(), how),
 		Todo: "clusterctl doctor names any firewall rule that drops the adverts; if there is none: run " +
-			"tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for IGMP snooping without a querier or a " +
-			"switch port that works in one direction only"}, true
+			"tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port that works in one " +
+			"direction only, or for IGMP snooping without a querier"}, true
 }
 
 func (e *Elector) sendFailed(ev event.Mute) {

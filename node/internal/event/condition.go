@@ -53,7 +53,7 @@ const PolicyBroken = " cannot be used, so nothing is allowed: "
 // StartRemedy returns the remedy for a program that cannot be started for the given reason.
 func StartRemedy(why string) string {
 	return cmp.Or(PolicyLine(why), "install the file") +
-		"; the fix takes effect automatically. Alternatively, remove the script or check from the " +
+		"; clusterd then retries automatically. Alternatively, remove the script or check from the " +
 		"configuration"
 }
 

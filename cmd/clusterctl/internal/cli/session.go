@@ -33,7 +33,7 @@ func (c *Session) AddFlags(root *cobra.Command) {
 	f.StringVar(&c.Socket, "socket", cmp.Or(os.Getenv("QUORATE_SOCKET"), api.DefaultSocket),
 		"`path` of the local clusterd's control socket; also set by QUORATE_SOCKET")
 	f.StringVar(&c.Context, "context", os.Getenv("QUORATE_CONTEXT"),
-		"connect to a remote cluster, using the context `name` or file from \"clusterctl user add\"; "+
+		"connect to a remote cluster: the `name` or path of a context file from \"clusterctl user add\"; "+
 			"also set by QUORATE_CONTEXT")
 }
 

@@ -99,9 +99,10 @@ prints these fields:
 		},
 	}
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
-		"read the file as each of these directors and compare the results (comma-separated `names`)")
+		"check the file for each of these directors, and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"`name` that @NAME lines are matched against (default: this host's name, or every name in the file)")
+		"check the file for the director with this `name` (default: this host, or else every @NAME in "+
+			"the file)")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd

@@ -61,7 +61,8 @@ equivalent keepalived.conf, and --schema prints their JSON schema.`,
 	cmd.Flags().StringVar(&node, "node", "", "read the file as director `NAME` (default: this host)")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&po.ShowSecrets, "show-secrets", false, "print passwords and keys")
-	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of \"statements\"")
+	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the \"statements\" field in "+
+		"the output of -o json")
 	cmd.Flags().BoolVar(&fromJSON, "from-json", false,
 		"convert FILE from the output of -o json to keepalived.conf syntax")
 	cmd.Flags().BoolVar(&po.Origin, "origin", false, "show the file and line that each statement comes from")
@@ -167,8 +168,8 @@ To get a copy for editing, run:
 					return
 				}
 				console.Say(c.Err,
-					"! some includes differ per director, so the files are printed one after another; "+
-						"split the output into separate files before you push it\n")
+					"! some includes differ per director, so the files are printed one after another; save "+
+						"each one under its own name before you push\n")
 				names := slices.DeleteFunc(slices.Sorted(maps.Keys(g.Files)),
 					func(f string) bool { return f == g.Main })
 				for _, name := range append([]string{g.Main}, names...) {

@@ -40,7 +40,7 @@ const (
 func Sync(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{Use: "sync", Short: "test connection sync"}
 	cmd.AddCommand(&cobra.Command{
-		Use: "verify [ADDRESS:PORT]", Short: "check that every director's kernel has the connections",
+		Use: "verify [ADDRESS:PORT]", Short: "check that established connections are synced to every director",
 		Args: console.OneArgAtMost("ADDRESS:PORT"),
 		Long: `Compare the established connections in the kernels of all directors. Differences
 are checked again for 10 s, because connections open and close during the

@@ -145,7 +145,8 @@ func verifyAll(ctx context.Context, cl *api.Client, names []string, wait time.Du
 	out.Clients = q.Client.String()
 	if len(out.Servers) == 0 && len(out.Over) == 0 {
 		return out, api.Errorf(api.CodeNotFound, "there is no established connection to verify").
-			WithHint("to open one, run on a client: clusterctl --context FILE sync verify ADDRESS:PORT")
+			WithHint("to verify with a test connection, run on a client: clusterctl --context FILE sync " +
+				"verify ADDRESS:PORT")
 	}
 	return out, nil
 }

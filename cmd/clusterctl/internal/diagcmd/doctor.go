@@ -89,7 +89,7 @@ The exit code is 1 if something needs fixing.`,
 	console.DurationVar(f, &listen, "listen", examine.ListenFor,
 		"with --file: how long to listen for other VRRP routers")
 	f.StringSliceVar(&vips, "vip", nil,
-		"check this host as a real server of these services (comma-separated `ADDRESS[:PORT]`)")
+		"check that this host is set up as a real server for these services (comma-separated `ADDRESS[:PORT]`)")
 	f.BoolVar(&tunnel, "tunnel", false, "with --vip: the services use lvs_method TUN instead of DR")
 	f.StringVar(&stateDir, "state-dir", statedir.Default,
 		"`path` of clusterd's state directory, used when clusterd is not running")
@@ -99,7 +99,7 @@ The exit code is 1 if something needs fixing.`,
 
 var noAnswer = doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 	Found: "clusterd does not answer on this host",
-	Why:   "this director accepts no pushes and may own no VIP",
+	Why:   "this director accepts no pushes, and it might not serve any VIP",
 	Fix:   "systemctl restart clusterd",
 	Note:  "to find the cause: journalctl -u clusterd; to collect diagnostics: clusterctl debug"}
 
@@ -136,7 +136,7 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 		}
 		r := examine.Report(ctx, nil, nil, lint.ShortHost(), 0)
 		if r.For = "a director with no configuration yet"; !errors.Is(err, fs.ErrNotExist) {
-			r.For = "a director whose identity cannot be read"
+			r.For = "a director whose state directory cannot be read"
 			r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 				Found: "clusterd cannot run on this host", Why: "this director owns no VIP and accepts no pushes",
 				Note: err.Error()})

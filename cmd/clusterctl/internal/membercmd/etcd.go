@@ -79,7 +79,8 @@ func Migrate(c *cli.Session) *cobra.Command {
 	var lost bool
 	var etcd etcdFlags
 	cmd := &cobra.Command{Use: "migrate --to {etcd | raft}",
-		Short: "move the cluster store to etcd, or back to the directors", Args: console.NoArgs,
+		Short: "move the cluster store to an external etcd, or back to the " +
+			"built-in store", Args: console.NoArgs,
 		Long: `Move the cluster store, including its history, while the cluster is running.
 VIPs and health checks are not affected. Every reachable director first tests
 its access to etcd. Directors that are down follow when they return.
@@ -116,7 +117,8 @@ another, until a majority has switched. The others follow automatically.`,
 				}
 				console.Say(w, "%s: %s\n", where, strings.Join(res.Done, ", "))
 				if behind := strings.Join(res.Behind, ", "); lost && behind != "" {
-					console.Say(w, "run the same command on a majority of the directors; still pending: %s\n", behind)
+					console.Say(w, "run the same command on more directors, until a majority has migrated; "+
+						"still pending: %s\n", behind)
 				} else if behind != "" {
 					console.Say(w, "not migrated yet: %s; each director migrates when it is reachable again\n",
 						behind)

@@ -88,8 +88,8 @@ func (f *clusterFlags) addFlags(cmd *cobra.Command) {
 	f.etcd.add(cmd.Flags())
 	cmd.Flags().IntVar(&f.opts.Uses, "uses", 1, "number of additional directors that can join with the printed token")
 	cmd.Flags().BoolVar(&f.unrestricted, "unrestricted", false,
-		"do not create a script policy: pushed files can then run any program, so anyone who can push has "+
-			"root on every director")
+		"let pushed configurations run any program (no script policy); anyone who can push then has root "+
+			"on every director")
 }
 
 // createCluster makes this host the first director of a new cluster. For a restore, open returns the
@@ -130,8 +130,8 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
 	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other members reach this host")
 	f.StringVar(stateDir, "state-dir", statedir.Default,
-		"`path` of the state directory for the key and the store; if clusterd is already running, its "+
-			"directory is the default")
+		"`path` of the state directory, which holds the key and the store; a running clusterd's directory "+
+			"replaces the default")
 }
 
 // showCreated describes the new cluster, and how the next director joins.
@@ -208,8 +208,8 @@ it while the command runs, and could use it first to join as a director.`,
 				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
 					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 				if len(lacks) > 0 {
-					console.Say(w, "this host's script policy is stricter than the policy of the director that "+
-						"handled the join. Add these lines to %s, or pushes will be refused:\n",
+					console.Say(w, "this host's script policy is stricter than another director's. Add "+
+						"these lines to %s, or pushes will be refused:\n",
 						statedir.PolicyPath(o.StateDir))
 				}
 				for _, rule := range lacks {

@@ -117,10 +117,9 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 					return n.Name == m.Name && n.State == "unreachable"
 				}) {
 					console.Say(w,
-						"the removed director does not answer, and may still claim its VIPs. Make sure that it "+
-							"is powered off or that its clusterd is stopped. The director releases the VIPs when "+
-							"it contacts the cluster again, unless it runs release 506b534, which cannot detect "+
-							"the removal.\n")
+						"the removed director does not answer, and may still claim its VIPs. Make sure "+
+							"that it is powered off or that its clusterd is stopped. It releases the VIPs "+
+							"when it contacts the cluster again; release 506b534 does not.\n")
 				}
 			})
 		}}
@@ -189,8 +188,8 @@ undrain it.`,
 				case res.Known:
 					console.Say(w, "%s now has the address %s\n", res.Name, res.Address)
 				case res.Here:
-					console.Say(w, "%s has the address %s and will notify the other members once it can reach a "+
-						"majority of them\n", res.Name, res.Address)
+					console.Say(w, "%s has the address %s now; the other members learn of the change once "+
+						"a majority of them is reachable\n", res.Name, res.Address)
 				default:
 					console.Say(w, "%s will use the address %s once that address is configured on the host\n",
 						res.Name, res.Address)

@@ -42,7 +42,8 @@ this on both sides and says what to do.`,
 				return err
 			}
 			return c.Print(res, func(w io.Writer) {
-				console.Say(w, "%s continues as the only member, with generation %d; dropped: %s\n", res.Name,
+				console.Say(w, "%s continues as the only member, with generation %d; removed "+
+					"members: %s\n", res.Name,
 					res.Generation, strings.Join(res.Lost, ", "))
 				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
 			})
@@ -60,8 +61,8 @@ func confirmRecovery(c *cli.Session, res *api.RecoverResult) error {
 	if !c.TTY || c.Output != "table" {
 		return &api.Error{Code: api.CodeUsage, Message: what + ": " +
 			console.Clean(strings.Join(res.Known, " | ")),
-			Hint: fmt.Sprintf("nothing was changed; check each of those members. If they are "+
-				"permanently lost: clusterctl recover --lost %s --yes",
+			Hint: fmt.Sprintf("nothing was changed; make sure that the other members are really down. If "+
+				"they are permanently lost: clusterctl recover --lost %s --yes",
 				shellescape.Quote(strings.Join(res.Lost, ",")))}
 	}
 	for _, l := range res.Known {

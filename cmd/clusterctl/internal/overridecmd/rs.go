@@ -89,7 +89,8 @@ func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
 	if mode == "ready" {
 		acceptYes(cmd)
 	} else {
-		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if a service loses its quorum")
+		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if a service falls "+
+			"below its quorum of real servers")
 	}
 	return cmd
 }

@@ -39,8 +39,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active, otherwise exit with status 7; use 0 for the first push. The push "+
-			"replaces generation N, including any changes that others made in it")
+		"push only if generation `N` is active, otherwise exit with status 7; use 0 for the first push. "+
+			"This skips the check that your file includes other users' changes")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -49,8 +49,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&p.req.ForceVRID, "force-vrid", false,
 		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,
-		"push even if more than half of the services or real servers would be removed, or an owner's disk is "+
-			"full")
+		"push even if it removes more than half of the services or real servers, or if a director that "+
+			"owns VIPs has a full disk")
 	f.DurationVar(&p.watch, "watch", -1,
 		"how long to watch the directors for regressions; 0 disables automatic rollback (default: until the "+
 			"changes have taken effect)")

@@ -54,8 +54,8 @@ func Rollback(c *cli.Session) *cobra.Command {
 					g.Time.UTC().Format(time.RFC3339), console.Clean(g.Author), cli.Suffix(g.Message))
 			}
 			if age := time.Since(active.Time); to == 0 && active.Again > 0 && age < recentRollback && p.interactive() {
-				if err := c.Ask(fmt.Sprintf("generation %d, created %v ago, is already a rollback. "+
-					"Roll back further?", active.Number, age.Round(time.Second))); err != nil {
+				if err := c.Ask(fmt.Sprintf("generation %d was created %v ago by a rollback. Roll back "+
+					"further?", active.Number, age.Round(time.Second))); err != nil {
 					return err
 				}
 			}

@@ -144,7 +144,7 @@ func showVRIDs(w io.Writer, l vridList, now time.Time) {
 	_ = tw.Flush()
 	free := strings.Trim(fmt.Sprint(l.Free), "[]")
 	if free == "" {
-		free = "none. One host is probably advertising every VRID; find that host by its MAC address"
+		free = "none. One host is probably advertising every VRID; the table shows its MAC address"
 	}
 	console.Say(w, "\nfree (no adverts seen): %s\n", free)
 }

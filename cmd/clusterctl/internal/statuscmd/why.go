@@ -68,7 +68,7 @@ func showStory(w io.Writer, s *why.Story) {
 		showEvidence(w, s)
 		return
 	case t.To == "MASTER" && s.From == t.Node:
-		console.Say(w, "%s returned to %s at %s; no other director remained owner in between\n",
+		console.Say(w, "%s returned to %s at %s, and no other director kept it in the meantime\n",
 			console.Name(t.Instance), t.Node, at)
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)

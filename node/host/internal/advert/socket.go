@@ -143,8 +143,8 @@ func (s *Socket) Send(p vrrp.Packet) error {
 		defer s.allowAnySource(0)
 	}
 	if p.Src.Is6() != s.IPv6 || p.Dst.Is6() != s.IPv6 {
-		return fmt.Errorf("cannot send an advert on %s from %s to %s: the addresses are not of the "+
-			"socket's address family", s.Interface, p.Src, p.Dst)
+		return fmt.Errorf("cannot send an advert on %s from %s to %s: the addresses are of the wrong "+
+			"family (IPv4 or IPv6) for this instance", s.Interface, p.Src, p.Dst)
 	}
 	flags := unix.MSG_DONTWAIT // a delayed advert is useless
 	if s.Group.IsValid() {

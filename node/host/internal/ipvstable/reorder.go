@@ -67,8 +67,9 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot switch off %s to reorder the real servers, so the directors "+
-				"may send the same client to different real servers: %w", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("the directors may send the same client to different real "+
+				"servers: this director cannot sort its real servers, because it cannot switch off "+
+				"%s: %w", expireNoDest, err), t.save())
 		}
 		return nil
 	})

@@ -155,9 +155,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("split brain is possible: this director cannot load the older configuration generation "+
-				"that another member runs; if the VRRP settings differ, this director may reject that "+
-				"member's adverts",
+			l.cfg.Log.Warn("split brain is possible: another director still runs an older configuration "+
+				"generation that this director cannot load, so this director may reject its adverts",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

@@ -26,8 +26,8 @@ func (l *Loop) listen(ctx context.Context) {
 			// The supervisor keeps the other end open while it lives, and its death ends this
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; continuing without it", "error", err,
-				"remedy", "run clusterd --upgrade to restart the workers. The cluster worker closed the "+
-					"connection unexpectedly and may be compromised")
+				"remedy", "run clusterd --upgrade to restart the workers, and check the host for an "+
+					"intruder: the cluster worker does not close this connection in normal operation")
 			return
 		default:
 			l.Receive(m)

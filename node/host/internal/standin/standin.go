@@ -58,7 +58,8 @@ func Run(ctx context.Context, runDir string, log *slog.Logger) error {
 			}
 		}
 		if err != nil {
-			log.Warn("cannot listen for adverts from another owner", "interface", h.Interface, "error", err)
+			log.Warn("cannot listen for adverts from other VRRP "+
+				"masters", "interface", h.Interface, "error", err)
 		}
 	}
 	owners := beside.OpenOwners(found.Held, log)
