@@ -350,3 +350,15 @@ func (i *Instance) Held() Held { return i.held }
 func (c *Config) StaticDev(a Address) string {
 	return cmp.Or(a.Dev, c.Global.DefaultInterface.V, "eth0")
 }
+
+// StopKeepalived returns the command that stops a keepalived with this configuration beside clusterd.
+// A normal stop would run the stop scripts, which can undo what notify_master set up for clusterd too.
+// SIGKILL alone is not enough: keepalived's VRRP process runs them if its parent dies first.
+func (c *Config) StopKeepalived() string {
+	if c.Global.NotifyFifo.Path.V != "" || c.Global.VRRPNotifyFifo.Path.V != "" ||
+		slices.ContainsFunc(c.Instances, func(i *Instance) bool { return i.NotifyStop != nil || i.Notify != nil }) ||
+		slices.ContainsFunc(c.SyncGroups, func(g *SyncGroup) bool { return g.NotifyStop != nil || g.Notify != nil }) {
+		return "systemctl disable keepalived; systemctl kill -s STOP keepalived; systemctl kill -s KILL keepalived"
+	}
+	return "systemctl disable --now keepalived"
+}

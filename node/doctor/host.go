@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"quorate/config"
+	"quorate/node/doctor/firewall"
 )
 
 const (
@@ -45,12 +46,21 @@ func (p *patient) runsNothing() bool {
 }
 
 func (p *patient) checkOthers() {
-	if p.OtherVRRP == "" || p.runsNothing() || p.Running == nil && !p.Self.IsValid() {
-		return // it may well serve until clusterd does
+	if p.OtherVRRP == "" {
+		return
+	}
+	fence := func(d firewall.Dump) bool { return d.Program == "nft" && strings.Contains(d.Text, `"quorate-fence"`) }
+	if p.Running == nil && slices.ContainsFunc(p.Firewall, fence) {
+		p.add(Critical, "nft delete table arp quorate-fence; nft delete table inet quorate-fence",
+			"%s runs VRRP on this host, but a clusterd that died has left its nftables rules", p.OtherVRRP).Why =
+			"this host does not answer for the VIPs that clusterd owned"
+	}
+	if p.runsNothing() || p.Running == nil {
+		return // the other daemon serves until clusterd does
 	}
 	fix := ""
 	if strings.HasPrefix(p.OtherVRRP, "keepalived") {
-		fix = "systemctl disable --now keepalived"
+		fix = p.Config.StopKeepalived()
 	}
 	f := p.add(Warning, fix, "%s runs VRRP on this host", p.OtherVRRP)
 	f.Note = "stop the other VRRP daemon on the backups first and on the owner last"

@@ -25,6 +25,7 @@ type otherOwner struct {
 type otherDaemon struct {
 	name  string // empty if there is none
 	since time.Duration
+	stop  string // the command, if it is keepalived
 }
 
 // BesideGrace returns how long another daemon counts as master after its last advert: about as long as a
@@ -170,7 +171,7 @@ const OwnerLast = ", on the owner's host last"
 func (e *Elector) coexistence() event.Condition {
 	stop := "remove VRRP from its configuration"
 	if strings.HasPrefix(e.otherDaemon.name, "keepalived") {
-		stop = "systemctl disable --now keepalived"
+		stop = e.otherDaemon.stop
 	}
 	c := event.Condition{Kind: event.EventVRRPOtherDaemon, SinceAt: e.otherDaemon.since,
 		Text: e.otherDaemon.name + " also runs VRRP on this host; the two daemons do not receive each other's " +
@@ -185,9 +186,7 @@ func (e *Elector) coexistence() event.Condition {
 	switch {
 	case e.idle:
 		c.Text = e.otherDaemon.name + " runs VRRP on this host and must keep running until a configuration is pushed"
-		c.Todo = "clusterctl push keepalived.conf; once clusterctl status shows the same owner as before, " +
-			"stop the other daemon" + OwnerLast +
-			": " + stop
+		c.Todo = "clusterctl push keepalived.conf; clusterctl status then shows how to stop the other daemon"
 	case len(owns) > 0:
 		c.Text = fmt.Sprintf(
 			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",
