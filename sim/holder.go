@@ -103,13 +103,13 @@ func (m *storeMember) askStore(a holder.Action) {
 	}
 }
 
-// nobodyLeads says whether most directors are in touch and have no majority.
+// nobodyLeads says whether most directors are in touch and each has no majority or a full disk.
 func (m *storeMember) nobodyLeads() bool {
 	same := 0
 	for _, d := range m.d.w.members {
 		switch {
 		case !d.storeRuns() || !m.d.reaches(d):
-		case d.store.Replica.Status().HasQuorum:
+		case d.store.Replica.Status().HasQuorum && !d.store.full:
 			return false
 		default:
 			same++

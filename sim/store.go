@@ -28,6 +28,7 @@ type storeMember struct {
 	d        *daemon
 	led      uint64 // the last term in which it was leader
 	leads    bool
+	full     bool // a write is waiting for free space
 	follower *rollout.Follower
 	keeper   *rollout.Keeper
 	keeps    time.Duration // its deadline
@@ -153,18 +154,7 @@ func (m *storeMember) Act(a replica.Action) {
 		if a.Snapshot != nil {
 			w.check.Applied(m.d.view) // as long as the disk has the entries
 		}
-		took, err := m.d.disk.Write(a)
-		if err != nil {
-			m.d.storeFailed(err)
-			return
-		}
-		w.after(took, func() {
-			if m.d.store != m {
-				return
-			}
-			m.d.disk.Sync()
-			m.Saved()
-		})
+		m.saveLog(a)
 	case replica.Keep:
 		m.saveState(a.Whole())
 	case replica.Report:
@@ -201,6 +191,28 @@ func (m *storeMember) Act(a replica.Action) {
 		}
 		m.d.storeFailed(a.Err)
 	}
+}
+
+// saveLog writes to the log. Like raftstore, it waits for free space on a full disk while the member keeps
+// running.
+func (m *storeMember) saveLog(s replica.Save) {
+	took, err := m.d.disk.Write(s)
+	if err != nil && !m.full {
+		m.d.w.note(m.d.Name, EventStore, "store rejects writes: "+err.Error())
+	}
+	if m.full = err != nil; m.full {
+		took = time.Second
+	}
+	m.d.w.after(took, func() {
+		switch {
+		case m.d.store != m:
+		case err != nil:
+			m.saveLog(s)
+		default:
+			m.d.disk.Sync()
+			m.Saved()
+		}
+	})
 }
 
 // saveState has the disk keep the state. When that is full it is tried again.

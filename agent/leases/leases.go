@@ -168,7 +168,7 @@ func (k *Keeper) follow(ctx context.Context, st cluster.Store, say func(holder.E
 func (k *Keeper) watchQuorum(ctx context.Context, st cluster.Store, say func(holder.Event)) {
 	had, lost := time.Now(), false
 	for ctx.Err() == nil {
-		if st.Status().HasQuorum {
+		if now := st.Status(); now.HasQuorum && now.Full == "" {
 			had = time.Now()
 		}
 		if now := time.Since(had) > silent && k.cfg.Lost(ctx); now != lost {

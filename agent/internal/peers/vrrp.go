@@ -119,7 +119,8 @@ func (s *Set) HandleQuery(r *http.Request) (any, error) {
 }
 
 // QuorumLostEverywhere reports whether most voters are reachable and none of them has quorum, as
-// when etcd is down. Then no director can have quorum.
+// when etcd is down. Then no director can have quorum. A member with a full disk counts as without
+// quorum: it still follows its leader, but cannot store a lease renewal.
 func (s *Set) QuorumLostEverywhere(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -138,7 +139,7 @@ func (s *Set) QuorumLostEverywhere(ctx context.Context) bool {
 		wg.Go(func() {
 			switch st, err := s.Fleet.Client(m).Node(ctx); {
 			case err != nil:
-			case st.Store.HasQuorum:
+			case st.Store.HasQuorum && st.Store.Full == "":
 				led.Add(1)
 			default:
 				same.Add(1)
