@@ -107,6 +107,14 @@ func (c *Causes) Trigger() string {
 		return "advert signing keys"
 	case VIPOrders:
 		return "administrative override"
+	case Leases:
+		return "VIP leases"
+	case PeerReply:
+		return "reply from " + ev.From
+	case Claims:
+		return "query from another director"
+	case PingReply, OwnerSilent:
+		return "ping of the owner"
 	case Shutdown:
 		return "stop"
 	}
