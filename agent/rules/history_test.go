@@ -52,7 +52,7 @@ func TestRulesHistory(t *testing.T) {
 		"nothing": {func(*cluster.Txn) {}, ""},
 		"the last ones": {func(t *cluster.Txn) {
 			t.Then = append(t.Then, cluster.Op{Key: all[len(all)-3].Key})
-		}, "does not allow deleting"},
+		}, "may not be deleted"},
 		"a change": {func(t *cluster.Txn) { t.Then[1].Value = []byte("{}") },
 			"may not modify or delete a stored generation"},
 		"without the rule": {func(t *cluster.Txn) {

@@ -55,10 +55,10 @@ func TestOwners(t *testing.T) {
 		{"frees another's", put(taken, kv.ModRev, nil, 0),
 			"d1 may not change an owner record that belongs to d2"},
 		{"for another", put(free, 0, value("d3"), mine), `d1 may not claim an instance on behalf of "d3"`},
-		{"without a lease", put(free, 0, value("d1"), 0), "without a lease"},
+		{"without a lease", put(free, 0, value("d1"), 0), "must be attached to a lease"},
 		{"another's lease", put(free, 0, value("d1"), theirs), "d1 may not use a lease that belongs to d2"},
 		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}},
-			"must check the key's current revision"},
+			"must be a compare-and-swap"},
 	} {
 		check(c.what, judge.Txn(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.txn), c.want)
 	}

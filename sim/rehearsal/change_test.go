@@ -36,7 +36,7 @@ func TestCompare(t *testing.T) {
 			}
 			var b strings.Builder
 			for _, h := range c.Head {
-				if strings.Contains(h, "assumes that this persists") {
+				if strings.Contains(h, "the simulation keeps it there") {
 					fmt.Fprintln(&b, h)
 				}
 			}

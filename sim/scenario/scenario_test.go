@@ -78,8 +78,8 @@ func TestParse(t *testing.T) {
 		"# only a comment":           "x.txt: no verbs",
 		"----\nok":                   `x.txt:1: "----" has no verb before it`,
 		"\nworld nodes=(d1)\nrun 1s": `x.txt:2: "world nodes=(d1)" is not followed by a "----" line`,
-		"run 1s\n----\n----\nno end": `x.txt:3: this block of expected output starts with two "----" ` +
-			`lines, so it must also end with two`,
+		"run 1s\n----\n----\nno end": `x.txt:3: this block of expected output is not closed: end it with ` +
+			`two "----" lines`,
 		"run 1s\n----\nok\n\nrun 2s\n": `x.txt:5: "run 2s" is not followed`,
 	} {
 		if _, err := Parse("x.txt", text); err == nil || !strings.Contains(err.Error(), want) {

@@ -148,7 +148,7 @@ var packetCases = []struct {
 			m6)))},
 		"ah 51 v3 reject auth_type: the advert has an authentication header over IPv6"},
 	{"AH", nil, [][]byte{ahOf(5, "s3cr3tpw", nil)}, "ah 51 v2 ok priority 100, interval 1s, 10.0.0.100, auth ah, sequence 5, check value correct"},
-	{"AH, wrong password", nil, [][]byte{ahOf(5, "another", nil)}, "ah 51 v2 reject auth: check value"},
+	{"AH, wrong password", nil, [][]byte{ahOf(5, "another", nil)}, "ah 51 v2 reject auth: the integrity check value"},
 	{"AH, wrong parameter index", nil, [][]byte{ahOf(5, "s3cr3tpw", func(a *vrrp.AH) { a.SPI++ })},
 		"ah 51 v2 reject auth: AH security parameter index (SPI) 0a000002"},
 	{"AH, replayed", ahOf(5, "s3cr3tpw", nil), [][]byte{ahOf(5, "s3cr3tpw", nil)}, "ah 51 v2 reject sequence: sequence number 5 arrived after 5"},
