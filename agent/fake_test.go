@@ -81,6 +81,13 @@ func (s *memStorage) roster() raftstore.Roster {
 	return raftstore.Roster{Members: slices.Clone(s.members), Removed: slices.Clone(s.removed)}
 }
 
+// list returns the members. Tests must not read the field: a reply over a socket does not order memory accesses.
+func (s *memStorage) list() []cluster.Member {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.members)
+}
+
 // set changes something and tells every open store's owner who the members are.
 func (s *memStorage) set(f func()) {
 	s.mu.Lock()

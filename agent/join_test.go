@@ -51,8 +51,8 @@ func TestJoin(t *testing.T) {
 		}
 		return nil
 	})
-	if n := len(st.members); n != 3 || !st.members[1].Learner {
-		t.Errorf("members %+v", st.members)
+	if n := len(st.list()); n != 3 || !st.list()[1].Learner {
+		t.Errorf("members %+v", st.list())
 	}
 }
 
@@ -138,8 +138,8 @@ func TestJoinRefused(t *testing.T) {
 			if _, err := os.Stat(o.StateDir); o.StateDir != used && !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("state directory: %v", err)
 			}
-			if len(st.members) != 2 {
-				t.Errorf("members %+v", st.members)
+			if len(st.list()) != 2 {
+				t.Errorf("members %+v", st.list())
 			}
 		})
 	}
@@ -220,14 +220,14 @@ func TestJoinAgainAfterHalfJoin(t *testing.T) {
 		!strings.Contains(e.Hint, "repeat the command") {
 		t.Fatalf("got %v", err)
 	}
-	before := st.members[1].ID
+	before := st.list()[1].ID
 	o.Storage = st
 	id, err := enroll.Join(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(st.members) != 2 || st.members[1].ID != id.ID || id.ID == before {
-		t.Errorf("members %+v, this is %d, was %d", st.members, id.ID, before)
+	if len(st.list()) != 2 || st.list()[1].ID != id.ID || id.ID == before {
+		t.Errorf("members %+v, this is %d, was %d", st.list(), id.ID, before)
 	}
 	// Once it votes, its name is its own.
 	st.set(func() { st.members[1].Learner = false })
