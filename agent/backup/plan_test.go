@@ -135,8 +135,8 @@ func TestPlan(t *testing.T) {
 		{Key: cluster.KeyVIPOrders, Value: cluster.JSON(overrides), ModRev: 5},
 	}}
 	p := b.Plan(now)
-	if got, want := lines(p.Restored), `active_generation|active generation|1|generation 2 was provisional; `+
-		`the cluster rolls back to generation 1 after clusterd has run for 1m0s; to keep it: clusterctl confirm
+	if got, want := lines(p.Restored), `active_generation|active generation|1|generation 2 was not yet confirmed, so `+
+		`the cluster will roll back to generation 1 once clusterd has run for 1m0s; to keep it: clusterctl confirm
 drain|drain of d1|1|applies to the new director named d1
 drain|drain of d2|1|applies to the new director named d2, until 2026-01-02 13:00 UTC
 `; got != want {

@@ -44,7 +44,7 @@ func TestCheckPeers(t *testing.T) {
 		{what: "by another address of its own", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4", to: "@^d4 192.0.3.4"},
 		{what: "perhaps translated", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4", to: "@^d4 198.51.100.4", severity: config.Error,
 			want: "d4 would receive no adverts from d1, d2, d3",
-			hint: "add to unicast_peer: @^d4 192.0.2.4; add the address even if the list already has " +
+			hint: "add to unicast_peer: @^d4 192.0.2.4; add it even if the list has " +
 				"the NAT address of d4"},
 		{what: "translated, and named by its own address too", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4",
 			to: "@^d4 192.0.2.4\n        @^d4 198.51.100.4"},

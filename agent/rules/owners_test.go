@@ -58,7 +58,7 @@ func TestOwners(t *testing.T) {
 		{"without a lease", put(free, 0, value("d1"), 0), "must be attached to a lease"},
 		{"another's lease", put(free, 0, value("d1"), theirs), "d1 may not use a lease that belongs to d2"},
 		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}},
-			"must be a compare-and-swap"},
+			"must check the key's current revision"},
 	} {
 		check(c.what, judge.Txn(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.txn), c.want)
 	}

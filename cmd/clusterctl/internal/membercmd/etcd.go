@@ -79,8 +79,7 @@ func Migrate(c *cli.Session) *cobra.Command {
 	var lost bool
 	var etcd etcdFlags
 	cmd := &cobra.Command{Use: "migrate --to {etcd | raft}",
-		Short: "move the cluster store to an external etcd, or back to the " +
-			"built-in store", Args: console.NoArgs,
+		Short: "move the cluster store to etcd, or back to the built-in store", Args: console.NoArgs,
 		Long: `Move the cluster store, including its history, while the cluster is running.
 VIPs and health checks are not affected. Every reachable director first tests
 its access to etcd. Directors that are down follow when they return.
