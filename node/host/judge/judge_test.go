@@ -234,7 +234,7 @@ vrrp_instance VI_1 {
 	var got []string
 	for _, d := range Forbidden(ErrandsOf(cfg), scriptpolicy.New(path), "d1") {
 		got = append(got, fmt.Sprint(d.Line))
-		way := map[int32]string{2: "in /run/keepalived/; ", 5: "in /run/keepalived/; "}[d.Line] // where clusterd.service may write
+		way := map[int32]string{2: "in /run/keepalived/. ", 5: "in /run/keepalived/. "}[d.Line] // where clusterd.service may write
 		if d.Severity != config.Error || !strings.Contains(d.Hint, way) ||
 			way == "" && !strings.Contains(d.Hint, "add this line to it: ") &&
 				!strings.Contains(d.Hint, "/etc/keepalived/") {
