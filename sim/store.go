@@ -199,6 +199,9 @@ func (m *storeMember) saveLog(s replica.Save) {
 	took, err := m.d.disk.Write(s)
 	if err != nil && !m.full {
 		m.d.w.note(m.d.Name, EventStore, "store rejects writes: "+err.Error())
+		m.d.w.history.SetStoreState(m.d.Name, "store rejects writes: "+err.Error())
+	} else if err == nil && m.full {
+		m.d.w.history.SetStoreState(m.d.Name, "")
 	}
 	if m.full = err != nil; m.full {
 		took = time.Second
