@@ -162,7 +162,7 @@ func TestHostsGetOtherAddresses(t *testing.T) {
 	})
 	w.ready("d1", "d1", "d2") // a majority again
 	if r := w.tryCtl("d1", "member", "address", "d3", "192.168.2.32"); !strings.Contains(r.err,
-		"run the same command on d3") {
+		"run this command on d3") {
 		t.Errorf("d3 is not reached: %v", r)
 	}
 	w.ctl("d3", "member", "address", "d3", "192.168.2.32")
