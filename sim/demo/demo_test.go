@@ -162,7 +162,7 @@ func TestOptions(t *testing.T) {
 	}{
 		{Options{Level: "moon"}, `level "moon": want auto, netns, uml or vip`},
 		{Options{Fault: "flood"}, `fault "flood": want power, cable, kill or hang`},
-		{Options{BinDir: t.TempDir(), Examples: files}, "remedy: make build"},
+		{Options{BinDir: t.TempDir(), Examples: files}, "remedy: reinstall quorate"},
 	} {
 		if err := Run(context.Background(), c.o); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: %v, want %q", c.o, err, c.want)
