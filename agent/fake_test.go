@@ -88,6 +88,20 @@ func (s *memStorage) list() []cluster.Member {
 	return slices.Clone(s.members)
 }
 
+// rev returns the store's revision, under the lock for the same reason as list.
+func (s *memStorage) rev() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.m.Rev()
+}
+
+// get returns a key, under the lock for the same reason as list.
+func (s *memStorage) get(key string) (cluster.KV, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.m.Get(key)
+}
+
 // set changes something and tells every open store's owner who the members are.
 func (s *memStorage) set(f func()) {
 	s.mu.Lock()

@@ -94,7 +94,7 @@ func TestPushReachesEveryDirector(t *testing.T) {
 		last.Generation != 1 {
 		t.Errorf("%+v %v", last, err)
 	}
-	rev := st.m.Rev()
+	rev := st.rev()
 	zero := request("c", "10.0.0.101")
 	zero.IfRev = new(int64)
 	_, _, err = ms[0].push(t, zero)
@@ -104,7 +104,7 @@ func TestPushReachesEveryDirector(t *testing.T) {
 	if last, _, err := ms[0].push(t, dry); err != nil || last.Result != "checked" {
 		t.Errorf("%+v %v", last, err)
 	}
-	if st.m.Rev() != rev {
+	if st.rev() != rev {
 		t.Error("a refused or dry push changed the store")
 	}
 }
@@ -137,7 +137,7 @@ func TestPushRetryFindsItsOwn(t *testing.T) {
 func TestPushRefused(t *testing.T) {
 	t.Parallel()
 	st, ms := testCluster(t, 2)
-	rev := st.m.Rev()
+	rev := st.rev()
 	bad := request("a", "10.0.0.100")
 	bad.Files = map[string]string{"k.conf": "vrrp_instance VI_1 {\n  bogus 1\n}\n"}
 	_, _, err := ms[0].push(t, bad)
@@ -179,13 +179,13 @@ func TestPushRefused(t *testing.T) {
 			t.Errorf("%s, sent all the same: %v", name, err)
 		}
 	}
-	if st.m.Rev() != rev {
+	if st.rev() != rev {
 		t.Error("a refused push changed the store")
 	}
 	st.set(func() { st.down = true })
 	_, _, err = ms[0].push(t, request("d", "10.0.0.100"))
 	wantCode(t, err, api.CodeNoQuorum, "nothing was changed: no quorum")
-	if st.m.Rev() != rev {
+	if st.rev() != rev {
 		t.Error("a push without quorum changed the store")
 	}
 }
@@ -333,8 +333,9 @@ func TestPushesRace(t *testing.T) {
 func TestStoreThatFails(t *testing.T) {
 	t.Parallel()
 	st, ms := testCluster(t, 1)
-	before := st.opened
+	var before int
 	st.set(func() {
+		before = st.opened
 		st.failed, st.openErr = "wal: input/output error", errors.New("still: input/output error")
 	})
 	eventually(t, "d1 says why", func() error {
@@ -388,7 +389,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	st, ms := testCluster(t, 2)
-	rev, probe, block := st.m.Rev(), filepath.Join(ms[1].dir, ".probe"), local.GenerationsDir(ms[1].dir)
+	rev, probe, block := st.rev(), filepath.Join(ms[1].dir, ".probe"), local.GenerationsDir(ms[1].dir)
 	eventually(t, "nothing can be saved", func() error {
 		// A directory with content makes the probe fail like a full disk.
 		return errors.Join(os.MkdirAll(filepath.Join(probe, "x"), 0o700), os.RemoveAll(block),
@@ -421,7 +422,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	}) {
 		t.Errorf("%v", e.Diagnostics)
 	}
-	if st.m.Rev() != rev {
+	if st.rev() != rev {
 		t.Error("the store was changed")
 	}
 	is("BACKUP")
@@ -506,7 +507,7 @@ func TestPushTakenBack(t *testing.T) {
 	if c, err := ms[0].Confirm(t.Context(), 0); err != nil || c.Generation != 7 {
 		t.Errorf("%+v %v", c, err)
 	}
-	kv, _ := st.m.Get(cluster.KeyActive)
+	kv, _ := st.get(cluster.KeyActive)
 	if on, err := cluster.DecodeActive(kv.Value); err != nil || on.Number != 7 || on.Trial != nil {
 		t.Errorf("active is %s", kv.Value)
 	}

@@ -174,7 +174,7 @@ func TestRepair(t *testing.T) {
 		if _, err := ms[0].CreateToken(t.Context(), api.TokenRequest{TTL: time.Hour}); err != nil {
 			t.Error(err)
 		}
-		if kv, ok := st.m.Get(identity.KeyTokens + "x"); ok {
+		if kv, ok := st.get(identity.KeyTokens + "x"); ok {
 			t.Errorf("%s is still there", kv.Key)
 		}
 		if _, err := ms[0].Order(t.Context(), node.ServerOrder{Server: "10.0.0.9",

@@ -46,7 +46,7 @@ func TestInitStateDir(t *testing.T) {
 		t.Errorf("left over: %v", es)
 	}
 	for _, key := range []string{identity.KeyCluster, identity.KeyTokens + mustParse(t, res.Token).Hash()} {
-		if _, ok := st.m.Get(key); !ok {
+		if _, ok := st.get(key); !ok {
 			t.Errorf("no %s in the store", key)
 		}
 	}
