@@ -62,6 +62,7 @@ import (
 //	conns SERVER n=N               the connections that the kernel counts there
 //	missing                        answers ReadTable with "the kernel has no IPVS"
 //	status [since]                 what clusterctl status shows; since: and for how long
+//	unreported                     the conditions whose start the driver has to log
 //	shutdown
 func TestGolden(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -202,6 +203,13 @@ func (d *director) commonVerb(c *command) bool {
 		d.s.Step(d.now, ev)
 	case "status":
 		d.printStatus(&c.out, c.HasArg("since"))
+		c.query = true
+	case "unreported":
+		for _, v := range d.e.Conditions(d.now) {
+			if !v.Reported {
+				fmt.Fprintf(&c.out, "%s remark=%t\n", v.Kind, v.Remark)
+			}
+		}
 		c.query = true
 	case "shutdown":
 		d.e.Step(d.now, Shutdown{})

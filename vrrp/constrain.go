@@ -50,7 +50,8 @@ type YieldTo struct {
 	Evidence string // how the caller knows of that MASTER
 }
 
-// ExtendTimer restarts the master-down timer as if an advert of Master had arrived Age ago.
+// ExtendTimer restarts the master-down timer as if an advert of Master had arrived Age ago. If Master
+// has succeeded the MASTER that the BACKUP was following, the BACKUP follows it from then on.
 type ExtendTimer struct {
 	Master   netip.Addr
 	Age      time.Duration

@@ -24,6 +24,7 @@ type backupState struct {
 	sparedFrom time.Duration // downBase at its first protected advert
 
 	evidence    string        // of the ExtendTimer or YieldTo that stands in for adverts
+	unheard     bool          // an ExtendTimer has shown that the adverts of this MASTER do not arrive
 	shortened   ShortenTimer  // in force if For is not 0
 	silentSince time.Duration // the start of shortened.For
 
@@ -123,7 +124,7 @@ func (i *Instance) Wait() (w Wait, ok bool) {
 
 // Evidence returns how a BACKUP knows that its MASTER is alive although no adverts arrive, or "".
 func (i *Instance) Evidence() string {
-	if i.state != Backup {
+	if i.state != Backup || !i.backup.unheard {
 		return ""
 	}
 	return i.backup.evidence
@@ -131,17 +132,38 @@ func (i *Instance) Evidence() string {
 
 func (d ExtendTimer) apply(i *Instance) {
 	b := &i.backup
-	if i.state == Backup && (!i.master.IsValid() || b.evidence != "") && !i.pending.on {
-		i.master = d.Master // no advert will name it
-	}
-	if w, ok := i.Wait(); !ok || w.Owner != d.Master || d.Age >= w.Missed {
+	if i.state != Backup || i.pending.on {
 		return
 	}
-	if b.evidence == "" && d.Evidence != "" {
-		i.push(Note{Kind: NoteDeaf, Src: d.Master, Detail: d.Evidence})
+	reported := b.unheard
+	if !i.master.IsValid() {
+		i.master = d.Master // no advert will name it
 	}
-	b.evidence, b.downBase = cmp.Or(d.Evidence, b.evidence), i.now-d.Age
+	if d.Master != i.master && i.followsSuccessor(d) {
+		i.master, b.unheard = d.Master, false
+		i.armDown()
+		i.masterPrio = cmp.Or(i.masterPrio, i.prio) // it won the election, and 0 would mean that it leaves
+	} else if w, ok := i.Wait(); !ok || w.Owner != d.Master || d.Age >= w.Missed {
+		return
+	}
+	if d.Evidence != "" {
+		if !reported {
+			i.push(Note{Kind: NoteDeaf, Src: d.Master, Detail: d.Evidence})
+		}
+		b.evidence, b.unheard = d.Evidence, true
+	}
+	b.downBase = i.now - d.Age
 	i.rearmDown()
+}
+
+// followsSuccessor reports whether d names the successor of the MASTER: that MASTER has resigned or is
+// no longer heard, and the successor's advert is newer than its last one.
+func (i *Instance) followsSuccessor(d ExtendTimer) bool {
+	b := &i.backup
+	silence := i.now - b.downBase
+	gone := b.zeroFrom.IsValid() || b.shortened.For > 0 || silence > i.masterInt
+	preempts := b.lowerFrom.IsValid() && b.lowerFrom != b.zeroFrom // a drained MASTER yields with a last advert
+	return (b.evidence != "" || gone && d.Evidence != "") && d.Age < silence && !preempts
 }
 
 func (d ShortenTimer) apply(i *Instance) {

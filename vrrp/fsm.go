@@ -36,7 +36,7 @@ func (i *Instance) transition(to State, r Reason, detail string) {
 // clearTimers forgets everything that belongs to the state that ends.
 func (i *Instance) clearTimers() {
 	b := &i.backup
-	b.downAt, b.preemptAt, b.evidence = timer{}, timer{}, ""
+	b.downAt, b.preemptAt, b.evidence, b.unheard = timer{}, timer{}, "", false
 	b.zeroFrom, b.lowerFrom, b.spared = netip.Addr{}, netip.Addr{}, netip.Addr{}
 	i.active, i.pending.on = masterState{}, false
 	i.delivery.trialAt, i.delivery.trialOpen = timer{}, false
@@ -167,7 +167,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 			i.backup.spared = netip.Addr{}
 		}
 		i.learn(src)
-		i.pending.on, i.backup.evidence = false, ""
+		i.pending.on, i.backup.evidence, i.backup.unheard = false, "", false
 		i.master, i.backup.heard = src, i.now
 		i.armDown()
 	case i.crossedTrial():
@@ -183,6 +183,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 		if !i.master.IsValid() || i.master == i.backup.lowerFrom || i.now-i.backup.heard > 2*i.masterInt {
 			i.master = src
 		}
+		i.backup.unheard = i.backup.unheard && i.master != src
 		i.backup.lowerFrom, i.backup.lowerPrio, i.backup.lowerSeen = src, i.rx.Priority, i.now
 		i.delivery.otherPrio = i.rx.Priority
 		i.push(Note{Kind: NoteLowerPriority, Src: src,

@@ -130,8 +130,11 @@ func (i *instance) receive(e *Elector, p vrrp.Packet) {
 		}
 	}
 	if len(e.conditions) > 0 {
+		// Only a sender whose adverts were dropped proves that the filter is gone: a rule may match the source.
+		wasDropped := func(r *routerRow) bool { return r.missed > 0 && r.sender == sender{i.key(), p.Src} }
 		e.clearConditions(i, func(c event.Condition) bool {
-			return c.Kind == event.EventVRRPFiltered && c.Peer == p.Src.String()
+			return c.Kind == event.EventVRRPFiltered &&
+				(c.Peer == p.Src.String() || slices.ContainsFunc(e.routers.rows, wasDropped))
 		})
 	}
 	before := i.rx

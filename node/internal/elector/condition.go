@@ -122,7 +122,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 		add(i.unresolvable())
 		add(i.recentSplitBrain(now))
 		add(i.waits())
-		add(i.waitsForLease(e))
+		add(i.waitsForLease(e, now))
 	}
 	out = append(out, e.lossyPaths()...)
 	if e.otherDaemon.name != "" {

@@ -153,14 +153,15 @@ func (e *Elector) wantLeases() {
 }
 
 // waitsForLease is the condition that an instance lacks its lease, or that the kernel cannot enforce it.
-func (i *instance) waitsForLease(e *Elector) (c event.Condition, is bool) {
+// Every takeover waits briefly for its lease, which does not count.
+func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Condition, is bool) {
 	if e.fence.lacks && i.leased() {
-		return event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.last.at,
+		return event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, SinceAt: i.last.at,
 			Text: "\"takeover quorum\" cannot be enforced because the kernel has no nftables. If clusterd " +
 				"hangs, this host keeps answering for the VIPs after its lease expires",
 			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
 	}
-	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, Reported: true, SinceAt: i.own.lease.waits,
+	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, SinceAt: i.own.lease.waits,
 		Text: "this director cannot become owner without the lease that \"takeover quorum\" " +
 			"requires: " + i.m.Limits().Forbid,
 		Todo: "restore TCP connectivity between the directors; clusterctl member list shows their addresses"}
@@ -169,5 +170,5 @@ func (i *instance) waitsForLease(e *Elector) (c event.Condition, is bool) {
 			by,
 			i.cfg.Interface.V)
 	}
-	return c, i.m.Limits().Forbid != "" && i.own.lease.waits != 0
+	return c, i.m.Limits().Forbid != "" && i.own.lease.waits != 0 && now-i.own.lease.waits >= leaseAwait
 }

@@ -42,6 +42,9 @@ func (e *Elector) peerClaims(q event.Claims) {
 		}
 	default:
 		i.peers.Verify(e.now, q.Owner, q.Priority)
+		if q.Priority >= i.m.Priority() { // a worse master is preempted
+			i.peers.ConfirmSuccessor(e.now, q.Owner)
+		}
 	}
 	e.applyFindings()
 }
@@ -100,11 +103,11 @@ func (i *instance) yieldOnAnnouncement(e *Elector, ev event.Claimed) bool {
 }
 
 // advertsFail is the condition that this director's adverts do not get through. A backup of a better
-// owner sends none, so it has no such condition.
+// owner sends none and cannot tell whether that has changed, so it keeps the condition as a remark.
 func (i *instance) advertsFail() (c event.Condition, is bool) {
 	state, why := i.m.State(), i.m.SendFailure()
 	waits := int(i.m.MasterPriority()) >= i.cfg.Preempts(int(i.m.Priority()))
-	if why == "" || state != vrrp.Master && (state != vrrp.Backup || waits) {
+	if why == "" {
 		return c, false
 	}
 	leave := "cannot be sent"
@@ -115,7 +118,10 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		Todo: LetThrough,
 		Text: "this director's adverts " + leave +
 			", so the other directors do not know that it is the owner: " + why}
-	if state == vrrp.Backup {
+	if state != vrrp.Master && (state != vrrp.Backup || waits) {
+		c.Remark, c.Text = true, "this director's last adverts did not get through, and it sends no more "+
+			"until it is due to become owner: "+why
+	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {
 			c.Text = fmt.Sprintf("%s is the owner instead of this director, whose adverts %s: %s",

@@ -32,7 +32,7 @@ func (i *instance) transition(e *Elector, t vrrp.Transition) {
 		i.verifyARP(e)
 	}
 	i.startAudit(e)
-	if t.To == vrrp.Master && t.Reason == vrrp.ReasonMasterDown {
+	if t.To == vrrp.Master && (t.Reason == vrrp.ReasonMasterDown || t.Reason == vrrp.ReasonPriorityZero) {
 		i.peers.Announce(e.now)
 	}
 	e.sync.again = e.sync.again || t.To == vrrp.Backup &&

@@ -108,7 +108,8 @@ type PeerReply struct {
 	Owns  bool          `json:"owns,omitempty"` // it is the master in question
 	// Resigns says that it is drained. Older releases set it only with Owns.
 	Resigns bool `json:"resigns,omitempty"`
-	// Owner and Priority are its own if it is another master. Priority is also set with Owns.
+	// Owner and Priority are its own if it is another master. Priority is also set with Owns. A backup
+	// sets Owner alone, if it has just heard another master than the one in question.
 	Owner    netip.Addr `json:"owner,omitzero"`
 	Priority uint8      `json:"priority,omitempty"`
 	// Holds answers PeerQuery.Addr; nil if it does not have the VIP.

@@ -22,20 +22,15 @@ type confirmation struct {
 	age                   time.Duration // of its last advert, by its own account
 	priority              uint8
 
-	// ConfirmMaster only:
-	ends    time.Duration     // of the master-down timer that the query is about
+	// ConfirmMaster and ConfirmSuccessor only:
+	ends    time.Duration     // of the master-down timer that a ConfirmMaster query is about
 	replies []event.PeerReply // of the other members
 	tallied bool
-	// followUp says that the master had changed since the previous query about the same timer.
-	followUp bool
 }
 
 func (c *confirmation) evidence() string {
 	return c.name + " confirms that it is the owner, but its adverts do not reach this host"
 }
-
-// outdated reports whether the running timer has got another master since this query.
-func (c *confirmation) outdated(w vrrp.Wait) bool { return c.ends == w.Ends && c.addr != w.Owner }
 
 // Deadline returns when Tick has a query to send.
 func (p *Instance) Deadline(now time.Duration) time.Duration {
@@ -43,10 +38,6 @@ func (p *Instance) Deadline(now time.Duration) time.Duration {
 	at := max(w.At, p.master.asked+w.Every)
 	if p.master.asked == 0 { // the timer was extended without a query
 		at = max(at, now)
-	}
-	// A new master is asked about at once. Not twice in a row, because two masters would each name themselves.
-	if p.master.outdated(w) && !p.master.followUp {
-		at = max(w.At, now)
 	}
 	if !ok || at >= w.Ends || !p.Ask || len(p.view.Members) == 0 {
 		return never
@@ -60,8 +51,7 @@ func (p *Instance) Tick(now time.Duration) {
 		return
 	}
 	w, _ := p.router.Wait()
-	p.master = confirmation{asked: now, ends: w.Ends, addr: w.Owner, name: p.view.Members.Name(w.Owner),
-		followUp: p.master.outdated(w)}
+	p.master = confirmation{asked: now, ends: w.Ends, addr: w.Owner, name: p.view.Members.Name(w.Owner)}
 	p.ask(now, ConfirmMaster, event.PeerQuery{Owner: w.Owner, Interface: p.Interface})
 	p.view.emit(event.RefreshHeard{Interface: p.Interface})
 }
@@ -71,19 +61,39 @@ func (p *Instance) Tick(now time.Duration) {
 // timer may end before that one is answered.
 func (p *Instance) Expire(now, at time.Duration) {
 	if p.master.ends == at || !p.master.tallied && p.Deadline(now) <= now {
-		p.tally(now)
+		p.tally(now, &p.master)
+	}
+	if len(p.successor.replies) > 0 {
+		p.tally(now, &p.successor)
 	}
 }
 
-func (p *Instance) confirmReply(now time.Duration, r event.PeerReply) {
-	c := &p.master
-	if p.router.Evidence() != "" && r.Owner.IsValid() && p.view.Members.Name(r.Owner) == r.From {
-		p.report(MasterChanged{r.Owner})
+// ConfirmSuccessor checks a member's word that src has become master, if no advert of src has arrived. That
+// word alone extends no timer, and the check of the previous master continues.
+func (p *Instance) ConfirmSuccessor(now time.Duration, src netip.Addr) {
+	name := p.view.Members.Name(src)
+	heard := slices.ContainsFunc(p.senders[:], func(s sender) bool { return s.addr == src && p.recent(now, s) })
+	asking := p.open[ConfirmSuccessor] != 0 && now-p.successor.asked < p.Interval/2
+	if name != "" && p.Ask && p.router.State() == vrrp.Backup && !heard && !asking {
+		p.successor = confirmation{asked: now, addr: src, name: name}
+		p.ask(now, ConfirmSuccessor, event.PeerQuery{Owner: src, Interface: p.Interface})
 	}
+}
+
+// missed returns how young an advert must be to count for c, or false if c is out of date.
+func (p *Instance) missed(c *confirmation) (time.Duration, bool) {
+	if c == &p.successor { // the router compares it with the last advert of the previous master
+		return p.router.MasterDownInterval(), true
+	}
+	w, ok := p.router.Wait()
+	return w.Missed, ok && w.Ends == c.ends
+}
+
+func (p *Instance) confirmReply(now time.Duration, c *confirmation, r event.PeerReply) {
 	others := p.view.Members.except(c.addr)
 	if r.From == c.name {
 		c.owns, c.resigns, c.age = r.Owns, r.Resigns, max(r.Age, 0)
-		p.acceptMasterReply(now)
+		p.acceptMasterReply(now, c)
 	} else if !slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.From == r.From }) &&
 		slices.ContainsFunc(others, func(n event.Neighbour) bool { return n.Name == r.From }) {
 		c.replies = append(c.replies, r)
@@ -91,30 +101,29 @@ func (p *Instance) confirmReply(now time.Duration, r event.PeerReply) {
 	// What the reply of a drained member means depends on whether the master is drained too.
 	if len(others) > 0 && len(c.replies) == len(others) &&
 		(c.owns || !slices.ContainsFunc(c.replies, func(o event.PeerReply) bool { return o.Resigns })) {
-		p.tally(now)
+		p.tally(now, c)
 	}
 }
 
 // tally finds the master alive if most of the members that replied hear it. A member that has missed
 // an advert itself does not count, because the master may be dead.
-func (p *Instance) tally(now time.Duration) {
-	c := &p.master
+func (p *Instance) tally(now time.Duration, c *confirmation) {
 	replies := c.replies
 	c.replies, c.tallied = nil, true
-	w, ok := p.router.Wait()
-	if !ok || w.Ends != c.ends {
+	missed, ok := p.missed(c)
+	if !ok {
 		return
 	}
 	var hear []string
 	age, resigns := time.Duration(0), c.owns && c.resigns
 	for _, r := range replies {
-		if heard := now - c.asked + max(r.Age, 0); r.Hears && heard < w.Missed && r.Age < w.Every*3/2 {
+		if heard := now - c.asked + max(r.Age, 0); r.Hears && heard < missed && r.Age < p.router.MasterInterval()*3/2 {
 			hear = append(hear, r.From)
 			age, resigns = max(age, heard), resigns && r.Resigns
 		}
 	}
 	if 2*len(hear) <= len(replies) {
-		p.acceptMasterReply(now)
+		p.acceptMasterReply(now, c)
 		return
 	}
 	slices.Sort(hear)
@@ -123,17 +132,17 @@ func (p *Instance) tally(now time.Duration) {
 }
 
 // acceptMasterReply finds the master alive on its own word. The other members' replies come first,
-// because they show when an advert was last on the wire.
-func (p *Instance) acceptMasterReply(now time.Duration) {
-	c := &p.master
-	if w, ok := p.router.Wait(); c.owns && c.pinged && ok && w.Ends == c.ends &&
-		(c.tallied || len(p.view.Members.except(c.addr)) == 0) {
+// because they show when an advert was last on the wire. A successor does not wait for them: the
+// previous master may never reply.
+func (p *Instance) acceptMasterReply(now time.Duration, c *confirmation) {
+	if _, ok := p.missed(c); ok && c.owns && c.pinged &&
+		(c.tallied || c == &p.successor || len(p.view.Members.except(c.addr)) == 0) {
 		p.report(MasterAlive{c.addr, now - c.asked + c.age, c.resigns, c.evidence()})
 	}
 }
 
-// Announce tells the members of a takeover after missed adverts. Where adverts are filtered, several
-// directors take over, and this is how they learn of each other.
+// Announce tells the members of a takeover after missed adverts or priority 0. Where adverts are
+// filtered, this is how backups learn of the successor, and how several successors learn of each other.
 func (p *Instance) Announce(now time.Duration) {
 	if p.Ask && len(p.view.Members) > 0 {
 		p.ask(now, AnnounceMaster, event.PeerQuery{Owner: p.Source, Priority: p.router.Priority()})

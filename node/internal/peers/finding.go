@@ -19,9 +19,6 @@ type MasterAlive struct {
 	Evidence string
 }
 
-// MasterChanged names the master to a backup that receives no adverts. It is no sign of life.
-type MasterChanged struct{ Master netip.Addr }
-
 // MasterSilent says that the master's host has not answered pings for some time. For 0 means that it
 // answers again.
 type MasterSilent struct {
@@ -75,7 +72,6 @@ type PeerYielded struct {
 type AuditReply struct{ event.PeerReply }
 
 func (MasterAlive) finding()       {}
-func (MasterChanged) finding()     {}
 func (MasterSilent) finding()      {}
 func (MasterUnreachable) finding() {}
 func (AdvertDropped) finding()     {}

@@ -15,6 +15,8 @@ type Kind uint8
 const (
 	// ConfirmMaster asks all members whether they hear the master whose adverts are overdue here.
 	ConfirmMaster Kind = iota
+	// ConfirmSuccessor asks the same about a director that is said to have replaced that master.
+	ConfirmSuccessor
 	// AnnounceMaster tells all members of a takeover. Another master replies with its priority.
 	AnnounceMaster
 	// VerifyMaster asks a better master whether it still is master.
@@ -87,7 +89,12 @@ func (v *View) Reply(now time.Duration, r event.PeerReply) {
 	}
 	switch p := to.instance; to.kind {
 	case ConfirmMaster:
-		p.confirmReply(now, r)
+		p.confirmReply(now, &p.master, r)
+		if _, open := p.missed(&p.master); open && r.Owner.IsValid() && r.Owner != p.master.addr {
+			p.ConfirmSuccessor(now, r.Owner)
+		}
+	case ConfirmSuccessor:
+		p.confirmReply(now, &p.successor, r)
 	case AnnounceMaster:
 		if r.Priority > 0 && !r.Owns {
 			p.Verify(now, r.Owner, r.Priority)
@@ -114,7 +121,10 @@ func (v *View) Ping(now time.Duration, r event.PingReply) {
 	switch p := to.instance; to.kind {
 	case ConfirmMaster:
 		p.master.pinged = true
-		p.acceptMasterReply(now)
+		p.acceptMasterReply(now, &p.master)
+	case ConfirmSuccessor:
+		p.successor.pinged = true
+		p.acceptMasterReply(now, &p.successor)
 	case VerifyMaster:
 		p.better.pinged = true
 		p.acceptBetterMaster(now)

@@ -71,7 +71,7 @@ type Router interface {
 	Outranks(src netip.Addr, priority uint8) bool
 	MasterDownInterval() time.Duration
 	Wait() (vrrp.Wait, bool)
-	Evidence() string
+	MasterInterval() time.Duration
 	Limits() vrrp.Limits
 }
 
@@ -89,14 +89,15 @@ type Local struct {
 type Instance struct {
 	Local
 
-	view    *View
-	router  Router
-	open    [numKinds]uint64 // the ID of the open query of each kind
-	senders [2]sender        // two masters are heard in turn
-	sent    time.Duration    // this director's last advert
-	master  confirmation     // see ConfirmMaster
-	better  confirmation     // see VerifyMaster
-	worse   worseMaster
+	view      *View
+	router    Router
+	open      [numKinds]uint64 // the ID of the open query of each kind
+	senders   [2]sender        // two masters are heard in turn
+	sent      time.Duration    // this director's last advert
+	master    confirmation     // see ConfirmMaster
+	successor confirmation     // see ConfirmSuccessor
+	better    confirmation     // see VerifyMaster
+	worse     worseMaster
 }
 
 // Add returns the view of a new instance.
@@ -115,6 +116,11 @@ func (p *Instance) report(f Finding) { p.view.found = append(p.view.found, Found
 type sender struct {
 	addr netip.Addr
 	at   time.Duration
+}
+
+// recent reports whether the sender's next advert is not yet overdue.
+func (p *Instance) recent(now time.Duration, s sender) bool {
+	return now-s.at < p.router.MasterInterval()*3/2
 }
 
 // Received records an accepted advert. After priority 0 the sender no longer counts as heard.
@@ -146,16 +152,20 @@ func (p *Instance) LastSent() time.Duration { return p.sent }
 // Answer adds what this instance knows to the reply to another director's query.
 func (p *Instance) Answer(now time.Duration, q event.PeerQuery, r *event.PeerReply) {
 	r.Resigns = p.router.Limits().Resign != ""
+	confirms := q.Of == "" && !q.Addr.IsValid() && q.Priority == 0
+	if s := p.senders[0]; confirms && s.addr != q.Owner && p.recent(now, s) {
+		r.Owner = s.addr // the asker may follow a former master
+	}
 	if p.router.State() == vrrp.Master {
 		switch {
 		case p.Source == q.Owner:
-			r.Owns, r.Age, r.Priority = true, now-p.sent, p.router.Priority()
+			r.Owns, r.Age, r.Priority, r.Owner = true, now-p.sent, p.router.Priority(), netip.Addr{}
 			return
 		case q.Priority > 0:
 			r.Owner, r.Priority = p.Source, p.router.Priority()
 			return
-		case q.Of == "" && !q.Addr.IsValid():
-			r.Owner = p.Source // the asker follows a former master
+		case confirms:
+			r.Owner = p.Source
 		}
 	}
 	for _, s := range p.senders {

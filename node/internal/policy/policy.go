@@ -160,8 +160,6 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		if !f.Resigns || drained {
 			return vrrp.ExtendTimer{Master: f.Master, Age: f.Age, Evidence: f.Evidence}
 		}
-	case peers.MasterChanged:
-		return vrrp.ExtendTimer{Master: f.Master, Age: never}
 	case peers.AdvertDropped:
 		if in.Settings.AskPeers && in.Router.State == vrrp.Backup && f.Priority != vrrp.PriorityStop &&
 			(in.Router.HasMaster || f.Priority >= in.Router.Priority) {

@@ -143,7 +143,6 @@ func TestPrecedence(t *testing.T) {
 		{"drain over master alive", []fact{found(peers.MasterAlive{Master: peer, Resigns: true})}, ""},
 		{"both drained", []fact{found(peers.MasterAlive{Master: peer, Resigns: true}), given(drain)},
 			drained + "; extend: 0s"},
-		{"a new master is no sign of life", []fact{found(peers.MasterChanged{Master: peer})}, "extend: never"},
 		{"dropped advert", []fact{dropped(150)}, "extend: 0s"},
 		{"dropped advert, takeover vrrp", []fact{dropped(150), plainVRRP}, ""},
 		{"dropped priority 0", []fact{dropped(0)}, ""},
@@ -218,8 +217,7 @@ func describe(d Decision, stalled bool) string {
 	case vrrp.Claim:
 		say(true, "claim: %v", x.Reason)
 	case vrrp.ExtendTimer:
-		say(x.Age == never, "extend: never")
-		say(x.Age != never, "extend: %v", x.Age)
+		say(true, "extend: %v", x.Age)
 	case vrrp.ShortenTimer:
 		say(x.For == 0, "restore timer")
 		say(x.For != 0, "shorten: boost %d", x.Priority)
