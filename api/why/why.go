@@ -147,12 +147,15 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 			"network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && strings.Contains(ev.Silent[old], "refused"):
 		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host: it was "+
-			"killed, or the host rebooted", old)
+			"stopped or killed, or the host rebooted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
 		s.Because = fmt.Sprintf("adverts from %s stopped: it crashed or hung, or the network was "+
 			"partitioned", old)
 	default:
 		s.Because = t.Node + ": " + Sentence(t)
+	}
+	if t.To == "MASTER" && left != nil && old == t.Node && !GaveWay(*left) && heardOwner(t) == "" {
+		s.Because += fmt.Sprintf("; the VIP had no owner for %v", t.Time.Sub(left.Time).Round(100*time.Millisecond))
 	}
 	if unknown {
 		s.Because += "; the previous owner is unknown: events from " + missing(ev, "") + " are missing"
@@ -340,15 +343,39 @@ func (p *past) silenced(t node.Entry, old string) (found *node.Entry) {
 		case e.Node == old && (e.Event == node.EventWorkerDied && e.Instance == "vrrp" ||
 			e.Event == node.EventVRRPLapse && p.spans(e, t) ||
 			e.Event == node.EventVRRPMute && e.Instance == t.Instance),
-			e.Node == t.Node && e.Event == node.EventVRRPFiltered:
+			e.Node == t.Node && e.Event == node.EventVRRPFiltered && p.sender(e) == old && p.lostAt(e, t, old):
 			return &p.Entries[k]
-		case here && (e.Event == node.EventVRRPSilent || e.Event == node.EventVRRPDeaf && p.livedOn(old, t)):
+		case here && (e.Event == node.EventVRRPSilent || e.Event == node.EventVRRPDeaf && p.lostAt(e, t, old)):
 			found = &p.Entries[k]
 		case here && isState(e) && e.Time.Before(t.Time):
 			found = nil // that was about an owner before this one
 		}
 	}
 	return found
+}
+
+// sender returns the director whose address an entry names, or the address if it is not a director's.
+func (p *past) sender(e node.Entry) string {
+	addr := heardOwner(e)
+	return cmp.Or(p.Addresses[addr], addr)
+}
+
+// lostAt reports whether e, a report of lost adverts, explains the takeover t from old. It must belong to
+// the tenure that t ended, and old must have kept advertising. A report after the move shows that it did,
+// unless old restarted in between.
+func (p *past) lostAt(e, t node.Entry, old string) bool {
+	switch {
+	case t.Reason == "priority-zero":
+		return false
+	case e.Time.After(t.Time):
+		return !slices.ContainsFunc(p.Entries, func(o node.Entry) bool {
+			return o.Node == old && o.Event == node.EventConfigApplied && o.First && o.Time.After(t.Time) &&
+				o.Time.Before(e.Time)
+		})
+	}
+	return p.livedOn(old, t) && !slices.ContainsFunc(p.reigns(), func(r reign) bool {
+		return r.who != t.Node && r.at.After(e.Time) && r.at.Before(t.Time)
+	})
 }
 
 // spans reports whether a stall, which is logged on waking, can have covered the move t. It cannot if
