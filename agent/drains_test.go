@@ -13,6 +13,7 @@ import (
 	"quorate/agent/backup"
 	"quorate/agent/enroll"
 	"quorate/agent/internal/local"
+	"quorate/agent/internal/overrides"
 	"quorate/agent/storage"
 	"quorate/api"
 	"quorate/api/health"
@@ -114,6 +115,63 @@ func TestRecoverKeepsDrains(t *testing.T) {
 		!strings.Contains(err.Error(), "d2 is not a director") {
 		t.Errorf("second undrain: %v", err)
 	}
+}
+
+func TestDrainOfUnreachableDirector(t *testing.T) {
+	t.Parallel()
+	_, ms := testCluster(t, 3)
+	ms[2].stop()
+	for _, tc := range []struct {
+		req  api.MoveRequest
+		warn bool
+	}{
+		{api.MoveRequest{Node: "d1"}, false},
+		{api.MoveRequest{Node: "d3"}, true},
+		{api.MoveRequest{Node: "d3", Undo: true}, false},
+	} {
+		var answer api.MoveAnswer
+		eventually(t, tc.req.String(), func() (err error) {
+			answer, err = ms[0].Move(t.Context(), tc.req)
+			return err
+		})
+		if (answer.Unreached != "") != tc.warn {
+			t.Errorf("%s: the warning is %q", tc.req, answer.Unreached)
+		}
+	}
+}
+
+// The drain that precedes a removal does not pass to the replacement. Other drains stay.
+func TestReplacementIsNotDrained(t *testing.T) {
+	t.Parallel()
+	st, ms := testCluster(t, 3)
+	d1 := ms[0]
+	setDrain(t, d1, "d2", true)
+	// The fake workers hold no election, so this stands in for the drain that Evacuate sets.
+	if _, err := d1.Move(t.Context(), api.MoveRequest{Node: "d3", Why: overrides.Evacuating, For: time.Hour}); err != nil {
+		t.Fatal(err)
+	}
+	awaitDrains(t, d1, "d2", "d3")
+	token, err := d1.CreateToken(t.Context(), api.TokenRequest{TTL: time.Hour, Replaces: "d3"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := enroll.Join(t.Context(), enroll.JoinOptions{Token: token.Token, Name: "d3", Address: freeAddress(t),
+		StateDir: filepath.Join(t.TempDir(), "d3"), Storage: st, Now: time.Now, Timeout: waitLimit}); err != nil {
+		t.Fatal(err)
+	}
+	list, _, err := overrides.Read[node.VIPOrder](t.Context(), &memReplica{s: st}, cluster.KeyVIPOrders)
+	if err != nil || len(list) != 1 || list[0].Node != "d2" {
+		t.Errorf("overrides: %+v, %v", list, err)
+	}
+	eventually(t, "the journal names no unknown author", func() error {
+		ev, err := d1.Events(t.Context(), time.Time{})
+		if err == nil && !slices.ContainsFunc(ev.Entries, func(e node.Entry) bool {
+			return e.Event == node.EventMemberRemoved && !strings.Contains(e.Detail, "unknown")
+		}) {
+			err = fmt.Errorf("it has %+v", ev.Entries)
+		}
+		return err
+	})
 }
 
 // A migration to etcd and back changes no key other than the record of the migration.

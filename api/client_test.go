@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -26,6 +27,18 @@ func TestRefusedConnections(t *testing.T) {
 		e := AsError(clients[d.Cmd].explain(unix.ECONNREFUSED))
 		return fmt.Sprintf("%s, exit status %d\n%s\n  %s\n", e.Code, e.Code.ExitCode(), e.Message, e.Hint)
 	})
+}
+
+func TestTimeoutNamesHostToCheck(t *testing.T) {
+	for host, c := range map[string]*Client{
+		"d2":           NewMemberClient(cluster.Member{Name: "d2", Address: "10.0.0.2:8377"}, nil),
+		"this host":    NewClient("/run/x.sock"),
+		"the director": NewRemoteClient("lab", nil),
+	} {
+		if e := AsError(c.explain(context.DeadlineExceeded)); !strings.Contains(e.Hint, "doctor on "+host) {
+			t.Errorf("%s: the hint is %q", host, e.Hint)
+		}
+	}
 }
 
 // Whoever asks a clusterd without a cluster for its status learns that it runs standalone; one that

@@ -128,11 +128,16 @@ func (c *Client) Watch(ctx context.Context, since time.Time, each func(News) err
 // Unseen are the directors whose journals are missing.
 func (ev *Events) Unseen() (list []string) {
 	for _, name := range slices.Sorted(maps.Keys(ev.Silent)) {
-		why := ev.Silent[name]
-		if !strings.HasPrefix(why, name+" ") {
-			why = name + " does not answer: " + why
-		}
-		list = append(list, why+"; its events are missing")
+		list = append(list, NoAnswer(name, ev.Silent[name])+"; its events are missing")
 	}
 	return list
+}
+
+// NoAnswer says that a director does not answer, and why. A reason that begins with the director's name
+// already says both.
+func NoAnswer(name, reason string) string {
+	if strings.HasPrefix(reason, name+" ") {
+		return reason
+	}
+	return name + " does not answer: " + reason
 }

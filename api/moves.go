@@ -51,6 +51,8 @@ type MoveAnswer struct {
 	// Late says which new owners did not have all connections in time, so that clients may lose
 	// theirs.
 	Late []string `json:"late,omitempty"`
+	// Unreached warns that the drained director did not answer, and says what to do.
+	Unreached string `json:"unreached,omitempty"`
 	// SourceNAT lists the virtual servers whose connections the moves break.
 	SourceNAT []SourceNAT `json:"source_nat,omitempty"`
 }

@@ -38,6 +38,10 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	if s.Leader == name { // as the asking member knows it
 		heard = "; it was the leader a moment ago, so it is busy or has just failed"
 	}
+	if taken := takenFrom(r, reports); len(taken) > 0 {
+		heard += fmt.Sprintf(". It was the previous owner of %s, and may still hold the VIPs if it is running",
+			strings.Join(taken, ", "))
+	}
 	switch {
 	case strings.HasPrefix(r.Err, name+api.TooMuch):
 		return r.Err, api.Intruded(name)
@@ -258,6 +262,28 @@ func ownedBy(m Report, reports []Report) (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// takenFrom returns the instances that another director took over when the adverts of m stopped. It omits
+// those with "takeover quorum", which m releases when its lease expires.
+func takenFrom(m Report, reports []Report) (names []string) {
+	isSource := func(word string) bool {
+		a, _ := netip.ParseAddr(word)
+		return m.Sends(a.WithZone(""))
+	}
+	for _, r := range reports {
+		if r.Status == nil {
+			continue
+		}
+		for _, in := range r.Status.Instances {
+			if in.State == "MASTER" && in.Reason == "master-down" && !in.Leased &&
+				slices.ContainsFunc(strings.Fields(in.Detail), isSource) {
+				names = append(names, in.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // accused are the instances where others find something wrong with a member: that it keeps them although

@@ -362,7 +362,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 			s.unleased.Text += fmt.Sprintf(", even to pings: %s is cut off, or the other members are "+
 				"down", s.From)
 		} else if len(silent) > 0 && len(strange) == 0 && s.Etcd == "" {
-			s.unleased.Text += "; start clusterd on the missing members, or continue without them: " +
+			s.unleased.Text += "; start clusterd on the missing members; if they are permanently lost: " +
 				"clusterctl recover"
 		}
 	}

@@ -146,6 +146,9 @@ func moves(a api.MoveAnswer) (out []string) {
 	if n := len(a.Moves) - shown; n > 0 {
 		out = append(out, fmt.Sprintf("and %d more", n))
 	}
+	if a.Unreached != "" {
+		out = append(out, a.Unreached)
+	}
 	return out
 }
 

@@ -16,6 +16,7 @@ import (
 type One struct {
 	Name      string
 	Instances []node.InstanceStatus // none: it does not answer, or elects nobody
+	Unreached bool                  // it does not answer
 }
 
 // All are all of a cluster, with the orders that count now.

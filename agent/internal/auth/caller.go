@@ -27,11 +27,14 @@ type Authenticator struct {
 	Gate  *Gate
 }
 
+// Unknown is the author of a request from an unidentified caller.
+const Unknown = "unknown"
+
 // Author names the caller by what this director can verify: the user on the control socket, the
 // holder of the TLS key, or the dashboard ticket. claimed is the client's own statement, such as
 // the user behind sudo, and is marked as such.
 func (a *Authenticator) Author(r *http.Request, claimed string) string {
-	name := "unknown"
+	name := Unknown
 	switch c := httpreq.Conn(r).(type) {
 	case *net.UnixConn:
 		name = peerUser(c)

@@ -174,6 +174,9 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 			return err
 		}
 	}
+	if err := s.Overrides.EndEvacuation(ctx, st, m.Name); err != nil {
+		s.Self.Log.Warn("the new member may be drained for up to a minute", "name", m.Name, "error", err)
+	}
 	if err := st.AddMember(ctx, m); err != nil {
 		return fmt.Errorf("add %s: %w", m.Name, err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"quorate/agent/identity"
 	"quorate/agent/inbound"
+	"quorate/agent/internal/auth"
 	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/localstore"
 	"quorate/agent/storage"
@@ -105,7 +106,13 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 			s.Gate.Conns.Keep(g) // so that the removed member gets the reply
 		}
 	}
-	s.Overrides.Evacuate(ctx, st, m.Name, s.Auth.Author(r, ""))
+	by, detail := s.Auth.Author(r, ""), m.Name
+	if by == auth.Unknown { // a host that joins to replace m
+		by = "member " + s.Self.Name()
+	} else {
+		detail += ", by " + by
+	}
+	s.Overrides.Evacuate(ctx, st, m.Name, by)
 	// The removed member may know the outstanding join tokens, and they name it as a contact. They
 	// are revoked before the removal, so that none is left if this stops halfway, and again
 	// afterwards, in case it created more.
@@ -126,9 +133,9 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 			name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
-	s.Self.Log.Warn("member removed", "name", m.Name, "by", s.Auth.Author(r, ""))
+	s.Self.Log.Warn("member removed", "name", m.Name, "by", by)
 	s.Self.Journal.Add(node.Entry{Time: s.Self.Now().UTC(), Node: s.Self.Name(), Event: node.EventMemberRemoved,
-		Detail: m.Name + ", by " + s.Auth.Author(r, "")})
+		Detail: detail})
 	return m, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -80,7 +81,7 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 		if err := rules.Understood(st, 2, "an administrative override for VIPs"); err != nil {
 			return answer, err
 		}
-		answer = api.MoveAnswer{Moves: moves, Until: o.Until}
+		answer = api.MoveAnswer{Moves: moves, Until: o.Until, Unreached: unreached(all, req)}
 		if req.DryRun {
 			return answer, nil
 		}
@@ -106,6 +107,16 @@ func plan(d directors.All, req api.MoveRequest, o node.VIPOrder) ([]node.VIPOrde
 		return d.Undrain(req.Node)
 	}
 	return d.Drain(o, req.Force)
+}
+
+// unreached returns the warning for a drain of a director that does not answer, or "".
+func unreached(d directors.All, req api.MoveRequest) string {
+	if req.Instance != "" || req.Undo ||
+		!slices.ContainsFunc(d.List, func(x directors.One) bool { return x.Name == req.Node && x.Unreached }) {
+		return ""
+	}
+	return fmt.Sprintf("%[1]s was not reached and may still hold its VIPs; the drain takes effect when %[1]s "+
+		"reconnects. To release them now, on %[1]s: systemctl stop clusterd", req.Node)
 }
 
 // explainNoQuorum adds a hint on how to move VIPs while no override can be stored.
@@ -144,7 +155,7 @@ func (s *Service) directors(ctx context.Context) (d directors.All) {
 				d.Found[a] = r.Reached
 			}
 		}
-		x := directors.One{Name: r.Member.Name}
+		x := directors.One{Name: r.Member.Name, Unreached: r.Status == nil}
 		if r.Status != nil && r.Status.Electing() {
 			x.Instances = r.Status.Instances
 		}
@@ -155,6 +166,9 @@ func (s *Service) directors(ctx context.Context) (d directors.All) {
 
 // evacuateTimeout is enough for a takeover with an advert_int of a few seconds.
 const evacuateTimeout = 8 * time.Second
+
+// Evacuating is the reason of the drain that Evacuate sets.
+const Evacuating = "it is being removed"
 
 // Evacuate moves the VIPs off a member that is about to be removed, and waits for the takeover.
 // Even if that fails, the member releases them when it learns of its removal.
@@ -172,12 +186,30 @@ func (s *Service) Evacuate(ctx context.Context, st cluster.Store, name, by strin
 	}
 	now := s.Self.Now().UTC()
 	if _, err := s.move(ctx, st, api.MoveRequest{Node: name}, node.VIPOrder{Node: name, By: by,
-		Why: "it is being removed", Time: now, Until: now.Add(time.Minute)}); err != nil {
+		Why: Evacuating, Time: now, Until: now.Add(time.Minute)}); err != nil {
 		s.Self.Log.Info("failed to move the VIPs off a member that is being removed", "name", name, "error", err)
 		return
 	}
 	for owns() && ctx.Err() == nil {
 		pulse.Sleep(ctx, 200*time.Millisecond)
+	}
+}
+
+// EndEvacuation deletes the drain that Evacuate set for a removed member, which would otherwise apply to
+// the next member of that name. If that fails, the drain expires within a minute.
+func (s *Service) EndEvacuation(ctx context.Context, st cluster.Store, name string) error {
+	for {
+		list, rev, err := Read[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
+		at := slices.IndexFunc(list, func(o node.VIPOrder) bool {
+			return o.Node == name && o.Drains() && o.Why == Evacuating && !o.Until.IsZero()
+		})
+		if at < 0 {
+			return err
+		}
+		res, err := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyVIPOrders, rev, slices.Delete(list, at, at+1)))
+		if err != nil || res.Succeeded {
+			return err
+		}
 	}
 }
 

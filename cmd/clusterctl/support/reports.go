@@ -32,8 +32,8 @@ func ShowReports(w io.Writer, all *api.Examinations, others bool) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
-		console.Say(w, "! %s does not answer: %s\n  on %s: clusterctl doctor\n", console.Name(name),
-			console.Clean(all.Silent[name]), console.Name(name))
+		console.Say(w, "! %s\n  on %s: clusterctl doctor\n", console.Clean(api.NoAnswer(name, all.Silent[name])),
+			console.Name(name))
 	}
 }
 

@@ -40,3 +40,12 @@ func TestHostileDirector(t *testing.T) {
 		t.Errorf("it does not say where:\n%s", &out)
 	}
 }
+
+func TestUnreachableDirectorIsNamedOnce(t *testing.T) {
+	const reason = "d1 at 10.0.0.1:8377 does not answer: connection refused"
+	var out strings.Builder
+	ShowReports(&out, &api.Examinations{Silent: map[string]string{"d1": reason}}, true)
+	if want := "! " + reason + "\n  on d1: clusterctl doctor\n"; out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
+	}
+}

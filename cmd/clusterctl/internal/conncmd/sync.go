@@ -84,7 +84,7 @@ func showSync(w io.Writer, s *api.Sync) {
 // showUnreachable names the directors that did not respond.
 func showUnreachable(w io.Writer, silent map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(silent)) {
-		console.Say(w, "! %s does not answer: %s\n", name, console.Clean(silent[name]))
+		console.Say(w, "! %s\n", console.Clean(api.NoAnswer(name, silent[name])))
 	}
 }
 

@@ -185,12 +185,14 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		for _, l := range answer.Late {
 			console.Say(w, "some clients may have lost their connections: %s\n", console.Clean(l))
 		}
+		if answer.Unreached != "" {
+			console.Say(w, "! %s\n", console.Clean(answer.Unreached))
+		}
 		broken := sourcenat.List(answer.SourceNAT)
 		broken.Show(w)
 		switch {
 		case late != "":
-			console.Say(w, "not moved back yet: %s; if the instance has a preempt_delay, that delay starts now\n",
-				console.Clean(late))
+			console.Say(w, "not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
 		case broken.Certain():
 			console.Say(w, "moved after %.1f s, but clients of these virtual servers must reconnect\n",
 				took.Seconds())

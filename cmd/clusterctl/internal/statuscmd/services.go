@@ -99,7 +99,8 @@ func listServices(ctx context.Context, c *cli.Session, q api.ServicesRequest, v 
 		return c.Print(all, nil)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
-		console.Say(c.Err, "! %s does not answer: %s; services on its VIPs are shown from another director\n", name, console.Clean(all.Silent[name]))
+		console.Say(c.Err, "! %s; services on its VIPs are shown from another director\n",
+			console.Clean(api.NoAnswer(name, all.Silent[name])))
 	}
 	if n == 0 {
 		what := "no virtual_server is configured"
