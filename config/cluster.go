@@ -222,15 +222,15 @@ func (d *decoder) checkCluster() {
 		if k.SignAdverts.V {
 			ignored(k.SignAdverts.Pos, "sign_adverts",
 				"delete sign_adverts, or add an auth_hmac block with a key that all routers share",
-				"adverts are not signed, because the router in the \"peer\" line does not have the "+
-					"cluster's signing keys")
+				"adverts are not signed, because a \"peer\" router is not a cluster member and does not "+
+					"have the signing keys")
 		}
 		for _, l := range k.DeadIntervals {
 			if l.Value != DeadIntervalAuto && l.Value != "0" {
 				ignored(l.Pos, "dead_interval", "delete dead_interval, or delete the \"peer\" line once "+
 					"that router is gone",
-					"dead_interval has no effect in a cluster with a \"peer\" line: the router in that "+
-						"line detects a failure only by missed adverts")
+					"dead_interval has no effect in a cluster with a \"peer\" line: a router outside the "+
+						"cluster does not support fast takeover")
 			}
 		}
 	}

@@ -284,8 +284,8 @@ func (x *crossCheck) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse weights of more than %d, or bring the priorities closer together", orFault(kw), gap),
-			"vrrp_instance %s: tracking %s can never move the VIPs away from %s. That director's priority "+
-				"is %d higher than the next highest (%s), but the weights add up to only %d",
+			"vrrp_instance %s: tracking %s can never move the VIPs away from %s: its priority is %d higher "+
+				"than that of %s, and the weights add up to only %d",
 			name, what, top.node, gap, order[1].node, sum)
 	}
 }

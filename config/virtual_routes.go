@@ -320,8 +320,8 @@ func (d *decoder) routeFamily(r *Route, kw string) bool {
 			return false
 		case o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived":
 			d.Warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
-				"keepalived does not use protocol %s for a tracked route: it sets its own protocol number, "+
-					"by which it tracks the route", o.Value)
+				"keepalived ignores protocol %s on a tracked route, because it marks such routes with its "+
+					"own protocol number", o.Value)
 		}
 	}
 	for _, a := range []netip.Addr{r.Via, r.Src} {

@@ -118,8 +118,8 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		}
 		if o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived" {
 			d.Warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
-				"keepalived replaces protocol %s with its own protocol number, which it needs to track the "+
-					"rule", o.Value)
+				"keepalived ignores protocol %s on a tracked rule, because it marks such rules with its "+
+					"own protocol number", o.Value)
 		}
 	}
 	if goTo.Text != "" {

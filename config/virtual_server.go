@@ -302,8 +302,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
 			"add: sorry_server IP PORT, or quorum_up and quorum_down",
-			"virtual_server %s sets \"quorum\" without a sorry_server or quorum scripts, so falling below "+
-				"that value has no effect: the remaining servers stay in service", v)
+			"virtual_server %s: \"quorum\" has no effect without a sorry_server or quorum scripts; the "+
+				"remaining real servers stay in service", v)
 	}
 	d.checkSourceHash(v)
 	if n := d.facts.unchecked; n > 0 {
@@ -414,8 +414,7 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets less traffic than its weight suggests: it has %d of the %d slots in the "+
-				"hash table of lb_algo sh, because the weights of virtual_server %s add "+
-				"up to %d", first, slots, shSlots, v, total)
+			"real server %s gets too little traffic for its weight: lb_algo sh gives it only %d of %d hash "+
+				"slots, because the weights of virtual_server %s add up to %d", first, slots, shSlots, v, total)
 	}
 }

@@ -87,7 +87,7 @@ func state(d *decoder, s *syntax.Stmt) {
 	}
 	if f := &d.inst.State; f.Set && f.V == "MASTER" && w.Text != "MASTER" {
 		d.Warnf(s.Pos, "duplicate-keyword", "state", "delete this line; it is ignored",
-			"state is already MASTER at %s, and a second state line cannot change MASTER to BACKUP", f.Pos)
+			"state MASTER at %s takes precedence over this line", f.Pos)
 		return
 	}
 	put(d, s, &d.inst.State, w.Text, w.Pos)

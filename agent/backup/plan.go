@@ -62,8 +62,7 @@ var categories = []category{
 	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses the installed version"},
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
-	{identity.KeyRemoved, "removals", "removal records", false, "they list members that were removed from " +
-		"the old cluster"},
+	{identity.KeyRemoved, "removals", "removal records", false, "these records apply only to the old cluster"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "all logins to the old cluster end"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,

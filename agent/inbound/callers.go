@@ -52,8 +52,8 @@ var kinds = map[Why]struct {
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,
 		"a host sends member-only requests with an unknown key",
-		"if clusterctl member list shows that host, the host has only just joined and no action is needed; " +
-			"otherwise block the source address"},
+		"check clusterctl member list. If the host is listed, it has just joined and no action is needed. "+
+			"Otherwise, block the source address"},
 	NoKey: {node.EventPortFlood, 120, 120, "clients without a member key are flooding the cluster port",
 		"block the address, or open the cluster port to members only"},
 	WrongToken: {node.EventPortToken, 1, 20, "refused joins: wrong token",

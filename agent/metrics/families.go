@@ -45,8 +45,8 @@ var own = []family{
 		"number of directors that are MASTER for the instance, as known to this director; 0 means no " +
 			"owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"time during which two directors both owned the instance (split brain); split brain during a " +
-			"network partition is counted only after the partition heals"},
+		"time spent in split brain, with two owners of the instance; time in a network partition is added "+
+			"when the partition heals"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},
@@ -113,8 +113,8 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"lowest time left on the fence timer in the last minute; at 0, the fence blocks this director's " +
-			"VIPs (only with 'takeover quorum')"},
+		"with 'takeover quorum': least time left on the lease in the last minute; at 0, the fence blocks "+
+			"this director's VIPs"},
 	{"quorate_repairs_total", counter, "kind",
 		"changes to the host by other programs that clusterd has reverted"},
 

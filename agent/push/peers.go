@@ -136,8 +136,8 @@ func notSentTo(configs map[string]*config.Config, name string, in *config.Instan
 			in.Name, name, strings.Join(lacking, ", "), name, addr),
 		Hint: "add to unicast_peer: " + strings.Join(lines, " and ")}
 	if unknown {
-		d.Hint += fmt.Sprintf("; add it even if the list has the NAT address of %s, because clusterd "+
-			"cannot detect NAT", name)
+		d.Hint += fmt.Sprintf("; clusterd cannot detect NAT, so add this address even if the NAT address "+
+			"of %s is already listed", name)
 	}
 	return d, true
 }

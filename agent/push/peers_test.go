@@ -44,8 +44,8 @@ func TestCheckPeers(t *testing.T) {
 		{what: "by another address of its own", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4", to: "@^d4 192.0.3.4"},
 		{what: "perhaps translated", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4", to: "@^d4 198.51.100.4", severity: config.Error,
 			want: "d4 would receive no adverts from d1, d2, d3",
-			hint: "add to unicast_peer: @^d4 192.0.2.4; add it even if the list has " +
-				"the NAT address of d4"},
+			hint: "add to unicast_peer: @^d4 192.0.2.4; clusterd cannot detect NAT, so add this " +
+				"address even if the NAT address of d4 is already listed"},
 		{what: "translated, and named by its own address too", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4",
 			to: "@^d4 192.0.2.4\n        @^d4 198.51.100.4"},
 	} {

@@ -287,9 +287,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "no unicast_peer entry matches a known address of this director. When it is back " +
-				"online, its instances stay in FAULT (not-a-peer) until you push a file that lists its " +
-				"address"})
+			Detail: "unicast_peer lists no known address of this director. When the director returns, its "+
+				"instances will stay in FAULT (not-a-peer). To prevent this, add its address and push again"})
 	}
 	return p.gen.Members, nil
 }

@@ -239,8 +239,8 @@ func (w write) trial(active cluster.KV, last cluster.Pointer) (whole bool, err e
 		slices.ContainsFunc(t.Only, func(n string) bool { return identity.CheckName(n) != nil }):
 		return false, errors.New("the provisional push lists too many directors or an invalid director name")
 	case whole && t.Before != was.Trial.Before, !whole && t.Before != last:
-		return false, fmt.Errorf("the push would roll back to generation %d, but that generation was not "+
-			"the active one before the push", t.Before.Number)
+		return false, fmt.Errorf("the provisional push has an invalid rollback target: generation %d was "+
+			"not active before the push", t.Before.Number)
 	}
 	return whole, nil
 }

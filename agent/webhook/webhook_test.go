@@ -198,7 +198,7 @@ func TestJudge(t *testing.T) {
 	}
 	want := []string{"3 policy as root there, add to " + policy + ": connect example.com",
 		"4 policy as root there, add to " + policy + ": read /etc/shadow",
-		"5 webhook on d1, put the URL into the file that the webhook names, and make that file readable by " +
+		"5 webhook on d1, put the URL into the webhook's file:/PATH file, and make that file readable by " +
 			"the group \"quorate\""}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)

@@ -64,8 +64,8 @@ func (s *Status) mergeVIPs(reports []Report) {
 			l := line
 			if l.VIP = v; !l.held(claims[name], reports) {
 				s.note(Critical, name,
-					fmt.Sprintf("%s: no director has %s, because %s owns the instance's other VIPs but "+
-						"runs a different configuration", name,
+					fmt.Sprintf("%s: no director has the VIP %s, because the owner, %s, runs a different "+
+						"configuration", name,
 						v, cmp.Or(l.Owner, l.Heard)),
 					"run clusterctl status, and check that "+cmp.Or(l.Owner, l.Heard)+
 						" is reachable; a reachable director fetches the configuration automatically")

@@ -356,7 +356,7 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 			r.ticks-r.ledAt < uint64(r.cfg.ElectionTicks):
 		return untimely("the sender requested votes while another member is still leader")
 	case s != nil && s.suspect > r.ticks:
-		return untimely("the sender started an election just after it forced the leader to step down")
+		return untimely("the sender forced the leader to step down, and then started an election")
 	}
 	return nil
 }

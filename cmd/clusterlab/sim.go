@@ -91,8 +91,8 @@ func (c *cli) simRunCmd() *cobra.Command {
 	}
 	o.flags(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
-		"replace the expected output in FILE with this run's output, unless an expect or check step fails "+
-			"or the run has a new invariant violation")
+		"record this run's output in FILE as the expected output; refused if an expect or check step "+
+			"fails, or a new invariant violation occurs")
 	return cmd
 }
 
@@ -119,8 +119,7 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"number of scenarios to run in parallel (netns and uml backends); a high number can overload the "+
 			"machine and delay failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
-		"extra time that real daemons (netns and uml backends) get for each time limit in the scenario, on "+
-			"top of a fixed 20%")
+		"with the netns or uml backend, extend each time limit in the scenario by 20% plus this time")
 	f.StringVar(&o.binDir, "bin-dir", "",
 		"with the netns or uml backend, look for clusterd in `DIR` (default: the one installed with "+
 			"this program)")

@@ -73,9 +73,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 			to = other
 		}
 		if to == nil && !force {
-			return nil, nil, refuse("make another director available first, or use --force. A backup that "+
-				"runs keepalived cannot be detected, so it also needs --force. With --force, the drained "+
-				"director keeps its VIPs until another router takes over",
+			return nil, nil, refuse("make another director available first, or use --force to drain "+
+				"anyway; the VIPs then stay until another router takes over. --force is also needed if the "+
+				"backup runs keepalived",
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
@@ -299,8 +299,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"the owner of %s, %v, is unreachable from this director, but %s still sees the owner's "+
-				"adverts and its ARP or NDP replies for the VIP; a failover would cause split brain",
+			"a failover of %s would cause split brain: the owner %v is unreachable from this director, but "+
+				"%s still sees the owner's adverts and its ARP or NDP replies",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {

@@ -220,8 +220,8 @@ func claim[A any](help string, args func(*A) []arg, do func(Backend, A) (string,
 
 func claimVerbs() []verb {
 	return []verb{
-		claim("checks who owns the VIP; 'within=' counts from the last fault, as do 'within=' and 'outage' "+
-			"in every other 'expect' line",
+		claim("checks who owns the VIP. In every 'expect' line, 'within=' and 'outage' count from the "+
+			"last fault",
 			func(o *Owner) []arg {
 				o.Count = -1
 				return []arg{

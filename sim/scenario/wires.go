@@ -267,8 +267,8 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random; with 'timed', two runs lose the same frames even if their "+
-			"other traffic differs, because only the kind and send time of a frame count",
+		fault("loss", "drops frames at random; with 'timed', loss depends only on a frame's kind and send "+
+			"time, so two different runs lose the same frames",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),

@@ -94,8 +94,8 @@ func (d *Decoder) notes() (out []string) {
 			"discard incomplete adverts", count(lost, "fragment"))
 	}
 	if d.count.Steps > 0 {
-		say("the capture's clock went backwards %s, or several captures were joined; "+
-			"each backward jump is counted as no elapsed time", times(d.count.Steps))
+		say("the capture's clock jumped backwards %s, possibly because several captures were joined; the "+
+			"jumps are ignored in time calculations", times(d.count.Steps))
 	}
 	if d.count.Unstamped > 0 {
 		say("%s without a timestamp (pcapng simple packet blocks): gaps and intervals between them are unknown", count(d.count.Unstamped, "frame"))

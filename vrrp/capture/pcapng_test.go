@@ -235,7 +235,7 @@ func TestClockSetBack(t *testing.T) {
 		0).Add(-3593 * time.Second).Add(3_648437 * time.Microsecond); !s.Elections[1].At.Time.Equal(want) {
 		t.Errorf("at %v, the frame says %v", s.Elections[1].At.Time, want)
 	}
-	if len(s.Notes) != 1 || !strings.Contains(s.Notes[0], "went backwards once") {
+	if len(s.Notes) != 1 || !strings.Contains(s.Notes[0], "jumped backwards once") {
 		t.Errorf("%q", s.Notes)
 	}
 }

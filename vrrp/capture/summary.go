@@ -234,9 +234,9 @@ func (t *two) meaning() string {
 		return fmt.Sprintf("%v had not yet received an advert from %v: the network was partitioned, "+
 			"adverts were lost, or both routers started at the same time", worse.src, better.src)
 	}
-	return fmt.Sprintf("%v does not yield to %v. Either it does not receive the adverts: look for a broken "+
-		"or one-way link, filtered multicast, or mismatched virtual MAC modes. Or it is a director that "+
-		"rejects %v as a foreign VRRP router: \"clusterctl status\" on that director shows this",
+	return fmt.Sprintf("%v does not yield to %v. Look for a broken or one-way link, filtered multicast, or "+
+		"mismatched virtual MAC modes. If it is a director, run \"clusterctl status\" there to see whether "+
+		"it rejects %v as a foreign VRRP router",
 		worse.src, better.src, better.src)
 }
 

@@ -136,8 +136,8 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 		return api.Errorf(api.CodeConflict,
 			"%s is running, or died a moment ago: its last VRRP advert arrived on %s %s ago",
 			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
-			WithHint("try again in %v; if adverts still arrive then, that member is running but "+
-				"unreachable from this director: open TCP port %s between the two hosts",
+			WithHint("try again in %v. If adverts still arrive then, that member is running but "+
+				"unreachable: open TCP port %s between the two hosts",
 				(recentAdvert - s.Self.Now().Sub(h.Last) + time.Second).Round(time.Second), port)
 	}
 	return nil

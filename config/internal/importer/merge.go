@@ -173,8 +173,8 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			}
 			known = append(known, w.Text)
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
-				fmt.Sprintf("if the file comes from %[1]s, pass it as %[1]s=%[2]s; to rename that "+
-					"director, copy the file to %[1]s.conf and pass NAME=%[1]s.conf",
+				fmt.Sprintf("if this is the file of %[1]s, pass it as %[1]s=%[2]s. To give that director "+
+					"another name, copy the file to %[1]s.conf and pass NAME=%[1]s.conf",
 					w.Text, mains[n]),
 				"no director is called %s (used at %s); lines that apply only to that name are omitted",
 				w.Text, w.Pos)

@@ -118,8 +118,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		full = full || some(files)
 		if err := kept.write(files); err != nil {
-			log.Warn("cannot save the running configuration; a restarted worker would read the "+
-				"configuration file instead, including changes that were not reloaded", "error", err)
+			log.Warn("cannot save the running configuration; if a worker restarts, it will apply any "+
+				"pending edits in the configuration file", "error", err)
 		}
 		return cfg, 0, nil
 	}

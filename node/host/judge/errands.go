@@ -83,8 +83,8 @@ func firewall(e Errands, node string) config.Diagnostics {
 	}
 	return config.Diagnostics{{Severity: config.Error, Code: CodeForeignTable, Pos: table.Pos,
 		Keyword: "nftables", Message: fmt.Sprintf("on %s: %v", node, err),
-		Hint: "choose the name of a table that does not exist yet; if keepalived left the existing table " +
-			"behind, delete it by running nft delete table inet " + theirs.Name}}
+		Hint: "choose a table name that is not in use. If keepalived left this table behind, delete it: "+
+			"nft delete table inet " + theirs.Name}}
 }
 
 // Question is what Lacking answers, as the cluster worker asks it.

@@ -113,8 +113,8 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for, and no script is here", strings.Replace(instance("notify DIR/none.sh"),
 			"enable_script_security", "", 1), "info: scripts are run without enable_script_security"},
 		{"keepalived drops the script", strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
-			"d1 has no user \"keepalived_script\", and script_user is not set, " +
-				"so clusterd runs the script at k:"},
+			"d1 has neither script_user nor a user \"keepalived_script\", " +
+				"so scripts without an explicit user run as root, such as the one at k:"},
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
 			"scripts are run without enable_script_security"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
@@ -132,7 +132,7 @@ func TestJudge(t *testing.T) {
 		{"a check over an interface that is not there", service("TCP_CHECK { bind_if eth9 }"),
 			`d1 has no interface "eth9", which health checks use as their source`},
 		{"a check from a virtual address", instance("") + service("TCP_CHECK { bindto 10.0.0.1 }"),
-			"whenever d1 does not own VIP 10.0.0.1, the checked real servers would be DOWN there"},
+			"use VIP 10.0.0.1 as their source address, so they fail on d1 whenever it does not own that VIP"},
 		{"a check that is made only with the virtual address",
 			instance("") + strings.Replace(service("TCP_CHECK { bindto 10.0.0.1 }"), "lb_algo",
 				"ha_suspend\n lb_algo",

@@ -161,9 +161,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf("%s has no user \"keepalived_script\", and script_user is not set, so "+
-				"clusterd runs the script at %s and all other scripts without an explicit user as root. "+
-				"keepalived would disable these scripts, so their failures would cause no failover", node,
+			Message: fmt.Sprintf("%s has neither script_user nor a user \"keepalived_script\", so scripts "+
+				"without an explicit user run as root, such as the one at %s. keepalived would disable "+
+				"these scripts instead", node,
 				ownerless.Pos)})
 	}
 	return out

@@ -25,8 +25,8 @@ func ConnSyncDisabled(c *config.Config, directors int) (why string, at config.Po
 	case directors < 2:
 		return noPeers, at
 	case c.SyncDaemon() != nil:
-		return "lvs_sync_daemon syncs connections by multicast, and the kernel cannot run both kinds of " +
-				"sync (multicast and the cluster's own) at the same time",
+		return "lvs_sync_daemon is configured, and the kernel cannot use it together with the cluster's "+
+				"connection sync",
 			c.SyncDaemon().Pos
 	}
 	for _, v := range c.VirtualServers {

@@ -119,8 +119,8 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		Text: "this director's adverts " + leave +
 			", so the other directors do not know that it is the owner: " + why}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
-		c.Remark, c.Text = true, "this director's last adverts did not get through, and it sends no more "+
-			"until it is due to become owner: "+why
+		c.Remark, c.Text = true, "this director's last adverts did not get through; it will try again at "+
+			"its next takeover: "+why
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {

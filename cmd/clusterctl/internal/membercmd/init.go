@@ -130,8 +130,8 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
 	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other members reach this host")
 	f.StringVar(stateDir, "state-dir", statedir.Default,
-		"`path` of the state directory, which holds the key and the store; a running clusterd's directory "+
-			"replaces the default")
+		"`path` of the state directory, which holds the key and the store; if clusterd is running, its "+
+			"directory is the default")
 }
 
 // showCreated describes the new cluster, and how the next director joins.

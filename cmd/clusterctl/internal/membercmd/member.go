@@ -117,9 +117,9 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 					return n.Name == m.Name && n.State == "unreachable"
 				}) {
 					console.Say(w,
-						"the removed director does not answer, and may still claim its VIPs. Make sure "+
-							"that it is powered off or that its clusterd is stopped. It releases the VIPs "+
-							"when it contacts the cluster again; release 506b534 does not.\n")
+						"the removed director does not answer and may still hold its VIPs. Power it off or "+
+							"stop its clusterd. Otherwise it keeps the VIPs until it reconnects to the "+
+							"cluster, or indefinitely if it runs release 506b534.\n")
 				}
 			})
 		}}
@@ -236,7 +236,7 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 				console.Say(w, "%s has a new key, and the old key is revoked\n", res.Name)
 				if len(res.Behind) > 0 {
 					console.Say(w,
-						"%s did not answer, and accepts the old key until it contacts the cluster again\n",
+						"%s did not answer and will accept the old key until it reconnects to the cluster\n",
 						strings.Join(res.Behind, ", "))
 				}
 			})

@@ -116,8 +116,8 @@ func dashboardLink(ctx context.Context, c *cli.Session, req api.LinkRequest) err
 		for k, u := range l.URLs {
 			console.Say(w, "%-7s %s#%s\n", map[bool]string{true: "open", false: "or"}[k == 0], u, l.Token)
 		}
-		console.Say(w, "until   %s; anyone who opens the link by then is logged in as %s, and that login "+
-			"lasts until %s\n", api.Day(l.Opened), l.Role.WithArticle(), api.Day(l.Ends))
+		console.Say(w, "until   %s; the link logs in anyone who opens it as %s, and the login expires "+
+			"at %s\n", api.Day(l.Opened), l.Role.WithArticle(), api.Day(l.Ends))
 	})
 }
 

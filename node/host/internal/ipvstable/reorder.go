@@ -68,8 +68,7 @@ func (t *tuning) pauseExpiry() error {
 		if err != nil {
 			t.kept.PausedExpiry = ""
 			return errors.Join(fmt.Errorf("the directors may send the same client to different real "+
-				"servers: this director cannot sort its real servers, because it cannot switch off "+
-				"%s: %w", expireNoDest, err), t.save())
+				"servers: cannot turn off %s to sort the real servers: %w", expireNoDest, err), t.save())
 		}
 		return nil
 	})

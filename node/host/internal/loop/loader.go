@@ -155,8 +155,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("split brain is possible: another director still runs an older configuration "+
-				"generation that this director cannot load, so this director may reject its adverts",
+			l.cfg.Log.Warn("split brain is possible: cannot load the older generation that another "+
+				"director still runs, so its adverts may be rejected",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}
