@@ -94,7 +94,7 @@ func TestRequests(t *testing.T) {
 		{h, "POST", "/api/v1/join",
 			`{"name":"d2","address":"10.0.0.2:1","secret":"AAAAAAAAAAAAAAAAAAAAAA=="}`, 403,
 			"not known to this cluster"},
-		{closed, "GET", "/api/v1/node", "", 200, `"store_error":"not open yet"`},
+		{closed, "GET", "/api/v1/node", "", 200, `"store_error":"it is being opened"`},
 		{closed, "GET", "/api/v1/status", "", 200, `"verdict":"DEGRADED"`},
 		{closed, "GET", "/api/v1/generations", "", 503, `"code":"store_failed"`},
 		{closed, "GET", "/api/v1/generations/active", "", 503, `"code":"store_failed"`},

@@ -44,7 +44,7 @@ func Run(ctx context.Context, cfg Config) error {
 	id := s.self.ID()
 	tcp, err := fleet.Listen(ctx, id.Address)
 	if err != nil && !membership.IsTemporary(err) {
-		return fmt.Errorf("listen for members on %s (from %s): %w", id.Address,
+		return fmt.Errorf("cannot listen on the cluster address %s (set in %s): %w", id.Address,
 			filepath.Join(cfg.StateDir, "node.json"), err)
 	}
 	sock, err := listenControl(cfg)
@@ -62,7 +62,7 @@ func Run(ctx context.Context, cfg Config) error {
 	s.configs.Pushes.Life = ctx
 	// Open counts every entry as saved, so it must precede anything that adds one.
 	if err := s.self.Journal.Open(cfg.StateDir); err != nil {
-		s.self.Log.Warn("the journal of the previous process is incomplete", "error", err)
+		s.self.Log.Warn("cannot load all saved events", "error", err)
 	}
 	var wg, readers sync.WaitGroup
 	readers.Go(func() { s.workers.Run(ctx, s.fromWorker) })

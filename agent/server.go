@@ -152,7 +152,7 @@ func newServer(cfg Config) (*Server, error) {
 		Messenger: messenger.New(messenger.Config{Dir: self.Dir, Fleet: s.fleet, Feed: s.events,
 			Policy: self.Gens.Policy, Log: self.Log.With("part", "messages"), Services: s.inspect.LocalServices,
 			Publish: func(b []byte) error { return s.peers.Publish(notifier.Topic, b) },
-			Finding: func(c node.Condition) { self.SetCondition(c, "messages") },
+			Finding: func(c node.Condition) { self.SetCondition(c, "notification delivery") },
 			Store:   func() cluster.Store { return store.Current() }})}
 	s.follower = follower.New(self, store, s.workers, cfg.Procs, s.notifier.Reload)
 	s.configs = &configs.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers, Peers: s.peers,

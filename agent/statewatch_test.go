@@ -58,7 +58,7 @@ func TestOwnTroubles(t *testing.T) {
 	}
 	began := time.Now()
 	eventually(t, "both are told", says("d1: the clusterd supervisor (PID ", "is stopped or hung",
-		"-> on d1: kill -CONT ", "d1: the journal is kept in memory only: "))
+		"-> on d1: kill -CONT ", "d1: the event journal is kept in memory only: "))
 	if took := time.Since(began); took > monitor.DiskInterval {
 		t.Errorf("after %v", took)
 	}
@@ -66,5 +66,5 @@ func TestOwnTroubles(t *testing.T) {
 	if err := os.RemoveAll(path); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "both are over", says("no the supervisor", "no the journal"))
+	eventually(t, "both are over", says("no the supervisor", "no the event journal"))
 }

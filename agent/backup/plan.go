@@ -62,9 +62,10 @@ var categories = []category{
 	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses the installed version"},
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
-	{identity.KeyRemoved, "removals", "removal records", false, "these records apply only to the old cluster"},
+	{identity.KeyRemoved, "removals", "removal records", false,
+		"they list the directors removed from the old cluster"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
-	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "all logins to the old cluster end"},
+	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "the old logins are no longer valid"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
 		"the old keys are still on the lost hosts, so the new cluster creates new keys"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},
@@ -72,7 +73,8 @@ var categories = []category{
 		"sync from scratch"},
 	{rules.KeyHere, "store_location", "store location", false,
 		"the new cluster uses the built-in store, unless you pass --etcd"},
-	{rules.KeyNext, "migration", "unfinished migration", false, "the migration applies only to the old store"},
+	{rules.KeyNext, "migration", "unfinished migration", false,
+		"a restore does not resume the old cluster's clusterctl migrate"},
 }
 
 // hostData is what users may expect in a backup, although it is not in the store.

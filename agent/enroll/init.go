@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"quorate/agent/backup"
@@ -59,7 +60,7 @@ func Init(o InitOptions) (*InitResult, error) {
 	}
 	o.Cluster = cmp.Or(o.Cluster, "quorate")
 	if err := identity.CheckName(o.Cluster); err != nil {
-		return nil, api.Errorf(api.CodeUsage, "cluster name: %v", err)
+		return nil, api.Errorf(api.CodeUsage, "%s", strings.Replace(err.Error(), "node", "cluster", 1))
 	}
 	if err := identity.CheckFree(o.StateDir); err != nil {
 		return nil, err
@@ -110,13 +111,13 @@ func Init(o InitOptions) (*InitResult, error) {
 	}
 	if o.Policy {
 		if _, err := statedir.WritePolicy(o.StateDir, false); err != nil {
-			return nil, fmt.Errorf("init: the script policy: %w", err)
+			return nil, fmt.Errorf("cannot write the script policy: %w", err)
 		}
 	}
 	if err := id.Write(o.StateDir, func(dir string) error {
 		return st.Bootstrap(dir, id.Self(), ops)
 	}); err != nil {
-		return nil, fmt.Errorf("init %s: %w", o.StateDir, err)
+		return nil, fmt.Errorf("cannot write state directory %s: %w", o.StateDir, err)
 	}
 	res := &InitResult{Identity: id, Token: tok.String(), Expires: rec.Expires}
 	if o.Backup != nil {

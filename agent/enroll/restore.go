@@ -53,7 +53,7 @@ func restore(o InitOptions, id *identity.Identity) (content []cluster.Op, err er
 		return nil, err
 	}
 	if alive := livingMembers(id, o.Backup.Members); len(alive) > 0 && !o.Force {
-		return nil, api.Errorf(api.CodeConflict, "the backed-up cluster is still running: %s",
+		return nil, api.Errorf(api.CodeConflict, "the backed-up cluster is still running on %s",
 			strings.Join(alive, ", ")).
 			WithHint("two clusters would serve the same VIPs. To add this host to the running cluster, use " +
 				"clusterctl join. To replace that cluster, first stop clusterd on its directors. If the " +

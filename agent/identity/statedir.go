@@ -78,7 +78,8 @@ func LoadIdentity(dir string) (*Identity, error) {
 	}
 	b, err := os.ReadFile(filepath.Join(dir, nodeName))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("state directory %s belongs to no cluster yet (no node.json): run clusterctl init or clusterctl join on this host first: %w", dir, fs.ErrNotExist)
+		return nil, fmt.Errorf("state directory %s belongs to no cluster yet (node.json: %w); run "+
+			"clusterctl init or clusterctl join on this host first", dir, fs.ErrNotExist)
 	}
 	if err != nil {
 		return nil, err
@@ -151,8 +152,8 @@ func CheckFree(dir string) error {
 			WithHint("this director is still a cluster member, so init and join are not needed; to start over " +
 				"instead, stop clusterd and move the directory away")
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return api.Errorf(api.CodeConflict, "state directory %s is in use and damaged: %v", dir,
-			err).WithHint("use another --state-dir, or stop clusterd and move the directory away")
+		return api.Errorf(api.CodeConflict, "cannot reuse the state directory: %v", err).
+			WithHint("use another --state-dir, or stop clusterd and move the directory away")
 	}
 	return nil
 }
@@ -214,7 +215,7 @@ func (id *Identity) Write(dir string, makeStore func(dir string) error) (err err
 		return err
 	}
 	if err := makeStore(filepath.Join(stage, "raft")); err != nil {
-		return fmt.Errorf("create the store: %w", err)
+		return fmt.Errorf("cannot create the store: %w", err)
 	}
 	node, err := id.nodeJSON()
 	if err != nil {
@@ -329,7 +330,8 @@ func LoadRemoval(dir string) (*api.Removal, error) {
 // know all older tokens.
 func Anew(id *Identity, dir string, members int) string {
 	if members == 1 {
-		return fmt.Sprintf("systemctl stop clusterd; mv %s %s.old; clusterctl init --cluster %s --name %s --address %s; systemctl start clusterd; clusterctl push keepalived.conf",
+		return fmt.Sprintf("re-create the cluster: systemctl stop clusterd; mv %s %s.old; clusterctl init "+
+			"--cluster %s --name %s --address %s; systemctl start clusterd; clusterctl push keepalived.conf",
 			shellescape.Quote(dir), shellescape.Quote(dir), shellescape.Quote(id.Cluster.Name),
 			shellescape.Quote(id.Name), shellescape.Quote(id.Address))
 	}

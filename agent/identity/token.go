@@ -73,50 +73,50 @@ func (t Token) String() string {
 func ParseToken(s string) (Token, error) {
 	var t Token
 	bad := func(format string, args ...any) (Token, error) {
-		return Token{}, api.Errorf(api.CodeUsage, "join token: "+format,
+		return Token{}, api.Errorf(api.CodeUsage, "the join token "+format,
 			args...).WithHint("copy the whole line that clusterctl init or clusterctl token create printed")
 	}
 	s = strings.TrimSpace(s)
 	body, ok := strings.CutPrefix(s, tokenPrefix)
 	switch {
 	case s == "":
-		return bad("empty")
+		return bad("is empty")
 	case len(s) > maxToken:
-		return bad("too long (%d characters)", len(s))
+		return bad("is too long (%d characters)", len(s))
 	case !ok:
 		return bad("does not begin with %q", tokenPrefix)
 	}
 	b, err := base64.RawURLEncoding.Strict().DecodeString(body)
 	if err != nil {
-		return bad("not base64url (%v)", err)
+		return bad("is not base64url (%v)", err)
 	}
 	if len(b) < 4 {
-		return bad("truncated")
+		return bad("is truncated")
 	}
 	b, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	if crc32.ChecksumIEEE(b) != sum {
-		return bad("truncated or mistyped (its checksum does not match)")
+		return bad("is truncated or mistyped (its checksum does not match)")
 	}
 	var j tokenJSON
 	if err := json.Unmarshal(b, &j); err != nil {
-		return bad("%v", err)
+		return bad("is malformed: %v", err)
 	}
 	if j.Authority != nil {
 		return Token{}, api.Errorf(api.CodeUsage, "the join token was created by an older release (506b534)").
 			WithHint("upgrade the directors, then create a new token: clusterctl token create")
 	}
 	if len(j.Secret) != len(t.Secret) {
-		return bad("the secret is %d bytes long, expected %d", len(j.Secret), len(t.Secret))
+		return bad("has a secret of %d bytes, expected %d", len(j.Secret), len(t.Secret))
 	}
 	if len(j.Members) == 0 {
 		return bad("contains no member address")
 	}
 	for _, m := range j.Members {
 		if err := CheckAddress(m.Address); err != nil {
-			return bad("%v", err)
+			return bad("has an invalid %v", err)
 		}
 		if m.Key == (cluster.Key{}) {
-			return bad("no key for %s", m.Address)
+			return bad("has no key for %s", m.Address)
 		}
 	}
 	t.Members = j.Members

@@ -52,11 +52,11 @@ var kinds = map[Why]struct {
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,
 		"a host sends member-only requests with an unknown key",
-		"check clusterctl member list. If the host is listed, it has just joined and no action is needed. "+
+		"check clusterctl member list. If the host is listed, it has just joined and no action is needed. " +
 			"Otherwise, block the source address"},
 	NoKey: {node.EventPortFlood, 120, 120, "clients without a member key are flooding the cluster port",
 		"block the address, or open the cluster port to members only"},
-	WrongToken: {node.EventPortToken, 1, 20, "refused joins: wrong token",
+	WrongToken: {node.EventPortToken, 1, 20, "refused join requests with a wrong token",
 		"clusterctl token list shows the valid tokens"},
 	NotServed: {node.EventPortJoin, 1, 0, "refused a join: this director cannot accept joins",
 		"clusterctl status"},
@@ -203,7 +203,7 @@ func (c *Callers) Conditions(now time.Time) (out []node.Condition) {
 		}
 		out = append(out, node.Condition{Kind: kinds[k.why].kind, Todo: kinds[k.why].todo,
 			Since: e.since, Last: e.last,
-			Text: fmt.Sprintf("%s: from %s since %s", k.text(), e.who(),
+			Text: fmt.Sprintf("%s (from %s, since %s)", k.text(), e.who(),
 				e.since.UTC().Format("15:04:05 UTC"))})
 	}
 	return out

@@ -341,7 +341,7 @@ func (m *Messenger) conditions() {
 				continue
 			}
 			if name := o.name + " (" + o.wrong.Error() + ")"; o.by != "" {
-				relayed = append(relayed, name+", so it is relayed by "+o.by)
+				relayed = append(relayed, name+", relayed by "+o.by)
 			} else if isThrottled(o.wrong) {
 				throttled = append(throttled, name)
 			} else {
@@ -350,12 +350,12 @@ func (m *Messenger) conditions() {
 		}
 		var says []string
 		if len(mute) > 0 {
-			says = append(says, "cannot deliver "+strings.Join(mute, ", ")+" from any director")
+			says = append(says, "no director can deliver notifications: "+strings.Join(mute, ", "))
 			c.Todo = "correct the configuration, or make the destination reachable from a director; then " +
 				"run clusterctl notify test"
 		}
 		if len(relayed) > 0 {
-			says = append(says, "this director cannot deliver "+strings.Join(relayed, ", "))
+			says = append(says, "this director cannot deliver notifications: "+strings.Join(relayed, ", "))
 			c.Todo = cmp.Or(c.Todo, "make the destination reachable from this director; then run "+
 				"clusterctl notify test here")
 		}

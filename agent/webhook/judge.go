@@ -17,15 +17,17 @@ func Judge(c *config.Config, p *notify.Policy, node string) (out config.Diagnost
 			continue
 		}
 		d := config.Diagnostic{Severity: config.Warning, Code: "webhook", Pos: h.Pos, Keyword: "webhook",
-			Message: fmt.Sprintf("%s would not be able to call this webhook: %v", node, err),
-			Hint: "on " + node + ", put the URL into the webhook's file:/PATH file, and make that file "+
-				"readable by the group \"quorate\""}
+			Message: fmt.Sprintf("%s would not be able to call this webhook: %v", node, err)}
+		if h.File != "" {
+			d.Hint = fmt.Sprintf("on %s, put the URL into %s, and make that file readable by the group "+
+				"\"quorate\"", node, h.File)
+		}
 		var f *notify.Forbidden
 		if errors.As(err, &f) {
 			d.Severity, d.Code = config.Error, judge.CodeForbidden
 			d.Message = fmt.Sprintf("the script policy on %s does not let pushed "+
 				"configurations %s", node, f.What)
-			d.Hint = fmt.Sprintf("as root there, add to %s: %s", f.By, f.Line)
+			d.Hint = fmt.Sprintf("as root on %s, add this line to %s: %s", node, f.By, f.Line)
 		}
 		out = append(out, d)
 	}

@@ -196,9 +196,9 @@ func TestJudge(t *testing.T) {
 	for _, d := range Judge(c, notify.NewPolicy(policy), "d1") {
 		got = append(got, fmt.Sprintf("%d %s %s", d.Line, d.Code, d.Hint))
 	}
-	want := []string{"3 policy as root there, add to " + policy + ": connect example.com",
-		"4 policy as root there, add to " + policy + ": read /etc/shadow",
-		"5 webhook on d1, put the URL into the webhook's file:/PATH file, and make that file readable by " +
+	want := []string{"3 policy as root on d1, add this line to " + policy + ": connect example.com",
+		"4 policy as root on d1, add this line to " + policy + ": read /etc/shadow",
+		"5 webhook on d1, put the URL into /etc/keepalived/nosuch, and make that file readable by " +
 			"the group \"quorate\""}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)

@@ -189,7 +189,7 @@ func (f *Follower) wait(ctx context.Context, st cluster.Store, w cluster.Watcher
 		case err == nil, errors.Is(err, cluster.ErrCompacted):
 			return nil
 		case !errors.Is(err, context.DeadlineExceeded):
-			return fmt.Errorf("follow the store: %w", err)
+			return fmt.Errorf("cannot watch the store for changes: %w", err)
 		}
 		if now := st.Status(); now.Removed {
 			return localstore.ErrRemoved

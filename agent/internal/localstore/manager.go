@@ -44,7 +44,7 @@ type Manager struct {
 func New(self *local.Self, maker storage.Maker, wait time.Duration) (*Manager, error) {
 	removed, err := identity.LoadRemoval(self.Dir)
 	return &Manager{self: self, maker: storage.Or(maker), wait: cmp.Or(wait, firstOpenWait),
-		tried: make(chan struct{}), failure: "not open yet", removed: removed,
+		tried: make(chan struct{}), failure: "it is being opened", removed: removed,
 		lostSeen: map[cluster.Key]time.Time{}}, err
 }
 
@@ -104,8 +104,8 @@ func (mgr *Manager) WaitReady(ctx context.Context, ready func(storage.Store) boo
 			return st, nil
 		}
 		if !pulse.Sleep(ctx, 50*time.Millisecond) {
-			return nil, api.Errorf(api.CodeTimeout, "the store was replaced, but is not open yet: %s",
-				why).WithHint("clusterctl status")
+			return nil, api.Errorf(api.CodeTimeout, "the store was replaced, but is not ready yet: %s",
+				cmp.Or(why, "it is still starting")).WithHint("clusterctl status")
 		}
 	}
 }

@@ -79,8 +79,8 @@ func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, s
 		}
 		if name := lastRemovedAt(st, addr); name != "" {
 			c.Text += fmt.Sprintf("; %v was the address of %s, which was removed from the cluster", addr, name)
-			c.Todo = fmt.Sprintf("stop clusterd on %s. Release 506b534 keeps running after its removal. Do "+
-				"not add the removed host as a peer: it could take the VIP with an outdated configuration. "+
+			c.Todo = fmt.Sprintf("stop clusterd on %s (in release 506b534, a removed director keeps "+
+				"running). Do not add it as a peer: it could take the VIP with an outdated configuration. "+
 				"If another host now uses that address: %s", name, otherwise)
 		}
 	}

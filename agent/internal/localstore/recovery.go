@@ -42,7 +42,7 @@ func (mgr *Manager) Recover() (kept string, err error) {
 			WithHint("clusterctl status shows whether the store is open")
 	}
 	if a.err != nil {
-		return "", api.Errorf(api.CodeStore, "the store is unchanged: %v", a.err)
+		return "", api.Errorf(api.CodeStore, "recovery failed and left the store unchanged: %v", a.err)
 	}
 	return a.kept, nil
 }

@@ -155,11 +155,11 @@ func (s *Service) switchAddress(was *identity.Identity) {
 func (s *Service) reportReachability(id *identity.Identity, failed error) {
 	c := node.Condition{Kind: node.EventPortAddress}
 	switch host := api.HostOf(id.Self()); {
-	case failed != nil:
-		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: %v", id.Address, failed)
 	case !hasAddress(host):
 		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: the host does not "+
 			"have that address", id.Address)
+	case failed != nil:
+		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: %v", id.Address, failed)
 	}
 	if isTaken(failed) { // any local user can take the port while clusterd is stopped
 		_, port, _ := net.SplitHostPort(id.Address)
@@ -177,7 +177,7 @@ func (s *Service) reportReachability(id *identity.Identity, failed error) {
 	if id.Next != "" {
 		s.Peers.PublishAddress(id.Next) // for members that have started since
 	}
-	s.Self.SetCondition(c, "the cluster's port")
+	s.Self.SetCondition(c, "the cluster port")
 }
 
 // hasAddress reports whether the host has ip. It returns true if that cannot be determined.

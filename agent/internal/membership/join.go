@@ -166,7 +166,7 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 	old *cluster.Member, replaces string) error {
 	if old != nil {
 		if err := st.RemoveMember(ctx, old.ID); err != nil {
-			return fmt.Errorf("remove the half-joined %s: %w", old.Name, err)
+			return fmt.Errorf("cannot remove the incomplete member entry of %s: %w", old.Name, err)
 		}
 	}
 	if replaces != "" {
@@ -178,7 +178,7 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 		s.Self.Log.Warn("the new member may be drained for up to a minute", "name", m.Name, "error", err)
 	}
 	if err := st.AddMember(ctx, m); err != nil {
-		return fmt.Errorf("add %s: %w", m.Name, err)
+		return fmt.Errorf("cannot add %s to the member list: %w", m.Name, err)
 	}
 	return nil
 }
@@ -293,7 +293,7 @@ func callBack(ctx context.Context, address, nonce string) error {
 			enroll.NonceLen)
 	}
 	fail := func(why any) error {
-		return api.Errorf(api.CodeUsage, "this member cannot reach the new member at %s: %v",
+		return api.Errorf(api.CodeUsage, "the cluster cannot connect to the joining host at %s: %v",
 			address, why).
 			WithHint("--address must be reachable from every member: check that firewalls and routes allow " +
 				"TCP connections to that address")

@@ -159,7 +159,7 @@ func notRemoved(name string, err error) error {
 			WithHint("a removal needs cluster quorum: start clusterd on the missing directors; if they " +
 				"are permanently lost: clusterctl recover --help")
 	}
-	return fmt.Errorf("remove %s: %w", name, err)
+	return fmt.Errorf("cannot remove %s: %w", name, err)
 }
 
 // notReplicated is the error for a removal that has happened but has not reached a majority.

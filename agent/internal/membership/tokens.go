@@ -46,7 +46,8 @@ func (s *Service) HandleTokenCreate(r *http.Request, req api.TokenRequest) (any,
 	if req.Replaces != "" {
 		httpreq.Describe(r, "member replace %s (token valid for %s)", req.Replaces, req.TTL)
 	} else {
-		httpreq.Describe(r, "token create for %d hosts, valid for %s", max(req.Uses, 1), req.TTL)
+		httpreq.Describe(r, "token create for %s, valid for %s", api.Plural(max(req.Uses, 1), "host"),
+			req.TTL)
 	}
 	now := s.Self.Now()
 	rec, err := identity.NewTokenRecord(req, s.Auth.Author(r, req.By), now)

@@ -57,7 +57,7 @@ func (m *Monitor) ReportRepairs(reports []string) {
 func (m *Monitor) ReportPrivileges(asRoot string) {
 	if why, todo, _ := strings.Cut(asRoot, "\n"); why != "" {
 		c := node.Condition{Kind: node.EventWorkerRoot, Todo: todo,
-			Text: "the cluster worker runs as root, so compromising it gives root access: " + why}
+			Text: "the cluster worker runs as root because " + why + ". Compromising it gives root access"}
 		m.Self.Log.Warn(c.Text, "next", c.Todo)
 		m.Self.AddRemark(c)
 	}
@@ -72,10 +72,10 @@ func (m *Monitor) ReportPrivileges(asRoot string) {
 func (m *Monitor) ReportJournal(err error) {
 	c := node.Condition{Kind: node.EventJournalDisk}
 	if err != nil {
-		c.Text, c.Todo = fmt.Sprintf("the journal is kept in memory only: %v", err),
+		c.Text, c.Todo = fmt.Sprintf("the event journal is kept in memory only: %v", err),
 			identity.Remedy(err, m.Self.Dir)
 	}
-	m.Self.SetCondition(c, "the journal")
+	m.Self.SetCondition(c, "the event journal")
 }
 
 // WatchSupervisor reports a stopped or hung supervisor until ctx ends.
@@ -140,7 +140,7 @@ func (m *Monitor) checkDisk() node.Condition {
 		}
 	}
 	if id, err := identity.LoadIdentity(dir); err != nil {
-		return node.Condition{Text: "the state directory is damaged: " + err.Error(), Todo: lost}
+		return node.Condition{Text: err.Error(), Todo: lost}
 	} else if id.ID != m.Self.ID().ID {
 		return node.Condition{Text: fmt.Sprintf("the state directory %s was replaced with that of another "+
 			"member (%s)", dir,

@@ -51,7 +51,7 @@ func (s *Service) HandleServer(r *http.Request, o node.ServerOrder) (any, error)
 	if len(covered) == 0 {
 		of := ""
 		if o.Service != "" {
-			of = " of " + o.Service
+			of = " in " + o.Service
 		}
 		return nil, api.Errorf(api.CodeNotFound, "there is no real server %s%s", o.Server,
 			of).WithHint("clusterctl services lists them")

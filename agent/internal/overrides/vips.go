@@ -76,7 +76,8 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 		case errors.As(err, &no):
 			return answer, api.Errorf(api.CodeConflict, "%s", no.Why).WithHint("%s", no.Todo)
 		case len(next) > rules.MaxVIPOrders:
-			return answer, api.Errorf(api.CodeUsage, "%d overrides are already in effect", rules.MaxVIPOrders)
+			return answer, api.Errorf(api.CodeUsage, "too many drains and failovers; the limit is %d",
+				rules.MaxVIPOrders)
 		}
 		if err := rules.Understood(st, 2, "an administrative override for VIPs"); err != nil {
 			return answer, err

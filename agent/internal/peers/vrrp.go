@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -107,7 +108,7 @@ func (s *Set) queryMember(ctx context.Context, m cluster.Member, list []node.Pee
 func (s *Set) HandleQuery(r *http.Request) (any, error) {
 	var q supervisor.Question
 	if err := json.Unmarshal([]byte(r.URL.Query().Get("of")), &q.Witness); err != nil || q.Check() != nil {
-		return nil, api.Errorf(api.CodeUsage, "invalid list of owners: %v %v", err, q.Check())
+		return nil, api.Errorf(api.CodeUsage, "invalid list of owners: %v", cmp.Or(err, q.Check()))
 	}
 	out := []node.PeerReply{}
 	if len(q.Witness) == 0 {

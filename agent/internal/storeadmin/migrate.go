@@ -115,7 +115,7 @@ func (s *Service) HandleMigrate(r *http.Request, req MigrateRequest) (any, error
 	res.Done, res.Behind = s.awaitMigration(ctx, next.Number)
 	if !slices.Contains(res.Done, s.Self.Name()) {
 		return nil, api.Errorf(api.CodeTimeout,
-			"the cluster is migrating to another store, but %s has not switched yet",
+			"the cluster is migrating to another store, but is still waiting for %s to switch",
 			strings.Join(res.Behind, ", ")).
 			WithHint("clusterctl status shows what is missing; clusterd retries automatically, and VRRP " +
 				"and health checks continue")

@@ -72,7 +72,7 @@ func (s *Service) HandleRecover(r *http.Request) (any, error) {
 	// The tokens name the lost members, which would admit a new host to the old cluster.
 	if err := localstore.RevokeTokens(r.Context(), st, cluster.Op{Key: identity.KeyRecovered,
 		Value: cluster.JSON(rec)}); err != nil {
-		return nil, fmt.Errorf("revoke the join tokens: %w", err)
+		return nil, fmt.Errorf("the cluster was recovered, but its join tokens could not be revoked: %w", err)
 	}
 	s.Self.Log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
 		"by", s.Auth.Author(r, ""))

@@ -98,7 +98,7 @@ func upgradeCondition(st storage.Store, u *legacy.Upgrade) node.Condition {
 		return c
 	}
 	list := strings.Join(names, ", ")
-	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s; until it is upgraded, anyone who "+
+	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s; meanwhile, anyone who "+
 		"has the old certificate authority's key can pose as %[1]s", list)
 	c.Todo = fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", list)
 	if now.HasQuorum {

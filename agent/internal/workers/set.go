@@ -274,7 +274,7 @@ func (s *Set) repairConditions(now time.Time) []node.Condition {
 	}
 	var kinds []string
 	for _, k := range slices.Sorted(maps.Keys(s.repairs)) {
-		kinds = append(kinds, fmt.Sprintf("%s %d", k, s.repairs[k]))
+		kinds = append(kinds, api.Plural(s.repairs[k], k+" change"))
 	}
 	return []node.Condition{{Kind: node.EventHostRepaired, Remark: true, Since: s.repaired,
 		Text: "clusterd reverted changes made by another program (" +

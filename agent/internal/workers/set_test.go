@@ -102,7 +102,7 @@ func TestWorkerState(t *testing.T) {
 	told := func() bool {
 		return slices.ContainsFunc(status().Conditions, func(c node.Condition) bool {
 			return c.Kind == node.EventHostRepaired && c.Remark &&
-				strings.Contains(c.Text, "(address 1, service 1)") &&
+				strings.Contains(c.Text, "(1 address change, 1 service change)") &&
 				strings.Contains(c.Todo, "grep -E 'ipvs.drift|vrrp.stray' ") // the events that there are
 		})
 	}
