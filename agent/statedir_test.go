@@ -130,3 +130,24 @@ func TestLoadIdentityDamaged(t *testing.T) {
 		}
 	}
 }
+
+// init and join replace the store and the generations, so one missing file must not invite them.
+func TestInitKeepsIncompleteStateDir(t *testing.T) {
+	for _, file := range []string{"node.key", "roster.json"} {
+		o := enroll.InitOptions{Name: "d1", Address: "127.0.0.1:8470", Storage: newMemStorage(),
+			StateDir: filepath.Join(t.TempDir(), "state"), Now: time.Now()}
+		if _, err := enroll.Init(o); err != nil {
+			t.Fatal(err)
+		}
+		data := filepath.Join(o.StateDir, "raft", "data")
+		if err := errors.Join(os.WriteFile(data, nil, 0o600), os.Remove(filepath.Join(o.StateDir, file))); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := enroll.Init(o); err == nil || !strings.Contains(err.Error(), file) {
+			t.Errorf("init without %s: got %v, want an error that names the file", file, err)
+		}
+		if _, err := os.Stat(data); err != nil {
+			t.Errorf("init without %s deleted the store: %v", file, err)
+		}
+	}
+}

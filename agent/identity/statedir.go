@@ -93,12 +93,13 @@ func LoadIdentity(dir string) (*Identity, error) {
 		return nil, fmt.Errorf("state directory %s %w", dir, errUnconverted)
 	}
 	incomplete := func(err error) error {
+		// The cause is not wrapped: a missing key must not look like an unused directory.
 		// clusterd must stop first, or it would keep its VIPs as a foreign router after the removal.
-		return fmt.Errorf("state directory %s is incomplete or damaged: %w. To rejoin, run on %[3]s: "+
+		return fmt.Errorf("state directory %s is incomplete or damaged: %s. To rejoin, run on %[3]s: "+
 			"systemctl stop clusterd; mv %[4]s %[4]s.old. Then on another director: clusterctl member "+
 			"remove %[3]s; clusterctl token create. Then on %[3]s: clusterctl join --name %[3]s --address "+
-			"%[5]s; systemctl start clusterd", dir, err, shellescape.Quote(id.Name), shellescape.Quote(dir),
-			shellescape.Quote(id.Address))
+			"%[5]s; systemctl start clusterd", dir, err.Error(), shellescape.Quote(id.Name),
+			shellescape.Quote(dir), shellescape.Quote(id.Address))
 	}
 	if b, err = os.ReadFile(filepath.Join(dir, keyName)); err != nil {
 		return nil, incomplete(err)
