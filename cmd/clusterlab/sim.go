@@ -128,7 +128,7 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 // simRun plays every scenario and prints what came of it.
 func (c *cli) simRun(ctx context.Context, o simOptions, args []string) error {
 	if !slices.Contains([]string{"sim", "netns", "uml"}, o.backend) {
-		return console.Usagef("--backend %s: want sim, netns or uml", o.backend)
+		return console.Usagef("--backend %s: must be sim, netns or uml", o.backend)
 	}
 	files, err := c.simFiles(&o, args)
 	if err != nil {

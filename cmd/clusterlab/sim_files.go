@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"quorate/api"
 	"quorate/internal/console"
 	"quorate/netns-tests/scenarios"
 	"quorate/sim/report"
@@ -129,8 +130,8 @@ func (c *cli) simUpdate(run *simRunner, r report.Result) (report.Result, error) 
 		if err := console.ReplaceFile(run.f.path, text); err != nil {
 			return r, err
 		}
-		console.Say(c.Err, "%s: updated the expected output of %d step(s)\n", console.Clean(run.f.path),
-			len(outputs))
+		console.Say(c.Err, "%s: updated the expected output of %s\n", console.Clean(run.f.path),
+			api.Plural(len(outputs), "step"))
 		r.Result, r.Reason = report.Pass, ""
 	}
 	return r, nil

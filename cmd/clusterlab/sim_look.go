@@ -125,7 +125,7 @@ func (c *cli) simShrinkCmd() *cobra.Command {
 			}
 			short := scenario.Shrink(f.text, fails)
 			before, after := strings.Count(f.text, "\n"), strings.Count(short, "\n")
-			console.Say(c.Err, "%v\n%d lines -> %d lines\n", first, before, after)
+			console.Say(c.Err, "%v\nreduced the scenario from %d lines to %d\n", first, before, after)
 			if write {
 				return os.WriteFile(f.path, []byte(short), 0o644)
 			}

@@ -137,7 +137,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 		verdict += fmt.Sprintf(", %d not tested", n)
 	}
 	if wrong := by[report.Fail]; len(wrong) > 0 {
-		verdict = fmt.Sprintf("%d WRONG: %s. %s", len(wrong), strings.Join(wrong, ", "), verdict)
+		verdict = fmt.Sprintf("%d FAILED (%s); %s", len(wrong), strings.Join(wrong, ", "), verdict)
 	}
 	console.Say(c.Out, "%s: %s\n", name, verdict)
 	for _, h := range o.head {

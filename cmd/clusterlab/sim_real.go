@@ -111,7 +111,8 @@ func nodePrograms(o simOptions) (names []string, programs map[string]string, err
 			programs[name] = program
 		case "clusterd":
 		default:
-			return nil, nil, console.Usagef("--node %s: want NODE=keepalived, NODE=frr or NODE=clusterd", n)
+			return nil, nil, console.Usagef(
+				"--node %s: must be NODE=keepalived, NODE=frr or NODE=clusterd", n)
 		}
 	}
 	return names, programs, nil

@@ -236,7 +236,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 		r.Reason = fmt.Sprintf("interrupted after %d seeds, none of which failed", found.done)
 	}
 	if c.Output == "table" {
-		console.Say(c.Out, "%d seeds in %.1fs with %d processes: %.0f seeds/s, "+
+		console.Say(c.Out, "%d seeds in %.1fs (--jobs %d): %.0f seeds/s, "+
 			"%.0f virtual seconds per second\n", found.done, wall.Seconds(), jobs,
 			float64(found.done)/wall.Seconds(), found.virtual/wall.Seconds())
 		for _, k := range slices.Sorted(maps.Keys(found.coverage)) {
@@ -362,7 +362,7 @@ func (c *cli) swarmShow(o swarmOptions, f swarmNote) error {
 			return err
 		}
 		path := filepath.Join(o.out, fmt.Sprintf("seed-%d.txt", f.Seed))
-		console.Say(c.Err, "seed %d fails: %s\n", f.Seed, path)
+		console.Say(c.Err, "seed %d fails; writing its scenario to %s\n", f.Seed, path)
 		return os.WriteFile(path, []byte(text), 0o644)
 	}
 	console.Say(c.Out, "\n---- seed %d, minimized; save it and run it with clusterctl sim run FILE\n%s----\n",

@@ -113,9 +113,9 @@ func (o *decodeOptions) check() error {
 	case o.write != "" && o.iface == "":
 		return console.Usagef("-w works only with -i: the file given with -r is already a capture")
 	case o.count < 0:
-		return console.Usagef("-c %d: want a number of packets", o.count)
+		return console.Usagef("-c %d: the number of packets cannot be negative", o.count)
 	case o.duration < 0:
-		return console.Usagef("--duration %v: want a time such as 30s", o.duration)
+		return console.Usagef("--duration %v: must be a positive time, such as 30s", o.duration)
 	}
 	switch o.times {
 	case "r":
@@ -124,7 +124,7 @@ func (o *decodeOptions) check() error {
 	case "ud":
 		o.style.In = time.UTC
 	default:
-		return console.Usagef("-t %s: want r, ad or ud", o.times)
+		return console.Usagef("-t %s: must be r, ad or ud", o.times)
 	}
 	return nil
 }

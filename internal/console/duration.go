@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"regexp"
@@ -96,8 +97,8 @@ func (s *Since) Set(text string) error {
 	}
 	d, err := ParseDuration(text)
 	if err != nil || d < 0 {
-		return fmt.Errorf("%q: expected a duration, such as 90s, 10m or 1d, or a UTC time, such as "+
-			"\"2026-11-20 13:02\"", text)
+		return errors.New("expected a duration, such as 90s, 10m or 1d, or a UTC time, such as " +
+			"\"2026-11-20 13:02\"")
 	}
 	*s = Since{ago: d}
 	return nil

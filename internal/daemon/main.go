@@ -420,7 +420,11 @@ func once(name string, args []string, log *slog.Logger) {
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Run(); err != nil {
-		log.Warn("The script runner failed", "process", name, "error", err)
+		msg := "The script runner failed"
+		if name == release {
+			msg = "Cannot remove the VIPs that the vrrp worker left behind"
+		}
+		log.Warn(msg, "process", name, "error", err)
 	}
 }
 

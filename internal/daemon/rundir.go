@@ -39,8 +39,8 @@ func (s *settings) claimRunDir() (release func(), err error) {
 	if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
 		b, _ := os.ReadFile(s.pidPath())
 		lock.Close()
-		return nil, fmt.Errorf("another clusterd is already running (pid %s, %s)", strings.TrimSpace(string(b)),
-			s.lockPath())
+		return nil, fmt.Errorf("another clusterd is already running (pid %s, lock file %s)",
+			strings.TrimSpace(string(b)), s.lockPath())
 	}
 	unmark, err := s.markRunFormat()
 	if err != nil {

@@ -85,7 +85,7 @@ func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 		}()
 	}
 	if err := syscall.Kill(pid, supervisor.SignalUpgrade); err != nil {
-		return refuse("process %d: %w", pid, err)
+		return refuse("cannot signal process %d: %w", pid, err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, upgradeLimit)
 	defer cancel()
@@ -101,7 +101,7 @@ func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 		// The new one writes the pid file again once it has its lock.
 		now, err := os.Stat(path)
 		if err == nil && !now.ModTime().Equal(before.ModTime()) {
-			fmt.Printf("process %d runs %s\n", pid, old)
+			fmt.Printf("process %d runs the new binary %s\n", pid, old)
 			return nil
 		}
 	}

@@ -40,7 +40,7 @@ func Of(director string, pieces []evidence.Piece) (out []File) {
 			f.Text = strings.Join(p.Lines, "\n") + "\n"
 		}
 		if p.Cut && f.Missing == "" {
-			f.Missing = "the size limit was exceeded"
+			f.Missing = "truncated at the size limit"
 		}
 		out = append(out, f)
 	}

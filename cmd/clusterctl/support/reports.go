@@ -44,7 +44,7 @@ func showReport(w io.Writer, r doctor.Report, prompt, todo string) {
 	} else if n > 1 {
 		found = fmt.Sprintf("%d findings, most severe first", n)
 	}
-	console.Say(w, "%s, for %s: %s\n", console.Name(r.Host), console.Clean(r.For), found)
+	console.Say(w, "%s (%s): %s\n", console.Name(r.Host), console.Clean(r.For), found)
 	for _, f := range r.Findings {
 		console.Say(w, "%s %s\n", signs[f.Harm], console.Clean(f.Found))
 		if f.Why != "" {

@@ -78,9 +78,9 @@ previous key stops working.`,
 			}
 			return c.Print(s, func(w io.Writer) {
 				console.Say(w,
-					"the files are in %s. Copy that directory next to prometheus.yml and name it %s. Then "+
-						"add %s to scrape_configs, and run the refresh script every minute from the "+
-						"Prometheus user's crontab\n", dir, s.Name, prometheus.ScrapeConfig)
+					"the files are in %[1]s. Copy that directory next to prometheus.yml and name it %[2]s. "+
+						"Then add the lines of %[2]s/%[3]s to scrape_configs, and run %[2]s/refresh every "+
+						"minute from the Prometheus user's crontab\n", dir, s.Name, prometheus.ScrapeConfig)
 			})
 		}}
 	cmd.Flags().StringVar(&user, "user", "prometheus", "`name` of the user to create")

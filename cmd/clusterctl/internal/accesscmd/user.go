@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -74,7 +75,7 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 			}
 			var pass cli.Secret
 			if sealed || passFile != "" {
-				if pass, err = c.ReadSecret("passphrase", " for the file of "+args[0], "--passphrase-file",
+				if pass, err = c.ReadSecret("passphrase", " for user "+args[0], "--passphrase-file",
 					passFile, true); err != nil {
 					return err
 				}
@@ -217,7 +218,7 @@ The old key stops working, including in copies of the file.`,
 			defer done()
 			if u, err = cl.Rekey(ctx, key); err != nil {
 				e := *api.AsError(err)
-				e.Hint += "; if " + path + " no longer works, use " + next
+				e.Hint = strings.TrimPrefix(e.Hint+"; if "+path+" no longer works, use "+next, "; ")
 				return &e
 			}
 			if err := saveContext(u, pem, pass, path); err != nil {

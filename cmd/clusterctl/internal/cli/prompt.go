@@ -21,7 +21,7 @@ import (
 func (c *Session) Confirm(what, question, otherwise string) error {
 	if !c.TTY || c.Output != "table" {
 		return &api.Error{Code: api.CodeUsage, Message: what,
-			Hint: "nothing was changed; to proceed: " + otherwise}
+			Hint: "nothing was changed; to confirm: " + otherwise}
 	}
 	return c.Ask(what + ". " + question)
 }
@@ -76,9 +76,12 @@ func (c *Session) ReadSecret(what, of, flag, file string, isNew bool) (Secret, e
 			Hint: "chmod 600 " + shellescape.Quote(file)}
 	}
 	b, err := os.ReadFile(file)
+	if err != nil {
+		return Secret{}, console.Usagef("%s: %v", flag, err)
+	}
 	text := textfile.FirstLine(b)
-	if err != nil || strings.TrimSpace(text) == "" {
-		return Secret{}, console.Usagef("%s %s: no %s on the first line of the file (%v)", flag, file, what, err)
+	if strings.TrimSpace(text) == "" {
+		return Secret{}, console.Usagef("%s: the first line of %s has no %s", flag, file, what)
 	}
 	line, _, _ := strings.Cut(string(b), "\n")
 	return Secret{text, strings.TrimRight(line, "\r")}, checkLength(what, text, isNew)
@@ -87,7 +90,7 @@ func (c *Session) ReadSecret(what, of, flag, file string, isNew bool) (Secret, e
 func (c *Session) promptSecret(what, of, flag string, isNew bool) (string, error) {
 	in, ok := c.In.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return "", console.Usagef("no terminal to prompt for the %s: use %s FILE", what, flag)
+		return "", console.Usagef("no terminal to prompt for the %s; name a file with %s", what, flag)
 	}
 	ask := func(what string) (string, error) {
 		console.Say(c.Err, "%s: ", what)

@@ -100,7 +100,7 @@ func warnSkippedIncludes(c *cli.Session, s input.Config, ds config.Diagnostics) 
 			continue
 		}
 		skipped = true
-		console.Say(c.Err, "clusterctl: %s: the comparison may be incomplete: the included path %s\n",
+		console.Say(c.Err, "clusterctl: %s: the included path %s; the comparison may be incomplete\n",
 			console.Clean(d.Pos.String()), console.Clean(d.Message))
 		if d.Hint != "" {
 			console.Say(c.Err, "  hint: %s\n", console.Clean(d.Hint))

@@ -92,7 +92,8 @@ full-width braces) is refused.`,
 			}
 			for _, d := range ds {
 				if d.Code == config.TimeCorrected {
-					console.Say(c.Err, "clusterctl: %s:%d: CHANGED %s: keepalived used microseconds\n",
+					console.Say(c.Err,
+						"clusterctl: %s:%d: CHANGED %s, which keepalived read as microseconds\n",
 						console.Clean(merged), d.Line, d.Keyword)
 				}
 			}

@@ -74,7 +74,8 @@ func showSync(w io.Writer, s *api.Sync) {
 	_ = tw.Flush()
 	for _, n := range s.Nodes {
 		for _, why := range slices.Sorted(maps.Keys(n.Dropped)) {
-			console.Say(w, "%s could not sync %d connections: %s\n", n.Node, n.Dropped[why], console.Clean(why))
+			console.Say(w, "%s could not sync %s: %s\n", n.Node,
+				api.Plural(int(n.Dropped[why]), "connection"), console.Clean(why))
 		}
 	}
 	sourcenat.List(s.SourceNAT).Show(w)

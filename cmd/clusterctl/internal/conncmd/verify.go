@@ -214,7 +214,8 @@ func showComparison(w io.Writer, x comparison) {
 		console.Say(w, "Too many connections to compare: showing only clients in %s\n", x.Clients)
 	}
 	for _, name := range slices.Sorted(maps.Keys(x.Over)) {
-		console.Say(w, "%s also has stale entries for closed connections: %d\n", console.Clean(name), x.Over[name])
+		console.Say(w, "the kernel of %s still lists %s\n", console.Clean(name),
+			api.Plural(x.Over[name], "closed connection"))
 	}
 	x.SourceNAT.Show(w)
 	showUnreachable(w, x.Silent)

@@ -97,7 +97,7 @@ If clusterd is down or hangs, run this command as root on each director.`,
 			return c.Print(map[string]any{"path": path, "files": files}, func(w io.Writer) {
 				console.Say(w, "wrote %s: its README.txt describes each file\n", console.Clean(path))
 				if n := len(slices.DeleteFunc(files, func(f support.File) bool { return f.Missing == "" })); n > 0 {
-					console.Say(w, "%d files are missing or incomplete; README.txt lists them\n", n)
+					console.Say(w, "README.txt lists %s as missing or incomplete\n", api.Plural(n, "file"))
 				}
 				console.Say(w,
 					"passwords and keys were masked, but addresses and names were not: review the bundle "+

@@ -66,7 +66,7 @@ func Director(ctx context.Context, c *cli.Session, node string, files ...Config)
 		files[len(files)-1].Name, as, strings.Join(named, ", ")); {
 	case sure || len(named) == 0 || slices.Contains(named, as):
 	case node == "":
-		return as, console.Usagef("%s: name the director with --node", console.Clean(text))
+		return as, console.Usagef("%s. Choose one with --node", console.Clean(text))
 	default:
 		console.Say(c.Err, "clusterctl: %s\n", console.Clean(text))
 	}

@@ -114,7 +114,7 @@ another, until a majority has switched. The others follow automatically.`,
 				if a != nil {
 					where = "the store is now in etcd, under " + res.Prefix
 				}
-				console.Say(w, "%s: %s\n", where, strings.Join(res.Done, ", "))
+				console.Say(w, "%s; migrated directors: %s\n", where, strings.Join(res.Done, ", "))
 				if behind := strings.Join(res.Behind, ", "); lost && behind != "" {
 					console.Say(w, "run the same command on more directors, until a majority has migrated; "+
 						"still pending: %s\n", behind)

@@ -236,7 +236,7 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 				console.Say(w, "%s has a new key, and the old key is revoked\n", res.Name)
 				if len(res.Behind) > 0 {
 					console.Say(w,
-						"%s did not answer and will accept the old key until it reconnects to the cluster\n",
+						"%s did not answer and will accept the old key until reconnected\n",
 						strings.Join(res.Behind, ", "))
 				}
 			})
@@ -257,7 +257,8 @@ func warnOldAddress(ctx context.Context, c *cli.Session, cl *api.Client, st *hea
 	}
 	for _, name := range slices.Sorted(maps.Keys(g.Files)) {
 		if slices.Contains(strings.Fields(g.Files[name]), host) {
-			console.Say(c.Err, "%s still contains the old address %s (unicast_peer, unicast_src_ip): %s\n",
+			console.Say(c.Err,
+				"%s still contains the old address %s; check unicast_peer and unicast_src_ip\n  %s\n",
 				name, host, unicastAdvice(res, now))
 		}
 	}
@@ -269,8 +270,9 @@ func unicastAdvice(res api.AddressResult, now string) string {
 	if res.Known || res.Here {
 		return "push a configuration that uses " + now + "; until then " + res.Name + " cannot own a VIP"
 	}
-	return fmt.Sprintf("to avoid an outage: clusterctl drain %[1]s; add %[2]s to the host; push a "+
-		"configuration that uses that address; clusterctl undrain %[1]s", shellescape.Quote(res.Name), now)
+	return fmt.Sprintf("to avoid an outage, run clusterctl drain %[1]s, add %[2]s to the host, push a "+
+		"configuration that uses the new address, then run clusterctl undrain %[1]s",
+		shellescape.Quote(res.Name), now)
 }
 
 // confirmRemoval asks before the owner of a VIP is removed, which interrupts every connection to the VIP.
@@ -286,5 +288,5 @@ func confirmRemoval(c *cli.Session, st *health.Status, name string) error {
 	}
 	return c.Confirm(fmt.Sprintf("%s owns %s, which another director will take over", name,
 		strings.Join(vips, ", ")),
-		"Remove it?", fmt.Sprintf("clusterctl member remove %s --yes", shellescape.Quote(name)))
+		"Remove "+name+"?", fmt.Sprintf("clusterctl member remove %s --yes", shellescape.Quote(name)))
 }

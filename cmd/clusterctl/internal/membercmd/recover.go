@@ -59,8 +59,8 @@ this on both sides and says what to do.`,
 func confirmRecovery(c *cli.Session, res *api.RecoverResult) error {
 	what := fmt.Sprintf("%s would continue without %s", res.Name, strings.Join(res.Lost, ", "))
 	if !c.TTY || c.Output != "table" {
-		return &api.Error{Code: api.CodeUsage, Message: what + ": " +
-			console.Clean(strings.Join(res.Known, " | ")),
+		return &api.Error{Code: api.CodeUsage, Message: what + ":\n  " +
+			console.Clean(strings.Join(res.Known, "\n  ")),
 			Hint: fmt.Sprintf("nothing was changed; make sure that the other members are really down. If "+
 				"they are permanently lost: clusterctl recover --lost %s --yes",
 				shellescape.Quote(strings.Join(res.Lost, ",")))}
@@ -68,6 +68,5 @@ func confirmRecovery(c *cli.Session, res *api.RecoverResult) error {
 	for _, l := range res.Known {
 		console.Say(c.Err, "%s\n", console.Clean(l))
 	}
-	return c.Ask(what + ". If any of them is still running, it stays in the old cluster. Are they " +
-		"permanently lost?")
+	return c.Ask(what + ". A member that is still running stays in the old cluster. Is the loss permanent?")
 }

@@ -205,10 +205,10 @@ func showBackup(w io.Writer, b *backup.Backup) {
 			generations++
 		}
 		if p, err := cluster.DecodePointer(kv.Value); kv.Key == cluster.KeyActive && err == nil {
-			active = fmt.Sprintf("%d is active", p.Number)
+			active = fmt.Sprintf("generation %d is active", p.Number)
 		}
 	}
-	console.Say(w, "cluster      %s\ntaken        %s on %s (%s)\nrevision     %d\ngenerations  %d, %s\nmembers      %s\n",
+	console.Say(w, "cluster      %s\ntaken        %s on %s (%s)\nrevision     %d\ngenerations  %d (%s)\nmembers      %s\n",
 		b.Cluster.Name, b.Time.Format(time.RFC3339), b.By, b.Version, b.Rev, generations, active,
 		strings.Join(members, ", "))
 	if !b.Confirmed {
@@ -282,7 +282,7 @@ func showRestored(c *cli.Session, b *backup.Backup, plan *backup.Plan, ds config
 	if c.Output == "table" {
 		showBackup(c.Out, b)
 		showItems(c.Out, "restored", plan.Restored)
-		showItems(c.Out, "left out", plan.LeftOut)
+		showItems(c.Out, "not restored", plan.LeftOut)
 		console.Say(c.Out, "\n")
 	}
 	if len(ds) == 0 {

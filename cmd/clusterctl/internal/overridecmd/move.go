@@ -194,7 +194,7 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		case late != "":
 			console.Say(w, "not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
 		case broken.Certain():
-			console.Say(w, "moved after %.1f s, but clients of these virtual servers must reconnect\n",
+			console.Say(w, "moved after %.1f s, but clients of the virtual servers above must reconnect\n",
 				took.Seconds())
 		case len(answer.Moves) > 0:
 			console.Say(w, "done after %.1f s\n", took.Seconds())

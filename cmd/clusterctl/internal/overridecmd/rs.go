@@ -79,8 +79,15 @@ func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
 				return err
 			}
 			return c.Print(map[string]any{"servers": covered}, func(w io.Writer) {
+				state := mode
+				if o.Weight != nil {
+					state += " " + strconv.Itoa(*o.Weight)
+				}
+				if why != "" {
+					state += " (" + why + ")"
+				}
 				for _, s := range covered {
-					console.Say(w, "%s: %s\n", s, strings.TrimSuffix(mode+" "+why, " "))
+					console.Say(w, "%s: set to %s\n", s, state)
 				}
 			})
 		},

@@ -77,8 +77,9 @@ func runEditor(ctx context.Context, c *cli.Session, text string) (path string, c
 	run := exec.CommandContext(ctx, "/bin/sh", "-c", editor+` "$1"`, "sh", path)
 	run.Stdin, run.Stdout, run.Stderr = c.In, console.Verbatim(c.Out), console.Verbatim(c.Err)
 	if err := run.Run(); err != nil {
-		return path, false, &api.Error{Code: api.CodeUsage, Message: fmt.Sprintf("%s: %v", editor, err),
-			Hint: "nothing was changed; your edits are saved in " + path}
+		return path, false, &api.Error{Code: api.CodeUsage,
+			Message: fmt.Sprintf("the editor %s failed: %v", editor, err),
+			Hint:    "nothing was changed; your edits are saved in " + path}
 	}
 	now, err := os.ReadFile(path)
 	if err != nil || !sameText(textfile.Text(now), text) {

@@ -66,8 +66,8 @@ func setKeep(ctx context.Context, c *cli.Session, cl *api.Client, change func(*c
 		return err
 	}
 	return c.Print(k, func(w io.Writer) {
-		console.Say(w, "now retaining the last %d generations, and all from the last %d days\n",
-			k.Generations, k.Days)
+		console.Say(w, "now retaining the last %d generations, and all from the last %s\n",
+			k.Generations, api.Plural(k.Days, "day"))
 	})
 }
 

@@ -113,8 +113,8 @@ func moveVRID(main string, files map[string]string, directors []string, instance
 	}
 	if len(at) == 0 {
 		slices.Sort(known)
-		return "", console.Usagef("there is no vrrp_instance %s: the configuration has %s", instance,
-			strings.Join(slices.Compact(known), " "))
+		return "", console.Usagef("there is no vrrp_instance %s (configured instances: %s)", instance,
+			cmp.Or(strings.Join(slices.Compact(known), ", "), "none"))
 	}
 	for _, p := range at {
 		lines := strings.SplitAfter(files[p.File.String()], "\n")

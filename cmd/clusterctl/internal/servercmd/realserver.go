@@ -51,7 +51,7 @@ func actionCmd(c *cli.Session, verb, short string, do func(realserver.Settings) 
 			}
 			did, err := do(r)
 			if errors.Is(err, os.ErrPermission) {
-				err = fmt.Errorf("%w: run it as root", err)
+				err = fmt.Errorf("%w; run this command as root", err)
 			}
 			if err == nil && (boot || verb == "undo") {
 				var units []string
@@ -111,7 +111,8 @@ func updateBootUnits(verb string, r realserver.Settings, dir string) (did []stri
 		text := fmt.Sprintf("[Unit]\nDescription=address of the virtual service %s\nAfter=network-pre.target\nBefore=network-online.target\n\n"+
 			"[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=%s %s\n\n[Install]\nWantedBy=multi-user.target\n", a, self, args)
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			return did, fmt.Errorf("systemd is not available; arrange to run the same command at boot: %w", err)
+			return did, fmt.Errorf("cannot install the systemd unit: %w; arrange another way to run "+
+				"this command at boot", err)
 		}
 		did = append(did, "wrote "+path, "systemctl enable "+unit)
 		if out, err := exec.Command("systemctl", "enable", unit).CombinedOutput(); err != nil {
