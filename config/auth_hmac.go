@@ -277,18 +277,19 @@ func (h *AuthHMAC) Shown() string {
 }
 
 // refusesHMAC says why a router refuses the adverts of another because of auth_hmac; empty: it does
-// not. Keys in files are taken to be the same under one path.
+// not. The phrase goes between the names of the two. Keys in files are taken to be the same under one
+// path.
 func (h *AuthHMAC) refusesHMAC(other *AuthHMAC) string {
 	signed := other != nil && other.Mode.V != "receive-only"
 	switch {
 	case !signed && h != nil && h.Mode.V == "enforce":
-		return "requires signed adverts"
+		return "requires signed adverts, unlike"
 	case !signed:
 		return ""
 	case h == nil:
-		return "has no auth_hmac"
+		return "has no auth_hmac, unlike"
 	case h.Cluster != other.Cluster:
-		return "has different keys"
+		return "has different keys than"
 	}
 	key := func(a *AuthHMAC) HMACKey {
 		if n := slices.IndexFunc(a.Keys, func(k HMACKey) bool { return k.ID == other.ActiveKey.V }); n >= 0 {
@@ -301,9 +302,9 @@ func (h *AuthHMAC) refusesHMAC(other *AuthHMAC) string {
 	case theirs.ID == 0: // told there
 		return ""
 	case mine.ID == 0:
-		return fmt.Sprintf("does not have key %d", theirs.ID)
+		return fmt.Sprintf("does not have key %d, unlike", theirs.ID)
 	case mine.File == theirs.File && mine.Secret != theirs.Secret:
-		return fmt.Sprintf("has a different key %d", theirs.ID)
+		return fmt.Sprintf("has a different secret for key %d than", theirs.ID)
 	}
 	return ""
 }

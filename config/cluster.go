@@ -128,7 +128,8 @@ func (c *Cluster) Shares() bool { return c.Flows.V || !c.Flows.Set }
 func clusterRules() []rule {
 	const G = "cluster"
 	return []rule{
-		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true }, note: ours(G)},
+		{block: "", keyword: G, open: func(*decoder, *syntax.Stmt) bool { return true },
+			note: oursBlock(G)},
 		{block: G, keyword: "flows", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Cluster.Flows })},
 		{block: G, keyword: "flows_wait", args: 1, set: duration(0, 0, time.Hour, func(d *decoder) *Value[time.Duration] { return &d.cfg.Cluster.FlowsWait })},
 		{block: G, keyword: "dead_interval", args: anyWords, set: setDeadInterval},
@@ -285,13 +286,13 @@ func (d *decoder) checkLeases() {
 		}
 		if i.Priority.V == 255 {
 			d.Warnf(i.Priority.Pos, code, "priority", "use a priority of at most 254",
-				"%s: an address owner (priority 255) holds its VIPs without a lease, so \"takeover "+
-					"quorum\" cannot prevent a second owner", i.Name)
+				"vrrp_instance %s: an address owner (priority 255) holds its VIPs without a lease, so "+
+					"\"takeover quorum\" cannot prevent a second owner", i.Name)
 		}
 		if !d.cfg.Cluster.Fences(i.Name) {
 			d.Warnf(pos, code, "takeover", "delete \"fence off\"",
-				"%s: with \"fence off\", a hung director keeps answering for its VIPs after its lease "+
-					"expires", i.Name)
+				"vrrp_instance %s: with \"fence off\", a hung director keeps answering for its VIPs after "+
+					"its lease expires", i.Name)
 		}
 	}
 }
@@ -329,7 +330,7 @@ func setWebhook(d *decoder, s *syntax.Stmt) {
 	if !ok || !d.oneOf(kind, s.Keyword(), schema.WebhookKinds...) {
 		return
 	}
-	to, ok := d.arg(s, 2, "URL, or file:/PATH")
+	to, ok := d.arg(s, 2, "a URL or file:/PATH")
 	if !ok {
 		return
 	}
@@ -355,7 +356,7 @@ func setWebhook(d *decoder, s *syntax.Stmt) {
 		if !d.oneOf(s.Words[k], s.Keyword(), "secret", "severity") {
 			return
 		}
-		v, ok := d.arg(s, k+1, s.Words[k].Text)
+		v, ok := d.arg(s, k+1, "value for its last option")
 		switch {
 		case !ok:
 			return
@@ -373,7 +374,7 @@ func setWebhook(d *decoder, s *syntax.Stmt) {
 	if h.Kind == "pagerduty" && h.Secret == "" && h.File == "" {
 		d.Errorf(s.Pos, "missing-value", s.Keyword(),
 			"add: secret KEY, with the integration key of the PagerDuty service",
-			"PagerDuty requires a routing key")
+			"PagerDuty requires an integration key (routing key)")
 		return
 	}
 	d.cfg.Cluster.Webhooks = append(d.cfg.Cluster.Webhooks, h)

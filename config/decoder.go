@@ -271,7 +271,7 @@ func (d *decoder) checkCut(s *syntax.Stmt) {
 		d.Warnf(s.Words[1].Pos, "comment-in-value", s.Keyword(),
 			"if the text after the # or ! belongs to the value, put the whole value in double quotes; "+
 				"otherwise put a space before the comment",
-			"%s is cut off at a # or !, which starts a comment, as in keepalived", s.Keyword())
+			"the value of %s is cut off at a # or !, which starts a comment, as in keepalived", s.Keyword())
 	}
 }
 
@@ -282,7 +282,7 @@ func (d *decoder) secret(s *syntax.Stmt) {
 		d.Warnf(s.Words[len(s.Words)-1].Pos, "comment-in-value", kw,
 			"to include the text after the # or !, quote the whole value, and make that change on all "+
 				"routers at the same time: "+kw+` "..."`,
-			"%s is cut off at a # or !, which starts a comment, as in keepalived", kw)
+			"the value of %s is cut off at a # or !, which starts a comment, as in keepalived", kw)
 	}
 	d.Mark() // reported once per file
 	if d.modes == nil || d.facts.exposed[at.File] {
@@ -301,7 +301,7 @@ func (d *decoder) secret(s *syntax.Stmt) {
 // masked rejects the Stars that stand for a secret.
 func (d *decoder) masked(at Pos, kw string) {
 	d.Errorf(at, "masked-secret", kw, "use the real password; clusterctl get --show-secrets prints it",
-		"%s consists only of asterisks: this is the masked form of the password", kw)
+		"the value of %s is masked: it consists only of asterisks", kw)
 }
 
 // maskedPart reports Stars in a command or path. It only warns, so that a stored generation still

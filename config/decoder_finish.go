@@ -136,7 +136,8 @@ func (d *decoder) checkStrict() {
 		d.Warnf(at, "strict-mute", "vrrp_strict",
 			"delete vrrp_strict; if the VIP is a gateway address that only forwards packets, add no_accept "+
 				"to the vrrp_instance",
-			"in strict mode the owner drops all packets to its VIPs, so clients cannot reach a service on them (%s)",
+			"in strict mode the owner drops all packets to the VIPs of %s, so clients cannot reach a "+
+				"service on them",
 			strings.Join(names, ", "))
 	}
 }
@@ -246,8 +247,8 @@ func (d *decoder) checkSyncDaemon() {
 		if len(d.facts.seen)+len(d.facts.named) > 0 {
 			if m := d.facts.mixed; m.Line > 0 {
 				d.Errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
-					"the kernel cannot sync connections (%s at %s) if a service and one of its real "+
-						"servers are of different address families", kw, at)
+					"%s at %s cannot sync connections when a real server and its virtual_server have "+
+						"different address families", kw, at)
 			}
 			return
 		}

@@ -98,7 +98,7 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 		effect := "it has no effect"
 		k := s.Scope.Lookup(o.ReadAs)
 		if k != nil {
-			effect = "it is read as " + o.ReadAs
+			effect = "quorate reads it as " + o.ReadAs
 		}
 		d.Warnf(s.Pos, "obsolete", o.Word, hint, "%s %s; %s", o.Word, o.Why, effect)
 		switch {
@@ -157,14 +157,14 @@ func (d *decoder) checkVersion(k *schema.Keyword, at Pos) {
 		}
 		d.Warnf(at, "deprecated", k.Name, hint, "%s is deprecated; keepalived also warns about it", k.Name)
 	case "no":
-		d.Infof(at, "newer-keyword", k.Name, "", "keepalived 2.2.7 does not support %s; 2.4 does", k.Name)
+		d.Infof(at, "newer-keyword", k.Name, "", "keepalived 2.2.7 does not support %q; 2.4 does", k.Name)
 	}
 }
 
 // reportFeature reports a keyword that quorate does not support.
 func (d *decoder) reportFeature(k *schema.Keyword, at Pos) {
 	if f := k.Feature; f != nil && !f.Done {
-		d.unsupported(f, at, k.Name, "in keepalived: "+lowerFirst(k.Meaning))
+		d.unsupported(f, at, k.Name, "meaning in keepalived: "+lowerFirst(k.Meaning))
 	}
 }
 
@@ -391,7 +391,7 @@ func (d *decoder) pairs(placePath, kw string, words []syntax.Word) bool {
 		k := d.schema.Option(placePath, words[i].Text)
 		if k == nil {
 			names := d.schema.ByPath[placePath].Order
-			d.bad(words[i], kw, "valid options are "+strings.Join(names, " "),
+			d.bad(words[i], kw, "valid options are "+strings.Join(names, ", "),
 				fmt.Errorf("has no option %q", lex.Shorten(words[i].Text)))
 			return false
 		}

@@ -45,8 +45,11 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 			s.Keyword(), article(what))
 		return syntax.Word{}, false
 	}
-	d.Errorf(s.Pos, "missing-value", s.Keyword(), "write: "+s.Keyword()+" "+strings.ToUpper(what),
-		"%s needs %s", s.Keyword(), article(what))
+	hint := "add the missing value"
+	if i == 1 && !strings.Contains(what, " ") {
+		hint = "write: " + s.Keyword() + " " + strings.ToUpper(what)
+	}
+	d.Errorf(s.Pos, "missing-value", s.Keyword(), hint, "%s needs %s", s.Keyword(), article(what))
 	return syntax.Word{}, false
 }
 
@@ -284,9 +287,13 @@ func (d *decoder) oneOf(w syntax.Word, kw string, names ...string) bool {
 	if slices.Contains(names, w.Text) {
 		return true
 	}
-	hint := "write one of " + strings.Join(names, " ")
+	valid := strings.Join(names, ", ")
+	hint := "write one of: " + valid
+	if len(names) == 1 {
+		hint = "only " + valid + " is valid here"
+	}
 	if n, ok := schema.Nearest(w.Text, names); ok {
-		hint = "did you mean " + n + "? valid values are " + strings.Join(names, " ")
+		hint = "did you mean " + n + "? valid values are " + valid
 	}
 	d.bad(w, kw, hint, fmt.Errorf("cannot be %q", lex.Shorten(w.Text)))
 	return false

@@ -158,9 +158,15 @@ func globalRules() []rule {
 }
 
 // ours is the remark about a keyword that keepalived does not have.
-func ours(kw string) note {
+func ours(kw string) note { return oursOn(kw, "this line") }
+
+// oursBlock is ours for a keyword that opens a block.
+func oursBlock(kw string) note { return oursOn(kw, "each line of this block") }
+
+func oursOn(kw, lines string) note {
 	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
-		"if keepalived on HOST also reads this file, put @^HOST before every line of " + kw}
+		"if keepalived also reads this file, start " + lines + " with @^ and keepalived's host name, " +
+			"such as @^lb1"}
 }
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
@@ -396,7 +402,7 @@ func syncDaemon(d *decoder, s *syntax.Stmt) {
 		words = words[1:]
 		if len(words) > 0 && d.schema.Option(P, words[0].Text) == nil {
 			d.Warnf(words[0].Pos, "obsolete", s.Keyword(), "write: id "+words[0].Text,
-				"%q: the sync daemon's ID must follow the word \"id\"", lex.Shorten(words[0].Text))
+				"the sync daemon's ID %q must follow the word \"id\"", lex.Shorten(words[0].Text))
 			if daemon.ID = d.number(words[0], s.Keyword(), "", 0, 255); !daemon.ID.Set {
 				return
 			}

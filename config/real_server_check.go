@@ -139,7 +139,8 @@ func checkRules() []rule {
 		{block: "SSL", keyword: "password", args: 1, set: password(func(d *decoder) *Value[string] { return &d.cfg.SSL.Password })},
 	}
 	for _, kind := range []string{"PATH_CHECK", "AGENT_CHECK", "REDIS_CHECK"} {
-		out = append(out, rule{block: R, keyword: kind, note: ours(kind), open: openCheck, close: closeCheck})
+		out = append(out, rule{block: R, keyword: kind, note: oursBlock(kind), open: openCheck,
+			close: closeCheck})
 		for _, r := range common {
 			switch r.keyword {
 			case "connect_ip", "connect_port", "bindto", "bind_port", "bind_if", "fwmark":

@@ -274,7 +274,7 @@ func (x *crossCheck) same(all []placed) {
 			found = append(found, mismatch{kw, text, pos, []string{b.node}})
 		}
 		differ := func(kw string, pa, pb Pos, va, vb any) {
-			add(kw, fmt.Sprintf("%s is %v on WHO and %v on %s (%s)", kw, vb, va, a.node, a.at(pa)), pb)
+			add(kw, fmt.Sprintf("%s is %v on WHO but %v on %s (%s)", kw, vb, va, a.node, a.at(pa)), pb)
 		}
 		if a.VRID.V != b.VRID.V && a.VRID.Set && b.VRID.Set {
 			differ("virtual_router_id", a.VRID.Pos, b.VRID.Pos, a.VRID.V, b.VRID.V)
@@ -294,9 +294,9 @@ func (x *crossCheck) same(all []placed) {
 				b.AuthPass.Pos)
 		}
 		if why := a.AuthHMAC.refusesHMAC(b.AuthHMAC); why != "" {
-			add("auth_hmac", fmt.Sprintf("%s %s, unlike WHO", a.node, why), b.AuthHMAC.at())
+			add("auth_hmac", fmt.Sprintf("%s %s WHO", a.node, why), b.AuthHMAC.at())
 		} else if why = b.AuthHMAC.refusesHMAC(a.AuthHMAC); why != "" {
-			add("auth_hmac", fmt.Sprintf("WHO %s, unlike %s", why, a.node), b.AuthHMAC.at())
+			add("auth_hmac", fmt.Sprintf("WHO %s %s", why, a.node), b.AuthHMAC.at())
 		}
 		if h := a.AuthHMAC; h != nil && h.Cluster && a.Name != b.Name {
 			add("vrrp_instance",
@@ -370,7 +370,7 @@ func (x *crossCheck) priorities(name string, all []placed) {
 		}
 		x.Warnf(pos, "several-masters", "state", "write \"state BACKUP\" for all directors; the priority "+
 			"decides which one becomes owner",
-			"vrrp_instance %s: state MASTER on %s", name, strings.Join(who, ", "))
+			"vrrp_instance %s has state MASTER on several directors: %s", name, strings.Join(who, ", "))
 	}
 }
 
@@ -392,8 +392,8 @@ func (x *crossCheck) samePriority(name string, all []placed) {
 			continue
 		}
 		hint := fmt.Sprintf("give each director a different priority: @%s priority NUMBER", p.node)
-		text := fmt.Sprintf("vrrp_instance %s: priority %d on %s and on %s (%s)", name, p.Priority.V,
-			strings.Join(others, ", "), p.node, p.at(p.Priority.Pos))
+		text := fmt.Sprintf("vrrp_instance %s has the same priority (%d) on %s and %s (%s)", name,
+			p.Priority.V, strings.Join(others, ", "), p.node, p.at(p.Priority.Pos))
 		if p.Priority.V == 255 {
 			x.Errorf(pos, "same-priority", "priority", hint,
 				"%s: each of these directors would own the VIPs at startup", text)
@@ -476,8 +476,9 @@ func (x *crossCheck) addresses() {
 				if old.node != node && old.Name != i.Name && old.VRID.V != i.VRID.V {
 					x.Errorf(a.Pos, "address-conflict", "virtual_ipaddress",
 						"list the VIP in the same vrrp_instance on all directors",
-						"%s belongs to vrrp_instance %s (VRID %d) on %s and to %s (VRID %d, %s) on %s: both directors would own the VIP",
-						a.Prefix.Addr(), i.Name, i.VRID.V, node, old.Name, old.VRID.V, old.Pos, old.node)
+						"%s belongs to vrrp_instance %s (VRID %d) on %s but to %s (VRID %d) on %s (%s); "+
+							"both would own the VIP",
+						a.Prefix.Addr(), i.Name, i.VRID.V, node, old.Name, old.VRID.V, old.node, old.Pos)
 				}
 			}
 		}

@@ -60,16 +60,16 @@ func (x *crossCheck) mixed(name string, all []placed) {
 	}
 	hint := "add to unicast_peer: " + strings.Join(lines, " and ")
 	if len(lacking) > 0 {
-		hint += "; remove the @ prefix from the lines unicast_peer { and }, because the block " +
-			"is missing on " + strings.Join(lacking, ", ")
+		hint += "; remove the @ prefix from the lines that open and close unicast_peer, because the " +
+			"block is missing on " + strings.Join(lacking, ", ")
 	}
 	x.List = slices.DeleteFunc(x.List, func(d Diagnostic) bool { // the hint of this one would be another
 		return d.Code == "no-unicast-peer" &&
 			slices.ContainsFunc(all, func(p placed) bool { return d.Pos == p.emptyPeers })
 	})
 	x.Errorf(first.Pos, "nodes-differ", "unicast_peer", hint,
-		"vrrp_instance %s: unicast on %s and multicast on %s; neither receives the other's adverts, so "+
-			"both would own the VIPs",
+		"vrrp_instance %s uses unicast on %s but multicast on %s; neither receives the other's adverts, "+
+			"so both would own the VIPs",
 		name, strings.Join(uni, ", "), strings.Join(multi, ", "))
 }
 
@@ -95,8 +95,8 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 		}
 		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", "add "+src.V.String()+
 			", unless NAT translates it",
-			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. Its "+
-				"unicast_peer list lacks the other director's unicast_src_ip %s (%s)", p.from.Name,
+			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The "+
+				"unicast_peer list of %[2]s lacks %[4]s, the unicast_src_ip of %[3]s (%[5]s)", p.from.Name,
 			p.from.node, p.to.node, src.V, src.Pos)
 	}
 }
@@ -192,7 +192,7 @@ func (x *crossCheck) preemption(name string, all []placed) {
 		if top.NoPreempt.V {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
 				"vrrp_instance %s: state MASTER makes %s claim the VIPs at startup even if another "+
-					"director owns them. But %s has the higher priority (%d vs. %d)",
+					"director owns them, although %s has the higher priority (%d vs. %d)",
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		} else {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
@@ -243,9 +243,10 @@ func (x *crossCheck) timers(name string, all []placed) {
 			if p.Priority.V != q.Priority.V && gap < 2*time.Millisecond {
 				x.Warnf(cmp.Or(p.Priority.Pos, p.Pos), "close-priorities", "priority",
 					"use priorities that differ by 20 or more, or a longer advert_int",
-					"vrrp_instance %s: with advert_int %s, the directors with priorities %d (%s) and %d "+
-						"(%s) take over within %s of each other, so both briefly own the VIPs",
-					name, lex.FormatSeconds(p.AdvertInt.V), p.Priority.V, p.node, q.Priority.V, q.node, gap)
+					"vrrp_instance %s: with advert_int %s, %s (priority %d) and %s (priority %d) would "+
+						"take over only %.2f ms apart, so both would briefly own the VIPs",
+					name, lex.FormatSeconds(p.AdvertInt.V), p.node, p.Priority.V, q.node, q.Priority.V,
+					gap.Seconds()*1000)
 				return
 			}
 		}
@@ -296,7 +297,7 @@ func orFault(kw string) string {
 	if kw == "track_service" {
 		return ""
 	}
-	return "write weight 0 (FAULT instead of a lower priority), or "
+	return "write weight 0, which makes a failure cause FAULT, or "
 }
 
 // services finds virtual servers that directors forward in different ways: after a takeover clients

@@ -258,9 +258,9 @@ func (d *decoder) adviseLowerPriority(u moveUnit) {
 		if script != nil {
 			d.Warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
-				"%s: with dead_interval %s, a backup can briefly take over from a stalled owner and run "+
-					"notify_master. The owner does not rerun notify_master afterwards, so the changes made "+
-					"by the backup's script are not undone",
+				"vrrp_instance %s: with dead_interval %s, a backup can briefly take over from a stalled "+
+					"owner and run notify_master. The owner does not rerun its own script afterwards, so "+
+					"the backup's changes stay in effect",
 				i.Name, lex.FormatSeconds(d.cfg.Timing(i).DeadInterval))
 		}
 	}

@@ -57,13 +57,13 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		case "label":
 			a.Label = v.Text
 			if a.Prefix.Addr().Is6() {
-				d.bad(v, kw, "remove the label", fmt.Errorf("label %q: an IPv6 address has no label",
+				d.bad(v, kw, "remove the label", fmt.Errorf("label %q is not allowed on an IPv6 address",
 					lex.Shorten(v.Text)))
 				return a, false
 			}
 			if len(v.Text) > 15 {
-				d.bad(v, kw, "shorten it", fmt.Errorf("label %q is %w: a label has at most 15 bytes",
-					lex.Shorten(v.Text), lex.ErrRange))
+				d.bad(v, kw, "shorten it", fmt.Errorf("label %q has %d bytes, which is %w 1..15",
+					lex.Shorten(v.Text), len(v.Text), lex.ErrRange))
 				return a, false
 			}
 		case "scope":
@@ -219,8 +219,8 @@ func addressList(list func(*decoder) *[]Address, kw string) setter {
 			if len(*l) > 0 && (*l)[0].Prefix.Addr().Is4() != a.Prefix.Addr().Is4() {
 				d.Errorf(a.Pos, "mixed-families", kw,
 					"move it to virtual_ipaddress_excluded, or to a separate instance",
-					"%s: an advert cannot mix IPv4 and IPv6 addresses, and the first address is %s; "+
-						"keepalived ignores addresses of the other family",
+					"%s does not match the address family of the first VIP, %s, so keepalived ignores it: "+
+						"an advert cannot mix IPv4 and IPv6",
 					a.Prefix.Addr(), (*l)[0].Prefix.Addr())
 				return
 			}

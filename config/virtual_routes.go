@@ -231,7 +231,7 @@ func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 			if k.In227 == "deprecated" {
 				d.Warnf(w.Pos, "deprecated", kw,
 					"use \"via\"; for several gateways, write \"nexthop via GATEWAY\" for each",
-					"%s is deprecated; keepalived also warns about it", w.Text)
+					"%q is deprecated; keepalived also warns about it", w.Text)
 			}
 			var x syntax.Word
 			if x, ok = l.value(w); ok {

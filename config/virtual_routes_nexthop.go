@@ -32,7 +32,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 	n := Nexthop{Weight: 1}
 	end := func() bool {
 		if !n.Via.IsValid() && n.Dev == "" {
-			return bad("write: nexthop via GATEWAY dev INTERFACE", "has neither a gateway nor an interface")
+			return bad("write: nexthop via GATEWAY dev INTERFACE", "a gateway or interface is required")
 		}
 		r.Nexthops = append(r.Nexthops, n)
 		n = Nexthop{Weight: 1}

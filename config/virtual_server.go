@@ -311,8 +311,16 @@ func (d *decoder) finishService(v *VirtualServer) {
 		if v.Protocol.Set && v.Protocol.V == "UDP" { // a server that has UDP alone would be taken out
 			check = "UDP_CHECK"
 		}
+		which := fmt.Sprintf("%d of %d real servers", n, len(v.RealServers))
+		if len(v.RealServers) == 1 {
+			which = "the only real server"
+		}
+		problem := "have no health check: they stay in service even when they are down"
+		if n == 1 {
+			problem = "has no health check: it stays in service even when it is down"
+		}
 		d.Warnf(d.facts.uncheckedAt, "no-check", "real_server", "add: "+check+" { ... }",
-			"%d of %d real servers of virtual_server %s have no health check: they stay in service even when they are down", n, len(v.RealServers), v)
+			"%s of virtual_server %s %s", which, v, problem)
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
 		d.Warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set hysteresis lower than quorum",
@@ -326,17 +334,16 @@ func (d *decoder) finishService(v *VirtualServer) {
 	}
 	if e := v.PersistenceEngine; e.Set && v.Persistence.V == 0 {
 		d.Warnf(e.Pos, "ignored", "persistence_engine", "add: persistence_timeout",
-			"persistence_engine %s works with persistence_timeout only", lex.Shorten(e.V))
+			"persistence_engine %s has no effect without persistence_timeout", lex.Shorten(e.V))
 	}
 	if v.HASuspend && !v.Addr.Set {
 		d.Warnf(v.Pos, "ignored", "ha_suspend", "delete ha_suspend",
-			"ha_suspend needs a virtual_server with an IP address, so it is ignored for %s, as in "+
-				"keepalived", v)
+			"ha_suspend is ignored, as in keepalived, because virtual_server %s has no IP address", v)
 		v.HASuspend = false
 	}
 	if v.OwnerOnly && v.FWMark.Set {
 		d.Warnf(v.Pos, "ignored", "owner_only", "delete owner_only",
-			"owner_only needs a virtual_server with an IP address, so it is ignored for %s", v)
+			"owner_only is ignored because virtual_server %s has no IP address", v)
 		v.OwnerOnly = false
 	}
 	if sorry := v.SorryServer; sorry != nil {
@@ -414,7 +421,7 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets too little traffic for its weight: lb_algo sh gives it only %d of %d hash "+
+			"real server %s gets too little traffic for its weight: lb_algo sh gives it %d of %d hash "+
 				"slots, because the weights of virtual_server %s add up to %d", first, slots, shSlots, v, total)
 	}
 }

@@ -180,8 +180,8 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 	last, err = netip.ParseAddr(b)
 	switch {
 	case err != nil || last.Is4() != first.Is4():
-		return bad("write a range such as 10.0.0.1-9", "the end of the range %q is not a valid address of the same family as its start",
-			lex.Shorten(w.Text))
+		return bad("write a range such as 10.0.0.1-9",
+			"range %q does not end in a valid address of the same family", lex.Shorten(w.Text))
 	case !first.Less(last):
 		return bad("write the lower address first", "range %q ends before it begins", lex.Shorten(w.Text))
 	}

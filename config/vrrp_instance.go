@@ -247,9 +247,8 @@ func (d *decoder) finishInstance(i *Instance) {
 		if a := i.VIPs[0]; !a.Prefix.Addr().IsLinkLocalUnicast() { // RFC 9568 5.2.9
 			d.Warnf(a.Pos, "first-address", "virtual_ipaddress",
 				"add a link-local address, such as fe80::51, as the first one",
-				"the first IPv6 address of a virtual router should be link-local, and %s is not. VRRP "+
-					"works without one, but hosts that use this router as their gateway through router "+
-					"advertisements need it", a.Prefix.Addr())
+				"the first IPv6 VIP, %s, is not link-local. VRRP still works, but hosts that learn this "+
+					"gateway from router advertisements need a link-local address", a.Prefix.Addr())
 		}
 	} else {
 		inherit(&i.Version, 2, g.VRRPVersion)

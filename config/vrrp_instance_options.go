@@ -61,7 +61,7 @@ func routerRules() []rule {
 		{block: I, keyword: "thread_timer_expired", args: 1, set: timerExpired},
 		{block: I, keyword: "track_file", each: trackList("track_file", -254, 254, func(d *decoder) *[]Track { return &d.inst.TrackFiles })},
 		{block: I, keyword: "track_process", each: trackList("track_process", -254, 254, func(d *decoder) *[]Track { return &d.inst.TrackProcesses })},
-		{block: I, keyword: "track_service", note: ours("track_service"),
+		{block: I, keyword: "track_service", note: oursBlock("track_service"),
 			each: trackList("track_service", -253, 253, func(d *decoder) *[]Track { return &d.inst.TrackServices })},
 		{block: I, keyword: "track_bfd", each: trackList("track_bfd", -253, 253, func(d *decoder) *[]Track { return &d.inst.TrackBFDs })},
 		{block: I, keyword: "virtual_routes",
@@ -108,7 +108,8 @@ func peer(d *decoder, item *syntax.Stmt) {
 		return
 	}
 	if len(i.UnicastPeers) == maxPeers {
-		d.Errorf(w.Pos, "out-of-range", kw, "list the directors only", "more than %d peers", maxPeers)
+		d.Errorf(w.Pos, "out-of-range", kw, "list the directors only",
+			"unicast_peer has more than %d entries", maxPeers)
 		return
 	}
 	for _, old := range i.UnicastPeers {
@@ -306,8 +307,8 @@ func (d *decoder) finishRouter(i *Instance) {
 			if v.set {
 				d.Warnf(v.pos, "no-unicast-peer", v.kw,
 					"add: unicast_peer { ADDRESS of each other director }",
-					"%s without unicast_peer: vrrp_instance %s uses multicast, as in keepalived", v.kw,
-					i.Name)
+					"%s is set, but vrrp_instance %s has no unicast_peer, so it uses multicast, as in "+
+						"keepalived", v.kw, i.Name)
 			}
 		}
 	}
@@ -330,7 +331,7 @@ func (d *decoder) finishRouter(i *Instance) {
 	}
 	if i.UseVMAC != nil && !i.Interface.Set && len(i.UnicastPeers) > 0 {
 		d.Warnf(i.UseVMAC.Pos, "ignored", "use_vmac", "add: interface NAME",
-			"vrrp_instance %s has no base interface for its virtual interface", i.Name)
+			"vrrp_instance %s has no interface line, so its virtual interface is not created", i.Name)
 		i.UseVMAC = nil
 	}
 	if v := i.UseVMAC; v != nil && v.IPVLAN != "" {

@@ -95,7 +95,8 @@ func (d *decoder) trackLine(item *syntax.Stmt, kw string, lo, hi int64, reverseO
 		} else if n, ok := schema.Nearest(words[0].Text, []string{"weight"}); ok {
 			hint = "did you mean " + n + "?"
 		}
-		d.bad(words[0], kw, hint, fmt.Errorf("%s is followed by %q", lex.Shorten(t.Name), lex.Shorten(words[0].Text)))
+		d.bad(words[0], kw, hint, fmt.Errorf("%s is followed by %q, but only a weight is allowed there",
+			lex.Shorten(t.Name), lex.Shorten(words[0].Text)))
 		return t, false
 	}
 	if len(words) < 2 {
@@ -239,8 +240,8 @@ func bfdRules() []rule {
 				return false
 			}
 			if len(w.Text) > 31 {
-				d.bad(w, B, "shorten it to 31 bytes", fmt.Errorf("the name %q is %w: it has %d bytes",
-					lex.Shorten(w.Text), lex.ErrRange, len(w.Text)))
+				d.bad(w, B, "shorten it to 31 bytes", fmt.Errorf("name %q has %d bytes, which is %w 1..31",
+					lex.Shorten(w.Text), len(w.Text), lex.ErrRange))
 			}
 			d.cfg.BFDs = append(d.cfg.BFDs, &BFD{Name: w.Text, Pos: s.Pos})
 			return true
@@ -363,7 +364,8 @@ func (d *decoder) checkTrackers() {
 					d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, lex.Shorten(t.Name))
 				} else {
 					d.Warnf(t.Pos, "unknown-tracker", kw, hint,
-						"there is no %s %q: %s does not track it, as in keepalived, so a failure does not move the VIPs", block, lex.Shorten(t.Name), owner)
+						"there is no %s %q, so %s does not track it, as in keepalived. A failure of that "+
+							"tracker does not move the VIPs", block, lex.Shorten(t.Name), owner)
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
 				d.Warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",

@@ -52,7 +52,8 @@ var Features = []*Feature{
 		Why: "a worker keeps its configured priority (vrrp_rt_priority); scheduling delays are logged and " +
 			"shown by \"clusterctl status\""},
 	{Name: "process-names", Never: true,
-		Why: "the process names are fixed: 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and 'clusterd: cluster'"},
+		Why: "the processes are always named 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and " +
+			"'clusterd: cluster'"},
 	{Name: "run-dir", Never: true,
 		Why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
 	{Name: "stop-time", Never: true, Why: "workers always have 5 seconds to stop"},

@@ -41,8 +41,7 @@ func (r *reader) repeat(f *frame) {
 	r.expanded += len(rep.rest.Text)
 	if r.substitutions++; r.substitutions > maxSubstitutions || r.expanded > maxExpansion {
 		r.sink.Errorf(rep.rest.Pos, "expansion-too-large", "~", "repeat fewer lines",
-			"the limit for repeated lines is exceeded: at most %d repetitions and "+
-				"%d bytes", maxSubstitutions, maxExpansion)
+			"repeated lines exceed the limit of %d repetitions or %d bytes", maxSubstitutions, maxExpansion)
 		r.stop()
 		return
 	}
@@ -201,7 +200,7 @@ func (rep *repetition) count(args [][]string, hex bool) (why string) {
 	case step == 0 || (end > start && step < 0) || (end < start && step > 0):
 		return fmt.Sprintf("cannot count from %d to %d in steps of %d", start, end, step)
 	case hex && (start < 0 || end < 0):
-		return "~SEQx takes no negative numbers"
+		return "negative numbers are not allowed"
 	case (end-start)/step > maxRepetitions:
 		return fmt.Sprintf("more than %d repetitions", maxRepetitions)
 	}
