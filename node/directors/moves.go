@@ -293,7 +293,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 			"there is no vrrp_instance or VIP %s", name)
 	case len(owners) > 1:
 		return instance, owner, refuse("clusterctl why "+shellescape.Quote(instance),
-			"%s has two owners, %s: resolve the split brain first", instance, strings.Join(owners, " and "))
+			"%s is owned by %s at the same time: resolve the split brain first", instance,
+			strings.Join(owners, " and "))
 	case len(owners) == 0 && !heard.IsValid():
 		return instance, owner, refuse("clusterctl status shows why", "%s has no owner", instance)
 	case len(owners) == 0 && d.Found[heard] != "":
@@ -329,23 +330,23 @@ func (d All) fit(name string, owner claim) error {
 			name,
 			in.Name)
 	case why != "":
-		return refuse("clusterctl status shows what to fix", "%s cannot take %s: %s", name,
+		return refuse("clusterctl status shows what to fix", "%s cannot take %s: it %s", name,
 			owner.in.Name, why)
 	}
 	return nil
 }
 
-// unfit is why an instance cannot take the place of the owner; empty: it can.
+// unfit says why a director cannot replace the owner, as a phrase without a subject, or returns "".
 func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStatus) string {
 	switch {
 	case in == nil:
-		return "it does not respond, or does not run this vrrp_instance"
+		return "does not respond, or does not run this vrrp_instance"
 	case slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }):
-		return "it is drained"
+		return "is drained"
 	case in.State != vrrp.Backup.String():
-		return in.State + " " + in.Detail
+		return "is in state " + in.State + strings.TrimSuffix(" ("+in.Detail+")", " ()")
 	case owner.Source.IsValid() && in.Master != owner.Source:
-		return fmt.Sprintf("it does not receive adverts from %v, so a failover would cause split brain",
+		return fmt.Sprintf("does not receive adverts from %v, so a failover would cause split brain",
 			owner.Source)
 	}
 	return ""
@@ -359,7 +360,7 @@ func (d All) next(in node.InstanceStatus, owner string) (best *claim, why string
 			continue
 		}
 		if bad := d.unfit(x.Name, i, in); bad != "" {
-			why += map[bool]string{true: ": ", false: "; "}[why == ""] + x.Name + ": " + bad
+			why += map[bool]string{true: ": ", false: "; "}[why == ""] + x.Name + " " + bad
 		} else if best == nil || i.Priority > best.in.Priority {
 			best = &claim{x.Name, *i}
 		}

@@ -202,16 +202,18 @@ func (h Health) worse(now Health, n int64) (out []string) {
 				continue
 			}
 			named++
-			out = append(out, fmt.Sprintf("%s of %s is down: %s", r.Server, v.Service, r.Detail))
+			out = append(out, fmt.Sprintf("real server %s of %s is down: %s", r.Server, v.Service, r.Detail))
 		}
 	}
-	if more := now.Counts.Broken - named; more > 0 {
+	if more := now.Counts.Broken - named; more == 1 {
+		out = append(out, "1 changed health check is failing")
+	} else if more > 1 {
 		out = append(out, fmt.Sprintf("%d changed health checks are failing", more))
 	}
 	for _, c := range now.Conditions {
 		if c.Critical && !slices.ContainsFunc(h.Conditions,
 			func(o node.Condition) bool { return o.Kind == c.Kind && o.Subject == c.Subject }) {
-			out = append(out, strings.TrimSpace(c.Subject+" "+c.Text))
+			out = append(out, strings.TrimPrefix(c.Subject+": "+c.Text, ": "))
 		}
 	}
 	for _, text := range now.Wrong {

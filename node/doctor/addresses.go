@@ -179,8 +179,8 @@ func (p *patient) checkLoopback() {
 	p.vips(func(a netip.Addr, _ string, i *config.Instance) {
 		for _, x := range p.Interfaces["lo"].Addrs {
 			if x.Addr() == a && i.Interface.V != "lo" {
-				p.add(Critical, "ip addr del "+shellescape.Quote(x.String())+" dev lo", "%s is on lo",
-					a).Note =
+				p.add(Critical, "ip addr del "+shellescape.Quote(x.String())+" dev lo",
+					"VIP %s is configured on lo", a).Note =
 					"find what adds the VIP to lo at boot (for example a real server setup script or " +
 						"quorate-realserver-*.service)"
 			}

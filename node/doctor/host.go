@@ -52,8 +52,8 @@ func (p *patient) checkOthers() {
 	fence := func(d firewall.Dump) bool { return d.Program == "nft" && strings.Contains(d.Text, `"quorate-fence"`) }
 	if p.Running == nil && slices.ContainsFunc(p.Firewall, fence) {
 		p.add(Critical, "nft delete table arp quorate-fence; nft delete table inet quorate-fence",
-			"%s runs VRRP on this host, but a clusterd that died has left its nftables rules", p.OtherVRRP).Why =
-			"this host does not answer for the VIPs that clusterd owned"
+			"%s runs VRRP on this host, but nftables still has the rules of a clusterd that died",
+			p.OtherVRRP).Why = "this host does not answer for the VIPs that clusterd owned"
 	}
 	if p.runsNothing() || p.Running == nil {
 		return // the other daemon serves until clusterd does
@@ -115,11 +115,12 @@ func (p *patient) checkDisk() {
 			"dmesg shows the cause; after fixing it, run mount -o remount,rw $(df --output=target " + d.Path +
 				" | tail -1)"
 	case d.Free < diskLeast:
-		p.add(Warning, "", "%s has %d MB left", d.Path,
-			d.Free>>20).Note = "free disk space: du -xhd2 / | sort -h | tail; journalctl --vacuum-size=200M"
+		p.add(Warning, "", "%s has %d MB left", d.Path, d.Free>>20).Note =
+			"to find what uses the space, run du -xhd2 / | sort -h | tail; to shrink the system journal, " +
+				"run journalctl --vacuum-size=200M"
 	case d.Inodes < inodesLeast:
-		p.add(Warning, "", "the file system of %s has %d inodes left", d.Path,
-			d.Inodes).Note = "delete small files: du -x --inodes -d2 / | sort -n | tail"
+		p.add(Warning, "", "the file system of %s has %d inodes left", d.Path, d.Inodes).Note =
+			"delete unneeded files; to find them, run du -x --inodes -d2 / | sort -n | tail"
 	}
 }
 

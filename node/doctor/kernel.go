@@ -149,6 +149,9 @@ func (p *patient) checkStuck() {
 		if s.Open > 0 { // clients that were there before may still be trying
 			h, open = Warning, fmt.Sprintf("%d are established", s.Open)
 		}
+		if s.Open == 1 {
+			open = "1 is established"
+		}
 		if s.Waiting < stuckLeast || s.Waiting <= s.Open {
 			continue
 		}

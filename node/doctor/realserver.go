@@ -100,7 +100,7 @@ func (p *patient) serverAddress() {
 			}
 		}
 		if !there {
-			p.add(Critical, s.setup(), "%s is not on %s", s.VIP, s.device()).Note = setupNote
+			p.add(Critical, s.setup(), "VIP %s is missing from %s", s.VIP, s.device()).Note = setupNote
 		} else if dev := s.device(); !p.Interfaces[dev].Up {
 			p.add(Critical, "ip link set "+shellescape.Quote(dev)+" up", "%s is down", dev)
 		}

@@ -116,9 +116,9 @@ func (p *patient) checkVRID() {
 			if !slices.ContainsFunc(i.VIPs, func(a config.Address) bool {
 				return slices.Contains(h.VIPs, a.Prefix.Addr())
 			}) {
-				p.add(Critical, "", "%s sends adverts with virtual_router_id %d on %s, for %s", h.Src, h.VRID, h.Dev,
-					some(texts(h.VIPs))).Note = "choose another virtual_router_id on all directors; " +
-					p.free(h.Dev)
+				p.add(Critical, "", "%s already uses virtual_router_id %d on %s for other VIPs: %s",
+					h.Src, h.VRID, h.Dev, some(texts(h.VIPs))).Note =
+					"choose another virtual_router_id on all directors; " + p.free(h.Dev)
 			}
 		}
 	}

@@ -62,7 +62,7 @@ func lacking(cfg *config.Config, gens *generations.Dir, name string) (out []doct
 			continue
 		}
 		f := doctor.Finding{Check: doctor.Lacking, Harm: doctor.Warning, Found: d.Message, Note: d.Hint,
-			Why: "required by the configuration at " + d.Pos.String()}
+			Why: "this affects the configuration at " + d.Pos.String()}
 		if d.Severity == config.Error {
 			f.Harm = doctor.Critical
 		}

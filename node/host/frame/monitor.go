@@ -97,7 +97,9 @@ func VirtualAddresses(c *config.Config) *map[netip.Addr]bool {
 // OpenMonitor starts to listen on an Ethernet interface.
 func OpenMonitor(name string, index int, mac [6]byte, vips *atomic.Pointer[map[netip.Addr]bool],
 	out func(any)) (*Monitor, error) {
-	fail := func(err error) (*Monitor, error) { return nil, fmt.Errorf("monitor on %s: %w", name, err) }
+	fail := func(err error) (*Monitor, error) {
+		return nil, fmt.Errorf("cannot monitor VRRP, ARP and NDP traffic on %s: %w", name, err)
+	}
 	// 0: nothing until bound. Without SOCK_NONBLOCK it stays out of Go's poller; all calls have
 	// MSG_DONTWAIT.
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)

@@ -30,7 +30,7 @@ type Socket struct {
 // OpenSocket hears the adverts for a group on an interface, and sends.
 func OpenSocket(name string, index int, kind node.Socket) (*Socket, error) {
 	fail := func(err error) (*Socket, error) {
-		return nil, fmt.Errorf("packet socket on %s: %w", name, err)
+		return nil, fmt.Errorf("cannot open a packet socket on %s: %w", name, err)
 	}
 	// 0: nothing until bound
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)

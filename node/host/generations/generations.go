@@ -71,21 +71,21 @@ func (s *Dir) readFile(name string) ([]byte, error) { return s.file(name).Read()
 // Save writes a generation and returns once it is on the disk.
 func (s *Dir) Save(g cluster.Generation) error {
 	if err := g.Check(); err != nil {
-		return fmt.Errorf("not saved: %w", err)
+		return fmt.Errorf("cannot save generation %d: %w", g.Number, err)
 	}
 	value, err := g.Pack(nil)
 	if err != nil {
 		return fmt.Errorf("generation %d: %w", g.Number, err)
 	}
 	if _, err := s.Head(g.Number); errors.Is(err, statedir.ErrNewer) {
-		return fmt.Errorf("not saved: %w", err)
+		return fmt.Errorf("cannot save generation %d: %w", g.Number, err)
 	}
 	// The value begins with a JSON object. In the store, the schema version covers its format.
 	value = append(fmt.Appendf(nil, `{"version":%d,`, statedir.Version), value[1:]...)
 	// The sum also covers what Hash does not: author, time, message.
 	b := append(fmt.Appendf(nil, "%x\n", sha256.Sum256(value)), value...)
 	if err := s.write(s.name(g.Number), b); err != nil {
-		return fmt.Errorf("save generation %d: %w", g.Number, err)
+		return fmt.Errorf("cannot save generation %d: %w", g.Number, err)
 	}
 	_ = os.Remove(s.oldName(g.Number))
 	s.prune(g.Number)
@@ -182,10 +182,10 @@ func (s *Dir) SetActive(n int64) error {
 		_, err = readableValue(path, b)
 	}
 	if err != nil {
-		return fmt.Errorf("activate: %w", err)
+		return fmt.Errorf("cannot activate generation %d: %w", n, err)
 	}
 	if err := s.writeBoth(filepath.Join(s.Path, activeName), fmt.Appendf(nil, "%d\n", n)); err != nil {
-		return fmt.Errorf("activate generation %d: %w", n, err)
+		return fmt.Errorf("cannot activate generation %d: %w", n, err)
 	}
 	s.dropSparesExcept(path)
 	statedir.WriteSpare(path, b, s.write)

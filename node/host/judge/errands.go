@@ -83,7 +83,7 @@ func firewall(e Errands, node string) config.Diagnostics {
 	}
 	return config.Diagnostics{{Severity: config.Error, Code: CodeForeignTable, Pos: table.Pos,
 		Keyword: "nftables", Message: fmt.Sprintf("on %s: %v", node, err),
-		Hint: "choose a table name that is not in use. If keepalived left this table behind, delete it: "+
+		Hint: "choose a table name that is not in use. If keepalived left this table behind, delete it: " +
 			"nft delete table inet " + theirs.Name}}
 }
 

@@ -87,7 +87,7 @@ func TestJudge(t *testing.T) {
 		{"not executable", instance("notify_master DIR/plain.sh"), "script DIR/plain.sh is not executable " +
 			"on d1 [script-not-runnable]"},
 		{"not executable by its user", instance(`notify_fault "DIR/mine.sh now" nobody`),
-			"script DIR/mine.sh is not executable by nobody on d1 [script-not-runnable]"},
+			"script DIR/mine.sh is not executable by user nobody on d1 [script-not-runnable]"},
 		{"a directory", instance("notify_backup DIR"), "script DIR is not executable on d1 " +
 			"[script-not-runnable]"},
 		{"no such user", instance(`notify_stop "DIR/good.sh" nosuchuser`), `user "nosuchuser" does not exist on this host [script-missing]`},
@@ -100,7 +100,8 @@ func TestJudge(t *testing.T) {
 		{"no interpreter", instance("notify DIR/perl.sh"),
 			`needs the interpreter "/opt/nowhere/perl", which does not exist on d1 [script-not-runnable]`},
 		{"others may write it", instance("notify DIR/open.sh"),
-			"script DIR/open.sh is never run on d1 (enable_script_security): DIR/open.sh is not owned by root, or is writable by others [unsafe-script]"},
+			"enable_script_security forbids running DIR/open.sh as root on d1: " +
+				"DIR/open.sh is not owned by root, or is writable by others [unsafe-script]"},
 		{"others may write it, but it is not root that runs it", instance("notify DIR/open.sh nobody"), ""},
 		{"others may write what it runs", instance("notify \"/bin/sh DIR/loose.sh\""),
 			"/bin/sh runs DIR/loose.sh as root on d1, but other users can modify that file: DIR/loose.sh is not owned by root, or is writable by others [unsafe-argument]"},

@@ -106,7 +106,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		if !st.Mode().IsRegular() || !mayRun(st, cred) {
 			who := ""
 			if cred != nil && st.Mode()&0o111 != 0 {
-				who = " by " + cmp.Or(c.User, id.User)
+				who = " by user " + cmp.Or(c.User, id.User)
 			}
 			hint := "chmod +x " + shellescape.Quote(path)
 			add(CodeNotRunnable, hint+until[c.Block],
@@ -128,7 +128,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			add(CodeUnsafeProgram,
 				"make the reported path owned and writable only by root (chown root, chmod go-w), or run "+
 					"the script as another user",
-				"script %s is never run on %s (enable_script_security): %v", path, node, weak)
+				"enable_script_security forbids running %s as root on %s: %v", path, node, weak)
 		} else if weak != nil {
 			add(CodeUnsafeProgram,
 				"make the reported path owned and writable only by root (chown root, chmod go-w), or run "+

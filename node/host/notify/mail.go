@@ -181,11 +181,11 @@ func (m *Mailer) run(ctx context.Context) {
 		}
 		if _, err := to.Send(ctx, l.mail()); err != nil {
 			if ctx.Err() == nil {
-				m.trouble(fmt.Errorf("mail %q to %s: %w", l.subject, to.server, err))
+				m.trouble(fmt.Errorf("cannot send mail %q via %s: %w", l.subject, to.server, err))
 			}
 			failing = true
 			if errors.Is(err, ErrMailRejected) && m.rejected(l) {
-				m.log.Warn("mail dropped", "subject", l.subject, "error", err)
+				m.log.Warn("dropped a mail that the server keeps rejecting", "subject", l.subject, "error", err)
 				pause = m.retry
 				continue
 			}

@@ -59,7 +59,7 @@ func FollowAddresses(ctx context.Context, list []netip.Addr, tell func(node.Pres
 	follow(ctx, func(changed chan netlink.AddrUpdate, done chan struct{}) error {
 		err := netlink.AddrSubscribeWithOptions(changed, done,
 			netlink.AddrSubscribeOptions{ErrorCallback: func(error) {}})
-		trouble("subscribe to addresses", err)
+		trouble("address change notifications", err)
 		return err
 	}, look)
 }

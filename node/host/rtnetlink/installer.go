@@ -244,7 +244,8 @@ func (q *Installer) Close() []error {
 	case <-time.After(closeLimit):
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return append(q.failures, fmt.Errorf("%d changes were not made within %v", len(q.order), closeLimit))
+		return append(q.failures,
+			fmt.Errorf("timed out after %v with network changes still pending: %d", closeLimit, len(q.order)))
 	}
 	return q.failures
 }

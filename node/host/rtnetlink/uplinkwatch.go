@@ -57,7 +57,7 @@ func FollowUplinks(ctx context.Context, to []netip.Addr, tell func(node.Uplinks)
 	follow(ctx, func(changed chan netlink.LinkUpdate, done chan struct{}) error {
 		err := netlink.LinkSubscribeWithOptions(changed, done,
 			netlink.LinkSubscribeOptions{ErrorCallback: func(error) {}})
-		trouble("subscribe to interfaces", err)
+		trouble("interface change notifications", err)
 		return err
 	}, look)
 }

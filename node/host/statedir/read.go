@@ -39,7 +39,8 @@ func ReadFile(dir, name string) ([]byte, error) {
 		return nil, whole(err)
 	}
 	if !st.Mode().IsRegular() || st.Size() > maxFile {
-		return nil, fmt.Errorf("%s is not a regular file of at most %d bytes", filepath.Join(dir, name), maxFile)
+		return nil, fmt.Errorf("%s is not a regular file, or is larger than %d bytes",
+			filepath.Join(dir, name), maxFile)
 	}
 	b := make([]byte, st.Size())
 	n, err := io.ReadFull(f, b)

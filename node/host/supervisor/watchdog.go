@@ -82,7 +82,7 @@ type ExitError struct {
 
 func (e *ExitError) Error() string {
 	if e.How != "" {
-		return fmt.Sprintf("worker %s %s, and is not restarted because clusterd runs with -R",
+		return fmt.Sprintf("worker %s died (%s) and is not restarted because clusterd runs with -R",
 			e.Worker, e.How)
 	}
 	return fmt.Sprintf("worker %s exited with status %d, a permanent failure", e.Worker, e.Code)

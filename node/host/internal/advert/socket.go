@@ -38,7 +38,7 @@ func Open(name string, index int, kind node.Socket) (*Socket, error) {
 		proto = unix.IPPROTO_AH
 	}
 	fail := func(err error) (*Socket, error) {
-		return nil, fmt.Errorf("VRRP socket (%s) on %s: %w", kind, name, err)
+		return nil, fmt.Errorf("cannot open the VRRP socket (%s) on %s: %w", kind, name, err)
 	}
 	fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, proto)
 	if err != nil {
@@ -165,7 +165,7 @@ func (s *Socket) Send(p vrrp.Packet) error {
 		err = nowait.SendIP(s.fd, payload, s.oob, p.Dst, s.index, flags)
 	}
 	if err != nil {
-		return fmt.Errorf("send advert on %s from %s: %w", s.Interface, p.Src, err)
+		return fmt.Errorf("cannot send an advert on %s from %s: %w", s.Interface, p.Src, err)
 	}
 	return nil
 }
@@ -201,7 +201,8 @@ func (s *Socket) SendFrom(mac [6]byte, p vrrp.Packet) error {
 		return s.Send(p)
 	}
 	if err != nil {
-		return fmt.Errorf("send advert on %s from %s, %s: %w", s.Interface, p.Src, node.MAC(mac), err)
+		return fmt.Errorf("cannot send an advert on %s from %s (%s): %w",
+			s.Interface, p.Src, node.MAC(mac), err)
 	}
 	return nil
 }
@@ -240,7 +241,7 @@ func (s *Socket) Receive(buf []byte, each func(vrrp.Packet)) error {
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EINTR):
 			return nil
 		case err != nil:
-			return fmt.Errorf("receive on %s: %w", s.Interface, err)
+			return fmt.Errorf("cannot receive adverts on %s: %w", s.Interface, err)
 		case ok:
 			each(p)
 		}

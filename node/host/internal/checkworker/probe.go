@@ -47,7 +47,7 @@ func newProber(l *loop.Loop, scripts *notify.Scripts, policy *scriptpolicy.Polic
 	plain, others := probeSlots()
 	batch, err := probe.NewBatch(plain, func(list []probe.Answer) { l.Post(list) })
 	if err != nil {
-		return nil, fmt.Errorf("health checks: %w", err)
+		return nil, fmt.Errorf("cannot set up health checks: %w", err)
 	}
 	return &prober{loop: l, scripts: scripts, policy: policy, batch: batch,
 		slots: make(chan struct{}, others), twins: newTwins()}, nil

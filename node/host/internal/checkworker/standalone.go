@@ -17,7 +17,8 @@ import (
 func (w *worker) serve(ctx context.Context) {
 	sock, err := ctlsock.Listen(w.cfg.RunDir)
 	if err != nil {
-		w.cfg.Log.Warn("cannot serve clusterctl services", "error", err)
+		w.cfg.Log.Warn("cannot open the control socket, so \"clusterctl services\" is unavailable",
+			"error", err)
 		return
 	}
 	srv := &http.Server{ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,

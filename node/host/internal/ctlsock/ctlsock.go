@@ -27,7 +27,7 @@ func Listen(dir string) (net.Listener, error) {
 // another clusterd is listening.
 func Bind(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("run directory: %w", err)
+		return nil, fmt.Errorf("cannot create the run directory: %w", err)
 	}
 	path := filepath.Join(dir, "ctl.sock")
 	if c, err := net.Dial("unix", path); err == nil {
@@ -40,19 +40,19 @@ func Bind(dir string) (*os.File, error) {
 	// Bind in a private directory, so that the socket is never accessible before its mode is set.
 	tmp, err := os.MkdirTemp(dir, ".ctl-")
 	if err != nil {
-		return nil, fmt.Errorf("control socket: %w", err)
+		return nil, fmt.Errorf("cannot create the control socket: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(tmp) }()
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, fmt.Errorf("control socket: %w", err)
+		return nil, fmt.Errorf("cannot create the control socket: %w", err)
 	}
 	f, made := os.NewFile(uintptr(fd), path), filepath.Join(tmp, "s")
 	if err = unix.Bind(fd, &unix.SockaddrUnix{Name: made}); err == nil {
 		err = errors.Join(os.Chmod(made, 0o660), os.Rename(made, path))
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("control socket: %w", err), f.Close())
+		return nil, errors.Join(fmt.Errorf("cannot create the control socket: %w", err), f.Close())
 	}
 	return f, nil
 }

@@ -67,8 +67,8 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("the directors may send the same client to different real "+
-				"servers: cannot turn off %s to sort the real servers: %w", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot turn off %s to sort the real servers (%w), so the "+
+				"directors may send the same client to different real servers", expireNoDest, err), t.save())
 		}
 		return nil
 	})

@@ -142,11 +142,15 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 		}
 		if err != nil {
 			t.kept.Sysctls = t.kept.Sysctls[:len(t.kept.Sysctls)-1]
-			errs = append(errs, fmt.Errorf("cannot change %s from %s, so %s: %w",
-				v.Name, now, v.Otherwise, err))
+			err = fmt.Errorf("cannot change %s from %s to %s: %w", v.Name, now, v.Want, err)
+			if v.Otherwise != "" {
+				err = fmt.Errorf("%w; as a result, %s", err, v.Otherwise)
+			}
+			errs = append(errs, err)
 			continue
 		}
-		t.log.Info("set "+v.Name+" until services are removed", "value", v.Want, "before", now)
+		t.log.Info("changed "+v.Name+"; it is restored when the services are removed",
+			"value", v.Want, "before", now)
 	}
 	return errors.Join(errs...)
 }

@@ -154,8 +154,8 @@ func (l *Loop) yield() {
 	next.RTPriority = config.Value[int]{}
 	_, err := l.sched.apply(next)
 	l.report.SetError("real-time scheduling",
-		fmt.Errorf("this worker now runs with normal instead of real-time priority: it ran for %v without "+
-			"a pause, and reached the limit %s_rlimit_rttime", was.RTTime.V, l.cfg.Name))
+		fmt.Errorf("the %s worker lost its real-time priority: it ran for %v without a pause, and reached "+
+			"the limit %s_rlimit_rttime", l.cfg.Name, was.RTTime.V, l.cfg.Name))
 	l.report.SetError("scheduling", err)
 }
 

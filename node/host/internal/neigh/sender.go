@@ -72,7 +72,7 @@ func (s *Sender) send(frame []byte, err error, p Target) error {
 		return err
 	}
 	if err := SendFrame(s.fd, p.Index, frame, 0); err != nil {
-		return fmt.Errorf("announcement of %s on %s: %w", p.Key.Addr, p.Key.Dev, err)
+		return fmt.Errorf("cannot announce VIP %s on %s: %w", p.Key.Addr, p.Key.Dev, err)
 	}
 	return nil
 }

@@ -69,9 +69,8 @@ func refusedSets(t *nftables.Table) (v4, v6 *nftables.Set) {
 type ForeignTableError struct{ Name string }
 
 func (e *ForeignTableError) Error() string {
-	return fmt.Sprintf("nftables: the table inet %s contains rules that clusterd did not create, and is "+
-		"left unchanged",
-		e.Name)
+	return fmt.Sprintf("the nftables table inet %s is left unchanged, because it contains rules that "+
+		"clusterd did not create", e.Name)
 }
 
 // CheckTable returns a ForeignTableError if the table exists and its sets and chains are not ours. A
@@ -139,7 +138,7 @@ func (f *Firewall) Set(how TableStyle, list []netip.Addr) error {
 		if errors.As(err, &theirs) {
 			return err
 		}
-		return fmt.Errorf("nftables: %w: %w", err, errNoFirewall)
+		return fmt.Errorf("%w (%w)", errNoFirewall, err)
 	}
 	f.known, f.installed = true, slices.Clone(list)
 	return nil

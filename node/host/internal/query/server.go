@@ -157,9 +157,11 @@ func (s *Server) Reply(id uint64, answer any, why error) {
 		return
 	}
 	data, err := json.Marshal(answer)
-	if err != nil || len(data) > maxAnswer {
-		s.Deny(id, fmt.Errorf("the answer to the query is too large or cannot be encoded (%d bytes, "+
-			"encoding error: %v)", len(data), err))
+	if len(data) > maxAnswer {
+		err = fmt.Errorf("it is too large (%d bytes)", len(data))
+	}
+	if err != nil {
+		s.Deny(id, fmt.Errorf("cannot send the answer to the query: %w", err))
 		return
 	}
 	m := supervisor.Message{Kind: supervisor.KindAnswer, Worker: s.name, ID: id}

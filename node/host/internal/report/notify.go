@@ -14,18 +14,21 @@ import (
 func (r *Reporter) ScriptResult(v notify.Notified) {
 	if r.trackSlow(v); v.Slow {
 		r.Event(node.Entry{Instance: v.Instance, Event: node.EventNotifySlow, To: v.State, Warn: true,
-			Detail: fmt.Sprintf("%s: still running after %v (process %d)", v.Script, v.Took, v.PID)})
+			Detail: fmt.Sprintf("%s (PID %d) is still running after %v", v.Script, v.PID, v.Took)})
 		return
 	}
 	entry := node.Entry{Instance: v.Instance, Event: node.EventNotifyDone, To: v.State,
-		Detail: fmt.Sprintf("%s: %s in %v", v.Script, v.Detail, v.Took)}
+		Detail: v.Script + ": " + v.Detail}
+	if v.PID != 0 {
+		entry.Detail += fmt.Sprintf(" (ran for %v)", v.Took)
+	}
 	key := "notify " + v.Instance + " " + v.Script
 	if !v.Failed {
 		r.Clear(key)
 	} else {
 		entry.Event, entry.Warn = node.EventNotifyFailed, true
 		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
-			Text: fmt.Sprintf("the notify script for %s failed: %s: %s", v.State, v.Script, v.Detail),
+			Text: fmt.Sprintf("the notify script %s for %s failed: %s", v.Script, v.State, v.Detail),
 			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") +
 				"; then do manually what the failed script should have done"})
 	}
@@ -46,10 +49,10 @@ func (r *Reporter) trackSlow(v notify.Notified) {
 		return
 	}
 	oldest := own[0]
-	text := fmt.Sprintf("the notify script for %s has been running for more than %v: %s (process %d)",
+	text := fmt.Sprintf("the notify script for %s has been running for more than %v: %s (PID %d)",
 		oldest.State, oldest.Took, oldest.Script, oldest.PID)
 	if len(own) > 1 {
-		text += fmt.Sprintf(", and %d more", len(own)-1)
+		text += fmt.Sprintf("; %d notify scripts are slow in total", len(own))
 	}
 	r.keep(key, node.Condition{Kind: node.EventNotifySlow, Subject: v.Instance, Remark: true, Text: text,
 		Todo: fmt.Sprintf("run kill -- -%d if the script hangs. To limit the run time of notify scripts, "+
@@ -75,6 +78,6 @@ func (r *Reporter) MailResult(err error) {
 		}
 		r.keep(key, node.Condition{Kind: node.EventMailFailed, Remark: true,
 			Text: "notification mail is not delivered",
-			Todo: "journalctl -u clusterd | grep mail; clusterd retries automatically"})
+			Todo: "clusterd retries automatically; for the cause, run journalctl -u clusterd | grep mail"})
 	}
 }

@@ -75,7 +75,7 @@ func (r *Reporter) Event(e node.Entry) {
 // SetError reports a host error when it appears or changes, and its recovery when err is nil. The key
 // names what is failing.
 func (r *Reporter) SetError(key string, err error) {
-	c := node.Condition{Todo: "journalctl -u clusterd; clusterd retries automatically"}
+	c := node.Condition{Todo: "clusterd retries automatically; for details, run journalctl -u clusterd"}
 	if err != nil {
 		c.Text = err.Error()
 	}
@@ -89,7 +89,7 @@ func (r *Reporter) SetCondition(key string, c node.Condition) {
 	switch {
 	case c.Text == "" && known:
 		r.Clear(key)
-		r.Event(node.Entry{Event: node.EventHostRecovered, Detail: key + " works again"})
+		r.Event(node.Entry{Event: node.EventHostRecovered, Detail: "the problem with " + key + " is over"})
 	case c.Text != "" && (!known || was.Text != c.Text):
 		r.keep(key, c)
 		r.Event(node.Entry{Event: c.Kind, Detail: c.Text, Warn: true})
@@ -130,9 +130,12 @@ func (r *Reporter) Track(now []node.Condition) {
 	}
 	for _, c := range now {
 		if !c.Reported && !has(r.known, c) {
-			detail := c.Text + ": " + c.Todo
+			detail := c.Text
 			if d := (clock.Instant() - c.SinceAt).Round(time.Second); d > time.Second {
-				detail = fmt.Sprintf("ongoing for %v: %s", d, detail)
+				detail = fmt.Sprintf("%s (ongoing for %v)", detail, d)
+			}
+			if c.Todo != "" {
+				detail += ". What to do: " + c.Todo
 			}
 			r.Event(node.Entry{Event: c.Kind, Instance: c.Subject, Detail: detail, Warn: true})
 		}

@@ -168,7 +168,7 @@ func (f *Manager) daemonsUpdated(r syncdaemon.Result) {
 	var held node.Condition
 	if errors.Is(err, unix.EADDRINUSE) {
 		if who := f.holders(); who != "" {
-			err = fmt.Errorf("%w: held by %s", err, who)
+			err = fmt.Errorf("%w; the port is held by %s", err, who)
 		}
 		held = node.Condition{Text: "connection sync is not running: " + err.Error(),
 			Todo: "stop the process that uses the port; clusterd retries automatically"}
