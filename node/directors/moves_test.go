@@ -62,7 +62,8 @@ func TestMoves(t *testing.T) {
 			if name != "d1" {
 				in.State = "FAULT"
 			}
-		}, drain("d1"), "no other director can take VI_1 from d1: d2 is in state FAULT; d3 is in state FAULT"},
+		}, drain("d1"),
+			"no other director can take VI_1 from d1: d2 is in state FAULT; d3 is in state FAULT"},
 		{"one of two owners", func(name string, in *node.InstanceStatus) {
 			if in.State = "MASTER"; name == "d3" {
 				in.State, in.Master = "BACKUP", netip.MustParseAddr("10.0.0.2")

@@ -185,7 +185,8 @@ func (m *Mailer) run(ctx context.Context) {
 			}
 			failing = true
 			if errors.Is(err, ErrMailRejected) && m.rejected(l) {
-				m.log.Warn("dropped a mail that the server keeps rejecting", "subject", l.subject, "error", err)
+				m.log.Warn("dropped a mail that the server keeps rejecting",
+					"subject", l.subject, "error", err)
 				pause = m.retry
 				continue
 			}
