@@ -33,7 +33,7 @@ const CommandVersion = 2
 const MaxCommandBytes = MaxTxnBytes + 64<<10
 
 // ErrVersion is returned for bytes of a version this program does not know.
-var ErrVersion = errors.New("written by a newer version of this program")
+var ErrVersion = errors.New("written by a newer release of quorate")
 
 // Version is the one that it is encoded in.
 func (c Command) Version() int {
@@ -104,7 +104,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	r := reader{b: b}
 	version := r.byte()
 	if r.err == nil && (version < 1 || version > CommandVersion) {
-		return c, fmt.Errorf("command version %d: %w; the highest supported version is %d",
+		return c, fmt.Errorf("the command (version %d) was %w; this release reads up to version %d",
 			version, ErrVersion,
 			CommandVersion)
 	}
@@ -132,7 +132,7 @@ func DecodeCommand(b []byte) (Command, error) {
 		c.Lease = LeaseChange{LeaseKind(r.byte()), LeaseID(r.number()), time.Duration(r.number())}
 	}
 	if err := r.end(); err != nil {
-		return Command{}, fmt.Errorf("command: %w", err)
+		return Command{}, fmt.Errorf("malformed command: %w", err)
 	}
 	return c, nil
 }

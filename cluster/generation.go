@@ -172,7 +172,7 @@ func decodeGeneration(b []byte, whole func(n int64) (Generation, error)) (Genera
 	}
 	var g Generation
 	if err := json.Unmarshal(b, &g); err != nil {
-		return Generation{}, fmt.Errorf("generation: %w", err)
+		return Generation{}, fmt.Errorf("cannot decode a generation: %w", err)
 	}
 	if err := g.Check(); err != nil {
 		return Generation{}, err

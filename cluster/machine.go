@@ -37,8 +37,8 @@ func (t Txn) Check() error {
 	}
 	for _, c := range t.If {
 		if c.ModRev < 0 {
-			return fmt.Errorf("transaction: compare of key %q with revision %d is invalid: a revision "+
-				"cannot be negative (0 means the key must not exist)", c.Key, c.ModRev)
+			return fmt.Errorf("transaction compares key %q with the negative revision %d; "+
+				"use 0 to require that the key does not exist", c.Key, c.ModRev)
 		}
 		if err := check("compare", c.Key, nil); err != nil {
 			return err
@@ -114,7 +114,7 @@ func (m *Machine) Range(prefix string) []KV {
 // RangeAt is Range at an earlier revision, see Store.
 func (m *Machine) RangeAt(prefix string, rev int64) ([]KV, error) {
 	if rev > m.rev {
-		return nil, fmt.Errorf("revision %d: %w: the latest revision is %d", rev, ErrFuture, m.rev)
+		return nil, fmt.Errorf("%w (requested %d, latest %d)", ErrFuture, rev, m.rev)
 	}
 	if rev < m.hist.compacted {
 		return nil, fmt.Errorf("revision %d: %w: the oldest available revision is %d", rev, ErrCompacted,

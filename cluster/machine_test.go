@@ -384,7 +384,7 @@ func TestTxnCheck(t *testing.T) {
 		{Txn{Then: []Op{{}}}, "operation without a key"},
 		{Txn{Else: []Op{{}}}, "operation without a key"},
 		{Txn{If: []Compare{{}}}, "compare without a key"},
-		{Txn{If: []Compare{{"/a", -1}}}, `compare of key "/a" with revision -1`},
+		{Txn{If: []Compare{{"/a", -1}}}, `compares key "/a" with the negative revision -1`},
 		{Txn{Then: []Op{{Key: long}}}, "is too long (513 bytes); the limit is 512"},
 		{Txn{Then: []Op{{Key: "/a", Value: make([]byte, MaxTxnBytes)}}}, "transaction has 16777218 bytes; at most 16777216"},
 		{Txn{Then: make([]Op, MaxTxnOps+1)}, "4097 conditions and operations; at most 4096"},

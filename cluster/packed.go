@@ -117,7 +117,7 @@ func IsPacked(b []byte) bool {
 func unpackHead(b []byte) (p packed, rest []byte, err error) {
 	line, rest, _ := bytes.Cut(b, []byte("\n"))
 	if err := json.Unmarshal(line, &p); err != nil {
-		return p, nil, fmt.Errorf("generation: %w", err)
+		return p, nil, fmt.Errorf("cannot decode a generation: %w", err)
 	}
 	size := 0
 	for name, n := range p.Sizes {

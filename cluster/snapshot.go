@@ -84,8 +84,8 @@ func (m *Machine) Restore(b []byte) error {
 		return fmt.Errorf("%w: it does not begin with %q and a version", ErrCorrupt, snapshotMagic)
 	}
 	if version > snapshotVersion {
-		return fmt.Errorf("snapshot version %d: %w; the highest supported version is %d", version, ErrVersion,
-			snapshotVersion)
+		return fmt.Errorf("the snapshot (version %d) was %w; this release reads up to version %d",
+			version, ErrVersion, snapshotVersion)
 	}
 	body, sum := b[:len(b)-4], binary.BigEndian.Uint32(b[len(b)-4:])
 	if got := Checksum(0, body); got != sum {
@@ -156,7 +156,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		ls = append(ls, l)
 	}
 	if r.err == nil && last == 0 {
-		r.fail("the snapshot is inconsistent: it has a lease section, but its highest lease ID is 0")
+		r.fail("the snapshot has a lease section, but its highest lease ID is 0")
 	}
 	return last, ls
 }

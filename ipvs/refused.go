@@ -26,7 +26,7 @@ func (r Refused) Error() string {
 	if len(r) == 1 {
 		return r[0].Error()
 	}
-	return fmt.Sprintf("%v (and %d more refused)", r[0], len(r)-1)
+	return fmt.Sprintf("%v (the kernel also rejected %d more)", r[0], len(r)-1)
 }
 
 // Unwrap returns each OpError.

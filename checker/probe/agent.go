@@ -28,7 +28,7 @@ const (
 func agent(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	line, err := answer(ctx, c)
 	if err != nil {
-		r := failed("the agent does not answer: %s", words(ctx, err, c))
+		r := failed("cannot query the agent: %s", words(ctx, err, c))
 		r.Silent = ctx.Err() == nil
 		return r
 	}

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/youmark/pkcs8"
 
 	"quorate/config"
@@ -198,10 +199,11 @@ func parseKey(f *config.TLSFiles, data []byte) (crypto.Signer, error) {
 	switch {
 	case errors.Is(err, x509.IncorrectPasswordError):
 		return nil, &sslError{CodeBadSSLFile, "password", f.Password.Pos,
-			"the password does not decrypt the key in " + f.Key.V, "correct the password; test it with openssl pkey -noout -in FILE"}
+			"the password does not decrypt the key in " + f.Key.V,
+			"correct the password; test it with openssl pkey -noout -in " + shellescape.Quote(f.Key.V)}
 	case err != nil:
-		return nil, bad("encrypt it again with openssl pkey -aes256 -in FILE -out NEW",
-			"cannot decrypt the key in %s: %v", f.Key.V, err)
+		return nil, bad("encrypt it again with openssl pkey -aes256 -in "+shellescape.Quote(f.Key.V)+
+			" -out NEW", "cannot decrypt the key in %s: %v", f.Key.V, err)
 	}
 	return key, nil
 }

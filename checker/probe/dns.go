@@ -23,7 +23,9 @@ func query(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	case err != nil:
 		return failed("%s: %s", about, words(ctx, err, c))
 	case code != dns.RcodeSuccess:
-		return failed("%s: answered %s", about, rcode(code))
+		return failed("%s: the server answered %s", about, rcode(code))
+	case answers == 1:
+		return good(about + ": 1 answer")
 	}
 	return good(fmt.Sprintf("%s: %d answers", about, answers))
 }

@@ -103,8 +103,8 @@ func TestDNS(t *testing.T) {
 		want  string
 	}{
 		{"", true, "SOA .: 0 answers"},
-		{"type A\nname example.net", true, "A example.net.: 1 answers"},
-		{"name gone.example.net", false, "SOA gone.example.net.: answered NXDOMAIN"},
+		{"type A\nname example.net", true, "A example.net.: 1 answer"},
+		{"name gone.example.net", false, "SOA gone.example.net.: the server answered NXDOMAIN"},
 		{"name slow.example.net", false, "SOA slow.example.net.: no answer within 200ms"},
 	} {
 		if r := run(t, at, "DNS_CHECK {\n"+timeoutFor(c.want, "0.2")+c.block+"\n}"); r.OK != c.ok ||
@@ -149,14 +149,14 @@ func TestDatagram(t *testing.T) {
 		ok    bool
 		want  string
 	}{
-		{at(silent), "", true, "no error within 100ms"},
+		{at(silent), "", true, "no reply required, and no ICMP error within 100ms"},
 		{at(silent), "require_reply", false, "no answer within 100ms"},
 		{nobody, "", false, "connection refused"},
 		{at(echo), "", true, "received a reply (32 bytes)"},
 		{at(echo), "payload 0102ff\nrequire_reply 01xxfx", true, "received the expected reply (3 bytes)"},
 		{at(echo), "payload 0102ff\nrequire_reply 03", false, "the reply begins with 01, expected 03"},
 		{at(echo), "payload 0102ff\nrequire_reply\nmin_reply_length 4", false,
-			"the reply has 3 bytes; lower min_reply_length from 4"},
+			"the reply has 3 bytes; lower min_reply_length (now 4)"},
 		{at(echo), "payload 0102ff\nrequire_reply 01\nmin_reply_length 4", false,
 			"the reply has 3 bytes, expected 4 to 255"},
 	} {

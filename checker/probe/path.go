@@ -37,7 +37,7 @@ func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	}
 	s, err := openPath(way, front)
 	if err != nil {
-		return failed("packet socket: %s", words(ctx, err, c))
+		return failed("cannot open a packet socket: %s", words(ctx, err, c))
 	}
 	defer s.close()
 	end := time.Now().Add(c.ConnectTimeout.V)
@@ -54,7 +54,7 @@ func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 			return failed("%s accepts packets for %s, but no process listens on that address and port",
 				c.ConnectIP.V, front)
 		case flags != 0:
-			return good(fmt.Sprintf("%s answers as %s", c.ConnectIP.V, front))
+			return good(fmt.Sprintf("%s answers packets for %s", c.ConnectIP.V, front))
 		}
 	}
 	return failed("%s does not answer packets for the VIP %s; if its loopback interface lacks the VIP, run "+

@@ -66,11 +66,11 @@ func TestPath(t *testing.T) {
 		"10.0.0.11 does not answer packets for the VIP 10.0.0.100; if its loopback interface lacks the VIP")
 	in(server, "ip addr add 10.0.0.100/32 dev lo")
 	must(t, netns.Set(director))
-	want("backup", 80, true, "10.0.0.11 answers as 10.0.0.100:80")
+	want("backup", 80, true, "10.0.0.11 answers packets for 10.0.0.100:80")
 	want("backup, no program", 81, false,
 		"10.0.0.11 accepts packets for 10.0.0.100:81, but no process listens on that address and port")
 	in(director, "ip addr add 10.0.0.100/32 dev eth0")
-	want("owner", 80, true, "10.0.0.11 answers as 10.0.0.100:80")
+	want("owner", 80, true, "10.0.0.11 answers packets for 10.0.0.100:80")
 	want("owner, no program", 81, false,
 		"10.0.0.11 accepts packets for 10.0.0.100:81, but no process listens on that address and port")
 }

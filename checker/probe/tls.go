@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"quorate/checker/probe/internal/lenienttls"
@@ -48,8 +49,7 @@ func (d *tlsDialer) connect(ctx context.Context, u *config.URL) (io.ReadWriter, 
 		return conn, hangUp, nil
 	}
 	return nil, nil, fmt.Errorf("%w; the server either needs a client certificate or shares no cipher or "+
-		"group with the check. For the check, the server must offer ECDHE (X25519 or P-256) with AES or "+
-		"ChaCha20", err)
+		"group with the check, which requires ECDHE (X25519 or P-256) with AES or ChaCha20", err)
 }
 
 func serverName(c *config.Check, u *config.URL) string {
@@ -87,7 +87,7 @@ func standardTLS(c *config.Check, u *config.URL, groups []tls.CurveID) handshake
 // handshakeError is a failure after the TCP connection was established.
 type handshakeError struct{ cause error }
 
-func (e handshakeError) Error() string { return "TLS: " + e.cause.Error() }
+func (e handshakeError) Error() string { return "TLS: " + strings.TrimPrefix(e.cause.Error(), "tls: ") }
 func (e handshakeError) Unwrap() error { return e.cause }
 
 func (d *tlsDialer) handshake(ctx context.Context, start handshaker) (io.ReadWriter, func(), error) {

@@ -41,7 +41,7 @@ func sendDatagram(ctx context.Context, c *config.Check, payload []byte) (conn ne
 func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	payload, err := hex.DecodeString(c.UDP.Payload.V)
 	if err != nil {
-		return failed("payload: %v", err)
+		return failed("the payload is invalid: %v", err)
 	}
 	if len(payload) == 0 {
 		payload = []byte(defaultPayload)
@@ -56,15 +56,15 @@ func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	wanted := c.UDP.Reply.Set
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded) && !wanted && ctx.Err() == nil:
-		return good("no error within " + c.ConnectTimeout.V.String())
+		return good("no reply required, and no ICMP error within " + c.ConnectTimeout.V.String())
 	case err != nil:
 		return failed("%s", words(ctx, err, c))
 	case !wanted:
 		return good(fmt.Sprintf("received a reply (%d bytes)", n))
 	case c.UDP.Reply.V == "" && n < c.UDP.MinReply.V:
-		return failed("the reply has %d bytes; lower min_reply_length from %d", n, c.UDP.MinReply.V)
+		return failed("the reply has %d bytes; lower min_reply_length (now %d)", n, c.UDP.MinReply.V)
 	case c.UDP.Reply.V == "" && c.UDP.MaxReply.Set && n > c.UDP.MaxReply.V:
-		return failed("the reply has %d bytes; raise max_reply_length from %d", n, c.UDP.MaxReply.V)
+		return failed("the reply has %d bytes; raise max_reply_length (now %d)", n, c.UDP.MaxReply.V)
 	case c.UDP.Reply.V == "": // keepalived applies the default maximum only together with a pattern
 	case n < c.UDP.MinReply.V || n > c.UDP.MaxReply.V:
 		return failed("the reply has %d bytes, expected %d to %d", n, c.UDP.MinReply.V, c.UDP.MaxReply.V)

@@ -47,12 +47,12 @@ func (a *Access) Check() error {
 	for _, e := range a.Endpoints {
 		u, err := url.Parse(e)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Path != "" {
-			return fmt.Errorf("endpoint %q: want https://HOST:PORT", e)
+			return fmt.Errorf("etcd endpoint %q must have the form https://HOST:PORT", e)
 		}
 		ip := net.ParseIP(u.Hostname())
 		if u.Scheme == "http" && u.Hostname() != "localhost" && !ip.IsLoopback() &&
 			(a.Password != "" || a.Cert != "") {
-			return fmt.Errorf("endpoint %q: the password would cross the network unencrypted: use https", e)
+			return fmt.Errorf("etcd endpoint %q is unencrypted; a password or certificate requires https", e)
 		}
 	}
 	if (a.Cert == "") != (a.Key == "") {
@@ -76,7 +76,7 @@ func (a *Access) tls() (*tls.Config, error) {
 	if a.Cert != "" {
 		pair, err := tls.X509KeyPair([]byte(a.Cert), []byte(a.Key))
 		if err != nil {
-			return nil, fmt.Errorf("client certificate: %w", err)
+			return nil, fmt.Errorf("cannot use the etcd client certificate: %w", err)
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}

@@ -156,7 +156,7 @@ func isFull(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.Err
 // full is the error of a request that an etcd without room has refused.
 func (s *replica[M]) full(err error) error {
 	return &cluster.StoreError{Err: cluster.ErrFull, Reason: "etcd at " +
-		strings.Join(s.access.Endpoints, ", ") + ": " + explain(err) + "; nothing was written",
+		strings.Join(s.access.Endpoints, ", ") + " rejected the write because " + explain(err),
 		Todo: "to free space, run etcdctl compact REVISION, etcdctl defrag --cluster, then etcdctl alarm disarm; " +
 			"if etcd fills up again, raise its quota. VRRP and health checks keep working meanwhile"}
 }

@@ -45,7 +45,7 @@ func (s *replica[M]) setLeader(kv *mvccpb.KeyValue) {
 		return // a late event
 	}
 	if id != s.leader.id && id != 0 {
-		s.log.Info("cluster leader", "member", id, "self", id == s.cfg.Self.ID)
+		s.log.Info("cluster has a leader", "member", id, "self", id == s.cfg.Self.ID)
 	}
 	s.leader.id, s.leader.rev = id, kv.GetModRevision()
 }

@@ -170,7 +170,7 @@ func (s *replica[M]) take(ctx context.Context, kv *mvccpb.KeyValue) error {
 	}
 	body, err := s.secret.open(key, s.At.Chain, kv.GetValue())
 	if err != nil {
-		return wrong("change %d of this cluster's log was not written by a member: %w", s.At.Index+1, err).
+		return wrong("cannot accept change %d of this cluster's data: %w", s.At.Index+1, err).
 			todo("another etcd client wrote this change: check who has write access to %s. If it is "+
 				"the latest change, remove it with etcdctl del %s",
 				s.access.Prefix, key)

@@ -48,7 +48,7 @@ func (s *replica[M]) nextSecret(body []byte) (clientv3.Op, error) {
 			}
 		}
 		if all.For[strconv.FormatUint(m.ID, 10)], err = wrapSecret(m.Key, next.raw); err != nil {
-			return clientv3.Op{}, fmt.Errorf("%s: %w", m.Name, err)
+			return clientv3.Op{}, fmt.Errorf("cannot encrypt the cluster secret for %s: %w", m.Name, err)
 		}
 	}
 	b, err := json.Marshal(all)
@@ -68,7 +68,7 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		return secret{}, err
 	}
 	if kv == nil {
-		return secret{}, wrong("encryption key %d of this cluster is missing in the etcd cluster",
+		return secret{}, wrong("etcd has lost this cluster's encryption key %d",
 			before.epoch+1).todo(todoRestored)
 	}
 	b, err := before.open(key, nil, kv.Value)
@@ -90,7 +90,7 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		}
 	}
 	if err != nil {
-		return secret{}, fmt.Errorf("secret for key epoch %d: %w", before.epoch+1, err)
+		return secret{}, fmt.Errorf("cannot decrypt this cluster's encryption key %d: %w", before.epoch+1, err)
 	}
 	return newSecret(before.epoch+1, raw)
 }

@@ -70,11 +70,11 @@ func (s secret) open(key string, chain, sealed []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 	if epoch != s.epoch {
-		return nil, fmt.Errorf("%s: %w (key epoch %d, expected %d)", key, errEpoch, epoch, s.epoch)
+		return nil, fmt.Errorf("etcd key %s was %w (epoch %d, expected %d)", key, errEpoch, epoch, s.epoch)
 	}
 	b, err := s.aead.Open(nil, nil, sealed[sealedHeader:], additional(sealed[:sealedHeader], key, chain))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", key, errForged)
+		return nil, fmt.Errorf("etcd key %s was %w", key, errForged)
 	}
 	return b, nil
 }

@@ -68,7 +68,7 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	}
 	keys := s.fresh()
 	if err := keys.Restore(b); err != nil {
-		return wrong("snapshot: %w", err)
+		return wrong("cannot load the snapshot from etcd: %w", err)
 	}
 	s.mu.Lock()
 	s.state, s.keys, s.secret, s.dirty, s.grown = h.State, keys, sec, true, 0
@@ -76,9 +76,8 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	for id, p := range s.waiters {
 		if p.sent > 0 { // whether it is in the snapshot cannot be seen
 			delete(s.waiters, id)
-			p.done <- outcome{err: fmt.Errorf("%w: the request may or may not have been applied, because "+
-				"this member caught up from a snapshot in the meantime",
-				cluster.ErrTimeout)}
+			p.done <- outcome{err: fmt.Errorf("%w: this member caught up from a snapshot while the request "+
+				"was pending", cluster.ErrTimeout)}
 		}
 	}
 	now := s.Roster
@@ -89,7 +88,7 @@ func (s *replica[M]) leap(ctx context.Context) error {
 }
 
 func (s *replica[M]) older(missing uint64) error {
-	return wrong("etcd was restored to an older state: change %d of this cluster is missing",
+	return wrong("etcd was restored to an older state and lacks change %d of this cluster's data",
 		missing).todo(todoRestored)
 }
 

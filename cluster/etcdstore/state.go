@@ -68,13 +68,13 @@ func readCopy(dir string, keys *cluster.Keyspace) (c savedCopy, err error) {
 	}
 	head, rest, found := bytes.Cut(b, []byte{'\n'})
 	if !found {
-		return c, fmt.Errorf("%s: %w", filepath.Join(dir, copyFile), cluster.ErrCorrupt)
+		return c, fmt.Errorf("cannot load %s: %w", filepath.Join(dir, copyFile), cluster.ErrCorrupt)
 	}
 	if err = json.Unmarshal(head, &c); err == nil && len(rest) > 0 {
 		err = keys.Restore(rest)
 	}
 	if err != nil {
-		return c, fmt.Errorf("%s: %w", filepath.Join(dir, copyFile), err)
+		return c, fmt.Errorf("cannot load %s: %w", filepath.Join(dir, copyFile), err)
 	}
 	return c, nil
 }

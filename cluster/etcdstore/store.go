@@ -64,7 +64,7 @@ func Open(cfg Config) (*Store, error) {
 	keys := fresh()
 	c, err := readCopy(cfg.Dir, keys)
 	if err != nil {
-		return nil, fmt.Errorf("this member's copy of the store: %w", err)
+		return nil, err
 	}
 	if c.Self != cfg.Self.ID {
 		return nil, fmt.Errorf("the copy of the store in %s belongs to member %d, but this host is member %d "+

@@ -178,7 +178,7 @@ func (l *Log[M]) room() error {
 		l.full = &cluster.StoreError{Err: cluster.ErrFull,
 			Reason: fmt.Sprintf("etcd holds %d MiB, more than half of its quota of %d MiB", u.inUse>>20,
 				u.quota>>20),
-			Todo: "enable history compaction: --auto-compaction-retention=5m"}
+			Todo: "start etcd with --auto-compaction-retention=5m to compact its history"}
 	}
 	switch {
 	case l.full != nil && was == nil:

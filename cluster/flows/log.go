@@ -167,7 +167,7 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 		}
 		c = l
 	default:
-		return nil, fmt.Errorf("log entry type %d: %w", kind, cluster.ErrVersion)
+		return nil, fmt.Errorf("the log entry (type %d) was %w", kind, cluster.ErrVersion)
 	}
 	if r.err == nil && len(r.b) > 0 {
 		r.err = errors.New("unexpected trailing bytes")
@@ -179,8 +179,8 @@ func (p *part) check() error {
 	m := connsync.Entries(p.entries, p.count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		if len(e) > maxConn || p.vip.IsValid() && virtual(e) != p.vip {
-			return fmt.Errorf("the connection sync batch for VIP %v has an invalid record (destination %v, "+
-				"%d bytes)", p.vip, e.Virtual(), len(e))
+			return fmt.Errorf("a synced connection to %v (%d bytes) is too large or does not belong to "+
+				"VIP %v", e.Virtual(), len(e), p.vip)
 		}
 	}
 	return m.Err()

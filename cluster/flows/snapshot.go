@@ -123,7 +123,7 @@ func restored(b []byte, seed uint64) (*Table, error) {
 		t.tellers[string(r.text())] = r.number()
 	}
 	if r.err == nil && uint64(len(t.tellers)) != tellers {
-		return nil, fmt.Errorf("the snapshot is damaged: it lists %d directors, but only %d distinct names",
+		return nil, fmt.Errorf("the snapshot lists %d directors, but only %d distinct names",
 			tellers, len(t.tellers))
 	}
 	for _, s := range t.stores() {
@@ -140,7 +140,7 @@ func restored(b []byte, seed uint64) (*Table, error) {
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
 		if t.storeOf(e) != s || s.len() >= t.maxOf(s) {
-			return fmt.Errorf("the snapshot is damaged: the connection from %v to %v is in the wrong "+
+			return fmt.Errorf("the connection from %v to %v is in the wrong "+
 				"table, or that table is full", e.Client(), e.Virtual())
 		}
 		hash := s.hash(e)

@@ -61,7 +61,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 		}
 	}
 	if err := errors.Join(r.err, m.Err()); err != nil {
-		return fmt.Errorf("persistence template file: %w", err)
+		return fmt.Errorf("cannot load the persistence template file: %w", err)
 	}
 	t.rev = 1
 	for _, e := range list {

@@ -149,11 +149,11 @@ func (d *walDisk) Load() (Loaded, error) {
 	nop := zap.NewNop()
 	recorded, err := wal.ValidSnapshotEntries(nop, walDir)
 	if err != nil {
-		return l, fmt.Errorf("read log %s: %w: %s", walDir, err, remedy)
+		return l, fmt.Errorf("cannot read the raft log in %s: %w. %s", walDir, err, remedy)
 	}
 	l.Snapshot, err = snap.New(nop, snapDir).LoadNewestAvailable(recorded)
 	if err != nil && !errors.Is(err, snap.ErrNoSnapshot) {
-		return l, fmt.Errorf("read snapshot in %s: %w", snapDir, err)
+		return l, fmt.Errorf("cannot read the snapshot in %s: %w", snapDir, err)
 	}
 	start, newest := &walpb.Snapshot{Index: new(uint64(0)), Term: new(uint64(0))}, uint64(0)
 	for _, r := range recorded {
@@ -164,8 +164,7 @@ func (d *walDisk) Load() (Loaded, error) {
 			new(l.Snapshot.GetMetadata().GetTerm())
 	} else if newest > 0 {
 		return l, fmt.Errorf("there is no readable snapshot in %s, but the raft log needs the snapshot at index "+
-			"%d: %s", snapDir,
-			newest, remedy)
+			"%d. %s", snapDir, newest, remedy)
 	}
 	if start.GetIndex() < newest {
 		d.log.Warn("newest snapshot is unreadable, using an older one and the log", "dir", snapDir, "newest",
@@ -173,26 +172,25 @@ func (d *walDisk) Load() (Loaded, error) {
 	}
 	w, err := wal.Open(nop, walDir, start)
 	if err != nil {
-		return l, fmt.Errorf("open log %s: %w", walDir, err)
+		return l, fmt.Errorf("cannot open the raft log in %s: %w", walDir, err)
 	}
 	meta, hs, ents, err := w.ReadAll()
 	if err != nil {
 		_ = w.Close()
 		if diskFull(err) {
-			return l, fmt.Errorf("open log %s: %w", walDir, err)
+			return l, fmt.Errorf("cannot open the raft log in %s: %w", walDir, err)
 		}
-		return l, fmt.Errorf("read log %s: %w: %s", walDir, err, remedy)
+		return l, fmt.Errorf("cannot read the raft log in %s: %w. %s", walDir, err, remedy)
 	}
 	var m walMeta
 	if err := json.Unmarshal(meta, &m); err != nil || m.Version != 1 || m.Self.ID == 0 {
 		_ = w.Close()
-		return l, fmt.Errorf("log %s: unknown header %q: it was written by another version or program",
+		return l, fmt.Errorf("raft log %s has the unknown header %q; another version or program wrote it",
 			walDir, meta)
 	}
 	if l.Snapshot == nil && !m.Self.Learner {
 		_ = w.Close()
-		return l, fmt.Errorf("log %s is damaged: the record of the first snapshot is "+
-			"missing: %s", walDir, remedy)
+		return l, fmt.Errorf("the raft log in %s has no record of the first snapshot. %s", walDir, remedy)
 	}
 	d.w, l.Self, l.HardState, l.Entries = w, m.Self, hs, ents
 	return l, nil

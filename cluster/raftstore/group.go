@@ -82,7 +82,7 @@ type Group struct {
 func OpenGroup(cfg Config) (*Group, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
+		return nil, err
 	}
 	g := &Group{
 		cfg: cfg, log: cfg.Logger, disk: cfg.Disk,
@@ -102,7 +102,7 @@ func OpenGroup(cfg Config) (*Group, error) {
 	g.tr = newTransport(g)
 	if err := g.load(); err != nil {
 		g.tr.close()
-		return nil, errors.Join(fmt.Errorf("open store: %w", err), cfg.Disk.Close())
+		return nil, errors.Join(err, cfg.Disk.Close())
 	}
 	go g.run()
 	return g, nil
@@ -254,7 +254,7 @@ func (g *Group) finish(err error) {
 	g.failure = err
 	g.failMu.Unlock()
 	if err != nil {
-		g.log.Error("store has failed: it rejects all requests until it is reopened", "error", err)
+		g.log.Error("the store has failed and rejects all requests until it is reopened", "error", err)
 	}
 	close(g.done)
 	g.failWaiters(g.stopped(), false)

@@ -151,7 +151,7 @@ func TestHelloOfOldMembers(t *testing.T) {
 		{strings.Replace(old+"}", `"5"`, fmt.Sprintf("%q", fmt.Sprint(id)), 1), ""},
 		{`{"protocol":2,"group":"flows","cluster":"0","from":{"id":"7","name":"d7","address":"d7:1"},"to":"1","start":"9"}`, "no such group"},
 		{`{"protocol":2,"cluster":"0","from":{"id":"7","name":"d7","address":"d7:1"},"to":"1","start":"9"}`,
-			"the caller uses 2, this member uses 1"},
+			"uses protocol version 2, but " + m.self.Name + " uses version 1"},
 	} {
 		for _, shared := range [][]*Group{nil, {}} { // with Group.HandleConn and with HandleConn
 			m.mu.Lock()

@@ -102,7 +102,7 @@ func readHello(conn net.Conn) (h hello, err error) {
 		return h, err
 	}
 	if err := readJSON(conn, kindHello, &h); err != nil {
-		return h, fmt.Errorf("hello: %w", err)
+		return h, fmt.Errorf("cannot read the handshake: %w", err)
 	}
 	return h, nil
 }
@@ -133,7 +133,7 @@ func (t *transport) serve(conn net.Conn, said *hello) error {
 		a = answer{Reason: "too many connections from hosts that are not in the member list"}
 	}
 	if err := writeJSON(bufio.NewWriter(conn), kindAnswer, a); err != nil {
-		return fmt.Errorf("answer: %w", err)
+		return fmt.Errorf("cannot answer the handshake: %w", err)
 	}
 	if denied != nil {
 		return errStranger // who authorizes tells of it
@@ -288,7 +288,7 @@ func unpack(b []byte) (parcel, error) {
 		}
 	}
 	if err := proto.Unmarshal(b, p.m); err != nil {
-		return p, fmt.Errorf("message: %w", err)
+		return p, fmt.Errorf("cannot decode the raft message: %w", err)
 	}
 	return p, nil
 }

@@ -43,7 +43,7 @@ func (g *Group) AddMember(ctx context.Context, m cluster.Member) error {
 		}
 		if o, clash := r.Clash(m); clash {
 			return nil, fmt.Errorf("member %d (%s) already has the same name, address (%s) or key; "+
-				"remove it first", o.ID, o.Name, m.Address)
+				"remove that member first", o.ID, o.Name, m.Address)
 		}
 		n := m
 		n.Learner = true
@@ -165,18 +165,18 @@ func (g *Group) admit(h hello) answer {
 	case h.Group != g.cfg.Group:
 		a.Reason = unknownGroup
 	case h.Protocol != protocol(g.cfg.Group):
-		a.Reason = fmt.Sprintf("protocol version mismatch: the caller uses %d, this member uses %d",
-			h.Protocol,
-			protocol(g.cfg.Group))
+		a.Reason = fmt.Sprintf("the connecting member uses protocol version %d, but %s uses version %d",
+			h.Protocol, g.cfg.Self.Name, protocol(g.cfg.Group))
 	case h.To != g.cfg.Self.ID:
 		a.Reason = fmt.Sprintf("this is member %d (%s), not %d", g.cfg.Self.ID, g.cfg.Self.Name, h.To)
 	case h.From.ID == 0 || h.From.ID == g.cfg.Self.ID:
-		a.Reason = fmt.Sprintf("the caller's member id %d is invalid or is this member's own id", h.From.ID)
+		a.Reason = fmt.Sprintf("the connecting member's id %d is invalid or belongs to %s", h.From.ID,
+			g.cfg.Self.Name)
 	case h.Cluster != 0 && a.Cluster != 0 && h.Cluster != a.Cluster:
-		a.Reason = fmt.Sprintf("the caller belongs to cluster %x, but this member belongs to cluster %x",
-			h.Cluster, a.Cluster)
+		a.Reason = fmt.Sprintf("the connecting member belongs to cluster %x, but %s belongs to cluster %x",
+			h.Cluster, g.cfg.Self.Name, a.Cluster)
 	case g.rep.Roster().WasRemoved(h.From.ID):
-		a.Reason, a.Removed = "was removed from the cluster", true
+		a.Reason, a.Removed = "the connecting member was removed from the cluster", true
 	case max(h.Reads, 1) < g.rep.State().Version():
 		a.Reason = outdated(h.From.Name)
 	case isMember && !known.Learner && h.Fresh:

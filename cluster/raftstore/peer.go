@@ -281,7 +281,7 @@ func (p *peer) connect() (*outgoing, error) {
 	if err != nil {
 		unhook()
 		_ = conn.Close()
-		return nil, fmt.Errorf("handshake: %w", err)
+		return nil, fmt.Errorf("handshake failed: %w", err)
 	}
 	if a.Between {
 		c.part, c.between = partBytes, true

@@ -41,7 +41,7 @@ func cutTornTail(path string) (int64, error) {
 	}
 	good, err := endOfLog(b)
 	if err != nil {
-		return 0, fmt.Errorf("log file %s: %w: %s", path, err, remedy)
+		return 0, fmt.Errorf("raft log file %s, %w. %s", path, err, remedy)
 	}
 	cut := int64(max(lastNonZero(b)-good, 0))
 	// A rest of less than a length at the end of the file would be taken for a torn length by
@@ -84,7 +84,7 @@ func endOfLog(b []byte) (int, error) {
 			continue
 		}
 		if at := laterRecord(b, off+8); at > 0 {
-			return 0, fmt.Errorf("byte %d: %s; this is damage rather than an interrupted write, because a record "+
+			return 0, fmt.Errorf("byte %d: %s; this is not an interrupted write, because a record "+
 				"follows at byte %d", off, why, at)
 		}
 		if off+size <= len(b) && !torn(b[off:off+size]) {

@@ -51,8 +51,9 @@ type State struct {
 var ErrRemoved = errors.New("this member was removed from the cluster; to use the host again, move the store's directory away and join as a new member")
 
 // Remedy is what to do about data that contradict themselves.
-const Remedy = "this member's copy of the store is damaged; if the other members are healthy, run " +
-	"clusterctl member remove NAME on one of them, then move this directory away and join again"
+const Remedy = "This member's copy of the store is damaged. If the other members are healthy, run " +
+	"clusterctl member remove NAME on one of them, then move this member's state directory away and " +
+	"join again"
 
 // First is the snapshot that a new group begins with: its id, its first members, and the state that
 // it never exists without.

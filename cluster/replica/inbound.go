@@ -185,22 +185,22 @@ func (r *Replica) check(m *raftpb.Message) *refusal {
 	case check == nil:
 		return lie("message type %v is not allowed between members", typ)
 	case m.GetTo() != r.cfg.Self.ID || from == r.cfg.Self.ID || from == raft.None || from > maxNumber<<1:
-		return lie("%v has an invalid sender or recipient (from member %d to member %d)",
+		return lie("the %v message has an invalid sender or recipient (from member %d to member %d)",
 			typ, from, m.GetTo())
 	case r.roster.WasRemoved(from):
 		return lie("the sender was removed from the cluster")
 	case !member && r.roster.Cluster != 0 && !fromStranger(typ):
 		return lie("the sender is not a member")
 	case len(m.GetResponses()) > 0 || typ != raftpb.MsgSnap && !raft.IsEmptySnap(m.GetSnapshot()):
-		return lie("%v contains fields that this message type does not allow", typ)
+		return lie("the %v message has fields that its type does not allow", typ)
 	case typ != raftpb.MsgApp && len(m.GetEntries()) > 1, len(m.GetContext()) > maxIDBytes:
-		return lie("%v is too large", typ)
+		return lie("the %v message is too large", typ)
 	case (term == 0) != (typ == raftpb.MsgProp || typ == raftpb.MsgReadIndex):
-		return lie("%v has an invalid term (%d)", typ, term)
+		return lie("the %v message has an invalid term (%d)", typ, term)
 	case term > maxNumber || m.GetIndex() > maxNumber || m.GetCommit() > maxNumber ||
 		m.GetLogTerm() > maxNumber:
-		return lie("%v has an out-of-range value: term %d, index %d, commit %d", typ, term, m.GetIndex(),
-			m.GetCommit())
+		return lie("the %v message has an out-of-range value: term %d, index %d, commit %d", typ, term,
+			m.GetIndex(), m.GetCommit())
 	case term > own+maxTermJump && r.roster.Cluster != 0 && !r.confirmedTerm(from, term):
 		return lie("the sender's term %d is implausibly far ahead of this member's term %d", term, own)
 	}
@@ -314,7 +314,7 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	if next.machine.Rev() < r.state.Rev() { // it is of a later entry, and revisions only grow
 		r.contradicted = claim{m.GetFrom(), m.GetTerm()}
 		return lie("the sender's snapshot ends at revision %d, but the store here is already at revision "+
-			"%d: %s", next.machine.Rev(), r.state.Rev(),
+			"%d. %s", next.machine.Rev(), r.state.Rev(),
 			restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 	}
 	r.arrived = next
@@ -342,9 +342,9 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	from, binding := m.GetFrom(), m.GetType() == raftpb.MsgVote
 	switch s := r.sender(from); {
 	case len(m.GetContext()) > 0 && (!binding || string(m.GetContext()) != transferred):
-		return lie("%v has an invalid context %q", m.GetType(), m.GetContext())
+		return lie("the %v message has an invalid context %q", m.GetType(), m.GetContext())
 	case m.GetLogTerm() > m.GetTerm():
-		return lie("%v for term %d refers to a log entry from a later term (%d)",
+		return lie("the %v message for term %d refers to a log entry from a later term (%d)",
 			m.GetType(), m.GetTerm(), m.GetLogTerm())
 	case !binding:
 		if r.leaderLives(st) { // which raft believes
@@ -446,7 +446,7 @@ func (r *Replica) checkProposal(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	by, _ := r.roster.Find(m.GetFrom())
 	if e.GetType() == raftpb.EntryNormal {
 		if err := r.state.Check(r.entry(&by, e.GetData())); err != nil {
-			return lie("invalid proposal (%d bytes): %v", len(e.GetData()), err)
+			return lie("the sender requested an invalid write (%d bytes): %v", len(e.GetData()), err)
 		}
 		return nil
 	}
@@ -455,7 +455,7 @@ func (r *Replica) checkProposal(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	}
 	cc, ctx, err := readConfChange(e)
 	if err != nil {
-		return lie("invalid proposal: %v", err)
+		return lie("the sender requested an invalid change: %v", err)
 	}
 	if cc.GetType() == raftpb.ConfChangeAddNode {
 		return lie("only the leader may promote a member to voter")

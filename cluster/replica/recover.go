@@ -24,7 +24,7 @@ func Recover(id uint64, self cluster.Member, from State, m cluster.StateMachine)
 	md := from.Snapshot.GetMetadata()
 	old, err := decodeState(from.Snapshot.GetData(), m)
 	if err != nil {
-		return nil, fmt.Errorf("snapshot at index %d: %w: %s", md.GetIndex(), err, Remedy)
+		return nil, fmt.Errorf("cannot load the snapshot at index %d: %w. %s", md.GetIndex(), err, Remedy)
 	}
 	index, term := md.GetIndex(), md.GetTerm()
 	for _, e := range from.Entries {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -134,7 +135,8 @@ func (r *Replica) refuse(m *raftpb.Message, why *refusal) {
 		s.logAt = r.ticks + logTicks
 		x := r.refusal(s)
 		r.report(LevelWarn, "rejecting messages from member", "member", s.id, "name", x.Member, "type",
-			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "todo", x.Todo)
+			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "todo",
+			cmp.Or(x.Todo, "run clusterctl status to see what to do"))
 	}
 }
 

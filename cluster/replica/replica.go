@@ -84,7 +84,7 @@ func New(now time.Duration, cfg Config, from State) (r *Replica, err error) {
 		md := from.Snapshot.GetMetadata()
 		roster, err := decodeState(from.Snapshot.GetData(), r.state)
 		if err != nil {
-			return nil, fmt.Errorf("snapshot at index %d: %w: %s", md.GetIndex(), err, Remedy)
+			return nil, fmt.Errorf("cannot load the snapshot at index %d: %w. %s", md.GetIndex(), err, Remedy)
 		}
 		if err := r.storage.ApplySnapshot(from.Snapshot); err != nil {
 			return nil, err
@@ -382,6 +382,6 @@ func (r *Replica) leaderChanged(to uint64) {
 		return
 	}
 	m, _ := r.roster.Find(to)
-	r.report(LevelInfo, "cluster leader", "member", to, "name", m.Name, "term", term, "self",
+	r.report(LevelInfo, "cluster has a leader", "member", to, "name", m.Name, "term", term, "self",
 		to == r.cfg.Self.ID)
 }

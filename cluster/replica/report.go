@@ -47,6 +47,6 @@ func recovered(err *error) {
 		if !ok {
 			panic(p)
 		}
-		*err = fmt.Errorf("raft: %s: %s", string(rp), Remedy)
+		*err = fmt.Errorf("raft failed: %s. %s", string(rp), Remedy)
 	}
 }

@@ -10,9 +10,9 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredHere   = "the sender is faulty, or this member's disk was restored from an older copy"
-	restoredOthers = "the sender is faulty, or most members were restored from older copies and have lost " +
-		"changes that this member still has"
+	restoredHere   = "Either the sender is faulty, or this member's disk was restored from an older copy"
+	restoredOthers = "Either the sender is faulty, or most members were restored from older copies and " +
+		"have lost changes that this member still has"
 
 	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
@@ -66,7 +66,7 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		// which is after it was saved.
 		if c := m.GetCommit(); c > last {
 			return lie("the sender claims that this member acknowledged entry %d, but the local log ends "+
-				"at entry %d: %s", c, last,
+				"at entry %d. %s", c, last,
 				restoredHere).todo(waitThenRejoin, r.cfg.Self.Name)
 		}
 		return nil
@@ -81,7 +81,7 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		mine, ok := r.termAt(known)
 		if ok && (term > mine || term < mine && known == index) {
 			return lie("the leader's log has term %d at index %d, but this member committed an entry of "+
-				"term %d there: %s", term,
+				"term %d there. %s", term,
 				index, mine, restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 		}
 		return nil

@@ -173,9 +173,8 @@ func (f *Follower) older(active int64) {
 		return
 	}
 	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d. The "+
-		"other directors have lost that generation because their state directories were restored from "+
-		"older copies",
-		active, f.status.Saved.Number))
+		"other directors lost generation %[2]d because their state directories were restored from "+
+		"older copies", active, f.status.Saved.Number))
 	f.later()
 }
 

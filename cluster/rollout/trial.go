@@ -216,7 +216,7 @@ func (p *Push) try(ev Seen, failed, late []Progress) {
 				p.away = append(p.away, d.Member)
 			}
 		case stands(d.Member, p.Wait): // who has just come back has as much time as the others had
-			p.worse = append(p.worse, fmt.Sprintf("%s: %s, after %v", d.Member, d.Detail, p.Wait))
+			p.worse = append(p.worse, fmt.Sprintf("%s: %s (waited %v)", d.Member, d.Detail, p.Wait))
 		}
 	}
 	for _, text := range ev.Worse {

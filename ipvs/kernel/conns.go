@@ -22,7 +22,7 @@ func Conns(ctx context.Context, take func(ipvs.Conn)) error {
 		return ErrMissing
 	}
 	if err != nil {
-		return fmt.Errorf("ipvs: reading the connections: %w", err)
+		return fmt.Errorf("cannot read the IPVS connections: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	lines := bufio.NewScanner(f)

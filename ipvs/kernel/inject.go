@@ -54,7 +54,7 @@ func (s *Sync) Inject(ctx context.Context, entries []byte, count int) error {
 			now, err = s.drain(ctx)
 		}
 		if err != nil {
-			return fmt.Errorf("ipvs: injecting connections: %w", err)
+			return fmt.Errorf("cannot add synced connections to IPVS: %w", err)
 		}
 		if now == s.taker {
 			m, count, attempts = rest, left, 0

@@ -92,7 +92,7 @@ func (s *Sync) Kick(ctx context.Context, b ipvs.Backend) error {
 	for {
 		flows, err := s.kick.flows()
 		if err != nil {
-			return errors.Join(fmt.Errorf("ipvs: checking for traffic: %w", err), b.Apply(removeKick()))
+			return errors.Join(fmt.Errorf("cannot check for IPVS traffic: %w", err), b.Apply(removeKick()))
 		}
 		pause := kickEvery
 		if !flows {

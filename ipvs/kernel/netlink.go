@@ -53,7 +53,7 @@ func OpenNetlink() (*Netlink, error) { return openNetlink(requestTimeout) }
 func openNetlink(timeout time.Duration) (*Netlink, error) {
 	c, err := dial(timeout)
 	if err != nil {
-		return nil, fmt.Errorf("ipvs over netlink: %w", err)
+		return nil, fmt.Errorf("cannot use IPVS over netlink: %w", err)
 	}
 	n := &Netlink{c: c}
 	if _, err = n.services(); err == nil {
@@ -64,7 +64,8 @@ func openNetlink(timeout time.Duration) (*Netlink, error) {
 		return nil, err
 	}
 	if n.namespace, err = netns.Get(); err != nil {
-		return nil, errors.Join(fmt.Errorf("ipvs over netlink: %w", err), c.close(), n.count.Close())
+		return nil, errors.Join(fmt.Errorf("cannot use IPVS over netlink: %w", err), c.close(),
+			n.count.Close())
 	}
 	return n, nil
 }
@@ -204,7 +205,7 @@ func (n *Netlink) Entries(keys []ipvs.Key) (ipvs.Table, error) {
 			services = append(services, parseService(a[attrService]))
 		})
 		if err != nil && !errors.Is(err, unix.ESRCH) {
-			return nil, fmt.Errorf("ipvs: reading %s: %w", k, err)
+			return nil, fmt.Errorf("cannot read IPVS service %s: %w", k, err)
 		}
 	}
 	return n.withDestinations(services)
@@ -218,7 +219,7 @@ func (n *Netlink) withDestinations(services []ipvs.Service) (t ipvs.Table, err e
 			e.Destinations = append(e.Destinations, parseDestination(a[attrDest], s.Is6()))
 		})
 		if err != nil {
-			return nil, fmt.Errorf("ipvs: reading the destinations of %s: %w", s.Key, err)
+			return nil, fmt.Errorf("cannot read the real servers of IPVS service %s: %w", s.Key, err)
 		}
 		t = append(t, e)
 	}
@@ -231,7 +232,7 @@ func (n *Netlink) services() (list []ipvs.Service, err error) {
 		list = append(list, parseService(a[attrService]))
 	})
 	if err != nil {
-		return nil, fmt.Errorf("ipvs: reading the services: %w", err)
+		return nil, fmt.Errorf("cannot read the IPVS services: %w", err)
 	}
 	return list, nil
 }

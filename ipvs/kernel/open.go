@@ -31,8 +31,8 @@ var (
 		"IPv6 services need the IPVS netlink interface, which requires root; the older socket option " +
 			"interface supports IPv4 only")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("these features need IPVS over netlink, which requires root: GUE and GRE " +
-		"tunnels, real servers with IPv6 addresses, persistence engines and lvs_sync_daemon options")
+	ErrOldInterface = errors.New("GUE and GRE tunnels, real servers with IPv6 addresses, persistence " +
+		"engines and lvs_sync_daemon options need the IPVS netlink interface, which requires root")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )
@@ -130,9 +130,9 @@ func explain(op ipvs.Op, err error) error {
 		return fmt.Errorf("the kernel rejected %s as a real server address (is any interface up?): %w",
 			op.Destination.Addr, err)
 	case errors.Is(err, unix.ESRCH):
-		return fmt.Errorf("no such service: %w", err)
+		return fmt.Errorf("no such service (%w)", err)
 	case errors.Is(err, unix.ENOENT):
-		return fmt.Errorf("no such destination: %w", err)
+		return fmt.Errorf("no such destination (%w)", err)
 	}
 	return err
 }

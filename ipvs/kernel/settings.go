@@ -21,7 +21,7 @@ func (n *Netlink) Count(one ipvs.Key) (ipv4 int, there bool, err error) {
 			return 0, false, nil
 		}
 		if err != nil {
-			return 0, false, fmt.Errorf("ipvs: looking for %s: %w", one, err)
+			return 0, false, fmt.Errorf("cannot look up IPVS service %s: %w", one, err)
 		}
 	}
 	return n.count.Count(ipvs.Key{})
@@ -37,7 +37,7 @@ func (n *Netlink) RunDaemons(want []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) 
 		running = append(running, parseDaemon(a[attrDaemon]))
 	})
 	if err != nil {
-		return 0, fmt.Errorf("ipvs: reading the sync daemons: %w", err)
+		return 0, fmt.Errorf("cannot list the IPVS sync daemons: %w", err)
 	}
 	return runDaemons(want, running, mine, func(d ipvs.SyncDaemon, start bool) error {
 		cmd := uint8(cmdDelDaemon)
@@ -132,7 +132,7 @@ func (s *Sockopt) SetTimeouts(t ipvs.Timeouts) (before ipvs.Timeouts, err error)
 		err = s.set(soSetTimeout, raw(&set))
 	}
 	if err != nil {
-		return before, fmt.Errorf("ipvs: setting the timeouts: %w", err)
+		return before, fmt.Errorf("cannot set the IPVS timeouts: %w", err)
 	}
 	return ipvs.Timeouts{TCP: time.Duration(is.tcp) * time.Second,
 		TCPFin: time.Duration(is.tcpFin) * time.Second, UDP: time.Duration(is.udp) * time.Second}, nil
@@ -144,7 +144,7 @@ func (s *Sockopt) RunDaemons(want []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) 
 	defer s.mu.Unlock()
 	var both [2]soSyncDaemon // the master and the backup
 	if err := s.get(soDaemon, raw(&both)); err != nil {
-		return 0, fmt.Errorf("ipvs: reading the sync daemons: %w", err)
+		return 0, fmt.Errorf("cannot list the IPVS sync daemons: %w", err)
 	}
 	var running []ipvs.SyncDaemon
 	for _, d := range both {

@@ -58,7 +58,7 @@ func OpenSockopt() (*Sockopt, error) {
 	s := &Sockopt{fd: fd}
 	if _, err := s.info(); err != nil {
 		_ = s.Close()
-		return nil, fmt.Errorf("ipvs over socket options: %w", err)
+		return nil, fmt.Errorf("cannot use IPVS over socket options: %w", err)
 	}
 	return s, nil
 }
@@ -122,7 +122,7 @@ func (s *Sockopt) Table() (ipvs.Table, error) {
 	defer s.mu.Unlock()
 	services, err := s.services()
 	if err != nil {
-		return nil, fmt.Errorf("ipvs: reading the services: %w", err)
+		return nil, fmt.Errorf("cannot read the IPVS services: %w", err)
 	}
 	t, err := s.withDestinations(services)
 	t.Sort()
@@ -143,7 +143,7 @@ func (s *Sockopt) Entries(keys []ipvs.Key) (ipvs.Table, error) {
 		case err == nil:
 			services = append(services, e)
 		case !errors.Is(err, unix.ESRCH):
-			return nil, fmt.Errorf("ipvs: reading %s: %w", k, err)
+			return nil, fmt.Errorf("cannot read IPVS service %s: %w", k, err)
 		}
 	}
 	return s.withDestinations(services)
@@ -157,7 +157,7 @@ func (s *Sockopt) withDestinations(services []soServiceEntry) (t ipvs.Table, err
 			continue // deleted since
 		}
 		if err != nil {
-			return nil, fmt.Errorf("ipvs: reading the destinations of %s: %w", e.Service.Key, err)
+			return nil, fmt.Errorf("cannot read the real servers of IPVS service %s: %w", e.Service.Key, err)
 		}
 		for j := range dests {
 			e.Destinations = append(e.Destinations, fromSoDest(&dests[j]))

@@ -26,14 +26,14 @@ func (n *Netlink) SetTimeouts(t ipvs.Timeouts) (before ipvs.Timeouts, err error)
 	defer h.Close()
 	c, err := h.GetConfig()
 	if err != nil {
-		return before, fmt.Errorf("ipvs: reading the timeouts: %w", err)
+		return before, fmt.Errorf("cannot read the IPVS timeouts: %w", err)
 	}
 	before = ipvs.Timeouts{TCP: c.TimeoutTCP, TCPFin: c.TimeoutTCPFin, UDP: c.TimeoutUDP}
 	if t == (ipvs.Timeouts{}) {
 		return before, nil
 	}
 	if err := h.SetConfig(&moby.Config{TimeoutTCP: t.TCP, TimeoutTCPFin: t.TCPFin, TimeoutUDP: t.UDP}); err != nil {
-		return before, fmt.Errorf("ipvs: setting the timeouts: %w", err)
+		return before, fmt.Errorf("cannot set the IPVS timeouts: %w", err)
 	}
 	return before, nil
 }
