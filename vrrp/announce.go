@@ -27,7 +27,8 @@ func (d Reannounce) apply(i *Instance) {
 		i.undoYield(d.Router)
 		return
 	}
-	i.push(Note{Kind: NoteLowerPriority, Src: d.Router, Detail: d.Evidence + ": announced the VIPs again"})
+	i.push(Note{Kind: NoteLowerPriority, Src: d.Router,
+		Detail: d.Evidence + ", so this director announced the VIPs again"})
 	if i.cfg.GARP.LowerPrioRepeat == 0 { // as with vrrp_strict
 		i.announce(i.cfg.GARP.MasterRepeat)
 		return

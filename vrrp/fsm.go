@@ -201,8 +201,8 @@ func (i *Instance) goodEnough(priority uint8) bool {
 // nothing about ours, and to act on it would make one more transition for nothing.
 func (i *Instance) backupHearsStop(src netip.Addr) {
 	if i.master.IsValid() && i.master != src {
-		i.push(Note{Kind: NotePriorityZero, Src: src, Detail: fmt.Sprintf("ignored, the owner is %v",
-			i.master)})
+		i.push(Note{Kind: NotePriorityZero, Src: src,
+			Detail: fmt.Sprintf("ignored the advert because the owner is %v", i.master)})
 		return
 	}
 	skew := i.SkewTime()
@@ -262,7 +262,8 @@ func (i *Instance) masterReceives(src netip.Addr) {
 		i.masterHearsOwner(src)
 	case theirs == PriorityStop:
 		if i.mayAnswer() {
-			i.push(Note{Kind: NotePriorityZero, Src: src, Detail: "answered, this host is the owner"})
+			i.push(Note{Kind: NotePriorityZero, Src: src,
+				Detail: "answered with an advert because this host is the owner"})
 			i.advertiseNow()
 			if !i.cfg.LowerPrioNoAdvert {
 				i.reannounce() // the sender was MASTER too
@@ -323,19 +324,19 @@ func (i *Instance) mayAnswer() bool {
 func (i *Instance) refuteLower(src netip.Addr) {
 	i.active.contest.won.set(i.now)
 	i.delivery.other, i.delivery.otherPrio = src, i.rx.Priority
-	detail := fmt.Sprintf("priority %d, ours %d: ", i.rx.Priority, i.prio)
+	detail := fmt.Sprintf("priority %d, ours %d", i.rx.Priority, i.prio)
 	if i.rx.Priority == i.prio {
-		detail = fmt.Sprintf("equal priority %d, sender's IP address is lower than this host's %v: ",
+		detail = fmt.Sprintf("the sender also has priority %d, but a lower IP address than this host (%v)",
 			i.prio, i.src)
 	}
 	if i.cfg.LowerPrioNoAdvert {
-		i.push(Note{Kind: NoteLowerPriority, Src: src, Detail: detail + "ignored"})
+		i.push(Note{Kind: NoteLowerPriority, Src: src, Detail: detail + "; this host ignored the advert"})
 		return
 	}
 	if !i.mayAnswer() {
 		return
 	}
-	i.push(Note{Kind: NoteLowerPriority, Src: src, Detail: detail + "answered"})
+	i.push(Note{Kind: NoteLowerPriority, Src: src, Detail: detail + "; this host replied and stays owner"})
 	if i.key != nil {
 		i.seq++ // keepalived 2.2.7 goes on one above what it heard
 	}

@@ -208,7 +208,7 @@ type Tracked struct {
 type Evaluation struct {
 	Priority uint8        // for SetPriority: within 1..254, or 255 for the owner of the addresses
 	Faults   []FaultCause // for SetFaults
-	Detail   string       // which weights count: "chk_nginx good +20, load -30"
+	Detail   string       // which weights count: "chk_nginx is up (+20), load is 3 (-30)"
 	Best     uint8        // Priority if all was well that is watched
 	Lowered  string       // what is not, and what that takes: "load exit 1 (-30)"
 	// Waiting: an unweighted tracker has no result yet, so the instance might have to start in
@@ -244,7 +244,7 @@ func Evaluate(base uint8, lines []Tracked) Evaluation {
 		e.Waiting = e.Waiting || l.Weight == 0 && l.health == HealthUnknown
 		if add != 0 && base != PriorityOwner {
 			sum += add
-			why = append(why, fmt.Sprintf("%s %s %+d", l.cfg.Name, l.word(), add))
+			why = append(why, fmt.Sprintf("%s is %s (%+d)", l.cfg.Name, l.word(), add))
 		}
 	}
 	if base != PriorityOwner {
@@ -310,12 +310,10 @@ func (l Tracked) word() string {
 	switch {
 	case l.cfg.Kind == TrackFile:
 		return l.detail
-	case l.cfg.Kind == TrackInterface && l.health == HealthGood:
+	case l.health == HealthGood:
 		return "up"
-	case l.cfg.Kind == TrackInterface:
-		return "down"
 	}
-	return l.health.String()
+	return "down"
 }
 
 // InGroup is what remains of an instance's lines when it is in a sync group without

@@ -64,16 +64,16 @@ var ErrFormat = errors.New("neither pcap nor pcapng")
 
 // foreign are the beginnings of what people have instead of a capture that is read.
 var foreign = []struct{ begin, remedy string }{
-	{"\x28\xb5\x2f\xfd", "it is compressed with zstd: unpack it first (zstd -d)"},
-	{"\xfd7zXZ\x00", "it is compressed with xz: unpack it first (xz -d)"},
-	{"BZh", "it is compressed with bzip2: unpack it first (bzip2 -d)"},
-	{"\x04\x22\x4d\x18", "it is compressed with lz4: unpack it first (lz4 -d)"},
-	{"PK\x03\x04", "it is a zip archive: unpack it first"},
-	{"snoop\x00\x00\x00", "it is a snoop capture: convert it (editcap -F pcapng IN OUT)"},
-	{"RTSS", "it is a Network Monitor capture: convert it (editcap -F pcapng IN OUT)"},
-	{"GMBU", "it is a Network Monitor capture: convert it (editcap -F pcapng IN OUT)"},
-	{"\x34\xcd\xb2\xa1", "it is a pcap variant with longer frame headers: convert it (editcap -F pcapng IN OUT)"},
-	{"\xa1\xb2\xcd\x34", "it is a pcap variant with longer frame headers: convert it (editcap -F pcapng IN OUT)"},
+	{"\x28\xb5\x2f\xfd", "it is compressed with zstd; unpack it first (zstd -d)"},
+	{"\xfd7zXZ\x00", "it is compressed with xz; unpack it first (xz -d)"},
+	{"BZh", "it is compressed with bzip2; unpack it first (bzip2 -d)"},
+	{"\x04\x22\x4d\x18", "it is compressed with lz4; unpack it first (lz4 -d)"},
+	{"PK\x03\x04", "it is a zip archive; unpack it first"},
+	{"snoop\x00\x00\x00", "it is a snoop capture; convert it (editcap -F pcapng IN OUT)"},
+	{"RTSS", "it is a Network Monitor capture; convert it (editcap -F pcapng IN OUT)"},
+	{"GMBU", "it is a Network Monitor capture; convert it (editcap -F pcapng IN OUT)"},
+	{"\x34\xcd\xb2\xa1", "it is a pcap variant with longer headers; convert it (editcap -F pcapng IN OUT)"},
+	{"\xa1\xb2\xcd\x34", "it is a pcap variant with longer headers; convert it (editcap -F pcapng IN OUT)"},
 }
 
 // notCapture says what a file is, as far as its first octets tell.

@@ -57,8 +57,8 @@ func readIPv4(b []byte, cut bool) (ip ipPacket, ok bool) {
 	head, total := int(b[0]&0xf)*4, int(binary.BigEndian.Uint16(b[2:]))
 	switch {
 	case head < 20 || total < head:
-		ip.fault = &fault{"ip_header", "IPv4 header length " + strconv.FormatUint(uint64(head), 10) + " in a packet of " +
-			strconv.FormatUint(uint64(total), 10)}
+		ip.fault = &fault{"ip_header", "invalid IPv4 header length of " + strconv.Itoa(head) +
+			" octets in a packet of " + strconv.Itoa(total) + " octets"}
 		return ip, true
 	case len(b) < head:
 		ip.fault = short(total, len(b), cut)

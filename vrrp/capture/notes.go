@@ -65,7 +65,7 @@ func (d *Decoder) notes() (out []string) {
 	say := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	for _, t := range slices.Sorted(maps.Keys(d.skipped)) {
 		name := cmp.Or(linkNames[t], "see https://www.tcpdump.org/linktypes.html")
-		say("%s of unsupported link type %d (%s): capture on an Ethernet interface, or with -i any",
+		say("skipped %s of unsupported link type %d (%s): capture on an Ethernet interface, or with -i any",
 			count(d.skipped[t], "frame"), t, name)
 	}
 	cut := 0
@@ -101,16 +101,16 @@ func (d *Decoder) notes() (out []string) {
 		say("%s without a timestamp (pcapng simple packet blocks): gaps and intervals between them are unknown", count(d.count.Unstamped, "frame"))
 	}
 	if d.count.Adverts == 0 {
-		say("no VRRP was seen (%s). Adverts go to 224.0.0.18 and ff02::12, and a switch with IGMP snooping "+
-			"delivers them only to hosts that joined those groups; capture on a director", none(d.count.Frames, "frame"))
+		say("no VRRP was seen in %s. Adverts go to 224.0.0.18 and ff02::12, and a switch with IGMP snooping "+
+			"delivers them only to hosts that joined those groups; capture on a director",
+			count(d.count.Frames, "frame"))
 	}
 	if d.dropped > 0 {
-		say("%d more events are not listed", d.dropped)
+		say("omitted %s", count(d.dropped, "further event"))
 	}
 	if d.forgotten > 0 {
-		say("%d adverts were not compared with others: the capture has too many VRIDs, hosts or addresses "+
-			"to track",
-			d.forgotten)
+		say("%s could not be compared with others: the capture has too many VRIDs, hosts or addresses "+
+			"to track", count(d.forgotten, "advert"))
 	}
 	return out
 }

@@ -195,14 +195,14 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("priority %d is higher than priority %d of %v, which sent priority 0 %s "+
-			"earlier. The takeover came sooner than the skew time of %s, so the new owner was already "+
-			"about to preempt",
+		e.text = fmt.Sprintf("priority %d is higher than priority %d of %v, which stepped down "+
+			"(priority 0) %s earlier. The takeover came sooner than the skew time of %s, so the new owner "+
+			"was already about to preempt",
 			me.prio, prev.prio, prev.src, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew
-		e.text = fmt.Sprintf("%v sent priority 0 %s earlier, skew time is %s", f.zeroBy, human(e.gap),
-			human(skew))
+		e.text = fmt.Sprintf("%v stepped down (priority 0) %s earlier; the skew time is %s", f.zeroBy,
+			human(e.gap), human(skew))
 		if e.gap > skew+f.interval/2 {
 			e.text += "; the takeover took longer than the skew time, so the new owner waited for its " +
 				"sync group or missed that advert"
@@ -213,9 +213,9 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 			prev.src, human(e.gap),
 			human(down))
 		if e.gap < down-f.interval/2 {
-			e.text += fmt.Sprintf("; the takeover came after only %d missed adverts: either "+
+			e.text += fmt.Sprintf("; the takeover came after only %s: either "+
 				"down_timer_adverts is set, or the new owner received packets that are not in the capture",
-				int((e.gap-skew+f.interval/2)/f.interval))
+				count(int((e.gap-skew+f.interval/2)/f.interval), "missed advert"))
 		}
 		if prev.active {
 			prev.close("silent", prev.last, prev.lastN)

@@ -107,7 +107,8 @@ func (s Summary) Write(out io.Writer, style Style) error {
 		s.span())
 	w.section("Owners", len(s.Owners))
 	for _, o := range s.Owners {
-		w.say("  %s: %v priority %d owned %s\n      %s, %s, ended: %s", id(o.Interface, o.VRID, o.Family),
+		w.say("  %s: %v with priority %d owned %s\n      %s, %s, ended: %s",
+			id(o.Interface, o.VRID, o.Family),
 			Party{Src: o.Src, MAC: o.MAC}, o.Priority, vipList(o.VIPs), w.span(o.From, o.To),
 			count(o.Adverts, "advert"), o.Ended)
 		if o.Foreign {
@@ -150,7 +151,7 @@ func (s Summary) Write(out io.Writer, style Style) error {
 		if vips == "" {
 			vips = "different addresses"
 		}
-		w.say("  %s: %s of %s: %s, %.6f s%s\n      %s\n", id(t.Interface, t.VRID, t.Family),
+		w.say("  %s: %s owned %s: %s, %.6f s%s\n      %s\n", id(t.Interface, t.VRID, t.Family),
 			strings.Join(t.Owners, " and "), vips,
 			w.span(t.From, t.To), t.Seconds, w.where(t.Interface), t.Meaning)
 	}

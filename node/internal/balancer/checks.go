@@ -252,7 +252,7 @@ func (cs *checks) reportVerdict(c *check, v checker.Verdict) {
 	case !v.Up:
 		en.Event, en.To, en.Warn = event.EventCheckDown, "down", true
 		if v.Failures > 0 {
-			en.Detail += fmt.Sprintf(" (%d in a row)", v.Failures)
+			en.Detail += " (" + event.Plural(v.Failures, "failed attempt") + ")"
 		}
 	case v.Weighed:
 		en.Event = event.EventCheckWeight

@@ -66,7 +66,7 @@ func (s *serverFlaps) conditions(now time.Duration, byName map[string]*service) 
 			continue
 		}
 		c := event.Condition{Kind: event.EventCheckFlapping, Subject: v.name + serverSeparator + f.key.server,
-			SinceAt: f.first, Text: "is flapping between up and down",
+			SinceAt: f.first, Text: "the real server is flapping between up and down",
 			Todo: "clusterctl events " + shellescape.Quote(f.key.server)}
 		if v.cfg.FlapDamping.V == 0 {
 			c.Todo += "; set flap_damping in its virtual_server to keep it out of service until it is stable"

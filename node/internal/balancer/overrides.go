@@ -126,7 +126,8 @@ func (o *overrides) finishDrains(t ipvs.Table) {
 		}
 		detail := r.name() + " has no connections left"
 		if conns > 0 {
-			detail = fmt.Sprintf("%s still has %d connections after %v; dropping them", r.name(), conns, drainTimeout)
+			detail = fmt.Sprintf("%s has not drained after %v; dropping %s", r.name(), drainTimeout,
+				event.Plural(int(conns), "remaining connection"))
 		}
 		o.out.Report(event.Entry{Instance: v.name, Event: event.EventServerDrained, Detail: detail})
 		r.drained = true

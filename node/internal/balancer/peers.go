@@ -197,10 +197,14 @@ func (p *peers) overruledCondition() []event.Condition {
 		return nil
 	}
 	c := p.checks[slices.IndexFunc(p.checks, func(c *check) bool { return c.shared.overruled })]
+	text := fmt.Sprintf("other directors reach real server %s, so it stays in service although its check "+
+		"fails on this director: %s%s",
+		c.server().name(), c.shared.detail, c.shared.voteSuffix(p.members.Self))
+	if p.overruled > 1 {
+		text += "; the same applies to " + event.Plural(p.overruled-1, "other check")
+	}
 	return []event.Condition{{Kind: event.EventCheckOverruled, Reported: true, SinceAt: p.overruledAt,
-		Text: fmt.Sprintf("real servers fail their checks on this director but stay in service "+
-			"because other directors reach them (%d in total), for example %s %s%s",
-			p.overruled, c.server().name(), c.shared.detail, c.shared.voteSuffix(p.members.Self)),
+		Text: text,
 		Todo: fmt.Sprintf("check the route with ip route get %[1]v; if it is correct, run "+
 			"clusterctl probe %[1]v on the directors that report the server up", c.server().cfg.Addr.V)}}
 }

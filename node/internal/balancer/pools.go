@@ -123,8 +123,8 @@ func panicEntry(v *service, kept int) event.Entry {
 			Detail: "panic mode ended: no failed real server is kept in service"}
 	}
 	return event.Entry{Instance: v.name, Event: event.EventPanicBegun, Warn: true,
-		Detail: fmt.Sprintf("panic mode: %d real servers stay in service although their checks fail "+
-			"(panic_threshold %d%%)", kept, v.cfg.PanicThreshold.V)}
+		Detail: fmt.Sprintf("panic mode: keeping %s in service (panic_threshold %d%%)",
+			event.Plural(kept, "failed real server"), v.cfg.PanicThreshold.V)}
 }
 
 func (v *service) recount() {

@@ -218,8 +218,12 @@ func (c *check) label() string {
 
 // entry returns a journal entry about a result of the check.
 func (c *check) entry(kind event.EventKind, detail string) event.Entry {
+	label := c.label()
+	if c.cfg.Asks() { // the label ends in an address
+		label += ":"
+	}
 	return event.Entry{Instance: c.service.name, Event: kind,
-		Detail: fmt.Sprintf("%s: %s %s", c.server().name(), c.label(), detail)}
+		Detail: fmt.Sprintf("%s: %s %s", c.server().name(), label, detail)}
 }
 
 // A ProbeID is SERVICE > SERVER #INDEX, and stays the same across generations.

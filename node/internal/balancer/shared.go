@@ -154,7 +154,7 @@ func (cs *checks) updateOverruled(c *check) {
 		p.overruledAt = now
 	}
 	cs.out.Report(event.Entry{Instance: c.service.name, Event: event.EventCheckOverruled, Warn: true,
-		Detail: fmt.Sprintf("%s stays in service: %s %s here%s",
+		Detail: fmt.Sprintf("%s stays in service although %s fails on this director: %s%s",
 			c.server().name(), c.label(), sh.detail, sh.voteSuffix(p.members.Self))})
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"quorate/node/internal/event"
@@ -55,7 +56,8 @@ func (cs *checks) skippedConditions(services []*service) (out []event.Condition)
 	for _, subject := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[subject]
 		out = append(out, event.Condition{Kind: event.EventCheckDisabled, Subject: subject, SinceAt: g.since,
-			Text: fmt.Sprintf("%s; the affected real servers %s (checks skipped: %d)", g.why, g.effect, g.checks),
+			Text: fmt.Sprintf("the affected real servers %s, because %s cannot run: %s", g.effect,
+				event.Plural(g.checks, "check"), strings.TrimPrefix(g.why, "cannot be started: ")),
 			Todo: event.StartRemedy(g.why)})
 	}
 	return out

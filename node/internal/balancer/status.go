@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"quorate/node/internal/event"
 )
 
 // ServiceStatus is the status of a virtual_server.
@@ -122,7 +124,7 @@ func (v ServiceStatus) String() string {
 		text += fmt.Sprintf(", quorum %d lost", v.Quorum)
 	}
 	if v.Kept > 0 {
-		text += fmt.Sprintf(", %d failed servers kept in service (panic_threshold)", v.Kept)
+		text += ", " + event.Plural(v.Kept, "failed server") + " kept in service (panic_threshold)"
 	}
 	return text
 }

@@ -166,9 +166,8 @@ func (e *Elector) otherList(i *instance, n vrrp.Note) {
 		who = fmt.Sprintf("%s (%s)", name, who)
 	}
 	e.recordCondition(event.Condition{Kind: event.EventVRRPOtherList, Subject: i.cfg.Name, Peer: n.Src.String(),
-		Text: fmt.Sprintf("%s advertises a different VIP list: %s; the two routers run different "+
-			"configuration generations",
-			who, n.Detail),
+		Text: fmt.Sprintf("%s advertises a different VIP list (%s) because it runs another "+
+			"configuration generation", who, n.Detail),
 		Todo: "run clusterctl status on both directors. On the director with the older generation, start " +
 			"clusterd or allow the cluster's TCP port in the firewall"},
 		i.m.MasterDownInterval(), evidenceRipe)

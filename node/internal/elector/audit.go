@@ -170,7 +170,8 @@ func (i *instance) reportUnresolvable(e *Elector) {
 	was := p.text
 	p.text = strings.Join(slices.DeleteFunc(list, func(why string) bool { return why == otherAnswers }), "; ")
 	if c, is := i.unresolvable(); is && was == "" {
-		e.report(event.Entry{Instance: i.cfg.Name, Event: c.Kind, Warn: true, Detail: c.Text + ": " + c.Todo})
+		e.report(event.Entry{Instance: i.cfg.Name, Event: c.Kind, Warn: true,
+			Detail: c.Text + "; " + c.Todo})
 	}
 }
 

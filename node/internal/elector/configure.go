@@ -47,7 +47,8 @@ func (e *Elector) configure(c event.Configure) {
 	e.applyOverrides()
 	e.evaluate()
 	e.report(event.Entry{Event: event.EventConfigApplied, Generation: c.Generation,
-		Detail: fmt.Sprintf("%s: %d vrrp instances, %s", c, len(e.instances), e.trackersText())})
+		Detail: fmt.Sprintf("%s: %s, %s", c, event.Plural(len(e.instances), "VRRP instance"),
+			e.trackersText())})
 }
 
 // configureInstances replaces the list of instances, and returns those that are no longer in it.

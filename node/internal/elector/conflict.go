@@ -55,13 +55,13 @@ func (e *Elector) conflict(i *instance, r *routerRow) {
 		}
 		c := i.conflictCondition(e, r)
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
-			Detail: c.Text + ": " + c.Todo + more})
+			Detail: c.Text + ". What to do: " + c.Todo + more})
 		return
 	}
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
 		Detail: fmt.Sprintf(
-			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s): %s. That "+
-				"router's adverts are rejected, and each router keeps its own VIPs. If that router "+
+			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s), and its "+
+				"adverts are rejected: %s. Each router keeps its own VIPs. If the other router "+
 				"belongs to this instance, give it the same VIPs, version, authentication, advert_int "+
 				"and unicast_peer; otherwise change the virtual_router_id of one router%s%s",
 			r.src, MAC(r.MAC), r.vrid, r.iface, r.Version, r.Priority, words(r.VIPs), r.rejected,
@@ -79,8 +79,8 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 		Todo: fmt.Sprintf("run clusterctl vrid move %s to change the VRID on all directors, or reconfigure "+
 			"the other router",
 			shellescape.Quote(i.cfg.Name))}
-	c.Text = fmt.Sprintf("%s (%s) also uses virtual_router_id %d on %s: %s", r.src, MAC(r.MAC), r.vrid,
-		r.iface, r.rejected)
+	c.Text = fmt.Sprintf("%s (%s) also uses virtual_router_id %d on %s, and its adverts are rejected: %s",
+		r.src, MAC(r.MAC), r.vrid, r.iface, r.rejected)
 	if ours := slices.DeleteFunc(slices.Clone(r.VIPs), func(a netip.Addr) bool {
 		return !i.lists(a)
 	}); len(ours) > 0 {

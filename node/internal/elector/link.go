@@ -79,7 +79,7 @@ func (e *Elector) link(ev event.Link) {
 	l.tracker.Result(e.now, ev.Exists && ev.Up, event.LinkWord(ev))
 	if due, pending := l.tracker.Deadline(); pending && was.Up != ev.Up {
 		e.report(event.Entry{Instance: l.Name, Event: event.EventLinkDelayed,
-			Detail: fmt.Sprintf("%s; the change takes effect in %s unless the link changes back",
+			Detail: fmt.Sprintf("the link %s; this takes effect in %s unless the link changes back",
 				event.LinkWord(ev), due-e.now)})
 	}
 	e.listen(l)
@@ -116,8 +116,8 @@ func addressSet(list []netip.Prefix) map[netip.Addr]bool {
 
 // linkSettled reports that a change has lasted for its delay.
 func (e *Elector) linkSettled(l *link) {
-	en := event.Entry{Instance: l.Name, Event: event.EventLinkDown, Detail: l.tracker.Detail() +
-		", and the link delay has passed", Warn: true}
+	en := event.Entry{Instance: l.Name, Event: event.EventLinkDown, Warn: true,
+		Detail: "the link " + l.tracker.Detail() + ", and its configured delay has passed"}
 	if l.up() {
 		en.Event, en.Warn = event.EventLinkUp, false
 	}

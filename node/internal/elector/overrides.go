@@ -140,7 +140,7 @@ func (i *instance) forcedTakeover(e *Elector) (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPCutOff, Subject: i.cfg.Name, Reported: true, SinceAt: i.last.at,
 		Text: o.Relieves + " sends adverts but does not respond to peers or ping, so this director " +
-			"took over; the VIP moves back when it responds again",
+			"took over; the VIP moves back when " + o.Relieves + " responds again",
 		Peer: i.replacedMaster(e).String()}, true
 }
 

@@ -57,8 +57,8 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("this director receives no adverts from the owner %v, so a failover could be delayed: %s",
-			i.m.Master(), how),
+		Text: fmt.Sprintf("this director receives no adverts from the owner %v, so a failover could be "+
+			"delayed; %s", i.m.Master(), how),
 		Todo: "clusterctl doctor names any firewall rule that drops the adverts; if there is none: run " +
 			"tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port that works in one " +
 			"direction only, or for IGMP snooping without a querier"}, true
@@ -116,11 +116,11 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 	}
 	c = event.Condition{Kind: event.EventVRRPMute, Subject: i.cfg.Name, SinceAt: i.own.failingSince,
 		Todo: LetThrough,
-		Text: "this director's adverts " + leave +
-			", so the other directors do not know that it is the owner: " + why}
+		Text: "this director's adverts " + leave + " (" + why +
+			"), so the other directors do not know that it is the owner"}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
-		c.Remark, c.Text = true, "this director's last adverts did not get through; it will try again at "+
-			"its next takeover: "+why
+		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+
+			"); it will try again at its next takeover"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {

@@ -109,7 +109,7 @@ func (i *instance) reportPastSplitBrain(e *Elector, with string, r event.Tenure)
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
 			"%s while they could not reach each other; the split brain ended %v ago; %s had become "+
-				"owner (reason %s)",
+				"the second owner (reason %s)",
 			i.splitBrainText(), spell(r.Ended), d.later, d.cause)})
 }
 
@@ -125,8 +125,8 @@ func (i *instance) checkSplitBrain(e *Elector, ev event.PeerReply) {
 		} else if !d.told {
 			d.told = true
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
-				Detail: fmt.Sprintf("split brain: %s and this director both answer for %v (for %v so far); "+
-					"this director became owner (reason %s)",
+				Detail: fmt.Sprintf("split brain: %s and this director have both answered for %v for the "+
+					"last %v; this director became the second owner (reason %s)",
 					d.with, i.first(), spell(ours), d.cause)})
 		}
 		if d.seen = e.now; d.told { // adverts have not settled it, so the priorities are compared by query
@@ -155,7 +155,8 @@ func (i *instance) endSplitBrain(e *Elector, why string) {
 		i.splitBrain = splitBrain{}
 		return
 	}
-	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, To: "over", Detail: i.splitBrainText() + ": " + why})
+	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, To: "over",
+		Detail: i.splitBrainText() + "; it ended because " + why})
 }
 
 func (i *instance) splitBrainText() string {
@@ -172,8 +173,9 @@ func (i *instance) recentSplitBrain(now time.Duration) (c event.Condition, is bo
 	}
 	return event.Condition{Kind: event.EventVRRPDouble, Subject: i.cfg.Name, Remark: true, Reported: true,
 		SinceAt: d.since,
-		Text:    i.splitBrainText() + "; " + d.later + " had become owner (reason " + d.cause + ")",
-		Todo:    "clusterctl why " + shellescape.Quote(i.cfg.Name)}, true
+		Text: fmt.Sprintf("%s; %s had become the second owner (reason %s)", i.splitBrainText(), d.later,
+			d.cause),
+		Todo: "clusterctl why " + shellescape.Quote(i.cfg.Name)}, true
 }
 
 func spell(d time.Duration) time.Duration { return d.Round(10 * time.Millisecond) }

@@ -291,15 +291,15 @@ func (e *Elector) trackersText() string {
 	for _, t := range e.trackers {
 		n[t.Config().Kind]++
 	}
-	text := fmt.Sprintf("%d tracked scripts", n[vrrp.TrackScript])
-	count := func(kind vrrp.TrackKind, plural string) {
+	text := event.Plural(n[vrrp.TrackScript], "tracked script")
+	count := func(kind vrrp.TrackKind, noun string) {
 		if n[kind] > 0 {
-			text += fmt.Sprintf(", %d %s", n[kind], plural)
+			text += ", " + event.Plural(n[kind], noun)
 		}
 	}
-	count(vrrp.TrackFile, "files")
-	count(vrrp.TrackProcess, "processes")
-	count(vrrp.TrackService, "services")
-	count(vrrp.TrackBFD, "BFD sessions")
+	count(vrrp.TrackFile, "tracked file")
+	count(vrrp.TrackProcess, "tracked process")
+	count(vrrp.TrackService, "tracked service")
+	count(vrrp.TrackBFD, "BFD session")
 	return text
 }

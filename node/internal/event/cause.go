@@ -2,6 +2,7 @@ package event
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -70,7 +71,8 @@ func (c *Causes) Trigger() string {
 	case Heard:
 		return fmt.Sprintf("advert of VRID %d from %s on %s", ev.VRID, ev.Src, ev.Interface)
 	case Claimed:
-		return fmt.Sprintf("%s of %x for %s on %s", ev.What, ev.MAC, ev.Addr, ev.Interface)
+		mac := strings.ReplaceAll(fmt.Sprintf("% x", ev.MAC), " ", ":")
+		return fmt.Sprintf("%s from %s for %s on %s", ev.What, mac, ev.Addr, ev.Interface)
 	case Looped:
 		return fmt.Sprintf("looped-back frame on %s", ev.Interface)
 	case ScriptResult:

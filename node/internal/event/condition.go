@@ -44,6 +44,17 @@ func Abridge(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 }
 
+// Plural returns a count with its noun: "1 check", "2 checks", "2 processes".
+func Plural(n int, noun string) string {
+	switch {
+	case n == 1:
+		return "1 " + noun
+	case strings.HasSuffix(noun, "s"):
+		noun += "e"
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
 // PolicyLacks precedes, in a result's detail, the policy line that would allow a program.
 const PolicyLacks = "; missing policy line: "
 
@@ -60,7 +71,7 @@ func StartRemedy(why string) string {
 // PolicyLine returns the remedy if the script policy refused the program, and otherwise "".
 func PolicyLine(why string) string {
 	if _, line, ok := strings.Cut(why, PolicyLacks); ok {
-		return "to allow the program, root must add this line to the policy file: " + line
+		return "as root, add this line to the policy file: " + line
 	}
 	if file, _, ok := strings.Cut(why, PolicyBroken); ok {
 		return "as root, fix " + file[strings.LastIndexByte(file, ' ')+1:]

@@ -77,7 +77,7 @@ type TellReached struct{ Services []Reached }
 // ReachedOutcome describes the result.
 func ReachedOutcome(r Reached) string {
 	if r.OK {
-		return "this director reaches the real servers at least as well as the other directors do"
+		return "reachable from this director at least as well as from the other directors"
 	}
 	return "unreachable from this director"
 }

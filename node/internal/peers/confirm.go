@@ -128,7 +128,7 @@ func (p *Instance) tally(now time.Duration, c *confirmation) {
 	}
 	slices.Sort(hear)
 	p.report(MasterAlive{c.addr, age, resigns,
-		"its adverts reach " + strings.Join(hear, " and ") + " but not this host"})
+		"the owner's adverts reach " + strings.Join(hear, " and ") + " but not this host"})
 }
 
 // acceptMasterReply finds the master alive on its own word. The other members' replies come first,
