@@ -25,7 +25,7 @@ func ConnSyncDisabled(c *config.Config, directors int) (why string, at config.Po
 	case directors < 2:
 		return noPeers, at
 	case c.SyncDaemon() != nil:
-		return "lvs_sync_daemon is configured, and the kernel cannot use it together with the cluster's "+
+		return "lvs_sync_daemon is configured, and the kernel cannot use it together with the cluster's " +
 				"connection sync",
 			c.SyncDaemon().Pos
 	}
