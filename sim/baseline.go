@@ -254,9 +254,10 @@ func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 		return "", err
 	case len(res.Excused) > 0:
 		for _, r := range res.Excused {
-			b.compared = append(b.compared, "worse than plain VRRP, "+r)
+			b.compared = append(b.compared, "worse than plain VRRP only in a documented case: "+r)
 		}
-		return "ok: worse than plain VRRP, " + strings.Join(res.Excused, ", ") + "\n", nil
+		return "ok: no worse than plain VRRP, apart from documented exceptions (" +
+			strings.Join(res.Excused, "; ") + ")\n", nil
 	case res.Better:
 		result = "better than plain VRRP"
 	}

@@ -79,8 +79,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 		l = h.loads[0]
 	}
 	if l == nil {
-		return "", fmt.Errorf("%s sends requests to %d VIPs: start the requests with a \"load\" line, and "+
-			"select one VIP with vip=", h.Name, len(h.loads))
+		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line, or select "+
+			"one of several with vip=", h.Name)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
 		return "", fmt.Errorf("\"lost%v\" counts connections, so the \"load\" line needs a port: use "+
@@ -97,8 +97,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 	}
 	if len(c.Served) > 0 {
 		if !slices.Contains(c.Served, l.server) || l.gapIsOutage(h.w.Now()-l.last) {
-			return "", scenario.Failed("%s was last served by %q %s ago, expected served=%s",
-				h.Name, l.server, sched.Seconds(h.w.Now()-l.last), strings.Join(c.Served, "|"))
+			return "", scenario.Failed("%s was last served by %q %s ago, expected a recent answer from %s",
+				h.Name, l.server, sched.Seconds(h.w.Now()-l.last), strings.Join(c.Served, " or "))
 		}
 		said = append(said, "served by "+l.server)
 	}
@@ -189,7 +189,7 @@ func (b backend) ExpectRejected(c scenario.Rejected) (string, error) {
 			node.Name, n, c.Reason,
 			broken)
 	}
-	return fmt.Sprintf("ok: %s has rejected %d for %s\n", node.Name, n, c.Reason), nil
+	return fmt.Sprintf("ok: %s has rejected %d adverts with reason %s\n", node.Name, n, c.Reason), nil
 }
 
 func (b backend) ExpectAdverts(c scenario.Adverts) (string, error) {
@@ -213,7 +213,7 @@ func (b backend) ExpectAdverts(c scenario.Adverts) (string, error) {
 	if !sending {
 		return "", scenario.Failed("%s is not sending adverts", h.Name)
 	}
-	return fmt.Sprintf("ok: %s advertises without a longer pause\n", h.Name), nil
+	return fmt.Sprintf("ok: the gaps between adverts from %s are within the limit\n", h.Name), nil
 }
 
 // ExpectGeneration asks one director, or every one that works.

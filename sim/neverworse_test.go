@@ -44,9 +44,10 @@ func TestNeverWorse(t *testing.T) {
 	}{
 		{"equal runs", "crash d1", "ok: same as plain VRRP", unchanged},
 		{"equal losses", "loss d1>c1 1/3 timed", "ok: same as plain VRRP", unchanged},
-		{"a black hole", "crash d1", "outage: c1 had no answer", noAnnouncements},
-		{"a black hole is not chance", diverging, "outage: c1 had no answer", noAnnouncements},
-		{"rx_lower_pri without a second master", "crash d1", "notify: d1 ran the MASTER_RX_LOWER_PRI", extraScript},
+		{"a black hole", "crash d1", "VRRP: c1 had no answer", noAnnouncements},
+		{"a black hole is not chance", diverging, "VRRP: c1 had no answer", noAnnouncements},
+		{"rx_lower_pri without a second master", "crash d1", "d1 ran the MASTER_RX_LOWER_PRI notify script",
+			extraScript},
 		{"no fault", "run 1s", "nothing to compare", unchanged},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

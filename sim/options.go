@@ -68,7 +68,8 @@ func New(opt Options) (*World, error) {
 	for _, name := range slices.Sorted(maps.Keys(opt.Programs)) {
 		program := opt.Programs[name]
 		if !slices.Contains(opt.Nodes, name) {
-			return nil, fmt.Errorf("%s %q is not one of the nodes %v", program, name, opt.Nodes)
+			return nil, fmt.Errorf("cannot run %s on %q: the directors are %s",
+				program, name, strings.Join(opt.Nodes, ", "))
 		}
 		if program != Keepalived && program != FRR {
 			return nil, fmt.Errorf("%s cannot run the program %q: expected %s or %s",
@@ -287,7 +288,8 @@ func (w *World) addServer(name string, number byte, at netip.Addr) error {
 		}
 		for _, other := range w.hosts {
 			if other.k.Local(n.Base.Addr()) {
-				return fmt.Errorf("%s and %s both have the address %v: use NAME@ADDRESS", other.Name, name, n.Base.Addr())
+				return fmt.Errorf("%s and %s both have the address %v: choose another with real=(%s@ADDRESS)",
+					other.Name, name, n.Base.Addr(), name)
 			}
 		}
 	}

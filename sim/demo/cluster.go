@@ -137,7 +137,7 @@ func (s *session) share(ctx, loading context.Context) error {
 			}
 		}
 		if len(all.Nodes) < len(s.directors) {
-			return fmt.Errorf("%v", all.Silent)
+			return fmt.Errorf("some directors did not answer: %v", all.Silent)
 		}
 		return nil
 	})

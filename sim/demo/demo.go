@@ -138,14 +138,14 @@ func (o *Options) complete() error {
 		o.Level = Auto
 	case Auto, VIP, UML, Netns:
 	default:
-		return fmt.Errorf("level %q: want auto, netns, uml or vip", o.Level)
+		return fmt.Errorf("--level %q: want auto, netns, uml or vip", o.Level)
 	}
 	switch o.Fault {
 	case "":
 		o.Fault = Power
 	case Power, Cable, Kill, Hang:
 	default:
-		return fmt.Errorf("fault %q: want power, cable, kill or hang", o.Fault)
+		return fmt.Errorf("--fault %q: want power, cable, kill or hang", o.Fault)
 	}
 	if o.programs == (programs{}) {
 		var err error

@@ -28,9 +28,9 @@ func TestChoose(t *testing.T) {
 	}{
 		{Auto, yes, yes, Netns, "this kernel has IPVS"},
 		{Auto, noIPVS, yes, UML, "netns unavailable: no ip_vs"},
-		{Auto, noIPVS, noUML, VIP, "netns unavailable: no ip_vs; uml unavailable: no linux.uml"},
+		{Auto, noIPVS, noUML, VIP, "netns unavailable: no ip_vs; no linux.uml"},
 		{Netns, noIPVS, yes, "", "level netns: no ip_vs"},
-		{UML, yes, noUML, "", "level uml: no linux.uml"},
+		{UML, yes, noUML, "", "--level uml: no linux.uml"},
 		{UML, yes, yes, UML, "set with --level"},
 		{VIP, yes, yes, VIP, "set with --level"},
 	} {
@@ -123,13 +123,13 @@ timeline   seconds since the fault
      +3.59  d2: VI_1 BACKUP -> MASTER, master_down: no advert
      +3.60  d2: kernel has 192.168.2.240
      +3.71  client: first successful response after the gap
-owner      d1 -> d2   (status on d2: d2, DEGRADED)
+owner      d1 -> d2   (clusterctl status on d2: owner d2, DEGRADED)
 requests   3 sent, 1 lost
 gap        all requests lost for 0.05 s, starting at +0.10 s
 client     got no CPU time and sent nothing for 3.60 s, from +0.10 s; not counted as a gap
 held open  16 connections were open before the fault, 16 survived
 served by  rs1 1 rs2 1
-capture    /k/lan.pcapng   (tshark -r FILE -Y 'vrrp || arp')
+capture    /k/lan.pcapng   (tshark -r /k/lan.pcapng -Y 'vrrp || arp')
 logs       /k
 result     ok: the client was served again
 `
@@ -160,8 +160,8 @@ func TestOptions(t *testing.T) {
 		o    Options
 		want string
 	}{
-		{Options{Level: "moon"}, `level "moon": want auto, netns, uml or vip`},
-		{Options{Fault: "flood"}, `fault "flood": want power, cable, kill or hang`},
+		{Options{Level: "moon"}, `--level "moon": want auto, netns, uml or vip`},
+		{Options{Fault: "flood"}, `--fault "flood": want power, cable, kill or hang`},
 		{Options{BinDir: t.TempDir(), Examples: files}, "remedy: reinstall quorate"},
 	} {
 		if err := Run(context.Background(), c.o); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -24,7 +24,7 @@ func choose(want Level, ipvs, guest func() error) (Level, string, error) {
 	}
 	if want == UML {
 		if err := guest(); err != nil {
-			return "", "", fmt.Errorf("level uml: %w", err)
+			return "", "", fmt.Errorf("--level uml: %w", err)
 		}
 		return UML, "set with --level", nil
 	}
@@ -40,7 +40,7 @@ func choose(want Level, ipvs, guest func() error) (Level, string, error) {
 	if noGuest == nil {
 		return UML, fmt.Sprintf("netns unavailable: %v", noIPVS), nil
 	}
-	return VIP, fmt.Sprintf("netns unavailable: %v; uml unavailable: %v", noIPVS, noGuest), nil
+	return VIP, fmt.Sprintf("netns unavailable: %v; %v", noIPVS, noGuest), nil
 }
 
 // ipvsUsable tries the kernel's IPVS in this network namespace.
@@ -64,7 +64,7 @@ func umlAvailable() error { return uml.Available() }
 func runGuest(ctx context.Context, o Options, g guest) error {
 	self, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("level uml: %w", err)
+		return fmt.Errorf("--level uml: %w", err)
 	}
 	g.Programs = o.programs
 	text, err := json.Marshal(g)
@@ -78,7 +78,7 @@ func runGuest(ctx context.Context, o Options, g guest) error {
 		Stdout:  o.Out,
 	})
 	if err != nil {
-		return fmt.Errorf("level uml: %w", err)
+		return fmt.Errorf("--level uml: %w", err)
 	}
 	if code != 0 {
 		return &ExitError{code}

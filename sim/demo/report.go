@@ -90,7 +90,7 @@ func (r *report) write(w io.Writer) error {
 	m := r.measure
 	fmt.Fprintf(&b, "owner      %s -> %s", r.from, r.to)
 	if r.believed != "" {
-		fmt.Fprintf(&b, "   (status on %s: %s, %s)", r.to, r.believed, r.verdict)
+		fmt.Fprintf(&b, "   (clusterctl status on %s: owner %s, %s)", r.to, r.believed, r.verdict)
 	}
 	fmt.Fprintf(&b, "\nrequests   %d sent, %d lost", m.Sent, m.Lost)
 	if m.Lost == 0 && (r.fault == Kill || r.fault == Hang) {
@@ -113,7 +113,8 @@ func (r *report) write(w io.Writer) error {
 	for _, s := range m.Served {
 		fmt.Fprintf(&b, " %s %d", s.Server, s.Count)
 	}
-	fmt.Fprintf(&b, "\ncapture    %s   (tshark -r FILE -Y 'vrrp || arp')\nlogs       %s\n", r.pcap, r.logs)
+	fmt.Fprintf(&b, "\ncapture    %s   (tshark -r %[1]s -Y 'vrrp || arp')\nlogs       %[2]s\n",
+		r.pcap, r.logs)
 	problem := r.problem()
 	if problem == nil {
 		fmt.Fprintf(&b, "result     ok: the client was served again\n")

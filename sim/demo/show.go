@@ -98,7 +98,7 @@ func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	err = errors.Join(err, stop())
 	if err != nil {
 		if ctx.Err() != nil {
-			return fmt.Errorf("the lab was removed: %w", ctx.Err())
+			return fmt.Errorf("the demo was interrupted, and its lab was removed: %w", ctx.Err())
 		}
 		return fmt.Errorf("%w\n  logs and capture: %s", err, s.Keep)
 	}

@@ -460,9 +460,8 @@ func (s *session) storeWrong() (wrong []string) {
 		return []string{err.Error()}
 	}
 	if len(made) < tokens {
-		wrong = append(wrong, fmt.Sprintf("%d join tokens were acknowledged, but the store on %s has only %d",
-			tokens, up[0].name,
-			len(made)))
+		wrong = append(wrong, fmt.Sprintf("the store on %s has only %d of the %d acknowledged \"put\" "+
+			"writes (each creates a join token)", up[0].name, len(made), tokens))
 	}
 	var newest int64
 	for _, a := range promised {
@@ -473,10 +472,12 @@ func (s *session) storeWrong() (wrong []string) {
 		}
 	}
 	for _, h := range up {
-		if n, err := h.runs(); err != nil || n < newest {
-			wrong = append(wrong, fmt.Sprintf("%s runs generation %d, "+
-				"but generation %d was acknowledged (error: %v)", h.name, n,
-				newest, err))
+		if n, err := h.runs(); err != nil {
+			wrong = append(wrong, fmt.Sprintf("cannot check that %s runs generation %d: %v",
+				h.name, newest, err))
+		} else if n < newest {
+			wrong = append(wrong, fmt.Sprintf("%s runs generation %d, but generation %d was acknowledged",
+				h.name, n, newest))
 		}
 	}
 	return wrong

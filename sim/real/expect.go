@@ -108,8 +108,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 		loads = slices.DeleteFunc(slices.Clone(loads), func(l *load) bool { return l.vip != c.VIP })
 	}
 	if len(loads) != 1 {
-		return "", fmt.Errorf("%s sends requests to %d VIPs: start the requests with a \"load\" line, "+
-			"and select one VIP with vip=", h.name, len(loads))
+		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line, or select "+
+			"one of several with vip=", h.name)
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
@@ -121,15 +121,22 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 			"CLIENT VIP:PORT\"")
 	}
 	if b, bad := s.lostBeyond(l, c.Lost); bad {
-		return "", scenario.Failed("%d connections to %v were lost since the last fault, "+
-			"expected lost%v (plus slack); causes: %v",
-			l.lost, l.vip, b, l.reasons)
+		return "", scenario.Failed("%d connections to %v were lost since the last fault%s, "+
+			"expected lost%v (plus slack)", l.lost, l.vip, inBrackets(l.why()), b)
 	}
 	if len(c.Served) > 0 && (!slices.Contains(c.Served, l.server) || now-l.last > s.slack(3*l.every)) {
-		return "", scenario.Failed("%s was last served by %q %v ago, expected served=%s",
-			h.name, l.server, (now - l.last).Round(time.Millisecond), strings.Join(c.Served, "|"))
+		return "", scenario.Failed("%s was last served by %q %v ago, expected a recent answer from %s",
+			h.name, l.server, (now - l.last).Round(time.Millisecond), strings.Join(c.Served, " or "))
 	}
 	return "", nil
+}
+
+// inBrackets turns the result of load.why into a parenthesis.
+func inBrackets(why string) string {
+	if why == "" {
+		return ""
+	}
+	return " (" + strings.TrimPrefix(why, ", ") + ")"
 }
 
 func (s *session) ExpectAdverts(c scenario.Adverts) (string, error) {

@@ -110,10 +110,7 @@ func (s *session) ExpectConnections(c scenario.Connections) (string, error) {
 		if l.held == nil || c.VIP.IsValid() && c.VIP != l.vip {
 			continue
 		}
-		open, lost = open+l.opened, lost+l.lost
-		if len(l.reasons) > 0 {
-			why += fmt.Sprintf(" %v", l.reasons)
-		}
+		open, lost, why = open+l.opened, lost+l.lost, why+l.why()
 		for _, h := range l.held {
 			if h.asked > 0 && s.fabric.now()-h.asked >= max(heldSilent, s.p.Slack) {
 				silent++

@@ -138,9 +138,12 @@ func (d *host) weightSince(h *host, c scenario.Weight) (since time.Duration, err
 		}
 		if !c.Holds(got) {
 			if i == len(d.tables)-1 {
-				err = scenario.Failed("real server %s on %s has weights %v, expected weight=%s",
-					h.name, d.name, got,
-					c.Text())
+				has := fmt.Sprintf("has weight %v", got)
+				if len(got) == 0 {
+					has = "is not in the IPVS table"
+				}
+				err = scenario.Failed("real server %s on %s %s, expected weight=%s",
+					h.name, d.name, has, c.Text())
 			}
 			return since, err
 		}

@@ -2,6 +2,7 @@ package real
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -153,6 +154,14 @@ func (l *load) lose(err error) {
 	}
 	l.lost++
 	l.reasons[err.Error()]++
+}
+
+// why lists the causes of lost connections, each after a comma.
+func (l *load) why() (text string) {
+	for _, r := range slices.Sorted(maps.Keys(l.reasons)) {
+		text += fmt.Sprintf(", %d× %s", l.reasons[r], r)
+	}
+	return text
 }
 
 // asked and answered measure what a client misses: the time from a question that got no answer to

@@ -171,7 +171,8 @@ func (o own) ClearIPVS() error {
 func (o own) Tear(stateDir string) error {
 	files, err := filepath.Glob(filepath.Join(stateDir, "raft", "*", "wal", "*.wal"))
 	if err != nil || len(files) == 0 {
-		return fmt.Errorf("%s has no write-ahead log in which to simulate a partial write: %w", o.Name(), err)
+		return errors.Join(err,
+			fmt.Errorf("%s has no write-ahead log in which to simulate a partial write", o.Name()))
 	}
 	slices.Sort(files)
 	path := files[len(files)-1]

@@ -94,9 +94,8 @@ func (p *Player) Play(ctx context.Context, f *scenario.File) Outcome {
 	default:
 		o.Err = err
 		if err == nil && s.missed > 0 {
-			o.Skipped = fmt.Sprintf("this kernel has no IPVS: "+
-				"%d expectations about IPVS tables and connections were not checked; "+
-				"all others passed", s.missed)
+			o.Skipped = fmt.Sprintf("this kernel has no IPVS: %d of the expectations (those about IPVS "+
+				"tables and connections) could not be checked; all others passed", s.missed)
 		}
 	}
 	o.Seed = s.seed

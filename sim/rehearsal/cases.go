@@ -344,8 +344,8 @@ func (o *operator) trackers() (list []Case) {
 			if c := "script-" + name; !slices.ContainsFunc(list,
 				func(other Case) bool { return other.Name == c }) {
 				list = append(list,
-					Case{Name: c, o: o, Wrong: "a script failure has no effect: there is no vrrp_script " +
-						name + ", so the track_script entry with that name is ignored"})
+					Case{Name: c, o: o, Wrong: "track_script lists " + name +
+						", but there is no such vrrp_script, so a failure of the script has no effect"})
 			}
 		}
 	}
@@ -356,10 +356,9 @@ func (o *operator) trackers() (list []Case) {
 				func(i *config.Instance) bool { return tracks(m, i, t) })
 		}
 		if !uses {
-			list = append(list,
-				Case{Name: t.name, o: o,
-					Wrong: "a script failure has no effect: no vrrp_instance tracks the script. Add the " +
-						"script to track_script"})
+			what, name, _ := strings.Cut(t.name, "-")
+			list = append(list, Case{Name: t.name, o: o, Wrong: fmt.Sprintf("no vrrp_instance tracks %s, "+
+				"so its failure has no effect. Add %s to track_%s", name, name, what)})
 			continue
 		}
 		var phases []phase

@@ -315,7 +315,7 @@ func (o *operator) findServers() {
 		}
 	}
 	if len(o.nodes[0].conf.VirtualServers) > 0 {
-		o.unserved = "only TCP services on one of the VIPs are simulated"
+		o.unserved = "a virtual_server is simulated only if it uses TCP and its address is a VIP"
 	}
 	for _, v := range o.nodes[0].conf.VirtualServers {
 		asked := slices.ContainsFunc(o.vips,

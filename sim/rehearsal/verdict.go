@@ -194,8 +194,10 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 			worst != took {
 			took += " (" + worst + " at worst)"
 		}
-		text = strings.ReplaceAll(text, "{TOOK}", took)
+		// A second sentence is advice, which follows the effect on the client.
+		text, advice, _ := strings.Cut(strings.ReplaceAll(text, "{TOOK}", took), ". ")
 		if p.kind != begins && p.kind != serves && p.kind != unheard {
+			waitsAgain, later := g.again >= 100*time.Millisecond, "; the client waits "+short(g.again)
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
@@ -204,12 +206,16 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 			case !g.asked:
 			case g.gap > 0:
 				text += "; the client waits " + short(g.gap)
-			default:
+				later = ", and " + short(g.again) + " more"
+			case !waitsAgain:
 				text += "; the client notices nothing"
 			}
-			if g.again >= 100*time.Millisecond {
-				text += ", and " + short(g.again) + " more after the repair"
+			if waitsAgain {
+				text += later + " after the repair"
 			}
+		}
+		if advice != "" {
+			text += ". " + advice
 		}
 		parts = append(parts, text)
 	}
@@ -251,7 +257,7 @@ func (c Case) judge(p phase, f lot) (result, text string) {
 	if result != "fail" && f.again > sim.Patience {
 		text = "{VIP} does not answer after the repair"
 		if i := c.o.nodes[0].instance(c.o.instanceOf(f.name)); i != nil && i.GARPLowerPrioRepeat.V == 0 {
-			text += ": with garp_lower_prio_repeat 0 the owner does not resend gratuitous ARP"
+			text += ", because garp_lower_prio_repeat 0 stops the owner from resending gratuitous ARP"
 		}
 		return "fail", text
 	}
@@ -271,8 +277,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 			func(v *ownVIP) bool { return v.mute && v.addr.String() == f.name }):
 			return "pass", owner + " owns {VIP}"
 		case i.Strict.V && !i.Accept.Set:
-			return "fail", owner + " owns {VIP} and drops all packets for it because of vrrp_strict: " +
-				"delete that line, or use no_accept if the VIP is only a gateway address"
+			return "fail", owner + " owns {VIP} and drops all packets for it because of vrrp_strict. " +
+				"Delete vrrp_strict, or use no_accept if the VIP is only a gateway address"
 		}
 		return "warn", owner +
 			" owns {VIP} and drops all packets for it because of no_accept, which is correct for a gateway address"
@@ -286,8 +292,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 			return "fail", owner + " both own {VIP}"
 		}
 		if weight := c.o.margin(p, f); weight > 0 {
-			return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, "+
-				"but only if the priorities differ by less than %d: pass both directors' files to find out",
+			return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but only if the priorities "+
+				"differ by less than %d. To check the priorities, pass each director's file with --conf",
 				owner, weight)
 		}
 		return "pass", owner + " takes over {VIP} after {TOOK}"
@@ -327,10 +333,11 @@ func (o *operator) reason(name string, owners []string) string {
 		st := m.status[instance]
 		switch {
 		case len(st.Rejected) > 0 && len(owners) > 1:
-			return fmt.Sprintf(": %s rejects the other's adverts (%s)", m.name,
+			return fmt.Sprintf(" because %s rejects the other's adverts (reason: %s)", m.name,
 				slices.Max(slices.Collect(maps.Keys(st.Rejected))))
 		case len(owners) == 0 && st.State == vrrp.Fault.String():
-			return fmt.Sprintf(": %s is in FAULT (%s %s)", m.name, st.Reason, st.Detail)
+			return fmt.Sprintf(" because %s is in FAULT (%s)", m.name,
+				strings.TrimSuffix(st.Reason+": "+st.Detail, ": "))
 		}
 	}
 	if len(owners) > 1 {
@@ -339,10 +346,10 @@ func (o *operator) reason(name string, owners []string) string {
 			switch {
 			case a == nil || b == nil:
 			case a.VRID.V != b.VRID.V:
-				return fmt.Sprintf(": virtual_router_id is %d on %s and %d on %s", a.VRID.V, o.nodes[0].name,
-					b.VRID.V, m.name)
+				return fmt.Sprintf(" because virtual_router_id is %d on %s and %d on %s",
+					a.VRID.V, o.nodes[0].name, b.VRID.V, m.name)
 			case len(a.UnicastPeers) > 0 || len(b.UnicastPeers) > 0:
-				return ": check that unicast_peer lists the other directors' addresses"
+				return ". Check that unicast_peer lists the other directors' addresses"
 			}
 		}
 	}
@@ -372,25 +379,22 @@ func (o *operator) weight(p phase, f lot) string {
 		return ""
 	}
 	if own.instance(instance).Priority.V == vrrp.PriorityOwner {
-		return ": a weight has no effect at priority 255"
+		return " because a weight has no effect at priority 255"
 	}
 	if g := own.weightless(instance); g != nil {
 		_, name, _ := strings.Cut(p.tracker, "-")
-		return fmt.Sprintf(": %s has a weight, and weighted trackers are ignored in vrrp_sync_group %s. "+
-			"Without a weight the VIP would move",
-			name, g.Name)
+		return fmt.Sprintf(" because vrrp_sync_group %s ignores %s, which has a weight. "+
+			"Without a weight the VIP would move", g.Name, name)
 	}
 	has, other := own.status[instance].Priority, best.status[instance].Priority
-	falls := fmt.Sprintf(": its priority falls from %d to %d", has, max(has-weight, 1))
+	falls := fmt.Sprintf("from %d to %d", has, max(has-weight, 1))
 	below := best.instance(instance).Preempts(other)
 	if below == 0 {
-		return falls + fmt.Sprintf(", but nopreempt keeps %s (%d) from taking over. Without a weight the "+
-			"VIP would move", best.name, other)
+		return fmt.Sprintf(" although its priority falls %s, because %s (priority %d) has nopreempt. "+
+			"Without a weight the VIP would move", falls, best.name, other)
 	}
-	return falls + fmt.Sprintf(", and %s has priority %d. The VIP would move with a weight above %d, or "+
-		"with no weight",
-		best.name,
-		other, has-below)
+	return fmt.Sprintf(" because its priority only falls %s, and %s has priority %d. The VIP would move "+
+		"with a weight above %d, or with no weight", falls, best.name, other, has-below)
 }
 
 // margin is how far apart priorities may be for a weight to move a VIP; 0 where that need not be
@@ -487,12 +491,12 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 		return "pass", "the service is down until the real servers return, then every connection is served"
 	case lost[1] > 0 && !c.o.checked:
 		return "fail", "connections are lost while the fault lasts, because the real server has no health " +
-			"check: add TCP_CHECK or HTTP_GET"
+			"check. Add TCP_CHECK or HTTP_GET"
 	case lost[1] > 0 && c.o.only:
 		return "warn", "connections are lost while the fault lasts, because the service has only one real server"
 	case lost[1] > 0 && c.o.connects:
-		return "warn", "connections are lost while the fault lasts, because TCP_CHECK does not detect it: use a " +
-			"check that waits for a response, such as HTTP_GET"
+		return "warn", "connections are lost while the fault lasts, because TCP_CHECK does not detect " +
+			"the fault. Use a check that waits for a response, such as HTTP_GET"
 	case lost[1] > 0:
 		return "warn", "no health check detects the failure, and connections are lost while the fault lasts"
 	case lost[0] == 1:

@@ -312,7 +312,7 @@ func claimVerbs() []verb {
 				case c.Violated:
 					return "At least one invariant must be violated."
 				case c.Live:
-					return "The invariants are checked, except S1."
+					return "The invariants are checked, except S1 (one owner per VIP)."
 				case c.Safe:
 					return "The safety invariants are checked."
 				}

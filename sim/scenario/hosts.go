@@ -106,7 +106,7 @@ func parsePPM(s string) (int64, error) {
 func parseStep(s string) (time.Duration, error) {
 	d, err := time.ParseDuration(s)
 	if err != nil || d == 0 {
-		return 0, fmt.Errorf("%q is not a duration: expected a value such as 1h or -30s", s)
+		return 0, fmt.Errorf("%q: expected a duration other than 0, such as 1h or -30s", s)
 	}
 	return d, nil
 }
@@ -195,7 +195,7 @@ func hostVerbs() []verb {
 			"that VIP",
 			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
-			Backend.Start, "HOSTS starts."),
+			Backend.Start, "An operator starts HOSTS."),
 		onHosts("respawn", "NODE", "restarts a killed daemon as if it had crashed repeatedly: "+
 			"the daemon does not preempt for one minute",
 			respawn, "The daemon on HOSTS is started after repeated crashes."),
@@ -237,7 +237,7 @@ func hostVerbs() []verb {
 			}, Backend.Move,
 			func(m Move) string {
 				if m.Undo {
-					return "The override that moved " + m.Instance + " ends."
+					return "An operator undoes the failover of " + m.Instance + "."
 				}
 				return "An operator moves " + m.Instance + maybe(" to ", m.Node) + "."
 			}),
@@ -252,7 +252,7 @@ func hostVerbs() []verb {
 			Backend.Clock,
 			func(c Clock) string {
 				if c.Step != 0 {
-					by := strings.TrimSuffix(c.Step.String(), "0m0s")
+					by := strings.Replace(c.Step.String(), "h0m0s", "h", 1)
 					return fmt.Sprintf("The wall clock of %s jumps by %s.", c.Host, by)
 				}
 				if c.PPM < 0 {
@@ -292,8 +292,8 @@ func hostVerbs() []verb {
 			Backend.Track,
 			func(t Track) string {
 				if t.Count >= 0 {
-					return fmt.Sprintf("On %s the process count is %d for %s from now on.", t.Node, t.Count,
-						t.Name)
+					return fmt.Sprintf("The number of %s processes on %s is %d from now on.", t.Name, t.Node,
+						t.Count)
 				}
 				return fmt.Sprintf("The file %s on %s contains %d from now on.", t.Name, t.Node,
 					t.Number)

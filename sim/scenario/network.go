@@ -148,7 +148,7 @@ func networkVerbs() []verb {
 			Backend.Filter,
 			func(f Filter) string {
 				if f.Closed {
-					return "The packet filter of " + f.Host + " drops all incoming IP."
+					return "The packet filter of " + f.Host + " drops all incoming IP packets."
 				}
 				if f.On {
 					return "The packet filter of " + f.Host + " drops its adverts."
@@ -208,7 +208,7 @@ func networkVerbs() []verb {
 			},
 			Backend.Addr,
 			func(a Addr) string {
-				return "An operator runs on " + a.Host + ": ip addr " + a.Do + " " + a.Addr.String() + "."
+				return fmt.Sprintf("An operator runs \"ip addr %s %v\" on %s.", a.Do, a.Addr, a.Host)
 			}),
 		fault("garp", "announces an address from a host",
 			func(g *GARP) []arg {

@@ -87,9 +87,9 @@ func (p Paths) change(b Backend, set func(*wire.Path)) error {
 func (p Paths) text() string {
 	var all []string
 	for _, path := range p.List {
-		all = append(all, path.From+">"+path.To)
+		all = append(all, "from "+path.From+" to "+path.To)
 	}
-	return strings.Join(all, ", ")
+	return strings.ReplaceAll(strings.Join(all, " and "), "*", "any host")
 }
 
 // Cut loses everything on some paths, or only some classes of frames.
@@ -214,7 +214,7 @@ func byChance(name, help string, set func(*wire.Path, wire.Ratio), tell string) 
 			return c.change(b, func(p *wire.Path) { set(p, c.Chance) })
 		},
 		func(c Chance) string {
-			return "Frames " + tell + " with probability " + c.Chance.String() + ": " + c.Paths.text() + "."
+			return "Frames " + c.Paths.text() + " " + tell + " with probability " + c.Chance.String() + "."
 		})
 }
 
@@ -250,7 +250,7 @@ func wireVerbs() []verb {
 				})
 			},
 			func(c Cut) string {
-				return "Traffic is blocked" + only(c.Proto, c.Dev) + ": " + c.Paths.text() + "."
+				return "Traffic " + c.Paths.text() + only(c.Proto, c.Dev) + " is blocked."
 			}),
 		fault("split", "partitions all hosts into sides that cannot reach each other; * means all hosts "+
 			"not named",
@@ -284,8 +284,8 @@ func wireVerbs() []verb {
 				})
 			},
 			func(c Chance) string {
-				return "Frames are lost with probability " + c.Chance.String() + only(c.Proto, c.Dev) + ": " +
-					c.Paths.text() + "."
+				return "Frames " + c.Paths.text() + only(c.Proto, c.Dev) + " are lost with probability " +
+					c.Chance.String() + "."
 			}),
 		byChance("dup", "duplicates frames at random",
 			func(p *wire.Path, r wire.Ratio) { p.Dup = r }, "are duplicated"),
@@ -303,8 +303,7 @@ func wireVerbs() []verb {
 				return d.change(b, func(p *wire.Path) { p.Delay = d.Delay })
 			},
 			func(d Delay) string {
-				return "Frames are delayed by " +
-					d.Delay.String() + ": " + d.Paths.text() + "."
+				return "Frames " + d.Paths.text() + " are delayed by " + d.Delay.String() + "."
 			}),
 		fault("rate", "limits the bandwidth in one direction: frames are queued, and dropped if they would "+
 			"wait longer than the time given by 'queue'",
@@ -321,9 +320,9 @@ func wireVerbs() []verb {
 			},
 			func(r Rate) string {
 				if r.Rate == 0 {
-					return "The bandwidth limit is removed: " + r.Paths.text() + "."
+					return "The bandwidth " + r.Paths.text() + " is no longer limited."
 				}
-				return "The bandwidth is limited to " + r.Rate.String() + ": " + r.Paths.text() + "."
+				return "The bandwidth " + r.Paths.text() + " is limited to " + r.Rate.String() + "."
 			}),
 		fault("mtu", "drops frames whose Ethernet payload is larger than this many bytes",
 			func(m *MTU) []arg {
@@ -336,10 +335,9 @@ func wireVerbs() []verb {
 			},
 			func(m MTU) string {
 				if m.MTU == 0 {
-					return "Frames of any size get through again: " + m.Paths.text() + "."
+					return "Frames of any size get through again " + m.Paths.text() + "."
 				}
-				return fmt.Sprintf("Packets larger than %d bytes are dropped: %s.", m.MTU,
-					m.Paths.text())
+				return fmt.Sprintf("Packets %s are dropped if larger than %d bytes.", m.Paths.text(), m.MTU)
 			}),
 	}
 }

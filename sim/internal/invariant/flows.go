@@ -62,9 +62,9 @@ func (j *Checker) checkFlows(r *Report) {
 	}
 	var counts []string
 	for _, h := range list {
-		counts = append(counts, fmt.Sprintf("%s %d", h.Name(), len(h.Flows())))
+		counts = append(counts, fmt.Sprintf("%s has %d", h.Name(), len(h.Flows())))
 	}
-	r.add("L1 connections: ok, "+strings.Join(counts, " "), true)
+	r.add("L1 connections: ok, "+strings.Join(counts, ", "), true)
 }
 
 // mesh reports whether the directors are in one sync group and all reach each other without loss.

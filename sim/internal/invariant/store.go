@@ -284,7 +284,8 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 		kv, _ := h.Store().Keys().Get(cluster.KeyActive)
 		on, err := cluster.DecodeActive(kv.Value)
 		if active := on.Runs(h.Name()); err != nil || active.Number != h.Generation() && active.Number > 0 {
-			return violated("%s runs generation %d, %d is active", h.Name(), h.Generation(), active.Number)
+			return violated("%s runs generation %d, but generation %d is active",
+				h.Name(), h.Generation(), active.Number)
 		}
 	}
 	if wrong := j.outlived(lastElection); wrong != "" {

@@ -65,7 +65,7 @@ func Compare(ours, plain *Run, replay Replay) (Result, error) {
 		worse, excused = c.unexplained()
 		if len(worse) > 0 && c.diverged() {
 			if worse = c.beyondChance(replay, worse); len(worse) == 0 {
-				excused = append(excused, "chance after the histories diverged")
+				excused = append(excused, "random differences in timing or packet loss")
 			}
 		}
 		if len(worse) > 0 {

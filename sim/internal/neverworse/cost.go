@@ -55,21 +55,18 @@ func (c cost) tolerance() int64 {
 func (c cost) describe(ours, plain int64) string {
 	switch c.kind {
 	case costOutage:
-		return fmt.Sprintf("outage: %s had no answer from %v for %s, compared to %s with plain VRRP",
+		return fmt.Sprintf("%s had no answer from %v for %s, compared to %s with plain VRRP",
 			c.host, c.vip,
 			sched.Seconds(time.Duration(ours)), sched.Seconds(time.Duration(plain)))
 	case costMove:
-		return fmt.Sprintf("connection: %v moved %d times as seen by %s, "+
-			"compared to %d times with plain VRRP", c.vip, ours,
-			c.host, plain)
+		return fmt.Sprintf("%s saw %v move %d times, compared to %d with plain VRRP",
+			c.host, c.vip, ours, plain)
 	case costConnection:
-		return fmt.Sprintf("connection: connection %d from %s to %v broke, although plain VRRP keeps "+
-			"that connection", c.slot+1,
-			c.host, c.vip)
+		return fmt.Sprintf("connection %d from %s to %v broke, but survives with plain VRRP",
+			c.slot+1, c.host, c.vip)
 	default:
-		return fmt.Sprintf("notify: %s ran the %s script of %s %d times; with plain VRRP the script "+
-			"ran %d times", c.host,
-			c.state, c.name, ours, plain)
+		return fmt.Sprintf("%s ran the %s notify script of %s %d times, compared to %d with plain VRRP",
+			c.host, c.state, c.name, ours, plain)
 	}
 }
 
