@@ -34,8 +34,8 @@ func checkSize(g *cluster.Generation, packed []byte) error {
 			"the limit is %d MiB", n, cluster.MaxGenerationBytes>>20).WithHint(hint)
 	}
 	if len(packed) > MaxBundle {
-		return Errorf(CodeInvalid, "the files have %d bytes after compression; the limit is %d MiB", len(packed),
-			MaxBundle>>20).WithHint(hint)
+		return Errorf(CodeInvalid, "the configuration is %d bytes after compression; the limit is %d MiB",
+			len(packed), MaxBundle>>20).WithHint(hint)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ type RecoverResult struct {
 
 // RemovedTodo is the way on for a removed director.
 func RemovedTodo(m cluster.Member) string {
-	return fmt.Sprintf("to reuse this host, on another director: clusterctl token create; then here: "+
+	return fmt.Sprintf("to reuse this host, run clusterctl token create on another director, then here: "+
 		"systemctl stop clusterd; clusterctl join --name %s --address %s; systemctl start clusterd. "+
 		"Otherwise: systemctl disable --now clusterd",
 		shellescape.Quote(m.Name), shellescape.Quote(m.Address))

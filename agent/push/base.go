@@ -51,7 +51,7 @@ func (p *push) checkBase() error {
 	case p.lost, p.req.IfRev != nil && *p.req.IfRev == active:
 		return nil
 	case p.req.IfRev != nil:
-		return p.late("generation %d is active, not %d", active, *p.req.IfRev)
+		return p.late("the push expects generation %d, but generation %d is active", *p.req.IfRev, active)
 	case p.unchanged():
 		return nil
 	}

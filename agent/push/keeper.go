@@ -62,7 +62,7 @@ func (k *keeper) keep(ctx context.Context, w cluster.Watcher) {
 				}
 				cancel()
 			case rollout.GoingBack:
-				k.Log.Warn("the generation is no longer provisional", "now", a.Generation.Number, "why",
+				k.Log.Warn("rolling back a provisional generation", "now", a.Generation.Number, "why",
 					a.Generation.Message)
 			}
 		}

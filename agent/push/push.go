@@ -287,7 +287,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "unicast_peer lists no known address of this director. When the director returns, its "+
+			Detail: "unicast_peer lists no known address of this director. When the director returns, its " +
 				"instances will stay in FAULT (not-a-peer). To prevent this, add its address and push again"})
 	}
 	return p.gen.Members, nil
@@ -357,7 +357,7 @@ func progress(r health.Report, n int64) rollout.Progress {
 		return is(rollout.Waiting, strings.Join(late, " and ")+" still applying it")
 	}
 	if len(silent) > 0 { // its status is the one of before
-		return is(rollout.Waiting, strings.Join(silent, " and ")+" status not reported yet")
+		return is(rollout.Waiting, "no new status yet from its "+strings.Join(silent, " and "))
 	}
 	return is(rollout.Running, "runs it")
 }

@@ -52,7 +52,7 @@ func unreached(reports []health.Report, configs map[string]*config.Config,
 			if who == "" {
 				continue // a keepalived of the group, for example
 			}
-			if who += ", owner of " + in.Name; !slices.Contains(names, who) {
+			if who += " (owner of " + in.Name + ")"; !slices.Contains(names, who) {
 				names = append(names, who)
 			}
 			alive = alive || heard.Last.After(began[r.Member.Name])

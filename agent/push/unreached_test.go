@@ -39,11 +39,11 @@ func TestUnreached(t *testing.T) {
 		alive            bool
 	}{
 		{what: "all answer", owner: "10.0.0.1", vip: "10.0.0.100"},
-		{what: "a living member", owner: "10.0.0.1", vip: "10.0.0.100", away: "10.0.0.1", want: "d1, owner of VI_1", alive: true},
-		{what: "one that died", owner: "10.0.0.1", vip: "10.0.0.100", ago: 2 * time.Second, away: "10.0.0.1", want: "d1, owner of VI_1"},
+		{what: "a living member", owner: "10.0.0.1", vip: "10.0.0.100", away: "10.0.0.1", want: "d1 (owner of VI_1)", alive: true},
+		{what: "one that died", owner: "10.0.0.1", vip: "10.0.0.100", ago: 2 * time.Second, away: "10.0.0.1", want: "d1 (owner of VI_1)"},
 		{what: "another one is owner", owner: "10.0.0.2", vip: "10.0.0.100", away: "10.0.0.1"},
 		{what: "members meet on another network", owner: "10.0.0.1", vip: "10.0.0.99", away: "192.0.2.1",
-			want: "10.0.0.1, owner of VI_1", alive: true},
+			want: "10.0.0.1 (owner of VI_1)", alive: true},
 		{what: "a keepalived is owner", owner: "10.0.0.9", vip: "10.0.0.100", away: "10.0.0.1"},
 	} {
 		in := node.InstanceStatus{Name: "VI_1", Interface: "eth0", VRID: 51, State: "BACKUP",

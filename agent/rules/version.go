@@ -84,7 +84,7 @@ func Understood(st cluster.Store, version int, what string) error {
 	if kv, _ := cluster.LocalKey(st, KeyVersion); VersionOf(kv) >= version {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "%s: not all directors support this yet", what).
+	return api.Errorf(api.CodeConflict, "not all directors support %s yet", what).
 		WithHint("nothing was changed; clusterctl status shows each director's VERSION: upgrade the older " +
 			"ones, wait a few seconds and retry")
 }

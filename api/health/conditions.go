@@ -146,7 +146,7 @@ func (f finding) words() (subject, text, todo string) {
 		subject, text = f.Subject, fmt.Sprintf("%s on %s: %s", f.Subject, on, f.Text)
 	}
 	if f.Kind == node.EventVRRPUnheard {
-		text += "; since " + f.Since.UTC().Format("15:04:05 UTC")
+		text += " (since " + f.Since.UTC().Format("15:04:05 UTC") + ")"
 	}
 	if !slices.Contains(elsewhere, f.Kind) && todo != "" {
 		todo = "on " + on + ": " + todo

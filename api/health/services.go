@@ -127,18 +127,19 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	for _, rs := range sv.Servers {
 		switch {
 		case !rs.Up:
-			text := rs.Server + " " + cmp.Or(rs.Detail, "check failed")
+			why := cmp.Or(rs.Detail, "check failed")
 			if rs.Judged != "" {
-				text += " (" + rs.Judged + ")"
+				why += "; " + rs.Judged
 			}
-			out = append(out, text)
+			out = append(out, rs.Server+" ("+why+")")
 		case byOrder && rs.Taken:
-			out = append(out, rs.Server+" "+rs.Order)
+			out = append(out, rs.Server+" ("+rs.Order+")")
 			todo = "clusterctl rs ready " + shellescape.Quote(rs.Server)
 			continue
 		}
 		if rs.Order != "" {
-			s.note(Healthy, sv.Service, fmt.Sprintf("%s: %s: %s", sv.Service, rs.Server, rs.Order),
+			s.note(Healthy, sv.Service, fmt.Sprintf("%s: %s has an override (%s)", sv.Service, rs.Server,
+				rs.Order),
 				"to return it to service: clusterctl rs ready "+shellescape.Quote(rs.Server))
 		}
 	}
@@ -227,8 +228,8 @@ func (sv ServiceStatus) alone(reports []Report) string {
 	if len(same) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s %s %d/%d up", strings.Join(same, ", "),
-		map[bool]string{true: "sees", false: "see"}[len(same) == 1], most, sv.Total)
+	return fmt.Sprintf("%s %s %d/%d up, unlike %s", strings.Join(same, ", "),
+		map[bool]string{true: "sees", false: "see"}[len(same) == 1], most, sv.Total, sv.On)
 }
 
 // sees is how many real servers of a service are up by this director's own checks.

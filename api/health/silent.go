@@ -51,7 +51,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			func(o Report) bool { return o.Member.Name == s.From })].Member, name, cmp.Or(r.JoinAs,
 			s.From))
 	case r.Denied:
-		return text, service
+		return fmt.Sprintf("%s rejects %s as a non-member", name, s.From), service
 	case strings.Contains(r.Err, api.NotUpgraded):
 		return name + " " + api.NotUpgraded + ", so it cannot talk to the upgraded directors",
 			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
@@ -78,8 +78,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	case len(owned) > 0:
 		text += fmt.Sprintf("; it was last seen advertising as the owner of %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
-			return text, fmt.Sprintf("on %s: journalctl -u clusterd; nothing listens at %s, or a firewall "+
-				"rejects the connection", name, addr)
+			return text, fmt.Sprintf("on %s: journalctl -u clusterd; if clusterd is running, look for a "+
+				"firewall rule that rejects TCP %s", name, addr)
 		}
 		if s.alone(reports) {
 			return text, s.ownRemedy(reports)
@@ -204,11 +204,12 @@ func (s *Status) mergeShut(reports []Report) {
 	if fault := s.ownFault(reports); fault != "" && len(owns) > 0 {
 		s.note(Critical, s.From,
 			fmt.Sprintf("%s. Unless the other members have just failed, %s is cut off from the network, "+
-				"and clients may not reach %s",
+				"and clients may not reach the VIPs of %s",
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
 	} else if len(owns) > 0 {
 		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either the others "+
-			"are down, or the firewall on %s drops all incoming traffic and clients of %s are cut off", s.From, nor, s.From, strings.Join(owns, ", ")),
+			"are down, or the firewall on %s drops all incoming traffic and clients cannot reach the VIPs "+
+			"of %s", s.From, nor, s.From, strings.Join(owns, ", ")),
 			fmt.Sprintf("ping %s from a client; if there is no reply, on %s: %s",
 				api.HostOf(reports[slices.IndexFunc(reports,
 					func(r Report) bool { return r.Member.Name == s.From })].Member), s.From, node.LetIn))
@@ -336,8 +337,8 @@ func (s *Status) ownFault(reports []Report) string {
 		return "" // there are no others
 	}
 	if seen := s.seen(reports); link == "" && way == "" && len(seen) > 0 && s.alone(reports) {
-		return fmt.Sprintf("%s: receives frames from %s, but its own requests and pings get no reply", s.From,
-			strings.Join(seen, ", "))
+		return fmt.Sprintf("%s receives traffic from %s, but no member answers its pings or status requests",
+			s.From, strings.Join(seen, ", "))
 	}
 	return cmp.Or(link, way)
 }
@@ -345,9 +346,8 @@ func (s *Status) ownFault(reports []Report) string {
 // ownRemedy is where to look then.
 func (s *Status) ownRemedy(reports []Report) string {
 	if s.alone(reports) && len(s.seen(reports)) > 0 {
-		return fmt.Sprintf("on %s: %s; if no rule drops the traffic, run ip -br link and check that host's "+
-			"switch port", s.From,
-			node.LetIn)
+		return fmt.Sprintf("on %s: %s; if no rule drops the traffic, run ip -br link and check the switch "+
+			"port", s.From, node.LetIn)
 	}
 	return fmt.Sprintf("on %s: ip -br link; ip -br addr", s.From)
 }

@@ -317,10 +317,10 @@ func (s *Status) mergeQuorum(reports []Report) {
 		}
 	}
 	text := fmt.Sprintf("NO QUORUM: %s sees no leader", s.From)
-	goesOn := "VRRP and health checks keep working, "
+	goesOn := "VRRP and health checks keep working, but "
 	leased := slices.ContainsFunc(reports, Report.leased)
 	if leased {
-		goesOn = "health checks keep working, "
+		goesOn = "health checks keep working, but "
 	}
 	todo := "wait for the election, which takes a few seconds"
 	switch {
@@ -331,22 +331,22 @@ func (s *Status) mergeQuorum(reports []Report) {
 	case len(strange) > 0 && len(silent) == 0:
 		text, todo = fmt.Sprintf("NO QUORUM: the reachable members reject %s as a non-member", s.From), ""
 	case len(silent) > 0:
-		text = "NO QUORUM: " + strings.Join(silent, ", ") + map[bool]string{true: " does not answer",
-			false: " do not answer"}[len(silent) == 1]
-		todo = "start clusterd on " + strings.Join(silent, ", ") +
-			" or repair the network between the members"
+		names, do, are := strings.Join(silent, ", "), "do", "are"
+		if len(silent) == 1 {
+			do, are = "does", "is"
+		}
+		text = fmt.Sprintf("NO QUORUM: %s %s not answer", names, do)
+		todo = "start clusterd on " + names + " or repair the network between the members"
 		if len(strange) == 0 {
-			todo += "; if they are permanently lost: clusterctl recover --help"
+			todo += fmt.Sprintf(". If %s %s permanently lost: clusterctl recover --help", names, are)
 		}
 		if s.shutOff(reports) {
-			todo = fmt.Sprintf("the other members are up, so check the firewall and MTU on %s: clusterctl "+
-				"doctor; if both are fine, %s",
-				s.From, todo)
+			todo = fmt.Sprintf("the other hosts are up, so check the firewall and MTU on %s with "+
+				"clusterctl doctor. If both are fine, %s", s.From, todo)
 		}
 		if s.alone(reports) { // it is the first suspect
-			todo = fmt.Sprintf("on %s: ping another host; if none answers, this director is cut off; if "+
-				"one answers, %s",
-				s.From, todo)
+			todo = fmt.Sprintf("ping other hosts from %[1]s. If none replies, %[1]s is cut off. "+
+				"Otherwise, %[2]s", s.From, todo)
 		}
 		if fault := s.ownFault(reports); fault != "" {
 			text += " (" + fault + ")"
@@ -361,9 +361,6 @@ func (s *Status) mergeQuorum(reports []Report) {
 		if s.alone(reports) {
 			s.unleased.Text += fmt.Sprintf(", even to pings: %s is cut off, or the other members are "+
 				"down", s.From)
-		} else if len(silent) > 0 && len(strange) == 0 && s.Etcd == "" {
-			s.unleased.Text += "; start clusterd on the missing members; if they are permanently lost: " +
-				"clusterctl recover"
 		}
 	}
 	s.note(Degraded, s.Cluster, text+"; "+goesOn+"the configuration is read-only", todo)
@@ -417,9 +414,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 		s.note(Degraded, n.Name, n.Name+": "+text, todo)
 	}
 	if st.StoreError != "" {
-		bad("the store is not open: "+st.StoreError,
-			fmt.Sprintf("fix the cause on %s (df, journalctl -u clusterd); clusterd retries automatically",
-				n.Name))
+		bad("the store is not open ("+st.StoreError+")", "on "+n.Name+": find the cause with df and "+
+			"journalctl -u clusterd, and fix it; clusterd retries automatically")
 	}
 	s.judgeRefused(n.Name, st.Store.Refused)
 	if g := st.Generation; g.Error != "" {
@@ -440,7 +436,7 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	should := cluster.Active{Pointer: cluster.Pointer{Number: s.Generation},
 		Trial: s.trial}.Runs(n.Name).Number
 	if n.State == "ready" && n.Generation < should && !n.Witness {
-		bad(fmt.Sprintf("runs generation %d, but generation %d is active", n.Generation, should),
+		bad(fmt.Sprintf("clusterd runs generation %d, but generation %d is active", n.Generation, should),
 			"this usually clears within seconds; otherwise, on "+n.Name+": journalctl -u clusterd")
 	}
 	s.Nodes = append(s.Nodes, n)
@@ -519,8 +515,8 @@ func (s *Status) mergeRemoved(r Report) {
 		"services", s.From, s.Cluster, api.Day(st.Removed.Time))
 	for _, in := range st.Instances {
 		if in.State == "MASTER" {
-			text = fmt.Sprintf("%s was removed from cluster %s and still holds %v", s.From, s.Cluster,
-				in.VIPs)
+			text = fmt.Sprintf("%s was removed from cluster %s but still holds %s", s.From, s.Cluster,
+				strings.Join(in.VIPs, ", "))
 		}
 	}
 	s.Nodes = append(s.Nodes, NodeLine{Name: s.From, Address: r.Member.Address, State: "removed", Role: "-",

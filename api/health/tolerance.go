@@ -56,9 +56,8 @@ func (v votes) tolerance(quorum bool) string {
 	spare := v.here - majority
 	switch {
 	case !quorum && v.strange > 0:
-		return fmt.Sprintf("NO QUORUM: %s, because the others reject this director as a non-member: "+
-			"clusterctl status",
-			members)
+		return fmt.Sprintf("NO QUORUM: %s, because the others reject this director as a non-member; "+
+			"run clusterctl status", members)
 	case !quorum && spare < 0:
 		return fmt.Sprintf("NO QUORUM: %s; pushes need %s; %s. If the others are permanently lost: "+
 			"clusterctl recover --help", members, api.Plural(-spare, "more member"), v.goesOn)

@@ -64,11 +64,10 @@ func (s *Status) mergeVIPs(reports []Report) {
 			l := line
 			if l.VIP = v; !l.held(claims[name], reports) {
 				s.note(Critical, name,
-					fmt.Sprintf("%s: no director has the VIP %s, because the owner, %s, runs a different "+
-						"configuration", name,
-						v, cmp.Or(l.Owner, l.Heard)),
-					"run clusterctl status, and check that "+cmp.Or(l.Owner, l.Heard)+
-						" is reachable; a reachable director fetches the configuration automatically")
+					fmt.Sprintf("%s: no director has the VIP %s: %s is MASTER, but runs a configuration "+
+						"without this VIP", name, v, cmp.Or(l.Owner, l.Heard)),
+					"check that "+cmp.Or(l.Owner, l.Heard)+
+						" is reachable; a reachable director fetches the active configuration automatically")
 				l = VIPLine{VIP: v, Instance: name, VRID: l.VRID, Owners: []string{}, Next: l.Next}
 			}
 			l.addedLater(claims[name])
@@ -83,7 +82,7 @@ func (l *VIPLine) addedLater(cs []claim) {
 	for _, c := range cs {
 		for _, a := range c.in.Later {
 			if a.VIP == l.VIP && c.node == l.Owner {
-				l.Since, l.Reason, l.Detail = a.Since, "added", "to the instance's VIPs"
+				l.Since, l.Reason, l.Detail = a.Since, "added", "new VIP in this instance"
 			}
 		}
 	}
@@ -319,7 +318,8 @@ func faults(cs []claim) (unfit []string, why string) {
 		}
 	}
 	for i, reason := range reasons {
-		why += map[bool]string{true: ": ", false: "; "}[i == 0] + strings.Join(with[reason], ", ") + ": " + reason
+		why += map[bool]string{true: ": the instance is in FAULT", false: " and"}[i == 0] +
+			fmt.Sprintf(" on %s (%s)", strings.Join(with[reason], ", "), reason)
 	}
 	return unfit, why
 }
@@ -353,9 +353,9 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
 				map[bool]string{true: "is not a cluster member",
 					false: "is not a reachable member"}[silent == 0]),
-			"a change of owner takes a moment; "+node.IfRemovedDirector+"to allow a keepalived in the group, "+
-				"list it in the file (cluster { peer "+l.Heard+
-				" }); otherwise stop VRRP there, or give it a virtual_router_id other than "+fmt.Sprint(l.VRID))
+			fmt.Sprintf("if this lasts longer than a failover, stop VRRP on that router or give it a "+
+				"virtual_router_id other than %d; %sif it is a keepalived that belongs in the group, "+
+				"configure cluster { peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
 	}
 }
 
@@ -376,7 +376,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			text = fmt.Sprintf("%s: owned by %s; clusterd takes over in a few seconds", l.Instance, l.Beside)
 		}
 		s.note(Degraded, l.Instance, text,
-			"keep the other VRRP daemon running until a director owns the VIP; to check: clusterctl status")
+			"keep the other VRRP daemon running until clusterctl status shows a director as the owner")
 	case l.Heard != "" && l.Owner != "":
 		if !slices.ContainsFunc(cs, func(c claim) bool { return c.node == l.Owner }) {
 			return // it does not answer, which was said with what it owns
@@ -388,8 +388,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Degraded, l.Instance,
 			fmt.Sprintf("%s: %s sends adverts but reports that it is not the owner: it has just released "+
 				"the VIP, or another VRRP daemon runs there",
-				l.Instance, l.denies), "a change of owner takes a moment; if this persists, on "+l.denies+
-				": ss -wlp")
+				l.Instance, l.denies), "if this persists, look for the other daemon on "+l.denies+": ss -wlp")
 	case l.Heard != "":
 		s.judgeHeard(l, cs, silent, reports)
 	case s.unleased != nil && s.ownFault(reports) == "" && slices.ContainsFunc(cs, claim.leased):

@@ -206,7 +206,7 @@ func rollback(ctx context.Context, c *api.Client, o Order) ([]string, error) {
 func Step(e api.PushEvent) string {
 	with := func(text string) string {
 		if e.Detail != "" {
-			text += ": " + e.Detail
+			text = strings.TrimSuffix(text, ".") + ": " + e.Detail
 		}
 		return text
 	}
@@ -218,9 +218,15 @@ func Step(e api.PushEvent) string {
 	case e.Step == "commit":
 		return with(fmt.Sprintf("Generation %d is committed.", e.Generation))
 	case e.Step == "watch":
-		return "Watching for regressions: " + e.Detail + " …"
+		return "Watching for regressions (" + e.Detail + ") …"
+	case e.Step == "wait":
+		return "Waiting " + e.Detail + " …"
+	case e.Step == "worse":
+		return with("Regression")
+	case e.Step == "found":
+		return with("New problem")
 	case e.Step == "return":
-		return with(fmt.Sprintf("Rolling back, as generation %d", e.Generation))
+		return with(fmt.Sprintf("Generation %d rolls back the push", e.Generation))
 	case e.Step == "done" && e.Result == "checked":
 		return with("All directors can run the configuration. Nothing was changed.")
 	case e.Step == "done" && e.Result == "unchanged":

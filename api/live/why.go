@@ -75,8 +75,8 @@ func takenAway(ctx context.Context, c *api.Client, a netip.Addr) (text, todo str
 			return "", "" // it is there
 		}
 		by := list[k-1]
-		return fmt.Sprintf("%v is no longer configured: generation %d, pushed by %s at %s, removed it", a, by.Number,
-				by.Author, by.Time.UTC().Format("2006-01-02 15:04 UTC")),
+		return fmt.Sprintf("%v was removed from the configuration in generation %d, pushed at %s by %s", a,
+				by.Number, api.Day(by.Time), by.Author),
 			fmt.Sprintf("to see the changes: clusterctl diff --gen %d %d; to add the VIP back: clusterctl "+
 				"edit; to undo all the changes: clusterctl rollback --to %d", info.Number,
 				by.Number, info.Number)

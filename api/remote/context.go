@@ -161,7 +161,7 @@ func (c *Context) Save(path string) error {
 func (c *Context) Certificate() (tls.Certificate, error) {
 	key, err := memberkey.Parse([]byte(cmp.Or(c.plainKey, c.Key)))
 	if err != nil {
-		return tls.Certificate{}, api.Errorf(api.CodeUsage, "%s: the key: %v", c.path, err)
+		return tls.Certificate{}, api.Errorf(api.CodeUsage, "cannot parse the key in %s: %v", c.path, err)
 	}
 	return memberkey.Certificate(key, c.User)
 }

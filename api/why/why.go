@@ -119,8 +119,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 			s.Stayed, start = other, took
 			s.Root = cmp.Or(p.stallAt(other, took.Time), beginning(es, took))
 		case master:
-			s.Unseen = append(s.Unseen, other+" never logged leaving MASTER and may still hold the VIP: "+
-				"clusterctl status")
+			s.Unseen = append(s.Unseen, other+" never logged leaving MASTER and may still hold the VIP; "+
+				"check clusterctl status")
 		}
 	}
 	switch {
@@ -149,7 +149,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host: it was "+
 			"stopped or killed, or the host rebooted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
-		s.Because = fmt.Sprintf("adverts from %s stopped: it crashed or hung, or the network was "+
+		s.Because = fmt.Sprintf("adverts from %[1]s stopped: %[1]s crashed or hung, or the network was "+
 			"partitioned", old)
 	default:
 		s.Because = t.Node + ": " + Sentence(t)
@@ -163,7 +163,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	if latest {
 		p.addLaterEvents(s)
 		if n := p.movesUntil(t.Time); n > flapMoves {
-			s.Because += fmt.Sprintf("; flapping: at least %d moves in %.0f minutes", n, flapSpan.Minutes())
+			s.Because += fmt.Sprintf("; the VIP is flapping (at least %d moves in %.0f minutes)", n,
+				flapSpan.Minutes())
 		}
 	}
 	for _, e := range es {
@@ -448,7 +449,7 @@ func sincePush(es []node.Entry, e node.Entry) string {
 		return ""
 	}
 	what, _, _ := strings.Cut(by.Detail, ":")
-	return ", since " + what + " was applied"
+	return "; it has been failing since " + what + " was applied"
 }
 
 // beginning is what an entry followed from: of the same cause, that which is no consequence.
@@ -494,7 +495,7 @@ func Sentence(e node.Entry) string {
 	case node.EventFileValue:
 		return with("track_file " + e.Instance)
 	case node.EventVRRPPriority:
-		return with("the priority changed")
+		return "the priority changed from " + strings.Replace(e.Detail, " -> ", " to ", 1)
 	case node.EventConfigApplied:
 		if what, _, _ := strings.Cut(e.Detail, ":"); !e.First {
 			return what + " was applied"
@@ -521,8 +522,13 @@ func Sentence(e node.Entry) string {
 		return fmt.Sprintf("its fault cleared (%s)", strings.TrimPrefix(e.Detail, "after: "))
 	case isState(e) && e.Reason == "startup":
 		return "clusterd started"
-	case isState(e) && e.Reason == "mute":
-		return e.Detail
+	case isState(e) && e.Reason == "preempt":
+		return with("it preempted the owner")
+	case isState(e) && outranked(e):
+		return with("it yielded to another owner")
+	case isState(e) && slices.Contains([]string{"mute", "stall", "master-down", "interface-down", "no-lease"},
+		e.Reason):
+		return cmp.Or(e.Detail, e.Reason) // the detail explains itself
 	case isState(e):
 		return with(e.Reason)
 	}

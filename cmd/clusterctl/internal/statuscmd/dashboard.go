@@ -82,8 +82,8 @@ func listenLoopback(ctx context.Context, address string) (net.Listener, error) {
 	}
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		_ = l.Close()
-		return nil, api.Errorf(api.CodeUsage, "other machines can reach %s, and this dashboard is served "+
-			"without TLS", l.Addr()).
+		return nil, api.Errorf(api.CodeUsage, "cannot serve the dashboard on %s: other machines could reach "+
+			"it, and it has no TLS", l.Addr()).
 			WithHint("for a browser on another machine: clusterctl dashboard --link")
 	}
 	return l, nil
@@ -116,8 +116,8 @@ func dashboardLink(ctx context.Context, c *cli.Session, req api.LinkRequest) err
 		for k, u := range l.URLs {
 			console.Say(w, "%-7s %s#%s\n", map[bool]string{true: "open", false: "or"}[k == 0], u, l.Token)
 		}
-		console.Say(w, "until   %s; the link logs in anyone who opens it as %s, and the login expires "+
-			"at %s\n", api.Day(l.Opened), l.Role.WithArticle(), api.Day(l.Ends))
+		console.Say(w, "until   %s; anyone who opens the link is logged in as %s, and that login "+
+			"expires at %s\n", api.Day(l.Opened), l.Role.WithArticle(), api.Day(l.Ends))
 	})
 }
 

@@ -86,7 +86,10 @@ func parseCondition(text string) (condition, error) {
 		}
 		return func(st *health.Status) string {
 			for _, x := range st.Nodes {
-				if x.State == "unreachable" || x.Generation < n {
+				if x.State == "unreachable" {
+					return x.Name + " is unreachable"
+				}
+				if x.Generation < n {
 					return fmt.Sprintf("%s runs generation %d (%s)", x.Name, x.Generation, x.State)
 				}
 			}

@@ -115,7 +115,7 @@ func showEvidence(w io.Writer, s *why.Story) {
 		}
 	}
 	if t := s.Transition; t.Trigger != "" {
-		console.Say(w, "cause %d: %s\n", t.Cause, console.Clean(t.Trigger))
+		console.Say(w, "trigger     %s (cause %d)\n", console.Clean(t.Trigger), t.Cause)
 	}
 	for _, part := range []struct {
 		title string
