@@ -242,6 +242,23 @@ func TestPolicyInterpreters(t *testing.T) {
 	}
 }
 
+// The line that a refusal suggests allows the script when it is pasted into the policy.
+func TestSuggestedLineForInterpretedScript(t *testing.T) {
+	dir := t.TempDir()
+	before, after, script := filepath.Join(dir, "before"), filepath.Join(dir, "after"), filepath.Join(dir, "x")
+	hosttest.Must(t, os.WriteFile(script, []byte("#!/bin/sh\n"), 0o700))
+	hosttest.Must(t, os.WriteFile(before, []byte("user root\n"), 0o644))
+	_, err := New(before).Admit([]string{"/usr/bin/bash", script}, nil, nil)
+	refusal, ok := errors.AsType[*Forbidden](err)
+	if !ok {
+		t.Fatalf("got %v, want a refusal", err)
+	}
+	hosttest.Must(t, os.WriteFile(after, []byte("user root\n"+refusal.Line+"\n"), 0o644))
+	if _, err := New(after).Admit([]string{"/usr/bin/bash", script}, nil, nil); err != nil {
+		t.Errorf("with the line %q: %v", refusal.Line, err)
+	}
+}
+
 // A user comes with the groups that it is in, and no others.
 func TestPolicyGroups(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "policy")

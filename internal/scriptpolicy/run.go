@@ -69,8 +69,8 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 		argv[1] = resolved(argv[1])
 		program = argv[1]
 		if st, err := os.Stat(program); !r.allows(argv[1:]) || err == nil && st.Mode()&0o111 == 0 {
-			return nil, &Forbidden{"run " + program, "run " + program + " (and: chmod +x " +
-				shellescape.Quote(program) + ")", p.path}
+			return nil, &Forbidden{"run " + program, "run " + program + " # and run chmod +x " +
+				shellescape.Quote(program), p.path}
 		}
 		if !writtenFor(argv[0], program) {
 			return nil, fmt.Errorf("a pushed configuration may not run %s with the interpreter %s, because "+
