@@ -86,10 +86,11 @@ func parseCondition(text string) (condition, error) {
 		}
 		return func(st *health.Status) string {
 			for _, x := range st.Nodes {
-				if x.State == "unreachable" {
+				switch {
+				case x.Witness: // it runs no generation
+				case x.State == "unreachable":
 					return x.Name + " is unreachable"
-				}
-				if x.Generation < n {
+				case x.Generation < n:
 					return fmt.Sprintf("%s runs generation %d (%s)", x.Name, x.Generation, x.State)
 				}
 			}
