@@ -12,6 +12,7 @@ func TestAccepts(t *testing.T) {
 		{takeover + ": no advert from anyone\n", takeover + ": no advert from any router\n", true},
 		{takeover + ": a: b\nok: c\n", takeover + ": d\nok\n", true},
 		{"L1 fe80::1 from c1: ok, d1 has it\n", "L1 fe80::1 from c1: ok, d1 owns it\n", true},
+		{"S5 VIOLATED: the table of d1 lacks x\n", "S5 VIOLATED: the IPVS table on d1 is missing x\n", true},
 		{takeover + ": a\n", "+3.415    d1  VI_1 BACKUP→MASTER reason=master-down: a\n", false},
 		{takeover + ": a\n", "+3.414    d1  VI_1 BACKUP→MASTER reason=preempt: a\n", false},
 		{takeover + ": a\n", takeover + ": a\n" + takeover + ": a\n", false},

@@ -262,7 +262,8 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 	}
 	for _, a := range up {
 		if slices.ContainsFunc(up, func(b *Host) bool { return !reliablyLinked(a, b) }) {
-			return "L1 store: not checked, because no majority of members can all reach each other", true
+			// Scenario files compare this line in full, so its wording must not change.
+			return "L1 store: no majority in which all reach each other", true
 		}
 	}
 	first, inFlight := up[0].Store().Status(), uint64(0)
