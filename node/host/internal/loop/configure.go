@@ -81,9 +81,8 @@ func (l *Loop) checkNamespace(next *config.Config) error {
 		(!l.cfg.OwnsIPVS || g.NetNamespaceIPVS == l.ipvsNamespace) {
 		return nil
 	}
-	return fmt.Errorf("net_namespace and net_namespace_ipvs cannot change while clusterd runs: "+
-		"restart clusterd on this director to apply the change (net_namespace is %q now, and %q in the "+
-		"new configuration)", l.namespace, g.NetNamespace.V)
+	return errors.New("net_namespace and net_namespace_ipvs cannot change while clusterd runs: " +
+		"restart clusterd on this director to apply the change")
 }
 
 // releaseMemory returns the garbage of parsing a configuration, about twice the size of the result,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/config"
+	"quorate/internal/scriptpolicy"
 	"quorate/node"
 	"quorate/node/host/agentx"
 	"quorate/node/host/judge"
@@ -31,7 +32,7 @@ func (l *Loop) ServeSNMP(s *SNMP, g *config.Global, wanted bool, view func(conte
 			Todo: "start snmpd with the line \"master agentx\" in snmpd.conf; clusterd then reconnects " +
 				"automatically"}
 		if err != nil {
-			c.Text = err.Error()
+			c.Text, c.Todo = err.Error(), cmp.Or(node.PolicyLine(err.Error()), c.Todo)
 		}
 		l.report.SetCondition("SNMP", c)
 	}
@@ -42,7 +43,7 @@ func (l *Loop) ServeSNMP(s *SNMP, g *config.Global, wanted bool, view func(conte
 		is(nil)
 	}
 	if wanted && err != nil {
-		is(err)
+		is(scriptpolicy.WithRemedy(err))
 		return
 	}
 	if !wanted || s.agent != nil {
