@@ -98,7 +98,7 @@ func TestPushReachesEveryDirector(t *testing.T) {
 	zero := request("c", "10.0.0.101")
 	zero.IfRev = new(int64)
 	_, _, err = ms[0].push(t, zero)
-	wantCode(t, err, api.CodeConflict, "generation 1 is active, not 0")
+	wantCode(t, err, api.CodeConflict, "the push expects generation 0, but generation 1 is active")
 	dry := request("d", "10.0.0.101")
 	dry.DryRun = true
 	if last, _, err := ms[0].push(t, dry); err != nil || last.Result != "checked" {
@@ -232,7 +232,7 @@ func TestPushThatDoesNotArrive(t *testing.T) {
 	r := request("b", "10.0.0.101")
 	r.Wait = 4 * time.Second // the healthy workers must make it
 	_, _, err = ms[0].push(t, r)
-	wantCode(t, err, api.CodeRollout, "generation 2 was rolled back: d2: vrrp worker still applying it, after 4s")
+	wantCode(t, err, api.CodeRollout, "generation 2 was rolled back: d2: vrrp worker still applying it (waited 4s)")
 	// The message was dropped, not the order: it is repeated.
 	ms[1].vrrp.set(func() { ms[1].vrrp.deaf = false })
 	eventually(t, "d2 runs generation 3", func() error {

@@ -126,8 +126,8 @@ func (c *Client) explain(err error) error {
 			host = "this host"
 		}
 		return Errorf(CodeTimeout, "%s has not answered in time", c.what).
-			WithHint("clusterd may be hung: run clusterctl doctor on %s. If it is only slow, try again with a "+
-				"larger --timeout", host)
+			WithHint("clusterd may be hung: on %s, run clusterctl doctor. If it is only slow, try again with "+
+				"a larger --timeout", host)
 	case strings.HasPrefix(c.base, "https:") && c.member == "":
 		return Errorf(CodeUnreachable, "cannot reach any director of %s: %v", c.what, err).
 			WithHint("check that this host can reach the directors' cluster port (TCP); if the cluster was " +

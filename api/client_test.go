@@ -35,7 +35,7 @@ func TestTimeoutNamesHostToCheck(t *testing.T) {
 		"this host":    NewClient("/run/x.sock"),
 		"the director": NewRemoteClient("lab", nil),
 	} {
-		if e := AsError(c.explain(context.DeadlineExceeded)); !strings.Contains(e.Hint, "doctor on "+host) {
+		if e := AsError(c.explain(context.DeadlineExceeded)); !strings.Contains(e.Hint, "on "+host+", run") {
 			t.Errorf("%s: the hint is %q", host, e.Hint)
 		}
 	}

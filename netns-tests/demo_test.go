@@ -34,7 +34,7 @@ func TestDemo(t *testing.T) {
 				t.Fatal(err)
 			}
 			pcap := filepath.Join(keep, "lan.pcapng")
-			for _, want := range []string{"result     ok", "owner      d1 -> d2   (status on d2: d2, ",
+			for _, want := range []string{"result     ok", "owner      d1 -> d2   (clusterctl status on d2: owner d2, ",
 				"capture    " +
 					pcap, "d2: kernel has 192.168.2.240"} {
 				if !strings.Contains(string(out), want) {

@@ -86,7 +86,7 @@ func TestRestoredOnNewHosts(t *testing.T) {
 	restore := []string{"snapshot", "restore", file, "--unrestricted", "--passphrase-file", pass, "--name",
 		"d1", "--address",
 		w.address("rs1"), "--state-dir", w.stateDir("rs1")}
-	if r := w.tryCtl("rs1", restore...); r.code == 0 || !strings.Contains(r.err, "is still running: d1, d2, d3") {
+	if r := w.tryCtl("rs1", restore...); r.code == 0 || !strings.Contains(r.err, "is still running on d1, d2, d3") {
 		t.Errorf("a second cluster beside the first: %v", r)
 	}
 	for _, h := range lost {

@@ -115,7 +115,7 @@ func TestPushPastLivingOwner(t *testing.T) {
 		"virtual_ipaddress {\n        192.168.2.241/24", 1)
 	r := w.tryCtl("d2", "push", w.write("more.conf", text))
 	if r.code != 8 || !strings.Contains(r.err,
-		"has not reached d1, owner of VI_1, which is still running and sending adverts") {
+		"has not reached d1 (owner of VI_1), which is still running and sending adverts") {
 		t.Errorf("push: %v", r)
 	}
 	w.eventually(10*time.Second, "status names no owner for the new address", func() string {

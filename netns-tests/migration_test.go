@@ -63,7 +63,7 @@ func TestMigration(t *testing.T) {
 		})
 	}
 	w.form(directors...)
-	if out := w.tryCtl("d1", "doctor").out; !strings.HasPrefix(out, "d1, ") || strings.Contains(out, "$ systemctl disable") {
+	if out := w.tryCtl("d1", "doctor").out; !strings.HasPrefix(out, "d1 (") || strings.Contains(out, "$ systemctl disable") {
 		t.Errorf("keepalived alone serves, and doctor says\n%s", out)
 	}
 	w.ctl("d1", "push", conf, "-m", "as before")

@@ -95,7 +95,7 @@ func TestSharedChecks(t *testing.T) {
 	}
 	w.eventually(30*time.Second, "status tells", func() string {
 		if out := w.ctl("d2", "status"); !strings.Contains(out,
-			"d1: real servers fail their checks on this director but stay in service") {
+			"d1: other directors reach real server ") {
 			return out
 		}
 		return ""

@@ -80,7 +80,7 @@ func TestVerdict(t *testing.T) {
 		t.Fatal(err)
 	}
 	says("what went wrong", "DEGRADED: ",
-		"- d3: clusterd reverted changes made by another program (address 1)",
+		"- d3: clusterd reverted changes made by another program (1 address change)",
 		"! VI_1: d1 has priority 90 instead of 150: web ", "! "+leader+": "+state+"/node.json was deleted")
 	if r := w.tryCtl("d3", "status", "--check"); r.code != 1 {
 		t.Errorf("status --check: %v", r)
@@ -111,7 +111,7 @@ func TestVerdict(t *testing.T) {
 	ownerSays("the owner says that its port is closed", "! d1: not reachable from d2, d3")
 	run("d1", "iptables", "-w", "-I", "INPUT", "-i", "eth0", "-j", "DROP")
 	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it sends adverts but receives no traffic, so other directors have taken over VI_1")
-	ownerSays("the owner says that nothing gets in", "requests and pings get no reply")
+	ownerSays("the owner says that nothing gets in", "but no member answers its pings or status requests")
 	run("d1", "iptables", "-w", "-F", "INPUT")
 	says("it is open again", "HEALTHY\n")
 

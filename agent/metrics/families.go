@@ -45,7 +45,7 @@ var own = []family{
 		"number of directors that are MASTER for the instance, as known to this director; 0 means no " +
 			"owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"time spent in split brain, with two owners of the instance; time in a network partition is added "+
+		"time spent in split brain, with two owners of the instance; time in a network partition is added " +
 			"when the partition heals"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
@@ -113,7 +113,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"with 'takeover quorum': least time left on the lease in the last minute; at 0, the fence blocks "+
+		"with 'takeover quorum': least time left on the lease in the last minute; at 0, the fence blocks " +
 			"this director's VIPs"},
 	{"quorate_repairs_total", counter, "kind",
 		"changes to the host by other programs that clusterd has reverted"},

@@ -35,7 +35,7 @@ func run(t *testing.T, in []byte, args ...string) (code int, out, errs string) {
 func TestDecodeFile(t *testing.T) {
 	code, out, _ := run(t, nil, "vrrp", "decode", "-r", captures+"15-split-brain-br0.pcap")
 	for _, want := range []string{"vrid 51 v2  ok  priority 150, interval 1s, 10.99.0.100", "Two owners:\n",
-		"10.99.0.11 and 10.99.0.12 of 10.99.0.100"} {
+		"10.99.0.11 and 10.99.0.12 owned 10.99.0.100"} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("exit %d, no %q in\n%s", code, want, out)
 		}

@@ -33,7 +33,7 @@ func TestConflict(t *testing.T) {
 	hosttest.Eventually(t, 15*time.Second, func() bool { return ours.holds("10.9.0.100") }, ours.log.String)
 	theirs := startKeepalived(t, "10.9.0.2/24", conf("theirs", "10.9.0.200"))
 	why := func() string { return "ours:\n" + ours.log.String() + "\nkeepalived:\n" + theirs.log.String() }
-	told := regexp.MustCompile(`vrrp\.conflict: 10\.9\.0\.2 \(([0-9a-f]{2}:){5}[0-9a-f]{2}\) also uses virtual_router_id 1 on eth0 \(version 3, priority 100, VIPs 10\.9\.0\.200\): .*\(free VRIDs: 2 3 4\)`)
+	told := regexp.MustCompile(`vrrp\.conflict: 10\.9\.0\.2 \(([0-9a-f]{2}:){5}[0-9a-f]{2}\) also uses virtual_router_id 1 on eth0 \(version 3, priority 100, VIPs 10\.9\.0\.200\), and its adverts are rejected: .*\(free VRIDs: 2 3 4\)`)
 	hosttest.Eventually(t, 20*time.Second, func() bool { return told.MatchString(ours.log.String()) }, why)
 	// an owner's first advert comes before its address
 	hosttest.Eventually(t, 5*time.Second,

@@ -284,7 +284,7 @@ func TestInteropFRRRefused(t *testing.T) {
 	for _, tt := range []struct{ name, lines, why string }{
 		{"v2pass", "authentication {\n auth_type PASS\n auth_pass secret\n }", "auth type none, ours pass"},
 		{"v2ah", "authentication {\n auth_type AH\n auth_pass secret\n }",
-			"auth type none, ours ah: AH is a different IP protocol"},
+			"auth type none, ours ah; AH is a different IP protocol"},
 		{"v2unicast", "unicast_peer {\n 10.9.0.2\n }", "the advert was sent to 224.0.0.18, but this instance uses unicast_peer"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -296,7 +296,7 @@ func TestInteropFRRRefused(t *testing.T) {
 			f.theirs = startFRR(t, f.vip, 100, frrMode{v2: true})
 			f.alone()
 			f.start("10.9.0.1/24", 150, true, tt.lines)
-			told := "vrrp.conflict: 10.9.0.2 (00:00:5e:00:01:33) also uses virtual_router_id 51 on eth0 (version 2, priority 100, VIPs 10.9.0.100): " + tt.why
+			told := "vrrp.conflict: 10.9.0.2 (00:00:5e:00:01:33) also uses virtual_router_id 51 on eth0 (version 2, priority 100, VIPs 10.9.0.100), and its adverts are rejected: " + tt.why
 			f.await("told", func() bool { return strings.Contains(f.ours.log.String(), told) })
 			f.await("two owners", func() bool { return f.ours.holds(f.vip) && f.theirs.owns() })
 			if n := strings.Count(f.ours.log.String(), `msg="(VI_1) vrrp.conflict`); n != 1 {

@@ -157,8 +157,8 @@ func TestMailTrouble(t *testing.T) {
 func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
 		"exit 1": "fix the script; then do manually what the failed script should have done",
-		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "to allow the program, " +
-			"root must add this line to the policy file: run /opt/told; " +
+		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, " +
+			"add this line to the policy file: run /opt/told; " +
 			"then do manually what the failed script should have done",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
