@@ -376,7 +376,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			text = fmt.Sprintf("%s: owned by %s; clusterd takes over in a few seconds", l.Instance, l.Beside)
 		}
 		s.note(Degraded, l.Instance, text,
-			"keep the other VRRP daemon running until clusterctl status shows a director as the owner")
+			"keep the other VRRP daemon running until a director owns the VIP; to check: clusterctl status")
 	case l.Heard != "" && l.Owner != "":
 		if !slices.ContainsFunc(cs, func(c claim) bool { return c.node == l.Owner }) {
 			return // it does not answer, which was said with what it owns
