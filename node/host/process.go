@@ -1,11 +1,12 @@
 package host
 
 import (
+	"context"
 	"os"
 
 	"quorate/ipvs/kernel"
+	"quorate/node/host/internal/asynclog"
 	"quorate/node/host/internal/loop"
-	"quorate/node/host/internal/report"
 	"quorate/node/host/supervisor"
 )
 
@@ -16,7 +17,7 @@ func prepare(c *loop.Config) (flush func()) {
 	if c.OpenIPVS == nil {
 		c.OpenIPVS = kernel.Open
 	}
-	c.Log, flush = report.NewAsyncLogger(c.Log)
+	c.Log, flush = asynclog.New(context.Background(), c.Log)
 	return flush
 }
 

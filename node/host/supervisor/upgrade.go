@@ -46,6 +46,9 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 	w.sdNotify(daemon.SdNotifyReloading)
 	w.stopping = true
 	w.end(syscall.SIGTERM, func(c *child) bool { return c.Name == "cluster" })
+	if w.flushLog != nil { // exec discards queued lines; wait now, while the vrrp worker still runs
+		w.flushLog()
+	}
 	w.end(syscall.SIGKILL, func(*child) bool { return true })
 	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1")) })
 	w.stopping = false

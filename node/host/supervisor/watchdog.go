@@ -20,6 +20,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"quorate/node/host/clock"
+	"quorate/node/host/internal/asynclog"
 )
 
 // Worker is one process the watchdog keeps running.
@@ -69,7 +70,8 @@ type WatchConfig struct {
 	// Binary is the file that SignalUpgrade starts; empty: there is no upgrade.
 	Binary string
 
-	thread chan<- func() // see onThread
+	thread   chan<- func() // see onThread
+	flushLog func()        // set by Watch
 }
 
 // ExitError is returned by Watch when the end of a worker is that of the parent, with the same
@@ -105,6 +107,10 @@ func Watch(ctx context.Context, cfg WatchConfig) error {
 	defer signal.Stop(sigs)
 	calls, result := make(chan func()), make(chan error)
 	cfg.thread = calls
+	logging, endLog := context.WithCancel(context.WithoutCancel(ctx))
+	defer endLog()
+	cfg.Logger, cfg.flushLog = asynclog.New(logging, cfg.Logger)
+	defer cfg.flushLog()
 	go func() { result <- watch(ctx, cfg, sigs) }()
 	for {
 		select {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -71,6 +72,32 @@ func TestWatchSignals(t *testing.T) {
 	if !has("terminated")() || !errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 		t.Errorf("not stopped in order: %s", hosttest.ReadAll(file))
 	}
+}
+
+// A log that nobody reads, such as a hung journald, must not keep workers from restarting or stopping.
+func TestWatchWithStalledLog(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "events")
+	unread, log := io.Pipe()
+	ctx, stop := context.WithCancel(t.Context())
+	result := make(chan error, 1)
+	go func() {
+		result <- Watch(ctx, WatchConfig{Logger: slog.New(slog.NewTextHandler(log, nil)),
+			Workers: []Worker{{Name: "vrrp", Args: []string{"steady", file}}}})
+	}()
+	t.Cleanup(func() { _ = unread.Close(); hosttest.Must(t, <-result) })
+	events := func() string { return hosttest.ReadAll(file) }
+	await := func(word string, n int) {
+		t.Helper()
+		hosttest.Eventually(t, 10*time.Second, func() bool { return strings.Count(events(), word) == n }, events)
+	}
+	await("start ", 1)
+	var pid int
+	_, err := fmt.Sscanf(events(), "start %d", &pid)
+	hosttest.Must(t, err)
+	hosttest.Must(t, syscall.Kill(pid, syscall.SIGKILL))
+	await("start ", 2)
+	stop()
+	await("terminated", 1)
 }
 
 func TestWatchRestarts(t *testing.T) {

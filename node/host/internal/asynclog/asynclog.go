@@ -1,4 +1,4 @@
-package report
+package asynclog
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 )
 
 // asyncLog is an slog.Handler that never blocks, because a full pipe to the journal must not delay an
-// advert. When its queue is full it drops records and logs their number.
+// advert or the restart of a worker. When its queue is full it drops records and logs their number.
 type asyncLog struct {
 	slog.Handler
 	q *logQueue
@@ -18,44 +18,51 @@ type asyncLog struct {
 type logQueue struct {
 	records chan *queuedRecord
 	dropped atomic.Uint64
-	idle    chan struct{} // closed when the last record is written after close
 }
 
 type queuedRecord struct {
-	h slog.Handler
-	r slog.Record
+	h       slog.Handler
+	r       slog.Record
+	reached chan struct{} // set only in the marker that flush queues
 }
 
-// NewAsyncLogger returns a logger that writes to l in the background, and a function that stops it
-// after briefly waiting for queued records. Do not log after calling it.
-func NewAsyncLogger(l *slog.Logger) (*slog.Logger, func()) {
-	l = cmp.Or(l, slog.Default())
-	q := &logQueue{records: make(chan *queuedRecord, 4096), idle: make(chan struct{})}
-	end := make(chan struct{})
+// flushLimit is how long flush waits for a stalled log.
+const flushLimit = 500 * time.Millisecond
+
+// New returns a logger that writes to l in the background until ctx ends, and a function that briefly
+// waits for the queued records. A nil l is the default logger.
+func New(ctx context.Context, l *slog.Logger) (async *slog.Logger, flush func()) {
+	q := &logQueue{records: make(chan *queuedRecord, 4096)}
 	go func() {
-		defer close(q.idle)
 		for {
 			select {
 			case rec := <-q.records:
 				q.write(rec)
-			case <-end:
-				for len(q.records) > 0 {
-					q.write(<-q.records)
-				}
+			case <-ctx.Done():
 				return
 			}
 		}
 	}()
-	return slog.New(asyncLog{l.Handler(), q}), func() {
-		close(end)
+	return slog.New(asyncLog{cmp.Or(l, slog.Default()).Handler(), q}), q.flush
+}
+
+func (q *logQueue) flush() {
+	marker, limit := &queuedRecord{reached: make(chan struct{})}, time.After(flushLimit)
+	select {
+	case q.records <- marker:
 		select {
-		case <-q.idle:
-		case <-time.After(500 * time.Millisecond):
+		case <-marker.reached:
+		case <-limit:
 		}
+	case <-limit:
 	}
 }
 
 func (q *logQueue) write(rec *queuedRecord) {
+	if rec.reached != nil {
+		close(rec.reached)
+		return
+	}
 	_ = rec.h.Handle(context.Background(), rec.r) // nowhere to report a failure
 	if n := q.dropped.Swap(0); n > 0 {
 		r := slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped: the log cannot keep up", 0)
@@ -67,7 +74,7 @@ func (q *logQueue) write(rec *queuedRecord) {
 // Handle queues the record.
 func (a asyncLog) Handle(_ context.Context, r slog.Record) error {
 	select {
-	case a.q.records <- &queuedRecord{a.Handler, r.Clone()}:
+	case a.q.records <- &queuedRecord{h: a.Handler, r: r.Clone()}:
 	default:
 		a.q.dropped.Add(1)
 	}
