@@ -15,24 +15,24 @@ var rewriteDocs = flag.Bool("rewrite-docs", false, "write docs/split-brain.md an
 
 // brainCases are what parts an owner from the others.
 var brainCases = []struct{ what, fault string }{
-	{"the owner loses its power", "crash d1"},
+	{"the owner loses power", "crash d1"},
 	{"all processes of the owner are killed", "kill d1"},
 	{"the owner's daemon hangs for 10 s", "pause d1 10s"},
 	{"the owner's cable is pulled", "nic d1 down"},
-	{"one backup hears no adverts", "cut d1>d2 proto=vrrp"},
-	{"no backup hears anything of the owner, which hears them", "cut d1>d2 d1>d3"},
-	{"nothing arrives at the owner, which is heard", "nic d1 deaf"},
-	{"the owner hears no director, but is heard, and clients reach all", "cut d2>d1 d3>d1"},
+	{"one backup receives no adverts", "cut d1>d2 proto=vrrp"},
+	{"all traffic from the owner to the backups is lost", "cut d1>d2 d1>d3"},
+	{"the owner can send but receives nothing", "nic d1 deaf"},
+	{"all traffic from the backups to the owner is lost", "cut d2>d1 d3>d1"},
 	{"adverts are filtered everywhere", "cut *>* proto=vrrp"},
-	{"the cluster's connections are cut, adverts arrive", "cut *>* proto=raft"},
-	{"the owner is cut off from the backups, clients reach all", "cut d1>d2 d1>d3 d2>d1 d3>d1"},
-	{"a stranger advertises the address with priority 254", "advert c1 vrid=51 prio=254 vips=(10.0.0.100) count=15"},
+	{"the cluster port is blocked, but adverts arrive", "cut *>* proto=raft"},
+	{"the owner and the backups are partitioned, but clients reach both", "cut d1>d2 d1>d3 d2>d1 d3>d1"},
+	{"a foreign router advertises the VIP with priority 254", "advert c1 vrid=51 prio=254 vips=(10.0.0.100) count=15"},
 }
 
 // TestSplitBrainDocument proves that the table in docs/split-brain.md is what the directors do.
 func TestSplitBrainDocument(t *testing.T) {
 	var b strings.Builder
-	b.WriteString("| what happens | `takeover witness` | `takeover quorum` | `takeover vrrp` | keepalived |\n|---|---|---|---|---|\n")
+	b.WriteString("| fault | `takeover witness` | `takeover quorum` | `takeover vrrp` | keepalived |\n|---|---|---|---|---|\n")
 	for _, c := range brainCases {
 		b.WriteString("| " + c.what)
 		for _, policy := range []string{"witness", "quorum", "vrrp"} {
@@ -110,13 +110,13 @@ func splitBrain(t *testing.T, fault string, s *Session, configure, block string)
 	}
 	until(s.w.Now())
 	var words []string
-	for k, what := range []string{2: "two owners", 0: "nobody"} {
+	for k, what := range []string{2: "two owners", 0: "no owner"} {
 		switch d := times[k]; {
 		case what == "" || d < time.Millisecond: // what a frame takes from the old owner to the new one
 		case k == 2 && owners > 1:
 			words = append(words, "**two owners** as long as it lasts")
 		case k == 0 && owners == 0:
-			words = append(words, "**nobody** as long as it lasts")
+			words = append(words, "**no owner** as long as it lasts")
 		case d < 100*time.Millisecond:
 			words = append(words, fmt.Sprintf("%s for %d ms", what, d.Milliseconds()))
 		default:

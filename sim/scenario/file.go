@@ -36,8 +36,8 @@ type Directive struct {
 // Rule is the line between a directive and the output that is expected of it.
 const Rule = "----"
 
-// Parse reads a file. name appears in errors. Lines end in LF or CRLF, and the text is UTF-8 or,
-// after a byte order mark, UTF-16.
+// Parse reads a file. name appears in errors. Lines end in LF or CRLF, and the text is UTF-8 or
+// UTF-16.
 func Parse(name, text string) (*File, error) {
 	text, _ = decode(text)
 	f := &File{Name: name}

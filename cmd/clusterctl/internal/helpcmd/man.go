@@ -79,8 +79,8 @@ The exit codes are the same as keepalived's:
   1  fatal error
   2  a parameter is missing in the configuration
   5  the configuration has other errors
-  6  the configuration is unreadable, or non-root users can modify a script
-     that runs as root`}
+  6  the configuration is unreadable, or it has scripts but no
+     enable_script_security`}
 	daemonSignals = manpage.Section{Title: "SIGNALS", Text: `
   HUP        reload the configuration
   TERM, INT  send priority 0 adverts and exit
