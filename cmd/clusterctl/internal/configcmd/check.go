@@ -27,6 +27,9 @@ func Check(c *cli.Session) *cobra.Command {
 Use - for standard input. No cluster is needed. For a valid file, also show the
 takeover timing that each instance gets in a cluster, and why.
 
+Only the file is examined. To check that the directors have its interfaces and
+scripts, and that its @NAME lines match them, use "clusterctl push --dry-run".
+
 Exit codes:
 
   0  no errors (with --strict: no warnings either)
