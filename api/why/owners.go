@@ -216,8 +216,8 @@ func (p *past) livedOn(name string, t node.Entry) bool {
 const passingSpan = 2 * time.Second
 
 // withoutPassing leaves out owners that only were there for a moment, on the way from one owner to
-// another. passing are their takeovers.
-func withoutPassing(states []node.Entry) (kept, passing []node.Entry) {
+// another. passing are their takeovers. An owner that an operator moved the VIP away from is kept.
+func withoutPassing(states, all []node.Entry) (kept, passing []node.Entry) {
 	gone := map[int]bool{}
 	for k, e := range states {
 		if e.To != "MASTER" {
@@ -238,7 +238,11 @@ func withoutPassing(states []node.Entry) (kept, passing []node.Entry) {
 		next := slices.ContainsFunc(states[k+1:], func(o node.Entry) bool {
 			return o.Node != e.Node && o.To == "MASTER" && o.Time.Sub(states[end].Time).Abs() < passingSpan
 		})
-		if earlier && next {
+		overridden := slices.ContainsFunc(all, func(o node.Entry) bool {
+			return o.Trigger == overrideTrigger && o.Event == node.EventVRRPPriority &&
+				o.Instance == e.Instance && o.Time.After(e.Time) && !o.Time.After(states[end].Time)
+		})
+		if earlier && next && !overridden {
 			gone[k], gone[end], passing = true, true, append(passing, e)
 		}
 	}

@@ -101,7 +101,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		return nil, notFound(ev, fmt.Sprintf("no state change found for %q; %s", name, hint))
 	}
 	p := past{Events: ev}
-	p.states, p.passing = withoutPassing(withoutAdoptions(states))
+	p.states, p.passing = withoutPassing(withoutAdoptions(states), es)
 	states = p.states
 	t, left, old := p.lastMove()
 	unknown := p.unknownBefore(t, old)
@@ -295,7 +295,8 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 			continue
 		}
 		switch {
-		case left != nil && e.Node == left.Node && e.Event == node.EventVRRPPriority:
+		case left != nil && e.Node == left.Node && e.Event == node.EventVRRPPriority &&
+			!e.Time.After(left.Time):
 			found, first = &es[k], false
 		case e.Node != t.Node, e.Time.After(t.Time): // by the same clock
 		case e.From == "INIT", e.First && (e.Event == node.EventVRRPPriority || e.Reason == "fault-cleared"):
