@@ -205,7 +205,7 @@ func TestForeignTable(t *testing.T) {
 	e.Global.Nftables = config.Value[string]{V: "filter", Set: true}
 	found := judge.Lacking(e, nil, "d1")
 	if len(found) != 1 || !found.HasErrors() ||
-		!strings.Contains(found[0].Message, "inet filter contains rules") {
+		!strings.Contains(found[0].Message, "inet filter is left unchanged, because it contains rules") {
 		t.Errorf("%v", found)
 	}
 
