@@ -102,12 +102,30 @@ func (s *session) Addr(a scenario.Addr) error {
 	return h.DeleteAddress(c.name, a.Addr.String())
 }
 
+// GARP announces an address from a host's port, between two adverts.
 func (s *session) GARP(a scenario.GARP) error {
 	h, c, err := s.card(a.Host, a.Card)
 	if err != nil {
 		return err
 	}
+	if err := s.awaitAdvertGap(); err != nil {
+		return err
+	}
 	s.fabric.send(c.lan, h.index, s.build.Announcement(c.mac, a.Addr))
+	return nil
+}
+
+// awaitAdvertGap delays a fault by up to half a second, until no advert is near. A standalone owner
+// ignores a claim right after its own advert, and a real daemon's adverts are not in phase with the
+// scenario's clock, so the outcome would otherwise depend on how long the daemons took to start.
+func (s *session) awaitAdvertGap() error {
+	for end := s.fabric.now() + 500*time.Millisecond; s.fabric.now() < end && s.watch.nearAdvert(s.fabric.now()); {
+		if err := s.sleep(5 * time.Millisecond); err != nil {
+			return err
+		}
+		s.set(func() { s.mark = s.fabric.now() })
+		s.from = s.mark
+	}
 	return nil
 }
 

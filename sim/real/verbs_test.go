@@ -62,3 +62,25 @@ func TestFlappingScript(t *testing.T) {
 		}
 	})
 }
+
+// Whatever the phase of the owner's adverts, a claim is not sent just before or after one.
+func TestClaimFallsBetweenAdverts(t *testing.T) {
+	for _, interval := range []time.Duration{500 * time.Millisecond, time.Second} {
+		for phase := time.Duration(0); phase < interval; phase += 7 * time.Millisecond {
+			synctest.Test(t, func(t *testing.T) {
+				s := &session{ctx: t.Context(), fabric: &fabric{start: time.Now()}}
+				g := &advertGap{interval: interval, active: true}
+				s.watch.adverts = map[string]*advertGap{"d1": g}
+				next := time.AfterFunc(interval, func() { s.set(func() { g.last = interval }) })
+				defer next.Stop()
+				time.Sleep(phase)
+				if err := s.awaitAdvertGap(); err != nil {
+					t.Fatal(err)
+				}
+				if since := s.fabric.now() % interval; since < interval/10 || since > interval*4/5 {
+					t.Errorf("interval %v, phase %v: the claim comes %v after an advert", interval, phase, since)
+				}
+			})
+		}
+	}
+}

@@ -37,7 +37,20 @@ type watcher struct {
 // mastership.
 type advertGap struct {
 	last, longest time.Duration
-	active        bool // last belongs to the present mastership
+	interval      time.Duration // as stated in the last advert
+	active        bool          // last belongs to the present mastership
+}
+
+// nearAdvert reports whether a master has just sent an advert or is about to send one.
+func (w *watcher) nearAdvert(now time.Duration) bool {
+	w.Lock()
+	defer w.Unlock()
+	for _, g := range w.adverts {
+		if since := now - g.last; g.active && (since < g.interval/10 || (since-g.interval).Abs() < g.interval/5) {
+			return true
+		}
+	}
+	return false
 }
 
 // begin listens to the addresses of every host.
@@ -153,7 +166,7 @@ func (s *session) saw(now time.Duration, _, at int, sent bool, data []byte) {
 		if g.active {
 			g.longest = max(g.longest, now-g.last)
 		}
-		g.last, g.active = now, true
+		g.last, g.interval, g.active = now, a.Interval, true
 		s.watch.frame(now, host.name, "advert", text)
 	case sent && f.EtherType == wire.EtherARP && f.ARP.SenderIP == f.ARP.TargetIP:
 		s.watch.frame(now, host.name, "garp", fmt.Sprintf("%v is at %v", f.ARP.SenderIP, f.ARP.SenderMAC))
