@@ -133,7 +133,7 @@ func TestLoadIdentityDamaged(t *testing.T) {
 
 // init and join replace the store and the generations, so one missing file must not invite them.
 func TestInitKeepsIncompleteStateDir(t *testing.T) {
-	for _, file := range []string{"node.key", "roster.json"} {
+	for _, file := range []string{"node.json", "node.key", "roster.json"} {
 		o := enroll.InitOptions{Name: "d1", Address: "127.0.0.1:8470", Storage: newMemStorage(),
 			StateDir: filepath.Join(t.TempDir(), "state"), Now: time.Now()}
 		if _, err := enroll.Init(o); err != nil {

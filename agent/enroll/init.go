@@ -62,7 +62,7 @@ func Init(o InitOptions) (*InitResult, error) {
 	if err := identity.CheckName(o.Cluster); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%s", strings.Replace(err.Error(), "node", "cluster", 1))
 	}
-	if err := identity.CheckFree(o.StateDir); err != nil {
+	if err := identity.CheckNoStore(o.StateDir); err != nil {
 		return nil, err
 	}
 	id := &identity.Identity{Name: o.Name, Address: o.Address, Cluster: api.ClusterInfo{Name: o.Cluster,

@@ -159,6 +159,28 @@ func CheckFree(dir string) error {
 	return nil
 }
 
+// CheckNoStore is CheckFree for a new cluster. It also refuses a member's store whose node.json is
+// missing, because that store may be the only copy. A removed member's store and the remains of an
+// interrupted Write may be replaced.
+func CheckNoStore(dir string) error {
+	if err := CheckFree(dir); err != nil {
+		return err
+	}
+	exists := func(name string) bool {
+		_, err := os.Stat(filepath.Join(dir, name))
+		return err == nil
+	}
+	if !exists("raft") || exists(stagingName) || exists(RemovalName) {
+		return nil
+	}
+	hint := "to start a new cluster, stop clusterd and move the directory away"
+	if exists(nodeName + statedir.SpareSuffix) {
+		hint = "restart clusterd to restore node.json from its spare copy; " + hint
+	}
+	return api.Errorf(api.CodeConflict, "state directory %s holds a cluster's store, but its node.json is missing",
+		dir).WithHint("%s", hint)
+}
+
 // makeDir makes a state directory. The user that clusterd runs its cluster worker as must get
 // there.
 func makeDir(dir string) error {
