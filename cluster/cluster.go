@@ -182,7 +182,7 @@ var (
 	ErrLeaseNotFound = errors.New("no such lease, or it has expired")
 )
 
-// StoreError is an error of a store that is kept elsewhere, with the words of who knows it.
+// StoreError is an error of a store that carries its own explanation and remedy.
 type StoreError struct {
 	Err    error // one of the above
 	Reason string

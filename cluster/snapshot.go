@@ -145,9 +145,13 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 	prev := LeaseID(0)
 	for range r.count() {
 		l := lease{LeaseID(r.number()), time.Duration(r.number()), time.Duration(r.number())}
-		if l.id <= prev || l.id > last || l.ttl <= 0 || l.left > l.ttl {
-			r.fail("lease %d is invalid (time left %v, TTL %v, previous id %d, highest id %d)",
-				l.id, l.left, l.ttl, prev, last)
+		switch {
+		case l.id <= prev || l.id > last:
+			r.fail("lease id %d is out of order or was never issued", l.id)
+		case l.ttl <= 0:
+			r.fail("lease %d has an invalid TTL of %v", l.id, l.ttl)
+		case l.left > l.ttl:
+			r.fail("lease %d has %v left, which exceeds its TTL of %v", l.id, l.left, l.ttl)
 		}
 		if r.err != nil {
 			break

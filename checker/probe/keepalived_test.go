@@ -42,7 +42,7 @@ var exceptions = map[string]string{
 	"http/regex after the first MiB":            "the first 1 MiB of the page does not match",
 	"http/digest of a page that takes too long": "the response is still incomplete after",
 	"http/regex ^ at the start of a packet":     "matches only after the first line; add regex_options multiline",
-	"http/regex_no_match at the end":            "keepalived misses a match at the end of the page",
+	"http/regex_no_match at the end":            "quorate also finds a match at the end of the page",
 	"http/regex that backtracks for too long":   "simplify the pattern",
 	"tls/X448 only":                             "shares no cipher or group with the check",
 	"tls/TLS 1.3 with ffdhe2048 only":           "shares no cipher or group with the check",

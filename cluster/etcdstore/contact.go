@@ -49,6 +49,13 @@ func (e *wrongError) Unwrap() error { return e.what }
 const todoRestored = "the directors keep running from their local copies of the store. If etcd's data " +
 	"cannot be restored, run: clusterctl migrate --to raft --etcd-lost"
 
+// todoUnavailable is the remedy when etcd does not answer.
+const todoUnavailable = "run etcdctl endpoint health for details. VRRP and health checks keep working " +
+	"meanwhile"
+
+// todoForged is the remedy for a key that no member wrote. It takes the cluster's prefix.
+const todoForged = "check which other etcd clients have write access to %s"
+
 // heard notes whether a request was answered.
 func (s *replica[M]) heard(err error) {
 	if status.Code(err) == codes.Canceled { // by this member itself
@@ -123,7 +130,7 @@ func (s *replica[M]) refusal() error {
 func (s *replica[M]) noQuorum(why error) error {
 	e := &cluster.StoreError{Err: cluster.ErrNoQuorum, Reason: "etcd at " +
 		strings.Join(s.access.Endpoints, ", ") + " cannot be used: " + explain(why),
-		Todo: "run etcdctl endpoint health for details. VRRP and health checks keep working meanwhile"}
+		Todo: todoUnavailable}
 	var w *wrongError
 	if errors.As(why, &w) {
 		e.Err, e.Reason = cluster.ErrFailed, explain(why)
@@ -148,7 +155,8 @@ func (s *replica[M]) gaveUp(ctx context.Context, sent bool) error {
 	if sent {
 		return fmt.Errorf("%w (%w)", cluster.ErrTimeout, ctx.Err())
 	}
-	return fmt.Errorf("%w: etcd did not answer in time: %w", cluster.ErrNoQuorum, ctx.Err())
+	return fmt.Errorf("%w (%w)", &cluster.StoreError{Err: cluster.ErrNoQuorum,
+		Reason: "etcd did not answer in time", Todo: todoUnavailable}, ctx.Err())
 }
 
 func isFull(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.ErrNoSpace) }
@@ -169,7 +177,7 @@ func explain(err error) string {
 	case timedOut(err):
 		return "the request timed out"
 	case isFull(err):
-		return "it has reached its --quota-backend-bytes"
+		return "the etcd database has reached its size limit (--quota-backend-bytes)"
 	}
 	msg := err.Error()
 	if st, ok := status.FromError(err); ok {

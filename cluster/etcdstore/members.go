@@ -73,7 +73,8 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 	}
 	b, err := before.open(key, nil, kv.Value)
 	if err != nil {
-		return secret{}, wrong("cannot read encryption key %d of this cluster: %w", before.epoch+1, err)
+		return secret{}, wrong("cannot read encryption key %d of this cluster: %w", before.epoch+1, err).
+			todo(todoForged, s.access.Prefix)
 	}
 	var all secrets
 	if err := json.Unmarshal(b, &all); err != nil {
@@ -112,7 +113,8 @@ func (s *replica[M]) putMember(content []byte) error {
 		return fmt.Errorf("id %d belonged to a removed member", m.ID)
 	}
 	if other, clash := s.Roster.Clash(m); clash {
-		return fmt.Errorf("%s has the same name, address or key as %s", m.Name, other.Name)
+		return fmt.Errorf("an existing member (%s at %s) already uses this name, address or key",
+			other.Name, other.Address)
 	}
 	if err := s.keys.CheckMember(cluster.Entry{Members: s.Roster.Members}, m, !known); err != nil {
 		return err

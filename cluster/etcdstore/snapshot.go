@@ -26,7 +26,7 @@ func (s *replica[M]) head(ctx context.Context) (h headValue, sec secret, err err
 	}
 	epoch, err := epochOf(kv.Value)
 	if err != nil {
-		return h, sec, wrong("%s: %w", key, err)
+		return h, sec, wrong("%s: %w", key, err).todo(todoForged, s.access.Prefix)
 	}
 	if s.volatile != nil && epoch != s.secret.epoch {
 		return h, sec, errBehind
@@ -38,7 +38,7 @@ func (s *replica[M]) head(ctx context.Context) (h headValue, sec secret, err err
 	}
 	b, err := sec.open(key, nil, kv.Value)
 	if err != nil {
-		return h, sec, wrong("%w", err)
+		return h, sec, wrong("%w", err).todo(todoForged, s.access.Prefix)
 	}
 	if err = json.Unmarshal(b, &h); h.State.At.Rev == 0 {
 		h.State.At.Rev = kv.GetModRevision() // see begin
@@ -76,8 +76,8 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	for id, p := range s.waiters {
 		if p.sent > 0 { // whether it is in the snapshot cannot be seen
 			delete(s.waiters, id)
-			p.done <- outcome{err: fmt.Errorf("%w: this member caught up from a snapshot while the request "+
-				"was pending", cluster.ErrTimeout)}
+			p.done <- outcome{err: fmt.Errorf("%w: this member fell behind the cluster and missed the "+
+				"result of the request", cluster.ErrTimeout)}
 		}
 	}
 	now := s.Roster

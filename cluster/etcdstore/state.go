@@ -118,7 +118,8 @@ func (s *replica[M]) getPieces(ctx context.Context, sec secret, prefix string, c
 			return nil, err
 		}
 		if kv == nil {
-			return nil, fmt.Errorf("%s is missing: %w", key, errGone)
+			return nil, fmt.Errorf("etcd key %s no longer exists; a newer snapshot has probably made it "+
+				"obsolete", key)
 		}
 		b, err := sec.open(key, nil, kv.Value)
 		if err != nil {
@@ -128,6 +129,3 @@ func (s *replica[M]) getPieces(ctx context.Context, sec secret, prefix string, c
 	}
 	return value, nil
 }
-
-// errGone: a snapshot has replaced what was read.
-var errGone = errors.New("a snapshot replaced the key while it was being read")

@@ -81,7 +81,7 @@ func (r *usageReader) read(ctx context.Context, c *clientv3.Client) (usage, erro
 		return scraped, nil
 	}
 	if refused != nil {
-		r.warn("cannot read etcd's database size, so connection sync could fill etcd up to its quota",
+		r.warn("cannot read etcd's database size; connection sync will not pause if etcd runs low on space",
 			"status", explain(refused), "metrics", err)
 		return usage{}, nil
 	}

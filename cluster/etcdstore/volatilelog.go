@@ -127,7 +127,8 @@ func (l *Log[M]) Propose(entry func(cluster.RequestID) []byte, done func(any, er
 	select {
 	case l.queue <- request{entry, done}:
 	default:
-		go done(nil, fmt.Errorf("%w: too many entries are waiting for etcd", cluster.ErrFull))
+		go done(nil, fmt.Errorf("%w: its write queue has no room, because etcd is not keeping up",
+			cluster.ErrFull))
 	}
 }
 

@@ -50,13 +50,13 @@ func (f Formation) CheckNext(next Formation, by string, isMember func(name strin
 		for name := range lives {
 			if name != by && f.Lives[name] != next.Lives[name] &&
 				(isMember(name) || next.Lives[name] != Life{}) {
-				return fmt.Errorf("%s may not change another director's entry in the connection sync group",
+				return fmt.Errorf("%s tried to change another director's entry in the connection sync group",
 					by)
 			}
 		}
 	}
 	if next.Group != f.Group && next.Lives[by].In != next.Group {
-		return fmt.Errorf("%s may not start a connection sync group without joining it", by)
+		return fmt.Errorf("%s tried to create a connection sync group that does not include itself", by)
 	}
 	return next.Check()
 }

@@ -139,9 +139,12 @@ func restored(b []byte, seed uint64) (*Table, error) {
 
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
-		if t.storeOf(e) != s || s.len() >= t.maxOf(s) {
-			return fmt.Errorf("the connection from %v to %v is in the wrong "+
-				"table, or that table is full", e.Client(), e.Virtual())
+		if t.storeOf(e) != s {
+			return fmt.Errorf("the connection from %v to %v is listed among connections of another type",
+				e.Client(), e.Virtual())
+		}
+		if s.len() >= t.maxOf(s) {
+			return fmt.Errorf("it lists more than the maximum of %d connections of one type", t.maxOf(s))
 		}
 		hash := s.hash(e)
 		place := s.find(e, hash)

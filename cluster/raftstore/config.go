@@ -119,8 +119,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Dial == nil {
 		c.Dial = func(context.Context, uint64, string) (net.Conn, error) {
-			return nil, errors.New("this member cannot reach the others: its store was opened without " +
-				"network access")
+			return nil, errors.New("cannot connect to other members: raftstore.Config.Dial is not set")
 		}
 	}
 	if c.Disk == nil {

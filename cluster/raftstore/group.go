@@ -300,10 +300,15 @@ func (g *Group) noQuorum() error {
 	}
 	switch {
 	case voters == 0:
-		return fmt.Errorf("%w: this member has not been added to a cluster yet", cluster.ErrNoQuorum)
+		return &cluster.StoreError{Err: cluster.ErrNoQuorum,
+			Reason: "this member has not finished joining the cluster",
+			Todo:   "repeat the command when the join is complete; to check: clusterctl status"}
 	case len(missing) == 0:
-		return fmt.Errorf("%w: no leader has been elected, although all %d voting members can see each "+
-			"other", cluster.ErrNoQuorum, voters)
+		return &cluster.StoreError{Err: cluster.ErrNoQuorum,
+			Reason: fmt.Sprintf("all %d voting members are reachable, but no leader has been elected",
+				voters),
+			Todo: "repeat the command in a moment; if it fails again, run clusterctl status. VRRP keeps " +
+				"running meanwhile"}
 	}
 	return fmt.Errorf("%w: %d of %d members reachable, %d needed (%s)", cluster.ErrNoQuorum, reached, voters,
 		voters/2+1, strings.Join(missing, "; "))

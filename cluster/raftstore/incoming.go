@@ -94,7 +94,7 @@ func remote(c net.Conn) string {
 }
 
 // unknownGroup is what a member is told that calls a group which is not here.
-const unknownGroup = "this member has no such group"
+const unknownGroup = "the remote member is not running the requested service (store or connection sync)"
 
 // readHello leaves a deadline for the answer.
 func readHello(conn net.Conn) (h hello, err error) {
@@ -240,7 +240,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			continue
 		case kindBetween:
 			if len(b) > smallMessage {
-				return fmt.Errorf("the %v frame is too large (%d bytes)", kind, len(b))
+				return fmt.Errorf("received a frame of %d bytes; the limit for its type is %d",
+					len(b), smallMessage)
 			}
 		case kindMessage:
 			if parts != nil {

@@ -42,8 +42,8 @@ func (g *Group) AddMember(ctx context.Context, m cluster.Member) error {
 			return &change{raftpb.ConfChangeUpdateNode, n}, nil
 		}
 		if o, clash := r.Clash(m); clash {
-			return nil, fmt.Errorf("member %d (%s) already has the same name, address (%s) or key; "+
-				"remove that member first", o.ID, o.Name, m.Address)
+			return nil, fmt.Errorf("an existing member (%s at %s) already uses this name, address or key; "+
+				"remove that member first", o.Name, o.Address)
 		}
 		n := m
 		n.Learner = true
@@ -169,9 +169,11 @@ func (g *Group) admit(h hello) answer {
 			h.Protocol, g.cfg.Self.Name, protocol(g.cfg.Group))
 	case h.To != g.cfg.Self.ID:
 		a.Reason = fmt.Sprintf("this is member %d (%s), not %d", g.cfg.Self.ID, g.cfg.Self.Name, h.To)
-	case h.From.ID == 0 || h.From.ID == g.cfg.Self.ID:
-		a.Reason = fmt.Sprintf("the connecting member's id %d is invalid or belongs to %s", h.From.ID,
-			g.cfg.Self.Name)
+	case h.From.ID == 0:
+		a.Reason = "the connecting member sent no member id"
+	case h.From.ID == g.cfg.Self.ID:
+		a.Reason = fmt.Sprintf("both ends of the connection have the member id of %s (%d)", g.cfg.Self.Name,
+			h.From.ID)
 	case h.Cluster != 0 && a.Cluster != 0 && h.Cluster != a.Cluster:
 		a.Reason = fmt.Sprintf("the connecting member belongs to cluster %x, but %s belongs to cluster %x",
 			h.Cluster, g.cfg.Self.Name, a.Cluster)
@@ -180,9 +182,9 @@ func (g *Group) admit(h hello) answer {
 	case max(h.Reads, 1) < g.rep.State().Version():
 		a.Reason = outdated(h.From.Name)
 	case isMember && !known.Learner && h.Fresh:
-		a.Reason = fmt.Sprintf("%[1]s is a voter but has an empty store, so it has lost its raft log. "+
-			"Remove the member (clusterctl member remove %[1]s) and join it again",
-			shellescape.Quote(known.Name))
+		a.Reason = fmt.Sprintf("%[2]s does not accept %[1]s, because %[1]s has lost its data (it is a voter "+
+			"with an empty store). Run clusterctl member remove %[1]s, then join %[1]s again",
+			shellescape.Quote(known.Name), g.cfg.Self.Name)
 	default:
 		a.OK = true
 	}
@@ -222,9 +224,8 @@ func (g *Group) vet(to uint64, a answer) error {
 		return fmt.Errorf("the peer belongs to cluster %x, but this member belongs to cluster %x",
 			a.Cluster, own)
 	case isMember && !known.Learner && a.Fresh:
-		return fmt.Errorf("%[1]s is a voter but has an empty store: remove it (clusterctl member remove "+
-			"%[1]s) and join it again",
-			shellescape.Quote(known.Name))
+		return fmt.Errorf("%[1]s has lost its data (it is a voter with an empty store). Run clusterctl "+
+			"member remove %[1]s, then join %[1]s again", shellescape.Quote(known.Name))
 	}
 	return nil
 }

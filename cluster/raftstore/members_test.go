@@ -68,7 +68,7 @@ func TestJoinUnderLoad(t *testing.T) {
 	})
 	other := cluster.Member{ID: 9, Name: "lb3", Address: "127.0.0.1:1"}
 	if err := j.store.AddMember(ctxT(t), other); err == nil ||
-		!strings.Contains(err.Error(), "has the same name, address") {
+		!strings.Contains(err.Error(), "already uses this name, address") {
 		t.Errorf("second member of that name: %v", err)
 	}
 }

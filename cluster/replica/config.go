@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -54,6 +55,14 @@ var ErrRemoved = errors.New("this member was removed from the cluster; to use th
 const Remedy = "This member's copy of the store is damaged. If the other members are healthy, run " +
 	"clusterctl member remove NAME on one of them, then move this member's state directory away and " +
 	"join again"
+
+// unloadable is the error for a local snapshot that cannot be decoded. remedy applies if it is damaged.
+func unloadable(index uint64, err error, remedy string) error {
+	if errors.Is(err, cluster.ErrVersion) {
+		remedy = "Reinstall the newer release"
+	}
+	return fmt.Errorf("cannot load the snapshot at index %d: %w. %s", index, err, remedy)
+}
 
 // First is the snapshot that a new group begins with: its id, its first members, and the state that
 // it never exists without.

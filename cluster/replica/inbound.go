@@ -304,7 +304,7 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	if next.machine == nil {
 		var err error
 		if next, err = ReadSnapshot(m.GetSnapshot(), r.cfg.Machine()); err != nil {
-			return lie("cannot read the sender's snapshot: %v", err)
+			return lie("cannot read the sender's %v", err) // err begins with "snapshot at index"
 		}
 	}
 	if r.roster.Cluster != 0 && next.roster.Cluster != r.roster.Cluster {
@@ -313,8 +313,8 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	}
 	if next.machine.Rev() < r.state.Rev() { // it is of a later entry, and revisions only grow
 		r.contradicted = claim{m.GetFrom(), m.GetTerm()}
-		return lie("the sender's snapshot ends at revision %d, but the store here is already at revision "+
-			"%d. %s", next.machine.Rev(), r.state.Rev(),
+		return lie("the sender's snapshot ends at revision %d, but %s is already at revision %d. %s",
+			next.machine.Rev(), r.cfg.Self.Name, r.state.Rev(),
 			restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 	}
 	r.arrived = next

@@ -122,9 +122,10 @@ const (
 func refuseChange(r *cluster.Roster, cc *raftpb.ConfChange, m cluster.Member) error {
 	old, known := r.Find(m.ID)
 	switch {
-	case m.ID != cc.GetNodeId() || m.ID == 0:
-		return fmt.Errorf("the membership change has invalid or mismatched member ids (%d and %d)",
-			cc.GetNodeId(), m.ID)
+	case m.ID != cc.GetNodeId():
+		return fmt.Errorf("the request names two different member ids (%d and %d)", cc.GetNodeId(), m.ID)
+	case m.ID == 0:
+		return errors.New("the request has no member id")
 	case cc.GetType() == raftpb.ConfChangeRemoveNode:
 		if !known {
 			return fmt.Errorf("no member has id %d", m.ID)
@@ -150,7 +151,8 @@ func refuseChange(r *cluster.Roster, cc *raftpb.ConfChange, m cluster.Member) er
 		return err
 	}
 	if o, clash := r.Clash(m); clash {
-		return fmt.Errorf("member %d (%s) already has the same name, address or key", o.ID, o.Name)
+		return fmt.Errorf("an existing member (%s at %s) already uses this name, address or key",
+			o.Name, o.Address)
 	}
 	return nil
 }

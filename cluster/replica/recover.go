@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -24,7 +23,9 @@ func Recover(id uint64, self cluster.Member, from State, m cluster.StateMachine)
 	md := from.Snapshot.GetMetadata()
 	old, err := decodeState(from.Snapshot.GetData(), m)
 	if err != nil {
-		return nil, fmt.Errorf("cannot load the snapshot at index %d: %w. %s", md.GetIndex(), err, Remedy)
+		return nil, unloadable(md.GetIndex(), err, "This member's copy of the store is damaged. Run "+
+			"clusterctl recover on another surviving member, or restore a backup with clusterctl snapshot "+
+			"restore")
 	}
 	index, term := md.GetIndex(), md.GetTerm()
 	for _, e := range from.Entries {

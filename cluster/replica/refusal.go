@@ -136,7 +136,7 @@ func (r *Replica) refuse(m *raftpb.Message, why *refusal) {
 		x := r.refusal(s)
 		r.report(LevelWarn, "rejecting messages from member", "member", s.id, "name", x.Member, "type",
 			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "todo",
-			cmp.Or(x.Todo, "run clusterctl status to see what to do"))
+			cmp.Or(x.Todo, "run clusterctl status for advice"))
 	}
 }
 

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"fmt"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -84,7 +83,7 @@ func New(now time.Duration, cfg Config, from State) (r *Replica, err error) {
 		md := from.Snapshot.GetMetadata()
 		roster, err := decodeState(from.Snapshot.GetData(), r.state)
 		if err != nil {
-			return nil, fmt.Errorf("cannot load the snapshot at index %d: %w. %s", md.GetIndex(), err, Remedy)
+			return nil, unloadable(md.GetIndex(), err, Remedy)
 		}
 		if err := r.storage.ApplySnapshot(from.Snapshot); err != nil {
 			return nil, err

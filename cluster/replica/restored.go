@@ -10,14 +10,14 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredHere   = "Either the sender is faulty, or this member's disk was restored from an older copy"
-	restoredOthers = "Either the sender is faulty, or most members were restored from older copies and " +
-		"have lost changes that this member still has"
+	restoredOthers = "Either most members were restored from older copies and lost changes, or the sender " +
+		"is faulty"
 
 	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
-	keepThenRejoin = "if you still need the configuration that %[1]s runs, save it with clusterctl get. " +
-		"Then run clusterctl member remove %[1]s, move its state directory away and join again"
+	keepThenRejoin = "if members were restored, %[1]s must rejoin them: save its configuration with " +
+		"clusterctl get if you need it, run clusterctl member remove %[1]s, move its state directory away " +
+		"and join again. Otherwise run journalctl -u clusterd on the sender"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to
@@ -65,9 +65,9 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		// A leader counts as committed for a member only what that member has confirmed (raft 5.3),
 		// which is after it was saved.
 		if c := m.GetCommit(); c > last {
-			return lie("the sender claims that this member acknowledged entry %d, but the local log ends "+
-				"at entry %d. %s", c, last,
-				restoredHere).todo(waitThenRejoin, r.cfg.Self.Name)
+			return lie("the sender claims that %[1]s acknowledged entry %[2]d, but the log of %[1]s ends at "+
+				"entry %[3]d. Either %[1]s was restored from an older copy, or the sender is faulty",
+				r.cfg.Self.Name, c, last).todo(waitThenRejoin, r.cfg.Self.Name)
 		}
 		return nil
 	}
@@ -80,9 +80,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		}
 		mine, ok := r.termAt(known)
 		if ok && (term > mine || term < mine && known == index) {
-			return lie("the leader's log has term %d at index %d, but this member committed an entry of "+
-				"term %d there. %s", term,
-				index, mine, restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
+			return lie("the sender and %s disagree about committed log entry %d (terms %d and %d). %s",
+				r.cfg.Self.Name, index, term, mine, restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 		}
 		return nil
 	}

@@ -172,9 +172,9 @@ func (f *Follower) older(active int64) {
 		f.out = append(f.out, CatchUp{})
 		return
 	}
-	f.fail(active, fmt.Errorf("the cluster is at generation %d, but this director runs generation %d. The "+
-		"other directors lost generation %[2]d because their state directories were restored from "+
-		"older copies", active, f.status.Saved.Number))
+	f.fail(active, fmt.Errorf("the cluster went back to generation %d, because the other directors were "+
+		"restored from older copies. This director keeps running the newer generation %d",
+		active, f.status.Saved.Number))
 	f.later()
 }
 

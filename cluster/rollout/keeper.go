@@ -56,10 +56,10 @@ func (k *Keeper) Step(now time.Duration, ev Event, leads bool) {
 	if !leads {
 		return
 	}
-	why := "the director that pushed it is unreachable: either that director is down, " +
-		"or the new configuration broke its connectivity"
+	why := fmt.Sprintf("the director that pushed generation %d is down, or the new configuration made it "+
+		"unreachable", k.on.Number)
 	if k.on.Trial.Confirm {
-		why = "it was not confirmed in time"
+		why = fmt.Sprintf("generation %d was not confirmed in time", k.on.Number)
 	}
 	if g, err := goBack(k.local, k.on, k.name, []string{why}, k.began.Add(k.now)); err == nil {
 		k.out = append(k.out, Commit{Txn: returnTxn(k.local, k.kv, g)},

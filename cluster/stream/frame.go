@@ -101,18 +101,18 @@ func readFrame(r io.Reader) (f frame, err error) {
 	switch f.kind {
 	case kindState:
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
-			return f, errors.New("the frame has no topic")
+			return f, errors.New("the peer sent a state update without a topic")
 		}
 		f.topic, f.data = string(b[1:1+b[0]]), b[1+b[0]:]
 		return f, check(f.topic, f.data)
 	case kindQuestion, kindAnswer:
 		if len(b) < 5 || b[4] > 1 {
-			return f, errors.New("the frame has no valid query header")
+			return f, errors.New("the peer sent a malformed query or reply")
 		}
 		f.id, f.more, f.data = binary.BigEndian.Uint32(b), b[4] == 1, b[5:]
 	case kindCancel:
 		if len(b) < 4 {
-			return f, errors.New("the frame has no valid query header")
+			return f, errors.New("the peer sent a malformed request to cancel a query")
 		}
 		f.id = binary.BigEndian.Uint32(b)
 	}

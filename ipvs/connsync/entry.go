@@ -86,10 +86,11 @@ func cut(b []byte) (Entry, error) {
 		return nil, fmt.Errorf("unknown entry type %#x", b[0])
 	case size&^sizeBits != 0:
 		return nil, fmt.Errorf("unsupported entry version %d", size>>12)
-	case int(size) < base || int(size) > len(b):
-		return nil, fmt.Errorf("the entry's length field says %d bytes; expected at least %d, and at most "+
-			"the %d left in the message",
-			size, base, len(b))
+	case int(size) < base:
+		return nil, fmt.Errorf("the entry's length field says %d bytes, but the minimum is %d", size, base)
+	case int(size) > len(b):
+		return nil, fmt.Errorf("the entry's length field says %d bytes, but only %d are left in the message",
+			size, len(b))
 	}
 	e := Entry(b[:size:size])
 	if int(size) > base {
@@ -288,9 +289,8 @@ func (c Conn) Entry() (Entry, error) {
 	}
 	for _, a := range []netip.AddrPort{c.Client, c.Virtual, c.Server} {
 		if !a.Addr().IsValid() || a.Addr().Is6() != c.Client.Addr().Is6() {
-			return nil, fmt.Errorf("a connection from %v to %v on %v mixes address families",
-				c.Client,
-				c.Virtual, c.Server)
+			return nil, fmt.Errorf("client %v, virtual server %v and real server %v must have the same "+
+				"address family", c.Client, c.Virtual, c.Server)
 		}
 	}
 	b := make([]byte, offAddresses, size+len(c.Options))

@@ -20,10 +20,11 @@ var ErrVersion = errors.New("received a version 0 sync message: set net.ipv4.vs.
 
 // Message is a datagram of a sync daemon that is being read.
 type Message struct {
-	ID   byte // syncid
-	rest []byte
-	left int
-	err  error
+	ID    byte // syncid
+	rest  []byte
+	left  int
+	count int // of all connections
+	err   error
 }
 
 // Open checks the header of a datagram:
@@ -44,11 +45,11 @@ func Open(b []byte) (Message, error) {
 		return Message{}, fmt.Errorf("sync message has %d bytes, but its header says %d", len(b),
 			binary.BigEndian.Uint16(b[2:]))
 	}
-	return Message{ID: b[1], rest: b[HeaderSize:], left: int(b[4])}, nil
+	return Message{ID: b[1], rest: b[HeaderSize:], left: int(b[4]), count: int(b[4])}, nil
 }
 
 // Entries reads count connections that follow each other as in a message, without a header.
-func Entries(b []byte, count int) Message { return Message{rest: b, left: count} }
+func Entries(b []byte, count int) Message { return Message{rest: b, left: count, count: count} }
 
 // Next returns the next connection, nil after the last one or when the rest is of no use.
 func (m *Message) Next() Entry {
@@ -57,7 +58,7 @@ func (m *Message) Next() Entry {
 	}
 	e, err := cut(m.rest)
 	if err != nil {
-		m.err = fmt.Errorf("connection %d from the end: %w", m.left, err)
+		m.err = fmt.Errorf("connection %d of %d: %w", m.count-m.left+1, m.count, err)
 		return nil
 	}
 	m.left--

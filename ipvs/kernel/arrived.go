@@ -69,7 +69,8 @@ func Arrived(list []netip.Addr) error {
 		}})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("nftables: cannot add the rule that stops TCP resets just after a takeover: %w", err)
+		return fmt.Errorf("cannot add the nftables rule for dropping TCP resets from newly acquired VIPs: %w",
+			err)
 	}
 	return nil
 }

@@ -53,7 +53,8 @@ func guard() error {
 		)})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("nftables: cannot stop local users from injecting IPVS connections: %w", err)
+		return fmt.Errorf("cannot add the nftables rules that protect connection sync from local users: %w",
+			err)
 	}
 	return nil
 }

@@ -31,8 +31,9 @@ var (
 		"IPv6 services need the IPVS netlink interface, which requires root; the older socket option " +
 			"interface supports IPv4 only")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("GUE and GRE tunnels, real servers with IPv6 addresses, persistence " +
-		"engines and lvs_sync_daemon options need the IPVS netlink interface, which requires root")
+	ErrOldInterface = errors.New("this setting needs the IPVS netlink interface, which requires root. " +
+		"The affected settings are GUE and GRE tunnels, IPv6 real servers, persistence engines and " +
+		"lvs_sync_daemon options")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )
