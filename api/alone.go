@@ -13,9 +13,9 @@ func errAlone(a control.Standalone) *Error {
 	e := Errorf(CodeUnreachable,
 		"this command needs a cluster, but clusterd runs standalone here, with the configuration file %s",
 		a.File).
-		WithHint("clusterctl services lists the real servers, and the clusterd log has the state changes. "+
-			"kill -USR1 %d writes the VRRP state to keepalived.data in $TMPDIR (/run/quorate under "+
-			"systemd, otherwise /tmp)", a.PID)
+		WithHint("for the real servers, run clusterctl services. For state changes, read the clusterd log. "+
+			"For the VRRP state, signal clusterd with kill -USR1 %d, then read keepalived.data in $TMPDIR "+
+			"(/run/quorate under systemd, otherwise /tmp)", a.PID)
 	e.alone = a.Node
 	return e
 }

@@ -68,7 +68,7 @@ func examined(todo string, r *doctor.Report) string {
 	if _, rest, _ = strings.Cut(rest, ": "); rest == "" {
 		rest = "check the switch port and the other directors: clusterctl doctor --all"
 	}
-	return "no firewall rule on this host drops this traffic: " + rest
+	return "doctor found no firewall rule that explains this; " + rest
 }
 
 // AddConditions puts what status knows to be wrong with a director into a report.

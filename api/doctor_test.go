@@ -11,10 +11,10 @@ import (
 func TestConditionsInAnExamination(t *testing.T) {
 	deaf := "clusterctl doctor names a packet filter that drops them; if none does: tcpdump -ni eth0 vrrp"
 	for _, tt := range []struct{ todo, found, want string }{
-		{deaf, "disk", "no firewall rule on this host drops this traffic: tcpdump -ni eth0 vrrp"},
+		{deaf, "disk", "doctor found no firewall rule that explains this; tcpdump -ni eth0 vrrp"},
 		{deaf, "vrrp-filter", "fix the firewall rules, see above"},
 		{node.LetThrough, "disk",
-			"no firewall rule on this host drops this traffic: check the switch port and the other " +
+			"doctor found no firewall rule that explains this; check the switch port and the other " +
 				"directors: clusterctl doctor --all"},
 		{"clusterctl why VI_1", "vrrp-filter", "clusterctl why VI_1"},
 	} {

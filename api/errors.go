@@ -89,8 +89,8 @@ func AsError(err error) *Error {
 			"clusterctl status")
 	case errors.Is(err, cluster.ErrFull):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("to free space, keep fewer generations: " +
-			"clusterctl history --keep 10 --keep-days 0; each push then deletes up to 20 old generations")
+			err).WithHint("keep fewer generations: clusterctl history --keep 10 --keep-days 0; then push " +
+			"again. The push frees space by deleting up to 20 old generations")
 	case errors.Is(err, cluster.ErrNotFound):
 		return Errorf(CodeNotFound, "%s", err)
 	}

@@ -56,8 +56,8 @@ func (r *Recovery) Says(m cluster.Member) string {
 	if !r.Backup.IsZero() {
 		how = "clusterctl snapshot restore"
 	}
-	return fmt.Sprintf("%s still belongs to the old cluster, from before %s ran on %s at %s", Former(m), how,
-		r.By, Day(r.Time))
+	return fmt.Sprintf("%s was dropped from the cluster when %s ran on %s at %s", Former(m), how, r.By,
+		Day(r.Time))
 }
 
 // Former is how a member that was given up is called: a new one may have its name.

@@ -98,7 +98,7 @@ func (s *Status) judgeServices(reports []Report) {
 		}
 		if len(x.list) > 0 {
 			if others := x.list[0].alone(reports); others != "" {
-				some += "; for the first of these, " + others
+				some += "; for the first of these, " + others + ", unlike " + x.list[0].On
 			}
 		}
 		s.note(x.verdict, s.Cluster, fmt.Sprintf("%d of %d services %s%s", x.n, s.Counts.All, x.what, some),
@@ -153,13 +153,17 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	case sv.Lost: // those that are up may be taken out, or weigh too little
 		v, text = Critical, fmt.Sprintf("%s: service quorum %d lost with %s", sv.Service, sv.Quorum, sv.Share())
 	}
+	others := sv.alone(reports)
+	if others != "" && !byOrder {
+		text += " as seen from " + sv.On
+	}
 	if len(out) > downShown {
 		out = append(out[:downShown], fmt.Sprintf("and %d more", n-downShown))
 	}
 	if len(out) > 0 {
 		text += ": " + strings.Join(out, ", ")
 	}
-	if others := sv.alone(reports); others != "" && !byOrder {
+	if others != "" && !byOrder {
 		text += "; " + others
 		todo = fmt.Sprintf("check the route from %s to the real servers; on %s: ip route get %v. To move "+
 			"the VIP automatically when its real servers are unreachable, configure "+
@@ -228,8 +232,8 @@ func (sv ServiceStatus) alone(reports []Report) string {
 	if len(same) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s %s %d/%d up, unlike %s", strings.Join(same, ", "),
-		map[bool]string{true: "sees", false: "see"}[len(same) == 1], most, sv.Total, sv.On)
+	return fmt.Sprintf("%s %s %d/%d up", strings.Join(same, ", "),
+		map[bool]string{true: "sees", false: "see"}[len(same) == 1], most, sv.Total)
 }
 
 // sees is how many real servers of a service are up by this director's own checks.

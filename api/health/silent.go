@@ -32,11 +32,12 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		text = fmt.Sprintf("%s does not answer: nothing listens at %s", name, addr)
 	}
 	service := fmt.Sprintf("on %s: systemctl status clusterd", name)
+	inbound := checkFirewall(name) + "; if no rule drops the traffic, check that host's cable and switch port"
 	owned, cut := ownedBy(r, reports), accused(r, reports, node.EventVRRPUnheard)
 	relieved := accused(r, reports, node.EventVRRPCutOff)
 	heard := "; its host may be down"
 	if s.Leader == name { // as the asking member knows it
-		heard = "; it was the leader a moment ago, so it is busy or has just failed"
+		heard = "; it was in contact with the cluster a moment ago, so it is busy or has just failed"
 	}
 	if taken := takenFrom(r, reports); len(taken) > 0 {
 		heard += fmt.Sprintf(". It was the previous owner of %s, and may still hold the VIPs if it is running",
@@ -63,18 +64,16 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
 			fmt.Sprintf("on %s: ip route get %v; ip -br addr", s.From, host)
 	case r.Next != "" && !is(syscall.ECONNREFUSED):
-		return text + fmt.Sprintf("; it will be reachable at %s once its host has that address", r.Next),
-			fmt.Sprintf("on %s: add the missing address; to list the addresses, run ip -br addr", name)
+		return text + fmt.Sprintf("; its address is being changed to %s, where it will answer once its "+
+				"host has that IP address", r.Next),
+			fmt.Sprintf("on %s: add the new address; to list the addresses, run ip -br addr", name)
 	case len(cut) > 0:
 		return text + fmt.Sprintf("; it is up, but its adverts for %s do not arrive, so that network "+
 				"segment is partitioned", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
-		return text + fmt.Sprintf("; it sends adverts but receives no traffic, so other directors have "+
-				"taken over %s",
-				strings.Join(relieved, ", ")),
-			fmt.Sprintf("on %s: %s; if no rule drops the traffic, check that host's cable and switch "+
-				"port", name, node.LetIn)
+		return text + fmt.Sprintf("; it receives no traffic, so other directors have taken over %s even "+
+			"though it still sends adverts", strings.Join(relieved, ", ")), inbound
 	case len(owned) > 0:
 		text += fmt.Sprintf("; it was last seen advertising as the owner of %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
@@ -86,15 +85,15 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		}
 		if r.Reached != "" {
 			// ARP and NDP replies can pass a firewall, so they do not show that IP traffic gets through.
-			return text + fmt.Sprintf(". It does not answer pings from %s, but %s still sees its adverts and "+
-					"ARP or NDP replies for its VIP; whether clients can reach it is unknown", s.From, r.Reached),
-				fmt.Sprintf("on %[1]s and on %[2]s: %[3]s; if no rule drops the traffic, check the switches "+
-					"between them. Do not fail over: that could cause split brain. If clients cannot reach the "+
-					"VIP, on %[2]s: systemctl stop clusterd", s.From, name, node.LetIn)
+			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, but %[3]s still sees adverts and ARP or "+
+					"NDP replies from %[2]s. Clients may or may not reach the VIP", s.From, name, r.Reached),
+				checkFirewall(s.From+" and on "+name) + "; if no rule drops the traffic, check the " +
+					"switches between them. Do not run clusterctl failover, which could cause split brain. " +
+					"If clients cannot reach the VIP, run this on " + name + " instead: " +
+					"systemctl stop clusterd"
 		}
 		if r.Shut(reports) {
-			todo := fmt.Sprintf("on %s: %s; if no rule drops the traffic, check that host's cable and "+
-				"switch port", name, node.LetIn)
+			todo := inbound
 			for _, vi := range slices.Backward(owned[:min(len(owned), 3)]) {
 				if s.Quorum { // clients come first
 					todo = fmt.Sprintf("clusterctl failover %s; ", shellescape.Quote(vi)) + todo
@@ -104,10 +103,10 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"all incoming traffic and clients are cut off", todo
 		}
 		if r.Echo == EchoSilent {
-			return text + fmt.Sprintf(" on another network, but does not answer pings at %v, so it is cut "+
-					"off from this network", host),
-				"on " + name + ": ip -br link; then check its cable, switch port and VLAN; if they are " +
-					"fine: " + node.LetIn
+			return text + fmt.Sprintf(". Its adverts arrive on the VIP's network, but %v does not answer "+
+					"pings, so %s is cut off from the cluster network", host, name),
+				"on " + name + ": ip -br link; then check its cable, switch port and VLAN. If they are " +
+					"fine, " + checkFirewall(name)
 		}
 		return text, fmt.Sprintf("check for a closed port or a wrong MTU on %s: clusterctl doctor; if that "+
 			"finds neither, run journalctl -u clusterd", name)
@@ -119,8 +118,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"firewall can cause the same error", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
-		return text + "; its host answers pings and it was the leader a moment ago, so clusterd is " +
-				"overloaded or the network drops large packets",
+		return text + "; its host answers pings, and it was in contact with the cluster a moment ago. " +
+				"Either clusterd is overloaded, or the network drops large packets",
 			fmt.Sprintf("if this persists, check the MTU on %s: clusterctl doctor; if the MTU is correct: "+
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
@@ -128,10 +127,13 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			fmt.Sprintf("on %s: clusterctl doctor; if it reports no firewall rule: systemctl restart clusterd", name)
 	}
 	return text + heard,
-		fmt.Sprintf("ping %[1]s; if there is no reply, check that host's power and cable; if it replies, "+
-			"allow TCP connections to %[3]s, then %[2]s",
+		fmt.Sprintf("ping %[1]s; if there is no reply, check that host's power and cable. If it replies, "+
+			"check that no firewall blocks TCP %[3]s, then %[2]s",
 			host, service, addr)
 }
+
+// checkFirewall is the remedy for a host that may drop all incoming traffic.
+func checkFirewall(on string) string { return "check the firewall on " + on + ": clusterctl doctor" }
 
 // Shut says whether an owner seems to get nothing of what is sent to it. Where it owns addresses on
 // another network than that of the cluster, these were pinged as well.
@@ -203,16 +205,16 @@ func (s *Status) mergeShut(reports []Report) {
 	}
 	if fault := s.ownFault(reports); fault != "" && len(owns) > 0 {
 		s.note(Critical, s.From,
-			fmt.Sprintf("%s. Unless the other members have just failed, %s is cut off from the network, "+
-				"and clients may not reach the VIPs of %s",
+			fmt.Sprintf("%s. %s probably has a network or firewall fault, so clients may not reach the "+
+				"VIPs of %s",
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
 	} else if len(owns) > 0 {
 		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either the others "+
 			"are down, or the firewall on %s drops all incoming traffic and clients cannot reach the VIPs "+
 			"of %s", s.From, nor, s.From, strings.Join(owns, ", ")),
-			fmt.Sprintf("ping %s from a client; if there is no reply, on %s: %s",
+			fmt.Sprintf("ping %s from a client; if there is no reply, %s",
 				api.HostOf(reports[slices.IndexFunc(reports,
-					func(r Report) bool { return r.Member.Name == s.From })].Member), s.From, node.LetIn))
+					func(r Report) bool { return r.Member.Name == s.From })].Member), checkFirewall(s.From)))
 	}
 }
 
@@ -235,7 +237,8 @@ func (s *Status) mergeUnreached(reports []Report) {
 				fmt.Sprintf("%s: not reachable from %s at %s; pushes and queries may fail", r.Member.Name,
 					strings.Join(by, ", "), r.Member.Address),
 				fmt.Sprintf("check for a firewall rule or a duplicate IP address on %s: clusterctl doctor; "+
-					"if it finds neither, a firewall between the members drops TCP %s", r.Member.Name, r.Member.Address))
+					"if it finds neither, allow TCP %s on the network firewalls between the members",
+					r.Member.Name, r.Member.Address))
 		}
 	}
 }
@@ -346,8 +349,8 @@ func (s *Status) ownFault(reports []Report) string {
 // ownRemedy is where to look then.
 func (s *Status) ownRemedy(reports []Report) string {
 	if s.alone(reports) && len(s.seen(reports)) > 0 {
-		return fmt.Sprintf("on %s: %s; if no rule drops the traffic, run ip -br link and check the switch "+
-			"port", s.From, node.LetIn)
+		return checkFirewall(s.From) + "; if no rule drops the traffic, run ip -br link and check the " +
+			"switch port"
 	}
 	return fmt.Sprintf("on %s: ip -br link; ip -br addr", s.From)
 }
@@ -426,9 +429,9 @@ func twoOwners(a, b claim) (text, todo string) {
 	}
 	switch {
 	case ab && ba:
-		return "each receives the other's adverts",
-			"wait a moment for the election; if this persists, either a firewall drops the adverts, or the " +
-				"directors differ in auth_pass, VRRP version or VIP list: clusterctl vrid list"
+		return "the adverts reach both hosts, but neither has yielded",
+			"wait a moment for the election. If this persists, the adverts are discarded on arrival: check " +
+				"each host's firewall, and compare auth_pass, VRRP version and VIP list: clusterctl vrid list"
 	case ab || ba:
 		return fmt.Sprintf("%s receives adverts from %s, but %s receives none from %s", b.node, a.node, a.node, b.node),
 			fmt.Sprintf("check the path from %s to %s: firewalls (IP protocol 112, 224.0.0.18), IGMP "+

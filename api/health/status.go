@@ -329,7 +329,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 			cmp.Or(s.etcdError, "no answer yet")),
 			"for details: etcdctl endpoint health"
 	case len(strange) > 0 && len(silent) == 0:
-		text, todo = fmt.Sprintf("NO QUORUM: the reachable members reject %s as a non-member", s.From), ""
+		text, todo = fmt.Sprintf("NO QUORUM: this status comes from %s, which the reachable members reject "+
+			"as a non-member", s.From), ""
 	case len(silent) > 0:
 		names, do, are := strings.Join(silent, ", "), "do", "are"
 		if len(silent) == 1 {
@@ -359,8 +360,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 	if leased {
 		s.unleased = &Problem{Text: strings.TrimPrefix(text, "NO QUORUM: "), Todo: todo}
 		if s.alone(reports) {
-			s.unleased.Text += fmt.Sprintf(", even to pings: %s is cut off, or the other members are "+
-				"down", s.From)
+			s.unleased.Text += fmt.Sprintf(". Pings fail too, so either %s is cut off or the other members "+
+				"are down", s.From)
 		}
 	}
 	s.note(Degraded, s.Cluster, text+"; "+goesOn+"the configuration is read-only", todo)
@@ -458,9 +459,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 	for _, x := range list {
 		switch {
 		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%[1]s: ignoring some messages from %[2]s, because %[1]s or "+
-				"%[2]s stalled or was cut off: %[3]s",
-				name, x.Member, x.Reason), x.Todo)
+			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s that arrived late, after "+
+				"a stall or a network outage (%s)", name, x.Member, x.Reason), x.Todo)
 		case x.Member != "":
 			// It is well itself, and any member can bring it to that.
 			s.note(Degraded, name, fmt.Sprintf("%s: rejecting messages from %s: %s", name, x.Member,

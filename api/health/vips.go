@@ -376,7 +376,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			text = fmt.Sprintf("%s: owned by %s; clusterd takes over in a few seconds", l.Instance, l.Beside)
 		}
 		s.note(Degraded, l.Instance, text,
-			"keep the other VRRP daemon running until a director owns the VIP; to check: clusterctl status")
+			"do not stop "+l.Beside+" until clusterd owns the VIP; to check: clusterctl status")
 	case l.Heard != "" && l.Owner != "":
 		if !slices.ContainsFunc(cs, func(c claim) bool { return c.node == l.Owner }) {
 			return // it does not answer, which was said with what it owns
@@ -393,9 +393,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.judgeHeard(l, cs, silent, reports)
 	case s.unleased != nil && s.ownFault(reports) == "" && slices.ContainsFunc(cs, claim.leased):
 		s.note(Critical, l.Instance,
-			fmt.Sprintf("%s: NO OWNER among the reachable members: \"takeover quorum\" requires a majority, "+
-				"and %s",
-				l.Instance, s.unleased.Text), s.unleased.Todo)
+			fmt.Sprintf("%s: NO OWNER among the reachable members, because \"takeover quorum\" requires a "+
+				"majority: %s", l.Instance, s.unleased.Text), s.unleased.Todo)
 	case leaver(l, cs) != nil:
 		who := leaver(l, cs)
 		s.note(Degraded, l.Instance,
@@ -415,8 +414,11 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER among the reachable members%s", l.Instance,
 			why), todo)
 	default:
-		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER%s", l.Instance, why),
-			"an election takes a few seconds; if this persists, see the faults below")
+		todo := "an election takes a few seconds; if this persists, see the faults below"
+		if len(unfit) == len(cs) {
+			todo = "fix the fault on at least one director (see below)"
+		}
+		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER%s", l.Instance, why), todo)
 	}
 	for _, c := range cs {
 		s.judgeCandidate(l, c, cs)

@@ -86,13 +86,13 @@ func (p *past) addLaterEvents(s *Story) {
 	}
 	if _, running := p.stillMaster(s.From, t.Time); running && s.From != t.Node &&
 		p.stallAt(s.From, t.Time) != nil {
-		s.Because += "; " + s.From + " has resumed and never left MASTER"
+		s.Because += ". " + s.From + " has since resumed, and still considers itself MASTER"
 	}
 	names := missing(p.Events, t.Node)
 	for _, e := range slices.Backward(p.Entries) {
 		if names != "" && e.Node == t.Node && e.Event == node.EventVRRPLapse && e.Time.After(t.Time) {
-			s.Unseen = append(s.Unseen, fmt.Sprintf("%s later stalled until %s; %s may have taken over "+
-				"during the stall", t.Node, e.Time.UTC().Format("2006-01-02 15:04:05 UTC"), names))
+			s.Unseen = append(s.Unseen, fmt.Sprintf("whether %s took over after this move, while %s was "+
+				"stalled (until %s)", names, t.Node, e.Time.UTC().Format("2006-01-02 15:04:05 UTC")))
 			return
 		}
 	}

@@ -52,12 +52,12 @@ func (s *Story) exclude(ev *api.Events, t node.Entry) {
 		_, silent := ev.Silent[name]
 		switch _, err := netip.ParseAddr(name); {
 		case err == nil:
-			s.Unseen = append(s.Unseen, name+" is not a director: check that host's log")
+			s.Unseen = append(s.Unseen, "the log of "+name+", which is not a director; read it on that host")
 		case silent:
 		case at < 0:
-			s.Unseen = append(s.Unseen, "the journal of "+name+" is empty")
+			s.Unseen = append(s.Unseen, "events on "+name+", whose journal is empty")
 		case ev.Entries[at].Time.After(began) && !ev.Entries[at].First && ev.Entries[at].From != "INIT":
-			s.Unseen = append(s.Unseen, fmt.Sprintf("the journal of %s begins at %s", name,
+			s.Unseen = append(s.Unseen, fmt.Sprintf("events on %s before %s, when its journal begins", name,
 				ev.Entries[at].Time.UTC().Format("2006-01-02 15:04:05 UTC")))
 		default:
 			continue

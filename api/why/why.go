@@ -119,8 +119,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 			s.Stayed, start = other, took
 			s.Root = cmp.Or(p.stallAt(other, took.Time), beginning(es, took))
 		case master:
-			s.Unseen = append(s.Unseen, other+" never logged leaving MASTER and may still hold the VIP; "+
-				"check clusterctl status")
+			s.Unseen = append(s.Unseen, "whether "+other+" still holds the VIP: it never logged leaving "+
+				"MASTER. To find out: clusterctl status")
 		}
 	}
 	switch {
