@@ -17,12 +17,12 @@ func (s *Session) Coverage() map[string]int {
 		kind        EventKind
 		text, state string
 	}{
-		{EventOwners, "outside S1", "two owners cannot reach each other"},
-		{EventStore, "disk full", "a full disk stops a store"},
-		{EventClient, "without a gap", "the owner changes and a client notices nothing"},
-		{EventClient, "without an answer", "a client is without service"},
-		{EventClient, "has no real server", "an owner has no real server left"},
-		{EventClient, "connection refused", "a client connects to a dead real server"},
+		{EventOwners, "outside S1", "split brain between owners that cannot reach each other"},
+		{EventStore, "disk full", "store failure on a full disk"},
+		{EventClient, "without a gap", "owner change without a client outage"},
+		{EventClient, "without an answer", "client outage"},
+		{EventClient, "has no real server", "owner with no real servers left"},
+		{EventClient, "connection refused", "connection to a dead real server"},
 	}
 	for _, e := range s.w.Journal() {
 		switch e.Kind {
@@ -31,7 +31,7 @@ func (s *Session) Coverage() map[string]int {
 			case e.Entry.From != "":
 				n["transition "+e.Entry.Reason]++
 				if e.Entry.From == "INIT" && e.Entry.To == "MASTER" && e.Entry.Reason == "startup" {
-					n["a restarted daemon adopts its addresses"]++
+					n["daemon restart that keeps the VIPs"]++
 				}
 			case e.Entry.Event == "vrrp.rejected":
 				n["rejected for "+e.Entry.Reason]++
@@ -40,11 +40,11 @@ func (s *Session) Coverage() map[string]int {
 			}
 		case EventViolation:
 			if strings.HasPrefix(e.Text, "S1") {
-				n["a split brain outlasts the master-down interval"]++
+				n["split brain longer than the master-down interval"]++
 			}
 		case EventStore:
 			if strings.HasPrefix(e.Text, "leads") && !strings.HasSuffix(e.Text, "term 2") {
-				n["the store elects a new leader"]++
+				n["change of store leader"]++
 			}
 		}
 		for _, m := range mentions {
@@ -55,7 +55,7 @@ func (s *Session) Coverage() map[string]int {
 	}
 	for _, h := range s.w.check.History() {
 		if h.VIP.Is6() && h.At > 0 && len(h.Held) == 1 {
-			n["an IPv6 VIP has an owner again"]++
+			n["takeover of an IPv6 VIP"]++
 		}
 	}
 	for _, result := range s.compared {
@@ -63,26 +63,26 @@ func (s *Session) Coverage() map[string]int {
 	}
 	for _, lan := range s.w.net.LANs {
 		if lan.Dropped() > 0 {
-			n["a rate-limited link drops frames"]++
+			n["frame loss on a rate-limited link"]++
 		}
 		if lan.Withheld() > 0 {
-			n["IGMP snooping blocks adverts to a host outside the multicast group"]++
+			n["adverts blocked by IGMP snooping"]++
 		}
 	}
 	for _, h := range s.w.hosts {
-		n["a daemon that restarts after being killed remembers which real servers were down"] += h.d.knew
+		n["health check results restored after a daemon crash"] += h.d.knew
 		if h.d.generation > 1 {
-			n["a push reaches a member"]++
+			n["push applied on a member"]++
 		}
 	}
-	n["a retried push finds its earlier attempt"] += s.w.found
-	n["a member is brought up to date by a snapshot"] += s.w.installed
-	n["an acknowledged write is read back from another director"] += s.w.reads
+	n["retry of an already stored push"] += s.w.found
+	n["member catch-up from a snapshot"] += s.w.installed
+	n["read of an acknowledged write from another director"] += s.w.reads
 	for _, d := range s.w.members {
-		n["a store restarts from a partially written log"] += d.disk.Torn
+		n["store restart from a partially written log"] += d.disk.Torn
 	}
 	if s.w.refused > 0 {
-		n["a push is refused without a majority"] += s.w.refused
+		n["push refused for lack of a majority"] += s.w.refused
 	}
 	return n
 }
@@ -100,21 +100,21 @@ func Sometimes() []string {
 		"rejected for interval", "rejected for version",
 		"vrrp.priority-zero", "vrrp.lower-priority", "vrrp.interval", "script.up", "script.down",
 		"vrrp.priority",
-		"a restarted daemon adopts its addresses", "two owners cannot reach each other",
-		"a split brain outlasts the master-down interval",
-		"the owner changes and a client notices nothing", "a client is without service",
-		"a push reaches a member", "a push is refused without a majority",
-		"the store elects a new leader", "a full disk stops a store",
-		"a store restarts from a partially written log",
-		"a member is brought up to date by a snapshot",
-		"a retried push finds its earlier attempt",
-		"an acknowledged write is read back from another director",
-		"an IPv6 VIP has an owner again",
-		"a rate-limited link drops frames",
-		"IGMP snooping blocks adverts to a host outside the multicast group",
-		"check.up", "check.down", "an owner has no real server left",
-		"a client connects to a dead real server",
-		"a daemon that restarts after being killed remembers which real servers were down",
+		"daemon restart that keeps the VIPs", "split brain between owners that cannot reach each other",
+		"split brain longer than the master-down interval",
+		"owner change without a client outage", "client outage",
+		"push applied on a member", "push refused for lack of a majority",
+		"change of store leader", "store failure on a full disk",
+		"store restart from a partially written log",
+		"member catch-up from a snapshot",
+		"retry of an already stored push",
+		"read of an acknowledged write from another director",
+		"takeover of an IPv6 VIP",
+		"frame loss on a rate-limited link",
+		"adverts blocked by IGMP snooping",
+		"check.up", "check.down", "owner with no real servers left",
+		"connection to a dead real server",
+		"health check results restored after a daemon crash",
 	}
 }
 

@@ -59,7 +59,8 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 			vip, scenario.Owners(held), sched.Stamp(since), sched.Seconds(took), c.Within)
 	}
 	if took < 0 {
-		return fmt.Sprintf("ok: %v is owned by %s all the while\n", vip, scenario.Owners(held)), nil
+		return fmt.Sprintf("ok: %v has been owned by %s since before the last fault\n",
+			vip, scenario.Owners(held)), nil
 	}
 	return fmt.Sprintf("ok: %v is owned by %s since %s, %s after the fault\n", vip, scenario.Owners(held),
 		sched.Stamp(since), sched.Seconds(took)), nil
@@ -79,8 +80,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 		l = h.loads[0]
 	}
 	if l == nil {
-		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line, or select "+
-			"one of several with vip=", h.Name)
+		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line for it, "+
+			"or use vip= if it has several", h.Name)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
 		return "", fmt.Errorf("\"lost%v\" counts connections, so the \"load\" line needs a port: use "+
@@ -293,7 +294,7 @@ func (b backend) ExpectWeight(c scenario.Weight) (string, error) {
 		return fmt.Sprintf("ok: weight of %s is %s on %s, %s after the fault\n", h.Name, c.Text(),
 			strings.Join(names, " "), sched.Seconds(took)), nil
 	}
-	return fmt.Sprintf("ok: weight of %s is %s on %s all the while\n", h.Name, c.Text(),
+	return fmt.Sprintf("ok: weight of %s has been %s on %s since before the last fault\n", h.Name, c.Text(),
 		strings.Join(names, " ")), nil
 }
 

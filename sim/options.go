@@ -77,14 +77,19 @@ func New(opt Options) (*World, error) {
 		}
 	}
 	for i, net := range opt.Nets {
-		if net.Bits() != 24 || !net.Addr().Is4() || slices.Contains(opt.Nets[:i], net) {
-			return nil, fmt.Errorf("net %v: expected a different IPv4 /24 for each segment", net)
+		if net.Bits() != 24 || !net.Addr().Is4() {
+			return nil, fmt.Errorf("net %v: expected an IPv4 /24 network", net)
+		}
+		if slices.Contains(opt.Nets[:i], net) {
+			return nil, fmt.Errorf("net %v is used twice: each segment needs its own network", net)
 		}
 	}
 	for i, net := range opt.Nets6 {
-		if net.Bits() != 64 || !net.Addr().Is6() || net.Masked() != net ||
-			slices.Contains(opt.Nets6[:i], net) {
-			return nil, fmt.Errorf("nets6 %v: expected a different IPv6 /64 for each segment", net)
+		if net.Bits() != 64 || !net.Addr().Is6() || net.Masked() != net {
+			return nil, fmt.Errorf("nets6 %v: expected an IPv6 /64 network", net)
+		}
+		if slices.Contains(opt.Nets6[:i], net) {
+			return nil, fmt.Errorf("nets6 %v is used twice: each segment needs its own network", net)
 		}
 	}
 	var real []string

@@ -75,7 +75,7 @@ type move struct {
 // show runs the whole job at a level and takes everything down again.
 func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	s := &session{Options: o, level: level, began: time.Now(), broken: map[string]bool{}}
-	s.say("demo", "a private cluster on this machine; the machine's own network is not touched")
+	s.say("demo", "starting an isolated cluster on this machine; your network is not affected")
 	s.say("level", "%s (%s)", level, why)
 	if s.lab, err = netns.New(netns.Options{}); err != nil {
 		return err

@@ -151,8 +151,13 @@ func (h *Host) Kill(sig syscall.Signal) error {
 			return nil
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("lab: host %s: processes %v are still running %v after SIGKILL", h.name, killed,
-				killTimeout)
+			var left []string
+			for pid, args := range killed {
+				left = append(left, fmt.Sprintf("%s (PID %d)", strings.Join(args, " "), pid))
+			}
+			slices.Sort(left)
+			return fmt.Errorf("lab: host %s: these processes are still running %v after SIGKILL: %s",
+				h.name, killTimeout, strings.Join(left, ", "))
 		}
 	}
 }
@@ -181,8 +186,8 @@ func (h *Host) signal(sig syscall.Signal) ([]Process, error) {
 	list, err := h.Processes()
 	for _, p := range slices.Backward(list) {
 		if err := unix.Kill(p.PID, sig); err != nil && !errors.Is(err, unix.ESRCH) {
-			return nil, fmt.Errorf("lab: host %s: send signal %v to process %d %v: %w",
-				h.name, sig, p.PID, p.Args, err)
+			return nil, fmt.Errorf("lab: host %s: cannot send %s to %s (PID %d): %w",
+				h.name, unix.SignalName(sig), strings.Join(p.Args, " "), p.PID, err)
 		}
 	}
 	return list, err

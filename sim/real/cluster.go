@@ -461,7 +461,7 @@ func (s *session) storeWrong() (wrong []string) {
 	}
 	if len(made) < tokens {
 		wrong = append(wrong, fmt.Sprintf("the store on %s has only %d of the %d acknowledged \"put\" "+
-			"writes (each creates a join token)", up[0].name, len(made), tokens))
+			"writes", up[0].name, len(made), tokens))
 	}
 	var newest int64
 	for _, a := range promised {

@@ -85,7 +85,7 @@ func frrConf(c *config.Config) (string, error) {
 		case i.PreemptDelay.V > 0:
 			what = "preempt_delay"
 		case i.AdvertInt.V%(10*time.Millisecond) != 0:
-			what = "an advert_int that is not a multiple of 10 ms"
+			return "", scenario.Cannot("FRR requires advert_int to be a multiple of 10 ms")
 		case len(i.ExcludedVIPs) > 0:
 			what = "virtual_ipaddress_excluded"
 		}

@@ -113,9 +113,9 @@ func (s *session) ExpectWeight(c scenario.Weight) (string, error) {
 			return "", err
 		}
 		if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-			return "", scenario.Failed("real server %s on %s took too long to reach weight %s: %v after "+
-				"the last fault, expected within=%v (plus slack)",
-				h.name, d.name, c.Text(), took.Round(time.Millisecond), c.Within)
+			return "", scenario.Failed("real server %s on %s reached weight %s too late: %v after "+
+				"the last fault, expected within=%v (extended to %v on real kernels)",
+				h.name, d.name, c.Text(), took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 		}
 	}
 	if !some {

@@ -202,7 +202,8 @@ func (o *operator) cases() (list []Case) {
 	everything := func(*member, *config.Instance) bool { return true }
 	add := func(name string, phases ...phase) {
 		if len(phases) == 0 {
-			list = append(list, Case{Name: name, o: o, Why: "no VIP has exactly one owner before the fault"})
+			list = append(list, Case{Name: name, o: o,
+				Why: "even without a fault, every VIP has either no owner or several"})
 			return
 		}
 		list = append(list, o.scenario(name, phases))
@@ -237,7 +238,7 @@ func (o *operator) cases() (list []Case) {
 	each("owner-stop", moves, false, "the daemon on %s is stopped", "stop %s")
 	each("owner-link", moves, true, "IFACE on %s loses its link", "nic %s down IFACE")
 	each("owner-hang", hangs, false, "the daemon on %s hangs", "pause %s")
-	each("partition", apart, false, "%s is cut off from the others and the client", "split {%s}/{*}")
+	each("partition", apart, false, "%s is cut off from all other hosts", "split {%s}/{*}")
 	each("deaf-backup", deaf, false, "adverts from %s are lost", "cut %s>* proto=vrrp")
 	list = append(list, o.trackers()...)
 	if o.unserved != "" {
@@ -375,9 +376,9 @@ func (o *operator) trackers() (list []Case) {
 			phases = append(phases, p)
 		}
 		if len(phases) == 0 {
-			list = append(list,
-				Case{Name: t.name, o: o, Why: "no VIP that depends on this tracker has exactly one owner " +
-					"before the fault"})
+			_, name, _ := strings.Cut(t.name, "-")
+			list = append(list, Case{Name: t.name, o: o, Why: "even without a fault, every VIP that tracks " +
+				name + " has either no owner or several"})
 			continue
 		}
 		list = append(list, o.scenario(t.name, phases))

@@ -249,23 +249,17 @@ func (o *operator) compare(path string) {
 	if o.same && o.mirror() {
 		return
 	}
-	var prios []string
-	for _, i := range first.conf.Instances {
-		if text := fmt.Sprint(i.Priority.V); !slices.Contains(prios, text) {
-			prios = append(prios, text)
-		}
-	}
 	master := ""
 	if slices.ContainsFunc(first.conf.Instances,
 		func(i *config.Instance) bool { return strings.EqualFold(i.State.V, "MASTER") }) {
-		master = " and start as MASTER"
+		master = " They all start as MASTER."
 	}
 	remedy := ""
 	if o.same {
 		remedy = " If each director has its own file, pass them all: --conf d1=FILE --conf d2=FILE."
 	}
-	o.say("All directors read the same file, and have the same priority (%s)%s, so none is "+
-		"preferred.%s", strings.Join(prios, ", "), master, remedy)
+	o.say("All directors read the same file, so their priorities are equal and none is preferred.%s%s",
+		master, remedy)
 }
 
 // mirror takes a file with unicast_peer for that of the first director. The others have the same

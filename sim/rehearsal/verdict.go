@@ -91,8 +91,8 @@ func (c Case) Judge(t sim.Timeline, failed error) Finding {
 		said = append(said, part.Said)
 	}
 	if c.untried > 0 {
-		said = append(said, fmt.Sprintf("%d more combinations of owner and interface were not tested",
-			c.untried))
+		said = append(said, fmt.Sprintf("only the first %d of %d faults of this kind were simulated",
+			len(c.phases), len(c.phases)+c.untried))
 	}
 	f.Said = strings.Join(said, "; ")
 	var broken *scenario.FailedError
@@ -197,21 +197,22 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 		// A second sentence is advice, which follows the effect on the client.
 		text, advice, _ := strings.Cut(strings.ReplaceAll(text, "{TOOK}", took), ". ")
 		if p.kind != begins && p.kind != serves && p.kind != unheard {
-			waitsAgain, later := g.again >= 100*time.Millisecond, "; the client waits "+short(g.again)
+			waitsAgain := g.again >= 100*time.Millisecond
+			later := "; the client waits " + short(g.again) + " after the repair"
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
-					text += "; the tracked service is down until then"
+					text += "; until then, traffic still goes to the old owner"
 				}
 			case !g.asked:
 			case g.gap > 0:
 				text += "; the client waits " + short(g.gap)
-				later = ", and " + short(g.again) + " more"
+				later = " during the fault and " + short(g.again) + " afterwards"
 			case !waitsAgain:
 				text += "; the client notices nothing"
 			}
 			if waitsAgain {
-				text += later + " after the repair"
+				text += later
 			}
 		}
 		if advice != "" {
@@ -319,7 +320,7 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		if len(others) == 0 {
 			return "fail", "no director on the other side takes over {VIP}"
 		}
-		return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK} on the client's side"
+		return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK}"
 	case returns:
 		return "pass", owner + " owns {VIP}"
 	}
@@ -374,8 +375,9 @@ func (o *operator) weight(p phase, f lot) string {
 	if own == nil || best == nil || own.instance(instance) == nil {
 		return ""
 	}
-	weight := own.weightOf(own.instance(instance), p.tracker)
-	if weight = max(weight, -weight); weight == 0 {
+	signed := own.weightOf(own.instance(instance), p.tracker)
+	weight := max(signed, -signed)
+	if weight == 0 {
 		return ""
 	}
 	if own.instance(instance).Priority.V == vrrp.PriorityOwner {
@@ -384,17 +386,21 @@ func (o *operator) weight(p phase, f lot) string {
 	if g := own.weightless(instance); g != nil {
 		_, name, _ := strings.Cut(p.tracker, "-")
 		return fmt.Sprintf(" because vrrp_sync_group %s ignores %s, which has a weight. "+
-			"Without a weight the VIP would move", g.Name, name)
+			"To move the VIP, remove the weight", g.Name, name)
 	}
 	has, other := own.status[instance].Priority, best.status[instance].Priority
 	falls := fmt.Sprintf("from %d to %d", has, max(has-weight, 1))
 	below := best.instance(instance).Preempts(other)
 	if below == 0 {
 		return fmt.Sprintf(" although its priority falls %s, because %s (priority %d) has nopreempt. "+
-			"Without a weight the VIP would move", falls, best.name, other)
+			"To move the VIP, remove the weight", falls, best.name, other)
 	}
-	return fmt.Sprintf(" because its priority only falls %s, and %s has priority %d. The VIP would move "+
-		"with a weight above %d, or with no weight", falls, best.name, other, has-below)
+	enough := fmt.Sprintf("above %d", has-below)
+	if signed < 0 {
+		enough = fmt.Sprintf("below %d", below-has)
+	}
+	return fmt.Sprintf(" because its priority only falls %s, and %s has priority %d. To move the VIP, "+
+		"set the weight %s or remove it", falls, best.name, other, enough)
 }
 
 // margin is how far apart priorities may be for a weight to move a VIP; 0 where that need not be
@@ -484,7 +490,7 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	}
 	switch {
 	case len(lost) < 3:
-		return "skip", "the client's connections were not counted"
+		return "skip", "the effect is unknown, because this run did not count lost connections"
 	case lost[2] > 0:
 		return "fail", "connections are lost even after the repair"
 	case p.kind == unheard:

@@ -100,16 +100,30 @@ func (c Connections) Judge(open, lost, silent int, why string) (string, error) {
 			"keep\", followed by a \"run\" line")
 	}
 	said := fmt.Sprintf("%d of %d connections lost", lost, open)
+	waiting := ""
 	if silent > 0 {
-		said += fmt.Sprintf(", %d without an answer", silent)
+		waiting = fmt.Sprintf(", plus %d still waiting for an answer", silent)
 	}
 	if broken, ok := Broken(c.Lost, int64(lost+silent)); ok {
 		if why != "" {
 			why = " (" + strings.TrimPrefix(why, ", ") + ")"
 		}
-		return "", Failed("%s since the last fault%s, expected lost%v", said, why, broken)
+		return "", Failed("%s since the last fault%s%s, expected lost%v", said, why, waiting, broken)
 	}
-	return "ok: " + said + "\n", nil
+	return "ok: " + said + waiting + "\n", nil
+}
+
+func (c Connections) sentence() string {
+	var limits []string
+	for _, b := range c.Lost {
+		limits = append(limits, relation(b.Op)+b.Text)
+	}
+	to := ""
+	if c.VIP.IsValid() {
+		to = " to " + c.VIP.String()
+	}
+	return "The number of lost long-lived connections" + to + " must be " +
+		strings.Join(limits, " and ") + "."
 }
 
 // Weight claims the weight of a real server in the tables of directors.
@@ -220,17 +234,18 @@ func claim[A any](help string, args func(*A) []arg, do func(Backend, A) (string,
 
 func claimVerbs() []verb {
 	return []verb{
-		claim("checks who owns the VIP. In every 'expect' line, 'within=' and 'outage' count from the "+
-			"last fault",
+		claim("checks who owns the VIP. 'owners=' takes a number or a list such as (d1,d2). In every "+
+			"'expect' line, 'within=' is measured from the last fault",
 			func(o *Owner) []arg {
 				o.Count = -1
 				return []arg{
-					oneOf(o.owners("owner", "d2"), o.owners("owners", "2|(d1,d2)")),
+					oneOf(o.owners("owner", "d2"), o.owners("owners", "2")),
 					ofVIP(&o.VIP), since(&o.Within, "3s"),
 				}
 			},
 			Backend.ExpectOwner),
-		claim("checks a client's outage, which server answered last, and how many connections failed",
+		claim("checks a client's longest outage and failed connections since the last fault, and which "+
+			"server answered last",
 			func(c *Client) []arg {
 				return []arg{
 					key("client", text("c1", &c.Name)), ofVIP(&c.VIP),
@@ -249,7 +264,7 @@ func claimVerbs() []verb {
 					ofVIP(&c.VIP)}
 			},
 			Backend.ExpectConnections,
-			func(Connections) string { return "The long-lived connections must meet these limits: …." }),
+			Connections.sentence),
 		claim("checks a real server's weight in the directors' IPVS tables; 'none' means that the server "+
 			"is not in the table",
 			func(w *Weight) []arg {
@@ -260,7 +275,7 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectWeight),
-		claim("checks how often directors reported an event, or ran a notify script, since the last fault verb",
+		claim("checks how often an event was reported or a notify script ran since the last fault",
 			func(e *Event) []arg {
 				return []arg{
 					oneOf(key("event", text("vrrp.master", &e.Event)),
@@ -300,8 +315,9 @@ func claimVerbs() []verb {
 				return base.ExpectNeverWorse(n)
 			},
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
-		ask("check", "checks the safety invariants (S1 to S7) and the liveness invariant (L1). 'live' skips "+
-			"S1 (one owner per VIP), 'safe' skips L1, and 'violated' passes only if an invariant is violated",
+		ask("check", "checks the invariants listed in docs/simulator.md. 'live' tolerates an earlier split "+
+			"brain (skips S1). 'safe' does not require the directors to have recovered yet (skips L1). "+
+			"'violated' passes only if an invariant is violated",
 			func(c *Check) []arg {
 				return []arg{opt(flag("live", &c.Live)), opt(flag("safe", &c.Safe)),
 					opt(flag("violated", &c.Violated))}

@@ -130,14 +130,13 @@ func confVerbs() []verb {
 				return names(c.Nodes) + " gets a configuration file and starts, or reloads if already " +
 					"running."
 			}),
-		fault("stage", "tells running daemons which configuration is about to be activated",
+		fault("stage", "prepares running daemons for a new configuration, as a push does first: they accept "+
+			"adverts that match it, but keep running the old one",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
 			Backend.Stage,
 			func(c Conf) string {
-				if len(c.Nodes) > 1 {
-					return names(c.Nodes) + " are told which configuration is about to be activated."
-				}
-				return names(c.Nodes) + " is told which configuration is about to be activated."
+				return "A new configuration is staged on " + names(c.Nodes) +
+					". It is not active yet, but adverts that match it are accepted."
 			}),
 		fault("push", "pushes a configuration to the named director, or to any director that has a quorum. "+
 			"Each member activates it within the 'spread=' time. If the pushing director dies, the push is "+
@@ -153,8 +152,8 @@ func confVerbs() []verb {
 			},
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
-		act("put", "writes a key to the replicated store. The simulator checks that every later read "+
-			"returns an acknowledged write. With 'lease=', the key expires once the director that wrote it "+
+		act("put", "writes a key to the replicated store. The simulator checks that the write is never "+
+			"lost once it is acknowledged. With 'lease=', the key expires once the director that wrote it "+
 			"has been dead for that time",
 			func(p *Put) []arg {
 				return []arg{
@@ -166,15 +165,18 @@ func confVerbs() []verb {
 			},
 			Backend.Put,
 			func(p Put) string { return "The key " + p.Key + " is written to the store." }),
-		fault("disk", "sets how a director's disk behaves from now on: 'full' rejects writes, 'ok' "+
-			"restores the disk and reopens a failed store, 'slow=' delays every write, and 'crash=' sets "+
-			"how much of a write survives if a power failure interrupts it",
+		fault("disk", "sets how a director's disk behaves from now on. 'full' rejects writes. 'ok' repairs "+
+			"the disk and restarts the store if it had failed. 'slow=' delays every write. 'crash=' sets "+
+			"how much of a write survives a power failure: 'kept' (all), 'torn' (part), 'lost' (none) or "+
+			"'chance' (random)",
 			func(d *Disk) []arg {
+				fate := choice(&d.Crash, Fates()...)
+				fate.show = "torn"
 				return []arg{node(&d.Node), oneOf(
 					flag("full", &d.Full),
 					flag("ok", &d.OK),
 					key("slow", duration("500ms", &d.Slow, 0)),
-					key("crash", choice(&d.Crash, Fates()...)),
+					key("crash", fate),
 				)}
 			},
 			Backend.Disk,
@@ -185,11 +187,11 @@ func confVerbs() []verb {
 					what = "is full"
 				case d.OK:
 					what = "works"
-				case d.Crash == "chance":
-					what = "randomly keeps all, part or none of a write that a power failure interrupts"
 				case d.Crash != "":
-					what = "keeps " + map[string]string{"kept": "all", "torn": "part", "lost": "none"}[d.Crash] +
-						" of a write that a power failure interrupts"
+					part := map[string]string{"chance": "a random amount", "kept": "all", "torn": "part",
+						"lost": "none"}[d.Crash]
+					return "If " + d.Node + " later loses power during a write, its disk will keep " + part +
+						" of that write."
 				}
 				return "The disk of " + d.Node + " " + what + "."
 			}),

@@ -191,14 +191,13 @@ func hostVerbs() []verb {
 		onHosts("kill", "NODE", "kills daemons, as SIGKILL does: the kernel keeps its addresses and "+
 			"answers ARP",
 			Backend.Kill, "The daemon on HOSTS is killed; the kernel keeps its state."),
-		onHosts("crash", "HOST", "cuts the power; in every verb, @10.0.0.100 means the current owner of "+
-			"that VIP",
+		onHosts("crash", "HOST", "cuts the power to hosts",
 			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "An operator starts HOSTS."),
 		onHosts("respawn", "NODE", "restarts a killed daemon as if it had crashed repeatedly: "+
 			"the daemon does not preempt for one minute",
-			respawn, "The daemon on HOSTS is started after repeated crashes."),
+			respawn, "The daemon on HOSTS is restarted as if it had crashed repeatedly."),
 		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),
 		fault("pause", "freezes a daemon, as SIGSTOP does; the kernel keeps running",

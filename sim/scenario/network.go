@@ -196,7 +196,8 @@ func networkVerbs() []verb {
 			func(s *STP) []arg { return []arg{at("a duration", duration("30s", &s.For, 0))} },
 			Backend.STP,
 			func(s STP) string {
-				return fmt.Sprintf("From now on switches block a port for %v after its link came up.", s.For)
+				return fmt.Sprintf("From now on, a switch port is blocked for %v after its link comes up.",
+					s.For)
 			}),
 		fault("addr", "adds or deletes an address without the daemon's knowledge, on a director or any "+
 			"other host",

@@ -82,15 +82,15 @@ func platformVerbs() []verb {
 				return fmt.Sprintf("The hypervisor pauses %s for %v.", names(p.Hosts), p.For)
 			}),
 		fault("addr-flush", "removes all addresses from an interface, as ip addr flush and networkctl "+
-			"reload do; the host's own addresses return after the given time",
+			"reload do; the addresses that it had at boot return after the given time",
 			func(f *AddrFlush) []arg {
 				return []arg{host(&f.Host), at("a duration", duration("100ms", &f.For, time.Millisecond)),
 					card(&f.Card)}
 			},
 			onPlatform(Platform.AddrFlush),
 			func(f AddrFlush) string {
-				return fmt.Sprintf("The addresses of %s%s are flushed; "+
-					"the host's own addresses return after %v.", f.Host,
+				return fmt.Sprintf("All addresses of %s%s are removed. "+
+					"Those that it had at boot return after %v.", f.Host,
 					maybe(" on ", f.Card), f.For)
 			}),
 		act("arp-proxy", "makes switches answer ARP requests and neighbor solicitations for addresses "+

@@ -81,8 +81,8 @@ func (f *File) checkViolations(outputs map[int]string) error {
 	for _, d := range f.Directives {
 		for _, m := range violation.FindAllStringSubmatch(outputs[d.Line], -1) {
 			if recorded[m[1]] -= weight(m); recorded[m[1]] < 0 {
-				return fmt.Errorf("%s:%d: %s reports a violation of %s that the file does not record:\n%s\n"+
-					"if the violation is intended, add this line to the expected output",
+				return fmt.Errorf("%s:%d: the step %q reports a new violation of %s. If that is intended, "+
+					"add the following line to the step's expected output:\n%s",
 					f.Name, d.Line, d.Text, m[1], m[0])
 			}
 		}

@@ -130,11 +130,14 @@ func options(args []word) string {
 	var all []string
 	for _, w := range args {
 		if w.op != "" {
-			all = append(all, w.key+" "+map[string]string{"<=": "at most ", ">=": "at least "}[w.op]+w.value)
+			all = append(all, w.key+" "+relation(w.op)+w.value)
 		}
 	}
 	return strings.Join(all, ", ")
 }
+
+// relation returns the words that precede a value for a comparison operator, or "" for "=".
+func relation(op string) string { return map[string]string{"<=": "at most ", ">=": "at least "}[op] }
 
 // Step is a directive that was understood.
 type Step struct {
@@ -258,5 +261,6 @@ func (l *Language) Help() string {
 	for _, v := range l.verbs() {
 		fmt.Fprintf(&b, "%s\n    %s\n", v.usage(), v.about().help)
 	}
+	b.WriteString("\nIn place of a host name, @10.0.0.100 means the current owner of that VIP.\n")
 	return b.String()
 }

@@ -267,8 +267,8 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random; with 'timed', loss depends only on a frame's kind and send "+
-			"time, so two different runs lose the same frames",
+		fault("loss", "drops frames at random. With 'timed', other traffic does not affect which frames "+
+			"are dropped, so runs with different traffic can be compared",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),

@@ -84,8 +84,11 @@ func resolve(line string, held func(netip.Addr) []string) (string, error) {
 			return "", err
 		}
 		names := held(vip)
-		if len(names) != 1 {
-			return "", Cannot("@%v needs exactly one owner, but the VIP is owned by %s", vip, Owners(names))
+		switch {
+		case len(names) == 0:
+			return "", Cannot("cannot tell which director is meant, because %v has no owner", vip)
+		case len(names) > 1:
+			return "", Cannot("cannot tell which director is meant, because %s own %v", Owners(names), vip)
 		}
 		b.WriteString(names[0])
 		i = end - 1

@@ -15,7 +15,8 @@ import (
 func Differential(seed uint64) string {
 	g := &differential{generator: generator{writer: writer{dice: wire.NewStream(seed, "differential")}}}
 	g.drawWorld()
-	fmt.Fprintf(&g.b, "# Random scenario of seed %d, compared with plain VRRP.\n", seed)
+	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Checks that quorate is no worse than plain VRRP.\n",
+		seed)
 	g.start(seed)
 	for i := range pick(g, 1, 1, 1, 2, 2, 3) {
 		if i > 0 {

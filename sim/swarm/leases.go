@@ -21,7 +21,7 @@ func Leases(seed uint64) string {
 			best = i
 		}
 	}
-	fmt.Fprintf(&g.b, "# Random scenario of seed %d, for VIPs with takeover quorum.\n", seed)
+	fmt.Fprintf(&g.b, "# Random scenario (seed %d). Tests VIPs whose owner must hold a lease.\n", seed)
 	g.say("world nodes=(d1,d2,d3) client=c1 seed=%d%s", seed, []string{"", " shuffle"}[g.below(2)])
 	clock := func(node string) { // no clock is more than a tenth faster than another one: holder.Drift
 		g.say("clock %s %dppm", node, []int{-50_000, 50_000, g.below(100_000) - 50_000}[g.below(3)])

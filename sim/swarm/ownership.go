@@ -14,7 +14,7 @@ import (
 // fault to a healthy random cluster, and can therefore expect a certain owner within a certain time.
 func Ownership(seed uint64) string {
 	d := &drill{writer: writer{dice: wire.NewStream(seed, "ownership/scenario")}, seed: seed}
-	fmt.Fprintf(&d.b, "# Random scenario of seed %d, for the ownership rules.\n", seed)
+	fmt.Fprintf(&d.b, "# Random scenario (seed %d). Checks that the right director owns the VIP.\n", seed)
 	d.drawCluster()
 	drills[d.below(len(drills))](d)
 	d.say("check live")

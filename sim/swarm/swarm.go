@@ -154,7 +154,7 @@ func (g *generator) cluster(seed uint64) {
 	if g.advert == time.Second && !g.leases && wire.NewStream(seed, "unfenced").Below(6) == 0 {
 		unfenced, g.unfenced = " unfenced=("+list+")", true
 	}
-	fmt.Fprintf(&g.b, "# Random scenario of seed %d.\n", seed)
+	fmt.Fprintf(&g.b, "# Random scenario (seed %d).\n", seed)
 	g.say("world nodes=(%s) %s seed=%d%s%s%s%s", list, g.world(), seed, lans, g.nets6(), unfenced, shuffle)
 	g.configure(all, g.conf(g.prio, ""))
 	if g.pushy {

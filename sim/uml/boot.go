@@ -1,6 +1,7 @@
 package uml
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,12 +90,13 @@ func boot(ctx context.Context, job Job, dir string) (int, error) {
 	case ctx.Err() != nil:
 		return -1, fmt.Errorf("uml: %w", ctx.Err())
 	case limit.Err() != nil:
-		return -1, fmt.Errorf("%w: the guest hung and was killed after %s; console: %s", ErrTimeout,
-			time.Since(start).Round(time.Second), console)
+		return -1, fmt.Errorf("%w: the guest hung and was killed after %s; last console output: %s",
+			ErrTimeout, time.Since(start).Round(time.Second), console)
 	}
 	code, statusErr := status(dir)
 	if errors.Is(statusErr, errNoStatus) {
-		return -1, fmt.Errorf("uml: %w (kernel process: %v); console: %s", statusErr, runErr, console)
+		return -1, fmt.Errorf("uml: %w (%v); last console output: %s",
+			statusErr, cmp.Or(runErr, errors.New("exit status 0")), console)
 	}
 	if statusErr != nil {
 		return -1, fmt.Errorf("uml: %w", statusErr)
@@ -112,7 +114,7 @@ func boot(ctx context.Context, job Job, dir string) (int, error) {
 // (timeout(1)).
 func late(code int, limit time.Duration, start time.Time) error {
 	if (code == 124 || code == 137) && time.Since(start) >= limit {
-		return fmt.Errorf("%w: %s", ErrTimeout, limit)
+		return fmt.Errorf("%w after %s", ErrTimeout, limit)
 	}
 	return nil
 }
@@ -187,7 +189,7 @@ func (t *tail) Write(b []byte) (int, error) {
 func (t *tail) String() string {
 	lines := strings.FieldsFunc(string(t.text), func(r rune) bool { return r == '\n' || r == '\r' })
 	if len(lines) == 0 {
-		return "(silent)"
+		return "none"
 	}
 	return strings.Join(lines, " | ")
 }

@@ -99,7 +99,8 @@ func (g *Guest) boot(ctx context.Context, life Job) error {
 		defer close(g.ended)
 		code, err := boot(ctx, life, dir)
 		if err == nil {
-			err = fmt.Errorf("uml: the guest exited with status %d: %s", code, g.out.tail.String())
+			err = fmt.Errorf("uml: the guest exited with status %d; last output: %s",
+				code, g.out.tail.String())
 		}
 		g.why = errors.Join(err, os.RemoveAll(dir), lock.Close())
 	}()
@@ -111,7 +112,8 @@ func (g *Guest) boot(ctx context.Context, life Job) error {
 		return g.why
 	case <-time.After(bootAllowance):
 		g.cancel()
-		return fmt.Errorf("%w: the guest did not boot within %v: %w", ErrTimeout, bootAllowance, g.Err())
+		<-g.ended
+		return fmt.Errorf("%w: the guest did not boot within %v", ErrTimeout, bootAllowance)
 	}
 }
 

@@ -180,7 +180,7 @@ func TestFailures(t *testing.T) {
 		is   error
 		want string
 	}{
-		{"time is up", slow, 124, uml.ErrTimeout, "timed out: 1s"},
+		{"time is up", slow, 124, uml.ErrTimeout, "timed out after 1s"},
 		{"panic", shell("echo c >/proc/sysrq-trigger; sleep 1000"), -1, nil, "Kernel panic"},
 		{"no module", noModule, -1, nil, "the guest's kernel has no module no_such_module"},
 		{"no program", noProgram, 127, nil, ""},

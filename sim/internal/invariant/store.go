@@ -275,8 +275,10 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 		case st.Leader == 0 || !st.HasQuorum:
 			return violated("%s has no leader, although a majority is reachable", h.Name())
 		case st.Leader != first.Leader || max(st.Applied, first.Applied)-min(st.Applied, first.Applied) > inFlight:
-			return violated("%s has applied entry %d under leader %d, but %s has applied entry %d under leader %d",
-				h.Name(), st.Applied, st.Leader, up[0].Name(), first.Applied, first.Leader)
+			return violated("%s follows leader %s and has applied entry %d, "+
+				"but %s follows leader %s and has applied entry %d",
+				h.Name(), members[st.Leader-1].Name(), st.Applied,
+				up[0].Name(), members[first.Leader-1].Name(), first.Applied)
 		}
 		before := j.violations[consistent]
 		if j.kept(h, j.store.acked); j.violations[consistent] > before {

@@ -23,14 +23,14 @@ type exception struct {
 func exceptions() []exception {
 	return []exception{
 		{"connection was not synchronized yet", comparison.unsyncedConnections},
-		{"fenced host whose successor failed", comparison.fencedFallback},
+		{"host stayed fenced after the new owner failed", comparison.fencedFallback},
 		{"unheard master stepped down", comparison.unheardMaster},
 		{"pings between directors get blocked", comparison.blockedPings},
 		{"different owner at a later fault", comparison.otherMaster},
 		{"different owner at a later fault", comparison.strandedClient},
-		{"later takeover after an earlier fault", comparison.shiftedTimers},
-		{"successor failed while the master was cut off", comparison.unnoticedSuccessor},
-		{"extra announcement while there are two masters", comparison.extraAnnouncements},
+		{"takeover delayed by a previous fault", comparison.shiftedTimers},
+		{"new owner failed while the old owner was cut off", comparison.unnoticedSuccessor},
+		{"extra gratuitous ARP during a split brain", comparison.extraAnnouncements},
 	}
 }
 
