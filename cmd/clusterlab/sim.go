@@ -91,8 +91,8 @@ func (c *cli) simRunCmd() *cobra.Command {
 	}
 	o.flags(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
-		"record this run's output in FILE as the expected output; refused if an expect or check step "+
-			"fails, or a new invariant violation occurs")
+		"rewrite the expected output in the scenario file to match this run. The file stays unchanged if "+
+			"a step (\"expect\" or \"check\") fails, or if the run has a new invariant violation")
 	return cmd
 }
 
@@ -102,11 +102,12 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"choose what a director runs: `NODE` for clusterd, NODE=keepalived or NODE=frr. The sim backend "+
-			"uses models of these programs. With --conf, repeat this flag to name the directors")
+		"with `NODE=PROGRAM`, that director runs keepalived or frr instead of clusterd (as a model on the "+
+			"sim backend). With --conf, --node NODE also names a director; can be repeated")
 	f.StringArrayVar(&o.conf, "conf", nil,
-		"simulate failures of the VIP owners in this keepalived.conf. If each director has its own file, "+
-			"repeat the flag as NAME=`FILE`. Arguments select single failure cases")
+		"simulate failures of the VIP owners in the keepalived.conf `FILE`. If each director has its own "+
+			"file, repeat the flag as NAME=FILE. To run only some failure cases, give their names as the "+
+			"command's arguments")
 	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	f.StringVar(&o.html, "html", "", "write an HTML timeline to `PATH` (a directory for several scenarios)")
 	f.StringVar(&o.svg, "svg", "", "write an SVG timeline to `PATH` (a directory for several scenarios)")
@@ -225,7 +226,10 @@ func (c *cli) simSay(r report.Result) {
 func simFigures(r report.Result) string {
 	text := fmt.Sprintf("%9.3fs", r.Simulated)
 	if r.Backend == "sim" {
-		text += fmt.Sprintf(" simulated in %.3fs  trace %s", r.Wall, r.Trace)
+		text += fmt.Sprintf(" simulated in %.3fs", r.Wall)
+		if r.Trace != "" {
+			text += "  trace " + r.Trace
+		}
 	}
 	for _, n := range slices.Sorted(maps.Keys(r.OutageMS)) {
 		text += fmt.Sprintf("  %s without service %.3fs", n, float64(r.OutageMS[n])/1000)

@@ -49,7 +49,8 @@ not have exactly one owner.`,
 	cmd.Flags().StringArrayVar(&nodes, "node", nil,
 		"`name` of a director; can be repeated (default: the names in @NAME lines)")
 	cmd.Flags().StringToStringVar(&owners, "owner", nil,
-		"current owner of an instance, as `INSTANCE=NAME` (default: the winner of the election under OLD)")
+		"current owner of an instance, as `INSTANCE=NAME` (default: the director that wins the "+
+			"election with the old configuration)")
 	return cmd
 }
 
@@ -92,7 +93,7 @@ func showChange(w io.Writer, c *rehearsal.Change) {
 			say("WORSE", text)
 		}
 	}
-	text := fmt.Sprintf("%d simulated with both files: %d worse, %d better, %d unchanged",
+	text := fmt.Sprintf("%d cases simulated before and after the change: %d worse, %d better, %d unchanged",
 		len(c.Cases)-fresh,
 		len(c.Cases)-same-better-fresh, better, same)
 	if fresh > 0 {

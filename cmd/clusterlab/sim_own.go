@@ -145,7 +145,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 	}
 	console.Say(c.Out, "\n")
 	marks := map[report.Outcome]string{report.Pass: "PASS", report.Fail: "FAIL", report.Warn: "WARN",
-		report.Skip: "not tested"}
+		report.Skip: "UNTESTED"}
 	width := 0
 	for _, r := range results {
 		width = max(width, min(len(r.Scenario), 20))
@@ -157,7 +157,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 		for r.Result == report.Skip && i+1 < len(results) && results[i+1].Result == report.Skip &&
 			results[i+1].Reason == r.Reason {
 			i++
-			names += " " + results[i].Scenario
+			names += ", " + results[i].Scenario
 		}
 		line := fmt.Sprintf("%-10s %-*s", marks[r.Result], width, names)
 		if text := wrapped(r.Reason, indent); len(names) > width {

@@ -233,7 +233,8 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 		r.Reason = "never covered by the search: " + strings.Join(never, "; ")
 	case whole.Err() != nil || found.done == 0:
 		r.Result = report.Fail
-		r.Reason = fmt.Sprintf("interrupted after %d seeds, none of which failed", found.done)
+		r.Reason = fmt.Sprintf("the search did not finish: it was interrupted after %d seeds, with no "+
+			"failure so far", found.done)
 	}
 	if c.Output == "table" {
 		console.Say(c.Out, "%d seeds in %.1fs (--jobs %d): %.0f seeds/s, "+
@@ -354,8 +355,10 @@ func (c *cli) swarmShow(o swarmOptions, f swarmNote) error {
 	text := o.scenario(f.Seed)
 	fails := func(text string) error { _, _, err := swarmPlay(text); return err }
 	if errors.Is(fails(text), scenario.ErrExpect) {
-		text = fmt.Sprintf("# Found by a search, seed %d: %s\n", f.Seed,
-			strings.ReplaceAll(f.Failed, "\n", "\n# ")) + scenario.Shrink(text, fails)
+		// The line number would be wrong in the minimized scenario.
+		failure := strings.TrimLeft(strings.TrimPrefix(f.Failed, "random:"), "0123456789: ")
+		text = fmt.Sprintf("# A random search found this failure with seed %d:\n# %s\n", f.Seed,
+			strings.ReplaceAll(failure, "\n", "\n# ")) + scenario.Shrink(text, fails)
 	}
 	if o.out != "" {
 		if err := os.MkdirAll(o.out, 0o755); err != nil {

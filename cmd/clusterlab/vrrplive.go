@@ -45,7 +45,7 @@ func openLive(name string, promiscuous bool, say func(string)) (*live, error) {
 		oob: make([]byte, 256)}
 	all, err := net.Interfaces()
 	if err != nil {
-		return nil, fmt.Errorf("list interfaces: %w", err)
+		return nil, fmt.Errorf("cannot list the interfaces: %w", err)
 	}
 	var names []string
 	var listen []net.Interface
@@ -79,17 +79,18 @@ func openLive(name string, promiscuous bool, say func(string)) (*live, error) {
 		}
 	}
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES) {
-		return nil, &api.Error{Code: api.CodeDenied, Message: fmt.Sprintf("listen on %s: %v", name, err),
+		return nil, &api.Error{Code: api.CodeDenied,
+			Message: fmt.Sprintf("cannot listen on %s: %v", name, err),
 			Hint: "listening needs root or CAP_NET_RAW: sudo clusterctl vrrp decode -i " +
 				shellescape.Quote(name)}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("listen on %s: %w", name, err)
+		return nil, fmt.Errorf("cannot listen on %s: %w", name, err)
 	}
 	l.f = os.NewFile(uintptr(fd), "capture-"+name)
 	if l.rc, err = l.f.SyscallConn(); err != nil {
 		_ = l.f.Close()
-		return nil, fmt.Errorf("listen on %s: %w", name, err)
+		return nil, fmt.Errorf("cannot listen on %s: %w", name, err)
 	}
 	return l, nil
 }
@@ -105,7 +106,7 @@ func (l *live) prepare(fd int, listen []net.Interface, promiscuous bool) error {
 	}
 	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 		&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}); err != nil {
-		return fmt.Errorf("attach the packet filter: %w", err)
+		return fmt.Errorf("attaching the packet filter failed: %w", err)
 	}
 	how := uint16(unix.PACKET_MR_ALLMULTI)
 	if promiscuous {
@@ -115,7 +116,7 @@ func (l *live) prepare(fd int, listen []net.Interface, promiscuous bool) error {
 		err := unix.SetsockoptPacketMreq(fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP,
 			&unix.PacketMreq{Ifindex: int32(ifi.Index), Type: how})
 		if err != nil && l.index != 0 {
-			return fmt.Errorf("enable promiscuous or all-multicast mode: %w", err)
+			return fmt.Errorf("enabling promiscuous or all-multicast mode failed: %w", err)
 		}
 	}
 	return errors.Join(

@@ -266,10 +266,10 @@ func (m *model) screen() []string {
 	if p.Verdict == "" {
 		top = []string{"no director has answered yet", m.ink(dim, m.seen())}
 	}
-	bottom := []string{m.ink(dim, "↑↓ tab v s n e  go   enter why   / find   q quit")}
+	bottom := []string{m.ink(dim, "↑↓ tab: move  enter: why  /: find  q: quit")}
 	if m.may {
 		bottom[0] = m.ink(dim,
-			"↑↓ tab v s n e go  enter why  f failover  d drain  u undrain  / find  q quit")
+			"↑↓ tab: move  enter: why  f: failover  d: drain  u: undrain  /: find  q: quit")
 	}
 	if m.typed == &m.match {
 		bottom = []string{"find: " + m.match + "_"}

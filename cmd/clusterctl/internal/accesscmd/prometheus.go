@@ -45,8 +45,9 @@ previous key stops working.`,
 			}
 			if i := slices.IndexFunc(us, func(u api.User) bool { return u.Name == user }); i >= 0 {
 				if us[i].Role != api.Viewer {
-					return console.Usagef("prometheus: user %s already exists with the role %s; to create "+
-						"a viewer for Prometheus, choose another name with --user", user, us[i].Role.WithArticle())
+					return console.Usagef("prometheus: user %s already exists and is %s; to create "+
+						"a viewer for Prometheus, choose another name with --user", user,
+						us[i].Role.WithArticle())
 				}
 				if _, err := cl.RemoveUser(ctx, user); err != nil {
 					return err
@@ -77,10 +78,11 @@ previous key stops working.`,
 				}
 			}
 			return c.Print(s, func(w io.Writer) {
-				console.Say(w,
-					"the files are in %[1]s. Copy that directory next to prometheus.yml and name it %[2]s. "+
-						"Then add the lines of %[2]s/%[3]s to scrape_configs, and run %[2]s/refresh every "+
-						"minute from the Prometheus user's crontab\n", dir, s.Name, prometheus.ScrapeConfig)
+				console.Say(w, "wrote the files to %[1]s. On the Prometheus host:\n"+
+					"  1. next to prometheus.yml, create the directory %[2]s and copy the files into it\n"+
+					"  2. add the lines of %[2]s/%[3]s to scrape_configs\n"+
+					"  3. run %[2]s/refresh every minute from the Prometheus user's crontab\n",
+					dir, s.Name, prometheus.ScrapeConfig)
 			})
 		}}
 	cmd.Flags().StringVar(&user, "user", "prometheus", "`name` of the user to create")

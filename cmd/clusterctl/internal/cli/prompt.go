@@ -90,7 +90,8 @@ func (c *Session) ReadSecret(what, of, flag, file string, isNew bool) (Secret, e
 func (c *Session) promptSecret(what, of, flag string, isNew bool) (string, error) {
 	in, ok := c.In.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return "", console.Usagef("no terminal to prompt for the %s; name a file with %s", what, flag)
+		return "", console.Usagef("no terminal to prompt for the %s; put it on the first line of a "+
+			"file, and set %s to that file's path", what, flag)
 	}
 	ask := func(what string) (string, error) {
 		console.Say(c.Err, "%s: ", what)

@@ -85,9 +85,7 @@ func (c *Session) LoadContext() (remote *identity.Context, passphrase string, er
 		secret, err := c.ReadSecret("passphrase", " of "+c.Context, "QUORATE_PASSPHRASE_FILE",
 			os.Getenv("QUORATE_PASSPHRASE_FILE"), false)
 		if err != nil {
-			return nil, "", api.Errorf(api.CodeUsage, "cannot decrypt context %s: %v", c.Context, err).
-				WithHint("without a terminal: export QUORATE_PASSPHRASE_FILE=FILE, with the passphrase on " +
-					"the first line of FILE")
+			return nil, "", api.Errorf(api.CodeUsage, "cannot decrypt context %s: %v", c.Context, err)
 		}
 		if c.passphrase, err = secret.Try(remote.Unseal); err != nil {
 			return nil, "", err

@@ -28,8 +28,8 @@ func Diff(c *cli.Session) *cobra.Command {
 				return nil
 			}
 			if len(args) != 1 && len(args) != 2 {
-				return console.Usagef("%s: expected NEW or OLD NEW, but got %d arguments", cmd.CommandPath(),
-					len(args))
+				return console.Usagef("%s: expected one file (NEW) or two (OLD NEW), but got %d arguments",
+					cmd.CommandPath(), len(args))
 			}
 			return nil
 		},

@@ -92,8 +92,8 @@ full-width braces) is refused.`,
 			}
 			for _, d := range ds {
 				if d.Code == config.TimeCorrected {
-					console.Say(c.Err,
-						"clusterctl: %s:%d: CHANGED %s, which keepalived read as microseconds\n",
+					console.Say(c.Err, "clusterctl: %s:%d: import changed the value of %s, because "+
+						"keepalived read the original as microseconds; review this line\n",
 						console.Clean(merged), d.Line, d.Keyword)
 				}
 			}
@@ -160,9 +160,11 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 	case home:
 		at = filepath.Join(filepath.Dir(t.main), beside)
 	default:
-		return nil, config.NotHere{Why: fmt.Sprintf("is a path on %s outside %s", t.director, configDir),
-			Hint: fmt.Sprintf("create a local directory DIR, copy %s to DIR%[1]s and %[2]s to DIR%[2]s, then use "+
-				"the argument %[3]s=DIR", configDir, filepath.Dir(pattern), t.director)}
+		return nil, config.NotHere{
+			Why: fmt.Sprintf("is outside %s, so it is missing from the copy of %s's files", configDir,
+				t.director),
+			Hint: fmt.Sprintf("create a local directory DIR. Copy %[1]s:%[2]s to DIR%[2]s and %[1]s:%[3]s "+
+				"to DIR%[3]s. Then use the argument %[1]s=DIR", t.director, configDir, filepath.Dir(pattern))}
 	}
 	names, err := t.Disk.Glob(at)
 	if err != nil || len(names) > 0 {

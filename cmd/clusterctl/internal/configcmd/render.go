@@ -64,7 +64,7 @@ equivalent keepalived.conf, and --schema prints their JSON schema.`,
 	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the \"statements\" field in "+
 		"the output of -o json")
 	cmd.Flags().BoolVar(&fromJSON, "from-json", false,
-		"convert FILE from the output of -o json to keepalived.conf syntax")
+		"read FILE as JSON (the output of -o json) and print it in keepalived.conf syntax")
 	cmd.Flags().BoolVar(&po.Origin, "origin", false, "show the file and line that each statement comes from")
 	return cmd
 }
@@ -167,9 +167,9 @@ To get a copy for editing, run:
 					_, _ = io.WriteString(w, text)
 					return
 				}
-				console.Say(c.Err,
-					"! some includes differ per director, so the files are printed one after another; save "+
-						"each one under its own name before you push\n")
+				console.Say(c.Err, "! cannot print this configuration as one file, because its includes "+
+					"differ per director. Each file starts at a \"# ---- NAME\" line; save it as NAME "+
+					"before you push\n")
 				names := slices.DeleteFunc(slices.Sorted(maps.Keys(g.Files)),
 					func(f string) bool { return f == g.Main })
 				for _, name := range append([]string{g.Main}, names...) {
@@ -180,7 +180,8 @@ To get a copy for editing, run:
 		},
 	}
 	cmd.Flags().Int64Var(&n, "gen", 0, "print generation `N` (default: the active one)")
-	cmd.Flags().StringVar(&node, "node", "", "print the settings of director `NAME` as JSON, without defaults")
+	cmd.Flags().StringVar(&node, "node", "",
+		"print the configuration of director `NAME` as JSON, omitting default values")
 	c.CompleteFlag(cmd, "gen", cli.GenerationNumbers)
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "print passwords and keys")

@@ -62,8 +62,8 @@ persistence entry, which keeps the client on the same real server.`,
 				return err
 			}
 			for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
-				console.Say(c.Err, "! %s does not answer, so its connections are missing: %s\n", name,
-					console.Clean(all.Silent[name]))
+				console.Say(c.Err, "! %s; its connections are not shown\n",
+					console.Clean(api.NoAnswer(name, all.Silent[name])))
 			}
 			return c.Print(all, func(w io.Writer) { showConns(w, all, list > 0) })
 		},
@@ -123,6 +123,6 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		}
 		_ = tw.Flush()
 	}
-	console.Say(w, "\nto list them: clusterctl conn --list %d; to filter them: clusterctl conn ADDRESS\n",
-		api.MaxConns)
+	console.Say(w, "\nto list the connections: clusterctl conn --list %d; to filter by address: "+
+		"clusterctl conn ADDRESS\n", api.MaxConns)
 }

@@ -95,11 +95,11 @@ func kernelState(n api.SyncNode) string {
 	case n.Off != "":
 		return "sync is off: " + n.Off
 	case !n.Joined:
-		return "no updates: this director has just started or cannot reach the others"
+		return "not syncing: " + n.Node + " has just started or cannot reach the other directors"
 	case !n.Caught:
 		return "initial sync"
 	case n.Again:
-		return "full resync, for example after a real server came back up"
+		return "full resync in progress (normal after a real server comes back up)"
 	case n.Lacks == 1:
 		return "1 change behind"
 	case n.Lacks > 0:

@@ -136,7 +136,7 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 		}
 		r := examine.Report(ctx, nil, nil, lint.ShortHost(), 0)
 		if r.For = "a director with no configuration yet"; !errors.Is(err, fs.ErrNotExist) {
-			r.For = "a director whose state directory cannot be read"
+			r.For = "unreadable state directory"
 			r.Findings = append(r.Findings, doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 				Found: "clusterd cannot run on this host", Why: "this director owns no VIP and accepts no pushes",
 				Note: err.Error()})
@@ -177,7 +177,7 @@ func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
 	}
 	return doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 		Found: "the member list in " + stateDir + " is missing or damaged: " + err.Error(),
-		Why:   "the cluster worker cannot start, so this director accepts no pushes; a restart does not help",
+		Why:   "this director accepts no pushes, and restarting clusterd does not help",
 		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, run clusterctl init instead " +
 			"of join, and push the configuration again"}, true
 }

@@ -110,16 +110,16 @@ another, until a majority has switched. The others follow automatically.`,
 				return err
 			}
 			return c.Print(res, func(w io.Writer) {
-				where := "the directors now use the built-in store"
+				where := "the built-in store"
 				if a != nil {
-					where = "the store is now in etcd, under " + res.Prefix
+					where = "etcd (key prefix " + res.Prefix + ")"
 				}
-				console.Say(w, "%s; migrated directors: %s\n", where, strings.Join(res.Done, ", "))
+				console.Say(w, "directors migrated to %s: %s\n", where, strings.Join(res.Done, ", "))
 				if behind := strings.Join(res.Behind, ", "); lost && behind != "" {
-					console.Say(w, "run the same command on more directors, until a majority has migrated; "+
-						"still pending: %s\n", behind)
+					console.Say(w, "not migrated yet: %s; run the same command there, one director at a "+
+						"time, until a majority has migrated\n", behind)
 				} else if behind != "" {
-					console.Say(w, "not migrated yet: %s; each director migrates when it is reachable again\n",
+					console.Say(w, "not migrated yet: %s (will follow automatically once reachable)\n",
 						behind)
 				}
 				if res.Was != "" {

@@ -130,8 +130,9 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
 	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other members reach this host")
 	f.StringVar(stateDir, "state-dir", statedir.Default,
-		"`path` of the state directory, which holds the key and the store; if clusterd is running, its "+
-			"directory is the default")
+		"`path` of the state directory, which holds the key and the store (default: the one that the "+
+			"running clusterd uses, otherwise "+statedir.Default+")")
+	f.Lookup("state-dir").DefValue = "" // the text above gives the default
 }
 
 // showCreated describes the new cluster, and how the next director joins.
@@ -188,6 +189,7 @@ it while the command runs, and could use it first to join as a director.`,
 				console.Say(c.Err, "join token: ")
 				line, err := textfile.ReadLine(io.LimitReader(c.In, 16<<10))
 				if err != nil && line == "" {
+					console.Say(c.Err, "\n") // ends the prompt's line
 					return console.Usagef("join: no token on standard input")
 				}
 				token = line

@@ -116,10 +116,10 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 				if slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool {
 					return n.Name == m.Name && n.State == "unreachable"
 				}) {
-					console.Say(w,
-						"the removed director does not answer and may still hold its VIPs. Power it off or "+
-							"stop its clusterd. Otherwise it keeps the VIPs until it reconnects to the "+
-							"cluster, or indefinitely if it runs release 506b534.\n")
+					console.Say(w, "%s does not answer and may still hold its VIPs: power it off or stop "+
+						"its clusterd. Otherwise it holds them until it reaches another director and "+
+						"learns of its removal. A director on the old release 506b534 never learns of it.\n",
+						m.Name)
 				}
 			})
 		}}
@@ -191,7 +191,7 @@ undrain it.`,
 					console.Say(w, "%s has the address %s now; the other members learn of the change once "+
 						"a majority of them is reachable\n", res.Name, res.Address)
 				default:
-					console.Say(w, "%s will use the address %s once that address is configured on the host\n",
+					console.Say(w, "%s will use the address %s once one of its interfaces has that IP\n",
 						res.Name, res.Address)
 				}
 				warnOldAddress(ctx, c, cl, st, res)
@@ -235,9 +235,8 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 				}
 				console.Say(w, "%s has a new key, and the old key is revoked\n", res.Name)
 				if len(res.Behind) > 0 {
-					console.Say(w,
-						"%s did not answer and will accept the old key until reconnected\n",
-						strings.Join(res.Behind, ", "))
+					console.Say(w, "the revocation has not reached %s (no answer); the old key works there "+
+						"until contact with the cluster is restored\n", strings.Join(res.Behind, ", "))
 				}
 			})
 		}}
@@ -270,8 +269,11 @@ func unicastAdvice(res api.AddressResult, now string) string {
 	if res.Known || res.Here {
 		return "push a configuration that uses " + now + "; until then " + res.Name + " cannot own a VIP"
 	}
-	return fmt.Sprintf("to avoid an outage, run clusterctl drain %[1]s, add %[2]s to the host, push a "+
-		"configuration that uses the new address, then run clusterctl undrain %[1]s",
+	return fmt.Sprintf("to avoid an outage:\n"+
+		"    1. clusterctl drain %[1]s\n"+
+		"    2. add %[2]s to an interface of %[1]s\n"+
+		"    3. push a configuration that uses %[2]s\n"+
+		"    4. clusterctl undrain %[1]s",
 		shellescape.Quote(res.Name), now)
 }
 

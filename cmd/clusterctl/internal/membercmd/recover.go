@@ -59,8 +59,9 @@ this on both sides and says what to do.`,
 func confirmRecovery(c *cli.Session, res *api.RecoverResult) error {
 	what := fmt.Sprintf("%s would continue without %s", res.Name, strings.Join(res.Lost, ", "))
 	if !c.TTY || c.Output != "table" {
-		return &api.Error{Code: api.CodeUsage, Message: what + ":\n  " +
-			console.Clean(strings.Join(res.Known, "\n  ")),
+		return &api.Error{Code: api.CodeUsage,
+			Message: "recovery needs confirmation, because " + what + ":\n  " +
+				console.Clean(strings.Join(res.Known, "\n  ")),
 			Hint: fmt.Sprintf("nothing was changed; make sure that the other members are really down. If "+
 				"they are permanently lost: clusterctl recover --lost %s --yes",
 				shellescape.Quote(strings.Join(res.Lost, ",")))}

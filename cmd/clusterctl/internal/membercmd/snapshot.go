@@ -292,8 +292,9 @@ func showRestored(c *cli.Session, b *backup.Backup, plan *backup.Plan, ds config
 	for _, d := range ds {
 		console.Say(c.Err, "! %s\n  -> %s\n", console.Clean(d.String()), console.Clean(d.Hint))
 	}
-	console.Say(c.Err, "If this host is at fault, fix it before you start clusterd. If the configuration "+
-		"must change, start clusterd and push a corrected file. A push works even while this is the only "+
-		"director.\n  clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; clusterctl "+
+	console.Say(c.Err, "If this host lacks something, such as an interface or a script, add it before you "+
+		"start clusterd. To change the configuration instead, start clusterd and push a corrected file. "+
+		"You need not wait for the other directors to join.\n"+
+		"  clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; clusterctl "+
 		"push keepalived.conf\n\n")
 }

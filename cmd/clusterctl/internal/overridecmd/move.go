@@ -145,7 +145,7 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		return err
 	}
 	if len(plan.Moves) > 0 && !m.yes && !m.req.Undo { // confirming an override also confirms its undo
-		effects := append(moveLines(plan.Moves), sourcenat.List(plan.SourceNAT).Lines()...)
+		effects := append(m.lines(plan.Moves, "moves"), sourcenat.List(plan.SourceNAT).Lines()...)
 		if err := c.Confirm(strings.Join(effects, "; "), "Continue?", "add --yes"); err != nil {
 			return err
 		}
@@ -179,11 +179,16 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	took := time.Since(began)
 	awaitOverrides(ctx, cl, before.Orders)
 	return c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
-		for _, line := range moveLines(answer.Moves) {
+		verb := "moves"
+		if late != "" {
+			verb = "is due to move"
+		}
+		for _, line := range m.lines(answer.Moves, verb) {
 			console.Say(w, "%s\n", console.Clean(line))
 		}
 		for _, l := range answer.Late {
-			console.Say(w, "some clients may have lost their connections: %s\n", console.Clean(l))
+			console.Say(w, "some clients may have to reconnect, because connection sync was incomplete: %s\n",
+				console.Clean(l))
 		}
 		if answer.Unreached != "" {
 			console.Say(w, "! %s\n", console.Clean(answer.Unreached))
@@ -194,8 +199,8 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		case late != "":
 			console.Say(w, "not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
 		case broken.Certain():
-			console.Say(w, "moved after %.1f s, but clients of the virtual servers above must reconnect\n",
-				took.Seconds())
+			console.Say(w, "the VIPs moved after %.1f s, but clients must reconnect to the virtual servers "+
+				"listed above\n", took.Seconds())
 		case len(answer.Moves) > 0:
 			console.Say(w, "done after %.1f s\n", took.Seconds())
 		}
@@ -234,12 +239,18 @@ func awaitReturn(ctx context.Context, cl *api.Client, missing func(*health.Statu
 	return late, err
 }
 
-func moveLines(list []directors.Move) (lines []string) {
-	for _, m := range list {
-		line := fmt.Sprintf("%s (%s) moves from %s to %s", console.Name(m.Instance),
-			strings.Join(m.VIPs, ", "), m.From, cmp.Or(m.To, "the next director"))
-		if m.Back {
-			line += fmt.Sprintf(", and back when the override ends, because %s has the higher priority", m.From)
+// lines describes each move, with verb as its predicate.
+func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
+	override := "drain"
+	if m.req.Instance != "" {
+		override = "manual failover"
+	}
+	for _, mv := range list {
+		line := fmt.Sprintf("%s (%s) %s from %s to %s", console.Name(mv.Instance),
+			strings.Join(mv.VIPs, ", "), verb, mv.From, cmp.Or(mv.To, "the next director"))
+		if mv.Back {
+			line += fmt.Sprintf(" and will return when the %s ends (%s has the higher priority)", override,
+				mv.From)
 		}
 		lines = append(lines, line)
 	}

@@ -39,8 +39,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active, otherwise exit with status 7; use 0 for the first push. "+
-			"This skips the check that your file includes other users' changes")
+		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. "+
+			"With this flag, a push can overwrite other users' changes")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -52,8 +52,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 		"push even if it removes more than half of the services or real servers, or if a director that "+
 			"owns VIPs has a full disk")
 	f.DurationVar(&p.watch, "watch", -1,
-		"how long to watch the directors for regressions; 0 disables automatic rollback (default: until the "+
-			"changes have taken effect)")
+		"how long to watch the directors for regressions (default: until the changes have taken effect). "+
+			"Use 0 to disable automatic rollback")
 	f.StringVar(&p.req.Canary, "canary", "",
 		"run the configuration on director `NAME` alone first, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0, "roll back unless \"clusterctl confirm\" is run within this time")

@@ -41,9 +41,11 @@ func Rollback(c *cli.Session) *cobra.Command {
 				}
 			}
 			if n < 1 {
-				return api.Errorf(api.CodeUsage, "there is no generation before %d to roll back to", active.Number).
-					WithHint("rollback skips generations that were rolled back or have the same content as the " +
-						"active one; to choose one: clusterctl history, then clusterctl rollback --to NUMBER")
+				return api.Errorf(api.CodeUsage, "cannot roll back: generation %d has no usable predecessor",
+					active.Number).
+					WithHint("generations that were rolled back or are identical to the active one are " +
+						"skipped; to pick a generation yourself: clusterctl history, then " +
+						"clusterctl rollback --to NUMBER")
 			}
 			g, err := cl.Generation(ctx, n)
 			if err != nil {
@@ -69,7 +71,7 @@ func Rollback(c *cli.Session) *cobra.Command {
 	}
 	p.addFlags(cmd)
 	cmd.Flags().Int64Var(&to, "to", 0,
-		"generation `N` to restore (default: the previous one; repeat the command to go further back)")
+		"restore generation `N` (default: the previous one; repeat the command to go further back)")
 	c.CompleteFlag(cmd, "to", cli.GenerationNumbers)
 	return cmd
 }

@@ -91,9 +91,10 @@ func listVRIDs(st *health.Status) vridList {
 				Priority: h.Priority, VIPs: h.VIPs, Last: h.Last.Add(-n.Ahead)}
 			switch {
 			case h.Rejected != "":
-				x.Note = "CONFLICT with this cluster: its adverts are rejected (" + h.Rejected + ")"
+				x.Note = "CONFLICT: same VRID, but the directors reject this router's adverts (reason: " +
+					h.Rejected + ")"
 			case h.Ours:
-				x.Note = "takes part in this cluster's election"
+				x.Note = "competes with the directors for MASTER (normal while migrating from keepalived)"
 			}
 			l.VRIDs = append(l.VRIDs, x)
 		}
@@ -127,7 +128,7 @@ func sentByMember(st *health.Status, h node.HeardRouter) bool {
 
 func showVRIDs(w io.Writer, l vridList, now time.Time) {
 	tw := console.Table(w)
-	console.Say(tw, "VRID\tFAMILY\tWHO\tSEEN BY\tADDRESS\tMAC\tPRIORITY\tADDRESSES\tHEARD\tNOTE\n")
+	console.Say(tw, "VRID\tFAMILY\tWHO\tSEEN BY\tSENDER\tMAC\tPRIORITY\tVIPS\tHEARD\tNOTE\n")
 	for _, x := range l.VRIDs {
 		vips := strings.Join(x.VIPs, " ")
 		if len(x.VIPs) > 3 {

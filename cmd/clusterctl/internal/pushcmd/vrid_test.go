@@ -43,11 +43,11 @@ func TestVRIDList(t *testing.T) {
 	}}
 	var b strings.Builder
 	showVRIDs(&b, listVRIDs(st), now)
-	want := `VRID  FAMILY  WHO      SEEN BY  ADDRESS   MAC                PRIORITY  ADDRESSES                              HEARD      NOTE
+	want := `VRID  FAMILY  WHO      SEEN BY  SENDER    MAC                PRIORITY  VIPS                                   HEARD      NOTE
 1     ipv4    foreign  d1:eth0  10.0.0.9  02:00:00:00:00:09  200       10.0.0.1 10.0.0.2 10.0.0.3 and 1 more  4s ago
 51    ipv4    ours     d1:eth0  -         -                  150       10.0.0.100                             -          VI_1 MASTER
 51    ipv4    ours     d2:eth0  -         -                  100       10.0.0.100                             -          VI_1 BACKUP
-51    ipv4    foreign  d1:eth0  10.0.0.9  02:00:00:00:00:09  200       10.0.0.200                             2m10s ago  CONFLICT with this cluster: its adverts are rejected (addr_list)
+51    ipv4    foreign  d1:eth0  10.0.0.9  02:00:00:00:00:09  200       10.0.0.200                             2m10s ago  CONFLICT: same VRID, but the directors reject this router's adverts (reason: addr_list)
 52    ipv6    ours     d1:eth0  -         -                  150       fe80::100                              -          VI_6 BACKUP
 
 free (no adverts seen): 2 3 4 5 6 7 8 9 10 11

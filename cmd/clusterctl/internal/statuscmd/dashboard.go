@@ -37,7 +37,7 @@ dashboard switches to another director when the current one fails.`,
 		},
 	}
 	cmd.Flags().BoolVar(&link, "link", false,
-		"print a login link to the dashboard that the directors serve, for a browser on another machine")
+		"print a login link for a browser on another machine; the directors then serve the dashboard")
 	cmd.Flags().StringVar((*string)(&req.Role), "role", "",
 		"with --link: log in with this `role`: viewer, operator or admin (default: your own role)")
 	console.DurationVar(cmd.Flags(), &req.Lasts, "for", 12*time.Hour, "with --link: how long the login is valid")
@@ -116,8 +116,8 @@ func dashboardLink(ctx context.Context, c *cli.Session, req api.LinkRequest) err
 		for k, u := range l.URLs {
 			console.Say(w, "%-7s %s#%s\n", map[bool]string{true: "open", false: "or"}[k == 0], u, l.Token)
 		}
-		console.Say(w, "until   %s; anyone who opens the link is logged in as %s, and that login "+
-			"expires at %s\n", api.Day(l.Opened), l.Role.WithArticle(), api.Day(l.Ends))
+		console.Say(w, "note    the link must be opened before %s; anyone who opens it is logged in as %s "+
+			"until %s\n", api.Day(l.Opened), l.Role.WithArticle(), api.Day(l.Ends))
 	})
 }
 
@@ -127,9 +127,11 @@ func Top(c *cli.Session) *cobra.Command {
 		Long: `Show the live state of the cluster: problems, the owner of each VIP now and
 during the last hour, services, directors and events.
 
-Press Enter to see why something moved or failed, d to drain a director, or f to
-fail over a VIP to the next director. Without a terminal, top behaves like
-"status --watch".`,
+Select a row with the arrow keys. Tab jumps to the next section, v to the VIPs,
+s to the services and n to the directors. Press Enter to see why something moved
+or failed, d to drain a director, or f to fail over a VIP to the next director.
+
+Without a terminal, top behaves like "status --watch".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !c.TTY || c.Output != "table" {
 				return watchStatus(cmd.Context(), c)

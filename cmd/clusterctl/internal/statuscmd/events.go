@@ -89,8 +89,8 @@ func watchEvents(ctx context.Context, c *cli.Session, since time.Time, wanted fu
 		err := cl.Watch(ctx, since, func(n api.News) error {
 			switch {
 			case n.Silent != "":
-				console.Say(c.Err, "! %s does not answer, so its events are missing: %s\n", n.Node,
-					console.Clean(n.Silent))
+				console.Say(c.Err, "! %s; its events are missing\n",
+					console.Clean(api.NoAnswer(n.Node, n.Silent)))
 			case n.Entry == nil:
 				console.Say(c.Err, "- %s answers again\n", n.Node)
 			default:

@@ -68,19 +68,19 @@ func showStory(w io.Writer, s *why.Story) {
 		showEvidence(w, s)
 		return
 	case t.To == "MASTER" && s.From == t.Node:
-		console.Say(w, "%s returned to %s at %s, and no other director kept it in the meantime\n",
-			console.Name(t.Instance), t.Node, at)
+		console.Say(w, "%s became MASTER again on %s at %s; %s was also the previous owner\n",
+			console.Name(t.Instance), t.Node, at, t.Node)
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
 	case s.DuringStall():
-		console.Say(w, "%s moved to %s while %s was stalled, until %s; %s never left MASTER\n",
-			console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
+		console.Say(w, "%s moved to %s while %s was stalled, and moved back at %s; %s logged no state "+
+			"change\n", console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
 	case s.Stayed != "":
 		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)
 	case why.GaveWay(t):
-		console.Say(w, "%s was released by %s at %s after that director received adverts from another "+
-			"owner\n", console.Name(t.Instance), t.Node, at)
+		console.Say(w, "%s was released by %s at %s, when adverts from another owner arrived\n",
+			console.Name(t.Instance), t.Node, at)
 	case t.From == "MASTER" && s.Silent > 0:
 		console.Say(w, "%s was released by %s at %s; the current owner is unknown because %s not answer\n",
 			console.Name(t.Instance), t.Node, at, map[bool]string{true: "another director does",
@@ -98,7 +98,7 @@ func showStory(w io.Writer, s *why.Story) {
 		console.Say(w, "name        the instance was named %s at the time\n", console.Name(s.Called))
 	}
 	if u := s.Undone; u != nil {
-		console.Say(w, "earlier     moved from %s to %s at %s, because %s\n", u.From, u.Transition.Node,
+		console.Say(w, "earlier     moved from %s to %s at %s (%s)\n", u.From, u.Transition.Node,
 			u.Transition.Time.UTC().Format("15:04:05.000"), console.Clean(u.Because))
 	}
 	showEvidence(w, s)
