@@ -81,7 +81,7 @@ func TestStrangeRequest(t *testing.T) {
 		api.AsError(err).Code != api.CodeDenied {
 		t.Fatalf("got %v", err)
 	}
-	if s := text.String(); strings.Count(s, "with an unknown key") != 1 ||
+	if s := text.String(); strings.Count(s, "key is unknown") != 1 ||
 		!strings.Contains(s, "GET /api/v1/generations") || !strings.Contains(s, "from=127.") {
 		t.Errorf("the log says\n%s", s)
 	}

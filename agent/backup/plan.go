@@ -65,7 +65,8 @@ var categories = []category{
 	{identity.KeyRemoved, "removals", "removal records", false,
 		"they list the directors removed from the old cluster"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
-	{identity.KeyLogouts, "logouts", "dashboard logouts", false, "the old logins are no longer valid"},
+	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
+		"not needed, because the new cluster accepts no old login"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
 		"the old keys are still on the lost hosts, so the new cluster creates new keys"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},
@@ -208,14 +209,15 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 	for _, o := range list {
 		item := Item{Kind: "drain", What: "drain of " + o.Node, Count: 1}
 		if !o.Drains() {
-			item.Kind, item.What = "failover", fmt.Sprintf("failover of %s to %s", o.Instance, o.Node)
+			item.Kind, item.What = "failover", fmt.Sprintf("manual failover of %s to %s", o.Instance, o.Node)
 		}
 		switch {
 		case !o.Until.IsZero() && now.After(o.Until):
 			item.Note = "it expired at " + api.Day(o.Until)
 		case !o.Drains():
-			item.Note = fmt.Sprintf("the configured priorities apply after a restore; to fail over again: "+
-				"clusterctl failover %s --to %s", shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
+			item.Note = fmt.Sprintf("a restore returns to the configured priorities; to repeat the "+
+				"failover: clusterctl failover %s --to %s",
+				shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
 		default:
 			item.Note = "applies to the new director named " + o.Node
 			if !o.Until.IsZero() {

@@ -238,8 +238,7 @@ func explainSilence(err error, busy bool) (string, bool) {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE):
-		return "the member closed the connection without answering; it has too many connections or is " +
-			"stopping (see that member's log)", true
+		return "closed the connection: it is overloaded or stopping, see its log", true
 	case errors.As(err, &op):
 		return op.Err.Error(), busy
 	}

@@ -391,8 +391,8 @@ func (g *Group) authorize(c net.Conn, claimed cluster.Member) (address string, e
 		return "", err
 	}
 	if claimed.Name != name || claimed.ID != fm.Lives[name].ID {
-		return "", fmt.Errorf("the connection sync group lists another ID for %s; that director may have "+
-			"restarted", name)
+		return "", fmt.Errorf("this is not the current connection sync ID of %s; a director gets a new "+
+			"one at each restart", name)
 	}
 	return name, nil
 }

@@ -48,10 +48,10 @@ var kinds = map[Why]struct {
 			"block the address"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host uses the key of %s and claims to be another member",
 		"check that host for an intruder; then remove it with clusterctl member remove, and join it again"},
-	UnknownKey: {node.EventPortUnknown, 20, 20, "a host connects as a member with an unknown key",
+	UnknownKey: {node.EventPortUnknown, 20, 20, "a host claims to be a member, but its key is unknown",
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,
-		"a host sends member-only requests with an unknown key",
+		"refused API requests from a host whose key is unknown",
 		"check clusterctl member list. If the host is listed, it has just joined and no action is needed. " +
 			"Otherwise, block the source address"},
 	NoKey: {node.EventPortFlood, 120, 120, "clients without a member key are flooding the cluster port",

@@ -341,7 +341,7 @@ func (m *Messenger) conditions() {
 				continue
 			}
 			if name := o.name + " (" + o.wrong.Error() + ")"; o.by != "" {
-				relayed = append(relayed, name+", relayed by "+o.by)
+				relayed = append(relayed, name+", so "+o.by+" delivers them instead")
 			} else if isThrottled(o.wrong) {
 				throttled = append(throttled, name)
 			} else {
@@ -355,7 +355,7 @@ func (m *Messenger) conditions() {
 				"run clusterctl notify test"
 		}
 		if len(relayed) > 0 {
-			says = append(says, "this director cannot deliver notifications: "+strings.Join(relayed, ", "))
+			says = append(says, "this director cannot deliver notifications: "+strings.Join(relayed, "; "))
 			c.Todo = cmp.Or(c.Todo, "make the destination reachable from this director; then run "+
 				"clusterctl notify test here")
 		}

@@ -31,7 +31,7 @@ func (m *Messenger) look(ctx context.Context) *health.Status {
 	defer cancel()
 	err := completeServices(ctx, st, m.askPage)
 	if was := m.incomplete.Swap(err != nil); err != nil && !was {
-		m.cfg.Log.Warn("notifications may omit real servers: cannot list the unhealthy services", "error", err)
+		m.cfg.Log.Warn("notifications may be incomplete: cannot list the unhealthy services", "error", err)
 	}
 	return st
 }
@@ -53,7 +53,7 @@ func completeServices(ctx context.Context, st *health.Status, page pageFunc) err
 		return nil
 	}
 	if n := st.Counts.Partly + st.Counts.Dead; n > maxListed {
-		return fmt.Errorf("%d services are unhealthy, but at most %d real servers can be listed", n, maxListed)
+		return fmt.Errorf("%d services are unhealthy, and the limit is %d", n, maxListed)
 	}
 	var directors []string
 	for _, n := range st.Nodes {

@@ -45,8 +45,8 @@ var own = []family{
 		"number of directors that are MASTER for the instance, as known to this director; 0 means no " +
 			"owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"time spent in split brain, with two owners of the instance; time in a network partition is added " +
-			"when the partition heals"},
+		"time spent in split brain, with two owners of the instance; a split brain during a network " +
+			"partition is counted once the partition heals"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},
@@ -113,8 +113,8 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"with 'takeover quorum': least time left on the lease in the last minute; at 0, the fence blocks " +
-			"this director's VIPs"},
+		"with 'takeover quorum': how close this director's VIP lease came to expiring in the last minute; " +
+			"at 0, its VIPs are blocked"},
 	{"quorate_repairs_total", counter, "kind",
 		"changes to the host by other programs that clusterd has reverted"},
 
@@ -124,8 +124,8 @@ var own = []family{
 		"whether this director has finished its initial connection sync"},
 	{"quorate_flows_connections", gauge, "", "connections in this director's sync table, from all directors"},
 	{"quorate_flows_waiting", gauge, "", "connections waiting to be sent to the other directors"},
-	{"quorate_flows_lacking_changes", gauge, "", "changes to the connection table not yet applied to this " +
-		"director's kernel"},
+	{"quorate_flows_lacking_changes", gauge, "", "connection sync backlog: updates received but not yet " +
+		"applied to this director's kernel"},
 	{"quorate_flows_dropped_total", counter, "reason", "connections that were not synced"},
 	{"quorate_flows_vip_connections", gauge, "vip",
 		"connections to the VIP that are known to this director"},

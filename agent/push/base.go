@@ -92,7 +92,7 @@ func (p *push) knows() (n int64, how string, foreign bool) {
 		}
 	}
 	if r, ok := p.refusals.find(p.file()); ok && r > n {
-		n, how = r, "was refused before and still lacks the changes pushed since generation %d"
+		n, how = r, "still lacks the changes made after generation %d"
 	}
 	exact, found, pushed := n >= 0, false, false
 	for i := active.Number; i > 0 && i > active.Number-sourceHistory; i-- {
@@ -260,7 +260,7 @@ func (p *push) late(format string, args ...any) error {
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {
-			hint += fmt.Sprintf("; your file is identical to generation %d; to restore that generation: "+
+			hint += fmt.Sprintf(". Or restore generation %d, which is identical to your file: "+
 				"clusterctl rollback --to %d", i, i)
 			break
 		}

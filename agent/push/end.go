@@ -67,7 +67,7 @@ func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 				p.gen.Number,
 				p.req.Wait, list(e.Late, " (", ")", ", ")).
 				WithHint("those directors apply the generation as soon as they can; clusterctl status shows "+
-					"the progress. %s", p.wayBack())
+					"the progress%s", p.orRollBack())
 	case rollout.Missed:
 		return api.PushEvent{}, p.notReached(e.Missed)
 	case rollout.Returned:
@@ -152,7 +152,7 @@ func (p *push) tellLater() {
 		}
 		if delay > 0 {
 			p.emit(api.PushEvent{Step: "later", OK: true, Node: m.To, Detail: fmt.Sprintf(
-				"%s moves to %s when its preempt_delay of %v is over; to wait for such a move, push with "+
+				"%s moves to %s after the preempt_delay of %v; to wait for such a move, push with "+
 					"--watch %v", m.Instance, m.To,
 				delay, (delay + time.Minute).Truncate(time.Minute))})
 		}
@@ -173,13 +173,13 @@ func (p *push) unsure(err error) error {
 	if e.Code == api.CodeTimeout {
 		e.Code = api.CodeNoQuorum
 	}
-	e.Message = "the commit was not confirmed: " + e.Message
+	e.Message = "the push may or may not have been committed: " + e.Message
 	why, once := "cluster quorum was lost", "clusterctl status shows cluster quorum"
 	if e.Code == api.CodeStore {
 		why, once = "the store of this director failed", "clusterctl status shows that the store is open"
 	}
-	e.Hint = fmt.Sprintf("%s during the push, so the push may or may not take effect. Once %s, repeat the "+
-		"push with --id %s; the id prevents it from being committed twice", why, once, p.req.ID)
+	e.Hint = fmt.Sprintf("%s during the push. Once %s, repeat the push with --id %s; the id prevents it "+
+		"from being committed twice", why, once, p.req.ID)
 	return &e
 }
 
@@ -189,7 +189,7 @@ func (p *push) rolloutFailed(bad []rollout.Progress) error {
 		list(bad, ": ", "", "; "))
 	if slices.ContainsFunc(bad, func(d rollout.Progress) bool { return d.Unsaved }) {
 		return e.WithHint("the generation could not be saved to that director's disk. Fix the disk; "+
-			"clusterd retries automatically. %s", p.wayBack())
+			"clusterd retries automatically%s", p.orRollBack())
 	}
 	return e.WithHint("%s", p.wayBack())
 }
@@ -202,18 +202,26 @@ func (p *push) wayBack() string {
 	return "The generation was not rolled back; to roll back: clusterctl rollback"
 }
 
+// orRollBack ends the hint of a failure that a corrected file would not fix.
+func (p *push) orRollBack() string {
+	if p.gen.Number == 1 {
+		return ""
+	}
+	return ". " + p.wayBack()
+}
+
 // returned is the error of a push after which something got worse.
 func (p *push) returned(e rollout.End) error {
 	text := strings.Join(e.Worse[:min(len(e.Worse), 3)], "; ")
 	if more := len(e.Worse) - 3; more > 0 {
 		text += fmt.Sprintf("; and %d more", more)
 	}
+	state := "the cluster runs the previous configuration"
 	if late := append(e.Late, e.Failed...); len(late) > 0 {
-		text += "; the rollback is still pending on " + list(late, " (", ")", ", ")
+		state = "the previous configuration is not yet running on " + list(late, " (", ")", ", ")
 	}
 	return api.Errorf(api.CodeRollout, "generation %d was rolled back: %s", p.gen.Number, text).
-		WithHint("the cluster runs the previous configuration; fix the reported problem and push again. " +
-			"--watch 0 disables automatic rollback")
+		WithHint("%s; fix the reported problem and push again. --watch 0 disables automatic rollback", state)
 }
 
 // abandoned is the error of a push that cannot end its trial.

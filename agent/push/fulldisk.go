@@ -10,8 +10,7 @@ import (
 // errFull is what a push says of a director whose disk does not take it. It goes past that one as past
 // a director that is down, unless that one owns addresses: it would go on serving what is no longer
 // wanted, and what is new would have no owner.
-var errFull = errors.New("cannot save the configuration; this director will apply the push when its disk " +
-	"has free space")
+var errFull = errors.New("cannot save the configuration; will apply the push when its disk has free space")
 
 func isFull(d config.Diagnostic) bool { return d.Code == CannotSave }
 

@@ -131,13 +131,12 @@ func notSentTo(configs map[string]*config.Config, name string, in *config.Instan
 	}
 	d := config.Diagnostic{Severity: config.Error, Code: diagNotPeer, Pos: at, Keyword: "unicast_peer",
 		Nodes: lacking,
-		Message: fmt.Sprintf("vrrp_instance %s: %s would receive no adverts from %s, whose unicast_peer "+
-			"list lacks the address of %s (%s): there would be two owners",
-			in.Name, name, strings.Join(lacking, ", "), name, addr),
+		Message: fmt.Sprintf("vrrp_instance %s: %s (%s) is missing from unicast_peer on %s; %s would miss "+
+			"adverts and become a second owner",
+			in.Name, name, addr, strings.Join(lacking, ", "), name),
 		Hint: "add to unicast_peer: " + strings.Join(lines, " and ")}
 	if unknown {
-		d.Hint += fmt.Sprintf("; clusterd cannot detect NAT, so add this address even if the NAT address "+
-			"of %s is already listed", name)
+		d.Hint += fmt.Sprintf("; if %s is behind NAT, list both its own and its translated address", name)
 	}
 	return d, true
 }

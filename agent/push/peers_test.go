@@ -36,16 +36,17 @@ func TestCheckPeers(t *testing.T) {
 	}{
 		{what: "complete", peers: []int{1, 2, 3, 4}},
 		{what: "a newcomer is missing everywhere", peers: []int{1, 2, 3}, severity: config.Error,
-			want: "d4 would receive no adverts from d1, d2, d3, whose unicast_peer list lacks the address of d4 (192.0.2.4)",
+			want: "d4 (192.0.2.4) is missing from unicast_peer on d1, d2, d3; d4 would miss adverts",
 			hint: "add to unicast_peer: @^d4 192.0.2.4"},
 		{what: "missing on one", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4",
 			to: "@d1 192.0.2.4\n        @d3 192.0.2.4", severity: config.Error,
-			want: "d4 would receive no adverts from d2,", hint: "add to unicast_peer: @d2 192.0.2.4"},
+			want: "d4 (192.0.2.4) is missing from unicast_peer on d2;",
+			hint: "add to unicast_peer: @d2 192.0.2.4"},
 		{what: "by another address of its own", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4", to: "@^d4 192.0.3.4"},
 		{what: "perhaps translated", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4", to: "@^d4 198.51.100.4", severity: config.Error,
-			want: "d4 would receive no adverts from d1, d2, d3",
-			hint: "add to unicast_peer: @^d4 192.0.2.4; clusterd cannot detect NAT, so add this " +
-				"address even if the NAT address of d4 is already listed"},
+			want: "d4 (192.0.2.4) is missing from unicast_peer on d1, d2, d3",
+			hint: "add to unicast_peer: @^d4 192.0.2.4; if d4 is behind NAT, list both its own and its " +
+				"translated address"},
 		{what: "translated, and named by its own address too", peers: []int{1, 2, 3, 4}, from: "@^d4 192.0.2.4",
 			to: "@^d4 192.0.2.4\n        @^d4 198.51.100.4"},
 	} {

@@ -245,7 +245,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 		if i < 0 {
 			i = len(p.opinions)
 			p.opinions = append(p.opinions,
-				opinion{name: m.Name, err: api.Errorf(api.CodeTimeout, "it has not answered in time")})
+				opinion{name: m.Name, err: api.Errorf(api.CodeTimeout, "timed out")})
 		}
 		if p.opinions[i].err == nil {
 			p.must[m.Name] = true
@@ -264,7 +264,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	for _, o := range p.opinions {
 		e := api.PushEvent{Step: "ask", Node: o.name, OK: o.err == nil}
 		if o.err != nil {
-			e.Detail = "does not answer; will receive the push when back online: " + api.AsError(o.err).Message
+			e.Detail = fmt.Sprintf("does not answer; will receive the push when back online (%s)",
+				api.AsError(o.err).Message)
 		} else {
 			mine := config.Diagnostics{}
 			for _, d := range found {
@@ -325,7 +326,7 @@ func progress(r health.Report, n int64) rollout.Progress {
 		return is(rollout.Silent, "does not answer: "+r.Err)
 	case n == 0 || r.Status.Generation.Saved < n:
 		if why := cutOff(r.Status); why != "" {
-			return is(rollout.Silent, "will receive the push when back in sync with the cluster: "+why)
+			return is(rollout.Silent, why+"; will receive the push when back in sync with the cluster")
 		}
 	}
 	for _, in := range r.Status.Instances {
@@ -368,11 +369,11 @@ func cutOff(st *api.NodeStatus) string {
 	case st.StoreError != "":
 		return st.StoreError
 	case !st.Store.HasQuorum:
-		return "it cannot reach the cluster leader"
+		return "cannot reach the cluster leader"
 	}
 	for _, x := range st.Store.Refused {
 		if x.Member != "" {
-			return "it rejects messages from " + x.Member + ": " + x.Reason
+			return "rejects messages from " + x.Member + ": " + x.Reason
 		}
 	}
 	return ""

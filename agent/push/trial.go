@@ -51,7 +51,7 @@ func (p *push) terms() (*rollout.Terms, error) {
 			return nil, err
 		}
 		p.early = append(p.early, api.PushEvent{Step: "trial",
-			Detail: "some directors do not support provisional pushes: all directors apply the " +
+			Detail: "skipped, because some directors do not support provisional pushes; all apply the " +
 				"configuration at once, without automatic rollback"})
 		return nil, nil
 	}
@@ -230,9 +230,10 @@ func (p *push) order(all []rollout.Progress) error {
 		}
 		if from == "" {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from a VRRP router that does not answer: there would be two owners",
+				"%s would take %s from a VRRP router that is not a reachable cluster member, so both would "+
+					"hold the VIP",
 				d.Member, addr).WithHint("nothing was changed; clusterctl status shows the router. Push " +
-				"again when that router answers or no longer holds the VIP")
+				"again when that router is a reachable member or no longer holds the VIP")
 		}
 	}
 	return nil

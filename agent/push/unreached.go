@@ -85,9 +85,8 @@ func (p *push) notReached(names []string) error {
 	return api.Errorf(api.CodeRollout,
 		"generation %d is committed, but has not reached %s, which is still running and sending adverts",
 		p.gen.Number, strings.Join(names, "; ")).
-		WithHint("allow TCP connections to that director's cluster port (clusterctl status shows what is "+
-			"wrong). The director then receives the generation automatically. Until then new VIPs have "+
-			"no owner. %s", p.wayBack())
+		WithHint("new VIPs have no owner until that director receives the generation. Allow TCP connections "+
+			"to its cluster port (see clusterctl status), and it catches up automatically%s", p.orRollBack())
 }
 
 // outranks says what a director that does not answer takes from the others once these have their

@@ -96,7 +96,7 @@ func TestAllVRIDsForged(t *testing.T) {
 	}
 	got := CheckVRIDs(cfg, heard, nil, nobody, "d1", false)
 	if len(got) != 1 || got[0].Severity != config.Warning ||
-		!strings.Contains(got[0].Hint, "find the sender") {
+		!strings.Contains(got[0].Hint, "Find the sender") {
 		t.Errorf("%+v", got)
 	}
 	if got = CheckVRIDs(cfg, heard[:200], nil, nobody, "d1", false); len(got) != 1 ||

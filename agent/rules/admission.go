@@ -40,9 +40,10 @@ func (w write) token(hash string, value []byte) error {
 	switch {
 	case len(hash) != 64 || strings.Trim(hash, "0123456789abcdef") != "":
 		return errors.New("the store key does not end in a valid join token hash")
-	case t.Left < 1 || t.Left > identity.MaxTokenUses || len(t.Admitted) > 0:
-		return fmt.Errorf("invalid new join token: it has %d uses left and has already admitted %d hosts",
-			t.Left, len(t.Admitted))
+	case t.Left < 1 || t.Left > identity.MaxTokenUses:
+		return fmt.Errorf("a new join token must allow 1 to %d uses, not %d", identity.MaxTokenUses, t.Left)
+	case len(t.Admitted) > 0:
+		return errors.New("a new join token must not list hosts that have already used it")
 	case !t.Expires.After(t.Created.Add(-time.Second)) ||
 		t.Expires.Sub(t.Created) > identity.MaxTokenLife+time.Second:
 		return fmt.Errorf("invalid join token lifetime (%s to %s): it must be positive and at most %s",

@@ -31,7 +31,7 @@ var ErrMigrated = errors.New("the cluster has migrated to another store")
 // ended refuses everything after the last write of a store.
 func ended(state *cluster.Machine) error {
 	if _, over := state.Get(KeyNext); over && ruled(state) >= 2 {
-		return ErrMigrated
+		return fmt.Errorf("the write was refused because %w; try again", ErrMigrated)
 	}
 	return nil
 }

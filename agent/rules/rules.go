@@ -176,8 +176,7 @@ func (w write) push() error {
 	}
 	switch {
 	case !seen || !free || active.ModRev != rev:
-		return errors.New("a push must check the current revisions of the active generation and the " +
-			"new generation")
+		return errors.New("the push lacks a valid check against concurrent pushes")
 	case ptr.Number != last.Number+1:
 		return fmt.Errorf("generation %d cannot follow generation %d", ptr.Number, last.Number)
 	}
@@ -208,8 +207,8 @@ func (w write) push() error {
 	case w.p.By == nil:
 		return nil
 	case len(deleted) > 0 && g.Time.After(w.Now().Add(24*time.Hour)): // clocks differ
-		return fmt.Errorf("the push is dated %s, more than a day in the future, so it may not delete old "+
-			"generations; check the clock", api.Day(g.Time))
+		return fmt.Errorf("the push could expire old generations early: it is dated %s, more than a day in "+
+			"the future; check the clocks of both directors", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
 		return errors.New("the generation has no id, or its id or message is too long or not printable")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):

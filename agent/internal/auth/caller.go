@@ -177,7 +177,8 @@ func (a *Authenticator) Deny(r *http.Request, role, needs api.Role) *api.Error {
 	if said := a.Store.LostMessage(k); said != "" {
 		e.Message += "; " + said
 	} else if k != (cluster.Key{}) && !former { // a removed member is recorded when it connects
-		a.Gate.Reject(inbound.StrangeRequest, "", r.Method+" "+api.OneLine(r.URL.Path, 100), r.RemoteAddr)
+		a.Gate.Reject(inbound.StrangeRequest, "",
+			"access denied: "+r.Method+" "+api.OneLine(r.URL.Path, 100), r.RemoteAddr)
 	}
 	return e
 }

@@ -111,7 +111,7 @@ func (a *Authenticator) LogOut(ctx context.Context, t browser.Ticket) error {
 	}
 	if err != nil {
 		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but the directors could not "+
-			"revoke the login: %v",
+			"revoke the login (%v)",
 			err).WithHint("anyone who copied the session token can use it until %s. To revoke it sooner, "+
 			"replace the key you logged in with: clusterctl user rekey for a user, or clusterctl member "+
 			"rekey for root",

@@ -22,7 +22,7 @@ func TestHandover(t *testing.T) {
 		d1, d2 api.Flows
 		want   string // empty: the addresses can move
 	}
-	const lacks = "d2 lacks the latest connections"
+	const lacks = "d2 did not receive the latest connections in time"
 	for name, looks := range map[string][]look{
 		"it has all": {{owner(100, 0), next(100), ""}},
 		"it gets them, while new ones come": {{owner(100, 0), next(90), lacks},
@@ -36,7 +36,8 @@ func TestHandover(t *testing.T) {
 		"it has just started": {{owner(100, 0), api.Flows{Joined: true, Rev: 100, Injected: 100},
 			"d2 has just started and has not finished its initial connection sync"}},
 		"the owner is alone": {{api.Flows{Caught: true}, next(100),
-			"d2 lacks connections because d1 is not in the connection sync group"}},
+			"d2 did not receive the connections of the old owner d1, which is not in the connection sync " +
+				"group"}},
 		"it shares none":        {{owner(100, 0), api.Flows{Off: "no IPVS"}, ""}},
 		"the owner shares none": {{api.Flows{Off: "no IPVS"}, next(0), ""}},
 	} {

@@ -36,9 +36,9 @@ func (s *Server) newDashboard(addr net.Addr) *dashboard {
 	d := &dashboard{s: s, certs: browser.Certificates{Dir: s.Self.Dir}, conns: inbound.NewQueue(addr),
 		calls: inbound.NewQueue(addr)}
 	d.certs.Unusable = func(err error) {
-		s.Self.Log.Warn("the dashboard uses a self-signed certificate", "error", err, "next",
-			"put the certificate and key into the file named in the error, and make the file readable by "+
-				"the user \"quorate\"")
+		s.Self.Log.Warn("cannot load the dashboard's certificate; using a self-signed one", "error", err,
+			"next", "the file named in the error must contain your certificate and its key, and be "+
+				"readable by the user \"quorate\"")
 	}
 	d.transport = &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		near, far := net.Pipe()

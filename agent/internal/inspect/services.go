@@ -89,8 +89,8 @@ func connsRequest(r *http.Request) (q api.ConnsRequest, err error) {
 	q.State, q.Node = v.Get("state"), v.Get("node")
 	if most := v.Get("most"); most != "" {
 		if q.Most, err = strconv.Atoi(most); err != nil || q.Most < 0 || q.Most > api.MaxConns {
-			return q, api.Errorf(api.CodeUsage, "invalid \"most\" parameter %q: expected a number from 0 "+
-				"to %d", most, api.MaxConns)
+			return q, api.Errorf(api.CodeUsage, "invalid connection limit most=%q: expected a number from "+
+				"0 to %d", most, api.MaxConns)
 		}
 	}
 	if len(q.State) > maxPattern {

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -40,8 +41,8 @@ func (d *Duties) RaiseSchema(ctx context.Context, st cluster.Store) {
 				_, err := st.Txn(tctx, cluster.CompareAndSwap(rules.KeyVersion, kv.ModRev, v))
 				cancel()
 				if err == nil {
-					d.Self.Log.Info("upgraded the store schema, because all members support the new "+
-						"version", "rules", v)
+					d.Self.Log.Info(fmt.Sprintf("upgraded the store schema to version %d, because all "+
+						"members support it", v), "rules", v)
 				} else {
 					d.Self.Log.Warn("cannot upgrade the store schema; retrying", "error", err)
 				}

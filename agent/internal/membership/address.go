@@ -154,25 +154,25 @@ func (s *Service) switchAddress(was *identity.Identity) {
 // uses the port.
 func (s *Service) reportReachability(id *identity.Identity, failed error) {
 	c := node.Condition{Kind: node.EventPortAddress}
+	change := "clusterctl member address " + shellescape.Quote(id.Name) + " IP"
 	switch host := api.HostOf(id.Self()); {
 	case !hasAddress(host):
 		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: the host does not "+
 			"have that address", id.Address)
+		c.Todo = "if the host's address has changed permanently, run: " + change
+		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
+			c.Todo = fmt.Sprintf("a change to %s is pending: add that address to the host, or choose "+
+				"another one: %s", next, change)
+		}
 	case failed != nil:
 		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: %v", id.Address, failed)
+		c.Todo = "fix that error, or choose another address or port: " + change + ":PORT"
 	}
 	if isTaken(failed) { // any local user can take the port while clusterd is stopped
 		_, port, _ := net.SplitHostPort(id.Address)
 		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: another program "+
 			"is using that port", id.Address)
 		c.Todo = fmt.Sprintf("stop that program; to find it, run as root on %s: ss -ltnp sport = :%s", id.Name, port)
-	} else if c.Text != "" {
-		c.Todo = fmt.Sprintf("if the host's address has changed permanently, run: clusterctl member "+
-			"address %s IP",
-			shellescape.Quote(id.Name))
-		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
-			c.Todo = fmt.Sprintf("add the new address %s to the host; %s", next, c.Todo)
-		}
 	}
 	if id.Next != "" {
 		s.Peers.PublishAddress(id.Next) // for members that have started since

@@ -147,7 +147,8 @@ func notRemoved(name string, err error) error {
 	case errors.As(err, &elsewhere): // it already has a hint
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
-		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %s", name, needed).
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed: the remaining members would have no "+
+			"majority without %s, which cannot be reached", name, which).
 			WithHint("start clusterd on %s first; or, if it is permanently lost, remove it first: "+
 				"clusterctl member remove %s",
 				which, shellescape.Quote(needed.Silent[0]))
@@ -165,9 +166,9 @@ func notRemoved(name string, err error) error {
 // notReplicated is the error for a removal that has happened but has not reached a majority.
 func notReplicated(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
-		"%s is removed, but the removal has not reached a majority of the remaining members yet: %v",
+		"the removal of %s is incomplete until a majority of the remaining members stores it (%v)",
 		name, err).
-		WithHint("until then, %[1]s could still act as a member. Keep the removed host off the network, "+
+		WithHint("%[1]s could still act as a member. Keep it off the network, "+
 			"start clusterd on the missing directors, then repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
 }

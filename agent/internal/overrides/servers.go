@@ -123,7 +123,7 @@ func Read[T interface{ Check() error }](ctx context.Context, st cluster.Store,
 		return nil, 0, nil
 	}
 	if err != nil {
-		return nil, 0, fmt.Errorf("cannot read the overrides: %w", err)
+		return nil, 0, fmt.Errorf("cannot access the cluster store: %w", err)
 	}
 	if json.Unmarshal(kv.Value, &list) != nil ||
 		slices.ContainsFunc(list, func(o T) bool { return o.Check() != nil }) {

@@ -126,7 +126,7 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 	if e.Code != api.CodeNoQuorum || req.Undo {
 		return e
 	}
-	e.Hint = "the request cannot be stored without cluster quorum, so no VIP has moved. "
+	e.Hint = "no VIP has moved: drain and failover need cluster quorum. "
 	var electing []string
 	for _, x := range d.List {
 		if x.Instances != nil {
@@ -134,10 +134,10 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 		}
 	}
 	if len(electing) > 1 {
-		e.Hint += "Stopping a director also hands over its VIPs: systemctl stop clusterd"
+		e.Hint += "To move the VIPs off a director without quorum, run there: systemctl stop clusterd"
 	} else {
-		e.Hint += "No other director is available to take over a VIP: keep clusterd running on " +
-			strings.Join(electing, "") + " until clusterctl status shows a second director"
+		e.Hint += "Keep clusterd running on " + strings.Join(electing, "") +
+			" until clusterctl status shows a second director that can take over"
 	}
 	return e
 }

@@ -72,10 +72,12 @@ func (s *Service) HandleRecover(r *http.Request) (any, error) {
 	// The tokens name the lost members, which would admit a new host to the old cluster.
 	if err := localstore.RevokeTokens(r.Context(), st, cluster.Op{Key: identity.KeyRecovered,
 		Value: cluster.JSON(rec)}); err != nil {
-		return nil, fmt.Errorf("the cluster was recovered, but its join tokens could not be revoked: %w", err)
+		return nil, api.Errorf(api.AsError(err).Code,
+			"the cluster was recovered, but its join tokens could not be revoked: %v", err).
+			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
-	s.Self.Log.Warn("this director continues as the only member", "lost", names, "known", known, "kept", kept,
-		"by", s.Auth.Author(r, ""))
+	s.Self.Log.Warn("this director continues as the only member; a copy of the old store was kept",
+		"lost", names, "known", known, "kept", kept, "by", s.Auth.Author(r, ""))
 	return api.RecoverResult{Name: self.Name, Lost: names, Generation: localstore.ActiveNumber(st), Kept: kept,
 		Known: known}, nil
 }
@@ -121,12 +123,13 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 	for _, rep := range reports {
 		if rep.Denied {
 			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, but does not recognize "+
-				"%s as a member",
+				"this director (%s) as a member",
 				rep.Member.Name, self.Name).
 				WithHint("to check whether %s is still a member: clusterctl status", self.Name)
 		}
 		if rep.Status != nil && rep.Member.ID != self.ID {
-			return api.Errorf(api.CodeConflict, "%s answers: it is not lost", rep.Member.Name).
+			return api.Errorf(api.CodeConflict, "%s is not lost: it is running and reachable",
+				rep.Member.Name).
 				WithHint("wait a few seconds for the members to elect a leader. To recover without %s, "+
 					"first stop clusterd on that member and empty its state directory", rep.Member.Name)
 		}

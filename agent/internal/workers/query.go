@@ -19,8 +19,12 @@ import (
 func (s *Set) Ask(ctx context.Context, kind string, q supervisor.Question, to any) error {
 	w, name := s.find(kind), s.self.Name()
 	if w == nil {
-		return api.Errorf(api.CodeNotFound, "no %s worker runs on %s", kind,
-			name).WithHint("clusterd was started with -P (VRRP only) or -C (health checks and IPVS only)")
+		flag := "-P (VRRP only)"
+		if kind == VRRP {
+			flag = "-C (health checks and IPVS only)"
+		}
+		return api.Errorf(api.CodeNotFound, "no %s worker runs on %s", kind, name).
+			WithHint("clusterd was started with %s", flag)
 	}
 	err := w.asker.Ask(ctx, w.conn.Send, q, to)
 	if errors.Is(err, host.ErrNoAnswer) {
@@ -43,7 +47,7 @@ func (s *Set) askRoot(ctx context.Context, q supervisor.Question, to any) error 
 			return w.asker.Ask(ctx, w.conn.Send, q, to)
 		}
 	}
-	return errors.New("no other clusterd worker is running")
+	return errors.New("this needs the vrrp or the checker worker, and neither is running")
 }
 
 // Networks lists the interfaces of a network namespace. Only root can enter one.
