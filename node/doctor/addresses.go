@@ -34,12 +34,14 @@ func addressChecks() []Check {
 			"this director accepts packets for the VIP even when it is not the owner",
 			(*patient).checkLoopback},
 		{"nonlocal-bind",
-			"net.ipv4.ip_nonlocal_bind, if a program listens on a VIP or a file under /etc names a VIP",
+			"net.ipv4.ip_nonlocal_bind, if a VIP is used by a listening program or appears in a file " +
+				"under /etc",
 			"the program cannot start on a backup, so the service is down after a failover",
 			(*patient).checkNonlocal},
 		{"cloud",
-			"Whether the host runs in a cloud, or on VMware with use_vmac",
-			"cloud and VMware networks may not deliver adverts or gratuitous ARP",
+			"Whether the host runs in a cloud, or on VMware with use_vmac; such networks may drop adverts " +
+				"or gratuitous ARP",
+			"clients may not reach the VIP after a failover",
 			(*patient).checkCloud},
 		{"loss",
 			"Packet loss to the other directors",
@@ -121,9 +123,10 @@ func (p *patient) checkRedirects() {
 		}
 		p.add(Warning, setSysctl("net.ipv4.conf.all.send_redirects=0",
 			dotted("net/ipv4/conf/"+dev+"/send_redirects")+"=0"),
-			"send_redirects is on, and real server %s is in the same subnet as its VIP", r.Addr.V).Note =
-			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0. If clients are in that " +
-				"subnet too, use lvs_method DR"
+			"send_redirects is on, and real server %s is in the same subnet as VIP %s",
+			r.Addr.V, v.Addr.V).Note =
+			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0. If clients are in the " +
+				"VIP's subnet too, use lvs_method DR"
 	})
 }
 
@@ -209,7 +212,7 @@ func (p *patient) checkNonlocal() {
 }
 
 // clouds are vendors of machines whose network has no multicast and goes by no gratuitous ARP.
-var clouds = []string{"Amazon EC2", "Google", "Microsoft Corporation", "Alibaba Cloud", "Tencent Cloud",
+var clouds = []string{"Amazon EC2", "Google", "Microsoft Azure", "Alibaba Cloud", "Tencent Cloud",
 	"DigitalOcean", "Hetzner",
 	"Huawei Cloud", "OracleCloud", "OVH", "Vultr", "Linode"}
 
@@ -228,13 +231,15 @@ func (p *patient) checkCloud() {
 		if !strings.HasPrefix(p.Vendor, c) {
 			continue
 		}
-		h, found := Remark, "this host runs on %s, whose network ignores gratuitous ARP"
-		if multicast {
-			h, found = Critical,
-				"this host runs on %s, whose network has no multicast and ignores gratuitous ARP"
+		const script = "add a notify_master script that moves the VIP with the cloud provider's command"
+		if !multicast {
+			p.add(Remark, "", "this host runs in a cloud (%s) that ignores gratuitous ARP", c).Note = script
+			continue
 		}
-		p.add(h, "", found, c).Note = "add unicast_peer to each vrrp_instance, and add a notify_master " +
-			"script that moves the VIP with the cloud provider's command"
+		f := p.add(Critical, "",
+			"this host runs in a cloud (%s) that has no multicast and ignores gratuitous ARP", c)
+		f.Why = "adverts do not reach the other directors, and " + f.Why
+		f.Note = "add unicast_peer to each vrrp_instance, and " + script
 	}
 	if virtual != "" && strings.HasPrefix(p.Vendor, "VMware") {
 		p.add(Warning, "", "vrrp_instance %s has use_vmac, and this host runs on VMware", virtual).Note =

@@ -19,7 +19,7 @@ func hostChecks() []Check {
 	return []Check{
 		{"other-vrrp",
 			"Other VRRP daemons on this host, such as keepalived",
-			"the daemons do not receive each other's adverts, so both may own the VIP",
+			"that daemon and clusterd do not receive each other's adverts, so both may own the VIP",
 			(*patient).checkOthers},
 		{"clock",
 			"Whether the clock is synchronized by NTP",
@@ -52,8 +52,8 @@ func (p *patient) checkOthers() {
 	fence := func(d firewall.Dump) bool { return d.Program == "nft" && strings.Contains(d.Text, `"quorate-fence"`) }
 	if p.Running == nil && slices.ContainsFunc(p.Firewall, fence) {
 		p.add(Critical, "nft delete table arp quorate-fence; nft delete table inet quorate-fence",
-			"%s runs VRRP on this host, but nftables still has the rules of a clusterd that died",
-			p.OtherVRRP).Why = "this host does not answer for the VIPs that clusterd owned"
+			"clusterd died and left nftables rules that block its VIPs").Why =
+			p.OtherVRRP + " cannot serve those VIPs on this host"
 	}
 	if p.runsNothing() || p.Running == nil {
 		return // the other daemon serves until clusterd does
@@ -63,9 +63,9 @@ func (p *patient) checkOthers() {
 		fix = p.Config.StopKeepalived()
 	}
 	f := p.add(Warning, fix, "%s runs VRRP on this host", p.OtherVRRP)
-	f.Note = "stop the other VRRP daemon on the backups first and on the owner last"
+	f.Note = "do this on the backups first and on the owner last"
 	if fix == "" {
-		f.Note = "remove VRRP from its configuration; " + f.Note
+		f.Note = "stop that daemon and remove VRRP from its configuration; " + f.Note
 	}
 }
 
@@ -106,21 +106,26 @@ func (p *patient) checkDisk() {
 		return
 	}
 	if d.Volatile {
-		p.add(Critical, "", "%s is on a memory file system and is lost at reboot",
-			d.Path).Note = "start clusterd with --state-dir on a disk"
+		f := p.add(Critical, "", "%s is on a memory file system and is lost at reboot", d.Path)
+		f.Why, f.Note = "this director will lose its key and its saved configurations",
+			"start clusterd with --state-dir on a disk"
 	}
+	const cannotSave = "this director cannot save a pushed configuration"
 	switch {
 	case d.ReadOnly:
-		p.add(Critical, "", "the file system of %s is read-only", d.Path).Note =
-			"dmesg shows the cause; after fixing it, run mount -o remount,rw $(df --output=target " + d.Path +
-				" | tail -1)"
+		f := p.add(Critical, "", "the file system of %s is read-only", d.Path)
+		f.Why = cannotSave
+		f.Note = "dmesg shows the cause; after fixing it, run mount -o remount,rw $(df --output=target " +
+			d.Path + " | tail -1)"
 	case d.Free < diskLeast:
-		p.add(Warning, "", "%s has %d MB left", d.Path, d.Free>>20).Note =
-			"to find what uses the space, run du -xhd2 / | sort -h | tail; to shrink the system journal, " +
-				"run journalctl --vacuum-size=200M"
+		f := p.add(Warning, "", "%s has %d MB left", d.Path, d.Free>>20)
+		f.Why = "if the disk fills up, " + cannotSave
+		f.Note = "to find what uses the space, run du -xhd2 / | sort -h | tail; to shrink the system " +
+			"journal, run journalctl --vacuum-size=200M"
 	case d.Inodes < inodesLeast:
-		p.add(Warning, "", "the file system of %s has %d inodes left", d.Path, d.Inodes).Note =
-			"delete unneeded files; to find them, run du -x --inodes -d2 / | sort -n | tail"
+		f := p.add(Warning, "", "the file system of %s has %d inodes left", d.Path, d.Inodes)
+		f.Why = "if the inodes run out, " + cannotSave
+		f.Note = "delete unneeded files; to find them, run du -x --inodes -d2 / | sort -n | tail"
 	}
 }
 

@@ -22,10 +22,9 @@ func kernelChecks() []Check {
 			"the parts of the configuration that need the module cannot be applied",
 			(*patient).checkModules},
 		{"nftables",
-			"Kernel support for nftables, which blocks this host's VIPs after clusterd has failed (the nft " +
-				"program is not required)",
-			"if clusterd crashes or hangs, this host keeps answering for its VIPs after a takeover, as it " +
-				"would with keepalived",
+			"Whether the kernel supports nftables (the nft program is not required)",
+			"if clusterd crashes or hangs, nothing stops this host from answering for its VIPs after a " +
+				"takeover (as with keepalived)",
 			(*patient).checkNFTables},
 		{"ipvs-settings",
 			"Whether the net.ipv4.vs.* sysctls have the values that clusterd needs",
@@ -108,11 +107,10 @@ func (p *patient) checkNFTables() {
 		}
 	}
 	if len(leased) > 0 {
-		f := p.add(Critical, "", "without nftables, the leases of \"takeover quorum\" cannot be enforced "+
-			"for %s",
+		f := p.add(Critical, "", "\"takeover quorum\" cannot be enforced for %s without nftables",
 			some(leased))
-		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering for the VIPs after its "+
-			"lease has expired", note
+		f.Why, f.Note = "if clusterd crashes or hangs, this host keeps answering for the VIPs after "+
+			"another director has taken over", note
 	}
 }
 

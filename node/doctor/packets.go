@@ -31,8 +31,8 @@ func packetChecks() []Check {
 			"the directors lose the cluster quorum, and pushes fail",
 			(*patient).filterCluster},
 		{"ping-filter",
-			"Firewall rules and icmp_echo_ignore_all for pings between directors, if an instance has fast takeover",
-			"fast takeover probes the owner's host with pings; without replies, a takeover waits for the " +
+			"Firewall rules and icmp_echo_ignore_all for pings between directors (only with fast takeover)",
+			"backups cannot use pings to detect a dead owner early, so a takeover waits for the " +
 				"master-down interval",
 			(*patient).filterPings},
 		{"service-filter",
@@ -183,7 +183,7 @@ func (p *patient) filterPings() {
 				from, to = peer.Addr, p.own(dev, peer.Addr)
 			}
 			for _, m := range [][2]string{{"echo-request", "new"}, {"echo-reply", "established"}} {
-				what := fmt.Sprintf("ICMP %s on %s, which fast takeover of %s needs", m[0], dev, i.Name)
+				what := fmt.Sprintf("ICMP %s on %s (vrrp_instance %s)", m[0], dev, i.Name)
 				p.passes(Warning, firewall.Packet{Hook: firewall.Input, In: dev, Src: from, Dst: to, Proto: proto,
 					ICMP: m[0], State: m[1]}, "incoming "+what)
 				p.passes(Warning, firewall.Packet{Hook: firewall.Output, Out: dev, Src: to, Dst: from, Proto: proto,
@@ -245,8 +245,12 @@ func (p *patient) filterServices() {
 		k.Flags, k.State = "ack", second
 		for _, r := range v.RealServers {
 			if r.LBKind.V != "NAT" {
-				p.passes(Critical, k, what+" after the SYN (conntrack does not see the replies, which "+
-					"bypass this director)")
+				before := len(p.found)
+				p.passes(Critical, k, what+" after the SYN")
+				for n := before; n < len(p.found); n++ {
+					p.found[n].Why = "clients cannot reach the service: replies bypass this director, so " +
+						"conntrack never sees a connection as established"
+				}
 				return
 			}
 		}

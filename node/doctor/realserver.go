@@ -24,7 +24,7 @@ func OnRealServers() []Check {
 			(*patient).serverAddress},
 		{"server-tunnel",
 			"For tunnels: rp_filter and the TCP segment size (MSS) advertised to clients",
-			"decapsulated packets or large packets are dropped",
+			"client packets that are sent through the tunnel are dropped",
 			(*patient).serverTunnel},
 		{"server-filter",
 			"Firewall rules for the service and for tunnel packets",
@@ -120,10 +120,12 @@ func (p *patient) serverTunnel() {
 			p.add(Critical, setSysctl("net.ipv4.conf."+dev+".rp_filter=2"), "rp_filter is strict on %s", dev)
 		}
 		if out := p.Interfaces[p.Default]; out.MTU <= 1500 && (p.MSS == 0 || p.MSS > tunnelMSS) {
-			p.add(Warning, fmt.Sprintf("ip route change $(ip -4 route show default | head -1 | sed 's/ advmss [0-9]*//') advmss %d", tunnelMSS),
-				"this host advertises a TCP MSS that is too large for the tunnel").Note =
-				"make the route change permanent, or raise the MTU between the directors and this " +
-					"host to 1520"
+			fix := fmt.Sprintf("ip route change $(ip -4 route show default | head -1 | "+
+				"sed 's/ advmss [0-9]*//') advmss %d", tunnelMSS)
+			f := p.add(Warning, fix, "this host advertises a TCP MSS that is too large for the tunnel")
+			f.Why = "full-size client packets do not fit into the tunnel and are dropped"
+			f.Note = "make the route change permanent, or raise the MTU between the directors and this " +
+				"host to 1520"
 		}
 	}
 }

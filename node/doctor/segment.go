@@ -23,7 +23,7 @@ func segmentChecks() []Check {
 			(*patient).checkVRID},
 		{"adverts",
 			"Whether the owner's adverts arrive, if a standalone VRRP daemon runs on this host",
-			"this host becomes a second owner (split brain), or the VIP has no owner",
+			"the VIP may have two owners (split brain) or none",
 			(*patient).checkAdverts},
 	}
 }
@@ -103,8 +103,9 @@ func (p *patient) checkLink() {
 				"address NAME IP"
 		return
 	}
-	p.add(Warning, "", "no other director answers a ping").Note =
-		"unless all other directors are down, this host is isolated: check its cable, switch port and VLAN"
+	f := p.add(Warning, "", "no other director answers a ping")
+	f.Why, f.Note = "either this host is isolated or all other directors are down",
+		"check this host's cable, switch port and VLAN"
 }
 
 func (p *patient) checkVRID() {
@@ -116,7 +117,7 @@ func (p *patient) checkVRID() {
 			if !slices.ContainsFunc(i.VIPs, func(a config.Address) bool {
 				return slices.Contains(h.VIPs, a.Prefix.Addr())
 			}) {
-				p.add(Critical, "", "%s already uses virtual_router_id %d on %s for other VIPs: %s",
+				p.add(Critical, "", "%s already uses virtual_router_id %d on %s for different VIPs (%s)",
 					h.Src, h.VRID, h.Dev, some(texts(h.VIPs))).Note =
 					"choose another virtual_router_id on all directors; " + p.free(h.Dev)
 			}
@@ -136,10 +137,10 @@ func (p *patient) free(dev string) string {
 	for n := 1; n < 256; n++ {
 		if !slices.ContainsFunc(p.Heard, func(h Heard) bool { return h.Dev == dev && h.VRID == n }) &&
 			!slices.ContainsFunc(p.Config.Instances, func(i *config.Instance) bool { return i.VRID.V == n }) {
-			return fmt.Sprintf("%d is free", n)
+			return fmt.Sprintf("for example, ID %d is free", n)
 		}
 	}
-	return "none is free"
+	return "however, no ID is free on " + dev
 }
 
 func (p *patient) checkAdverts() {
@@ -153,17 +154,18 @@ func (p *patient) checkAdverts() {
 		owns, others := p.has(i.VIPs[0].Prefix.Addr()), p.owners(i)
 		switch {
 		case owns && len(others) > 0:
-			p.add(Critical, "", "this host holds VIP %s, but %s also sends adverts for that VIP",
-				i.VIPs[0].Prefix.Addr(),
-				others[0].Src).Note =
-				"check both firewalls: run clusterctl doctor on each host"
+			f := p.add(Critical, "", "this host holds VIP %s, but %s also sends adverts for that VIP",
+				i.VIPs[0].Prefix.Addr(), others[0].Src)
+			f.Why = "the VIP has two owners (split brain)"
+			f.Note = "check both firewalls: run clusterctl doctor on each host"
 		case !owns && len(others) == 0:
-			p.add(Critical, "",
+			f := p.add(Critical, "",
 				"no advert for vrrp_instance %s was received on %s, and this host is not the owner",
-				i.Name,
-				i.Interface.V).Note =
-				"if another host is the owner, the network is dropping multicast: configure unicast_peer, " +
-					"or check IGMP snooping"
+				i.Name, i.Interface.V)
+			f.Why = "either the VIP has no owner, or the owner's adverts are being lost, which can cause " +
+				"split brain"
+			f.Note = "if another host is the owner, the network is dropping multicast: configure " +
+				"unicast_peer, or check IGMP snooping"
 		}
 	}
 }
