@@ -55,7 +55,7 @@ func (q *Question) Check() error {
 		}
 	}
 	if len(q.Witness) > MaxWitness {
-		return fmt.Errorf("another director sent %d queries about VIP owners in one request; the limit is %d",
+		return fmt.Errorf("the request asks for the owners of %d VRRP instances; the limit is %d",
 			len(q.Witness), MaxWitness)
 	}
 	if q.Ping != nil && !q.Ping.Addr.IsValid() {

@@ -46,7 +46,8 @@ func (s *settings) awaitMembership(ctx context.Context, log *slog.Logger) (bool,
 		"run clusterctl init (first director) or clusterctl join --address IP (the others); clusterd then " +
 			"continues automatically"}
 	if _, err := os.Stat(defaultFile); err == nil {
-		words = append(words, "not_read", defaultFile, "standalone", "clusterd -f "+defaultFile)
+		words = append(words, "not_read", defaultFile+" is ignored in cluster mode",
+			"standalone", "to use that file without a cluster, run clusterd -f "+defaultFile)
 	}
 	log.Warn("This host belongs to no cluster yet; waiting", words...)
 	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady+

@@ -76,9 +76,8 @@ func (c *clusterWorker) share() error {
 	}
 	if st, serr := os.Stat(c.policy.String()); group != "" && c.user != nil && serr == nil &&
 		st.Mode()&0o004 == 0 {
-		err = fmt.Errorf("group %s cannot use the control socket, because the cluster worker (user %s) cannot "+
-			"read the policy file %s: run chmod 644 on that file",
-			group, statedir.User, c.policy)
+		err = fmt.Errorf("%s gives group %s access to the control socket, but clusterd cannot read that "+
+			"file as user %s; run chmod 644 on the file", c.policy, group, statedir.User)
 	}
 	return err
 }

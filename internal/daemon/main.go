@@ -140,8 +140,8 @@ By default it runs as a cluster member and gets its configuration from
 	f.BoolVar(&s.upgrade, "upgrade", false,
 		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
-		"listen on `SOCKET` and run scripts on behalf of an unprivileged clusterd; set "+
-			notify.RunnerEnv+" to this socket in that clusterd's environment")
+		"act as a helper that runs scripts for an unprivileged clusterd, which finds the helper's `SOCKET` "+
+			"in the environment variable "+notify.RunnerEnv)
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")
@@ -191,8 +191,8 @@ func run(cmd *cobra.Command, s *settings) error {
 	case err == nil:
 		defer release()
 	case upgraded: // the workers before were killed with their addresses in place: to end now would leave those behind
-		log.Error("The upgraded clusterd cannot lock its run directory; it keeps running and "+
-			"retries", "error", err)
+		log.Error("The upgraded clusterd cannot lock its run directory; it starts its workers anyway and "+
+			"waits for the lock", "error", err)
 		_ = s.writePID() // --upgrade waits for it
 		defer func() { _ = os.Remove(s.pidPath()) }()
 		go s.lockWhenFree()
@@ -299,8 +299,8 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		add("cluster")
 		go func() {
 			if err := otherBuild(ctx); err != nil {
-				log.Error("This director might not receive pushes or answer clusterctl; VRRP and health "+
-					"checks continue", "error", err)
+				log.Error("clusterd needs a matching clusterctl binary on this host. Pushes and status "+
+					"requests may fail here; VRRP and health checks continue", "error", err)
 			}
 		}()
 		c := clusterWorker{stateDir: s.stateDir, runDir: s.runDir, program: clusterProgram(),
@@ -368,13 +368,12 @@ func otherBuild(ctx context.Context) error {
 	cmd.Args[0] = "clusterctl"
 	out, err := cmd.CombinedOutput()
 	words := strings.Fields(string(out))
-	const remedy = "install clusterctl and clusterd from the same build; install clusterctl first"
+	const remedy = "install clusterctl and then clusterd, both from the same build"
 	switch {
 	case err != nil || len(words) == 0:
-		return fmt.Errorf("clusterctl, which runs the cluster worker, does not start: %v %.200s\n  remedy: %s", err, out, remedy)
+		return fmt.Errorf("clusterctl does not start: %v %.200s\n  remedy: %s", err, out, remedy)
 	case words[len(words)-1] != buildinfo.Version:
-		return fmt.Errorf("clusterctl, which runs the cluster worker, is version %s, but clusterd is "+
-			"version %s\n  remedy: %s",
+		return fmt.Errorf("clusterctl's version is %s, but clusterd's is %s\n  remedy: %s",
 			words[len(words)-1], buildinfo.Version, remedy)
 	}
 	return nil

@@ -116,7 +116,7 @@ func TestOtherBuild(t *testing.T) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	for script, want := range map[string]string{
 		"echo clusterctl version " + buildinfo.Version: "",
-		"echo clusterctl version 0.1": "is version 0.1, but clusterd is version " +
+		"echo clusterctl version 0.1": "version is 0.1, but clusterd's is " +
 			buildinfo.Version,
 		"echo broken; exit 3": "does not start: exit status 3 broken",
 	} {

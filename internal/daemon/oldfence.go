@@ -45,7 +45,8 @@ func liftOldFence(stateDir string) (undo func()) {
 		return err
 	})
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "warning: the VIPs may not answer until the new workers have started: %v\n", err)
+		fmt.Fprintf(os.Stderr, "warning: the VIPs might be unreachable during the upgrade, because the old "+
+			"version's nftables rules cannot be removed: %v\n", err)
 	}
 	return undo
 }

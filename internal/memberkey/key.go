@@ -33,7 +33,7 @@ func Public(k ed25519.PrivateKey) cluster.Key {
 func Certificate(k ed25519.PrivateKey, name string) (tls.Certificate, error) {
 	der, err := x509.CreateCertificate(rand.Reader, Template(), Template(), k.Public(), k)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("create a certificate for the key of %s: %w", name, err)
+		return tls.Certificate{}, fmt.Errorf("cannot create a certificate for the key of %s: %w", name, err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: k}, nil
 }
@@ -55,7 +55,7 @@ func Succeed(old tls.Certificate, k ed25519.PrivateKey, name string) (tls.Certif
 	}
 	der, err := x509.CreateCertificate(rand.Reader, Template(), parent, k.Public(), old.PrivateKey)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("sign the next key of %s: %w", name, err)
+		return tls.Certificate{}, fmt.Errorf("cannot sign the next key of %s: %w", name, err)
 	}
 	chain := append([][]byte{der}, old.Certificate...)
 	return tls.Certificate{Certificate: chain[:min(len(chain), maxKeys)], PrivateKey: k}, nil

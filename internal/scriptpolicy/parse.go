@@ -64,12 +64,12 @@ func parseFile(path string) (*rules, error) {
 		if len(words) == 0 {
 			continue
 		}
-		if better := r.add(words); better != "" && len(r.faults) < maxFaults {
+		if remedy := r.add(words); remedy != "" && len(r.faults) < maxFaults {
 			at := fmt.Sprintf("%s line %d", path, n)
 			text := strings.Join(words, " ")
 			r.faults[at] = node.Condition{Text: fmt.Sprintf("%s is invalid and allows nothing: %q",
 				at, text[:min(len(text), 200)]),
-				Todo: "as root, replace the line with: " + better}
+				Todo: "as root, " + remedy}
 		}
 	}
 	return r, nil
@@ -82,12 +82,15 @@ const maxFaults = 10
 // everything.
 const matchNothing = "#"
 
-// add parses one line. If the line is invalid, it returns a suggested replacement.
-func (r *rules) add(words []string) (better string) {
+const replaceWith = "replace the line with: "
+
+// add parses one line. If the line is invalid, it returns how to correct it.
+func (r *rules) add(words []string) (remedy string) {
 	form, known := map[string]string{"run": "run /PROGRAM or run /DIRECTORY/", "user": "user NAME",
 		"group": "group NAME", "write": "write /FILE or write /DIRECTORY/",
 		"read": "read /FILE or read /DIRECTORY/", "connect": "connect HOST or connect HOST:PORT",
 		"socket": "socket GROUP ROLE, where ROLE is viewer, operator or admin"}[words[0]]
+	form = replaceWith + form
 	// Fail closed: a mistyped line may have been the only read or connect rule.
 	if words[0] == "read" || !known {
 		r.read = append(r.read, matchNothing)
@@ -97,8 +100,7 @@ func (r *rules) add(words []string) (better string) {
 	}
 	switch {
 	case !known:
-		return "a line that starts with \"run\", \"user\", \"group\", \"write\", \"read\", \"connect\" or " +
-			"\"socket\""
+		return `start the line with "run", "user", "group", "write", "read", "connect" or "socket"`
 	case len(words) == 1:
 		return form
 	}
@@ -150,19 +152,19 @@ func (r *rules) addGroups(names []string) {
 	}
 }
 
-func (r *rules) addPath(words []string) (better string) {
+func (r *rules) addPath(words []string) (remedy string) {
 	word, given := words[0], words[1]
 	dir := strings.HasSuffix(given, "/")
 	st, err := os.Stat(given)
 	switch {
 	case !filepath.IsAbs(given):
-		return strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") +
+		return replaceWith + strings.Join(append([]string{word, "/" + given}, words[2:]...), " ") +
 			", if that is the correct path"
 	case strings.Contains(given, "*"):
-		return "a line for each file, or one line with the directory's path and a trailing / (wildcards are not " +
-			"supported in paths)"
+		return `remove the wildcard: list each file on its own line, or name the directory with a ` +
+			`trailing "/"`
 	case !dir && err == nil && st.IsDir():
-		return word + " " + given + "/"
+		return replaceWith + word + " " + given + "/"
 	}
 	r.lookups = append(r.lookups, func() { r.addResolved(words) })
 	return ""

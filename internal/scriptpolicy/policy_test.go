@@ -133,12 +133,12 @@ func TestPolicyFaults(t *testing.T) {
 		{"run " + dir + "/", "", true, true},
 		{"run usr/bin/curl -s *", "run /usr/bin/curl -s *, if that is the correct path", true, true},
 		{"run " + dir, "run " + dir + "/", true, true},
-		{"run " + dir + "/*.sh", "a line for each file", true, true},
+		{"run " + dir + "/*.sh", "list each file on its own line", true, true},
 		{"run", "run /PROGRAM or run /DIRECTORY/", true, true},
 		{"write run/x", "write /run/x", true, true},
 		{"socket adm viewr", "socket GROUP ROLE, where ROLE is viewer, operator or admin", true, true},
 		{"allow everything",
-			`a line that starts with "run", "user", "group", "write", "read", "connect" or "socket"`,
+			`start the line with "run", "user", "group", "write", "read", "connect" or "socket"`,
 			false, false},
 		{"raed /etc/ssl/", `"run", "user", "group"`, false, false},
 		{"read etc/ssl/", "read /etc/ssl/", false, true},
@@ -236,7 +236,7 @@ func TestPolicyInterpreters(t *testing.T) {
 		hosttest.Must(t, os.WriteFile(script, []byte(c.first+"\n"), 0o700))
 		_, err := New(file).Admit([]string{"/usr/bin/" + c.by, script}, nil, nil)
 		if (err == nil) != c.ok || err != nil && !strings.Contains(err.Error(),
-			"script's first line is not #!/usr/bin/"+c.by) {
+			"with /usr/bin/"+c.by+", because the script's #! line does not name that interpreter") {
 			t.Errorf("%s, %s: %v", c.by, c.first, err)
 		}
 	}

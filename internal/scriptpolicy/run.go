@@ -73,9 +73,8 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 				shellescape.Quote(program), p.path}
 		}
 		if !writtenFor(argv[0], program) {
-			return nil, fmt.Errorf("a pushed configuration may not run %s with the interpreter %s, because "+
-				"the script's first line is not #!%s",
-				program, argv[0], argv[0])
+			return nil, fmt.Errorf("a pushed configuration may not run %s with %s, because the script's #! "+
+				"line does not name that interpreter; correct the #! line or the command", program, path)
 		}
 	}
 	if filepath.Base(argv[0]) == "test" { // its exit status could reveal any file

@@ -77,9 +77,9 @@ func Load(path string, opt config.Options, kept Kept, log,
 			files = decoded
 		} else if old, _, oldErr := parse(remembered{files}); oldErr == nil {
 			// keepalived starts with this file, because it takes a lone CR for white space.
-			log.Error("a configuration file has CR line ends and contains errors; treating each CR as "+
-				"white space, as keepalived does",
-				"error", err, "remedy", "convert the file with clusterctl fmt -w FILE, fix the errors and reload")
+			log.Error("a configuration file has errors if its CR characters are read as line ends; loaded "+
+				"it with each CR as white space instead, as keepalived does", "error", found.Errors(),
+				"remedy", "convert the file with clusterctl fmt -w FILE, fix the errors and reload")
 			cfg, err = old, nil
 		}
 		if err == nil {

@@ -39,8 +39,8 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	defer cancel()
 	if os.Geteuid() != 0 {
 		f.Unseen = append(f.Unseen,
-			"the firewall, other users' processes and the network path to other directors: these checks "+
-				"need root; run clusterctl doctor with sudo")
+			"the firewall, other users' processes and the network path to other directors (these checks "+
+				"need root; run clusterctl doctor with sudo)")
 	}
 	interfaces(&f)
 	var heard sync.WaitGroup
@@ -158,8 +158,7 @@ func modules(f *doctor.Facts, wanted map[string]string) {
 		}
 	}
 	if err != nil && len(f.Modules) < len(wanted) {
-		f.Unseen = append(f.Unseen, "modules: "+dir+
-			" is missing, so the available kernel modules are unknown")
+		f.Unseen = append(f.Unseen, "the available kernel modules ("+dir+" is missing)")
 	}
 }
 

@@ -83,7 +83,7 @@ func TestJudge(t *testing.T) {
 		{"missing", instance("notify DIR/none.sh"), "script DIR/none.sh does not exist on d1 [script-missing]"},
 		{"missing in PATH", instance("notify nosuchprogram"), "script nosuchprogram does not exist on d1 [script-missing]"},
 		{"a word of the shell", instance("notify \"[[ -f /x ]] && exit 1\""),
-			"there is no program [[ on d1 [script-missing]; the command is a shell builtin"},
+			`"[[" is shell syntax, not a program that d1 can run [script-missing]; move the command into`},
 		{"not executable", instance("notify_master DIR/plain.sh"), "script DIR/plain.sh is not executable " +
 			"on d1 [script-not-runnable]"},
 		{"not executable by its user", instance(`notify_fault "DIR/mine.sh now" nobody`),
@@ -112,14 +112,16 @@ func TestJudge(t *testing.T) {
 		{"without security", strings.Replace(instance("notify DIR/open.sh"), "enable_script_security", "", 1),
 			"script DIR/open.sh runs as root on d1, but other users can modify the script"},
 		{"security is not asked for, and no script is here", strings.Replace(instance("notify DIR/none.sh"),
-			"enable_script_security", "", 1), "info: scripts are run without enable_script_security"},
+			"enable_script_security", "", 1), "info: enable_script_security is not set"},
 		{"keepalived drops the script", strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
-			"d1 has neither script_user nor a user \"keepalived_script\", " +
-				"so scripts without an explicit user run as root, such as the one at k:"},
+			"scripts that name no user (the first is at k:"},
+		{"keepalived drops the script, and why",
+			strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
+			`) run as root, because script_user is not set and d1 has no "keepalived_script" account`},
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
-			"scripts are run without enable_script_security"},
+			"enable_script_security is not set"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
-			"[script-not-runnable]; chmod +x DIR/plain.sh; until this is fixed, instances ignore " +
+			"[script-not-runnable]; chmod +x DIR/plain.sh; until this is fixed, VRRP instances ignore " +
 				"this script, as in " +
 				"keepalived"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),

@@ -33,7 +33,7 @@ const (
 
 // until is what happens while a program cannot be run (keepalived 2.2.7, measured).
 var until = map[string]string{
-	"vrrp_script": "; until this is fixed, instances ignore this script, as in keepalived",
+	"vrrp_script": "; until this is fixed, VRRP instances ignore this script, as in keepalived",
 	"MISC_CHECK": "; until this is fixed, the check is skipped and its real servers stay in service, as in " +
 		"keepalived",
 }
@@ -51,7 +51,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoUser, Pos: u.Pos,
 				Keyword: "script_user",
 				Message: fmt.Sprintf("scripts without an explicit user cannot be run on %s: %v", node, err),
-				Hint:    "create the user on that host, or specify another user"})
+				Hint:    "create the missing user or group on that host, or change script_user"})
 		}
 	}
 	said := map[string]bool{}
@@ -80,9 +80,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		st, err := os.Stat(path)
 		if err != nil && shellWords.MatchString(path) {
-			add(CodeNoProgram, "the command is a shell builtin: put it in a script in /etc/keepalived/ and "+
-				"use that script instead"+
-				until[c.Block], "there is no program %s on %s", path, node)
+			add(CodeNoProgram, "move the command into a script in /etc/keepalived/"+until[c.Block],
+				"%q is shell syntax, not a program that %s can run", path, node)
 			continue
 		} else if err != nil {
 			add(CodeNoProgram, "install it on that host"+until[c.Block], "script %s does not exist on %s",
@@ -95,8 +94,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if err != nil {
 			add(CodeNoProgram,
-				"create the user on that host, or specify another user, either with script_user or for "+
-					"this script only",
+				"create the missing user or group on that host, or name another one in script_user or "+
+					"after the script's command",
 				"script %s cannot be run on %s: %v", path, node, err)
 			continue
 		}
@@ -150,8 +149,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		d := config.Diagnostic{Severity: config.Info, Code: CodeNoSecurity, Pos: first.Pos,
 			Hint: "add \"enable_script_security\" and \"script_user NAME\" to global_defs, before the " +
 				"first script in the file",
-			Message: "scripts are run without enable_script_security: a script runs even if users other " +
-				"than root can change it; keepalived calls this a security violation"}
+			Message: "enable_script_security is not set, so scripts run even if non-root users can modify " +
+				"them. keepalived reports the missing keyword as a security violation"}
 		if found != nil {
 			d.Severity, d.Pos = config.Warning, found.Pos
 		}
@@ -161,10 +160,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf("%s has neither script_user nor a user \"keepalived_script\", so scripts "+
-				"without an explicit user run as root, such as the one at %s. keepalived would disable "+
-				"these scripts instead", node,
-				ownerless.Pos)})
+			Message: fmt.Sprintf("scripts that name no user (the first is at %s) run as root, because "+
+				"script_user is not set and %s has no \"keepalived_script\" account. keepalived would "+
+				"disable these scripts instead", ownerless.Pos, node)})
 	}
 	return out
 }

@@ -245,7 +245,8 @@ func (q *Installer) Close() []error {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		return append(q.failures,
-			fmt.Errorf("timed out after %v with network changes still pending: %d", closeLimit, len(q.order)))
+			fmt.Errorf("timed out after %v before finishing %d of the network changes",
+				closeLimit, len(q.order)))
 	}
 	return q.failures
 }

@@ -14,10 +14,11 @@ import (
 // JoinAnew gives the commands that rejoin a director whose state directory is damaged. clusterd must
 // stop first: it would never learn of its removal, and would keep its VIPs as a foreign router.
 func JoinAnew(dir string) string {
-	return "rejoin this director. On this host: systemctl stop clusterd; mv " +
-		shellescape.Quote(dir) + " " + shellescape.Quote(dir+".old") + ". On another director (clusterctl " +
-		"status there shows the NAME): clusterctl member remove NAME; clusterctl token create. Then on " +
-		"this host: clusterctl join --name NAME --address IP; systemctl start clusterd"
+	return "rejoin this director. (1) On this host: systemctl stop clusterd; mv " +
+		shellescape.Quote(dir) + " " + shellescape.Quote(dir+".old") + ". (2) On another director: " +
+		"clusterctl member remove NAME; clusterctl token create. (3) On this host: clusterctl join --name " +
+		"NAME --address IP; systemctl start clusterd. NAME is the damaged director's name in clusterctl " +
+		"status"
 }
 
 // identity is the part of node.json that the VRRP and checker workers need.

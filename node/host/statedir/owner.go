@@ -1,6 +1,7 @@
 package statedir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -31,21 +32,22 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 	}
 	u, err := user.Lookup(User)
 	if err != nil {
-		return nil, &AsRoot{"this host has no user " + User,
+		return nil, &AsRoot{fmt.Sprintf("the system user %q does not exist", User),
 			"run useradd --system --no-create-home --shell /usr/sbin/nologin " + User + " to create the " +
 				"user, then run clusterd --upgrade"}
 	}
 	uid, err := strconv.ParseUint(u.Uid, 10, 32)
 	gid, gerr := strconv.ParseUint(u.Gid, 10, 32)
 	if errors.Join(err, gerr) != nil || uid == 0 || gid == 0 {
-		return nil, &AsRoot{fmt.Sprintf("user %s has uid %s and gid %s", User, u.Uid, u.Gid),
+		return nil, &AsRoot{fmt.Sprintf("the user %q has root's uid or gid (uid %s, gid %s)",
+			User, u.Uid, u.Gid),
 			"give user " + User + " a uid and gid other than 0, then run clusterd --upgrade"}
 	}
 	// HandOver would give away what was linked into the directory.
 	if b, err := os.ReadFile("/proc/sys/fs/protected_hardlinks"); err != nil ||
 		strings.TrimSpace(string(b)) == "0" {
-		return nil, &AsRoot{"fs.protected_hardlinks is off, so a local user could link another user's file " +
-			"into the state directory",
+		return nil, &AsRoot{"fs.protected_hardlinks is off, which makes it unsafe to give the state " +
+			"directory to an unprivileged user",
 			"run sysctl -w fs.protected_hardlinks=1 and save the setting in /etc/sysctl.d/, then run " +
 				"clusterd --upgrade"}
 	}
@@ -108,8 +110,8 @@ func HandOver(dir, keep string, to *syscall.Credential) error {
 	}
 	defer func() { _ = d.Close() }()
 	if !Shared(dir, to) {
-		if err := errors.Join(d.Chown(0, int(to.Gid)), unix.Fchmod(int(d.Fd()), mode)); err != nil {
-			return fmt.Errorf("cannot grant access to %s for user %s: %w", dir, User, err)
+		if err := cmp.Or(d.Chown(0, int(to.Gid)), unix.Fchmod(int(d.Fd()), mode)); err != nil {
+			return fmt.Errorf("cannot give user %q access to %s: %w", User, dir, err)
 		}
 	}
 	return give(d, keep, to, maxDepth)

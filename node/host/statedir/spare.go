@@ -55,9 +55,8 @@ func (f Spared) Repair(write func(path string, b []byte) error) (report string) 
 		report = path + " was missing"
 	}
 	if err := write(path, spare); err != nil {
-		return fmt.Sprintf("%s and cannot be restored (%v). The spare copy of the file is used instead. "+
-			"Repair the disk and restart clusterd",
-			report, err)
+		return fmt.Sprintf("%s, and rewriting it failed (%v). clusterd is using the intact spare copy. "+
+			"Repair the disk and restart clusterd", report, err)
 	}
 	return report + " and has been restored from its spare copy; check the disk with dmesg"
 }

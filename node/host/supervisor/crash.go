@@ -94,8 +94,7 @@ func (w *watchdog) later(c *child, err error) {
 
 // meaning is what it means that a worker cannot live.
 var meaning = map[string]string{
-	"vrrp": "no adverts are sent, so another director takes over the VIPs; the VIPs are then removed from " +
-		"this host",
+	"vrrp":    "no adverts are sent, so another director takes over the VIPs and this host releases them",
 	"checker": "real servers are not checked; the IPVS tables stay as they are",
 	"cluster": "clusterctl push and status are unavailable; VIPs and services continue unchanged",
 }
@@ -111,8 +110,9 @@ func (w *watchdog) crashed(c *child, words ...any) {
 	if c.crashes == loopAfter {
 		w.Logger.Error("worker crashes repeatedly", "worker", c.Name, "crashes", c.crashes, "meaning",
 			meaning[c.Name],
-			"then", fmt.Sprintf("the worker is restarted with increasing delays of at most %v; a reload "+
-				"retries immediately", backoffMax), "remedy", "its last output is above")
+			"then", fmt.Sprintf("clusterd keeps restarting the worker, with delays of up to %v; reload to "+
+				"retry immediately", backoffMax),
+			"remedy", "look for the cause in the worker's last output, earlier in this log")
 	}
 	if c.StandIn != "" && c.delay >= standInFrom {
 		w.standIn(c)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -70,5 +71,5 @@ func whyUnsent(err error) string {
 	if errors.Is(err, os.ErrPermission) {
 		return "a packet filter drops the adverts (operation not permitted)"
 	}
-	return err.Error()
+	return strings.TrimPrefix(err.Error(), cannotSend) // the condition says that itself
 }

@@ -135,6 +135,9 @@ func (p *preparation) ipv6() {
 		unix.Bind(p.fd, &unix.SockaddrInet6{Addr: group, ZoneId: uint32(p.index)}))
 }
 
+// cannotSend starts every error of Send and SendFrom.
+const cannotSend = "cannot send an advert "
+
 // Send transmits an advert from p.Src. The kernel refuses a source that the host does not have, but
 // priority 0 is sent anyway: losing that address is one reason to send it.
 func (s *Socket) Send(p vrrp.Packet) error {
@@ -143,8 +146,8 @@ func (s *Socket) Send(p vrrp.Packet) error {
 		defer s.allowAnySource(0)
 	}
 	if p.Src.Is6() != s.IPv6 || p.Dst.Is6() != s.IPv6 {
-		return fmt.Errorf("cannot send an advert on %s from %s to %s: the addresses are of the wrong "+
-			"family (IPv4 or IPv6) for this instance", s.Interface, p.Src, p.Dst)
+		return fmt.Errorf(cannotSend+"on %s from %s to %s: IPv4 and IPv6 cannot be mixed in one instance",
+			s.Interface, p.Src, p.Dst)
 	}
 	flags := unix.MSG_DONTWAIT // a delayed advert is useless
 	if s.Group.IsValid() {
@@ -153,8 +156,8 @@ func (s *Socket) Send(p vrrp.Packet) error {
 	payload := p.Payload
 	if s.AH {
 		if payload = p.Whole(); payload == nil {
-			return fmt.Errorf("cannot send an advert on %s from %s: AH authentication needs the packet's "+
-				"IP header, which is missing", s.Interface, p.Src)
+			return fmt.Errorf(cannotSend+"on %s from %s: internal error: the AH packet has no IP header",
+				s.Interface, p.Src)
 		}
 	}
 	if p.Src != s.src { // the source rarely changes
@@ -165,7 +168,7 @@ func (s *Socket) Send(p vrrp.Packet) error {
 		err = nowait.SendIP(s.fd, payload, s.oob, p.Dst, s.index, flags)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot send an advert on %s from %s: %w", s.Interface, p.Src, err)
+		return fmt.Errorf(cannotSend+"on %s from %s: %w", s.Interface, p.Src, err)
 	}
 	return nil
 }
@@ -193,7 +196,7 @@ func (s *Socket) setSource(src netip.Addr) {
 // normally instead: fragmented, from the interface's MAC address.
 func (s *Socket) SendFrom(mac [6]byte, p vrrp.Packet) error {
 	if s.tap == nil {
-		return fmt.Errorf("cannot send an advert on %s from %s: no packet socket is open",
+		return fmt.Errorf(cannotSend+"on %s from %s: no packet socket is open",
 			s.Interface, node.MAC(mac))
 	}
 	err := s.tap.Send(mac, p)
@@ -201,7 +204,7 @@ func (s *Socket) SendFrom(mac [6]byte, p vrrp.Packet) error {
 		return s.Send(p)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot send an advert on %s from %s (%s): %w",
+		return fmt.Errorf(cannotSend+"on %s from %s (%s): %w",
 			s.Interface, p.Src, node.MAC(mac), err)
 	}
 	return nil

@@ -83,7 +83,8 @@ func (w *worker) Act(a node.Action) {
 			go rtnetlink.FollowUplinks(ctx, a.To, func(u node.Uplinks) { w.loop.Post(u) }, w.loop.ErrorSink())
 		}
 	default:
-		w.report.SetError(fmt.Sprintf("action %T", a), fmt.Errorf("the checker worker does not support %T", a))
+		w.report.SetCondition(fmt.Sprintf("action %T", a), node.Condition{Todo: "report this as a bug",
+			Text: fmt.Sprintf("internal error: the checker worker ignored an unknown action (%T)", a)})
 	}
 }
 

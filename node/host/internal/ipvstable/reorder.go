@@ -36,7 +36,7 @@ func (q *Queue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event,
 		return node.OrderPostponed{}, nil
 	}
 	// A wrong order is better than closed connections, so nothing moves if expiry stays on.
-	const what = "ordering the real servers of a hashing scheduler"
+	const what = "sorting real servers so that all directors hash clients alike"
 	if err := t.pauseExpiry(); err != nil {
 		q.cfg.SetError(what, err)
 		return nil, nil
@@ -67,8 +67,9 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot turn off %s to sort the real servers (%w), so the "+
-				"directors may send the same client to different real servers", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("the directors may hash the same client to different real "+
+				"servers, because their server lists are in a different order. Sorting the list requires "+
+				"turning off %s, which failed: %w", expireNoDest, err), t.save())
 		}
 		return nil
 	})

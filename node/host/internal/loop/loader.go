@@ -82,8 +82,8 @@ func (l *loader) read(r request) (got loaded) {
 	}
 	got.gen = r.gen
 	if l.cfg.Generations == nil {
-		got.err = fmt.Errorf("cannot load generation %d: this worker has no directory for stored "+
-			"generations", r.gen)
+		got.err = fmt.Errorf("cannot load configuration generation %d: this worker was started without a "+
+			"state directory", r.gen)
 		return got
 	}
 	// A message that was queued during a restart may name a generation that is no longer active.
@@ -155,8 +155,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("split brain is possible: cannot load the older generation that another "+
-				"director still runs, so its adverts may be rejected",
+			l.cfg.Log.Warn("cannot load the older configuration that another director still runs. This host "+
+				"may reject that director's adverts as mismatched, which can cause split brain",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

@@ -25,9 +25,10 @@ func (l *Loop) listen(ctx context.Context) {
 		case err != nil:
 			// The supervisor keeps the other end open while it lives, and its death ends this
 			// process.
-			l.cfg.Log.Warn("lost the connection to the cluster worker; continuing without it", "error", err,
-				"remedy", "run clusterd --upgrade to restart the workers, and check the host for an "+
-					"intruder: the cluster worker does not close this connection in normal operation")
+			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
+				"error", err, "remedy", "restart the workers with clusterd --upgrade (no new version is "+
+					"needed). This never happens in normal operation, so check whether the host is "+
+					"compromised")
 			return
 		default:
 			l.Receive(m)

@@ -89,7 +89,7 @@ func (r *Reporter) SetCondition(key string, c node.Condition) {
 	switch {
 	case c.Text == "" && known:
 		r.Clear(key)
-		r.Event(node.Entry{Event: node.EventHostRecovered, Detail: "the problem with " + key + " is over"})
+		r.Event(node.Entry{Event: node.EventHostRecovered, Detail: "error cleared: " + key})
 	case c.Text != "" && (!known || was.Text != c.Text):
 		r.keep(key, c)
 		r.Event(node.Entry{Event: c.Kind, Detail: c.Text, Warn: true})

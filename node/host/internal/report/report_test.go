@@ -67,7 +67,7 @@ func TestTrouble(t *testing.T) {
 		text, _, _ = strings.Cut(text, " event=")
 		got = append(got, strings.Trim(text, `"`))
 	}
-	want := "host.error: one|host.error: two|host.recovered: the problem with socket is over|host.error: one"
+	want := "host.error: one|host.error: two|host.recovered: error cleared: socket|host.error: one"
 	if g := strings.Join(got, "|"); g != want {
 		t.Errorf("got  %s\nwant %s", g, want)
 	}

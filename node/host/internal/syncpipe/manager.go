@@ -101,7 +101,7 @@ func (f *Manager) open() (kernelConns, error) {
 			Todo: "load the nftables kernel module (modprobe nf_tables), or see \"Other users of a " +
 				"director\" in docs/security.md"}
 	}
-	f.cfg.SetCondition("protection of the kernel's sync daemons", unguarded)
+	f.cfg.SetCondition("firewall rules for the IPVS sync daemons", unguarded)
 	return k, nil
 }
 

@@ -84,7 +84,8 @@ func (w *worker) Act(a node.Action) {
 	case node.AskSegment:
 		w.sendFrame(w.install.Seek, a.Interface, a.Addr)
 	default:
-		w.report.SetError(fmt.Sprintf("action %T", a), fmt.Errorf("the vrrp worker does not support %T", a))
+		w.report.SetCondition(fmt.Sprintf("action %T", a), node.Condition{Todo: "report this as a bug",
+			Text: fmt.Sprintf("internal error: the vrrp worker ignored an unknown action (%T)", a)})
 	}
 }
 
