@@ -96,8 +96,8 @@ func (i *Instance) checkAuth(d *dialect, p Packet) error {
 		}
 		if d.replayed(i.rx.ah.Sequence) {
 			return reject(RejectSequence,
-				"sequence number %d is not newer than %d: a replay, or the sender has not received this "+
-					"host's adverts",
+				"sequence number %d is not newer than %d: the advert is replayed, or the sender's "+
+					"counter is behind after a restart or partition",
 				i.rx.ah.Sequence, d.seq)
 		}
 		d.seq, d.seqOurs = i.rx.ah.Sequence, false
@@ -198,7 +198,7 @@ func (d *dialect) checkAddrs(got []netip.Addr) error {
 		}
 	}
 	return reject(RejectAddrList,
-		"%d addresses, ours %d: an address is listed twice", len(got), len(d.cfg.Addrs))
+		"%d addresses, ours %d: the advert lists an address twice", len(got), len(d.cfg.Addrs))
 }
 
 // sameAddrs compares as sets; own has no duplicates, so equal length and inclusion suffice.

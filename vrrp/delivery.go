@@ -49,7 +49,7 @@ func (d Delivery) apply(i *Instance) {
 		i.sendStop() // if it does get through, this router's own priority would make the other one yield too
 		i.masterPrio, s.failure, s.undelivered = s.otherPrio, d.Failure, true
 		i.stepDown(d.Peer, ReasonMute, fmt.Sprintf(
-			"%v is also owner, with priority %d, and does not receive this host's adverts", d.Peer, s.otherPrio))
+			"this host's adverts do not reach %v, which is also owner (priority %d)", d.Peer, s.otherPrio))
 	}
 }
 

@@ -8,25 +8,25 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 	switch {
 	case r == RejectOwnSource:
 		return "two hosts use the same IP address, or the adverts are forged",
-			"find the switch port of this MAC address"
+			"find the switch port of the sender's MAC address"
 	case r == RejectTTL:
 		return "the adverts pass through a router, or they are forged",
 			"find the sender; a VRID is valid on one network segment only"
 	case r == RejectSequence:
-		return "the adverts are replayed, or a restarted member has not yet received the others' adverts",
-			"if this persists, find the switch port of this MAC address"
+		return "the adverts are replayed, or a member's sequence counter is behind after a restart",
+			"if this persists, find the switch port of the sender's MAC address"
 	case r == RejectClock:
 		return "either old adverts are being replayed, or the members' clocks differ by more than " +
 				"time_window (in which case both are MASTER)",
-			"synchronize all members' clocks with NTP; if they already agree, find the switch port of " +
-				"this MAC address"
+			"synchronize all members' clocks with NTP. If the clocks are correct, the adverts are " +
+				"replayed: find the switch port of the sender's MAC address"
 	case r == RejectPeer:
 		return "the sender of the adverts is not listed in unicast_peer",
 			"add the sender to unicast_peer on all members, or stop VRRP on the sender"
 	case r == RejectStranger:
 		return "a foreign VRRP router claims this cluster's VIPs and is ignored",
 			"if it is a keepalived that shares these VIPs, add cluster { peer ADDRESS } on all " +
-				"directors; otherwise find the switch port of this MAC address"
+				"directors; otherwise find the switch port of the sender's MAC address"
 	case r == RejectChecksum:
 		return "the advert is corrupt, or its sender computes the checksum differently: version 3 routers " +
 				"disagree on whether it covers a pseudo-header, and keepalived 2.2.7 and FRR 8.4 accept " +
@@ -50,5 +50,5 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 	case r == RejectVersion:
 		return "members with different VRRP versions: " + both, "make vrrp_version the same on all members"
 	}
-	return "malformed adverts", "find the switch port of this MAC address"
+	return "malformed adverts", "find the switch port of the sender's MAC address"
 }

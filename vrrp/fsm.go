@@ -174,8 +174,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
 		i.claim(ReasonPreempt, fmt.Sprintf(
-			"priority %d > %d from %v, which had advertised a higher priority just before",
-			i.prio, i.rx.Priority, src))
+			"this host has priority %d and %v only %d; this host had yielded to an outdated advert",
+			i.prio, src, i.rx.Priority))
 	default:
 		i.failTrial()
 		// Discarded: the timer runs on, and we take over when it fires.
@@ -202,7 +202,7 @@ func (i *Instance) goodEnough(priority uint8) bool {
 func (i *Instance) backupHearsStop(src netip.Addr) {
 	if i.master.IsValid() && i.master != src {
 		i.push(Note{Kind: NotePriorityZero, Src: src,
-			Detail: fmt.Sprintf("ignored the advert because the owner is %v", i.master)})
+			Detail: fmt.Sprintf("ignored priority 0 from a router other than the owner %v", i.master)})
 		return
 	}
 	skew := i.SkewTime()
@@ -263,7 +263,7 @@ func (i *Instance) masterReceives(src netip.Addr) {
 	case theirs == PriorityStop:
 		if i.mayAnswer() {
 			i.push(Note{Kind: NotePriorityZero, Src: src,
-				Detail: "answered with an advert because this host is the owner"})
+				Detail: "answered another router's priority 0 with an advert; this host stays owner"})
 			i.advertiseNow()
 			if !i.cfg.LowerPrioNoAdvert {
 				i.reannounce() // the sender was MASTER too
@@ -287,7 +287,7 @@ func (i *Instance) yieldTo(src netip.Addr, r Reason, detail string) {
 		return
 	}
 	i.push(Note{Kind: NoteHigherPriority, Src: src, Detail: detail +
-		", but the election is decided by another instance of the sync group"})
+		", but another vrrp_instance in the sync group decides the election"})
 }
 
 // yield steps down. One last advert, where that is configured, tells the better one that there were

@@ -276,7 +276,7 @@ func (i *Instance) startup(e Startup) {
 		i.seq = max(i.seq, e.Sequence)
 		if e.Listened > 0 {
 			i.becomeMaster(ReasonMasterDown, "no advert from any router for "+inWords(e.Listened)+
-				"; the VIPs were still on this host")
+				"; the VIPs were still on this host from before the restart")
 			return
 		}
 		i.becomeMaster(ReasonStartup, "the VIPs are still on this host")

@@ -73,7 +73,8 @@ func passTrials(together ...*Instance) bool {
 func (i *Instance) becomeMaster(r Reason, detail string) {
 	i.clearTimers()
 	if raised := i.backup.raisedPrio; r == ReasonMasterDown && raised > i.prio {
-		detail += fmt.Sprintf("; priority raised from %d to %d for a few seconds", i.prio, raised)
+		detail += fmt.Sprintf("; this host raised its priority from %d to %d for a few seconds so that the "+
+			"old owner cannot preempt", i.prio, raised)
 		i.prio = raised
 		i.encodeAnew()
 	}

@@ -251,8 +251,8 @@ func (d *Decoder) neighbour(p *packet) (vrid uint8, text string) {
 	if p.fault == nil && !p.addr.IsValid() { // a probe (RFC 5227)
 		if routers := d.vips[hostKey{p.link.port, p.arp.tpa}]; len(routers) > 0 {
 			vrid = routers[0].key.vrid
-			text += fmt.Sprintf(" It is a VIP of VRID %d. If no host answers the probe, the "+
-				"sender will take this address", vrid)
+			text += fmt.Sprintf("; the address is a VIP of VRID %d, and the sender will take it if no "+
+				"host answers", vrid)
 		}
 		return vrid, text
 	}
@@ -276,12 +276,13 @@ func (d *Decoder) neighbour(p *packet) (vrid uint8, text string) {
 		}
 		return r.key.vrid, text + "; no owner is advertising at the moment"
 	}
-	who := p.mac.String()
+	who, note := p.mac.String(), ""
 	if s := r.speakerOf(p.mac); s != nil {
-		who = fmt.Sprintf("%v (%v), which no longer advertises VRID %d,", s.src, p.mac, r.key.vrid)
+		who = fmt.Sprintf("%v (%v)", s.src, p.mac)
+		note = fmt.Sprintf("; %v no longer advertises that VRID", s.src)
 	}
-	p.refuse("foreign_owner", "%v belongs to VRID %d of %v (%v), but %s claims it", p.addr, r.key.vrid,
-		owner.src, owner.mac, who)
+	p.refuse("foreign_owner", "%s claims %v, a VIP of VRID %d whose owner is %v (%v)%s", who, p.addr,
+		r.key.vrid, owner.src, owner.mac, note)
 	d.conflict(r, p, owner, side{src: p.addr, mac: p.mac, vips: []netip.Addr{p.addr}})
 	return r.key.vrid, text
 }

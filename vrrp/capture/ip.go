@@ -186,8 +186,8 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 			len(p.ip.payload))
 		return nil, false
 	case s.to > maxOffset || len(q.have) >= maxParts:
-		p.refuse("fragment", "this fragment (octets %d to %d) goes beyond the maximum advert size or "+
-			"number of fragments", s.from, s.to)
+		p.refuse("fragment", "octets %d to %d cannot be reassembled: an advert may have at most %d octets "+
+			"in %d fragments", s.from, s.to, maxOffset, maxParts)
 		return nil, false
 	case !q.add(s, f.more):
 		p.refuse("fragment", "octets %d to %d overlap a fragment seen before (packet %d)", s.from, s.to,
@@ -203,8 +203,8 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 		q.head, q.ttl = append([]byte(nil), p.ip.header...), p.ip.ttl
 	}
 	if q.size == 0 || len(q.have) != 1 || q.have[0] != (span{0, q.size}) {
-		p.refuse("fragment", "octets %d to %d of a fragmented packet; the packet is decoded once all "+
-			"fragments arrive", s.from, s.to)
+		p.refuse("fragment", "octets %d to %d of a fragmented packet; this is not an error, and the "+
+			"packet is decoded once all fragments arrive", s.from, s.to)
 		return nil, false
 	}
 	d.parts = append(d.parts[:at], d.parts[at+1:]...)

@@ -185,9 +185,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		return
 	case me.adverts > 1 && !prev.active:
 		e.cause, e.text = "remaining",
-			fmt.Sprintf(
-				"this router was already advertising as a second owner; %v was last heard %s earlier", prev.src,
-				human(d.age(prev.last)))
+			fmt.Sprintf("%v remains after a period with two owners; %v was last heard %s earlier",
+				me.src, prev.src, human(d.age(prev.last)))
 	case me.adverts > 1 && !me.outranks(prev):
 		return // the owner lives: see overlap
 	case f.zeroBy == me.src:
@@ -195,17 +194,16 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("priority %d is higher than priority %d of %v, which stepped down "+
-			"(priority 0) %s earlier. The takeover came sooner than the skew time of %s, so the new owner "+
-			"was already about to preempt",
-			me.prio, prev.prio, prev.src, human(d.age(f.zeroAt)), human(skew))
+		e.text = fmt.Sprintf("the new owner (priority %d) was already about to preempt %v (priority %d): "+
+			"it took over %s after the old owner stepped down, without waiting for the skew time of %s",
+			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew
 		e.text = fmt.Sprintf("%v stepped down (priority 0) %s earlier; the skew time is %s", f.zeroBy,
 			human(e.gap), human(skew))
 		if e.gap > skew+f.interval/2 {
-			e.text += "; the takeover took longer than the skew time, so the new owner waited for its " +
-				"sync group or missed that advert"
+			e.text += ". The takeover was late, so the new owner waited for its sync group or missed the " +
+				"priority 0 advert"
 		}
 	case !prev.active || prev.late(d.now) && prev.superBy == nil:
 		e.cause, e.gap, e.expected = "master-down", d.age(prev.last), down

@@ -198,8 +198,8 @@ func (p *packet) explainLength(message []byte) string {
 		return ""
 	}
 	if len(message) == 36 && message[0] == 0x21 && message[3] == 7 {
-		return "; it looks like CARP (OpenBSD, FreeBSD, pfSense), which uses the same protocol number and " +
-			"group: give the CARP hosts a VHID that differs from every VRID on this network"
+		return ". This looks like CARP (OpenBSD, FreeBSD, pfSense), which shares VRRP's protocol number " +
+			"and multicast address. Give the CARP hosts a VHID that differs from every VRID on this network"
 	}
 	return ""
 }
@@ -233,8 +233,8 @@ func (p *packet) readAH() {
 			"the advert has an authentication header over IPv6, which VRRP does not define; a host with "+
 				"IPsec may accept it, but keepalived and FRR do not send it")
 	case p.advert.AuthType != vrrp.AuthAH:
-		p.refuse(vrrp.RejectAuthType.String(), "the packet has an authentication header, but the message "+
-			"says auth type %v",
+		p.refuse(vrrp.RejectAuthType.String(), "the packet has an authentication header, but the advert's "+
+			"auth type is \"%v\"",
 			p.advert.AuthType)
 	default:
 		if src := p.ip.src.As4(); p.ah.SPI != binary.BigEndian.Uint32(src[:]) {
@@ -272,7 +272,7 @@ func (p *packet) readARP(cut bool) bool {
 	switch {
 	case a.spa == netip.IPv4Unspecified() && a.op == 1:
 		a.gratuitous = a.tpa != a.spa
-		p.what = fmt.Sprintf("probe: is %v in use?", a.tpa)
+		p.what = fmt.Sprintf("probe whether %v is in use", a.tpa)
 		p.addr = netip.Addr{}
 	case a.spa == a.tpa:
 		a.gratuitous = true

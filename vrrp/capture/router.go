@@ -102,10 +102,10 @@ func (f *profile) differs(p *packet) *fault {
 		return bad(vrrp.RejectDestination, "sent to %v, expected %s", p.ip.dst, cast(f.unicast))
 	case a.Version == 3 && !p.advertIs6() && a.Checksum != f.form && !p.part && !f.part &&
 		a.Checksum != vrrp.ChecksumOldUnicast && f.form != vrrp.ChecksumOldUnicast:
-		return bad(vrrp.RejectChecksum,
-			"checksum covers the %s, but should cover the %s: keepalived 2.2.7 and FRR 8.4 reject such "+
-				"adverts; use the same v3_checksum_as_v2 setting on all routers",
-			sumOf(a.Checksum), sumOf(f.form))
+		return &fault{vrrp.RejectChecksum.String(), fmt.Sprintf(
+			"this checksum covers the %s, but checksums from %v cover the %s; use the same "+
+				"v3_checksum_as_v2 setting on all routers",
+			sumOf(a.Checksum), f.src, sumOf(f.form))}
 	}
 	return nil
 }
@@ -222,8 +222,8 @@ func (d *Decoder) advert(p *packet) string {
 	s.heard(r, p, d.now)
 	if p.fault == nil && f.replayed(p) {
 		p.refuse(vrrp.RejectSequence.String(),
-			"sequence number %d arrived after %d: this is a replay, or it comes from a sender that has not "+
-				"received the other routers' adverts", p.ah.Sequence, f.seq)
+			"sequence number %d arrived after %d: the advert is replayed, or the sender's counter is "+
+				"behind after a restart or partition", p.ah.Sequence, f.seq)
 		return text
 	}
 	d.claim(r, f, p, s)
@@ -348,9 +348,9 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 	case r.ref.differs(p) == nil:
 		f = r.ref
 		if f.version == 3 && p.advert.Interval != f.interval {
-			note = fmt.Sprintf("interval %v, previously %v from %v", p.advert.Interval, f.interval, f.src)
+			note = fmt.Sprintf("earlier adverts from %v had interval %v", f.src, f.interval)
 			if p.advert.Interval >= 4*f.interval {
-				note += fmt.Sprintf("; backups that adopt this interval wait %s before a takeover",
+				note += fmt.Sprintf("; backups that adopt the new interval wait %s before a takeover",
 					human(vrrp.MasterDown(3, 100, p.advert.Interval, 0)))
 			}
 		} else {

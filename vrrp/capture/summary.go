@@ -110,6 +110,18 @@ type Conflict struct {
 	Remedy    string   `json:"remedy"`
 }
 
+// parties names the sender, and the owner if that is another host.
+func (c Conflict) parties() string {
+	sender := c.Foreign.String()
+	if c.Foreign.VRID == 0 && c.Foreign.MAC != "" { // ARP or NDP, where Src is the claimed VIP
+		sender = c.Foreign.MAC
+	}
+	if c.Owner.Src == "" || c.Owner.Src == c.Foreign.Src && c.Owner.MAC == c.Foreign.MAC {
+		return "sender " + sender
+	}
+	return fmt.Sprintf("sender %s, owner %v", sender, c.Owner)
+}
+
 // TwoOwners is an interval in which two hosts sent adverts for one VRID without either giving way.
 type TwoOwners struct {
 	VRID      uint8    `json:"vrid"`
@@ -235,9 +247,9 @@ func (t *two) meaning() string {
 			"adverts were lost, or both routers started at the same time", worse.src, better.src)
 	}
 	return fmt.Sprintf("%v does not yield to %v. Look for a broken or one-way link, filtered multicast, or "+
-		"mismatched virtual MAC modes. If it is a director, run \"clusterctl status\" there to see whether "+
-		"it rejects %v as a foreign VRRP router",
-		worse.src, better.src, better.src)
+		"mismatched virtual MAC modes. If %[1]v is a director, run \"clusterctl status\" there to see "+
+		"whether it rejects %[2]v as a foreign VRRP router",
+		worse.src, better.src)
 }
 
 // explain says what a conflict means and what to do, by its most telling reason.
@@ -246,7 +258,7 @@ func explain(c *conflict) (meaning, remedy string) {
 	switch {
 	case has("foreign_owner") && c.theirs.vrid == 0:
 		return "another host answers for a VIP: clients that use its MAC address lose their connections",
-			"remove the address from the host with this MAC address; a killed router may have left it behind"
+			"remove the address from the sender; a killed router may have left it behind"
 	case has("foreign_owner"):
 		return "two VRIDs claim the same VIP, so two hosts answer for that VIP",
 			"assign each VIP to one VRID only"
@@ -262,10 +274,10 @@ func explain(c *conflict) (meaning, remedy string) {
 	for _, r := range [...]vrrp.RejectReason{vrrp.RejectOwnSource, vrrp.RejectAddrList, vrrp.RejectAuth,
 		vrrp.RejectAuthType,
 		vrrp.RejectInterval, vrrp.RejectVersion, vrrp.RejectChecksum, vrrp.RejectDestination,
-		vrrp.RejectSequence} {
+		vrrp.RejectSequence, vrrp.RejectTTL} {
 		if has(r.String()) {
 			return vrrp.Explain(r, other)
 		}
 	}
-	return "another router uses this VRID", "find the switch port of this MAC address"
+	return "another router uses this VRID", "find the switch port of the sender's MAC address"
 }

@@ -140,8 +140,8 @@ func (s Summary) Write(out io.Writer, style Style) error {
 	}
 	w.section("Conflicts", len(s.Conflicts))
 	for _, c := range s.Conflicts {
-		w.say("  %s: %v against %v, %s, %s%s\n      %s: %s\n      meaning: %s\n      remedy: %s\n",
-			id(c.Interface, c.VRID, c.Family), c.Foreign, c.Owner, count(c.Packets, "packet"),
+		w.say("  %s: %s, %s, %s%s\n      %s: %s\n      meaning: %s\n      remedy: %s\n",
+			id(c.Interface, c.VRID, c.Family), c.parties(), count(c.Packets, "packet"),
 			w.span(c.First, c.Last), w.where(c.Interface),
 			strings.Join(c.Reasons, ", "), c.Detail, c.Meaning, c.Remedy)
 	}
