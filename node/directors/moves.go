@@ -73,9 +73,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 			to = other
 		}
 		if to == nil && !force {
-			return nil, nil, refuse("make another director available first, or use --force to drain "+
-				"anyway; the VIPs then stay until another router takes over. --force is also needed if the "+
-				"backup runs keepalived",
+			return nil, nil, refuse("make another director available, or use --force (for example, if the "+
+				"backup runs keepalived). With --force, "+from.Name+" keeps the VIPs until a backup "+
+				"takes over",
 				"no other director can take %s from %s%s", in.Name, from.Name, why)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
@@ -232,8 +232,8 @@ func (d All) director(name string) (One, error) {
 		names = append(names, x.Name)
 	}
 	return One{}, refuse("the directors are "+strings.Join(names, " ")+
-		". To move VIPs to a router outside the cluster, such as keepalived, run clusterctl drain OWNER: "+
-		"the router with the next highest priority takes over",
+		". To move VIPs to a non-member such as keepalived, give clusterctl drain the name of the "+
+		"director that owns them. The router with the next highest priority then takes over",
 		"%s is not a director of this cluster", name)
 }
 
@@ -300,8 +300,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"a failover of %s would cause split brain: the owner %v is unreachable from this director, but "+
-				"%s still sees the owner's adverts and its ARP or NDP replies",
+			"a failover of %s would cause split brain: the owner %v is unreachable but still active "+
+				"(%s receives the owner's adverts and ARP or NDP replies)",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {

@@ -157,7 +157,8 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	case ev.OK:
 		c.editedIn = 0
 	case c.editedIn != 0:
-		ev.Detail += fmt.Sprintf("; the check has been failing since generation %d changed it", c.editedIn)
+		ev.Detail += fmt.Sprintf("; the check was edited in generation %d and has not passed since",
+			c.editedIn)
 	}
 	r := c.server()
 	if !ev.Skipped && !ev.Silent {

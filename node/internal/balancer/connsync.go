@@ -25,8 +25,7 @@ func ConnSyncDisabled(c *config.Config, directors int) (why string, at config.Po
 	case directors < 2:
 		return noPeers, at
 	case c.SyncDaemon() != nil:
-		return "lvs_sync_daemon is configured, and the kernel cannot use it together with the cluster's " +
-				"connection sync",
+		return "lvs_sync_daemon is configured, and the kernel cannot run both kinds of connection sync",
 			c.SyncDaemon().Pos
 	}
 	for _, v := range c.VirtualServers {
@@ -47,10 +46,10 @@ func LintConnSync(c *config.Config, directors int) (d config.Diagnostic, found b
 	why, at := ConnSyncDisabled(c, directors)
 	hint := "clusterctl show sync shows the state of connection sync"
 	if s := c.SyncDaemon(); s != nil && s.Pos == at {
-		hint = "delete the line, unless this cluster must sync connections with keepalived"
+		hint = "delete the line to use the built-in sync; keep it only to sync connections with keepalived"
 	}
 	return config.Diagnostic{Severity: config.Info, Code: "connections-not-shared", Pos: at, Hint: hint,
-		Message: "this line disables connection sync in a cluster: " + why}, at != config.Pos{}
+		Message: "this line disables the cluster's built-in connection sync: " + why}, at != config.Pos{}
 }
 
 // connSync tells the driver whether to sync connections with the other directors, and for which services.

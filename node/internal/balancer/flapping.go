@@ -69,7 +69,8 @@ func (s *serverFlaps) conditions(now time.Duration, byName map[string]*service) 
 			SinceAt: f.first, Text: "the real server is flapping between up and down",
 			Todo: "clusterctl events " + shellescape.Quote(f.key.server)}
 		if v.cfg.FlapDamping.V == 0 {
-			c.Todo += "; set flap_damping in its virtual_server to keep it out of service until it is stable"
+			c.Todo += "; to keep the real server out of service until it is stable, set flap_damping " +
+				"in the virtual_server"
 		}
 		out = append(out, c)
 	}

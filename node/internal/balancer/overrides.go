@@ -250,8 +250,9 @@ func LintOverrides(prev, next *config.Config, list []event.ServerOrder) (found c
 		}
 		found = append(found, config.Diagnostic{Severity: config.Warning, Code: "order-ends",
 			Pos: v.Pos, Keyword: "virtual_server",
-			Message: fmt.Sprintf("%s will receive new connections again, because its override (%s) "+
-				"applies only to %s, which this configuration removes", server, old.override, old.service),
+			Message: fmt.Sprintf("this virtual_server will send new connections to %s. The real server's "+
+				"override (%s) applies only to %s, which this configuration removes",
+				server, old.override, old.service),
 			Hint: fmt.Sprintf("to keep the real server out of every service, run clusterctl rs %s %s",
 				shellescape.Quote(mode), shellescape.Quote(server.Addr().String()))})
 	})

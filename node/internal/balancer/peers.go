@@ -182,11 +182,11 @@ func (p *peers) flappingCondition(now time.Duration) []event.Condition {
 	if len(names) == 0 {
 		return nil
 	}
-	c.Text = fmt.Sprintf("%s sends changes of its check results faster than the checks can produce them, "+
+	c.Text = fmt.Sprintf("check results from %s change more often than delay_loop allows, "+
 		"so this director ignores most of the changes",
 		strings.Join(names, ", "))
-	c.Todo = fmt.Sprintf("the usual cause is high load or a flapping link. On %s, run \"top\" and "+
-		"\"journalctl -u clusterd\". If you find neither cause, the host may be compromised; remove it "+
+	c.Todo = fmt.Sprintf("look for high load or a flapping link on %s: run \"top\" and "+
+		"\"journalctl -u clusterd\" there. If you find neither, the host may be compromised; remove it "+
 		"with clusterctl member remove %s", names[0], shellescape.Quote(names[0]))
 	return []event.Condition{c}
 }

@@ -55,9 +55,10 @@ func (cs *checks) skippedConditions(services []*service) (out []event.Condition)
 	}
 	for _, subject := range slices.Sorted(maps.Keys(groups)) {
 		g := groups[subject]
+		why, _, _ := strings.Cut(g.why, event.PolicyLacks) // the remedy quotes the missing line
 		out = append(out, event.Condition{Kind: event.EventCheckDisabled, Subject: subject, SinceAt: g.since,
-			Text: fmt.Sprintf("the affected real servers %s, because %s cannot run: %s", g.effect,
-				event.Plural(g.checks, "check"), strings.TrimPrefix(g.why, "cannot be started: ")),
+			Text: fmt.Sprintf("%s cannot run, so the affected real servers %s. Cause: %s",
+				event.Plural(g.checks, "check"), g.effect, strings.TrimPrefix(why, "cannot be started: ")),
 			Todo: event.StartRemedy(g.why)})
 	}
 	return out

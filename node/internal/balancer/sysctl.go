@@ -23,7 +23,7 @@ func ServiceSysctls() []event.Sysctl {
 // connSyncSysctls make the kernel report a connection when it is established, when it closes, and
 // every ten seconds while it is in use.
 func connSyncSysctls() []event.Sysctl {
-	const otherwise = "connection sync may miss updates, or receive more than it needs"
+	const otherwise = "the kernel may send too few or too many connection sync updates"
 	return []event.Sysctl{
 		{Name: "net.ipv4.vs.sync_threshold", Default: "3\t50", Want: "3\t0", Otherwise: otherwise},
 		{Name: "net.ipv4.vs.sync_refresh_period", Default: "0", Want: "10", Otherwise: otherwise},

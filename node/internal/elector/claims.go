@@ -67,9 +67,9 @@ func (e *Elector) reportClaim(i *instance, ev event.Claimed, outcome string) {
 			return
 		}
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-			"address conflict: %s on %s (%s) claims this director's VIP %s; %s%s; find that host by its "+
-				"MAC address and remove %s there",
-			MAC(ev.MAC), ev.Interface, ev.What, ev.Addr, outcome, more, ev.Addr)})
+			"address conflict: host %s claims this director's VIP %s on %s (seen in its %s); %s%s. "+
+				"If the conflict persists, remove %s from the host with that MAC address",
+			MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, outcome, more, ev.Addr)})
 	}
 }
 

@@ -61,9 +61,9 @@ func (e *Elector) conflict(i *instance, r *routerRow) {
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
 		Detail: fmt.Sprintf(
 			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s), and its "+
-				"adverts are rejected: %s. Each router keeps its own VIPs. If the other router "+
-				"belongs to this instance, give it the same VIPs, version, authentication, advert_int "+
-				"and unicast_peer; otherwise change the virtual_router_id of one router%s%s",
+				"adverts are rejected: %s. Each router keeps its own VIPs. If the two should back "+
+				"each other up, give them the same VIPs, version, authentication, advert_int and "+
+				"unicast_peer. Otherwise, give one of them another virtual_router_id%s%s",
 			r.src, MAC(r.MAC), r.vrid, r.iface, r.Version, r.Priority, words(r.VIPs), r.rejected,
 			e.freeText(r.iface), more)})
 }
@@ -97,9 +97,9 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s advertises priority %d for %s; it is not a "+
 			"cluster member, so its adverts are ignored",
 			r.src, MAC(r.MAC), r.iface, r.Priority, words(r.VIPs))
-		c.Todo = IfRemovedDirector + fmt.Sprintf("if the router belongs to this instance (keepalived, for "+
-			"example), push a configuration with cluster { peer %s }; otherwise find its switch port and "+
-			"stop VRRP on it", r.src)
+		c.Todo = IfRemovedDirector + fmt.Sprintf("if it is an intended peer such as keepalived, push a "+
+			"configuration with cluster { peer %s }. Otherwise, find its switch port and stop VRRP on it",
+			r.src)
 	}
 	if e.suppressed(i, r) {
 		c.Critical = false
@@ -113,8 +113,8 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 		c.MAC = ""
 		c.Text = fmt.Sprintf("adverts from %s (the address of director %s) are rejected: "+
 			"%s", r.src, name, r.rejected)
-		c.Todo = fmt.Sprintf("if %s has the same generation and keys as the other directors, the adverts "+
-			"are forged: look for a second switch port that sends from %s",
+		c.Todo = fmt.Sprintf("check that %s has the same generation and keys as the other directors. If it "+
+			"does, the adverts are forged; look for a second switch port that sends from %s",
 			name, r.src)
 	}
 	return c

@@ -65,8 +65,8 @@ func (e *Elector) syncTimedOut() {
 		if i.m.Waits() != "" {
 			e.causes.Timer(e.now)
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPWaits, Warn: true, Detail: fmt.Sprintf(
-				"initial connection sync is incomplete after %v; preemption is allowed again, and clients "+
-					"may lose connections", e.syncWait())})
+				"stopped waiting for the initial connection sync after %v; this director may now preempt, "+
+					"and clients may lose connections", e.syncWait())})
 		}
 	}
 	e.sync.pending = false

@@ -162,9 +162,10 @@ func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Conditi
 			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
 	}
 	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, SinceAt: i.own.lease.waits,
-		Text: "this director cannot become owner without the lease that \"takeover quorum\" " +
-			"requires: " + i.m.Limits().Forbid,
-		Todo: "restore TCP connectivity between the directors; clusterctl member list shows their addresses"}
+		Text: "this director cannot become owner: " + i.m.Limits().Forbid +
+			". With \"takeover quorum\", the owner needs a lease from the cluster",
+		Todo: "leases are requested over TCP, so restore connectivity between the directors; " +
+			"clusterctl member list shows their addresses"}
 	if by := i.leasedBy(e); by != "" {
 		c.Todo = fmt.Sprintf("if this persists, find out why no adverts arrive from %s: tcpdump -ni %s vrrp",
 			by,

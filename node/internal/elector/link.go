@@ -79,7 +79,7 @@ func (e *Elector) link(ev event.Link) {
 	l.tracker.Result(e.now, ev.Exists && ev.Up, event.LinkWord(ev))
 	if due, pending := l.tracker.Deadline(); pending && was.Up != ev.Up {
 		e.report(event.Entry{Instance: l.Name, Event: event.EventLinkDelayed,
-			Detail: fmt.Sprintf("the link %s; this takes effect in %s unless the link changes back",
+			Detail: fmt.Sprintf("the link %s; VRRP will react in %s unless the link changes back",
 				event.LinkWord(ev), due-e.now)})
 	}
 	e.listen(l)

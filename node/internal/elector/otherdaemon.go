@@ -169,14 +169,14 @@ const OwnerLast = ", on the owner's host last"
 // coexistence is the condition that another daemon runs VRRP on this host. Until this director has a
 // configuration, stopping the other would take the VIPs down.
 func (e *Elector) coexistence() event.Condition {
-	stop := "remove VRRP from its configuration"
+	todo := "remove VRRP from the other daemon's configuration" + OwnerLast
 	if strings.HasPrefix(e.otherDaemon.name, "keepalived") {
-		stop = e.otherDaemon.stop
+		todo = "stop keepalived" + OwnerLast + ": " + e.otherDaemon.stop
 	}
 	c := event.Condition{Kind: event.EventVRRPOtherDaemon, SinceAt: e.otherDaemon.since,
 		Text: e.otherDaemon.name + " also runs VRRP on this host; the two daemons do not receive each other's " +
 			"adverts, so both may become owner",
-		Todo: "stop it" + OwnerLast + ": " + stop}
+		Todo: todo}
 	var owns []string
 	for _, i := range e.instances {
 		if i.otherIsMaster(e) {
@@ -185,8 +185,9 @@ func (e *Elector) coexistence() event.Condition {
 	}
 	switch {
 	case e.idle:
-		c.Text = e.otherDaemon.name + " runs VRRP on this host and must keep running until a configuration is pushed"
-		c.Todo = "clusterctl push keepalived.conf; clusterctl status then shows how to stop the other daemon"
+		c.Text = e.otherDaemon.name + " runs VRRP on this host. Keep it running, because clusterd has no " +
+			"configuration yet and cannot take over the VIPs"
+		c.Todo = "clusterctl push keepalived.conf; clusterctl status then shows the next step"
 	case len(owns) > 0:
 		c.Text = fmt.Sprintf(
 			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",

@@ -120,17 +120,16 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 			"), so the other directors do not know that it is the owner"}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
 		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+
-			"); it will try again at its next takeover"
+			"). This director sends none now, so the problem may still exist"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {
-			c.Text = fmt.Sprintf("%s is the owner instead of this director, whose adverts %s: %s",
-				o, leave, why)
+			c.Text = fmt.Sprintf("this director's adverts %s (%s), so the owner is %s", leave, why, o)
 		}
 	}
 	if name, _ := i.peers.WorseMaster(); i.m.Undelivered() {
-		c.Todo = fmt.Sprintf("clusterctl doctor %s names the firewall rule that drops the adverts on that "+
-			"host; if there is none: look for a filter on the path or a switch port that works in one "+
+		c.Todo = fmt.Sprintf("run clusterctl doctor %s to check the firewall of the receiving director. If "+
+			"no rule drops the adverts, look for a filter on the path or a switch port that works in one "+
 			"direction only",
 			shellescape.Quote(name))
 	}

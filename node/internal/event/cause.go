@@ -49,13 +49,13 @@ func (c *Causes) Trigger() string {
 	case Configure:
 		return ev.String()
 	case Stage:
-		return "a generation that is about to be activated"
+		return "staging of a new configuration"
 	case Former:
-		return "a generation that other directors may still run"
+		return "loading of the previous configuration"
 	case Link:
 		return "link " + ev.Name + " " + LinkWord(ev)
 	case Uplinks:
-		return "interfaces that lead to real servers"
+		return "state update of the links to the real servers"
 	case NotListening:
 		if ev.Why == "" {
 			return fmt.Sprintf("socket (%v) on %s is open", ev.Socket, ev.Interface)
@@ -84,7 +84,7 @@ func (c *Causes) Trigger() string {
 	case BFDSession:
 		return fmt.Sprintf("BFD session %s: %s", ev.Name, ev.Why)
 	case Reached:
-		return "service " + ev.Service + " " + ReachedOutcome(ev)
+		return "service " + ev.Service + " is " + ReachedOutcome(ev)
 	case ProbeResult:
 		return "probe " + string(ev.ID)
 	case Members, Neighbours:

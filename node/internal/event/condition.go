@@ -71,7 +71,7 @@ func StartRemedy(why string) string {
 // PolicyLine returns the remedy if the script policy refused the program, and otherwise "".
 func PolicyLine(why string) string {
 	if _, line, ok := strings.Cut(why, PolicyLacks); ok {
-		return "as root, add this line to the policy file: " + line
+		return `as root, add the line "` + line + `" to the policy file`
 	}
 	if file, _, ok := strings.Cut(why, PolicyBroken); ok {
 		return "as root, fix " + file[strings.LastIndexByte(file, ' ')+1:]

@@ -47,7 +47,7 @@ func (o VIPOrder) Check() error {
 // String describes it for logs and status: "drained by root@d1, kernel update".
 func (o VIPOrder) String() string {
 	if o.Relieves != "" {
-		return o.Relieves + " does not respond to peers or ping"
+		return o.Relieves + " does not answer cluster requests or pings"
 	}
 	text := "drained by " + o.By
 	if !o.Drains() {

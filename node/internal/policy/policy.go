@@ -171,7 +171,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		// At equal priority the holder stays, and the other director follows its next advert.
 		if in.Settings.Leased && f.Priority > in.Router.Priority {
 			return vrrp.YieldTo{Master: f.Source, Priority: f.Priority,
-				Evidence: f.Member + " is waiting for this director's lease"}
+				Evidence: "that host (" + f.Member + ") asked for the lease in order to take over"}
 		}
 	case peers.SendFailed:
 		return vrrp.Delivery{Failure: f.Why}
