@@ -146,7 +146,7 @@ vrrp_instance VI_1 {
 	next(moved("d1", "d2"), "Sent by "+leader)
 	w.eventually(20*time.Second, leader+" does not reach the receivers, and status says so", func() string {
 		if out := w.ctl("d2", "status"); strings.Count(out, "this director cannot deliver ") != 2 ||
-			strings.Count(out, "relayed by d") != 2 || strings.Contains(out, "no director can deliver") {
+			strings.Count(out, "delivers them instead") != 2 || strings.Contains(out, "no director can deliver") {
 			return out
 		}
 		return ""

@@ -102,7 +102,7 @@ func playReal(t *testing.T, parts ...part) {
 
 // lateClaim matches the failure of an expectation that only bounds a time.
 var lateClaim = regexp.MustCompile(`expectation failed: (\S+ had (an outage|a gap) of|` +
-	`\S+ has been owned by \S+ since|the first \S+ event occurred|real server .* reached weight \S+ only) `)
+	`\S+ reached owner\S+ too late:|the first \S+ event occurred|real server .* reached weight \S+ too late:) `)
 
 // lateOrFatal takes the failure of a scenario, or "" if it passed. It returns a missed time bound as
 // an error for testenv.Measure. Any other failure ends the test.
@@ -456,7 +456,7 @@ func TestWhatRealKernelsCannotPlay(t *testing.T) {
 func TestLateClaim(t *testing.T) {
 	for claim, late := range map[string]bool{
 		"c1 had an outage of 715ms on 10.0.0.100, expected outage<=0s (plus slack)": true,
-		"10.0.0.100 has been owned by d2 since 5s after the last fault":             true,
+		"10.0.0.100 reached owner=d2 too late: 5s after the last fault":             true,
 		"10.0.0.100 is owned by d1 and d2, expected owner=d1":                       false,
 		"3 connections to 10.0.0.100 were lost since the last fault":                false,
 		"S1 exclusive: VIOLATED": false,

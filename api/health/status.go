@@ -422,8 +422,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	if g := st.Generation; g.Error != "" {
 		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("run clusterctl push with the file that all directors should use; the files "+
-				"that %s runs are under generations/ in its state directory", n.Name)
+			todo = fmt.Sprintf("run clusterctl push with the file that all directors should use; the "+
+				"configuration files of %s are under generations/ in its state directory", n.Name)
 		}
 		bad("cannot load the active generation: "+g.Error, todo)
 	}

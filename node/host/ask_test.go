@@ -24,11 +24,11 @@ func TestAsk(t *testing.T) {
 			" virtual_ipaddress_excluded {\n 2001:db8::100/64\n }\n}\n"), 0o600))
 	log := runDirector(t, path)
 	for what, want := range map[string]string{
-		"ARP reply":               "(ARP reply) claims this director's VIP 10.9.0.100",
-		"neighbour advertisement": "(neighbour advertisement) claims this director's VIP 2001:db8::100",
+		"ARP reply":               "claims this director's VIP 10.9.0.100 on v0 (seen in its ARP reply)",
+		"neighbour advertisement": "claims this director's VIP 2001:db8::100 on v0 (seen in its neighbour advertisement)",
 	} {
 		hosttest.Eventually(t, 15*time.Second, func() bool {
-			return strings.Contains(log.String(), "02:00:00:00:00:02 on v0 "+want)
+			return strings.Contains(log.String(), "02:00:00:00:00:02 "+want)
 		},
 			func() string { return what + ": " + log.String() + fmt.Sprint(run("ip addr")) })
 	}

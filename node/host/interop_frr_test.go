@@ -218,7 +218,7 @@ func TestInteropFRR(t *testing.T) {
 			f.await("they were killed", func() bool { return f.ours.holds(tt.vip) })
 			f.await("its interface stays up and goes on answering (FRR 8.4.4, measured)", func() bool {
 				return strings.Contains(f.ours.log.String(),
-					"00:00:5e:00:01:33 on eth0 (ARP reply) claims this director's VIP "+tt.vip+
+					"00:00:5e:00:01:33 claims this director's VIP "+tt.vip+" on eth0 (seen in its ARP reply)"+
 						";")
 			})
 		})

@@ -135,7 +135,7 @@ func TestTwoIPv6Directors(t *testing.T) {
 	hosttest.Must(t, err)
 	hosttest.Eventually(t, 10*time.Second, func() bool {
 		return strings.Contains(a.log.String(),
-			"02:00:00:00:00:66 on eth0 (neighbour advertisement) claims this director's VIP 2001:db8::100")
+			"02:00:00:00:00:66 claims this director's VIP 2001:db8::100 on eth0 (seen in its neighbour advertisement)")
 	}, why)
 	vip16 := netip.MustParseAddr("2001:db8::100").As16()
 	wire.Next(0x86dd, func(f []byte) bool { // and is answered

@@ -58,7 +58,7 @@ func showReport(w io.Writer, r doctor.Report, prompt, todo string) {
 		}
 	}
 	for _, u := range r.Unseen {
-		console.Say(w, "not checked %s\n", console.Clean(u))
+		console.Say(w, "not checked: %s\n", console.Clean(u))
 	}
 }
 

@@ -57,8 +57,8 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("this director receives no adverts from the owner %v, so a failover could be "+
-			"delayed; %s", i.m.Master(), how),
+		Text: fmt.Sprintf("this director receives no adverts from the owner %v, but stays BACKUP "+
+			"because the owner is alive; %s. A failover could be delayed", i.m.Master(), how),
 		Todo: "clusterctl doctor names any firewall rule that drops the adverts; if there is none: run " +
 			"tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port that works in one " +
 			"direction only, or for IGMP snooping without a querier"}, true

@@ -126,7 +126,7 @@ func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
 		"exit 1": "fix the script; then do manually what the failed script should have done",
 		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, " +
-			"add this line to the policy file: run /opt/told; " +
+			"add the line \"run /opt/told\" to the policy file; " +
 			"then do manually what the failed script should have done",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
