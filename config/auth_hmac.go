@@ -132,8 +132,8 @@ func (d *decoder) finishHMAC(i *Instance) {
 	}
 	if i.AuthType.Set {
 		d.Warnf(i.AuthType.Pos, "ignored", "authentication",
-			"delete the authentication block; it is ignored",
-			"auth_hmac replaces authentication, as in keepalived")
+			"delete the authentication block",
+			"the authentication block is ignored because auth_hmac is set, as in keepalived")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
 	known := slices.ContainsFunc(h.Keys, func(k HMACKey) bool { return k.ID == h.ActiveKey.V })

@@ -277,8 +277,8 @@ func (d *decoder) checkLeases() {
 	const code = "two-owners"
 	if len(d.cfg.Cluster.Peers) > 0 {
 		d.Warnf(pos, code, "takeover", "use \"takeover quorum\" only in a cluster that has no \"peer\" line",
-			"a router in a \"peer\" line takes over without asking the cluster, so a VIP can have two "+
-				"owners despite \"takeover quorum\"")
+			"\"takeover quorum\" cannot prevent split brain here: the non-member routers listed with "+
+				"\"peer\" can take over without asking the cluster")
 	}
 	for _, i := range d.cfg.Instances {
 		if !d.cfg.Cluster.Leases(i.Name) {
@@ -286,8 +286,8 @@ func (d *decoder) checkLeases() {
 		}
 		if i.Priority.V == 255 {
 			d.Warnf(i.Priority.Pos, code, "priority", "use a priority of at most 254",
-				"vrrp_instance %s: an address owner (priority 255) holds its VIPs without a lease, so "+
-					"\"takeover quorum\" cannot prevent a second owner", i.Name)
+				"vrrp_instance %s: with priority 255, a director holds the VIPs without a lease, so "+
+					"\"takeover quorum\" cannot prevent split brain", i.Name)
 		}
 		if !d.cfg.Cluster.Fences(i.Name) {
 			d.Warnf(pos, code, "takeover", "delete \"fence off\"",
@@ -400,7 +400,8 @@ func (h Webhook) WithFile(text string) (Webhook, error) {
 	text, _ = textfile.Decode(text)
 	lines := strings.Fields(text)
 	if len(lines) == 0 || len(lines) > 2 {
-		return h, fmt.Errorf("%s must have a URL on its first line, and at most a secret on the second", h.File)
+		return h, fmt.Errorf("%s must have a URL on line 1, an optional secret on line 2, and nothing else",
+			h.File)
 	}
 	if err := CheckWebhookURL(lines[0]); err != nil {
 		return h, fmt.Errorf("%s: the URL in this file cannot be used: %w", h.File, err)

@@ -179,6 +179,8 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 	}
 }
 
+const hintNoBlock = "to make those lines take effect, delete this { and its }"
+
 // checkBraces reports a missing or unexpected block. It returns false if s cannot be decoded.
 func (d *decoder) checkBraces(s *syntax.Stmt, wantBlock bool) bool {
 	switch kw := s.Def.Name; {
@@ -186,8 +188,8 @@ func (d *decoder) checkBraces(s *syntax.Stmt, wantBlock bool) bool {
 		d.Errorf(s.Pos, "missing-brace", kw, "write "+kw+" ... { ... }", "%s is a block, but its { is missing", kw)
 		return false
 	case !wantBlock && s.IsBlock:
-		d.Errorf(s.Open, "unexpected-brace", kw, "remove the braces and keep their contents",
-			"%s takes no block; the block's contents are ignored", kw)
+		d.Errorf(s.Open, "unexpected-brace", kw, hintNoBlock,
+			"%s takes no block, so the lines between these braces are ignored", kw)
 	}
 	return true
 }
@@ -197,8 +199,8 @@ func (d *decoder) startEntry(item *syntax.Stmt, kw string) {
 	d.Statement = item
 	d.checkPunctuation(item, 0)
 	if item.IsBlock {
-		d.Errorf(item.Open, "unexpected-brace", item.Keyword(), "remove the braces and keep their contents",
-			"an entry of %s takes no block; the block's contents are ignored", kw)
+		d.Errorf(item.Open, "unexpected-brace", item.Keyword(), hintNoBlock,
+			"an entry of %s takes no block, so the lines between these braces are ignored", kw)
 	}
 }
 

@@ -95,12 +95,12 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 		if o.Modern != "" {
 			hint = "write: " + o.Modern
 		}
-		effect := "it has no effect"
 		k := s.Scope.Lookup(o.ReadAs)
 		if k != nil {
-			effect = "quorate reads it as " + o.ReadAs
+			d.Warnf(s.Pos, "obsolete", o.Word, hint, "%s %s; quorate reads it as %s", o.Word, o.Why, o.ReadAs)
+		} else {
+			d.Warnf(s.Pos, "obsolete", o.Word, hint, "%s has no effect: it %s", o.Word, o.Why)
 		}
-		d.Warnf(s.Pos, "obsolete", o.Word, hint, "%s %s; %s", o.Word, o.Why, effect)
 		switch {
 		case o.ReadAs == "unicast_peer": // a list block today
 			oldPeers(d, s)

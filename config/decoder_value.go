@@ -420,7 +420,7 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 			return Command{}, false // the reader has reported it
 		}
 		d.Errorf(s.Pos, "unmatched-quote", kw, "close the quote on the same line",
-			"the command of %s has an unclosed quote", kw)
+			"the command after %q has an unclosed quote", kw)
 		return Command{}, false
 	}
 	if len(parts) == 0 {
@@ -436,17 +436,17 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	switch {
 	case open:
 		d.Errorf(at, "unmatched-quote", kw, "close the quote inside the command",
-			"an argument in the command of %s has an unclosed quote", kw)
+			"the command after %q has an argument with an unclosed quote", kw)
 		return Command{}, false
 	case len(cmd.Argv) == 0 || cmd.Argv[0] == "":
-		d.Errorf(at, "missing-value", kw, "write the path of a program", "the command of %s is empty", kw)
+		d.Errorf(at, "missing-value", kw, "write the path of a program", "the command after %q is empty", kw)
 		return Command{}, false
 	}
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
-			"put single quotes around the argument, inside the command's double quotes: \"/bin/sh -c 'one two'\"; or call a script file",
-			"backslashes in this command are interpreted once, as in keepalived 2.3.2 and later; older "+
-				"versions interpret them twice, so the script may now get different arguments")
+			`avoid backslashes: use single quotes, as in "/bin/sh -c 'one two'", or call a script file`,
+			"this command may get different arguments than in keepalived before 2.3.2, which "+
+				"interprets backslashes twice instead of once")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {

@@ -165,8 +165,8 @@ func oursBlock(kw string) note { return oursOn(kw, "each line of this block") }
 
 func oursOn(kw, lines string) note {
 	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
-		"if keepalived also reads this file, start " + lines + " with @^ and keepalived's host name, " +
-			"such as @^lb1"}
+		"if keepalived also reads this file, start " + lines + " with @^ and the name of the host that " +
+			"runs keepalived, such as @^lb1"}
 }
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
@@ -315,7 +315,8 @@ func (d *decoder) groupName(s *syntax.Stmt, i int) (syntax.Word, bool) {
 	}
 	w := s.Words[i]
 	if strings.HasPrefix(w.Text, ":") {
-		d.need("supplementary-groups", w.Pos, s.Keyword(), "write the group without the colon")
+		d.Warnf(w.Pos, "no-effect-yet", s.Keyword(), "write the group without the colon",
+			"the colon before the group has no effect yet: supplementary groups are not set")
 		w.Text = w.Text[1:]
 	}
 	return w, w.Text != ""

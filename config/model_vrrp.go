@@ -326,15 +326,16 @@ func OwnLines(main string, src Source) map[string]string {
 // lines is what OwnLines returns.
 func (c *Config) HoldNewcomer(lines map[string]string, name string, generation int64) {
 	for _, i := range c.Instances {
-		since := fmt.Sprintf("generation %d was pushed without %s", generation, name)
+		since := fmt.Sprintf("%s joined after generation %d was pushed", name, generation)
 		switch {
 		case lines[i.Name] == "unicast_peer":
 			i.held = Held{Keyword: "unicast_peer",
-				Why: since + ", so the other directors do not send it adverts: add it to unicast_peer and push"}
+				Why: since + ", so the other directors do not send it adverts; add its address to " +
+					"unicast_peer and push"}
 		case lines[i.Name] == "priority" && !i.Priority.Set:
 			i.held = Held{Keyword: "priority",
-				Why: fmt.Sprintf("%s, so the file sets no priority for this director: add \"@%s priority "+
-					"N\" and push", since, name)}
+				Why: fmt.Sprintf(`%s, and the file sets no priority for it; add "@%s priority N" and push`,
+					since, name)}
 		}
 	}
 }

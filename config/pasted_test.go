@@ -95,10 +95,11 @@ func TestSuggestedCommandRepairsPastedFiles(t *testing.T) {
 func checkRepair(t *testing.T, text, want string) {
 	t.Helper()
 	hint := onlyError(t, text).Hint
-	_, command, ok := strings.Cut(hint, " them: ")
+	_, args, ok := strings.Cut(hint, ": sed ")
 	if !ok {
 		t.Fatalf("no command in %q", hint)
 	}
+	command := "sed " + args
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "FILE"), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -198,7 +199,8 @@ func serviceWith(lines string) string {
 
 func TestImportExplainsBraceOfUnknownBlock(t *testing.T) {
 	text, ds := importText(t, serviceWith("lb_algo rr\n// real_server 192.0.2.3 80 {\n// weight 1\n// }"))
-	for _, want := range []string{diag.HintComments, "treats this block's } as the end of the virtual_server block",
+	for _, want := range []string{diag.HintComments,
+		"treats the ignored block's } as the end of the virtual_server block",
 		"the } at k:7:4 has already closed the virtual_server block"} {
 		if !strings.Contains(text, want) || !strings.Contains(ds.Text(nil), want) {
 			t.Errorf("no %q in:\n%s%s", want, ds.Text(nil), text)

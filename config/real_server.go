@@ -307,7 +307,7 @@ func httpHeader(d *decoder, s *syntax.Stmt) {
 	}
 	switch strings.ToLower(name) {
 	case "host":
-		bad("write: virtualhost "+value, "the Host header is set by virtualhost")
+		bad("write: virtualhost "+value, "http_header cannot set the Host header")
 		return
 	case "connection", "content-length", "transfer-encoding":
 		bad("delete the line", "%s controls the connection and is set by the check itself", name)

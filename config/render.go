@@ -120,8 +120,8 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	s := &diag.Sink{List: slices.DeleteFunc(m.finish(len(nodes)), diag.NamesUnknownInstance)}       // see names
 	s.List = slices.DeleteFunc(s.List, func(d Diagnostic) bool { return d.Code == diag.CodeEmpty }) // see renders-empty
 	if len(nodes) == 0 {
-		s.Errorf(At(main, 0, 0), "no-nodes", "", "specify the directors' names",
-			"there is no director to render %s for", main)
+		s.Errorf(At(main, 0, 0), "no-nodes", "", "pass the name of at least one director",
+			"cannot check %s: no director names were given", main)
 	}
 	if slices.ContainsFunc(s.List, func(d Diagnostic) bool {
 		return d.Severity == Error && (d.Code == diag.CodeInvisible || d.Code == diag.CodeLookalike)
@@ -297,12 +297,6 @@ func (x *crossCheck) same(all []placed) {
 			add("auth_hmac", fmt.Sprintf("%s %s WHO", a.node, why), b.AuthHMAC.at())
 		} else if why = b.AuthHMAC.refusesHMAC(a.AuthHMAC); why != "" {
 			add("auth_hmac", fmt.Sprintf("WHO %s %s", why, a.node), b.AuthHMAC.at())
-		}
-		if h := a.AuthHMAC; h != nil && h.Cluster && a.Name != b.Name {
-			add("vrrp_instance",
-				fmt.Sprintf("WHO and %s use different instance names, and sign_adverts has a separate key "+
-					"for each name",
-					a.node), b.Pos)
 		}
 		if va, vb := addrs(a.VIPs), addrs(b.VIPs); !slices.Equal(va, vb) {
 			differ("virtual_ipaddress", lacking(a.VIPs, b.VIPs), lacking(b.VIPs, a.VIPs), va, vb)

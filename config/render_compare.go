@@ -60,8 +60,8 @@ func (x *crossCheck) mixed(name string, all []placed) {
 	}
 	hint := "add to unicast_peer: " + strings.Join(lines, " and ")
 	if len(lacking) > 0 {
-		hint += "; remove the @ prefix from the lines that open and close unicast_peer, because the " +
-			"block is missing on " + strings.Join(lacking, ", ")
+		hint = "the unicast_peer block is missing on " + strings.Join(lacking, ", ") + ". First remove " +
+			"the @ prefix from its opening and closing lines, then " + hint
 	}
 	x.List = slices.DeleteFunc(x.List, func(d Diagnostic) bool { // the hint of this one would be another
 		return d.Code == "no-unicast-peer" &&
@@ -191,8 +191,8 @@ func (x *crossCheck) preemption(name string, all []placed) {
 		hint := "give " + m.node + " the highest priority, or write \"state BACKUP\" for all directors"
 		if top.NoPreempt.V {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: state MASTER makes %s claim the VIPs at startup even if another "+
-					"director owns them, although %s has the higher priority (%d vs. %d)",
+				"vrrp_instance %s: state MASTER makes %s claim the VIPs at startup, even from %s, which "+
+					"has the higher priority (%d vs. %d)",
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		} else {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
@@ -284,10 +284,10 @@ func (x *crossCheck) reach(name string, all []placed) {
 	}
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
-			fmt.Sprintf("%suse weights of more than %d, or bring the priorities closer together", orFault(kw), gap),
-			"vrrp_instance %s: tracking %s can never move the VIPs away from %s: its priority is %d higher "+
-				"than that of %s, and the weights add up to only %d",
-			name, what, top.node, gap, order[1].node, sum)
+			fmt.Sprintf("%suse a weight above %d, or bring the priorities closer together", orFault(kw), gap),
+			"vrrp_instance %s: a failure of %s never moves the VIPs: %s leads %s by %d in priority, but "+
+				"its total tracking weight is only %d",
+			name, what, top.node, order[1].node, gap, sum)
 	}
 }
 
@@ -297,7 +297,7 @@ func orFault(kw string) string {
 	if kw == "track_service" {
 		return ""
 	}
-	return "write weight 0, which makes a failure cause FAULT, or "
+	return `write "weight 0" to enter FAULT on failure, or `
 }
 
 // services finds virtual servers that directors forward in different ways: after a takeover clients
@@ -350,7 +350,7 @@ func (x *crossCheck) services() {
 			}{{v, old.v, node, old.node}, {old.v, v, old.node, node}} {
 				if r := onlyIn(d.here, d.there); r != nil {
 					x.Warnf(r.Pos, "nodes-differ", "real_server",
-						"write the setting once for all directors, without an @ prefix",
+						"write the real_server block once for all directors, without an @ prefix",
 						"%s: real_server %s is on %s but not on %s; a failover changes the set of real servers", name, r,
 						d.on, d.not)
 				}
@@ -363,7 +363,7 @@ func (x *crossCheck) services() {
 			f := seen[name]
 			if vips[f.v.Addr.V] && !slices.Contains(has[name], node) {
 				x.Warnf(f.v.Pos, "nodes-differ", "virtual_server",
-					"write the setting once for all directors, without an @ prefix",
+					"write the virtual_server block once for all directors, without an @ prefix",
 					"%s is on %s but not on %s; the service is down after a failover to %[3]s", name, f.node, node)
 			}
 		}

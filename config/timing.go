@@ -139,7 +139,7 @@ func (d *decoder) chooseTimings() {
 	}
 }
 
-const peerObstacle = "a peer router waits for missed adverts"
+const peerObstacle = `fast takeover is off with non-member routers ("peer")`
 
 func (d *decoder) explicitTiming(i *Instance, dur time.Duration) Timing {
 	setting := "dead_interval " + lex.FormatSeconds(dur)
@@ -195,11 +195,11 @@ func (d *decoder) obstacle(u moveUnit, uses vipUses) string {
 	case cfg.Global.VRRPNotifyFifo.Path.V != "":
 		return "vrrp_notify_fifo is set"
 	case !cfg.Cluster.Shares():
-		return "connection sync is off (flows off)"
+		return `fast takeover needs connection sync, but "flows off" is set`
 	case cfg.SyncDaemon() != nil:
 		return "lvs_sync_daemon replaces the cluster's connection sync"
 	case d.facts.mixed != Pos{}:
-		return "connection sync is off (mixed address families)"
+		return "fast takeover needs connection sync, which a mixed IPv4/IPv6 service disables"
 	}
 	return ""
 }
@@ -234,8 +234,8 @@ func (d *decoder) checkTiming(u moveUnit) {
 		}); k >= 0 {
 			d.Warnf(d.cfg.Cluster.explicitInterval(i.Name).Pos, "group-timing", keyword,
 				"give all instances of the sync group the same dead_interval",
-				"sync group %s moves as a whole, but the takeover timing is %v for %s and %v for %s",
-				u.group.Name, t, i.Name, d.cfg.Timing(u.members[k]), u.members[k].Name)
+				"sync group %s moves as a whole, but %s uses dead_interval %s and %s does not",
+				u.group.Name, i.Name, lex.FormatSeconds(t.DeadInterval), u.members[k].Name)
 			break
 		}
 	}
@@ -258,9 +258,9 @@ func (d *decoder) adviseLowerPriority(u moveUnit) {
 		if script != nil {
 			d.Warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
-				"vrrp_instance %s: with dead_interval %s, a backup can briefly take over from a stalled "+
-					"owner and run notify_master. The owner does not rerun its own script afterwards, so "+
-					"the backup's changes stay in effect",
+				"vrrp_instance %s: with dead_interval %s, a short stall of the owner can make a backup run "+
+					"notify_master. The owner then keeps the VIPs but does not rerun notify_master, so "+
+					"anything that the script switched to the backup stays there",
 				i.Name, lex.FormatSeconds(d.cfg.Timing(i).DeadInterval))
 		}
 	}

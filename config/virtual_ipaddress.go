@@ -114,7 +114,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		default:
 			a.Broadcast = v.Text
 			if b, err := netip.ParseAddr(v.Text); v.Text != "+" && v.Text != "-" && (err != nil || !b.Is4()) {
-				d.bad(v, kw, "write an IPv4 address, + or -",
+				d.bad(v, kw, `write an IPv4 address, "+" or "-"`,
 					fmt.Errorf("broadcast address %q is not an IPv4 address", lex.Shorten(v.Text)))
 				return a, false
 			}
@@ -274,9 +274,8 @@ func Subnets(cfg *Config, on map[string][]netip.Prefix) Diagnostics {
 			}
 			if len(have) > 0 && !inside {
 				s.Infof(a.Pos, "address-off-subnet", "virtual_ipaddress",
-					fmt.Sprintf(
-						"use an address in a subnet of %s, specify the correct dev, or write %s/LENGTH",
-						strings.Join(have, " or "), vip),
+					fmt.Sprintf("use an address in %s, or specify the correct dev. To add a new subnet, "+
+						"write %s/LENGTH", strings.Join(have, " or "), vip),
 					"vrrp_instance %s: %s is not in any subnet of %s (%s): clients can reach it only if a router routes it to this director", i.Name, vip, dev, strings.Join(have, ", "))
 			}
 		}

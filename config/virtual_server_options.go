@@ -148,10 +148,10 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 	}
 	if p, err := netip.ParsePrefix(w.Text); err == nil {
 		if p.Masked() != p {
-			return bad("write "+p.Masked().String(), "%q has host bits set", lex.Shorten(w.Text))
+			return bad("write "+p.Masked().String(), "entry %q has host bits set", lex.Shorten(w.Text))
 		}
 		if p.Addr().BitLen()-p.Bits() > 16 {
-			return bad("write a smaller network, or a fwmark", "%q has more than 65536 addresses",
+			return bad("write a smaller network, or a fwmark", "entry %q has more than 65536 addresses",
 				lex.Shorten(w.Text))
 		}
 		last := p.Addr().AsSlice()
@@ -164,8 +164,8 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 	a, b, isRange := strings.Cut(w.Text, "-")
 	first, err := netip.ParseAddr(a)
 	if err != nil || first.Zone() != "" {
-		return bad("write an address, a range such as 10.0.0.1-9, or a network", "%q is not an IP address",
-			lex.Shorten(a))
+		return bad("write an address, a range such as 10.0.0.1-9, or a network",
+			"entry %q is not an IP address", lex.Shorten(a))
 	}
 	if !isRange {
 		return first, first, true

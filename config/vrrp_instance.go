@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -343,7 +344,9 @@ func (d *decoder) enforceStrict(i *Instance) {
 			"delete the line, which has no effect in strict mode; if you need it, delete vrrp_strict on all routers", "%s is not allowed in strict mode: %s", kw, why)
 	}
 	if i.AuthType.Set {
-		drop(i.AuthType.Pos, "authentication", "the RFC defines no authentication, so the block is ignored")
+		d.Warnf(i.AuthType.Pos, "strict", "authentication",
+			"delete the block; if you need it, delete vrrp_strict on all routers instead",
+			"the authentication block is ignored in strict mode, because the RFC defines no authentication")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
 	if len(i.UnicastPeers) > 0 {
@@ -355,8 +358,11 @@ func (d *decoder) enforceStrict(i *Instance) {
 		i.PreemptDelay.V = 0
 	}
 	if owner := i.Priority.V == 255; i.State.Set && owner != (i.State.V == "MASTER") {
-		drop(i.State.Pos, "state "+i.State.V,
-			"the address owner (priority 255) must start as MASTER, and all other routers as BACKUP")
+		why := fmt.Sprintf("it needs priority 255 (address owner), but the priority is %d", i.Priority.V)
+		if owner {
+			why = "an address owner (priority 255) must start as MASTER"
+		}
+		drop(i.State.Pos, "state "+i.State.V, why)
 		i.State.V = map[bool]string{true: "MASTER", false: "BACKUP"}[owner]
 	}
 	if len(i.VIPs) == 0 && i.NoVirtualIPAddress.V {

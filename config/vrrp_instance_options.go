@@ -172,14 +172,15 @@ func vmac(d *decoder, s *syntax.Stmt) {
 			words = words[1:]
 		case strings.Count(w.Text, ":") >= 4:
 			if v.MAC = w.Text; !isMAC(w.Text) {
-				d.bad(w, kw, "write five or six bytes such as 02:00:5e:00:01",
+				d.bad(w, kw, "write an address such as 02:00:5e:00:01:33; if you omit the last byte, the "+
+					"VRID is used for it",
 					fmt.Errorf("%q is not a unicast MAC address", lex.Shorten(w.Text)))
 				return
 			}
 		case v.Name == "" && d.ifname(w, kw):
 			v.Name = w.Text
 			if strings.Contains(w.Text, ":") {
-				d.bad(w, kw, "write the name, then the MAC address",
+				d.bad(w, kw, "write a name without a colon, or a complete MAC address",
 					fmt.Errorf("%q is not a valid interface name", lex.Shorten(w.Text)))
 				return
 			}

@@ -182,9 +182,9 @@ func (d *decoder) groupWeights(g *SyncGroup, byName map[string]*Instance) {
 	for _, m := range g.Members {
 		d.eachWeighted(byName[m.V], func(kw string, t Track) {
 			d.Warnf(cmp.Or(t.Weight.Pos, t.Pos), "group-weight", "weight",
-				orFault(kw)+"write sync_group_tracking_weight in the group",
-				"the weight of %s has no effect in keepalived: the instance is in vrrp_sync_group "+
-					"%s, whose members must all be in the same state", t.Name, g.Name)
+				orFault(kw)+"add sync_group_tracking_weight to the group",
+				"the weight of %s has no effect, as in keepalived, because the instance is in "+
+					"vrrp_sync_group %s", t.Name, g.Name)
 		})
 	}
 }

@@ -407,8 +407,9 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 		case d.skipped: // it may be one of those that an outline does not have
 		case slices.Contains(d.facts.suspended, t.Name):
 			d.Errorf(t.Pos, "conflict", kw, "remove either track_service or ha_suspend",
-				"virtual_server %s has ha_suspend: a director that has given up the VIPs stops checking "+
-					"the real servers, so it never detects their recovery", lex.Shorten(t.Name))
+				"track_service conflicts with ha_suspend in virtual_server %s: after giving up the VIPs, a "+
+					"director would stop checking the real servers and never see them recover",
+				lex.Shorten(t.Name))
 		case !slices.Contains(d.shorts(), t.Name):
 			hint := didYouMean(t.Name, d.shorts(), "write ADDRESS:PORT of a virtual_server, the name of its virtual_server_group, or fwmark-N")
 			d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no virtual_server %q", lex.Shorten(t.Name))

@@ -137,8 +137,8 @@ func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int
 	}
 	if i := strings.IndexAny(d.Keyword, `"'`); i > 0 {
 		if _, known := keywords.BlockOf(d.Keyword[:i]); known {
-			return fmt.Errorf("the keyword %s is followed by a quote; put its value in \"values\" or \"text\"",
-				d.Keyword[:i])
+			return fmt.Errorf(`a "keyword" field contains both %q and a quoted value; `+
+				`move the value to "values" or "text"`, d.Keyword[:i])
 		}
 	}
 	b.WriteString(indent + syntax.Quote(syntax.Word{Text: d.Keyword}))

@@ -173,9 +173,9 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			}
 			known = append(known, w.Text)
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
-				fmt.Sprintf("if this is the file of %[1]s, pass it as %[1]s=%[2]s. To give that director "+
-					"another name, copy the file to %[1]s.conf and pass NAME=%[1]s.conf",
-					w.Text, mains[n]),
+				fmt.Sprintf("if this is the file of %[1]s, pass it as %[1]s=%[2]s. To rename %[1]s, copy "+
+					"the file to %[1]s.conf and pass NEWNAME=%[1]s.conf; the file name selects the "+
+					"@%[1]s lines", w.Text, mains[n]),
 				"no director is called %s (used at %s); lines that apply only to that name are omitted",
 				w.Text, w.Pos)
 		}
@@ -309,7 +309,7 @@ func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
 		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: TimeCorrected, Keyword: t.kw,
 			Pos:     diag.Pos{Column: int32(len("# "))},
 			Message: who + "behavior changes: " + t.ignored,
-			Hint:    "check that this is the duration you want; the original line is at " + t.pos.String()})
+			Hint:    "for another duration, write it in seconds; the original line is at " + t.pos.String()})
 		m.why = ""
 	} else if !continues {
 		note, message, hint := "ignored by keepalived: ", "keepalived ignores this, so it was commented out: ",

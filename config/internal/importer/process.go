@@ -196,7 +196,7 @@ func (p *process) Open(at diag.Pos) {
 				if lex.IsForeignComment(t.kw) {
 					t.note = "; " + diag.HintComments
 				}
-				t.note += "; keepalived treats this block's } as the end of the " + l.t.kw + " block"
+				t.note += "; keepalived treats the ignored block's } as the end of the " + l.t.kw + " block"
 			}
 			return
 		}

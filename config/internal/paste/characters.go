@@ -69,7 +69,7 @@ func (o oddSpaces) hint() string {
 	if !o.inWords {
 		script = slices.Concat([]string{":a"}, script, []string{"ta"})
 	}
-	return "replace them: sed -E '" + strings.Join(script, "; ") + "' FILE >NEW"
+	return "replace the invisible characters: sed -E '" + strings.Join(script, "; ") + "' FILE >NEW"
 }
 
 // explainOddSpaces returns an error if invisible characters have broken the indentation of a file,
@@ -128,9 +128,9 @@ func findWideBraces(name, text string) wideBraces {
 
 func (w wideBraces) hint() string {
 	if w.inValue {
-		return "retype them as { and }; replacing them automatically could change values in this file"
+		return "retype the braces as { and }; replacing them automatically could change values in this file"
 	}
-	return "replace them: sed 's/" + sedBytes("｛") + "/{/g; s/" + sedBytes("｝") + "/}/g' FILE >NEW"
+	return "replace the braces: sed 's/" + sedBytes("｛") + "/{/g; s/" + sedBytes("｝") + "/}/g' FILE >NEW"
 }
 
 // explainWideBraces returns an error if full-width braces on several lines have broken a file's blocks.

@@ -128,7 +128,7 @@ func removalCommand(text string) string {
 	sep := commonSeparator(text)
 	if mark := strings.TrimRight(sep, lex.Blanks); mark != "" && mark != "." && mark != ":" {
 		if pattern := separatorPattern(text, sep); pattern != "" {
-			return "remove them: sed -E 's/" + pattern + "//' FILE >NEW"
+			return "remove the line numbers: sed -E 's/" + pattern + "//' FILE >NEW"
 		}
 		return noCommand
 	}
@@ -136,9 +136,9 @@ func removalCommand(text string) string {
 		switch {
 		case !l.fits(text):
 		case l.ownLine:
-			return "remove them: sed -E '/" + l.pattern + "/d' FILE >NEW"
+			return "remove the line numbers: sed -E '/" + l.pattern + "/d' FILE >NEW"
 		default:
-			return "remove them: sed -E 's/" + l.pattern + "//' FILE >NEW"
+			return "remove the line numbers: sed -E 's/" + l.pattern + "//' FILE >NEW"
 		}
 	}
 	return noCommand

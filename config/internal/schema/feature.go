@@ -30,7 +30,7 @@ var Features = []*Feature{
 	{Name: "vmac-notify", Why: "no additional netlink message is sent for the base interface"},
 	{Name: "boot-delay", Why: "VRRP starts regardless of the uptime; use vrrp_startup_delay"},
 	{Name: "bfd-consumer", Never: true,
-		Why: "every track_bfd and BFD_CHECK that names a session receives its events"},
+		Why: "a bfd_instance always reports to both track_bfd and BFD_CHECK"},
 	{Name: "timer-expired", Never: true,
 		Why: "a director that stalls for longer than the master-down interval always becomes BACKUP"},
 	{Name: "link-polling", Never: true, Why: "link changes are reported by the kernel, so links are not polled"},
@@ -60,10 +60,11 @@ var Features = []*Feature{
 	{Name: "symlink-paths", Never: true, Why: "scripts are always run by their " +
 		"configured path; security checks apply to the symlink's target"},
 	{Name: "dump-files", Never: true,
-		Why: "SIGUSR1, SIGUSR2 and SIGRTMIN+2 write to TMPDIR, with the file names and formats of keepalived 2.2.7"},
+		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
+			"formats of keepalived 2.2.7"},
 	{Name: "random-seed", Never: true, Why: "${_RANDOM} is always repeatable, and depends on the director's name"},
 	{Name: "checked-first", Never: true,
-		Why: "every reload and push is validated; if it has errors, the old configuration keeps running"},
+		Why: "a new configuration is always validated first; if it has errors, the old one keeps running"},
 	{Name: "no-copies", Never: true, Why: "no temporary copy of the file is made; pushed files are kept in the cluster's history"},
 	{Name: "iproute-dirs", Never: true, Why: "names are always looked up in /etc/iproute2, /usr/share/iproute2 and /usr/lib/iproute2"},
 	{Name: "debug", Never: true, Why: "keepalived ignores this keyword too; for debug logs, run clusterd -D"},

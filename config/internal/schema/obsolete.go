@@ -21,18 +21,21 @@ type Obsolete struct {
 	ChangesAdverts bool
 }
 
+const modernSyncDaemon = "lvs_sync_daemon INTERFACE INSTANCE (in global_defs); " +
+	"in a cluster, just delete the line"
+
 var ObsoleteWords = []Obsolete{
 	{Blocks: "global_defs", Word: "lvs_id", Modern: "router_id NAME", Why: "was renamed to router_id in keepalived 1.1", ReadAs: "router_id"},
 	{Blocks: "virtual_server", Word: "nat_mask",
 		Why: "was used only by LVS in Linux 2.2 and has been removed; NAT needs no mask", Silent: true},
 	{Blocks: "vrrp_instance vrrp_sync_group", Word: "lvs_sync_daemon_inteface",
-		Modern: "lvs_sync_daemon INTERFACE INSTANCE in global_defs; a cluster does not need it",
-		Why:    "is a common misspelling of lvs_sync_daemon_interface, and keepalived ignores it"},
+		Modern: modernSyncDaemon,
+		Why:    "is a common misspelling of lvs_sync_daemon_interface"},
 	{Blocks: "global_defs", Word: "lvs_sync_daemon_interface", Modern: "lvs_sync_daemon INTERFACE INSTANCE",
-		Why: "is not valid here: it is an obsolete vrrp_instance keyword"},
+		Why: "is deprecated, and valid only in a vrrp_instance"},
 	{Blocks: "vrrp_sync_group", Word: "lvs_sync_daemon_interface",
-		Modern: "lvs_sync_daemon INTERFACE INSTANCE in global_defs; a cluster does not need it",
-		Why:    "is not valid here: it is an obsolete vrrp_instance keyword"},
+		Modern: modernSyncDaemon,
+		Why:    "is deprecated, and valid only in a vrrp_instance"},
 	{Blocks: "global_defs", Word: "state_file_location", Modern: "state_dump_file PATH",
 		Why: "appears only in keepalived's manual, in place of state_dump_file", ReadAs: "state_dump_file"},
 	{Blocks: "global_defs", Word: "stats_file_location", Modern: "stats_dump_file PATH",
@@ -49,10 +52,12 @@ var ObsoleteWords = []Obsolete{
 		ReadAs: "unicast_peer", ChangesAdverts: true},
 	{Blocks: "vrrp_instance", Word: "smtp_notify", Modern: "smtp_alert", Why: "was never a keepalived keyword", ReadAs: "smtp_alert"},
 	{Blocks: "virtual_server.real_server.FILE_CHECK", Word: "dynamic", Why: "appears only in keepalived's " +
-		"manual; FILE_CHECK always updates the weight when the file changes"},
-	{Blocks: "virtual_server.real_server.TCP_CHECK virtual_server.real_server.SMTP_CHECK virtual_server.real_server.DNS_CHECK virtual_server.real_server.MISC_CHECK virtual_server.real_server.PING_CHECK virtual_server.real_server.UDP_CHECK", Word: "nb_get_retry", Modern: "retry NUMBER, or delete the line to keep keepalived's default of 1 retry", Why: "is ignored here by keepalived, which accepts it only in HTTP_GET and SSL_GET", ReadAs: "retry"},
+		"manual. FILE_CHECK always updates the weight when the file changes"},
+	{Blocks: "virtual_server.real_server.TCP_CHECK virtual_server.real_server.SMTP_CHECK virtual_server.real_server.DNS_CHECK virtual_server.real_server.MISC_CHECK virtual_server.real_server.PING_CHECK virtual_server.real_server.UDP_CHECK", Word: "nb_get_retry",
+		Modern: "retry NUMBER (retry 1 matches what keepalived does here)",
+		Why:    "is ignored by keepalived outside HTTP_GET and SSL_GET", ReadAs: "retry"},
 	{Blocks: "virtual_server virtual_server.real_server", Word: "nb_get_retry", Modern: "retry NUMBER",
-		Why: "is ignored here by keepalived, which accepts it only in HTTP_GET and SSL_GET"},
+		Why: "is valid only in HTTP_GET and SSL_GET"},
 }
 
 // Replacement returns what to write instead of a keyword that keepalived deprecates, or "".
@@ -75,7 +80,7 @@ func (k *Keyword) Replacement() string {
 	case "global_tracking":
 		return "sync_group_tracking_weight"
 	case "lvs_sync_daemon_interface":
-		return "lvs_sync_daemon INTERFACE INSTANCE in global_defs; a cluster does not need it"
+		return modernSyncDaemon
 	case "nb_get_retry":
 		return "retry NUMBER"
 	case "linkbeat_use_polling":

@@ -28,7 +28,7 @@ func TestTables(t *testing.T) {
 			t.Errorf("feature %s is supported, so its text is never shown", f.Name)
 		}
 	}
-	used := map[string]bool{"supplementary-groups": true}
+	used := map[string]bool{}
 	rows(valuesTSV, func(f []string) {
 		if len(f) != 5 {
 			t.Errorf("values.tsv: %d columns in %q", len(f), f)

@@ -336,8 +336,8 @@ func (r *reader) splitGlued(s *Stmt) {
 	s.Glued, s.Rest = strings.TrimRight(s.Rest.Text[:n], lex.Blanks), s.Rest.slice(n, len(s.Rest.Text))
 	if len(parts) > 1 {
 		r.sink.Warnf(s.Pos, "missing-blank", s.Keyword(), "put a space after "+s.Keyword(),
-			"keepalived reads %s%s as one word, so the value is %s", s.Keyword(), lex.Shorten(Literal(s.Glued)),
-			lex.Shorten(Literal(s.Rest.Text)))
+			"keepalived reads %s%s as one word, and takes the rest of the line (%s) as the value of %[1]s",
+			s.Keyword(), lex.Shorten(Literal(s.Glued)), lex.Shorten(Literal(s.Rest.Text)))
 	}
 }
 

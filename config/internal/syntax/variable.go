@@ -36,9 +36,10 @@ func (r *reader) define(l Line, f *frame) bool {
 	if multi {
 		v.value, v.body = "", r.body(f)
 	} else if strings.HasSuffix(value, `\`) {
-		r.sink.Warnf(l.Pos, "one-line-value", "$"+name, "write $"+name+
-			"= \\ with nothing after it, and start the value on the next line",
-			"the trailing backslash does not continue the value of $%s on the next line", name)
+		r.sink.Warnf(l.Pos, "one-line-value", "$"+name,
+			"move the text to the next line, leaving only $"+name+"= \\ on this one",
+			"the value of $%s ends on this line: a backslash continues it only if no text follows the =",
+			name)
 	}
 	if r.vars == nil {
 		r.vars = map[string]*variable{}
