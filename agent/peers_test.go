@@ -110,7 +110,7 @@ func TestNewcomerWaitsForPush(t *testing.T) {
 	ms = append(ms, grow(4))
 	for i, m := range ms {
 		if why := held(m, 2); (why != "") != (i == 3) || i == 3 &&
-			!strings.Contains(why, "generation 2 was pushed without d4") {
+			!strings.Contains(why, "d4 joined after generation 2 was pushed") {
 			t.Errorf("%s: held %q", m.name, why)
 		}
 	}

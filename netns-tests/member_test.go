@@ -85,7 +85,7 @@ func TestGrowWithUnicastPeers(t *testing.T) {
 	w.runs(1, all...)
 	w.steady(5*time.Second, "d1", vip, all...) // a master-down interval is 3.2 s
 	if out := w.ctl("rs1", "status"); !strings.Contains(out,
-		"rs1 cannot become owner: generation 1 was pushed without rs1") {
+		"rs1 cannot become owner: rs1 joined after generation 1 was pushed") {
 		t.Errorf("status does not say why:\n%s", out)
 	}
 	r := w.tryCtl("d1", "push", conf("d1", "d2", "d3", "rs1"))
