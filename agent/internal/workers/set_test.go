@@ -147,3 +147,21 @@ func TestRefusedAgain(t *testing.T) {
 		t.Errorf("after the repair: applied %d, %s", w.applied, w.err)
 	}
 }
+
+// A worker in a crash loop rarely lives long enough to send a message. The health gate of a push must
+// still see the loop.
+func TestEarlyCrashes(t *testing.T) {
+	now := time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
+	s := New(testSelf(&now), nil, &fakeConn{}, false)
+	w := s.find(Checker)
+	s.Observe(Checker, supervisor.Message{Kind: supervisor.KindAlive, PID: 10})
+	s.Observe(Checker, supervisor.Message{Kind: supervisor.KindHello, PID: 11, Crashes: 1})
+	now = now.Add(aliveFor)
+	if st := w.status(now); st.Alive || st.Restarts != 1 {
+		t.Errorf("silent since its hello: %+v, want not alive and 1 restart", st)
+	}
+	s.Observe(Checker, supervisor.Message{Kind: supervisor.KindHello, PID: 16, Crashes: 6})
+	if st := w.status(now); !st.Crashes() || st.Restarts != 6 {
+		t.Errorf("after a hello that reports 6 crashes: %+v", st)
+	}
+}

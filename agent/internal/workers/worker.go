@@ -35,19 +35,23 @@ type worker struct {
 	starts  []time.Time // the latest restarts
 }
 
-func (w *worker) status(now time.Time) api.WorkerStatus {
-	restarts := 0
+// restarts counts the recent restarts.
+func (w *worker) restarts(now time.Time) (n int) {
 	for _, at := range w.starts {
 		if now.Sub(at) < api.StartsSpan {
-			restarts++
+			n++
 		}
 	}
+	return n
+}
+
+func (w *worker) status(now time.Time) api.WorkerStatus {
 	timeout := aliveForOld
 	if w.beats {
 		timeout = aliveFor
 	}
-	return api.WorkerStatus{Restarts: restarts, Worker: w.name, PID: w.pid, Seen: w.seen, Applied: w.applied,
-		Failed: w.failed, Error: w.err, Late: w.report.Late, Spare: w.report.Spare, Keys: w.report.Keys,
+	return api.WorkerStatus{Restarts: w.restarts(now), Worker: w.name, PID: w.pid, Seen: w.seen,
+		Applied: w.applied, Failed: w.failed, Error: w.err, Late: w.report.Late, Spare: w.report.Spare, Keys: w.report.Keys,
 		ARPs:     w.report.ARPs,
 		Reported: w.report.Generation,
 		Alive:    !w.seen.IsZero() && now.Sub(w.seen) < timeout}
@@ -57,13 +61,18 @@ func (w *worker) status(now time.Time) api.WorkerStatus {
 func (w *worker) observe(m supervisor.Message, now time.Time) (complete bool) {
 	w.seen = now
 	restarted := m.PID != 0 && w.pid != 0 && m.PID != w.pid
+	// A process that crashes early sends nothing. Only its successor's hello reveals that it existed.
+	missed := min(m.Crashes, api.MaxStarts) - w.restarts(now)
 	if restarted {
+		missed = max(missed, 1)
+	}
+	for range missed {
 		w.starts = append(w.starts[max(0, len(w.starts)-api.MaxStarts+1):], now)
 	}
 	if restarted || m.Kind == supervisor.KindHello {
 		// A new process runs what it finds on disk, and reports that.
 		w.applied, w.failed, w.err, w.parts = 0, 0, "", supervisor.Assembler{}
-		w.beats = false
+		w.beats = m.Crashes > 0 // every version that reports crashes also sends heartbeats
 	}
 	if m.PID != 0 {
 		w.pid = m.PID

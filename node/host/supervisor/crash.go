@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -29,6 +30,16 @@ const envInherits = "QUORATE_INHERITS"
 
 // envDied tells a worker how the one before it ended, for the journal.
 const envDied = "QUORATE_DIED"
+
+// envCrashes tells a worker how many of its predecessors have crashed in a row.
+const envCrashes = "QUORATE_CRASHES"
+
+// Crashes returns how many of this worker's predecessors have crashed in a row, once.
+func Crashes() int {
+	n, _ := strconv.Atoi(os.Getenv(envCrashes)) // unset: none
+	_ = os.Unsetenv(envCrashes)
+	return n
+}
 
 // PredecessorDied is the journal's entry, once, about the death of the worker whose place this one
 // has taken. Nobody else writes it: the watchdog has no journal.
@@ -152,6 +163,9 @@ func (w *watchdog) inheritance(c *child) (env []string) {
 	}
 	if c.died != "" {
 		env = append(env, envDied+"="+c.died)
+	}
+	if c.crashes > 0 {
+		env = append(env, envCrashes+"="+strconv.Itoa(c.crashes))
 	}
 	if c.crashes >= loopAfter {
 		env = append(env, envProbation+"="+w.Settled.String())

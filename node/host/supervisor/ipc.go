@@ -53,6 +53,7 @@ type Message struct {
 	Kind       Kind                  `json:"kind"`
 	Worker     string                `json:"worker"` // vrrp or checker
 	PID        int                   `json:"pid,omitempty"`
+	Crashes    int                   `json:"crashes,omitempty"` // in a hello: see the function Crashes
 	Generation int64                 `json:"generation,omitempty"`
 	Error      string                `json:"error,omitempty"`
 	Instances  []node.InstanceStatus `json:"instances,omitempty"`

@@ -385,7 +385,7 @@ func workerEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(s string) bool {
 		name, _, _ := strings.Cut(s, "=")
 		return strings.HasPrefix(name, "WATCHDOG_") || slices.Contains([]string{"NOTIFY_SOCKET", envConns, EnvReady,
-			envSign, envDied, envProbation, envInherits, envAsRoot}, name)
+			envSign, envDied, envCrashes, envProbation, envInherits, envAsRoot}, name)
 	})
 }
 

@@ -341,11 +341,11 @@ func TestInheritance(t *testing.T) {
 		}
 	}
 	is(first)
-	is(dead, envInherits+"=all", envProbation+"=1m0s")
+	is(dead, envInherits+"=all", envCrashes+"=3", envProbation+"=1m0s")
 	w.hurry()
-	is(dead, envInherits+"=reload", envProbation+"=1m0s")
+	is(dead, envInherits+"=reload", envCrashes+"=3", envProbation+"=1m0s")
 	dead.died = "killed by signal 9 (killed)"
-	is(dead, envInherits+"=reload", envDied+"=killed by signal 9 (killed)", envProbation+"=1m0s")
+	is(dead, envInherits+"=reload", envDied+"=killed by signal 9 (killed)", envCrashes+"=3", envProbation+"=1m0s")
 	w.Upgraded = true
 	is(&child{}, envInherits+"=all")
 }

@@ -209,7 +209,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	if l.cfg.Conn != nil {
 		l.cfg.Conn.Drain()
 		if err := l.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: l.cfg.Name,
-			PID: os.Getpid(), Flows: &supervisor.Flows{}}); err != nil {
+			PID: os.Getpid(), Crashes: supervisor.Crashes(), Flows: &supervisor.Flows{}}); err != nil {
 			l.cfg.Log.Warn("the cluster worker is not reading messages", "error", err)
 		}
 		go l.queries.Run() // not awaited, like the loader
