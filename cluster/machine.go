@@ -247,7 +247,7 @@ func (m *Machine) Fits(t Txn) error {
 		}
 	}
 	if most := cmp.Or(m.hist.limit.Present, MaxBytes); grows > 0 && m.size+grows > most {
-		return fmt.Errorf("%w: this write would exceed its limit of %d MB", ErrFull, most>>20)
+		return fmt.Errorf("%w: it holds %d MB, and the limit is %d MB", ErrFull, m.size>>20, most>>20)
 	}
 	return nil
 }

@@ -174,8 +174,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
 		i.claim(ReasonPreempt, fmt.Sprintf(
-			"this host has priority %d and %v only %d; this host had yielded to an outdated advert",
-			i.prio, src, i.rx.Priority))
+			"priority %d > %d from %v; this host had yielded to an outdated advert",
+			i.prio, i.rx.Priority, src))
 	default:
 		i.failTrial()
 		// Discarded: the timer runs on, and we take over when it fires.

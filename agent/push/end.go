@@ -66,8 +66,8 @@ func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 				"generation %d is committed, but after %s these directors do not run it yet: %s",
 				p.gen.Number,
 				p.req.Wait, list(e.Late, " (", ")", ", ")).
-				WithHint("those directors apply the generation as soon as they can; clusterctl status shows "+
-					"the progress%s", p.orRollBack())
+				WithHint("see clusterctl status for progress; those directors apply the generation as soon "+
+					"as they can%s", p.orRollBack())
 	case rollout.Missed:
 		return api.PushEvent{}, p.notReached(e.Missed)
 	case rollout.Returned:

@@ -170,13 +170,11 @@ func confVerbs() []verb {
 			"how much of a write survives a power failure: 'kept' (all), 'torn' (part), 'lost' (none) or "+
 			"'chance' (random)",
 			func(d *Disk) []arg {
-				fate := choice(&d.Crash, Fates()...)
-				fate.show = "torn"
 				return []arg{node(&d.Node), oneOf(
 					flag("full", &d.Full),
 					flag("ok", &d.OK),
 					key("slow", duration("500ms", &d.Slow, 0)),
-					key("crash", fate),
+					key("crash", choice(&d.Crash, Fates()...)),
 				)}
 			},
 			Backend.Disk,

@@ -197,7 +197,7 @@ func (op Change) address() (m netlink.Message, err error) {
 	c := op.Address
 	scope, err := scopeNumber(c.Scope)
 	if err != nil {
-		return m, fmt.Errorf("scope: %w", err)
+		return m, err
 	}
 	ip, end, bits := c.Prefix.Addr(), c.Prefix.Addr(), c.Prefix.Bits()
 	if p := c.Peer(); p.IsValid() {

@@ -95,7 +95,7 @@ func scopeNumber(word string) (int, error) {
 	}
 	n, err := strconv.ParseUint(word, 10, 8)
 	if err != nil {
-		return 0, fmt.Errorf("%q is not global, site, link, host or a number up to 255", word)
+		return 0, fmt.Errorf("scope %q: must be global, site, link, host or a number up to 255", word)
 	}
 	return int(n), nil
 }

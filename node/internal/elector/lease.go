@@ -161,6 +161,9 @@ func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Conditi
 				"hangs, this host keeps answering for the VIPs after its lease expires",
 			Todo: "modprobe nf_tables, or install a kernel with nftables"}, true
 	}
+	if i.m.Limits().Forbid == "" || i.own.lease.waits == 0 || now-i.own.lease.waits < leaseAwait {
+		return c, false
+	}
 	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, SinceAt: i.own.lease.waits,
 		Text: "this director cannot become owner: " + i.m.Limits().Forbid +
 			". With \"takeover quorum\", the owner needs a lease from the cluster",
@@ -171,5 +174,5 @@ func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Conditi
 			by,
 			i.cfg.Interface.V)
 	}
-	return c, i.m.Limits().Forbid != "" && i.own.lease.waits != 0 && now-i.own.lease.waits >= leaseAwait
+	return c, true
 }
