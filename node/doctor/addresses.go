@@ -123,10 +123,10 @@ func (p *patient) checkRedirects() {
 		}
 		p.add(Warning, setSysctl("net.ipv4.conf.all.send_redirects=0",
 			dotted("net/ipv4/conf/"+dev+"/send_redirects")+"=0"),
-			"send_redirects is on, and real server %s is in the same subnet as VIP %s",
-			r.Addr.V, v.Addr.V).Note =
+			"send_redirects is on, and real server %s is behind the same interface as its VIP (%s)",
+			r.Addr.V, dev).Note =
 			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0. If clients are in the " +
-				"VIP's subnet too, use lvs_method DR"
+				"real servers' subnet, use lvs_method DR"
 	})
 }
 
