@@ -47,7 +47,9 @@ type Push struct {
 	unsure error
 	races  int
 	states map[string]State
-	pause  time.Duration // between two looks
+	// silentSince holds the directors that were Silent at the last look.
+	silentSince map[string]time.Duration
+	pause       time.Duration // between two looks
 	trial
 	out []Action
 }
@@ -75,7 +77,8 @@ const (
 
 // NewPush begins a push.
 func NewPush(now time.Duration, r Request, local LocalStore) *Push {
-	p := &Push{Request: r, local: local, now: now, began: now, states: map[string]State{}}
+	p := &Push{Request: r, local: local, now: now, began: now, states: map[string]State{},
+		silentSince: map[string]time.Duration{}}
 	p.read()
 	return p
 }
@@ -393,10 +396,7 @@ func (p *Push) seen(ev Seen) {
 		if d.State != Silent {
 			answers++
 		}
-		if d.State != p.states[d.Member] && d.State != Waiting {
-			p.emit(Moved{d})
-		}
-		p.states[d.Member] = d.State
+		p.report(d)
 		switch d.State {
 		case Refusing:
 			failed = append(failed, d)
@@ -429,6 +429,26 @@ func (p *Push) seen(ev Seen) {
 	default:
 		p.rest()
 	}
+}
+
+// report emits a change of a director's state. Silence is reported only once it has lasted, or when
+// time is up: during a leader election, every director is out of touch with the store for a moment.
+func (p *Push) report(d Progress) {
+	if d.State != Silent {
+		delete(p.silentSince, d.Member)
+	} else {
+		since, known := p.silentSince[d.Member]
+		if !known {
+			since, p.silentSince[d.Member] = p.now, p.now
+		}
+		if p.now-since < silence && p.now < p.last {
+			return
+		}
+	}
+	if d.State != p.states[d.Member] && d.State != Waiting {
+		p.emit(Moved{d})
+	}
+	p.states[d.Member] = d.State
 }
 
 // Directors are asked how far they are after the first of these pauses, and then less and less
