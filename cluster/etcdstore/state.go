@@ -117,7 +117,10 @@ func (s *replica[M]) getPieces(ctx context.Context, sec secret, prefix string, c
 		if err != nil {
 			return nil, err
 		}
-		if kv == nil {
+		switch {
+		case kv == nil && s.volatile != nil: // settle tries the head once more, then starts a new log
+			return nil, wrong("etcd key %s no longer exists", key)
+		case kv == nil:
 			return nil, fmt.Errorf("etcd key %s no longer exists; a newer snapshot has probably made it "+
 				"obsolete", key)
 		}

@@ -135,7 +135,8 @@ func (s *replica[M]) begin(ctx context.Context, old int64) error {
 	// The first entry and the head have the same revision: that of this transaction.
 	first, head := s.key(keyLog, 0), s.access.Prefix+keyHead
 	end := clientv3.GetPrefixRangeEnd(s.access.Prefix + keyLog)
-	resp, err := s.ask(ctx, []clientv3.Cmp{written(head, old)},
+	intact := clientv3.Compare(clientv3.CreateRevision(h.Pieces+"000000"), ">", 0)
+	resp, err := s.ask(ctx, []clientv3.Cmp{written(head, old), intact},
 		ops(s.put(first, s.secret.seal(first, nil, nil)), s.put(head, s.secret.seal(head, nil, b)),
 			clientv3.OpDelete(s.key(keyLog, 1), clientv3.WithRange(end))), nil)
 	if err == nil && !resp.Succeeded {

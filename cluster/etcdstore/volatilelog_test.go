@@ -117,6 +117,27 @@ func TestSecondLog(t *testing.T) {
 	}
 }
 
+// TestLogWithoutSnapshot: if the head points to a snapshot that no longer exists, a member that needs
+// the snapshot starts a new log instead of asking for it forever.
+func TestLogWithoutSnapshot(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, etcdtest.Config{}, 2)
+	a, b := l.members[0].second(), l.members[1].second()
+	l.put(a, "/1")
+	l.alike(a, b)
+	_, err := l.etcd.Client().Txn(ctxT(t)).Then(
+		clientv3.OpDelete(prefix+"second/"+keySnap, clientv3.WithPrefix()),
+		clientv3.OpDelete(prefix+"second/"+keyLog, clientv3.WithPrefix())).Commit()
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.put(b, "/2")
+	l.alike(a, b)
+	if k := keysOf(a); !slices.Equal(k, []string{"/1", "/2"}) {
+		t.Errorf("keys %v, want /1 and /2", k)
+	}
+}
+
 // TestLogLimits: while the etcd is half full nothing more is written into a log that may be lost,
 // and what others have written there is replaced.
 func TestLogLimits(t *testing.T) {
