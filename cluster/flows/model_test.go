@@ -72,8 +72,9 @@ func TestModel(t *testing.T) {
 	}
 	for _, s := range []uint64{
 		186, 1392, // a former owner rejoins with outdated reports
-		668,  // a port is reused just before a restarted worker learns of its VIP
-		3175, // a director holds a VIP too briefly to notice, and gets it again
+		668,        // a port is reused just before a restarted worker learns of its VIP
+		3175,       // a director holds a VIP too briefly to notice, and gets it again
+		2872, 4759, // a template is rerouted while a worker is down, and the VIP arrives before it rejoins
 	} {
 		t.Run("", func(t *testing.T) { play(t, s) })
 	}

@@ -233,7 +233,9 @@ func (d *director) join() {
 	if !d.joined { // it cannot know which templates were rerouted while no worker ran
 		d.joined = true
 		maps.DeleteFunc(d.kernel, func(_ string, c connsync.Conn) bool {
-			return c.Flags&connsync.Template != 0 && !d.here[c.Virtual.Addr()] && d.table.isElsewhere(entry(d, c))
+			e := entry(d, c)
+			return e.IsTemplate() && d.table.isElsewhere(e) &&
+				(!d.here[c.Virtual.Addr()] || d.table.row(e).Mark() > c.Mark) // a new owner may not have used it yet
 		})
 	}
 	if d.asked != 0 {
