@@ -82,7 +82,8 @@ func (d *director) electorVerb(c *command) bool {
 		d.e.Step(d.now, NotListening{Interface: c.word(0), Socket: s, Why: strings.ReplaceAll(c.arg("why", ""),
 			"-", " ")})
 	case "mute":
-		why := map[string]string{"yes": "operation not permitted", "no": ""}[c.word(0)]
+		why := map[string]string{"yes": "operation not permitted", "no": "",
+			"no-route": "network is unreachable"}[c.word(0)]
 		d.e.Step(d.now, Mute{Interface: "eth0", VRID: uint8(c.number("vrid", 51)), Why: why})
 	case "overdue":
 		if due, ok := d.e.Deadline(); ok && due < d.now {

@@ -37,7 +37,7 @@ import (
 //	stage                          input: the keepalived.conf that is about to be activated
 //	link eth0 up 192.168.2.210/24  (or down, or gone): what the host says of an interface
 //	cable eth0 in|out              the same of the interface that leads to all real servers
-//	mute yes|no                    the host's packet filter refuses the adverts of a virtual router, or no more
+//	mute yes|no-route|no           sending adverts fails because of a firewall or a missing route, or works
 //	at 3.5s                        time passes, with a tick at every deadline on the way
 //	overdue                        by how much the driver would call itself late now
 //	sleep 2s                       the same without a Tick: the process is not scheduled

@@ -3,6 +3,7 @@ package elector
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"al.essio.dev/pkg/shellescape"
@@ -132,6 +133,9 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 			"no rule drops the adverts, look for a filter on the path or a switch port that works in one "+
 			"direction only",
 			shellescape.Quote(name))
+	} else if !strings.Contains(why, "operation not permitted") { // EPERM, which a firewall rule causes
+		c.Todo = fmt.Sprintf("check the address and MTU of the interface (ip address show %s) and, with "+
+			"unicast_peer, the route to each peer (ip route get PEER)", shellescape.Quote(i.cfg.Interface.V))
 	}
 	return c, true
 }
