@@ -165,8 +165,8 @@ func (m *model) key(key, text string) tea.Cmd {
 		m.move(1)
 	case "tab":
 		m.section("")
-	case "v", "s", "n", "e":
-		m.section(map[string]string{"v": "addresses", "s": "services", "n": "directors", "e": "events"}[key])
+	case "v", "s", "n":
+		m.section(map[string]string{"v": "addresses", "s": "services", "n": "directors"}[key])
 	case "/":
 		m.typed = &m.match
 	case "enter", "d", "f", "u":
