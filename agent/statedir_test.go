@@ -140,7 +140,9 @@ func TestInitKeepsIncompleteStateDir(t *testing.T) {
 			t.Fatal(err)
 		}
 		data := filepath.Join(o.StateDir, "raft", "data")
-		if err := errors.Join(os.WriteFile(data, nil, 0o600), os.Remove(filepath.Join(o.StateDir, file))); err != nil {
+		staging := filepath.Join(o.StateDir, ".new") // left by an init that was killed at its very end
+		if err := errors.Join(os.WriteFile(data, nil, 0o600), os.Mkdir(staging, 0o700),
+			os.Remove(filepath.Join(o.StateDir, file))); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := enroll.Init(o); err == nil || !strings.Contains(err.Error(), file) {

@@ -170,7 +170,9 @@ func CheckNoStore(dir string) error {
 		_, err := os.Stat(filepath.Join(dir, name))
 		return err == nil
 	}
-	if !exists("raft") || exists(stagingName) || exists(RemovalName) {
+	// A Write that was killed just after it finished leaves an empty staging directory.
+	staged, _ := os.ReadDir(filepath.Join(dir, stagingName))
+	if !exists("raft") || len(staged) > 0 || exists(RemovalName) {
 		return nil
 	}
 	hint := "to start a new cluster, stop clusterd and move the directory away"
