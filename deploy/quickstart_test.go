@@ -56,6 +56,9 @@ func testQuickStart(t *testing.T, deb string) {
 		if !strings.HasPrefix(s.Command, "clusterctl push") {
 			continue
 		}
+		// With nopreempt, a director that applied the push earlier than d1 may have won the election.
+		h.must("d1", "clusterctl wait --for=healthy --timeout 60s")
+		h.must("d1", "clusterctl wait --for=vip=192.168.2.240=d1 --timeout 1s || clusterctl failover WEB --to d1 --yes")
 		served("d1")
 		took := time.Since(began).Round(time.Second)
 		t.Logf("from the package to the first answer of the virtual address: %v", took)

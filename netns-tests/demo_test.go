@@ -2,9 +2,11 @@ package netnstests
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,6 +14,8 @@ import (
 
 	"quorate/sim/uml"
 )
+
+var firstOwner = regexp.MustCompile(`192\.168\.2\.240 is on (d\d)\n`)
 
 // The main job, as make demo runs it, at the best level of this machine, and at the one that works
 // on every Linux with a fault that costs requests: exit status 0, a report, and the capture it
@@ -34,9 +38,14 @@ func TestDemo(t *testing.T) {
 				t.Fatal(err)
 			}
 			pcap := filepath.Join(keep, "lan.pcapng")
-			for _, want := range []string{"result     ok", "owner      d1 -> d2   (clusterctl status on d2: owner d2, ",
-				"capture    " +
-					pcap, "d2: kernel has 192.168.2.240"} {
+			from, to := "d1", "d2"
+			// The example of the vip level has nopreempt, so the director that starts first can keep the
+			// VIP. Its successor must then be d1, which has the highest priority.
+			if first := firstOwner.FindSubmatch(out); name == "vip" && first != nil && string(first[1]) != "d1" {
+				from, to = string(first[1]), "d1"
+			}
+			for _, want := range []string{"result     ok", "capture    " + pcap, to + ": kernel has 192.168.2.240",
+				fmt.Sprintf("owner      %s -> %s   (clusterctl status on %[2]s: owner %[2]s, ", from, to)} {
 				if !strings.Contains(string(out), want) {
 					t.Errorf("no %q in the report", want)
 				}
@@ -66,7 +75,8 @@ systemctl enable --now clusterd
 grep -o 'quorate1.*' made | d2 clusterctl join --name d2 --address 192.168.2.211
 d2 systemctl enable --now clusterd
 clusterctl push examples/vip-only.conf
-clusterctl wait --for=vip=192.168.2.240=d1 --timeout 20s
+clusterctl wait --for=healthy --timeout 20s
+clusterctl wait --for=vip=192.168.2.240=d1 --timeout 1s || clusterctl failover WEB --to d1 --yes
 client curl -s 192.168.2.240
 exit 3
 `)
