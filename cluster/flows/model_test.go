@@ -75,6 +75,8 @@ func TestModel(t *testing.T) {
 		668,        // a port is reused just before a restarted worker learns of its VIP
 		3175,       // a director holds a VIP too briefly to notice, and gets it again
 		2872, 4759, // a template is rerouted while a worker is down, and the VIP arrives before it rejoins
+		5901, // a VIP leaves and returns while a batch is unanswered
+		6700, // in a split brain, a director loses the VIP before it wins the claim
 	} {
 		t.Run("", func(t *testing.T) { play(t, s) })
 	}
@@ -172,6 +174,13 @@ func (m *model) loosen() {
 	}
 }
 
+// loosenVIP notes that the reports for a VIP since its last move may be lost.
+func (m *model) loosenVIP(v netip.Addr) {
+	for _, c := range m.clients {
+		m.loose[c.key] = m.loose[c.key] || c.v == v && c.at >= m.since[v]
+	}
+}
+
 // move gives an address to another director.
 func (m *model) move(v netip.Addr) {
 	old, d := m.owner[v], m.directors[m.rng.IntN(len(m.directors))]
@@ -181,6 +190,9 @@ func (m *model) move(v netip.Addr) {
 	m.owner[v], m.moved = nil, m.now
 	if old != nil && (old.relay == nil || max(old.begunAt, m.since[v]) > m.now-2*time.Second) {
 		m.loosen() // it may not come to tell all
+	}
+	if old != nil && m.rivals && m.table.VIP(v).Owner != old.name {
+		m.loosenVIP(v) // only the director with the claim may report, and a rival has it
 	}
 	if old != nil && (!m.rivals || m.one(2)) {
 		old.takes(v, false)

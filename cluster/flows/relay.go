@@ -215,10 +215,10 @@ func (r *Relay) settle(h Host) {
 		a.forgotten = !moving[a.table.Addr]
 		if here := here[a.table.Addr] && !a.forgotten; here != a.here {
 			if here && !a.released && r.now-a.since >= formerWords { // others have had their say meanwhile
-				r.drops.Stale += a.filter(func(*item) bool { return false })
+				r.dropStale(a, func(*item) bool { return false })
 			}
 			if a.here && a.lostAt != 0 { // it had two owners, and the other one has it still
-				r.drops.Stale += a.filter(r.outlasts)
+				r.dropStale(a, r.outlasts)
 			}
 			a.earlier = a.since
 			a.here, a.since, a.released, a.lostAt, a.claimedAt = here, r.now, false, 0, 0
@@ -253,7 +253,7 @@ func (r *Relay) lookUpOwners(replaced bool) {
 			}
 		}
 		if mine && (a.lostAt != 0 || a.unsure) {
-			r.drops.Stale += a.filter(r.outlasts)
+			r.dropStale(a, r.outlasts)
 		}
 		if a.table = v; mine {
 			a.lostAt, a.claimedAt, a.unsure = 0, 0, false
@@ -264,12 +264,26 @@ func (r *Relay) lookUpOwners(replaced bool) {
 	}
 }
 
+// dropStale drops the reports for a VIP that keep rejects. That includes those in the unanswered
+// proposal: if it fails, they would be queued again and could overwrite newer entries.
+func (r *Relay) dropStale(a *address, keep func(*item) bool) {
+	r.drops.Stale += a.filter(keep)
+	if r.asked == nil {
+		return
+	}
+	for k := range r.asked.parts {
+		if p := &r.asked.parts[k]; p.about == a {
+			p.items = slices.DeleteFunc(p.items, func(i *item) bool { return !keep(i) })
+		}
+	}
+}
+
 // dropSuperseded runs when this director rejoins its group. If a VIP has left meanwhile and another
 // director has claimed it, the table's entries may be newer than the reports that waited here.
 func (r *Relay) dropSuperseded() {
 	for _, a := range r.moving {
 		if !a.here && r.t.VIP(a.table.Addr).Owner != r.self {
-			r.drops.Stale += a.filter(func(i *item) bool { return r.t.row(i.entry) == nil })
+			r.dropStale(a, func(i *item) bool { return r.t.row(i.entry) == nil })
 		}
 	}
 }

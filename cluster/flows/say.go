@@ -95,7 +95,7 @@ func (r *Relay) release() *claim {
 		if a.here || r.now < r.releaseAt(a) || len(c.vips) == maxClaimed {
 			continue
 		}
-		r.drops.Stale += a.filter(func(*item) bool { return false })
+		r.dropStale(a, func(*item) bool { return false })
 		if a.released = true; a.mine {
 			c.vips = append(c.vips, claimed{a.table.Addr, a.table.Epoch})
 		}
