@@ -203,6 +203,9 @@ func TestScenariosWithKeepalived(t *testing.T) {
 
 // And with FRR's vrrpd, which knows nothing of us: it takes over and yields, as owner and as
 // backup, crashed and killed.
+//
+// FRR needs some 50 ms to bring up its macvlan, and does not announce the VIP again when it hears a
+// second master. In these scenarios, the next backup's skew time must therefore be well above FRR's.
 func TestScenariosWithFRR(t *testing.T) {
 	testenv.Need(t, "vrrpd", "zebra")
 	with := func(scenario, node string) part {
