@@ -389,7 +389,7 @@ func (d All) above(in node.InstanceStatus, name string) int {
 	}
 	base := in.Base
 	if in.Order != nil {
-		base = in.Order.Priority
+		base = max(base, in.Order.Priority)
 	}
 	return max(most+1+base-in.Priority, 1)
 }

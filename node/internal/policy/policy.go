@@ -34,7 +34,8 @@ func Decide(in *Input) Decision {
 
 	base := in.Settings.Priority
 	if d.Override != nil && !drained {
-		base = uint8(d.Override.Priority)
+		// Never lower: the next failover must outrank the priority that this director returns to.
+		base = max(base, uint8(d.Override.Priority))
 	}
 	d.Priority = in.priority(base, d.Override)
 	d.Outbid = int(in.Router.MasterPriority) + 1 + int(base) - int(in.Router.Priority)

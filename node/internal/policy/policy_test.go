@@ -61,10 +61,11 @@ func weight(in *Input) {
 }
 
 var (
-	drain     = event.VIPOrder{Node: "d1", By: "alice"}
-	failover  = event.VIPOrder{Node: "d1", Instance: "A", Priority: 200, By: "alice"}
-	failoverB = event.VIPOrder{Node: "d1", Instance: "B", Priority: 210, By: "bob"}
-	forced    = event.VIPOrder{Instance: "A", Priority: 151, Relieves: "d2"}
+	drain       = event.VIPOrder{Node: "d1", By: "alice"}
+	failover    = event.VIPOrder{Node: "d1", Instance: "A", Priority: 200, By: "alice"}
+	failoverB   = event.VIPOrder{Node: "d1", Instance: "B", Priority: 210, By: "bob"}
+	failoverLow = event.VIPOrder{Node: "d1", Instance: "A", Priority: 51, By: "alice"}
+	forced      = event.VIPOrder{Instance: "A", Priority: 151, Relieves: "d2"}
 
 	silent      = found(peers.MasterSilent{Master: peer, For: 300 * time.Millisecond})
 	answersPing = found(peers.MasterSilent{Master: peer})
@@ -134,6 +135,7 @@ func TestPrecedence(t *testing.T) {
 
 		// 5. At which priority?
 		{"weights", []fact{weight}, "priority 70"},
+		{"a failover never lowers the priority", []fact{given(failoverLow), commit}, "claim: order"},
 		{"weights apply to a failover", []fact{weight, given(failover)}, "priority 170"},
 		{"boost over weights", []fact{master, weight, boosted}, "priority 151"},
 		{"drain over boost", []fact{master, boosted, given(drain)}, drained},
