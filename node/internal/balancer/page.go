@@ -183,13 +183,14 @@ func (p ServicePage) Read(t ipvs.Table) {
 // mark), in which "*" matches any text, or by the address of the service or of a real server, with an
 // optional port.
 type matcher struct {
-	text string
-	addr netip.Addr
-	port uint16 // 0: any
+	text  string
+	parts []string // of text, split at "*"
+	addr  netip.Addr
+	port  uint16 // 0: any
 }
 
 func newMatcher(pattern string) matcher {
-	m := matcher{text: pattern}
+	m := matcher{text: pattern, parts: strings.Split(pattern, "*")}
 	m.addr, m.port = vserver.ParseEndpoint(pattern)
 	return m
 }
@@ -205,14 +206,13 @@ func (m matcher) matches(v *service) bool {
 		}) ||
 			slices.ContainsFunc(v.servers, func(r server) bool { return is(r.cfg.Addr.V, r.port) })
 	}
-	return slices.ContainsFunc(vserver.Aliases(v.name), func(name string) bool { return glob(m.text, name) })
+	return slices.ContainsFunc(vserver.Aliases(v.name), func(name string) bool { return glob(m.parts, name) })
 }
 
-// glob matches text against a pattern in which "*" stands for any text.
-func glob(pattern, text string) bool {
-	parts := strings.Split(pattern, "*")
+// glob reports whether text consists of the parts, in order, with any text between them.
+func glob(parts []string, text string) bool {
 	if len(parts) == 1 {
-		return pattern == text
+		return parts[0] == text
 	}
 	rest, ok := strings.CutPrefix(text, parts[0])
 	if !ok {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"quorate/config"
-	"quorate/ipvs"
 	"quorate/node/internal/event"
 )
 
@@ -88,8 +87,10 @@ func (w *view) place(v *service, here func(netip.Addr) bool) Place {
 	if here == nil || len(v.frontends) == 0 || !w.vips[v.frontends[0].Addr] {
 		return Anywhere
 	}
-	if slices.ContainsFunc(v.frontends, func(f ipvs.Service) bool { return here(f.Addr) }) {
-		return Here
+	for _, f := range each(v.frontends) {
+		if here(f.Addr) {
+			return Here
+		}
 	}
 	return Away
 }
