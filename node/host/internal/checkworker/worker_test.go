@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -55,40 +56,46 @@ func manyServices(t *testing.T, n int) *node.Services {
 	return m
 }
 
-// cpuTime returns the mean CPU time of a call of f. Unlike wall time, it excludes waiting for a CPU.
-func cpuTime(t *testing.T, f func()) time.Duration {
-	const calls = 10
+// cpuRatio returns the CPU time of f divided by that of reference, each the best of nine rounds.
+// The two alternate, so that a change in the machine's speed affects both.
+func cpuRatio(t *testing.T, f, reference func()) float64 {
 	runtime.GC() // the garbage of the setup
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	var before, after unix.Timespec
-	hosttest.Must(t, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before))
-	for range calls {
-		f()
+	cpuTime := func(f func(), calls int) float64 {
+		var before, after unix.Timespec
+		hosttest.Must(t, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before))
+		for range calls {
+			f()
+		}
+		hosttest.Must(t, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &after))
+		return float64(after.Nano()-before.Nano()) / float64(calls)
 	}
-	hosttest.Must(t, unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &after))
-	return time.Duration(after.Nano()-before.Nano()) / calls
+	var costs, references []float64
+	for range 9 {
+		costs, references = append(costs, cpuTime(f, 10)), append(references, cpuTime(reference, 1))
+	}
+	return slices.Min(costs) / slices.Min(references)
 }
 
 // With ten thousand services of four real servers a regular status has the size that it has with a
-// hundred, and neither that nor a page of details keeps the event loop for longer than a few
-// milliseconds. All pages together have every service once, in order.
+// hundred, and neither that nor a page of details costs the event loop more than a fraction of a
+// full listing. All pages together have every service once, in order.
 func TestStatusOfManyServices(t *testing.T) {
 	testenv.Slow(t)
 	const n = 10000
 	m := manyServices(t, n)
 	here := func(a netip.Addr) bool { return a.String() == "10.1.0.1" }
 	var st supervisor.Status
-	took := cpuTime(t, func() { st.Services, st.Counts = m.Status(here) })
+	st.Services, st.Counts = m.Status(here)
 	parts := supervisor.SplitStatus(supervisor.Message{Worker: "checker", Counts: st.Counts}, nil,
 		st.Services, nil)
 	size := 0
 	for _, p := range parts {
 		size += supervisor.JSONLen(p)
 	}
-	t.Logf("regular status: %v, %d messages, %d bytes", took, len(parts), size)
-	if took > 5*time.Millisecond || size > 64<<10 {
-		t.Errorf("it took %v and has %d bytes", took, size)
+	if size > 64<<10 {
+		t.Errorf("a regular status has %d bytes in %d messages", size, len(parts))
 	}
 	if want := (node.ServiceCounts{All: n, Here: node.ServiceTally{Services: n,
 		Dead: n / 2}}); st.Counts != want ||
@@ -96,32 +103,37 @@ func TestStatusOfManyServices(t *testing.T) {
 		t.Errorf("counts %+v, want %+v; the %dth worst: %+v", st.Counts, want, len(st.Services),
 			st.Services[len(st.Services)-1])
 	}
-	m.Page(node.ServiceQuery{}, here) // sorts them once
-	if took := cpuTime(t, func() {
-		m.Page(node.ServiceQuery{Match: "*:9999", Down: true}, here)
-	}); took > 5*time.Millisecond {
-		t.Errorf("to find one service took %v", took)
-	}
-	if took := cpuTime(t, func() {
-		m.Page(node.ServiceQuery{After: "tcp 10.1.0.1:5000"}, here)
-	}); took > 5*time.Millisecond {
-		t.Errorf("a page took %v", took)
+	eachPage := func(visit func(node.ServicePage)) {
+		for q := (node.ServiceQuery{}); ; {
+			p := m.Page(q, here)
+			if visit(p); !p.More {
+				return
+			}
+			q.After = p.Services[len(p.Services)-1].Service
+		}
 	}
 	seen, pages := 0, 0
-	for q := (node.ServiceQuery{}); ; pages++ {
-		p := m.Page(q, here)
+	eachPage(func(p node.ServicePage) {
+		pages++
 		for _, v := range p.Services {
 			if seen++; v.Service != fmt.Sprintf("tcp 10.1.0.1:%d", seen) {
 				t.Fatalf("place %d has %s", seen, v.Service)
 			}
 		}
-		if !p.More {
-			break
-		}
-		q.After = p.Services[len(p.Services)-1].Service
-	}
-	if seen != n || pages < 50 {
+	})
+	if seen != n || pages <= 50 {
 		t.Errorf("%d services on %d pages", seen, pages)
+	}
+	for what, f := range map[string]func(){
+		"a regular status": func() { m.Status(here) },
+		"a search":         func() { m.Page(node.ServiceQuery{Match: "*:9999", Down: true}, here) },
+		"a page":           func() { m.Page(node.ServiceQuery{After: "tcp 10.1.0.1:5000"}, here) },
+	} {
+		ratio := cpuRatio(t, f, func() { eachPage(func(node.ServicePage) {}) })
+		t.Logf("%s costs %.3f of a full listing", what, ratio)
+		if ratio > 1.0/7 {
+			t.Errorf("%s costs more than a seventh of a full listing", what)
+		}
 	}
 }
 
