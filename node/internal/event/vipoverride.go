@@ -13,7 +13,7 @@ type VIPOrder struct {
 	// Instance is the vrrp_instance that the director is to own, with its sync group. If it is empty, the
 	// director is drained: it hands over its VIPs, and takes one only if no other director does.
 	Instance string `json:"instance,omitempty"`
-	// Priority replaces the configured one for as long as the director owns the instance.
+	// Priority replaces a lower configured priority for as long as the director owns the instance.
 	Priority int       `json:"priority,omitempty"`
 	By       string    `json:"by"`
 	Why      string    `json:"why,omitempty"`
