@@ -77,6 +77,7 @@ func TestModel(t *testing.T) {
 		2872, 4759, // a template is rerouted while a worker is down, and the VIP arrives before it rejoins
 		5901, // a VIP leaves and returns while a batch is unanswered
 		6700, // in a split brain, a director loses the VIP before it wins the claim
+		7902, // a close is lost, and the port is reused just before the VIP moves
 	} {
 		t.Run("", func(t *testing.T) { play(t, s) })
 	}

@@ -180,8 +180,8 @@ func alike(a, b connsync.Entry) bool {
 	return string(a[:offTime]) == string(b[:offTime]) && string(a[offTime+4:]) == string(b[offTime+4:])
 }
 
-// put adds or changes a connection. It reports whether it is new, or has been opened or closed, and
-// whether it is a template that has got another real server.
+// put adds or changes a connection. It reports whether it is new (see Change.New), and whether it is a
+// template that has got another real server.
 func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool) {
 	deadline := uint32(t.now/time.Second) + grace + untimed
 	if s := e.Timeout(); s != 0 {
@@ -201,7 +201,9 @@ func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool
 		v.Digest += digest(e)
 	} else if row := s.at(place); !alike(row, e) {
 		rerouted = e.IsTemplate() && row.Server() != e.Server()
-		fresh = rerouted || row.Closes() != e.Closes()
+		// A connection keeps its real server and firewall mark. If they differ, the client has
+		// reused its port and the report of the close was lost or overtaken.
+		fresh = row.Server() != e.Server() || row.Mark() != e.Mark() || row.Closes() != e.Closes()
 		v.Digest += digest(e) - digest(row)
 		copy(s.change(place), e)
 	}

@@ -78,7 +78,8 @@ type Change struct {
 	rerouted []int
 }
 
-// New says whether connection k was not in the table before, or has been opened or closed since.
+// New reports whether connection k was not in the table before, has been opened or closed since, or
+// replaces another connection with the same addresses and ports.
 func (c *Change) New(k int) bool { return c.fresh[k/64]&(1<<(k%64)) != 0 }
 
 // Rerouted says whether connection k is a template that had another real server before.
