@@ -19,7 +19,7 @@ func TestMessageHasTheCauseOfItsMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	for at, want := range map[time.Duration]string{
-		time.Second:       "d1: clusterd was stopped or killed, or the instance was removed from the configuration",
+		time.Second:       "d1: clusterd was stopped or killed",
 		200 * time.Second: "",
 	} {
 		m := NewMessage([]Alert{{Kind: Moved, Subject: "VI_1", Since: apitest.Now.Add(at)}}, nil, ev)

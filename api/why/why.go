@@ -126,6 +126,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	switch {
 	case s.Root != nil && old == "" && t.Reason == "master-down" && !unknown:
 		s.Because = fmt.Sprintf("%s: %s, and the VIP had no owner", s.Root.Node, Sentence(*s.Root))
+	case s.Root != nil && s.Root.Event == node.EventVRRPStop:
+		s.Because = s.Root.Node + ": " + stopReason(es, *s.Root)
 	case s.Root != nil:
 		s.Because = s.Root.Node + ": " + Sentence(*s.Root) + sincePush(es, *s.Root)
 	case left == nil && t.Reason == "priority-zero" && removal(es, t, old) != nil:
@@ -451,6 +453,19 @@ func sincePush(es []node.Entry, e node.Entry) string {
 	}
 	what, _, _ := strings.Cut(by.Detail, ":")
 	return "; it has been failing since " + what + " was applied"
+}
+
+// stopReason says why an instance stopped. A worker that stops an instance for a new configuration
+// logs that configuration right afterwards; a worker that shuts down logs none.
+func stopReason(es []node.Entry, stop node.Entry) string {
+	for _, e := range es {
+		if after := e.Time.Sub(stop.Time); e.Node == stop.Node && e.Event == node.EventConfigApplied &&
+			!e.First && after >= 0 && after < time.Second {
+			what, _, _ := strings.Cut(e.Detail, ":")
+			return what + " was applied, which removed or recreated the instance"
+		}
+	}
+	return "clusterd was stopped or killed"
 }
 
 // beginning is what an entry followed from: of the same cause, that which is no consequence.
