@@ -193,19 +193,26 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		if answer.Unreached != "" {
 			console.Say(w, "! %s\n", console.Clean(answer.Unreached))
 		}
-		broken := sourcenat.List(answer.SourceNAT)
-		broken.Show(w)
-		switch {
-		case late != "":
-			console.Say(w, "not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
-		case broken.Certain():
-			console.Say(w, "the VIPs moved after %.1f s, but clients must reconnect to the virtual servers "+
-				"listed above\n", took.Seconds())
-		case len(answer.Moves) > 0:
-			console.Say(w, "done after %.1f s\n", took.Seconds())
-		}
+		sourcenat.List(answer.SourceNAT).Show(w)
+		m.showOutcome(w, answer, late, took)
 		console.Say(w, "%s\n", console.Clean(summary(until)))
 	})
+}
+
+// showOutcome says whether the VIPs moved. late describes one that has not moved back yet.
+func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string, took time.Duration) {
+	switch {
+	case late != "":
+		console.Say(w, "not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
+	case sourcenat.List(answer.SourceNAT).Certain():
+		console.Say(w, "the VIPs moved after %.1f s, but clients must reconnect to the virtual servers "+
+			"listed above\n", took.Seconds())
+	case len(answer.Moves) > 0:
+		console.Say(w, "done after %.1f s\n", took.Seconds())
+	case m.req.Undo:
+		console.Say(w, "no VIP moves back: a director preempts only with the highest priority and without "+
+			"nopreempt. To move a VIP: clusterctl failover VIP --to NODE\n")
+	}
 }
 
 // awaitOverrides waits until the director has read the changed overrides back from the store, so that the

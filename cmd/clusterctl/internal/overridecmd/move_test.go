@@ -3,7 +3,9 @@ package overridecmd
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"quorate/api"
 	"quorate/api/health"
 	"quorate/node/directors"
 )
@@ -21,5 +23,16 @@ func TestPendingMove(t *testing.T) {
 	st.VIPs[0].Owner, st.VIPs[0].Owners = "d2", []string{"d2"}
 	if got := pendingMove(st, moves, false); got != "" {
 		t.Errorf("it has moved, but %q", got)
+	}
+}
+
+// An undo that moves nothing says why, so that the operator does not wait for the VIP to return.
+func TestUndoWithoutMove(t *testing.T) {
+	m := moveFlags{req: api.MoveRequest{Undo: true}}
+	var stays, returns strings.Builder
+	m.showOutcome(&stays, api.MoveAnswer{}, "", time.Second)
+	m.showOutcome(&returns, api.MoveAnswer{Moves: []directors.Move{{Instance: "VI_1"}}}, "", time.Second)
+	if !strings.Contains(stays.String(), "nopreempt") || returns.String() != "done after 1.0 s\n" {
+		t.Errorf("without a move: %q; with one: %q", stays.String(), returns.String())
 	}
 }
