@@ -60,9 +60,9 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
 		Text: fmt.Sprintf("this director receives no adverts from the owner %v, but stays BACKUP "+
 			"because the owner is alive; %s. A failover could be delayed", i.m.Master(), how),
-		Todo: "clusterctl doctor names any firewall rule that drops the adverts; if there is none: run " +
-			"tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port that works in one " +
-			"direction only, or for IGMP snooping without a querier"}, true
+		Todo: "run clusterctl doctor here and on the owner to find a firewall rule that drops the adverts. " +
+			"If there is none, run tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port " +
+			"that works in one direction only, or for IGMP snooping without a querier"}, true
 }
 
 func (e *Elector) sendFailed(ev event.Mute) {
