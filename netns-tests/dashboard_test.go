@@ -77,7 +77,7 @@ func TestDashboard(t *testing.T) {
 			text := read(selector)
 			for _, s := range want {
 				if !strings.Contains(text, s) {
-					return text
+					return text + "\n---- the whole page:\n" + read("body")
 				}
 			}
 			return ""

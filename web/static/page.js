@@ -61,7 +61,9 @@ setInterval(async () => {
   const others = document.body.dataset.others.split(" ").filter(Boolean);
   if (moving) return;
   moving = true;
-  if (!await answers("")) for (const url of others) if (await answers(url)) { send(url); return }
+  // The SSE extension restores a broken stream, but does not retry one that never began.
+  if (await answers("")) htmx.trigger("main", "reconnect");
+  else for (const url of others) if (await answers(url)) { send(url); return }
   moving = false;
   away.replaceChildren("This director no longer responds. " + (others.length ? "Try another: " : "The page reconnects automatically."));
   for (const url of others) {
