@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -164,6 +165,13 @@ func testMoveWindow(t *testing.T, b ipvs.Backend) {
 		ask(t, c)
 		err = errors.Join(os.WriteFile(sysctl, []byte(expire), 0), b.Apply(steps[:1]))
 		_, written := c.Write([]byte{'?'})
+		if !survives {
+			// The kernel expires the entry at its next tick, and may deliver the packet after Write has
+			// returned. Keep the server out until the packet has had its effect.
+			if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+				t.Errorf("with expire_nodest_conn=1, a packet sent during the move got no reset: %v", err)
+			}
+		}
 		if err = errors.Join(err, written, b.Apply(steps[1:])); err != nil {
 			t.Fatal(err)
 		}
