@@ -54,7 +54,7 @@ test: build
 
 # For the edit loop: no labs, guests or servers, and cached results for packages that have not changed.
 test-fast:
-	RAPID_SEED=$${RAPID_SEED:-1} $(GO) test -short ./...
+	RAPID_SEED=$${RAPID_SEED:-1} $(GO) test -short -vet=off ./...
 
 bench: build
 	bench/run

@@ -80,7 +80,9 @@ func goCommand(race bool, verb string, args ...string) *exec.Cmd {
 	if !race {
 		return exec.Command("go", append([]string{verb}, args...)...)
 	}
-	cmd := exec.Command("go", append([]string{verb, "-race", "-tags=netgo,osusergo"}, args...)...)
+	// scrypt works on memory of its own, and would take over ten seconds for each passphrase.
+	const plainScrypt = "-gcflags=golang.org/x/crypto/scrypt=-race=false"
+	cmd := exec.Command("go", append([]string{verb, "-race", "-tags=netgo,osusergo", plainScrypt}, args...)...)
 	// By default, each process with the detector sleeps for a second before it exits.
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=1", "GORACE=atexit_sleep_ms=0")
 	return cmd
