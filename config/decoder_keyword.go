@@ -174,15 +174,9 @@ func (d *decoder) need(name string, at Pos, kw, hint string) {
 }
 
 func (d *decoder) unsupported(f *schema.Feature, at Pos, kw, hint string) {
-	if f.Instead != "" {
-		hint = strings.TrimSuffix(f.Instead+"; "+hint, "; ")
-	}
-	switch {
-	case f.Never:
+	if f.Never {
 		d.Warnf(at, "no-effect", kw, hint, "%s has no effect in quorate: %s", kw, f.Why)
-	case f.Refuse:
-		d.Errorf(at, "not-supported-yet", kw, hint, "%s is not supported yet: %s", kw, f.Why)
-	default:
+	} else {
 		d.Warnf(at, "no-effect-yet", kw, hint, "%s is accepted, but has no effect yet: %s", kw, f.Why)
 	}
 }

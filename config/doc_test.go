@@ -62,37 +62,6 @@ func TestKeywordsDocument(t *testing.T) {
 	}
 }
 
-// Nothing that may be written about services and their checks is refused, and docs/keywords.md says
-// so.
-func TestServicesAreCarriedOut(t *testing.T) {
-	doc, err := os.ReadFile(keywordsMD)
-	if err != nil {
-		t.Fatal(err)
-	}
-	block, seen := "", 0
-	for line := range strings.Lines(string(doc)) {
-		if h, ok := strings.CutPrefix(line, "## "); ok {
-			block = strings.Trim(strings.TrimSpace(h), "`")
-		}
-		cells := strings.Split(line, "|")
-		if len(cells) < 8 || !strings.HasPrefix(line, "| `") {
-			continue
-		}
-		word, status := strings.Trim(cells[1], " `"), cells[len(cells)-2]
-		if !strings.HasPrefix(strings.Trim(block, "("), "virtual_server") && block != "SSL" &&
-			!strings.HasPrefix(word, "virtual_server") {
-			continue
-		}
-		seen++
-		if strings.Contains(status, "rejected") {
-			t.Errorf("%s %s: %s", block, word, status)
-		}
-	}
-	if seen < 200 {
-		t.Errorf("only %d keywords", seen)
-	}
-}
-
 func heading(block string) string {
 	if block == "" {
 		return "top level"
@@ -113,7 +82,6 @@ it is supported. [configuration.md](configuration.md) explains the keywords that
 | supported | The keyword has the same effect as in keepalived. |
 | ignored by design | The keyword has no effect, and none is planned. A warning gives the reason. |
 | not implemented, ignored | The keyword has no effect yet. A warning says what happens instead. |
-| not implemented, rejected | The keyword is an error, because ignoring it would be misleading. |
 | same as block | The keyword has the status of the block or line that contains it. |
 
 The keyword tables have these other columns:
@@ -223,8 +191,6 @@ func featureStatus(f *schema.Feature) string {
 		return "supported"
 	case f.Never:
 		return "ignored by design"
-	case f.Refuse:
-		return "not implemented, rejected"
 	}
 	return "not implemented, ignored"
 }

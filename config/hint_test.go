@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
-
-	"quorate/config/internal/schema"
 )
 
 // deleteLine matches the hints that call a line redundant.
@@ -107,10 +105,5 @@ func TestHintsKeepService(t *testing.T) {
 		Options{ConfigID: "d1"})
 	if slices.ContainsFunc(ds, func(d Diagnostic) bool { return d.Code == "single-member" }) {
 		t.Errorf("a group with scripts is not useless:\n%s", ds.Text(nil))
-	}
-	for _, f := range schema.Features {
-		if f.Refuse && !f.Done && (f.Instead == "" || strings.Contains(f.Instead, "delete")) {
-			t.Errorf("%s: what is to be written instead?", f.Name)
-		}
 	}
 }

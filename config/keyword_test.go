@@ -216,8 +216,7 @@ func testKeyword(t *testing.T, k *schema.Keyword) {
 		if slices.Contains(refused, d.Code) && int(d.Line) == at {
 			t.Errorf("refused: %s in\n%s", d, text)
 		}
-		told = told || int(d.Line) == at && (d.Code == "no-effect" || d.Code == "no-effect-yet" ||
-			d.Code == "not-supported-yet")
+		told = told || int(d.Line) == at && (d.Code == "no-effect" || d.Code == "no-effect-yet")
 	}
 	if dump(a) == dump(b) && sameTree[k.Block+" "+k.Name] == "" {
 		t.Errorf("%q does not get to the tree:\n%s", text, dump(b))

@@ -11,7 +11,7 @@ import (
 
 // aboutUs are findings about what quorate carries out, not about the file: keepalived
 // cannot have them, and they say nothing about whether it is content.
-var aboutUs = map[string]bool{"not-supported-yet": true, "no-effect-yet": true, "no-effect": true}
+var aboutUs = map[string]bool{"no-effect-yet": true, "no-effect": true}
 
 // noComparison lists probes that ask about something a reader without a host cannot know.
 var noComparison = map[string]string{

@@ -39,9 +39,6 @@ func TestSamples(t *testing.T) {
 		compared++
 		src := Files{name: string(data)}
 		_, ds := Parse(name, src, Options{ConfigID: "nobody"})
-		if slices.ContainsFunc(ds, func(d Diagnostic) bool { return d.Code == "not-supported-yet" }) {
-			t.Errorf("%s is refused for what is not carried out:\n%s", name, ds.Text(src))
-		}
 		ds = slices.DeleteFunc(ds, func(d Diagnostic) bool { return aboutUs[d.Code] })
 		if code == "0" && slices.ContainsFunc(ds, func(d Diagnostic) bool { return !d.Advice() }) {
 			t.Errorf("%s: keepalived is content, we are not:\n%s", name, ds.Text(src))

@@ -365,7 +365,7 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 	c, diags := config.Parse(ConfName, config.Files{ConfName: input}, config.Options{ConfigID: node})
 	bad := &ConfError{Node: node}
 	for _, due := range diags {
-		if due.Severity == config.Error && !playable(due) {
+		if due.Severity == config.Error {
 			bad.Diagnostics = append(bad.Diagnostics, due)
 		}
 	}
@@ -395,12 +395,4 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 		}
 	}
 	return c, nil
-}
-
-// playable reports whether the simulator can play what the daemon refuses: checks that it does not
-// have yet.
-func playable(due config.Diagnostic) bool {
-	return due.Code == "not-supported-yet" &&
-		slices.Contains([]string{"HTTP_GET", "SSL_GET", "SMTP_CHECK", "MISC_CHECK", "DNS_CHECK", "UDP_CHECK",
-			"PING_CHECK", "FILE_CHECK"}, due.Keyword)
 }

@@ -77,7 +77,7 @@ func (c *cli) ownCases(o *simOptions, args []string) ([]scenarioFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	plan, err := rehearsal.For(own, names, o.backend == "netns" || o.backend == "uml")
+	plan, err := rehearsal.For(own, names, false)
 	if err != nil {
 		return nil, c.confError(err, own)
 	}

@@ -19,7 +19,7 @@ func TestDiff(t *testing.T) {
 		to, ds2 := config.Parse("b", config.Files{"b": b}, config.Options{ConfigID: id})
 		out := ""
 		for _, x := range append(ds, ds2...) {
-			if x.Severity == config.Error && x.Code != "not-supported-yet" {
+			if x.Severity == config.Error {
 				t.Errorf("%s", x)
 			}
 		}

@@ -10,8 +10,7 @@ import (
 )
 
 // The samples that keepalived's package installs, tested by both programs on a host that has the
-// interfaces they name: the exit statuses are the same, but for samples that ask for something that
-// is not carried out yet.
+// interfaces they name: the exit statuses are the same.
 func TestSamplesLikeKeepalived(t *testing.T) {
 	testenv.Need(t, "keepalived", "ip")
 	if out, err := exec.Command("unshare", "-n", "true").CombinedOutput(); err != nil {
@@ -23,9 +22,8 @@ for p in 0 2; do
 done
 for f in /usr/share/doc/keepalived/samples/keepalived.conf* /etc/keepalived/keepalived.conf.sample; do
 	keepalived -t -f $f >/dev/null 2>&1; k=$?
-	out=$(clusterd -t -f $f 2>&1); c=$?
-	case "$out" in *not-supported-yet*) todo=yes ;; *) todo=no ;; esac
-	echo $f $k $c $todo
+	clusterd -t -f $f >/dev/null 2>&1; c=$?
+	echo $f $k $c
 done`
 	out, err := exec.Command("unshare", "-n", "sh", "-c", script).CombinedOutput()
 	if err != nil {
@@ -33,13 +31,10 @@ done`
 	}
 	compared := 0
 	for line := range strings.Lines(string(out)) {
-		var file, todo string
+		var file string
 		var theirs, ours int
-		if n, _ := fmt.Sscan(line, &file, &theirs, &ours, &todo); n != 4 {
+		if n, _ := fmt.Sscan(line, &file, &theirs, &ours); n != 3 {
 			t.Fatalf("%q", line)
-		}
-		if todo == "yes" {
-			continue
 		}
 		compared++
 		if theirs != ours {

@@ -30,7 +30,6 @@ type Plan struct {
 
 // operator writes scenarios for the files of one.
 type operator struct {
-	real     bool // for real kernels, on which the daemon itself reads the file
 	same     bool // one file was played for all directors, and nothing in it tells them apart
 	nodes    []*member
 	segments []*segment
@@ -72,9 +71,10 @@ func (m *member) instance(name string) *config.Instance {
 // for each thing that can happen to the owner of a VIP, whoever that is, who takes over and how
 // long a client goes without. One file is for all directors, which are nodes, or those that its
 // @NAME lines name, or as many as its addresses say; several are for one each. Interfaces, subnets
-// and addresses are those of the files. With real the scenarios are for real kernels.
-func For(files []File, nodes []string, real bool) (*Plan, error) {
-	o := &operator{real: real}
+// and addresses are those of the files. The last parameter is ignored: every backend runs the same
+// scenarios.
+func For(files []File, nodes []string, _ bool) (*Plan, error) {
+	o := &operator{}
 	if err := o.read(files, nodes); err != nil {
 		return nil, err
 	}
@@ -150,15 +150,7 @@ func (o *operator) add(f File, node string) error {
 		var bad *sim.ConfError
 		conf, err := sim.ReadConf(node, m.text, true)
 		switch {
-		case err == nil && o.real:
-			// The daemon itself will read it, and refuses what the simulator can play.
-			_, ds := config.Parse(sim.ConfName, config.Files{sim.ConfName: m.text}, config.Options{ConfigID: node})
-			if i := slices.IndexFunc(ds, func(d config.Diagnostic) bool {
-				return d.Severity == config.Error
-			}); i >= 0 {
-				bad = &sim.ConfError{Diagnostics: ds[i : i+1]}
-			}
-		case err != nil && !errors.As(err, &bad) && slices.ContainsFunc(found, hard):
+		case err != nil && !errors.As(err, &bad) && found.Count(config.Error) > 0:
 			return refusal(node, found)
 		case err != nil && !errors.As(err, &bad):
 			return fmt.Errorf("%s: %w", f.Path, err)
@@ -182,12 +174,7 @@ func (o *operator) add(f File, node string) error {
 // refusal has the errors for which a file cannot be played.
 func refusal(node string, found config.Diagnostics) error {
 	return &sim.ConfError{Node: node, Diagnostics: slices.DeleteFunc(found,
-		func(d config.Diagnostic) bool { return !hard(d) })}
-}
-
-// hard reports whether a finding is more than that the daemon lacks something.
-func hard(d config.Diagnostic) bool {
-	return d.Severity == config.Error && d.Code != "not-supported-yet"
+		func(d config.Diagnostic) bool { return d.Severity != config.Error })}
 }
 
 // refused says that the daemon does not take a file that the simulator plays.
@@ -214,7 +201,7 @@ func leavable(d config.Diagnostic, lines []string) bool {
 	if d.Line < 1 || int(d.Line) > len(lines) {
 		return false
 	}
-	if slices.Contains([]string{"not-supported-yet", "unknown-keyword"}, d.Code) || d.Keyword == "state" {
+	if d.Code == "unknown-keyword" || d.Keyword == "state" {
 		return true
 	}
 	top := d.Line - 1

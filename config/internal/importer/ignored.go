@@ -110,7 +110,7 @@ func keepalivedIgnores(d diag.Diagnostic) bool {
 	case "out-of-range":
 		return d.Severity == diag.Error || d.Keyword == "persistence_timeout"
 	}
-	return d.Severity == diag.Error && d.Code != "not-supported-yet"
+	return d.Severity == diag.Error
 }
 
 // keepalivedExits reports whether keepalived exits because of a diagnostic in a block (2.2.7,

@@ -4,19 +4,15 @@ import "slices"
 
 // Feature is a capability that a keyword, value or block requires of the daemon.
 type Feature struct {
-	Name   string
-	Done   bool   // implemented
-	Refuse bool   // using it is an error, because running without it would mislead
-	Why    string // completes "X is not supported yet: ..."; also shown in docs/keywords.md and editors
-	Never  bool   // unsupported by design
-	// Instead is the workaround. It must not cause an outage: deleting a check, for example, would
-	// leave a dead server in service.
-	Instead string
+	Name  string
+	Done  bool   // implemented
+	Why   string // completes "X has no effect: ..."; also shown in docs/keywords.md and editors
+	Never bool   // unsupported by design
 }
 
 // Features are the values of the last column of values.tsv: "yes", and everything that quorate does
-// not support. Each use of the latter gets a diagnostic: "no-effect" if Never is set,
-// "not-supported-yet" if Refuse is set, and "no-effect-yet" otherwise.
+// not support. Each use of the latter gets a diagnostic: "no-effect" if Never is set, and
+// "no-effect-yet" otherwise.
 //
 // After implementing a feature, delete it here and write "yes" in values.tsv. Then regenerate
 // docs/keywords.md and the golden files:
@@ -32,7 +28,7 @@ var Features = []*Feature{
 	{Name: "bfd-consumer", Never: true,
 		Why: "a bfd_instance always reports to both track_bfd and BFD_CHECK"},
 	{Name: "timer-expired", Never: true,
-		Why: "a director that stalls for longer than the master-down interval always becomes BACKUP"},
+		Why: "an owner that resumes after a stall stays MASTER, unless it yields to a director that took over"},
 	{Name: "link-polling", Never: true, Why: "link changes are reported by the kernel, so links are not polled"},
 	{Name: "iptables", Never: true, Why: "no_accept is implemented with nftables, in a separate table"},
 	{Name: "nft-ifindex", Never: true, Why: "the firewall rules match addresses only, not interfaces"},

@@ -24,7 +24,7 @@ func TestTables(t *testing.T) {
 		if !f.Done && f.Why == "" {
 			t.Errorf("feature %s has no reason", f.Name)
 		}
-		if f.Done && (f.Why != "" || f.Instead != "") {
+		if f.Done && f.Why != "" {
 			t.Errorf("feature %s is supported, so its text is never shown", f.Name)
 		}
 	}
