@@ -51,7 +51,8 @@ func TestOldestSystemd(t *testing.T) {
 	onlyYes := strings.Fields(`LockPersonality MemoryDenyWriteExecute NoNewPrivileges
 		PrivateDevices PrivateMounts PrivateTmp ProtectControlGroups ProtectKernelModules
 		ProtectKernelTunables StopWhenUnneeded`)
-	// These are newer, but clusterd does not depend on them. docs/install.md lists them.
+	// These are newer, but clusterd does not depend on them.
+	// ProtectHostname and RestrictSUIDSGID need systemd 242, ProtectKernelLogs 244, ProtectClock 245.
 	ignored := strings.Fields("ProtectClock ProtectHostname ProtectKernelLogs RestrictSUIDSGID")
 	values := map[string]string{
 		"CapabilityBoundingSet": `(CAP_(NET_(ADMIN|RAW|BIND_SERVICE)|SET(UID|GID|PCAP)|CHOWN|FOWNER|` +

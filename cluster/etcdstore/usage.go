@@ -42,8 +42,9 @@ const (
 // usageReader finds out an etcd member's usage without the root role.
 //
 // Maintenance.Status is the cheaper source, but it has no quota before etcd 3.6, and some releases
-// allow it only for root. The member's /metrics page has both figures in every release and needs no
-// role, but a proxy or --listen-client-http-urls can take it off the client URL.
+// (such as 3.6.0 to 3.6.11) allow it only for root. The member's /metrics page has both figures in
+// every release and needs no role, but a proxy or --listen-client-http-urls can take it off the
+// client URL.
 type usageReader struct {
 	access Access
 	log    *slog.Logger

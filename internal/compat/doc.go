@@ -18,6 +18,19 @@
 // "always" marks a JSON field that is never omitted. Commands, flags, keywords, scenario verbs and
 // exit codes come from the built programs; the rest comes from the type-checked source.
 //
+// The lists do not cover flag defaults, the /join response, the /snapshot stream or the "tree" of
+// render -o json.
+//
+// # Other compatibility checks
+//
+//   - scripts/apidiff: exported Go names, in the files that build on this platform. It follows the
+//     alias of a moved type, and checks its fields, methods, comparability and interfaces.
+//   - TestScenariosOfReleases: every scenario file that a release shipped.
+//   - TestStateFixtures: state directories of both releases and of store schema versions 1 to 6. To
+//     add one, run scripts/state-fixtures and list the commit in the test.
+//   - TestStoredBackup, TestStoredContexts, TestStoredEtcd: data written by c5548a8c.
+//   - TestUpgradeFromRelease, TestUpgradeFrom506b534: upgrades of three running directors.
+//
 // # Freezing a release
 //
 //	go run ./internal/compat/tool freeze COMMIT

@@ -59,7 +59,7 @@ runs:
 The roles are:
 
   viewer    reads the cluster state, with passwords masked
-  operator  also pushes and sets overrides for real servers
+  operator  also pushes, drains, moves VIPs and overrides real servers
   admin     also adds and removes directors and users, and sees passwords
 
 Anyone who has the file has the role. The file holds the only copy of the key.`,

@@ -18,10 +18,9 @@ func Version(c *cli.Session) *cobra.Command {
 		Long: `Print the version of this program and the newest store schema version that it
 supports, shown as "rules".
 
-Directors of different versions can run in one cluster. They use the newest
-schema that all of them support. Features that need a newer schema are refused
-until the last director is upgraded. After that, a host that supports only an
-older schema cannot join.
+Directors of different versions can run in one cluster. Features that need a
+newer schema are refused until the last director is upgraded. Once the cluster
+uses the newer schema, a host that supports only an older one cannot join.
 
 "clusterctl status" shows the version of each director. See
 docs/compatibility.md for upgrade paths.`,
