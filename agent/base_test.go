@@ -39,7 +39,7 @@ func TestPushAtOnce(t *testing.T) {
 		t.Fatalf("%d of 3 pushes succeeded, %v", good, errs)
 	}
 	for _, err := range errs {
-		wantCode(t, err, api.CodeConflict, "generation 1 was pushed at the same time: ")
+		wantCode(t, err, api.CodeConflict, "generation 1 became active while your push was in progress: ")
 		if e := api.AsError(err); !strings.Contains(e.Hint, "clusterctl diff") ||
 			!strings.Contains(e.Hint, "--if-rev 1") {
 			t.Errorf("hint %q", e.Hint)
@@ -205,7 +205,7 @@ func TestRefusedPushStaysRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantCode(t, push(path, "10.0.0.1\n10.0.0.3", 1, nil), api.CodeConflict,
-			"generation 2 was pushed at the same time")
+			"generation 2 became active while your push was in progress")
 		for range 2 { // clusterctl names the generation that is active when it begins
 			wantCode(t, push(path, "10.0.0.1\n10.0.0.3", 2, nil), api.CodeConflict,
 				"this file still lacks the changes made after generation 1")

@@ -106,7 +106,8 @@ func TestJoinRefused(t *testing.T) {
 		{"no token", "hello", nil, api.CodeUsage, `does not begin with "quorate1."`, "copy the whole line"},
 		{"wrong secret", wrong.String(), nil, api.CodeDenied, "not known to this cluster", "clusterctl token create"},
 		{"revoked", revoked.String(), nil, api.CodeDenied, "not known to this cluster", "clusterctl token create"},
-		{"another key", pin.String(), nil, api.CodeDenied, "does not hold the key listed in the join token", "intercepting"},
+		{"another key", pin.String(), nil, api.CodeDenied, "is not the member that issued the join " +
+			"token", "intercepting"},
 		{"nobody there", gone.String(), nil, api.CodeUnreachable, "tried " + gone.Members[0].Address + " (", "firewalls"},
 		{"name taken", good.String(), func(o *enroll.JoinOptions) { o.Name = "d1" }, api.CodeConflict,
 			`the name "d1" is taken by the member at ` + ms[0].addr,

@@ -279,7 +279,7 @@ func TestPolicyRefusesPush(t *testing.T) {
 	})
 	if e.Code != api.CodeInvalid || !slices.ContainsFunc(e.Diagnostics, func(d config.Diagnostic) bool {
 		return d.Code == judge.CodeForbidden && slices.Equal(d.Nodes, []string{"d2"}) &&
-			strings.Contains(d.Hint, path+" allows; or, as root on that director, add this line to it: run /usr/bin/curl")
+			strings.Contains(d.Hint, path+" as root on that director: run /usr/bin/curl")
 	}) {
 		t.Errorf("got %+v", e)
 	}

@@ -77,11 +77,11 @@ func AsError(err error) *Error {
 			"meanwhile. To see which members are missing: clusterctl status")
 	case errors.Is(err, cluster.ErrTimeout):
 		return Errorf(CodeTimeout, "%s",
-			err).WithHint("the change may or may not have taken effect; before you repeat it, check " +
-			"clusterctl status, history or token list")
+			err).WithHint("the change may or may not have taken effect; before you repeat it, check clusterctl " +
+			"status, clusterctl history or clusterctl token list")
 	case errors.Is(err, cluster.ErrReadOnly):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("free some space on the member's disk; it then resumes writing automatically. " +
+			err).WithHint("free some space on the member's disk; writes then resume automatically. " +
 			"The other members still accept writes")
 	case errors.Is(err, cluster.ErrFailed), errors.Is(err, cluster.ErrClosed):
 		return Errorf(CodeStore, "%s",

@@ -218,7 +218,8 @@ func TestGeneration(t *testing.T) {
 		{func(g *Generation) { g.Files = map[string]string{g.Main: "ok\n! M\xfcnchen"} },
 			"keepalived.conf:2: byte 0xfc is not UTF-8; convert the file"},
 		{func(g *Generation) { g.Files = map[string]string{g.Main: "", "\xff": ""} }, `file name "\xff" is not UTF-8`},
-		{func(g *Generation) { g.Time = time.Date(12026, 1, 1, 0, 0, 0, 0, time.UTC) }, "year 12026 cannot be stored"},
+		{func(g *Generation) { g.Time = time.Date(12026, 1, 1, 0, 0, 0, 0, time.UTC) }, "its timestamp is " +
+			"invalid (year 12026); check the directors' clocks"},
 	} {
 		bad := testGeneration(t)
 		c.change(&bad)

@@ -115,7 +115,7 @@ func (g *Generation) Seal() error {
 			len(g.Files))
 	}
 	if y := g.Time.UTC().Year(); y < 0 || y > 9999 {
-		return fmt.Errorf("generation %d: year %d cannot be stored", g.Number, y)
+		return fmt.Errorf("generation %d: its timestamp is invalid (year %d); check the directors' clocks", g.Number, y)
 	}
 	if g.sealed.fits(g) {
 		g.Hash = g.sealed.hash

@@ -169,7 +169,7 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 		}
 		if old = from.text(); p.Begin > len(old) || p.End > len(old)-p.Begin {
 			return Generation{},
-				fmt.Errorf("generation %d is damaged: its delta reaches past the end of generation %d",
+				fmt.Errorf("generation %d is damaged: it is stored as a delta that does not fit generation %d",
 					p.Number,
 					p.From)
 		}

@@ -160,7 +160,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		ls = append(ls, l)
 	}
 	if r.err == nil && last == 0 {
-		r.fail("the snapshot has a lease section, but its highest lease ID is 0")
+		r.fail("the snapshot's lease section is invalid: its highest lease ID is 0")
 	}
 	return last, ls
 }

@@ -134,8 +134,8 @@ func (d *decoder) checkStrict() {
 			names = append(names[:5], fmt.Sprintf("and %d more", more))
 		}
 		d.Warnf(at, "strict-mute", "vrrp_strict",
-			"delete vrrp_strict. If you want these packets dropped, as for a gateway VIP, keep it and add "+
-				"no_accept to the vrrp_instance to silence this warning",
+			"delete vrrp_strict. If the VIP is only a gateway address, keep vrrp_strict and silence this "+
+				"warning with no_accept in the vrrp_instance",
 			"in strict mode the owner drops all packets to the VIPs of %s, so clients cannot reach a "+
 				"service on them",
 			strings.Join(names, ", "))

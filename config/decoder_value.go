@@ -445,8 +445,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
 			`avoid backslashes: use single quotes, as in "/bin/sh -c 'one two'", or call a script file`,
-			"this command may get different arguments than in keepalived before 2.3.2, which "+
-				"interprets backslashes twice instead of once")
+			"this command may get different arguments than under keepalived before 2.3.2, which interprets "+
+				"backslashes twice (quorate does so once)")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {
@@ -477,7 +477,7 @@ func command(field func(*decoder) **Command) setter {
 			return
 		}
 		if old := *field(d); old != nil {
-			d.Warnf(s.Pos, "duplicate-name", s.Keyword(), "delete this line; it is ignored",
+			d.Warnf(s.Pos, "duplicate-name", s.Keyword(), "delete this line",
 				"%s is already set at %s, and the first setting is used", s.Keyword(), old.Pos)
 			return
 		}

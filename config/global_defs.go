@@ -165,8 +165,7 @@ func oursBlock(kw string) note { return oursOn(kw, "each line of this block") }
 
 func oursOn(kw, lines string) note {
 	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
-		"if keepalived also reads this file, start " + lines + " with @^ and the name of the host that " +
-			"runs keepalived, such as @^lb1"}
+		"if keepalived also reads this file, start " + lines + " with \"@^NAME\", where NAME is the keepalived host"}
 }
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
@@ -316,7 +315,7 @@ func (d *decoder) groupName(s *syntax.Stmt, i int) (syntax.Word, bool) {
 	w := s.Words[i]
 	if strings.HasPrefix(w.Text, ":") {
 		d.Warnf(w.Pos, "no-effect-yet", s.Keyword(), "write the group without the colon",
-			"the colon before the group has no effect yet: supplementary groups are not set")
+			"the colon before the group name has no effect, because quorate does not set supplementary groups")
 		w.Text = w.Text[1:]
 	}
 	return w, w.Text != ""
@@ -432,7 +431,7 @@ func syncDaemon(d *decoder, s *syntax.Stmt) {
 		}
 	}
 	if old := d.cfg.Global.LVSSyncDaemon; old != nil {
-		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete this line; it is ignored",
+		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete this line",
 			"%s is already set at %s, and the first setting is used", s.Keyword(), old.Pos)
 		return
 	}
@@ -461,7 +460,7 @@ func linkDelay(d *decoder, item *syntax.Stmt) {
 	}
 	for _, old := range d.cfg.Global.LinkDelays {
 		if old.Iface == delay.Iface {
-			d.Warnf(item.Pos, "duplicate-name", kw, "delete this line; it is ignored",
+			d.Warnf(item.Pos, "duplicate-name", kw, "delete this line",
 				"the delays of %s are already set at %s; this line is ignored", delay.Iface, old.Pos)
 			return
 		}

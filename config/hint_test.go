@@ -12,7 +12,8 @@ import (
 )
 
 // deleteLine matches the hints that call a line redundant.
-var deleteLine = regexp.MustCompile(`^delete th(is|e) line[,;] (which|it) (does|is ignored|has no effect)`)
+var deleteLine = regexp.MustCompile(
+	`^delete (this ignored line|this line$|th(is|e) line[,;] (which|it) (does|is ignored|has no effect))`)
 
 // Whoever follows a hint must not lose service: a line that a hint calls useless is one without
 // which the director runs the same. Every such hint in testdata/golden is followed.

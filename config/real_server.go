@@ -238,7 +238,7 @@ func closeURL(d *decoder, s *syntax.Stmt) {
 		if s.Has("path") {
 			return // already reported there
 		}
-		d.Errorf(s.Pos, "missing-keyword", "path", "add: path /", "the url has no path")
+		d.Errorf(s.Pos, "missing-keyword", "path", "add: path /", "the url block has no \"path\" line")
 	}
 	if !d.url.Regex.Set && (d.url.NoMatch || len(d.url.Options) > 0 || d.url.MinOffset.Set ||
 		d.url.MaxOffset.Set) {

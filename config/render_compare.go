@@ -68,8 +68,8 @@ func (x *crossCheck) mixed(name string, all []placed) {
 			slices.ContainsFunc(all, func(p placed) bool { return d.Pos == p.emptyPeers })
 	})
 	x.Errorf(first.Pos, "nodes-differ", "unicast_peer", hint,
-		"vrrp_instance %s uses unicast on %s but multicast on %s; neither receives the other's adverts, "+
-			"so both would own the VIPs",
+		"vrrp_instance %s uses unicast on %s but multicast on %s; the two sides do not receive each other's "+
+			"adverts, so both would own the VIPs",
 		name, strings.Join(uni, ", "), strings.Join(multi, ", "))
 }
 
@@ -157,7 +157,7 @@ func (x *crossCheck) crossed() {
 				x.Warnf(cmp.Or(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
 					"vrrp_sync_group %s: %s has the higher priority for %s (%d vs. %d) and %s for %s (%d "+
-						"vs. %d); the group moves as a whole, so neither preempts the other", g.Name,
+						"vs. %d); the group moves as a whole, so neither director preempts the other", g.Name,
 					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
 					there.Priority.V, own(a, there.Name).Priority.V)
 			}
@@ -285,8 +285,8 @@ func (x *crossCheck) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse a weight above %d, or bring the priorities closer together", orFault(kw), gap),
-			"vrrp_instance %s: a failure of %s never moves the VIPs: %s leads %s by %d in priority, but "+
-				"its total tracking weight is only %d",
+			"vrrp_instance %s: a failure of %s never moves the VIPs: %s leads %s by %d in priority, but the "+
+				"tracked weights add up to only %d",
 			name, what, top.node, order[1].node, gap, sum)
 	}
 }
@@ -297,7 +297,7 @@ func orFault(kw string) string {
 	if kw == "track_service" {
 		return ""
 	}
-	return `write "weight 0" to enter FAULT on failure, or `
+	return `write "weight 0" so that a failure puts the instance in FAULT, or `
 }
 
 // services finds virtual servers that directors forward in different ways: after a takeover clients
@@ -340,7 +340,8 @@ func (x *crossCheck) services() {
 				if f.was != f.is {
 					x.Warnf(cmp.Or(f.pos2, v.Pos), "nodes-differ", f.kw,
 						"write the setting once for all directors, without an @ prefix",
-						"%s: %s is %v on %s and %v on %s (%s); a failover changes the service for clients", name,
+						"%s: %s is %v on %s and %v on %s (%s); the service would behave differently after a "+
+							"failover", name,
 						f.kw, f.is, node, f.was, old.node, cmp.Or(f.pos, old.v.Pos))
 				}
 			}

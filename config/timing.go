@@ -139,7 +139,7 @@ func (d *decoder) chooseTimings() {
 	}
 }
 
-const peerObstacle = `fast takeover is off with non-member routers ("peer")`
+const peerObstacle = `fast takeover is off because a "peer" line lists a non-member router`
 
 func (d *decoder) explicitTiming(i *Instance, dur time.Duration) Timing {
 	setting := "dead_interval " + lex.FormatSeconds(dur)
@@ -199,7 +199,7 @@ func (d *decoder) obstacle(u moveUnit, uses vipUses) string {
 	case cfg.SyncDaemon() != nil:
 		return "lvs_sync_daemon replaces the cluster's connection sync"
 	case d.facts.mixed != Pos{}:
-		return "fast takeover needs connection sync, which a mixed IPv4/IPv6 service disables"
+		return "fast takeover needs connection sync, which is off because a service mixes IPv4 and IPv6"
 	}
 	return ""
 }
@@ -259,8 +259,8 @@ func (d *decoder) adviseLowerPriority(u moveUnit) {
 			d.Warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
 				"vrrp_instance %s: with dead_interval %s, a short stall of the owner can make a backup run "+
-					"notify_master. The owner then keeps the VIPs but does not rerun notify_master, so "+
-					"anything that the script switched to the backup stays there",
+					"notify_master. The owner keeps the VIPs but does not rerun notify_master, so the changes "+
+					"made by the backup's script are not undone",
 				i.Name, lex.FormatSeconds(d.cfg.Timing(i).DeadInterval))
 		}
 	}

@@ -92,7 +92,7 @@ func TestTiming(t *testing.T) {
 		"advice":           {a("notify_master /bin/true") + cluster("dead_interval 1"), time.Second, "is set", "notify-fast-takeover"},
 		"group advice":     {a("") + gateway("") + group("notify_master /bin/true") + cluster("dead_interval 1"), time.Second, "is set", "notify-fast-takeover"},
 		"advice taken":     {a("notify_master /bin/true\nnotify_master_rx_lower_pri /bin/true") + cluster("dead_interval 1"), time.Second, "is set", ""},
-		"mixed families":   {a("") + timingService("10.0.0.1 80", "lb_kind TUN\nreal_server fd00::1 80 {\n}"), 0, "mixed", ""},
+		"mixed families":   {a("") + timingService("10.0.0.1 80", "lb_kind TUN\nreal_server fd00::1 80 {\n}"), 0, "mixes", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg, ds := timings(t, tt.text)

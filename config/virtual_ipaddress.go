@@ -74,7 +74,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 			}
 			if a.Prefix.Addr().Is6() {
 				d.Warnf(w.Pos, "ignored", kw, "remove the scope",
-					"the kernel determines the scope of an IPv6 address automatically")
+					"\"scope\" is ignored for an IPv6 address, because the kernel sets the scope itself")
 				a.Scope = ""
 			}
 		case "peer":
@@ -202,7 +202,7 @@ func addressList(list func(*decoder) *[]Address, kw string) setter {
 		}
 		l := list(d)
 		if at, ok := d.facts.vips[a.Prefix.Addr()]; ok {
-			d.Warnf(a.Pos, "duplicate-address", kw, "delete this line; it is ignored",
+			d.Warnf(a.Pos, "duplicate-address", kw, "delete this line",
 				"%s is already listed at %s; this line is ignored", a.Prefix.Addr(), at)
 			return
 		}
@@ -274,7 +274,7 @@ func Subnets(cfg *Config, on map[string][]netip.Prefix) Diagnostics {
 			}
 			if len(have) > 0 && !inside {
 				s.Infof(a.Pos, "address-off-subnet", "virtual_ipaddress",
-					fmt.Sprintf("use an address in %s, or specify the correct dev. To add a new subnet, "+
+					fmt.Sprintf("use an address in %s, or name the correct interface with \"dev\". To add a new subnet, "+
 						"write %s/LENGTH", strings.Join(have, " or "), vip),
 					"vrrp_instance %s: %s is not in any subnet of %s (%s): clients can reach it only if a router routes it to this director", i.Name, vip, dev, strings.Join(have, ", "))
 			}

@@ -291,8 +291,8 @@ func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 		return r, false
 	}
 	if r.Dev == "" && !r.NoTrack && r.Type == "unicast" && len(r.Nexthops) == 0 {
-		d.Warnf(item.Pos, "untracked-route", kw, "add: dev INTERFACE, or no_track",
-			"keepalived 2.2.7 cannot track a route without dev, and warns about it")
+		d.Warnf(item.Pos, "untracked-route", kw, "add \"dev INTERFACE\" or \"no_track\"",
+			"keepalived 2.2.7 cannot track a route that has no \"dev\", and warns about it")
 	}
 	switch {
 	case !other.IsValid():

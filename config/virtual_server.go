@@ -242,7 +242,7 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 	def(&v.Weight, 1)
 	missing([2]string{"lb_algo", "lvs_sched"}, "add: lb_algo wlc", "wlc")
 	missing([2]string{"lb_kind", "lvs_method"},
-		"add: lb_kind NAT (the default), or the method that the real servers are set up for (DR, TUN)", "NAT")
+		"add \"lb_kind NAT\" (the default), \"lb_kind DR\" or \"lb_kind TUN\", to match the real servers' setup", "NAT")
 	if v.FWMark.Set {
 		for _, r := range v.RealServers {
 			if kind := cmp.Or(r.LBKind.V, v.LBKind.V); r.Port.V != 0 && kind != "NAT" {
@@ -255,7 +255,7 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 		}
 		if v.Protocol.Set {
 			d.Warnf(v.Protocol.Pos, "ignored", "protocol", "delete the line; it has no effect",
-				"a fwmark service matches any protocol; protocol is ignored, as in keepalived")
+				"\"protocol\" is ignored, as in keepalived, because a fwmark service matches every protocol")
 			v.Protocol = Value[string]{V: "UDP"}
 		}
 	} else {
@@ -302,8 +302,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
 			"add: sorry_server IP PORT, or quorum_up and quorum_down",
-			"virtual_server %s: \"quorum\" has no effect without a sorry_server or quorum scripts; the "+
-				"remaining real servers stay in service", v)
+			"virtual_server %s: \"quorum\" has no effect without a sorry_server or quorum scripts; healthy "+
+				"real servers stay in service even below the quorum", v)
 	}
 	d.checkSourceHash(v)
 	if n := d.facts.unchecked; n > 0 {
@@ -323,12 +323,12 @@ func (d *decoder) finishService(v *VirtualServer) {
 			"%s of virtual_server %s %s", which, v, problem)
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
-		d.Warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set hysteresis lower than quorum",
+		d.Warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set \"hysteresis\" lower than \"quorum\"",
 			"hysteresis %d must be below quorum %d; the hysteresis is lowered, as in keepalived", v.Hysteresis.V, v.Quorum.V)
 		v.Hysteresis.V = v.Quorum.V - 1
 	}
 	if v.OPS && v.Protocol.V != "UDP" {
-		d.Warnf(v.Pos, "ignored", "ops", "delete ops, or add: protocol UDP",
+		d.Warnf(v.Pos, "ignored", "ops", "delete \"ops\", or add \"protocol UDP\"",
 			"\"ops\" works with UDP only, so it is ignored here, as in keepalived")
 		v.OPS = false
 	}

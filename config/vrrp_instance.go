@@ -87,7 +87,7 @@ func state(d *decoder, s *syntax.Stmt) {
 		return
 	}
 	if f := &d.inst.State; f.Set && f.V == "MASTER" && w.Text != "MASTER" {
-		d.Warnf(s.Pos, "duplicate-keyword", "state", "delete this line; it is ignored",
+		d.Warnf(s.Pos, "duplicate-keyword", "state", "delete this line",
 			"state MASTER at %s takes precedence over this line", f.Pos)
 		return
 	}
@@ -124,8 +124,8 @@ func closeAuth(d *decoder, s *syntax.Stmt) {
 	}
 	if n := len(i.AuthPass.V); n > 8 {
 		// RFC 2338 5.3.10: the field has eight octets.
-		d.Warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten it to the first 8 bytes; the adverts "+
-			"stay the same",
+		d.Warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten the password to its first 8 bytes, which "+
+			"does not change the adverts",
 			"auth_pass has %d bytes, only the first 8 are sent and compared", n)
 		i.AuthPass.V = i.AuthPass.V[:8]
 	}
@@ -341,11 +341,12 @@ func (d *decoder) finishInstance(i *Instance) {
 func (d *decoder) enforceStrict(i *Instance) {
 	drop := func(at Pos, kw, why string) {
 		d.Warnf(at, "strict", kw,
-			"delete the line, which has no effect in strict mode; if you need it, delete vrrp_strict on all routers", "%s is not allowed in strict mode: %s", kw, why)
+			"delete this ignored line; to make it take effect, delete vrrp_strict on all routers instead",
+			"%s is not allowed in strict mode: %s", kw, why)
 	}
 	if i.AuthType.Set {
 		d.Warnf(i.AuthType.Pos, "strict", "authentication",
-			"delete the block; if you need it, delete vrrp_strict on all routers instead",
+			"delete the block; if you need authentication, delete vrrp_strict on all routers instead",
 			"the authentication block is ignored in strict mode, because the RFC defines no authentication")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
@@ -387,11 +388,11 @@ func (d *decoder) enforceStrict(i *Instance) {
 	}
 	if i.GARPLowerPrioRepeat.Set && i.GARPLowerPrioRepeat.V != 0 {
 		drop(i.GARPLowerPrioRepeat.Pos, "garp_lower_prio_repeat",
-			"a lower-priority advert does not trigger gratuitous ARP")
+			"the RFC specifies no gratuitous ARP after a lower-priority advert")
 	}
 	if i.GARPLowerPrioDelay.Set && i.GARPLowerPrioDelay.V != 0 {
 		drop(i.GARPLowerPrioDelay.Pos, "garp_lower_prio_delay",
-			"a lower-priority advert does not trigger gratuitous ARP")
+			"the RFC specifies no gratuitous ARP after a lower-priority advert")
 	}
 	i.GARPLowerPrioRepeat.V, i.GARPLowerPrioDelay.V = 0, time.Duration(0)
 	if i.LowerPrioNoAdvert.Set && !i.LowerPrioNoAdvert.V {
@@ -399,8 +400,7 @@ func (d *decoder) enforceStrict(i *Instance) {
 			"an owner must not answer a lower-priority advert (RFC 5798 6.4.3)")
 	}
 	if i.HigherPrioSendAdvert.Set && i.HigherPrioSendAdvert.V {
-		drop(i.HigherPrioSendAdvert.Pos, "higher_prio_send_advert", "a master that steps down sends no "+
-			"further advert")
+		drop(i.HigherPrioSendAdvert.Pos, "higher_prio_send_advert", "an owner must not answer a higher-priority advert")
 	}
 	i.LowerPrioNoAdvert.V, i.HigherPrioSendAdvert.V = true, false
 }

@@ -114,7 +114,7 @@ func peer(d *decoder, item *syntax.Stmt) {
 	}
 	for _, old := range i.UnicastPeers {
 		if old.Addr == a {
-			d.Warnf(w.Pos, "duplicate-address", kw, "delete this line; it is ignored",
+			d.Warnf(w.Pos, "duplicate-address", kw, "delete this line",
 				"%s is already listed at %s; this line is ignored", a, old.Pos)
 			return
 		}
@@ -231,7 +231,8 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 		switch w.Text {
 		case "bridge", "private", "vepa":
 			if mode {
-				d.bad(w, kw, "write one of bridge, private and vepa", fmt.Errorf("already has the mode %s",
+				d.bad(w, kw, "write only one mode: \"bridge\", \"private\" or \"vepa\"", fmt.Errorf("already "+
+					"has the mode %s",
 					v.IPVLAN))
 				return
 			}

@@ -76,8 +76,9 @@ func closeScript(d *decoder, s *syntax.Stmt) {
 			"vrrp_script %s has no script", sc.Name)
 	}
 	if sc.Timeout.V > sc.Interval.V && sc.Timeout.Set {
-		d.Infof(sc.Timeout.Pos, "slow-script", "timeout", "set timeout no higher than interval",
-			"timeout is longer than interval: a run is skipped if the previous one has not finished")
+		d.Infof(sc.Timeout.Pos, "slow-script", "timeout", "set \"timeout\" no higher than \"interval\"",
+			"\"timeout\" is longer than \"interval\", so the script's next run is skipped if the previous run "+
+				"has not finished")
 	}
 }
 
@@ -197,7 +198,7 @@ func closeTrackProcess(d *decoder, s *syntax.Stmt) {
 	}
 	if p.QuorumMax.Set && p.QuorumMax.V < p.Quorum.V && p.Quorum.Set {
 		d.Warnf(p.QuorumMax.Pos, "out-of-range", "quorum_max",
-			"set quorum_max to at least the value of quorum",
+			"set \"quorum_max\" to at least the value of \"quorum\"",
 			"quorum_max %d is below quorum %d: the tracker can never be up", p.QuorumMax.V, p.Quorum.V)
 	}
 }
@@ -306,20 +307,20 @@ func (d *decoder) checkTracks() {
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
-					"there is no vrrp_script %q, so %s does not track it, as in keepalived. A failure of "+
-						"that script does not move the VIPs", lex.Shorten(t.Name), owner)
+					"there is no vrrp_script %q, so %s ignores this entry, as in keepalived. The entry can "+
+						"never trigger a failover", lex.Shorten(t.Name), owner)
 				continue
 			}
 			if mine[t.Name] {
-				d.Warnf(t.Pos, "duplicate-name", "track_script", "delete this line; it is ignored",
+				d.Warnf(t.Pos, "duplicate-name", "track_script", "delete this line",
 					"%s tracks %q twice; this line is ignored", owner, t.Name)
 				continue
 			}
 			mine[t.Name], used[t.Name] = true, true
 			if s.Pos.File == t.Pos.File && s.Pos.Line > t.Pos.Line {
 				d.Warnf(t.Pos, "defined-later", "track_script", "move the vrrp_script above its first use",
-					"vrrp_script %q is defined below, at %s; clusterd finds it there, but keepalived "+
-						"would not", t.Name, s.Pos)
+					"vrrp_script %q is defined below, at %s; quorate accepts this order, but keepalived would "+
+						"not find the script", t.Name, s.Pos)
 			}
 			kept = append(kept, t)
 		}
@@ -364,8 +365,8 @@ func (d *decoder) checkTrackers() {
 					d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, lex.Shorten(t.Name))
 				} else {
 					d.Warnf(t.Pos, "unknown-tracker", kw, hint,
-						"there is no %s %q, so %s does not track it, as in keepalived. A failure of that "+
-							"tracker does not move the VIPs", block, lex.Shorten(t.Name), owner)
+						"there is no %s %q, so %s ignores this entry, as in keepalived. The entry can never "+
+							"trigger a failover", block, lex.Shorten(t.Name), owner)
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
 				d.Warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",

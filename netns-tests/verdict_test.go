@@ -110,7 +110,8 @@ func TestVerdict(t *testing.T) {
 	}
 	ownerSays("the owner says that its port is closed", "! d1: not reachable from d2, d3")
 	run("d1", "iptables", "-w", "-I", "INPUT", "-i", "eth0", "-j", "DROP")
-	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it receives no traffic, so other directors have taken over VI_1 even though it still sends adverts")
+	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it still sends adverts "+
+		"but receives no traffic, so other directors have taken over VI_1")
 	ownerSays("the owner says that nothing gets in", "but no member answers its pings or status requests")
 	run("d1", "iptables", "-w", "-F", "INPUT")
 	says("it is open again", "HEALTHY\n")

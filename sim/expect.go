@@ -80,8 +80,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 		l = h.loads[0]
 	}
 	if l == nil {
-		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line for it, "+
-			"or use vip= if it has several", h.Name)
+		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line for that "+
+			"client, or select one of its VIPs with vip=", h.Name)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
 		return "", fmt.Errorf("\"lost%v\" counts connections, so the \"load\" line needs a port: use "+

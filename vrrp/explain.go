@@ -38,7 +38,7 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 			"set unicast_peer on all members or on none"
 	case r == RejectAddrList || otherAddrs && (r == RejectAuth || r == RejectAuthType ||
 		r == RejectInterval || r == RejectVersion):
-		return "two clusters use one VRID on one network, or the members' address lists differ: " + both,
+		return "two clusters share a VRID on this network, or the members' VIP lists differ: " + both,
 			"give one cluster another virtual_router_id, or make virtual_ipaddress the same on all members"
 	case r == RejectAuth, r == RejectAuthType:
 		return "members with different authentication: " + both,

@@ -63,7 +63,7 @@ var categories = []category{
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
 	{identity.KeyRemoved, "removals", "removal records", false,
-		"they list the directors removed from the old cluster"},
+		"they apply only to the old cluster's members"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
 		"not needed, because the new cluster accepts no old login"},
@@ -75,7 +75,7 @@ var categories = []category{
 	{rules.KeyHere, "store_location", "store location", false,
 		"the new cluster uses the built-in store, unless you pass --etcd"},
 	{rules.KeyNext, "migration", "unfinished migration", false,
-		"a restore does not resume the old cluster's clusterctl migrate"},
+		"a restore does not resume a store migration"},
 }
 
 // hostData is what users may expect in a backup, although it is not in the store.

@@ -191,7 +191,7 @@ func askToJoin(ctx context.Context, tok identity.Token, req Request,
 				return resp, nil
 			case errors.Is(err, errForeignKey):
 				foreign = api.Errorf(api.CodeDenied,
-					"the host at %s does not hold the key listed in the join token", m.Address).
+					"the host at %s is not the member that issued the join token: its key does not match", m.Address).
 					WithHint("the token belongs to another cluster, or the member that issued it has been " +
 						"replaced. Create a new token on a member of the cluster you want to join " +
 						"(clusterctl token create). If the error persists, something is intercepting the " +
@@ -238,7 +238,7 @@ func explainSilence(err error, busy bool) (string, bool) {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE):
-		return "closed the connection: it is overloaded or stopping, see its log", true
+		return "closed the connection, so it is overloaded or stopping; see its log", true
 	case errors.As(err, &op):
 		return op.Err.Error(), busy
 	}

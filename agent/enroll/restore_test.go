@@ -104,7 +104,7 @@ vrrp_instance VI_1 {
 	for _, d := range unfit(b, "d1", dir) {
 		said += d.Message + " -> " + d.Hint + "\n"
 	}
-	for _, want := range []string{"d1 has no address 192.0.2.77", "add this line to it: run /usr/bin/id"} {
+	for _, want := range []string{"d1 has no address 192.0.2.77", "as root on that director: run /usr/bin/id"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("no word of %q:\n%s", want, said)
 		}

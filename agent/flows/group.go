@@ -230,7 +230,7 @@ func (g *Group) run(ctx context.Context) {
 		for _, t := range g.former.Step(time.Since(g.began), g.sight(st)) {
 			if err := g.do(ctx, st, t); err != nil && ctx.Err() == nil && err.Error() != g.said {
 				g.said = err.Error()
-				g.log.Info("the connection sync group is incomplete; retrying", "error", err)
+				g.log.Info("cannot finish setting up connection sync; retrying", "error", err)
 			}
 			g.nudge()
 		}
@@ -274,7 +274,7 @@ func (g *Group) sight(st cluster.Store) flows.Sight {
 	if kv, _ := cluster.LocalKey(st, flows.KeyGroup); kv.ModRev != g.modRev {
 		g.modRev, g.formation = kv.ModRev, flows.Formation{}
 		if err := json.Unmarshal(kv.Value, &g.formation); err != nil && kv.ModRev != 0 {
-			g.log.Error("cannot read the members of the connection sync group", "error", err)
+			g.log.Error("cannot read the connection sync member list", "error", err)
 		}
 	}
 	s := flows.Sight{Formation: g.formation}
@@ -391,8 +391,8 @@ func (g *Group) authorize(c net.Conn, claimed cluster.Member) (address string, e
 		return "", err
 	}
 	if claimed.Name != name || claimed.ID != fm.Lives[name].ID {
-		return "", fmt.Errorf("this is not the current connection sync ID of %s; a director gets a new "+
-			"one at each restart", name)
+		return "", fmt.Errorf("the connection sync ID is out of date; %s has probably restarted since it was "+
+			"issued", name)
 	}
 	return name, nil
 }

@@ -150,7 +150,8 @@ func CheckFree(dir string) error {
 				"(data stored only there is lost)")
 	} else if errors.Is(err, errUnconverted) {
 		return api.Errorf(api.CodeConflict, "%v", err).
-			WithHint("this director is still a cluster member, so init and join are not needed; to start over " +
+			WithHint("this director is still a cluster member, so you do not need clusterctl init or " +
+				"clusterctl join; to start over " +
 				"instead, stop clusterd and move the directory away")
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return api.Errorf(api.CodeConflict, "cannot reuse the state directory: %v", err).

@@ -41,11 +41,11 @@ var kinds = map[Why]struct {
 	FormerMember: {node.EventPortRemoved, 1, 20,
 		"%s was removed from the cluster but keeps connecting; its requests are rejected",
 		"run systemctl stop clusterd on the removed host; to add the host again, run clusterctl join " +
-			"there. If the source address is not that host's, its key was stolen: block the source address"},
+			"there. If the requests come from another host, the removed director's key was stolen: block the " +
+			"source address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
-		"a host connects with the previous key of %s; its requests are rejected",
-		"that key comes from a copy of the director's state directory: find out who has such a copy, and " +
-			"block the address"},
+		"a host is connecting with the revoked key of %s; its requests are rejected",
+		"block the source address, and find out who copied the old key from the director's state directory"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host uses the key of %s and claims to be another member",
 		"check that host for an intruder; then remove it with clusterctl member remove, and join it again"},
 	UnknownKey: {node.EventPortUnknown, 20, 20, "a host claims to be a member, but its key is unknown",
@@ -58,7 +58,7 @@ var kinds = map[Why]struct {
 		"block the address, or open the cluster port to members only"},
 	WrongToken: {node.EventPortToken, 1, 20, "refused join requests with a wrong token",
 		"clusterctl token list shows the valid tokens"},
-	NotServed: {node.EventPortJoin, 1, 0, "refused a join: this director cannot accept joins",
+	NotServed: {node.EventPortJoin, 1, 0, "refused a join request: this director cannot add members now",
 		"clusterctl status"},
 }
 

@@ -100,8 +100,8 @@ var own = []family{
 	{"quorate_raft_applied_index", gauge, "", "index of the last log entry that this director has applied"},
 
 	{"quorate_generation", gauge, "stage",
-		"configuration generation that is committed in the cluster, saved on this director, or applied by " +
-			"all its workers (see the stage label)"},
+		"configuration generation number by stage: committed in the cluster, saved on this director, or " +
+			"applied by all its workers"},
 	{"quorate_generation_drift", gauge, "", "how many generations this director lags behind the cluster"},
 	{"quorate_generation_failed", gauge, "worker",
 		"whether the vrrp or checker worker failed to apply the current configuration generation"},
@@ -113,10 +113,10 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"with 'takeover quorum': how close this director's VIP lease came to expiring in the last minute; " +
-			"at 0, its VIPs are blocked"},
+		"lowest remaining time of this director's VIP lease in the last minute ('takeover quorum' only); at 0, " +
+			"its VIPs are blocked"},
 	{"quorate_repairs_total", counter, "kind",
-		"changes to the host by other programs that clusterd has reverted"},
+		"times clusterd reverted another program's change to this host"},
 
 	{"quorate_flows_shared", gauge, "", "whether connection sync is enabled on this director"},
 	{"quorate_flows_joined", gauge, "", "whether this director is syncing connections with the other directors"},

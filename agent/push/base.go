@@ -64,7 +64,7 @@ func (p *push) checkBase() error {
 	}
 	if b := p.req.Base; b != nil && *b != active && !p.hasChangesSince(*b) {
 		p.refusals.add(p.file(), *b)
-		return p.late("generation %d was pushed at the same time", active)
+		return p.late("generation %d became active while your push was in progress", active)
 	}
 	return nil
 }
@@ -255,8 +255,8 @@ func (p *push) late(format string, args ...any) error {
 			text += fmt.Sprintf(" (%s)", g.Message)
 		}
 	}
-	hint := fmt.Sprintf("nothing was changed; clusterctl diff %s shows what your file would undo. Merge "+
-		"the changes that you want to keep, and push with --if-rev %d",
+	hint := fmt.Sprintf("nothing was changed; clusterctl diff %s shows what your file would undo. Copy what "+
+		"you want to keep into your file, then push with --if-rev %d",
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {

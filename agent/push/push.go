@@ -190,7 +190,7 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 		ev := rollout.Judged{Members: members, Err: err}
 		if err == nil && p.req.Canary != "" && !slices.Contains(a.Agreed, p.req.Canary) {
 			ev.Err = api.Errorf(api.CodeConflict,
-				"%s does not answer or has a full disk, and cannot be the canary",
+				"%s cannot be the canary: it is unreachable or its disk is full",
 				p.req.Canary).
 				WithHint("nothing was changed")
 		}
@@ -198,7 +198,7 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 			ev.Settle, ev.Together, ev.Err = p.compare()
 			if ev.Err == nil && ev.Together && p.req.Canary != "" {
 				ev.Err = api.Errorf(api.CodeConflict,
-					"%s cannot be the canary for this file: the file changes the VRRP adverts, so running "+
+					"%s cannot be the canary: the file changes the VRRP adverts, so running "+
 						"it on one director alone would cause split brain", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}

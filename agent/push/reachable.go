@@ -28,8 +28,8 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 	add := func(pos config.Pos, keyword string, m cluster.Member, is string) {
 		out = append(out, config.Diagnostic{Severity: config.Error, Code: diagMemberAddress, Pos: pos,
 			Keyword: keyword,
-			Message: fmt.Sprintf("%s at which the other members reach %s: %s would become unreachable, and "+
-				"could not receive a corrected configuration", is, m.Name, m.Name),
+			Message: fmt.Sprintf("%s that %s uses for cluster traffic. With this configuration %s would become "+
+				"unreachable, and no later push could repair it", is, m.Name, m.Name),
 			Hint: fmt.Sprintf("use another address; or change the cluster address of %s: clusterctl "+
 				"member address %s ADDRESS",
 				m.Name, shellescape.Quote(m.Name))})

@@ -42,7 +42,7 @@ func (p *push) terms() (*rollout.Terms, error) {
 			maxWatch, cluster.MaxTrial)
 	case q.Canary != "" && p.configs[q.Canary] == nil:
 		return nil, api.Errorf(api.CodeNotFound, "no director is named %s", api.OneLine(q.Canary, 64)).
-			WithHint("clusterctl member list lists them")
+			WithHint("to see the names: clusterctl member list")
 	case q.Watch != nil && *q.Watch == 0 && !asked:
 		return nil, nil
 	}
@@ -51,8 +51,8 @@ func (p *push) terms() (*rollout.Terms, error) {
 			return nil, err
 		}
 		p.early = append(p.early, api.PushEvent{Step: "trial",
-			Detail: "skipped, because some directors do not support provisional pushes; all apply the " +
-				"configuration at once, without automatic rollback"})
+			Detail: "skipped, because some directors do not support provisional pushes; all directors apply " +
+				"the configuration at once, without automatic rollback"})
 		return nil, nil
 	}
 	return t, nil
@@ -62,8 +62,8 @@ func (p *push) terms() (*rollout.Terms, error) {
 func (p *push) onTrial() error {
 	t := p.active.Trial
 	if p.baseNumber() == 0 && (p.req.Confirm > 0 || p.req.Canary != "") {
-		return api.Errorf(api.CodeUsage, "the first generation cannot be provisional: there is none to "+
-			"roll back to").
+		return api.Errorf(api.CodeUsage, "the first generation cannot be provisional, because there is no "+
+			"earlier generation to roll back to").
 			WithHint("nothing was changed; push it without --confirm and --canary")
 	}
 	if t == nil || t.Before.Hash == p.hash || p.unchanged() {
@@ -230,10 +230,10 @@ func (p *push) order(all []rollout.Progress) error {
 		}
 		if from == "" {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from a VRRP router that is not a reachable cluster member, so both would "+
-					"hold the VIP",
-				d.Member, addr).WithHint("nothing was changed; clusterctl status shows the router. Push " +
-				"again when that router is a reachable member or no longer holds the VIP")
+				"%s would take %s from an unreachable director or a foreign VRRP router, so the VIP would have "+
+					"two owners",
+				d.Member, addr).WithHint("nothing was changed; clusterctl status shows the router. If the " +
+				"router is a member, restore its cluster connection; otherwise stop VRRP on it. Then push again")
 		}
 	}
 	return nil

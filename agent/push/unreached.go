@@ -85,8 +85,8 @@ func (p *push) notReached(names []string) error {
 	return api.Errorf(api.CodeRollout,
 		"generation %d is committed, but has not reached %s, which is still running and sending adverts",
 		p.gen.Number, strings.Join(names, "; ")).
-		WithHint("new VIPs have no owner until that director receives the generation. Allow TCP connections "+
-			"to its cluster port (see clusterctl status), and it catches up automatically%s", p.orRollBack())
+		WithHint("new VIPs have no owner until that director receives the generation. Allow TCP connections to "+
+			"its cluster port (see clusterctl status); the director then catches up automatically%s", p.orRollBack())
 }
 
 // outranks says what a director that does not answer takes from the others once these have their

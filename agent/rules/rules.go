@@ -95,7 +95,7 @@ func (w write) check(op cluster.Op) error {
 		return w.owner(name, op)
 	}
 	if op.Lease != 0 {
-		return errors.New("the key is permanent and cannot have a lease")
+		return errors.New("this store key must not expire, so it cannot have a lease")
 	}
 	under := func(prefix string) (name string, ok bool) { return strings.CutPrefix(op.Key, prefix) }
 	if hash, ok := under(identity.KeyTokens); ok {
@@ -176,7 +176,7 @@ func (w write) push() error {
 	}
 	switch {
 	case !seen || !free || active.ModRev != rev:
-		return errors.New("the push lacks a valid check against concurrent pushes")
+		return errors.New("the push does not check that it replaces the active generation")
 	case ptr.Number != last.Number+1:
 		return fmt.Errorf("generation %d cannot follow generation %d", ptr.Number, last.Number)
 	}
@@ -202,13 +202,13 @@ func (w write) push() error {
 	case Needed(&g) > ruled(w.p.State):
 		return errors.New("the generation is larger than some members can read")
 	case g.Pointer() != ptr:
-		return fmt.Errorf("the push is inconsistent: it stores generation %d, but activates a generation "+
-			"with another hash or number", g.Number)
+		return fmt.Errorf("the push is inconsistent: it stores generation %d, but activates a different "+
+			"generation", g.Number)
 	case w.p.By == nil:
 		return nil
 	case len(deleted) > 0 && g.Time.After(w.Now().Add(24*time.Hour)): // clocks differ
-		return fmt.Errorf("the push could expire old generations early: it is dated %s, more than a day in "+
-			"the future; check the clocks of both directors", api.Day(g.Time))
+		return fmt.Errorf("the push is dated %s, more than a day in the future, which could expire old "+
+			"generations early; check the directors' clocks", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
 		return errors.New("the generation has no id, or its id or message is too long or not printable")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):

@@ -178,8 +178,8 @@ func (s *Status) mergeHomeless(reports []Report) {
 	for _, a := range slices.Sorted(maps.Keys(lack)) {
 		if lack[a] == directors {
 			s.note(Degraded, a, "no director has "+a+
-				", the address of a virtual_server, so clients cannot reach it",
-				"add it to the virtual_ipaddress of a vrrp_instance, or remove the virtual_server: "+
+				", so clients cannot reach the virtual_server at that address",
+				"add the address to a virtual_ipaddress block, or remove the virtual_server: "+
 					"clusterctl edit")
 		}
 	}
@@ -190,8 +190,7 @@ func (s *Status) mergeHomeless(reports []Report) {
 func takeAway(name string, a netip.Addr, reports []Report) string {
 	todo := fmt.Sprintf("on %s: ip addr flush to %v", name, a)
 	if !elects(name, reports) {
-		todo = fmt.Sprintf("to remove the address, on %s: systemctl restart clusterd; or run ip addr flush "+
-			"to %v",
+		todo = fmt.Sprintf("to remove the address, on %s: systemctl restart clusterd; or run: ip addr flush to %v",
 			name, a)
 	}
 	return todo

@@ -87,8 +87,8 @@ func (s *Status) judgeServices(reports []Report) {
 		n       int
 		verdict Verdict
 		what    string
-	}{{dead, s.Counts.Dead, Critical, "have no real server that is up"},
-		{partly, s.Counts.Partly, Degraded, "have real servers that are down"}} {
+	}{{dead, s.Counts.Dead, Critical, "have all real servers down"},
+		{partly, s.Counts.Partly, Degraded, "have some real servers down"}} {
 		if !many || x.n == 0 {
 			continue
 		}

@@ -37,7 +37,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	relieved := accused(r, reports, node.EventVRRPCutOff)
 	heard := "; its host may be down"
 	if s.Leader == name { // as the asking member knows it
-		heard = "; it was in contact with the cluster a moment ago, so it is busy or has just failed"
+		heard = "; it was reachable a moment ago, so it is busy or has just failed"
 	}
 	if taken := takenFrom(r, reports); len(taken) > 0 {
 		heard += fmt.Sprintf(". It was the previous owner of %s, and may still hold the VIPs if it is running",
@@ -64,16 +64,16 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
 			fmt.Sprintf("on %s: ip route get %v; ip -br addr", s.From, host)
 	case r.Next != "" && !is(syscall.ECONNREFUSED):
-		return text + fmt.Sprintf("; its address is being changed to %s, where it will answer once its "+
-				"host has that IP address", r.Next),
+		return text + fmt.Sprintf("; its address is being changed to %s, but its host does not have that IP "+
+				"address yet", r.Next),
 			fmt.Sprintf("on %s: add the new address; to list the addresses, run ip -br addr", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; it is up, but its adverts for %s do not arrive, so that network "+
-				"segment is partitioned", strings.Join(cut, ", ")),
+		return text + fmt.Sprintf("; the network segment of %s is partitioned: the host's adverts arrive only "+
+				"for other instances", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
-		return text + fmt.Sprintf("; it receives no traffic, so other directors have taken over %s even "+
-			"though it still sends adverts", strings.Join(relieved, ", ")), inbound
+		return text + fmt.Sprintf("; it still sends adverts but receives no traffic, so other directors have "+
+			"taken over %s", strings.Join(relieved, ", ")), inbound
 	case len(owned) > 0:
 		text += fmt.Sprintf("; it was last seen advertising as the owner of %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
@@ -421,7 +421,7 @@ func twoOwners(a, b claim) (text, todo string) {
 	ab, known := hears(a.by, a.in, b.by, b.in) // a hears b
 	ba, too := hears(b.by, b.in, a.by, a.in)
 	if !known || !too {
-		return "their cluster connection works, so the network is dropping the adverts",
+		return "they can reach each other over TCP, so the network is dropping only the adverts",
 			"check firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them; auth_pass and virtual_router_id must agree"
 	}
 	if ab && !ba {

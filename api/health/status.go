@@ -254,7 +254,7 @@ func (s *Status) mergeTrial(ends time.Time) {
 			"clusterctl confirm; or to roll back now: clusterctl rollback")
 		return
 	}
-	s.note(Healthy, s.Cluster, text+" unless its push succeeds", "")
+	s.note(Healthy, s.Cluster, text+" if the push fails", "")
 }
 
 func (v Verdict) rank() int { return slices.Index([]Verdict{Healthy, Degraded, Critical}, v) }
@@ -329,8 +329,8 @@ func (s *Status) mergeQuorum(reports []Report) {
 			cmp.Or(s.etcdError, "no answer yet")),
 			"for details: etcdctl endpoint health"
 	case len(strange) > 0 && len(silent) == 0:
-		text, todo = fmt.Sprintf("NO QUORUM: this status comes from %s, which the reachable members reject "+
-			"as a non-member", s.From), ""
+		text, todo = fmt.Sprintf("NO QUORUM: the other directors no longer accept this director (%s) as a "+
+			"member", s.From), ""
 	case len(silent) > 0:
 		names, do, are := strings.Join(silent, ", "), "do", "are"
 		if len(silent) == 1 {
@@ -346,7 +346,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 				"clusterctl doctor. If both are fine, %s", s.From, todo)
 		}
 		if s.alone(reports) { // it is the first suspect
-			todo = fmt.Sprintf("ping other hosts from %[1]s. If none replies, %[1]s is cut off. "+
+			todo = fmt.Sprintf("ping other hosts from %[1]s. If none replies, fix the network on %[1]s. "+
 				"Otherwise, %[2]s", s.From, todo)
 		}
 		if fault := s.ownFault(reports); fault != "" {
@@ -488,8 +488,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 				api.StartsSpan),
 			log + " | grep -B20 'worker died'; if it was killed by signal 9: journalctl -k | grep -i 'out of memory'"
 	case w.Worker == "vrrp" && w.Late > lateWarning:
-		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; other directors may "+
-				"consider this director dead", w.Worker, w.Late.Truncate(time.Second)),
+		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; such a stall can trigger "+
+				"a failover", w.Worker, w.Late.Truncate(time.Second)),
 			"on " + member + ": check for high load (top, iotop) or a paused virtual machine"
 	case w.Error != "":
 		todo := "fix the cause (clusterd retries automatically), or push another file"

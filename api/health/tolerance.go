@@ -67,7 +67,7 @@ func (v votes) tolerance(quorum bool) string {
 	case v.all == 1:
 		return "1 member: no other director can take over if it fails"
 	case spare <= 0:
-		return members + ": if one fails, pushes are blocked until it returns; " + v.goesOn
+		return members + ": if one fails, pushes are blocked until it returns; during that time, " + v.goesOn
 	case v.here < v.all:
 		return fmt.Sprintf("%s: pushes still work after the loss of %s", members,
 			api.Plural(spare, "more member"))

@@ -353,9 +353,9 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
 				map[bool]string{true: "is not a cluster member",
 					false: "is not a reachable member"}[silent == 0]),
-			fmt.Sprintf("if this lasts longer than a failover, stop VRRP on that router or give it a "+
-				"virtual_router_id other than %d; %sif it is a keepalived that belongs in the group, "+
-				"configure cluster { peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
+			fmt.Sprintf("if this persists, stop VRRP on that router or give it a "+
+				"virtual_router_id other than %d; %sif it is a keepalived host that should share the VIP, add "+
+				"to the configuration: cluster { peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
 	}
 }
 
@@ -382,7 +382,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			return // it does not answer, which was said with what it owns
 		}
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s sent the latest adverts, but its status does not say that it is the owner",
+			fmt.Sprintf("%s: %s sent the latest adverts, but has not confirmed that it is the owner",
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,

@@ -134,7 +134,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Root = removal(es, t, old)
 		s.Because = "a director was removed from the cluster: " + s.Root.Detail
 	case left == nil && t.Reason == "priority-zero":
-		s.Because = fmt.Sprintf("%s released the VIP (%s); see its log for the reason",
+		s.Because = fmt.Sprintf("%s released the VIP (%s); see that host's log for the reason",
 			cmp.Or(old, "the previous owner"), t.Detail)
 	case isAdoption(t):
 		s.Because = t.Node + ": clusterd started and found the VIPs already on the host; the journals do " +
@@ -148,8 +148,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Because = fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, which is still up: the "+
 			"network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && strings.Contains(ev.Silent[old], "refused"):
-		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host: it was "+
-			"stopped or killed, or the host rebooted", old)
+		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host: clusterd "+
+			"was stopped or killed, or the host rebooted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
 		s.Because = fmt.Sprintf("adverts from %[1]s stopped: %[1]s crashed or hung, or the network was "+
 			"partitioned", old)

@@ -165,14 +165,14 @@ func (s *replica[M]) take(ctx context.Context, kv *mvccpb.KeyValue) error {
 		return nil
 	}
 	if key != s.key(keyLog, s.At.Index+1) {
-		return wrong("etcd has lost change %d of this cluster's data", s.At.Index+1).
+		return wrong("etcd has lost part of this cluster's data (log entry %d is missing)", s.At.Index+1).
 			todo(todoRestored)
 	}
 	body, err := s.secret.open(key, s.At.Chain, kv.GetValue())
 	if err != nil {
-		return wrong("cannot accept change %d of this cluster's data: %w", s.At.Index+1, err).
-			todo("another etcd client wrote this change: check who has write access to %s. If it is "+
-				"the latest change, remove it with etcdctl del %s",
+		return wrong("cannot verify log entry %d of this cluster's data: %w", s.At.Index+1, err).
+			todo("another etcd client wrote this entry: check who has write access to %s. If the entry is the "+
+				"newest one, remove it with etcdctl del %s",
 				s.access.Prefix, key)
 	}
 	if len(body) > 0 && kind(body[0]) == kindParts {

@@ -76,8 +76,8 @@ func (s *replica[M]) leap(ctx context.Context) error {
 	for id, p := range s.waiters {
 		if p.sent > 0 { // whether it is in the snapshot cannot be seen
 			delete(s.waiters, id)
-			p.done <- outcome{err: fmt.Errorf("%w: this member fell behind the cluster and missed the "+
-				"result of the request", cluster.ErrTimeout)}
+			p.done <- outcome{err: fmt.Errorf("%w: the result of the request is unknown, because this member "+
+				"fell behind the cluster", cluster.ErrTimeout)}
 		}
 	}
 	now := s.Roster
@@ -88,7 +88,7 @@ func (s *replica[M]) leap(ctx context.Context) error {
 }
 
 func (s *replica[M]) older(missing uint64) error {
-	return wrong("etcd was restored to an older state and lacks change %d of this cluster's data",
+	return wrong("etcd was restored to an older state and has lost part of this cluster's data (log entry %d is missing)",
 		missing).todo(todoRestored)
 }
 

@@ -30,11 +30,11 @@ type Life struct {
 // Check returns why nobody writes that.
 func (f Formation) Check() error {
 	if f.Group == 0 || len(f.Lives) == 0 || len(f.Lives) > maxLives {
-		return fmt.Errorf("invalid connection sync group (id %x, %d directors)", f.Group, len(f.Lives))
+		return fmt.Errorf("invalid connection sync member list (id %x, %d directors)", f.Group, len(f.Lives))
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lives)) {
 		if l := f.Lives[name]; name == "" || l.ID == 0 || l.ID > 1<<63 {
-			return fmt.Errorf("invalid connection sync group member (name %q, id %d)", name, l.ID)
+			return fmt.Errorf("invalid connection sync member (name %q, id %d)", name, l.ID)
 		}
 	}
 	return nil
@@ -50,13 +50,13 @@ func (f Formation) CheckNext(next Formation, by string, isMember func(name strin
 		for name := range lives {
 			if name != by && f.Lives[name] != next.Lives[name] &&
 				(isMember(name) || next.Lives[name] != Life{}) {
-				return fmt.Errorf("%s tried to change another director's entry in the connection sync group",
+				return fmt.Errorf("%s tried to change another director's entry in the connection sync member list",
 					by)
 			}
 		}
 	}
 	if next.Group != f.Group && next.Lives[by].In != next.Group {
-		return fmt.Errorf("%s tried to create a connection sync group that does not include itself", by)
+		return fmt.Errorf("%s tried to create a connection sync member list that does not include itself", by)
 	}
 	return next.Check()
 }

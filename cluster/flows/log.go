@@ -141,7 +141,7 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 	case kindElapsed:
 		d := elapsed(r.number())
 		if d < 0 || time.Duration(d) > maxElapsed {
-			return nil, fmt.Errorf("invalid connection sync entry: its elapsed time of %v is out of range",
+			return nil, fmt.Errorf("invalid connection sync message: its elapsed time of %v is out of range",
 				time.Duration(d))
 		}
 		c = d
@@ -161,8 +161,8 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 		for len(r.b) > 0 && r.err == nil {
 			l.vips = append(l.vips, claimed{r.addr(), r.number()})
 			if !l.vips[len(l.vips)-1].addr.IsValid() || len(l.vips) > maxClaimed {
-				return nil, errors.New("a connection sync entry claims or releases an invalid VIP, or too many " +
-					"VIPs")
+				return nil, errors.New("invalid connection sync message: its VIP list is too long or has an " +
+					"invalid address")
 			}
 		}
 		c = l

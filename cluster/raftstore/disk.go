@@ -167,7 +167,8 @@ func (d *walDisk) Load() (Loaded, error) {
 			"%d. %s", snapDir, newest, remedy)
 	}
 	if start.GetIndex() < newest {
-		d.log.Warn("newest snapshot is unreadable, using an older one and the log", "dir", snapDir, "newest",
+		d.log.Warn("the newest snapshot is unreadable; restoring from an older snapshot and the raft "+
+			"log", "dir", snapDir, "newest",
 			newest, "used", start.GetIndex())
 	}
 	w, err := wal.Open(nop, walDir, start)
@@ -265,7 +266,8 @@ func (d *walDisk) closeLog() error {
 func createStore(dir string, self cluster.Member, s *raftpb.Snapshot) (err error) {
 	final, tmp := filepath.Join(dir, storeSubdir), filepath.Join(dir, storeSubdir+".new")
 	if _, err := os.Lstat(final); err == nil {
-		return fmt.Errorf("%s already holds a store: move it away first to start the member from scratch", final)
+		return fmt.Errorf("%s already holds a store: to start this member from scratch, first move that "+
+			"directory away", final)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

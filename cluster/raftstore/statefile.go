@@ -28,7 +28,7 @@ func (d *walDisk) KeepState(s *raftpb.Snapshot) error {
 	defer d.mu.Unlock()
 	if err := d.compact(); err != nil {
 		// Superfluous files do no harm but take space; the next snapshot tries again.
-		d.log.Warn("cannot remove old log files", "error", err)
+		d.log.Warn("cannot remove old raft log files", "error", err)
 	}
 	return nil
 }

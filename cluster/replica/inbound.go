@@ -446,7 +446,7 @@ func (r *Replica) checkProposal(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	by, _ := r.roster.Find(m.GetFrom())
 	if e.GetType() == raftpb.EntryNormal {
 		if err := r.state.Check(r.entry(&by, e.GetData())); err != nil {
-			return lie("the sender requested an invalid write (%d bytes): %v", len(e.GetData()), err)
+			return lie("invalid write to the cluster store (%d bytes): %v", len(e.GetData()), err)
 		}
 		return nil
 	}

@@ -124,7 +124,7 @@ func (o *decodeOptions) check() error {
 	case "ud":
 		o.style.In = time.UTC
 	default:
-		return console.Usagef("-t %s: must be r, ad or ud", o.times)
+		return console.Usagef("-t %s: must be r (relative), ad (local date and time) or ud (UTC date and time)", o.times)
 	}
 	return nil
 }

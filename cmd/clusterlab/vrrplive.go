@@ -59,7 +59,7 @@ func openLive(name string, promiscuous bool, say func(string)) (*live, error) {
 	if len(listen) == 0 {
 		return nil, &api.Error{Code: api.CodeUsage,
 			Message: fmt.Sprintf("there is no interface %s in this network namespace", name),
-			Hint:    fmt.Sprintf("-i takes one of: %s, or any", strings.Join(names, ", "))}
+			Hint:    fmt.Sprintf("-i takes one of: %s, or \"any\"", strings.Join(names, ", "))}
 	}
 	kind := unix.SOCK_RAW
 	if name != anyInterface {

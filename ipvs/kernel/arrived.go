@@ -69,7 +69,7 @@ func Arrived(list []netip.Addr) error {
 		}})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("cannot add the nftables rule for dropping TCP resets from newly acquired VIPs: %w",
+		return fmt.Errorf("cannot add the nftables rule that suppresses TCP resets after a takeover: %w",
 			err)
 	}
 	return nil

@@ -232,8 +232,8 @@ func (d All) director(name string) (One, error) {
 		names = append(names, x.Name)
 	}
 	return One{}, refuse("the directors are "+strings.Join(names, " ")+
-		". To move VIPs to a non-member such as keepalived, give clusterctl drain the name of the "+
-		"director that owns them. The router with the next highest priority then takes over",
+		". To move VIPs to a non-member such as keepalived, drain their current owner with clusterctl drain. "+
+		"The router with the next highest priority then takes over",
 		"%s is not a director of this cluster", name)
 }
 
@@ -300,8 +300,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"a failover of %s would cause split brain: the owner %v is unreachable but still active "+
-				"(%s receives the owner's adverts and ARP or NDP replies)",
+			"a failover of %s would cause split brain: the owner %v does not answer cluster requests but still "+
+				"holds the VIP (%s receives the owner's adverts and ARP or NDP replies)",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {

@@ -96,8 +96,8 @@ func TestMoves(t *testing.T) {
 			}
 			d.Found = map[netip.Addr]string{netip.MustParseAddr("10.0.0.7"): "d2"}
 			return d.Failover("VI_1", node.VIPOrder{Node: "d3"})
-		}, "a failover of VI_1 would cause split brain: the owner 10.0.0.7 is unreachable but still active " +
-			"(d2 receives the owner's adverts and ARP or NDP replies)"},
+		}, "a failover of VI_1 would cause split brain: the owner 10.0.0.7 does not answer cluster requests " +
+			"but still holds the VIP (d2 receives the owner's adverts and ARP or NDP replies)"},
 		{"from a keepalived", func(name string, in *node.InstanceStatus) {
 			in.State, in.Master, in.MasterPriority = "BACKUP", netip.MustParseAddr("10.0.0.9"), 200
 		}, failover("VI_1", "d3"), "VI_1 10.0.0.9>d3, VI_2 10.0.0.9>d3; 201"},

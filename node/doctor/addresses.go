@@ -101,7 +101,8 @@ func (p *patient) checkForwarding() {
 		name := map[bool]string{false: "net/ipv4/ip_forward",
 			true: "net/ipv6/conf/all/forwarding"}[r.Addr.V.Is6()]
 		if p.sysctl(name) == 0 {
-			p.add(Critical, setSysctl(dotted(name)+"=1"), "%s is 0, and real server %s has lvs_method NAT",
+			p.add(Critical, setSysctl(dotted(name)+"=1"), "%s is 0, but real server %s uses lvs_method NAT, "+
+				"which needs forwarding",
 				dotted(name), r.Addr.V)
 		}
 	})

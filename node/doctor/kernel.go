@@ -71,7 +71,7 @@ func (p *patient) lacksModule(name, purpose string) (found, note string) {
 			"install the extra kernel modules (Ubuntu: linux-modules-extra-$(uname -r); RHEL: " +
 				"kernel-modules-extra) or another kernel"
 	case state == Loadable && p.sysctl("kernel/modules_disabled") == 1:
-		return fmt.Sprintf("module %s (needed for %s) is not loaded, and kernel.modules_disabled is 1",
+		return fmt.Sprintf("module %s (needed for %s) cannot be loaded, because kernel.modules_disabled is 1",
 				name, purpose),
 			fmt.Sprintf("load the module at boot, before that sysctl is set: echo %s > "+
 				"/etc/modules-load.d/quorate-%s.conf; then reboot", name, name)

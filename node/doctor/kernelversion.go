@@ -30,8 +30,7 @@ func (p *patient) checkKernelVersion() {
 	}
 	if have.before(oldestKernel) {
 		f := p.add(Warning, "", "kernel %s is older than %s, the oldest supported version", p.Kernel, oldestKernel)
-		f.Why, f.Note = "these may not work: connection sync, some address and route options, and blocking "+
-			"the VIPs when clusterd fails", "upgrade the kernel"
+		f.Why, f.Note = "connection sync, fencing, and some address and route options may not work", "upgrade the kernel"
 	}
 	if p.Config == nil {
 		return

@@ -63,9 +63,9 @@ func (p *patient) passes(h Harm, k firewall.Packet, what string) {
 			continue
 		}
 		fix, last := d.Allow(k)
-		where := fmt.Sprintf("chain %s of %s table %s", d.Chain, d.Program, d.Table)
+		where := fmt.Sprintf("chain %q of %s table %q", d.Chain, d.Program, d.Table)
 		if d.Program == "nft" {
-			where = fmt.Sprintf("chain %s of nftables table %s %s", d.Chain, d.Family, d.Table)
+			where = fmt.Sprintf("chain %q of nftables table %q", d.Chain, d.Family+" "+d.Table)
 		}
 		p.add(h, fix, "the firewall drops %s: %s (%s)", what, where, d.Rule).Note = last
 	}
@@ -175,7 +175,8 @@ func (p *patient) filterPings() {
 		}
 		if p.sysctl(ignore) == 1 {
 			name := strings.ReplaceAll(ignore, "/", ".")
-			p.add(Warning, setSysctl(name+"=0"), "%s is 1, and vrrp_instance %s has fast takeover", name, i.Name)
+			p.add(Warning, setSysctl(name+"=0"), "%s is 1, but vrrp_instance %s needs pings for fast "+
+				"takeover", name, i.Name)
 		}
 		for _, peer := range p.Peers {
 			from, to := netip.Addr{}, own // a peer's address is known only on the cluster's own segment

@@ -19,7 +19,7 @@ func segmentChecks() []Check {
 		{"vrid",
 			"Whether another router on the segment uses a configured virtual_router_id (skipped in a " +
 				"cluster, where clusterctl status and clusterctl push check this)",
-			"one router displaces the other, or both become MASTER",
+			"the other router can take over the VRID, or both routers become MASTER",
 			(*patient).checkVRID},
 		{"adverts",
 			"Whether the owner's adverts arrive, if a standalone VRRP daemon runs on this host",
@@ -99,7 +99,7 @@ func (p *patient) checkLink() {
 	}
 	if self.IsValid() && home < 0 { // behind a translation of addresses it need not have it
 		p.add(Critical, "", "no interface has %s, this director's address in the cluster", self).Note =
-			"add that address to the host; if the address has changed permanently, run clusterctl member " +
+			"add the missing address to the host; if the host now has a new address, run clusterctl member " +
 				"address NAME IP"
 		return
 	}

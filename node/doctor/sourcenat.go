@@ -72,8 +72,8 @@ func (p *patient) sourceNAT() (list []SourceNAT) {
 		if rule, ok := p.sourceNATRule(v); ok {
 			where := rule.Rule
 			if rule.Program == "nft" {
-				where = fmt.Sprintf("%s in chain %s of nftables table %s %s", rule.Rule, rule.Chain, rule.Family,
-					rule.Table)
+				where = fmt.Sprintf("%s in chain %q of nftables table %q", rule.Rule, rule.Chain,
+					rule.Family+" "+rule.Table)
 			}
 			list = append(list, SourceNAT{Service: v.Short(), VIP: v.Addr.V, Rule: where, Certain: rule.Certain})
 		}

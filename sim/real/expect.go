@@ -108,8 +108,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 		loads = slices.DeleteFunc(slices.Clone(loads), func(l *load) bool { return l.vip != c.VIP })
 	}
 	if len(loads) != 1 {
-		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line for it, "+
-			"or use vip= if it has several", h.name)
+		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line for that "+
+			"client, or select one of its VIPs with vip=", h.name)
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {

@@ -63,16 +63,16 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "\"push once\" needs --backend sim: with real daemons, the push might finish before the " +
-				"pushing director dies"
+			return "\"push once\" needs --backend sim: with real daemons, the pushing director cannot be " +
+				"killed at an exact point of the push"
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
 			return "pushing a configuration with vrrp_script or track_file needs --backend sim"
 		}
 	case scenario.Move:
 		if !s.cluster {
-			return "drain and failover need a cluster, and the daemons form one only if the scenario " +
-				"installs its configuration with the \"push\" verb"
+			return "drain and failover need a cluster; to form one, install the scenario's configuration with " +
+				"the \"push\" verb"
 		}
 	case scenario.Disk:
 		switch {

@@ -318,7 +318,7 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		return "warn", owner + " own {VIP} while the fault lasts; VRRP cannot detect this"
 	case apart:
 		if len(others) == 0 {
-			return "fail", "no director on the other side takes over {VIP}"
+			return "fail", "no director on the other side of the partition takes over {VIP}"
 		}
 		return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK}"
 	case returns:
@@ -506,9 +506,9 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	case lost[1] > 0:
 		return "warn", "no health check detects the failure, and connections are lost while the fault lasts"
 	case lost[0] == 1:
-		return "pass", "1 connection is lost until a health check detects the failure"
+		return "pass", "1 connection is lost before a health check detects the failure"
 	case lost[0] > 0:
-		return "pass", fmt.Sprintf("%d connections are lost until a health check detects the failure",
+		return "pass", fmt.Sprintf("%d connections are lost before a health check detects the failure",
 			lost[0])
 	}
 	return "pass", "no connection is lost"

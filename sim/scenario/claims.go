@@ -285,7 +285,7 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectEvent),
-		claim("checks how many adverts a director has rejected for a reason since it started",
+		claim("checks how many adverts a director has rejected for the given reason since it started",
 			func(r *Rejected) []arg {
 				return []arg{
 					key("rejected", text("auth", &r.Reason)), key("node", text("d1", &r.Node)),

@@ -130,8 +130,8 @@ func confVerbs() []verb {
 				return names(c.Nodes) + " gets a configuration file and starts, or reloads if already " +
 					"running."
 			}),
-		fault("stage", "prepares running daemons for a new configuration, as a push does first: they accept "+
-			"adverts that match it, but keep running the old one",
+		fault("stage", "performs the first step of a push: daemons keep running the old configuration, but "+
+			"also accept adverts that match the new one",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
 			Backend.Stage,
 			func(c Conf) string {
@@ -153,8 +153,8 @@ func confVerbs() []verb {
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
 		act("put", "writes a key to the replicated store. The simulator checks that the write is never "+
-			"lost once it is acknowledged. With 'lease=', the key expires once the director that wrote it "+
-			"has been dead for that time",
+			"lost once it is acknowledged. With 'lease=TIME', the key expires when the writing director has "+
+			"been dead for TIME",
 			func(p *Put) []arg {
 				return []arg{
 					at("a key", text("KEY", &p.Key)),

@@ -57,7 +57,7 @@ func Parse(name, text string) (*File, error) {
 			}
 			continue
 		case line == Rule:
-			return nil, fmt.Errorf("%s: %q has no verb before it: expected a verb such as run", at(n), Rule)
+			return nil, fmt.Errorf("%s: %q has no verb before it: expected a verb such as \"run\"", at(n), Rule)
 		}
 		d := Directive{Line: n + 1, raw: lines[n]}
 		for strings.HasSuffix(line, `\`) && n+1 < len(lines) {

@@ -298,8 +298,8 @@ func hostVerbs() []verb {
 					t.Number)
 			}),
 		fault("server", "sets how a real server handles connections: answers them (up), drops them (down), "+
-			"accepts them without answering (hang) or refuses them; with 'flap', the server alternates "+
-			"between that state and up",
+			"accepts them without answering (hang) or refuses them; with 'flap', the server alternates between "+
+			"that state and 'up'",
 			func(s *Server) []arg {
 				return []arg{
 					at("a real server", text("RS", &s.Name)),

@@ -82,7 +82,7 @@ func platformVerbs() []verb {
 				return fmt.Sprintf("The hypervisor pauses %s for %v.", names(p.Hosts), p.For)
 			}),
 		fault("addr-flush", "removes all addresses from an interface, as ip addr flush and networkctl "+
-			"reload do; the addresses that it had at boot return after the given time",
+			"reload do; the host's own addresses return after the given time",
 			func(f *AddrFlush) []arg {
 				return []arg{host(&f.Host), at("a duration", duration("100ms", &f.For, time.Millisecond)),
 					card(&f.Card)}
@@ -105,9 +105,8 @@ func platformVerbs() []verb {
 				}
 				return "Switches forward ARP and ND."
 			}),
-		act("arp-cache", "makes a host use ARP and ND entries for the given time without "+
-			"verifying them, as a router does; announcements still update them; "+
-			"0s restores Linux's behavior",
+		act("arp-cache", "makes a host trust its ARP and ND cache for the given time, as a router does. "+
+			"Gratuitous ARP still updates the cache. 0s restores Linux's behavior",
 			func(c *ARPCache) []arg {
 				return []arg{host(&c.Host), at("a duration", duration("4h", &c.Timeout, 0))}
 			},

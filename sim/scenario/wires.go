@@ -267,8 +267,8 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random. With 'timed', other traffic does not affect which frames "+
-			"are dropped, so runs with different traffic can be compared",
+		fault("loss", "drops frames at random. With 'timed', the drops do not depend on other traffic, which "+
+			"makes runs easier to compare",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),

@@ -30,7 +30,7 @@ const (
 )
 
 // ErrTimeout is wrapped by Run's error when the job was ended because its time was up.
-var ErrTimeout = errors.New("the job in user mode linux timed out")
+var ErrTimeout = errors.New("the User Mode Linux job timed out")
 
 //go:embed init.sh
 var initScript string

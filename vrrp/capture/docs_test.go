@@ -36,7 +36,7 @@ func TestDocs(t *testing.T) {
 	if err != nil || len(files) < 40 {
 		t.Fatal(len(files), err)
 	}
-	words := regexp.MustCompile(`cause ([a-z-]+):|ended: ([a-z-]+)|  reject  ([a-z_]+):`)
+	words := regexp.MustCompile(`cause "([a-z-]+)":|ended: ([a-z-]+)|  reject  ([a-z_]+):`)
 	for _, name := range files {
 		text, err := os.ReadFile(name)
 		if err != nil {

@@ -185,7 +185,7 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		return
 	case me.adverts > 1 && !prev.active:
 		e.cause, e.text = "remaining",
-			fmt.Sprintf("%v remains after a period with two owners; %v was last heard %s earlier",
+			fmt.Sprintf("%v is the remaining owner after a split brain; %v was last heard %s earlier",
 				me.src, prev.src, human(d.age(prev.last)))
 	case me.adverts > 1 && !me.outranks(prev):
 		return // the owner lives: see overlap
@@ -202,7 +202,7 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("%v stepped down (priority 0) %s earlier; the skew time is %s", f.zeroBy,
 			human(e.gap), human(skew))
 		if e.gap > skew+f.interval/2 {
-			e.text += ". The takeover was late, so the new owner waited for its sync group or missed the " +
+			e.text += ". The takeover was late: the new owner either waited for its sync group or missed the " +
 				"priority 0 advert"
 		}
 	case !prev.active || prev.late(d.now) && prev.superBy == nil:

@@ -362,7 +362,8 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		if p.advert.Checksum == vrrp.ChecksumOldUnicast {
 			note = join(note, "checksum over the "+sumOf(p.advert.Checksum))
 		} else if f.form == vrrp.ChecksumOldUnicast {
-			note = join(note, fmt.Sprintf("checksum is correct, but %v needs old_unicast_checksum", f.src))
+			note = join(note, fmt.Sprintf("standard checksum, but earlier adverts used the old form, so %v "+
+				"needs old_unicast_checksum", f.src))
 		}
 	case r.mayChange(p, d.now):
 		note = "changed: " + r.ref.differs(p).text

@@ -87,7 +87,13 @@ func (p Party) String() string {
 	if p.Src == "" {
 		return "nobody (no owner was heard)"
 	}
-	s := slices.DeleteFunc([]string{p.MAC, vipList(p.VIPs)}, func(s string) bool { return s == "" })
+	var s []string
+	if p.MAC != "" {
+		s = append(s, p.MAC)
+	}
+	if vips := vipList(p.VIPs); vips != "" {
+		s = append(s, "VIP "+vips)
+	}
 	if len(s) == 0 {
 		return p.Src
 	}
@@ -117,9 +123,9 @@ func (c Conflict) parties() string {
 		sender = c.Foreign.MAC
 	}
 	if c.Owner.Src == "" || c.Owner.Src == c.Foreign.Src && c.Owner.MAC == c.Foreign.MAC {
-		return "sender " + sender
+		return "conflicting packets from " + sender
 	}
-	return fmt.Sprintf("sender %s, owner %v", sender, c.Owner)
+	return fmt.Sprintf("%s conflicts with the owner %v", sender, c.Owner)
 }
 
 // TwoOwners is an interval in which two hosts sent adverts for one VRID without either giving way.
@@ -268,7 +274,7 @@ func explain(c *conflict) (meaning, remedy string) {
 			"capture on one interface and in one direction; if the duplicates remain, look for the loop"
 	case has("auth") && !c.ours.src.IsValid():
 		return "no advert could be verified with the password given",
-			"use this virtual router's auth_pass; only the first 8 octets are used"
+			"pass this virtual router's auth_pass to --auth-pass; only the first 8 octets are used"
 	}
 	other := c.ours.src.IsValid() && len(c.theirs.vips) > 0 && !sameSet(c.theirs.vips, c.ours.vips)
 	for _, r := range [...]vrrp.RejectReason{vrrp.RejectOwnSource, vrrp.RejectAddrList, vrrp.RejectAuth,

@@ -118,8 +118,8 @@ func (s Summary) Write(out io.Writer, style Style) error {
 	}
 	w.section("Elections", len(s.Elections))
 	for _, e := range s.Elections {
-		w.say("  %s: %s %s, cause %s: %s%s\n", id(e.Interface, e.VRID, e.Family), w.at(e.At), e.Owner,
-			e.Cause, e.Detail, w.where(e.Interface))
+		w.say("  %s: %s became owner at %s\n      cause %q: %s%s\n", id(e.Interface, e.VRID, e.Family),
+			e.Owner, w.at(e.At), e.Cause, e.Detail, w.where(e.Interface))
 	}
 	if len(s.Refusals) > 0 {
 		w.section("Rejected packets (excluding conflicts)", len(s.Refusals))
@@ -140,7 +140,7 @@ func (s Summary) Write(out io.Writer, style Style) error {
 	}
 	w.section("Conflicts", len(s.Conflicts))
 	for _, c := range s.Conflicts {
-		w.say("  %s: %s, %s, %s%s\n      %s: %s\n      meaning: %s\n      remedy: %s\n",
+		w.say("  %s: %s\n      seen: %s, at %s%s\n      %s: %s\n      meaning: %s\n      remedy: %s\n",
 			id(c.Interface, c.VRID, c.Family), c.parties(), count(c.Packets, "packet"),
 			w.span(c.First, c.Last), w.where(c.Interface),
 			strings.Join(c.Reasons, ", "), c.Detail, c.Meaning, c.Remedy)

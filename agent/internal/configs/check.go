@@ -86,7 +86,7 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		if slices.ContainsFunc(s.Peers.Fleet.Own().Instances,
 			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
 			d.Severity = config.Error
-			d.Hint = fmt.Sprintf("%[1]s owns VIPs, so the push needs --force, which leaves %[1]s on the old "+
+			d.Hint = fmt.Sprintf("%[1]s owns VIPs. You can push with --force, but %[1]s then keeps the old "+
 				"configuration. To fix the cause, %[2]s", name, d.Hint)
 		}
 		diags = append(diags, d)

@@ -28,8 +28,7 @@ type history struct {
 
 // Notes of generations.
 const (
-	noteNewest = "the newest generation on this director; the cluster has no quorum, so a newer one may " +
-		"exist"
+	noteNewest  = "this is the newest local generation; the cluster has no quorum, so a newer one may exist"
 	noteHere    = "only this director has this generation; it is unknown to the other directors"
 	noteUnknown = "the push may have taken effect; this cannot be verified without cluster quorum"
 )

@@ -47,7 +47,7 @@ func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 	}
 	if q.ID == "" || len(q.ID) > 64 {
 		return nil, api.Errorf(api.CodeUsage,
-			"push: the request needs an id of 1 to 64 characters, which identifies it if it is retried")
+			"push: the request needs an id of 1 to 64 characters, so that a retry can be recognized")
 	}
 	if q.Again > 0 {
 		g, err := s.generation(r.Context(), strconv.FormatInt(q.Again, 10))

@@ -36,8 +36,7 @@ func TestHandover(t *testing.T) {
 		"it has just started": {{owner(100, 0), api.Flows{Joined: true, Rev: 100, Injected: 100},
 			"d2 has just started and has not finished its initial connection sync"}},
 		"the owner is alone": {{api.Flows{Caught: true}, next(100),
-			"d2 did not receive the connections of the old owner d1, which is not in the connection sync " +
-				"group"}},
+			"d2 did not receive the connections of the old owner d1, which is not syncing connections"}},
 		"it shares none":        {{owner(100, 0), api.Flows{Off: "no IPVS"}, ""}},
 		"the owner shares none": {{api.Flows{Off: "no IPVS"}, next(0), ""}},
 	} {

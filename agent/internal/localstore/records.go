@@ -81,7 +81,7 @@ func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, s
 			c.Text += fmt.Sprintf("; %v was the address of %s, which was removed from the cluster", addr, name)
 			c.Todo = fmt.Sprintf("stop clusterd on %[1]s (in release 506b534, a removed director keeps "+
 				"running). Do not add %[1]s as a peer: it could take the VIP with an outdated "+
-				"configuration. The address may also have passed to another router: %[2]s", name, otherwise)
+				"configuration. If the address now belongs to another router: %[2]s", name, otherwise)
 		}
 	}
 }

@@ -157,12 +157,12 @@ func (s *Service) reportReachability(id *identity.Identity, failed error) {
 	change := "clusterctl member address " + shellescape.Quote(id.Name) + " IP"
 	switch host := api.HostOf(id.Self()); {
 	case !hasAddress(host):
-		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: the host does not "+
-			"have that address", id.Address)
+		c.Text = fmt.Sprintf("this director is unreachable because its cluster address %s is not configured on "+
+			"any interface", id.Address)
 		c.Todo = "if the host's address has changed permanently, run: " + change
 		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
-			c.Todo = fmt.Sprintf("a change to %s is pending: add that address to the host, or choose "+
-				"another one: %s", next, change)
+			c.Todo = fmt.Sprintf("add the new cluster address %s to an interface, or choose a different one: "+
+				"%s", next, change)
 		}
 	case failed != nil:
 		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: %v", id.Address, failed)

@@ -126,7 +126,7 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 	if e.Code != api.CodeNoQuorum || req.Undo {
 		return e
 	}
-	e.Hint = "no VIP has moved: drain and failover need cluster quorum. "
+	e.Hint = "no VIP has moved: \"drain\" and \"failover\" need cluster quorum. "
 	var electing []string
 	for _, x := range d.List {
 		if x.Instances != nil {
@@ -134,7 +134,7 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 		}
 	}
 	if len(electing) > 1 {
-		e.Hint += "To move the VIPs off a director without quorum, run there: systemctl stop clusterd"
+		e.Hint += "To move a director's VIPs anyway, run on that director: systemctl stop clusterd"
 	} else {
 		e.Hint += "Keep clusterd running on " + strings.Join(electing, "") +
 			" until clusterctl status shows a second director that can take over"

@@ -99,8 +99,7 @@ func (s *Set) queryMember(ctx context.Context, m cluster.Member, list []node.Pee
 		err = s.workers.Send(workers.VRRP, supervisor.Message{Kind: supervisor.KindWitness, Testimony: got})
 	}
 	if err != nil {
-		s.self.Log.Debug("a director did not answer when asked which VIP owners it "+
-			"can see", "member", m.Name, "error", err)
+		s.self.Log.Debug("a director did not answer a query about VIP owners", "member", m.Name, "error", err)
 	}
 }
 

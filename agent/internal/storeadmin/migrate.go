@@ -248,8 +248,8 @@ func (s *Service) FollowMissedMigration(ctx context.Context, st storage.Store, r
 	var reply StoreAnswer
 	if err := s.Fleet.Client(ask).Call(ctx, http.MethodGet, "/api/v1/store", nil, &reply); err != nil ||
 		reply.Number <= here {
-		s.Self.Log.Warn("the other directors have migrated to another store, but this director cannot "+
-			"fetch the new store's settings from them",
+		s.Self.Log.Warn("the cluster has migrated to another store, but this director cannot fetch the new "+
+			"settings from the other directors",
 			"asked", ask.Name, "error", err)
 		return
 	}

@@ -137,7 +137,7 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 	_, port, _ := net.SplitHostPort(self.Address)
 	if m, h := s.advertisingMember(); m != "" {
 		return api.Errorf(api.CodeConflict,
-			"%s is running, or died a moment ago: its last VRRP advert arrived on %s %s ago",
+			"%s may still be running: its last VRRP advert arrived on %s %s ago",
 			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
 			WithHint("try again in %v. If adverts still arrive then, that member is running but "+
 				"unreachable: open TCP port %s between the two hosts",

@@ -98,8 +98,8 @@ func upgradeCondition(st storage.Store, u *legacy.Upgrade) node.Condition {
 		return c
 	}
 	list := strings.Join(names, ", ")
-	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s; that release authenticates "+
-		"members with a cluster CA, so anyone with the CA key can still pose as %[1]s", list)
+	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s; meanwhile, anyone with the old "+
+		"release's CA key can pose as %[1]s", list)
 	c.Todo = fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", list)
 	if now.HasQuorum {
 		c.Todo += fmt.Sprintf("; if %[1]s is permanently lost: clusterctl member remove %[1]s",

@@ -144,7 +144,7 @@ func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int
 	b.WriteString(indent + syntax.Quote(syntax.Word{Text: d.Keyword}))
 	if d.Text != "" {
 		if len(d.Values) > 0 {
-			return fmt.Errorf("%s has both values and text; only one is allowed", lex.Shorten(d.Keyword))
+			return fmt.Errorf("%s has both \"values\" and \"text\"; only one is allowed", lex.Shorten(d.Keyword))
 		}
 		b.WriteString(" " + d.Text)
 	}

@@ -20,7 +20,7 @@ type Feature struct {
 //	go test ./config -rewrite
 var Features = []*Feature{
 	{Name: "yes", Done: true},
-	{Name: "vrf", Why: "the instance's sockets are not bound to the VRF; set interface to a member of the VRF"},
+	{Name: "vrf", Why: "the instance's sockets are not bound to the VRF; set \"interface\" to a member of the VRF"},
 	{Name: "fault-no-peer", Why: "an instance without unicast peers uses multicast instead of entering FAULT"},
 	{Name: "native-ipv6", Never: true, Why: "the VIPs determine whether an instance uses IPv4 or IPv6"},
 	{Name: "vmac-notify", Why: "no additional netlink message is sent for the base interface"},

@@ -89,8 +89,8 @@ func (r *reader) checkFile(name, text string, form textfile.Form) bool {
 		return false
 	}
 	if at, mark := findTemplateMark(name, text); mark != "" {
-		r.sink.Errorf(at, "template", mark, "render the template and pipe the result to clusterctl check -",
-			"%s is template syntax: a director cannot read this file until it is rendered", mark)
+		r.sink.Errorf(at, "template", mark, "render the template and pipe the result to \"clusterctl check -\"",
+			"%s is template syntax, which quorate does not expand", mark)
 		return false
 	}
 	if form != 0 {
@@ -204,7 +204,7 @@ func (r *reader) checkCharacters(l Line) {
 			quote = 0
 		case c == utf8.RuneError && !strings.HasPrefix(l.Text[i:], "\ufffd"):
 			warn(i, diag.CodeNotUTF8, "convert the file, for example: iconv -f latin1 -t utf8 FILE >NEW",
-				"the line has a byte that is not UTF-8 outside its comment, so the file cannot be pushed")
+				"the file cannot be pushed, because this line has invalid UTF-8 (allowed only in comments)")
 		case lex.IsInvisible(c):
 			warn(i, diag.CodeInvisible, "delete it, or replace it with an ordinary space",
 				"the invisible character %U is not a separator and becomes part of the word", c)

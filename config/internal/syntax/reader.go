@@ -236,7 +236,7 @@ func (r *reader) split(l Line, f *frame) {
 				if !ok {
 					if hasUnmatchedClose(covered.Text) {
 						r.sink.Warnf(rest.Pos, "conditional-brace", "@", "put the } on a line of its own",
-							"this } is on an @ line that director %q skips, so the block is not closed for "+
+							"the block is never closed for director %q, because the @ prefix hides this } from "+
 								"that director",
 							r.id)
 					}

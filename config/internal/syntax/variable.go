@@ -38,7 +38,7 @@ func (r *reader) define(l Line, f *frame) bool {
 	} else if strings.HasSuffix(value, `\`) {
 		r.sink.Warnf(l.Pos, "one-line-value", "$"+name,
 			"move the text to the next line, leaving only $"+name+"= \\ on this one",
-			"the value of $%s ends on this line: a backslash continues it only if no text follows the =",
+			"the value of $%s does not continue on the next line, because there is text between the = and the backslash",
 			name)
 	}
 	if r.vars == nil {

@@ -77,8 +77,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 			files = decoded
 		} else if old, _, oldErr := parse(remembered{files}); oldErr == nil {
 			// keepalived starts with this file, because it takes a lone CR for white space.
-			log.Error("a configuration file has errors if its CR characters are read as line ends; loaded "+
-				"it with each CR as white space instead, as keepalived does", "error", found.Errors(),
+			log.Error("the configuration file has carriage returns (CR) that cause errors as line ends, so "+
+				"clusterd read them as spaces, as keepalived does", "error", found.Errors(),
 				"remedy", "convert the file with clusterctl fmt -w FILE, fix the errors and reload")
 			cfg, err = old, nil
 		}
@@ -98,8 +98,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 				d.Keyword, "hint", d.Hint)
 		}
 		if err == nil && full && !some(files) {
-			err = fmt.Errorf("%s is refused: the file is empty, possibly because it is still being "+
-				"written. Reload when it is complete. To release all VIPs and services, stop the daemon",
+			err = fmt.Errorf("%s was not loaded because it is empty; another program may still be writing it. "+
+				"Reload when it is complete. To release all VIPs and services, stop the daemon",
 				path)
 		}
 		if err != nil {

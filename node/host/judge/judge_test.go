@@ -114,7 +114,7 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for, and no script is here", strings.Replace(instance("notify DIR/none.sh"),
 			"enable_script_security", "", 1), "info: enable_script_security is not set"},
 		{"keepalived drops the script", strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
-			"scripts that name no user (the first is at k:"},
+			"scripts without an explicit user (the first is at k:"},
 		{"keepalived drops the script, and why",
 			strings.Replace(instance("notify DIR/good.sh"), "script_user root", "", 1),
 			`) run as root, because script_user is not set and d1 has no "keepalived_script" account`},
@@ -239,7 +239,7 @@ vrrp_instance VI_1 {
 		got = append(got, fmt.Sprint(d.Line))
 		way := map[int32]string{2: "in /run/keepalived/. ", 5: "in /run/keepalived/. "}[d.Line] // where clusterd.service may write
 		if d.Severity != config.Error || !strings.Contains(d.Hint, way) ||
-			way == "" && !strings.Contains(d.Hint, "add this line to it: ") &&
+			way == "" && !strings.Contains(d.Hint, "as root on that director: ") &&
 				!strings.Contains(d.Hint, "/etc/keepalived/") {
 			t.Errorf("%s: %s", d, d.Hint)
 		}

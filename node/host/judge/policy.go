@@ -35,8 +35,8 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 					"ReadWritePaths in clusterd.service on that director, and add this line to %s: %s",
 					f.By, f.Line)
 			case f.Line != "":
-				d.Hint = fmt.Sprintf("use only what the policy file %s allows; or, as root on that "+
-					"director, add this line to it: %s", f.By, f.Line)
+				d.Hint = fmt.Sprintf("change the configuration, or add this line to %s as root on that "+
+					"director: %s", f.By, f.Line)
 			}
 		}
 		out = append(out, d)

@@ -160,7 +160,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf("scripts that name no user (the first is at %s) run as root, because "+
+			Message: fmt.Sprintf("scripts without an explicit user (the first is at %s) run as root, because "+
 				"script_user is not set and %s has no \"keepalived_script\" account. keepalived would "+
 				"disable these scripts instead", ownerless.Pos, node)})
 	}

@@ -75,7 +75,8 @@ func (o *overrides) apply(v *service, k int, to *event.ServerOrder) {
 		o.drains = append(o.drains, drain{v, k, o.out.now})
 		o.poll()
 	}
-	en := event.Entry{Instance: v.name, Event: event.EventServerReady, Detail: r.name() + " follows its health checks again"}
+	en := event.Entry{Instance: v.name, Event: event.EventServerReady, Detail: r.name() + " is controlled by " +
+		"its health checks again"}
 	if to != nil {
 		en.Event, en.Detail = event.EventKind("server."+to.Mode), r.name()+": "+to.String()
 	}

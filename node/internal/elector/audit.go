@@ -130,7 +130,7 @@ func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
 			told, answered = told || s.Told > 0 && s.Told <= e.now-i.last.at, answered || lately
 		case lately:
 			e.claimed(event.Claimed{Interface: e.parent(l.Name), Addr: i.first(), MAC: s.MAC,
-				What: "a reply to " + ev.From})
+				What: "reply to " + ev.From})
 			if e.isMember(s.MAC) {
 				return // a second owner is left to the election: each announcement would move the clients
 			}

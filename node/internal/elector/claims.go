@@ -93,9 +93,10 @@ func (i *instance) addressConflict(who, peer string, mac [6]byte, a netip.Addr, 
 	}
 	return event.Condition{Kind: event.EventVRRPClaimed, Subject: i.cfg.Name, Critical: true, Peer: peer, MAC: MAC(mac),
 		Addr: a,
-		Text: fmt.Sprintf("%s (%s) answers for %s on %s; clients may reach that host, not the owner", who,
+		Text: fmt.Sprintf("%s (%s) answers for %s on %s; clients may reach that host instead of the VIP's owner", who,
 			MAC(mac), a, iface),
-		Todo: find + "; on a real server: sysctl -w net.ipv4.conf.all.arp_ignore=1"}
+		Todo: find + ". If that host is a real server, keep the VIP on lo and run sysctl -w " +
+			"net.ipv4.conf.all.arp_ignore=1"}
 }
 
 // otherVRID handles adverts of another virtual router that list one of this director's VIPs. Their sender

@@ -58,8 +58,8 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("this director receives no adverts from the owner %v, but stays BACKUP "+
-			"because the owner is alive; %s. A failover could be delayed", i.m.Master(), how),
+		Text: fmt.Sprintf("this director receives no adverts from the owner %v, but the owner is alive, so "+
+			"this director stays BACKUP. Evidence: %s. A failover could be delayed", i.m.Master(), how),
 		Todo: "run clusterctl doctor here and on the owner to find a firewall rule that drops the adverts. " +
 			"If there is none, run tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port " +
 			"that works in one direction only, or for IGMP snooping without a querier"}, true
@@ -121,7 +121,7 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 			"), so the other directors do not know that it is the owner"}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
 		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+
-			"). This director sends none now, so the problem may still exist"
+			"). This director is not sending adverts now, so it cannot tell whether the problem is fixed"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {

@@ -268,12 +268,14 @@ func (e *Elector) refused(i *instance, n vrrp.Note) *routerRow {
 
 func (e *Elector) looped(ev event.Looped) {
 	e.recordCondition(event.Condition{Kind: event.EventVRRPLooped, Subject: ev.Interface, MAC: MAC(ev.MAC),
-		Text: fmt.Sprintf("this director receives its own frames (%s): there is a network loop, a mirror "+
+		Text: fmt.Sprintf("this director receives frames from its own MAC address (%s): there is a network "+
+			"loop, a mirror "+
 			"port or a duplicate MAC address", MAC(ev.MAC)),
 		Todo: "find the switch port of " + MAC(ev.MAC)}, evidenceKeep, evidenceRipe)
 	if more, ok := e.routers.limit.allows(e.now, subject{kind: "loop", where: ev.Interface}); ok {
 		e.report(event.Entry{Event: event.EventVRRPLooped, Warn: true, Detail: fmt.Sprintf(
-			"this director receives its own frames (%s) on %s%s: there is a network loop, a mirror port or "+
+			"this director receives frames from its own MAC address (%s) on %s%s: there is a network loop, a "+
+				"mirror port or "+
 				"a duplicate MAC address", MAC(ev.MAC), ev.Interface, more)})
 	}
 }

@@ -186,7 +186,7 @@ func userNames(ctx context.Context, cl *api.Client) (out []string) {
 }
 
 func userRekeyCmd(c *cli.Session) *cobra.Command {
-	return &cobra.Command{Use: "rekey", Short: "replace the key of the user that --context selects",
+	return &cobra.Command{Use: "rekey", Short: "replace your own key (requires --context)",
 		Args: console.NoArgs,
 		Long: `Generate a new key for the user of --context, and save it in the context file.
 The old key stops working, including in copies of the file.`,

@@ -168,8 +168,8 @@ To get a copy for editing, run:
 					return
 				}
 				console.Say(c.Err, "! cannot print this configuration as one file, because its includes "+
-					"differ per director. Each file starts at a \"# ---- NAME\" line; save it as NAME "+
-					"before you push\n")
+					"differ per director. Before you push, split this output into separate files at the \"# "+
+					"---- NAME\" lines\n")
 				names := slices.DeleteFunc(slices.Sorted(maps.Keys(g.Files)),
 					func(f string) bool { return f == g.Main })
 				for _, name := range append([]string{g.Main}, names...) {

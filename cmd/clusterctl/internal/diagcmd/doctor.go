@@ -178,8 +178,8 @@ func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
 	return doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 		Found: "the member list in " + stateDir + " is missing or damaged: " + err.Error(),
 		Why:   "this director accepts no pushes, and restarting clusterd does not help",
-		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, run clusterctl init instead " +
-			"of join, and push the configuration again"}, true
+		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, run clusterctl init instead of " +
+			"clusterctl join, and push the configuration again"}, true
 }
 
 // examineForFile checks whether this host can run a configuration file.

@@ -117,8 +117,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 					return n.Name == m.Name && n.State == "unreachable"
 				}) {
 					console.Say(w, "%s does not answer and may still hold its VIPs: power it off or stop "+
-						"its clusterd. Otherwise it holds them until it reaches another director and "+
-						"learns of its removal. A director on the old release 506b534 never learns of it.\n",
+						"its clusterd. A removed director releases its VIPs only when it reconnects, and never "+
+						"if it runs release 506b534.\n",
 						m.Name)
 				}
 			})

@@ -69,5 +69,6 @@ func confirmRecovery(c *cli.Session, res *api.RecoverResult) error {
 	for _, l := range res.Known {
 		console.Say(c.Err, "%s\n", console.Clean(l))
 	}
-	return c.Ask(what + ". A member that is still running stays in the old cluster. Is the loss permanent?")
+	return c.Ask(what + ". A member that is still running stays in the old cluster. Are the other members " +
+		"permanently lost?")
 }

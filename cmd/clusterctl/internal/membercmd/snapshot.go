@@ -97,7 +97,8 @@ director's local data and is marked accordingly.`,
 }
 
 func unconfirmed(h backup.Head) string {
-	return "taken without cluster quorum from the data on " + h.By + "; other members may have had newer data"
+	return "the cluster had no quorum, so this backup holds the local data of " + h.By + "; other members may " +
+		"have had newer data"
 }
 
 // sealInto writes an encrypted backup to a new temporary file in dir.

@@ -43,8 +43,8 @@ func Rollback(c *cli.Session) *cobra.Command {
 			if n < 1 {
 				return api.Errorf(api.CodeUsage, "cannot roll back: generation %d has no usable predecessor",
 					active.Number).
-					WithHint("generations that were rolled back or are identical to the active one are " +
-						"skipped; to pick a generation yourself: clusterctl history, then " +
+					WithHint("a rollback skips generations that were themselves rolled back or that match the " +
+						"active one; to pick a generation yourself: clusterctl history, then " +
 						"clusterctl rollback --to NUMBER")
 			}
 			g, err := cl.Generation(ctx, n)

@@ -34,7 +34,7 @@ can start waiting before clusterd is running.
 		Example: "  clusterctl wait --for=vip=192.0.2.80=d2 --timeout 10s\n  clusterctl wait --for=quorum --for=node=d3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(conditions) == 0 {
-				return console.Usagef("wait needs --for; see clusterctl wait --help")
+				return console.Usagef("wait: --for is required; see clusterctl wait --help")
 			}
 			var all []condition
 			for _, text := range conditions {

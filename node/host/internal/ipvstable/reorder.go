@@ -36,7 +36,7 @@ func (q *Queue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event,
 		return node.OrderPostponed{}, nil
 	}
 	// A wrong order is better than closed connections, so nothing moves if expiry stays on.
-	const what = "sorting real servers so that all directors hash clients alike"
+	const what = "sorting real servers so that all directors send a client to the same server"
 	if err := t.pauseExpiry(); err != nil {
 		q.cfg.SetError(what, err)
 		return nil, nil
@@ -67,9 +67,8 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("the directors may hash the same client to different real "+
-				"servers, because their server lists are in a different order. Sorting the list requires "+
-				"turning off %s, which failed: %w", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot sort the real servers, so directors may send the same client "+
+				"to different servers: failed to turn off %s: %w", expireNoDest, err), t.save())
 		}
 		return nil
 	})

@@ -27,7 +27,7 @@ func (l *Loop) listen(ctx context.Context) {
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
 				"error", err, "remedy", "restart the workers with clusterd --upgrade (no new version is "+
-					"needed). This never happens in normal operation, so check whether the host is "+
+					"needed). This connection is never lost in normal operation, so check whether the host is "+
 					"compromised")
 			return
 		default:

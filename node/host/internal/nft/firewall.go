@@ -52,8 +52,8 @@ const (
 	elementBatch     = 512 // of a set, in one message
 )
 
-var errNoFirewall = errors.New("cannot block packets for the VIPs of a no_accept instance, so they are " +
-	"still accepted; does the kernel have nf_tables?")
+var errNoFirewall = errors.New("cannot enforce no_accept, so packets for the VIPs are still accepted; does the " +
+	"kernel have nf_tables?")
 
 func (s TableStyle) table() *nftables.Table {
 	return &nftables.Table{Name: s.Name, Family: nftables.TableFamilyINet}

@@ -26,7 +26,7 @@ type reply struct {
 }
 
 // ErrNoAnswer means that the worker is dead, busy or was restarted.
-var ErrNoAnswer = errors.New("the worker does not answer")
+var ErrNoAnswer = errors.New("a clusterd worker process is not responding")
 
 // Ask sends a query, waits for the answer and decodes it into to.
 func (c *Client) Ask(ctx context.Context, send func(supervisor.Message) error, q control.Question,
