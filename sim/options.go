@@ -384,7 +384,7 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 			if a.Prefix.Addr().Is6() && !v6 {
 				return nil, unsupported(config.Diagnostic{Pos: a.Pos, Keyword: "virtual_ipaddress",
 					Message: fmt.Sprintf("%v: the simulated network has no IPv6", a.Prefix),
-					Hint:    "add nets6=(2001:db8::/64) to the world verb"})
+					Hint:    "add nets6=(2001:db8::/64) to the scenario's \"world\" line"})
 			}
 		}
 	}

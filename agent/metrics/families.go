@@ -116,7 +116,7 @@ var own = []family{
 		"lowest remaining time of this director's VIP lease in the last minute ('takeover quorum' only); at 0, " +
 			"its VIPs are blocked"},
 	{"quorate_repairs_total", counter, "kind",
-		"times clusterd reverted another program's change to this host"},
+		"number of times that clusterd undid a change made by another program"},
 
 	{"quorate_flows_shared", gauge, "", "whether connection sync is enabled on this director"},
 	{"quorate_flows_joined", gauge, "", "whether this director is syncing connections with the other directors"},

@@ -140,7 +140,7 @@ func restored(b []byte, seed uint64) (*Table, error) {
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
 		if t.storeOf(e) != s {
-			return fmt.Errorf("the connection from %v to %v is stored in the wrong section",
+			return fmt.Errorf("the connection from %v to %v is misplaced, so the saved connection table is corrupt",
 				e.Client(), e.Virtual())
 		}
 		if s.len() >= t.maxOf(s) {
