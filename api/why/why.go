@@ -308,6 +308,12 @@ func (p *past) rootOf(t node.Entry, left *node.Entry, old string) *node.Entry {
 			found, first = &es[k], false
 		}
 	}
+	// A push changes priorities without a vrrp.priority event.
+	if until := outrankedUntil(t); found != nil && found.Time.Before(until) {
+		if push := pushed(es, t, old, until); push != nil {
+			return push
+		}
+	}
 	switch {
 	case found == nil:
 		return pushed(es, t, old, since)
