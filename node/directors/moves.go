@@ -37,6 +37,8 @@ type Move struct {
 	// Back says that From takes the addresses again when the order ends: its priority is the higher
 	// one, and it may pre-empt.
 	Back bool `json:"back"`
+	// Lowered lists the failing trackers that lower the priority of To, for a drain or failover.
+	Lowered string `json:"lowered,omitempty"`
 }
 
 // Refusal says why an order cannot be given, and what can be done.
@@ -81,6 +83,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
 		if to != nil {
 			m.To, m.Back = to.node, in.Preempt && d.own(in, from.Name) > to.in.Priority
+			m.Lowered = to.in.Lowered
 		}
 		moves = append(moves, m)
 	}
@@ -154,7 +157,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
-		m := Move{Instance: x.Name, VIPs: x.VIPs, From: owner.node, To: o.Node}
+		m := Move{Instance: x.Name, VIPs: x.VIPs, From: owner.node, To: o.Node, Lowered: x.Lowered}
 		if from := d.instance(owner.node, x.Name); from != nil {
 			m.Back = from.Preempt && d.own(*from, owner.node) > x.Priority
 		}

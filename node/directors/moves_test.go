@@ -169,3 +169,23 @@ func TestMovesFollowEachOther(t *testing.T) {
 		t.Errorf("%+v, %v", d.Orders, err)
 	}
 }
+
+// A tracker with a weight leaves the target eligible, so the operator must be told that it fails.
+func TestMoveToFailingTracker(t *testing.T) {
+	const failing = "app exit 1 (-20)"
+	d := three(func(name string, in *node.InstanceStatus) {
+		if name == "d2" && in.Name == "VI_1" {
+			in.Priority, in.Lowered = 80, failing
+		}
+	})
+	_, drain, err1 := d.Drain(node.VIPOrder{Node: "d1"}, false)
+	_, failover, err2 := d.Failover("VI_1", node.VIPOrder{Node: "d2"})
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	for _, moves := range [][]Move{drain, failover} {
+		if len(moves) != 2 || moves[0].Lowered != failing || moves[1].Lowered != "" {
+			t.Errorf("got %+v, want the tracker for VI_1 only", moves)
+		}
+	}
+}

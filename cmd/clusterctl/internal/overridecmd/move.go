@@ -260,6 +260,14 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 				mv.From)
 		}
 		lines = append(lines, line)
+		if mv.Lowered != "" {
+			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,
+				console.Clean(mv.Lowered))
+			if m.req.Instance != "" { // the failover's priority makes up for the tracker's weight
+				line += ". This tracker cannot move the VIP until you undo the failover"
+			}
+			lines = append(lines, line)
+		}
 	}
 	return lines
 }

@@ -36,3 +36,17 @@ func TestUndoWithoutMove(t *testing.T) {
 		t.Errorf("without a move: %q; with one: %q", stays.String(), returns.String())
 	}
 }
+
+func TestMoveWarnsOfFailingTracker(t *testing.T) {
+	moves := []directors.Move{{Instance: "VI_1", From: "d1", To: "d2", Lowered: "app exit 1 (-20)"}}
+	const warning = "warning: VI_1 has a failing tracker on d2: app exit 1 (-20)"
+	for instance, want := range map[string]string{
+		"":     warning, // a drain
+		"VI_1": warning + ". This tracker cannot move the VIP until you undo the failover",
+	} {
+		m := moveFlags{req: api.MoveRequest{Instance: instance}}
+		if got := m.lines(moves, "moves"); len(got) != 2 || got[1] != want {
+			t.Errorf("got %q, want the move and %q", got, want)
+		}
+	}
+}
