@@ -108,3 +108,24 @@ func TestHintsKeepService(t *testing.T) {
 		t.Errorf("a group with scripts is not useless:\n%s", ds.Text(nil))
 	}
 }
+
+// If unicast_src_ip was copied from another director, adding it to unicast_peer is no remedy.
+func TestHintForSharedUnicastSource(t *testing.T) {
+	const file = `vrrp_instance VI_1 {
+		interface eth0
+		virtual_router_id 51
+		@d1 priority 150
+		@d2 priority 100
+		unicast_src_ip 10.0.0.1
+		unicast_peer {
+			10.0.0.2
+		}
+		virtual_ipaddress {
+			10.0.0.100
+		}
+	}`
+	_, ds := Render("k", Files{"k": file}, []string{"d1", "d2"})
+	if got := ds.Text(nil); !strings.Contains(got, "@NAME unicast_src_ip") || strings.Contains(got, "add 10.0.0.1") {
+		t.Error(got)
+	}
+}

@@ -93,8 +93,11 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 			func(u Peer) bool { return u.Addr == src.V }) {
 			continue
 		}
-		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", "add "+src.V.String()+
-			", unless NAT translates it",
+		hint := "add " + src.V.String() + ", unless NAT translates it"
+		if src.V == p.from.UnicastSrcIP.V {
+			hint = `both directors have the same unicast_src_ip; write "@NAME unicast_src_ip ADDRESS" for each`
+		}
+		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", hint,
 			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The "+
 				"unicast_peer list of %[2]s lacks %[4]s, the unicast_src_ip of %[3]s (%[5]s)", p.from.Name,
 			p.from.node, p.to.node, src.V, src.Pos)
