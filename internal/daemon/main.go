@@ -184,6 +184,7 @@ func run(cmd *cobra.Command, s *settings) error {
 	if !s.dontFork {
 		return s.fork()
 	}
+	host.NameProcess(filepath.Base(os.Args[0])) // after fork, the kernel calls it "exe"
 	s.warn(cmd.Flags(), log)
 	release, err := s.claimRunDir()
 	switch {
