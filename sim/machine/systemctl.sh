@@ -47,7 +47,7 @@ for unit in $units; do
 	enable) [ -z "$now" ] || start "$unit" ;;
 	disable) [ -z "$now" ] || stop "$unit" ;;
 	reload) runs "$unit" && kill -HUP "$pid" ;;
-	kill) runs "$unit" && kill "-$signal" "$pid" ;;
+	kill) runs "$unit" && kill "-$signal" "$pid" $(pgrep -P "$pid") ;;
 	is-active | status)
 		if runs "$unit"; then echo active; else echo inactive && exit 3; fi
 		;;
