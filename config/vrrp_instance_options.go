@@ -327,7 +327,8 @@ func (d *decoder) finishRouter(i *Instance) {
 	for _, p := range i.UnicastPeers {
 		if p.Addr == i.UnicastSrcIP.V && i.UnicastSrcIP.Set {
 			d.Warnf(p.Pos, "own-address", "unicast_peer", "write @^"+cmp.Or(d.id, "NAME")+
-				" at the start of the line, so that only the other directors use it",
+				" at the start of the line, so that only the other directors use it. If the address belongs to "+
+				"another director, correct unicast_src_ip instead",
 				"%s is this director's own address (unicast_src_ip)", p.Addr)
 		}
 	}
