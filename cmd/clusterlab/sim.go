@@ -102,7 +102,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"with `NODE=PROGRAM`, run keepalived or frr instead of clusterd on that director. With --conf, a plain NODE names a director. Can be repeated")
+		"with `NODE=PROGRAM`, run keepalived or frr instead of clusterd on that director. With --conf, "+
+			"a plain NODE names a director. Can be repeated")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"simulate failures of the VIP owners in the keepalived.conf `FILE`. If each director has its own "+
 			"file, repeat the flag as NAME=FILE. To run only some failure cases, give their names as the "+

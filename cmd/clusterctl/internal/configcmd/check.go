@@ -104,7 +104,8 @@ prints these fields:
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
 		"check the file for each of these directors, and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"check the file for the director with this `name` (default: this host). If the file's @NAME lines do not name this host, every NAME is checked by default")
+		"check the file for the director with this `name` (default: this host). If the file's @NAME "+
+			"lines do not name this host, every NAME is checked by default")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd
