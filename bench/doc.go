@@ -9,8 +9,8 @@
 // or a size, only beyond that.
 //
 // These bounds, as ratios to keepalived, are currently exceeded: CPU time per HTTP check (0.5), and
-// start with 1,000 and with 10,000 services (0.75). Reload with 1,000 services is close to its bound
-// (1.0), and exceeds it in some runs. docs/benchmarks.md has the figures and profiles.
+// start with 1,000 services (0.75). Start with 10,000 services (0.75) and reload with 1,000 (1.0)
+// exceed their bounds in some runs. docs/benchmarks.md has the figures and profiles.
 //
 // Checks are measured on this kernel, whether it has IPVS or not, and IPVS in a guest of User Mode
 // Linux for each daemon:
