@@ -41,6 +41,9 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 		s.peers.PublishInstances(u.Instances)
 	}
 	if vrrp && u.Applied > 0 && (m.Kind == supervisor.KindApplied || m.Kind == supervisor.KindStatus) {
+		if c := s.overrides.Local().Config; c != nil && c.Base > 0 {
+			u.Applied = c.Base // its adverts keep that generation's format
+		}
 		s.peers.PublishGeneration(u.Applied)
 	}
 	if vrrp && (u.Complete || m.Kind == supervisor.KindAlive) {

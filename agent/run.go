@@ -41,6 +41,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	s.follower.Load()
+	s.overrides.Load()
 	id := s.self.ID()
 	tcp, err := fleet.Listen(ctx, id.Address)
 	if err != nil && !membership.IsTemporary(err) {
@@ -69,6 +70,7 @@ func Run(ctx context.Context, cfg Config) error {
 	s.peers.SyncMembers()
 	wg.Go(func() { s.keepStoreOpen(ctx) })
 	wg.Go(func() { s.members.Run(ctx) })
+	wg.Go(func() { s.overrides.Watch(ctx) })
 	wg.Go(func() { s.connsync.Sharing.Run(ctx) })
 	wg.Go(func() { s.notifier.Messenger.Run(ctx) })
 	wg.Go(s.notifier.Reload)

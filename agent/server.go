@@ -130,7 +130,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.api.Peers, s.api.FindGroup = s.peers, s.connsync.FindGroup
 
 	s.overrides = &overrides.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers,
-		Fleet: s.fleet, ConnSync: s.connsync}
+		Fleet: s.fleet, ConnSync: s.connsync, Peers: s.peers}
 	s.storeAdmin = &storeadmin.Service{Self: self, Store: store, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Version: cfg.Version}
 	s.members = &membership.Service{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
@@ -155,8 +155,9 @@ func newServer(cfg Config) (*Server, error) {
 			Finding: func(c node.Condition) { self.SetCondition(c, "notification delivery") },
 			Store:   func() cluster.Store { return store.Current() }})}
 	s.follower = follower.New(self, store, s.workers, cfg.Procs, s.notifier.Reload)
+	s.overrides.Generation, s.overrides.Reconfigured = s.follower.Status, s.notifier.Reload
 	s.configs = &configs.Service{Self: self, Store: store, Auth: s.auth, Workers: s.workers, Peers: s.peers,
-		Follower: s.follower, Interfaces: cfg.Interfaces}
+		Follower: s.follower, Overrides: s.overrides, Interfaces: cfg.Interfaces}
 	if cfg.Interfaces == nil {
 		s.configs.Interfaces = s.workers.Networks
 	}
@@ -180,8 +181,9 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	// that no part is ahead of its source, such as a worker running a generation that is not yet
 	// saved.
 	s.workers.Describe(&st)
-	st.Orders, st.Generation = s.overrides.VIPs(), s.follower.Status()
+	st.Generation = s.follower.Status()
 	s.store.Describe(&st)
+	s.overrides.Describe(&st)
 	st.StaleKeys = s.self.Trust.StaleKeys(st.Store.Members)
 	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(st.Time), st.Conditions)
 	st.Missing = api.MissingOf(st.Conditions)

@@ -312,7 +312,7 @@ func (c *Client) Check(ctx context.Context, r CheckRequest) (*CheckResult, error
 // Push sends a configuration, waits for the rollout and returns its last event. It passes the earlier
 // events to progress, unless that is nil. A push that fails after it began returns an *Error.
 func (c *Client) Push(ctx context.Context, r PushRequest, progress func(PushEvent)) (PushEvent, error) {
-	if r.Again > 0 {
+	if r.Again > 0 || r.Adopt {
 		r.Main, r.Files = "", nil
 	} else {
 		var err error

@@ -21,6 +21,7 @@ type MoveRequest struct {
 	For      time.Duration `json:"for_ns,omitempty"`  // 0: until it is taken back
 	Force    bool          `json:"force,omitempty"`   // drain although nobody is known who could take over
 	DryRun   bool          `json:"dry_run,omitempty"` // only say what would move
+	Local    bool          `json:"local,omitempty"`   // drain or undrain the director that is asked, without quorum
 	Why      string        `json:"why,omitempty"`
 	By       string        `json:"by,omitempty"` // what the client says of itself
 }
@@ -37,6 +38,9 @@ func (r MoveRequest) String() string {
 		verb = "undrain " + r.Node
 	case r.Instance == "":
 		verb = "drain " + r.Node
+	}
+	if r.Local {
+		verb += " --local"
 	}
 	if r.DryRun {
 		verb += " --dry-run"

@@ -30,6 +30,10 @@ type NodeStatus struct {
 	Trackers   []node.TrackerStatus  `json:"trackers,omitempty"`
 	// Orders are what operators want of any director's virtual addresses, as far as it knows.
 	Orders []node.VIPOrder `json:"orders,omitempty"`
+	// Local lists the changes that apply to this director only, if there are any.
+	Local *Local `json:"local,omitempty"`
+	// Standalone is the configuration file of a director that belongs to no cluster.
+	Standalone string `json:"standalone,omitempty"`
 	// Repairs counts what somebody else has changed on the host and clusterd has put back, since
 	// its cluster worker was started: by address, route, rule, interface, firewall, sysctl,
 	// service.
@@ -153,6 +157,8 @@ type PushRequest struct {
 	// Again is the generation whose files are pushed, instead of Main and Files: who goes back need
 	// not know the passwords in them.
 	Again int64 `json:"again,omitempty"`
+	// Adopt pushes the director's local configuration instead of Main and Files.
+	Adopt bool `json:"adopt,omitempty"`
 	// the active generation must be this one: the pusher knows what it replaces
 	IfRev *int64 `json:"if_rev,omitempty"`
 	// Base is the generation that was active when the pusher began to read the files, and Path

@@ -292,14 +292,21 @@ const maxReadings = 100
 // lines: unicast_peer if one of the directors that the file names has peers, else priority if one
 // of them has a priority that others lack. The director that asks may be named nowhere: all lines
 // can be for others (@NAME).
-func OwnLines(main string, src Source) map[string]string {
+func OwnLines(main string, src Source) map[string]string { return MissingLines(main, src, "", nil) }
+
+// MissingLines is like OwnLines for one director, given the source address of its adverts in each
+// instance. It omits unicast_peer where all other directors already list that address.
+func MissingLines(main string, src Source, director string, sources map[string]netip.Addr) map[string]string {
 	out, everywhere := map[string]string{}, map[string]bool{}
 	ids := []string{""} // a director that the file does not name
 	for k := 0; k < len(ids); k++ {
 		cfg, _, named := LintTree(main, src, Options{ConfigID: ids[k]})
 		for _, i := range cfg.Instances {
+			source, known := sources[i.Name]
+			listed := known && (ids[k] == director ||
+				slices.ContainsFunc(i.UnicastPeers, func(p Peer) bool { return p.Addr == source }))
 			switch {
-			case len(i.UnicastPeers) > 0 || k == maxReadings:
+			case len(i.UnicastPeers) > 0 && !listed || k == maxReadings:
 				out[i.Name] = "unicast_peer"
 			case k > 0 && i.Priority.Set && out[i.Name] == "" && !everywhere[i.Name]:
 				out[i.Name] = "priority"

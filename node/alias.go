@@ -60,6 +60,7 @@ const (
 	EventClockJumped        = event.EventClockJumped
 	EventClockSkewed        = event.EventClockSkewed
 	EventClusterGivenUp     = event.EventClusterGivenUp
+	EventClusterLocal       = event.EventClusterLocal
 	EventClusterUpgrading   = event.EventClusterUpgrading
 	EventConfigApplied      = event.EventConfigApplied
 	EventConfigFailed       = event.EventConfigFailed
@@ -71,6 +72,7 @@ const (
 	EventHostError          = event.EventHostError
 	EventHostRecovered      = event.EventHostRecovered
 	EventHostRepaired       = event.EventHostRepaired
+	EventHostUncleanStop    = event.EventHostUncleanStop
 	EventIPVSDrift          = event.EventIPVSDrift
 	EventIPVSError          = event.EventIPVSError
 	EventIPVSLeft           = event.EventIPVSLeft
@@ -92,6 +94,8 @@ const (
 	EventNotifySlow         = event.EventNotifySlow
 	EventPanicBegun         = event.EventPanicBegun
 	EventPanicOver          = event.EventPanicOver
+	EventPathFinding        = event.EventPathFinding
+	EventPathProbe          = event.EventPathProbe
 	EventPortAddress        = event.EventPortAddress
 	EventPortFlood          = event.EventPortFlood
 	EventPortImpostor       = event.EventPortImpostor

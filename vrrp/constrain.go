@@ -92,7 +92,7 @@ func (i *Instance) Limits() Limits { return i.limits }
 func (i *Instance) constrain(c Constrain) {
 	i.limits.YieldAfterStall = c.Limits.YieldAfterStall
 	i.setNoPreempt(c.Limits.NoPreempt)
-	i.setForbid(c.Limits.Forbid)
+	i.setForbid(c.Limits)
 	i.setResign(c.Limits.Resign)
 	if c.Directive != nil {
 		c.Directive.apply(i)

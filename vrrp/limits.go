@@ -8,7 +8,11 @@ import (
 
 func (i *Instance) forbidden() bool { return i.limits.Forbid != "" && i.cfg.Priority != PriorityOwner }
 
-func (i *Instance) setForbid(why string) {
+func (i *Instance) setForbid(l Limits) {
+	why, reason := l.Forbid, ReasonNoLease
+	if why == l.Resign { // an override forbids it
+		reason = ReasonOrder
+	}
 	if i.limits.Forbid == why {
 		return
 	}
@@ -16,7 +20,7 @@ func (i *Instance) setForbid(why string) {
 	switch {
 	case i.state == Master && i.forbidden():
 		i.sendStop()
-		i.stepDown(netip.Addr{}, ReasonNoLease, why)
+		i.stepDown(netip.Addr{}, reason, why)
 	case i.Wants():
 		i.promote()
 	}

@@ -13,6 +13,7 @@ import (
 	"quorate/agent/identity"
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/cluster"
 )
 
 // StatusBudget is how long status waits for another member: an operator in an incident must not.
@@ -23,8 +24,10 @@ const JoinsAs = "; it can rejoin as "
 
 // Reports asks every member at once, itself included, and returns the answers in the order of the
 // members.
-func (f *Members) Reports(ctx context.Context) []health.Report {
-	members := f.All()
+func (f *Members) Reports(ctx context.Context) []health.Report { return f.ReportsOf(ctx, f.All()) }
+
+// ReportsOf is like Reports for some of the members.
+func (f *Members) ReportsOf(ctx context.Context, members []cluster.Member) []health.Report {
 	out := make([]health.Report, len(members))
 	self := f.Self()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(f.Timeout, StatusBudget))

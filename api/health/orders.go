@@ -1,6 +1,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 
 	"al.essio.dev/pkg/shellescape"
@@ -17,6 +18,12 @@ func (s *Status) mergeOrders(reports []Report) {
 			orders = r.Status.Orders
 		}
 	}
+	orders = slices.DeleteFunc(slices.Clone(orders), func(o node.VIPOrder) bool {
+		return o.Local || slices.ContainsFunc(reports, func(r Report) bool {
+			return r.Status != nil && r.Status.Local != nil && r.Status.Local.Undrain != nil &&
+				r.Member.Name == o.Node && o.Drains()
+		})
+	})
 	for _, o := range orders {
 		until := ""
 		if !o.Until.IsZero() {
@@ -58,4 +65,39 @@ func (s *Status) orders(o node.VIPOrder, instance string) bool {
 		}
 	}
 	return false
+}
+
+// mergeLocal adds what only a director itself knows of its overrides.
+func (s *Status) mergeLocal(n *NodeLine, r Report, reports []Report) {
+	n.Local = r.Status.Local
+	at := slices.IndexFunc(r.Status.Orders, func(o node.VIPOrder) bool { return o.Local })
+	if at < 0 {
+		return
+	}
+	o := r.Status.Orders[at]
+	if n.Drained = &o; !o.Dropped {
+		return
+	}
+	effect, name := "takes a VIP only if no other director does", n.Name
+	if o.Barred {
+		effect = "holds no VIP while " + o.By + " is running"
+	}
+	for _, other := range reports {
+		if n.Name == s.From && other.JoinAs != "" {
+			name = other.JoinAs
+		}
+	}
+	s.Problems = slices.Insert(s.Problems, 0, Problem{Verdict: Degraded, Subject: n.Name,
+		Text: fmt.Sprintf("%s was %s and must rejoin. Until then it %s", n.Name, o, effect),
+		Todo: api.JoinAnew(r.Member, o.By, name)})
+}
+
+// barredBy returns the member whose recovery keeps the asked director from holding VIPs, or "".
+func (s *Status) barredBy() string {
+	for _, n := range s.Nodes {
+		if n.Name == s.From && n.Drained != nil && n.Drained.Barred {
+			return n.Drained.By
+		}
+	}
+	return ""
 }

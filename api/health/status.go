@@ -43,6 +43,8 @@ type Status struct {
 	Verdict    Verdict   `json:"verdict"`
 	Problems   []Problem `json:"problems"`
 	Cluster    string    `json:"cluster"`
+	// Standalone is the configuration file of a director that belongs to no cluster.
+	Standalone string `json:"standalone,omitempty"`
 	// From is no member any more, and knows nothing of the others
 	Removed bool      `json:"removed,omitempty"`
 	From    string    `json:"from"` // the member that answered
@@ -97,6 +99,7 @@ type NodeLine struct {
 	// by how much its clock is ahead, if that is worth a word
 	Ahead   time.Duration  `json:"clock_ahead_ns,omitempty"`
 	Drained *node.VIPOrder `json:"drained,omitempty"` // by whom, since when and why
+	Local   *api.Local     `json:"local,omitempty"`   // changes that apply to this director only
 	Error   string         `json:"error,omitempty"`
 }
 
@@ -364,7 +367,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 				"are down", s.From)
 		}
 	}
-	s.note(Degraded, s.Cluster, text+"; "+goesOn+"the configuration is read-only", todo)
+	s.note(Degraded, s.Cluster, text+"; "+goesOn+"changes need --local", todo)
 }
 
 func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
@@ -393,6 +396,7 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 		s.Nodes = append(s.Nodes, n)
 		return
 	}
+	s.mergeLocal(&n, r, reports)
 	n.Version, n.Saved, n.Workers = st.Version, st.Generation.Saved, st.Workers
 	n.Instances, n.Services, n.Heard, n.Repairs = st.Instances, st.Services, st.Heard, st.Repairs
 	// Not st.Missing: a director of an older release reports only the conditions.

@@ -48,7 +48,11 @@ func (s *Status) mergeVIPs(reports []Report) {
 	for _, name := range names {
 		line := vipLine(name, claims[name], reports)
 		line.Unseen = len(line.Owners) == 0 && silent > 0 && s.ownFault(reports) != ""
-		s.judgeOwner(line, claims[name], silent, reports)
+		if s.barredBy() != "" && len(line.Owners) == 0 { // the VIPs belong to the recovered cluster
+			line.Unseen = line.Heard == ""
+		} else {
+			s.judgeOwner(line, claims[name], silent, reports)
+		}
 		var vips []string
 		for _, c := range claims[name] {
 			for _, v := range c.in.VIPs {
@@ -66,14 +70,30 @@ func (s *Status) mergeVIPs(reports []Report) {
 				s.note(Critical, name,
 					fmt.Sprintf("%s: no director has the VIP %s: %s is MASTER, but runs a configuration "+
 						"without this VIP", name, v, cmp.Or(l.Owner, l.Heard)),
-					"check that "+cmp.Or(l.Owner, l.Heard)+
-						" is reachable; a reachable director fetches the active configuration automatically")
+					s.outdatedOwner(l, reports))
 				l = VIPLine{VIP: v, Instance: name, VRID: l.VRID, Owners: []string{}, Next: l.Next}
 			}
 			l.addedLater(claims[name])
 			s.VIPs = append(s.VIPs, l)
 		}
 	}
+}
+
+// outdatedOwner is the remedy for an owner whose configuration lacks a VIP.
+func (s *Status) outdatedOwner(l VIPLine, reports []Report) string {
+	if m, by := givenUpAt(l.Heard, reports); by != nil {
+		return "run systemctl stop clusterd on " + api.Former(m) + ", which was dropped from the cluster"
+	}
+	for _, n := range s.Nodes {
+		if n.Local != nil && n.Local.Config != nil {
+			return "on " + n.Name + ": clusterctl local adopt, or clusterctl local discard"
+		}
+	}
+	if s.Standalone != "" {
+		return "use the same virtual_ipaddress block on " + l.Heard
+	}
+	return "check that " + cmp.Or(l.Owner, l.Heard) +
+		" is reachable; a reachable director fetches the active configuration automatically"
 }
 
 // addedLater corrects what is said of the instance for an address that its owner got after the
@@ -414,7 +434,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER among the reachable members%s", l.Instance,
 			why), todo)
 	default:
-		todo := "an election takes a few seconds; if this persists, see the faults below"
+		todo := "an election takes a few seconds; if this persists: clusterctl why " + shellescape.Quote(l.Instance)
 		if len(unfit) == len(cs) {
 			todo = "fix the fault on at least one director (see below)"
 		}

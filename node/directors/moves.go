@@ -99,12 +99,18 @@ func (d All) own(in node.InstanceStatus, name string) int {
 	return max(in.Best, in.Base)
 }
 
+func drainedLocally(in node.InstanceStatus) bool { return in.Order != nil && in.Order.Local }
+
 // Undrain ends that.
 func (d All) Undrain(name string) ([]node.VIPOrder, []Move, error) {
 	rest := d.without(func(o node.VIPOrder) bool { return o.Node == name && o.Drains() })
 	to, err := d.director(name)
 	if err != nil && len(rest) == len(d.Orders) { // after a restore, a drain can name a future member
 		return nil, nil, err
+	}
+	if len(rest) == len(d.Orders) && slices.ContainsFunc(to.Instances, drainedLocally) {
+		return nil, nil, refuse("on "+name+": clusterctl undrain --local "+shellescape.Quote(name),
+			"%s was drained with --local", name)
 	}
 	if len(rest) == len(d.Orders) {
 		return nil, nil, refuse("clusterctl status shows which directors are drained",
@@ -344,7 +350,8 @@ func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStat
 	switch {
 	case in == nil:
 		return "does not respond, or does not run this vrrp_instance"
-	case slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }):
+	case slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }),
+		drainedLocally(*in):
 		return "is drained"
 	case in.State != vrrp.Backup.String():
 		return "is in state " + in.State + strings.TrimSuffix(" ("+in.Detail+")", " ()")

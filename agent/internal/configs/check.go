@@ -91,6 +91,7 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		}
 		diags = append(diags, d)
 	}
+	diags = append(diags, s.checkLocal(req)...)
 	diags.Sort()
 	if req.Stage > 0 && !diags.HasErrors() {
 		g := cluster.Generation{Number: req.Stage, ID: "staged", Author: req.Author, Time: s.Self.Now().UTC(),

@@ -72,6 +72,9 @@ func (s *Service) readHistory(ctx context.Context) (*history, error) {
 		if g := &k.list[i]; g.Number == k.active && !synced {
 			g.Note = noteNewest
 		}
+		if g := &k.list[i]; g.Number == k.active && s.Overrides.Local().Config != nil {
+			g.Note = s.Self.Name() + " runs a local configuration instead; to print it: clusterctl get --local"
+		}
 	}
 	if len(k.list) == 0 && serr != nil {
 		return nil, serr
@@ -153,6 +156,13 @@ func (s *Service) HandleGeneration(r *http.Request) (any, error) {
 }
 
 func (s *Service) generation(ctx context.Context, word string) (none api.Generation, err error) {
+	if word == "local" {
+		local, err := s.localConfig()
+		if err != nil {
+			return none, err
+		}
+		return api.Generation{Generation: local.Content}, nil
+	}
 	n, err := strconv.ParseInt(word, 10, 64)
 	if word != "active" && (err != nil || n < 1) {
 		return none, api.Errorf(api.CodeUsage, "invalid generation %q: expected a positive number or "+

@@ -13,6 +13,7 @@ import (
 	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/overrides"
 	"quorate/agent/internal/peers"
 	"quorate/agent/internal/workers"
 	"quorate/agent/push"
@@ -23,13 +24,14 @@ import (
 
 // Service serves the requests about configurations.
 type Service struct {
-	Self     *local.Self
-	Store    *localstore.Manager
-	Auth     *auth.Authenticator
-	Workers  *workers.Set
-	Peers    *peers.Set
-	Follower *follower.Follower
-	Pushes   *push.Director
+	Self      *local.Self
+	Store     *localstore.Manager
+	Auth      *auth.Authenticator
+	Workers   *workers.Set
+	Peers     *peers.Set
+	Follower  *follower.Follower
+	Overrides *overrides.Service
+	Pushes    *push.Director
 	// Interfaces lists the addresses of each interface in a network namespace.
 	Interfaces func(namespace string) (map[string][]netip.Prefix, error)
 }
@@ -49,7 +51,11 @@ func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 		return nil, api.Errorf(api.CodeUsage,
 			"push: the request needs an id of 1 to 64 characters, so that a retry can be recognized")
 	}
-	if q.Again > 0 {
+	if q.Adopt {
+		if err := s.fillFromLocal(&q); err != nil {
+			return nil, err
+		}
+	} else if q.Again > 0 {
 		g, err := s.generation(r.Context(), strconv.FormatInt(q.Again, 10))
 		if err != nil {
 			return nil, err
@@ -72,6 +78,12 @@ func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 		w.Header().Set("Content-Type", "application/x-ndjson")
 		enc, rc := json.NewEncoder(w), http.NewResponseController(w)
 		run(func(e api.PushEvent) {
+			if e.Error != nil {
+				e.Error = s.Store.Explain(e.Error)
+			} else if e.Step == "done" && s.Overrides.Local().Config != nil {
+				s.Follower.Step(rollout.Changed{})
+				s.Overrides.SettleConfig()
+			}
 			_ = enc.Encode(e)                           // fails only if the client has disconnected
 			if e.Step != "done" && e.Step != "failed" { // the outcome is sent after it is audited
 				_ = rc.Flush()

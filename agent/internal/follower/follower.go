@@ -204,6 +204,9 @@ func (f *Follower) wait(ctx context.Context, st cluster.Store, w cluster.Watcher
 // Release makes the workers run an empty configuration.
 func (f *Follower) Release() error {
 	const id, main = "removed", "removed.conf"
+	if err := f.self.Gens.SaveLocalConfig(nil); err != nil {
+		return err
+	}
 	if g, err := f.self.Gens.Active(); err == nil && g.ID == id {
 		return nil
 	}

@@ -64,7 +64,7 @@ func (s *Server) Handler(roleOf func(*http.Request) api.Role) http.Handler {
 				return
 			}
 			if err := s.Auth.Recheck(r, roleOf, q.Needs); err != nil {
-				writeError(w, api.AsError(err))
+				writeError(w, s.Store.Explain(err))
 				return
 			}
 			if r.TLS != nil && r.Method == http.MethodPost {
@@ -74,7 +74,7 @@ func (s *Server) Handler(roleOf func(*http.Request) api.Role) http.Handler {
 				}
 				defer done()
 			}
-			respond(w, httpreq.WithRole(r, roleOf(r)), q.Serve)
+			s.respond(w, httpreq.WithRole(r, roleOf(r)), q.Serve)
 		}
 		mux.HandleFunc(q.Pattern, func(w http.ResponseWriter, r *http.Request) {
 			if r.Method != http.MethodGet {
@@ -82,7 +82,7 @@ func (s *Server) Handler(roleOf func(*http.Request) api.Role) http.Handler {
 			}
 			switch {
 			case q.Needs == api.Anybody:
-				respond(w, r, q.Serve)
+				s.respond(w, r, q.Serve)
 			case (isChange(r) || !roleOf(r).May(q.Needs)) && s.Auth.IsKnown(r):
 				s.audited(w, r, serve)
 			default:
@@ -94,11 +94,11 @@ func (s *Server) Handler(roleOf func(*http.Request) api.Role) http.Handler {
 }
 
 // respond writes the result of a handler.
-func respond(w http.ResponseWriter, r *http.Request, f func(*http.Request) (any, error)) {
+func (s *Server) respond(w http.ResponseWriter, r *http.Request, f func(*http.Request) (any, error)) {
 	r.Body = http.MaxBytesReader(w, r.Body, api.MaxBody)
 	v, err := f(r)
 	if err != nil {
-		writeError(w, api.AsError(err))
+		writeError(w, s.Store.Explain(err))
 		return
 	}
 	if st, ok := v.(func(http.ResponseWriter)); ok {

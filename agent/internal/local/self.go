@@ -91,8 +91,12 @@ func (s *Self) HasMember(name string) bool {
 }
 
 // ActiveConfig parses the active generation on disk for this director.
-func (s *Self) ActiveConfig() (*config.Config, error) {
-	g, err := s.Gens.Active()
+func (s *Self) ActiveConfig() (*config.Config, error) { return s.parse(s.Gens.Active()) }
+
+// RunningConfig is like ActiveConfig, but prefers a local configuration.
+func (s *Self) RunningConfig() (*config.Config, error) { return s.parse(s.Gens.Running()) }
+
+func (s *Self) parse(g cluster.Generation, err error) (*config.Config, error) {
 	var older *generations.FallbackError
 	if err != nil && !errors.As(err, &older) {
 		return nil, api.Errorf(api.CodeNotFound,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -84,6 +85,17 @@ func (mgr *Manager) Get() (storage.Store, error) {
 				"automatically once the cause is fixed")
 	}
 	return mgr.store, nil
+}
+
+// Explain converts an error for the API. If quorum is missing, it adds how to make changes without it.
+func (mgr *Manager) Explain(err error) *api.Error {
+	e := *api.AsError(err)
+	if st := mgr.Current(); e.Code == api.CodeNoQuorum && (st == nil || !st.Status().HasQuorum) &&
+		!strings.Contains(e.Hint, "--local") {
+		e.Hint = strings.TrimPrefix(e.Hint+". To change one director without quorum, run push, edit, drain, "+
+			"undrain or rs drain|maint|ready|weight there with --local", ". ")
+	}
+	return &e
 }
 
 // Failed reports whether an error keeps the store closed. Without one, it is closed only for a

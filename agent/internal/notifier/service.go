@@ -33,7 +33,7 @@ type Service struct {
 func (s *Service) Reload() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g, err := s.Self.Gens.Active()
+	g, err := s.Self.Gens.Running()
 	if err != nil {
 		return // the status reports it
 	}
@@ -54,7 +54,7 @@ func (s *Service) Reload() {
 // HandleTest sends a test message to all recipients.
 func (s *Service) HandleTest(r *http.Request) (any, error) {
 	httpreq.Describe(r, "a test message to all recipients")
-	cfg, err := s.Self.ActiveConfig()
+	cfg, err := s.Self.RunningConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (s *Service) HandleTest(r *http.Request) (any, error) {
 // HandleDeliver relays a message for a director that cannot reach the recipient. It needs no quorum
 // and changes nothing.
 func (s *Service) HandleDeliver(r *http.Request, l messenger.Letter) (any, error) {
-	cfg, err := s.Self.ActiveConfig()
+	cfg, err := s.Self.RunningConfig()
 	if err != nil {
 		return nil, err
 	}

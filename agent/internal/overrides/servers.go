@@ -15,11 +15,14 @@ import (
 	"quorate/agent/internal/httpreq"
 	"quorate/agent/internal/local"
 	"quorate/agent/internal/localstore"
+	"quorate/agent/internal/peers"
 	"quorate/agent/internal/workers"
 	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
+	"quorate/config"
 	"quorate/node"
+	"quorate/node/host/generations"
 )
 
 // Service serves and follows the overrides.
@@ -30,12 +33,28 @@ type Service struct {
 	Workers  *workers.Set
 	Fleet    *fleet.Members
 	ConnSync *connsync.Service
+	Peers    *peers.Set
+	// Generation reports how far this director has followed the store.
+	Generation func() api.GenerationStatus
+	// Reconfigured is called after the local configuration has changed.
+	Reconfigured func()
 
-	mu   sync.Mutex
-	vips []node.VIPOrder // the saved VIP overrides; replaced on change, because statuses share it
+	savingServers, savingVIPs sync.Mutex // held from reading the store until the copy is on disk
+
+	editing sync.Mutex // serialises changes of local, and guards unsent
+	unsent  bool       // a worker has not been notified of the last change
+
+	configuring sync.Mutex // serialises changes of the local configuration, and guards compared
+	compared    progress
+
+	// These values are replaced on change, because statuses share them.
+	mu     sync.Mutex
+	vips   []node.VIPOrder // the cluster's VIP overrides, as saved
+	local  generations.LocalOverrides
+	config *api.LocalConfig // nil without a local configuration
 }
 
-// HandleServer stores an override for a real server on all directors. It applies until the next one
+// HandleServer stores an override for a real server. It applies until the next one
 // for that server; mode "ready" without a weight clears it.
 func (s *Service) HandleServer(r *http.Request, o node.ServerOrder) (any, error) {
 	o.By, o.Why, o.Time = s.Auth.Author(r, o.By), api.Printable(o.Why, 200), s.Self.Now().UTC()
@@ -43,7 +62,11 @@ func (s *Service) HandleServer(r *http.Request, o node.ServerOrder) (any, error)
 	if err := o.Check(); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%v", err)
 	}
-	cfg, err := s.Self.ActiveConfig()
+	read := s.Self.ActiveConfig
+	if o.Local {
+		read = s.Self.RunningConfig
+	}
+	cfg, err := read()
 	if err != nil {
 		return nil, err
 	}
@@ -56,51 +79,67 @@ func (s *Service) HandleServer(r *http.Request, o node.ServerOrder) (any, error)
 		return nil, api.Errorf(api.CodeNotFound, "there is no real server %s%s", o.Server,
 			of).WithHint("clusterctl services lists them")
 	}
+	if o.Local {
+		return covered, s.setLocalServer(cfg, o)
+	}
 	st, err := s.Store.Get()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 	defer cancel()
+	if err := s.storeServers(ctx, st, cfg, o); err != nil {
+		return nil, err
+	}
+	s.Self.Log.Info("administrative override for a real server", "server", o.Server, "order", o.String())
+	return covered, nil
+}
+
+// storeServers adds overrides to those of the cluster, in one transaction.
+func (s *Service) storeServers(ctx context.Context, st cluster.Store, cfg *config.Config,
+	add ...node.ServerOrder) error {
 	for {
 		list, rev, err := Read[node.ServerOrder](ctx, st, cluster.KeyOrders)
 		if errors.Is(err, errInvalid) { // repair the list from the local copy
 			list, err = s.Self.Gens.Orders()
 		}
+		for i := 0; i < len(add) && err == nil; i++ {
+			list, err = mergeServer(cfg, nil, list, add[i])
+		}
 		if err != nil {
-			return nil, err
+			return err
 		}
-		// Drop overrides that the new one covers completely, or whose server is no longer
-		// configured.
-		list = slices.DeleteFunc(list, func(old node.ServerOrder) bool {
-			return !slices.ContainsFunc(node.ServersOf(cfg, old),
-				func(x string) bool { return !slices.Contains(covered, x) })
-		})
-		still := slices.ContainsFunc(list, func(old node.ServerOrder) bool {
-			return slices.ContainsFunc(node.ServersOf(cfg, old),
-				func(x string) bool { return slices.Contains(covered, x) })
-		})
-		if o.Mode != "ready" || o.Weight != nil || still {
-			list = append(list, o.PerService(cfg)...)
-		}
-		if len(list) > rules.MaxOrders {
-			return nil, api.Errorf(api.CodeUsage, "too many real server overrides; the limit is %d",
-				rules.MaxOrders).WithHint("make the change in the configuration file and push it")
-		}
-		res, err := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyOrders, rev, list))
-		if err != nil {
-			return nil, err
-		}
-		if res.Succeeded {
-			s.Self.Log.Info("administrative override for a real server", "server", o.Server, "order", o.String())
-			return covered, nil
+		if res, err := st.Txn(ctx, cluster.CompareAndSwap(cluster.KeyOrders, rev, list)); err != nil || res.Succeeded {
+			return err
 		}
 	}
+}
+
+// mergeServer returns a copy of list with o added. The list takes precedence over the overrides in below.
+func mergeServer(cfg *config.Config, below, list []node.ServerOrder, o node.ServerOrder) ([]node.ServerOrder, error) {
+	covered := node.ServersOf(cfg, o)
+	// Drop overrides that the new one covers completely, or whose server is no longer configured.
+	list = slices.DeleteFunc(slices.Clone(list), func(old node.ServerOrder) bool {
+		return !slices.ContainsFunc(node.ServersOf(cfg, old), func(x string) bool { return !slices.Contains(covered, x) })
+	})
+	masks := slices.ContainsFunc(slices.Concat(below, list), func(old node.ServerOrder) bool {
+		return slices.ContainsFunc(node.ServersOf(cfg, old), func(x string) bool { return slices.Contains(covered, x) })
+	})
+	if o.Mode != "ready" || o.Weight != nil || masks {
+		list = append(list, o.PerService(cfg)...)
+	}
+	if len(list) > rules.MaxOrders {
+		return nil, api.Errorf(api.CodeUsage, "too many real server overrides; the limit is %d",
+			rules.MaxOrders).WithHint("make the change in the configuration file and push it")
+	}
+	return list, nil
 }
 
 // SaveServers copies the real server overrides to disk. Without quorum the saved ones stay: the
 // local replica may be stale or still loading, and a drained server would get clients again.
 func (s *Service) SaveServers(ctx context.Context, st cluster.Store) (changed bool, err error) {
+	s.savingServers.Lock()
+	defer s.savingServers.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
 	defer cancel()
 	list, _, err := Read[node.ServerOrder](ctx, st, cluster.KeyOrders)

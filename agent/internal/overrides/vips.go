@@ -32,17 +32,20 @@ func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) 
 			"a drain or failover must name a director or an instance, and its duration must not be negative")
 	}
 	o := node.VIPOrder{Node: req.Node, By: s.Auth.Author(r, req.By), Why: api.OneLine(req.Why, 200),
-		Time: s.Self.Now().UTC()}
+		Time: s.Self.Now().UTC(), Local: req.Local}
 	if req.For > 0 {
 		o.Until = o.Time.Add(req.For)
-	}
-	st, err := s.Store.Get()
-	if err != nil {
-		return nil, err
 	}
 	move := func(req api.MoveRequest) (api.MoveAnswer, error) {
 		ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
 		defer cancel()
+		if req.Local {
+			return s.moveLocal(ctx, req, o)
+		}
+		st, err := s.Store.Get()
+		if err != nil {
+			return api.MoveAnswer{}, err
+		}
 		return s.move(ctx, st, req, o)
 	}
 	first := req
@@ -134,7 +137,7 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 		}
 	}
 	if len(electing) > 1 {
-		e.Hint += "To move a director's VIPs anyway, run on that director: systemctl stop clusterd"
+		e.Hint += "To move a director's VIPs anyway, run on that director: clusterctl drain --local"
 	} else {
 		e.Hint += "Keep clusterd running on " + strings.Join(electing, "") +
 			" until clusterctl status shows a second director that can take over"
@@ -243,6 +246,8 @@ const settleTime = 7 * time.Second
 // overrides.
 func (s *Service) saveVIPs(ctx context.Context, st cluster.Store,
 	settled bool) (changed bool, err error) {
+	s.savingVIPs.Lock()
+	defer s.savingVIPs.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, localstore.SyncTimeout)
 	defer cancel()
 	list, rev, err := Read[node.VIPOrder](ctx, st, cluster.KeyVIPOrders)
@@ -300,7 +305,7 @@ func wasRemoved(st cluster.Store, name string) bool {
 	return !ok || json.Unmarshal(kv.Value, &joined) != nil || joined.ID == removed.ID
 }
 
-// VIPs returns the VIP overrides in effect on this director.
+// VIPs returns the cluster's VIP overrides, as this director has saved them.
 func (s *Service) VIPs() []node.VIPOrder {
 	s.mu.Lock()
 	defer s.mu.Unlock()

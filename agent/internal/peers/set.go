@@ -49,15 +49,18 @@ type Set struct {
 	sources     map[string][]netip.Addr
 	generations map[string]int64
 	next        map[string]string
+	keeps       map[string][]string // see SetKeeps
 }
 
 // New returns a Set without streams; SyncMembers opens them.
 func New(self *local.Self, store *localstore.Manager, w *workers.Set, h Hooks) *Set {
 	s := &Set{self: self, store: store, workers: w, hooks: h, macs: map[string][]string{},
-		sources: map[string][]netip.Addr{}, generations: map[string]int64{}, next: map[string]string{}}
+		sources: map[string][]netip.Addr{}, generations: map[string]int64{}, next: map[string]string{},
+		keeps: map[string][]string{}}
 	saved, _ := self.Gens.Neighbours() // otherwise the members publish them again
 	for _, n := range saved {
 		s.setSources(n.Name, n.Sources)
+		s.keeps[n.Name] = n.Keeps
 	}
 	s.streams = stream.New(stream.Config{Self: self.ID().ID, Heard: s.receive, Answer: h.Answer,
 		Logger: self.Log.With("part", "stream"),
@@ -126,6 +129,7 @@ func (s *Set) RetryMembers() {
 
 // vrrpView is what the vrrp worker knows about the other members.
 type vrrpView struct {
+	mu     sync.Mutex
 	list   []node.Neighbour
 	saved  bool      // list is on disk, and the worker was notified
 	quorum time.Time // when this director last had quorum

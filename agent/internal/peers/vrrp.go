@@ -18,13 +18,14 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-// SyncVRRP saves the peer list for the vrrp worker and notifies it of changes. Calls must not
-// overlap.
+// SyncVRRP saves the peer list for the vrrp worker and notifies it of changes.
 func (s *Set) SyncVRRP() {
 	if !s.workers.Has(workers.VRRP) {
 		return
 	}
 	n := &s.view
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	if n.list == nil {
 		n.list, _ = s.self.Gens.Neighbours() // otherwise the file is written again
 	}
@@ -40,7 +41,7 @@ func (s *Set) SyncVRRP() {
 			continue
 		}
 		o := node.Neighbour{Name: m.Name, Host: api.HostOf(m), Sources: s.sources[m.Name],
-			Generation: s.generations[m.Name], Doubtful: alone, MACs: s.macs[m.Name]}
+			Generation: s.generations[m.Name], Doubtful: alone, MACs: s.macs[m.Name], Keeps: s.keeps[m.Name]}
 		at := slices.IndexFunc(n.list, func(o node.Neighbour) bool { return o.Name == m.Name })
 		if at >= 0 && o.Generation == 0 {
 			o.Generation = n.list[at].Generation
@@ -59,6 +60,24 @@ func (s *Set) SyncVRRP() {
 	if n.saved = err == nil; !n.saved {
 		s.self.Log.Debug("cannot send the member list to the vrrp worker; retrying", "error", err)
 	}
+}
+
+// SetKeeps records which instances a member owns with local changes, and tells the vrrp worker at once.
+func (s *Set) SetKeeps(member string, instances []string) {
+	s.mu.Lock()
+	changed := !slices.Equal(s.keeps[member], instances)
+	s.keeps[member] = instances
+	s.mu.Unlock()
+	if changed {
+		s.SyncVRRP()
+	}
+}
+
+// Keeps reports whether SetKeeps has recorded any instance for a member.
+func (s *Set) Keeps(member string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.keeps[member]) > 0
 }
 
 const (

@@ -15,6 +15,7 @@ import (
 
 	"quorate/agent/internal/local"
 	"quorate/api"
+	"quorate/internal/pulse"
 	"quorate/node"
 	"quorate/node/host/supervisor"
 )
@@ -175,6 +176,35 @@ func (s *Set) Apply() {
 	for _, w := range s.all {
 		s.apply(w)
 	}
+}
+
+// reloadTimeout is ample for parsing the largest configuration.
+const reloadTimeout = 20 * time.Second
+
+// Reload makes the workers read their configuration again, and waits until the live ones run it.
+func (s *Set) Reload(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, reloadTimeout)
+	defer cancel()
+	state := func(w *worker) (int, api.WorkerStatus) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return w.acks, w.status(s.self.Now())
+	}
+	for _, w := range s.all {
+		before, st := state(w)
+		if s.apply(w); !st.Alive { // its successor reads the disk
+			continue
+		}
+		for acks := before; acks == before; acks, st = state(w) {
+			if !pulse.Sleep(ctx, 10*time.Millisecond) {
+				return fmt.Errorf("the %s worker did not apply the configuration within %v", w.name, reloadTimeout)
+			}
+		}
+		if st.Error != "" {
+			return fmt.Errorf("the %s worker rejected the configuration: %s", w.name, st.Error)
+		}
+	}
+	return nil
 }
 
 func (s *Set) apply(w *worker) {

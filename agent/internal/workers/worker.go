@@ -27,6 +27,7 @@ type worker struct {
 	beats   bool // it sends heartbeats
 	applied int64
 	failed  int64
+	acks    int // how often it has applied or rejected a configuration
 	err     string
 	asked   time.Time // when it was last asked to run a generation
 	parts   supervisor.Assembler
@@ -81,7 +82,7 @@ func (w *worker) observe(m supervisor.Message, now time.Time) (complete bool) {
 	case supervisor.KindAlive:
 		w.beats = true
 	case supervisor.KindApplied:
-		if m.Error != "" {
+		if w.acks++; m.Error != "" {
 			w.failed, w.err = m.Generation, m.Error
 			break
 		}

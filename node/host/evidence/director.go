@@ -16,6 +16,9 @@ import (
 func ScrubberOf(gens *generations.Dir, more ...config.Files) *Scrubber {
 	if gens != nil {
 		numbers, _ := gens.List() // one that cannot be read has no secrets that anybody knows
+		if local, _ := gens.LocalConfig(); local != nil {
+			more = append(more, local.Content.Files)
+		}
 		for _, n := range numbers {
 			if g, err := gens.Load(n); err == nil {
 				more = append(more, g.Files)

@@ -63,7 +63,7 @@ func (s *Dir) dropSparesExcept(path string) {
 // Repair restores damaged files from their spare copies and writes the copies that are missing. It
 // returns a sentence for each damaged file. Nothing else may write to the directory meanwhile.
 func (s *Dir) Repair() (reports []string) {
-	names := []string{activeName, serverOrders, vipOrders, neighbours, advertKeys}
+	names := []string{activeName, serverOrders, vipOrders, neighbours, advertKeys, localOverrides, localConfig}
 	if n, err := s.ActiveNumber(); err == nil {
 		names = append(names, filepath.Base(s.name(n)), filepath.Base(s.oldName(n)))
 	}

@@ -16,6 +16,10 @@ import (
 )
 
 func (e *Elector) setMembers(list []event.Neighbour) {
+	if slices.ContainsFunc(slices.Concat(list, []event.Neighbour(e.peers.Members)),
+		func(m event.Neighbour) bool { return len(m.Keeps) > 0 }) {
+		defer e.constrainAll()
+	}
 	e.peers.Members = slices.Clone(list)
 	e.masters.invalidate()
 	e.updateSettings()

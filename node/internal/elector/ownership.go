@@ -48,6 +48,11 @@ func (i *instance) updateSettings(e *Elector) {
 		ForeignPeer: slices.ContainsFunc(i.cfg.UnicastPeers,
 			func(p config.Peer) bool { return p.Addr != i.source && e.peers.Members.Name(p.Addr) == "" })}
 	s.Leased = s.Leased && s.Priority != vrrp.PriorityOwner
+	for _, m := range e.peers.Members {
+		if slices.Contains(m.Keeps, s.Name) {
+			s.KeptBy = m.Name
+		}
+	}
 	if i.group != nil {
 		s.Group = i.group.names
 	}

@@ -59,6 +59,8 @@ const (
 	EventClockSkewed EventKind = "clock.skewed"
 	// A director that clusterctl recover dropped from the cluster is still running.
 	EventClusterGivenUp EventKind = "cluster.given-up"
+	// A director runs changes that were made with --local.
+	EventClusterLocal EventKind = "cluster.local"
 	// The upgrade from release 506b534 is waiting for a director.
 	EventClusterUpgrading EventKind = "cluster.upgrading"
 	// A worker applied a configuration.
@@ -81,6 +83,8 @@ const (
 	EventHostRecovered EventKind = "host.recovered"
 	// clusterd reverted changes that another program or a user made on this host.
 	EventHostRepaired EventKind = "host.repaired"
+	// clusterd started after it was killed or its host crashed.
+	EventHostUncleanStop EventKind = "host.unclean-stop"
 	// The IPVS table was changed outside clusterd and has been restored.
 	EventIPVSDrift EventKind = "ipvs.drift"
 	// The IPVS table cannot be read or written.
@@ -123,6 +127,10 @@ const (
 	EventPanicBegun EventKind = "panic.begun"
 	// No failed real server is kept in service by panic_threshold any longer.
 	EventPanicOver EventKind = "panic.over"
+	// A background check of clusterctl doctor found a fault in the path of client traffic.
+	EventPathFinding EventKind = "path.finding"
+	// Probes from this director to a service on another director's VIP are failing.
+	EventPathProbe EventKind = "path.probe"
 	// The cluster port cannot be opened: the host lacks its member address, or the port is in use.
 	EventPortAddress EventKind = "port.address"
 	// The cluster port is flooded with connections that have no member key.

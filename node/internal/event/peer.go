@@ -43,6 +43,8 @@ type Neighbour struct {
 	Generation int64 `json:"generation,omitempty"`
 	// Doubtful says that this director has no majority, so the member list may be out of date.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Keeps lists the instances that it owns with local changes, which this director must not preempt.
+	Keeps []string `json:"keeps,omitempty"`
 	// Deprecated: Mortal is always false. A host answers for its VIPs after its daemon has died.
 	Mortal bool `json:"mortal,omitempty"`
 }

@@ -23,6 +23,7 @@ type ServerOrder struct {
 	By     string    `json:"by"`
 	Why    string    `json:"why,omitempty"`
 	Time   time.Time `json:"time"`
+	Local  bool      `json:"local,omitempty"` // it applies to one director only
 }
 
 // ServerModes maps the values of ServerOrder.Mode to those of the pool.
@@ -97,6 +98,9 @@ func (o *ServerOrder) String() string {
 	text := o.Mode
 	if o.Weight != nil {
 		text = fmt.Sprintf("weight %d", *o.Weight)
+	}
+	if o.Local {
+		text += " (local)"
 	}
 	text += ", by " + o.By
 	if o.Why != "" {

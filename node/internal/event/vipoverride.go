@@ -21,6 +21,12 @@ type VIPOrder struct {
 	Until    time.Time `json:"until,omitzero"` // zero if it does not expire
 	// Relieves names an unreachable master. The director that replaces it creates such an override itself.
 	Relieves string `json:"relieves,omitempty"`
+	// Local marks a drain that is saved on its director, and not in the cluster store.
+	Local bool `json:"local,omitempty"`
+	// Dropped marks the local drain of a director that member By has dropped with "clusterctl recover".
+	Dropped bool `json:"dropped,omitempty"`
+	// Barred makes that drain absolute: the director takes no VIP, even if it hears no owner.
+	Barred bool `json:"barred,omitempty"`
 }
 
 // Drains reports whether the override is a drain.
@@ -49,7 +55,13 @@ func (o VIPOrder) String() string {
 	if o.Relieves != "" {
 		return o.Relieves + " does not answer cluster requests or pings"
 	}
+	if o.Dropped {
+		return "dropped from the cluster by clusterctl recover on " + o.By
+	}
 	text := "drained by " + o.By
+	if o.Local {
+		text = "drained locally by " + o.By
+	}
 	if !o.Drains() {
 		text = fmt.Sprintf("moved to %s by %s", o.Node, o.By)
 	}

@@ -40,6 +40,7 @@ type Settings struct {
 	// ForeignPeer says that a unicast peer is not a director. It may have a better priority, and waits
 	// for missed adverts.
 	ForeignPeer bool
+	KeptBy      string // a member that owns the instance and runs local changes
 }
 
 // Router is the state of the election.

@@ -28,6 +28,9 @@ func Decide(in *Input) Decision {
 	drained := d.Override != nil && d.Override.Drains()
 	if drained {
 		limits.Resign = d.Override.String()
+		if d.Override.Barred {
+			limits.Forbid = limits.Resign
+		}
 	}
 	// With automatic fast takeover a successor is likely after a stall, and it has the newer connections.
 	limits.YieldAfterStall = in.Settings.Auto && in.Settings.DeadInterval > 0
@@ -87,6 +90,8 @@ func (in *Input) noPreempt() string {
 		return "this director's vrrp worker crashed repeatedly"
 	case in.Director.SyncPending: // the master's connections would break
 		return "this director has not finished its initial connection sync"
+	case in.Settings.KeptBy != "": // clients would lose the effect of those changes
+		return in.Settings.KeptBy + " has local changes that this director lacks"
 	}
 	return ""
 }

@@ -128,3 +128,14 @@ func Await(ctx context.Context, cl *api.Client, missing func(*health.Status) str
 }
 
 const pollInterval = 100 * time.Millisecond
+
+// Configuration returns the active generation. With local, the director's local configuration takes
+// precedence.
+func Configuration(ctx context.Context, cl *api.Client, local bool) (api.Generation, error) {
+	if local {
+		if g, err := cl.LocalFiles(ctx); err == nil || api.AsError(err).Code != api.CodeNotFound {
+			return g, err
+		}
+	}
+	return cl.Generation(ctx, 0)
+}

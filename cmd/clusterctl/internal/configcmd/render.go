@@ -123,7 +123,7 @@ func directorOrHost(ctx context.Context, c *cli.Session, node string, files ...i
 func Get(c *cli.Session) *cobra.Command {
 	var n int64
 	var node string
-	var secrets bool
+	var secrets, local bool
 	cmd := &cobra.Command{
 		Use: "get", Short: "print the active configuration, or another generation", Args: console.NoArgs,
 		Long: `Print a pushed configuration as one file, with its includes inlined. An added
@@ -138,7 +138,13 @@ To get a copy for editing, run:
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
-			g, err := cl.Generation(ctx, n)
+			var g api.Generation
+			var err error
+			if n == 0 {
+				g, err = cli.Configuration(ctx, cl, local)
+			} else {
+				g, err = cl.Generation(ctx, n)
+			}
 			if err != nil {
 				return err
 			}
@@ -185,5 +191,7 @@ To get a copy for editing, run:
 	c.CompleteFlag(cmd, "gen", cli.GenerationNumbers)
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&secrets, "show-secrets", false, "print passwords and keys")
+	c.LocalFlag(cmd, &local, "gen")
+	cmd.Flags().Lookup("local").Usage = "print this director's local configuration, if it has one"
 	return cmd
 }

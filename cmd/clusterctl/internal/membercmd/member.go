@@ -123,7 +123,7 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 				}
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if the director owns VIPs")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if the director owns VIPs")
 	return cmd
 }
 

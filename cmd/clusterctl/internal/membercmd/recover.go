@@ -48,7 +48,7 @@ this on both sides and says what to do.`,
 				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
 			})
 		}}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation that the members are permanently lost")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation that the members are permanently lost")
 	cmd.Flags().StringSliceVar(&lost, "lost", nil,
 		"comma-separated `names` of all other members, which are removed")
 	return cmd

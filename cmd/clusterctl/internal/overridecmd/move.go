@@ -31,26 +31,29 @@ type moveFlags struct {
 func (m *moveFlags) add(cmd *cobra.Command) {
 	reasonFlags(cmd, &m.req.Why, `reason for the move, shown by "clusterctl status" and "clusterctl why"`)
 	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "end the override automatically after this time")
-	cmd.Flags().BoolVar(&m.yes, "yes", false, "do not ask for confirmation before VIPs move")
+	cmd.Flags().BoolVarP(&m.yes, "yes", "y", false, "do not ask for confirmation before VIPs move")
+}
+
+// nodeArg requires the name of a director, unless --local implies it.
+func (m *moveFlags) nodeArg(cmd *cobra.Command, args []string) error {
+	if m.req.Local && len(args) == 0 {
+		return nil
+	}
+	return console.OneArg("NODE")(cmd, args)
 }
 
 // reasonFlags adds both spellings of the flag that gives the reason for an override.
 func reasonFlags(cmd *cobra.Command, reason *string, usage string) {
 	cmd.Flags().StringVarP(reason, "message", "m", "", usage)
 	cmd.Flags().StringVar(reason, "why", "", "same as --message")
-}
-
-// acceptYes adds --yes to a command that never asks, so that a script can pass the same flags to a
-// command and to the one that undoes it.
-func acceptYes(cmd *cobra.Command) {
-	cmd.Flags().Bool("yes", false, "has no effect: this command never asks for confirmation")
+	cmd.Flags().Lookup("why").Hidden = true
 }
 
 func Drain(c *cli.Session) *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
 		Use: "drain NODE", Short: "move all VIPs off a director for maintenance",
-		Args: console.OneArg("NODE"), ValidArgsFunction: c.CompleteArg(cli.MemberNames),
+		Args: m.nodeArg, ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `Put a director into maintenance mode. The next director in priority order takes
 over its VIPs. The drained director serves them until then, so they stay
 reachable, and its other functions keep running.
@@ -60,17 +63,21 @@ VIP only if no other director is available. In VRRP terms, it sends priority 0
 when it releases a VIP, and then uses priority 1.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			m.req.Node = args[0]
+			m.req.Node = strings.Join(args, "")
 			return move(cmd.Context(), c, &m, func(until string) string {
-				undo := "clusterctl undrain " + shellescape.Quote(args[0])
-				if until != "" {
-					return fmt.Sprintf("%s is drained until %s; to undo earlier: %s", args[0], until, undo)
+				undo := "clusterctl undrain " + shellescape.Quote(m.req.Node)
+				if m.req.Local {
+					undo += " --local"
 				}
-				return fmt.Sprintf("%s is drained; to undo: %s", args[0], undo)
+				if until != "" {
+					return fmt.Sprintf("%s is drained until %s; to undo earlier: %s", m.req.Node, until, undo)
+				}
+				return fmt.Sprintf("%s is drained; to undo: %s", m.req.Node, undo)
 			})
 		},
 	}
 	m.add(cmd)
+	c.LocalFlag(cmd, &m.req.Local)
 	cmd.Flags().BoolVar(&m.req.Force, "force", false,
 		"drain even if no other director appears able to take over the VIPs")
 	return cmd
@@ -79,17 +86,19 @@ when it releases a VIP, and then uses priority 1.`,
 func Undrain(c *cli.Session) *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
-		Use: "undrain NODE", Short: "return a drained director to service", Args: console.OneArg("NODE"),
+		Use: "undrain NODE", Short: "return a drained director to service", Args: m.nodeArg,
 		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `End maintenance mode and restore the director's configured priorities. The
 director takes a VIP back if it has the highest priority and preemption is
 allowed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			m.req.Node, m.req.Undo = args[0], true
-			return move(cmd.Context(), c, &m, func(string) string { return args[0] + " is no longer drained" })
+			m.req.Node, m.req.Undo = strings.Join(args, ""), true
+			return move(cmd.Context(), c, &m, func(string) string { return m.req.Node + " is no longer drained" })
 		},
 	}
-	acceptYes(cmd)
+	cli.AcceptYes(cmd)
+	reasonFlags(cmd, &m.req.Why, "reason, shown in the log")
+	c.LocalFlag(cmd, &m.req.Local)
 	return cmd
 }
 
@@ -139,6 +148,13 @@ type moveResult struct {
 func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until string) string) error {
 	ctx, cl, done := c.Client(ctx, cli.DefaultTimeout)
 	defer done()
+	if m.req.Local && m.req.Node == "" {
+		own, err := cl.Node(ctx)
+		if err != nil {
+			return err
+		}
+		m.req.Node = own.Name
+	}
 	m.req.By, m.req.DryRun = cli.Author(), true
 	plan, err := cl.Move(ctx, m.req)
 	if err != nil {
@@ -168,7 +184,8 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		return pendingMove(st, answer.Moves, m.req.Instance != "" || m.req.Undo)
 	}
 	late := ""
-	if m.req.Undo { // a preempt_delay may postpone the return for a long time
+	// A preempt_delay may postpone a return for a long time, and a local drain may have no successor yet.
+	if m.req.Undo || m.req.Local {
 		late, err = awaitReturn(ctx, cl, missing)
 	} else {
 		err = cli.Await(ctx, cl, missing)
@@ -202,6 +219,8 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 // showOutcome says whether the VIPs moved. late describes one that has not moved back yet.
 func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string, took time.Duration) {
 	switch {
+	case late != "" && !m.req.Undo:
+		console.Say(w, "no other director has taken over yet: %s\n", console.Clean(late))
 	case late != "":
 		console.Say(w, "not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
 	case sourcenat.List(answer.SourceNAT).Certain():
@@ -277,7 +296,7 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 func pendingMove(st *health.Status, moves []directors.Move, named bool) string {
 	for _, m := range moves {
 		for _, l := range st.VIPs {
-			one := len(l.Owners) == 1 || l.Owner == "" && l.Heard != ""
+			one := len(l.Owners) == 1 || len(l.Owners) == 0 && l.Heard != ""
 			if l.Instance == m.Instance && (!one || l.Owner == m.From || named && l.Owner != m.To) {
 				text := fmt.Sprintf("%s (%s) is on %s", console.Name(m.Instance), l.VIP,
 					cmp.Or(strings.Join(l.Owners, " and "), l.Heard, "no director"))

@@ -1,13 +1,19 @@
 package overridecmd
 
 import (
+	"cmp"
+	"context"
+	"fmt"
 	"io"
+	"net"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/console"
 	nodes "quorate/node"
@@ -23,7 +29,7 @@ until "rs ready" clears it. status shows who set it and why.
 SERVER is an address and port such as 10.0.0.11:80, or 10.0.0.11 for all ports.
 SERVICE is an address and port such as 192.0.2.80:80, or a name shown by status.
 Without SERVICE, the override applies to every service that uses the server.`,
-		Example: "  clusterctl rs drain 192.0.2.81 --why 'kernel update'\n  clusterctl rs ready 192.0.2.81\n  clusterctl rs weight 192.0.2.80:80 192.0.2.81:80 5",
+		Example: "  clusterctl rs drain 192.0.2.81 -m 'kernel update'\n  clusterctl rs ready 192.0.2.81\n  clusterctl rs weight 192.0.2.80:80 192.0.2.81:80 5",
 	}
 	cmd.AddCommand(
 		serverOverrideCmd(c, "drain", "stop new connections; remove the server when idle or after 15 min"),
@@ -35,7 +41,7 @@ Without SERVICE, the override applies to every service that uses the server.`,
 
 func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
 	var why string
-	var yes bool
+	var yes, local bool
 	words := "[SERVICE] SERVER"
 	most := 2
 	if mode == "weight" {
@@ -50,7 +56,7 @@ func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := nodes.ServerOrder{Mode: mode, Why: why, By: cli.Author()}
+			o := nodes.ServerOrder{Mode: mode, Why: why, By: cli.Author(), Local: local}
 			if mode == "weight" {
 				n, err := strconv.Atoi(args[len(args)-1])
 				if err != nil {
@@ -66,7 +72,15 @@ func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
 			// If the preview fails, the override is still set.
-			before, _ := cl.Services(ctx, api.ServicesRequest{ServiceQuery: nodes.ServiceQuery{Match: o.Server}})
+			preview := api.ServicesRequest{ServiceQuery: nodes.ServiceQuery{Match: o.Server}}
+			if local { // do not wait for directors that are down
+				own, err := cl.Node(ctx)
+				if err != nil {
+					return err
+				}
+				preview.Node = own.Name
+			}
+			before, _ := cl.Services(ctx, preview)
 			if before != nil && o.TakesOut() && !yes {
 				if lost := api.LoseQuorum(before.Services, o); len(lost) > 0 {
 					if err := c.Confirm(strings.Join(lost, "; "), "Continue?", "add --yes"); err != nil {
@@ -78,6 +92,7 @@ func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			note := localNote(ctx, cl, o)
 			return c.Print(map[string]any{"servers": covered}, func(w io.Writer) {
 				state := mode
 				if o.Weight != nil {
@@ -89,15 +104,40 @@ func serverOverrideCmd(c *cli.Session, mode, short string) *cobra.Command {
 				for _, s := range covered {
 					console.Say(w, "%s: set to %s\n", s, state)
 				}
+				console.Say(w, "%s", note)
 			})
 		},
 	}
+	c.LocalFlag(cmd, &local)
 	reasonFlags(cmd, &why, "reason, shown by status")
 	if mode == "ready" {
-		acceptYes(cmd)
+		cmd.Aliases = []string{"undrain"}
+		cli.AcceptYes(cmd)
 	} else {
-		cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation, even if a service falls "+
+		cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation, even if a service falls "+
 			"below its quorum of real servers")
 	}
 	return cmd
+}
+
+// localNote returns the lines that remind the user of local overrides for the server of o.
+func localNote(ctx context.Context, cl *api.Client, o nodes.ServerOrder) (note string) {
+	host := func(server string) string {
+		h, _, _ := net.SplitHostPort(server)
+		return cmp.Or(h, server)
+	}
+	same := func(l nodes.ServerOrder) bool { return host(l.Server) == host(o.Server) }
+	if o.Local {
+		if l, _ := cl.Local(ctx); slices.ContainsFunc(l.Servers, same) {
+			return cli.LocalNote + "\n"
+		}
+	} else if st, err := health.Of(ctx, cl); err == nil {
+		for _, n := range st.Nodes {
+			if n.Local != nil && slices.ContainsFunc(n.Local.Servers, same) {
+				note += fmt.Sprintf("! a local override for this server takes precedence on %[1]s; to see it, "+
+					"run on %[1]s: clusterctl local show\n", console.Clean(n.Name))
+			}
+		}
+	}
+	return note
 }

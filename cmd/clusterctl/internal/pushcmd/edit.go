@@ -30,7 +30,7 @@ The exit code is 7 if someone else pushed while you were editing. If the push is
 rejected, your edits remain in the file named in the error message.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
-			g, err := cl.Generation(ctx, 0)
+			g, err := cli.Configuration(ctx, cl, p.local)
 			done()
 			if err != nil {
 				return err
@@ -50,6 +50,11 @@ rejected, your edits remain in the file named in the error message.`,
 			}
 			p.ifRev = g.Number
 			if err := p.pushFile(cmd.Context(), path); err != nil {
+				if p.local {
+					console.Say(c.Err, "your edits are saved in %s; to retry: clusterctl push %s --local\n",
+						path, shellescape.Quote(path))
+					return err
+				}
 				console.Say(c.Err, "your edits are saved in %s; to retry: clusterctl push %s --if-rev %d\n",
 					path, shellescape.Quote(path), g.Number)
 				return err
@@ -58,6 +63,7 @@ rejected, your edits remain in the file named in the error message.`,
 		},
 	}
 	p.addFlags(cmd)
+	p.addLocalFlag(cmd)
 	return cmd
 }
 

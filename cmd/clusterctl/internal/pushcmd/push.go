@@ -32,6 +32,7 @@ type pusher struct {
 	ifRev int64
 	plan  bool
 	yes   bool
+	local bool
 	watch time.Duration
 }
 
@@ -57,7 +58,7 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.StringVar(&p.req.Canary, "canary", "",
 		"run the configuration on director `NAME` alone first, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0, "roll back unless \"clusterctl confirm\" is run within this time")
-	f.BoolVar(&p.yes, "yes", false, "do not ask for confirmation, even if a VIP is removed")
+	f.BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation, even if a VIP is removed")
 	f.StringVar(&p.req.ID, "id", "", "retry the push with this `ID`; if that push was already committed, it is "+
 		"not repeated")
 	// -1 means "not given", which the help should not print as a default.
@@ -104,6 +105,7 @@ discard them with --if-rev.`,
 		},
 	}
 	p.addFlags(cmd)
+	p.addLocalFlag(cmd)
 	return cmd
 }
 
@@ -115,7 +117,7 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	if st.Quorum { // otherwise the push is refused anyway
+	if st.Quorum && !p.local { // otherwise the push is refused anyway
 		if p.req.Base, err = activeNumber(ctx, cl); err != nil {
 			return err
 		}
@@ -142,6 +144,9 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 	p.req.Main, p.req.Files = main, files
 	if err := p.confirmRemovedVIPs(st, read); err != nil {
 		return err
+	}
+	if p.local {
+		return p.pushLocal(ctx, cl)
 	}
 	return p.push(ctx, cl)
 }

@@ -66,7 +66,9 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 			if n.Witness {
 				continue
 			}
-			all++
+			if all++; n.Local != nil && n.Local.Config != nil {
+				continue
+			}
 			if n.State != "unreachable" && n.Generation >= s.Generation && (n.Generation == s.Generation ||
 				n.State == "ready") { // briefly ahead of the director that was asked
 				run++
@@ -84,7 +86,7 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 	console.Say(w, "cluster  %s   %d/%d nodes ready   %s   %s\n", s.Cluster, ready, len(s.Nodes), quorum, gen)
 	if !s.Quorum {
 		console.Say(w, "%s\n", v.paint(health.Degraded,
-			fmt.Sprintf("NO QUORUM: showing the local view of %s; the configuration is read-only", s.From)))
+			fmt.Sprintf("NO QUORUM: showing the local view of %s; changes need --local", s.From)))
 	}
 	v.vips(w, s)
 	takeover.Show(w, takeover.FromStatus(s), v.relative)
@@ -272,6 +274,9 @@ func (v view) nodes(w io.Writer, s *health.Status) {
 		gen := fmt.Sprint(n.Generation)
 		if n.Generation != n.Saved {
 			gen = fmt.Sprintf("%d (saved %d)", n.Generation, n.Saved)
+		}
+		if n.Local != nil && n.Local.Config != nil {
+			gen = "local"
 		}
 		console.Say(tw, "%s\t%s\tM:%d B:%d F:%d\t%s\t%s\t%s%s\n", n.Name, n.State, n.Masters, n.Backups,
 			n.Faults, gen, n.Role, n.Address, version(n.Version))

@@ -2,6 +2,7 @@ package checkworker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"quorate/checker/probe"
@@ -23,8 +24,9 @@ import (
 // changes.
 func (w *worker) serverOverrides() node.ServerOrders {
 	list, err := w.cfg.Generations.Orders()
-	w.report.SetError("administrative overrides for real servers", err)
-	return node.ServerOrders{List: list}
+	local, localErr := w.cfg.Generations.LocalOverrides()
+	w.report.SetError("administrative overrides for real servers", errors.Join(err, localErr))
+	return node.ServerOrders{List: local.ServerOrders(list)}
 }
 
 // Act performs one action.

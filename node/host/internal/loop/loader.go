@@ -90,7 +90,13 @@ func (l *loader) read(r request) (got loaded) {
 	if n, err := l.cfg.Generations.ActiveNumber(); err == nil && n != r.gen {
 		got.gen = n
 	}
-	got.cfg, got.err = l.generation(got.gen)
+	if local, err := l.cfg.Generations.LocalConfig(); err != nil {
+		got.err = err
+	} else if local != nil {
+		got.cfg, got.err = l.cfg.Parse(local.Content)
+	} else {
+		got.cfg, got.err = l.generation(got.gen)
+	}
 	return got
 }
 

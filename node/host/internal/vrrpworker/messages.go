@@ -1,6 +1,7 @@
 package vrrpworker
 
 import (
+	"errors"
 	"slices"
 
 	"quorate/internal/control"
@@ -45,8 +46,9 @@ func (w *worker) Message(m supervisor.Message) {
 // vipOverrides reads the administrative overrides for this director's VIPs.
 func (w *worker) vipOverrides() (node.VIPOrders, error) {
 	list, err := w.cfg.Generations.VIPOrders()
-	return node.VIPOrders{List: slices.DeleteFunc(list,
-		func(o node.VIPOrder) bool { return o.Node != w.cfg.Node || o.Check() != nil })}, err
+	local, localErr := w.cfg.Generations.LocalOverrides()
+	return node.VIPOrders{List: slices.DeleteFunc(local.VIPOrders(list),
+		func(o node.VIPOrder) bool { return o.Node != w.cfg.Node || o.Check() != nil })}, errors.Join(err, localErr)
 }
 
 // readPeers reads the member list. Without it, only adverts that match our own are accepted.
