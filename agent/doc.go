@@ -10,7 +10,7 @@
 //	workers     what the vrrp and checker workers run and report
 //	peers       streams, and what other members publish about themselves
 //	follower    the active generation on disk
-//	overrides   drains, failovers and real server overrides
+//	overrides   drains, failovers, real server overrides and local changes
 //	membership  joins, removals, changes of address and key
 //	auth        connections on the cluster port, callers and roles
 //	httpapi     listeners, request authorisation, audit, dashboard
@@ -40,6 +40,7 @@
 //
 //	membership.rekeying -> localstore.mu -> the store's own locks
 //	follower.stepping   -> follower.mu, workers.mu, the store's own locks
+//	the overrides' locks, except mu -> overrides.mu, follower.mu, workers.mu, notifier.mu, the store's
 //	the store's own locks -> the locks of identity.Trust, inbound.Conns and stream.Streams
 //
 // The last line is membership.SetRoster, which the store calls and which must therefore not use

@@ -28,6 +28,9 @@ import (
 // state directory is unusable. It keeps retrying if the store cannot be opened, the host lacks the
 // cluster address or the port is in use.
 func Run(ctx context.Context, cfg Config) error {
+	if cfg.Standalone != nil {
+		return runStandalone(ctx, cfg)
+	}
 	if err := statedir.CheckFormat(cfg.StateDir); err != nil {
 		return err
 	}
@@ -61,12 +64,8 @@ func Run(ctx context.Context, cfg Config) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.configs.Pushes.Life = ctx
-	// Open counts every entry as saved, so it must precede anything that adds one.
-	if err := s.self.Journal.Open(cfg.StateDir); err != nil {
-		s.self.Log.Warn("cannot load all saved events", "error", err)
-	}
-	var wg, readers sync.WaitGroup
-	readers.Go(func() { s.workers.Run(ctx, s.fromWorker) })
+	var wg sync.WaitGroup
+	finish := s.observe(ctx, &wg)
 	s.peers.SyncMembers()
 	wg.Go(func() { s.keepStoreOpen(ctx) })
 	wg.Go(func() { s.members.Run(ctx) })
@@ -80,17 +79,6 @@ func Run(ctx context.Context, cfg Config) error {
 	if upgrade != nil {
 		wg.Go(func() { s.storeAdmin.CompleteUpgrade(ctx, upgrade) })
 	}
-	if e, ok := supervisor.PredecessorDied("cluster"); ok {
-		e.Time, e.Node = s.self.Now(), id.Name
-		s.self.Journal.Add(e)
-	}
-	// The journal is saved until the workers' last messages are in it.
-	writing, written := context.WithCancel(context.WithoutCancel(ctx))
-	defer written()
-	wg.Go(func() { s.self.Journal.Run(writing, s.monitor.ReportJournal) })
-	if cfg.Watchdog != nil {
-		wg.Go(func() { s.monitor.WatchSupervisor(ctx, cfg.Watchdog.Silent) })
-	}
 
 	stop := s.api.Serve(ctx, &wg, sock, func(accept func(net.Listener)) { s.members.Listen(ctx, tcp, accept) })
 	if err := supervisor.NotifyReady(); err != nil {
@@ -102,11 +90,41 @@ func Run(ctx context.Context, cfg Config) error {
 
 	<-ctx.Done()
 	stop()
-	s.peers.Close()
-	readers.Wait()
-	written()
-	wg.Wait()
+	finish()
 	return nil
+}
+
+// observe starts the loops that watch this host, which need no cluster. After ctx has ended, finish waits
+// for them and for the rest of wg.
+func (s *Server) observe(ctx context.Context, wg *sync.WaitGroup) (finish func()) {
+	// Open counts every entry as saved, so it must precede anything that adds one.
+	if err := s.self.Journal.Open(s.cfg.StateDir); err != nil {
+		s.self.Log.Warn("cannot load all saved events", "error", err)
+	}
+	if e, ok := supervisor.PredecessorDied("cluster"); ok {
+		e.Time, e.Node = s.self.Now(), s.self.Name()
+		s.self.Journal.Add(e)
+	}
+	var readers sync.WaitGroup
+	readers.Go(func() { s.workers.Run(ctx, s.fromWorker) })
+	// The journal is saved until the workers' last messages are in it.
+	writing, written := context.WithCancel(context.WithoutCancel(ctx))
+	wg.Go(func() { s.self.Journal.Run(writing, s.monitor.ReportJournal) })
+	if s.cfg.Watchdog != nil {
+		wg.Go(func() { s.monitor.WatchSupervisor(ctx, s.cfg.Watchdog.Silent) })
+	}
+	if s.cfg.Watchdog != nil && s.cfg.Standalone == nil {
+		wg.Go(func() { s.monitor.WatchStops(ctx) })
+	}
+	if s.cfg.MetricsAddress != "" {
+		wg.Go(func() { s.api.ServeMetrics(ctx, s.cfg.MetricsAddress, s.metrics.Serve) })
+	}
+	return func() {
+		s.peers.Close()
+		readers.Wait()
+		written()
+		wg.Wait()
+	}
 }
 
 func listenControl(cfg Config) (net.Listener, error) {

@@ -60,6 +60,10 @@ type Config struct {
 	Logger   *slog.Logger
 	// Socket is the control socket; nil: it is made in RunDir.
 	Socket *os.File
+	// Standalone is set on a director without a cluster. StateDir then holds only the journal.
+	Standalone *Standalone
+	// MetricsAddress, if set, is where /metrics is also served over HTTP without authentication.
+	MetricsAddress string
 	// Confined: this process is not root, and the other workers are.
 	Confined bool
 	// AsRoot is why this process is root, and what to do about it, in two lines.
@@ -110,10 +114,15 @@ type Server struct {
 
 // newServer reads the identity and builds the components; nothing runs yet.
 func newServer(cfg Config) (*Server, error) {
-	self, err := local.Open(cfg.StateDir, cfg.Logger, cfg.Now)
+	load := identity.LoadIdentity
+	if cfg.Standalone != nil {
+		load = cfg.Standalone.identity
+	}
+	id, err := load(cfg.StateDir)
 	if err != nil {
 		return nil, err
 	}
+	self := local.New(id, cfg.Logger, cfg.Now)
 	store, err := localstore.New(self, cfg.Storage, cfg.OpenPatience)
 	if err != nil {
 		return nil, err
@@ -164,7 +173,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.configs.Pushes = &push.Director{Fleet: s.fleet, Renderer: renderer, Log: self.Log, Check: s.configs.Check,
 		Follow: s.follower.Step, Store: func() (cluster.Store, error) { return store.Get() }}
 	s.configs.Pushes.Open(self.Dir)
-	s.api.SetRoutes(s.routes())
+	s.api.SetRoutes(s.restrict(s.routes()))
 	if cfg.built != nil {
 		cfg.built(s)
 	}
@@ -183,9 +192,13 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	s.workers.Describe(&st)
 	st.Generation = s.follower.Status()
 	s.store.Describe(&st)
+	if a := s.cfg.Standalone; a != nil { // it is its own majority, so monitoring sees no lost quorum
+		st.Standalone, st.StoreError, st.Store.HasQuorum, st.Store.Leader = a.File, "", true, id.ID
+	}
 	s.overrides.Describe(&st)
 	st.StaleKeys = s.self.Trust.StaleKeys(st.Store.Members)
-	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(st.Time), st.Conditions)
+	st.Conditions = slices.Concat(s.self.Conditions(), s.gate.Callers.Conditions(st.Time), st.Conditions,
+		s.monitor.Remarks())
 	st.Missing = api.MissingOf(st.Conditions)
 	return st
 }

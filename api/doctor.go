@@ -90,7 +90,8 @@ func AddConditions(r *doctor.Report, list []node.Condition) {
 			slices.ContainsFunc(r.Findings, func(o doctor.Finding) bool { return o.Check == "other-vrrp" }) {
 			continue
 		}
-		if slices.Contains(r.Findings, f) { // both workers say so
+		// Both workers may report the same, and the report has fresh versions of the background findings.
+		if slices.Contains(r.Findings, f) || c.Kind == node.EventPathFinding {
 			continue
 		}
 		r.Findings = append(r.Findings, f)

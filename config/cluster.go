@@ -44,6 +44,10 @@ type Cluster struct {
 	// mail: once per cluster, or MailEach; once
 	Mail     Value[string]
 	Webhooks []Webhook
+	// PathChecks is path_checks: probe the virtual servers, and run doctor's data-path checks; on.
+	PathChecks Value[bool]
+	// Probes are the services that vip_probe lines name.
+	Probes []Value[netip.AddrPort]
 }
 
 // ForInstances is a line of the block cluster: a value, and the vrrp_instance blocks that it is
@@ -153,6 +157,48 @@ func clusterRules() []rule {
 		{block: G, keyword: "mail", args: 1,
 			set: choice(func(d *decoder) *Value[string] { return &d.cfg.Cluster.Mail }, "once", MailEach)},
 		webhookRule(G),
+		{block: G, keyword: "path_checks", args: 1,
+			set: boolean(func(d *decoder) *Value[bool] { return &d.cfg.Cluster.PathChecks })},
+		{block: G, keyword: "vip_probe", args: 2, set: addProbe},
+	}
+}
+
+// ChecksPath reports whether the directors watch the data path of the virtual servers.
+func (c *Cluster) ChecksPath() bool { return c.PathChecks.V || !c.PathChecks.Set }
+
+func addProbe(d *decoder, s *syntax.Stmt) {
+	vip, ok := d.arg(s, 1, "IP address")
+	if !ok {
+		return
+	}
+	addr, ok := d.ip(vip, s.Keyword())
+	if !ok {
+		return
+	}
+	if w, ok := d.arg(s, 2, "port"); ok {
+		if port, ok := d.port(w, s.Keyword(), 1); ok {
+			d.cfg.Cluster.Probes = append(d.cfg.Cluster.Probes,
+				Value[netip.AddrPort]{V: netip.AddrPortFrom(addr, uint16(port)), Set: true, Pos: vip.Pos})
+		}
+	}
+}
+
+// checkProbes warns of vip_probe lines whose address is not a VIP.
+func (d *decoder) checkProbes() {
+	if len(d.cfg.Cluster.Probes) == 0 {
+		return
+	}
+	vips := map[netip.Addr]bool{}
+	for _, i := range d.cfg.Instances {
+		for _, a := range i.Addresses() {
+			vips[a.Prefix.Addr()] = true
+		}
+	}
+	for _, p := range d.cfg.Cluster.Probes {
+		if !vips[p.V.Addr()] {
+			d.Warnf(p.Pos, "ignored", "vip_probe", "write an address from a virtual_ipaddress block",
+				"vip_probe has no effect, because %v is not a VIP of any vrrp_instance", p.V.Addr())
+		}
 	}
 }
 
@@ -207,6 +253,7 @@ func (d *decoder) checkCluster() {
 		d.checkRepeated(list)
 	}
 	d.checkLeases()
+	d.checkProbes()
 	for _, l := range k.WithoutQuorum {
 		if !slices.ContainsFunc(d.cfg.Instances, func(i *Instance) bool {
 			return k.Leases(i.Name) && (len(l.Names) == 0 || slices.Contains(l.Names, i.Name))

@@ -182,7 +182,7 @@ func (d *desk) must(s manual.Step) {
 }
 
 // looks are commands that change nothing: what they show may take a moment.
-var looks = regexp.MustCompile(`^clusterctl (status|services|conn|show|why|events|history|member list|probe|audit|vrid list)\b`)
+var looks = regexp.MustCompile(`^clusterctl (status|services|conn|sync status|why|events|history|member list|probe|audit|vrid list)\b`)
 
 // until runs a command, if it only looks until it shows what the page has.
 func (d *desk) until(s manual.Step) []string {

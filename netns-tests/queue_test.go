@@ -51,9 +51,10 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-incidents.md": 45, "TestAlertsOfLargePoolAndSplitBrain": 40, "TestEtcdIsGone": 40,
 	"TestMajorityLost": 40, "TestOneOwnerByLease": 40, "TestManual/docs-operate.md": 40,
 	"TestManual/docs-zh-operate.md": 40, "TestManual/docs-examples-nginx-vip.md": 40,
-	"TestManual/docs-examples-postgres.md": 40,
+	"TestManual/docs-examples-postgres.md": 40, "TestDroppedDirectorReturns": 45, "TestVIPProbe": 45,
+	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40,
 
-	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
+	"TestFromOneHostToThree": 90, "TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
 	"TestManualWithIPVS/docs-quickstart.md": 45, "TestManualWithIPVS/docs-ipvs.md": 40,
 	"TestDifferentialOnIPVS/ipvs/power-loss/450ms": 40, "TestConnectionsSurvive": 35,
 	// It takes 50 s, but counts lost connections, and should start after the labs in namespaces.

@@ -12,6 +12,7 @@ import (
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/cluster/rollout"
+	"quorate/config"
 	"quorate/internal/pulse"
 	"quorate/node"
 )
@@ -32,6 +33,7 @@ func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 		found := newProblems(p.Fleet.Self().Name, p.before, p.after)
 		if done.Base == 0 && (p.req.Watch == nil || *p.req.Watch > 0) {
 			found = p.foreignRouters(ctx)
+			p.awaitElection(ctx)
 		}
 		for _, x := range found {
 			p.emit(api.PushEvent{Step: "found", Detail: x, Generation: p.gen.Number})
@@ -101,6 +103,26 @@ func (p *push) foreignRouters(ctx context.Context) []string {
 	}))
 }
 
+// awaitElection waits until each instance of the first generation has an owner, if any director can become
+// one. Later pushes wait for that while they watch for regressions.
+func (p *push) awaitElection(ctx context.Context) {
+	var limit time.Duration
+	for _, c := range p.configs {
+		settle, _, _ := node.CompareVRRP(&config.Config{}, c)
+		limit = max(limit, settle)
+	}
+	electing := func(v health.VIPLine) bool {
+		return len(v.Owners) == 0 && (v.Heard == "" || !v.OfStranger()) && v.Beside == "" &&
+			slices.ContainsFunc(v.Next, func(c health.Candidate) bool { return c.State == "BACKUP" || c.State == "INIT" })
+	}
+	for end := time.Now().Add(min(limit, p.req.Wait)); time.Now().Before(end); {
+		st := health.Merge(p.Fleet.Self().Name, p.Fleet.Reports(ctx), p.Fleet.Now())
+		if !slices.ContainsFunc(st.VIPs, electing) || !pulse.Sleep(ctx, 200*time.Millisecond) {
+			return
+		}
+	}
+}
+
 // newProblems are those that clusterctl status has named only since the push. They were no reason
 // to take it back.
 func newProblems(self string, before, after []health.Report) []string {
@@ -119,7 +141,9 @@ func newProblems(self string, before, after []health.Report) []string {
 	for _, x := range problems(self, before) {
 		old[words(x.Text)] = true
 	}
-	return foundLines(slices.DeleteFunc(problems(self, after), func(x health.Problem) bool { return old[words(x.Text)] }))
+	return foundLines(slices.DeleteFunc(problems(self, after), func(x health.Problem) bool {
+		return old[words(x.Text)] || x.Kind == node.EventClusterLocal // its text follows the generation
+	}))
 }
 
 // problems returns what clusterctl status on self would report, without the remarks.

@@ -20,7 +20,7 @@ var elsewhere = []node.EventKind{node.EventVRRPClaimed, node.EventVRRPConflict, 
 	node.EventPortRemoved, node.EventPortRekeyed, node.EventPortImpostor, node.EventPortUnknown,
 	node.EventPortStranger,
 	node.EventPortFlood, node.EventCheckRestless, node.EventCheckFlapping, node.EventClusterGivenUp,
-	node.EventClusterUpgrading}
+	node.EventClusterUpgrading, node.EventPathProbe}
 
 // consequences are conditions that may follow from others.
 var consequences = []node.EventKind{node.EventVRRPClaimed, node.EventVRRPConflict}
@@ -100,6 +100,8 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			case c.Kind == node.EventVRRPClaimed && (better[c.MAC] || alone && name != "" || cutOff[name]):
 				// that one may well be the owner, or was
 				continue
+			case c.Kind == node.EventVRRPOtherList && s.localConfigOn() != "": // that is the cause
+				continue
 			case outdated(c, r, names, reports):
 				continue
 			}
@@ -144,6 +146,9 @@ func (f finding) words() (subject, text, todo string) {
 	subject, text, todo = on, on+": "+f.Text, f.Todo
 	if f.Subject != "" && f.Kind != node.EventLinkLoss {
 		subject, text = f.Subject, fmt.Sprintf("%s on %s: %s", f.Subject, on, f.Text)
+	}
+	if f.Kind == node.EventPathProbe {
+		text = fmt.Sprintf("%s: %s (tested from %s)", f.Subject, f.Text, on)
 	}
 	if f.Kind == node.EventVRRPUnheard {
 		text += " (since " + f.Since.UTC().Format("15:04:05 UTC") + ")"

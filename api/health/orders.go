@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"net"
 	"slices"
 
 	"al.essio.dev/pkg/shellescape"
@@ -100,4 +101,27 @@ func (s *Status) barredBy() string {
 		}
 	}
 	return ""
+}
+
+// localConfigOn returns a director that runs a local configuration, or "".
+func (s *Status) localConfigOn() string {
+	for _, n := range s.Nodes {
+		if n.Local != nil && n.Local.Config != nil {
+			return n.Name
+		}
+	}
+	return ""
+}
+
+// readyCommand returns the command that ends the override of a real server on a director.
+func (s *Status) readyCommand(director, server string) string {
+	command := "clusterctl rs ready " + shellescape.Quote(server)
+	host, _, _ := net.SplitHostPort(server)
+	for _, n := range s.Nodes {
+		if n.Name == director && n.Local != nil && slices.ContainsFunc(n.Local.Servers,
+			func(o node.ServerOrder) bool { return o.Server == server || o.Server == host }) {
+			return command + " --local (on " + director + ")"
+		}
+	}
+	return command
 }

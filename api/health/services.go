@@ -134,13 +134,13 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 			out = append(out, rs.Server+" ("+why+")")
 		case byOrder && rs.Taken:
 			out = append(out, rs.Server+" ("+rs.Order+")")
-			todo = "clusterctl rs ready " + shellescape.Quote(rs.Server)
+			todo = s.readyCommand(sv.On, rs.Server)
 			continue
 		}
 		if rs.Order != "" {
 			s.note(Healthy, sv.Service, fmt.Sprintf("%s: %s has an override (%s)", sv.Service, rs.Server,
 				rs.Order),
-				"to return it to service: clusterctl rs ready "+shellescape.Quote(rs.Server))
+				"to return it to service: "+s.readyCommand(sv.On, rs.Server))
 		}
 	}
 	if sv.Up == sv.Total && !sv.Lost {

@@ -189,10 +189,12 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	s.mergeHomeless(reports)
 	s.mergeServices(reports)
 	s.mergeClocks(reports)
-	if s.Generation == 0 && !s.removed {
+	if s.Generation == 0 && !s.removed && s.Standalone == "" {
 		s.note(Healthy, s.Cluster, "no configuration has been pushed yet", "clusterctl push keepalived.conf")
 	}
-	s.mergeTolerance(reports)
+	if s.Standalone == "" {
+		s.mergeTolerance(reports)
+	}
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int {
 		return cmp.Compare(b.Verdict.rank(), a.Verdict.rank())
 	})
@@ -212,7 +214,7 @@ func (s *Status) chooseView(reports []Report) cluster.Status {
 			continue
 		}
 		if r.Member.Name == s.From {
-			s.Cluster = r.Status.Cluster.Name
+			s.Cluster, s.Standalone = r.Status.Cluster.Name, r.Status.Standalone
 			s.Generation = r.Status.Generation.Saved
 			if e := r.Status.Store.Etcd; e != nil {
 				s.Etcd, s.etcdError = strings.Join(e.Endpoints, ", "), e.Error
@@ -374,6 +376,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	n := NodeLine{Name: r.Member.Name, Address: r.Member.Address, State: "ready", Role: "follower",
 		Sources: r.Sources}
 	switch {
+	case s.Standalone != "":
+		n.Role = "standalone"
 	case r.Member.Learner:
 		n.Role = "learner"
 	case r.Member.ID == own.Leader && s.Quorum:
@@ -434,7 +438,12 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	n.Generation = st.Generation.Saved
 	for _, w := range st.Workers {
 		n.Generation = min(n.Generation, w.Applied)
-		if text, todo := wrongWith(w, n.Name, st.Version, reports); text != "" {
+		text, todo := wrongWith(w, n.Name, st.Version, reports)
+		if s.Standalone != "" && w.Alive && w.Error != "" {
+			text = "the last reload failed, so the previous configuration still runs: " + w.Error
+			todo = "fix the file and reload clusterd"
+		}
+		if text != "" && text != n.Error {
 			bad(text, todo)
 		}
 	}

@@ -47,7 +47,9 @@ func (s *Status) mergeVIPs(reports []Report) {
 	}
 	for _, name := range names {
 		line := vipLine(name, claims[name], reports)
-		line.Unseen = len(line.Owners) == 0 && silent > 0 && s.ownFault(reports) != ""
+		line.Peer = line.Peer || s.Standalone != "" && line.OfStranger()
+		line.Unseen = len(line.Owners) == 0 && silent > 0 && s.ownFault(reports) != "" ||
+			s.Standalone != "" && claims[name][0].in.State == "FAULT"
 		if s.barredBy() != "" && len(line.Owners) == 0 { // the VIPs belong to the recovered cluster
 			line.Unseen = line.Heard == ""
 		} else {
@@ -84,10 +86,8 @@ func (s *Status) outdatedOwner(l VIPLine, reports []Report) string {
 	if m, by := givenUpAt(l.Heard, reports); by != nil {
 		return "run systemctl stop clusterd on " + api.Former(m) + ", which was dropped from the cluster"
 	}
-	for _, n := range s.Nodes {
-		if n.Local != nil && n.Local.Config != nil {
-			return "on " + n.Name + ": clusterctl local adopt, or clusterctl local discard"
-		}
+	if name := s.localConfigOn(); name != "" {
+		return "on " + name + ": clusterctl local adopt, or clusterctl local discard"
 	}
 	if s.Standalone != "" {
 		return "use the same virtual_ipaddress block on " + l.Heard
@@ -358,6 +358,7 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 	}
 	mute := muteOf(cs, reports)
 	switch {
+	case s.Standalone != "": // any router of the group may own it, and may drop pings (no_accept)
 	case len(mute) > 0 && l.Peer:
 		s.note(Critical, l.Instance, fmt.Sprintf("%s: peer %s owns %s, but pings to the VIP get no reply",
 			l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
@@ -426,6 +427,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		// It sees nobody because of that: the others have most likely taken over.
 		s.note(Degraded, l.Instance, fmt.Sprintf("%s: %s cannot determine the owner (%s)", l.Instance, s.From,
 			s.ownFault(reports)), s.ownRemedy(reports))
+	case s.Standalone != "" && len(unfit) > 0: // see judgeCandidate; in FAULT it cannot tell who else owns the VIP
 	case silent > 0:
 		todo := "check the unreachable members"
 		if len(unfit) > 0 {

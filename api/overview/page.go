@@ -175,7 +175,7 @@ func (p *Page) summary(s *health.Status) string {
 		say = append(say, "a push is in progress")
 	}
 	if !s.Quorum {
-		say = append(say, "no cluster quorum: the configuration is read-only")
+		say = append(say, "no cluster quorum: changes need --local")
 	}
 	if len(s.VIPs)+s.Counts.All == 0 && s.Generation == 0 {
 		say = append(say, "no configuration has been pushed yet")

@@ -16,9 +16,13 @@ import (
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "--worker=cluster" { // started by clusterd
-		daemon.Main(func(ctx context.Context, stateDir, runDir string, log *slog.Logger) error {
-			return agent.RunWorker(ctx, agent.Config{StateDir: stateDir, RunDir: runDir,
-				Version: buildinfo.Version, Logger: log})
+		daemon.Main(func(ctx context.Context, o daemon.ClusterOptions, log *slog.Logger) error {
+			cfg := agent.Config{StateDir: o.StateDir, RunDir: o.RunDir, MetricsAddress: o.MetricsAddress,
+				Version: buildinfo.Version, Logger: log}
+			if o.File != "" {
+				cfg.Standalone = &agent.Standalone{Name: o.Name, File: o.File}
+			}
+			return agent.RunWorker(ctx, cfg)
 		})
 		return
 	}

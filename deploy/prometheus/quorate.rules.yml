@@ -120,7 +120,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is behind on connection sync"
           description: "The missing connections would break if this director took over now."
-          runbook: "clusterctl show sync shows how far behind it is."
+          runbook: "clusterctl sync status shows how far behind it is."
 
       # The cluster
       - alert: QuorateNoQuorum

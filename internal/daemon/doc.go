@@ -5,7 +5,7 @@
 //	clusterd -t -f FILE          test the file, exit 0, 4 or 5 as keepalived
 //
 // The process started by hand is a small parent (host.Watch). It runs itself again as the workers
-// vrrp and checker. In a cluster the third worker is a process of clusterctl: with the store's
+// vrrp and checker. The third worker is a process of clusterctl: with the store's
 // libraries, which that program has anyway, each of the others would take 5 MB more and twice as
 // long to start.
 //

@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -52,6 +53,8 @@ type settings struct {
 	namespace string // -s: instead of net_namespace
 	worker    string // hidden: which worker this process is
 	scripts   string // the socket of serveScripts
+	metrics   string // --metrics-address
+	converted bool   // see followConversion
 	test      bool
 	upgrade   bool
 	dontFork  bool
@@ -66,8 +69,14 @@ type settings struct {
 	likeKeepalived
 }
 
-// Cluster is the cluster worker of a member. It runs until ctx ends.
-type Cluster func(ctx context.Context, stateDir, runDir string, log *slog.Logger) error
+// Cluster is the cluster worker. It runs until ctx ends.
+type Cluster func(ctx context.Context, o ClusterOptions, log *slog.Logger) error
+
+// ClusterOptions are the settings of the cluster worker.
+type ClusterOptions struct {
+	StateDir, RunDir, MetricsAddress string
+	Name, File                       string // set only on a standalone director
+}
 
 // Main is the whole program. Only the one that runs the cluster worker has it.
 func Main(cluster Cluster) {
@@ -137,6 +146,8 @@ By default it runs as a cluster member and gets its configuration from
 		"`path` of the directory for the key, the store and saved generations")
 	f.StringVar(&s.runDir, "run-dir", "/run/quorate",
 		"`path` of the directory for the control socket and the PID file")
+	f.StringVar(&s.metrics, "metrics-address", "",
+		"serve /metrics on `[IP]:PORT`, over HTTP without authentication")
 	f.BoolVar(&s.upgrade, "upgrade", false,
 		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
@@ -176,6 +187,10 @@ func run(cmd *cobra.Command, s *settings) error {
 		s.file = cmp.Or(s.file, defaultFile)
 		return test(s)
 	}
+	if err := s.checkMetricsAddress(); err != nil {
+		return err
+	}
+	s.followConversion(log)
 	upgraded := supervisor.Upgraded()
 	if s.file != "" && !upgraded {
 		if err := s.readable(); err != nil {
@@ -280,6 +295,9 @@ func (s *settings) fork() error {
 func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) error {
 	runtime.GOMAXPROCS(1) // a second processor would only be woken to find no work
 	args := os.Args[1:]
+	if s.converted {
+		args = append(slices.Clone(args), "--use-file=", "--config-id=")
+	}
 	cfg := supervisor.WatchConfig{Standalone: s.file != "", Upgraded: upgraded, DontRespawn: s.dontRespawn,
 		Logger: log}
 	cfg.Binary, _ = os.Executable() // unknown: an upgrade is refused
@@ -311,6 +329,12 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go c.keep(ctx)
+	} else if w, err := s.standaloneAPI(args); err != nil {
+		log.Warn("Cannot open the control socket, so clusterctl is unavailable", "error", err)
+	} else {
+		cfg.Workers = append(cfg.Workers, w)
+	}
+	if cfg.Workers[len(cfg.Workers)-1].Name == "cluster" {
 		defer func() { _ = os.Remove(filepath.Join(s.runDir, "ctl.sock")) }()
 		for _, w := range cfg.Workers[:len(cfg.Workers)-1] {
 			cfg.Pairs = append(cfg.Pairs, [2]string{w.Name, "cluster"})

@@ -43,7 +43,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	ctx, reload := signals(ctx)
 	log = log.With("process", s.worker)
 	if s.worker == "cluster" && s.cluster != nil {
-		return s.cluster(ctx, s.stateDir, s.runDir, log)
+		return s.runCluster(ctx, log)
 	}
 	processors := min(2, runtime.GOMAXPROCS(0)) // one goroutine decides; more would only pass work around
 	runtime.GOMAXPROCS(processors)
@@ -72,12 +72,12 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	if once || s.worker == standIn || s.worker == "checker" && !s.checkOnly {
 		findings = quiet
 	}
-	kept := conffile.Kept{Path: s.keptConfig(s.worker), First: supervisor.Inherits()}
+	kept := conffile.Kept{Path: conffile.KeptPath(s.runDir, s.worker), First: supervisor.Inherits()}
 	if once {
 		kept = conffile.Kept{}
 	}
 	if s.worker == shutdownScript || s.worker == release { // as what ran until now says
-		kept = conffile.Kept{Path: s.keptConfig("vrrp"), First: supervisor.InheritAll}
+		kept = conffile.Kept{Path: conffile.KeptPath(s.runDir, "vrrp"), First: supervisor.InheritAll}
 	}
 	opt := config.Options{ConfigID: name, NoServices: s.worker != "checker", ShareChecks: true}
 	load := conffile.Load(s.file, opt, kept, said, findings)
@@ -129,7 +129,7 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	case "vrrp":
 		err = host.RunVRRP(ctx, host.VRRPConfig{Node: name, Load: load, Conn: conn, Generations: gens,
 			RunDir: s.runDir, Logger: log, Reload: reload, Dump: dumps(ctx), Show: s.dump,
-			Forced: s.namespace != "", Keep: s.keepVRRP,
+			Forced: s.namespace != "", Keep: s.keepVRRP, Alone: s.file != "",
 			OpenIPVS: netns.OpenIPVS(table), GCPercent: 100, Procs: procs.New()})
 	case "checker":
 		runtime.GOMAXPROCS(1) // to pass checks from processor to processor costs a fifth of them
@@ -145,11 +145,6 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		return &exitError{exitConfig, err} // the parent stops too: nothing will repair the file
 	}
 	return err
-}
-
-// keptConfig is where a standalone worker notes what it runs.
-func (s *settings) keptConfig(worker string) string {
-	return filepath.Join(s.runDir, worker+"-config.json")
 }
 
 func (s *settings) generations() string { return filepath.Join(s.stateDir, "generations") }

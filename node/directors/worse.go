@@ -211,7 +211,8 @@ func (h Health) worse(now Health, n int64) (out []string) {
 		out = append(out, fmt.Sprintf("%d changed health checks are failing", more))
 	}
 	for _, c := range now.Conditions {
-		if c.Critical && !slices.ContainsFunc(h.Conditions,
+		// Probes only report: a rollback could move a VIP.
+		if c.Critical && c.Kind != node.EventPathProbe && !slices.ContainsFunc(h.Conditions,
 			func(o node.Condition) bool { return o.Kind == c.Kind && o.Subject == c.Subject }) {
 			out = append(out, strings.TrimPrefix(c.Subject+": "+c.Text, ": "))
 		}

@@ -84,6 +84,8 @@ type patient struct {
 	rules *firewall.Ruleset
 	check *Check
 	found []Finding
+
+	background bool // see DataPath
 }
 
 // Judge finds what is wrong with a host for what it has to do.

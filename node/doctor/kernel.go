@@ -143,6 +143,10 @@ const stuckLeast = 3
 
 func (p *patient) checkStuck() {
 	for _, s := range p.Stuck {
+		if p.background {
+			p.reportUnanswered(s)
+			continue
+		}
 		h, open := Critical, "none is established"
 		if s.Open > 0 { // clients that were there before may still be trying
 			h, open = Warning, fmt.Sprintf("%d are established", s.Open)

@@ -34,7 +34,7 @@ type CheckerConfig struct {
 	// BFD makes this worker run the BFD sessions, because there is no vrrp worker.
 	BFD bool
 
-	// Alone makes this worker answer clusterctl, because there is no cluster worker.
+	// Alone marks a standalone director. Without a Conn, this worker serves the control socket itself.
 	Alone bool
 
 	// OpenIPVS opens the kernel's table; nil: kernel.Open.
@@ -49,7 +49,7 @@ func RunChecker(ctx context.Context, cfg CheckerConfig) error {
 	c := loop.Config{Name: "checker", Node: cfg.Node, Log: cfg.Logger, Load: cfg.Load, Reload: cfg.Reload,
 		Parse: cfg.Generations.Parser(config.Options{ConfigID: cfg.Node, ShareChecks: true}),
 		Conn:  cfg.Conn, Generations: cfg.Generations, RunDir: cfg.RunDir, OpenIPVS: cfg.OpenIPVS,
-		Forced: cfg.Forced, Keep: cfg.Keep, GCPercent: cfg.GCPercent}
+		Forced: cfg.Forced, Keep: cfg.Keep, GCPercent: cfg.GCPercent, Standalone: cfg.Alone}
 	flush := prepare(&c)
 	defer flush()
 	return checkworker.Run(ctx, checkworker.Config{Config: c, BFD: cfg.BFD, Alone: cfg.Alone,

@@ -24,7 +24,7 @@ type VRRPConfig struct {
 	// each Reload. If it returns both a configuration and an error, such as a
 	// *generations.FallbackError, the error is reported and the configuration runs.
 	Load        func() (*config.Config, int64, error)
-	Conn        *supervisor.Conn // to the cluster worker; nil when standalone
+	Conn        *supervisor.Conn // to the cluster worker; may be nil when standalone
 	Generations *generations.Dir // the stored generations; nil when standalone
 	// RunDir holds the checkpoint from which the next worker adopts the VIPs after a crash. Empty
 	// disables the checkpoint.
@@ -35,6 +35,8 @@ type VRRPConfig struct {
 	Show   bool                   // log the running configuration at startup (-d)
 	// Forced means that the command line selected the network namespace, so net_namespace is ignored.
 	Forced bool
+	// Alone marks a standalone director. If there is a Conn, it serves only for status and queries.
+	Alone bool
 	// Keep leaves the kernel state in place at shutdown, for the next worker.
 	Keep bool
 	// OpenIPVS opens the kernel's table for lvs_sync_daemon; nil: kernel.Open.
@@ -51,7 +53,7 @@ func RunVRRP(ctx context.Context, cfg VRRPConfig) error {
 	c := loop.Config{Name: "vrrp", Node: cfg.Node, Log: cfg.Logger, Load: cfg.Load, Reload: cfg.Reload,
 		Parse: cfg.Generations.Parser(config.Options{ConfigID: cfg.Node, NoServices: true}),
 		Conn:  cfg.Conn, Generations: cfg.Generations, RunDir: cfg.RunDir, OpenIPVS: cfg.OpenIPVS,
-		Forced: cfg.Forced, Keep: cfg.Keep, GCPercent: cfg.GCPercent, Procs: cfg.Procs}
+		Forced: cfg.Forced, Keep: cfg.Keep, GCPercent: cfg.GCPercent, Procs: cfg.Procs, Standalone: cfg.Alone}
 	flush := prepare(&c)
 	defer flush()
 	return vrrpworker.Run(ctx, vrrpworker.Config{Config: c, Dump: cfg.Dump, Show: cfg.Show})

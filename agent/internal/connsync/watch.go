@@ -33,7 +33,7 @@ func (s *Service) Watch(ctx context.Context) {
 		if behind && was {
 			c.Text = "some synced connections are missing from this director's IPVS table; those " +
 				"connections would break if this director took over"
-			c.Todo = "clusterctl show sync"
+			c.Todo = "clusterctl sync status"
 		}
 		s.self.SetCondition(c, "connection sync")
 		if buckets == 0 && now.Conns > 0 {

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -35,6 +36,10 @@ func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 	if n := own.Generation.Saved; n > 0 {
 		r.For = fmt.Sprintf("generation %d", n)
 	}
+	if own.Local != nil && own.Local.Config != nil {
+		r.For = "its local configuration"
+	}
+	r.For = cmp.Or(own.Standalone, r.For)
 	api.AddConditions(&r, own.Conditions)
 	return r, nil
 }

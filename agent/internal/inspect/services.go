@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strconv"
@@ -149,4 +150,16 @@ func (s *Service) HandleTargets(r *http.Request) (any, error) {
 	}
 	return nil, api.Errorf(api.CodeNotFound, "%s does not exist; the available files are %s and %s",
 		r.URL.Path, identity.TargetsFile, identity.KnownFile)
+}
+
+// HandleQuestion passes a query to the checker worker of a standalone director.
+func (s *Service) HandleQuestion(r *http.Request, q supervisor.Question) (any, error) {
+	if err := q.Check(); err != nil || !q.ForChecker() {
+		return nil, api.Errorf(api.CodeUsage, "the request must contain exactly one valid query")
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), connsTimeout)
+	defer cancel()
+	var answer json.RawMessage
+	err := s.Workers.Ask(ctx, workers.Checker, q, &answer)
+	return answer, err
 }

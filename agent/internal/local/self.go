@@ -37,12 +37,9 @@ type Self struct {
 	conditions []node.Condition // at most one of each kind
 }
 
-// Open reads the identity from a state directory. A nil log discards, and a nil now is time.Now.
-func Open(dir string, log *slog.Logger, now func() time.Time) (*Self, error) {
-	id, err := identity.LoadIdentity(dir)
-	if err != nil {
-		return nil, err
-	}
+// New returns the director with this identity. A nil log discards, and a nil now is time.Now.
+func New(id *identity.Identity, log *slog.Logger, now func() time.Time) *Self {
+	dir := id.Dir
 	if now == nil {
 		now = time.Now
 	}
@@ -50,7 +47,7 @@ func Open(dir string, log *slog.Logger, now func() time.Time) (*Self, error) {
 		Trust: identity.NewTrust(id), Journal: journal.New(id.Name, now),
 		Gens: &generations.Dir{Path: GenerationsDir(dir), Policy: statedir.Policy(dir)}}
 	s.id.Store(id)
-	return s, nil
+	return s
 }
 
 // GenerationsDir is where a state directory keeps the saved generations.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,8 @@ import (
 type Monitor struct {
 	Self  *local.Self
 	Store *localstore.Manager
+
+	unclean atomic.Pointer[node.Entry] // the last unclean stop
 }
 
 const (

@@ -178,6 +178,17 @@ func (s *Set) Apply() {
 	}
 }
 
+// AwaitReports waits until each worker has sent a status, but not for one that is hung.
+func (s *Set) AwaitReports(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, aliveFor)
+	defer cancel()
+	for missing := true; missing && pulse.Sleep(ctx, 10*time.Millisecond); {
+		s.mu.Lock()
+		missing = slices.ContainsFunc(s.all, func(w *worker) bool { return !w.reported })
+		s.mu.Unlock()
+	}
+}
+
 // reloadTimeout is ample for parsing the largest configuration.
 const reloadTimeout = 20 * time.Second
 
@@ -192,7 +203,7 @@ func (s *Set) Reload(ctx context.Context) error {
 	}
 	for _, w := range s.all {
 		before, st := state(w)
-		if s.apply(w); !st.Alive { // its successor reads the disk
+		if s.sendApply(w, true); !st.Alive { // its successor reads the disk
 			continue
 		}
 		for acks := before; acks == before; acks, st = state(w) {
@@ -207,12 +218,15 @@ func (s *Set) Reload(ctx context.Context) error {
 	return nil
 }
 
-func (s *Set) apply(w *worker) {
+func (s *Set) apply(w *worker) { s.sendApply(w, false) }
+
+// sendApply does nothing before the first generation, unless force is set.
+func (s *Set) sendApply(w *worker, force bool) {
 	s.mu.Lock()
 	n := s.generation
 	w.asked = s.self.Now()
 	s.mu.Unlock()
-	if n == 0 {
+	if n == 0 && !force {
 		return
 	}
 	if err := w.conn.Send(supervisor.Message{Kind: supervisor.KindApply, Worker: w.name,

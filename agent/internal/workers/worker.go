@@ -20,20 +20,21 @@ const (
 
 // worker is the state of one worker, guarded by Set.mu.
 type worker struct {
-	name    string
-	conn    Conn
-	pid     int
-	seen    time.Time
-	beats   bool // it sends heartbeats
-	applied int64
-	failed  int64
-	acks    int // how often it has applied or rejected a configuration
-	err     string
-	asked   time.Time // when it was last asked to run a generation
-	parts   supervisor.Assembler
-	report  supervisor.Status
-	asker   host.Asker  // has its own lock
-	starts  []time.Time // the latest restarts
+	name     string
+	conn     Conn
+	pid      int
+	seen     time.Time
+	beats    bool // it sends heartbeats
+	applied  int64
+	failed   int64
+	acks     int // how often it has applied or rejected a configuration
+	err      string
+	asked    time.Time // when it was last asked to run a generation
+	parts    supervisor.Assembler
+	report   supervisor.Status
+	reported bool        // report is valid
+	asker    host.Asker  // has its own lock
+	starts   []time.Time // the latest restarts
 }
 
 // restarts counts the recent restarts.
@@ -92,7 +93,7 @@ func (w *worker) observe(m supervisor.Message, now time.Time) (complete bool) {
 	case supervisor.KindStatus:
 		st, complete := w.parts.Add(m)
 		if complete {
-			w.report = st
+			w.report, w.reported = st, true
 			// This makes up for a lost KindApplied. An old report must not undo a newer one.
 			w.applied = max(w.applied, st.Generation)
 		}

@@ -145,6 +145,7 @@ var extensions = map[string][2]string{
 	"without_quorum":  {"one hold release vrrp", "vrrp"},
 	"peer":            {"ip", "none"},
 	"fence":           {"one on off", "on"},
+	"path_checks":     {"bool", "on"},
 	"sign_adverts":    {"bool", "off"},
 	"mail":            {"one each once", "once"},
 	"shared_checks":   {"int 2 100", "off"},

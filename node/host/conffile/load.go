@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"unsafe"
@@ -29,6 +30,30 @@ import (
 type Kept struct {
 	Path  string // empty: nothing is noted or looked for
 	First supervisor.Inheritance
+}
+
+// KeptPath is the path of a worker's Kept file.
+func KeptPath(runDir, worker string) string { return filepath.Join(runDir, worker+"-config.json") }
+
+// Running returns the files that a standalone clusterd last loaded, which may have been edited since.
+// path is the absolute path of the main file, and main is its name in files.
+func Running(runDir string, pid int, path string) (main string, files config.Files, err error) {
+	cwd := fmt.Sprintf("/proc/%d/cwd/", pid)
+	want, _ := os.Stat(path)
+	for _, worker := range []string{"checker", "vrrp"} { // the vrrp worker skips the includes in services
+		kept := Kept{Path: KeptPath(runDir, worker)}.read()
+		for name, text := range kept {
+			if is, _ := os.Stat(cwd + name); filepath.Clean(name) == path || os.SameFile(is, want) {
+				if files == nil || files[main] != text { // the checker's file may be left from an earlier run
+					main, files = name, kept
+				}
+			}
+		}
+	}
+	if files == nil {
+		err = fmt.Errorf("%s has no copy of the running configuration; reload clusterd and try again", runDir)
+	}
+	return main, files, err
 }
 
 // Load returns a Load for standalone mode: it reads the file, and what that includes, each time

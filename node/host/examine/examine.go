@@ -52,12 +52,7 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 			}
 		})
 	}
-	f.Sysctls = map[string]string{}
-	for _, name := range doctor.Sysctls(slices.Collect(maps.Keys(f.Interfaces))) {
-		if b, err := os.ReadFile("/proc/sys/" + name); err == nil {
-			f.Sysctls[name] = strings.TrimSpace(string(b))
-		}
-	}
+	sysctls(&f)
 	defaultRoutes(&f)
 	modules(&f, doctor.Modules(c.Config))
 	firewalls(ctx, &f)
@@ -79,6 +74,28 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	f.Paths = paths(ctx, &f, c.Peers)
 	heard.Wait()
 	return f
+}
+
+// DataPath runs the checks that find lost client traffic. It sends nothing on the network.
+func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
+	ctx, cancel := context.WithTimeout(ctx, Limit)
+	defer cancel()
+	var f doctor.Facts
+	interfaces(&f)
+	sysctls(&f)
+	defaultRoutes(&f)
+	firewalls(ctx, &f)
+	stuck(ctx, &f, cfg)
+	return doctor.DataPath(doctor.Case{Config: cfg}, f)
+}
+
+func sysctls(f *doctor.Facts) {
+	f.Sysctls = map[string]string{}
+	for _, name := range doctor.Sysctls(slices.Collect(maps.Keys(f.Interfaces))) {
+		if b, err := os.ReadFile("/proc/sys/" + name); err == nil {
+			f.Sysctls[name] = strings.TrimSpace(string(b))
+		}
+	}
 }
 
 func interfaces(f *doctor.Facts) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -160,6 +161,9 @@ func (w *watchdog) inheritance(c *child) (env []string) {
 		env = append(env, envInherits+"="+string(InheritReload))
 	case w.Upgraded || !c.started.IsZero():
 		env = append(env, envInherits+"="+string(InheritAll))
+	}
+	if slices.ContainsFunc(w.children, (*child).dormant) {
+		env = append(env, envUnobserved+"=1")
 	}
 	if c.died != "" {
 		env = append(env, envDied+"="+c.died)

@@ -77,6 +77,9 @@ func (p *pulse) look(now time.Time, halted bool) prognosis {
 func (w *watchdog) lookAfter() {
 	w.giveSign()
 	for _, c := range w.children {
+		if c.dormant() {
+			w.trimBacklog(c)
+		}
 		if c.cmd == nil {
 			continue
 		}

@@ -53,6 +53,9 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1")) })
 	w.stopping = false
 	for _, c := range w.children {
+		if c.dormant() {
+			continue
+		}
 		if serr := w.start(c); serr != nil {
 			w.later(c, serr)
 		}

@@ -38,6 +38,9 @@ type Worker struct {
 	// Grace is called at once when it has died and the next one is about to be started, by a thread
 	// that ends afterwards. nil: nothing is done.
 	Grace func()
+	// Demand, if set, delays the first start until it is closed. The death of such a worker never
+	// stops the others.
+	Demand <-chan struct{}
 }
 
 // WatchConfig says what Watch runs.
@@ -194,6 +197,16 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 	}
 	defer look.Close()
 	for _, c := range w.children {
+		if c.Demand != nil {
+			go func() {
+				select {
+				case <-c.Demand:
+					deliver(w, w.starts, c)
+				case <-w.done:
+				}
+			}()
+			continue
+		}
 		err := w.start(c)
 		if err != nil && c.Program == "" {
 			w.stop()
@@ -385,7 +398,7 @@ func workerEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(s string) bool {
 		name, _, _ := strings.Cut(s, "=")
 		return strings.HasPrefix(name, "WATCHDOG_") || slices.Contains([]string{"NOTIFY_SOCKET", envConns, EnvReady,
-			envSign, envDied, envCrashes, envProbation, envInherits, envAsRoot}, name)
+			envSign, envDied, envCrashes, envProbation, envInherits, envAsRoot, envUnobserved}, name)
 	})
 }
 
@@ -403,13 +416,13 @@ func (w *watchdog) died(d death) error {
 		w.Logger.Info("worker stopped", "worker", d.c.Name, "pid", pid, "how", how)
 		return nil
 	}
-	if code := code - permanentExit; w.Standalone && ran < firstMoments && (code == 1 || code == 2 ||
-		code == 4) {
+	if code := code - permanentExit; w.Standalone && d.c.Demand == nil && ran < firstMoments &&
+		(code == 1 || code == 2 || code == 4) {
 		w.Logger.Error("worker failed permanently", "worker", d.c.Name, "pid", pid, "how",
 			fmt.Sprintf("exited with status %d", code))
 		return &ExitError{Worker: d.c.Name, Code: code}
 	}
-	if w.DontRespawn {
+	if w.DontRespawn && d.c.Demand == nil {
 		w.Logger.Error("worker died, and is not restarted because clusterd runs with -R",
 			"worker", d.c.Name, "pid", pid, "how", how)
 		return &ExitError{Worker: d.c.Name, Code: max(code, 1), How: how}
@@ -457,7 +470,7 @@ func (w *watchdog) stop() {
 	w.final.Store(true)
 	w.sdNotify(daemon.SdNotifyStopping)
 	named := func(name string) func(*child) bool { return func(c *child) bool { return c.Name == name } }
-	if w.alive(named("cluster")) && w.alive(named("vrrp")) && w.alive(named("checker")) {
+	if !w.Standalone && w.alive(named("cluster")) && w.alive(named("vrrp")) && w.alive(named("checker")) {
 		w.end(syscall.SIGTERM, named("vrrp"))
 		time.Sleep(lastWords)
 	}

@@ -44,7 +44,7 @@ func ConnSyncDisabled(c *config.Config, directors int) (why string, at config.Po
 // harmless on a standalone director.
 func LintConnSync(c *config.Config, directors int) (d config.Diagnostic, found bool) {
 	why, at := ConnSyncDisabled(c, directors)
-	hint := "clusterctl show sync shows the state of connection sync"
+	hint := "clusterctl sync status shows the state of connection sync"
 	if s := c.SyncDaemon(); s != nil && s.Pos == at {
 		hint = "delete the line to use the built-in sync; keep it only to sync connections with keepalived"
 	}

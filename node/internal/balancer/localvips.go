@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"quorate/ipvs"
 	"quorate/node/internal/event"
 )
 
@@ -64,5 +65,22 @@ func (s *Services) setLocalVIPs(addrs []netip.Addr) {
 		}
 		s.checks.refresh(v)
 		s.out.Report(event.Entry{Instance: v.name, Event: event.EventCheckSuspended, Detail: detail})
+	}
+}
+
+// Serving yields the TCP services that should accept connections, as far as this director can tell.
+func (s *Services) Serving(yield func(netip.AddrPort) bool) {
+	if !s.table.Known() || s.Missing() != "" {
+		return
+	}
+	for _, v := range s.services {
+		if v.up <= v.takenOut && !v.suspended {
+			continue
+		}
+		for _, f := range v.frontends {
+			if f.Protocol == ipvs.TCP && f.FWMark == 0 && f.Port != 0 && !yield(netip.AddrPortFrom(f.Addr, f.Port)) {
+				return
+			}
+		}
 	}
 }

@@ -15,7 +15,7 @@ func (k EventKind) Subject() string {
 // IsNoise reports whether an event comes as often as its source likes, and ends no ownership.
 func (k EventKind) IsNoise() bool {
 	switch k.Subject() {
-	case "check", "notify", "ipvs", "mail", "webhook":
+	case "check", "notify", "ipvs", "mail", "webhook", "path":
 		return true
 	}
 	return k == EventVRRPRejected || k == EventVRRPUnknownVRID || k == EventVRRPLowerPriority

@@ -33,6 +33,7 @@ func standalone(in *Input)   { in.Settings.Members = 0 }
 func grouped(in *Input)      { in.Settings.Group = []string{"A", "B"} }
 func crashLoop(in *Input)    { in.Director.CrashLoop = true }
 func syncPending(in *Input)  { in.Director.SyncPending = true }
+func keptByPeer(in *Input)   { in.Settings.KeptBy = "d2" }
 func pushStaged(in *Input)   { in.Director.PushStaged = true }
 func boosted(in *Input)      { in.Boost = 151 }
 func leased(in *Input)       { in.Settings.Leased = true }
@@ -84,6 +85,7 @@ func TestPrecedence(t *testing.T) {
 		noLease  = "forbid: this director has no lease yet"
 		crashed  = "no preempt: this director's vrrp worker crashed repeatedly"
 		unsynced = "no preempt: this director has not finished its initial connection sync"
+		dropped  = "dropped from the cluster by clusterctl recover on d2"
 		drained  = "resign: drained by alice; priority 1"
 	)
 	for _, tt := range []struct {
@@ -100,6 +102,10 @@ func TestPrecedence(t *testing.T) {
 
 		// 2. May it hold the VIP?
 		{"no lease", []fact{leased}, noLease},
+		{"a recovery over a lease", []fact{leased, granted, given(event.VIPOrder{By: "d2", Dropped: true, Barred: true})},
+			"forbid: " + dropped + "; until 14s; resign: " + dropped + "; priority 1"},
+		{"the recovered director is silent", []fact{given(event.VIPOrder{By: "d2", Dropped: true})},
+			"resign: " + dropped + "; priority 1"},
 		{"lease", []fact{leased, granted}, "until 14s"},
 		{"lease has run out", []fact{master, leased, lapsed}, "forbid: this director's lease has expired"},
 		{"lease over lost quorum", []fact{leased, granted, quorumLost(config.WithoutQuorumVRRP)}, "until 14s"},
@@ -128,6 +134,7 @@ func TestPrecedence(t *testing.T) {
 		{"the latest failover of a sync group", []fact{grouped, given(failover), given(failoverB)}, "priority 210"},
 
 		// 4. May it preempt?
+		{"the master has local changes", []fact{keptByPeer}, "no preempt: d2 has local changes that this director lacks"},
 		{"crash loop", []fact{crashLoop}, crashed},
 		{"initial sync", []fact{syncPending}, unsynced},
 		{"crash loop over initial sync", []fact{crashLoop, syncPending}, crashed},

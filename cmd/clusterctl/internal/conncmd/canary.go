@@ -38,8 +38,8 @@ const (
 )
 
 func Sync(c *cli.Session) *cobra.Command {
-	cmd := &cobra.Command{Use: "sync", Short: "test connection sync"}
-	cmd.AddCommand(&cobra.Command{
+	cmd := &cobra.Command{Use: "sync", Short: "show or test connection sync"}
+	cmd.AddCommand(syncStatus(c, "status"), &cobra.Command{
 		Use: "verify [ADDRESS:PORT]", Short: "check that established connections are synced to every director",
 		Args: console.OneArgAtMost("ADDRESS:PORT"),
 		Long: `Compare the established connections in the kernels of all directors. Differences
@@ -68,7 +68,7 @@ prevents connections from surviving a failover.`,
 			}
 			if len(names) < 2 {
 				return api.Errorf(api.CodeNotFound, "connection sync is running on fewer than two directors").
-					WithHint("to see why, run clusterctl show sync. If you use lvs_sync_daemon, list each " +
+					WithHint("to see why, run clusterctl sync status. If you use lvs_sync_daemon, list each " +
 						"kernel's connections with clusterctl conn --node NAME")
 			}
 			if len(args) == 0 {

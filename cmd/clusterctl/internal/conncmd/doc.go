@@ -1,2 +1,2 @@
-// Package conncmd implements the commands for connections and their sync: conn, show sync and sync verify.
+// Package conncmd implements the commands for connections and their sync: conn, sync status and sync verify.
 package conncmd

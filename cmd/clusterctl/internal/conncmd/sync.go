@@ -17,10 +17,16 @@ import (
 	"quorate/internal/console"
 )
 
+// Show is the older spelling of "sync status".
 func Show(c *cli.Session) *cobra.Command {
-	cmd := &cobra.Command{Use: "show", Short: "show state that the directors share"}
-	cmd.AddCommand(&cobra.Command{
-		Use: "sync", Short: "show which connections would survive a failover",
+	cmd := &cobra.Command{Use: "show", Short: "show state that the directors share", Hidden: true}
+	cmd.AddCommand(syncStatus(c, "sync"))
+	return cmd
+}
+
+func syncStatus(c *cli.Session, name string) *cobra.Command {
+	return &cobra.Command{
+		Use: name, Short: "show which connections would survive a failover",
 		Args: console.NoArgs,
 		Long: `Show the state of connection sync. A connection survives a failover if every
 director's kernel has it.
@@ -43,8 +49,7 @@ To check the kernels themselves, run "clusterctl sync verify".`,
 			}
 			return c.Print(s, func(w io.Writer) { showSync(w, s) })
 		},
-	})
-	return cmd
+	}
 }
 
 func showSync(w io.Writer, s *api.Sync) {

@@ -44,7 +44,7 @@ var bundledCommands = []struct{ name, args string }{
 	{"doctor.txt", "doctor --all"},
 	{"events.txt", "events --since 2d"},
 	{"services.txt", "services --stats"},
-	{"sync.txt", "show sync"},
+	{"sync.txt", "sync status"},
 	{"members.txt", "member list"},
 	{"vrids.txt", "vrid list"},
 	{"history.txt", "history"},

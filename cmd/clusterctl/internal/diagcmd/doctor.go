@@ -118,6 +118,11 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 	if err == nil || c.Context != "" || ctx.Err() != nil {
 		return got, err
 	}
+	if api.AsError(err).Code == api.CodeNotFound { // with -P, no checker worker can examine the host
+		if own, err := cl.Node(actx); err == nil && own.Standalone != "" {
+			return examineForFile(ctx, c, own.Standalone, own.Name, examine.ListenFor)
+		}
+	}
 	if e := api.AsError(err); e.Code != api.CodeUnreachable && e.Code != api.CodeTimeout {
 		return nil, err
 	}

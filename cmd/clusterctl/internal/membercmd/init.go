@@ -19,6 +19,7 @@ import (
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/cmd/clusterctl/lint"
 	"quorate/internal/console"
+	"quorate/internal/control"
 	"quorate/internal/pulse"
 	"quorate/internal/textfile"
 	"quorate/node/host/statedir"
@@ -32,7 +33,13 @@ const startHint = "start clusterd if it is not running:  systemctl enable --now 
 func chooseStateDir(c *cli.Session, cmd *cobra.Command, asked string) (dir string, next func() string) {
 	inUse := api.StateDirInUse(c.Socket)
 	abs, err := filepath.Abs(asked)
-	switch {
+	switch _, file, _ := control.ReadLock(filepath.Dir(c.Socket)); {
+	case file != "":
+		text := "clusterd still runs standalone: restart it without -f"
+		if cmd.Name() == "init" {
+			text += ", or repeat this command with --convert to switch without downtime"
+		}
+		return asked, func() string { return text }
 	case inUse == "":
 		return asked, func() string { return startHint }
 	case !cmd.Flags().Changed("state-dir") || err == nil && abs == inUse:
@@ -72,6 +79,9 @@ func Init(c *cli.Session) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&f.opts.Cluster, "cluster", "quorate", "`name` of the cluster")
+	cmd.Flags().BoolVar(&f.convert, "convert", false,
+		"turn the running standalone clusterd (-f FILE) into the first member, without downtime. Its "+
+			"configuration becomes generation 1")
 	f.addFlags(cmd)
 	return cmd
 }
@@ -81,6 +91,7 @@ type clusterFlags struct {
 	opts         enroll.InitOptions
 	etcd         etcdFlags
 	unrestricted bool
+	convert      bool
 }
 
 func (f *clusterFlags) addFlags(cmd *cobra.Command) {
@@ -95,6 +106,12 @@ func (f *clusterFlags) addFlags(cmd *cobra.Command) {
 // createCluster makes this host the first director of a new cluster. For a restore, open returns the
 // backup.
 func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open func() (*backup.Backup, error)) (err error) {
+	var convert *conversion
+	if f.convert {
+		if convert, err = planConversion(c, cmd, f); err != nil {
+			return err
+		}
+	}
 	o := f.opts
 	if o.Etcd, err = etcdAccess(c, &f.etcd); err == nil && open != nil {
 		o.Backup, err = open()
@@ -106,6 +123,10 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 	var next func() string
 	o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
 	res, err := enroll.Init(o)
+	if err == nil && convert != nil {
+		err = convert.run(cmd.Context())
+		next = func() string { return convertedNote }
+	}
 	if err != nil {
 		return err
 	}

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/cmd/clusterctl/internal/cli"
 	"quorate/internal/console"
 	"quorate/internal/pulse"
@@ -26,13 +28,14 @@ func Events(c *cli.Session) *cobra.Command {
 		Args: console.OneArgAtMost("NAME; quote a name that contains a space"),
 		Long: `List the events recorded by all directors, in time order.
 
-NAME limits the list to a vrrp_instance, a service (named as in status or
+NAME limits the list to a VIP, a vrrp_instance, a service (named as in status or
 services) or a real server address. With NAME, the list goes back 30 days by
 default.`,
 		Example:           "  clusterctl events --since 10m\n  clusterctl events -w -o jsonl | jq 'select(.warn)'",
 		ValidArgsFunction: c.CompleteArg(cli.InstanceNames), RunE: func(cmd *cobra.Command, args []string) error {
+			names := slices.Concat(args, instancesOf(cmd.Context(), c, strings.Join(args, "")))
 			wanted := func(e node.Entry) bool {
-				return (director == "" || e.Node == director) && (len(args) == 0 || e.About(args[0]))
+				return (director == "" || e.Node == director) && (len(args) == 0 || slices.ContainsFunc(names, e.About))
 			}
 			if watch {
 				from := time.Now()
@@ -79,6 +82,24 @@ default.`,
 		"follow new events until interrupted, or until --timeout expires")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	return cmd
+}
+
+// instancesOf returns the instances that have a VIP, because their events do not name it.
+func instancesOf(ctx context.Context, c *cli.Session, vip string) (names []string) {
+	want, ok := health.VIPAddr(vip)
+	if !ok {
+		return nil
+	}
+	ctx, cl, done := c.Client(ctx, cli.DefaultTimeout)
+	defer done()
+	if st, err := health.Of(ctx, cl); err == nil { // otherwise reading the events fails too
+		for _, l := range st.VIPs {
+			if a, _ := health.VIPAddr(l.VIP); a == want {
+				names = append(names, l.Instance)
+			}
+		}
+	}
+	return names
 }
 
 // watchEvents prints events as they occur, and reconnects when clusterd restarts.

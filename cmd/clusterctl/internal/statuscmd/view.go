@@ -83,7 +83,11 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 			gen += fmt.Sprintf(" (%s, by %s)", when, console.Clean(s.PushedBy))
 		}
 	}
-	console.Say(w, "cluster  %s   %d/%d nodes ready   %s   %s\n", s.Cluster, ready, len(s.Nodes), quorum, gen)
+	if s.Standalone != "" {
+		console.Say(w, "standalone  %s   configuration %s\n", console.Clean(s.From), console.Clean(s.Standalone))
+	} else {
+		console.Say(w, "cluster  %s   %d/%d nodes ready   %s   %s\n", s.Cluster, ready, len(s.Nodes), quorum, gen)
+	}
 	if !s.Quorum {
 		console.Say(w, "%s\n", v.paint(health.Degraded,
 			fmt.Sprintf("NO QUORUM: showing the local view of %s; changes need --local", s.From)))
@@ -91,7 +95,9 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 	v.vips(w, s)
 	takeover.Show(w, takeover.FromStatus(s), v.relative)
 	v.services(w, s)
-	v.nodes(w, s)
+	if s.Standalone == "" {
+		v.nodes(w, s)
+	}
 	if len(s.Problems) > 0 {
 		console.Say(w, "\n")
 	}

@@ -117,7 +117,7 @@ func parseCondition(text string) (condition, error) {
 		}, nil
 	case text == "quorum":
 		return func(st *health.Status) string {
-			if st.Quorum {
+			if st.Quorum && st.Standalone == "" {
 				return ""
 			}
 			return "there is no cluster quorum"

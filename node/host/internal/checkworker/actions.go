@@ -60,7 +60,7 @@ func (w *worker) Act(a node.Action) {
 		w.notifiers.Notify(a)
 		w.snmp.Trap(&w.loop.Current().Global, keepalived.CheckTrap(&w.loop.Current().Global, a))
 	case node.Publish:
-		if w.cfg.Conn != nil { // a dropped message is published again
+		if w.cfg.Clustered() { // a dropped message is published again
 			_ = w.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindState, Worker: w.cfg.Name,
 				Topic: a.Topic, Data: a.Data})
 		}

@@ -20,6 +20,7 @@ type vips struct {
 	all       []netip.Addr     // the VIPs of all vrrp_instances
 	unmanaged []netip.Addr     // service addresses that belong to no vrrp_instance
 	here      addrSet          // those of both lists that this host has; nil until known
+	watched   bool             // here will become known
 	missing   []node.Condition // one for each unmanaged address that this host lacks
 }
 
@@ -47,7 +48,8 @@ func (w *worker) watchVIPs(c *config.Config) {
 	v.all, v.unmanaged, v.here = node.Floating(c), node.Homeless(c), nil
 	w.vipsChanged()
 	list := slices.Concat(v.all, v.unmanaged)
-	if w.cfg.Conn == nil && !w.cfg.Alone || len(c.VirtualServers) == 0 || len(list) == 0 {
+	v.watched = (w.cfg.Conn != nil || w.cfg.Alone) && len(c.VirtualServers)+len(c.Cluster.Probes) > 0 && len(list) > 0
+	if !v.watched {
 		return
 	}
 	go rtnetlink.FollowAddresses(ctx, list, func(p node.Present) {

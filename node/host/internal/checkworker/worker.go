@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,7 @@ type worker struct {
 	table      *ipvstable.Queue
 	sync       *syncpipe.Manager // nil without a cluster
 	vips       vips
+	path       dataPath
 	checkpoint node.RememberServices
 	unsaved    bool // checkpoint is newer than its file
 	reached    numbers.Board
@@ -100,7 +102,7 @@ func Run(ctx context.Context, cfg Config) error {
 func (w *worker) openKernel() {
 	w.table = ipvstable.New(ipvstable.Config{Log: w.cfg.Log, Open: w.cfg.OpenIPVS, SetError: w.loop.ErrorSink(),
 		Post: func(ev node.Event) { w.loop.Post(ev) }, RunDir: w.cfg.RunDir, Namespace: w.cfg.IPVSNamespace})
-	if w.cfg.Conn != nil {
+	if w.cfg.Clustered() {
 		w.sync = syncpipe.New(w.loop.Context(), syncpipe.Config{Log: w.cfg.Log, Conn: w.cfg.Conn,
 			Do: w.loop.Do, Table: w.table, SetCondition: w.report.SetCondition,
 			OpenIPVS: w.cfg.OpenIPVS, Namespace: w.cfg.IPVSNamespace})
@@ -125,7 +127,7 @@ func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 		w.bfd = bfd.New(func(b node.BFDSession) { w.loop.Post(b) }, nil, w.loop.ErrorSink())
 		wg.Go(func() { w.bfd.Run(bg) })
 	}
-	if w.cfg.Alone {
+	if w.cfg.Alone && w.cfg.Conn == nil {
 		wg.Go(func() { w.serve(bg) })
 	}
 	return nil
@@ -139,6 +141,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.Checker.V, w.mib, keepalived.MIBCheck)
 	w.notifiers.Configure(c, w.cfg.Generations != nil, global, c.Global.LVSNotifyFifo)
 	w.watchVIPs(c)
+	w.path.configure(c)
 }
 
 // Status returns the worker's part of the status.
@@ -149,7 +152,7 @@ func (w *worker) Status() (st supervisor.Status) {
 
 // Conditions returns the machine's conditions.
 func (w *worker) Conditions(now time.Duration) []node.Condition {
-	return append(w.machine.Conditions(now), w.vips.missing...)
+	return slices.Concat(w.machine.Conditions(now), w.vips.missing, w.path.tracker.Conditions(), w.path.findings)
 }
 
 // Stopping prepares for the machine's shutdown.
@@ -186,4 +189,5 @@ func (w *worker) Housekeep() {
 	}
 	w.saveCheckpoint()
 	w.vips.findMissing()
+	w.watchDataPath()
 }

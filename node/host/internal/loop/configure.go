@@ -31,7 +31,7 @@ func (l *Loop) begin() error {
 	if err == nil {
 		err = errors.New("no configuration")
 	}
-	if l.cfg.Conn == nil {
+	if !l.cfg.Clustered() {
 		return fmt.Errorf("configuration: %w", err)
 	}
 	if errors.Is(err, generations.ErrNone) {
@@ -50,7 +50,7 @@ func (l *Loop) use(c node.Configure) {
 	l.current, l.generation = cfg, gen
 	l.Step(c)
 	l.dirty = true
-	if gen > 0 {
+	if !c.None {
 		l.applied(supervisor.Message{Generation: gen})
 	}
 	l.releaseAt = time.Now().Add(releaseDelay)
@@ -109,7 +109,7 @@ func (l *Loop) failed(gen int64, err error) {
 
 // applied acknowledges a KindApply. If the queue is full, housekeeping resends it.
 func (l *Loop) applied(m supervisor.Message) {
-	if l.cfg.Conn == nil {
+	if l.loadError = m.Error; !l.observed {
 		return
 	}
 	m.Kind, m.Worker, m.PID = supervisor.KindApplied, l.cfg.Name, os.Getpid()

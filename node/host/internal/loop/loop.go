@@ -77,9 +77,13 @@ type Config struct {
 	GCPercent   int
 	Procs       *procs.Governor
 
+	Standalone bool   // Conn serves only to report and to answer queries
 	OwnsIPVS   bool   // a reload may not change net_namespace_ipvs either
 	FreeMemory func() // returns memory to the OS after a reload; nil: debug.FreeOSMemory
 }
+
+// Clustered reports whether the director is a member of a cluster.
+func (c *Config) Clustered() bool { return c.Conn != nil && !c.Standalone }
 
 // Policy returns the script policy, which is nil without a cluster.
 func (c *Config) Policy() *scriptpolicy.Policy {
@@ -116,9 +120,11 @@ type Loop struct {
 	generation    int64
 	namespace     string               // net_namespace at startup
 	ipvsNamespace config.Value[string] // net_namespace_ipvs at startup
+	loadError     string               // why the last reload of a standalone director failed
 	unsentAck     *supervisor.Message  // a KindApplied that did not fit into the queue
 	releaseAt     time.Time            // see releaseMemory
 
+	observed     bool      // see Observed
 	dirty        bool      // the status has changed
 	statusPeriod time.Time // the period of statusEvery at the last housekeeping
 	statuses     chan func() []supervisor.Message
@@ -139,6 +145,7 @@ func New(cfg Config, m Machine, h Handler) *Loop {
 		report: report.New(cfg.Log, cfg.Node, cfg.Name, cfg.Conn), loader: newLoader(cfg),
 		inbox: make(chan any, inboxSize), ended: make(chan struct{}),
 		statuses: make(chan func() []supervisor.Message, 1)}
+	l.observed = cfg.Conn != nil && !supervisor.Unobserved()
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.queries = query.NewServer(l.ctx, cfg.Log, cfg.Conn, cfg.Name, cfg.Policy())
 	return l
@@ -149,6 +156,10 @@ func (l *Loop) Context() context.Context { return l.ctx }
 
 // Done is closed when the loop no longer reads its inbox.
 func (l *Loop) Done() <-chan struct{} { return l.ended }
+
+// Observed reports whether a cluster worker reads this worker's messages. Until one starts on a
+// standalone director, only events are sent, and they wait in the socket's queue.
+func (l *Loop) Observed() bool { return l.observed }
 
 // Reporter returns the worker's Reporter.
 func (l *Loop) Reporter() *report.Reporter { return l.report }
@@ -206,12 +217,14 @@ func (l *Loop) Run(ctx context.Context) error {
 	if err := l.handler.Start(bg, &wg); err != nil {
 		return err
 	}
-	if l.cfg.Conn != nil {
+	if l.observed {
 		l.cfg.Conn.Drain()
 		if err := l.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindHello, Worker: l.cfg.Name,
 			PID: os.Getpid(), Crashes: supervisor.Crashes(), Flows: &supervisor.Flows{}}); err != nil {
 			l.cfg.Log.Warn("the cluster worker is not reading messages", "error", err)
 		}
+	}
+	if l.cfg.Conn != nil {
 		go l.queries.Run() // not awaited, like the loader
 		wg.Go(func() { l.listen(bg) })
 		wg.Go(func() { l.sendStatuses(bg) })
@@ -239,7 +252,7 @@ func (l *Loop) Run(ctx context.Context) error {
 		l.Step(node.Shutdown{})
 	}
 	l.handler.Stopped()
-	if l.cfg.Conn != nil {
+	if l.observed {
 		_ = l.cfg.Conn.SendStatus(l.snapshot()()) // best effort
 	}
 	return nil
@@ -332,7 +345,7 @@ func (l *Loop) housekeep() {
 	}
 	l.cfg.Procs.Look()
 	l.releaseMemory()
-	if l.cfg.Conn != nil {
+	if l.observed {
 		l.resendAck()
 		_ = l.cfg.Conn.SendAlive(l.cfg.Name) // repeated in a second
 	}

@@ -43,6 +43,8 @@ type Hello struct{}
 // untrusted, because the cluster worker faces the network and may be compromised.
 func (l *Loop) Receive(m supervisor.Message) {
 	switch q := m.Question; {
+	case l.cfg.Standalone && m.Kind != supervisor.KindHello && (m.Kind != supervisor.KindAsk || q == nil ||
+		len(q.Witness) > 0): // only the file controls a standalone director
 	case m.Kind == supervisor.KindApply:
 		l.loader.ask(request{apply: true, gen: m.Generation})
 	case m.Kind == supervisor.KindStage && l.cfg.Generations != nil:
@@ -69,7 +71,11 @@ func (l *Loop) Receive(m supervisor.Message) {
 }
 
 func (l *Loop) hello() {
-	l.dirty = true
+	l.dirty, l.observed = true, l.cfg.Conn != nil
+	if l.cfg.Standalone {
+		l.applied(supervisor.Message{Error: l.loadError})
+		return
+	}
 	if l.generation > 0 {
 		l.applied(supervisor.Message{Generation: l.generation})
 	}

@@ -58,7 +58,7 @@ func StampServers(list []node.RealServerStatus) {
 
 func (l *Loop) sendStatus() {
 	l.report.Track(l.handler.Conditions(clock.Instant()))
-	if l.cfg.Conn == nil {
+	if !l.observed {
 		return
 	}
 	select {

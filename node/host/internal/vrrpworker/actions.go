@@ -72,7 +72,7 @@ func (w *worker) Act(a node.Action) {
 	case node.Notify:
 		w.notifiers.Notify(a)
 	case node.AskCaught:
-		if w.cfg.Conn != nil { // if it is lost, it is repeated when the cluster worker restarts
+		if w.cfg.Clustered() { // if it is lost, it is repeated when the cluster worker restarts
 			_ = w.cfg.Conn.Send(supervisor.Message{Kind: supervisor.KindCaught, Worker: w.cfg.Name,
 				ID: a.ID})
 		}

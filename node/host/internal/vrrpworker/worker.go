@@ -102,7 +102,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		defer w.checkpoint.Close()
 		w.recover()
 	}
-	if cfg.Conn != nil {
+	if cfg.Clustered() {
 		w.lookout = lookout.New(cfg.Log)
 	}
 	w.fence = fencing.New(fencing.Host{Log: cfg.Log, Do: w.loop.Do, Report: w.report.Event,
@@ -142,7 +142,7 @@ func (w *worker) recover() {
 
 // prime gives the machine what it must know before its first configuration.
 func (w *worker) prime() {
-	clustered := w.cfg.Conn != nil
+	clustered := w.cfg.Clustered()
 	w.give(node.Can{Fence: true, Ask: clustered, Watch: w.lookout != nil, Seek: clustered, Lease: clustered})
 	w.syncWallClock(w.give)
 	if w.cfg.Generations != nil { // the cluster worker reports when the initial sync is done
@@ -221,7 +221,7 @@ func (w *worker) Configure(c *config.Config) {
 	w.poller.Configure(c)
 	w.loop.AdaptTimers(c)
 	w.vips.Store(frame.VirtualAddresses(c))
-	w.fence.Configure(c, w.cfg.Conn != nil)
+	w.fence.Configure(c, w.cfg.Clustered())
 	w.install.Pace(neigh.PacesOf(c))
 	style, left := nft.TableStyleOf(c.Global), ""
 	if w.checkpoint != nil {

@@ -1,0 +1,150 @@
+package membercmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"quorate/agent/identity"
+	"quorate/api"
+	"quorate/api/health"
+	"quorate/cluster"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/input"
+	"quorate/config"
+	"quorate/config/diff"
+	"quorate/internal/console"
+	"quorate/internal/control"
+	"quorate/node/host/conffile"
+	"quorate/node/host/generations"
+	"quorate/node/host/judge"
+	"quorate/node/host/statedir"
+	"quorate/node/host/supervisor"
+)
+
+// conversion turns a running standalone director into the first member of a cluster.
+//
+// The running configuration is saved as the member's local configuration. clusterd then replaces its
+// workers as in an upgrade, so the new ones adopt the VIPs and services. Last, an ordinary push makes
+// that configuration generation 1.
+type conversion struct {
+	c        *cli.Session
+	pid      int
+	stateDir string
+	local    generations.LocalConfig
+}
+
+const convertedNote = "clusterd now runs as a cluster member and ignores -f: change the configuration " +
+	"with clusterctl push"
+
+// planConversion completes f from the running director, and checks that a member can run its
+// configuration. It changes nothing.
+func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conversion, error) {
+	v, runDir := &conversion{c: c}, filepath.Dir(c.Socket)
+	v.pid, v.local.Path, v.stateDir = control.ReadLock(runDir)
+	converted := v.pid != 0 && v.local.Path == "" && statedir.Converted(v.stateDir) != ""
+	if v.local.Path == "" && !converted {
+		return nil, api.Errorf(api.CodeUsage, "--convert: no standalone clusterd is running in %s", runDir).
+			WithHint("run the command as root; if clusterd has another --run-dir, add --socket RUN-DIR/ctl.sock")
+	}
+	if abs, _ := filepath.Abs(f.opts.StateDir); cmd.Flags().Changed("state-dir") && abs != v.stateDir {
+		return nil, console.Usagef("--state-dir %s: the running clusterd uses %s", f.opts.StateDir, v.stateDir)
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), cli.DefaultTimeout)
+	defer cancel()
+	cl := api.NewClient(c.Socket)
+	defer cl.Close()
+	own, err := cl.Node(ctx)
+	if err != nil {
+		return nil, api.AsError(err).WithHint("if clusterd is older than clusterctl, first run clusterd --upgrade")
+	}
+	if f.opts.StateDir = v.stateDir; !cmd.Flags().Changed("name") {
+		f.opts.Name = own.Name
+	}
+	if converted { // only the push may be missing
+		return v, nil
+	}
+	main, files, err := conffile.Running(runDir, v.pid, v.local.Path)
+	if err != nil {
+		return nil, err
+	}
+	v.local.Content = cluster.Generation{Number: 1, Author: "clusterctl init", Time: time.Now().UTC(), Main: main,
+		Files: files, Message: "converted from a standalone director"}
+	if err := v.local.Content.Seal(); err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "nothing was changed: %v", err)
+	}
+	return v, v.check(own.Name, f)
+}
+
+// check rejects a configuration that would behave differently on a member.
+func (v *conversion) check(oldName string, f *clusterFlags) error {
+	g := v.local.Content
+	files := config.Files(g.Files)
+	cfg, found := config.Parse(g.Main, files, config.Options{ConfigID: f.opts.Name})
+	if found.RejectNew(); found.HasErrors() {
+		return input.Invalid(v.c, found, files, "nothing was changed; fix the file, reload clusterd and try again")
+	}
+	old, _ := config.Parse(g.Main, files, config.Options{ConfigID: oldName})
+	if changes := diff.Of(old, cfg); len(changes) > 0 {
+		return api.Errorf(api.CodeUsage, "nothing was changed: the file has other settings for %s than for %s (%s)",
+			f.opts.Name, oldName, changes[0]).WithHint("omit --name, or change the @ lines and reload clusterd")
+	}
+	policy := statedir.PolicyPath(v.stateDir)
+	if _, err := os.Stat(policy); errors.Is(err, fs.ErrNotExist) && !f.unrestricted {
+		// A policy does not affect a standalone director, and the user may have to extend it.
+		if _, err := statedir.WritePolicy(v.stateDir, false); err != nil {
+			return fmt.Errorf("cannot write the script policy: %w", err)
+		}
+	}
+	if found = judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(v.stateDir), f.opts.Name); found.HasErrors() {
+		return input.Invalid(v.c, found, files, "clusterd still runs standalone. A member runs only the scripts "+
+			"that "+policy+" allows: add the lines shown above, and try again")
+	}
+	return nil
+}
+
+// run converts the director, once its state directory has been initialised.
+func (v *conversion) run(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*cmp.Or(v.c.Timeout, cli.DefaultTimeout))
+	defer cancel()
+	if v.local.Path != "" {
+		err := (&generations.Dir{Path: filepath.Join(v.stateDir, "generations")}).SaveLocalConfig(&v.local)
+		if err == nil {
+			err = identity.ReplaceFile(filepath.Join(v.stateDir, statedir.ConvertedName), []byte(v.local.Path))
+		}
+		if err == nil {
+			err = syscall.Kill(v.pid, supervisor.SignalUpgrade)
+		}
+		if err != nil {
+			return fmt.Errorf("clusterd still runs standalone; fix the cause and repeat the command: %w", err)
+		}
+	}
+	cl := api.NewClient(v.c.Socket)
+	defer cl.Close()
+	pushed := false
+	err := cli.Await(ctx, cl, func(st *health.Status) string {
+		if pushed = st.Generation > 0; st.Standalone != "" || !st.Quorum || !pushed && st.Nodes[0].State != "ready" {
+			return "clusterd is not running as a cluster member yet"
+		}
+		return ""
+	})
+	if err != nil || pushed {
+		return err
+	}
+	_, err = cl.Push(ctx, api.PushRequest{ID: rand.Text(), Author: cli.Author(), Adopt: true, ForceVRID: true}, nil)
+	if e := api.AsError(err); e != nil {
+		input.ShowDiagnostics(v.c.Err, e.Diagnostics, config.Files(v.local.Content.Files))
+		return e.WithHint("this director is now a member, and still runs the file as its local configuration. " +
+			"Fix the cause (to change the file: clusterctl edit --local), then run clusterctl local adopt")
+	}
+	return nil
+}

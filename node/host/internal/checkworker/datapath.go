@@ -1,0 +1,122 @@
+package checkworker
+
+import (
+	"cmp"
+	"net/netip"
+	"time"
+
+	"quorate/config"
+	"quorate/node"
+	"quorate/node/doctor"
+	"quorate/node/host/clock"
+	"quorate/node/host/examine"
+	"quorate/node/host/internal/query"
+	"quorate/node/host/internal/synprobe"
+	"quorate/node/internal/pathcheck"
+)
+
+const (
+	// examineEvery is the shortest pause between two background runs of doctor's data-path checks, and
+	// examineAgain the pause while there is a finding.
+	examineEvery, examineAgain = 20 * time.Second, 5 * time.Second
+	// examineShare lengthens the pause to this multiple of a run's duration, up to examineAtLeast.
+	// Large firewalls and connection tables are expensive to read.
+	examineShare, examineAtLeast = 100, 5 * time.Minute
+	maxFindings                  = 10
+)
+
+// dataPath watches the path of client traffic. It only reports.
+type dataPath struct {
+	devices            map[netip.Addr]string // the interface of each VIP
+	tracker            pathcheck.Tracker
+	probing            int // probes in progress
+	probeAt, examineAt time.Duration
+	examining          bool
+	findings           []node.Condition
+}
+
+func (d *dataPath) configure(c *config.Config) {
+	d.devices = map[netip.Addr]string{}
+	for _, in := range c.Instances {
+		for _, a := range in.Addresses() {
+			d.devices[a.Prefix.Addr()] = cmp.Or(a.Dev, in.Interface.V)
+		}
+	}
+	if d.examineAt == 0 {
+		d.examineAt = clock.Instant() + examineEvery
+	}
+}
+
+// watchDataPath starts the probes and checks that are due.
+func (w *worker) watchDataPath() {
+	d, now, cfg := &w.path, clock.Instant(), w.loop.Current()
+	if !w.loop.Observed() {
+		return
+	}
+	if now >= d.probeAt && d.probing == 0 && (w.vips.here != nil || !w.vips.watched) {
+		d.probeAt = now + pathcheck.Round*3/4 // housekeeping may come slightly early
+		for _, p := range d.tracker.Pick(now, w.probeTargets) {
+			d.probing++
+			go w.probePath(d.devices[p.Target.Addr()], p)
+		}
+	}
+	if !cfg.Cluster.ChecksPath() || len(cfg.VirtualServers) == 0 {
+		d.findings = nil
+	} else if now >= d.examineAt && !d.examining {
+		d.examining = true
+		go w.examinePath(cfg)
+	}
+}
+
+// probeTargets yields the services on VIPs that this host does not hold.
+func (w *worker) probeTargets(yield func(target netip.AddrPort, named bool) bool) {
+	remote := func(t netip.AddrPort) bool { return w.path.devices[t.Addr()] != "" && !w.vips.here[t.Addr()] }
+	c := &w.loop.Current().Cluster
+	for _, p := range c.Probes {
+		if remote(p.V) && !yield(p.V, true) {
+			return
+		}
+	}
+	if !c.ChecksPath() || !w.cfg.Clustered() {
+		return
+	}
+	for t := range w.machine.Serving {
+		if remote(t) && !yield(t, false) {
+			return
+		}
+	}
+}
+
+func (w *worker) probePath(dev string, p pathcheck.Probe) {
+	r, err := synprobe.Run(dev, p)
+	if err != nil {
+		w.cfg.Log.Debug("cannot probe a service", "service", p.Target, "error", err)
+	}
+	w.loop.Do(func() {
+		w.path.probing--
+		w.path.tracker.Record(clock.Instant(), r)
+	})
+}
+
+func (w *worker) examinePath(cfg *config.Config) {
+	began := clock.Instant()
+	found, _ := query.Guard(w.cfg.Log, func() ([]doctor.Finding, error) {
+		return examine.DataPath(w.loop.Context(), cfg), nil
+	})
+	now, pause := clock.Instant(), examineEvery
+	if len(found) > 0 {
+		pause = examineAgain
+	}
+	w.loop.Do(func() {
+		d := &w.path
+		d.examining, d.examineAt = false, now+min(max(pause, examineShare*(now-began)), examineAtLeast)
+		if len(d.findings) > 0 {
+			began = d.findings[0].SinceAt
+		}
+		d.findings = nil
+		for _, f := range found[:min(len(found), maxFindings)] {
+			d.findings = append(d.findings, node.Condition{Kind: node.EventPathFinding, Text: f.Found,
+				Todo: "clusterctl doctor shows the fix", SinceAt: began})
+		}
+	})
+}

@@ -1,0 +1,78 @@
+package synprobe
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	flagSYN, flagRST, flagACK = 0x02, 0x04, 0x10
+	ipv4Len, ipv6Len, tcpLen  = 20, 40, 20
+	hopLimit                  = 64
+)
+
+// segment returns an IP packet with an empty TCP segment.
+func segment(from, to netip.AddrPort, seq uint32, flags byte) []byte {
+	be := binary.BigEndian
+	tcp := make([]byte, tcpLen)
+	if flags == flagSYN {
+		tcp = be.AppendUint16(append(tcp, 2, 4), 1220) // some firewalls drop a SYN without an MSS option
+	}
+	be.PutUint16(tcp, from.Port())
+	be.PutUint16(tcp[2:], to.Port())
+	be.PutUint32(tcp[4:], seq)
+	tcp[12], tcp[13] = byte(len(tcp)/4)<<4, flags
+	be.PutUint16(tcp[14:], 0xffff) // window
+	addrs, size := slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice()), byte(len(tcp))
+	be.PutUint16(tcp[16:], checksum(slices.Concat(addrs, []byte{0, unix.IPPROTO_TCP, 0, size}, tcp)))
+	if to.Addr().Is6() {
+		return slices.Concat([]byte{0x60, 0, 0, 0, 0, size, unix.IPPROTO_TCP, hopLimit}, addrs, tcp)
+	}
+	ip := slices.Concat([]byte{0x45, 0, 0, ipv4Len + size, 0, 0, 0x40, 0, hopLimit, unix.IPPROTO_TCP, 0, 0}, addrs)
+	be.PutUint16(ip[10:], checksum(ip))
+	return append(ip, tcp...)
+}
+
+// checksum is the Internet checksum (RFC 1071) of an even number of bytes.
+func checksum(b []byte) uint16 {
+	var sum uint32
+	for ; len(b) > 1; b = b[2:] {
+		sum += uint32(binary.BigEndian.Uint16(b))
+		sum = sum&0xffff + sum>>16
+	}
+	return ^uint16(sum)
+}
+
+// replyFilter passes the packets that acknowledge seq.
+func replyFilter(six bool, seq uint32) []bpf.Instruction {
+	var header bpf.Instruction = bpf.LoadMemShift{}
+	if six {
+		header = bpf.LoadConstant{Dst: bpf.RegX, Val: ipv6Len}
+	}
+	return []bpf.Instruction{header, bpf.LoadIndirect{Off: 8, Size: 4},
+		bpf.JumpIf{Cond: bpf.JumpEqual, Val: seq + 1, SkipFalse: 1}, bpf.RetConstant{Val: 128}, bpf.RetConstant{}}
+}
+
+// parseReply returns the destination port of a reply to the SYN with seq, and whether it accepts the
+// connection. It ignores the source: a NAT server in this director's subnet replies from its own address.
+func parseReply(b []byte, seq uint32) (port uint16, accepted, ok bool) {
+	if len(b) < ipv4Len {
+		return 0, false, false
+	}
+	header, proto := int(b[0]&0xf)*4, b[9]
+	if b[0]>>4 == 6 {
+		header, proto = ipv6Len, b[6]
+	}
+	if proto != unix.IPPROTO_TCP || len(b) < header+tcpLen {
+		return 0, false, false
+	}
+	tcp := b[header:]
+	flags := tcp[13] & (flagSYN | flagRST | flagACK)
+	accepted = flags == flagSYN|flagACK
+	return binary.BigEndian.Uint16(tcp[2:]), accepted,
+		binary.BigEndian.Uint32(tcp[8:]) == seq+1 && (accepted || flags == flagRST|flagACK)
+}

@@ -1,0 +1,38 @@
+package synprobe
+
+import (
+	"encoding/binary"
+	"net/netip"
+	"testing"
+
+	"golang.org/x/net/bpf"
+)
+
+// FuzzParseReply checks that the socket filter passes every packet that counts as a reply.
+func FuzzParseReply(f *testing.F) {
+	const seq = 41
+	for _, addr := range []string{"192.0.2.1:80", "[2001:db8::1]:80"} {
+		a := netip.MustParseAddrPort(addr)
+		reply := segment(a, a, 7, flagSYN|flagACK)
+		if _, _, ok := parseReply(reply, seq); ok {
+			f.Errorf("%s: a reply to another SYN counts", addr)
+		}
+		binary.BigEndian.PutUint32(reply[len(reply)-tcpLen+8:], seq+1)
+		if port, accepted, ok := parseReply(reply, seq); port != 80 || !accepted || !ok {
+			f.Errorf("%s: got port %d, accepted %v, ok %v", addr, port, accepted, ok)
+		}
+		f.Add(reply)
+	}
+	f.Fuzz(func(t *testing.T, packet []byte) {
+		if _, _, ok := parseReply(packet, seq); !ok {
+			return
+		}
+		vm, err := bpf.NewVM(replyFilter(packet[0]>>4 == 6, seq))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n, err := vm.Run(packet); n == 0 {
+			t.Errorf("the filter drops %x: %v", packet, err)
+		}
+	})
+}
