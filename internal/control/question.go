@@ -19,6 +19,7 @@ type Question struct {
 	Services *node.ServiceQuery `json:"services,omitempty"` // reply: node.ServicePage
 	Conns    *ConnQuestion      `json:"conns,omitempty"`    // reply: Conns
 	Examine  bool               `json:"examine,omitempty"`  // reply: doctor.Report
+	Traffic  bool               `json:"traffic,omitempty"`  // reply: Traffic
 	// SourceNAT asks which virtual servers the firewall rewrites. Reply: []doctor.SourceNAT.
 	SourceNAT bool `json:"source_nat,omitempty"`
 	// Evidence asks for the host's state and for its logs of this period. Reply: []Piece.
@@ -70,7 +71,8 @@ func (q *Question) Check() error {
 // ForChecker reports whether q holds exactly one of the queries that only the checker worker answers.
 func (q *Question) ForChecker() bool {
 	n := 0
-	for _, is := range []bool{q.Services != nil, q.Conns != nil, q.Examine, q.SourceNAT, q.Evidence > 0} {
+	for _, is := range []bool{q.Services != nil, q.Conns != nil, q.Examine, q.SourceNAT, q.Evidence > 0,
+		q.Traffic} {
 		if is {
 			n++
 		}
@@ -94,6 +96,13 @@ type ConnQuestion struct {
 type Conns struct {
 	ipvs.ConnSum
 	Cut bool `json:"cut,omitempty"` // the table was too large to read in time
+}
+
+// Traffic is what IPVS has forwarded since the previous query for it.
+type Traffic struct {
+	Elapsed   time.Duration           `json:"elapsed"`    // 0 in a worker's first reply, which has no Services
+	Services  map[string]ipvs.Traffic `json:"services"`   // by virtual server, without the idle ones
+	TableSize int                     `json:"table_size"` // the number of IPVS services that were read
 }
 
 // Piece is one file of a debug bundle.

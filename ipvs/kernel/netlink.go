@@ -194,6 +194,13 @@ func (n *Netlink) Table() (ipvs.Table, error) {
 	return t, err
 }
 
+// Services reads all services with their counters. Unlike Table, it needs only one request.
+func (n *Netlink) Services() ([]ipvs.Service, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.services()
+}
+
 // Entries reads some services, see ipvs.Backend.
 func (n *Netlink) Entries(keys []ipvs.Key) (ipvs.Table, error) {
 	n.mu.Lock()

@@ -8,6 +8,7 @@ type (
 	Ping         = control.Ping
 	ConnQuestion = control.ConnQuestion
 	Conns        = control.Conns
+	Traffic      = control.Traffic
 )
 
 // MaxWitness is the maximum number of peer queries in one message.

@@ -13,6 +13,7 @@ import (
 	"quorate/node/host/agentx"
 	"quorate/node/host/evidence"
 	"quorate/node/host/examine"
+	"quorate/node/host/internal/ipvstable"
 	"quorate/node/host/internal/loop"
 	"quorate/node/host/internal/query"
 	"quorate/node/host/keepalived"
@@ -64,6 +65,9 @@ func (w *worker) answer(q inquiry) {
 	if q.SourceNAT {
 		go w.answerSourceNAT(q, w.loop.Current())
 	}
+	if q.Traffic {
+		w.table.Measure(func(r ipvstable.Reading, err error) { go w.answerTraffic(q, r, err) })
+	}
 	if q.Services == nil {
 		return
 	}
@@ -92,6 +96,19 @@ func (w *worker) answer(q inquiry) {
 			page.Read(t)
 		}
 		go send()
+	})
+}
+
+// answerTraffic adds up a reading by virtual server.
+func (w *worker) answerTraffic(q inquiry, r ipvstable.Reading, err error) {
+	t := control.Traffic{Elapsed: r.Elapsed, TableSize: r.TableSize}
+	if len(r.Traffic) == 0 {
+		q.reply(t, err)
+		return
+	}
+	w.loop.Do(func() {
+		t.Services = w.machine.SumTraffic(r.Traffic)
+		go q.reply(t, nil)
 	})
 }
 

@@ -27,6 +27,7 @@ type Queue struct {
 	b      ipvs.Backend // of the working goroutine
 
 	lastDeletion time.Time // of a service or destination; used by the working goroutine only
+	meter        meter     // used by the working goroutine only
 }
 
 type job struct {
