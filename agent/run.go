@@ -74,6 +74,7 @@ func Run(ctx context.Context, cfg Config) error {
 	wg.Go(s.notifier.Reload)
 	wg.Go(func() { s.monitor.WatchDisk(ctx) })
 	wg.Go(func() { s.connsync.Watch(ctx) })
+	wg.Go(func() { s.traffic.Run(ctx) })
 	s.monitor.ReportRepairs(damage)
 	if upgrade != nil {
 		wg.Go(func() { s.storeAdmin.CompleteUpgrade(ctx, upgrade) })

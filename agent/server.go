@@ -28,6 +28,7 @@ import (
 	"quorate/agent/internal/overrides"
 	"quorate/agent/internal/peers"
 	"quorate/agent/internal/storeadmin"
+	"quorate/agent/internal/traffic"
 	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
@@ -99,6 +100,7 @@ type Server struct {
 	configs    *configs.Service
 	inspect    *inspect.Service
 	notifier   *notifier.Service
+	traffic    *traffic.Service
 
 	keys    advertkeys.Keeper
 	leader  *leader.Duties
@@ -136,6 +138,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.members = &membership.Service{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Overrides: s.overrides, Procs: cfg.Procs, NoQuorum: s.storeAdmin.FollowMissedMigration}
 	s.inspect = &inspect.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
+	s.traffic = &traffic.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
 	s.keys = advertkeys.Keeper{Self: self}
 	s.leader = &leader.Duties{Self: self, Fleet: s.fleet, Keys: s.keys}
 	s.monitor = &monitor.Monitor{Self: self, Store: store}
@@ -163,7 +166,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.configs.Pushes = &push.Director{Fleet: s.fleet, Renderer: renderer, Log: self.Log, Check: s.configs.Check,
 		Follow: s.follower.Step, Store: func() (cluster.Store, error) { return store.Get() }}
 	s.configs.Pushes.Open(self.Dir)
-	s.api.SetRoutes(s.routes())
+	s.api.SetRoutes(append(s.routes(), s.trafficRoutes()...))
 	if cfg.built != nil {
 		cfg.built(s)
 	}
