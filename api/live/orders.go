@@ -122,7 +122,7 @@ func foresee(ctx context.Context, c *api.Client, o Order) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	lines := moves(a)
+	lines := moves(o, a)
 	if len(lines) == 0 {
 		lines = []string{"No VIP will move."}
 	}
@@ -131,10 +131,11 @@ func foresee(ctx context.Context, c *api.Client, o Order) ([]string, error) {
 
 func move(ctx context.Context, c *api.Client, o Order) ([]string, error) {
 	a, err := c.Move(ctx, moving(o, false))
-	return append(moves(a), a.Late...), err
+	return append(moves(o, a), a.Late...), err
 }
 
-func moves(a api.MoveAnswer) (out []string) {
+// moves describes the moves of an order, followed by the warnings that clusterctl gives for them.
+func moves(o Order, a api.MoveAnswer) (out []string) {
 	const shown = 10
 	for _, m := range a.Moves[:min(len(a.Moves), shown)] {
 		vips := strings.Join(m.VIPs[:min(len(m.VIPs), 3)], ", ")
@@ -145,6 +146,24 @@ func moves(a api.MoveAnswer) (out []string) {
 	}
 	if n := len(a.Moves) - shown; n > 0 {
 		out = append(out, fmt.Sprintf("and %d more", n))
+	}
+	warnings := 0
+	for _, m := range a.Moves {
+		if m.Lowered == "" {
+			continue
+		}
+		if warnings++; warnings > shown {
+			out = append(out, "warning: more instances have failing trackers")
+			break
+		}
+		line := fmt.Sprintf("warning: %s has a failing tracker on %s: %s", m.Instance, m.To, m.Lowered)
+		if o.Verb == "failover" { // the failover's priority makes up for the tracker's weight
+			line += ". This tracker cannot move the VIP until you undo the failover"
+		}
+		out = append(out, line)
+	}
+	for _, n := range a.SourceNAT[:min(len(a.SourceNAT), shown)] {
+		out = append(out, "warning: "+n.String())
 	}
 	if a.Unreached != "" {
 		out = append(out, a.Unreached)

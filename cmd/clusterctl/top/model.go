@@ -100,6 +100,7 @@ func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		} else if !msg.done && m.asked.Reasoned() {
 			m.typed = &m.asked.Why
 		}
+		clean(reflect.ValueOf(m.asked.lines))
 	case told:
 		clean(reflect.ValueOf(msg.story))
 		m.story = storyLines(msg)
