@@ -86,6 +86,10 @@ func TestDashboard(t *testing.T) {
 	do(chromedp.Navigate(link), chromedp.WaitVisible("#addresses .row"))
 	shows("#addresses", vip.String(), "d1")
 	shows("#head", "seen from d2", "live")
+	shows(".graphs", "Connections per second", "Packets per second", "Bytes per second")
+	do(chromedp.Click(".servers a"))
+	shows("#panel", "Real server 192.168.2.22", "last check", "3 configured", "Drain …")
+	do(chromedp.Click("#panel button.plain"))
 
 	do(chromedp.Click("#directors .card .button"), chromedp.WaitVisible("#panel input[name=why]"),
 		chromedp.SendKeys("#panel input[name=why]", "new disk"), chromedp.Click("#panel button.go"))
@@ -103,6 +107,7 @@ func TestDashboard(t *testing.T) {
 		t.Errorf("still the dead one:\n%s", text)
 	}
 	shows("#addresses", "d2 → d3")
+	shows("#graph-notes", "traffic through d2")
 	do(chromedp.Click("#directors .card .button"))
 	shows("#panel", "Undrain d1?") // he may still do that
 }

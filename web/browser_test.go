@@ -94,7 +94,7 @@ func TestStates(t *testing.T) {
 				return err
 			}),
 			chromedp.EmulateViewport(int64(width), 900), chromedp.Navigate(srv.URL),
-			chromedp.WaitVisible("#directors .card")}
+			chromedp.WaitVisible("#directors .card"), until(graphsDrawn)}
 		read := "body"
 		if click != "" {
 			steps = append(steps, chromedp.Click(strings.ReplaceAll(click, "_", " ")),
@@ -109,7 +109,11 @@ func TestStates(t *testing.T) {
 			t.Fatal(err)
 		}
 		if *pictures != "" {
-			picture, err := chromedp.Run(sctx, chromedp.FullScreenshot(100))
+			shot := chromedp.FullScreenshot(100)
+			if click != "" { // a panel's backdrop covers only the viewport
+				shot = chromedp.CaptureScreenshot()
+			}
+			picture, err := chromedp.Run(sctx, shot)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -2,6 +2,7 @@
 // operator does in an incident. clusterd serves it on the port of the cluster, clusterctl dashboard
 // on the operator's own machine; both hand in an api.Client, which does all the work.
 //
-// The server draws everything; htmx puts what has changed into its place. Nothing comes from other
-// machines, and without JavaScript the page is a snapshot whose links work.
+// The server renders the page, and htmx swaps in the parts that change. Only the graphs are drawn in the
+// browser, with uPlot. Both libraries are embedded, and packaging/scripts.go lists their versions. Without
+// JavaScript the page is a snapshot without graphs, whose links work.
 package web

@@ -1,13 +1,13 @@
 package web
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"html/template"
 	"net/url"
 	"strings"
 	"time"
 
-	"quorate/api/live"
 	"quorate/api/overview"
 )
 
@@ -80,16 +80,33 @@ func gapText(d time.Duration) string {
 	return d.Truncate(time.Second).String()
 }
 
-// curve are the points of a line through a service's rates, the last one at the right.
-func curve(rates []uint64) string {
-	var most uint64 = 1
-	for _, r := range rates {
-		most = max(most, r)
+// tick is a label on the time axis of a lane.
+type tick struct {
+	Percent float64
+	Label   string
+}
+
+// laneTicks marks every ten minutes of the hour before now.
+func laneTicks(now time.Time) (ticks []tick) {
+	const every = 10 * time.Minute
+	begin := now.Add(-overview.Hour)
+	for t := begin.Truncate(every).Add(every); !t.After(now); t = t.Add(every) {
+		ticks = append(ticks, tick{100 * t.Sub(begin).Seconds() / overview.Hour.Seconds(), t.UTC().Format("15:04")})
 	}
-	var out []string
-	for k, r := range rates {
-		out = append(out, fmt.Sprintf("%.1f,%.1f", 110-float64(len(rates)-1-k)*110/(live.Samples-1),
-			21-18*float64(r)/float64(most)))
+	return ticks
+}
+
+// byteCount formats bytes with three digits and a decimal prefix, like the graphs: 1.25 MB.
+func byteCount(n uint64) string {
+	value, units := float64(n), []string{"B", "kB", "MB", "GB", "TB", "PB", "EB"}
+	for value >= 999.5 {
+		value, units = value/1000, units[1:]
 	}
-	return strings.Join(out, " ")
+	return fmt.Sprintf("%.3g %s", value, units[0])
+}
+
+// elementID derives an HTML id from names. An element with an id keeps its state and the keyboard focus
+// when a live update moves it.
+func elementID(names ...string) string {
+	return fmt.Sprintf("e%.8x", sha256.Sum256([]byte(strings.Join(names, "\x00"))))
 }

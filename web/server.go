@@ -5,6 +5,7 @@ import (
 	"context"
 	"embed"
 	"fmt"
+	"hash/crc32"
 	"html/template"
 	"net/http"
 	"strings"
@@ -104,6 +105,7 @@ func New(cfg Config) *Server {
 	for pattern, serve := range map[string]func(http.ResponseWriter, *http.Request, Visitor){
 		"GET /{$}": s.front, "GET /live": s.live, "GET /why": s.why, "GET /generation": s.generation,
 		"GET /do": s.order, "POST /do": s.order, "GET /push": s.pushForm, "POST /push": s.push,
+		"GET /server": s.server, "GET /servers": s.servers, "GET /traffic": s.traffic,
 	} {
 		s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			v, ok := cfg.Who(r, passOf(r))
@@ -161,6 +163,13 @@ func static(w http.ResponseWriter, r *http.Request) {
 	http.ServeFileFS(w, r, files, strings.TrimPrefix(r.URL.Path, "/"))
 }
 
+// staticURL changes with the content of a file, so that a browser does not use its cached copy after an
+// upgrade.
+func staticURL(name string) (string, error) {
+	content, err := files.ReadFile("static/" + name)
+	return fmt.Sprintf("/static/%s?v=%x", name, crc32.ChecksumIEEE(content)), err
+}
+
 // The templates. What they are given is text; html/template escapes it.
 var pages = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
@@ -168,7 +177,9 @@ var pages = sync.OnceValue(func() *template.Template {
 		"stamp": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 		"ago":   api.Ago, "count": overview.Count, "gap": gapText, "lane": laneBars,
 		"late":  func(d time.Duration) time.Duration { return d.Round(100 * time.Microsecond) },
-		"curve": curve,
+		"ticks": laneTicks, "bytes": byteCount, "id": elementID, "check": lastCheck, "table": newServerTable,
+		"conns":  func(n uint32) string { return overview.Count(uint64(n)) },
+		"static": staticURL, "hasPrefix": strings.HasPrefix,
 		"sign": func(v health.Verdict) string {
 			return map[health.Verdict]string{health.Healthy: "●", health.Degraded: "▲", health.Critical: "■"}[v]
 		},
@@ -182,7 +193,6 @@ var pages = sync.OnceValue(func() *template.Template {
 // shown is what the templates draw.
 type shown struct {
 	*overview.Page
-	Rates  map[string][]uint64
 	Who    Visitor
 	May    bool      // change what runs
 	At     time.Time // of the last answer
@@ -195,7 +205,7 @@ type shown struct {
 
 // see makes the page as somebody sees it.
 func (s *Server) see(ctx context.Context, v live.View, who Visitor, match string) *shown {
-	x := &shown{Who: who, May: who.Role.May(api.Operator), At: v.At, Rates: v.Rates, Query: match,
+	x := &shown{Who: who, May: who.Role.May(api.Operator), At: v.At, Query: match,
 		Logout: s.cfg.Leave != nil}
 	switch {
 	case v.Status == nil:

@@ -54,7 +54,8 @@ func TestNothingIsRun(t *testing.T) {
 		"wrong d2 vrrp.claimed - text=<img/src=x/onerror=alert(1)>\n")
 	s := f.serve(t, api.Operator)
 	for _, path := range []string{"/", "/why?of=" + url.QueryEscape("<script>alert(2)</script>"),
-		"/do?verb=drain&arg=" + url.QueryEscape(`"><script>`), "/?q=" + url.QueryEscape(`"><script>`)} {
+		"/do?verb=drain&arg=" + url.QueryEscape(`"><script>`), "/?q=" + url.QueryEscape(`"><script>`),
+		"/server?of=%22%3E%3Cscript%3E&name=%3Cimg%3E", "/servers?of=%22%3E%3Cscript%3E"} {
 		w := get(s, path)
 		body := strings.ReplaceAll(w.Body.String(), `<script src="/static/`, "")
 		if strings.Contains(body, "<script") || strings.Contains(body, "<img") {

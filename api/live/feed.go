@@ -3,6 +3,7 @@ package live
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -114,7 +115,7 @@ func (f *Feed) look(ctx context.Context) {
 	var wg sync.WaitGroup
 	var err error
 	wg.Go(func() { in.Status, err = health.Of(ctx, f.client) })
-	wg.Go(func() { in.Services, _ = f.client.Services(ctx, api.ServicesRequest{}) })
+	wg.Go(func() { in.Services = f.services(ctx) })
 	wg.Go(func() { in.Sync, _ = f.client.Sync(ctx) })
 	wg.Go(func() { in.Generations, _ = f.client.Generations(ctx) })
 	wg.Wait()
@@ -133,7 +134,22 @@ func (f *Feed) look(ctx context.Context) {
 	f.tell()
 }
 
-// count keeps the rates of services, for their curves.
+// services returns the first page of services, and later ones that need attention. It returns nil if
+// there is no answer.
+func (f *Feed) services(ctx context.Context) *api.Services {
+	page, err := f.client.Services(ctx, api.ServicesRequest{})
+	if err != nil || page.Next == "" {
+		return page
+	}
+	more, err := f.client.Services(ctx, api.ServicesRequest{Without: slices.Collect(maps.Keys(page.Silent)),
+		ServiceQuery: node.ServiceQuery{Down: true, After: page.Next}})
+	if err == nil {
+		page.Services = append(page.Services, more.Services...)
+	}
+	return page
+}
+
+// count keeps the recent rates of services, for View.Rates.
 func (f *Feed) count() {
 	if f.in.Services == nil {
 		return

@@ -27,9 +27,10 @@ type Service struct {
 
 // Server is a real server of a service.
 type Server struct {
-	Name  string
-	State string // up, down, ordered
-	Text  string // besides the name: since when it is down and why, who took it out
+	Name   string
+	State  string                // up, down, ordered
+	Text   string                // besides the name: since when it is down and why, who took it out
+	Status node.RealServerStatus // with its weight, counters and last check
 }
 
 // services are those that need somebody, and others while there is room.
@@ -70,20 +71,26 @@ func newService(x api.Service, all names, now time.Time) Service {
 		if rs.Kernel != nil {
 			v.Open += uint64(rs.Kernel.Active)
 		}
-		if r := newServer(rs, now); r.State != "up" || len(v.Servers) < MaxServers {
-			v.Servers = append(v.Servers, r)
-		}
 	}
-	slices.SortStableFunc(v.Servers, func(a, b Server) int {
-		return api.CompareBool(a.State == "up", b.State == "up")
-	})
+	v.Servers = Servers(x, now)
 	v.Servers = v.Servers[:min(len(v.Servers), MaxServers)]
 	v.More = x.Total - len(v.Servers)
 	return v
 }
 
+// Servers lists all real servers of a service, beginning with those that need attention.
+func Servers(x api.Service, now time.Time) (list []Server) {
+	for _, rs := range x.Servers {
+		list = append(list, newServer(rs, now))
+	}
+	slices.SortStableFunc(list, func(a, b Server) int {
+		return api.CompareBool(a.State == "up", b.State == "up")
+	})
+	return list
+}
+
 func newServer(rs node.RealServerStatus, now time.Time) Server {
-	r := Server{Name: rs.Server, State: "up"}
+	r := Server{Name: rs.Server, State: "up", Status: rs}
 	switch {
 	case !rs.Up && !rs.Sorry:
 		r.State, r.Text = "down", "down"

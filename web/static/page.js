@@ -28,6 +28,7 @@ document.addEventListener("submit", e => { if ($("steps") && e.target.closest("#
 
 document.addEventListener("keydown", e => {
   if (e.key === "/" && !e.target.matches("input,textarea")) { document.querySelector("#filter input")?.focus(); e.preventDefault() }
+  if (e.key === " " && e.target.matches("a[role=button]")) { e.target.click(); e.preventDefault() }
 });
 
 // Every beat says how old what is shown is, and has the token for the next director, and who that may be.
