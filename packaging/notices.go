@@ -61,9 +61,17 @@ func (r *release) notices() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	for _, s := range scripts {
+		text, err := os.ReadFile(filepath.Join(r.root, s.file+".LICENSE"))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, dependency{s.name, s.version, []string{strings.TrimSpace(string(text))}})
+	}
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "quorate is licensed under the Apache License, Version 2.0. On Debian systems its text is in\n"+
-		"/usr/share/common-licenses/Apache-2.0.\n\nCopyright the authors of quorate.\n\nIts programs contain the Go standard library and the modules below.\n")
+		"/usr/share/common-licenses/Apache-2.0.\n\nCopyright the authors of quorate.\n\n"+
+		"Its programs contain the Go standard library, and the Go modules and JavaScript libraries below.\n")
 	var texts []string
 	of := map[string][]string{}
 	for _, d := range all {

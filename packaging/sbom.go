@@ -46,6 +46,9 @@ func (r *release) bill(arch string, tree []file) error {
 		name := path.Base(f.dst)
 		components[name] = application(name)
 		components[name]["hashes"] = []fields{{"alg": "SHA-256", "content": sum}}
+		if name == "clusterctl" { // the only program with the dashboard
+			components[name]["components"] = scriptComponents()
+		}
 		dependsOn["quorate"] = append(dependsOn["quorate"], name)
 		for _, m := range modules {
 			if goLicence.MatchString(fmt.Sprint(m["name"])) {
