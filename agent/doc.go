@@ -12,6 +12,7 @@
 //	follower    the active generation on disk
 //	overrides   drains, failovers, real server overrides and local changes
 //	membership  joins, removals, changes of address and key
+//	traffic     the last hour of each service's traffic, in memory and copied between directors
 //	auth        connections on the cluster port, callers and roles
 //	httpapi     listeners, request authorisation, audit, dashboard
 //

@@ -17,6 +17,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3gen"
 
 	"quorate/agent/enroll"
+	"quorate/agent/internal/traffic"
 	"quorate/agent/messenger"
 	"quorate/agent/push"
 	"quorate/api"
@@ -102,7 +103,10 @@ var operations = map[string]operation{
 		out: api.NotifyTest{}, unserved: true},
 	"POST /api/v1/orders": {summary: "sets or clears an override for a real server", in: node.ServerOrder{},
 		out: []string{}},
-	"GET /api/v1/local": {summary: "the changes that apply to this director only", out: api.Local{}},
+	"GET /api/v1/traffic": {summary: "traffic of virtual servers in the last hour", query: "service",
+		out: api.TrafficHistory{}},
+	"GET /api/v1/node/traffic": {summary: "traffic samples, for directors only", query: "after", out: traffic.Batch{}},
+	"GET /api/v1/local":        {summary: "the changes that apply to this director only", out: api.Local{}},
 	"POST /api/v1/local/config": {summary: "runs a configuration on this director only; needs no quorum",
 		in: api.LocalPushRequest{}, out: api.LocalPushResult{}},
 	"POST /api/v1/local/adopt": {summary: "makes this director's local overrides cluster-wide", query: "only",

@@ -25,6 +25,7 @@ func (s *Server) routes() []httpapi.Route {
 		route("GET /api/v1/node/services", api.Viewer, s.inspect.HandleLocalServices),
 		route("GET /api/v1/conns", api.Viewer, s.inspect.HandleConns),
 		route("GET /api/v1/node/conns", api.Viewer, s.inspect.HandleLocalConns),
+		route("GET /api/v1/traffic", api.Viewer, s.traffic.HandleHistory),
 		route("GET /api/v1/flows", api.Viewer, s.connsync.HandleCluster),
 		route("GET /api/v1/node/flows", api.Viewer, s.connsync.HandleLocal),
 		route("GET /api/v1/node/source-nat", api.Viewer, s.connsync.HandleSourceNAT),
@@ -68,6 +69,7 @@ func (s *Server) routes() []httpapi.Route {
 		route("POST /api/v1/store", api.Admin, httpreq.JSON(s.storeAdmin.HandleMigrate)),
 		// Requests between directors.
 		route("GET /api/v1/node/witness", api.Admin, s.peers.HandleQuery),
+		route("GET /api/v1/node/traffic", api.Admin, s.traffic.HandleSamples),
 		route("GET /api/v1/store", api.Admin, s.storeAdmin.HandleStore),
 		route("POST /api/v1/check", api.Admin, httpreq.JSON(s.configs.HandleCheck)),
 		route("POST /api/v1/withdraw", api.Admin, httpreq.JSON(s.configs.HandleWithdraw)),

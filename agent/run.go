@@ -110,6 +110,7 @@ func (s *Server) observe(ctx context.Context, wg *sync.WaitGroup) (finish func()
 	// The journal is saved until the workers' last messages are in it.
 	writing, written := context.WithCancel(context.WithoutCancel(ctx))
 	wg.Go(func() { s.self.Journal.Run(writing, s.monitor.ReportJournal) })
+	wg.Go(func() { s.traffic.Run(ctx) })
 	if s.cfg.Watchdog != nil {
 		wg.Go(func() { s.monitor.WatchSupervisor(ctx, s.cfg.Watchdog.Silent) })
 	}

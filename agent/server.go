@@ -28,6 +28,7 @@ import (
 	"quorate/agent/internal/overrides"
 	"quorate/agent/internal/peers"
 	"quorate/agent/internal/storeadmin"
+	"quorate/agent/internal/traffic"
 	"quorate/agent/internal/workers"
 	"quorate/agent/leases"
 	"quorate/agent/messenger"
@@ -103,6 +104,7 @@ type Server struct {
 	configs    *configs.Service
 	inspect    *inspect.Service
 	notifier   *notifier.Service
+	traffic    *traffic.Service
 
 	keys    advertkeys.Keeper
 	leader  *leader.Duties
@@ -145,6 +147,7 @@ func newServer(cfg Config) (*Server, error) {
 	s.members = &membership.Service{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Overrides: s.overrides, Procs: cfg.Procs, NoQuorum: s.storeAdmin.FollowMissedMigration}
 	s.inspect = &inspect.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
+	s.traffic = &traffic.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
 	s.keys = advertkeys.Keeper{Self: self}
 	s.leader = &leader.Duties{Self: self, Fleet: s.fleet, Keys: s.keys}
 	s.monitor = &monitor.Monitor{Self: self, Store: store}
