@@ -5,13 +5,15 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/cookiejar"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/chromedp/chromedp"
 
 	"quorate/internal/pulse"
 )
@@ -31,8 +33,7 @@ func (w *world) reload(host string) {
 // fetchPage returns the body of a page, as a client on a host gets it.
 func (w *world) fetchPage(host, url string) string {
 	w.Helper()
-	jar, _ := cookiejar.New(nil)
-	client := http.Client{Jar: jar, Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
+	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, network, addr string) (c net.Conn, err error) {
 			err = w.lab.Host(host).Do(func() error {
 				c, err = (&net.Dialer{}).DialContext(ctx, network, addr)
@@ -100,6 +101,35 @@ func TestStandaloneCommands(t *testing.T) {
 	w.end("d1", "clusterd", syscall.SIGTERM)
 	w.startFromFile("d1", conf) // the unit file still has -f
 	w.comesToPrint(15*time.Second, "d1", "status", "generation 1 on 1/1", "d1 MASTER")
+}
+
+// The web dashboard and top show a standalone director, without the actions that need a cluster.
+func TestStandaloneDashboard(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "d1")
+	w.startFromFile("d1", w.write("lvs.conf", pairConf+pairService))
+	w.owned(15*time.Second, "d1", vip, "d1")
+	w.says("d1", "d1")
+	w.prints("d1", "top --timeout 3s", 0, "d1 MASTER")
+	w.start("d1", program(w, "clusterctl"), "--socket", w.socket("d1"), "dashboard")
+	link := ""
+	w.eventually(10*time.Second, "the dashboard prints its link", func() string {
+		if link = regexp.MustCompile(`http://127\S+#\S+`).FindString(w.logOf("d1")); link == "" {
+			return "no link"
+		}
+		return ""
+	})
+	ctx, cancel := context.WithTimeout(w.browser("d1"), time.Minute)
+	defer cancel()
+	if err := chromedp.Do(ctx, chromedp.Navigate(link), chromedp.WaitVisible(".graphs canvas")); err != nil {
+		t.Fatal(err)
+	}
+	text, err := chromedp.Run(ctx, chromedp.Text("body"))
+	t.Log(text)
+	if bad := (result{out: text}).mismatch([]string{"standalone", "lvs.conf", "192.168.2.221:80", "became MASTER",
+		"!Drain", "!Push a file"}); bad != "" || err != nil {
+		t.Error(bad, err)
+	}
 }
 
 // One host grows to a pair and to three directors while a client sends requests through IPVS. Then the

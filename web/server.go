@@ -218,7 +218,7 @@ func (s *Server) see(ctx context.Context, v live.View, who Visitor, match string
 		v.Services, _ = s.cfg.Client.Services(ctx, q) // those that are known do
 		x.Page = overview.New(v.Input)
 	}
-	x.May = x.May && x.Quorum // every change goes through the store
+	x.May = x.May && x.Quorum && !x.Standalone // every change goes through the store
 	if v.Err != nil && s.cfg.Now().Sub(v.At) > live.Stale {
 		x.Silent = api.AsError(v.Err).Message
 	}

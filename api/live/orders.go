@@ -40,7 +40,7 @@ func (o Order) Line() string {
 	}
 	add("", o.Of)
 	add(map[bool]string{true: "--to"}[o.Verb == "rollback"], o.Arg)
-	add(map[bool]string{true: "--why", false: "-m"}[strings.HasPrefix(o.Verb, "rs ")], o.Why)
+	add("-m", o.Why)
 	return strings.Join(words, " ")
 }
 

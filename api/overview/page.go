@@ -42,9 +42,11 @@ type Page struct {
 	Time    time.Time
 	Quorum  bool
 	Leader  string
-	Ready   int
-	Removed bool
-	Match   string
+	// Standalone means that the director belongs to no cluster.
+	Standalone bool
+	Ready      int
+	Removed    bool
+	Match      string
 
 	Todos         []Todo
 	Remarks       []Todo // nothing is wrong
@@ -87,7 +89,8 @@ type Director struct {
 	Faults      int
 	Connections string
 	Generation  int64
-	Behind      bool // the cluster has a newer one
+	Runs        string // what it runs instead of a generation, if anything
+	Behind      bool   // the cluster has a newer one
 	Role        string
 	Late        time.Duration
 	Drained     string // by whom and why; empty: it takes part
@@ -105,7 +108,7 @@ func New(in Input) *Page {
 	s := in.Status
 	all := names(s.Nodes)
 	p := &Page{Cluster: s.Cluster, Verdict: s.Verdict, From: s.From, Time: s.Time, Quorum: s.Quorum,
-		Leader: s.Leader, Removed: s.Removed, Match: in.Match}
+		Leader: s.Leader, Removed: s.Removed, Match: in.Match, Standalone: s.Standalone != ""}
 	for _, x := range health.Grouped(s.Problems) {
 		t := newTodo(x)
 		p.Trial = p.Trial || s.IsTrial(x)
@@ -187,7 +190,11 @@ func (p *Page) directors(in Input, all names) {
 	for _, n := range in.Status.Nodes {
 		d := Director{Name: all.name(n.Name), State: n.State, Error: n.Error, Here: n.Name == in.Status.From,
 			Backup: n.Backups, Faults: n.Faults, Generation: n.Generation, Role: n.Role, Witness: n.Witness,
-			Behind: n.State != "unreachable" && !n.Witness && n.Generation < in.Status.Generation}
+			Behind: n.State != "unreachable" && !n.Witness && n.Generation < in.Status.Generation,
+			Runs:   in.Status.Standalone}
+		if n.Local != nil && n.Local.Config != nil {
+			d.Runs = "a local configuration"
+		}
 		for _, v := range in.Status.VIPs {
 			if slices.Contains(v.Owners, n.Name) || v.Owner == n.Name {
 				d.Addresses = append(d.Addresses, v.VIP)

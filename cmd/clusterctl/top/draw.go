@@ -1,6 +1,7 @@
 package top
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -176,7 +177,7 @@ func (m *model) drawDirectors() {
 		if d.State != "ready" {
 			state, colour = "▲ "+d.State, warn
 		}
-		say := []string{d.Role, fmt.Sprintf("generation %d", d.Generation)}
+		say := []string{d.Role, cmp.Or(d.Runs, fmt.Sprintf("generation %d", d.Generation))}
 		if len(d.Addresses) > 0 {
 			say = append([]string{strings.Join(d.Addresses, " ")}, say...)
 		}
@@ -339,6 +340,9 @@ func (m *model) seen() string {
 			text = fmt.Sprintf("%s old. ", api.Ago(m.now.Sub(m.view.At))) + text
 		}
 		return text
+	}
+	if m.page.Standalone {
+		return "seen from " + m.page.From + " · live · standalone"
 	}
 	quorum := "quorum"
 	if !m.page.Quorum {
