@@ -52,8 +52,12 @@ func askStandalone() {
 
 // clusterctl is what clusterd needs of it.
 func clusterctl() {
-	Main(func(ctx context.Context, stateDir, runDir string, log *slog.Logger) error {
-		return agent.RunWorker(ctx, agent.Config{StateDir: stateDir, RunDir: runDir, Logger: log})
+	Main(func(ctx context.Context, o ClusterOptions, log *slog.Logger) error {
+		cfg := agent.Config{StateDir: o.StateDir, RunDir: o.RunDir, Logger: log}
+		if o.File != "" {
+			cfg.Standalone = &agent.Standalone{Name: o.Name, File: o.File}
+		}
+		return agent.RunWorker(ctx, cfg)
 	})
 }
 

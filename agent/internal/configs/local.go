@@ -44,9 +44,8 @@ const codeLocal = "local-configuration"
 // checkLocal refuses a cluster-wide push that this director would not run because of its local
 // configuration.
 func (s *Service) checkLocal(req api.CheckRequest) config.Diagnostics {
-	local, err := s.Self.Gens.LocalConfig()
-	if err == nil && (local == nil ||
-		api.SameContent(local.Content, cluster.Generation{Main: req.Main, Files: req.Files})) {
+	local, _ := s.Self.Gens.LocalConfig() // the workers ignore an unreadable one, and the status reports it
+	if local == nil || api.SameContent(local.Content, cluster.Generation{Main: req.Main, Files: req.Files}) {
 		return nil
 	}
 	name := s.Self.Name()

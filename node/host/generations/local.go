@@ -1,8 +1,10 @@
 package generations
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 
 	"quorate/cluster"
 	"quorate/node"
@@ -74,7 +76,7 @@ type LocalConfig struct {
 // LocalConfig reads the local configuration. It returns nil if there is none.
 func (s *Dir) LocalConfig() (*LocalConfig, error) {
 	list, err := loadList[LocalConfig](s, localConfig)
-	if err == nil && len(list) == 0 {
+	if err == nil && len(list) == 0 || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
 	}
 	if err == nil {

@@ -85,7 +85,7 @@ func TestPrecedence(t *testing.T) {
 		noLease  = "forbid: this director has no lease yet"
 		crashed  = "no preempt: this director's vrrp worker crashed repeatedly"
 		unsynced = "no preempt: this director has not finished its initial connection sync"
-		dropped  = "dropped from the cluster by clusterctl recover on d2"
+		lost     = "dropped from the cluster by clusterctl recover on d2"
 		drained  = "resign: drained by alice; priority 1"
 	)
 	for _, tt := range []struct {
@@ -103,9 +103,9 @@ func TestPrecedence(t *testing.T) {
 		// 2. May it hold the VIP?
 		{"no lease", []fact{leased}, noLease},
 		{"a recovery over a lease", []fact{leased, granted, given(event.VIPOrder{By: "d2", Dropped: true, Barred: true})},
-			"forbid: " + dropped + "; until 14s; resign: " + dropped + "; priority 1"},
+			"forbid: " + lost + "; until 14s; resign: " + lost + "; priority 1"},
 		{"the recovered director is silent", []fact{given(event.VIPOrder{By: "d2", Dropped: true})},
-			"resign: " + dropped + "; priority 1"},
+			"resign: " + lost + "; priority 1"},
 		{"lease", []fact{leased, granted}, "until 14s"},
 		{"lease has run out", []fact{master, leased, lapsed}, "forbid: this director's lease has expired"},
 		{"lease over lost quorum", []fact{leased, granted, quorumLost(config.WithoutQuorumVRRP)}, "until 14s"},

@@ -90,9 +90,7 @@ func (l *loader) read(r request) (got loaded) {
 	if n, err := l.cfg.Generations.ActiveNumber(); err == nil && n != r.gen {
 		got.gen = n
 	}
-	if local, err := l.cfg.Generations.LocalConfig(); err != nil {
-		got.err = err
-	} else if local != nil {
+	if local, _ := l.cfg.Generations.LocalConfig(); local != nil { // the status reports an unreadable one
 		got.cfg, got.err = l.cfg.Parse(local.Content)
 	} else {
 		got.cfg, got.err = l.generation(got.gen)
