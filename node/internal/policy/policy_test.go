@@ -103,7 +103,7 @@ func TestPrecedence(t *testing.T) {
 		// 2. May it hold the VIP?
 		{"no lease", []fact{leased}, noLease},
 		{"a recovery over a lease", []fact{leased, granted, given(event.VIPOrder{By: "d2", Dropped: true, Barred: true})},
-			"forbid: " + lost + "; until 14s; resign: " + lost + "; priority 1"},
+			"forbid: " + lost + "; resign: " + lost + "; priority 1"},
 		{"the recovered director is silent", []fact{given(event.VIPOrder{By: "d2", Dropped: true})},
 			"resign: " + lost + "; priority 1"},
 		{"lease", []fact{leased, granted}, "until 14s"},
