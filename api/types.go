@@ -235,6 +235,8 @@ type TokenRequest struct {
 	// Replaces is a member whose place the host takes that joins.
 	Replaces string `json:"replaces,omitempty"`
 	By       string `json:"by"` // what the client says of itself
+	// Secret is derived from a join secret, in hexadecimal. If it is set, no token is generated.
+	Secret string `json:"secret,omitempty"`
 }
 
 // Removal says that this director was taken out of its cluster.
@@ -259,6 +261,8 @@ type TokenRecord struct {
 	Admitted []Host    `json:"admitted,omitempty"`
 	// Replaces is the member that is removed when a host joins. Its removal revokes the token.
 	Replaces string `json:"replaces,omitempty"`
+	// ProofKey authenticates the cluster to a host that has a join secret. Lists omit it.
+	ProofKey []byte `json:"proof_key,omitempty"`
 }
 
 // Host is a director that a token has admitted.

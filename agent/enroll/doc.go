@@ -5,4 +5,8 @@
 // director: it makes a key, asks a member named in the token, proves that its address leads to it,
 // and gets the list of members. Both fill the state directory so that a crash leaves either nothing
 // or all of it.
+//
+// A join secret replaces the token where credentials must exist before the cluster does. It cannot name
+// a member's key, so the host first finds a member that proves to know the secret (secret.go).
+// repeat.go recognizes an init or join that has already been done.
 package enroll

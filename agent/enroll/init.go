@@ -22,10 +22,12 @@ import (
 
 // InitOptions says what cluster to make.
 type InitOptions struct {
-	Cluster  string // name for people; "quorate" when empty
-	Name     string // of the first member = its config-id
-	Address  string // host:port where the other members will reach it
-	Uses     int    // how many hosts the first join token admits; 0: one
+	Cluster  string        // name for people; "quorate" when empty
+	Name     string        // of the first member = its config-id
+	Address  string        // host:port where the other members will reach it
+	Uses     int           // how many hosts the first join token admits; 0: one
+	TTL      time.Duration // how long that token is valid; 0: identity.TokenLife
+	Secret   string        // a join secret to accept instead of a generated token
 	StateDir string
 	Storage  storage.Maker // nil: that of production
 	// Etcd keeps the store in that etcd; the cluster gets a prefix of its own below Etcd.Prefix.
@@ -39,10 +41,20 @@ type InitOptions struct {
 	Force bool
 }
 
+const defaultCluster = "quorate"
+
+// token returns the first join token, without members.
+func (o InitOptions) token() (identity.Token, error) {
+	if o.Secret != "" {
+		return identity.SecretToken(o.Secret)
+	}
+	return identity.NewToken(nil)
+}
+
 // InitResult is what init made.
 type InitResult struct {
 	Identity *identity.Identity
-	Token    string // admits further directors until Expires
+	Token    string // admits further directors until Expires; empty with a join secret
 	Expires  time.Time
 	Unfit    config.Diagnostics // what keeps this host from running the backup's configuration
 }
@@ -58,7 +70,7 @@ func Init(o InitOptions) (*InitResult, error) {
 	if o.Backup != nil {
 		o.Cluster = o.Backup.Cluster.Name
 	}
-	o.Cluster = cmp.Or(o.Cluster, "quorate")
+	o.Cluster = cmp.Or(o.Cluster, defaultCluster)
 	if err := identity.CheckName(o.Cluster); err != nil {
 		return nil, api.Errorf(api.CodeUsage, "%s", strings.Replace(err.Error(), "node", "cluster", 1))
 	}
@@ -87,14 +99,22 @@ func Init(o InitOptions) (*InitResult, error) {
 	if err := id.Check(); err != nil {
 		return nil, err
 	}
-	tok, err := identity.NewToken(id.Roster.Members)
+	tok, err := o.token()
 	if err != nil {
 		return nil, err
 	}
-	rec, err := identity.NewTokenRecord(api.TokenRequest{TTL: identity.TokenLife, Uses: o.Uses},
+	rec, err := identity.NewTokenRecord(api.TokenRequest{TTL: cmp.Or(o.TTL, identity.TokenLife), Uses: o.Uses},
 		"clusterctl init", o.Now)
 	if err != nil {
 		return nil, err
+	}
+	id.InitFlags = o.flags(tok)
+	res := &InitResult{Identity: id, Expires: rec.Expires}
+	if o.Secret != "" {
+		rec.ProofKey = tok.ProofKey()
+	} else {
+		tok.Members = []identity.TokenMember{{Address: id.Address, Key: id.Self().Key}}
+		res.Token = tok.String()
 	}
 	ops := append(content,
 		cluster.Op{Key: identity.KeyCluster, Value: cluster.JSON(id.Cluster)},
@@ -119,7 +139,6 @@ func Init(o InitOptions) (*InitResult, error) {
 	}); err != nil {
 		return nil, fmt.Errorf("cannot write state directory %s: %w", o.StateDir, err)
 	}
-	res := &InitResult{Identity: id, Token: tok.String(), Expires: rec.Expires}
 	if o.Backup != nil {
 		res.Unfit = unfit(o.Backup, o.Name, o.StateDir)
 	}

@@ -30,6 +30,8 @@ import (
 // JoinOptions says where and as whom to join.
 type JoinOptions struct {
 	Token    string
+	Secret   string   // a join secret, instead of Token
+	Members  []string // with Secret: host:port of the members to ask
 	Name     string
 	Address  string // host:port where the other members will reach this one
 	StateDir string
@@ -43,6 +45,13 @@ type JoinOptions struct {
 	Lacks func(rules []string)
 }
 
+func (o JoinOptions) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if o.Timeout <= 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, o.Timeout)
+}
+
 // Request is the body of POST /api/v1/join. The new member's key is the one that its connection
 // shows. Nonce is what its address answers when the admitting member connects back: proof that the
 // address leads to whoever holds the token.
@@ -52,6 +61,9 @@ type Request struct {
 	Address string `json:"address"`
 	Nonce   string `json:"nonce"`
 	Witness bool   `json:"witness,omitempty"` // only under version 2 of the rules
+	// Proof replaces Secret and Nonce in the first request of a host that has a join secret. The answer
+	// then holds only the member's proof.
+	Proof []byte `json:"proof,omitempty"`
 }
 
 // MaxBody is ample for a Request. Anybody can send one, so nothing longer is read.
@@ -66,6 +78,7 @@ type Admission struct {
 	Etcd   *storage.EtcdAccess `json:"etcd,omitempty"`
 	Policy bool                `json:"policy"` // who admits has a script policy, and so shall who joins
 	Rules  []string            `json:"rules,omitempty"`
+	Proof  []byte              `json:"proof,omitempty"` // see Request.Proof
 }
 
 // NonceLen is the length of a Nonce in hexadecimal.
@@ -75,7 +88,7 @@ const NonceLen = 32
 // connects back to Address, and adds the member with its key as a learner. Nothing is written
 // before all of that has succeeded.
 func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
-	tok, err := identity.ParseToken(o.Token)
+	tok, err := o.token()
 	if err != nil {
 		return nil, err
 	}
@@ -89,20 +102,20 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 		return nil, api.Errorf(api.CodeUsage, "the state directory cannot be written: %v",
 			err).WithHint("free disk space or use another --state-dir; nothing was changed")
 	}
-	if o.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.Timeout)
-		defer cancel()
-	}
+	ctx, cancel := o.withTimeout(ctx)
+	defer cancel()
 	nonce := make([]byte, NonceLen/2)
 	_, _ = rand.Read(nonce) // it never fails
 	req := Request{Secret: tok.Secret[:], Name: o.Name, Address: o.Address,
 		Nonce: hex.EncodeToString(nonce), Witness: o.Witness}
-	id := &identity.Identity{Name: o.Name, Address: o.Address, Witness: o.Witness}
+	id := &identity.Identity{Name: o.Name, Address: o.Address, Witness: o.Witness, JoinedWith: o.credentials(tok)}
 	if id.Key, err = identity.NewKey(); err != nil {
 		return nil, err
 	}
 	if id.Cert, err = identity.Certificate(id.Key, o.Name); err != nil {
+		return nil, err
+	}
+	if err := findMember(ctx, o, &tok, id.Cert); err != nil {
 		return nil, err
 	}
 	stop, err := answerCallback(ctx, o.Address, req.Nonce)
@@ -114,6 +127,9 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	if err != nil && strings.Contains(err.Error(), `unknown field "witness"`) {
 		err = api.Errorf(api.CodeConflict, "the cluster runs an older version that does not support witnesses").
 			WithHint("upgrade all directors first (clusterctl member list shows their versions); nothing was changed")
+	}
+	if e := api.AsError(err); e != nil && e.Code == api.CodeDenied && o.Secret != "" {
+		err = e.WithHint("renew the join secret on a member: clusterctl token create --secret-file FILE --uses N")
 	}
 	if err != nil {
 		return nil, err
@@ -254,21 +270,32 @@ var errForeignKey = errors.New("the host presented a different key")
 
 func askOne(ctx context.Context, m identity.TokenMember, req Request,
 	own tls.Certificate) (*Admission, error) {
-	client := &http.Client{Transport: &http.Transport{
+	client := pinnedClient(m, own)
+	defer client.CloseIdleConnections()
+	return post(ctx, m.Address, req, client.Do)
+}
+
+// pinnedClient talks only to the holder of m's key.
+func pinnedClient(m identity.TokenMember, own tls.Certificate) *http.Client {
+	return &http.Client{Transport: &http.Transport{
 		TLSClientConfig: identity.ClientTLS(own, m.Key, identity.ProtoHTTP,
 			func() error { return errForeignKey }),
 		DialContext:         (&net.Dialer{Timeout: 3 * time.Second}).DialContext,
 		TLSHandshakeTimeout: 5 * time.Second,
 	}}
-	defer client.CloseIdleConnections()
-	hr, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+m.Address+"/api/v1/join",
+}
+
+// post sends a join request through do.
+func post(ctx context.Context, address string, req Request,
+	do func(*http.Request) (*http.Response, error)) (*Admission, error) {
+	hr, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+address+"/api/v1/join",
 		bytes.NewReader(cluster.JSON(req)))
 	if err != nil {
 		return nil, err
 	}
 	hr.Header.Set("Content-Type", "application/json")
 	hr.Header[rules.Header] = rules.Known()
-	res, err := client.Do(hr)
+	res, err := do(hr)
 	if err != nil {
 		return nil, err
 	}
@@ -278,7 +305,7 @@ func askOne(ctx context.Context, m identity.TokenMember, req Request,
 	}
 	var out Admission
 	if err := json.NewDecoder(io.LimitReader(res.Body, api.MaxBody)).Decode(&out); err != nil {
-		return nil, fmt.Errorf("invalid response from %s: %w", m.Address, err)
+		return nil, fmt.Errorf("invalid response from %s: %w", address, err)
 	}
 	return &out, nil
 }

@@ -50,6 +50,9 @@ type Identity struct {
 	Next string `json:"next_address,omitempty"`
 	// Witness is read by clusterd as well, which then starts no worker but that of the cluster.
 	Witness bool `json:"witness,omitempty"`
+	// InitFlags and JoinedWith let init and join recognize a repeated command. They hold no secrets.
+	InitFlags  map[string]string `json:"init_flags,omitempty"`
+	JoinedWith string            `json:"joined_with,omitempty"`
 
 	Dir    string             `json:"-"`
 	Roster raftstore.Roster   `json:"-"`
@@ -144,10 +147,7 @@ func CheckFree(dir string) error {
 		return nil // of no use to anybody any more
 	}
 	if id, err := LoadIdentity(dir); err == nil {
-		return api.Errorf(api.CodeConflict, "state directory %s is in use: it belongs to %s (%s) of cluster %s", dir,
-			id.Name, id.Address, id.Cluster.Name).
-			WithHint("use another --state-dir; to start over, stop clusterd and remove the directory " +
-				"(data stored only there is lost)")
+		return InUse(id)
 	} else if errors.Is(err, errUnconverted) {
 		return api.Errorf(api.CodeConflict, "%v", err).
 			WithHint("this director is still a cluster member, so you do not need clusterctl init or " +
@@ -158,6 +158,14 @@ func CheckFree(dir string) error {
 			WithHint("use another --state-dir, or stop clusterd and move the directory away")
 	}
 	return nil
+}
+
+// InUse is the error for a state directory that already holds id.
+func InUse(id *Identity) *api.Error {
+	return api.Errorf(api.CodeConflict, "state directory %s is in use: it belongs to %s (%s) of cluster %s",
+		id.Dir, id.Name, id.Address, id.Cluster.Name).
+		WithHint("use another --state-dir; to start over, stop clusterd and remove the directory " +
+			"(data stored only there is lost)")
 }
 
 // CheckNoStore is CheckFree for a new cluster. It also refuses a member's store whose node.json is

@@ -66,6 +66,9 @@ func (s *Service) admit(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), JoinTimeout)
 	defer cancel()
+	if len(req.Proof) > 0 {
+		return s.proveSecret(ctx, r, st, req.Proof)
+	}
 	token, rec, err := findToken(ctx, st, tok)
 	if err != nil {
 		if api.AsError(err).Code == api.CodeDenied {
@@ -131,7 +134,7 @@ func readJoin(r *http.Request) (req enroll.Request, tok identity.Token, err erro
 	if err := errors.Join(identity.CheckName(req.Name), identity.CheckAddress(req.Address)); err != nil {
 		return req, tok, api.Errorf(api.CodeUsage, "%v", err)
 	}
-	if len(req.Secret) != len(tok.Secret) {
+	if len(req.Proof) == 0 && len(req.Secret) != len(tok.Secret) {
 		return req, tok, api.Errorf(api.CodeUsage, "join: the token secret is %d bytes long, expected %d",
 			len(req.Secret),
 			len(tok.Secret))

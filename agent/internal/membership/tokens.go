@@ -34,7 +34,7 @@ func (s *Service) HandleTokens(r *http.Request) (any, error) {
 		if json.Unmarshal(kv.Value, &t) != nil {
 			continue // it admits nobody, and is deleted when the next token is created
 		}
-		t.Hash = strings.TrimPrefix(kv.Key, identity.KeyTokens)
+		t.Hash, t.ProofKey = strings.TrimPrefix(kv.Key, identity.KeyTokens), nil
 		out = append(out, t)
 	}
 	slices.SortFunc(out, func(a, b api.TokenRecord) int { return a.Created.Compare(b.Created) })
@@ -80,8 +80,16 @@ func (s *Service) HandleTokenCreate(r *http.Request, req api.TokenRequest) (any,
 	if err != nil {
 		return nil, err
 	}
+	text := tok.String()
+	if req.Secret != "" {
+		if tok, err = renewSecret(ctx, st, req.Secret); err != nil {
+			return nil, err
+		}
+		text, rec.ProofKey = "", tok.ProofKey()
+	}
 	ops := []cluster.Op{{Key: identity.KeyTokens + tok.Hash(), Value: cluster.JSON(rec)}}
 	all, _ := st.LocalRange(identity.KeyTokens)
+	all = slices.DeleteFunc(slices.Clone(all), func(kv cluster.KV) bool { return kv.Key == ops[0].Key })
 	left := len(all)
 	for _, kv := range all {
 		var t api.TokenRecord
@@ -97,7 +105,7 @@ func (s *Service) HandleTokenCreate(r *http.Request, req api.TokenRequest) (any,
 	if _, err := st.Txn(ctx, cluster.Txn{Then: ops}); err != nil {
 		return nil, err
 	}
-	return api.CreatedToken{Token: tok.String(), Hash: tok.Hash(), Expires: rec.Expires}, nil
+	return api.CreatedToken{Token: text, Hash: tok.Hash(), Expires: rec.Expires}, nil
 }
 
 // HandleTokenRevoke deletes the token with a given hash or hash prefix.

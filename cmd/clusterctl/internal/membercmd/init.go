@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"quorate/agent/backup"
@@ -20,7 +21,6 @@ import (
 	"quorate/cmd/clusterctl/lint"
 	"quorate/internal/console"
 	"quorate/internal/pulse"
-	"quorate/internal/textfile"
 	"quorate/node/host/statedir"
 )
 
@@ -64,6 +64,10 @@ func Init(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "init --address IP[:PORT]", Short: "create a cluster with this host as its first director",
 		Args: console.NoArgs,
+		Long: `Create a cluster with this host as its first director, and print a join token.
+
+Repeating the command prints "unchanged" and exits with 0. With other arguments,
+it names the difference and exits with 7.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.opts.Address == "" {
 				return addressRequired("init", "10.0.0.1")
@@ -87,6 +91,8 @@ func (f *clusterFlags) addFlags(cmd *cobra.Command) {
 	hostFlags(cmd, &f.opts.Name, &f.opts.Address, &f.opts.StateDir)
 	f.etcd.add(cmd.Flags())
 	cmd.Flags().IntVar(&f.opts.Uses, "uses", 1, "number of additional directors that can join with the printed token")
+	console.DurationVar(cmd.Flags(), &f.opts.TTL, "ttl", identity.TokenLife, "how long the token is valid")
+	addSecretFlag(cmd)
 	cmd.Flags().BoolVar(&f.unrestricted, "unrestricted", false,
 		"let pushed configurations run any program (no script policy); anyone who can push then has root "+
 			"on every director")
@@ -96,6 +102,12 @@ func (f *clusterFlags) addFlags(cmd *cobra.Command) {
 // backup.
 func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open func() (*backup.Backup, error)) (err error) {
 	o := f.opts
+	if o.TTL <= 0 {
+		return console.Usagef("--ttl must be positive")
+	}
+	if o.Secret, err = readJoinSecret(c, cmd); err != nil {
+		return err
+	}
 	if o.Etcd, err = etcdAccess(c, &f.etcd); err == nil && open != nil {
 		o.Backup, err = open()
 	}
@@ -105,6 +117,11 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 	o.Address, o.Now, o.Policy = identity.WithPort(o.Address), time.Now(), !f.unrestricted
 	var next func() string
 	o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
+	if id, err := enroll.AlreadyInitialized(o); err != nil {
+		return err
+	} else if id != nil {
+		return showUnchanged(c, id)
+	}
 	res, err := enroll.Init(o)
 	if err != nil {
 		return err
@@ -139,6 +156,7 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, next string, plan *backup.Plan) error {
 	id := res.Identity
 	return c.Print(struct {
+		Result       string          `json:"result"`
 		Cluster      api.ClusterInfo `json:"cluster"`
 		Name         string          `json:"name"`
 		Address      string          `json:"address"`
@@ -146,7 +164,7 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 		Token        string          `json:"token"`
 		TokenExpires time.Time       `json:"token_expires"`
 		*backup.Plan                 // only after a restore
-	}{id.Cluster, id.Name, id.Address, o.StateDir, res.Token, res.Expires, plan}, func(w io.Writer) {
+	}{"created", id.Cluster, id.Name, id.Address, o.StateDir, res.Token, res.Expires, plan}, func(w io.Writer) {
 		console.Say(w, "cluster %s: this host is %s at %s (state in %s)\n\n", id.Cluster.Name,
 			id.Name, id.Address, o.StateDir)
 		if o.Policy {
@@ -163,9 +181,15 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 		if _, p, err := net.SplitHostPort(id.Address); err == nil && p != identity.DefaultPort {
 			port = ":" + p
 		}
+		if o.Secret != "" {
+			console.Say(w, "  clusterctl join --name NAME --address IP%v --member %s --secret-file FILE\n", port,
+				shellescape.Quote(id.Address))
+			console.Say(w, "the join secret is valid until %s\n", res.Expires.Format(expiryLayout))
+			return
+		}
 		console.Say(w, "  clusterctl join --name NAME --address IP%v\n", port)
 		console.Say(w, "enter this token when asked (valid until %s):\n  %s\n",
-			res.Expires.Format("2006-01-02 15:04 UTC"), res.Token)
+			res.Expires.Format(expiryLayout), res.Token)
 		console.Say(w, "to add another director: clusterctl token create\n")
 	})
 }
@@ -179,25 +203,28 @@ func Join(c *cli.Session) *cobra.Command {
 input. Both "clusterctl init" and "clusterctl token create" print a token.
 
 You can also pass the token as an argument. Every user on this host can then see
-it while the command runs, and could use it first to join as a director.`,
+it while the command runs, and could use it first to join as a director.
+
+With --secret-file and --member, use a join secret instead of a token. The
+command then waits for a member to answer, until --timeout (default: 30s).
+
+Repeating the command prints "unchanged" and exits with 0. With other arguments,
+it names the difference and exits with 7.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
 				return addressRequired("join", "10.0.0.2")
 			}
-			token := strings.Join(args, "")
-			if token == "" || token == "-" {
-				console.Say(c.Err, "join token: ")
-				line, err := textfile.ReadLine(io.LimitReader(c.In, 16<<10))
-				if err != nil && line == "" {
-					console.Say(c.Err, "\n") // ends the prompt's line
-					return console.Usagef("join: no token on standard input")
-				}
-				token = line
+			if err := readCredentials(c, cmd, strings.Join(args, ""), &o); err != nil {
+				return err
 			}
-			o.Token, o.Address, o.Now, o.Timeout = token, identity.WithPort(o.Address), time.Now,
-				cmp.Or(c.Timeout, cli.DefaultTimeout)
+			o.Address, o.Now, o.Timeout = identity.WithPort(o.Address), time.Now, cmp.Or(c.Timeout, cli.DefaultTimeout)
 			var next func() string
 			o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
+			if id, err := enroll.AlreadyJoined(cmd.Context(), o); err != nil {
+				return err
+			} else if id != nil {
+				return showUnchanged(c, id)
+			}
 			var lacks []string
 			o.Lacks = func(rules []string) { lacks = rules }
 			id, err := enroll.Join(cmd.Context(), o)
@@ -205,7 +232,7 @@ it while the command runs, and could use it first to join as a director.`,
 				return err
 			}
 			then := next()
-			return c.Print(map[string]any{"cluster": id.Cluster, "name": id.Name, "address": id.Address,
+			return c.Print(map[string]any{"result": "joined", "cluster": id.Cluster, "name": id.Name, "address": id.Address,
 				"state_dir": o.StateDir, "members": id.Roster.Members, "policy_lacks": lacks}, func(w io.Writer) {
 				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
 					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
@@ -222,6 +249,9 @@ it while the command runs, and could use it first to join as a director.`,
 		},
 	}
 	hostFlags(cmd, &o.Name, &o.Address, &o.StateDir)
+	addSecretFlag(cmd)
+	cmd.Flags().StringSliceVar(&o.Members, "member", nil,
+		"with --secret-file: comma-separated `addresses` (IP[:PORT]) of directors in the cluster")
 	cmd.Flags().BoolVar(&o.Witness, "witness", false,
 		"join as a witness, which gives a two-director cluster a third vote; a witness runs no VRRP or health "+
 			"checks and receives no pushes")

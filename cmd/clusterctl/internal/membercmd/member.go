@@ -22,9 +22,9 @@ import (
 
 func Member(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{Use: "member",
-		Short: "list, remove, replace, readdress or rekey cluster members"}
-	cmd.AddCommand(memberListCmd(c), memberRemoveCmd(c), memberReplaceCmd(c), memberAddressCmd(c),
-		memberRekeyCmd(c))
+		Short: "list, add, remove, replace, readdress or rekey cluster members"}
+	cmd.AddCommand(memberListCmd(c), memberAddCmd(c), memberRemoveCmd(c), memberReplaceCmd(c),
+		memberAddressCmd(c), memberRekeyCmd(c))
 	return cmd
 }
 
@@ -146,7 +146,7 @@ the new host can reuse its name and address.`,
 			return c.Print(t, func(w io.Writer) {
 				console.Say(w, "on the new host:\n  clusterctl join --name %s --address IP\nenter this token when "+
 					"asked (valid until %s):\n  %s\n",
-					shellescape.Quote(req.Replaces), t.Expires.Format("2006-01-02 15:04 UTC"), t.Token)
+					shellescape.Quote(req.Replaces), t.Expires.Format(expiryLayout), t.Token)
 				console.Say(w, "the old %s is removed when the new host joins\n", req.Replaces)
 			})
 		}}

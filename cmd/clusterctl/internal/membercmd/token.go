@@ -21,9 +21,16 @@ func Token(c *cli.Session) *cobra.Command {
 	var req api.TokenRequest
 	create := &cobra.Command{Use: "create", Short: "create a join token", Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			secret, err := readJoinSecret(c, cmd)
+			if err != nil {
+				return err
+			}
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
 			req.By = cli.Author()
+			if secret != "" {
+				return registerSecret(ctx, c, cl, req, secret)
+			}
 			t, err := cl.CreateToken(ctx, req)
 			if err != nil {
 				return err
@@ -32,6 +39,7 @@ func Token(c *cli.Session) *cobra.Command {
 		}}
 	console.DurationVar(create.Flags(), &req.TTL, "ttl", identity.TokenLife, "how long the token is valid")
 	create.Flags().IntVar(&req.Uses, "uses", 1, "number of directors that can join with the token")
+	addSecretFlag(create)
 	list := &cobra.Command{Use: "list", Short: "list join tokens, without their secrets", Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
