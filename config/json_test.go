@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"strings"
 	"testing"
@@ -82,6 +83,59 @@ func TestThroughJSON(t *testing.T) {
 	}
 }
 
+// throughJSONForAll converts the file "k" to JSON and back, and checks that no director sees a difference.
+func throughJSONForAll(t *testing.T, src Files) (text string, doc any) {
+	t.Helper()
+	po := PrintOptions{ShowSecrets: true}
+	list, err := AllStatements("k", src, []string{"member"}, po)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, doc := instance(t, list)
+	if text, err = FromJSON(data); err != nil {
+		t.Fatalf("%v\n%s", err, src["k"])
+	}
+	_, _, ids := LintTree("k", src, Options{})
+	for _, id := range append(ids, "member", "d1", "d2", "d3") {
+		want, _ := Print("k", src, Options{ConfigID: id}, po)
+		if got, _ := Print("k", Files{"k": text}, Options{ConfigID: id}, po); got != want {
+			t.Errorf("for %s: %s\n%s", id, firstDifference(want, got), text)
+		}
+	}
+	return text, doc
+}
+
+func TestJSONKeepsConditions(t *testing.T) {
+	validator := compileSchema(t)
+	block := func(lines ...string) string {
+		return "vrrp_instance A {\n    " + strings.Join(lines, "\n    ") + "\n}\n"
+	}
+	for _, c := range []struct{ in, want string }{ // without want, the text comes back as it is
+		{in: block("@d1 priority 150", "@d2 priority 100", "@d1 state MASTER", "@^d1 state BACKUP")},
+		{in: block("unicast_peer {", "    @^d1 10.0.0.1", "    @^d2 10.0.0.2", "}")},
+		{in: block("@d2 track_script {", "    @d2 up", "@d2 }", "@^d1 @^d2 nopreempt")},
+		{"$P=1\n@d1 $P=2\n@d2 $P=2\n" + block("priority $P"),
+			block("@^d1 @^d2 priority 1", "@d1 priority 2", "@d2 priority 2")},
+		{block("@^d1 include more"), block("@^d1 nopreempt", "@d3 priority 3")},
+	} {
+		got, doc := throughJSONForAll(t, Files{"k": c.in, "more": "nopreempt\n@d3 priority 3\n"})
+		if want := cmp.Or(c.want, c.in); got != want {
+			t.Errorf("got\n%swant\n%s", got, want)
+		}
+		if err := validator.Validate(doc); err != nil {
+			t.Errorf("%s: %v", c.in, err)
+		}
+	}
+	throughJSONForAll(t, Files{"k": "@d1 $P=2\n@d2 $P=3\n" + block("priority ${P}")})
+	throughJSONForAll(t, Files{"k": "@d1 vrrp_instance A {\n@d2 vrrp_instance B {\npriority 1\n}\n"})
+	for _, text := range corpus(t) {
+		_, ds, ids := LintTree("k", Files{"k": text}, Options{ConfigID: "d1"})
+		if len(ids) > 0 && !ds.HasErrors() && !strings.Contains(text, "_INSTANCE") {
+			throughJSONForAll(t, Files{"k": text})
+		}
+	}
+}
+
 // The schema knows every keyword of the table, allows a good value and refuses what is not one.
 func TestSchemaKnowsEveryKeyword(t *testing.T) {
 	testenv.Slow(t)
@@ -135,6 +189,10 @@ func TestFromJSONRefuses(t *testing.T) {
 		`{}`:                                  "statements",
 		`[{"keyword":""}]`:                    "no keyword",
 		`[{"key":"a"}]`:                       "unknown field",
+		`[{"keyword":"a","only":[]}]`:         "must name a director",
+		`[{"keyword":"a","only":["d1 b"]}]`:   "invalid or repeated",
+		`[{"keyword":"a","only":["^d1"]}]`:    "invalid or repeated",
+		`[{"keyword":"a","only":["d","d"]}]`:  "invalid or repeated",
 		`[] []`:                               "unexpected data after the array",
 		`[{"keyword":"a","values":["b\nc"]}]`: "line break",
 		`[{"keyword":"global_defs","text":"a","values":["b"]}]`:                                "only one",
@@ -154,9 +212,14 @@ func FuzzFromJSON(f *testing.F) {
 	f.Add([]byte(`{"statements":[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a b"]}]}]}`))
 	f.Add([]byte(`[{"keyword":"vrrp_script","values":["x"],"block":[{"keyword":"script","text":"\"a b\""}]}]`))
 	f.Add([]byte(`[{"keyword":"vrrp_script","values":["x"],"block":[{"keyword":"script\"\""}]}]`))
+	f.Add([]byte(`[{"keyword":"global_defs","except":["d1"],"block":[{"keyword":"nftables","only":["d1","d2"]}]}]`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		text, err := FromJSON(data)
 		if err != nil {
+			return
+		}
+		if strings.Contains(text, "@") {
+			throughJSONForAll(t, Files{"k": text})
 			return
 		}
 		list, _ := Statements("k", Files{"k": text}, Options{}, PrintOptions{ShowSecrets: true})

@@ -25,6 +25,10 @@ type Statement struct {
 	// Text replaces Values for keywords with their own quoting: commands, regular expressions and
 	// strings with escapes.
 	Text string `json:"text,omitempty"`
+	// Only lists the directors that read the statement and its block, as @NAME does. Nil means all.
+	Only []string `json:"only,omitempty"`
+	// Except lists the directors that skip the statement and its block, as @^NAME does.
+	Except []string `json:"except,omitempty"`
 	// Block is nil if the statement has no braces.
 	Block *[]Statement `json:"block,omitempty"`
 }
@@ -90,24 +94,45 @@ func FromJSON(data []byte, keywords *schema.Schema) (string, error) {
 	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
 		return "", errors.New("not a JSON configuration: unexpected data after the array")
 	}
-	var b strings.Builder
-	for i := range list {
-		if b.Len() > 0 && list[i].Block != nil {
-			b.WriteByte('\n')
-		}
-		if err := list[i].write(&b, keywords, 0); err != nil {
+	ids, err := directorsOf(list, nil)
+	if err != nil {
+		return "", err
+	}
+	var all strings.Builder
+	if err := writeList(&all, list, keywords, 0, audience{}); err != nil {
+		return "", err
+	}
+	for _, id := range append(ids, Unnamed) {
+		var own strings.Builder
+		if err := writeList(&own, list, keywords, 0, audience{only: id}); err != nil {
 			return "", err
 		}
+		again, _ := Print(syntax.Input{Main: "json", Source: source.Files{"json": all.String()}, ConfigID: id,
+			Schema: keywords, Sink: &diag.Sink{}}, PrintOptions{ShowSecrets: true})
+		if again != own.String() {
+			return "", fmt.Errorf(
+				"the JSON contains text that would be parsed differently in a keepalived.conf: %s",
+				difference(own.String(), again))
+		}
 	}
-	text := b.String()
-	again, _ := Print(syntax.Input{Main: "json", Source: source.Files{"json": text}, Schema: keywords, Sink: &diag.Sink{}},
-		PrintOptions{ShowSecrets: true})
-	if again != text {
-		return "", fmt.Errorf(
-			"the JSON contains text that would be parsed differently in a keepalived.conf: %s",
-			difference(text, again))
+	return all.String(), nil
+}
+
+func writeList(b *strings.Builder, list []Statement, keywords *schema.Schema, depth int, outer audience) error {
+	for i := range list {
+		for _, a := range outer.narrow(&list[i]) {
+			if depth == 0 && b.Len() > 0 && list[i].Block != nil {
+				b.WriteByte('\n')
+			}
+			if err := list[i].write(b, keywords, depth, a); err != nil {
+				return err
+			}
+			if b.Len() > source.MaxBytes {
+				return fmt.Errorf("the configuration would be larger than %d bytes", source.MaxBytes)
+			}
+		}
 	}
-	return text, nil
+	return nil
 }
 
 // difference returns the first line of a that differs from b, with its secrets hidden.
@@ -121,11 +146,11 @@ func difference(a, b string) string {
 	return "the end"
 }
 
-func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int) error {
+func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int, a audience) error {
 	if depth > syntax.MaxDepth {
 		return fmt.Errorf("blocks are nested more than %d deep", syntax.MaxDepth)
 	}
-	indent := strings.Repeat("    ", depth)
+	indent := strings.Repeat("    ", depth) + a.prefix
 	for _, w := range append([]string{d.Keyword, d.Text}, d.Values...) {
 		if strings.ContainsAny(w, "\n\x00") {
 			return fmt.Errorf("%s: a value contains a line break or a NUL byte, which a configuration line "+
@@ -156,10 +181,8 @@ func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int
 		return nil
 	}
 	b.WriteString(" {\n")
-	for i := range *d.Block {
-		if err := (*d.Block)[i].write(b, keywords, depth+1); err != nil {
-			return err
-		}
+	if err := writeList(b, *d.Block, keywords, depth+1, a); err != nil {
+		return err
 	}
 	b.WriteString(indent + "}\n")
 	return nil

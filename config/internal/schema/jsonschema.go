@@ -45,13 +45,19 @@ func (s *Schema) JSONSchema() map[string]any {
 	}
 	defs["entries"] = object{"type": "array", "items": object{"$ref": "#/$defs/statement"},
 		"description": "one statement per line; its first word is the keyword"}
+	defs["directors"] = object{"type": "array", "uniqueItems": true, "items": object{"type": "string", "minLength": 1}}
 	defs["statement"] = object{
 		"type": "object", "required": []string{"keyword"}, "additionalProperties": false,
+		"not": object{"required": []string{"only", "except"}},
 		"properties": object{
 			"keyword": object{"type": "string", "minLength": 1},
 			"values":  object{"type": "array", "items": object{"type": "string"}},
 			"text":    object{"type": "string"},
 			"block":   object{"type": "array"},
+			"only": object{"$ref": "#/$defs/directors", "minItems": 1,
+				"description": "the directors that read the statement and its block (@NAME)"},
+			"except": object{"$ref": "#/$defs/directors",
+				"description": "the directors that skip the statement and its block (@^NAME)"},
 		},
 	}
 	return object{

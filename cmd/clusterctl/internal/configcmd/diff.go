@@ -1,6 +1,7 @@
 package configcmd
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ import (
 
 func Diff(c *cli.Session) *cobra.Command {
 	var node string
-	var textOnly, planOnly bool
+	var textOnly, planOnly, exitCode bool
 	var gen int64
 	cmd := &cobra.Command{
 		Use:   "diff [OLD] NEW | diff --gen N [M]",
@@ -38,16 +39,47 @@ the effects on VIPs, services, real servers and clients, and then the changed
 lines. Passwords are not printed.
 
 Without OLD, compare NEW with the active generation. With --gen, compare
-generation N with generation M, or with the active generation.`,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			old, now, err := operands(cmd.Context(), c, gen, args)
+generation N with generation M, or with the active generation.
+
+With --exit-code, exit with 1 if the configurations differ, with 0 if they do
+not, and with 2 or more on errors. Without --node, this compares the statements
+of every director, and shows the changes for the first one that has any.
+Comments and layout do not count.`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			ctx := cmd.Context()
+			if exitCode {
+				defer func() { err = reserveStatus1(err) }()
+			}
+			old, now, err := operands(ctx, c, gen, args)
+			if exitCode && gen == 0 && err != nil && api.AsError(err).Code == api.CodeNotFound {
+				old = input.Config{Name: "no generation", Main: "none", Source: config.Files{"none": ""}}
+				now, err = input.FileOrActive(ctx, c, args) // before the first push, all of it is new
+			}
 			if err != nil {
 				return err
 			}
-			as := directorOrHost(cmd.Context(), c, node, old, now)
-			return showDiff(c, old, now, config.Options{ConfigID: as}, textOnly, planOnly)
+			if !exitCode {
+				as := directorOrHost(ctx, c, node, old, now)
+				return showDiff(c, old, now, config.Options{ConfigID: as}, textOnly, planOnly)
+			}
+			as, unnamed := input.Director(ctx, c, node, old, now)
+			if unnamed != nil { // a pipeline's host: start with a director that the files name
+				as = cmp.Or(append(changedFor(old, now), as)...)
+			}
+			affected := firstAffected(ctx, c, old, now, as, node == "")
+			if affected != "" && (affected != as || unnamed != nil) && c.Output == "table" {
+				console.Say(c.Out, "changes for director %s:\n", console.Clean(affected))
+			}
+			if affected != "" || c.Output == "json" {
+				err = showDiff(c, old, now, config.Options{ConfigID: cmp.Or(affected, as)}, textOnly, planOnly)
+			}
+			if err == nil && affected != "" {
+				return console.ExitCode(1)
+			}
+			return err
 		},
 	}
+	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 1 if there are differences, like git diff")
 	cmd.Flags().StringVar(&node, "node", "", "read the files as director `NAME` (default: this host)")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().Int64Var(&gen, "gen", 0, "compare generation `N`")

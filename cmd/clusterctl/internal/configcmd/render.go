@@ -1,11 +1,15 @@
 package configcmd
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"io"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +43,10 @@ FILE, print the active generation. Passwords are masked unless you give
 With -o json the output is {node, text, statements, tree, diagnostics}.
 "statements" is the text as structured data, and "tree" holds the parsed
 settings without defaults. --from-json converts the statements back into an
-equivalent keepalived.conf, and --schema prints their JSON schema.`,
+equivalent keepalived.conf, and --schema prints their JSON schema.
+
+Without --node, "statements" covers all directors: @NAME becomes "only" and
+@^NAME becomes "except". "text" and "tree" always describe one director.`,
 		Example: "  clusterctl render --node d2 keepalived.conf\n" +
 			"  clusterctl render --show-secrets -o json keepalived.conf > tree.json\n" +
 			"  clusterctl render --from-json tree.json | clusterctl check -",
@@ -54,8 +61,11 @@ equivalent keepalived.conf, and --schema prints their JSON schema.`,
 			if fromJSON {
 				return renderJSON(c, file)
 			}
+			if c.Output == "json" && node == "" {
+				return renderAll(cmd.Context(), c, file, po, len(args) == 0)
+			}
 			as := directorOrHost(cmd.Context(), c, node, file)
-			return render(c, file, config.Options{ConfigID: as}, po, len(args) == 0)
+			return render(c, file, config.Options{ConfigID: as}, po, len(args) == 0, nil)
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "read the file as director `NAME` (default: this host)")
@@ -69,8 +79,34 @@ equivalent keepalived.conf, and --schema prints their JSON schema.`,
 	return cmd
 }
 
-// render prints a configuration as one director reads it. active is set for the active generation.
-func render(c *cli.Session, file input.Config, opt config.Options, po config.PrintOptions, active bool) error {
+// renderAll prints JSON with the statements of all directors. The other fields describe this host or, if
+// the file does not name it, the first director that it names.
+func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config.PrintOptions, active bool) error {
+	as, unnamed := input.Director(ctx, c, "", file)
+	read := &config.Recorder{Source: file.Source}
+	_, _, names := config.LintTree(file.Main, read, config.Options{ConfigID: as})
+	if unnamed != nil {
+		as = cmp.Or(names...)
+	}
+	names = slices.Concat(names, memberNames(ctx, c), []string{as})
+	all, err := config.AllStatements(file.Main, read, names, po)
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "%s: %v", file.Name, err).WithHint("choose one director with --node")
+	}
+	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
+		slices.Sort(names)
+		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} are kept only for these directors: %s\n",
+			console.Clean(strings.Join(slices.Compact(names), ", ")))
+	}
+	return render(c, file, config.Options{ConfigID: as}, po, active, all)
+}
+
+var instanceVariable = regexp.MustCompile(`\$\{?_INSTANCE\b`)
+
+// render prints a configuration as one director reads it. active is set for the active generation. In
+// JSON, statements replaces that director's statements unless it is nil.
+func render(c *cli.Session, file input.Config, opt config.Options, po config.PrintOptions, active bool,
+	statements []config.Statement) error {
 	text, _ := config.Print(file.Main, file.Source, opt, po)
 	cfg, ds := config.Parse(file.Main, file.Source, opt)
 	if active && !po.ShowSecrets { // it was valid when pushed, so any error comes from a masked password
@@ -81,9 +117,15 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		if !po.ShowSecrets {
 			cfg.Mask()
 		}
-		statements, _ := config.Statements(file.Main, file.Source, opt, po)
-		err = c.JSON(map[string]any{"node": opt.ConfigID, "text": text, "statements": statements,
-			"tree": explicitSettings(reflect.ValueOf(*cfg)), "diagnostics": lint.Findings(ds)})
+		doc := map[string]any{"node": opt.ConfigID, "text": text, "statements": statements,
+			"tree": explicitSettings(reflect.ValueOf(*cfg)), "diagnostics": lint.Findings(ds)}
+		if statements == nil {
+			doc["statements"], _ = config.Statements(file.Main, file.Source, opt, po)
+			if _, _, named := config.LintTree(file.Main, file.Source, opt); len(named) > 0 {
+				doc["resolved_for"] = opt.ConfigID
+			}
+		}
+		err = c.JSON(doc)
 	} else {
 		_, err = io.WriteString(c.Out, text)
 	}
@@ -103,9 +145,18 @@ func renderJSON(c *cli.Session, file input.Config) error {
 	if err != nil {
 		return console.Usagef("cannot read the configuration: %v", err)
 	}
-	text, err := config.FromJSON([]byte(textfile.Text(data)))
+	data = []byte(textfile.Text(data))
+	text, err := config.FromJSON(data)
 	if err != nil {
 		return &api.Error{Code: api.CodeInvalid, Message: file.Main + ": " + err.Error()}
+	}
+	var doc struct {
+		ResolvedFor string `json:"resolved_for"`
+	}
+	if json.Unmarshal(data, &doc) == nil && doc.ResolvedFor != "" {
+		console.Say(c.Err, "clusterctl: warning: %s has only the settings of director %s, so a push would give "+
+			"them to all directors; to keep the @ lines, render without --node\n", console.Clean(file.Main),
+			console.Clean(doc.ResolvedFor))
 	}
 	_, err = io.WriteString(c.Out, text)
 	return err
