@@ -29,12 +29,17 @@ func TestRelease(t *testing.T) {
 	here := release(t, root, version)
 	file := func(suffix string) string { return filepath.Join(here, "quorate_"+version+"_amd64."+suffix) }
 
-	// Three sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
+	// Four sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) }) })
 	upgrade := filepath.Join(release(t, root, next, "-only", "deb,rpm"), "quorate_"+next+"_amd64.")
 	wg.Go(func() { t.Run("host", func(t *testing.T) { testHost(t, file("deb"), upgrade+"deb") }) })
+	wg.Go(func() {
+		t.Run("ansible", func(t *testing.T) {
+			testAnsible(t, version, next, file("deb"), file("rpm"), upgrade+"deb", upgrade+"rpm")
+		})
+	})
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
 	t.Run("references", func(t *testing.T) { testReferences(t, file("deb")) })

@@ -31,6 +31,9 @@ func programs(dir string) []file {
 // docDir has the layout of the source tree, so that the manual's relative links work.
 const docDir = "/usr/share/doc/quorate/"
 
+// roleDir is in Ansible's default search path for roles.
+const roleDir = "/usr/share/ansible/roles/quorate/"
+
 // zshCompletion is where Debian's zsh looks. Other distributions use site-functions.
 const zshCompletion = "/usr/share/zsh/vendor-completions/_clusterctl"
 
@@ -54,6 +57,9 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 		"netns-tests/README.md", "netns-tests/scenarios/*.txt",
 	} {
 		files[pattern] = docDir + strings.TrimSuffix(pattern, path.Base(pattern))
+	}
+	for _, dir := range []string{"defaults", "files", "meta", "tasks", "templates", "vars"} {
+		files["deploy/ansible/roles/quorate/"+dir+"/*"] = roleDir + dir + "/"
 	}
 	for from, to := range files {
 		found, err := filepath.Glob(filepath.Join(r.root, from))

@@ -1,0 +1,64 @@
+# The configuration goes to clusterctl's standard input, so its passwords are not left in a file. Ansible would
+# log that input, hence no_log. clusterctl masks passwords in its own output, which the other tasks show.
+- name: Push from one director
+  vars:
+    _quorate_policy_changed: >-
+      {{ _quorate_hosts | map(attribute='host') | map('extract', hostvars, '_quorate_policy_result')
+         | select('changed') | list | length > 0 }}
+    # A dry run would be misleading while the cluster lacks members or policy lines.
+    _quorate_can_push: >-
+      {{ not ansible_check_mode
+         or (_quorate_status.nodes | length > 0 and not _quorate_joining and not _quorate_policy_changed) }}
+  block:
+    - name: Check the other directors
+      ansible.builtin.import_tasks: stop_on_failure.yml
+
+    - name: Wait for clusterd to reread the script policy
+      ansible.builtin.wait_for:
+        timeout: 2
+      when: not ansible_check_mode and _quorate_policy_changed
+
+    - name: Compare the configuration as each director reads it
+      ansible.builtin.command:
+        cmd: >-
+          clusterctl diff --node {{ _quorate_director | quote }}
+          {{ '' if _quorate_status.generation else '/dev/null' }} -
+        stdin: "{{ _quorate_config_text }}"
+      loop: "{{ _quorate_hosts | rejectattr('witness') | map(attribute='name') | list }}"
+      loop_control:
+        loop_var: _quorate_director
+      register: _quorate_diff_result
+      changed_when: false
+      check_mode: false
+      no_log: true
+      when: ansible_diff_mode and _quorate_status.nodes | length > 0
+
+    - name: Show the differences
+      ansible.builtin.debug:
+        msg: "{{ _quorate_diff_result.results | items2dict('_quorate_director', 'stdout_lines') }}"
+      when: _quorate_diff_result is not skipped
+
+    - name: Run clusterctl push
+      ansible.builtin.command:
+        argv: >-
+          {{ ['clusterctl', 'push', '-', '--yes', '--message', quorate_message] + quorate_push_args
+             + (['--if-rev=' ~ _quorate_status.generation] if quorate_overwrite | bool else [])
+             + (['--dry-run'] if ansible_check_mode else []) }}
+        stdin: "{{ _quorate_config_text }}"
+      register: _quorate_push_result
+      changed_when: _quorate_push_result.rc == 0 and _quorate_push_result.stdout is not search('^unchanged ', multiline=true)
+      check_mode: false
+      no_log: true
+      when: _quorate_can_push
+
+    - name: Show the result of the push
+      ansible.builtin.debug:
+        msg: "{{ _quorate_push_result.stdout_lines | default('would push ' ~ quorate_config ~ ' (not validated)') }}"
+      changed_when: _quorate_push_result is skipped
+      when: _quorate_push_result is changed or _quorate_push_result is skipped
+  rescue:
+    - name: Report why the push failed
+      ansible.builtin.fail:
+        msg: >-
+          {{ ansible_failed_result.results | default([ansible_failed_result]) | selectattr('stderr_lines', 'defined')
+             | map(attribute='stderr_lines') | flatten or ansible_failed_result.msg }}
