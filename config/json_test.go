@@ -193,6 +193,7 @@ func TestFromJSONRefuses(t *testing.T) {
 		`[{"keyword":"a","only":["d1 b"]}]`:   "invalid or repeated",
 		`[{"keyword":"a","only":["^d1"]}]`:    "invalid or repeated",
 		`[{"keyword":"a","only":["d","d"]}]`:  "invalid or repeated",
+		`[{"keyword":"\"\""}]`:                "no keyword",
 		`[] []`:                               "unexpected data after the array",
 		`[{"keyword":"a","values":["b\nc"]}]`: "line break",
 		`[{"keyword":"global_defs","text":"a","values":["b"]}]`:                                "only one",

@@ -157,7 +157,7 @@ func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int
 				"cannot contain", lex.Shorten(d.Keyword))
 		}
 	}
-	if d.Keyword == "" {
+	if d.Keyword == "" || strings.HasPrefix(d.Keyword, `""`) {
 		return errors.New("a statement has no keyword")
 	}
 	if i := strings.IndexAny(d.Keyword, `"'`); i > 0 {
