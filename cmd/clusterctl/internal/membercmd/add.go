@@ -55,7 +55,8 @@ command. The token itself admits any one host.`,
 			if err != nil {
 				return err
 			}
-			command := "clusterctl join --name " + name + " --address " + shellescape.Quote(address)
+			command := "clusterctl join --name " + shellescape.Quote(name) + " --address " +
+				shellescape.Quote(address)
 			if m.Witness {
 				command += " --witness"
 			}
