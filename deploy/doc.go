@@ -1,3 +1,3 @@
-// Package deploy has what a host needs beside the programs: units, users, profiles, and the scripts
-// of packages. Its tests install the package in a guest with systemd.
+// Package deploy has what a host needs beside the programs: units, users, profiles, the scripts of
+// packages, and the Ansible role. Its tests install the package on hosts with systemd.
 package deploy
