@@ -93,7 +93,9 @@ func TestStandaloneCommands(t *testing.T) {
 	w.prints("d1", convert+" --name d2", 2, "nothing was changed", "priority")
 	w.prints("d1", convert, 4, "still runs standalone", "sleep")
 	w.sh("d1", "echo 'run /usr/bin/sleep' >> "+w.stateDir("d1")+"/policy")
+	w.prints("d1", "init --name d1 --address "+w.address("d1")+" --state-dir "+w.stateDir("d1"), 0, "with --convert")
 	w.prints("d1", convert, 0, "now runs as a cluster member")
+	w.prints("d1", convert, 0, "unchanged")
 	w.prints("d1", "status", 0, "generation 1 on 1/1", "d1 MASTER", "!local")
 	w.prints("d2", "events", 0, "!-> MASTER")
 

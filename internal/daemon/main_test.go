@@ -16,8 +16,9 @@ import (
 	"quorate/agent/enroll"
 	"quorate/agent/identity"
 	"quorate/api"
-	"quorate/api/health"
 	"quorate/internal/buildinfo"
+	"quorate/internal/control"
+	"quorate/node"
 )
 
 // TestMain lets the test binary be clusterd, also where clusterd starts /proc/self/exe.
@@ -31,7 +32,7 @@ func TestMain(m *testing.M) {
 		"ask-standalone": askStandalone})
 }
 
-// askStandalone prints what clusterctl services and status are told of a clusterd with that run
+// askStandalone prints what clusterctl services and history are told of a clusterd with that run
 // directory.
 func askStandalone() {
 	c := api.NewClient(filepath.Join(os.Args[1], "ctl.sock"))
@@ -46,7 +47,10 @@ func askStandalone() {
 			fmt.Printf("%s: %s up=%t %s\n", v.Service, r.Server, r.Up, r.Detail)
 		}
 	}
-	_, err = health.Of(context.Background(), c)
+	var page node.ServicePage // the route that clusterctl c5548a8c falls back to
+	err = c.Call(context.Background(), "POST", control.AskPath, control.Question{Services: &node.ServiceQuery{}}, &page)
+	fmt.Println("ask:", len(page.Services), err)
+	_, err = c.Generations(context.Background())
 	fmt.Println(api.AsError(err).Message)
 }
 

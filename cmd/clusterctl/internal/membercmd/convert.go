@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -40,6 +41,7 @@ type conversion struct {
 	c        *cli.Session
 	pid      int
 	stateDir string
+	done     bool // an earlier command has finished it
 	local    generations.LocalConfig
 }
 
@@ -71,6 +73,7 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 		f.opts.Name = own.Name
 	}
 	if converted { // only the push may be missing
+		v.done = own.Generation.Saved > 0
 		return v, nil
 	}
 	main, files, err := conffile.Running(runDir, v.pid, v.local.Path)
@@ -110,6 +113,18 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 			"that "+policy+" allows: add the lines shown above, and try again")
 	}
 	return nil
+}
+
+// resume finishes the conversion after an earlier init has created the cluster.
+func (v *conversion) resume(ctx context.Context, id *identity.Identity) error {
+	if v.done {
+		return showUnchanged(v.c, id)
+	}
+	if err := v.run(ctx); err != nil {
+		return err
+	}
+	return v.c.Print(map[string]any{"result": "converted", "cluster": id.Cluster, "name": id.Name,
+		"address": id.Address, "state_dir": v.stateDir}, func(w io.Writer) { console.Say(w, "%s\n", convertedNote) })
 }
 
 // run converts the director, once its state directory has been initialised.

@@ -136,6 +136,8 @@ func createCluster(c *cli.Session, cmd *cobra.Command, f *clusterFlags, open fun
 	o.StateDir, next = chooseStateDir(c, cmd, o.StateDir)
 	if id, err := enroll.AlreadyInitialized(o); err != nil {
 		return err
+	} else if id != nil && convert != nil {
+		return convert.resume(cmd.Context(), id)
 	} else if id != nil {
 		return showUnchanged(c, id)
 	}
