@@ -26,6 +26,17 @@ type claim struct {
 // leased says whether the instance may have an owner only with a majority of the directors.
 func (c claim) leased() bool { return c.live && c.in.Leased }
 
+// mayHaveSuccessor reports whether another router may own an instance that is in FAULT, where it follows
+// no election.
+func (c claim) mayHaveSuccessor() bool {
+	const recent = 15 * time.Second // a takeover, and the worker's next report
+	now := c.by.Status.Time
+	return c.in.State == "FAULT" && (now.Sub(c.in.Since) < recent || slices.ContainsFunc(c.by.Status.Heard,
+		func(h node.HeardRouter) bool {
+			return h.VRID == c.in.VRID && !c.by.Sends(h.Address) && now.Sub(h.Last) < recent
+		}))
+}
+
 func (s *Status) mergeVIPs(reports []Report) {
 	var names []string // instances in the order of the first director that has them
 	claims := map[string][]claim{}
@@ -49,7 +60,7 @@ func (s *Status) mergeVIPs(reports []Report) {
 		line := vipLine(name, claims[name], reports)
 		line.Peer = line.Peer || s.Standalone != "" && line.OfStranger()
 		line.Unseen = len(line.Owners) == 0 && silent > 0 && s.ownFault(reports) != "" ||
-			s.Standalone != "" && claims[name][0].in.State == "FAULT"
+			s.Standalone != "" && claims[name][0].mayHaveSuccessor()
 		if s.barredBy() != "" && len(line.Owners) == 0 { // the VIPs belong to the recovered cluster
 			line.Unseen = line.Heard == ""
 		} else {
@@ -427,7 +438,10 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		// It sees nobody because of that: the others have most likely taken over.
 		s.note(Degraded, l.Instance, fmt.Sprintf("%s: %s cannot determine the owner (%s)", l.Instance, s.From,
 			s.ownFault(reports)), s.ownRemedy(reports))
-	case s.Standalone != "" && len(unfit) > 0: // see judgeCandidate; in FAULT it cannot tell who else owns the VIP
+	case s.Standalone != "" && l.Unseen: // judgeCandidate reports the fault
+	case s.Standalone != "" && len(unfit) > 0:
+		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER that this host can hear%s", l.Instance, why),
+			"fix the fault (see below)")
 	case silent > 0:
 		todo := "check the unreachable members"
 		if len(unfit) > 0 {

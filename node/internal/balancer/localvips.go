@@ -74,7 +74,7 @@ func (s *Services) Serving(yield func(netip.AddrPort) bool) {
 		return
 	}
 	for _, v := range s.services {
-		if v.up <= v.takenOut && !v.suspended {
+		if !v.suspended && (v.up <= v.takenOut || v.retrying()) {
 			continue
 		}
 		for _, f := range v.frontends {
@@ -83,4 +83,14 @@ func (s *Services) Serving(yield func(netip.AddrPort) bool) {
 			}
 		}
 	}
+}
+
+// retrying reports whether a health check has failed but not yet removed its server.
+func (v *service) retrying() bool {
+	for _, c := range each(v.checks) {
+		if !c.passed && c.skipped == nil && c.m.Up() && c.m.Ran() {
+			return true
+		}
+	}
+	return false
 }
