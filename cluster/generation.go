@@ -160,15 +160,18 @@ func (g *Generation) Encode() ([]byte, error) {
 
 // DecodeGeneration reads the value of a generation's key and checks it, hash included. One that
 // differs from another generation is read by [Generations.Read].
-func DecodeGeneration(b []byte) (Generation, error) {
-	return decodeGeneration(b, func(n int64) (Generation, error) {
+func DecodeGeneration(b []byte) (Generation, error) { return DecodeCached(b, nil) }
+
+// DecodeCached is DecodeGeneration with a Cache, which may be nil.
+func DecodeCached(b []byte, c Cache) (Generation, error) {
+	return decodeGeneration(b, c, func(n int64) (Generation, error) {
 		return Generation{}, fmt.Errorf("generation %d is not available", n)
 	})
 }
 
-func decodeGeneration(b []byte, whole func(n int64) (Generation, error)) (Generation, error) {
+func decodeGeneration(b []byte, c Cache, whole func(n int64) (Generation, error)) (Generation, error) {
 	if IsPacked(b) {
-		return unpack(b, whole)
+		return unpack(b, c, whole)
 	}
 	var g Generation
 	if err := json.Unmarshal(b, &g); err != nil {

@@ -30,12 +30,15 @@ func (all Generations) find(n int64) (KV, bool) {
 }
 
 // Read returns a generation and checks it, hash included.
-func (all Generations) Read(n int64) (Generation, error) {
+func (all Generations) Read(n int64) (Generation, error) { return all.With(nil).Read(n) }
+
+// Read is [Generations.Read].
+func (all CachedGenerations) Read(n int64) (Generation, error) {
 	kv, ok := all.find(n)
 	if !ok {
 		return Generation{}, fmt.Errorf("generation %d: %w", n, ErrNotFound)
 	}
-	g, err := decodeGeneration(kv.Value, all.whole)
+	g, err := decodeGeneration(kv.Value, all.cache, all.whole)
 	if err == nil {
 		err = all.fits(kv, g)
 	}
@@ -55,12 +58,12 @@ func (all Generations) ReadKnowing(n int64, known Generation) (Generation, error
 }
 
 // whole reads one that others may differ from.
-func (all Generations) whole(n int64) (Generation, error) {
+func (all CachedGenerations) whole(n int64) (Generation, error) {
 	kv, ok := all.find(n)
 	if !ok {
 		return Generation{}, fmt.Errorf("generation %d: %w", n, ErrNotFound)
 	}
-	return DecodeGeneration(kv.Value)
+	return DecodeCached(kv.Value, all.cache)
 }
 
 // Head is Read without the files. They were checked when the value was written; in the form of

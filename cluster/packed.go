@@ -43,6 +43,7 @@ func (g *Generation) text() string {
 		return g.Files[g.Main]
 	}
 	var b strings.Builder
+	b.Grow(g.Size())
 	for _, name := range g.fileNames() {
 		b.WriteString(g.Files[name])
 	}
@@ -81,11 +82,16 @@ func (g *Generation) Pack(from *Generation) ([]byte, error) {
 	if p.From == 0 && g.sealed.fits(g) && g.sealed.frame != nil {
 		return append(append(line, '\n'), g.sealed.frame...), nil
 	}
+	return compress(append(line, '\n'), text)
+}
+
+// compress appends text to dst as one zstd frame.
+func compress(dst []byte, text string) ([]byte, error) {
 	w, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
 	if err != nil {
 		return nil, err
 	}
-	return w.EncodeAll(bytesOf(text), append(line, '\n')), nil
+	return w.EncodeAll(bytesOf(text), dst), nil
 }
 
 // common is how many bytes two texts have in common, at their beginning or their end.
@@ -151,7 +157,7 @@ func PackedSize(b []byte) (size int) {
 }
 
 // unpack returns the generation of a value. whole returns the one that it differs from.
-func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, error) {
+func unpack(b []byte, c Cache, whole func(n int64) (Generation, error)) (Generation, error) {
 	p, rest, err := unpackHead(b)
 	if err != nil {
 		return Generation{}, err
@@ -159,6 +165,10 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 	size := 0
 	for _, n := range p.Sizes {
 		size += n
+	}
+	known := p.cached(c)
+	if known != nil && p.From == 0 && bytes.Equal(known.sealed.frame, rest) {
+		return p.withFiles(known)
 	}
 	old := ""
 	if p.From != 0 {
@@ -174,8 +184,6 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 					p.From)
 		}
 	}
-	text := make([]byte, p.Begin, size)
-	copy(text, old)
 	// What it was told is the capacity: beyond that a hostile frame is not unpacked.
 	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true),
 		zstd.WithDecoderMaxMemory(2*MaxGenerationBytes))
@@ -183,6 +191,14 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 		return Generation{}, err
 	}
 	defer r.Close()
+	if known != nil && p.From != 0 {
+		middle, err := r.DecodeAll(rest, make([]byte, 0, size-p.Begin-p.End))
+		if err == nil && known.consistsOf([]string{old[:p.Begin], textOf(middle), old[len(old)-p.End:]}) {
+			return p.withFiles(known)
+		}
+	}
+	text := make([]byte, p.Begin, size)
+	copy(text, old)
 	if text, err = r.DecodeAll(rest, text); err != nil {
 		return Generation{}, fmt.Errorf("generation %d: cannot unpack its files: %w", p.Number, err)
 	}
@@ -203,6 +219,9 @@ func unpack(b []byte, whole func(n int64) (Generation, error)) (Generation, erro
 	}
 	if p.From == 0 && len(rest) <= size { // what somebody has blown up is packed anew
 		g.sealed.frame = rest
+	}
+	if c != nil {
+		c.Put(g)
 	}
 	return g, nil
 }

@@ -20,7 +20,10 @@ const MaxMessage = 500
 
 // Judge implements cluster.Rules. It holds members to what the API would let them do: their
 // programs may be somebody else's.
-type Judge struct{ Now func() time.Time }
+type Judge struct {
+	Now   func() time.Time
+	Cache cluster.Cache // may be nil; it never changes a verdict
+}
 
 // Txn implements cluster.Rules. It reads the state only of keys that t compares, or that never
 // change, so that what was right when it was proposed is right when it is applied.
@@ -195,7 +198,7 @@ func (w write) push() error {
 		return errors.New("the push stores the generation in a format that some members do not support")
 	}
 	keep, _ := w.p.State.Get(cluster.KeyKeep)
-	g, err := all.CheckPush(w.ops[key], keep, last.Number, deleted)
+	g, err := all.With(w.Cache).CheckPush(w.ops[key], keep, last.Number, deleted)
 	switch {
 	case err != nil:
 		return err

@@ -100,7 +100,7 @@ func TakenBack(id string) (n int64, ok bool) {
 }
 
 func returnTxn(r LocalStore, active cluster.KV, g cluster.Generation) cluster.Txn {
-	txn, err := packedTxn(r, active, g, nil) // who knows trials reads that
+	txn, err := packedTxn(r, nil, active, g, nil) // who knows trials reads that
 	if err != nil {
 		txn = cluster.PushTxn(active, g)
 	}

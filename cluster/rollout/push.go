@@ -27,6 +27,7 @@ type Request struct {
 	Wait       time.Duration      // how long the directors may take to run it
 	Trial      *Terms             // nil: it stays, whatever comes of it
 	Packed     bool               // every member reads Generation.Pack, and the history may end
+	Cache      cluster.Cache      // may be nil
 }
 
 // Push is the machine of one push.
@@ -325,13 +326,13 @@ func (p *Push) txn(terms *cluster.Trial) (cluster.Txn, error) {
 	if !p.Packed {
 		return cluster.TrialTxn(p.base, p.Generation, terms), nil
 	}
-	return packedTxn(p.local, p.base, p.Generation, terms)
+	return packedTxn(p.local, p.Cache, p.base, p.Generation, terms)
 }
 
-func packedTxn(r LocalStore, active cluster.KV, g cluster.Generation,
+func packedTxn(r LocalStore, c cluster.Cache, active cluster.KV, g cluster.Generation,
 	terms *cluster.Trial) (cluster.Txn, error) {
 	keep, _ := find(r, cluster.KeyKeep)
-	return generations(r).Push(active, g, terms, keep)
+	return generations(r).With(c).Push(active, g, terms, keep)
 }
 
 func (p *Push) committed(ev Committed) {

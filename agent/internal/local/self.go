@@ -48,7 +48,7 @@ func Open(dir string, log *slog.Logger, now func() time.Time) (*Self, error) {
 	}
 	s := &Self{Dir: dir, Log: cmp.Or(log, slog.New(slog.DiscardHandler)), Now: now, Started: now(),
 		Trust: identity.NewTrust(id), Journal: journal.New(id.Name, now),
-		Gens: &generations.Dir{Path: GenerationsDir(dir), Policy: statedir.Policy(dir)}}
+		Gens: &generations.Dir{Path: GenerationsDir(dir), Policy: statedir.Policy(dir), Cache: &generations.Recent{}}}
 	s.id.Store(id)
 	return s, nil
 }

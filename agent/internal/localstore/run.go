@@ -111,7 +111,8 @@ func (mgr *Manager) openAndFollow(ctx context.Context, h Hooks) error {
 	id := mgr.self.ID()
 	st, err := mgr.maker.Open(storage.Config{Dir: local.RaftDir(mgr.self.Dir), Self: id.Self(),
 		Key: id.Key, Former: id.Former, Seeds: mgr.self.Members(),
-		Dial: h.Dial, Authorize: h.Authorize, Roster: h.Roster, Rules: rules.Judge{Now: mgr.self.Now},
+		Dial: h.Dial, Authorize: h.Authorize, Roster: h.Roster,
+		Rules:  rules.Judge{Now: mgr.self.Now, Cache: mgr.self.Gens.Cache},
 		Logger: mgr.self.Log.With("part", "store")})
 	if err != nil {
 		return err

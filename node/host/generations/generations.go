@@ -60,6 +60,8 @@ type Dir struct {
 	Self cluster.Member // who this director is to the others
 	// Policy is what they may run and write here.
 	Policy *scriptpolicy.Policy
+	// Cache speeds up Load; it may be nil.
+	Cache cluster.Cache
 
 	memo  config.Memo // of the one read last
 	state string      // the directory that the cluster worker owns with all below; empty: that above Dir
@@ -99,7 +101,7 @@ func (s *Dir) Load(n int64) (cluster.Generation, error) {
 	if err != nil {
 		return cluster.Generation{}, err
 	}
-	return decode(path, n, b)
+	return s.decode(path, n, b)
 }
 
 // Head is Load without the files, which are not unpacked.
@@ -115,12 +117,12 @@ func (s *Dir) Head(n int64) (cluster.Generation, error) {
 	return cluster.Generations{{Key: cluster.GenerationKey(n), Value: value}}.Head(n)
 }
 
-func decode(path string, n int64, b []byte) (cluster.Generation, error) {
+func (s *Dir) decode(path string, n int64, b []byte) (cluster.Generation, error) {
 	value, err := readableValue(path, b)
 	if err != nil {
 		return cluster.Generation{}, err
 	}
-	g, err := cluster.DecodeGeneration(value)
+	g, err := cluster.DecodeCached(value, s.Cache)
 	if err != nil {
 		return cluster.Generation{}, damaged(path, err)
 	}
