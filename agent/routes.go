@@ -42,6 +42,8 @@ func (s *Server) routes() []httpapi.Route {
 		route("POST /api/v1/links", api.Viewer, httpreq.JSON(s.api.HandleLink)),
 		route("POST /api/v1/push", api.Operator, httpreq.JSON(s.configs.HandlePush)),
 		route("POST /api/v1/confirm", api.Operator, httpreq.JSON(s.configs.HandleConfirm)),
+		route("POST /api/v1/real-servers/add", api.Operator, httpreq.JSON(s.configs.HandleAddServer)),
+		route("POST /api/v1/real-servers/remove", api.Operator, httpreq.JSON(s.configs.HandleRemoveServer)),
 		route("POST /api/v1/orders", api.Operator, httpreq.JSON(s.overrides.HandleServer)),
 		route("POST /api/v1/moves", api.Operator, httpreq.JSON(s.overrides.HandleMove)),
 		route("POST /api/v1/notify/test", api.Operator, s.notifier.HandleTest),

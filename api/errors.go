@@ -27,6 +27,8 @@ const (
 	CodeTimeout   Code = "timeout"      // waited as long as asked
 	CodeStore     Code = "store_failed" // this member's store is not open
 	CodeInternal  Code = "internal"
+	// CodeUnconfirmed means that the change is risky, and the request must confirm it.
+	CodeUnconfirmed Code = "unconfirmed"
 )
 
 // Error is what the API answers instead of a result and what Client returns: what failed, its kind
@@ -108,7 +110,7 @@ func (c Code) HTTPStatus() int {
 		return http.StatusNotFound
 	case CodeInvalid:
 		return http.StatusUnprocessableEntity
-	case CodeConflict:
+	case CodeConflict, CodeUnconfirmed:
 		return http.StatusConflict
 	case CodeNoQuorum, CodeStore, CodeUnreachable, CodeNotLeader:
 		return http.StatusServiceUnavailable
@@ -131,7 +133,7 @@ func (c Code) ExitCode() int {
 		return 8
 	case CodeTimeout:
 		return 9
-	case CodeUsage:
+	case CodeUsage, CodeUnconfirmed:
 		return 2
 	}
 	return 1

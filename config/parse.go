@@ -185,6 +185,8 @@ type Memo struct {
 	shared  bool   // serves several directors, so blocks with conditions are not cached
 	context string // see decoder.serviceContext
 	blocks  []cachedService
+	// services locates the services of the last valid parse. Only a shared Memo keeps them.
+	services []movedService
 }
 
 // cachedService is a virtual_server block that does not depend on its surroundings.
@@ -236,6 +238,9 @@ func (m *Memo) parse(main string, src Source, opt Options) (*Config, Diagnostics
 		cfg.services.seen = nil
 		restLayout().Intern(unsafe.Pointer(cfg), r.pool)
 		m.context, m.blocks = context, r.next
+		if m.shared {
+			m.services = r.decoder.facts.kept
+		}
 		return cfg, ds, ids
 	}
 }

@@ -44,6 +44,7 @@ type reading struct {
 	cfg        *Config
 	found      Diagnostics
 	ids        []syntax.Word
+	services   []movedService // parallel to cfg.VirtualServers, if there are no errors
 }
 
 // lastTexts is how many files a Renderer knows by heart: those that run, and those that are pushed.
@@ -56,16 +57,22 @@ func (r *Renderer) Parse(main string, src Source, node string) (*Config, Diagnos
 }
 
 func (r *Renderer) read(main string, src Source, node string) (*Config, Diagnostics, []syntax.Word) {
+	one := r.reading(main, src, node)
+	return one.cfg, slices.Clone(one.found), one.ids
+}
+
+func (r *Renderer) reading(main string, src Source, node string) reading {
 	files, inMemory := src.(Files)
 	for _, old := range r.last {
 		if inMemory && old.node == node && old.main == main && maps.Equal(old.files, files) {
-			return old.cfg, slices.Clone(old.found), old.ids
+			return old
 		}
 	}
 	r.memo.shared = true
 	cfg, ds, ids := r.memo.parse(main, src, Options{ConfigID: node})
-	r.keep(reading{main, node, files, cfg, slices.Clone(ds), ids})
-	return cfg, ds, ids
+	one := reading{main, node, files, cfg, ds, ids, r.memo.services}
+	r.keep(one)
+	return one
 }
 
 // keep forgets the oldest files for a reading of others.

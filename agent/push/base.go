@@ -35,7 +35,7 @@ func (p *push) generation(n int64) (cluster.Generation, error) {
 	if g, ok := p.known[n]; ok {
 		return g, nil
 	}
-	g, err := cluster.LocalGenerations(p.st).Read(n)
+	g, err := cluster.LocalGenerations(p.st).With(p.cache).Read(n)
 	if err == nil {
 		p.known[n] = g
 	}
@@ -110,12 +110,18 @@ func (p *push) knows() (n int64, how string, foreign bool) {
 		found = found || i == n
 		switch {
 		case !found:
-			foreign = foreign || exact || personOf(g) != personOf(p.gen) || nameless(g.Author)
+			foreign = foreign || exact || p.foreign(g)
 		case !foreign || pushed && g.Hash == active.Hash:
 			return n, how, false
 		}
 	}
 	return n, how, foreign && n >= 0
+}
+
+// foreign reports whether the pusher's file may lack the changes of g. An edit was made on a director,
+// so not even its author has it in a file.
+func (p *push) foreign(g cluster.Generation) bool {
+	return personOf(g) != personOf(p.gen) || nameless(g.Author) || isEdit(g)
 }
 
 // sourceOf is where a file was pushed from: a path on a director, or on the machine of a user, for
@@ -158,7 +164,7 @@ func (p *push) resembles() (n int64, how string, foreign bool) {
 		if n == 0 || far < best {
 			n, best, foreign = i, far, others
 		}
-		others = others || personOf(g) != personOf(p.gen) || nameless(g.Author)
+		others = others || p.foreign(g)
 	}
 	return n, "looks like generation %d with changes", foreign
 }

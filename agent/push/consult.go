@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,6 +18,10 @@ import (
 // CannotSave is the code of what a director says whose disk does not take a configuration.
 const CannotSave = "cannot-save"
 
+// silentBudget is how long an edit waits for a member that did not answer the previous push. With the
+// full AskBudget, one dead director would make a queue of edits time out.
+const silentBudget = 500 * time.Millisecond
+
 // opinion is what one member said about a configuration.
 type opinion struct {
 	name   string
@@ -25,10 +30,10 @@ type opinion struct {
 }
 
 // consult has members check the configuration, side by side, and hands on what each says.
-func (d *Director) consult(ctx context.Context, members []cluster.Member, req api.CheckRequest,
+func (p *push) consult(ctx context.Context, members []cluster.Member, req api.CheckRequest,
 	answer func(opinion)) {
-	self, sent := d.Fleet.Self().ID, req
-	if st, err := d.Store(); err == nil && rules.Understood(st, 2, "") == nil {
+	self, sent := p.Fleet.Self().ID, req
+	if st, err := p.Store(); err == nil && rules.Understood(st, 2, "") == nil {
 		g := cluster.Generation{Main: req.Main, Files: req.Files}
 		g.Recall(req.Known)
 		if sent.Packed = api.Bundle(g); sent.Packed != nil {
@@ -39,11 +44,19 @@ func (d *Director) consult(ctx context.Context, members []cluster.Member, req ap
 		go func() {
 			o := opinion{name: m.Name}
 			if m.ID == self {
-				o.result = d.Check(req)
+				o.result = p.Check(req)
 			} else {
-				ctx, cancel := context.WithTimeout(ctx, rollout.AskBudget)
+				budget := rollout.AskBudget
+				if _, silent := p.silent.Load(m.ID); silent && p.edit {
+					budget = silentBudget
+				}
+				ctx, cancel := context.WithTimeout(ctx, budget)
 				defer cancel()
-				o.result, o.err = d.Fleet.Client(m).Check(ctx, sent)
+				if o.result, o.err = p.Fleet.Client(m).Check(ctx, sent); o.err == nil {
+					p.silent.Delete(m.ID)
+				} else if !errors.Is(o.err, context.Canceled) {
+					p.silent.Store(m.ID, true)
+				}
 			}
 			answer(o)
 		}()

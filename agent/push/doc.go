@@ -5,7 +5,7 @@
 // unicast_peer with the addresses that the members have, and notes in the generation for whom it is
 // made: others must not elect with it (Generation.MadeFor). unreached.go finds an owner that lives
 // and did not get it. trial.go compares what the directors say before and after, and keeper.go ends
-// trials that the leader hears nothing more of.
+// trials that the leader hears nothing more of. edit.go pushes changes that are made on the director.
 //
 // To read first: Director.Begin, then push.act.
 package push

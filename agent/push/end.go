@@ -180,6 +180,9 @@ func (p *push) unsure(err error) error {
 	}
 	e.Hint = fmt.Sprintf("%s during the push. Once %s, repeat the push with --id %s; the id prevents it "+
 		"from being committed twice", why, once, p.req.ID)
+	if p.edit {
+		e.Hint = fmt.Sprintf("%s during the change. Once %s, repeat the command", why, once)
+	}
 	return &e
 }
 

@@ -28,6 +28,8 @@ const (
 type push struct {
 	*Director
 	st       cluster.Store
+	cache    cluster.Cache // may be nil
+	edit     bool          // see Director.Edit
 	m        *rollout.Push
 	began    time.Time
 	events   chan rollout.Event
@@ -164,6 +166,9 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 	case rollout.Read:
 		return p.read(ctx)
 	case rollout.Compare:
+		if p.edit && a.Active.Number != *p.req.IfRev {
+			return rollout.Compared{Err: errOvertaken}
+		}
 		p.lost = a.Lost
 		err := p.onTrial()
 		if err == nil {
@@ -202,6 +207,9 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 						"it on one director alone would cause split brain", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}
+		}
+		if ev.Err == nil {
+			p.tellUndone()
 		}
 		return ev
 	case rollout.Commit:

@@ -44,6 +44,13 @@ func (r *Renderer) Render(main string, files config.Files, names []string) (map[
 	return r.r.RenderOn(main, files, names, nil)
 }
 
+// EditServer is [config.Renderer.EditServer].
+func (r *Renderer) EditServer(main string, files config.Files, names []string,
+	edit config.ServerEdit) (config.Edited, error) {
+	defer r.begin()()
+	return r.r.EditServer(main, files, names, edit)
+}
+
 // Parse is [config.Parse] for a member. Lines in services may be those of an earlier file.
 func (r *Renderer) Parse(main string, files config.Files, name string) (*config.Config, config.Diagnostics) {
 	defer r.begin()()

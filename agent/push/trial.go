@@ -93,7 +93,7 @@ func (p *push) compare() (settle time.Duration, apart bool, err error) {
 	for name, is := range p.configs {
 		s, a, deaf := node.CompareVRRP(was[name], is)
 		settle, apart = max(settle, s), apart || deaf || a && !bilingual
-		if err := removal(was[name], is); err != nil && !p.req.Force {
+		if err := removal(was[name], is); err != nil && !p.req.Force && !p.edit {
 			return 0, false, err
 		}
 	}

@@ -99,6 +99,7 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		if err := g.Seal(); err != nil {
 			s.Self.Log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
 		} else {
+			s.Self.Gens.Cache.Put(g)
 			s.Follower.Step(rollout.Offered{Generation: g})
 		}
 	}
@@ -138,8 +139,12 @@ func (s *Service) checkOverrides(cfg *config.Config) config.Diagnostics {
 	if err != nil || !slices.ContainsFunc(list, func(o node.ServerOrder) bool { return o.Service != "" }) {
 		return nil
 	}
-	active, err := s.Self.ActiveConfig()
-	if err != nil {
+	g, _ := s.Self.Gens.Active() // a fallback generation comes with an error
+	if g.Number == 0 {
+		return nil
+	}
+	active, ds := s.Pushes.Renderer.Parse(g.Main, g.Files, s.Self.Name())
+	if ds.HasErrors() {
 		return nil
 	}
 	return node.JudgeOrders(active, cfg, list)

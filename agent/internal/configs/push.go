@@ -64,7 +64,7 @@ func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 	}
 	q.Author = s.Auth.Author(r, q.Author)
 	httpreq.Describe(r, "push %s", strings.TrimSpace(q.Path+" "+q.Message))
-	run, err := s.Pushes.Begin(r.Context(), q)
+	run, err := s.Pushes.BeginWith(r.Context(), q, s.Self.Gens.Cache)
 	if err != nil {
 		return nil, err
 	}

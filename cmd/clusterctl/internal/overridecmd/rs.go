@@ -15,16 +15,18 @@ import (
 
 func RS(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rs", Short: "drain, disable, restore or reweight a real server",
+		Use: "rs", Short: "list, add, remove, drain or reweight real servers",
 		Long: `Set an administrative override for a real server, regardless of its health
 checks. The override applies on all directors and survives restarts and pushes,
-until "rs ready" clears it. status shows who set it and why.
+until "rs ready" clears it. status shows who set it and why. "rs add" and
+"rs remove" change the configuration itself.
 
 SERVER is an address and port such as 10.0.0.11:80, or 10.0.0.11 for all ports.
 SERVICE is an address and port such as 192.0.2.80:80, or a name shown by status.
 Without SERVICE, the override applies to every service that uses the server.`,
 		Example: "  clusterctl rs drain 192.0.2.81 --why 'kernel update'\n  clusterctl rs ready 192.0.2.81\n  clusterctl rs weight 192.0.2.80:80 192.0.2.81:80 5",
 	}
+	cmd.AddCommand(listServersCmd(c), addServerCmd(c), removeServerCmd(c))
 	cmd.AddCommand(
 		serverOverrideCmd(c, "drain", "stop new connections; remove the server when idle or after 15 min"),
 		serverOverrideCmd(c, "maint", "remove the server from IPVS immediately (maintenance mode)"),

@@ -1,0 +1,140 @@
+package overridecmd
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"quorate/api"
+	"quorate/cmd/clusterctl/internal/cli"
+	"quorate/cmd/clusterctl/internal/input"
+	"quorate/internal/console"
+)
+
+const serverEditHelp = `
+
+The change is a new generation that keeps the file's comments and layout. It is
+never rolled back automatically. The command waits for concurrent changes and
+for a provisional generation, for 2 minutes or the time given by --timeout.`
+
+func addServerCmd(c *cli.Session) *cobra.Command {
+	var q api.RealServerRequest
+	var weight int
+	cmd := &cobra.Command{
+		Use: "add SERVICE SERVER", Short: "add a real server to the configuration",
+		Long: `Add a real server to a service. Its port, weight and health checks are copied
+from another real server of the service, with the address replaced. If the
+service already has the server, print "unchanged" and exit with status 0.` + serverEditHelp,
+		Example: "  clusterctl rs add 192.0.2.80:80 192.0.2.83 -m 'scale out'\n" +
+			"  clusterctl rs add 192.0.2.80:80 192.0.2.83 --like 192.0.2.81 --weight 5",
+		Args: serverArgs(2, "SERVICE SERVER"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q.Service, q.Server = args[0], args[1]
+			if cmd.Flags().Changed("weight") {
+				q.Weight = &weight
+			}
+			return editServer(cmd.Context(), c, q, false)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&q.Like, "like", "", "copy this `SERVER` (default: the last one that has a weight and is not a backup)")
+	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: that of the copied server)")
+	f.StringVar(&q.Check, "check", "", "copy nothing, and use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
+	f.BoolVar(&q.KeepTargets, "keep-targets", false, "copy health checks even if they do not refer to the new server")
+	serverEditFlags(cmd, &q, "has no effect, because this command never asks for confirmation")
+	return cmd
+}
+
+func removeServerCmd(c *cli.Session) *cobra.Command {
+	var q api.RealServerRequest
+	cmd := &cobra.Command{
+		Use: "remove [SERVICE] SERVER", Short: "remove a real server from the configuration",
+		Long: `Remove a real server from a service, or from all services, and clear its
+overrides. This breaks its open connections, so run "rs drain" first. If there
+is no such server, print "unchanged" and exit with status 0.` + serverEditHelp,
+		Example: "  clusterctl rs remove 192.0.2.83 -m 'scale in'",
+		Args:    serverArgs(1, "[SERVICE] SERVER"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if q.Server = args[len(args)-1]; len(args) == 2 {
+				q.Service = args[0]
+			}
+			err := editServer(cmd.Context(), c, q, true)
+			if err == nil || api.AsError(err).Code != api.CodeUnconfirmed {
+				return err
+			}
+			if err := c.Confirm(err.Error(), "Continue?", "add --yes"); err != nil {
+				return err
+			}
+			q.Confirmed = true
+			return editServer(cmd.Context(), c, q, true)
+		},
+	}
+	serverEditFlags(cmd, &q, "do not ask for confirmation, even if a service loses its quorum or its last real server")
+	return cmd
+}
+
+// serverArgs rejects an empty SERVICE too: an unset shell variable must not select all services.
+func serverArgs(least int, words string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < least || len(args) > 2 || args[0] == "" {
+			return console.Usagef("%s: expected %s", cmd.CommandPath(), words)
+		}
+		return nil
+	}
+}
+
+func serverEditFlags(cmd *cobra.Command, q *api.RealServerRequest, yes string) {
+	f := cmd.Flags()
+	f.StringVarP(&q.Message, "message", "m", "", "reason for the change, shown in the history")
+	f.BoolVarP(&q.Confirmed, "yes", "y", false, yes)
+	f.BoolVar(&q.DryRun, "dry-run", false, "validate on every director without changing anything")
+}
+
+func editServer(ctx context.Context, c *cli.Session, q api.RealServerRequest, remove bool) error {
+	q.Author, q.Wait = cli.Author(), cmp.Or(c.Timeout, api.DefaultEditWait)
+	ctx, cl, done := c.ClientFor(ctx, q.Wait+3*cli.DefaultTimeout) // the push follows the wait
+	defer done()
+	call, line, state := cl.AddRealServer, "add        %s to %s", "already has"
+	if remove {
+		call, line, state = cl.RemoveRealServer, "remove     %s from %s", "does not have"
+	}
+	if c.TTY && c.Output == "table" {
+		if st, err := cl.Node(ctx); err == nil && st.Generation.Trial != nil {
+			console.Say(c.Err, "wait       for provisional generation %d, at most %v\n", st.Generation.Committed, q.Wait)
+		}
+	}
+	began := time.Now()
+	res, err := call(ctx, q)
+	if err != nil {
+		if c.Output == "table" {
+			input.ShowDiagnostics(c.Err, api.AsError(err).Diagnostics, nil)
+		}
+		return err
+	}
+	return c.Print(res, func(w io.Writer) {
+		for _, x := range res.Changes {
+			console.Say(w, line, console.Clean(x.Server), console.Clean(x.Service))
+			if x.Like != "" {
+				console.Say(w, ", like %s", console.Clean(x.Like))
+			}
+			console.Say(w, "\n")
+		}
+		input.ShowDiagnostics(w, res.Diagnostics, nil)
+		for _, note := range res.Notes {
+			console.Say(w, "note       %s\n", console.Clean(note))
+		}
+		switch res.Result {
+		case "unchanged":
+			console.Say(w, "unchanged  %s %s %s\n", console.Clean(cmp.Or(q.Service, "the configuration")), state,
+				console.Clean(q.Server))
+		case "checked":
+			console.Say(w, "checked    nothing was changed (--dry-run); generation %d is active\n", res.Generation)
+		default:
+			console.Say(w, "active     generation %d runs on %s  %.1f s\n", res.Generation,
+				api.Plural(len(res.Directors), "director"), time.Since(began).Seconds())
+		}
+	})
+}
