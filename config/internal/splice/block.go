@@ -151,7 +151,7 @@ func (b Block) InnerIndent() string {
 			return indentOf(line)
 		}
 	}
-	return b.Indent() + "    "
+	return b.Indent() + cmp.Or(b.Indent(), "    ")
 }
 
 // lines returns the extent of the block's lines, and whether they hold no other statement.
