@@ -244,7 +244,7 @@ const ServiceWeight = -100
 // them does nothing.
 func (d *decoder) checkSyncDaemon() {
 	judge := func(at Pos, kw string) {
-		if len(d.facts.seen)+len(d.facts.named) > 0 {
+		if len(d.facts.seen)+len(d.facts.named)+len(d.facts.kept) > 0 {
 			if m := d.facts.mixed; m.Line > 0 {
 				d.Errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
 					"%s at %s cannot sync connections when a real server and its virtual_server have "+

@@ -55,10 +55,10 @@ func TestMemo(t *testing.T) {
 			list = append(list, piece(3))
 		}
 		src := Files{"part.conf": "quorum 1\n", "more.conf": piece(3)}
-		memo, running := &Memo{}, &Config{}
+		memo, outlines, running := &Memo{}, &Memo{}, &Config{}
 		for range 40 {
 			before, others := slices.Clone(list), maps.Clone(src)
-			switch at := 1 + rng.IntN(len(list)-1); rng.IntN(8) {
+			switch at := 1 + rng.IntN(len(list)-1); rng.IntN(10) {
 			case 0, 1:
 				list = slices.Insert(list, at, piece(len(memoPieces)))
 			case 2:
@@ -77,6 +77,11 @@ func TestMemo(t *testing.T) {
 				src["more.conf"] = piece(4)
 			case 6:
 				src["part.conf"] = fmt.Sprintf("quorum %d\n", 1+rng.IntN(2))
+			case 8: // a duplicate, with the same text or another
+				list = slices.Insert(list, 1+rng.IntN(len(list)), strings.Replace(list[at], "\n", "\n\n", rng.IntN(2)))
+			case 9: // findings about the file as a whole
+				list[at] = strings.Replace(list[at], "\n",
+					[]string{"\n# a\rb\n", "\nvirtualhost <%a\n", "\n# {{\n"}[rng.IntN(3)], 1)
 			case 7:
 				list[0] = fmt.Sprintf("$WAIT=%d\n", 1+rng.IntN(9))
 			}
@@ -104,6 +109,14 @@ func TestMemo(t *testing.T) {
 				!reflect.DeepEqual(got.Instances, want.Instances) {
 				t.Fatalf("seed %d: programs or instances differ:\n%v\n%v", seed, got.Programs(),
 					want.Programs())
+			}
+			for _, id := range []string{"d1", "d2"} {
+				full, _ := Parse("k", src, Options{ConfigID: id, NoServices: true})
+				outline, ds := Parse("k", src, Options{ConfigID: id, Outline: true, Memo: outlines})
+				if full.services, outline.services = (programs{}), (programs{}); ds.HasErrors() ||
+					!reflect.DeepEqual(outline, full) {
+					t.Fatalf("seed %d: the outline for %s differs: %s\n%s", seed, id, ds.Text(src), numbered(src["k"]))
+				}
 			}
 			running, clean = got, clean+1
 			for _, v := range got.VirtualServers {

@@ -73,7 +73,7 @@ type Options struct {
 // follows 2.4 and adds a note.
 func Parse(main string, src Source, opt Options) (*Config, Diagnostics) {
 	opt.NoServices = opt.NoServices || opt.Outline
-	if opt.Memo != nil && !opt.NoServices {
+	if opt.Memo != nil && (!opt.NoServices || opt.Outline) {
 		cfg, ds, _ := opt.Memo.parse(main, src, opt)
 		return cfg, ds
 	}
@@ -123,14 +123,17 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 	d.modes, _ = src.(Modes)
 	options := syntax.Options{IncludeCheck: &d.includeCheck, NoFastPath: how.noFastPath}
 	if opt.Outline {
-		options.Skip = d.uses.scan
+		options.Skip = d.skipService
 	}
 	if m := how.memo; m != nil {
 		m.decoder, options.Cache, options.SharedCache = d, m, m.shared
-		d.facts.kept = make([]movedService, 0, m.expected()+1)
+		d.uses.addrs = make([]netip.Addr, 0, m.expected()+1)
+		if !opt.Outline {
+			d.facts.kept = make([]movedService, 0, m.expected()+1)
+		}
 	}
 	res := syntax.Parse(in, options, d.top)
-	d.skipped = res.Skipped
+	d.skipped = d.skipped || res.Skipped
 	if res.Complete {
 		d.Statement, d.Line = nil, ""
 		d.finish()
@@ -183,6 +186,7 @@ func (r *Recorder) ReadFile(p string) ([]byte, error) {
 type Memo struct {
 	id      string // ConfigID
 	shared  bool   // serves several directors, so blocks with conditions are not cached
+	outline bool   // filled with Options.Outline, so it has only the addresses of services
 	context string // see decoder.serviceContext
 	blocks  []cachedService
 	// services locates the services of the last valid parse. Only a shared Memo keeps them.
@@ -196,6 +200,11 @@ type cachedService struct {
 	hasPrograms bool         // see VirtualServer.runs
 	findings    *Diagnostics // with their original positions; nil if none
 	servers     []netip.Addr // of the real servers; contiguous, so that scanning them is fast
+	// key is set if the service has an address and no ha_suspend. It is then replayed without reading
+	// the service's memory. An outline sets only the address.
+	key  serviceKey
+	line int32 // of the service's Pos
+	nat  int32 // only in an outline: so many of servers, at its start, are behind NAT
 }
 
 // maxCachedFindings limits the diagnostics that a Memo keeps.
@@ -211,25 +220,26 @@ type memoRun struct {
 	hit       *cachedService        // found last
 	service   *VirtualServer        // keeps the service of hit alive
 	hits      int
-	marks     int // of the sink, at the start of the block that is being decoded
-	findings  int // total in next
+	used      []bool // by index in old
+	marks     int    // of the sink, at the start of the block that is being decoded
+	findings  int    // total in next
 	pool      intern.Pool
 }
 
 func (m *Memo) parse(main string, src Source, opt Options) (*Config, Diagnostics, []syntax.Word) {
-	if m.id != opt.ConfigID && !m.shared {
-		*m = Memo{id: opt.ConfigID}
+	if m.id != opt.ConfigID && !m.shared || m.outline != opt.Outline {
+		*m = Memo{id: opt.ConfigID, shared: opt.Outline, outline: opt.Outline}
 	}
 	for {
 		r := &memoRun{shared: m.shared, old: m.blocks, next: make([]cachedService, 0, len(m.blocks)+1),
-			pool: intern.Pool{}}
+			used: make([]bool, len(m.blocks)), pool: intern.Pool{}}
 		cfg, ds, ids := read(main, src, opt, mode{memo: r})
 		context := r.decoder.serviceContext()
 		switch {
-		case ds.HasErrors() && r.hits == 0:
+		case ds.HasErrors() && len(r.old) == 0:
 			return cfg, ds, ids // the old configuration keeps running, so keep its cache
-		case ds.HasErrors():
-			// Locating a missing brace needs the text of the other blocks.
+		case ds.HasErrors() || r.hasDuplicate():
+			// Locating a missing brace or a duplicate needs the text of the other blocks.
 			return read(main, src, opt, mode{})
 		case r.hits > 0 && context != m.context:
 			m.blocks = nil // parse again without the cache
@@ -262,6 +272,14 @@ func (m *memoRun) expected() int {
 	return len(m.old)
 }
 
+// Expected implements syntax.Cache.
+func (m *memoRun) Expected() (sum syntax.Digest) {
+	if m.cursor < len(m.old) {
+		sum = m.old[m.cursor].sum
+	}
+	return sum
+}
+
 // Find implements syntax.Cache.
 func (m *memoRun) Find(sum syntax.Digest) bool {
 	i := m.cursor
@@ -277,16 +295,57 @@ func (m *memoRun) Find(sum syntax.Digest) bool {
 			return false
 		}
 	}
+	if m.used[i] {
+		return false // see hasDuplicate
+	}
 	m.cursor, m.hit, m.service = i+1, &m.old[i], m.old[i].service.Value()
-	return m.service != nil
+	m.used[i] = m.service != nil || m.decoder.noServices
+	return m.used[i]
+}
+
+// hasDuplicate reports whether a cached service has the key of a decoded one. Cached services cannot
+// collide with each other: they come from one valid file, and each is used at most once.
+func (m *memoRun) hasDuplicate() bool {
+	for i, used := range m.used {
+		if _, seen := m.decoder.facts.seen[m.old[i].key]; used && seen {
+			return true
+		}
+	}
+	return false
 }
 
 // Replay implements syntax.Cache.
 func (m *memoRun) Replay(at Pos) {
-	m.decoder.replayService(m.hit, m.service, at)
+	if d := m.decoder; d.noServices {
+		d.skipped = true
+		d.uses.addOutline(m.hit)
+	} else {
+		d.replayService(m.hit, m.service, at)
+	}
 	m.next = append(m.next, *m.hit)
 	if m.hits++; m.hit.findings != nil {
 		m.findings += len(*m.hit.findings)
+	}
+}
+
+// skipService is the syntax.Options.Skip of an outline.
+func (d *decoder) skipService(block string) bool {
+	k, ok := scanService(block)
+	if !ok {
+		return false
+	}
+	if d.uses.addOutline(&k); d.memo != nil {
+		k.sum = syntax.DigestOf(block)
+		d.memo.next = append(d.memo.next, k)
+	}
+	return true
+}
+
+// addServer adds a real server to the outline of a service.
+func (k *cachedService) addServer(addr netip.Addr, method string) {
+	if k.servers = append(k.servers, addr); method == "NAT" {
+		k.servers[len(k.servers)-1], k.servers[k.nat] = k.servers[k.nat], addr
+		k.nat++
 	}
 }
 
@@ -296,15 +355,28 @@ func (d *decoder) cacheService(s *syntax.Stmt, v *VirtualServer) {
 	if m == nil {
 		return
 	}
-	serviceLayout().Intern(unsafe.Pointer(v), m.pool)
 	recorded, ok := d.StopRecording()
+	if d.noServices {
+		if s.Cacheable && d.Marks() == m.marks && v.Addr.Set {
+			k := cachedService{sum: s.Digest, key: serviceKey{addr: v.Addr.V}}
+			for _, r := range v.RealServers {
+				k.addServer(r.Addr.V, r.LBKind.V)
+			}
+			m.next = append(m.next, k)
+		}
+		return
+	}
+	serviceLayout().Intern(unsafe.Pointer(v), m.pool)
 	if !ok || !s.Cacheable || d.Marks() != m.marks || m.findings+len(recorded) > maxCachedFindings {
 		return
 	}
-	k := cachedService{sum: s.Digest, service: weak.Make(v), hasPrograms: v.runs(),
+	k := cachedService{sum: s.Digest, service: weak.Make(v), line: v.Pos.Line, hasPrograms: v.runs(),
 		servers: make([]netip.Addr, 0, len(v.RealServers))}
 	for _, r := range v.RealServers {
 		k.servers = append(k.servers, r.Addr.V)
+	}
+	if v.Addr.Set && !v.HASuspend {
+		k.key = v.key()
 	}
 	if len(recorded) > 0 {
 		for _, f := range recorded {
@@ -341,14 +413,19 @@ func (d *decoder) replayService(k *cachedService, v *VirtualServer, at Pos) {
 	}
 	d.owner, d.Statement, d.Line = "", nil, ""
 	d.cfg.VirtualServers = append(d.cfg.VirtualServers, v)
-	move := shift{file: at.File, lines: at.Line - v.Pos.Line}
+	move := shift{file: at.File, lines: at.Line - k.line}
 	if k.findings != nil {
 		for _, f := range *k.findings {
 			f.Pos = move.of(f.Pos)
 			d.Add(f)
 		}
 	}
-	d.rememberService(v, k.servers, move)
+	if k.key.addr.IsValid() {
+		d.uses.addOutline(k)
+		d.facts.kept = append(d.facts.kept, movedService{v, k, move})
+	} else {
+		d.rememberService(v, move)
+	}
 	if k.hasPrograms {
 		d.cfg.services.addService(v, move)
 	}

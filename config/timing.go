@@ -285,6 +285,9 @@ func (c *Config) SomeRealServers() []netip.Addr { return c.servers }
 
 // addSample keeps the lowest addresses, because an outline does not read services in file order.
 func (f *serviceFacts) addSample(a netip.Addr) {
+	if len(f.sample) == sampleSize && !a.Less(f.sample[sampleSize-1]) {
+		return
+	}
 	if i, found := slices.BinarySearchFunc(f.sample, a, netip.Addr.Compare); !found && i < sampleSize {
 		f.sample = slices.Insert(f.sample[:min(len(f.sample), sampleSize-1)], i, a)
 	}
@@ -399,10 +402,9 @@ func (u vipUses) obstacle(unit moveUnit) string {
 	return why
 }
 
-// scan records the facts of a plain virtual_server block without parsing it. It returns false, and
-// records nothing, if the block needs the parser: a fwmark or group service, mixed address
-// families, or unusual braces.
-func (f *serviceFacts) scan(block string) bool {
+// scanService finds the addresses in a plain virtual_server block without parsing it. It returns false
+// if the block needs the parser: a fwmark or group service, mixed address families, or unusual braces.
+func scanService(block string) (k cachedService, ok bool) {
 	type server struct {
 		addr   netip.Addr
 		method string
@@ -422,7 +424,7 @@ func (f *serviceFacts) scan(block string) bool {
 		}
 		keyword, rest := lex.CutWord(block[:end])
 		if keyword != "" && before == '}' {
-			return false
+			return k, false
 		}
 		if keyword != "" && depth == 1 {
 			inServer = keyword == "real_server"
@@ -435,7 +437,7 @@ func (f *serviceFacts) scan(block string) bool {
 				vip = addr
 			}
 			if err != nil || addr.Is4In6() || addr.Zone() != "" || addr.Is4() != vip.Is4() {
-				return false
+				return k, false
 			}
 			if depth == 1 && inServer {
 				servers = append(servers, server{addr: addr})
@@ -457,12 +459,17 @@ func (f *serviceFacts) scan(block string) bool {
 			depth--
 		}
 	}
-	f.addrs = append(f.addrs, vip)
+	k.key.addr, k.servers = vip, make([]netip.Addr, 0, len(servers))
 	for _, s := range servers {
-		f.addSample(s.addr)
-		if cmp.Or(s.method, method, "NAT") == "NAT" {
-			f.nat = append(f.nat, s.addr)
-		}
+		k.addServer(s.addr, cmp.Or(s.method, method, "NAT"))
 	}
-	return true
+	return k, true
+}
+
+// addOutline records a service that was not decoded.
+func (f *serviceFacts) addOutline(k *cachedService) {
+	f.addrs, f.nat = append(f.addrs, k.key.addr), append(f.nat, k.servers[:k.nat]...)
+	for _, a := range k.servers {
+		f.addSample(a)
+	}
 }

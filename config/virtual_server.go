@@ -278,7 +278,7 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 	}
 	d.shareChecks(v)
 	d.cacheService(s, v)
-	d.rememberService(v, nil, shift{})
+	d.rememberService(v, shift{})
 	d.cfg.services.addService(v, shift{})
 }
 

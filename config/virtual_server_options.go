@@ -191,13 +191,18 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 // movedService is a service that is in the tree.
 type movedService struct {
 	*VirtualServer
-	servers []netip.Addr // see cachedService; may be nil
+	cached *cachedService // may be nil
 	shift
 }
 
 type serviceKey struct {
-	addr     netip.AddrPort
+	addr     netip.Addr
+	port     uint16
 	protocol byte // T, U or S
+}
+
+func (v *VirtualServer) key() serviceKey {
+	return serviceKey{v.Addr.V, uint16(v.Port.V), v.Protocol.V[0]}
 }
 
 type addrFact struct {
@@ -206,7 +211,7 @@ type addrFact struct {
 }
 
 // rememberService judges a service against those before it, and keeps what checkServices needs.
-func (d *decoder) rememberService(v *VirtualServer, servers []netip.Addr, move shift) {
+func (d *decoder) rememberService(v *VirtualServer, move shift) {
 	f, here := &d.facts, move.of(v.Pos)
 	d.uses.add(v, !d.noServices)
 	if d.noServices {
@@ -218,9 +223,9 @@ func (d *decoder) rememberService(v *VirtualServer, servers []netip.Addr, move s
 	var at Pos
 	again := false
 	if v.Addr.Set {
-		k := serviceKey{netip.AddrPortFrom(v.Addr.V, uint16(v.Port.V)), v.Protocol.V[0]}
+		k := v.key()
 		if f.seen == nil {
-			f.seen = make(map[serviceKey]Pos, d.memo.expected())
+			f.seen = map[serviceKey]Pos{}
 		}
 		if at, again = f.seen[k]; !again {
 			f.seen[k] = here
@@ -249,7 +254,7 @@ func (d *decoder) rememberService(v *VirtualServer, servers []netip.Addr, move s
 		f.groups = append(f.groups, g)
 	}
 	if !d.noServices {
-		f.kept = append(f.kept, movedService{v, servers, move})
+		f.kept = append(f.kept, movedService{v, nil, move})
 		return
 	}
 	f.addresses(v, move)
@@ -313,14 +318,21 @@ func (d *decoder) checkServices() {
 		return // health checks alone: somebody else owns the addresses
 	}
 	vips := map[netip.Addr]Pos{}
+	var filter [1 << 12]bool // avoids most map lookups
+	slot := func(a netip.Addr) *bool { b := a.As16(); return &filter[int(b[14]&15)<<8|int(b[15]^b[13])] }
 	for _, i := range d.cfg.Instances {
 		for _, a := range i.Addresses() {
-			vips[a.Prefix.Addr()] = a.Pos
+			vips[a.Prefix.Addr()], *slot(a.Prefix.Addr()) = a.Pos, true
 		}
 	}
+	isVIP := func(a netip.Addr) (ok bool) {
+		if *slot(a) {
+			_, ok = vips[a]
+		}
+		return ok
+	}
 	for _, k := range f.kept {
-		if _, owned := vips[k.Addr.V]; !owned || k.servers == nil || slices.ContainsFunc(k.servers,
-			func(a netip.Addr) bool { _, ok := vips[a]; return ok }) {
+		if c := k.cached; c == nil || !isVIP(c.key.addr) || slices.ContainsFunc(c.servers, isVIP) {
 			f.addresses(k.VirtualServer, k.shift)
 		}
 	}

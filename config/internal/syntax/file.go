@@ -64,7 +64,7 @@ func (r *reader) open(name string, from diag.Pos, parent *frame) error {
 		r.stop()
 		return nil
 	}
-	r.frames = append(r.frames, &frame{file: name, name: diag.NameOf(name), data: data, parent: parent})
+	r.frames = append(r.frames, &frame{file: name, name: diag.NameOf(name), data: data, whole: data, parent: parent})
 	return nil
 }
 
@@ -88,15 +88,36 @@ func (r *reader) checkFile(name, text string, form textfile.Form) bool {
 			"the lines start with line numbers, as if they were copied from a listing")
 		return false
 	}
-	if at, mark := findTemplateMark(name, text); mark != "" {
-		r.sink.Errorf(at, "template", mark, "render the template and pipe the result to \"clusterctl check -\"",
-			"%s is template syntax, which quorate does not expand", mark)
+	if !r.deferChecks && !r.checkText(name, text) {
 		return false
 	}
 	if form != 0 {
 		r.sink.Infof(diag.At(name, 0, 0), diag.CodeEncoding, "",
 			"if keepalived also needs this file, convert it: clusterctl fmt -w FILE",
 			"the file has %s; quorate reads it, but keepalived cannot", form)
+	}
+	return true
+}
+
+// checkUncached runs checkText, at most once per file, if the text since the last cached block calls
+// for it. Cached blocks have passed that check.
+func (r *reader) checkUncached(f *frame) {
+	if !r.deferChecks || f.whole == "" {
+		return
+	}
+	text := f.whole[f.checked : len(f.whole)-len(f.data)]
+	if _, mark := findTemplateMark(f.file, text); mark != "" || lineWithCR(text) > 0 {
+		r.checkText(f.file, f.whole)
+		f.whole = ""
+	}
+}
+
+// checkText is the part of checkFile that reads the whole text.
+func (r *reader) checkText(name, text string) bool {
+	if at, mark := findTemplateMark(name, text); mark != "" {
+		r.sink.Errorf(at, "template", mark, "render the template and pipe the result to \"clusterctl check -\"",
+			"%s is template syntax, which quorate does not expand", mark)
+		return false
 	}
 	if line := lineWithCR(text); line > 0 {
 		r.sink.Warnf(diag.At(name, line, 0), "mixed-line-ends", "", `convert the line ends: sed -i 's/\r$//; s/\r/\n/g' FILE`,

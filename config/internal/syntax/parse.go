@@ -45,7 +45,7 @@ func Parse(in Input, opt Options, each func(*Stmt)) Result {
 	r := &reader{src: in.Source, id: in.ConfigID, sink: in.Sink, opt: opt}
 	r.tree = &builder{sink: in.Sink, schema: in.Schema, done: each, surplus: r.surplus,
 		stack: []level{{s: &Stmt{}, in: in.Schema.Root}}}
-	r.out = r.tree
+	r.out, r.deferChecks = r.tree, opt.Cache != nil && opt.Cache.Expected() != Digest{}
 	r.readMain(in.Main)
 	if !r.stopped { // otherwise the input is cut off, and more diagnostics would mislead
 		r.tree.finish()

@@ -35,6 +35,8 @@ type reader struct {
 	candidate candidate
 	skipped   bool
 	stopped   bool
+	// deferChecks is set if there are cached blocks; see checkUncached.
+	deferChecks bool
 }
 
 // frame is a source of physical lines: a file, a multi-line variable or a repetition.
@@ -48,6 +50,9 @@ type frame struct {
 	depth  int    // nesting of variables
 	parent *frame // the file that includes this one
 	rep    *repetition
+
+	whole   string // the file; empty once checkUncached has checked all of it
+	checked int    // offset in whole of the end of the last cached block
 }
 
 func (f *frame) next() (Line, bool) {
@@ -83,13 +88,13 @@ func (r *reader) run() {
 			r.repeat(f)
 			continue
 		}
-		if f.body == nil && r.opt.Skip != nil && r.skipService(f) {
-			continue
-		}
 		if f.body == nil && r.opt.Cache != nil {
 			if r.checkCandidate(f); r.reuseService(f) {
 				continue
 			}
+		}
+		if f.body == nil && r.opt.Skip != nil && r.skipService(f) {
+			continue
 		}
 		if f.body == nil && !r.opt.NoFastPath && r.fast(f) {
 			if r.sink.Full() {
@@ -98,6 +103,7 @@ func (r *reader) run() {
 			continue
 		}
 		if l, ok := f.next(); !ok {
+			r.checkUncached(f)
 			r.frames = r.frames[:len(r.frames)-1]
 		} else if f.body != nil || r.checkLine(l) {
 			if r.logicalLine(l, f); r.sink.Full() {

@@ -1,9 +1,8 @@
 package syntax
 
 import (
-	"crypto/sha256"
+	"hash/maphash"
 	"strings"
-	"unsafe"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
@@ -65,11 +64,24 @@ func plainBlockLen(text string) int {
 }
 
 // Digest identifies the text of a block.
-type Digest [16]byte
+type Digest struct {
+	sum  [2]uint64
+	size int
+}
+
+// The seeds are secret, so a file cannot be crafted to collide. They affect no result.
+var seedA, seedB = maphash.MakeSeed(), maphash.MakeSeed()
+
+// DigestOf returns a digest that is valid in this process only.
+func DigestOf(block string) Digest {
+	return Digest{[2]uint64{maphash.String(seedA, block), maphash.String(seedB, block)}, len(block)}
+}
 
 // Cache replaces the parsing of blocks that were seen before. Its owner fills it from statements
 // that are Cacheable.
 type Cache interface {
+	// Expected returns the block that probably comes next, or the zero Digest.
+	Expected() Digest
 	// Find reports whether a block is cached.
 	Find(Digest) bool
 	// Replay delivers the block that Find has just found, which now starts at a position.
@@ -85,29 +97,36 @@ type candidate struct {
 	marks       int   // of the sink, at the start
 }
 
+// serviceLen returns the length of the service at the start of text, up to the first line with a } in
+// column 1. It returns 0 if another service or the end of the text comes first.
+func serviceLen(text string) (n int) {
+	for line := range strings.Lines(text) {
+		if n > 0 && startsService(line) {
+			break
+		}
+		if n += len(line); line[0] == '}' {
+			return n
+		}
+	}
+	return 0
+}
+
 // reuseService takes the service that starts on the next line from the cache, or else makes it the
-// candidate. It assumes that a block ends with the first } in column 1.
+// candidate.
 func (r *reader) reuseService(f *frame) bool {
 	b := r.tree
 	if len(b.stack) > 1 || !startsService(f.data) {
 		return false
 	}
-	end := 0
-	for end == 0 || f.data[end-1] != '\n' {
-		n := strings.IndexByte(f.data[end+1:], '}')
-		if n < 0 {
+	digest := r.opt.Cache.Expected()
+	end := digest.size
+	if end == 0 || end > len(f.data) || f.data[end-1] != '\n' || DigestOf(f.data[:end]) != digest {
+		if end = serviceLen(f.data); end == 0 {
 			return false
 		}
-		end += n + 1
-	}
-	if n := strings.IndexByte(f.data[end:], '\n'); n >= 0 {
-		end += n + 1
-	} else {
-		end = len(f.data)
+		digest = DigestOf(f.data[:end])
 	}
 	text := f.data[:end]
-	full := sha256.Sum256(unsafe.Slice(unsafe.StringData(text), len(text)))
-	digest := Digest(full[:len(Digest{})])
 	first := f.lineno + 1
 	last := first + int32(strings.Count(text[:end-1], "\n"))
 	if !b.lacksBrace() && r.opt.Cache.Find(digest) {
@@ -115,12 +134,14 @@ func (r *reader) reuseService(f *frame) bool {
 		if b.last != nil {
 			b.flush(b.last)
 		}
+		r.checkUncached(f)
+		f.checked = len(f.whole) - len(f.data) + end
 		r.opt.Cache.Replay(diag.Pos{File: f.name, Line: first, Column: 1})
 		f.data, f.line, f.lineno = f.data[end:], "}", last
 		b.closed = diag.Pos{File: f.name, Line: last, Column: 1}
 		return true
 	}
-	if strings.IndexByte(text, '$') < 0 && strings.IndexByte(text, '~') < 0 &&
+	if strings.IndexByte(text, '$') < 0 && strings.IndexByte(text, '~') < 0 && lineWithCR(text) == 0 &&
 		(!r.opt.SharedCache || strings.IndexByte(text, '@') < 0) {
 		r.candidate = candidate{frame: f, digest: digest, first: first, last: last,
 			rest: len(f.data) - end, marks: r.sink.Marks()}

@@ -42,9 +42,9 @@ const largeBundle = 256 << 10
 
 // outlines parses a large file without its services. It returns nil if the file is small or has errors.
 func outlines(main string, rec *config.Recorder, nodes []string) map[string]*config.Config {
-	read := map[string]*config.Config{}
+	read, memo := map[string]*config.Config{}, &config.Memo{}
 	for _, n := range nodes {
-		cfg, ds := config.Parse(main, rec, config.Options{ConfigID: n, Outline: true})
+		cfg, ds := config.Parse(main, rec, config.Options{ConfigID: n, Outline: true, Memo: memo})
 		if read[n] = cfg; ds.HasErrors() {
 			return nil
 		}
