@@ -162,10 +162,6 @@ func unpack(b []byte, c Cache, whole func(n int64) (Generation, error)) (Generat
 	if err != nil {
 		return Generation{}, err
 	}
-	size := 0
-	for _, n := range p.Sizes {
-		size += n
-	}
 	known := p.cached(c)
 	if known != nil && p.From == 0 && bytes.Equal(known.sealed.frame, rest) {
 		return p.withFiles(known)
@@ -183,6 +179,40 @@ func unpack(b []byte, c Cache, whole func(n int64) (Generation, error)) (Generat
 					p.Number,
 					p.From)
 		}
+	}
+	g, err := p.expand(rest, old, known)
+	if err != nil {
+		return Generation{}, err
+	}
+	if err := g.Check(); err != nil {
+		return Generation{}, err
+	}
+	if p.From == 0 && len(rest) <= g.Size() { // what somebody has blown up is packed anew
+		g.sealed.frame = rest
+	}
+	if c != nil {
+		c.Put(g)
+	}
+	return g, nil
+}
+
+// DecodeVerified is DecodeGeneration for a value that passed Check when it was packed, and whose
+// checksum the caller has verified. It does not hash the files again.
+func DecodeVerified(b []byte) (Generation, error) {
+	if IsPacked(b) {
+		if p, rest, err := unpackHead(b); err == nil && p.From == 0 {
+			return p.expand(rest, "", nil)
+		}
+	}
+	return DecodeGeneration(b)
+}
+
+// expand decompresses the files, which the caller must check. old is the text of generation p.From. A
+// delta that yields the files of known shares them.
+func (p *packed) expand(rest []byte, old string, known *Generation) (Generation, error) {
+	size := 0
+	for _, n := range p.Sizes {
+		size += n
 	}
 	// What it was told is the capacity: beyond that a hostile frame is not unpacked.
 	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true),
@@ -213,15 +243,6 @@ func unpack(b []byte, c Cache, whole func(n int64) (Generation, error)) (Generat
 	}
 	for _, name := range g.fileNames() {
 		g.Files[name], all = all[:p.Sizes[name]], all[p.Sizes[name]:]
-	}
-	if err := g.Check(); err != nil {
-		return Generation{}, err
-	}
-	if p.From == 0 && len(rest) <= size { // what somebody has blown up is packed anew
-		g.sealed.frame = rest
-	}
-	if c != nil {
-		c.Put(g)
 	}
 	return g, nil
 }

@@ -191,7 +191,7 @@ func FuzzUnpack(f *testing.F) {
 		f.Add(kv.Value)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		g, err := decodeGeneration(b, all.whole)
+		g, err := decodeGeneration(b, nil, all.With(nil).whole)
 		if err != nil {
 			return
 		}

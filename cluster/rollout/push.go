@@ -461,6 +461,9 @@ const (
 
 func (p *Push) rest() {
 	p.pause = min(max(lookSoon, 2*p.pause), lookEvery)
+	if p.Trial == nil { // nothing is watched, so the pause is pure delay: keep it to a fraction of the wait
+		p.pause = min(max(lookSoon, (p.now+p.Wait-p.last)/6), p.pause)
+	}
 	p.step, p.due = resting, p.now+p.pause
 	if p.last > p.now {
 		p.due = min(p.due, p.last)

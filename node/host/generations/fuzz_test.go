@@ -32,7 +32,7 @@ func FuzzGenerationFile(f *testing.F) {
 	f.Add(file([]byte(`null`)))
 	f.Add([]byte(`{"sum":""}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		g, err := new(Dir).decode("gen-3.json", 3, b)
+		g, err := decode("gen-3.json", 3, b, cluster.DecodeGeneration)
 		same := cluster.Generation{Main: g.Main, Files: g.Files}
 		switch {
 		case err == nil && (g.Number != 3 || g.Hash != same.ComputeHash()):

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"quorate/cluster"
@@ -63,8 +64,9 @@ type Dir struct {
 	// Cache speeds up Load; it may be nil.
 	Cache cluster.Cache
 
-	memo  config.Memo // of the one read last
-	state string      // the directory that the cluster worker owns with all below; empty: that above Dir
+	parsing sync.Mutex  // guards memo: a worker may stage one generation while it loads another
+	memo    config.Memo // of the one read last
+	state   string      // the directory that the cluster worker owns with all below; empty: that above Dir
 }
 
 // readFile reads a file as root may: the cluster worker has written it, which may be an intruder's.
@@ -101,7 +103,19 @@ func (s *Dir) Load(n int64) (cluster.Generation, error) {
 	if err != nil {
 		return cluster.Generation{}, err
 	}
-	return s.decode(path, n, b)
+	return decode(path, n, b, func(value []byte) (cluster.Generation, error) {
+		return cluster.DecodeCached(value, s.Cache)
+	})
+}
+
+// LoadSaved is a faster Load for a generation that Save has just written. It verifies the file's
+// checksum, but not the hash of the configuration, which Save has verified.
+func (s *Dir) LoadSaved(n int64) (cluster.Generation, error) {
+	path, b, err := s.read(n)
+	if err != nil {
+		return cluster.Generation{}, err
+	}
+	return decode(path, n, b, cluster.DecodeVerified)
 }
 
 // Head is Load without the files, which are not unpacked.
@@ -117,12 +131,13 @@ func (s *Dir) Head(n int64) (cluster.Generation, error) {
 	return cluster.Generations{{Key: cluster.GenerationKey(n), Value: value}}.Head(n)
 }
 
-func (s *Dir) decode(path string, n int64, b []byte) (cluster.Generation, error) {
+func decode(path string, n int64, b []byte,
+	unpack func([]byte) (cluster.Generation, error)) (cluster.Generation, error) {
 	value, err := readableValue(path, b)
 	if err != nil {
 		return cluster.Generation{}, err
 	}
-	g, err := cluster.DecodeCached(value, s.Cache)
+	g, err := unpack(value)
 	if err != nil {
 		return cluster.Generation{}, damaged(path, err)
 	}

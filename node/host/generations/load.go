@@ -8,7 +8,7 @@ import (
 	"quorate/config"
 )
 
-// Parser returns the reader of generations as one member sees them, for one caller at a time.
+// Parser returns the reader of generations as one member sees them.
 func (s *Dir) Parser(opt config.Options) func(cluster.Generation) (*config.Config, error) {
 	var self cluster.Member
 	opt.Outline = opt.NoServices // the directors have judged the services before the push
@@ -16,6 +16,10 @@ func (s *Dir) Parser(opt config.Options) func(cluster.Generation) (*config.Confi
 		self, opt.Memo = s.Self, &s.memo
 	}
 	return func(g cluster.Generation) (*config.Config, error) {
+		if s != nil {
+			s.parsing.Lock()
+			defer s.parsing.Unlock()
+		}
 		src := config.Files(g.Files)
 		cfg, found := config.Parse(g.Main, src, opt)
 		if found.HasErrors() {

@@ -1,6 +1,7 @@
 package balancer
 
 import (
+	"container/heap"
 	"fmt"
 	"time"
 
@@ -31,10 +32,13 @@ func (cs *checks) remove(d *diff) {
 				cs.skipped--
 			}
 			cs.unlistDown(c)
+			if c.timer >= 0 && !d.renumbered { // the heap is still in order
+				heap.Remove(&cs.timers, int(c.timer))
+			}
 			c.timer = -1
 		}
 	}
-	if len(d.removed) > 0 || d.reordered {
+	if d.renumbered {
 		cs.timers.rebuild()
 	}
 }

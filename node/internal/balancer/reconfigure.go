@@ -90,6 +90,7 @@ type diff struct {
 	addedChecks int
 	removed     map[string]*service // by name
 	reordered   bool                // the unchanged services are in a different order
+	renumbered  bool                // an unchanged service has a different index
 }
 
 // addition is a new service, with the one that it replaces.
@@ -111,19 +112,34 @@ func (d *diff) removes(v *service) bool { return d.removed[v.name] == v }
 
 // replaceServices builds the new list of services.
 func (s *Services) replaceServices(c *config.Config) *diff {
-	unmatched := make(map[*config.VirtualServer]*service, len(s.services))
-	for _, v := range s.services {
+	// Only the services between the common head and tail of both lists need a lookup.
+	old, next, head, tail := s.services, c.VirtualServers, 0, 0
+	most := min(len(old), len(next))
+	for head < most && old[head].cfg == next[head] {
+		head++
+	}
+	for head+tail < most && old[len(old)-1-tail].cfg == next[len(next)-1-tail] {
+		tail++
+	}
+	unmatched := make(map[*config.VirtualServer]*service, len(old)-head-tail)
+	for _, v := range old[head : len(old)-tail] {
 		unmatched[v.cfg] = v
 	}
 	d, last := &diff{removed: map[string]*service{}}, int32(-1)
 	s.services = make([]*service, len(c.VirtualServers))
 	for k, cfg := range c.VirtualServers {
 		v := unmatched[cfg]
+		if k < head {
+			v = old[k]
+		} else if k >= len(next)-tail {
+			v = old[k+len(old)-len(next)]
+		}
 		if v == nil {
 			v = newService(cfg)
 			d.added, d.addedChecks = append(d.added, &addition{service: v}), d.addedChecks+len(v.checks)
 		} else {
 			delete(unmatched, cfg)
+			d.renumbered = d.renumbered || v.index != int32(k)
 			d.reordered, last = d.reordered || v.index < last, v.index
 		}
 		s.services[k], v.index = v, int32(k)

@@ -67,6 +67,7 @@ func (l *Loop) apply(got loaded) {
 	switch {
 	case got.cfg == nil || got.err != nil && !got.usable:
 		l.failed(got.gen, got.err)
+		l.releaseAt = time.Now().Add(releaseDelay)
 		return
 	case got.err != nil:
 		l.report.Event(node.Entry{Event: node.EventConfigFailed, Detail: got.err.Error(), Warn: true})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"sync/atomic"
 
@@ -62,6 +63,9 @@ func (l *loader) run(ctx context.Context) {
 		if r == nil {
 			continue
 		}
+		if l.cfg.GCPercent != 0 { // a collection would delay the change; releaseMemory collects later
+			debug.SetGCPercent(max(l.cfg.GCPercent, 100))
+		}
 		got := l.read(*r)
 		select {
 		case <-ctx.Done():
@@ -107,7 +111,7 @@ func (l *loader) stage(n int64) (cfg *config.Config, ok bool) {
 	if n == 0 {
 		return nil, true
 	}
-	g, err := l.cfg.Generations.Staged().Load(n)
+	g, err := l.cfg.Generations.Staged().LoadSaved(n)
 	if err == nil {
 		cfg, err = l.cfg.Parse(g)
 	}
@@ -131,7 +135,7 @@ func (l *loader) generation(n int64) (*config.Config, error) {
 
 // parse reads generation n from the disk.
 func (l *loader) parse(n int64) (*config.Config, error) {
-	g, err := l.cfg.Generations.Load(n)
+	g, err := l.cfg.Generations.LoadSaved(n)
 	if err != nil {
 		return nil, err
 	}
