@@ -22,6 +22,17 @@ const originWords = "# made from generation "
 
 var originLine = regexp.MustCompile(`(?m)^[ \t]*# made from generation ([0-9]{1,18}) \(([0-9a-f]{10})\).*$`)
 
+// cutAtOrigin splits text before the first line that may match originLine. That is usually the last
+// line, and the pattern is slow on megabytes.
+func cutAtOrigin(text string) (before, rest string) {
+	i := strings.Index(text, originWords)
+	if i < 0 {
+		return text, ""
+	}
+	i = strings.LastIndexByte(text[:i], '\n') + 1
+	return text[:i], text[i:]
+}
+
 // WithOrigin returns the main file of g with a comment by which a later push knows what the file
 // was made from. It takes the place of an older one. A new one is the last line, so that the
 // numbers of the others stay those that logs and findings name.
@@ -53,9 +64,7 @@ func WithoutOrigin(files map[string]string) map[string]string {
 // OriginOf reads the comment of WithOrigin. Of several, in a file put together from others, the
 // oldest counts.
 func OriginOf(text string) (o origin, ok bool) {
-	if !strings.Contains(text, originWords) { // to look for the pattern takes much longer
-		return o, false
-	}
+	_, text = cutAtOrigin(text)
 	for _, m := range originLine.FindAllStringSubmatch(text, -1) {
 		if n, err := strconv.ParseInt(m[1], 10, 64); err == nil && n > 0 && (!ok || n < o.Number) {
 			o, ok = origin{Number: n, Hash: m[2]}, true
@@ -68,11 +77,8 @@ func OriginOf(text string) (o origin, ok bool) {
 // does not count, so that what get has printed can be pushed from anywhere.
 func SameContent(a, b cluster.Generation) bool {
 	plain := func(g cluster.Generation) string {
-		text := g.Files[g.Main]
-		if strings.Contains(text, originWords) {
-			text = originLine.ReplaceAllLiteralString(text, "")
-		}
-		return strings.TrimRight(text, "\r\n")
+		before, rest := cutAtOrigin(g.Files[g.Main])
+		return strings.TrimRight(before+originLine.ReplaceAllLiteralString(rest, ""), "\r\n")
 	}
 	if len(a.Files) != len(b.Files) || plain(a) != plain(b) {
 		return false

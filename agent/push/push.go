@@ -169,6 +169,9 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 		if p.edit && a.Active.Number != *p.req.IfRev {
 			return rollout.Compared{Err: errOvertaken}
 		}
+		if p.edit { // it differs from its base, which is final
+			return rollout.Compared{}
+		}
 		p.lost = a.Lost
 		err := p.onTrial()
 		if err == nil {
@@ -308,7 +311,7 @@ func (p *push) look(ctx context.Context, n int64) rollout.Seen {
 		func(r health.Report) bool { return r.Member.Witness })
 	var ev rollout.Seen
 	for _, r := range reports {
-		d := progress(r, n)
+		d := progress(r, n, !p.edit) // no health gate reads the status after an edit
 		if n == 0 && p.isFull(r.Member.Name) {
 			d.State, d.Detail = rollout.Silent, errFull.Error()
 		}
@@ -323,8 +326,9 @@ func (p *push) look(ctx context.Context, n int64) rollout.Seen {
 	return ev
 }
 
-// progress is how far a director is with generation n; 0: before there is one.
-func progress(r health.Report, n int64) rollout.Progress {
+// progress is how far a director is with generation n; 0: before there is one. With needStatus, the
+// workers must also have sent a status since they applied it.
+func progress(r health.Report, n int64, needStatus bool) rollout.Progress {
 	owns := 0
 	is := func(state rollout.State, detail string) rollout.Progress {
 		return rollout.Progress{Member: r.Member.Name, State: state, Detail: detail, Owns: owns}
@@ -358,7 +362,7 @@ func progress(r health.Report, n int64) rollout.Progress {
 		switch {
 		case !w.Runs(n):
 			late = append(late, w.Worker+" worker")
-		case w.Reported < n && rules.VersionOfMember(r.Status) > 1: // older programs do not tell
+		case needStatus && w.Reported < n && rules.VersionOfMember(r.Status) > 1: // older programs do not tell
 			silent = append(silent, w.Worker+" worker")
 		}
 	}

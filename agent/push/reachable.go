@@ -47,6 +47,9 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 		addresses(in.ExcludedVIPs, "virtual_ipaddress_excluded")
 	}
 	for _, v := range cfg.VirtualServers {
+		if _, member := at[v.Addr.V]; v.Addr.Set && !member {
+			continue
+		}
 		on := []config.GroupEntry{{First: v.Addr.V, Last: v.Addr.V, Port: v.Port.V}}
 		if v.Group.Set {
 			on = nil

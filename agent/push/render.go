@@ -44,6 +44,16 @@ func (r *Renderer) Render(main string, files config.Files, names []string) (map[
 	return r.r.RenderOn(main, files, names, nil)
 }
 
+// Configs is Render without diagnostics. It is faster, because it does not compare the directors.
+func (r *Renderer) Configs(main string, files config.Files, names []string) map[string]*config.Config {
+	defer r.begin()()
+	out := map[string]*config.Config{}
+	for _, name := range names {
+		out[name], _ = r.r.Parse(main, files, name)
+	}
+	return out
+}
+
 // EditServer is [config.Renderer.EditServer].
 func (r *Renderer) EditServer(main string, files config.Files, names []string,
 	edit config.ServerEdit) (config.Edited, error) {

@@ -87,13 +87,16 @@ func (p *push) compare() (settle time.Duration, apart bool, err error) {
 	if err != nil {
 		return 0, false, nil //nolint:nilerr // there is none, or one that nobody can read
 	}
-	was, _ := p.Renderer.Render(g.Main, g.Files, slices.Collect(maps.Keys(p.configs)))
+	was := p.Renderer.Configs(g.Main, g.Files, slices.Collect(maps.Keys(p.configs)))
 	// Programs that know version 3 understand those that have switched, and are understood.
 	bilingual := rules.Understood(p.st, 3, "") == nil
 	for name, is := range p.configs {
 		s, a, deaf := node.CompareVRRP(was[name], is)
 		settle, apart = max(settle, s), apart || deaf || a && !bilingual
-		if err := removal(was[name], is); err != nil && !p.req.Force && !p.edit {
+		if p.req.Force || p.edit {
+			continue
+		}
+		if err := removal(was[name], is); err != nil {
 			return 0, false, err
 		}
 	}

@@ -173,6 +173,11 @@ func (s *Service) lacksAlready(d config.Diagnostic, ifs map[string][]netip.Prefi
 // bundleSize is a generous estimate of a generation's compressed size on disk.
 func bundleSize(req api.CheckRequest) int {
 	n := 64 << 10
+	if req.Known.Number > 0 { // already compressed
+		if b, err := req.Known.Pack(nil); err == nil {
+			return n + 4*len(b) // staged, in the store, active and spare
+		}
+	}
 	for _, text := range req.Files {
 		n += len(text) / 4
 	}

@@ -99,7 +99,7 @@ func (s *Service) editServer(r *http.Request, verb string, q api.RealServerReque
 			return nil, api.Errorf(api.CodeNotFound, "there is no service %q", q.Service).
 				WithHint("clusterctl services lists them")
 		}
-		if after, _ = s.Pushes.Renderer.Render(g.Main, edited.Files, directors); len(edited.Changes) == 0 {
+		if after = s.Pushes.Renderer.Configs(g.Main, edited.Files, directors); len(edited.Changes) == 0 {
 			return nil, err
 		}
 		if edit.Remove && !q.Confirmed {
