@@ -29,7 +29,7 @@ func TestRulesHistory(t *testing.T) {
 		return txn, all
 	}
 	judge := func(by *cluster.Member, txn cluster.Txn) error {
-		return Judge{func() time.Time { return rulesNow }}.Txn(cluster.Proposal{By: by, State: m,
+		return Judge{Now: func() time.Time { return rulesNow }}.Txn(cluster.Proposal{By: by, State: m,
 			Members: rulesMembers}, txn)
 	}
 	for range 20 {

@@ -34,7 +34,7 @@ func TestOwners(t *testing.T) {
 		return cluster.Txn{If: []cluster.Compare{{Key: key, ModRev: rev}},
 			Then: []cluster.Op{{Key: key, Value: v, Lease: id}}}
 	}
-	judge := Judge{func() time.Time { return rulesNow }}
+	judge := Judge{Now: func() time.Time { return rulesNow }}
 	by := &rulesMembers[0]
 	check := func(what string, err error, want string) {
 		t.Helper()

@@ -79,7 +79,7 @@ func FuzzRules(f *testing.F) {
 					txn.If = append(txn.If, cluster.Compare{Key: op.Key, ModRev: kv.ModRev})
 				}
 			}
-			if (Judge{func() time.Time { return rulesNow }}).Txn(p, txn) != nil {
+			if (Judge{Now: func() time.Time { return rulesNow }}).Txn(p, txn) != nil {
 				continue
 			}
 			p.State.Apply(txn)
@@ -120,7 +120,7 @@ func TestRules(t *testing.T) {
 		if d.Cmd == "apply" {
 			p.By = nil
 		}
-		judge := func() error { return Judge{func() time.Time { return rulesNow }}.Txn(p, txn) }
+		judge := func() error { return Judge{Now: func() time.Time { return rulesNow }}.Txn(p, txn) }
 		for line := range strings.Lines(strings.NewReplacer("HASH", rulesHash, "KEY",
 			cluster.Key{4}.String()).Replace(d.Input)) {
 			words := strings.SplitN(strings.TrimSpace(line), " ", 3)
