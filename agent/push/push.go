@@ -28,6 +28,8 @@ const (
 type push struct {
 	*Director
 	st       cluster.Store
+	cache    cluster.Cache // may be nil
+	edit     bool          // see Director.Edit
 	m        *rollout.Push
 	began    time.Time
 	events   chan rollout.Event
@@ -164,6 +166,12 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 	case rollout.Read:
 		return p.read(ctx)
 	case rollout.Compare:
+		if p.edit && a.Active.Number != *p.req.IfRev {
+			return rollout.Compared{Err: errOvertaken}
+		}
+		if p.edit { // it differs from its base, which is final
+			return rollout.Compared{}
+		}
 		p.lost = a.Lost
 		err := p.onTrial()
 		if err == nil {
@@ -202,6 +210,9 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 						"it on one director alone would cause split brain", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}
+		}
+		if ev.Err == nil {
+			p.tellUndone()
 		}
 		return ev
 	case rollout.Commit:
@@ -300,7 +311,7 @@ func (p *push) look(ctx context.Context, n int64) rollout.Seen {
 		func(r health.Report) bool { return r.Member.Witness })
 	var ev rollout.Seen
 	for _, r := range reports {
-		d := progress(r, n)
+		d := progress(r, n, !p.edit) // no health gate reads the status after an edit
 		if n == 0 && p.isFull(r.Member.Name) {
 			d.State, d.Detail = rollout.Silent, errFull.Error()
 		}
@@ -315,8 +326,9 @@ func (p *push) look(ctx context.Context, n int64) rollout.Seen {
 	return ev
 }
 
-// progress is how far a director is with generation n; 0: before there is one.
-func progress(r health.Report, n int64) rollout.Progress {
+// progress is how far a director is with generation n; 0: before there is one. With needStatus, the
+// workers must also have sent a status since they applied it.
+func progress(r health.Report, n int64, needStatus bool) rollout.Progress {
 	owns := 0
 	is := func(state rollout.State, detail string) rollout.Progress {
 		return rollout.Progress{Member: r.Member.Name, State: state, Detail: detail, Owns: owns}
@@ -350,7 +362,7 @@ func progress(r health.Report, n int64) rollout.Progress {
 		switch {
 		case !w.Runs(n):
 			late = append(late, w.Worker+" worker")
-		case w.Reported < n && rules.VersionOfMember(r.Status) > 1: // older programs do not tell
+		case needStatus && w.Reported < n && rules.VersionOfMember(r.Status) > 1: // older programs do not tell
 			silent = append(silent, w.Worker+" worker")
 		}
 	}

@@ -100,6 +100,7 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		if err := g.Seal(); err != nil {
 			s.Self.Log.Warn("cannot stage a generation", "generation", g.Number, "error", err)
 		} else {
+			s.Self.Gens.Cache.Put(g)
 			s.Follower.Step(rollout.Offered{Generation: g})
 		}
 	}
@@ -139,8 +140,12 @@ func (s *Service) checkOverrides(cfg *config.Config) config.Diagnostics {
 	if err != nil || !slices.ContainsFunc(list, func(o node.ServerOrder) bool { return o.Service != "" }) {
 		return nil
 	}
-	active, err := s.Self.ActiveConfig()
-	if err != nil {
+	g, _ := s.Self.Gens.Active() // a fallback generation comes with an error
+	if g.Number == 0 {
+		return nil
+	}
+	active, ds := s.Pushes.Renderer.Parse(g.Main, g.Files, s.Self.Name())
+	if ds.HasErrors() {
 		return nil
 	}
 	return node.JudgeOrders(active, cfg, list)
@@ -169,6 +174,11 @@ func (s *Service) lacksAlready(d config.Diagnostic, ifs map[string][]netip.Prefi
 // bundleSize is a generous estimate of a generation's compressed size on disk.
 func bundleSize(req api.CheckRequest) int {
 	n := 64 << 10
+	if req.Known.Number > 0 { // already compressed
+		if b, err := req.Known.Pack(nil); err == nil {
+			return n + 4*len(b) // staged, in the store, active and spare
+		}
+	}
 	for _, text := range req.Files {
 		n += len(text) / 4
 	}

@@ -45,7 +45,7 @@ func New(id *identity.Identity, log *slog.Logger, now func() time.Time) *Self {
 	}
 	s := &Self{Dir: dir, Log: cmp.Or(log, slog.New(slog.DiscardHandler)), Now: now, Started: now(),
 		Trust: identity.NewTrust(id), Journal: journal.New(id.Name, now),
-		Gens: &generations.Dir{Path: GenerationsDir(dir), Policy: statedir.Policy(dir)}}
+		Gens: &generations.Dir{Path: GenerationsDir(dir), Policy: statedir.Policy(dir), Cache: &generations.Recent{}}}
 	s.id.Store(id)
 	return s
 }
