@@ -18,6 +18,7 @@
 //	go test ./bench -run "^$" -bench "Checks|Reload|Programming" -benchtime 1x -rounds 1
 //
 //	go test ./bench -run '^$' -bench 'Push$' -benchtime 1x -rounds 5                three directors, and a file of 10,000 services
+//	go test ./bench -run '^$' -bench RealServer -benchtime 1x -rounds 5             rs add and rs remove
 //
 //	go test ./bench -run '^$' -bench 'Sim(VRRP|Store)' -benchtime 1x            without and with random faults; -short: two hours
 //	go test ./bench -run '^$' -bench SimStore -short -cpuprofile cpu.prof       where the time goes

@@ -25,6 +25,9 @@ type ServerEdit struct {
 	Check string
 	// KeepTargets accepts copied health checks that do not refer to the new server.
 	KeepTargets bool
+
+	// Draft, if set, gets the changed files before they are verified, to start other work on them.
+	Draft func(Files)
 }
 
 // Edited is the result of a ServerEdit.
@@ -97,7 +100,9 @@ func (r *Renderer) EditServer(main string, files Files, nodes []string, edit Ser
 			}
 		}
 	}
-	e.Files = e.text.Result()
+	if e.Files = e.text.Result(); e.Draft != nil && len(e.Changes) > 0 {
+		e.Draft(e.Files)
+	}
 	for _, was := range before {
 		if err := e.verify(was, r.reading(main, e.Files, was.node)); err != nil {
 			return Edited{}, err

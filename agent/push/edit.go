@@ -23,8 +23,9 @@ type Edit struct {
 	Request api.PushRequest
 	Cache   cluster.Cache
 	// Apply returns the edited files, or nil if there is nothing to change. It is called again
-	// whenever another change is committed first.
-	Apply func(active cluster.Generation, directors []string) (config.Files, error)
+	// whenever another change is committed first. It may pass the files to draft early, so that they
+	// are compressed while it verifies them.
+	Apply func(active cluster.Generation, directors []string, draft func(config.Files)) (config.Files, error)
 }
 
 const (
@@ -115,12 +116,17 @@ func (d *Director) editOnce(ctx context.Context, e Edit, base cluster.Generation
 	committed func()) (api.RealServerResult, error) {
 	res := api.RealServerResult{Result: "unchanged", Generation: base.Number}
 	names := d.runnerNames()
-	files, err := e.Apply(base, names)
+	q := e.Request
+	var packing sync.WaitGroup
+	files, err := e.Apply(base, names, func(draft config.Files) {
+		q.Known = cluster.Generation{Number: 1, Main: base.Main, Files: draft}
+		packing.Go(func() { _ = q.Known.Compress() }) // the commit reports invalid files
+	})
+	packing.Wait()
 	if err != nil || files == nil {
 		return res, err
 	}
 	_, old := d.Renderer.Render(base.Main, base.Files, names)
-	q := e.Request
 	q.ID, q.Path, q.Main, q.Files = rand.Text(), editPath, base.Main, files
 	q.IfRev, q.Watch, q.Wait = &base.Number, new(time.Duration), defaultWait
 	p := &push{Director: d, req: q, cache: e.Cache, edit: true}

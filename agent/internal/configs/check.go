@@ -36,6 +36,8 @@ func (s *Service) HandleCheck(_ *http.Request, req api.CheckRequest) (any, error
 // request asks for it and there are no errors, the configuration is staged.
 func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 	name := s.Self.Name()
+	writable := make(chan error, 1)
+	go func() { writable <- s.Self.CheckWritable(bundleSize(req)) }()
 	cfg, diags := s.Pushes.Renderer.Parse(req.Main, req.Files, name)
 	namespace := ""
 	if cfg != nil {
@@ -77,8 +79,7 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 			diags = append(diags, d)
 		}
 	}
-	err = s.Self.CheckWritable(bundleSize(req))
-	if err != nil {
+	if err := <-writable; err != nil {
 		d := config.Diagnostic{Severity: config.Warning, Code: push.CannotSave,
 			Pos: config.At(req.Main, 0, 0), Nodes: []string{name},
 			Message: fmt.Sprintf("%s cannot save a configuration: %v", name, err),

@@ -83,7 +83,8 @@ func (s *Service) editServer(r *http.Request, verb string, q api.RealServerReque
 	}
 	var edited config.Edited
 	var after map[string]*config.Config
-	apply := func(g cluster.Generation, directors []string) (_ config.Files, err error) {
+	apply := func(g cluster.Generation, directors []string, draft func(config.Files)) (_ config.Files, err error) {
+		edit.Draft = draft
 		selects, found := node.ServiceSelector(q.Service), q.Service == ""
 		edit.Selects = func(c *config.Config, v *config.VirtualServer) bool {
 			ok := selects(c, v)

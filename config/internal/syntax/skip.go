@@ -65,8 +65,8 @@ func plainBlockLen(text string) int {
 
 // Digest identifies the text of a block.
 type Digest struct {
-	sum  [2]uint64
-	size int
+	sum         [2]uint64
+	size, lines int32
 }
 
 // The seeds are secret, so a file cannot be crafted to collide. They affect no result.
@@ -74,7 +74,11 @@ var seedA, seedB = maphash.MakeSeed(), maphash.MakeSeed()
 
 // DigestOf returns a digest that is valid in this process only.
 func DigestOf(block string) Digest {
-	return Digest{[2]uint64{maphash.String(seedA, block), maphash.String(seedB, block)}, len(block)}
+	return Digest{sumOf(block), int32(len(block)), 1 + int32(strings.Count(block[:len(block)-1], "\n"))}
+}
+
+func sumOf(block string) [2]uint64 {
+	return [2]uint64{maphash.String(seedA, block), maphash.String(seedB, block)}
 }
 
 // Cache replaces the parsing of blocks that were seen before. Its owner fills it from statements
@@ -119,8 +123,8 @@ func (r *reader) reuseService(f *frame) bool {
 		return false
 	}
 	digest := r.opt.Cache.Expected()
-	end := digest.size
-	if end == 0 || end > len(f.data) || f.data[end-1] != '\n' || DigestOf(f.data[:end]) != digest {
+	end := int(digest.size)
+	if end == 0 || end > len(f.data) || f.data[end-1] != '\n' || sumOf(f.data[:end]) != digest.sum {
 		if end = serviceLen(f.data); end == 0 {
 			return false
 		}
@@ -128,7 +132,7 @@ func (r *reader) reuseService(f *frame) bool {
 	}
 	text := f.data[:end]
 	first := f.lineno + 1
-	last := first + int32(strings.Count(text[:end-1], "\n"))
+	last := f.lineno + digest.lines
 	if !b.lacksBrace() && r.opt.Cache.Find(digest) {
 		// If an earlier brace was wrong, there is an error, and the caller parses again without a cache.
 		if b.last != nil {

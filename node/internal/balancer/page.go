@@ -73,7 +73,10 @@ const (
 
 // Page answers a query. ServicePage.Read adds the kernel's data to the result. here is as for Status.
 func (s *Services) Page(q ServiceQuery, here func(netip.Addr) bool) (p ServicePage) {
-	sorted := s.view.sort(s.services)
+	var sorted []sortedService // sorting is skipped in the usual case that nothing is down
+	if !q.Down || slices.ContainsFunc(s.services, func(v *service) bool { return !v.well() }) {
+		sorted = s.view.sort(s.services)
+	}
 	if q.After != "" {
 		first, _ := slices.BinarySearchFunc(sorted, sortKeyOf(q.After),
 			func(v sortedService, after sortKey) int { return cmp.Or(v.key.compare(after), -1) })

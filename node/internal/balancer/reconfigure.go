@@ -29,7 +29,7 @@ func (s *Services) configure(ev event.Configure) {
 	d := s.replaceServices(cfg)
 	s.checks.remove(d)
 	s.pools.remove(d)
-	s.assignFrontends(cfg.ServerGroups)
+	s.assignFrontends(cfg.ServerGroups, d)
 	d.findPredecessors()
 	starts := make([]pendingStart, 0, d.addedChecks)
 	for _, a := range d.added {
@@ -153,9 +153,13 @@ func (s *Services) replaceServices(c *config.Config) *diff {
 }
 
 // assignFrontends distributes the addresses among the services.
-func (s *Services) assignFrontends(groups []*config.ServerGroup) {
-	taken := make(map[ipvs.Key]bool, len(s.services))
+func (s *Services) assignFrontends(groups []*config.ServerGroup, d *diff) {
+	taken := make(map[ipvs.Key]bool, len(d.added))
 	for _, v := range s.services {
+		// Without groups, no other service can claim the same address: the parser rejects duplicates.
+		if len(groups) == 0 && len(v.frontends) == 1 && !v.shadowed && v.cfg.Addr.Set {
+			continue
+		}
 		if old := v.frontends; v.claimFrontends(groups, taken) {
 			s.table.Release(old)
 			s.pools.markChanged(v)

@@ -45,7 +45,8 @@ func TestIncrementalConfigure(t *testing.T) {
 						s.services[x.check.service.index] != x.check.service {
 						t.Fatalf("seed %d, step %d: timer %d is misplaced", seed, step, i)
 					}
-					state[m] = append(state[m], fmt.Sprint(x.at, x.check.service.index, x.check.target()))
+					state[m] = append(state[m], fmt.Sprint(x.at, x.check.service.index, x.check.target(),
+						x.check.service.frontends))
 				}
 				slices.Sort(state[m])
 			}
