@@ -118,7 +118,7 @@ func TestDashboardGraphs(t *testing.T) {
 	connect()
 	graphed("d2 shows the traffic through d1")
 	details := get("server?name=192.168.2.221:80&of=" + url.QueryEscape(name))
-	for _, want := range []string{"as seen by d1", "3 in the IPVS table", `<dd>passed`, "new connections"} {
+	for _, want := range []string{"as seen by d1", "3 in the IPVS table", "<dd>passed", " ms), at ", "new connections"} {
 		if !strings.Contains(details, want) {
 			t.Errorf("no %q in\n%s", want, details)
 		}

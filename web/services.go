@@ -122,5 +122,8 @@ func lastCheck(rs node.RealServerStatus) string {
 	if rs.Took > 0 {
 		text += fmt.Sprintf(" (%.1f ms)", float64(rs.Took)/float64(time.Millisecond))
 	}
+	if !rs.Checked.IsZero() { // older directors do not report it
+		text += ", at " + rs.Checked.UTC().Format(time.TimeOnly)
+	}
 	return text
 }

@@ -166,7 +166,7 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	}
 	r := c.server()
 	if !ev.Skipped && !ev.Silent {
-		r.took = ev.Took
+		r.took, r.checkedAt = ev.Took, cs.out.now
 		if !ev.OK {
 			r.misses++
 		}

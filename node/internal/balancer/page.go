@@ -117,6 +117,9 @@ func (s *Services) detail(v *service, here func(netip.Addr) bool) ServiceDetail 
 		k.Protocol, k.Address, k.Flags = f.Listing()
 		d.Fronts = append(d.Fronts, k)
 	}
+	for k, r := range each(v.servers) {
+		d.Servers[k].CheckedAt = r.checkedAt
+	}
 	if v.cfg.SorryServer != nil {
 		sorry := vserver.SorryDestination(v.cfg)
 		d.Servers = append(d.Servers, RealServerStatus{Server: sorry.AddrPort().String(), Sorry: true,

@@ -206,7 +206,7 @@ func (a *addition) inheritServers() {
 			old := &a.old.servers[at]
 			a.oldIndex[k] = at
 			r.override, r.drained, r.changedAt = old.override, old.drained, old.changedAt
-			r.hasFailed, r.took, r.misses = old.hasFailed, old.took, old.misses
+			r.hasFailed, r.took, r.checkedAt, r.misses = old.hasFailed, old.took, old.checkedAt, old.misses
 		}
 	}
 }

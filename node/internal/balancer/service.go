@@ -50,6 +50,7 @@ type server struct {
 	override  *event.ServerOrder // nil: none
 	changedAt time.Duration      // when it went up or down
 	took      time.Duration      // the last probe
+	checkedAt time.Duration      // when it ended
 	misses    uint32             // failed probes
 	addedIn   int32              // as service.addedIn
 	port      uint16             // in the IPVS table

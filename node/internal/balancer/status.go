@@ -46,6 +46,9 @@ type RealServerStatus struct {
 	ChangedAt time.Duration `json:"-"`
 	Detail    string        `json:"detail"`
 	Took      time.Duration `json:"took_ns,omitempty"` // duration of the last probe
+	// Checked is when the last probe ended; the driver derives it from CheckedAt. Only a ServicePage has it.
+	Checked   time.Time     `json:"checked,omitzero"`
+	CheckedAt time.Duration `json:"-"`
 	// Misses counts its failed probes in this process.
 	Misses uint32 `json:"failures,omitempty"`
 	// Added is the generation that added it, if this process also ran the previous one.

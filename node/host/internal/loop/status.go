@@ -47,11 +47,14 @@ func (l *Loop) snapshot() func() []supervisor.Message {
 	}
 }
 
-// StampServers converts the servers' change times to wall-clock time.
+// StampServers converts the servers' times to wall-clock time.
 func StampServers(list []node.RealServerStatus) {
 	for k := range list {
 		if r := &list[k]; !r.Sorry {
 			r.Since = clock.Wall(r.ChangedAt)
+			if r.CheckedAt != 0 {
+				r.Checked = clock.Wall(r.CheckedAt)
+			}
 		}
 	}
 }
