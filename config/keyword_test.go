@@ -280,7 +280,7 @@ func TestRulesMatchTables(t *testing.T) {
 	for _, p := range theSchema().Blocks {
 		for _, name := range p.Order {
 			if k := p.Keywords[name]; k.In227 == "" && !k.IsBlock() && name != "smtp_auth" &&
-				name != "http_header" && name != "webhook" &&
+				name != "http_header" && name != "webhook" && name != "vip_probe" && // several values
 				(k.Value == "" || k.Default == "") {
 				t.Errorf("%s %s: nothing says its value and its default", p.Path, name)
 			}

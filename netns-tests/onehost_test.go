@@ -65,6 +65,7 @@ func TestStandaloneCommands(t *testing.T) {
 	w.prints("d1", "events 192.168.2.240", 0, "BACKUP -> MASTER") // from before the first request
 	w.prints("d1", "why", 0, "VI_1 became MASTER on d1")
 	w.prints("d1", "wait --for vip=192.168.2.240=d1 --for healthy", 0)
+	w.prints("d1", "member add", 6, "init --convert")
 	w.prints("d1", "push d1.conf", 6, "init --convert")
 	w.comesToPrint(5*time.Second, "d2", "status", "HEALTHY", "peer "+addresses["d1"])
 	for _, host := range []string{"d1", "d2"} {
@@ -90,6 +91,7 @@ func TestStandaloneCommands(t *testing.T) {
 
 	convert := "init --convert --address " + w.address("d1")
 	w.write("d1.conf", "an edit in progress {") // the running configuration counts
+	w.prints("d1", "init --convert --address 192.168.2.9", 2, "nothing was changed")
 	w.prints("d1", convert+" --name d2", 2, "nothing was changed", "priority")
 	w.prints("d1", convert, 4, "still runs standalone", "sleep")
 	w.sh("d1", "echo 'run /usr/bin/sleep' >> "+w.stateDir("d1")+"/policy")
@@ -97,6 +99,7 @@ func TestStandaloneCommands(t *testing.T) {
 	w.prints("d1", convert, 0, "now runs as a cluster member")
 	w.prints("d1", convert, 0, "unchanged")
 	w.prints("d1", "status", 0, "generation 1 on 1/1", "d1 MASTER", "!local")
+	w.prints("d1", "why", 0, "VI_1 became MASTER on d1")
 	w.prints("d2", "events", 0, "!-> MASTER")
 
 	w.end("d2", "clusterd", syscall.SIGTERM)
@@ -162,7 +165,7 @@ func TestFromOneHostToThree(t *testing.T) {
 	w.joinAs("d1", "d2", "d2")
 	w.joinAs("d1", "d3", "d3")
 	w.comesToPrint(30*time.Second, "d1", "status", "3/3 nodes ready", "generation 1 on 3/3")
-	w.comesToPrint(15*time.Second, "d1", "conn --client "+addresses["d2"], "CLOSE") // the first probe
+	w.comesToPrint(15*time.Second, "d1", "conn --client "+addresses["d2"], "CLOSE", "!SYN_RECV") // a probe
 	stop()
 	client.Wait()
 	// A retransmitted SYN would hide a short gap from the requests.

@@ -13,8 +13,10 @@ func TestVIPProbe(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "nft")
 	w := newWorld(t, "d1", "d2")
-	w.sh("d1", "sysctl net.ipv6.conf.all.disable_ipv6=0; ip addr add fd00::1/64 dev eth0 nodad")
-	w.sh("d2", "sysctl net.ipv6.conf.all.disable_ipv6=0; ip addr add fd00::2/64 dev eth0 nodad")
+	// Duplicate address detection would let the directors start VI_6 at different times.
+	const enableIPv6 = "sysctl net.ipv6.conf.eth0.accept_dad=0 net.ipv6.conf.all.disable_ipv6=0; "
+	w.sh("d1", enableIPv6+"ip addr add fd00::1/64 dev eth0 nodad")
+	w.sh("d2", enableIPv6+"ip addr add fd00::2/64 dev eth0 nodad")
 	w.web("d1")
 	six, err := w.lab.Host("d1").Listen("tcp6", ":443")
 	if err != nil {
@@ -27,6 +29,7 @@ func TestVIPProbe(t *testing.T) {
 	w.dropPort("d1", "80")
 	w.comesToPrint(30*time.Second, "d1", "status", "CRITICAL", "!:443",
 		"192.168.2.240:80: all test connections to this service get no reply", "tested from d2")
+	w.prints("d1", "doctor", 1, "the firewall drops client packets to tcp 192.168.2.240:80")
 	w.sh("d1", "nft delete table inet block")
 	w.comesToPrint(15*time.Second, "d1", "status", "HEALTHY")
 	_ = six.Close()

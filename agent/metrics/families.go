@@ -109,6 +109,8 @@ var own = []family{
 		"still be rolled back"},
 
 	{"quorate_worker_up", gauge, "worker", "whether the vrrp or checker worker is responding"},
+	{"quorate_worker_reload_failed", gauge, "worker",
+		"whether the worker rejected the last reload or push, and runs an older configuration"},
 	{"quorate_worker_restarts", gauge, "worker", "restarts of the worker in the last ten minutes"},
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},

@@ -250,6 +250,7 @@ func (s *samples) cluster() {
 func (s *samples) workers() {
 	for _, w := range s.Node.Workers {
 		s.flag("quorate_worker_up", w.Alive, w.Worker)
+		s.flag("quorate_worker_reload_failed", w.Error != "", w.Worker)
 		s.add("quorate_worker_restarts", float64(w.Restarts), w.Worker)
 		s.add("quorate_worker_lateness_seconds", w.Late.Seconds(), w.Worker)
 		s.flag("quorate_generation_failed", w.Error != "", w.Worker)

@@ -100,7 +100,7 @@ func (s *Status) findings(reports []Report) (all []finding) {
 			case c.Kind == node.EventVRRPClaimed && (better[c.MAC] || alone && name != "" || cutOff[name]):
 				// that one may well be the owner, or was
 				continue
-			case c.Kind == node.EventVRRPOtherList && s.localConfigOn() != "": // that is the cause
+			case c.Kind == node.EventVRRPOtherList && s.localConfigOn("") != "": // that is the cause
 				continue
 			case outdated(c, r, names, reports):
 				continue

@@ -103,10 +103,10 @@ func (s *Status) barredBy() string {
 	return ""
 }
 
-// localConfigOn returns a director that runs a local configuration, or "".
-func (s *Status) localConfigOn() string {
+// localConfigOn returns a director other than except that runs a local configuration, or "".
+func (s *Status) localConfigOn(except string) string {
 	for _, n := range s.Nodes {
-		if n.Local != nil && n.Local.Config != nil {
+		if n.Local != nil && n.Local.Config != nil && n.Name != except {
 			return n.Name
 		}
 	}

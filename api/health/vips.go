@@ -97,7 +97,7 @@ func (s *Status) outdatedOwner(l VIPLine, reports []Report) string {
 	if m, by := givenUpAt(l.Heard, reports); by != nil {
 		return "run systemctl stop clusterd on " + api.Former(m) + ", which was dropped from the cluster"
 	}
-	if name := s.localConfigOn(); name != "" {
+	if name := cmp.Or(s.localConfigOn(l.Owner), s.localConfigOn("")); name != "" {
 		return "on " + name + ": clusterctl local adopt, or clusterctl local discard"
 	}
 	if s.Standalone != "" {
@@ -453,6 +453,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		todo := "an election takes a few seconds; if this persists: clusterctl why " + shellescape.Quote(l.Instance)
 		if len(unfit) == len(cs) {
 			todo = "fix the fault on at least one director (see below)"
+		} else if len(unfit) > 0 {
+			todo = "an election takes a few seconds; if this persists, see the faults below"
 		}
 		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER%s", l.Instance, why), todo)
 	}

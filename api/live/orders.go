@@ -149,6 +149,9 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 	}
 	warnings := 0
 	for _, m := range a.Moves {
+		if m.LosesLocal && !slices.Contains(out, m.LocalWarning()) {
+			out = append(out, m.LocalWarning())
+		}
 		if m.Lowered == "" {
 			continue
 		}

@@ -183,7 +183,7 @@ var layer = map[string][]string{
 	"internal/buildinfo": {},
 	"internal/manual":    {"internal/manpage"},
 	"internal/console":   {"api"},
-	"internal/daemon": {"internal/scriptpolicy", "internal/sibling", "internal/procs", "node/host/clock", "config", "internal/buildinfo", "internal/manpage", "internal/pulse", "node", "node/host",
+	"internal/daemon": {"internal/control", "internal/scriptpolicy", "internal/sibling", "internal/procs", "node/host/clock", "config", "internal/buildinfo", "internal/manpage", "internal/pulse", "node", "node/host",
 		"node/host/conffile", "node/host/generations", "node/host/judge", "node/host/keepalived",
 		"node/host/netns", "node/host/notify", "node/host/rtnetlink", "node/host/statedir", "node/host/supervisor"},
 	"internal/arch":        {},

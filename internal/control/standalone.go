@@ -20,6 +20,9 @@ type Standalone struct {
 	File string `json:"file"`
 }
 
+// JournalDir is where, in the run directory, a standalone clusterd keeps its event journal.
+const JournalDir = "api"
+
 // LockName is the file in the run directory that a running clusterd keeps locked.
 const LockName = "clusterd.lock"
 

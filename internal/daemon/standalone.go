@@ -12,13 +12,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"quorate/internal/control"
 	"quorate/node/host"
 	"quorate/node/host/statedir"
 	"quorate/node/host/supervisor"
 )
 
 // apiDir is where the cluster worker of a standalone director keeps its journal.
-func (s *settings) apiDir() string { return filepath.Join(s.runDir, "api") }
+func (s *settings) apiDir() string { return filepath.Join(s.runDir, control.JournalDir) }
 
 // standaloneAPI opens the control socket of a standalone director, and returns the worker that serves it.
 // That worker needs about as much memory as the others together, so it starts at the first connection.

@@ -91,7 +91,8 @@ var variable = []struct {
 	{regexp.MustCompile(`(\d+\.\d+\.\d+\.\d+):[3-6]\d{4}\b`), "$1:PORT"},
 	{regexp.MustCompile(`\b(master-down|preempt|priority-zero|order): .*`), "REASON"}, // of an election
 	{regexp.MustCompile(` {2,}`), "  "},
-	{regexp.MustCompile(`(?m)^(\S+  d\d)  \d+(  \d+  \d+  d\d)`), "$1  EPOCH$2"}, // of show sync: an owner may have been late
+	{regexp.MustCompile(`(?m)^(\S+  d\d)  \d+(  \d+  \d+  d\d)`), "$1  EPOCH$2"},   // of sync status: an owner may have been late
+	{regexp.MustCompile(`((?:Route|Masq|Tunnel)  \d+  \d+)  \d+`), "$1  INACTIVE"}, // the backups' probes come and go
 	{regexp.MustCompile(`-{3,}|─{3,}`), "---"},
 }
 

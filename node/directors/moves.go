@@ -17,6 +17,7 @@ type One struct {
 	Name      string
 	Instances []node.InstanceStatus // none: it does not answer, or elects nobody
 	Unreached bool                  // it does not answer
+	Local     bool                  // it runs local changes that affect its clients
 }
 
 // All are all of a cluster, with the orders that count now.
@@ -39,6 +40,14 @@ type Move struct {
 	Back bool `json:"back"`
 	// Lowered lists the failing trackers that lower the priority of To, for a drain or failover.
 	Lowered string `json:"lowered,omitempty"`
+	// LosesLocal says that From runs local changes, which clients will no longer get.
+	LosesLocal bool `json:"loses_local,omitempty"`
+}
+
+// LocalWarning describes LosesLocal.
+func (m Move) LocalWarning() string {
+	return fmt.Sprintf("warning: the local changes on %[1]s will no longer apply to clients, and VIPs that they "+
+		"added will have no owner. To keep them, first run on %[1]s: clusterctl local adopt", m.From)
 }
 
 // Refusal says why an order cannot be given, and what can be done.

@@ -41,6 +41,9 @@ func Takes(all []Health, director string, is *config.Config) (addr, from string,
 	have := owners(all)
 	for _, a := range gets(all, director, is) {
 		list := have[a]
+		if slices.Equal(list, []string{""}) && masterAnswers(all, a) {
+			list = nil
+		}
 		if len(list) == 0 && heard(all, a) {
 			return a, "", true
 		}
@@ -49,6 +52,26 @@ func Takes(all []Health, director string, is *config.Config) (addr, from string,
 		}
 	}
 	return addr, from, takes
+}
+
+// masterAnswers reports whether every backup that has an address in its configuration follows a master
+// among all. If that master does not hold the address, it runs another configuration and nobody holds it.
+func masterAnswers(all []Health, addr string) bool {
+	type router struct {
+		source netip.Addr
+		vrid   int
+	}
+	masters, followed := map[router]bool{}, []router{}
+	for _, h := range all {
+		for _, in := range h.Instances {
+			if in.State == "MASTER" {
+				masters[router{in.Source, in.VRID}] = true
+			} else if in.Master.IsValid() && slices.ContainsFunc(in.VIPs, func(v string) bool { return bare(v) == addr }) {
+				followed = append(followed, router{in.Master, in.VRID})
+			}
+		}
+	}
+	return !slices.ContainsFunc(followed, func(r router) bool { return !masters[r] })
 }
 
 // gets lists what the owned instances of a director have with a new configuration, and those that

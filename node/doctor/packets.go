@@ -228,7 +228,25 @@ func (p *patient) services(each func(v *config.VirtualServer, dev string)) {
 
 var protocols = map[string]int{"TCP": tcp, "UDP": udp, "SCTP": 132}
 
+// filterProbed checks the ports that vip_probe names.
+func (p *patient) filterProbed() {
+	p.vips(func(a netip.Addr, dev string, _ *config.Instance) {
+		for _, t := range p.Config.Cluster.Probes {
+			if t.V.Addr() != a {
+				continue
+			}
+			before := len(p.found)
+			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Dst: a, Proto: tcp,
+				DPort: int(t.V.Port()), Flags: "syn"}, "client packets to tcp "+t.V.String())
+			for n := before; n < len(p.found); n++ {
+				p.found[n].Why = "clients cannot reach the server on this director"
+			}
+		}
+	})
+}
+
 func (p *patient) filterServices() {
+	p.filterProbed()
 	second := "new" // to connection tracking, for answers take another way
 	if p.sysctl("net/netfilter/nf_conntrack_tcp_loose") == 0 {
 		second = "invalid"

@@ -67,7 +67,8 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 			d.Nodes = []string{name}
 			diags = append(diags, d)
 		}
-		diags = append(diags, push.CheckVRIDs(cfg, st.Heard, st.Instances, s.Peers.IsMemberSource, name,
+		member := func(a netip.Addr) bool { return s.Peers.IsMemberSource(a) || s.Store.IsLostAt(a) }
+		diags = append(diags, push.CheckVRIDs(cfg, st.Heard, st.Instances, member, name,
 			req.ForceVRID)...)
 		diags = append(diags, push.CheckReachable(cfg, s.Self.Members(), name)...)
 		for _, d := range webhook.Judge(cfg, s.Self.Gens.Policy, name) {

@@ -88,6 +88,11 @@ func (s *Service) setLocalServer(cfg *config.Config, o node.ServerOrder) error {
 	shared, _ := s.Self.Gens.Orders() // if they are unreadable, the worker does not apply them either
 	return s.changeLocal(func(l *generations.LocalOverrides) (err error) {
 		l.Servers, err = mergeServer(cfg, shared, l.Servers, o)
+		old := l.Masked
+		l.Masked = slices.DeleteFunc(shared, func(x node.ServerOrder) bool {
+			return !overlap(cfg, o, x) &&
+				!slices.ContainsFunc(old, func(y node.ServerOrder) bool { return y.Time.Equal(x.Time) })
+		})
 		return err
 	})
 }
@@ -242,9 +247,36 @@ func (s *Service) adoptServers(ctx context.Context, st cluster.Store, local []no
 				WithHint("first run clusterctl local adopt config")
 		}
 	}
+	if err := checkConflicts(ctx, st, active, s.localOverrides().Masked, list); err != nil {
+		return err
+	}
 	if err := s.storeServers(ctx, st, active, list...); err != nil {
 		return err
 	}
 	_, err = s.SaveServers(ctx, st)
 	return err
+}
+
+// checkConflicts refuses to adopt an override if the cluster has a different one for the same server, which
+// this director did not have when the local one was set.
+func checkConflicts(ctx context.Context, st cluster.Store, cfg *config.Config, known, adopt []node.ServerOrder) error {
+	shared, _, err := Read[node.ServerOrder](ctx, st, cluster.KeyOrders)
+	if err != nil && !errors.Is(err, errInvalid) {
+		return err
+	}
+	for _, other := range shared {
+		sameTime := func(o node.ServerOrder) bool { return o.Time.Equal(other.Time) }
+		if slices.ContainsFunc(known, sameTime) || slices.ContainsFunc(adopt, sameTime) {
+			continue
+		}
+		for _, o := range adopt {
+			if overlap(cfg, o, other) && (o.Mode != other.Mode || !reflect.DeepEqual(o.Weight, other.Weight)) {
+				return api.Errorf(api.CodeConflict, "the real server overrides were not adopted: the cluster has since "+
+					"received another override for %s (%s)", other.Server, other.String()).
+					WithHint("to keep that one, run clusterctl local discard rs. To replace it, repeat your " +
+						"command with --local, and adopt again")
+			}
+		}
+	}
+	return nil
 }

@@ -164,7 +164,9 @@ func (s *Service) summarize(active cluster.Generation, local *generations.LocalC
 	c := &api.LocalConfig{Base: local.Base.Number, Author: g.Author, Time: g.Time, Message: g.Message,
 		Changes: []string{}, More: max(0, len(changes)-maxChanges)}
 	for _, change := range changes[:len(changes)-c.More] {
-		c.Changes = append(c.Changes, api.OneLine(strings.Join(strings.Fields(change.String()), " "), 200))
+		// The status reserves the arrow for remedies.
+		text := strings.ReplaceAll(strings.Join(strings.Fields(change.String()), " "), " -> ", " to ")
+		c.Changes = append(c.Changes, api.OneLine(text, 200))
 	}
 	return c
 }

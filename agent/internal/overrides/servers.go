@@ -115,6 +115,12 @@ func (s *Service) storeServers(ctx context.Context, st cluster.Store, cfg *confi
 	}
 }
 
+// overlap reports whether two overrides apply to a common real server.
+func overlap(cfg *config.Config, a, b node.ServerOrder) bool {
+	covered := node.ServersOf(cfg, a)
+	return slices.ContainsFunc(node.ServersOf(cfg, b), func(x string) bool { return slices.Contains(covered, x) })
+}
+
 // mergeServer returns a copy of list with o added. The list takes precedence over the overrides in below.
 func mergeServer(cfg *config.Config, below, list []node.ServerOrder, o node.ServerOrder) ([]node.ServerOrder, error) {
 	covered := node.ServersOf(cfg, o)
@@ -122,9 +128,7 @@ func mergeServer(cfg *config.Config, below, list []node.ServerOrder, o node.Serv
 	list = slices.DeleteFunc(slices.Clone(list), func(old node.ServerOrder) bool {
 		return !slices.ContainsFunc(node.ServersOf(cfg, old), func(x string) bool { return !slices.Contains(covered, x) })
 	})
-	masks := slices.ContainsFunc(slices.Concat(below, list), func(old node.ServerOrder) bool {
-		return slices.ContainsFunc(node.ServersOf(cfg, old), func(x string) bool { return slices.Contains(covered, x) })
-	})
+	masks := slices.ContainsFunc(slices.Concat(below, list), func(old node.ServerOrder) bool { return overlap(cfg, o, old) })
 	if o.Mode != "ready" || o.Weight != nil || masks {
 		list = append(list, o.PerService(cfg)...)
 	}

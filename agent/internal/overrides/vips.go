@@ -101,16 +101,22 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 	}
 }
 
-func plan(d directors.All, req api.MoveRequest, o node.VIPOrder) ([]node.VIPOrder, []directors.Move, error) {
+func plan(d directors.All, req api.MoveRequest, o node.VIPOrder) (list []node.VIPOrder, moves []directors.Move,
+	err error) {
 	switch {
 	case req.Instance != "" && req.Undo:
-		return d.Failback(req.Instance)
+		list, moves, err = d.Failback(req.Instance)
 	case req.Instance != "":
-		return d.Failover(req.Instance, o)
+		list, moves, err = d.Failover(req.Instance, o)
 	case req.Undo:
-		return d.Undrain(req.Node)
+		list, moves, err = d.Undrain(req.Node)
+	default:
+		list, moves, err = d.Drain(o, req.Force)
 	}
-	return d.Drain(o, req.Force)
+	for k, m := range moves {
+		moves[k].LosesLocal = slices.ContainsFunc(d.List, func(x directors.One) bool { return x.Name == m.From && x.Local })
+	}
+	return list, moves, err
 }
 
 // unreached returns the warning for a drain of a director that does not answer, or "".
@@ -159,7 +165,7 @@ func (s *Service) directors(ctx context.Context) (d directors.All) {
 				d.Found[a] = r.Reached
 			}
 		}
-		x := directors.One{Name: r.Member.Name, Unreached: r.Status == nil}
+		x := directors.One{Name: r.Member.Name, Unreached: r.Status == nil, Local: servesLocal(r.Status)}
 		if r.Status != nil && r.Status.Electing() {
 			x.Instances = r.Status.Instances
 		}

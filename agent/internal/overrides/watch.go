@@ -25,7 +25,7 @@ const (
 // director's elections: that they run local changes, and that they have recovered the cluster without
 // it. It polls, because a stream can take longer to reconnect than an election takes.
 func (s *Service) Watch(ctx context.Context) {
-	misses, hadQuorum := map[string]int{}, false
+	misses, hasLocal, hadQuorum := map[string]int{}, map[string]bool{}, false
 	for round := 0; ; round++ {
 		st, removed := s.Store.State()
 		if removed {
@@ -33,7 +33,8 @@ func (s *Service) Watch(ctx context.Context) {
 		}
 		quorum, dropped := st != nil && st.Status().HasQuorum, s.localOverrides().Dropped
 		members := slices.DeleteFunc(slices.Clone(s.Self.Members()), func(m cluster.Member) bool {
-			due := !quorum || !hadQuorum || s.Peers.Keeps(m.Name) || dropped != nil && dropped.By == m.Name ||
+			due := !quorum || !hadQuorum || hasLocal[m.Name] || s.Peers.Keeps(m.Name) ||
+				dropped != nil && dropped.By == m.Name ||
 				round%absentEvery == 0 && !slices.Contains(s.Fleet.Streams.Connected(), m.Name)
 			return !due || m.Name == s.Self.Name()
 		})
@@ -45,6 +46,7 @@ func (s *Service) Watch(ctx context.Context) {
 			} else if misses[r.Member.Name] < maxMisses {
 				continue
 			}
+			hasLocal[r.Member.Name] = servesLocal(r.Status)
 			s.Peers.SetKeeps(r.Member.Name, keptInstances(r.Status))
 			dropped = s.nextDropped(dropped, r, quorum)
 		}
@@ -64,10 +66,15 @@ func (s *Service) Watch(ctx context.Context) {
 	}
 }
 
+// servesLocal reports whether a director has local changes that affect its clients.
+func servesLocal(st *api.NodeStatus) bool {
+	return st != nil && st.Local != nil && (st.Local.Config != nil || len(st.Local.Servers) > 0)
+}
+
 // keptInstances returns the instances that a member owns with local changes. Preempting them would undo
 // those changes for the clients. An instance with a failing tracker may move all the same.
 func keptInstances(st *api.NodeStatus) (names []string) {
-	if st == nil || st.Local == nil || st.Local.Config == nil && len(st.Local.Servers) == 0 || !st.Electing() {
+	if !servesLocal(st) || !st.Electing() {
 		return nil
 	}
 	for _, in := range st.Instances {

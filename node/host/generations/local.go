@@ -19,7 +19,9 @@ const (
 // LocalOverrides take precedence over the cluster's overrides on one director.
 type LocalOverrides struct {
 	Servers []node.ServerOrder `json:"servers,omitempty"`
-	Drain   *node.VIPOrder     `json:"drain,omitempty"`
+	// Masked are the cluster's overrides that Servers knowingly replaced. Adopting may overwrite only these.
+	Masked []node.ServerOrder `json:"masked,omitempty"`
+	Drain  *node.VIPOrder     `json:"drain,omitempty"`
 	// Undrain is a cluster-wide drain that this director ignores. A later drain applies again.
 	Undrain *node.VIPOrder `json:"undrain,omitempty"`
 	// Dropped is the drain that this director sets when a member has recovered the cluster without it.

@@ -50,6 +50,8 @@ func (o *overrides) set(services []*service, list []event.ServerOrder) {
 		for k, r := range each(v.servers) {
 			if to := findOverride(list, r.endpoint(), names); !sameOverride(r.override, to) {
 				changes = append(changes, change{k, to})
+			} else {
+				r.override = to // an adopted override has the same effect, but is no longer local
 			}
 		}
 		// Returning servers come first, so the service does not lose its quorum in between.

@@ -64,9 +64,14 @@ Comments and layout do not count.`,
 			}
 			as, unnamed := input.Director(ctx, c, node, old, now)
 			if unnamed != nil { // a pipeline's host: start with a director that the files name
-				as = cmp.Or(append(changedFor(old, now), as)...)
+				as = cmp.Or(append(changedFor(old, now, nil), as)...)
 			}
 			affected := firstAffected(ctx, c, old, now, as, node == "")
+			_, found := config.Parse(now.Main, now.Source, config.Options{ConfigID: cmp.Or(affected, as)})
+			found = slices.DeleteFunc(found, func(d config.Diagnostic) bool { return d.Code == "masked-secret" })
+			if affected != "" && affected != otherDirectors && found.HasErrors() {
+				return input.Invalid(c, found, now.Source, "")
+			}
 			if affected != "" && (affected != as || unnamed != nil) && c.Output == "table" {
 				console.Say(c.Out, "changes for director %s:\n", console.Clean(affected))
 			}
@@ -109,15 +114,20 @@ func operands(ctx context.Context, c *cli.Session, gen int64, args []string) (ol
 	return old, now, err
 }
 
-// changedFor returns the directors that have @NAME lines and whose settings differ between old and now.
-func changedFor(old, now input.Config) []string {
+// changedFor returns the directors that have @NAME lines and whose settings differ between old and now,
+// apart from the changes in shown.
+func changedFor(old, now input.Config, shown []diff.Change) []string {
 	_, _, before := config.LintTree(old.Main, old.Source, config.Options{})
 	_, _, after := config.LintTree(now.Main, now.Source, config.Options{})
 	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(before, after))))
+	known := map[diff.Change]bool{}
+	for _, c := range shown {
+		known[c] = true
+	}
 	return slices.DeleteFunc(names, func(name string) bool {
 		a, _ := config.Parse(old.Main, old.Source, config.Options{ConfigID: name})
 		b, _ := config.Parse(now.Main, now.Source, config.Options{ConfigID: name})
-		return len(diff.Of(a, b)) == 0
+		return !slices.ContainsFunc(diff.Of(a, b), func(c diff.Change) bool { return !known[c] })
 	})
 }
 
@@ -177,13 +187,13 @@ func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnl
 				caveat = ", but some includes were not compared"
 			}
 			console.Say(c.Out, "nothing changes for director %s%s\n", console.Clean(opt.ConfigID), caveat)
-			for _, name := range changedFor(old, now) {
-				console.Say(c.Out, "the configurations differ for director %s; to see the changes, add "+
-					"--node %[1]s\n", console.Clean(name))
-			}
 		}
 		for _, x := range changes {
 			console.Say(c.Out, "%s\n", console.Clean(x.String()))
+		}
+		for _, name := range changedFor(old, now, changes) {
+			console.Say(c.Out, "the configurations differ for director %s; to see the changes, add "+
+				"--node %[1]s\n", console.Clean(name))
 		}
 	}
 	if !planOnly && text != "" {

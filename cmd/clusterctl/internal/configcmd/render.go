@@ -117,15 +117,16 @@ func render(c *cli.Session, file input.Config, opt config.Options, po config.Pri
 		if !po.ShowSecrets {
 			cfg.Mask()
 		}
-		doc := map[string]any{"node": opt.ConfigID, "text": text, "statements": statements,
-			"tree": explicitSettings(reflect.ValueOf(*cfg)), "diagnostics": lint.Findings(ds)}
+		resolvedFor := "" // the director whose @ lines were applied to the statements, if any were
 		if statements == nil {
-			doc["statements"], _ = config.Statements(file.Main, file.Source, opt, po)
+			statements, _ = config.Statements(file.Main, file.Source, opt, po)
 			if _, _, named := config.LintTree(file.Main, file.Source, opt); len(named) > 0 {
-				doc["resolved_for"] = opt.ConfigID
+				resolvedFor = opt.ConfigID
 			}
 		}
-		err = c.JSON(doc)
+		err = c.JSON(map[string]any{"node": opt.ConfigID, "text": text, "statements": statements,
+			"tree": explicitSettings(reflect.ValueOf(*cfg)), "diagnostics": lint.Findings(ds),
+			"resolved_for": resolvedFor})
 	} else {
 		_, err = io.WriteString(c.Out, text)
 	}

@@ -45,7 +45,7 @@ command. The token itself admits any one host.`,
 				return err
 			}
 			for _, old := range own.Store.Members {
-				if old.Name == m.Name || old.Address == m.Address {
+				if own.Standalone == "" && (old.Name == m.Name || old.Address == m.Address) {
 					return api.Errorf(api.CodeConflict, "%s at %s is already a member", old.Name, old.Address).
 						WithHint("choose another name and address, or replace that director: "+
 							"clusterctl member replace %s", shellescape.Quote(old.Name))

@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"syscall"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
 	"github.com/spf13/cobra"
 
 	"quorate/agent/identity"
@@ -41,7 +43,8 @@ type conversion struct {
 	c        *cli.Session
 	pid      int
 	stateDir string
-	done     bool // an earlier command has finished it
+	journals string // the directory with the standalone director's events
+	done     bool   // an earlier command has finished it
 	local    generations.LocalConfig
 }
 
@@ -76,10 +79,22 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 		v.done = own.Generation.Saved > 0
 		return v, nil
 	}
+	if m, err := statedir.Member(v.stateDir); err == nil && m.Name != f.opts.Name {
+		return nil, api.Errorf(api.CodeConflict, "an earlier init named this director %s, not %s", m.Name, f.opts.Name).
+			WithHint("add --name %s. Or, if that cluster was never used, delete the contents of %s and try again; "+
+				"the standalone clusterd can keep running", shellescape.Quote(m.Name), v.stateDir)
+	}
+	port, err := (&net.ListenConfig{}).Listen(ctx, "tcp", identity.WithPort(f.opts.Address))
+	if err != nil {
+		return nil, api.Errorf(api.CodeUsage, "nothing was changed: cannot use --address %s: %v", f.opts.Address, err).
+			WithHint("give one of this host's own addresses, with a free port")
+	}
+	_ = port.Close()
 	main, files, err := conffile.Running(runDir, v.pid, v.local.Path)
 	if err != nil {
 		return nil, err
 	}
+	v.journals = filepath.Join(runDir, control.JournalDir)
 	v.local.Content = cluster.Generation{Number: 1, Author: "clusterctl init", Time: time.Now().UTC(), Main: main,
 		Files: files, Message: "converted from a standalone director"}
 	if err := v.local.Content.Seal(); err != nil {
@@ -132,6 +147,7 @@ func (v *conversion) run(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*cmp.Or(v.c.Timeout, cli.DefaultTimeout))
 	defer cancel()
 	if v.local.Path != "" {
+		v.copyJournals()
 		err := (&generations.Dir{Path: filepath.Join(v.stateDir, "generations")}).SaveLocalConfig(&v.local)
 		if err == nil {
 			err = identity.ReplaceFile(filepath.Join(v.stateDir, statedir.ConvertedName), []byte(v.local.Path))
@@ -162,4 +178,19 @@ func (v *conversion) run(ctx context.Context) error {
 			"Fix the cause (to change the file: clusterctl edit --local), then run clusterctl local adopt")
 	}
 	return nil
+}
+
+// copyJournals keeps the event history. A failure is not worth stopping the conversion.
+func (v *conversion) copyJournals() {
+	time.Sleep(1200 * time.Millisecond) // the worker saves once a second, and may have just started
+	paths, _ := filepath.Glob(filepath.Join(v.journals, "*.journal"))
+	for _, path := range paths {
+		to := filepath.Join(v.stateDir, filepath.Base(path))
+		if _, err := os.Lstat(to); err == nil {
+			continue
+		}
+		if b, err := statedir.ReadFile(v.journals, filepath.Base(path)); err == nil {
+			_ = identity.ReplaceFile(to, b)
+		}
+	}
 }

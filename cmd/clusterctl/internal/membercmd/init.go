@@ -261,7 +261,7 @@ it names the difference and exits with 7.`,
 					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 				if len(lacks) > 0 {
 					console.Say(w, "this host's script policy is stricter than another director's. Add "+
-						"these lines to %s, or pushes will be refused:\n",
+						"these lines to %s, or scripts that need them fail here and pushes are refused:\n",
 						statedir.PolicyPath(o.StateDir))
 				}
 				for _, rule := range lacks {

@@ -279,6 +279,9 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 				mv.From)
 		}
 		lines = append(lines, line)
+		if mv.LosesLocal && !m.req.Undo && !slices.Contains(lines, mv.LocalWarning()) {
+			lines = append(lines, mv.LocalWarning())
+		}
 		if mv.Lowered != "" {
 			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,
 				console.Clean(mv.Lowered))
@@ -296,6 +299,10 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 func pendingMove(st *health.Status, moves []directors.Move, named bool) string {
 	for _, m := range moves {
 		for _, l := range st.VIPs {
+			if m.LosesLocal && len(l.Owners) == 0 && slices.ContainsFunc(st.VIPs,
+				func(o health.VIPLine) bool { return o.Instance == l.Instance && o.Owner != "" }) && l.Owner == "" {
+				continue // only the local configuration has this VIP
+			}
 			one := len(l.Owners) == 1 || len(l.Owners) == 0 && l.Heard != ""
 			if l.Instance == m.Instance && (!one || l.Owner == m.From || named && l.Owner != m.To) {
 				text := fmt.Sprintf("%s (%s) is on %s", console.Name(m.Instance), l.VIP,

@@ -40,6 +40,7 @@ func (p *pusher) pushLocal(ctx context.Context, cl *api.Client) error {
 	return p.c.Print(res, func(w io.Writer) {
 		input.ShowDiagnostics(w, res.Diagnostics, src)
 		if res.Config != nil {
+			console.Say(w, "compared   with the cluster's configuration\n")
 			for _, change := range res.Config.Changes {
 				console.Say(w, "effect     %s\n", console.Clean(change))
 			}
@@ -83,7 +84,7 @@ func partOf(args []string) api.LocalPart { return api.LocalPart(strings.Join(arg
 
 func showLocal(w io.Writer, verb string, l api.Local) {
 	if l.Empty() {
-		console.Say(w, "no local changes on %s\n", l.Node)
+		console.Say(w, "no local changes on %s; clusterctl status lists those of other directors\n", l.Node)
 	}
 	for _, line := range l.Lines() {
 		console.Say(w, "%-10s %s\n", verb, console.Clean(line))
@@ -135,8 +136,8 @@ func localAdopt(c *cli.Session) *cobra.Command {
 		Use: "adopt [config|rs|drain]", Short: "apply this director's local changes to all directors",
 		Args: console.OneArgAtMost("kind of change"),
 		Long: `Push the local configuration as the next generation, and make the local
-overrides cluster-wide. This needs cluster quorum. If a step fails, the remaining
-changes stay local.
+overrides cluster-wide. This needs cluster quorum. If a step fails, the
+remaining changes stay local.
 
 The exit code is 7 if the cluster's configuration has changed in the meantime.`,
 		RunE: func(cmd *cobra.Command, args []string) error {

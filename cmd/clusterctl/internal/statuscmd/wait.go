@@ -117,7 +117,10 @@ func parseCondition(text string) (condition, error) {
 		}, nil
 	case text == "quorum":
 		return func(st *health.Status) string {
-			if st.Quorum && st.Standalone == "" {
+			if st.Standalone != "" {
+				return "clusterd runs standalone, without a cluster"
+			}
+			if st.Quorum {
 				return ""
 			}
 			return "there is no cluster quorum"

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	flagSYN, flagRST, flagACK = 0x02, 0x04, 0x10
-	ipv4Len, ipv6Len, tcpLen  = 20, 40, 20
-	hopLimit                  = 64
+	flagFIN, flagSYN, flagRST, flagACK = 0x01, 0x02, 0x04, 0x10
+	ipv4Len, ipv6Len, tcpLen           = 20, 40, 20
+	hopLimit                           = 64
 )
 
 // segment returns an IP packet with an empty TCP segment.

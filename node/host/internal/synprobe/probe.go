@@ -49,7 +49,10 @@ func Run(dev string, p pathcheck.Probe) (pathcheck.Result, error) {
 			return r, err
 		}
 		from := netip.AddrPortFrom(source, port)
-		defer func() { // without the reset, the owner and the server would keep a half-open connection
+		defer func() {
+			// IPVS ignores a reset in SYN_RECV, and would count the probe as an active connection for a
+			// minute. After a FIN it accepts the reset. The FIN acknowledges nothing that the server sent.
+			_ = unix.Sendto(fd, segment(from, p.Target, seq+1, flagFIN|flagACK), 0, owner)
 			_ = unix.Sendto(fd, segment(from, p.Target, seq+1, flagRST), 0, owner)
 			release()
 		}()
