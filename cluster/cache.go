@@ -48,7 +48,8 @@ func (p *packed) withFiles(of *Generation) (Generation, error) {
 
 // consistsOf reports whether the text of g is the concatenation of parts.
 func (g *Generation) consistsOf(parts []string) bool {
-	rest, ok := g.text(), true
+	rest := g.text()
+	var ok bool
 	for _, part := range parts {
 		if rest, ok = strings.CutPrefix(rest, part); !ok {
 			return false
