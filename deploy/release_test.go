@@ -32,7 +32,10 @@ func TestRelease(t *testing.T) {
 	// Four sequences run side by side, whatever -parallel is: the hosts and the guest often wait.
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) }) })
+	wg.Go(func() {
+		t.Run("quick-start", func(t *testing.T) { testQuickStart(t, file("deb")) })
+		t.Run("standalone", func(t *testing.T) { testStandalone(t, file("deb")) })
+	})
 	upgrade := filepath.Join(release(t, root, next, "-only", "deb,rpm"), "quorate_"+next+"_amd64.")
 	wg.Go(func() { t.Run("host", func(t *testing.T) { testHost(t, file("deb"), upgrade+"deb") }) })
 	wg.Go(func() {
