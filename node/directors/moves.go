@@ -91,7 +91,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		}
 		m := Move{Instance: in.Name, VIPs: in.VIPs, From: from.Name}
 		if to != nil {
-			m.To, m.Back = to.node, in.Preempt && d.own(in, from.Name) > to.in.Priority
+			m.To, m.Back = to.node, in.Preempt && d.own(in, from.Name) > to.in.Priority && !d.keeps(*to)
 			m.Lowered = to.in.Lowered
 		}
 		moves = append(moves, m)
@@ -106,6 +106,12 @@ func (d All) own(in node.InstanceStatus, name string) int {
 		return in.Base
 	}
 	return max(in.Best, in.Base)
+}
+
+// keeps reports whether an owner is safe from preemption, because it is healthy and runs local changes.
+func (d All) keeps(c claim) bool {
+	return c.in.Lowered == "" && c.in.Priority >= c.in.Base &&
+		slices.ContainsFunc(d.List, func(x One) bool { return x.Name == c.node && x.Local })
 }
 
 func drainedLocally(in node.InstanceStatus) bool { return in.Order != nil && in.Order.Local }
@@ -174,7 +180,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		}
 		m := Move{Instance: x.Name, VIPs: x.VIPs, From: owner.node, To: o.Node, Lowered: x.Lowered}
 		if from := d.instance(owner.node, x.Name); from != nil {
-			m.Back = from.Preempt && d.own(*from, owner.node) > x.Priority
+			m.Back = from.Preempt && d.own(*from, owner.node) > x.Priority && !d.keeps(claim{o.Node, x})
 		}
 		moves = append(moves, m)
 	}
@@ -203,7 +209,7 @@ func (d All) Failback(name string) ([]node.VIPOrder, []Move, error) {
 			best = claim{x.Name, *i}
 		}
 	}
-	if !best.in.Preempt || best.in.Priority <= owner.in.Base {
+	if !best.in.Preempt || best.in.Priority <= owner.in.Base || d.keeps(owner) {
 		return rest, moves, nil
 	}
 	to, _ := d.director(best.node)
@@ -416,7 +422,8 @@ func (d All) above(in node.InstanceStatus, name string) int {
 // returns says whether a director takes an instance once it is no longer drained.
 func (d All) returns(in node.InstanceStatus, name string) (m Move, ok bool) {
 	_, owner, err := d.owned(in.Name)
-	if err != nil || owner.node == name || !in.Preempt || max(in.Best, in.Base) <= owner.in.Priority {
+	if err != nil || owner.node == name || !in.Preempt || max(in.Best, in.Base) <= owner.in.Priority ||
+		d.keeps(owner) {
 		return m, false
 	}
 	return Move{Instance: in.Name, VIPs: in.VIPs, From: owner.node, To: name}, true

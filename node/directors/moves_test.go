@@ -189,3 +189,25 @@ func TestMoveToFailingTracker(t *testing.T) {
 		}
 	}
 }
+
+func TestNoReturnFromLocalChanges(t *testing.T) {
+	for _, local := range []bool{false, true} {
+		d := three(nil)
+		d.List[1].Local = local
+		failover, moved, _ := d.Failover("VI_1", node.VIPOrder{Node: "d2"})
+		drain, drained, _ := d.Drain(node.VIPOrder{Node: "d1"}, false)
+		if moved[0].Back == local || drained[0].Back == local {
+			t.Errorf("local changes %v: failover %+v, drain %+v", local, moved[0], drained[0])
+		}
+		for k := range 2 {
+			d.List[0].Instances[k].State, d.List[1].Instances[k].State = "BACKUP", "MASTER"
+		}
+		d.Orders = failover
+		_, moved, _ = d.Failback("VI_1")
+		d.Orders = drain
+		_, drained, _ = d.Undrain("d1")
+		if (len(moved) == 0) != local || (len(drained) == 0) != local {
+			t.Errorf("local changes %v: undo moves %+v, undrain moves %+v", local, moved, drained)
+		}
+	}
+}

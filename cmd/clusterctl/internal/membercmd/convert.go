@@ -114,7 +114,8 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 	old, _ := config.Parse(g.Main, files, config.Options{ConfigID: oldName})
 	if changes := diff.Of(old, cfg); len(changes) > 0 {
 		return api.Errorf(api.CodeUsage, "nothing was changed: the file has other settings for %s than for %s (%s)",
-			f.opts.Name, oldName, changes[0]).WithHint("omit --name, or change the @ lines and reload clusterd")
+			f.opts.Name, oldName, changes[0]).WithHint("edit the @ lines so that both names get the same " +
+			"settings, then reload clusterd")
 	}
 	policy := statedir.PolicyPath(v.stateDir)
 	if _, err := os.Stat(policy); errors.Is(err, fs.ErrNotExist) && !f.unrestricted {

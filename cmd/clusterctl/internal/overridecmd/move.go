@@ -229,8 +229,9 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case len(answer.Moves) > 0:
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
-		console.Say(w, "no VIP moves back: a director preempts only if it has the highest priority and "+
-			"nopreempt is not set. To move a VIP: clusterctl failover VIP --to NODE\n")
+		console.Say(w, "no VIP moves back: a director preempts only if it has the highest priority, "+
+			"nopreempt is not set, and the owner has no local changes. To move a VIP: "+
+			"clusterctl failover VIP --to NODE\n")
 	}
 }
 
