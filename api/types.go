@@ -8,6 +8,7 @@ import (
 	"quorate/cluster"
 	"quorate/config"
 	"quorate/node"
+	"quorate/node/announce"
 )
 
 // NodeStatus is one director's own view: what GET /api/v1/node answers. It needs no quorum.
@@ -30,6 +31,8 @@ type NodeStatus struct {
 	Trackers   []node.TrackerStatus  `json:"trackers,omitempty"`
 	// Orders are what operators want of any director's virtual addresses, as far as it knows.
 	Orders []node.VIPOrder `json:"orders,omitempty"`
+	// BGP has the sessions and routes, if the configuration has a bgp block.
+	BGP *announce.Status `json:"bgp,omitempty"`
 	// Local lists the changes that apply to this director only, if there are any.
 	Local *Local `json:"local,omitempty"`
 	// Standalone is the configuration file of a director that belongs to no cluster.

@@ -48,6 +48,8 @@ type Cluster struct {
 	PathChecks Value[bool]
 	// Probes are the services that vip_probe lines name.
 	Probes []Value[netip.AddrPort]
+	// BGP is the bgp block, or nil.
+	BGP *BGP
 }
 
 // ForInstances is a line of the block cluster: a value, and the vrrp_instance blocks that it is

@@ -48,7 +48,7 @@ const anyWords = -1
 // grammar. Apply a default that depends on another keyword when the block closes, or in
 // finishInstance or finishRealServer if it depends on another block.
 func rules() []rule {
-	return slices.Concat(globalRules(), clusterRules(), snmpRules(), scriptRules(), instanceRules(),
+	return slices.Concat(globalRules(), clusterRules(), bgpRules(), snmpRules(), scriptRules(), instanceRules(),
 		hmacRules(), routerRules(), groupRules(), trackGroupRules(), garpGroupRules(), trackerRules(),
 		staticRules(), virtualServerRules(), serviceRules(), realServerRules(), checkRules())
 }

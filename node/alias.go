@@ -95,6 +95,12 @@ const (
 	EventPanicBegun         = event.EventPanicBegun
 	EventPanicOver          = event.EventPanicOver
 	EventPathFinding        = event.EventPathFinding
+	EventRouteAnnounced     = event.EventRouteAnnounced
+	EventRouteDemoted       = event.EventRouteDemoted
+	EventRouteWithdrawn     = event.EventRouteWithdrawn
+	EventRouteWithheld      = event.EventRouteWithheld
+	EventBGPUp              = event.EventBGPUp
+	EventBGPDown            = event.EventBGPDown
 	EventPathProbe          = event.EventPathProbe
 	EventPortAddress        = event.EventPortAddress
 	EventPortFlood          = event.EventPortFlood
@@ -283,6 +289,18 @@ func SharedID(id ProbeID, c *config.Check) uint64 {
 func ServiceSysctls() []Sysctl {
 	return balancer.ServiceSysctls()
 }
+
+// ActiveSysctls calls [balancer.ActiveSysctls].
+func ActiveSysctls() []Sysctl {
+	return balancer.ActiveSysctls()
+}
+
+// The events and actions of BGP.
+type (
+	RoutingEvent  = event.RoutingEvent
+	RoutingAction = event.RoutingAction
+	TableBarrier  = event.TableBarrier
+)
 
 // OpsFailed calls [event.OpsFailed].
 func OpsFailed(err error) Event {

@@ -16,6 +16,7 @@ const (
 	Clusterd   Program = "clusterd"
 	Clusterctl Program = "clusterctl"
 	Clusterlab Program = "clusterlab"
+	Clusterbgp Program = "clusterbgp"
 )
 
 // Remedy says how to fix a NotFoundError.

@@ -276,7 +276,7 @@ func (s *Set) Describe(st *api.NodeStatus) {
 		st.Workers = append(st.Workers, w.status(st.Time))
 		st.Instances = append(st.Instances, w.report.Instances...)
 		if w.name == Checker {
-			st.Services, st.Counts = w.report.Services, w.report.Counts
+			st.Services, st.Counts, st.BGP = w.report.Services, w.report.Counts, w.report.BGP
 		}
 		st.Conditions = append(st.Conditions, w.report.Conditions...)
 		st.Heard = append(st.Heard, w.report.Heard...)

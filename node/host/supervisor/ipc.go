@@ -5,6 +5,7 @@ import (
 
 	"quorate/cluster/holder"
 	"quorate/node"
+	"quorate/node/announce"
 )
 
 // Kind says what a Message means.
@@ -43,8 +44,12 @@ const (
 	// the vrrp worker says each second what it Wants to own; back comes what it may (Holding).
 	// Nothing is said where no instance needs a lease
 	KindLeases Kind = "leases"
-	KindAsk    Kind = "ask"    // Question
-	KindAnswer Kind = "answer" // Part of the answer to question ID, or Error says why there is none
+	// KindPlan goes from the checker worker to the bgp worker, which replies with KindSessions. Both are
+	// sent on each change and every second.
+	KindPlan     Kind = "plan"
+	KindSessions Kind = "sessions"
+	KindAsk      Kind = "ask"    // Question
+	KindAnswer   Kind = "answer" // Part of the answer to question ID, or Error says why there is none
 )
 
 // Message is what workers say to each other: one JSON object per packet of an inherited
@@ -84,4 +89,6 @@ type Message struct {
 	Testimony []node.PeerReply `json:"testimony,omitempty"`
 	Want      *holder.Want     `json:"want,omitempty"`
 	Holding   *holder.Holding  `json:"holding,omitempty"`
+	Plan      *announce.Plan   `json:"plan,omitempty"`
+	BGP       *announce.Status `json:"bgp,omitempty"` // part of a status, or the sessions of KindSessions
 }

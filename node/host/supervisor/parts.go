@@ -2,9 +2,11 @@ package supervisor
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
 	"quorate/node"
+	"quorate/node/announce"
 )
 
 // partObjects is how many objects one part of a status holds at most.
@@ -15,9 +17,9 @@ const partObjects = 100
 // an object each. There is always at least one part, and Conditions travel in the last.
 func SplitStatus(head Message, instances []node.InstanceStatus, services []node.ServiceStatus,
 	conditions []node.Condition, heard ...node.HeardRouter) []Message {
-	trackers := head.Trackers
-	head.Kind, head.Trackers = KindStatus, nil
-	var out []Message
+	trackers, bgp := head.Trackers, head.BGP
+	head.Kind, head.Trackers, head.BGP = KindStatus, nil, nil
+	out := splitBGP(head, bgp)
 	cur, size, objects := head, 0, 0
 	const room = MaxMessage - 4096 // for head and punctuation
 	flush := func() {
@@ -77,6 +79,20 @@ func SplitStatus(head Message, instances []node.InstanceStatus, services []node.
 	return out
 }
 
+// splitBGP returns the parts of a status that carry the BGP sessions and routes.
+func splitBGP(head Message, st *announce.Status) []Message {
+	if st == nil {
+		return nil
+	}
+	head.BGP = &announce.Status{Sessions: st.Sessions}
+	parts := []Message{head}
+	for routes := range slices.Chunk(st.Routes, partObjects) {
+		head.BGP = &announce.Status{Routes: routes}
+		parts = append(parts, head)
+	}
+	return parts
+}
+
 // JSONLen is the length of a value in a message.
 func JSONLen(v any) int {
 	b, err := json.Marshal(v)
@@ -111,6 +127,7 @@ type Status struct {
 	ARPs       uint64
 	Heard      []node.HeardRouter
 	Trackers   []node.TrackerStatus
+	BGP        *announce.Status
 }
 
 // Assembler puts the parts of one worker's statuses together. The zero value is ready.
@@ -140,6 +157,11 @@ func (a *Assembler) Add(m Message) (s Status, ok bool) {
 			continue
 		}
 		a.cur.Services = append(a.cur.Services, sv)
+	}
+	if a.cur.BGP == nil {
+		a.cur.BGP = m.BGP
+	} else if m.BGP != nil {
+		a.cur.BGP.Routes = append(a.cur.BGP.Routes, m.BGP.Routes...)
 	}
 	a.cur.Heard = append(a.cur.Heard, m.Heard...)
 	a.cur.Trackers = append(a.cur.Trackers, m.Trackers...)

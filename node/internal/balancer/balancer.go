@@ -6,6 +6,7 @@ import (
 
 	"quorate/config"
 	"quorate/ipvs"
+	"quorate/node/announce"
 	"quorate/node/internal/balancer/reconcile"
 	"quorate/node/internal/event"
 )
@@ -31,6 +32,7 @@ type Services struct {
 	tuning    tuning
 	connSync  connSync
 	tracking  tracking
+	routing   routing
 	view      view
 }
 
@@ -55,6 +57,7 @@ func NewServices() *Services {
 	s := &Services{byName: map[string]*service{}}
 	out := &s.out
 	s.table = reconcile.New(out, &s.checks.down)
+	s.routing.out = out
 	s.pools = pools{out: out, notifier: notifier{out: out}}
 	s.checks = checks{out: out, pools: &s.pools, peers: peers{unreadable: map[string]bool{}}}
 	s.overrides = overrides{out: out, pools: &s.pools, readTableBy: s.table.ReadBy}
@@ -85,7 +88,15 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	case event.Members:
 		s.checks.setMembers(s.services, ev)
 	case event.Published:
-		s.checks.receive(ev)
+		if ev.Topic == announce.Topic {
+			s.routing.step(announce.Heard{Director: ev.Member, Data: ev.Data})
+		} else {
+			s.checks.receive(ev)
+		}
+	case event.RoutingEvent:
+		s.routing.step(ev.Event)
+	case event.TableBarrier:
+		s.routing.programmed = ev.ID
 	case event.ServerOrders:
 		s.overrides.set(s.services, ev.List)
 	case event.TableRead:
@@ -102,6 +113,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.hashOrder.mark(s.services)
 	case event.Present:
 		s.setLocalVIPs(ev.Addrs)
+		s.routing.step(announce.Owned{VIPs: ev.Addrs})
 	case event.Uplinks:
 		s.pools.uplinks.update(now, ev.List)
 	case event.Shared:
@@ -110,11 +122,17 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 		s.shutdown()
 		return
 	}
+	s.settle(now)
+}
+
+// settle lets each part act on the results of a step.
+func (s *Services) settle(now time.Duration) {
 	s.checks.tick()
 	s.pools.tick()
 	s.table.Tick(now, len(s.pools.changed) > 0)
 	s.checks.publish()
-	s.tracking.update(&s.out, &s.checks.peers)
+	s.routing.update(s.table, &s.checks.peers)
+	s.tracking.update(&s.out, &s.checks.peers, s.routing.machine.Isolated())
 	if s.configured {
 		s.connSync.update(&s.out, s.table, s.checks.peers.members.Names, s.services)
 	}
@@ -147,13 +165,15 @@ func (s *Services) Deadline() (next time.Duration, found bool) {
 		consider(v.pool.Deadline(s.out.now))
 	}
 	consider(s.table.Deadline())
+	consider(s.routing.machine.Deadline())
+	consider(s.routing.surveyAt, s.routing.stale)
 	consider(s.hashOrder.next, s.hashOrder.pending && s.table.Known())
 	return next, found
 }
 
 // plan hands the reconciler the desired entries of the changed services, or of all if it needs them.
 func (s *Services) plan() {
-	if !s.table.WantsPlan(len(s.pools.changed) > 0) || s.vips.undecided() {
+	if !s.table.WantsPlan(len(s.pools.changed) > 0 || s.routing.planned != s.routing.configured) || s.vips.undecided() {
 		return
 	}
 	list := s.pools.takeChanged()
@@ -166,15 +186,18 @@ func (s *Services) plan() {
 	}
 	s.hashOrder.mark(list)
 	if len(s.services) > 0 {
-		s.tuning.apply(&s.out, s.global, s.connSync.enabled())
+		s.tuning.apply(&s.out, s.global, s.connSync.enabled(), len(s.routing.vips) > 0)
 	} else {
 		s.tuning.restore(&s.out)
 	}
 	s.connSync.programmed(&s.out, s.table.Plan(s.out.now, want))
+	s.routing.planDone()
 }
 
 func (s *Services) shutdown() {
 	s.stopped = true
+	s.routing.step(announce.Stop{})
+	s.routing.configure(&config.Config{}, nil) // a local VIP without services would reset connections
 	s.pools.notifier.stopping(s.services)
 	s.table.Shutdown(s.otherDaemon)
 	s.connSync.stop(&s.out)

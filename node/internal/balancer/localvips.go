@@ -17,8 +17,8 @@ type localVIPs struct {
 	ownerOnly bool // some service has owner_only
 }
 
-func (l *localVIPs) watch(out *outbox, services []*service) {
-	var list []netip.Addr
+// watch follows the given addresses, and those that the services need.
+func (l *localVIPs) watch(out *outbox, services []*service, list []netip.Addr) {
 	l.ownerOnly = false
 	for _, v := range services {
 		if v.cfg.HASuspend {

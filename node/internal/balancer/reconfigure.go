@@ -45,10 +45,11 @@ func (s *Services) configure(ev event.Configure) {
 		s.global, s.pools.notifier.global = &cfg.Global, &cfg.Global
 		s.checks.peers.wantJudges = cfg.Global.SharedChecks.V
 		s.tracking.configure(cfg, s.services)
+		s.routing.configure(cfg, s.services)
 	}
 	s.connSync.configure(cfg)
 	s.checks.watchTrackers(cfg, s.services)
-	s.vips.watch(&s.out, s.services)
+	s.vips.watch(&s.out, s.services, s.routing.machine.Watched())
 	s.pools.uplinks.watch(&s.out, s.services)
 	sharingChanged := s.checks.updateSharing(s.services)
 	if first {

@@ -33,16 +33,29 @@ func connSyncSysctls() []event.Sysctl {
 	}
 }
 
+// ActiveSysctls are set while there are active-active VIPs. They let the scheduler place packets and ICMP
+// errors of connections that began on another director and are not synced yet.
+func ActiveSysctls() []event.Sysctl {
+	const otherwise = "a connection that the router moves to this director may be reset"
+	return []event.Sysctl{
+		{Name: "net.ipv4.vs.sloppy_tcp", Default: "0", Want: "1", Otherwise: otherwise},
+		{Name: "net.ipv4.vs.sloppy_sctp", Default: "0", Want: "1", Otherwise: otherwise},
+		{Name: "net.ipv4.vs.schedule_icmp", Default: "0", Want: "1",
+			Otherwise: "path MTU discovery fails, so large responses may hang"},
+	}
+}
+
 // tuning is the last TuneIPVS: the kernel-wide IPVS settings that this director has asked for.
 type tuning struct {
 	applied  bool
 	timeouts ipvs.Timeouts
 	connSync bool
+	active   bool // there are active-active VIPs
 }
 
-func (t *tuning) apply(out *outbox, g *config.Global, connSync bool) {
+func (t *tuning) apply(out *outbox, g *config.Global, connSync, active bool) {
 	want := tuning{true, ipvs.Timeouts{TCP: g.LVSTimeoutTCP.V, TCPFin: g.LVSTimeoutTCPFin.V, UDP: g.LVSTimeoutUDP.V},
-		connSync}
+		connSync, active}
 	if *t == want {
 		return
 	}
@@ -50,6 +63,9 @@ func (t *tuning) apply(out *outbox, g *config.Global, connSync bool) {
 	a := event.TuneIPVS{Timeouts: t.timeouts, Sysctls: ServiceSysctls()}
 	if connSync {
 		a.Sysctls = append(a.Sysctls, connSyncSysctls()...)
+	}
+	if active {
+		a.Sysctls = append(a.Sysctls, ActiveSysctls()...)
 	}
 	out.Emit(a)
 }

@@ -31,10 +31,13 @@ func (t *tracking) configure(c *config.Config, services []*service) {
 	}
 }
 
-func (t *tracking) update(out *outbox, p *peers) {
+func (t *tracking) update(out *outbox, p *peers, isolated bool) {
 	for k, state := range each(t.states) {
 		voting := p.enabled && p.alive(out.now) > 1
 		ok := !slices.ContainsFunc(t.services[k], func(v *service) bool { return v.unreachable(voting) })
+		if state.Service == config.TrackBGP && len(t.services[k]) == 0 {
+			ok = !isolated
+		}
 		state.OK, t.changed = ok, t.changed || ok != state.OK
 	}
 	if t.changed {

@@ -67,6 +67,9 @@ func vipSet(c *config.Config) map[netip.Addr]bool {
 // them in another way. It is empty for a configuration without VIPs.
 func UnmanagedAddresses(c *config.Config) (out []netip.Addr) {
 	vips := vipSet(c)
+	for _, a := range c.Cluster.ActiveVIPs() {
+		vips[a] = true
+	}
 	add := func(a netip.Addr) {
 		if len(vips) > 0 && a.IsValid() && !vips[a] && len(out) < maxUnmanaged && !slices.Contains(out, a) {
 			out = append(out, a)

@@ -129,6 +129,18 @@ const (
 	EventPanicOver EventKind = "panic.over"
 	// A background check of clusterctl doctor found a fault in the path of client traffic.
 	EventPathFinding EventKind = "path.finding"
+	// The director announces a VIP by BGP.
+	EventRouteAnnounced EventKind = "route.announced"
+	// The director asks the routers to prefer other directors for a VIP.
+	EventRouteDemoted EventKind = "route.demoted"
+	// The director has withdrawn its route for a VIP.
+	EventRouteWithdrawn EventKind = "route.withdrawn"
+	// The reason why the director does not announce a VIP has changed.
+	EventRouteWithheld EventKind = "route.withheld"
+	// A BGP session is established.
+	EventBGPUp EventKind = "bgp.up"
+	// A BGP session was lost, or cannot be established.
+	EventBGPDown EventKind = "bgp.down"
 	// Probes from this director to a service on another director's VIP are failing.
 	EventPathProbe EventKind = "path.probe"
 	// The cluster port cannot be opened: the host lacks its member address, or the port is in use.

@@ -38,10 +38,15 @@ func (l *Loop) snapshot() func() []supervisor.Message {
 	for i := range st.Heard {
 		st.Heard[i].First, st.Heard[i].Last = clock.Wall(st.Heard[i].FirstAt), clock.Wall(st.Heard[i].LastAt)
 	}
+	if st.BGP != nil {
+		for i, r := range st.BGP.Routes {
+			st.BGP.Routes[i].Since = clock.Wall(r.SinceAt)
+		}
+	}
 	head := supervisor.Message{Worker: l.cfg.Name, PID: os.Getpid(), Generation: l.generation,
 		Late: l.lateness.Max(clock.Instant()), Spare: st.Spare, Keys: st.Keys, ARPs: st.ARPs,
 		Counts:   st.Counts,
-		Trackers: st.Trackers}
+		Trackers: st.Trackers, BGP: st.BGP}
 	return func() []supervisor.Message {
 		return supervisor.SplitStatus(head, st.Instances, st.Services, conditions, st.Heard...)
 	}

@@ -109,6 +109,17 @@ func (r *Reconciler) keepRejections(now time.Duration, keep []bool) {
 	}
 }
 
+// RefusedServices returns the services that the kernel has refused to add.
+func (r *Reconciler) RefusedServices() map[ipvs.Key]bool {
+	keys := map[ipvs.Key]bool{}
+	for _, x := range r.rejected {
+		if x.Op.Kind == ipvs.AddService {
+			keys[x.Op.Service.Key] = true
+		}
+	}
+	return keys
+}
+
 // Rejections returns one condition for each service that has rejected operations.
 func (r *Reconciler) Rejections() (out []event.Condition) {
 	index := map[string]int{} // into out

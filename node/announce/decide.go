@@ -1,0 +1,105 @@
+package announce
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// quietFor is how long a packet counter must stand still. The kernel updates it every two seconds.
+	quietFor = 2500 * time.Millisecond
+	// leavingFor keeps the previous owner's route until the new owner's has arrived. A router without any
+	// route would reject new connections instead of letting clients retransmit.
+	leavingFor = time.Second
+)
+
+// decide updates one route.
+func (a *Announcer) decide(r *route) {
+	was := r.RouteStatus
+	if r.Instance != "" {
+		a.decideOwned(r)
+	} else {
+		a.decideShared(r)
+	}
+	if a.stopped {
+		r.State, r.Announced = Leaving, false
+	}
+	if r.State != was.State {
+		r.SinceAt = a.now
+	}
+	switch r.MED = uint32(a.cfg.MED.V) + r.State.penalty(); {
+	case !r.Announced:
+		r.MED = 0
+	case r.Instance != "" && r.State == Active && a.now < r.takeover:
+		r.MED--
+	}
+}
+
+// decideOwned handles a VIP of a vrrp_instance.
+func (a *Announcer) decideOwned(r *route) {
+	switch {
+	case a.owned == nil:
+		return
+	case a.owned[r.VIP]:
+		if r.State != Active { // routers keep a dead owner's route for up to this long
+			r.takeover = a.now + max(a.cfg.HoldTime.V, a.cfg.GracefulRestart.V) + 2*period
+		}
+		r.State = Active
+	case r.State == Active:
+		r.State = Leaving
+	case r.State != Leaving || a.now >= r.SinceAt+leavingFor:
+		r.State = Standby
+	}
+	r.Announced = r.State != Standby
+}
+
+// decideShared handles an active-active VIP.
+func (a *Announcer) decideShared(r *route) {
+	h, known := a.health[r.VIP]
+	if !known {
+		return
+	}
+	if r.State == Active || !r.Announced {
+		r.demotedAt, r.trafficAt = a.now, a.now
+	}
+	r.local = h.Programmed > 0
+	switch r.State = a.state(r, h); {
+	case r.State == Active, r.State == Unprogrammed:
+		r.Announced = r.State == Active
+	case !r.Announced: // a new director first listens for the others
+		r.Announced = !a.replaced(r) && a.now >= r.addedAt+reportLifetime
+	// After reportLifetime, every report is newer than the demotion. Two directors that are demoted
+	// together therefore do not withdraw in each other's favor.
+	case a.replaced(r) && a.now >= r.demotedAt+reportLifetime:
+		r.Announced = r.countedAt < r.trafficAt+quietFor && a.now < r.demotedAt+a.cfg.DrainWait.V
+	}
+}
+
+// replaced reports whether another director can take a VIP's traffic.
+func (a *Announcer) replaced(r *route) bool { return a.peers.best(r.VIP, a.uplink.up) > 0 }
+
+// state returns the worst state that applies to an active-active VIP.
+func (a *Announcer) state(r *route, h Health) State {
+	r.admitted = a.sync.done && h.Programmed > 0 && (r.admitted || h.Unchecked == 0)
+	behind := h.Working < a.peers.best(r.VIP, a.uplink.up)
+	if !behind {
+		r.equalAt = a.now
+	}
+	switch {
+	case h.Programmed == 0 || slices.Contains(a.unroutable, r.VIP):
+		return Unprogrammed
+	case h.Working == 0:
+		return NoServers
+	// When a pool fails for all directors, they notice it one after another. That must not move the
+	// traffic of the VIP's other services to the last one.
+	case behind && (r.State != Active && r.State != Drained || a.now >= r.equalAt+h.Skew):
+		return Degraded
+	case a.uplink.up == 0:
+		return NoSession
+	case !r.admitted:
+		return Starting
+	case a.drained:
+		return Drained
+	}
+	return Active
+}

@@ -1,0 +1,51 @@
+package announce
+
+import (
+	"net/netip"
+	"time"
+
+	"quorate/config"
+)
+
+// Plan is everything that the bgp worker needs. A plan without neighbors makes it exit.
+type Plan struct {
+	Director        string        `json:"director"`
+	LocalAS         uint32        `json:"local_as"`
+	RouterID        netip.Addr    `json:"router_id,omitzero"`
+	HoldTime        time.Duration `json:"hold_time"`
+	GracefulRestart time.Duration `json:"graceful_restart"`
+	Communities     []string      `json:"communities,omitempty"`
+	NextHops        []netip.Addr  `json:"next_hops,omitempty"`
+	Neighbors       []Neighbor    `json:"neighbors,omitempty"`
+	Routes          []Route       `json:"routes,omitempty"`
+}
+
+// Neighbor is a router. See config.BGPNeighbor.
+type Neighbor struct {
+	Addr     netip.AddrPort `json:"addr"`
+	RemoteAS uint32         `json:"remote_as"`
+	Source   netip.Addr     `json:"source,omitzero"`
+	Password []byte         `json:"password,omitempty"`
+	Multihop int            `json:"multihop,omitempty"`
+}
+
+// NewPlan combines a bgp block, which may be nil, with the routes of an Apply.
+func NewPlan(director string, b *config.BGP, routes []Route) Plan {
+	if b == nil {
+		return Plan{}
+	}
+	p := Plan{Director: director, LocalAS: uint32(b.LocalAS.V), RouterID: b.RouterID.V, HoldTime: b.HoldTime.V,
+		GracefulRestart: b.GracefulRestart.V, Routes: routes}
+	for _, c := range b.Communities {
+		p.Communities = append(p.Communities, c.V)
+	}
+	for _, a := range b.NextHops {
+		p.NextHops = append(p.NextHops, a.V)
+	}
+	for _, n := range b.Neighbors {
+		p.Neighbors = append(p.Neighbors, Neighbor{Addr: netip.AddrPortFrom(n.Addr, uint16(n.Port.V)),
+			RemoteAS: uint32(n.RemoteAS.V), Source: n.Source.V, Password: []byte(n.Password.V),
+			Multihop: n.Multihop.V})
+	}
+	return p
+}

@@ -1,0 +1,101 @@
+package announce
+
+import (
+	"net/netip"
+	"time"
+)
+
+// State says whether this director should get a VIP's traffic, and if not, why.
+type State string
+
+// The states, from the most preferred route to the least. The last two are never announced.
+const (
+	Active       State = "active"
+	Drained      State = "drained"
+	Starting     State = "starting"
+	NoSession    State = "no-session"
+	Degraded     State = "degraded"
+	NoServers    State = "no-servers"
+	Leaving      State = "leaving"
+	Standby      State = "standby"
+	Unprogrammed State = "unprogrammed"
+)
+
+// Reason explains a state, with the director as the implied subject.
+func (s State) Reason() string {
+	switch s {
+	case Active:
+		return "serves the VIP"
+	case Drained:
+		return "is drained"
+	case Starting:
+		return "is waiting for its first health checks or for connection sync"
+	case NoSession:
+		return "has no established BGP session"
+	case Degraded:
+		return "has too few real servers for a service that another director can serve"
+	case NoServers:
+		return "has too few healthy real servers for every service on the VIP"
+	case Leaving:
+		return "has just released the VIP"
+	case Standby:
+		return "does not own the VIP"
+	case Unprogrammed:
+		return "has not installed the VIP and its services in the kernel"
+	}
+	return "is in state " + string(s)
+}
+
+// penalty is added to the configured MED. A step exceeds any difference between configured values.
+func (s State) penalty() uint32 {
+	const step = 10_000
+	switch s {
+	case Drained:
+		return step
+	case Starting, NoSession:
+		return 2 * step
+	case Degraded:
+		return 3 * step
+	case NoServers, Leaving:
+		return 4 * step
+	}
+	return 0
+}
+
+// RouteStatus is one director's decision about one VIP.
+type RouteStatus struct {
+	VIP      netip.Addr `json:"vip"`
+	Instance string     `json:"instance,omitempty"` // empty for an active-active VIP
+	State    State      `json:"state"`
+	// Announced says that the route is offered. Routers have it only over established sessions.
+	Announced bool          `json:"announced"`
+	MED       uint32        `json:"med,omitempty"`
+	Since     time.Time     `json:"since,omitzero"` // of State; stamped by the driver from SinceAt
+	SinceAt   time.Duration `json:"-"`
+}
+
+// Session is the state of one BGP session.
+type Session struct {
+	Neighbor netip.Addr `json:"neighbor"`
+	RemoteAS uint32     `json:"remote_as"`
+	Up       bool       `json:"up"`
+	Since    time.Time  `json:"since,omitzero"`
+	// Error says why the session is down, or what is wrong with an established one. Todo is the remedy.
+	Error string `json:"error,omitempty"`
+	Todo  string `json:"todo,omitempty"`
+	// Flaps counts how often the session was lost since the bgp worker started.
+	Flaps int `json:"flaps"`
+	// Sent counts the announced routes, and Ignored the UPDATE messages that were discarded.
+	Sent    int    `json:"sent"`
+	Ignored uint64 `json:"ignored"`
+	// GracefulRestart says that the router keeps the routes while the bgp worker restarts.
+	GracefulRestart bool `json:"graceful_restart"`
+	// BFD is "up" or "down". It is empty without BFD, and until the state is known.
+	BFD string `json:"bfd,omitempty"`
+}
+
+// Status is what a director reports about BGP. Sessions is empty with kernel_table.
+type Status struct {
+	Sessions []Session     `json:"sessions,omitempty"`
+	Routes   []RouteStatus `json:"routes,omitempty"`
+}

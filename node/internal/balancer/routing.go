@@ -1,0 +1,172 @@
+package balancer
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"time"
+
+	"quorate/config"
+	"quorate/ipvs"
+	"quorate/node/announce"
+	"quorate/node/internal/balancer/reconcile"
+	"quorate/node/internal/event"
+)
+
+// surveyInterval limits how often all services of the active-active VIPs are examined.
+const surveyInterval = 100 * time.Millisecond
+
+// routing connects an announce.Announcer to the services.
+type routing struct {
+	out     *outbox
+	machine announce.Announcer
+	vips    []activeVIP
+	health  map[netip.Addr]announce.Health // as last reported
+
+	// Each counts configurations: those applied, those sent to the kernel, and those it has completed.
+	configured, planned, programmed uint64
+
+	stale    bool // health may be outdated
+	surveyAt time.Duration
+}
+
+// activeVIP is an active-active VIP with its IPVS services.
+type activeVIP struct {
+	addr     netip.Addr
+	keys     []ipvs.Key
+	services []*service // one for each key
+	skew     time.Duration
+}
+
+func (r *routing) step(ev announce.Event) {
+	r.machine.Step(r.out.now, ev)
+	for _, a := range r.machine.Ready() {
+		switch a := a.(type) {
+		case announce.Publish:
+			r.out.Emit(event.Publish{Topic: announce.Topic, Data: a.Data})
+		case announce.Changed:
+			r.out.Report(routeEntry(a))
+		default:
+			r.out.Emit(event.RoutingAction{Action: a})
+		}
+	}
+}
+
+func routeEntry(c announce.Changed) event.Entry {
+	e := event.Entry{Instance: c.To.VIP.String(), From: string(c.From.State), To: string(c.To.State),
+		Warn: c.To.State == announce.NoServers || c.To.State == announce.Degraded ||
+			c.To.State == announce.Unprogrammed}
+	switch {
+	case !c.To.Announced && c.From.Announced:
+		e.Event, e.Detail = event.EventRouteWithdrawn, "route withdrawn"
+	case !c.To.Announced:
+		e.Event, e.Detail = event.EventRouteWithheld, "route not announced"
+	case c.To.State == announce.Active:
+		e.Event, e.Detail = event.EventRouteAnnounced, fmt.Sprintf("route announced with MED %d", c.To.MED)
+	default:
+		e.Event, e.Detail = event.EventRouteDemoted, fmt.Sprintf("route demoted to MED %d", c.To.MED)
+	}
+	e.Detail += ": this director " + c.To.State.Reason()
+	return e
+}
+
+func (r *routing) configure(c *config.Config, services []*service) {
+	r.step(announce.Configure{Config: c})
+	if len(r.vips)+len(c.Cluster.ActiveVIPs()) > 0 {
+		r.configured++
+	}
+	r.vips = nil
+	index := map[netip.Addr]int{}
+	for k, addr := range c.Cluster.ActiveVIPs() {
+		r.vips, index[addr] = append(r.vips, activeVIP{addr: addr}), k
+	}
+	if len(r.vips) == 0 {
+		r.report(nil)
+		return
+	}
+	for _, v := range services {
+		for _, f := range each(v.frontends) {
+			if k, active := index[f.Addr]; active && f.FWMark == 0 {
+				vip := &r.vips[k]
+				vip.keys, vip.services = append(vip.keys, f.Key), append(vip.services, v)
+				vip.skew = max(vip.skew, v.skew())
+			}
+		}
+	}
+}
+
+// skew is how far apart two directors can reach the same verdict: one check interval, plus a margin for
+// the report and for the stages of a push.
+func (v *service) skew() (d time.Duration) {
+	for c := range checksOf(v) {
+		d = max(d, c.cfg.DelayLoop.V)
+	}
+	return d + 5*time.Second
+}
+
+// planDone notes that the services of the current configuration are on their way to the kernel.
+func (r *routing) planDone() {
+	if r.planned != r.configured {
+		r.planned = r.configured
+		r.out.Emit(event.TableBarrier{ID: r.planned})
+	}
+}
+
+// update runs at the end of each step.
+func (r *routing) update(table *reconcile.Reconciler, p *peers) {
+	now := r.out.now
+	if r.stale = len(r.vips) > 0; r.stale && now >= r.surveyAt {
+		r.stale, r.surveyAt = false, now+surveyInterval
+		// A table that is merely unreadable still forwards, so its health checks keep counting.
+		if _, missing := table.Missing(); missing || r.programmed == r.configured {
+			r.survey(table, p.enabled && p.alive(now) > 1)
+		}
+	}
+	if at, ok := r.machine.Deadline(); ok && now >= at {
+		r.step(announce.Tick{})
+	}
+}
+
+func (r *routing) survey(table *reconcile.Reconciler, voting bool) {
+	health, refused := make(map[netip.Addr]announce.Health, len(r.vips)), table.RefusedServices()
+	for _, vip := range r.vips {
+		h := announce.Health{Skew: vip.skew}
+		for k, v := range vip.services {
+			if !table.Manages(vip.keys[k]) || refused[vip.keys[k]] {
+				continue
+			}
+			if h.Programmed++; !v.pool.Held() || v.unreachable(voting) {
+				continue
+			}
+			if h.Working++; !v.confirmed() {
+				h.Unchecked++
+			}
+		}
+		health[vip.addr] = h
+	}
+	r.report(health)
+}
+
+func (r *routing) report(health map[netip.Addr]announce.Health) {
+	if !maps.Equal(health, r.health) {
+		r.health = health
+		r.step(announce.Serving{VIPs: health})
+	}
+}
+
+// confirmed reports whether some real server has passed its checks. Without alpha, all start as up.
+func (v *service) confirmed() bool {
+	for _, r := range each(v.servers) {
+		passed := true
+		for _, c := range each(r.checks) {
+			passed = passed && (c.passed || c.skipped != nil || c.cfg.Told() || c.shared != nil && c.provenUp())
+		}
+		if passed {
+			return true
+		}
+	}
+	return v.up == 0 // the pool is in panic mode
+}
+
+// Routing returns the BGP sessions and routes, or nil without a bgp block.
+func (s *Services) Routing() *announce.Status { return s.routing.machine.Status() }
