@@ -20,6 +20,9 @@ type Config struct {
 	// TTL is the least that a packet may arrive with; 0: any. Over a single hop it is 255, which
 	// nobody farther away can bring about (RFC 5881 5).
 	TTL uint8
+	// Restart, if set, lets the session survive a restart of this process: see ExpectRestart, for which it is
+	// the tolerated pause. An unexpected restart must be over within the usual detection time.
+	Restart time.Duration
 }
 
 // grace is how many idle intervals a session has to come up before it is said to be down, when it is
@@ -50,6 +53,8 @@ type session struct {
 	heard   time.Duration
 	silence time.Duration // the one that ended it
 	trouble string        // what was told since the session was up last
+
+	restartBy time.Duration // see expectRestart
 }
 
 func (s *session) emit(a Action) { *s.out = append(*s.out, a) }
@@ -104,6 +109,7 @@ func (s *session) packet() Packet {
 // interval later, less up to a quarter, so that sessions do not send in step (RFC 5880 6.8.7).
 func (s *session) send(now time.Duration, answer bool) {
 	p := s.packet()
+	p.Multiplier = s.multiplier(now)
 	s.sent = p
 	if answer {
 		p.Flags |= Final
@@ -175,6 +181,7 @@ func (s *session) why() string {
 
 // receive takes a packet that is for this session (RFC 5880 6.8.6).
 func (s *session) receive(now time.Duration, p Packet) {
+	s.resume(p)
 	s.remote, s.heard = p, now
 	if p.Flags&Final != 0 && s.polling {
 		s.polling = false

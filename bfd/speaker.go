@@ -102,6 +102,10 @@ func (s *Speaker) Step(now time.Duration, ev Event) {
 		for _, i := range s.sessions {
 			i.tick(s.now)
 		}
+	case ExpectRestart:
+		for _, i := range s.sessions {
+			i.expectRestart(s.now)
+		}
 	case Shutdown:
 		s.configure(nil)
 	}
@@ -160,6 +164,9 @@ func (s *Speaker) configure(list []Config) {
 		}
 		i := &session{cfg: cfg, out: &s.out, random: s.random, state: Down, waits: true, from: s.now, since: s.now,
 			next: s.now}
+		if i.resumable() {
+			i.next += max(cfg.MinRx, time.Second)
+		}
 		for i.my == 0 || slices.ContainsFunc(s.sessions, func(o *session) bool { return o.my == i.my }) {
 			i.my = uint32(s.random())
 		}
@@ -180,7 +187,7 @@ func (s *Speaker) receive(ev Receive) {
 	p, err := Parse(ev.Payload)
 	src := ev.Src.Unmap().WithZone("")
 	at := slices.IndexFunc(s.sessions, func(i *session) bool {
-		if err != nil || p.Your == 0 {
+		if err != nil || p.Your == 0 || i.resumable() && p.State == Up {
 			return i.cfg.Neighbor.WithZone("") == src && i.cfg.Multihop == ev.Multihop
 		}
 		return i.my == p.Your

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"os"
+	"os/signal"
 	"sync"
 	"syscall"
 	"time"
@@ -19,6 +21,7 @@ import (
 	"quorate/node"
 	"quorate/node/host/clock"
 	"quorate/node/host/numbers"
+	"quorate/node/host/supervisor"
 	"quorate/vrrp"
 )
 
@@ -30,12 +33,14 @@ type Sessions struct {
 	tell    func(node.BFDSession)
 	publish func(map[string]int) // what is to be read on Board; nil: nothing
 	trouble func(key string, err error)
-	wanted  chan []*config.BFD // the last ones, until they are taken
+	wanted  chan request // the last one, until it is taken
+	request request      // of the goroutine that calls Configure
 
 	mu        sync.Mutex
 	m         *bfd.Speaker
 	alarm     *clock.Alarm
 	list      map[string]*config.BFD
+	bgp       map[string]bool // the names of those that are reported with their BGP session
 	listeners map[listener]*net.UDPConn
 	senders   map[string]*net.UDPConn
 	buf       [1500]byte
@@ -64,24 +69,37 @@ func (l listener) port() int {
 
 func New(tell func(node.BFDSession), publish func(map[string]int),
 	trouble func(string, error)) *Sessions {
-	return &Sessions{tell: tell, publish: publish, trouble: trouble, wanted: make(chan []*config.BFD, 1),
+	return &Sessions{tell: tell, publish: publish, trouble: trouble, wanted: make(chan request, 1),
 		m: bfd.NewSpeaker(rand.Uint64()), list: map[string]*config.BFD{}, listeners: map[listener]*net.UDPConn{},
 		senders: map[string]*net.UDPConn{}}
 }
 
-// Configure does not wait.
+// request lists the sessions to run.
+type request struct {
+	instances, bgp []*config.BFD
+	restart        time.Duration // bfd.Config.Restart for bgp
+}
+
+// Configure replaces the sessions of bfd_instance blocks. It does not wait.
 func (s *Sessions) Configure(list []*config.BFD) {
+	s.request.instances = list
+	s.submit()
+}
+
+func (s *Sessions) submit() {
 	select {
 	case <-s.wanted:
 	default:
 	}
-	s.wanted <- list
+	s.wanted <- s.request
 }
 
 // Run ends all sessions when ctx does.
 func (s *Sessions) Run(ctx context.Context) {
 	var again <-chan time.Time
 	var rings <-chan struct{}
+	upgrade := make(chan os.Signal, 1)
+	defer signal.Stop(upgrade)
 	for {
 		select {
 		case <-ctx.Done():
@@ -90,8 +108,13 @@ func (s *Sessions) Run(ctx context.Context) {
 			s.step(bfd.Shutdown{})
 			s.close()
 			return
-		case list := <-s.wanted:
-			if s.alarm == nil && len(list) == 0 {
+		case <-upgrade:
+			s.expectRestart()
+		case r := <-s.wanted:
+			if len(r.bgp) > 0 {
+				signal.Notify(upgrade, supervisor.SignalUpgrade)
+			}
+			if s.alarm == nil && len(r.instances)+len(r.bgp) == 0 {
 				continue
 			}
 			s.mu.Lock()
@@ -103,7 +126,7 @@ func (s *Sessions) Run(ctx context.Context) {
 				}
 				s.alarm, rings = a, a.C
 			}
-			s.use(list)
+			s.use(r)
 			s.mu.Unlock()
 		case <-rings:
 			s.mu.Lock()
@@ -132,11 +155,16 @@ func (s *Sessions) close() {
 }
 
 // use changes to the sessions of a configuration.
-func (s *Sessions) use(list []*config.BFD) {
+func (s *Sessions) use(r request) {
 	was := s.list
-	s.list = make(map[string]*config.BFD, len(list))
+	s.list, s.bgp = map[string]*config.BFD{}, map[string]bool{}
 	ev := bfd.Configure{}
-	for _, b := range list {
+	for _, b := range r.bgp {
+		c := sessionOf(b)
+		s.list[b.Name], s.bgp[b.Name], c.Restart = b, true, r.restart
+		ev.Sessions = append(ev.Sessions, c)
+	}
+	for _, b := range r.instances {
 		s.list[b.Name] = b
 		ev.Sessions = append(ev.Sessions, sessionOf(b))
 	}
@@ -303,11 +331,13 @@ func (s *Sessions) step(ev bfd.Event) {
 		case bfd.Send:
 			s.send(a)
 		case bfd.Changed:
-			s.tell(node.BFDSession{Name: a.Session, Up: a.Up, Why: a.Why})
+			if !s.bgp[a.Session] {
+				s.tell(node.BFDSession{Name: a.Session, Up: a.Up, Why: a.Why})
+			}
 			changed = true
 		case bfd.Trouble:
 			var err error
-			if a.Why != "" {
+			if a.Why != "" && !s.bgp[a.Session] {
 				err = fmt.Errorf("bfd_instance %s: %s", a.Session, a.Why)
 			}
 			s.trouble("session of bfd_instance "+a.Session, err)
@@ -346,7 +376,9 @@ func (s *Sessions) send(a bfd.Send) {
 		s.hangUp(a.Session)
 		err = fmt.Errorf("bfd_instance %s: %w", a.Session, err)
 	}
-	s.trouble("bfd_instance "+a.Session, err)
+	if !s.bgp[a.Session] {
+		s.trouble("bfd_instance "+a.Session, err)
+	}
 }
 
 // dial opens the socket from which a session sends. It is connected, so that its source address
