@@ -19,8 +19,8 @@ func (s *Server) fromWorker(ctx context.Context, name string, m supervisor.Messa
 	case vrrp && m.Kind == supervisor.KindWitness:
 		go s.peers.Query(ctx, m.Witness)
 		return
-	case vrrp && m.Kind == supervisor.KindCaught:
-		s.connsync.Sharing.Ask(m.ID)
+	case m.Kind == supervisor.KindCaught:
+		s.connsync.Ask(name, m.ID)
 		return
 	case vrrp && m.Want != nil:
 		s.leases.Want(*m.Want)

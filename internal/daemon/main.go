@@ -340,6 +340,9 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 			cfg.Pairs = append(cfg.Pairs, [2]string{w.Name, "cluster"})
 		}
 	}
+	if !s.vrrpOnly && !witness {
+		cfg.Workers, cfg.Pairs = append(cfg.Workers, bgpWorker()), append(cfg.Pairs, [2]string{"checker", "bgp"})
+	}
 	if !upgraded && !witness && s.mayHave("startup_script") {
 		once(startupScript, args, log)
 	}
@@ -358,14 +361,26 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 	return err
 }
 
-// clusterProgram returns a path to the clusterctl that is installed with this program now. The path
-// keeps leading to that file when an upgrade replaces it.
-func clusterProgram() string {
-	path, err := sibling.Find("", sibling.Clusterctl)
+// bgpWorker returns the worker that speaks BGP. It needs no privileges and no files.
+func bgpWorker() supervisor.Worker {
+	program := pinProgram(sibling.Clusterbgp)
+	return supervisor.Worker{Name: "bgp", Program: program, Serves: "checker",
+		Grant: func() (g supervisor.Grant, _ error) {
+			g.User, _ = statedir.Owner("/", program)
+			return g, nil
+		}}
+}
+
+func clusterProgram() string { return pinProgram(sibling.Clusterctl) }
+
+// pinProgram returns a path to a program that is installed with this one now. The path keeps leading to
+// that file when an upgrade replaces it.
+func pinProgram(p sibling.Program) string {
+	path, err := sibling.Find("", p)
 	if missing := (*sibling.NotFoundError)(nil); errors.As(err, &missing) {
 		return missing.Paths[0] // starting it reports what is missing, and succeeds once it is there
 	} else if err != nil {
-		return string(sibling.Clusterctl)
+		return string(p)
 	}
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -115,6 +115,10 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	speaker, err := supervisor.InheritedConn("bgp")
+	if err != nil {
+		return err
+	}
 	table := netns.OfIPVS(namespace, global.NetNamespaceIPVS)
 	defer s.notePID(s.worker, log)()
 	switch s.worker {
@@ -136,8 +140,8 @@ func runWorker(ctx context.Context, s *settings, log *slog.Logger) error {
 		err = host.RunChecker(ctx, host.CheckerConfig{Node: name, RunDir: s.runDir, Load: load, Conn: conn,
 			Generations: gens, Logger: log, Reload: reload,
 			BFD: s.checkOnly, Alone: s.file != "", Forced: s.namespace != "", Keep: s.keepIPVS, OpenIPVS: netns.OpenIPVS(table),
-			IPVSNamespace: table,
-			GCPercent:     25}) // most of its memory is the configuration, which stays
+			IPVSNamespace: table, Speaker: speaker,
+			GCPercent: 25}) // most of its memory is the configuration, which stays
 	default:
 		return &exitError{exitFatal, fmt.Errorf("no such worker %q", s.worker)}
 	}

@@ -41,6 +41,8 @@ type CheckerConfig struct {
 	OpenIPVS func(*slog.Logger) (ipvs.Backend, error)
 	// IPVSNamespace is the network namespace of that table; empty: this one.
 	IPVSNamespace string
+	// Speaker leads to the bgp worker. Without it, no BGP session is established.
+	Speaker *supervisor.Conn
 }
 
 // RunChecker runs the checker worker until ctx ends, and then removes its services. It returns an
@@ -53,7 +55,7 @@ func RunChecker(ctx context.Context, cfg CheckerConfig) error {
 	flush := prepare(&c)
 	defer flush()
 	return checkworker.Run(ctx, checkworker.Config{Config: c, BFD: cfg.BFD, Alone: cfg.Alone,
-		IPVSNamespace: cfg.IPVSNamespace})
+		IPVSNamespace: cfg.IPVSNamespace, Speaker: cfg.Speaker})
 }
 
 // Prober returns a function that runs one attempt of a check as the checker worker would, with the

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	"quorate/agent/fleet"
@@ -33,18 +34,20 @@ type Service struct {
 	fleet   *fleet.Members
 	gate    *auth.Gate
 	place   atomic.Pointer[flows.Place] // the last one opened, or nil
+
+	asking    sync.Mutex // keeps the questions in order
+	questions questions
 }
 
 // New prepares connection sync, which starts when the checker worker enables it.
 func New(self *local.Self, store *localstore.Manager, w *workers.Set, f *fleet.Members,
 	gate *auth.Gate) *Service {
 	s := &Service{self: self, store: store, workers: w, fleet: f, gate: gate}
+	s.questions.open = map[string]question{}
 	s.Sharing = flows.New(flows.Config{Self: self.Name(), Open: s.openLog, Caught: s.initialSyncDone,
-		Logger: self.Log.With("part", "flows"),
-		Behind: func() { w.NotifyVRRP(supervisor.Message{Kind: supervisor.KindBehind}) },
-		Complete: func(id uint64, off bool) {
-			w.NotifyVRRP(supervisor.Message{Kind: supervisor.KindCaught, ID: id, Off: off})
-		},
+		Logger:   self.Log.With("part", "flows"),
+		Behind:   func() { w.NotifyVRRP(supervisor.Message{Kind: supervisor.KindBehind}) },
+		Complete: s.answer,
 		Send: func(f supervisor.Flows) error {
 			return w.Send(workers.Checker, supervisor.Message{Kind: supervisor.KindFlows, Flows: &f})
 		}})
@@ -52,6 +55,22 @@ func New(self *local.Self, store *localstore.Manager, w *workers.Set, f *fleet.M
 		s.Sharing.Hear(supervisor.Flows{Off: "no checker worker runs here"})
 	}
 	return s
+}
+
+// Ask sends a worker a KindCaught once the kernel has all connections that exist now.
+func (s *Service) Ask(worker string, id uint64) {
+	s.asking.Lock()
+	defer s.asking.Unlock()
+	s.Sharing.Ask(s.questions.add(worker, id))
+}
+
+func (s *Service) answer(answered uint64, off bool) {
+	if id, ok := s.questions.take(workers.VRRP, answered); ok || off {
+		s.workers.NotifyVRRP(supervisor.Message{Kind: supervisor.KindCaught, ID: id, Off: off})
+	}
+	if id, ok := s.questions.take(workers.Checker, answered); ok { // it asks again if this is lost
+		_ = s.workers.Send(workers.Checker, supervisor.Message{Kind: supervisor.KindCaught, ID: id, Off: off})
+	}
 }
 
 // openLog opens the shared connection table: a separate raft group, or the etcd that also holds the

@@ -28,6 +28,9 @@ func (s *Set) Follow(ctx context.Context, st cluster.Store, m Mirror) {
 		changed, err := m.Save(ctx, st)
 		if unsent || changed {
 			unsent = s.Send(m.Worker, supervisor.Message{Kind: supervisor.KindOrders}) != nil
+			if m.Key == cluster.KeyVIPOrders { // a drain also applies to BGP routes
+				unsent = s.Send(Checker, supervisor.Message{Kind: supervisor.KindOrders}) != nil || unsent
+			}
 		}
 		tctx, cancel := ctx, context.CancelFunc(func() {})
 		if err != nil || unsent || m.Poll != nil && m.Poll() {

@@ -108,6 +108,7 @@ func (w *watchdog) later(c *child, err error) {
 var meaning = map[string]string{
 	"vrrp":    "no adverts are sent, so another director takes over the VIPs and this host releases them",
 	"checker": "real servers are not checked; the IPVS tables stay as they are",
+	"bgp":     "the routers drop this director's routes when graceful_restart expires",
 	"cluster": "clusterctl push and status are unavailable; VIPs and services continue unchanged",
 }
 

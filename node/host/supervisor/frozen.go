@@ -80,6 +80,9 @@ func (w *watchdog) lookAfter() {
 		if c.dormant() {
 			w.trimBacklog(c)
 		}
+		if c.idle {
+			w.wake(c)
+		}
 		if c.cmd == nil {
 			continue
 		}

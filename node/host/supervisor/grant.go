@@ -23,6 +23,8 @@ type Grant struct {
 	Socket *os.File
 	// AsRoot is why it has no User, see RunsAsRoot.
 	AsRoot string
+
+	namespace *os.File // the network namespace; nil: ours
 }
 
 func (g *Grant) close() {
@@ -49,6 +51,12 @@ func (g *Grant) launch(cmd *exec.Cmd, died func()) (ended chan struct{}, err err
 		// Never unlocked: the thread ends with the goroutine. Before that the process must not, as
 		// it would get its parent-death signal.
 		runtime.LockOSThread()
+		if g.namespace != nil {
+			if err := unix.Setns(int(g.namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+				begun <- fmt.Errorf("enter the network namespace: %w", err)
+				return
+			}
+		}
 		if g.User != nil {
 			g.forgo()
 		}

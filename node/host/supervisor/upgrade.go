@@ -49,11 +49,12 @@ func (w *watchdog) upgrade(ctx context.Context) error {
 	if w.flushLog != nil { // exec discards queued lines; wait now, while the vrrp worker still runs
 		w.flushLog()
 	}
+	w.noticeUpgrade()
 	w.end(syscall.SIGKILL, func(*child) bool { return true })
 	err = w.onThread(func() error { return syscall.Exec(path, os.Args, append(os.Environ(), upgradedEnv+"=1")) })
 	w.stopping = false
 	for _, c := range w.children {
-		if c.dormant() {
+		if c.dormant() || c.idle {
 			continue
 		}
 		if serr := w.start(c); serr != nil {

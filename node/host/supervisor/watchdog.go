@@ -41,6 +41,9 @@ type Worker struct {
 	// Demand, if set, delays the first start until it is closed. The death of such a worker never
 	// stops the others.
 	Demand <-chan struct{}
+	// Serves makes this an auxiliary of the named worker, its only peer. It starts when that worker sends
+	// it a message, shares its network namespace, and is idle again when it exits with status 0.
+	Serves string
 }
 
 // WatchConfig says what Watch runs.
@@ -148,6 +151,7 @@ type child struct {
 	delay   time.Duration // before the latest restart; -1: never restarted
 	timer   *time.Timer
 	crashes int       // in a row
+	idle    bool      // an auxiliary worker that is not needed
 	reload  bool      // asked for while dead
 	standIn *exec.Cmd // nil: none runs
 	pulse   *pulse    // of cmd
@@ -197,6 +201,9 @@ func watch(ctx context.Context, cfg WatchConfig, sigs <-chan os.Signal) error {
 	}
 	defer look.Close()
 	for _, c := range w.children {
+		if c.idle {
+			continue
+		}
 		if c.Demand != nil {
 			go func() {
 				select {
@@ -290,7 +297,7 @@ func (w *watchdog) prepare() error {
 	w.ready = make(chan string)
 	w.done = make(chan struct{})
 	for _, wk := range w.Workers {
-		w.children = append(w.children, &child{Worker: wk, delay: -1})
+		w.children = append(w.children, &child{Worker: wk, delay: -1, idle: wk.Serves != ""})
 	}
 	for _, p := range w.Pairs {
 		a, b := w.find(p[0]), w.find(p[1])
@@ -328,6 +335,11 @@ func (w *watchdog) closePairs() {
 
 func (w *watchdog) start(c *child) error {
 	w.dismiss(c)
+	namespace, err := w.namespaceFor(c)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = namespace.Close() }()
 	r, pw, err := os.Pipe()
 	if err != nil {
 		return err
@@ -367,6 +379,7 @@ func (w *watchdog) start(c *child) error {
 			Setpgid: true,
 		},
 	}
+	given.namespace = namespace
 	ended, err := given.launch(cmd, w.grace(c))
 	if err != nil {
 		_ = r.Close()
@@ -412,17 +425,17 @@ func (w *watchdog) died(d death) error {
 		code = d.state.ExitCode()
 		how = fmt.Sprintf("exited with status %d", code)
 	}
-	if w.stopping {
+	if d.c.idle = d.c.Serves != "" && code == 0; w.stopping || d.c.idle {
 		w.Logger.Info("worker stopped", "worker", d.c.Name, "pid", pid, "how", how)
 		return nil
 	}
-	if code := code - permanentExit; w.Standalone && d.c.Demand == nil && ran < firstMoments &&
+	if code := code - permanentExit; w.Standalone && d.c.essential() && ran < firstMoments &&
 		(code == 1 || code == 2 || code == 4) {
 		w.Logger.Error("worker failed permanently", "worker", d.c.Name, "pid", pid, "how",
 			fmt.Sprintf("exited with status %d", code))
 		return &ExitError{Worker: d.c.Name, Code: code}
 	}
-	if w.DontRespawn && d.c.Demand == nil {
+	if w.DontRespawn && d.c.essential() {
 		w.Logger.Error("worker died, and is not restarted because clusterd runs with -R",
 			"worker", d.c.Name, "pid", pid, "how", how)
 		return &ExitError{Worker: d.c.Name, Code: max(code, 1), How: how}

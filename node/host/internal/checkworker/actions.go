@@ -10,6 +10,7 @@ import (
 	"quorate/internal/control"
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/node/host/bfd"
 	"quorate/node/host/clock"
 	"quorate/node/host/internal/checkpoint"
@@ -46,7 +47,9 @@ func (w *worker) Act(a node.Action) {
 		w.table.Reorder(a.Table)
 	case node.ShareFlows:
 		w.sync.Share(a)
-	case node.Programmed: // after the preceding table changes
+	case node.RoutingAction:
+		w.actRouting(a.Action)
+	case node.Programmed, node.TableBarrier: // after the preceding table changes
 		w.table.Do(func(ipvs.Backend) { w.loop.Post(a) })
 	case node.RememberServices:
 		// With many services, a change of check results alone is saved once a second, because the
@@ -122,7 +125,12 @@ func (w *worker) followBFD(ctx context.Context, list []*config.BFD) {
 func (w *worker) Message(m supervisor.Message) {
 	switch {
 	case m.Kind == supervisor.KindOrders:
-		w.loop.Do(func() { w.loop.Step(w.serverOverrides()) })
+		w.loop.Do(func() {
+			w.readDrain()
+			w.loop.Step(w.serverOverrides())
+		})
+	case m.Kind == supervisor.KindCaught:
+		w.postRouting(announce.Synced{ID: m.ID})
 	case m.Kind == supervisor.KindMembers:
 		w.loop.Post(node.Members{Self: m.Member, Names: m.Members})
 	case m.Kind == supervisor.KindFlows && m.Flows != nil:

@@ -31,6 +31,7 @@ type Config struct {
 	BFD           bool
 	Alone         bool
 	IPVSNamespace string
+	Speaker       *supervisor.Conn
 }
 
 const ipvsStop = 3 * time.Second // for removing the services at shutdown
@@ -47,6 +48,7 @@ type worker struct {
 	sync       *syncpipe.Manager // nil without a cluster
 	vips       vips
 	path       dataPath
+	bgp        bgp
 	checkpoint node.RememberServices
 	unsaved    bool // checkpoint is newer than its file
 	reached    numbers.Board
@@ -93,6 +95,7 @@ func Run(ctx context.Context, cfg Config) error {
 			cfg.Log.Warn("cannot read which IPVS services the previous checker worker left in the kernel", "error", err)
 		}
 		w.machine.Step(clock.Instant(), left)
+		w.recoverRoutes()
 	}
 	w.machine.Step(clock.Instant(), w.serverOverrides())
 	return w.loop.Run(ctx)
@@ -127,6 +130,9 @@ func (w *worker) Start(bg context.Context, wg *sync.WaitGroup) (err error) {
 		w.bfd = bfd.New(func(b node.BFDSession) { w.loop.Post(b) }, nil, w.loop.ErrorSink())
 		wg.Go(func() { w.bfd.Run(bg) })
 	}
+	if w.cfg.Speaker != nil {
+		wg.Go(func() { w.listenToSpeaker(bg) })
+	}
 	if w.cfg.Alone && w.cfg.Conn == nil {
 		wg.Go(func() { w.serve(bg) })
 	}
@@ -142,24 +148,31 @@ func (w *worker) Configure(c *config.Config) {
 	w.notifiers.Configure(c, w.cfg.Generations != nil, global, c.Global.LVSNotifyFifo)
 	w.watchVIPs(c)
 	w.path.configure(c)
+	w.configureBGP(c)
 }
 
 // Status returns the worker's part of the status.
 func (w *worker) Status() (st supervisor.Status) {
 	st.Services, st.Counts = w.machine.Status(w.vips.here.has)
+	st.BGP = w.machine.Routing()
 	return st
 }
 
 // Conditions returns the machine's conditions.
 func (w *worker) Conditions(now time.Duration) []node.Condition {
-	return slices.Concat(w.machine.Conditions(now), w.vips.missing, w.path.tracker.Conditions(), w.path.findings)
+	return slices.Concat(w.machine.Conditions(now), w.vips.missing, w.path.tracker.Conditions(), w.path.findings,
+		w.bgp.sessions.Conditions(now))
 }
 
 // Stopping prepares for the machine's shutdown.
-func (w *worker) Stopping() { w.loop.Step(node.Shared{With: string(proc.FindBalancers())}) }
+func (w *worker) Stopping() {
+	w.withdrawRoutes()
+	w.loop.Step(node.Shared{With: string(proc.FindBalancers())})
+}
 
 // Stopped waits for queued work and releases the worker's resources.
 func (w *worker) Stopped() {
+	w.closeRoutes()
 	w.prober.batch.Close()
 	w.notifiers.Close()
 	if w.sync != nil {
@@ -190,4 +203,5 @@ func (w *worker) Housekeep() {
 	w.saveCheckpoint()
 	w.vips.findMissing()
 	w.watchDataPath()
+	w.housekeepBGP()
 }

@@ -2,11 +2,13 @@ package ipvstable
 
 import (
 	"errors"
+	"net/netip"
 	"time"
 
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node"
+	"quorate/node/announce"
 )
 
 // Reading is the traffic between two calls of [Queue.Measure].
@@ -26,6 +28,23 @@ func (q *Queue) Measure(done func(Reading, error)) {
 			done(q.meter.update(time.Now(), services), nil)
 		}
 		return nil
+	}})
+}
+
+// CountPackets queues an announce.CountPackets action. A failure only makes a drain wait for its time limit.
+func (q *Queue) CountPackets() {
+	q.put(job{run: func() node.Event {
+		services, err := readServices(q.b)
+		if err != nil {
+			return nil
+		}
+		counts := map[netip.Addr]uint64{}
+		for _, s := range services {
+			if s.Stats != nil {
+				counts[s.Addr] += s.Stats.PacketsIn
+			}
+		}
+		return node.RoutingEvent{Event: announce.Packets{Counts: counts}}
 	}})
 }
 

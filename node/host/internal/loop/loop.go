@@ -381,7 +381,7 @@ const defaultLateAfter = 100 * time.Millisecond
 // AdaptTimers tunes the loop to the advert intervals and BFD sessions of a configuration.
 func (l *Loop) AdaptTimers(c *config.Config) {
 	l.lateAfter = ShortestInterval(c, defaultLateAfter)
-	l.urgent = ShortestInterval(c, time.Second) < time.Second || len(c.BFDs) > 0
+	l.urgent = ShortestInterval(c, time.Second) < time.Second || len(c.BFDs) > 0 || c.Cluster.BGP != nil
 }
 
 // ShortestInterval returns the shortest advert interval of a configuration, capped at most.

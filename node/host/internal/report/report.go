@@ -141,7 +141,8 @@ func (r *Reporter) Track(now []node.Condition) {
 		}
 	}
 	for _, c := range r.known {
-		if !has(now, c) && c.Kind != node.EventBFDDown && c.Kind != node.EventVRRPDouble { // the machine reports these
+		if !has(now, c) && c.Kind != node.EventBFDDown && c.Kind != node.EventVRRPDouble &&
+			c.Kind != node.EventBGPDown { // the machine reports these
 			r.Event(node.Entry{Event: c.Kind, Instance: c.Subject, To: "over",
 				Detail: fmt.Sprintf("resolved after %v: %s",
 					(clock.Instant() - c.SinceAt).Round(time.Second),

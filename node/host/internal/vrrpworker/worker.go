@@ -218,6 +218,7 @@ func (w *worker) Configure(c *config.Config) {
 		w.notifiers.Scripts.Spawn.Tid)
 	w.loop.ServeSNMP(&w.snmp, &c.Global, c.Global.SNMP.VRRP.V, w.mib, keepalived.MIBGlobal, keepalived.MIBVRRP)
 	w.notifiers.Configure(c, w.cfg.Generations != nil, c.Global.NotifyFifo, c.Global.VRRPNotifyFifo)
+	w.bfd.ConfigureBGP(c.Cluster.BGP)
 	w.poller.Configure(c)
 	w.loop.AdaptTimers(c)
 	w.vips.Store(frame.VirtualAddresses(c))
@@ -314,7 +315,7 @@ func schedulingFor(c *config.Config, clustered bool) config.Scheduling {
 			d := c.Timing(i).DeadInterval
 			return d > 0 && d < fastDeadInterval
 		}) ||
-		slices.ContainsFunc(c.BFDs, func(b *config.BFD) bool {
+		slices.ContainsFunc(append(bfd.ForBGP(c.Cluster.BGP), c.BFDs...), func(b *config.BFD) bool {
 			return b.MinTX.V*time.Duration(b.Multiplier.V) < 3*fastAdverts
 		})) {
 		want.RTPriority.V = realTimePriority
