@@ -17,6 +17,7 @@ var debian = map[string]string{
 	"arp":           "net-tools",
 	"arping":        "iputils-arping",
 	"bgpd":          "frr",
+	"bird":          "bird2",
 	"bridge":        "iproute2",
 	"capinfos":      "wireshark-common",
 	"dig":           "bind9-dnsutils",
