@@ -193,6 +193,7 @@ func (s *Server) nodeStatus() api.NodeStatus {
 	// that no part is ahead of its source, such as a worker running a generation that is not yet
 	// saved.
 	s.workers.Describe(&st)
+	s.traffic.Describe(&st)
 	st.Generation = s.follower.Status()
 	s.store.Describe(&st)
 	if a := s.cfg.Standalone; a != nil { // it is its own majority, so monitoring sees no lost quorum

@@ -59,6 +59,8 @@ type MoveAnswer struct {
 	Unreached string `json:"unreached,omitempty"`
 	// SourceNAT lists the virtual servers whose connections the moves break.
 	SourceNAT []SourceNAT `json:"source_nat,omitempty"`
+	// Routes lists the active-active VIPs of a director that is drained or undrained.
+	Routes []directors.SharedVIP `json:"routes,omitempty"`
 }
 
 // Move sends an order about virtual addresses.

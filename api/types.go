@@ -33,6 +33,8 @@ type NodeStatus struct {
 	Orders []node.VIPOrder `json:"orders,omitempty"`
 	// BGP has the sessions and routes, if the configuration has a bgp block.
 	BGP *announce.Status `json:"bgp,omitempty"`
+	// VIPPackets is the rate of incoming packets for each VIP of BGP, in the latest traffic sample.
+	VIPPackets map[string]float64 `json:"vip_packets_per_second,omitempty"`
 	// Local lists the changes that apply to this director only, if there are any.
 	Local *Local `json:"local,omitempty"`
 	// Standalone is the configuration file of a director that belongs to no cluster.
@@ -293,4 +295,12 @@ func (w WorkerStatus) Crashes() bool { return w.Restarts >= manyStarts }
 // Electing says whether what a director says of its instances counts: its vrrp worker is alive.
 func (s *NodeStatus) Electing() bool {
 	return slices.ContainsFunc(s.Workers, func(w WorkerStatus) bool { return w.Worker == "vrrp" && w.Alive })
+}
+
+// Routing returns BGP, or nil if it is outdated because the checker worker is not alive. s may be nil.
+func (s *NodeStatus) Routing() *announce.Status {
+	if s == nil || !slices.ContainsFunc(s.Workers, func(w WorkerStatus) bool { return w.Worker == "checker" && w.Alive }) {
+		return nil
+	}
+	return s.BGP
 }

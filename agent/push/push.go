@@ -52,6 +52,7 @@ type push struct {
 	after   []health.Report                    // as seen last
 	coming  []directors.Move                   // that it causes later, as seen last
 	early   []api.PushEvent                    // to tell after the first one
+	bgp     map[string]bgpChange               // of the directors whose bgp block changes
 	tried   bool                               // the generation was on trial
 }
 
@@ -204,6 +205,9 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 		}
 		if ev.Err == nil {
 			ev.Settle, ev.Together, ev.Err = p.compare()
+			if len(p.bgp) > 0 {
+				ev.Soak = bgpSoak
+			}
 			if ev.Err == nil && ev.Together && p.req.Canary != "" {
 				ev.Err = api.Errorf(api.CodeConflict,
 					"%s cannot be the canary: the file changes the VRRP adverts, so running "+
@@ -329,9 +333,10 @@ func (p *push) look(ctx context.Context, n int64) rollout.Seen {
 // progress is how far a director is with generation n; 0: before there is one. With needStatus, the
 // workers must also have sent a status since they applied it.
 func progress(r health.Report, n int64, needStatus bool) rollout.Progress {
-	owns := 0
+	serves := directors.Serves(r.Status.Routing())
+	owns := serves
 	is := func(state rollout.State, detail string) rollout.Progress {
-		return rollout.Progress{Member: r.Member.Name, State: state, Detail: detail, Owns: owns}
+		return rollout.Progress{Member: r.Member.Name, State: state, Detail: detail, Owns: owns, Active: serves > 0}
 	}
 	switch {
 	case r.Status == nil:

@@ -90,7 +90,11 @@ func (p *push) compare() (settle time.Duration, apart bool, err error) {
 	was := p.Renderer.Configs(g.Main, g.Files, slices.Collect(maps.Keys(p.configs)))
 	// Programs that know version 3 understand those that have switched, and are understood.
 	bilingual := rules.Understood(p.st, 3, "") == nil
+	p.bgp = map[string]bgpChange{}
 	for name, is := range p.configs {
+		if c, changed := compareBGP(was[name], is); changed {
+			p.bgp[name] = c
+		}
 		s, a, deaf := node.CompareVRRP(was[name], is)
 		settle, apart = max(settle, s), apart || deaf || a && !bilingual
 		if p.req.Force || p.edit {
@@ -190,6 +194,7 @@ func (p *push) watch(reports []health.Report, n int64, ev *rollout.Seen) {
 			continue
 		}
 		h := healthOf(r)
+		h.BGP = p.routing(r, n)
 		if p.req.ForceVRID { // who uses it as well is known
 			h.Conditions = slices.DeleteFunc(slices.Clone(h.Conditions),
 				func(c node.Condition) bool { return c.Kind == node.EventVRRPConflict && !c.Critical })
@@ -205,6 +210,10 @@ func (p *push) watch(reports []health.Report, n int64, ev *rollout.Seen) {
 	p.coming = directors.Coming(p.was, now)
 	for _, m := range p.coming {
 		ev.Moving = append(ev.Moving, m.Instance+" moves to "+m.To)
+	}
+	ev.Unrouted = directors.Unrouted(p.was, now)
+	for text, cause := range ev.Unrouted {
+		ev.Unrouted[text] = api.OneLine(cause, 200)
 	}
 	var worse []string
 	worse, ev.Unowned = directors.Worse(p.was, now, p.gen.Number)
@@ -251,9 +260,12 @@ func (p *push) tell(a rollout.Action) {
 	case rollout.Watch:
 		e := api.PushEvent{Step: "watch", OK: true, Nodes: a.Members, Generation: p.gen.Number,
 			Detail: fmt.Sprintf("for %v", a.Most)}
-		if len(a.Moving) > 0 {
+		switch {
+		case a.Routes:
+			e.Detail = fmt.Sprintf("until the BGP sessions and routes are up, at most %v", a.Most)
+		case len(a.Moving) > 0:
 			e.Detail = fmt.Sprintf("until %s, at most %v", strings.Join(a.Moving, ", "), a.Most)
-		} else if a.Pending > 0 {
+		case a.Pending > 0:
 			e.Detail = fmt.Sprintf("until %s answered, at most %v",
 				api.Plural(a.Pending, "changed check")+
 					map[bool]string{true: " has", false: " have"}[a.Pending == 1], a.Most)

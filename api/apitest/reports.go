@@ -31,6 +31,8 @@ import (
 //	mute d1 10.0.0.100                               d1 has pinged that address of a stranger in vain
 //	met d1 10.0.0.99                                 no member answers d1, and that other host does
 //	etcd d1 error=…                                  an etcd has the store of d1, and is of no use to it
+//	session d1 10.0.0.254 up|down                    a BGP session; more: error=, todo=, flaps=, bfd=
+//	route d1 10.9.0.1 active med=100                 a route, withdrawn without med=; more: of=VI_1, pps=
 //	quorum no
 //
 // In values "_" stands for a blank. Nodes live at 10.0.0.N:8470; d1 is asked.
@@ -74,6 +76,8 @@ func Reports(input string) ([]health.Report, error) {
 		case "away":
 			reports[i].Err, reports[i].Next, reports[i].Reached = one("err"), one("next"), one("found")
 			reports[i].Echo = map[string]health.Echo{"yes": health.EchoAnswered, "no": health.EchoSilent}[one("ping")]
+		case "session", "route":
+			addBGP(reports[i].Status, words, one, num)
 		case "learner":
 			reports[i].Member.Learner = true
 		case "witness":

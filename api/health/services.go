@@ -11,6 +11,7 @@ import (
 
 	"quorate/api"
 	"quorate/node"
+	"quorate/node/directors"
 )
 
 // mergeServices shows each service as the director sees it that has its address. A service that
@@ -22,12 +23,7 @@ func (s *Status) mergeServices(reports []Report) {
 			owner[a] = v.Owner
 		}
 	}
-	view := "" // whose view of the services counts that every director serves
-	for _, r := range reports {
-		if r.Status != nil && r.Status.Counts.All > 0 && (view == "" || r.Member.Name == s.From) {
-			view = r.Member.Name
-		}
-	}
+	view := s.commonView(reports)
 	knows := map[string]int{} // how well the director knows it whose row is shown
 	index := map[string]int{}
 	for _, r := range reports {
@@ -64,6 +60,21 @@ func (s *Status) mergeServices(reports []Report) {
 		}
 	}
 	s.judgeServices(reports)
+}
+
+// commonView returns the director whose view counts for the services that all directors have. That is the
+// one that was asked, unless the routers send the traffic of more active-active VIPs to another.
+func (s *Status) commonView(reports []Report) (view string) {
+	most := -1
+	for _, r := range reports {
+		if r.Status == nil || r.Status.Counts.All == 0 {
+			continue
+		}
+		if n := directors.Serves(r.Status.Routing()); n > most || n == most && r.Member.Name == s.From {
+			view, most = r.Member.Name, n
+		}
+	}
+	return view
 }
 
 // judgeServices has a line for each service with troubles. Of many it has one for all that have the

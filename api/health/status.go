@@ -33,7 +33,7 @@ type Problem struct {
 	Todo    string  `json:"todo,omitempty"`
 	// the directors that say so of themselves; their names stand before what Text says
 	On []string `json:"on,omitempty"`
-	// Kind is the kind of the condition that those directors report.
+	// Kind is the kind of the condition that those directors report, or the event that matches a BGP problem.
 	Kind node.EventKind `json:"-"`
 }
 
@@ -62,6 +62,8 @@ type Status struct {
 	VIPs       []VIPLine       `json:"vips"`
 	Services   []ServiceStatus `json:"services"` // of many the worst
 	Counts     ServiceCounts   `json:"service_counts"`
+	Routes     []RouteLine     `json:"routes,omitempty"`
+	Neighbors  []NeighborLine  `json:"neighbors,omitempty"`
 
 	trial   *cluster.Trial // of Generation
 	split   string         // who belongs to the cluster as it was before a Recovery
@@ -185,6 +187,8 @@ func Merge(self string, reports []Report, now time.Time) *Status {
 	s.mergeUnreached(reports)
 	s.mergeConditions(reports) // before what follows from them
 	s.mergeVIPs(reports)
+	s.mergeNeighbors(reports)
+	s.mergeRoutes(reports)
 	s.mergeOrders(reports)
 	s.mergeHomeless(reports)
 	s.mergeServices(reports)

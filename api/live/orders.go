@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -147,10 +148,20 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 	if n := len(a.Moves) - shown; n > 0 {
 		out = append(out, fmt.Sprintf("and %d more", n))
 	}
+	for _, v := range a.Routes[:min(len(a.Routes), shown)] {
+		if o.Verb == "undrain" {
+			out = append(out, fmt.Sprintf("%v: %s announces its route again", v.VIP, o.Arg))
+		} else {
+			out = append(out, fmt.Sprintf("%v: %s → %s", v.VIP, o.Arg, cmp.Or(strings.Join(v.Others, ", "), "none")))
+		}
+	}
 	warnings := 0
 	for _, m := range a.Moves {
 		if m.LosesLocal && !slices.Contains(out, m.LocalWarning()) {
 			out = append(out, m.LocalWarning())
+		}
+		if m.LosesRoute {
+			out = append(out, m.RouteWarning())
 		}
 		if m.Lowered == "" {
 			continue

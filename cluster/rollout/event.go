@@ -39,6 +39,7 @@ type (
 		// Together: those who run it do not understand the adverts of those who do not.
 		Together bool
 		Settle   time.Duration // how long elections take to show what it does to them
+		Soak     time.Duration // how long each wave takes to show what it does to BGP
 	}
 	// Committed answers Commit. With an Err nobody knows whether it was executed.
 	Committed struct {
@@ -56,6 +57,8 @@ type (
 		Unowned   []string // virtual addresses that had an owner before the push; an election may give them one
 		Pending   int      // health checks that the generation has changed, and that wait for an answer
 		Moving    []string // virtual addresses that are about to move because of it, and to whom
+		// Unrouted are the BGP sessions and routes that were lost and may return, each with its cause or "".
+		Unrouted map[string]string
 	}
 )
 
@@ -99,6 +102,7 @@ type (
 		Members []string // who runs it; none: all
 		Pending int
 		Moving  []string
+		Routes  bool // BGP sessions or routes are awaited
 		Most    time.Duration
 	}
 	// GoingBack tells that the generation has failed. The next one has the files of the one before.
@@ -211,6 +215,7 @@ type Progress struct {
 	Unsaved bool // Refusing: not even its disk has the generation
 	Owns    int  // virtual addresses
 	Takes   bool // it gets one at once that another director has to give up first
+	Active  bool // routers send it traffic for an active-active VIP
 }
 
 // Outcome says how a push ended.

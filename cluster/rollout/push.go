@@ -287,7 +287,7 @@ func (p *Push) judged(ev Judged) {
 		p.finish(End{Outcome: Checked})
 	default:
 		p.Generation.Members = ev.Members
-		p.settle, p.together = ev.Settle, ev.Together
+		p.settle, p.soak, p.together = ev.Settle, ev.Soak, ev.Together
 		if !p.mayTry() {
 			p.commit()
 			return

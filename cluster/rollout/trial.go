@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"quorate/cluster"
@@ -26,6 +28,8 @@ const (
 	patience = 2 * time.Second // with what got worse: addresses move, statuses are of different moments
 	silence  = 5 * time.Second // with a director that has just got the generation
 
+	// reconnect is how long a BGP session that the push has reset may take to return.
+	reconnect = 15 * time.Second
 	// unheard is how long a trial goes on after its push was heard last, which says every renewEvery
 	// that it lives. Between the two is time for a slow look at all directors and a slow commit.
 	unheard    = 20 * time.Second
@@ -47,6 +51,7 @@ type trial struct {
 	blockedFrom time.Duration
 	together    bool
 	settle      time.Duration
+	soak        time.Duration
 	away        []string   // who has agreed, and could not get it when it was committed
 	waves       [][]string // who runs it, before all do
 	wave        int        // len(waves): all run it; beyond: it stays
@@ -94,7 +99,7 @@ func (p *Push) mustQueue() bool {
 
 // plan puts the directors into waves: the canary, those who own nothing, the owners, and last those
 // who take over an address from another owner. If every one owns something, the one with the least
-// begins.
+// begins. One active-active director precedes the others, so a mistake never costs all routes.
 func (p *Push) plan(directors []Progress) {
 	p.waves, p.away = nil, nil
 	var list []Progress
@@ -127,7 +132,11 @@ func (p *Push) plan(directors []Progress) {
 		}
 	}
 	add(func(d Progress) bool { return d.Member == p.Trial.Canary })
-	add(func(d Progress) bool { return !d.Takes && (d.Owns == 0 || len(wave) == 0) })
+	add(func(d Progress) bool { return !d.Takes && (d.Owns == 0 && !d.Active || len(wave) == 0) })
+	add(func(d Progress) bool {
+		return !d.Takes && d.Active &&
+			!slices.ContainsFunc(list, func(o Progress) bool { return o.Active && slices.Contains(wave, o.Member) })
+	})
 	add(func(d Progress) bool { return !d.Takes })
 }
 
@@ -225,6 +234,11 @@ func (p *Push) try(ev Seen, failed, late []Progress) {
 	for _, addr := range ev.Unowned {
 		note(addr+" has no owner", max(patience, p.settle))
 	}
+	for _, text := range slices.Sorted(maps.Keys(ev.Unrouted)) {
+		if stands(text, max(reconnect, p.settle)) {
+			p.worse = append(p.worse, strings.TrimSuffix(text+": "+ev.Unrouted[text], ": "))
+		}
+	}
 	p.bad = bad
 	switch {
 	case len(p.worse) > 0:
@@ -260,6 +274,7 @@ func (p *Push) watches(ev Seen, all bool) bool {
 			least = p.Trial.Least
 		}
 	}
+	least = max(least, p.soak)
 	ran := p.now - p.since
 	if len(p.bad) == 0 && ran >= least && (ev.Pending == 0 && len(ev.Moving) == 0 || ran >= p.Trial.Most) {
 		return false
@@ -281,7 +296,10 @@ func (p *Push) watches(ev Seen, all bool) bool {
 		if ev.Pending > 0 {
 			most = max(least, p.Trial.Most)
 		}
-		p.emit(Watch{Members: p.only(), Pending: ev.Pending, Most: most})
+		if len(ev.Unrouted) > 0 {
+			most = max(most, reconnect)
+		}
+		p.emit(Watch{Members: p.only(), Pending: ev.Pending, Routes: len(ev.Unrouted) > 0, Most: most})
 	}
 	return true
 }

@@ -90,6 +90,8 @@ type Ping struct {
 type ConnQuestion struct {
 	ipvs.ConnQuery
 	Served bool `json:"served,omitempty"` // leave out entries synced from other directors
+	// SkipActive leaves out the active-active VIPs, whose connections another director lists.
+	SkipActive bool `json:"skip_active,omitempty"`
 }
 
 // Conns is the reply to a [ConnQuestion].
@@ -100,9 +102,11 @@ type Conns struct {
 
 // Traffic is what IPVS has forwarded since the previous query for it.
 type Traffic struct {
-	Elapsed   time.Duration           `json:"elapsed"`    // 0 in a worker's first reply, which has no Services
-	Services  map[string]ipvs.Traffic `json:"services"`   // by virtual server, without the idle ones
-	TableSize int                     `json:"table_size"` // the number of IPVS services that were read
+	Elapsed  time.Duration           `json:"elapsed"`  // 0 in a worker's first reply, which has no Services
+	Services map[string]ipvs.Traffic `json:"services"` // by virtual server, without the idle ones
+	// VIPPackets counts the incoming packets of each service address. It is set only with a bgp block.
+	VIPPackets map[netip.Addr]uint64 `json:"vip_packets,omitempty"`
+	TableSize  int                   `json:"table_size"` // the number of IPVS services that were read
 }
 
 // Piece is one file of a debug bundle.

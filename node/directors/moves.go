@@ -9,6 +9,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/vrrp"
 )
 
@@ -18,6 +19,9 @@ type One struct {
 	Instances []node.InstanceStatus // none: it does not answer, or elects nobody
 	Unreached bool                  // it does not answer
 	Local     bool                  // it runs local changes that affect its clients
+	BGP       *announce.Status      // nil without a bgp block, or if it is not known
+	// DrainedLocally says that it was drained with --local.
+	DrainedLocally bool
 }
 
 // All are all of a cluster, with the orders that count now.
@@ -42,6 +46,8 @@ type Move struct {
 	Lowered string `json:"lowered,omitempty"`
 	// LosesLocal says that From runs local changes, which clients will no longer get.
 	LosesLocal bool `json:"loses_local,omitempty"`
+	// LosesRoute says that To cannot announce the VIPs, see [All.LosesRoute].
+	LosesRoute bool `json:"loses_route,omitempty"`
 }
 
 // LocalWarning describes LosesLocal.
@@ -96,6 +102,9 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 		}
 		moves = append(moves, m)
 	}
+	if err := d.checkRoutes(from, moves); err != nil && !force {
+		return nil, nil, err
+	}
 	return append(d.without(func(old node.VIPOrder) bool { return old.Node == o.Node }), o), moves, nil
 }
 
@@ -123,7 +132,7 @@ func (d All) Undrain(name string) ([]node.VIPOrder, []Move, error) {
 	if err != nil && len(rest) == len(d.Orders) { // after a restore, a drain can name a future member
 		return nil, nil, err
 	}
-	if len(rest) == len(d.Orders) && slices.ContainsFunc(to.Instances, drainedLocally) {
+	if len(rest) == len(d.Orders) && (to.DrainedLocally || slices.ContainsFunc(to.Instances, drainedLocally)) {
 		return nil, nil, refuse("on "+name+": clusterctl undrain --local "+shellescape.Quote(name),
 			"%s was drained with --local", name)
 	}
@@ -183,6 +192,9 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 			m.Back = from.Preempt && d.own(*from, owner.node) > x.Priority && !d.keeps(claim{o.Node, x})
 		}
 		moves = append(moves, m)
+	}
+	if err := d.checkSessions(moves, "choose another director with --to"); err != nil {
+		return nil, nil, err
 	}
 	return append(d.without(d.about(in)), o), moves, nil
 }
@@ -312,6 +324,9 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 		}
 	}
 	switch {
+	case instance == "" && d.activeActive(addr):
+		return "", owner, refuse("to take the traffic off one director: clusterctl drain NODE",
+			"%s is active-active: all directors serve it, so it has no owner to change", name)
 	case instance == "":
 		return "", owner, refuse(d.names(),
 			"there is no vrrp_instance or VIP %s", name)

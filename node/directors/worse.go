@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/vrrp"
 )
 
@@ -23,11 +24,16 @@ type Health struct {
 	Heard      []node.HeardRouter
 	Trackers   []node.TrackerStatus
 	Wrong      []string // with its workers
+	BGP        *announce.Status
 }
 
-// Pending is how many changed health checks and scripts have no result yet.
+// Pending is how many changed health checks and scripts have no result yet. A route that is still starting
+// counts too, because the director cannot take the traffic of the others before that.
 func (h Health) Pending() int {
 	n := h.Counts.Pending
+	if slices.ContainsFunc(routes(h.BGP), func(r announce.RouteStatus) bool { return r.State == announce.Starting }) {
+		n = max(n, 1)
+	}
 	for _, t := range h.Trackers {
 		if t.Kind == "script" && t.Health == vrrp.HealthUnknown.String() {
 			n++

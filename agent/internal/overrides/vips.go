@@ -85,7 +85,7 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 		if err := rules.Understood(st, 2, "an administrative override for VIPs"); err != nil {
 			return answer, err
 		}
-		answer = api.MoveAnswer{Moves: moves, Until: o.Until, Unreached: unreached(all, req)}
+		answer = api.MoveAnswer{Moves: moves, Until: o.Until, Unreached: unreached(all, req), Routes: sharedVIPs(all, req)}
 		if req.DryRun {
 			return answer, nil
 		}
@@ -114,9 +114,18 @@ func plan(d directors.All, req api.MoveRequest, o node.VIPOrder) (list []node.VI
 		list, moves, err = d.Drain(o, req.Force)
 	}
 	for k, m := range moves {
+		moves[k].LosesRoute = d.LosesRoute(m)
 		moves[k].LosesLocal = slices.ContainsFunc(d.List, func(x directors.One) bool { return x.Name == m.From && x.Local })
 	}
 	return list, moves, err
+}
+
+// sharedVIPs returns the active-active VIPs that a request affects.
+func sharedVIPs(d directors.All, req api.MoveRequest) []directors.SharedVIP {
+	if req.Instance != "" {
+		return nil
+	}
+	return d.Shared(req.Node)
 }
 
 // unreached returns the warning for a drain of a director that does not answer, or "".
@@ -138,7 +147,7 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 	e.Hint = "no VIP has moved: \"drain\" and \"failover\" need cluster quorum. "
 	var electing []string
 	for _, x := range d.List {
-		if x.Instances != nil {
+		if x.Instances != nil || directors.Serves(x.BGP) > 0 {
 			electing = append(electing, x.Name)
 		}
 	}
@@ -165,7 +174,8 @@ func (s *Service) directors(ctx context.Context) (d directors.All) {
 				d.Found[a] = r.Reached
 			}
 		}
-		x := directors.One{Name: r.Member.Name, Unreached: r.Status == nil, Local: servesLocal(r.Status)}
+		x := directors.One{Name: r.Member.Name, Unreached: r.Status == nil, Local: servesLocal(r.Status),
+			BGP: r.Status.Routing(), DrainedLocally: r.Status != nil && r.Status.Local != nil && r.Status.Local.Drain != nil}
 		if r.Status != nil && r.Status.Electing() {
 			x.Instances = r.Status.Instances
 		}
@@ -187,8 +197,8 @@ func (s *Service) Evacuate(ctx context.Context, st cluster.Store, name, by strin
 	defer cancel()
 	owns := func() bool {
 		return slices.ContainsFunc(s.directors(ctx).List, func(d directors.One) bool {
-			return d.Name == name && slices.ContainsFunc(d.Instances,
-				func(i node.InstanceStatus) bool { return i.State == "MASTER" })
+			return d.Name == name && (directors.Serves(d.BGP) > 0 || slices.ContainsFunc(d.Instances,
+				func(i node.InstanceStatus) bool { return i.State == "MASTER" }))
 		})
 	}
 	if !owns() {

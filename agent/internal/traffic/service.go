@@ -40,8 +40,9 @@ type Service struct {
 	history history
 
 	mu         sync.Mutex
-	ownError   string            // of the last measurement
-	peerErrors map[string]string // of the last round of copying, by member
+	latest     supervisor.Traffic // without Services
+	ownError   string             // of the last measurement
+	peerErrors map[string]string  // of the last round of copying, by member
 }
 
 // Run takes and copies samples until ctx ends.
@@ -67,10 +68,24 @@ func (s *Service) record(ctx context.Context) {
 			interval = largeStep
 		}
 		s.mu.Lock()
+		s.latest = supervisor.Traffic{Elapsed: t.Elapsed, VIPPackets: t.VIPPackets}
 		if s.ownError = ""; err != nil {
 			s.ownError = api.AsError(err).Message
 		}
 		s.mu.Unlock()
+	}
+}
+
+// Describe adds the packet rates of the announced VIPs to a status that has the workers' part.
+func (s *Service) Describe(st *api.NodeStatus) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if st.BGP == nil || s.latest.Elapsed <= 0 {
+		return
+	}
+	st.VIPPackets = map[string]float64{}
+	for _, r := range st.BGP.Routes {
+		st.VIPPackets[r.VIP.String()] = float64(s.latest.VIPPackets[r.VIP]) / s.latest.Elapsed.Seconds()
 	}
 }
 

@@ -60,7 +60,10 @@ reachable, and its other functions keep running.
 
 The drain lasts until undrain and survives restarts. A drained director takes a
 VIP only if no other director is available. In VRRP terms, it sends priority 0
-when it releases a VIP, and then uses priority 1.`,
+when it releases a VIP, and then uses priority 1.
+
+For an active-active VIP, the director demotes its BGP route, and withdraws it
+when the traffic has left. The command waits for the withdrawal.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node = strings.Join(args, "")
@@ -90,7 +93,7 @@ func Undrain(c *cli.Session) *cobra.Command {
 		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `End maintenance mode and restore the director's configured priorities. The
 director takes a VIP back if it has the highest priority and preemption is
-allowed.`,
+allowed. It announces its active-active VIPs again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node, m.req.Undo = strings.Join(args, ""), true
 			return move(cmd.Context(), c, &m, func(string) string { return m.req.Node + " is no longer drained" })
@@ -193,6 +196,10 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	if err != nil {
 		return err
 	}
+	routes, err := awaitRoutes(ctx, cl, m.req, answer.Routes)
+	if err != nil {
+		return err
+	}
 	took := time.Since(began)
 	awaitOverrides(ctx, cl, before.Orders)
 	return c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
@@ -200,7 +207,7 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 		if late != "" {
 			verb = "is due to move"
 		}
-		for _, line := range m.lines(answer.Moves, verb) {
+		for _, line := range append(m.lines(answer.Moves, verb), routes...) {
 			console.Say(w, "%s\n", console.Clean(line))
 		}
 		for _, l := range answer.Late {
@@ -226,7 +233,7 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case sourcenat.List(answer.SourceNAT).Certain():
 		console.Say(w, "the VIPs moved after %.1f s, but clients must reconnect to the virtual servers "+
 			"listed above\n", took.Seconds())
-	case len(answer.Moves) > 0:
+	case len(answer.Moves)+len(answer.Routes) > 0:
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
 		console.Say(w, "no VIP moves back: a director preempts only if it has the highest priority, "+
@@ -282,6 +289,9 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 		lines = append(lines, line)
 		if mv.LosesLocal && !m.req.Undo && !slices.Contains(lines, mv.LocalWarning()) {
 			lines = append(lines, mv.LocalWarning())
+		}
+		if mv.LosesRoute {
+			lines = append(lines, mv.RouteWarning())
 		}
 		if mv.Lowered != "" {
 			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,

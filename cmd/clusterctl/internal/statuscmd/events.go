@@ -149,7 +149,7 @@ func warnMissingJournals(c *cli.Session, es *api.Events) {
 
 // entryText describes an event in one line.
 func entryText(e node.Entry) string {
-	if e.From != "" {
+	if e.From != "" && e.Event.Subject() != "route" {
 		return e.From + " -> " + e.To + ", " + e.Reason + cli.Suffix(e.Detail)
 	}
 	return e.Detail

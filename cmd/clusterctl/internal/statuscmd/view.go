@@ -94,6 +94,8 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 	}
 	v.vips(w, s)
 	takeover.Show(w, takeover.FromStatus(s), v.relative)
+	v.routes(w, s)
+	showNeighbors(w, s)
 	v.services(w, s)
 	if s.Standalone == "" {
 		v.nodes(w, s)

@@ -26,8 +26,9 @@ func Wait(c *cli.Session) *cobra.Command {
 (default: 30s) expires first, print the unmet conditions and exit with 9. You
 can start waiting before clusterd is running.
 
-  vip=ADDR[=NODE]  the VIP has exactly one owner (NODE, if given)
-  healthy          status reports HEALTHY
+  vip=ADDR[=NODE]  the VIP has exactly one owner (NODE, if given); with BGP,
+                   routers have an active route for it (from NODE)
+  healthy          status reports HEALTHY, which includes BGP sessions
   generation=N     every director runs generation N or later
   quorum           a majority of the members sees a leader
   node=NAME        director NAME is ready`,
@@ -133,6 +134,11 @@ func parseCondition(text string) (condition, error) {
 // ownedBy is the condition that a VIP has exactly one owner, which must be node if that is set.
 func ownedBy(st *health.Status, addr, node string) string {
 	want, _ := health.VIPAddr(addr)
+	if l, ok := st.Route(want); ok {
+		if missing := announcedBy(l, node); missing != "" || l.Instance == "" {
+			return missing
+		}
+	}
 	for _, l := range st.VIPs {
 		if a, ok := health.VIPAddr(l.VIP); !ok || a != want {
 			continue
