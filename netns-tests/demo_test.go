@@ -100,7 +100,7 @@ func TestDemoInterrupted(t *testing.T) {
 			occupy(t, map[string]demand{"uml": foreignGuest, "vip": inNamespaces}[level], 5*time.Second)
 			// Every process of the demo has one of these directories in its command line.
 			tmp, bin := t.TempDir(), t.TempDir()
-			for _, name := range []string{"clusterd", "clusterctl", "clusterlab"} {
+			for _, name := range []string{"clusterd", "clusterctl", "clusterlab", "clusterbgp"} {
 				if err := os.WriteFile(filepath.Join(bin, name), readFile(t, program(t, name)),
 					0o755); err != nil {
 					t.Fatal(err)

@@ -104,7 +104,7 @@ func buildPrograms(dir string) (env []string, err error) {
 		env = append(env, buildFirstRelease(dir)...)
 	})
 	build := exec.Command("go", "build", "-ldflags=-w", "-o", dir+"/", "quorate/cmd/clusterd",
-		"quorate/cmd/clusterctl", "quorate/cmd/clusterlab")
+		"quorate/cmd/clusterctl", "quorate/cmd/clusterlab", "quorate/cmd/clusterbgp")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, err := build.CombinedOutput()
 	releases.Wait()
