@@ -347,6 +347,7 @@ func drops(to map[string]uint64, d flows.Drops, full uint64) {
 		{d.Closed, "overload: closed connections dropped"},
 		{d.Elsewhere, "the connections' VIP is not on this host"},
 		{d.Stale, "another director has taken over the connections' VIP"},
+		{d.Superseded, "another director has newer information"},
 		{d.Garbled, "they cannot be read"},
 		{full, "the connection table is full"},
 	} {

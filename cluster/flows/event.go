@@ -29,6 +29,8 @@ type Parted struct{}
 type Host struct {
 	Moving, Here []netip.Addr
 	Fresh, Kept  bool
+	// Active lists the active-active VIPs, whose connections every director reports.
+	Active []netip.Addr `json:",omitempty"`
 }
 
 // Programmed says that the kernel has the services and real servers of the configuration, anew for

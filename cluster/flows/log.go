@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"quorate/cluster"
@@ -18,6 +19,7 @@ const (
 	kindBatch        // from, then parts until the end
 	kindClaim        // from, then address and epoch of each, until the end
 	kindRelease      // as a claim
+	kindMerge        // as a batch, but the part without an address ends with part.seen
 )
 
 const (
@@ -50,7 +52,8 @@ type part struct {
 	vip        netip.Addr
 	epoch, seq uint64
 	count      int
-	entries    []byte // as in a message
+	entries    []byte  // as in a message
+	seen       []int64 // update.seen of each entry; nil if none belongs to an active-active VIP
 }
 
 // claim takes addresses, or releases them, if the epoch is still the one that the sender knows.
@@ -84,7 +87,7 @@ func (c claim) encode() []byte {
 func (t *batch) encode() []byte {
 	size := entryHead + 2 + len(t.from)
 	for _, p := range t.parts {
-		size += 2 + 16 + 8 + 8 + 4 + 4 + len(p.entries)
+		size += 2 + 16 + 8 + 8 + 4 + 4 + len(p.entries) + 8*len(p.seen)
 	}
 	b := appendText(append(make([]byte, 0, size), header(kindBatch)...), []byte(t.from))
 	for _, p := range t.parts {
@@ -94,6 +97,10 @@ func (t *batch) encode() []byte {
 		b = binary.BigEndian.AppendUint32(b, uint32(p.count))
 		b = binary.BigEndian.AppendUint32(b, uint32(len(p.entries)))
 		b = append(b, p.entries...)
+		if p.seen != nil {
+			b[0] = kindMerge
+			b = appendRevs(b, p.seen...)
+		}
 	}
 	return b
 }
@@ -145,15 +152,10 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 				time.Duration(d))
 		}
 		c = d
-	case kindBatch:
+	case kindBatch, kindMerge:
 		b := &batch{from: string(r.text())}
 		for len(r.b) > 0 && r.err == nil {
-			p := part{vip: r.addr(), epoch: r.number(), seq: r.number(), count: r.count()}
-			p.entries = r.take(r.count())
-			if r.err == nil {
-				r.err = p.check()
-			}
-			b.parts = append(b.parts, p)
+			b.parts = append(b.parts, r.part(kind))
 		}
 		c = b
 	case kindClaim, kindRelease:
@@ -173,6 +175,46 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 		r.err = errors.New("unexpected trailing bytes")
 	}
 	return c, r.err
+}
+
+func (r *reader) part(kind byte) part {
+	p := part{vip: r.addr(), epoch: r.number(), seq: r.number(), count: r.count()}
+	p.entries = r.take(r.count())
+	if r.err == nil {
+		r.err = p.check()
+	}
+	if r.err == nil && kind == kindMerge && !p.vip.IsValid() {
+		p.seen = make([]int64, p.count) // check has found that many entries
+		for k := range p.seen {
+			p.seen[k] = r.rev()
+		}
+	}
+	return p
+}
+
+// add appends a report, after the closes that it has displaced from the queue.
+func (p *part) add(i *item) {
+	if i.past == nil {
+		p.addUpdate(update{i.entry, notActive})
+		return
+	}
+	if p.seen == nil {
+		p.seen = slices.Repeat([]int64{notActive}, p.count)
+	}
+	for _, u := range i.past.closes {
+		if !i.entry.Closes() || u.entry.Server() != i.entry.Server() {
+			p.addUpdate(u)
+		}
+	}
+	p.addUpdate(update{i.entry, i.past.seen})
+}
+
+func (p *part) addUpdate(u update) {
+	p.entries = connsync.AppendEntry(p.entries, u.entry)
+	p.count++
+	if p.seen != nil {
+		p.seen = append(p.seen, u.seen)
+	}
 }
 
 func (p *part) check() error {

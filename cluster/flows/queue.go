@@ -32,9 +32,49 @@ func (t *tally) total() (n int) {
 type item struct {
 	key   string
 	entry connsync.Entry
+	past  *past // nil unless the VIP is active-active
 	class class
 	tried bool // it may have got into the log
 	gone  bool // from the queue, or it is in another place of the order
+}
+
+// past is what preceded a report about an active-active VIP.
+type past struct {
+	seen int64 // see update
+	// closes are unsent closes of earlier connections from the same port, one per real server. Without
+	// them, the table could not tell port reuse from a misplaced packet.
+	closes []update
+}
+
+const maxCloses = 3
+
+// follow takes over the closes of an older report that will not be sent.
+func (p *past) follow(older *item) {
+	if p == nil || older == nil || older.past == nil {
+		return
+	}
+	all := slices.Clone(older.past.closes)
+	if older.entry.Closes() {
+		all = append(all, update{slices.Clone(older.entry), older.past.seen})
+	}
+	all, p.closes = append(all, p.closes...), nil
+	for _, u := range all {
+		same := func(o update) bool { return o.entry.Server() == u.entry.Server() }
+		if len(p.closes) < maxCloses && !slices.ContainsFunc(p.closes, same) {
+			p.closes = append(p.closes, u)
+		}
+	}
+}
+
+// forget discards the revisions.
+func (p *past) forget() {
+	if p == nil {
+		return
+	}
+	p.seen = seenUnknown
+	for k := range p.closes {
+		p.closes[k].seen = seenUnknown
+	}
 }
 
 // class is how much it matters that something is said.
@@ -70,12 +110,12 @@ func (q *queue) setMine(mine bool) {
 }
 
 // put takes what was heard last. Something more important that has not been said yet stays so.
-func (q *queue) put(key []byte, e connsync.Entry, c class) {
+func (q *queue) put(key []byte, e connsync.Entry, c class) *item {
 	tried := false
 	if old := q.items[string(key)]; old != nil {
 		tried = old.tried
 		if old.entry = append(old.entry[:0], e...); old.class <= c {
-			return
+			return old
 		}
 		q.drop(old)
 	}
@@ -89,6 +129,7 @@ func (q *queue) put(key []byte, e connsync.Entry, c class) {
 	}
 	q.order[c] = append(q.order[c], i)
 	q.count(c, 1)
+	return i
 }
 
 // drop takes one out.
@@ -101,8 +142,10 @@ func (q *queue) drop(i *item) {
 // again puts back what could not be said, unless there is something newer.
 func (q *queue) again(list []*item) {
 	for _, i := range list {
-		if q.items[i.key] == nil {
-			q.put([]byte(i.key), i.entry, i.class)
+		if newer := q.items[i.key]; newer != nil {
+			newer.past.follow(i)
+		} else {
+			q.put([]byte(i.key), i.entry, i.class).past = i.past
 		}
 		q.items[i.key].tried = true
 	}

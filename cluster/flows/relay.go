@@ -39,6 +39,8 @@ type Drops struct {
 	Elsewhere uint64 `json:"elsewhere"` // of an address that this host does not have
 	Stale     uint64 `json:"stale"`     // of an address that somebody else has claimed
 	Garbled   uint64 `json:"garbled"`
+	// Superseded counts reports about active-active VIPs that lost to newer information.
+	Superseded uint64 `json:"superseded,omitempty"`
 }
 
 // Relay is one director's part, see the package's documentation. It has one caller.
@@ -54,6 +56,7 @@ type Relay struct {
 	unsettled []*address // those that are to be claimed or released
 	arrived   time.Duration
 	early     []earlyReport // oldest first
+	active    active
 	all       tally
 	drops     Drops
 
@@ -90,7 +93,7 @@ type address struct {
 type asked struct {
 	id    uint64
 	parts []saying
-	keys  map[string]bool // of all connections in it
+	keys  map[string]*item // of all connections in it
 }
 
 // saying is what a batch says of an address.
@@ -101,7 +104,7 @@ type saying struct {
 
 // NewRelay returns that of a director.
 func NewRelay(self string) *Relay {
-	r := &Relay{self: self, t: NewTable(0)}
+	r := &Relay{self: self, t: NewTable(0), active: active{self: writerOf(self)}}
 	r.origin = r.t.origin
 	r.sink.behind = true
 	r.rest = &address{here: true, queue: queue{all: &r.all, mine: true}}
@@ -150,6 +153,10 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		r.sink.restart(t, had)
 	}
 	r.t, r.origin = t, t.origin
+	if replaced {
+		r.forgetProgress()
+	}
+	r.active.observe(now, &r.sink)
 	r.expireEarly()
 	switch ev := ev.(type) {
 	case Joined:
@@ -167,6 +174,7 @@ func (r *Relay) Step(now time.Duration, t *Table, ev Event) {
 		r.joined, r.sink.behind = false, true
 	case Host:
 		r.sink.host(t, ev)
+		r.active.setVIPs(ev.Active)
 		r.settle(ev)
 		r.adoptEarly()
 	case Programmed:
@@ -298,7 +306,7 @@ func (r *Relay) outlasts(i *item) bool {
 // news says whether a word that was heard before there was a table tells it something.
 func (r *Relay) news(i *item) bool {
 	known, same := r.t.Known(i.entry)
-	return !same && (known || !i.entry.Over())
+	return !same && (known || !i.entry.Over() || i.past != nil)
 }
 
 // heard sorts what the kernel says.
@@ -316,6 +324,10 @@ func (r *Relay) heard(h Heard) {
 
 // report queues one connection for the other directors, unless they do not need it.
 func (r *Relay) report(e connsync.Entry, age time.Duration) {
+	if r.active.has(e) {
+		r.reportActive(e, r.now-age)
+		return
+	}
 	a := r.find(virtual(e))
 	if a == nil {
 		a = r.rest
@@ -330,7 +342,7 @@ func (r *Relay) report(e connsync.Entry, age time.Duration) {
 	var space keySpace
 	key := appendKey(space[:0], e)
 	r.listen(key)
-	waits, asked := a.items[string(key)], r.asked != nil && r.asked.keys[string(key)]
+	waits, asked := a.items[string(key)], r.asked != nil && r.asked.keys[string(key)] != nil
 	// nobody else has heard of it
 	unheard := !known && !asked && r.sink.began && (waits == nil || !waits.tried)
 	c := fresh

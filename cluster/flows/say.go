@@ -27,6 +27,7 @@ func (r *Relay) Ready() []Action {
 		r.actions = append(r.actions, Behind{})
 	}
 	more := r.inject()
+	r.active.observe(r.now, &r.sink)
 	r.setDeadline(more)
 	acts := r.actions
 	r.actions = nil
@@ -41,10 +42,10 @@ func (r *Relay) ask(e encoder, parts []saying) {
 	for _, p := range parts {
 		conns += len(p.items)
 	}
-	r.asked = &asked{id: r.asks, parts: parts, keys: make(map[string]bool, conns)}
+	r.asked = &asked{id: r.asks, parts: parts, keys: make(map[string]*item, conns)}
 	for _, p := range parts {
 		for _, i := range p.items {
-			r.asked.keys[i.key] = true
+			r.asked.keys[i.key] = i
 		}
 	}
 	r.actions = append(r.actions, Propose{ID: r.asks, data: e.encode()})
@@ -136,12 +137,13 @@ func (r *Relay) tell() {
 		for a.len() > 0 && conns < backlogConns && bytes < maxBatch {
 			i := a.next()
 			s.items = append(s.items, i)
-			p.entries = connsync.AppendEntry(p.entries, i.entry)
+			before := len(p.entries)
+			p.add(i)
 			conns++
-			bytes += len(i.entry)
+			bytes += len(p.entries) - before
 		}
 		a.seq = max(a.seq, r.t.said(r.self, a.table.Addr)) + 1
-		p.seq, p.count = a.seq, len(s.items)
+		p.seq = a.seq
 		b.parts, parts = append(b.parts, p), append(parts, s)
 		if conns == backlogConns || bytes >= maxBatch {
 			r.turn = (r.turn + k) % len(from)
@@ -170,6 +172,7 @@ func (r *Relay) answered(ev Answered) {
 		}
 	}
 	out, _ := ev.Result.(Outcome)
+	r.drops.Superseded += uint64(out.Superseded)
 	for _, p := range parts {
 		switch {
 		case ev.Err == nil && !slices.Contains(out.Stale, p.about.table.Addr):

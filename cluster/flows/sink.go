@@ -204,19 +204,13 @@ func (r *Relay) inject() (more bool) {
 		s.walk, s.next = s.next, nil
 	}
 	for look := maxLooked; s.pending+injectSize <= window && (s.walk != nil || s.done < r.t.rev ||
-		s.reroutes.due(r.now)); {
+		s.reroutes.due(r.now) || len(r.active.repairs) > 0); {
 		if look <= 0 {
 			return true
 		}
 		var i Inject
 		walks := s.walk != nil
-		if s.done < r.t.rev { // first, so that nothing older follows what the walk finds
-			r.changed(&i, &look)
-		} else if s.reroutes.due(r.now) {
-			r.reroute(&i)
-		} else {
-			r.walkOn(&i, &look)
-		}
+		r.fill(&i, &look)
 		if i.Count > 0 {
 			s.seq++
 			i.Seq = s.seq
@@ -247,6 +241,20 @@ func (r *Relay) inject() (more bool) {
 	return false
 }
 
+// fill fills an injection from the most urgent source.
+func (r *Relay) fill(i *Inject, look *int) {
+	switch s := &r.sink; {
+	case len(r.active.repairs) > 0:
+		r.giveRepairs(i)
+	case s.done < r.t.rev: // before the walk, so that nothing older follows what the walk finds
+		r.changed(i, look)
+	case s.reroutes.due(r.now):
+		r.reroute(i)
+	default:
+		r.walkOn(i, look)
+	}
+}
+
 // add adds a connection, unless the workers could not pass on so much.
 func (i *Inject) add(e connsync.Entry) bool {
 	if len(i.Entries)+len(e)+3 > injectSize {
@@ -266,6 +274,10 @@ func (r *Relay) walkOn(i *Inject, look *int) {
 		r.t.Walk(&w.place, most, func(e connsync.Entry) {
 			vip := virtual(e)
 			if w.only != nil && !w.only[vip] {
+				return
+			}
+			if r.active.has(e) {
+				r.giveWalked(i, e, w)
 				return
 			}
 			if a := r.find(vip); a == nil || !a.here && a.released || w.first && r.missing(a, e) || a.lacks &&
@@ -305,12 +317,21 @@ func (r *Relay) changed(i *Inject, look *int) {
 			continue
 		}
 		*look--
-		if r.needs(c, e) && !r.give(i, e, c.Rerouted(s.read)) {
+		if !r.pass(i, c, e) {
 			s.entries = before
 			return
 		}
 		s.read++
 	}
+}
+
+// pass injects the current entry of a change if the kernel needs it. It returns false if i is full.
+func (r *Relay) pass(i *Inject, c *Change, e connsync.Entry) bool {
+	rerouted := c.Rerouted(r.sink.read)
+	if r.active.has(e) {
+		return r.giveChange(i, e, rerouted)
+	}
+	return !r.needs(c, e) || r.give(i, e, rerouted && e.IsTemplate())
 }
 
 // nextChanges takes the changes of the next revision that has any.
@@ -375,7 +396,7 @@ func (r *Relay) knows(a *address, e connsync.Entry) bool {
 	if at, told := r.sink.own[string(key)]; told && at >= a.since {
 		return true
 	}
-	return a.items[string(key)] != nil || r.asked != nil && r.asked.keys[string(key)]
+	return a.items[string(key)] != nil || r.asked != nil && r.asked.keys[string(key)] != nil
 }
 
 // listening says that it matters what this kernel knows by itself: it lacks connections of the

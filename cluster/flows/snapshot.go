@@ -39,8 +39,9 @@ func (t *Table) Freeze() (snapshot func() []byte) {
 	rows := [][][]byte{t.rows[0].freeze(), t.rows[1].freeze()}
 	counts := []int{t.rows[0].n, t.rows[1].n}
 	optioned := slices.Clone(t.optioned.list)
+	appendHistory, size := t.freezeHistory(), t.Bytes()
 	return func() []byte {
-		b := slices.Grow(head, counts[0]*connsync.Size4+counts[1]*connsync.Size6+3*16)
+		b := slices.Grow(head, size+3*16)
 		for k, chunks := range rows {
 			b = appendConns(b, counts[k], func(b []byte) []byte {
 				for _, c := range chunks {
@@ -49,7 +50,8 @@ func (t *Table) Freeze() (snapshot func() []byte) {
 				return b
 			})
 		}
-		return appendConns(b, len(optioned), func(b []byte) []byte { return appendEntries(b, optioned) })
+		b = appendConns(b, len(optioned), func(b []byte) []byte { return appendEntries(b, optioned) })
+		return appendHistory(b)
 	}
 }
 
@@ -130,6 +132,9 @@ func restored(b []byte, seed uint64) (*Table, error) {
 		if err := t.restore(s, r.conns()); err != nil {
 			return nil, err
 		}
+	}
+	if r.err == nil && len(r.b) > 0 {
+		t.restoreHistory(&r)
 	}
 	if r.err == nil && len(r.b) > 0 {
 		r.err = errors.New("unexpected trailing bytes")

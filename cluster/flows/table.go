@@ -1,7 +1,6 @@
 package flows
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -54,6 +53,7 @@ type Table struct {
 	rev      int64
 	full     uint64 // connections that were left out, or gave way to others
 	most     int    // of each address family: MaxConns, but in tests
+	history  history
 
 	// The rest is of this director alone.
 	origin      *byte // another one after each Restore
@@ -102,7 +102,9 @@ func (t *Table) storeOf(e connsync.Entry) store {
 func (t *Table) Len() int { return t.rows[0].n + t.rows[1].n + t.optioned.len() }
 
 // Bytes is what all connections take in a snapshot.
-func (t *Table) Bytes() int { return t.rows[0].n*t.rows[0].size + t.rows[1].n*t.rows[1].size }
+func (t *Table) Bytes() int {
+	return t.rows[0].n*t.rows[0].size + t.rows[1].n*t.rows[1].size + t.historyBytes()
+}
 
 // Rev implements cluster.StateMachine.
 func (t *Table) Rev() int64 { return t.rev }
@@ -208,6 +210,9 @@ func (t *Table) put(v *VIP, e connsync.Entry, hash uint64) (fresh, rerouted bool
 		copy(s.change(place), e)
 	}
 	s.change(place).SetTimeout(deadline)
+	if t.history.used() > 0 {
+		t.stampsOf(s).set(place, stamp{})
+	}
 	return fresh, rerouted
 }
 
@@ -232,12 +237,7 @@ func (t *Table) putAll(v *VIP, c *Change) {
 		for k, n := range next {
 			k += from
 			fresh, rerouted := t.put(v, n.e, n.hash)
-			if fresh {
-				c.fresh[k/64] |= 1 << (k % 64)
-			}
-			if rerouted {
-				c.rerouted = append(c.rerouted, k)
-			}
+			c.note(k, fresh, rerouted)
 		}
 	}
 }
@@ -274,6 +274,9 @@ func (t *Table) remove(s store, place int) {
 	v.Conns--
 	v.Digest -= digest(row)
 	s.remove(place)
+	if t.history.used() > 0 {
+		t.stampsOf(s).remove(place, s.len())
+	}
 }
 
 // sweep removes what has timed out.
@@ -283,10 +286,11 @@ func (t *Table) sweep() {
 	for _, s := range t.stores() {
 		for place := s.len() - 1; place >= 0; place-- { // the one that takes its place was looked at
 			if s.at(place).Timeout() <= now {
-				t.remove(s, place)
+				t.expire(s, place, now)
 			}
 		}
 	}
+	t.history.swept(t.rev, t.now)
 	m := Mark{Rev: t.rev, Digests: map[string]uint64{}}
 	for _, v := range t.vips {
 		name := ""
@@ -322,6 +326,8 @@ func (t *Table) Apply(e cluster.Entry) (any, error) {
 // Outcome is what became of a batch.
 type Outcome struct {
 	Stale []netip.Addr // addresses that somebody else owns, or that the sender has released
+	// Superseded counts the updates for active-active VIPs that lost to newer information.
+	Superseded int
 }
 
 func (t *Table) take(b *batch) (out Outcome) {
@@ -330,6 +336,10 @@ func (t *Table) take(b *batch) (out Outcome) {
 		at, found := t.vip(p.vip)
 		if !found || !t.counts(t.vips[at], b.from, p) {
 			out.Stale = append(out.Stale, p.vip)
+			continue
+		}
+		if p.seen != nil {
+			out.Superseded += t.merge(b.from, p)
 			continue
 		}
 		if at == 0 {
@@ -444,47 +454,9 @@ func (t *Table) recount() {
 	}
 }
 
-// Check implements cluster.StateMachine.
-func (t *Table) Check(e cluster.Entry) error {
-	c, err := t.read(e)
-	if err != nil || e.By == nil {
-		return err
-	}
-	return t.judge(c, e.By.Name)
-}
-
-// judge refuses what a member says in the name of another one.
-func (t *Table) judge(c any, by string) error {
-	from := by
-	switch c := c.(type) {
-	case *batch:
-		from = c.from
-		for _, p := range c.parts {
-			if v := t.VIP(p.vip); p.vip.IsValid() && v.Epoch == p.epoch && v.Owner != by {
-				return fmt.Errorf("%s reported connections for VIP %v, but the owner is %s",
-					by, p.vip, v.Owner)
-			}
-		}
-	case claim:
-		from = c.from
-	case elapsed:
-		return fmt.Errorf("%s tried to expire synced connections, which only the leader may do", by)
-	}
-	if from != by {
-		return fmt.Errorf("%s may not send updates on behalf of %s", by, from)
-	}
-	return nil
-}
-
-// CheckMember implements cluster.StateMachine. Who may belong to the group is decided by the store.
-func (t *Table) CheckMember(cluster.Entry, cluster.Member, bool) error { return nil }
-
-// Judges implements cluster.StateMachine.
-func (t *Table) Judges() bool { return true }
-
 // Elapsed implements cluster.StateMachine. While there are no connections time does not matter.
 func (t *Table) Elapsed(d time.Duration) []byte {
-	if t.Len() == 0 {
+	if t.Len() == 0 && t.history.empty() {
 		return nil
 	}
 	return elapsed(min(d, maxElapsed)).encode()

@@ -78,11 +78,21 @@ type Change struct {
 	rerouted []int
 }
 
+func (c *Change) note(k int, fresh, rerouted bool) {
+	if fresh {
+		c.fresh[k/64] |= 1 << (k % 64)
+	}
+	if rerouted {
+		c.rerouted = append(c.rerouted, k)
+	}
+}
+
 // New reports whether connection k was not in the table before, has been opened or closed since, or
 // replaces another connection with the same addresses and ports.
 func (c *Change) New(k int) bool { return c.fresh[k/64]&(1<<(k%64)) != 0 }
 
-// Rerouted says whether connection k is a template that had another real server before.
+// Rerouted says whether connection k is a template that had another real server before. For an
+// active-active VIP it may also be a UDP flow.
 func (c *Change) Rerouted(k int) bool {
 	_, rerouted := slices.BinarySearch(c.rerouted, k)
 	return rerouted

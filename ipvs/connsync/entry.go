@@ -176,6 +176,14 @@ func (e Entry) setFlags(f Flags) { binary.BigEndian.PutUint32(e[4:], uint32(f)) 
 // for direct routing.
 func (e Entry) SetForward(how Flags) { e.setFlags(e.Flags()&^ForwardMask | how) }
 
+// Activated returns a copy without the Inactive flag. Only such an entry replaces a kernel's entry for
+// another real server.
+func (e Entry) Activated() Entry {
+	c := append(Entry(nil), e...)
+	c.setFlags(e.Flags() &^ Inactive)
+	return c
+}
+
 // State is the kernel's number for it (net/netfilter/ipvs/ip_vs_proto_tcp.c and others).
 func (e Entry) State() uint16 { return binary.BigEndian.Uint16(e[8:]) }
 

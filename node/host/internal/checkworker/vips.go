@@ -18,6 +18,7 @@ func (f addrSet) has(a netip.Addr) bool { return f[a] }
 // depend on it.
 type vips struct {
 	all       []netip.Addr     // the VIPs of all vrrp_instances
+	active    []netip.Addr     // the active-active VIPs
 	unmanaged []netip.Addr     // service addresses that belong to no vrrp_instance
 	here      addrSet          // those of both lists that this host has; nil until known
 	watched   bool             // here will become known
@@ -46,6 +47,7 @@ func (v *vips) findMissing() {
 func (w *worker) watchVIPs(c *config.Config) {
 	ctx, v := w.vipWatch.Restart(w.loop), &w.vips
 	v.all, v.unmanaged, v.here = node.Floating(c), node.Homeless(c), nil
+	v.active = c.Cluster.ActiveVIPs()
 	w.vipsChanged()
 	list := slices.Concat(v.all, v.unmanaged)
 	v.watched = (w.cfg.Conn != nil || w.cfg.Alone) && len(c.VirtualServers)+len(c.Cluster.Probes) > 0 && len(list) > 0
@@ -65,6 +67,6 @@ func (w *worker) vipsChanged() {
 	v := &w.vips
 	v.findMissing()
 	if w.sync != nil && (v.here != nil || len(v.all) == 0) {
-		w.sync.SetVIPs(v.all, v.here)
+		w.sync.SetVIPs(v.all, v.active, v.here)
 	}
 }

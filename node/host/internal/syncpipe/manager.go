@@ -193,6 +193,7 @@ func (f *Manager) start() {
 	}
 	f.pipe, f.off, f.owed = newPipe(f.cfg.Conn, c), "", false
 	f.pipe.known.Store(f.want.Known)
+	f.pipe.setActive(f.host.Active)
 	f.pipe.restart(f.greeting(true))
 	f.pipe.run(f.bg, !f.kept, func(p *pipe, err error) { f.cfg.Do(func() { f.broke(p, err) }) })
 	f.cfg.Log.Info("connection sync is on")
@@ -248,18 +249,20 @@ func (f *Manager) Housekeep() {
 	f.daemons.Housekeep()
 }
 
-// SetVIPs takes the VIPs of all instances, and the set that this host has.
-func (f *Manager) SetVIPs(moving []netip.Addr, here map[netip.Addr]bool) {
-	h := flows.Host{Moving: moving}
+// SetVIPs takes the VIPs of all instances, the active-active VIPs, and the set that this host has.
+func (f *Manager) SetVIPs(moving, active []netip.Addr, here map[netip.Addr]bool) {
+	h := flows.Host{Moving: moving, Active: active}
 	for _, a := range moving {
 		if here[a] && !slices.Contains(h.Here, a) {
 			h.Here = append(h.Here, a)
 		}
 	}
-	if f.host != nil && slices.Equal(f.host.Moving, h.Moving) && slices.Equal(f.host.Here, h.Here) {
+	if f.host != nil && slices.Equal(f.host.Moving, h.Moving) && slices.Equal(f.host.Here, h.Here) &&
+		slices.Equal(f.host.Active, h.Active) {
 		return
 	}
 	if f.pipe != nil {
+		f.pipe.setActive(active)
 		came := slices.DeleteFunc(slices.Clone(h.Here),
 			func(a netip.Addr) bool { return slices.Contains(f.host.Here, a) })
 		if len(came) > 0 {

@@ -49,13 +49,14 @@ type kernelConns interface {
 
 // pipe carries connections between the kernel and the cluster worker, in both directions.
 type pipe struct {
-	conn  *supervisor.Conn
-	conns kernelConns
-	known atomic.Pointer[node.FlowServices]
-	end   func()
-	ended chan struct{}
-	wake  chan struct{} // there is something to send
-	work  chan struct{} // there is something to inject
+	conn   *supervisor.Conn
+	conns  kernelConns
+	known  atomic.Pointer[node.FlowServices]
+	active atomic.Pointer[map[netip.Addr]bool] // the active-active VIPs
+	end    func()
+	ended  chan struct{}
+	wake   chan struct{} // there is something to send
+	work   chan struct{} // there is something to inject
 
 	mu       sync.Mutex
 	outbox   []supervisor.Flows // sent before any entries
@@ -111,6 +112,25 @@ func (p *pipe) run(bg context.Context, first bool, broke func(*pipe, error)) {
 		wg.Wait()
 		close(p.ended)
 	}()
+}
+
+func (p *pipe) setActive(vips []netip.Addr) {
+	set := make(map[netip.Addr]bool, len(vips))
+	for _, v := range vips {
+		set[v] = true
+	}
+	p.active.Store(&set)
+}
+
+// shorten applies closedTimeout. A closed entry of an active-active VIP keeps its timeout: without the
+// entry, sloppy_tcp would take a stray ACK for an established connection.
+func (p *pipe) shorten(e connsync.Entry) {
+	if !e.Over() || e.Timeout() != 0 && e.Timeout() <= closedTimeout {
+		return
+	}
+	if active := p.active.Load(); active == nil || !(*active)[e.Virtual().Addr()] {
+		e.SetTimeout(closedTimeout)
+	}
 }
 
 // send queues a message for the cluster worker.
@@ -348,9 +368,7 @@ func (p *pipe) allowed(b []byte, injects []flows.Inject) (all []byte, count int)
 			if e, ok := e.Clean(); !ok || !known.Complete(e) {
 				refused++
 			} else {
-				if e.Over() && (e.Timeout() == 0 || e.Timeout() > closedTimeout) {
-					e.SetTimeout(closedTimeout)
-				}
+				p.shorten(e)
 				b = connsync.AppendEntry(b, e)
 				count++
 			}

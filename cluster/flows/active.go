@@ -1,0 +1,308 @@
+package flows
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"sort"
+	"time"
+
+	"quorate/ipvs/connsync"
+)
+
+const (
+	// reportTakes bounds the time between a packet and the checker worker's reading the kernel's report.
+	reportTakes = time.Second
+	// The kernel's progress is recorded in steps of progressStep, for at least a minute.
+	progressStep = 100 * time.Millisecond
+	maxProgress  = 600
+	// pinnedFor exceeds the minute after which the kernel reports a template that it cannot end.
+	pinnedFor  = 90 * time.Second
+	maxRepairs = 50_000 // also limits the guards
+)
+
+// active is a Relay's state for active-active VIPs. Their updates wait in the queue of Relay.rest.
+type active struct {
+	vips     map[netip.Addr]bool
+	self     writerID
+	progress []progress       // oldest first
+	walkedAt time.Duration    // when a walk last wrote to the kernel
+	repairs  []repair         // to be injected, in order
+	guards   map[string]guard // by key
+	prunedAt time.Duration
+}
+
+// progress records that the kernel had a revision of the table at some time.
+type progress struct {
+	at  time.Duration
+	rev int64
+}
+
+// repair is an entry that the kernel needs although the table has not changed.
+type repair struct {
+	entry    connsync.Entry
+	rerouted bool
+}
+
+// guard marks a repaired entry, whose next reports may only reflect what was injected.
+type guard struct {
+	until  time.Duration
+	server netip.AddrPort // of a connection: the restored one; of a template: the rejected one, if known
+	closed bool
+}
+
+func (a *active) setVIPs(list []netip.Addr) {
+	if len(list) == 0 {
+		*a = active{self: a.self}
+		return
+	}
+	a.vips = make(map[netip.Addr]bool, len(list))
+	for _, v := range list {
+		a.vips[v] = true
+	}
+}
+
+func (a *active) has(e connsync.Entry) bool { return a.vips != nil && a.vips[virtual(e)] }
+
+// observe records the kernel's progress and drops expired guards.
+func (a *active) observe(now time.Duration, s *sink) {
+	if a.vips == nil || !s.began {
+		return
+	}
+	if s.walk != nil || len(s.open) > 0 && s.open[0].seq <= s.walked {
+		a.walkedAt = now
+	}
+	switch n := len(a.progress); {
+	case s.sure < 0 || n > 0 && s.sure <= a.progress[n-1].rev:
+	case n > 0 && now <= a.progress[n-1].at:
+		a.progress[n-1].rev = s.sure
+	default:
+		if n == maxProgress { // the first one stays as a lower bound for very old reports
+			a.progress = slices.Delete(a.progress, 1, 2)
+		}
+		a.progress = append(a.progress, progress{now + progressStep, s.sure})
+	}
+	if now >= a.prunedAt+reportTakes {
+		a.prunedAt = now
+		maps.DeleteFunc(a.guards, func(_ string, g guard) bool { return now > g.until+holdEarly })
+	}
+}
+
+// seen returns the revision that the kernel certainly had when it made a report that was read at a time.
+func (a *active) seen(read time.Duration) int64 {
+	n := sort.Search(len(a.progress), func(k int) bool { return a.progress[k].at > read-reportTakes })
+	if n == 0 {
+		return seenUnknown
+	}
+	return a.progress[n-1].rev
+}
+
+func (a *active) setGuard(key []byte, g guard) {
+	if a.guards == nil {
+		a.guards = map[string]guard{}
+	}
+	if _, has := a.guards[string(key)]; has || len(a.guards) < maxRepairs {
+		a.guards[string(key)] = g
+	}
+}
+
+func (a *active) repair(e connsync.Entry, rerouted bool) {
+	if e != nil && len(a.repairs) < maxRepairs {
+		a.repairs = append(a.repairs, repair{slices.Clone(e), rerouted})
+	}
+}
+
+// forgetProgress handles a new group whose table is older than the kernel's: it reuses revisions.
+func (r *Relay) forgetProgress() {
+	if p := r.active.progress; len(p) == 0 || p[len(p)-1].rev <= r.t.rev {
+		return
+	}
+	r.active.progress = nil
+	for _, i := range r.rest.items {
+		i.past.forget()
+	}
+	if r.asked != nil {
+		for _, i := range r.asked.keys {
+			i.past.forget()
+		}
+	}
+}
+
+// pending returns this director's unanswered and queued reports for a key. Either may be nil.
+func (r *Relay) pending(key []byte) (sent, queued *item) {
+	if r.asked != nil {
+		sent = r.asked.keys[string(key)]
+	}
+	return sent, r.rest.items[string(key)]
+}
+
+// reportActive queues a report about an active-active VIP, which was read from the kernel at a time.
+func (r *Relay) reportActive(e connsync.Entry, read time.Duration) {
+	var space keySpace
+	a, key := &r.active, appendKey(space[:0], e)
+	u := update{e, a.seen(read)}
+	row, s := r.t.lookUp(e)
+	sent, queued := r.pending(key)
+	alone := sent == nil && queued == nil
+	if r.echoes(key, e, row, read) || alone && r.redundant(e, row, s) {
+		return
+	}
+	wins := r.t.decide(row, s, u, a.self) != reject
+	if !wins && alone && r.joined {
+		r.drops.Superseded++
+		if row != nil && sticks(e) && row.Server() != e.Server() && !s.changedBy(a.self) {
+			a.repair(r.t.latest(e), true)
+		}
+		return
+	}
+	if row != nil && (wins || r.outranks(sent, row, s) || r.outranks(queued, row, s)) {
+		r.restore(key, u, row, s, read)
+	}
+	c := activeClass(e, row, sent != nil || queued != nil && queued.tried)
+	if queued != nil || r.room(r.rest, c) {
+		p := &past{seen: u.seen}
+		p.follow(queued)
+		r.rest.put(key, e, c).past = p
+	}
+}
+
+func activeClass(e, row connsync.Entry, proposed bool) class {
+	switch known := row != nil || proposed; {
+	case known && e.Closes():
+		return closing
+	case row != nil && alike(row, e):
+		return refresh
+	case !known && (e.Closes() || e.Protocol() == protocolUDP):
+		return brief
+	}
+	return fresh
+}
+
+// redundant reports whether the table would learn nothing from e. The first report about a connection
+// that has moved here is not redundant: it protects the row from its previous director's stale reports.
+func (r *Relay) redundant(e, row connsync.Entry, s stamp) bool {
+	if row == nil || s.lineage == disputed || s.writer != r.active.self && !e.Closes() && !sticks(e) {
+		return false
+	}
+	_, same := r.t.Known(e)
+	return same
+}
+
+// echoes reports whether e is the result of an injection, and must not reach the table.
+func (r *Relay) echoes(key []byte, e, row connsync.Entry, read time.Duration) bool {
+	g := r.active.guards[string(key)]
+	switch {
+	case g.until == 0 || read >= g.until:
+		return false
+	case !e.IsTemplate():
+		return g.closed && !e.Closes() && g.server == e.Server()
+	case row == nil || row.Server() == e.Server() || g.server.IsValid() && g.server != e.Server():
+		return false
+	}
+	// The kernel cannot end a template that has connections, and reports it instead. Two such kernels
+	// would take turns at rerouting each other's template.
+	r.active.setGuard(key, guard{until: r.now + pinnedFor, server: e.Server()})
+	if !r.sink.reroutes.has(e) {
+		r.active.repair(r.t.latest(e), true)
+	}
+	return true
+}
+
+// restore gives the kernel its own report back if an injection may have overwritten the entry while
+// the report was on its way. The kernel has no conditional update.
+func (r *Relay) restore(key []byte, u update, row connsync.Entry, s stamp, read time.Duration) {
+	a, e := &r.active, u.entry
+	injected := a.guards[string(key)]
+	if injected.until == 0 || read >= injected.until {
+		if s.foreign(a.self) <= max(u.seen, 0) && a.walkedAt <= read-reportTakes {
+			return
+		}
+		injected = guard{server: row.Server(), closed: row.Closes()}
+	}
+	if !sticks(e) && (injected.server != e.Server() || injected.closed != e.Closes()) {
+		a.repair(e, false)
+		a.setGuard(key, guard{r.now + reportTakes, e.Server(), e.Closes()})
+	}
+}
+
+// outranks reports whether a pending report will change or dispute a row.
+func (r *Relay) outranks(i *item, row connsync.Entry, s stamp) bool {
+	if i == nil || i.past == nil {
+		return false
+	}
+	changes := func(u update) bool {
+		v := r.t.decide(row, s, u, r.active.self)
+		return v != reject && v != extend
+	}
+	return changes(update{i.entry, i.past.seen}) || slices.ContainsFunc(i.past.closes, changes)
+}
+
+// giveChange injects the current state of a connection that another director has updated. Like all
+// give functions, it returns false if the injection is full.
+func (r *Relay) giveChange(i *Inject, e connsync.Entry, rerouted bool) bool {
+	row, s := r.t.lookUp(e)
+	switch {
+	case row == nil: // the table is full, or the row has expired
+		return r.giveActive(i, e, rerouted)
+	case s.changedBy(r.active.self):
+		return true
+	case e.Closes() && row.Closes() && row.Server() != e.Server(): // the kernel would ignore the row
+		return i.add(e)
+	case !alike(row, e):
+		if e = slices.Clone(row); !r.t.lasts(e) {
+			e.SetTimeout(1)
+		}
+	}
+	return r.giveRow(i, e, row, s, rerouted)
+}
+
+// giveWalked injects a row that a walk has found.
+func (r *Relay) giveWalked(i *Inject, e connsync.Entry, w *walk) {
+	row, s := r.t.lookUp(e)
+	own := s.changedBy(r.active.self) && (r.sink.kept || len(r.active.progress) > 0) // not before a reboot
+	// A closed row could overwrite the handshake of the port's next connection, which is never reported.
+	if e.Closes() && (own || !w.first) || own && s.lineage == disputed {
+		return
+	}
+	r.giveRow(i, e, row, s, w.had != nil && w.had.isElsewhere(e))
+}
+
+// giveRow injects e, which is row with its timeout, unless the kernel has reported something newer.
+func (r *Relay) giveRow(i *Inject, e, row connsync.Entry, s stamp, rerouted bool) bool {
+	var space keySpace
+	sent, queued := r.pending(appendKey(space[:0], e))
+	for _, own := range [...]*item{sent, queued} {
+		if r.outranks(own, row, s) {
+			return true
+		}
+		rerouted = rerouted || own != nil && own.entry.Server() != e.Server()
+	}
+	return r.giveActive(i, e, rerouted)
+}
+
+// giveActive injects e. With rerouted, the kernel may have the entry on another real server.
+func (r *Relay) giveActive(i *Inject, e connsync.Entry, rerouted bool) bool {
+	switch q := &r.sink.reroutes; {
+	case q.has(e):
+		return true
+	case rerouted && e.IsTemplate():
+		q.add(e, r.sink.done)
+		if key := appendKey(nil, e); r.active.guards[string(key)].until <= r.now {
+			r.active.setGuard(key, guard{until: r.now + endTakes + reportTakes})
+		}
+		return true
+	case rerouted && sticks(e): // only an active entry replaces another; the second corrects the counters
+		return i.add(e.Activated()) && i.add(e)
+	}
+	return i.add(e)
+}
+
+func (r *Relay) giveRepairs(i *Inject) {
+	a := &r.active
+	for ; len(a.repairs) > 0; a.repairs = a.repairs[1:] {
+		if !r.giveActive(i, a.repairs[0].entry, a.repairs[0].rerouted) {
+			return
+		}
+	}
+	a.repairs = nil
+}
