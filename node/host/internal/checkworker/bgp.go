@@ -57,6 +57,7 @@ func (w *worker) configureBGP(c *config.Config) {
 	}
 	b.cfg = c.Cluster.BGP
 	b.sessions.Configure(clock.Instant(), b.cfg)
+	b.reported = nil
 	w.readDrain()
 	if w.bfd != nil {
 		w.bfd.ConfigureBGP(b.cfg)
@@ -156,7 +157,7 @@ func (w *worker) sessionsChanged(entries []node.Entry) {
 }
 
 func (w *worker) housekeepBGP() {
-	if b := &w.bgp; b.cfg != nil || b.reported != nil {
+	if b := &w.bgp; b.cfg != nil {
 		w.loop.Drain() // after a stall of this worker, the reports are still queued
 		w.sessionsChanged(b.sessions.Tick(clock.Instant()))
 		w.applyRoutes()

@@ -3,6 +3,7 @@ package checkworker
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"time"
 
 	"quorate/config"
@@ -57,6 +58,9 @@ func (w *worker) answer(q inquiry) {
 				elsewhere[a] = true
 			}
 		}
+		for _, a := range w.loop.Current().Cluster.ActiveVIPs() {
+			elsewhere[a] = q.Conns.SkipActive
+		}
 		go w.answerConns(q, elsewhere)
 	}
 	if q.Examine || q.Evidence > 0 {
@@ -108,6 +112,14 @@ func (w *worker) answerTraffic(q inquiry, r ipvstable.Reading, err error) {
 	}
 	w.loop.Do(func() {
 		t.Services = w.machine.SumTraffic(r.Traffic)
+		if w.bgp.cfg != nil {
+			t.VIPPackets = map[netip.Addr]uint64{}
+			for k, n := range r.Traffic {
+				if k.FWMark == 0 {
+					t.VIPPackets[k.Addr] += n.PacketsIn
+				}
+			}
+		}
 		go q.reply(t, nil)
 	})
 }

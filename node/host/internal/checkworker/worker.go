@@ -154,7 +154,9 @@ func (w *worker) Configure(c *config.Config) {
 // Status returns the worker's part of the status.
 func (w *worker) Status() (st supervisor.Status) {
 	st.Services, st.Counts = w.machine.Status(w.vips.here.has)
-	st.BGP = w.machine.Routing()
+	if st.BGP = w.machine.Routing(); st.BGP != nil {
+		st.BGP.Sessions = w.bgp.sessions.List() // includes neighbors that the bgp worker has not reported yet
+	}
 	return st
 }
 
