@@ -3,11 +3,9 @@ package speaker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"net"
 	"net/netip"
-	"reflect"
 	"time"
 
 	"github.com/osrg/gobgp/v4/api"
@@ -36,26 +34,11 @@ func newEngine(s settings, w *wire) *engine {
 		nextHops: map[bgp.Family]netip.Addr{}}
 }
 
-// acceptQueue returns the channel from which a server takes accepted connections. GoBGP has no API for
-// passing it a connection, so this sets an unexported field. Call it before Serve.
-func acceptQueue(s *server.BgpServer) (chan<- net.Conn, error) {
-	field := reflect.ValueOf(s).Elem().FieldByName("acceptCh")
-	if !field.IsValid() || field.Type() != reflect.TypeFor[chan net.Conn]() {
-		return nil, errors.New("clusterbgp was built with an unsupported version of GoBGP")
-	}
-	queue := make(chan net.Conn, 1)
-	*(*chan net.Conn)(field.Addr().UnsafePointer()) = queue
-	return queue, nil
-}
-
 // establish opens the session. It loads the routes first, so that they precede End-of-RIB.
 func (e *engine) establish(ctx context.Context, plan announce.Plan) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, openTimeout, errNoOpen)
 	defer cancel()
-	queue, err := acceptQueue(e.server)
-	if err != nil {
-		return err
-	}
+	queue := acceptQueue(e.server)
 	go e.server.Serve()
 	global := &api.Global{Asn: e.localAS, ListenPort: -1, Families: []uint32{0, 1}, // IPv4 and IPv6 unicast
 		RouterId: cmp.Or(e.routerID, defaultRouterID(plan.Director, e.local)).String()}
@@ -121,5 +104,5 @@ func (e *engine) graceful() bool { return e.restartTime > 0 && e.router.graceful
 // close closes the connection without a notification, and frees the server.
 func (e *engine) close() {
 	_ = e.wire.Close()
-	e.server.Stop()
+	stopServer(e.server)
 }
