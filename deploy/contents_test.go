@@ -40,7 +40,7 @@ func testReferences(t *testing.T, deb string) {
 			target: func(from string, m []string) string { return path.Join(path.Dir(from), m[1]) }},
 		{kind: "page or example", pattern: `(?:^|[^\w/.(-])((?:docs|examples)/[\w/*-]+\.(?:md|conf|sh))`,
 			target: func(_ string, m []string) string { return doc + m[1] }},
-		{kind: "installed path", pattern: `/usr/(?:share/(?:doc/)?quorate(?:[\w/.-]*\w)?|sbin/clusterd|bin/cluster\w+)`,
+		{kind: "installed path", pattern: `/usr/(?:share/(?:doc/)?quorate(?:[\w/.-]*\w)?|sbin/cluster(?:d|bgp)|bin/cluster\w+)`,
 			target: func(_ string, m []string) string { return m[0] }},
 		{kind: "script of an example", in: `/examples/.*\.conf$`, pattern: `/etc/keepalived/([\w-]+\.sh)`,
 			target: func(_ string, m []string) string { return doc + "examples/" + m[1] }},

@@ -47,7 +47,7 @@ rm opt/q/sbin; find . -type f`)
 	grep -E '/usr/(s?bin/|\{s,\}bin/)cluster|/usr/share/(doc/)?quorate' || true`)
 	empty(`find . -name '.?*'`)
 	expect(`cat usr/local/lib/systemd/system/clusterd.service`, "\nExecStart=/opt/q/sbin/clusterd ")
-	expect(`cat etc/apparmor.d/clusterd`, " /opt/q/{s,}bin/cluster{d,ctl} ")
+	expect(`cat etc/apparmor.d/clusterd`, " /opt/q/{s,}bin/cluster{d,ctl,bgp} ")
 	// All files but the one for lintian, and the manifest.
 	run(`test "$(find . -type f | wc -l)" = "$(tar -tzf "$tar" | grep -vc '/$')"`)
 

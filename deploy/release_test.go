@@ -43,6 +43,7 @@ func TestRelease(t *testing.T) {
 			testAnsible(t, version, next, file("deb"), file("rpm"), upgrade+"deb", upgrade+"rpm")
 		})
 	})
+	t.Run("bgp", func(t *testing.T) { testBGP(t, file("deb"), upgrade+"deb") })
 	t.Run("rpm", func(t *testing.T) { testRPM(t, file("rpm")) })
 	t.Run("image", func(t *testing.T) { testImage(t, file("oci.tar")) })
 	t.Run("references", func(t *testing.T) { testReferences(t, file("deb")) })
@@ -74,9 +75,9 @@ git ls-files --cached --others --exclude-standard | while read -r f; do [ ! -e "
 // testReproducible compares the release with what "make stage" has built in clone: the programs, and
 // the tar archive, which has every file of the packages. A soak compares a whole second release.
 func testReproducible(t *testing.T, clone, here, version string) {
-	// Three programs, a deb, an rpm, a tar, an image, the bill of materials, and SHA256SUMS.
-	const files = 9
-	first, second, want := sums(t, here), sums(t, filepath.Join(clone, "build/stage")), 4
+	// Four programs, a deb, an rpm, a tar, an image, the bill of materials, and SHA256SUMS.
+	const files = 10
+	first, second, want := sums(t, here), sums(t, filepath.Join(clone, "build/stage")), 5
 	delete(second, "SHA256SUMS")
 	delete(second, "version")
 	if os.Getenv("QUORATE_SOAK") != "" {

@@ -46,8 +46,8 @@ func testSBOM(t *testing.T, file, bin string) {
 		}
 	}
 	programs := sums(t, bin)
-	if len(programs) != 3 || len(listed["quorate"]) != 3 {
-		t.Errorf("built %v, listed %v, want three programs", programs, listed["quorate"])
+	if len(programs) != 4 || len(listed["quorate"]) != 4 {
+		t.Errorf("built %v, listed %v, want four programs", programs, listed["quorate"])
 	}
 	for name, sum := range programs {
 		info, err := buildinfo.ReadFile(filepath.Join(bin, name))

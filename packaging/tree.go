@@ -23,6 +23,7 @@ type file struct {
 func programs(dir string) []file {
 	return []file{
 		{src: filepath.Join(dir, "clusterd"), dst: "/usr/sbin/clusterd", mode: 0o755, program: true},
+		{src: filepath.Join(dir, "clusterbgp"), dst: "/usr/sbin/clusterbgp", mode: 0o755, program: true},
 		{src: filepath.Join(dir, "clusterctl"), dst: "/usr/bin/clusterctl", mode: 0o755, program: true},
 		{src: filepath.Join(dir, "clusterlab"), dst: "/usr/bin/clusterlab", mode: 0o755, program: true},
 	}

@@ -21,7 +21,7 @@ const (
 
 // Remedy says how to fix a NotFoundError.
 const Remedy = "reinstall quorate: \"make build\", \"make install\" and the packages each provide all " +
-	"three programs"
+	"four programs"
 
 // NotFoundError reports where Find looked for a program.
 type NotFoundError struct {

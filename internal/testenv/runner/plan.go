@@ -53,6 +53,7 @@ var rules = []rule{
 	// These test separately built programs, or run in User Mode Linux, where the detector cannot start.
 	{"deploy", shared, true},
 	{"netns-tests", exclusive, true},
+	{"node/host/speaker", shared, true},
 	{"sim/demo/...", exclusive, true},
 	{"sim/netns/...", exclusive, true},
 	{"sim/real/...", exclusive, true},
