@@ -26,7 +26,8 @@ func (s settings) dial(ctx context.Context, plan announce.Plan) (*net.TCPConn, e
 	if err != nil {
 		return nil, err
 	}
-	d := net.Dialer{Timeout: dialTimeout, KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error {
+	// TCP keepalives stay on, because a router can turn the hold timer off.
+	d := net.Dialer{Timeout: dialTimeout, Control: func(_, _ string, c syscall.RawConn) error {
 		var optionErr error
 		err := c.Control(func(fd uintptr) { optionErr = s.setOptions(int(fd)) })
 		return errors.Join(err, optionErr)
