@@ -146,7 +146,7 @@ func newServer(cfg Config) (*Server, error) {
 		Fleet: s.fleet, Version: cfg.Version}
 	s.members = &membership.Service{Self: self, Store: store, Gate: s.gate, Auth: s.auth, Peers: s.peers,
 		Fleet: s.fleet, Overrides: s.overrides, Procs: cfg.Procs, NoQuorum: s.storeAdmin.FollowMissedMigration}
-	s.inspect = &inspect.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
+	s.inspect = &inspect.Service{Self: self, Workers: s.workers, Fleet: s.fleet, Flows: s.connsync.Sharing.Status}
 	s.traffic = &traffic.Service{Self: self, Workers: s.workers, Fleet: s.fleet}
 	s.keys = advertkeys.Keeper{Self: self}
 	s.leader = &leader.Duties{Self: self, Fleet: s.fleet, Keys: s.keys}

@@ -17,6 +17,8 @@ type Conns struct {
 	// Nodes says what each director has of them.
 	Nodes  []NodeConns       `json:"nodes"`
 	Silent map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
+	// ActiveOn is the director whose synced table supplied the connections of active-active VIPs.
+	ActiveOn string `json:"active_on,omitempty"`
 }
 
 // Conn is a connection in the kernel's table of a director.
@@ -39,6 +41,8 @@ type KernelConns = control.Conns
 type ConnsRequest struct {
 	ipvs.ConnQuery
 	Node string // all that this director's kernel has, also copies of what others serve; empty: all directors
+	// ActiveOn, for OwnConns, is the only director that lists the connections of active-active VIPs.
+	ActiveOn string
 }
 
 // MaxConns is how many connections may be listed one by one.
@@ -52,7 +56,11 @@ func (q ConnsRequest) values() url.Values {
 
 // OwnConns asks a director what its kernel has.
 func (c *Client) OwnConns(ctx context.Context, q ConnsRequest) (KernelConns, error) {
-	return get[KernelConns](ctx, c, "/api/v1/node/conns?"+q.values().Encode())
+	v := q.values()
+	if q.ActiveOn != "" {
+		v.Set("active_on", q.ActiveOn)
+	}
+	return get[KernelConns](ctx, c, "/api/v1/node/conns?"+v.Encode())
 }
 
 // Conns asks for connections.

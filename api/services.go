@@ -26,6 +26,8 @@ type Services struct {
 type Service struct {
 	node.ServiceDetail
 	On string `json:"on"` // whose
+	// Directors are those whose counters were added up, if the VIP is active-active.
+	Directors []string `json:"directors,omitempty"`
 }
 
 // ServicesRequest asks for a page.
@@ -109,7 +111,7 @@ func MergeServices(answers []Answer[node.ServicePage], ill bool) Services {
 			}
 			if known > c.known {
 				c.known = known
-				out.Services[c.at] = Service{v, a.Node}
+				out.Services[c.at] = Service{ServiceDetail: v, On: a.Node}
 			}
 			chosen[v.Service] = c
 		}

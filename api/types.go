@@ -304,3 +304,9 @@ func (s *NodeStatus) Routing() *announce.Status {
 	}
 	return s.BGP
 }
+
+// SessionDown reports whether c only repeats that a session in BGP is down.
+func (s *NodeStatus) SessionDown(c node.Condition) bool {
+	return c.Kind == node.EventBGPDown && s.BGP != nil && slices.ContainsFunc(s.BGP.Sessions,
+		func(x announce.Session) bool { return !x.Up && x.Neighbor.String() == c.Subject })
+}

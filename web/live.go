@@ -13,7 +13,7 @@ import (
 
 // sections are the parts of the page that are sent when they have changed. Each is a template that
 // draws an element with that id.
-var sections = []string{"head", "todos", "addresses", "services", "directors", "generations", "events"}
+var sections = []string{"head", "todos", "addresses", "routes", "services", "directors", "generations", "events"}
 
 // Pages that a director keeps up to date.
 const (

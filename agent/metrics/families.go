@@ -131,6 +131,16 @@ var own = []family{
 	{"quorate_flows_dropped_total", counter, "reason", "connections that were not synced"},
 	{"quorate_flows_vip_connections", gauge, "vip",
 		"connections to the VIP that are known to this director"},
+
+	{"quorate_bgp_session_up", gauge, "neighbor", "whether the BGP session is established"},
+	{"quorate_bgp_session_flaps_total", counter, "neighbor", "times the BGP session was lost"},
+	{"quorate_bgp_updates_ignored_total", counter, "neighbor", "UPDATE messages from the router that were discarded"},
+	{"quorate_bgp_bfd_up", gauge, "neighbor", "whether BFD with the router is up; absent without BFD"},
+	{"quorate_bgp_route_state", gauge, "vip state", "always 1; the label is the state that clusterctl status shows"},
+	{"quorate_bgp_route_announced", gauge, "vip",
+		"whether this director's route, even a demoted one, was sent to a router or is in kernel_table"},
+	{"quorate_bgp_vip_packets_per_second", gauge, "vip",
+		"incoming IPVS packets for the VIP on this director, in the latest traffic sample"},
 }
 
 // Labels of other exporters.

@@ -19,6 +19,7 @@ import (
 	"quorate/cluster"
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/announce"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write what the tests expect")
@@ -56,6 +57,12 @@ func director() *Exporter {
 				Spare: 900 * time.Millisecond},
 			{Worker: "checker", Applied: 7, Restarts: 2, Error: "no interface eth7"},
 		},
+		BGP: &announce.Status{
+			Sessions: []announce.Session{{Neighbor: netip.MustParseAddr("192.168.2.1"), Up: true, Sent: 1, Flaps: 2,
+				Ignored: 7, BFD: "up"}},
+			Routes: []announce.RouteStatus{{VIP: netip.MustParseAddr("198.51.100.10"), State: announce.Active,
+				Announced: true}}},
+		VIPPackets: map[string]float64{"198.51.100.10": 1200},
 		Instances: []node.InstanceStatus{
 			{Name: "VI_1", Interface: "eth0", VRID: 51, State: "MASTER", Since: at, Base: 100, Priority: 90,
 				VIPs: []string{"192.168.2.240", "192.168.2.241"}, Excluded: []string{"192.168.2.241"},

@@ -52,6 +52,7 @@ func (v View) Samples() []prometheus.Metric {
 	s.cluster()
 	s.workers()
 	s.flows()
+	s.bgp()
 	s.keepalived()
 	s.nodeExporter()
 	return s.out

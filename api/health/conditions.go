@@ -102,7 +102,7 @@ func (s *Status) findings(reports []Report) (all []finding) {
 				continue
 			case c.Kind == node.EventVRRPOtherList && s.localConfigOn("") != "": // that is the cause
 				continue
-			case outdated(c, r, names, reports), sessionDown(r.Status, c):
+			case outdated(c, r, names, reports), r.Status.SessionDown(c):
 				continue
 			}
 			f := finding{Condition: c, known: r.Member.Name == s.From}

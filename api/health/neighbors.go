@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"quorate/api"
 	"quorate/node"
 	"quorate/node/announce"
 )
@@ -32,6 +31,14 @@ func (l NeighborLine) Directors(up bool) (names []string) {
 		}
 	}
 	return names
+}
+
+// RemoteAS returns the router's AS number.
+func (l NeighborLine) RemoteAS() uint32 {
+	if len(l.Sessions) == 0 {
+		return 0
+	}
+	return l.Sessions[0].RemoteAS
 }
 
 // BFD summarizes the BFD sessions, as in "2/3 up".
@@ -92,17 +99,11 @@ func (s *Status) checkNeighbor(l NeighborLine) {
 			}
 		}
 		s.Problems = append(s.Problems, Problem{Verdict: v, Subject: l.Neighbor.String(), Kind: node.EventBGPDown,
-			Text: fmt.Sprintf("router %v: %s %s: %s", l.Neighbor, what, strings.Join(names, ", "),
+			Text: fmt.Sprintf("%s between router %v and %s: %s", what, l.Neighbor, strings.Join(names, ", "),
 				cmp.Or(strings.Join(causes, "; "), "connecting")),
 			Todo: cmp.Or(todo, "if this persists: clusterctl doctor")})
 	}
-	note(Degraded, "no BGP session with", down)
-	note(Degraded, "BFD is down with", noBFD)
-	note(Healthy, "session with", remarks)
-}
-
-// sessionDown reports whether c is about a session that checkNeighbor reports as down.
-func sessionDown(st *api.NodeStatus, c node.Condition) bool {
-	return c.Kind == node.EventBGPDown && st.BGP != nil && slices.ContainsFunc(st.BGP.Sessions,
-		func(x announce.Session) bool { return !x.Up && x.Neighbor.String() == c.Subject })
+	note(Degraded, "no BGP session", down)
+	note(Degraded, "BFD is down", noBFD)
+	note(Healthy, "BGP session", remarks)
 }

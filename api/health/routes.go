@@ -172,7 +172,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 	}
 	todo := "clusterctl why " + l.VIP.String()
 	if len(s.Routes) > downShown { // so that Grouped joins the lines
-		todo = "clusterctl why VIP"
+		todo = "run clusterctl why with one of the VIPs"
 	}
 	some := func(f func(DirectorRoute) bool) bool { return slices.ContainsFunc(l.Directors, f) }
 	switch {
@@ -183,7 +183,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 			return d.Serves() || d.State == announce.Drained || d.State == announce.NoSession || l.Instance != ""
 		})
 		if len(impaired.Directors) > 0 {
-			note(Degraded, node.EventRouteDemoted, impaired.Reasons(), todo)
+			note(Degraded, node.EventRouteDemoted, "not active on every director: "+impaired.Reasons(), todo)
 		} else if !some(DirectorRoute.Serves) && !unknown && s.Standalone == "" {
 			note(Degraded, node.EventRouteDemoted, "routers have only demoted routes: "+l.Reasons(), todo)
 		}

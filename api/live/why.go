@@ -19,7 +19,10 @@ import (
 // service. The events are returned with an error as well: they say which directors were silent.
 func Why(ctx context.Context, c *api.Client, name string, since time.Time, before time.Duration) (*why.Story,
 	*api.Events, error) {
+	vip, _ := netip.ParseAddr(name)
+	mayBeRouted := false
 	if own, err := c.Node(ctx); err == nil {
+		mayBeRouted = own.BGP != nil || own.Store.Self.Witness
 		for _, i := range own.Instances {
 			if slices.ContainsFunc(i.VIPs, func(v string) bool {
 				a, ok := health.VIPAddr(v)
@@ -35,6 +38,22 @@ func Why(ctx context.Context, c *api.Client, name string, since time.Time, befor
 		return nil, nil, err
 	}
 	s, err := why.Explain(es, name, before)
+	if name == "" && err != nil { // no failover: explain the route that changed last
+		for _, e := range es.Entries {
+			if e.Event.Subject() == "route" {
+				vip, _ = netip.ParseAddr(e.Instance)
+			}
+		}
+	}
+	if mayBeRouted && vip.IsValid() {
+		st, err := health.Of(ctx, c)
+		if err != nil {
+			return nil, es, err
+		}
+		if l, ok := st.Route(vip); ok {
+			return why.ExplainRoute(s, es, l), es, nil
+		}
+	}
 	if a, bad := netip.ParseAddr(name); bad == nil && err != nil {
 		if text, todo := takenAway(ctx, c, a); text != "" {
 			err = api.Errorf(api.CodeNotFound, "%s", text).WithHint("%s", todo)
@@ -66,7 +85,7 @@ func takenAway(ctx context.Context, c *api.Client, a netip.Addr) (text, todo str
 		all, _ := config.Render(g.Main, config.Files(g.Files), names)
 		has := false
 		for _, cfg := range all {
-			has = has || cfg != nil && slices.Contains(node.Floating(cfg), a)
+			has = has || cfg != nil && slices.Contains(append(node.Floating(cfg), cfg.Cluster.ActiveVIPs()...), a)
 		}
 		if !has {
 			continue

@@ -77,6 +77,8 @@ func text(e node.Entry) string {
 		return s
 	}
 	switch {
+	case e.Event.Subject() == "route", e.Event.Subject() == "bgp":
+		return e.Detail
 	case e.To == "MASTER":
 		return because("became MASTER")
 	case e.From == "MASTER":

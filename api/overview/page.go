@@ -53,6 +53,9 @@ type Page struct {
 	Trial         bool   // the active generation may be taken back yet
 	Addresses     []Address
 	MoreAddresses int // have not moved within the Hour
+	Routes        []Route
+	MoreRoutes    int
+	Neighbors     []Neighbor
 	Services      []Service
 	MoreServices  int // are well
 	Directors     []Director
@@ -119,6 +122,7 @@ func New(in Input) *Page {
 		}
 	}
 	p.addresses(in, all)
+	p.routes(in, all)
 	p.services(in, all)
 	p.directors(in, all)
 	p.Summary = p.summary(s)
@@ -156,10 +160,14 @@ func (p *Page) summary(s *health.Status) string {
 	add(two, "a VIP has two owners", "%d VIPs have two owners")
 	add(none, "a VIP has no owner", "%d VIPs have no owner")
 	add(unseen, "the owner of a VIP is unknown", "the owners of %d VIPs are unknown")
-	if len(say) == 0 && len(s.VIPs) > 0 {
+	add(unrouted(s), "a VIP has no route", "%d VIPs have no route")
+	if len(say) == 0 && len(s.VIPs)+len(s.Routes) > 0 {
 		served := "every VIP is served"
 		if s.Verdict == health.Critical { // clients may reach somebody else, or no server
 			served = "every VIP has an owner"
+			if len(s.Routes) > 0 {
+				served += " or a route"
+			}
 		}
 		say = append(say, served)
 	}
@@ -198,6 +206,11 @@ func (p *Page) directors(in Input, all names) {
 		for _, v := range in.Status.VIPs {
 			if slices.Contains(v.Owners, n.Name) || v.Owner == n.Name {
 				d.Addresses = append(d.Addresses, v.VIP)
+			}
+		}
+		for _, l := range in.Status.Routes {
+			if r, _ := l.Of(n.Name); l.Instance == "" && r.Routed {
+				d.Addresses = append(d.Addresses, l.VIP.String())
 			}
 		}
 		const shown = 4

@@ -63,6 +63,9 @@ func (p *Page) services(in Input, all names) {
 func newService(x api.Service, all names, now time.Time) Service {
 	v := Service{Name: x.Service, Scheduler: x.Scheduler, Forward: x.Forward, On: all.name(x.On), Up: x.Up,
 		Total: x.Total, Trouble: x.Lost || x.Up == 0 && x.Total > 0}
+	if len(x.Directors) > 1 {
+		v.On = Name{"all", Colours}
+	}
 	for _, f := range x.Fronts {
 		v.Measured = v.Measured || !f.Missing
 		v.Rate += f.Rates.Conns

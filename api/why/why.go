@@ -11,6 +11,7 @@ import (
 	"al.essio.dev/pkg/shellescape"
 
 	"quorate/api"
+	"quorate/api/health"
 	"quorate/node"
 )
 
@@ -36,6 +37,9 @@ type Story struct {
 	Before []node.Entry `json:"before"` // what else was news shortly before
 	// all that followed from the transition's own cause, the transition included
 	Same []node.Entry `json:"same"`
+	// Route and Changes are set for a VIP that is announced by BGP, see [ExplainRoute].
+	Route   *health.RouteLine `json:"route,omitempty"`
+	Changes []node.Entry      `json:"route_changes,omitempty"`
 }
 
 // DuringStall reports whether the second owner held the VIP while Stayed was stalled.

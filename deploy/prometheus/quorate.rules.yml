@@ -61,6 +61,47 @@ groups:
           description: "{{ $labels.instance }} receives adverts from a VRRP router that is not a member."
           runbook: "clusterctl vrid list shows the router and the free VRIDs; clusterctl vrid move changes this cluster's VRID."
 
+      # BGP
+      - alert: QuorateNoRoute
+        expr: max by (cluster, vip) (quorate_bgp_route_announced) == 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "no director announces {{ $labels.vip }}"
+          description: "Routers have no route for this VIP."
+          runbook: "clusterctl why {{ $labels.vip }} explains each director's state."
+      - alert: QuorateRouteImpaired
+        expr: count by (cluster, instance, vip) (quorate_bgp_route_state{state=~"starting|degraded|no-servers|unprogrammed"})
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot fully serve {{ $labels.vip }}"
+          description: "Its route is demoted or withdrawn, although it is not drained."
+          runbook: "clusterctl why {{ $labels.vip }} shows the cause."
+      - alert: QuorateBGPSessionDown
+        expr: count by (cluster, neighbor) (quorate_bgp_session_up == 0)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "BGP sessions with router {{ $labels.neighbor }} are down"
+          description: "Directors without a session: {{ $value }}."
+          runbook: "clusterctl status names the directors and the error."
+      - alert: QuorateBGPFlapping
+        expr: max by (cluster, neighbor) (increase(quorate_bgp_session_flaps_total[10m])) > 2.5
+        labels: {severity: warning}
+        annotations:
+          summary: "BGP sessions with router {{ $labels.neighbor }} are flapping"
+          description: "A session was lost three or more times in ten minutes."
+          runbook: "clusterctl events {{ $labels.neighbor }} shows the errors."
+      - alert: QuorateBFDDown
+        expr: count by (cluster, neighbor) (quorate_bgp_bfd_up == 0 and quorate_bgp_session_up == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "BFD with router {{ $labels.neighbor }} is down"
+          description: "The router notices a failed director only after hold_time."
+          runbook: "clusterctl doctor --all checks the firewalls; check that the router has BFD enabled."
+
       # Services
       - alert: QuoratePoolBelowQuorum
         expr: (quorate_service_quorum_lost == 1) and (quorate_service_served == 1)
@@ -150,7 +191,7 @@ groups:
       - alert: QuorateCondition
         expr: |
           sum by (cluster, instance, kind)
-            (quorate_condition{severity="warning", kind!~"vrrp.conflict|flows.behind"}) > 0
+            (quorate_condition{severity="warning", kind!~"vrrp.conflict|flows.behind|bgp.down"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -31,6 +31,10 @@ quorate_vrrp_priority{vrrp_instance="VI_1"} 100
 quorate_vrrp_owners{vrrp_instance="VI_1"} 1
 quorate_vrrp_two_owners_seconds_total{vrrp_instance="VI_1"} 0
 quorate_vrrp_became_master_total{vrrp_instance="VI_1"} owner
+quorate_bgp_route_announced{vip="198.51.100.10"} 1
+quorate_bgp_session_up{neighbor="192.0.2.254"} 1
+quorate_bgp_bfd_up{neighbor="192.0.2.254"} 1
+quorate_bgp_session_flaps_total{neighbor="192.0.2.254"} 0
 quorate_service_quorum_lost{service="tcp 192.0.2.80:80"} 0
 quorate_service_served{service="tcp 192.0.2.80:80"} owner
 quorate_real_server_up{service="tcp 192.0.2.80:80",server="192.0.2.91:80"} 1
@@ -92,6 +96,15 @@ func TestRules(t *testing.T) {
 		{"nobody has the address of a service", "1m", "QuorateCritical",
 			[]change{{`quorate_condition{instance="d1",kind="service.address",severity="critical"}`,
 				"1x60"}}},
+		{"the router is down", "14m", "QuorateNoRoute QuorateBGPSessionDown", []change{{"bgp_", "0x60"},
+			{`quorate_condition{instance="d1",kind="bgp.down",severity="warning"}`, "1x60"}}},
+		{"a graceful restart", "10m", "", []change{{"session_up", "1x39 0 1x19"}, {"announced", "1x39 0 1x19"}}},
+		{"a drain", "14m", "", []change{{"announced d1", "0x60"},
+			{`quorate_bgp_route_state{instance="d1",vip="198.51.100.10",state="drained"}`, "1x60"}}},
+		{"one director reaches no real server", "14m", "QuorateRouteImpaired", []change{{"announced d1", "0x60"},
+			{`quorate_bgp_route_state{instance="d1",vip="198.51.100.10",state="no-servers"}`, "1x60"}}},
+		{"a session flaps", "14m", "QuorateBGPFlapping", []change{{"flaps d1", "0x39 1 2 3x18"}}},
+		{"the router has no BFD", "14m", "QuorateBFDDown", []change{{"bfd_up", "0x60"}}},
 		{"a remark", "14m", "",
 			[]change{{`quorate_condition{instance="d1",kind="worker.root",severity="remark"}`, "1x60"}}},
 	} {

@@ -132,7 +132,7 @@ func (p *patient) checkRedirects() {
 }
 
 func (p *patient) checkReversePath() {
-	p.vips(func(a netip.Addr, dev string, _ *config.Instance) {
+	p.ingress(func(a netip.Addr, dev string) {
 		if out := p.Default; a.Is6() || out == "" || out == dev || p.perInterface(dev, "rp_filter") != 1 {
 			return
 		}
@@ -145,7 +145,7 @@ func (p *patient) checkReversePath() {
 
 func (p *patient) checkARP() {
 	p.vips(func(a netip.Addr, dev string, i *config.Instance) {
-		if a.Is6() || i.UseVMAC != nil { // clusterd sets what that needs
+		if a.Is6() || p.announced(i) || i.UseVMAC != nil { // clusterd sets what a VMAC needs
 			return
 		}
 		if n := p.perInterface(dev, "arp_ignore"); n >= 3 {
@@ -180,9 +180,9 @@ func (f *Facts) names() []string {
 }
 
 func (p *patient) checkLoopback() {
-	p.vips(func(a netip.Addr, _ string, i *config.Instance) {
+	p.vips(func(a netip.Addr, dev string, i *config.Instance) {
 		for _, x := range p.Interfaces["lo"].Addrs {
-			if x.Addr() == a && i.Interface.V != "lo" {
+			if x.Addr() == a && i.Interface.V != "lo" && (dev != "lo" || !p.announced(i)) {
 				p.add(Critical, "ip addr del "+shellescape.Quote(x.String())+" dev lo",
 					"VIP %s is configured on lo", a).Note =
 					"find what adds the VIP to lo at boot (for example a real server setup script or " +
@@ -229,7 +229,7 @@ func (p *patient) checkCloud() {
 		}
 	}
 	for _, c := range clouds {
-		if !strings.HasPrefix(p.Vendor, c) {
+		if !strings.HasPrefix(p.Vendor, c) || !multicast && p.onlyRouted() {
 			continue
 		}
 		const script = "add a notify_master script that moves the VIP with the cloud provider's command"
@@ -280,6 +280,9 @@ func (p *patient) checkMTU() {
 }
 
 func (p *patient) checkIGMP() {
+	if p.onlyRouted() && len(Groups(p.Config)) == 0 {
+		return
+	}
 	name := "net/ipv4/igmp_link_local_mcast_reports"
 	if p.sysctl(name) == 0 && (p.Config == nil || !p.Config.Global.DisableLocalIGMP.V) {
 		p.add(Warning, setSysctl(dotted(name)+"=1"), "%s is 0", dotted(name))

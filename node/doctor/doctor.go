@@ -74,7 +74,7 @@ const Lacking = "configuration"
 // Checks are what is looked at on a director, and OnRealServers on a real server.
 func Checks() []Check {
 	return slices.Concat(packetChecks(), segmentChecks(), addressChecks(), kernelChecks(), hostChecks(),
-		[]Check{sourceNATCheck()})
+		[]Check{sourceNATCheck()}, bgpChecks())
 }
 
 // patient is a host that is being judged.
@@ -102,6 +102,9 @@ func Judge(c Case, f Facts) (r Report) {
 		list = OnRealServers()
 	}
 	for _, k := range list {
+		if strings.HasPrefix(k.Name, "bgp-") && len(p.bgp().Neighbors) == 0 {
+			continue
+		}
 		p.check = &k
 		k.find(&p)
 		r.Looked = append(r.Looked, k.Name)

@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -56,6 +57,7 @@ type Facts struct {
 	// OtherVRRP are other programs that take part in VRRP beside clusterd.
 	OtherVRRP string
 	Running   *Process        // the vrrp worker of clusterd; nil: none runs
+	NoSpeaker string          // why clusterbgp was not found; empty: it was, or it is not needed
 	Swap      bool            // the host has some
 	Boot      map[string]bool // whether systemd starts a unit at boot; nil: there is no systemd
 	State     *Disk           // of the state directory
@@ -151,7 +153,7 @@ func Sysctls(interfaces []string) []string {
 	out := []string{"net/ipv4/ip_forward", "net/ipv6/conf/all/forwarding", "net/ipv4/ip_nonlocal_bind",
 		"net/ipv6/ip_nonlocal_bind", "net/ipv4/igmp_link_local_mcast_reports", "net/ipv4/vs/conntrack",
 		"net/netfilter/nf_conntrack_tcp_loose", "kernel/modules_disabled", ignorePings4, ignorePings6}
-	for _, s := range node.ServiceSysctls() {
+	for _, s := range slices.Concat(node.ServiceSysctls(), node.ActiveSysctls()) {
 		out = append(out, strings.ReplaceAll(s.Name, ".", "/"))
 	}
 	for _, dev := range append([]string{"all"}, interfaces...) {

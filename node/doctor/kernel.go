@@ -118,7 +118,11 @@ func (p *patient) checkIPVS() {
 	if p.Config == nil || len(p.Config.VirtualServers) == 0 {
 		return
 	}
-	for _, s := range node.ServiceSysctls() {
+	wanted := node.ServiceSysctls()
+	if len(p.bgp().ActiveActive) > 0 {
+		wanted = slices.Concat(wanted, node.ActiveSysctls())
+	}
+	for _, s := range wanted {
 		have, is := p.Sysctls[strings.ReplaceAll(s.Name, ".", "/")]
 		if is && have != s.Want && (have != s.Default || p.Running != nil) {
 			p.add(Warning, setSysctl(s.Name+"="+s.Want), "%s is %s, not %s", s.Name, have,

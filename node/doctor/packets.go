@@ -212,13 +212,7 @@ func (p *patient) services(each func(v *config.VirtualServer, dev string)) {
 		return
 	}
 	home := map[netip.Addr]string{}
-	for _, i := range p.Config.Instances {
-		for _, list := range [][]config.Address{i.VIPs, i.ExcludedVIPs} {
-			for _, a := range list {
-				home[a.Prefix.Addr()] = cmp.Or(a.Dev, i.Interface.V)
-			}
-		}
-	}
+	p.ingress(func(a netip.Addr, dev string) { home[a] = dev })
 	for _, v := range p.Config.VirtualServers {
 		if v.Addr.Set {
 			each(v, cmp.Or(home[v.Addr.V], p.devOf(v.Addr.V)))
@@ -331,15 +325,24 @@ func (p *patient) filterBFD() {
 		return
 	}
 	for _, b := range p.Config.BFDs {
-		dev, port := p.towards(b.Neighbor.V), bfd.Port
-		if b.Multihop.V {
-			port = bfd.MultihopPort
-		}
-		p.passes(Warning, firewall.Packet{Hook: firewall.Input, In: dev, Src: b.Neighbor.V,
-			Dst:   p.own(dev, b.Neighbor.V),
-			Proto: udp, DPort: port}, fmt.Sprintf("BFD packets from %s", b.Neighbor.V))
-		p.passes(Warning, firewall.Packet{Hook: firewall.Output, Out: dev, Dst: b.Neighbor.V, Proto: udp,
-			DPort: port},
-			fmt.Sprintf("BFD packets to %s", b.Neighbor.V))
+		p.passesBFD(b.Neighbor.V, b.Multihop.V)
 	}
+	for _, n := range p.bgp().Neighbors {
+		if n.BFD.V {
+			p.passesBFD(n.Addr, n.Multihop.Set)
+		}
+	}
+}
+
+func (p *patient) passesBFD(neighbor netip.Addr, multihop bool) {
+	dev, port := p.towards(neighbor), bfd.Port
+	if multihop {
+		port = bfd.MultihopPort
+	}
+	p.passes(Warning, firewall.Packet{Hook: firewall.Input, In: dev, Src: neighbor,
+		Dst:   p.own(dev, neighbor),
+		Proto: udp, DPort: port}, fmt.Sprintf("BFD packets from %s", neighbor))
+	p.passes(Warning, firewall.Packet{Hook: firewall.Output, Out: dev, Dst: neighbor, Proto: udp,
+		DPort: port},
+		fmt.Sprintf("BFD packets to %s", neighbor))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"quorate/agent/fleet"
@@ -28,7 +29,13 @@ func (s *Service) HandleLocalDoctor(r *http.Request) (any, error) {
 // examine gets a report from the checker worker, which runs as root, and adds the conditions of the
 // status.
 func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
-	if err := s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Examine: true}, &r); err != nil {
+	if !s.Workers.Has(workers.Checker) && s.Fleet.Own().Standalone == "" { // clusterctl examines a standalone host
+		cfg, _ := s.Self.RunningConfig() // without one, there is no bgp block to report
+		r.AddNoChecker(cfg)
+	}
+	if len(r.Findings) > 0 {
+		r.Unseen = []string{"the host (only the checker worker can examine it)"}
+	} else if err := s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Examine: true}, &r); err != nil {
 		return r, err
 	}
 	own := s.Fleet.Own()
@@ -40,6 +47,10 @@ func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 		r.For = "its local configuration"
 	}
 	r.For = cmp.Or(own.Standalone, r.For)
+	if own.BGP != nil {
+		r.AddSessions(own.BGP.Sessions)
+		own.Conditions = slices.DeleteFunc(slices.Clone(own.Conditions), own.SessionDown)
+	}
 	api.AddConditions(&r, own.Conditions)
 	return r, nil
 }

@@ -24,6 +24,7 @@ type Service struct {
 	Self    *local.Self
 	Workers *workers.Set
 	Fleet   *fleet.Members
+	Flows   func() api.Flows
 }
 
 const (
@@ -76,7 +77,21 @@ func (s *Service) HandleServices(r *http.Request) (any, error) {
 	if err := fleet.Asked(q.Node, answers); err != nil {
 		return nil, err
 	}
-	return api.MergeServices(answers, q.Down && q.Node == ""), nil
+	if q.Node != "" {
+		return api.MergeServices(answers, false), nil
+	}
+	for _, a := range answers {
+		if a.Err != nil {
+			q.Without = append(q.Without, a.Node)
+		}
+	}
+	active := s.active(r.Context(), q.Without)
+	slices.SortStableFunc(answers, func(a, b api.Answer[node.ServicePage]) int { // the first one's view counts
+		return api.CompareBool(a.Node != active.director, b.Node != active.director)
+	})
+	all := api.MergeServices(answers, q.Down)
+	all.SumActive(answers, active.vips, active.synced)
+	return all, nil
 }
 
 func connsRequest(r *http.Request) (q api.ConnsRequest, err error) {
@@ -87,7 +102,7 @@ func connsRequest(r *http.Request) (q api.ConnsRequest, err error) {
 			return q, api.Errorf(api.CodeUsage, "%s: %v", name, err)
 		}
 	}
-	q.State, q.Node = v.Get("state"), v.Get("node")
+	q.State, q.Node, q.ActiveOn = v.Get("state"), v.Get("node"), v.Get("active_on")
 	if most := v.Get("most"); most != "" {
 		if q.Most, err = strconv.Atoi(most); err != nil || q.Most < 0 || q.Most > api.MaxConns {
 			return q, api.Errorf(api.CodeUsage, "invalid connection limit most=%q: expected a number from "+
@@ -114,7 +129,7 @@ func (s *Service) HandleLocalConns(r *http.Request) (any, error) {
 
 func (s *Service) localConns(ctx context.Context, q api.ConnsRequest) (c supervisor.Conns, err error) {
 	return c, s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Conns: &supervisor.ConnQuestion{ConnQuery: q.ConnQuery,
-		Served: q.Node == ""}}, &c)
+		Served: q.Node == "", SkipActive: q.ActiveOn != "" && q.ActiveOn != s.Self.Name()}}, &c)
 }
 
 // HandleConns merges the connections of all directors.
@@ -125,6 +140,11 @@ func (s *Service) HandleConns(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), connsTimeout)
 	defer cancel()
+	if q.ActiveOn = ""; q.Node == "" {
+		if active := s.active(ctx, nil); active.synced {
+			q.ActiveOn = active.director
+		}
+	}
 	answers := fleet.Ask(ctx, s.Fleet, func(name string) bool { return q.Node == "" || q.Node == name },
 		func(ctx context.Context) (supervisor.Conns, error) { return s.localConns(ctx, q) },
 		func(ctx context.Context, c *api.Client) (supervisor.Conns, error) {
@@ -133,7 +153,9 @@ func (s *Service) HandleConns(r *http.Request) (any, error) {
 	if err := fleet.Asked(q.Node, answers); err != nil {
 		return nil, err
 	}
-	return api.MergeConns(answers, q.Most), nil
+	all := api.MergeConns(answers, q.Most)
+	all.ActiveOn = q.ActiveOn
+	return all, nil
 }
 
 // HandleTargets returns the files with which Prometheus finds and authenticates the directors.

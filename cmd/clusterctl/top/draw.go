@@ -73,6 +73,7 @@ func (m *model) draw() {
 	m.rows = nil
 	m.drawTodos()
 	m.drawAddresses()
+	m.drawRoutes()
 	m.drawServices()
 	m.drawDirectors()
 	m.drawEvents()
@@ -145,6 +146,28 @@ func (m *model) drawAddresses() {
 			column(owner, 14) + m.lane(a.Lane, 24) + "  " + why})
 	}
 	m.more(m.page.MoreAddresses)
+}
+
+func (m *model) drawRoutes() {
+	m.head("BGP", len(m.page.Routes)+len(m.page.Neighbors))
+	for _, r := range m.page.Routes {
+		text := column(r.VIP, max(20, len(r.VIP)+1))
+		if r.Trouble {
+			text += m.ink(bad, "■ no route  ")
+		}
+		for _, d := range r.Directors {
+			text += m.name(d.Name) + " " + d.Text + "  "
+		}
+		m.add(row{section: "routes", why: r.VIP, text: text})
+	}
+	m.more(m.page.MoreRoutes)
+	for _, n := range m.page.Neighbors {
+		text := fmt.Sprintf("router %s  %d/%d sessions up", n.Addr, len(n.Up), len(n.Up)+len(n.Down))
+		if len(n.Down) > 0 {
+			text += m.ink(warn, "  ▲ down: "+strings.Join(n.Down, " "))
+		}
+		m.add(row{text: text})
+	}
 }
 
 func (m *model) drawServices() {
@@ -359,6 +382,13 @@ func storyLines(t told) []string {
 		return []string{"", t.name, "! " + e.Message, e.Hint, "", "press any key"}
 	}
 	s := t.story
+	if s.Route != nil {
+		out := []string{"", t.name, s.Route.Reasons(), ""}
+		for _, e := range s.Changes {
+			out = append(out, strings.Join([]string{e.Time.UTC().Format("15:04:05"), e.Node, e.Instance, e.Detail}, " "))
+		}
+		return append(out, "", "press any key")
+	}
 	out := []string{"", t.name, "because  " + s.Because, "when     " +
 		s.Transition.Time.UTC().Format("2006-01-02 15:04:05 UTC")}
 	if s.From != "" {

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorate/config"
+	"quorate/internal/sibling"
 	"quorate/ipvs"
 	"quorate/ipvs/kernel"
 	"quorate/node/doctor"
@@ -66,6 +67,7 @@ func Host(ctx context.Context, c doctor.Case, stateDir string) (f doctor.Facts) 
 	f.Running = running()
 	f.Swap = lines("/proc/swaps") > 1
 	f.Boot = boot()
+	f.NoSpeaker = noSpeaker(c.Config)
 	f.State = disk(stateDir)
 	tables(&f)
 	f.Named = namedIn(c.Config)
@@ -87,6 +89,16 @@ func DataPath(ctx context.Context, cfg *config.Config) []doctor.Finding {
 	firewalls(ctx, &f)
 	stuck(ctx, &f, cfg)
 	return doctor.DataPath(doctor.Case{Config: cfg}, f)
+}
+
+// noSpeaker says why clusterbgp cannot be found, if the configuration has a bgp block.
+func noSpeaker(c *config.Config) string {
+	if c != nil && c.Cluster.BGP != nil {
+		if _, err := sibling.Find("", sibling.Clusterbgp); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
 }
 
 func sysctls(f *doctor.Facts) {

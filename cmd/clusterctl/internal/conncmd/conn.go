@@ -94,6 +94,10 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		console.Say(w, "no connections\n")
 		return
 	}
+	if all.ActiveOn != "" {
+		console.Say(w, "active-active VIPs: the connections of all directors, as synced to %s\n",
+			console.Clean(all.ActiveOn))
+	}
 	tw := console.Table(w)
 	if list || all.Total <= len(all.Conns) {
 		console.Say(tw, "PROTO\tCLIENT\tVIRTUAL\tSERVER\tSTATE\tEXPIRES\tON\n")

@@ -67,7 +67,7 @@ The exit code is 1 if something needs fixing.`,
 			case len(vips) > 0:
 				got, err = examineServer(cmd.Context(), vips, tunnel)
 			case file != "":
-				got, err = examineForFile(cmd.Context(), c, file, as, listen)
+				got, err = examineForFile(cmd.Context(), c, file, as, listen, false)
 			case all || name != "":
 				ctx, cl, done := c.Client(cmd.Context(), doctorTimeout)
 				defer done()
@@ -120,7 +120,7 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 	}
 	if api.AsError(err).Code == api.CodeNotFound { // with -P, no checker worker can examine the host
 		if own, err := cl.Node(actx); err == nil && own.Standalone != "" {
-			return examineForFile(ctx, c, own.Standalone, own.Name, examine.ListenFor)
+			return examineForFile(ctx, c, own.Standalone, own.Name, examine.ListenFor, true)
 		}
 	}
 	if e := api.AsError(err); e.Code != api.CodeUnreachable && e.Code != api.CodeTimeout {
@@ -137,7 +137,7 @@ func examineLocal(ctx context.Context, c *cli.Session, stateDir string) (*api.Ex
 	}
 	if err != nil {
 		if _, err := os.Stat(keepalivedConf); err == nil && !hung {
-			return examineForFile(ctx, c, keepalivedConf, "", examine.ListenFor)
+			return examineForFile(ctx, c, keepalivedConf, "", examine.ListenFor, false)
 		}
 		r := examine.Report(ctx, nil, nil, lint.ShortHost(), 0)
 		if r.For = "a director with no configuration yet"; !errors.Is(err, fs.ErrNotExist) {
@@ -187,15 +187,18 @@ func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
 			"clusterctl join, and push the configuration again"}, true
 }
 
-// examineForFile checks whether this host can run a configuration file.
+// examineForFile checks whether this host can run a configuration file. vrrpOnly says that clusterd runs with -P.
 func examineForFile(ctx context.Context, c *cli.Session, file, as string,
-	listen time.Duration) (*api.Examinations, error) {
+	listen time.Duration, vrrpOnly bool) (*api.Examinations, error) {
 	cfg, as, err := input.Parse(ctx, c, []string{file}, as)
 	if err != nil {
 		return nil, err
 	}
 	r := examine.Report(ctx, cfg, nil, as, listen)
 	r.For = file
+	if vrrpOnly {
+		r.AddNoChecker(cfg)
+	}
 	return &api.Examinations{Reports: []doctor.Report{r}}, nil
 }
 

@@ -156,7 +156,7 @@ func (p *pusher) pushFile(ctx context.Context, path string) error {
 func (p *pusher) confirmRemovedVIPs(st *health.Status, read map[string]*config.Config) error {
 	stays := map[netip.Addr]bool{}
 	for _, cfg := range read {
-		for _, a := range node.Floating(cfg) {
+		for _, a := range append(node.Floating(cfg), cfg.Cluster.ActiveVIPs()...) {
 			stays[a] = true
 		}
 	}
@@ -166,6 +166,12 @@ func (p *pusher) confirmRemovedVIPs(st *health.Status, read map[string]*config.C
 			console.Say(p.c.Out, "removed    %s of %s: no director will answer for this VIP\n", a,
 				console.Name(v.Instance))
 			gone = append(gone, a.String())
+		}
+	}
+	for _, l := range st.Routes {
+		if l.Instance == "" && !stays[l.VIP] && l.Routed() && p.c.Output == "table" {
+			console.Say(p.c.Out, "removed    %v: no director will announce this VIP\n", l.VIP)
+			gone = append(gone, l.VIP.String())
 		}
 	}
 	if len(gone) == 0 || !p.interactive() {

@@ -9,6 +9,7 @@ import (
 
 	"quorate/api"
 	"quorate/api/health"
+	"quorate/api/why"
 	"quorate/internal/console"
 	"quorate/node/announce"
 )
@@ -47,7 +48,7 @@ func showNeighbors(w io.Writer, s *health.Status) {
 	tw := console.Table(w)
 	console.Say(tw, "\nBGP NEIGHBORS\tAS\tSESSIONS\tBFD\tDOWN\n")
 	for _, l := range s.Neighbors {
-		console.Say(tw, "%v\t%d\t%d/%d up\t%s\t%s\n", l.Neighbor, l.Sessions[0].RemoteAS, len(l.Directors(true)),
+		console.Say(tw, "%v\t%d\t%d/%d up\t%s\t%s\n", l.Neighbor, l.RemoteAS(), len(l.Directors(true)),
 			len(l.Sessions), l.BFD(), cmp.Or(strings.Join(l.Directors(false), " "), "-"))
 	}
 	_ = tw.Flush()
@@ -62,4 +63,37 @@ func announcedBy(l health.RouteLine, node string) string {
 	}
 	return fmt.Sprintf("%v has no active route from %s: %s", l.VIP, cmp.Or(node, "any director"),
 		console.Clean(l.Reasons()))
+}
+
+// showRouteStory explains each director's route for one VIP.
+func showRouteStory(w io.Writer, s *why.Story) {
+	l := s.Route
+	if l.Instance == "" {
+		console.Say(w, "%v is active-active\n", l.VIP)
+	} else {
+		console.Say(w, "%v is announced by the owner of %s\n", l.VIP, console.Name(l.Instance))
+	}
+	tw := console.Table(w)
+	console.Say(tw, "\nDIRECTOR\tROUTE\tMED\tSHARE\tBECAUSE\n")
+	for _, d := range l.Directors {
+		med := "-"
+		if d.Announced {
+			med = fmt.Sprint(d.MED)
+		}
+		console.Say(tw, "%s\t%s\t%s\t%s\tit %s\n", d.Node, d.Route(), med, d.Percent(), console.Clean(d.Reason()))
+	}
+	_ = tw.Flush()
+	if s.OnlyRoutes() && len(s.Unseen) > 0 {
+		console.Say(w, "not checked %s\n", console.Clean(strings.Join(s.Unseen, "; ")))
+	}
+	if len(s.Changes) > 0 {
+		console.Say(w, "\nlast changes (UTC):\n")
+	}
+	for _, e := range s.Changes {
+		if e.Event.Subject() == "bgp" {
+			e.Detail = "router " + e.Instance + ": " + e.Detail
+		}
+		console.Say(tw, "  %s\t%s\t%s\n", e.Time.UTC().Format("01-02 15:04:05"), e.Node, console.Clean(e.Detail))
+	}
+	_ = tw.Flush()
 }

@@ -27,7 +27,8 @@ func Services(c *cli.Session) *cobra.Command {
 		Short: "list virtual servers and real servers with their state",
 		Long: `List the IPVS services, like ipvsadm. Each service is shown as it is on the
 director that owns its VIP, followed by that director's name. Real servers that
-are out of service are listed too, with the time and the reason.
+are out of service are listed too, with the time and the reason. For an
+active-active VIP, the counters cover all directors.
 
 PATTERN is the address of a service or real server (with or without a port), a
 virtual_server_group name, a firewall mark, or a name shown by status. * matches
@@ -150,7 +151,7 @@ func (v serviceView) service(w io.Writer, s api.Service) {
 		}
 		state := ""
 		if k == 0 {
-			state = s.On + ": " + s.ServiceStatus.String()
+			state = s.Where() + ": " + s.ServiceStatus.String()
 			if s.At == nodes.Away {
 				state += "; the VIP is not on " + s.On
 			}

@@ -28,6 +28,7 @@ to its root cause. Without an argument, explain the most recent move of any VIP.
 
 For a service (such as 192.0.2.80:443, or the name of its group), explain the
 last loss of service quorum or, if there was none, the last real server failure.
+For a VIP that is announced by BGP, explain each director's route.
 
 Each event has a cause number, which it shares with all events that it triggered
 on that director. The number appears in the journal, and in the log as cause=N.`,
@@ -53,6 +54,19 @@ on that director. The number appears in the journal, and in the log as cause=N.`
 }
 
 func showStory(w io.Writer, s *why.Story) {
+	switch {
+	case s.Route == nil:
+		showTransition(w, s)
+	case s.OnlyRoutes():
+		showRouteStory(w, s)
+	default:
+		showTransition(w, s)
+		console.Say(w, "\n")
+		showRouteStory(w, s)
+	}
+}
+
+func showTransition(w io.Writer, s *why.Story) {
 	t := s.Transition
 	at := t.Time.UTC().Format("2006-01-02 15:04:05.000 UTC")
 	switch {
