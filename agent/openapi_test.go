@@ -60,7 +60,7 @@ var operations = map[string]operation{
 	"GET /api/v1/conns": {summary: "connections through all directors",
 		query: "any client virtual server state most node", out: api.Conns{}, unserved: true},
 	"GET /api/v1/node/conns": {summary: "connections through one director",
-		query: "any client virtual server state most node", out: supervisor.Conns{}, unserved: true},
+		query: "any client virtual server state most node active_on", out: supervisor.Conns{}, unserved: true},
 	"GET /api/v1/flows":      {summary: "connection sync state of all directors", out: api.Sync{}},
 	"GET /api/v1/node/flows": {summary: "connection sync state of one director", out: api.Flows{}},
 	"GET /api/v1/node/source-nat": {summary: "virtual servers whose connections one director rewrites with source NAT",

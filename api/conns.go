@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"net/netip"
 	"net/url"
 	"strconv"
 
@@ -18,7 +19,8 @@ type Conns struct {
 	Nodes  []NodeConns       `json:"nodes"`
 	Silent map[string]string `json:"silent,omitempty"` // directors that did not answer, with the reason
 	// ActiveOn is the director whose synced table supplied the connections of active-active VIPs.
-	ActiveOn string `json:"active_on,omitempty"`
+	ActiveOn   string       `json:"active_on,omitempty"`
+	ActiveVIPs []netip.Addr `json:"active_vips,omitempty"`
 }
 
 // Conn is a connection in the kernel's table of a director.

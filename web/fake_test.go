@@ -20,6 +20,7 @@ import (
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/node/directors"
 )
 
@@ -78,6 +79,12 @@ func (f *fake) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch path {
 	case "status":
 		v = f.status
+	case "node":
+		own := api.NodeStatus{}
+		if len(f.status.Routes) > 0 {
+			own.BGP = &announce.Status{}
+		}
+		v = own
 	case "events":
 		v = f.events
 	case "services":

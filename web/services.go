@@ -80,7 +80,7 @@ func (s *Server) loadServers(r *http.Request, who Visitor) serverPanel {
 	p := serverPanel{Service: r.FormValue("of"), Name: r.FormValue("name"), May: page.May}
 	p.URL = "." + r.URL.Path + "?" + url.Values{"of": {p.Service}, "name": {p.Name}}.Encode()
 	service, err := findService(ctx, who.Client, v, p.Service)
-	p.On, p.Servers, p.Error = service.On, overview.Servers(service, page.Time), api.AsError(err)
+	p.On, p.Servers, p.Error = service.Where(), overview.Servers(service, page.Time), api.AsError(err)
 	return p
 }
 

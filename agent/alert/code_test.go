@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/api/apitest"
 	"quorate/api/health"
 	"quorate/cluster"
 	"quorate/node"
@@ -55,5 +56,25 @@ func TestCodesOfARealStatus(t *testing.T) {
 				t.Errorf("%s is missing from %q", code, codes)
 			}
 		}
+	}
+}
+
+// Lost sessions and lost BFD with one router are separate alerts, and each covers all directors.
+func TestBGPAlerts(t *testing.T) {
+	reports, err := apitest.Reports("node d1\nnode d2\nnode d3\nsession d1 10.0.0.254 down flaps=1\n" +
+		"session d2 10.0.0.254 down flaps=1\nsession d3 10.0.0.254 up bfd=down\nroute d1 10.9.0.1 no-session med=1\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := newSender()
+	s.status.Problems = health.Merge("d1", reports, epoch).Problems
+	s.run(time.Minute)
+	var got []string
+	for _, told := range s.m.Told() {
+		got = append(got, told.Alert.Code+" "+told.Alert.Severity)
+	}
+	slices.Sort(got)
+	if want := []string{"bgp.down warning", "bgp.down warning", "route.withdrawn critical"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -36,6 +36,7 @@ type machine interface {
 //	txn [err=E] [lost]                 executes the transaction, or not with err; lost: its answer gets lost
 //	seen d1=running d2=waiting …       answers Look; also refusing, silent, missed=d9, alive,
 //	                                   owns=d1 takes=d1 worse=TEXT unowned=IP pending=N moving=TEXT err=E
+//	                                   active=d1 unrouted=(TEXT,CAUSE)
 //	tick at=1s                         the deadline
 //
 //	follower [saved=N] [name=d1]       begins a follower whose disk has generation N of the store
@@ -197,7 +198,7 @@ func (e *env) event(t *testing.T, d *datadriven.TestData) rollout.Event {
 		return rollout.Compared{Unchanged: d.HasArg("unchanged"), Err: err}
 	case "judged":
 		return rollout.Judged{Err: err, Members: []string{"1", "2"}, Together: d.HasArg("together"),
-			Settle: duration(t, d, "settle")}
+			Settle: duration(t, d, "settle"), Soak: duration(t, d, "soak")}
 	case "txn":
 		if err != nil {
 			return rollout.Committed{Err: err}
@@ -222,15 +223,17 @@ func (e *env) event(t *testing.T, d *datadriven.TestData) rollout.Event {
 				ev.Worse = a.Vals
 			case a.Key == "unowned":
 				ev.Unowned = a.Vals
+			case a.Key == "unrouted":
+				ev.Unrouted = map[string]string{a.Vals[0]: a.Vals[1]}
 			case a.Key == "moving":
 				ev.Moving = a.Vals
 			case a.Key == "pending":
 				ev.Pending, _ = strconv.Atoi(a.Vals[0])
-			case a.Key == "owns", a.Key == "takes":
+			case a.Key == "owns", a.Key == "takes", a.Key == "active":
 				for i := range ev.Directors {
 					if d := &ev.Directors[i]; slices.Contains(strings.Split(a.Vals[0], "+"), d.Member) {
 						d.Owns++
-						d.Takes = a.Key == "takes"
+						d.Takes, d.Active = a.Key == "takes", a.Key == "active"
 					}
 				}
 			case states[a.Vals[0]] == 0:

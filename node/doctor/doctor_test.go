@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"quorate/config"
+	"quorate/node/announce"
 )
 
 // TestGolden judges hosts by what was seen there, for what cannot be broken in a test on a real one
@@ -40,11 +41,17 @@ func TestGolden(t *testing.T) {
 			yes := true
 			f := Facts{Default: "eth0", Synced: &yes, Interfaces: map[string]Interface{
 				"eth0": {Up: true, MTU: 1500, Addrs: []netip.Prefix{netip.MustParsePrefix("192.0.2.1/24")}}}}
-			if err := json.Unmarshal([]byte("{"+d.Input+"}"), &f); err != nil {
+			seen := struct {
+				*Facts
+				Sessions []announce.Session
+			}{Facts: &f}
+			if err := json.Unmarshal([]byte("{"+d.Input+"}"), &seen); err != nil {
 				d.Fatalf(t, "%v", err)
 			}
 			var b strings.Builder
-			for _, f := range Judge(c, f).Findings {
+			r := Judge(c, f)
+			r.AddSessions(seen.Sessions)
+			for _, f := range r.Findings {
 				fmt.Fprintf(&b, "%s %s: %s\n    %s\n", f.Harm, f.Check, f.Found, f.Why)
 				if f.Fix != "" {
 					fmt.Fprintf(&b, "    $ %s\n", f.Fix)

@@ -3,7 +3,9 @@ package inspect
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -140,8 +142,9 @@ func (s *Service) HandleConns(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), connsTimeout)
 	defer cancel()
+	var active activeView
 	if q.ActiveOn = ""; q.Node == "" {
-		if active := s.active(ctx, nil); active.synced {
+		if active = s.active(ctx, nil); active.synced {
 			q.ActiveOn = active.director
 		}
 	}
@@ -154,7 +157,7 @@ func (s *Service) HandleConns(r *http.Request) (any, error) {
 		return nil, err
 	}
 	all := api.MergeConns(answers, q.Most)
-	all.ActiveOn = q.ActiveOn
+	all.ActiveOn, all.ActiveVIPs = q.ActiveOn, slices.SortedFunc(maps.Keys(active.vips), netip.Addr.Compare)
 	return all, nil
 }
 

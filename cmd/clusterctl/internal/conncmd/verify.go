@@ -154,6 +154,7 @@ func verifyAll(ctx context.Context, cl *api.Client, names []string, wait time.Du
 // readKernels lists the connections of all directors. cut is set if a list was truncated.
 func readKernels(ctx context.Context, cl *api.Client, names []string,
 	q ipvs.ConnQuery) (k kernels, cut bool, err error) {
+	var active []netip.Addr
 	k.all = map[string][]api.Conn{}
 	for _, name := range append([]string{""}, names...) {
 		got, err := cl.Conns(ctx, api.ConnsRequest{Node: name, ConnQuery: q})
@@ -168,12 +169,28 @@ func readKernels(ctx context.Context, cl *api.Client, names []string,
 		}
 		cut = cut || got.Total > len(got.Conns)
 		if name == "" {
-			k.served = got.Conns
+			k.served, active = got.Conns, got.ActiveVIPs
 		} else {
 			k.all[name] = got.Conns
 		}
 	}
+	k.uniteActive(active)
 	return k, cut, nil
+}
+
+// uniteActive counts a connection of an active-active VIP as served if any director has it. The kernels do
+// not show through which director it passes.
+func (k *kernels) uniteActive(vips []netip.Addr) {
+	active := func(c api.Conn) bool { return slices.Contains(vips, c.Virtual.Addr()) }
+	k.served = slices.DeleteFunc(k.served, active)
+	seen := map[ipvs.Conn]bool{}
+	for _, list := range k.all {
+		for _, c := range list {
+			if active(c) && !seen[keyOf(c)] {
+				seen[keyOf(c)], k.served = true, append(k.served, api.Conn{Conn: c.Conn, On: "any"})
+			}
+		}
+	}
 }
 
 // narrower returns the next smaller network around a client, and finally the client's port.
