@@ -54,7 +54,7 @@ var seconds = map[string]time.Duration{
 	"TestManual/docs-examples-postgres.md": 40, "TestDroppedDirectorReturns": 45, "TestVIPProbe": 45,
 	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40,
 
-	"TestFromOneHostToThree": 90, "TestDashboardGraphs": 70,
+	"TestFromOneHostToThree": 90, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,
 	"TestManualWithIPVS/docs-quickstart.md": 45, "TestManualWithIPVS/docs-ipvs.md": 40,
 	"TestDifferentialOnIPVS/ipvs/power-loss/450ms": 40, "TestConnectionsSurvive": 35,

@@ -120,6 +120,9 @@ func (f *fake) services() *api.Services {
 	out := &api.Services{Services: []api.Service{}}
 	for k, s := range f.status.Services {
 		x := api.Service{ServiceDetail: node.ServiceDetail{ServiceStatus: s.ServiceStatus}, On: s.On}
+		if len(f.status.Routes) > 0 {
+			x.Directors = f.status.Names()
+		}
 		x.Fronts = []node.KernelService{{Protocol: "tcp",
 			Stats: ipvs.Stats{Rates: ipvs.Traffic{Conns: uint64(1204 / (k + 1))}}}}
 		x.Servers = slices.Clone(x.Servers)

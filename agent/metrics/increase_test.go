@@ -16,13 +16,15 @@ import (
 	"quorate/internal/testenv"
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/announce"
 )
 
 // countedOnce returns an exporter with one instance and one real server. If counted is set, each
 // counter has counted its first event. Otherwise the director has just started, or a push has just
 // added the instance and the server, which is neither checked nor in the kernel's table yet.
 func countedOnce(counted bool) *Exporter {
-	st := api.NodeStatus{Name: "d2", Counts: node.ServiceCounts{All: 1},
+	st := api.NodeStatus{BGP: &announce.Status{Sessions: []announce.Session{{}}},
+		Name: "d2", Counts: node.ServiceCounts{All: 1},
 		Workers:   []api.WorkerStatus{{Worker: "vrrp", Alive: true}},
 		Instances: []node.InstanceStatus{{Name: "VI_1", State: "BACKUP"}}}
 	server, flows, events := node.RealServerStatus{Server: "rs1", Up: true, Detail: node.NotChecked}, api.Flows{},

@@ -19,6 +19,7 @@ var transitionReasons = map[string][]string{
 var repairKinds = []string{"address", "firewall", "interface", "route", "rule", "service", "sysctl"}
 
 var flowDropReasons = []string{
+	"another director has newer information",
 	"another director has taken over the connections' VIP",
 	"overload: closed connections dropped",
 	"overload: new connections dropped",

@@ -31,7 +31,24 @@ func Connected(s *announce.Status) bool {
 // Routed reports whether a router has been sent r, which is one of the routes of s.
 func Routed(s *announce.Status, r announce.RouteStatus) bool {
 	return r.Announced && (len(s.Sessions) == 0 ||
-		slices.ContainsFunc(s.Sessions, func(x announce.Session) bool { return x.Up && x.Sent > 0 }))
+		slices.ContainsFunc(s.Sessions, func(x announce.Session) bool { return carries(s, x, r.VIP) }))
+}
+
+// carries reports whether a session has sent the routes of a VIP's address family. An established session
+// with an error lacks one family, and Sent shows which. In a tie, it is taken to have the neighbor's own.
+func carries(s *announce.Status, x announce.Session, vip netip.Addr) bool {
+	if !x.Up || x.Sent == 0 || x.Error == "" {
+		return x.Up && x.Sent > 0
+	}
+	same, other := 0, 0
+	for _, r := range s.Routes {
+		if r.Announced && r.VIP.Is4() == vip.Is4() {
+			same++
+		} else if r.Announced {
+			other++
+		}
+	}
+	return x.Sent != other || same == other && x.Neighbor.Is4() == vip.Is4()
 }
 
 // Serves counts the active-active VIPs whose traffic a director attracts. s may be nil.
@@ -92,8 +109,10 @@ func (d All) substitutes(from One, vip netip.Addr) (names, reasons []string) {
 			reasons = append(reasons, x.Name+" is drained") // its route may not show that yet
 		case r.State != announce.Active:
 			reasons = append(reasons, x.Name+" "+r.State.Reason())
-		case Established(x.BGP) < Established(from.BGP) || !Connected(x.BGP):
+		case Established(x.BGP) < Established(from.BGP):
 			reasons = append(reasons, x.Name+" has too few established BGP sessions")
+		case !Routed(x.BGP, r):
+			reasons = append(reasons, x.Name+" has no BGP session that carries the route")
 		default:
 			names = append(names, x.Name)
 		}

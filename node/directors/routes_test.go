@@ -99,3 +99,16 @@ func TestMoveToDirectorWithoutSession(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionWithoutIPv6(t *testing.T) {
+	s := bgpOf("active +1")
+	s.Sessions[0].Error = "the router does not accept IPv6 routes in this session"
+	for _, vip := range []string{"2001:db8::1", "2001:db8::2"} {
+		s.Routes = append(s.Routes, announce.RouteStatus{VIP: netip.MustParseAddr(vip), Announced: true})
+		for _, r := range s.Routes {
+			if got := Routed(s, r); got != r.VIP.Is4() {
+				t.Errorf("%v of %d routes: routed is %v", r.VIP, len(s.Routes), got)
+			}
+		}
+	}
+}

@@ -69,13 +69,15 @@ func (p *patient) checkSpeaker() {
 }
 
 func (p *patient) filterBGP() {
+	const ephemeralPort = 50179 // any port from which the kernel may connect
 	for _, n := range p.bgp().Neighbors {
 		dev := p.towards(n.Addr)
 		own := cmp.Or(n.Source.V, p.own(dev, n.Addr))
 		p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: dev, Src: own, Dst: n.Addr, Proto: tcp,
 			DPort: n.Port.V, Flags: "syn"}, fmt.Sprintf("BGP connections to %v", n.Addr))
 		p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Src: n.Addr, Dst: own, Proto: tcp,
-			SPort: n.Port.V, Flags: "synack", State: "established"}, fmt.Sprintf("BGP packets from %v", n.Addr))
+			SPort: n.Port.V, DPort: ephemeralPort, Flags: "synack", State: "established"},
+			fmt.Sprintf("BGP packets from %v", n.Addr))
 	}
 }
 
