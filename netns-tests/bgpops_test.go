@@ -2,6 +2,8 @@ package netnstests
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,7 +48,15 @@ func TestBGPOperations(t *testing.T) {
 		"echo 0 | tee conf/*/send_redirects")
 	w.sh("client", "ip route add default via 192.168.2.1")
 	w.ctl("rs1", "realserver", "setup", "--vip", routedVIP.String())
-	w.web("rs1")
+	ln, err := w.lab.Host("rs1").Listen("tcp", ":80")
+	if err != nil {
+		t.Fatal(err)
+	}
+	web := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "rs1")
+	})}
+	go func() { _ = web.Serve(ln) }()
+	t.Cleanup(func() { _ = web.Close() })
 	r := w.startBGPRouter(routerlab.BIRD, "d1", "d2")
 	w.form("d1", "d2")
 	w.prints("d1", "push "+w.write("good.conf", operatedConf), 0)
@@ -120,7 +130,11 @@ func TestBGPStandaloneOperations(t *testing.T) {
 	w := newWorld(t, "d1", "gw")
 	w.startBGPRouter(routerlab.BIRD, "d1")
 	file := w.write("a.conf", fmt.Sprintf(routedAlone, routedNeighbor))
+	w.sh("gw", "nft 'add table ip t; add chain ip t c { type filter hook output priority 0; }; "+
+		"add rule ip t c udp dport 3784 drop'")
 	w.startFromFile("d1", file)
+	w.comesToPrint(20*time.Second, "d1", "status", "BFD is down between router 192.168.2.1 and d1")
+	w.sh("gw", "nft delete table ip t")
 	w.ctl("d1", "wait", "--for=healthy", "--for=vip=198.51.100.10")
 	w.prints("d1", "status", 0, "announced", "1/1 up")
 	w.prints("d1", "why 198.51.100.10", 0, "became MASTER", "announced by the owner of VI_1")

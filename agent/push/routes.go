@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/api"
 	"quorate/api/health"
 	"quorate/config"
 	"quorate/node/announce"
@@ -64,4 +65,19 @@ func (p *push) routing(r health.Report, n int64) *announce.Status {
 		}
 	}
 	return r.Status.BGP
+}
+
+// checkResets refuses new session settings for all directors in a push that cannot go in waves.
+func (p *push) checkResets(together bool) error {
+	if !together || p.req.Force || p.req.Again != 0 || len(p.configs) < 2 {
+		return nil
+	}
+	for name, c := range p.configs {
+		if n := len(p.bgp[name].reset); n == 0 || n < len(c.Cluster.BGP.Neighbors) {
+			return nil
+		}
+	}
+	return api.Errorf(api.CodeConflict, "the file changes both the VRRP adverts and every BGP session. All directors "+
+		"would have to apply it at once, which withdraws all routes").
+		WithHint("nothing was changed; push the two changes separately, or add --force")
 }

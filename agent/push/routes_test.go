@@ -25,6 +25,11 @@ func TestStaleSessionIsNoEvidence(t *testing.T) {
 		changed, up bool
 	}{{"old", 1, false, true}, {"new", 1, true, false}, {"new", 2, true, true}} {
 		c, changed := compareBGP(with("old"), with(x.password))
+		p := push{bgp: map[string]bgpChange{"d1": c, "d2": c},
+			configs: map[string]*config.Config{"d1": with(x.password), "d2": with(x.password)}}
+		if p.checkResets(false) != nil || (p.checkResets(true) != nil) != x.changed {
+			t.Errorf("%+v: only a reset of all sessions at once must be refused", x)
+		}
 		if up := c.withoutStale(upSince(1), upSince(x.since)).Sessions[0].Up; up != x.up || changed != x.changed {
 			t.Errorf("%+v: changed %v, up %v", x, changed, up)
 		}

@@ -109,7 +109,7 @@ func (p *push) compare() (settle time.Duration, apart bool, err error) {
 			p.emit(api.PushEvent{Step: "ask", Node: name, Detail: text})
 		}
 	}
-	return settle, apart, nil
+	return settle, apart, p.checkResets(apart)
 }
 
 // Small files are never refused: who removes nine of ten services knows it.
