@@ -230,6 +230,7 @@ type clusterList struct {
 // checkNames finds names in the block cluster that none of the instances has. That is an error only
 // where it is known what other directors have: who runs a file already goes on with it.
 func checkNames(s *diag.Sink, severity Severity, c *Cluster, instances []string) {
+	checkAnnouncedNames(s, severity, c.BGP, instances)
 	for _, list := range c.lists() {
 		for _, l := range list.lines {
 			for _, n := range l.Names {

@@ -30,6 +30,9 @@ func configurationSections(t *testing.T) map[string]string {
 // ownSection is the heading under which a keyword that keepalived lacks is described.
 func ownSection(k *schema.Keyword) string {
 	block := k.Block[strings.LastIndexByte(k.Block, '.')+1:]
+	if schema.InBGP(k.Block) && !k.IsBlock() {
+		return block
+	}
 	if check := theSchema().Lookup("virtual_server.real_server", block); check != nil && check.In227 == "" {
 		return block
 	}
@@ -37,7 +40,8 @@ func ownSection(k *schema.Keyword) string {
 }
 
 // Every keyword that keepalived lacks has a section with its syntax, its default and an example that
-// uses it. The settings of a check that keepalived lacks are listed in that check's section.
+// uses it. The settings of a check that keepalived lacks are listed in that check's section, and
+// likewise those of bgp and neighbor.
 func TestOwnKeywordsAreDocumented(t *testing.T) {
 	sections, seen := configurationSections(t), 0
 	for _, p := range theSchema().Blocks {

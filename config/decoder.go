@@ -62,11 +62,13 @@ const (
 type decoder struct {
 	*diag.Sink
 	schema     *schema.Schema
-	rules      []rule   // indexed by schema.Keyword.Rule
-	id         string   // the director's config ID
-	modes      Modes    // nil if the source does not know permissions
-	memo       *memoRun // nil without Options.Memo
-	noServices bool     // see Options.NoServices
+	rules      []rule          // indexed by schema.Keyword.Rule
+	id         string          // the director's config ID
+	modes      Modes           // nil if the source does not know permissions
+	memo       *memoRun        // nil without Options.Memo
+	noServices bool            // see Options.NoServices
+	outline    bool            // see Options.Outline
+	active     *activeServices // see mode.active
 
 	cfg          *Config
 	includeCheck syntax.IncludeCheck // set by include_check, read by the parser

@@ -25,6 +25,7 @@ func (d *decoder) finish() {
 	d.checkTrackGroups()
 	d.checkLinkDelays()
 	d.checkVMACs()
+	d.checkBGP()
 	d.chooseTimings()
 }
 

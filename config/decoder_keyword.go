@@ -38,6 +38,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		}
 		hint = "write: " + lex.Shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: "))) +
 			", with only spaces between the words"
+	} else if block, ok := d.schema.BGPBlockOf(path, kw); ok {
+		hint = kw + " belongs " + schema.Where(block)
 	} else if n, ok := d.schema.Nearest(path, kw); ok {
 		hint = "did you mean " + n + "?"
 		if strings.EqualFold(n, kw) {

@@ -158,6 +158,8 @@ func valueText(k *schema.Keyword) string {
 		text = "none"
 	case "bool":
 		text = "on or off"
+	case "ips":
+		text = "IP..."
 	case "int":
 		text = bounds
 	case "one", "onei":

@@ -26,6 +26,9 @@ func FuzzParse(f *testing.F) {
 			f.Add(string(data), "d1")
 		}
 	}
+	for _, c := range bgpCases() {
+		f.Add(bgpFiles(c.file)["k"], "d1")
+	}
 	f.Add("$A=${A}x\n$B= \\\n $B\n@d1 @^d2 $A {\n\"}\ninclude {k,*}\n${_RANDOM 1} ~SEQ(A,1)\n", "d2")
 	f.Fuzz(func(t *testing.T, text, id string) {
 		src := Files{"k": text}

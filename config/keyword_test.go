@@ -28,6 +28,8 @@ func blockName(place, kw string) string {
 	switch kw {
 	case "virtual_server":
 		return "10.0.0.1 80"
+	case "neighbor":
+		return "10.0.0.254"
 	case "real_server":
 		return "10.0.0.2 80"
 	case "global_defs", "cluster", "SSL", "garp_group", "static_ipaddress", "static_routes", "static_rules",
@@ -62,6 +64,9 @@ func example(k *schema.Keyword) (good, bad string) {
 		if name == "ms" && lo > 2e9 {
 			good = "2000"
 		}
+		if name == "secs" && lo > 2e9 {
+			good = v.Param(0)
+		}
 		if name == "secs" && hi < maxTimer {
 			bad = fmt.Sprint(int(hi.Seconds()) + 1)
 		}
@@ -82,7 +87,9 @@ func example(k *schema.Keyword) (good, bad string) {
 		return "/bin/true", `"/bin/true 'open"`
 	case "regex":
 		return `"a.*b"`, `"a(b"`
-	case "ip":
+	case "communities":
+		return "65000:1 no-export", "65536:1"
+	case "ip", "ips":
 		return "10.9.9.9", "1.2.3.999"
 	case "mcast", "mcast4":
 		return "224.0.0.99", "10.0.0.1"
@@ -299,7 +306,7 @@ func TestRulesMatchTables(t *testing.T) {
 		"cluster flows_wait", "cluster dead_interval", "cluster takeover", "cluster without_quorum",
 		"cluster peer", "cluster fence",
 		"cluster sign_adverts", "cluster mail", "cluster webhook", "cluster path_checks", "cluster vip_probe",
-		"vrrp_instance preempt_below",
+		"cluster bgp", "vrrp_instance preempt_below",
 		"vrrp_instance track_service",
 		"virtual_server panic_threshold", "virtual_server slow_start", "virtual_server flap_damping",
 		"virtual_server owner_only", "virtual_server.real_server lb_kind",

@@ -221,6 +221,11 @@ func (c *Config) Mask() {
 	for k := range c.Cluster.Webhooks {
 		c.Cluster.Webhooks[k].URL, c.Cluster.Webhooks[k].Secret = Stars, Stars
 	}
+	for _, n := range c.Cluster.bgpNeighbors() {
+		if n.Password.Set {
+			n.Password.V = Stars
+		}
+	}
 	if c.SSL != nil && c.SSL.Password.Set {
 		c.SSL.Password.V = Stars
 	}

@@ -106,6 +106,9 @@ func LintTree(main string, src Source, opt Options) (cfg *Config, ds Diagnostics
 type mode struct {
 	noFastPath bool
 	memo       *memoRun
+	// active is set in the second pass of Options.NoServices over a file with active-active VIPs. The
+	// first pass drops each service before it knows the bgp block, which may come last.
+	active *activeServices
 }
 
 func input(main string, src Source, opt Options) syntax.Input {
@@ -116,7 +119,7 @@ func input(main string, src Source, opt Options) syntax.Input {
 func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics, []syntax.Word) {
 	in := input(main, src, opt)
 	d := &decoder{Sink: in.Sink, id: opt.ConfigID, schema: in.Schema, rules: theRules(), cfg: &Config{},
-		memo: how.memo, noServices: opt.NoServices}
+		memo: how.memo, noServices: opt.NoServices, outline: opt.Outline, active: how.active}
 	if opt.ShareChecks && !opt.NoServices {
 		d.shared = map[checkKey]*Check{}
 	}
@@ -134,6 +137,11 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 	}
 	res := syntax.Parse(in, options, d.top)
 	d.skipped = d.skipped || res.Skipped
+	if res.Complete && d.noServices && !d.outline && how.active == nil {
+		if how.active = newActiveServices(d.cfg); how.active != nil {
+			return read(main, src, opt, how)
+		}
+	}
 	if res.Complete {
 		d.Statement, d.Line = nil, ""
 		d.finish()

@@ -169,6 +169,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	x.scripts()
 	before := s.Marks()
 	x.services()
+	x.bgp()
 	compared = s.Marks() > before
 	x.groups()
 	x.crossed()

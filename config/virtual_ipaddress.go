@@ -252,6 +252,9 @@ func (a Address) kernel() Address {
 func Subnets(cfg *Config, on map[string][]netip.Prefix) Diagnostics {
 	s := &diag.Sink{}
 	for _, i := range cfg.Instances {
+		if cfg.Cluster.Announces(i.Name) {
+			continue // routers learn its VIPs by BGP
+		}
 		for _, a := range i.Addresses() {
 			dev := a.Dev
 			if dev == "" {

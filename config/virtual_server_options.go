@@ -258,6 +258,10 @@ func (d *decoder) rememberService(v *VirtualServer, move shift) {
 		return
 	}
 	f.addresses(v, move)
+	if d.active != nil {
+		d.Statement, d.Line = nil, "" // the block has ended
+		d.checkActiveService(movedService{v, nil, move})
+	}
 }
 
 // shorts are the names that track_service knows.
@@ -323,6 +327,11 @@ func (d *decoder) checkServices() {
 	for _, i := range d.cfg.Instances {
 		for _, a := range i.Addresses() {
 			vips[a.Prefix.Addr()], *slot(a.Prefix.Addr()) = a.Pos, true
+		}
+	}
+	if b := d.cfg.Cluster.BGP; b != nil {
+		for _, a := range b.ActiveActive {
+			vips[a.V], *slot(a.V) = a.Pos, true
 		}
 	}
 	isVIP := func(a netip.Addr) (ok bool) {

@@ -411,6 +411,8 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 				"track_service conflicts with ha_suspend in virtual_server %s: after giving up the VIPs, a "+
 					"director would stop checking the real servers and never see them recover",
 				lex.Shorten(t.Name))
+		case t.Name == TrackBGP && (d.cfg.Cluster.BGP != nil || !slices.Contains(d.shorts(), t.Name)):
+			d.checkTrackedBGP(t)
 		case !slices.Contains(d.shorts(), t.Name):
 			hint := didYouMean(t.Name, d.shorts(), "write ADDRESS:PORT of a virtual_server, the name of its virtual_server_group, or fwmark-N")
 			d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no virtual_server %q", lex.Shorten(t.Name))

@@ -40,7 +40,7 @@ func (c Change) String() string {
 // written makes no difference, nor does a default that is written out. Secrets are not in
 // the result.
 func Of(from, to *config.Config) []Change {
-	d := &differ{owner: map[netip.Addr]string{}}
+	d := &differ{owner: map[netip.Addr]string{}, active: to.Cluster.ActiveVIPs()}
 	for _, i := range to.Instances {
 		for _, a := range i.Addresses() {
 			d.owner[a.Prefix.Addr()] = "vrrp_instance " + i.Name
@@ -48,7 +48,8 @@ func Of(from, to *config.Config) []Change {
 	}
 	d.fields("global", "global_defs", reflect.ValueOf(from.Global), reflect.ValueOf(to.Global), nil)
 	d.fields("global", "cluster", reflect.ValueOf(from.Cluster), reflect.ValueOf(to.Cluster), nil,
-		"DeadInterval") // part of DeadIntervals
+		"BGP", "DeadInterval") // the latter is part of DeadIntervals
+	d.bgp(from, to)
 	match(from.Scripts, to.Scripts, func(s *config.Script) string { return "vrrp_script " + s.Name },
 		one[config.Script](d, "script", "", "it no longer runs", "its result is reset"))
 	match(from.SyncGroups, to.SyncGroups, func(g *config.SyncGroup) string { return "vrrp_sync_group " + g.Name },
@@ -104,14 +105,18 @@ func match[T any](from, to []*T, name func(*T) string, f func(name string, from,
 }
 
 type differ struct {
-	list  []Change
-	owner map[netip.Addr]string // of each virtual IP afterwards
+	list   []Change
+	owner  map[netip.Addr]string // of each virtual IP afterwards
+	active []netip.Addr          // the active-active VIPs afterwards
 }
 
 // gone says what becomes of an address that an instance loses.
 func (d *differ) gone(a netip.Addr) string {
 	if o := d.owner[a]; o != "" {
 		return "the VIP moves to " + o + " and may have no owner until that instance elects one"
+	}
+	if slices.Contains(d.active, a) {
+		return "the VIP becomes active-active: clients reach it only through a router"
 	}
 	return "no director will answer for this VIP"
 }
@@ -181,6 +186,7 @@ var fieldKeywords = map[string]string{
 	"Strict": "strict_mode", "ConnectIP": "connect_ip", "BindTo": "bindto", "Members": "group",
 	"Headers": "http_header", "Webhooks": "webhook", "Proxy": "proxy_protocol", "Command": "script",
 	"DeadIntervals": "dead_interval", "URLs": "url", "Codes": "status_code",
+	"Communities": "community", "NextHops": "next_hop",
 }
 
 // keywordOf turns a field name into the keyword it was read from: AdvertInt is advert_int.

@@ -162,7 +162,7 @@ func (d Diagnostic) Advice() bool {
 var advice = []string{
 	"address-not-owned", "ah-trap", "check-source-moves", "check-too-slow", "close-priorities",
 	"comment-in-value", "default-priority", "duplicate-address", "duplicate-keyword", "escapes-differ",
-	"first-address",
+	"first-address", "bgp-connections", "bgp-untracked",
 	"include-no-match", "interface-without-address", "mixed-families", "no-check", "no-check-source",
 	"no-effect", "no-effect-yet", "nopreempt-weight", "own-address", "quorum-without-sorry",
 	"readable-secret",
@@ -189,7 +189,8 @@ func (ds Diagnostics) RejectNew() {
 // NamesUnknownInstance reports whether d is about an instance name in the cluster block. Another
 // director may have that instance, so the severity depends on what is known about the others.
 func NamesUnknownInstance(d Diagnostic) bool {
-	return d.Code == "unknown-instance" && lex.HasField("takeover without_quorum fence dead_interval", d.Keyword)
+	return d.Code == "unknown-instance" &&
+		lex.HasField("takeover without_quorum fence dead_interval announce", d.Keyword)
 }
 
 // Alike assumes that all directors read the same configuration, which turns warnings about unknown

@@ -40,6 +40,7 @@ func (m *Masker) Line(text string) []Span {
 			i = after
 			continue
 		}
+		l.neighbor = l.neighbor || l.atStart && isNeighborSetting(l.text[i:next])
 		i = l.word(i, next)
 		l.atStart = false
 	}
@@ -63,6 +64,7 @@ type lineMasker struct {
 	inVariable bool // the line ends in the value of a secret variable
 	auth       int  // words since auth_type, inclusive
 	user       bool // the previous word was -u, which takes user:password
+	neighbor   bool // the line has a setting of a BGP neighbor
 	mysql      int  // offset of "mysql", whose -p takes a password; -1 if absent
 	lists      []Span
 	out        []Span
@@ -148,7 +150,7 @@ func (l *lineMasker) word(i, next int) int {
 		l.hide(min(from, next), next)
 	case l.auth == 1 && slices.Contains([]string{"PASS", "AH", "NONE"},
 		strings.ToUpper(strings.Trim(word, ";,'"))): // stays visible, so that a message about "PASS;" makes sense
-	case isAuthPass(name), l.auth > 0,
+	case isAuthPass(name), l.auth > 0, l.isPassword(word, l.text[rest:]),
 		l.atStart && !l.comment && (names && !isTracker(l.text[rest:]) || l.depth > 0 && !isAuthType(name) &&
 			!isPlainHMACSetting(l.text[i:])),
 		l.atStart && l.comment && names && (colon || isValue(l.text[rest:])):
@@ -201,6 +203,21 @@ func (l *lineMasker) word(i, next int) int {
 		l.auth++
 	}
 	return next
+}
+
+// isPassword recognizes the password keyword where the general rule does not: with a value that looks
+// like a path, and in the middle of a line, as in a router's "neighbor ADDRESS password SECRET".
+func (l *lineMasker) isPassword(word, rest string) bool {
+	return word == "password" &&
+		(l.neighbor || l.atStart && !l.comment && strings.HasPrefix(strings.TrimLeft(rest, lex.Blanks), "/"))
+}
+
+func isNeighborSetting(word string) bool {
+	switch word {
+	case "neighbor", "remote_as", "port", "source_ip", "multihop", "bfd", "bfd_interval", "bfd_multiplier":
+		return true
+	}
+	return false
 }
 
 // hide adds a span, without the blanks, = and : before it and the blanks after it.

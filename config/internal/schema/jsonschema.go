@@ -133,6 +133,10 @@ func (v Spec) JSONForm() map[string]any {
 		return object{"pattern": "^" + number + "$"}
 	case "ip", "mcast", "mcast4", "mcast6":
 		return object{"pattern": "^[0-9A-Fa-f:.]+(%.+)?$"}
+	case "ips":
+		return object{"pattern": "^[0-9A-Fa-f:.]+(/32|/128)?$"}
+	case "communities":
+		return object{"pattern": "^(no-export|no-advertise|[0-9]+(:[0-9]+){1,2})$"}
 	case "md5":
 		return object{"pattern": "^[0-9A-Fa-f]{32}$"}
 	}

@@ -160,6 +160,25 @@ var extensions = map[string][2]string{
 	"password":        {"secret", "none"},
 
 	"notify_script_timeout": {"secs/0 0 86400", "0 (no limit)"},
+
+	"local_as":         {"int 1 4294967294", "none"},
+	"router_id":        {"ip", "derived from the host's address"},
+	"kernel_table":     {"int 1 2147483647", "none"},
+	"announce":         {"words", "none"},
+	"active_active":    {"ips", "none"},
+	"med":              {"int 2 9999", "100"},
+	"community":        {"communities", "none"},
+	"next_hop":         {"ips", "the director's address"},
+	"hold_time":        {"secs/0 3 3600", "9"},
+	"graceful_restart": {"secs/0 0 3600", "10"},
+	"drain_wait":       {"secs/0 3 3600", "10"},
+	"remote_as":        {"int 1 4294967294", "none"},
+	"port":             {"int 1 65535", "179"},
+	"source_ip":        {"ip", "chosen by the kernel"},
+	"multihop":         {"int 2 255", "off"},
+	"bfd":              {"bool", "off"},
+	"bfd_interval":     {"secs/3 0.01 10", "0.1"},
+	"bfd_multiplier":   {"int 2 50", "3"},
 }
 
 // rows calls f with the columns of each row after the header.

@@ -16,11 +16,31 @@ func (s *Schema) Nearest(block, kw string) (string, bool) {
 	return "", false
 }
 
+// Paths of the bgp block and its neighbors.
+const (
+	BGPBlock         = "cluster.bgp"
+	BGPNeighborBlock = BGPBlock + ".neighbor"
+)
+
+// InBGP reports whether a block is the bgp block or inside it. BlockOf and NearestAnywhere omit these
+// blocks: a stray "port" in a health check has nothing to do with BGP.
+func InBGP(block string) bool { return strings.HasPrefix(block, BGPBlock) }
+
+// BGPBlockOf is BlockOf for a BGP keyword at the wrong depth of the cluster block.
+func (s *Schema) BGPBlockOf(foundIn, kw string) (block string, ok bool) {
+	for _, path := range []string{BGPBlock, BGPNeighborBlock} {
+		if (foundIn == "cluster" || InBGP(foundIn)) && s.Lookup(path, kw) != nil {
+			return path, true
+		}
+	}
+	return "", false
+}
+
 // BlockOf returns the most common block in which kw is a keyword.
 func (s *Schema) BlockOf(kw string) (block string, ok bool) {
 	tier := 9
 	for _, p := range s.Blocks {
-		if k := p.Lookup(kw); k != nil && k.Tier < tier {
+		if k := p.Lookup(kw); k != nil && k.Tier < tier && !InBGP(p.Path) {
 			block, ok, tier = p.Path, true, k.Tier
 		}
 	}
@@ -30,7 +50,7 @@ func (s *Schema) BlockOf(kw string) (block string, ok bool) {
 // NearestAnywhere is Nearest across all blocks.
 func (s *Schema) NearestAnywhere(kw string) (name, block string, ok bool) {
 	for _, p := range s.Blocks {
-		if strings.HasPrefix(p.Path, "(") {
+		if strings.HasPrefix(p.Path, "(") || InBGP(p.Path) {
 			continue
 		}
 		if n, found := Nearest(kw, p.Order); found && p.Lookup(n) != nil {

@@ -1,0 +1,103 @@
+package diff
+
+import (
+	"net/netip"
+	"reflect"
+
+	"quorate/config"
+)
+
+// bgp compares the bgp blocks and the routes that they announce.
+func (d *differ) bgp(from, to *config.Config) {
+	a, b := from.Cluster.BGP, to.Cluster.BGP
+	switch {
+	case a == nil && b == nil:
+		return
+	case a == nil:
+		d.add(Change{Op: "add", Kind: "bgp", Object: "bgp"})
+		a = &config.BGP{}
+	case b == nil:
+		d.add(Change{Op: "remove", Kind: "bgp", Object: "bgp"})
+		b = &config.BGP{}
+	default:
+		sessions := len(a.Neighbors) > 0 && len(b.Neighbors) > 0
+		d.fields("bgp", "bgp", reflect.ValueOf(*a), reflect.ValueOf(*b),
+			func(field string) string { return bgpEffect(field, sessions) }, "Neighbors", "Announce", "ActiveActive")
+	}
+	match(a.Neighbors, b.Neighbors, func(n *config.BGPNeighbor) string { return "bgp neighbor " + n.Addr.String() },
+		d.neighbor)
+	match(routes(from), routes(to), func(r *config.BGPRoute) string { return "bgp route " + r.VIP.String() }, d.route)
+	for k := range d.list {
+		if c := &d.list[k]; c.Kind == "bgp" || c.Kind == "neighbor" {
+			c.From, c.To = blankUnset(c.From), blankUnset(c.To)
+			if c.Field == "source" { // fieldKeywords would also rename the field of a bfd_instance
+				c.Field = "source_ip"
+			}
+		}
+	}
+}
+
+// blankUnset hides the zero value of an address or number, which no BGP setting accepts.
+func blankUnset(text string) string {
+	if text == "0" || text == (netip.Addr{}).String() {
+		return ""
+	}
+	return text
+}
+
+func bgpEffect(field string, sessions bool) string {
+	switch {
+	case field == "KernelTable":
+		return "the routing daemon needs the same change"
+	case !sessions, field == "DrainWait":
+		return ""
+	case field == "MED", field == "Communities", field == "NextHops":
+		return "routes are updated; sessions stay up"
+	}
+	return "all sessions are reset"
+}
+
+func (d *differ) neighbor(name string, from, to *config.BGPNeighbor) {
+	switch {
+	case from == nil:
+		d.add(Change{Op: "add", Kind: "neighbor", Object: name, Effect: "a session is opened"})
+	case to == nil:
+		d.add(Change{Op: "remove", Kind: "neighbor", Object: name, Effect: "this router loses all routes"})
+	default:
+		d.fields("neighbor", name, reflect.ValueOf(*from), reflect.ValueOf(*to), func(field string) string {
+			switch field {
+			case "BFD":
+				return "the router needs the same change"
+			case "BFDInterval", "BFDMultiplier":
+				return ""
+			}
+			return "the session is reset"
+		})
+	}
+}
+
+func routes(c *config.Config) (list []*config.BGPRoute) {
+	for _, r := range c.BGPRoutes() {
+		list = append(list, &r)
+	}
+	return list
+}
+
+func announcer(r *config.BGPRoute) string {
+	if r.Instance == "" {
+		return "all directors"
+	}
+	return "the owner of " + r.Instance
+}
+
+func (d *differ) route(name string, from, to *config.BGPRoute) {
+	switch {
+	case from == nil:
+		d.add(Change{Op: "add", Kind: "route", Object: name, Effect: "announced by " + announcer(to)})
+	case to == nil:
+		d.add(Change{Op: "remove", Kind: "route", Object: name, Effect: "withdrawn: routed clients lose the VIP"})
+	case from.Instance != to.Instance:
+		d.add(Change{Op: "change", Kind: "route", Object: name, Field: "announced by", From: announcer(from),
+			To: announcer(to)})
+	}
+}

@@ -1,0 +1,33 @@
+package judge
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"quorate/config"
+)
+
+// bgpSources looks for the source_ip of each BGP neighbor among the host's addresses.
+func bgpSources(cfg *config.Config, have map[string][]netip.Prefix, name string) (out config.Diagnostics) {
+	if cfg.Cluster.BGP == nil || cfg.Global.DynamicInterfaces.V {
+		return nil
+	}
+	own := slices.Concat(slices.Collect(maps.Values(have))...)
+	for _, a := range cfg.StaticAddresses {
+		own = append(own, a.Prefix)
+	}
+	for _, n := range cfg.Cluster.BGP.Neighbors {
+		src := n.Source
+		if !src.Set || src.V.IsLoopback() ||
+			slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Addr() == src.V }) {
+			continue
+		}
+		out = append(out, config.Diagnostic{Severity: config.Warning, Code: "no-bgp-source", Pos: src.Pos,
+			Keyword: "source_ip", Hint: "set the address per director: @DIRECTOR source_ip ADDRESS",
+			Message: fmt.Sprintf("%s has no address %s, so the session with neighbor %s would stay down",
+				name, src.V, n.Addr)})
+	}
+	return out
+}
