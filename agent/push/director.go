@@ -105,7 +105,7 @@ func (p *push) begin(ctx context.Context) error {
 		Source: p.Fleet.Self().Name + ":" + q.Path}
 	p.pack()
 	p.gen.Recall(q.Known)
-	if err := p.allowSize(ctx); err != nil {
+	if err := p.raiseSchema(ctx); err != nil {
 		return err
 	}
 	terms, err := p.terms()

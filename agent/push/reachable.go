@@ -42,6 +42,11 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 		}
 	}
 	addresses(cfg.StaticAddresses, "static_ipaddress")
+	for _, r := range cfg.BGPRoutes() {
+		if m, ok := at[r.VIP]; ok && r.Instance == "" {
+			add(r.Pos, "active_active", m, fmt.Sprintf("%s is the address", r.VIP))
+		}
+	}
 	for _, in := range cfg.Instances {
 		addresses(in.VIPs, "virtual_ipaddress")
 		addresses(in.ExcludedVIPs, "virtual_ipaddress_excluded")

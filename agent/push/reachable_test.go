@@ -19,7 +19,10 @@ func TestCheckReachable(t *testing.T) {
 			"\n real_server 10.0.1.1 80 {\n }\n}\n"
 	}
 	const group = "virtual_server_group g {\n 10.0.0.1-9 8377\n}\n"
+	const active = "cluster {\n bgp {\n kernel_table 9\n active_active 10.0.0.2\n }\n}\n"
 	for conf, want := range map[string]int{
+		active + service("10.0.0.2 80", "TCP\n lb_kind DR"): 1,
+
 		instance(" virtual_ipaddress {\n 10.0.0.100/24\n }\n"):                                             0,
 		instance(" virtual_ipaddress {\n 10.0.0.2/24\n }\n"):                                               1,
 		instance(" priority 255\n virtual_ipaddress {\n 10.0.0.1\n }\n"):                                   1,

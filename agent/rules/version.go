@@ -20,11 +20,14 @@ const (
 	KeyVersion = "/rules"
 	Version    = 6
 	// Baseline is the version that a new cluster starts with, and that an upgraded one moves to
-	// automatically. Version 6 only allows large generations, so the first such push enables it:
-	// other clusters can still admit, and go back to, releases that know version 5.
+	// automatically. Version 6 only allows large generations and the bgp block, so the first such push
+	// enables it: other clusters can still admit, and go back to, releases that know version 5.
 	Baseline = 5
 
 	largeGenerations = 6
+	// BGP is the version that a push with a bgp block needs. It keeps releases without BGP out of the
+	// cluster; the stored format is the same.
+	BGP = 6
 )
 
 // ruled is the version that committed entries are judged by, 0: they are not.

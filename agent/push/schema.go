@@ -2,6 +2,7 @@ package push
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"quorate/agent/rules"
@@ -9,10 +10,21 @@ import (
 	"quorate/cluster"
 )
 
-// allowSize moves the store to the schema version that a large generation needs, if every member
-// supports it. An older member could not read such a generation, and its store would diverge.
-func (p *push) allowSize(ctx context.Context) error {
-	need := rules.Needed(&p.gen)
+// neededSchema returns the store schema version that the push needs, and the feature that needs it.
+func (p *push) neededSchema() (version int, feature string) {
+	version = rules.Needed(&p.gen)
+	for _, cfg := range p.configs {
+		if cfg.Cluster.BGP != nil && version < rules.BGP {
+			return rules.BGP, "the bgp block"
+		}
+	}
+	return version, fmt.Sprintf("a configuration larger than %d MiB", cluster.MaxFileBytes>>20)
+}
+
+// raiseSchema moves the store to the schema version that the push needs, if every member supports it.
+// An older member could neither store a large generation nor run one with a bgp block.
+func (p *push) raiseSchema(ctx context.Context) error {
+	need, feature := p.neededSchema()
 	kv, _ := cluster.LocalKey(p.st, rules.KeyVersion)
 	if rules.VersionOf(kv) >= need {
 		return nil
@@ -28,8 +40,8 @@ func (p *push) allowSize(ctx context.Context) error {
 		}
 	}
 	if len(others) > 0 {
-		return api.Errorf(api.CodeConflict, "every member must support a configuration larger than %d MiB, "+
-			"but these members are down or too old: %s", cluster.MaxFileBytes>>20, strings.Join(others, ", ")).
+		return api.Errorf(api.CodeConflict, "every member must support %s, "+
+			"but these members are down or too old: %s", feature, strings.Join(others, ", ")).
 			WithHint("nothing was changed; start or upgrade these members and retry")
 	}
 	if p.req.DryRun {
