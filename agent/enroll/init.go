@@ -118,7 +118,7 @@ func Init(o InitOptions) (*InitResult, error) {
 	}
 	ops := append(content,
 		cluster.Op{Key: identity.KeyCluster, Value: cluster.JSON(id.Cluster)},
-		cluster.Op{Key: rules.KeyVersion, Value: []byte(strconv.Itoa(rules.Initial(content)))},
+		cluster.Op{Key: rules.KeyVersion, Value: []byte(strconv.Itoa(initialSchema(o, content)))},
 		cluster.Op{Key: identity.KeyTokens + tok.Hash(), Value: cluster.JSON(rec)})
 	st := storage.Or(o.Storage)
 	if o.Etcd != nil {

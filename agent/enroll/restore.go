@@ -11,6 +11,7 @@ import (
 
 	"quorate/agent/backup"
 	"quorate/agent/identity"
+	"quorate/agent/rules"
 	"quorate/api"
 	"quorate/cluster"
 	"quorate/config"
@@ -100,9 +101,20 @@ func FormerID(r *api.Recovery, members []cluster.Member, joins cluster.Member) u
 	return id
 }
 
-// unfit is what keeps this host from running the whole configuration that a backup makes active. A
-// push would have been refused for it.
-func unfit(b *backup.Backup, name, stateDir string) (out config.Diagnostics) {
+// initialSchema returns the store schema version of a new cluster. A restored bgp block keeps older
+// releases out, as its push did.
+func initialSchema(o InitOptions, content []cluster.Op) int {
+	version := rules.Initial(content)
+	if o.Backup != nil {
+		if cfg := activeConfig(o.Backup, o.Name); cfg != nil && cfg.Cluster.BGP != nil {
+			return max(version, rules.BGP)
+		}
+	}
+	return version
+}
+
+// activeConfig returns a backup's active configuration for one director, or nil.
+func activeConfig(b *backup.Backup, name string) *config.Config {
 	var all cluster.Generations
 	var active cluster.Pointer
 	for _, kv := range b.KVs {
@@ -119,6 +131,13 @@ func unfit(b *backup.Backup, name, stateDir string) (out config.Diagnostics) {
 		return nil // nothing was pushed, or clusterctl status says what is wrong with it
 	}
 	cfg, _ := config.Parse(g.Main, config.Files(g.Files), config.Options{ConfigID: name})
+	return cfg
+}
+
+// unfit is what keeps this host from running the whole configuration that a backup makes active. A
+// push would have been refused for it.
+func unfit(b *backup.Backup, name, stateDir string) (out config.Diagnostics) {
+	cfg := activeConfig(b, name)
 	if cfg == nil {
 		return nil
 	}

@@ -110,3 +110,16 @@ vrrp_instance VI_1 {
 		}
 	}
 }
+
+func TestRestoredBGPKeepsSchema(t *testing.T) {
+	for text, want := range map[string]int{"cluster { }": rules.Baseline, "cluster { bgp { } }": rules.BGP} {
+		g := cluster.Generation{Number: 1, ID: "x", Main: "k.conf", Files: map[string]string{"k.conf": text}}
+		g.Hash = g.ComputeHash()
+		b := &backup.Backup{KVs: []cluster.KV{
+			{Key: cluster.KeyActive, Value: cluster.Pointer{Number: 1, Hash: g.Hash}.Encode()},
+			{Key: cluster.GenerationKey(1), Value: cluster.JSON(g)}}}
+		if got := initialSchema(InitOptions{Name: "d1", Backup: b}, nil); got != want {
+			t.Errorf("%s: schema version %d, want %d", text, got, want)
+		}
+	}
+}
