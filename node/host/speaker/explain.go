@@ -67,7 +67,8 @@ func closed(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, sy
 // away for a while without saying why.
 func followsFrom(err, earlier error) bool {
 	n, ok := errors.AsType[notification](earlier)
-	return ok && (closed(err) || n.ErrorCode == bgp.BGP_ERROR_OPEN_MESSAGE_ERROR && errors.Is(err, syscall.ECONNREFUSED))
+	return ok && (closed(err) ||
+		n.ErrorCode == bgp.BGP_ERROR_OPEN_MESSAGE_ERROR && errors.Is(err, syscall.ECONNREFUSED))
 }
 
 // explain returns Session.Error and Session.Todo.
