@@ -4,18 +4,12 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"sort"
 	"time"
 
 	"quorate/ipvs/connsync"
 )
 
 const (
-	// reportTakes bounds the time between a packet and the checker worker's reading the kernel's report.
-	reportTakes = time.Second
-	// The kernel's progress is recorded in steps of progressStep, for at least a minute.
-	progressStep = 100 * time.Millisecond
-	maxProgress  = 600
 	// pinnedFor exceeds the minute after which the kernel reports a template that it cannot end.
 	pinnedFor  = 90 * time.Second
 	maxRepairs = 50_000 // also limits the guards
@@ -23,19 +17,14 @@ const (
 
 // active is a Relay's state for active-active VIPs. Their updates wait in the queue of Relay.rest.
 type active struct {
-	vips     map[netip.Addr]bool
-	self     writerID
-	progress []progress       // oldest first
-	walkedAt time.Duration    // when a walk last wrote to the kernel
-	repairs  []repair         // to be injected, in order
-	guards   map[string]guard // by key
-	prunedAt time.Duration
-}
-
-// progress records that the kernel had a revision of the table at some time.
-type progress struct {
-	at  time.Duration
-	rev int64
+	vips      map[netip.Addr]bool
+	self      writerID
+	progress  Progress
+	walkedAt  time.Duration    // when a walk last wrote to the kernel
+	repairs   []repair         // to be injected, in order
+	guards    map[string]guard // by key
+	prunedAt  time.Duration
+	revSentAt time.Duration // of the last Inject.Rev
 }
 
 // repair is an entry that the kernel needs although the table has not changed.
@@ -72,15 +61,9 @@ func (a *active) observe(now time.Duration, s *sink) {
 	if s.walk != nil || len(s.open) > 0 && s.open[0].seq <= s.walked {
 		a.walkedAt = now
 	}
-	switch n := len(a.progress); {
-	case s.sure < 0 || n > 0 && s.sure <= a.progress[n-1].rev:
-	case n > 0 && now <= a.progress[n-1].at:
-		a.progress[n-1].rev = s.sure
-	default:
-		if n == maxProgress { // the first one stays as a lower bound for very old reports
-			a.progress = slices.Delete(a.progress, 1, 2)
-		}
-		a.progress = append(a.progress, progress{now + progressStep, s.sure})
+	a.progress.Tick(now)
+	if s.sure >= 0 {
+		a.progress.Note(now, s.sure)
 	}
 	if now >= a.prunedAt+reportTakes {
 		a.prunedAt = now
@@ -88,13 +71,14 @@ func (a *active) observe(now time.Duration, s *sink) {
 	}
 }
 
-// seen returns the revision that the kernel certainly had when it made a report that was read at a time.
-func (a *active) seen(read time.Duration) int64 {
-	n := sort.Search(len(a.progress), func(k int) bool { return a.progress[k].at > read-reportTakes })
-	if n == 0 {
-		return seenUnknown
+// sends reports whether an injection is sent. An occasional empty one advances the checker worker's
+// Progress while no other director writes.
+func (a *active) sends(now time.Duration, i *Inject) bool {
+	if i.Count == 0 && (i.Rev == 0 || now < a.revSentAt+sweepEvery) {
+		return false
 	}
-	return a.progress[n-1].rev
+	a.revSentAt = now
+	return true
 }
 
 func (a *active) setGuard(key []byte, g guard) {
@@ -114,10 +98,10 @@ func (a *active) repair(e connsync.Entry, rerouted bool) {
 
 // forgetProgress handles a new group whose table is older than the kernel's: it reuses revisions.
 func (r *Relay) forgetProgress() {
-	if p := r.active.progress; len(p) == 0 || p[len(p)-1].rev <= r.t.rev {
+	if r.active.progress.latest() <= r.t.rev {
 		return
 	}
-	r.active.progress = nil
+	r.active.progress = Progress{}
 	for _, i := range r.rest.items {
 		i.past.forget()
 	}
@@ -136,11 +120,15 @@ func (r *Relay) pending(key []byte) (sent, queued *item) {
 	return sent, r.rest.items[string(key)]
 }
 
-// reportActive queues a report about an active-active VIP, which was read from the kernel at a time.
-func (r *Relay) reportActive(e connsync.Entry, read time.Duration) {
+// reportActive queues a report about an active-active VIP.
+func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 	var space keySpace
 	a, key := &r.active, appendKey(space[:0], e)
-	u := update{e, a.seen(read)}
+	read := r.now - h.Age
+	u := update{e, a.progress.Seen(read)}
+	if u.seen == seenUnknown && h.Seen > 0 {
+		u.seen = h.Seen
+	}
 	row, s := r.t.lookUp(e)
 	sent, queued := r.pending(key)
 	alone := sent == nil && queued == nil
@@ -150,9 +138,7 @@ func (r *Relay) reportActive(e connsync.Entry, read time.Duration) {
 	wins := r.t.decide(row, s, u, a.self) != reject
 	if !wins && alone && r.joined {
 		r.drops.Superseded++
-		if row != nil && sticks(e) && row.Server() != e.Server() && !s.changedBy(a.self) {
-			a.repair(r.t.latest(e), true)
-		}
+		r.correct(e)
 		return
 	}
 	if row != nil && (wins || r.outranks(sent, row, s) || r.outranks(queued, row, s)) {
@@ -163,6 +149,27 @@ func (r *Relay) reportActive(e connsync.Entry, read time.Duration) {
 		p := &past{seen: u.seen}
 		p.follow(queued)
 		r.rest.put(key, e, c).past = p
+	}
+}
+
+// correct moves a template or UDP flow to the table's real server after its report was rejected. The
+// injection of the winning update corrects only TCP and SCTP.
+func (r *Relay) correct(e connsync.Entry) {
+	if !sticks(e) || !r.active.has(e) {
+		return
+	}
+	if row, s := r.t.lookUp(e); row != nil && row.Server() != e.Server() && !s.changedBy(r.active.self) {
+		r.active.repair(r.t.latest(e), true)
+	}
+}
+
+// superseded handles a batch of which the table has rejected n updates.
+func (r *Relay) superseded(parts []saying, n int) {
+	r.drops.Superseded += uint64(n)
+	for _, p := range parts {
+		for _, i := range p.items {
+			r.correct(i.entry)
+		}
 	}
 }
 
@@ -259,7 +266,7 @@ func (r *Relay) giveChange(i *Inject, e connsync.Entry, rerouted bool) bool {
 // giveWalked injects a row that a walk has found.
 func (r *Relay) giveWalked(i *Inject, e connsync.Entry, w *walk) {
 	row, s := r.t.lookUp(e)
-	own := s.changedBy(r.active.self) && (r.sink.kept || len(r.active.progress) > 0) // not before a reboot
+	own := s.changedBy(r.active.self) && (r.sink.kept || r.active.progress.latest() >= 0) // and not rebooted
 	// A closed row could overwrite the handshake of the port's next connection, which is never reported.
 	if e.Closes() && (own || !w.first) || own && s.lineage == disputed {
 		return
@@ -271,13 +278,7 @@ func (r *Relay) giveWalked(i *Inject, e connsync.Entry, w *walk) {
 func (r *Relay) giveRow(i *Inject, e, row connsync.Entry, s stamp, rerouted bool) bool {
 	var space keySpace
 	sent, queued := r.pending(appendKey(space[:0], e))
-	for _, own := range [...]*item{sent, queued} {
-		if r.outranks(own, row, s) {
-			return true
-		}
-		rerouted = rerouted || own != nil && own.entry.Server() != e.Server()
-	}
-	return r.giveActive(i, e, rerouted)
+	return r.outranks(sent, row, s) || r.outranks(queued, row, s) || r.giveActive(i, e, rerouted)
 }
 
 // giveActive injects e. With rerouted, the kernel may have the entry on another real server.

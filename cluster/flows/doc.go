@@ -27,6 +27,23 @@
 //	for _, a := range r.Ready()  Propose, Inject, Behind, Caught, Complete
 //	r.Deadline()
 //
+// # Active-active VIPs
+//
+// The VIPs in Host.Active have no owner: every director reports and injects their connections. The
+// kernel's reports carry no time, and with sloppy_tcp a stray ACK looks like a new connection, so
+// updates are ordered by what their sender knew. Each names the table revision that its kernel had
+// (Progress), and each row has a stamp with the revision of its last change. Table.decide has the rules:
+//
+//	row     update                  sender had the row              sender had missed it
+//	open    open, same server       refresh                         refresh
+//	open    closed, same server     close                           close, unless the port was reused
+//	open    open, other server      replace at the second report    reject
+//	open    closed, other server    reject                          reject
+//	closed  open                    replace (port reuse)            reject
+//
+// An injection can overwrite a kernel entry whose report is still on its way. The Relay then injects
+// that report again. Log entries and snapshots have these revisions only if there are such VIPs.
+//
 // # Former
 //
 // The raft group has no disk: its state is lost with its processes, and worth no write. So who

@@ -12,6 +12,7 @@ import (
 const (
 	established = 1
 	synReceived = 3
+	finWait     = 4
 	closed      = 6
 )
 

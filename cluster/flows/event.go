@@ -45,6 +45,8 @@ type Heard struct {
 	Count   int
 	// Age is how long the checker worker has kept the entries. Older workers leave it zero.
 	Age time.Duration `json:",omitempty"`
+	// Seen is the checker worker's Progress.Seen for the entries, or zero.
+	Seen int64 `json:",omitempty"`
 }
 
 // Injected says that the kernel has an Inject.
@@ -93,6 +95,8 @@ type Inject struct {
 	Seq     uint64
 	Entries []byte // as in a message
 	Count   int
+	// Rev is the revision that the kernel has afterwards. It is zero if unknown, or without active-active VIPs.
+	Rev int64 `json:",omitempty"`
 }
 
 // Caught says that this kernel has had all connections of the others since it began.

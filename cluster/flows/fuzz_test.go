@@ -23,6 +23,7 @@ func FuzzApply(f *testing.F) {
 		claim{from: "d1", vips: []claimed{{vip, 1}, {vip6, 0}}},
 		claim{from: "d1", release: true, vips: []claimed{{vip, 1}}},
 		elapsed(time.Minute),
+		&batch{from: "d2", parts: []part{{seq: 1, count: 2, entries: both, seen: []int64{1, notActive}}}},
 		&batch{from: "d1", parts: []part{{vip: vip, epoch: 1, seq: 1, count: 2, entries: both}}},
 		&batch{from: "d1", parts: []part{{seq: 1, count: 1, entries: entry(f, conn(1, vip6, 1))}}},
 	} {
@@ -60,6 +61,9 @@ func FuzzRestore(f *testing.F) {
 	for _, x := range load(f, vip, 20, 10) {
 		apply(f, table, x)
 	}
+	f.Add(table.Freeze()())
+	apply(f, table, (&batch{from: "d2",
+		parts: []part{{seq: 1, count: 1, entries: entry(f, conn(1, vip6, 1)), seen: []int64{1}}}}).encode())
 	f.Add(table.Freeze()())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		table := NewTable(1)

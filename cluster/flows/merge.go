@@ -28,7 +28,7 @@ type verdict uint8
 const (
 	reject  verdict = iota
 	insert          // there was no row
-	extend          // refresh an open row
+	extend          // refresh the row
 	finish          // close the row
 	replace         // another connection now has these addresses and ports
 	dispute         // keep the row until further traffic shows which real server is right
@@ -56,6 +56,8 @@ func (t *Table) decide(row connsync.Entry, s stamp, u update, w writerID) verdic
 	informed := u.seen >= s.changed || s.changedBy(w)
 	sameServer := row.Server() == e.Server()
 	switch {
+	case row.Closes() && e.Closes() && sameServer && !t.timedOut(row): // must not outdate a concurrent reuse
+		return allow(extend, informed)
 	case row.Closes() && e.Closes():
 		return allow(finish, informed)
 	case row.Closes(): // only a SYN reopens an entry in a kernel that has the close
@@ -75,12 +77,17 @@ func (t *Table) decide(row connsync.Entry, s stamp, u update, w writerID) verdic
 // its real server and hashed a mid-stream packet. Only in the first case does traffic continue.
 func (t *Table) decideServer(row connsync.Entry, s stamp, u update) verdict {
 	switch {
-	case row.IsTemplate() || row.Timeout() <= uint32(t.now/time.Second)+grace:
+	case row.IsTemplate() || t.timedOut(row):
 		return replace
 	case s.lineage == disputed:
 		return allow(replace, u.seen >= s.changed)
 	}
 	return allow(dispute, u.seen != seenUnknown)
+}
+
+// timedOut reports whether the kernels have dropped a row's entry.
+func (t *Table) timedOut(row connsync.Entry) bool {
+	return row.Timeout() <= uint32(t.now/time.Second)+grace
 }
 
 func allow(v verdict, ok bool) verdict {

@@ -313,7 +313,9 @@ func (r *Relay) news(i *item) bool {
 func (r *Relay) heard(h Heard) {
 	m := connsync.Entries(h.Entries, h.Count)
 	for e := m.Next(); e != nil; e = m.Next() {
-		if e, ok := e.Clean(); ok {
+		if e, ok := e.Clean(); ok && r.active.has(e) {
+			r.reportActive(e, h)
+		} else if ok {
 			r.report(e, h.Age)
 		}
 	}
@@ -324,10 +326,6 @@ func (r *Relay) heard(h Heard) {
 
 // report queues one connection for the other directors, unless they do not need it.
 func (r *Relay) report(e connsync.Entry, age time.Duration) {
-	if r.active.has(e) {
-		r.reportActive(e, r.now-age)
-		return
-	}
 	a := r.find(virtual(e))
 	if a == nil {
 		a = r.rest

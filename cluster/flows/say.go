@@ -172,7 +172,9 @@ func (r *Relay) answered(ev Answered) {
 		}
 	}
 	out, _ := ev.Result.(Outcome)
-	r.drops.Superseded += uint64(out.Superseded)
+	if out.Superseded > 0 {
+		r.superseded(parts, out.Superseded)
+	}
 	for _, p := range parts {
 		switch {
 		case ev.Err == nil && !slices.Contains(out.Stale, p.about.table.Addr):
@@ -207,6 +209,9 @@ func (r *Relay) setDeadline(more bool) {
 	}
 	if n := len(r.early); n > 0 {
 		soonest(r.early[n-1].at + holdEarly)
+	}
+	if at, ok := r.active.progress.deadline(); ok {
+		soonest(at)
 	}
 	if at, ok := r.sink.nextWalk(); ok {
 		soonest(at)

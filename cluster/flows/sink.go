@@ -1,6 +1,7 @@
 package flows
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -211,10 +212,10 @@ func (r *Relay) inject() (more bool) {
 		var i Inject
 		walks := s.walk != nil
 		r.fill(&i, &look)
-		if i.Count > 0 {
+		if r.active.sends(r.now, &i) {
 			s.seq++
 			i.Seq = s.seq
-			s.open = append(s.open, injection{seq: s.seq, size: len(i.Entries), rev: -1})
+			s.open = append(s.open, injection{seq: s.seq, size: len(i.Entries), rev: cmp.Or(i.Rev, -1)})
 			s.pending += len(i.Entries)
 			r.actions = append(r.actions, i)
 		}
@@ -252,6 +253,9 @@ func (r *Relay) fill(i *Inject, look *int) {
 		r.reroute(i)
 	default:
 		r.walkOn(i, look)
+	}
+	if r.active.vips != nil && !r.sink.lacks() {
+		i.Rev = r.sink.done
 	}
 }
 

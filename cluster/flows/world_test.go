@@ -31,6 +31,8 @@ type world struct {
 	loose     map[string]bool   // connections whose last word may have been lost
 	trouble   time.Duration     // when words were lost or held up
 	rivals    bool              // two may have an address at a time
+	active    bool              // the VIPs are active-active
+	committed func()            // called after each log entry, if set
 	trace     func(format string, args ...any)
 }
 
@@ -51,26 +53,29 @@ type logged struct {
 // director is a relay with a kernel and its copy of the table.
 type director struct {
 	*world
-	name    string
-	relay   *Relay // nil: its worker, or the whole host, is down
-	work    int    // how often the worker was started
-	table   *Table
-	group   int
-	applied int // entries of the log
-	kernel  map[string]connsync.Conn
-	until   map[string]time.Duration // when its connections time out
-	saidAt  map[string]time.Duration // when it last told of them
-	here    map[netip.Addr]bool
-	buffer  []word // what the kernel has said in the last seconds
-	caught  bool
-	joined  bool          // this worker has
-	asked   uint64        // what is proposed and not answered
-	pending int           // bytes that the kernel is to get
-	begunAt time.Duration // the worker
-	tickAt  time.Duration
-	heardAt time.Duration // the kernel's last word
-	givenAt time.Duration // what it was given last
-	spins   int
+	name     string
+	relay    *Relay // nil: its worker, or the whole host, is down
+	work     int    // how often the worker was started
+	table    *Table
+	group    int
+	applied  int // entries of the log
+	kernel   map[string]connsync.Conn
+	until    map[string]time.Duration // when its connections time out
+	saidAt   map[string]time.Duration // when it last told of them
+	here     map[netip.Addr]bool
+	buffer   []word // what the kernel has said in the last seconds
+	caught   bool
+	joined   bool          // this worker has
+	asked    uint64        // what is proposed and not answered
+	pending  int           // bytes that the kernel is to get
+	begunAt  time.Duration // the worker
+	tickAt   time.Duration
+	heardAt  time.Duration // the kernel's last word
+	givenAt  time.Duration // what it was given last
+	spins    int
+	progress Progress // of the checker worker
+	frozen   bool
+	waiting  []Event // while frozen
 
 	learnsAt time.Duration // when the relay learns of the last VIP that arrived
 }
@@ -153,6 +158,9 @@ func (w *world) commit(l logged) {
 		w.Fatal(err)
 	}
 	w.judge(before)
+	if w.committed != nil {
+		w.committed()
+	}
 	for _, d := range w.directors {
 		w.after(w.upTo(20*time.Millisecond), d.catchUp)
 	}
@@ -202,7 +210,7 @@ func (d *director) start(kept bool) {
 	d.step(Programmed{})
 	for _, x := range d.buffer {
 		if x.at >= d.now-5*time.Second {
-			d.step(Heard{Entries: x.entry, Count: 1, Age: d.now - x.at})
+			d.step(Heard{Entries: x.entry, Count: 1, Age: d.now - x.at, Seen: d.progress.Seen(x.at)})
 		}
 	}
 	d.after(d.upTo(time.Second), func() {
@@ -280,7 +288,7 @@ func (w *world) found(by *director) {
 
 // catchUp applies what is in the log.
 func (d *director) catchUp() {
-	if d.relay == nil || d.group != d.world.group || d.applied >= len(d.log) {
+	if d.relay == nil || d.frozen || d.group != d.world.group || d.applied >= len(d.log) {
 		return
 	}
 	for d.applied < len(d.log) {
@@ -299,6 +307,10 @@ func (d *director) catchUp() {
 
 func (d *director) step(ev Event) {
 	if d.relay == nil {
+		return
+	}
+	if d.frozen {
+		d.waiting = append(d.waiting, ev)
 		return
 	}
 	if a, is := ev.(Answered); is && a.ID == d.asked {
@@ -384,6 +396,7 @@ func (d *director) propose(a Propose) {
 
 // inject gives the kernel what it takes over as it is.
 func (d *director) inject(a Inject) {
+	d.noteProgress(a)
 	d.trace("%s's kernel gets%s", d.name, conns{a.Entries, a.Count})
 	m := connsync.Entries(a.Entries, a.Count)
 	for e := m.Next(); e != nil; e = m.Next() {
@@ -391,6 +404,9 @@ func (d *director) inject(a Inject) {
 		old, has := d.has(key)
 		if has && e.IsTemplate() { // nothing but its time begins anew, whatever the message says
 			d.until[key] = d.now + time.Duration(e.Timeout())*time.Second
+			continue
+		}
+		if has && old.Server != e.Server() && e.Flags()&connsync.Inactive != 0 {
 			continue
 		}
 		if has && old.Mark > e.Mark() && old.Mark == d.latest[key] && !d.rivals &&
@@ -433,12 +449,15 @@ func (d *director) says(list ...connsync.Conn) {
 	work := d.work
 	d.after(d.heardAt-d.now, func() {
 		if d.work == work { // else it was said again
-			d.step(Heard{Entries: b, Count: len(list)})
+			d.step(Heard{Entries: b, Count: len(list), Seen: d.progress.Seen(d.now)})
 		}
 	})
 }
 
 func (d *director) host(fresh, kept bool) Host {
+	if d.active {
+		return Host{Active: []netip.Addr{vip, vip6}, Fresh: fresh, Kept: kept}
+	}
 	h := Host{Moving: []netip.Addr{vip, vip6}, Fresh: fresh, Kept: kept}
 	for _, v := range h.Moving {
 		if d.here[v] {

@@ -91,7 +91,7 @@ func (h *backlog) took(seq uint64) {
 func (h *backlog) forget(vips []netip.Addr) {
 	for k := range h.list[:h.sent] {
 		old := h.list[k].conns
-		var left flows.Heard
+		left := flows.Heard{Seen: old.Seen}
 		m := connsync.Entries(old.Entries, old.Count)
 		for e := m.Next(); e != nil; e = m.Next() {
 			if !slices.Contains(vips, e.Virtual().Addr()) {

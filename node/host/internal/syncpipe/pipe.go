@@ -62,6 +62,7 @@ type pipe struct {
 	outbox   []supervisor.Flows // sent before any entries
 	searches int                // running searches for half-open connections, which delay outbox
 	heard    backlog
+	progress flows.Progress
 	injects  []flows.Inject
 	renewed  []flows.Inject // see renew
 	readers  int            // counts cluster worker restarts; replies to an earlier one are dropped
@@ -211,7 +212,9 @@ func (p *pipe) receive(f supervisor.Flows) {
 func (p *pipe) housekeep() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.heard.trim(clock.Instant())
+	now := clock.Instant()
+	p.heard.trim(now)
+	p.progress.Tick(now)
 	unread, garbled := p.conns.Lost()
 	for why, n := range map[string]uint64{dropBusy: unread, dropVersion: garbled} {
 		if n != p.dropped[why] {
@@ -264,7 +267,9 @@ func (p *pipe) forward(b []byte, count int) {
 	}
 	if h.Count > 0 {
 		p.mu.Lock()
-		lost := p.heard.put(clock.Instant(), h)
+		now := clock.Instant()
+		h.Seen = max(0, p.progress.Seen(now))
+		lost := p.heard.put(now, h)
 		p.mu.Unlock()
 		p.renew(renewed)
 		p.drop(dropUnread, lost)
@@ -351,8 +356,19 @@ func (p *pipe) inject(ctx context.Context) error {
 		if err := p.conns.Inject(ctx, b, count); err != nil {
 			return err
 		}
+		p.noteProgress(injects)
 		if len(injects) > 0 && !p.isNew(reader) {
 			p.send(supervisor.Flows{Injected: &flows.Injected{Seq: injects[len(injects)-1].Seq}})
+		}
+	}
+}
+
+func (p *pipe) noteProgress(done []flows.Inject) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, i := range done {
+		if i.Rev > 0 {
+			p.progress.Note(clock.Instant(), i.Rev)
 		}
 	}
 }

@@ -309,3 +309,27 @@ func FuzzReceive(f *testing.F) {
 		p.restart(nil)
 	})
 }
+
+// TestActiveVIP: closed entries keep their timeout, and reports carry the revision that the kernel had.
+func TestActiveVIP(t *testing.T) {
+	t.Parallel()
+	p := newPipe(nil, &fakeConns{})
+	p.known.Store(workertest.FlowServices(t,
+		"virtual_server 10.0.0.100 80 {\n lb_kind DR\n protocol TCP\n real_server 10.0.0.1 80 {\n }\n}\n"))
+	p.setActive([]netip.Addr{netip.MustParseAddr("10.0.0.100")})
+	closed := connTo(t, 1, "10.0.0.100:80", "10.0.0.1:80", 3)
+	closed[9] = 5 // TIME_WAIT
+	got, _ := p.allowed(nil, []flows.Inject{{Entries: slices.Clone(closed), Count: 1}})
+	if string(got) != string(closed) {
+		t.Errorf("the kernel gets %x, want %x", got, closed)
+	}
+	p.noteProgress([]flows.Inject{{Rev: 7}, {}})
+	for range 2 {
+		time.Sleep(650 * time.Millisecond)
+		p.housekeep()
+	}
+	p.forward(closed, 1)
+	if got := p.heard.next().conns.Seen; got != 7 {
+		t.Errorf("the report has revision %d, want 7", got)
+	}
+}
