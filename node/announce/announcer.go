@@ -45,6 +45,7 @@ type route struct {
 
 	addedAt   time.Duration
 	takeover  time.Duration // until then, a new owner outbids the previous one
+	refilled  time.Duration // until then, real servers may still be returning after NoServers
 	demotedAt time.Duration
 	trafficAt time.Duration // packets last changed
 	countedAt time.Duration // packets was last read

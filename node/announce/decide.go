@@ -81,6 +81,9 @@ func (a *Announcer) replaced(r *route) bool { return a.peers.best(r.VIP, a.uplin
 // state returns the worst state that applies to an active-active VIP.
 func (a *Announcer) state(r *route, h Health) State {
 	r.admitted = a.sync.done && h.Programmed > 0 && (r.admitted || h.Unchecked == 0)
+	if r.State == NoServers {
+		r.refilled = a.now + h.Skew
+	}
 	behind := h.Working < a.peers.best(r.VIP, a.uplink.up)
 	if !behind {
 		r.equalAt = a.now
@@ -96,7 +99,8 @@ func (a *Announcer) state(r *route, h Health) State {
 		return Degraded
 	case a.uplink.up == 0:
 		return NoSession
-	case !r.admitted:
+		// Real servers return one by one. Until they have, this kernel would break the connections of the others.
+	case !r.admitted, h.Partial && r.State != Active && a.now < r.refilled:
 		return Starting
 	case a.drained:
 		return Drained

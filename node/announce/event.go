@@ -42,9 +42,10 @@ type (
 
 // Health counts the virtual servers of one VIP.
 type Health struct {
-	Programmed int // in the kernel
-	Working    int // in the kernel, with enough real servers
-	Unchecked  int // counted as working, but no health check has confirmed it yet
+	Programmed int  // in the kernel
+	Working    int  // in the kernel, with enough real servers
+	Unchecked  int  // counted as working, but no health check has confirmed it yet
+	Partial    bool // some real server is down
 	// Skew is how much later than this director another one may notice the same change.
 	Skew time.Duration
 }

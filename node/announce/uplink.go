@@ -1,6 +1,7 @@
 package announce
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 
@@ -15,24 +16,44 @@ type uplink struct {
 	downAt      time.Duration // when established became 0
 	alone       bool          // up is 0, but another director has a session
 	aloneAt     time.Duration
+	bfdFailedAt map[netip.Addr]time.Duration // by neighbor, while its BFD session stays down
 }
 
 func (u *uplink) report(now time.Duration, list []Session) {
+	failedAt := map[netip.Addr]time.Duration{}
+	for _, s := range list {
+		switch at, failed := u.bfdFailedAt[s.Neighbor]; {
+		case s.BFD != "down":
+		case failed:
+			failedAt[s.Neighbor] = at
+		case slices.ContainsFunc(u.sessions, func(o Session) bool { return o.Neighbor == s.Neighbor && o.BFD == "up" }):
+			failedAt[s.Neighbor] = now
+		}
+	}
+	u.sessions, u.bfdFailedAt = list, failedAt
+}
+
+// count updates established, and reports whether a session was lost. A restarted bgp worker has no
+// sessions either, but it has not lost any.
+func (u *uplink) count(now, holdTime time.Duration) (lost bool) {
 	if u.established > 0 {
 		u.downAt = now
 	}
-	u.sessions, u.established = list, 0
-	for _, s := range list {
-		if s.Up {
+	u.established = 0
+	for _, s := range u.sessions {
+		// The router drops the routes when BFD fails, long before the bgp worker's hold timer expires. If the
+		// session outlives that timer, the router has merely stopped using BFD.
+		at, failed := u.bfdFailedAt[s.Neighbor]
+		if failed = failed && now < at+holdTime+period; s.Up && !failed {
 			u.established++
 		}
+		lost = lost || failed || s.Flaps > 0
 	}
+	return lost
 }
 
 func (u *uplink) update(now time.Duration, cfg *config.BGP, othersUp bool) {
-	// A restarted bgp worker has no sessions either, but it has not lost any.
-	lost := slices.ContainsFunc(u.sessions, func(s Session) bool { return s.Flaps > 0 })
-	switch {
+	switch lost := u.count(now, cfg.HoldTime.V); {
 	case len(cfg.Neighbors) == 0: // the sessions belong to a routing daemon
 		*u = uplink{up: 1}
 	case u.established > 0, lost, now >= u.downAt+max(cfg.GracefulRestart.V, 2*period):

@@ -135,6 +135,7 @@ func (r *routing) survey(table *reconcile.Reconciler, voting bool) {
 			if !table.Manages(vip.keys[k]) || refused[vip.keys[k]] {
 				continue
 			}
+			h.Partial = h.Partial || int(v.up) < len(v.servers)
 			if h.Programmed++; !v.pool.Held() || v.unreachable(voting) {
 				continue
 			}
