@@ -77,6 +77,7 @@ func (d *daemon) act(p *process, a node.Action) {
 			Text: fmt.Sprintf("notify %s %s %s %d", a.Kind, a.Name, a.State, a.Priority)})
 	case node.AskCaught:
 		if d.sharing != nil { // else it is asked again when there is something to wait for
+			d.sharing.electorAsked = a.ID
 			d.sharing.confirm(a.ID)
 		}
 	case node.Report:

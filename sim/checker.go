@@ -12,6 +12,7 @@ import (
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/sim/internal/invariant"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/internal/sched"
@@ -28,8 +29,9 @@ type worker struct {
 	wake    sched.Alarm
 	verdict *invariant.Services // what this worker has to find
 	vips    []netip.Addr
-	uplinks []netip.Addr // of real servers, see node.WatchUplinks
-	here    []netip.Addr // those of vips that the host had when it was told last
+	uplinks []netip.Addr     // of real servers, see node.WatchUplinks
+	here    []netip.Addr     // those of vips that the host had when it was told last
+	session announce.Session // as last reported
 }
 
 // startWorker begins, or goes on with what is left of the worker before.
@@ -43,16 +45,17 @@ func (d *daemon) startWorker() {
 		}
 		d.feedWorker(node.RecoveredServices{Keys: d.kept.Keys, Down: d.kept.Down})
 	}
+	d.recoverRoutes()
 	d.tellMembers()
 }
 
 // configureWorker hands on what the daemon was given.
 func (d *daemon) configureWorker(ev node.Configure) {
-	if ev.Config == nil || d.w.opt.Programs[d.Name] == FRR || d.proc == nil {
+	if ev.Config == nil || d.w.opt.Programs[d.Name] == FRR || d.proc == nil || d.proc.checkerDown {
 		return
 	}
 	if d.checks == nil {
-		if len(ev.Config.VirtualServers) == 0 && len(d.kept.Keys) == 0 {
+		if len(ev.Config.VirtualServers) == 0 && len(d.kept.Keys)+len(d.applied.Checkpoint) == 0 && !d.hasBGP() {
 			d.proc.unserved = ev
 			return
 		}
@@ -63,6 +66,7 @@ func (d *daemon) configureWorker(ev node.Configure) {
 	}
 	d.w.readyServers(ev.Config)
 	d.w.net.Disturbed = d.w.Now()
+	d.configureBGP()
 	d.feedWorker(ev)
 }
 
@@ -146,7 +150,17 @@ func (d *daemon) actWorker(c *worker, a node.Action) {
 			d.sharing.feed(flows.Programmed{VIPs: a.VIPs})
 		}
 	case node.TuneIPVS: // nothing here times out
-	case node.OrderDestinations: // the simulated sh always uses the servers in address order
+		d.k.SetSloppyTCP(slices.ContainsFunc(a.Sysctls, func(s node.Sysctl) bool {
+			return s.Name == "net.ipv4.vs.sloppy_tcp" && s.Want == "1"
+		}))
+	case node.RoutingAction:
+		d.actRouting(a.Action)
+	case node.TableBarrier:
+		c.pending = append(c.pending, a)
+	case node.OrderDestinations:
+		if moves := ipvs.Reorder(a.Table, d.k.MHEntries()); len(moves) > 0 {
+			d.actWorker(c, node.ApplyOps{Ops: moves})
+		}
 	case node.ApplyOps:
 		if err := d.k.ApplyIPVS(a.Ops); err != nil {
 			c.pending = append(c.pending, node.OpsFailed(err))

@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"strings"
+
+	"quorate/node"
 )
 
 // Coverage counts what happened in the run that a search wants to see sometimes: every reason for a
@@ -28,6 +30,8 @@ func (s *Session) Coverage() map[string]int {
 		switch e.Kind {
 		case EventReport:
 			switch {
+			case e.Entry.Event.Subject() == node.EventRouteAnnounced.Subject():
+				n[string(e.Entry.Event)+" "+e.Entry.To]++
 			case e.Entry.From != "":
 				n["transition "+e.Entry.Reason]++
 				if e.Entry.From == "INIT" && e.Entry.To == "MASTER" && e.Entry.Reason == "startup" {
@@ -58,6 +62,7 @@ func (s *Session) Coverage() map[string]int {
 			n["takeover of an IPv6 VIP"]++
 		}
 	}
+	AddCoverage(n, s.w.check.ConnCoverage())
 	for _, result := range s.compared {
 		n[result]++
 	}

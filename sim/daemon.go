@@ -10,6 +10,7 @@ import (
 	"quorate/cluster/replica"
 	"quorate/config"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/sim/internal/invariant"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/internal/sched"
@@ -29,6 +30,9 @@ type daemon struct {
 	checks  *worker
 	store   *storeMember
 	sharing *sharing
+
+	bgp      speaker
+	inherits bool // the next checker worker replaces one of the same supervisor
 
 	timer         sched.Timer // proc's deadline
 	ran           bool        // a process was started once
@@ -60,6 +64,7 @@ type runDir struct {
 	alive   time.Duration // when the process last ran
 	reached []node.Reached
 	kept    node.RememberServices
+	applied announce.Apply
 }
 
 // stateDir is what survives a reboot.
@@ -92,6 +97,10 @@ type process struct {
 	mute     []node.Mute             // whose adverts it was told do not get out
 	// unserved is the last configuration without virtual servers, before there is a worker for them
 	unserved node.Configure
+
+	stopping                       bool // it has withdrawn its routes
+	checkerDown, speakerDown       bool // the worker was killed
+	checkerRestart, speakerRestart sched.Alarm
 }
 
 // works reports whether a director's daemon runs.
@@ -210,7 +219,7 @@ func (d *daemon) reload() {
 	ev := node.Configure{Config: conf, Generation: d.generation}
 	d.feed(ev)
 	d.configureWorker(ev)
-	if d.checks == nil { // there are no connections to wait for
+	if d.checks == nil && !d.proc.checkerDown { // there are no connections to wait for
 		d.feed(node.Caught{Off: true})
 	}
 	d.tellMoving(false, false)
@@ -246,6 +255,7 @@ func withoutVMAC(c *config.Config) *config.Config {
 // stop ends the daemon in order (SIGTERM).
 func (d *daemon) stop() {
 	d.feed(node.Shutdown{})
+	d.withdrawRoutes()
 	d.feedWorker(node.Shutdown{})
 	if d.store != nil {
 		d.store.Feed(replica.Close{}) // a leader hands over
@@ -262,7 +272,8 @@ func (d *daemon) kill() {
 
 func (d *daemon) endProcess() {
 	d.endSharing()
-	d.proc = nil
+	d.endSpeaker()
+	d.proc, d.inherits = nil, false
 	d.timer.Reuse()
 	d.endStore()
 	d.w.ran(d)

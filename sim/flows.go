@@ -11,6 +11,7 @@ import (
 	"quorate/cluster/flows"
 	"quorate/ipvs/connsync"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/sim/internal/sched"
 	"quorate/sim/internal/store"
 	"quorate/sim/wire"
@@ -27,7 +28,12 @@ type sharing struct {
 	feeding bool
 	wake    sched.Alarm
 	host    flows.Host
-	asked   uint64 // the last question of the Elector
+	worker  *worker // the checker worker that the relay has heard from
+
+	// The relay handles one question at a time. The answer to the latest also answers the other machine's.
+	asked, electorAsked, announcerAsked uint64
+	// injectedAt keeps injections at distinct instants, so that shuffle cannot reorder them.
+	injectedAt time.Duration
 
 	former *flows.Former
 	group  *flowsMember // nil: it is in none
@@ -60,17 +66,22 @@ func (d *daemon) share(a node.ShareFlows) {
 		return
 	}
 	kept := d.k.StartSync()
-	if d.sharing != nil {
-		d.sharing.known = a.Known
-		d.tellMoving(false, false)
+	if f := d.sharing; f != nil {
+		fresh := f.worker != d.checks
+		f.known, f.worker = a.Known, d.checks
+		if d.tellMoving(fresh, fresh && kept); fresh && !kept {
+			d.k.SyncAll()
+		}
 		return
 	}
 	lives := wire.NewStream(d.w.opt.Seed, fmt.Sprintf("lives/%s/%v", d.Name, d.w.Now()))
-	d.sharing = &sharing{d: d, relay: flows.NewRelay(d.Name), known: a.Known,
+	d.sharing = &sharing{d: d, relay: flows.NewRelay(d.Name), known: a.Known, worker: d.checks,
 		table: flows.NewTable(d.w.opt.Seed), silent: map[string]time.Duration{},
 		former: flows.NewFormer(d.Name, func() uint64 { return lives.Uint64()>>1 + 1 })}
 	d.tellMoving(true, kept)
-	d.k.SyncAll()
+	if !kept || !d.hasBGP() { // otherwise, connections that were missed wait for their next refresh
+		d.k.SyncAll()
+	}
 	d.sharing.look()
 }
 
@@ -87,7 +98,7 @@ func (d *daemon) tellMoving(fresh, kept bool) {
 	if f == nil || d.conf == nil {
 		return
 	}
-	ev := flows.Host{Fresh: fresh, Kept: kept}
+	ev := flows.Host{Fresh: fresh, Kept: kept, Active: d.conf.Cluster.ActiveVIPs()}
 	for _, i := range d.conf.Instances {
 		for _, a := range i.Addresses() {
 			if !slices.Contains(ev.Moving, a.Prefix.Addr()) {
@@ -96,7 +107,8 @@ func (d *daemon) tellMoving(fresh, kept bool) {
 		}
 	}
 	ev.Here = slices.DeleteFunc(slices.Clone(ev.Moving), func(a netip.Addr) bool { return !d.k.Local(a) })
-	if !fresh && slices.Equal(ev.Moving, f.host.Moving) && slices.Equal(ev.Here, f.host.Here) {
+	if !fresh && slices.Equal(ev.Moving, f.host.Moving) && slices.Equal(ev.Here, f.host.Here) &&
+		slices.Equal(ev.Active, f.host.Active) {
 		return
 	}
 	f.host = ev
@@ -105,7 +117,7 @@ func (d *daemon) tellMoving(fresh, kept bool) {
 
 // heard takes what the kernel says.
 func (d *daemon) heard(entries []byte, count int) {
-	if d.sharing != nil {
+	if d.sharing != nil && d.checks != nil {
 		entries, count = d.sharing.complete(entries, count)
 		d.sharing.feed(flows.Heard{Entries: entries, Count: count})
 	}
@@ -184,8 +196,12 @@ func (f *sharing) act(a flows.Action) {
 		}
 		f.group.propose(a.Entry, answer)
 	case flows.Inject:
-		d.w.after(injectTakes, func() {
-			if d.sharing == f {
+		c := f.worker
+		if f.injectedAt++; f.injectedAt < d.w.Now()+injectTakes || !d.hasBGP() {
+			f.injectedAt = d.w.Now() + injectTakes
+		}
+		d.w.after(f.injectedAt-d.w.Now(), func() {
+			if d.sharing == f && d.checks == c {
 				d.k.Inject(f.complete(a.Entries, a.Count))
 				f.feed(flows.Injected{Seq: a.Seq})
 			}
@@ -195,7 +211,13 @@ func (f *sharing) act(a flows.Action) {
 	case flows.Behind:
 		d.feed(node.CatchUp{})
 	case flows.Complete:
-		d.feed(node.Caught{ID: a.ID})
+		if f.announcerAsked == 0 {
+			d.feed(node.Caught{ID: a.ID})
+		} else if a.ID == f.asked {
+			elector, announcer := f.electorAsked, f.announcerAsked
+			d.feed(node.Caught{ID: elector})
+			d.feedRouting(announce.Synced{ID: announcer})
+		}
 	}
 }
 

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"quorate/ipvs"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/sim/internal/invariant"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/internal/sched"
@@ -23,8 +25,9 @@ type Host struct {
 	k                *kernel.Kernel
 	d                *daemon // never started on clients and real servers
 	loads            []*load
-	pauseEnd         sched.Alarm // of a host pause
-	faults           string      // a real server's last recorded condition
+	reconnect        time.Duration // see scenario.Reconnect; 0: never
+	pauseEnd         sched.Alarm   // of a host pause
+	faults           string        // a real server's last recorded condition
 }
 
 func (w *World) addHost(name string, nics []kernel.Interface, director, server bool) {
@@ -48,6 +51,8 @@ func (h *Host) boot() {
 	h.k.Boot()
 	h.recordFaults()
 	h.d.held, h.d.signed, h.d.kept, h.d.announced = nil, nil, node.RememberServices{}, nil
+	h.d.applied = announce.Apply{}
+	h.w.check.Rebooted(h.d.view)
 	h.w.check.Look()
 }
 
@@ -222,6 +227,10 @@ func (h userspace) AddressesChanged(n *kernel.NIC, routesDropped bool) {
 	h.w.check.Look()
 	h.d.tellMoving(false, false)
 	h.d.tellPresent()
+}
+
+func (h userspace) Balanced(e ipvs.Entry, f kernel.Flow, t wire.TCP) {
+	h.w.check.Balanced(h.d.view, e, f, t)
 }
 
 func (h userspace) Overwriting(old kernel.Flow, established bool) {

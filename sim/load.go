@@ -224,12 +224,24 @@ func (c *held) ask() {
 	switch {
 	case c.d == nil || !c.d.Open():
 		c.open()
+	case c.d.Connected() && !c.waiting && c.expired():
+		d := c.d
+		c.d = nil // so it does not count as lost
+		d.Send(wire.TCP{Seq: c.seq + 1, Ack: c.seq, Flags: wire.FIN | wire.ACK}, nil)
+		d.Close(kernel.Result{OK: true})
+		c.open()
 	case c.d.Connected() && !c.waiting:
 		c.l.sent++
 		c.seq++
 		c.waiting, c.asked = true, c.l.h.w.Now()
 		c.say(tcpFirstRTO)
 	}
+}
+
+// expired reports whether the client wants to replace the connection.
+func (c *held) expired() bool {
+	h := c.l.h
+	return h.reconnect > 0 && (h.w.Now()-c.since)/h.reconnect > time.Duration(slices.Index(c.l.held, c))
 }
 
 func (c *held) open() {

@@ -372,7 +372,7 @@ func ReadConf(node, input string, v6 bool) (*config.Config, error) {
 	switch {
 	case len(bad.Diagnostics) > 0:
 		return nil, bad
-	case len(c.Instances) == 0:
+	case len(c.Instances)+len(c.Cluster.ActiveVIPs()) == 0:
 		return nil, fmt.Errorf("there is no vrrp_instance for %s, so there is no VIP to simulate", node)
 	}
 	unsupported := func(d config.Diagnostic) error {

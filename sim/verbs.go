@@ -20,6 +20,7 @@ var _ interface {
 	scenario.Backend
 	scenario.Platform
 	scenario.Baseline
+	scenario.Routing
 } = backend{}
 
 // World makes the world that a session plays in.
@@ -222,7 +223,7 @@ func (b backend) Resume(hosts []string) error {
 func (b backend) Recover() error {
 	for _, h := range b.w.hosts {
 		h.thaw()
-		h.d.scripts, h.d.tracked = nil, nil
+		h.d.scripts, h.d.tracked, h.d.bgp.fault = nil, nil, bgpFault{}
 		h.k.SetServing(0, kernel.ServerUp, 0)
 		h.recordFaults()
 		h.d.tellTrackers()
@@ -371,6 +372,7 @@ func (b backend) Move(c scenario.Move) error {
 	for _, h := range w.hosts {
 		if h.d.ours {
 			h.d.feed(w.ordersFor(h.d))
+			h.d.tellDrain()
 		}
 	}
 	return nil

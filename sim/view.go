@@ -81,6 +81,13 @@ func (v daemonView) ConnSync() (table invariant.FlowTable, group uint64) {
 	return f.view(), group
 }
 
+func (v daemonView) BGP() invariant.BGP {
+	d := v.d
+	return invariant.BGP{Offered: d.applied.Routes, DirectorUp: d.bgp.session.DirectorUp,
+		RouterUp: d.bgp.session.RouterUp, BFDDown: d.bgp.session.BFD == "down", CutOff: d.bgp.cutOff,
+		Stopping: d.proc != nil && d.proc.stopping}
+}
+
 type storeView struct{ m *storeMember }
 
 func (v storeView) Keys() invariant.Keys   { return v.m.keys() }

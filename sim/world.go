@@ -46,6 +46,7 @@ type World struct {
 	log     *journal.Log
 	net     *kernel.Network
 	hosts   []*Host
+	gateway *gateway // nil without a router
 	check   *invariant.Checker
 	history *timeline.Recorder
 	// chance is for choices of the world itself, under shuffle only.

@@ -40,6 +40,7 @@ type swarmOptions struct {
 	corpus       bool
 	leases       bool // only swarm.Leases
 	differential bool // only swarm.Differential
+	bgp          bool // only swarm.BGP
 	sample       int
 	out          string
 	junit        string
@@ -49,6 +50,8 @@ type swarmOptions struct {
 // scenario writes that of a seed.
 func (o swarmOptions) scenario(seed uint64) string {
 	switch {
+	case o.bgp:
+		return swarm.BGP(seed)
 	case o.leases:
 		return swarm.Leases(seed)
 	case o.differential:
@@ -104,6 +107,8 @@ script.`,
 					"determinism check", o.sample)
 			case o.leases && o.differential:
 				return console.Usagef("--leases and --differential are separate searches: give one of them")
+			case o.bgp && (o.leases || o.differential):
+				return console.Usagef("--bgp is a separate search: omit --leases and --differential")
 			case o.minutes > 0 && !cmd.Flags().Changed("seeds"):
 				o.seeds = 0 // as many as there is time for
 			}
@@ -125,6 +130,7 @@ script.`,
 	f.BoolVar(&o.differential, "differential", false,
 		"search only for scenarios in which clusterd does worse than plain VRRP: longer outages, more lost "+
 			"connections or more notify script runs")
+	f.BoolVar(&o.bgp, "bgp", false, "search only for wrong routes and broken connections on VIPs announced by BGP")
 	f.IntVar(&o.sample, "sample", 20, "run every `N`th seed twice to check that the simulation is "+
 		"deterministic; 0 disables this check")
 	f.BoolVar(&o.worker, "worker", false, "")
@@ -221,7 +227,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 	r := report.Result{Scenario: "swarm", Backend: "sim", Seed: o.seed, Result: report.Pass,
 		Simulated: found.virtual, Wall: wall.Seconds(), OutageMS: map[string]int64{}}
 	never := sim.Never(found.coverage)
-	if o.leases || o.differential {
+	if o.leases || o.differential || o.bgp {
 		never = nil
 	}
 	switch {
@@ -295,7 +301,7 @@ func (c *cli) swarmFork(ctx context.Context, o swarmOptions, jobs int, found *se
 			fmt.Sprintf("--seeds=%d", share),
 			fmt.Sprintf("--step=%d", jobs), fmt.Sprintf("--sample=%d", o.sample),
 			fmt.Sprintf("--keep-going=%v", o.goOn), fmt.Sprintf("--leases=%v", o.leases),
-			fmt.Sprintf("--differential=%v", o.differential)}
+			fmt.Sprintf("--differential=%v", o.differential), fmt.Sprintf("--bgp=%v", o.bgp)}
 		wg.Go(func() {
 			errs[k] = found.listen(ctx, exec.CommandContext(ctx, self, args...), func() {
 				if !o.goOn {

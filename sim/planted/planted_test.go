@@ -39,7 +39,7 @@ type bug struct {
 
 // generators are the searches, by mode.
 var generators = map[string]func(uint64) string{
-	"": swarm.Random, "differential": swarm.Differential, "leases": swarm.Leases,
+	"": swarm.Random, "differential": swarm.Differential, "leases": swarm.Leases, "bgp": swarm.BGP,
 }
 
 // search returns the arguments that run the bug's search over a range of seeds.

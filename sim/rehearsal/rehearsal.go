@@ -168,6 +168,20 @@ func (o *operator) add(f File, node string) error {
 		m.left = append(m.left, d)
 	}
 	o.nodes = append(o.nodes, m)
+	return o.omitBGP(f.Path, m.conf)
+}
+
+// omitBGP says that the cases have no router. It returns an error if that leaves nothing to simulate.
+func (o *operator) omitBGP(path string, c *config.Config) error {
+	const remedy = "To simulate BGP, put the file into a copy of the scenario active-active or bgp-owner " +
+		"(see docs/simulator.md)"
+	const note = "BGP sessions, routes and active_active VIPs are not covered by these cases. " + remedy + "."
+	if len(c.Instances) == 0 {
+		return fmt.Errorf("%s: all VIPs are active_active, and the automatic cases cover only VRRP. %s", path, remedy)
+	}
+	if c.Cluster.BGP != nil && !slices.Contains(o.head, note) {
+		o.say(note)
+	}
 	return nil
 }
 

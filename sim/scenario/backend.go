@@ -10,7 +10,7 @@ import (
 // by [Failed] what does not hold, by any other error what is wrong.
 //
 // Other programs may implement Backend, so its method set is fixed. Newer verbs have interfaces of
-// their own ([Platform], [Baseline]); a backend that lacks one skips the scenarios that need it.
+// their own ([Platform], [Baseline], [Routing]); a backend that lacks one skips the scenarios that need it.
 type Backend interface {
 	Configurations
 	Hosts

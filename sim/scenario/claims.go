@@ -315,6 +315,7 @@ func claimVerbs() []verb {
 				return base.ExpectNeverWorse(n)
 			},
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
+		viaClaim(),
 		ask("check", "checks the invariants listed in docs/simulator.md. 'live' tolerates an earlier split "+
 			"brain (skips S1). 'safe' does not require the directors to have recovered yet (skips L1). "+
 			"'violated' passes only if an invariant is violated",

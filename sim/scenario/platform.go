@@ -16,10 +16,10 @@ type Platform interface {
 	ARPCache(ARPCache) error
 }
 
-// onPlatform calls a method of a backend that implements Platform.
-func onPlatform[A any](do func(Platform, A) error) func(Backend, A) error {
+// optional calls a method of a backend that implements the interface I.
+func optional[I, A any](do func(I, A) error) func(Backend, A) error {
 	return func(b Backend, a A) error {
-		p, err := extension[Platform](b)
+		p, err := extension[I](b)
 		if err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func platformVerbs() []verb {
 				return []arg{host(&p.Host), at("a duration", duration("300ms", &p.For, time.Millisecond)),
 					card(&p.Card)}
 			},
-			onPlatform(Platform.PortPause),
+			optional(Platform.PortPause),
 			func(p PortPause) string {
 				return fmt.Sprintf("The switch port of %s%s drops all traffic for %v.", p.Host,
 					maybe(" on ", p.Card), p.For)
@@ -77,7 +77,7 @@ func platformVerbs() []verb {
 				return []arg{key("for", duration("2s", &p.For, time.Millisecond)),
 					opt(flag("stop-clock", &p.StopClock)), hostList("HOST", &p.Hosts)}
 			},
-			onPlatform(Platform.HostPause),
+			optional(Platform.HostPause),
 			func(p HostPause) string {
 				return fmt.Sprintf("The hypervisor pauses %s for %v.", names(p.Hosts), p.For)
 			}),
@@ -87,7 +87,7 @@ func platformVerbs() []verb {
 				return []arg{host(&f.Host), at("a duration", duration("100ms", &f.For, time.Millisecond)),
 					card(&f.Card)}
 			},
-			onPlatform(Platform.AddrFlush),
+			optional(Platform.AddrFlush),
 			func(f AddrFlush) string {
 				return fmt.Sprintf("All addresses of %s%s are removed. "+
 					"Those that it had at boot return after %v.", f.Host,
@@ -110,7 +110,7 @@ func platformVerbs() []verb {
 			func(c *ARPCache) []arg {
 				return []arg{host(&c.Host), at("a duration", duration("4h", &c.Timeout, 0))}
 			},
-			onPlatform(Platform.ARPCache),
+			optional(Platform.ARPCache),
 			func(c ARPCache) string {
 				if c.Timeout == 0 {
 					return c.Host + " verifies ARP and ND entries as Linux does."

@@ -20,7 +20,7 @@ func (l *Language) verbs() []verb {
 		return l.table
 	}
 	l.table = slices.Concat(confVerbs(), hostVerbs(), wireVerbs(), networkVerbs(), platformVerbs(),
-		claimVerbs())
+		routingVerbs(), claimVerbs())
 	l.byName, l.keys = map[string][]verb{}, map[verb][]string{}
 	for _, v := range l.table {
 		name := v.about().name

@@ -19,13 +19,19 @@ type Checker struct {
 	history History
 	store   storeState
 
-	violations [8]int // by the number of the invariant
+	routes routeState
+	conns  connState
+
+	violations [sticky + 1]int // by the number of the invariant
 }
 
 // New returns a checker for a world's hosts.
-func New(world World, hosts []*Host) *Checker { return &Checker{world: world, hosts: hosts} }
+func New(world World, hosts []*Host) *Checker {
+	return &Checker{world: world, hosts: hosts, routes: routeState{spells: map[condition]spell{}},
+		conns: connState{byKey: map[[2]netip.AddrPort]*conn{}, coverage: map[string]int{}}}
+}
 
-// The safety invariants, S1 to S7.
+// The safety invariants, S1 to S9.
 const (
 	exclusive = iota + 1
 	leased
@@ -34,6 +40,8 @@ const (
 	balanced
 	ordered
 	synced
+	served
+	sticky
 )
 
 func (j *Checker) violate(invariant int, format string, args ...any) {
@@ -76,6 +84,7 @@ func (j *Checker) Check(withS1, withLiveness bool, lastElection time.Duration) (
 		j.tally(&r, ordered, "sync groups")
 	}
 	j.checkFlows(&r)
+	j.checkRoutes(&r)
 	if withLiveness {
 		j.checkLiveness(&r)
 	}

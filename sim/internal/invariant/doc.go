@@ -6,7 +6,9 @@
 //	S4           valid adverts        adverts.go
 //	S5           the IPVS table       services.go, shared.go
 //	S6           sync groups          order.go
-//	S7           connection sync      flows.go
+//	S7           connection sync      flows.go, conns.go
+//	S8, L3       BGP routes           routes.go
+//	S9           one server each      conns.go
 //
 // The checks cannot change the world. They see it through [kernel.View] and the interfaces in view.go,
 // and their only outputs are journal entries and timers. Ownership is taken from the kernels, never

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"quorate/cluster/flows"
+	"quorate/config"
 	"quorate/sim/internal/kernel"
 	"quorate/sim/wire"
 )
@@ -30,9 +31,9 @@ func (j *Checker) FlowChange(t FlowTable, c flows.Change) {
 // Overwriting checks an update that connection sync applies to an existing connection. A close that
 // was not in the log when another director claimed the VIP is lost: all directors keep the connection
 // until it times out. The same goes for a close that a second owner saw, because that owner may have
-// reset a connection that it did not know.
+// reset a connection that it did not know. For active-active VIPs, see checkSynced.
 func (j *Checker) Overwriting(h *Host, old kernel.Flow, established bool) {
-	if old.Injected || old.Active || !established {
+	if old.Injected || old.Active || !established || h.shares(old.Virtual.Addr()) {
 		return
 	}
 	table, _ := h.ConnSync()
@@ -118,8 +119,13 @@ func (j *Checker) unequal(list []*Host) string {
 func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 	// Updates from before the owner took over do not count. A connection in use is synced again.
 	since, _ := j.history.Since(vip, func(held []string) bool { return len(held) == 1 && held[0] == owner.Name() })
+	// The same goes for updates from a time without a checker worker.
+	if since = max(since, owner.routed.decidingSince); j.world.Now()-h.routed.decidingSince < settled {
+		return ""
+	}
 	due := func(c kernel.Flow) bool {
-		return c.Virtual.Addr() == vip && j.world.Now()-c.Synced >= settled && c.Synced >= since
+		return c.Virtual.Addr() == vip && j.world.Now()-c.Synced >= settled && c.Synced >= since &&
+			owner.configures(c.Server.Addr())
 	}
 	for _, c := range owner.Flows() {
 		if o, ok := h.Flow(c.Client, c.Virtual); due(c) && c.SyncedEstablished && c.Active && (!ok || o.Server != c.Server) {
@@ -135,6 +141,13 @@ func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 		}
 	}
 	return ""
+}
+
+// configures reports whether a real server is in the configuration. Only those have their connections synced.
+func (h *Host) configures(server netip.Addr) bool {
+	return slices.ContainsFunc(h.Config().VirtualServers, func(v *config.VirtualServer) bool {
+		return slices.ContainsFunc(v.Servers(), func(a netip.AddrPort) bool { return a.Addr() == server })
+	})
 }
 
 // hadTwo reports whether a VIP had two owners in the last minute, which is how long connections

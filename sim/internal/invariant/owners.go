@@ -155,6 +155,9 @@ func rivals(vip netip.Addr, a, b *Host) bool {
 
 // Look must be called whenever ownership or connectivity may have changed.
 func (j *Checker) Look() {
+	if len(j.conns.group) > 0 && !mesh(j.conns.group) {
+		j.conns.changedAt = j.world.Now()
+	}
 	for _, vip := range j.vips {
 		held := j.holders(vip)
 		j.history.Record(vip, j.world.Now(), names(held))

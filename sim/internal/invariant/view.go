@@ -56,6 +56,7 @@ type Daemon interface {
 	// ConnSync returns the director's connection sync table, nil if sync is off. group is its raft
 	// group if it is in touch with a majority, and otherwise 0.
 	ConnSync() (table FlowTable, group uint64)
+	BGP() BGP
 }
 
 // Store is one run of a director's store.
@@ -91,6 +92,7 @@ type Host struct {
 
 	order    *order    // of the current or last process
 	services *Services // nil without a checker worker
+	routed   routedHost
 }
 
 // Describe summarizes the host's state.

@@ -81,6 +81,8 @@ func (k *Kernel) inputIPv4(n *NIC, f *wire.Frame) {
 		binary.BigEndian.Uint16(f.Payload[2:]) == wire.PortRaft:
 		k.inputCluster(f)
 	case f.IP.Protocol == wire.ProtoTCP && k.balance(n, f):
+	case k.lookup != nil && !k.Local(f.IP.Dst):
+		k.transit(f)
 	case !k.Local(f.IP.Dst) && !slices.Contains(k.loopback, f.IP.Dst):
 		k.drops["not local"]++ // ip_forward is off
 	case f.IP.Protocol == wire.ProtoTCP:
@@ -136,7 +138,7 @@ func (k *Kernel) handleEcho(n *NIC, f *wire.Frame, e wire.Echo) {
 
 // Ping sends an echo request.
 func (k *Kernel) Ping(dst netip.Addr, id, seq uint16) {
-	k.sendVia(dst, packet{echo: wire.Echo{Type: wire.EchoRequest, ID: id, Seq: seq}})
+	k.sendVia(k.nextHop(dst), packet{dst: dst, echo: wire.Echo{Type: wire.EchoRequest, ID: id, Seq: seq}})
 }
 
 // PingOn sends an echo request from one NIC, if the destination is on its segment.

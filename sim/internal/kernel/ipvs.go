@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"hash/fnv"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,7 +14,7 @@ import (
 
 // ipvsState is the IPVS table and its connections. Direct routing rewrites only the MAC address,
 // and NAT also the destination. Tunnels are treated as direct routing. The schedulers are rr, wrr,
-// lc, wlc and sh (with a different hash than Linux). Others fall back to wlc, with one warning.
+// lc, wlc, sh and mh (with other hashes than Linux). Others fall back to wlc, with one warning.
 // Ties may be broken differently than in Linux, where the order depends on the table's history.
 type ipvsState struct {
 	mem       ipvstest.Memory
@@ -26,6 +27,11 @@ type ipvsState struct {
 	cursors   map[ipvs.Key]*cursor
 	warned    map[string]bool
 	sync      *syncQueue // nil unless the sync daemons run
+
+	maglevs     map[ipvs.Key]*maglev
+	lastWeights map[destKey]int
+	sloppy      bool                  // sloppy_tcp
+	packets     map[netip.Addr]uint64 // by VIP
 }
 
 // TableAt is the IPVS table from an instant on.
@@ -88,10 +94,17 @@ func (k *Kernel) useIPVS() *ipvsState {
 	if k.lvs == nil {
 		k.lvs = &ipvsState{conns: map[connKey]*ipvsConn{}, back: map[connKey]*ipvsConn{},
 			templates: map[templateKey]*template{}, counts: map[destKey]connCount{},
-			cursors: map[ipvs.Key]*cursor{}, warned: map[string]bool{}}
+			cursors: map[ipvs.Key]*cursor{}, warned: map[string]bool{}, lastWeights: map[destKey]int{},
+			packets: map[netip.Addr]uint64{}}
 	}
 	return k.lvs
 }
+
+// SetSloppyTCP sets whether packets other than a SYN can create a connection.
+func (k *Kernel) SetSloppyTCP(on bool) { k.useIPVS().sloppy = on }
+
+// Packets returns how many packets IPVS has forwarded for each VIP.
+func (k *Kernel) Packets() map[netip.Addr]uint64 { return maps.Clone(k.useIPVS().packets) }
 
 // ReadIPVS returns a copy of the IPVS table.
 func (k *Kernel) ReadIPVS() ipvs.Table { return k.useIPVS().table.Clone() }
@@ -113,9 +126,26 @@ func (k *Kernel) ApplyIPVS(ops []ipvs.Op) error {
 		k.log(err.Error())
 	}
 	l.table, _ = l.mem.Table() // fails only after Close
+	l.rehash(l.mem.Log)
+	k.expireRemoved(l.mem.Log)
 	l.mem.Log = nil
 	l.history = append(l.history, TableAt{k.now(), l.table})
 	return err
+}
+
+// expireRemoved models expire_nodest_conn where it matters: with sloppy_tcp, the next packet of a removed real
+// server's connection is scheduled again.
+func (k *Kernel) expireRemoved(ops []ipvs.Op) {
+	for _, op := range ops {
+		if !k.lvs.sloppy || op.Kind != ipvs.DeleteDestination {
+			continue
+		}
+		for _, c := range k.lvs.conns {
+			if c.dest == (destKey{op.Service.Key, op.Destination.AddrPort()}) {
+				k.expire(c)
+			}
+		}
+	}
 }
 
 // find returns the service for a destination. A service with port 0 matches every port.
@@ -163,11 +193,12 @@ func (k *Kernel) balance(n *NIC, f *wire.Frame) bool {
 		return false
 	}
 	if c == nil || !c.active && t.Flags&wire.SYN != 0 {
-		if t.Flags&wire.SYN == 0 {
+		if t.Flags&wire.SYN == 0 && (!l.sloppy || t.Flags&wire.RST != 0) {
 			// With sloppy_tcp off, only a SYN creates a connection. The local TCP resets the rest.
+			k.user.Balanced(e, Flow{Client: from, Virtual: to}, t)
 			return false
 		}
-		d, ok := k.schedule(e, from.Addr())
+		d, ok := k.schedule(e, from)
 		if !ok {
 			// No real server is available (ip_vs_leave).
 			k.drops["ipvs: no real server"]++
@@ -175,7 +206,7 @@ func (k *Kernel) balance(n *NIC, f *wire.Frame) bool {
 				wire.Refused(f.IP, f.Payload))
 			return true
 		}
-		c = &ipvsConn{key: key, dest: destKey{e.Service.Key, d.AddrPort()}, fwd: d.Forward, bound: true}
+		c = &ipvsConn{key: key, dest: destKey{e.Service.Key, d.AddrPort()}, fwd: d.Forward, bound: true, active: true}
 		l.conns[key] = c
 		if d.Forward == ipvs.NAT {
 			l.back[connKey{from, d.AddrPort()}] = c
@@ -184,6 +215,8 @@ func (k *Kernel) balance(n *NIC, f *wire.Frame) bool {
 		k.drops["ipvs: connection to a removed real server"]++ // expire_nodest_conn is 0
 		return true
 	}
+	l.packets[to.Addr()]++
+	k.user.Balanced(e, c.copy(), t)
 	k.trackState(c, t)
 	dst := c.dest.dest
 	if c.fwd == ipvs.NAT {
@@ -204,7 +237,7 @@ func (k *Kernel) forward(via, src, dst netip.Addr, t wire.TCP, data []byte) {
 func (k *Kernel) trackState(c *ipvsConn, t wire.TCP) {
 	wait, active, before := connEstablished, c.active, c.state
 	switch {
-	case t.Flags&wire.RST != 0:
+	case t.Flags&wire.RST != 0, t.Flags&wire.FIN != 0 && before == 0:
 		c.state, active, wait = stateClose, false, connReset
 	case t.Flags&wire.FIN != 0:
 		c.state, active, wait = stateFinWait, false, connFinWait
@@ -268,7 +301,7 @@ func (l *ipvsState) count(c *ipvsConn, by int) {
 }
 
 // schedule picks a real server for a new connection. It returns false if none accepts connections.
-func (k *Kernel) schedule(e ipvs.Entry, client netip.Addr) (ipvs.Destination, bool) {
+func (k *Kernel) schedule(e ipvs.Entry, client netip.AddrPort) (ipvs.Destination, bool) {
 	l, now := k.lvs, k.now()
 	var key templateKey
 	if e.Service.Persistence > 0 {
@@ -276,7 +309,7 @@ func (k *Kernel) schedule(e ipvs.Entry, client netip.Addr) (ipvs.Destination, bo
 		if n, ok := ipvs.PrefixLen(e.Service.Netmask); ok {
 			bits = n
 		}
-		key = templateKey{e.Service.Key, netip.PrefixFrom(client, bits).Masked().Addr()}
+		key = templateKey{e.Service.Key, netip.PrefixFrom(client.Addr(), bits).Masked().Addr()}
 		if t := l.templates[key]; t != nil && now < t.until {
 			// A server of weight 0 keeps its clients (expire_quiescent_template 0); one that was
 			// removed does not.
@@ -295,7 +328,11 @@ func (k *Kernel) schedule(e ipvs.Entry, client netip.Addr) (ipvs.Destination, bo
 		return ipvs.Destination{}, false
 	}
 	slices.Reverse(open) // the kernel's list begins with the server that was added last
-	d := open[k.choose(e, open, client)]
+	chosen := k.choose(e, open, client)
+	if chosen < 0 {
+		return ipvs.Destination{}, false
+	}
+	d := open[chosen]
 	if e.Service.Persistence > 0 {
 		t := &template{dest: d.AddrPort(), until: now + e.Service.Persistence}
 		l.templates[key] = t
@@ -304,7 +341,7 @@ func (k *Kernel) schedule(e ipvs.Entry, client netip.Addr) (ipvs.Destination, bo
 	return d, true
 }
 
-func (k *Kernel) choose(e ipvs.Entry, open []ipvs.Destination, client netip.Addr) int {
+func (k *Kernel) choose(e ipvs.Entry, open []ipvs.Destination, client netip.AddrPort) int {
 	l := k.lvs
 	t := l.cursors[e.Service.Key]
 	if t == nil {
@@ -320,8 +357,10 @@ func (k *Kernel) choose(e ipvs.Entry, open []ipvs.Destination, client netip.Addr
 		return t.weighted(open)
 	case "sh":
 		sum := fnv.New32a()
-		_, _ = sum.Write(client.AsSlice()) // never fails
+		_, _ = sum.Write(client.Addr().AsSlice()) // never fails
 		return int(sum.Sum32()) & 0x7fffffff % len(open)
+	case "mh":
+		return l.maglevs[e.Service.Key].choose(e.Service.Flags, open, client)
 	case "lc":
 		weighted = false
 	case "wlc":

@@ -89,7 +89,11 @@ func (k *Kernel) syncConn(c *ipvsConn, wait time.Duration) {
 
 func (k *Kernel) sendConn(c *ipvsConn, wait time.Duration) {
 	c.synced, c.syncedState = k.now(), c.state
-	k.queueSync(connsync.Conn{Protocol: wire.ProtoTCP, Flags: forwards[c.fwd], State: c.state,
+	flags := forwards[c.fwd]
+	if k.lvs.sloppy && c.state != stateEstablished { // Linux always sets it, but it matters only with several writers
+		flags |= connsync.Inactive
+	}
+	k.queueSync(connsync.Conn{Protocol: wire.ProtoTCP, Flags: flags, State: c.state,
 		Client:  c.key.client,
 		Virtual: c.key.virtual, Server: c.dest.dest, Timeout: uint32(max(wait, time.Second) / time.Second)})
 }

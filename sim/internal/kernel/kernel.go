@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"quorate/ipvs"
 	"quorate/node/netstate"
 	"quorate/sim/internal/journal"
 	"quorate/sim/internal/sched"
@@ -35,6 +36,8 @@ type Userspace interface {
 	SyncMessage(entries []byte, count int)
 	// Overwriting reports that connection sync is about to update a connection that IPVS has.
 	Overwriting(old Flow, established bool)
+	// Balanced reports a packet to a virtual server, and its connection before the packet updates it.
+	Balanced(e ipvs.Entry, f Flow, t wire.TCP)
 }
 
 // Config describes a host's kernel.
@@ -65,6 +68,10 @@ type Kernel struct {
 	ipID       uint16
 	arpTimeout time.Duration
 	igmp       *wire.Stream // delays of IGMP reports
+
+	gateway     netip.Addr
+	localRoutes []netip.Addr
+	lookup      func(src, dst netip.Addr, ports []byte) *Kernel // nil unless the host is a router
 
 	nftables  bool
 	fence     fence
@@ -101,7 +108,7 @@ func (nw *Network) Attach(c Config, user Userspace) *Kernel {
 // Boot starts the kernel with only its own addresses.
 func (k *Kernel) Boot() {
 	k.on, k.drops, k.ipID = true, map[string]uint64{}, 0
-	k.refused, k.paths, k.lvs, k.dials = nil, nil, nil, nil
+	k.refused, k.paths, k.lvs, k.dials, k.localRoutes = nil, nil, nil, nil, nil
 	k.fence = fence{wait: k.fence.wait + 1}
 	for _, n := range k.nics {
 		n.addrs, n.listening, n.neigh = slices.Clone(n.own), false, map[netip.Addr]*neighbour{}

@@ -116,7 +116,7 @@ func (k *Kernel) sendTo(n *NIC, e *neighbour, p packet) {
 		return
 	}
 	k.ipID++
-	k.Transmit(n, k.net.build.Echo(e.mac, n.MAC, wire.IP{TTL: 64, ID: k.ipID, Src: p.src, Dst: e.addr},
+	k.Transmit(n, k.net.build.Echo(e.mac, n.MAC, wire.IP{TTL: 64, ID: k.ipID, Src: p.src, Dst: cmp.Or(p.dst, e.addr)},
 		p.echo))
 }
 

@@ -61,7 +61,8 @@ const maxServerName = 64
 
 // Dial opens a connection. It returns nil if the attempt fails without sending a packet.
 func (k *Kernel) Dial(d Dialer) *Conn {
-	n, refusal := k.route(d.Remote.Addr()), ""
+	next := k.nextHop(d.Remote.Addr())
+	n, refusal := k.route(next), ""
 	switch {
 	case n == nil:
 		refusal = "network is unreachable"
@@ -78,7 +79,7 @@ func (k *Kernel) Dial(d Dialer) *Conn {
 	if k.port++; k.port < firstPort || k.port > lastPort {
 		k.port = firstPort
 	}
-	c := &Conn{Dialer: d, k: k, nic: n, local: netip.AddrPortFrom(cmp.Or(d.Source, n.Source(d.Remote.Addr())), k.port)}
+	c := &Conn{Dialer: d, k: k, nic: n, local: netip.AddrPortFrom(cmp.Or(d.Source, n.Source(next)), k.port)}
 	if k.dials == nil {
 		k.dials = map[netip.AddrPort]*Conn{}
 	}
@@ -123,8 +124,8 @@ func (c *Conn) Close(r Result) {
 // Send sends a segment. It fills in the ports.
 func (c *Conn) Send(t wire.TCP, data []byte) {
 	t.Src, t.Dst = c.local.Port(), c.Remote.Port()
-	c.k.resolve(c.nic, c.Remote.Addr(),
-		packet{src: c.local.Addr(), tcp: wire.Segment(c.local.Addr(), c.Remote.Addr(), t, data), conn: c})
+	src, dst := c.local.Addr(), c.Remote.Addr()
+	c.k.resolve(c.nic, c.k.nextHop(dst), packet{src: src, dst: dst, tcp: wire.Segment(src, dst, t, data), conn: c})
 }
 
 func (c *Conn) unreachable() {

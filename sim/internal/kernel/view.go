@@ -61,9 +61,9 @@ func (v View) OwnAddrs(segment int) []netip.Prefix { return slices.Clone(v.k.nic
 // HasOn reports whether the host has an address on a segment.
 func (v View) HasOn(segment int, a netip.Addr) bool { return v.k.nics[segment].Has(a) }
 
-// Local reports whether the host has an address on any NIC (arp_ignore 0).
+// Local reports whether the host has an address on any NIC (arp_ignore 0), or a local route for it.
 func (v View) Local(a netip.Addr) bool {
-	return slices.ContainsFunc(v.k.nics, func(n *NIC) bool { return n.Has(a) })
+	return slices.ContainsFunc(v.k.nics, func(n *NIC) bool { return n.Has(a) }) || slices.Contains(v.k.localRoutes, a)
 }
 
 // BootsWith reports whether an address is one of the host's own.

@@ -1,0 +1,114 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Routing is a backend that has a BGP router, and the faults that announcements must survive.
+type Routing interface {
+	Router(Router) error
+	BGP(BGP) error
+	Upgrade(nodes []string) error
+	KillWorker(KillWorker) error
+	Reconnect(Reconnect) error
+	ExpectVia(Via) (string, error)
+}
+
+// Router turns a client into the BGP router and default gateway of the other clients.
+type Router struct{ Host string }
+
+// BGP is whether the router accepts a director's session or, if Host is the router, any session.
+type BGP struct {
+	Host  string
+	State string        // up or down
+	Flap  time.Duration // if not 0: down and up in turn, each for that long
+}
+
+func (b *BGP) check() error {
+	if b.State == "up" && b.Flap > 0 {
+		return errors.New("\"flap\" applies only to \"down\"")
+	}
+	return nil
+}
+
+// KillWorker kills one worker of a daemon. The supervisor restarts it after For.
+type KillWorker struct {
+	Node   string
+	Worker string // checker or bgp
+	For    time.Duration
+}
+
+// Reconnect makes a client replace its long-lived connections. The nth lives for n times After.
+type Reconnect struct {
+	Client string
+	After  time.Duration
+}
+
+// Via claims which directors the router sends a VIP's traffic to.
+type Via struct {
+	Owner
+	Unchanged bool // since the last fault
+}
+
+func routingVerbs() []verb {
+	return []verb{
+		act("router", "turns a client into a BGP router with ECMP. It stands for the first neighbor in the bgp "+
+			"block, and the other clients reach VIPs outside their subnet through it",
+			func(r *Router) []arg { return []arg{at("a client", text("CLIENT", &r.Host))} },
+			optional(Routing.Router),
+			func(r Router) string { return r.Host + " is the BGP router." }),
+		fault("bgp", "makes the router refuse (down) or accept a director's BGP session, or all sessions if HOST "+
+			"is the router; with 'flap', it alternates between the two",
+			func(b *BGP) []arg {
+				return []arg{host(&b.Host), at("up or down", choice(&b.State, "up", "down")),
+					opt(key("flap", duration("2s", &b.Flap, 100*time.Millisecond)))}
+			},
+			optional(Routing.BGP),
+			func(b BGP) string {
+				if b.Flap > 0 {
+					return fmt.Sprintf("BGP on %s goes down and up, each for %v.", b.Host, b.Flap)
+				}
+				return fmt.Sprintf("BGP on %s is %s.", b.Host, b.State)
+			}),
+		onHosts("upgrade", "NODE", "replaces the workers of daemons, as an upgrade in place does",
+			optional(Routing.Upgrade), "The daemon on HOSTS is upgraded in place."),
+		fault("kill-worker", "kills one worker of a daemon; the supervisor restarts it after the given time",
+			func(k *KillWorker) []arg {
+				return []arg{node(&k.Node), at("checker or bgp", choice(&k.Worker, "checker", "bgp")),
+					at("a duration", duration("1s", &k.For, time.Millisecond))}
+			},
+			optional(Routing.KillWorker),
+			func(k KillWorker) string {
+				return fmt.Sprintf("The %s worker on %s is killed, and restarts after %v.", k.Worker, k.Node, k.For)
+			}),
+		act("reconnect", "makes a client close and replace its long-lived connections: the first after the given "+
+			"time, the second after twice that time, and so on",
+			func(r *Reconnect) []arg {
+				return []arg{at("a client", text("CLIENT", &r.Client)),
+					at("a duration", duration("2s", &r.After, time.Millisecond))}
+			},
+			optional(Routing.Reconnect),
+			func(r Reconnect) string {
+				return fmt.Sprintf("%s replaces its connections after multiples of %v.", r.Client, r.After)
+			}),
+	}
+}
+
+func viaClaim() verb {
+	return claim("checks which directors the router sends a VIP's traffic to, or 'via=()' for no route; "+
+		"'unchanged' allows no other next hops since the last fault",
+		func(v *Via) []arg {
+			v.Count = -1
+			return []arg{v.owners("via", "(d1,d2)"), ofVIP(&v.VIP), since(&v.Within, "400ms"),
+				opt(flag("unchanged", &v.Unchanged))}
+		},
+		func(b Backend, v Via) (string, error) {
+			r, err := extension[Routing](b)
+			if err != nil {
+				return "", err
+			}
+			return r.ExpectVia(v)
+		})
+}
