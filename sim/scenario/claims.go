@@ -56,7 +56,7 @@ func (o Owner) Hosts() []string { return slices.Concat(o.Sets...) }
 func (o *Owner) owners(key, show string) arg {
 	return arg{key: key, value: value{show, func(_, text string) error {
 		o.Text = key + "=" + text
-		if n, err := strconv.ParseUint(text, 10, 16); err == nil && key == "owners" {
+		if n, err := strconv.ParseUint(text, 10, 16); err == nil && key != "owner" {
 			o.Count = int(n)
 			return nil
 		}

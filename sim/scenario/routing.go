@@ -97,7 +97,7 @@ func routingVerbs() []verb {
 }
 
 func viaClaim() verb {
-	return claim("checks which directors the router sends a VIP's traffic to, or 'via=()' for no route; "+
+	return claim("checks which directors the router sends a VIP's traffic to, or how many; "+
 		"'unchanged' allows no other next hops since the last fault",
 		func(v *Via) []arg {
 			v.Count = -1
