@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"al.essio.dev/pkg/shellescape"
+
 	"quorate/api"
 	"quorate/node"
 	"quorate/node/announce"
@@ -170,7 +172,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 		s.Problems = append(s.Problems, Problem{Verdict: v, Subject: l.VIP.String(), Kind: kind,
 			Text: l.VIP.String() + ": " + text, Todo: todo})
 	}
-	todo := "clusterctl why " + l.VIP.String()
+	todo := "clusterctl why " + shellescape.Quote(l.VIP.String())
 	if len(s.Routes) > downShown { // so that Grouped joins the lines
 		todo = "run clusterctl why with one of the VIPs"
 	}

@@ -57,6 +57,7 @@ type trial struct {
 	wave        int        // len(waves): all run it; beyond: it stays
 	running     bool       // the whole wave runs it
 	since       time.Duration
+	stableAt    time.Duration // a session that has returned must last until then; some routers reset it once
 	told        bool
 	toldMoving  bool
 	bad         map[string]time.Duration // what is worse, and since when
@@ -276,7 +277,11 @@ func (p *Push) watches(ev Seen, all bool) bool {
 	}
 	least = max(least, p.soak)
 	ran := p.now - p.since
-	if len(p.bad) == 0 && ran >= least && (ev.Pending == 0 && len(ev.Moving) == 0 || ran >= p.Trial.Most) {
+	if len(ev.Unrouted) > 0 {
+		p.stableAt = p.now + p.soak
+	}
+	settled := ev.Pending == 0 && len(ev.Moving) == 0 && p.now >= p.stableAt
+	if len(p.bad) == 0 && ran >= least && (settled || ran >= p.Trial.Most) {
 		return false
 	}
 	switch {
