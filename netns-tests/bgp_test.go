@@ -153,7 +153,8 @@ func TestBGPOwner(t *testing.T) {
 			testBGPMoves(w, r)
 
 			r.Stop()
-			w.comesToPrint(10*time.Second, "d1", "status", "192.168.2.1", "refused", "d1 MASTER")
+			w.comesToPrint(10*time.Second, "d1", "status", "no BGP session between router 192.168.2.1 and d1",
+				"d1 MASTER")
 			w.ctl("d1", "push", "plain.conf", "--yes")
 			w.noBGPWorker("d1")
 		})
@@ -162,6 +163,8 @@ func TestBGPOwner(t *testing.T) {
 
 func testBGPRestarts(w *world, r *bgpRouter) {
 	w.comesToPrint(10*time.Second, "d1", "status -o json", `"bfd": "up"`)
+	// FRR may reset a neighbor's very first session, when it recreates its BFD session.
+	before := len(w.logOf("d1"))
 	for _, name := range []string{"vrrp", "checker", "bgp"} {
 		r.keepsRoute("a restart of the "+name+" worker", func() {
 			done := map[string]string{"vrrp": "Entering MASTER", "checker": "event=bgp.up", "bgp": "event=bgp.up"}[name]
@@ -172,7 +175,9 @@ func testBGPRestarts(w *world, r *bgpRouter) {
 		w.logs("d1", "event=bgp.up", func() { w.sh("d1", program(w, "clusterd")+" --upgrade --run-dir "+w.runDir("d1")) })
 		w.steady(4*time.Second, "d1", routedVIP, "d1", "far") // longer than BFD's detection time
 	})
-	w.prints("d1", "events", 0, "!bgp.down")
+	if strings.Contains(w.logOf("d1")[before:], "event=bgp.down") {
+		w.Fatal("the session was lost")
+	}
 }
 
 func testBGPMoves(w *world, r *bgpRouter) {
