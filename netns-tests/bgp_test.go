@@ -155,7 +155,7 @@ func TestBGPOwner(t *testing.T) {
 			r.Stop()
 			w.comesToPrint(10*time.Second, "d1", "status", "no BGP session between router 192.168.2.1 and d1",
 				"d1 MASTER")
-			w.ctl("d1", "push", "plain.conf", "--yes")
+			w.ctl("d1", "push", "plain.conf", "--if-rev", "2", "--yes")
 			w.noBGPWorker("d1")
 		})
 	}
