@@ -16,7 +16,7 @@ import (
 // actors are the packages that act on a configuration. Comparing, validating or dumping a setting is not using it.
 var actors = []string{"node", "node/netstate", "node/directors", "node/host", "node/host/bfd", "node/host/conffile",
 	"node/host/frame", "node/host/generations", "node/host/netns", "node/host/notify", "node/host/numbers", "node/host/proc",
-	"node/host/rtnetlink",
+	"node/host/rtnetlink", "node/announce", "node/host/internal/routing",
 	"node/host/internal/advert", "node/host/internal/checkworker", "node/host/internal/fencing",
 	"node/host/internal/loop", "node/host/internal/neigh", "node/host/internal/nft",
 	"node/host/internal/spawn", "node/host/internal/vrrpworker",
