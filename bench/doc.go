@@ -29,6 +29,11 @@
 //
 //	go test ./bench -run '^$' -bench Flows
 //
+// Connection sync with 2, 4 and 8 directors that are all active:
+//
+//	go test ./bench -run '^$' -bench ActiveSync -benchtime 1x      the cluster workers
+//	go test ./bench -run '^$' -bench ActiveKernel -benchtime 1x    whole directors, in a guest
+//
 // The store is compared with an etcd of three members, processes on the same disk as ours:
 //
 //	go test ./bench -run '^$' -bench '^BenchmarkStore$' -benchtime 1x

@@ -85,6 +85,15 @@ type balancing struct {
 // newBalancing has the directors share connections.
 func newBalancing(p *pair) *balancing {
 	p.Helper()
+	f := newClients(p)
+	p.holds("d1", time.Minute)
+	f.warmUp()
+	return f
+}
+
+// newClients adds the client and the real server.
+func newClients(p *pair) *balancing {
+	p.Helper()
 	f := &balancing{pair: p, tables: map[string]ipvs.Backend{}}
 	_, err := p.lab.AddHost("rs", "10.9.0.21/24")
 	p.try(err)
@@ -95,15 +104,19 @@ func newBalancing(p *pair) *balancing {
 		return err
 	}))
 	p.Cleanup(func() { _ = unix.Close(f.raw) })
-	p.holds("d1", time.Minute)
+	return f
+}
+
+// warmUp returns when connections are being synced.
+func (f *balancing) warmUp() {
+	f.Helper()
 	for end := time.Now().Add(time.Minute); f.has("d2") == 0; time.Sleep(500 * time.Millisecond) {
 		if time.Now().After(end) {
-			p.Fatalf("%s: d2 hears of no connection; d1 has %d", p.name, f.has("d1"))
+			f.Fatalf("%s: d2 hears of no connection; d1 has %d", f.name, f.has("d1"))
 		}
 		f.open()
 	}
 	time.Sleep(5 * time.Second) // until all of these are there, and it is at rest
-	return f
 }
 
 // newMulticast is keepalived with the kernel's own sync daemon.
@@ -128,13 +141,16 @@ func newMulticast(b *testing.B) *balancing {
 }
 
 // open sends what a client sends to open a connection.
-func (f *balancing) open() {
+func (f *balancing) open() { f.send(0x02, 0x10, 0x18) } // SYN, ACK, and a request: RFC 9293 3.1
+
+// send sends packets with the given TCP flags from a new client port.
+func (f *balancing) send(packets ...byte) {
 	f.Helper()
 	from := netip.AddrFrom4([4]byte{10, 9, 0, byte(200 + f.opened/50_000)})
 	port := 10_000 + f.opened%50_000
 	f.opened++
 	to := netip.MustParseAddr(vip)
-	for _, flags := range []byte{0x02, 0x10, 0x18} { // SYN, ACK, and a request: RFC 9293 3.1
+	for _, flags := range packets {
 		h := ipv4.Header{Version: 4, Len: ipv4.HeaderLen, TotalLen: 40, TTL: 64, Protocol: unix.IPPROTO_TCP,
 			Src: from.AsSlice(), Dst: to.AsSlice()}
 		b, err := h.Marshal()

@@ -12,13 +12,13 @@ import (
 	"quorate/ipvs/connsync"
 )
 
-// tell says what the kernel of d1 would say of new connections, a message for each, and returns how
+// tell says what the kernel of director k (0: d1) would say of new connections, a message for each, and returns how
 // long that took. Packets cost a guest far more.
-func (f *balancing) tell(conns, rate int) time.Duration {
+func (f *balancing) tell(k, conns, rate int) time.Duration {
 	f.Helper()
 	master, _ := ipvs.LocalDaemons()
 	var fd int
-	f.try(f.lab.Host("d1").Do(func() (err error) {
+	f.try(f.lab.Host(fmt.Sprint("d", k+1)).Do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 		return err
 	}))
@@ -29,11 +29,13 @@ func (f *balancing) tell(conns, rate int) time.Duration {
 	w := connsync.Writer{ID: byte(master.ID)}
 	start := time.Now()
 	for n := range conns {
-		client := netip.AddrFrom4([4]byte{10, 20, byte(n >> 8), byte(n)})
+		client := netip.AddrFrom4([4]byte{10, byte(20 + k), byte(n >> 8), byte(n)})
 		e, err := established(netip.AddrPortFrom(client, uint16(1024+n>>16)), vip+":80", "10.9.0.21:80")
 		f.try(err)
 		w.Add(e)
-		f.try(unix.Sendto(fd, w.Message(), 0, to))
+		if (n+1)%max(1, rate/20_000) == 0 || n == conns-1 { // a guest cannot send more messages
+			f.try(unix.Sendto(fd, w.Message(), 0, to))
+		}
 		if n%100 == 0 {
 			time.Sleep(time.Until(start.Add(time.Duration(n) * time.Second / time.Duration(rate))))
 		}
@@ -65,7 +67,7 @@ func BenchmarkFlowsMany(b *testing.B) {
 	f := newBalancing(m.pair)
 	all, owner := f.has("d2")+conns, []string{"d1"}
 	before := m.used(owner)[0]
-	took := f.tell(conns, 10_000)
+	took := f.tell(0, conns, 10_000)
 	told := time.Now()
 	f.wait("d2", all)
 	late, work := time.Since(told), m.used(owner)[0]-before

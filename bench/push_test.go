@@ -63,7 +63,7 @@ func newMembers(b *testing.B, n int) *members {
 				voters++
 			}
 		}
-		return voters == n
+		return voters >= min(n, maxVoters)
 	})
 	return m
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,7 +28,9 @@ type sharer struct {
 	*flows.Sharing
 	group *flows.Group
 	said  int
-	base  int // of the clients of this member
+	seq   uint64        // of the last report
+	took  atomic.Uint64 // of the last report that the relay has read
+	base  int           // of the clients of this member
 }
 
 func newSharer(c memberConfig, cert tls.Certificate, st cluster.Store) *sharer {
@@ -50,12 +53,19 @@ func newSharer(c memberConfig, cert tls.Certificate, st cluster.Store) *sharer {
 		Open:   func() flows.Log { return s.group },
 		Caught: func() {}, Behind: func() {}, Complete: func(uint64, bool) {},
 		Send: func(f supervisor.Flows) error {
+			if f.Took != 0 {
+				s.took.Store(f.Took)
+			}
 			if f.Inject != nil {
 				s.Hear(supervisor.Flows{Injected: &relay.Injected{Seq: f.Inject.Seq}})
 			}
 			return nil
 		}})
-	s.Hear(supervisor.Flows{Host: &relay.Host{Fresh: true}})
+	host := relay.Host{Fresh: true}
+	if c.Active {
+		host.Active = []netip.Addr{netip.MustParseAddr(activeVIP)}
+	}
+	s.Hear(supervisor.Flows{Host: &host})
 	s.Hear(supervisor.Flows{Programmed: &relay.Programmed{}})
 	go s.Run(context.Background())
 	return s

@@ -31,7 +31,7 @@ type cluster3 interface {
 	kill(i int)
 }
 
-// ownStore is three processes.
+// ownStore has one process per member.
 type ownStore struct {
 	testing.TB
 	cmd []*exec.Cmd
@@ -40,8 +40,11 @@ type ownStore struct {
 }
 
 func startOwn(b testing.TB, sharing bool) *ownStore {
-	c := memberConfig{Sharing: sharing}
-	for i := range storeMembers {
+	return startMembers(b, storeMembers, memberConfig{Sharing: sharing})
+}
+
+func startMembers(b testing.TB, n int, c memberConfig) *ownStore {
+	for i := range n {
 		key, err := identity.NewKey()
 		if err != nil {
 			b.Fatal(err)
@@ -56,7 +59,7 @@ func startOwn(b testing.TB, sharing bool) *ownStore {
 			Address: ln.Addr().String(), Key: identity.PublicKey(key)})
 	}
 	s := &ownStore{TB: b}
-	for i := range storeMembers {
+	for i := range n {
 		c.Dir, c.Self = b.TempDir(), i
 		job, _ := json.Marshal(c)
 		cmd := exec.Command("/proc/self/exe")

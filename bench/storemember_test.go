@@ -24,12 +24,16 @@ import (
 // director, with the keys and the TLS of production.
 const memberJob = "QUORATE_BENCH_MEMBER"
 
+// maxVoters is the store's limit. Further members do not vote.
+const maxVoters = 7
+
 type memberConfig struct {
 	Dir     string
 	Self    int
 	Members []cluster.Member
 	Keys    []ed25519.PrivateKey
 	Sharing bool // it shares LVS connections too
+	Active  bool // activeVIP is active-active
 }
 
 func (c *memberConfig) dial(ctx context.Context, cert tls.Certificate, m cluster.Member) (net.Conn, error) {
@@ -47,14 +51,17 @@ type load struct {
 	Conns, All int  // all members together tell of All
 	Had        int  // before
 	Rate       int  // a second; 0: as many as the worker can take
+
+	Churn bool // instead: see sharer.churn
 }
 
 // done is what came of it: how long each write took, and how many events the watchers saw.
 type done struct {
-	Writes []time.Duration
-	Events int64
-	Leads  bool
-	Err    string
+	Writes  []time.Duration
+	Events  int64
+	Leads   bool
+	Churned churned
+	Err     string
 }
 
 // client is who writes into a store.
@@ -190,8 +197,8 @@ func member(job string) error {
 	}
 	for ready := false; !ready; time.Sleep(20 * time.Millisecond) {
 		st := s.Status()
-		ready = st.HasQuorum && len(st.Members) == len(c.Members) &&
-			!slices.ContainsFunc(st.Members, func(m cluster.Member) bool { return m.Learner })
+		voters := slices.DeleteFunc(slices.Clone(st.Members), func(m cluster.Member) bool { return m.Learner })
+		ready = st.HasQuorum && len(st.Members) == len(c.Members) && len(voters) == min(len(c.Members), maxVoters)
 	}
 	out := json.NewEncoder(os.Stdout)
 	if err := out.Encode(done{}); err != nil {
@@ -204,9 +211,12 @@ func member(job string) error {
 			return err
 		}
 		var d done
-		if l.Sharing {
+		switch {
+		case l.Churn:
+			d = share.churn(l)
+		case l.Sharing:
 			d = share.run(l)
-		} else {
+		default:
 			d = l.run(inProcess{s}, self.Name)
 		}
 		d.Leads = s.Status().Leader == self.ID
