@@ -42,9 +42,11 @@ type route struct {
 	admitted bool // it has finished Starting
 	local    bool // the host should accept its packets
 	packets  uint64
+	bid      uint32                   // the MED with which a new owner outbids its predecessors; 0: none
+	rivals   map[uint32]time.Duration // when other owners last reported each MED
 
 	addedAt   time.Duration
-	takeover  time.Duration // until then, a new owner outbids the previous one
+	bidAt     time.Duration
 	refilled  time.Duration // until then, real servers may still be returning after NoServers
 	demotedAt time.Duration
 	trafficAt time.Duration // packets last changed
@@ -136,6 +138,9 @@ func (a *Announcer) recover(list []RouteStatus) {
 		if r.admitted || s.State == Active {
 			a.uplink = uplink{up: 1, downAt: a.now}
 		}
+		if s.Instance != "" && s.State == Active {
+			r.bid = s.MED
+		}
 		a.routes = append(a.routes, r)
 	}
 	a.applied.Checkpoint = []RouteStatus{{}} // the driver needs an Apply, if only to clean up
@@ -143,7 +148,8 @@ func (a *Announcer) recover(list []RouteStatus) {
 
 func (a *Announcer) newRoute(s RouteStatus) *route {
 	s.SinceAt = a.now
-	return &route{RouteStatus: s, addedAt: a.now, demotedAt: a.now, trafficAt: a.now, equalAt: a.now}
+	return &route{RouteStatus: s, addedAt: a.now, bidAt: a.now, demotedAt: a.now, trafficAt: a.now, equalAt: a.now,
+		rivals: map[uint32]time.Duration{}}
 }
 
 func (a *Announcer) configure(c *config.Config) {
@@ -201,13 +207,15 @@ func (a *Announcer) run() {
 	a.uplink.update(a.now, a.cfg, len(a.peers) > 0)
 	a.updateSync(due)
 
-	report, draining := []byte{byte(a.uplink.up)}, false
+	report, draining := []byte{a.uplink.encode()}, false
 	for _, r := range a.routes {
 		was := r.RouteStatus
 		if a.decide(r); r.State != was.State || r.Announced != was.Announced {
 			a.emit(Changed{was, r.RouteStatus})
 		}
 		switch h, known := a.health[r.VIP]; {
+		case r.Instance != "" && r.State == Active:
+			report = appendEntry(report, r.VIP, int(r.MED))
 		case r.Instance != "" || !r.Announced:
 		case r.State != Active:
 			draining = draining || a.replaced(r)

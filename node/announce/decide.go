@@ -30,19 +30,42 @@ func (a *Announcer) decide(r *route) {
 	switch r.MED = uint32(a.cfg.MED.V) + r.State.penalty(); {
 	case !r.Announced:
 		r.MED = 0
-	case r.Instance != "" && r.State == Active && a.now < r.takeover:
-		r.MED--
+	case r.Instance != "" && r.State == Active && r.bid > 0 && a.now < r.bidAt+a.staleFor():
+		r.MED = min(r.MED, r.bid)
 	}
+}
+
+// staleFor is how long routers can prefer the route of a dead owner.
+func (a *Announcer) staleFor() time.Duration {
+	return max(a.cfg.HoldTime.V, a.cfg.GracefulRestart.V, OrphanedAfter) + 2*period
+}
+
+// lowestMED returns the MED that a new owner must undercut. A predecessor may have died during its own bid.
+func (a *Announcer) lowestMED(r *route) uint32 {
+	for _, p := range a.peers {
+		if med := uint32(p.working[r.VIP]); med > 0 {
+			r.rivals[med] = max(r.rivals[med], p.at)
+		}
+	}
+	lowest := uint32(a.cfg.MED.V)
+	for med, at := range r.rivals {
+		if a.now >= at+a.staleFor() {
+			delete(r.rivals, med)
+		} else {
+			lowest = min(lowest, med)
+		}
+	}
+	return lowest
 }
 
 // decideOwned handles a VIP of a vrrp_instance.
 func (a *Announcer) decideOwned(r *route) {
-	switch {
+	switch lowest := a.lowestMED(r); {
 	case a.owned == nil:
 		return
 	case a.owned[r.VIP]:
-		if r.State != Active { // routers keep a dead owner's route for up to this long
-			r.takeover = a.now + max(a.cfg.HoldTime.V, a.cfg.GracefulRestart.V) + 2*period
+		if r.State != Active {
+			r.bid, r.bidAt = max(lowest, 2)-1, a.now
 		}
 		r.State = Active
 	case r.State == Active:
@@ -76,7 +99,7 @@ func (a *Announcer) decideShared(r *route) {
 }
 
 // replaced reports whether another director can take a VIP's traffic.
-func (a *Announcer) replaced(r *route) bool { return a.peers.best(r.VIP, a.uplink.up) > 0 }
+func (a *Announcer) replaced(r *route) bool { return a.peers.replace(r.VIP, a.uplink.up) }
 
 // state returns the worst state that applies to an active-active VIP.
 func (a *Announcer) state(r *route, h Health) State {

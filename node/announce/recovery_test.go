@@ -28,3 +28,39 @@ func TestBlindDirectorWaitsForAllServers(t *testing.T) {
 	s.step(s.d1, working(0), partial)
 	s.after(7*time.Second, bothActive) // a server that stays down does not hold it back
 }
+
+func TestSuccessorOutbidsABid(t *testing.T) {
+	owned := Owned{[]netip.Addr{testVIP}}
+	s := newSite(t, ownerConf)
+	s.step(s.d1, owned)
+	s.after(time.Second, "active 99, standby")
+	s.d1.cutOff = true
+	s.run(4 * time.Second)
+	s.step(s.d2, owned)
+	s.after(tick, "active 99, active 98")
+	s.d2.Announcer = Announcer{}
+	s.step(s.d2, Recover{s.d2.last.Checkpoint}, Configure{s.cfg}, owned)
+	s.stays(time.Second, "active 99, active 98")
+	s.after(15*time.Second, "active 100, active 100")
+}
+
+func TestIsolationOutlastsAStall(t *testing.T) {
+	s := newSite(t, ownerConf)
+	s.step(s.d1, session(false, 1))
+	s.run(7 * time.Second)
+	s.now += 10 * time.Second
+	for range 40 {
+		if s.run(tick); !s.d1.Isolated() {
+			t.Fatalf("not isolated at %v", s.now)
+		}
+	}
+}
+
+// A router that reboots during a graceful restart has no route of the restarting director.
+func TestRestartingSpeakerReplacesNobody(t *testing.T) {
+	s := newSite(t, activeConf)
+	s.step(s.d2, Drain{true})
+	s.after(10*time.Second, "active 100, drained")
+	s.step(s.d1, session(false, 0))
+	s.after(tick, "active 100, drained 10100")
+}

@@ -16,6 +16,8 @@ type uplink struct {
 	downAt      time.Duration // when established became 0
 	alone       bool          // up is 0, but another director has a session
 	aloneAt     time.Duration
+	othersUp    bool
+	othersAt    time.Duration                // when othersUp became false
 	bfdFailedAt map[netip.Addr]time.Duration // by neighbor, while its BFD session stays down
 }
 
@@ -55,13 +57,26 @@ func (u *uplink) count(now, holdTime time.Duration) (lost bool) {
 func (u *uplink) update(now time.Duration, cfg *config.BGP, othersUp bool) {
 	switch lost := u.count(now, cfg.HoldTime.V); {
 	case len(cfg.Neighbors) == 0: // the sessions belong to a routing daemon
-		*u = uplink{up: 1}
+		*u = uplink{up: 1, established: 1}
 	case u.established > 0, lost, now >= u.downAt+max(cfg.GracefulRestart.V, 2*period):
 		u.up = u.established
 	}
-	if alone := u.up == 0 && othersUp; alone != u.alone {
+	if u.othersUp {
+		u.othersAt = now
+	}
+	u.othersUp = othersUp
+	// After a stall, the reports expire before the queued ones are read. That must not end the isolation.
+	if alone := u.up == 0 && (othersUp || u.alone && now < u.othersAt+period/2); alone != u.alone {
 		u.alone, u.aloneAt = alone, now
 	}
+}
+
+// encode returns the number of sessions for a report.
+func (u *uplink) encode() byte {
+	if u.up > u.established {
+		return byte(u.up) | unconfirmed
+	}
+	return byte(u.up)
 }
 
 // isolatedAfter allows for the order in which sessions return after a router has restarted.
