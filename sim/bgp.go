@@ -32,6 +32,14 @@ func (d *daemon) drained() bool {
 	return slices.ContainsFunc(d.w.ordersFor(d).List, node.VIPOrder.Drains)
 }
 
+// routing is the BGP status that pushes and drains consider. Without a router, they ignore BGP.
+func (d *daemon) routing() *announce.Status {
+	if d.checks == nil || d.w.gateway == nil {
+		return nil
+	}
+	return d.checks.m.Routing()
+}
+
 // recoverRoutes passes the checkpoint to a new checker worker. After a restart of the whole daemon, the
 // worker only cleans up.
 func (d *daemon) recoverRoutes() {

@@ -327,7 +327,7 @@ func (p *push) look(m *storeMember, n int64) (ev rollout.Seen) {
 		case d.disk.Full:
 			prog.State, prog.Unsaved = rollout.Refusing, true
 		}
-		is := directors.Health{Director: d.Name}
+		is := directors.Health{Director: d.Name, BGP: d.routing()}
 		if d.proc != nil {
 			is.Instances, is.Trackers = d.proc.m.Status(), d.proc.m.Trackers()
 		}
@@ -350,6 +350,7 @@ func (p *push) look(m *storeMember, n int64) (ev rollout.Seen) {
 		}
 		return ev
 	}
+	ev.Unrouted = directors.Unrouted(p.was, now)
 	ev.Worse, ev.Unowned = directors.Worse(p.was, now, n)
 	for _, m := range directors.Coming(p.was, now) {
 		ev.Moving = append(ev.Moving, m.Instance)

@@ -78,7 +78,9 @@ func (g *routed) setUp(seed uint64) {
 	g.push()
 	g.run(4 * time.Second)
 	g.say("load c1 %s:80 every=100ms keep", routedVIP)
-	g.say("reconnect c1 %s", g.oneOf("1s", "3s"))
+	if after := g.oneOf("1s", "3s"); !g.owned { // for the rules of several writers
+		g.say("reconnect c1 %s", after)
+	}
 	g.run(3 * time.Second)
 }
 
@@ -302,6 +304,10 @@ func (g *routed) drillOwner() {
 	case 1: // the successor outbids the route that the router still has
 		g.say("crash d1")
 		g.shift(4*time.Second, "d2")
+		if len(g.nodes) > 2 {
+			g.say("crash d2")
+			g.shift(4*time.Second, "d3")
+		}
 	case 2:
 		g.say("drain d1")
 		g.shift(2*time.Second, "d2")

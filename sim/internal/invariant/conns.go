@@ -99,6 +99,8 @@ func (j *Checker) Balanced(h *Host, e ipvs.Entry, f kernel.Flow, t wire.TCP) {
 		j.moved(h, c, h.pool(e), f)
 	case t.Flags&(wire.FIN|wire.RST) != 0:
 		c.closedBy, c.closedAt = h, j.world.Now()
+		// A close that is reported late cannot be told from that of an earlier connection with the same ports.
+		c.dropped = !slices.Contains(j.conns.group, h)
 	default:
 		if !c.known[h] {
 			if c.known[h] = true; len(c.known) > 1 && !f.Injected {
@@ -189,6 +191,7 @@ func (j *Checker) sampleDirector(h *Host) {
 		for _, c := range j.conns.list {
 			if !c.listedIn(t.Table) {
 				delete(c.known, h)
+				c.dropped = c.dropped || c.closedBy == h // its report may no longer match the configuration
 			}
 		}
 	}

@@ -125,7 +125,7 @@ func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 	}
 	due := func(c kernel.Flow) bool {
 		return c.Virtual.Addr() == vip && j.world.Now()-c.Synced >= settled && c.Synced >= since &&
-			owner.configures(c.Server.Addr())
+			owner.configures(c.Server.Addr()) && h.configures(c.Server.Addr())
 	}
 	for _, c := range owner.Flows() {
 		if o, ok := h.Flow(c.Client, c.Virtual); due(c) && c.SyncedEstablished && c.Active && (!ok || o.Server != c.Server) {
