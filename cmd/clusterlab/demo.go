@@ -24,11 +24,15 @@ removes the lab.
 You do not need root if user namespaces are allowed. The exit code is 0 if the
 client was served again and no connection that should survive was lost.
 
+With --ecmp, the three directors share the VIP behind a BGP router, and one
+loses power. The report (text or JSON) shows each director's share of traffic.
+The exit code is 0 only if no connection broke. This needs FRR or BIRD.
+
 With --shell, start three directors that are not yet a cluster, and open a shell
-on the first.`,
+on the first. Add --ecmp for a lab with IPVS and a router.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o.Out = c.Out
+			o.Out, o.JSON = c.Out, c.Output == "json"
 			o.Examples = examples.FS
 			run := demo.Run
 			if shell {
@@ -48,6 +52,9 @@ on the first.`,
 	f.StringVar((*string)(&o.Fault), "fault", "power",
 		"`fault` to inject on the owner: power (switch off), cable (link down), kill (SIGKILL) or hang "+
 			"(SIGSTOP)")
+	f.BoolVar(&o.ECMP, "ecmp", false, "make all directors active for one VIP, behind a BGP router")
+	f.StringVar(&o.Router, "router", "",
+		"with --ecmp: the routing `daemon`, frr or bird (default: whichever is installed)")
 	f.BoolVar(&shell, "shell", false,
 		"open a shell on the first director of an unconfigured lab, to try the commands in the manual")
 	f.StringVar(&o.Keep, "keep", "",

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"quorate/api"
+	"quorate/sim/netns"
 )
 
 const ctlTimeout = 40 * time.Second // of one clusterctl; a guest is slow
@@ -20,6 +21,16 @@ const ctlTimeout = 40 * time.Second // of one clusterctl; a guest is slow
 // director is the files of one director.
 type director struct {
 	name, state, run, log string
+}
+
+func (s *session) newDirector(name string) director {
+	base := filepath.Join(netns.Scratch, name)
+	return director{name: name, state: filepath.Join(base, "state"), run: filepath.Join(base, "run"),
+		log: filepath.Join(s.Keep, name+".log")}
+}
+
+func (d director) makeDirs() error {
+	return errors.Join(os.MkdirAll(d.run, 0o755), os.MkdirAll(d.state, 0o700))
 }
 
 func (d director) socket() string { return filepath.Join(d.run, "ctl.sock") }
@@ -63,16 +74,14 @@ func (s *session) daemon(ctx context.Context, d director) error {
 
 // form makes the directors a cluster: init on the first, join on the others.
 func (s *session) form(ctx context.Context) error {
-	for _, d := range s.directors {
-		if err := errors.Join(os.MkdirAll(d.state, 0o700), os.MkdirAll(d.run, 0o755)); err != nil {
-			return err
-		}
-	}
 	first := s.directors[0]
+	if err := first.makeDirs(); err != nil {
+		return err
+	}
 	out, err := s.ctl(ctx, first.name, "--socket", first.socket(), "init", "--unrestricted", "--name",
 		first.name,
 		"--address", s.address(first), "--state-dir", first.state, "--uses",
-		strconv.Itoa(max(len(s.directors)-1, 1)), "-o", "json")
+		strconv.Itoa(maxDirectors-1), "-o", "json")
 	if err != nil {
 		return err
 	}
@@ -86,16 +95,28 @@ func (s *session) form(ctx context.Context) error {
 		return err
 	}
 	s.say("cluster", "%s: clusterctl init", first.name)
+	s.token = made.Token
 	for _, d := range s.directors[1:] {
-		if _, err := s.ctl(ctx, d.name, "--socket", d.socket(), "join", made.Token, "--name", d.name,
-			"--address", s.address(d), "--state-dir", d.state); err != nil {
+		if err := s.join(ctx, d); err != nil {
 			return err
 		}
-		if err := s.daemon(ctx, d); err != nil {
-			return err
-		}
-		s.say("cluster", "%s: clusterctl join", d.name)
 	}
+	return nil
+}
+
+// join adds a director to the cluster and starts it.
+func (s *session) join(ctx context.Context, d director) error {
+	if err := d.makeDirs(); err != nil {
+		return err
+	}
+	if _, err := s.ctl(ctx, d.name, "--socket", d.socket(), "join", s.token, "--name", d.name,
+		"--address", s.address(d), "--state-dir", d.state); err != nil {
+		return err
+	}
+	if err := s.daemon(ctx, d); err != nil {
+		return err
+	}
+	s.say("cluster", "%s: clusterctl join", d.name)
 	return nil
 }
 

@@ -48,7 +48,13 @@ type Options struct {
 	Fault    Fault  // Power when empty
 	Keep     string // directory for the capture and the logs; a new one below os.TempDir when empty
 
+	ECMP   bool   // all directors share the VIP behind a BGP router
+	Router string // with ECMP: frr or bird; empty: whichever is installed
+	JSON   bool   // with ECMP: print only the report, as JSON
+
 	programs programs
+	shell    bool    // open a shell instead of running the demo
+	terminal *window // in a guest: the user's terminal, if there is one
 }
 
 // programs are the paths of the programs that the lab runs.
@@ -68,6 +74,7 @@ type guest struct {
 	Why      string
 	Keep     string
 	Programs programs // a guest has its own PATH
+	Terminal *window
 }
 
 // endSignals end the demo in good order. SIGPIPE is among them for "clusterctl demo | head".
@@ -82,7 +89,7 @@ func Run(ctx context.Context, o Options) error {
 		if err := json.Unmarshal([]byte(text), &g); err != nil {
 			return fmt.Errorf("environment variable %s=%q: %w", guestVar, text, err)
 		}
-		o.Keep, o.programs = g.Keep, g.Programs
+		o.Keep, o.programs, o.terminal = g.Keep, g.Programs, g.Terminal
 	}
 	if err := o.complete(); err != nil {
 		return err
@@ -114,19 +121,30 @@ func Run(ctx context.Context, o Options) error {
 		if err := ipvsUsable(); err != nil {
 			return fmt.Errorf("--level uml: IPVS is not available in the User Mode Linux guest: %w", err)
 		}
-		return show(ctx, o, UML, g.Why)
+		return o.runAt(ctx, UML, g.Why)
 	}
 	forget, err := o.makeKeep()
 	if err != nil {
 		return err
 	}
 	defer forget(ctx)
-	level, why, err := choose(o.Level, ipvsUsable, umlAvailable)
+	level, why, err := o.chooseLevel()
 	if err != nil {
 		return err
 	}
 	if level == UML {
 		return runGuest(ctx, o, guest{Why: why, Keep: o.Keep})
+	}
+	return o.runAt(ctx, level, why)
+}
+
+// runAt builds the lab on this kernel.
+func (o Options) runAt(ctx context.Context, level Level, why string) error {
+	switch {
+	case o.shell:
+		return openShell(ctx, o, level)
+	case o.ECMP:
+		return showECMP(ctx, o, level, why)
 	}
 	return show(ctx, o, level, why)
 }
@@ -161,13 +179,16 @@ func (o *Options) complete() error {
 			return fmt.Errorf("example: %w", err)
 		}
 	}
-	return nil
+	return o.completeECMP()
 }
 
 // makeKeep makes the directory that outlives the demo. forget removes it again if the user
 // interrupted a demo that he gave no directory: he wants nothing of it.
 func (o *Options) makeKeep() (forget func(context.Context), err error) {
 	forget = func(context.Context) {}
+	if o.shell { // a shell keeps nothing
+		return forget, nil
+	}
 	if o.Keep == "" {
 		if o.Keep, err = os.MkdirTemp("", "quorate-demo-"); err == nil {
 			dir := o.Keep

@@ -17,6 +17,9 @@
 //
 // [Shell] opens the same lab with nothing set up, and a shell on the first director.
 //
+// With Options.ECMP, both use an [ECMPLab]: all directors share the VIP behind a BGP router. The
+// files ecmp*.go hold that lab, its client and its demo.
+//
 // # What is real
 //
 // The directors run clusterd and are told what to do through clusterctl, as an operator would. They

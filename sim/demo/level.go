@@ -17,6 +17,25 @@ import (
 // guestTimeout bounds a guest: boot, the whole show at a guest's speed, halt.
 const guestTimeout = 4 * time.Minute
 
+// ecmpMemoryMB is the memory of a guest that also runs a router and the bgp workers.
+const ecmpMemoryMB = 768
+
+// chooseLevel applies the needs of each mode to choose.
+func (o Options) chooseLevel() (Level, string, error) {
+	if o.shell && !o.ECMP && o.Level != UML { // a guest is slow, so this shell uses one only on request
+		if o.Level != VIP && ipvsUsable() == nil {
+			return Netns, "", nil
+		}
+		return VIP, "", nil
+	}
+	level, why, err := choose(o.Level, ipvsUsable, umlAvailable)
+	if o.ECMP && level == VIP {
+		err = fmt.Errorf("--ecmp needs IPVS, which level vip lacks (%s)\n  remedy: use --level auto, either "+
+			"as root after modprobe ip_vs, or with the package user-mode-linux installed", why)
+	}
+	return level, why, err
+}
+
 // choose picks the level and says why not a better one. The probes say why they fail.
 func choose(want Level, ipvs, guest func() error) (Level, string, error) {
 	if want == VIP {
@@ -66,17 +85,25 @@ func runGuest(ctx context.Context, o Options, g guest) error {
 	if err != nil {
 		return fmt.Errorf("--level uml: %w", err)
 	}
+	job := uml.Job{Argv: append([]string{self}, os.Args[1:]...), Timeout: guestTimeout, Stdout: o.Out}
+	if o.ECMP {
+		job.MemoryMB = ecmpMemoryMB
+	}
+	if o.shell {
+		g.Terminal = userTerminal()
+		detach, err := attachConsole(&job, g.Terminal != nil)
+		if err != nil {
+			return fmt.Errorf("connect to the guest's console: %w", err)
+		}
+		defer detach()
+	}
 	g.Programs = o.programs
 	text, err := json.Marshal(g)
 	if err != nil {
 		return err
 	}
-	code, err := uml.Run(ctx, uml.Job{
-		Argv:    append([]string{self}, os.Args[1:]...),
-		Env:     []string{guestVar + "=" + string(text)},
-		Timeout: guestTimeout,
-		Stdout:  o.Out,
-	})
+	job.Env = []string{guestVar + "=" + string(text)}
+	code, err := uml.Run(ctx, job)
 	if err != nil {
 		return fmt.Errorf("--level uml: %w", err)
 	}

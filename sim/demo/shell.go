@@ -7,11 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"quorate/sim/machine"
 	"quorate/sim/netns"
@@ -20,30 +17,22 @@ import (
 // clusterUser is whom clusterd gives its cluster worker to.
 const clusterUser = "quorate"
 
+// home holds the files that appear in root's home directory on every machine.
+const home = netns.Scratch + "/home"
+
 // Shell opens the lab with three directors on which nothing is set up yet, and a shell on the
 // first, where what the manual says can be typed. It ends with that shell, and leaves nothing.
 func Shell(ctx context.Context, o Options) error {
-	if err := o.complete(); err != nil {
-		return err
+	o.shell = true
+	return Run(ctx, o)
+}
+
+// openShell builds the lab and runs the shell in it.
+func openShell(ctx context.Context, o Options, level Level) (err error) {
+	if o.ECMP {
+		return shellECMP(ctx, o, level)
 	}
-	if o.Level == UML {
-		return errors.New("--shell does not work with --level uml: use --level netns or vip")
-	}
-	inside, status, err := netns.Enter(ctx, netns.EnterOptions{})
-	switch {
-	case err != nil:
-		return err
-	case !inside && status != 0:
-		return &ExitError{status}
-	case !inside:
-		return nil
-	}
-	ctx, stop := signal.NotifyContext(ctx, endSignals...)
-	defer stop()
-	s := &session{Options: o, level: Netns}
-	if err := ipvsUsable(); err != nil || o.Level == VIP {
-		s.level = VIP
-	}
+	s := &session{Options: o, level: level}
 	if s.lab, err = netns.New(netns.Options{}); err != nil {
 		return err
 	}
@@ -51,17 +40,26 @@ func Shell(ctx context.Context, o Options) error {
 	if err := errors.Join(s.build(), s.serve()); err != nil {
 		return err
 	}
+	return s.interact(ctx, s.welcome())
+}
+
+// interact runs a shell on the first director until it exits.
+func (s *session) interact(ctx context.Context, welcome string) error {
 	tools, dir, err := s.machines(ctx)
 	if err != nil {
 		return err
 	}
-	first := s.lab.Hosts()[0]
-	_, _ = fmt.Fprint(o.Out, s.welcome())
+	first := s.lab.Host(directors[0].name)
 	cmd := tools.Command(ctx, first, filepath.Join(dir, first.Name()))
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, o.Out, os.Stderr
-	if _, err := unix.IoctlGetTermios(0, unix.TCGETS); err == nil { // a terminal, which the shell gets
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, s.Out, os.Stderr
+	if s.level == UML {
+		if err := useConsole(cmd, s.terminal); err != nil {
+			return fmt.Errorf("open the guest's console: %w", err)
+		}
+	} else if userTerminal() != nil {
 		cmd.SysProcAttr.Foreground, cmd.SysProcAttr.Ctty = true, 0
 	}
+	_, _ = fmt.Fprint(cmd.Stdout, welcome)
 	err = cmd.Run()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
@@ -72,7 +70,7 @@ func Shell(ctx context.Context, o Options) error {
 
 // machines makes each host of the lab a machine, and a command of its name that leads there.
 func (s *session) machines(ctx context.Context) (*machine.Tools, string, error) {
-	home, dir := filepath.Join(netns.Scratch, "home"), filepath.Join(netns.Scratch, "tools")
+	dir := filepath.Join(netns.Scratch, "tools")
 	if err := errors.Join(os.MkdirAll(filepath.Join(home, "examples"), 0o755),
 		os.Mkdir(dir, 0o755)); err != nil {
 		return nil, "", err

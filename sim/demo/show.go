@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -59,6 +57,7 @@ type session struct {
 	lab       *netns.Lab
 	directors []director
 	client    *client
+	token     string // for joining the cluster
 
 	mu     sync.Mutex // guards Out and moves
 	moves  []move
@@ -97,15 +96,20 @@ func show(ctx context.Context, o Options, level Level, why string) (err error) {
 	rep, err := s.play(ctx)
 	err = errors.Join(err, stop())
 	if err != nil {
-		if ctx.Err() != nil {
-			return fmt.Errorf("the demo was interrupted, and its lab was removed: %w", ctx.Err())
-		}
-		return fmt.Errorf("%w\n  logs and capture: %s", err, s.Keep)
+		return s.failure(ctx, err)
 	}
 	rep.level, rep.why, rep.pcap, rep.logs = level, why, pcap, s.Keep
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return rep.write(s.Out)
+}
+
+// failure explains why the demo ended without a report.
+func (s *session) failure(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("the demo was interrupted, and its lab was removed: %w", ctx.Err())
+	}
+	return fmt.Errorf("%w\n  logs and capture: %s", err, s.Keep)
 }
 
 // play is the sequence of events.
@@ -154,7 +158,7 @@ func (s *session) play(ctx context.Context) (*report, error) {
 	s.say("traffic", "%d requests/s, each a new connection: %d sent, %d lost", rate, sent, lost)
 
 	hit := s.clock()
-	if err := s.hit(old); err != nil {
+	if err := s.hit(old, s.Fault); err != nil {
 		return nil, err
 	}
 	owner, err := s.waitOwner(ctx, 0)
@@ -194,11 +198,7 @@ func (s *session) build() error {
 		}
 	}
 	for _, d := range directors {
-		base := filepath.Join(netns.Scratch, d.name)
-		s.directors = append(s.directors, director{
-			name: d.name, state: filepath.Join(base, "state"), run: filepath.Join(base, "run"),
-			log: filepath.Join(s.Keep, d.name+".log"),
-		})
+		s.directors = append(s.directors, s.newDirector(d.name))
 	}
 	user := s.lab.Host(clientName)
 	s.client = &client{host: user, url: "http://" + vip.String() + "/", clock: s.clock,
@@ -226,28 +226,6 @@ func (s *session) build() error {
 	return nil
 }
 
-// serve starts the web servers: on the real servers, or on the directors where nothing balances.
-func (s *session) serve() error {
-	where := servers
-	if s.level == VIP {
-		where = directors
-	}
-	for _, h := range where {
-		ln, err := s.lab.Host(h.name).Listen("tcp4", ":80")
-		if err != nil {
-			return fmt.Errorf("web server on %s: %w", h.name, err)
-		}
-		web := &http.Server{
-			ReadHeaderTimeout: 5 * time.Second,
-			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				_, _ = io.WriteString(w, h.name+"\n")
-			}),
-		}
-		go func() { _ = web.Serve(ln) }() // until this process ends
-	}
-	return nil
-}
-
 // example writes the level's example file to where clusterctl can read it.
 func (s *session) example() (string, error) {
 	name := exampleLVS
@@ -263,12 +241,12 @@ func (s *session) example() (string, error) {
 }
 
 // hit does the fault to a director.
-func (s *session) hit(name string) error {
+func (s *session) hit(name string, fault Fault) error {
 	h := s.lab.Host(name)
 	s.mu.Lock()
 	s.broken[name] = true
 	s.mu.Unlock()
-	switch s.Fault {
+	switch fault {
 	case Power:
 		// No process may react to the lost link, and no closing socket may be heard.
 		if err := errors.Join(h.Kill(syscall.SIGSTOP), h.Link(false)); err != nil {

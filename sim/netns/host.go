@@ -216,6 +216,15 @@ func (h *Host) Forward(on bool) error {
 	return nil
 }
 
+// PlugInto moves the host's cable from the switch to a router. There it ends in a device that has the
+// host's name and is down. Link, Forward and Lab.Remove must not be used on the host afterwards.
+func (h *Host) PlugInto(router *Host) error {
+	if err := h.lab.fabric.nl.LinkSetNsFd(h.port, int(router.ns.Fd())); err != nil {
+		return fmt.Errorf("lab: host %s: plug into %s: %w", h.name, router.name, err)
+	}
+	return nil
+}
+
 // RecreateLink deletes eth0 and creates it again with a new index and its first address.
 func (h *Host) RecreateLink() error {
 	err := h.lab.fabric.nl.LinkDel(h.port)
