@@ -165,6 +165,7 @@ func (l *ecmpLab) open() demo.Conns {
 	l.Helper()
 	conns, err := l.Open(l.Context(), 1000)
 	l.must(err)
+	l.note("opened %d connections", len(conns))
 	return conns
 }
 

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"quorate/api"
@@ -59,6 +60,10 @@ func (s *session) daemon(ctx context.Context, d director) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		return err
+	}
+	if s.ECMP {
+		// In a guest, the client shares one CPU with all workers, and each new connection wakes them.
+		_ = syscall.Setpriority(syscall.PRIO_PGRP, cmd.Process.Pid, 7)
 	}
 	go func() { _ = cmd.Wait() }()
 	// The control socket is the last thing it opens. Asking with clusterctl would cost a guest

@@ -33,7 +33,7 @@ func serveWeb(h *netns.Host, network string) (*http.Server, error) {
 		return nil, fmt.Errorf("web server on %s: %w", h.Name(), err)
 	}
 	web := &http.Server{
-		ReadHeaderTimeout: 30 * time.Second,
+		ReadHeaderTimeout: 5 * time.Minute, // ECMPLab.Open opens all connections before its first request
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(io.LimitReader(r.Body, maxEcho))
 			_, _ = w.Write(append([]byte(h.Name()+"\n"), body...))
