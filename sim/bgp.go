@@ -133,6 +133,9 @@ func (d *daemon) tellSessions() {
 	}
 	now := announce.Session{Neighbor: s.cfg.Neighbors[0].Addr, Up: s.session.DirectorUp, Flaps: s.session.Flaps,
 		BFD: s.session.BFD, GracefulRestart: s.session.DirectorUp && s.cfg.GracefulRestart.V > 0}
+	if now.Up {
+		now.Sent = len(s.routes)
+	}
 	if now != c.session {
 		c.session = now
 		d.feedRouting(announce.Sessions{List: []announce.Session{now}})
