@@ -53,6 +53,11 @@ func (a *active) setVIPs(list []netip.Addr) {
 
 func (a *active) has(e connsync.Entry) bool { return a.vips != nil && a.vips[virtual(e)] }
 
+// among reports whether a list of VIPs has an active-active one. The empty list stands for all VIPs.
+func (a *active) among(list []netip.Addr) bool {
+	return a.vips != nil && (len(list) == 0 || slices.ContainsFunc(list, func(v netip.Addr) bool { return a.vips[v] }))
+}
+
 // observe records the kernel's progress and drops expired guards.
 func (a *active) observe(now time.Duration, s *sink) {
 	if a.vips == nil || !s.began {
@@ -135,7 +140,8 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 	if r.echoes(key, e, row, read) || alone && r.redundant(e, row, s) {
 		return
 	}
-	wins := r.t.decide(row, s, u, a.self) != reject
+	seen := max(u.seen, r.seenAtClose(e, row, s, h.Age))
+	wins := r.t.decide(row, s, update{e, seen}, a.self) != reject
 	if !wins && alone && r.joined {
 		r.drops.Superseded++
 		r.correct(e)
@@ -146,10 +152,21 @@ func (r *Relay) reportActive(e connsync.Entry, h Heard) {
 	}
 	c := activeClass(e, row, sent != nil || queued != nil && queued.tried)
 	if queued != nil || r.room(r.rest, c) {
-		p := &past{seen: u.seen}
+		p := &past{seen: seen}
 		p.follow(queued)
 		r.rest.put(key, e, c).past = p
 	}
+}
+
+// seenAtClose returns the revision that a fresh close may claim without the margin of reportTakes. Right
+// after an outage, that margin would make the close look as old as the outage. The margin still
+// protects a recently reused port.
+func (r *Relay) seenAtClose(e, row connsync.Entry, s stamp, age time.Duration) int64 {
+	if row == nil || row.Closes() || !e.Closes() || age > progressStep ||
+		s.lineage == reused && s.changed > r.t.history.sweeps[0] {
+		return seenUnknown
+	}
+	return r.sink.sure
 }
 
 // correct moves a template or UDP flow to the table's real server after its report was rejected. The

@@ -172,6 +172,26 @@ func TestActiveOnlyWriterRestarts(t *testing.T) {
 	w.settles(wrong, established)
 }
 
+func TestActiveCloseSoonAfterRejoining(t *testing.T) {
+	w := opened(t)
+	w.a.cut()
+	w.b.forward(right, ack)
+	w.run(15 * time.Second)
+	w.a.join()
+	w.run(200 * time.Millisecond)
+	w.a.forward(right, fin)
+	w.settles(right, finWait)
+}
+
+func TestActiveServersReturnOneByOne(t *testing.T) {
+	w := opened(t)
+	for range 2 {
+		clear(w.b.kernel)
+		w.b.step(Programmed{VIPs: []netip.Addr{vip}})
+		w.settles(right, established)
+	}
+}
+
 func TestActiveUDP(t *testing.T) {
 	w, flow := newECMP(t, nil), right
 	flow.Protocol, flow.State, flow.Flags = protocolUDP, 0, connsync.Inactive

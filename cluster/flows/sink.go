@@ -121,7 +121,7 @@ func (r *Relay) program(p Programmed) {
 		}
 	}
 	if !s.told || len(vips) > 0 || len(p.VIPs) == 0 {
-		s.again(false, vips...)
+		s.again(r.active.among(vips), vips...) // an active-active VIP has traffic now
 	}
 }
 
