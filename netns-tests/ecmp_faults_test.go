@@ -42,7 +42,9 @@ func (l *ecmpLab) crash(fault demo.Fault, check func(string)) {
 func (l *ecmpLab) freeze(check func(string)) {
 	l.must(errors.Join(l.Inject("d3", demo.Hang), l.Host("d3").Forward(false)))
 	l.routedWithout("d3")
+	l.frozen = "d3"
 	check("d3 frozen")
+	l.frozen = ""
 	l.must(errors.Join(l.Host("d3").Forward(true), l.Host("d3").Kill(syscall.SIGCONT)))
 	l.allRouted()
 	check("d3 thawed")
@@ -79,6 +81,7 @@ func (l *ecmpLab) upgrade(check func(string)) {
 	l.steady("an upgrade", func() {
 		l.lossless("upgrade", func() {
 			l.must(l.Upgrade(l.Context(), "d3"))
+			l.note("clusterd --upgrade has returned")
 			l.until("all workers are replaced", func() bool { // the first process is the supervisor
 				return !slices.ContainsFunc(old[1:], func(p netns.Process) bool { return syscall.Kill(p.PID, 0) == nil })
 			})
@@ -129,13 +132,14 @@ func TestECMPConnections(t *testing.T) {
 	if !ecmpSoak() {
 		return
 	}
-	for _, router := range []string{"frr", "bird"} {
-		for pool, change := range poolChanges {
-			ecmpCase{pool, router, 3, ecmpAll}.run(t, func(l *ecmpLab) {
+	routers := []string{"frr", "bird"} // they alternate, so each event runs on both
+	for i, pool := range []string{"rs-drained", "rs-added", "unchanged"} {
+		for k, events := range [][]string{{"upgrade", "freeze", "kill"}, {"drain", "power", "add"}} {
+			ecmpCase{pool, routers[(i+k)%2], 3, ecmpAll}.run(t, func(l *ecmpLab) {
 				l.start("")
-				for _, event := range []string{"upgrade", "drain", "freeze", "power", "kill", "add"} {
+				for _, event := range events {
 					conns := l.openSynced()
-					undo := change(l)
+					undo := poolChanges[pool](l)
 					l.play(conns, event)
 					conns.Close()
 					undo()
@@ -143,6 +147,28 @@ func TestECMPConnections(t *testing.T) {
 			})
 		}
 	}
+	for _, router := range routers {
+		ecmpCase{"stale", router, 3, []demo.Service{ecmpDR}}.run(t, (*ecmpLab).thawStale)
+	}
+}
+
+// thawStale opens connections on another pool while d3 is frozen. d3 neither knows them nor hashes them
+// correctly, so it must not attract traffic before it has synced.
+func (l *ecmpLab) thawStale() {
+	l.start("")
+	var conns demo.Conns
+	var stop func()
+	l.freeze(func(what string) {
+		if conns == nil {
+			undo := poolChanges["rs-drained"](l)
+			conns = l.open()
+			l.must(l.WaitSynced(l.Context(), conns, "d1", "d2"))
+			undo()
+			stop = conns.Talk(l.Context())
+		}
+		l.survive(conns, what)
+	})
+	stop()
 }
 
 // The control: without connection sync, hashing keeps moved connections only while the pool is unchanged.

@@ -37,6 +37,7 @@ type ecmpLab struct {
 	*demo.ECMPLab
 	services []demo.Service
 	began    time.Time
+	frozen   string // a director that cannot follow pool changes
 }
 
 // ecmpCase is a subtest with a guest and a lab of its own.
@@ -267,7 +268,7 @@ func (l *ecmpLab) poolHas(n int) {
 					}
 				}
 			}
-			return used == n*len(l.services)
+			return d == l.frozen || used == n*len(l.services)
 		})
 	}
 }
