@@ -73,6 +73,8 @@ func (l *ecmpLab) add(check func(string)) {
 	l.must(l.AddDirector(l.Context()))
 	l.allRouted()
 	check("director added")
+	time.Sleep(6 * time.Second) // until its start-up timers have expired
+	check("new director settled")
 }
 
 func (l *ecmpLab) upgrade(check func(string)) {

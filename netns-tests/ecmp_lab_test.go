@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -91,6 +92,11 @@ func (l *ecmpLab) close(logs string) {
 	if l.Failed() {
 		out, err := l.Ctl(l.Context(), "d2", "status")
 		l.Logf("the lab started at %s; status: %v\n%s", l.began.Format(time.StampMilli), err, out)
+		for _, host := range append(l.Directors(), "router") {
+			out, _ := l.Host(host).Command(l.Context(), "sh", "-c",
+				"ip -4 route show table all; ip -4 neigh; ipvsadm -Ln --stats").CombinedOutput()
+			l.Logf("%s:\n%s", host, out)
+		}
 	}
 	l.must(l.Close())
 	if l.Failed() {
@@ -181,9 +187,25 @@ func (l *ecmpLab) openSynced() demo.Conns {
 func (l *ecmpLab) survive(conns demo.Conns, what string) {
 	l.Helper()
 	if broken, err := conns.Ask(); broken > 0 {
+		l.explain(conns)
 		l.must(fmt.Errorf("%s: %d of %d connections broke: %w", what, broken, len(conns), err))
 	}
 	l.note("%s: all %d connections survived", what, len(conns))
+}
+
+// explain logs the first broken connections with their entries on all directors.
+func (l *ecmpLab) explain(conns demo.Conns) {
+	conns = slices.DeleteFunc(slices.Clone(conns), func(c demo.Conn) bool { return c.Err() == nil })
+	tables := map[string]string{}
+	for _, d := range l.Directors() {
+		tables[d], _ = l.ProcNet(d, "ip_vs_conn")
+	}
+	for _, c := range conns[:min(len(conns), 8)] {
+		l.Log(c.Err())
+		for _, d := range l.Directors() {
+			l.Log(d, regexp.MustCompile(c.Key+".*").FindAllString(tables[d], -1))
+		}
+	}
 }
 
 // counter reads a value from a host's /proc/net/snmp or netstat.

@@ -28,7 +28,7 @@ const (
 // Conn is a long-lived connection of the client.
 type Conn struct {
 	*held.Conn
-	key string // client port, VIP and port, as in /proc/net/ip_vs_conn
+	Key string // client port, VIP and port, as in /proc/net/ip_vs_conn
 }
 
 // Conns is a set of long-lived connections.
@@ -160,7 +160,7 @@ func (l *ECMPLab) Missing(director string, conns Conns) (missing int, err error)
 		}
 	}
 	for _, c := range conns {
-		if !known[c.key] {
+		if !known[c.Key] {
 			missing++
 		}
 	}

@@ -76,6 +76,13 @@ func (c *Conn) Keep(ctx context.Context, every time.Duration) {
 	}
 }
 
+// Err returns why the connection is lost, or nil.
+func (c *Conn) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.err
+}
+
 // Gap is the longest time that an answer took.
 func (c *Conn) Gap() time.Duration {
 	c.mu.Lock()
