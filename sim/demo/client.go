@@ -1,7 +1,6 @@
 package demo
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -41,7 +40,6 @@ type client struct {
 	url     string
 	sources []netip.Addr // taken in turn: IPVS keeps one address on one real server (persistence)
 	clock   func() time.Duration
-	timeout time.Duration // of a request; 0 means requestTimeout
 
 	held []*held.Conn
 
@@ -87,7 +85,7 @@ func (c *client) run(ctx context.Context) {
 	defer wg.Wait()
 	var users []*http.Client
 	for _, src := range c.sources {
-		users = append(users, &http.Client{Timeout: cmp.Or(c.timeout, requestTimeout), Transport: c.transport(src)})
+		users = append(users, &http.Client{Timeout: requestTimeout, Transport: c.transport(src)})
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()

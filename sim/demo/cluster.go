@@ -63,7 +63,7 @@ func (s *session) daemon(ctx context.Context, d director) error {
 	}
 	if s.ECMP {
 		// In a guest, the client shares one CPU with all workers, and each new connection wakes them.
-		_ = syscall.Setpriority(syscall.PRIO_PGRP, cmd.Process.Pid, 7)
+		_ = syscall.Setpriority(syscall.PRIO_PGRP, cmd.Process.Pid, 4)
 	}
 	go func() { _ = cmd.Wait() }()
 	// The control socket is the last thing it opens. Asking with clusterctl would cost a guest

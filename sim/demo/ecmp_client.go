@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	slowTimeout   = 10 * time.Second // of a request; allows for a starved guest
+	slowTimeout   = 10 * time.Second // of a handshake; allows for a starved guest
 	parallelAsks  = 100
 	counterPeriod = 2200 * time.Millisecond // the kernel sums up its counters every two seconds
 )
@@ -114,28 +114,26 @@ func (c Conns) Close() {
 	}
 }
 
-// Load sends 20 requests a second to each service, each on a new connection. stop returns the number
-// of requests, and the errors of those that failed.
+// Load makes requests to all services, each on a new connection, until one fails or stop is called. It
+// pauses for longer than the requests took, so it cannot starve the directors of a slow guest.
 func (l *ECMPLab) Load(ctx context.Context) (stop func() (sent int, err error)) {
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	var clients []*client
-	for _, s := range l.services {
-		c := &client{host: l.Host(clientName), url: "http://" + s.String() + "/", clock: l.s.clock,
-			sources: []netip.Addr{{}}, timeout: slowTimeout}
-		clients = append(clients, c)
-		running.Go(func() { c.run(ctx) })
-	}
-	return func() (sent int, err error) {
-		cancel()
-		running.Wait()
-		for _, c := range clients {
-			m := measured(c.finished(0))
-			if sent += m.Sent; m.Lost > 0 {
-				err = errors.Join(err, fmt.Errorf("%d requests were lost between %v and %v: %w", m.Lost,
-					m.FirstLost, m.LastLost, m.LastError))
+	loading, cancel := context.WithCancel(ctx)
+	sent, result := 0, make(chan error, 1)
+	go func() {
+		for {
+			began := time.Now()
+			conns, err := l.Open(ctx, len(l.services))
+			conns.Close()
+			sent += len(l.services)
+			if err != nil || sleep(loading, 2*interval+4*time.Since(began)) != nil {
+				result <- err
+				return
 			}
 		}
+	}()
+	return func() (int, error) {
+		cancel()
+		err := <-result
 		return sent, err
 	}
 }
