@@ -270,7 +270,7 @@ func (g *routed) drill() {
 		g.shift(8*time.Second, g.nodes...)
 	case 6:
 		g.say("cut %s", strings.ReplaceAll(allServers, "D", name))
-		g.shift(6*time.Second, others...)
+		g.shift(7*time.Second, others...)
 		g.say("reconnect c1 1h")
 		g.run(3 * time.Second)
 		g.say("heal")
