@@ -60,7 +60,9 @@ func (p *peers) expire(now time.Duration) {
 
 // replace reports whether a director with at least that many established sessions has an active route.
 func (p peers) replace(vip netip.Addr, sessions int) bool {
-	return slices.ContainsFunc(p, func(r report) bool { return r.confirmed && r.sessions >= sessions && r.working[vip] > 0 })
+	return slices.ContainsFunc(p, func(r report) bool {
+		return r.confirmed && r.sessions >= sessions && r.working[vip] > 0
+	})
 }
 
 // best returns the most working services among the directors that have an active route for a VIP and at

@@ -181,7 +181,8 @@ func (g *routed) routerFault(i int) {
 
 // blind cuts one director or all off from one real server or all.
 func (g *routed) blind(i int) {
-	g.say("cut %s", strings.ReplaceAll(g.oneOf("D>rs1", allServers, allServers), "D", g.oneOf("*", g.nodes[i], g.nodes[i])))
+	g.say("cut %s", strings.ReplaceAll(g.oneOf("D>rs1", allServers, allServers), "D",
+		g.oneOf("*", g.nodes[i], g.nodes[i])))
 }
 
 const allServers = "D>rs1 D>rs2 D>rs3 D>rs4"
@@ -270,7 +271,7 @@ func (g *routed) drill() {
 		g.shift(8*time.Second, g.nodes...)
 	case 6:
 		g.say("cut %s", strings.ReplaceAll(allServers, "D", name))
-		g.shift(7*time.Second, others...)
+		g.shift(7*time.Second, others...) // a shared check takes 3 s to fail, and 3 s to count as overruled
 		g.say("reconnect c1 1h")
 		g.run(3 * time.Second)
 		g.say("heal")

@@ -162,6 +162,7 @@ func (j *Checker) Look() {
 		held := j.holders(vip)
 		j.history.Record(vip, j.world.Now(), names(held))
 		for k, a := range held {
+			delete(j.routes.spells, condition{rule: ruleUnserved, vip: vip, host: a}) // even between two samples
 			for _, b := range held[k+1:] {
 				j.trackPair(vip, a, b)
 			}
