@@ -122,7 +122,7 @@ func (a *Announcer) state(r *route, h Health) State {
 		return Degraded
 	case a.uplink.up == 0:
 		return NoSession
-		// Real servers return one by one. Until they have, this kernel would break the connections of the others.
+		// Real servers return one by one. Until they have, this kernel hashes differently from the others.
 	case !r.admitted, h.Partial && r.State != Active && a.now < r.refilled:
 		return Starting
 	case a.drained:
