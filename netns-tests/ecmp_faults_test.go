@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"syscall"
@@ -73,8 +74,6 @@ func (l *ecmpLab) add(check func(string)) {
 	l.must(l.AddDirector(l.Context()))
 	l.allRouted()
 	check("director added")
-	time.Sleep(6 * time.Second) // until its start-up timers have expired
-	check("new director settled")
 }
 
 func (l *ecmpLab) upgrade(check func(string)) {
@@ -116,6 +115,26 @@ func (l *ecmpLab) play(conns demo.Conns, events ...string) {
 	defer conns.Talk(l.Context())()
 	for _, name := range events {
 		directorEvents[name](l, func(what string) { l.survive(conns, what) })
+		l.sameServers()
+	}
+}
+
+// sameServers checks that all kernels list the same real servers in the same order, which mh depends on.
+// That includes a draining server on a director that has just started.
+func (l *ecmpLab) sameServers() {
+	l.Helper()
+	lists := map[string][]netip.AddrPort{}
+	for _, d := range l.Directors() {
+		table, err := l.Table(d)
+		l.must(err)
+		for _, e := range table {
+			for _, server := range e.Destinations {
+				lists[d] = append(lists[d], server.AddrPort())
+			}
+		}
+		if !slices.Equal(lists[d], lists["d1"]) {
+			l.Fatalf("the real servers differ: %v", lists)
+		}
 	}
 }
 
