@@ -84,7 +84,8 @@ func (l *ecmpLab) upgrade(check func(string)) {
 			l.must(l.Upgrade(l.Context(), "d3"))
 			l.note("clusterd --upgrade has returned")
 			l.until("all workers are replaced", func() bool { // the first process is the supervisor
-				return !slices.ContainsFunc(old[1:], func(p netns.Process) bool { return syscall.Kill(p.PID, 0) == nil })
+				return !slices.ContainsFunc(old[1:],
+					func(p netns.Process) bool { return syscall.Kill(p.PID, 0) == nil })
 			})
 			l.allRouted()
 			time.Sleep(4 * time.Second) // longer than BFD's detection time

@@ -79,7 +79,8 @@ func (c ecmpCase) boot(t *testing.T) {
 	code, err := uml.Run(t.Context(), uml.Job{
 		Argv: []string{testenv.GuestBinary(t), "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$",
 			"-test.v", "-test.timeout=" + limit.String()},
-		Env:     []string{guestEnv + "=1", binEnv + "=" + os.Getenv(binEnv), "QUORATE_SOAK=" + os.Getenv("QUORATE_SOAK")},
+		Env: []string{guestEnv + "=1", binEnv + "=" + os.Getenv(binEnv),
+			"QUORATE_SOAK=" + os.Getenv("QUORATE_SOAK")},
 		Timeout: limit + 10*time.Second, MemoryMB: 1536, Stdout: io.MultiWriter(&out, t.Output()),
 	})
 	if err != nil || code != 0 || !strings.Contains(out.String(), "--- PASS: "+t.Name()+" ") {

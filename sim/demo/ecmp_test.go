@@ -11,7 +11,8 @@ import (
 func TestECMPReport(t *testing.T) {
 	for broken, why := range []error{nil, io.EOF} {
 		r := ecmpReport{Router: "bird", VIP: ecmpService.VIP, Failed: "d1", Connections: 10,
-			Directors: []directorShare{{"d1", share{Packets: 1}, share{}}, {"d2", share{Packets: 2}, share{Packets: 7}}}}
+			Directors: []directorShare{{"d1", share{Packets: 1}, share{}},
+				{"d2", share{Packets: 2}, share{Packets: 7}}}}
 		r.conclude(broken, why)
 		var text, data strings.Builder
 		for _, err := range []error{r.write(&text, false), r.write(&data, true)} {
