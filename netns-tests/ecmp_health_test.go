@@ -106,7 +106,7 @@ vrrp_instance WEB {
 			"mh-fallback", "")
 		l.must(l.Push(l.Context(), edit.Replace(l.Config())+instance))
 		l.routedWithout("d2")
-		l.must(l.WaitBFD(l.Context()))
+		l.must(l.WaitReady(l.Context()))
 		conns := l.openSynced()
 		defer conns.Talk(l.Context())()
 		l.must(l.Inject("d1", demo.Power))

@@ -148,8 +148,8 @@ func (l *ecmpLab) start(settings string) {
 // allRouted waits until the router uses every director and monitors it by BFD.
 func (l *ecmpLab) allRouted() {
 	l.Helper()
+	l.must(l.WaitReady(l.Context()))
 	l.must(l.WaitRoutes(l.Context(), l.Directors()...))
-	l.must(l.WaitBFD(l.Context()))
 }
 
 // routedWithout waits until the router uses all directors but one.

@@ -111,9 +111,10 @@ func (l *ECMPLab) Status(ctx context.Context, name string) (*announce.Status, er
 	return st.BGP, nil
 }
 
-// WaitBFD waits until BGP and BFD are up on every director. Before that, the router is slow to notice a fault.
-func (l *ECMPLab) WaitBFD(ctx context.Context) error {
-	return l.s.poll(ctx, routeLimit, "BFD to come up", func() error {
+// WaitReady waits until every director has BGP and BFD up and has finished starting. The router's table
+// does not show that: directors that start together also have equal routes.
+func (l *ECMPLab) WaitReady(ctx context.Context) error {
+	return l.s.poll(ctx, routeLimit, "the directors to be ready", func() error {
 		for _, d := range l.Directors() {
 			st, err := l.Status(ctx, d)
 			if err != nil {
@@ -121,6 +122,11 @@ func (l *ECMPLab) WaitBFD(ctx context.Context) error {
 			}
 			if len(st.Sessions) != 1 || !st.Sessions[0].Up || st.Sessions[0].BFD != "up" {
 				return fmt.Errorf("%s has the sessions %+v", d, st.Sessions)
+			}
+			for _, r := range st.Routes {
+				if r.State == announce.Starting || r.State == announce.NoSession {
+					return fmt.Errorf("%s %s", d, r.State.Reason())
+				}
 			}
 		}
 		return nil

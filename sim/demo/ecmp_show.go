@@ -49,10 +49,10 @@ func (l *ECMPLab) play(ctx context.Context, r *ecmpReport) error {
 	if err := l.Push(ctx, l.Config()); err != nil {
 		return err
 	}
-	if err := l.WaitRoutes(ctx, all...); err != nil {
+	if err := l.WaitReady(ctx); err != nil {
 		return err
 	}
-	if err := l.WaitBFD(ctx); err != nil {
+	if err := l.WaitRoutes(ctx, all...); err != nil {
 		return err
 	}
 	l.s.say("router", "%s routes %s to %s", r.Router, r.VIP, strings.Join(all, " "))
