@@ -102,7 +102,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	case event.TableRead:
 		s.table.Read(now, ev.Table)
 		s.hashOrder.mark(s.services) // the model does not record the order of destinations
-		s.overrides.finishDrains(ev.Table)
+		s.overrides.finishDrains(ev.Table, len(s.routing.vips) > 0 && !s.routing.machine.InSync())
 	case event.TableCounted:
 		s.table.Counted(now, ev)
 	case event.TableFailed:

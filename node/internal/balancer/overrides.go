@@ -28,6 +28,7 @@ type overrides struct {
 	readTableBy func(time.Duration) // requests connection counts for finishDrains
 	list        []event.ServerOrder
 	drains      []drain
+	wasSyncing  bool // at the previous reading of the table
 }
 
 // drain is a server that gets no new clients, and leaves the table when the last one has gone.
@@ -121,10 +122,13 @@ func (o *overrides) reconfigure(services []*service, d *diff) {
 }
 
 // finishDrains removes the draining servers that have no connections in t, or have timed out.
-func (o *overrides) finishDrains(t ipvs.Table) {
+// While syncing, and in the first table after it, other directors' connections may be missing.
+func (o *overrides) finishDrains(t ipvs.Table, syncing bool) {
+	incomplete := syncing || o.wasSyncing
+	o.wasSyncing = syncing
 	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool {
 		v, r, conns := d.service, &d.service.servers[d.server], d.connections(t)
-		if conns > 0 && o.out.now-d.since < drainTimeout {
+		if (conns > 0 || incomplete) && o.out.now-d.since < drainTimeout {
 			return false
 		}
 		detail := r.name() + " has no connections left"
