@@ -52,7 +52,7 @@ var seconds = map[string]time.Duration{
 	"TestMajorityLost": 40, "TestOneOwnerByLease": 40, "TestManual/docs-operate.md": 40,
 	"TestManual/docs-zh-operate.md": 40, "TestManual/docs-examples-nginx-vip.md": 40,
 	"TestManual/docs-examples-postgres.md": 40, "TestDroppedDirectorReturns": 45, "TestVIPProbe": 45,
-	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40,
+	"TestManual/docs-pairs.md": 45, "TestDrainWithoutQuorum": 40, "TestBGPOwner/frr": 60, "TestBGPOwner/bird": 60,
 
 	"TestFromOneHostToThree": 90, "TestDashboardGraphs": 70, "TestBGPOperations": 70,
 	"TestIPVS": 75, "TestFlowsWorkersDie": 70, "TestTypicalFiles": 70, "TestDoctorOfIPVS": 45,

@@ -110,7 +110,7 @@ var layer = map[string][]string{
 	"sim/netns":   {},
 	"sim/machine": {"sim/netns"},
 	"sim/uml":     {},
-	"sim/demo": {"internal/sibling", "sim/held", "sim/machine", "sim/netns", "sim/uml", "examples", "api", "ipvs",
+	"sim/demo": {"node/announce", "internal/routerlab", "internal/sibling", "sim/held", "sim/machine", "sim/netns", "sim/uml", "examples", "api", "ipvs",
 		"ipvs/kernel"},
 	"api/apitest":  {"node/announce", "api", "cluster", "node", "api/health"},
 	"api/live":     {"api", "api/overview", "config", "node", "api/why", "api/health", "internal/pulse"},

@@ -87,7 +87,7 @@ func (t *Sessions) Tick(now time.Duration) (entries []node.Entry) {
 	}
 	for _, s := range t.list {
 		entries = append(entries, s.update(now, announce.Session{Neighbor: s.Neighbor, RemoteAS: s.RemoteAS,
-			Error: "the bgp worker is not running",
+			Error: "the bgp worker is not responding",
 			Todo:  "check that clusterbgp is installed beside clusterd; for the cause, run journalctl -u clusterd"})...)
 	}
 	return entries

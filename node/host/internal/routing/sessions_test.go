@@ -31,7 +31,7 @@ func TestSessions(t *testing.T) {
 		{seconds: 1, flaps: 3, up: true, condition: "flapping"},
 		{seconds: 1, flaps: 4, condition: "flapping"},
 		{seconds: 300, flaps: 4, up: true, events: "bgp.up"},
-		{seconds: 9, silent: true, events: "bgp.down", condition: "not running"},
+		{seconds: 9, silent: true, events: "bgp.down", condition: "not responding"},
 	} {
 		events, condition := "", ""
 		for range c.seconds {
