@@ -11,6 +11,7 @@ import (
 
 	"quorate/api"
 	"quorate/node"
+	"quorate/node/announce"
 	"quorate/node/directors"
 )
 
@@ -60,6 +61,29 @@ func (s *Status) mergeServices(reports []Report) {
 		}
 	}
 	s.judgeServices(reports)
+	for _, r := range reports {
+		if r.Member.Name != view {
+			s.checkActivePools(r, reports)
+		}
+	}
+}
+
+// checkActivePools reports the first service in which an active-active director lacks real servers that
+// another one reaches. Unlike a backup's failed checks, these affect clients.
+func (s *Status) checkActivePools(r Report, reports []Report) {
+	bgp := r.Status.Routing()
+	if bgp == nil || !slices.ContainsFunc(bgp.Routes, func(x announce.RouteStatus) bool { return x.Instance == "" }) {
+		return
+	}
+	for _, own := range r.Status.Services {
+		sv := ServiceStatus{ServiceStatus: own, On: r.Member.Name}
+		if others := sv.alone(reports); own.At == node.Anywhere && others != "" {
+			s.note(Degraded, sv.Service, fmt.Sprintf("%s: %d of %d real servers down as seen from %s; %s",
+				sv.Service, sv.Total-sv.Up, sv.Total, sv.On, others),
+				"clusterctl services --down --node "+shellescape.Quote(sv.On))
+			return
+		}
+	}
 }
 
 // commonView returns the director whose view counts for the services that all directors have. That is the

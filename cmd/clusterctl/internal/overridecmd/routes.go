@@ -57,7 +57,8 @@ func routeOutcome(st *health.Status, req api.MoveRequest, v directors.SharedVIP)
 	case d.State == announce.Active:
 		return line + "has not demoted its route yet", false
 	case len(v.Others) == 0:
-		return line + "keeps a demoted route until another director serves the VIP", true
+		return line + "keeps a demoted route until another director serves the VIP; other drained directors " +
+			"also get traffic again", true
 	}
 	return line + "has demoted its route, and withdraws it when traffic has left or drain_wait is over", false
 }

@@ -87,6 +87,8 @@ func showPlan(ctx context.Context, c *cli.Session, cl *api.Client, req api.PushR
 	if !wasOne || !isOne {
 		p.Unknown = "the path of an \"include\" line depends on the director or on a variable; to simulate " +
 			"each director's file, run clusterctl sim run --conf d1=FILE --conf d2=FILE"
+	} else if onlyActiveActive(pushed) {
+		p.Unknown = "the failure cases cover only VRRP, and this file has only active_active VIPs"
 	} else {
 		var out []byte
 		if out, worse, err = simulate(ctx, was, is, nodes, ownerArgs(st), c.Output); err != nil {
@@ -195,4 +197,13 @@ func simulate(ctx context.Context, was, is string, nodes, owners []string,
 		return nil, false, fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
 	}
 	return out, false, nil
+}
+
+func onlyActiveActive(configs map[string]*config.Config) bool {
+	for _, c := range configs {
+		if len(c.Instances) == 0 && c.Cluster.BGP != nil {
+			return true
+		}
+	}
+	return false
 }
