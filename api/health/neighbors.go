@@ -80,7 +80,7 @@ func (s *Status) checkNeighbor(l NeighborLine) {
 			down = append(down, x)
 		case x.BFD == "down":
 			x.Error = "the router notices a failed director only after hold_time"
-			x.Todo = "enable BFD for the directors on the router; to check the firewall: clusterctl doctor"
+			x.Todo = "if this persists, enable BFD on the router; to check the firewall: clusterctl doctor"
 			noBFD = append(noBFD, x)
 		case x.Error != "":
 			remarks = append(remarks, x)

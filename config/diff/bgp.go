@@ -97,7 +97,11 @@ func (d *differ) route(name string, from, to *config.BGPRoute) {
 	case to == nil:
 		d.add(Change{Op: "remove", Kind: "route", Object: name, Effect: "withdrawn: routed clients lose the VIP"})
 	case from.Instance != to.Instance:
-		d.add(Change{Op: "change", Kind: "route", Object: name, Field: "announced by", From: announcer(from),
-			To: announcer(to)})
+		c := Change{Op: "change", Kind: "route", Object: name, Field: "announced by", From: announcer(from),
+			To: announcer(to)}
+		if from.Instance == "" {
+			c.Effect = "the VIP may be unreachable until that instance elects an owner"
+		}
+		d.add(c)
 	}
 }

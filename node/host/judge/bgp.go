@@ -31,3 +31,21 @@ func bgpSources(cfg *config.Config, have map[string][]netip.Prefix, name string)
 	}
 	return out
 }
+
+// activeOnLink warns of active-active VIPs in one of the host's subnets.
+func activeOnLink(cfg *config.Config, have map[string][]netip.Prefix, name string) (out config.Diagnostics) {
+	if cfg.Cluster.BGP == nil {
+		return nil
+	}
+	own := slices.Concat(slices.Collect(maps.Values(have))...)
+	for _, vip := range cfg.Cluster.BGP.ActiveActive {
+		if slices.ContainsFunc(own, func(p netip.Prefix) bool { return p.Addr() != vip.V && p.Contains(vip.V) }) {
+			out = append(out, config.Diagnostic{Severity: config.Warning, Code: "active-on-link", Pos: vip.Pos,
+				Keyword: "active_active", Hint: "use a VIP outside the directors' subnets, or give those clients a " +
+					"host route through the router",
+				Message: fmt.Sprintf("%v is in a subnet of %s; clients in that subnet bypass the router, so a "+
+					"drain or failover does not move them", vip.V, name)})
+		}
+	}
+	return out
+}
