@@ -76,8 +76,10 @@ func TestKernelFailover(t *testing.T) {
 
 			for _, d := range []string{"d1", "d2", "d3"} {
 				for _, bad := range []string{"Cannot set up the fence", "FAULT", "protocol not available"} {
-					if strings.Contains(l.logOf(d), bad) {
-						t.Errorf("the log of %s has %q", d, bad)
+					for line := range strings.Lines(l.logOf(d)) {
+						if strings.Contains(line, bad) {
+							t.Errorf("the log of %s has %q: %s", d, bad, line)
+						}
 					}
 				}
 			}

@@ -24,6 +24,7 @@ import (
 type LinkNews struct {
 	Link  node.Link
 	Index int
+	Began time.Time // when the reading began
 	// settled says whether this process has changed nothing since before the addresses were read.
 	Settled func() bool
 	// gone are addresses that were deleted since the last reading, whoever did that and whether or
@@ -260,7 +261,7 @@ func (l *Links) read(last map[string]LinkNews, full bool) error {
 	if len(names) == 0 {
 		return nil
 	}
-	settled := l.Since()
+	began, settled := time.Now(), l.Since()
 	var addrs, addrs6 map[int][]netip.Prefix
 	var trying map[int]bool
 	var interrupted error
@@ -276,7 +277,7 @@ func (l *Links) read(last map[string]LinkNews, full bool) error {
 			return err
 		}
 		n.Link.Trying = trying[n.Index]
-		n.Settled = settled
+		n.Began, n.Settled = began, settled
 		if !full || interrupted != nil {
 			// The addresses follow; that an interface went down must not wait for them.
 			was, known := last[name]

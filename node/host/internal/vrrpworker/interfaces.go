@@ -88,7 +88,7 @@ type iface struct {
 
 // linkChanged handles a reading of an interface.
 func (w *worker) linkChanged(v rtnetlink.LinkNews) {
-	if w.vmacPending(v.Link) {
+	if w.vmacPending(v) {
 		return
 	}
 	i := w.iface(v.Link.Name)
@@ -99,7 +99,7 @@ func (w *worker) linkChanged(v rtnetlink.LinkNews) {
 	if i.state.Index == v.Index && v.Index != 0 && !v.Settled() {
 		// The installer was changing addresses during the reading, so it cannot show changes by
 		// others. Keep the old addresses, and read again.
-		v.Link.Addrs, v.Link.Addrs6 = was.Addrs, was.Addrs6
+		v.Link.Addrs, v.Link.Addrs6, v.Link.Trying = was.Addrs, was.Addrs6, was.Trying
 		i.gone = append(i.gone, v.Gone...)[:min(len(i.gone)+len(v.Gone), rtnetlink.GoneLimit)]
 		w.links.Watch(i.name)
 	} else if between, ok := rtnetlink.Passed(was, v.Link, append(i.gone, v.Gone...)); ok &&

@@ -2,6 +2,7 @@ package vrrpworker
 
 import (
 	"slices"
+	"time"
 
 	"quorate/node"
 	"quorate/node/host/rtnetlink"
@@ -9,20 +10,20 @@ import (
 
 // vmacs is the state of the virtual interfaces that the machine wants.
 type vmacs struct {
-	list   []node.VMAC     // nil until the machine has sent one
-	done   map[string]bool // created or failed; link events are ignored until then
-	failed map[string]bool // retried by housekeeping
+	list   []node.VMAC          // nil until the machine has sent one
+	done   map[string]time.Time // when each was created or failed; earlier readings are ignored
+	failed map[string]bool      // retried by housekeeping
 }
 
 func (v *vmacs) set(list []node.VMAC) {
-	*v = vmacs{append([]node.VMAC{}, list...), map[string]bool{}, map[string]bool{}}
+	*v = vmacs{append([]node.VMAC{}, list...), map[string]time.Time{}, map[string]bool{}}
 }
 
 func (v *vmacs) wants(name string) bool {
 	return slices.ContainsFunc(v.list, func(o node.VMAC) bool { return o.Name == name })
 }
 
-func (v *vmacs) created(name string) bool { return v.done[name] && !v.failed[name] }
+func (v *vmacs) created(name string) bool { return !v.done[name].IsZero() && !v.failed[name] }
 
 // segment returns the parent of a virtual interface, and any other interface unchanged.
 func (v *vmacs) segment(dev string) string {
@@ -46,18 +47,23 @@ func (w *worker) vmacDone(r rtnetlink.VMACResult) {
 	if r.Err != nil {
 		v.failed[r.Name] = true
 	}
-	if v.wants(r.Name) && !v.done[r.Name] {
-		v.done[r.Name] = true
+	if v.wants(r.Name) && v.done[r.Name].IsZero() {
+		v.done[r.Name] = time.Now()
 		w.links.Watch(r.Name)
 	}
 }
 
-// vmacPending reports whether a link is a virtual interface that is still being created. One that
-// was deleted is recreated at once, before an instance notices.
-func (w *worker) vmacPending(link node.Link) bool {
-	v := &w.vmacs
+// vmacPending reports whether a reading is of a virtual interface that was still being created. One
+// that was deleted is recreated at once, before an instance notices.
+func (w *worker) vmacPending(reading rtnetlink.LinkNews) bool {
+	v, link := &w.vmacs, reading.Link
 	if !v.wants(link.Name) {
 		return false
+	}
+	if reading.Began.Before(v.done[link.Name]) {
+		// The installer's result overtook the reading, which may show the interface missing or down.
+		w.links.Watch(link.Name)
+		return true
 	}
 	if !link.Exists && v.created(link.Name) {
 		w.report.Event(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "interface",
@@ -65,5 +71,5 @@ func (w *worker) vmacPending(link node.Link) bool {
 		delete(v.done, link.Name)
 		w.install.VMACs(v.list)
 	}
-	return !v.done[link.Name]
+	return v.done[link.Name].IsZero()
 }
