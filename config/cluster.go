@@ -128,6 +128,14 @@ func (c *Cluster) DeadAfter() time.Duration {
 // FlowsWait is the default of flows_wait.
 const FlowsWait = 30 * time.Second
 
+// SyncWait returns flows_wait or its default.
+func (c *Cluster) SyncWait() time.Duration {
+	if c.FlowsWait.Set {
+		return c.FlowsWait.V
+	}
+	return FlowsWait
+}
+
 // Shares says whether the directors are to share their connections.
 func (c *Cluster) Shares() bool { return c.Flows.V || !c.Flows.Set }
 

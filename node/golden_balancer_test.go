@@ -10,6 +10,7 @@ import (
 	"quorate/config"
 	"quorate/ipvs"
 	"quorate/ipvs/ipvstest"
+	"quorate/node/announce"
 )
 
 // sharedCheck is a check as the directors name it to each other, with its real server.
@@ -111,6 +112,8 @@ func (d *director) balancerVerb(c *command) bool {
 			_ = d.kernel.SetConns(en.Service.Key, ipvs.Destination{Addr: at.Addr(), Port: at.Port()},
 				uint32(c.number("n", 0)), 0)
 		}
+	case "synced": // answers every AwaitSync so far
+		d.s.Step(d.now, RoutingEvent{Event: announce.Synced{ID: uint64(d.now) + 1}})
 	case "ipvsadm-C":
 		d.kernel = &ipvstest.Memory{Fail: d.kernel.Fail, Schedulers: d.kernel.Schedulers}
 	case "table":

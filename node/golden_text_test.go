@@ -13,6 +13,7 @@ import (
 	"quorate/checker"
 	"quorate/config"
 	"quorate/ipvs"
+	"quorate/node/announce"
 	"quorate/node/internal/event"
 	"quorate/node/internal/vserver"
 	"quorate/vrrp"
@@ -233,6 +234,10 @@ func (d *director) text(a Action) []string {
 			return []string{"share no connections: " + a.Off}
 		}
 		return []string{fmt.Sprintf("share the connections of %d services", a.Known.Len())}
+	case RoutingAction:
+		if _, asks := a.Action.(announce.AwaitSync); asks {
+			return []string{"await connection sync"}
+		}
 	case Programmed:
 		if !d.tuned {
 			return nil

@@ -153,10 +153,7 @@ func (a *Announcer) newRoute(s RouteStatus) *route {
 }
 
 func (a *Announcer) configure(c *config.Config) {
-	a.cfg, a.configured, a.syncWait = c.Cluster.BGP, true, config.FlowsWait
-	if c.Cluster.FlowsWait.Set {
-		a.syncWait = c.Cluster.FlowsWait.V
-	}
+	a.cfg, a.configured, a.syncWait = c.Cluster.BGP, true, c.Cluster.SyncWait()
 	old := a.routes
 	if a.routes = nil; a.cfg == nil {
 		a.uplink, a.sync = uplink{}, syncState{}

@@ -110,6 +110,3 @@ func (a *Announcer) updateSync(repeat bool) {
 		a.emit(AwaitSync{s.id()})
 	}
 }
-
-// InSync reports whether the kernel has the other directors' connections.
-func (a *Announcer) InSync() bool { return a.sync.done }

@@ -94,6 +94,9 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 			s.checks.receive(ev)
 		}
 	case event.RoutingEvent:
+		if answer, ok := ev.Event.(announce.Synced); ok {
+			s.overrides.synced(answer.ID)
+		}
 		s.routing.step(ev.Event)
 	case event.TableBarrier:
 		s.routing.programmed = ev.ID
@@ -102,7 +105,7 @@ func (s *Services) Step(now time.Duration, ev event.Event) {
 	case event.TableRead:
 		s.table.Read(now, ev.Table)
 		s.hashOrder.mark(s.services) // the model does not record the order of destinations
-		s.overrides.finishDrains(ev.Table, len(s.routing.vips) > 0 && !s.routing.machine.InSync())
+		s.overrides.finishDrains(ev.Table, &s.connSync)
 	case event.TableCounted:
 		s.table.Counted(now, ev)
 	case event.TableFailed:

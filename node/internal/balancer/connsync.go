@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"quorate/config"
 	"quorate/ipvs"
@@ -59,13 +60,18 @@ type connSync struct {
 	announced bool   // a ShareFlows has been emitted
 	off       string // its Off
 	bound     bool   // a Programmed for all services has followed it
+
+	wait time.Duration // flows_wait
 }
 
 func (c *connSync) enabled() bool { return c.announced && c.off == "" }
 
+// possible is like enabled, but also true while the members are unknown.
+func (c *connSync) possible() bool { return c.configOff == "" && c.off == "" }
+
 func (c *connSync) configure(cfg *config.Config) {
 	c.configOff, _ = ConnSyncDisabled(cfg, 2)
-	c.newConfig = true
+	c.newConfig, c.wait = true, cfg.Cluster.SyncWait()
 }
 
 // update emits ShareFlows if anything has changed. members is nil on a standalone director, and until

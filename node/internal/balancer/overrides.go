@@ -11,14 +11,8 @@ import (
 
 	"quorate/checker"
 	"quorate/config"
-	"quorate/ipvs"
 	"quorate/node/internal/event"
 	"quorate/node/internal/vserver"
-)
-
-const (
-	drainTimeout = 15 * time.Minute // the remaining connections are dropped then
-	drainPoll    = 5 * time.Second
 )
 
 // overrides applies operators' ServerOrders to the real servers, and ends drains.
@@ -28,14 +22,6 @@ type overrides struct {
 	readTableBy func(time.Duration) // requests connection counts for finishDrains
 	list        []event.ServerOrder
 	drains      []drain
-	wasSyncing  bool // at the previous reading of the table
-}
-
-// drain is a server that gets no new clients, and leaves the table when the last one has gone.
-type drain struct {
-	service *service
-	server  int
-	since   time.Duration
 }
 
 // set replaces the list of overrides.
@@ -75,7 +61,7 @@ func (o *overrides) apply(v *service, k int, to *event.ServerOrder) {
 	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool { return d.service == v && d.server == k })
 	v.pool.Step(o.out.now, checker.Ordered{Server: k, Order: poolOrder(to)})
 	if r.draining() {
-		o.drains = append(o.drains, drain{v, k, o.out.now})
+		o.drains = append(o.drains, drain{service: v, server: k, since: o.out.now})
 		o.poll()
 	}
 	en := event.Entry{Instance: v.name, Event: event.EventServerReady, Detail: r.name() + " is controlled by " +
@@ -84,14 +70,6 @@ func (o *overrides) apply(v *service, k int, to *event.ServerOrder) {
 		en.Event, en.Detail = event.EventKind("server."+to.Mode), r.name()+": "+to.String()
 	}
 	o.out.Report(en)
-}
-
-func (r *server) draining() bool { return poolOrder(r.override).Mode == checker.Drain && !r.drained }
-
-func (o *overrides) poll() {
-	if len(o.drains) > 0 {
-		o.readTableBy(o.out.now + drainPoll)
-	}
 }
 
 // reconfigure moves drains to the new services, with their start times. After a restart they start now.
@@ -103,13 +81,14 @@ func (o *overrides) reconfigure(services []*service, d *diff) {
 			if !r.draining() {
 				continue
 			}
-			since := o.out.now
+			moved := drain{since: o.out.now}
 			for _, x := range before {
 				if x.service == a.old && x.server == a.oldIndex[k] {
-					since = x.since
+					moved = x
 				}
 			}
-			o.drains = append(o.drains, drain{a.service, k, since})
+			moved.service, moved.server = a.service, k
+			o.drains = append(o.drains, moved)
 		}
 	}
 	slices.SortStableFunc(o.drains, func(a, b drain) int {
@@ -119,45 +98,6 @@ func (o *overrides) reconfigure(services []*service, d *diff) {
 	if len(o.list) > 0 {
 		o.set(services, o.list) // a service may have a new name or address
 	}
-}
-
-// finishDrains removes the draining servers that have no connections in t, or have timed out.
-// While syncing, and in the first table after it, other directors' connections may be missing.
-func (o *overrides) finishDrains(t ipvs.Table, syncing bool) {
-	incomplete := syncing || o.wasSyncing
-	o.wasSyncing = syncing
-	o.drains = slices.DeleteFunc(o.drains, func(d drain) bool {
-		v, r, conns := d.service, &d.service.servers[d.server], d.connections(t)
-		if (conns > 0 || incomplete) && o.out.now-d.since < drainTimeout {
-			return false
-		}
-		detail := r.name() + " has no connections left"
-		if conns > 0 {
-			detail = fmt.Sprintf("%s has not drained after %v; dropping %s", r.name(), drainTimeout,
-				event.Plural(int(conns), "remaining connection"))
-		}
-		o.out.Report(event.Entry{Instance: v.name, Event: event.EventServerDrained, Detail: detail})
-		r.drained = true
-		v.pool.Step(o.out.now, checker.Ordered{Server: d.server, Order: checker.Order{Mode: checker.Maint}})
-		o.pools.settle(v, "")
-		return true
-	})
-	o.poll()
-}
-
-func (d drain) connections(t ipvs.Table) (n uint32) {
-	for _, f := range d.service.frontends {
-		e, _ := t.Get(f.Key)
-		for _, x := range e.Destinations {
-			if x.AddrPort() == d.service.servers[d.server].endpoint() {
-				n += x.ActiveConns
-				if f.Protocol != ipvs.TCP { // only TCP shows when a client has finished
-					n += x.InactiveConns
-				}
-			}
-		}
-	}
-	return n
 }
 
 // namesOf returns the names that overrides may use for a service, if there are any overrides.

@@ -28,13 +28,11 @@ func (s *initialSync) deadline() (time.Duration, bool) { return s.until, s.pendi
 
 // syncWait returns the longest wait.
 func (e *Elector) syncWait() time.Duration {
-	switch c := e.cluster(); {
-	case e.generations.Running != nil && !c.Shares():
+	c := e.cluster()
+	if e.generations.Running != nil && !c.Shares() {
 		return 0
-	case c.FlowsWait.Set:
-		return c.FlowsWait.V
 	}
-	return config.FlowsWait
+	return c.SyncWait()
 }
 
 func (e *Elector) beginSync() {
