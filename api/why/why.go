@@ -161,7 +161,11 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Because = t.Node + ": " + Sentence(t)
 	}
 	if t.To == "MASTER" && left != nil && old == t.Node && !GaveWay(*left) && heardOwner(t) == "" {
-		s.Because += fmt.Sprintf("; the VIP had no owner for %v", t.Time.Sub(left.Time).Round(100*time.Millisecond))
+		what := "the VIP had no owner for"
+		if left.Event == node.EventVRRPStop && stopReason(es, *left) != daemonStopped {
+			what = "the instance had an owner again after" // another instance or BGP may have served the VIP
+		}
+		s.Because += fmt.Sprintf("; %s %v", what, t.Time.Sub(left.Time).Round(100*time.Millisecond))
 	}
 	if unknown {
 		s.Because += "; the previous owner is unknown: events from " + missing(ev, "") + " are missing"
@@ -465,6 +469,8 @@ func sincePush(es []node.Entry, e node.Entry) string {
 	return "; it has been failing since " + what + " was applied"
 }
 
+const daemonStopped = "clusterd was stopped or killed"
+
 // stopReason says why an instance stopped. A worker that stops an instance for a new configuration
 // logs that configuration right afterwards; a worker that shuts down logs none.
 func stopReason(es []node.Entry, stop node.Entry) string {
@@ -475,7 +481,7 @@ func stopReason(es []node.Entry, stop node.Entry) string {
 			return what + " was applied, which removed or recreated the instance"
 		}
 	}
-	return "clusterd was stopped or killed"
+	return daemonStopped
 }
 
 // beginning is what an entry followed from: of the same cause, that which is no consequence.
