@@ -126,7 +126,7 @@ func bgpRules() []rule {
 			func(_ *decoder, w syntax.Word, _ string) (string, bool) { return w.Text, true },
 			func(d *decoder) *[]Value[string] { return &b(d).Announce })},
 		{block: B, keyword: "active_active", args: anyWords, set: valueList("IP address", MaxBGPRoutes,
-			(*decoder).routableIP, func(d *decoder) *[]Value[netip.Addr] { return &b(d).ActiveActive })},
+			(*decoder).activeVIP, func(d *decoder) *[]Value[netip.Addr] { return &b(d).ActiveActive })},
 		{block: B, keyword: "med", args: 1, set: integer(2, 9999, func(d *decoder) *Value[int] { return &b(d).MED })},
 		{block: B, keyword: "community", args: anyWords, set: valueList("community", MaxBGPCommunities,
 			(*decoder).community, func(d *decoder) *[]Value[string] { return &b(d).Communities })},
@@ -318,4 +318,13 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 		return "", false
 	}
 	return value, true
+}
+
+func (d *decoder) activeVIP(w syntax.Word, kw string) (netip.Addr, bool) {
+	if !strings.ContainsAny(w.Text, ".:") {
+		d.bad(w, kw, "write the VIP; for a vrrp_instance, write announce INSTANCE",
+			fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
+		return netip.Addr{}, false
+	}
+	return d.routableIP(w, kw)
 }

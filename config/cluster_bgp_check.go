@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"quorate/config/internal/diag"
 	"quorate/config/internal/lex"
@@ -185,8 +186,12 @@ func checkAnnouncedNames(s *diag.Sink, severity Severity, b *BGP, instances []st
 	}
 	for _, n := range b.Announce {
 		if !slices.Contains(instances, n.V) {
+			hint := didYouMean(n.V, instances, "write the name of a vrrp_instance")
+			if vip, err := netip.ParseAddr(strings.Split(n.V, "/")[0]); err == nil {
+				hint = fmt.Sprintf("name the vrrp_instance that has this VIP, or write active_active %s", vip.WithZone(""))
+			}
 			s.Add(Diagnostic{Severity: severity, Code: "unknown-instance", Pos: n.Pos, Keyword: "announce",
-				Hint:    didYouMean(n.V, instances, "write the name of a vrrp_instance"),
+				Hint:    hint,
 				Message: fmt.Sprintf("announce: there is no vrrp_instance %q", lex.Shorten(n.V))})
 		}
 	}

@@ -80,7 +80,8 @@ func (s *Status) checkActivePools(r Report, reports []Report) {
 		if others := sv.alone(reports); own.At == node.Anywhere && others != "" {
 			s.note(Degraded, sv.Service, fmt.Sprintf("%s: %d of %d real servers down as seen from %s; %s",
 				sv.Service, sv.Total-sv.Up, sv.Total, sv.On, others),
-				"clusterctl services --down --node "+shellescape.Quote(sv.On))
+				fmt.Sprintf("for the failed checks, run clusterctl services --down --node %s; "+
+					"to move its traffic away, run clusterctl drain %[1]s", shellescape.Quote(sv.On)))
 			return
 		}
 	}
