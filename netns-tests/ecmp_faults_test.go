@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"quorate/internal/testenv"
 	"quorate/node/announce"
 	"quorate/sim/demo"
 	"quorate/sim/netns"
@@ -172,6 +173,28 @@ func TestECMPConnections(t *testing.T) {
 	for _, router := range routers {
 		ecmpCase{"stale", router, 3, []demo.Service{ecmpDR}}.run(t, (*ecmpLab).thawStale)
 	}
+	ecmpCase{"etcd", "bird", 3, ecmpAll}.run(t, func(l *ecmpLab) {
+		l.start("")
+		l.migrateToEtcd()
+		conns := l.openSynced()
+		l.rs("drain", 1, 3)
+		l.play(conns, "power", "drain")
+	})
+}
+
+// migrateToEtcd moves the store and the connection table into an etcd on the router.
+func (l *ecmpLab) migrateToEtcd() {
+	testenv.Need(l.T, "etcd")
+	path, _ := testenv.Find("etcd")
+	router := l.Host("router")
+	url := "http://" + router.Addr().String() + ":2379"
+	l.must(router.Command(l.Context(), path, "--data-dir", l.TempDir(),
+		"--listen-client-urls", url, "--advertise-client-urls", url).Start())
+	l.until("etcd listens", func() bool {
+		conn, err := router.DialContext(l.Context(), "tcp", strings.TrimPrefix(url, "http://"))
+		return err == nil && conn.Close() == nil
+	})
+	l.steady("the migration", func() { l.ctl("migrate", "--to", "etcd", "--etcd", url) })
 }
 
 // thawStale opens connections on another pool while d3 is frozen. d3 neither knows them nor hashes them

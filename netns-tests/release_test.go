@@ -169,6 +169,8 @@ func upgradeFrom(t *testing.T, release string) {
 		} else {
 			push(oldCtl, "d1")
 			push(bin(h, "clusterctl"), h)
+			routed := w.write("bgp.conf", text+"cluster {\n bgp {\n kernel_table 100\n announce VI_1\n }\n}\n")
+			w.prints(h, fmt.Sprintf("push --if-rev %d %s", generation, routed), 7, "support the bgp block", "d1")
 		}
 		w.clientWorks(oldCtl, h, generation, text)
 		w.clientWorks(bin(h, "clusterctl"), "d1", generation, text)
