@@ -266,7 +266,7 @@ func TestPushOfACopy(t *testing.T) {
 		}
 	}
 	wantCode(t, push(ms[1], "c", "carol", "/home/carol/k.conf", "timeout 10", "timeout 20"), api.CodeConflict,
-		"this file looks like generation 1 with changes, and generation 2 is active")
+		"this file looks like an edited copy of generation 1, and generation 2 is active")
 	if err := push(ms[1], "d", "carol", "/home/carol/k.conf", "10.0.0.1", "10.0.0.7", "timeout 10",
 		"timeout 20"); err != nil {
 		t.Error("with alice's change:", err)

@@ -80,7 +80,7 @@ func (s *Server) fromPeer(from cluster.Member, topic string, data []byte) bool {
 	switch topic {
 	case metrics.TopicOwns:
 		if err := s.metrics.Hear(from.Name, data); err != nil {
-			s.self.Log.Warn("ignoring an invalid ownership report from a member", "member", from.Name,
+			s.self.Log.Warn("ignoring an invalid VIP ownership report from a member", "member", from.Name,
 				"error", err)
 		}
 	case notifier.Topic:

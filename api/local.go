@@ -152,7 +152,7 @@ func (l Local) Lines() (lines []string) {
 		lines = append(lines, l.Drain.String())
 	}
 	if l.Undrain != nil {
-		lines = append(lines, "undrained, although the cluster has it as "+l.Undrain.String())
+		lines = append(lines, "undrained, although the cluster still lists this director as "+l.Undrain.String())
 	}
 	return lines
 }

@@ -130,7 +130,7 @@ func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []
 func (all CachedGenerations) CheckPush(value []byte, keep KV, active int64, deleted []string) (Generation, error) {
 	g, err := decodeGeneration(value, all.cache, func(n int64) (Generation, error) {
 		if slices.Contains(deleted, GenerationKey(n)) {
-			return Generation{}, errors.New("the same push deletes it")
+			return Generation{}, errors.New("this push deletes the base generation")
 		}
 		return all.whole(n)
 	})

@@ -241,7 +241,7 @@ func asNumber(field intOf) setter {
 	read := integer(1, maxUint32-1, field)
 	return func(d *decoder, s *syntax.Stmt) {
 		if read(d, s); field(d).V == asTrans {
-			d.Errorf(field(d).Pos, "bad-value", s.Keyword(), "write the real AS number; it may have 32 bits",
+			d.Errorf(field(d).Pos, "bad-value", s.Keyword(), "write the real AS number; 32-bit numbers are supported",
 				"%s %d is reserved as a placeholder for 32-bit AS numbers", s.Keyword(), asTrans)
 		}
 	}
@@ -254,7 +254,7 @@ func setRouterID(d *decoder, s *syntax.Stmt) {
 	}
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil || !a.Is4() || !a.IsGlobalUnicast() && !a.IsLoopback() && !a.IsLinkLocalUnicast() {
-		d.bad(w, s.Keyword(), "write an IPv4 address that is unique to this director, also for IPv6 sessions",
+		d.bad(w, s.Keyword(), "write an IPv4 address that is unique to this director, even if the BGP sessions use IPv6",
 			fmt.Errorf("%q is not a unicast IPv4 address", lex.Shorten(w.Text)))
 		return
 	}
@@ -322,7 +322,7 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 
 func (d *decoder) activeVIP(w syntax.Word, kw string) (netip.Addr, bool) {
 	if !strings.ContainsAny(w.Text, ".:") {
-		d.bad(w, kw, "write the VIP; for a vrrp_instance, write announce INSTANCE",
+		d.bad(w, kw, "write the VIP's address; to announce the VIPs of a vrrp_instance, write announce INSTANCE",
 			fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
 		return netip.Addr{}, false
 	}

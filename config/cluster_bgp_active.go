@@ -80,8 +80,8 @@ func (d *decoder) checkActiveActive(b *BGP) {
 
 func (d *decoder) checkActiveSync() {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(at, codeConnections, keyword, hint, "%s disables the cluster's connection sync: active-active "+
-			"connections can break when they move to another director after a real server has changed", what)
+		d.Warnf(at, codeConnections, keyword, hint, "%s disables the cluster's connection sync: after a change "+
+			"to the real servers, active-active connections can break when they move to another director", what)
 	}
 	switch daemon := d.cfg.SyncDaemon(); {
 	case !d.cfg.Cluster.Shares():
@@ -106,7 +106,8 @@ func (d *decoder) checkActiveService(v movedService) {
 	needsOwner := func(set bool, keyword string) {
 		if set {
 			d.Errorf(v.of(v.Pos), "conflict", keyword, "delete "+keyword,
-				"virtual_server %s has %s, but active-active VIP %s has no owner", v, keyword, vips[0])
+				"virtual_server %s has %s, which needs a VIP owner, but active-active VIP %s has no "+
+					"owner", v, keyword, vips[0])
 		}
 	}
 	needsOwner(v.HASuspend, "ha_suspend")
@@ -142,7 +143,7 @@ func (d *decoder) checkActiveNAT(v movedService, vip netip.Addr) {
 func (d *decoder) checkActiveHashing(v movedService, vip netip.Addr) {
 	warn := func(at Pos, keyword, what, hint string) {
 		d.Warnf(v.of(at), codeConnections, keyword, hint, "with %s, active-active directors can choose different "+
-			"real servers, so a connection may break if it moves before it is synced", what)
+			"real servers, so a connection may break if it moves to another director before it is synced", what)
 	}
 	if v.OPS {
 		return // every packet is scheduled separately

@@ -116,7 +116,7 @@ func (d *decoder) checkBGPAddresses(b *BGP) {
 		}
 	}
 	for _, a := range b.ActiveActive {
-		refuse(a.V, a.Pos, "active_active", "it cannot be on all directors and have one owner",
+		refuse(a.V, a.Pos, "active_active", "a VIP can be active on all directors or have one owner, but not both",
 			"remove the VIP from the instance, or write announce INSTANCE instead")
 		vips[a.V] = fmt.Sprintf("an active-active VIP (%s)", a.Pos)
 	}
@@ -138,7 +138,7 @@ func (d *decoder) checkNextHops(b *BGP, routes []BGPRoute) {
 				"next_hop %s has the same address family as %s (%s)", a.V, first.V, first.Pos)
 		case slices.ContainsFunc(b.Neighbors, func(n *BGPNeighbor) bool { return n.Addr == a.V }):
 			d.Errorf(a.Pos, "conflict", "next_hop", "delete the line, or write the director's own address",
-				"next_hop %s is also a neighbor: a router rejects routes that point to itself", a.V)
+				"next_hop %s is also a neighbor: a router rejects routes whose next hop is its own address", a.V)
 		case !slices.ContainsFunc(routes, func(r BGPRoute) bool { return r.VIP.Is4() == a.V.Is4() }):
 			d.Warnf(a.Pos, "ignored", "next_hop", "delete the address",
 				"next_hop %s has no effect: no announced VIP has its address family", a.V)
@@ -173,7 +173,8 @@ func (d *decoder) checkNeighborBFD(n *BGPNeighbor) {
 	for _, other := range d.cfg.BFDs {
 		if other.Neighbor.V == n.Addr {
 			d.Errorf(n.BFD.Pos, "conflict", "bfd", "delete either this line or the bfd_instance",
-				"bfd_instance %s (%s) already has a session with %s, and two hosts can have only one",
+				"bfd_instance %s (%s) already has a session with %s, and only one BFD session is possible "+
+					"between two hosts",
 				other.Name, other.Pos, n.Addr)
 		}
 	}

@@ -187,7 +187,7 @@ func (d *decoder) weights(i *Instance) {
 		switch {
 		case i.Priority.V == 255:
 			d.Warnf(t.Pos, "ignored", kw, "use a priority below 255",
-				"the weight of %s has no effect: priority 255 is fixed", t.Name)
+				"the weight of %s has no effect: weights never change a priority of 255", t.Name)
 		case i.NoPreempt.V:
 			d.Warnf(t.Pos, "nopreempt-weight", kw, orFault(kw)+"remove nopreempt",
 				"the weight of %s cannot move the VIP: with nopreempt, backups do not take over from an "+

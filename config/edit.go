@@ -211,7 +211,7 @@ func (e *serverEditor) template(v *VirtualServer, move shift) (*RealServer, spli
 		}
 		refusal = &EditError{err.Error() + ", so it cannot be copied", hint}
 	}
-	wanted := "has a weight and is not a backup"
+	wanted := "has a weight above 0 and is not a backup"
 	if e.Like.IsValid() {
 		wanted = "matches " + strings.TrimSuffix(e.Like.String(), ":0")
 	}

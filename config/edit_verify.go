@@ -96,7 +96,7 @@ func (e *serverEditor) verifyAdded(p servicePlan, r *RealServer) error {
 func staleTarget(old, k *Check, from, to netip.AddrPort) string {
 	switch {
 	case k.Told():
-		return "it follows the same file or BFD session"
+		return "the copy would watch the same file or BFD session as the original"
 	case k.Misc != nil:
 		command := strings.Join(k.Misc.Command.Argv, " ")
 		_, hasOld := splice.ReplaceEndpoint(command, from, from)

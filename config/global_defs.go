@@ -461,7 +461,7 @@ func linkDelay(d *decoder, item *syntax.Stmt) {
 	for _, old := range d.cfg.Global.LinkDelays {
 		if old.Iface == delay.Iface {
 			d.Warnf(item.Pos, "duplicate-name", kw, "delete this line",
-				"the delays of %s are already set at %s; this line is ignored", delay.Iface, old.Pos)
+				"the up and down delays of %s are already set at %s; this line is ignored", delay.Iface, old.Pos)
 			return
 		}
 	}

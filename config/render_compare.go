@@ -93,7 +93,7 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 			func(u Peer) bool { return u.Addr == src.V }) {
 			continue
 		}
-		hint := "add " + src.V.String() + ", unless NAT translates it"
+		hint := "add " + src.V.String() + ", unless NAT translates that address"
 		if src.V == p.from.UnicastSrcIP.V {
 			hint = `both directors have the same unicast_src_ip; write "@NAME unicast_src_ip ADDRESS" for each`
 		}

@@ -149,7 +149,7 @@ func (d *decoder) explicitTiming(i *Instance, dur time.Duration) Timing {
 	case len(d.cfg.Cluster.Peers) > 0:
 		return Timing{Why: peerObstacle}
 	case dur >= i.missedAdverts()+i.skew():
-		return Timing{Why: setting + " is no faster than VRRP"}
+		return Timing{Why: setting + " is no faster than standard VRRP timing"}
 	}
 	return Timing{DeadInterval: dur, Why: setting + " is set"}
 }
@@ -197,7 +197,7 @@ func (d *decoder) obstacle(u moveUnit, uses vipUses) string {
 	case !cfg.Cluster.Shares():
 		return `fast takeover needs connection sync, but "flows off" is set`
 	case cfg.SyncDaemon() != nil:
-		return "lvs_sync_daemon replaces the cluster's connection sync"
+		return "fast takeover needs connection sync, which is off because lvs_sync_daemon is set"
 	case d.facts.mixed != Pos{}:
 		return "fast takeover needs connection sync, which is off because a service mixes IPv4 and IPv6"
 	}

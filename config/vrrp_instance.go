@@ -258,7 +258,8 @@ func (d *decoder) finishInstance(i *Instance) {
 		const hint = "add: virtual_ipaddress { ADDRESS/LENGTH }"
 		if i.Version.V == 3 { // keepalived 2.2.7, measured
 			d.Errorf(no.Pos, "no-address", "virtual_ipaddress", hint+", or use version 2",
-				"vrrp_instance %s has no virtual IP address, and keepalived does not start with such an instance in version 3", i.Name)
+				"vrrp_instance %s has no virtual IP address, and keepalived does not start if such an instance "+
+					"uses VRRP version 3", i.Name)
 		} else {
 			d.Warnf(no.Pos, "no-address", "virtual_ipaddress",
 				hint+"; ignore this warning if the notify scripts manage the IP address",
@@ -341,7 +342,7 @@ func (d *decoder) finishInstance(i *Instance) {
 func (d *decoder) enforceStrict(i *Instance) {
 	drop := func(at Pos, kw, why string) {
 		d.Warnf(at, "strict", kw,
-			"delete this ignored line; to make it take effect, delete vrrp_strict on all routers instead",
+			"delete this line, which is ignored; if you need the setting, delete vrrp_strict on all routers instead",
 			"%s is not allowed in strict mode: %s", kw, why)
 	}
 	if i.AuthType.Set {

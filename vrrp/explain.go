@@ -4,7 +4,7 @@ package vrrp
 // otherAddrs says that its addresses are not ours, which makes it another cluster rather than a
 // member that is configured differently.
 func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
-	const both = "each rejects the other's adverts, so both are MASTER"
+	const both = "the routers reject each other's adverts, so both are MASTER"
 	switch {
 	case r == RejectOwnSource:
 		return "two hosts use the same IP address, or the adverts are forged",
@@ -29,7 +29,7 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 				"directors; otherwise find the switch port of the sender's MAC address"
 	case r == RejectChecksum:
 		return "the advert is corrupt, or its sender computes the checksum differently: version 3 routers " +
-				"disagree on whether it covers a pseudo-header, and keepalived 2.2.7 and FRR 8.4 accept " +
+				"disagree on whether the checksum covers a pseudo-header, and keepalived 2.2.7 and FRR 8.4 accept " +
 				"only one form",
 			"set v3_checksum_as_v2 (keepalived) and checksum-with-ipv4-pseudoheader (FRR) so that all " +
 				"members use the same form"

@@ -130,8 +130,8 @@ func (s *Server) Close() { s.feed.Close() }
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	guard := http.NewCrossOriginProtection()
 	guard.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "this request was refused because it came from a page of "+
-			"another site", http.StatusForbidden)
+		http.Error(w, "this request was refused because it came from another website (cross-origin "+
+			"request)", http.StatusForbidden)
 	}))
 	if r.URL.Path == "/login" { // another director sends its visitors here when it is gone
 		guard.AddInsecureBypassPattern("POST /login")

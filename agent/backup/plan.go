@@ -66,7 +66,7 @@ var categories = []category{
 		"they apply only to the old cluster's members"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
-		"not needed, because the new cluster accepts no old login"},
+		"not needed, because old logins are not valid in the new cluster"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
 		"the old keys are still on the lost hosts, so the new cluster creates new keys"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},

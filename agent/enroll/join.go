@@ -151,7 +151,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	})); err != nil {
 		return nil, api.Errorf(api.CodeInternal,
 			"%s was admitted, but its state directory could not be written: %v", o.Name, err).
-			WithHint("make %s writable and repeat the command; it replaces the incomplete member entry",
+			WithHint("make %s writable and repeat the command to replace the incomplete member entry",
 				o.StateDir)
 	}
 	has := statedir.PolicyRules(o.StateDir)

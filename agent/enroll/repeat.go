@@ -63,7 +63,8 @@ func AlreadyJoined(ctx context.Context, o JoinOptions) (*identity.Identity, erro
 		if o.Secret != "" {
 			what = "the join secret or --member"
 		}
-		return id, inUse(id, fmt.Sprintf("%s differs, and that cluster does not confirm this host as a member: %v",
+		return id, inUse(id, fmt.Sprintf("%s differs from the first join, and the cluster it points to does "+
+			"not confirm this host as a member: %v",
 			what, err))
 	}
 	return id, nil

@@ -391,8 +391,7 @@ func (g *Group) authorize(c net.Conn, claimed cluster.Member) (address string, e
 		return "", err
 	}
 	if claimed.Name != name || claimed.ID != fm.Lives[name].ID {
-		return "", fmt.Errorf("the connection sync ID is out of date; %s has probably restarted since it was "+
-			"issued", name)
+		return "", fmt.Errorf("the peer's connection sync ID is out of date; %s has probably restarted", name)
 	}
 	return name, nil
 }

@@ -47,7 +47,7 @@ var kinds = map[Why]struct {
 		"a host is connecting with the revoked key of %s; its requests are rejected",
 		"block the source address, and find out who copied the old key from the director's state directory"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host uses the key of %s and claims to be another member",
-		"check that host for an intruder; then remove it with clusterctl member remove, and join it again"},
+		"check whether that host is compromised; then remove it with clusterctl member remove, and join it again"},
 	UnknownKey: {node.EventPortUnknown, 20, 20, "a host claims to be a member, but its key is unknown",
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,

@@ -53,7 +53,7 @@ func completeServices(ctx context.Context, st *health.Status, page pageFunc) err
 		return nil
 	}
 	if n := st.Counts.Partly + st.Counts.Dead; n > maxListed {
-		return fmt.Errorf("%d services are unhealthy, and the limit is %d", n, maxListed)
+		return fmt.Errorf("%d services are unhealthy, but the list is limited to %d", n, maxListed)
 	}
 	var directors []string
 	for _, n := range st.Nodes {

@@ -138,7 +138,7 @@ var own = []family{
 	{"quorate_bgp_bfd_up", gauge, "neighbor", "whether BFD with the router is up; absent without BFD"},
 	{"quorate_bgp_route_state", gauge, "vip state", "always 1; the label is the state that clusterctl status shows"},
 	{"quorate_bgp_route_announced", gauge, "vip",
-		"whether this director's route, even a demoted one, was sent to a router or is in kernel_table"},
+		"whether this director's route to the VIP was sent to a router or is in kernel_table; demoted routes also count"},
 	{"quorate_bgp_vip_packets_per_second", gauge, "vip",
 		"incoming IPVS packets for the VIP on this director, in the latest traffic sample"},
 }

@@ -166,7 +166,7 @@ func (p *push) resembles() (n int64, how string, foreign bool) {
 		}
 		others = others || p.foreign(g)
 	}
-	return n, "looks like generation %d with changes", foreign
+	return n, "looks like an edited copy of generation %d", foreign
 }
 
 // linesOf counts the lines of a configuration that say something.

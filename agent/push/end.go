@@ -198,7 +198,7 @@ func (p *push) unsure(err error) error {
 		e.Code = api.CodeNoQuorum
 	}
 	e.Message = "the push may or may not have been committed: " + e.Message
-	why, once := "cluster quorum was lost", "clusterctl status shows cluster quorum"
+	why, once := "cluster quorum was lost", "clusterctl status shows that quorum is restored"
 	if e.Code == api.CodeStore {
 		why, once = "the store of this director failed", "clusterctl status shows that the store is open"
 	}

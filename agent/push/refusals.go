@@ -82,7 +82,7 @@ func (r *refusals) settle(file string) {
 func (r *refusals) save() {
 	text, _ := json.Marshal(r.list) // plain fields: it always has one
 	if err := identity.ReplaceFile(r.path, append(text, '\n')); err != nil {
-		r.log.Warn("cannot save the list of refused pushes; it will be lost at the next restart",
+		r.log.Warn("cannot save the list of refused pushes; the list will be lost at the next restart",
 			"error", err, "next", "clusterctl status")
 	}
 }

@@ -180,7 +180,7 @@ func healthOf(r health.Report) directors.Health {
 		case w.Crashes():
 			h.Wrong = append(h.Wrong, "the "+w.Worker+" worker crashes repeatedly")
 		case w.Worker == "vrrp" && w.Late > time.Second:
-			h.Wrong = append(h.Wrong, "the vrrp worker is late with its adverts")
+			h.Wrong = append(h.Wrong, "the vrrp worker is sending adverts late")
 		}
 	}
 	return h

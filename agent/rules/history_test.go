@@ -59,7 +59,7 @@ func TestRulesHistory(t *testing.T) {
 			t.If = slices.DeleteFunc(t.If, func(c cluster.Compare) bool { return c.Key == cluster.KeyKeep })
 		}, "may not modify or delete a stored generation"},
 		"alone": {func(t *cluster.Txn) { t.Then = t.Then[1 : len(t.Then)-1] },
-			"does not check that it replaces the active generation"},
+			"does not check whether the active generation has changed in the meantime"},
 	} {
 		bad := cluster.Txn{If: slices.Clone(good.If), Then: slices.Clone(good.Then)}
 		c.change(&bad)

@@ -179,7 +179,7 @@ func (w write) push() error {
 	}
 	switch {
 	case !seen || !free || active.ModRev != rev:
-		return errors.New("the push does not check that it replaces the active generation")
+		return errors.New("the push does not check whether the active generation has changed in the meantime")
 	case ptr.Number != last.Number+1:
 		return fmt.Errorf("generation %d cannot follow generation %d", ptr.Number, last.Number)
 	}

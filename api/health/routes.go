@@ -196,7 +196,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 		}
 	case some(func(d DirectorRoute) bool { return d.pending }):
 		note(Degraded, node.EventRouteWithheld, "waiting for a BGP session to carry the route; during a "+
-			"graceful restart, routers keep the previous one", "this takes a few seconds")
+			"graceful restart, routers keep the previous route", "this takes a few seconds")
 	case unknown && s.ownFault(reports) != "":
 		note(Degraded, node.EventRouteWithheld, s.From+" cannot determine which directors announce it",
 			s.ownRemedy(reports))

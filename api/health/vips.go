@@ -373,7 +373,7 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 	case len(mute) > 0 && l.Peer:
 		s.note(Critical, l.Instance, fmt.Sprintf("%s: peer %s owns %s, but pings to the VIP get no reply",
 			l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
-			"check "+l.Heard+"; a member takes over once VRRP is stopped there")
+			"check "+l.Heard+"; to let a member take over, stop VRRP on that host")
 	case len(mute) > 0:
 		s.note(Critical, l.Instance,
 			fmt.Sprintf("%s: %s claims %s, but pings to the VIP get no reply; that host's adverts prevent "+
@@ -440,7 +440,7 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			s.ownFault(reports)), s.ownRemedy(reports))
 	case s.Standalone != "" && l.Unseen: // judgeCandidate reports the fault
 	case s.Standalone != "" && len(unfit) > 0:
-		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER that this host can hear%s", l.Instance, why),
+		s.note(Critical, l.Instance, fmt.Sprintf("%s: NO OWNER as seen from this host%s", l.Instance, why),
 			"fix the fault (see below)")
 	case silent > 0:
 		todo := "check the unreachable members"

@@ -44,7 +44,7 @@ func interrupted(ctx context.Context, c *config.Check, resp *response, err error
 	if limit := limitError(""); errors.As(err, &limit) {
 		return limit.Error()
 	}
-	return fmt.Sprintf("the body stopped after %d bytes: %s", resp.decoded.size, words(ctx, err, c))
+	return fmt.Sprintf("reading the response body failed after %d bytes: %s", resp.decoded.size, words(ctx, err, c))
 }
 
 // judgeContent returns why the body fails the check's digest or regex, or "" if it passes. It is enough that one of

@@ -215,15 +215,15 @@ func TestPoorServers(t *testing.T) {
 		{"resets an answer", func(c *net.TCPConn) {
 			say(head+"Content-Length: 9\r\n\r\nhalf", "")(c)
 			_ = c.SetLinger(0)
-		}, "regex x", "GET /: the body stopped after 4 bytes: connection reset"},
+		}, "regex x", "GET /: reading the response body failed after 4 bytes: connection reset"},
 		{"resets an answer whose status counts", func(c *net.TCPConn) {
 			say(head+"Content-Length: 9\r\n\r\nhalf", "")(c)
 			_ = c.SetLinger(0)
-		}, "", "GET /: the body stopped after 4 bytes: connection reset"},
+		}, "", "GET /: reading the response body failed after 4 bytes: connection reset"},
 		{"hangs in an answer whose status counts", func(c *net.TCPConn) {
 			say(head + "Content-Length: 9\r\n\r\nhalf")(c)
 			wait(c)
-		}, "", "GET /: the body stopped after 4 bytes: no answer within 1s"},
+		}, "", "GET /: reading the response body failed after 4 bytes: no answer within 1s"},
 		{"a page without an end, whose status counts", endless(head+"\r\n", long, 0), "", "GET /: status 200"},
 		{"half a head", say(head + "Content"), "",
 			"GET /: the response ends before the empty line that must follow its headers"},
@@ -234,7 +234,8 @@ func TestPoorServers(t *testing.T) {
 		{"silence", wait, "", "GET /: no answer within 1s"},
 		{"another protocol", func(c *net.TCPConn) { say("SSH-2.0-OpenSSH_9\r\n")(c); wait(c) }, "",
 			`GET /: malformed HTTP response "SSH-2.0-OpenSSH_9"`},
-		{"half a page", say(head + "Content-Length: 9\r\n\r\nhalf"), "regex x", "GET /: the body stopped after 4 bytes: the server closed the connection"},
+		{"half a page", say(head + "Content-Length: 9\r\n\r\nhalf"), "regex x", "GET /: reading the response " +
+			"body failed after 4 bytes: the server closed the connection"},
 		{"half a page, whose status counts", say(head + "Content-Length: 9\r\n\r\nhalf"), "", "GET /: status 200"},
 		{"more than it says", func(c *net.TCPConn) {
 			say(head + "Content-Length: 4\r\n\r\nwell, well")(c)
@@ -252,7 +253,7 @@ func TestPoorServers(t *testing.T) {
 			wait(c)
 		}, "regex ^well$", "GET /: status 200"},
 		{"bad chunks", say(head + "Transfer-Encoding: chunked\r\n\r\nwell\r\n"), "regex x",
-			"GET /: the body stopped after 0 bytes: invalid byte in chunk length"},
+			"GET /: reading the response body failed after 0 bytes: invalid byte in chunk length"},
 		{"an interim answer", say("HTTP/1.1 100 Continue\r\n\r\n", head+"\r\n"), "", "GET /: status 200"},
 		{"interim answers only", endless("", "HTTP/1.1 100 Continue\r\n\r\n", 0), "", "GET /: the response has more than 65536 bytes of headers"},
 		{"an endless line", endless(head+"X: ", strings.Repeat("x", 1000), 0), "", "GET /: the response has more than 65536 bytes of headers"},

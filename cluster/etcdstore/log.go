@@ -102,7 +102,7 @@ func (s *replica[M]) follow(ctx context.Context, answer []*pb.ResponseOp) (more 
 
 // errBehind: the log does not go back to where this member is, or never led there. A snapshot is
 // read by run, which has the time.
-var errBehind = errors.New("this member is reading a snapshot")
+var errBehind = errors.New("this member is catching up from a snapshot")
 
 // Barrier returns once this member has applied everything that was acknowledged anywhere before the
 // call.

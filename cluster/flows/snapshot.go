@@ -145,7 +145,8 @@ func restored(b []byte, seed uint64) (*Table, error) {
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
 		if t.storeOf(e) != s {
-			return fmt.Errorf("the connection from %v to %v is misplaced, so the saved connection table is corrupt",
+			return fmt.Errorf("the connection from %v to %v is in the wrong section of the saved connection "+
+				"table; the table is corrupt",
 				e.Client(), e.Virtual())
 		}
 		if s.len() >= t.maxOf(s) {

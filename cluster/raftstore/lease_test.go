@@ -50,7 +50,7 @@ func TestLeaseNeedsAllMembers(t *testing.T) {
 	if err := ms[0].store.KeepAlive(ctxT(t), id); err != nil {
 		t.Error(err)
 	}
-	const want = "lb3 runs an older version that can no longer read the log"
+	const want = "lb3 runs an older version that cannot read the current raft log format"
 	h := ms[2].store.hello(1)
 	if a := ms[0].store.admit(h); !a.OK {
 		t.Errorf("its present program is refused: %s", a.Reason)

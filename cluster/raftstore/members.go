@@ -194,7 +194,7 @@ func (g *Group) admit(h hello) answer {
 // outdated is about a member that would skip entries of the log, and hold another state than the
 // rest.
 func outdated(name string) string {
-	return name + " runs an older version that can no longer read the log: upgrade it"
+	return name + " runs an older version that cannot read the current raft log format: upgrade it"
 }
 
 // vet validates the answer to this member's hello.

@@ -10,7 +10,7 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredOthers = "Either most members were restored from older copies and lost changes, or the sender " +
+	restoredOthers = "Either most members lost changes when their disks were restored from older copies, or the sender " +
 		"is faulty"
 
 	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +

@@ -236,7 +236,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 		r.Reason = fmt.Sprintf("seed %d: %s", r.Seed, found.failed[0].Failed)
 	case found.done >= coverFrom && len(never) > 0:
 		r.Result = report.Fail
-		r.Reason = "never covered by the search: " + strings.Join(never, "; ")
+		r.Reason = "the search never reached these expected states: " + strings.Join(never, "; ")
 	case whole.Err() != nil || found.done == 0:
 		r.Result = report.Fail
 		r.Reason = fmt.Sprintf("the search did not finish: it was interrupted after %d seeds, with no "+

@@ -62,7 +62,8 @@ func (d *differ) neighbor(name string, from, to *config.BGPNeighbor) {
 	case from == nil:
 		d.add(Change{Op: "add", Kind: "neighbor", Object: name, Effect: "a session is opened"})
 	case to == nil:
-		d.add(Change{Op: "remove", Kind: "neighbor", Object: name, Effect: "this router loses all routes"})
+		d.add(Change{Op: "remove", Kind: "neighbor", Object: name, Effect: "this router loses its BGP routes " +
+			"to the VIPs"})
 	default:
 		d.fields("neighbor", name, reflect.ValueOf(*from), reflect.ValueOf(*to), func(field string) string {
 			switch field {
@@ -95,7 +96,8 @@ func (d *differ) route(name string, from, to *config.BGPRoute) {
 	case from == nil:
 		d.add(Change{Op: "add", Kind: "route", Object: name, Effect: "announced by " + announcer(to)})
 	case to == nil:
-		d.add(Change{Op: "remove", Kind: "route", Object: name, Effect: "withdrawn: routed clients lose the VIP"})
+		d.add(Change{Op: "remove", Kind: "route", Object: name, Effect: "withdrawn: clients behind a router " +
+			"can no longer reach the VIP"})
 	case from.Instance != to.Instance:
 		c := Change{Op: "change", Kind: "route", Object: name, Field: "announced by", From: announcer(from),
 			To: announcer(to)}

@@ -55,7 +55,7 @@ func Succeed(old tls.Certificate, k ed25519.PrivateKey, name string) (tls.Certif
 	}
 	der, err := x509.CreateCertificate(rand.Reader, Template(), parent, k.Public(), old.PrivateKey)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("cannot sign the next key of %s: %w", name, err)
+		return tls.Certificate{}, fmt.Errorf("cannot sign the new key of %s: %w", name, err)
 	}
 	chain := append([][]byte{der}, old.Certificate...)
 	return tls.Certificate{Certificate: chain[:min(len(chain), maxKeys)], PrivateKey: k}, nil

@@ -35,7 +35,7 @@ func (s State) Reason() string {
 	case Degraded:
 		return "has too few real servers for a service that another director can serve"
 	case NoServers:
-		return "has too few healthy real servers for every service on the VIP"
+		return "has no service on the VIP with enough healthy real servers"
 	case Leaving:
 		return "has just released the VIP"
 	case Standby:

@@ -52,8 +52,8 @@ type Move struct {
 
 // LocalWarning describes LosesLocal.
 func (m Move) LocalWarning() string {
-	return fmt.Sprintf("warning: the local changes on %[1]s will no longer apply to clients, and VIPs that they "+
-		"added will have no owner. To keep them, first run on %[1]s: clusterctl local adopt", m.From)
+	return fmt.Sprintf("warning: the local changes on %[1]s will no longer apply to clients, and locally added "+
+		"VIPs will have no owner. To keep the changes, first run on %[1]s: clusterctl local adopt", m.From)
 }
 
 // Refusal says why an order cannot be given, and what can be done.

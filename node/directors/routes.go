@@ -140,7 +140,7 @@ func (d All) checkRoutes(from One, moves []Move) error {
 func (d All) checkSessions(moves []Move, alternative string) error {
 	for _, m := range moves {
 		if d.LosesRoute(m) {
-			return refuse("repair the session (see clusterctl status). Otherwise "+alternative,
+			return refuse("repair the BGP session (see clusterctl status). Alternatively, "+alternative,
 				"%s would move to %s, which has no established BGP session", m.Instance, m.To)
 		}
 	}

@@ -257,7 +257,8 @@ func (p *patient) checkLoss() {
 		if w.Answers && w.Lost >= muchLost {
 			p.add(Warning, "", "%d%% round-trip packet loss to %s (%s)",
 				w.Lost, w.Name, w.Addr).Note = fmt.Sprintf(
-				"if all directors are affected, check for cable, port or network card errors (ip -s link "+
+				"if there is packet loss to every other director, check for cable, port or network card errors "+
+					"(ip -s link "+
 					"show %s) and for a firewall rate limit", shellescape.Quote(w.Dev))
 		}
 	}

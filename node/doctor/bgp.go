@@ -107,7 +107,8 @@ func (r *Report) AddSessions(list []announce.Session) {
 			add(Remark, s.Error, "also shown by clusterctl status", s.Todo)
 		}
 		if s.BFD == "down" {
-			add(Warning, "BFD is down", "if this director fails, the router sends it traffic until hold_time is over",
+			add(Warning, "BFD is down", "if this director fails, the router keeps sending it traffic until "+
+				"hold_time expires",
 				"enable BFD for this director on the router, or remove bfd from the neighbor block")
 		}
 		if !s.GracefulRestart {
@@ -124,7 +125,7 @@ func (r *Report) AddNoChecker(c *config.Config) {
 	if c != nil && c.Cluster.BGP != nil {
 		r.Findings = append(r.Findings, Finding{Check: "bgp-program", Harm: Critical,
 			Found: "clusterd runs with -P (VRRP only), but the configuration has a bgp block",
-			Why:   "this director announces no VIP, because the checker worker does that",
+			Why:   "this director announces no VIP: BGP needs the checker worker, which -P disables",
 			Note:  "remove -P from the options of clusterd, then restart it"})
 		r.Sort()
 	}

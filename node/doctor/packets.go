@@ -233,7 +233,7 @@ func (p *patient) filterProbed() {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Dst: a, Proto: tcp,
 				DPort: int(t.V.Port()), Flags: "syn"}, "client packets to tcp "+t.V.String())
 			for n := before; n < len(p.found); n++ {
-				p.found[n].Why = "clients cannot reach the server on this director"
+				p.found[n].Why = "clients cannot reach the program that listens on this port"
 			}
 		}
 	})

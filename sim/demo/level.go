@@ -30,8 +30,9 @@ func (o Options) chooseLevel() (Level, string, error) {
 	}
 	level, why, err := choose(o.Level, ipvsUsable, umlAvailable)
 	if o.ECMP && level == VIP {
-		err = fmt.Errorf("--ecmp needs IPVS, which level vip lacks (%s)\n  remedy: use --level auto, either "+
-			"as root after modprobe ip_vs, or with the package user-mode-linux installed", why)
+		err = fmt.Errorf("--ecmp needs IPVS, which is not available at --level vip (%s)\n  remedy: run "+
+			"modprobe ip_vs and start the demo as root, or install the package user-mode-linux. In both cases, "+
+			"use --level auto", why)
 	}
 	return level, why, err
 }

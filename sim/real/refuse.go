@@ -97,7 +97,7 @@ const (
 	noHostPause = "the \"host-pause\" verb needs --backend sim: this backend cannot pause a host's kernel"
 	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on, so this " +
 		"step needs --backend sim"
-	noARPCache = "a router's ARP cache needs --backend sim: real clients are Linux hosts, which verify " +
+	noARPCache = "the \"arp-cache\" verb needs --backend sim: real clients are Linux hosts, which verify " +
 		"their ARP entries"
 	noReplay = "a comparison with plain VRRP needs --backend sim: real kernels cannot repeat a run with " +
 		"the same timing"

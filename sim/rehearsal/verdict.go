@@ -293,8 +293,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 			return "fail", owner + " both own {VIP}"
 		}
 		if weight := c.o.margin(p, f); weight > 0 {
-			return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but only if the priorities "+
-				"differ by less than %d. To check the priorities, pass each director's file with --conf",
+			return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but only if the directors' "+
+				"priorities differ by less than %d. To check the priorities, pass each director's file with --conf",
 				owner, weight)
 		}
 		return "pass", owner + " takes over {VIP} after {TOOK}"
@@ -494,7 +494,7 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	case lost[2] > 0:
 		return "fail", "connections are lost even after the repair"
 	case p.kind == unheard:
-		return "pass", "the service is down until the real servers return, then every connection is served"
+		return "pass", "the service is down until the real servers return; after that, every connection is served"
 	case lost[1] > 0 && !c.o.checked:
 		return "fail", "connections are lost while the fault lasts, because the real server has no health " +
 			"check. Add TCP_CHECK or HTTP_GET"

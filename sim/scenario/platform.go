@@ -90,7 +90,7 @@ func platformVerbs() []verb {
 			optional(Platform.AddrFlush),
 			func(f AddrFlush) string {
 				return fmt.Sprintf("All addresses of %s%s are removed. "+
-					"Those that it had at boot return after %v.", f.Host,
+					"The addresses that the host had at boot return after %v.", f.Host,
 					maybe(" on ", f.Card), f.For)
 			}),
 		act("arp-proxy", "makes switches answer ARP requests and neighbor solicitations for addresses "+

@@ -54,8 +54,8 @@ type Via struct {
 
 func routingVerbs() []verb {
 	return []verb{
-		act("router", "turns a client into a BGP router with ECMP. It stands for the first neighbor in the bgp "+
-			"block, and the other clients reach VIPs outside their subnet through it",
+		act("router", "turns a client into a BGP router with ECMP. The router acts as the first neighbor in "+
+			"the bgp block. The other clients use it to reach VIPs outside their subnet",
 			func(r *Router) []arg { return []arg{at("a client", text("CLIENT", &r.Host))} },
 			optional(Routing.Router),
 			func(r Router) string { return r.Host + " is the BGP router." }),
@@ -91,14 +91,15 @@ func routingVerbs() []verb {
 			},
 			optional(Routing.Reconnect),
 			func(r Reconnect) string {
-				return fmt.Sprintf("%s replaces its connections after multiples of %v.", r.Client, r.After)
+				return fmt.Sprintf("%s closes and replaces its long-lived connections, at staggered times that "+
+					"are multiples of %v.", r.Client, r.After)
 			}),
 	}
 }
 
 func viaClaim() verb {
 	return claim("checks which directors the router sends a VIP's traffic to, or how many; "+
-		"'unchanged' allows no other next hops since the last fault",
+		"with 'unchanged', the next hops must have matched ever since the last fault",
 		func(v *Via) []arg {
 			v.Count = -1
 			return []arg{v.owners("via", "(d1,d2)"), ofVIP(&v.VIP), since(&v.Within, "400ms"),

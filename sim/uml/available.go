@@ -39,8 +39,8 @@ func Available() error {
 		}
 	}
 	if err := tryPtrace(); err != nil {
-		return fmt.Errorf("%w: this process may not trace its children (ptrace: %v); "+
-			"in a container allow it with --cap-add SYS_PTRACE or another seccomp profile", ErrUnavailable, err)
+		return fmt.Errorf("%w: this process is not allowed to trace its children (ptrace: %v); in a container, "+
+			"allow ptrace with --cap-add SYS_PTRACE or another seccomp profile", ErrUnavailable, err)
 	}
 	return nil
 }

@@ -264,7 +264,7 @@ func explain(c *conflict) (meaning, remedy string) {
 	switch {
 	case has("foreign_owner") && c.theirs.vrid == 0:
 		return "another host answers for a VIP: clients that use its MAC address lose their connections",
-			"remove the address from the sender; a killed router may have left it behind"
+			"remove the address from the sender; a VRRP daemon that was killed may have left the address behind"
 	case has("foreign_owner"):
 		return "two VRIDs claim the same VIP, so two hosts answer for that VIP",
 			"assign each VIP to one VRID only"

@@ -55,7 +55,8 @@ func parseEdit(q api.RealServerRequest, remove bool) (e config.ServerEdit, err e
 	case len(q.Service) > maxServiceName:
 		return e, api.Errorf(api.CodeUsage, "the service name has more than %d characters", maxServiceName)
 	case remove && (q.Like != "" || q.Weight != nil || q.Check != "" || q.KeepTargets):
-		return e, api.Errorf(api.CodeUsage, "like, weight, check and keep_targets do not apply to a removal")
+		return e, api.Errorf(api.CodeUsage, "the options \"like\", \"weight\", \"check\" and \"keep_targets\" "+
+			"do not apply to a removal")
 	case !remove && q.Service == "":
 		return e, api.Errorf(api.CodeUsage, "the service is missing")
 	case q.Like != "" && q.Check != "":

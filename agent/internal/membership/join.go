@@ -178,8 +178,8 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 		}
 	}
 	if err := s.Overrides.EndEvacuation(ctx, st, m.Name); err != nil {
-		s.Self.Log.Warn("the new member may stay drained for up to a minute: cannot clear the drain of the "+
-			"removed member with the same name", "name", m.Name, "error", err)
+		s.Self.Log.Warn("cannot clear the drain left by a removed member of the same name; the new member may "+
+			"stay drained for up to a minute", "name", m.Name, "error", err)
 	}
 	if err := st.AddMember(ctx, m); err != nil {
 		return fmt.Errorf("cannot add %s to the member list: %w", m.Name, err)

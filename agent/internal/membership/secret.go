@@ -18,7 +18,7 @@ import (
 // host then joins as with any token, and expiry and uses are checked there.
 func (s *Service) proveSecret(ctx context.Context, r *http.Request, st cluster.Store, got []byte) (any, error) {
 	if r.TLS == nil {
-		return nil, api.Errorf(api.CodeUsage, "join: a proof is valid only on a TLS connection")
+		return nil, api.Errorf(api.CodeUsage, "join: a join secret can be verified only on a TLS connection")
 	}
 	kvs, _, err := st.Range(ctx, identity.KeyTokens)
 	if err != nil {

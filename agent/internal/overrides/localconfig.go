@@ -64,8 +64,8 @@ func checkRisks(active, next *config.Config) error {
 	})
 	if _, apart, _ := node.CompareVRRP(active, &shared); apart {
 		return api.Errorf(api.CodeConflict, "nothing was changed: the file changes the VRID, interface, version, "+
-			"interval, authentication or unicast peers of an instance. On one director alone, that can cause "+
-			"split brain when another director returns").
+			"interval, authentication or unicast peers of an instance. Making such a change on only one "+
+			"director can cause split brain when another director returns").
 			WithHint("make that change when the cluster has quorum, or add --force")
 	}
 	count := func(c *config.Config) (n int) {

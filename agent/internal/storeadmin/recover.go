@@ -110,8 +110,8 @@ func (s *Service) planRecovery(st storage.Store, named []string) (rec api.Recove
 			"the cluster has quorum: no recovery is needed").WithHint("to remove a single director: clusterctl member remove NAME")
 	case !slices.Equal(slices.Compact(named), others):
 		return rec, api.Errorf(api.CodeUsage,
-			"--lost lists %q, but it must list all other members: %q. Recovery removes every other "+
-				"member", named, others).
+			"--lost lists %q, but it must list all other members: %q. Recovery leaves this director as the "+
+				"only member", named, others).
 			WithHint("clusterctl recover --lost %s", shellescape.Quote(strings.Join(others, ",")))
 	}
 	return rec, nil

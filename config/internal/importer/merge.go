@@ -309,7 +309,8 @@ func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
 		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: TimeCorrected, Keyword: t.kw,
 			Pos:     diag.Pos{Column: int32(len("# "))},
 			Message: who + "behavior changes: " + t.ignored,
-			Hint:    "for another duration, write it in seconds; the original line is at " + t.pos.String()})
+			Hint: "to use a different duration, write the value in seconds; the original line is " +
+				"at " + t.pos.String()})
 		m.why = ""
 	} else if !continues {
 		note, message, hint := "ignored by keepalived: ", "keepalived ignores this, so it was commented out: ",

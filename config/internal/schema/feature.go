@@ -58,7 +58,8 @@ var Features = []*Feature{
 	{Name: "dump-files", Never: true,
 		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
 			"formats of keepalived 2.2.7"},
-	{Name: "random-seed", Never: true, Why: "${_RANDOM} is always repeatable, and depends on the director's name"},
+	{Name: "random-seed", Never: true, Why: "${_RANDOM} is seeded from the director's name, so its values are " +
+		"the same on every load"},
 	{Name: "checked-first", Never: true,
 		Why: "a new configuration is always validated first; if it has errors, the old one keeps running"},
 	{Name: "no-copies", Never: true, Why: "no temporary copy of the file is made; pushed files are kept in the cluster's history"},

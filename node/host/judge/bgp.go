@@ -44,7 +44,7 @@ func activeOnLink(cfg *config.Config, have map[string][]netip.Prefix, name strin
 				Keyword: "active_active", Hint: "use a VIP outside the directors' subnets, or give those clients a " +
 					"host route through the router",
 				Message: fmt.Sprintf("%v is in a subnet of %s; clients in that subnet bypass the router, so a "+
-					"drain or failover does not move them", vip.V, name)})
+					"drain or failover does not move their traffic", vip.V, name)})
 		}
 	}
 	return out

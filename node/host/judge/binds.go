@@ -46,7 +46,7 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 		case floating[key]:
 			d.Code = codeSourceMoves
 			d.Message = fmt.Sprintf("the health checks use VIP %[1]s as their source address, so they fail "+
-				"on %[2]s whenever it does not own that VIP", s.V, name)
+				"on %[2]s whenever that director does not own the VIP", s.V, name)
 			d.Hint = "add ha_suspend to the virtual_server, or use an address that the director always has"
 		case s.Keyword == "bind_if":
 			d.Message = fmt.Sprintf("%s has no interface %q, %s", name, s.V, down)

@@ -135,7 +135,7 @@ func TestJudge(t *testing.T) {
 		{"a check over an interface that is not there", service("TCP_CHECK { bind_if eth9 }"),
 			`d1 has no interface "eth9", which health checks use as their source`},
 		{"a check from a virtual address", instance("") + service("TCP_CHECK { bindto 10.0.0.1 }"),
-			"use VIP 10.0.0.1 as their source address, so they fail on d1 whenever it does not own that VIP"},
+			"use VIP 10.0.0.1 as their source address, so they fail on d1 whenever that director does not own the VIP"},
 		{"a check that is made only with the virtual address",
 			instance("") + strings.Replace(service("TCP_CHECK { bindto 10.0.0.1 }"), "lb_algo",
 				"ha_suspend\n lb_algo",

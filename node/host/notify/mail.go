@@ -166,7 +166,7 @@ func (m *Mailer) run(ctx context.Context) {
 		m.dropped = 0
 		m.mu.Unlock()
 		if dropped > 0 {
-			m.log.Warn("mails were dropped: the server did not accept them in time", "mails", dropped)
+			m.log.Warn("mails were dropped: the SMTP server did not accept them in time", "mails", dropped)
 		}
 		if !some {
 			if dropped > 0 || failing {

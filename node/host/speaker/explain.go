@@ -16,7 +16,7 @@ const maxText = 200
 
 const (
 	seeRouterLog  = "see the router's log"
-	checkNeighbor = "check that the router has this director as a neighbor, and that it is enabled"
+	checkNeighbor = "check that this director is configured and enabled as a neighbor on the router"
 	checkPath     = "check the router and the network path to it"
 
 	bfdDown = 10 // a subcode of Cease (RFC 9384)
@@ -120,7 +120,7 @@ func (s settings) explainNotification(n notification) problem {
 			"correct remote_as"}
 	case n.is(open, bgp.BGP_ERROR_SUB_BAD_PEER_AS):
 		return problem{fmt.Sprintf("the router rejects local AS %d", s.localAS),
-			"correct local_as, or this neighbor's AS on the router"}
+			"correct local_as, or change the AS that the router expects from this director"}
 	case n.is(open, bgp.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER):
 		return problem{"a router ID is invalid, or the same on both sides", "set a unique router_id"}
 	case n.ErrorCode == bgp.BGP_ERROR_HOLD_TIMER_EXPIRED && n.sent:
@@ -131,7 +131,7 @@ func (s settings) explainNotification(n notification) problem {
 	case n.is(open, bgp.BGP_ERROR_SUB_UNACCEPTABLE_HOLD_TIME):
 		return problem{fmt.Sprintf("the router rejects the hold time of %v", s.holdTime), "raise hold_time"}
 	case n.is(cease, bgp.BGP_ERROR_SUB_MAXIMUM_NUMBER_OF_PREFIXES_REACHED):
-		return problem{"the router's prefix limit is exceeded", "raise this neighbor's limit on the router"}
+		return problem{"the router's prefix limit is exceeded", "on the router, raise the prefix limit for this director"}
 	case n.is(cease, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_SHUTDOWN):
 		return problem{"the router shut the session down" + n.comment(), checkNeighbor}
 	case n.is(cease, bgp.BGP_ERROR_SUB_ADMINISTRATIVE_RESET):

@@ -197,8 +197,8 @@ func (p *peers) overruledCondition() []event.Condition {
 		return nil
 	}
 	c := p.checks[slices.IndexFunc(p.checks, func(c *check) bool { return c.shared.overruled })]
-	text := fmt.Sprintf("other directors reach real server %s, so it stays in service although its check "+
-		"fails on this director: %s%s",
+	text := fmt.Sprintf("other directors reach real server %s, so the server stays in service although its "+
+		"check fails on this director: %s%s",
 		c.server().name(), c.shared.detail, c.shared.voteSuffix(p.members.Self))
 	if p.overruled > 1 {
 		text += "; the same applies to " + event.Plural(p.overruled-1, "other check")

@@ -60,7 +60,7 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
 		Text: fmt.Sprintf("this director receives no adverts from the owner %v, but the owner is alive, so "+
 			"this director stays BACKUP. Evidence: %s. A failover could be delayed", i.m.Master(), how),
-		Todo: "run clusterctl doctor here and on the owner to find a firewall rule that drops the adverts. " +
+		Todo: "run clusterctl doctor here and on the owner to check for a firewall rule that drops the adverts. " +
 			"If there is none, run tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port " +
 			"that works in one direction only, or for IGMP snooping without a querier"}, true
 }
@@ -118,7 +118,7 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 	c = event.Condition{Kind: event.EventVRRPMute, Subject: i.cfg.Name, SinceAt: i.own.failingSince,
 		Todo: LetThrough,
 		Text: "this director's adverts " + leave + " (" + why +
-			"), so the other directors do not know that it is the owner"}
+			"), so the other directors do not know that this director is the owner"}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
 		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+
 			"). This director is not sending adverts now, so it cannot tell whether the problem is fixed"

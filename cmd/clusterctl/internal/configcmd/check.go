@@ -104,8 +104,7 @@ prints these fields:
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
 		"check the file for each of these directors, and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"check the file for the director with this `name` (default: this host). If the file's @NAME "+
-			"lines do not name this host, every NAME is checked by default")
+		"check the file for the director with this `name` (default: this host). If no @NAME line matches this host, the default is every director that the file names")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd

@@ -95,7 +95,7 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		return
 	}
 	if all.ActiveOn != "" {
-		console.Say(w, "active-active VIPs: the connections of all directors, as synced to %s\n",
+		console.Say(w, "active-active VIPs: showing the connections of all directors, as synced to %s\n",
 			console.Clean(all.ActiveOn))
 	}
 	tw := console.Table(w)

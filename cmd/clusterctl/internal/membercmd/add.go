@@ -22,7 +22,7 @@ func memberAddCmd(c *cli.Session) *cobra.Command {
 member list and the quorum do not change until the host joins.
 
 NAME and --address are checked against the member list and filled into the
-command. The token itself admits any one host.`,
+command. The token is not tied to them: any host can use it, once.`,
 		Example: "  clusterctl member add d4 --address 192.0.2.14",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, address := "NAME", "IP"

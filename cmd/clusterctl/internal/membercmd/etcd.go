@@ -116,7 +116,7 @@ another, until a majority has switched. The others follow automatically.`,
 				}
 				console.Say(w, "directors migrated to %s: %s\n", where, strings.Join(res.Done, ", "))
 				if behind := strings.Join(res.Behind, ", "); lost && behind != "" {
-					console.Say(w, "not migrated yet: %s; run the same command there, one director at a "+
+					console.Say(w, "not migrated yet: %s; run the same command on those directors, one at a "+
 						"time, until a majority has migrated\n", behind)
 				} else if behind != "" {
 					console.Say(w, "not migrated yet: %s (will follow automatically once reachable)\n",

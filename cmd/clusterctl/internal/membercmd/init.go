@@ -260,8 +260,9 @@ it names the difference and exits with 7.`,
 				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
 					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 				if len(lacks) > 0 {
-					console.Say(w, "this host's script policy is stricter than another director's. Add "+
-						"these lines to %s, or scripts that need them fail here and pushes are refused:\n",
+					console.Say(w, "this host's script policy is stricter than another director's. Scripts "+
+						"that this policy forbids fail here, and pushes that use them are refused. To allow "+
+						"them, add these lines to %s:\n",
 						statedir.PolicyPath(o.StateDir))
 				}
 				for _, rule := range lacks {

@@ -80,10 +80,10 @@ func memberRemoveCmd(c *cli.Session) *cobra.Command {
 		Short: "remove a director from the cluster",
 		Args:  console.OneArg("NAME"), ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `Remove a director from the cluster. The command first waits up to 8 s for other
-directors to take over its VIPs. The director then releases any that remain or,
-if it is unreachable, does so when it contacts the cluster again. Release
-506b534 cannot learn of its removal, so stop or upgrade clusterd on a director
-that still runs it. To return, a removed director must join again.
+directors to take over its VIPs. The director then releases any remaining VIPs;
+if it is unreachable, it releases them when it reconnects. A director on release
+506b534 never learns that it was removed, so stop or upgrade clusterd on such a
+director. To return, a removed director must join again.
 
 Removing a director that owns VIPs requires confirmation on the terminal, or
 --yes.`,
@@ -160,7 +160,7 @@ func memberAddressCmd(c *cli.Session) *cobra.Command {
 		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `Tell the cluster about a director's new IP address. Before the host changes its
 address, run this command on any director; it takes effect as soon as the host
-has the new address. After the change, run it on the host itself.
+has the new address. If the address has already changed, run it on that host.
 
 Nothing restarts, and VRRP and health checks are not affected. The exception is
 a configuration with the old address in unicast_peer or unicast_src_ip. In that

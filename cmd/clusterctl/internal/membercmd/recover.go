@@ -23,9 +23,9 @@ Without cluster quorum you cannot push or remove members, so use this command
 when the other directors will never return. VIPs, health checks and IPVS are not
 affected.
 
-Run it on one director only, then join the other hosts again.
+Run recover on one director only, then join the other hosts again.
 
-recover cannot detect a running backup behind a blocked port. It therefore shows
+A BACKUP director looks dead if its cluster port is blocked, so recover shows
 what it knows about each lost member and asks for confirmation. If a lost member
 does return, it still belongs to the old cluster. "clusterctl status" reports
 this on both sides and says what to do.`,

@@ -55,15 +55,15 @@ func Drain(c *cli.Session) *cobra.Command {
 		Use: "drain NODE", Short: "move all VIPs off a director for maintenance",
 		Args: m.nodeArg, ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `Put a director into maintenance mode. The next director in priority order takes
-over its VIPs. The drained director serves them until then, so they stay
-reachable, and its other functions keep running.
+over its VIPs. The VIPs stay reachable, because the drained director serves them
+until the takeover. The drained director's other functions keep running.
 
 The drain lasts until undrain and survives restarts. A drained director takes a
 VIP only if no other director is available. In VRRP terms, it sends priority 0
 when it releases a VIP, and then uses priority 1.
 
 For an active-active VIP, the director demotes its BGP route, and withdraws it
-when the traffic has left. The command waits for the withdrawal.`,
+once traffic has moved away. The command waits for the withdrawal.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node = strings.Join(args, "")

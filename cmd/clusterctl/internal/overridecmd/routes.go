@@ -60,5 +60,5 @@ func routeOutcome(st *health.Status, req api.MoveRequest, v directors.SharedVIP)
 		return line + "keeps a demoted route until another director serves the VIP; other drained directors " +
 			"also get traffic again", true
 	}
-	return line + "has demoted its route, and withdraws it when traffic has left or drain_wait is over", false
+	return line + "has demoted its route, and will withdraw it when traffic has moved away or drain_wait expires", false
 }

@@ -17,8 +17,8 @@ import (
 const serverEditHelp = `
 
 The change is a new generation that keeps the file's comments and layout. It is
-never rolled back automatically. The command waits for concurrent changes and
-for a provisional generation, for 2 minutes or the time given by --timeout.`
+never rolled back automatically. If another change is running or a generation is
+still provisional, the command waits for up to 2 minutes (see --timeout).`
 
 func addServerCmd(c *cli.Session) *cobra.Command {
 	var q api.RealServerRequest
@@ -40,9 +40,9 @@ service already has the server, print "unchanged" and exit with status 0.` + ser
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&q.Like, "like", "", "copy this `SERVER` (default: the last one that has a weight and is not a backup)")
+	f.StringVar(&q.Like, "like", "", "copy this `SERVER` (default: the service's last non-backup server with a weight above 0)")
 	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: that of the copied server)")
-	f.StringVar(&q.Check, "check", "", "copy nothing, and use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
+	f.StringVar(&q.Check, "check", "", "instead of copying another server, use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
 	f.BoolVar(&q.KeepTargets, "keep-targets", false, "copy health checks even if they do not refer to the new server")
 	serverEditFlags(cmd, &q, "has no effect, because this command never asks for confirmation")
 	return cmd

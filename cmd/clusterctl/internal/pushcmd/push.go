@@ -90,14 +90,14 @@ Directors that own no VIP apply the generation first, and the owners last. All
 directors roll back automatically if the push causes one of these problems:
 
   - a VIP has no owner, or two owners
-  - a real server or a quorum is lost
+  - a real server goes down, or a service loses its service quorum
   - an instance enters FAULT
   - a worker fails
 
 After a rollback, push prints the reason and exits with 8.
 
 A push never silently overwrites another user's changes. It exits with 7 if
-another push wins at the same moment, or if FILE lacks changes that were pushed
+a concurrent push is committed first, or if FILE lacks changes that were pushed
 since FILE was fetched (clusterctl get) or last pushed. Merge those changes, or
 discard them with --if-rev.`,
 		RunE: func(cmd *cobra.Command, args []string) error {

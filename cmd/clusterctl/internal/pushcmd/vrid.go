@@ -48,7 +48,7 @@ func VRID(c *cli.Session) *cobra.Command {
 including those of foreign VRRP routers, and suggest unused IDs.
 
 An ID counts as free 10 seconds after its router announces that it is stopping,
-or 5 minutes after its last advert otherwise. HEARD is the time since the last
+or after 5 minutes without an advert. HEARD is the time since the last
 advert.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), 10*time.Second)

@@ -146,7 +146,7 @@ func (w *worker) answerConns(q inquiry, elsewhere addrSet) {
 	q.reply(out, err)
 }
 
-var errExamining = errors.New("another check of this host is in progress; try again")
+var errExamining = errors.New("another clusterctl doctor or debug request is in progress on this host; try again")
 
 // answerHost answers the queries of clusterctl doctor and clusterctl debug.
 func (w *worker) answerHost(q inquiry, cfg *config.Config) {

@@ -166,7 +166,7 @@ func Serve(ctx context.Context, l *net.UnixListener, policy *scriptpolicy.Policy
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		case err != nil:
-			log.Warn("the script runner lost a connection", "error", err)
+			log.Warn("the script runner cannot accept a connection", "error", err)
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}

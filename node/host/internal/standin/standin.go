@@ -86,7 +86,7 @@ func Run(ctx context.Context, runDir string, log *slog.Logger) error {
 				log.Error("cannot remove the VIPs that another director now owns", "error", err)
 				continue
 			}
-			log.Warn(fmt.Sprintf("%s now owns VRID %d on %s: removed the VIPs from this host, whose vrrp "+
+			log.Warn(fmt.Sprintf("%s now owns VRID %d on %s: removed the VIPs from this host because the vrrp "+
 				"worker is not running",
 				h.Src, h.VRID, h.Interface),
 				"event", node.EventVRRPStandIn, "removed", describe(ops))
