@@ -123,7 +123,7 @@ func (f *Fencer) lifetime(limit time.Duration) time.Duration {
 // Margin returns the smallest margin of a lease renewal in the last minute, or 0 if there was none.
 func (f *Fencer) Margin() time.Duration {
 	if used := f.lease.used.Max(clock.Instant()); used > 0 {
-		return max(0, maxLifetime-used)
+		return max(time.Nanosecond, maxLifetime-used) // 0 would hide the metric when it matters most
 	}
 	return 0
 }
