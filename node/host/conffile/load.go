@@ -110,6 +110,11 @@ func Load(path string, opt config.Options, kept Kept, log,
 		if err == nil {
 			bad := append(probe.JudgePatterns(cfg), probe.JudgeSSL(cfg.UsedSSL())...)
 			found = append(found, bad...)
+			for _, h := range cfg.Cluster.Webhooks {
+				found = append(found, config.Diagnostic{Severity: config.Warning, Pos: h.Pos, Keyword: "webhook",
+					Message: "a standalone director does not send webhooks",
+					Hint:    "to enable them, create a one-member cluster with clusterctl init --convert"})
+			}
 			if full && bad.HasErrors() { // servers would be down: reason enough to refuse a change, but not to begin with nothing
 				err = fmt.Errorf("%s is refused: %s", path, bad.Errors())
 			}

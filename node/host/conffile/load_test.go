@@ -235,3 +235,12 @@ func TestKeyWithByteOrderMark(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+func TestStandaloneWarnsOfWebhooks(t *testing.T) {
+	path, log := filepath.Join(t.TempDir(), "keepalived.conf"), &hosttest.LogBuffer{}
+	hosttest.Must(t, os.WriteFile(path, []byte("cluster {\n webhook slack https://example.com/hook\n}\n"), 0o600))
+	_, _, err := Load(path, config.Options{ConfigID: "d1"}, Kept{}, log.Logger(), log.Logger())()
+	if err != nil || !strings.Contains(log.String(), "does not send webhooks") {
+		t.Errorf("error %v, log:\n%s", err, log)
+	}
+}
