@@ -87,12 +87,13 @@ func Push(c *cli.Session) *cobra.Command {
 next generation. Use - for standard input. A file with errors changes nothing.
 
 Directors that own no VIP apply the generation first, and the owners last. All
-directors roll back automatically if the push causes one of these problems:
+directors roll back automatically if the push causes a problem such as these:
 
   - a VIP has no owner, or two owners
   - a real server goes down, or a service loses its service quorum
   - an instance enters FAULT
   - a worker fails
+  - a BGP session or route is lost
 
 After a rollback, push prints the reason and exits with 8.
 
