@@ -77,7 +77,7 @@ func AddConditions(r *doctor.Report, list []node.Condition) {
 		f := doctor.Finding{Check: string(c.Kind), Harm: doctor.Warning, Found: c.Text, Note: examined(c.Todo, r),
 			Why: "also shown by clusterctl status"}
 		if c.Kind == node.EventPathProbe && c.Critical {
-			f.Note = "see the report of the VIP's owner, and check that the service listens on the VIP"
+			f.Note = "run clusterctl doctor on the VIP's owner, and check that the service listens on the VIP"
 		}
 		if c.Subject != "" {
 			f.Found = c.Subject + ": " + f.Found

@@ -220,7 +220,7 @@ func (d *decoder) checkTrackedBGP(t *Track) {
 	switch {
 	case slices.Contains(d.shorts(), t.Name):
 		d.Warnf(t.Pos, "bgp-untracked", "track_service", "rename the virtual_server_group",
-			"this line tracks virtual_server_group bgp, not the BGP sessions")
+			"a virtual_server_group is named bgp, so this line tracks that group instead of the BGP sessions")
 	case len(d.cfg.Cluster.bgpNeighbors()) == 0 && !d.rejected("neighbor"):
 		d.Errorf(t.Pos, "unknown-tracker", "track_service",
 			"add a neighbor to the bgp block; with kernel_table, query the routing daemon in a vrrp_script",

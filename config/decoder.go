@@ -275,7 +275,7 @@ func (d *decoder) checkCut(s *syntax.Stmt) {
 		d.Warnf(s.Words[1].Pos, "comment-in-value", s.Keyword(),
 			"if the text after the # or ! belongs to the value, put the whole value in double quotes; "+
 				"otherwise put a space before the comment",
-			"the value of %s is cut off at a # or !, which starts a comment, as in keepalived", s.Keyword())
+			"the value of %s is cut off because # and ! start a comment, as in keepalived", s.Keyword())
 	}
 }
 
@@ -286,7 +286,7 @@ func (d *decoder) secret(s *syntax.Stmt) {
 		d.Warnf(s.Words[len(s.Words)-1].Pos, "comment-in-value", kw,
 			"to include the text after the # or !, quote the whole value, and make that change on all "+
 				"routers at the same time: "+kw+` "..."`,
-			"the value of %s is cut off at a # or !, which starts a comment, as in keepalived", kw)
+			"the value of %s is cut off because # and ! start a comment, as in keepalived", kw)
 	}
 	d.Mark() // reported once per file
 	if d.modes == nil || d.facts.exposed[at.File] {

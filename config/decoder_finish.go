@@ -172,7 +172,8 @@ func (d *decoder) checkPeers() {
 		for _, p := range i.UnicastPeers {
 			if o := own[p.Addr]; o != nil && i.UnicastSrcIP.V != p.Addr {
 				d.Warnf(p.Pos, "own-address", "unicast_peer",
-					"use this director's own addresses; in a shared file, write: @NAME unicast_src_ip ADDRESS",
+					"unicast_src_ip must be this director's address, and unicast_peer must list the other "+
+						"directors; in a shared file, write: @NAME unicast_src_ip ADDRESS",
 					"unicast_peer %s is also this director's unicast_src_ip in vrrp_instance %s (%s)",
 					p.Addr, o.Name, o.UnicastSrcIP.Pos)
 			}

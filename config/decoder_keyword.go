@@ -59,7 +59,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		if hint != "" && !strings.HasSuffix(hint, "?") {
 			hint += ";"
 		}
-		hint = strings.TrimPrefix(hint+" keepalived would treat this block's } as the end of the "+path+
+		hint = strings.TrimPrefix(hint+" keepalived would treat this block's closing brace as the end of the "+
+			"enclosing "+path+
 			" block and ignore what follows", " ")
 	}
 	d.Errorf(s.Pos, "unknown-keyword", kw, hint, "unknown block "+what, lex.Shorten(kw), schema.Where(path))

@@ -445,8 +445,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
 			`avoid backslashes: use single quotes, as in "/bin/sh -c 'one two'", or call a script file`,
-			"this command may get different arguments than under keepalived before 2.3.2, which interprets "+
-				"backslashes twice (quorate does so once)")
+			"quorate interprets backslashes once, but keepalived before 2.3.2 interprets them twice, so this "+
+				"command may get different arguments")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {

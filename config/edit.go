@@ -154,7 +154,8 @@ func (e *serverEditor) add(v *VirtualServer, move shift) error {
 	for _, r := range v.RealServers {
 		if r.matches(e.Server) {
 			if e.Weight != nil && *e.Weight != r.Weight.V {
-				e.note("%s keeps weight %d in %s; to override it: clusterctl rs weight", r.endpoint(), r.Weight.V,
+				e.note("%s already exists and keeps weight %d in %s; to override the weight, run clusterctl rs "+
+					"weight", r.endpoint(), r.Weight.V,
 					v.Name())
 			}
 			return nil
@@ -216,7 +217,7 @@ func (e *serverEditor) template(v *VirtualServer, move shift) (*RealServer, spli
 		wanted = "matches " + strings.TrimSuffix(e.Like.String(), ":0")
 	}
 	return nil, splice.Block{}, cmp.Or(refusal, refuseEdit(move.of(v.Pos), hint,
-		"%s has no real server to copy: none in the address family of %s %s", v.Name(), e.Server.Addr(), wanted))
+		"%s has no real server to copy: no server with the same IP version as %s %s", v.Name(), e.Server.Addr(), wanted))
 }
 
 // newBlock writes a real_server block for ServerEdit.Check.

@@ -42,7 +42,7 @@ func (e *serverEditor) verify(was, is reading) error {
 			got = slices.Delete(got, k, k+1)
 		}
 		if !sameService(*old, *v, planned) || !slices.EqualFunc(want, got, sameSettings) {
-			return refuseEdit(e.first, hintEditFile, "the edit would have a side effect on %s on %s, through a "+
+			return refuseEdit(e.first, hintEditFile, "the edit would also change %s on director %s, through a "+
 				"shared include or variable", old.Name(), is.node)
 		}
 	}
@@ -81,7 +81,8 @@ func (e *serverEditor) verifyAdded(p servicePlan, r *RealServer) error {
 	for i, k := range r.Checks {
 		if why := staleTarget(t.Checks[i], k, t.endpoint(), p.added); why != "" && !e.KeepTargets {
 			return refuseEdit(p.of(t.Checks[i].Pos), "use --like or --check, or copy the check anyway with "+
-				"--keep-targets", "a copy of the %s of %s might not check %s: %s", k.Kind, t.endpoint(), p.added, why)
+				"--keep-targets", "if copied, the %s of %s might not check the new server %s: "+
+				"%s", k.Kind, t.endpoint(), p.added, why)
 		}
 	}
 	for _, c := range [][2]*Command{{t.NotifyUp, r.NotifyUp}, {t.NotifyDown, r.NotifyDown}} {

@@ -93,7 +93,7 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 			func(u Peer) bool { return u.Addr == src.V }) {
 			continue
 		}
-		hint := "add " + src.V.String() + ", unless NAT translates that address"
+		hint := "add " + src.V.String() + " to unicast_peer, unless NAT translates that address"
 		if src.V == p.from.UnicastSrcIP.V {
 			hint = `both directors have the same unicast_src_ip; write "@NAME unicast_src_ip ADDRESS" for each`
 		}
@@ -122,7 +122,7 @@ func (x *crossCheck) groups() {
 			if va, vb := members(old.g), members(g); !slices.Equal(va, vb) {
 				x.Warnf(g.Pos, "nodes-differ", "group", "write the setting once for all directors, without "+
 					"an @ prefix",
-					"vrrp_sync_group %s: the members are %v on %s and %v on %s (%s); after a takeover, "+
+					"vrrp_sync_group %s: the group contains %v on %s but %v on %s (%s); after a takeover, "+
 						"these instances may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
 			}
 		}

@@ -279,7 +279,8 @@ func Subnets(cfg *Config, on map[string][]netip.Prefix) Diagnostics {
 				s.Infof(a.Pos, "address-off-subnet", "virtual_ipaddress",
 					fmt.Sprintf("use an address in %s, or name the correct interface with \"dev\". To add a new subnet, "+
 						"write %s/LENGTH", strings.Join(have, " or "), vip),
-					"vrrp_instance %s: %s is not in any subnet of %s (%s): clients can reach it only if a router routes it to this director", i.Name, vip, dev, strings.Join(have, ", "))
+					"vrrp_instance %s: %s is not in any subnet of %s (%s): clients can reach this VIP only if "+
+						"a router has a route to it via this director", i.Name, vip, dev, strings.Join(have, ", "))
 			}
 		}
 	}

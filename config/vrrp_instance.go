@@ -124,8 +124,8 @@ func closeAuth(d *decoder, s *syntax.Stmt) {
 	}
 	if n := len(i.AuthPass.V); n > 8 {
 		// RFC 2338 5.3.10: the field has eight octets.
-		d.Warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten the password to its first 8 bytes, which "+
-			"does not change the adverts",
+		d.Warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten the password to its first 8 bytes; the "+
+			"adverts stay the same",
 			"auth_pass has %d bytes, only the first 8 are sent and compared", n)
 		i.AuthPass.V = i.AuthPass.V[:8]
 	}
@@ -247,7 +247,7 @@ func (d *decoder) finishInstance(i *Instance) {
 		def(&i.Version, 3)
 		if a := i.VIPs[0]; !a.Prefix.Addr().IsLinkLocalUnicast() { // RFC 9568 5.2.9
 			d.Warnf(a.Pos, "first-address", "virtual_ipaddress",
-				"add a link-local address, such as fe80::51, as the first one",
+				"add a link-local address, such as fe80::51, at the top of virtual_ipaddress",
 				"the first IPv6 VIP, %s, is not link-local. VRRP still works, but hosts that learn this "+
 					"gateway from router advertisements need a link-local address", a.Prefix.Addr())
 		}
@@ -342,7 +342,8 @@ func (d *decoder) finishInstance(i *Instance) {
 func (d *decoder) enforceStrict(i *Instance) {
 	drop := func(at Pos, kw, why string) {
 		d.Warnf(at, "strict", kw,
-			"delete this line, which is ignored; if you need the setting, delete vrrp_strict on all routers instead",
+			"delete this line; it is ignored. If you need the setting, keep the line and delete vrrp_strict on "+
+				"all routers",
 			"%s is not allowed in strict mode: %s", kw, why)
 	}
 	if i.AuthType.Set {

@@ -375,7 +375,8 @@ func (d *decoder) ah(i *Instance) {
 		d.Warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers",
 			"AH authenticates the packet's IP addresses, so it fails through NAT; many clouds also drop it")
 	default:
-		d.Warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers, or none",
+		d.Warnf(at, "ah-trap", "auth_type", "on all routers, either use auth_type PASS or delete the "+
+			"authentication block",
 			"AH was removed from VRRP (RFC 3768). AH only protects against misconfiguration, and most VRRP "+
 				"implementations do not support it")
 	}

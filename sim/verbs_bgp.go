@@ -129,7 +129,8 @@ func (b backend) ExpectVia(c scenario.Via) (string, error) {
 	case took <= 0:
 		return "ok: " + is + ", as before the last fault\n", nil
 	case c.Unchanged:
-		return "", scenario.Failed("%s only since %s, expected no change since the last fault", is, sched.Stamp(since))
+		return "", scenario.Failed("%s after a route change at %s, expected no change since the last "+
+			"fault", is, sched.Stamp(since))
 	case c.Within > 0 && took > c.Within:
 		return "", scenario.Failed("%s, %s after the last fault, expected within=%v", is, sched.Seconds(took), c.Within)
 	}

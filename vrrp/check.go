@@ -151,7 +151,8 @@ func (d *dialect) checkPeer(p Packet) error {
 	}
 	peer := &d.cfg.Peers[n]
 	if p.TTL < peer.MinTTL || peer.MaxTTL != 0 && p.TTL > peer.MaxTTL {
-		return reject(RejectPeer, "TTL %d of %v is not in %d..%d", p.TTL, p.Src, peer.MinTTL, peer.MaxTTL)
+		return reject(RejectPeer, "TTL %d from unicast peer %v is outside the min_ttl..max_ttl range "+
+			"%d..%d", p.TTL, p.Src, peer.MinTTL, peer.MaxTTL)
 	}
 	return nil
 }

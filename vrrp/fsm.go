@@ -174,7 +174,7 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
 		i.claim(ReasonPreempt, fmt.Sprintf(
-			"priority %d > %d from %v; this host had yielded to an outdated advert",
+			"priority %d > %d from %v; this host takes over again because the advert that made it step down was outdated",
 			i.prio, i.rx.Priority, src))
 	default:
 		i.failTrial()

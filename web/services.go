@@ -26,7 +26,7 @@ func (s *Server) traffic(w http.ResponseWriter, r *http.Request, who Visitor) {
 	answer, err := who.Client.Traffic(ctx, r.URL.Query()["service"]...)
 	if e := api.AsError(err); e != nil {
 		if e.Code == api.CodeNotFound {
-			e = api.Errorf(e.Code, "this director runs an older version, which records no traffic")
+			e = api.Errorf(e.Code, "this director runs an older version, which keeps no traffic history")
 		}
 		w.WriteHeader(e.Code.HTTPStatus())
 		answer = e

@@ -68,7 +68,7 @@ var categories = []category{
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
 		"not needed, because old logins are not valid in the new cluster"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
-		"the old keys are still on the lost hosts, so the new cluster creates new keys"},
+		"the new cluster creates its own, because anyone with access to the old hosts could read the old keys"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},
 	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors start connection " +
 		"sync from scratch"},
@@ -202,7 +202,7 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 		err = errors.Join(err, o.Check(), identity.CheckName(o.Node))
 	}
 	if err != nil { // a running cluster ignores such a list, too
-		all.Note = "the stored list is invalid"
+		all.Note = "the backup's list of drains and failovers is damaged"
 		p.LeftOut = append(p.LeftOut, all)
 		return nil
 	}

@@ -157,7 +157,7 @@ unknown|key "/config/other"|1|this version of quorate does not use this key
 
 	for _, invalid := range []string{"{", `[{"node":"d1"},{"node":"d2","priority":7}]`} {
 		p = (&Backup{KVs: []cluster.KV{{Key: cluster.KeyVIPOrders, Value: []byte(invalid)}}}).Plan(now)
-		if len(p.Ops) > 0 || p.LeftOut[0].Note != "the stored list is invalid" {
+		if len(p.Ops) > 0 || p.LeftOut[0].Note != "the backup's list of drains and failovers is damaged" {
 			t.Errorf("%s: %+v", invalid, p)
 		}
 	}

@@ -63,7 +63,7 @@ func AlreadyJoined(ctx context.Context, o JoinOptions) (*identity.Identity, erro
 		if o.Secret != "" {
 			what = "the join secret or --member"
 		}
-		return id, inUse(id, fmt.Sprintf("%s differs from the first join, and the cluster it points to does "+
+		return id, inUse(id, fmt.Sprintf("%s has changed since this host joined, and the cluster it now points to does "+
 			"not confirm this host as a member: %v",
 			what, err))
 	}

@@ -254,8 +254,8 @@ func (p *push) returned(e rollout.End) error {
 // abandoned is the error of a push that cannot end its trial.
 func (p *push) abandoned(err error) error {
 	e := *api.AsError(err)
-	e.Message = fmt.Sprintf("generation %d is provisional, but the cluster can neither confirm it nor roll it "+
-		"back: %s", p.gen.Number,
+	e.Message = fmt.Sprintf("generation %d was pushed, but the cluster currently cannot make it permanent or "+
+		"roll it back: %s", p.gen.Number,
 		e.Message)
 	e.Hint = "the cluster rolls back automatically when its quorum returns; after that, push again"
 	return &e

@@ -37,8 +37,8 @@ func (r *refusals) open(dir string, log *slog.Logger) {
 		err = json.Unmarshal(b, &r.list)
 	}
 	if err != nil && !os.IsNotExist(err) {
-		log.Warn("cannot read the list of refused pushes, so an outdated file may be accepted and "+
-			"overwrite other users' changes",
+		log.Warn("cannot read the list of refused pushes; if a file that was refused as outdated is pushed "+
+			"again, it may overwrite other users' changes",
 			"error", err, "next", "run clusterctl diff FILE before a push")
 	}
 }

@@ -235,7 +235,8 @@ func (p *push) order(all []rollout.Progress) error {
 			return o.Member == from && o.State == rollout.Silent
 		}) {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from %s, which currently receives no cluster updates: there would be two owners",
+				"%s would take %s from %s, which cannot receive this push and would keep the VIP, so there "+
+					"would be two owners",
 				d.Member, addr,
 				from).WithHint("nothing was changed; push again when clusterctl status shows that the " +
 				"current owner is in sync with the cluster")

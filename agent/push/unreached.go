@@ -85,7 +85,8 @@ func (p *push) notReached(names []string) error {
 	return api.Errorf(api.CodeRollout,
 		"generation %d is committed, but has not reached %s, which is still running and sending adverts",
 		p.gen.Number, strings.Join(names, "; ")).
-		WithHint("new VIPs have no owner until that director receives the generation. Allow TCP connections to "+
+		WithHint("any VIPs that this push adds have no owner until that director receives the generation. "+
+			"Allow TCP connections to "+
 			"its cluster port (see clusterctl status); the director then catches up automatically%s", p.orRollBack())
 }
 

@@ -181,7 +181,8 @@ func (w write) removal(name string, op cluster.Op) error {
 func ReadUser(kv cluster.KV) (u api.User, err error) {
 	err = json.Unmarshal(kv.Value, &u)
 	if err == nil && identity.KeyUsers+u.Name != kv.Key {
-		err = errors.New("the user record is stored under another user's name")
+		err = errors.New("the user record is invalid: the user name in the record does not match the name in " +
+			"its store key")
 	}
 	return u, err
 }

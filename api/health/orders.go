@@ -81,7 +81,7 @@ func (s *Status) mergeLocal(n *NodeLine, r Report, reports []Report) {
 	}
 	effect, name := "takes a VIP only if no other director does", n.Name
 	if o.Barred {
-		effect = "holds no VIP while " + o.By + " is running"
+		effect = "cannot own a VIP as long as " + o.By + " is running"
 	}
 	for _, other := range reports {
 		if n.Name == s.From && other.JoinAs != "" {

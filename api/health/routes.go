@@ -201,7 +201,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 		note(Degraded, node.EventRouteWithheld, s.From+" cannot determine which directors announce it",
 			s.ownRemedy(reports))
 	case unknown:
-		note(Critical, node.EventRouteWithdrawn, "NO ROUTE from the reachable members: "+l.Reasons(), todo)
+		note(Critical, node.EventRouteWithdrawn, "NO ROUTE announced by any reachable member: "+l.Reasons(), todo)
 	default:
 		note(Critical, node.EventRouteWithdrawn, "NO ROUTE: "+l.Reasons(), todo)
 	}

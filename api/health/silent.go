@@ -68,8 +68,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"address yet", r.Next),
 			fmt.Sprintf("on %s: add the new address; to list the addresses, run ip -br addr", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; the network segment of %s is partitioned: the host's adverts no longer "+
-				"arrive on that segment, but still arrive for other instances", strings.Join(cut, ", ")),
+		return text + fmt.Sprintf("; the network segment of %s is partitioned: adverts from that host have "+
+				"stopped on this segment, although its other instances' adverts still arrive", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
 		return text + fmt.Sprintf("; it still sends adverts but receives no traffic, so other directors have "+

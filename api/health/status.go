@@ -454,7 +454,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	should := cluster.Active{Pointer: cluster.Pointer{Number: s.Generation},
 		Trial: s.trial}.Runs(n.Name).Number
 	if n.State == "ready" && n.Generation < should && !n.Witness {
-		bad(fmt.Sprintf("clusterd runs generation %d, but generation %d is active", n.Generation, should),
+		bad(fmt.Sprintf("clusterd still runs generation %d, but generation %d is active in the "+
+			"cluster", n.Generation, should),
 			"this usually clears within seconds; otherwise, on "+n.Name+": journalctl -u clusterd")
 	}
 	s.Nodes = append(s.Nodes, n)

@@ -167,7 +167,7 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 			continue
 		}
 		if warnings++; warnings > shown {
-			out = append(out, "warning: more instances have failing trackers")
+			out = append(out, "warning: other instances, not listed here, also have failing trackers")
 			break
 		}
 		line := fmt.Sprintf("warning: %s has a failing tracker on %s: %s", m.Instance, m.To, m.Lowered)
@@ -259,7 +259,8 @@ func Step(e api.PushEvent) string {
 	case e.Step == "found":
 		return with("New problem")
 	case e.Step == "return":
-		return with(fmt.Sprintf("Generation %d rolls back the push", e.Generation))
+		return with(fmt.Sprintf("Rolling back the push (generation %d restores the previous "+
+			"configuration)", e.Generation))
 	case e.Step == "done" && e.Result == "checked":
 		return with("All directors can run the configuration. Nothing was changed.")
 	case e.Step == "done" && e.Result == "unchanged":

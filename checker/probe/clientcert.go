@@ -112,7 +112,7 @@ func readRegular(path string) ([]byte, error) {
 	}
 	defer func() { _ = f.Close() }()
 	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() || st.Size() > maxPEMFile {
-		return nil, fmt.Errorf("%s is not a regular file of at most %d MiB", path, maxPEMFile>>20)
+		return nil, fmt.Errorf("%s must be a regular file no larger than %d MiB", path, maxPEMFile>>20)
 	}
 	return io.ReadAll(io.LimitReader(f, maxPEMFile))
 }

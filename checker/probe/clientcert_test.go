@@ -63,7 +63,8 @@ func TestSSLBlock(t *testing.T) {
 		{"rsa.crt", "rsa.crt", "", "k:3: error: rsa.crt contains no PEM private key"},
 		{"rsa.key", "rsa.key", "", "k:2: error: rsa.key contains no PEM certificate"},
 		{"rsa.crt", "absent", "", "k:3: warning: cannot read the SSL key: open absent: no such file or directory"},
-		{"fifo", "rsa.key", "", "k:2: warning: cannot read the SSL certificate: fifo is not a regular file of at most 4 MiB"},
+		{"fifo", "rsa.key", "", "k:2: warning: cannot read the SSL certificate: fifo must be a regular file no " +
+			"larger than 4 MiB"},
 	} {
 		text := fmt.Sprintf("SSL {\ncertificate %s/%s\nkey %[1]s/%[3]s\n", s.dir, c.cert, c.key)
 		if c.password != "" {

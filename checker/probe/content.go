@@ -112,10 +112,10 @@ func search(u *config.URL, b *body) string {
 	case found != u.NoMatch:
 		return ""
 	case found && strings.HasSuffix(u.Regex.V, "$"):
-		return fmt.Sprintf("the page matches regex %q; fix the server or remove regex_no_match. "+
+		return fmt.Sprintf("the page matches the forbidden regex %q; fix the server or remove regex_no_match. "+
 			"Unlike keepalived, quorate also finds a match at the end of the page", u.Regex.V)
 	case found:
-		return fmt.Sprintf("the page matches regex %q", u.Regex.V)
+		return fmt.Sprintf("the page matches the forbidden regex %q", u.Regex.V)
 	case b.size > maxText:
 		return fmt.Sprintf("the first %d MiB of the page does not match regex %q; use the path of a "+
 			"smaller page",

@@ -139,7 +139,7 @@ func TestPages(t *testing.T) {
 		{"a regex", "path /\nregex \"[0-9]+ (?=users)\"", p, true, "GET /: status 200"},
 		{"a regex that finds nothing", "path /\nregex \"WELL\"", p, false, `GET /: the page does not match regex "WELL"`},
 		{"its options", "path /\nregex \"WELL\"\nregex_options caseless", p, true, "GET /: status 200"},
-		{"an unwanted regex", "path /\nregex \"well\"\nregex_no_match", p, false, `GET /: the page matches regex "well"`},
+		{"an unwanted regex", "path /\nregex \"well\"\nregex_no_match", p, false, `GET /: the page matches the forbidden regex "well"`},
 		// The anchor rules out a match in the headers and the body together, where offsets include the headers.
 		{"a regex just in time", "path /\nregex \"(?<=^.............)well\"\nregex_min_offset 13", p, true, "GET /: status 200"},
 		{"a regex too early", "path /\nregex \"(?<=^.............)well\"\nregex_min_offset 14", p, false,

@@ -15,9 +15,10 @@ const (
 
 	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
-	keepThenRejoin = "if members were restored, %[1]s must rejoin them: save its configuration with " +
+	keepThenRejoin = "if the other members were restored from older copies, %[1]s must rejoin the cluster: " +
+		"save its configuration with " +
 		"clusterctl get if you need it, run clusterctl member remove %[1]s, move its state directory away " +
-		"and join again. Otherwise run journalctl -u clusterd on the sender"
+		"and join again. If no member was restored, run journalctl -u clusterd on the sender"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to

@@ -103,7 +103,7 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
 		"with `NODE=PROGRAM`, run keepalived or frr instead of clusterd on that director. With --conf, "+
-			"a plain NODE names a director. Can be repeated")
+			"NODE alone names a director to simulate. Can be repeated")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"simulate failures of the VIP owners in the keepalived.conf `FILE`. If each director has its own "+
 			"file, repeat the flag as NAME=FILE. To run only some failure cases, give their names as the "+

@@ -78,9 +78,9 @@ func (c *cli) simSwarmCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "swarm",
 		Short: "search for failures with random scenarios",
-		Long: `Run the scenarios that earlier searches found, then random ones. Each random
+		Long: `Run the scenarios that failed in earlier searches, then random ones. Each random
 scenario has a random cluster with random faults, pushes and forged adverts. It
-ends with a liveness phase, in which some directors may stay broken and the
+ends with a recovery phase, in which some directors may stay broken and the
 others must agree on one owner.
 
 The search uses several processes, and runs every twentieth seed twice to check

@@ -70,7 +70,7 @@ func Of(from, to *config.Config) []Change {
 	}, d.instance)
 	match(from.ServerGroups, to.ServerGroups, func(g *config.ServerGroup) string {
 		return "virtual_server_group " + g.Name
-	}, one[config.ServerGroup](d, "group", "", "", "services are added and removed"))
+	}, one[config.ServerGroup](d, "group", "", "", "IPVS services are added or removed to match the group"))
 	match(from.VirtualServers, to.VirtualServers, (*config.VirtualServer).Name, d.service)
 	d.fields("static", "static addresses, routes and rules", reflect.ValueOf(static(from)),
 		reflect.ValueOf(static(to)), nil)

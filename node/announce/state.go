@@ -33,7 +33,7 @@ func (s State) Reason() string {
 	case NoSession:
 		return "has no established BGP session"
 	case Degraded:
-		return "has too few real servers for a service that another director can serve"
+		return "has too few healthy real servers for a service, while another director has enough"
 	case NoServers:
 		return "has no service on the VIP with enough healthy real servers"
 	case Leaving:

@@ -52,7 +52,8 @@ type Move struct {
 
 // LocalWarning describes LosesLocal.
 func (m Move) LocalWarning() string {
-	return fmt.Sprintf("warning: the local changes on %[1]s will no longer apply to clients, and locally added "+
+	return fmt.Sprintf("warning: the local changes on %[1]s will no longer apply to client traffic after the "+
+		"move, and locally added "+
 		"VIPs will have no owner. To keep the changes, first run on %[1]s: clusterctl local adopt", m.From)
 }
 

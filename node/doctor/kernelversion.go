@@ -44,7 +44,7 @@ func (p *patient) checkKernelVersion() {
 		}
 	}
 	if len(p.Config.TrackProcesses) > 0 && have.before(pidfdKernel) {
-		p.add(Remark, "", "kernel %s cannot notify clusterd when a process exits; that requires %s", p.Kernel,
+		p.add(Remark, "", "kernel %s cannot notify clusterd when a process exits; this feature requires %s", p.Kernel,
 			pidfdKernel).Why = "vrrp_track_process notices the exit up to 0.5 s later"
 	}
 }

@@ -305,8 +305,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		case len(f.after) == len(others):
 			return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK}"
 		}
-		return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, and %s still answers for it until its "+
-			"daemon is stopped; VRRP cannot detect this",
+		return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but %s also answers for it until the "+
+			"hung daemon is stopped; VRRP cannot detect this",
 			strings.Join(others, " and "), strings.Join(f.before, " and "))
 	case deaf:
 		switch {

@@ -99,7 +99,7 @@ func routingVerbs() []verb {
 
 func viaClaim() verb {
 	return claim("checks which directors the router sends a VIP's traffic to, or how many; "+
-		"with 'unchanged', the next hops must have matched ever since the last fault",
+		"with 'unchanged', the next hops must not have changed since the last fault",
 		func(v *Via) []arg {
 			v.Count = -1
 			return []arg{v.owners("via", "(d1,d2)"), ofVIP(&v.VIP), since(&v.Within, "400ms"),

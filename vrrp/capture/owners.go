@@ -194,8 +194,9 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("the new owner (priority %d) was already about to preempt %v (priority %d): "+
-			"it took over %s after the old owner stepped down, without waiting for the skew time of %s",
+		e.text = fmt.Sprintf("the new owner (priority %d) preempted %v (priority %d). The old owner had "+
+			"stepped down %s earlier, but the preemption was already due, so the new owner did not wait for "+
+			"the skew time of %s",
 			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew

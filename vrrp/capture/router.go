@@ -338,7 +338,7 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		switch {
 		case f.version != 3 || p.advertIs6() || p.part:
 		case f.form == vrrp.ChecksumMessage:
-			note += "; checksum over the " + sumOf(f.form) + ", which keepalived 2.2.7 and FRR 8.4 reject"
+			note += "; checksum over the " + sumOf(f.form) + ", a form that keepalived 2.2.7 and FRR 8.4 reject"
 		case f.form == vrrp.ChecksumOldUnicast:
 			note += "; checksum over the " + sumOf(f.form)
 		}
@@ -362,8 +362,8 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		if p.advert.Checksum == vrrp.ChecksumOldUnicast {
 			note = join(note, "checksum over the "+sumOf(p.advert.Checksum))
 		} else if f.form == vrrp.ChecksumOldUnicast {
-			note = join(note, fmt.Sprintf("standard checksum, but earlier adverts used the old form, so %v "+
-				"needs old_unicast_checksum", f.src))
+			note = join(note, fmt.Sprintf("this advert has the standard checksum, but earlier adverts from %v "+
+				"had the old form (old_unicast_checksum)", f.src))
 		}
 	case r.mayChange(p, d.now):
 		note = "changed: " + r.ref.differs(p).text

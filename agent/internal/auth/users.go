@@ -63,8 +63,8 @@ func (a *Authenticator) HandleUserAdd(r *http.Request, req api.UserRequest) (any
 func (a *Authenticator) HandleUserRekey(r *http.Request, req api.RekeyRequest) (any, error) {
 	u, ok := a.userOf(httpreq.Key(r))
 	if !ok {
-		return nil, api.Errorf(api.CodeUsage, "\"clusterctl user rekey\" replaces the caller's own key, so "+
-			"it needs that user's context file (--context)").
+		return nil, api.Errorf(api.CodeUsage, "\"clusterctl user rekey\" replaces your own user key, so you "+
+			"must run it with your context file (--context)").
 			WithHint("clusterctl --context NAME user rekey")
 	}
 	was := u

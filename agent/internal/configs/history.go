@@ -28,7 +28,8 @@ type history struct {
 
 // Notes of generations.
 const (
-	noteNewest  = "this is the newest local generation; the cluster has no quorum, so a newer one may exist"
+	noteNewest = "this is the newest generation known to this director; it has no cluster quorum, so it " +
+		"cannot check for a newer one"
 	noteHere    = "only this director has this generation; it is unknown to the other directors"
 	noteUnknown = "the push may have taken effect; this cannot be verified without cluster quorum"
 )

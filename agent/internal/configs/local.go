@@ -78,10 +78,10 @@ func (s *Service) fillFromLocal(q *api.PushRequest) error {
 	}
 	active, _ := s.Self.Gens.Active()
 	if active.Hash != local.Base.Hash && !api.SameContent(active, g) {
-		return api.Errorf(api.CodeConflict, "nothing was changed: the local configuration replaced generation %d, "+
+		return api.Errorf(api.CodeConflict, "nothing was changed: the local configuration is based on generation %d, "+
 			"but %s has since pushed generation %d", local.Base.Number, active.Author, active.Number).
-			WithHint("clusterctl local show lists what adopting would change. Merge what you want to keep with "+
-				"clusterctl edit --local, then run clusterctl local adopt --if-rev %d", active.Number)
+			WithHint("clusterctl local show lists the differences. Use clusterctl edit --local to copy in the "+
+				"pushed changes that you want to keep, then run clusterctl local adopt --if-rev %d", active.Number)
 	}
 	q.IfRev = &active.Number
 	return nil

@@ -156,7 +156,7 @@ func (s *Service) checkMajority(ctx context.Context) error {
 		return nil
 	}
 	return api.Errorf(api.CodeNoQuorum,
-		"only %d of %d directors answer, which is not enough for cluster quorum without etcd",
+		"only %d of %d directors answer, but the built-in store needs a majority of them",
 		here, len(all)).WithHint("nothing was changed; clusterctl status shows which directors are missing")
 }
 

@@ -174,8 +174,8 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			known = append(known, w.Text)
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
 				fmt.Sprintf("if this is the file of %[1]s, pass it as %[1]s=%[2]s. To rename %[1]s, copy "+
-					"the file to %[1]s.conf and pass NEWNAME=%[1]s.conf; the file name selects the "+
-					"@%[1]s lines", w.Text, mains[n]),
+					"the file to %[1]s.conf and pass NEWNAME=%[1]s.conf; the file name tells import to apply "+
+					"the @%[1]s lines", w.Text, mains[n]),
 				"no director is called %s (used at %s); lines that apply only to that name are omitted",
 				w.Text, w.Pos)
 		}

@@ -323,7 +323,7 @@ func (r *reader) environment(name string, at diag.Pos) string {
 				"the environment variable %s is not set and expands to nothing", lex.Shorten(arg))
 		}
 		r.sink.Infof(at, "newer-keyword", "${"+name+"}", "",
-			"keepalived 2.2.7 does not support ${_ENV} and leaves it as text; 2.4 does")
+			"keepalived 2.2.7 does not support ${_ENV} and leaves it as text; keepalived 2.4 supports it")
 		return v
 	}
 	return ""

@@ -102,8 +102,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 			files = decoded
 		} else if old, _, oldErr := parse(remembered{files}); oldErr == nil {
 			// keepalived starts with this file, because it takes a lone CR for white space.
-			log.Error("the configuration file has errors if its carriage returns (CR) are read as line ends, "+
-				"so clusterd read them as spaces, as keepalived does", "error", found.Errors(),
+			log.Error("the configuration file contains carriage returns (CR). Treating them as line breaks "+
+				"causes errors, so clusterd treated them as spaces, as keepalived does", "error", found.Errors(),
 				"remedy", "convert the file with clusterctl fmt -w FILE, fix the errors and reload")
 			cfg, err = old, nil
 		}

@@ -160,7 +160,7 @@ func (t Postbox) Send(ctx context.Context, m Mail) (answer string, err error) {
 			"STARTTLS: %s)", err, negotiation.Error())
 	}
 	t.state.fellBack(t.server, negotiation)
-	return answer + " (in plain text: EHLO or STARTTLS failed)", nil
+	return answer + " (sent in plain text because EHLO or STARTTLS failed)", nil
 }
 
 // qualified replaces a short host name in the default HELO name and sender with the canonical name.

@@ -40,7 +40,7 @@ func Run(ctx context.Context, checker *supervisor.Conn, life *supervisor.Lifelin
 			if errors.Is(err, context.Canceled) {
 				return nil
 			}
-			return fmt.Errorf("receive from the checker worker: %w", err)
+			return fmt.Errorf("cannot read messages from the checker worker: %w", err)
 		case plan := <-plans:
 			if len(plan.Neighbors) == 0 {
 				return nil

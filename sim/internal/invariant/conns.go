@@ -108,7 +108,7 @@ func (j *Checker) Balanced(h *Host, e ipvs.Entry, f kernel.Flow, t wire.TCP) {
 			}
 		}
 		if f.Injected && !c.pool.hashesLike(h.pool(e)) {
-			j.conns.coverage["connection kept by sync after a pool change"]++
+			j.conns.coverage["synced connection that survives a change of real servers"]++
 		}
 	}
 }
@@ -122,12 +122,14 @@ func (j *Checker) moved(h *Host, c *conn, p pool, f kernel.Flow) {
 	switch {
 	case !h.inPool(c):
 	case c.known[h]:
-		j.violate(sticky, "%s had the connection from %v with real server %v, but %s", h.Name(), c.client, c.server, what)
+		j.violate(sticky, "%s knew that the connection from %v belongs to real server %v, but "+
+			"%s", h.Name(), c.client, c.server, what)
 	case p.hashesLike(c.pool):
-		j.violate(sticky, "the connection from %v has real server %v, but %s has the same pool and %s",
+		j.violate(sticky, "the connection from %v belongs to real server %v, but %s, which hashes over the "+
+			"same real servers, %s",
 			c.client, c.server, h.Name(), what)
 	default:
-		j.conns.coverage["connection lost to a pool change before it was synced"]++
+		j.conns.coverage["unsynced connection broken by a change of real servers"]++
 	}
 }
 
@@ -246,7 +248,7 @@ func (j *Checker) checkAdmission(h *Host, vip netip.Addr) {
 		// The log is in memory, so it lasts only as long as one of the workers that had it.
 		kept := slices.ContainsFunc(j.conns.group, func(o *Host) bool { return o.routed.decidingSince < c.syncedAt })
 		if _, has := h.Flow(c.client, c.virtual); !has && kept && h.inPool(c) {
-			j.violate(served, "%s attracts traffic for %v before it has the connection from %v", h.Name(), vip, c.client)
+			j.violate(served, "%s announces %v before it has synced the connection from %v", h.Name(), vip, c.client)
 			return
 		}
 	}
@@ -262,7 +264,8 @@ func (j *Checker) checkSynced(c *conn) {
 		}
 		for _, h := range group {
 			if f, _ := h.Flow(c.client, c.virtual); f.Active && h.inPool(c) && c.closedBy.inPool(c) {
-				j.violate(synced, "%s still has the connection from %v, which %s saw close", h.Name(), c.client,
+				j.violate(synced, "%s still lists the connection from %v as established, although it was "+
+					"closed on %s earlier", h.Name(), c.client,
 					c.closedBy.Name())
 			}
 		}

@@ -39,7 +39,8 @@ func (j *Checker) Overwriting(h *Host, old kernel.Flow, established bool) {
 	table, _ := h.ConnSync()
 	owner := table.VIP(old.Virtual.Addr()).Owner
 	if lost := !old.Replicated && owner != "" && owner != h.Name(); !lost && !j.hadTwo(old.Virtual.Addr()) {
-		j.violate(synced, "%s saw the connection from client %v close, but connection sync restored it",
+		j.violate(synced, "%s had marked the connection from client %v as closed, but connection sync set it "+
+			"back to established",
 			h.Name(), old.Client)
 	}
 }
@@ -135,8 +136,8 @@ func (j *Checker) lacks(owner, h *Host, vip netip.Addr) string {
 	}
 	for _, c := range h.Flows() {
 		if o, ok := owner.Flow(c.Client, c.Virtual); c.Active && ok && !o.Active && due(o) {
-			return fmt.Sprintf("%s still has the connection of client %v to %v, "+
-				"although the VIP owner saw that connection close",
+			return fmt.Sprintf("%s still lists the connection from %v to %v as established, although it is "+
+				"closed on the VIP's owner",
 				h.Name(), c.Client, c.Virtual)
 		}
 	}

@@ -226,7 +226,7 @@ func (j *Checker) checkNextHop(h *Host, vip netip.Addr) {
 		}
 		if _, ok, sure, _ := j.usable(o, vip); ok && sure && !j.misled(o, vip) &&
 			j.world.Now()-j.world.Disturbed() > reaction && j.outlasts(condition{ruleBlind, vip, h, o}, limit) {
-			j.violate(served, "the router has sent traffic for %v to %s for %v, although %s can serve it and %s cannot",
+			j.violate(served, "the router has kept routing %v to %s for %v, although %s can serve that VIP and %s cannot",
 				vip, h.Name(), limit, o.Name(), h.Name())
 		}
 	}

@@ -104,7 +104,7 @@ prints these fields:
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
 		"check the file for each of these directors, and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"check the file for the director with this `name` (default: this host). If no @NAME line matches this host, the default is every director that the file names")
+		"check the file for the director with this `name` (default: this host). If no @NAME line matches this host, the default is to check all directors named in the file")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd

@@ -42,8 +42,8 @@ Without OLD, compare NEW with the active generation. With --gen, compare
 generation N with generation M, or with the active generation.
 
 With --exit-code, exit with 1 if the configurations differ, with 0 if they do
-not, and with 2 or more on errors. Without --node, --exit-code checks the lines
-of every director, and shows the changes for the first affected director.
+not, and with 2 or more on errors. Unless you give --node, --exit-code compares
+every director's settings, and shows the changes for the first one affected.
 Comments and layout do not count.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx := cmd.Context()

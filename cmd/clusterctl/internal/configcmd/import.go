@@ -37,8 +37,8 @@ host's /etc. If the copy is under DIR/etc/keepalived, DIR is treated as that
 director's root directory.
 
 Without NAME=, the director is named after the file: d1.conf is for d1. Existing
-@ lines are evaluated for NAME. If none mentions NAME, a director name in FILE's
-path is used instead: d3=d2.conf gives d3 the @d2 lines of d2.conf.
+@ lines are evaluated for NAME. If no @ line mentions NAME, import uses the
+director name in FILE's path: d3=d2.conf gives d3 the @d2 lines of d2.conf.
 
 A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
 Those lines become comments that give the reason, so the result passes check and

@@ -45,8 +45,8 @@ With -o json the output is {node, text, statements, tree, diagnostics}.
 settings without defaults. --from-json converts the statements back into an
 equivalent keepalived.conf, and --schema prints their JSON schema.
 
-Without --node, "statements" covers all directors: @NAME becomes "only" and
-@^NAME becomes "except". "text" and "tree" always describe one director.`,
+Without --node, "statements" covers all directors, with an \"only\" field for
+@NAME and an \"except\" field for @^NAME. \"text\" and \"tree\" cover one director.`,
 		Example: "  clusterctl render --node d2 keepalived.conf\n" +
 			"  clusterctl render --show-secrets -o json keepalived.conf > tree.json\n" +
 			"  clusterctl render --from-json tree.json | clusterctl check -",
@@ -95,7 +95,8 @@ func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
 		slices.Sort(names)
-		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} are kept only for these directors: %s\n",
+		console.Say(c.Err, "clusterctl: in the JSON output, lines with ${_INSTANCE} are expanded and kept only "+
+			"for these directors: %s\n",
 			console.Clean(strings.Join(slices.Compact(names), ", ")))
 	}
 	return render(c, file, config.Options{ConfigID: as}, po, active, all)

@@ -33,7 +33,7 @@ director's kernel has it.
 
   UNSENT       connections that the owner has not yet sent to the others
   IN SYNC ON   directors whose tables matched a few seconds ago
-  CONNECTIONS  per director: connections that have been reported to it
+  CONNECTIONS  in a director's row: synced connections known to that director
 
 The row "all others" covers firewall marks and addresses that belong to no
 vrrp_instance. A connection that ended without its director noticing is counted

@@ -113,8 +113,8 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 	}
 	old, _ := config.Parse(g.Main, files, config.Options{ConfigID: oldName})
 	if changes := diff.Of(old, cfg); len(changes) > 0 {
-		return api.Errorf(api.CodeUsage, "nothing was changed: the file's settings for this director's new "+
-			"name %s differ from those for its old name %s (%s)",
+		return api.Errorf(api.CodeUsage, "nothing was changed: the file gives this director different settings "+
+			"under its new name %s than under its old name %s (%s)",
 			f.opts.Name, oldName, changes[0]).WithHint("edit the @ lines so that both names get the same " +
 			"settings, then reload clusterd")
 	}

@@ -73,8 +73,8 @@ func Init(c *cli.Session) *cobra.Command {
 		Args: console.NoArgs,
 		Long: `Create a cluster with this host as its first director, and print a join token.
 
-Repeating the command prints "unchanged" and exits with 0. With other arguments,
-it names the difference and exits with 7.`,
+Repeating the command prints "unchanged" and exits with 0. If the arguments
+differ from the first run, the command reports the difference and exits with 7.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.opts.Address == "" {
 				return addressRequired("init", "10.0.0.1")
@@ -226,13 +226,13 @@ func Join(c *cli.Session) *cobra.Command {
 input. Both "clusterctl init" and "clusterctl token create" print a token.
 
 You can also pass the token as an argument. Every user on this host can then see
-it while the command runs, and could use it first to join as a director.
+it while the command runs, and could use it to join the cluster before you do.
 
 With --secret-file and --member, use a join secret instead of a token. The
 command then waits for a member to answer, until --timeout (default: 30s).
 
-Repeating the command prints "unchanged" and exits with 0. With other arguments,
-it names the difference and exits with 7.`,
+Repeating the command prints "unchanged" and exits with 0. If the arguments
+differ from the first run, the command reports the difference and exits with 7.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.Address == "" {
 				return addressRequired("join", "10.0.0.2")

@@ -88,7 +88,7 @@ func showPlan(ctx context.Context, c *cli.Session, cl *api.Client, req api.PushR
 		p.Unknown = "the path of an \"include\" line depends on the director or on a variable; to simulate " +
 			"each director's file, run clusterctl sim run --conf d1=FILE --conf d2=FILE"
 	} else if onlyActiveActive(pushed) {
-		p.Unknown = "the failure cases cover only VRRP, and this file has only active_active VIPs"
+		p.Unknown = "the failure simulations cover only VRRP, and this file has only active_active VIPs"
 	} else {
 		var out []byte
 		if out, worse, err = simulate(ctx, was, is, nodes, ownerArgs(st), c.Output); err != nil {

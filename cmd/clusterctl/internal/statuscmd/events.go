@@ -162,8 +162,8 @@ func Audit(c *cli.Session) *cobra.Command {
 		Long: `List the change requests that the directors received, including those they
 rejected. Each director keeps the last 1000.
 
-WHO is the authenticated caller, identified by the key of the connection or by
-the user at the control socket.`,
+WHO is the authenticated caller, identified by the client's TLS key or by
+the local user who connected to the control socket.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()

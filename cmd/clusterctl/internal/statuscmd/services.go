@@ -25,8 +25,8 @@ func Services(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "services [PATTERN]",
 		Short: "list virtual servers and real servers with their state",
-		Long: `List the IPVS services, like ipvsadm. Each service is shown as it is on the
-director that owns its VIP, followed by that director's name. Real servers that
+		Long: `List the IPVS services, like ipvsadm. Each service's state comes from the
+director that owns its VIP, and that director's name is shown. Real servers that
 are out of service are listed too, with the time and the reason. For an
 active-active VIP, the counters cover all directors.
 
@@ -100,7 +100,7 @@ func listServices(ctx context.Context, c *cli.Session, q api.ServicesRequest, v 
 		return c.Print(all, nil)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
-		console.Say(c.Err, "! %s; showing another director's view of its services\n",
+		console.Say(c.Err, "! %s; its services are shown as another director sees them\n",
 			console.Clean(api.NoAnswer(name, all.Silent[name])))
 	}
 	if n == 0 {
@@ -160,7 +160,7 @@ func (v serviceView) service(w io.Writer, s api.Service) {
 			}
 		}
 		if f.Missing {
-			state = strings.TrimPrefix(state+"; not in the kernel's table", "; ")
+			state = strings.TrimPrefix(state+"; not in the kernel's IPVS table", "; ")
 		}
 		console.Say(w, "%s\n", strings.TrimRight(fmt.Sprintf("%-33s%s  %s", name, v.numbers(f.Rates, f.Traffic),
 			console.Clean(state)), " "))

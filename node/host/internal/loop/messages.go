@@ -26,9 +26,9 @@ func (l *Loop) listen(ctx context.Context) {
 			// The supervisor keeps the other end open while it lives, and its death ends this
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
-				"error", err, "remedy", "restart the workers with clusterd --upgrade (no new version is "+
-					"needed). This connection is never lost in normal operation, so check whether the host is "+
-					"compromised")
+				"error", err, "remedy", "restart the workers with clusterd --upgrade (this works without a new "+
+					"binary). Also check whether the host is compromised, because this connection never breaks "+
+					"in normal operation")
 			return
 		default:
 			l.Receive(m)

@@ -122,7 +122,8 @@ func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrL
 		return source, nil, err
 	}
 	if len(routes) == 0 || routes[0].Type == unix.RTN_LOCAL || routes[0].Src == nil {
-		return source, nil, errors.New("the VIP is local, or there is no source address for it")
+		return source, nil, errors.New("this host either holds the VIP itself or has no source address from " +
+			"which to reach the VIP")
 	}
 	source, _ = netip.AddrFromSlice(routes[0].Src)
 	family, proto := unix.AF_INET, uint16(unix.ETH_P_IP)
