@@ -161,6 +161,9 @@ func (f *fabric) read(lan, i int, p *port) {
 func (f *fabric) send(lan, from int, frame []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if !f.lans[lan].Port(from).Up {
+		return // it was still in the device's queue when the link went down
+	}
 	now := f.now()
 	f.seen(now, lan, from, true, frame)
 	f.put(now, lan, f.lans[lan].Send(now, from, frame), frame)
