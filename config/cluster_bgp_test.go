@@ -81,8 +81,6 @@ func bgpCases() []bgpCase {
 		{with("@d1 next_hop 192.0.2.1"), "@d1", "error: next_hop 192.0.2.1 is also an active"},
 		{with("@d1 next_hop 10.0.0.254"), "@d1", "error: next_hop 10.0.0.254 is also a neighbor"},
 		{with("@d1 next_hop 10.0.0.1 10.0.0.2"), "@d1", "error: next_hop 10.0.0.2 has the same address family"},
-		{with("announce 192.0.2.9/32"), "announce", "or write active_active 192.0.2.9"},
-		{with("@d1 active_active W"), "@d1", "write announce INSTANCE"},
 		{with("announce W"), "announce", `error: announce: there is no vrrp_instance "W"`},
 		{with("neighbor 10.0.0.253 {;}"), "neighbor 10.0.0.253", "error: neighbor 10.0.0.253 has no remote_as"},
 		{with("neighbor 10.0.0.253 {;remote_as 23456;}"), "remote_as 2", "error: remote_as 23456 is reserved"},
@@ -153,7 +151,7 @@ func TestBGPFindings(t *testing.T) {
 			continue
 		}
 		for _, d := range ds {
-			if !strings.Contains(d.String()+d.Hint, c.want) || d.Hint == "" ||
+			if !strings.Contains(d.String(), c.want) || d.Hint == "" ||
 				!strings.HasPrefix(strings.Split(src["k"], "\n")[d.Line-1], c.line) {
 				t.Errorf("want %q at %q, got\n%s", c.want, c.line, ds.Text(src))
 			}
@@ -242,6 +240,15 @@ func TestBGPPasswordIsHidden(t *testing.T) {
 		}
 		if !maps.Equal(Unmask(MaskSecrets(src), src), src) {
 			t.Errorf("%s is not restored", rest)
+		}
+	}
+}
+
+func TestBGPHintsNameTheOtherMode(t *testing.T) {
+	for line, want := range map[string]string{"announce 192.0.2.9/32": "write active_active 192.0.2.9",
+		"active_active W": "write announce INSTANCE"} {
+		if _, ds := Render("k", bgpFiles(bgpBlock(line)), []string{"d1"}); !strings.Contains(ds.Text(nil), want) {
+			t.Errorf("%s:\n%s", line, ds.Text(nil))
 		}
 	}
 }

@@ -274,7 +274,7 @@ func checkConflicts(ctx context.Context, st cluster.Store, cfg *config.Config, k
 				return api.Errorf(api.CodeConflict, "the real server overrides were not adopted: the cluster has since "+
 					"received another override for %s (%s)", other.Server, other.String()).
 					WithHint("to keep the cluster's override, run clusterctl local discard rs. To use yours " +
-						"instead, repeat your clusterctl rs command with --local, then run clusterctl local adopt again")
+						"instead, repeat your rs command with --local, then run clusterctl local adopt again")
 			}
 		}
 	}

@@ -45,8 +45,8 @@ With -o json the output is {node, text, statements, tree, diagnostics}.
 settings without defaults. --from-json converts the statements back into an
 equivalent keepalived.conf, and --schema prints their JSON schema.
 
-Without --node, "statements" covers all directors, with an \"only\" field for
-@NAME and an \"except\" field for @^NAME. \"text\" and \"tree\" cover one director.`,
+Without --node, "statements" covers all directors, with an "only" field for
+@NAME and an "except" field for @^NAME. "text" and "tree" cover one director.`,
 		Example: "  clusterctl render --node d2 keepalived.conf\n" +
 			"  clusterctl render --show-secrets -o json keepalived.conf > tree.json\n" +
 			"  clusterctl render --from-json tree.json | clusterctl check -",
