@@ -115,7 +115,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"lowest remaining time of this director's VIP lease in the last minute ('takeover quorum' only); if " +
+		"lowest time left on this director's VIP lease, measured over the past 60 s ('takeover quorum' only); if " +
 			"the lease runs out, the director stops answering for its VIPs"},
 	{"quorate_repairs_total", counter, "kind",
 		"number of times that clusterd undid a change made by another program"},

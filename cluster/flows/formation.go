@@ -30,7 +30,8 @@ type Life struct {
 // Check returns why nobody writes that.
 func (f Formation) Check() error {
 	if f.Group == 0 || len(f.Lives) == 0 || len(f.Lives) > maxLives {
-		return fmt.Errorf("invalid connection sync member list (id %x, %d directors)", f.Group, len(f.Lives))
+		return fmt.Errorf("the member list for connection sync is invalid: it has group ID %x and lists %d "+
+			"directors", f.Group, len(f.Lives))
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lives)) {
 		if l := f.Lives[name]; name == "" || l.ID == 0 || l.ID > 1<<63 {

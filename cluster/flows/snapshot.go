@@ -145,8 +145,7 @@ func restored(b []byte, seed uint64) (*Table, error) {
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
 		if t.storeOf(e) != s {
-			return fmt.Errorf("the connection from %v to %v is in the wrong section of the saved connection "+
-				"table; the table is corrupt",
+			return fmt.Errorf("the saved connection table is corrupt (at the entry for client %v and service %v)",
 				e.Client(), e.Virtual())
 		}
 		if s.len() >= t.maxOf(s) {

@@ -311,7 +311,7 @@ func (m *model) screen() []string {
 		case m.typed != nil:
 			bottom = append(bottom, "reason: "+a.Why+"_   "+m.ink(dim, "enter: yes   esc: no   "+a.Line()))
 		default:
-			bottom = append(bottom, m.ink(dim, "y: yes   any other key: no   "+a.Line()))
+			bottom = append(bottom, m.ink(dim, "y: run "+a.Line()+"   other keys: cancel"))
 		}
 	}
 	body := make([]string, 0, len(m.rows))
