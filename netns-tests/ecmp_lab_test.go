@@ -73,7 +73,7 @@ func (c ecmpCase) boot(t *testing.T) {
 	t.Parallel()
 	testenv.NeedUML(t)
 	testenv.Need(t, map[string]string{"frr": "bgpd", "bird": "bird"}[c.router])
-	occupy(t, busyGuest, time.Minute)
+	occupy(t, foreignGuest, time.Minute) // not from the pool, so on any CPU
 	const limit = 10 * time.Minute
 	var out bytes.Buffer
 	code, err := uml.Run(t.Context(), uml.Job{

@@ -29,7 +29,7 @@ const (
 	// starve all others. So it runs after most labs. Package uml pins the first guests of a process to
 	// different CPUs.
 	busyGuest
-	// foreignGuest is a busy guest that another process boots. It may be pinned to any CPU, so it
+	// foreignGuest is a busy guest that is not from the pool. It may be pinned to any CPU, so it
 	// runs without other guests and after most labs.
 	foreignGuest
 	// idleGuests are guests that mostly wait, such as one for each director. They use all CPUs, so
