@@ -61,7 +61,8 @@ type connSync struct {
 	off       string // its Off
 	bound     bool   // a Programmed for all services has followed it
 
-	wait time.Duration // flows_wait
+	wait         time.Duration // flows_wait
+	activeActive bool          // the configuration has such a VIP
 }
 
 func (c *connSync) enabled() bool { return c.announced && c.off == "" }
@@ -72,6 +73,7 @@ func (c *connSync) possible() bool { return c.configOff == "" && c.off == "" }
 func (c *connSync) configure(cfg *config.Config) {
 	c.configOff, _ = ConnSyncDisabled(cfg, 2)
 	c.newConfig, c.wait = true, cfg.Cluster.SyncWait()
+	c.activeActive = len(cfg.Cluster.ActiveVIPs()) > 0
 }
 
 // update emits ShareFlows if anything has changed. members is nil on a standalone director, and until

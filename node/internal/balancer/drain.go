@@ -68,6 +68,9 @@ func (o *overrides) awaitSync(t ipvs.Table, sync *connSync) {
 		incomplete := n.hasServer && sync.enabled() || !n.hasService && sync.possible()
 		if n.conns == 0 && d.question == 0 && incomplete {
 			d.question, d.recountAt = uint64(now)+1, now+sync.wait
+			if !n.hasService || sync.activeActive { // traffic may arrive much later, once sync has finished
+				d.recountAt = d.since + drainTimeout
+			}
 		}
 		if now < d.recountAt {
 			question = max(question, d.question)
