@@ -1,8 +1,10 @@
 package demo
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"time"
 
@@ -28,7 +30,13 @@ const maxEcho = 1 << 20
 
 // serveWeb starts a web server that responds with the host's name, followed by the request body.
 func serveWeb(h *netns.Host, network string) (*http.Server, error) {
-	ln, err := h.Listen(network, ":80")
+	// TCP keepalives would make the clients of idle connections send a packet every 15 s.
+	listen := net.ListenConfig{KeepAlive: -1}
+	var ln net.Listener
+	err := h.Do(func() (err error) {
+		ln, err = listen.Listen(context.Background(), network, ":80")
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("web server on %s: %w", h.Name(), err)
 	}
