@@ -4,7 +4,7 @@
 // [Services] routes events to parts that each own their state. Data flows one way:
 //
 //	checks (checks.go)        schedules probes and reaches verdicts, alone or with peers (shared.go, peers.go)
-//	overrides (overrides.go)  applies an operator's drain, maint and weight
+//	overrides (overrides.go)  applies an operator's drain, maint and weight; drain.go ends drains
 //	  -> pools (pools.go)     decides which real servers get clients, and reports that (notify.go)
 //	  -> Services.plan        builds the desired entries of the services that changed
 //	  -> package reconcile    brings the kernel's table in line
