@@ -46,9 +46,9 @@ const (
 )
 
 var operations = map[string]operation{
-	"GET /api/v1/node": {summary: "one director's own view; needs no quorum",
+	"GET /api/v1/node": {summary: "status of one director; works without cluster quorum",
 		out: api.NodeStatus{}},
-	"GET /api/v1/status": {summary: "the whole cluster, as clusterctl status shows it",
+	"GET /api/v1/status": {summary: "cluster status, as shown by clusterctl status",
 		out: health.Status{}},
 	"GET /api/v1/me": {summary: "the caller's identity and role", out: api.Me{}},
 	"POST /api/v1/links": {summary: "creates a dashboard login link", in: api.LinkRequest{},
@@ -57,9 +57,9 @@ var operations = map[string]operation{
 		query: "match after down node without", out: api.Services{}, unserved: true},
 	"GET /api/v1/node/services": {summary: "virtual and real servers of one director", query: "match after down",
 		out: node.ServicePage{}, unserved: true},
-	"GET /api/v1/conns": {summary: "connections through all directors",
+	"GET /api/v1/conns": {summary: "IPVS connections on all directors",
 		query: "any client virtual server state most node", out: api.Conns{}, unserved: true},
-	"GET /api/v1/node/conns": {summary: "connections through one director",
+	"GET /api/v1/node/conns": {summary: "IPVS connections on one director",
 		query: "any client virtual server state most node active_on", out: supervisor.Conns{}, unserved: true},
 	"GET /api/v1/flows":      {summary: "connection sync state of all directors", out: api.Sync{}},
 	"GET /api/v1/node/flows": {summary: "connection sync state of one director", out: api.Flows{}},
@@ -69,9 +69,9 @@ var operations = map[string]operation{
 		query: "node since", out: []evidence.Piece{}, unserved: true},
 	"GET /api/v1/node/debug": {summary: "debug data of the director that handles the request",
 		query: "since", out: []evidence.Piece{}, unserved: true},
-	"GET /api/v1/doctor": {summary: "what is wrong with the hosts of all directors, or of one",
+	"GET /api/v1/doctor": {summary: "doctor findings for all directors, or for the one named by the node parameter",
 		query: "node", out: api.Examinations{}},
-	"GET /api/v1/node/doctor": {summary: "what is wrong with one director's host",
+	"GET /api/v1/node/doctor": {summary: "doctor findings for the director that handles the request",
 		out: doctor.Report{}, unserved: true},
 	"GET /metrics": {summary: "Prometheus metrics of one director",
 		query: "compat servers", kind: "text/plain"},
@@ -79,24 +79,24 @@ var operations = map[string]operation{
 		kind: "text/plain"},
 	"GET /api/v1/generations": {summary: "pushed generations, newest first",
 		out: []api.GenerationInfo{}},
-	"GET /api/v1/history": {summary: "history retention", out: cluster.Keep{}},
-	"POST /api/v1/history": {summary: "changes the history retention", in: cluster.Keep{}, out: cluster.Keep{},
+	"GET /api/v1/history": {summary: "retention settings for the configuration history", out: cluster.Keep{}},
+	"POST /api/v1/history": {summary: "changes the retention settings for the configuration history", in: cluster.Keep{}, out: cluster.Keep{},
 		try: `{"generations":30,"days":7}`},
-	"GET /api/v1/generations/{n}": {summary: "one generation with its files; active names the one that runs",
+	"GET /api/v1/generations/{n}": {summary: "one generation and its files; n is a generation number or the word active",
 		out: api.Generation{}},
-	"GET /api/v1/entries": {summary: "one director's journal; with after, waits for the next entries", query: "since after", out: []node.Entry{}},
-	"GET /api/v1/events": {summary: "the journals of all directors; with watch=true every event as it comes",
+	"GET /api/v1/entries": {summary: "event journal of one director; with the after parameter, waits for new entries", query: "since after", out: []node.Entry{}},
+	"GET /api/v1/events": {summary: "event journals of all directors; watch=true streams new events",
 		query: "since watch", out: api.Events{}, stream: api.News{}, kind: sse},
 	"GET /api/v1/audit": {summary: "audit log of all directors",
 		query: "since", out: api.Events{}},
 	"GET /api/v1/node/audit": {summary: "audit log of one director",
 		query: "since", out: []node.Entry{}},
-	"GET /api/v1/openapi.json": {summary: "this description", out: map[string]any{}},
+	"GET /api/v1/openapi.json": {summary: "this OpenAPI document", out: map[string]any{}},
 	"POST /api/v1/join": {summary: "joins a host to the cluster with a join token", in: enroll.Request{},
 		out: enroll.Admission{}},
 	"POST /api/v1/key": {summary: "replaces the caller's key", in: api.RekeyRequest{},
 		out: api.User{}},
-	"POST /api/v1/push": {summary: "pushes a configuration and streams each step; the last one is done or failed", in: api.PushRequest{}, stream: api.PushEvent{}, kind: lines},
+	"POST /api/v1/push": {summary: "pushes a configuration and streams its progress; the last event reports success or failure", in: api.PushRequest{}, stream: api.PushEvent{}, kind: lines},
 	"POST /api/v1/confirm": {summary: "confirms a provisional push", in: api.ConfirmRequest{},
 		out: api.ConfirmRequest{}},
 	"POST /api/v1/notify/test": {summary: "sends a test message to all recipients",
@@ -111,7 +111,7 @@ var operations = map[string]operation{
 		out: api.TrafficHistory{}},
 	"GET /api/v1/node/traffic": {summary: "traffic samples, for directors only", query: "after", out: traffic.Batch{}},
 	"GET /api/v1/local":        {summary: "the changes that apply to this director only", out: api.Local{}},
-	"POST /api/v1/local/config": {summary: "runs a configuration on this director only; needs no quorum",
+	"POST /api/v1/local/config": {summary: "applies a configuration on this director only; works without cluster quorum",
 		in: api.LocalPushRequest{}, out: api.LocalPushResult{}},
 	"POST /api/v1/local/adopt": {summary: "makes this director's local overrides cluster-wide", query: "only",
 		out: api.Local{}},
@@ -131,11 +131,11 @@ var operations = map[string]operation{
 	"POST /api/v1/members/{name}/address": {summary: "changes a director's address",
 		in: api.AddressRequest{}, out: api.AddressResult{}},
 	"POST /api/v1/members/{name}/key": {summary: "replaces a director's key", out: api.RekeyResult{}},
-	"GET /api/v1/snapshot": {summary: "everything that the store holds, for a backup",
+	"GET /api/v1/snapshot": {summary: "snapshot of the store, for backups",
 		kind: lines},
 	"POST /api/v1/recover": {summary: "makes a director the only member after the others were lost; control socket only", in: api.RecoverRequest{}, out: api.RecoverResult{}},
 	"POST /api/v1/store":   {summary: "migrates the cluster to another store: etcd or the built-in raft store", in: MigrateRequest{}, out: MigrateResult{}},
-	"GET /api/v1/node/witness": {summary: "peer confirmation: whether a director hears the owners of VIPs; for directors only",
+	"GET /api/v1/node/witness": {summary: "peer confirmation: whether this director receives adverts from the VIP owners; for directors only",
 		query: "of", out: []node.PeerReply{}, unserved: true},
 	"GET /api/v1/store": {summary: "which store the cluster uses, for directors only",
 		query: "content", out: StoreAnswer{}, unserved: true},
@@ -201,7 +201,7 @@ func TestOpenAPI(t *testing.T) {
 func describe(t *testing.T) []byte {
 	doc := &openapi3.T{OpenAPI: "3.0.3", Paths: openapi3.NewPaths(),
 		Info: &openapi3.Info{Title: "quorate", Version: "v1",
-			Description: "The API that clusterctl uses to talk to clusterd: on a director over /run/quorate/ctl.sock, from elsewhere over TLS on the cluster's port with the key of a context. Fields are only ever added. A failed request returns a status other than 200 and an Error."},
+			Description: "The API that clusterctl uses to talk to clusterd. On a director, connect to /run/quorate/ctl.sock. From another host, connect to the cluster port over TLS and authenticate with the key of a clusterctl context. New releases add fields but never remove them. A failed request returns a status other than 200 and an Error object."},
 		Components: &openapi3.Components{Schemas: openapi3.Schemas{}}}
 	gen := openapi3gen.NewGenerator(openapi3gen.SchemaCustomizer(asText),
 		openapi3gen.CreateComponentSchemas(openapi3gen.ExportComponentSchemasOptions{ExportComponentSchemas: true,
@@ -217,7 +217,7 @@ func describe(t *testing.T) []byte {
 		}
 		return openapi3.Content{kind: &openapi3.MediaType{Schema: ref}}
 	}
-	failed := openapi3.NewResponse().WithDescription("what failed, and what to do about it").
+	failed := openapi3.NewResponse().WithDescription("the error and a suggested fix").
 		WithContent(content("application/json", api.Error{}))
 	for _, q := range (&Server{}).routes() {
 		method, path, ok := strings.Cut(q.Pattern, " ")
@@ -254,7 +254,7 @@ func describe(t *testing.T) []byte {
 		if o.kind != "" {
 			answer[o.kind] = content(o.kind, o.stream)[o.kind]
 		}
-		op.AddResponse(http.StatusOK, openapi3.NewResponse().WithDescription("done").WithContent(answer))
+		op.AddResponse(http.StatusOK, openapi3.NewResponse().WithDescription("success").WithContent(answer))
 		op.Responses.Set("default", &openapi3.ResponseRef{Value: failed})
 		op.Responses.Delete("")
 		doc.AddOperation(path, method, op)
