@@ -98,14 +98,14 @@ The keyword tables have these other columns:
 func keywordsDocument() string {
 	var b strings.Builder
 	b.WriteString(keywordsIntro)
-	b.WriteString("\n# Unsupported features\n\nThe status column of a keyword names one of these features in parentheses. " +
+	b.WriteString("\n# Unsupported features\n\nIf a keyword is unsupported, its status names one of these features in parentheses. " +
 		"All other features are supported.\n\n| feature | status | note |\n|---|---|---|\n")
 	for _, f := range schema.Features {
 		if !f.Done {
 			fmt.Fprintf(&b, "| %s | %s | %s |\n", f.Name, featureStatus(f), cell(f.Why))
 		}
 	}
-	b.WriteString("\n# Keywords by block\n\nA heading in parentheses lists the options within one line.\n")
+	b.WriteString("\n# Keywords by block\n\nA heading in parentheses, such as `(route line)`, refers to the options of a single line.\n")
 	for _, p := range theSchema().Blocks {
 		fmt.Fprintf(&b, "\n## `%s`\n\n| keyword | value | default | inherited from | tier | in 2.2.7 | status |\n"+
 			"|---|---|---|---|---|---|---|\n", heading(p.Path))
