@@ -112,7 +112,7 @@
       const query = new URLSearchParams(boxes.map(box => ["service", box.dataset.service]));
       const response = await fetch("traffic?" + query, {signal: AbortSignal.timeout(REFRESH_MS)})
         .catch(() => { throw new Error("the director does not respond") });
-      if (response.redirected) throw new Error("your login has ended");
+      if (response.redirected) throw new Error("your session has expired");
       const answer = await response.json();
       if (!response.ok) throw new Error(answer.error);
       for (const box of boxes) draw(box, answer);
