@@ -33,7 +33,8 @@ mkdir -p "$DESTDIR"; cd "$DESTDIR"; umask 077; `+script, dest, tar)
 		}
 	}
 
-	for prefix, want := range map[string]string{"~/q": "not an absolute path", "/a b": "cannot hold", "/a%n": "cannot hold"} {
+	for prefix, want := range map[string]string{"~/q": "not an absolute path", "/a b": "cannot be used in a systemd unit",
+		"/a%n": "cannot be used in a systemd unit"} {
 		expect(`if PREFIX='`+prefix+`' "$installer" "$tar"; then exit 1; fi`, want)
 	}
 	expect(`if "$installer" --remove; then exit 1; fi`, "nothing is installed")

@@ -1,3 +1,3 @@
 #!/bin/sh
-# Good while PostgreSQL on this host answers a query. A server that only accepts connections does not.
+# Succeeds if the local PostgreSQL answers a query. Accepting connections is not enough.
 exec runuser -u postgres -- psql -qAt -c 'SELECT 1' >/dev/null

@@ -3,7 +3,7 @@ if getent passwd prometheus >/dev/null; then user=prometheus; fi
 give() { chown -R "$user:" "$dir"; }
 if [ ! -f "$conf" ]; then
 	give
-	echo "there is no $conf: add $dir/scrape_config.yml to your configuration" >&2
+	echo "$conf does not exist: add $dir/scrape_config.yml to your configuration" >&2
 	exit 1
 fi
 
@@ -14,13 +14,13 @@ refuse() {
 	exit 1
 }
 
-# add SECTION FILE: puts a file's lines first in a list of prometheus.yml, as far in as its other elements.
+# add SECTION FILE: inserts FILE at the start of a list in prometheus.yml, with the list's indentation.
 add() {
 	in=$(sed -n "/^$1:/,/^[a-z]/s/^\( *\)- .*/\1./p" "$conf" | head -n 1)
 	in=${in:-  .} # a list may have no indentation at all
 	if ! grep -q "^$1:" "$conf"; then printf '\n%s:\n' "$1" >>"$conf"; fi
 	if ! grep -q "^$1: *\(#.*\)\{0,1\}$" "$conf"; then
-		refuse "$1 in $conf is no list of lines: add $2 by hand"
+		refuse "$1 in $conf is not a block-style YAML list: add $2 by hand"
 	fi
 	sed "s/^/${in%.}/" "$2" >"$dir/part"
 	sed -i "/^$1:/r $dir/part" "$conf"
@@ -41,7 +41,7 @@ if ! command -v curl >/dev/null; then
 	echo "install curl: without it Prometheus does not discover directors that join or leave" >&2
 fi
 if systemctl --quiet is-active prometheus 2>/dev/null; then
-	# Not in $dir: who can change a unit is root.
+	# Keep the units out of $dir: anyone who can edit a unit can become root.
 	units=${SYSTEMD_UNITS:-/etc/systemd/system}
 	rm -f "$units/$name-directors.service" "$units/$name-directors.timer"
 	cat >"$units/$name-directors.service" <<-END
@@ -67,7 +67,7 @@ if systemctl --quiet is-active prometheus 2>/dev/null; then
 	systemctl daemon-reload
 	systemctl --quiet enable --now "$name-directors.timer"
 	systemctl reload prometheus
-	echo "Prometheus scrapes the directors: see Status > Targets, job $name"
+	echo "Prometheus now scrapes the directors: see Status > Targets, job $name"
 else
 	echo "$conf has the job $name: reload Prometheus (kill -HUP), and add a cron job that runs every minute as $user: sh $dir/refresh"
 fi

@@ -1,13 +1,13 @@
-# Alerts for quorate. Each says what it is (summary), what is seen (description), and with which command to begin
-# (runbook). The labels cluster and instance (a director's name) come from the scrape configuration that
-# "clusterctl prometheus" makes.
+# Alerts for quorate. Each has a summary, a description, and a runbook annotation with the first command to run.
+# The labels cluster and instance (the director's name) come from the scrape configuration that
+# "clusterctl prometheus" generates.
 groups:
   - name: quorate
     rules:
-      # Addresses
+      # VIPs
       - alert: QuorateTwoOwners
-        # What the directors tell each other shows it at once. Those that do not reach each other are compared here,
-        # for longer than a takeover between two scrapes looks like it.
+        # The first term fires as soon as the directors detect a split brain. The second covers directors that cannot
+        # reach each other. It waits 45 s, because a takeover between two scrapes briefly looks like two owners.
         expr: |
           max by (cluster, vrrp_instance) (quorate_vrrp_owners) > 1
           or min_over_time(sum by (cluster, vrrp_instance) (quorate_vrrp_state{state="master"})[45s:5s]) > 1
@@ -17,11 +17,11 @@ groups:
           description: >-
             {{ range $n, $o := printf "quorate_vrrp_state{state='master',vrrp_instance='%s'} == 1" $labels.vrrp_instance | query }}{{ if $n }} and {{ end }}{{ $o.Labels.instance }}{{ end }}
             both answer for its VIPs (split brain). Clients may reach either director.
-          # Of two owners the other does not hear the one with the higher priority, or it would yield: that one goes.
+          # Drain the higher-priority owner: its adverts are being lost, or the other owner would have yielded.
           runbook: >-
             {{ with printf "topk(1, quorate_vrrp_priority{vrrp_instance='%s'} and ignoring(state) quorate_vrrp_state{state='master'} == 1)" $labels.vrrp_instance | query }}clusterctl
-            drain {{ (first .).Labels.instance }} -m "two owners" --yes makes one of them release the VIPs; if it
-            is unreachable: systemctl stop clusterd there. {{ end }}clusterctl status shows why the adverts are lost, and suggests a fix.
+            drain {{ (first .).Labels.instance }} -m "two owners" --yes makes one of them release the VIPs. If that director
+            is unreachable, run systemctl stop clusterd on it. {{ end }}clusterctl status shows why the adverts are lost, and suggests a fix.
       - alert: QuorateTwoOwnersSeen
         expr: max by (cluster, vrrp_instance) (increase(quorate_vrrp_two_owners_seconds_total[10m])) > 1
         labels: {severity: warning}
@@ -143,8 +143,8 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the {{ $labels.worker }} worker of {{ $labels.instance }} is not responding"
-          description: "For vrrp, another director takes over the VIPs. For checker, the kernel keeps the last IPVS table."
-          runbook: "clusterctl status shows why the worker exited; on {{ $labels.instance }}: journalctl -u clusterd."
+          description: "If the vrrp worker is down, another director takes over the VIPs. If the checker worker is down, the IPVS table is no longer updated."
+          runbook: "clusterctl status shows why the worker exited. For details, run journalctl -u clusterd on {{ $labels.instance }}."
       - alert: QuorateLoopStall
         expr: quorate_worker_lateness_seconds{worker="vrrp"} > 0.2
         labels: {severity: warning}
@@ -152,8 +152,8 @@ groups:
           summary: "{{ $labels.instance }} is too busy for VRRP"
           description: "An advert or a timer was handled {{ humanizeDuration $value }} late in the last minute."
           runbook: >-
-            clusterctl drain {{ $labels.instance }} moves its VIPs to another director; then look for the load
-            (top, steal time of a virtual machine).
+            clusterctl drain {{ $labels.instance }} moves its VIPs to another director. Then find the source of the load
+            with top. On a virtual machine, also check the steal time.
       - alert: QuorateFlowsBehind
         expr: sum by (cluster, instance) (quorate_condition{kind="flows.behind"}) > 0
         for: 1m
@@ -170,7 +170,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has no cluster quorum"
-          description: "Pushes fail on this director. VIPs and services continue by default, but VIPs with takeover quorum may be released."
+          description: "Pushes fail on this director. VIPs and services keep working, unless 'takeover quorum' is set, which may release the VIPs."
           runbook: "clusterctl status names the directors that do not answer."
       - alert: QuorateConfigDrift
         expr: quorate_generation_drift > 0
@@ -185,7 +185,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "clients are affected by {{ $labels.instance }}: {{ $labels.kind }}"
+          summary: "a problem on {{ $labels.instance }} affects clients: {{ $labels.kind }}"
           description: "This condition makes clusterctl status report CRITICAL."
           runbook: "clusterctl status describes the problem and suggests a fix."
       - alert: QuorateCondition

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Asks the directors which ones there are now. What most of them say counts: one that was removed, since somebody had
-# taken it over, would answer as well. Prometheus reads the files anew by itself.
+# Fetches the member list from every known director and uses the most common answer, because a compromised director
+# can still respond after it was removed. Prometheus reloads the files automatically.
 set -euf
 cd "$(dirname "$0")"
 
 ask() { # DIRECTOR FILE
-	cp -p "$2" "$2.new" # for its owner and mode
+	cp -p "$2" "$2.new" # keep the owner and mode
 	curl --silent --show-error --fail --max-time 5 --max-filesize 1000000 --output "$2.new" \
 		--cacert directors.pem --cert user.pem --key user.key \
 		--connect-to "director.quorate:8377:$1" "https://director.quorate:8377/metrics/$2"
@@ -28,7 +28,7 @@ fi
 sum=$(sort said/all | uniq -c | sort -rn |
 	awk 'NR == 1 { most = $1; sum = $2 } NR == 2 && $1 == most { sum = "" } END { print sum }')
 if [ -n "$sum" ]; then
-	for f in directors.pem directors.json; do # a key before its address
+	for f in directors.pem directors.json; do # update the keys before the addresses
 		if ! cmp -s "said/$sum.$f" "$f"; then mv "said/$sum.$f" "$f"; fi
 	done
 	rm -r said

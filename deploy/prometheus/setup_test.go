@@ -43,8 +43,8 @@ func TestScript(t *testing.T) {
 		{name: "four columns", text: "scrape_configs:\n    - job_name: a\n\nrule_files:\n    - ours.yml\n"},
 		{name: "comments alone", text: "rule_files:\n  # - a.yml\nscrape_configs:\n  # none\n"},
 		{name: "another cluster", text: "rule_files:\n  - quorate/quorate.rules.yml\nscrape_configs:\n  - job_name: quorate\n"},
-		{name: "in one line", text: "scrape_configs: [{job_name: a}]\n", refused: "is no list of lines"},
-		{name: "the rules in one line", text: "scrape_configs:\n- job_name: a\nrule_files: [ours.yml]\n", refused: "is no list of lines"},
+		{name: "in one line", text: "scrape_configs: [{job_name: a}]\n", refused: "is not a block-style YAML list"},
+		{name: "the rules in one line", text: "scrape_configs:\n- job_name: a\nrule_files: [ours.yml]\n", refused: "is not a block-style YAML list"},
 		{name: "broken before", text: "scrape_configs:\n  - job: a\n", refused: "is unchanged"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

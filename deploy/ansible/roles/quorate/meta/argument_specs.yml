@@ -18,7 +18,7 @@ argument_specs:
         description: Name of the director, as in @NAME lines. Defaults to the short inventory name.
         type: str
       quorate_address:
-        description: IP address at which the other members reach the host. Defaults to that of the IPv4 default route.
+        description: IP address at which the other members reach the host. Defaults to the source address of the IPv4 default route.
         type: str
       quorate_port:
         description: The cluster port.

@@ -1,5 +1,5 @@
 # Hosts take turns, because replacing a member revokes all other tokens.
-- name: Add the director whose turn it is
+- name: Add the next director
   when: inventory_hostname == _quorate_joining[_quorate_turn]
   vars:
     # A reinstalled host is still in the member list, but no longer has that member's key.

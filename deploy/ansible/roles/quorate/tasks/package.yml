@@ -33,7 +33,7 @@
     update_cache: true
   when: not ansible_check_mode and _quorate_host.format == 'rpm' and not quorate_package_dir
 
-- name: Delete the copy
+- name: Delete the copied package file
   ansible.builtin.file:
     path: /var/cache/quorate.{{ _quorate_host.format }}
     state: absent

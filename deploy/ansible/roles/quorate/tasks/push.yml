@@ -18,7 +18,7 @@
         timeout: 2
       when: not ansible_check_mode and _quorate_policy_changed
 
-    - name: Compare the configuration as each director reads it
+    - name: Compute the configuration diff for each director
       ansible.builtin.command:
         cmd: >-
           clusterctl diff --node {{ _quorate_director | quote }}

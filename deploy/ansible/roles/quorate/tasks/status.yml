@@ -1,4 +1,4 @@
-- name: Wait for the quorum and read the status
+- name: Wait for cluster quorum and read the status
   ansible.builtin.shell: "{{ _quorate_wait }} --for=quorum && clusterctl status -o json"
   register: _quorate_status_result
   changed_when: false

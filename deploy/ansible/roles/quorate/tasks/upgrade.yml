@@ -1,4 +1,4 @@
-- name: Put the VIP owners last
+- name: Order the upgrades so that VIP owners come last
   ansible.builtin.set_fact:
     _quorate_upgrade_order: >-
       {{ _quorate_due | reject('in', _quorate_owners) | list + _quorate_due | select('in', _quorate_owners) | list }}
