@@ -54,6 +54,8 @@ var (
 		$EDITOR`)
 	// prose are words that end a command within a sentence: "clusterctl doctor names the rule".
 	prose = strings.Fields("names shows lists says finds reports and or if is")
+	// prepositions end a command too, but only of a program named *ctl: ip and ufw take them as arguments.
+	prepositions = strings.Fields("to on for with as there here instead again")
 )
 
 // columns is the width of s on a terminal.
@@ -96,10 +98,10 @@ func fill(text string, width, indent int) []string {
 // from the name of a program to the next punctuation mark or prose word outside quotes.
 func units(text string) []string {
 	var out []string
-	command, quote := false, byte(0)
+	command, ctl, quote := false, false, byte(0)
 	for _, w := range word.FindAllString(text, -1) {
 		bare := strings.TrimLeft(colour.ReplaceAllString(w, ""), " (")
-		if command && quote == 0 && slices.Contains(prose, bare) {
+		if command && quote == 0 && endsCommand(bare, ctl) {
 			command = false
 		}
 		pinged := len(out) > 0 && strings.TrimSpace(out[len(out)-1]) == "ping" && strings.ContainsAny(bare, "0123456789")
@@ -107,7 +109,7 @@ func units(text string) []string {
 			out[len(out)-1] += w
 		} else {
 			out = append(out, w)
-			command = slices.Contains(programs, bare)
+			command, ctl = slices.Contains(programs, bare), strings.HasSuffix(bare, "ctl")
 		}
 		if !command || bare == "" {
 			continue
@@ -123,4 +125,9 @@ func units(text string) []string {
 		}
 	}
 	return out
+}
+
+// endsCommand reports whether word is prose that follows a command.
+func endsCommand(word string, ctl bool) bool {
+	return slices.Contains(prose, word) || ctl && slices.Contains(prepositions, word)
 }

@@ -8,6 +8,8 @@ import (
 func TestWrap(t *testing.T) {
 	for in, want := range map[string]string{
 		"short": "short",
+		"run clusterctl doctor to check the firewall of d2":                "run clusterctl doctor to check\n  the firewall of d2",
+		"on d1, run ip addr flush to 10.0.0.1":                             "on d1, run\n  ip addr flush to 10.0.0.1",
 		"because     the link of eth0 went down on d1":                     "because     the link of eth0\n            went down on d1",
 		"! d3 does not respond   -> on d3: systemctl status clusterd":      "! d3 does not respond\n  -> on d3:\n     systemctl status clusterd",
 		"run: clusterctl drain d1 --reason 'new disk, new fan'; then wait": "run:\nclusterctl drain d1 --reason 'new disk, new fan';\n  then wait",

@@ -12,6 +12,9 @@ import (
 
 var pasted = regexp.MustCompile(`\b(clusterctl|systemctl|journalctl)( [-\w]+)+`)
 
+// trailingProse matches the rest of the sentence in "clusterctl doctor names the rule".
+var trailingProse = regexp.MustCompile(` (names|to|on) .*`)
+
 // fitsTerminal checks that output fits 80 columns, and that wrapping breaks no command.
 func fitsTerminal(t *testing.T, show func(io.Writer)) {
 	t.Helper()
@@ -25,7 +28,7 @@ func fitsTerminal(t *testing.T, show func(io.Writer)) {
 		}
 	}
 	for _, command := range pasted.FindAllString(piped.String(), -1) {
-		command, _, _ = strings.Cut(command, " names ") // "clusterctl doctor names the rule"
+		command = trailingProse.ReplaceAllString(command, "")
 		if !strings.Contains(wrapped.String(), command) {
 			t.Errorf("%q is broken across lines:\n%s", command, wrapped.String())
 		}
