@@ -51,7 +51,7 @@ func TestRemovedMemberCalls(t *testing.T) {
 	}
 	for _, p := range s.Problems {
 		if strings.Contains(p.Text, told+"; its requests are rejected (from 127.") &&
-			strings.HasPrefix(p.Todo, "run systemctl stop clusterd on the removed host") {
+			strings.HasPrefix(p.Todo, "stop clusterd on the removed host") {
 			return
 		}
 	}

@@ -114,9 +114,9 @@ func TestJoinRefused(t *testing.T) {
 			"d1 is running: choose another --name, such as d3"},
 		{"bad name", good.String(), func(o *enroll.JoinOptions) { o.Name = "d 3" }, api.CodeUsage, `' ' is not a letter`, ""},
 		{"address in use", good.String(), func(o *enroll.JoinOptions) { o.Address = busy.Addr().String() },
-			api.CodeUsage, "cannot listen on", "the port must be free"},
+			api.CodeUsage, "cannot listen on", "is using the port"},
 		{"foreign address", good.String(), func(o *enroll.JoinOptions) { o.Address = "203.0.113.1:8470" }, api.CodeUsage,
-			"cannot listen on 203.0.113.1:8470", "address of this host"},
+			"cannot listen on 203.0.113.1:8470", "--address that this host has"},
 		{"state directory in use", good.String(), func(o *enroll.JoinOptions) { o.StateDir = used }, api.CodeConflict,
 			"is in use: it belongs to x (127.0.0.1:8470)", "--state-dir"},
 	} {
@@ -218,7 +218,7 @@ func TestJoinAgainAfterHalfJoin(t *testing.T) {
 	o := joinOptions(t, diskFull{st}, c.Token, "d2")
 	_, err = enroll.Join(t.Context(), o)
 	if e := api.AsError(err); e == nil || !strings.Contains(e.Message, "was admitted, but") ||
-		!strings.Contains(e.Hint, "repeat the command") {
+		!strings.Contains(e.Hint, "run the same join command again") {
 		t.Fatalf("got %v", err)
 	}
 	before := st.list()[1].ID

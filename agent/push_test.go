@@ -77,7 +77,7 @@ func TestPushReachesEveryDirector(t *testing.T) {
 		t.Fatalf("%+v %v\n%s", last, err, strings.Join(steps, "\n"))
 	}
 	for _, want := range []string{"render  true", "ask d1 true", "ask d2 true", "ask d3 true", "commit  true",
-		"apply d1 true runs it", "apply d3 true runs it"} {
+		"apply d1 true done", "apply d3 true done"} {
 		if !strings.Contains(strings.Join(steps, "\n"), want) {
 			t.Errorf("no %q in\n%s", want, strings.Join(steps, "\n"))
 		}
@@ -153,7 +153,7 @@ func TestPushRefused(t *testing.T) {
 		"interface eth7", 1)}
 	_, steps, err := ms[0].push(t, iface)
 	wantCode(t, err, api.CodeInvalid, "is refused")
-	if !strings.Contains(strings.Join(steps, "\n"), "ask d2 false refuses it: 1 error") {
+	if !strings.Contains(strings.Join(steps, "\n"), "ask d2 false rejected: 1 error") {
 		t.Errorf("steps\n%s", strings.Join(steps, "\n"))
 	}
 	script := request("c", "10.0.0.100")
@@ -418,7 +418,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	wantCode(t, err, api.CodeStore, "cannot be saved on d2")
 	if e := api.AsError(err); e != nil && !slices.ContainsFunc(e.Diagnostics, func(d config.Diagnostic) bool {
 		return strings.HasPrefix(d.Message, "d2 cannot save a configuration: ") &&
-			strings.HasPrefix(d.Hint, "d2 owns VIPs. You can push with --force") &&
+			strings.HasPrefix(d.Hint, "d2 owns VIPs. If you push with --force") &&
 			strings.Contains(d.Hint, "To fix the cause, on d2: ")
 	}) {
 		t.Errorf("%v", e.Diagnostics)

@@ -155,7 +155,7 @@ func TestRekeyMissed(t *testing.T) {
 		t.Errorf("without a quorum: %v", err)
 	}
 	if _, err := ms[2].RekeyMember(t.Context(), "d1"); err == nil ||
-		!strings.Contains(err.Error(), "only that director") {
+		!strings.Contains(err.Error(), "must be running to generate its new key") {
 		t.Errorf("of a director that is off: %v", err)
 	}
 }

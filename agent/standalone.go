@@ -47,8 +47,8 @@ func (s *Server) restrict(routes []httpapi.Route) []httpapi.Route {
 	refuse := func(*http.Request) (any, error) {
 		return nil, api.Errorf(api.CodeUnreachable, "this command needs a cluster, but clusterd runs standalone "+
 			"here, with the configuration file %s", s.cfg.Standalone.File).
-			WithHint("edit that file and reload clusterd (kill -HUP %d). To make this director the first member "+
-				"of a cluster without downtime: clusterctl init --convert --address IP", os.Getppid())
+			WithHint("edit that file and reload clusterd (kill -HUP %d). To convert this director to a "+
+				"cluster without downtime, run clusterctl init --convert --address IP", os.Getppid())
 	}
 	for i, r := range routes {
 		if r.Pattern != "/" && !strings.HasPrefix(r.Pattern, "GET ") ||

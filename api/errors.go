@@ -91,8 +91,8 @@ func AsError(err error) *Error {
 			"clusterctl status")
 	case errors.Is(err, cluster.ErrFull):
 		return Errorf(CodeStore, "%s",
-			err).WithHint("keep fewer generations: clusterctl history --keep 10 --keep-days 0; then push " +
-			"again. The push frees space by deleting up to 20 old generations")
+			err).WithHint("reduce the history with clusterctl history --keep 10 --keep-days 0, then push " +
+			"again. Each push deletes up to 20 old generations")
 	case errors.Is(err, cluster.ErrNotFound):
 		return Errorf(CodeNotFound, "%s", err)
 	}

@@ -152,7 +152,8 @@ func (l Local) Lines() (lines []string) {
 		lines = append(lines, l.Drain.String())
 	}
 	if l.Undrain != nil {
-		lines = append(lines, "undrained, although the cluster still lists this director as "+l.Undrain.String())
+		lines = append(lines, "undrained locally; in the cluster, this director is still "+
+			l.Undrain.String())
 	}
 	return lines
 }

@@ -252,8 +252,7 @@ func (s *session) tick(now time.Duration) {
 	}
 	if s.waits && now >= s.from+grace*max(s.cfg.IdleTx, time.Second) {
 		if s.waits = false; s.off && s.told { // RFC 5882 3.2: that is no failure
-			s.troubled("the neighbour has administratively disabled the session, so a failure of the " +
-				"neighbour would go undetected")
+			s.troubled("the neighbour has disabled the session (AdminDown), so BFD cannot detect failures")
 		} else {
 			s.judge(now, false)
 		}

@@ -202,7 +202,7 @@ func (r *reader) number() int64 {
 func (r *reader) count() int {
 	v := r.uvarint()
 	if v > uint64(len(r.b)-r.off)/2 {
-		r.fail("count %d is too large for %d bytes", v, len(r.b)-r.off)
+		r.fail("corrupt data: %d items cannot fit into %d bytes", v, len(r.b)-r.off)
 		return 0
 	}
 	return int(v)
@@ -211,7 +211,7 @@ func (r *reader) count() int {
 func (r *reader) bytes() []byte {
 	v := r.uvarint()
 	if r.err == nil && v > uint64(len(r.b)-r.off) {
-		r.fail("length %d exceeds the remaining %d bytes", v, len(r.b)-r.off)
+		r.fail("corrupt data: a field of %d bytes does not fit into the remaining %d bytes", v, len(r.b)-r.off)
 	}
 	return r.take(int(v))
 }

@@ -130,7 +130,7 @@ func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []
 func (all CachedGenerations) CheckPush(value []byte, keep KV, active int64, deleted []string) (Generation, error) {
 	g, err := decodeGeneration(value, all.cache, func(n int64) (Generation, error) {
 		if slices.Contains(deleted, GenerationKey(n)) {
-			return Generation{}, errors.New("this push deletes the base generation")
+			return Generation{}, errors.New("this push would delete a generation that it depends on")
 		}
 		return all.whole(n)
 	})
@@ -140,7 +140,7 @@ func (all CachedGenerations) CheckPush(value []byte, keep KV, active int64, dele
 	surplus := all.Surplus(DecodeKeep(keep.Value), active, g.Time)
 	for _, key := range deleted {
 		if !slices.Contains(surplus, key) {
-			return g, fmt.Errorf("%s may not be deleted: the history settings say to keep it", key)
+			return g, fmt.Errorf("%s may not be deleted, because it is within the history retention limits", key)
 		}
 	}
 	return g, nil

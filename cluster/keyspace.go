@@ -53,7 +53,7 @@ func (k *Keyspace) read(e Entry) (Command, error) {
 		err = c.Check()
 	}
 	if err == nil && e.By != nil && c.Lease.Kind == LeaseElapse {
-		err = errors.New("only the leader may expire leases")
+		err = errors.New("a member tried to expire leases, but only the leader may do that")
 	}
 	if err != nil || k.rules == nil {
 		return c, err

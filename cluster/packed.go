@@ -170,12 +170,12 @@ func unpack(b []byte, c Cache, whole func(n int64) (Generation, error)) (Generat
 	if p.From != 0 {
 		from, err := whole(p.From)
 		if err != nil {
-			return Generation{}, fmt.Errorf("generation %d is stored as a delta, but its base generation "+
-				"is unavailable: %w", p.Number, err)
+			return Generation{}, fmt.Errorf("generation %d cannot be read, because it depends on an "+
+				"earlier generation that is unavailable: %w", p.Number, err)
 		}
 		if old = from.text(); p.Begin > len(old) || p.End > len(old)-p.Begin {
 			return Generation{},
-				fmt.Errorf("generation %d is damaged: it is stored as a delta that does not fit generation %d",
+				fmt.Errorf("generation %d is damaged: it cannot be rebuilt from generation %d",
 					p.Number,
 					p.From)
 		}

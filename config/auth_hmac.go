@@ -76,7 +76,7 @@ func hmacKey(d *decoder, s *syntax.Stmt) {
 	}
 	id, err := lex.ParseInt(w.Text, 1, 255)
 	if err != nil {
-		d.bad(w, "key", "write: key NUMBER SECRET, with a number from 1 to 255", err)
+		d.bad(w, "key", "syntax: key NUMBER SECRET, with a number from 1 to 255", err)
 		return
 	}
 	if w, ok = d.arg(s, 2, "key"); !ok {
@@ -152,7 +152,7 @@ func (d *decoder) finishHMAC(i *Instance) {
 	}
 	def(&h.Mode, "enforce")
 	if i.Strict.V && h.Mode.V != "enforce" {
-		d.Warnf(h.Mode.Pos, "strict", "mode", "write: mode enforce",
+		d.Warnf(h.Mode.Pos, "strict", "mode", "use: mode enforce",
 			"strict mode requires \"mode enforce\", so the configured mode is ignored")
 		h.Mode.V = "enforce"
 	}
@@ -162,7 +162,7 @@ func (d *decoder) finishHMAC(i *Instance) {
 		return
 	}
 	if h.TimeWindow.Set {
-		d.Warnf(h.TimeWindow.Pos, "ignored", "time_window", "delete it, or write: anti_replay time",
+		d.Warnf(h.TimeWindow.Pos, "ignored", "time_window", `delete it, or use "anti_replay time"`,
 			"time_window has no effect with anti_replay monotonic")
 	}
 	h.TimeWindow.V = 0

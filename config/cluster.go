@@ -206,7 +206,7 @@ func (d *decoder) checkProbes() {
 	}
 	for _, p := range d.cfg.Cluster.Probes {
 		if !vips[p.V.Addr()] {
-			d.Warnf(p.Pos, "ignored", "vip_probe", "write an address from a virtual_ipaddress block",
+			d.Warnf(p.Pos, "ignored", "vip_probe", "use an address from a virtual_ipaddress block",
 				"vip_probe has no effect, because %v is not a VIP of any vrrp_instance", p.V.Addr())
 		}
 	}
@@ -245,7 +245,7 @@ func checkNames(s *diag.Sink, severity Severity, c *Cluster, instances []string)
 				if slices.Contains(instances, n) {
 					continue
 				}
-				hint := didYouMean(n, instances, "write the name of a vrrp_instance")
+				hint := didYouMean(n, instances, "use the name of a vrrp_instance")
 				s.Add(Diagnostic{Severity: severity, Code: "unknown-instance", Pos: l.Pos,
 					Keyword: list.keyword,
 					Hint:    hint, Message: fmt.Sprintf("%s %s: there is no vrrp_instance %q", list.keyword,
@@ -269,7 +269,7 @@ func (d *decoder) checkCluster() {
 		if !slices.ContainsFunc(d.cfg.Instances, func(i *Instance) bool {
 			return k.Leases(i.Name) && (len(l.Names) == 0 || slices.Contains(l.Names, i.Name))
 		}) {
-			ignored(l.Pos, "without_quorum", "write \"takeover quorum\", or delete the without_quorum line",
+			ignored(l.Pos, "without_quorum", `use "takeover quorum", or delete the without_quorum line`,
 				"without_quorum has no effect on instances that do not use \"takeover quorum\"")
 		}
 	}
@@ -281,15 +281,15 @@ func (d *decoder) checkCluster() {
 		if k.SignAdverts.V {
 			ignored(k.SignAdverts.Pos, "sign_adverts",
 				"delete sign_adverts, or add an auth_hmac block with a key that all routers share",
-				"adverts are not signed, because a \"peer\" router is not a cluster member and does not "+
-					"have the signing keys")
+				`adverts are not signed, because the router in the "peer" line does not have the `+
+					`cluster's signing keys`)
 		}
 		for _, l := range k.DeadIntervals {
 			if l.Value != DeadIntervalAuto && l.Value != "0" {
 				ignored(l.Pos, "dead_interval", "delete dead_interval, or delete the \"peer\" line once "+
 					"that router is gone",
-					"dead_interval has no effect in a cluster with a \"peer\" line: a router outside the "+
-						"cluster does not support fast takeover")
+					`dead_interval has no effect, because the router in the "peer" line does not `+
+						`support fast takeover`)
 			}
 		}
 	}
@@ -404,7 +404,7 @@ func setWebhook(d *decoder, s *syntax.Stmt) {
 			return
 		}
 	} else if err := CheckWebhookURL(to.Text); err != nil {
-		d.Errorf(to.Pos, "bad-value", s.Keyword(), "write a URL that begins with https://, or file:/PATH",
+		d.Errorf(to.Pos, "bad-value", s.Keyword(), "use a URL that begins with https://, or file:/PATH",
 			"this URL cannot be used: %v", err)
 		return
 	} else {

@@ -241,7 +241,7 @@ func asNumber(field intOf) setter {
 	read := integer(1, maxUint32-1, field)
 	return func(d *decoder, s *syntax.Stmt) {
 		if read(d, s); field(d).V == asTrans {
-			d.Errorf(field(d).Pos, "bad-value", s.Keyword(), "write the real AS number; 32-bit numbers are supported",
+			d.Errorf(field(d).Pos, "bad-value", s.Keyword(), "use the real AS number; 32-bit numbers are supported",
 				"%s %d is reserved as a placeholder for 32-bit AS numbers", s.Keyword(), asTrans)
 		}
 	}
@@ -254,7 +254,8 @@ func setRouterID(d *decoder, s *syntax.Stmt) {
 	}
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil || !a.Is4() || !a.IsGlobalUnicast() && !a.IsLoopback() && !a.IsLinkLocalUnicast() {
-		d.bad(w, s.Keyword(), "write an IPv4 address that is unique to this director, even if the BGP sessions use IPv6",
+		d.bad(w, s.Keyword(), "use an IPv4 address that is unique to this director, even if the BGP "+
+			"sessions use IPv6",
 			fmt.Errorf("%q is not a unicast IPv4 address", lex.Shorten(w.Text)))
 		return
 	}
@@ -275,9 +276,9 @@ func (d *decoder) sessionIP(s *syntax.Stmt) (netip.Addr, bool) {
 
 // routableIP reads a single unicast address that is valid beyond its link.
 func (d *decoder) routableIP(w syntax.Word, kw string) (netip.Addr, bool) {
-	const hint = "write a global or private unicast address"
+	const hint = "use a global or private unicast address"
 	if p, err := netip.ParsePrefix(w.Text); err == nil && !p.IsSingleIP() {
-		d.bad(w, kw, "write each address separately, without a prefix length",
+		d.bad(w, kw, "list each address separately, without a prefix length",
 			fmt.Errorf("%s is a prefix, but only single addresses are supported", p))
 		return netip.Addr{}, false
 	}
@@ -305,7 +306,7 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 	for k, part := range parts {
 		n, err := strconv.ParseUint(part, 10, bits)
 		if err != nil || len(parts) == 1 {
-			d.bad(w, kw, "write ASN:N (each up to 65535), ASN:N:N (each up to 4294967295), no-export or no-advertise",
+			d.bad(w, kw, "use ASN:N (each up to 65535), ASN:N:N (each up to 4294967295), no-export or no-advertise",
 				fmt.Errorf("%q is not a BGP community", lex.Shorten(w.Text)))
 			return "", false
 		}
@@ -322,7 +323,7 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 
 func (d *decoder) activeVIP(w syntax.Word, kw string) (netip.Addr, bool) {
 	if !strings.ContainsAny(w.Text, ".:") {
-		d.bad(w, kw, "write the VIP's address; to announce the VIPs of a vrrp_instance, write announce INSTANCE",
+		d.bad(w, kw, `use the VIP's address; to announce the VIPs of a vrrp_instance, use "announce INSTANCE"`,
 			fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
 		return netip.Addr{}, false
 	}

@@ -71,7 +71,7 @@ func (d *decoder) checkActiveActive(b *BGP) {
 		}
 		hint := fmt.Sprintf("add: virtual_server %s PORT { ... }", a.V)
 		if d.uses.fwmark {
-			hint += "; a fwmark service does not count, because the file does not say which VIPs it serves"
+			hint += "; fwmark services do not count, because they name no VIP"
 		}
 		d.Errorf(a.Pos, "no-virtual-server", "active_active", hint,
 			"active_active %s has no virtual_server, so it would never be announced", a.V)
@@ -80,8 +80,8 @@ func (d *decoder) checkActiveActive(b *BGP) {
 
 func (d *decoder) checkActiveSync() {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(at, codeConnections, keyword, hint, "%s disables the cluster's connection sync: after a change "+
-			"to the real servers, active-active connections can break when they move to another director", what)
+		d.Warnf(at, codeConnections, keyword, hint, "%s disables connection sync, so active-active "+
+			"connections can break when they move to another director after a pool change", what)
 	}
 	switch daemon := d.cfg.SyncDaemon(); {
 	case !d.cfg.Cluster.Shares():
@@ -106,8 +106,7 @@ func (d *decoder) checkActiveService(v movedService) {
 	needsOwner := func(set bool, keyword string) {
 		if set {
 			d.Errorf(v.of(v.Pos), "conflict", keyword, "delete "+keyword,
-				"virtual_server %s has %s, which needs a VIP owner, but active-active VIP %s has no "+
-					"owner", v, keyword, vips[0])
+				"virtual_server %s cannot use %s, because the active-active VIP %s has no owner", v, keyword, vips[0])
 		}
 	}
 	needsOwner(v.HASuspend, "ha_suspend")
@@ -119,7 +118,7 @@ func (d *decoder) checkActiveService(v movedService) {
 func (d *decoder) checkActiveNAT(v movedService, vip netip.Addr) {
 	refuse := func(at Pos, keyword string, name fmt.Stringer) {
 		d.Errorf(v.of(at), "conflict", keyword,
-			"use DR or TUN; to keep NAT, put the VIP into a vrrp_instance and write announce INSTANCE",
+			`use DR or TUN. If you need NAT, move the VIP to a vrrp_instance and add "announce INSTANCE"`,
 			"%s %s uses NAT, which cannot work with active_active %s: replies must return through the director "+
 				"that forwarded the request", keyword, name, vip)
 	}
@@ -142,14 +141,14 @@ func (d *decoder) checkActiveNAT(v movedService, vip netip.Addr) {
 // checkActiveHashing warns about settings that make directors choose different real servers.
 func (d *decoder) checkActiveHashing(v movedService, vip netip.Addr) {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(v.of(at), codeConnections, keyword, hint, "with %s, active-active directors can choose different "+
-			"real servers, so a connection may break if it moves to another director before it is synced", what)
+		d.Warnf(v.of(at), codeConnections, keyword, hint, "with %s, each director can choose a different "+
+			"real server, so an active-active connection may break if it moves before it is synced", what)
 	}
 	if v.OPS {
 		return // every packet is scheduled separately
 	}
 	if v.LBAlgo.V != "mh" {
-		warn(cmp.Or(v.LBAlgo.Pos, v.Pos), "lb_algo", "lb_algo "+v.LBAlgo.V, "write: lb_algo mh")
+		warn(cmp.Or(v.LBAlgo.Pos, v.Pos), "lb_algo", "lb_algo "+v.LBAlgo.V, "use: lb_algo mh")
 		return
 	}
 	if v.SlowStart.Set {

@@ -54,7 +54,8 @@ func (d *decoder) checkBGPMode(b *BGP) {
 	case speaks && table.Set:
 		d.Errorf(table.Pos, "conflict", "kernel_table",
 			"keep kernel_table if FRR or BIRD runs on the director; otherwise keep the neighbors",
-			"kernel_table %d leaves BGP to a routing daemon, so it cannot be combined with neighbor %s (%s)",
+			"kernel_table %d cannot be combined with neighbor %s (%s): with kernel_table, your routing "+
+				"daemon runs the BGP sessions",
 			table.V, b.Neighbors[0].Addr, b.Neighbors[0].Pos)
 	case table.V == localTable:
 		d.Errorf(table.Pos, "bad-value", "kernel_table", "choose an unused table, such as 100",
@@ -117,12 +118,12 @@ func (d *decoder) checkBGPAddresses(b *BGP) {
 	}
 	for _, a := range b.ActiveActive {
 		refuse(a.V, a.Pos, "active_active", "a VIP can be active on all directors or have one owner, but not both",
-			"remove the VIP from the instance, or write announce INSTANCE instead")
+			`remove the VIP from the instance, or use "announce INSTANCE" instead`)
 		vips[a.V] = fmt.Sprintf("an active-active VIP (%s)", a.Pos)
 	}
-	const own = "delete the line, or write each director's own address on an @NAME line"
+	const own = "delete the line, or set each director's own address with an @NAME prefix"
 	for _, n := range b.Neighbors {
-		refuse(n.Addr, n.Pos, "neighbor", "a director would connect to itself", "write the router's own address")
+		refuse(n.Addr, n.Pos, "neighbor", "a director would connect to itself", "use the router's own address")
 		refuse(n.Source.V, n.Source.Pos, "source_ip", "the router's replies could reach another director", own)
 	}
 	for _, a := range b.NextHops {
@@ -134,7 +135,7 @@ func (d *decoder) checkNextHops(b *BGP, routes []BGPRoute) {
 	for k, a := range b.NextHops {
 		switch first := b.NextHops[0]; {
 		case k > 0 && a.V.Is4() == first.V.Is4():
-			d.Errorf(a.Pos, "conflict", "next_hop", "write at most one IPv4 and one IPv6 address",
+			d.Errorf(a.Pos, "conflict", "next_hop", "use at most one IPv4 and one IPv6 address",
 				"next_hop %s has the same address family as %s (%s)", a.V, first.V, first.Pos)
 		case slices.ContainsFunc(b.Neighbors, func(n *BGPNeighbor) bool { return n.Addr == a.V }):
 			d.Errorf(a.Pos, "conflict", "next_hop", "delete the line, or write the director's own address",
@@ -187,9 +188,10 @@ func checkAnnouncedNames(s *diag.Sink, severity Severity, b *BGP, instances []st
 	}
 	for _, n := range b.Announce {
 		if !slices.Contains(instances, n.V) {
-			hint := didYouMean(n.V, instances, "write the name of a vrrp_instance")
+			hint := didYouMean(n.V, instances, "use the name of a vrrp_instance")
 			if vip, err := netip.ParseAddr(strings.Split(n.V, "/")[0]); err == nil {
-				hint = fmt.Sprintf("name the vrrp_instance that has this VIP, or write active_active %s", vip.WithZone(""))
+				hint = fmt.Sprintf(`name the vrrp_instance that has this VIP, or `+
+					`use "active_active %s"`, vip.WithZone(""))
 			}
 			s.Add(Diagnostic{Severity: severity, Code: "unknown-instance", Pos: n.Pos, Keyword: "announce",
 				Hint:    hint,
@@ -211,8 +213,8 @@ func (d *decoder) checkAnnounced(b *BGP, i *Instance) {
 	if i.NoPreempt.V {
 		hint = "remove nopreempt, and " + hint
 	}
-	d.Warnf(i.Pos, "bgp-untracked", "track_service", hint, "vrrp_instance %s does not track BGP: an owner that "+
-		"loses its sessions keeps the VIPs, and routers have no route to them", i.Name)
+	d.Warnf(i.Pos, "bgp-untracked", "track_service", hint, "vrrp_instance %s does not track BGP, so its "+
+		"VIPs become unreachable if the owner loses its BGP sessions", i.Name)
 }
 
 // checkTrackedBGP validates the name TrackBGP in track_service. A service with that name has precedence.
@@ -223,7 +225,8 @@ func (d *decoder) checkTrackedBGP(t *Track) {
 			"a virtual_server_group is named bgp, so this line tracks that group instead of the BGP sessions")
 	case len(d.cfg.Cluster.bgpNeighbors()) == 0 && !d.rejected("neighbor"):
 		d.Errorf(t.Pos, "unknown-tracker", "track_service",
-			"add a neighbor to the bgp block; with kernel_table, query the routing daemon in a vrrp_script",
+			"add a neighbor to the bgp block. If you use kernel_table, track the routing daemon with "+
+				"a vrrp_script instead",
 			"track_service bgp has no session to track: there is no BGP neighbor")
 	}
 }

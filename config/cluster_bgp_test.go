@@ -64,8 +64,8 @@ func bgpCases() []bgpCase {
 			"error: real_server 10.0.0.22 80 uses NAT"},
 		{service(mh + "sorry_server 10.0.0.8 80;sorry_server_lvs_method NAT"), "sorry_server_",
 			"error: sorry_server 10.0.0.8 uses"},
-		{service(mh + "ha_suspend"), "virtual_server", "error: virtual_server 192.0.2.1 80 has ha_suspend"},
-		{service(mh + "owner_only"), "virtual_server", "error: virtual_server 192.0.2.1 80 has owner_only"},
+		{service(mh + "ha_suspend"), "virtual_server", "error: virtual_server 192.0.2.1 80 cannot use ha_suspend"},
+		{service(mh + "owner_only"), "virtual_server", "error: virtual_server 192.0.2.1 80 cannot use owner_only"},
 		{with("active_active 192.0.2.2"), "active_active 192.0.2.2",
 			"error: active_active 192.0.2.2 has no virtual_server"},
 		{with("") + bgpInstance("192.0.2.1", ""), "active_active", "error: active_active 192.0.2.1 is also a VIP"},
@@ -85,7 +85,7 @@ func bgpCases() []bgpCase {
 		{with("neighbor 10.0.0.253 {;}"), "neighbor 10.0.0.253", "error: neighbor 10.0.0.253 has no remote_as"},
 		{with("neighbor 10.0.0.253 {;remote_as 23456;}"), "remote_as 2", "error: remote_as 23456 is reserved"},
 		{with("neighbor 10.0.0.254 {;}"), "neighbor", "error: neighbor 10.0.0.254 is already"},
-		{with("kernel_table 9"), "kernel_table", "error: kernel_table 9 leaves BGP"},
+		{with("kernel_table 9"), "kernel_table", "error: kernel_table 9 cannot be combined"},
 		{with("active_active 192.0.2.1"), "active_active", "error: active_active 192.0.2.1 is already"},
 		{with("active_active 10.1.0.0/24"), "active_active 10", "error: active_active 10.1.0.0/24 is a prefix"},
 		{with("active_active 224.0.0.1"), "active_active 224", "error: active_active 224.0.0.1 is not a routable"},
@@ -245,8 +245,8 @@ func TestBGPPasswordIsHidden(t *testing.T) {
 }
 
 func TestBGPHintsNameTheOtherMode(t *testing.T) {
-	for line, want := range map[string]string{"announce 192.0.2.9/32": "write active_active 192.0.2.9",
-		"active_active W": "write announce INSTANCE"} {
+	for line, want := range map[string]string{"announce 192.0.2.9/32": `use "active_active 192.0.2.9"`,
+		"active_active W": `use "announce INSTANCE"`} {
 		if _, ds := Render("k", bgpFiles(bgpBlock(line)), []string{"d1"}); !strings.Contains(ds.Text(nil), want) {
 			t.Errorf("%s:\n%s", line, ds.Text(nil))
 		}

@@ -181,7 +181,7 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 	}
 }
 
-const hintNoBlock = "to make those lines take effect, delete this { and its }"
+const hintNoBlock = "delete this pair of braces so that the lines inside take effect"
 
 // checkBraces reports a missing or unexpected block. It returns false if s cannot be decoded.
 func (d *decoder) checkBraces(s *syntax.Stmt, wantBlock bool) bool {
@@ -232,7 +232,8 @@ func (d *decoder) surplus(s *syntax.Stmt, from int) {
 		return
 	}
 	d.Warnf(w.Pos, "surplus-words", s.Keyword(), hint,
-		"%q and the rest of the line are ignored, as in keepalived: %s takes no more values", lex.Shorten(w.Text), s.Keyword())
+		"%q and the rest of the line are ignored, because %s takes no more values (keepalived "+
+			"ignores them too)", lex.Shorten(w.Text), s.Keyword())
 }
 
 // checkPunctuation reports the comments and semicolons of other languages, which are read as values.
@@ -257,8 +258,7 @@ func (d *decoder) checkPunctuation(s *syntax.Stmt, values int) {
 		if i == len(s.Words)-1 && w.Text[len(w.Text)-1] == ';' {
 			hint := "delete the semicolon, or put the value in double quotes"
 			if s.HasSecret() {
-				hint = "delete the semicolon; if it is part of the secret on the other routers, put the " +
-					"value in double quotes instead"
+				hint = "delete the semicolon. If it really is part of the secret, put the value in double quotes"
 			}
 			d.Warnf(s.CaretPos(i), diag.CodeSemicolon, s.Keyword(), hint,
 				"the semicolon does not end the statement: it becomes part of the value")
@@ -273,8 +273,7 @@ func (d *decoder) checkCut(s *syntax.Stmt) {
 	}
 	if s.Cut == syntax.CutsRest && len(s.Words) == 2 && !s.Words[1].Quoted && !slices.ContainsFunc(d.List, explained) {
 		d.Warnf(s.Words[1].Pos, "comment-in-value", s.Keyword(),
-			"if the text after the # or ! belongs to the value, put the whole value in double quotes; "+
-				"otherwise put a space before the comment",
+			"to keep the # or ! in the value, use double quotes; to start a comment, put a space before it",
 			"the value of %s is cut off because # and ! start a comment, as in keepalived", s.Keyword())
 	}
 }
@@ -284,8 +283,7 @@ func (d *decoder) secret(s *syntax.Stmt) {
 	at, kw := s.Pos, s.Keyword()
 	if s.Cut == syntax.CutsRest && len(s.Words) > 1 {
 		d.Warnf(s.Words[len(s.Words)-1].Pos, "comment-in-value", kw,
-			"to include the text after the # or !, quote the whole value, and make that change on all "+
-				"routers at the same time: "+kw+` "..."`,
+			"to use the full value, quote it on all routers at the same time: "+kw+` "..."`,
 			"the value of %s is cut off because # and ! start a comment, as in keepalived", kw)
 	}
 	d.Mark() // reported once per file

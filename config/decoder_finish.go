@@ -86,8 +86,8 @@ func (d *decoder) checkVMACs() {
 		}
 		if old := seen[i.UseVMAC.Name]; old != nil {
 			d.Warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or omit the name",
-				"vrrp_instance %s already uses the interface name %s, so this instance gets a default "+
-					"name, as in keepalived",
+				"this instance gets a default interface name, because vrrp_instance %s already uses the "+
+					"name %s (keepalived does the same)",
 				old.Name, i.UseVMAC.Name)
 			i.UseVMAC.Name = ""
 			continue
@@ -135,8 +135,8 @@ func (d *decoder) checkStrict() {
 			names = append(names[:5], fmt.Sprintf("and %d more", more))
 		}
 		d.Warnf(at, "strict-mute", "vrrp_strict",
-			"delete vrrp_strict. If the VIP is only a gateway address, keep vrrp_strict and silence this "+
-				"warning with no_accept in the vrrp_instance",
+			"delete vrrp_strict. If the VIP is only a gateway address, you can instead add no_accept to "+
+				"the vrrp_instance to silence this warning",
 			"in strict mode the owner drops all packets to the VIPs of %s, so clients cannot reach a "+
 				"service on them",
 			strings.Join(names, ", "))
@@ -172,8 +172,8 @@ func (d *decoder) checkPeers() {
 		for _, p := range i.UnicastPeers {
 			if o := own[p.Addr]; o != nil && i.UnicastSrcIP.V != p.Addr {
 				d.Warnf(p.Pos, "own-address", "unicast_peer",
-					"unicast_src_ip must be this director's address, and unicast_peer must list the other "+
-						"directors; in a shared file, write: @NAME unicast_src_ip ADDRESS",
+					`set unicast_src_ip to this director's address, and list only the other directors in `+
+						`unicast_peer. In a shared file, use "@NAME unicast_src_ip ADDRESS"`,
 					"unicast_peer %s is also this director's unicast_src_ip in vrrp_instance %s (%s)",
 					p.Addr, o.Name, o.UnicastSrcIP.Pos)
 			}
@@ -191,8 +191,8 @@ func (d *decoder) weights(i *Instance) {
 				"the weight of %s has no effect: weights never change a priority of 255", t.Name)
 		case i.NoPreempt.V:
 			d.Warnf(t.Pos, "nopreempt-weight", kw, orFault(kw)+"remove nopreempt",
-				"the weight of %s cannot move the VIP: with nopreempt, backups do not take over from an "+
-					"owner that still sends adverts, whatever its priority", t.Name)
+				"the weight of %s cannot move the VIP: with nopreempt, a lower priority does not "+
+					"cause a failover", t.Name)
 		}
 	})
 }

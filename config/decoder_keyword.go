@@ -36,8 +36,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		for _, w := range s.Words[1:] {
 			rest = strings.TrimSpace(rest + " " + w.Text)
 		}
-		hint = "write: " + lex.Shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: "))) +
-			", with only spaces between the words"
+		hint = "use: " + lex.Shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: "))) + ", with " +
+			"only spaces between the words"
 	} else if block, ok := d.schema.BGPBlockOf(path, kw); ok {
 		hint = kw + " belongs " + schema.Where(block)
 	} else if n, ok := d.schema.Nearest(path, kw); ok {
@@ -59,9 +59,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		if hint != "" && !strings.HasSuffix(hint, "?") {
 			hint += ";"
 		}
-		hint = strings.TrimPrefix(hint+" keepalived would treat this block's closing brace as the end of the "+
-			"enclosing "+path+
-			" block and ignore what follows", " ")
+		hint = strings.TrimPrefix(hint+" keepalived would end the enclosing "+path+" block at this "+
+			"block's closing brace, and ignore the rest", " ")
 	}
 	d.Errorf(s.Pos, "unknown-keyword", kw, hint, "unknown block "+what, lex.Shorten(kw), schema.Where(path))
 }
@@ -96,7 +95,7 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 		}
 		hint := "delete it"
 		if o.Modern != "" {
-			hint = "write: " + o.Modern
+			hint = "use: " + o.Modern
 		}
 		k := s.Scope.Lookup(o.ReadAs)
 		if k != nil {
@@ -123,8 +122,9 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 		if _, ok := d.schema.Nearest(path, s.Keyword()); ok {
 			return false // a typo
 		}
-		d.Warnf(s.Pos, "obsolete", s.Keyword(), "write: group { "+s.Keyword()+" }",
-			"%q is a group member in keepalived 0.x syntax, which keepalived no longer accepts", lex.Shorten(s.Keyword()))
+		d.Warnf(s.Pos, "obsolete", s.Keyword(), "use: group { "+s.Keyword()+" }",
+			"%q is listed in keepalived 0.x group syntax, which keepalived "+
+				"no longer accepts", lex.Shorten(s.Keyword()))
 		d.group.Members = append(d.group.Members, Value[string]{V: s.Keyword(), Set: true, Pos: s.Pos})
 		return true
 	}
@@ -136,7 +136,7 @@ func oldPeers(d *decoder, s *syntax.Stmt) {
 	for _, w := range s.Words[1:] {
 		a, err := netip.ParseAddr(w.Text)
 		if err != nil {
-			d.bad(w, s.Keyword(), "write an IP address", fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
+			d.bad(w, s.Keyword(), "use an IP address", fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
 			continue
 		}
 		d.inst.UnicastPeers = append(d.inst.UnicastPeers, Peer{Addr: a, MaxTTL: Value[int]{V: 255},
@@ -153,7 +153,7 @@ func (d *decoder) checkVersion(k *schema.Keyword, at Pos) {
 	case "deprecated":
 		hint := "see keepalived.conf(5)"
 		if m := k.Replacement(); m != "" {
-			hint = "write: " + m
+			hint = "use: " + m
 		}
 		if !k.WarnsAsDeprecated() {
 			d.Infof(at, "deprecated", k.Name, hint, "%s is deprecated", k.Name)
@@ -211,8 +211,8 @@ func includeCheck(d *decoder, s *syntax.Stmt) {
 			d.includeCheck.Brace = on
 		case "readable":
 			d.bad(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "use \"read\" instead",
-				fmt.Errorf("does not accept %q: keepalived's manual says \"readable\", but keepalived "+
-					"expects \"read\"", name))
+				fmt.Errorf(`does not accept %q; the correct value is "read", although keepalived's `+
+					`manual says "readable"`, name))
 		default:
 			d.oneOf(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "read", "match", "wildcard_match",
 				"brace_match")
@@ -290,7 +290,7 @@ func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
 	case "secs":
 		places, lo, hi := v.TimeBounds()
 		if _, err := lex.ParseSeconds(w.Text, places, lo, hi); err != nil {
-			d.bad(w, kw, fmt.Sprintf("write seconds from %s to %s", v.Param(0), v.Param(1)), err)
+			d.bad(w, kw, fmt.Sprintf("use a number of seconds from %s to %s", v.Param(0), v.Param(1)), err)
 			return false
 		}
 	case "ms":
@@ -306,13 +306,13 @@ func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
 	case "ip":
 		_, err := netip.ParseAddr(w.Text)
 		if err != nil {
-			return bad("write an IPv4 or IPv6 address", "%q is not an IP address", lex.Shorten(w.Text))
+			return bad("use an IPv4 or IPv6 address", "%q is not an IP address", lex.Shorten(w.Text))
 		}
 	case "mcast", "mcast4", "mcast6":
 		a, err := netip.ParseAddr(w.Text)
 		if err != nil || !a.IsMulticast() || (name == "mcast4" && !a.Is4()) ||
 			(name == "mcast6" && !a.Is6()) {
-			return bad("write a multicast address such as 224.0.0.18 or ff02::12",
+			return bad("use a multicast address such as 224.0.0.18 or ff02::12",
 				"%q is not a multicast address of the required address family", lex.Shorten(w.Text))
 		}
 	case "ifname":
@@ -325,7 +325,7 @@ func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
 	case "bufs":
 		if !strings.EqualFold(w.Text, "MTU") && !strings.EqualFold(w.Text, "ADVERT") {
 			if _, err := lex.ParseInt(w.Text, 0, maxInt); err != nil {
-				return bad("write \"MTU\", \"ADVERT\" or a number of bytes", "does not accept %q",
+				return bad(`use "MTU", "ADVERT" or a number of bytes`, "does not accept %q",
 					lex.Shorten(w.Text))
 			}
 		}
@@ -336,17 +336,17 @@ func (d *decoder) wordValue(v schema.Spec, kw string, w syntax.Word) bool {
 			allowed, digits = allowed+"xX", w.Text
 		}
 		if strings.Trim(digits, allowed) != "" {
-			return bad("write pairs of hexadecimal digits", "%q is not hexadecimal", lex.Shorten(w.Text))
+			return bad("use pairs of hexadecimal digits", "%q is not hexadecimal", lex.Shorten(w.Text))
 		}
 	case "md5":
 		if len(w.Text) != 32 || strings.Trim(w.Text, "0123456789abcdefABCDEF") != "" {
-			return bad("write the 32 hexadecimal digits that genhash prints", "%q is not an MD5 digest",
+			return bad("use the 32 hexadecimal digits that genhash prints", "%q is not an MD5 digest",
 				lex.Shorten(w.Text))
 		}
 	case "domain":
 		name := strings.TrimSuffix(w.Text, ".")
 		if name != "" && (strings.Contains(name, "..") || strings.HasPrefix(name, ".") || len(name) > 253) {
-			return bad("write a name such as example.com", "%q is not a domain name", lex.Shorten(w.Text))
+			return bad("use a name such as example.com", "%q is not a domain name", lex.Shorten(w.Text))
 		}
 	}
 	return true
@@ -358,7 +358,7 @@ func (d *decoder) badMillis(w syntax.Word, kw string, v schema.Spec, err error) 
 	} else {
 		err = fmt.Errorf("%q is not a number of milliseconds", lex.Shorten(w.Text))
 	}
-	d.bad(w, kw, fmt.Sprintf("write milliseconds from %s to %s", v.Param(0), v.Param(1)), err)
+	d.bad(w, kw, fmt.Sprintf("use a number of milliseconds from %s to %s", v.Param(0), v.Param(1)), err)
 	return false
 }
 
@@ -377,7 +377,7 @@ func (d *decoder) statusRange(w syntax.Word, kw string) (lo, hi int, ok bool) {
 		}
 	}
 	if err != nil {
-		d.bad(w, kw, "write codes from 100 to 599, or ranges such as 200-299", err)
+		d.bad(w, kw, "use codes from 100 to 599, or ranges such as 200-299", err)
 		return 0, 0, false
 	}
 	return int(x), hi, true
@@ -394,7 +394,7 @@ func (d *decoder) pairs(placePath, kw string, words []syntax.Word) bool {
 			return false
 		}
 		if i+1 == len(words) {
-			d.Errorf(words[i].Pos, "missing-value", kw, "write: "+words[i].Text+" "+k.Args,
+			d.Errorf(words[i].Pos, "missing-value", kw, "use: "+words[i].Text+" "+k.Args,
 				"%s needs a value", words[i].Text)
 			return false
 		}
@@ -411,7 +411,7 @@ func (d *decoder) linkDelays(kw string, item *syntax.Stmt) bool {
 		return false
 	}
 	if len(item.Words) < 2 {
-		d.Errorf(item.Pos, "missing-value", kw, "write: INTERFACE DOWN [UP], in seconds",
+		d.Errorf(item.Pos, "missing-value", kw, "syntax: INTERFACE DOWN [UP], in seconds",
 			"%s needs a delay for %s", kw, lex.Shorten(item.Words[0].Text))
 		return false
 	}

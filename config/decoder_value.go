@@ -40,14 +40,14 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 		return syntax.Word{}, false
 	}
 	if s.Cut > 0 && i == len(s.Words) {
-		d.Errorf(s.Pos, "missing-value", s.Keyword(), "write it in double quotes: "+s.Keyword()+` "`+
+		d.Errorf(s.Pos, "missing-value", s.Keyword(), "put it in double quotes: "+s.Keyword()+` "`+
 			strings.ToUpper(what)+`"`, "%s needs %s: # and ! start a comment, so the rest of the line is ignored",
 			s.Keyword(), article(what))
 		return syntax.Word{}, false
 	}
 	hint := "add the missing value"
 	if i == 1 && !strings.Contains(what, " ") {
-		hint = "write: " + s.Keyword() + " " + strings.ToUpper(what)
+		hint = "use: " + s.Keyword() + " " + strings.ToUpper(what)
 	}
 	d.Errorf(s.Pos, "missing-value", s.Keyword(), hint, "%s needs %s", s.Keyword(), article(what))
 	return syntax.Word{}, false
@@ -87,7 +87,7 @@ func (d *decoder) bad(w syntax.Word, kw, hint string, err error) {
 	if strings.HasSuffix(w.Text, ";") {
 		hint = diag.HintSemicolon + "; " + hint
 	} else if strings.Contains(w.Text, ",") {
-		hint = "write one entry per line, without commas; " + hint
+		hint = "list one entry per line, without commas; " + hint
 	}
 	d.Errorf(w.Pos, code, kw, hint, "%s %s", kw, err)
 }
@@ -112,7 +112,7 @@ func (d *decoder) number(w syntax.Word, kw, option string, lo, hi int64) Value[i
 	if option != "" {
 		err = fmt.Errorf("%s %w", option, err)
 	}
-	d.bad(w, kw, fmt.Sprintf("write a number from %d to %d", lo, hi), err)
+	d.bad(w, kw, fmt.Sprintf("use a number from %d to %d", lo, hi), err)
 	return Value[int]{}
 }
 
@@ -123,7 +123,7 @@ func atLeastOne(hi int64, field intOf) setter {
 		in(d, s)
 		if f := field(d); f.Set && f.V == 0 {
 			f.V = 1
-			d.Warnf(f.Pos, "adjusted", s.Keyword(), "write 1", "%s 0 is treated as 1", s.Keyword())
+			d.Warnf(f.Pos, "adjusted", s.Keyword(), "use 1", "%s 0 is treated as 1", s.Keyword())
 		}
 	}
 }
@@ -136,9 +136,10 @@ func duration(places int, lo, hi time.Duration, field timeOf) setter {
 		}
 		dur, err := lex.ParseSeconds(w.Text, places, lo, hi)
 		if err != nil {
-			hint := fmt.Sprintf("write seconds from %s to %s", lex.FormatSeconds(lo), lex.FormatSeconds(hi))
+			hint := fmt.Sprintf("use a number of seconds from %s to %s", lex.FormatSeconds(lo), lex.FormatSeconds(hi))
 			if places == 0 {
-				hint = fmt.Sprintf("write whole seconds from %s to %s", lex.FormatSeconds(lo), lex.FormatSeconds(hi))
+				hint = fmt.Sprintf("use a whole number of seconds from "+
+					"%s to %s", lex.FormatSeconds(lo), lex.FormatSeconds(hi))
 			}
 			d.bad(w, s.Keyword(), hint, err)
 			return
@@ -186,7 +187,7 @@ func extraIf(field timeOf, all func(*decoder) *bool) setter {
 		}
 		n, err := lex.ParseInt(w.Text, 0, 86400)
 		if err != nil {
-			d.bad(w, s.Keyword(), "write whole seconds from 0 to 86400", err)
+			d.bad(w, s.Keyword(), "use a whole number of seconds from 0 to 86400", err)
 			return
 		}
 		put(d, s, field(d), time.Duration(n)*time.Second, w.Pos)
@@ -215,8 +216,7 @@ func (d *decoder) boolArg(s *syntax.Stmt) (v bool, at Pos, ok bool) {
 	case "off", "false", "no":
 		return false, w.Pos, true
 	}
-	d.bad(w, s.Keyword(), "write \"on\", \"off\", \"true\", \"false\", \"yes\" or \"no\"; the keyword "+
-		"alone means \"on\"",
+	d.bad(w, s.Keyword(), `use "on", "off", "true", "false", "yes" or "no"; the keyword alone means "on"`,
 		fmt.Errorf("%q is neither on nor off", lex.Shorten(w.Text)))
 	return false, Pos{}, false
 }
@@ -243,7 +243,7 @@ func NamespaceName(name string) bool {
 
 func (d *decoder) namespace(w syntax.Word, kw string) bool {
 	if !NamespaceName(w.Text) {
-		d.bad(w, kw, `write a name that "ip netns list" prints`,
+		d.bad(w, kw, `use a name that "ip netns list" prints`,
 			fmt.Errorf("%q is not a valid network namespace name", lex.Shorten(w.Text)))
 		return false
 	}
@@ -288,7 +288,7 @@ func (d *decoder) oneOf(w syntax.Word, kw string, names ...string) bool {
 		return true
 	}
 	valid := strings.Join(names, ", ")
-	hint := "write one of: " + valid
+	hint := "use one of: " + valid
 	if len(names) == 1 {
 		hint = "only " + valid + " is valid here"
 	}
@@ -316,7 +316,7 @@ func (d *decoder) bare(w syntax.Word, kw string) syntax.Word {
 		return w
 	}
 	if p, err := netip.ParsePrefix(w.Text); err == nil {
-		d.Infof(w.Pos, "ignored", kw, "write: "+p.Addr().String(),
+		d.Infof(w.Pos, "ignored", kw, "use: "+p.Addr().String(),
 			"the prefix length of %s is ignored here", w.Text)
 		w.Text = p.Addr().String()
 	}
@@ -328,13 +328,13 @@ func (d *decoder) ip(w syntax.Word, kw string) (netip.Addr, bool) {
 	w = d.bare(w, kw)
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil || a.Zone() != "" || a.Is4In6() {
-		hint := "write an address such as 192.168.2.240 or 2001:db8::240"
+		hint := "use an address such as 192.168.2.240 or 2001:db8::240"
 		if ap, err := netip.ParseAddrPort(w.Text); err == nil {
 			hint = fmt.Sprintf("separate the port with a space: %s %d", ap.Addr(), ap.Port())
 		} else if host, _, ok := strings.Cut(w.Text, "/"); ok && lex.IsAddr(host) {
-			hint = "write: " + host
+			hint = "use: " + host
 		} else if strings.ContainsFunc(w.Text, unicode.IsLetter) && !strings.Contains(w.Text, ":") {
-			hint = "write an address, such as 192.168.2.240: host names are not resolved"
+			hint = "use an address, such as 192.168.2.240: host names are not resolved"
 		}
 		d.bad(w, kw, hint, fmt.Errorf("%q is not an IP address", lex.Shorten(w.Text)))
 		return netip.Addr{}, false
@@ -346,7 +346,7 @@ func (d *decoder) ip(w syntax.Word, kw string) (netip.Addr, bool) {
 func (d *decoder) port(w syntax.Word, kw string, lo int64) (int, bool) {
 	n, err := lex.ParseInt(w.Text, lo, 65535)
 	if err != nil {
-		d.bad(w, kw, "write a port from 1 to 65535", fmt.Errorf("port %w", err))
+		d.bad(w, kw, "use a port from 1 to 65535", fmt.Errorf("port %w", err))
 		return 0, false
 	}
 	return int(n), true
@@ -439,14 +439,14 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 			"the command after %q has an argument with an unclosed quote", kw)
 		return Command{}, false
 	case len(cmd.Argv) == 0 || cmd.Argv[0] == "":
-		d.Errorf(at, "missing-value", kw, "write the path of a program", "the command after %q is empty", kw)
+		d.Errorf(at, "missing-value", kw, "use the path of a program", "the command after %q is empty", kw)
 		return Command{}, false
 	}
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
 			`avoid backslashes: use single quotes, as in "/bin/sh -c 'one two'", or call a script file`,
-			"quorate interprets backslashes once, but keepalived before 2.3.2 interprets them twice, so this "+
-				"command may get different arguments")
+			"this command may get different arguments than under keepalived, which interpreted "+
+				"backslashes twice before version 2.3.2")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {
@@ -463,8 +463,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if len(parts) > 3 {
 		w := syntax.Literal(parts[3].Text)
 		d.Warnf(s.Rest.PosAt(parts[3].Offset), "surplus-words", kw, "put the whole command in double quotes",
-			"%q and the rest of the line are ignored, as in keepalived: only a user and a group may follow "+
-				"the command", lex.Shorten(w))
+			"%q and the rest of the line are ignored, because only a user and a group may follow the "+
+				"command (keepalived ignores them too)", lex.Shorten(w))
 	}
 	return cmd, true
 }

@@ -238,7 +238,7 @@ func (e *serverEditor) newBlock(server netip.AddrPort, indent string) (string, e
 		text += "\t" + kind + " {\n\t\turl {\n\t\t\tpath " + path + "\n\t\t}\n\t}\n"
 	default:
 		return "", &EditError{fmt.Sprintf("invalid health check %.80q", e.Check),
-			fmt.Sprintf("write tcp, http:/PATH, https:/PATH or none; PATH has no host name, is "+
+			fmt.Sprintf("use tcp, http:/PATH, https:/PATH or none; PATH has no host name, is "+
 				"percent-encoded, and has at most %d characters", maxPath)}
 	}
 	return strings.ReplaceAll(text, "\t", indent) + "}", nil

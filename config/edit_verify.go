@@ -81,8 +81,8 @@ func (e *serverEditor) verifyAdded(p servicePlan, r *RealServer) error {
 	for i, k := range r.Checks {
 		if why := staleTarget(t.Checks[i], k, t.endpoint(), p.added); why != "" && !e.KeepTargets {
 			return refuseEdit(p.of(t.Checks[i].Pos), "use --like or --check, or copy the check anyway with "+
-				"--keep-targets", "if copied, the %s of %s might not check the new server %s: "+
-				"%s", k.Kind, t.endpoint(), p.added, why)
+				"--keep-targets", "cannot copy the %s of %s, because it might not test the new "+
+				"server %s: %s", k.Kind, t.endpoint(), p.added, why)
 		}
 	}
 	for _, c := range [][2]*Command{{t.NotifyUp, r.NotifyUp}, {t.NotifyDown, r.NotifyDown}} {

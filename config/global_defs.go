@@ -31,7 +31,7 @@ func globalRules() []rule {
 				return
 			}
 			if w := s.Words[1]; len(w.Text) > 31 || w.Text == "" {
-				d.bad(w, "nftables", "write a name of 1 to 31 bytes",
+				d.bad(w, "nftables", "use a name of 1 to 31 bytes",
 					fmt.Errorf("%q is not a valid table name", lex.Shorten(w.Text)))
 			} else {
 				put(d, s, &d.cfg.Global.Nftables, w.Text, w.Pos)
@@ -165,7 +165,8 @@ func oursBlock(kw string) note { return oursOn(kw, "each line of this block") }
 
 func oursOn(kw, lines string) note {
 	return note{Info, "not-in-keepalived", kw + " is supported by quorate, but not by keepalived",
-		"if keepalived also reads this file, start " + lines + " with \"@^NAME\", where NAME is the keepalived host"}
+		"if a keepalived host also reads this file, prefix " + lines + ` with "@^NAME", where NAME is ` +
+			`that host's name`}
 }
 
 // sharedNote says where shared_checks does nothing: two directors that disagree have no majority.
@@ -220,7 +221,7 @@ func smtpServer(d *decoder, s *syntax.Stmt) {
 	}
 	v := host.Text
 	if strings.Contains(v, "/") {
-		d.bad(host, s.Keyword(), "write an IP address or a host name, then a space and the port",
+		d.bad(host, s.Keyword(), "use an IP address or a host name, then a space and the port",
 			fmt.Errorf("%q is neither an IP address nor a host name", lex.Shorten(v)))
 		return
 	}
@@ -256,7 +257,7 @@ func smtpTimeout(d *decoder, s *syntax.Stmt) {
 	duration(0, 0, garpMax, func(*decoder) *Value[time.Duration] { return f })(d, s)
 	if f.Set && f.V == 0 {
 		f.V = time.Second
-		d.Warnf(f.Pos, "adjusted", s.Keyword(), "write 1", "%s 0 is treated as 1 second", s.Keyword())
+		d.Warnf(f.Pos, "adjusted", s.Keyword(), "use 1", "%s 0 is treated as 1 second", s.Keyword())
 	}
 }
 
@@ -401,7 +402,7 @@ func syncDaemon(d *decoder, s *syntax.Stmt) {
 		daemon.Inst = words[0].Text // the positional form: INSTANCE [ID]
 		words = words[1:]
 		if len(words) > 0 && d.schema.Option(P, words[0].Text) == nil {
-			d.Warnf(words[0].Pos, "obsolete", s.Keyword(), "write: id "+words[0].Text,
+			d.Warnf(words[0].Pos, "obsolete", s.Keyword(), "use: id "+words[0].Text,
 				"the sync daemon's ID %q must follow the word \"id\"", lex.Shorten(words[0].Text))
 			if daemon.ID = d.number(words[0], s.Keyword(), "", 0, 255); !daemon.ID.Set {
 				return
@@ -475,8 +476,8 @@ func (d *decoder) checkLinkDelays() {
 		for _, i := range d.cfg.Instances {
 			limit := time.Duration(i.DownTimerAdverts.V-1) * i.AdvertInt.V
 			if i.Interface.V == delay.Iface && delay.Down >= limit && limit > 0 {
-				d.Warnf(delay.Pos, "long-delay", "interface_up_down_delays", "write less than "+lex.FormatSeconds(limit)+
-					" seconds",
+				d.Warnf(delay.Pos, "long-delay", "interface_up_down_delays", "use less than "+
+					lex.FormatSeconds(limit)+" seconds",
 					"when %s goes down, vrrp_instance %s waits %v before entering FAULT; another "+
 						"director may take over during that delay", delay.Iface, i.Name, delay.Down)
 			}

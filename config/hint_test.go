@@ -82,7 +82,7 @@ func TestHintsKeepService(t *testing.T) {
 			"protocol UDP", 1),
 			code: "no-check", want: "add: UDP_CHECK"},
 		"a weight written as keepalived does not read it": {file: "vrrp_script s {\n script /bin/true\n}\n" +
-			pair(" track_script {\n s weight=0\n }"), code: "bad-value", want: "write: weight 0"},
+			pair(" track_script {\n s weight=0\n }"), code: "bad-value", want: "use: weight 0"},
 		"a weight beyond the kernel's": {file: strings.Replace(service, " TCP_CHECK",
 			" weight 70000\n TCP_CHECK",
 			1), code: "weight-too-large", want: "none exceeds 65535"},
@@ -92,7 +92,7 @@ func TestHintsKeepService(t *testing.T) {
 			pair(" unicast_peer {\n 10.0.0.12\n }"), code: "strict",
 			want: "delete vrrp_strict, on all routers"},
 		"a list of peers for all directors": {file: pair(" unicast_src_ip 10.0.0.11\n unicast_peer {\n 10.0.0.11\n 10.0.0.12\n }"), code: "own-address",
-			want: "write @^d1 at the start of the line", not: "delete"},
+			want: "prefix the line with @^d1", not: "delete"},
 	} {
 		src := Files{"k": c.file}
 		_, ds := Parse("k", src, Options{ConfigID: "d1"})

@@ -197,8 +197,8 @@ func TestFromJSONRefuses(t *testing.T) {
 		`[] []`:                               "unexpected data after the array",
 		`[{"keyword":"a","values":["b\nc"]}]`: "line break",
 		`[{"keyword":"global_defs","text":"a","values":["b"]}]`:                                "only one",
-		`[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a\" } x {"]}]}]`: "would be parsed differently",
-		`[{"keyword":"include","values":["/etc/shadow"]}]`:                                     "would be parsed differently",
+		`[{"keyword":"global_defs","block":[{"keyword":"router_id","values":["a\" } x {"]}]}]`: "cannot be represented",
+		`[{"keyword":"include","values":["/etc/shadow"]}]`:                                     "cannot be represented",
 		`[{"keyword":"a","block":` + strings.Repeat(`[{"keyword":"a","block":`, 40) + `[]` +
 			strings.Repeat(`}]`, 40) +
 			`}]`: "deep",

@@ -23,7 +23,7 @@ func realServerRules() []rule {
 		{block: R, keyword: "weight", args: 1, set: integer(0, maxInt, func(d *decoder) *Value[int] { return &d.rs.Weight })},
 		{block: R, keyword: "lvs_method", args: anyWords, set: kind},
 		{block: R, keyword: "lb_kind", args: anyWords, set: kind, note: note{Warning, "not-in-keepalived",
-			"lb_kind in a real_server is supported by quorate, but not by keepalived", "write lvs_method"}},
+			"lb_kind in a real_server is supported by quorate, but not by keepalived", "use lvs_method"}},
 		{block: R, keyword: "inhibit_on_failure", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.rs.InhibitOnFailure })},
 		{block: R, keyword: "alpha", args: 1, set: boolean(func(d *decoder) *Value[bool] { return &d.rs.Alpha })},
 		{block: R, keyword: "connect_timeout", args: 1, set: connectTimeout(
@@ -166,8 +166,9 @@ func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 // otherPort: IPVS does not rewrite ports with DR and TUN; keepalived corrects it as well.
 func (d *decoder) otherPort(port Value[int], v *VirtualServer, method, kw string) {
 	d.Warnf(port.Pos, "adjusted", kw,
-		"use the virtual_server's port, and set up the servers to listen on it: only NAT changes ports",
-		"%s does not change ports, so the virtual_server's port %d is used instead of %d", method, v.Port.V, port.V)
+		"make the real servers listen on the virtual_server's port, or use NAT",
+		"%s cannot change the destination port, so traffic goes to the virtual_server's port %d "+
+			"instead of %d", method, v.Port.V, port.V)
 }
 
 // fromSlab returns a new value. They are allocated n at a time: a large file has tens of thousands
@@ -297,7 +298,7 @@ func httpHeader(d *decoder, s *syntax.Stmt) {
 	line := strings.Join(syntax.Texts(s.Words[1:]), " ")
 	end := strings.IndexAny(line, ": ")
 	if end < 0 {
-		d.Errorf(s.Pos, "missing-value", "http_header", "write: http_header NAME VALUE",
+		d.Errorf(s.Pos, "missing-value", "http_header", "syntax: http_header NAME VALUE",
 			"http_header needs a name and a value")
 		return
 	}
@@ -307,7 +308,7 @@ func httpHeader(d *decoder, s *syntax.Stmt) {
 	}
 	switch strings.ToLower(name) {
 	case "host":
-		bad("write: virtualhost "+value, "http_header cannot set the Host header")
+		bad("use: virtualhost "+value, "http_header cannot set the Host header")
 		return
 	case "connection", "content-length", "transfer-encoding":
 		bad("delete the line", "%s controls the connection and is set by the check itself", name)
@@ -320,7 +321,7 @@ func httpHeader(d *decoder, s *syntax.Stmt) {
 	}
 	switch {
 	case name == "" || strings.ContainsFunc(name, odd):
-		bad("write letters, digits and -, such as X-Forwarded-Proto", "%q is not a valid header name",
+		bad("use letters, digits and -, such as X-Forwarded-Proto", "%q is not a valid header name",
 			lex.Shorten(name))
 	case strings.ContainsFunc(value, unicode.IsControl):
 		bad("remove the control character", "the value of %s has a control character", name)

@@ -342,7 +342,7 @@ func closeCheck(d *decoder, s *syntax.Stmt) {
 // finishCheck judges a check after everything it inherits is known.
 func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 	if k.BindTo.Set && k.BindTo.V.Is4() != k.ConnectIP.V.Is4() {
-		d.Errorf(k.BindTo.Pos, "mixed-families", "bindto", "write an address of the same family",
+		d.Errorf(k.BindTo.Pos, "mixed-families", "bindto", "use an address of the same family",
 			"bindto %s and the checked address %s have different address families", k.BindTo.V, k.ConnectIP.V)
 	}
 	if k.HTTP != nil {
@@ -375,7 +375,7 @@ func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		if k.Misc.Timeout.V > k.DelayLoop.V {
 			d.Warnf(k.Misc.Timeout.Pos, "check-too-slow", "misc_timeout",
 				"set misc_timeout lower than delay_loop",
-				"misc_timeout lets the script run for %s s, but delay_loop schedules it every %s s",
+				"misc_timeout (%s s) is too long for a script that runs every %s s (delay_loop)",
 				lex.FormatSeconds(k.Misc.Timeout.V),
 				lex.FormatSeconds(k.DelayLoop.V))
 		}
@@ -409,6 +409,8 @@ func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 			at = k.Pos
 		}
 		d.Infof(at, "check-too-slow", "connect_timeout", "set connect_timeout lower than delay_loop",
-			"one attempt may take %s s, longer than the delay_loop of %s s; removing a dead server can take up to %s s", lex.FormatSeconds(k.ConnectTimeout.V), lex.FormatSeconds(k.DelayLoop.V), lex.FormatSeconds(k.DelayLoop.V+worst))
+			"connect_timeout (%s s) is longer than delay_loop (%s s), so removing a dead server can take "+
+				"up "+
+				"to %s s", lex.FormatSeconds(k.ConnectTimeout.V), lex.FormatSeconds(k.DelayLoop.V), lex.FormatSeconds(k.DelayLoop.V+worst))
 	}
 }

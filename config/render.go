@@ -155,8 +155,7 @@ func (r *Renderer) render(main string, src Source, nodes []string,
 	if readable && len(empty) > 0 {
 		s.Add(Diagnostic{Severity: Error, Code: "renders-empty", Pos: At(main, 0, 0), Nodes: empty,
 			Message: "the file has neither a vrrp_instance nor a virtual_server",
-			Hint: "give every director at least one vrrp_instance or virtual_server; check whether @ " +
-				"prefixes exclude all of these blocks"})
+			Hint:    "check the @ prefixes: every director needs at least one vrrp_instance or virtual_server"})
 	}
 	x := crossCheck{Sink: s, nodes: nodes, hosts: hosts, configs: out, weights: map[string]map[string]int{}}
 	for _, node := range nodes {
@@ -312,7 +311,7 @@ func (x *crossCheck) same(all []placed) {
 	}
 	for _, d := range found {
 		x.Errorf(d.pos, "nodes-differ", d.keyword,
-			"write the setting once for all directors, without an @ prefix",
+			"use the same setting on all directors, without an @ prefix",
 			"vrrp_instance %s: %s; both would own the VIPs", a.Name,
 			strings.Replace(d.text, "WHO", strings.Join(d.nodes, ", "), 1))
 	}
@@ -370,8 +369,8 @@ func (x *crossCheck) priorities(name string, all []placed) {
 		for _, p := range masters {
 			who = append(who, p.node+" ("+p.at(p.State.Pos)+")")
 		}
-		x.Warnf(pos, "several-masters", "state", "write \"state BACKUP\" for all directors; the priority "+
-			"decides which one becomes owner",
+		x.Warnf(pos, "several-masters", "state", `use "state BACKUP" for all directors; the priority `+
+			`decides which one becomes owner`,
 			"vrrp_instance %s has state MASTER on several directors: %s", name, strings.Join(who, ", "))
 	}
 }
@@ -455,8 +454,8 @@ func (x *crossCheck) numbers() {
 			if old.node != node && old.Name != i.Name {
 				x.Errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
 					"use different VRIDs, or the same instance name",
-					"virtual_router_id %d on %s is used by both vrrp_instance %s on director %s and "+
-						"vrrp_instance %s on director %s (%s): the two instances would act as one virtual router",
+					"virtual_router_id %d on %s is used twice, by vrrp_instance %s on %s and by "+
+						"vrrp_instance %s on %s (%s). They would act as one virtual router",
 					i.VRID.V, i.Interface.V, i.Name, node, old.Name, old.node, old.VRID.Pos)
 			}
 		}
@@ -478,8 +477,8 @@ func (x *crossCheck) addresses() {
 				if old.node != node && old.Name != i.Name && old.VRID.V != i.VRID.V {
 					x.Errorf(a.Pos, "address-conflict", "virtual_ipaddress",
 						"list the VIP in the same vrrp_instance on all directors",
-						"%s belongs to vrrp_instance %s (VRID %d) on %s but to %s (VRID %d) on %s (%s); "+
-							"both would own the VIP",
+						"%s would have two owners: it belongs to vrrp_instance %s (VRID %d) on %s, but to "+
+							"%s (VRID %d) on %s (%s)",
 						a.Prefix.Addr(), i.Name, i.VRID.V, node, old.Name, old.VRID.V, old.node, old.Pos)
 				}
 			}

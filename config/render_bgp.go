@@ -17,7 +17,7 @@ type bgpDirector struct {
 	active []netip.Addr
 }
 
-const hintOnce = "write the setting once for all directors, without an @ prefix"
+const hintOnce = "use the same setting on all directors, without an @ prefix"
 
 // bgp compares the bgp blocks and the active-active services of all directors.
 func (x *crossCheck) bgp() {

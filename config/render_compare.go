@@ -82,7 +82,7 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 	if len(a.UnicastPeers) == 0 {
 		if a.McastDstIP.V != b.McastDstIP.V {
 			x.Errorf(cmp.Or(b.McastDstIP.Pos, b.Pos), "nodes-differ", "mcast_dst_ip",
-				"write the setting once for all directors, without an @ prefix",
+				"use the same setting on all directors, without an @ prefix",
 				"vrrp_instance %s: %s and %s send adverts to different multicast groups, so both would own the VIPs", a.Name, b.node, a.node)
 		}
 		return
@@ -98,8 +98,8 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 			hint = `both directors have the same unicast_src_ip; write "@NAME unicast_src_ip ADDRESS" for each`
 		}
 		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", hint,
-			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The "+
-				"unicast_peer list of %[2]s lacks %[4]s, the unicast_src_ip of %[3]s (%[5]s)", p.from.Name,
+			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The address "+
+				"%[4]s (%[5]s) is missing from unicast_peer on %[2]s", p.from.Name,
 			p.from.node, p.to.node, src.V, src.Pos)
 	}
 }
@@ -120,8 +120,7 @@ func (x *crossCheck) groups() {
 				continue
 			}
 			if va, vb := members(old.g), members(g); !slices.Equal(va, vb) {
-				x.Warnf(g.Pos, "nodes-differ", "group", "write the setting once for all directors, without "+
-					"an @ prefix",
+				x.Warnf(g.Pos, "nodes-differ", "group", "use the same setting on all directors, without an @ prefix",
 					"vrrp_sync_group %s: the group contains %v on %s but %v on %s (%s); after a takeover, "+
 						"these instances may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
 			}
@@ -159,8 +158,8 @@ func (x *crossCheck) crossed() {
 				told[g.Name] = true
 				x.Warnf(cmp.Or(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
-					"vrrp_sync_group %s: %s has the higher priority for %s (%d vs. %d) and %s for %s (%d "+
-						"vs. %d); the group moves as a whole, so neither director preempts the other", g.Name,
+					"vrrp_sync_group %s has conflicting priorities, so neither director will preempt the "+
+						"other: %s wins %s (%d vs. %d), but %s wins %s (%d vs. %d)", g.Name,
 					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
 					there.Priority.V, own(a, there.Name).Priority.V)
 			}
@@ -191,11 +190,11 @@ func (x *crossCheck) preemption(name string, all []placed) {
 	}
 	if len(masters) == 1 && masters[0].Priority.V < top.Priority.V {
 		m := masters[0]
-		hint := "give " + m.node + " the highest priority, or write \"state BACKUP\" for all directors"
+		hint := "give " + m.node + ` the highest priority, or use "state BACKUP" for all directors`
 		if top.NoPreempt.V {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: state MASTER makes %s claim the VIPs at startup, even from %s, which "+
-					"has the higher priority (%d vs. %d)",
+				"vrrp_instance %s: because of state MASTER, %s claims the VIPs at startup although %s has "+
+					"the higher priority (%d vs. %d)",
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		} else {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
@@ -209,9 +208,9 @@ func (x *crossCheck) preemption(name string, all []placed) {
 	}
 	for _, p := range all {
 		if p.NoPreempt.V && p.Priority.V < top.Priority.V {
-			x.Warnf(p.NoPreempt.Pos, "nopreempt-misplaced", "nopreempt", "write nopreempt for all directors",
-				"vrrp_instance %s: nopreempt on %s does not keep the VIPs there: %s has the higher "+
-					"priority (%d vs. %d) and no nopreempt, so it preempts",
+			x.Warnf(p.NoPreempt.Pos, "nopreempt-misplaced", "nopreempt", "use nopreempt for all directors",
+				"vrrp_instance %s: nopreempt is set on %s but not on %s, which has the higher priority "+
+					"(%d vs. %d) and will preempt",
 				name, p.node, top.node, top.Priority.V, p.Priority.V)
 			return
 		}
@@ -227,8 +226,9 @@ func (x *crossCheck) timers(name string, all []placed) {
 	first := all[0]
 	if first.AdvertInt.V < 100*time.Millisecond {
 		x.Warnf(cmp.Or(first.AdvertInt.Pos, first.Pos), "short-advert-int", "advert_int",
-			"write at least 0.1",
-			"vrrp_instance %s: with %s s between adverts, a backup takes over after %s s; an owner that stalls for that long causes split brain", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
+			"use at least 0.1",
+			"vrrp_instance %s: with advert_int %s, even a stall of %s s on the owner "+
+				"causes split brain", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
 	}
 	if x.priorityRefused(all) {
 		return
@@ -288,8 +288,8 @@ func (x *crossCheck) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse a weight above %d, or bring the priorities closer together", orFault(kw), gap),
-			"vrrp_instance %s: a failure of %s never moves the VIPs: %s leads %s by %d in priority, but the "+
-				"tracked weights add up to only %d",
+			"vrrp_instance %s: a failure of %s never moves the VIPs: the priorities of %s and %s differ "+
+				"by %d, but the tracked weights add up to only %d",
 			name, what, top.node, order[1].node, gap, sum)
 	}
 }
@@ -300,7 +300,7 @@ func orFault(kw string) string {
 	if kw == "track_service" {
 		return ""
 	}
-	return `write "weight 0" so that a failure puts the instance in FAULT, or `
+	return `use "weight 0" so that a failure puts the instance in FAULT, or `
 }
 
 // services finds virtual servers that directors forward in different ways: after a takeover clients
@@ -342,7 +342,7 @@ func (x *crossCheck) services() {
 			} {
 				if f.was != f.is {
 					x.Warnf(cmp.Or(f.pos2, v.Pos), "nodes-differ", f.kw,
-						"write the setting once for all directors, without an @ prefix",
+						"use the same setting on all directors, without an @ prefix",
 						"%s: %s is %v on %s and %v on %s (%s); the service would behave differently after a "+
 							"failover", name,
 						f.kw, f.is, node, f.was, old.node, cmp.Or(f.pos, old.v.Pos))
@@ -354,7 +354,7 @@ func (x *crossCheck) services() {
 			}{{v, old.v, node, old.node}, {old.v, v, old.node, node}} {
 				if r := onlyIn(d.here, d.there); r != nil {
 					x.Warnf(r.Pos, "nodes-differ", "real_server",
-						"write the real_server block once for all directors, without an @ prefix",
+						"use the same real_server block on all directors, without an @ prefix",
 						"%s: real_server %s is on %s but not on %s; a failover changes the set of real servers", name, r,
 						d.on, d.not)
 				}
@@ -367,7 +367,7 @@ func (x *crossCheck) services() {
 			f := seen[name]
 			if vips[f.v.Addr.V] && !slices.Contains(has[name], node) {
 				x.Warnf(f.v.Pos, "nodes-differ", "virtual_server",
-					"write the virtual_server block once for all directors, without an @ prefix",
+					"use the same virtual_server block on all directors, without an @ prefix",
 					"%s is on %s but not on %s; the service is down after a failover to %[3]s", name, f.node, node)
 			}
 		}

@@ -61,8 +61,8 @@ func setDeadInterval(d *decoder, s *syntax.Stmt) {
 			err = errors.New("is shorter than 0.1 s")
 		}
 		if err != nil {
-			d.bad(w, s.Keyword(), "write \"auto\", a number of seconds from 0.1 to 10, or 0 for standard "+
-				"VRRP timing", err)
+			d.bad(w, s.Keyword(), `use "auto", a number of seconds from 0.1 to 10, or 0 for standard VRRP `+
+				`timing`, err)
 			return
 		}
 		line.Value, explicit = lex.FormatSeconds(dur), Value[time.Duration]{V: dur, Set: true, Pos: w.Pos}
@@ -258,9 +258,9 @@ func (d *decoder) adviseLowerPriority(u moveUnit) {
 		if script != nil {
 			d.Warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
-				"vrrp_instance %s: with dead_interval %s, a short stall of the owner can make a backup run "+
-					"notify_master. The owner keeps the VIPs but does not rerun notify_master, so the changes "+
-					"made by the backup's script are not undone",
+				"vrrp_instance %s: with dead_interval %s, a backup may run notify_master when the owner "+
+					"pauses briefly. Nothing undoes that script's changes, because the owner stays MASTER "+
+					"and does not rerun notify_master",
 				i.Name, lex.FormatSeconds(d.cfg.Timing(i).DeadInterval))
 		}
 	}

@@ -29,7 +29,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 			if n, ok := d.schema.Nearest("(address line)", w.Text); ok {
 				hint = "did you mean " + n + "?"
 			} else if _, err := netip.ParsePrefix(w.Text); err == nil || lex.IsAddr(w.Text) {
-				hint = "write one address per line"
+				hint = "list one address per line"
 			}
 			d.Errorf(w.Pos, "unknown-option", kw, hint, "unknown address option %q", lex.Shorten(w.Text))
 			return a, false
@@ -43,7 +43,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		var v syntax.Word
 		if k.Args != "-" {
 			if i++; i == len(item.Words) {
-				d.Errorf(w.Pos, "missing-value", kw, "write: "+w.Text+" "+k.Args, "%s needs a value", w.Text)
+				d.Errorf(w.Pos, "missing-value", kw, "use: "+w.Text+" "+k.Args, "%s needs a value", w.Text)
 				return a, false
 			}
 			v = item.Words[i]
@@ -80,7 +80,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		case "peer":
 			if p, ok := d.prefix(v, kw+" peer"); !ok || p.Addr().Is4() != a.Prefix.Addr().Is4() {
 				if ok {
-					d.bad(v, kw, "write an address of the same family",
+					d.bad(v, kw, "use an address of the same family",
 						fmt.Errorf("peer %q has a different address family", lex.Shorten(v.Text)))
 				}
 				return a, false
@@ -114,7 +114,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		default:
 			a.Broadcast = v.Text
 			if b, err := netip.ParseAddr(v.Text); v.Text != "+" && v.Text != "-" && (err != nil || !b.Is4()) {
-				d.bad(v, kw, `write an IPv4 address, "+" or "-"`,
+				d.bad(v, kw, `use an IPv4 address, "+" or "-"`,
 					fmt.Errorf("broadcast address %q is not an IPv4 address", lex.Shorten(v.Text)))
 				return a, false
 			}
@@ -159,7 +159,7 @@ func (d *decoder) prefix(w syntax.Word, kw string) (netip.Prefix, bool) {
 	host, _, _ := strings.Cut(w.Text, "/")
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" || a.Is4In6() {
-		d.bad(w, kw, "write an address such as 192.168.2.240/24 or 2001:db8::240/64",
+		d.bad(w, kw, "use an address such as 192.168.2.240/24 or 2001:db8::240/64",
 			fmt.Errorf("%q is not an IP address", lex.Shorten(host)))
 		return netip.Prefix{}, false
 	}
@@ -172,7 +172,7 @@ func (d *decoder) withLength(a netip.Addr, w syntax.Word, kw string) (netip.Pref
 	if _, length, slash := strings.Cut(w.Text, "/"); slash {
 		var err error
 		if bits, err = lex.ParseInt(length, 0, bits); err != nil {
-			d.bad(w, kw, fmt.Sprintf("write a prefix length from 0 to %d", a.BitLen()),
+			d.bad(w, kw, fmt.Sprintf("use a prefix length from 0 to %d", a.BitLen()),
 				fmt.Errorf("prefix length %w", err))
 			return netip.Prefix{}, false
 		}
@@ -219,8 +219,8 @@ func addressList(list func(*decoder) *[]Address, kw string) setter {
 			if len(*l) > 0 && (*l)[0].Prefix.Addr().Is4() != a.Prefix.Addr().Is4() {
 				d.Errorf(a.Pos, "mixed-families", kw,
 					"move it to virtual_ipaddress_excluded, or to a separate instance",
-					"%s does not match the address family of the first VIP, %s, so keepalived ignores it: "+
-						"an advert cannot mix IPv4 and IPv6",
+					"%s and the first VIP, %s, have different address families. An advert cannot mix IPv4 "+
+						"and IPv6, so keepalived ignores this line",
 					a.Prefix.Addr(), (*l)[0].Prefix.Addr())
 				return
 			}
@@ -279,8 +279,8 @@ func Subnets(cfg *Config, on map[string][]netip.Prefix) Diagnostics {
 				s.Infof(a.Pos, "address-off-subnet", "virtual_ipaddress",
 					fmt.Sprintf("use an address in %s, or name the correct interface with \"dev\". To add a new subnet, "+
 						"write %s/LENGTH", strings.Join(have, " or "), vip),
-					"vrrp_instance %s: %s is not in any subnet of %s (%s): clients can reach this VIP only if "+
-						"a router has a route to it via this director", i.Name, vip, dev, strings.Join(have, ", "))
+					"vrrp_instance %s: %s is not in any subnet of %s (%s), so clients need a route to it "+
+						"through this director", i.Name, vip, dev, strings.Join(have, ", "))
 			}
 		}
 	}

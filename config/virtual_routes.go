@@ -59,7 +59,7 @@ func (l *lineWords) peek() string {
 
 func (l *lineWords) value(opt syntax.Word) (syntax.Word, bool) {
 	if !l.more() {
-		l.d.Errorf(opt.Pos, "missing-value", l.kw, "write a value after "+opt.Text, "%s needs a value",
+		l.d.Errorf(opt.Pos, "missing-value", l.kw, "add a value after "+opt.Text, "%s needs a value",
 			opt.Text)
 		return syntax.Word{}, false
 	}
@@ -76,13 +76,13 @@ func (l *lineWords) dest(w syntax.Word, six bool) (netip.Prefix, bool) {
 		}
 		return netip.PrefixFrom(netip.IPv4Unspecified(), 0), true
 	case "default6":
-		l.d.Warnf(w.Pos, "deprecated", l.kw, "write: inet6 default", "default6 is deprecated")
+		l.d.Warnf(w.Pos, "deprecated", l.kw, "use: inet6 default", "default6 is deprecated")
 		return netip.PrefixFrom(netip.IPv6Unspecified(), 0), true
 	}
 	host, _, _ := strings.Cut(w.Text, "/")
 	a, err := netip.ParseAddr(host)
 	if err != nil || a.Zone() != "" {
-		l.d.bad(w, l.kw, "write a network such as 10.0.0.0/8",
+		l.d.bad(w, l.kw, "use a network such as 10.0.0.0/8",
 			fmt.Errorf("%q is not a network", lex.Shorten(w.Text)))
 		return netip.Prefix{}, false
 	}
@@ -100,7 +100,7 @@ func (l *lineWords) dest(w syntax.Word, six bool) (netip.Prefix, bool) {
 func (l *lineWords) ip(opt, w syntax.Word) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil {
-		l.d.bad(w, l.kw, "write an IP address", fmt.Errorf("%s %q is not an IP address", opt.Text,
+		l.d.bad(w, l.kw, "use an IP address", fmt.Errorf("%s %q is not an IP address", opt.Text,
 			lex.Shorten(w.Text)))
 	}
 	return a, err == nil
@@ -137,7 +137,7 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 		}
 		if digits := strings.TrimRight(x.Text, "nmus."); digits == "" ||
 			strings.Trim(digits, "0123456789.") != "" {
-			l.d.bad(x, l.kw, "write a time such as 20ms", fmt.Errorf("%s %q is not a time", w.Text,
+			l.d.bad(x, l.kw, "use a time such as 20ms", fmt.Errorf("%s %q is not a time", w.Text,
 				lex.Shorten(x.Text)))
 			return o, false
 		}
@@ -154,7 +154,7 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 	case "mark":
 		mark, mask, _ := strings.Cut(x.Text, "/")
 		if !isMark(mark) || (mask != "" && !isMark(mask)) {
-			l.d.bad(x, l.kw, "write a number, or NUMBER/MASK", fmt.Errorf(
+			l.d.bad(x, l.kw, "use a number, or NUMBER/MASK", fmt.Errorf(
 				"%s %q is not a firewall mark", w.Text,
 				lex.Shorten(x.Text)))
 			return o, false
@@ -170,7 +170,7 @@ func (l *lineWords) option(k *schema.Keyword, w syntax.Word) (Option, bool) {
 		lo, err1 := lex.ParseInt(a, 0, most)
 		hi, err2 := lex.ParseInt(b, 0, most)
 		if err1 != nil || err2 != nil || lo > hi {
-			l.d.bad(x, l.kw, "write FIRST-LAST", fmt.Errorf("%s %q is not a range", w.Text, lex.Shorten(x.Text)))
+			l.d.bad(x, l.kw, "use FIRST-LAST", fmt.Errorf("%s %q is not a range", w.Text, lex.Shorten(x.Text)))
 			return o, false
 		}
 	default:
@@ -240,7 +240,7 @@ func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 				case w.Text != "or":
 					r.Via = a
 				case other.IsValid():
-					d.Warnf(w.Pos, "duplicate-keyword", kw, "write \"nexthop via GATEWAY\" for each gateway",
+					d.Warnf(w.Pos, "duplicate-keyword", kw, `use "nexthop via GATEWAY" for each gateway`,
 						"only the first \"or\" gateway is used, as in keepalived")
 				default:
 					other = a
@@ -283,7 +283,7 @@ func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 		}
 	}
 	if !haveDest {
-		d.Errorf(item.Pos, "missing-value", kw, "write: NETWORK/LENGTH via GATEWAY dev INTERFACE",
+		d.Errorf(item.Pos, "missing-value", kw, "syntax: NETWORK/LENGTH via GATEWAY dev INTERFACE",
 			"the route has no destination")
 		return r, false
 	}
@@ -320,13 +320,12 @@ func (d *decoder) routeFamily(r *Route, kw string) bool {
 			return false
 		case o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived":
 			d.Warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
-				"keepalived ignores protocol %s on a tracked route, because it marks such routes with its "+
-					"own protocol number", o.Value)
+				"keepalived ignores protocol %s on a tracked route, and sets its own protocol number", o.Value)
 		}
 	}
 	for _, a := range []netip.Addr{r.Via, r.Src} {
 		if a.IsValid() && a.Is6() != six && !strings.Contains(r.Text, "via inet") {
-			d.Errorf(r.Pos, "mixed-families", kw, "write addresses of one family",
+			d.Errorf(r.Pos, "mixed-families", kw, "use addresses of one family",
 				"%s does not match the address family of %s", a, r.Dest)
 			return false
 		}

@@ -32,7 +32,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 	n := Nexthop{Weight: 1}
 	end := func() bool {
 		if !n.Via.IsValid() && n.Dev == "" {
-			return bad("write: nexthop via GATEWAY dev INTERFACE", "a gateway or interface is required")
+			return bad("syntax: nexthop via GATEWAY dev INTERFACE", "a gateway or interface is required")
 		}
 		r.Nexthops = append(r.Nexthops, n)
 		n = Nexthop{Weight: 1}
@@ -68,7 +68,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 				lex.Shorten(w))
 		}
 		if k++; k == len(words) {
-			return bad("write: "+w+" VALUE", "%s needs a value", w)
+			return bad("use: "+w+" VALUE", "%s needs a value", w)
 		}
 		if w == "via" && (words[k] == "inet" || words[k] == "inet6") && k+1 < len(words) {
 			k++
@@ -78,10 +78,10 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 		case "via":
 			a, err := netip.ParseAddr(v)
 			if err != nil || a.Zone() != "" {
-				return bad("write an IP address", "%q is not an IP address", lex.Shorten(v))
+				return bad("use an IP address", "%q is not an IP address", lex.Shorten(v))
 			}
 			if a.Is6() != six && r.Dest.IsValid() && a.Is6() != r.Dest.Addr().Is6() {
-				return bad("write addresses of one family", "%s does not match the address family of %s", a, r.Dest)
+				return bad("use addresses of one family", "%s does not match the address family of %s", a, r.Dest)
 			}
 			n.Via = a
 		case "dev":
@@ -92,7 +92,7 @@ func (l *lineWords) nexthops(r *Route, o Option, six bool) bool {
 		case "weight":
 			x, err := lex.ParseInt(v, 1, 256)
 			if err != nil {
-				return bad("write a number from 1 to 256", "weight %v", err)
+				return bad("use a number from 1 to 256", "weight %v", err)
 			}
 			n.Weight = int(x)
 		case "realms":
@@ -149,7 +149,7 @@ func (l *lineWords) encap(opt syntax.Word) (e Encap, ok bool) {
 		for s := range strings.SplitSeq(w.Text, "/") {
 			n, err := lex.ParseInt(s, 0, 1<<20-1) // RFC 3032 2.1: 20 bits
 			if err != nil || len(e.Labels) == maxLabels {
-				return bad(w, "write labels such as 100 or 100/200",
+				return bad(w, "use labels such as 100 or 100/200",
 					"%q is not a list of at most %d labels from 0 to 1048575", lex.Shorten(w.Text), maxLabels)
 			}
 			e.Labels = append(e.Labels, uint32(n))
@@ -166,7 +166,7 @@ func (l *lineWords) encap(opt syntax.Word) (e Encap, ok bool) {
 		// Four groups, the upper half of an IPv6 address.
 		a, err := netip.ParseAddr(w.Text + "::")
 		if err != nil || strings.Count(w.Text, ":") != 3 {
-			return bad(w, "write a locator such as 3333:0:0:1", "%q is not a locator", lex.Shorten(w.Text))
+			return bad(w, "use a locator such as 3333:0:0:1", "%q is not a locator", lex.Shorten(w.Text))
 		}
 		for _, b := range a.AsSlice()[:8] {
 			e.Locator = e.Locator<<8 | uint64(b)
@@ -174,7 +174,7 @@ func (l *lineWords) encap(opt syntax.Word) (e Encap, ok bool) {
 		return e, true
 	case "ip", "ip6":
 	default:
-		return bad(w, "write encap ip, ip6, mpls or ila", "unknown type %q", lex.Shorten(w.Text))
+		return bad(w, "use encap ip, ip6, mpls or ila", "unknown type %q", lex.Shorten(w.Text))
 	}
 	six := e.Type == "ip6"
 	for l.more() && slices.Contains(encapWords[e.Type], l.peek()) {
@@ -226,7 +226,7 @@ func (l *lineWords) encapNumber(opt syntax.Word, what string, most int64, set fu
 	}
 	n, err := strconv.ParseUint(x.Text, 0, 63)
 	if err != nil || n > uint64(most) {
-		l.d.bad(x, l.kw, fmt.Sprintf("write a number from 0 to %d", most),
+		l.d.bad(x, l.kw, fmt.Sprintf("use a number from 0 to %d", most),
 			fmt.Errorf("encap: %s %q is not a number from 0 to %d", what, lex.Shorten(x.Text), most))
 		return false
 	}

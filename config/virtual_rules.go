@@ -26,7 +26,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 	chosen := ""
 	choose := func(w syntax.Word) bool { // a rule has one action
 		if chosen != "" {
-			d.Errorf(w.Pos, "bad-value", kw, "write one action per rule",
+			d.Errorf(w.Pos, "bad-value", kw, "use one action per rule",
 				"%q is a second action: the rule already has %q", w.Text, chosen)
 			return false
 		}
@@ -86,7 +86,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 			case "table", "lookup":
 				ok = choose(w)
 				if r.Table = o.Value; o.Value == "0" {
-					d.bad(l.words[at], kw, "write the number or the name of a table",
+					d.bad(l.words[at], kw, "use the number or the name of a table",
 						fmt.Errorf("table cannot be 0"))
 					ok = false
 				}
@@ -118,13 +118,12 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		}
 		if o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived" {
 			d.Warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
-				"keepalived ignores protocol %s on a tracked rule, because it marks such rules with its "+
-					"own protocol number", o.Value)
+				"keepalived ignores protocol %s on a tracked rule, and sets its own protocol number", o.Value)
 		}
 	}
 	if goTo.Text != "" {
 		if n, _ := lex.ParseInt(goTo.Text, 0, 1<<32); r.Preference >= 0 && n <= r.Preference {
-			d.bad(goTo, kw, "write the preference of a later rule",
+			d.bad(goTo, kw, "use the preference of a later rule",
 				fmt.Errorf("goto %d must be greater than the preference of this rule (%d)", n, r.Preference))
 			return r, false
 		}
@@ -137,7 +136,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		r.Preference = firstPreference - *n
 		*n++
 		d.Warnf(item.Pos, "missing-value", kw, "add: preference NUMBER",
-			"the rule has no preference, so %d is assigned (counting down from %d per address family); "+
+			"the rule has no preference, so it gets %d (automatic preferences count down from %d); "+
 				"keepalived also warns about this", r.Preference, firstPreference)
 	}
 	return r, true

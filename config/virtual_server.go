@@ -168,7 +168,7 @@ func method(field textOf, tunnel func(*decoder) **Tunnel) setter {
 		case t.Type == "ipip" && t.Csum != "":
 			bad("remove: "+t.Csum, "an ipip tunnel has no checksum")
 		case t.Type != "gue" && t.Csum == "remcsum":
-			bad("write csum", "remcsum is valid only for a gue tunnel, not for %s", t.Type)
+			bad("use csum", "remcsum is valid only for a gue tunnel, not for %s", t.Type)
 		}
 		*tunnel(d) = t
 	}
@@ -198,7 +198,7 @@ func granularity(d *decoder, s *syntax.Stmt) {
 	}
 	if n, err := lex.ParseInt(w.Text, 1, 128); err == nil {
 		if d.vs.Addr.V.Is4() {
-			d.bad(w, s.Keyword(), "write a netmask such as 255.255.255.0",
+			d.bad(w, s.Keyword(), "use a netmask such as 255.255.255.0",
 				fmt.Errorf("%q is a prefix length, which is valid only for an IPv6 service", lex.Shorten(w.Text)))
 			return
 		}
@@ -207,14 +207,14 @@ func granularity(d *decoder, s *syntax.Stmt) {
 	}
 	mask, err := netip.ParseAddr(w.Text)
 	if err != nil || !mask.Is4() || mask.IsUnspecified() {
-		d.bad(w, s.Keyword(), "write a netmask such as 255.255.255.0",
+		d.bad(w, s.Keyword(), "use a netmask such as 255.255.255.0",
 			fmt.Errorf("%q is not a netmask", lex.Shorten(w.Text)))
 		return
 	}
 	put(d, s, &d.vs.PersistenceGranularity, mask, w.Pos)
 	bits := binary.BigEndian.Uint32(mask.AsSlice())
 	if n := mathbits.LeadingZeros32(^bits); bits<<n != 0 {
-		d.Infof(w.Pos, "bad-value", s.Keyword(), "write a netmask such as 255.255.255.0",
+		d.Infof(w.Pos, "bad-value", s.Keyword(), "use a netmask such as 255.255.255.0",
 			"netmask %s is not contiguous", mask)
 	} else {
 		d.vs.PersistenceBits = n
@@ -248,14 +248,14 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 			if kind := cmp.Or(r.LBKind.V, v.LBKind.V); r.Port.V != 0 && kind != "NAT" {
 				d.Warnf(r.Port.Pos, "adjusted", "real_server",
 					"set the real_server's port to 0, and set connect_port in its health checks",
-					"port %[2]d is used only for health checks: a fwmark service covers every port, and "+
-						"%[1]s does not change ports", kind, r.Port.V)
+					"port %[2]d is used only for health checks: with %[1]s, client traffic keeps "+
+						"its original port", kind, r.Port.V)
 				break
 			}
 		}
 		if v.Protocol.Set {
 			d.Warnf(v.Protocol.Pos, "ignored", "protocol", "delete the line; it has no effect",
-				"\"protocol\" is ignored, as in keepalived, because a fwmark service matches every protocol")
+				`"protocol" is ignored, because a fwmark service matches every protocol (keepalived ignores it too)`)
 			v.Protocol = Value[string]{V: "UDP"}
 		}
 	} else {
@@ -295,9 +295,9 @@ func (d *decoder) finishService(v *VirtualServer) {
 		d.Warnf(v.Pos, "out-of-range", "quorum", "give a real server a weight above 0",
 			"all real servers of virtual_server %s have weight 0, so it accepts no new connections", v)
 	case v.Quorum.Set && v.Quorum.V > total && len(v.RealServers) > 0:
-		d.Warnf(v.Quorum.Pos, "out-of-range", "quorum", fmt.Sprintf("write a quorum of at most %d", total),
-			"quorum %d exceeds the total weight of the real servers (%d) and can never be reached; "+
-				"the quorum is lowered, as in keepalived", v.Quorum.V, total)
+		d.Warnf(v.Quorum.Pos, "out-of-range", "quorum", fmt.Sprintf("use a quorum of at most %d", total),
+			"quorum %d can never be reached, because the real servers' weights add up to only %d. Like "+
+				"keepalived, quorate lowers the quorum", v.Quorum.V, total)
 		v.Quorum.V = max(1, total)
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
@@ -324,7 +324,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
 		d.Warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set \"hysteresis\" lower than \"quorum\"",
-			"hysteresis %d must be below quorum %d; the hysteresis is lowered, as in keepalived", v.Hysteresis.V, v.Quorum.V)
+			"hysteresis %d must be below quorum %d. Like keepalived, quorate "+
+				"lowers the hysteresis", v.Hysteresis.V, v.Quorum.V)
 		v.Hysteresis.V = v.Quorum.V - 1
 	}
 	if v.OPS && v.Protocol.V != "UDP" {
@@ -338,7 +339,7 @@ func (d *decoder) finishService(v *VirtualServer) {
 	}
 	if v.HASuspend && !v.Addr.Set {
 		d.Warnf(v.Pos, "ignored", "ha_suspend", "delete ha_suspend",
-			"ha_suspend is ignored, as in keepalived, because virtual_server %s has no IP address", v)
+			"ha_suspend is ignored, because virtual_server %s has no IP address (keepalived ignores it too)", v)
 		v.HASuspend = false
 	}
 	if v.OwnerOnly && v.FWMark.Set {
@@ -421,7 +422,7 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets too little traffic for its weight: lb_algo sh gives it %d of %d hash "+
-				"slots, because the weights of virtual_server %s add up to %d", first, slots, shSlots, v, total)
+			"real server %s gets less traffic than its weight implies (%d of the %d hash slots of lb_algo "+
+				"sh), because the total weight of virtual_server %s is too high (%d)", first, slots, shSlots, v, total)
 	}
 }

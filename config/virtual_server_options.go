@@ -59,14 +59,14 @@ func schedFlag(d *decoder, s *syntax.Stmt) {
 	kw := s.Keyword()
 	d.vs.SchedFlags = append(d.vs.SchedFlags, kw)
 	if algo, _, ok := strings.Cut(kw, "-"); ok && algo != "flag" && d.vs.LBAlgo.V != algo {
-		d.Errorf(s.Pos, "ignored", kw, "write: lb_algo "+algo+" above this line",
-			"%s is an option of the %s scheduler, which must be selected earlier in the block", kw, algo)
+		d.Errorf(s.Pos, "ignored", kw, `add "lb_algo `+algo+`" above this line`,
+			`%s needs "lb_algo %s" earlier in the block`, kw, algo)
 	}
 }
 
 func (d *decoder) afterSorry(s *syntax.Stmt) bool {
 	if d.vs.SorryServer == nil {
-		d.Errorf(s.Pos, "ignored", s.Keyword(), "write sorry_server above this line",
+		d.Errorf(s.Pos, "ignored", s.Keyword(), "put sorry_server above this line",
 			"%s needs a sorry_server above it", s.Keyword())
 		return false
 	}
@@ -113,7 +113,7 @@ func groupEntry(d *decoder, item *syntax.Stmt) {
 		}
 		n, err := lex.ParseInt(x.Text, 0, maxUint32)
 		if err != nil {
-			d.bad(x, kw, "write a number from 0 to 4294967295", fmt.Errorf("fwmark %w", err))
+			d.bad(x, kw, "use a number from 0 to 4294967295", fmt.Errorf("fwmark %w", err))
 			return
 		}
 		e.FWMark = n
@@ -151,7 +151,7 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 			return bad("write "+p.Masked().String(), "entry %q has host bits set", lex.Shorten(w.Text))
 		}
 		if p.Addr().BitLen()-p.Bits() > 16 {
-			return bad("write a smaller network, or a fwmark", "entry %q has more than 65536 addresses",
+			return bad("use a smaller network, or a fwmark", "entry %q has more than 65536 addresses",
 				lex.Shorten(w.Text))
 		}
 		last := p.Addr().AsSlice()
@@ -164,7 +164,7 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 	a, b, isRange := strings.Cut(w.Text, "-")
 	first, err := netip.ParseAddr(a)
 	if err != nil || first.Zone() != "" {
-		return bad("write an address, a range such as 10.0.0.1-9, or a network",
+		return bad("use an address, a range such as 10.0.0.1-9, or a network",
 			"entry %q is not an IP address", lex.Shorten(a))
 	}
 	if !isRange {
@@ -180,10 +180,10 @@ func (d *decoder) addrRange(w syntax.Word, kw string) (first, last netip.Addr, o
 	last, err = netip.ParseAddr(b)
 	switch {
 	case err != nil || last.Is4() != first.Is4():
-		return bad("write a range such as 10.0.0.1-9",
+		return bad("use a range such as 10.0.0.1-9",
 			"range %q does not end in a valid address of the same family", lex.Shorten(w.Text))
 	case !first.Less(last):
-		return bad("write the lower address first", "range %q ends before it begins", lex.Shorten(w.Text))
+		return bad("put the lower address first", "range %q ends before it begins", lex.Shorten(w.Text))
 	}
 	return first, last, true
 }
@@ -314,8 +314,7 @@ func (d *decoder) checkServices() {
 	for _, g := range f.groups {
 		if !d.hasServerGroup(g.V) {
 			d.Errorf(g.Pos, "unknown-group", "virtual_server", "define virtual_server_group "+g.V,
-				"there is no virtual_server_group %q; keepalived only detects this at startup, and then "+
-					"ignores the service", lex.Shorten(g.V))
+				"there is no virtual_server_group %q; keepalived would ignore this service", lex.Shorten(g.V))
 		}
 	}
 	if len(d.cfg.Instances) == 0 {

@@ -156,8 +156,8 @@ func closeInstance(d *decoder, s *syntax.Stmt) {
 	} else if len(i.VIPs) == 0 && !i.NoVirtualIPAddress.V {
 		d.Warnf(i.ExcludedVIPs[0].Pos, "no-advertised-address", "virtual_ipaddress_excluded",
 			"move one address from virtual_ipaddress_excluded to virtual_ipaddress",
-			"vrrp_instance %s has all its VIPs in virtual_ipaddress_excluded; the first one is advertised, "+
-				"as in keepalived", i.Name)
+			"vrrp_instance %s has VIPs only in virtual_ipaddress_excluded. Like keepalived, quorate puts "+
+				"the first one into its adverts", i.Name)
 		i.VIPs, i.ExcludedVIPs = i.ExcludedVIPs[:1:1], i.ExcludedVIPs[1:]
 	}
 	if !i.Priority.Set {
@@ -214,7 +214,7 @@ func (d *decoder) noAddress(i *Instance, s *syntax.Stmt) {
 	if len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is6() {
 		d.Errorf(i.UnicastPeers[0].Pos, "mixed-families", "unicast_peer",
 			"add an IPv6 address to virtual_ipaddress, or use IPv4 peers",
-			"vrrp_instance %s advertises no address, so its adverts use IPv4 and cannot reach an IPv6 peer",
+			"vrrp_instance %s cannot reach an IPv6 peer, because an instance without advertised VIPs uses IPv4",
 			i.Name)
 	}
 	if i.NoVirtualIPAddress.V {
@@ -240,7 +240,7 @@ func (d *decoder) finishInstance(i *Instance) {
 	}
 	if i.Family.V == 6 {
 		if i.Version.Set && i.Version.V == 2 {
-			d.Infof(i.Version.Pos, "adjusted", "version", "write: version 3",
+			d.Infof(i.Version.Pos, "adjusted", "version", "use: version 3",
 				"version 2 does not support IPv6; vrrp_instance %s uses version 3", i.Name)
 			i.Version.V = 3
 		}
@@ -248,8 +248,8 @@ func (d *decoder) finishInstance(i *Instance) {
 		if a := i.VIPs[0]; !a.Prefix.Addr().IsLinkLocalUnicast() { // RFC 9568 5.2.9
 			d.Warnf(a.Pos, "first-address", "virtual_ipaddress",
 				"add a link-local address, such as fe80::51, at the top of virtual_ipaddress",
-				"the first IPv6 VIP, %s, is not link-local. VRRP still works, but hosts that learn this "+
-					"gateway from router advertisements need a link-local address", a.Prefix.Addr())
+				"the first IPv6 VIP, %s, is not link-local. This matters only if hosts learn the VIP as "+
+					"their gateway from router advertisements", a.Prefix.Addr())
 		}
 	} else {
 		inherit(&i.Version, 2, g.VRRPVersion)
@@ -300,14 +300,14 @@ func (d *decoder) finishInstance(i *Instance) {
 	}
 	switch {
 	case i.Version.V == 2 && advert.V%time.Second != 0: // RFC 3768 5.3.7: a byte of seconds
-		refuse("write whole seconds, or use version 3",
+		refuse("use whole seconds, or use version 3",
 			"advert_int %s: VRRP version 2 supports only whole seconds from 1 to 255", lex.FormatSeconds(advert.V))
 	case i.Version.V == 3 && advert.V > 40950*time.Millisecond: // RFC 9568 5.2.7: 12 bits of centiseconds
-		refuse("write seconds from 0.01 to 40.95",
+		refuse("use a number of seconds from 0.01 to 40.95",
 			"advert_int %s is outside the range that VRRP version 3 supports (0.01..40.95 seconds)",
 			lex.FormatSeconds(advert.V))
 	case i.Version.V == 3 && advert.V%(10*time.Millisecond) != 0:
-		refuse("write at most two decimal places", "advert_int %s: VRRP version 3 expresses the interval "+
+		refuse("use at most two decimal places", "advert_int %s: VRRP version 3 expresses the interval "+
 			"in whole hundredths of a second",
 			lex.FormatSeconds(advert.V))
 	}
@@ -342,8 +342,7 @@ func (d *decoder) finishInstance(i *Instance) {
 func (d *decoder) enforceStrict(i *Instance) {
 	drop := func(at Pos, kw, why string) {
 		d.Warnf(at, "strict", kw,
-			"delete this line; it is ignored. If you need the setting, keep the line and delete vrrp_strict on "+
-				"all routers",
+			"delete this line, which is ignored. If you need the setting, delete vrrp_strict on all routers instead",
 			"%s is not allowed in strict mode: %s", kw, why)
 	}
 	if i.AuthType.Set {

@@ -93,18 +93,18 @@ func peer(d *decoder, item *syntax.Stmt) {
 	w := d.bare(item.Words[0], kw)
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil || a.Is4In6() {
-		d.bad(w, kw, "write the IP address of another router", fmt.Errorf("%q is not an IP address",
+		d.bad(w, kw, "use the IP address of another router", fmt.Errorf("%q is not an IP address",
 			lex.Shorten(w.Text)))
 		return
 	}
 	i := d.inst
 	switch {
 	case len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is4() != a.Is4():
-		d.bad(w, kw, "write addresses of one family",
+		d.bad(w, kw, "use addresses of one family",
 			fmt.Errorf("%s does not match the address family of the first peer, %s", a, i.UnicastPeers[0].Addr))
 		return
 	case a.IsMulticast():
-		d.bad(w, kw, "write the address of another router", fmt.Errorf("%s is a multicast address", a))
+		d.bad(w, kw, "use the address of another router", fmt.Errorf("%s is a multicast address", a))
 		return
 	}
 	if len(i.UnicastPeers) == maxPeers {
@@ -126,7 +126,7 @@ func peer(d *decoder, item *syntax.Stmt) {
 			return
 		}
 		if k+1 == len(item.Words) {
-			d.Errorf(opt.Pos, "missing-value", kw, "write: "+opt.Text+" NUMBER",
+			d.Errorf(opt.Pos, "missing-value", kw, "use: "+opt.Text+" NUMBER",
 				"%s needs a number from 0 to 255", opt.Text)
 			return
 		}
@@ -161,7 +161,7 @@ func vmac(d *decoder, s *syntax.Stmt) {
 			d.need("vmac-notify", w.Pos, w.Text, "delete the option")
 		case w.Text == "name" || w.Text == "group":
 			if len(words) == 0 {
-				d.Errorf(w.Pos, "missing-value", kw, "write: "+w.Text+" NAME", "%s needs a name", w.Text)
+				d.Errorf(w.Pos, "missing-value", kw, "use: "+w.Text+" NAME", "%s needs a name", w.Text)
 				return
 			}
 			if w.Text == "group" {
@@ -172,7 +172,7 @@ func vmac(d *decoder, s *syntax.Stmt) {
 			words = words[1:]
 		case strings.Count(w.Text, ":") >= 4:
 			if v.MAC = w.Text; !isMAC(w.Text) {
-				d.bad(w, kw, "write an address such as 02:00:5e:00:01:33; if you omit the last byte, the "+
+				d.bad(w, kw, "use an address such as 02:00:5e:00:01:33; if you omit the last byte, the "+
 					"VRID is used for it",
 					fmt.Errorf("%q is not a unicast MAC address", lex.Shorten(w.Text)))
 				return
@@ -180,14 +180,14 @@ func vmac(d *decoder, s *syntax.Stmt) {
 		case v.Name == "" && d.ifname(w, kw):
 			v.Name = w.Text
 			if strings.Contains(w.Text, ":") {
-				d.bad(w, kw, "write a name without a colon, or a complete MAC address",
+				d.bad(w, kw, "use a name without a colon, or a complete MAC address",
 					fmt.Errorf("%q is not a valid interface name", lex.Shorten(w.Text)))
 				return
 			}
 		case v.Name == "":
 			return
 		default:
-			d.bad(w, kw, "write: use_vmac [NAME] [MAC] [group GROUP]", fmt.Errorf("does not accept %q",
+			d.bad(w, kw, "syntax: use_vmac [NAME] [MAC] [group GROUP]", fmt.Errorf("does not accept %q",
 				lex.Shorten(w.Text)))
 			return
 		}
@@ -231,7 +231,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 		switch w.Text {
 		case "bridge", "private", "vepa":
 			if mode {
-				d.bad(w, kw, "write only one mode: \"bridge\", \"private\" or \"vepa\"", fmt.Errorf("already "+
+				d.bad(w, kw, `use only one mode: "bridge", "private" or "vepa"`, fmt.Errorf("already "+
 					"has the mode %s",
 					v.IPVLAN))
 				return
@@ -240,7 +240,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 			continue
 		case "name", "group":
 			if k++; k == len(s.Words) {
-				d.Errorf(w.Pos, "missing-value", kw, "write: "+w.Text+" NAME", "%s needs a name", w.Text)
+				d.Errorf(w.Pos, "missing-value", kw, "use: "+w.Text+" NAME", "%s needs a name", w.Text)
 				return
 			}
 			if w.Text == "group" {
@@ -255,7 +255,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 					return
 				}
 				if v.Addr.IsValid() {
-					d.bad(w, kw, "write one address", fmt.Errorf("already has the address %s", v.Addr))
+					d.bad(w, kw, "use one address", fmt.Errorf("already has the address %s", v.Addr))
 					return
 				}
 				v.Addr = p
@@ -263,7 +263,7 @@ func ipvlan(d *decoder, s *syntax.Stmt) {
 			}
 		}
 		if v.Name != "" {
-			d.bad(w, kw, "write: use_ipvlan [NAME] [ADDRESS/LENGTH] [bridge|private|vepa]",
+			d.bad(w, kw, "syntax: use_ipvlan [NAME] [ADDRESS/LENGTH] [bridge|private|vepa]",
 				fmt.Errorf("does not accept %q", lex.Shorten(w.Text)))
 			return
 		}
@@ -297,7 +297,8 @@ func (d *decoder) finishRouter(i *Instance) {
 	if at := i.emptyPeers; at.Line > 0 && len(i.UnicastPeers) == 0 {
 		d.Warnf(at, "no-unicast-peer", "unicast_peer",
 			"list the address of each other director; delete the block only if all of them use multicast",
-			"unicast_peer is empty: vrrp_instance %s uses multicast, as in keepalived, and receives no unicast adverts", i.Name)
+			"unicast_peer is empty, so vrrp_instance %s uses multicast and ignores unicast adverts "+
+				"(keepalived does the same)", i.Name)
 	} else if len(i.UnicastPeers) == 0 {
 		// keepalived, measured: it goes on with multicast and reports it.
 		for _, v := range []struct {
@@ -326,9 +327,9 @@ func (d *decoder) finishRouter(i *Instance) {
 	}
 	for _, p := range i.UnicastPeers {
 		if p.Addr == i.UnicastSrcIP.V && i.UnicastSrcIP.Set {
-			d.Warnf(p.Pos, "own-address", "unicast_peer", "write @^"+cmp.Or(d.id, "NAME")+
-				" at the start of the line, so that only the other directors use it. If the address belongs to "+
-				"another director, correct unicast_src_ip instead",
+			d.Warnf(p.Pos, "own-address", "unicast_peer", "prefix the line with @^"+cmp.Or(d.id, "NAME")+
+				", so that only the other directors use it. If the address belongs to another director, "+
+				"correct unicast_src_ip instead",
 				"%s is this director's own address (unicast_src_ip)", p.Addr)
 		}
 	}
@@ -341,7 +342,7 @@ func (d *decoder) finishRouter(i *Instance) {
 		d.finishIPVLAN(i, v)
 	}
 	if len(i.UnicastPeers) > 0 && i.UseVMAC != nil && i.UseVMAC.IPVLAN == "" && !i.VMACXmitBase.Set {
-		d.Warnf(i.UseVMAC.Pos, "adjusted", "use_vmac", "write: vmac_xmit_base",
+		d.Warnf(i.UseVMAC.Pos, "adjusted", "use_vmac", "add: vmac_xmit_base",
 			"unicast_peer implies vmac_xmit_base: adverts are sent from the base interface")
 		i.VMACXmitBase.V = true
 	}
@@ -369,8 +370,9 @@ func (d *decoder) ah(i *Instance) {
 	switch {
 	case i.State.V == "MASTER" && i.State.Set:
 		d.Warnf(i.State.Pos, "ah-master", "state",
-			"write \"state BACKUP\"; the priority decides who becomes owner",
-			"state MASTER is ignored with auth_type AH, as in keepalived: every director starts as BACKUP to learn the current sequence number")
+			`use "state BACKUP"; the priority decides who becomes owner`,
+			"state MASTER is ignored with auth_type AH: as in keepalived, a director must start as BACKUP "+
+				"to learn the AH sequence number")
 	case len(i.UnicastPeers) > 0:
 		d.Warnf(at, "ah-trap", "auth_type", "use auth_type PASS on all routers",
 			"AH authenticates the packet's IP addresses, so it fails through NAT; many clouds also drop it")
@@ -388,7 +390,7 @@ func (d *decoder) finishIPVLAN(i *Instance, v *VMAC) {
 	switch six := i.Family.V == 6; {
 	case !v.Addr.IsValid() && !six:
 		d.Errorf(v.Pos, "missing-value", kw,
-			"write: use_ipvlan ADDRESS/LENGTH, with an address unique to this director",
+			"syntax: use_ipvlan ADDRESS/LENGTH, with an address unique to this director",
 			"vrrp_instance %s has no source address for its adverts: an IPv4 ipvlan needs an address of "+
 				"its own", i.Name)
 	case v.Addr.IsValid() && v.Addr.Addr().Is6() != six:

@@ -168,7 +168,7 @@ func (d *decoder) checkGroups() {
 	if daemon := d.cfg.Global.LVSSyncDaemon; daemon != nil && daemon.Inst != "" && byName[daemon.Inst] == nil {
 		hint := didYouMean(daemon.Inst, names, "define vrrp_instance "+daemon.Inst)
 		d.Errorf(daemon.Pos, "unknown-instance", "lvs_sync_daemon", hint,
-			"there is no vrrp_instance %q; keepalived only detects this at startup, and then runs no sync daemon",
+			"there is no vrrp_instance %q; keepalived would run no sync daemon",
 			lex.Shorten(daemon.Inst))
 	}
 }
@@ -183,8 +183,8 @@ func (d *decoder) groupWeights(g *SyncGroup, byName map[string]*Instance) {
 		d.eachWeighted(byName[m.V], func(kw string, t Track) {
 			d.Warnf(cmp.Or(t.Weight.Pos, t.Pos), "group-weight", "weight",
 				orFault(kw)+"add sync_group_tracking_weight to the group",
-				"the weight of %s has no effect, as in keepalived, because the instance is in "+
-					"vrrp_sync_group %s", t.Name, g.Name)
+				"the weight of %s has no effect, because the instance is in vrrp_sync_group %s "+
+					"(keepalived ignores it too)", t.Name, g.Name)
 		})
 	}
 }
@@ -198,7 +198,7 @@ func (d *decoder) checkTrackGroups() {
 		have[g.Name] = true
 		for _, m := range g.Members {
 			if !slices.ContainsFunc(d.cfg.Instances, func(i *Instance) bool { return i.Name == m.V }) {
-				d.Warnf(m.Pos, "unknown-instance", "group", "write the name of a vrrp_instance",
+				d.Warnf(m.Pos, "unknown-instance", "group", "use the name of a vrrp_instance",
 					"track_group %s: there is no vrrp_instance %q", g.Name, lex.Shorten(m.V))
 			}
 		}

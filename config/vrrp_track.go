@@ -92,7 +92,7 @@ func (d *decoder) trackLine(item *syntax.Stmt, kw string, lo, hi int64, reverseO
 	if words[0].Text != "weight" {
 		hint := "put each entry on its own line, as NAME or NAME weight NUMBER"
 		if n, ok := strings.CutPrefix(words[0].Text, "weight="); ok {
-			hint = "write: weight " + n
+			hint = "use: weight " + n
 		} else if n, ok := schema.Nearest(words[0].Text, []string{"weight"}); ok {
 			hint = "did you mean " + n + "?"
 		}
@@ -101,7 +101,7 @@ func (d *decoder) trackLine(item *syntax.Stmt, kw string, lo, hi int64, reverseO
 		return t, false
 	}
 	if len(words) < 2 {
-		d.Errorf(words[0].Pos, "missing-value", kw, "write: weight NUMBER",
+		d.Errorf(words[0].Pos, "missing-value", kw, "syntax: weight NUMBER",
 			"weight needs a number from %d to %d", lo, hi)
 		return t, false
 	}
@@ -279,7 +279,7 @@ func closeBFD(d *decoder, s *syntax.Stmt) {
 			"bfd_instance %s has no neighbor_ip", b.Name)
 	}
 	if b.Source.Set && b.Neighbor.Set && b.Source.V.Is4() != b.Neighbor.V.Is4() {
-		d.Errorf(b.Source.Pos, "mixed-families", "source_ip", "write an address of the same family",
+		d.Errorf(b.Source.Pos, "mixed-families", "source_ip", "use an address of the same family",
 			"source_ip %s and neighbor_ip %s have different address families", b.Source.V, b.Neighbor.V)
 	}
 	for _, old := range d.cfg.BFDs[:min(len(d.cfg.BFDs)-1, maxPeers)] {
@@ -307,8 +307,8 @@ func (d *decoder) checkTracks() {
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
-					"there is no vrrp_script %q, so %s ignores this entry, as in keepalived. The entry can "+
-						"never trigger a failover", lex.Shorten(t.Name), owner)
+					"there is no vrrp_script %q, so %s ignores this entry and will never fail over "+
+						"because of it (keepalived does the same)", lex.Shorten(t.Name), owner)
 				continue
 			}
 			if mine[t.Name] {
@@ -365,8 +365,8 @@ func (d *decoder) checkTrackers() {
 					d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, lex.Shorten(t.Name))
 				} else {
 					d.Warnf(t.Pos, "unknown-tracker", kw, hint,
-						"there is no %s %q, so %s ignores this entry, as in keepalived. The entry can never "+
-							"trigger a failover", block, lex.Shorten(t.Name), owner)
+						"there is no %s %q, so %s ignores this entry and will never fail over because of "+
+							"it (keepalived does the same)", block, lex.Shorten(t.Name), owner)
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
 				d.Warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",
@@ -401,20 +401,21 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 		def(&t.Weight, ServiceWeight)
 		switch {
 		case t.Weight.V == 0:
-			d.Errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("write: %s weight %d", t.Name,
+			d.Errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("use: %s weight %d", t.Name,
 				ServiceWeight),
 				"weight 0 is not allowed in track_service: if the real servers of %s went down, every "+
 					"director would enter FAULT and give up the VIPs", lex.Shorten(t.Name))
 		case d.skipped: // it may be one of those that an outline does not have
 		case slices.Contains(d.facts.suspended, t.Name):
 			d.Errorf(t.Pos, "conflict", kw, "remove either track_service or ha_suspend",
-				"track_service conflicts with ha_suspend in virtual_server %s: after giving up the VIPs, a "+
-					"director would stop checking the real servers and never see them recover",
+				"track_service cannot be combined with ha_suspend in virtual_server %s: a backup runs no "+
+					"health checks, so it would never notice a recovery",
 				lex.Shorten(t.Name))
 		case t.Name == TrackBGP && (d.cfg.Cluster.BGP != nil || !slices.Contains(d.shorts(), t.Name)):
 			d.checkTrackedBGP(t)
 		case !slices.Contains(d.shorts(), t.Name):
-			hint := didYouMean(t.Name, d.shorts(), "write ADDRESS:PORT of a virtual_server, the name of its virtual_server_group, or fwmark-N")
+			hint := didYouMean(t.Name, d.shorts(), "use ADDRESS:PORT of a virtual_server, the name of its "+
+				"virtual_server_group, or fwmark-N")
 			d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no virtual_server %q", lex.Shorten(t.Name))
 		}
 	}

@@ -127,8 +127,7 @@ func (d Destination) Validate(of Key) error {
 			"destination %s: its address family differs from the service's; that needs tunnel forwarding",
 			d.AddrPort())
 	case d.Addr.Zone() != "":
-		return fmt.Errorf("destination %s: the address has an IPv6 zone, which the kernel's table cannot "+
-			"store; use a global address",
+		return fmt.Errorf("destination %s: IPVS does not support IPv6 addresses with a zone; use a global address",
 			d.AddrPort())
 	case d.Weight < 0 || d.Weight > MaxWeight:
 		return fmt.Errorf("destination %s: weight %d is outside 0 to %d", d.AddrPort(), d.Weight, MaxWeight)

@@ -290,7 +290,7 @@ func TestUpgrade(t *testing.T) {
 		return string(out), err
 	}
 	// The one that asks must be the file that would be started.
-	if out, err := upgrade(program(t, "clusterd")); err == nil || !strings.Contains(out, "not the same file") ||
+	if out, err := upgrade(program(t, "clusterd")); err == nil || !strings.Contains(out, ", not from ") ||
 		!strings.Contains(out, "install the new binary as "+binary) {
 		t.Errorf("asked by another file: %v\n%s", err, out)
 	}

@@ -154,7 +154,7 @@ vrrp_instance VI_1 {
     virtual_ipaddress { `+vip.String()+` }
 }
 `)
-	w.eventually(10*time.Second, "new members have the keys for adverts, and take the push", func() string {
+	w.eventually(10*time.Second, "new members have the advert keys, and take the push", func() string {
 		if r := w.tryCtl("d1", "push", conf); r.code != 0 {
 			return r.String()
 		}

@@ -129,7 +129,7 @@ vrrp_instance VI_1 {
 	moved := func(from, to string) string {
 		return "VI_1 (" + vip.String() + ") moved from " + from + " to " + to
 	}
-	next("VI_1 (" + vip.String() + ") went to d1")
+	next("VI_1 (" + vip.String() + ") is now owned by d1")
 	for _, leads := range []bool{true, false} {
 		if leader := w.status("d1").Leader; (leader == "d1") != leads {
 			t.Fatalf("%s leads the cluster", leader)

@@ -94,8 +94,8 @@ func TestSharedChecks(t *testing.T) {
 		t.Errorf("probe does not tell: %v", r)
 	}
 	w.eventually(30*time.Second, "status tells", func() string {
-		if out := w.ctl("d2", "status"); !strings.Contains(out,
-			"d1: other directors reach real server ") {
+		if out := w.ctl("d2", "status"); !strings.Contains(out, "d1: real server ") ||
+			!strings.Contains(out, "stays in service because other directors reach it") {
 			return out
 		}
 		return ""

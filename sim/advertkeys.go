@@ -35,7 +35,7 @@ func (w *World) keyHolders(by *daemon) (all []node.KeyHolder) {
 }
 
 func (w *World) secret(step int64) (s [node.AdvertSecret]byte) {
-	chance := wire.NewStream(w.opt.Seed, "keys for adverts")
+	chance := wire.NewStream(w.opt.Seed, "advert keys")
 	for k := range s {
 		s[k] = byte(chance.Below(256)) ^ byte(step)
 	}
@@ -73,7 +73,7 @@ func (m *storeMember) turnKeys() {
 			func(res cluster.TxnResult, err error) {
 				if err == nil && res.Succeeded {
 					w.note(m.d.Name, EventStore,
-						fmt.Sprintf("keys for adverts, step %d: key %d signs adverts, %d keys are known",
+						fmt.Sprintf("advert keys, rotation step %d: key %d signs adverts, %d keys are known",
 							next.Number, next.Active, len(next.Keys)))
 				}
 			})

@@ -256,7 +256,7 @@ func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 		for _, r := range res.Excused {
 			b.compared = append(b.compared, "worse than plain VRRP only in a documented case: "+r)
 		}
-		return "ok: no worse than plain VRRP, except for documented cases that occurred in this run: " +
+		return "ok: no worse than plain VRRP, apart from these documented exceptions: " +
 			strings.Join(res.Excused, "; ") + "\n", nil
 	case res.Better:
 		result = "better than plain VRRP"

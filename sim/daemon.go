@@ -118,7 +118,8 @@ func (d *daemon) setAlarm(a *sched.Alarm, deadline func() (time.Duration, bool),
 func drain[E any](d *daemon, part string, queue *[]E, step func(E)) {
 	for steps := 0; len(*queue) > 0; steps++ {
 		if steps > sched.MaxSteps {
-			d.w.sched.RaiseStorm("%s on %s is still busy after %d steps without time advancing", part, d.Name, steps)
+			d.w.sched.RaiseStorm("%s on %s is stuck in a loop: it ran %d steps "+
+				"without time advancing", part, d.Name, steps)
 			return
 		}
 		ev := (*queue)[0]

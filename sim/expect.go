@@ -54,8 +54,7 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 	}
 	took := since - b.mark
 	if c.Within > 0 && took > c.Within {
-		return "", scenario.Failed("%v has been owned by %s since %s (%s after the last fault), "+
-			"expected within=%v",
+		return "", scenario.Failed("%v reached %s too late: at %s, %s after the last fault (expected within=%v)",
 			vip, scenario.Owners(held), sched.Stamp(since), sched.Seconds(took), c.Within)
 	}
 	if took < 0 {
@@ -80,8 +79,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 		l = h.loads[0]
 	}
 	if l == nil {
-		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line for that "+
-			"client, or select one of its VIPs with vip=", h.Name)
+		return "", fmt.Errorf(`no requests from %s to check: add a "load" line for that client, or select `+
+			`the VIP with vip=`, h.Name)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
 		return "", fmt.Errorf("\"lost%v\" counts connections, so the \"load\" line needs a port: use "+
@@ -98,7 +97,7 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 	}
 	if len(c.Served) > 0 {
 		if !slices.Contains(c.Served, l.server) || l.gapIsOutage(h.w.Now()-l.last) {
-			return "", scenario.Failed("%s was last served by %q %s ago, expected a recent answer from %s",
+			return "", scenario.Failed("%s got its last answer from %q, %s ago; expected a recent answer from %s",
 				h.Name, l.server, sched.Seconds(h.w.Now()-l.last), strings.Join(c.Served, " or "))
 		}
 		said = append(said, "served by "+l.server)

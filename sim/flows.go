@@ -207,7 +207,7 @@ func (f *sharing) act(a flows.Action) {
 			}
 		})
 	case flows.Caught:
-		d.w.note(d.Name, EventStore, "has all connections")
+		d.w.note(d.Name, EventStore, "initial connection sync complete")
 	case flows.Behind:
 		d.feed(node.CatchUp{})
 	case flows.Complete:

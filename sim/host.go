@@ -213,9 +213,9 @@ func (h userspace) NeighbourChanged(n *kernel.NIC, e kernel.Neighbour) {
 		h.w.note(h.Name, EventClient, fmt.Sprintf("ip neigh replace %v lladdr %v dev %s (%s)", e.Addr, e.MAC, n.Name,
 			h.w.net.HostOf(e.MAC)))
 	case e.Addr.Is6():
-		h.w.note(h.Name, EventClient, fmt.Sprintf("nobody answers neighbour solicitations for %v", e.Addr))
+		h.w.note(h.Name, EventClient, fmt.Sprintf("no reply to neighbour solicitations for %v", e.Addr))
 	default:
-		h.w.note(h.Name, EventClient, fmt.Sprintf("nobody answers ARP for %v", e.Addr))
+		h.w.note(h.Name, EventClient, fmt.Sprintf("no reply to ARP requests for %v", e.Addr))
 	}
 }
 

@@ -102,7 +102,7 @@ func TestS1FindsTwoOwners(t *testing.T) {
 	}
 	w.Run(bound + 2)
 	if v := violations(w); len(v) != 1 ||
-		!strings.Contains(v[0], "10.0.0.100 is held by both d1 and d2 since +0.000, longer than T=3.611s") {
+		!strings.Contains(v[0], "10.0.0.100 has been held by both d1 and d2 since +0.000, longer than the limit of 3.611s") {
 		t.Fatalf("at T: %q", v)
 	}
 	w.Run(10 * time.Minute)

@@ -109,7 +109,7 @@ func New(opt Options) (*World, error) {
 			len(opt.Nodes), len(opt.Clients),
 			maxNodes, maxClients)
 	case opt.First < 0 || len(opt.Nodes)+opt.First > maxNodes:
-		return nil, fmt.Errorf("first=%d with %d nodes: expected 0 to %d", opt.First, len(opt.Nodes),
+		return nil, fmt.Errorf("first=%d is out of range for %d nodes: expected 0 to %d", opt.First, len(opt.Nodes),
 			maxNodes-len(opt.Nodes))
 	case len(real) > MaxServers:
 		return nil, fmt.Errorf("%d real servers: expected at most %d", len(real), MaxServers)
@@ -118,12 +118,11 @@ func New(opt Options) (*World, error) {
 	case opt.Net.Bits() != 24 || !opt.Net.Addr().Is4():
 		return nil, fmt.Errorf("net %v: expected an IPv4 /24", opt.Net)
 	case len(opt.Nets) > 0 && len(opt.Nets) != opt.LANs || len(opt.Ifaces) > 0 && len(opt.Ifaces) != opt.LANs:
-		return nil, fmt.Errorf("%d networks in nets= and %d interfaces in ifaces= for %d segments: "+
-			"expected one of each per segment",
+		return nil, fmt.Errorf("nets= has %d entries and ifaces= has %d, but each needs one entry per segment (%d)",
 			len(opt.Nets),
 			len(opt.Ifaces), opt.LANs)
 	case len(opt.Nets6) > 0 && len(opt.Nets6) != opt.LANs:
-		return nil, fmt.Errorf("%d networks in nets6= for %d segments: expected one per segment",
+		return nil, fmt.Errorf("nets6= has %d entries, but needs one per segment (%d)",
 			len(opt.Nets6), opt.LANs)
 	default:
 		slices.Sort(names)

@@ -132,7 +132,7 @@ func (p *push) watch(m *storeMember) {
 		switch {
 		case p.m != m:
 		case m.d.store != m:
-			p.again(m.d.Name + " does not answer any more")
+			p.again(m.d.Name + " stopped answering")
 		default:
 			p.watch(m)
 		}
@@ -157,7 +157,7 @@ func (p *push) again(why string) {
 		return
 	}
 	if p.tried {
-		p.end("the other directors must confirm it or roll it back: %s", why)
+		p.end("interrupted, so the other directors will confirm it or roll it back: %s", why)
 		return
 	}
 	p.w.refused++
@@ -278,9 +278,9 @@ func (p *push) ended(a rollout.End) {
 		}
 		p.again(a.Err.Error())
 	case rollout.Unchanged:
-		p.end("unchanged: generation %d has these files", p.machine.Base().Number)
+		p.end("unchanged: generation %d has the same content", p.machine.Base().Number)
 	case rollout.Raced:
-		p.end("refused: %d other pushes were faster", rollout.MaxRaces)
+		p.end("refused: %d other pushes were committed first", rollout.MaxRaces)
 	case rollout.Refused:
 		p.w.refused++
 		p.end("refused, nothing was changed: %v", a.Err)

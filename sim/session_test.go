@@ -58,7 +58,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"expect owner=d7", "", `no host "d7"`},
 		{"expect owner=d1 vip=10.0.0.9", "", "10.0.0.9 is not a configured VIP: " +
 			"expected one of [10.0.0.100]"},
-		{"expect client=c1 outage<=1s", "", "cannot tell which requests from c1 to check"},
+		{"expect client=c1 outage<=1s", "", "no requests from c1 to check"},
 		{"", "", "empty directive"},
 	}
 	for _, tt := range tests {
@@ -99,7 +99,7 @@ func TestExpectationsFail(t *testing.T) {
 	}{
 		{[]string{"run 5s"}, "expect owner=d2", "10.0.0.100 is owned by d1, expected owner=d2"},
 		{[]string{"run 5s"}, "expect owners=0", "is owned by d1, expected owners=0"},
-		{[]string{"run 5s"}, "expect owner=d1 within=3s", "since +3.414 (3.414s after the last fault), " +
+		{[]string{"run 5s"}, "expect owner=d1 within=3s", "at +3.414, 3.414s after the last fault (" +
 			"expected within=3s"},
 		{[]string{"run 1s"}, "expect owners=1", "has no owner, expected owners=1"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 5s"},
@@ -107,8 +107,8 @@ func TestExpectationsFail(t *testing.T) {
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 1s"},
 			"expect client=c1 outage<=500ms", "c1 had an outage of 1.019s"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 1s"},
-			"expect client=c1 served=d1", `last served by "d1" 1.019s ago`},
-		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s"}, "expect client=c1 served=d2", `last served by "d1"`},
+			"expect client=c1 served=d1", `last answer from "d1", 1.019s ago`},
+		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s"}, "expect client=c1 served=d2", `last answer from "d1"`},
 		{[]string{"run 5s"}, "expect event=vrrp.master node=d2", "vrrp.master events since the last fault " +
 			"is 0, expected count>=1"},
 		{[]string{"run 5s"}, "expect event=vrrp.master count=0", "vrrp.master events since the " +

@@ -87,7 +87,7 @@ func (w *World) showCounters(b *strings.Builder) {
 			}
 		}
 		for _, l := range h.loads {
-			fmt.Fprintf(b, "%s %v sent %d answered %d without answer for %s in all\n", h.Name, l.vip, l.sent,
+			fmt.Fprintf(b, "%s %v sent %d, answered %d, total outage %s\n", h.Name, l.vip, l.sent,
 				l.good, sched.Seconds(l.total))
 		}
 		drops := h.k.Drops()

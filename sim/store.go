@@ -324,7 +324,7 @@ func (m *storeMember) Idle() {
 	m.led = term
 	w.history.SetTerm(m.d.Name, term)
 	w.check.Elected(m.d.view, term)
-	w.note(m.d.Name, EventStore, fmt.Sprintf("leads the store in term %d", term))
+	w.note(m.d.Name, EventStore, fmt.Sprintf("is the raft leader in term %d", term))
 }
 
 // LocalRange is what this member has applied.

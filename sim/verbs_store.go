@@ -45,7 +45,7 @@ func (b backend) Put(c scenario.Put) error {
 		}
 		if c.Lease > 0 {
 			w.keepByLease(m, t.Then[0], c.Lease, func(err error) {
-				text := fmt.Sprintf("keeps %s by a lease of %v", key, c.Lease)
+				text := fmt.Sprintf("holds %s with a lease of %v", key, c.Lease)
 				if err != nil {
 					text = fmt.Sprintf("put %s: %v", key, err)
 				}

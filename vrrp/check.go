@@ -32,10 +32,10 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 	}
 	a := &i.rx.Advert
 	if a.Version != cfg.Version {
-		return reject(RejectVersion, "version %d, ours %d", a.Version, cfg.Version)
+		return reject(RejectVersion, "version %d, but this instance uses %d", a.Version, cfg.Version)
 	}
 	if a.VRID != cfg.VRID {
-		return reject(RejectVRID, "VRID %d, ours %d", a.VRID, cfg.VRID)
+		return reject(RejectVRID, "VRID %d, but this instance uses %d", a.VRID, cfg.VRID)
 	}
 	if p.Src == i.src {
 		return reject(RejectOwnSource, "sent from this host's own address %v", p.Src)
@@ -54,7 +54,7 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		}
 		// RFC 3768 7.1; version 3 learns the interval instead.
 		if a.Interval != cfg.AdvertInt {
-			return reject(RejectInterval, "interval %v, ours %v", a.Interval, cfg.AdvertInt)
+			return reject(RejectInterval, "interval %v, but this instance uses %v", a.Interval, cfg.AdvertInt)
 		}
 	}
 	if p.Dst.IsMulticast() == d.unicast() {
@@ -79,12 +79,12 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 func (i *Instance) checkAuth(d *dialect, p Packet) error {
 	a, cfg := &i.rx.Advert, &d.cfg
 	if a.AuthType != cfg.AuthType {
-		return reject(RejectAuthType, "auth type %v, ours %v", a.AuthType, cfg.AuthType)
+		return reject(RejectAuthType, "auth type %v, but this instance uses %v", a.AuthType, cfg.AuthType)
 	}
 	switch cfg.AuthType {
 	case AuthPass:
 		if a.AuthData != d.password {
-			return reject(RejectAuth, "password differs from ours")
+			return reject(RejectAuth, "the password differs from this host's")
 		}
 	case AuthAH:
 		if p.Proto != ProtocolAH {
@@ -190,16 +190,19 @@ func (d *dialect) checkAddrs(got []netip.Addr) error {
 	for _, ip := range got {
 		if !slices.Contains(d.cfg.Addrs, ip) {
 			return reject(RejectAddrList,
-				"%d addresses, ours %d: %v is not a VIP of this instance", len(got), len(d.cfg.Addrs), ip)
+				"the VIP lists differ (%d advertised, %d configured): %v is not a VIP "+
+					"of this instance", len(got), len(d.cfg.Addrs), ip)
 		}
 	}
 	for _, ip := range d.cfg.Addrs {
 		if !slices.Contains(got, ip) {
-			return reject(RejectAddrList, "%d addresses, ours %d: %v is missing", len(got), len(d.cfg.Addrs), ip)
+			return reject(RejectAddrList, "the VIP lists differ (%d advertised, %d configured): "+
+				"%v is missing", len(got), len(d.cfg.Addrs), ip)
 		}
 	}
 	return reject(RejectAddrList,
-		"%d addresses, ours %d: the advert lists an address twice", len(got), len(d.cfg.Addrs))
+		"the VIP lists differ (%d advertised, %d configured): the advert lists "+
+			"an address twice", len(got), len(d.cfg.Addrs))
 }
 
 // sameAddrs compares as sets; own has no duplicates, so equal length and inclusion suffice.

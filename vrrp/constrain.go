@@ -120,7 +120,7 @@ func (d YieldTo) apply(i *Instance) {
 	}
 	i.masterPrio = d.Priority
 	i.stepDown(d.Master, ReasonHigherPriority,
-		fmt.Sprintf("priority %d from %v, ours %d: %s", d.Priority, d.Master, i.prio, d.Evidence))
+		fmt.Sprintf("priority %d from %v (this host has %d): %s", d.Priority, d.Master, i.prio, d.Evidence))
 	i.backup.evidence = d.Evidence
 }
 

@@ -16,21 +16,21 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 		return "the adverts are replayed, or a member's sequence counter is behind after a restart",
 			"if this persists, find the switch port of the sender's MAC address"
 	case r == RejectClock:
-		return "either old adverts are being replayed, or the members' clocks differ by more than " +
-				"time_window (in which case both are MASTER)",
+		return "the members' clocks differ by more than time_window, which causes split brain, or old " +
+				"adverts are being replayed",
 			"synchronize all members' clocks with NTP. If the clocks are correct, the adverts are " +
 				"replayed: find the switch port of the sender's MAC address"
 	case r == RejectPeer:
-		return "the sender of the adverts is not listed in unicast_peer",
-			"add the sender to unicast_peer on all members, or stop VRRP on the sender"
+		return "the sender is not listed in unicast_peer, or its TTL is outside the min_ttl..max_ttl " +
+				"range of its entry",
+			"add or correct the sender's unicast_peer entry on all members, or stop VRRP on the sender"
 	case r == RejectStranger:
 		return "a foreign VRRP router claims this cluster's VIPs and is ignored",
-			"if it is a keepalived that shares these VIPs, add cluster { peer ADDRESS } on all " +
-				"directors; otherwise find the switch port of the sender's MAC address"
+			"if the sender is a keepalived host that should share these VIPs, add cluster { peer ADDRESS " +
+				"} to the configuration. Otherwise, find the switch port of its MAC address"
 	case r == RejectChecksum:
-		return "the advert is corrupt, or its sender computes the checksum differently: version 3 routers " +
-				"disagree on whether the checksum covers a pseudo-header, and keepalived 2.2.7 and FRR 8.4 accept " +
-				"only one form",
+		return "the advert is corrupt, or its sender uses another checksum method. Version 3 has two " +
+				"methods, and keepalived 2.2.7 and FRR 8.4 accept only the one with a pseudo-header",
 			"set v3_checksum_as_v2 (keepalived) and checksum-with-ipv4-pseudoheader (FRR) so that all " +
 				"members use the same form"
 	case r == RejectDestination:

@@ -174,7 +174,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
 		i.claim(ReasonPreempt, fmt.Sprintf(
-			"priority %d > %d from %v; this host takes over again because the advert that made it step down was outdated",
+			"priority %d > %d from %v; this host had stepped down because of an outdated advert, and now "+
+				"takes over again",
 			i.prio, i.rx.Priority, src))
 	default:
 		i.failTrial()
@@ -242,7 +243,7 @@ func (i *Instance) learn(src netip.Addr) {
 	if i.rx.Interval == i.cfg.AdvertInt {
 		return
 	}
-	detail := fmt.Sprintf("interval %v, ours %v", i.rx.Interval, i.cfg.AdvertInt)
+	detail := fmt.Sprintf("interval %v, but this instance uses %v", i.rx.Interval, i.cfg.AdvertInt)
 	if interval != i.rx.Interval {
 		detail += fmt.Sprintf(", treated as %v", interval)
 	}
@@ -263,7 +264,7 @@ func (i *Instance) masterReceives(src netip.Addr) {
 	case theirs == PriorityStop:
 		if i.mayAnswer() {
 			i.push(Note{Kind: NotePriorityZero, Src: src,
-				Detail: "answered another router's priority 0 with an advert; this host stays owner"})
+				Detail: "another router sent priority 0; this host replied with an advert and stays owner"})
 			i.advertiseNow()
 			if !i.cfg.LowerPrioNoAdvert {
 				i.reannounce() // the sender was MASTER too
@@ -324,7 +325,7 @@ func (i *Instance) mayAnswer() bool {
 func (i *Instance) refuteLower(src netip.Addr) {
 	i.active.contest.won.set(i.now)
 	i.delivery.other, i.delivery.otherPrio = src, i.rx.Priority
-	detail := fmt.Sprintf("priority %d, ours %d", i.rx.Priority, i.prio)
+	detail := fmt.Sprintf("priority %d, while this host has %d", i.rx.Priority, i.prio)
 	if i.rx.Priority == i.prio {
 		detail = fmt.Sprintf("the sender also has priority %d, but a lower IP address than this host (%v)",
 			i.prio, i.src)

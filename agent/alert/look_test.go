@@ -70,7 +70,7 @@ func (s *sender) becomesMaster(director string) {
 func settledOnD1(t *testing.T, ago time.Duration) *sender {
 	s := newSender()
 	s.ownedBy(epoch, "d1")
-	s.expect(t, ago, "VI_1 went to d1")
+	s.expect(t, ago, "VI_1 is now owned by d1")
 	return s
 }
 

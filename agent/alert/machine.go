@@ -358,7 +358,7 @@ func movedText(from, to string) string {
 	case isSplit(from):
 		return singleOwnerAgain + to
 	case from == "":
-		return "went to " + to
+		return "is now owned by " + to
 	case from == to:
 		return "returned to " + to
 	}

@@ -68,7 +68,7 @@ var categories = []category{
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
 		"not needed, because old logins are not valid in the new cluster"},
 	{cluster.KeyAdvertKeys, "advert_keys", "advert signing keys", false,
-		"the new cluster creates its own, because anyone with access to the old hosts could read the old keys"},
+		"the new cluster generates new keys, in case the old hosts are compromised"},
 	{holder.Prefix, "leases", "VIP leases", false, "the new directors acquire new leases"},
 	{flows.KeyGroup, "sync_group", "connection sync group", false, "the new directors start connection " +
 		"sync from scratch"},
@@ -169,8 +169,9 @@ func describe(item Item, key string, kvs []cluster.KV) Item {
 		}
 	case cluster.KeyActive:
 		if a, err := cluster.DecodeActive(kv.Value); err == nil && a.Trial != nil {
-			item.Note = fmt.Sprintf("generation %d was not yet confirmed, so the cluster will roll back to "+
-				"generation %d once clusterd has run for %v", a.Number, a.Trial.Before.Number, a.Trial.For())
+			item.Note = fmt.Sprintf("generation %d was unconfirmed when the backup was taken. The cluster "+
+				"will roll back to generation %d after clusterd has "+
+				"run for %v", a.Number, a.Trial.Before.Number, a.Trial.For())
 			if a.Trial.Confirm {
 				item.Note += "; to keep it: clusterctl confirm"
 			}
@@ -215,8 +216,8 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 		case !o.Until.IsZero() && now.After(o.Until):
 			item.Note = "it expired at " + api.Day(o.Until)
 		case !o.Drains():
-			item.Note = fmt.Sprintf("a restore returns to the configured priorities; to repeat the "+
-				"failover: clusterctl failover %s --to %s",
+			item.Note = fmt.Sprintf("the configured priorities apply after a restore; to repeat the "+
+				"failover, run clusterctl failover %s --to %s",
 				shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
 		default:
 			item.Note = "applies to the new director named " + o.Node

@@ -135,15 +135,15 @@ func TestPlan(t *testing.T) {
 		{Key: cluster.KeyVIPOrders, Value: cluster.JSON(overrides), ModRev: 5},
 	}}
 	p := b.Plan(now)
-	if got, want := lines(p.Restored), `active_generation|active generation|1|generation 2 was not yet confirmed, so `+
-		`the cluster will roll back to generation 1 once clusterd has run for 1m0s; to keep it: clusterctl confirm
+	if got, want := lines(p.Restored), `active_generation|active generation|1|generation 2 was unconfirmed when the `+
+		`backup was taken. The cluster will roll back to generation 1 after clusterd has run for 1m0s; to keep it: clusterctl confirm
 drain|drain of d1|1|applies to the new director named d1
 drain|drain of d2|1|applies to the new director named d2, until 2026-01-02 13:00 UTC
 `; got != want {
 		t.Errorf("restored:\n%swant:\n%s", got, want)
 	}
 	if got, want := lines(p.LeftOut), `drain|drain of d3|1|it expired at 2026-01-02 11:00 UTC
-failover|manual failover of VI_1 to d4|1|a restore returns to the configured priorities; to repeat the failover: clusterctl failover VI_1 --to d4
+failover|manual failover of VI_1 to d4|1|the configured priorities apply after a restore; to repeat the failover, run clusterctl failover VI_1 --to d4
 join_tokens|join tokens|2|old tokens work only with the old directors' keys
 unknown|key "/config/other"|1|this version of quorate does not use this key
 `+lines(hostData); got != want {

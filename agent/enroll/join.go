@@ -151,7 +151,7 @@ func Join(ctx context.Context, o JoinOptions) (*identity.Identity, error) {
 	})); err != nil {
 		return nil, api.Errorf(api.CodeInternal,
 			"%s was admitted, but its state directory could not be written: %v", o.Name, err).
-			WithHint("make %s writable and repeat the command to replace the incomplete member entry",
+			WithHint("make %s writable, then run the same join command again",
 				o.StateDir)
 	}
 	has := statedir.PolicyRules(o.StateDir)
@@ -167,8 +167,8 @@ func answerCallback(ctx context.Context, address, nonce string) (stop func(), er
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if err != nil {
 		return nil, api.Errorf(api.CodeUsage, "cannot listen on %s: %v", address, err).
-			WithHint("--address must be an address of this host that the other members can reach, and the " +
-				"port must be free; if clusterd runs here, stop it first")
+			WithHint("use an --address that this host has and that the other members can reach. If " +
+				"clusterd is using the port, stop clusterd first")
 	}
 	done := make(chan struct{})
 	go func() {

@@ -63,8 +63,8 @@ func AlreadyJoined(ctx context.Context, o JoinOptions) (*identity.Identity, erro
 		if o.Secret != "" {
 			what = "the join secret or --member"
 		}
-		return id, inUse(id, fmt.Sprintf("%s has changed since this host joined, and the cluster it now points to does "+
-			"not confirm this host as a member: %v",
+		return id, inUse(id, fmt.Sprintf("%s is not the one that this host joined with, and membership "+
+			"could not be confirmed with the new value: %v",
 			what, err))
 	}
 	return id, nil

@@ -29,7 +29,7 @@ func (o JoinOptions) token() (identity.Token, error) {
 	}
 	if n := len(o.otherMembers()); n == 0 || n > maxMembers {
 		return identity.Token{}, api.Errorf(api.CodeUsage,
-			"--member must give the addresses of 1 to %d other directors, but gives %d", maxMembers, n)
+			"--member needs between 1 and %d director addresses (got %d)", maxMembers, n)
 	}
 	for _, a := range o.Members {
 		if err := identity.CheckAddress(a); err != nil {

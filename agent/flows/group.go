@@ -391,7 +391,8 @@ func (g *Group) authorize(c net.Conn, claimed cluster.Member) (address string, e
 		return "", err
 	}
 	if claimed.Name != name || claimed.ID != fm.Lives[name].ID {
-		return "", fmt.Errorf("the peer's connection sync ID is out of date; %s has probably restarted", name)
+		return "", fmt.Errorf("%s tried to sync connections with an outdated session ID, probably because "+
+			"it has restarted", name)
 	}
 	return name, nil
 }

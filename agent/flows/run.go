@@ -139,8 +139,8 @@ func (s *Sharing) Run(ctx context.Context) {
 		silent := !s.spoke
 		s.mu.Unlock()
 		if silent {
-			s.Hear(supervisor.Flows{Off: "the checker worker has not reported whether it supports " +
-				"connection sync; the worker may be running an older version"})
+			s.Hear(supervisor.Flows{Off: "cannot tell whether the checker worker supports connection " +
+				"sync; it may be running an older version"})
 		}
 	})
 	defer silent.Stop()

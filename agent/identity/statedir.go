@@ -98,9 +98,9 @@ func LoadIdentity(dir string) (*Identity, error) {
 	incomplete := func(err error) error {
 		// The cause is not wrapped: a missing key must not look like an unused directory.
 		// clusterd must stop first, or it would keep its VIPs as a foreign router after the removal.
-		return fmt.Errorf("state directory %s is incomplete or damaged: %s. To rejoin, run on %[3]s: "+
-			"systemctl stop clusterd; mv %[4]s %[4]s.old. Then on another director: clusterctl member "+
-			"remove %[3]s; clusterctl token create. Then on %[3]s: clusterctl join --name %[3]s --address "+
+		return fmt.Errorf("state directory %s is incomplete or damaged: %s. To rejoin: (1) On %[3]s: "+
+			"systemctl stop clusterd; mv %[4]s %[4]s.old; (2) On another director: clusterctl member "+
+			"remove %[3]s; clusterctl token create; (3) On %[3]s: clusterctl join --name %[3]s --address "+
 			"%[5]s; systemctl start clusterd", dir, err.Error(), shellescape.Quote(id.Name),
 			shellescape.Quote(dir), shellescape.Quote(id.Address))
 	}
@@ -125,7 +125,8 @@ func (id *Identity) Check() error {
 		return errors.New("node.json: no member id")
 	}
 	if m, ok := id.Roster.Find(id.ID); ok && !id.has(m.Key) {
-		return fmt.Errorf("the key in %s is not the key that %s lists for %s", keyName, rosterName, id.Name)
+		return fmt.Errorf("the private key in %s does not match the public key that %s "+
+			"lists for %s", keyName, rosterName, id.Name)
 	}
 	if err := CheckAddress(id.Address); err != nil {
 		return err
@@ -150,9 +151,8 @@ func CheckFree(dir string) error {
 		return InUse(id)
 	} else if errors.Is(err, errUnconverted) {
 		return api.Errorf(api.CodeConflict, "%v", err).
-			WithHint("this director is still a cluster member, so you do not need clusterctl init or " +
-				"clusterctl join; to start over " +
-				"instead, stop clusterd and move the directory away")
+			WithHint("this director is already a cluster member and needs no init or join. To start over, " +
+				"stop clusterd and move the state directory away")
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return api.Errorf(api.CodeConflict, "cannot reuse the state directory: %v", err).
 			WithHint("use another --state-dir, or stop clusterd and move the directory away")
@@ -188,7 +188,8 @@ func CheckNoStore(dir string) error {
 	if exists(nodeName + statedir.SpareSuffix) {
 		hint = "restart clusterd to restore node.json from its spare copy; " + hint
 	}
-	return api.Errorf(api.CodeConflict, "state directory %s holds a cluster's store, but its node.json is missing",
+	return api.Errorf(api.CodeConflict, "state directory %s contains cluster data, but the file node.json "+
+		"is missing",
 		dir).WithHint("%s", hint)
 }
 

@@ -168,7 +168,7 @@ func Spend(t api.TokenRecord, h api.Host, now time.Time) (api.TokenRecord, error
 		return t, nil
 	case t.Left < 1:
 		return t, api.Errorf(api.CodeDenied, "the join token is used up").
-			WithHint("%s; clusterctl token list on a member shows which hosts used this token", again)
+			WithHint("%s; to see which hosts used the token, run clusterctl token list on a member", again)
 	}
 	t.Left--
 	t.Admitted = append(slices.Clone(t.Admitted), h)

@@ -40,13 +40,12 @@ var kinds = map[Why]struct {
 }{
 	FormerMember: {node.EventPortRemoved, 1, 20,
 		"%s was removed from the cluster but keeps connecting; its requests are rejected",
-		"run systemctl stop clusterd on the removed host; to add the host again, run clusterctl join " +
-			"there. If the requests come from another host, the removed director's key was stolen: block the " +
-			"source address"},
+		"stop clusterd on the removed host, or add the host again with clusterctl join. If the requests " +
+			"come from a different host, the key was stolen, so block that address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"a host is connecting with the revoked key of %s; its requests are rejected",
 		"block the source address, and find out who copied the old key from the director's state directory"},
-	Impostor: {node.EventPortImpostor, 1, 1, "a host uses the key of %s and claims to be another member",
+	Impostor: {node.EventPortImpostor, 1, 1, "a host that uses the key of %s claims to be a different member",
 		"check whether that host is compromised; then remove it with clusterctl member remove, and join it again"},
 	UnknownKey: {node.EventPortUnknown, 20, 20, "a host claims to be a member, but its key is unknown",
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
@@ -58,7 +57,8 @@ var kinds = map[Why]struct {
 		"block the address, or open the cluster port to members only"},
 	WrongToken: {node.EventPortToken, 1, 20, "refused join requests with a wrong token",
 		"clusterctl token list shows the valid tokens"},
-	NotServed: {node.EventPortJoin, 1, 0, "refused a join request: this director cannot add members now",
+	NotServed: {node.EventPortJoin, 1, 0, "refused a join request because this director cannot add " +
+		"members at the moment",
 		"clusterctl status"},
 }
 

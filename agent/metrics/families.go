@@ -36,17 +36,15 @@ var own = []family{
 	{"quorate_events_total", counter, "event",
 		"events on this director by kind; docs/events.md lists the kinds"},
 	{"quorate_left_out", gauge, "what",
-		"number of items omitted from the metrics because there are too many, by type: instances, vips, " +
-			"trackers, flows, services or real_servers"},
+		"number of objects omitted from these metrics because of a cardinality limit"},
 
 	{"quorate_vrrp_state", gauge, ofInstance + " state",
 		"1 for the instance's current state: init, backup, master or fault"},
 	{"quorate_vrrp_owners", gauge, "vrrp_instance",
-		"number of directors that are MASTER for the instance, as known to this director; 0 means no " +
-			"owner, 2 or more means split brain"},
+		"number of MASTER directors that this director knows of; 0 means no owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"time spent in split brain, with two owners of the instance; a split brain during a network " +
-			"partition is counted once the partition heals"},
+		"total duration of split brains; one that is caused by a network partition is added after " +
+			"the partition heals"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},
@@ -70,7 +68,7 @@ var own = []family{
 	{"quorate_services", gauge, "state",
 		"virtual servers by state: ok, partly (some real servers are down) or dead (all are down)"},
 	{"quorate_service_served", gauge, "service",
-		"whether the virtual server's VIP is on this host; always 1 if the virtual server has no VIP"},
+		"1 if this host holds the virtual server's VIP, or if the virtual server has no VIP"},
 	{"quorate_service_quorum_lost", gauge, "service", "whether the total weight of healthy real servers " +
 		"is below the service quorum"},
 	{"quorate_service_real_servers", gauge, "service state", "real servers of the virtual server by " +
@@ -100,8 +98,8 @@ var own = []family{
 	{"quorate_raft_applied_index", gauge, "", "index of the last log entry that this director has applied"},
 
 	{"quorate_generation", gauge, "stage",
-		"configuration generation number by stage: committed in the cluster, saved on this director, or " +
-			"applied by all its workers"},
+		"number of the newest configuration generation at each stage: committed (in the cluster), saved " +
+			"(on this director) or applied"},
 	{"quorate_generation_drift", gauge, "", "how many generations this director lags behind the cluster"},
 	{"quorate_generation_failed", gauge, "worker",
 		"whether the vrrp or checker worker failed to apply the current configuration generation"},
@@ -115,8 +113,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"lowest time left on this director's VIP lease, measured over the past 60 s ('takeover quorum' only); if " +
-			"the lease runs out, the director stops answering for its VIPs"},
+		"how close this director's VIP lease came to expiring in the last minute; only with 'takeover quorum'"},
 	{"quorate_repairs_total", counter, "kind",
 		"number of times that clusterd undid a change made by another program"},
 
@@ -138,7 +135,7 @@ var own = []family{
 	{"quorate_bgp_bfd_up", gauge, "neighbor", "whether BFD with the router is up; absent without BFD"},
 	{"quorate_bgp_route_state", gauge, "vip state", "always 1; the label is the state that clusterctl status shows"},
 	{"quorate_bgp_route_announced", gauge, "vip",
-		"whether this director's route to the VIP was sent to a router or is in kernel_table; demoted routes also count"},
+		"whether this director announces a route to the VIP, either active or demoted"},
 	{"quorate_bgp_vip_packets_per_second", gauge, "vip",
 		"incoming IPVS packets for the VIP on this director, in the latest traffic sample"},
 }
@@ -164,8 +161,8 @@ var keepalived = []family{
 	{"keepalived_ip_ttl_errors_total", counter, ofKeepalived, "adverts with an invalid TTL"},
 	{"keepalived_invalid_type_received_total", counter, ofKeepalived, "packets with an invalid type"},
 	{"keepalived_address_list_errors_total", counter, ofKeepalived, "adverts with a different VIP list"},
-	{"keepalived_authentication_invalid_total", counter, ofKeepalived, "always 0; adverts with invalid " +
-		"authentication are counted as authentication mismatches"},
+	{"keepalived_authentication_invalid_total", counter, ofKeepalived, "always 0; exported only for " +
+		"compatibility with keepalived-exporter"},
 	{"keepalived_authentication_mismatch_total", counter, ofKeepalived,
 		"adverts with a different authentication type"},
 	{"keepalived_authentication_failure_total", counter, ofKeepalived, "adverts with a wrong password"},

@@ -261,8 +261,8 @@ func (p *push) late(format string, args ...any) error {
 			text += fmt.Sprintf(" (%s)", g.Message)
 		}
 	}
-	hint := fmt.Sprintf("nothing was changed; clusterctl diff %s shows what your file would undo. Copy what "+
-		"you want to keep into your file, then push with --if-rev %d",
+	hint := fmt.Sprintf("nothing was changed. To see which changes your file would undo, run clusterctl "+
+		"diff %s. Merge them into your file, then push with --if-rev %d",
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {

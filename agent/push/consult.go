@@ -143,8 +143,7 @@ func (d *Director) withdraw(hash string, names []string) {
 				defer cancel()
 				if err := d.Fleet.Client(m).Call(ctx, http.MethodPost, "/api/v1/withdraw",
 					WithdrawRequest{Hash: hash}, new(struct{})); err != nil {
-					d.Log.Debug("cannot cancel the failed push on a member; that member may still accept "+
-						"VRRP adverts that match the discarded configuration", "member", m.Name,
+					d.Log.Debug("cannot notify a member that the push was cancelled", "member", m.Name,
 						"error", err)
 				}
 			}()

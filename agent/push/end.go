@@ -68,8 +68,8 @@ func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 				"generation %d is committed, but after %s these directors do not run it yet: %s",
 				p.gen.Number,
 				p.req.Wait, list(e.Late, " (", ")", ", ")).
-				WithHint("see clusterctl status for progress; those directors apply the generation as soon "+
-					"as they can%s", p.orRollBack())
+				WithHint("follow the progress with clusterctl status; these directors apply the "+
+					"generation as soon as they can%s", p.orRollBack())
 	case rollout.Missed:
 		return api.PushEvent{}, p.notReached(e.Missed)
 	case rollout.Returned:
@@ -176,8 +176,8 @@ func (p *push) tellLater() {
 		}
 		if delay > 0 {
 			p.emit(api.PushEvent{Step: "later", OK: true, Node: m.To, Detail: fmt.Sprintf(
-				"%s moves to %s after the preempt_delay of %v; to wait for such a move, push with "+
-					"--watch %v", m.Instance, m.To,
+				"%s will move to %s after the preempt_delay of %v. To make a push wait for such a move, "+
+					"add --watch %v", m.Instance, m.To,
 				delay, (delay + time.Minute).Truncate(time.Minute))})
 		}
 	}
@@ -202,8 +202,8 @@ func (p *push) unsure(err error) error {
 	if e.Code == api.CodeStore {
 		why, once = "the store of this director failed", "clusterctl status shows that the store is open"
 	}
-	e.Hint = fmt.Sprintf("%s during the push. Once %s, repeat the push with --id %s; the id prevents it "+
-		"from being committed twice", why, once, p.req.ID)
+	e.Hint = fmt.Sprintf("%s during the push. Once %s, repeat the push with --id %s, so that it cannot "+
+		"be applied twice", why, once, p.req.ID)
 	if p.edit {
 		e.Hint = fmt.Sprintf("%s during the change. Once %s, repeat the command", why, once)
 	}
@@ -254,8 +254,8 @@ func (p *push) returned(e rollout.End) error {
 // abandoned is the error of a push that cannot end its trial.
 func (p *push) abandoned(err error) error {
 	e := *api.AsError(err)
-	e.Message = fmt.Sprintf("generation %d was pushed, but the cluster currently cannot make it permanent or "+
-		"roll it back: %s", p.gen.Number,
+	e.Message = fmt.Sprintf("generation %d was pushed, but the cluster can neither confirm it nor roll it "+
+		"back at the moment: %s", p.gen.Number,
 		e.Message)
 	e.Hint = "the cluster rolls back automatically when its quorum returns; after that, push again"
 	return &e

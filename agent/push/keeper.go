@@ -58,7 +58,7 @@ func (k *keeper) keep(ctx context.Context, w cluster.Watcher) {
 			case rollout.Commit:
 				tctx, cancel := context.WithTimeout(ctx, commitBudget)
 				if _, err := k.st.Txn(tctx, a.Txn); err != nil {
-					k.Log.Warn("cannot confirm or roll back a provisional generation; retrying", "error", err)
+					k.Log.Warn("cannot confirm or roll back the pending push; retrying", "error", err)
 				}
 				cancel()
 			case rollout.GoingBack:

@@ -89,8 +89,8 @@ func nothingChanged(err error) error {
 		}
 		e.Message = "nothing was changed: " + strings.Replace(e.Message, "; the outcome is unknown", "", 1)
 		if !errors.As(err, new(*cluster.StoreError)) && e.Code == api.CodeNoQuorum {
-			e.Hint = "a majority of the members must be up and reachable to change the configuration; " +
-				"clusterctl status shows which are missing, and whether the VIPs are served"
+			e.Hint = "a push needs a majority of the members; to see which members are missing, run " +
+				"clusterctl status"
 		}
 	}
 	return &e
@@ -210,8 +210,8 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 			}
 			if ev.Err == nil && ev.Together && p.req.Canary != "" {
 				ev.Err = api.Errorf(api.CodeConflict,
-					"%s cannot be the canary: the file changes the VRRP adverts, so running "+
-						"it on one director alone would cause split brain", p.req.Canary).
+					"%s cannot be the canary: the file changes VRRP settings that must match on all "+
+						"directors, so a canary would cause split brain", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}
 		}
@@ -290,7 +290,7 @@ func (p *push) judge(agreed []string) ([]string, error) {
 			}
 			e.OK, e.Diagnostics = !mine.HasErrors() && !o.full(), mine
 			if mine.HasErrors() {
-				e.Detail = "refuses it: " + api.Plural(mine.Count(config.Error), "error")
+				e.Detail = "rejected: " + api.Plural(mine.Count(config.Error), "error")
 			} else if o.full() {
 				e.Detail = errFull.Error()
 			}
@@ -303,8 +303,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "unicast_peer lists no known address of this director. When the director returns, its " +
-				"instances will stay in FAULT (not-a-peer). To prevent this, add its address and push again"})
+			Detail: "this director is missing from unicast_peer, so its instances will be in FAULT " +
+				"(not-a-peer) when it returns. Add its address and push again"})
 	}
 	return p.gen.Members, nil
 }
@@ -377,7 +377,7 @@ func progress(r health.Report, n int64, needStatus bool) rollout.Progress {
 	if len(silent) > 0 { // its status is the one of before
 		return is(rollout.Waiting, "no new status yet from its "+strings.Join(silent, " and "))
 	}
-	return is(rollout.Running, "runs it")
+	return is(rollout.Running, "done")
 }
 
 // cutOff says why a director that answers gets nothing from the store.

@@ -28,10 +28,10 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 	add := func(pos config.Pos, keyword string, m cluster.Member, is string) {
 		out = append(out, config.Diagnostic{Severity: config.Error, Code: diagMemberAddress, Pos: pos,
 			Keyword: keyword,
-			Message: fmt.Sprintf("%s that %s uses for cluster traffic. With this configuration %s would become "+
-				"unreachable, and no later push could repair it", is, m.Name, m.Name),
-			Hint: fmt.Sprintf("use another address; or change the cluster address of %s: clusterctl "+
-				"member address %s ADDRESS",
+			Message: fmt.Sprintf("%s that %s uses for cluster traffic. This configuration would "+
+				"disconnect %s from the cluster, so you could not push a fix", is, m.Name, m.Name),
+			Hint: fmt.Sprintf("use another address, or first change the cluster address of %s with "+
+				"clusterctl member address %s ADDRESS",
 				m.Name, shellescape.Quote(m.Name))})
 	}
 	addresses := func(list []config.Address, keyword string) {

@@ -39,7 +39,7 @@ func TestCheckReachable(t *testing.T) {
 		cfg, ds := config.Parse("k", config.Files{"k": conf}, config.Options{ConfigID: "d1"})
 		got := CheckReachable(cfg, members, "d1")
 		if ds.HasErrors() || len(got) != want || got.Count(config.Error) != want ||
-			want > 0 && !strings.Contains(got.Text(nil), "would become unreachable") {
+			want > 0 && !strings.Contains(got.Text(nil), "would disconnect") {
 			t.Errorf("%s%v\nwant %d findings, got %v", conf, ds, want, got)
 		}
 	}

@@ -77,7 +77,7 @@ func (p *push) checkResets(together bool) error {
 			return nil
 		}
 	}
-	return api.Errorf(api.CodeConflict, "the file changes both the VRRP adverts and every BGP session. All directors "+
-		"would have to apply it at once, which withdraws all routes").
+	return api.Errorf(api.CodeConflict, "this push would withdraw all routes: it resets every BGP "+
+		"session, and its VRRP changes must be applied on all directors at once").
 		WithHint("nothing was changed; push the two changes separately, or add --force")
 }

@@ -51,8 +51,8 @@ func (p *push) terms() (*rollout.Terms, error) {
 			return nil, err
 		}
 		p.early = append(p.early, api.PushEvent{Step: "trial",
-			Detail: "skipped, because some directors do not support provisional pushes; all directors apply " +
-				"the configuration at once, without automatic rollback"})
+			Detail: "automatic rollback is off, because some directors run an older version; all " +
+				"directors apply the configuration at once"})
 		return nil, nil
 	}
 	return t, nil
@@ -62,8 +62,8 @@ func (p *push) terms() (*rollout.Terms, error) {
 func (p *push) onTrial() error {
 	t := p.active.Trial
 	if p.baseNumber() == 0 && (p.req.Confirm > 0 || p.req.Canary != "") {
-		return api.Errorf(api.CodeUsage, "the first generation cannot be provisional, because there is no "+
-			"earlier generation to roll back to").
+		return api.Errorf(api.CodeUsage, "--confirm and --canary cannot be used for the first push, "+
+			"because there is no earlier generation to roll back to").
 			WithHint("nothing was changed; push it without --confirm and --canary")
 	}
 	if t == nil || t.Before.Hash == p.hash || p.unchanged() {
@@ -75,8 +75,8 @@ func (p *push) onTrial() error {
 			"generation, or clusterctl rollback to return to generation %d. Then push again",
 			t.Before.Number)
 	}
-	return err.WithHint("nothing was changed; wait a moment for that push to finish, then push again. If "+
-		"the director that pushed it has died, the cluster rolls back to generation %d automatically",
+	return err.WithHint("nothing was changed; push again when the other push has finished. If its "+
+		"director has died, the cluster rolls back to generation %d automatically",
 		t.Before.Number)
 }
 
@@ -235,8 +235,7 @@ func (p *push) order(all []rollout.Progress) error {
 			return o.Member == from && o.State == rollout.Silent
 		}) {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from %s, which cannot receive this push and would keep the VIP, so there "+
-					"would be two owners",
+				"%s would take %s from %s, which cannot receive this push, so the VIP would have two owners",
 				d.Member, addr,
 				from).WithHint("nothing was changed; push again when clusterctl status shows that the " +
 				"current owner is in sync with the cluster")
@@ -245,8 +244,8 @@ func (p *push) order(all []rollout.Progress) error {
 			return api.Errorf(api.CodeConflict,
 				"%s would take %s from an unreachable director or a foreign VRRP router, so the VIP would have "+
 					"two owners",
-				d.Member, addr).WithHint("nothing was changed; clusterctl status shows the router. If the " +
-				"router is a member, restore its cluster connection; otherwise stop VRRP on it. Then push again")
+				d.Member, addr).WithHint("nothing was changed. Identify the VIP's current owner with " +
+				"clusterctl status. Reconnect that host to the cluster or stop VRRP on it, then push again")
 		}
 	}
 	return nil
@@ -291,8 +290,8 @@ func (p *push) fewJudges() config.Diagnostics {
 			return config.Diagnostics{{Severity: config.Warning, Code: "few-judges",
 				Pos: c.Global.SharedChecks.Pos, Keyword: "shared_checks",
 				Message: fmt.Sprintf("shared_checks has no effect with %d members: each director runs its own checks", n),
-				Hint: fmt.Sprintf("shared_checks needs %d members for a majority vote; to add a director: "+
-					"clusterctl token create",
+				Hint: fmt.Sprintf("shared_checks needs %d members for a majority vote; to add a director, "+
+					"run clusterctl member add",
 					node.SharedFrom)}}
 		}
 	}

@@ -39,11 +39,11 @@ func (w write) token(hash string, value []byte) error {
 	}
 	switch {
 	case len(hash) != 64 || strings.Trim(hash, "0123456789abcdef") != "":
-		return errors.New("the store key does not end in a valid join token hash")
+		return errors.New("the join token has an invalid hash")
 	case t.Left < 1 || t.Left > identity.MaxTokenUses:
 		return fmt.Errorf("a new join token must allow 1 to %d uses, not %d", identity.MaxTokenUses, t.Left)
 	case len(t.Admitted) > 0:
-		return errors.New("a new join token must not list hosts that have already used it")
+		return errors.New("a new join token is already marked as used")
 	case !t.Expires.After(t.Created.Add(-time.Second)) ||
 		t.Expires.Sub(t.Created) > identity.MaxTokenLife+time.Second:
 		return fmt.Errorf("invalid join token lifetime (%s to %s): it must be positive and at most %s",
@@ -54,7 +54,7 @@ func (w write) token(hash string, value []byte) error {
 	case w.p.By == nil:
 		return nil
 	case t.Replaces != "" && ruled(w.p.State) < 2:
-		return errors.New("some members run a version without clusterctl member replace; upgrade them first")
+		return errors.New("some members are too old to support clusterctl member replace; upgrade them first")
 	case w.count(identity.KeyTokens) > MaxTokens:
 		return fmt.Errorf("too many join tokens; the limit is %d", MaxTokens)
 	case t.Created.After(w.Now().Add(24 * time.Hour)): // clocks differ
@@ -124,7 +124,7 @@ func (w write) spent(hash string, was, is api.TokenRecord) error {
 			return nil
 		}
 	}
-	return errors.New("an existing join token can be modified only when a host uses it to join")
+	return errors.New("an existing join token may not be modified")
 }
 
 func sameToken(a, b api.TokenRecord) bool {
@@ -142,8 +142,7 @@ func (w write) join(name string, value []byte) error {
 		return err
 	}
 	if m.Name != name || m.ID == 0 || !m.Learner || m.Key == (cluster.Key{}) {
-		return errors.New("invalid join request: the new member must be non-voting, have an ID and a key, " +
-			"and use the name in the request")
+		return errors.New("the join request has an invalid member ID, key, name or voting role")
 	}
 	if m.Witness && w.p.By != nil && ruled(w.p.State) < 2 {
 		return errors.New("some members do not support witnesses")
@@ -172,7 +171,7 @@ func (w write) removal(name string, op cluster.Op) error {
 	_ = json.Unmarshal(kv.Value, &old)
 	same := func(o cluster.Member) bool { return o.ID == m.ID && o.Name == m.Name && o.Key == m.Key }
 	if m.Name != name || w.p.By != nil && !same(old) && !slices.ContainsFunc(w.p.Members, same) {
-		return errors.New("the removal record does not match any member")
+		return errors.New("the member to be removed does not exist")
 	}
 	return nil
 }
@@ -181,8 +180,7 @@ func (w write) removal(name string, op cluster.Op) error {
 func ReadUser(kv cluster.KV) (u api.User, err error) {
 	err = json.Unmarshal(kv.Value, &u)
 	if err == nil && identity.KeyUsers+u.Name != kv.Key {
-		err = errors.New("the user record is invalid: the user name in the record does not match the name in " +
-			"its store key")
+		err = errors.New("the user record has an inconsistent user name")
 	}
 	return u, err
 }

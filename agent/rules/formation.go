@@ -19,7 +19,7 @@ func (w write) formation(value []byte) error {
 		return is.Check()
 	}
 	if _, seen := w.seen[flows.KeyGroup]; !seen {
-		return errors.New("an update of the connection sync member list must check the key's current revision")
+		return errors.New("the update of the connection sync members could overwrite a concurrent change")
 	}
 	kv, _ := w.p.State.Get(flows.KeyGroup)
 	_ = json.Unmarshal(kv.Value, &was) // none: nobody

@@ -59,7 +59,7 @@ func TestRulesHistory(t *testing.T) {
 			t.If = slices.DeleteFunc(t.If, func(c cluster.Compare) bool { return c.Key == cluster.KeyKeep })
 		}, "may not modify or delete a stored generation"},
 		"alone": {func(t *cluster.Txn) { t.Then = t.Then[1 : len(t.Then)-1] },
-			"does not check whether the active generation has changed in the meantime"},
+			"could overwrite a concurrent push"},
 	} {
 		bad := cluster.Txn{If: slices.Clone(good.If), Then: slices.Clone(good.Then)}
 		c.change(&bad)
@@ -72,7 +72,7 @@ func TestRulesHistory(t *testing.T) {
 	}
 	future, _ := next(rulesNow.AddDate(1, 0, 0))
 	if err := judge(&rulesMembers[2], future); err == nil ||
-		!strings.Contains(err.Error(), "could expire old generations early") {
+		!strings.Contains(err.Error(), "more than a day in the future") {
 		t.Errorf("a push from the future: %v", err)
 	}
 }

@@ -18,7 +18,7 @@ const MaxVIPOrders = 1000
 // decodeOverrides returns the new and the stored list of overrides under key.
 func decodeOverrides[T any](w write, key string, value []byte, limit int) (list, was []T, err error) {
 	if _, seen := w.seen[key]; !seen {
-		return nil, nil, errors.New("an update of the overrides must check the key's current revision")
+		return nil, nil, errors.New("the update of the overrides could overwrite a concurrent change")
 	}
 	if err := json.Unmarshal(value, &list); err != nil {
 		return nil, nil, err
@@ -95,7 +95,7 @@ func (w write) orders(value []byte) error {
 func (w write) advertKeys(value []byte) error {
 	var is, was node.AdvertKeys
 	if _, seen := w.seen[cluster.KeyAdvertKeys]; !seen {
-		return errors.New("an update of the advert signing keys must check the current revision")
+		return errors.New("the update of the advert signing keys could overwrite a concurrent change")
 	}
 	if err := json.Unmarshal(value, &is); err != nil {
 		return err

@@ -21,7 +21,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	rev, seen := w.seen[op.Key]
 	kv, exists := w.p.State.Get(op.Key)
 	if !seen {
-		return errors.New("an update of the owner record must check the key's current revision")
+		return errors.New("the update of the VIP owner could overwrite a concurrent change")
 	}
 	if w.p.By == nil {
 		return nil
@@ -29,7 +29,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	var is, was holder.Owner
 	_ = json.Unmarshal(kv.Value, &was)
 	if exists && rev != 0 && was.Director != w.p.By.Name {
-		return fmt.Errorf("%s may not change an owner record that belongs to %s", w.p.By.Name, was.Director)
+		return fmt.Errorf("%s may not change the owner of a VIP that is leased to %s", w.p.By.Name, was.Director)
 	}
 	if op.Value == nil {
 		return nil
@@ -38,13 +38,13 @@ func (w write) owner(name string, op cluster.Op) error {
 	case err != nil:
 		return err
 	case is.Director != w.p.By.Name:
-		return fmt.Errorf("%s may not claim an instance on behalf of %q", w.p.By.Name, is.Director)
+		return fmt.Errorf("%s may not request a VIP lease on behalf of %q", w.p.By.Name, is.Director)
 	case op.Lease == 0:
-		return errors.New("a record of a VIP's owner must be attached to a lease")
+		return errors.New("a director may not claim a VIP without a lease")
 	case name == "" || len(name) > maxInstance || !utf8.ValidString(name):
 		return errors.New("invalid instance name")
 	case w.count(holder.Prefix) > maxOwned:
-		return fmt.Errorf("too many owner records; the limit is %d", maxOwned)
+		return fmt.Errorf("too many VRRP instances hold a lease; the limit is %d", maxOwned)
 	}
 	return ofAnother(w.p, op.Lease)
 }
@@ -64,7 +64,7 @@ func ownerLease(p cluster.Proposal, l cluster.LeaseChange) error {
 	case cluster.LeaseKeepAlive:
 		return ofAnother(p, l.ID)
 	default:
-		return errors.New("members may not revoke leases")
+		return errors.New("a member may not revoke a VIP lease")
 	}
 }
 

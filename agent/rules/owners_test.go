@@ -51,14 +51,14 @@ func TestOwners(t *testing.T) {
 		{"takes what is free", put(free, 0, value("d1"), mine), ""},
 		{"takes what was free", put(taken, 0, value("d1"), mine), ""}, // it will not be carried out
 		{"takes another's", put(taken, kv.ModRev, value("d1"), mine),
-			"d1 may not change an owner record that belongs to d2"},
+			"d1 may not change the owner of a VIP that is leased to d2"},
 		{"frees another's", put(taken, kv.ModRev, nil, 0),
-			"d1 may not change an owner record that belongs to d2"},
-		{"for another", put(free, 0, value("d3"), mine), `d1 may not claim an instance on behalf of "d3"`},
-		{"without a lease", put(free, 0, value("d1"), 0), "must be attached to a lease"},
+			"d1 may not change the owner of a VIP that is leased to d2"},
+		{"for another", put(free, 0, value("d3"), mine), `d1 may not request a VIP lease on behalf of "d3"`},
+		{"without a lease", put(free, 0, value("d1"), 0), "without a lease"},
 		{"another's lease", put(free, 0, value("d1"), theirs), "d1 may not use a lease that belongs to d2"},
 		{"blindly", cluster.Txn{Then: []cluster.Op{{Key: free, Value: value("d1"), Lease: mine}}},
-			"must check the key's current revision"},
+			"could overwrite a concurrent change"},
 	} {
 		check(c.what, judge.Txn(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.txn), c.want)
 	}
@@ -73,7 +73,7 @@ func TestOwners(t *testing.T) {
 		{"keeps its own", cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: mine}, ""},
 		{"keeps another's", cluster.LeaseChange{Kind: cluster.LeaseKeepAlive, ID: theirs},
 			"may not use a lease that belongs to d2"},
-		{"ends one", cluster.LeaseChange{Kind: cluster.LeaseRevoke, ID: theirs}, "members may not revoke"},
+		{"ends one", cluster.LeaseChange{Kind: cluster.LeaseRevoke, ID: theirs}, "a member may not revoke"},
 	} {
 		check(c.what, judge.Lease(cluster.Proposal{By: by, State: m, Members: rulesMembers}, c.change),
 			c.want)

@@ -86,19 +86,19 @@ type write struct {
 
 func (w write) otherwise(t cluster.Txn) error {
 	if len(t.Else) > 0 {
-		return errors.New("a transaction may not have an else branch")
+		return errors.New(`the transaction has an "else" branch, which is not supported`)
 	}
 	return nil
 }
 
-var errNotWritten = errors.New("members may not write that key")
+var errNotWritten = errors.New("members may not modify this entry")
 
 func (w write) check(op cluster.Op) error {
 	if name, ok := strings.CutPrefix(op.Key, holder.Prefix); ok && ruled(w.p.State) >= 5 {
 		return w.owner(name, op)
 	}
 	if op.Lease != 0 {
-		return errors.New("this store key must not expire, so it cannot have a lease")
+		return errors.New("this entry is permanent and cannot have an expiry time")
 	}
 	under := func(prefix string) (name string, ok bool) { return strings.CutPrefix(op.Key, prefix) }
 	if hash, ok := under(identity.KeyTokens); ok {
@@ -179,7 +179,7 @@ func (w write) push() error {
 	}
 	switch {
 	case !seen || !free || active.ModRev != rev:
-		return errors.New("the push does not check whether the active generation has changed in the meantime")
+		return errors.New("the push could overwrite a concurrent push")
 	case ptr.Number != last.Number+1:
 		return fmt.Errorf("generation %d cannot follow generation %d", ptr.Number, last.Number)
 	}
@@ -210,12 +210,12 @@ func (w write) push() error {
 	case w.p.By == nil:
 		return nil
 	case len(deleted) > 0 && g.Time.After(w.Now().Add(24*time.Hour)): // clocks differ
-		return fmt.Errorf("the push is dated %s, more than a day in the future, which could expire old "+
-			"generations early; check the directors' clocks", api.Day(g.Time))
+		return fmt.Errorf("the push is dated %s, which is more than a day in the future; check "+
+			"the directors' clocks", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
-		return errors.New("the generation has no id, or its id or message is too long or not printable")
+		return errors.New("the generation has a missing or invalid ID, or an invalid message")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):
-		return fmt.Errorf("the generation's source %q does not name the member that pushed it", g.Source)
+		return fmt.Errorf("the generation claims to come from %q, but another member pushed it", g.Source)
 	}
 	return w.author(g.Author)
 }
@@ -232,17 +232,17 @@ func (w write) trial(active cluster.KV, last cluster.Pointer) (whole bool, err e
 	whole = len(w.ops) == 1 && is.Pointer == was.Pointer && was.Trial != nil
 	switch t := is.Trial; {
 	case whole && (!seen || active.ModRev != rev):
-		return false, errors.New("an update of a provisional push must check the key's current revision")
+		return false, errors.New("the update of the pending push could overwrite a concurrent change")
 	case t == nil:
 		return whole, nil
 	case ruled(w.p.State) < 2:
 		return false, errors.New("some members do not support provisional pushes")
 	case len(t.Only) > maxNames,
 		slices.ContainsFunc(t.Only, func(n string) bool { return identity.CheckName(n) != nil }):
-		return false, errors.New("the provisional push lists too many directors or an invalid director name")
+		return false, errors.New("the push has an invalid list of directors")
 	case whole && t.Before != was.Trial.Before, !whole && t.Before != last:
-		return false, fmt.Errorf("the provisional push has an invalid rollback target: generation %d was "+
-			"not active before the push", t.Before.Number)
+		return false, fmt.Errorf("the push has an invalid rollback target: generation %d is not "+
+			"the previous generation", t.Before.Number)
 	}
 	return whole, nil
 }
@@ -307,7 +307,7 @@ func (r Judge) Member(p cluster.Proposal, m cluster.Member, joins bool) error {
 	kv, _ := p.State.Get(KeyJoins + m.Name)
 	if json.Unmarshal(kv.Value, &admitted) != nil || admitted.ID != m.ID || admitted.Key != m.Key ||
 		admitted.Address != m.Address || admitted.Witness != m.Witness && ruled(p.State) >= 2 {
-		return fmt.Errorf("%s at %s has not presented a join token for that key", m.Name, m.Address)
+		return fmt.Errorf("%s at %s tried to join without a valid join token", m.Name, m.Address)
 	}
 	return nil
 }

@@ -88,8 +88,8 @@ func Understood(st cluster.Store, version int, what string) error {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "not all directors support %s yet", what).
-		WithHint("nothing was changed; clusterctl status shows each director's VERSION: upgrade the older " +
-			"ones, wait a few seconds and retry")
+		WithHint("nothing was changed. Upgrade the older directors (see VERSION in clusterctl status), " +
+			"wait a few seconds and retry")
 }
 
 // VersionOfMember is the newest version that a member's program knows, 0 if it does not say.

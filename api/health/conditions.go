@@ -62,8 +62,7 @@ func (s *Status) mergeConditions(reports []Report) {
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
 			if last(f) && len(first) > 0 {
-				todo = fmt.Sprintf("%s owns VIPs and must be handled last: stop the other VRRP daemon on %s "+
-					"first; then %s",
+				todo = fmt.Sprintf("%s owns VIPs, so stop the other VRRP daemon on %s first; then %s",
 					strings.Join(f.on, ", "), strings.Join(first, ", "), todo)
 			}
 		}
@@ -183,8 +182,8 @@ func (s *Status) mergeHomeless(reports []Report) {
 	}
 	for _, a := range slices.Sorted(maps.Keys(lack)) {
 		if lack[a] == directors {
-			s.note(Degraded, a, "no director has "+a+
-				", so clients cannot reach the virtual_server at that address",
+			s.note(Degraded, a, "no director holds the address "+a+", so clients cannot reach its "+
+				"virtual_server",
 				"add the address to a virtual_ipaddress block, or remove the virtual_server: "+
 					"clusterctl edit")
 		}
@@ -196,7 +195,7 @@ func (s *Status) mergeHomeless(reports []Report) {
 func takeAway(name string, a netip.Addr, reports []Report) string {
 	todo := fmt.Sprintf("on %s: ip addr flush to %v", name, a)
 	if !elects(name, reports) {
-		todo = fmt.Sprintf("to remove the address, on %s: systemctl restart clusterd; or run: ip addr flush to %v",
+		todo = fmt.Sprintf("remove the address: on %s, restart clusterd or run ip addr flush to %v",
 			name, a)
 	}
 	return todo

@@ -38,8 +38,8 @@ func (s *Status) mergeOrders(reports []Report) {
 			}
 		}
 		if o.Drains() && !slices.ContainsFunc(reports, func(r Report) bool { return r.Member.Name == o.Node }) {
-			s.note(Healthy, o.Node, o.Node+" is not a member, but is marked as "+o.String()+", since "+
-				api.Day(o.Time)+until+"; the drain applies when "+o.Node+" joins",
+			s.note(Healthy, o.Node, o.Node+" has not joined yet, but is already "+o.String()+", "+
+				"since "+api.Day(o.Time)+until+"; the drain takes effect when "+o.Node+" joins",
 				"to clear the drain: clusterctl undrain "+shellescape.Quote(o.Node))
 		}
 		told := false

@@ -67,7 +67,7 @@ func (d DirectorRoute) Percent() string {
 // Reason explains the state, with the director as the implied subject.
 func (d DirectorRoute) Reason() string {
 	if d.State == announce.Active && !d.Routed {
-		return "has no BGP session that carries the route"
+		return "cannot send the route over any BGP session"
 	}
 	return d.State.Reason()
 }
@@ -187,7 +187,8 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 		if len(impaired.Directors) > 0 {
 			note(Degraded, node.EventRouteDemoted, "not active on every director: "+impaired.Reasons(), todo)
 		} else if !some(DirectorRoute.Serves) && !unknown && s.Standalone == "" {
-			note(Degraded, node.EventRouteDemoted, "routers have only demoted routes: "+l.Reasons(), todo)
+			note(Degraded, node.EventRouteDemoted, "no director has an active route, so routers are using "+
+				"last-resort (demoted) routes: "+l.Reasons(), todo)
 		}
 	case !some(func(d DirectorRoute) bool { return d.State != announce.Standby }):
 		// A missing or foreign owner is reported with its instance.
@@ -195,7 +196,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 			note(Degraded, node.EventRouteWithheld, "its owner has not announced it yet", todo)
 		}
 	case some(func(d DirectorRoute) bool { return d.pending }):
-		note(Degraded, node.EventRouteWithheld, "waiting for a BGP session to carry the route; during a "+
+		note(Degraded, node.EventRouteWithheld, "the route has not been sent to a router yet; during a "+
 			"graceful restart, routers keep the previous route", "this takes a few seconds")
 	case unknown && s.ownFault(reports) != "":
 		note(Degraded, node.EventRouteWithheld, s.From+" cannot determine which directors announce it",

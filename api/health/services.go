@@ -80,8 +80,8 @@ func (s *Status) checkActivePools(r Report, reports []Report) {
 		if others := sv.alone(reports); own.At == node.Anywhere && others != "" {
 			s.note(Degraded, sv.Service, fmt.Sprintf("%s: %d of %d real servers down as seen from %s; %s",
 				sv.Service, sv.Total-sv.Up, sv.Total, sv.On, others),
-				fmt.Sprintf("for the failed checks, run clusterctl services --down --node %s; "+
-					"to move its traffic away, run clusterctl drain %[1]s", shellescape.Quote(sv.On)))
+				fmt.Sprintf("to list the failed checks, run clusterctl services --down --node %s. To move "+
+					"traffic off that director, run clusterctl drain %[1]s", shellescape.Quote(sv.On)))
 			return
 		}
 	}
@@ -201,9 +201,8 @@ func (s *Status) judgeService(sv ServiceStatus, reports []Report) {
 	}
 	if others != "" && !byOrder {
 		text += "; " + others
-		todo = fmt.Sprintf("check the route from %s to the real servers; on %s: ip route get %v. To move "+
-			"the VIP automatically when its real servers are unreachable, configure "+
-			"track_service", sv.On, sv.On,
+		todo = fmt.Sprintf("check the route from %s to the real servers: on %s, run ip route get %v. To "+
+			"fail over automatically in such cases, configure track_service", sv.On, sv.On,
 			sv.firstDown())
 	}
 	if fault := s.ownFault(reports); fault != "" && sv.Up == 0 { // it sees no server because of that, and others most likely serve

@@ -57,8 +57,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return name + " " + api.NotUpgraded + ", so it cannot talk to the upgraded directors",
 			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
 	case strings.Contains(r.Err, api.WrongKey):
-		return text, fmt.Sprintf("if %[1]s was reinstalled: clusterctl member replace %[1]s; otherwise "+
-			"another host has taken its IP address: ip neigh show %[2]v",
+		return text, fmt.Sprintf("if %[1]s was reinstalled, run clusterctl member replace %[1]s. "+
+			"Otherwise, find the host that has taken its IP address: ip neigh show %[2]v",
 			shellescape.Quote(name), host)
 	case is(noWay...):
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
@@ -68,8 +68,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"address yet", r.Next),
 			fmt.Sprintf("on %s: add the new address; to list the addresses, run ip -br addr", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; the network segment of %s is partitioned: adverts from that host have "+
-				"stopped on this segment, although its other instances' adverts still arrive", strings.Join(cut, ", ")),
+		return text + fmt.Sprintf("; the network segment of %s is partitioned: that host's adverts arrive "+
+				"only on other segments", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
 		return text + fmt.Sprintf("; it still sends adverts but receives no traffic, so other directors have "+
@@ -85,12 +85,11 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		}
 		if r.Reached != "" {
 			// ARP and NDP replies can pass a firewall, so they do not show that IP traffic gets through.
-			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, but %[3]s still sees adverts and ARP or "+
-					"NDP replies from %[2]s. Clients may or may not reach the VIP", s.From, name, r.Reached),
-				checkFirewall(s.From+" and on "+name) + "; if no rule drops the traffic, check the " +
-					"switches between them. Do not run clusterctl failover, which could cause split brain. " +
-					"If clients cannot reach the VIP, run this on " + name + " instead: " +
-					"systemctl stop clusterd"
+			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, although %[3]s still receives its "+
+					"adverts and ARP or NDP replies. Clients may be affected", s.From, name, r.Reached),
+				checkFirewall(s.From+" and on "+name) + ". Also check the switches between them. If " +
+					"clients cannot reach the VIP, stop clusterd on " + name + ". Do not run clusterctl " +
+					"failover, which could cause split brain"
 		}
 		if r.Shut(reports) {
 			todo := inbound
@@ -103,24 +102,24 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"all incoming traffic and clients are cut off", todo
 		}
 		if r.Echo == EchoSilent {
-			return text + fmt.Sprintf(". Its adverts arrive on the VIP's network, but %v does not answer "+
+			return text + fmt.Sprintf(". Its adverts arrive, but its cluster address %v does not answer "+
 					"pings, so %s is cut off from the cluster network", host, name),
 				"on " + name + ": ip -br link; then check its cable, switch port and VLAN. If they are " +
 					"fine, " + checkFirewall(name)
 		}
-		return text, fmt.Sprintf("check for a closed port or a wrong MTU on %s: clusterctl doctor; if that "+
-			"finds neither, run journalctl -u clusterd", name)
+		return text, fmt.Sprintf("on %s, run clusterctl doctor to check for a closed port or a wrong MTU. "+
+			"If it finds nothing, run journalctl -u clusterd", name)
 	case is(syscall.ECONNREFUSED):
 		return text, service // the host lives
 	case is(syscall.EHOSTUNREACH):
 		return text + heard,
-			fmt.Sprintf("check that host's power and cable, and whether it still has the address %s; a "+
-				"firewall can cause the same error", host)
+			fmt.Sprintf("check that the host is powered on, is connected and still has the address %s; "+
+				"then check the firewalls", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
 		return text + "; its host answers pings, and it was in contact with the cluster a moment ago. " +
 				"Either clusterd is overloaded, or the network drops large packets",
-			fmt.Sprintf("if this persists, check the MTU on %s: clusterctl doctor; if the MTU is correct: "+
+			fmt.Sprintf("if this persists, check the MTU and the daemon on %s: clusterctl doctor; "+
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
 		return text + "; its host answers pings, so clusterd is hung or a firewall drops TCP " + addr,
@@ -209,9 +208,9 @@ func (s *Status) mergeShut(reports []Report) {
 				"VIPs of %s",
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
 	} else if len(owns) > 0 {
-		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either the others "+
-			"are down, or the firewall on %s drops all incoming traffic and clients cannot reach the VIPs "+
-			"of %s", s.From, nor, s.From, strings.Join(owns, ", ")),
+		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either they are "+
+			"all down, or the firewall on %s drops all incoming traffic. In that case, clients cannot "+
+			"reach the VIPs of %s", s.From, nor, s.From, strings.Join(owns, ", ")),
 			fmt.Sprintf("ping %s from a client; if there is no reply, %s",
 				api.HostOf(reports[slices.IndexFunc(reports,
 					func(r Report) bool { return r.Member.Name == s.From })].Member), checkFirewall(s.From)))
@@ -236,8 +235,8 @@ func (s *Status) mergeUnreached(reports []Report) {
 			s.note(Degraded, r.Member.Name,
 				fmt.Sprintf("%s: not reachable from %s at %s; pushes and queries may fail", r.Member.Name,
 					strings.Join(by, ", "), r.Member.Address),
-				fmt.Sprintf("check for a firewall rule or a duplicate IP address on %s: clusterctl doctor; "+
-					"if it finds neither, allow TCP %s on the network firewalls between the members",
+				fmt.Sprintf("on %s, run clusterctl doctor to check for a firewall rule or a duplicate IP "+
+					"address. Also allow TCP %s on any firewall between the members",
 					r.Member.Name, r.Member.Address))
 		}
 	}
@@ -430,8 +429,8 @@ func twoOwners(a, b claim) (text, todo string) {
 	switch {
 	case ab && ba:
 		return "the adverts reach both hosts, but neither has yielded",
-			"wait a moment for the election. If this persists, the adverts are discarded on arrival: check " +
-				"each host's firewall, and compare auth_pass, VRRP version and VIP list: clusterctl vrid list"
+			"wait a moment for the election. If both stay MASTER, check each host's firewall, and look " +
+				"for rejected adverts with clusterctl vrid list"
 	case ab || ba:
 		return fmt.Sprintf("%s receives adverts from %s, but %s receives none from %s", b.node, a.node, a.node, b.node),
 			fmt.Sprintf("check the path from %s to %s: firewalls (IP protocol 112, 224.0.0.18), IGMP "+

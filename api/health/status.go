@@ -303,8 +303,8 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
 			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
-			fmt.Sprintf("on another director: clusterctl status; if %s is not listed there, it was "+
-				"removed. Keep its state directory until you have checked", s.From))
+			fmt.Sprintf("keep the state directory of %s until you have checked its membership on another "+
+				"director: clusterctl status", s.From))
 	}
 	return false
 }
@@ -434,8 +434,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	if g := st.Generation; g.Error != "" {
 		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("run clusterctl push with the file that all directors should use; the "+
-				"configuration files of %s are under generations/ in its state directory", n.Name)
+			todo = fmt.Sprintf("push the file that all directors should use. The saved configurations of "+
+				"%s are in its state directory, under generations/", n.Name)
 		}
 		bad("cannot load the active generation: "+g.Error, todo)
 	}
@@ -485,8 +485,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 				x.Reason), cmp.Or(x.Todo, api.Intruded(x.Member)))
 		case name == s.From: // all members say the same
 			s.note(Degraded, s.Cluster, x.Reason, cmp.Or(x.Todo,
-				"to find the member that wrote the invalid entry, run on the current and previous leaders: "+
-					"journalctl -u clusterd"))
+				"to find out which member wrote the invalid entry, run journalctl -u clusterd on the "+
+					"current leader and on the previous one"))
 		}
 	}
 }
@@ -499,8 +499,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 	case !w.Alive:
 		return fmt.Sprintf("the %s worker is hung: no report since %s", w.Worker,
 				w.Seen.UTC().Format("15:04:05 UTC")),
-			"the supervisor restarts the worker within 10 s; if the supervisor is hung too, on " + member +
-				": systemctl restart clusterd"
+			"the worker is normally restarted within 10 s. If it is not, run this on " + member + ": " +
+				"systemctl restart clusterd"
 	case w.Crashes():
 		return fmt.Sprintf("the %s worker keeps crashing: it was restarted repeatedly in the last %v", w.Worker,
 				api.StartsSpan),
@@ -515,8 +515,7 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s has version %s, which cannot run this generation, but version %s can: "+
-				"install %s on %s",
+			todo = fmt.Sprintf("%s runs version %s, but this configuration works on version %s: install %s on %s",
 				member, version, v, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo

@@ -56,8 +56,8 @@ func (v votes) tolerance(quorum bool) string {
 	spare := v.here - majority
 	switch {
 	case !quorum && v.strange > 0:
-		return fmt.Sprintf("NO QUORUM: %s, because the others reject this director as a non-member; "+
-			"run clusterctl status", members)
+		return fmt.Sprintf("NO QUORUM: %s, because the other directors no longer accept this one as a "+
+			"member; run clusterctl status", members)
 	case !quorum && spare < 0:
 		return fmt.Sprintf("NO QUORUM: %s; pushes need %s; %s. If the others are permanently lost: "+
 			"clusterctl recover --help", members, api.Plural(-spare, "more member"), v.goesOn)
@@ -67,7 +67,7 @@ func (v votes) tolerance(quorum bool) string {
 	case v.all == 1:
 		return "1 member: no other director can take over if it fails"
 	case spare <= 0:
-		return members + ": if one fails, pushes are blocked until it returns; during that time, " + v.goesOn
+		return members + ": if one fails, pushes are blocked until it returns; meanwhile, " + v.goesOn
 	case v.here < v.all:
 		return fmt.Sprintf("%s: pushes still work after the loss of %s", members,
 			api.Plural(spare, "more member"))
@@ -103,9 +103,9 @@ func (s *Status) mergeTolerance(reports []Report) {
 	}
 	if v.all <= 2 && (s.Etcd == "" || v.all == 1) && !slices.ContainsFunc(s.Problems,
 		func(p Problem) bool { return p.Verdict != Healthy }) {
-		todo := "add a third director, or a vote-only member (join --witness): clusterctl token create"
+		todo := "add a third director or a witness (a member that only votes): clusterctl member add"
 		if v.all < 2 {
-			todo = "add a second director: clusterctl token create"
+			todo = "add a second director: clusterctl member add"
 		}
 		for _, r := range reports {
 			if r.Member.Learner { // it has no vote yet

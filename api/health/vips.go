@@ -103,8 +103,8 @@ func (s *Status) outdatedOwner(l VIPLine, reports []Report) string {
 	if s.Standalone != "" {
 		return "use the same virtual_ipaddress block on " + l.Heard
 	}
-	return "check that " + cmp.Or(l.Owner, l.Heard) +
-		" is reachable; a reachable director fetches the active configuration automatically"
+	return "restore the cluster connection to " + cmp.Or(l.Owner, l.Heard) + ", which then fetches the " +
+		"active configuration automatically"
 }
 
 // addedLater corrects what is said of the instance for an address that its owner got after the
@@ -376,8 +376,8 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 			"check "+l.Heard+"; to let a member take over, stop VRRP on that host")
 	case len(mute) > 0:
 		s.note(Critical, l.Instance,
-			fmt.Sprintf("%s: %s claims %s, but pings to the VIP get no reply; that host's adverts prevent "+
-				"the members from taking over", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
+			fmt.Sprintf("%s: %s claims %s, but pings to the VIP get no reply. No director can take over "+
+				"while that host sends adverts", l.Instance, stranger(l, cs), strings.Join(mute, ", ")),
 			"find the host by its MAC address and stop VRRP there; if it uses your auth_pass, push a new "+
 				"password")
 	case !l.Peer: // else it may be owner as a member may
@@ -418,8 +418,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s sends adverts but reports that it is not the owner: it has just released "+
-				"the VIP, or another VRRP daemon runs there",
+			fmt.Sprintf("%s: %s sends adverts, although its clusterd is not MASTER. Either it has just "+
+				"released the VIP, or another VRRP daemon runs there",
 				l.Instance, l.denies), "if this persists, look for the other daemon on "+l.denies+": ss -wlp")
 	case l.Heard != "":
 		s.judgeHeard(l, cs, silent, reports)

@@ -172,7 +172,7 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 		}
 		line := fmt.Sprintf("warning: %s has a failing tracker on %s: %s", m.Instance, m.To, m.Lowered)
 		if o.Verb == "failover" { // the failover's priority makes up for the tracker's weight
-			line += ". This tracker cannot move the VIP until you undo the failover"
+			line += ". While the manual failover is in effect, this failure will not move the VIP away"
 		}
 		out = append(out, line)
 	}

@@ -96,8 +96,8 @@ func takenAway(ctx context.Context, c *api.Client, a netip.Addr) (text, todo str
 		by := list[k-1]
 		return fmt.Sprintf("%v was removed from the configuration in generation %d, pushed at %s by %s", a,
 				by.Number, api.Day(by.Time), by.Author),
-			fmt.Sprintf("to see the changes: clusterctl diff --gen %d %d; to add the VIP back: clusterctl "+
-				"edit; to undo all the changes: clusterctl rollback --to %d", info.Number,
+			fmt.Sprintf("to see the changes: clusterctl diff --gen %d %d; to add the VIP back, run "+
+				"clusterctl edit; to undo all the changes, run clusterctl rollback --to %d", info.Number,
 				by.Number, info.Number)
 	}
 	return "", ""

@@ -52,7 +52,7 @@ type Page struct {
 	Remarks       []Todo // nothing is wrong
 	Trial         bool   // the active generation may be taken back yet
 	Addresses     []Address
-	MoreAddresses int // have not moved within the Hour
+	MoreAddresses int // omitted because the list is too long
 	Routes        []Route
 	MoreRoutes    int
 	Neighbors     []Neighbor

@@ -278,10 +278,10 @@ func (t *transport) noneReached(errs []error) error {
 	}
 	return api.Errorf(api.CodeUnreachable, "cannot reach any director of cluster %s: %v",
 		t.context.Cluster.Name, errors.Join(errs...)).
-		WithHint("the context file is out of date if a director or its key was replaced, or if the cluster "+
-			"was restored from a backup. To get a new file, ask an admin to run on a director: "+
-			"clusterctl user remove %[1]s; clusterctl user add %[1]s --role ROLE. If nothing was replaced "+
-			"or restored, another host has taken a director's address",
+		WithHint("your context file is probably out of date, for example because a director was replaced "+
+			"or the cluster was restored. To get a new file, ask an admin to run on a director: "+
+			"clusterctl user remove %[1]s; clusterctl user add %[1]s --role ROLE. If the cluster has not "+
+			"changed, another host has taken a director's address",
 			shellescape.Quote(t.context.User))
 }
 

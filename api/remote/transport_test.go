@@ -101,7 +101,7 @@ func TestContextFromBeforeARestore(t *testing.T) {
 		want      string
 	}{
 		{[]string{rekeyed}, "clusterctl user remove alice; clusterctl user add alice"},
-		{[]string{gone, rekeyed}, "the cluster was restored from a backup"},
+		{[]string{gone, rekeyed}, "the cluster was restored"},
 		{[]string{gone}, "cluster port (TCP); if the cluster was restored at other addresses"},
 	} {
 		file := &Context{User: "alice", Key: string(pem)}

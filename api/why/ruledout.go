@@ -21,7 +21,7 @@ var suspects = []struct {
 	is   func(node.Entry) bool
 }{
 	{"a push", func(e node.Entry) bool { return e.Event == node.EventConfigApplied && !e.First }},
-	{"a link that went down", func(e node.Entry) bool {
+	{"a link failure", func(e node.Entry) bool {
 		return !e.First && (e.Event == node.EventLinkDown || e.Event == node.EventLinkDelayed ||
 			e.Reason == "interface-down")
 	}},

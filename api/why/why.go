@@ -123,8 +123,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 			s.Stayed, start = other, took
 			s.Root = cmp.Or(p.stallAt(other, took.Time), beginning(es, took))
 		case master:
-			s.Unseen = append(s.Unseen, "whether "+other+" still holds the VIP: it never logged leaving "+
-				"MASTER. To find out: clusterctl status")
+			s.Unseen = append(s.Unseen, "whether "+other+" still holds the VIP (its last logged state "+
+				"is MASTER); check with clusterctl status")
 		}
 	}
 	switch {
@@ -141,8 +141,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Because = fmt.Sprintf("%s released the VIP (%s); see that host's log for the reason",
 			cmp.Or(old, "the previous owner"), t.Detail)
 	case isAdoption(t):
-		s.Because = t.Node + ": clusterd started and found the VIPs already on the host; the journals do " +
-			"not show how they got there"
+		s.Because = t.Node + ": the VIPs were already on the host when clusterd started, and no event shows why"
 	case left == nil && old == t.Node && p.livedOn(old, t):
 		s.Because = fmt.Sprintf("%s: clusterd took over from another VRRP daemon on that host, such as "+
 			"keepalived", t.Node)

@@ -112,8 +112,8 @@ func search(u *config.URL, b *body) string {
 	case found != u.NoMatch:
 		return ""
 	case found && strings.HasSuffix(u.Regex.V, "$"):
-		return fmt.Sprintf("the page matches the forbidden regex %q; fix the server or remove regex_no_match. "+
-			"Unlike keepalived, quorate also finds a match at the end of the page", u.Regex.V)
+		return fmt.Sprintf("the page matches the forbidden regex %q (regex_no_match). Unlike keepalived, "+
+			"quorate also finds a match at the end of the page", u.Regex.V)
 	case found:
 		return fmt.Sprintf("the page matches the forbidden regex %q", u.Regex.V)
 	case b.size > maxText:

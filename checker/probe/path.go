@@ -57,8 +57,8 @@ func path(ctx context.Context, _ Host, c *config.Check) checker.Result {
 			return good(fmt.Sprintf("%s answers packets for %s", c.ConnectIP.V, front))
 		}
 	}
-	return failed("%s does not answer packets for the VIP %s; if its loopback interface lacks the VIP, run "+
-		"\"clusterctl realserver setup\" on that server", c.ConnectIP.V, front.Addr())
+	return failed("%s does not answer packets for the VIP %s; to add the VIP to that server, run "+
+		"clusterctl realserver setup there", c.ConnectIP.V, front.Addr())
 }
 
 func minTime(a, b time.Time) time.Time {

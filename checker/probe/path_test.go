@@ -63,7 +63,7 @@ func TestPath(t *testing.T) {
 		}
 	}
 	want("no address on lo", 80, false,
-		"10.0.0.11 does not answer packets for the VIP 10.0.0.100; if its loopback interface lacks the VIP")
+		"10.0.0.11 does not answer packets for the VIP 10.0.0.100; to add the VIP to that server")
 	in(server, "ip addr add 10.0.0.100/32 dev lo")
 	must(t, netns.Set(director))
 	want("backup", 80, true, "10.0.0.11 answers packets for 10.0.0.100:80")

@@ -171,7 +171,7 @@ func words(ctx context.Context, err error, c *config.Check) string {
 		case syscall.EMFILE, syscall.ENFILE:
 			return "this host has no file descriptor left for the check"
 		case syscall.ETIMEDOUT:
-			return "no answer; the kernel gave up on the connection before the connect_timeout of " +
+			return "no answer; the kernel's TCP timeout expired before the connect_timeout of " +
 				c.ConnectTimeout.V.String()
 		}
 		return no.Error()

@@ -24,13 +24,13 @@ func (s *replica[M]) checkLayout(kvs []*mvccpb.KeyValue) error {
 	key, value := kvs[0].GetKey(), kvs[0].GetValue()
 	switch version, err := strconv.Atoi(string(value)); {
 	case err != nil || version < 1:
-		return wrong("etcd key %s holds %.40q, which is not a layout version", key, value).
+		return wrong("etcd key %s contains %.40q instead of a layout version number", key, value).
 			todo("another etcd client changed this key: check who has write access to %s, and restore "+
 				"the key's value", s.access.Prefix)
 	case version > layoutVersion:
 		return wrong("this cluster's data in etcd has layout version %d, but this release supports only "+
 			"up to version %d", version, layoutVersion).
-			todo("upgrade quorate on this director. Until then, it runs from its local copy of the store")
+			todo("upgrade quorate on this director; until then, it keeps running its last configuration")
 	}
 	s.layoutRev = kvs[0].GetModRevision()
 	return nil

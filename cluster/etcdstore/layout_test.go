@@ -22,7 +22,7 @@ func TestLayoutVersion(t *testing.T) {
 		t.Fatalf("a new cluster's layout version: %v, %v", got, err)
 	}
 	for _, c := range [][2]string{{"2", "layout version 2, but this release supports only up to version 1"},
-		{"one", `holds "one", which is not a layout version`}} {
+		{"one", `contains "one" instead of a layout version`}} {
 		l.members[1].stop()
 		put, err := root.Put(ctxT(t), key, c[0])
 		if err != nil {

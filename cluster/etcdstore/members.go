@@ -110,7 +110,7 @@ func (s *replica[M]) putMember(content []byte) error {
 		m.Key = old.Key
 	}
 	if s.Roster.WasRemoved(m.ID) {
-		return fmt.Errorf("id %d belonged to a removed member", m.ID)
+		return fmt.Errorf("member ID %d cannot be reused, because it belonged to a removed member", m.ID)
 	}
 	if other, clash := s.Roster.Clash(m); clash {
 		return fmt.Errorf("an existing member (%s at %s) already uses this name, address or key",

@@ -127,7 +127,7 @@ func (l *Log[M]) Propose(entry func(cluster.RequestID) []byte, done func(any, er
 	select {
 	case l.queue <- request{entry, done}:
 	default:
-		go done(nil, fmt.Errorf("%w: its write queue has no room, because etcd is not keeping up",
+		go done(nil, fmt.Errorf("%w: the write queue has no room, because etcd is too slow",
 			cluster.ErrFull))
 	}
 }

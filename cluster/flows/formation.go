@@ -51,13 +51,13 @@ func (f Formation) CheckNext(next Formation, by string, isMember func(name strin
 		for name := range lives {
 			if name != by && f.Lives[name] != next.Lives[name] &&
 				(isMember(name) || next.Lives[name] != Life{}) {
-				return fmt.Errorf("%s tried to change another director's entry in the connection sync member list",
+				return fmt.Errorf("%s tried to change another director's connection sync settings",
 					by)
 			}
 		}
 	}
 	if next.Group != f.Group && next.Lives[by].In != next.Group {
-		return fmt.Errorf("%s tried to create a connection sync member list that does not include itself", by)
+		return fmt.Errorf("%s tried to start a connection sync group without being part of it", by)
 	}
 	return next.Check()
 }

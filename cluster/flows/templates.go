@@ -39,7 +39,8 @@ func (t *Table) Templates(now time.Time) []byte {
 // of all directors is founded. A file that is damaged changes nothing.
 func (t *Table) Recall(file []byte, now time.Time) error {
 	if t.rev != 0 || t.Len() > 0 {
-		return errors.New("cannot load the saved connections, because the connection table is not empty")
+		return errors.New("the saved persistence entries were not loaded, because the cluster already has " +
+			"connections")
 	}
 	head, sum := len(templatesMagic), len(file)-8
 	if sum < head || string(file[:head]) != templatesMagic ||

@@ -30,7 +30,7 @@ func (t *Table) judge(c any, by string) error {
 	case claim:
 		from = c.from
 	case elapsed:
-		return fmt.Errorf("%s tried to expire synced connections, which only the leader may do", by)
+		return fmt.Errorf("%s tried to expire synced connections, but only the leader may do that", by)
 	}
 	if from != by {
 		return fmt.Errorf("%s may not send updates on behalf of %s", by, from)

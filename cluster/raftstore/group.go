@@ -115,12 +115,13 @@ func (g *Group) load() (err error) {
 		return err
 	}
 	if l.CutBytes > 0 {
-		g.log.Warn("truncated an incomplete record at the end of the log: it was being written during the "+
-			"last crash and was never acknowledged",
+		g.log.Warn("removed an incomplete record that a crash left at the end of the raft log; no "+
+			"acknowledged write was lost",
 			"file", l.CutFile, "bytes", l.CutBytes)
 	}
 	if l.Self.ID != 0 && l.Self.ID != g.cfg.Self.ID {
-		return fmt.Errorf("%s is the store of member %d (%s), not of %d (%s)", g.cfg.Dir, l.Self.ID,
+		return fmt.Errorf("the data in %s belongs to member %d (%s), but this host is "+
+			"member %d (%s)", g.cfg.Dir, l.Self.ID,
 			l.Self.Name, g.cfg.Self.ID, g.cfg.Self.Name)
 	}
 	g.began = time.Now()

@@ -96,7 +96,8 @@ func Recover(dir string, self cluster.Member, rules cluster.Rules,
 		return "", err
 	}
 	if l.Self.ID != self.ID {
-		return "", fmt.Errorf("%s is the store of member %d (%s), not of %d (%s)", dir, l.Self.ID,
+		return "", fmt.Errorf("the data in %s belongs to member %d (%s), but this host is "+
+			"member %d (%s)", dir, l.Self.ID,
 			l.Self.Name, self.ID, self.Name)
 	}
 	id := randomID()

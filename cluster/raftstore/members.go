@@ -32,8 +32,8 @@ func (g *Group) AddMember(ctx context.Context, m cluster.Member) error {
 		old, known := r.Find(m.ID)
 		switch {
 		case r.WasRemoved(m.ID):
-			return nil, fmt.Errorf("id %d belonged to a removed member and cannot be reused: re-create "+
-				"the joining member's store", m.ID)
+			return nil, fmt.Errorf("member ID %d belonged to a removed member and cannot be reused; empty "+
+				"the joining host's state directory and join again", m.ID)
 		case known && old.Name == m.Name && old.Address == m.Address:
 			return nil, nil
 		case known:
@@ -172,7 +172,7 @@ func (g *Group) admit(h hello) answer {
 	case h.From.ID == 0:
 		a.Reason = "the connecting member sent no member id"
 	case h.From.ID == g.cfg.Self.ID:
-		a.Reason = fmt.Sprintf("both ends of the connection have the member id of %s (%d)", g.cfg.Self.Name,
+		a.Reason = fmt.Sprintf("the connecting host has the same member ID as this director, %s (%d)", g.cfg.Self.Name,
 			h.From.ID)
 	case h.Cluster != 0 && a.Cluster != 0 && h.Cluster != a.Cluster:
 		a.Reason = fmt.Sprintf("the connecting member belongs to cluster %x, but %s belongs to cluster %x",
@@ -182,8 +182,8 @@ func (g *Group) admit(h hello) answer {
 	case max(h.Reads, 1) < g.rep.State().Version():
 		a.Reason = outdated(h.From.Name)
 	case isMember && !known.Learner && h.Fresh:
-		a.Reason = fmt.Sprintf("%[2]s does not accept %[1]s, because %[1]s has lost its data (it is a voter "+
-			"with an empty store). Run clusterctl member remove %[1]s, then join %[1]s again",
+		a.Reason = fmt.Sprintf("%[2]s rejects %[1]s, because %[1]s has lost its data. Run clusterctl "+
+			"member remove %[1]s, then join %[1]s again",
 			shellescape.Quote(known.Name), g.cfg.Self.Name)
 	default:
 		a.OK = true
@@ -224,8 +224,8 @@ func (g *Group) vet(to uint64, a answer) error {
 		return fmt.Errorf("the peer belongs to cluster %x, but this member belongs to cluster %x",
 			a.Cluster, own)
 	case isMember && !known.Learner && a.Fresh:
-		return fmt.Errorf("%[1]s has lost its data (it is a voter with an empty store). Run clusterctl "+
-			"member remove %[1]s, then join %[1]s again", shellescape.Quote(known.Name))
+		return fmt.Errorf("%[1]s has lost its data. Run clusterctl member remove %[1]s, then "+
+			"join %[1]s again", shellescape.Quote(known.Name))
 	}
 	return nil
 }

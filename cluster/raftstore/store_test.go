@@ -176,7 +176,7 @@ func TestOpenRefuses(t *testing.T) {
 	m.stop()
 	cfg := m.config()
 	cfg.Self.ID = 9
-	if _, err := Open(cfg); err == nil || !strings.Contains(err.Error(), "is the store of member 1 (lb1), not of 9") {
+	if _, err := Open(cfg); err == nil || !strings.Contains(err.Error(), "belongs to member 1 (lb1), but this host is member 9") {
 		t.Errorf("wrong member: %v", err)
 	}
 }

@@ -192,7 +192,7 @@ func (r *Replica) check(m *raftpb.Message) *refusal {
 	case !member && r.roster.Cluster != 0 && !fromStranger(typ):
 		return lie("the sender is not a member")
 	case len(m.GetResponses()) > 0 || typ != raftpb.MsgSnap && !raft.IsEmptySnap(m.GetSnapshot()):
-		return lie("the %v message has fields that its type does not allow", typ)
+		return lie("the %v message has unexpected fields", typ)
 	case typ != raftpb.MsgApp && len(m.GetEntries()) > 1, len(m.GetContext()) > maxIDBytes:
 		return lie("the %v message is too large", typ)
 	case (term == 0) != (typ == raftpb.MsgProp || typ == raftpb.MsgReadIndex):
@@ -254,7 +254,7 @@ func (r *Replica) checkClaim(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	case !slices.Contains(r.conf.GetVoters(), r.cfg.Self.ID): // a joiner has to believe somebody
 	case term == own && (vote == from || vote == r.cfg.Self.ID && st.RaftState == raft.StateFollower): // which has lost its own election
 	case r.ticks-r.heardAt < uint64(claimTimeouts*r.cfg.ElectionTicks):
-		return untimely("the sender claims to be leader in term %d, but has not requested a vote", term)
+		return untimely("the sender claims to be leader in term %d, but it never ran for election", term)
 	}
 	return nil
 }
@@ -313,7 +313,7 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	}
 	if next.machine.Rev() < r.state.Rev() { // it is of a later entry, and revisions only grow
 		r.contradicted = claim{m.GetFrom(), m.GetTerm()}
-		return lie("the sender's snapshot ends at revision %d, but %s is already at revision %d. %s",
+		return lie("the sender's snapshot (revision %d) is older than the data on %s (revision %d). %s",
 			next.machine.Rev(), r.cfg.Self.Name, r.state.Rev(),
 			restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 	}
@@ -325,7 +325,7 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 func (r *Replica) checkFromLeader(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	switch {
 	case m.GetFrom() != st.Lead || m.GetTerm() != st.HardState.GetTerm():
-		return untimely("received %v for term %d while member %d leads in term %d",
+		return untimely("received an unexpected %v for term %d; member %d is the leader in term %d",
 			m.GetType(), m.GetTerm(), st.Lead,
 			st.HardState.GetTerm())
 	case m.GetType() == raftpb.MsgReadIndexResp && len(m.GetEntries()) != 1:
@@ -354,7 +354,7 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	case st.RaftState == raft.StateLeader && st.LeadTransferee != from,
 		st.RaftState != raft.StateLeader && from != r.led.from && r.led.from != raft.None &&
 			r.ticks-r.ledAt < uint64(r.cfg.ElectionTicks):
-		return untimely("the sender requested votes while another member is still leader")
+		return untimely("the sender started an election although the leader is still running")
 	case s != nil && s.suspect > r.ticks:
 		return untimely("the sender forced the leader to step down, and then started an election")
 	}
@@ -385,7 +385,7 @@ func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	case m.GetTerm() > st.HardState.GetTerm() && r.leaderLives(st):
 		s := r.sender(m.GetFrom())
 		if st.RaftState != raft.StateLeader || s == nil || r.ticks < s.unseat {
-			return untimely("the sender is in term %d and is trying to force the leader of term %d "+
+			return untimely("the sender (term %d) is trying to force the current leader (term %d) "+
 				"to step down", m.GetTerm(),
 				st.HardState.GetTerm())
 		}
@@ -395,7 +395,7 @@ func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	case m.GetTerm() == st.HardState.GetTerm() && st.RaftState == raft.StateLeader && m.GetIndex() > last:
 		return lie("the sender acknowledged entry %d, but the log ends at entry %d", m.GetIndex(), last)
 	case m.GetReject() && m.GetRejectHint() > m.GetIndex():
-		return lie("the sender rejected entry %d but asked for a later entry (%d)",
+		return lie("the sender's reply is inconsistent: it rejects log entry %d but requests the later entry %d",
 			m.GetIndex(), m.GetRejectHint())
 	}
 	return nil

@@ -138,7 +138,7 @@ func refuseChange(r *cluster.Roster, cc *raftpb.ConfChange, m cluster.Member) er
 		cc.GetType() != raftpb.ConfChangeUpdateNode:
 		return fmt.Errorf("unknown membership change type %v", cc.GetType())
 	case r.WasRemoved(m.ID):
-		return fmt.Errorf("id %d belonged to a removed member", m.ID)
+		return fmt.Errorf("member ID %d cannot be reused, because it belonged to a removed member", m.ID)
 	case cc.GetType() == raftpb.ConfChangeAddLearnerNode && known:
 		return fmt.Errorf("%s is already a member", old.Name)
 	case cc.GetType() != raftpb.ConfChangeAddLearnerNode && !known:

@@ -85,10 +85,10 @@ const (
 )
 
 const (
-	awaitLate = "no action is needed if this clears within a minute; otherwise check whether %[1]s is " +
-		"overloaded or disconnected: run top and clusterctl status there"
-	findLate = "check whether %[1]s is overloaded or disconnected: run top and clusterctl status there. If you " +
-		"find neither problem, the host may be compromised: run clusterctl member remove %[1]s"
+	awaitLate = "this usually clears within a minute. If it does not, log in to %[1]s and check its load " +
+		"and network with top and clusterctl status"
+	findLate = "log in to %[1]s and check its load and network with top and clusterctl status. If both " +
+		"are fine, the host may be compromised, so run clusterctl member remove %[1]s"
 )
 
 func (r *Replica) sender(id uint64) *sender {
@@ -136,7 +136,7 @@ func (r *Replica) refuse(m *raftpb.Message, why *refusal) {
 		x := r.refusal(s)
 		r.report(LevelWarn, "rejecting messages from member", "member", s.id, "name", x.Member, "type",
 			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "todo",
-			cmp.Or(x.Todo, "run clusterctl status for advice"))
+			cmp.Or(x.Todo, "run clusterctl status to see what to do"))
 	}
 }
 

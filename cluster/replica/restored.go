@@ -10,15 +10,13 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredOthers = "Either most members lost changes when their disks were restored from older copies, or the sender " +
-		"is faulty"
+	restoredOthers = "Either most members were restored from older copies of their disks, or the sender is faulty"
 
-	waitThenRejoin = "wait a minute for a newly elected leader to send the missing entries; if the problem " +
+	waitThenRejoin = "wait a minute for the next leader to send the missing entries. If the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
-	keepThenRejoin = "if the other members were restored from older copies, %[1]s must rejoin the cluster: " +
-		"save its configuration with " +
-		"clusterctl get if you need it, run clusterctl member remove %[1]s, move its state directory away " +
-		"and join again. If no member was restored, run journalctl -u clusterd on the sender"
+	keepThenRejoin = "if the other members were restored from older copies, rejoin %[1]s: save its " +
+		"configuration with clusterctl get, run clusterctl member remove %[1]s, move its state directory " +
+		"away and join again. Otherwise, run journalctl -u clusterd on the sender"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to
@@ -66,8 +64,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		// A leader counts as committed for a member only what that member has confirmed (raft 5.3),
 		// which is after it was saved.
 		if c := m.GetCommit(); c > last {
-			return lie("the sender claims that %[1]s acknowledged entry %[2]d, but the log of %[1]s ends at "+
-				"entry %[3]d. Either %[1]s was restored from an older copy, or the sender is faulty",
+			return lie("the sender expects %[1]s to have log entry %[2]d, but the log ends at entry "+
+				"%[3]d. Either %[1]s was restored from an older copy, or the sender is faulty",
 				r.cfg.Self.Name, c, last).todo(waitThenRejoin, r.cfg.Self.Name)
 		}
 		return nil

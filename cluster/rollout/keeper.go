@@ -75,10 +75,10 @@ func goBack(r LocalStore, on cluster.Active, by string, why []string,
 	at time.Time) (cluster.Generation, error) {
 	was, ok := generation(r, on.Trial.Before.Number)
 	if !ok {
-		return was, fmt.Errorf("generation %d, the rollback target, is not in this member's copy of the store",
+		return was, fmt.Errorf("cannot roll back to generation %d, because this member has no copy of it",
 			on.Trial.Before.Number)
 	}
-	text := fmt.Sprintf("back to generation %d from %d: %s", was.Number, on.Number, strings.Join(why, "; "))
+	text := fmt.Sprintf("rolled back to generation %d from %d: %s", was.Number, on.Number, strings.Join(why, "; "))
 	text = strings.Join(strings.FieldsFunc(text,
 		func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
 	if utf8.RuneCountInString(text) > maxReason {

@@ -91,8 +91,8 @@ func (c *cli) simRunCmd() *cobra.Command {
 	}
 	o.flags(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
-		"rewrite the expected output in the scenario file to match this run. The file stays unchanged if "+
-			"a step (\"expect\" or \"check\") fails, or if the run has a new invariant violation")
+		"save this run's output as the scenario's expected output, unless an assertion fails or an "+
+			"invariant is newly violated")
 	return cmd
 }
 
@@ -102,12 +102,11 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"with `NODE=PROGRAM`, run keepalived or frr instead of clusterd on that director. With --conf, "+
-			"NODE alone names a director to simulate. Can be repeated")
+		"run keepalived or frr on a director, given as `NODE=PROGRAM`; can be repeated. With --conf, give "+
+			"only NODE to add a simulated director")
 	f.StringArrayVar(&o.conf, "conf", nil,
-		"simulate failures of the VIP owners in the keepalived.conf `FILE`. If each director has its own "+
-			"file, repeat the flag as NAME=FILE. To run only some failure cases, give their names as the "+
-			"command's arguments")
+		"test the keepalived.conf `FILE` against simulated failures. For per-director files, repeat the "+
+			"flag as NAME=FILE. Arguments select individual failure cases")
 	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	f.StringVar(&o.html, "html", "", "write an HTML timeline to `PATH` (a directory for several scenarios)")
 	f.StringVar(&o.svg, "svg", "", "write an SVG timeline to `PATH` (a directory for several scenarios)")
@@ -120,7 +119,7 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"number of scenarios to run in parallel (netns and uml backends); a high number can overload the "+
 			"machine and delay failovers")
 	console.DurationVar(f, &o.slack, "slack", 50*time.Millisecond,
-		"with the netns or uml backend, extend each time limit in the scenario by 20% plus this time")
+		"with the netns or uml backend, extend each time limit by 20% plus this duration")
 	f.StringVar(&o.binDir, "bin-dir", "",
 		"with the netns or uml backend, look for clusterd in `DIR` (default: the one installed with "+
 			"this program)")

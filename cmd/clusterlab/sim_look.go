@@ -37,11 +37,13 @@ func (c *cli) simListCmd() *cobra.Command {
 				list = append(list, summary(f.name, sc.Comment))
 			}
 			return c.Print(list, func(w io.Writer) {
+				table := console.Table(w)
 				for _, l := range list {
-					console.Say(w, "%-33s %s\n", l.Name, l.Proves)
+					console.Say(table, "%s\t%s\n", l.Name, l.Proves)
 				}
-				console.Say(w, "\nDescribe one with clusterctl sim explain NAME, run it with clusterctl "+
-					"sim run NAME.\n")
+				_ = table.Flush()
+				console.Say(w, "\nFor a description, run clusterctl sim explain NAME\nTo run a scenario: "+
+					"clusterctl sim run NAME\n")
 			})
 		},
 	}
@@ -50,9 +52,8 @@ func (c *cli) simListCmd() *cobra.Command {
 // summary takes the first sentence of a comment and the incidents it names.
 func summary(name, comment string) listed {
 	flat := strings.Join(strings.Fields(comment), " ")
-	proves, incidents, _ := strings.Cut(flat, "Incidents of this class: ")
+	proves, incidents, _ := strings.Cut(flat, "Related incidents: ")
 	proves = strings.SplitAfter(proves, ". ")[0]
-	proves, _, _ = strings.Cut(proves, " Proves: ")
 	return listed{Name: name, Proves: strings.TrimSpace(proves), Incidents: incidents}
 }
 

@@ -85,8 +85,8 @@ others must agree on one owner.
 
 The search uses several processes, and runs every twentieth seed twice to check
 determinism. It stops at the first failure and prints it as a minimal scenario.
-The exit code is 1 if it found a failure, or if a large search never reached a
-state that it is expected to cover.
+The exit code is 1 if it finds a failure, or if a large search has gaps in its
+coverage.
 
 With --differential, each seed is a short scenario that runs twice: with the
 defaults and with plain VRRP. It fails if the defaults add more than 100 ms of
@@ -236,7 +236,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 		r.Reason = fmt.Sprintf("seed %d: %s", r.Seed, found.failed[0].Failed)
 	case found.done >= coverFrom && len(never) > 0:
 		r.Result = report.Fail
-		r.Reason = "the search never reached these expected states: " + strings.Join(never, "; ")
+		r.Reason = "the search has gaps in its coverage; no scenario included: " + strings.Join(never, "; ")
 	case whole.Err() != nil || found.done == 0:
 		r.Result = report.Fail
 		r.Reason = fmt.Sprintf("the search did not finish: it was interrupted after %d seeds, with no "+

@@ -113,7 +113,7 @@ type differ struct {
 // gone says what becomes of an address that an instance loses.
 func (d *differ) gone(a netip.Addr) string {
 	if o := d.owner[a]; o != "" {
-		return "the VIP moves to " + o + " and may have no owner until that instance elects one"
+		return "the VIP moves to " + o + " and may be unreachable until that instance elects an owner"
 	}
 	if slices.Contains(d.active, a) {
 		return "the VIP becomes active-active: clients reach it only through a router"

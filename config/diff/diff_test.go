@@ -42,7 +42,7 @@ var changes = []struct {
 	{tracker: "acassen/keepalived#1854", what: "an address moves from one instance to another",
 		old: pair + second, now: strings.Replace(pair, " 10.0.0.100/24\n", " 10.0.0.99/24\n",
 			1) + strings.Replace(second, " 10.0.0.101/24\n", " 10.0.0.101/24\n 10.0.0.100/24\n", 1),
-		want: "10.0.0.100   (the VIP moves to vrrp_instance VI_2 and may have no owner"},
+		want: "10.0.0.100   (the VIP moves to vrrp_instance VI_2 and may be unreachable"},
 	{tracker: "acassen/keepalived#2609 acassen/keepalived#2240 aledbf/kube-keepalived-vip#96",
 		what: "a real server comes: the others and the addresses are left alone",
 		old:  pair + service, now: pair + strings.Replace(service, " real_server",

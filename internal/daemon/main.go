@@ -127,8 +127,7 @@ By default it runs as a cluster member and gets its configuration from
 	f.StringVarP(&s.namespace, "namespace", "s", "",
 		"run in network namespace `NAME`; overrides net_namespace")
 	f.StringVarP(&s.node, "config-id", "i", "",
-		"`ID` that @ID lines are matched against (default: the director's name, or the host name up to the "+
-			"first dot)")
+		"apply the lines that start with @`ID` (default: the director's name, or the short host name)")
 	f.BoolVarP(&s.dontFork, "dont-fork", "n", false, "stay in the foreground")
 	f.BoolVarP(&s.test, "config-test", "t", false, "validate the configuration and exit")
 	f.BoolVarP(&s.vrrpOnly, "vrrp", "P", false, "run only VRRP")
@@ -151,8 +150,8 @@ By default it runs as a cluster member and gets its configuration from
 	f.BoolVar(&s.upgrade, "upgrade", false,
 		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
-		"listen on `SOCKET` and run scripts for an unprivileged clusterd. Give that clusterd the same path "+
-			"in the environment variable "+notify.RunnerEnv)
+		"run as the script runner for a sandboxed clusterd, listening on `SOCKET`. Pass the path to that "+
+			"clusterd in "+notify.RunnerEnv)
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")
@@ -207,8 +206,8 @@ func run(cmd *cobra.Command, s *settings) error {
 	case err == nil:
 		defer release()
 	case upgraded: // the workers before were killed with their addresses in place: to end now would leave those behind
-		log.Error("The upgraded clusterd cannot lock its run directory; it starts its workers anyway and "+
-			"waits for the lock", "error", err)
+		log.Error("Cannot lock the run directory after the upgrade; starting the workers "+
+			"anyway and retrying", "error", err)
 		_ = s.writePID() // --upgrade waits for it
 		defer func() { _ = os.Remove(s.pidPath()) }()
 		go s.lockWhenFree()
@@ -318,8 +317,8 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		add("cluster")
 		go func() {
 			if err := otherBuild(ctx); err != nil {
-				log.Error("clusterd needs a matching clusterctl binary on this host. Pushes and status "+
-					"requests may fail here; VRRP and health checks continue", "error", err)
+				log.Error("A matching clusterctl binary is missing, so pushes and status requests may "+
+					"fail on this host. VRRP and health checks continue", "error", err)
 			}
 		}()
 		c := clusterWorker{stateDir: s.stateDir, runDir: s.runDir, program: clusterProgram(),

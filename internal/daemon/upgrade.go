@@ -70,8 +70,8 @@ func (s *settings) replaceRunning(ctx context.Context) (failure error) {
 	}
 	if there, err := os.Stat(old); err != nil || !os.SameFile(there, mine) {
 		self, _ := os.Executable()
-		return refuse("the running clusterd was started from %s, which is not the same file as %s\n  "+
-			"remedy: install the new binary as %s and run %s --upgrade", old, self, old, old)
+		return refuse("the running clusterd was started from %s, not from %s\n  remedy: install the new "+
+			"binary as %s and run %s --upgrade", old, self, old, old)
 	}
 	if member {
 		if err := otherBuild(ctx); err != nil {

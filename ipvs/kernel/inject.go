@@ -144,7 +144,7 @@ func (s *Sync) drain(ctx context.Context) (taker, error) {
 		if unread != last {
 			began, last = time.Now(), unread
 		} else if time.Since(began) > injectPatience {
-			return t, fmt.Errorf("the kernel's sync daemon has not read its pending messages for %v", injectPatience)
+			return t, fmt.Errorf("the kernel's sync daemon has been unresponsive for %v", injectPatience)
 		}
 		select {
 		case <-ctx.Done():

@@ -84,7 +84,7 @@ func removeKick() []ipvs.Op {
 func (s *Sync) Kick(ctx context.Context, b ipvs.Backend) error {
 	add := ipvs.Plan(ipvs.Table{kickEntry()}, nil, nil)
 	if err := b.Apply(add); err != nil {
-		return fmt.Errorf("cannot add the dummy IPVS service that speeds up connection sync: %w", err)
+		return fmt.Errorf("cannot add the internal IPVS service that connection sync uses: %w", err)
 	}
 	calm, added := time.Duration(0), time.Now()
 	for {

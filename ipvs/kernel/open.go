@@ -28,12 +28,10 @@ var (
 		", or its answer was lost")
 	// ErrIPv6: the interface in use cannot do it.
 	ErrIPv6 = errors.New(
-		"IPv6 services need the IPVS netlink interface, which requires root; the older socket option " +
-			"interface supports IPv4 only")
+		"IPv6 services need the IPVS netlink interface, which requires root")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("this setting needs the IPVS netlink interface, which requires root. " +
-		"The affected settings are GUE and GRE tunnels, IPv6 real servers, persistence engines and " +
-		"lvs_sync_daemon options")
+	ErrOldInterface = errors.New("this setting needs the IPVS netlink interface, which requires root " +
+		"(this applies to GUE and GRE tunnels, IPv6 real servers, persistence engines and lvs_sync_daemon options)")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )

@@ -66,8 +66,7 @@ func runDaemons(want, running []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) bool
 		case errors.Is(err, unix.ENODEV):
 			err = fmt.Errorf("there is no interface %s: %w", d.Interface, err)
 		case errors.Is(err, unix.EINVAL):
-			err = fmt.Errorf("the kernel cannot run a sync daemon if a service and one of its real servers "+
-				"are of different address families: %w", err)
+			err = fmt.Errorf("the kernel cannot run a sync daemon while a service mixes IPv4 and IPv6: %w", err)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("ipvsadm %s: %w", d, err))

@@ -52,9 +52,8 @@ type Move struct {
 
 // LocalWarning describes LosesLocal.
 func (m Move) LocalWarning() string {
-	return fmt.Sprintf("warning: the local changes on %[1]s will no longer apply to client traffic after the "+
-		"move, and locally added "+
-		"VIPs will have no owner. To keep the changes, first run on %[1]s: clusterctl local adopt", m.From)
+	return fmt.Sprintf("warning: %[1]s has local changes that the new owner lacks, so locally added VIPs "+
+		"will have no owner. To keep the changes, first run on %[1]s: clusterctl local adopt", m.From)
 }
 
 // Refusal says why an order cannot be given, and what can be done.
@@ -184,7 +183,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		above := d.above(x, o.Node)
 		if o.Priority = max(o.Priority, above); above >= vrrp.PriorityOwner {
 			return nil, nil, refuse("push a configuration with lower priorities for the other directors",
-				"%s cannot outrank the other directors for %s: the maximum priority is %d",
+				"%s cannot get a higher priority than the other directors for %s: the maximum priority is %d",
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
@@ -327,7 +326,7 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	switch {
 	case instance == "" && d.activeActive(addr):
 		return "", owner, refuse("to take the traffic off one director: clusterctl drain NODE",
-			"%s is active-active: all directors serve it, so it has no owner to change", name)
+			"%s is active-active, so it has no owner and cannot fail over", name)
 	case instance == "":
 		return "", owner, refuse(d.names(),
 			"there is no vrrp_instance or VIP %s", name)
@@ -340,8 +339,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"a failover of %s would cause split brain: the owner %v does not answer cluster requests but still "+
-				"holds the VIP (%s receives the owner's adverts and ARP or NDP replies)",
+			"a failover of %s would cause split brain: the owner %v is unreachable on the cluster port, "+
+				"but %s can see that it still holds the VIP",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {

@@ -112,7 +112,7 @@ func (d All) substitutes(from One, vip netip.Addr) (names, reasons []string) {
 		case Established(x.BGP) < Established(from.BGP):
 			reasons = append(reasons, x.Name+" has too few established BGP sessions")
 		case !Routed(x.BGP, r):
-			reasons = append(reasons, x.Name+" has no BGP session that carries the route")
+			reasons = append(reasons, x.Name+" cannot send the route over any BGP session")
 		default:
 			names = append(names, x.Name)
 		}

@@ -34,8 +34,7 @@ func addressChecks() []Check {
 			"this director accepts packets for the VIP even when it is not the owner",
 			(*patient).checkLoopback},
 		{"nonlocal-bind",
-			"net.ipv4.ip_nonlocal_bind, if a VIP is used by a listening program or appears in a file " +
-				"under /etc",
+			"net.ipv4.ip_nonlocal_bind, if a local program seems to bind to a VIP",
 			"the program cannot start on a backup, so the service is down after a failover",
 			(*patient).checkNonlocal},
 		{"cloud",
@@ -257,9 +256,8 @@ func (p *patient) checkLoss() {
 		if w.Answers && w.Lost >= muchLost {
 			p.add(Warning, "", "%d%% round-trip packet loss to %s (%s)",
 				w.Lost, w.Name, w.Addr).Note = fmt.Sprintf(
-				"if there is packet loss to every other director, check for cable, port or network card errors "+
-					"(ip -s link "+
-					"show %s) and for a firewall rate limit", shellescape.Quote(w.Dev))
+				"if packets to all other directors are lost, look for interface errors (ip -s link show "+
+					"%s) or a firewall rate limit on this host", shellescape.Quote(w.Dev))
 		}
 	}
 }
@@ -274,9 +272,8 @@ func (p *patient) checkMTU() {
 			fix, or = fmt.Sprintf("ip link set %s mtu %d", shellescape.Quote(w.Dev), w.Fits), "or "
 		}
 		p.add(Critical, fix, "packets of %d bytes do not reach %s (%s), but smaller ones do", w.MTU, w.Name,
-			w.Addr).Note = or +
-			"raise the MTU along the path (switches, VLANs, tunnels, the other director); save the MTU in " +
-			"the interface's configuration"
+			w.Addr).Note = or + "raise the MTU of all switches, VLANs and tunnels on the path. Save the " +
+			"new MTU in the network configuration"
 	}
 }
 

@@ -19,7 +19,7 @@ func hostChecks() []Check {
 	return []Check{
 		{"other-vrrp",
 			"Other VRRP daemons on this host, such as keepalived",
-			"that daemon and clusterd do not receive each other's adverts, so both may own the VIP",
+			"the two daemons do not receive each other's adverts, so both may own the VIP",
 			(*patient).checkOthers},
 		{"clock",
 			"Whether the clock is synchronized by NTP",

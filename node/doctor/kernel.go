@@ -23,8 +23,8 @@ func kernelChecks() []Check {
 			(*patient).checkModules},
 		{"nftables",
 			"Whether the kernel supports nftables (the nft program is not required)",
-			"if clusterd crashes or hangs, nothing stops this host from answering for its VIPs after a " +
-				"takeover (as with keepalived)",
+			"if clusterd crashes or hangs, this host keeps answering for its VIPs after a takeover, as it " +
+				"would with keepalived",
 			(*patient).checkNFTables},
 		{"ipvs-settings",
 			"Whether the net.ipv4.vs.* sysctls have the values that clusterd needs",
@@ -35,7 +35,7 @@ func kernelChecks() []Check {
 			"merged packets are too large to forward, so connections are slow or hang",
 			(*patient).checkLRO},
 		{"unanswered",
-			"Whether a real server has more unanswered IPVS connections than established connections",
+			"Whether most IPVS connections to a real server are unanswered",
 			"clients that are sent to this real server get no reply",
 			(*patient).checkStuck},
 		{"tables",
@@ -173,7 +173,7 @@ func (p *patient) checkStuck() {
 			s.Waiting, s.Server, open)
 		switch method {
 		case "NAT":
-			f.Note = "replies must pass through this director: on the real server, run ip route replace " +
+			f.Note = "route the replies through this director: on the real server, run ip route replace " +
 				"default via ADDRESS, where ADDRESS is a VIP in the server's subnet"
 		case "TUN":
 			f.Note = "on the real server: clusterctl doctor --vip " + shellescape.Quote(s.Virtual.String()) +

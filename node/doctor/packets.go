@@ -32,12 +32,10 @@ func packetChecks() []Check {
 			(*patient).filterCluster},
 		{"ping-filter",
 			"Firewall rules and icmp_echo_ignore_all for pings between directors (only with fast takeover)",
-			"backups cannot use pings to detect a dead owner early, so a takeover waits for the " +
-				"master-down interval",
+			"fast takeover does not work, so a failover takes the full VRRP timeout",
 			(*patient).filterPings},
 		{"service-filter",
-			"Firewall rules for virtual server ports, including non-SYN packets (the firewall filters " +
-				"packets before IPVS sees them)",
+			"Firewall rules for client packets to the virtual servers, including packets after the SYN",
 			"clients cannot reach the service although its real servers are up",
 			(*patient).filterServices},
 		{"answer-filter",
@@ -261,8 +259,8 @@ func (p *patient) filterServices() {
 				before := len(p.found)
 				p.passes(Critical, k, what+" after the SYN")
 				for n := before; n < len(p.found); n++ {
-					p.found[n].Why = "clients cannot reach the service: replies bypass this director, so " +
-						"conntrack never sees a connection as established"
+					p.found[n].Why = "clients cannot reach the service: rules for established connections " +
+						"do not match, because replies bypass this director"
 				}
 				return
 			}

@@ -17,8 +17,8 @@ func segmentChecks() []Check {
 			"this director and the VIPs that it owns are unreachable",
 			(*patient).checkLink},
 		{"vrid",
-			"Whether another router on the segment uses a configured virtual_router_id (skipped in a " +
-				"cluster, where clusterctl status and clusterctl push check this)",
+			"Whether another router on the segment uses a configured virtual_router_id (in a cluster, " +
+				"status and push check this instead)",
 			"the other router can take over the VRID, or both routers become MASTER",
 			(*patient).checkVRID},
 		{"adverts",

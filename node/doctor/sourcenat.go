@@ -47,9 +47,9 @@ func (p *patient) checkSourceNAT() {
 		if n.Certain && (unshared == "" || p.Config.SyncDaemon() != nil) {
 			harm = Warning
 		}
-		p.add(harm, "", "%v", n).Note = "remove the rule, and either route the real servers' replies " +
-			"through the directors or use lvs_method DR. If broken connections are acceptable, turn " +
-			"connection sync off with cluster { flows off }"
+		p.add(harm, "", "%v", n).Note = "remove the source NAT rule. Then route the real servers' replies " +
+			"through the directors, or use lvs_method DR. If broken connections are acceptable, set " +
+			"cluster { flows off } instead"
 	}
 }
 

@@ -31,8 +31,8 @@ func (o Options) chooseLevel() (Level, string, error) {
 	level, why, err := choose(o.Level, ipvsUsable, umlAvailable)
 	if o.ECMP && level == VIP {
 		err = fmt.Errorf("--ecmp needs IPVS, which is not available at --level vip (%s)\n  remedy: run "+
-			"modprobe ip_vs and start the demo as root, or install the package user-mode-linux. In both cases, "+
-			"use --level auto", why)
+			"modprobe ip_vs and start the demo as root, or install the package user-mode-linux. Then run "+
+			"the demo with --level auto", why)
 	}
 	return level, why, err
 }

@@ -102,7 +102,8 @@ func (r *report) write(w io.Writer) error {
 			(m.GapFrom - r.hit).Seconds())
 	}
 	if m.Pause > 0 {
-		fmt.Fprintf(&b, "client     got no CPU time and sent nothing for %.2f s, from %+.2f s; not counted as a gap\n",
+		fmt.Fprintf(&b, "client     was paused for %.2f s at %+.2f s for lack of CPU time; this is not "+
+			"counted as a gap\n",
 			m.Pause.Seconds(), (m.PauseFrom - r.hit).Seconds())
 	}
 	if r.held > 0 {

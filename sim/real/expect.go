@@ -108,8 +108,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 		loads = slices.DeleteFunc(slices.Clone(loads), func(l *load) bool { return l.vip != c.VIP })
 	}
 	if len(loads) != 1 {
-		return "", fmt.Errorf("cannot tell which requests from %s to check: add a \"load\" line for that "+
-			"client, or select one of its VIPs with vip=", h.name)
+		return "", fmt.Errorf(`no requests from %s to check: add a "load" line for that client, or select `+
+			`the VIP with vip=`, h.name)
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
@@ -125,7 +125,7 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 			"expected lost%v (plus slack)", l.lost, l.vip, inBrackets(l.why()), b)
 	}
 	if len(c.Served) > 0 && (!slices.Contains(c.Served, l.server) || now-l.last > s.slack(3*l.every)) {
-		return "", scenario.Failed("%s was last served by %q %v ago, expected a recent answer from %s",
+		return "", scenario.Failed("%s got its last answer from %q, %v ago; expected a recent answer from %s",
 			h.name, l.server, (now - l.last).Round(time.Millisecond), strings.Join(c.Served, " or "))
 	}
 	return "", nil

@@ -172,7 +172,7 @@ func (o own) Tear(stateDir string) error {
 	files, err := filepath.Glob(filepath.Join(stateDir, "raft", "*", "wal", "*.wal"))
 	if err != nil || len(files) == 0 {
 		return errors.Join(err,
-			fmt.Errorf("%s has no write-ahead log in which to simulate a partial write", o.Name()))
+			fmt.Errorf("cannot simulate a partial write on %s, which has no raft log", o.Name()))
 	}
 	slices.Sort(files)
 	path := files[len(files)-1]

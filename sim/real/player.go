@@ -94,8 +94,8 @@ func (p *Player) Play(ctx context.Context, f *scenario.File) Outcome {
 	default:
 		o.Err = err
 		if err == nil && s.missed > 0 {
-			o.Skipped = fmt.Sprintf("this kernel has no IPVS: %d of the expectations (those about IPVS "+
-				"tables and connections) could not be checked; all others passed", s.missed)
+			o.Skipped = fmt.Sprintf("this kernel has no IPVS, so %d of the expectations could not be "+
+				"checked; all others passed", s.missed)
 		}
 	}
 	o.Seed = s.seed

@@ -71,8 +71,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		}
 	case scenario.Move:
 		if !s.cluster {
-			return "drain and failover need a cluster; to form one, install the scenario's configuration with " +
-				"the \"push\" verb"
+			return `drain and failover need a cluster: load the configuration with "push" instead of "conf"`
 		}
 	case scenario.Disk:
 		switch {
@@ -85,8 +84,8 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 	case scenario.Cut:
 		raft := a.Proto != wire.Everything && a.Proto&wire.ClassRaft != 0
 		if s.cluster && raft && a.List[0] != (scenario.Path{From: "*", To: "*"}) {
-			return "cutting raft traffic between chosen hosts needs --backend sim: the real store uses TCP, " +
-				"which stops in both directions if one direction is cut"
+			return "cutting raft traffic between chosen hosts needs --backend sim, because TCP cannot be " +
+				"cut in only one direction"
 		}
 	}
 	return ""
@@ -95,8 +94,8 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 // Reasons for skipping the verbs that only the simulator plays.
 const (
 	noHostPause = "the \"host-pause\" verb needs --backend sim: this backend cannot pause a host's kernel"
-	noAddrFlush = "flushing an interface also removes the routes that the scenario depends on, so this " +
-		"step needs --backend sim"
+	noAddrFlush = "flushing an interface needs --backend sim, because a real kernel would also delete the " +
+		"lab's routes"
 	noARPCache = "the \"arp-cache\" verb needs --backend sim: real clients are Linux hosts, which verify " +
 		"their ARP entries"
 	noReplay = "a comparison with plain VRRP needs --backend sim: real kernels cannot repeat a run with " +

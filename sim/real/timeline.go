@@ -71,7 +71,7 @@ func (h *host) lane(end time.Duration) (sim.Lane, []sim.Moment) {
 		if e.Event == "" {
 			if e.Self {
 				moments = append(moments, sim.Moment{At: at, Host: h.name, Kind: "store",
-					Text: fmt.Sprintf("leads the store in term %d", e.Term)})
+					Text: fmt.Sprintf("is the raft leader in term %d", e.Term)})
 			}
 			continue
 		}

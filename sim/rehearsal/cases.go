@@ -203,7 +203,7 @@ func (o *operator) cases() (list []Case) {
 	add := func(name string, phases ...phase) {
 		if len(phases) == 0 {
 			list = append(list, Case{Name: name, o: o,
-				Why: "even without a fault, every VIP has either no owner or several"})
+				Why: "no VIP has exactly one owner, even without a fault"})
 			return
 		}
 		list = append(list, o.scenario(name, phases))
@@ -330,8 +330,8 @@ func (o *operator) trackers() (list []Case) {
 		for _, f := range m.conf.TrackFiles {
 			if c := "file-" + f.Name; !slices.ContainsFunc(list,
 				func(other Case) bool { return other.Name == c }) {
-				list = append(list, Case{Name: c, o: o, Why: "the value in the track_file " + f.File.V +
-					" is not known in advance; to test a value, write a scenario with the \"track\" verb"})
+				list = append(list, Case{Name: c, o: o, Why: "the contents of the track_file " + f.File.V +
+					` are unknown; to test a value, write a scenario with the "track" verb`})
 			}
 		}
 		for _, i := range m.conf.Instances {
@@ -377,8 +377,8 @@ func (o *operator) trackers() (list []Case) {
 		}
 		if len(phases) == 0 {
 			_, name, _ := strings.Cut(t.name, "-")
-			list = append(list, Case{Name: t.name, o: o, Why: "even without a fault, every VIP that tracks " +
-				name + " has either no owner or several"})
+			list = append(list, Case{Name: t.name, o: o, Why: "no VIP that tracks " + name + " has " +
+				"exactly one owner, even without a fault"})
 			continue
 		}
 		list = append(list, o.scenario(t.name, phases))

@@ -88,8 +88,8 @@ func Compare(was, is []File, nodes []string, owners map[string]string) (*Change,
 	var held []string
 	if c.VIPs, held, err = step(was, is, nodes, owners, nil); err == nil && len(held) > 0 {
 		c.Head = append(c.Head,
-			fmt.Sprintf("A drain, a manual failover or a fault has moved %s off the highest-priority "+
-				"director. The simulation keeps the current owner.", strings.Join(held, ", ")))
+			fmt.Sprintf("%s is not on its highest-priority director, because of a drain, a manual "+
+				"failover or a fault. The simulation starts from the current owner.", strings.Join(held, ", ")))
 		c.VIPs, _, err = step(was, is, nodes, owners, held)
 	}
 	if err != nil {

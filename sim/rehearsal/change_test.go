@@ -36,7 +36,7 @@ func TestCompare(t *testing.T) {
 			}
 			var b strings.Builder
 			for _, h := range c.Head {
-				if strings.Contains(h, "The simulation keeps the current owner") {
+				if strings.Contains(h, "The simulation starts from the current owner") {
 					fmt.Fprintln(&b, h)
 				}
 			}

@@ -321,9 +321,8 @@ func (o *operator) mirror() bool {
 			m.conf = conf
 		}
 	}
-	o.say("The file is specific to the director at %v. The other directors are simulated with a copy in "+
-		"which the local and peer addresses are swapped. To use each director's own file: "+
-		"--conf d1=FILE --conf d2=FILE.", pairs[0][0][0])
+	o.say("The file is written for the director at %v. For the other directors, the simulator swaps the "+
+		"local and peer addresses. To use their real files, pass --conf d1=FILE --conf d2=FILE.", pairs[0][0][0])
 	return true
 }
 

@@ -385,8 +385,8 @@ func (o *operator) weight(p phase, f lot) string {
 	}
 	if g := own.weightless(instance); g != nil {
 		_, name, _ := strings.Cut(p.tracker, "-")
-		return fmt.Sprintf(" because vrrp_sync_group %s ignores %s, which has a weight. "+
-			"To move the VIP, remove the weight", g.Name, name)
+		return fmt.Sprintf(" because vrrp_sync_group %s ignores trackers with a weight, such as %s. To "+
+			"move the VIP, remove the weight", g.Name, name)
 	}
 	has, other := own.status[instance].Priority, best.status[instance].Priority
 	falls := fmt.Sprintf("from %d to %d", has, max(has-weight, 1))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"html/template"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -43,15 +44,16 @@ func HTML(w io.Writer, t sim.Timeline) error {
 	})
 }
 
-// paragraphs takes a scenario's comment out of its lines; what it proves and which incidents it
-// stands for begin new ones.
+// paragraphLabel matches the labels in a scenario's comment, including those of earlier releases.
+var paragraphLabel = regexp.MustCompile(`^(Expected result|Related incidents|Proves|Incident)`)
+
+// paragraphs joins the lines of a scenario's comment. A blank line or a label starts a new paragraph.
 func paragraphs(comment string) string {
 	var out []string
 	for _, line := range strings.Split(strings.TrimSpace(comment), "\n") {
 		line = strings.TrimSpace(line)
 		n := len(out)
-		if n == 0 || line == "" || out[n-1] == "" || strings.HasPrefix(line, "Proves") ||
-			strings.HasPrefix(line, "Incident") {
+		if n == 0 || line == "" || out[n-1] == "" || paragraphLabel.MatchString(line) {
 			out = append(out, line)
 			continue
 		}

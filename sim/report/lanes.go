@@ -66,7 +66,7 @@ func (d *drawing) store() {
 	}
 	for _, sp := range s.Leaders {
 		d.span("", "fill:"+d.colour(sp.What), sp, d.y, barH, sp.What+" · "+sp.Why, "in",
-			fmt.Sprintf("%s leads the store, %s, %s – %s", sp.What, sp.Why, at(sp.From), at(sp.To)))
+			fmt.Sprintf("%s is the raft leader, %s, %s – %s", sp.What, sp.Why, at(sp.From), at(sp.To)))
 	}
 	d.endRow(barH + 2)
 	for _, m := range s.Members {

@@ -93,9 +93,8 @@ func nodes(to *[]string) arg { return hostList("NODE", to) }
 
 func confVerbs() []verb {
 	return []verb{
-		fault("world", "creates the hosts and the network; by default, d1 has the address 10.0.0.1, the "+
-			"first client has 10.0.0.201 and rs1 has 10.0.0.221; 'first=N' adds N to the last byte of "+
-			"each director's address",
+		fault("world", "creates the hosts and the network. The default addresses are 10.0.0.1 for d1, "+
+			"10.0.0.201 for the first client and 10.0.0.221 for rs1. 'first=N' adds N to each director's address",
 			func(w *World) []arg {
 				return []arg{
 					key("nodes", list("(d1,d2)", &w.Nodes)),
@@ -119,8 +118,8 @@ func confVerbs() []verb {
 			},
 			Backend.World,
 			func(World) string { return "The network is set up with …." }),
-		fault("conf", "installs a configuration file on nodes; a new daemon is started, "+
-			"a running daemon is reloaded, and a stopped daemon reads the file at its next start",
+		fault("conf", "installs a configuration file on nodes, and starts or reloads their daemons; a "+
+			"daemon that you stopped stays stopped",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
 			Backend.Conf,
 			func(c Conf) string {
@@ -152,9 +151,8 @@ func confVerbs() []verb {
 			},
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
-		act("put", "writes a key to the replicated store. The simulator checks that the write is never "+
-			"lost once it is acknowledged. With 'lease=TIME', the key expires when the writing director has "+
-			"been dead for TIME",
+		act("put", "writes a key to the cluster store, and checks that the write is never lost. With "+
+			"'lease=TIME', the key expires TIME after the writing director dies",
 			func(p *Put) []arg {
 				return []arg{
 					at("a key", text("KEY", &p.Key)),

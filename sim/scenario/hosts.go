@@ -240,8 +240,8 @@ func hostVerbs() []verb {
 				}
 				return "An operator moves " + m.Instance + maybe(" to ", m.Node) + "."
 			}),
-		fault("clock", "makes the host's monotonic clock run fast from now on, or slow with a negative "+
-			"value; 'step' makes the wall clock jump",
+		fault("clock", "changes the speed of a host's monotonic clock (a negative value slows it down); "+
+			"'step' makes the wall clock jump",
 			func(c *Clock) []arg {
 				return []arg{host(&c.Host), oneOf(
 					at("a clock drift", parsed("200ppm", &c.PPM, parsePPM)),
@@ -297,9 +297,9 @@ func hostVerbs() []verb {
 				return fmt.Sprintf("The file %s on %s contains %d from now on.", t.Name, t.Node,
 					t.Number)
 			}),
-		fault("server", "sets how a real server handles connections: answers them (up), drops them (down), "+
-			"accepts them without answering (hang) or refuses them; with 'flap', the server alternates between "+
-			"that state and 'up'",
+		fault("server", "sets a real server's state: 'up' answers connections, 'down' drops them, 'hang' "+
+			"accepts them but never answers, and 'refuse' rejects them. With 'flap', the server "+
+			"alternates between that state and 'up'",
 			func(s *Server) []arg {
 				return []arg{
 					at("a real server", text("RS", &s.Name)),
@@ -322,7 +322,7 @@ func hostVerbs() []verb {
 				}
 				return "The real server " + s.Name + " " + does + "."
 			}),
-		fault("mark", "resets the counters and timers that 'expect' checks, as every fault does",
+		fault("mark", "restarts the counters and timers of 'expect'; every fault also restarts them",
 			none, func(Backend, nothing) error { return nil }, nil),
 	}
 }

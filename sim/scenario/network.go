@@ -123,8 +123,8 @@ func card(to *string) arg { return opt(at("an interface", text("eth0", to))) }
 
 func networkVerbs() []verb {
 	return []verb{
-		fault("nic", "plugs or pulls a cable; 'deaf' (receives nothing) and 'mute' (sends nothing) keep the "+
-			"carrier up",
+		fault("nic", "plugs in or pulls a cable. With 'deaf' the link stays up but receives nothing, and "+
+			"with 'mute' it sends nothing",
 			func(n *NIC) []arg {
 				return []arg{host(&n.Host),
 					at("up, down, deaf or mute", choice(&n.State, "up", "down", "deaf", "mute")),
@@ -138,9 +138,8 @@ func networkVerbs() []verb {
 					"mute": " works in one direction only: the host cannot send.",
 				}[n.State]
 			}),
-		fault("filter", "sets a host's packet filter: 'on' drops outgoing adverts (unlike with 'cut', the "+
-			"daemon gets send errors), 'closed' drops all incoming IP packets, and "+
-			"'off' drops nothing",
+		fault("filter", "sets a host's packet filter: 'on' rejects outgoing adverts with a send error, "+
+			"'closed' drops all incoming IP packets, and 'off' drops nothing",
 			func(f *Filter) []arg {
 				return []arg{host(&f.Host), oneOf(flag("on", &f.On), flag("closed", &f.Closed),
 					flag("off", new(bool)))}
@@ -155,9 +154,8 @@ func networkVerbs() []verb {
 				}
 				return "The packet filter of " + f.Host + " drops nothing."
 			}),
-		fault("igmp", "turns IGMP snooping on or off: switches send adverts only to ports that sent an "+
-			"IGMP report within the time given by 'age' (default: 260s); 'querier' makes the switches "+
-			"request such reports",
+		fault("igmp", "turns IGMP snooping on or off. With snooping, a port stops receiving adverts when "+
+			"its last IGMP report is older than 'age' (default: 260s). 'querier' keeps the reports coming",
 			func(i *IGMP) []arg {
 				return []arg{
 					at("on or off", choice(&i.State, "on", "off")),

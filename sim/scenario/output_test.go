@@ -20,6 +20,12 @@ func TestAccepts(t *testing.T) {
 		{"+1.000    c1  VIP is served by d1 now, a\n", "+1.000    c1  VIP is served by d1 now, b\n", false},
 		{"L1 fe80::1 from c1: ok, d1 owns it\n", "L1 fe80::1 from c1: VIOLATED: two owners\n", false},
 		{"S1 exclusive: VIOLATED 1 times\n", "S1 exclusive: VIOLATED 2 times\n", false},
+		// Files recorded with the wording of earlier releases.
+		{"+1.500    d1  leads the store in term 2\n", "+1.500    d1  is the raft leader in term 2\n", true},
+		{"+1.500    d1  leads the store in term 2\n", "+1.500    d1  is the raft leader in term 3\n", false},
+		{"L1 store: 1 of 3 are no majority\n", "L1 store: not checked, only 1 of 3 members are available\n", true},
+		{"L1 store: 1 of 3 are no majority\n", "L1 store: not checked, only 0 of 3 members are available\n", false},
+		{"+9.000    d2  back to generation 1 from 2: a\n", "+9.000    d2  rolled back to generation 1 from 2: b\n", true},
 		{"weight: 1\n", "weight: 2\n", false},
 	} {
 		if got := (Directive{Expected: tt.expected}).Accepts(tt.got); got != tt.want {

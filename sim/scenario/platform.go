@@ -71,8 +71,8 @@ func platformVerbs() []verb {
 				return fmt.Sprintf("The switch port of %s%s drops all traffic for %v.", p.Host,
 					maybe(" on ", p.Card), p.For)
 			}),
-		fault("host-pause", "pauses whole machines, kernels included, as a hypervisor does; frames wait "+
-			"in the receive queue; with 'stop-clock', their monotonic clocks stop too",
+		fault("host-pause", "pauses whole machines, as a hypervisor does. Incoming frames are queued. "+
+			"With 'stop-clock', the monotonic clocks stop too",
 			func(p *HostPause) []arg {
 				return []arg{key("for", duration("2s", &p.For, time.Millisecond)),
 					opt(flag("stop-clock", &p.StopClock)), hostList("HOST", &p.Hosts)}

@@ -59,8 +59,8 @@ func routingVerbs() []verb {
 			func(r *Router) []arg { return []arg{at("a client", text("CLIENT", &r.Host))} },
 			optional(Routing.Router),
 			func(r Router) string { return r.Host + " is the BGP router." }),
-		fault("bgp", "makes the router refuse (down) or accept a director's BGP session, or all sessions if HOST "+
-			"is the router; with 'flap', it alternates between the two",
+		fault("bgp", "takes a director's BGP session down or up, or all sessions if HOST is the router. "+
+			"With 'flap', the session alternates between down and up",
 			func(b *BGP) []arg {
 				return []arg{host(&b.Host), at("up or down", choice(&b.State, "up", "down")),
 					opt(key("flap", duration("2s", &b.Flap, 100*time.Millisecond)))}
@@ -83,23 +83,21 @@ func routingVerbs() []verb {
 			func(k KillWorker) string {
 				return fmt.Sprintf("The %s worker on %s is killed, and restarts after %v.", k.Worker, k.Node, k.For)
 			}),
-		act("reconnect", "makes a client close and replace its long-lived connections: the first after the given "+
-			"time, the second after twice that time, and so on",
+		act("reconnect", "makes a client reopen its long-lived connections, one at a time, at the given interval",
 			func(r *Reconnect) []arg {
 				return []arg{at("a client", text("CLIENT", &r.Client)),
 					at("a duration", duration("2s", &r.After, time.Millisecond))}
 			},
 			optional(Routing.Reconnect),
 			func(r Reconnect) string {
-				return fmt.Sprintf("%s closes and replaces its long-lived connections, at staggered times that "+
-					"are multiples of %v.", r.Client, r.After)
+				return fmt.Sprintf("%s reopens its long-lived connections, one every %v.", r.Client, r.After)
 			}),
 	}
 }
 
 func viaClaim() verb {
-	return claim("checks which directors the router sends a VIP's traffic to, or how many; "+
-		"with 'unchanged', the next hops must not have changed since the last fault",
+	return claim("checks the router's next hops for a VIP, given as a list or a count. With 'unchanged', "+
+		"they must not have changed since the last fault",
 		func(v *Via) []arg {
 			v.Count = -1
 			return []arg{v.owners("via", "(d1,d2)"), ofVIP(&v.VIP), since(&v.Within, "400ms"),

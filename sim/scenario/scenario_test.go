@@ -170,10 +170,10 @@ func TestLibraryIsExplained(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(sc.Comment, "Proves") && !strings.Contains(sc.Comment, "Shows") {
+		if !strings.Contains(sc.Comment, "Expected result:") {
 			t.Errorf("%s does not say what it proves", name)
 		}
-		if !strings.Contains(sc.Comment, "Incidents of this class:") {
+		if !strings.Contains(sc.Comment, "Related incidents:") {
 			t.Errorf("%s does not say which incidents it stands for", name)
 		}
 		claims := 0

@@ -305,8 +305,8 @@ func wireVerbs() []verb {
 			func(d Delay) string {
 				return "Frames " + d.Paths.text() + " are delayed by " + d.Delay.String() + "."
 			}),
-		fault("rate", "limits the bandwidth in one direction: frames are queued, and dropped if they would "+
-			"wait longer than the time given by 'queue'",
+		fault("rate", "limits the bandwidth in one direction. Excess frames wait for up to the 'queue' "+
+			"time, and are then dropped",
 			func(r *Rate) []arg {
 				between, dev := paths(&r.Paths)
 				return []arg{

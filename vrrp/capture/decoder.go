@@ -251,8 +251,7 @@ func (d *Decoder) neighbour(p *packet) (vrid uint8, text string) {
 	if p.fault == nil && !p.addr.IsValid() { // a probe (RFC 5227)
 		if routers := d.vips[hostKey{p.link.port, p.arp.tpa}]; len(routers) > 0 {
 			vrid = routers[0].key.vrid
-			text += fmt.Sprintf("; the address is a VIP of VRID %d, and the sender will use the address if no "+
-				"host answers", vrid)
+			text += fmt.Sprintf("; the sender is about to use this address, which is a VIP of VRID %d", vrid)
 		}
 		return vrid, text
 	}

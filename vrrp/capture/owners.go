@@ -194,9 +194,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("the new owner (priority %d) preempted %v (priority %d). The old owner had "+
-			"stepped down %s earlier, but the preemption was already due, so the new owner did not wait for "+
-			"the skew time of %s",
+		e.text = fmt.Sprintf("the new owner (priority %d) preempted %v (priority %d), which had stepped "+
+			"down %s earlier. Preemption does not wait for the skew time of %s",
 			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew
@@ -212,8 +211,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 			prev.src, human(e.gap),
 			human(down))
 		if e.gap < down-f.interval/2 {
-			e.text += fmt.Sprintf("; the takeover came after only %s: either "+
-				"down_timer_adverts is set, or the new owner received packets that are not in the capture",
+			e.text += fmt.Sprintf("; the takeover came early, after %s: either down_timer_adverts is set, "+
+				"or the capture is missing packets",
 				count(int((e.gap-skew+f.interval/2)/f.interval), "missed advert"))
 		}
 		if prev.active {

@@ -230,8 +230,7 @@ func (p *packet) readAH() {
 	case p.fault != nil:
 	case p.ip.src.Is6():
 		p.refuse(vrrp.RejectAuthType.String(),
-			"the advert has an authentication header over IPv6, which VRRP does not define; a host with IPsec "+
-				"may accept such adverts, but keepalived and FRR do not send them")
+			"VRRP does not define AH authentication for IPv6; keepalived and FRR do not send such adverts")
 	case p.advert.AuthType != vrrp.AuthAH:
 		p.refuse(vrrp.RejectAuthType.String(), "the packet has an authentication header, but the advert's "+
 			"auth type is \"%v\"",

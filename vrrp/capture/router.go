@@ -209,8 +209,8 @@ func (d *Decoder) advert(p *packet) string {
 	}
 	if p.proto == ProtoAH && f.hasSeq && p.ah.Sequence <= f.seq && f == r.ref && d.now-before > 3*f.interval {
 		// Nobody else was there to be heard from: a restarted router counts from 1.
-		text += fmt.Sprintf("; the sequence numbers restarted, so routers that have already seen sequence "+
-			"number %d reject this advert as a replay", f.seq)
+		text += fmt.Sprintf("; the sequence numbers restarted, so routers that saw number %d will reject "+
+			"this advert as a replay", f.seq)
 		f.hasSeq = false
 	}
 	s := r.speaker(p)
@@ -278,8 +278,8 @@ func (d *Decoder) ownSource(r *router, p *packet) bool {
 	known := ok && h.mac != p.link.mac && !p.link.mac.virtual(p.vrid) && !h.mac.virtual(p.vrid)
 	if known && d.now-h.seen < 4*p.advert.Interval {
 		p.refuse(vrrp.RejectOwnSource.String(),
-			"source %v belongs to %v (packet %d), but this advert came from %v: the advert is forged or "+
-				"looped back, or two hosts use the same IP address",
+			"source %v had MAC address %v in packet %d, but now has %v: the advert is forged or looped "+
+				"back, or two hosts use the same IP address",
 			p.ip.src, h.mac, h.n, p.link.mac)
 		d.conflict(r, p, nil, side{src: p.ip.src, mac: p.link.mac, vips: p.advert.Addrs})
 		return true

@@ -252,9 +252,8 @@ func (t *two) meaning() string {
 		return fmt.Sprintf("%v had not yet received an advert from %v: the network was partitioned, "+
 			"adverts were lost, or both routers started at the same time", worse.src, better.src)
 	}
-	return fmt.Sprintf("%v does not yield to %v. Look for a broken or one-way link, filtered multicast, or "+
-		"mismatched virtual MAC modes. If %[1]v is a director, run \"clusterctl status\" there to see "+
-		"whether it rejects %[2]v as a foreign VRRP router",
+	return fmt.Sprintf("%v does not yield to %v. Look for a broken or one-way link, filtered multicast, "+
+		"or mismatched virtual MAC modes. If %[1]v runs quorate, check whether %[2]v is a member of its cluster",
 		worse.src, better.src)
 }
 
@@ -269,8 +268,7 @@ func explain(c *conflict) (meaning, remedy string) {
 		return "two VRIDs claim the same VIP, so two hosts answer for that VIP",
 			"assign each VIP to one VRID only"
 	case has("loop"):
-		return "duplicate packets: the network has a loop (a bridge, a bond, spanning tree off), or the " +
-				"capture records them twice (a port mirrored in both directions)",
+		return "duplicate packets: either the network has a loop, or a port is mirrored in both directions",
 			"capture on one interface and in one direction; if the duplicates remain, look for the loop"
 	case has("auth") && !c.ours.src.IsValid():
 		return "no advert could be verified with the password given",

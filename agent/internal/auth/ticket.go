@@ -110,11 +110,10 @@ func (a *Authenticator) LogOut(ctx context.Context, t browser.Ticket) error {
 		done = res.Succeeded // otherwise another logout came first
 	}
 	if err != nil {
-		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but the directors could not "+
-			"revoke the login (%v)",
-			err).WithHint("anyone who copied the session token can use it until %s. To revoke it sooner, "+
-			"replace the key you logged in with: clusterctl user rekey for a user, or clusterctl member "+
-			"rekey for root",
+		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but its session could not "+
+			"be revoked on the directors (%v)",
+			err).WithHint("a stolen copy of the session token would work until %s. To revoke it now, run "+
+			"clusterctl user rekey (or clusterctl member rekey if you logged in as root)",
 			api.Day(time.Unix(t.Ends, 0)))
 	}
 	return nil

@@ -114,7 +114,7 @@ func (a *Authenticator) putUser(r *http.Request, u api.User, was *api.User) (any
 	} else if was != nil {
 		return nil, api.Errorf(api.CodeNotFound, "user %s was removed", u.Name)
 	} else if len(kvs) >= rules.MaxUsers {
-		return nil, api.Errorf(api.CodeConflict, "there are already %d users", len(kvs)).
+		return nil, api.Errorf(api.CodeConflict, "the cluster already has the maximum of %d users", len(kvs)).
 			WithHint("run clusterctl user list, then clusterctl user remove for users who no " +
 				"longer need access")
 	}

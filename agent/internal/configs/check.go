@@ -88,7 +88,7 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		if slices.ContainsFunc(s.Peers.Fleet.Own().Instances,
 			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
 			d.Severity = config.Error
-			d.Hint = fmt.Sprintf("%[1]s owns VIPs. You can push with --force, but %[1]s then keeps the old "+
+			d.Hint = fmt.Sprintf("%[1]s owns VIPs. If you push with --force, %[1]s keeps its old "+
 				"configuration. To fix the cause, %[2]s", name, d.Hint)
 		}
 		diags = append(diags, d)
@@ -132,8 +132,8 @@ func (s *Service) checkHost(cfg *config.Config, ifs map[string][]netip.Prefix) (
 func noKeys(cfg *config.Config) config.Diagnostic {
 	return config.Diagnostic{Severity: config.Error, Code: "no-key", Pos: cfg.Cluster.SignAdverts.Pos,
 		Keyword: "sign_adverts", Message: "this director has no advert signing keys yet",
-		Hint: "the keys are created a few seconds after all directors run this version: clusterctl status " +
-			"shows the versions"}
+		Hint: "the keys are created a few seconds after the last director is upgraded; check the versions " +
+			"with clusterctl status"}
 }
 
 // checkOverrides reports how a new configuration affects the real server overrides.

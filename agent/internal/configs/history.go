@@ -28,10 +28,10 @@ type history struct {
 
 // Notes of generations.
 const (
-	noteNewest = "this is the newest generation known to this director; it has no cluster quorum, so it " +
-		"cannot check for a newer one"
-	noteHere    = "only this director has this generation; it is unknown to the other directors"
-	noteUnknown = "the push may have taken effect; this cannot be verified without cluster quorum"
+	noteNewest = "showing this director's saved copy, because the cluster has no quorum; a newer " +
+		"generation may exist"
+	noteHere    = "this generation exists only on this director"
+	noteUnknown = "the push may have taken effect, but that cannot be verified until the cluster has quorum"
 )
 
 // readHistory collects the generations. It fails only if there are none and the store is closed.

@@ -24,8 +24,8 @@ func (s *Service) HandlePushLocal(r *http.Request, q api.LocalPushRequest) (any,
 		return nil, err
 	}
 	if _, ok := q.Files[q.Main]; !ok || len(q.Path) > 4096 {
-		return nil, api.Errorf(api.CodeUsage, "push: main file %.100q is not among the files sent, or its path "+
-			"has more than 4096 characters", q.Main)
+		return nil, api.Errorf(api.CodeUsage, "push: main file %.100q was not sent, or its path is longer "+
+			"than 4096 characters", q.Main)
 	}
 	q.Files, q.Author = config.Files(q.Files).Decoded(), s.Auth.Author(r, q.Author)
 	found := slices.DeleteFunc(config.Diagnostics(s.Check(api.CheckRequest{Main: q.Main, Files: q.Files,
@@ -80,8 +80,8 @@ func (s *Service) fillFromLocal(q *api.PushRequest) error {
 	if active.Hash != local.Base.Hash && !api.SameContent(active, g) {
 		return api.Errorf(api.CodeConflict, "nothing was changed: the local configuration is based on generation %d, "+
 			"but %s has since pushed generation %d", local.Base.Number, active.Author, active.Number).
-			WithHint("clusterctl local show lists the differences. Use clusterctl edit --local to copy in the "+
-				"pushed changes that you want to keep, then run clusterctl local adopt --if-rev %d", active.Number)
+			WithHint("review the differences with clusterctl local show, and merge them with clusterctl "+
+				"edit --local. Then run clusterctl local adopt --if-rev %d", active.Number)
 	}
 	q.IfRev = &active.Number
 	return nil

@@ -44,7 +44,7 @@ func parseServer(text string) (netip.AddrPort, error) {
 	}
 	if a := at.Addr(); !a.IsValid() || a.Zone() != "" || a.Is4In6() || a.IsUnspecified() || a.IsMulticast() {
 		return at, api.Errorf(api.CodeUsage, "invalid real server %.80q", text).
-			WithHint("write a unicast IP address with an optional port: 10.0.0.11, 10.0.0.11:80 or [2001:db8::11]:80")
+			WithHint("use a unicast IP address with an optional port: 10.0.0.11, 10.0.0.11:80 or [2001:db8::11]:80")
 	}
 	return at, nil
 }
@@ -163,8 +163,8 @@ func (s *Service) quorumLosses(ctx context.Context, removed []config.ServerChang
 		case len(servers) == len(v.RealServers):
 			lines = append(lines, name+" loses its last real server")
 		case after < before && after < v.Quorum.V:
-			lines = append(lines, fmt.Sprintf("%s loses service quorum: the remaining real servers that are up "+
-				"have a total weight of %d, but the quorum is %d", name, after, v.Quorum.V))
+			lines = append(lines, fmt.Sprintf("%s loses service quorum: its remaining healthy real "+
+				"servers have a total weight of %d, below the quorum of %d", name, after, v.Quorum.V))
 		}
 	}
 	if slices.Sort(lines); len(lines) > maxLines {

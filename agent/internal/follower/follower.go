@@ -152,7 +152,7 @@ func (f *Follower) stage(g cluster.Generation) {
 	}
 	m := supervisor.Message{Kind: supervisor.KindStage, Generation: g.Number}
 	if err := f.workers.Send(workers.VRRP, m); err != nil {
-		f.self.Log.Warn("cannot tell the vrrp worker about an upcoming configuration generation", "worker", workers.VRRP,
+		f.self.Log.Warn("cannot prepare the vrrp worker for the new configuration", "worker", workers.VRRP,
 			"generation", g.Number, "error", err)
 	}
 }

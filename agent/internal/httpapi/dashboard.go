@@ -125,8 +125,8 @@ func (d *dashboard) stay(r *http.Request) (end func()) {
 func (d *dashboard) enter(r *http.Request, token string) (pass string, ends time.Time, err error) {
 	t, err := d.s.Auth.Ticket(token)
 	if err == nil && t.Opens == 0 {
-		err = api.Errorf(api.CodeDenied, "that token belongs to an existing browser session and cannot be "+
-			"used to log in")
+		err = api.Errorf(api.CodeDenied, "this is a session token, not a login token; get a login link "+
+			"with clusterctl dashboard --link")
 	}
 	if err != nil {
 		// Tokens cannot be guessed, so this needs no warning.

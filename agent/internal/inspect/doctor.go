@@ -34,7 +34,7 @@ func (s *Service) examine(ctx context.Context) (r doctor.Report, err error) {
 		r.AddNoChecker(cfg)
 	}
 	if len(r.Findings) > 0 {
-		r.Unseen = []string{"the host (only the checker worker can examine it)"}
+		r.Unseen = []string{"the host's settings (these checks need the checker worker, which is not running)"}
 	} else if err := s.Workers.Ask(ctx, workers.Checker, supervisor.Question{Examine: true}, &r); err != nil {
 		return r, err
 	}

@@ -92,8 +92,8 @@ func (mgr *Manager) Explain(err error) *api.Error {
 	e := *api.AsError(err)
 	if st := mgr.Current(); e.Code == api.CodeNoQuorum && (st == nil || !st.Status().HasQuorum) &&
 		!strings.Contains(e.Hint, "--local") {
-		e.Hint = strings.TrimPrefix(e.Hint+". Without quorum, you can still change a single director: on that "+
-			"director, run push, edit, drain, undrain or rs drain|maint|ready|weight with --local", ". ")
+		e.Hint = strings.TrimPrefix(e.Hint+". Without quorum, you can still change a single director: "+
+			"log in to it and add --local (see clusterctl local --help)", ". ")
 	}
 	return &e
 }

@@ -85,7 +85,7 @@ func (mgr *Manager) nextStore(ctx context.Context) error {
 	self, dir, roster := mgr.self.ID().Self(), local.RaftDir(mgr.self.Dir), mgr.self.Trust.Roster()
 	err := m.create(ctx, dir, self, roster)
 	if err == nil {
-		mgr.self.Log.Info(fmt.Sprintf("this director has completed store migration number %d", m.Number),
+		mgr.self.Log.Info(fmt.Sprintf("this director has switched to the new cluster store (migration %d)", m.Number),
 			"etcd", m.Etcd != nil, "number", m.Number)
 	}
 	return err

@@ -29,7 +29,7 @@ var ErrRemoved = errors.New("this director was removed from the cluster")
 
 var errReopen = errors.New("this director's address or key has changed")
 
-var errRecover = errors.New("the store is closed while clusterctl recover rebuilds it with a single member")
+var errRecover = errors.New("the cluster store is unavailable while clusterctl recover is running")
 
 // Hooks connect the store to the rest of the cluster worker.
 type Hooks struct {

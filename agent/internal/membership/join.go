@@ -169,7 +169,7 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 	old *cluster.Member, replaces string) error {
 	if old != nil {
 		if err := st.RemoveMember(ctx, old.ID); err != nil {
-			return fmt.Errorf("cannot remove the incomplete member entry of %s: %w", old.Name, err)
+			return fmt.Errorf("cannot clean up after the failed join of %s: %w", old.Name, err)
 		}
 	}
 	if replaces != "" {
@@ -178,8 +178,8 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 		}
 	}
 	if err := s.Overrides.EndEvacuation(ctx, st, m.Name); err != nil {
-		s.Self.Log.Warn("cannot clear the drain left by a removed member of the same name; the new member may "+
-			"stay drained for up to a minute", "name", m.Name, "error", err)
+		s.Self.Log.Warn("the new member may stay drained for up to a minute, because the drain of the "+
+			"previous member with that name could not be cleared", "name", m.Name, "error", err)
 	}
 	if err := st.AddMember(ctx, m); err != nil {
 		return fmt.Errorf("cannot add %s to the member list: %w", m.Name, err)

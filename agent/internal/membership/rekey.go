@@ -34,8 +34,8 @@ func (s *Service) HandleRekey(r *http.Request) (any, error) {
 		res, err = s.rekey(r)
 	} else if res, err = s.Fleet.Client(member).RekeyMember(r.Context(), name); err != nil &&
 		api.AsError(err).Code == api.CodeUnreachable {
-		err = api.Errorf(api.CodeUnreachable, "%s does not answer at %s, and only that director can generate "+
-			"its new key", name,
+		err = api.Errorf(api.CodeUnreachable, "cannot rekey %s, which does not answer at %s; a director "+
+			"must be running to generate its new key", name,
 			member.Address).WithHint("nothing was changed. If the director's key was stolen, remove "+
 			"the director: clusterctl member remove %s",
 			shellescape.Quote(name))

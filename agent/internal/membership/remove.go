@@ -129,7 +129,7 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	}
 	if err := localstore.RevokeTokens(ctx, st); err != nil {
 		return m, api.Errorf(api.CodeStore,
-			"%[1]s is removed, but it could rejoin, because the join tokens could not be revoked: %[2]v",
+			"%[1]s is removed, but the join tokens could not be revoked, so it could rejoin: %[2]v",
 			name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
@@ -147,18 +147,18 @@ func notRemoved(name string, err error) error {
 	case errors.As(err, &elsewhere): // it already has a hint
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
-		return api.Errorf(api.CodeNoQuorum, "%s was not removed: the remaining members would have no "+
-			"majority without %s, which cannot be reached", name, which).
-			WithHint("start clusterd on %s first; or, if it is permanently lost, remove it first: "+
-				"clusterctl member remove %s",
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed, because %s cannot be reached and the "+
+			"remaining members would have no majority", name, which).
+			WithHint("first start clusterd on %s. If that host is permanently lost, first run clusterctl "+
+				"member remove %s",
 				which, shellescape.Quote(needed.Silent[0]))
 	case errors.As(err, &needed):
 		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %s", name,
 			needed).WithHint("repeat the command in a moment")
 	case errors.Is(err, cluster.ErrNoQuorum):
 		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %v", name, err).
-			WithHint("a removal needs cluster quorum: start clusterd on the missing directors; if they " +
-				"are permanently lost: clusterctl recover --help")
+			WithHint("a removal needs cluster quorum, so start clusterd on the missing directors. If they " +
+				"are permanently lost, see clusterctl recover --help")
 	}
 	return fmt.Errorf("cannot remove %s: %w", name, err)
 }
@@ -166,7 +166,7 @@ func notRemoved(name string, err error) error {
 // notReplicated is the error for a removal that has happened but has not reached a majority.
 func notReplicated(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
-		"the removal of %s is incomplete until a majority of the remaining members stores it (%v)",
+		"the removal of %s is incomplete: it has not reached a majority of the remaining members (%v)",
 		name, err).
 		WithHint("%[1]s could still act as a member. Keep it off the network, "+
 			"start clusterd on the missing directors, then repeat: clusterctl member remove %[1]s",

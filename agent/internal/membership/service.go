@@ -117,8 +117,8 @@ func (s *Service) refresh(ctx context.Context) {
 	for _, r := range reports {
 		if r.GivenUp != "" && s.droppedBy != r.Member.Name {
 			s.droppedBy = r.Member.Name
-			s.Self.Log.Error("another member has recovered the cluster without this director ("+
-				s.Self.Name()+"), which must join again", "member", r.Member.Name, "says",
+			s.Self.Log.Error("this director ("+s.Self.Name()+") was dropped from the cluster by "+
+				"clusterctl recover, and must join again", "member", r.Member.Name, "says",
 				r.GivenUp, "next", api.JoinAnew(s.Self.ID().Self(), r.Member.Name, r.JoinAs))
 		}
 		if r.Status != nil && r.Status.Name != s.Self.Name() && r.Status.Store.HasQuorum {

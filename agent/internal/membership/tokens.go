@@ -64,7 +64,8 @@ func (s *Service) HandleTokenCreate(r *http.Request, req api.TokenRequest) (any,
 		}
 		if !s.Self.HasMember(req.Replaces) {
 			return nil, api.Errorf(api.CodeNotFound, "no member is named %q", req.Replaces).
-				WithHint("clusterctl member list shows the names; to add a director: clusterctl token create")
+				WithHint("to list the members, run clusterctl member list; to add a director, run " +
+					"clusterctl member add")
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), localstore.Timeout)
@@ -99,7 +100,7 @@ func (s *Service) HandleTokenCreate(r *http.Request, req api.TokenRequest) (any,
 		}
 	}
 	if left >= rules.MaxTokens {
-		return nil, api.Errorf(api.CodeConflict, "there are already %d join tokens",
+		return nil, api.Errorf(api.CodeConflict, "the cluster already has the maximum of %d join tokens",
 			left).WithHint("run clusterctl token list, then clusterctl token revoke for unused tokens")
 	}
 	if _, err := st.Txn(ctx, cluster.Txn{Then: ops}); err != nil {

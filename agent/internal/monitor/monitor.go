@@ -60,7 +60,8 @@ func (m *Monitor) ReportRepairs(reports []string) {
 func (m *Monitor) ReportPrivileges(asRoot string) {
 	if why, todo, _ := strings.Cut(asRoot, "\n"); why != "" {
 		c := node.Condition{Kind: node.EventWorkerRoot, Todo: todo,
-			Text: "the cluster worker runs as root because " + why + ". An attacker who compromises the worker gets root"}
+			Text: "the cluster worker runs as root because " + why + ". If that process is compromised, " +
+				"the attacker gets root"}
 		m.Self.Log.Warn(c.Text, "next", c.Todo)
 		m.Self.AddRemark(c)
 	}

@@ -271,8 +271,8 @@ func checkConflicts(ctx context.Context, st cluster.Store, cfg *config.Config, k
 		}
 		for _, o := range adopt {
 			if overlap(cfg, o, other) && (o.Mode != other.Mode || !reflect.DeepEqual(o.Weight, other.Weight)) {
-				return api.Errorf(api.CodeConflict, "the real server overrides were not adopted: the cluster has since "+
-					"received another override for %s (%s)", other.Server, other.String()).
+				return api.Errorf(api.CodeConflict, "the real server overrides were not adopted, because "+
+					"%s has a newer cluster-wide override (%s)", other.Server, other.String()).
 					WithHint("to keep the cluster's override, run clusterctl local discard rs. To use yours " +
 						"instead, repeat your rs command with --local, then run clusterctl local adopt again")
 			}

@@ -107,7 +107,8 @@ func (s *Service) discardConfig(ctx context.Context) error {
 	s.configuring.Lock()
 	defer s.configuring.Unlock()
 	if s.Generation().Saved == 0 {
-		return api.Errorf(api.CodeConflict, "the cluster has no configuration that could replace the local one").
+		return api.Errorf(api.CodeConflict, "cannot discard the local configuration, because the cluster "+
+			"has no configuration to replace it").
 			WithHint("clusterctl local adopt")
 	}
 	old, _ := s.Self.Gens.LocalConfig() // a damaged one is discarded too

@@ -29,7 +29,7 @@ func (s *Service) HandleMove(r *http.Request, req api.MoveRequest) (any, error) 
 	httpreq.Describe(r, "%s", req)
 	if req.Node == "" && req.Instance == "" || req.For < 0 {
 		return nil, api.Errorf(api.CodeUsage,
-			"a drain or failover must name a director or an instance, and its duration must not be negative")
+			"invalid drain or failover request: the target is missing, or the duration is negative")
 	}
 	o := node.VIPOrder{Node: req.Node, By: s.Auth.Author(r, req.By), Why: api.OneLine(req.Why, 200),
 		Time: s.Self.Now().UTC(), Local: req.Local}
@@ -134,8 +134,8 @@ func unreached(d directors.All, req api.MoveRequest) string {
 		!slices.ContainsFunc(d.List, func(x directors.One) bool { return x.Name == req.Node && x.Unreached }) {
 		return ""
 	}
-	return fmt.Sprintf("%[1]s was not reached and may still hold its VIPs; the drain takes effect when %[1]s "+
-		"reconnects. To release them now, on %[1]s: systemctl stop clusterd", req.Node)
+	return fmt.Sprintf("%[1]s was not reached and may still hold its VIPs; the drain takes effect when "+
+		"%[1]s reconnects. To release the VIPs now, stop clusterd on %[1]s", req.Node)
 }
 
 // explainNoQuorum adds a hint on how to move VIPs while no override can be stored.

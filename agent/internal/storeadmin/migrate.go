@@ -156,7 +156,7 @@ func (s *Service) checkMajority(ctx context.Context) error {
 		return nil
 	}
 	return api.Errorf(api.CodeNoQuorum,
-		"only %d of %d directors answer, but the built-in store needs a majority of them",
+		"only %d of %d directors answer; migrating to the built-in store needs a majority",
 		here, len(all)).WithHint("nothing was changed; clusterctl status shows which directors are missing")
 }
 
@@ -259,7 +259,7 @@ func (s *Service) FollowMissedMigration(ctx context.Context, st storage.Store, r
 // HandleStore tells a member which store the cluster uses, including the credentials.
 func (s *Service) HandleStore(r *http.Request) (any, error) {
 	if !s.Auth.IsMember(r) {
-		return nil, api.Errorf(api.CodeDenied, "only directors of the cluster may read the store's access details")
+		return nil, api.Errorf(api.CodeDenied, "only directors may read the etcd credentials")
 	}
 	st, err := s.Store.Get()
 	if err != nil {

@@ -76,7 +76,7 @@ func (s *Service) HandleRecover(r *http.Request) (any, error) {
 			"the cluster was recovered, but its join tokens could not be revoked: %v", err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
-	s.Self.Log.Warn("this director continues as the only member; a copy of the old store was kept",
+	s.Self.Log.Warn("this director is now the only member; the previous cluster data was backed up",
 		"lost", names, "known", known, "kept", kept, "by", s.Auth.Author(r, ""))
 	return api.RecoverResult{Name: self.Name, Lost: names, Generation: localstore.ActiveNumber(st), Kept: kept,
 		Known: known}, nil
@@ -110,8 +110,8 @@ func (s *Service) planRecovery(st storage.Store, named []string) (rec api.Recove
 			"the cluster has quorum: no recovery is needed").WithHint("to remove a single director: clusterctl member remove NAME")
 	case !slices.Equal(slices.Compact(named), others):
 		return rec, api.Errorf(api.CodeUsage,
-			"--lost lists %q, but it must list all other members: %q. Recovery leaves this director as the "+
-				"only member", named, others).
+			"recovery leaves this director as the only member, so --lost must list all other members (got "+
+				"%q, expected %q)", named, others).
 			WithHint("clusterctl recover --lost %s", shellescape.Quote(strings.Join(others, ",")))
 	}
 	return rec, nil
@@ -122,8 +122,8 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 	self := s.Self.ID()
 	for _, rep := range reports {
 		if rep.Denied {
-			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, but does not recognize "+
-				"this director (%s) as a member",
+			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, and no longer considers "+
+				"this director (%s) a member",
 				rep.Member.Name, self.Name).
 				WithHint("to check whether %s is still a member: clusterctl status", self.Name)
 		}
@@ -139,8 +139,8 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 		return api.Errorf(api.CodeConflict,
 			"%s may still be running: its last VRRP advert arrived on %s %s ago",
 			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
-			WithHint("try again in %v. If adverts still arrive then, that member is running but "+
-				"unreachable: open TCP port %s between the two hosts",
+			WithHint("try again in %v. If the adverts continue, that member is alive and only its cluster "+
+				"port is blocked, so open TCP port %s between the two hosts",
 				(recentAdvert - s.Self.Now().Sub(h.Last) + time.Second).Round(time.Second), port)
 	}
 	return nil

@@ -82,7 +82,7 @@ func (s *Set) Send(name string, m supervisor.Message) error {
 // failure.
 func (s *Set) NotifyVRRP(m supervisor.Message) {
 	if err := s.Send(VRRP, m); err != nil {
-		s.self.Log.Warn("cannot tell the vrrp worker which VIPs this director may own", "worker", VRRP, "error", err)
+		s.self.Log.Warn("cannot send the VIP leases to the vrrp worker", "worker", VRRP, "error", err)
 	}
 }
 
@@ -324,6 +324,6 @@ func (s *Set) repairConditions(now time.Time) []node.Condition {
 		Text: "clusterd reverted changes made by another program (" +
 			strings.Join(kinds, ", ") +
 			"), most recently at " + s.repaired.UTC().Format("15:04 UTC"),
-		Todo: fmt.Sprintf("clusterctl events | grep -E %s shows the changes; find the program that made them",
+		Todo: fmt.Sprintf("find the program that made the changes; to list them, run clusterctl events | grep -E %s",
 			shellescape.Quote(strings.Join(s.repairEvents, "|")))}}
 }

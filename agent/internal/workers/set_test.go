@@ -103,7 +103,7 @@ func TestWorkerState(t *testing.T) {
 		return slices.ContainsFunc(status().Conditions, func(c node.Condition) bool {
 			return c.Kind == node.EventHostRepaired && c.Remark &&
 				strings.Contains(c.Text, "(1 address change, 1 service change)") &&
-				strings.Contains(c.Todo, "grep -E 'ipvs.drift|vrrp.stray' ") // the events that there are
+				strings.Contains(c.Todo, "grep -E 'ipvs.drift|vrrp.stray'") // the events that there are
 		})
 	}
 	if !told() {

@@ -31,8 +31,8 @@ func Of(director string, pieces []evidence.Piece) (out []File) {
 	for _, p := range pieces {
 		if !filepath.IsLocal(p.Name) {
 			out = append(out, File{Name: director,
-				Missing: fmt.Sprintf("this director may be compromised: it sent a file whose path, %.100q, "+
-					"leads outside its directory in the bundle", p.Name)})
+				Missing: fmt.Sprintf("this director may be compromised: it sent a file with the "+
+					"unsafe path %.100q", p.Name)})
 			continue
 		}
 		f := File{Name: director + "/" + p.Name, About: p.About, Missing: p.Missing}

@@ -150,7 +150,7 @@ const (
 	HintLineNumber   = "if this is a line number from a listing, delete it"
 	HintComments     = "comments start with # or !"
 	HintSemicolon    = "delete the semicolon"
-	HintBlockComment = "the lines between /* and */ are not commented out and take effect"
+	HintBlockComment = "/* and */ do not form a comment, so the lines between them take effect"
 )
 
 // Advice reports whether keepalived's own test would accept the line silently: it is valid, but may be

@@ -116,7 +116,7 @@ func FromJSON(data []byte, keywords *schema.Schema) (string, error) {
 			Schema: keywords, Sink: &diag.Sink{}}, PrintOptions{ShowSecrets: true})
 		if again != own.String() {
 			return "", fmt.Errorf(
-				"the JSON contains text that would be parsed differently in a keepalived.conf: %s",
+				"this JSON text cannot be represented in a keepalived.conf: %s",
 				difference(own.String(), again))
 		}
 	}

@@ -173,10 +173,9 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			}
 			known = append(known, w.Text)
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
-				fmt.Sprintf("if this is the file of %[1]s, pass it as %[1]s=%[2]s. To rename %[1]s, copy "+
-					"the file to %[1]s.conf and pass NEWNAME=%[1]s.conf; the file name tells import to apply "+
-					"the @%[1]s lines", w.Text, mains[n]),
-				"no director is called %s (used at %s); lines that apply only to that name are omitted",
+				fmt.Sprintf("if this is the file of %[1]s, pass it as %[1]s=%[2]s. To give %[1]s a new "+
+					"name, copy the file to %[1]s.conf and pass NEWNAME=%[1]s.conf", w.Text, mains[n]),
+				"the name %s (used at %s) matches no director, so its lines were omitted",
 				w.Text, w.Pos)
 		}
 	}
@@ -373,8 +372,8 @@ func (m *merger) reportSharedSource(who []string) {
 	m.sharedSource = true
 	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "same-source", Keyword: "unicast_src_ip",
 		Message: strings.Join(who, " and ") + " have the same unicast_src_ip, but each director must send from its own address",
-		Hint: `replace the unicast_src_ip lines with one "@NAME unicast_src_ip ADDRESS" per director, and the ` +
-			`entries of unicast_peer with one "@^NAME ADDRESS" per director; then run clusterctl check`})
+		Hint: `for each director, add "@NAME unicast_src_ip ADDRESS" to the instance and "@^NAME ADDRESS" ` +
+			`to unicast_peer. Delete the old lines, then run clusterctl check`})
 }
 
 func (m *merger) add(t *token) { m.tokens = append(m.tokens, t) }

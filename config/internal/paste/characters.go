@@ -86,8 +86,8 @@ func explainOddSpaces(name, text string, errs diag.Diagnostics) (cause diag.Diag
 		lines = fmt.Sprintf("%d lines have", len(o.lines))
 	}
 	return diag.Diagnostic{Severity: diag.Error, Code: diag.CodeInvisible, Pos: o.first, Hint: o.hint(),
-		Message: fmt.Sprintf("%s invisible characters (%s) that are not ordinary spaces; both quorate and "+
-			"keepalived read them as part of a word", lines, strings.Join(names, ", ")),
+		Message: fmt.Sprintf("%s invisible characters (%s), which both quorate and keepalived read as "+
+			"part of a word", lines, strings.Join(names, ", ")),
 	}, broken && (o.indented || len(o.lines) > 1)
 }
 

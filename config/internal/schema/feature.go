@@ -28,7 +28,7 @@ var Features = []*Feature{
 	{Name: "bfd-consumer", Never: true,
 		Why: "a bfd_instance always reports to both track_bfd and BFD_CHECK"},
 	{Name: "timer-expired", Never: true,
-		Why: "an owner that resumes after a stall stays MASTER, unless it yields to a director that took over"},
+		Why: "after a stall, the owner stays MASTER unless another director has won the election"},
 	{Name: "link-polling", Never: true, Why: "link changes are reported by the kernel, so links are not polled"},
 	{Name: "iptables", Never: true, Why: "no_accept is implemented with nftables, in a separate table"},
 	{Name: "nft-ifindex", Never: true, Why: "the firewall rules match addresses only, not interfaces"},
@@ -45,16 +45,15 @@ var Features = []*Feature{
 	{Name: "supplementary-groups", Why: "only the primary group is set"},
 	{Name: "scheduling", Never: true, Why: "BFD does not run in a separate process"},
 	{Name: "auto-priority", Never: true,
-		Why: "a worker keeps its configured priority (vrrp_rt_priority); scheduling delays are logged and " +
-			"shown by \"clusterctl status\""},
+		Why: "clusterd does not raise its scheduling priority automatically; to set one, use vrrp_rt_priority"},
 	{Name: "process-names", Never: true,
 		Why: "the processes are always named 'clusterd', 'clusterd: vrrp', 'clusterd: checker' and " +
 			"'clusterd: cluster'"},
 	{Name: "run-dir", Never: true,
 		Why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
 	{Name: "stop-time", Never: true, Why: "workers always have 5 seconds to stop"},
-	{Name: "symlink-paths", Never: true, Why: "scripts are always run by their " +
-		"configured path; security checks apply to the symlink's target"},
+	{Name: "symlink-paths", Never: true, Why: "symbolic links to scripts are always kept, and the " +
+		"security checks apply to the link's target"},
 	{Name: "dump-files", Never: true,
 		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
 			"formats of keepalived 2.2.7"},

@@ -51,8 +51,8 @@ var ObsoleteWords = []Obsolete{
 		Modern: "unicast_peer { ADDRESS of each other director }", Why: "comes from a patch for keepalived 1.1.20",
 		ReadAs: "unicast_peer", ChangesAdverts: true},
 	{Blocks: "vrrp_instance", Word: "smtp_notify", Modern: "smtp_alert", Why: "was never a keepalived keyword", ReadAs: "smtp_alert"},
-	{Blocks: "virtual_server.real_server.FILE_CHECK", Word: "dynamic", Why: "appears only in keepalived's " +
-		"manual. FILE_CHECK always updates the weight when the file changes"},
+	{Blocks: "virtual_server.real_server.FILE_CHECK", Word: "dynamic", Why: "is documented by keepalived " +
+		"but not implemented; FILE_CHECK always updates the weight when the file changes"},
 	{Blocks: "virtual_server.real_server.TCP_CHECK virtual_server.real_server.SMTP_CHECK virtual_server.real_server.DNS_CHECK virtual_server.real_server.MISC_CHECK virtual_server.real_server.PING_CHECK virtual_server.real_server.UDP_CHECK", Word: "nb_get_retry",
 		Modern: "retry NUMBER (to behave like keepalived, use \"retry 1\")",
 		Why:    "has no effect here in keepalived (it works only in HTTP_GET and SSL_GET)", ReadAs: "retry"},

@@ -91,7 +91,8 @@ func (e *Editor) Find(at diag.Pos, keyword string) (Block, error) {
 	}
 	b.text = e.Files[b.file]
 	refuse := func(why string) (Block, error) {
-		return Block{}, fmt.Errorf("%s:%d: the %s block depends on %s", at.File, at.Line, keyword, why)
+		return Block{}, fmt.Errorf("%s:%d: cannot edit the %s block, because "+
+			"it uses %s", at.File, at.Line, keyword, why)
 	}
 	first := e.seek(b.file, int(at.Line))
 	b.start = min(first+int(at.Column)-1, len(b.text))
@@ -130,7 +131,7 @@ func (e *Editor) Find(at diag.Pos, keyword string) (Block, error) {
 		}
 		break
 	}
-	return refuse("braces that are missing, conditional, or in a variable or another file")
+	return refuse("an unusual brace (missing, conditional, in a variable or in another file)")
 }
 
 // Text returns the block from its keyword to its closing brace.

@@ -132,8 +132,8 @@ func (b *builder) closeMissing(where string) {
 	}
 	if o := b.odd; o != nil && o.under == s.Pos {
 		name, open, hint = o.name, o.open,
-			fmt.Sprintf("add the missing }. The indentation suggests that the } at %s belongs to the "+
-				"enclosing block %s", o.close, name)
+			fmt.Sprintf("add the missing }. Judging by its indentation, the } at %s closes the "+
+				"outer block %s", o.close, name)
 	}
 	b.sink.Errorf(open, "missing-brace", name, hint, "the block %s opened here has no } %s",
 		lex.Shorten(name), where)

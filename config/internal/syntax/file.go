@@ -121,7 +121,8 @@ func (r *reader) checkText(name, text string) bool {
 	}
 	if line := lineWithCR(text); line > 0 {
 		r.sink.Warnf(diag.At(name, line, 0), "mixed-line-ends", "", `convert the line ends: sed -i 's/\r$//; s/\r/\n/g' FILE`,
-			"the file mixes LF and CR line ends; as in keepalived, the CR here does not end the line")
+			"the file mixes LF and CR line ends, so this CR does not end the line (keepalived reads it "+
+				"the same way)")
 	}
 	return true
 }
@@ -231,9 +232,9 @@ func (r *reader) checkCharacters(l Line) {
 				"the invisible character %U is not a separator and becomes part of the word", c)
 		case isTypographicQuote(c):
 			if quote == 0 && startsWord || unclosed {
-				warn(i, diag.CodeQuotes, `write straight quotes ("); if the character belongs to the value, put `+
-					"straight quotes around the value",
-					"the typographic quote %c (%[1]U) does not quote anything and becomes part of the value", c)
+				warn(i, diag.CodeQuotes, `use straight quotes ("). To keep the character as part of the `+
+					`value, put straight quotes around the value`,
+					"the typographic quote %c (%[1]U) is read as part of the value, not as a quotation mark", c)
 			}
 		case ascii != 0 && (quote == 0 || ascii == '-' && startsWord):
 			warn(i, diag.CodeLookalike, "retype it as "+string(ascii),

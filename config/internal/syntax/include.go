@@ -124,8 +124,8 @@ func (r *reader) nearbyCopy(pattern, file string) string {
 	if err != nil || !slices.ContainsFunc(found, func(name string) bool { return path.Clean(name) != path.Clean(file) }) {
 		return ""
 	}
-	return fmt.Sprintf("the include has an absolute path, but %s is next to this file; to read that copy, "+
-		"write: include %s", nearby, tail)
+	return fmt.Sprintf("this include has an absolute path, so it does not read the nearby copy %s; to "+
+		"read that copy, use: include %s", nearby, tail)
 }
 
 // IsInclude reports whether kw is include or one of its stricter variants.

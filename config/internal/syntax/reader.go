@@ -213,7 +213,7 @@ func (r *reader) conditional(l Line) (rest Line, ok bool) {
 	n := strings.IndexAny(t, lex.Blanks)
 	if n <= 0 {
 		r.sink.Warnf(l.Pos, "empty-conditional", "@",
-			"write @NAME, then a space, then the configuration line",
+			"use @NAME, then a space, then the configuration line",
 			"@ must be followed by a name and a space; every director ignores this line")
 		return Line{}, false
 	}
@@ -242,8 +242,8 @@ func (r *reader) split(l Line, f *frame) {
 				if !ok {
 					if hasUnmatchedClose(covered.Text) {
 						r.sink.Warnf(rest.Pos, "conditional-brace", "@", "put the } on a line of its own",
-							"the block is never closed for director %q, because the @ prefix hides this } from "+
-								"that director",
+							"the block is never closed for director %q, which skips this line because of "+
+								"the @ prefix",
 							r.id)
 					}
 					return
@@ -342,7 +342,7 @@ func (r *reader) splitGlued(s *Stmt) {
 	s.Glued, s.Rest = strings.TrimRight(s.Rest.Text[:n], lex.Blanks), s.Rest.slice(n, len(s.Rest.Text))
 	if len(parts) > 1 {
 		r.sink.Warnf(s.Pos, "missing-blank", s.Keyword(), "put a space after "+s.Keyword(),
-			"keepalived reads %s%s as one word, and takes the rest of the line (%s) as the value of %[1]s",
+			"keepalived reads %s%s as one word, so %[1]s gets the value %[3]s",
 			s.Keyword(), lex.Shorten(Literal(s.Glued)), lex.Shorten(Literal(s.Rest.Text)))
 	}
 }

@@ -64,10 +64,9 @@ func (r *reader) sequence(l Line, f *frame) bool {
 			fmt.Sprintf(format, args...))
 		return true
 	}
-	usage := "write ~SEQ(NAME, [START, [STEP,]] END) followed by the line to repeat"
+	usage := "use ~SEQ(NAME, [START, [STEP,]] END) followed by the line to repeat"
 	if isList {
-		usage = "write ~LST(NAME, VALUE, VALUE ...) or ~LST({A,B}, {a1,b1}, {a2,b2}), followed by the " +
-			"line to repeat"
+		usage = "use ~LST(NAME, VALUE, VALUE ...) or ~LST({A,B}, {a1,b1}, {a2,b2}), followed by the line to repeat"
 	}
 	open := len(word)
 	if open == len(l.Text) || l.Text[open] != '(' {

@@ -26,7 +26,7 @@ func (r *reader) define(l Line, f *frame) bool {
 	if !ok {
 		if n := lex.NameLen(l.Text[1:]); n > 0 && strings.HasPrefix(strings.TrimLeft(l.Text[1+n:], lex.Blanks), "=") {
 			r.sink.Errorf(l.Pos, "bad-definition", l.Text[:1+n],
-				"write $NAME=VALUE without a space before the =",
+				"use $NAME=VALUE without a space before the =",
 				"a definition must not have a space between %s and =", l.Text[:1+n])
 			return true
 		}
@@ -38,7 +38,7 @@ func (r *reader) define(l Line, f *frame) bool {
 	} else if strings.HasSuffix(value, `\`) {
 		r.sink.Warnf(l.Pos, "one-line-value", "$"+name,
 			"move the text to the next line, leaving only $"+name+"= \\ on this one",
-			"the value of $%s does not continue on the next line, because there is text between the = and the backslash",
+			"$%s is not a multi-line variable, because the backslash does not directly follow the =",
 			name)
 	}
 	if r.vars == nil {
@@ -273,7 +273,7 @@ func (r *reader) reference(l Line, i int) (name string, length int, braced bool)
 	}
 	if n < len(t) && !lex.IsBlank(t[n]) && t[n] != ',' && t[n] != ')' {
 		if r.vars[t[:n]] != nil && t[n] != '=' {
-			r.sink.Warnf(l.PosAt(i), "variable-not-expanded", "$"+t[:n], "write ${"+t[:n]+"}",
+			r.sink.Warnf(l.PosAt(i), "variable-not-expanded", "$"+t[:n], "use ${"+t[:n]+"}",
 				"$%s is not expanded because it is followed by %q", t[:n], t[n])
 		}
 		return "", 0, false
@@ -309,13 +309,13 @@ func (r *reader) environment(name string, at diag.Pos) string {
 	env, ok := r.src.(source.Environment)
 	switch {
 	case arg == "":
-		r.sink.Errorf(at, "missing-value", "${_ENV}", "write ${_ENV NAME}",
+		r.sink.Errorf(at, "missing-value", "${_ENV}", "use ${_ENV NAME}",
 			"${_ENV} needs the name of a variable")
 	case !ok:
 		r.sink.Errorf(at, "no-environment", "${"+name+"}",
 			"write the value, or define a variable per director: @NAME $X=VALUE",
-			"${%s} is not available here: environment variables are not distributed to the directors "+
-				"with the file", name)
+			"${%s} cannot be used in a pushed file, because the directors do not share "+
+				"your environment variables", name)
 	default:
 		v, set := env.Env(arg)
 		if !set {
@@ -338,7 +338,7 @@ func (r *reader) random(name string, at diag.Pos) string {
 		n, err := lex.ParseInt(arg, 0, 1<<31-1)
 		if err != nil || i > 1 {
 			r.sink.Errorf(at, "bad-value", "${"+name+"}",
-				"write ${_RANDOM}, ${_RANDOM MIN} or ${_RANDOM MIN MAX}", "${%s} has invalid arguments",
+				"use ${_RANDOM}, ${_RANDOM MIN} or ${_RANDOM MIN MAX}", "${%s} has invalid arguments",
 				lex.Shorten(name))
 			return "0"
 		}
@@ -349,7 +349,7 @@ func (r *reader) random(name string, at diag.Pos) string {
 		}
 	}
 	if lo > hi {
-		r.sink.Errorf(at, "bad-value", "${"+name+"}", "write the smaller number first",
+		r.sink.Errorf(at, "bad-value", "${"+name+"}", "put the smaller number first",
 			"${%s}: the range from %d to %d is empty", lex.Shorten(name), lo, hi)
 		return "0"
 	}
@@ -367,7 +367,7 @@ func (r *reader) random(name string, at diag.Pos) string {
 	if !r.reported[at] { // once per position, also in a repetition
 		r.reported[at] = true
 		r.sink.Infof(at, "random-value", "${"+name+"}", hint,
-			"${%s} is always %s on this director", name, v)
+			"${%s} is not random in quorate: on this director, it is always %s", name, v)
 	}
 	return v
 }

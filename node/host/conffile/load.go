@@ -102,8 +102,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 			files = decoded
 		} else if old, _, oldErr := parse(remembered{files}); oldErr == nil {
 			// keepalived starts with this file, because it takes a lone CR for white space.
-			log.Error("the configuration file contains carriage returns (CR). Treating them as line breaks "+
-				"causes errors, so clusterd treated them as spaces, as keepalived does", "error", found.Errors(),
+			log.Error("the configuration file contains stray carriage returns (CR); like keepalived, "+
+				"clusterd read them as spaces", "error", found.Errors(),
 				"remedy", "convert the file with clusterctl fmt -w FILE, fix the errors and reload")
 			cfg, err = old, nil
 		}
@@ -148,8 +148,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		full = full || some(files)
 		if err := kept.write(files); err != nil {
-			log.Warn("cannot save the running configuration; if a worker restarts, it will apply any "+
-				"pending edits in the configuration file", "error", err)
+			log.Warn("cannot save the running configuration, so a worker that restarts will reread "+
+				"the configuration file", "error", err)
 		}
 		return cfg, 0, nil
 	}

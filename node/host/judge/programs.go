@@ -94,8 +94,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		}
 		if err != nil {
 			add(CodeNoProgram,
-				"create the missing user or group on that host, or name another one in script_user or "+
-					"after the script's command",
+				"create the missing user or group on that host, or run the script as an existing user (script_user)",
 				"script %s cannot be run on %s: %v", path, node, err)
 			continue
 		}
@@ -160,9 +159,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf("scripts without an explicit user (the first is at %s) run as root, because "+
-				"script_user is not set and %s has no \"keepalived_script\" account. keepalived would "+
-				"disable these scripts instead", ownerless.Pos, node)})
+			Message: fmt.Sprintf(`scripts without an explicit user (such as the one at %s) run as root: `+
+				`script_user is not set, and %s has no "keepalived_script" account. keepalived would `+
+				`disable these scripts`, ownerless.Pos, node)})
 	}
 	return out
 }

@@ -299,7 +299,7 @@ func writeHeard(b *strings.Builder, ours []node.Detail, heard []node.HeardRouter
 		case h.Rejected != "":
 			what = ", refused: " + h.Rejected
 		case !h.Ours:
-			what = ", none of ours"
+			what = ", not configured here"
 		}
 		fmt.Fprintf(b, " %s VRID %d: %s (%s) version %d priority %d interval %v auth %s for %s%s, %d adverts, the last at %s\n", h.Interface, h.VRID, h.Address,
 			cmp.Or(h.MAC, "?"), h.Version, h.Priority, h.Interval, h.Auth,

@@ -13,7 +13,7 @@ import (
 // it (measured), for the sake of everything that looks for them; ok is false where it has none. Who
 // sent it and what we know more stands behind.
 func Words(e node.Entry) (words string, ok bool) {
-	from := "somebody"
+	from := "an unknown host"
 	if m := sentBy.FindStringSubmatch(e.Trigger); m != nil {
 		from = m[1]
 	}
@@ -55,15 +55,17 @@ var lines = []struct {
 	words  string
 	differ bool // only if $1 and $2 do
 }{
-	{node.EventVRRPRejected, "auth", regexp.MustCompile(`^password`), "received an invalid passwd!", false},
+	{node.EventVRRPRejected, "auth", regexp.MustCompile(`^the password`), "received an invalid passwd!", false},
 	{node.EventVRRPRejected, "auth", regexp.MustCompile(`authentication header|parameter index|IP header`), "IPSEC-AH : invalid IPSEC HMAC-MD5 value", false},
-	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`^auth type (\w+), ours (\w+)`), "received a $1 auth, expecting $2!", false},
+	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`^auth type (\w+), but this instance uses (\w+)`),
+		"received a $1 auth, expecting $2!", false},
 	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`^an authentication header`), "Received AH header but auth type not AH", false},
 	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`authentication header`), "No AH header but auth type is AH", false},
-	{node.EventVRRPRejected, "interval", regexp.MustCompile(`^interval (\S+), ours (\S+)`),
+	{node.EventVRRPRejected, "interval", regexp.MustCompile(`^interval (\S+), but this instance uses (\S+)`),
 		"advertisement interval mismatch mine=$2 sec rcv'd=$1 sec", false},
-	{node.EventVRRPRejected, "version", regexp.MustCompile(`^version (\d+), ours (\d+)`), "wrong version. Received $1 and expect $2", false},
-	{node.EventVRRPRejected, "addr_list", regexp.MustCompile(`^(\d+) addresses, ours (\d+)`),
+	{node.EventVRRPRejected, "version", regexp.MustCompile(`^version (\d+), but this instance uses (\d+)`),
+		"wrong version. Received $1 and expect $2", false},
+	{node.EventVRRPRejected, "addr_list", regexp.MustCompile(`(\d+) advertised, (\d+) configured`),
 		"received an unexpected ip number count $1, expected $2!", true},
 	{node.EventVRRPRejected, "addr_list", regexp.MustCompile(``), "ip address associated with VRID not present in MASTER advert", false},
 	{node.EventVRRPRejected, "ttl", regexp.MustCompile(`^TTL (\d+), expected (\d+)`), "invalid TTL/HL. Received $1 and expect $2", false},
@@ -77,9 +79,9 @@ var lines = []struct {
 	{node.EventVRRPRejected, "peer", regexp.MustCompile(`^unicast source`), "unicast source address $from not a unicast peer", false},
 	{node.EventVRRPLowerPriority, "", regexp.MustCompile(`^priority (\d+) < (\d+)`),
 		"received lower priority ($1) advert from $from - discarding", false},
-	{node.EventVRRPLowerPriority, "", regexp.MustCompile(`^priority (\d+), ours (\d+)`),
+	{node.EventVRRPLowerPriority, "", regexp.MustCompile(`^priority (\d+), while this host has (\d+)`),
 		"Received advert from $from with lower priority $1, ours $2, forcing new election", false},
-	{node.EventVRRPPriorityZero, "", regexp.MustCompile(`^answered`), "Master received priority 0 message", false},
+	{node.EventVRRPPriorityZero, "", regexp.MustCompile(`replied with an advert`), "Master received priority 0 message", false},
 	{node.EventVRRPPriorityZero, "", regexp.MustCompile(``), "Backup received priority 0 advertisement", false},
 	{node.EventVRRPInterval, "", regexp.MustCompile(``), "advertisement interval updated by master", false},
 }

@@ -122,7 +122,8 @@ func (s settings) explainNotification(n notification) problem {
 		return problem{fmt.Sprintf("the router rejects local AS %d", s.localAS),
 			"correct local_as, or change the AS that the router expects from this director"}
 	case n.is(open, bgp.BGP_ERROR_SUB_BAD_BGP_IDENTIFIER):
-		return problem{"a router ID is invalid, or the same on both sides", "set a unique router_id"}
+		return problem{"a BGP router ID is invalid, or the router and the director use " +
+			"the same ID", "set a unique router_id"}
 	case n.ErrorCode == bgp.BGP_ERROR_HOLD_TIMER_EXPIRED && n.sent:
 		return problem{"hold timer expired: the router stopped responding", checkPath}
 	case n.sent:

@@ -133,7 +133,7 @@ func parseCommunities(words []string) (c communities, _ error) {
 			c.large = append(c.large, large)
 		} else {
 			return c, problem{fmt.Sprintf("%+q is not a community", word),
-				"write ASN:N, ASN:N:N, no-export or no-advertise"}
+				"use ASN:N, ASN:N:N, no-export or no-advertise"}
 		}
 	}
 	return c, nil

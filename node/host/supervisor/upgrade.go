@@ -33,7 +33,7 @@ func Upgraded() bool {
 func (w *watchdog) upgrade(ctx context.Context) error {
 	path := strings.TrimSuffix(w.Binary, " (deleted)")
 	if path == "" {
-		return errors.New("the path of the clusterd binary is unknown")
+		return errors.New("cannot determine the path of the clusterd binary")
 	}
 	// What cannot even say its version would leave nobody behind to go on.
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)

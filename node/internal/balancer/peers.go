@@ -197,14 +197,14 @@ func (p *peers) overruledCondition() []event.Condition {
 		return nil
 	}
 	c := p.checks[slices.IndexFunc(p.checks, func(c *check) bool { return c.shared.overruled })]
-	text := fmt.Sprintf("other directors reach real server %s, so the server stays in service although its "+
-		"check fails on this director: %s%s",
+	text := fmt.Sprintf("real server %s fails its check on this director, but stays in service because "+
+		"other directors reach it: %s%s",
 		c.server().name(), c.shared.detail, c.shared.voteSuffix(p.members.Self))
 	if p.overruled > 1 {
 		text += "; the same applies to " + event.Plural(p.overruled-1, "other check")
 	}
 	return []event.Condition{{Kind: event.EventCheckOverruled, Reported: true, SinceAt: p.overruledAt,
 		Text: text,
-		Todo: fmt.Sprintf("check the route with ip route get %[1]v; if it is correct, run "+
-			"clusterctl probe %[1]v on the directors that report the server up", c.server().cfg.Addr.V)}}
+		Todo: fmt.Sprintf("check this director's route with ip route get %[1]v. If the route is correct, "+
+			"compare the output of clusterctl probe %[1]v on the other directors", c.server().cfg.Addr.V)}}
 }

@@ -92,8 +92,7 @@ func (p *pools) settle(v *service, why string) {
 				p.notifier.server(v, r, a.Up, why)
 			}
 		case checker.ServerReturned:
-			p.notifier.server(v, &v.servers[a.Server], true, "the real server has stayed healthy for as long as "+
-				"flap_damping requires")
+			p.notifier.server(v, &v.servers[a.Server], true, "the real server is stable again (flap_damping)")
 		case checker.QuorumChanged:
 			en := event.Entry{Instance: v.name, Event: event.EventQuorumGained, To: "up", Detail: a.String()}
 			if !a.Held {

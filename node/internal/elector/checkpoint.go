@@ -254,8 +254,7 @@ type crashLoop struct {
 func (e *Elector) beginCrashLoop(d time.Duration) {
 	e.crashLoop = crashLoop{true, e.now, e.now + d}
 	e.report(event.Entry{Event: event.EventVRRPProbation, Warn: true, Detail: fmt.Sprintf(
-		"the vrrp worker crashed repeatedly, so for the next %v this director takes over only VIPs that have "+
-			"no owner", d)})
+		"the vrrp worker crashed repeatedly, so this director will not preempt for %v", d)})
 }
 
 func (e *Elector) endCrashLoop() {

@@ -67,8 +67,8 @@ func (e *Elector) reportClaim(i *instance, ev event.Claimed, outcome string) {
 			return
 		}
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-			"address conflict: host %s claims this director's VIP %s on %s (seen in its %s); %s%s. "+
-				"If the conflict persists, remove %s from the host with that MAC address",
+			"address conflict: host %s claims this director's VIP %s on %s (seen in its %s); %s%s. If "+
+				"this persists, remove %s from that host",
 			MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, outcome, more, ev.Addr)})
 	}
 }

@@ -246,7 +246,7 @@ func (t *rateLimit) allows(now time.Duration, s subject) (more string, ok bool) 
 		return "", false
 	}
 	if n == reportSenders-1 && s != s.withoutSender() {
-		more = " (for the next minute, further senders of such packets are counted but not logged)"
+		more = " (similar packets from other senders will not be logged for a minute)"
 	}
 	if len(t.rows) >= reportRows {
 		t.rows = slices.DeleteFunc(t.rows, func(r limitedReport) bool { return now-r.at > reportEvery })

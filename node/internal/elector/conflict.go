@@ -61,9 +61,8 @@ func (e *Elector) conflict(i *instance, r *routerRow) {
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPConflict, Reason: r.reject.String(), Warn: true,
 		Detail: fmt.Sprintf(
 			"%s (%s) also uses virtual_router_id %d on %s (version %d, priority %d, VIPs %s), and its "+
-				"adverts are rejected: %s. That router and this director act independently. If they should "+
-				"back each other up, give them the same VIPs, version, authentication, advert_int and "+
-				"unicast_peer. Otherwise, give one of them another virtual_router_id%s%s",
+				"adverts are rejected: %s. If that router should be in the same VRRP group, use the same "+
+				"VIPs, version, authentication, advert_int and unicast_peer. Otherwise, change one of the VRIDs%s%s",
 			r.src, MAC(r.MAC), r.vrid, r.iface, r.Version, r.Priority, words(r.VIPs), r.rejected,
 			e.freeText(r.iface), more)})
 }

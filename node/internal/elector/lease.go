@@ -167,8 +167,8 @@ func (i *instance) waitsForLease(e *Elector, now time.Duration) (c event.Conditi
 	c = event.Condition{Kind: event.EventVRRPNoLease, Subject: i.cfg.Name, SinceAt: i.own.lease.waits,
 		Text: "this director cannot become owner: " + i.m.Limits().Forbid +
 			". With \"takeover quorum\", the owner needs a lease from the cluster",
-		Todo: "leases are requested over TCP, so restore connectivity between the directors; " +
-			"clusterctl member list shows their addresses"}
+		Todo: "restore the TCP connections between the directors; to see their addresses, run clusterctl " +
+			"member list"}
 	if by := i.leasedBy(e); by != "" {
 		c.Todo = fmt.Sprintf("if this persists, find out why no adverts arrive from %s: tcpdump -ni %s vrrp",
 			by,

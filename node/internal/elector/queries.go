@@ -58,11 +58,11 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("this director receives no adverts from the owner %v, but the owner is alive, so "+
-			"this director stays BACKUP. Evidence: %s. A failover could be delayed", i.m.Master(), how),
-		Todo: "run clusterctl doctor here and on the owner to check for a firewall rule that drops the adverts. " +
-			"If there is none, run tcpdump -ni " + i.cfg.Interface.V + " vrrp, and look for a switch port " +
-			"that works in one direction only, or for IGMP snooping without a querier"}, true
+		Text: fmt.Sprintf("this director receives no adverts from the owner %v. It stays BACKUP because "+
+			"the owner is alive (%s), but a failover could be delayed", i.m.Master(), how),
+		Todo: "run clusterctl doctor here and on the owner to check the firewalls. If they allow the " +
+			"adverts, run tcpdump -ni " + i.cfg.Interface.V + " vrrp, and check the switch for a one-way " +
+			"link or IGMP snooping without a querier"}, true
 }
 
 func (e *Elector) sendFailed(ev event.Mute) {
@@ -117,11 +117,11 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 	}
 	c = event.Condition{Kind: event.EventVRRPMute, Subject: i.cfg.Name, SinceAt: i.own.failingSince,
 		Todo: LetThrough,
-		Text: "this director's adverts " + leave + " (" + why +
-			"), so the other directors do not know that this director is the owner"}
+		Text: "this director is the owner, but the other directors cannot tell, because its adverts " +
+			leave + " (" + why + ")"}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
-		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+
-			"). This director is not sending adverts now, so it cannot tell whether the problem is fixed"
+		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). It is "+
+			"not sending adverts now, so the problem may still exist"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {
@@ -129,9 +129,8 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		}
 	}
 	if name, _ := i.peers.WorseMaster(); i.m.Undelivered() {
-		c.Todo = fmt.Sprintf("run clusterctl doctor %s to check the firewall of the receiving director. If "+
-			"no rule drops the adverts, look for a filter on the path or a switch port that works in one "+
-			"direction only",
+		c.Todo = fmt.Sprintf("run clusterctl doctor %s to check that director's firewall. If it allows "+
+			"the adverts, look for a filter or a one-way link in the network",
 			shellescape.Quote(name))
 	} else if !strings.Contains(why, "operation not permitted") { // EPERM, which a firewall rule causes
 		c.Todo = fmt.Sprintf("check the address and MTU of the interface (ip address show %s) and, with "+

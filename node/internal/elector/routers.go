@@ -124,8 +124,8 @@ func (e *Elector) heard(ev event.Heard) {
 		if more, ok := e.routers.limit.allows(e.now, subject{kind: "moved", where: ev.Interface,
 			src: ev.Src}); ok {
 			e.report(event.Entry{Event: event.EventVRRPMoved, Warn: true, Detail: fmt.Sprintf(
-				"%s, which sends adverts for virtual_router_id %d on %s, now has MAC address %s instead of "+
-					"%s: the IP address has moved, or two hosts use it%s",
+				"the VRRP router %s (virtual_router_id %d on %s) now has MAC address %s instead of %s; "+
+					"either its IP address has moved, or two hosts use it%s",
 				ev.Src, ev.VRID, ev.Interface, MAC(ev.MAC), MAC(was), more)})
 		}
 	}

@@ -108,8 +108,7 @@ func (i *instance) reportPastSplitBrain(e *Elector, with string, r event.Tenure)
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
-			"%s while they could not reach each other; the split brain ended %v ago; %s had become "+
-				"the second owner (reason %s)",
+			"%s during a network partition. The split brain ended %v ago. It began when %s took over (reason %s)",
 			i.splitBrainText(), spell(r.Ended), d.later, d.cause)})
 }
 
@@ -173,7 +172,7 @@ func (i *instance) recentSplitBrain(now time.Duration) (c event.Condition, is bo
 	}
 	return event.Condition{Kind: event.EventVRRPDouble, Subject: i.cfg.Name, Remark: true, Reported: true,
 		SinceAt: d.since,
-		Text: fmt.Sprintf("%s; %s had become the second owner (reason %s)", i.splitBrainText(), d.later,
+		Text: fmt.Sprintf("%s; it began when %s took over (reason %s)", i.splitBrainText(), d.later,
 			d.cause),
 		Todo: "clusterctl why " + shellescape.Quote(i.cfg.Name)}, true
 }

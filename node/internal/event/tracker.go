@@ -77,7 +77,7 @@ type TellReached struct{ Services []Reached }
 // ReachedOutcome describes the result.
 func ReachedOutcome(r Reached) string {
 	if r.OK {
-		return "reachable from this director at least as well as from the other directors"
+		return "this director's connectivity is no worse than the other directors'"
 	}
 	return "unreachable from this director"
 }

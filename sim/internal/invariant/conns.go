@@ -122,11 +122,10 @@ func (j *Checker) moved(h *Host, c *conn, p pool, f kernel.Flow) {
 	switch {
 	case !h.inPool(c):
 	case c.known[h]:
-		j.violate(sticky, "%s knew that the connection from %v belongs to real server %v, but "+
-			"%s", h.Name(), c.client, c.server, what)
+		j.violate(sticky, "%s had synced the connection from %v with real server "+
+			"%v, but %s", h.Name(), c.client, c.server, what)
 	case p.hashesLike(c.pool):
-		j.violate(sticky, "the connection from %v belongs to real server %v, but %s, which hashes over the "+
-			"same real servers, %s",
+		j.violate(sticky, "the connection from %v belongs to real server %v. %s has the same pool, but %s",
 			c.client, c.server, h.Name(), what)
 	default:
 		j.conns.coverage["unsynced connection broken by a change of real servers"]++
@@ -225,7 +224,8 @@ func (j *Checker) compareMH(h *Host) {
 			other, _ := o.IPVSTable()
 			if oe, ok := other.Get(key); ok && h.Generation() == o.Generation() && h.pool(e).hashesLike(o.pool(oe)) &&
 				!slices.Equal(h.MHServers(key), o.MHServers(key)) {
-				j.violate(sticky, "%s and %s have the same pool for %v, but different mh tables", h.Name(), o.Name(), key)
+				j.violate(sticky, "%s and %s have the same real servers for %v, but different "+
+					"mh hash tables", h.Name(), o.Name(), key)
 			}
 		}
 	}
@@ -287,7 +287,8 @@ func (j *Checker) checkSynced(c *conn) {
 		}
 		c.known[h] = true
 		if f, _ := h.Flow(c.client, c.virtual); f.Server != c.server {
-			j.violate(synced, "%s lacks the connection from %v to real server %v, although connection sync has settled",
+			j.violate(synced, "%s is missing the connection from %v to real server %v, although "+
+				"connection sync has finished",
 				h.Name(), c.client, c.server)
 		}
 	}

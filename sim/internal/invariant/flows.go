@@ -39,8 +39,7 @@ func (j *Checker) Overwriting(h *Host, old kernel.Flow, established bool) {
 	table, _ := h.ConnSync()
 	owner := table.VIP(old.Virtual.Addr()).Owner
 	if lost := !old.Replicated && owner != "" && owner != h.Name(); !lost && !j.hadTwo(old.Virtual.Addr()) {
-		j.violate(synced, "%s had marked the connection from client %v as closed, but connection sync set it "+
-			"back to established",
+		j.violate(synced, "on %s, connection sync reopened the closed connection from client %v",
 			h.Name(), old.Client)
 	}
 }

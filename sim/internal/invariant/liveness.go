@@ -44,7 +44,7 @@ func (j *Checker) live(vip netip.Addr, client *Host) (string, bool) {
 	case slices.ContainsFunc(j.hosts, func(h *Host) bool { return h.candidate(vip, client) }):
 		return "VIOLATED: the VIP has no owner, although directors are reachable", false
 	default:
-		return "no director that could own it is within reach", true
+		return "not checked, no eligible director is reachable", true
 	}
 	for i := range client.Segments() {
 		e := client.Neighbour(i, vip)

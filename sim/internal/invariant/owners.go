@@ -173,7 +173,8 @@ func (j *Checker) Look() {
 			return false
 		}
 		if p.logged {
-			j.world.Note("", journal.Owners, fmt.Sprintf("%v is no longer held by both %s and %s; it was for %s",
+			j.world.Note("", journal.Owners, fmt.Sprintf("%v is no longer held by both %s and %s; the "+
+				"split brain lasted %s",
 				p.vip, p.a.Name(), p.b.Name(), sched.Seconds(j.world.Now()-p.since)))
 		}
 		return true
@@ -207,7 +208,7 @@ func (j *Checker) trackPair(vip netip.Addr, a, b *Host) {
 	if !connected {
 		p.logged = true
 		j.world.Note("", journal.Owners,
-			fmt.Sprintf("%v is held by both %s and %s, which do not hear each other both ways: outside S1",
+			fmt.Sprintf("%v is held by both %s and %s, which have no two-way VRRP connectivity: outside S1",
 				vip, a.Name(), b.Name()))
 		return
 	}
@@ -231,7 +232,7 @@ func (j *Checker) overdue(vip netip.Addr, a, b *Host, gen uint64, bound time.Dur
 		return
 	}
 	j.pairs[i].logged = true
-	j.violate(exclusive, "%v is held by both %s and %s since %s, longer than T=%s [%s; %s]",
+	j.violate(exclusive, "%v has been held by both %s and %s since %s, longer than the limit of %s [%s; %s]",
 		vip, a.Name(), b.Name(), sched.Stamp(j.pairs[i].since), sched.Seconds(bound), a.Describe(), b.Describe())
 }
 

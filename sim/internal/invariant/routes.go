@@ -226,7 +226,8 @@ func (j *Checker) checkNextHop(h *Host, vip netip.Addr) {
 		}
 		if _, ok, sure, _ := j.usable(o, vip); ok && sure && !j.misled(o, vip) &&
 			j.world.Now()-j.world.Disturbed() > reaction && j.outlasts(condition{ruleBlind, vip, h, o}, limit) {
-			j.violate(served, "the router has kept routing %v to %s for %v, although %s can serve that VIP and %s cannot",
+			j.violate(served, "the router is sending %v to the wrong director (%s) after %v: %s can serve "+
+				"the VIP, but %s cannot",
 				vip, h.Name(), limit, o.Name(), h.Name())
 		}
 	}
@@ -255,7 +256,7 @@ func (j *Checker) checkAnnounced(h *Host, vip netip.Addr) {
 	if j.outlasts(condition{rule: rule, vip: vip, host: h}, limit) {
 		j.routes.unannounced++
 		j.world.Note("", journal.Violation, fmt.Sprintf(
-			"L3 VIOLATED: the router has had no route for %v for %v, although %s can announce it", vip, limit, h.Name()))
+			"L3 VIOLATED: the route to %v has been missing for %v, although %s can announce it", vip, limit, h.Name()))
 	}
 }
 

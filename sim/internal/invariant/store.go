@@ -123,8 +123,8 @@ func (j *Checker) Applied(h *Host) {
 		}
 	}
 	if 2*len(have) <= len(j.store.members) {
-		j.StoreViolation("%s applied entry %d before a majority stored it: "+
-			"it is on disk only on %v (%d of %d members)", h.Name(), at, have,
+		j.StoreViolation("%s applied entry %d before a majority had stored it (on disk on %v, %d "+
+			"of %d members)", h.Name(), at, have,
 			len(have), len(j.store.members))
 	}
 }
@@ -220,7 +220,7 @@ func (j *Checker) checkLeases() {
 			continue
 		}
 		l.Ended = true
-		j.world.Note("", journal.Store, l.Key+" goes with the lease of "+l.host.Name())
+		j.world.Note("", journal.Store, l.Key+" expires with the lease of "+l.host.Name())
 		// The tolerance for the leader's clock is larger than the drift of any real clock.
 		if early := l.Until - j.world.Now(); early > l.TTL/100 {
 			j.StoreViolation("key %s was deleted %v before the lease of %s expired",
@@ -258,12 +258,12 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 		}
 	}
 	if 2*len(up) <= len(members) {
-		return fmt.Sprintf("L1 store: %d of %d are no majority", len(up), len(members)), true
+		return fmt.Sprintf("L1 store: not checked, only %d of %d members are available", len(up), len(members)), true
 	}
 	for _, a := range up {
 		if slices.ContainsFunc(up, func(b *Host) bool { return !reliablyLinked(a, b) }) {
 			// Scenario files compare this line in full, so its wording must not change.
-			return "L1 store: no majority in which all reach each other", true
+			return "L1 store: not checked, no majority is fully connected", true
 		}
 	}
 	first, inFlight := up[0].Store().Status(), uint64(0)
@@ -275,8 +275,7 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 		case st.Leader == 0 || !st.HasQuorum:
 			return violated("%s has no leader, although a majority is reachable", h.Name())
 		case st.Leader != first.Leader || max(st.Applied, first.Applied)-min(st.Applied, first.Applied) > inFlight:
-			return violated("%s follows leader %s and has applied entry %d, "+
-				"but %s follows leader %s and has applied entry %d",
+			return violated("the members disagree: %s has leader %s and entry %d, but %s has leader %s and entry %d",
 				h.Name(), members[st.Leader-1].Name(), st.Applied,
 				up[0].Name(), members[first.Leader-1].Name(), first.Applied)
 		}

@@ -134,7 +134,7 @@ func (m *Member) Resume() {
 	for steps := 0; !m.ended && !m.owner.Paused(); steps++ {
 		switch {
 		case steps > sched.MaxSteps:
-			m.sched.RaiseStorm("the store on %s is still busy after %d steps without time advancing",
+			m.sched.RaiseStorm("the store on %s is stuck in a loop: it ran %d steps without time advancing",
 				m.k.Name(), steps)
 			return
 		case m.synced:

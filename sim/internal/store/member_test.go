@@ -40,7 +40,7 @@ func TestEndlessInboxEndsTheRun(t *testing.T) {
 		m.inbox = append(m.inbox, replica.Unreachable{ID: 2})
 	}
 	m.Resume()
-	if want := "the store on d1 is still busy"; !strings.Contains(s.Storm(), want) {
+	if want := "the store on d1 is stuck in a loop"; !strings.Contains(s.Storm(), want) {
 		t.Errorf("got %q, want %q", s.Storm(), want)
 	}
 }

@@ -15,7 +15,7 @@ const LocalNote = "this change applies to this director only. When the cluster h
 // LocalFlag adds --local to a command. It cannot be combined with --context or with the excluded flags.
 func (c *Session) LocalFlag(cmd *cobra.Command, local *bool, excluded ...string) {
 	cmd.Flags().BoolVar(local, "local", false,
-		`change only this director, which needs no cluster quorum; see "clusterctl local --help"`)
+		`change only this director; works without cluster quorum (see "clusterctl local --help")`)
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
 		if !*local {
 			return nil
@@ -30,7 +30,8 @@ func (c *Session) LocalFlag(cmd *cobra.Command, local *bool, excluded ...string)
 // RequireSocket fails with --context, which connects to whichever director answers.
 func (c *Session) RequireSocket() error {
 	if c.Context != "" {
-		return console.Usagef("local changes belong to one director: run this command there, without --context")
+		return console.Usagef("--local cannot be used with --context: log in to the director and run " +
+			"the command there")
 	}
 	return nil
 }

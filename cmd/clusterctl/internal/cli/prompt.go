@@ -90,8 +90,8 @@ func (c *Session) ReadSecret(what, of, flag, file string, isNew bool) (Secret, e
 func (c *Session) promptSecret(what, of, flag string, isNew bool) (string, error) {
 	in, ok := c.In.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return "", console.Usagef("no terminal to prompt for the %s; put it on the first line of a "+
-			"file, and set %s to that file's path", what, flag)
+		return "", console.Usagef("cannot prompt for the %s without a terminal; save it in a file, and "+
+			"set %s to the file's path", what, flag)
 	}
 	ask := func(what string) (string, error) {
 		console.Say(c.Err, "%s: ", what)
@@ -119,8 +119,7 @@ const minSecret = 12
 
 func checkLength(what, word string, isNew bool) error {
 	if n := utf8.RuneCountInString(word); isNew && n < minSecret {
-		return console.Usagef("the %s has %d characters but needs at least %d: anyone who gets the file "+
-			"can guess a short passphrase", what, n, minSecret)
+		return console.Usagef("the %s is too short: it has %d characters but needs at least %d", what, n, minSecret)
 	}
 	return nil
 }

@@ -104,7 +104,8 @@ prints these fields:
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
 		"check the file for each of these directors, and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"check the file for the director with this `name` (default: this host). If no @NAME line matches this host, the default is to check all directors named in the file")
+		"check the file as director `name` reads it (default: this host, or all directors if no @NAME "+
+			"line matches this host)")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd

@@ -41,10 +41,10 @@ lines. Passwords are not printed.
 Without OLD, compare NEW with the active generation. With --gen, compare
 generation N with generation M, or with the active generation.
 
-With --exit-code, exit with 1 if the configurations differ, with 0 if they do
-not, and with 2 or more on errors. Unless you give --node, --exit-code compares
-every director's settings, and shows the changes for the first one affected.
-Comments and layout do not count.`,
+With --exit-code, the exit code is 0 for equal configurations, 1 for different
+ones, and 2 or more for errors. Comments and layout are ignored. The comparison
+covers every director unless you give --node. Only the changes for the first
+affected director are shown.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx := cmd.Context()
 			if exitCode {

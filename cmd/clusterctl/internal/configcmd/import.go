@@ -36,9 +36,9 @@ that contains it. Included files are looked up next to the copy, never in this
 host's /etc. If the copy is under DIR/etc/keepalived, DIR is treated as that
 director's root directory.
 
-Without NAME=, the director is named after the file: d1.conf is for d1. Existing
-@ lines are evaluated for NAME. If no @ line mentions NAME, import uses the
-director name in FILE's path: d3=d2.conf gives d3 the @d2 lines of d2.conf.
+Without NAME=, the director is named after the file: d1.conf is for d1. To give
+a new director d3 the same settings as d2, including its @d2 lines, pass
+d3=d2.conf.
 
 A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
 Those lines become comments that give the reason, so the result passes check and
@@ -163,8 +163,8 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 		return nil, config.NotHere{
 			Why: fmt.Sprintf("is outside %s, so it is missing from the copy of %s's files", configDir,
 				t.director),
-			Hint: fmt.Sprintf("create a local directory DIR. Copy %[1]s:%[2]s to DIR%[2]s and %[1]s:%[3]s "+
-				"to DIR%[3]s. Then use the argument %[1]s=DIR", t.director, configDir, filepath.Dir(pattern))}
+			Hint: fmt.Sprintf("copy %[1]s:%[2]s to DIR%[2]s and %[1]s:%[3]s to DIR%[3]s, where DIR is a "+
+				"new local directory. Then use the argument %[1]s=DIR", t.director, configDir, filepath.Dir(pattern))}
 	}
 	names, err := t.Disk.Glob(at)
 	if err != nil || len(names) > 0 {

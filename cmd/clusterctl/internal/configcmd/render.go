@@ -156,8 +156,9 @@ func renderJSON(c *cli.Session, file input.Config) error {
 		ResolvedFor string `json:"resolved_for"`
 	}
 	if json.Unmarshal(data, &doc) == nil && doc.ResolvedFor != "" {
-		console.Say(c.Err, "clusterctl: warning: %s has only the settings of director %s, so a push would give "+
-			"them to all directors; to keep the @ lines, render without --node\n", console.Clean(file.Main),
+		console.Say(c.Err, "clusterctl: warning: %s has only the settings of director %s, and a push "+
+			"would apply them to all directors. To keep the @ lines, "+
+			"render without --node\n", console.Clean(file.Main),
 			console.Clean(doc.ResolvedFor))
 	}
 	_, err = io.WriteString(c.Out, text)

@@ -31,13 +31,13 @@ func syncStatus(c *cli.Session, name string) *cobra.Command {
 		Long: `Show the state of connection sync. A connection survives a failover if every
 director's kernel has it.
 
+  EPOCH        a counter that increases with each takeover
   UNSENT       connections that the owner has not yet sent to the others
   IN SYNC ON   directors whose tables matched a few seconds ago
   CONNECTIONS  in a director's row: synced connections known to that director
 
 The row "all others" covers firewall marks and addresses that belong to no
-vrrp_instance. A connection that ended without its director noticing is counted
-until it times out.
+vrrp_instance. Abandoned connections are counted until they time out.
 
 To check the kernels themselves, run "clusterctl sync verify".`,
 		RunE: func(cmd *cobra.Command, _ []string) error {

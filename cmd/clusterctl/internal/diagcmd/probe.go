@@ -53,10 +53,9 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Context != "" && file == "" { // anyone who can push would be root on this host
-				return console.Usagef("\"clusterctl probe\" with --context needs -f FILE, because it would be " +
-					"unsafe to run a " +
-					"remote cluster's MISC_CHECK scripts on this host. To check the active configuration, run " +
-					"the command on a director")
+				return console.Usagef("with --context, probe needs -f FILE: it does not run a remote " +
+					"cluster's MISC_CHECK scripts on this host. To test the active configuration, run the " +
+					"command on a director")
 			}
 			var files []string
 			if file != "" {

@@ -81,8 +81,8 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 	}
 	if m, err := statedir.Member(v.stateDir); err == nil && m.Name != f.opts.Name {
 		return nil, api.Errorf(api.CodeConflict, "an earlier init named this director %s, not %s", m.Name, f.opts.Name).
-			WithHint("add --name %s. Or, if that cluster was never used, delete the contents of %s and try again; "+
-				"the standalone clusterd can keep running", shellescape.Quote(m.Name), v.stateDir)
+			WithHint("add --name %s. If that cluster was never used, you can instead empty %s and try "+
+				"again, without stopping clusterd", shellescape.Quote(m.Name), v.stateDir)
 	}
 	port, err := (&net.ListenConfig{}).Listen(ctx, "tcp", identity.WithPort(f.opts.Address))
 	if err != nil {
@@ -113,8 +113,8 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 	}
 	old, _ := config.Parse(g.Main, files, config.Options{ConfigID: oldName})
 	if changes := diff.Of(old, cfg); len(changes) > 0 {
-		return api.Errorf(api.CodeUsage, "nothing was changed: the file gives this director different settings "+
-			"under its new name %s than under its old name %s (%s)",
+		return api.Errorf(api.CodeUsage, "nothing was changed: naming this director %s instead of %s "+
+			"would change its settings (%s)",
 			f.opts.Name, oldName, changes[0]).WithHint("edit the @ lines so that both names get the same " +
 			"settings, then reload clusterd")
 	}
@@ -126,8 +126,8 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 		}
 	}
 	if found = judge.Forbidden(judge.ErrandsOf(cfg), statedir.Policy(v.stateDir), f.opts.Name); found.HasErrors() {
-		return input.Invalid(v.c, found, files, "clusterd still runs standalone. A member runs only the scripts "+
-			"that "+policy+" allows: add the lines shown above, and try again")
+		return input.Invalid(v.c, found, files, "clusterd still runs standalone. Add the lines shown "+
+			"above to the script policy "+policy+", and try again")
 	}
 	return nil
 }
@@ -176,8 +176,9 @@ func (v *conversion) run(ctx context.Context) error {
 	_, err = cl.Push(ctx, api.PushRequest{ID: rand.Text(), Author: cli.Author(), Adopt: true, ForceVRID: true}, nil)
 	if e := api.AsError(err); e != nil {
 		input.ShowDiagnostics(v.c.Err, e.Diagnostics, config.Files(v.local.Content.Files))
-		return e.WithHint("this director is now a member, and still runs the file as its local configuration. " +
-			"Fix the cause (to change the file: clusterctl edit --local), then run clusterctl local adopt")
+		return e.WithHint("this director is now a member, and still runs the file as its local " +
+			"configuration. Fix the error, if necessary with clusterctl edit --local. Then run clusterctl " +
+			"local adopt")
 	}
 	return nil
 }

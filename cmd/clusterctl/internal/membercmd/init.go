@@ -213,7 +213,7 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 		console.Say(w, "  clusterctl join --name NAME --address IP%v\n", port)
 		console.Say(w, "enter this token when asked (valid until %s):\n  %s\n",
 			res.Expires.Format(expiryLayout), res.Token)
-		console.Say(w, "to add another director: clusterctl token create\n")
+		console.Say(w, "to add another director: clusterctl member add\n")
 	})
 }
 
@@ -260,9 +260,9 @@ differ from the first run, the command reports the difference and exits with 7.`
 				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
 					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 				if len(lacks) > 0 {
-					console.Say(w, "this host's script policy is stricter than another director's. Scripts "+
-						"that this policy forbids fail here, and pushes that use them are refused. To allow "+
-						"them, add these lines to %s:\n",
+					console.Say(w, "this host's script policy allows fewer scripts than another "+
+						"director's, so scripts may fail here and pushes may be refused. To match the "+
+						"other policy, add these lines to %s:\n",
 						statedir.PolicyPath(o.StateDir))
 				}
 				for _, rule := range lacks {

@@ -22,7 +22,7 @@ import (
 
 func Member(c *cli.Session) *cobra.Command {
 	cmd := &cobra.Command{Use: "member",
-		Short: "list, add, remove, replace, readdress or rekey cluster members"}
+		Short: "manage the members of the cluster"}
 	cmd.AddCommand(memberListCmd(c), memberAddCmd(c), memberRemoveCmd(c), memberReplaceCmd(c),
 		memberAddressCmd(c), memberRekeyCmd(c))
 	return cmd
@@ -108,17 +108,16 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 				console.Say(w, "removed %s (%s)\n", m.Name, m.Address)
 				for _, u := range users {
 					if strings.Contains(u.By+" ", "@"+m.Name+" ") {
-						console.Say(w, "user %s (%s) was created on the removed director; if %s was compromised: "+
-							"clusterctl user remove %s\n",
+						console.Say(w, "user %s (%s) was created on the removed director. If %s was "+
+							"compromised, run clusterctl user remove %s\n",
 							u.Name, u.Role.WithArticle(), m.Name, shellescape.Quote(u.Name))
 					}
 				}
 				if slices.ContainsFunc(st.Nodes, func(n health.NodeLine) bool {
 					return n.Name == m.Name && n.State == "unreachable"
 				}) {
-					console.Say(w, "%s does not answer and may still hold its VIPs: power it off or stop "+
-						"its clusterd. A removed director releases its VIPs only when it reconnects, and never "+
-						"if it runs release 506b534.\n",
+					console.Say(w, "%s does not answer and may still hold its VIPs: power it off or "+
+						"stop its clusterd\n",
 						m.Name)
 				}
 			})
@@ -235,8 +234,8 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 				}
 				console.Say(w, "%s has a new key, and the old key is revoked\n", res.Name)
 				if len(res.Behind) > 0 {
-					console.Say(w, "the revocation has not reached %s (no answer); the old key works there "+
-						"until contact with the cluster is restored\n", strings.Join(res.Behind, ", "))
+					console.Say(w, "%s did not answer, and will accept the old key until it reconnects "+
+						"to the cluster\n", strings.Join(res.Behind, ", "))
 				}
 			})
 		}}

@@ -17,7 +17,7 @@ func Recover(c *cli.Session) *cobra.Command {
 	var lost []string
 	var yes bool
 	cmd := &cobra.Command{Use: "recover --lost NAME,…",
-		Short: "continue with one director after permanent loss of the majority", Args: console.NoArgs,
+		Short: "rebuild the cluster from one surviving director", Args: console.NoArgs,
 		Long: `Make this director the only member of the cluster, keeping all of its data.
 Without cluster quorum you cannot push or remove members, so use this command
 when the other directors will never return. VIPs, health checks and IPVS are not
@@ -45,7 +45,7 @@ this on both sides and says what to do.`,
 				console.Say(w, "%s continues as the only member, with generation %d; removed "+
 					"members: %s\n", res.Name,
 					res.Generation, strings.Join(res.Lost, ", "))
-				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl token create\n", res.Kept)
+				console.Say(w, "copy of the old store: %s\nto add directors: clusterctl member add\n", res.Kept)
 			})
 		}}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation that the members are permanently lost")
@@ -62,13 +62,12 @@ func confirmRecovery(c *cli.Session, res *api.RecoverResult) error {
 		return &api.Error{Code: api.CodeUsage,
 			Message: "recovery needs confirmation, because " + what + ":\n  " +
 				console.Clean(strings.Join(res.Known, "\n  ")),
-			Hint: fmt.Sprintf("nothing was changed; make sure that the other members are really down. If "+
-				"they are permanently lost: clusterctl recover --lost %s --yes",
+			Hint: fmt.Sprintf("nothing was changed. If you are sure that the other members are "+
+				"permanently lost, run clusterctl recover --lost %s --yes",
 				shellescape.Quote(strings.Join(res.Lost, ",")))}
 	}
 	for _, l := range res.Known {
 		console.Say(c.Err, "%s\n", console.Clean(l))
 	}
-	return c.Ask(what + ". A member that is still running stays in the old cluster. Are the other members " +
-		"permanently lost?")
+	return c.Ask(what + ". This cannot be undone. Are the other members permanently lost?")
 }

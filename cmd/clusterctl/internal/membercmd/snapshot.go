@@ -34,7 +34,7 @@ func snapshotSaveCmd(c *cli.Session) *cobra.Command {
 	var dir, passFile string
 	var keep int
 	cmd := &cobra.Command{Use: "save {FILE | --dir DIR}",
-		Short: "save generations, overrides and settings to an encrypted file",
+		Short: "save an encrypted backup of the cluster",
 		Args:  console.OneArgAtMost("FILE"),
 		Long: `Write the whole cluster store to one backup file. Configurations contain
 passwords, so the file is encrypted with a passphrase. Store the passphrase
@@ -293,9 +293,8 @@ func showRestored(c *cli.Session, b *backup.Backup, plan *backup.Plan, ds config
 	for _, d := range ds {
 		console.Say(c.Err, "! %s\n  -> %s\n", console.Clean(d.String()), console.Clean(d.Hint))
 	}
-	console.Say(c.Err, "If this host lacks something, such as an interface or a script, add it before you "+
-		"start clusterd. To change the configuration instead, start clusterd and push a corrected file. "+
-		"You need not wait for the other directors to join.\n"+
-		"  clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; clusterctl "+
-		"push keepalived.conf\n\n")
+	console.Say(c.Err, "Add any missing interfaces or scripts before you start clusterd. Alternatively, "+
+		"start clusterd and push a corrected file, which works before the other directors have joined:\n  "+
+		"clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; clusterctl push "+
+		"keepalived.conf\n\n")
 }

@@ -236,9 +236,8 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case len(answer.Moves)+len(answer.Routes) > 0:
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
-		console.Say(w, "no VIP moves back: a director preempts only if it has the highest priority, "+
-			"nopreempt is not set, and the owner has no local changes. To move a VIP: "+
-			"clusterctl failover VIP --to NODE\n")
+		console.Say(w, "no VIP moves back, because of the priorities, nopreempt, or local changes on the "+
+			"owner. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
 	}
 }
 
@@ -297,7 +296,7 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,
 				console.Clean(mv.Lowered))
 			if m.req.Instance != "" { // the failover's priority makes up for the tracker's weight
-				line += ". This tracker cannot move the VIP until you undo the failover"
+				line += ". While the manual failover is in effect, this failure will not move the VIP away"
 			}
 			lines = append(lines, line)
 		}

@@ -34,10 +34,10 @@ Without SERVICE, the override applies to every service that uses the server.`,
 	}
 	cmd.AddCommand(listServersCmd(c), addServerCmd(c), removeServerCmd(c))
 	cmd.AddCommand(
-		serverOverrideCmd(c, "drain", "stop new connections; remove the server when idle or after 15 min"),
+		serverOverrideCmd(c, "drain", "send no new connections, and remove when idle (at most 15 min)"),
 		serverOverrideCmd(c, "maint", "remove the server from IPVS immediately (maintenance mode)"),
 		serverOverrideCmd(c, "ready", "clear the override and return to normal operation"),
-		serverOverrideCmd(c, "weight", "override the configured or health-check weight"))
+		serverOverrideCmd(c, "weight", "override the server's weight"))
 	return cmd
 }
 
@@ -136,8 +136,8 @@ func localNote(ctx context.Context, cl *api.Client, o nodes.ServerOrder) (note s
 	} else if st, err := health.Of(ctx, cl); err == nil {
 		for _, n := range st.Nodes {
 			if n.Local != nil && slices.ContainsFunc(n.Local.Servers, same) {
-				note += fmt.Sprintf("! a local override for this server takes precedence on %[1]s; to see it, "+
-					"run on %[1]s: clusterctl local show\n", console.Clean(n.Name))
+				note += fmt.Sprintf("! %[1]s has a local override for this server, which takes "+
+					"precedence; to see it, run on %[1]s: clusterctl local show\n", console.Clean(n.Name))
 			}
 		}
 	}

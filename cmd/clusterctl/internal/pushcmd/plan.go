@@ -85,8 +85,8 @@ func showPlan(ctx context.Context, c *cli.Session, cl *api.Client, req api.PushR
 	}
 	worse := false
 	if !wasOne || !isOne {
-		p.Unknown = "the path of an \"include\" line depends on the director or on a variable; to simulate " +
-			"each director's file, run clusterctl sim run --conf d1=FILE --conf d2=FILE"
+		p.Unknown = "the included files may differ per director. To simulate each director's file, run " +
+			"clusterctl sim run --conf d1=FILE --conf d2=FILE"
 	} else if onlyActiveActive(pushed) {
 		p.Unknown = "the failure simulations cover only VRRP, and this file has only active_active VIPs"
 	} else {

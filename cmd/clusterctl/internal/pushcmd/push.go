@@ -50,8 +50,7 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&p.req.ForceVRID, "force-vrid", false,
 		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,
-		"push even if it removes more than half of the services or real servers, or if a director that "+
-			"owns VIPs has a full disk")
+		"skip the safety checks, such as those for a truncated file or for a full disk on a VIP owner")
 	f.DurationVar(&p.watch, "watch", -1,
 		"how long to watch the directors for regressions (default: until the changes have taken effect). "+
 			"Use 0 to disable automatic rollback")
@@ -307,10 +306,16 @@ func countApplied(events []api.PushEvent) int {
 	return len(applied)
 }
 
+// stepLabels has the labels of the steps whose names in the API would not explain themselves.
+var stepLabels = map[string]string{
+	"ask": "validate", "worse": "problem", "return": "rollback", "later": "note", "trial": "note",
+}
+
 // showStep prints one step of a push. A rollback omits the file's warnings: they were shown when it was
 // first pushed, and the operator is in a hurry.
 func showStep(c *cli.Session, e api.PushEvent, src config.Source, rollback bool) {
 	ds := config.Diagnostics(e.Diagnostics)
+	label := cmp.Or(stepLabels[e.Step], console.Clean(e.Step))
 	switch e.Step {
 	case "render":
 		console.Say(c.Out, "render     for %s   %s\n", strings.Join(e.Nodes, " "), api.Findings(ds))
@@ -318,16 +323,16 @@ func showStep(c *cli.Session, e api.PushEvent, src config.Source, rollback bool)
 			input.ShowDiagnostics(c.Out, ds, src)
 		}
 	case "ask", "apply":
-		console.Say(c.Out, "%-10s %s  %s\n", e.Step, e.Node, console.Clean(cmp.Or(e.Detail, "ok")))
+		console.Say(c.Out, "%-10s %s  %s\n", label, e.Node, console.Clean(cmp.Or(e.Detail, "ok")))
 		if e.OK {
 			input.ShowDiagnostics(c.Out, ds, src)
 		}
 	case "commit", "return":
-		console.Say(c.Out, "%-10s generation %d%s\n", e.Step, e.Generation, cli.Suffix(e.Detail))
+		console.Say(c.Out, "%-10s generation %d%s\n", label, e.Generation, cli.Suffix(e.Detail))
 	case "watch":
 		who := strings.Join(e.Nodes, " ")
 		console.Say(c.Out, "watch      %s  %s\n", cmp.Or(who, "all"), console.Clean(e.Detail))
 	default:
-		console.Say(c.Out, "%-10s %s\n", console.Clean(e.Step), console.Clean(e.Detail))
+		console.Say(c.Out, "%-10s %s\n", label, console.Clean(e.Detail))
 	}
 }

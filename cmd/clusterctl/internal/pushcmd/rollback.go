@@ -43,9 +43,9 @@ func Rollback(c *cli.Session) *cobra.Command {
 			if n < 1 {
 				return api.Errorf(api.CodeUsage, "cannot roll back: generation %d has no usable predecessor",
 					active.Number).
-					WithHint("a rollback skips generations that were themselves rolled back or that match the " +
-						"active one; to pick a generation yourself: clusterctl history, then " +
-						"clusterctl rollback --to NUMBER")
+					WithHint("rollback skips generations that were rolled back or match the active one. " +
+						"To restore one anyway, pick it from clusterctl history and run clusterctl " +
+						"rollback --to NUMBER")
 			}
 			g, err := cl.Generation(ctx, n)
 			if err != nil {

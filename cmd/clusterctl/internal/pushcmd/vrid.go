@@ -145,7 +145,7 @@ func showVRIDs(w io.Writer, l vridList, now time.Time) {
 	_ = tw.Flush()
 	free := strings.Trim(fmt.Sprint(l.Free), "[]")
 	if free == "" {
-		free = "none. One host is probably advertising every VRID; the table shows its MAC address"
+		free = "none. One host is probably advertising every VRID; its MAC address is in the table above"
 	}
 	console.Say(w, "\nfree (no adverts seen): %s\n", free)
 }

@@ -37,7 +37,7 @@ dashboard switches to another director when the current one fails.`,
 		},
 	}
 	cmd.Flags().BoolVar(&link, "link", false,
-		"print a login link for a browser on another machine; the directors then serve the dashboard")
+		"print a login link that opens the dashboard from another machine")
 	cmd.Flags().StringVar((*string)(&req.Role), "role", "",
 		"with --link: log in with this `role`: viewer, operator or admin (default: your own role)")
 	console.DurationVar(cmd.Flags(), &req.Lasts, "for", 12*time.Hour, "with --link: how long the login is valid")
@@ -82,8 +82,8 @@ func listenLoopback(ctx context.Context, address string) (net.Listener, error) {
 	}
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		_ = l.Close()
-		return nil, api.Errorf(api.CodeUsage, "cannot serve the dashboard on %s: other machines could reach "+
-			"it, and it has no TLS", l.Addr()).
+		return nil, api.Errorf(api.CodeUsage, "cannot serve the dashboard on %s: it has no TLS, so it "+
+			"listens only on loopback addresses", l.Addr()).
 			WithHint("for a browser on another machine: clusterctl dashboard --link")
 	}
 	return l, nil

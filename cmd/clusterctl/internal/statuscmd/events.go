@@ -76,7 +76,7 @@ default.`,
 			})
 		}}
 	console.SinceVar(cmd.Flags(), &since, "since", time.Hour,
-		"how far back to show events: a duration or a UTC time; without --since, -w shows only new events")
+		"show events since this UTC time, or for this duration; by default, -w shows only new events")
 	cmd.Flags().StringVar(&director, "node", "", "only events from director `NAME`")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
 		"follow new events until interrupted, or until --timeout expires")

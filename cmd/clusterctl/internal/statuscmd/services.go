@@ -57,8 +57,7 @@ rates.`,
 		},
 	}
 	cmd.Flags().BoolVar(&q.Down, "down", false,
-		"show only services with a problem: too few real servers for their quorum, a real server that is "+
-			"down, or an override from \"clusterctl rs\"")
+		"show only services that have lost their quorum, or that have a failed or overridden real server")
 	cmd.Flags().StringVar(&q.Node, "node", "", "show the services as director `NAME` sees them, even if it does "+
 		"not own their VIPs")
 	cmd.Flags().BoolVar(&rate, "rate", false, "show connections, packets and bytes per second")

@@ -185,8 +185,7 @@ func (v view) vips(w io.Writer, s *health.Status) {
 	}
 	_ = tw.Flush()
 	if more > 0 {
-		console.Say(w, "and %d more (ownership problems and recent moves come first); to list all: "+
-			"clusterctl status | less\n", more)
+		console.Say(w, "and %d more; to list all: clusterctl status | less\n", more)
 	}
 }
 
@@ -227,11 +226,12 @@ func (v view) services(w io.Writer, s *health.Status) {
 	switch {
 	case more <= 0:
 	case len(list) == 0:
-		console.Say(w, "\n%d services with all real servers up: clusterctl services\n", more)
+		console.Say(w, "\nall real servers of %d services are up; to list them: clusterctl services\n", more)
 	case ill > 0:
-		console.Say(w, "and %d more services, %d with real servers down: clusterctl services --down\n", more, ill)
+		console.Say(w, "and %d more services (%d with failed real servers); to list the failures: "+
+			"clusterctl services --down\n", more, ill)
 	default:
-		console.Say(w, "and %d more services with all real servers up: clusterctl services\n", more)
+		console.Say(w, "and %d more services, all healthy; to list them: clusterctl services\n", more)
 	}
 }
 

@@ -30,8 +30,7 @@ For a service (such as 192.0.2.80:443, or the name of its group), explain the
 last loss of service quorum or, if there was none, the last real server failure.
 For a VIP that is announced by BGP, explain each director's route.
 
-Each event has a cause number, which it shares with all events that it triggered
-on that director. The number appears in the journal, and in the log as cause=N.`,
+Related events on one director share a number, which the log shows as cause=N.`,
 		ValidArgsFunction: c.CompleteArg(cli.InstanceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
@@ -87,8 +86,8 @@ func showTransition(w io.Writer, s *why.Story) {
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
 	case s.DuringStall():
-		console.Say(w, "%s moved to %s while %s was stalled, and moved back at %s; %s logged no state "+
-			"change\n", console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
+		console.Say(w, "%s moved to %s while %s was stalled, and moved back at %s; %s "+
+			"stayed MASTER throughout\n", console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
 	case s.Stayed != "":
 		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)

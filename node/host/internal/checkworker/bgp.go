@@ -39,7 +39,8 @@ func (w *worker) postRouting(ev announce.Event) { w.loop.Post(node.RoutingEvent{
 func (w *worker) recoverRoutes() {
 	left, err := routing.Load(w.cfg.RunDir)
 	if err != nil {
-		w.cfg.Log.Warn("cannot read which VIPs the previous checker worker announced", "error", err)
+		w.cfg.Log.Warn("cannot load the list of VIPs that were announced before the "+
+			"checker worker restarted", "error", err)
 	}
 	if w.bgp.left = left; len(left.Routes)+len(left.Kernel) == 0 {
 		return

@@ -92,7 +92,8 @@ func Run(ctx context.Context, cfg Config) error {
 	if cfg.RunDir != "" {
 		left, err := checkpoint.RecoverServices(cfg.RunDir)
 		if err != nil {
-			cfg.Log.Warn("cannot read which IPVS services the previous checker worker left in the kernel", "error", err)
+			cfg.Log.Warn("cannot load the list of IPVS services that were installed before the "+
+				"checker worker restarted", "error", err)
 		}
 		w.machine.Step(clock.Instant(), left)
 		w.recoverRoutes()

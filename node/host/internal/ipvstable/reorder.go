@@ -67,8 +67,8 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot sort the real servers, so directors may send the same client "+
-				"to different servers: failed to turn off %s: %w", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot sort the real servers, so a client may get a different "+
+				"server after a failover: failed to turn off %s: %w", expireNoDest, err), t.save())
 		}
 		return nil
 	})

@@ -46,7 +46,8 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 	if runDir != "" {
 		t.path = filepath.Join(runDir, "ipvs-settings.json")
 		if err := checkpoint.ReadJSON(t.path, &t.kept); err != nil {
-			log.Warn("cannot read which IPVS settings the previous worker changed", "error", err)
+			log.Warn("cannot load the original IPVS settings, which were saved before the "+
+				"checker worker restarted", "error", err)
 		}
 	}
 	if t.kept.Boot != supervisor.BootID() {
@@ -132,7 +133,7 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 			errs = append(errs, err)
 			continue
 		case now != v.Default && !v.Must:
-			t.log.Warn(v.Name+" was set by another program, and clusterd does not override it; as a result, "+v.Otherwise,
+			t.log.Warn("keeping the non-default value of "+v.Name+"; with this value, "+v.Otherwise,
 				"value", now, "recommended", v.Want)
 			continue
 		}

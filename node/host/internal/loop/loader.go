@@ -120,7 +120,7 @@ func (l *loader) stage(n int64) (cfg *config.Config, ok bool) {
 		cfg, err = l.cfg.Parse(g)
 	}
 	if err != nil {
-		l.cfg.Log.Warn("cannot load the staged generation", "generation", n, "error", err)
+		l.cfg.Log.Warn("cannot load the configuration that is being pushed", "generation", n, "error", err)
 		return nil, false
 	}
 	l.ahead.Store(&staged{cfg, g.Hash})
@@ -163,8 +163,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("cannot load the older configuration that another director still runs. This host "+
-				"may reject that director's adverts as mismatched, which can cause split brain",
+			l.cfg.Log.Warn("cannot load the previous configuration, so this host may reject adverts from "+
+				"a director that still runs it. This can cause split brain",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

@@ -154,8 +154,8 @@ func (l *Loop) yield() {
 	next.RTPriority = config.Value[int]{}
 	_, err := l.sched.apply(next)
 	l.report.SetError("real-time scheduling",
-		fmt.Errorf("the %s worker lost its real-time priority: it ran for %v without a pause, and reached "+
-			"the limit %s_rlimit_rttime", l.cfg.Name, was.RTTime.V, l.cfg.Name))
+		fmt.Errorf("the %s worker lost its real-time priority, because it used the CPU for %v without a "+
+			"pause (limit: %s_rlimit_rttime)", l.cfg.Name, was.RTTime.V, l.cfg.Name))
 	l.report.SetError("scheduling", err)
 }
 
@@ -165,8 +165,8 @@ func place(tid int, cpus *unix.CPUSet, attr *unix.SchedAttr) (errs []error) {
 			"configured CPUs)", err))
 	}
 	if err := unix.SchedSetAttr(tid, attr, 0); err != nil {
-		errs = append(errs, fmt.Errorf("cannot set the scheduling priority: %w (clusterd needs CAP_SYS_NICE, "+
-			"and a control group whose cpu.rt_runtime_us is not 0)", err))
+		errs = append(errs, fmt.Errorf("cannot set the scheduling priority: %w (clusterd needs "+
+			"CAP_SYS_NICE, and cpu.rt_runtime_us above 0 in its cgroup)", err))
 	}
 	return errs
 }

@@ -98,7 +98,7 @@ func TestScheduling(t *testing.T) {
 	}
 	l.input(<-l.inbox)
 	if rr, _, _ := places(); rr != 0 ||
-		!strings.Contains(log.String(), "it ran for 20ms without a pause, and reached the limit vrrp_rlimit_rttime") {
+		!strings.Contains(log.String(), "it used the CPU for 20ms without a pause (limit: vrrp_rlimit_rttime") {
 		t.Errorf("%d threads are real-time still\n%s", rr, log)
 	}
 	hosttest.Must(t, limitRealTime(0))

@@ -171,7 +171,7 @@ func (f *Fence) sendARP(c command, a netip.Addr) error {
 	copy(frame[14+arpSender.offset:], a.AsSlice())
 	binary.BigEndian.PutUint32(frame[14+arpTarget.offset:], uint32(c))
 	if _, err := nowait.Write(f.arp, frame[:]); err != nil {
-		return fmt.Errorf("cannot send a control packet on the loopback interface: %w", err)
+		return fmt.Errorf("cannot update the nftables fence: sending on the loopback interface failed: %w", err)
 	}
 	return nil
 }
@@ -196,5 +196,5 @@ func (f *Fence) sendIP(c command, a netip.Addr) error {
 	case err == nil:
 		return ErrNoFence
 	}
-	return fmt.Errorf("cannot send a control packet on the loopback interface: %w", err)
+	return fmt.Errorf("cannot update the nftables fence: sending on the loopback interface failed: %w", err)
 }

@@ -29,8 +29,8 @@ func (r *Reporter) ScriptResult(v notify.Notified) {
 		entry.Event, entry.Warn = node.EventNotifyFailed, true
 		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
 			Text: fmt.Sprintf("the notify script %s for %s failed: %s", v.Script, v.State, v.Detail),
-			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") +
-				"; then do manually what the failed script should have done"})
+			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") + "; then run the script by hand, " +
+				"because clusterd does not retry it"})
 	}
 	r.Event(entry)
 }
@@ -69,7 +69,7 @@ func (r *Reporter) MailResult(err error) {
 		r.Clear(key)
 	case err == nil:
 		if _, known := r.open[key]; known {
-			r.Event(node.Entry{Event: node.EventMailFailed, To: "over", Detail: "mail works again"})
+			r.Event(node.Entry{Event: node.EventMailFailed, To: "over", Detail: "mail delivery has resumed"})
 		}
 		r.Clear(key)
 	default:

@@ -124,10 +124,9 @@ func TestMailTrouble(t *testing.T) {
 // A notify script that the policy refuses is not broken: the remedy is the line that it lacks.
 func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
-		"exit 1": "fix the script; then do manually what the failed script should have done",
+		"exit 1": "fix the script; then run the script by hand, because clusterd does not retry it",
 		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, " +
-			"add the line \"run /opt/told\" to the policy file; " +
-			"then do manually what the failed script should have done",
+			"add the line \"run /opt/told\" to the policy file; then run the script by hand, because clusterd does not retry it",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})

@@ -126,7 +126,8 @@ func (w *worker) give(ev node.Event) { w.machine.Step(clock.Instant(), ev) }
 func (w *worker) recover() {
 	found, err := w.checkpoint.Recover()
 	if err != nil {
-		w.cfg.Log.Warn("cannot read which VIPs the previous worker held", "error", err)
+		w.cfg.Log.Warn("cannot load the list of VIPs that this host held before the "+
+			"vrrp worker restarted", "error", err)
 	}
 	if len(found.Held) > 0 {
 		w.cfg.Log.Info("a previous worker held VIPs", "addresses", len(found.Held), "silent",
