@@ -23,4 +23,16 @@
 // Around the instance stand a [SyncGroup], whose members are MASTER together or not at all, and
 // [Tracker] with [Evaluate], which turn results of scripts, interfaces and files into priority and
 // faults.
+//
+// # Undelivered adverts
+//
+// The node's policy package only reports whether this router's adverts arrive. delivery.go decides when to
+// yield and when to preempt again, for three reasons:
+//
+//   - A master whose adverts are lost must yield as soon as it receives an advert from a second master. If
+//     the first master waited for policy, VRRP would answer that advert with a gratuitous ARP, and draw the
+//     clients to a director that is about to yield.
+//   - Before it preempts again, the director sends a test advert to check that delivery works. All
+//     instances of a sync group must send their test adverts together.
+//   - The events SetMute and Heeded are part of the public vrrp API, so they must work without policy.
 package vrrp

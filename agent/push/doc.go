@@ -8,4 +8,16 @@
 // trials that the leader hears nothing more of. edit.go pushes changes that are made on the director.
 //
 // To read first: Director.Begin, then push.act.
+//
+// # Costs that grow with the file
+//
+//   - The whole file is compressed once. Each director receives, hashes and saves it, and each worker
+//     decompresses it.
+//   - Each worker hashes every virtual_server block to find out which blocks have changed, and walks the
+//     list of services.
+//   - clusterctl push also reads and sends the whole file.
+//   - Even an unchanged service is parsed again if it contains $, ~, @ or an include, or if its closing
+//     brace is not in column 1.
+//   - The cluster worker frees its caches five minutes after a change, so the next change parses the whole
+//     file.
 package push

@@ -53,4 +53,17 @@
 // once.
 //
 // Connections are kept as the kernel writes them, see package connsync.
+//
+// # Effects of the conflict rules
+//
+//   - An update is late or duplicated, or a stray ACK follows the close: The connection stays closed.
+//   - A client reuses the port of a closed connection: The new connection replaces the old one.
+//   - A director has not received a connection, and hashes a packet to another real server: The connection
+//     keeps its original real server, and that director's IPVS entry is corrected. However, the server that
+//     received the packet by mistake may already have reset the connection.
+//   - A director had a connection, and reports another real server without a close: The client may have
+//     reused its port for a new connection. The other directors accept the new real server only if the
+//     connection still carries traffic after 10 s.
+//   - Two directors assign a persistent client at the same time: The first update wins. The other director
+//     switches to the same real server once its own connections from that client have expired.
 package flows
