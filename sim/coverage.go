@@ -47,7 +47,7 @@ func (s *Session) Coverage() map[string]int {
 				n["split brain longer than the master-down interval"]++
 			}
 		case EventStore:
-			if strings.HasPrefix(e.Text, "leads") && !strings.HasSuffix(e.Text, "term 2") {
+			if strings.HasPrefix(e.Text, "is the raft leader") && !strings.HasSuffix(e.Text, "term 2") {
 				n["change of store leader"]++
 			}
 		}

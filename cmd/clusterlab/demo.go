@@ -36,7 +36,7 @@ on the first. Add --ecmp for a lab with IPVS and a router.`,
 			o.Examples = examples.FS
 			run := demo.Run
 			if shell {
-				run = demo.Shell
+				run, o.Out = demo.Shell, console.Verbatim(c.Out)
 			}
 			err := run(cmd.Context(), o)
 			var exit *demo.ExitError

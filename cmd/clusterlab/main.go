@@ -50,6 +50,7 @@ func (c *cli) root() *cobra.Command {
 		Short: "clusterctl runs this program for its demo, sim and vrrp commands"}
 	root.SetUsageFunc(manpage.Usage)
 	c.Flags(root, nil)
+	c.WrapExcept(root)
 	root.Version = buildinfo.Version
 	root.SetVersionTemplate("clusterlab version {{.Version}}\n")
 	root.AddCommand(c.demoCmd(), c.simCmd(), c.vrrpCmd(), manCmd())

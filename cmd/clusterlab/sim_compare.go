@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -57,7 +56,7 @@ not have exactly one owner.`,
 // showChange prints what moves and what gets worse, and counts the rest.
 func showChange(w io.Writer, c *rehearsal.Change) {
 	say := func(what, text string) {
-		console.Say(w, "%-10s %s\n", what, strings.TrimLeft(wrapped(text, strings.Repeat(" ", 11)), " "))
+		console.Say(w, "%-10s %s\n", what, console.Clean(text))
 	}
 	for _, h := range c.Head {
 		say("note", h)

@@ -130,7 +130,7 @@ func (c *cli) simShrinkCmd() *cobra.Command {
 			if write {
 				return os.WriteFile(f.path, []byte(short), 0o644)
 			}
-			console.Say(c.Out, "%s", short)
+			console.Say(console.Verbatim(c.Out), "%s", short)
 			return nil
 		},
 	}

@@ -141,7 +141,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 	}
 	console.Say(c.Out, "%s: %s\n", name, verdict)
 	for _, h := range o.head {
-		console.Say(c.Out, "%s\n", wrapped(h, "  "))
+		console.Say(c.Out, "  %s\n", console.Clean(h))
 	}
 	console.Say(c.Out, "\n")
 	marks := map[report.Outcome]string{report.Pass: "PASS", report.Fail: "FAIL", report.Warn: "WARN",
@@ -150,7 +150,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 	for _, r := range results {
 		width = max(width, min(len(r.Scenario), 20))
 	}
-	indent := strings.Repeat(" ", 11+width+1)
+	indent := strings.Repeat(" ", 11+width)
 	for i := 0; i < len(results); i++ {
 		r := results[i]
 		names := r.Scenario
@@ -160,11 +160,11 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 			names += ", " + results[i].Scenario
 		}
 		line := fmt.Sprintf("%-10s %-*s", marks[r.Result], width, names)
-		if text := wrapped(r.Reason, indent); len(names) > width {
-			console.Say(c.Out, "%s\n%s\n", line, text)
-		} else {
-			console.Say(c.Out, "%s %s\n", line, strings.TrimLeft(text, " "))
+		if len(names) > width {
+			console.Say(c.Out, "%s\n", line)
+			line = indent
 		}
+		console.Hanging(c.Out, line+" ", console.Clean(r.Reason))
 	}
 	if wrong := by[report.Fail]; len(wrong) > 0 && len(results) > 1 {
 		first := wrong[0]
@@ -175,24 +175,4 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 		console.Say(c.Out, "\nTo see the events and a timeline, run:\n  %s\n",
 			shellescape.QuoteCommand(append(args, first, "--html", first+".html")))
 	}
-}
-
-// wrapped breaks a text into lines of a terminal's width.
-func wrapped(text, indent string) string {
-	var b strings.Builder
-	column := 0
-	for i, word := range strings.Fields(console.Clean(text)) {
-		n := len([]rune(word))
-		if i == 0 || column+1+n > 118 {
-			if i > 0 {
-				b.WriteByte('\n')
-			}
-			b.WriteString(indent + word)
-			column = len(indent) + n
-			continue
-		}
-		fmt.Fprintf(&b, " %s", word)
-		column += 1 + n
-	}
-	return b.String()
 }

@@ -374,7 +374,8 @@ func (c *cli) swarmShow(o swarmOptions, f swarmNote) error {
 		console.Say(c.Err, "seed %d fails; writing its scenario to %s\n", f.Seed, path)
 		return os.WriteFile(path, []byte(text), 0o644)
 	}
-	console.Say(c.Out, "\n---- seed %d, minimized; save it and run it with clusterctl sim run FILE\n%s----\n",
+	console.Say(console.Verbatim(c.Out),
+		"\n---- seed %d, minimized; save it and run it with clusterctl sim run FILE\n%s----\n",
 		f.Seed, text)
 	return nil
 }

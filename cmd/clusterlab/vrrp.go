@@ -248,7 +248,7 @@ var errEnough = errors.New("enough")
 // flush does not wait for a screenful.
 func (c *cli) decode(ctx context.Context, frames iter.Seq2[capture.Frame, error], o decodeOptions,
 	flush bool) error {
-	w := bufio.NewWriter(c.Out)
+	w := bufio.NewWriter(console.Verbatim(c.Out)) // one line per packet, like tcpdump
 	enc := json.NewEncoder(w)
 	enc.SetEscapeHTML(false)
 	lines := 0
@@ -278,7 +278,9 @@ func (c *cli) decode(ctx context.Context, frames iter.Seq2[capture.Frame, error]
 			console.Say(c.Err, "clusterctl: %s\n", note)
 		}
 	} else {
-		err = errors.Join(err, s.Write(cleaner{w}, o.style))
+		var summary strings.Builder
+		err = errors.Join(err, s.Write(cleaner{&summary}, o.style))
+		console.Say(console.Wrapped(w, c.OutWidth), "%s", summary.String())
 	}
 	return errors.Join(err, w.Flush())
 }

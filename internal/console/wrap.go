@@ -32,6 +32,15 @@ func Verbatim(w io.Writer) io.Writer {
 	return w
 }
 
+// Hanging writes prefix and text as one line. On a terminal, continuation lines start below text.
+func Hanging(w io.Writer, prefix, text string) {
+	lines := []string{prefix + text}
+	if t, ok := w.(terminal); ok {
+		lines = fill(prefix+text, t.width, columns(prefix))
+	}
+	Say(Verbatim(w), "%s\n", strings.Join(lines, "\n"))
+}
+
 func (t terminal) Write(p []byte) (int, error) {
 	var out []string
 	for line := range strings.SplitSeq(string(p), "\n") {
@@ -46,8 +55,9 @@ func (t terminal) Write(p []byte) (int, error) {
 var (
 	colour = regexp.MustCompile("\x1b\\[[0-9;]*m")
 	word   = regexp.MustCompile(` *[^ ]+`)
-	// label matches the start of a line that continuation lines are indented past: "because     ".
-	label = regexp.MustCompile(`^ *(?:[a-zA-Z][a-zA-Z ]{0,10}  +|(?:!!?|->?) )`)
+	// label matches the start of a line that continuation lines are indented past: "because     ",
+	// or the time in a timeline.
+	label = regexp.MustCompile(`^ *(?:[a-zA-Z][a-zA-Z ]{0,10}  +|\+?[0-9]+\.[0-9]+(?: s)?  +|(?:!!?|->?) )`)
 	// programs are the words that start a command.
 	programs = strings.Fields(`clusterctl clusterlab systemctl journalctl timedatectl etcdctl sysctl modprobe
 		ip nft iptables ip6tables ipvsadm ethtool tcpdump firewall-cmd ufw ss scp mv rm chmod chown kill export
