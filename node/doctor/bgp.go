@@ -69,7 +69,6 @@ func (p *patient) checkSpeaker() {
 }
 
 func (p *patient) filterBGP() {
-	const ephemeralPort = 50179 // any port from which the kernel may connect
 	for _, n := range p.bgp().Neighbors {
 		dev := p.towards(n.Addr)
 		own := cmp.Or(n.Source.V, p.own(dev, n.Addr))

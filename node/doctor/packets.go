@@ -135,6 +135,9 @@ func (p *patient) own(dev string, of netip.Addr) netip.Addr {
 	return netip.IPv4Unspecified()
 }
 
+// ephemeralPort stands for any port from which the kernel may connect.
+const ephemeralPort = 50179
+
 func (p *patient) filterCluster() {
 	port, dst := defaultPort, netip.IPv4Unspecified()
 	if p.Self.IsValid() {
@@ -154,6 +157,12 @@ func (p *patient) filterCluster() {
 		p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: in.In, Src: dst, Dst: o.Addr,
 			Proto: tcp, DPort: port,
 			Flags: "syn"}, fmt.Sprintf("connections to TCP port %d of other directors", port))
+		// A stateless firewall also needs rules for the replies.
+		reply := firewall.Packet{Hook: firewall.Input, In: in.In, Src: o.Addr, Dst: dst, Proto: tcp,
+			SPort: port, DPort: ephemeralPort, Flags: "synack", State: "established"}
+		p.passes(Critical, reply, fmt.Sprintf("replies from TCP port %d of %s", port, o.Addr))
+		reply.Hook, reply.In, reply.Out, reply.Src, reply.Dst = firewall.Output, "", in.In, dst, o.Addr
+		p.passes(Critical, reply, fmt.Sprintf("replies from TCP port %d to other directors", port))
 	}
 }
 
