@@ -88,7 +88,7 @@ func TestRequests(t *testing.T) {
 		{h, "POST", "/api/v1/push", `{"id":"` + strings.Repeat("x", 65) + `"}`, 400, "an id of 1 to 64 characters"},
 		{h, "POST", "/api/v1/push", `{"id":"` + strings.Repeat("x", api.MaxBody) + `"}`, 400, "the request is larger than"},
 		{h, "POST", "/api/v1/check", `{"main":"k.conf","files":{}}`, 200, `"severity":3`},
-		{h, "POST", "/api/v1/join", `{}`, 400, "a node needs a name"},
+		{h, "POST", "/api/v1/join", `{}`, 400, "the director's name is missing"},
 		{h, "POST", "/api/v1/join", `{"name":"d2","address":"10.0.0.2:1","secret":"AAAA"}`, 400,
 			"secret is 3 bytes long, expected 16"},
 		{h, "POST", "/api/v1/join",

@@ -265,7 +265,7 @@ func (x *crossCheck) reach(name string, all []placed) {
 	order := slices.Clone(all)
 	slices.SortStableFunc(order, func(a, b placed) int { return b.Priority.V - a.Priority.V })
 	top, gap := order[0], order[0].Priority.V-order[1].Priority.V
-	sum, at, what := 0, Pos{}, ""
+	sum, at, what, needed := 0, Pos{}, "", "above "
 	for _, t := range slices.Concat(top.TrackScripts, top.WeightedIfaces, top.TrackServices) {
 		w := t.Weight.V
 		if w == 0 && !t.Weight.Set {
@@ -275,7 +275,7 @@ func (x *crossCheck) reach(name string, all []placed) {
 			return // a fault moves them
 		}
 		if w < 0 {
-			w = -w
+			w, needed = -w, "below -"
 		}
 		if sum += w; what == "" {
 			at, what = t.Pos, t.Name
@@ -287,7 +287,7 @@ func (x *crossCheck) reach(name string, all []placed) {
 	}
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
-			fmt.Sprintf("%suse a weight above %d, or bring the priorities closer together", orFault(kw), gap),
+			fmt.Sprintf("%suse a weight %s%d, or bring the priorities closer together", orFault(kw), needed, gap),
 			"vrrp_instance %s: a failure of %s never moves the VIPs: the priorities of %s and %s differ "+
 				"by %d, but the tracked weights add up to only %d",
 			name, what, top.node, order[1].node, gap, sum)

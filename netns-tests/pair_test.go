@@ -165,7 +165,7 @@ func TestDrainWithoutQuorum(t *testing.T) {
 
 	w.sh("d1", "nft delete table inet block")
 	w.ready("d1", "d1", "d2")
-	w.prints("d2", "status", 0, "DEGRADED", "undrained, although")
+	w.prints("d2", "status", 0, "DEGRADED", "undrained locally")
 	w.prints("d1", "local adopt", 0)
 	w.comesToPrint(10*time.Second, "d2", "status", "HEALTHY", "d1 MASTER", "!clusterctl undrain")
 }

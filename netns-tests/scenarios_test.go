@@ -416,7 +416,7 @@ func TestServersWithoutIPVS(t *testing.T) {
 		}
 		return
 	}
-	if !strings.Contains(wrong, "no IPVS: ") || !strings.Contains(wrong, "all others passed") {
+	if !strings.Contains(wrong, "no IPVS, so ") || !strings.Contains(wrong, "all others passed") {
 		t.Error(wrong)
 	}
 }

@@ -35,7 +35,7 @@ func (w *World) keyHolders(by *daemon) (all []node.KeyHolder) {
 }
 
 func (w *World) secret(step int64) (s [node.AdvertSecret]byte) {
-	chance := wire.NewStream(w.opt.Seed, "advert keys")
+	chance := wire.NewStream(w.opt.Seed, "keys for adverts")
 	for k := range s {
 		s[k] = byte(chance.Below(256)) ^ byte(step)
 	}

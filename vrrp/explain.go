@@ -30,7 +30,7 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 				"} to the configuration. Otherwise, find the switch port of its MAC address"
 	case r == RejectChecksum:
 		return "the advert is corrupt, or its sender uses another checksum method. Version 3 has two " +
-				"methods, and keepalived 2.2.7 and FRR 8.4 accept only the one with a pseudo-header",
+				"methods, and keepalived 2.2.7 and FRR 8.4 each accept only one of them",
 			"set v3_checksum_as_v2 (keepalived) and checksum-with-ipv4-pseudoheader (FRR) so that all " +
 				"members use the same form"
 	case r == RejectDestination:

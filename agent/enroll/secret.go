@@ -29,7 +29,7 @@ func (o JoinOptions) token() (identity.Token, error) {
 	}
 	if n := len(o.otherMembers()); n == 0 || n > maxMembers {
 		return identity.Token{}, api.Errorf(api.CodeUsage,
-			"--member needs between 1 and %d director addresses (got %d)", maxMembers, n)
+			"--member needs between 1 and %d addresses of other directors (got %d)", maxMembers, n)
 	}
 	for _, a := range o.Members {
 		if err := identity.CheckAddress(a); err != nil {

@@ -53,7 +53,7 @@ func CheckAddress(a string) error {
 // and in a certificate.
 func CheckName(n string) error {
 	if n == "" {
-		return errors.New("a node needs a name")
+		return errors.New("the director's name is missing")
 	}
 	if len(n) > 63 {
 		return fmt.Errorf("node name %q: longer than 63 characters", n)

@@ -113,8 +113,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return text, service // the host lives
 	case is(syscall.EHOSTUNREACH):
 		return text + heard,
-			fmt.Sprintf("check that the host is powered on, is connected and still has the address %s; "+
-				"then check the firewalls", host)
+			fmt.Sprintf("check that the host is powered on, is connected and still has the address %s, "+
+				"then check the firewalls. If the host is permanently lost, see clusterctl "+
+				"member replace --help", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
 		return text + "; its host answers pings, and it was in contact with the cluster a moment ago. " +

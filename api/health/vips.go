@@ -481,7 +481,7 @@ func (s *Status) judgeCandidate(l VIPLine, c claim, cs []claim) {
 			o.node == l.Owner && max(o.in.Best, o.in.Base) > max(c.in.Best, c.in.Base))
 	})
 	if best && l.Owner != "" && l.Owner != c.node {
-		text += fmt.Sprintf("; %s is the owner as a result", l.Owner)
+		text += fmt.Sprintf("; the owner is %s", l.Owner)
 	}
 	s.note(Degraded, l.Instance, text, mends(c))
 }

@@ -503,6 +503,7 @@ func beginning(es []node.Entry, e node.Entry) *node.Entry {
 
 // Sentence says what an entry tells, for people.
 func Sentence(e node.Entry) string {
+	e.Detail, _, _ = strings.Cut(e.Detail, ". What to do: ") // advice about a past event may be stale
 	with := func(text string) string {
 		if e.Detail == "" {
 			return text

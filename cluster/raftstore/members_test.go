@@ -316,7 +316,7 @@ func TestWipedVoter(t *testing.T) {
 	l.eventually("no quorum with the empty one", func() error {
 		if _, err := ms[0].store.Txn(ctxT(t), put("/a", "b")); !errors.Is(err, cluster.ErrNoQuorum) {
 			return fmt.Errorf("Txn: %w", err)
-		} else if !strings.Contains(err.Error(), "empty store") {
+		} else if !strings.Contains(err.Error(), "has lost its data") {
 			return fmt.Errorf("the error does not tell: %w", err)
 		}
 		return nil

@@ -52,7 +52,7 @@ func (r *Replica) unseat() {
 // reconciled ends what was said of a leader, now that a later one is followed.
 func (r *Replica) reconciled() {
 	if s := r.sender(r.contradicted.from); s != nil && s.times > 0 {
-		r.report(LevelInfo, "a new leader has sent the missing entries", "member", s.id)
+		r.report(LevelInfo, "this member's copy of the cluster store has caught up with the leader", "member", s.id)
 		s.times, s.why = 0, refusal{}
 	}
 	r.contradicted = claim{}

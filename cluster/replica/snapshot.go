@@ -39,7 +39,7 @@ func (r *Replica) makeSnapshot() (snap *raftpb.Snapshot, state func() []byte, er
 	}
 	term, err := r.storage.Term(r.applied)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot read the term of log entry %d: %w", r.applied, err)
+		return nil, nil, fmt.Errorf("cannot read raft log entry %d: %w", r.applied, err)
 	}
 	if state, err = freezeState(&r.roster, r.state); err != nil {
 		return nil, nil, err

@@ -37,3 +37,19 @@ func TestErrorWidth(t *testing.T) {
 		t.Errorf("JSON was wrapped:\n%s", got)
 	}
 }
+
+// Diagnostics are wrapped on a terminal, but the quoted source line is not.
+func TestDiagnosticWidth(t *testing.T) {
+	source := "    track_script { missing }  # " + strings.Repeat("a long comment ", 5)
+	var b strings.Builder
+	execute(t.Context(), []string{"check", "-"}, console.Streams{Out: &b, Err: &b, OutWidth: 80, ErrWidth: 80,
+		In: strings.NewReader("vrrp_instance V {\n" + source + "\n}\n")})
+	if !strings.Contains(b.String(), source) {
+		t.Errorf("the source line is missing or wrapped:\n%s", &b)
+	}
+	for line := range strings.SplitSeq(strings.ReplaceAll(b.String(), source, ""), "\n") {
+		if len(line) > 80 {
+			t.Errorf("wider than 80 columns: %s", line)
+		}
+	}
+}

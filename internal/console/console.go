@@ -87,8 +87,8 @@ func (c *Console) Flags(root *cobra.Command, more map[string]string) {
 	})
 }
 
-// WrapExcept wraps the output of all commands to the terminal, except for JSON and the named top-level
-// commands, which print files or draw their own screen. Call it after Flags.
+// WrapExcept wraps the output of all commands to the terminal, except for JSON and the standard output of
+// the named top-level commands, which print files or draw their own screen. Call it after Flags.
 func (c *Console) WrapExcept(root *cobra.Command, verbatim ...string) {
 	check := root.PersistentPreRunE
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
@@ -96,8 +96,11 @@ func (c *Console) WrapExcept(root *cobra.Command, verbatim ...string) {
 		for top.HasParent() && top.Parent() != root {
 			top = top.Parent()
 		}
-		if c.Output == "table" && !slices.Contains(verbatim, top.Name()) {
-			c.Out, c.Err = Wrapped(c.Out, c.OutWidth), Wrapped(c.Err, c.ErrWidth)
+		if c.Output == "table" {
+			c.Err = Wrapped(c.Err, c.ErrWidth)
+			if !slices.Contains(verbatim, top.Name()) {
+				c.Out = Wrapped(c.Out, c.OutWidth)
+			}
 		}
 		return check(cmd, args)
 	}

@@ -41,6 +41,20 @@ func Hanging(w io.Writer, prefix, text string) {
 	Say(Verbatim(w), "%s\n", strings.Join(lines, "\n"))
 }
 
+// Fields writes prefix and fields as one line. On a terminal, the line breaks between fields.
+func Fields(w io.Writer, prefix string, fields ...string) {
+	t, wraps := w.(terminal)
+	line, gap := prefix, ""
+	for _, f := range fields {
+		if wraps && gap != "" && columns(line+gap+f) > t.width {
+			Say(w, "%s\n", line)
+			line, gap = strings.Repeat(" ", columns(prefix)), ""
+		}
+		line, gap = line+gap+f, "   "
+	}
+	Say(w, "%s\n", line)
+}
+
 func (t terminal) Write(p []byte) (int, error) {
 	var out []string
 	for line := range strings.SplitSeq(string(p), "\n") {
@@ -57,11 +71,11 @@ var (
 	word   = regexp.MustCompile(` *[^ ]+`)
 	// label matches the start of a line that continuation lines are indented past: "because     ",
 	// or the time in a timeline.
-	label = regexp.MustCompile(`^ *(?:[a-zA-Z][a-zA-Z ]{0,10}  +|\+?[0-9]+\.[0-9]+(?: s)?  +|(?:!!?|->?) )`)
+	label = regexp.MustCompile(`^ *(?:[a-zA-Z][a-zA-Z ]{0,10}  +|\+?[0-9]+\.[0-9]+(?: s)?  +|(?:!!?|->?|hint:) )`)
 	// programs are the words that start a command.
 	programs = strings.Fields(`clusterctl clusterlab systemctl journalctl timedatectl etcdctl sysctl modprobe
 		ip nft iptables ip6tables ipvsadm ethtool tcpdump firewall-cmd ufw ss scp mv rm chmod chown kill export
-		$EDITOR`)
+		sed iconv openssl $EDITOR`)
 	// prose are words that end a command within a sentence: "clusterctl doctor names the rule".
 	prose = strings.Fields("names shows lists says finds reports and or if is")
 	// prepositions end a command too, but only of a program named *ctl: ip and ufw take them as arguments.

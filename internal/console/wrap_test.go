@@ -36,3 +36,15 @@ func TestTableWidth(t *testing.T) {
 		}
 	}
 }
+
+func TestFields(t *testing.T) {
+	for width, want := range map[int]string{
+		0:  "cluster  fra   quorum ok   generation 1 on 3/3\n",
+		40: "cluster  fra   quorum ok\n         generation 1 on 3/3\n",
+	} {
+		var b strings.Builder
+		if Fields(Wrapped(&b, width), "cluster  ", "fra", "quorum ok", "generation 1 on 3/3"); b.String() != want {
+			t.Errorf("width %d: got\n%swant\n%s", width, &b, want)
+		}
+	}
+}

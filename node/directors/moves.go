@@ -52,8 +52,9 @@ type Move struct {
 
 // LocalWarning describes LosesLocal.
 func (m Move) LocalWarning() string {
-	return fmt.Sprintf("warning: %[1]s has local changes that the new owner lacks, so locally added VIPs "+
-		"will have no owner. To keep the changes, first run on %[1]s: clusterctl local adopt", m.From)
+	return fmt.Sprintf("warning: %[1]s has local changes that the new owner lacks. They will stop "+
+		"applying to clients, and any locally added VIPs will have no owner. To keep the changes, first "+
+		"run on %[1]s: clusterctl local adopt", m.From)
 }
 
 // Refusal says why an order cannot be given, and what can be done.

@@ -85,8 +85,8 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-		return "", scenario.Failed("%v reached %s too late: %v after the last fault, "+
-			"expected within=%v (extended to %v on real kernels)",
+		return "", scenario.Failed("%v reached %s too late: %v after the last fault (expected within=%v, "+
+			"or %v including slack)",
 			vip, c.Text, took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 	}
 	return "", nil
@@ -108,8 +108,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 		loads = slices.DeleteFunc(slices.Clone(loads), func(l *load) bool { return l.vip != c.VIP })
 	}
 	if len(loads) != 1 {
-		return "", fmt.Errorf(`no requests from %s to check: add a "load" line for that client, or select `+
-			`the VIP with vip=`, h.name)
+		return "", fmt.Errorf(`cannot tell which requests from %s to check: add a "load" line for that `+
+			`client, or select the VIP with vip=`, h.name)
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
@@ -254,8 +254,8 @@ func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 			c.Event, n, b)
 	}
 	if c.Within > 0 && n > 0 && !s.anyKeepalived() && first-s.mark > s.slack(c.Within) {
-		return "", scenario.Failed("the first %s event occurred %v after the last fault, "+
-			"expected within=%v (extended to %v on real kernels)",
+		return "", scenario.Failed("the event %s came too late: %v after the last fault (expected "+
+			"within=%v, or %v including slack)",
 			c.Event, first-s.mark, c.Within, s.slack(c.Within))
 	}
 	return "", nil

@@ -190,7 +190,7 @@ func (o *operator) phase(k kind, f *flock, did, text string) phase {
 func (p *phase) silence(f *flock) {
 	fast := func(i *config.Instance) bool { return f.owner.conf.Timing(i).DeadInterval > 0 }
 	if p.fast = slices.ContainsFunc(f.instances, fast); p.fast {
-		p.did += " (in a cluster)"
+		p.did += " (fast takeover)"
 	}
 	if !slices.ContainsFunc(f.instances, func(i *config.Instance) bool { return !fast(i) }) {
 		p.worst = 0

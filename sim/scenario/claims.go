@@ -113,19 +113,6 @@ func (c Connections) Judge(open, lost, silent int, why string) (string, error) {
 	return "ok: " + said + waiting + "\n", nil
 }
 
-func (c Connections) sentence() string {
-	var limits []string
-	for _, b := range c.Lost {
-		limits = append(limits, relation(b.Op)+b.Text)
-	}
-	to := ""
-	if c.VIP.IsValid() {
-		to = " to " + c.VIP.String()
-	}
-	return "The number of lost long-lived connections" + to + " must be " +
-		strings.Join(limits, " and ") + "."
-}
-
 // Weight claims the weight of a real server in the tables of directors.
 type Weight struct {
 	Server string
@@ -228,8 +215,8 @@ func onNode(to *string) arg { return opt(key("node", text("d2", to))) }
 func howOften(to *[]Bound) arg { return opt(compared("count", counts(">=1", to))) }
 
 // claim is one of the things that expect can ask.
-func claim[A any](help string, args func(*A) []arg, do func(Backend, A) (string, error)) verb {
-	return ask("expect", help, args, do, func(A) string { return "Expect: …." })
+func claim[A describer](help string, args func(*A) []arg, do func(Backend, A) (string, error)) verb {
+	return ask("expect", help, args, do, A.sentence)
 }
 
 func claimVerbs() []verb {
@@ -258,13 +245,12 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectClient),
-		ask("expect", "checks how many long-lived client connections were lost or are unanswered",
+		claim("checks how many long-lived client connections were lost or are unanswered",
 			func(c *Connections) []arg {
 				return []arg{flag("connections", &c.named), compared("lost", counts("=0", &c.Lost)),
 					ofVIP(&c.VIP)}
 			},
-			Backend.ExpectConnections,
-			Connections.sentence),
+			Backend.ExpectConnections),
 		claim("checks a real server's weight in the directors' IPVS tables; 'none' means that the server "+
 			"is not in the table",
 			func(w *Weight) []arg {

@@ -83,14 +83,16 @@ func routingVerbs() []verb {
 			func(k KillWorker) string {
 				return fmt.Sprintf("The %s worker on %s is killed, and restarts after %v.", k.Worker, k.Node, k.For)
 			}),
-		act("reconnect", "makes a client reopen its long-lived connections, one at a time, at the given interval",
+		act("reconnect", "makes a client reopen its long-lived connections periodically. The first "+
+			"connection lasts for the given time, the second twice as long, and so on",
 			func(r *Reconnect) []arg {
 				return []arg{at("a client", text("CLIENT", &r.Client)),
 					at("a duration", duration("2s", &r.After, time.Millisecond))}
 			},
 			optional(Routing.Reconnect),
 			func(r Reconnect) string {
-				return fmt.Sprintf("%s reopens its long-lived connections, one every %v.", r.Client, r.After)
+				return fmt.Sprintf("%s reopens its long-lived connections periodically, after "+
+					"multiples of %v.", r.Client, r.After)
 			}),
 	}
 }

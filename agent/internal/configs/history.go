@@ -28,10 +28,9 @@ type history struct {
 
 // Notes of generations.
 const (
-	noteNewest = "showing this director's saved copy, because the cluster has no quorum; a newer " +
-		"generation may exist"
+	noteNewest  = "showing this director's saved copy, because it cannot reach a quorum; a newer generation may exist"
 	noteHere    = "this generation exists only on this director"
-	noteUnknown = "the push may have taken effect, but that cannot be verified until the cluster has quorum"
+	noteUnknown = "the push may have taken effect, but that cannot be verified without cluster quorum"
 )
 
 // readHistory collects the generations. It fails only if there are none and the store is closed.

@@ -147,9 +147,9 @@ func notRemoved(name string, err error) error {
 	case errors.As(err, &elsewhere): // it already has a hint
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
-		return api.Errorf(api.CodeNoQuorum, "%s was not removed, because %s cannot be reached and the "+
-			"remaining members would have no majority", name, which).
-			WithHint("first start clusterd on %s. If that host is permanently lost, first run clusterctl "+
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed: the remaining members need %s for a "+
+			"majority, but get no answer", name, which).
+			WithHint("first start clusterd on %s. If a host is permanently lost, first run clusterctl "+
 				"member remove %s",
 				which, shellescape.Quote(needed.Silent[0]))
 	case errors.As(err, &needed):

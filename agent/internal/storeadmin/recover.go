@@ -139,8 +139,8 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 		return api.Errorf(api.CodeConflict,
 			"%s may still be running: its last VRRP advert arrived on %s %s ago",
 			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
-			WithHint("try again in %v. If the adverts continue, that member is alive and only its cluster "+
-				"port is blocked, so open TCP port %s between the two hosts",
+			WithHint("try again in %v. If the adverts continue, that member is alive but unreachable: "+
+				"check its clusterd, and open TCP port %s between the two hosts",
 				(recentAdvert - s.Self.Now().Sub(h.Last) + time.Second).Round(time.Second), port)
 	}
 	return nil

@@ -98,8 +98,8 @@ func upgradeCondition(st storage.Store, u *legacy.Upgrade) node.Condition {
 		return c
 	}
 	list := strings.Join(names, ", ")
-	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s. Until %[1]s is upgraded, anyone "+
-		"with the old CA key can impersonate it", list)
+	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s. Meanwhile, anyone with the old "+
+		"CA key can impersonate %[1]s", list)
 	c.Todo = fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", list)
 	if now.HasQuorum {
 		c.Todo += fmt.Sprintf("; if %[1]s is permanently lost: clusterctl member remove %[1]s",

@@ -82,7 +82,8 @@ func (s *Set) Send(name string, m supervisor.Message) error {
 // failure.
 func (s *Set) NotifyVRRP(m supervisor.Message) {
 	if err := s.Send(VRRP, m); err != nil {
-		s.self.Log.Warn("cannot send the VIP leases to the vrrp worker", "worker", VRRP, "error", err)
+		s.self.Log.Warn("cannot send a lease or connection sync update to "+
+			"the vrrp worker", "worker", VRRP, "error", err)
 	}
 }
 

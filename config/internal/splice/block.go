@@ -91,8 +91,7 @@ func (e *Editor) Find(at diag.Pos, keyword string) (Block, error) {
 	}
 	b.text = e.Files[b.file]
 	refuse := func(why string) (Block, error) {
-		return Block{}, fmt.Errorf("%s:%d: cannot edit the %s block, because "+
-			"it uses %s", at.File, at.Line, keyword, why)
+		return Block{}, fmt.Errorf("%s:%d: the %s block uses %s", at.File, at.Line, keyword, why)
 	}
 	first := e.seek(b.file, int(at.Line))
 	b.start = min(first+int(at.Column)-1, len(b.text))

@@ -60,9 +60,9 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
 		Text: fmt.Sprintf("this director receives no adverts from the owner %v. It stays BACKUP because "+
 			"the owner is alive (%s), but a failover could be delayed", i.m.Master(), how),
-		Todo: "run clusterctl doctor here and on the owner to check the firewalls. If they allow the " +
-			"adverts, run tcpdump -ni " + i.cfg.Interface.V + " vrrp, and check the switch for a one-way " +
-			"link or IGMP snooping without a querier"}, true
+		Todo: "run clusterctl doctor --all to check the firewalls. If they allow the adverts, run tcpdump " +
+			"-ni " + i.cfg.Interface.V + " vrrp, and check the switch for a one-way link or IGMP snooping " +
+			"without a querier"}, true
 }
 
 func (e *Elector) sendFailed(ev event.Mute) {
@@ -117,8 +117,7 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 	}
 	c = event.Condition{Kind: event.EventVRRPMute, Subject: i.cfg.Name, SinceAt: i.own.failingSince,
 		Todo: LetThrough,
-		Text: "this director is the owner, but the other directors cannot tell, because its adverts " +
-			leave + " (" + why + ")"}
+		Text: "this director owns the VIP, but its adverts " + leave + ": " + why}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
 		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). It is "+
 			"not sending adverts now, so the problem may still exist"

@@ -77,7 +77,7 @@ type TellReached struct{ Services []Reached }
 // ReachedOutcome describes the result.
 func ReachedOutcome(r Reached) string {
 	if r.OK {
-		return "this director's connectivity is no worse than the other directors'"
+		return "at least as reachable from this director as from the others"
 	}
 	return "unreachable from this director"
 }

@@ -41,7 +41,7 @@ func (o VIPOrder) Same(p VIPOrder) bool {
 func (o VIPOrder) Check() error {
 	switch {
 	case o.Node == "" && o.Relieves == "":
-		return fmt.Errorf("the override does not name a director")
+		return fmt.Errorf("the drain or failover request does not name a director")
 	case o.Drains() && o.Priority != 0:
 		return fmt.Errorf("a drain cannot set a priority (got %d)", o.Priority)
 	case !o.Drains() && (o.Priority < 1 || o.Priority >= vrrp.PriorityOwner):

@@ -30,8 +30,8 @@ func (c *Session) LocalFlag(cmd *cobra.Command, local *bool, excluded ...string)
 // RequireSocket fails with --context, which connects to whichever director answers.
 func (c *Session) RequireSocket() error {
 	if c.Context != "" {
-		return console.Usagef("--local cannot be used with --context: log in to the director and run " +
-			"the command there")
+		return console.Usagef("local changes cannot be managed with --context: log in to the director and " +
+			"run the command there")
 	}
 	return nil
 }

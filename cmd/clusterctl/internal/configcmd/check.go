@@ -84,7 +84,7 @@ prints these fields:
 					if takeover.Show(c.Out, timings[first:], c.TTY); len(timings) > first {
 						console.Say(c.Out, "\n")
 					}
-					console.Say(c.Out, "%s: good%s (%s)\n", console.Clean(main), who,
+					console.Say(c.Out, "%s: valid%s (%s)\n", console.Clean(main), who,
 						strings.TrimPrefix(api.Findings(ds), "0 errors, "))
 				}
 			}

@@ -98,6 +98,9 @@ full-width braces) is refused.`,
 				}
 			}
 			if out == "" {
+				if len(ds) > 0 {
+					console.Say(c.Err, "clusterctl: above, %s means the merged file on standard output\n", merged)
+				}
 				_, err := io.WriteString(c.Out, text)
 				return cmp.Or(err, faulty)
 			}

@@ -1,7 +1,6 @@
 package input
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"fmt"
@@ -105,7 +104,11 @@ func Invalid(c *cli.Session, ds config.Diagnostics, src config.Source, hint stri
 func ShowDiagnostics(w io.Writer, ds []config.Diagnostic, src config.Source) {
 	ds = slices.Clone(ds)
 	slices.SortStableFunc(ds, func(a, b config.Diagnostic) int { return cmp.Compare(a.Severity, b.Severity) })
-	b := bufio.NewWriter(console.Verbatim(w)) // there may be thousands
-	_ = config.Diagnostics(ds).Format(b, src) // a failed write cannot be reported anywhere
-	_ = b.Flush()
+	for line := range strings.Lines(config.Diagnostics(ds).Text(src)) {
+		if strings.HasPrefix(line, "  ") && !strings.HasPrefix(line, "  hint: ") {
+			console.Say(console.Verbatim(w), "%s", line) // the source line and its caret must stay aligned
+		} else {
+			console.Say(w, "%s", line)
+		}
+	}
 }

@@ -197,7 +197,7 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 		console.Say(w, "%s\n", next)
 		whom := "the next director"
 		if o.Uses > 1 {
-			whom = fmt.Sprintf("each of %d more directors", o.Uses)
+			whom = fmt.Sprintf("each of the other %d directors", o.Uses)
 		}
 		console.Say(w, "on %s:\n", whom)
 		port := ""

@@ -234,8 +234,8 @@ not affected. If the old key was stolen, see docs/security.md for further steps.
 				}
 				console.Say(w, "%s has a new key, and the old key is revoked\n", res.Name)
 				if len(res.Behind) > 0 {
-					console.Say(w, "%s did not answer, and will accept the old key until it reconnects "+
-						"to the cluster\n", strings.Join(res.Behind, ", "))
+					console.Say(w, "%s did not answer, and will accept the old key until "+
+						"contact is restored\n", strings.Join(res.Behind, ", "))
 				}
 			})
 		}}

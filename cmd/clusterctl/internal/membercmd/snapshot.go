@@ -25,7 +25,8 @@ import (
 const snapshotTimeout = 10 * time.Minute
 
 func Snapshot(c *cli.Session) *cobra.Command {
-	cmd := &cobra.Command{Use: "snapshot", Short: "save, inspect or restore a cluster backup"}
+	cmd := &cobra.Command{Use: "snapshot", Short: "save, inspect or restore a cluster backup",
+		SuggestFor: []string{"backup", "restore"}}
 	cmd.AddCommand(snapshotSaveCmd(c), snapshotInspectCmd(c), snapshotRestoreCmd(c))
 	return cmd
 }

@@ -30,7 +30,7 @@ type moveFlags struct {
 
 func (m *moveFlags) add(cmd *cobra.Command) {
 	reasonFlags(cmd, &m.req.Why, `reason for the move, shown by "clusterctl status" and "clusterctl why"`)
-	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "end the override automatically after this time")
+	console.DurationVar(cmd.Flags(), &m.req.For, "for", 0, "undo the move automatically after this time")
 	cmd.Flags().BoolVarP(&m.yes, "yes", "y", false, "do not ask for confirmation before VIPs move")
 }
 
@@ -53,7 +53,8 @@ func Drain(c *cli.Session) *cobra.Command {
 	var m moveFlags
 	cmd := &cobra.Command{
 		Use: "drain NODE", Short: "move all VIPs off a director for maintenance",
-		Args: m.nodeArg, ValidArgsFunction: c.CompleteArg(cli.MemberNames),
+		SuggestFor: []string{"maintenance"},
+		Args:       m.nodeArg, ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `Put a director into maintenance mode. The next director in priority order takes
 over its VIPs. The VIPs stay reachable, because the drained director serves them
 until the takeover. The drained director's other functions keep running.
@@ -236,8 +237,8 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case len(answer.Moves)+len(answer.Routes) > 0:
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
-		console.Say(w, "no VIP moves back, because of the priorities, nopreempt, or local changes on the "+
-			"owner. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
+		console.Say(w, "no VIP moves back. This is expected with nopreempt, a lower priority, or local "+
+			"changes on the owner. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
 	}
 }
 

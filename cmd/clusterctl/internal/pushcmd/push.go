@@ -50,7 +50,7 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&p.req.ForceVRID, "force-vrid", false,
 		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,
-		"skip the safety checks, such as those for a truncated file or for a full disk on a VIP owner")
+		"push even if the file removes most servers or resets all BGP sessions, or if a VIP owner's disk is full")
 	f.DurationVar(&p.watch, "watch", -1,
 		"how long to watch the directors for regressions (default: until the changes have taken effect). "+
 			"Use 0 to disable automatic rollback")
@@ -82,6 +82,7 @@ func Push(c *cli.Session) *cobra.Command {
 	p := pusher{c: c}
 	cmd := &cobra.Command{
 		Use: "push FILE", Short: "deploy a keepalived.conf to all directors", Args: console.OneArg("FILE"),
+		SuggestFor: []string{"reload", "apply"},
 		Long: `Read FILE and its includes, validate it on every director, and commit it as the
 next generation. Use - for standard input. A file with errors changes nothing.
 
@@ -331,7 +332,7 @@ func showStep(c *cli.Session, e api.PushEvent, src config.Source, rollback bool)
 		console.Say(c.Out, "%-10s generation %d%s\n", label, e.Generation, cli.Suffix(e.Detail))
 	case "watch":
 		who := strings.Join(e.Nodes, " ")
-		console.Say(c.Out, "watch      %s  %s\n", cmp.Or(who, "all"), console.Clean(e.Detail))
+		console.Say(c.Out, "watch      %s  %s\n", cmp.Or(who, "all directors"), console.Clean(e.Detail))
 	default:
 		console.Say(c.Out, "%-10s %s\n", label, console.Clean(e.Detail))
 	}

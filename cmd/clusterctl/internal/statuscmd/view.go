@@ -33,7 +33,7 @@ func verdictLine(s *health.Status) string {
 		v += ": " + problems[0].Text
 		problems = slices.DeleteFunc(problems, func(p health.Problem) bool { return p.Verdict == health.Healthy })
 		if n := len(problems) - 1; n > 0 {
-			v += fmt.Sprintf(" (and %d more)", n)
+			v += " (and " + api.Plural(n, "more problem") + ")"
 		}
 	}
 	return console.Clean(v)
@@ -86,7 +86,7 @@ func showStatus(w io.Writer, s *health.Status, v view) {
 	if s.Standalone != "" {
 		console.Say(w, "standalone  %s   configuration %s\n", console.Clean(s.From), console.Clean(s.Standalone))
 	} else {
-		console.Say(w, "cluster  %s   %d/%d nodes ready   %s   %s\n", s.Cluster, ready, len(s.Nodes), quorum, gen)
+		console.Fields(w, "cluster  ", s.Cluster, fmt.Sprintf("%d/%d nodes ready", ready, len(s.Nodes)), quorum, gen)
 	}
 	if !s.Quorum {
 		console.Say(w, "%s\n", v.paint(health.Degraded,

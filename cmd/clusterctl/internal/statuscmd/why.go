@@ -128,7 +128,7 @@ func showEvidence(w io.Writer, s *why.Story) {
 		}
 	}
 	if t := s.Transition; t.Trigger != "" {
-		console.Say(w, "trigger     %s (cause %d)\n", console.Clean(t.Trigger), t.Cause)
+		console.Say(w, "trigger     %s (cause ID %d)\n", console.Clean(t.Trigger), t.Cause)
 	}
 	for _, part := range []struct {
 		title string

@@ -29,8 +29,8 @@ func (r *Reporter) ScriptResult(v notify.Notified) {
 		entry.Event, entry.Warn = node.EventNotifyFailed, true
 		r.keep(key, node.Condition{Kind: entry.Event, Subject: v.Instance,
 			Text: fmt.Sprintf("the notify script %s for %s failed: %s", v.Script, v.State, v.Detail),
-			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") + "; then run the script by hand, " +
-				"because clusterd does not retry it"})
+			Todo: cmp.Or(node.PolicyLine(v.Detail), "fix the script") + ". clusterd does not retry the " +
+				"script, so run it by hand if the state has not changed since"})
 	}
 	r.Event(entry)
 }

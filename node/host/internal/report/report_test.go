@@ -116,7 +116,7 @@ func TestMailTrouble(t *testing.T) {
 		t.Errorf("%+v, then %+v\n%s", first, now, log)
 	}
 	r.MailResult(notify.ErrDropped)
-	if now := r.Conditions(); len(now) != 0 || strings.Contains(log.String(), "works again") {
+	if now := r.Conditions(); len(now) != 0 || strings.Contains(log.String(), "delivery has resumed") {
 		t.Errorf("no mail waits: %+v\n%s", now, log)
 	}
 }
@@ -124,9 +124,9 @@ func TestMailTrouble(t *testing.T) {
 // A notify script that the policy refuses is not broken: the remedy is the line that it lacks.
 func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
-		"exit 1": "fix the script; then run the script by hand, because clusterd does not retry it",
+		"exit 1": "fix the script. clusterd does not retry the script, so run it by hand if the state has not changed since",
 		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, " +
-			"add the line \"run /opt/told\" to the policy file; then run the script by hand, because clusterd does not retry it",
+			"add the line \"run /opt/told\" to the policy file. clusterd does not retry the script, so run it by hand if the state has not changed since",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})
