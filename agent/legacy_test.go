@@ -71,7 +71,7 @@ func (f *fixture) waitsFor(m *member, names, remedy string) {
 			return err
 		}
 		for _, p := range s.Problems {
-			if strings.Contains(p.Text, "upgrade from 506b534 is waiting for "+names+";") &&
+			if strings.Contains(p.Text, "upgrade from release 506b534 is waiting for "+names+".") &&
 				strings.HasSuffix(p.Todo, remedy) {
 				return nil
 			}

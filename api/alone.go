@@ -13,8 +13,8 @@ func errAlone(a control.Standalone) *Error {
 	e := Errorf(CodeUnreachable,
 		"this command needs a cluster, but clusterd runs standalone here, with the configuration file %s",
 		a.File).
-		WithHint("run clusterctl services for the real servers, and read the clusterd log for state "+
-			"changes. For the VRRP state, run kill -USR1 %d, which writes keepalived.data to $TMPDIR "+
+		WithHint("to see the real servers, run clusterctl services. State changes are in the clusterd "+
+			"log. For the VRRP state, run kill -USR1 %d, which writes keepalived.data to $TMPDIR "+
 			"(/run/quorate under systemd, otherwise /tmp)", a.PID)
 	e.alone = a.Node
 	return e

@@ -33,8 +33,8 @@ type RecoverResult struct {
 // RemovedTodo is the way on for a removed director.
 func RemovedTodo(m cluster.Member) string {
 	return fmt.Sprintf("to reuse this host, run clusterctl token create on another director, then here: "+
-		"systemctl stop clusterd; clusterctl join --name %s --address %s; systemctl start clusterd. "+
-		"Otherwise: systemctl disable --now clusterd",
+		"systemctl stop clusterd; clusterctl join --name %s --address %s; systemctl start clusterd. To "+
+		"retire this host instead: systemctl disable --now clusterd",
 		shellescape.Quote(m.Name), shellescape.Quote(m.Address))
 }
 

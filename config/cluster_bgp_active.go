@@ -80,8 +80,8 @@ func (d *decoder) checkActiveActive(b *BGP) {
 
 func (d *decoder) checkActiveSync() {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(at, codeConnections, keyword, hint, "%s disables connection sync, so active-active "+
-			"connections can break when they move to another director after a pool change", what)
+		d.Warnf(at, codeConnections, keyword, hint, "%s disables connection sync. After the real servers "+
+			"change, active-active connections can break when they move to another director", what)
 	}
 	switch daemon := d.cfg.SyncDaemon(); {
 	case !d.cfg.Cluster.Shares():
@@ -106,7 +106,8 @@ func (d *decoder) checkActiveService(v movedService) {
 	needsOwner := func(set bool, keyword string) {
 		if set {
 			d.Errorf(v.of(v.Pos), "conflict", keyword, "delete "+keyword,
-				"virtual_server %s cannot use %s, because the active-active VIP %s has no owner", v, keyword, vips[0])
+				"virtual_server %s cannot use %s: that option needs a VIP with one owner, but "+
+					"%s is active-active", v, keyword, vips[0])
 		}
 	}
 	needsOwner(v.HASuspend, "ha_suspend")
@@ -141,8 +142,9 @@ func (d *decoder) checkActiveNAT(v movedService, vip netip.Addr) {
 // checkActiveHashing warns about settings that make directors choose different real servers.
 func (d *decoder) checkActiveHashing(v movedService, vip netip.Addr) {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(v.of(at), codeConnections, keyword, hint, "with %s, each director can choose a different "+
-			"real server, so an active-active connection may break if it moves before it is synced", what)
+		d.Warnf(v.of(at), codeConnections, keyword, hint, "with %s, directors can choose different real "+
+			"servers. An active-active connection may break if it moves to another director before it is "+
+			"synced", what)
 	}
 	if v.OPS {
 		return // every packet is scheduled separately

@@ -53,7 +53,7 @@ func (d *decoder) checkBGPMode(b *BGP) {
 	switch table, speaks := b.KernelTable, len(b.Neighbors) > 0; {
 	case speaks && table.Set:
 		d.Errorf(table.Pos, "conflict", "kernel_table",
-			"keep kernel_table if FRR or BIRD runs on the director; otherwise keep the neighbors",
+			"if FRR or BIRD runs on the director, delete the neighbor blocks; otherwise, delete kernel_table",
 			"kernel_table %d cannot be combined with neighbor %s (%s): with kernel_table, your routing "+
 				"daemon runs the BGP sessions",
 			table.V, b.Neighbors[0].Addr, b.Neighbors[0].Pos)
@@ -127,7 +127,7 @@ func (d *decoder) checkBGPAddresses(b *BGP) {
 		refuse(n.Source.V, n.Source.Pos, "source_ip", "the router's replies could reach another director", own)
 	}
 	for _, a := range b.NextHops {
-		refuse(a.V, a.Pos, "next_hop", "routers could not tell the directors apart", own)
+		refuse(a.V, a.Pos, "next_hop", "routers would be unable to tell the directors apart", own)
 	}
 }
 
@@ -138,7 +138,7 @@ func (d *decoder) checkNextHops(b *BGP, routes []BGPRoute) {
 			d.Errorf(a.Pos, "conflict", "next_hop", "use at most one IPv4 and one IPv6 address",
 				"next_hop %s has the same address family as %s (%s)", a.V, first.V, first.Pos)
 		case slices.ContainsFunc(b.Neighbors, func(n *BGPNeighbor) bool { return n.Addr == a.V }):
-			d.Errorf(a.Pos, "conflict", "next_hop", "delete the line, or write the director's own address",
+			d.Errorf(a.Pos, "conflict", "next_hop", "delete the line, or use the director's own address",
 				"next_hop %s is also a neighbor: a router rejects routes whose next hop is its own address", a.V)
 		case !slices.ContainsFunc(routes, func(r BGPRoute) bool { return r.VIP.Is4() == a.V.Is4() }):
 			d.Warnf(a.Pos, "ignored", "next_hop", "delete the address",
@@ -153,8 +153,9 @@ func (d *decoder) checkNeighbor(b *BGP, n *BGPNeighbor) {
 		d.Errorf(src.Pos, "mixed-families", "source_ip", "use an address of the same family",
 			"source_ip %s does not match the address family of neighbor %s", src.V, n.Addr)
 	case !n.Addr.IsLoopback() && (src.V == n.Addr || src.V.IsLoopback()):
-		d.Errorf(src.Pos, "conflict", "source_ip", "delete the line, or write the director's own address",
-			"neighbor %s cannot reach a director at source_ip %s", n.Addr, src.V)
+		d.Errorf(src.Pos, "conflict", "source_ip", "delete the line, or use the director's own address",
+			"neighbor %s: source_ip %s cannot be used, because it is a loopback address or the "+
+				"neighbor's own address", n.Addr, src.V)
 	}
 	if p := n.Password; p.Set && (p.V == "" || len(p.V) > maxMD5Key) {
 		d.Errorf(p.Pos, "out-of-range", "password", "change the password, here and on the router",

@@ -73,7 +73,7 @@ func bgpCases() []bgpCase {
 		{"net_namespace_ipvs x;" + with(""), "active_active", "error: active_active 192.0.2.1 cannot be combined"},
 		{neighbor("@d1 source_ip 192.0.2.1"), "@d1", "error: source_ip 192.0.2.1 is also an active-active VIP"},
 		{neighbor("@d1 source_ip fd00::1"), "@d1", "error: source_ip fd00::1 does not match"},
-		{neighbor("@d1 source_ip 10.0.0.253"), "@d1", "error: neighbor 10.0.0.253 cannot reach"},
+		{neighbor("@d1 source_ip 10.0.0.253"), "@d1", "error: neighbor 10.0.0.253: source_ip 10.0.0.253 cannot be used"},
 		{neighbor("password " + strings.Repeat("x", 81)), "password",
 			"error: the password of neighbor 10.0.0.253 has 81"},
 		{neighbor("password " + Stars), "password", "error: the value of password is masked"},

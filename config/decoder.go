@@ -273,7 +273,8 @@ func (d *decoder) checkCut(s *syntax.Stmt) {
 	}
 	if s.Cut == syntax.CutsRest && len(s.Words) == 2 && !s.Words[1].Quoted && !slices.ContainsFunc(d.List, explained) {
 		d.Warnf(s.Words[1].Pos, "comment-in-value", s.Keyword(),
-			"to keep the # or ! in the value, use double quotes; to start a comment, put a space before it",
+			"to keep the # or ! in the value, use double quotes; if you meant a comment, put a space "+
+				"before the # or !",
 			"the value of %s is cut off because # and ! start a comment, as in keepalived", s.Keyword())
 	}
 }

@@ -86,8 +86,8 @@ func (d *decoder) checkVMACs() {
 		}
 		if old := seen[i.UseVMAC.Name]; old != nil {
 			d.Warnf(i.UseVMAC.Pos, "duplicate-name", "use_vmac", "choose another name, or omit the name",
-				"this instance gets a default interface name, because vrrp_instance %s already uses the "+
-					"name %s (keepalived does the same)",
+				"vrrp_instance %s already uses the interface name %s, so this instance gets a default "+
+					"name, as in keepalived",
 				old.Name, i.UseVMAC.Name)
 			i.UseVMAC.Name = ""
 			continue

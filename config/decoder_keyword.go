@@ -59,8 +59,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		if hint != "" && !strings.HasSuffix(hint, "?") {
 			hint += ";"
 		}
-		hint = strings.TrimPrefix(hint+" keepalived would end the enclosing "+path+" block at this "+
-			"block's closing brace, and ignore the rest", " ")
+		hint = strings.TrimPrefix(hint+" keepalived would ignore the rest of the enclosing "+path+
+			" block after this unknown block", " ")
 	}
 	d.Errorf(s.Pos, "unknown-keyword", kw, hint, "unknown block "+what, lex.Shorten(kw), schema.Where(path))
 }
@@ -123,8 +123,7 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 			return false // a typo
 		}
 		d.Warnf(s.Pos, "obsolete", s.Keyword(), "use: group { "+s.Keyword()+" }",
-			"%q is listed in keepalived 0.x group syntax, which keepalived "+
-				"no longer accepts", lex.Shorten(s.Keyword()))
+			"%q is outside a group block; keepalived no longer accepts this 0.x syntax", lex.Shorten(s.Keyword()))
 		d.group.Members = append(d.group.Members, Value[string]{V: s.Keyword(), Set: true, Pos: s.Pos})
 		return true
 	}

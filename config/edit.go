@@ -154,8 +154,8 @@ func (e *serverEditor) add(v *VirtualServer, move shift) error {
 	for _, r := range v.RealServers {
 		if r.matches(e.Server) {
 			if e.Weight != nil && *e.Weight != r.Weight.V {
-				e.note("%s already exists and keeps weight %d in %s; to override the weight, run clusterctl rs "+
-					"weight", r.endpoint(), r.Weight.V,
+				e.note("%[1]s is already in %[3]s, and its weight stays %[2]d; to override the weight, "+
+					"run clusterctl rs weight", r.endpoint(), r.Weight.V,
 					v.Name())
 			}
 			return nil
@@ -181,7 +181,8 @@ func (e *serverEditor) add(v *VirtualServer, move shift) error {
 	}
 	port = cmp.Or(int(e.Server.Port()), port)
 	if method != "NAT" && v.Addr.Set && port != v.Port.V {
-		return refuseEdit(at, "omit the port", "%s uses %s, which cannot forward to port %d", v.Name(), method, port)
+		return refuseEdit(at, "omit the port", "%s uses %s, which cannot change the destination "+
+			"port to %d", v.Name(), method, port)
 	}
 	p.added = netip.AddrPortFrom(e.Server.Addr(), uint16(port))
 	var text string
@@ -217,7 +218,8 @@ func (e *serverEditor) template(v *VirtualServer, move shift) (*RealServer, spli
 		wanted = "matches " + strings.TrimSuffix(e.Like.String(), ":0")
 	}
 	return nil, splice.Block{}, cmp.Or(refusal, refuseEdit(move.of(v.Pos), hint,
-		"%s has no real server to copy: no server with the same IP version as %s %s", v.Name(), e.Server.Addr(), wanted))
+		"%s has no real server to copy settings from: among servers with the same IP version as "+
+			"%s, none %s", v.Name(), e.Server.Addr(), wanted))
 }
 
 // newBlock writes a real_server block for ServerEdit.Check.

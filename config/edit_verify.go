@@ -80,14 +80,16 @@ func (e *serverEditor) verifyAdded(p servicePlan, r *RealServer) error {
 	}
 	for i, k := range r.Checks {
 		if why := staleTarget(t.Checks[i], k, t.endpoint(), p.added); why != "" && !e.KeepTargets {
-			return refuseEdit(p.of(t.Checks[i].Pos), "use --like or --check, or copy the check anyway with "+
-				"--keep-targets", "cannot copy the %s of %s, because it might not test the new "+
+			return refuseEdit(p.of(t.Checks[i].Pos), "copy another server with --like, choose a health "+
+				"check with --check, or copy this check "+
+				"anyway with --keep-targets", "cannot copy the %s of %s, because it might not test the new "+
 				"server %s: %s", k.Kind, t.endpoint(), p.added, why)
 		}
 	}
 	for _, c := range [][2]*Command{{t.NotifyUp, r.NotifyUp}, {t.NotifyDown, r.NotifyDown}} {
 		if c[0] != nil && sameSettings(c[0], c[1]) {
-			e.note("%s: the notify script was copied with the same arguments", p.of(c[0].Pos))
+			e.note("%s: the notify script was copied unchanged; check that its arguments are right for "+
+				"the new server", p.of(c[0].Pos))
 		}
 	}
 	return nil

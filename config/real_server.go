@@ -264,7 +264,7 @@ func regex(d *decoder, s *syntax.Stmt) {
 	}
 	at := s.Rest.PosAt(parts[0].Offset)
 	if p := parts[0].Text; unbalanced(p) {
-		d.Errorf(at, "bad-value", "regex", `close it, or write \\( for a literal parenthesis`,
+		d.Errorf(at, "bad-value", "regex", "close it, or use \\\\( for a literal parenthesis",
 			"regex %q: a parenthesis or bracket is never closed", lex.Shorten(syntax.Literal(p)))
 		return
 	}
@@ -311,7 +311,7 @@ func httpHeader(d *decoder, s *syntax.Stmt) {
 		bad("use: virtualhost "+value, "http_header cannot set the Host header")
 		return
 	case "connection", "content-length", "transfer-encoding":
-		bad("delete the line", "%s controls the connection and is set by the check itself", name)
+		bad("delete the line", "http_header cannot set the %s header, which is managed by the check itself", name)
 		return
 	}
 	const signs = "!#$%&'*+-.^_`|~" // RFC 9110 5.6.2

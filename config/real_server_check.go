@@ -375,7 +375,7 @@ func (d *decoder) finishCheck(v *VirtualServer, r *RealServer, k *Check) {
 		if k.Misc.Timeout.V > k.DelayLoop.V {
 			d.Warnf(k.Misc.Timeout.Pos, "check-too-slow", "misc_timeout",
 				"set misc_timeout lower than delay_loop",
-				"misc_timeout (%s s) is too long for a script that runs every %s s (delay_loop)",
+				"misc_timeout (%s s) is longer than the interval between checks (delay_loop, %s s)",
 				lex.FormatSeconds(k.Misc.Timeout.V),
 				lex.FormatSeconds(k.DelayLoop.V))
 		}

@@ -71,7 +71,7 @@ func (c bgpComparison) identities(a, b bgpDirector) {
 	unique := func(keyword string, v, other Value[netip.Addr]) {
 		if v.Set && v.V == other.V {
 			c.report(bgpFinding{Error, "address-conflict", v.Pos, keyword,
-				"delete the line, or write one for each director: @NAME " + keyword + " ADDRESS"},
+				"delete the line, or add one for each director: @NAME " + keyword + " ADDRESS"},
 				"%s is %s on both %s and %s, so routers cannot tell them apart", keyword, v.V, b.node, a.node)
 		}
 	}
@@ -92,7 +92,7 @@ func (c bgpComparison) identities(a, b bgpDirector) {
 
 // attributes compares what routers use to choose between two routes to one VIP.
 func (c bgpComparison) attributes(a, b bgpDirector) {
-	severity, effect := Error, "routers would not share the active-active traffic between them"
+	severity, effect := Error, "routers would not balance active-active traffic across these directors"
 	if len(a.sharedVIPs(b)) == 0 {
 		if !slices.ContainsFunc(a.bgp.Announce, func(n Value[string]) bool { return b.cfg.Cluster.Announces(n.V) }) {
 			return

@@ -159,7 +159,7 @@ func (x *crossCheck) crossed() {
 				x.Warnf(cmp.Or(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
 					"vrrp_sync_group %s has conflicting priorities, so neither director will preempt the "+
-						"other: %s wins %s (%d vs. %d), but %s wins %s (%d vs. %d)", g.Name,
+						"other: %s has the higher priority in %s (%d vs. %d), and %s in %s (%d vs. %d)", g.Name,
 					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
 					there.Priority.V, own(a, there.Name).Priority.V)
 			}
@@ -193,7 +193,7 @@ func (x *crossCheck) preemption(name string, all []placed) {
 		hint := "give " + m.node + ` the highest priority, or use "state BACKUP" for all directors`
 		if top.NoPreempt.V {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: because of state MASTER, %s claims the VIPs at startup although %s has "+
+				"vrrp_instance %s: %s has state MASTER, so it claims the VIPs at startup, although %s has "+
 					"the higher priority (%d vs. %d)",
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		} else {
@@ -355,7 +355,8 @@ func (x *crossCheck) services() {
 				if r := onlyIn(d.here, d.there); r != nil {
 					x.Warnf(r.Pos, "nodes-differ", "real_server",
 						"use the same real_server block on all directors, without an @ prefix",
-						"%s: real_server %s is on %s but not on %s; a failover changes the set of real servers", name, r,
+						"%s: real_server %s is configured on %s but not on %s; a failover changes the set "+
+							"of real servers", name, r,
 						d.on, d.not)
 				}
 			}
@@ -368,7 +369,8 @@ func (x *crossCheck) services() {
 			if vips[f.v.Addr.V] && !slices.Contains(has[name], node) {
 				x.Warnf(f.v.Pos, "nodes-differ", "virtual_server",
 					"use the same virtual_server block on all directors, without an @ prefix",
-					"%s is on %s but not on %s; the service is down after a failover to %[3]s", name, f.node, node)
+					"%s is configured on %s but not on %s, so the service would be down after a "+
+						"failover to %[3]s", name, f.node, node)
 			}
 		}
 	}

@@ -397,7 +397,7 @@ func (u vipUses) obstacle(unit moveUnit) string {
 		why = vips[k].Prefix.Addr().String() + " has no virtual server"
 	}
 	if u.fwmark {
-		why += "; for fwmark services, set dead_interval 0.3"
+		why += "; to use fast takeover with fwmark services, set dead_interval 0.3"
 	}
 	return why
 }

@@ -27,7 +27,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 	choose := func(w syntax.Word) bool { // a rule has one action
 		if chosen != "" {
 			d.Errorf(w.Pos, "bad-value", kw, "use one action per rule",
-				"%q is a second action: the rule already has %q", w.Text, chosen)
+				"cannot add the action %q: the rule already has the action %q", w.Text, chosen)
 			return false
 		}
 		chosen = w.Text

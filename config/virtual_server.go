@@ -301,7 +301,7 @@ func (d *decoder) finishService(v *VirtualServer) {
 		v.Quorum.V = max(1, total)
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
-			"add: sorry_server IP PORT, or quorum_up and quorum_down",
+			`add "sorry_server IP PORT", or add quorum_up and quorum_down scripts`,
 			"virtual_server %s: \"quorum\" has no effect without a sorry_server or quorum scripts; healthy "+
 				"real servers stay in service even below the quorum", v)
 	}
@@ -422,7 +422,7 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets less traffic than its weight implies (%d of the %d hash slots of lb_algo "+
-				"sh), because the total weight of virtual_server %s is too high (%d)", first, slots, shSlots, v, total)
+			"real server %s gets too little traffic for its weight: lb_algo sh gives it %d of the %d hash "+
+				"slots, because the weights in virtual_server %s add up to %d", first, slots, shSlots, v, total)
 	}
 }

@@ -353,7 +353,8 @@ func (d *decoder) enforceStrict(i *Instance) {
 	}
 	if len(i.UnicastPeers) > 0 {
 		d.Errorf(i.UnicastPeers[0].Pos, "strict", "unicast_peer", "delete vrrp_strict, on all routers",
-			"unicast_peer is not allowed in strict mode: the RFC only defines multicast; keepalived does not start")
+			"unicast_peer is not allowed in strict mode, because the RFC defines only multicast. "+
+				"keepalived does not start with this setting")
 	}
 	if i.PreemptDelay.V != 0 {
 		drop(i.PreemptDelay.Pos, "preempt_delay", "the setting is ignored")
@@ -378,7 +379,7 @@ func (d *decoder) enforceStrict(i *Instance) {
 	}
 	if i.Version.V == 2 && i.Accept.Set && i.Accept.V && i.Priority.V != 255 { // RFC 3768 6.4.3
 		drop(i.Accept.Pos, "accept",
-			"in version 2 only an address owner (priority 255) accepts packets for the VIPs")
+			"VRRP version 2 allows only the address owner (priority 255) to accept packets for the VIPs")
 		i.Accept.V = false
 	}
 	if i.DownTimerAdverts.V != 3 {

@@ -199,8 +199,8 @@ func vmac(d *decoder, s *syntax.Stmt) {
 func (d *decoder) setVirtualInterface(s *syntax.Stmt, v *VMAC, isVMAC bool) {
 	if old := d.inst.UseVMAC; old != nil && (!isVMAC || old.IPVLAN != "") {
 		d.Errorf(s.Pos, "duplicate-keyword", s.Keyword(), "use either use_vmac or use_ipvlan, the same on all directors",
-			"vrrp_instance %s already has a virtual interface at %s: use_vmac and use_ipvlan are mutually "+
-				"exclusive", d.inst.Name, old.Pos)
+			"vrrp_instance %s already has a virtual interface, defined at %s; use_vmac and use_ipvlan "+
+				"are mutually exclusive", d.inst.Name, old.Pos)
 		return
 	}
 	d.inst.UseVMAC = v

@@ -148,7 +148,7 @@ func (d *decoder) checkGroups() {
 			if byName[m.V] == nil {
 				hint := didYouMean(m.V, names, "define vrrp_instance "+m.V)
 				d.Errorf(m.Pos, "unknown-instance", "group", hint,
-					"there is no vrrp_instance %q; keepalived omits it from vrrp_sync_group %s",
+					"there is no vrrp_instance %q; keepalived would omit it from vrrp_sync_group %s",
 					lex.Shorten(m.V), g.Name)
 				continue
 			}

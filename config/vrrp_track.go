@@ -307,8 +307,8 @@ func (d *decoder) checkTracks() {
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
-					"there is no vrrp_script %q, so %s ignores this entry and will never fail over "+
-						"because of it (keepalived does the same)", lex.Shorten(t.Name), owner)
+					"there is no vrrp_script %q, so %s ignores this entry, as in keepalived; the entry "+
+						"will never trigger a failover", lex.Shorten(t.Name), owner)
 				continue
 			}
 			if mine[t.Name] {

@@ -86,7 +86,7 @@ func (s Service) Validate() error {
 	case s.Engine != "" && !isName(s.Engine):
 		return fmt.Errorf("service %s: %q is not a valid persistence engine name", s.Key, s.Engine)
 	case s.Persistence < 0 || s.Persistence > MaxPersistence:
-		return fmt.Errorf("service %s: persistence %s is outside 0 to %s", s.Key, s.Persistence,
+		return fmt.Errorf("service %s: persistence timeout %s must be between 0 and %s", s.Key, s.Persistence,
 			MaxPersistence)
 	case s.Persistence%time.Second != 0:
 		return fmt.Errorf("service %s: persistence %s is invalid, because the kernel counts only whole "+

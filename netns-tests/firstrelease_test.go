@@ -133,7 +133,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 
 	w.end("d1", "clusterd", syscall.SIGTERM)
 	start("d1")
-	statusSays("d1", "d2 still runs release 506b534", "the upgrade from 506b534 is waiting for d2, d3")
+	statusSays("d1", "d2 still runs release 506b534", "the upgrade from release 506b534 is waiting for d2, d3")
 	w.owned(15*time.Second, "d1", vip, directors...)
 	if got := ctl("d1", "get", "--show-secrets"); !strings.Contains(got, text) {
 		t.Errorf("get on the only upgraded director prints\n%s", got)
@@ -156,7 +156,7 @@ func TestUpgradeFrom506b534(t *testing.T) {
 		return ""
 	})
 	start("d1")
-	statusSays("d1", "the upgrade from 506b534 is waiting for d3", "clusterctl member remove d3")
+	statusSays("d1", "the upgrade from release 506b534 is waiting for d3", "clusterctl member remove d3")
 	w.runs(2, "d1", "d2")
 	push("d1", 3)
 	start("d3")

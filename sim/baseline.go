@@ -254,7 +254,8 @@ func (b backend) ExpectNeverWorse(scenario.NeverWorse) (string, error) {
 		return "", err
 	case len(res.Excused) > 0:
 		for _, r := range res.Excused {
-			b.compared = append(b.compared, "worse than plain VRRP only in a documented case: "+r)
+			b.compared = append(b.compared, "worse than plain VRRP, but this is a documented exception: "+
+				r)
 		}
 		return "ok: no worse than plain VRRP, apart from these documented exceptions: " +
 			strings.Join(res.Excused, "; ") + "\n", nil

@@ -54,7 +54,8 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 	}
 	took := since - b.mark
 	if c.Within > 0 && took > c.Within {
-		return "", scenario.Failed("%v reached %s too late: at %s, %s after the last fault (expected within=%v)",
+		return "", scenario.Failed("%v moved to %s at %s, which is too late: %s after the last "+
+			"fault (expected within=%v)",
 			vip, scenario.Owners(held), sched.Stamp(since), sched.Seconds(took), c.Within)
 	}
 	if took < 0 {

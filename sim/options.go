@@ -118,7 +118,8 @@ func New(opt Options) (*World, error) {
 	case opt.Net.Bits() != 24 || !opt.Net.Addr().Is4():
 		return nil, fmt.Errorf("net %v: expected an IPv4 /24", opt.Net)
 	case len(opt.Nets) > 0 && len(opt.Nets) != opt.LANs || len(opt.Ifaces) > 0 && len(opt.Ifaces) != opt.LANs:
-		return nil, fmt.Errorf("nets= has %d entries and ifaces= has %d, but each needs one entry per segment (%d)",
+		return nil, fmt.Errorf("nets= has %d entries and ifaces= has %d; each must be omitted or have %d, "+
+			"one per segment",
 			len(opt.Nets),
 			len(opt.Ifaces), opt.LANs)
 	case len(opt.Nets6) > 0 && len(opt.Nets6) != opt.LANs:

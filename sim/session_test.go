@@ -99,7 +99,7 @@ func TestExpectationsFail(t *testing.T) {
 	}{
 		{[]string{"run 5s"}, "expect owner=d2", "10.0.0.100 is owned by d1, expected owner=d2"},
 		{[]string{"run 5s"}, "expect owners=0", "is owned by d1, expected owners=0"},
-		{[]string{"run 5s"}, "expect owner=d1 within=3s", "at +3.414, 3.414s after the last fault (" +
+		{[]string{"run 5s"}, "expect owner=d1 within=3s", "at +3.414, which is too late: 3.414s after the last fault (" +
 			"expected within=3s"},
 		{[]string{"run 1s"}, "expect owners=1", "has no owner, expected owners=1"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 5s"},

@@ -36,7 +36,7 @@ func (b backend) BGP(c scenario.BGP) error {
 	case b.w.gateway == nil:
 		return errors.New(noRouter)
 	case !h.d.ours && h != b.w.gateway.Host:
-		return fmt.Errorf("%s has no BGP session: expected a director or the router", h.Name)
+		return fmt.Errorf("%s has no BGP session; name a director or the router instead", h.Name)
 	}
 	h.d.bgp.fault = bgpFault{on: c.State == "down", since: b.w.Now(), flap: c.Flap}
 	return nil
@@ -129,10 +129,11 @@ func (b backend) ExpectVia(c scenario.Via) (string, error) {
 	case took <= 0:
 		return "ok: " + is + ", as before the last fault\n", nil
 	case c.Unchanged:
-		return "", scenario.Failed("%s after a route change at %s, expected no change since the last "+
-			"fault", is, sched.Stamp(since))
+		return "", scenario.Failed("%s, but the route changed at %s; expected no change since "+
+			"the last fault", is, sched.Stamp(since))
 	case c.Within > 0 && took > c.Within:
-		return "", scenario.Failed("%s, %s after the last fault, expected within=%v", is, sched.Seconds(took), c.Within)
+		return "", scenario.Failed("%s, but that took %s after the last "+
+			"fault, expected within=%v", is, sched.Seconds(took), c.Within)
 	}
 	return fmt.Sprintf("ok: %s, %s after the fault\n", is, sched.Seconds(took)), nil
 }

@@ -42,7 +42,7 @@ func (i *Instance) masterHearsOwner(src netip.Addr) {
 		i.giveWay()
 		i.yield(src, ReasonHigherPriority,
 			fmt.Sprintf("both routers have priority 255, and %v does not yield although its IP address is "+
-				"lower than %v", src, i.src))
+				"lower than this host's %v", src, i.src))
 	default:
 		i.refuteLower(src)
 	}

@@ -196,8 +196,8 @@ func (d *dialect) checkAddrs(got []netip.Addr) error {
 	}
 	for _, ip := range d.cfg.Addrs {
 		if !slices.Contains(got, ip) {
-			return reject(RejectAddrList, "the VIP lists differ (%d advertised, %d configured): "+
-				"%v is missing", len(got), len(d.cfg.Addrs), ip)
+			return reject(RejectAddrList, "the VIP lists differ (%d advertised, %d configured): %v is "+
+				"missing from the advert", len(got), len(d.cfg.Addrs), ip)
 		}
 	}
 	return reject(RejectAddrList,

@@ -138,7 +138,7 @@ func (i *Instance) undoYield(router netip.Addr) {
 	if i.master.IsValid() && i.master != router || !slices.ContainsFunc(together, yielded) {
 		return
 	}
-	detail := fmt.Sprintf("%v and this director both stepped down, so this director takes over again", router)
+	detail := fmt.Sprintf("%v and this director both stepped down, so this director takes the VIPs back", router)
 	for _, m := range together {
 		m.pending = pendingClaim{true, ReasonPriorityZero, detail}
 	}

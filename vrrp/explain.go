@@ -11,15 +11,15 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 			"find the switch port of the sender's MAC address"
 	case r == RejectTTL:
 		return "the adverts pass through a router, or they are forged",
-			"find the sender; a VRID is valid on one network segment only"
+			"find the host that sends these adverts; VRRP routers must be on the same network segment"
 	case r == RejectSequence:
 		return "the adverts are replayed, or a member's sequence counter is behind after a restart",
 			"if this persists, find the switch port of the sender's MAC address"
 	case r == RejectClock:
-		return "the members' clocks differ by more than time_window, which causes split brain, or old " +
-				"adverts are being replayed",
-			"synchronize all members' clocks with NTP. If the clocks are correct, the adverts are " +
-				"replayed: find the switch port of the sender's MAC address"
+		return "either the members' clocks differ by more than time_window (this causes split brain), or " +
+				"a host is replaying old adverts",
+			"synchronize all members' clocks with NTP. If the clocks are correct, a host is replaying old " +
+				"adverts: find the switch port of the sender's MAC address"
 	case r == RejectPeer:
 		return "the sender is not listed in unicast_peer, or its TTL is outside the min_ttl..max_ttl " +
 				"range of its entry",
@@ -32,7 +32,7 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 		return "the advert is corrupt, or its sender uses another checksum method. Version 3 has two " +
 				"methods, and keepalived 2.2.7 and FRR 8.4 each accept only one of them",
 			"set v3_checksum_as_v2 (keepalived) and checksum-with-ipv4-pseudoheader (FRR) so that all " +
-				"members use the same form"
+				"members use the same checksum method"
 	case r == RejectDestination:
 		return "unicast and multicast members of one VRID do not receive each other's adverts",
 			"set unicast_peer on all members or on none"
@@ -42,10 +42,10 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 			"give one cluster another virtual_router_id, or make virtual_ipaddress the same on all members"
 	case r == RejectAuth, r == RejectAuthType:
 		return "members with different authentication: " + both,
-			"make the authentication or auth_hmac block the same on all members, or give one cluster " +
-				"another virtual_router_id"
+			"make the authentication or auth_hmac block the same on all members. If the sender belongs to " +
+				"another cluster, use different virtual_router_id values"
 	case r == RejectInterval:
-		return "version 2 members with different intervals: " + both,
+		return "the members' advert_int values differ, which VRRP version 2 does not allow: " + both,
 			"make advert_int the same on all members, or give one cluster another virtual_router_id"
 	case r == RejectVersion:
 		return "members with different VRRP versions: " + both, "make vrrp_version the same on all members"

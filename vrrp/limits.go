@@ -58,7 +58,7 @@ func (i *Instance) spares(src netip.Addr) bool {
 	if b := &i.backup; b.spared != src {
 		b.spared, b.sparedFrom = src, b.downBase
 		i.push(Note{Kind: NoteWaits, Src: src,
-			Detail: fmt.Sprintf("priority %d > %d, but %v stays owner for now: %s",
+			Detail: fmt.Sprintf("this director has priority %d and the owner has %d, but %v stays owner for now: %s",
 				i.prio, i.rx.Priority, src, i.limits.NoPreempt)})
 	}
 	return true

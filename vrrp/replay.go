@@ -149,7 +149,7 @@ func (i *Instance) checkHMAC(d *dialect, p Packet) error {
 	case a.HMAC.Type != hmacType || a.HMAC.Reserved != 0:
 		return reject(RejectAuthType, "unknown signature type %d", a.HMAC.Type)
 	case !i.sequences.within(i.now, a.HMAC.Sequence, cfg.Window):
-		return reject(RejectClock, "the sender's clock differs from this host's by %v, and time_window is %v",
+		return reject(RejectClock, "the sender's clock differs from this host's by %v, which exceeds time_window %v",
 			i.sequences.skew(i.now, a.HMAC.Sequence).Abs(), cfg.Window)
 	}
 	if f := d.former; f != nil && f.id == a.HMAC.KeyID && a.Priority == formerPriority {
@@ -162,14 +162,16 @@ func (i *Instance) checkHMAC(d *dialect, p Packet) error {
 		return reject(RejectAuth, "signed with key %d, which this instance does not have", a.HMAC.KeyID)
 	}
 	if want := d.signers[n].compute(p.Src, p.Payload); !hmac.Equal(want[:], a.HMAC.Sum[:]) {
-		return reject(RejectAuth, "wrong signature: key %d differs, or the advert was altered",
+		return reject(RejectAuth, "wrong signature: the sender's key %d differs from this director's, or "+
+			"the advert was altered",
 			a.HMAC.KeyID)
 	}
 	if i.sequences.replayed(i.now, p.Src, a.HMAC.Sequence, cfg.Window) {
 		return reject(RejectSequence, "duplicate advert: a replay, or the sender's clock was set back")
 	}
 	if age, is := i.sequences.stale(i.now, p.Src, a.HMAC.Sequence); cfg.Derived != "" && is {
-		return reject(RejectSequence, "the advert is %v old: a replay, or the sender's clock is behind",
+		return reject(RejectSequence, "the advert is %v old: either it was replayed, or the sender's "+
+			"clock is behind",
 			age.Round(time.Second))
 	}
 	return nil

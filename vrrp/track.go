@@ -325,7 +325,8 @@ func InGroup(lines []Tracked) (kept []Tracked, said []string) {
 		switch {
 		case l.Weight == 0:
 		case l.cfg.Kind == TrackInterface:
-			said = append(said, fmt.Sprintf("%s: weight %d counts as 0 in a sync group", l.cfg.Name,
+			said = append(said, fmt.Sprintf("%s: weight %d is ignored in a sync group, so the instance "+
+				"enters FAULT if this tracker fails", l.cfg.Name,
 				l.Weight))
 			l.Weight = 0
 		default:

@@ -34,7 +34,7 @@ func Validate(cfg Config) error {
 			"and unique on this network")
 	}
 	if cfg.Priority == 0 {
-		bad("priority 0 is reserved for an owner that steps down: use 1..254, or 255 for the address owner")
+		bad("priority 0 is reserved by VRRP: use 1..254, or 255 for the address owner")
 	}
 	switch {
 	case cfg.Version == 2 && (cfg.AdvertInt < time.Second || cfg.AdvertInt > maxIntervalV2 ||
@@ -102,7 +102,7 @@ func validateAddrs(what string, cfg Config, list []netip.Addr) (errs []error) {
 	for i, ip := range list {
 		switch {
 		case !ip.IsValid() || ip.Is4In6() || ip.Zone() != "":
-			bad("%v is not a plain IPv4 or IPv6 address", ip)
+			bad("%v is not a valid address here; IPv6 zones and IPv4-mapped addresses are not allowed", ip)
 		case ip.Is6() && cfg.Version == 2:
 			bad("%v: version 2 does not support IPv6; use version 3", ip)
 		case len(cfg.Addrs) > 0 && ip.Is4() != cfg.Addrs[0].Is4():

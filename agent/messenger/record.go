@@ -159,7 +159,8 @@ func (m *Messenger) publish(list []alert.Told) (n int) {
 		}
 	}
 	if err := m.cfg.Publish(cluster.JSON(list[:n])); err != nil {
-		m.cfg.Log.Warn("cannot share the record of sent notifications with the other directors", "error", err)
+		m.cfg.Log.Warn("cannot tell the other directors which notifications were sent; some may "+
+			"be sent again", "error", err)
 	}
 	return n
 }

@@ -100,7 +100,8 @@ func (e *Exporter) Hear(director string, data []byte) error {
 		return err
 	}
 	if len(owned) > maxInstances {
-		return fmt.Errorf("%d instances reported; the limit is %d", len(owned), maxInstances)
+		return fmt.Errorf("a director reports that it owns %d VRRP instances; the "+
+			"limit is %d", len(owned), maxInstances)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()

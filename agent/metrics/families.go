@@ -43,8 +43,7 @@ var own = []family{
 	{"quorate_vrrp_owners", gauge, "vrrp_instance",
 		"number of MASTER directors that this director knows of; 0 means no owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"total duration of split brains; one that is caused by a network partition is added after " +
-			"the partition heals"},
+		"total time in split brain; time during a network partition is added only after the partition heals"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},

@@ -200,7 +200,7 @@ func (p *push) unsure(err error) error {
 	e.Message = "the push may or may not have been committed: " + e.Message
 	why, once := "cluster quorum was lost", "clusterctl status shows that quorum is restored"
 	if e.Code == api.CodeStore {
-		why, once = "the store of this director failed", "clusterctl status shows that the store is open"
+		why, once = "the store of this director failed", "clusterctl status no longer reports a store problem"
 	}
 	e.Hint = fmt.Sprintf("%s during the push. Once %s, repeat the push with --id %s, so that it cannot "+
 		"be applied twice", why, once, p.req.ID)
@@ -248,7 +248,8 @@ func (p *push) returned(e rollout.End) error {
 		state = "the previous configuration is not yet running on " + list(late, " (", ")", ", ")
 	}
 	return api.Errorf(api.CodeRollout, "generation %d was rolled back: %s", p.gen.Number, text).
-		WithHint("%s; fix the reported problem and push again. --watch 0 disables automatic rollback", state)
+		WithHint("%s; fix the reported problem and push again. To push without automatic rollback, "+
+			"add --watch 0", state)
 }
 
 // abandoned is the error of a push that cannot end its trial.

@@ -84,9 +84,10 @@ func Confirm(ctx context.Context, st cluster.Store, q api.ConfirmRequest) (is ap
 	case on.Trial == nil || !on.Trial.Confirm:
 		return is, api.Errorf(api.CodeNotFound, "no push is waiting for confirmation: generation %d is active",
 			on.Number).
-			WithHint("clusterctl history shows whether the cluster rolled back")
+			WithHint("to see whether the push was rolled back, run clusterctl history")
 	case q.Generation != 0 && q.Generation != on.Number:
-		return is, api.Errorf(api.CodeConflict, "generation %d is waiting for confirmation, not %d", on.Number,
+		return is, api.Errorf(api.CodeConflict, "cannot confirm generation %[2]d: the one waiting for "+
+			"confirmation is generation %[1]d", on.Number,
 			q.Generation).
 			WithHint("nothing was changed")
 	}

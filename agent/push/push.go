@@ -234,7 +234,7 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 		case rollout.Earlier:
 			e.Detail = "committed by an earlier attempt of the same push"
 		case rollout.Other:
-			e.Detail = "committed by " + a.Generation.Author + ", with the same content"
+			e.Detail = a.Generation.Author + " has already committed the same configuration"
 		}
 		p.gen = a.Generation
 		p.refusals.settle(p.file())
@@ -303,8 +303,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "unicast_peer lists no known address of this director, so its instances will be in " +
-				"FAULT (not-a-peer) when it returns. Add its address and push again"})
+			Detail: "this director's instances will be in FAULT (not-a-peer) when it is back online, " +
+				"because unicast_peer lists none of its known addresses. Add its address and push again"})
 	}
 	return p.gen.Members, nil
 }

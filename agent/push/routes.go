@@ -77,7 +77,7 @@ func (p *push) checkResets(together bool) error {
 			return nil
 		}
 	}
-	return api.Errorf(api.CodeConflict, "this push would withdraw all routes: it resets every BGP "+
-		"session, and its VRRP changes must be applied on all directors at once").
+	return api.Errorf(api.CodeConflict, "this push would withdraw all routes: its BGP changes reset every "+
+		"session, and its VRRP changes force all directors to apply it at the same time").
 		WithHint("nothing was changed; push the two changes separately, or add --force")
 }

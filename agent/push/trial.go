@@ -75,8 +75,8 @@ func (p *push) onTrial() error {
 			"generation, or clusterctl rollback to return to generation %d. Then push again",
 			t.Before.Number)
 	}
-	return err.WithHint("nothing was changed; push again when the other push has finished. If its "+
-		"director has died, the cluster rolls back to generation %d automatically",
+	return err.WithHint("nothing was changed; push again when the other push has finished. If the "+
+		"director running that push has died, the cluster rolls back to generation %d automatically",
 		t.Before.Number)
 }
 

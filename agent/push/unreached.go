@@ -85,8 +85,8 @@ func (p *push) notReached(names []string) error {
 	return api.Errorf(api.CodeRollout,
 		"generation %d is committed, but has not reached %s, which is still running and sending adverts",
 		p.gen.Number, strings.Join(names, "; ")).
-		WithHint("open that director's cluster port (see clusterctl status), and it will catch up "+
-			"automatically. Until then, VIPs added by this push have no owner%s", p.orRollBack())
+		WithHint("make that director's cluster port reachable (see clusterctl status); it then fetches "+
+			"the generation automatically. Until then, VIPs added by this push have no owner%s", p.orRollBack())
 }
 
 // outranks says what a director that does not answer takes from the others once these have their
@@ -112,8 +112,8 @@ func outranks(was, is map[string]*config.Config, answer map[string]bool, name st
 	for _, i := range was[name].Instances {
 		now := best(is, i.Name)
 		if now > 0 && i.Preempts(i.Priority.V) > now && best(was, i.Name) >= i.Priority.V {
-			out = append(out, fmt.Sprintf("may take over %s if it is still running, because its old "+
-				"priority %d is above the other directors' new priorities (at most %d)",
+			out = append(out, fmt.Sprintf("may take over %s if it is still running: it keeps its old "+
+				"priority %d, and the highest priority among the reachable directors is now %d",
 				i.Name, i.Priority.V, now))
 		}
 	}

@@ -203,7 +203,7 @@ func (w write) push() error {
 	case err != nil:
 		return err
 	case Needed(&g) > ruled(w.p.State):
-		return errors.New("the generation is larger than some members can read")
+		return errors.New("the configuration is too large for members that run an older release")
 	case g.Pointer() != ptr:
 		return fmt.Errorf("the push is inconsistent: it stores generation %d, but activates a different "+
 			"generation", g.Number)
@@ -213,7 +213,7 @@ func (w write) push() error {
 		return fmt.Errorf("the push is dated %s, which is more than a day in the future; check "+
 			"the directors' clocks", api.Day(g.Time))
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
-		return errors.New("the generation has a missing or invalid ID, or an invalid message")
+		return errors.New("the generation's ID is missing or too long, or its message (-m) is invalid")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):
 		return fmt.Errorf("the generation claims to come from %q, but another member pushed it", g.Source)
 	}
@@ -236,7 +236,7 @@ func (w write) trial(active cluster.KV, last cluster.Pointer) (whole bool, err e
 	case t == nil:
 		return whole, nil
 	case ruled(w.p.State) < 2:
-		return false, errors.New("some members do not support provisional pushes")
+		return false, errors.New("some members run an older version that cannot roll back a push automatically")
 	case len(t.Only) > maxNames,
 		slices.ContainsFunc(t.Only, func(n string) bool { return identity.CheckName(n) != nil }):
 		return false, errors.New("the push has an invalid list of directors")
@@ -299,7 +299,7 @@ func (r Judge) Member(p cluster.Proposal, m cluster.Member, joins bool) error {
 		if ruled(p.State) < 3 && !slices.ContainsFunc(p.Members, func(o cluster.Member) bool {
 			return o.ID == m.ID && o.Key == m.Key
 		}) {
-			return errors.New("some members do not support replacing a key")
+			return errors.New("cannot replace a member's key until all members are upgraded")
 		}
 		return nil
 	}

@@ -62,7 +62,8 @@ func (s *Status) mergeConditions(reports []Report) {
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
 			if last(f) && len(first) > 0 {
-				todo = fmt.Sprintf("%s owns VIPs, so stop the other VRRP daemon on %s first; then %s",
+				todo = fmt.Sprintf("%s owns VIPs, so change it last. First stop the other VRRP daemon on "+
+					"%s; then %s",
 					strings.Join(f.on, ", "), strings.Join(first, ", "), todo)
 			}
 		}

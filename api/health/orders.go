@@ -34,7 +34,7 @@ func (s *Status) mergeOrders(reports []Report) {
 			if n := &s.Nodes[k]; o.Drains() && n.Name == o.Node {
 				n.Drained = &o
 				s.note(Healthy, n.Name, n.Name+": "+o.String()+", since "+api.Day(o.Time)+until,
-					"when the work is done: clusterctl undrain "+shellescape.Quote(n.Name))
+					"to end the drain: clusterctl undrain "+shellescape.Quote(n.Name))
 			}
 		}
 		if o.Drains() && !slices.ContainsFunc(reports, func(r Report) bool { return r.Member.Name == o.Node }) {

@@ -62,14 +62,14 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			shellescape.Quote(name), host)
 	case is(noWay...):
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
-			fmt.Sprintf("on %s: ip route get %v; ip -br addr", s.From, host)
+			fmt.Sprintf("on %s, check the route and the addresses: ip route get %v; ip -br addr", s.From, host)
 	case r.Next != "" && !is(syscall.ECONNREFUSED):
 		return text + fmt.Sprintf("; its address is being changed to %s, but its host does not have that IP "+
 				"address yet", r.Next),
 			fmt.Sprintf("on %s: add the new address; to list the addresses, run ip -br addr", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; the network segment of %s is partitioned: that host's adverts arrive "+
-				"only on other segments", strings.Join(cut, ", ")),
+		return text + fmt.Sprintf("; its adverts arrive on other network segments, but not on the "+
+				"segment of %s", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
 		return text + fmt.Sprintf("; it still sends adverts but receives no traffic, so other directors have "+
@@ -85,8 +85,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		}
 		if r.Reached != "" {
 			// ARP and NDP replies can pass a firewall, so they do not show that IP traffic gets through.
-			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, although %[3]s still receives its "+
-					"adverts and ARP or NDP replies. Clients may be affected", s.From, name, r.Reached),
+			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, although %[3]s still receives adverts "+
+					"and ARP or NDP replies from %[2]s. Clients may be affected", s.From, name, r.Reached),
 				checkFirewall(s.From+" and on "+name) + ". Also check the switches between them. If " +
 					"clients cannot reach the VIP, stop clusterd on " + name + ". Do not run clusterctl " +
 					"failover, which could cause split brain"
@@ -124,7 +124,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
 		return text + "; its host answers pings, so clusterd is hung or a firewall drops TCP " + addr,
-			fmt.Sprintf("on %s: clusterctl doctor; if it reports no firewall rule: systemctl restart clusterd", name)
+			fmt.Sprintf("on %s: run clusterctl doctor; if it finds no firewall problem, run "+
+				"systemctl restart clusterd", name)
 	}
 	return text + heard,
 		fmt.Sprintf("ping %[1]s; if there is no reply, check that host's power and cable. If it replies, "+
@@ -210,8 +211,8 @@ func (s *Status) mergeShut(reports []Report) {
 				fault, s.From, strings.Join(owns, ", ")), s.ownRemedy(reports))
 	} else if len(owns) > 0 {
 		s.note(v, s.From, fmt.Sprintf("%s: no other member answers requests or pings%s. Either they are "+
-			"all down, or the firewall on %s drops all incoming traffic. In that case, clients cannot "+
-			"reach the VIPs of %s", s.From, nor, s.From, strings.Join(owns, ", ")),
+			"all down, or the firewall on %s drops all incoming traffic. If the firewall is the cause, "+
+			"clients cannot reach the VIPs of %s", s.From, nor, s.From, strings.Join(owns, ", ")),
 			fmt.Sprintf("ping %s from a client; if there is no reply, %s",
 				api.HostOf(reports[slices.IndexFunc(reports,
 					func(r Report) bool { return r.Member.Name == s.From })].Member), checkFirewall(s.From)))

@@ -260,7 +260,7 @@ func (s *Status) mergeTrial(ends time.Time) {
 			text += " at " + ends.UTC().Format("15:04:05 UTC")
 		}
 		s.note(Healthy, s.Cluster, text+" unless it is confirmed",
-			"clusterctl confirm; or to roll back now: clusterctl rollback")
+			"to keep it: clusterctl confirm; to roll back now: clusterctl rollback")
 		return
 	}
 	s.note(Healthy, s.Cluster, text+" if the push fails", "")
@@ -303,8 +303,8 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
 			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
-			fmt.Sprintf("keep the state directory of %s until you have checked its membership on another "+
-				"director: clusterctl status", s.From))
+			fmt.Sprintf("run clusterctl status on another director. Keep the state directory of %s unless "+
+				"that output confirms the removal", s.From))
 	}
 	return false
 }
@@ -515,7 +515,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s runs version %s, but this configuration works on version %s: install %s on %s",
+			todo = fmt.Sprintf("%s runs quorate %s, but a director with quorate %s accepts this "+
+				"configuration: install %s on %s",
 				member, version, v, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo

@@ -98,13 +98,14 @@ func (s *Status) outdatedOwner(l VIPLine, reports []Report) string {
 		return "run systemctl stop clusterd on " + api.Former(m) + ", which was dropped from the cluster"
 	}
 	if name := cmp.Or(s.localConfigOn(l.Owner), s.localConfigOn("")); name != "" {
-		return "on " + name + ": clusterctl local adopt, or clusterctl local discard"
+		return "on " + name + ": apply the local changes to all directors (clusterctl local adopt) or " +
+			"delete them (clusterctl local discard)"
 	}
 	if s.Standalone != "" {
-		return "use the same virtual_ipaddress block on " + l.Heard
+		return "copy this director's virtual_ipaddress block to the configuration on " + l.Heard
 	}
-	return "restore the cluster connection to " + cmp.Or(l.Owner, l.Heard) + ", which then fetches the " +
-		"active configuration automatically"
+	return "restore the cluster connection to " + cmp.Or(l.Owner, l.Heard) + "; that director then " +
+		"fetches the active configuration automatically"
 }
 
 // addedLater corrects what is said of the instance for an address that its owner got after the

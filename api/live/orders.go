@@ -103,7 +103,7 @@ func actions() map[string]action {
 			nil, server},
 		"confirm": {"Confirm the provisional generation?", "The generation is confirmed.", nil, confirm},
 		"rollback": {"Roll back to generation %s?",
-			"The directors run the files of generation %s again.", nil, rollback},
+			"Rolled back to the configuration of generation %s.", nil, rollback},
 	}
 }
 

@@ -116,7 +116,7 @@ func LoadContext(name string) (*Context, error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, api.Errorf(api.CodeUsage, "there is no context %s: %v", name, err).
-			WithHint("an admin of the cluster creates the file: clusterctl user add NAME --role viewer")
+			WithHint("ask a cluster admin to create the file: clusterctl user add NAME --role viewer")
 	}
 	if err != nil {
 		return nil, api.Errorf(api.CodeUsage, "context %s: %v", name, err)

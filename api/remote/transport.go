@@ -198,8 +198,8 @@ func (t *transport) excludeRemoved(lists map[int][]cluster.Member) error {
 		slices.Sort(names)
 		return api.Errorf(api.CodeConflict, "%s disagree: each says that the other is not a cluster member",
 			strings.Join(names, " and ")).
-			WithHint("a removed director may be compromised: run clusterctl member list on each of these "+
-				"hosts to find out which was removed, then delete that director from %s",
+			WithHint("one of them was removed and may be compromised. To find out which, run clusterctl "+
+				"member list on each host. Then delete the removed director from %s",
 				t.context.path)
 	}
 	t.last.Store(int32(first))
@@ -281,7 +281,7 @@ func (t *transport) noneReached(errs []error) error {
 		WithHint("your context file is probably out of date, for example because a director was replaced "+
 			"or the cluster was restored. To get a new file, ask an admin to run on a director: "+
 			"clusterctl user remove %[1]s; clusterctl user add %[1]s --role ROLE. If the cluster has not "+
-			"changed, another host has taken a director's address",
+			"changed, check whether another host has taken a director's address",
 			shellescape.Quote(t.context.User))
 }
 

@@ -38,7 +38,7 @@ func (v verdicts) keepalived() bool { return v == bothUp || v == onlyKeepalivedU
 // exceptions are all servers that keepalived finds healthy and quorate does not. The text must be part of the check's
 // reason, and of the table in docs/realservers.md.
 var exceptions = map[string]string{
-	"http/digest of a page over 16 MiB":         "exceeds 16 MiB; check a smaller page",
+	"http/digest of a page over 16 MiB":         "exceeds 16 MiB; use the path of a smaller page",
 	"http/regex after the first MiB":            "the first 1 MiB of the page does not match",
 	"http/digest of a page that takes too long": "the response is still incomplete after",
 	"http/regex ^ at the start of a packet":     "matches only after the first line; add regex_options multiline",

@@ -149,7 +149,7 @@ func TestDatagram(t *testing.T) {
 		ok    bool
 		want  string
 	}{
-		{at(silent), "", true, "no ICMP error within 100ms (this check requires no reply)"},
+		{at(silent), "", true, "no ICMP error within 100ms (this check does not require a reply)"},
 		{at(silent), "require_reply", false, "no answer within 100ms"},
 		{nobody, "", false, "connection refused"},
 		{at(echo), "", true, "received a reply (32 bytes)"},

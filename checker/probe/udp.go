@@ -56,7 +56,7 @@ func datagram(ctx context.Context, _ Host, c *config.Check) checker.Result {
 	wanted := c.UDP.Reply.Set
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded) && !wanted && ctx.Err() == nil:
-		return good("no ICMP error within " + c.ConnectTimeout.V.String() + " (this check requires no reply)")
+		return good("no ICMP error within " + c.ConnectTimeout.V.String() + " (this check does not require a reply)")
 	case err != nil:
 		return failed("%s", words(ctx, err, c))
 	case !wanted:

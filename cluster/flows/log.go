@@ -221,7 +221,8 @@ func (p *part) check() error {
 	m := connsync.Entries(p.entries, p.count)
 	for e := m.Next(); e != nil; e = m.Next() {
 		if len(e) > maxConn || p.vip.IsValid() && virtual(e) != p.vip {
-			return fmt.Errorf("a synced connection to %v (%d bytes) is invalid for VIP %v", e.Virtual(), len(e), p.vip)
+			return fmt.Errorf("a synced connection to %v is too large (%d bytes) or does not belong "+
+				"to VIP %v", e.Virtual(), len(e), p.vip)
 		}
 	}
 	return m.Err()

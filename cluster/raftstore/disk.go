@@ -123,7 +123,8 @@ func (d *walDisk) Load() (Loaded, error) {
 	var l Loaded
 	walDir, snapDir := filepath.Join(d.dir, walSubdir), filepath.Join(d.dir, snapSubdir)
 	if !wal.Exist(walDir) {
-		return l, fmt.Errorf("%s holds no store: create one first (bootstrap or join)", filepath.Dir(d.dir))
+		return l, fmt.Errorf("%s holds no store: create one first with clusterctl init "+
+			"or clusterctl join", filepath.Dir(d.dir))
 	}
 	d.closeLog() //nolint:errcheck // it is read again because a write has failed
 	// Before anything is looked at: the end of a log that another process is writing looks torn.

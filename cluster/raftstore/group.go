@@ -255,7 +255,7 @@ func (g *Group) finish(err error) {
 	g.failure = err
 	g.failMu.Unlock()
 	if err != nil {
-		g.log.Error("the store has failed and rejects all requests until it is reopened", "error", err)
+		g.log.Error("the store has failed and rejects all requests; clusterd will try to reopen it", "error", err)
 	}
 	close(g.done)
 	g.failWaiters(g.stopped(), false)

@@ -255,8 +255,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			return err
 		}
 		if m := p.m; m.GetFrom() != h.From.ID || m.GetTo() != h.To {
-			return fmt.Errorf("message %v has the wrong sender or recipient: it says member %d to member "+
-				"%d, but the connection is from member %d to member %d", m.GetType(),
+			return fmt.Errorf("message %v claims to be from member %d to member %d, but arrived on the "+
+				"connection from member %d to member %d", m.GetType(),
 				m.GetFrom(), m.GetTo(), h.From.ID, h.To)
 		}
 		if p.m.GetType() == raftpb.MsgSnap && t.owner.leads(h.From.ID) {

@@ -84,11 +84,11 @@ func endOfLog(b []byte) (int, error) {
 			continue
 		}
 		if at := laterRecord(b, off+8); at > 0 {
-			return 0, fmt.Errorf("byte %d: %s; the file is corrupt, because another record follows "+
-				"at byte %d", off, why, at)
+			return 0, fmt.Errorf("byte %d: %s. This is corruption, not an interrupted write, because "+
+				"another record follows at byte %d", off, why, at)
 		}
 		if off+size <= len(b) && !torn(b[off:off+size]) {
-			return 0, fmt.Errorf("byte %d: a complete record is corrupt (%s)", off, why)
+			return 0, fmt.Errorf("the record at byte %d was fully written but is corrupt (%s)", off, why)
 		}
 		return off, nil
 	}

@@ -393,7 +393,7 @@ func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusa
 		s.unseat, s.suspect = r.ticks+unseatTimeouts*uint64(r.cfg.ElectionTicks),
 			r.ticks+2*uint64(r.cfg.ElectionTicks)
 	case m.GetTerm() == st.HardState.GetTerm() && st.RaftState == raft.StateLeader && m.GetIndex() > last:
-		return lie("the sender acknowledged entry %d, but the log ends at entry %d", m.GetIndex(), last)
+		return lie("the sender acknowledged entry %d, but this member's log ends at entry %d", m.GetIndex(), last)
 	case m.GetReject() && m.GetRejectHint() > m.GetIndex():
 		return lie("the sender's reply is inconsistent: it rejects log entry %d but requests the later entry %d",
 			m.GetIndex(), m.GetRejectHint())

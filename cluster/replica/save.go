@@ -117,6 +117,6 @@ func (r *Replica) yield() {
 	mine, _ := r.storage.LastIndex() // MemoryStorage has no errors
 	if _, match := r.heir(); match > mine && r.transferLead() {
 		r.savingSince = r.ticks // until it is tried again
-		r.report(LevelWarn, "the disk is not responding: transferring leadership to another member")
+		r.report(LevelWarn, "this member's disk is not responding: transferring raft leadership to another member")
 	}
 }

@@ -106,7 +106,7 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 			"only NODE to add a simulated director")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"test the keepalived.conf `FILE` against simulated failures. For per-director files, repeat the "+
-			"flag as NAME=FILE. Arguments select individual failure cases")
+			"flag as NAME=FILE. To run only some failure cases, name them as arguments")
 	f.Uint64Var(&o.seed, "seed", 0, "use seed `N` instead of the scenario's seed")
 	f.StringVar(&o.html, "html", "", "write an HTML timeline to `PATH` (a directory for several scenarios)")
 	f.StringVar(&o.svg, "svg", "", "write an SVG timeline to `PATH` (a directory for several scenarios)")

@@ -108,7 +108,7 @@ script.`,
 			case o.leases && o.differential:
 				return console.Usagef("--leases and --differential are separate searches: give one of them")
 			case o.bgp && (o.leases || o.differential):
-				return console.Usagef("--bgp is a separate search: omit --leases and --differential")
+				return console.Usagef("--bgp cannot be combined with --leases or --differential")
 			case o.minutes > 0 && !cmd.Flags().Changed("seeds"):
 				o.seeds = 0 // as many as there is time for
 			}
@@ -153,8 +153,7 @@ func (c *cli) swarmWork(ctx context.Context, o swarmOptions) error {
 		s, trace, err := swarmPlay(text)
 		if err == nil && o.sample > 0 && note.Seed%uint64(o.sample) == 0 {
 			if _, again, _ := swarmPlay(text); again != trace {
-				err = fmt.Errorf("the same seed gave two different runs, with traces "+
-					"%016x and %016x", trace, again)
+				err = fmt.Errorf("the same seed gave two different runs (trace hashes %016x and %016x)", trace, again)
 			}
 		}
 		note.Done++

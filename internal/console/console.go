@@ -76,8 +76,8 @@ func (c *Console) Flags(root *cobra.Command, more map[string]string) {
 	}
 	f := root.PersistentFlags()
 	f.StringVarP(&c.Output, "output", "o", "table",
-		"output `format`: table or json; also jsonl for push, rollback, edit and events, sarif for check, "+
-			"and wide for services")
+		"output `format`: table, json, jsonl (for push, rollback, edit and events), sarif (for check) or "+
+			"wide (for services)")
 	DurationVar(f, &c.Timeout, "timeout", 0,
 		"time limit for the command; for a push, how long each step waits for the directors (default: 30s)")
 	f.StringVar(&c.Color, "color", "auto",

@@ -119,7 +119,7 @@ func facilityOf(s string) (syslog.Priority, error) {
 		return syslog.LOG_DAEMON, nil
 	case err != nil || n < 0 || n > 7:
 		return 0, &exitError{exitFatal,
-			fmt.Errorf("-S %s: must be 0 to 7 or local0 to local7, user or daemon", s)}
+			fmt.Errorf("-S %s: must be 0 to 7, local0 to local7, user or daemon", s)}
 	}
 	return syslog.LOG_LOCAL0 + syslog.Priority(n)<<3, nil
 }

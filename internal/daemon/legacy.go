@@ -19,7 +19,7 @@ func (s *settings) refuseLegacy() error {
 		return nil
 	}
 	return fmt.Errorf(`process %d runs release 506b534, which cannot be
-  replaced while it runs; nothing was changed
+  upgraded without a restart; nothing was changed
   remedy: install the new clusterd and clusterctl, then run
   systemctl restart clusterd. Do so on every director. The state directory is
   converted automatically, and pushes work once a majority is upgraded`, pid)

@@ -150,8 +150,8 @@ By default it runs as a cluster member and gets its configuration from
 	f.BoolVar(&s.upgrade, "upgrade", false,
 		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
-		"run as the script runner for a sandboxed clusterd, listening on `SOCKET`. Pass the path to that "+
-			"clusterd in "+notify.RunnerEnv)
+		"listen on `SOCKET` and run scripts for a sandboxed clusterd. Give that clusterd the same path in "+
+			"the environment variable "+notify.RunnerEnv)
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")
@@ -317,8 +317,8 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		add("cluster")
 		go func() {
 			if err := otherBuild(ctx); err != nil {
-				log.Error("A matching clusterctl binary is missing, so pushes and status requests may "+
-					"fail on this host. VRRP and health checks continue", "error", err)
+				log.Error("The clusterctl binary does not start or does not match clusterd's version, so "+
+					"pushes and status requests may fail on this host. VRRP and health checks continue", "error", err)
 			}
 		}()
 		c := clusterWorker{stateDir: s.stateDir, runDir: s.runDir, program: clusterProgram(),
@@ -410,7 +410,7 @@ func otherBuild(ctx context.Context) error {
 	const remedy = "install clusterctl and then clusterd, both from the same build"
 	switch {
 	case err != nil || len(words) == 0:
-		return fmt.Errorf("clusterctl does not start: %v %.200s\n  remedy: %s", err, out, remedy)
+		return fmt.Errorf("clusterd needs clusterctl, which does not start: %v %.200s\n  remedy: %s", err, out, remedy)
 	case words[len(words)-1] != buildinfo.Version:
 		return fmt.Errorf("clusterctl's version is %s, but clusterd's is %s\n  remedy: %s",
 			words[len(words)-1], buildinfo.Version, remedy)

@@ -35,7 +35,7 @@ func (s State) Reason() string {
 	case Degraded:
 		return "has too few healthy real servers for a service, while another director has enough"
 	case NoServers:
-		return "has too few healthy real servers for every service on the VIP"
+		return "does not have enough healthy real servers for any service on the VIP"
 	case Leaving:
 		return "has just released the VIP"
 	case Standby:

@@ -52,9 +52,9 @@ type Move struct {
 
 // LocalWarning describes LosesLocal.
 func (m Move) LocalWarning() string {
-	return fmt.Sprintf("warning: %[1]s has local changes that the new owner lacks. They will stop "+
-		"applying to clients, and any locally added VIPs will have no owner. To keep the changes, first "+
-		"run on %[1]s: clusterctl local adopt", m.From)
+	return fmt.Sprintf("warning: %[1]s has local changes that the new owner lacks. After the move, "+
+		"clients are served without those changes, and any locally added VIPs will have no owner. To keep "+
+		"the changes, first run on %[1]s: clusterctl local adopt", m.From)
 }
 
 // Refusal says why an order cannot be given, and what can be done.
@@ -208,7 +208,7 @@ func (d All) Failback(name string) ([]node.VIPOrder, []Move, error) {
 	}
 	rest := d.without(d.about(in))
 	if len(rest) == len(d.Orders) {
-		return nil, nil, refuse("clusterctl status shows the manual failovers in effect",
+		return nil, nil, refuse("to list the manual failovers, run clusterctl status",
 			"no manual failover is in effect for %s", in)
 	}
 	moves := []Move{}
@@ -333,7 +333,7 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 			"there is no vrrp_instance or VIP %s", name)
 	case len(owners) > 1:
 		return instance, owner, refuse("clusterctl why "+shellescape.Quote(instance),
-			"%s is owned by %s at the same time: resolve the split brain first", instance,
+			"%s has more than one owner (%s): resolve the split brain first", instance,
 			strings.Join(owners, " and "))
 	case len(owners) == 0 && !heard.IsValid():
 		return instance, owner, refuse("clusterctl status shows why", "%s has no owner", instance)

@@ -85,7 +85,7 @@ func TestMoves(t *testing.T) {
 			failover("VI_1", "d3"),
 			"d3 cannot take VI_1: it does not receive adverts from 10.0.0.1, so a failover would cause split brain"},
 		{"two owners", of("d2", func(in *node.InstanceStatus) { in.State = "MASTER" }), failover("VI_1", "d3"),
-			"VI_1 is owned by d1 and d2 at the same time: resolve the split brain first"},
+			"VI_1 has more than one owner (d1 and d2): resolve the split brain first"},
 		{"from one that only d2 finds", of("d1", func(in *node.InstanceStatus) {
 			in.State, in.Master = "BACKUP", netip.MustParseAddr("10.0.0.7")
 		}), func(d All) ([]node.VIPOrder, []Move, error) {

@@ -63,7 +63,7 @@ func TestDrainActiveActive(t *testing.T) {
 	for other, want := range map[string]string{
 		"active +1 +2":     "<nil>",
 		"active +1 -2":     "d2 has too few established BGP sessions",
-		"no-servers +1 +2": "d2 has too few healthy real servers for every service on the VIP",
+		"no-servers +1 +2": "d2 does not have enough healthy real servers for any service on the VIP",
 		"":                 "d2 does not respond",
 	} {
 		d := All{List: []One{{Name: "d1", BGP: bgpOf("active +1 +2")}, {Name: "d2", BGP: bgpOf(other)}}}

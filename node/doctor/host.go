@@ -108,7 +108,7 @@ func (p *patient) checkDisk() {
 	if d.Volatile {
 		f := p.add(Critical, "", "%s is on a memory file system and is lost at reboot", d.Path)
 		f.Why, f.Note = "this director will lose its key and its saved configurations",
-			"start clusterd with --state-dir on a disk"
+			"set clusterd's --state-dir to a directory on persistent storage"
 	}
 	const cannotSave = "this director cannot save a pushed configuration"
 	switch {

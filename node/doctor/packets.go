@@ -268,8 +268,8 @@ func (p *patient) filterServices() {
 				before := len(p.found)
 				p.passes(Critical, k, what+" after the SYN")
 				for n := before; n < len(p.found); n++ {
-					p.found[n].Why = "clients cannot reach the service: rules for established connections " +
-						"do not match, because replies bypass this director"
+					p.found[n].Why = "clients cannot reach the service: replies bypass this director, so " +
+						"its firewall never sees the connections as established"
 				}
 				return
 			}

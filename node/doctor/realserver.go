@@ -124,8 +124,8 @@ func (p *patient) serverTunnel() {
 				"sed 's/ advmss [0-9]*//') advmss %d", tunnelMSS)
 			f := p.add(Warning, fix, "this host advertises a TCP MSS that is too large for the tunnel")
 			f.Why = "full-size client packets do not fit into the tunnel and are dropped"
-			f.Note = "make the route change permanent, or raise the MTU between the directors and this " +
-				"host to 1520"
+			f.Note = "make the route's advmss setting permanent, or raise the MTU between the directors " +
+				"and this host to 1520"
 		}
 	}
 }

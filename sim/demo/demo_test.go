@@ -126,7 +126,7 @@ timeline   seconds since the fault
 owner      d1 -> d2   (clusterctl status on d2: owner d2, DEGRADED)
 requests   3 sent, 1 lost
 gap        all requests lost for 0.05 s, starting at +0.10 s
-client     was paused for 3.60 s at +0.10 s for lack of CPU time; this is not counted as a gap
+client     got no CPU time for 3.60 s, starting at +0.10 s; this is not counted as a gap
 held open  16 connections were open before the fault, 16 survived
 served by  rs1 1 rs2 1
 capture    /k/lan.pcapng   (tshark -r /k/lan.pcapng -Y 'vrrp || arp')

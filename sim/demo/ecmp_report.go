@@ -80,7 +80,8 @@ func (r *ecmpReport) write(w io.Writer, asJSON bool) (err error) {
 func (r *ecmpReport) text() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nlevel      %s\n", r.Level)
-	fmt.Fprintf(&b, "router     %s removed %s after %.1f s (BFD is slowed to %d x %d ms in this lab)\n",
+	fmt.Fprintf(&b, "router     %s removed the route via %s after %.1f s (BFD is slowed to %d x %d ms in "+
+		"this lab)\n",
 		r.Router, r.Failed, r.RerouteSeconds, bfdMultiplier, bfdInterval.Milliseconds())
 	fmt.Fprintf(&b, "share       before    after   (of the packets to %s)\n", r.VIP)
 	for _, d := range r.Directors {

@@ -102,8 +102,7 @@ func (r *report) write(w io.Writer) error {
 			(m.GapFrom - r.hit).Seconds())
 	}
 	if m.Pause > 0 {
-		fmt.Fprintf(&b, "client     was paused for %.2f s at %+.2f s for lack of CPU time; this is not "+
-			"counted as a gap\n",
+		fmt.Fprintf(&b, "client     got no CPU time for %.2f s, starting at %+.2f s; this is not counted as a gap\n",
 			m.Pause.Seconds(), (m.PauseFrom - r.hit).Seconds())
 	}
 	if r.held > 0 {

@@ -85,8 +85,8 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-		return "", scenario.Failed("%v reached %s too late: %v after the last fault (expected within=%v, "+
-			"or %v including slack)",
+		return "", scenario.Failed("%v reached %s too late: %v after the last fault (within=%v allows up "+
+			"to %v on this backend)",
 			vip, c.Text, took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 	}
 	return "", nil
@@ -254,8 +254,8 @@ func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 			c.Event, n, b)
 	}
 	if c.Within > 0 && n > 0 && !s.anyKeepalived() && first-s.mark > s.slack(c.Within) {
-		return "", scenario.Failed("the event %s came too late: %v after the last fault (expected "+
-			"within=%v, or %v including slack)",
+		return "", scenario.Failed("the event %s came too late: %v after the last fault (within=%v allows "+
+			"up to %v on this backend)",
 			c.Event, first-s.mark, c.Within, s.slack(c.Within))
 	}
 	return "", nil

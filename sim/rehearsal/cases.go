@@ -377,8 +377,8 @@ func (o *operator) trackers() (list []Case) {
 		}
 		if len(phases) == 0 {
 			_, name, _ := strings.Cut(t.name, "-")
-			list = append(list, Case{Name: t.name, o: o, Why: "no VIP that tracks " + name + " has " +
-				"exactly one owner, even without a fault"})
+			list = append(list, Case{Name: t.name, o: o, Why: "even without a fault, each VIP that tracks " +
+				name + " has no owner or several owners"})
 			continue
 		}
 		list = append(list, o.scenario(t.name, phases))

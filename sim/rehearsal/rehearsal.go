@@ -178,7 +178,8 @@ func (o *operator) omitBGP(path string, c *config.Config) error {
 		"(see docs/simulator.md)"
 	const note = "BGP sessions, routes and active_active VIPs are not covered by these cases. " + remedy + "."
 	if len(c.Instances) == 0 {
-		return fmt.Errorf("%s: all VIPs are active_active, and the automatic cases cover only VRRP. %s", path, remedy)
+		return fmt.Errorf("%s: all VIPs are active_active, and the generated failure cases cover "+
+			"only VRRP. %s", path, remedy)
 	}
 	if c.Cluster.BGP != nil && !slices.Contains(o.head, note) {
 		o.say(note)

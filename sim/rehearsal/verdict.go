@@ -392,8 +392,8 @@ func (o *operator) weight(p phase, f lot) string {
 	falls := fmt.Sprintf("from %d to %d", has, max(has-weight, 1))
 	below := best.instance(instance).Preempts(other)
 	if below == 0 {
-		return fmt.Sprintf(" although its priority falls %s, because %s (priority %d) has nopreempt. "+
-			"To move the VIP, remove the weight", falls, best.name, other)
+		return fmt.Sprintf(" although its priority falls %s, because %s (priority %d) has nopreempt. To "+
+			"move the VIP, remove the tracker's weight", falls, best.name, other)
 	}
 	enough := fmt.Sprintf("above %d", has-below)
 	if signed < 0 {

@@ -90,7 +90,8 @@ func Parse(name, text string) (*File, error) {
 		f.Directives = append(f.Directives, d)
 	}
 	if len(f.Directives) == 0 {
-		return nil, fmt.Errorf("%s: no verbs: expected lines such as \"world\", \"conf\" and \"run\"", name)
+		return nil, fmt.Errorf(`%s: no verbs found: a scenario needs lines that start with a verb, such `+
+			`as "world", "conf" or "run"`, name)
 	}
 	return f, nil
 }

@@ -115,7 +115,7 @@ func platformVerbs() []verb {
 				if c.Timeout == 0 {
 					return c.Host + " verifies ARP and ND entries as Linux does."
 				}
-				return fmt.Sprintf("%s uses ARP and ND entries for %v without verifying them.", c.Host,
+				return fmt.Sprintf("%s waits %v before it verifies a cached ARP or ND entry.", c.Host,
 					c.Timeout)
 			}),
 	}

@@ -68,11 +68,12 @@ func routingVerbs() []verb {
 			optional(Routing.BGP),
 			func(b BGP) string {
 				if b.Flap > 0 {
-					return fmt.Sprintf("BGP on %s goes down and up, each for %v.", b.Host, b.Flap)
+					return fmt.Sprintf("BGP on %s alternates between down and up every %v.", b.Host, b.Flap)
 				}
 				return fmt.Sprintf("BGP on %s is %s.", b.Host, b.State)
 			}),
-		onHosts("upgrade", "NODE", "replaces the workers of daemons, as an upgrade in place does",
+		onHosts("upgrade", "NODE", "simulates clusterd --upgrade, which replaces the worker processes of "+
+			"a running daemon",
 			optional(Routing.Upgrade), "The daemon on HOSTS is upgraded in place."),
 		fault("kill-worker", "kills one worker of a daemon; the supervisor restarts it after the given time",
 			func(k *KillWorker) []arg {
@@ -91,8 +92,8 @@ func routingVerbs() []verb {
 			},
 			optional(Routing.Reconnect),
 			func(r Reconnect) string {
-				return fmt.Sprintf("%s reopens its long-lived connections periodically, after "+
-					"multiples of %v.", r.Client, r.After)
+				return fmt.Sprintf("%s reopens its long-lived connections periodically: the first lasts "+
+					"%v, the second twice as long, and so on.", r.Client, r.After)
 			}),
 	}
 }

@@ -186,8 +186,8 @@ func (d *Decoder) join(p *packet) (frames []int, whole bool) {
 			len(p.ip.payload))
 		return nil, false
 	case s.to > maxOffset || len(q.have) >= maxParts:
-		p.refuse("fragment", "octets %d to %d cannot be reassembled: an advert may have at most %d octets "+
-			"in %d fragments", s.from, s.to, maxOffset, maxParts)
+		p.refuse("fragment", "the fragment with octets %d to %d cannot be reassembled: an advert is "+
+			"limited to %d octets and %d fragments", s.from, s.to, maxOffset, maxParts)
 		return nil, false
 	case !q.add(s, f.more):
 		p.refuse("fragment", "octets %d to %d overlap a fragment seen before (packet %d)", s.from, s.to,

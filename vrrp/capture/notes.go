@@ -75,7 +75,7 @@ func (d *Decoder) notes() (out []string) {
 		}
 	}
 	if cut > 0 {
-		say("ignored %s, too short to identify because of the snap length: capture with "+
+		say("ignored %s that the snap length cut too short to identify: capture with "+
 			"tcpdump -s 0", count(cut, "packet"))
 	}
 	if d.cut > 0 {

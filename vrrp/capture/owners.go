@@ -199,7 +199,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew
-		e.text = fmt.Sprintf("%v stepped down (priority 0) %s earlier; the skew time is %s", f.zeroBy,
+		e.text = fmt.Sprintf("%v stepped down (priority 0) %s earlier; the expected delay (skew time) is "+
+			"%s", f.zeroBy,
 			human(e.gap), human(skew))
 		if e.gap > skew+f.interval/2 {
 			e.text += ". The takeover was late: the new owner either waited for its sync group or missed the " +

@@ -178,7 +178,8 @@ func (d *Decoder) advert(p *packet) string {
 	if r == nil || len(p.advert.Addrs) > maxKept-d.kept {
 		if len(d.routers) >= maxRouters || len(p.advert.Addrs) > maxKept-d.kept {
 			d.forgotten++
-			return p.describe() + "; not compared with other adverts: too many VRIDs or addresses"
+			return p.describe() + "; not compared with other adverts, because the capture has too many " +
+				"VRIDs or addresses"
 		}
 		r = &router{key: key, clock: d.clock}
 		d.index[key] = r

@@ -107,8 +107,8 @@ func (a *Authenticator) putUser(r *http.Request, u api.User, was *api.User) (any
 		rev = kvs[i].ModRev
 		if now, err := rules.ReadUser(kvs[i]); err == nil && (was == nil || now.Key != was.Key) {
 			return nil, api.Errorf(api.CodeConflict, "user %s already exists", u.Name).
-				WithHint("clusterctl user list shows the users. To change the role or issue a new context "+
-					"file, first run: clusterctl user remove %s",
+				WithHint("to list the users, run clusterctl user list. To change this user's role or "+
+					"issue a new context file, first run: clusterctl user remove %s",
 					shellescape.Quote(u.Name))
 		}
 	} else if was != nil {

@@ -51,9 +51,9 @@ func (s *Service) checkLocal(req api.CheckRequest) config.Diagnostics {
 	name := s.Self.Name()
 	return config.Diagnostics{{Severity: config.Error, Code: codeLocal, Pos: config.At(req.Main, 0, 0),
 		Nodes: []string{name}, Message: name + " runs a local configuration that differs from this file",
-		Hint: "on " + name + ", run clusterctl local show, and then clusterctl local adopt or " +
-			"clusterctl local discard. If several directors have a local configuration, merge them into one with " +
-			"clusterctl edit --local, and discard the others"}}
+		Hint: "on " + name + ", review it with clusterctl local show. Then either push it with clusterctl " +
+			"local adopt, or drop it with clusterctl local discard. If several directors have a local " +
+			"configuration, merge them into one with clusterctl edit --local, and discard the others"}}
 }
 
 func (s *Service) localConfig() (*generations.LocalConfig, error) {

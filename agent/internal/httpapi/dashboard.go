@@ -192,7 +192,8 @@ func (s *Server) HandleLink(r *http.Request, req api.LinkRequest) (any, error) {
 		req.Lasts = browser.SessionLasts
 	}
 	if req.Lasts < time.Minute || req.Lasts > browser.MaxSession {
-		return nil, api.Errorf(api.CodeUsage, "a login must last between a minute and a year, not %v", req.Lasts)
+		return nil, api.Errorf(api.CodeUsage, "a dashboard session must last between one minute and one "+
+			"year, not %v", req.Lasts)
 	}
 	httpreq.Describe(r, "dashboard --link for %s, %v", role.WithArticle(), req.Lasts)
 	id, now := s.Self.ID(), s.Self.Now()

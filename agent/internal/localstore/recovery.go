@@ -39,7 +39,7 @@ func (mgr *Manager) Recover() (kept string, err error) {
 	if !mgr.awaitRecovery(a) {
 		return "", api.Errorf(api.CodeTimeout,
 			"recovery timed out while closing the store; the store is unchanged").
-			WithHint("clusterctl status shows whether the store is open")
+			WithHint("to see whether the store is available, run clusterctl status")
 	}
 	if a.err != nil {
 		return "", api.Errorf(api.CodeStore, "recovery failed and left the store unchanged: %v", a.err)

@@ -178,8 +178,8 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 		}
 	}
 	if err := s.Overrides.EndEvacuation(ctx, st, m.Name); err != nil {
-		s.Self.Log.Warn("the new member may stay drained for up to a minute, because the drain of the "+
-			"previous member with that name could not be cleared", "name", m.Name, "error", err)
+		s.Self.Log.Warn("cannot clear the drain of an earlier member with the same name; the new member "+
+			"may stay drained for up to a minute", "name", m.Name, "error", err)
 	}
 	if err := st.AddMember(ctx, m); err != nil {
 		return fmt.Errorf("cannot add %s to the member list: %w", m.Name, err)
@@ -242,8 +242,8 @@ func findToken(ctx context.Context, st cluster.Store, t identity.Token) (cluster
 		return kv, rec, api.Errorf(api.CodeDenied,
 			"the join token is not known to this cluster: it was revoked, or the cluster has been "+
 				"re-created since").
-			WithHint("create a new one on any member: clusterctl token create (removing a member revokes " +
-				"all tokens)")
+			WithHint("create a new token on any member: clusterctl token create (tokens are revoked " +
+				"whenever a member is removed)")
 	}
 	if err != nil {
 		return kv, rec, err

@@ -147,10 +147,10 @@ func notRemoved(name string, err error) error {
 	case errors.As(err, &elsewhere): // it already has a hint
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
-		return api.Errorf(api.CodeNoQuorum, "%s was not removed: the remaining members need %s for a "+
-			"majority, but get no answer", name, which).
-			WithHint("first start clusterd on %s. If a host is permanently lost, first run clusterctl "+
-				"member remove %s",
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed: the remaining members would have no "+
+			"majority without an answer from %s", name, which).
+			WithHint("start clusterd on %s and try again. If a host is permanently lost, remove that host "+
+				"first: clusterctl member remove %s",
 				which, shellescape.Quote(needed.Silent[0]))
 	case errors.As(err, &needed):
 		return api.Errorf(api.CodeNoQuorum, "%s was not removed: %s", name,
@@ -166,9 +166,10 @@ func notRemoved(name string, err error) error {
 // notReplicated is the error for a removal that has happened but has not reached a majority.
 func notReplicated(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
-		"the removal of %s is incomplete: it has not reached a majority of the remaining members (%v)",
+		"the removal of %s is incomplete, because it has not been replicated to a majority of the "+
+			"remaining members: %v",
 		name, err).
-		WithHint("%[1]s could still act as a member. Keep it off the network, "+
-			"start clusterd on the missing directors, then repeat: clusterctl member remove %[1]s",
+		WithHint("%[1]s could still act as a member. Keep it off the network, start clusterd on the "+
+			"unreachable members, then repeat: clusterctl member remove %[1]s",
 			shellescape.Quote(name))
 }

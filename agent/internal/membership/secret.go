@@ -41,8 +41,8 @@ func (s *Service) proveSecret(ctx context.Context, r *http.Request, st cluster.S
 	s.wrongTokens.Note(r.RemoteAddr, s.Self.Now())
 	s.Gate.Reject(inbound.WrongToken, "", "", r.RemoteAddr)
 	return nil, api.Errorf(api.CodeDenied, "the join secret is not known to this cluster").
-		WithHint("check the secret, or register it on a member: clusterctl token create --secret-file FILE " +
-			"(removing a member revokes all tokens and secrets)")
+		WithHint("check the secret. If it is correct, register it on a member: clusterctl token create " +
+			"--secret-file FILE (secrets are revoked whenever a member is removed)")
 }
 
 // renewSecret returns the token of a TokenRequest.Secret, and deletes its record if it was registered

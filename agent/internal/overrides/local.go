@@ -159,7 +159,8 @@ func (s *Service) Describe(st *api.NodeStatus) {
 		Todo: "review them with clusterctl local show. Then run clusterctl local adopt to apply them to all " +
 			"directors, or clusterctl local discard"}
 	if c.Remark {
-		c.Todo = "when cluster quorum returns, run clusterctl local adopt or clusterctl local discard"
+		c.Todo = "when cluster quorum returns, run clusterctl local adopt to apply them to all directors, " +
+			"or clusterctl local discard"
 	}
 	st.Local, st.Conditions = &l, append(st.Conditions, c)
 }
@@ -271,8 +272,8 @@ func checkConflicts(ctx context.Context, st cluster.Store, cfg *config.Config, k
 		}
 		for _, o := range adopt {
 			if overlap(cfg, o, other) && (o.Mode != other.Mode || !reflect.DeepEqual(o.Weight, other.Weight)) {
-				return api.Errorf(api.CodeConflict, "the real server overrides were not adopted, because "+
-					"%s has a newer cluster-wide override (%s)", other.Server, other.String()).
+				return api.Errorf(api.CodeConflict, "the cluster did not adopt your local overrides, "+
+					"because real server %s has a newer cluster-wide override (%s)", other.Server, other.String()).
 					WithHint("to keep the cluster's override, run clusterctl local discard rs. To use yours " +
 						"instead, repeat your rs command with --local, then run clusterctl local adopt again")
 			}

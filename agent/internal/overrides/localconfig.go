@@ -28,7 +28,7 @@ func (s *Service) PushLocal(ctx context.Context, q api.LocalPushRequest) (*api.L
 	active, err := s.Self.Gens.Active()
 	old, _ := s.Self.Gens.LocalConfig() // a damaged one is replaced
 	if active.Number == 0 && old == nil {
-		return nil, api.Errorf(api.CodeConflict, "there is no configuration to override: %v", err).
+		return nil, api.Errorf(api.CodeConflict, "--local needs an existing cluster configuration: %v", err).
 			WithHint("push the first configuration without --local")
 	}
 	next := &generations.LocalConfig{Base: active.Pointer(), Path: q.Path,
@@ -75,7 +75,8 @@ func checkRisks(active, next *config.Config) error {
 		return n
 	}
 	if was, is := count(active), count(next); 2*is < was {
-		return api.Errorf(api.CodeConflict, "nothing was changed: the file has only %d of the %d real servers", is, was).
+		return api.Errorf(api.CodeConflict, "nothing was changed: the file would reduce the number of "+
+			"real servers from %[2]d to %[1]d", is, was).
 			WithHint("check that the file is complete; if it is, add --force")
 	}
 	return nil

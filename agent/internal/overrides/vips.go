@@ -79,7 +79,8 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 		case errors.As(err, &no):
 			return answer, api.Errorf(api.CodeConflict, "%s", no.Why).WithHint("%s", no.Todo)
 		case len(next) > rules.MaxVIPOrders:
-			return answer, api.Errorf(api.CodeUsage, "too many drains and failovers; the limit is %d",
+			return answer, api.Errorf(api.CodeUsage, "at most %d drains and manual failovers can be in "+
+				"effect at the same time",
 				rules.MaxVIPOrders)
 		}
 		if err := rules.Understood(st, 2, "an administrative override for VIPs"); err != nil {

@@ -47,7 +47,7 @@ func (s *Service) CompleteUpgrade(ctx context.Context, u *legacy.Upgrade) {
 		if done {
 			if err = u.Finish(); err == nil {
 				s.Self.SetCondition(node.Condition{Kind: node.EventClusterUpgrading}, what)
-				s.Self.Log.Info("the files of release 506b534 are no longer needed and were deleted")
+				s.Self.Log.Info("store upgrade complete: the files in the old format (release 506b534) were deleted")
 				return
 			}
 		}
@@ -98,8 +98,8 @@ func upgradeCondition(st storage.Store, u *legacy.Upgrade) node.Condition {
 		return c
 	}
 	list := strings.Join(names, ", ")
-	c.Text = fmt.Sprintf("the upgrade from 506b534 is waiting for %[1]s. Meanwhile, anyone with the old "+
-		"CA key can impersonate %[1]s", list)
+	c.Text = fmt.Sprintf("the upgrade from release 506b534 is waiting for %[1]s. Meanwhile, anyone with "+
+		"the old CA key can impersonate %[1]s", list)
 	c.Todo = fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", list)
 	if now.HasQuorum {
 		c.Todo += fmt.Sprintf("; if %[1]s is permanently lost: clusterctl member remove %[1]s",

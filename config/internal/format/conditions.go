@@ -17,7 +17,7 @@ const Unnamed = "%unnamed%"
 // maxDirectors limits the names in conditions, because the file is parsed once for each.
 const maxDirectors = 64
 
-var errDirectors = fmt.Errorf("the conditions name more than %d directors", maxDirectors)
+var errDirectors = fmt.Errorf("the @NAME conditions refer to more than %d directors", maxDirectors)
 
 // AllStatements is like Statements, but for all directors: a statement that only some of them read has
 // Only or Except. A condition can also guard a variable or an include, so the file is read as each

@@ -91,7 +91,7 @@ func FromJSON(data []byte, keywords *schema.Schema) (string, error) {
 	if err := dec.Decode(&list); err != nil {
 		if bad := (*json.UnmarshalTypeError)(nil); errors.As(err, &bad) && bad.Value == "number" {
 			end := min(int(bad.Offset), len(data))
-			err = fmt.Errorf("found a number at the end of `%s`; write values as strings, in quotes",
+			err = fmt.Errorf("found an unquoted number at the end of `%s`; put all values in quotes",
 				bytes.Join(bytes.Fields(data[max(0, end-120):end]), []byte(" ")))
 		}
 		return "", fmt.Errorf("not a JSON configuration: %w", err)

@@ -313,7 +313,7 @@ func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
 		m.why = ""
 	} else if !continues {
 		note, message, hint := "ignored by keepalived: ", "keepalived ignores this, so it was commented out: ",
-			"fix the line if it should take effect, or delete the comment"
+			"if you need this line, fix and uncomment it; otherwise delete it"
 		if t.replaced {
 			note, message, hint = "replaced: ", "this line was replaced: ", "check the new line, then delete the comment"
 		} else if t.semicolon {

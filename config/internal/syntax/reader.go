@@ -242,8 +242,8 @@ func (r *reader) split(l Line, f *frame) {
 				if !ok {
 					if hasUnmatchedClose(covered.Text) {
 						r.sink.Warnf(rest.Pos, "conditional-brace", "@", "put the } on a line of its own",
-							"the block is never closed for director %q, which skips this line because of "+
-								"the @ prefix",
+							"director %q skips this line because of the @ prefix, so it misses the } that "+
+								"closes the block",
 							r.id)
 					}
 					return

@@ -168,7 +168,7 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		s.i += length
 		if r.substitutions++; r.substitutions > maxSubstitutions {
 			r.sink.Errorf(pos, "expansion-too-large", "$"+name, "use fewer variables",
-				"variables are expanded more than %d times", maxSubstitutions)
+				"the configuration exceeds the limit of %d variable substitutions", maxSubstitutions)
 			r.stop()
 			return Line{}, false, false
 		}
@@ -313,7 +313,7 @@ func (r *reader) environment(name string, at diag.Pos) string {
 			"${_ENV} needs the name of a variable")
 	case !ok:
 		r.sink.Errorf(at, "no-environment", "${"+name+"}",
-			"write the value, or define a variable per director: @NAME $X=VALUE",
+			"put the value directly in the file, or define a variable per director: @NAME $X=VALUE",
 			"${%s} cannot be used in a pushed file, because the directors do not share "+
 				"your environment variables", name)
 	default:
@@ -359,7 +359,7 @@ func (r *reader) random(name string, at diag.Pos) string {
 	v := strconv.FormatInt(lo+int64(mix(h.Sum64())>>1)%(hi-lo+1), 10)
 	hint := "use a fixed number"
 	if len(name) > len("_RANDOM") {
-		hint = "use a fixed number; keepalived 2.2.7 garbles the line when ${_RANDOM} has limits"
+		hint = "use a fixed number; keepalived 2.2.7 garbles the line if ${_RANDOM} is given a range"
 	}
 	if r.reported == nil {
 		r.reported = map[diag.Pos]bool{}

@@ -104,7 +104,7 @@ func Load(path string, opt config.Options, kept Kept, log,
 			// keepalived starts with this file, because it takes a lone CR for white space.
 			log.Error("the configuration file contains stray carriage returns (CR); like keepalived, "+
 				"clusterd read them as spaces", "error", found.Errors(),
-				"remedy", "convert the file with clusterctl fmt -w FILE, fix the errors and reload")
+				"remedy", "convert the line endings with clusterctl fmt -w FILE, then fix the errors and reload")
 			cfg, err = old, nil
 		}
 		if err == nil {

@@ -104,8 +104,8 @@ func sources(cfg *config.Config, have map[string][]netip.Prefix, name string) (o
 		case set.Set:
 			out = append(out, config.Diagnostic{Severity: config.Error, Code: CodeNoSource, Pos: set.Pos,
 				Keyword: keyword,
-				Message: fmt.Sprintf("%s has no address %s, the advert source of vrrp_instance %s: the "+
-					"instance would be in FAULT", name, set.V, in.Name),
+				Message: fmt.Sprintf("%s has no address %s to send adverts from, so vrrp_instance %s "+
+					"would be in FAULT", name, set.V, in.Name),
 				Hint: fmt.Sprintf("the addresses on %s are: %s; set the address per director: @DIRECTOR %s "+
 					"ADDRESS",
 					in.Interface.V, cmp.Or(strings.Join(fit, " "), "none"), keyword)})

@@ -66,7 +66,7 @@ func TestJudge(t *testing.T) {
 		{"interface of an address", instance("virtual_ipaddress_excluded { 10.0.0.9/24 dev eth7 }"),
 			`d1 has no interface "eth7" [no-such-interface]`},
 		{"source address", instance("mcast_src_ip 10.0.0.12"),
-			"d1 has no address 10.0.0.12, the advert source of vrrp_instance V: the instance would be in FAULT [no-source-address]"},
+			"d1 has no address 10.0.0.12 to send adverts from, so vrrp_instance V would be in FAULT [no-source-address]"},
 		{"source address of a peer", instance("@d1 unicast_src_ip 10.0.0.12\nunicast_peer { 10.0.0.13 }"), "d1 has no address 10.0.0.12"},
 		{"source address that is there", instance("unicast_src_ip 10.0.0.11\nunicast_peer { 10.0.0.13 }"), ""},
 		{"source address on lo", instance("unicast_src_ip 10.255.0.1\nunicast_peer { 10.0.0.13 }"), ""},

@@ -114,7 +114,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		if line, lacks := scriptpolicy.Interpreter(path); lacks {
 			hint := "install the interpreter, or fix the first line of the script" + until[c.Block]
 			if strings.HasSuffix(line, "\r") {
-				hint = "the script has Windows line endings: sed -i 's/\\r$//' " + path
+				hint = "the script has Windows line endings; to convert them: sed -i 's/\\r$//' " + path
 			}
 			add(CodeNotRunnable, hint, "script %s needs the interpreter %q, which does not exist on %s", path, line, node)
 			continue

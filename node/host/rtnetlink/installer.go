@@ -245,7 +245,7 @@ func (q *Installer) Close() []error {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		return append(q.failures,
-			fmt.Errorf("timed out after %v before finishing %d of the network changes",
+			fmt.Errorf("timed out after %v; unfinished network changes: %d",
 				closeLimit, len(q.order)))
 	}
 	return q.failures

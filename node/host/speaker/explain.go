@@ -29,8 +29,8 @@ func (p problem) Error() string { return p.text }
 
 var (
 	errNotBGP     = problem{"the neighbor sent data that is not valid BGP", "check the neighbor's address and port"}
-	errNoOpen     = problem{"the router accepted the connection but did not open a session", seeRouterLog}
-	errNotReading = problem{"the router has stopped reading from the session", checkPath}
+	errNoOpen     = problem{"the router accepted the TCP connection, but BGP session setup timed out", seeRouterLog}
+	errNotReading = problem{"timed out sending a BGP message to the router", checkPath}
 	errProtocol   = problem{"the router sent an unexpected message", seeRouterLog}
 )
 
@@ -104,7 +104,8 @@ func (s settings) explainNetwork(err error) problem {
 			"check that the router is reachable and has the same password" + multihop}
 	case os.IsTimeout(err):
 		return problem{"connection timed out: the router is down or requires a password",
-			"check that the router is reachable, and whether it has a password for this director" + multihop}
+			"check that the router is reachable, and whether it expects a BGP password from this director" +
+				multihop}
 	}
 	if errno, ok := errors.AsType[syscall.Errno](err); ok { // without the port, which differs in each attempt
 		return problem{"connection failed: " + errno.Error(), "check this host's routes and firewall"}

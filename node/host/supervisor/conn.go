@@ -25,7 +25,7 @@ const MaxMessage = 64<<10 - 1
 var (
 	// ErrFull means that the other worker is dead, stopped or slow and its queue is
 	// full. The message is gone; whatever matters is said again later.
-	ErrFull = errors.New("the other worker's queue is full; message dropped")
+	ErrFull = errors.New("message dropped: the receiving worker's queue is full")
 	// ErrTooLarge means that the message does not fit into MaxMessage; see SplitStatus.
 	ErrTooLarge = errors.New("message is too large")
 )

@@ -206,5 +206,6 @@ func (p *peers) overruledCondition() []event.Condition {
 	return []event.Condition{{Kind: event.EventCheckOverruled, Reported: true, SinceAt: p.overruledAt,
 		Text: text,
 		Todo: fmt.Sprintf("check this director's route with ip route get %[1]v. If the route is correct, "+
-			"compare the output of clusterctl probe %[1]v on the other directors", c.server().cfg.Addr.V)}}
+			"compare the check results here and on the other directors: "+
+			"clusterctl probe %[1]v", c.server().cfg.Addr.V)}}
 }

@@ -119,7 +119,7 @@ func (p *pools) settle(v *service, why string) {
 func panicEntry(v *service, kept int) event.Entry {
 	if kept == 0 {
 		return event.Entry{Instance: v.name, Event: event.EventPanicOver,
-			Detail: "panic mode ended: no failed real server is kept in service"}
+			Detail: "panic mode ended: failed real servers are no longer kept in service"}
 	}
 	return event.Entry{Instance: v.name, Event: event.EventPanicBegun, Warn: true,
 		Detail: fmt.Sprintf("panic mode: keeping %s in service (panic_threshold %d%%)",

@@ -142,7 +142,7 @@ func (i *instance) auditReply(e *Elector, ev event.PeerReply) {
 	switch {
 	case why != "":
 	case !told:
-		why = ev.From + " does not receive this director's announcements"
+		why = ev.From + " does not receive this director's gratuitous ARPs or neighbour advertisements"
 	case !answered:
 		why = ev.From + " gets no reply to its ARP or ND requests"
 	default:

@@ -130,8 +130,7 @@ func (e *Elector) Conditions(now time.Duration) []event.Condition {
 	}
 	if e.crashLoop.on {
 		out = append(out, event.Condition{Kind: event.EventVRRPProbation, Reported: true, SinceAt: e.crashLoop.since,
-			Text: "the vrrp worker crashed repeatedly, so this director temporarily does not preempt " +
-				"other owners",
+			Text: "the vrrp worker crashed repeatedly, so preemption is temporarily disabled on this director",
 			Todo: "journalctl -u clusterd"})
 	}
 	for _, r := range e.repairs {

@@ -97,7 +97,8 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 			"cluster member, so its adverts are ignored",
 			r.src, MAC(r.MAC), r.iface, r.Priority, words(r.VIPs))
 		c.Todo = IfRemovedDirector + fmt.Sprintf("if it is an intended peer such as keepalived, push a "+
-			"configuration with cluster { peer %s }. Otherwise, find its switch port and stop VRRP on it",
+			"configuration with cluster { peer %s }. Otherwise, locate the router by its MAC address and "+
+			"stop VRRP there",
 			r.src)
 	}
 	if e.suppressed(i, r) {

@@ -187,7 +187,7 @@ func (e *Elector) coexistence() event.Condition {
 	case e.idle:
 		c.Text = e.otherDaemon.name + " runs VRRP on this host. Keep it running, because clusterd has no " +
 			"configuration yet and cannot take over the VIPs"
-		c.Todo = "clusterctl push keepalived.conf; clusterctl status then shows the next step"
+		c.Todo = "run clusterctl push keepalived.conf, then check clusterctl status for the next step"
 	case len(owns) > 0:
 		c.Text = fmt.Sprintf(
 			"%s also runs VRRP on this host and owns %s; the two daemons do not receive each other's adverts",

@@ -55,7 +55,7 @@ func (c *Causes) Trigger() string {
 	case Link:
 		return "link " + ev.Name + " " + LinkWord(ev)
 	case Uplinks:
-		return "state update of the links to the real servers"
+		return "link state update for the interfaces that lead to real servers"
 	case NotListening:
 		if ev.Why == "" {
 			return fmt.Sprintf("socket (%v) on %s is open", ev.Socket, ev.Interface)

@@ -151,8 +151,8 @@ func (x *target) condition() event.Condition {
 	switch {
 	case !x.expected:
 		c.Remark, c.Text = true, "test connections to this service "+fail+", and none has succeeded yet"
-		c.Todo = "if clients cannot connect either, run clusterctl doctor --all. Otherwise, a firewall " +
-			"probably blocks only the test connections"
+		c.Todo = "if clients cannot connect either, run clusterctl doctor --all. If they can connect, a " +
+			"firewall probably blocks only the test connections"
 	case x.dead >= reportAfter:
 		c.Critical, c.Text = true, "all test connections to this service "+fail+", so clients probably fail too"
 		c.Todo = "check the firewall and the service on the VIP's owner: clusterctl doctor --all"

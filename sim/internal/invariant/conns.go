@@ -122,10 +122,11 @@ func (j *Checker) moved(h *Host, c *conn, p pool, f kernel.Flow) {
 	switch {
 	case !h.inPool(c):
 	case c.known[h]:
-		j.violate(sticky, "%s had synced the connection from %v with real server "+
+		j.violate(sticky, "%s knew that the connection from %v belongs to real server "+
 			"%v, but %s", h.Name(), c.client, c.server, what)
 	case p.hashesLike(c.pool):
-		j.violate(sticky, "the connection from %v belongs to real server %v. %s has the same pool, but %s",
+		j.violate(sticky, "the connection from %v was using real server %v. %s has the same real servers "+
+			"and weights, but %s",
 			c.client, c.server, h.Name(), what)
 	default:
 		j.conns.coverage["unsynced connection broken by a change of real servers"]++
@@ -248,7 +249,8 @@ func (j *Checker) checkAdmission(h *Host, vip netip.Addr) {
 		// The log is in memory, so it lasts only as long as one of the workers that had it.
 		kept := slices.ContainsFunc(j.conns.group, func(o *Host) bool { return o.routed.decidingSince < c.syncedAt })
 		if _, has := h.Flow(c.client, c.virtual); !has && kept && h.inPool(c) {
-			j.violate(served, "%s announces %v before it has synced the connection from %v", h.Name(), vip, c.client)
+			j.violate(served, "%s announces %v before connection sync has delivered the connection "+
+				"of client %v", h.Name(), vip, c.client)
 			return
 		}
 	}
@@ -264,8 +266,8 @@ func (j *Checker) checkSynced(c *conn) {
 		}
 		for _, h := range group {
 			if f, _ := h.Flow(c.client, c.virtual); f.Active && h.inPool(c) && c.closedBy.inPool(c) {
-				j.violate(synced, "%s still lists the connection from %v as established, although it was "+
-					"closed on %s earlier", h.Name(), c.client,
+				j.violate(synced, "%s still lists the connection from %v as established, although %s has "+
+					"already seen it close", h.Name(), c.client,
 					c.closedBy.Name())
 			}
 		}

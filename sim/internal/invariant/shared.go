@@ -71,8 +71,8 @@ func (o *Services) adopt(now time.Duration) (wrong string) {
 			up := rows[k].Up
 			for _, p := range o.byServer[r] {
 				if p.up != up && len(r.Checks) == 1 && !p.allows(now, up, o.conf.Global.SharedChecks.V) {
-					wrong = fmt.Sprintf("marked real server %s %s, "+
-						"although most shared check results disagree",
+					wrong = fmt.Sprintf("marked real server %s %s, although most shared check results "+
+						"say the opposite",
 						rows[k].Server, map[bool]string{true: "up", false: "down"}[up])
 				}
 				p.up = up

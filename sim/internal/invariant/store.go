@@ -275,7 +275,8 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 		case st.Leader == 0 || !st.HasQuorum:
 			return violated("%s has no leader, although a majority is reachable", h.Name())
 		case st.Leader != first.Leader || max(st.Applied, first.Applied)-min(st.Applied, first.Applied) > inFlight:
-			return violated("the members disagree: %s has leader %s and entry %d, but %s has leader %s and entry %d",
+			return violated("the members disagree: %s follows leader %s and has applied log entry %d, but "+
+				"%s follows leader %s and has applied log entry %d",
 				h.Name(), members[st.Leader-1].Name(), st.Applied,
 				up[0].Name(), members[first.Leader-1].Name(), first.Applied)
 		}

@@ -62,7 +62,7 @@ func (c cost) describe(ours, plain int64) string {
 		return fmt.Sprintf("%s saw %v move %d times, compared to %d with plain VRRP",
 			c.host, c.vip, ours, plain)
 	case costConnection:
-		return fmt.Sprintf("connection %d from %s to %v broke, but survives with plain VRRP",
+		return fmt.Sprintf("connection %d from %s to %v broke, but it survived the same scenario with plain VRRP",
 			c.slot+1, c.host, c.vip)
 	default:
 		return fmt.Sprintf("%s ran the %s notify script of %s %d times, compared to %d with plain VRRP",

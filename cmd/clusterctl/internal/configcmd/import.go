@@ -99,7 +99,8 @@ full-width braces) is refused.`,
 			}
 			if out == "" {
 				if len(ds) > 0 {
-					console.Say(c.Err, "clusterctl: above, %s means the merged file on standard output\n", merged)
+					console.Say(c.Err, "clusterctl: in the messages above, %s refers to the merged file "+
+						"on standard output\n", merged)
 				}
 				_, err := io.WriteString(c.Out, text)
 				return cmp.Or(err, faulty)
@@ -166,8 +167,9 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 		return nil, config.NotHere{
 			Why: fmt.Sprintf("is outside %s, so it is missing from the copy of %s's files", configDir,
 				t.director),
-			Hint: fmt.Sprintf("copy %[1]s:%[2]s to DIR%[2]s and %[1]s:%[3]s to DIR%[3]s, where DIR is a "+
-				"new local directory. Then use the argument %[1]s=DIR", t.director, configDir, filepath.Dir(pattern))}
+			Hint: fmt.Sprintf("create a local directory DIR. Copy %[1]s:%[2]s to DIR%[2]s, and copy "+
+				"%[1]s:%[3]s to DIR%[3]s. Then import again with "+
+				"the argument %[1]s=DIR", t.director, configDir, filepath.Dir(pattern))}
 	}
 	names, err := t.Disk.Glob(at)
 	if err != nil || len(names) > 0 {

@@ -91,7 +91,7 @@ The exit codes are the same as keepalived's:
   /var/lib/quorate/                key, store and saved generations
   /run/quorate/                    control socket and PID file
   /etc/quorate/policy              script policy of this host
-  /etc/keepalived/keepalived.conf  runs only if given with -f
+  /etc/keepalived/keepalived.conf  loaded only if given with -f
 
 The keywords are listed in /usr/share/doc/quorate/docs/keywords.md.`}
 )

@@ -58,7 +58,8 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 	v.pid, v.local.Path, v.stateDir = control.ReadLock(runDir)
 	converted := v.pid != 0 && v.local.Path == "" && statedir.Converted(v.stateDir) != ""
 	if v.local.Path == "" && !converted {
-		return nil, api.Errorf(api.CodeUsage, "--convert: no standalone clusterd is running in %s", runDir).
+		return nil, api.Errorf(api.CodeUsage, "--convert: found no standalone clusterd that uses the "+
+			"run directory %s", runDir).
 			WithHint("run the command as root; if clusterd has another --run-dir, add --socket RUN-DIR/ctl.sock")
 	}
 	if abs, _ := filepath.Abs(f.opts.StateDir); cmd.Flags().Changed("state-dir") && abs != v.stateDir {
@@ -176,9 +177,8 @@ func (v *conversion) run(ctx context.Context) error {
 	_, err = cl.Push(ctx, api.PushRequest{ID: rand.Text(), Author: cli.Author(), Adopt: true, ForceVRID: true}, nil)
 	if e := api.AsError(err); e != nil {
 		input.ShowDiagnostics(v.c.Err, e.Diagnostics, config.Files(v.local.Content.Files))
-		return e.WithHint("this director is now a member, and still runs the file as its local " +
-			"configuration. Fix the error, if necessary with clusterctl edit --local. Then run clusterctl " +
-			"local adopt")
+		return e.WithHint("this director is now a member, but its configuration is still local. Fix the " +
+			"error (to change the file, use clusterctl edit --local), then run clusterctl local adopt")
 	}
 	return nil
 }

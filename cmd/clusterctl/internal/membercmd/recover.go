@@ -50,7 +50,7 @@ this on both sides and says what to do.`,
 		}}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation that the members are permanently lost")
 	cmd.Flags().StringSliceVar(&lost, "lost", nil,
-		"comma-separated `names` of all other members, which are removed")
+		"comma-separated `names` of the lost members to remove; must list every member except this one")
 	return cmd
 }
 

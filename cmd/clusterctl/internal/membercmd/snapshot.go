@@ -295,7 +295,7 @@ func showRestored(c *cli.Session, b *backup.Backup, plan *backup.Plan, ds config
 		console.Say(c.Err, "! %s\n  -> %s\n", console.Clean(d.String()), console.Clean(d.Hint))
 	}
 	console.Say(c.Err, "Add any missing interfaces or scripts before you start clusterd. Alternatively, "+
-		"start clusterd and push a corrected file, which works before the other directors have joined:\n  "+
-		"clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; clusterctl push "+
-		"keepalived.conf\n\n")
+		"start clusterd and push a corrected file. You can push before the other directors have "+
+		"joined:\n  clusterctl get --show-secrets >keepalived.conf; $EDITOR keepalived.conf; "+
+		"clusterctl push keepalived.conf\n\n")
 }

@@ -40,8 +40,8 @@ service already has the server, print "unchanged" and exit with status 0.` + ser
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&q.Like, "like", "", "copy the settings of this `SERVER` (default: the last one that is "+
-		"not a backup and has a weight above 0)")
+	f.StringVar(&q.Like, "like", "", "copy the settings of this `SERVER` (default: the service's last "+
+		"non-backup real server with a weight above 0)")
 	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: that of the copied server)")
 	f.StringVar(&q.Check, "check", "", "instead of copying another server, use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
 	f.BoolVar(&q.KeepTargets, "keep-targets", false, "copy health checks even if they might not test the new server")
@@ -104,7 +104,8 @@ func editServer(ctx context.Context, c *cli.Session, q api.RealServerRequest, re
 	}
 	if c.TTY && c.Output == "table" {
 		if st, err := cl.Node(ctx); err == nil && st.Generation.Trial != nil {
-			console.Say(c.Err, "wait       for provisional generation %d, at most %v\n", st.Generation.Committed, q.Wait)
+			console.Say(c.Err, "wait       generation %d is still provisional; waiting "+
+				"up to %v\n", st.Generation.Committed, q.Wait)
 		}
 	}
 	began := time.Now()

@@ -21,9 +21,9 @@ func History(c *cli.Session) *cobra.Command {
 		Use: "history", Short: "list pushed generations, newest first", Args: console.NoArgs,
 		Long: `List the generations that were pushed, newest first.
 
-Generations are retained by count and by age. --keep and --keep-days set these
-limits for the whole cluster. Each push deletes up to 20 generations that are
-outside both limits.`,
+Old generations are deleted once they exceed both the count limit (--keep) and
+the age limit (--keep-days). The limits apply to the whole cluster. Each push
+deletes at most 20 generations.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
@@ -66,7 +66,7 @@ func setKeep(ctx context.Context, c *cli.Session, cl *api.Client, change func(*c
 		return err
 	}
 	return c.Print(k, func(w io.Writer) {
-		console.Say(w, "now retaining the last %d generations, and all from the last %s\n",
+		console.Say(w, "the history now keeps the last %d generations, plus every generation from the last %s\n",
 			k.Generations, api.Plural(k.Days, "day"))
 	})
 }

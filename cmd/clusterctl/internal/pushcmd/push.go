@@ -41,7 +41,7 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
 		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. "+
-			"With this flag, a push can overwrite other users' changes")
+			"Generation N is replaced even if it has other users' changes")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,

@@ -41,7 +41,8 @@ func Rollback(c *cli.Session) *cobra.Command {
 				}
 			}
 			if n < 1 {
-				return api.Errorf(api.CodeUsage, "cannot roll back: generation %d has no usable predecessor",
+				return api.Errorf(api.CodeUsage, "cannot roll back from generation %d: there is no "+
+					"suitable earlier generation",
 					active.Number).
 					WithHint("rollback skips generations that were rolled back or match the active one. " +
 						"To restore one anyway, pick it from clusterctl history and run clusterctl " +

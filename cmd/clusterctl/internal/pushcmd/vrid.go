@@ -48,8 +48,8 @@ func VRID(c *cli.Session) *cobra.Command {
 including those of foreign VRRP routers, and suggest unused IDs.
 
 An ID counts as free 10 seconds after its router announces that it is stopping,
-or after 5 minutes without an advert. HEARD is the time since the last
-advert.`,
+or after 5 minutes without an advert. The HEARD column shows the time since the
+last advert.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), 10*time.Second)
 			defer done()

@@ -86,8 +86,8 @@ func showTransition(w io.Writer, s *why.Story) {
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
 	case s.DuringStall():
-		console.Say(w, "%s moved to %s while %s was stalled, and moved back at %s; %s "+
-			"stayed MASTER throughout\n", console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
+		console.Say(w, "%s moved to %s while %s was stalled, and moved back at %s; %s considered itself "+
+			"MASTER the whole time\n", console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
 	case s.Stayed != "":
 		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)

@@ -46,8 +46,7 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 	if runDir != "" {
 		t.path = filepath.Join(runDir, "ipvs-settings.json")
 		if err := checkpoint.ReadJSON(t.path, &t.kept); err != nil {
-			log.Warn("cannot load the original IPVS settings, which were saved before the "+
-				"checker worker restarted", "error", err)
+			log.Warn("cannot read the saved original IPVS settings, so they may not be restored later", "error", err)
 		}
 	}
 	if t.kept.Boot != supervisor.BootID() {

@@ -35,7 +35,7 @@ func (l *Loop) begin() error {
 		return fmt.Errorf("configuration: %w", err)
 	}
 	if errors.Is(err, generations.ErrNone) {
-		l.cfg.Log.Info("this director has no configuration generation yet; waiting for the first configuration")
+		l.cfg.Log.Info("this director is waiting for its first configuration")
 	} else {
 		l.failed(0, err)
 	}

@@ -246,7 +246,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	l.loop(ctx, life)
 	close(l.ended)
 	if l.cfg.Keep {
-		l.cfg.Log.Warn("Stopping, leaving the kernel state in place (-V, -I)")
+		l.cfg.Log.Warn("Stopping, but leaving the kernel state in place because clusterd was started with -V or -I")
 	} else {
 		l.handler.Stopping()
 		l.Step(node.Shutdown{})

@@ -27,7 +27,8 @@ func (l *Loop) listen(ctx context.Context) {
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
 				"error", err, "remedy", "run clusterd --upgrade to restart the workers (no new binary is "+
-					"needed). This never happens in normal operation, so also check whether the host is compromised")
+					"needed). The connection is never lost in normal operation, so also check whether the "+
+					"host is compromised")
 			return
 		default:
 			l.Receive(m)

@@ -98,8 +98,8 @@ func (f *Manager) open() (kernelConns, error) {
 	if k.Unguarded != nil {
 		why, _, _ := strings.Cut(k.Unguarded.Error(), "\n")
 		unguarded = node.Condition{Remark: true, Text: why,
-			Todo: "load the nftables kernel module (modprobe nf_tables), or see \"Other users of a " +
-				"director\" in docs/security.md"}
+			Todo: `load the nftables kernel module (modprobe nf_tables), or add the iptables rule from ` +
+				`docs/security.md, section "Other users of a director"`}
 	}
 	f.cfg.SetCondition("firewall rules for the IPVS sync daemons", unguarded)
 	return k, nil
