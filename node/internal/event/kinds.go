@@ -29,7 +29,8 @@ const (
 	EventBFDDown EventKind = "bfd.down"
 	// A bfd_instance is up.
 	EventBFDUp EventKind = "bfd.up"
-	// A health check is ignored because its script cannot be started or its key cannot be read.
+	// A health check is skipped: its script cannot be started, or the script policy forbids its target address
+	// or TLS files.
 	EventCheckDisabled EventKind = "check.disabled"
 	// A real server failed its health check.
 	EventCheckDown EventKind = "check.down"
@@ -37,11 +38,11 @@ const (
 	EventCheckFailed EventKind = "check.failed"
 	// A real server keeps recovering and failing again.
 	EventCheckFlapping EventKind = "check.flapping"
-	// A check receives updates again after check.silent.
+	// The file of a FILE_CHECK is being updated again, or the agent of an AGENT_CHECK answers again.
 	EventCheckHeard EventKind = "check.heard"
 	// A real server fails its check here but stays in service, because the other directors reach it.
 	EventCheckOverruled EventKind = "check.overruled"
-	// A peer's shared check results change too often.
+	// The health check results received from another director change too often.
 	EventCheckRestless EventKind = "check.restless"
 	// The file of a FILE_CHECK is not being updated, or the agent of an AGENT_CHECK does not answer.
 	EventCheckSilent EventKind = "check.silent"
@@ -57,11 +58,11 @@ const (
 	EventClockJumped EventKind = "clock.jumped"
 	// A director's clock differs from the clocks of the other directors.
 	EventClockSkewed EventKind = "clock.skewed"
-	// A director that clusterctl recover dropped from the cluster is still running.
+	// A director was dropped from the cluster by clusterctl recover, but is still running.
 	EventClusterGivenUp EventKind = "cluster.given-up"
-	// A director runs changes that were made with --local.
+	// A director has local changes, made with --local.
 	EventClusterLocal EventKind = "cluster.local"
-	// The upgrade from release 506b534 is waiting for a director.
+	// The upgrade from release 506b534 cannot finish until every director runs the new release.
 	EventClusterUpgrading EventKind = "cluster.upgrading"
 	// A worker applied a configuration.
 	EventConfigApplied EventKind = "config.applied"
@@ -83,7 +84,7 @@ const (
 	EventHostRecovered EventKind = "host.recovered"
 	// clusterd reverted changes that another program or a user made on this host.
 	EventHostRepaired EventKind = "host.repaired"
-	// clusterd started after it was killed or its host crashed.
+	// The previous run of clusterd did not stop cleanly: it was killed, or the host crashed.
 	EventHostUncleanStop EventKind = "host.unclean-stop"
 	// The IPVS table was changed outside clusterd and has been restored.
 	EventIPVSDrift EventKind = "ipvs.drift"
@@ -99,7 +100,7 @@ const (
 	EventIPVSRefused EventKind = "ipvs.refused"
 	// The event journal cannot be written to disk and is kept in memory only.
 	EventJournalDisk EventKind = "journal.disk"
-	// An interface changed state. The change takes effect after the configured delay.
+	// An interface changed state. VRRP reacts after the delay set in interface_up_down_delays.
 	EventLinkDelayed EventKind = "link.delayed"
 	// An interface is down.
 	EventLinkDown EventKind = "link.down"
@@ -125,9 +126,9 @@ const (
 	EventNotifySlow EventKind = "notify.slow"
 	// Real servers that fail their checks are kept in service because of panic_threshold.
 	EventPanicBegun EventKind = "panic.begun"
-	// No failed real server is kept in service by panic_threshold any longer.
+	// The panic_threshold setting no longer keeps any failed real server in service.
 	EventPanicOver EventKind = "panic.over"
-	// A background check of clusterctl doctor found a fault in the path of client traffic.
+	// A periodic host check found a fault that affects client traffic. See clusterctl doctor.
 	EventPathFinding EventKind = "path.finding"
 	// The director announces a VIP by BGP.
 	EventRouteAnnounced EventKind = "route.announced"
@@ -135,15 +136,15 @@ const (
 	EventRouteDemoted EventKind = "route.demoted"
 	// The director has withdrawn its route for a VIP.
 	EventRouteWithdrawn EventKind = "route.withdrawn"
-	// The reason why the director does not announce a VIP has changed.
+	// The director is still not announcing a VIP, but for a different reason.
 	EventRouteWithheld EventKind = "route.withheld"
 	// A BGP session is established.
 	EventBGPUp EventKind = "bgp.up"
 	// A BGP session was lost, or cannot be established.
 	EventBGPDown EventKind = "bgp.down"
-	// Probes from this director to a service on another director's VIP are failing.
+	// This director's probes cannot reach a service on a VIP that another director owns.
 	EventPathProbe EventKind = "path.probe"
-	// The cluster port cannot be opened: the host lacks its member address, or the port is in use.
+	// The cluster port cannot be opened: it is in use, or this member's IP address is not configured on the host.
 	EventPortAddress EventKind = "port.address"
 	// The cluster port is flooded with connections that have no member key.
 	EventPortFlood EventKind = "port.flood"
@@ -183,9 +184,9 @@ const (
 	EventServerMaint EventKind = "server.maint"
 	// Drain or maintenance mode ended for a real server. Its health checks decide its state again.
 	EventServerReady EventKind = "server.ready"
-	// No director has the IP address of a virtual server.
+	// A virtual server's IP address is not assigned to any director.
 	EventServiceAddress EventKind = "service.address"
-	// A track_service failed: this director cannot reach enough of the real servers.
+	// A service listed in track_service is down: this director cannot reach enough real servers.
 	EventServiceDown EventKind = "service.down"
 	// A track_service is up: this director reaches the real servers.
 	EventServiceUp EventKind = "service.up"
@@ -213,8 +214,8 @@ const (
 	EventVRRPFiltered EventKind = "vrrp.filtered"
 	// A vrrp_sync_group changed state.
 	EventVRRPGroup EventKind = "vrrp.group"
-	// An advert with a higher priority arrived, but the election is decided by another instance of the sync
-	// group.
+	// An instance stays MASTER despite a higher-priority advert, because another instance elects the sync
+	// group's owner.
 	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
 	// An instance is in the INIT state and has not started yet.
 	EventVRRPInit EventKind = "vrrp.init"
@@ -224,7 +225,7 @@ const (
 	EventVRRPLapse EventKind = "vrrp.lapse"
 	// VIPs were left in place for another VRRP daemon on this host, which owns them.
 	EventVRRPLeft EventKind = "vrrp.left"
-	// This director receives its own frames: a switch loop, a mirror port or a duplicate MAC address.
+	// This director receives its own frames, because of a switch loop, a mirror port or a duplicate MAC address.
 	EventVRRPLooped EventKind = "vrrp.looped"
 	// Another director sent an advert with a lower priority, or reported that it has yielded the VIP.
 	EventVRRPLowerPriority EventKind = "vrrp.lower-priority"
@@ -254,7 +255,7 @@ const (
 	EventVRRPRepair EventKind = "vrrp.repair"
 	// The owner's host stopped answering pings, which starts a fast takeover.
 	EventVRRPSilent EventKind = "vrrp.silent"
-	// The vrrp worker cannot start and another director took over, so the VIPs were removed here.
+	// This director removed its VIPs after another took over, because its vrrp worker cannot start.
 	EventVRRPStandIn EventKind = "vrrp.stand-in"
 	// An instance stopped and released its VIPs.
 	EventVRRPStop EventKind = "vrrp.stop"
@@ -264,8 +265,8 @@ const (
 	EventVRRPTwoOwners EventKind = "vrrp.two-owners"
 	// Other directors cannot resolve a VIP to its owner with ARP or neighbour discovery.
 	EventVRRPUnfound EventKind = "vrrp.unfound"
-	// The owner's adverts are missing for one instance of a sync group but arrive for another, so the group
-	// does not fail over.
+	// This director receives the owner's adverts for only some instances of a sync group. The group does not
+	// fail over.
 	EventVRRPUnheard EventKind = "vrrp.unheard"
 	// Adverts arrived for a virtual_router_id that is not in the configuration.
 	EventVRRPUnknownVRID EventKind = "vrrp.unknown-vrid"
