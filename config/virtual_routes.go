@@ -320,7 +320,7 @@ func (d *decoder) routeFamily(r *Route, kw string) bool {
 			return false
 		case o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived":
 			d.Warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
-				"keepalived ignores protocol %s on a tracked route, and sets its own protocol number", o.Value)
+				`keepalived ignores "protocol %s" unless the route has "no_track"`, o.Value)
 		}
 	}
 	for _, a := range []netip.Addr{r.Via, r.Src} {

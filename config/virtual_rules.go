@@ -118,7 +118,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		}
 		if o.Name == "protocol" && !r.NoTrack && o.Value != "18" && o.Value != "keepalived" {
 			d.Warnf(o.Pos, "untracked-route", kw, "remove \"protocol\", or add \"no_track\"",
-				"keepalived ignores protocol %s on a tracked rule, and sets its own protocol number", o.Value)
+				`keepalived ignores "protocol %s" unless the rule has "no_track"`, o.Value)
 		}
 	}
 	if goTo.Text != "" {

@@ -38,7 +38,8 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		return reject(RejectVRID, "VRID %d, but this instance uses %d", a.VRID, cfg.VRID)
 	}
 	if p.Src == i.src {
-		return reject(RejectOwnSource, "sent from this host's own address %v", p.Src)
+		return reject(RejectOwnSource, "duplicate IP address: the sender also uses this director's "+
+			"address %v", p.Src)
 	}
 	if a.Checksum == ChecksumOldUnicast && cfg.OldUnicast == OldUnicastNever {
 		return reject(RejectChecksum, "the advert uses the old unicast checksum (pseudo-header with %v), "+
