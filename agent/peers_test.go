@@ -153,7 +153,7 @@ func TestNewcomerWaitsForPush(t *testing.T) {
 	last, events, err := ms[0].push(t, r)
 	if err != nil || last.Generation != 5 ||
 		!slices.ContainsFunc(events, func(e string) bool {
-			return strings.HasPrefix(e, "ask d2 false this director's instances will be in FAULT (not-a-peer)")
+			return strings.HasPrefix(e, "ask d2 false unicast_peer lists no known address of this offline director")
 		}) {
 		t.Fatalf("%+v %v %q", last, err, events)
 	}

@@ -79,7 +79,7 @@ func TestRecover(t *testing.T) {
 		})
 	}
 	hears(time.Now().Round(0))
-	refused("d2 may still be running: its last VRRP advert arrived on eth0 ", "d2", "d3")
+	refused("d2 may still be running: its last VRRP advert arrived on interface eth0 ", "d2", "d3")
 	hears(time.Now().Add(-time.Minute).Round(0))
 	// What is known of each comes first, and changes nothing.
 	if got, err := d1.Recover(t.Context(), []string{"d3", "d2"}, false); err != nil || got.Kept != "" ||

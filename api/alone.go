@@ -14,8 +14,8 @@ func errAlone(a control.Standalone) *Error {
 		"this command needs a cluster, but clusterd runs standalone here, with the configuration file %s",
 		a.File).
 		WithHint("to see the real servers, run clusterctl services. State changes are in the clusterd "+
-			"log. For the VRRP state, run kill -USR1 %d, which writes keepalived.data to $TMPDIR "+
-			"(/run/quorate under systemd, otherwise /tmp)", a.PID)
+			"log. For the VRRP state, run kill -USR1 %d, which writes keepalived.data to $TMPDIR (default "+
+			"/tmp; /run/quorate under systemd)", a.PID)
 	e.alone = a.Node
 	return e
 }

@@ -136,7 +136,7 @@ func (l Local) Lines() (lines []string) {
 		if c.Message != "" {
 			text += " (" + c.Message + ")"
 		}
-		changes := cmp.Or(strings.Join(c.Changes, "; "), "no setting differs on this director")
+		changes := cmp.Or(strings.Join(c.Changes, "; "), "it changes no settings on this director")
 		if c.More > 0 {
 			changes += fmt.Sprintf("; and %d more", c.More)
 		}
@@ -152,7 +152,7 @@ func (l Local) Lines() (lines []string) {
 		lines = append(lines, l.Drain.String())
 	}
 	if l.Undrain != nil {
-		lines = append(lines, "undrained locally; in the cluster, this director is still "+
+		lines = append(lines, "undrained locally, but the cluster still lists this director as "+
 			l.Undrain.String())
 	}
 	return lines

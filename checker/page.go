@@ -101,7 +101,7 @@ func DecodePage(b []byte) (p Page, err error) {
 		if flags&(flagSets|flagAdds|flagScales) != 0 {
 			w, n := binary.Varint(b)
 			if n <= 0 || w < -maxWeight || w > maxWeight {
-				return Page{}, errors.New("check result batch has an invalid weight")
+				return Page{}, errors.New("a batch of health check results contains an invalid weight")
 			}
 			r.Weight.N, b = int(w), b[n:]
 		}

@@ -163,7 +163,7 @@ func (d *decoder) finishHMAC(i *Instance) {
 	}
 	if h.TimeWindow.Set {
 		d.Warnf(h.TimeWindow.Pos, "ignored", "time_window", `delete it, or use "anti_replay time"`,
-			"time_window has no effect with anti_replay monotonic")
+			`time_window has no effect with "anti_replay monotonic"`)
 	}
 	h.TimeWindow.V = 0
 }

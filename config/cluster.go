@@ -400,7 +400,7 @@ func setWebhook(d *decoder, s *syntax.Stmt) {
 	if path, is := strings.CutPrefix(to.Text, keyFile); is {
 		if h.File = path; !strings.HasPrefix(path, "/") {
 			d.Errorf(to.Pos, "bad-value", s.Keyword(), "use an absolute path",
-				"the path after file: is not absolute")
+				`the path after "file:" is not absolute`)
 			return
 		}
 	} else if err := CheckWebhookURL(to.Text); err != nil {

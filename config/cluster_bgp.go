@@ -196,7 +196,7 @@ func openNeighbor(d *decoder, s *syntax.Stmt) bool {
 	}
 	if len(b.Neighbors) == MaxBGPNeighbors {
 		d.Errorf(n.Pos, "out-of-range", "neighbor", "remove neighbors, or use a route reflector",
-			"neighbor %s exceeds the limit of %d neighbors", addr, MaxBGPNeighbors)
+			"cannot add neighbor %s: the limit is %d neighbors", addr, MaxBGPNeighbors)
 		return false
 	}
 	b.Neighbors = append(b.Neighbors, n)
@@ -315,7 +315,7 @@ func (d *decoder) community(w syntax.Word, kw string) (string, bool) {
 	value := strings.Join(parts, ":")
 	if value == "65535:0" {
 		d.bad(w, kw, "delete it; clusterctl drain sends this community when it is needed",
-			fmt.Errorf("%s means graceful shutdown, so routers would always avoid the routes", value))
+			fmt.Errorf("%s is the graceful shutdown community, so routers would always avoid these routes", value))
 		return "", false
 	}
 	return value, true

@@ -71,7 +71,7 @@ func (d *decoder) checkActiveActive(b *BGP) {
 		}
 		hint := fmt.Sprintf("add: virtual_server %s PORT { ... }", a.V)
 		if d.uses.fwmark {
-			hint += "; fwmark services do not count, because they name no VIP"
+			hint += "; a fwmark service is not enough, because it names no VIP"
 		}
 		d.Errorf(a.Pos, "no-virtual-server", "active_active", hint,
 			"active_active %s has no virtual_server, so it would never be announced", a.V)
@@ -80,8 +80,8 @@ func (d *decoder) checkActiveActive(b *BGP) {
 
 func (d *decoder) checkActiveSync() {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(at, codeConnections, keyword, hint, "%s disables connection sync. After the real servers "+
-			"change, active-active connections can break when they move to another director", what)
+		d.Warnf(at, codeConnections, keyword, hint, "%s disables connection sync. Active-active "+
+			"connections that move to another director can break if the real servers have changed", what)
 	}
 	switch daemon := d.cfg.SyncDaemon(); {
 	case !d.cfg.Cluster.Shares():

@@ -69,7 +69,7 @@ func (d *decoder) checkBGPMode(b *BGP) {
 			"the bgp block has a neighbor but no local_as")
 	}
 	if len(b.Announce)+len(b.ActiveActive) == 0 && !d.rejected("announce", "active_active") {
-		d.Errorf(b.Pos, "missing-keyword", "announce", "add announce INSTANCE or active_active VIP",
+		d.Errorf(b.Pos, "missing-keyword", "announce", `add "announce INSTANCE" or "active_active VIP"`,
 			"the bgp block has nothing to announce")
 	}
 }
@@ -142,7 +142,7 @@ func (d *decoder) checkNextHops(b *BGP, routes []BGPRoute) {
 				"next_hop %s is also a neighbor: a router rejects routes whose next hop is its own address", a.V)
 		case !slices.ContainsFunc(routes, func(r BGPRoute) bool { return r.VIP.Is4() == a.V.Is4() }):
 			d.Warnf(a.Pos, "ignored", "next_hop", "delete the address",
-				"next_hop %s has no effect: no announced VIP has its address family", a.V)
+				"next_hop %s has no effect: no announced VIP is in the same address family", a.V)
 		}
 	}
 }
@@ -191,7 +191,7 @@ func checkAnnouncedNames(s *diag.Sink, severity Severity, b *BGP, instances []st
 		if !slices.Contains(instances, n.V) {
 			hint := didYouMean(n.V, instances, "use the name of a vrrp_instance")
 			if vip, err := netip.ParseAddr(strings.Split(n.V, "/")[0]); err == nil {
-				hint = fmt.Sprintf(`name the vrrp_instance that has this VIP, or `+
+				hint = fmt.Sprintf(`replace the VIP with the name of its vrrp_instance, or `+
 					`use "active_active %s"`, vip.WithZone(""))
 			}
 			s.Add(Diagnostic{Severity: severity, Code: "unknown-instance", Pos: n.Pos, Keyword: "announce",
@@ -223,7 +223,7 @@ func (d *decoder) checkTrackedBGP(t *Track) {
 	switch {
 	case slices.Contains(d.shorts(), t.Name):
 		d.Warnf(t.Pos, "bgp-untracked", "track_service", "rename the virtual_server_group",
-			"a virtual_server_group is named bgp, so this line tracks that group instead of the BGP sessions")
+			`a virtual_server_group is named "bgp", so this line tracks that group instead of the BGP sessions`)
 	case len(d.cfg.Cluster.bgpNeighbors()) == 0 && !d.rejected("neighbor"):
 		d.Errorf(t.Pos, "unknown-tracker", "track_service",
 			"add a neighbor to the bgp block. If you use kernel_table, track the routing daemon with "+

@@ -191,8 +191,8 @@ func (d *decoder) weights(i *Instance) {
 				"the weight of %s has no effect: weights never change a priority of 255", t.Name)
 		case i.NoPreempt.V:
 			d.Warnf(t.Pos, "nopreempt-weight", kw, orFault(kw)+"remove nopreempt",
-				"the weight of %s cannot move the VIP: with nopreempt, a lower priority does not "+
-					"cause a failover", t.Name)
+				"the weight of %s cannot cause a failover: with nopreempt, the owner keeps the VIP when "+
+					"its priority drops", t.Name)
 		}
 	})
 }

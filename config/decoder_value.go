@@ -40,8 +40,8 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 		return syntax.Word{}, false
 	}
 	if s.Cut > 0 && i == len(s.Words) {
-		d.Errorf(s.Pos, "missing-value", s.Keyword(), "put it in double quotes: "+s.Keyword()+` "`+
-			strings.ToUpper(what)+`"`, "%s needs %s, but the rest of the line is a comment because it "+
+		d.Errorf(s.Pos, "missing-value", s.Keyword(), "put the value in double quotes: "+s.Keyword()+
+			` "`+strings.ToUpper(what)+`"`, "%s needs %s, but the rest of the line is a comment because it "+
 			"starts with # or !",
 			s.Keyword(), article(what))
 		return syntax.Word{}, false

@@ -80,9 +80,9 @@ func (e *serverEditor) verifyAdded(p servicePlan, r *RealServer) error {
 	}
 	for i, k := range r.Checks {
 		if why := staleTarget(t.Checks[i], k, t.endpoint(), p.added); why != "" && !e.KeepTargets {
-			return refuseEdit(p.of(t.Checks[i].Pos), "copy another server with --like, choose a health "+
-				"check with --check, or copy this check "+
-				"anyway with --keep-targets", "cannot copy the %s of %s, because it might not test the new "+
+			return refuseEdit(p.of(t.Checks[i].Pos), "use --like to copy a different real server, --check "+
+				"to choose a health check, or --keep-targets to copy "+
+				"this check anyway", "cannot copy the %s of %s, because it might not test the new "+
 				"server %s: %s", k.Kind, t.endpoint(), p.added, why)
 		}
 	}
@@ -107,7 +107,7 @@ func staleTarget(old, k *Check, from, to netip.AddrPort) string {
 		numbers := strings.FieldsFunc(command, func(c rune) bool { return c != '.' && (c < '0' || c > '9') })
 		switch {
 		case !hasNew || sameSettings(old.Misc, k.Misc):
-			return "the script's arguments would not name the new server"
+			return "the script's arguments would not refer to the new server"
 		case hasOld && from.Addr() != to.Addr(),
 			from.Port() != to.Port() && slices.Contains(numbers, strconv.Itoa(int(from.Port()))):
 			return "the script's arguments would still have the old address or port"

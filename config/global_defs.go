@@ -358,7 +358,7 @@ func fifo(field func(*decoder) *Fifo) setter {
 			&d.cfg.Global.LVSNotifyFifo} {
 			if g != f && g.Path.Set && g.Path.V == w.Text {
 				d.Errorf(w.Pos, "duplicate-name", s.Keyword(), "use a separate path for each FIFO",
-					"%s is already used for the FIFO at %s", lex.Shorten(w.Text), g.Path.Pos)
+					"%s is already used by the FIFO defined at %s", lex.Shorten(w.Text), g.Path.Pos)
 			}
 		}
 	}

@@ -125,7 +125,7 @@ func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 		at := cmp.Or(r.Weight.Pos, v.Weight.Pos)
 		d.Warnf(at, "weight-too-large", "weight",
 			fmt.Sprintf("scale all weights down so that none exceeds %d", maxWeight),
-			"weight %d is more than IPVS reliably accepts: %d is used", r.Weight.V, maxWeight)
+			"weight %d is reduced to %d, the highest that IPVS reliably accepts", r.Weight.V, maxWeight)
 		r.Weight.V = maxWeight
 	}
 	inherit(&r.LBKind, v.LBKind.V)

@@ -454,8 +454,8 @@ func (x *crossCheck) numbers() {
 			if old.node != node && old.Name != i.Name {
 				x.Errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
 					"use different VRIDs, or the same instance name",
-					"virtual_router_id %d on %s is used twice, by vrrp_instance %s on %s and by "+
-						"vrrp_instance %s on %s (%s). They would act as one virtual router",
+					"virtual_router_id %d on %s is used by both vrrp_instance %s (director %s) and "+
+						"vrrp_instance %s (director %s, %s). They would act as one virtual router",
 					i.VRID.V, i.Interface.V, i.Name, node, old.Name, old.node, old.VRID.Pos)
 			}
 		}

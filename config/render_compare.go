@@ -159,7 +159,8 @@ func (x *crossCheck) crossed() {
 				x.Warnf(cmp.Or(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
 					"vrrp_sync_group %s has conflicting priorities, so neither director will preempt the "+
-						"other: %s has the higher priority in %s (%d vs. %d), and %s in %s (%d vs. %d)", g.Name,
+						"other. %s wins instance %s (priority %d vs. %d), but %s wins instance %s (%d vs. "+
+						"%d)", g.Name,
 					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
 					there.Priority.V, own(a, there.Name).Priority.V)
 			}
@@ -198,8 +199,8 @@ func (x *crossCheck) preemption(name string, all []placed) {
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		} else {
 			x.Warnf(cmp.Or(m.State.Pos, m.Pos), "master-not-first", "state", hint,
-				"vrrp_instance %s: state MASTER does not make %s the owner: %s has the higher priority "+
-					"(%d vs. %d) and takes over the VIPs",
+				`vrrp_instance %s: %s has "state MASTER", but %s has the higher priority (%d vs. %d) and `+
+					`will take over the VIPs`,
 				name, m.node, top.node, top.Priority.V, m.Priority.V)
 		}
 	}
@@ -227,8 +228,8 @@ func (x *crossCheck) timers(name string, all []placed) {
 	if first.AdvertInt.V < 100*time.Millisecond {
 		x.Warnf(cmp.Or(first.AdvertInt.Pos, first.Pos), "short-advert-int", "advert_int",
 			"use at least 0.1",
-			"vrrp_instance %s: with advert_int %s, even a stall of %s s on the owner "+
-				"causes split brain", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
+			"vrrp_instance %s: advert_int %s is so short that split brain occurs if the owner stalls "+
+				"for %s s", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
 	}
 	if x.priorityRefused(all) {
 		return

@@ -197,7 +197,7 @@ func (d *decoder) obstacle(u moveUnit, uses vipUses) string {
 	case !cfg.Cluster.Shares():
 		return `fast takeover needs connection sync, but "flows off" is set`
 	case cfg.SyncDaemon() != nil:
-		return "fast takeover needs connection sync, which is off because lvs_sync_daemon is set"
+		return "fast takeover needs quorate's own connection sync, which lvs_sync_daemon turns off"
 	case d.facts.mixed != Pos{}:
 		return "fast takeover needs connection sync, which is off because a service mixes IPv4 and IPv6"
 	}
@@ -214,7 +214,7 @@ func (c *Config) instanceObstacle(i *Instance) string {
 	case c.Cluster.Leases(i.Name):
 		return "takeover quorum is set"
 	case i.missedAdverts() <= autoDeadInterval:
-		return fmt.Sprintf("advert_int %s is already fast enough", lex.FormatSeconds(i.AdvertInt.V))
+		return fmt.Sprintf("advert_int %s already makes takeovers fast enough", lex.FormatSeconds(i.AdvertInt.V))
 	case d.Set && d.V != autoDeadInterval:
 		return "dead_interval " + lex.FormatSeconds(d.V) + " is set"
 	}
@@ -234,7 +234,7 @@ func (d *decoder) checkTiming(u moveUnit) {
 		}); k >= 0 {
 			d.Warnf(d.cfg.Cluster.explicitInterval(i.Name).Pos, "group-timing", keyword,
 				"give all instances of the sync group the same dead_interval",
-				"sync group %s moves as a whole, but %s uses dead_interval %s and %s does not",
+				"the instances of sync group %s fail over together, but %s uses dead_interval %s and %s does not",
 				u.group.Name, i.Name, lex.FormatSeconds(t.DeadInterval), u.members[k].Name)
 			break
 		}
@@ -257,7 +257,8 @@ func (d *decoder) adviseLowerPriority(u moveUnit) {
 		}
 		if script != nil {
 			d.Warnf(script.Pos, "notify-fast-takeover", "notify_master",
-				"add notify_master_rx_lower_pri with the same command to vrrp_instance "+i.Name,
+				"in vrrp_instance "+i.Name+", set notify_master_rx_lower_pri to the same command as "+
+					"notify_master",
 				"vrrp_instance %s: with dead_interval %s, a backup may run notify_master when the owner "+
 					"pauses briefly. Nothing undoes that script's changes, because the owner stays MASTER "+
 					"and does not rerun notify_master",

@@ -81,7 +81,8 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 			if p, ok := d.prefix(v, kw+" peer"); !ok || p.Addr().Is4() != a.Prefix.Addr().Is4() {
 				if ok {
 					d.bad(v, kw, "use an address of the same family",
-						fmt.Errorf("peer %q has a different address family", lex.Shorten(v.Text)))
+						fmt.Errorf("peer %q and the local address have "+
+							"different address families", lex.Shorten(v.Text)))
 				}
 				return a, false
 			}
@@ -95,7 +96,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		case "track_group":
 			if kw != "static_ipaddress" {
 				d.Errorf(w.Pos, "unknown-option", kw,
-					"remove track_group: a VIP is already added and removed with its vrrp_instance",
+					"remove track_group: a VIP always follows the state of its vrrp_instance",
 					"track_group is for static addresses only")
 				return a, false
 			}
@@ -114,7 +115,7 @@ func (d *decoder) addressLine(item *syntax.Stmt, kw string) (Address, bool) {
 		default:
 			a.Broadcast = v.Text
 			if b, err := netip.ParseAddr(v.Text); v.Text != "+" && v.Text != "-" && (err != nil || !b.Is4()) {
-				d.bad(v, kw, `use an IPv4 address, "+" or "-"`,
+				d.bad(v, kw, `use an IPv4 address, or use "+" or "-" to derive it from the prefix`,
 					fmt.Errorf("broadcast address %q is not an IPv4 address", lex.Shorten(v.Text)))
 				return a, false
 			}

@@ -211,7 +211,7 @@ func (l *lineWords) encap(opt syntax.Word) (e Encap, ok bool) {
 		}
 	}
 	if !e.Dst.IsValid() && e.ID == 0 {
-		return bad(w, "add: dst ADDRESS", "%s needs a destination or an id", e.Type)
+		return bad(w, "add: dst ADDRESS", `%s encapsulation needs "dst" or "id"`, e.Type)
 	}
 	return e, true
 }

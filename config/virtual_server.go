@@ -182,7 +182,8 @@ func persistence(d *decoder, s *syntax.Stmt) {
 	if w := s.Words[1]; w.Text == "0" { // the line is left out: keepalived 2.2.7, measured
 		now := "the service is not persistent"
 		if d.vs.Persistence.Set {
-			now = fmt.Sprintf("the value %d from %s still applies", d.vs.Persistence.V, d.vs.Persistence.Pos)
+			now = fmt.Sprintf("the earlier value %d (set at "+
+				"%s) still applies", d.vs.Persistence.V, d.vs.Persistence.Pos)
 		}
 		d.Warnf(w.Pos, "out-of-range", s.Keyword(), "delete the line",
 			"persistence_timeout 0 has no effect, as in keepalived: %s", now)
@@ -297,7 +298,7 @@ func (d *decoder) finishService(v *VirtualServer) {
 	case v.Quorum.Set && v.Quorum.V > total && len(v.RealServers) > 0:
 		d.Warnf(v.Quorum.Pos, "out-of-range", "quorum", fmt.Sprintf("use a quorum of at most %d", total),
 			"quorum %d can never be reached, because the real servers' weights add up to only %d. Like "+
-				"keepalived, quorate lowers the quorum", v.Quorum.V, total)
+				"keepalived, quorate lowers the quorum to that total", v.Quorum.V, total)
 		v.Quorum.V = max(1, total)
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
@@ -324,8 +325,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
 		d.Warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set \"hysteresis\" lower than \"quorum\"",
-			"hysteresis %d must be below quorum %d. Like keepalived, quorate "+
-				"lowers the hysteresis", v.Hysteresis.V, v.Quorum.V)
+			`"hysteresis %d" must be lower than "quorum %d"; using the quorum minus 1, `+
+				`as keepalived does`, v.Hysteresis.V, v.Quorum.V)
 		v.Hysteresis.V = v.Quorum.V - 1
 	}
 	if v.OPS && v.Protocol.V != "UDP" {
@@ -386,8 +387,8 @@ func (d *decoder) family(v *VirtualServer, a Value[netip.Addr], kind, kw string)
 	}
 	if kind != "TUN" {
 		d.Errorf(a.Pos, "mixed-families", kw, "use an address of the same family, or lvs_method TUN",
-			"%s %s does not match the address family of virtual_server %s, and %s cannot translate between "+
-				"families", kw, a.V, v, kind)
+			"%s %s does not match the address family of virtual_server %s, and lvs_method %s cannot "+
+				"translate between families", kw, a.V, v, kind)
 		return
 	}
 	d.Mark()

@@ -244,7 +244,7 @@ func (d *decoder) rememberService(v *VirtualServer, move shift) {
 		if !v.FWMark.Set { // a mark stands for packets of any protocol
 			name += " " + v.Protocol.V
 		}
-		d.Errorf(here, "duplicate-name", "virtual_server", "put the real servers into one block",
+		d.Errorf(here, "duplicate-name", "virtual_server", "merge the two virtual_server blocks",
 			"virtual_server %s is already defined at %s", name, at)
 		return
 	}
@@ -354,7 +354,7 @@ func (d *decoder) checkServices() {
 		for _, b := range piece {
 			if at, ok := vips[b.addr]; ok {
 				d.Warnf(b.pos, "server-is-vip", "real_server", "use the real server's own address",
-					"real_server %s is a VIP (%s), so it moves to another host on failover",
+					"real_server %s is also a VIP (defined at %s), so its address moves to another host on failover",
 					b.addr, at)
 			}
 		}

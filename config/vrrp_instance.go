@@ -149,7 +149,7 @@ func closeInstance(d *decoder, s *syntax.Stmt) {
 			"add: virtual_router_id NUMBER (1 to 255, the same on all directors, unique on this network)")
 	}
 	if !i.Interface.Set && len(i.UnicastPeers) == 0 {
-		missing("interface", "add: interface NAME, the interface on which the directors exchange adverts")
+		missing("interface", `add "interface NAME" to set the interface that carries the adverts`)
 	}
 	if len(i.VIPs)+len(i.ExcludedVIPs) == 0 {
 		d.noAddress(i, s)
@@ -315,7 +315,7 @@ func (d *decoder) finishInstance(i *Instance) {
 		// RFC 9568 1.5
 		d.Warnf(i.AuthType.Pos, "ignored", "authentication",
 			"delete the authentication block, or use version 2 on all routers",
-			"version 3 has no authentication; the block is ignored")
+			"VRRP version 3 has no authentication, so the block is ignored")
 		i.AuthType, i.AuthPass = Value[string]{}, Value[string]{}
 	}
 	d.finishHMAC(i)
@@ -384,17 +384,17 @@ func (d *decoder) enforceStrict(i *Instance) {
 	}
 	if i.DownTimerAdverts.V != 3 {
 		if i.DownTimerAdverts.Set {
-			drop(i.DownTimerAdverts.Pos, "down_timer_adverts", "the RFC requires 3 missed adverts")
+			drop(i.DownTimerAdverts.Pos, "down_timer_adverts", "the RFC requires a takeover after 3 missed adverts")
 		}
 		i.DownTimerAdverts.V = 3
 	}
 	if i.GARPLowerPrioRepeat.Set && i.GARPLowerPrioRepeat.V != 0 {
 		drop(i.GARPLowerPrioRepeat.Pos, "garp_lower_prio_repeat",
-			"the RFC specifies no gratuitous ARP after a lower-priority advert")
+			"the RFC does not call for a gratuitous ARP after a lower-priority advert")
 	}
 	if i.GARPLowerPrioDelay.Set && i.GARPLowerPrioDelay.V != 0 {
 		drop(i.GARPLowerPrioDelay.Pos, "garp_lower_prio_delay",
-			"the RFC specifies no gratuitous ARP after a lower-priority advert")
+			"the RFC does not call for a gratuitous ARP after a lower-priority advert")
 	}
 	i.GARPLowerPrioRepeat.V, i.GARPLowerPrioDelay.V = 0, time.Duration(0)
 	if i.LowerPrioNoAdvert.Set && !i.LowerPrioNoAdvert.V {

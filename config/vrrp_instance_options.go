@@ -93,7 +93,7 @@ func peer(d *decoder, item *syntax.Stmt) {
 	w := d.bare(item.Words[0], kw)
 	a, err := netip.ParseAddr(w.Text)
 	if err != nil || a.Is4In6() {
-		d.bad(w, kw, "use the IP address of another router", fmt.Errorf("%q is not an IP address",
+		d.bad(w, kw, "use the IP address of another director or VRRP router", fmt.Errorf("%q is not an IP address",
 			lex.Shorten(w.Text)))
 		return
 	}
@@ -104,7 +104,7 @@ func peer(d *decoder, item *syntax.Stmt) {
 			fmt.Errorf("%s does not match the address family of the first peer, %s", a, i.UnicastPeers[0].Addr))
 		return
 	case a.IsMulticast():
-		d.bad(w, kw, "use the address of another router", fmt.Errorf("%s is a multicast address", a))
+		d.bad(w, kw, "use the peer's unicast address", fmt.Errorf("%s is a multicast address", a))
 		return
 	}
 	if len(i.UnicastPeers) == maxPeers {
@@ -296,7 +296,7 @@ func (d *decoder) finishRouter(i *Instance) {
 
 	if at := i.emptyPeers; at.Line > 0 && len(i.UnicastPeers) == 0 {
 		d.Warnf(at, "no-unicast-peer", "unicast_peer",
-			"list the address of each other director; delete the block only if all of them use multicast",
+			"list the other directors' addresses; delete the block only if all directors use multicast",
 			"unicast_peer is empty, so vrrp_instance %s uses multicast and ignores unicast adverts "+
 				"(keepalived does the same)", i.Name)
 	} else if len(i.UnicastPeers) == 0 {

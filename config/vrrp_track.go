@@ -365,8 +365,8 @@ func (d *decoder) checkTrackers() {
 					d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, lex.Shorten(t.Name))
 				} else {
 					d.Warnf(t.Pos, "unknown-tracker", kw, hint,
-						"there is no %s %q, so %s ignores this entry and will never fail over because of "+
-							"it (keepalived does the same)", block, lex.Shorten(t.Name), owner)
+						"there is no %s %q, so %s ignores this entry, as in keepalived; the entry will "+
+							"never trigger a failover", block, lex.Shorten(t.Name), owner)
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
 				d.Warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",

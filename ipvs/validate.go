@@ -89,8 +89,7 @@ func (s Service) Validate() error {
 		return fmt.Errorf("service %s: persistence timeout %s must be between 0 and %s", s.Key, s.Persistence,
 			MaxPersistence)
 	case s.Persistence%time.Second != 0:
-		return fmt.Errorf("service %s: persistence %s is invalid, because the kernel counts only whole "+
-			"seconds", s.Key, s.Persistence)
+		return fmt.Errorf("service %s: persistence timeout %s must be a whole number of seconds", s.Key, s.Persistence)
 	case s.FWMark == 0 && s.Port == 0 && s.Persistence == 0:
 		return fmt.Errorf("service %s: port 0 means every port and needs persistence", s.Key)
 	case s.Flags&^AllFlags != 0:

@@ -87,7 +87,7 @@ vrrp_instance VI_1 {
 			_ = ln.Close()
 		}
 	}
-	expect(0, "to d1")
+	expect(0, "is now owned by d1")
 	w.drops("iifname d1 ip protocol 112")
 	fail(listeners[:40])
 	expect(40+services-1, "(split brain): d1 + d2")

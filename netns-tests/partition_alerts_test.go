@@ -54,7 +54,7 @@ vrrp_instance VI_1 {
 		})
 		return text
 	}
-	notified("to d1")
+	notified("is now owned by d1")
 	cut := time.Now()
 	w.drops("iifname d1 oifname { d2, d3 }", "iifname { d2, d3 } oifname d1")
 	notified("moved from d1 to d2")

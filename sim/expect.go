@@ -105,7 +105,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 	}
 	for _, o := range c.Lost {
 		if !o.Holds(int64(l.lostSince)) {
-			return "", scenario.Failed("%s lost %d connections to %v since the last fault%s, expected lost%v",
+			return "", scenario.Failed(`%s lost %d connections to %v since the last fault%s; the `+
+				`scenario expects "lost%v"`,
 				h.Name, l.lostSince, l.vip, inBrackets(l.why()), o)
 		}
 		said = append(said, fmt.Sprintf("%d connections lost", l.lostSince))

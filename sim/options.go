@@ -105,7 +105,7 @@ func New(opt Options) (*World, error) {
 	case len(opt.Nodes) == 0:
 		return nil, fmt.Errorf("the \"world\" line needs at least one director in nodes=")
 	case len(opt.Nodes) > maxNodes || len(opt.Clients) > maxClients:
-		return nil, fmt.Errorf("%d nodes and %d clients: expected at most %d nodes and %d clients",
+		return nil, fmt.Errorf("the scenario has %d nodes and %d clients; the limits are %d nodes and %d clients",
 			len(opt.Nodes), len(opt.Clients),
 			maxNodes, maxClients)
 	case opt.First < 0 || len(opt.Nodes)+opt.First > maxNodes:
@@ -118,8 +118,8 @@ func New(opt Options) (*World, error) {
 	case opt.Net.Bits() != 24 || !opt.Net.Addr().Is4():
 		return nil, fmt.Errorf("net %v: expected an IPv4 /24", opt.Net)
 	case len(opt.Nets) > 0 && len(opt.Nets) != opt.LANs || len(opt.Ifaces) > 0 && len(opt.Ifaces) != opt.LANs:
-		return nil, fmt.Errorf("nets= has %d entries and ifaces= has %d; each must be omitted or have %d, "+
-			"one per segment",
+		return nil, fmt.Errorf("nets= has %d entries and ifaces= has %d; if set, they need one entry per "+
+			"segment (%d)",
 			len(opt.Nets),
 			len(opt.Ifaces), opt.LANs)
 	case len(opt.Nets6) > 0 && len(opt.Nets6) != opt.LANs:

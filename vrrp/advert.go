@@ -319,8 +319,8 @@ func (a *Advert) verify(payload []byte, src, dst netip.Addr, size int) error {
 	sum := onesSum(0, payload)
 	if a.Version == 3 {
 		if !sameFamily(src, size) || !sameFamily(dst, size) {
-			return reject(RejectChecksum, "cannot verify the checksum: source %v or destination %v is not "+
-				"of the advert's address family", src, dst)
+			return reject(RejectChecksum, "cannot verify the checksum: source %v or destination %v does "+
+				"not match the advert's address family", src, dst)
 		}
 		if fold(pseudoSum(sum, src, dst, len(payload))) == 0xffff {
 			a.Checksum = ChecksumPseudo

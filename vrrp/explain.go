@@ -39,14 +39,15 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 	case r == RejectAddrList || otherAddrs && (r == RejectAuth || r == RejectAuthType ||
 		r == RejectInterval || r == RejectVersion):
 		return "two clusters share a VRID on this network, or the members' VIP lists differ: " + both,
-			"give one cluster another virtual_router_id, or make virtual_ipaddress the same on all members"
+			"give each cluster its own virtual_router_id, or make virtual_ipaddress the same on all members"
 	case r == RejectAuth, r == RejectAuthType:
 		return "members with different authentication: " + both,
 			"make the authentication or auth_hmac block the same on all members. If the sender belongs to " +
 				"another cluster, use different virtual_router_id values"
 	case r == RejectInterval:
 		return "the members' advert_int values differ, which VRRP version 2 does not allow: " + both,
-			"make advert_int the same on all members, or give one cluster another virtual_router_id"
+			"make advert_int the same on all members. If the sender belongs to another " +
+				"cluster, change virtual_router_id"
 	case r == RejectVersion:
 		return "members with different VRRP versions: " + both, "make vrrp_version the same on all members"
 	}

@@ -174,8 +174,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
 		i.claim(ReasonPreempt, fmt.Sprintf(
-			"this host (priority %[1]d) takes over again from %[3]v (priority %[2]d): it had stepped down "+
-				"because of an outdated advert",
+			"this host (priority %[1]d) stepped down because of an outdated advert, and now takes over "+
+				"again from %[3]v (priority %[2]d)",
 			i.prio, i.rx.Priority, src))
 	default:
 		i.failTrial()
@@ -325,7 +325,7 @@ func (i *Instance) mayAnswer() bool {
 func (i *Instance) refuteLower(src netip.Addr) {
 	i.active.contest.won.set(i.now)
 	i.delivery.other, i.delivery.otherPrio = src, i.rx.Priority
-	detail := fmt.Sprintf("priority %d, while this host has %d", i.rx.Priority, i.prio)
+	detail := fmt.Sprintf("the sender has priority %d and this host has %d", i.rx.Priority, i.prio)
 	if i.rx.Priority == i.prio {
 		detail = fmt.Sprintf("the sender also has priority %d, but a lower IP address than this host (%v)",
 			i.prio, i.src)

@@ -58,7 +58,8 @@ func (i *Instance) spares(src netip.Addr) bool {
 	if b := &i.backup; b.spared != src {
 		b.spared, b.sparedFrom = src, b.downBase
 		i.push(Note{Kind: NoteWaits, Src: src,
-			Detail: fmt.Sprintf("this director has priority %d and the owner has %d, but %v stays owner for now: %s",
+			Detail: fmt.Sprintf("this director has priority %[1]d, but %[3]v (priority %[2]d) stays owner "+
+				"for now: %[4]s",
 				i.prio, i.rx.Priority, src, i.limits.NoPreempt)})
 	}
 	return true

@@ -243,8 +243,8 @@ func askToJoin(ctx context.Context, tok identity.Token, req Request,
 	}
 	return nil, api.Errorf(api.CodeUnreachable, "no member of the cluster answers; tried %s",
 		strings.Join(tried, ", ")).
-		WithHint("check that clusterd runs there and that firewalls allow TCP to that port, or create a " +
-			"new token on a running member: clusterctl token create")
+		WithHint("check that clusterd runs at those addresses and that firewalls allow the TCP port. Or " +
+			"create a new token on a running member: clusterctl token create")
 }
 
 // explainSilence says in an operator's words why a member gave no answer, and whether it is there

@@ -157,6 +157,6 @@ func compareFlags(id *identity.Identity, has, asked map[string]string) error {
 func inUse(id *identity.Identity, difference string) error {
 	e := identity.InUse(id)
 	e.Message += "; " + difference
-	return e.WithHint("nothing was changed. To get a join token for another director: clusterctl member add. "+
-		"Otherwise %s", e.Hint)
+	return e.WithHint("nothing was changed. To get a join token for another director, run clusterctl "+
+		"member add. To set up this host differently, %s", e.Hint)
 }

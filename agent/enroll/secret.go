@@ -118,8 +118,8 @@ func exchangeProofs(ctx context.Context, o JoinOptions, address string, proofKey
 	key, ok := identity.PeerKey(session)
 	if !ok || !hmac.Equal(answer.Proof, want) {
 		return none, api.Errorf(api.CodeDenied, "the host at %s cannot prove that it knows the join secret", address).
-			WithHint("check --member. If the address is right, something is intercepting the connection; " +
-				"the secret was not sent")
+			WithHint("check the address in --member. If it is right, something is intercepting the " +
+				"connection; the secret was not sent")
 	}
 	return key, nil
 }

@@ -147,7 +147,8 @@ func (f *Feed) watchEvents(r *http.Request, since time.Time) (any, error) {
 	}
 	c := f.watchers.join(f.followEvents, f.author(r, ""))
 	if c == nil {
-		return nil, api.Errorf(api.CodeConflict, "%d clients are already following events", maxWatchers).
+		return nil, api.Errorf(api.CodeConflict, "too many clients are following events (the "+
+			"limit is %d)", maxWatchers).
 			WithHint("stop some of those clients, or use another director")
 	}
 	return func(w http.ResponseWriter) {

@@ -18,5 +18,5 @@ func Remedy(err error, dir string) string {
 	case errors.Is(err, fs.ErrPermission):
 		return dir + " must belong to the user that clusterd runs as: ls -ld " + dir
 	}
-	return "look for a broken disk or a lost mount of " + dir + ": dmesg"
+	return "check dmesg: the disk that holds " + dir + " may be faulty or no longer mounted"
 }

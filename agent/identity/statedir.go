@@ -71,7 +71,7 @@ func (id *Identity) Self() cluster.Member {
 // AuthorityName is the file that only a state directory of release 506b534 has.
 const AuthorityName = "ca.crt"
 
-var errUnconverted = errors.New("is from an older clusterd (506b534): start clusterd to convert it")
+var errUnconverted = errors.New("is from an older clusterd (release 506b534): start clusterd to convert it")
 
 // LoadIdentity reads a state directory. fs.ErrNotExist in the error means that nobody ran init or
 // join here.
@@ -164,8 +164,8 @@ func CheckFree(dir string) error {
 func InUse(id *Identity) *api.Error {
 	return api.Errorf(api.CodeConflict, "state directory %s is in use: it belongs to %s (%s) of cluster %s",
 		id.Dir, id.Name, id.Address, id.Cluster.Name).
-		WithHint("use another --state-dir; to start over, stop clusterd and remove the directory " +
-			"(data stored only there is lost)")
+		WithHint("use another --state-dir; to start over, stop clusterd and remove the existing state " +
+			"directory (data stored only there is lost)")
 }
 
 // CheckNoStore is CheckFree for a new cluster. It also refuses a member's store whose node.json is

@@ -46,7 +46,8 @@ var kinds = map[Why]struct {
 		"a host is connecting with the revoked key of %s; its requests are rejected",
 		"block the source address, and find out who copied the old key from the director's state directory"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host that uses the key of %s claims to be a different member",
-		"check whether that host is compromised; then remove it with clusterctl member remove, and join it again"},
+		"check whether that host is compromised. In either case, remove it with clusterctl member remove; " +
+			"rejoin it once it is secure"},
 	UnknownKey: {node.EventPortUnknown, 20, 20, "a host claims to be a member, but its key is unknown",
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,

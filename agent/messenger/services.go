@@ -80,7 +80,8 @@ func completeServices(ctx context.Context, st *health.Status, page pageFunc) err
 			}
 		}
 		if servers > maxListed {
-			return fmt.Errorf("the unhealthy services together exceed the limit of %d real servers", maxListed)
+			return fmt.Errorf("the unhealthy services have too many real servers to list; the limit is "+
+				"%d in total", maxListed)
 		}
 		if q.After = all.Next; q.After == "" {
 			break

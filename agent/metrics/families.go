@@ -112,7 +112,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"how close this director's VIP lease came to expiring in the last minute; only with 'takeover quorum'"},
+		"shortest time left on this director's VIP lease during the last minute; only with 'takeover quorum'"},
 	{"quorate_repairs_total", counter, "kind",
 		"number of times that clusterd undid a change made by another program"},
 
@@ -132,9 +132,10 @@ var own = []family{
 	{"quorate_bgp_session_flaps_total", counter, "neighbor", "times the BGP session was lost"},
 	{"quorate_bgp_updates_ignored_total", counter, "neighbor", "UPDATE messages from the router that were discarded"},
 	{"quorate_bgp_bfd_up", gauge, "neighbor", "whether BFD with the router is up; absent without BFD"},
-	{"quorate_bgp_route_state", gauge, "vip state", "always 1; the label is the state that clusterctl status shows"},
+	{"quorate_bgp_route_state", gauge, "vip state", "always 1; the state label is the route's state, as " +
+		"in clusterctl status"},
 	{"quorate_bgp_route_announced", gauge, "vip",
-		"whether this director announces a route to the VIP, either active or demoted"},
+		"whether this director announces a route to the VIP, including a demoted (last-resort) route"},
 	{"quorate_bgp_vip_packets_per_second", gauge, "vip",
 		"incoming IPVS packets for the VIP on this director, in the latest traffic sample"},
 }
@@ -150,7 +151,7 @@ var keepalived = []family{
 	{"keepalived_up", gauge, "", "whether the vrrp worker is responding"},
 	{"keepalived_vrrp_state", gauge, "iname intf vrid ip_address", "VRRP state: 0 init, 1 backup, 2 master, 3 fault"},
 	{"keepalived_vrrp_excluded_state", gauge, "iname intf vrid ip_address",
-		"VRRP state of a virtual_ipaddress_excluded: 0 init, 1 backup, 2 master, 3 fault"},
+		"VRRP state of an address in virtual_ipaddress_excluded: 0 init, 1 backup, 2 master, 3 fault"},
 	{"keepalived_advertisements_received_total", counter, ofKeepalived, "adverts received"},
 	{"keepalived_advertisements_sent_total", counter, ofKeepalived, "adverts sent"},
 	{"keepalived_become_master_total", counter, ofKeepalived, "times the instance became master"},
@@ -159,11 +160,12 @@ var keepalived = []family{
 	{"keepalived_advertisements_interval_errors_total", counter, ofKeepalived, "adverts with a different interval"},
 	{"keepalived_ip_ttl_errors_total", counter, ofKeepalived, "adverts with an invalid TTL"},
 	{"keepalived_invalid_type_received_total", counter, ofKeepalived, "packets with an invalid type"},
-	{"keepalived_address_list_errors_total", counter, ofKeepalived, "adverts with a different VIP list"},
+	{"keepalived_address_list_errors_total", counter, ofKeepalived, "received adverts whose VIP list " +
+		"differs from this director's"},
 	{"keepalived_authentication_invalid_total", counter, ofKeepalived, "always 0; exported only for " +
 		"compatibility with keepalived-exporter"},
 	{"keepalived_authentication_mismatch_total", counter, ofKeepalived,
-		"adverts with a different authentication type"},
+		"received adverts whose authentication type differs from this director's"},
 	{"keepalived_authentication_failure_total", counter, ofKeepalived, "adverts with a wrong password"},
 	{"keepalived_priority_zero_received_total", counter, ofKeepalived, "priority 0 adverts received"},
 	{"keepalived_priority_zero_sent_total", counter, ofKeepalived, "priority 0 adverts sent"},

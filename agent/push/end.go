@@ -56,7 +56,8 @@ func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 			api.Errorf(api.CodeInvalid, "%v",
 				e.Err).WithHint("nothing was changed; reduce the size or the number of the configuration files")
 	case rollout.Raced:
-		return api.PushEvent{}, api.Errorf(api.CodeConflict, "%d other pushes were committed first",
+		return api.PushEvent{}, api.Errorf(api.CodeConflict, "the push gave up after %d conflicts "+
+			"with concurrent pushes",
 			rollout.MaxRaces).WithHint("nothing was changed; push again")
 	case rollout.Unsure:
 		return api.PushEvent{}, p.unsure(e.Err)
@@ -65,7 +66,7 @@ func (p *push) end(ctx context.Context, e rollout.End) (api.PushEvent, error) {
 	case rollout.TimedOut:
 		return api.PushEvent{},
 			api.Errorf(api.CodeTimeout,
-				"generation %d is committed, but after %s these directors do not run it yet: %s",
+				"generation %d is committed, but these directors did not apply it within %s: %s",
 				p.gen.Number,
 				p.req.Wait, list(e.Late, " (", ")", ", ")).
 				WithHint("follow the progress with clusterctl status; these directors apply the "+

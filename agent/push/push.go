@@ -303,8 +303,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "this director's instances will be in FAULT (not-a-peer) when it is back online, " +
-				"because unicast_peer lists none of its known addresses. Add its address and push again"})
+			Detail: "unicast_peer lists no known address of this offline director, so its instances will " +
+				"be in FAULT (not-a-peer) when it returns. Add its address and push again"})
 	}
 	return p.gen.Members, nil
 }

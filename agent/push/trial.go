@@ -76,7 +76,7 @@ func (p *push) onTrial() error {
 			t.Before.Number)
 	}
 	return err.WithHint("nothing was changed; push again when the other push has finished. If the "+
-		"director running that push has died, the cluster rolls back to generation %d automatically",
+		"director running that push has died, wait for the automatic rollback to generation %d",
 		t.Before.Number)
 }
 
@@ -235,15 +235,16 @@ func (p *push) order(all []rollout.Progress) error {
 			return o.Member == from && o.State == rollout.Silent
 		}) {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from %s, which cannot receive this push, so the VIP would have two owners",
+				"%[2]s would have two owners: %[1]s would take it over, but its current owner %[3]s "+
+					"cannot receive this push",
 				d.Member, addr,
 				from).WithHint("nothing was changed; push again when clusterctl status shows that the " +
 				"current owner is in sync with the cluster")
 		}
 		if from == "" {
 			return api.Errorf(api.CodeConflict,
-				"%s would take %s from an unreachable director or a foreign VRRP router, so the VIP would have "+
-					"two owners",
+				"%s would claim %s, which an unreachable director or a foreign VRRP router already holds. "+
+					"The VIP would have two owners",
 				d.Member, addr).WithHint("nothing was changed. Identify the VIP's current owner with " +
 				"clusterctl status. Reconnect that host to the cluster or stop VRRP on it, then push again")
 		}
@@ -289,7 +290,8 @@ func (p *push) fewJudges() config.Diagnostics {
 		if c := p.configs[m.Name]; c != nil && c.Global.SharedChecks.V > 0 && n < node.SharedFrom {
 			return config.Diagnostics{{Severity: config.Warning, Code: "few-judges",
 				Pos: c.Global.SharedChecks.Pos, Keyword: "shared_checks",
-				Message: fmt.Sprintf("shared_checks has no effect with %d members: each director runs its own checks", n),
+				Message: fmt.Sprintf("shared_checks has no effect with only %d members: each director "+
+					"runs its own checks", n),
 				Hint: fmt.Sprintf("shared_checks needs %d members for a majority vote; to add a director, "+
 					"run clusterctl member add",
 					node.SharedFrom)}}

@@ -43,7 +43,7 @@ func (w write) token(hash string, value []byte) error {
 	case t.Left < 1 || t.Left > identity.MaxTokenUses:
 		return fmt.Errorf("a new join token must allow 1 to %d uses, not %d", identity.MaxTokenUses, t.Left)
 	case len(t.Admitted) > 0:
-		return errors.New("a new join token is already marked as used")
+		return errors.New("a new join token must not be marked as used")
 	case !t.Expires.After(t.Created.Add(-time.Second)) ||
 		t.Expires.Sub(t.Created) > identity.MaxTokenLife+time.Second:
 		return fmt.Errorf("invalid join token lifetime (%s to %s): it must be positive and at most %s",
@@ -54,7 +54,8 @@ func (w write) token(hash string, value []byte) error {
 	case w.p.By == nil:
 		return nil
 	case t.Replaces != "" && ruled(w.p.State) < 2:
-		return errors.New("some members are too old to support clusterctl member replace; upgrade them first")
+		return errors.New("some members run a version that does not support clusterctl member replace; " +
+			"upgrade them first")
 	case w.count(identity.KeyTokens) > MaxTokens:
 		return fmt.Errorf("too many join tokens; the limit is %d", MaxTokens)
 	case t.Created.After(w.Now().Add(24 * time.Hour)): // clocks differ

@@ -40,7 +40,7 @@ func (w write) owner(name string, op cluster.Op) error {
 	case is.Director != w.p.By.Name:
 		return fmt.Errorf("%s may not request a VIP lease on behalf of %q", w.p.By.Name, is.Director)
 	case op.Lease == 0:
-		return errors.New("a director may not claim a VIP without a lease")
+		return errors.New("invalid request: it claims a VIP without a lease")
 	case name == "" || len(name) > maxInstance || !utf8.ValidString(name):
 		return errors.New("invalid instance name")
 	case w.count(holder.Prefix) > maxOwned:

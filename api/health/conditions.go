@@ -62,8 +62,8 @@ func (s *Status) mergeConditions(reports []Report) {
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
 			if last(f) && len(first) > 0 {
-				todo = fmt.Sprintf("%s owns VIPs, so change it last. First stop the other VRRP daemon on "+
-					"%s; then %s",
+				todo = fmt.Sprintf("%s owns VIPs, so switch it over last. First stop the other VRRP "+
+					"daemon on %s; then %s",
 					strings.Join(f.on, ", "), strings.Join(first, ", "), todo)
 			}
 		}
@@ -196,7 +196,7 @@ func (s *Status) mergeHomeless(reports []Report) {
 func takeAway(name string, a netip.Addr, reports []Report) string {
 	todo := fmt.Sprintf("on %s: ip addr flush to %v", name, a)
 	if !elects(name, reports) {
-		todo = fmt.Sprintf("remove the address: on %s, restart clusterd or run ip addr flush to %v",
+		todo = fmt.Sprintf("to remove the address, restart clusterd on %s, or run there: ip addr flush to %v",
 			name, a)
 	}
 	return todo

@@ -185,7 +185,8 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 			return d.Serves() || d.State == announce.Drained || d.State == announce.NoSession || l.Instance != ""
 		})
 		if len(impaired.Directors) > 0 {
-			note(Degraded, node.EventRouteDemoted, "not active on every director: "+impaired.Reasons(), todo)
+			note(Degraded, node.EventRouteDemoted, "some directors have no active route: "+
+				impaired.Reasons(), todo)
 		} else if !some(DirectorRoute.Serves) && !unknown && s.Standalone == "" {
 			note(Degraded, node.EventRouteDemoted, "no director has an active route, so routers are using "+
 				"last-resort (demoted) routes: "+l.Reasons(), todo)
@@ -199,7 +200,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 		note(Degraded, node.EventRouteWithheld, "the route has not been sent to a router yet; during a "+
 			"graceful restart, routers keep the previous route", "this takes a few seconds")
 	case unknown && s.ownFault(reports) != "":
-		note(Degraded, node.EventRouteWithheld, s.From+" cannot determine which directors announce it",
+		note(Degraded, node.EventRouteWithheld, s.From+" cannot determine which directors announce this VIP",
 			s.ownRemedy(reports))
 	case unknown:
 		note(Critical, node.EventRouteWithdrawn, "NO ROUTE announced by any reachable member: "+l.Reasons(), todo)

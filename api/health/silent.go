@@ -66,10 +66,10 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	case r.Next != "" && !is(syscall.ECONNREFUSED):
 		return text + fmt.Sprintf("; its address is being changed to %s, but its host does not have that IP "+
 				"address yet", r.Next),
-			fmt.Sprintf("on %s: add the new address; to list the addresses, run ip -br addr", name)
+			fmt.Sprintf("on %s: add the new address to an interface, and check with ip -br addr", name)
 	case len(cut) > 0:
-		return text + fmt.Sprintf("; its adverts arrive on other network segments, but not on the "+
-				"segment of %s", strings.Join(cut, ", ")),
+		return text + fmt.Sprintf("; its adverts arrive on other network segments, but not on the one "+
+				"used by %s", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
 		return text + fmt.Sprintf("; it still sends adverts but receives no traffic, so other directors have "+

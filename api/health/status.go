@@ -303,8 +303,8 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
 			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
-			fmt.Sprintf("run clusterctl status on another director. Keep the state directory of %s unless "+
-				"that output confirms the removal", s.From))
+			fmt.Sprintf("run clusterctl status on another director to confirm the removal before you "+
+				"empty the state directory of %s", s.From))
 	}
 	return false
 }
@@ -356,7 +356,7 @@ func (s *Status) mergeQuorum(reports []Report) {
 		}
 		if s.alone(reports) { // it is the first suspect
 			todo = fmt.Sprintf("ping other hosts from %[1]s. If none replies, fix the network on %[1]s. "+
-				"Otherwise, %[2]s", s.From, todo)
+				"If any host replies, %[2]s", s.From, todo)
 		}
 		if fault := s.ownFault(reports); fault != "" {
 			text += " (" + fault + ")"
@@ -515,8 +515,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s runs quorate %s, but a director with quorate %s accepts this "+
-				"configuration: install %s on %s",
+			todo = fmt.Sprintf("%s runs quorate %s, but version %s accepts this configuration on another "+
+				"director; install %s on %s",
 				member, version, v, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo
@@ -529,8 +529,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 func (s *Status) mergeRemoved(r Report) {
 	st := r.Status
 	s.Removed, s.Cluster = true, st.Cluster.Name
-	text := fmt.Sprintf("%s was removed from cluster %s (notified at %s) and has released its VIPs and "+
-		"services", s.From, s.Cluster, api.Day(st.Removed.Time))
+	text := fmt.Sprintf("%s was removed from cluster %s (it was notified at %s) and has released its "+
+		"VIPs and services", s.From, s.Cluster, api.Day(st.Removed.Time))
 	for _, in := range st.Instances {
 		if in.State == "MASTER" {
 			text = fmt.Sprintf("%s was removed from cluster %s but still holds %s", s.From, s.Cluster,

@@ -386,9 +386,9 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
 				map[bool]string{true: "is not a cluster member",
 					false: "is not a reachable member"}[silent == 0]),
-			fmt.Sprintf("if this persists, stop VRRP on that router or give it a "+
-				"virtual_router_id other than %d; %sif it is a keepalived host that should share the VIP, add "+
-				"to the configuration: cluster { peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
+			fmt.Sprintf("if this persists, stop VRRP on that router or move it off VRID %d; %sto let it "+
+				"share the VIP, add to the configuration: cluster { "+
+				"peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
 	}
 }
 
@@ -433,8 +433,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 		s.note(Degraded, l.Instance,
 			fmt.Sprintf("%s: %s released the VIP (%s); another director is taking over", l.Instance, who.node,
 				cmp.Or(who.in.Detail, who.in.Reason)),
-			"the takeover takes at most a second; to see its cause afterwards: "+
-				"clusterctl why "+shellescape.Quote(l.Instance))
+			"the takeover completes within a second; to see its cause afterwards: clusterctl why "+
+				shellescape.Quote(l.Instance))
 	case silent > 0 && s.ownFault(reports) != "":
 		// It sees nobody because of that: the others have most likely taken over.
 		s.note(Degraded, l.Instance, fmt.Sprintf("%s: %s cannot determine the owner (%s)", l.Instance, s.From,

@@ -57,7 +57,7 @@ func (s *Story) exclude(ev *api.Events, t node.Entry) {
 		case at < 0:
 			s.Unseen = append(s.Unseen, "events on "+name+", whose journal is empty")
 		case ev.Entries[at].Time.After(began) && !ev.Entries[at].First && ev.Entries[at].From != "INIT":
-			s.Unseen = append(s.Unseen, fmt.Sprintf("events on %s before %s, when its journal begins", name,
+			s.Unseen = append(s.Unseen, fmt.Sprintf("events on %s before %s (the start of its journal)", name,
 				ev.Entries[at].Time.UTC().Format("2006-01-02 15:04:05 UTC")))
 		default:
 			continue

@@ -116,7 +116,7 @@ func wrapSecret(to cluster.Key, raw []byte) ([]byte, error) {
 
 func unwrapSecret(own ed25519.PrivateKey, sealed []byte) ([]byte, error) {
 	if len(own) != ed25519.PrivateKeySize {
-		return nil, errors.New("this member has no key")
+		return nil, errors.New("this member has no private key")
 	}
 	h := sha512.Sum512(own.Seed())
 	x, err := ecdh.X25519().NewPrivateKey(h[:32])

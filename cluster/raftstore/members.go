@@ -216,7 +216,7 @@ func (g *Group) vet(to uint64, a answer) error {
 	case !a.OK:
 		return fmt.Errorf("refused: %s", a.Reason)
 	case a.From.ID != to:
-		return fmt.Errorf("a different member answers at that address: member %d (%s)",
+		return fmt.Errorf("reached member %d (%s) instead of the member expected at that address",
 			a.From.ID, a.From.Name)
 	case max(a.Reads, 1) < version:
 		return errors.New(outdated(a.From.Name))

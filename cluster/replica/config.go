@@ -49,7 +49,8 @@ type State struct {
 }
 
 // ErrRemoved is the Stop of a member that has been taken out of the cluster.
-var ErrRemoved = errors.New("this member was removed from the cluster; to use the host again, move the store's directory away and join as a new member")
+var ErrRemoved = errors.New("this member was removed from the cluster; to use the host again, move its " +
+	"state directory away and join as a new member")
 
 // Remedy is what to do about data that contradict themselves.
 const Remedy = "This member's copy of the store is damaged. If the other members are healthy, run " +

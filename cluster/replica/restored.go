@@ -12,11 +12,11 @@ import (
 const (
 	restoredOthers = "Either most members were restored from older copies of their disks, or the sender is faulty"
 
-	waitThenRejoin = "wait a minute for the next leader to send the missing entries. If the problem " +
+	waitThenRejoin = "wait a minute: a new leader should send the missing entries. If the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
-	keepThenRejoin = "if the other members were not restored from older copies, run journalctl -u " +
-		"clusterd on the sender. If they were, %[1]s must rejoin. Save its configuration with clusterctl " +
-		"get, run clusterctl member remove %[1]s, move its state directory away and join again"
+	keepThenRejoin = "if the other members were restored from older copies, %[1]s must rejoin: save its " +
+		"configuration with clusterctl get, run clusterctl member remove %[1]s, move its state directory " +
+		"away and join again. Otherwise, run journalctl -u clusterd on the sender"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to

@@ -14,7 +14,7 @@ import (
 	"quorate/node/host/supervisor"
 )
 
-const usage = `clusterbgp is not run by hand. clusterd starts it when the configuration has
+const usage = `Do not run clusterbgp by hand. clusterd starts it when the configuration has
 BGP neighbors. To see the sessions, run "clusterctl status".`
 
 func main() {

@@ -102,8 +102,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"run keepalived or frr on a director, given as `NODE=PROGRAM`; can be repeated. With --conf, give "+
-			"only NODE to add a simulated director")
+		"run keepalived or frr on a director, given as `NODE=PROGRAM`; can be repeated. With --conf, a "+
+			"NODE without =PROGRAM adds a simulated director")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"test the keepalived.conf `FILE` against simulated failures. For per-director files, repeat the "+
 			"flag as NAME=FILE. To run only some failure cases, name them as arguments")

@@ -89,7 +89,7 @@ The exit code is 1 if it finds a failure, or if a large search has gaps in its
 coverage.
 
 With --differential, each seed is a short scenario that runs twice: with the
-defaults and with plain VRRP. It fails if the defaults add more than 100 ms of
+defaults and with plain VRRP. A seed fails if the defaults add over 100 ms of
 downtime, break a connection that plain VRRP keeps, or run an extra notify
 script.`,
 		Args: console.NoArgs,

@@ -48,7 +48,7 @@ func blankUnset(text string) string {
 func bgpEffect(field string, sessions bool) string {
 	switch {
 	case field == "KernelTable":
-		return "update the kernel table in your routing daemon's configuration too"
+		return "change the routing table number in your routing daemon's configuration too"
 	case !sessions, field == "DrainWait":
 		return ""
 	case field == "MED", field == "Communities", field == "NextHops":

@@ -330,10 +330,11 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 			return "the election restarts: the VIPs may have no owner for about " +
 				fmt.Sprint(3*to.AdvertInt.V.Seconds()) + " s"
 		case slices.Contains(foreign, field):
-			return "the owner does not change; VRRP routers outside the cluster need the same change"
+			return "causes no failover, but VRRP routers outside the cluster need the same change"
 		case field == "Priority":
 			if from.NoPreempt.V && to.NoPreempt.V {
-				return "the new priority applies to the next election; nopreempt keeps the current owner"
+				return "the new priority applies to the next election; the current owner keeps the VIPs " +
+					"because of nopreempt"
 			}
 			return "the VIPs may move to another director"
 		}

@@ -21,7 +21,7 @@ func (s *settings) checkRunFormat() error {
 	b, _ := statedir.ReadFile(s.runDir, filepath.Base(s.formatPath())) // none: version 1
 	if version, _ := strconv.Atoi(strings.TrimSpace(string(b))); version > runFormat {
 		return fmt.Errorf("run directory %s %w\n  (format version %d; this release reads up to %d)\n  "+
-			"remedy: reboot, or start the newer release and stop it cleanly. Then start this release", s.runDir,
+			"remedy: either reboot, or start and cleanly stop the newer release. Then try again", s.runDir,
 			statedir.ErrNewer, version, runFormat)
 	}
 	return nil

@@ -53,7 +53,8 @@ func guard() error {
 		)})
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("cannot add the nftables rules that protect connection sync from local users: %w",
+		return fmt.Errorf("cannot add the nftables rules that keep non-root users from forging connection "+
+			"sync packets: %w",
 			err)
 	}
 	return nil

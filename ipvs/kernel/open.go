@@ -62,7 +62,7 @@ func Open(log *slog.Logger) (ipvs.Backend, error) {
 	switch {
 	case err == nil:
 		log.Info("IPVS is configured through socket options, which support IPv4 only", "why",
-			"netlink requires root on the host")
+			"netlink requires root outside any user namespace")
 		return b, nil
 	case errors.Is(err, unix.ENOPROTOOPT):
 		if familyErr == nil {

@@ -166,7 +166,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 	if o.Node == "" {
 		to, why := d.next(owner.in, owner.node)
 		if to == nil {
-			return nil, nil, refuse("clusterctl status shows what to fix",
+			return nil, nil, refuse("to see what to fix, run clusterctl status",
 				"no other director can take %s from %s%s", in, owner.node, why)
 		}
 		o.Node = to.node
@@ -340,8 +340,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"a failover of %s would cause split brain: the owner %v is unreachable on the cluster port, "+
-				"but %s can see that it still holds the VIP",
+			"a failover of %s would cause split brain: the owner %v is unreachable on the cluster port "+
+				"but still holds the VIP, according to %s",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {
@@ -370,7 +370,7 @@ func (d All) fit(name string, owner claim) error {
 			name,
 			in.Name)
 	case why != "":
-		return refuse("clusterctl status shows what to fix", "%s cannot take %s: it %s", name,
+		return refuse("to see what to fix, run clusterctl status", "%s cannot take %s: it %s", name,
 			owner.in.Name, why)
 	}
 	return nil

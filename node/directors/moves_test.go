@@ -96,7 +96,7 @@ func TestMoves(t *testing.T) {
 			}
 			d.Found = map[netip.Addr]string{netip.MustParseAddr("10.0.0.7"): "d2"}
 			return d.Failover("VI_1", node.VIPOrder{Node: "d3"})
-		}, "a failover of VI_1 would cause split brain: the owner 10.0.0.7 is unreachable on the cluster port, but d2 can see that it still holds the VIP"},
+		}, "a failover of VI_1 would cause split brain: the owner 10.0.0.7 is unreachable on the cluster port but still holds the VIP, according to d2"},
 		{"from a keepalived", func(name string, in *node.InstanceStatus) {
 			in.State, in.Master, in.MasterPriority = "BACKUP", netip.MustParseAddr("10.0.0.9"), 200
 		}, failover("VI_1", "d3"), "VI_1 10.0.0.9>d3, VI_2 10.0.0.9>d3; 201"},

@@ -22,7 +22,8 @@ func addressChecks() []Check {
 			"ICMP redirects make replies bypass the director, and clients drop those replies",
 			(*patient).checkRedirects},
 		{"rp-filter",
-			"net.ipv4.conf.*.rp_filter, if client traffic arrives on an interface without the default route",
+			"net.ipv4.conf.*.rp_filter, if client traffic arrives on an interface that the default route " +
+				"does not use",
 			"the kernel drops client packets whose reply would leave through another interface",
 			(*patient).checkReversePath},
 		{"arp",
@@ -35,7 +36,7 @@ func addressChecks() []Check {
 			(*patient).checkLoopback},
 		{"nonlocal-bind",
 			"net.ipv4.ip_nonlocal_bind, if a local program seems to bind to a VIP",
-			"the program cannot start on a backup, so the service is down after a failover",
+			"a program that binds to the VIP cannot start on a backup, so it is down after a failover",
 			(*patient).checkNonlocal},
 		{"cloud",
 			"Whether the host runs in a cloud, or on VMware with use_vmac; such networks may drop adverts " +
@@ -123,7 +124,7 @@ func (p *patient) checkRedirects() {
 		}
 		p.add(Warning, setSysctl("net.ipv4.conf.all.send_redirects=0",
 			dotted("net/ipv4/conf/"+dev+"/send_redirects")+"=0"),
-			"send_redirects is on, and real server %s is behind the same interface as its VIP (%s)",
+			"send_redirects is on, and real server %s is reached through %s, the same interface as its VIP",
 			r.Addr.V, dev).Note =
 			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0. If clients are in the " +
 				"real servers' subnet, use lvs_method DR"

@@ -112,7 +112,8 @@ func (r *Report) AddSessions(list []announce.Session) {
 		}
 		if !s.GracefulRestart {
 			add(Remark, "the session has no graceful restart",
-				"the router drops this director's routes while the bgp worker restarts, as in an upgrade",
+				"the router will drop this director's routes whenever the bgp worker restarts, such as "+
+					"during an upgrade",
 				"enable graceful restart (helper mode) on the router, and keep graceful_restart above 0")
 		}
 	}

@@ -139,6 +139,7 @@ func (p *patient) checkBoot() {
 	}
 	if p.Boot["clusterd"] && p.Boot["keepalived"] && !p.runsNothing() {
 		p.add(Warning, "systemctl disable keepalived",
-			"systemd also starts keepalived at boot").Why = "after a reboot, both daemons may own the VIPs"
+			"systemd starts both clusterd and "+
+				"keepalived at boot").Why = "after a reboot, both daemons may own the VIPs"
 	}
 }

@@ -32,7 +32,7 @@ func kernelChecks() []Check {
 			(*patient).checkIPVS},
 		{"lro",
 			"Whether large receive offload (LRO) is enabled on the network card",
-			"merged packets are too large to forward, so connections are slow or hang",
+			"LRO merges packets and makes them too large to forward, so connections are slow or hang",
 			(*patient).checkLRO},
 		{"unanswered",
 			"Whether most IPVS connections to a real server are still waiting for a first reply",
@@ -203,6 +203,6 @@ func (p *patient) checkTables() {
 	if t.NeighboursMax > 0 && t.Neighbours > t.NeighboursMax/10*8 {
 		p.add(Critical, setSysctl(fmt.Sprintf("net.ipv4.neigh.default.gc_thresh3=%d", 4*t.NeighboursMax),
 			fmt.Sprintf("net.ipv4.neigh.default.gc_thresh2=%d", 2*t.NeighboursMax)),
-			"the neighbour (ARP) table has %d of at most %d entries", t.Neighbours, t.NeighboursMax)
+			"the neighbour (ARP) table has %d entries, and the limit is %d", t.Neighbours, t.NeighboursMax)
 	}
 }

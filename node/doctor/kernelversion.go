@@ -45,7 +45,7 @@ func (p *patient) checkKernelVersion() {
 	}
 	if len(p.Config.TrackProcesses) > 0 && have.before(pidfdKernel) {
 		p.add(Remark, "", "kernel %s cannot notify clusterd when a process exits; this feature requires %s", p.Kernel,
-			pidfdKernel).Why = "vrrp_track_process notices the exit up to 0.5 s later"
+			pidfdKernel).Why = "vrrp_track_process takes up to 0.5 s longer to detect that a process has exited"
 	}
 }
 

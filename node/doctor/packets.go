@@ -39,7 +39,7 @@ func packetChecks() []Check {
 			"clients cannot reach the service although its real servers are up",
 			(*patient).filterServices},
 		{"answer-filter",
-			"Firewall rules for forwarded replies from real servers with lvs_method NAT",
+			"Firewall rules for replies that the director forwards from NAT real servers",
 			"replies do not reach the clients",
 			(*patient).filterAnswers},
 		{"check-filter",
@@ -156,7 +156,7 @@ func (p *patient) filterCluster() {
 		p.passes(Critical, in, what)
 		p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: in.In, Src: dst, Dst: o.Addr,
 			Proto: tcp, DPort: port,
-			Flags: "syn"}, fmt.Sprintf("connections to TCP port %d of other directors", port))
+			Flags: "syn"}, fmt.Sprintf("outgoing connections to other directors on TCP port %d", port))
 		// A stateless firewall also needs rules for the replies.
 		reply := firewall.Packet{Hook: firewall.Input, In: in.In, Src: o.Addr, Dst: dst, Proto: tcp,
 			SPort: port, DPort: ephemeralPort, Flags: "synack", State: "established"}

@@ -89,11 +89,12 @@ func (p *patient) serverAddress() {
 				del := "ip addr del " + shellescape.Quote(x.String()) + " dev " + shellescape.Quote(dev)
 				switch {
 				case !quiet:
-					p.add(Critical, del+" && "+s.setup(), "%s is on %s, which answers ARP for the VIP", s.VIP,
+					p.add(Critical, del+" && "+s.setup(), "%s is on interface %s, so this real server "+
+						"answers ARP for the VIP", s.VIP,
 						dev).Why =
 						"clients bypass the directors and reach only this server"
 				case x.Bits() != s.VIP.BitLen():
-					p.add(Critical, del+" && "+s.setup(), "%s is configured with the whole subnet %s", dev,
+					p.add(Critical, del+" && "+s.setup(), "the VIP's netmask on %s covers the whole subnet %s", dev,
 						x.Masked()).Why =
 						"this host treats every address in that subnet as its own"
 				}

@@ -22,7 +22,7 @@ func segmentChecks() []Check {
 			"the other router can take over the VRID, or both routers become MASTER",
 			(*patient).checkVRID},
 		{"adverts",
-			"Whether the owner's adverts arrive, if a standalone VRRP daemon runs on this host",
+			"Whether the owner's adverts arrive (checked only if a standalone VRRP daemon runs on this host)",
 			"the VIP may have two owners (split brain) or none",
 			(*patient).checkAdverts},
 	}
@@ -140,7 +140,7 @@ func (p *patient) free(dev string) string {
 			return fmt.Sprintf("for example, ID %d is free", n)
 		}
 	}
-	return "however, no ID is free on " + dev
+	return "however, all VRIDs are in use on " + dev
 }
 
 func (p *patient) checkAdverts() {

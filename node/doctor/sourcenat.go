@@ -34,7 +34,7 @@ func (n SourceNAT) String() string {
 
 func sourceNATCheck() Check {
 	return Check{"source-nat",
-		"Whether an SNAT or masquerade rule applies to IPVS connections, with net.ipv4.vs.conntrack=1",
+		"Whether an SNAT or masquerade rule applies to IPVS connections (only if net.ipv4.vs.conntrack=1)",
 		"connection sync does not carry NAT mappings, so clients must reconnect after every failover or drain",
 		(*patient).checkSourceNAT}
 }

@@ -119,14 +119,14 @@ timeline   seconds since the fault
      -6.00  d1: kernel has 192.168.2.240
      +0.00  d1: kill -9
      +0.10  client: first lost request sent (timed out)
-     +0.10  client: last lost request sent
+     +0.10  client: sent the last request that was lost
      +3.59  d2: VI_1 BACKUP -> MASTER, master_down: no advert
      +3.60  d2: kernel has 192.168.2.240
      +3.71  client: first successful response after the gap
 owner      d1 -> d2   (clusterctl status on d2: owner d2, DEGRADED)
 requests   3 sent, 1 lost
 gap        all requests lost for 0.05 s, starting at +0.10 s
-client     got no CPU time for 3.60 s, starting at +0.10 s; this is not counted as a gap
+client     got no CPU time for 3.60 s, starting at +0.10 s; this is not counted as an outage
 held open  16 connections were open before the fault, 16 survived
 served by  rs1 1 rs2 1
 capture    /k/lan.pcapng   (tshark -r /k/lan.pcapng -Y 'vrrp || arp')

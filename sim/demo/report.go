@@ -70,7 +70,7 @@ func (r *report) timeline() []line {
 	}
 	if r.measure.Lost > 0 {
 		add(r.measure.FirstLost, "client: first lost request sent (%v)", r.measure.LastError)
-		add(r.measure.LastLost, "client: last lost request sent")
+		add(r.measure.LastLost, "client: sent the last request that was lost")
 	}
 	if r.measure.FirstGood >= 0 {
 		add(r.measure.FirstGood, "client: first successful response after the gap")
@@ -102,7 +102,8 @@ func (r *report) write(w io.Writer) error {
 			(m.GapFrom - r.hit).Seconds())
 	}
 	if m.Pause > 0 {
-		fmt.Fprintf(&b, "client     got no CPU time for %.2f s, starting at %+.2f s; this is not counted as a gap\n",
+		fmt.Fprintf(&b, "client     got no CPU time for %.2f s, starting at %+.2f s; this is not counted "+
+			"as an outage\n",
 			m.Pause.Seconds(), (m.PauseFrom - r.hit).Seconds())
 	}
 	if r.held > 0 {

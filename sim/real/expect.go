@@ -85,8 +85,8 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-		return "", scenario.Failed("%v reached %s too late: %v after the last fault (within=%v allows up "+
-			"to %v on this backend)",
+		return "", scenario.Failed("%v reached %s too late: %v after the last fault (the limit within=%v "+
+			"is extended to %v on this backend)",
 			vip, c.Text, took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 	}
 	return "", nil
@@ -121,8 +121,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 			"CLIENT VIP:PORT\"")
 	}
 	if b, bad := s.lostBeyond(l, c.Lost); bad {
-		return "", scenario.Failed("%d connections to %v were lost since the last fault%s, "+
-			"expected lost%v (plus slack)", l.lost, l.vip, inBrackets(l.why()), b)
+		return "", scenario.Failed(`%d connections to %v were lost since the last fault%s; the scenario `+
+			`expects "lost%v" (plus slack)`, l.lost, l.vip, inBrackets(l.why()), b)
 	}
 	if len(c.Served) > 0 && (!slices.Contains(c.Served, l.server) || now-l.last > s.slack(3*l.every)) {
 		return "", scenario.Failed("%s got its last answer from %q, %v ago; expected a recent answer from %s",
@@ -254,8 +254,8 @@ func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 			c.Event, n, b)
 	}
 	if c.Within > 0 && n > 0 && !s.anyKeepalived() && first-s.mark > s.slack(c.Within) {
-		return "", scenario.Failed("the event %s came too late: %v after the last fault (within=%v allows "+
-			"up to %v on this backend)",
+		return "", scenario.Failed("the first %s event occurred %v after the last fault, but within=%v "+
+			"allows at most %v on this backend",
 			c.Event, first-s.mark, c.Within, s.slack(c.Within))
 	}
 	return "", nil

@@ -52,7 +52,8 @@ func lendGuest(ctx context.Context, pool *uml.Pool, name string, devices int,
 			uml.Job{Argv: agent, Env: []string{agentEnv + "=" + word}, Dir: "/", Timeout: guestLife,
 				Stdout: &said})
 		if err == nil {
-			err = fmt.Errorf("the agent exited with status %d: %s", code, strings.TrimSpace(said.String()))
+			err = fmt.Errorf("the simulator's helper process exited with "+
+				"status %d: %s", code, strings.TrimSpace(said.String()))
 		}
 		g.why = fmt.Errorf("the guest of %s: %w", name, err)
 		_ = lent.Line.SetReadDeadline(time.Unix(1, 0)) // nothing comes any more

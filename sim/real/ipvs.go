@@ -114,7 +114,7 @@ func (s *session) ExpectWeight(c scenario.Weight) (string, error) {
 		}
 		if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
 			return "", scenario.Failed("real server %s on %s reached weight %s too late: %v after the "+
-				"last fault (expected within=%v, or %v including slack)",
+				"last fault (expected within=%v, relaxed to %v for real daemons)",
 				h.name, d.name, c.Text(), took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 		}
 	}

@@ -345,8 +345,8 @@ func (o *operator) trackers() (list []Case) {
 			if c := "script-" + name; !slices.ContainsFunc(list,
 				func(other Case) bool { return other.Name == c }) {
 				list = append(list,
-					Case{Name: c, o: o, Wrong: "track_script lists " + name +
-						", but there is no such vrrp_script, so a failure of the script has no effect"})
+					Case{Name: c, o: o, Wrong: "track_script lists " + name + ", but no vrrp_script has " +
+						"that name, so the entry has no effect"})
 			}
 		}
 	}
@@ -377,8 +377,8 @@ func (o *operator) trackers() (list []Case) {
 		}
 		if len(phases) == 0 {
 			_, name, _ := strings.Cut(t.name, "-")
-			list = append(list, Case{Name: t.name, o: o, Why: "even without a fault, each VIP that tracks " +
-				name + " has no owner or several owners"})
+			list = append(list, Case{Name: t.name, o: o, Why: "no VIP that tracks " + name + " has " +
+				"exactly one owner, even without a fault"})
 			continue
 		}
 		list = append(list, o.scenario(t.name, phases))

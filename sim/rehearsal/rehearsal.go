@@ -173,12 +173,11 @@ func (o *operator) add(f File, node string) error {
 
 // omitBGP says that the cases have no router. It returns an error if that leaves nothing to simulate.
 func (o *operator) omitBGP(path string, c *config.Config) error {
-	const remedy = "To simulate BGP, copy the built-in scenario active-active or bgp-owner and put your " +
-		"configuration into the copy " +
-		"(see docs/simulator.md)"
+	const remedy = `To simulate BGP, copy the built-in scenario "active-active" or "bgp-owner" and put ` +
+		`your configuration into the copy (see docs/simulator.md)`
 	const note = "BGP sessions, routes and active_active VIPs are not covered by these cases. " + remedy + "."
 	if len(c.Instances) == 0 {
-		return fmt.Errorf("%s: all VIPs are active_active, and the generated failure cases cover "+
+		return fmt.Errorf("%s: all VIPs are active_active, and the failure simulations cover "+
 			"only VRRP. %s", path, remedy)
 	}
 	if c.Cluster.BGP != nil && !slices.Contains(o.head, note) {
@@ -204,7 +203,8 @@ func (o *operator) refused(path string, found config.Diagnostics) {
 	if len(about) == 0 {
 		return
 	}
-	text := fmt.Sprintf("clusterd rejects %s because of %s: see clusterctl check. The file is simulated anyway.",
+	text := fmt.Sprintf("clusterd rejects %s because of %s, but the file is simulated anyway. For "+
+		"details, run clusterctl check.",
 		path, listed(about))
 	if !slices.Contains(o.head, text) {
 		o.say("%s", text)

@@ -198,7 +198,7 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 		text, advice, _ := strings.Cut(strings.ReplaceAll(text, "{TOOK}", took), ". ")
 		if p.kind != begins && p.kind != serves && p.kind != unheard {
 			waitsAgain := g.again >= 100*time.Millisecond
-			later := "; the client waits " + short(g.again) + " after the repair"
+			later := "; the client waits " + short(g.again) + " after the fault ends"
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
@@ -250,13 +250,13 @@ func (c Case) judge(p phase, f lot) (result, text string) {
 			text = strings.Join(f.end, " and ") + " both own {VIP}"
 		}
 		if p.kind != begins {
-			text += " even after the repair"
+			text += " even after the fault ends"
 		}
 		return "fail", text + c.o.reason(f.name, f.end)
 	}
 	result, text = c.went(p, f)
 	if result != "fail" && f.again > sim.Patience {
-		text = "{VIP} does not answer after the repair"
+		text = "{VIP} does not answer after the fault ends"
 		if i := c.o.nodes[0].instance(c.o.instanceOf(f.name)); i != nil && i.GARPLowerPrioRepeat.V == 0 {
 			text += ", because garp_lower_prio_repeat 0 stops the owner from resending gratuitous ARP"
 		}
@@ -281,8 +281,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 			return "fail", owner + " owns {VIP} and drops all packets for it because of vrrp_strict. " +
 				"Delete vrrp_strict, or use no_accept if the VIP is only a gateway address"
 		}
-		return "warn", owner +
-			" owns {VIP} and drops all packets for it because of no_accept, which is correct for a gateway address"
+		return "warn", owner + " owns {VIP} and drops all packets for it because of no_accept (correct if " +
+			"the VIP is only a gateway address)"
 	case moves:
 		switch {
 		case len(f.after) == 0:
@@ -386,7 +386,7 @@ func (o *operator) weight(p phase, f lot) string {
 	if g := own.weightless(instance); g != nil {
 		_, name, _ := strings.Cut(p.tracker, "-")
 		return fmt.Sprintf(" because vrrp_sync_group %s ignores trackers with a weight, such as %s. To "+
-			"move the VIP, remove the weight", g.Name, name)
+			"allow a failover, remove that tracker's weight", g.Name, name)
 	}
 	has, other := own.status[instance].Priority, best.status[instance].Priority
 	falls := fmt.Sprintf("from %d to %d", has, max(has-weight, 1))
@@ -492,7 +492,7 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	case len(lost) < 3:
 		return "skip", "the effect is unknown, because this run did not count lost connections"
 	case lost[2] > 0:
-		return "fail", "connections are lost even after the repair"
+		return "fail", "connections are lost even after the fault ends"
 	case p.kind == unheard:
 		return "pass", "the service is down until the real servers return; after that, every connection is served"
 	case lost[1] > 0 && !c.o.checked:
@@ -501,8 +501,8 @@ func (c Case) connections(p phase, t sim.Timeline, begin, repaired, end time.Dur
 	case lost[1] > 0 && c.o.only:
 		return "warn", "connections are lost while the fault lasts, because the service has only one real server"
 	case lost[1] > 0 && c.o.connects:
-		return "warn", "connections are lost while the fault lasts, because TCP_CHECK does not detect " +
-			"the fault. Use a check that waits for a response, such as HTTP_GET"
+		return "warn", "TCP_CHECK does not detect this fault, so connections are lost while it lasts. Use " +
+			"a check that waits for a response, such as HTTP_GET"
 	case lost[1] > 0:
 		return "warn", "no health check detects the failure, and connections are lost while the fault lasts"
 	case lost[0] == 1:

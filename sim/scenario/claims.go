@@ -96,8 +96,8 @@ type Connections struct {
 // have waited for an answer too long.
 func (c Connections) Judge(open, lost, silent int, why string) (string, error) {
 	if open == 0 {
-		return "", Failed("no client has had a connection open: add the line \"load CLIENT VIP:PORT " +
-			"keep\", followed by a \"run\" line")
+		return "", Failed(`no client has opened a long-lived connection: add the line "load CLIENT ` +
+			`VIP:PORT keep", followed by a "run" line`)
 	}
 	said := fmt.Sprintf("%d of %d connections lost", lost, open)
 	waiting := ""
@@ -108,7 +108,7 @@ func (c Connections) Judge(open, lost, silent int, why string) (string, error) {
 		if why != "" {
 			why = " (" + strings.TrimPrefix(why, ", ") + ")"
 		}
-		return "", Failed("%s since the last fault%s%s, expected lost%v", said, why, waiting, broken)
+		return "", Failed(`%s since the last fault%s%s; the scenario expects "lost%v"`, said, why, waiting, broken)
 	}
 	return "ok: " + said + waiting + "\n", nil
 }

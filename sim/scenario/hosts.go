@@ -188,16 +188,16 @@ func hostVerbs() []verb {
 			Backend.Run, nil),
 		onHosts("stop", "NODE", "stops daemons cleanly, as SIGTERM does",
 			Backend.Stop, "The daemon on HOSTS is stopped cleanly."),
-		onHosts("kill", "NODE", "kills daemons, as SIGKILL does: the kernel keeps its addresses and "+
-			"answers ARP",
-			Backend.Kill, "The daemon on HOSTS is killed; the kernel keeps its state."),
+		onHosts("kill", "NODE", "kills daemons, as SIGKILL does: the VIPs stay on the host, which still answers ARP",
+			Backend.Kill, "The daemon on HOSTS is killed; its addresses stay in the kernel."),
 		onHosts("crash", "HOST", "cuts the power to hosts",
 			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "An operator starts HOSTS."),
 		onHosts("respawn", "NODE", "restarts a killed daemon as if it had crashed repeatedly: "+
 			"the daemon does not preempt for one minute",
-			respawn, "The daemon on HOSTS is restarted as if it had crashed repeatedly."),
+			respawn, "The daemon on HOSTS restarts as if after repeated crashes, so it does not preempt "+
+				"for one minute."),
 		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),
 		fault("pause", "freezes a daemon, as SIGSTOP does; the kernel keeps running",
@@ -216,7 +216,10 @@ func hostVerbs() []verb {
 		fault("recover", "heals the network, plugs in every cable, makes scripts succeed, and resumes or "+
 			"starts every host that has a configuration",
 			none, func(b Backend, _ nothing) error { return errors.Join(heal(b), b.Recover()) },
-			func(nothing) string { return "Everything is repaired and started." }),
+			func(nothing) string {
+				return "Network and script faults end, and all configured hosts are " +
+					"started or resumed."
+			}),
 		fault("drain", "moves a director's VIPs to the highest-priority backup until 'undrain', as "+
 			"clusterctl drain does; with 'try', the scenario continues if the cluster refuses the drain",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
@@ -291,7 +294,7 @@ func hostVerbs() []verb {
 			Backend.Track,
 			func(t Track) string {
 				if t.Count >= 0 {
-					return fmt.Sprintf("The number of %s processes on %s is %d from now on.", t.Name, t.Node,
+					return fmt.Sprintf(`From now on, the number of "%s" processes on %s is %d.`, t.Name, t.Node,
 						t.Count)
 				}
 				return fmt.Sprintf("The file %s on %s contains %d from now on.", t.Name, t.Node,

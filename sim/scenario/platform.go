@@ -60,8 +60,8 @@ type ARPProxy struct{ On bool }
 
 func platformVerbs() []verb {
 	return []verb{
-		fault("port-pause", "makes a host's switch port drop everything for a while without losing its "+
-			"carrier, as in a bond failover or spanning-tree convergence",
+		fault("port-pause", "makes a host's switch port drop all frames for a while with the link still "+
+			"up, as in a bond failover or spanning-tree convergence",
 			func(p *PortPause) []arg {
 				return []arg{host(&p.Host), at("a duration", duration("300ms", &p.For, time.Millisecond)),
 					card(&p.Card)}

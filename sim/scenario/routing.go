@@ -54,8 +54,8 @@ type Via struct {
 
 func routingVerbs() []verb {
 	return []verb{
-		act("router", "turns a client into a BGP router with ECMP. The router acts as the first neighbor in "+
-			"the bgp block. The other clients use it to reach VIPs outside their subnet",
+		act("router", `turns a client into a BGP router with ECMP. It plays the role of the first `+
+			`"neighbor" in the bgp block. The other clients use it to reach VIPs outside their subnet`,
 			func(r *Router) []arg { return []arg{at("a client", text("CLIENT", &r.Host))} },
 			optional(Routing.Router),
 			func(r Router) string { return r.Host + " is the BGP router." }),
@@ -92,15 +92,15 @@ func routingVerbs() []verb {
 			},
 			optional(Routing.Reconnect),
 			func(r Reconnect) string {
-				return fmt.Sprintf("%s reopens its long-lived connections periodically: the first lasts "+
-					"%v, the second twice as long, and so on.", r.Client, r.After)
+				return fmt.Sprintf("%s reopens its long-lived connections periodically: the first "+
+					"connection lasts %v, the second twice as long, and so on.", r.Client, r.After)
 			}),
 	}
 }
 
 func viaClaim() verb {
-	return claim("checks the router's next hops for a VIP, given as a list or a count. With 'unchanged', "+
-		"they must not have changed since the last fault",
+	return claim("checks that the router has the given next hops (a list or a count) for a VIP. "+
+		"'unchanged' also checks that they have not changed since the last fault",
 		func(v *Via) []arg {
 			v.Count = -1
 			return []arg{v.owners("via", "(d1,d2)"), ofVIP(&v.VIP), since(&v.Within, "400ms"),

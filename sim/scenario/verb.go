@@ -105,8 +105,8 @@ func (r *row[A]) read(args []word, input string) (Step, error) {
 		*list[i].input = input
 	} else if input != "" {
 		first, _, _ := strings.Cut(input, "\n")
-		return Step{}, fmt.Errorf("unexpected line %q after this verb, which takes no input lines: is a %q "+
-			"line missing?", first, Rule)
+		return Step{}, fmt.Errorf("unexpected line %q: the verb above it takes no input. Is the "+
+			"%q separator missing?", first, Rule)
 	}
 	if c, ok := any(&a).(interface{ check() error }); ok {
 		if err := c.check(); err != nil {

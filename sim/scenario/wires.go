@@ -267,8 +267,8 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random. With 'timed', the drops do not depend on other traffic, which "+
-			"makes runs easier to compare",
+		fault("loss", "drops frames at random. 'timed' makes the drops independent of other traffic, so "+
+			"runs are easier to compare",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),
@@ -289,7 +289,7 @@ func wireVerbs() []verb {
 			}),
 		byChance("dup", "duplicates frames at random",
 			func(p *wire.Path, r wire.Ratio) { p.Dup = r }, "are duplicated"),
-		byChance("reorder", "delays single frames by up to 10ms, so later ones overtake them",
+		byChance("reorder", "delays random frames by up to 10ms, so they arrive out of order",
 			func(p *wire.Path, r wire.Ratio) { p.Reorder = r }, "are reordered"),
 		byChance("corrupt", "flips a bit in random frames",
 			func(p *wire.Path, r wire.Ratio) { p.Corrupt = r }, "are corrupted"),

@@ -273,7 +273,7 @@ func TestRefusals(t *testing.T) {
 		change func(*uml.Job)
 		want   string
 	}{
-		{func(j *uml.Job) { j.Argv = nil }, "the job has no program"},
+		{func(j *uml.Job) { j.Argv = nil }, "no program was specified to run in the guest"},
 		{func(j *uml.Job) { j.Argv = []string{"/run/x"} }, "program /run/x is not visible in the guest"},
 		{func(j *uml.Job) { j.Dir = "/dev/shm/x" }, "directory /dev/shm/x is not visible in the guest"},
 		{func(j *uml.Job) { j.MemoryMB = 8 }, "8 MB of memory is too little"},

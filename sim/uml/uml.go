@@ -115,7 +115,7 @@ func (j *Job) complete() (err error) {
 func (j Job) validate() error {
 	switch {
 	case len(j.Argv) == 0 || j.Argv[0] == "":
-		return errors.New("the job has no program")
+		return errors.New("no program was specified to run in the guest")
 	case j.MemoryMB < minMemoryMB:
 		return fmt.Errorf("%d MB of memory is too little to boot; the minimum is %d", j.MemoryMB, minMemoryMB)
 	case j.Timeout < time.Second:

@@ -75,7 +75,7 @@ func (d *Decoder) notes() (out []string) {
 		}
 	}
 	if cut > 0 {
-		say("ignored %s that the snap length cut too short to identify: capture with "+
+		say("ignored %s that could not be identified because the snap length is too short: capture with "+
 			"tcpdump -s 0", count(cut, "packet"))
 	}
 	if d.cut > 0 {

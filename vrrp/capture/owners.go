@@ -195,12 +195,12 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
 		e.text = fmt.Sprintf("the new owner (priority %d) preempted %v (priority %d), which had stepped "+
-			"down %s earlier. Preemption does not wait for the skew time of %s",
+			"down %s earlier. A preempting router does not wait for its skew time (%s)",
 			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew
-		e.text = fmt.Sprintf("%v stepped down (priority 0) %s earlier; the expected delay (skew time) is "+
-			"%s", f.zeroBy,
+		e.text = fmt.Sprintf("%v stepped down (priority 0) %s before this takeover; the expected delay "+
+			"(skew time) is %s", f.zeroBy,
 			human(e.gap), human(skew))
 		if e.gap > skew+f.interval/2 {
 			e.text += ". The takeover was late: the new owner either waited for its sync group or missed the " +

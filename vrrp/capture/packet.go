@@ -271,7 +271,7 @@ func (p *packet) readARP(cut bool) bool {
 	switch {
 	case a.spa == netip.IPv4Unspecified() && a.op == 1:
 		a.gratuitous = a.tpa != a.spa
-		p.what = fmt.Sprintf("probe whether %v is in use", a.tpa)
+		p.what = fmt.Sprintf("address probe: asks whether %v is in use", a.tpa)
 		p.addr = netip.Addr{}
 	case a.spa == a.tpa:
 		a.gratuitous = true

@@ -269,7 +269,7 @@ func explain(c *conflict) (meaning, remedy string) {
 			"assign each VIP to one VRID only"
 	case has("loop"):
 		return "duplicate packets: either the network has a loop, or a port is mirrored in both directions",
-			"capture on one interface and in one direction; if the duplicates remain, look for the loop"
+			"capture on one interface and in one direction; if the duplicates remain, look for a network loop"
 	case has("auth") && !c.ours.src.IsValid():
 		return "no advert could be verified with the password given",
 			"pass this virtual router's auth_pass to --auth-pass; only the first 8 octets are used"

@@ -17,7 +17,8 @@ import (
 func (s *Service) HandlePushLocal(r *http.Request, q api.LocalPushRequest) (any, error) {
 	httpreq.Describe(r, "push --local %s", strings.TrimSpace(q.Path+" "+q.Message))
 	if _, removed := s.Store.State(); removed || s.Self.ID().Witness {
-		return nil, api.Errorf(api.CodeConflict, "%s runs no configuration: it is a witness, or was removed",
+		return nil, api.Errorf(api.CodeConflict, "%s runs no configuration: it is a witness, or was "+
+			"removed from the cluster",
 			s.Self.Name()).WithHint("run the command on a director")
 	}
 	if _, err := api.Unbundle(q.Packed, &q.Main, &q.Files); err != nil {

@@ -157,7 +157,7 @@ func (s *Service) checkMajority(ctx context.Context) error {
 	}
 	return api.Errorf(api.CodeNoQuorum,
 		"only %d of %d directors answer; migrating to the built-in store needs a majority",
-		here, len(all)).WithHint("nothing was changed; clusterctl status shows which directors are missing")
+		here, len(all)).WithHint("nothing was changed; to see which directors do not answer, run clusterctl status")
 }
 
 // checkEtcd makes every reachable director test the etcd before anything depends on it.

@@ -137,7 +137,7 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 	_, port, _ := net.SplitHostPort(self.Address)
 	if m, h := s.advertisingMember(); m != "" {
 		return api.Errorf(api.CodeConflict,
-			"%s may still be running: its last VRRP advert arrived on %s (%s ago)",
+			"%s may still be running: its last VRRP advert arrived on interface %s (%s ago)",
 			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
 			WithHint("try again in %v. If the adverts continue, that member is alive but unreachable: "+
 				"check its clusterd, and open TCP port %s between the two hosts",

@@ -29,7 +29,7 @@ func (s *Service) HandleSnapshot(r *http.Request) (any, error) {
 	b.Confirmed = err == nil
 	if len(b.KVs) == 0 {
 		return nil, api.Errorf(api.CodeStore, "%s has not received the cluster's data yet", id.Name).
-			WithHint("run it on another director")
+			WithHint("save the backup from another director")
 	}
 	return func(w http.ResponseWriter) {
 		w.Header().Set("Content-Type", "application/x-ndjson")

@@ -29,7 +29,7 @@ func (s *Set) Ask(ctx context.Context, kind string, q supervisor.Question, to an
 	err := w.asker.Ask(ctx, w.conn.Send, q, to)
 	if errors.Is(err, host.ErrNoAnswer) {
 		return api.Errorf(api.CodeTimeout, "the %s worker of %s does not answer",
-			kind, name).WithHint("run clusterctl status, and read the log on %s: journalctl -u clusterd", name)
+			kind, name).WithHint("run clusterctl status; then read the log on %s: journalctl -u clusterd", name)
 	}
 	return err
 }

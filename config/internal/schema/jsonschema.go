@@ -55,7 +55,7 @@ func (s *Schema) JSONSchema() map[string]any {
 			"text":    object{"type": "string"},
 			"block":   object{"type": "array"},
 			"only": object{"$ref": "#/$defs/directors", "minItems": 1,
-				"description": "the directors that read the statement and its block (@NAME)"},
+				"description": "the statement and its block apply only to these directors (@NAME)"},
 			"except": object{"$ref": "#/$defs/directors",
 				"description": "the directors that skip the statement and its block (@^NAME)"},
 		},

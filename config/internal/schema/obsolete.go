@@ -44,7 +44,7 @@ var ObsoleteWords = []Obsolete{
 		Why: "appears only in keepalived's manual; keepalived itself expects json_dump_file", ReadAs: "json_dump_file"},
 	{Blocks: "vrrp_sync_group", Word: "notify_deleted",
 		Modern: "notify_deleted in each vrrp_instance of the group",
-		Why:    "is documented for groups, but keepalived does not accept it there"},
+		Why:    "is not accepted by keepalived in a vrrp_sync_group, although its manual lists it there"},
 	{Blocks: "vrrp_instance", Word: "vrrp_unicast_bind", Modern: "unicast_src_ip ADDRESS",
 		Why: "comes from a patch for keepalived 1.1.20", ReadAs: "unicast_src_ip", ChangesAdverts: true},
 	{Blocks: "vrrp_instance", Word: "vrrp_unicast_peer",
@@ -86,7 +86,7 @@ func (k *Keyword) Replacement() string {
 	case "linkbeat_use_polling":
 		return "linkbeat_interfaces { INTERFACE }, at the top level"
 	case "host":
-		return "one SMTP_CHECK with connect_ip for each host"
+		return "a separate SMTP_CHECK for each host, with its address in connect_ip"
 	}
 	return ""
 }

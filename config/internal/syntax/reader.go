@@ -242,8 +242,8 @@ func (r *reader) split(l Line, f *frame) {
 				if !ok {
 					if hasUnmatchedClose(covered.Text) {
 						r.sink.Warnf(rest.Pos, "conditional-brace", "@", "put the } on a line of its own",
-							"director %q skips this line because of the @ prefix, so it misses the } that "+
-								"closes the block",
+							"director %q skips this line because of the @ prefix, so it also skips the "+
+								"block's closing }",
 							r.id)
 					}
 					return
@@ -342,7 +342,7 @@ func (r *reader) splitGlued(s *Stmt) {
 	s.Glued, s.Rest = strings.TrimRight(s.Rest.Text[:n], lex.Blanks), s.Rest.slice(n, len(s.Rest.Text))
 	if len(parts) > 1 {
 		r.sink.Warnf(s.Pos, "missing-blank", s.Keyword(), "put a space after "+s.Keyword(),
-			"keepalived reads %s%s as one word, so %[1]s gets the value %[3]s",
+			"keepalived reads %s%s as one word, so only %[3]s is used as the value of %[1]s",
 			s.Keyword(), lex.Shorten(Literal(s.Glued)), lex.Shorten(Literal(s.Rest.Text)))
 	}
 }

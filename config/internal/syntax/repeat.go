@@ -41,7 +41,8 @@ func (r *reader) repeat(f *frame) {
 	r.expanded += len(rep.rest.Text)
 	if r.substitutions++; r.substitutions > maxSubstitutions || r.expanded > maxExpansion {
 		r.sink.Errorf(rep.rest.Pos, "expansion-too-large", "~", "repeat fewer lines",
-			"repeated lines exceed the limit of %d repetitions or %d bytes", maxSubstitutions, maxExpansion)
+			"repeating this line exceeds the expansion limit (%d substitutions "+
+				"or %d bytes)", maxSubstitutions, maxExpansion)
 		r.stop()
 		return
 	}

@@ -37,7 +37,7 @@ func (r *reader) define(l Line, f *frame) bool {
 		v.value, v.body = "", r.body(f)
 	} else if strings.HasSuffix(value, `\`) {
 		r.sink.Warnf(l.Pos, "one-line-value", "$"+name,
-			"move the text to the next line, leaving only $"+name+"= \\ on this one",
+			"end this line with $"+name+"= \\ and move the value to the next line",
 			"$%s is not a multi-line variable, because the backslash does not directly follow the =",
 			name)
 	}
@@ -191,7 +191,8 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		value, body, known := r.lookup(name, pos, f)
 		if (value == "#" || value == "!") && !quoted && len(text) > begin && !lex.IsBlank(text[len(text)-1]) {
 			r.sink.Warnf(pos, "escaped-comment", "${"+name+"}", "put the word in double quotes",
-				"${%s} starts a comment outside double quotes: the rest of the line is ignored, as in keepalived", name)
+				"${%s} is not in double quotes, so it starts a comment: the rest of the line is ignored, "+
+					"as in keepalived", name)
 		}
 		switch {
 		case !known:
@@ -207,8 +208,8 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 		case body != nil:
 			for _, u := range stack {
 				if strings.Trim(u.Text[u.i:], lex.Blanks) != "" {
-					r.sink.Errorf(pos, "multi-line-use", "$"+name, "put the text after the variable on a "+
-						"line of its own",
+					r.sink.Errorf(pos, "multi-line-use", "$"+name, "move the text that follows the "+
+						"variable to a separate line",
 						"$%s has a multi-line value, so nothing may follow it on the line", name)
 					break
 				}

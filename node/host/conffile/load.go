@@ -91,7 +91,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		if first == supervisor.InheritAll {
 			if cfg := goOn(); cfg != nil {
-				log.Info("continuing with the previous configuration; reload to apply the configuration file")
+				log.Info("continuing with the previous configuration; reload clusterd to apply any " +
+					"changes in the file")
 				return cfg, 0, nil
 			}
 			before = nil

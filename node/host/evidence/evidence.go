@@ -56,7 +56,8 @@ var files = []struct {
 	name, about string
 	paths       []string
 }{
-	{"host.txt", "kernel, system, load, memory, pressure", []string{"/proc/version", "/etc/os-release",
+	{"host.txt", "kernel and OS versions, load, memory, " +
+		"resource pressure (PSI)", []string{"/proc/version", "/etc/os-release",
 		"/proc/uptime", "/proc/loadavg", "/proc/meminfo", "/proc/swaps",
 		"/proc/pressure/cpu", "/proc/pressure/io", "/proc/pressure/memory"}},
 	{"kernel/ipvs.txt", "IPVS services and real servers", []string{"/proc/thread-self/net/ip_vs",

@@ -130,8 +130,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		} else if weak != nil {
 			add(CodeUnsafeProgram,
 				"make the reported path owned and writable only by root (chown root, chmod go-w), or run "+
-					"the script as another user. With enable_script_security, clusterd refuses to run such "+
-					"scripts",
+					"the script as another user. If enable_script_security were set, clusterd would "+
+					"refuse to run this script",
 				"script %s runs as root on %s, but other users can modify the script: %v", path, node, weak)
 		}
 		for _, file := range handedOn(c.Argv) {
@@ -149,7 +149,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			Hint: "add \"enable_script_security\" and \"script_user NAME\" to global_defs, before the " +
 				"first script in the file",
 			Message: "enable_script_security is not set, so scripts run even if non-root users can modify " +
-				"them. keepalived reports the missing keyword as a security violation"}
+				"them. keepalived reports this as a security violation"}
 		if found != nil {
 			d.Severity, d.Pos = config.Warning, found.Pos
 		}

@@ -79,7 +79,7 @@ var lines = []struct {
 	{node.EventVRRPRejected, "peer", regexp.MustCompile(`^unicast source`), "unicast source address $from not a unicast peer", false},
 	{node.EventVRRPLowerPriority, "", regexp.MustCompile(`^priority (\d+) < (\d+)`),
 		"received lower priority ($1) advert from $from - discarding", false},
-	{node.EventVRRPLowerPriority, "", regexp.MustCompile(`^priority (\d+), while this host has (\d+)`),
+	{node.EventVRRPLowerPriority, "", regexp.MustCompile(`^the sender has priority (\d+) and this host has (\d+)`),
 		"Received advert from $from with lower priority $1, ours $2, forcing new election", false},
 	{node.EventVRRPPriorityZero, "", regexp.MustCompile(`replied with an advert`), "Master received priority 0 message", false},
 	{node.EventVRRPPriorityZero, "", regexp.MustCompile(``), "Backup received priority 0 advertisement", false},

@@ -101,7 +101,7 @@ func (s settings) explainNetwork(err error) problem {
 		return problem{"the router is unreachable", checkPath + multihop}
 	case os.IsTimeout(err) && s.password != "":
 		return problem{"connection timed out: the router is down or the password is wrong",
-			"check that the router is reachable and has the same password" + multihop}
+			"check that the router is reachable and has the same BGP password as this director" + multihop}
 	case os.IsTimeout(err):
 		return problem{"connection timed out: the router is down or requires a password",
 			"check that the router is reachable, and whether it expects a BGP password from this director" +

@@ -62,10 +62,10 @@ func (e *engine) coverage(plan announce.Plan) (sent int, err error) {
 		switch name := familyNames[f]; {
 		case !slices.Contains(e.router.families, f):
 			err = problem{"the router does not accept " + name + " routes in this session",
-				"activate " + name + " unicast for this neighbor on the router"}
+				"on the router, activate " + name + " unicast for the session with this director"}
 		case !e.nextHops[f].IsValid():
 			err = problem{name + " VIPs are not announced, because there is no " + name + " next hop",
-				fmt.Sprintf("set next_hop, or add an %s address to the interface of %v", name, e.local)}
+				fmt.Sprintf("set next_hop, or add an %s address to the interface that has %v", name, e.local)}
 		default:
 			sent++
 		}

@@ -90,10 +90,10 @@ type ExitError struct {
 
 func (e *ExitError) Error() string {
 	if e.How != "" {
-		return fmt.Sprintf("worker %s died (%s) and is not restarted because clusterd runs with -R",
+		return fmt.Sprintf("worker %s died (%s) and is not restarted because clusterd runs with -R (--dont-respawn)",
 			e.Worker, e.How)
 	}
-	return fmt.Sprintf("worker %s exited with status %d, a permanent failure", e.Worker, e.Code)
+	return fmt.Sprintf("worker %s exited with status %d; restarting it would not help", e.Worker, e.Code)
 }
 
 // Watch starts the workers and keeps them running until SIGTERM, SIGINT or the end of ctx; then it
@@ -436,7 +436,7 @@ func (w *watchdog) died(d death) error {
 		return &ExitError{Worker: d.c.Name, Code: code}
 	}
 	if w.DontRespawn && d.c.essential() {
-		w.Logger.Error("worker died, and is not restarted because clusterd runs with -R",
+		w.Logger.Error("worker died, and is not restarted because clusterd runs with -R (--dont-respawn)",
 			"worker", d.c.Name, "pid", pid, "how", how)
 		return &ExitError{Worker: d.c.Name, Code: max(code, 1), How: how}
 	}

@@ -96,8 +96,8 @@ func (u *uplinks) conditions(now time.Duration) (out []event.Condition) {
 	for _, l := range u.links {
 		if downs := l.recentDowns(now); len(downs) >= flapLimit {
 			out = append(out, event.Condition{Kind: event.EventLinkFlapping, Subject: l.Interface, SinceAt: downs[0],
-				Text: fmt.Sprintf("the link went down %d times in ten minutes, which may also have "+
-					"caused health checks to fail", len(downs)),
+				Text: fmt.Sprintf("the link went down %d times in ten minutes; health checks may have "+
+					"failed as a result", len(downs)),
 				Todo: "check the cable and the switch port: ip -s link show " + shellescape.Quote(l.Interface)})
 		}
 	}

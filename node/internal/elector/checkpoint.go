@@ -261,6 +261,6 @@ func (e *Elector) endCrashLoop() {
 	e.causes.Timer(e.now)
 	e.crashLoop.on = false
 	e.constrainAll()
-	e.report(event.Entry{Event: event.EventVRRPProbation, Detail: "the vrrp worker has not crashed recently: " +
-		"preemption is allowed again"})
+	e.report(event.Entry{Event: event.EventVRRPProbation, Detail: "the vrrp worker has stopped crashing, " +
+		"so this director may preempt again"})
 }

@@ -113,8 +113,8 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 		c.MAC = ""
 		c.Text = fmt.Sprintf("adverts from %s (the address of director %s) are rejected: "+
 			"%s", r.src, name, r.rejected)
-		c.Todo = fmt.Sprintf("check that %s has the same generation and keys as the other directors. If it "+
-			"does, the adverts are forged; look for a second switch port that sends from %s",
+		c.Todo = fmt.Sprintf("check that %s has the same generation and keys as the other directors. If "+
+			"it does, the adverts are forged; look on the switch for another host that sends from %s",
 			name, r.src)
 	}
 	return c

@@ -148,7 +148,8 @@ func (i *instance) keepForOther(e *Elector) {
 	e.emit(event.Remember{})
 	if i.other.heard {
 		e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPLeft,
-			Detail: fmt.Sprintf("VIPs left in place for %s, which owns them on this host: %s", e.otherDaemon.name,
+			Detail: fmt.Sprintf("%s owns these VIPs on this host, so clusterd left them "+
+				"in place: %s", e.otherDaemon.name,
 				words(admission.Addrs(addresses(stay))))})
 	}
 }

@@ -40,7 +40,7 @@ const (
 	EventCheckFlapping EventKind = "check.flapping"
 	// The file of a FILE_CHECK is being updated again, or the agent of an AGENT_CHECK answers again.
 	EventCheckHeard EventKind = "check.heard"
-	// A real server fails its check here but stays in service, because the other directors reach it.
+	// A real server fails this director's check but stays in service, because the other directors reach it.
 	EventCheckOverruled EventKind = "check.overruled"
 	// The health check results received from another director change too often.
 	EventCheckRestless EventKind = "check.restless"
@@ -136,7 +136,7 @@ const (
 	EventRouteDemoted EventKind = "route.demoted"
 	// The director has withdrawn its route for a VIP.
 	EventRouteWithdrawn EventKind = "route.withdrawn"
-	// The director is still not announcing a VIP, but for a different reason.
+	// The director's reason for not announcing a VIP has changed.
 	EventRouteWithheld EventKind = "route.withheld"
 	// A BGP session is established.
 	EventBGPUp EventKind = "bgp.up"
@@ -152,7 +152,7 @@ const (
 	EventPortImpostor EventKind = "port.impostor"
 	// This director could not process a join request.
 	EventPortJoin EventKind = "port.join"
-	// A client connected with a director's old key, which has been replaced.
+	// A client connected with a director key that has been replaced.
 	EventPortRekeyed EventKind = "port.rekeyed"
 	// A removed director is still trying to connect.
 	EventPortRemoved EventKind = "port.removed"
@@ -214,16 +214,16 @@ const (
 	EventVRRPFiltered EventKind = "vrrp.filtered"
 	// A vrrp_sync_group changed state.
 	EventVRRPGroup EventKind = "vrrp.group"
-	// An instance stays MASTER despite a higher-priority advert, because another instance elects the sync
-	// group's owner.
+	// An instance stays MASTER despite a higher-priority advert, because another instance's election decides
+	// the sync group's owner.
 	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
 	// An instance is in the INIT state and has not started yet.
 	EventVRRPInit EventKind = "vrrp.init"
-	// The owner's advert interval differs from the one configured here.
+	// The owner's advert interval differs from this director's setting.
 	EventVRRPInterval EventKind = "vrrp.interval"
 	// The owner's vrrp worker stalled, so its adverts were late.
 	EventVRRPLapse EventKind = "vrrp.lapse"
-	// VIPs were left in place for another VRRP daemon on this host, which owns them.
+	// VIPs were left in place because another VRRP daemon on this host owns them.
 	EventVRRPLeft EventKind = "vrrp.left"
 	// This director receives its own frames, because of a switch loop, a mirror port or a duplicate MAC address.
 	EventVRRPLooped EventKind = "vrrp.looped"
@@ -235,7 +235,7 @@ const (
 	EventVRRPMoved EventKind = "vrrp.moved"
 	// This director's adverts cannot be sent, or do not reach the other directors.
 	EventVRRPMute EventKind = "vrrp.mute"
-	// An instance cannot become the owner because it lacks the lease that takeover quorum requires.
+	// An instance with the "takeover quorum" setting cannot become the owner: it has no lease.
 	EventVRRPNoLease EventKind = "vrrp.no-lease"
 	// Another VRRP daemon is running on this host.
 	EventVRRPOtherDaemon EventKind = "vrrp.other-daemon"
@@ -255,7 +255,7 @@ const (
 	EventVRRPRepair EventKind = "vrrp.repair"
 	// The owner's host stopped answering pings, which starts a fast takeover.
 	EventVRRPSilent EventKind = "vrrp.silent"
-	// This director removed its VIPs after another took over, because its vrrp worker cannot start.
+	// This director's vrrp worker cannot start, so clusterd removed the VIPs once another director took over.
 	EventVRRPStandIn EventKind = "vrrp.stand-in"
 	// An instance stopped and released its VIPs.
 	EventVRRPStop EventKind = "vrrp.stop"

@@ -123,8 +123,8 @@ func (j *Checker) Applied(h *Host) {
 		}
 	}
 	if 2*len(have) <= len(j.store.members) {
-		j.StoreViolation("%s applied entry %d before a majority had stored it (on disk on %v, %d "+
-			"of %d members)", h.Name(), at, have,
+		j.StoreViolation("%s applied entry %d before a majority had stored it (on disk on %v, which is "+
+			"only %d of %d members)", h.Name(), at, have,
 			len(have), len(j.store.members))
 	}
 }

@@ -367,7 +367,7 @@ func (k *Kernel) choose(e ipvs.Entry, open []ipvs.Destination, client netip.Addr
 	default:
 		if what := "scheduler " + e.Service.Scheduler; !l.warned[what] {
 			l.warned[what] = true
-			k.log("not simulated: " + what + ", wlc is used")
+			k.log("not simulated: " + what + "; wlc is used instead")
 		}
 	}
 	// ip_vs_wlc.c: the least of active*256 + inactive per weight.

@@ -218,8 +218,8 @@ The old key stops working, including in copies of the file.`,
 			defer done()
 			if u, err = cl.Rekey(ctx, key); err != nil {
 				e := *api.AsError(err)
-				e.Hint = strings.TrimPrefix(e.Hint+"; the key may have been replaced anyway, so if "+
-					path+" no longer works, use "+next, "; ")
+				e.Hint = strings.TrimPrefix(e.Hint+"; the key may have been replaced anyway. If "+path+
+					" no longer works, use the new key in "+next, "; ")
 				return &e
 			}
 			if err := saveContext(u, pem, pass, path); err != nil {

@@ -227,9 +227,9 @@ To get a copy for editing, run:
 					_, _ = io.WriteString(w, text)
 					return
 				}
-				console.Say(c.Err, "! cannot print this configuration as one file, because its includes "+
-					"differ per director. Before you push, split this output into separate files at the \"# "+
-					"---- NAME\" lines\n")
+				console.Say(c.Err, "! this output contains several files, because the includes differ per "+
+					"director. Before you push, split this output into separate files at the \"# ---- "+
+					"NAME\" lines\n")
 				names := slices.DeleteFunc(slices.Sorted(maps.Keys(g.Files)),
 					func(f string) bool { return f == g.Main })
 				for _, name := range append([]string{g.Main}, names...) {

@@ -26,8 +26,8 @@ func Conn(c *cli.Session) *cobra.Command {
 		Use:   "conn [ADDRESS]",
 		Short: "list client connections and their real servers",
 		Long: `Show IPVS connections, like "ipvsadm -Lnc" on the director that serves them. You
-can run this command on any director. A few connections are listed one by one,
-and larger numbers are summarized.
+can run this command on any director. If more than 40 connections match, it
+prints a summary unless you use --list.
 
 ADDRESS is a client, a service or a real server. Any address may include a port,
 or be a network such as 203.0.113.0/24. An entry without a client port is a

@@ -60,7 +60,8 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 	if v.local.Path == "" && !converted {
 		return nil, api.Errorf(api.CodeUsage, "--convert: found no standalone clusterd that uses the "+
 			"run directory %s", runDir).
-			WithHint("run the command as root; if clusterd has another --run-dir, add --socket RUN-DIR/ctl.sock")
+			WithHint("run the command as root; if clusterd uses a different --run-dir, add --socket " +
+				"RUN-DIR/ctl.sock")
 	}
 	if abs, _ := filepath.Abs(f.opts.StateDir); cmd.Flags().Changed("state-dir") && abs != v.stateDir {
 		return nil, console.Usagef("--state-dir %s: the running clusterd uses %s", f.opts.StateDir, v.stateDir)
@@ -81,9 +82,10 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 		return v, nil
 	}
 	if m, err := statedir.Member(v.stateDir); err == nil && m.Name != f.opts.Name {
-		return nil, api.Errorf(api.CodeConflict, "an earlier init named this director %s, not %s", m.Name, f.opts.Name).
-			WithHint("add --name %s. If that cluster was never used, you can instead empty %s and try "+
-				"again, without stopping clusterd", shellescape.Quote(m.Name), v.stateDir)
+		return nil, api.Errorf(api.CodeConflict, `an earlier "clusterctl init" set this director's name `+
+			`to %s, not %s`, m.Name, f.opts.Name).
+			WithHint("add --name %s. Or, if the cluster from that init was never used, empty the "+
+				"directory %s and try again without stopping clusterd", shellescape.Quote(m.Name), v.stateDir)
 	}
 	port, err := (&net.ListenConfig{}).Listen(ctx, "tcp", identity.WithPort(f.opts.Address))
 	if err != nil {
@@ -178,7 +180,8 @@ func (v *conversion) run(ctx context.Context) error {
 	if e := api.AsError(err); e != nil {
 		input.ShowDiagnostics(v.c.Err, e.Diagnostics, config.Files(v.local.Content.Files))
 		return e.WithHint("this director is now a member, but its configuration is still local. Fix the " +
-			"error (to change the file, use clusterctl edit --local), then run clusterctl local adopt")
+			"error, then run clusterctl local adopt. If the error is in the file, fix it with clusterctl " +
+			"edit --local")
 	}
 	return nil
 }

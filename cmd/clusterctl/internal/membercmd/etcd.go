@@ -35,7 +35,8 @@ func (e *etcdFlags) add(f *pflag.FlagSet) {
 	f.StringVar(&e.user, "etcd-user", "", "etcd user `name`; prompts for the password")
 	f.StringVar(&e.passwordFile, "etcd-password-file", "",
 		"read the password of --etcd-user from the first line of `FILE`")
-	f.StringVar(&e.prefix, "etcd-prefix", "/quorate/", "key `prefix` in etcd; each cluster appends its name and ID")
+	f.StringVar(&e.prefix, "etcd-prefix", "/quorate/", "`prefix` for etcd keys; the cluster's name and ID "+
+		"are appended to it")
 }
 
 // etcdAccess reads the files that the flags name, which the directors then no longer need. It returns nil
@@ -82,7 +83,7 @@ func Migrate(c *cli.Session) *cobra.Command {
 		Short: "move the cluster store to etcd, or back to the built-in store", Args: console.NoArgs,
 		Long: `Move the cluster store, including its history, while the cluster is running.
 VIPs and health checks are not affected. Every reachable director first tests
-its access to etcd. Directors that are down follow when they return.
+its access to etcd. Directors that are down switch when they return.
 
 To switch to another etcd, or to change the password, certificate or address of
 the current one, use --to etcd with the new settings.
@@ -130,7 +131,7 @@ another, until a majority has switched. The others follow automatically.`,
 		}}
 	cmd.Flags().StringVar(&to, "to", "", "target `store`: etcd, or raft (built into the directors)")
 	cmd.Flags().BoolVar(&lost, "etcd-lost", false,
-		"migrate from the directors' local copies of the store; use this if etcd is permanently lost")
+		"build the new store from the directors' local copies of the data; use this if etcd is permanently lost")
 	etcd.add(cmd.Flags())
 	return cmd
 }

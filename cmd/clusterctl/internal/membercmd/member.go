@@ -132,8 +132,8 @@ func memberReplaceCmd(c *cli.Session) *cobra.Command {
 		Short: "create a join token for a host that replaces a director",
 		Args:  console.OneArg("OLD"), ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `Create a join token for one replacement host. Nothing changes until that host
-joins. OLD is then removed in the same step, whether or not it is running, and
-the new host can reuse its name and address.`,
+joins. The join removes OLD from the cluster, even if OLD is still running.
+The new host can reuse OLD's name and address.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()
@@ -158,8 +158,9 @@ func memberAddressCmd(c *cli.Session) *cobra.Command {
 		Short:             "change the address at which a director is reached",
 		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
 		Long: `Tell the cluster about a director's new IP address. Before the host changes its
-address, run this command on any director; it takes effect as soon as the host
-has the new address. If the address has already changed, run it on that host.
+address, run this command on any director. The change takes effect as soon as
+the host has the new address. If the address has already changed, run the
+command on the affected host.
 
 Nothing restarts, and VRRP and health checks are not affected. The exception is
 a configuration with the old address in unicast_peer or unicast_src_ip. In that

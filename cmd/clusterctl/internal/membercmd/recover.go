@@ -28,7 +28,7 @@ Run recover on one director only, then join the other hosts again.
 A BACKUP director looks dead if its cluster port is blocked, so recover shows
 what it knows about each lost member and asks for confirmation. If a lost member
 does return, it still belongs to the old cluster. "clusterctl status" reports
-this on both sides and says what to do.`,
+the split in both clusters and says what to do.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()

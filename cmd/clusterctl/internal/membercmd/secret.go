@@ -25,8 +25,8 @@ const secretFlag = "secret-file"
 
 func addSecretFlag(cmd *cobra.Command) {
 	cmd.Flags().String(secretFlag, "",
-		"use the join secret on the first line of `FILE` instead of a generated token; - is standard input "+
-			"(see docs/automation.md)")
+		"use the join secret on the first line of `FILE` instead of a generated token; \"-\" reads "+
+			"standard input (see docs/automation.md)")
 }
 
 // readJoinSecret returns the secret of --secret-file, or "" without that flag.

@@ -63,8 +63,8 @@ The drain lasts until undrain and survives restarts. A drained director takes a
 VIP only if no other director is available. In VRRP terms, it sends priority 0
 when it releases a VIP, and then uses priority 1.
 
-For an active-active VIP, the director demotes its BGP route, and withdraws it
-once traffic has moved away. The command waits for the withdrawal.`,
+For an active-active VIP, the director makes its BGP route less preferred, and
+withdraws it once traffic has moved away. The command waits for the withdrawal.`,
 		Example: "  clusterctl drain d1 -m 'kernel update'\n  clusterctl undrain d1",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Node = strings.Join(args, "")
@@ -230,15 +230,15 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case late != "" && !m.req.Undo:
 		console.Say(w, "no other director has taken over yet: %s\n", console.Clean(late))
 	case late != "":
-		console.Say(w, "not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
+		console.Say(w, "a VIP has not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
 	case sourcenat.List(answer.SourceNAT).Certain():
 		console.Say(w, "the VIPs moved after %.1f s, but clients must reconnect to the virtual servers "+
 			"listed above\n", took.Seconds())
 	case len(answer.Moves)+len(answer.Routes) > 0:
 		console.Say(w, "done after %.1f s\n", took.Seconds())
 	case m.req.Undo:
-		console.Say(w, "no VIP moves back. This is expected with nopreempt, a lower priority, or local "+
-			"changes on the owner. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
+		console.Say(w, "no VIP moves back. This is expected with nopreempt, or if the current owner has a "+
+			"higher priority or local changes. To move a VIP anyway, run clusterctl failover VIP --to NODE\n")
 	}
 }
 

@@ -57,8 +57,8 @@ func routeOutcome(st *health.Status, req api.MoveRequest, v directors.SharedVIP)
 	case d.State == announce.Active:
 		return line + "has not demoted its route yet", false
 	case len(v.Others) == 0:
-		return line + "keeps a demoted route, because no other director is active. All drained directors " +
-			"keep serving the VIP until one becomes active", true
+		return line + "keeps a demoted route as a last resort, because no other director is active. All " +
+			"drained directors keep serving the VIP until one becomes active", true
 	}
 	return line + "has demoted its route, and will withdraw it when traffic has moved away or drain_wait expires", false
 }

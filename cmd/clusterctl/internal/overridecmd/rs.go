@@ -34,7 +34,7 @@ Without SERVICE, the override applies to every service that uses the server.`,
 	}
 	cmd.AddCommand(listServersCmd(c), addServerCmd(c), removeServerCmd(c))
 	cmd.AddCommand(
-		serverOverrideCmd(c, "drain", "stop new connections; remove the server when idle (max 15 min)"),
+		serverOverrideCmd(c, "drain", "stop new connections; remove server when idle or after 15 min"),
 		serverOverrideCmd(c, "maint", "remove the server from IPVS immediately (maintenance mode)"),
 		serverOverrideCmd(c, "ready", "clear the override and return to normal operation"),
 		serverOverrideCmd(c, "weight", "override the server's weight"))

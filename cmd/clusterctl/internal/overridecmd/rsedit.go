@@ -42,9 +42,11 @@ service already has the server, print "unchanged" and exit with status 0.` + ser
 	f := cmd.Flags()
 	f.StringVar(&q.Like, "like", "", "copy the settings of this `SERVER` (default: the service's last "+
 		"non-backup real server with a weight above 0)")
-	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: that of the copied server)")
+	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: copied from "+
+		"another server; see --like)")
 	f.StringVar(&q.Check, "check", "", "instead of copying another server, use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
-	f.BoolVar(&q.KeepTargets, "keep-targets", false, "copy health checks even if they might not test the new server")
+	f.BoolVar(&q.KeepTargets, "keep-targets", false, "copy health checks even if they might target a "+
+		"server other than the new one")
 	serverEditFlags(cmd, &q, "has no effect, because this command never asks for confirmation")
 	return cmd
 }

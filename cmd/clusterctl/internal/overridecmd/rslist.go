@@ -29,8 +29,10 @@ func listServersCmd(c *cli.Session) *cobra.Command {
 		Use: "list [SERVICE|SERVER]", Short: "list the real servers, one per line",
 		Long: `List real servers with their configured weight, active connections and state, as
 seen by the director that owns the VIP. The state is up, down, unchecked (no
-result yet) or out (taken out by an override). * matches any text. For an
-active-active VIP, the connections are those of all directors.`,
+result yet) or out (taken out by an override). For an active-active VIP, the
+connections are those of all directors.
+
+In SERVICE, "*" matches any text.`,
 		Example: "  clusterctl rs list 192.0.2.80:80\n  clusterctl rs list 192.0.2.83 -o json",
 		Args:    console.OneArgAtMost("SERVICE or SERVER"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -51,7 +51,7 @@ deletes at most 20 generations.`,
 		fmt.Sprintf("from now on, retain the last `N` generations (%d to %d, initially %d)",
 			cluster.MinGenerations, cluster.MaxGenerations, cluster.DefaultKeep().Generations))
 	cmd.Flags().IntVar(&keep.Days, "keep-days", 0,
-		fmt.Sprintf("from now on, also retain generations up to `N` days old (initially %d)",
+		fmt.Sprintf("from now on, also retain generations up to `N` days old (%d in a new cluster)",
 			cluster.DefaultKeep().Days))
 	return cmd
 }

@@ -52,7 +52,7 @@ func (p *pusher) pushLocal(ctx context.Context, cl *api.Client) error {
 		case q.DryRun:
 			console.Say(w, "checked    nothing was changed (--dry-run)\n")
 		case res.Config == nil:
-			console.Say(w, "active     %s runs the cluster's configuration, which has the same content\n", res.Node)
+			console.Say(w, "active     %s runs the cluster's configuration, which matches this file\n", res.Node)
 		default:
 			console.Say(w, "active     %s runs this file, with no automatic rollback\n%s\n", res.Node, cli.LocalNote)
 		}
@@ -139,7 +139,8 @@ func localAdopt(c *cli.Session) *cobra.Command {
 overrides cluster-wide. This needs cluster quorum. If a step fails, the
 remaining changes stay local.
 
-The exit code is 7 if the cluster's configuration has changed in the meantime.`,
+The exit code is 7 if the cluster's configuration has changed since you made the
+local change.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.ClientFor(cmd.Context(), p.totalTimeout())
 			defer done()

@@ -40,8 +40,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. "+
-			"Generation N is replaced even if it has other users' changes")
+		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. The "+
+			"push may overwrite other users' changes in generation N")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -52,10 +52,10 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&p.req.Force, "force", false,
 		"push even if the file removes most servers or resets all BGP sessions, or if a VIP owner's disk is full")
 	f.DurationVar(&p.watch, "watch", -1,
-		"how long to watch the directors for regressions (default: until the changes have taken effect). "+
+		"how long to watch the directors for new problems (default: until the changes have taken effect). "+
 			"Use 0 to disable automatic rollback")
 	f.StringVar(&p.req.Canary, "canary", "",
-		"run the configuration on director `NAME` alone first, for 10 s or the time given by --watch")
+		"first run the configuration only on director `NAME`, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0, "roll back unless \"clusterctl confirm\" is run within this time")
 	f.BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation, even if a VIP is removed")
 	f.StringVar(&p.req.ID, "id", "", "retry the push with this `ID`; if that push was already committed, it is "+
@@ -164,7 +164,7 @@ func (p *pusher) confirmRemovedVIPs(st *health.Status, read map[string]*config.C
 	var gone []string
 	for _, v := range st.VIPs {
 		if a, ok := health.VIPAddr(v.VIP); ok && !stays[a] && len(v.Owners) > 0 && p.c.Output == "table" {
-			console.Say(p.c.Out, "removed    %s of %s: no director will answer for this VIP\n", a,
+			console.Say(p.c.Out, "removed    %s from instance %s: no director will answer for this VIP\n", a,
 				console.Name(v.Instance))
 			gone = append(gone, a.String())
 		}

@@ -44,9 +44,9 @@ func Rollback(c *cli.Session) *cobra.Command {
 				return api.Errorf(api.CodeUsage, "cannot roll back from generation %d: there is no "+
 					"suitable earlier generation",
 					active.Number).
-					WithHint("rollback skips generations that were rolled back or match the active one. " +
-						"To restore one anyway, pick it from clusterctl history and run clusterctl " +
-						"rollback --to NUMBER")
+					WithHint("generations are skipped if they were rolled back before or are identical to " +
+						"the active one. To restore one anyway, pick it from clusterctl history and run " +
+						"clusterctl rollback --to NUMBER")
 			}
 			g, err := cl.Generation(ctx, n)
 			if err != nil {
@@ -57,8 +57,8 @@ func Rollback(c *cli.Session) *cobra.Command {
 					g.Time.UTC().Format(time.RFC3339), console.Clean(g.Author), cli.Suffix(g.Message))
 			}
 			if age := time.Since(active.Time); to == 0 && active.Again > 0 && age < recentRollback && p.interactive() {
-				if err := c.Ask(fmt.Sprintf("generation %d was created %v ago by a rollback. Roll back "+
-					"further?", active.Number, age.Round(time.Second))); err != nil {
+				if err := c.Ask(fmt.Sprintf("generation %d is itself a rollback, made %v ago. "+
+					"Roll back further?", active.Number, age.Round(time.Second))); err != nil {
 					return err
 				}
 			}

@@ -31,7 +31,8 @@ must not answer ARP for it. NAT needs no such setup.`,
 	}
 	cmd.AddCommand(actionCmd(c, "setup", "add the VIPs to lo (or tunl0) and suppress ARP for them",
 		realserver.Settings.Setup),
-		actionCmd(c, "undo", "remove the VIPs and the boot units that setup added", realserver.Settings.Undo))
+		actionCmd(c, "undo", `remove the VIPs and systemd units added `+
+			`by "realserver setup"`, realserver.Settings.Undo))
 	return cmd
 }
 

@@ -30,8 +30,8 @@ func Status(c *cli.Session) *cobra.Command {
 		Long: `Query every director and show the owner of each VIP, any problems, and how to
 fix them. This works without cluster quorum.
 
-With --check, print only the overall state and exit like a monitoring plugin: 0
-HEALTHY, 1 DEGRADED, 2 CRITICAL, 3 unknown.`,
+With --check, print only the overall state and exit like a monitoring plugin:
+0 HEALTHY, 1 DEGRADED, 2 CRITICAL, 3 unknown.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if watch {
 				return watchStatus(cmd.Context(), c)

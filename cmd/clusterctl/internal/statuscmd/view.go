@@ -226,7 +226,7 @@ func (v view) services(w io.Writer, s *health.Status) {
 	switch {
 	case more <= 0:
 	case len(list) == 0:
-		console.Say(w, "\nall real servers of %d services are up; to list them: clusterctl services\n", more)
+		console.Say(w, "\nall real servers are up; to list the %d services: clusterctl services\n", more)
 	case ill > 0:
 		console.Say(w, "and %d more services (%d with failed real servers); to list the failures: "+
 			"clusterctl services --down\n", more, ill)
@@ -290,7 +290,7 @@ func (v view) nodes(w io.Writer, s *health.Status) {
 			n.Faults, gen, n.Role, n.Address, version(n.Version))
 	}
 	_ = tw.Flush()
-	console.Say(w, "(VRRP: instances in state M = MASTER, B = BACKUP, F = FAULT)\n")
+	console.Say(w, "(VRRP column: number of instances in M = MASTER, B = BACKUP, F = FAULT)\n")
 }
 
 // mixedVersions reports whether the reachable directors run different versions, as during an upgrade.

@@ -48,7 +48,7 @@ Related events on one director share a number, which the log shows as cause=N.`,
 	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
 		"how far back to search: a duration or a UTC time")
 	console.DurationVar(cmd.Flags(), &before, "before", 10*time.Second,
-		"how far back to show events before the failover or failure")
+		"show events up to this long before the failover or failure")
 	return cmd
 }
 
@@ -99,7 +99,7 @@ func showTransition(w io.Writer, s *why.Story) {
 			console.Name(t.Instance), t.Node, at, map[bool]string{true: "another director does",
 				false: fmt.Sprintf("%d directors do", s.Silent)}[s.Silent == 1])
 	case t.From == "MASTER":
-		console.Say(w, "%s lost its owner %s at %s, and no director has taken over\n", console.Name(t.Instance),
+		console.Say(w, "%s lost its owner (%s) at %s, and no director has taken over\n", console.Name(t.Instance),
 			t.Node, at)
 	default:
 		console.Say(w, "%s became %s on %s at %s\n", console.Name(t.Instance), t.To, t.Node, at)

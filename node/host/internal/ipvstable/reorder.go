@@ -67,8 +67,8 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot turn off %s to sort the real servers (%w); a client may "+
-				"get a different server after a failover", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot sort the real servers, so a client may get a different "+
+				"server after a failover: cannot turn off %s: %w", expireNoDest, err), t.save())
 		}
 		return nil
 	})

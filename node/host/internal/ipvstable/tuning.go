@@ -149,7 +149,7 @@ func (t *tuning) setSysctls(list []node.Sysctl) error {
 			errs = append(errs, err)
 			continue
 		}
-		t.log.Info("changed "+v.Name+"; the old value is restored when the services are removed",
+		t.log.Info("changed "+v.Name+"; clusterd restores the old value when it removes its IPVS services",
 			"value", v.Want, "before", now)
 	}
 	return errors.Join(errs...)

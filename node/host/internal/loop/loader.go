@@ -163,8 +163,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("cannot load the previous configuration, so this host may reject adverts from "+
-				"a director that still runs it. This can cause split brain",
+			l.cfg.Log.Warn("cannot load an older generation that another director still runs. This host "+
+				"may reject that director's adverts, which can cause split brain",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

@@ -27,8 +27,8 @@ func (l *Loop) listen(ctx context.Context) {
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
 				"error", err, "remedy", "run clusterd --upgrade to restart the workers (no new binary is "+
-					"needed). The connection is never lost in normal operation, so also check whether the "+
-					"host is compromised")
+					"needed). Also check whether the host is compromised, because this error never occurs "+
+					"in normal operation")
 			return
 		default:
 			l.Receive(m)

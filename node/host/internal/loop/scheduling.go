@@ -166,7 +166,7 @@ func place(tid int, cpus *unix.CPUSet, attr *unix.SchedAttr) (errs []error) {
 	}
 	if err := unix.SchedSetAttr(tid, attr, 0); err != nil {
 		errs = append(errs, fmt.Errorf("cannot set the scheduling priority: %w (clusterd needs "+
-			"CAP_SYS_NICE, and cpu.rt_runtime_us above 0 in its cgroup)", err))
+			"CAP_SYS_NICE, and its cgroup needs a nonzero cpu.rt_runtime_us)", err))
 	}
 	return errs
 }

@@ -102,8 +102,8 @@ func (s *Manager) Housekeep() {
 	}
 }
 
-var errSyncLeft = errors.New("IPVS is not responding, so sync daemons may still be running; list them with " +
-	"ipvsadm -L --daemon")
+var errSyncLeft = errors.New("IPVS is not responding, so the kernel's sync daemons may not have stopped; " +
+	"list them with ipvsadm -L --daemon")
 
 // Close waits for the final update, which stops the daemons.
 func (s *Manager) Close() error {

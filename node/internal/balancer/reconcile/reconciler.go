@@ -221,8 +221,8 @@ func (r *Reconciler) reportDrift(now time.Duration, actual ipvs.Model) bool {
 	ops := ipvs.Plan(r.model.Table(keys), actual.Table(keys), keys)
 	r.drifts = append(r.drifts[max(0, len(r.drifts)-event.RepairsMany+1):], now)
 	r.out.Report(event.Entry{Event: event.EventIPVSDrift, Warn: true, Repaired: "service",
-		Detail: fmt.Sprintf("another program changed the IPVS table; clusterd is restoring it with %s. "+
-			"The first is: %s",
+		Detail: fmt.Sprintf("another program changed the IPVS table; clusterd is making %s to restore it, "+
+			"starting with: %s",
 			event.Plural(len(ops), "change"), ops[0])})
 	return true
 }

@@ -104,7 +104,7 @@ func (r *Reconciler) keepRejections(now time.Duration, keep []bool) {
 		if k := x.Op.Service.Key; !seen[k] {
 			seen[k] = true
 			r.out.Report(event.Entry{Instance: vserver.KeyName(k), Event: event.EventIPVSOK,
-				Detail: "the kernel now accepts the whole service"})
+				Detail: "the kernel no longer rejects any change to this service"})
 		}
 	}
 }
