@@ -74,12 +74,12 @@ func bit(is bool, flag byte) byte {
 	return 0
 }
 
-var errPage = errors.New("check result batch is truncated")
+var errPage = errors.New("the message is malformed: it ends too early")
 
 // DecodePage reads what another director has sent. Nothing in it is believed to be in order.
 func DecodePage(b []byte) (p Page, err error) {
 	if len(b) == 0 || b[0] != pageVersion {
-		return p, errors.New("another director sent its health check results in an unsupported format")
+		return p, errors.New("the message has an unsupported format")
 	}
 	keep, n := binary.Uvarint(b[1:])
 	if n <= 0 {
@@ -88,7 +88,7 @@ func DecodePage(b []byte) (p Page, err error) {
 	p.Keep = time.Duration(min(keep, uint64(MaxKeep/time.Millisecond))) * time.Millisecond
 	for b = b[1+n:]; len(b) > 0; {
 		if len(p.Results) == PageResults {
-			return Page{}, fmt.Errorf("check result batch has more than %d results", PageResults)
+			return Page{}, fmt.Errorf("the message is malformed: it has more than %d results", PageResults)
 		}
 		if len(b) < 9 {
 			return Page{}, errPage
@@ -101,7 +101,7 @@ func DecodePage(b []byte) (p Page, err error) {
 		if flags&(flagSets|flagAdds|flagScales) != 0 {
 			w, n := binary.Varint(b)
 			if n <= 0 || w < -maxWeight || w > maxWeight {
-				return Page{}, errors.New("a batch of health check results contains an invalid weight")
+				return Page{}, errors.New("the message is malformed: it contains an invalid weight")
 			}
 			r.Weight.N, b = int(w), b[n:]
 		}

@@ -104,7 +104,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	r := reader{b: b}
 	version := r.byte()
 	if r.err == nil && (version < 1 || version > CommandVersion) {
-		return c, fmt.Errorf("the command (version %d) was %w; this release reads up to version %d",
+		return c, fmt.Errorf("the data (format version %d) was %w; this release reads up to version %d",
 			version, ErrVersion,
 			CommandVersion)
 	}

@@ -99,7 +99,7 @@ func (g *Generation) Check() error {
 	}
 	if want := g.Hash; was != want {
 		g.Hash = was
-		return fmt.Errorf("generation %d: the recorded hash is %q, but the files hash to %s",
+		return fmt.Errorf("generation %d is corrupt: the recorded hash is %q, but the files hash to %s",
 			g.Number, was, want)
 	}
 	return nil

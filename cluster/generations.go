@@ -94,7 +94,8 @@ func (all Generations) head(kv KV) (g Generation, err error) {
 func (all Generations) fits(kv KV, g Generation) error {
 	switch {
 	case GenerationKey(g.Number) != kv.Key:
-		return fmt.Errorf("key %s holds the wrong generation (%d)", kv.Key, g.Number)
+		return fmt.Errorf("the cluster store has invalid data: key %s holds the "+
+			"wrong generation (%d)", kv.Key, g.Number)
 	case g.Number-int64(len(all)) > MaxJump:
 		return fmt.Errorf("generation number %d is implausibly high for a store with %d generations",
 			g.Number, len(all))

@@ -141,7 +141,7 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 			p.Number,
 			p.From)
 	case p.Number < 1 || p.Hash == "":
-		return p, nil, errors.New("the generation has no number or no hash")
+		return p, nil, errors.New("the generation is damaged: it has no number or no hash")
 	}
 	return p, rest, nil
 }
@@ -230,10 +230,10 @@ func (p *packed) expand(rest []byte, old string, known *Generation) (Generation,
 	text := make([]byte, p.Begin, size)
 	copy(text, old)
 	if text, err = r.DecodeAll(rest, text); err != nil {
-		return Generation{}, fmt.Errorf("generation %d: cannot unpack its files: %w", p.Number, err)
+		return Generation{}, fmt.Errorf("generation %d is damaged: cannot unpack its files: %w", p.Number, err)
 	}
 	if text = append(text, old[len(old)-p.End:]...); len(text) != size {
-		return Generation{}, fmt.Errorf("generation %d: its files have %d bytes, expected %d", p.Number,
+		return Generation{}, fmt.Errorf("generation %d is damaged: its files have %d bytes, expected %d", p.Number,
 			len(text), size)
 	}
 	g, all := p.Generation, textOf(text)

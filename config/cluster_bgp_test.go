@@ -93,10 +93,10 @@ func bgpCases() []bgpCase {
 		{with("community 65536:1"), "community", `error: community "65536:1" is not`},
 		{with("community 1:2:3:4"), "community", `error: community "1:2:3:4" is not`},
 		{with("community 1:2 01:2"), "community", "error: community 01:2 is already"},
-		{with("community 65535:0"), "community", "error: community 65535:0 means"},
+		{with("community 65535:0"), "community", "error: community 65535:0 is the graceful shutdown"},
 		{with(many(MaxBGPCommunities+1, "community %d:%d:%d;")), "community 0:0:32", "error: community 0:0:32 exceeds"},
 		{with(many(MaxBGPNeighbors, "neighbor 11.%d.%d.%d {;remote_as 1;};")), "neighbor",
-			"error: neighbor 11.0.0.15 exceeds"},
+			"error: cannot add neighbor 11.0.0.15: the limit"},
 		{owner("announce V;"+many(MaxBGPRoutes, "active_active 11.%d.%d.%d;")) + bgpService("group g", mh) +
 			"virtual_server_group g {;11.0.0.0/23 80;}", "192.0.2.9", "error: the bgp block announces 501"},
 		{table(""), "bgp", "error: the bgp block has neither"},

@@ -131,7 +131,7 @@ func (d Destination) Validate(of Key) error {
 	case d.Weight < 0 || d.Weight > MaxWeight:
 		return fmt.Errorf("destination %s: weight %d is outside 0 to %d", d.AddrPort(), d.Weight, MaxWeight)
 	case d.ReservedWeight < 0 || d.ReservedWeight > MaxWeight:
-		return fmt.Errorf("destination %s: the ReservedWeight field is %d; it must be 0 to %d", d.AddrPort(),
+		return fmt.Errorf("destination %s: internal error: reserved weight %d is outside 0 to %d", d.AddrPort(),
 			d.ReservedWeight, MaxWeight)
 	case d.Forward != NAT && d.Forward != Direct && d.Forward != Tunnel:
 		return fmt.Errorf("destination %s: no forwarding method (nat, direct or tunnel)", d.AddrPort())

@@ -363,7 +363,8 @@ func (g *Group) enter(t flows.Enter) (err error) {
 func (g *Group) aged(was *flows.Table) *flows.Table {
 	t := flows.NewTable(g.seed)
 	if err := t.Restore(was.Freeze()()); err != nil {
-		g.log.Error("restarting connection sync with an empty table", "error", err)
+		g.log.Error("internal error: cannot copy the synced connections; restarting connection sync with "+
+			"an empty table", "error", err)
 		return flows.NewTable(g.seed)
 	}
 	for left := time.Since(g.workedAt); left > 0 && t.Len() > 0; left -= time.Hour {

@@ -144,6 +144,10 @@ func named(c node.Condition, name string) string {
 // words say on which directors it is so, and where to mend it.
 func (f finding) words() (subject, text, todo string) {
 	on := strings.Join(f.on, ", ")
+	if len(f.on) == 1 && f.Kind.Subject() == node.EventVRRPMaster.Subject() {
+		// These texts also mention other directors, and the reader may be logged in to one of those.
+		f.Text = strings.ReplaceAll(f.Text, "this director", on)
+	}
 	subject, text, todo = on, on+": "+f.Text, f.Todo
 	if f.Subject != "" && f.Kind != node.EventLinkLoss {
 		subject, text = f.Subject, fmt.Sprintf("%s on %s: %s", f.Subject, on, f.Text)

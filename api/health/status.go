@@ -303,8 +303,8 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
 			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
-			fmt.Sprintf("run clusterctl status on another director to confirm the removal before you "+
-				"empty the state directory of %s", s.From))
+			fmt.Sprintf("before you empty the state directory of %s, confirm the removal on another "+
+				"director: clusterctl status", s.From))
 	}
 	return false
 }

@@ -190,7 +190,7 @@ func (s *replica[M]) wholeEntry(ctx context.Context, where []byte) ([]byte, erro
 		return nil, err
 	}
 	if p.Count > cluster.MaxCommandBytes/pieceBytes+1 {
-		return nil, wrong("a log entry has too many parts (%d)", p.Count)
+		return nil, wrong("this cluster's data is corrupt: a log entry has too many parts (%d)", p.Count)
 	}
 	if p.Prefix == s.lastParts.prefix { // written here
 		return s.lastParts.body, nil

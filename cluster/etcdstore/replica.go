@@ -201,14 +201,14 @@ func (s *replica[M]) waits(id cluster.RequestID) bool {
 func (s *replica[M]) apply(ctx context.Context, at position, size int, body []byte) error {
 	var id cluster.RequestID
 	if len(body) < 1+len(id) {
-		return wrong("log entry %d is too short (%d bytes)", at.Index, len(body))
+		return wrong("this cluster's data is corrupt: log entry %d is too short (%d bytes)", at.Index, len(body))
 	}
 	copy(id[:], body[1:])
 	content := body[1+len(id):]
 	next := s.secret
 	var c change
 	if k := kind(body[0]); s.volatile != nil && k != kindCommand && k != kindEnd {
-		return wrong("log entry %d has unexpected type %d", at.Index, k)
+		return wrong("the connection sync data is invalid: log entry %d has unexpected type %d", at.Index, k)
 	}
 	if kind(body[0]).closes() {
 		if err := json.Unmarshal(content, &c); err != nil {
@@ -227,7 +227,7 @@ func (s *replica[M]) apply(ctx context.Context, at position, size int, body []by
 	case kindCommand:
 		o.res, o.err = s.keys.Apply(cluster.Entry{Data: content, Members: s.Roster.Members})
 		if o.err != nil {
-			s.log.Error("skipped a log entry that cannot be applied", "index", at.Index, "error", o.err)
+			s.log.Error("skipped an invalid write to this cluster's data in etcd", "index", at.Index, "error", o.err)
 		} else if failed, ok := o.res.(error); ok {
 			o = outcome{err: failed}
 		}

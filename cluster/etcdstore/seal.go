@@ -34,7 +34,8 @@ func newSecret(epoch uint32, raw []byte) (secret, error) {
 		_, _ = rand.Read(raw) // never fails
 	}
 	if len(raw) != secretBytes {
-		return secret{}, fmt.Errorf("the cluster secret is %d bytes long, expected %d", len(raw), secretBytes)
+		return secret{}, fmt.Errorf("the cluster secret is corrupt: it is %d bytes "+
+			"long, expected %d", len(raw), secretBytes)
 	}
 	block, err := aes.NewCipher(raw)
 	if err != nil {

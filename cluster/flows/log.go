@@ -127,7 +127,7 @@ func (r *reader) addr() netip.Addr {
 	b := r.text()
 	a, ok := netip.AddrFromSlice(b)
 	if !ok && len(b) > 0 && r.err == nil {
-		r.err = fmt.Errorf("invalid IP address length (%d bytes)", len(b))
+		r.err = fmt.Errorf("invalid connection sync data: an IP address is %d bytes long", len(b))
 	}
 	return a
 }
@@ -139,7 +139,7 @@ func (r *reader) count() int { return int(binary.BigEndian.Uint32(r.take(4))) }
 // read returns a *batch, a claim, an elapsed, or nil for an entry that does nothing.
 func (t *Table) read(e cluster.Entry) (any, error) {
 	if len(e.Data) < entryHead || len(e.Data) > maxEntry {
-		return nil, fmt.Errorf("invalid log entry size (%d bytes)", len(e.Data))
+		return nil, fmt.Errorf("invalid connection sync message: its size of %d bytes is out of range", len(e.Data))
 	}
 	r := reader{b: e.Data[entryHead:]}
 	var c any

@@ -45,7 +45,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 	head, sum := len(templatesMagic), len(file)-8
 	if sum < head || string(file[:head]) != templatesMagic ||
 		binary.BigEndian.Uint64(file[sum:]) != xxhash.Sum64(file[:sum]) {
-		return errors.New("the persistence template file is damaged, or from another version")
+		return errors.New("the saved file is damaged, or from another version of quorate")
 	}
 	r := reader{b: file[head:sum]}
 	away := max(0, now.Unix()-int64(r.number()))
@@ -53,7 +53,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 	var list []connsync.Entry
 	for e := m.Next(); e != nil; e = m.Next() {
 		if !e.IsTemplate() {
-			return errors.New("the persistence template file has unexpected content")
+			return errors.New("the saved file is damaged: it contains other kinds of entries")
 		}
 		if left := int64(e.Timeout()) - away; left > 0 {
 			e = append(connsync.Entry(nil), e...)
@@ -62,7 +62,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 		}
 	}
 	if err := errors.Join(r.err, m.Err()); err != nil {
-		return fmt.Errorf("cannot load the persistence template file: %w", err)
+		return fmt.Errorf("the saved file is damaged: %w", err)
 	}
 	t.rev = 1
 	for _, e := range list {

@@ -93,7 +93,7 @@ func (c Config) withDefaults() (Config, error) {
 			maxGroupName)
 	}
 	if c.Machine == nil {
-		return c, errors.New("the raft group's configuration has no state machine")
+		return c, errors.New("internal error: the raft group's configuration has no state machine")
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -119,7 +119,8 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Dial == nil {
 		c.Dial = func(context.Context, uint64, string) (net.Conn, error) {
-			return nil, errors.New("cannot connect to other members: raftstore.Config.Dial is not set")
+			return nil, errors.New("internal error: cannot connect to other members: " +
+				"raftstore.Config.Dial is not set")
 		}
 	}
 	if c.Disk == nil {

@@ -102,7 +102,7 @@ type answer struct {
 
 func writeFrame(w *bufio.Writer, kind frameKind, payload []byte) error {
 	if len(payload) > chunkBytes {
-		return fmt.Errorf("the %v frame is too large (%d bytes)", kind, len(payload))
+		return fmt.Errorf("internal error: the %v frame is too large to send (%d bytes)", kind, len(payload))
 	}
 	var head [5]byte
 	binary.BigEndian.PutUint32(head[:], uint32(1+len(payload)))
@@ -133,7 +133,8 @@ func readFrame(r io.Reader, limit int) (frameKind, []byte, error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n < 1 || n > uint32(limit) {
-		return 0, nil, fmt.Errorf("invalid frame length: the frame has %d bytes, at most %d are allowed",
+		return 0, nil, fmt.Errorf("received a malformed message: invalid frame length %d; the allowed "+
+			"range is 1 to %d bytes",
 			n, limit)
 	}
 	b := make([]byte, n-1)

@@ -229,7 +229,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			continue
 		case kindPart:
 			if len(b) != partBytes && len(b) != chunkBytes {
-				return fmt.Errorf("a message fragment is %d bytes long, expected %d", len(b), partBytes)
+				return fmt.Errorf("the member sent a malformed message: one part has %d bytes "+
+					"instead of %d", len(b), partBytes)
 			}
 			if size += len(b); size > maxSnapshot || size > maxMessage && !t.owner.leads(h.From.ID) {
 				return fmt.Errorf("the message is too large: the limit is %d MiB from a follower and %d "+
@@ -240,7 +241,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			continue
 		case kindBetween:
 			if len(b) > smallMessage {
-				return fmt.Errorf("received a frame of %d bytes; the limit for its type is %d",
+				return fmt.Errorf("the member sent a malformed message: it has %d bytes, but the limit "+
+					"for its type is %d",
 					len(b), smallMessage)
 			}
 		case kindMessage:
@@ -255,8 +257,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			return err
 		}
 		if m := p.m; m.GetFrom() != h.From.ID || m.GetTo() != h.To {
-			return fmt.Errorf("message %v claims to be from member %d to member %d, but arrived on the "+
-				"connection from member %d to member %d", m.GetType(),
+			return fmt.Errorf("the member sent a wrongly addressed %v message: it claims to be from "+
+				"member %d to member %d, but the connection is from member %d to member %d", m.GetType(),
 				m.GetFrom(), m.GetTo(), h.From.ID, h.To)
 		}
 		if p.m.GetType() == raftpb.MsgSnap && t.owner.leads(h.From.ID) {
@@ -289,7 +291,7 @@ func unpack(b []byte) (parcel, error) {
 		}
 	}
 	if err := proto.Unmarshal(b, p.m); err != nil {
-		return p, fmt.Errorf("cannot decode the raft message: %w", err)
+		return p, fmt.Errorf("the member sent a malformed message: %w", err)
 	}
 	return p, nil
 }

@@ -192,17 +192,18 @@ func (r *Replica) check(m *raftpb.Message) *refusal {
 	case !member && r.roster.Cluster != 0 && !fromStranger(typ):
 		return lie("the sender is not a member")
 	case len(m.GetResponses()) > 0 || typ != raftpb.MsgSnap && !raft.IsEmptySnap(m.GetSnapshot()):
-		return lie("the %v message has unexpected fields", typ)
+		return lie("the sender's %v message is malformed: it has unexpected fields", typ)
 	case typ != raftpb.MsgApp && len(m.GetEntries()) > 1, len(m.GetContext()) > maxIDBytes:
 		return lie("the %v message is too large", typ)
 	case (term == 0) != (typ == raftpb.MsgProp || typ == raftpb.MsgReadIndex):
-		return lie("the %v message has an invalid term (%d)", typ, term)
+		return lie("the sender's %v message is malformed: invalid election term %d", typ, term)
 	case term > maxNumber || m.GetIndex() > maxNumber || m.GetCommit() > maxNumber ||
 		m.GetLogTerm() > maxNumber:
-		return lie("the %v message has an out-of-range value: term %d, index %d, commit %d", typ, term,
+		return lie("the sender's %v message is malformed: a value is out of range (term %d, index "+
+			"%d, commit %d)", typ, term,
 			m.GetIndex(), m.GetCommit())
 	case term > own+maxTermJump && r.roster.Cluster != 0 && !r.confirmedTerm(from, term):
-		return lie("the sender's term %d is implausibly far ahead of this member's term %d", term, own)
+		return lie("the sender's election term %d is implausibly far ahead of this member's term %d", term, own)
 	}
 	return check(r, m, &st)
 }
@@ -278,7 +279,7 @@ func (r *Replica) checkAppend(m *raftpb.Message, st *raft.BasicStatus) *refusal 
 				"term %d", e.GetIndex(), e.GetTerm(), index-1, term)
 		}
 		if term = e.GetTerm(); len(e.GetData()) > cluster.MaxCommandBytes {
-			return lie("log entry %d is too large (%d bytes)", index, len(e.GetData()))
+			return lie("the sender's raft log entry %d is too large (%d bytes)", index, len(e.GetData()))
 		}
 	}
 	if why := r.contradiction(m, st); why != nil {
@@ -297,7 +298,7 @@ func (r *Replica) checkSnapshot(m *raftpb.Message, st *raft.BasicStatus) *refusa
 		return nil // known already, raft says so
 	}
 	if md.GetIndex() == 0 || md.GetIndex() > maxNumber || md.GetTerm() == 0 || md.GetTerm() > m.GetTerm() {
-		return lie("the sender's snapshot has an invalid index or term (index %d, term %d)",
+		return lie("the sender's snapshot is malformed: invalid index or term (index %d, term %d)",
 			md.GetIndex(), md.GetTerm())
 	}
 	next := r.offered
@@ -329,7 +330,7 @@ func (r *Replica) checkFromLeader(m *raftpb.Message, st *raft.BasicStatus) *refu
 			m.GetType(), m.GetTerm(), st.Lead,
 			st.HardState.GetTerm())
 	case m.GetType() == raftpb.MsgReadIndexResp && len(m.GetEntries()) != 1:
-		return lie("the read response has no request id")
+		return lie("the sender's read response is malformed: it has no request id")
 	case m.GetType() == raftpb.MsgForgetLeader && len(m.GetContext()) != 8:
 		return untimely("the leadership transfer does not name the new leader")
 	}
@@ -342,9 +343,10 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	from, binding := m.GetFrom(), m.GetType() == raftpb.MsgVote
 	switch s := r.sender(from); {
 	case len(m.GetContext()) > 0 && (!binding || string(m.GetContext()) != transferred):
-		return lie("the %v message has an invalid context %q", m.GetType(), m.GetContext())
+		return lie("the sender's %v message is malformed: invalid context %q", m.GetType(), m.GetContext())
 	case m.GetLogTerm() > m.GetTerm():
-		return lie("the %v message for term %d refers to a log entry from a later term (%d)",
+		return lie("the sender's %v message is malformed: it is for election term %d, but refers to the "+
+			"later term %d",
 			m.GetType(), m.GetTerm(), m.GetLogTerm())
 	case !binding:
 		if r.leaderLives(st) { // which raft believes
@@ -370,7 +372,7 @@ func (r *Replica) checkVote(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 		asked++
 	}
 	if m.GetTerm() > asked && (!m.GetReject() || r.leaderLives(st)) {
-		return untimely("received an unexpected %v for term %d; the current term is %d",
+		return untimely("received an unexpected vote reply (%v) for election term %d; the current term is %d",
 			m.GetType(), m.GetTerm(), own)
 	}
 	return nil
@@ -409,7 +411,8 @@ func (r *Replica) checkHeartbeatAnswer(m *raftpb.Message, st *raft.BasicStatus) 
 	ctx := m.GetContext()
 	switch {
 	case m.GetTerm() > st.HardState.GetTerm():
-		return lie("received a heartbeat response for term %d, but the current term is %d",
+		return lie("the sender's heartbeat response is invalid: it is for election term %d, but the "+
+			"current term is %d",
 			m.GetTerm(), st.HardState.GetTerm())
 	case len(ctx) == 8 && st.RaftState != raft.StateLeader: // for this member before it started anew
 	case len(ctx) != 0 && (len(ctx) != 8 || m.GetTerm() == st.HardState.GetTerm() &&
@@ -424,7 +427,7 @@ func (r *Replica) checkRead(m *raftpb.Message, st *raft.BasicStatus) *refusal {
 	switch {
 	case len(m.GetEntries()) != 1 || len(m.GetEntries()[0].GetData()) == 0 ||
 		len(m.GetEntries()[0].GetData()) > maxIDBytes:
-		return lie("the read request has no valid id")
+		return lie("the sender's read request is malformed: it has no valid id")
 	case st.RaftState != raft.StateLeader:
 		return late // it asks again when it knows who leads
 	case s.reads >= maxReads:
@@ -440,7 +443,7 @@ func (r *Replica) checkProposal(m *raftpb.Message, st *raft.BasicStatus) *refusa
 		return late // the proposer learns from the next leader that this came to nothing
 	}
 	if len(m.GetEntries()) != 1 {
-		return lie("a proposal must contain exactly one entry")
+		return lie("the sender's write request is malformed: it must contain exactly one entry")
 	}
 	e := m.GetEntries()[0]
 	by, _ := r.roster.Find(m.GetFrom())

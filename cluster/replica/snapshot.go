@@ -35,11 +35,11 @@ func (l *logStorage) ApplySnapshot(s *raftpb.Snapshot) error {
 
 func (r *Replica) makeSnapshot() (snap *raftpb.Snapshot, state func() []byte, err error) {
 	if r.applied == 0 {
-		return nil, nil, errors.New("no log entry has been applied yet")
+		return nil, nil, errors.New("this member's copy of the store has no data yet")
 	}
 	term, err := r.storage.Term(r.applied)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot read raft log entry %d: %w", r.applied, err)
+		return nil, nil, fmt.Errorf("internal error: cannot read raft log entry %d: %w", r.applied, err)
 	}
 	if state, err = freezeState(&r.roster, r.state); err != nil {
 		return nil, nil, err

@@ -154,7 +154,8 @@ func (t *talk) gather(key partKey, data []byte, more bool) (whole []byte, ok boo
 	whole = append(t.parts[key], data...)
 	t.gathered += len(data)
 	if len(whole) > most || t.gathered > maxGathered {
-		return nil, false, fmt.Errorf("the message exceeds the limit of %d bytes", min(most, maxGathered))
+		return nil, false, fmt.Errorf("the member sent too much data at once; the limit "+
+			"is %d bytes", min(most, maxGathered))
 	}
 	if more {
 		t.parts[key] = whole
@@ -192,7 +193,7 @@ func (s *Streams) heard(from cluster.Member, l *line, f frame) error {
 		delete(t.asked, f.id)
 		switch {
 		case len(whole) == 0:
-			return errors.New("the response has no result")
+			return errors.New("the member sent a malformed reply: it is empty")
 		case whole[0] == late:
 			c <- reply{err: context.DeadlineExceeded}
 		case whole[0] != good:
@@ -204,7 +205,7 @@ func (s *Streams) heard(from cluster.Member, l *line, f frame) error {
 	}
 	switch {
 	case len(whole) < 4:
-		return errors.New("the query has no timeout")
+		return errors.New("the member sent a malformed query: it is too short")
 	case t.asking[f.id] != nil:
 		return fmt.Errorf("duplicate query id %d", f.id)
 	case len(t.asking) >= maxQuestions:
@@ -228,7 +229,8 @@ func (s *Streams) heard(from cluster.Member, l *line, f frame) error {
 func (s *Streams) answer(ctx context.Context, from cluster.Member, l *line, id uint32, question []byte) {
 	data, err := s.cfg.Answer(ctx, from, l.conn, question)
 	if err == nil && len(data) > MaxAnswer {
-		err = fmt.Errorf("the answer has %d bytes, at most %d are allowed", len(data), MaxAnswer)
+		err = fmt.Errorf("the member's reply is too large: it has %d bytes, at most "+
+			"%d are allowed", len(data), MaxAnswer)
 	}
 	out := append(make([]byte, 1, len(data)+1), data...)
 	switch {

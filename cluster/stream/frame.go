@@ -55,7 +55,7 @@ func check(topic string, data []byte) error {
 		return fmt.Errorf("invalid topic %.80q", topic)
 	}
 	if len(data) > MaxData {
-		return fmt.Errorf("%s: the state is too large (%d bytes); at most %d are allowed",
+		return fmt.Errorf("the %s state update is too large (%d bytes); the limit is %d",
 			topic, len(data), MaxData)
 	}
 	return nil
@@ -91,7 +91,8 @@ func readFrame(r io.Reader) (f frame, err error) {
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n < 1 || n > maxFrame {
-		return f, fmt.Errorf("invalid frame size (%d bytes); the limit is %d", n, maxFrame)
+		return f, fmt.Errorf("the member sent a malformed message: its length is %d bytes, expected "+
+			"1 to %d", n, maxFrame)
 	}
 	b := make([]byte, n-1)
 	if _, err := io.ReadFull(r, b); err != nil {
@@ -101,18 +102,18 @@ func readFrame(r io.Reader) (f frame, err error) {
 	switch f.kind {
 	case kindState:
 		if len(b) == 0 || len(b) < 1+int(b[0]) {
-			return f, errors.New("the peer sent a state update without a topic")
+			return f, errors.New("the member sent a malformed state update")
 		}
 		f.topic, f.data = string(b[1:1+b[0]]), b[1+b[0]:]
 		return f, check(f.topic, f.data)
 	case kindQuestion, kindAnswer:
 		if len(b) < 5 || b[4] > 1 {
-			return f, errors.New("the peer sent a malformed query or reply")
+			return f, errors.New("the member sent a malformed query or reply")
 		}
 		f.id, f.more, f.data = binary.BigEndian.Uint32(b), b[4] == 1, b[5:]
 	case kindCancel:
 		if len(b) < 4 {
-			return f, errors.New("the peer sent a malformed request to cancel a query")
+			return f, errors.New("the member sent a malformed request to cancel a query")
 		}
 		f.id = binary.BigEndian.Uint32(b)
 	}

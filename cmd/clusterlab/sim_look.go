@@ -60,6 +60,8 @@ func summary(name, comment string) listed {
 func (c *cli) simExplainCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "explain FILE", Short: "describe a scenario in plain sentences", Args: console.OneArg("FILE"),
+		Long: `Describe what a scenario does and expects. FILE is a scenario file, or a name
+from "clusterctl sim list". To test a keepalived.conf, use "sim run --conf".`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			f, err := findScenario(args[0])
 			if err != nil {

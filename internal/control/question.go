@@ -63,7 +63,7 @@ func (q *Question) Check() error {
 		return errors.New("the ping request has no address")
 	}
 	if slices.ContainsFunc(patterns, func(s string) bool { return len(s) > maxPattern }) {
-		return fmt.Errorf("the pattern is longer than %d bytes", maxPattern)
+		return fmt.Errorf("a filter in the request is longer than %d bytes", maxPattern)
 	}
 	return nil
 }

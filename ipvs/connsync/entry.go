@@ -87,9 +87,10 @@ func cut(b []byte) (Entry, error) {
 	case size&^sizeBits != 0:
 		return nil, fmt.Errorf("unsupported entry version %d", size>>12)
 	case int(size) < base:
-		return nil, fmt.Errorf("the entry's length field says %d bytes, but the minimum is %d", size, base)
+		return nil, fmt.Errorf("malformed sync data: its length field says %d bytes, but the "+
+			"minimum is %d", size, base)
 	case int(size) > len(b):
-		return nil, fmt.Errorf("the entry's length field says %d bytes, but only %d are left in the message",
+		return nil, fmt.Errorf("malformed sync data: its length field says %d bytes, but only %d remain",
 			size, len(b))
 	}
 	e := Entry(b[:size:size])
@@ -145,7 +146,7 @@ func (e Entry) checkOptions() error {
 			return fmt.Errorf("option %d appears twice", k)
 		case k == optSeq && n != seqSize, k == optPEData && n == 0, k == optPEName &&
 			(n == 0 || n > maxPEName):
-			return fmt.Errorf("option %d has an invalid length of %d bytes", k, n)
+			return fmt.Errorf("malformed sync data: option %d has an invalid length of %d bytes", k, n)
 		default:
 			seen[k] = true
 		}

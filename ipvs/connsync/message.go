@@ -69,7 +69,7 @@ func (m *Message) Next() Entry {
 // Err says why Next has ended early, nil: it has not.
 func (m *Message) Err() error {
 	if m.err == nil && m.left == 0 && len(m.rest) > 0 {
-		return fmt.Errorf("sync message has %d unexpected bytes after the last connection", len(m.rest))
+		return fmt.Errorf("malformed sync data: %d extra bytes follow the last connection", len(m.rest))
 	}
 	return m.err
 }

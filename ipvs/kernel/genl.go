@@ -107,7 +107,8 @@ func (c *conn) receive(first uint32, got func(seq uint32, data []byte, done bool
 		for b := c.buf[:n]; len(b) >= unix.NLMSG_HDRLEN; {
 			size := int(binary.NativeEndian.Uint32(b))
 			if size < unix.NLMSG_HDRLEN || size > len(b) {
-				return fmt.Errorf("netlink message has %d bytes, but its header says %d", len(b), size)
+				return fmt.Errorf("the kernel sent a malformed reply: it has %d bytes, but its "+
+					"header says %d", len(b), size)
 			}
 			kind, seq, body := binary.NativeEndian.Uint16(b[4:]), binary.NativeEndian.Uint32(b[8:]),
 				b[unix.NLMSG_HDRLEN:size]
@@ -126,7 +127,8 @@ func (c *conn) receive(first uint32, got func(seq uint32, data []byte, done bool
 			case !done && len(body) >= genlHeader:
 				body = body[genlHeader:]
 			default:
-				return fmt.Errorf("netlink message of type %d is too short: %d bytes", kind, len(body))
+				return fmt.Errorf("the kernel sent a malformed reply: netlink message type %d has "+
+					"only %d bytes", kind, len(body))
 			}
 			got(seq, body, done, failed)
 			if done && seq == last {

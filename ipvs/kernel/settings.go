@@ -57,7 +57,7 @@ func runDaemons(want, running []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) bool
 	var errs []error
 	for _, d := range stop {
 		if err := do(d, false); err != nil && !errors.Is(err, unix.ESRCH) {
-			errs = append(errs, fmt.Errorf("ipvsadm --stop-daemon %s: %w", d.Role, err))
+			errs = append(errs, fmt.Errorf("cannot stop the kernel's %s sync daemon: %w", d.Role, err))
 		}
 	}
 	for _, d := range start {
@@ -69,7 +69,7 @@ func runDaemons(want, running []ipvs.SyncDaemon, mine func(ipvs.SyncDaemon) bool
 			err = fmt.Errorf("the kernel cannot run a sync daemon while a service mixes IPv4 and IPv6: %w", err)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("ipvsadm %s: %w", d, err))
+			errs = append(errs, fmt.Errorf("the kernel's sync daemon failed to start: %w (options: %s)", err, d))
 			continue
 		}
 		started++

@@ -104,8 +104,8 @@ func (p *patient) checkLink() {
 		return
 	}
 	f := p.add(Warning, "", "no other director answers a ping")
-	f.Why, f.Note = "either this host is isolated or all other directors are down",
-		"check this host's cable, switch port and VLAN"
+	f.Why, f.Note = "this host is isolated, a firewall drops pings, or all other directors are down",
+		"allow ICMP echo in the firewall; then check this host's cable, switch port and VLAN"
 }
 
 func (p *patient) checkVRID() {

@@ -96,8 +96,8 @@ func readPDU(r io.Reader) (*pdu, error) {
 	p.session, p.transaction, p.packet = p.order.Uint32(b[4:]), p.order.Uint32(b[8:]), p.order.Uint32(b[12:])
 	n := p.order.Uint32(b[16:])
 	if b[0] != 1 || n > maxPayload {
-		return nil, fmt.Errorf("the AgentX packet has an unsupported version (%d) or is too large (%d "+
-			"bytes)", b[0], n)
+		return nil, fmt.Errorf("the agent sent an invalid AgentX packet: its version (%d) is unsupported, "+
+			"or it is too large (%d bytes)", b[0], n)
 	}
 	p.payload = make([]byte, n)
 	_, err := io.ReadFull(r, p.payload)

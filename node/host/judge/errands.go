@@ -38,7 +38,7 @@ func ErrandsOf(cfg *config.Config) Errands {
 func (e *Errands) Check() error {
 	if slices.ContainsFunc(e.Programs, func(p config.Program) bool { return len(p.Argv) == 0 }) ||
 		slices.Contains(e.TrackFiles, nil) {
-		return errors.New("a program or file name is empty")
+		return errors.New("internal error: a query between workers contains an empty program or file name")
 	}
 	return nil
 }

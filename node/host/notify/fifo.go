@@ -102,7 +102,7 @@ func openPipe(c config.Fifo, path string) (*pipe, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(p.fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
 		_ = unix.Close(p.fd)
-		return fail(errors.New("exists and is not a named pipe: remove it or use another path"))
+		return fail(errors.New("the path exists but is not a named pipe: remove it or use another path"))
 	}
 	if p.created && c.User != "" {
 		if err := chownTo(p.fd, c.User, c.Group); err != nil {

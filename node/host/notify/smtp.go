@@ -180,7 +180,7 @@ func (s *smtpSession) reply(class int) (string, error) {
 		}
 		code, err := strconv.Atoi(line[:min(len(line), 3)])
 		if err != nil || code < 100 {
-			return "", errors.New("the server's reply is not SMTP")
+			return "", errors.New("the server's reply is not valid SMTP")
 		}
 		text := strings.TrimSpace(line[3:])
 		if code/100 != class {

@@ -41,7 +41,8 @@ func iprouteNumber(file, word string) (uint32, error) {
 			}
 		}
 	}
-	return 0, fmt.Errorf("%q is neither a number nor a name in %s", word, filepath.Join(iprouteDirs[0], file))
+	return 0, fmt.Errorf("%q is not a valid number, and no such name is "+
+		"defined in %s", word, filepath.Join(iprouteDirs[0], file))
 }
 
 // lookUp finds "NUMBER NAME" in a file.

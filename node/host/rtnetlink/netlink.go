@@ -94,7 +94,8 @@ func (l *Links) Run(ctx context.Context) {
 	last := map[string]LinkNews{}
 	for ctx.Err() == nil {
 		if err := l.session(ctx, last); err != nil && ctx.Err() == nil {
-			l.log.Warn("Netlink: subscription lost; reading all interfaces and addresses again", "error", err)
+			l.log.Warn("Netlink: interface monitoring was interrupted; reading all interfaces "+
+				"and addresses again", "error", err)
 			pulse.Sleep(ctx, linkRetry/10)
 		}
 	}

@@ -46,7 +46,7 @@ func Owner(dir, program string) (*syscall.Credential, *AsRoot) {
 	// HandOver would give away what was linked into the directory.
 	if b, err := os.ReadFile("/proc/sys/fs/protected_hardlinks"); err != nil ||
 		strings.TrimSpace(string(b)) == "0" {
-		return nil, &AsRoot{"fs.protected_hardlinks is off, so it cannot drop its privileges safely",
+		return nil, &AsRoot{"it cannot drop its privileges safely while fs.protected_hardlinks is off",
 			"run sysctl -w fs.protected_hardlinks=1 and save the setting in /etc/sysctl.d/, then run " +
 				"clusterd --upgrade"}
 	}

@@ -303,7 +303,7 @@ func (w *watchdog) prepare() error {
 		a, b := w.find(p[0]), w.find(p[1])
 		if a == nil || b == nil {
 			w.closePairs()
-			return fmt.Errorf("cannot connect workers %s and %s: one of them is not "+
+			return fmt.Errorf("internal error: cannot connect workers %s and %s: one of them is not "+
 				"configured to run", p[0], p[1])
 		}
 		fa, fb, err := NewPair()

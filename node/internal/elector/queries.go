@@ -117,7 +117,7 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 	}
 	c = event.Condition{Kind: event.EventVRRPMute, Subject: i.cfg.Name, SinceAt: i.own.failingSince,
 		Todo: LetThrough,
-		Text: "this director owns the VIP, but its adverts " + leave + ": " + why}
+		Text: "this director's adverts " + leave + ": " + why}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
 		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). It "+
 			"sends none while it is not the owner, so it cannot tell whether the problem is fixed"

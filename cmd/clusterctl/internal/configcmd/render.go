@@ -95,8 +95,8 @@ func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
 		slices.Sort(names)
-		console.Say(c.Err, "clusterctl: in the JSON output, lines with ${_INSTANCE} are expanded and kept only "+
-			"for these directors: %s\n",
+		console.Say(c.Err, "clusterctl: the JSON output repeats each ${_INSTANCE} line for %s; other "+
+			"directors do not get these lines\n",
 			console.Clean(strings.Join(slices.Compact(names), ", ")))
 	}
 	return render(c, file, config.Options{ConfigID: as}, po, active, all)

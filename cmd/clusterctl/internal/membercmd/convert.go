@@ -82,8 +82,8 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 		return v, nil
 	}
 	if m, err := statedir.Member(v.stateDir); err == nil && m.Name != f.opts.Name {
-		return nil, api.Errorf(api.CodeConflict, `an earlier "clusterctl init" set this director's name `+
-			`to %s, not %s`, m.Name, f.opts.Name).
+		return nil, api.Errorf(api.CodeConflict, "an earlier run of this command set this director's name "+
+			"to %s, not %s", m.Name, f.opts.Name).
 			WithHint("add --name %s. Or, if the cluster from that init was never used, empty the "+
 				"directory %s and try again without stopping clusterd", shellescape.Quote(m.Name), v.stateDir)
 	}

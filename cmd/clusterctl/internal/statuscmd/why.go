@@ -122,9 +122,13 @@ func showEvidence(w io.Writer, s *why.Story) {
 		title string
 		list  []string
 		by    string
-	}{{"ruled out", s.RuledOut, ", "}, {"not checked", s.Unseen, "\n            "}} {
+	}{{"ruled out", s.RuledOut, ", "}, {"not checked", s.Unseen, "\n"}} {
 		if len(part.list) > 0 {
-			console.Say(w, "%-12s%s\n", part.title, console.Clean(strings.Join(part.list, part.by)))
+			title := part.title
+			for line := range strings.SplitSeq(console.Clean(strings.Join(part.list, part.by)), "\n") {
+				console.Hanging(w, fmt.Sprintf("%-12s", title), line)
+				title = ""
+			}
 		}
 	}
 	if t := s.Transition; t.Trigger != "" {

@@ -196,7 +196,7 @@ func (s *Socket) setSource(src netip.Addr) {
 // normally instead: fragmented, from the interface's MAC address.
 func (s *Socket) SendFrom(mac [6]byte, p vrrp.Packet) error {
 	if s.tap == nil {
-		return fmt.Errorf(cannotSend+"on %s from %s: no packet socket is open",
+		return fmt.Errorf(cannotSend+"on %s from %s: internal error: no packet socket is open",
 			s.Interface, node.MAC(mac))
 	}
 	err := s.tap.Send(mac, p)

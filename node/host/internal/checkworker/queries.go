@@ -95,7 +95,7 @@ func (w *worker) answer(q inquiry) {
 		if b != nil { // otherwise no service is programmed, as the page shows
 			t, err := b.Entries(keys)
 			if err != nil {
-				w.cfg.Log.Warn("cannot read the kernel's counters", "error", err)
+				w.cfg.Log.Warn("cannot read the IPVS traffic counters from the kernel", "error", err)
 			}
 			page.Read(t)
 		}

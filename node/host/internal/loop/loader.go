@@ -86,8 +86,8 @@ func (l *loader) read(r request) (got loaded) {
 	}
 	got.gen = r.gen
 	if l.cfg.Generations == nil {
-		got.err = fmt.Errorf("cannot load configuration generation %d: this worker was started without a "+
-			"state directory", r.gen)
+		got.err = fmt.Errorf("cannot load configuration generation %d: internal error: this worker was "+
+			"started without a state directory", r.gen)
 		return got
 	}
 	// A message that was queued during a restart may name a generation that is no longer active.

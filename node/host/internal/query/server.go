@@ -62,7 +62,7 @@ func (g *assembler) add(q control.Question) (whole bool, err error) {
 	case q.ID != g.ID || q.Part != g.Part+1:
 		return false, errors.New("the query is incomplete")
 	case len(g.Errands)+len(q.Errands) > maxErrands:
-		return false, fmt.Errorf("the query has more than %d bytes", maxErrands)
+		return false, fmt.Errorf("the request is too large (the limit is %d bytes)", maxErrands)
 	default:
 		g.Part, g.Errands = q.Part, append(g.Errands, q.Errands...)
 	}
@@ -75,7 +75,7 @@ func (s *Server) Ask(q control.Question) {
 	if q.Ping != nil { // slow but cheap, so it bypasses the queue
 		if s.pings.Add(1) > maxPings {
 			s.pings.Add(-1)
-			s.Deny(q.ID, errors.New("too many pings at once"))
+			s.Deny(q.ID, errors.New("too many ping tests are running at once; try again"))
 			return
 		}
 		go func() {

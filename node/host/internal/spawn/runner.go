@@ -90,7 +90,8 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		}
 		p := &Process{by: s, PID: first.Pid, done: make(chan struct{})}
 		go func() {
-			last := reply{Code: -1, Text: "the script runner has exited"}
+			last := reply{Code: -1, Text: "the script's result is unknown because clusterd " +
+				"--serve-scripts has exited"}
 			_ = answers.Decode(&last)
 			_ = conn.Close()
 			p.code, p.text = last.Code, last.Text
@@ -166,7 +167,7 @@ func Serve(ctx context.Context, l *net.UnixListener, policy *scriptpolicy.Policy
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		case err != nil:
-			log.Warn("the script runner cannot accept a connection", "error", err)
+			log.Warn("cannot accept a request from clusterd to run a script", "error", err)
 			time.Sleep(100 * time.Millisecond)
 			continue
 		}

@@ -170,7 +170,7 @@ func (f *Manager) daemonsUpdated(r syncdaemon.Result) {
 		if who := f.holders(); who != "" {
 			err = fmt.Errorf("%w; the port is held by %s", err, who)
 		}
-		held = node.Condition{Text: "connection sync is not running: " + err.Error(),
+		held = node.Condition{Text: "cannot start connection sync: " + err.Error(),
 			Todo: "stop the process that uses the port; clusterd retries automatically"}
 	}
 	f.cfg.SetCondition("the kernel's sync daemons", held)

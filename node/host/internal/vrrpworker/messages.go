@@ -55,7 +55,7 @@ func (w *worker) vipOverrides() (node.VIPOrders, error) {
 func (w *worker) readPeers() node.Neighbours {
 	list, err := w.cfg.Generations.Neighbours()
 	if err != nil {
-		w.cfg.Log.Warn("the addresses of the other members are not known", "error", err)
+		w.cfg.Log.Warn("cannot read the saved addresses of the other members", "error", err)
 	}
 	return node.Neighbours{List: list}
 }
