@@ -86,7 +86,8 @@ func CheckMember(m Member) error {
 	case m.Address == "":
 		return fmt.Errorf("member %q has no address", m.Name)
 	case len(m.Name) > maxNameBytes || len(m.Address) > maxNameBytes:
-		return fmt.Errorf("member %d: name or address has more than %d bytes", m.ID, maxNameBytes)
+		return fmt.Errorf("the entry for member %d is invalid: its name or address has more "+
+			"than %d bytes", m.ID, maxNameBytes)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (s *Session) Coverage() map[string]int {
 			n["push applied on a member"]++
 		}
 	}
-	n["retry of an already stored push"] += s.w.found
+	n["push retried after it was committed"] += s.w.found
 	n["member catch-up from a snapshot"] += s.w.installed
 	n["read of an acknowledged write from another director"] += s.w.reads
 	for _, d := range s.w.members {
@@ -112,7 +112,7 @@ func Sometimes() []string {
 		"change of store leader", "store failure on a full disk",
 		"store restart from a partially written log",
 		"member catch-up from a snapshot",
-		"retry of an already stored push",
+		"push retried after it was committed",
 		"read of an acknowledged write from another director",
 		"takeover of an IPv6 VIP",
 		"frame loss on a rate-limited link",

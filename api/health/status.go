@@ -437,7 +437,7 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 			todo = fmt.Sprintf("push the file that all directors should use. The saved configurations of "+
 				"%s are in its state directory, under generations/", n.Name)
 		}
-		bad("cannot load the active generation: "+g.Error, todo)
+		bad("cannot apply the active generation: "+g.Error, todo)
 	}
 	n.Generation = st.Generation.Saved
 	for _, w := range st.Workers {

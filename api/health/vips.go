@@ -419,15 +419,15 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s sends adverts, although its clusterd is not MASTER. Either it has just "+
-				"released the VIP, or another VRRP daemon runs there",
+			fmt.Sprintf("%s: adverts were received from %s, but the instance is not MASTER there. Either "+
+				"that director has just released the VIP, or another VRRP daemon runs there",
 				l.Instance, l.denies), "if this persists, look for the other daemon on "+l.denies+": ss -wlp")
 	case l.Heard != "":
 		s.judgeHeard(l, cs, silent, reports)
 	case s.unleased != nil && s.ownFault(reports) == "" && slices.ContainsFunc(cs, claim.leased):
 		s.note(Critical, l.Instance,
-			fmt.Sprintf("%s: NO OWNER among the reachable members, because \"takeover quorum\" requires a "+
-				"majority: %s", l.Instance, s.unleased.Text), s.unleased.Todo)
+			fmt.Sprintf(`%s: NO OWNER among the reachable members, because the setting "takeover quorum" `+
+				`requires a majority; %s`, l.Instance, s.unleased.Text), s.unleased.Todo)
 	case leaver(l, cs) != nil:
 		who := leaver(l, cs)
 		s.note(Degraded, l.Instance,
