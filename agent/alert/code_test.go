@@ -78,3 +78,38 @@ func TestBGPAlerts(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// reportedBy returns the problems of a status in which each director reports all conditions.
+func reportedBy(conditions []node.Condition, directors ...string) []health.Problem {
+	var reports []health.Report
+	for _, name := range directors {
+		reports = append(reports, health.Report{Member: cluster.Member{Name: name},
+			Status: &api.NodeStatus{Name: name, Time: epoch, Conditions: conditions}})
+	}
+	return slices.DeleteFunc(health.Merge("d1", reports, epoch).Problems,
+		func(p health.Problem) bool { return p.Kind == "" })
+}
+
+// The status names the director in a problem's text only while no other director has that problem.
+func TestAlertStaysOpenWhenAProblemSpreads(t *testing.T) {
+	deaf := []node.Condition{{Kind: node.EventVRRPDeaf, Subject: "VI_1",
+		Text: "this director receives no adverts from the owner"}}
+	s := newSender()
+	for _, directors := range [][]string{{"d2"}, {"d2", "d3"}, {"d2"}} {
+		s.status.Problems = reportedBy(deaf, directors...)
+		if sent := s.run(10 * time.Minute); len(sent) != 1 {
+			t.Errorf("problem on %s: want one alert, about the director that changed; got %q", directors, sent)
+		}
+	}
+}
+
+func TestProblemsThatBeginAlikeHaveSeparateAlerts(t *testing.T) {
+	s := newSender()
+	s.status.Problems = reportedBy([]node.Condition{
+		{Kind: node.EventVRRPNoLease, Subject: "VI_1", Text: "this director cannot become owner: it has no lease"},
+		{Kind: node.EventVRRPMute, Subject: "VI_1", Text: "this director cannot become owner: adverts are lost"},
+	}, "d2")
+	if sent := s.run(time.Minute); len(sent) != 2 {
+		t.Errorf("want two alerts, got %q", sent)
+	}
+}

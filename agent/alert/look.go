@@ -157,10 +157,16 @@ func (m *Machine) wrong(p health.Problem) (list []Alert) {
 	}
 	for _, name := range p.On {
 		a.On, a.Name, a.What = name, head+name, said
+		// The status makes this substitution only for a single director. The key must be the same
+		// however many directors have the problem.
+		own := strings.ReplaceAll(said, "this director", name)
 		if p.Subject == on {
 			a.Subject = name
 		}
-		a.Key = m.key("problem", a.Subject) + " on " + name + ": " + gist(said)
+		a.Key = m.key("problem", a.Subject) + " on " + name + ": " + gist(own)
+		if p.Kind != "" {
+			a.Key += " (" + string(p.Kind) + ")" // different problems can begin with the same words
+		}
 		list = append(list, a)
 	}
 	return list
