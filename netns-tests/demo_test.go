@@ -56,7 +56,7 @@ func TestDemo(t *testing.T) {
 			if name == "best" && !strings.Contains(string(out), "d1: power lost") {
 				t.Error("the default fault is not power loss")
 			}
-			if name == "vip" && !strings.Contains(string(out), "client: first lost request sent") {
+			if name == "vip" && !strings.Contains(string(out), "client: sent the first request that was lost") {
 				t.Error("the cable of the owner was pulled and the report knows of no lost request")
 			}
 		})

@@ -71,11 +71,11 @@ var (
 	word   = regexp.MustCompile(` *[^ ]+`)
 	// label matches the start of a line that continuation lines are indented past: "because     ",
 	// or the time in a timeline.
-	label = regexp.MustCompile(`^ *(?:[a-zA-Z][a-zA-Z ]{0,10}  +|\+?[0-9]+\.[0-9]+(?: s)?  +|(?:!!?|->?|hint:) )`)
+	label = regexp.MustCompile(`^ *(?:[a-zA-Z][a-zA-Z ]{0,10}  +|[-+]?[0-9]+\.[0-9]+(?: s)?  +|(?:!!?|->?|hint:) )`)
 	// programs are the words that start a command.
 	programs = strings.Fields(`clusterctl clusterlab systemctl journalctl timedatectl etcdctl sysctl modprobe
 		ip nft iptables ip6tables ipvsadm ethtool tcpdump firewall-cmd ufw ss scp mv rm chmod chown kill export
-		sed iconv openssl $EDITOR`)
+		tshark sed iconv openssl $EDITOR`)
 	// prose are words that end a command within a sentence: "clusterctl doctor names the rule".
 	prose = strings.Fields("names shows lists says finds reports and or if is")
 	// prepositions end a command too, but only of a program named *ctl: ip and ufw take them as arguments.

@@ -7,7 +7,9 @@ import (
 
 func TestWrap(t *testing.T) {
 	for in, want := range map[string]string{
-		"short": "short",
+		"short":                                                            "short",
+		"to see the packets: tshark -r a.pcapng":                           "to see the packets:\n  tshark -r a.pcapng",
+		"-0.030  client: the request was lost":                             "-0.030  client: the request\n        was lost",
 		"run clusterctl doctor to check the firewall of d2":                "run clusterctl doctor to check\n  the firewall of d2",
 		"on d1, run ip addr flush to 10.0.0.1":                             "on d1, run\n  ip addr flush to 10.0.0.1",
 		"because     the link of eth0 went down on d1":                     "because     the link of eth0\n            went down on d1",

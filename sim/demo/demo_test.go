@@ -118,7 +118,7 @@ level      uml (netns unavailable: no ip_vs)
 timeline   seconds since the fault
      -6.00  d1: kernel has 192.168.2.240
      +0.00  d1: kill -9
-     +0.10  client: first lost request sent (timed out)
+     +0.10  client: sent the first request that was lost (timed out)
      +0.10  client: sent the last request that was lost
      +3.59  d2: VI_1 BACKUP -> MASTER, master_down: no advert
      +3.60  d2: kernel has 192.168.2.240

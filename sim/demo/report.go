@@ -69,7 +69,7 @@ func (r *report) timeline() []line {
 		add(r.hit, "%s: kill -9", r.from)
 	}
 	if r.measure.Lost > 0 {
-		add(r.measure.FirstLost, "client: first lost request sent (%v)", r.measure.LastError)
+		add(r.measure.FirstLost, "client: sent the first request that was lost (%v)", r.measure.LastError)
 		add(r.measure.LastLost, "client: sent the last request that was lost")
 	}
 	if r.measure.FirstGood >= 0 {
