@@ -79,7 +79,7 @@ func (im Importer) markIgnored(all []*node, id string) ([]*node, diag.Diagnostic
 			}
 			if t.ignored == "" {
 				t.ignored, t.key, more = d.Message, "# "+t.text, true
-				t.semicolon = strings.HasPrefix(d.Hint, diag.HintSemicolon)
+				t.hint = d.Hint
 				k := im.Schema.Lookup(t.path, t.kw)
 				with, why := correctTime(t, k, usedPart(t, k, d, column))
 				if why != "" {

@@ -316,8 +316,10 @@ func (m *merger) leftOut(at map[string]*node, have []string, depth int) {
 			"if you need this line, fix and uncomment it; otherwise delete it"
 		if t.replaced {
 			note, message, hint = "replaced: ", "this line was replaced: ", "check the new line, then delete the comment"
-		} else if t.semicolon {
+		} else if strings.HasPrefix(t.hint, diag.HintSemicolon) {
 			hint = diag.HintSemicolon + " and uncomment the line if it should take effect"
+		} else if strings.HasPrefix(t.hint, "did you mean") {
+			hint = t.hint + " (to use this line, fix and uncomment it)"
 		}
 		k.text += "    (" + who + note + t.ignored + t.note + ")"
 		k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: LeftOut, Keyword: t.kw,

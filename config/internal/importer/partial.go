@@ -298,7 +298,7 @@ func joinReplacements(list []*node) []*node {
 			_, with, _ := strings.Cut(t.ignored, usesNote)
 			first.ignored = why + usesNote + with
 		} else {
-			first.ignored, first.replaced, first.semicolon = t.ignored, false, t.semicolon
+			first.ignored, first.replaced, first.hint = t.ignored, false, t.hint
 		}
 	}
 	return out

@@ -62,3 +62,10 @@ func TestImportKeepsSemicolonInName(t *testing.T) {
 		}
 	}
 }
+
+func TestImportSuggestsSpelling(t *testing.T) {
+	_, _, ds := importLine(t, "conect_timeout 3")
+	if text := ds.Text(nil); !strings.Contains(text, "did you mean connect_timeout?") {
+		t.Errorf("no suggestion in:\n%s", text)
+	}
+}

@@ -26,11 +26,11 @@ type node struct {
 	seq       int // sequence number in the expanded file
 	children  []*node
 
-	open, end int  // like seq, for the braces; 0 if they are missing
-	rewritten bool // it replaces a statement that keepalived reads differently than it is written
-	corrected bool // it is a time that keepalived misreads, see correctTime
-	replaced  bool // keepalived uses a part of the line, which follows the comment
-	semicolon bool // a semicolon makes its value invalid
+	open, end int    // like seq, for the braces; 0 if they are missing
+	rewritten bool   // it replaces a statement that keepalived reads differently than it is written
+	corrected bool   // it is a time that keepalived misreads, see correctTime
+	replaced  bool   // keepalived uses a part of the line, which follows the comment
+	hint      string // how to fix the line, if it is ignored
 
 	note string // follows ignored: how an unknown block shifts the braces
 }
@@ -40,13 +40,14 @@ type node struct {
 // affects them differently. The contents of an unknown block belong to the enclosing block: the { is
 // skipped, and the } closes the enclosing block (lib/parser.c, process_stream).
 type process struct {
-	name  string
-	stack []processLevel // the first is the file
-	skip  int            // open braces of a skipped block; -1 before its {
-	seq   int
-	last  *syntax.Stmt // the reader may still fill in its Rest
-	tree  *node        // of last
-	top   []*node
+	name   string
+	schema *schema.Schema
+	stack  []processLevel // the first is the file
+	skip   int            // open braces of a skipped block; -1 before its {
+	seq    int
+	last   *syntax.Stmt // the reader may still fill in its Rest
+	tree   *node        // of last
+	top    []*node
 
 	early   processLevel // the last block that was closed by the } of an unknown block
 	earlyAt diag.Pos     // of that }
@@ -151,6 +152,8 @@ func (p *process) Statement(words []syntax.Word) *syntax.Stmt {
 				t.ignored += ": " + why
 			} else if s.OpensComment(0) {
 				t.ignored += "; " + diag.HintBlockComment
+			} else if n, ok := p.schema.Nearest(t.path, t.kw); ok {
+				t.hint = "did you mean " + n + "?"
 			}
 			if p.early.t != nil && p.early.in.Lookup(t.kw) != nil {
 				t.note = fmt.Sprintf("; the } at %s has already closed the %s block", p.earlyAt, p.early.t.kw)
@@ -237,7 +240,7 @@ func (im Importer) readAsKeepalived(main string, src source.Source, id string) (
 	var found diag.Diagnostics
 	for _, name := range processes {
 		s := &diag.Sink{}
-		p := &process{name: name, stack: []processLevel{{in: im.Schema.Root}}}
+		p := &process{name: name, schema: im.Schema, stack: []processLevel{{in: im.Schema.Root}}}
 		res := syntax.Scan(syntax.Input{Main: main, Source: src, ConfigID: id, Sink: s}, p)
 		p.settle()
 		in.trees = append(in.trees, p.top...)
