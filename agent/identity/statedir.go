@@ -97,12 +97,8 @@ func LoadIdentity(dir string) (*Identity, error) {
 	}
 	incomplete := func(err error) error {
 		// The cause is not wrapped: a missing key must not look like an unused directory.
-		// clusterd must stop first, or it would keep its VIPs as a foreign router after the removal.
-		return fmt.Errorf("state directory %s is incomplete or damaged: %s. To rejoin: (1) On %[3]s: "+
-			"systemctl stop clusterd; mv %[4]s %[4]s.old; (2) On another director: clusterctl member "+
-			"remove %[3]s; clusterctl token create; (3) On %[3]s: clusterctl join --name %[3]s --address "+
-			"%[5]s; systemctl start clusterd", dir, err.Error(), shellescape.Quote(id.Name),
-			shellescape.Quote(dir), shellescape.Quote(id.Address))
+		return &DamagedError{Problem: fmt.Sprintf("state directory %s is incomplete or damaged: %v", dir, err),
+			Remedy: statedir.RejoinSteps(dir, id.Name, id.Address)}
 	}
 	if b, err = os.ReadFile(filepath.Join(dir, keyName)); err != nil {
 		return nil, incomplete(err)
@@ -360,9 +356,12 @@ func LoadRemoval(dir string) (*api.Removal, error) {
 	return r, nil
 }
 
-// Anew is how a member whose state directory is of no use any more comes back into its cluster. The
-// running clusterd has the address that clusterctl join must listen on, and a removed member may
-// know all older tokens.
+// DamagedError reports a state directory whose key or member list is missing or unreadable.
+type DamagedError struct{ Problem, Remedy string }
+
+func (e *DamagedError) Error() string { return e.Problem + ". To repair it, " + e.Remedy }
+
+// Anew gives the commands that bring back a member whose state directory is unusable.
 func Anew(id *Identity, dir string, members int) string {
 	if members == 1 {
 		return fmt.Sprintf("re-create the cluster: systemctl stop clusterd; mv %s %s.old; clusterctl init "+
@@ -370,6 +369,5 @@ func Anew(id *Identity, dir string, members int) string {
 			shellescape.Quote(dir), shellescape.Quote(dir), shellescape.Quote(id.Cluster.Name),
 			shellescape.Quote(id.Name), shellescape.Quote(id.Address))
 	}
-	return fmt.Sprintf("on another director: clusterctl member remove %[1]s; clusterctl token create; then on %[1]s: systemctl stop clusterd; clusterctl join --name %[1]s --address %[2]s; systemctl start clusterd",
-		shellescape.Quote(id.Name), shellescape.Quote(id.Address))
+	return statedir.RejoinSteps(dir, id.Name, id.Address)
 }

@@ -307,9 +307,6 @@ func LoadRoster(dir string) (raftstore.Roster, error) {
 func Mismatch(m cluster.Member, address string) error {
 	name := cmp.Or(m.Name, "the member")
 	return api.Errorf(api.CodeDenied, "the host at %s %s %s", address, api.WrongKey, name).
-		WithHint("another host has taken over the address, or the state directory of %[1]s was "+
-			"re-created. If it was re-created, %[1]s must join again. On another member: clusterctl "+
-			"member remove %[1]s; clusterctl token create. Then on %[1]s: systemctl stop clusterd; move "+
-			"its state directory away; clusterctl join --name %[1]s --address %[2]s; systemctl start clusterd",
-			shellescape.Quote(cmp.Or(m.Name, "NAME")), shellescape.Quote(address))
+		WithHint("if %[1]s was reinstalled, run clusterctl member replace %[1]s. Otherwise, find the host "+
+			"that has taken its IP address", shellescape.Quote(cmp.Or(m.Name, "NAME")))
 }

@@ -135,7 +135,7 @@ func (r *Replica) refuse(m *raftpb.Message, why *refusal) {
 		s.logAt = r.ticks + logTicks
 		x := r.refusal(s)
 		r.report(LevelWarn, "rejecting messages from member", "member", s.id, "name", x.Member, "type",
-			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "todo",
+			m.GetType().String(), "reason", x.Reason, "messages", x.Times, "next",
 			cmp.Or(x.Todo, "run clusterctl status to see what to do"))
 	}
 }

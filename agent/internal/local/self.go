@@ -149,7 +149,7 @@ func (s *Self) SetCondition(c node.Condition, what string) {
 		e.To, e.Warn, e.Detail = "over", false, "resolved: "+was.Text
 		s.Log.Info(what+" is healthy again", "was", was.Text)
 	} else {
-		s.Log.Error(what+" has a problem", "error", c.Text, "todo", c.Todo)
+		s.Log.Error(what+" has a problem", "error", c.Text, "next", c.Todo)
 	}
 	s.Journal.Add(e)
 }

@@ -143,7 +143,10 @@ func (m *Monitor) checkDisk() node.Condition {
 			return node.Condition{Text: path + " was deleted", Todo: lost}
 		}
 	}
-	if id, err := identity.LoadIdentity(dir); err != nil {
+	var damaged *identity.DamagedError
+	if id, err := identity.LoadIdentity(dir); errors.As(err, &damaged) {
+		return node.Condition{Text: damaged.Problem, Todo: lost}
+	} else if err != nil {
 		return node.Condition{Text: err.Error(), Todo: lost}
 	} else if id.ID != m.Self.ID().ID {
 		return node.Condition{Text: fmt.Sprintf("the state directory %s was replaced with that of another "+

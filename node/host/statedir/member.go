@@ -11,14 +11,19 @@ import (
 	"quorate/cluster"
 )
 
-// JoinAnew gives the commands that rejoin a director whose state directory is damaged. clusterd must
-// stop first: it would never learn of its removal, and would keep its VIPs as a foreign router.
+// JoinAnew is RejoinSteps for a director whose name and address are unknown.
 func JoinAnew(dir string) string {
-	return "rejoin this director. (1) On this host: systemctl stop clusterd; mv " +
-		shellescape.Quote(dir) + " " + shellescape.Quote(dir+".old") + ". (2) On another director: " +
-		"clusterctl member remove NAME; clusterctl token create. (3) On this host: clusterctl join --name " +
-		"NAME --address IP; systemctl start clusterd. NAME is the damaged director's name in clusterctl " +
-		"status"
+	return RejoinSteps(dir, "NAME", "IP") + ". Replace NAME and IP with this director's name and address"
+}
+
+// RejoinSteps gives the commands that rejoin a director whose state directory is damaged. clusterd must
+// stop first: it might never learn of its removal, and would keep its VIPs as a foreign router. The
+// token is created last, because a removal revokes all tokens.
+func RejoinSteps(dir, name, address string) string {
+	return fmt.Sprintf("rejoin this director. (1) On %[1]s: systemctl stop clusterd; mv %[2]s %[3]s; "+
+		"(2) On another director: clusterctl member remove %[1]s; clusterctl token create; "+
+		"(3) On %[1]s: clusterctl join --name %[1]s --address %[4]s; systemctl start clusterd",
+		shellescape.Quote(name), shellescape.Quote(dir), shellescape.Quote(dir+".old"), shellescape.Quote(address))
 }
 
 // identity is the part of node.json that the VRRP and checker workers need.
