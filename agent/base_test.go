@@ -90,7 +90,7 @@ func TestPushOfAStaleFile(t *testing.T) {
 	want("bob says that he knows", push(ms[1], "bob", "/a.conf", "10.0.0.8", 7), false) // 8
 	err := push(ms[0], "alice", "/a.conf", "10.0.0.9", 0)
 	wantCode(t, err, api.CodeConflict,
-		"this file was last pushed as generation 7, and generation 8 is active: ")
+		"this file was last pushed as generation 7, but the cluster is now at generation 8: ")
 }
 
 // Several people are root on one host: an old file of one undoes nothing of another in silence,
@@ -109,9 +109,9 @@ func TestPushOfAnOldFileAsRoot(t *testing.T) {
 	for _, step := range []struct{ author, path, vip, refused string }{
 		{"root", "/v1.conf", "10.0.0.1", ""},
 		{"root", "/v2.conf", "10.0.0.2", ""},
-		{"root", "/v1.conf", "10.0.0.1", "this file was last pushed as generation 1, and generation 2 is active: "},
-		{"root", "/v1.conf", "10.0.0.3", "this file was last pushed as generation 1, and generation 2 is active: "},
-		{"root", "/copy.conf", "10.0.0.1", "this file is identical to generation 1, and generation 2 is active: "},
+		{"root", "/v1.conf", "10.0.0.1", "this file was last pushed as generation 1, but the cluster is now at generation 2: "},
+		{"root", "/v1.conf", "10.0.0.3", "this file was last pushed as generation 1, but the cluster is now at generation 2: "},
+		{"root", "/copy.conf", "10.0.0.1", "this file is identical to generation 1, but the cluster is now at generation 2: "},
 		{"root", "/v2.conf", "10.0.0.4", ""}, // 3
 		{"root", "/v2.conf", "10.0.0.2", ""}, // 4: edited back
 		{"alice", "/a.conf", "10.0.0.5", ""},
@@ -167,7 +167,7 @@ func TestPushOfWhatGetPrinted(t *testing.T) {
 	want("nothing edited", 1, "unchanged")(push("/a.conf", a))
 	want("the first edit", 2, "active")(push("/a.conf", one(a, "10.0.0.2")))
 	_, err := push("/b.conf", one(b, "10.0.0.3"))
-	wantCode(t, err, api.CodeConflict, "this file was made from generation 1, and generation 2 is active: ")
+	wantCode(t, err, api.CodeConflict, "this file was made from generation 1, but the cluster is now at generation 2: ")
 	want("more edits of the first", 3, "active")(push("/a.conf", one(a, "10.0.0.2\n10.0.0.4")))
 	_, err = push("/b.conf", one(b, "10.0.0.2\n10.0.0.3"))
 	wantCode(t, err, api.CodeConflict, "generation 3 is active: ")
@@ -266,7 +266,7 @@ func TestPushOfACopy(t *testing.T) {
 		}
 	}
 	wantCode(t, push(ms[1], "c", "carol", "/home/carol/k.conf", "timeout 10", "timeout 20"), api.CodeConflict,
-		"this file looks like an edited copy of generation 1, and generation 2 is active")
+		"this file looks like an edited copy of generation 1, but the cluster is now at generation 2")
 	if err := push(ms[1], "d", "carol", "/home/carol/k.conf", "10.0.0.1", "10.0.0.7", "timeout 10",
 		"timeout 20"); err != nil {
 		t.Error("with alice's change:", err)

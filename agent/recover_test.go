@@ -116,7 +116,7 @@ func TestRecover(t *testing.T) {
 			for _, p := range st.Problems {
 				if strings.Contains(p.Text,
 					"the old d2 at "+gone+
-						" was dropped from the cluster when clusterctl recover ran on d1 at ") &&
+						" was dropped from the cluster when the command \"clusterctl recover\" was run on d1 at ") &&
 					strings.Contains(p.Todo, "clusterctl join --name d2 --address "+back.addr) &&
 					strings.Contains(st.Tolerance, "the old d2 at ") {
 					return nil

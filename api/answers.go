@@ -32,7 +32,8 @@ const (
 
 // Intruded is what to do about a member that does what no clusterd does.
 func Intruded(member string) string {
-	return fmt.Sprintf("on %s: journalctl -u clusterd. If that host is compromised, run clusterctl member remove %s",
+	return fmt.Sprintf("check the log on %s with journalctl -u clusterd. If that host is compromised, run "+
+		"clusterctl member remove %s",
 		member, shellescape.Quote(member))
 }
 

@@ -54,21 +54,16 @@ func MergeExaminations(answers []Answer[doctor.Report]) (all Examinations) {
 	return all
 }
 
-// examined is what is left of a remedy that begins with clusterctl doctor, for who reads what that has
-// found.
+// examined replaces the advice to run clusterctl doctor, for a reader who has just done that.
 func examined(todo string, r *doctor.Report) string {
-	_, rest, is := strings.Cut(todo, "clusterctl doctor names")
-	if !is {
+	if !strings.Contains(todo, node.LetThrough) && !strings.Contains(todo, node.LetIn) {
 		return todo
 	}
 	if slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return strings.HasSuffix(f.Check, "-filter") }) {
 		return "fix the firewall rules, see above"
 	}
-	_, rest, _ = strings.Cut(rest, "; if ")
-	if _, rest, _ = strings.Cut(rest, ": "); rest == "" {
-		rest = "check the switch port and the other directors: clusterctl doctor --all"
-	}
-	return "doctor found no firewall rule that explains this; " + rest
+	return "doctor found no firewall rule that explains this; check the switch port and the other " +
+		"directors: clusterctl doctor --all"
 }
 
 // AddConditions puts what status knows to be wrong with a director into a report.

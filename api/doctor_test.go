@@ -9,10 +9,8 @@ import (
 
 // Who reads what clusterctl doctor has found is not sent to it again.
 func TestConditionsInAnExamination(t *testing.T) {
-	deaf := "clusterctl doctor names a packet filter that drops them; if none does: tcpdump -ni eth0 vrrp"
 	for _, tt := range []struct{ todo, found, want string }{
-		{deaf, "disk", "doctor found no firewall rule that explains this; tcpdump -ni eth0 vrrp"},
-		{deaf, "vrrp-filter", "fix the firewall rules, see above"},
+		{node.LetThrough, "vrrp-filter", "fix the firewall rules, see above"},
 		{node.LetThrough, "disk",
 			"doctor found no firewall rule that explains this; check the switch port and the other " +
 				"directors: clusterctl doctor --all"},

@@ -32,9 +32,9 @@ type RecoverResult struct {
 
 // RemovedTodo is the way on for a removed director.
 func RemovedTodo(m cluster.Member) string {
-	return fmt.Sprintf("to reuse this host, run clusterctl token create on another director, then here: "+
-		"systemctl stop clusterd; clusterctl join --name %s --address %s; systemctl start clusterd. To "+
-		"retire this host instead: systemctl disable --now clusterd",
+	return fmt.Sprintf("to reuse this host, run clusterctl token create on another director. Then run on "+
+		"this host: systemctl stop clusterd; clusterctl join --name %s --address %s; systemctl start "+
+		"clusterd. To retire this host instead: systemctl disable --now clusterd",
 		shellescape.Quote(m.Name), shellescape.Quote(m.Address))
 }
 
@@ -56,7 +56,8 @@ func (r *Recovery) Says(m cluster.Member) string {
 	if !r.Backup.IsZero() {
 		how = "clusterctl snapshot restore"
 	}
-	return fmt.Sprintf("%s was dropped from the cluster when %s ran on %s at %s", Former(m), how, r.By,
+	return fmt.Sprintf(`%s was dropped from the cluster when the command "%s" was run on `+
+		`%s at %s`, Former(m), how, r.By,
 		Day(r.Time))
 }
 

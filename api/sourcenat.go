@@ -18,7 +18,8 @@ type SourceNAT struct {
 // String describes the consequence and its cause.
 func (n SourceNAT) String() string {
 	if n.Unchecked {
-		return "source NAT was not checked on " + n.Node + ", which did not answer in time: run clusterctl doctor --all"
+		return "could not check source NAT on " + n.Node + ", because that director did not answer in " +
+			"time. To check it, run clusterctl doctor --all"
 	}
 	return n.SourceNAT.String() + " (on " + n.Node + ")"
 }

@@ -42,4 +42,8 @@
 // CPU time of 255 instances beside keepalived, and of all processes of an idle director:
 //
 //	go test ./bench -run '^$' -bench 'Scale/255-instances-v2|IdleDirector' -benchtime 1x -rounds 3
+//
+// In a profile of HTTP checks (perf record -e cpu-clock -g), 77 % of the time is in the kernel, mostly
+// for opening and closing the connection and sending the request. Go's scheduler takes 9 %. In
+// BenchmarkProgramming, filling the IPVS table takes about a tenth of the start time.
 package bench

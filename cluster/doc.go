@@ -46,4 +46,6 @@
 // one that runs. Generations.Push writes both, and compares the pointer with what was read, so of
 // two pushers one is told that the other was faster. A value may hold only what differs from
 // another generation: read through Generations. Package rollout is all that happens around it.
+//
+// An expired generation is kept as long as newer ones are stored as differences from it.
 package cluster

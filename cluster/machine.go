@@ -117,7 +117,7 @@ func (m *Machine) RangeAt(prefix string, rev int64) ([]KV, error) {
 		return nil, fmt.Errorf("%w (requested %d, latest %d)", ErrFuture, rev, m.rev)
 	}
 	if rev < m.hist.compacted {
-		return nil, fmt.Errorf("revision %d: %w: the oldest available revision is %d", rev, ErrCompacted,
+		return nil, fmt.Errorf("cannot read revision %d: %w (the oldest available revision is %d)", rev, ErrCompacted,
 			m.hist.compacted)
 	}
 	was := m.hist.before(prefix, rev)
@@ -258,7 +258,8 @@ func (m *Machine) Fits(t Txn) error {
 // events are no longer in the history.
 func (m *Machine) Since(prefix string, rev int64) (evs []Event, next int64, err error) {
 	if rev <= m.hist.compacted {
-		return nil, 0, fmt.Errorf("revision %d: %w: the oldest available revision is %d", rev, ErrCompacted,
+		return nil, 0, fmt.Errorf("cannot read revision %d: %w (the oldest available "+
+			"revision is %d)", rev, ErrCompacted,
 			m.hist.compacted+1)
 	}
 	evs, next = m.hist.since(prefix, rev)

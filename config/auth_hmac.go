@@ -302,9 +302,9 @@ func (h *AuthHMAC) refusesHMAC(other *AuthHMAC) string {
 	case theirs.ID == 0: // told there
 		return ""
 	case mine.ID == 0:
-		return fmt.Sprintf("does not have key %d, unlike", theirs.ID)
+		return fmt.Sprintf("lacks auth_hmac key %d, which is the active_key on", theirs.ID)
 	case mine.File == theirs.File && mine.Secret != theirs.Secret:
-		return fmt.Sprintf("has a different secret for key %d than", theirs.ID)
+		return fmt.Sprintf("does not have the same secret for auth_hmac key %d as", theirs.ID)
 	}
 	return ""
 }

@@ -154,7 +154,7 @@ func TestOneBraceWrong(t *testing.T) {
 func TestMisplacedLines(t *testing.T) {
 	for name, c := range map[string]struct{ old, now, want string }{
 		"a setting among addresses": {"        10.0.0.101/24\n", "        priority 100\n",
-			"k:44:9: error: priority is a setting of vrrp_instance but appears in virtual_ipaddress"},
+			"k:44:9: error: priority is a setting of vrrp_instance and does not belong inside the virtual_ipaddress block"},
 		"no line that opens a list": {"    virtual_ipaddress {\n        10.0.0.100", "        10.0.0.100",
 			"k:42:9: error: 10.0.0.100/24 belongs in a block whose opening line is missing"},
 	} {

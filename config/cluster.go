@@ -344,13 +344,13 @@ func (d *decoder) checkLeases() {
 		}
 		if i.Priority.V == 255 {
 			d.Warnf(i.Priority.Pos, code, "priority", "use a priority of at most 254",
-				"vrrp_instance %s: with priority 255, a director holds the VIPs without a lease, so "+
-					"\"takeover quorum\" cannot prevent split brain", i.Name)
+				`vrrp_instance %s: "takeover quorum" cannot prevent split brain, because a director with `+
+					`priority 255 takes the VIPs without asking the cluster`, i.Name)
 		}
 		if !d.cfg.Cluster.Fences(i.Name) {
 			d.Warnf(pos, code, "takeover", "delete \"fence off\"",
-				"vrrp_instance %s: with \"fence off\", a hung director keeps answering for its VIPs after "+
-					"its lease expires", i.Name)
+				`vrrp_instance %s: with "fence off", a hung director keeps answering for its VIPs after `+
+					`another director takes over`, i.Name)
 		}
 	}
 }

@@ -226,7 +226,8 @@ func valueList[T comparable](what string, limit int, parse func(*decoder, syntax
 				d.Errorf(w.Pos, "duplicate-name", kw, "list it only once", "%s %s is already listed at %s", kw,
 					lex.Shorten(w.Text), (*list)[k].Pos)
 			case len(*list) == limit:
-				d.Errorf(w.Pos, "out-of-range", kw, "list fewer values", "%s %s exceeds the limit of %d values", kw,
+				d.Errorf(w.Pos, "out-of-range", kw, "list fewer values", "cannot add %s %s: the limit "+
+					"is %d values", kw,
 					lex.Shorten(w.Text), limit)
 				return
 			default:

@@ -80,8 +80,8 @@ func (d *decoder) checkActiveActive(b *BGP) {
 
 func (d *decoder) checkActiveSync() {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(at, codeConnections, keyword, hint, "%s disables connection sync. Active-active "+
-			"connections that move to another director can break if the real servers have changed", what)
+		d.Warnf(at, codeConnections, keyword, hint, "%s turns off quorate's own connection sync. After a "+
+			"change of real servers, an active-active connection can break when it moves to another director", what)
 	}
 	switch daemon := d.cfg.SyncDaemon(); {
 	case !d.cfg.Cluster.Shares():
@@ -143,8 +143,8 @@ func (d *decoder) checkActiveNAT(v movedService, vip netip.Addr) {
 func (d *decoder) checkActiveHashing(v movedService, vip netip.Addr) {
 	warn := func(at Pos, keyword, what, hint string) {
 		d.Warnf(v.of(at), codeConnections, keyword, hint, "with %s, directors can choose different real "+
-			"servers. An active-active connection may break if it moves to another director before it is "+
-			"synced", what)
+			"servers for the same active-active connection. If the connection moves to another director "+
+			"before it is synced, it may break", what)
 	}
 	if v.OPS {
 		return // every packet is scheduled separately

@@ -120,7 +120,7 @@ func bgpCases() []bgpCase {
 		{active + bgpService("group g", mh) + "virtual_server_group g {;192.0.2.1 80;@d2 192.0.2.1 81;}", "@d2",
 			"error: virtual_server group g TCP serves 192.0.2.1 81 on d2"},
 		{owner("announce V;@d1 med 50"), "@d1", "warning: med is 100 on d2"},
-		{with("@d1 announce V") + bgpInstance("10.0.0.9", track), "@d1", "warning: vrrp_instance V is announced on d1"},
+		{with("@d1 announce V") + bgpInstance("10.0.0.9", track), "@d1", "warning: vrrp_instance V is announced by BGP on d1"},
 
 		{service("lb_algo rr;lb_kind DR"), "lb_algo", "warning: with lb_algo rr"},
 		{service(mh + "slow_start 5"), "slow_start", "warning: with slow_start"},

@@ -167,7 +167,8 @@ func (d *decoder) apply(k *schema.Keyword, s *syntax.Stmt) {
 		for _, item := range s.Children {
 			if other := s.Scope.Lookup(item.Keyword()); other != nil && holdsAddresses(kw) {
 				d.Errorf(item.Pos, "unknown-keyword", other.Name, "move it after the } of "+kw,
-					"%s is a setting of %s but appears in %s", other.Name, cmp.Or(s.Path(), "the top level"), kw)
+					"%s is a setting of %s and does not belong inside "+
+						"the %s block", other.Name, cmp.Or(s.Path(), "the top level"), kw)
 				continue
 			}
 			d.startEntry(item, kw)
@@ -202,7 +203,7 @@ func (d *decoder) startEntry(item *syntax.Stmt, kw string) {
 	d.checkPunctuation(item, 0)
 	if item.IsBlock {
 		d.Errorf(item.Open, "unexpected-brace", item.Keyword(), hintNoBlock,
-			"an entry of %s takes no block, so the lines between these braces are ignored", kw)
+			"an entry in %s cannot have its own block, so the lines between these braces are ignored", kw)
 	}
 }
 
@@ -220,7 +221,7 @@ func (d *decoder) surplus(s *syntax.Stmt, from int) {
 	w := s.Words[from]
 	hint := "if the extra text is a setting, put it on its own line"
 	if k := s.Scope.Lookup(w.Text); k != nil && k != s.Def {
-		hint = "start a new line: " + w.Text + " is a separate keyword and needs its own line"
+		hint = w.Text + " is a separate keyword; put it on its own line"
 	} else if w.Text == "=" || w.Text == ";" {
 		hint = "delete it"
 	} else if lex.IsForeignComment(w.Text) {
@@ -297,7 +298,7 @@ func (d *decoder) secret(s *syntax.Stmt) {
 	d.facts.exposed[at.File] = true
 	if mode, err := d.modes.Mode(at.File.String()); err == nil && mode&0o004 != 0 {
 		d.Warnf(at, "readable-secret", kw, "chmod o-rwx "+shellescape.Quote(at.File.String()),
-			"%s has mode %04o: every user of this host can read the %s", at.File, mode.Perm(), kw)
+			`%s has mode %04o, so every user of this host can read the "%s" line in it`, at.File, mode.Perm(), kw)
 	}
 }
 

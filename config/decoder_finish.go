@@ -249,8 +249,8 @@ func (d *decoder) checkSyncDaemon() {
 		if len(d.facts.seen)+len(d.facts.named)+len(d.facts.kept) > 0 {
 			if m := d.facts.mixed; m.Line > 0 {
 				d.Errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
-					"%s at %s cannot sync connections when a real server and its virtual_server have "+
-						"different address families", kw, at)
+					"this real server and its virtual_server have different address families, so %s (at "+
+						"%s) cannot sync connections", kw, at)
 			}
 			return
 		}

@@ -99,8 +99,7 @@ func (d *decoder) obsolete(s *syntax.Stmt) bool {
 		}
 		k := s.Scope.Lookup(o.ReadAs)
 		if k != nil {
-			d.Warnf(s.Pos, "obsolete", o.Word, hint, "%s %s; quorate treats it as the keyword "+
-				"%s", o.Word, o.Why, o.ReadAs)
+			d.Warnf(s.Pos, "obsolete", o.Word, hint, `%s %s. quorate reads this line as "%s"`, o.Word, o.Why, o.ReadAs)
 		} else {
 			d.Warnf(s.Pos, "obsolete", o.Word, hint, "%s has no effect: it %s", o.Word, o.Why)
 		}

@@ -479,7 +479,7 @@ func command(field func(*decoder) **Command) setter {
 		}
 		if old := *field(d); old != nil {
 			d.Warnf(s.Pos, "duplicate-name", s.Keyword(), "delete this line",
-				"%s is already set at %s, and the first setting is used", s.Keyword(), old.Pos)
+				"%s is already set at %s; this line is ignored", s.Keyword(), old.Pos)
 			return
 		}
 		*field(d) = &cmd

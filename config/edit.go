@@ -154,8 +154,8 @@ func (e *serverEditor) add(v *VirtualServer, move shift) error {
 	for _, r := range v.RealServers {
 		if r.matches(e.Server) {
 			if e.Weight != nil && *e.Weight != r.Weight.V {
-				e.note("%[1]s is already in %[3]s, and its weight stays %[2]d; to override the weight, "+
-					"run clusterctl rs weight", r.endpoint(), r.Weight.V,
+				e.note("%[1]s is already a real server of %[3]s, so its weight stays at %[2]d; to "+
+					"override the weight, run clusterctl rs weight", r.endpoint(), r.Weight.V,
 					v.Name())
 			}
 			return nil
@@ -181,8 +181,8 @@ func (e *serverEditor) add(v *VirtualServer, move shift) error {
 	}
 	port = cmp.Or(int(e.Server.Port()), port)
 	if method != "NAT" && v.Addr.Set && port != v.Port.V {
-		return refuseEdit(at, "omit the port", "%s uses %s, which cannot change the destination "+
-			"port to %d", v.Name(), method, port)
+		return refuseEdit(at, "omit the port", "%s uses %s forwarding, which cannot change the "+
+			"destination port to %d", v.Name(), method, port)
 	}
 	p.added = netip.AddrPortFrom(e.Server.Addr(), uint16(port))
 	var text string
@@ -218,8 +218,8 @@ func (e *serverEditor) template(v *VirtualServer, move shift) (*RealServer, spli
 		wanted = "matches " + strings.TrimSuffix(e.Like.String(), ":0")
 	}
 	return nil, splice.Block{}, cmp.Or(refusal, refuseEdit(move.of(v.Pos), hint,
-		"%s has no real server to copy settings from: among servers with the same IP version as "+
-			"%s, none %s", v.Name(), e.Server.Addr(), wanted))
+		"%[1]s has no real server to copy settings from. It needs one that %[3]s, with the same IP "+
+			"version as %[2]s", v.Name(), e.Server.Addr(), wanted))
 }
 
 // newBlock writes a real_server block for ServerEdit.Check.

@@ -76,7 +76,8 @@ func (e *serverEditor) verifyAdded(p servicePlan, r *RealServer) error {
 	}
 	if e.Weight != nil && r.Weight.V != *e.Weight || len(r.Checks) != len(t.Checks) {
 		return refuseEdit(p.of(t.Pos), "name a health check with --check, or "+hintEditFile,
-			"the weight or the checks of real_server %s depend on a condition, variable or include", t)
+			"cannot copy real_server %s, because its weight or checks depend on an @NAME prefix, a "+
+				"variable or an include", t)
 	}
 	for i, k := range r.Checks {
 		if why := staleTarget(t.Checks[i], k, t.endpoint(), p.added); why != "" && !e.KeepTargets {

@@ -403,7 +403,7 @@ func syncDaemon(d *decoder, s *syntax.Stmt) {
 		words = words[1:]
 		if len(words) > 0 && d.schema.Option(P, words[0].Text) == nil {
 			d.Warnf(words[0].Pos, "obsolete", s.Keyword(), "use: id "+words[0].Text,
-				"the sync daemon's ID %q must follow the word \"id\"", lex.Shorten(words[0].Text))
+				`the sync daemon's ID %q needs the keyword "id" in front of it`, lex.Shorten(words[0].Text))
 			if daemon.ID = d.number(words[0], s.Keyword(), "", 0, 255); !daemon.ID.Set {
 				return
 			}
@@ -433,7 +433,7 @@ func syncDaemon(d *decoder, s *syntax.Stmt) {
 	}
 	if old := d.cfg.Global.LVSSyncDaemon; old != nil {
 		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete this line",
-			"%s is already set at %s, and the first setting is used", s.Keyword(), old.Pos)
+			"%s is already set at %s; this line is ignored", s.Keyword(), old.Pos)
 		return
 	}
 	d.cfg.Global.LVSSyncDaemon = daemon

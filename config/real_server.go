@@ -167,8 +167,8 @@ func (d *decoder) finishRealServer(v *VirtualServer, r *RealServer) {
 func (d *decoder) otherPort(port Value[int], v *VirtualServer, method, kw string) {
 	d.Warnf(port.Pos, "adjusted", kw,
 		"make the real servers listen on the virtual_server's port, or use NAT",
-		"%s cannot change the destination port, so traffic goes to the virtual_server's port %d "+
-			"instead of %d", method, v.Port.V, port.V)
+		"%s forwarding cannot change the destination port, so traffic goes to port %d (the "+
+			"virtual_server's port) instead of %d", method, v.Port.V, port.V)
 }
 
 // fromSlab returns a new value. They are allocated n at a time: a large file has tens of thousands

@@ -312,7 +312,7 @@ func (x *crossCheck) same(all []placed) {
 	for _, d := range found {
 		x.Errorf(d.pos, "nodes-differ", d.keyword,
 			"use the same setting on all directors, without an @ prefix",
-			"vrrp_instance %s: %s; both would own the VIPs", a.Name,
+			"vrrp_instance %s: %s, so these directors would own the VIPs at the same time", a.Name,
 			strings.Replace(d.text, "WHO", strings.Join(d.nodes, ", "), 1))
 	}
 }

@@ -72,7 +72,8 @@ func (c bgpComparison) identities(a, b bgpDirector) {
 		if v.Set && v.V == other.V {
 			c.report(bgpFinding{Error, "address-conflict", v.Pos, keyword,
 				"delete the line, or add one for each director: @NAME " + keyword + " ADDRESS"},
-				"%s is %s on both %s and %s, so routers cannot tell them apart", keyword, v.V, b.node, a.node)
+				"%s is %s on both %s and %s, so routers cannot tell "+
+					"these directors apart", keyword, v.V, b.node, a.node)
 		}
 	}
 	unique("router_id", a.bgp.RouterID, b.bgp.RouterID)
@@ -138,7 +139,8 @@ func (c bgpComparison) routes(a, b bgpDirector) {
 	for _, n := range a.bgp.Announce {
 		if slices.Contains(instances, n.V) && !b.cfg.Cluster.Announces(n.V) {
 			c.report(bgpFinding{Warning, "nodes-differ", n.Pos, "announce", hintOnce},
-				"vrrp_instance %s is announced on %s but not on %s: its VIPs have no route while %[3]s owns them",
+				"vrrp_instance %s is announced by BGP on %s but not on %s, so the VIPs have no route when "+
+					"%[3]s is the owner",
 				n.V, a.node, b.node)
 		}
 	}
@@ -169,7 +171,8 @@ func (c bgpComparison) pools(a, b bgpDirector) {
 		ours := poolSettings(a.cfg, v)
 		if k := slices.IndexFunc(ours, func(s Value[string]) bool { return !has[s.V] }); k >= 0 {
 			c.report(bgpFinding{Error, "nodes-differ", ours[k].Pos, "virtual_server", hintOnce},
-				"%s %s on %s but not on %s: active-active directors must choose the same real servers",
+				"%s %s on %s but not on %s. Active-active directors need identical settings, so that they "+
+					"choose the same real servers",
 				v.Name(), ours[k].V, a.node, b.node)
 		}
 	}

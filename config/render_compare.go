@@ -61,7 +61,7 @@ func (x *crossCheck) mixed(name string, all []placed) {
 	hint := "add to unicast_peer: " + strings.Join(lines, " and ")
 	if len(lacking) > 0 {
 		hint = "the unicast_peer block is missing on " + strings.Join(lacking, ", ") + ". First remove " +
-			"the @ prefix from its opening and closing lines, then " + hint
+			"the @ prefix from the block's opening and closing lines, then " + hint
 	}
 	x.List = slices.DeleteFunc(x.List, func(d Diagnostic) bool { // the hint of this one would be another
 		return d.Code == "no-unicast-peer" &&
@@ -93,13 +93,13 @@ func (x *crossCheck) hears(a, b placed, first bool) {
 			func(u Peer) bool { return u.Addr == src.V }) {
 			continue
 		}
-		hint := "add " + src.V.String() + " to unicast_peer, unless NAT translates that address"
+		hint := "add " + src.V.String() + " to unicast_peer. If NAT translates that address, ignore this warning"
 		if src.V == p.from.UnicastSrcIP.V {
 			hint = `both directors have the same unicast_src_ip; write "@NAME unicast_src_ip ADDRESS" for each`
 		}
 		x.Warnf(p.from.UnicastPeers[0].Pos, "peer-missing", "unicast_peer", hint,
-			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The address "+
-				"%[4]s (%[5]s) is missing from unicast_peer on %[2]s", p.from.Name,
+			"vrrp_instance %s: %s does not send adverts to %s, so both would own the VIPs. The "+
+				"unicast_peer list on %[2]s lacks %[3]s's address %[4]s (set at %[5]s)", p.from.Name,
 			p.from.node, p.to.node, src.V, src.Pos)
 	}
 }
@@ -121,8 +121,8 @@ func (x *crossCheck) groups() {
 			}
 			if va, vb := members(old.g), members(g); !slices.Equal(va, vb) {
 				x.Warnf(g.Pos, "nodes-differ", "group", "use the same setting on all directors, without an @ prefix",
-					"vrrp_sync_group %s: the group contains %v on %s but %v on %s (%s); after a takeover, "+
-						"these instances may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
+					"vrrp_sync_group %s contains %v on %s, but %v on %s (see %s). After a takeover, these "+
+						"instances may have different owners", g.Name, vb, node, va, old.node, old.g.Pos)
 			}
 		}
 	}
@@ -228,8 +228,9 @@ func (x *crossCheck) timers(name string, all []placed) {
 	if first.AdvertInt.V < 100*time.Millisecond {
 		x.Warnf(cmp.Or(first.AdvertInt.Pos, first.Pos), "short-advert-int", "advert_int",
 			"use at least 0.1",
-			"vrrp_instance %s: advert_int %s is so short that split brain occurs if the owner stalls "+
-				"for %s s", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
+			"vrrp_instance %s: advert_int %s is very short. If the owner stalls for just %s s, a backup "+
+				"takes over and both "+
+				"own the VIPs", name, lex.FormatSeconds(first.AdvertInt.V), lex.FormatSeconds(3*first.AdvertInt.V))
 	}
 	if x.priorityRefused(all) {
 		return
@@ -247,8 +248,8 @@ func (x *crossCheck) timers(name string, all []placed) {
 			if p.Priority.V != q.Priority.V && gap < 2*time.Millisecond {
 				x.Warnf(cmp.Or(p.Priority.Pos, p.Pos), "close-priorities", "priority",
 					"use priorities that differ by 20 or more, or a longer advert_int",
-					"vrrp_instance %s: with advert_int %s, %s (priority %d) and %s (priority %d) would "+
-						"take over only %.2f ms apart, so both would briefly own the VIPs",
+					"vrrp_instance %s: with advert_int %s, the takeover timers of %s (priority %d) and %s "+
+						"(priority %d) expire only %.2f ms apart, so both directors would briefly own the VIPs",
 					name, lex.FormatSeconds(p.AdvertInt.V), p.node, p.Priority.V, q.node, q.Priority.V,
 					gap.Seconds()*1000)
 				return
@@ -289,7 +290,7 @@ func (x *crossCheck) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse a weight %s%d, or bring the priorities closer together", orFault(kw), needed, gap),
-			"vrrp_instance %s: a failure of %s never moves the VIPs: the priorities of %s and %s differ "+
+			"vrrp_instance %s: the VIPs will not move when %s fails. The priorities of %s and %s differ "+
 				"by %d, but the tracked weights add up to only %d",
 			name, what, top.node, order[1].node, gap, sum)
 	}

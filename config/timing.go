@@ -139,7 +139,7 @@ func (d *decoder) chooseTimings() {
 	}
 }
 
-const peerObstacle = `fast takeover is off because a "peer" line lists a non-member router`
+const peerObstacle = `fast takeover is off because a "peer" line lists a router outside the cluster`
 
 func (d *decoder) explicitTiming(i *Instance, dur time.Duration) Timing {
 	setting := "dead_interval " + lex.FormatSeconds(dur)
@@ -259,9 +259,9 @@ func (d *decoder) adviseLowerPriority(u moveUnit) {
 			d.Warnf(script.Pos, "notify-fast-takeover", "notify_master",
 				"in vrrp_instance "+i.Name+", set notify_master_rx_lower_pri to the same command as "+
 					"notify_master",
-				"vrrp_instance %s: with dead_interval %s, a backup may run notify_master when the owner "+
-					"pauses briefly. Nothing undoes that script's changes, because the owner stays MASTER "+
-					"and does not rerun notify_master",
+				"vrrp_instance %s: with dead_interval %s, a short stall of the owner can make a backup "+
+					"take over briefly and run notify_master. The owner stays MASTER throughout, so it "+
+					"does not rerun notify_master to undo the backup's changes",
 				i.Name, lex.FormatSeconds(d.cfg.Timing(i).DeadInterval))
 		}
 	}

@@ -220,8 +220,8 @@ func addressList(list func(*decoder) *[]Address, kw string) setter {
 			if len(*l) > 0 && (*l)[0].Prefix.Addr().Is4() != a.Prefix.Addr().Is4() {
 				d.Errorf(a.Pos, "mixed-families", kw,
 					"move it to virtual_ipaddress_excluded, or to a separate instance",
-					"%s and the first VIP, %s, have different address families. An advert cannot mix IPv4 "+
-						"and IPv6, so keepalived ignores this line",
+					"%s is not in the same address family as the first VIP (%s). An advert cannot mix "+
+						"IPv4 and IPv6, so keepalived ignores this line",
 					a.Prefix.Addr(), (*l)[0].Prefix.Addr())
 				return
 			}

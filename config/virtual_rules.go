@@ -136,8 +136,8 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		r.Preference = firstPreference - *n
 		*n++
 		d.Warnf(item.Pos, "missing-value", kw, "add: preference NUMBER",
-			`the rule has no "preference", so it gets %d. Automatic values count down from %d. keepalived `+
-				`also warns about this`, r.Preference, firstPreference)
+			`the rule has no "preference", so it gets preference %d (automatic values count down from `+
+				`%d). keepalived also warns about a missing preference`, r.Preference, firstPreference)
 	}
 	return r, true
 }

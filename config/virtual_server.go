@@ -249,8 +249,8 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 			if kind := cmp.Or(r.LBKind.V, v.LBKind.V); r.Port.V != 0 && kind != "NAT" {
 				d.Warnf(r.Port.Pos, "adjusted", "real_server",
 					"set the real_server's port to 0, and set connect_port in its health checks",
-					"port %[2]d is used only for health checks: with %[1]s, client traffic keeps "+
-						"its original port", kind, r.Port.V)
+					"port %[2]d is used only for health checks, because %[1]s forwarding does not change "+
+						"the port of client traffic", kind, r.Port.V)
 				break
 			}
 		}
@@ -268,7 +268,8 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 	}
 	if v.Addr.Set && v.Port.V == 0 && v.Persistence.V == 0 {
 		d.Warnf(v.Port.Pos, "adjusted", "virtual_server", "add: persistence_timeout 360",
-			"a service on all ports must be persistent: persistence_timeout 360 is used, as in keepalived")
+			"a service on port 0 (all ports) must be persistent, so quorate uses persistence_timeout 360, "+
+				"as keepalived does")
 	}
 	if len(v.RealServers) == 0 {
 		d.Warnf(s.Pos, "no-real-server", "real_server", "add: real_server IP PORT { ... }",
@@ -423,7 +424,8 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets too little traffic for its weight: lb_algo sh gives it %d of the %d hash "+
-				"slots, because the weights in virtual_server %s add up to %d", first, slots, shSlots, v, total)
+			"real server %s gets too little traffic for its weight: lb_algo sh gives it only %d of the %d "+
+				"hash slots. Each unit of weight needs one slot, but the weights in virtual_server %s add "+
+				"up to %d", first, slots, shSlots, v, total)
 	}
 }

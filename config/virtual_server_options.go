@@ -94,7 +94,7 @@ func sorryServer(d *decoder, s *syntax.Stmt) {
 	if d.vs.SorryServer != nil {
 		d.Warnf(s.Pos, "duplicate-keyword", s.Keyword(), "delete the line at "+
 			d.vs.SorryServer.Addr.Pos.String()+", which is ignored",
-			"sorry_server is already set at %s; this line replaces it", d.vs.SorryServer.Addr.Pos)
+			"this line overrides the sorry_server set at %s", d.vs.SorryServer.Addr.Pos)
 	}
 	d.vs.SorryServer = sorry
 }

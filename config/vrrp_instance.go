@@ -88,7 +88,7 @@ func state(d *decoder, s *syntax.Stmt) {
 	}
 	if f := &d.inst.State; f.Set && f.V == "MASTER" && w.Text != "MASTER" {
 		d.Warnf(s.Pos, "duplicate-keyword", "state", "delete this line",
-			"state MASTER at %s takes precedence over this line", f.Pos)
+			`this line is ignored, because "state MASTER" at %s takes precedence`, f.Pos)
 		return
 	}
 	put(d, s, &d.inst.State, w.Text, w.Pos)
@@ -124,9 +124,9 @@ func closeAuth(d *decoder, s *syntax.Stmt) {
 	}
 	if n := len(i.AuthPass.V); n > 8 {
 		// RFC 2338 5.3.10: the field has eight octets.
-		d.Warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten the password to its first 8 bytes; the "+
-			"adverts stay the same",
-			"auth_pass has %d bytes, only the first 8 are sent and compared", n)
+		d.Warnf(i.AuthPass.Pos, "truncated", "auth_pass", "shorten the password to its first 8 bytes; "+
+			"this does not change the adverts",
+			"auth_pass has %d bytes, but only the first 8 are sent and compared", n)
 		i.AuthPass.V = i.AuthPass.V[:8]
 	}
 }
@@ -166,7 +166,7 @@ func closeInstance(d *decoder, s *syntax.Stmt) {
 			if i.State.V == "MASTER" {
 				i.Priority.V = 255
 			}
-			d.Warnf(s.Pos, "default-priority", "priority", "add: @NAME priority NUMBER for each director",
+			d.Warnf(s.Pos, "default-priority", "priority", `add a line "@NAME priority NUMBER" for each director`,
 				"vrrp_instance %s has no priority; the default of %d is used", i.Name, i.Priority.V)
 		}
 	}
@@ -214,7 +214,7 @@ func (d *decoder) noAddress(i *Instance, s *syntax.Stmt) {
 	if len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is6() {
 		d.Errorf(i.UnicastPeers[0].Pos, "mixed-families", "unicast_peer",
 			"add an IPv6 address to virtual_ipaddress, or use IPv4 peers",
-			"vrrp_instance %s cannot reach an IPv6 peer, because an instance without advertised VIPs uses IPv4",
+			"vrrp_instance %s has no VIP in virtual_ipaddress, so it uses IPv4 and cannot reach an IPv6 peer",
 			i.Name)
 	}
 	if i.NoVirtualIPAddress.V {
@@ -357,11 +357,12 @@ func (d *decoder) enforceStrict(i *Instance) {
 				"keepalived does not start with this setting")
 	}
 	if i.PreemptDelay.V != 0 {
-		drop(i.PreemptDelay.Pos, "preempt_delay", "the setting is ignored")
+		drop(i.PreemptDelay.Pos, "preempt_delay", "the RFC defines no preemption delay")
 		i.PreemptDelay.V = 0
 	}
 	if owner := i.Priority.V == 255; i.State.Set && owner != (i.State.V == "MASTER") {
-		why := fmt.Sprintf("it needs priority 255 (address owner), but the priority is %d", i.Priority.V)
+		why := fmt.Sprintf("only an address owner (priority 255) may start as MASTER, and this instance "+
+			"has priority %d", i.Priority.V)
 		if owner {
 			why = "an address owner (priority 255) must start as MASTER"
 		}

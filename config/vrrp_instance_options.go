@@ -198,7 +198,8 @@ func vmac(d *decoder, s *syntax.Stmt) {
 // setVirtualInterface stores a use_vmac or use_ipvlan. Only a use_vmac may replace another one.
 func (d *decoder) setVirtualInterface(s *syntax.Stmt, v *VMAC, isVMAC bool) {
 	if old := d.inst.UseVMAC; old != nil && (!isVMAC || old.IPVLAN != "") {
-		d.Errorf(s.Pos, "duplicate-keyword", s.Keyword(), "use either use_vmac or use_ipvlan, the same on all directors",
+		d.Errorf(s.Pos, "duplicate-keyword", s.Keyword(), "choose either use_vmac or use_ipvlan, and use "+
+			"it on all directors",
 			"vrrp_instance %s already has a virtual interface, defined at %s; use_vmac and use_ipvlan "+
 				"are mutually exclusive", d.inst.Name, old.Pos)
 		return

@@ -183,8 +183,8 @@ func (d *decoder) groupWeights(g *SyncGroup, byName map[string]*Instance) {
 		d.eachWeighted(byName[m.V], func(kw string, t Track) {
 			d.Warnf(cmp.Or(t.Weight.Pos, t.Pos), "group-weight", "weight",
 				orFault(kw)+"add sync_group_tracking_weight to the group",
-				"the weight of %s has no effect, because the instance is in vrrp_sync_group %s "+
-					"(keepalived ignores it too)", t.Name, g.Name)
+				"the weight of %s is ignored, as in keepalived, because the instance that tracks it is "+
+					"in vrrp_sync_group %s", t.Name, g.Name)
 		})
 	}
 }

@@ -25,7 +25,7 @@ func scriptRules() []rule {
 				if len(d.script.Command.Argv) > 0 {
 					d.Warnf(s.Pos, "duplicate-keyword", "script", "delete the line at "+
 						d.script.Command.Pos.String()+", which is ignored",
-						"script is already set at %s; this line replaces it", d.script.Command.Pos)
+						"this line overrides the script set at %s", d.script.Command.Pos)
 				}
 				d.script.Command = cmd
 			}
@@ -102,7 +102,7 @@ func (d *decoder) trackLine(item *syntax.Stmt, kw string, lo, hi int64, reverseO
 	}
 	if len(words) < 2 {
 		d.Errorf(words[0].Pos, "missing-value", kw, "syntax: weight NUMBER",
-			"weight needs a number from %d to %d", lo, hi)
+			`"weight" must be followed by a number from %d to %d`, lo, hi)
 		return t, false
 	}
 	if t.Weight = d.number(words[1], kw, "weight", lo, hi); !t.Weight.Set {
@@ -307,8 +307,8 @@ func (d *decoder) checkTracks() {
 			if !ok {
 				hint := didYouMean(t.Name, names, "define it above: vrrp_script "+t.Name+" { script \"...\" }")
 				d.Warnf(t.Pos, "unknown-script", "track_script", hint,
-					"there is no vrrp_script %q, so %s ignores this entry, as in keepalived; the entry "+
-						"will never trigger a failover", lex.Shorten(t.Name), owner)
+					"there is no vrrp_script %q, so this entry will never trigger a failover of %s "+
+						"(keepalived also ignores the entry)", lex.Shorten(t.Name), owner)
 				continue
 			}
 			if mine[t.Name] {
@@ -365,8 +365,8 @@ func (d *decoder) checkTrackers() {
 					d.Errorf(t.Pos, "unknown-tracker", kw, hint, "there is no %s %q", block, lex.Shorten(t.Name))
 				} else {
 					d.Warnf(t.Pos, "unknown-tracker", kw, hint,
-						"there is no %s %q, so %s ignores this entry, as in keepalived; the entry will "+
-							"never trigger a failover", block, lex.Shorten(t.Name), owner)
+						"there is no %s %q, so this entry will never trigger a failover of %s (keepalived "+
+							"also ignores the entry)", block, lex.Shorten(t.Name), owner)
 				}
 			case at.File == t.Pos.File && at.Line > t.Pos.Line:
 				d.Warnf(t.Pos, "defined-later", kw, "move the "+block+" above this line",

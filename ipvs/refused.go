@@ -69,7 +69,7 @@ func Each(ops []Op, do func(k int) error, broken func(error) bool) error {
 func (e *OpError) Todo() string {
 	switch d := e.Op.Destination; {
 	case errors.Is(e.Err, ErrNoScheduler):
-		return fmt.Sprintf("modprobe -a %s, or choose another lb_algo", e.Op.Service.Modules())
+		return fmt.Sprintf(`run "modprobe -a %s", or choose another lb_algo`, e.Op.Service.Modules())
 	case d.Weight < 0 || d.Weight > MaxWeight:
 		return fmt.Sprintf("set a weight from 0 to %d for real_server %s", MaxWeight, d.Addr)
 	}

@@ -139,7 +139,7 @@ func TestHostsGetOtherAddresses(t *testing.T) {
 	w.sh("d2", "ip address del "+addresses["d2"]+"/24 dev eth0")
 	w.eventually(20*time.Second, "d1 knows why d2 is silent", func() string {
 		if r := w.tryCtl("d1", "status"); !strings.Contains(r.out,
-			"192.168.2.31:8377, but its host does not have that IP address yet") {
+			"192.168.2.31:8377, which is not configured on its host yet") {
 			return r.String()
 		}
 		return ""

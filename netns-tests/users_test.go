@@ -41,7 +41,7 @@ func TestOperatorElsewhere(t *testing.T) {
 	evil := w.write("evil.conf", string(text)+"\nvrrp_script evil {\n    script \"/bin/sh -c 'touch "+mark+
 		"'\"\n}\n")
 	if r := alice("push", evil); r.code != 4 ||
-		!strings.Contains(r.err, "does not let pushed configurations run") {
+		!strings.Contains(r.err, "does not allow a pushed configuration to run") {
 		t.Errorf("a script of her own: %v", r)
 	}
 	for _, args := range [][]string{{"user", "list"}, {"token", "create"}, {"audit"},

@@ -108,7 +108,7 @@ func TestVerdict(t *testing.T) {
 			return ""
 		})
 	}
-	ownerSays("the owner says that its port is closed", "! d1: not reachable from d2, d3")
+	ownerSays("the owner says that its port is closed", "! d1: d2, d3 cannot reach this member")
 	run("d1", "iptables", "-w", "-I", "INPUT", "-i", "eth0", "-j", "DROP")
 	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it still sends adverts "+
 		"but receives no traffic, so other directors have taken over VI_1")

@@ -55,7 +55,7 @@ func (r *release) sharedFiles(stage, native string) (all []file, err error) {
 	for _, pattern := range []string{
 		"README.md", "CHANGELOG.md", "docs/*.*", "docs/examples/*", "docs/screens/*", "docs/zh/*",
 		"examples/*.conf", "examples/*.sh", "examples/routers/*", "deploy/prometheus/quorate.rules.yml",
-		"netns-tests/README.md", "netns-tests/scenarios/*.txt",
+		"node/host/README.md", "netns-tests/README.md", "netns-tests/scenarios/*.txt",
 	} {
 		files[pattern] = docDir + strings.TrimSuffix(pattern, path.Base(pattern))
 	}

@@ -24,4 +24,7 @@
 // an operator's own configuration.
 //
 // The package has no goroutines, locks, clocks or files. Captures go to writers that the caller opens.
+//
+// TCP connections between store members do not retransmit, so raft has to resend lost messages. The mh
+// scheduler fills its lookup table as Linux does, but with a different hash function.
 package sim

@@ -54,8 +54,8 @@ func (b backend) ExpectOwner(c scenario.Owner) (string, error) {
 	}
 	took := since - b.mark
 	if c.Within > 0 && took > c.Within {
-		return "", scenario.Failed("%v moved to %s at %s, which is too late: %s after the last "+
-			"fault (expected within=%v)",
+		return "", scenario.Failed(`%v moved to %s too late, at %s (%s after the last fault); the `+
+			`scenario expects "within=%v"`,
 			vip, scenario.Owners(held), sched.Stamp(since), sched.Seconds(took), c.Within)
 	}
 	if took < 0 {
@@ -91,7 +91,7 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 	var said []string
 	for _, o := range c.Outage {
 		if !o.Holds(int64(l.outage())) {
-			return "", scenario.Failed("%s had an outage of %s on %v, expected outage%v", h.Name,
+			return "", scenario.Failed(`%s had an outage of %s on %v; the scenario expects "outage%v"`, h.Name,
 				sched.Seconds(l.outage()), l.vip, o)
 		}
 		said = append(said, "longest outage "+sched.Seconds(l.outage()))
@@ -160,11 +160,12 @@ func (b backend) ExpectEvent(c scenario.Event) (string, error) {
 		noun = "notification"
 	}
 	if broken, ok := scenario.Broken(c.Counts, n); ok {
-		return "", scenario.Failed("the number of %s %ss since the last fault is %d, expected count%v",
+		return "", scenario.Failed(`the number of %s %ss since the last fault is %d; the scenario expects "count%v"`,
 			what, noun, n, broken)
 	}
 	if c.Within > 0 && n > 0 && first-b.mark > c.Within {
-		return "", scenario.Failed("the first %s %s occurred %s after the last fault, expected within=%v",
+		return "", scenario.Failed(`the first %s %s occurred %s after the last fault; the `+
+			`scenario expects "within=%v"`,
 			what, noun,
 			sched.Seconds(first-b.mark), c.Within)
 	}
@@ -187,7 +188,7 @@ func (b backend) ExpectRejected(c scenario.Rejected) (string, error) {
 		n += st.Rejected[c.Reason]
 	}
 	if broken, ok := scenario.Broken(c.Counts, int64(n)); ok {
-		return "", scenario.Failed("%s has rejected %d adverts with reason %s, expected count%v",
+		return "", scenario.Failed(`%s has rejected %d adverts with reason %s; the scenario expects "count%v"`,
 			node.Name, n, c.Reason,
 			broken)
 	}
@@ -207,7 +208,8 @@ func (b backend) ExpectAdverts(c scenario.Adverts) (string, error) {
 		sending = true
 		gap := max(st.maxGap, h.w.Now()-st.last)
 		if broken, ok := scenario.Broken(c.Gap, int64(gap)); ok {
-			return "", scenario.Failed("%s had a gap of %s between adverts for VRID %d, expected gap%v",
+			return "", scenario.Failed(`%s had a gap of %s between adverts for VRID %d; the scenario `+
+				`expects "gap%v"`,
 				h.Name,
 				sched.Seconds(gap), st.vrid, broken)
 		}
@@ -278,12 +280,13 @@ func (b backend) ExpectWeight(c scenario.Weight) (string, error) {
 		}
 		since, bad := d.weightSince(h, c)
 		if bad != "" {
-			return "", scenario.Failed("real server %s on %s %s, expected weight=%s",
+			return "", scenario.Failed(`on director %[2]s, real server %[1]s %[3]s; the `+
+				`scenario expects "weight=%[4]s"`,
 				h.Name, d.Name, bad, c.Text())
 		}
 		if took := since - b.mark; c.Within > 0 && took > c.Within {
-			return "", scenario.Failed("real server %s on %s reached weight %s at %s (%s after the last "+
-				"fault), expected within=%v",
+			return "", scenario.Failed(`on director %[2]s, real server %[1]s reached weight %[3]s at `+
+				`%[4]s (%[5]s after the last fault); the scenario expects "within=%[6]v"`,
 				h.Name, d.Name, c.Text(), sched.Stamp(since), sched.Seconds(took), c.Within)
 		}
 		names, latest = append(names, d.Name), max(latest, since)

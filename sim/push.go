@@ -157,7 +157,7 @@ func (p *push) again(why string) {
 		return
 	}
 	if p.tried {
-		p.end("interrupted, so the other directors will confirm or roll back the push: %s", why)
+		p.end("interrupted (%s); the other directors will confirm or roll back the push", why)
 		return
 	}
 	p.w.refused++

@@ -79,7 +79,7 @@ func TestMistakesAreExplained(t *testing.T) {
 
 func TestWorldMistakes(t *testing.T) {
 	for line, want := range map[string]string{
-		"run 1s":                          "the \"world\" verb must come first: world nodes=",
+		"run 1s":                          "must start with a \"world\" line (usage: world nodes=",
 		"world nodes=(d1,d1)":             "duplicate host name",
 		"world nodes=(d1) client=d1":      "duplicate host name",
 		"world nodes=(d1) net=10.0.0.0/8": "expected an IPv4 /24",
@@ -99,8 +99,8 @@ func TestExpectationsFail(t *testing.T) {
 	}{
 		{[]string{"run 5s"}, "expect owner=d2", "10.0.0.100 is owned by d1, expected owner=d2"},
 		{[]string{"run 5s"}, "expect owners=0", "is owned by d1, expected owners=0"},
-		{[]string{"run 5s"}, "expect owner=d1 within=3s", "at +3.414, which is too late: 3.414s after the last fault (" +
-			"expected within=3s"},
+		{[]string{"run 5s"}, "expect owner=d1 within=3s", "too late, at +3.414 (3.414s after the last fault); " +
+			`the scenario expects "within=3s"`},
 		{[]string{"run 1s"}, "expect owners=1", "has no owner, expected owners=1"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 5s"},
 			"expect client=c1 outage<=1s", "on 10.0.0.100, expected outage<=1s"},

@@ -43,7 +43,7 @@ func TestForgottenWritesAreJudged(t *testing.T) {
 		{"one forgets, who is no majority", []string{"d1"}, []string{"start d2 d3", "run 4s", "start d1", "run 5s"}, nil},
 		{"a majority forgets and elects without the third", []string{"d2", "d3"}, []string{"start d2 d3", "run 4s", "start d1", "run 5s"},
 			[]string{"is missing committed entry 4 (term 2)",
-				"applied entry 4 before a majority had stored it (on disk on [d1]"}},
+				"applied log entry 4 before a majority had stored it: only [d1] had it on disk"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := &Session{}

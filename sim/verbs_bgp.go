@@ -132,8 +132,8 @@ func (b backend) ExpectVia(c scenario.Via) (string, error) {
 		return "", scenario.Failed("%s, but the route changed at %s; expected no change since "+
 			"the last fault", is, sched.Stamp(since))
 	case c.Within > 0 && took > c.Within:
-		return "", scenario.Failed("%s, but only %s after the last fault, which is too "+
-			"late (expected within=%v)", is, sched.Seconds(took), c.Within)
+		return "", scenario.Failed("%s, but this route appeared too late, %s after the last "+
+			"fault (expected within=%v)", is, sched.Seconds(took), c.Within)
 	}
 	return fmt.Sprintf("ok: %s, %s after the fault\n", is, sched.Seconds(took)), nil
 }

@@ -71,7 +71,7 @@ func (i *Instance) masterDownFired() {
 	b := &i.backup
 	silence := inWords(i.now - b.heard)
 	if b.slept > 0 {
-		silence += ", of which this host was stalled for " + inWords(b.slept)
+		silence += " (this host was stalled for " + inWords(b.slept) + " of that time)"
 	}
 	b.lastSign, b.raisedPrio = b.heard, 0
 	switch {

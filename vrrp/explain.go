@@ -21,24 +21,26 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 			"synchronize all members' clocks with NTP. If the clocks are correct, a host is replaying old " +
 				"adverts: find the switch port of the sender's MAC address"
 	case r == RejectPeer:
-		return "the sender is not listed in unicast_peer, or its TTL is outside the min_ttl..max_ttl " +
-				"range of its entry",
+		return "the sender is not listed in unicast_peer, or its adverts arrive with a TTL outside the " +
+				"min_ttl..max_ttl range set for that peer",
 			"add or correct the sender's unicast_peer entry on all members, or stop VRRP on the sender"
 	case r == RejectStranger:
 		return "a foreign VRRP router claims this cluster's VIPs and is ignored",
-			"if the sender is a keepalived host that should share these VIPs, add cluster { peer ADDRESS " +
-				"} to the configuration. Otherwise, find the switch port of its MAC address"
+			`if the sender is a keepalived host that should share these VIPs, add "cluster { peer ADDRESS ` +
+				`}" to the configuration. Otherwise, find the switch port of the sender's MAC address`
 	case r == RejectChecksum:
 		return "the advert is corrupt, or its sender uses another checksum method. Version 3 has two " +
 				"methods, and keepalived 2.2.7 and FRR 8.4 each accept only one of them",
 			"set v3_checksum_as_v2 (keepalived) and checksum-with-ipv4-pseudoheader (FRR) so that all " +
 				"members use the same checksum method"
 	case r == RejectDestination:
-		return "unicast and multicast members of one VRID do not receive each other's adverts",
+		return "some members of this VRID use unicast and others use multicast, so they do not receive " +
+				"each other's adverts",
 			"set unicast_peer on all members or on none"
 	case r == RejectAddrList || otherAddrs && (r == RejectAuth || r == RejectAuthType ||
 		r == RejectInterval || r == RejectVersion):
-		return "two clusters share a VRID on this network, or the members' VIP lists differ: " + both,
+		return "either two clusters share a VRID on this network, or the members' VIP lists differ. In " +
+				"either case, " + both,
 			"give each cluster its own virtual_router_id, or make virtual_ipaddress the same on all members"
 	case r == RejectAuth, r == RejectAuthType:
 		return "members with different authentication: " + both,

@@ -203,7 +203,7 @@ func (i *Instance) goodEnough(priority uint8) bool {
 func (i *Instance) backupHearsStop(src netip.Addr) {
 	if i.master.IsValid() && i.master != src {
 		i.push(Note{Kind: NotePriorityZero, Src: src,
-			Detail: fmt.Sprintf("ignored priority 0 from a router other than the owner %v", i.master)})
+			Detail: fmt.Sprintf("ignored a priority 0 advert because it did not come from the owner (%v)", i.master)})
 		return
 	}
 	skew := i.SkewTime()
@@ -287,8 +287,8 @@ func (i *Instance) yieldTo(src netip.Addr, r Reason, detail string) {
 		i.yield(src, r, detail)
 		return
 	}
-	i.push(Note{Kind: NoteHigherPriority, Src: src, Detail: detail +
-		", but another vrrp_instance in the sync group decides the election"})
+	i.push(Note{Kind: NoteHigherPriority, Src: src, Detail: detail + "; this instance stays MASTER for " +
+		"now, because another vrrp_instance decides the election for the whole sync group"})
 }
 
 // yield steps down. One last advert, where that is configured, tells the better one that there were

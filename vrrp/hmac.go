@@ -101,7 +101,7 @@ func (a *AuthHMAC) validate(cfg *Config) (errs []error) {
 	}
 	if a.Derived != "" {
 		if len(a.Keys) > 0 {
-			bad("key lines cannot be combined with sign_adverts, which provides its own keys")
+			bad(`the "key" lines cannot be combined with sign_adverts, which provides its own keys`)
 		}
 		return errs
 	}

@@ -325,14 +325,15 @@ func InGroup(lines []Tracked) (kept []Tracked, said []string) {
 		switch {
 		case l.Weight == 0:
 		case l.cfg.Kind == TrackInterface:
-			said = append(said, fmt.Sprintf("%s: weight %d is ignored in a sync group, so the instance "+
-				"enters FAULT if this tracker fails", l.cfg.Name,
+			said = append(said, fmt.Sprintf("interface %s: weight %d is ignored in a sync group; if the "+
+				"interface fails, the instance enters FAULT instead of changing its priority", l.cfg.Name,
 				l.Weight))
 			l.Weight = 0
 		default:
 			said = append(said,
-				fmt.Sprintf("%s is ignored because it has weight %d and the instance is in a sync group; set "+
-					"sync_group_tracking_weight to keep tracking it", l.cfg.Name, l.Weight))
+				fmt.Sprintf("%s (weight %d) has no effect, because instances in a sync group ignore "+
+					"trackers with a weight; to use this "+
+					"tracker, set sync_group_tracking_weight", l.cfg.Name, l.Weight))
 			continue
 		}
 		kept = append(kept, l)

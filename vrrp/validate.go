@@ -170,7 +170,7 @@ func Strict(cfg Config) (Config, []string) {
 	}
 	cfg.LowerPrioNoAdvert = true
 	if g := cfg.GARP; g != DefaultGARP() {
-		drop(true, "garp settings are ignored: one gratuitous ARP is sent per VIP")
+		drop(true, "garp settings are ignored: strict mode always sends one gratuitous ARP per VIP")
 	}
 	cfg.GARP = GARP{MasterRepeat: 1}
 	return cfg, said

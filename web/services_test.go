@@ -100,7 +100,7 @@ func TestServerPanels(t *testing.T) {
 		{api.Operator, "/servers?of=gone", "has no service gone", "<table"},
 		{api.Anybody, "/traffic?service=tcp+10.0.0.100:80", "/login", "connections"},
 		{api.Operator, "/do?verb=drain&arg=d1", warning, "move the VIP away"},
-		{api.Operator, "/do?verb=failover&arg=VI_1", warning + ". While the manual failover is in effect", "■"},
+		{api.Operator, "/do?verb=failover&arg=VI_1", warning + ". The manual failover overrides", "■"},
 	} {
 		body := get(f.serve(t, c.role), c.path).Body.String()
 		if !strings.Contains(body, c.want) || strings.Contains(body, c.unwanted) {

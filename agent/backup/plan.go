@@ -217,8 +217,8 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 		case !o.Until.IsZero() && now.After(o.Until):
 			item.Note = "it expired at " + api.Day(o.Until)
 		case !o.Drains():
-			item.Note = fmt.Sprintf("the configured priorities apply after a restore; to repeat the "+
-				"failover, run clusterctl failover %s --to %s",
+			item.Note = fmt.Sprintf("a restore resets VIP ownership to the configured priorities; to "+
+				"repeat the failover, run clusterctl failover %s --to %s",
 				shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
 		default:
 			item.Note = "applies to the new director named " + o.Node

@@ -143,7 +143,7 @@ drain|drain of d2|1|applies to the new director named d2, until 2026-01-02 13:00
 		t.Errorf("restored:\n%swant:\n%s", got, want)
 	}
 	if got, want := lines(p.LeftOut), `drain|drain of d3|1|it expired at 2026-01-02 11:00 UTC
-failover|manual failover of VI_1 to d4|1|the configured priorities apply after a restore; to repeat the failover, run clusterctl failover VI_1 --to d4
+failover|manual failover of VI_1 to d4|1|a restore resets VIP ownership to the configured priorities; to repeat the failover, run clusterctl failover VI_1 --to d4
 join_tokens|join tokens|2|old tokens work only with the old directors' keys
 unknown|key "/config/other"|1|this version of quorate does not use this key
 `+lines(hostData); got != want {

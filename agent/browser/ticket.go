@@ -77,7 +77,8 @@ func Read(s string, now time.Time, member func(uint64) (cluster.Member,
 		has := role(k)
 		if has == api.Anybody {
 			return Ticket{}, api.Errorf(api.CodeDenied,
-				"the token of %s is no longer valid: its issuer was removed or has a new key",
+				"the token of %s is no longer valid: the user or director that issued it was removed or "+
+					"has a new key",
 				api.OneLine(t.Name, 100))
 		}
 		if !has.May(t.Role) {

@@ -9,4 +9,8 @@
 // A join secret replaces the token where credentials must exist before the cluster does. It cannot name
 // a member's key, so the host first finds a member that proves to know the secret (secret.go).
 // repeat.go recognizes an init or join that has already been done.
+//
+// With a join secret, both sides prove that they know it with HMACs that are bound to the TLS session,
+// so a man in the middle cannot relay them. A host that poses as a member can still capture a proof and
+// brute-force the secret offline.
 package enroll

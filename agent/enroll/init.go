@@ -125,7 +125,8 @@ func Init(o InitOptions) (*InitResult, error) {
 		o.Etcd.Prefix += id.Cluster.Name + "-" + id.Cluster.ID + "/"
 		if err := o.Etcd.Prepare(context.Background()); err != nil {
 			return nil, api.Errorf(api.CodeUnreachable, "%v", err).
-				WithHint("nothing was created; test the same options with etcdctl endpoint health")
+				WithHint(`nothing was created; to test the connection, run "etcdctl endpoint health" with ` +
+					`the same endpoints and credentials`)
 		}
 		st = storage.Production{Etcd: o.Etcd}
 	}

@@ -254,7 +254,7 @@ func explainSilence(err error, busy bool) (string, bool) {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
 		errors.Is(err, syscall.EPIPE):
-		return "closed the connection, so it is overloaded or stopping; see its log", true
+		return "that member closed the connection and may be overloaded or stopping; see its log", true
 	case errors.As(err, &op):
 		return op.Err.Error(), busy
 	}

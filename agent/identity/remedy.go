@@ -11,12 +11,12 @@ import (
 func Remedy(err error, dir string) string {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return "free disk space in " + dir + ": df -h " + dir
+		return "free up disk space in " + dir + " (check with df -h " + dir + ")"
 	case errors.Is(err, unix.EROFS):
-		return dir + " is mounted read-only, possibly after a file system error: check dmesg; then mount " +
-			"-o remount,rw $(df --output=target " + dir + " | tail -1)"
+		return dir + " is mounted read-only, possibly after a file system error. Check dmesg, then run: " +
+			"mount -o remount,rw $(df --output=target " + dir + " | tail -1)"
 	case errors.Is(err, fs.ErrPermission):
-		return dir + " must belong to the user that clusterd runs as: ls -ld " + dir
+		return dir + " must belong to the user that runs clusterd (check with ls -ld " + dir + ")"
 	}
 	return "check dmesg: the disk that holds " + dir + " may be faulty or no longer mounted"
 }

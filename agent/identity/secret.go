@@ -26,7 +26,7 @@ func SecretToken(secret string) (Token, error) {
 	secret = strings.TrimSpace(secret)
 	if strings.HasPrefix(secret, tokenPrefix) {
 		return Token{}, api.Errorf(api.CodeUsage, "this is a join token, not a join secret").
-			WithHint("pass a token on standard input: clusterctl join --address IP <FILE")
+			WithHint("to join with a token, pass it on standard input: clusterctl join --address IP <FILE")
 	}
 	if n := utf8.RuneCountInString(secret); n < MinJoinSecret || n > MaxJoinSecret {
 		return Token{}, api.Errorf(api.CodeUsage, "the join secret has %s, but needs %d to %d",

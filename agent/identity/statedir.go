@@ -182,7 +182,7 @@ func CheckNoStore(dir string) error {
 	}
 	hint := "to start a new cluster, stop clusterd and move the directory away"
 	if exists(nodeName + statedir.SpareSuffix) {
-		hint = "restart clusterd to restore node.json from its spare copy; " + hint
+		hint = "restart clusterd to restore node.json from its spare copy. Or, " + hint
 	}
 	return api.Errorf(api.CodeConflict, "state directory %s contains cluster data, but the file node.json "+
 		"is missing",

@@ -40,14 +40,14 @@ var kinds = map[Why]struct {
 }{
 	FormerMember: {node.EventPortRemoved, 1, 20,
 		"%s was removed from the cluster but keeps connecting; its requests are rejected",
-		"stop clusterd on the removed host, or add the host again with clusterctl join. If the requests " +
-			"come from a different host, the key was stolen, so block that address"},
+		"stop clusterd on the removed host, or add the host again with clusterctl join. If the source " +
+			"address is not that host's, its key was stolen: block the address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"a host is connecting with the revoked key of %s; its requests are rejected",
 		"block the source address, and find out who copied the old key from the director's state directory"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host that uses the key of %s claims to be a different member",
-		"check whether that host is compromised. In either case, remove it with clusterctl member remove; " +
-			"rejoin it once it is secure"},
+		"that host may be compromised. Remove it with clusterctl member remove, and let it rejoin only " +
+			"after you have checked that it is secure"},
 	UnknownKey: {node.EventPortUnknown, 20, 20, "a host claims to be a member, but its key is unknown",
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,

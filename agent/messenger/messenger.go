@@ -350,12 +350,13 @@ func (m *Messenger) conditions() {
 		}
 		var says []string
 		if len(mute) > 0 {
-			says = append(says, "no director can deliver notifications: "+strings.Join(mute, ", "))
+			says = append(says, "no director can deliver notifications by "+strings.Join(mute, ", "))
 			c.Todo = "correct the configuration, or make the destination reachable from a director; then " +
 				"run clusterctl notify test"
 		}
 		if len(relayed) > 0 {
-			says = append(says, "this director cannot deliver notifications: "+strings.Join(relayed, "; "))
+			says = append(says, "this director cannot deliver notifications by "+
+				strings.Join(relayed, "; "))
 			c.Todo = cmp.Or(c.Todo, "make the destination reachable from this director; then run "+
 				"clusterctl notify test here")
 		}

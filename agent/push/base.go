@@ -60,7 +60,7 @@ func (p *push) checkBase() error {
 		n, how, foreign = p.resembles()
 	}
 	if foreign && !p.hasChangesSince(n) {
-		return p.late("this file "+how+", and generation %d is active", n, active)
+		return p.late("this file "+how+", but the cluster is now at generation %d", n, active)
 	}
 	if b := p.req.Base; b != nil && *b != active && !p.hasChangesSince(*b) {
 		p.refusals.add(p.file(), *b)
@@ -256,13 +256,13 @@ func (p *push) late(format string, args ...any) error {
 	active := p.baseNumber()
 	text := fmt.Sprintf(format, args...)
 	if g, err := cluster.LocalGenerations(p.st).Head(active); err == nil {
-		text += fmt.Sprintf(": %s pushed it", g.Author)
+		text += fmt.Sprintf(". That generation was pushed by %s", g.Author)
 		if g.Message != "" {
 			text += fmt.Sprintf(" (%s)", g.Message)
 		}
 	}
-	hint := fmt.Sprintf("nothing was changed. To see which changes your file would undo, run clusterctl "+
-		"diff %s. Merge them into your file, then push with --if-rev %d",
+	hint := fmt.Sprintf("nothing was changed. Your file may undo newer changes; to see them, run "+
+		"clusterctl diff %s. Merge them into your file, then push with --if-rev %d",
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {

@@ -203,10 +203,10 @@ func (p *push) unsure(err error) error {
 	if e.Code == api.CodeStore {
 		why, once = "the store of this director failed", "clusterctl status no longer reports a store problem"
 	}
-	e.Hint = fmt.Sprintf("%s during the push. Once %s, repeat the push with --id %s, so that it cannot "+
-		"be applied twice", why, once, p.req.ID)
+	e.Hint = fmt.Sprintf("%s during the push. Wait until %s. Then repeat the push with --id %s, which "+
+		"prevents it from being applied twice", why, once, p.req.ID)
 	if p.edit {
-		e.Hint = fmt.Sprintf("%s during the change. Once %s, repeat the command", why, once)
+		e.Hint = fmt.Sprintf("%s during the change. Wait until %s, then repeat the command", why, once)
 	}
 	return &e
 }

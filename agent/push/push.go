@@ -303,8 +303,9 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "unicast_peer lists no known address of this offline director, so its instances will " +
-				"be in FAULT (not-a-peer) when it returns. Add its address and push again"})
+			Detail: "this director is offline, and none of its known addresses is in unicast_peer. When " +
+				"it returns, its instances will be in FAULT (not-a-peer). Add its address to unicast_peer " +
+				"and push again"})
 	}
 	return p.gen.Members, nil
 }

@@ -70,7 +70,8 @@ func CheckReachable(cfg *config.Config, members []cluster.Member, name string) (
 				return e.First.IsValid() && e.First.Compare(a.Addr()) <= 0 && a.Addr().Compare(e.Last) <= 0 &&
 					(e.Port == 0 || e.Port == int(a.Port()))
 			}) {
-				add(v.Pos, "virtual_server", m, fmt.Sprintf("the service uses %s, the address", a))
+				add(v.Pos, "virtual_server", m, fmt.Sprintf("this virtual_server matches %s, the same "+
+					"address and port", a))
 			}
 		}
 	}

@@ -37,7 +37,7 @@ func (r *refusals) open(dir string, log *slog.Logger) {
 		err = json.Unmarshal(b, &r.list)
 	}
 	if err != nil && !os.IsNotExist(err) {
-		log.Warn("cannot read the list of refused pushes, so push may fail to detect an outdated file",
+		log.Warn("cannot read the list of refused pushes, so clusterctl push may accept an outdated file",
 			"error", err, "next", "run clusterctl diff FILE before a push")
 	}
 }

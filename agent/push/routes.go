@@ -77,7 +77,7 @@ func (p *push) checkResets(together bool) error {
 			return nil
 		}
 	}
-	return api.Errorf(api.CodeConflict, "this push would withdraw all routes: its BGP changes reset every "+
-		"session, and its VRRP changes force all directors to apply it at the same time").
-		WithHint("nothing was changed; push the two changes separately, or add --force")
+	return api.Errorf(api.CodeConflict, "this push would withdraw the routes of all directors at once. "+
+		"Its BGP changes reset every session, and its VRRP changes cannot be applied one director at a time").
+		WithHint("nothing was changed; push the BGP changes and the VRRP changes separately, or add --force")
 }

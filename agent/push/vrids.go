@@ -65,8 +65,9 @@ func CheckVRIDs(cfg *config.Config, heard []node.HeardRouter, running []node.Ins
 			d := config.Diagnostic{Severity: config.Error, Code: diagVRIDInUse, Pos: in.VRID.Pos,
 				Keyword: "virtual_router_id", Nodes: []string{name},
 				// to the minute, which is the same for all directors that hear it
-				Message: fmt.Sprintf("virtual_router_id %d is used on %s by a foreign VRRP router: %s "+
-					"(%s), version %d, priority %d, advertising %s, last heard at %s",
+				Message: fmt.Sprintf("virtual_router_id %d is already used on %s by the foreign VRRP "+
+					"router %s (MAC %s, VRRP version %d, priority %d). That router advertises %s and was "+
+					"last heard at %s",
 					h.VRID, h.Interface,
 					h.Address, h.MAC, h.Version, h.Priority, strings.Join(h.VIPs, ", "),
 					h.Last.UTC().Format("15:04 UTC")),

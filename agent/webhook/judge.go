@@ -25,8 +25,8 @@ func Judge(c *config.Config, p *notify.Policy, node string) (out config.Diagnost
 		var f *notify.Forbidden
 		if errors.As(err, &f) {
 			d.Severity, d.Code = config.Error, judge.CodeForbidden
-			d.Message = fmt.Sprintf("the script policy on %s does not let pushed "+
-				"configurations %s", node, f.What)
+			d.Message = fmt.Sprintf("the script policy on %s does not allow a pushed "+
+				"configuration to %s", node, f.What)
 			d.Hint = fmt.Sprintf("as root on %s, add this line to %s: %s", node, f.By, f.Line)
 		}
 		out = append(out, d)

@@ -118,10 +118,10 @@ func TestPolicyOfWebhooks(t *testing.T) {
 		{"run /bin/true\n", "http://[::ffff:127.0.0.1]:" + port, "connect 127.0.0.1"},
 		{"run /bin/true\n", "http://169.254.169.254/latest", "connect 169.254.169.254"},
 		{"run /bin/true\n", "http://168.63.129.16/machine", "connect 168.63.129.16"},
-		{"connect hooks.slack.com\n", s.URL, "does not let pushed configurations send messages to 127.0.0.1"},
+		{"connect hooks.slack.com\n", s.URL, "does not allow a pushed configuration to send messages to 127.0.0.1"},
 		{"connect " + at + "\n", s.URL, ""},
 		{"connect 127.0.0.1\n", s.URL, ""},
-		{"connect 127.0.0.1:1\n", s.URL, "does not let"},
+		{"connect 127.0.0.1:1\n", s.URL, "does not allow"},
 	} {
 		path := filepath.Join(dir, fmt.Sprint("policy", n))
 		if err := os.WriteFile(path, []byte(tt.policy), 0o600); err != nil {

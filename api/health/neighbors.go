@@ -79,7 +79,7 @@ func (s *Status) checkNeighbor(l NeighborLine) {
 		case !x.Up:
 			down = append(down, x)
 		case x.BFD == "down":
-			x.Error = "the router notices a failed director only after hold_time"
+			x.Error = "without BFD, the router notices a failed director only when the BGP hold_time expires"
 			x.Todo = "if this persists, enable BFD on the router; to check the firewall: clusterctl doctor"
 			noBFD = append(noBFD, x)
 		case x.Error != "":

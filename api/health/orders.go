@@ -38,8 +38,9 @@ func (s *Status) mergeOrders(reports []Report) {
 			}
 		}
 		if o.Drains() && !slices.ContainsFunc(reports, func(r Report) bool { return r.Member.Name == o.Node }) {
-			s.note(Healthy, o.Node, o.Node+" has not joined yet, but is already "+o.String()+", "+
-				"since "+api.Day(o.Time)+until+"; the drain takes effect when "+o.Node+" joins",
+			s.note(Healthy, o.Node, o.Node+" has not joined the cluster yet, but is already marked as "+
+				o.String()+", since "+api.Day(o.Time)+until+". The drain takes effect when "+
+				o.Node+" joins",
 				"to clear the drain: clusterctl undrain "+shellescape.Quote(o.Node))
 		}
 		told := false
@@ -89,7 +90,7 @@ func (s *Status) mergeLocal(n *NodeLine, r Report, reports []Report) {
 		}
 	}
 	s.Problems = slices.Insert(s.Problems, 0, Problem{Verdict: Degraded, Subject: n.Name,
-		Text: fmt.Sprintf("%s was %s and must rejoin. Until then it %s", n.Name, o, effect),
+		Text: fmt.Sprintf("%[1]s must rejoin: it was %[2]s. Until it rejoins, %[1]s %[3]s", n.Name, o, effect),
 		Todo: api.JoinAnew(r.Member, o.By, name)})
 }
 

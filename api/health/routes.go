@@ -194,7 +194,7 @@ func (s *Status) checkRoute(l RouteLine, unknown bool, reports []Report) {
 	case !some(func(d DirectorRoute) bool { return d.State != announce.Standby }):
 		// A missing or foreign owner is reported with its instance.
 		if slices.ContainsFunc(s.VIPs, func(v VIPLine) bool { return v.Instance == l.Instance && len(v.Owners) > 0 }) {
-			note(Degraded, node.EventRouteWithheld, "its owner has not announced it yet", todo)
+			note(Degraded, node.EventRouteWithheld, "the VIP's owner has not announced the route yet", todo)
 		}
 	case some(func(d DirectorRoute) bool { return d.pending }):
 		note(Degraded, node.EventRouteWithheld, "the route has not been sent to a router yet; during a "+

@@ -134,7 +134,7 @@ func (s *Status) judgeServices(reports []Report) {
 		}
 		if len(x.list) > 0 {
 			if others := x.list[0].alone(reports); others != "" {
-				some += "; the directors disagree about the first service listed: " + others + ", but " +
+				some += ". The directors disagree about the first of these services: " + others + ", but " +
 					x.list[0].On + " sees fewer real servers up"
 			}
 		}

@@ -40,7 +40,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		heard = "; it was reachable a moment ago, so it is busy or has just failed"
 	}
 	if taken := takenFrom(r, reports); len(taken) > 0 {
-		heard += fmt.Sprintf(". It was the previous owner of %s, and may still hold the VIPs if it is running",
+		heard += fmt.Sprintf(". It was the previous owner of %s. If it is running, it may still hold the "+
+			"VIPs (split brain)",
 			strings.Join(taken, ", "))
 	}
 	switch {
@@ -58,14 +59,14 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
 	case strings.Contains(r.Err, api.WrongKey):
 		return text, fmt.Sprintf("if %[1]s was reinstalled, run clusterctl member replace %[1]s. "+
-			"Otherwise, find the host that has taken its IP address: ip neigh show %[2]v",
+			"Otherwise, another host has taken its IP address. To find that host: ip neigh show %[2]v",
 			shellescape.Quote(name), host)
 	case is(noWay...):
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
 			fmt.Sprintf("on %s, check the route and the addresses: ip route get %v; ip -br addr", s.From, host)
 	case r.Next != "" && !is(syscall.ECONNREFUSED):
-		return text + fmt.Sprintf("; its address is being changed to %s, but its host does not have that IP "+
-				"address yet", r.Next),
+		return text + fmt.Sprintf(". It is being moved to the address %s, which is not configured on "+
+				"its host yet", r.Next),
 			fmt.Sprintf("on %s: add the new address to an interface, and check with ip -br addr", name)
 	case len(cut) > 0:
 		return text + fmt.Sprintf("; its adverts arrive on other network segments, but not on the one "+
@@ -85,8 +86,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		}
 		if r.Reached != "" {
 			// ARP and NDP replies can pass a firewall, so they do not show that IP traffic gets through.
-			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, although %[3]s still receives adverts "+
-					"and ARP or NDP replies from %[2]s. Clients may be affected", s.From, name, r.Reached),
+			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, so clients may be affected too. "+
+					"However, %[3]s still receives adverts and ARP or NDP replies from %[2]s", s.From, name, r.Reached),
 				checkFirewall(s.From+" and on "+name) + ". Also check the switches between them. If " +
 					"clients cannot reach the VIP, stop clusterd on " + name + ". Do not run clusterctl " +
 					"failover, which could cause split brain"
@@ -118,8 +119,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"member replace --help", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
-		return text + "; its host answers pings, and it was in contact with the cluster a moment ago. " +
-				"Either clusterd is overloaded, or the network drops large packets",
+		return text + ". Its host answers pings and was in contact with the cluster a moment ago, so " +
+				"either clusterd is overloaded or the network drops large packets",
 			fmt.Sprintf("if this persists, check the MTU and the daemon on %s: clusterctl doctor; "+
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
@@ -129,7 +130,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 	}
 	return text + heard,
 		fmt.Sprintf("ping %[1]s; if there is no reply, check that host's power and cable. If it replies, "+
-			"check that no firewall blocks TCP %[3]s, then %[2]s",
+			"check that no firewall blocks TCP %[3]s. Then check the daemon %[2]s",
 			host, service, addr)
 }
 
@@ -235,7 +236,7 @@ func (s *Status) mergeUnreached(reports []Report) {
 		}
 		if len(by) > 0 {
 			s.note(Degraded, r.Member.Name,
-				fmt.Sprintf("%s: not reachable from %s at %s; pushes and queries may fail", r.Member.Name,
+				fmt.Sprintf("%s: %s cannot reach this member at %s; pushes and queries may fail", r.Member.Name,
 					strings.Join(by, ", "), r.Member.Address),
 				fmt.Sprintf("on %s, run clusterctl doctor to check for a firewall rule or a duplicate IP "+
 					"address. Also allow TCP %s on any firewall between the members",
@@ -422,7 +423,7 @@ func twoOwners(a, b claim) (text, todo string) {
 	ab, known := hears(a.by, a.in, b.by, b.in) // a hears b
 	ba, too := hears(b.by, b.in, a.by, a.in)
 	if !known || !too {
-		return "they can reach each other over TCP, so the network is dropping only the adverts",
+		return "they can reach each other over TCP, so the network works but is dropping VRRP adverts",
 			"check firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them; auth_pass and virtual_router_id must agree"
 	}
 	if ab && !ba {

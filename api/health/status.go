@@ -254,7 +254,7 @@ func (s *Status) onTrial() string { return fmt.Sprintf("generation %d is provisi
 
 // mergeTrial tells that the active generation may go yet.
 func (s *Status) mergeTrial(ends time.Time) {
-	text := fmt.Sprintf("%s: the cluster rolls back to generation %d", s.onTrial(), s.trial.Before.Number)
+	text := fmt.Sprintf("%s: it will be rolled back to generation %d", s.onTrial(), s.trial.Before.Number)
 	if s.trial.Confirm {
 		if !ends.IsZero() {
 			text += " at " + ends.UTC().Format("15:04:05 UTC")
@@ -303,8 +303,8 @@ func (s *Status) mergeRemoval(reports []Report) (proven bool) {
 		s.note(Degraded, s.From, fmt.Sprintf("%[2]s may have been removed from the cluster: its requests "+
 			"are rejected by %[1]s",
 			strings.Join(say, ", "), s.From),
-			fmt.Sprintf("before you empty the state directory of %s, confirm the removal on another "+
-				"director: clusterctl status", s.From))
+			fmt.Sprintf("to find out whether %s was really removed, run clusterctl status on another "+
+				"director. Do not empty the state directory until you are sure", s.From))
 	}
 	return false
 }
@@ -434,8 +434,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	if g := st.Generation; g.Error != "" {
 		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("push the file that all directors should use. The saved configurations of "+
-				"%s are in its state directory, under generations/", n.Name)
+			todo = fmt.Sprintf("decide which configuration all directors should run, and push it. The "+
+				"configurations that %s has saved are in its state directory, under generations/", n.Name)
 		}
 		bad("cannot apply the active generation: "+g.Error, todo)
 	}
@@ -477,8 +477,8 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 	for _, x := range list {
 		switch {
 		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s that arrived late, after "+
-				"a stall or a network outage (%s)", name, x.Member, x.Reason), x.Todo)
+			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s, because a stall or a "+
+				"network outage delayed them (%s)", name, x.Member, x.Reason), x.Todo)
 		case x.Member != "":
 			// It is well itself, and any member can bring it to that.
 			s.note(Degraded, name, fmt.Sprintf("%s: rejecting messages from %s: %s", name, x.Member,
@@ -504,7 +504,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 	case w.Crashes():
 		return fmt.Sprintf("the %s worker keeps crashing: it was restarted repeatedly in the last %v", w.Worker,
 				api.StartsSpan),
-			log + " | grep -B20 'worker died'; if it was killed by signal 9: journalctl -k | grep -i 'out of memory'"
+			log + " | grep -B20 'worker died'; if the worker was killed by signal 9, check for an OOM " +
+				"kill: journalctl -k | grep -i 'out of memory'"
 	case w.Worker == "vrrp" && w.Late > lateWarning:
 		return fmt.Sprintf("the %s worker stalled for %s or more in the last minute; such a stall can trigger "+
 				"a failover", w.Worker, w.Late.Truncate(time.Second)),
@@ -515,8 +516,8 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s runs quorate %s, but version %s accepts this configuration on another "+
-				"director; install %s on %s",
+			todo = fmt.Sprintf("%s runs quorate %s. Another director runs version %s and accepts this "+
+				"configuration, so install %s on %s",
 				member, version, v, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo

@@ -81,8 +81,8 @@ func (s *Status) mergeVIPs(reports []Report) {
 			l := line
 			if l.VIP = v; !l.held(claims[name], reports) {
 				s.note(Critical, name,
-					fmt.Sprintf("%s: no director has the VIP %s: %s is MASTER, but runs a configuration "+
-						"without this VIP", name, v, cmp.Or(l.Owner, l.Heard)),
+					fmt.Sprintf("%s: no director holds the VIP %s. The MASTER is %s, but its "+
+						"configuration does not include this VIP", name, v, cmp.Or(l.Owner, l.Heard)),
 					s.outdatedOwner(l, reports))
 				l = VIPLine{VIP: v, Instance: name, VRID: l.VRID, Owners: []string{}, Next: l.Next}
 			}
@@ -386,8 +386,8 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
 				map[bool]string{true: "is not a cluster member",
 					false: "is not a reachable member"}[silent == 0]),
-			fmt.Sprintf("if this persists, stop VRRP on that router or move it off VRID %d; %sto let it "+
-				"share the VIP, add to the configuration: cluster { "+
+			fmt.Sprintf("if this persists, stop VRRP on that router or move it off VRID %d; %sif the "+
+				"router is meant to share the VIP, add this to the configuration: cluster { "+
 				"peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
 	}
 }
@@ -419,15 +419,15 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: adverts were received from %s, but the instance is not MASTER there. Either "+
-				"that director has just released the VIP, or another VRRP daemon runs there",
+			fmt.Sprintf("%s: %s sent adverts, but its clusterd reports that it is not MASTER. Either that "+
+				"director has just released the VIP, or it also runs another VRRP daemon",
 				l.Instance, l.denies), "if this persists, look for the other daemon on "+l.denies+": ss -wlp")
 	case l.Heard != "":
 		s.judgeHeard(l, cs, silent, reports)
 	case s.unleased != nil && s.ownFault(reports) == "" && slices.ContainsFunc(cs, claim.leased):
 		s.note(Critical, l.Instance,
-			fmt.Sprintf(`%s: NO OWNER among the reachable members, because the setting "takeover quorum" `+
-				`requires a majority; %s`, l.Instance, s.unleased.Text), s.unleased.Todo)
+			fmt.Sprintf(`%s: NO OWNER among the reachable members. The setting "takeover quorum" requires `+
+				`cluster quorum, which is lost: %s`, l.Instance, s.unleased.Text), s.unleased.Todo)
 	case leaver(l, cs) != nil:
 		who := leaver(l, cs)
 		s.note(Degraded, l.Instance,

@@ -148,11 +148,11 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	case t.Reason == "master-down" && strings.Contains(t.Detail, "stopped answering pings"):
 		s.Because = t.Node + ": " + t.Detail // its vrrp.silent event was rate-limited
 	case left == nil && old != "" && t.Reason == "master-down" && p.livedOn(old, t):
-		s.Because = fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, which is still up: the "+
-			"network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
+		s.Because = fmt.Sprintf("%[2]s stopped receiving adverts from %[1]s, although %[1]s is still up. "+
+			"Either the network was partitioned, a firewall dropped VRRP, or %[1]s stalled", old, t.Node)
 	case left == nil && old != "" && t.Reason == "master-down" && strings.Contains(ev.Silent[old], "refused"):
-		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host: clusterd "+
-			"was stopped or killed, or the host rebooted", old)
+		s.Because = fmt.Sprintf("adverts from %s stopped, and clusterd is not running on that host. "+
+			"Either clusterd was stopped or killed, or the host rebooted", old)
 	case left == nil && old != "" && t.Reason == "master-down":
 		s.Because = fmt.Sprintf("adverts from %[1]s stopped: %[1]s crashed or hung, or the network was "+
 			"partitioned", old)
@@ -162,12 +162,12 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 	if t.To == "MASTER" && left != nil && old == t.Node && !GaveWay(*left) && heardOwner(t) == "" {
 		what := "the VIP had no owner for"
 		if left.Event == node.EventVRRPStop && stopReason(es, *left) != daemonStopped {
-			what = "the instance had an owner again after" // another instance or BGP may have served the VIP
+			what = "the instance had no owner for" // another instance or BGP may have served the VIP
 		}
 		s.Because += fmt.Sprintf("; %s %v", what, t.Time.Sub(left.Time).Round(100*time.Millisecond))
 	}
 	if unknown {
-		s.Because += "; the previous owner is unknown: events from " + missing(ev, "") + " are missing"
+		s.Because += "; the previous owner is unknown, because events from " + missing(ev, "") + " are missing"
 	}
 	if latest {
 		p.addLaterEvents(s)

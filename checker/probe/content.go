@@ -117,8 +117,8 @@ func search(u *config.URL, b *body) string {
 	case found:
 		return fmt.Sprintf("the page matches the forbidden regex %q", u.Regex.V)
 	case b.size > maxText:
-		return fmt.Sprintf("the first %d MiB of the page does not match regex %q; use the path of a "+
-			"smaller page",
+		return fmt.Sprintf(`the first %d MiB of the page does not match regex %q; the rest is not `+
+			`searched, so set "path" to a smaller page`,
 			maxText>>20, u.Regex.V)
 	case strings.HasPrefix(u.Regex.V, "^"):
 		// keepalived restarts its search at every read, where ^ matches again.

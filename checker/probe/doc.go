@@ -14,4 +14,10 @@
 // Each kind of check is one file, which registers itself under the name of its block in
 // keepalived.conf. What arrives from a server is bounded in size and time, whatever the server
 // does.
+//
+// SSL_GET fails if the server's private key does not match its certificate. It cannot detect this for
+// Ed448 keys, RSA-PSS keys, RSA keys under 1024 bits, or keys that Go cannot parse.
+//
+// For a regex match in the status line or headers, regex_min_offset and regex_max_offset count from the
+// start of the response.
 package probe

@@ -38,14 +38,14 @@ func (v verdicts) keepalived() bool { return v == bothUp || v == onlyKeepalivedU
 // exceptions are all servers that keepalived finds healthy and quorate does not. The text must be part of the check's
 // reason, and of the table in docs/realservers.md.
 var exceptions = map[string]string{
-	"http/digest of a page over 16 MiB":         "exceeds 16 MiB; use the path of a smaller page",
+	"http/digest of a page over 16 MiB":         "exceeds 16 MiB; set \"path\" to a smaller page",
 	"http/regex after the first MiB":            "the first 1 MiB of the page does not match",
 	"http/digest of a page that takes too long": "the response is still incomplete after",
 	"http/regex ^ at the start of a packet":     "matches only after the first line; add regex_options multiline",
 	"http/regex_no_match at the end":            "quorate also finds a match at the end of the page",
 	"http/regex that backtracks for too long":   "simplify the pattern",
-	"tls/X448 only":                             "shares no cipher or group with the check",
-	"tls/TLS 1.3 with ffdhe2048 only":           "shares no cipher or group with the check",
+	"tls/X448 only":                             "supports none of the ciphers or key exchange groups",
+	"tls/TLS 1.3 with ffdhe2048 only":           "supports none of the ciphers or key exchange groups",
 	"tls/5 renegotiations":                      "the server renegotiates too often",
 	"udp/min_reply_length without a pattern":    "lower min_reply_length",
 	"udp/max_reply_length without a pattern":    "raise max_reply_length",

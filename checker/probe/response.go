@@ -33,8 +33,8 @@ type limitError string
 
 func (e limitError) Error() string { return string(e) }
 
-var errLongPage error = limitError(fmt.Sprintf("the response body exceeds %d MiB; use the path of "+
-	"a smaller page", maxPage>>20))
+var errLongPage error = limitError(fmt.Sprintf(`the response body exceeds %d MiB; set "path" to `+
+	`a smaller page`, maxPage>>20))
 
 // response is an HTTP response whose headers have been read. net/http is too strict for health checks: keepalived
 // needs only a status code and an empty line, and status scripts often get little else right.

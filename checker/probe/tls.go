@@ -48,8 +48,9 @@ func (d *tlsDialer) connect(ctx context.Context, u *config.URL) (io.ReadWriter, 
 	if conn, hangUp, again := d.handshake(ctx, standardTLS(c, u, nil)); again == nil {
 		return conn, hangUp, nil
 	}
-	return nil, nil, fmt.Errorf("%w; the server either needs a client certificate or shares no cipher or group "+
-		"with the check. The check requires ECDHE (X25519 or P-256) with AES or ChaCha20", err)
+	return nil, nil, fmt.Errorf("%w. Either the server requires a client certificate, or it supports none "+
+		"of the ciphers or key exchange groups that this check offers. The check needs ECDHE (X25519 or "+
+		"P-256) with AES or ChaCha20", err)
 }
 
 func serverName(c *config.Check, u *config.URL) string {

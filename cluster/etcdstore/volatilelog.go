@@ -177,7 +177,8 @@ func (l *Log[M]) room() error {
 	l.looked, l.full = time.Now(), nil
 	if u.overHalf() {
 		l.full = &cluster.StoreError{Err: cluster.ErrFull,
-			Reason: fmt.Sprintf("etcd holds %d MiB, more than half of its quota of %d MiB", u.inUse>>20,
+			Reason: fmt.Sprintf("connection sync pauses when etcd is more than half full, and etcd is "+
+				"using %d MiB of its %d MiB quota", u.inUse>>20,
 				u.quota>>20),
 			Todo: "start etcd with --auto-compaction-retention=5m to compact its history"}
 	}

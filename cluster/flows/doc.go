@@ -66,4 +66,12 @@
 //     connection still carries traffic after 10 s.
 //   - Two directors assign a persistent client at the same time: The first update wins. The other director
 //     switches to the same real server once its own connections from that client have expired.
+//
+// # What a move can lose
+//
+// A planned move can lose established connections if the old owner's sync lags by more than 1 s, and
+// half-open ones if reading its IPVS table takes more than 0.6 s. A failover can lose a persistence
+// template that changed in the last two seconds, or while the backup's cluster worker was down. With
+// active-active VIPs, a stray ACK or a reused port can keep a closed connection in the tables until it
+// times out.
 package flows

@@ -53,7 +53,8 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 	var list []connsync.Entry
 	for e := m.Next(); e != nil; e = m.Next() {
 		if !e.IsTemplate() {
-			return errors.New("the saved file is damaged: it contains other kinds of entries")
+			return errors.New("the saved file is damaged: it should contain only persistence entries, but " +
+				"also contains connections")
 		}
 		if left := int64(e.Timeout()) - away; left > 0 {
 			e = append(connsync.Entry(nil), e...)

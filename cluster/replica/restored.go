@@ -14,9 +14,10 @@ const (
 
 	waitThenRejoin = "wait a minute: a new leader should send the missing entries. If the problem " +
 		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
-	keepThenRejoin = "if the other members were restored from older copies, %[1]s must rejoin: save its " +
+	keepThenRejoin = "if the other members were restored from older copies, %[1]s must rejoin. Save its " +
 		"configuration with clusterctl get, run clusterctl member remove %[1]s, move its state directory " +
-		"away and join again. Otherwise, run journalctl -u clusterd on the sender"
+		"away and join again. If no member was restored, run journalctl -u clusterd on the member that " +
+		"sent the rejected messages"
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to
@@ -64,8 +65,9 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		// A leader counts as committed for a member only what that member has confirmed (raft 5.3),
 		// which is after it was saved.
 		if c := m.GetCommit(); c > last {
-			return lie("the sender expects %[1]s to have log entry %[2]d, but the log ends at entry "+
-				"%[3]d. Either %[1]s was restored from an older copy, or the sender is faulty",
+			return lie("the sender expects %[1]s to have the cluster store's log up to entry %[2]d, but "+
+				"%[1]s has it only up to entry %[3]d. Either the disk of %[1]s was restored from an older "+
+				"copy, or the sender is faulty",
 				r.cfg.Self.Name, c, last).todo(waitThenRejoin, r.cfg.Self.Name)
 		}
 		return nil
@@ -79,7 +81,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		}
 		mine, ok := r.termAt(known)
 		if ok && (term > mine || term < mine && known == index) {
-			return lie("the sender and %s disagree about committed log entry %d (terms %d and %d). %s",
+			return lie("the sender and %s have conflicting copies of the cluster store (committed log "+
+				"entry %d has election terms %d and %d). %s",
 				r.cfg.Self.Name, index, term, mine, restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 		}
 		return nil

@@ -43,7 +43,7 @@ func work() error {
 		return err
 	}
 	if checker == nil {
-		return errors.New("clusterbgp is not run by hand: clusterd starts it")
+		return errors.New("do not run clusterbgp by hand: clusterd starts it")
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte("clusterd: bgp"), 0) // only for ps
 	life, err := supervisor.OpenLifeline()

@@ -28,7 +28,8 @@ func checkTarget(to string, of int) error {
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {
-		return console.Usagef("%s is a file, but there are %d scenarios: give a directory", to, of)
+		return console.Usagef("%s is a file; give a directory instead, because each of the %d scenarios "+
+			"writes its own file", to, of)
 	}
 	return os.MkdirAll(to, 0o755)
 }

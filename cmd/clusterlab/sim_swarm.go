@@ -79,9 +79,9 @@ func (c *cli) simSwarmCmd() *cobra.Command {
 		Use:   "swarm",
 		Short: "search for failures with random scenarios",
 		Long: `Run the scenarios that failed in earlier searches, then random ones. Each random
-scenario has a random cluster with random faults, pushes and forged adverts. It
-ends with a recovery phase, in which some directors may stay broken and the
-others must agree on one owner.
+scenario has a random cluster with random faults, pushes and forged adverts. At
+the end, the working directors must agree on one owner, even if other directors
+are still broken.
 
 The search uses several processes, and runs every twentieth seed twice to check
 determinism. It stops at the first failure and prints it as a minimal scenario.
@@ -204,7 +204,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 			return err
 		}
 		if c.Output == "table" {
-			console.Say(c.Out, "%d scenarios from earlier searches pass\n", n)
+			console.Say(c.Out, "reran %d scenarios that failed in earlier searches; all pass now\n", n)
 		}
 	}
 	jobs := cmp.Or(o.jobs, runtime.NumCPU())
@@ -235,7 +235,8 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 		r.Reason = fmt.Sprintf("seed %d: %s", r.Seed, found.failed[0].Failed)
 	case found.done >= coverFrom && len(never) > 0:
 		r.Result = report.Fail
-		r.Reason = "the search has gaps in its coverage; no scenario included: " + strings.Join(never, "; ")
+		r.Reason = "the search has gaps in its coverage; these cases never occurred: " +
+			strings.Join(never, "; ")
 	case whole.Err() != nil || found.done == 0:
 		r.Result = report.Fail
 		r.Reason = fmt.Sprintf("the search did not finish: it was interrupted after %d seeds, with no "+

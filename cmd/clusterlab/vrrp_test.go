@@ -243,7 +243,7 @@ func TestDecodeFlags(t *testing.T) {
 	}
 	if code, out, _ = run(t, nil, "vrrp", "decode", "-r", file, "-q"); code != 0 ||
 		strings.Contains(out, "gratuitous") ||
-		!strings.Contains(out, "In short: two owners once, for 400µs at most") {
+		!strings.Contains(out, "In short: two owners were seen once (longest overlap: 400µs)") {
 		t.Errorf("exit %d\n%s", code, out)
 	}
 	if code, out, _ = run(t, nil, "sim", "replay", file); code != 0 || !strings.Contains(out, "In short:") {

@@ -102,7 +102,7 @@ func (d *differ) route(name string, from, to *config.BGPRoute) {
 		c := Change{Op: "change", Kind: "route", Object: name, Field: "announced by", From: announcer(from),
 			To: announcer(to)}
 		if from.Instance == "" {
-			c.Effect = "the VIP may be unreachable until that instance elects an owner"
+			c.Effect = "the VIP may be unreachable until its new vrrp_instance elects an owner"
 		}
 		d.add(c)
 	}

@@ -307,8 +307,7 @@ func (d *differ) instance(name string, from, to *config.Instance) {
 	switch {
 	case from == nil:
 		d.add(Change{Op: "add", Kind: "instance", Object: name, To: show(reflect.ValueOf(to.VIPs)),
-			Effect: "an election begins; " + show(reflect.ValueOf(to.VIPs)) + " will be added on the " +
-				"director that wins the election"})
+			Effect: "an election begins, and the winner will own " + show(reflect.ValueOf(to.VIPs))})
 		return
 	case to == nil:
 		d.add(Change{Op: "remove", Kind: "instance", Object: name})

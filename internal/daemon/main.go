@@ -317,8 +317,8 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		add("cluster")
 		go func() {
 			if err := otherBuild(ctx); err != nil {
-				log.Error("The clusterctl binary does not start or does not match clusterd's version, so "+
-					"pushes and status requests may fail on this host. VRRP and health checks continue", "error", err)
+				log.Error("Pushes and status requests may fail on this host, because clusterctl does not "+
+					"start or its version differs from clusterd's. VRRP and health checks continue", "error", err)
 			}
 		}()
 		c := clusterWorker{stateDir: s.stateDir, runDir: s.runDir, program: clusterProgram(),

@@ -82,7 +82,7 @@ func (s *settings) followConversion(log *slog.Logger) {
 		return
 	}
 	log.Warn("This director was converted to a cluster member, so -f and -i are ignored", "file", s.file,
-		"next", "remove them from the command line, and change the configuration with clusterctl push")
+		"next", "remove -f and -i from clusterd's command line; to change the configuration, use clusterctl push")
 	s.file, s.node, s.converted = "", "", true
 }
 

@@ -107,7 +107,7 @@ type Forbidden struct {
 }
 
 func (e *Forbidden) Error() string {
-	return fmt.Sprintf("%s does not let pushed configurations %s", e.By, e.What)
+	return fmt.Sprintf("%s does not allow a pushed configuration to %s", e.By, e.What)
 }
 
 // WithRemedy appends to a Forbidden error the line that would allow the action, for node.PolicyLine.

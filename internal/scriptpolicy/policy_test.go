@@ -236,7 +236,7 @@ func TestPolicyInterpreters(t *testing.T) {
 		hosttest.Must(t, os.WriteFile(script, []byte(c.first+"\n"), 0o700))
 		_, err := New(file).Admit([]string{"/usr/bin/" + c.by, script}, nil, nil)
 		if (err == nil) != c.ok || err != nil && !strings.Contains(err.Error(),
-			"with /usr/bin/"+c.by+", which is not the interpreter in the script's #! line") {
+			"with /usr/bin/"+c.by+", because the script's #! line does not name that interpreter") {
 			t.Errorf("%s, %s: %v", c.by, c.first, err)
 		}
 	}

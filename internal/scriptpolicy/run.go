@@ -73,8 +73,9 @@ func (p *Policy) Admit(argv, extra []string, cred *syscall.Credential) ([]string
 				shellescape.Quote(program), p.path}
 		}
 		if !writtenFor(argv[0], program) {
-			return nil, fmt.Errorf("the script policy forbids running %s with %s, which is not the interpreter "+
-				"in the script's #! line. Change the command or the #! line so that they match", program, path)
+			return nil, fmt.Errorf("the script policy forbids running %s with %s, because the script's #! "+
+				"line does not name that interpreter. Change the command or the #! line so "+
+				"that they match", program, path)
 		}
 	}
 	if filepath.Base(argv[0]) == "test" { // its exit status could reveal any file

@@ -30,8 +30,8 @@ var (
 	ErrIPv6 = errors.New(
 		"IPv6 services need the IPVS netlink interface, which requires root")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("this setting needs the IPVS netlink interface, which requires root " +
-		"(this applies to GUE and GRE tunnels, IPv6 real servers, persistence engines and lvs_sync_daemon options)")
+	ErrOldInterface = errors.New("GUE and GRE tunnels, IPv6 real servers, persistence engines and " +
+		"lvs_sync_daemon options need the IPVS netlink interface, which requires root")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )
@@ -62,7 +62,7 @@ func Open(log *slog.Logger) (ipvs.Backend, error) {
 	switch {
 	case err == nil:
 		log.Info("IPVS is configured through socket options, which support IPv4 only", "why",
-			"netlink requires root outside any user namespace")
+			"netlink requires root on the host; root in a user namespace is not enough")
 		return b, nil
 	case errors.Is(err, unix.ENOPROTOOPT):
 		if familyErr == nil {

@@ -13,4 +13,8 @@
 // So lost or late reports can delay a withdrawal, but cannot make all directors withdraw.
 //
 // Read state.go first, then decide.go.
+//
+// A director becomes degraded once another has had more working services on the VIP for delay_loop plus
+// 5 s. A new owner temporarily lowers its MED to beat a dead owner's stale route; a standalone director
+// lowers it by 1.
 package announce

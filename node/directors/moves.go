@@ -77,8 +77,7 @@ func (d All) Drain(o node.VIPOrder, force bool) ([]node.VIPOrder, []Move, error)
 	moves := []Move{}
 	for _, in := range from.Instances {
 		if in.Base == vrrp.PriorityOwner {
-			return nil, nil, refuse("first push a configuration that gives that director a priority of 254 "+
-				"or less",
+			return nil, nil, refuse("first lower that priority to 254 or less, and push the configuration",
 				"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to "+
 					"another director",
 				from.Name, in.Name)
@@ -158,8 +157,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		return nil, nil, err
 	}
 	if owner.in.Base == vrrp.PriorityOwner {
-		return nil, nil, refuse("first push a configuration that gives that director a priority of 254 or "+
-			"less",
+		return nil, nil, refuse("first lower that priority to 254 or less, and push the configuration",
 			"%s is the address owner (priority 255) of %s, so VRRP cannot move the VIP to another director",
 			owner.node, in)
 	}
@@ -184,7 +182,8 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		above := d.above(x, o.Node)
 		if o.Priority = max(o.Priority, above); above >= vrrp.PriorityOwner {
 			return nil, nil, refuse("push a configuration with lower priorities for the other directors",
-				"%s cannot get a higher priority than the other directors for %s: the maximum priority is %d",
+				"%s needs a higher priority than the other directors to take %s, but that would exceed "+
+					"the maximum priority of %d",
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
@@ -268,7 +267,7 @@ func (d All) director(name string) (One, error) {
 		}
 		names = append(names, x.Name)
 	}
-	return One{}, refuse("the directors are "+strings.Join(names, " ")+
+	return One{}, refuse("the directors are "+strings.Join(names, ", ")+
 		". To move VIPs to a non-member such as keepalived, drain their current owner with clusterctl drain. "+
 		"The router with the next highest priority then takes over",
 		"%s is not a director of this cluster", name)
@@ -340,8 +339,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"a failover of %s would cause split brain: the owner %v is unreachable on the cluster port "+
-				"but still holds the VIP, according to %s",
+			"a failover of %s would cause split brain: the owner %v is unreachable on the cluster port. "+
+				"According to %s, the owner still holds the VIP",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {

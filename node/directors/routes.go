@@ -110,7 +110,7 @@ func (d All) substitutes(from One, vip netip.Addr) (names, reasons []string) {
 		case r.State != announce.Active:
 			reasons = append(reasons, x.Name+" "+r.State.Reason())
 		case Established(x.BGP) < Established(from.BGP):
-			reasons = append(reasons, x.Name+" has too few established BGP sessions")
+			reasons = append(reasons, x.Name+" has fewer established BGP sessions than the director being drained")
 		case !Routed(x.BGP, r):
 			reasons = append(reasons, x.Name+" cannot send the route over any BGP session")
 		default:
@@ -128,12 +128,12 @@ func (d All) checkRoutes(from One, moves []Move) error {
 		}
 		if names, reasons := d.substitutes(from, r.VIP); len(names) == 0 {
 			return refuse("make another director available, or use --force. With --force, "+from.Name+
-				" keeps a demoted route until another director serves the VIP",
+				" keeps announcing the VIP with a lower preference until another director serves it",
 				"no other director can take the traffic of %v from %s%s", r.VIP, from.Name,
 				strings.TrimSuffix(": "+strings.Join(reasons, "; "), ": "))
 		}
 	}
-	return d.checkSessions(moves, "drain that director first, or use --force")
+	return d.checkSessions(moves, "first drain the director that has no BGP session, or use --force")
 }
 
 // checkSessions refuses moves that lose a route.

@@ -126,8 +126,8 @@ func (p *patient) checkRedirects() {
 			dotted("net/ipv4/conf/"+dev+"/send_redirects")+"=0"),
 			"send_redirects is on, and real server %s is reached through %s, the same interface as its VIP",
 			r.Addr.V, dev).Note =
-			"on each real server: sysctl -w net.ipv4.conf.all.accept_redirects=0. If clients are in the " +
-				"real servers' subnet, use lvs_method DR"
+			"also run sysctl -w net.ipv4.conf.all.accept_redirects=0 on each real server. If clients are " +
+				"in the real servers' subnet, use lvs_method DR"
 	})
 }
 
@@ -203,7 +203,7 @@ func (p *patient) checkNonlocal() {
 		}
 		if at := slices.IndexFunc(p.Listening,
 			func(l netip.AddrPort) bool { return l.Addr() == a }); at >= 0 {
-			p.add(Warning, setSysctl(dotted(name)+"=1"), "%s is 0, and a program listens on %s", dotted(name),
+			p.add(Warning, setSysctl(dotted(name)+"=1"), "%s is 0, but a program listens on a VIP (%s)", dotted(name),
 				p.Listening[at])
 		} else if file := p.Named[a]; file != "" {
 			p.add(Warning, setSysctl(dotted(name)+"=1"), "%s is 0, and %s refers to %s",

@@ -52,7 +52,7 @@ func (p *patient) checkOthers() {
 	fence := func(d firewall.Dump) bool { return d.Program == "nft" && strings.Contains(d.Text, `"quorate-fence"`) }
 	if p.Running == nil && slices.ContainsFunc(p.Firewall, fence) {
 		p.add(Critical, "nft delete table arp quorate-fence; nft delete table inet quorate-fence",
-			"clusterd died and left nftables rules that block its VIPs").Why =
+			"clusterd died and left behind nftables rules that block the VIPs").Why =
 			p.OtherVRRP + " cannot serve those VIPs on this host"
 	}
 	if p.runsNothing() || p.Running == nil {

@@ -268,8 +268,8 @@ func (p *patient) filterServices() {
 				before := len(p.found)
 				p.passes(Critical, k, what+" after the SYN")
 				for n := before; n < len(p.found); n++ {
-					p.found[n].Why = "clients cannot reach the service: replies bypass this director, so " +
-						"its firewall never sees the connections as established"
+					p.found[n].Why = "replies bypass this director, so its firewall never sees client " +
+						"connections as established and drops their packets"
 				}
 				return
 			}

@@ -69,7 +69,7 @@ func (p *patient) serverARP() {
 			}
 			if i, a := p.perInterface(dev, "arp_ignore"), p.perInterface(dev, "arp_announce"); i < 1 ||
 				a < 2 {
-				p.add(Critical, s.setup(), "%s answers ARP for %s: arp_ignore is %d, arp_announce %d", dev,
+				p.add(Critical, s.setup(), "%s answers ARP for %s (arp_ignore is %d and arp_announce is %d)", dev,
 					s.VIP, i, a).Note = setupNote
 			}
 		}

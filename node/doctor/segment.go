@@ -98,7 +98,7 @@ func (p *patient) checkLink() {
 		return
 	}
 	if self.IsValid() && home < 0 { // behind a translation of addresses it need not have it
-		p.add(Critical, "", "no interface has %s, this director's address in the cluster", self).Note =
+		p.add(Critical, "", "this director's cluster address %s is not configured on any interface", self).Note =
 			"add the missing address to the host; if the host now has a new address, run clusterctl member " +
 				"address NAME IP"
 		return

@@ -264,7 +264,7 @@ func TestFenceFlushed(t *testing.T) {
 	}
 	hosttest.Eventually(t, 10*time.Second, fenced, d.log.String)
 	s := ask(t, netip.MustParseAddr("10.9.0.100"), d.mac(t))
-	restored := func() int { return strings.Count(d.log.String(), "which another program removed or replaced") }
+	restored := func() int { return strings.Count(d.log.String(), "after another program removed or replaced") }
 	testenv.Measure(t, 100*time.Millisecond, func() error {
 		began, before := time.Now(), restored()
 		awaitAnswers(t, s, d.log.String)

@@ -209,7 +209,7 @@ func TestInteropCrossedGroup(t *testing.T) {
 	}
 }
 
-// docs/keepalived.md names no test that is not there, and every one that is.
+// README.md names no test that is not there, and every one that is.
 func TestInteropDocumented(t *testing.T) {
 	sources := ""
 	files, err := filepath.Glob("interop*_test.go")
@@ -217,7 +217,7 @@ func TestInteropDocumented(t *testing.T) {
 	for _, f := range files {
 		sources += hosttest.ReadAll(f)
 	}
-	doc := hosttest.ReadAll("../../docs/keepalived.md")
+	doc := hosttest.ReadAll("README.md")
 	named := map[string]bool{}
 	for _, r := range regexp.MustCompile("`(Test\\w+)(?:/(\\w+))?`").FindAllStringSubmatch(doc, -1) {
 		if !strings.Contains(sources, "func "+r[1]+"(t *testing.T)") {
@@ -225,7 +225,7 @@ func TestInteropDocumented(t *testing.T) {
 		}
 		named[r[1]], named[r[1]+"/"+r[2]] = true, true
 		if r[2] != "" && !regexp.MustCompile(`\{(name: )?"`+r[2]+`",\s`).MatchString(sources) {
-			t.Errorf("docs/keepalived.md names %s/%s, which is no test", r[1], r[2])
+			t.Errorf("README.md names %s/%s, which is no test", r[1], r[2])
 		}
 	}
 	for _, f := range regexp.MustCompile(`(?s)\nfunc (Test(?:Interop|Two)\w+)\(.*?\n}\n`).FindAllStringSubmatch(sources, -1) {
@@ -233,15 +233,15 @@ func TestInteropDocumented(t *testing.T) {
 			continue
 		}
 		if !named[f[1]] {
-			t.Errorf("docs/keepalived.md lacks %s", f[1])
+			t.Errorf("README.md lacks %s", f[1])
 		}
 		for _, r := range regexp.MustCompile(`\{(?:name: )?"(\w+)", `).FindAllStringSubmatch(f[0], -1) {
 			if !named[f[1]+"/"+r[1]] {
-				t.Errorf("docs/keepalived.md lacks %s/%s", f[1], r[1])
+				t.Errorf("README.md lacks %s/%s", f[1], r[1])
 			}
 		}
 	}
 	if len(named) < 40 {
-		t.Errorf("%d tests in docs/keepalived.md", len(named))
+		t.Errorf("%d tests in README.md", len(named))
 	}
 }

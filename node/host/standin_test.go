@@ -49,7 +49,7 @@ func TestCrashLoop(t *testing.T) {
 	hosttest.Eventually(t, 20*time.Second, func() bool { return b.holds(vip) && !a.holds(vip) }, why)
 	hosttest.Eventually(t, 5*time.Second, func() bool {
 		return strings.Contains(a.log.String(),
-			"10.9.0.2 now owns VRID 51 on eth0: removed the VIPs from this host because the vrrp worker is not running")
+			"10.9.0.2 now owns VRID 51 on eth0. This host's vrrp worker is not running, so clusterd removed the VIPs from this host")
 	}, why)
 	hosttest.Must(t, os.Remove(crash))
 	hosttest.Eventually(t, 40*time.Second, func() bool {

@@ -460,8 +460,8 @@ func (s *session) storeWrong() (wrong []string) {
 		return []string{err.Error()}
 	}
 	if len(made) < tokens {
-		wrong = append(wrong, fmt.Sprintf("the store on %s has only %d of the %d acknowledged \"put\" "+
-			"writes", up[0].name, len(made), tokens))
+		wrong = append(wrong, fmt.Sprintf(`the store on %s has lost data: it has only %d of the %d writes `+
+			`that the cluster acknowledged in "put" steps`, up[0].name, len(made), tokens))
 	}
 	var newest int64
 	for _, a := range promised {
@@ -476,7 +476,8 @@ func (s *session) storeWrong() (wrong []string) {
 			wrong = append(wrong, fmt.Sprintf("cannot check that %s runs generation %d: %v",
 				h.name, newest, err))
 		} else if n < newest {
-			wrong = append(wrong, fmt.Sprintf("%s runs generation %d, but generation %d was acknowledged",
+			wrong = append(wrong, fmt.Sprintf("%s runs generation %d, although the cluster acknowledged "+
+				"the push of generation %d",
 				h.name, n, newest))
 		}
 	}

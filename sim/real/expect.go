@@ -85,8 +85,8 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-		return "", scenario.Failed("%v reached %s too late: %v after the last fault (the limit within=%v "+
-			"is extended to %v on this backend)",
+		return "", scenario.Failed(`VIP %v met the condition "%s" too late, %v after the last fault `+
+			`(within=%v allows at most %v on this backend)`,
 			vip, c.Text, took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 	}
 	return "", nil
@@ -113,7 +113,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
-		return "", scenario.Failed("%s had an outage of %v on %v, expected outage%v (plus slack)",
+		return "", scenario.Failed(`%s got no answer for %v from %v; the scenario expects "outage%v" `+
+			`(plus this backend's tolerance)`,
 			h.name, l.outage(now).Round(time.Millisecond), l.vip, b)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
@@ -122,7 +123,7 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 	}
 	if b, bad := s.lostBeyond(l, c.Lost); bad {
 		return "", scenario.Failed(`%d connections to %v were lost since the last fault%s; the scenario `+
-			`expects "lost%v" (plus slack)`, l.lost, l.vip, inBrackets(l.why()), b)
+			`expects "lost%v" (plus this backend's tolerance)`, l.lost, l.vip, inBrackets(l.why()), b)
 	}
 	if len(c.Served) > 0 && (!slices.Contains(c.Served, l.server) || now-l.last > s.slack(3*l.every)) {
 		return "", scenario.Failed("%s got its last answer from %q, %v ago; expected a recent answer from %s",
@@ -151,7 +152,8 @@ func (s *session) ExpectAdverts(c scenario.Adverts) (string, error) {
 		gap = max(gap, s.fabric.now()-g.last)
 	}
 	if b, bad := s.late(c.Gap, gap); bad {
-		return "", scenario.Failed("%s had a gap of %v between adverts, expected gap%v (plus slack)",
+		return "", scenario.Failed(`%s had a gap of %v between adverts; the scenario expects "gap%v" `+
+			`(plus this backend's tolerance)`,
 			c.Host, gap.Round(time.Millisecond), b)
 	}
 	return "", nil
@@ -353,8 +355,8 @@ func (s *session) liveness() (wrong []string) {
 			}
 			switch {
 			case len(q.owners) == 0 && candidates:
-				wrong = append(wrong, fmt.Sprintf("%v has no owner that %s can reach, "+
-					"although directors are reachable",
+				wrong = append(wrong, fmt.Sprintf("client %[2]s can reach at least one director, but no "+
+					"owner of %[1]v",
 					vip, c.name))
 			case len(q.owners) > 1:
 				wrong = append(wrong, fmt.Sprintf("%v is held by both %s and %s, and both are "+
@@ -371,7 +373,7 @@ func (s *session) liveness() (wrong []string) {
 		mac, known := q.c.neighbour(q.vip)
 		s.watch.Lock()
 		if known && s.byMAC(mac) != q.owners[0].name {
-			wrong = append(wrong, fmt.Sprintf("%s holds %v, but the neighbour entry of %s points at %s",
+			wrong = append(wrong, fmt.Sprintf("%s holds %v, but the ARP/ND cache on %s maps that VIP to %s",
 				q.owners[0].name, q.vip, q.c.name, s.byMAC(mac)))
 		}
 		s.watch.Unlock()

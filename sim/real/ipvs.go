@@ -142,7 +142,8 @@ func (d *host) weightSince(h *host, c scenario.Weight) (since time.Duration, err
 				if len(got) == 0 {
 					has = "is not in the IPVS table"
 				}
-				err = scenario.Failed("real server %s on %s %s, expected weight=%s",
+				err = scenario.Failed(`on director %[2]s, real server %[1]s %[3]s; the `+
+					`scenario expects "weight=%[4]s"`,
 					h.name, d.name, has, c.Text())
 			}
 			return since, err

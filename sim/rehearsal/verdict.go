@@ -198,11 +198,11 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 		text, advice, _ := strings.Cut(strings.ReplaceAll(text, "{TOOK}", took), ". ")
 		if p.kind != begins && p.kind != serves && p.kind != unheard {
 			waitsAgain := g.again >= 100*time.Millisecond
-			later := "; the client waits " + short(g.again) + " after the fault ends"
+			later := "; when the fault ends, the client gets no answer for " + short(g.again)
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
-					text += "; until then, traffic still goes to the old owner"
+					text += "; until a takeover, traffic still goes to the old owner"
 				}
 			case !g.asked:
 			case g.gap > 0:
@@ -258,7 +258,7 @@ func (c Case) judge(p phase, f lot) (result, text string) {
 	if result != "fail" && f.again > sim.Patience {
 		text = "{VIP} does not answer after the fault ends"
 		if i := c.o.nodes[0].instance(c.o.instanceOf(f.name)); i != nil && i.GARPLowerPrioRepeat.V == 0 {
-			text += ", because garp_lower_prio_repeat 0 stops the owner from resending gratuitous ARP"
+			text += `, because the setting "garp_lower_prio_repeat 0" stops the owner from resending gratuitous ARP`
 		}
 		return "fail", text
 	}
@@ -305,8 +305,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		case len(f.after) == len(others):
 			return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK}"
 		}
-		return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but %s also answers for it until the "+
-			"hung daemon is stopped; VRRP cannot detect this",
+		return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but %s keeps answering too until "+
+			"its hung daemon is stopped (VRRP cannot detect this conflict)",
 			strings.Join(others, " and "), strings.Join(f.before, " and "))
 	case deaf:
 		switch {
@@ -315,7 +315,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		case len(f.after) < 2:
 			return "pass", owner + " takes over {VIP}"
 		}
-		return "warn", owner + " own {VIP} while the fault lasts; VRRP cannot detect this"
+		return "warn", owner + " own {VIP} at the same time while the fault lasts (VRRP cannot detect " +
+			"this split brain)"
 	case apart:
 		if len(others) == 0 {
 			return "fail", "no director on the other side of the partition takes over {VIP}"
@@ -392,15 +393,17 @@ func (o *operator) weight(p phase, f lot) string {
 	falls := fmt.Sprintf("from %d to %d", has, max(has-weight, 1))
 	below := best.instance(instance).Preempts(other)
 	if below == 0 {
-		return fmt.Sprintf(" although its priority falls %s, because %s (priority %d) has nopreempt. To "+
-			"move the VIP, remove the tracker's weight", falls, best.name, other)
+		return fmt.Sprintf(" because %[2]s (priority %[3]d) has nopreempt and does not take over when the "+
+			"owner's priority falls %[1]s. To move the VIP, remove the tracker's weight so that a failure "+
+			"puts the owner into FAULT", falls, best.name, other)
 	}
 	enough := fmt.Sprintf("above %d", has-below)
 	if signed < 0 {
 		enough = fmt.Sprintf("below %d", below-has)
 	}
-	return fmt.Sprintf(" because its priority only falls %s, and %s has priority %d. To move the VIP, "+
-		"set the weight %s or remove it", falls, best.name, other, enough)
+	return fmt.Sprintf(" because its priority only falls %s, which is not enough for %s (priority %d) to "+
+		"take over. To move the VIP, set the tracker's weight %s, or "+
+		"remove the weight", falls, best.name, other, enough)
 }
 
 // margin is how far apart priorities may be for a weight to move a VIP; 0 where that need not be

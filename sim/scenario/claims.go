@@ -271,7 +271,8 @@ func claimVerbs() []verb {
 				}
 			},
 			Backend.ExpectEvent),
-		claim("checks how many adverts a director has rejected for the given reason since it started",
+		claim("checks how many adverts a director has rejected for the given reason, counted from "+
+			"the director's start",
 			func(r *Rejected) []arg {
 				return []arg{
 					key("rejected", text("auth", &r.Reason)), key("node", text("d1", &r.Node)),

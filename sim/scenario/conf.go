@@ -138,8 +138,9 @@ func confVerbs() []verb {
 					". It is not active yet, but adverts that match it are accepted."
 			}),
 		fault("push", "pushes a configuration to the named director, or to any director that has a "+
-			"quorum. Each member activates it within the time given by 'spread='. If the pushing director "+
-			"dies, the push is retried on another director, unless 'once' is given. The timeline shows the outcome",
+			"quorum. Each member activates the configuration within the time given by 'spread='. If the "+
+			"pushing director dies, the push is retried on another director, unless 'once' is given. The "+
+			"timeline shows the outcome",
 			func(p *Push) []arg {
 				p.Spread = 200 * time.Millisecond
 				return []arg{

@@ -220,8 +220,9 @@ func hostVerbs() []verb {
 				return "Network and script faults end, and all configured hosts are " +
 					"started or resumed."
 			}),
-		fault("drain", "moves a director's VIPs to the highest-priority backup until 'undrain', as "+
-			"clusterctl drain does; with 'try', the scenario continues if the cluster refuses the drain",
+		fault("drain", "drains a director, as 'clusterctl drain' does: its VIPs move to the "+
+			"highest-priority backup until an 'undrain' step. With 'try', the scenario continues even if "+
+			"the cluster refuses the drain",
 			func(m *Move) []arg { return []arg{node(&m.Node), opt(flag("try", &m.Try))} }, Backend.Move,
 			func(m Move) string { return "An operator drains " + m.Node + "." }),
 		fault("undrain", "ends a drain",
@@ -325,7 +326,7 @@ func hostVerbs() []verb {
 				}
 				return "The real server " + s.Name + " " + does + "."
 			}),
-		fault("mark", "restarts the counters and timers of 'expect'; every fault also restarts them",
+		fault("mark", "resets the counters and timers that 'expect' lines check; every fault also resets them",
 			none, func(Backend, nothing) error { return nil }, nil),
 	}
 }

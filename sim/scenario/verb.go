@@ -240,7 +240,7 @@ func (l *Language) ReadNow(line, input string, held func(netip.Addr) []string) (
 	case err != nil:
 		return s, err
 	case held == nil && s.Verb != "world":
-		return s, fmt.Errorf("%s: the \"world\" verb must come first: %s", s.Verb, l.table[0].usage())
+		return s, fmt.Errorf(`%s: the scenario must start with a "world" line (usage: %s)`, s.Verb, l.table[0].usage())
 	case held == nil, !strings.Contains(line, "@"):
 		return s, nil
 	}

@@ -88,7 +88,8 @@ func resolve(line string, held func(netip.Addr) []string) (string, error) {
 		case len(names) == 0:
 			return "", Cannot("cannot tell which director is meant, because %v has no owner", vip)
 		case len(names) > 1:
-			return "", Cannot("cannot tell which director is meant, because %s own %v", Owners(names), vip)
+			return "", Cannot("cannot tell which director is meant, because %[2]v has "+
+				"several owners (%[1]s)", Owners(names), vip)
 		}
 		b.WriteString(names[0])
 		i = end - 1

@@ -34,7 +34,7 @@ func Available() error {
 		{"/bin/stty", "coreutils"}, {"/usr/bin/timeout", "coreutils"},
 	} {
 		if _, err := os.Stat(need.program); err != nil {
-			return fmt.Errorf("%w: no %s; install the Debian package %s", ErrUnavailable, need.program,
+			return fmt.Errorf("%w: %s is missing; install the Debian package %s", ErrUnavailable, need.program,
 				need.pkg)
 		}
 	}

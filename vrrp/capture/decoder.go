@@ -280,7 +280,7 @@ func (d *Decoder) neighbour(p *packet) (vrid uint8, text string) {
 		who = fmt.Sprintf("%v (%v)", s.src, p.mac)
 		note = fmt.Sprintf("; %v no longer advertises that VRID", s.src)
 	}
-	p.refuse("foreign_owner", "%s claims %v, a VIP of VRID %d whose owner is %v (%v)%s", who, p.addr,
+	p.refuse("foreign_owner", "%s claims the VIP %v (VRID %d), but the owner is %v (%v)%s", who, p.addr,
 		r.key.vrid, owner.src, owner.mac, note)
 	d.conflict(r, p, owner, side{src: p.addr, mac: p.mac, vips: []netip.Addr{p.addr}})
 	return r.key.vrid, text

@@ -79,10 +79,11 @@ func (d *Decoder) notes() (out []string) {
 			"tcpdump -s 0", count(cut, "packet"))
 	}
 	if d.cut > 0 {
-		say("%s truncated by the snap length: checksums, passwords and the remaining addresses were not checked; capture with tcpdump -s 0", count(d.cut, "advert"))
+		say("the snap length cut off the end of %s, so checksums, passwords and the missing addresses "+
+			"could not be checked; capture with tcpdump -s 0", count(d.cut, "advert"))
 	}
 	if d.key == nil && d.headers > 0 {
-		say("%s not verified: pass the password with --auth-pass",
+		say("could not verify %s without the password; supply it with --auth-pass",
 			count(d.headers, "authentication header"))
 	}
 	lost := d.lost
@@ -98,7 +99,8 @@ func (d *Decoder) notes() (out []string) {
 			"jumps are ignored in time calculations", times(d.count.Steps))
 	}
 	if d.count.Unstamped > 0 {
-		say("%s without a timestamp (pcapng simple packet blocks): gaps and intervals between them are unknown", count(d.count.Unstamped, "frame"))
+		say("the capture has %s without a timestamp (pcapng simple packet blocks), so the time between "+
+			"such frames is unknown", count(d.count.Unstamped, "frame"))
 	}
 	if d.count.Adverts == 0 {
 		say("no VRRP was seen in %s. Adverts go to 224.0.0.18 and ff02::12, and a switch with IGMP snooping "+

@@ -194,8 +194,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("the new owner (priority %d) preempted %v (priority %d), which had stepped "+
-			"down %s earlier. A preempting router does not wait for its skew time (%s)",
+		e.text = fmt.Sprintf("%[2]v (priority %[3]d) stepped down %[4]s before this takeover. The new "+
+			"owner (priority %[1]d) was already preempting, so it did not wait for its skew time (%[5]s)",
 			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew
@@ -212,8 +212,8 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 			prev.src, human(e.gap),
 			human(down))
 		if e.gap < down-f.interval/2 {
-			e.text += fmt.Sprintf("; the takeover came early, after %s: either down_timer_adverts is set, "+
-				"or the capture is missing packets",
+			e.text += fmt.Sprintf(". The takeover came early, after only %s: either down_timer_adverts is "+
+				"set, or the capture is missing packets",
 				count(int((e.gap-skew+f.interval/2)/f.interval), "missed advert"))
 		}
 		if prev.active {
@@ -224,12 +224,15 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 				human(e.gap))
 		}
 	case me.prio > prev.prio && me.prio == vrrp.PriorityOwner:
-		e.cause, e.text = "owner", fmt.Sprintf("priority 255 (address owner) > %d of %v", prev.prio,
+		e.cause, e.text = "owner", fmt.Sprintf("the address owner (priority 255) preempted "+
+			"%[2]v (priority %[1]d)", prev.prio,
 			prev.src)
 	case me.prio > prev.prio:
-		e.cause, e.text = "preempt", fmt.Sprintf("priority %d > %d of %v", me.prio, prev.prio, prev.src)
+		e.cause, e.text = "preempt", fmt.Sprintf("the new owner (priority %[1]d) preempted "+
+			"%[3]v (priority %[2]d)", me.prio, prev.prio, prev.src)
 	case me.outranks(prev):
-		e.cause, e.text = "higher-address", fmt.Sprintf("same priority %d as %v, but a higher IP address",
+		e.cause, e.text = "higher-address", fmt.Sprintf("the new owner has the same priority (%d) as %v, "+
+			"but a higher IP address",
 			me.prio, prev.src)
 	default:
 		return // it claims, but the owner lives: see overlap

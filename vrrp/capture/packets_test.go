@@ -128,8 +128,7 @@ var packetCases = []struct {
 	{"version 3, pseudo-header", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, m3, nil))},
 		"vrrp 51 v3 ok priority 100, interval 1s, 10.0.0.100; first advert of VRID 51"},
 	{"version 3, message only", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, messageOnly(m3), nil))},
-		"vrrp 51 v3 ok priority 100, interval 1s, 10.0.0.100; first advert of VRID 51; checksum over the " +
-			"message only (RFC 9568), a form that keepalived 2.2.7 and FRR 8.4 reject"},
+		"vrrp 51 v3 ok priority 100, interval 1s, 10.0.0.100; first advert of VRID 51; its checksum covers the message only (RFC 9568), and keepalived 2.2.7 and FRR 8.4 reject such checksums"},
 	{"version 3 over IPv6", nil, [][]byte{eth6(1, ip6(addr6, t6, 255, 112, m6))},
 		"vrrp 51 v3 ok priority 100, interval 1s, fd00::100; first advert of VRID 51"},
 	{"priority 0", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, message(2, 0, vip4), nil))},
@@ -211,8 +210,7 @@ var packetCases = []struct {
 	{"gratuitous, from the virtual MAC", adv4, [][]byte{arpOf(1, MAC{0, 0, 0x5e, 0, 1, 51}, vip4, vip4)},
 		"arp 51 ok gratuitous request: 10.0.0.100 is at 00:00:5e:00:01:33"},
 	{"gratuitous, of a stranger", adv4, [][]byte{arpOf(1, mac2, vip4, vip4)},
-		"arp 51 reject foreign_owner: 02:00:00:00:00:02 claims 10.0.0.100, a VIP of VRID 51 " +
-			"whose owner is 10.0.0.1 (02:00:00:00:00:01)"},
+		"arp 51 reject foreign_owner: 02:00:00:00:00:02 claims the VIP 10.0.0.100 (VRID 51), but the owner is 10.0.0.1 (02:00:00:00:00:01)"},
 	{"reply of a stranger", adv4, [][]byte{arpOf(2, mac2, vip4, addr4)},
 		"arp 51 reject foreign_owner: 02:00:00:00:00:02 claims 10.0.0.100, a VIP of VRID 51"},
 	{"reply of the owner", adv4, [][]byte{arpOf(2, mac1, vip4, addr4)}, "arp 51 ok reply: 10.0.0.100 is at 02:00:00:00:00:01"},

@@ -159,7 +159,7 @@ func sumOf(f vrrp.ChecksumForm) string {
 	case vrrp.ChecksumOldUnicast:
 		return "pseudo-header of 224.0.0.18 (old_unicast_checksum)"
 	default:
-		return "pseudo-header (RFC 5798)"
+		return "message and pseudo-header (RFC 5798)"
 	}
 }
 
@@ -339,7 +339,8 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		switch {
 		case f.version != 3 || p.advertIs6() || p.part:
 		case f.form == vrrp.ChecksumMessage:
-			note += "; checksum over the " + sumOf(f.form) + ", a form that keepalived 2.2.7 and FRR 8.4 reject"
+			note += "; its checksum covers the " + sumOf(f.form) + ", and keepalived 2.2.7 and FRR 8.4 " +
+				"reject such checksums"
 		case f.form == vrrp.ChecksumOldUnicast:
 			note += "; checksum over the " + sumOf(f.form)
 		}

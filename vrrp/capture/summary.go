@@ -252,8 +252,9 @@ func (t *two) meaning() string {
 		return fmt.Sprintf("%v had not yet received an advert from %v: the network was partitioned, "+
 			"adverts were lost, or both routers started at the same time", worse.src, better.src)
 	}
-	return fmt.Sprintf("%v does not yield to %v. Look for a broken or one-way link, filtered multicast, "+
-		"or mismatched virtual MAC modes. If %[1]v runs quorate, check whether %[2]v is a member of its cluster",
+	return fmt.Sprintf("%[1]v should yield to %[2]v, but keeps advertising. Look for a broken or one-way "+
+		"link, filtered multicast, or mismatched virtual MAC modes. If %[1]v runs quorate, check that "+
+		"%[2]v is a member of the same cluster",
 		worse.src, better.src)
 }
 

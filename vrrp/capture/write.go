@@ -183,7 +183,7 @@ func (s Summary) short() string {
 	case 0:
 		parts = append(parts, "never two owners")
 	default:
-		parts = append(parts, fmt.Sprintf("two owners %s, for %s at most", times(n),
+		parts = append(parts, fmt.Sprintf("two owners were seen %s (longest overlap: %s)", times(n),
 			human(time.Duration(longest*float64(time.Second)))))
 	}
 	changes := 0

@@ -88,8 +88,8 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		if slices.ContainsFunc(s.Peers.Fleet.Own().Instances,
 			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
 			d.Severity = config.Error
-			d.Hint = fmt.Sprintf("%[1]s owns VIPs. If you push with --force, %[1]s keeps its old "+
-				"configuration. To fix the cause, %[2]s", name, d.Hint)
+			d.Hint = fmt.Sprintf("%[1]s owns VIPs, so this problem blocks the push. With --force, the "+
+				"push proceeds but %[1]s keeps its old configuration. To fix the problem %[2]s", name, d.Hint)
 		}
 		diags = append(diags, d)
 	}

@@ -28,7 +28,7 @@ type history struct {
 
 // Notes of generations.
 const (
-	noteNewest  = "showing this director's saved copy, because it cannot reach a quorum; a newer generation may exist"
+	noteNewest  = "this director has no cluster quorum and is showing its saved copy; a newer generation may exist"
 	noteHere    = "this generation exists only on this director"
 	noteUnknown = "the push may have taken effect, but that cannot be verified without cluster quorum"
 )

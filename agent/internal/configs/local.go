@@ -52,9 +52,10 @@ func (s *Service) checkLocal(req api.CheckRequest) config.Diagnostics {
 	name := s.Self.Name()
 	return config.Diagnostics{{Severity: config.Error, Code: codeLocal, Pos: config.At(req.Main, 0, 0),
 		Nodes: []string{name}, Message: name + " runs a local configuration that differs from this file",
-		Hint: "on " + name + ", review it with clusterctl local show. Then either push it with clusterctl " +
-			"local adopt, or drop it with clusterctl local discard. If several directors have a local " +
-			"configuration, merge them into one with clusterctl edit --local, and discard the others"}}
+		Hint: "on " + name + ", review the local configuration with clusterctl local show. Then either " +
+			"push it with clusterctl local adopt, or drop it with clusterctl local discard. If several " +
+			"directors have local configurations, merge them on one director with clusterctl edit " +
+			"--local, and discard them on the others"}}
 }
 
 func (s *Service) localConfig() (*generations.LocalConfig, error) {

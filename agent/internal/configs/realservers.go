@@ -213,7 +213,8 @@ func (s *Service) overrideNotes(added []config.ServerChange) (notes []string) {
 				continue
 			}
 			if o.TakesOut() {
-				notes = append(notes, fmt.Sprintf("%s has an override (%s); to clear it: clusterctl rs ready",
+				notes = append(notes, fmt.Sprintf("%s gets no new clients because of an existing override "+
+					"(%s); to clear the override, run clusterctl rs ready",
 					c.Server, o.String()))
 			}
 			break

@@ -45,7 +45,7 @@ func TestRemovedRouterIsNamed(t *testing.T) {
 		nameRemovedRouters(list, members, st)
 		got := list[0]
 		named := strings.Contains(got.Text, "address of d1, which was removed") &&
-			strings.HasPrefix(got.Todo, "stop clusterd on d1. Do not add it as a peer")
+			strings.HasPrefix(got.Todo, "stop clusterd on d1. Do not add d1 as a peer")
 		if named != c.named || !named && got != was {
 			t.Errorf("%s: %s -> %s", c.name, got.Text, got.Todo)
 		}

@@ -152,8 +152,8 @@ func (mgr *Manager) lostConditions(r *api.Recovery, now time.Time) (list []node.
 	}
 	for _, m := range r.Lost {
 		if now.Sub(mgr.lostSeen[m.Key]) < lostAliveFor && !slices.ContainsFunc(mgr.self.Members(), hasHost(api.HostOf(m))) {
-			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: r.Says(m) +
-				"; that host still runs clusterd",
+			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: r.Says(m) + "; the " +
+				"dropped host is still running clusterd",
 				Todo: mgr.rejoinHint(r, m)})
 		}
 	}

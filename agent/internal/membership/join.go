@@ -285,8 +285,8 @@ func (s *Service) conflictHint(ctx context.Context, m cluster.Member, other stri
 	}) {
 		return fmt.Sprintf("%s is running: choose another %s", m.Name, other)
 	}
-	return fmt.Sprintf("choose another %s; if that director is permanently lost, remove it first: "+
-		"clusterctl member remove %s",
+	return fmt.Sprintf("choose another %s. Or, if the existing member is permanently lost, remove it "+
+		"first: clusterctl member remove %s",
 		other, shellescape.Quote(m.Name))
 }
 

@@ -147,8 +147,8 @@ func notRemoved(name string, err error) error {
 	case errors.As(err, &elsewhere): // it already has a hint
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
-		return api.Errorf(api.CodeNoQuorum, "%s was not removed: to form a majority, the remaining "+
-			"members need %s, which did not answer", name, which).
+		return api.Errorf(api.CodeNoQuorum, "%s was not removed, because the remaining members would have "+
+			"no cluster quorum without %s, which did not answer", name, which).
 			WithHint("start clusterd on %s and try again. If a host is permanently lost, remove that host "+
 				"first: clusterctl member remove %s",
 				which, shellescape.Quote(needed.Silent[0]))

@@ -154,12 +154,13 @@ func (m *Monitor) checkDisk() node.Condition {
 			id.Name), Todo: "if you replaced the directory on purpose, run: systemctl restart clusterd"}
 	}
 	if st := m.Store.Current(); st != nil && st.Status().Full != "" { // the small probe file might still fit
-		return node.Condition{Text: "the store rejects writes: " + st.Status().Full +
-			"; no push will reach this director",
+		return node.Condition{Text: "the store rejects writes (" + st.Status().Full + "), so this " +
+			"director cannot receive pushes",
 			Todo: identity.Remedy(unix.ENOSPC, dir)}
 	}
 	if err := m.Self.CheckWritable(diskProbe); err != nil {
-		return node.Condition{Text: fmt.Sprintf("cannot write to the state directory: %v; no push will reach this director", err), Todo: identity.Remedy(err, dir)}
+		return node.Condition{Text: fmt.Sprintf("this director cannot receive pushes, because it cannot "+
+			"write to its state directory: %v", err), Todo: identity.Remedy(err, dir)}
 	}
 	return node.Condition{}
 }

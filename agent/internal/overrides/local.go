@@ -156,11 +156,11 @@ func (s *Service) Describe(st *api.NodeStatus) {
 	}
 	c := node.Condition{Kind: node.EventClusterLocal, Remark: !st.Store.HasQuorum,
 		Text: "local changes apply to this director only: " + strings.Join(lines, "; "),
-		Todo: "review them with clusterctl local show. Then run clusterctl local adopt to apply them to all " +
-			"directors, or clusterctl local discard"}
+		Todo: "review them with clusterctl local show. Then either apply them to all directors with " +
+			"clusterctl local adopt, or drop them with clusterctl local discard"}
 	if c.Remark {
-		c.Todo = "when cluster quorum returns, run clusterctl local adopt to apply them to all directors, " +
-			"or clusterctl local discard"
+		c.Todo = "when cluster quorum returns, either apply them to all directors with clusterctl local " +
+			"adopt, or drop them with clusterctl local discard"
 	}
 	st.Local, st.Conditions = &l, append(st.Conditions, c)
 }
@@ -274,8 +274,9 @@ func checkConflicts(ctx context.Context, st cluster.Store, cfg *config.Config, k
 			if overlap(cfg, o, other) && (o.Mode != other.Mode || !reflect.DeepEqual(o.Weight, other.Weight)) {
 				return api.Errorf(api.CodeConflict, "the cluster did not adopt your local overrides, "+
 					"because real server %s has a newer cluster-wide override (%s)", other.Server, other.String()).
-					WithHint("to keep the cluster's override, run clusterctl local discard rs. To use yours " +
-						"instead, repeat your rs command with --local, then run clusterctl local adopt again")
+					WithHint(`to keep the cluster's override, run clusterctl local discard rs. To use ` +
+						`yours instead, repeat your "clusterctl rs" command with --local, then run ` +
+						`clusterctl local adopt again`)
 			}
 		}
 	}

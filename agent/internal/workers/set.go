@@ -325,6 +325,6 @@ func (s *Set) repairConditions(now time.Time) []node.Condition {
 		Text: "clusterd reverted changes made by another program (" +
 			strings.Join(kinds, ", ") +
 			"), most recently at " + s.repaired.UTC().Format("15:04 UTC"),
-		Todo: fmt.Sprintf("find the program that made the changes; to list them, run clusterctl events | grep -E %s",
+		Todo: fmt.Sprintf("find that program; to list its changes, run clusterctl events | grep -E %s",
 			shellescape.Quote(strings.Join(s.repairEvents, "|")))}}
 }

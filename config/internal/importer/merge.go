@@ -173,8 +173,8 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			}
 			known = append(known, w.Text)
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
-				fmt.Sprintf("if this is the file of %[1]s, pass it as %[1]s=%[2]s. To give %[1]s a new "+
-					"name, copy the file to %[1]s.conf and pass NEWNAME=%[1]s.conf", w.Text, mains[n]),
+				fmt.Sprintf("if %[2]s comes from director %[1]s, pass it as %[1]s=%[2]s. To also rename "+
+					"that director, copy the file to %[1]s.conf and pass NEWNAME=%[1]s.conf", w.Text, mains[n]),
 				"the name %s (used at %s) matches no director, so the lines for that name were omitted",
 				w.Text, w.Pos)
 		}

@@ -33,7 +33,7 @@ var Features = []*Feature{
 	{Name: "iptables", Never: true, Why: "no_accept is implemented with nftables, in a separate table"},
 	{Name: "nft-ifindex", Never: true, Why: "the firewall rules match addresses only, not interfaces"},
 	{Name: "nft-ipvs", Never: true, Why: "no firewall mark is set for a virtual_server_group"},
-	{Name: "fifo-on-reload", Why: "a reload writes a state to the notify FIFOs only if that state has changed"},
+	{Name: "fifo-on-reload", Why: "on a reload, only states that have changed are written to the notify FIFOs"},
 	{Name: "snmp-rfc", Why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
 	{Name: "snmp-age", Never: true, Why: "SNMP data about services is at most 5 seconds old"},
 	{Name: "snmp-name", Why: "SNMP identifies virtual and real servers by address, not by snmp_name"},
@@ -52,8 +52,8 @@ var Features = []*Feature{
 	{Name: "run-dir", Never: true,
 		Why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
 	{Name: "stop-time", Never: true, Why: "workers always have 5 seconds to stop"},
-	{Name: "symlink-paths", Never: true, Why: "symbolic links in script paths are never replaced by their " +
-		"targets, but the security checks apply to the targets"},
+	{Name: "symlink-paths", Never: true, Why: "symbolic links in script paths are always kept as written; " +
+		"the security checks apply to the file that a link points to"},
 	{Name: "dump-files", Never: true,
 		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
 			"formats of keepalived 2.2.7"},

@@ -130,7 +130,8 @@ func (e *Editor) Find(at diag.Pos, keyword string) (Block, error) {
 		}
 		break
 	}
-	return refuse("an unusual brace (missing, conditional, in a variable or in another file)")
+	return refuse("braces that cannot be edited automatically (one is missing, has an @NAME prefix, or is " +
+		"in a variable or another file)")
 }
 
 // Text returns the block from its keyword to its closing brace.

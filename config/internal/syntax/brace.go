@@ -84,7 +84,8 @@ func (b *builder) fit(w Word) *schema.Keyword {
 	if ended && b.surplus(w.Pos) > 0 {
 		b.sink.Errorf(b.closed, "unexpected-brace", "}",
 			"remove the extra }, here or above",
-			"the block %s ends here, but %s at %s belongs inside it", l.Keyword(), lex.Shorten(w.Text), w.Pos)
+			`this } closes the %s block too early: "%s" at %s still belongs `+
+				`inside the block`, l.Keyword(), lex.Shorten(w.Text), w.Pos)
 		b.stack = append(b.stack, level{s: l, in: l.Def.Body})
 		b.last = nil
 		return b.in().Lookup(w.Text)
@@ -135,7 +136,7 @@ func (b *builder) closeMissing(where string) {
 			fmt.Sprintf("add the missing }. Judging by its indentation, the } at %s closes the "+
 				"outer block %s", o.close, name)
 	}
-	b.sink.Errorf(open, "missing-brace", name, hint, "the block %s opened here has no } %s",
+	b.sink.Errorf(open, "missing-brace", name, hint, "the block %s starts here but is not closed %s",
 		lex.Shorten(name), where)
 	b.pop()
 }

@@ -193,7 +193,8 @@ func (r *reader) stripComment(l Line) Line {
 			}
 			if i > 0 && l.Text[i-1] == '\\' {
 				r.sink.Warnf(l.PosAt(i-1), "escaped-comment", "", "put the word in double quotes",
-					`\%c does not escape a comment character: the rest of the line is ignored, as in keepalived`, l.Text[i])
+					"the backslash does not escape the %c, so the rest of the line is ignored as a "+
+						"comment, as in keepalived", l.Text[i])
 				i--
 			}
 			r.cut = cutAt(l.Text, i)
@@ -342,7 +343,7 @@ func (r *reader) splitGlued(s *Stmt) {
 	s.Glued, s.Rest = strings.TrimRight(s.Rest.Text[:n], lex.Blanks), s.Rest.slice(n, len(s.Rest.Text))
 	if len(parts) > 1 {
 		r.sink.Warnf(s.Pos, "missing-blank", s.Keyword(), "put a space after "+s.Keyword(),
-			"keepalived reads %s%s as one word, so only %[3]s is used as the value of %[1]s",
+			"a space is missing, so keepalived reads %s%s as one word; the value of %[1]s is then only %[3]s",
 			s.Keyword(), lex.Shorten(Literal(s.Glued)), lex.Shorten(Literal(s.Rest.Text)))
 	}
 }

@@ -129,15 +129,16 @@ func Load(path string, opt config.Options, kept Kept, log,
 				d.Keyword, "hint", d.Hint)
 		}
 		if err == nil && full && !some(files) {
-			err = fmt.Errorf("%s was not loaded because it is empty; another program may still be writing it. "+
-				"Reload when it is complete. To release all VIPs and services, stop the daemon",
+			err = fmt.Errorf("%s was not loaded because it is empty; another program may still be writing "+
+				"it. Reload when the file is complete. If you meant to release all VIPs and services, "+
+				"stop clusterd instead",
 				path)
 		}
 		if err != nil {
 			cfg := goOn()
 			if cfg == nil && !full && found.HasErrors() { // somebody tries his old file
-				err = fmt.Errorf("%w; keepalived ignores most invalid lines, but clusterd does not. To write "+
-					"a copy of the file without them, run clusterctl import %s --out NEW",
+				err = fmt.Errorf("%w; keepalived ignores most invalid lines, but clusterd does not. To "+
+					"write a copy of the file without the invalid lines, run clusterctl import %s --out NEW",
 					err, shellescape.Quote(cmp.Or(opt.ConfigID, "d1")+"="+path))
 			}
 			if cfg == nil {

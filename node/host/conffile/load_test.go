@@ -86,7 +86,7 @@ func TestLoadFileOfKeepalived(t *testing.T) {
 	}
 }
 
-// A file that is empty at a reload is being written: it is refused, and read when it is complete.
+// A file that is empty at a reload is being written: it is refused, and read when the file is complete.
 // One that never had anything in it is what keepalived takes it for.
 func TestLoadFileEmpty(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keepalived.conf")
@@ -108,7 +108,7 @@ func TestLoadFileEmpty(t *testing.T) {
 		}
 		cfg, _, err := load()
 		if c.refused != (err != nil) || err != nil && !strings.Contains(err.Error(),
-			"Reload when it is complete") {
+			"Reload when the file is complete") {
 			t.Errorf("%q: %v", c.text, err)
 		}
 		if err == nil && len(cfg.Instances) != c.instances {

@@ -26,8 +26,8 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 			Message: fmt.Sprintf("on %s: %v", node, err), Hint: "fix this error on " + node}
 		var f *scriptpolicy.Forbidden
 		if errors.As(err, &f) {
-			d.Message = fmt.Sprintf("the script policy on %s does not let pushed "+
-				"configurations %s", node, f.What)
+			d.Message = fmt.Sprintf("the script policy on %s does not allow a pushed "+
+				"configuration to %s", node, f.What)
 			d.Hint = "put the command into a script in /etc/keepalived/"
 			switch {
 			case strings.HasPrefix(f.Line, "write "):

@@ -81,7 +81,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		st, err := os.Stat(path)
 		if err != nil && shellWords.MatchString(path) {
 			add(CodeNoProgram, "move the command into a script in /etc/keepalived/"+until[c.Block],
-				"%q is shell syntax, not a program that %s can run", path, node)
+				"%q is shell syntax rather than a program, so %s cannot run it", path, node)
 			continue
 		} else if err != nil {
 			add(CodeNoProgram, "install it on that host"+until[c.Block], "script %s does not exist on %s",
@@ -159,9 +159,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf(`scripts without an explicit user (such as the one at %s) run as root: `+
-				`script_user is not set, and %s has no "keepalived_script" account. keepalived would `+
-				`disable these scripts`, ownerless.Pos, node)})
+			Message: fmt.Sprintf(`scripts without an explicit user (such as the script at %s) run as `+
+				`root, because script_user is not set and %s has no "keepalived_script" account. `+
+				`keepalived would disable these scripts`, ownerless.Pos, node)})
 	}
 	return out
 }

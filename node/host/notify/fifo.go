@@ -73,7 +73,7 @@ func (f *Fifos) Write(n node.Notify) {
 	for _, p := range f.pipes {
 		_, err := unix.Write(p.fd, []byte(n.Line()))
 		if errors.Is(err, unix.EAGAIN) {
-			err = fmt.Errorf("notify_fifo %s: a line was dropped: the pipe is full because no process reads it",
+			err = fmt.Errorf("dropped a line for notify_fifo %s: the pipe is full because no process reads it",
 				p.cfg.Path.V)
 		}
 		f.Trouble("notify_fifo "+p.cfg.Path.V, err)

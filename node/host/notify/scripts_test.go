@@ -300,7 +300,7 @@ func TestPolicyIsKeptByTheWorker(t *testing.T) {
 	hosttest.Must(t, os.WriteFile(filepath.Join(dir, "policy"), []byte("user root\n"), 0o600))
 	s.Spawn.Policy = scriptpolicy.New(filepath.Join(dir, "policy"))
 	if _, err := s.Start(sh("touch "+dir+"/mark"), nil); err == nil ||
-		!strings.Contains(err.Error(), "does not let pushed configurations run") {
+		!strings.Contains(err.Error(), "does not allow a pushed configuration to run") {
 		t.Errorf("started: %v %s", err, log)
 	}
 	if _, err := s.Start(config.Command{Argv: []string{"/usr/bin/id"}}, nil); err == nil ||

@@ -161,7 +161,7 @@ func (cs *checks) probeResult(c *check, ev event.ProbeResult) {
 	case ev.OK:
 		c.editedIn = 0
 	case c.editedIn != 0:
-		ev.Detail += fmt.Sprintf("; the check has never passed since it was edited in generation %d",
+		ev.Detail += fmt.Sprintf("; the check was edited in generation %d and has not passed since",
 			c.editedIn)
 	}
 	r := c.server()

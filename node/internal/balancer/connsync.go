@@ -26,7 +26,7 @@ func ConnSyncDisabled(c *config.Config, directors int) (why string, at config.Po
 	case directors < 2:
 		return noPeers, at
 	case c.SyncDaemon() != nil:
-		return "lvs_sync_daemon is configured, which replaces the built-in connection sync",
+		return "lvs_sync_daemon selects the kernel's multicast sync instead",
 			c.SyncDaemon().Pos
 	}
 	for _, v := range c.VirtualServers {

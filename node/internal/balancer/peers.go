@@ -198,7 +198,7 @@ func (p *peers) overruledCondition() []event.Condition {
 	}
 	c := p.checks[slices.IndexFunc(p.checks, func(c *check) bool { return c.shared.overruled })]
 	text := fmt.Sprintf("real server %s fails its check on this director, but stays in service because "+
-		"other directors reach it: %s%s",
+		"other directors reach it. Result on this director: %s%s",
 		c.server().name(), c.shared.detail, c.shared.voteSuffix(p.members.Self))
 	if p.overruled > 1 {
 		text += "; the same applies to " + event.Plural(p.overruled-1, "other check")

@@ -172,7 +172,7 @@ func (e *Elector) otherList(i *instance, n vrrp.Note) {
 	e.recordCondition(event.Condition{Kind: event.EventVRRPOtherList, Subject: i.cfg.Name, Peer: n.Src.String(),
 		Text: fmt.Sprintf("%s advertises a different VIP list (%s) because it runs another "+
 			"configuration generation", who, n.Detail),
-		Todo: "find the director with the older generation in clusterctl status. Then start clusterd on " +
-			"it, or open its cluster port in the firewall"},
+		Todo: "run clusterctl status to find the director with the older generation. To let that director " +
+			"catch up, start clusterd on it or open its cluster port in the firewall"},
 		i.m.MasterDownInterval(), evidenceRipe)
 }

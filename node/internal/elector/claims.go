@@ -62,7 +62,7 @@ func (e *Elector) reportClaim(i *instance, ev event.Claimed, outcome string) {
 		ev.Addr.String(), mac: ev.MAC}); ok {
 		if name := e.directorWith(ev.MAC); name != "" {
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPClaimed, Warn: true, Detail: fmt.Sprintf(
-				"director %s (%s) also claims %s on %s (%s); %s%s; clusterctl why %s shows the cause",
+				"director %s (%s) also claims %s on %s (seen in its %s); %s%s. For the cause, run clusterctl why %s",
 				name, MAC(ev.MAC), ev.Addr, ev.Interface, ev.What, outcome, more, shellescape.Quote(i.cfg.Name))})
 			return
 		}
@@ -88,7 +88,7 @@ func (i *instance) addressConflict(who, peer string, mac [6]byte, a netip.Addr, 
 	find := fmt.Sprintf("remove %s from %s", a, peer)
 	if peer == "" {
 		find = fmt.Sprintf(
-			"identify the host with ip neigh | grep %s or by its switch port, and remove %s from it",
+			`identify the host by its switch port or with "ip neigh | grep %s", then remove %s from that host`,
 			MAC(mac), a)
 	}
 	return event.Condition{Kind: event.EventVRRPClaimed, Subject: i.cfg.Name, Critical: true, Peer: peer, MAC: MAC(mac),

@@ -254,7 +254,8 @@ func (i *instance) noSource() string {
 		if i.cfg.TrackSrcIP.V {
 			where = name
 		}
-		return fmt.Sprintf("%s has no address %s (%s): add it to %s, or correct the configuration",
+		return fmt.Sprintf("%s has no address %s (configured as %s): add the address to %s, or "+
+			"correct the configuration",
 			where, set,
 			keyword, name)
 	}

@@ -58,8 +58,8 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("this director receives no adverts from the owner %v. It stays BACKUP because "+
-			"the owner is alive (%s), but a failover could be delayed", i.m.Master(), how),
+		Text: fmt.Sprintf("this director receives no adverts from the owner %v. This director stays "+
+			"BACKUP because the owner is alive (%s), but a failover could be delayed", i.m.Master(), how),
 		Todo: "run clusterctl doctor --all to check the firewalls. If they allow the adverts, run tcpdump " +
 			"-ni " + i.cfg.Interface.V + " vrrp, and check the switch for a one-way link or IGMP snooping " +
 			"without a querier"}, true
@@ -119,8 +119,8 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		Todo: LetThrough,
 		Text: "this director's adverts " + leave + ": " + why}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
-		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). It "+
-			"sends none while it is not the owner, so it cannot tell whether the problem is fixed"
+		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). Only "+
+			"the owner sends adverts, so this director cannot tell whether the problem is fixed"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {
@@ -128,8 +128,8 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		}
 	}
 	if name, _ := i.peers.WorseMaster(); i.m.Undelivered() {
-		c.Todo = fmt.Sprintf("run clusterctl doctor %s to check that director's firewall. If it allows "+
-			"the adverts, look for a filter or a one-way link in the network",
+		c.Todo = fmt.Sprintf("run clusterctl doctor %s to check that director's firewall. If the firewall "+
+			"allows the adverts, look for a filter or a one-way link in the network",
 			shellescape.Quote(name))
 	} else if !strings.Contains(why, "operation not permitted") { // EPERM, which a firewall rule causes
 		c.Todo = fmt.Sprintf("check the address and MTU of the interface (ip address show %s) and, with "+
@@ -141,8 +141,6 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 // LetIn and LetThrough are the remedies for a firewall that drops all traffic, or only adverts. They do
 // not suggest listing the rules, because clusterd's own would fill hundreds of lines.
 const (
-	LetIn = "clusterctl doctor names the firewall rule that drops the traffic " +
-		"and the command that allows it"
-	LetThrough = "clusterctl doctor names the firewall rule that drops the adverts " +
-		"and the command that allows them"
+	LetIn      = "run clusterctl doctor to find and fix the firewall rule that drops the traffic"
+	LetThrough = "run clusterctl doctor to find and fix the firewall rule that drops the adverts"
 )

@@ -108,7 +108,7 @@ func (i *instance) reportPastSplitBrain(e *Elector, with string, r event.Tenure)
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
-			"%s during a network partition. The split brain ended %v ago. It began when %s took over (reason %s)",
+			"%[1]s during a network partition. It began when %[3]s took over (reason %[4]s), and ended %[2]v ago",
 			i.splitBrainText(), spell(r.Ended), d.later, d.cause)})
 }
 
@@ -124,8 +124,8 @@ func (i *instance) checkSplitBrain(e *Elector, ev event.PeerReply) {
 		} else if !d.told {
 			d.told = true
 			e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
-				Detail: fmt.Sprintf("split brain: %s and this director have both answered for %v for the "+
-					"last %v; this director became the second owner (reason %s)",
+				Detail: fmt.Sprintf("split brain: %s and this director both answer for VIP %v. It began "+
+					"%v ago, when this director took over (reason %s)",
 					d.with, i.first(), spell(ours), d.cause)})
 		}
 		if d.seen = e.now; d.told { // adverts have not settled it, so the priorities are compared by query
@@ -159,7 +159,7 @@ func (i *instance) endSplitBrain(e *Elector, why string) {
 }
 
 func (i *instance) splitBrainText() string {
-	return fmt.Sprintf("%s and this director were both MASTER for %v (split brain for %v)",
+	return fmt.Sprintf("%s and this director were both MASTER for %v (a split brain that lasted %v)",
 		i.splitBrain.with, i.first(),
 		spell(i.splitBrain.ended-i.splitBrain.since))
 }

@@ -72,8 +72,8 @@ func (i *instance) strayCondition(e *Elector, now time.Duration) (c event.Condit
 	if len(what) == 0 {
 		return c, false
 	}
-	c.Text = "this director is not the owner, but it has " + strings.Join(what, ", ") + " and " +
-		"intercepts client traffic"
+	c.Text = "this director is not the owner, but it intercepts client traffic because it has " +
+		strings.Join(what, ", ")
 	c.Todo = strings.Join(todo, "; ")
 	return c, true
 }

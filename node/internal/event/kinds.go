@@ -214,8 +214,8 @@ const (
 	EventVRRPFiltered EventKind = "vrrp.filtered"
 	// A vrrp_sync_group changed state.
 	EventVRRPGroup EventKind = "vrrp.group"
-	// An instance stays MASTER despite a higher-priority advert, because another instance's election decides
-	// the sync group's owner.
+	// An instance received a higher-priority advert but stays MASTER, because its sync group follows the
+	// election of another instance.
 	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
 	// An instance is in the INIT state and has not started yet.
 	EventVRRPInit EventKind = "vrrp.init"

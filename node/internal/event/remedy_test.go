@@ -12,7 +12,7 @@ func TestStartable(t *testing.T) {
 	for why, want := range map[string]string{
 		"/etc/quorate/policy" + event.PolicyBroken + "line 3": "as root, fix /etc/quorate/policy; clusterd then retries automatically. Alternatively, remove the script or check from the configuration",
 		"/opt/x: no such file or directory":                   "install the file; clusterd then retries automatically. Alternatively, remove the script or check from the configuration",
-		"/etc/quorate/policy does not let pushed configurations run /opt/x" + event.PolicyLacks +
+		"/etc/quorate/policy does not allow a pushed configuration to run /opt/x" + event.PolicyLacks +
 			"run /opt/x": "as root, add the line \"run /opt/x\" to the policy file; clusterd then retries automatically. Alternatively, remove the script or check from the configuration",
 	} {
 		if got := event.StartRemedy(why); got != want {

@@ -150,7 +150,8 @@ func (x *target) condition() event.Condition {
 	}
 	switch {
 	case !x.expected:
-		c.Remark, c.Text = true, "test connections to this service "+fail+", and none has succeeded yet"
+		c.Remark, c.Text = true, "test connections to this service "+fail+"; no test connection has "+
+			"succeeded so far"
 		c.Todo = "if clients cannot connect either, run clusterctl doctor --all. If they can connect, a " +
 			"firewall probably blocks only the test connections"
 	case x.dead >= reportAfter:

@@ -123,8 +123,8 @@ func (j *Checker) Applied(h *Host) {
 		}
 	}
 	if 2*len(have) <= len(j.store.members) {
-		j.StoreViolation("%s applied entry %d before a majority had stored it (on disk on %v, which is "+
-			"only %d of %d members)", h.Name(), at, have,
+		j.StoreViolation("%s applied log entry %d before a majority had stored it: only %v had it on disk "+
+			"(%d of %d members)", h.Name(), at, have,
 			len(have), len(j.store.members))
 	}
 }
@@ -235,7 +235,8 @@ func (j *Checker) outlived(lastElection time.Duration) string {
 	const slack = 3 * time.Second // the leader counts whole seconds, starting with the next one
 	for _, l := range j.store.leased {
 		if over := j.world.Now() - max(l.Until, lastElection+l.TTL); over > slack && j.present(l) && l.host.Store() != l.store {
-			return fmt.Sprintf("key %s still exists %v after the lease of the dead director %s expired",
+			return fmt.Sprintf("key %[1]s should have been deleted %[2]v ago, when the lease of the dead "+
+				"director %[3]s expired",
 				l.Key, over.Round(time.Millisecond), l.host.Name())
 		}
 	}
@@ -287,7 +288,7 @@ func (j *Checker) converged(lastElection time.Duration) (line string, ok bool) {
 		kv, _ := h.Store().Keys().Get(cluster.KeyActive)
 		on, err := cluster.DecodeActive(kv.Value)
 		if active := on.Runs(h.Name()); err != nil || active.Number != h.Generation() && active.Number > 0 {
-			return violated("%s runs generation %d, but generation %d is active",
+			return violated("%s runs generation %d, but according to the cluster store it should run generation %d",
 				h.Name(), h.Generation(), active.Number)
 		}
 	}

@@ -95,8 +95,9 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 				console.Say(w, "%s is %s of cluster %s%s\n", u.Name, u.Role.WithArticle(), u.Cluster.Name,
 					expiry(u.User))
 				console.Say(w,
-					"the key is in %s: copy this file to %s's machine as ~/.config/quorate/%s, and delete "+
-						"it here. Then run on that machine:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
+					"the key is in %s. Copy this file to %s's machine as ~/.config/quorate/%s, and delete "+
+						"the local copy. Then run on "+
+						"the user's machine:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
 				console.Say(w, "  clusterctl --context %s status\n", shellescape.Quote(u.Cluster.Name))
 			})
 		}}
@@ -188,8 +189,9 @@ func userNames(ctx context.Context, cl *api.Client) (out []string) {
 func userRekeyCmd(c *cli.Session) *cobra.Command {
 	return &cobra.Command{Use: "rekey", Short: "replace your own key (requires --context)",
 		Args: console.NoArgs,
-		Long: `Generate a new key for the user of --context, and save it in the context file.
-The old key stops working, including in copies of the file.`,
+		Long: `Generate a new key for the user whose context file you select with --context,
+and save it in that file. The old key stops working, so copies of the old file
+stop working too.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if c.Context == "" {
 				return console.Usagef("user rekey: --context is required: clusterctl --context NAME " +

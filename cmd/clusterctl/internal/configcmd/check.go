@@ -27,8 +27,8 @@ func Check(c *cli.Session) *cobra.Command {
 Use - for standard input. No cluster is needed. For a valid file, also show the
 takeover timing that each instance gets in a cluster, and why.
 
-Only the file is examined. To check that the directors have its interfaces and
-scripts, and that its @NAME lines match them, use "clusterctl push --dry-run".
+Only the file is examined. To also check its interfaces, scripts and @NAME lines
+against the actual directors, use "clusterctl push --dry-run".
 
 Exit codes:
 

@@ -42,9 +42,9 @@ Without OLD, compare NEW with the active generation. With --gen, compare
 generation N with generation M, or with the active generation.
 
 With --exit-code, the exit code is 0 for equal configurations, 1 for different
-ones, and 2 or more for errors. Comments and layout are ignored. The comparison
-covers every director unless you give --node. Only the changes for the first
-affected director are shown.`,
+ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
+the exit code covers all directors, but the output shows only the first director
+that has changes.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx := cmd.Context()
 			if exitCode {
@@ -192,8 +192,8 @@ func showDiff(c *cli.Session, old, now input.Config, opt config.Options, textOnl
 			console.Say(c.Out, "%s\n", console.Clean(x.String()))
 		}
 		for _, name := range changedFor(old, now, changes) {
-			console.Say(c.Out, "the configurations differ for director %s; to see the changes, add "+
-				"--node %[1]s\n", console.Clean(name))
+			console.Say(c.Out, "director %s has changes that are not shown above; to see them, "+
+				"add --node %[1]s\n", console.Clean(name))
 		}
 	}
 	if !planOnly && text != "" {

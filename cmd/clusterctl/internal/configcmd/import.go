@@ -42,8 +42,8 @@ d3=d2.conf.
 
 A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
 Those lines become comments that give the reason, so the result passes check and
-behaves like the original. The exception is a time such as "6;" or "6s", which
-keepalived reads as 6 microseconds: import writes 6 seconds and warns.
+behaves like the original. The exception is a time such as "6;" or "6s".
+keepalived reads it as 6 microseconds; this command writes 6 seconds and warns.
 A file whose syntax was damaged by copying (line numbers, no-break spaces,
 full-width braces) is refused.`,
 		Example: "  scp -r d1:/etc/keepalived d1; scp -r d2:/etc/keepalived d2\n  clusterctl import d1 d2 --out keepalived.conf",
@@ -183,7 +183,8 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 		return nil, nil // an empty directory
 	}
 	return nil, config.NotHere{Why: fmt.Sprintf("was not copied from %s: %s does not exist", t.director, place),
-		Hint: fmt.Sprintf("run scp -r %s:%s DIR to copy the whole directory, then use the argument %s=DIR. "+
-			"If the path is missing on %s too, create an empty file or directory in the copy",
+		Hint: fmt.Sprintf(`copy the whole directory with "scp -r %s:%s DIR", then import again with the `+
+			`argument %s=DIR. If the included path does not exist on %s either, create it in your copy as `+
+			`an empty file or directory`,
 			shellescape.Quote(t.director), configDir, t.director, t.director)}
 }

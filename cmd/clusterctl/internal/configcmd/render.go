@@ -95,8 +95,8 @@ func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
 		slices.Sort(names)
-		console.Say(c.Err, "clusterctl: the JSON output repeats each ${_INSTANCE} line for %s; other "+
-			"directors do not get these lines\n",
+		console.Say(c.Err, "clusterctl: lines that use ${_INSTANCE} were expanded once per director (%s); "+
+			"if you use this JSON for any other director, those lines will be missing\n",
 			console.Clean(strings.Join(slices.Compact(names), ", ")))
 	}
 	return render(c, file, config.Options{ConfigID: as}, po, active, all)
@@ -157,8 +157,8 @@ func renderJSON(c *cli.Session, file input.Config) error {
 	}
 	if json.Unmarshal(data, &doc) == nil && doc.ResolvedFor != "" {
 		console.Say(c.Err, "clusterctl: warning: %s has only the settings of director %s, and a push "+
-			"would apply them to all directors. To keep the @ lines, "+
-			"render without --node\n", console.Clean(file.Main),
+			"would apply them to all directors. To keep every director's settings, create the JSON "+
+			"again without --node\n", console.Clean(file.Main),
 			console.Clean(doc.ResolvedFor))
 	}
 	_, err = io.WriteString(c.Out, text)

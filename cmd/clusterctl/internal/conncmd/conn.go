@@ -95,7 +95,8 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		return
 	}
 	if all.ActiveOn != "" {
-		console.Say(w, "active-active VIPs: showing the connections of all directors, as synced to %s\n",
+		console.Say(w, "the connections to active-active VIPs cover all directors; they were read from "+
+			"the synced table on %s\n",
 			console.Clean(all.ActiveOn))
 	}
 	tw := console.Table(w)

@@ -183,8 +183,8 @@ func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
 	return doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 		Found: "the member list in " + stateDir + " is missing or damaged: " + err.Error(),
 		Why:   "this director accepts no pushes, and restarting clusterd does not help",
-		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, run clusterctl init instead of " +
-			"clusterctl join, and push the configuration again"}, true
+		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, skip step 2 and run " +
+			"clusterctl init instead of clusterctl join. Then push the configuration again"}, true
 }
 
 // examineForFile checks whether this host can run a configuration file. vrrpOnly says that clusterd runs with -P.

@@ -53,9 +53,9 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Context != "" && file == "" { // anyone who can push would be root on this host
-				return console.Usagef("with --context, probe needs -f FILE: it does not run a remote " +
-					"cluster's MISC_CHECK scripts on this host. To test the active configuration, run the " +
-					"command on a director")
+				return console.Usagef("probe cannot use a remote cluster's configuration (--context), " +
+					"because that could run its MISC_CHECK scripts on this host. Give a file with -f " +
+					"FILE, or run the command on a director")
 			}
 			var files []string
 			if file != "" {

@@ -84,8 +84,9 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 	if m, err := statedir.Member(v.stateDir); err == nil && m.Name != f.opts.Name {
 		return nil, api.Errorf(api.CodeConflict, "an earlier run of this command set this director's name "+
 			"to %s, not %s", m.Name, f.opts.Name).
-			WithHint("add --name %s. Or, if the cluster from that init was never used, empty the "+
-				"directory %s and try again without stopping clusterd", shellescape.Quote(m.Name), v.stateDir)
+			WithHint("to keep the earlier name, add --name %s. To start over with the new name (only if "+
+				"the cluster was never used), leave clusterd running, empty the directory %s "+
+				"and try again", shellescape.Quote(m.Name), v.stateDir)
 	}
 	port, err := (&net.ListenConfig{}).Listen(ctx, "tcp", identity.WithPort(f.opts.Address))
 	if err != nil {
@@ -161,7 +162,8 @@ func (v *conversion) run(ctx context.Context) error {
 			err = syscall.Kill(v.pid, supervisor.SignalUpgrade)
 		}
 		if err != nil {
-			return fmt.Errorf("clusterd still runs standalone; fix the cause and repeat the command: %w", err)
+			return fmt.Errorf("the conversion failed (%w), so clusterd still runs standalone; fix the "+
+				"cause and repeat the command", err)
 		}
 	}
 	cl := api.NewClient(v.c.Socket)
@@ -179,9 +181,9 @@ func (v *conversion) run(ctx context.Context) error {
 	_, err = cl.Push(ctx, api.PushRequest{ID: rand.Text(), Author: cli.Author(), Adopt: true, ForceVRID: true}, nil)
 	if e := api.AsError(err); e != nil {
 		input.ShowDiagnostics(v.c.Err, e.Diagnostics, config.Files(v.local.Content.Files))
-		return e.WithHint("this director is now a member, but its configuration is still local. Fix the " +
-			"error, then run clusterctl local adopt. If the error is in the file, fix it with clusterctl " +
-			"edit --local")
+		return e.WithHint("this director is now a member, but its configuration has not been pushed to " +
+			"the cluster. Fix the error (to edit the file, run clusterctl edit --local). Then run " +
+			"clusterctl local adopt to push the configuration")
 	}
 	return nil
 }

@@ -191,8 +191,8 @@ func showCreated(c *cli.Session, res *enroll.InitResult, o enroll.InitOptions, n
 		console.Say(w, "cluster %s: this host is %s at %s (state in %s)\n\n", id.Cluster.Name,
 			id.Name, id.Address, o.StateDir)
 		if o.Policy {
-			console.Say(w, "%s lists the programs that a pushed configuration may run; each director has "+
-				"its own list\n", statedir.PolicyPath(o.StateDir))
+			console.Say(w, "a pushed configuration may run only the programs listed in %s; each director "+
+				"has its own list\n", statedir.PolicyPath(o.StateDir))
 		}
 		console.Say(w, "%s\n", next)
 		whom := "the next director"

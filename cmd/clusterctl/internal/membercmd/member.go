@@ -108,8 +108,8 @@ Removing a director that owns VIPs requires confirmation on the terminal, or
 				console.Say(w, "removed %s (%s)\n", m.Name, m.Address)
 				for _, u := range users {
 					if strings.Contains(u.By+" ", "@"+m.Name+" ") {
-						console.Say(w, "user %s (%s) was created on the removed director. If %s was "+
-							"compromised, run clusterctl user remove %s\n",
+						console.Say(w, "user %s (%s) was created on %s and still has access. If that "+
+							"director was compromised, run clusterctl user remove %s\n",
 							u.Name, u.Role.WithArticle(), m.Name, shellescape.Quote(u.Name))
 					}
 				}
@@ -157,10 +157,10 @@ func memberAddressCmd(c *cli.Session) *cobra.Command {
 	return &cobra.Command{Use: "address NAME IP[:PORT]",
 		Short:             "change the address at which a director is reached",
 		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
-		Long: `Tell the cluster about a director's new IP address. Before the host changes its
-address, run this command on any director. The change takes effect as soon as
-the host has the new address. If the address has already changed, run the
-command on the affected host.
+		Long: `Tell the cluster about a director's new IP address. If its host still has the
+old address, run this command on any director; the change takes effect as soon
+as the host gets the new address. If the host already has the new address, run
+the command on that host.
 
 Nothing restarts, and VRRP and health checks are not affected. The exception is
 a configuration with the old address in unicast_peer or unicast_src_ip. In that

@@ -25,10 +25,11 @@ affected.
 
 Run recover on one director only, then join the other hosts again.
 
-A BACKUP director looks dead if its cluster port is blocked, so recover shows
-what it knows about each lost member and asks for confirmation. If a lost member
-does return, it still belongs to the old cluster. "clusterctl status" reports
-the split in both clusters and says what to do.`,
+A member that seems lost may still be running as BACKUP, with its cluster port
+blocked. This command therefore shows what is known about each lost member, and
+asks for confirmation. A lost member that returns still belongs to the old
+cluster. In both clusters, "clusterctl status" then reports the split and says
+what to do.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()

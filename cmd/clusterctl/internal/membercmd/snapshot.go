@@ -255,7 +255,7 @@ the other directors with the printed token, using the names that appear in the
 configuration.
 
 Generations, settings, users, real server overrides and drains are restored. A
-drain applies to the director that joins under the drained name. Manual
+director that was drained stays drained if it joins under the same name. Manual
 failovers, join tokens and the old directors' keys are not restored. The command
 lists everything that it leaves out, and why.
 

@@ -126,10 +126,10 @@ apply again.`,
 					return "the configured priorities apply again"
 				}
 				if until != "" {
-					until += ", until "
+					until = "at " + until + ", or "
 				}
-				return "the override lasts until " + until + "you run clusterctl failover --undo " +
-					shellescape.Quote(args[0]) + ", or until the new owner loses the VIP"
+				return "the manual failover ends " + until + "when the new owner loses the VIP; to end it now: " +
+					"clusterctl failover --undo " + shellescape.Quote(args[0])
 			})
 		},
 	}
@@ -230,7 +230,7 @@ func (m *moveFlags) showOutcome(w io.Writer, answer api.MoveAnswer, late string,
 	case late != "" && !m.req.Undo:
 		console.Say(w, "no other director has taken over yet: %s\n", console.Clean(late))
 	case late != "":
-		console.Say(w, "a VIP has not moved back yet: %s; for details: clusterctl status\n", console.Clean(late))
+		console.Say(w, "a VIP has not moved back yet: %s (see clusterctl status)\n", console.Clean(late))
 	case sourcenat.List(answer.SourceNAT).Certain():
 		console.Say(w, "the VIPs moved after %.1f s, but clients must reconnect to the virtual servers "+
 			"listed above\n", took.Seconds())
@@ -297,7 +297,8 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,
 				console.Clean(mv.Lowered))
 			if m.req.Instance != "" { // the failover's priority makes up for the tracker's weight
-				line += ". While the manual failover is in effect, this failure will not move the VIP away"
+				line += ". The manual failover overrides the tracker's weight, so the tracker will not " +
+					"move the VIP away"
 			}
 			lines = append(lines, line)
 		}

@@ -55,10 +55,11 @@ func routeOutcome(st *health.Status, req api.MoveRequest, v directors.SharedVIP)
 	case !d.Announced:
 		return line + "has withdrawn its route", true
 	case d.State == announce.Active:
-		return line + "has not demoted its route yet", false
+		return line + "has not yet made its route less preferred", false
 	case len(v.Others) == 0:
-		return line + "keeps a demoted route as a last resort, because no other director is active. All " +
-			"drained directors keep serving the VIP until one becomes active", true
+		return line + "still announces a less preferred route, because no other director has an active " +
+			"route. Until one does, all drained directors keep serving the VIP", true
 	}
-	return line + "has demoted its route, and will withdraw it when traffic has moved away or drain_wait expires", false
+	return line + "has made its route less preferred, and will withdraw it when traffic has moved away " +
+		"or drain_wait expires", false
 }

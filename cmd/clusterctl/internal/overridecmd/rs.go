@@ -136,8 +136,9 @@ func localNote(ctx context.Context, cl *api.Client, o nodes.ServerOrder) (note s
 	} else if st, err := health.Of(ctx, cl); err == nil {
 		for _, n := range st.Nodes {
 			if n.Local != nil && slices.ContainsFunc(n.Local.Servers, same) {
-				note += fmt.Sprintf("! %[1]s has a local override for this server, which takes "+
-					"precedence; to see it, run on %[1]s: clusterctl local show\n", console.Clean(n.Name))
+				note += fmt.Sprintf("! on %[1]s, a local override for this server takes precedence over "+
+					"your change; to see the override, run on that director: "+
+					"clusterctl local show\n", console.Clean(n.Name))
 			}
 		}
 	}

@@ -17,8 +17,8 @@ import (
 const serverEditHelp = `
 
 The change is a new generation that keeps the file's comments and layout. It is
-never rolled back automatically. If another change is running or a generation is
-still provisional, the command waits for up to 2 minutes (see --timeout).`
+never rolled back automatically. The command waits up to 2 minutes (see
+--timeout) for an earlier change to finish and become final.`
 
 func addServerCmd(c *cli.Session) *cobra.Command {
 	var q api.RealServerRequest
@@ -106,8 +106,8 @@ func editServer(ctx context.Context, c *cli.Session, q api.RealServerRequest, re
 	}
 	if c.TTY && c.Output == "table" {
 		if st, err := cl.Node(ctx); err == nil && st.Generation.Trial != nil {
-			console.Say(c.Err, "wait       generation %d is still provisional; waiting "+
-				"up to %v\n", st.Generation.Committed, q.Wait)
+			console.Say(c.Err, "wait       generation %d may still be rolled back automatically; waiting "+
+				"up to %v for it to become final\n", st.Generation.Committed, q.Wait)
 		}
 	}
 	began := time.Now()

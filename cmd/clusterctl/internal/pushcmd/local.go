@@ -40,7 +40,7 @@ func (p *pusher) pushLocal(ctx context.Context, cl *api.Client) error {
 	return p.c.Print(res, func(w io.Writer) {
 		input.ShowDiagnostics(w, res.Diagnostics, src)
 		if res.Config != nil {
-			console.Say(w, "compared   with the cluster's configuration\n")
+			console.Say(w, "compared   this file with the cluster's configuration\n")
 			for _, change := range res.Config.Changes {
 				console.Say(w, "effect     %s\n", console.Clean(change))
 			}

@@ -40,8 +40,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. The "+
-			"push may overwrite other users' changes in generation N")
+		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. Also "+
+			"allows the push to overwrite other users' changes")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -98,9 +98,9 @@ directors roll back automatically if the push causes a problem such as these:
 After a rollback, push prints the reason and exits with 8.
 
 A push never silently overwrites another user's changes. It exits with 7 if
-a concurrent push is committed first, or if FILE lacks changes that were pushed
-since FILE was fetched (clusterctl get) or last pushed. Merge those changes, or
-discard them with --if-rev.`,
+a concurrent push is committed first, or if FILE is out of date. FILE is out of
+date if it lacks changes that others made after you last fetched it (clusterctl
+get) or pushed it. Merge those changes, or discard them with --if-rev.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return p.pushFile(cmd.Context(), args[0])
 		},
@@ -261,8 +261,8 @@ func (p *pusher) push(ctx context.Context, cl *api.Client) error {
 // reportInterrupted prints the state of an interrupted push. A committed push continues without
 // clusterctl.
 func reportInterrupted(ctx context.Context, c *cli.Session, cl *api.Client, id string, events []api.PushEvent) {
-	const continues = "generation %d was committed and its rollout continues; to follow it: " +
-		"clusterctl status; to roll back: clusterctl rollback\n"
+	const continues = "generation %d was committed and its rollout continues. Follow it with clusterctl " +
+		"status, or undo it with clusterctl rollback\n"
 	step := func(name string) int {
 		return slices.IndexFunc(events, func(e api.PushEvent) bool { return e.Step == name })
 	}

@@ -44,9 +44,9 @@ func Rollback(c *cli.Session) *cobra.Command {
 				return api.Errorf(api.CodeUsage, "cannot roll back from generation %d: there is no "+
 					"suitable earlier generation",
 					active.Number).
-					WithHint("generations are skipped if they were rolled back before or are identical to " +
-						"the active one. To restore one anyway, pick it from clusterctl history and run " +
-						"clusterctl rollback --to NUMBER")
+					WithHint("this command skips generations that were already rolled back or are " +
+						"identical to the active one. To restore one anyway, pick it from clusterctl " +
+						"history and run clusterctl rollback --to NUMBER")
 			}
 			g, err := cl.Generation(ctx, n)
 			if err != nil {

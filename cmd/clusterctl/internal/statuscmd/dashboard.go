@@ -82,8 +82,8 @@ func listenLoopback(ctx context.Context, address string) (net.Listener, error) {
 	}
 	if !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		_ = l.Close()
-		return nil, api.Errorf(api.CodeUsage, "cannot serve the dashboard on %s: it has no TLS, so it "+
-			"listens only on loopback addresses", l.Addr()).
+		return nil, api.Errorf(api.CodeUsage, "cannot listen on %s: this dashboard has no TLS, so "+
+			"--listen must be a loopback address", l.Addr()).
 			WithHint("for a browser on another machine: clusterctl dashboard --link")
 	}
 	return l, nil

@@ -99,7 +99,7 @@ func listServices(ctx context.Context, c *cli.Session, q api.ServicesRequest, v 
 		return c.Print(all, nil)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.Silent)) {
-		console.Say(c.Err, "! %s; showing another director's view of its services\n",
+		console.Say(c.Err, "! %s; its services are shown as another director sees them\n",
 			console.Clean(api.NoAnswer(name, all.Silent[name])))
 	}
 	if n == 0 {

@@ -171,7 +171,8 @@ func (f *Fencer) done(spec *nft.FenceSpec, err error) {
 	if f.gone {
 		f.gone = false
 		f.host.Report(node.Entry{Event: node.EventVRRPRepair, Warn: true, Repaired: "firewall",
-			Detail: "restored the nftables tables " + nft.FenceTable + ", which another program removed or replaced"})
+			Detail: "restored the nftables tables named " + nft.FenceTable + " after another program " +
+				"removed or replaced them"})
 	}
 	f.Heartbeat()
 	f.repeatLeases()

@@ -124,9 +124,9 @@ func TestMailTrouble(t *testing.T) {
 // A notify script that the policy refuses is not broken: the remedy is the line that it lacks.
 func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
-		"exit 1": "fix the script. clusterd does not retry the script, so run it by hand if the state has not changed since",
+		"exit 1": "fix the script. clusterd does not retry the script, so run it by hand if the state is still the same",
 		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, " +
-			"add the line \"run /opt/told\" to the policy file. clusterd does not retry the script, so run it by hand if the state has not changed since",
+			"add the line \"run /opt/told\" to the policy file. clusterd does not retry the script, so run it by hand if the state is still the same",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})
@@ -139,7 +139,7 @@ func TestNotifyRemedy(t *testing.T) {
 // What is wrong with something that is not configured any more is over, in both workers.
 func TestOutdated(t *testing.T) {
 	r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
-	no := errors.New("/etc/quorate/policy does not let pushed configurations do that")
+	no := errors.New("/etc/quorate/policy does not allow a pushed configuration to do that")
 	for _, key := range []string{"notify_fifo /a", "notify_fifo /b", "notify_fifo_script for /b",
 		"track_file x", "track_file y", "init_file of track_file x", "firewall"} {
 		r.SetError(key, no)

@@ -49,7 +49,7 @@ func TestRunnerHasThePolicy(t *testing.T) {
 	hosttest.Must(t, os.WriteFile(file, []byte("run /usr/bin/true\nuser root\n"), 0o600))
 	serve(t, s, scriptpolicy.New(file))
 	s.Track(node.RunScript{Script: "a", Command: sh("exit 0"), Timeout: time.Minute})
-	if r := <-out; !strings.Contains(r.Detail, "does not let pushed configurations run /usr/bin/") {
+	if r := <-out; !strings.Contains(r.Detail, "does not allow a pushed configuration to run /usr/bin/") {
 		t.Errorf("a script ran that the policy does not allow: %+v", r)
 	}
 }

@@ -86,8 +86,8 @@ func Run(ctx context.Context, runDir string, log *slog.Logger) error {
 				log.Error("cannot remove the VIPs that another director now owns", "error", err)
 				continue
 			}
-			log.Warn(fmt.Sprintf("%s now owns VRID %d on %s: removed the VIPs from this host because the vrrp "+
-				"worker is not running",
+			log.Warn(fmt.Sprintf("%s now owns VRID %d on %s. This host's vrrp worker is not running, so "+
+				"clusterd removed the VIPs from this host",
 				h.Src, h.VRID, h.Interface),
 				"event", node.EventVRRPStandIn, "removed", describe(ops))
 		}

@@ -271,7 +271,7 @@ func (r *Reconciler) Shutdown(otherDaemon string) {
 			names = append(names, vserver.KeyName(k))
 		}
 		r.out.Report(event.Entry{Event: event.EventIPVSLeft,
-			Detail: fmt.Sprintf("services left in place for %s, which also uses IPVS on this host: %s",
+			Detail: fmt.Sprintf("%s also uses IPVS on this host, so clusterd left these services in place: %s",
 				otherDaemon, event.Abridge(names))})
 	}
 }
