@@ -39,7 +39,7 @@ func TestPushAtOnce(t *testing.T) {
 		t.Fatalf("%d of 3 pushes succeeded, %v", good, errs)
 	}
 	for _, err := range errs {
-		wantCode(t, err, api.CodeConflict, "generation 1 became active while your push was in progress: ")
+		wantCode(t, err, api.CodeConflict, "generation 1 became active while your push was in progress. ")
 		if e := api.AsError(err); !strings.Contains(e.Hint, "clusterctl diff") ||
 			!strings.Contains(e.Hint, "--if-rev 1") {
 			t.Errorf("hint %q", e.Hint)
@@ -90,7 +90,7 @@ func TestPushOfAStaleFile(t *testing.T) {
 	want("bob says that he knows", push(ms[1], "bob", "/a.conf", "10.0.0.8", 7), false) // 8
 	err := push(ms[0], "alice", "/a.conf", "10.0.0.9", 0)
 	wantCode(t, err, api.CodeConflict,
-		"this file was last pushed as generation 7, but the cluster is now at generation 8: ")
+		"this file was last pushed as generation 7, but the cluster is now at generation 8. ")
 }
 
 // Several people are root on one host: an old file of one undoes nothing of another in silence,
@@ -109,9 +109,9 @@ func TestPushOfAnOldFileAsRoot(t *testing.T) {
 	for _, step := range []struct{ author, path, vip, refused string }{
 		{"root", "/v1.conf", "10.0.0.1", ""},
 		{"root", "/v2.conf", "10.0.0.2", ""},
-		{"root", "/v1.conf", "10.0.0.1", "this file was last pushed as generation 1, but the cluster is now at generation 2: "},
-		{"root", "/v1.conf", "10.0.0.3", "this file was last pushed as generation 1, but the cluster is now at generation 2: "},
-		{"root", "/copy.conf", "10.0.0.1", "this file is identical to generation 1, but the cluster is now at generation 2: "},
+		{"root", "/v1.conf", "10.0.0.1", "this file was last pushed as generation 1, but the cluster is now at generation 2. "},
+		{"root", "/v1.conf", "10.0.0.3", "this file was last pushed as generation 1, but the cluster is now at generation 2. "},
+		{"root", "/copy.conf", "10.0.0.1", "this file is identical to generation 1, but the cluster is now at generation 2. "},
 		{"root", "/v2.conf", "10.0.0.4", ""}, // 3
 		{"root", "/v2.conf", "10.0.0.2", ""}, // 4: edited back
 		{"alice", "/a.conf", "10.0.0.5", ""},
@@ -167,10 +167,10 @@ func TestPushOfWhatGetPrinted(t *testing.T) {
 	want("nothing edited", 1, "unchanged")(push("/a.conf", a))
 	want("the first edit", 2, "active")(push("/a.conf", one(a, "10.0.0.2")))
 	_, err := push("/b.conf", one(b, "10.0.0.3"))
-	wantCode(t, err, api.CodeConflict, "this file was made from generation 1, but the cluster is now at generation 2: ")
+	wantCode(t, err, api.CodeConflict, "this file was made from generation 1, but the cluster is now at generation 2. ")
 	want("more edits of the first", 3, "active")(push("/a.conf", one(a, "10.0.0.2\n10.0.0.4")))
 	_, err = push("/b.conf", one(b, "10.0.0.2\n10.0.0.3"))
-	wantCode(t, err, api.CodeConflict, "generation 3 is active: ")
+	wantCode(t, err, api.CodeConflict, "is now at generation 3. ")
 	want("with all changes of the first", 4,
 		"active")(push("/b.conf", one(b, "10.0.0.3\n10.0.0.4\n10.0.0.2")))
 	if text := get(); strings.Count(text, "# made from") != 1 ||

@@ -197,7 +197,7 @@ d3 at 192.0.2.3:8377
 /tokens/HASH: by root@d1, 2 uses, for 24h0m0s
 /users/alice: alice, admin, by root@d1, expires=false
 /users/bob: bob, viewer, by root@d1, expires=false
-/vips/orders: d2 "VI_1" priority 151 for 0s: moved to d2 by root@d1, uplink test; d3 "" priority 0 for 0s: drained by root@d1, bad memory; d1 "" priority 0 for 1h0m0s: drained by root@d1, kernel update
+/vips/orders: d2 "VI_1" priority 151 for 0s: moved to d2 by root@d1 (reason: uplink test); d3 "" priority 0 for 0s: drained by root@d1 (reason: bad memory); d1 "" priority 0 for 1h0m0s: drained by root@d1 (reason: kernel update)
 /vrrp/keys: the active key has 32 bytes
 `
 	if got != want {

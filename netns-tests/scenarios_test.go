@@ -458,10 +458,10 @@ func TestWhatRealKernelsCannotPlay(t *testing.T) {
 // Only a missed time bound may be measured again.
 func TestLateClaim(t *testing.T) {
 	for claim, late := range map[string]bool{
-		"c1 got no answer for 715ms from 10.0.0.100; the scenario expects \"outage<=0s\" (plus this backend's tolerance)": true,
-		"10.0.0.100 reached owner=d2 too late: 5s after the last fault":                                                   true,
-		"10.0.0.100 is owned by d1 and d2, expected owner=d1":                                                             false,
-		"3 connections to 10.0.0.100 were lost since the last fault":                                                      false,
+		"c1 had an outage of 715ms on 10.0.0.100; the scenario expects \"outage<=0s\" (plus this backend's tolerance)": true,
+		"10.0.0.100 reached owner=d2 too late: 5s after the last fault":                                                true,
+		"10.0.0.100 is owned by d1 and d2, expected owner=d1":                                                          false,
+		"3 connections to 10.0.0.100 were lost since the last fault":                                                   false,
 		"S1 exclusive: VIOLATED": false,
 	} {
 		if lateClaim.MatchString(scenario.Failed("%s", claim).Error()) != late {

@@ -103,21 +103,21 @@ func TestExpectationsFail(t *testing.T) {
 			`the scenario expects "within=3s"`},
 		{[]string{"run 1s"}, "expect owners=1", "has no owner, expected owners=1"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 5s"},
-			"expect client=c1 outage<=1s", "on 10.0.0.100, expected outage<=1s"},
+			"expect client=c1 outage<=1s", "on 10.0.0.100; the scenario expects \"outage<=1s\""},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 1s"},
 			"expect client=c1 outage<=500ms", "c1 had an outage of 1.019s"},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s", "crash d1", "run 1s"},
 			"expect client=c1 served=d1", `last answer from "d1", 1.019s ago`},
 		{[]string{"run 5s", "load c1 10.0.0.100", "run 1s"}, "expect client=c1 served=d2", `last answer from "d1"`},
 		{[]string{"run 5s"}, "expect event=vrrp.master node=d2", "vrrp.master events since the last fault " +
-			"is 0, expected count>=1"},
+			"is 0; the scenario expects \"count>=1\""},
 		{[]string{"run 5s"}, "expect event=vrrp.master count=0", "vrrp.master events since the " +
 			"last fault is 1"},
 		{[]string{"run 5s"}, "expect event=vrrp.master reason=preempt", "events since the last fault is 0"},
 		{[]string{"run 5s"}, "expect event=vrrp.master within=1s", "the first vrrp.master event " +
 			"occurred 3.414s after"},
-		{[]string{"run 5s"}, "expect rejected=auth node=d1", "d1 has rejected 0 adverts with reason auth, " +
-			"expected count>=1"},
+		{[]string{"run 5s"}, "expect rejected=auth node=d1", "d1 has rejected 0 adverts with reason auth; " +
+			`the scenario expects "count>=1"`},
 		{[]string{"run 5s"}, "expect adverts=d2 gap<=1s", "d2 is not sending adverts"},
 		{[]string{"run 10s"}, "expect adverts=d1 gap<=900ms", "d1 had a gap of 1.000s between " +
 			"adverts for VRID 51"},

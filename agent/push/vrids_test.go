@@ -74,7 +74,7 @@ func TestCheckVRIDs(t *testing.T) {
 		case tt.want != "":
 			d := got[0]
 			if (d.Severity == config.Error) != (tt.want == "error") || d.Line != 3 ||
-				!strings.Contains(d.Message, "10.0.0.9 (02:00:00:00:00:09)") ||
+				!strings.Contains(d.Message, "10.0.0.9 (MAC 02:00:00:00:00:09,") ||
 				!strings.Contains(d.Hint, "3 4 5") {
 				t.Errorf("%s: %+v", name, d)
 			}

@@ -131,7 +131,7 @@ func (c *cli) ownSummary(o simOptions, results []report.Result) {
 	name := strings.Join(o.conf, " and ")
 	verdict := fmt.Sprintf("%d of %d cases pass", len(by[report.Pass]), len(results))
 	if n := len(by[report.Warn]); n > 0 {
-		verdict += fmt.Sprintf(", %d with a warning", n)
+		verdict += fmt.Sprintf(", %d more with a warning", n)
 	}
 	if n := len(by[report.Skip]); n > 0 {
 		verdict += fmt.Sprintf(", %d not tested", n)

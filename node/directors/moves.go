@@ -368,6 +368,9 @@ func (d All) fit(name string, owner claim) error {
 			"%s is the address owner (priority 255) of %s and takes over automatically as soon as it can",
 			name,
 			in.Name)
+	case why == isDrained:
+		return refuse("first run clusterctl undrain "+shellescape.Quote(name), "%s cannot take %s: it %s", name,
+			owner.in.Name, why)
 	case why != "":
 		return refuse("to see what to fix, run clusterctl status", "%s cannot take %s: it %s", name,
 			owner.in.Name, why)
@@ -382,7 +385,7 @@ func (d All) unfit(name string, in *node.InstanceStatus, owner node.InstanceStat
 		return "does not respond, or does not run this vrrp_instance"
 	case slices.ContainsFunc(d.Orders, func(o node.VIPOrder) bool { return o.Node == name && o.Drains() }),
 		drainedLocally(*in):
-		return "is drained"
+		return isDrained
 	case in.State != vrrp.Backup.String():
 		return "is in state " + in.State + strings.TrimSuffix(" ("+in.Detail+")", " ()")
 	case owner.Source.IsValid() && in.Master != owner.Source:
@@ -443,3 +446,5 @@ func (d All) returns(in node.InstanceStatus, name string) (m Move, ok bool) {
 	}
 	return Move{Instance: in.Name, VIPs: in.VIPs, From: owner.node, To: name}, true
 }
+
+const isDrained = "is drained"

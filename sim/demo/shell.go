@@ -138,13 +138,18 @@ func (s *session) welcome() string {
 	if s.level == VIP {
 		text, example = "IPVS is not available here: VIPs fail over, but traffic is not load-balanced.\n", exampleVIP
 	}
-	return fmt.Sprintf(`Machines: %s, on %s. Nothing on the network of this host is touched.
-%sThis shell is on d1. Type d2 for a shell on d2, "d2 COMMAND" to run one command there, or exit to leave.
+	return fmt.Sprintf(`Isolated machines on %[2]s: %[1]s.
+%[3]sThis shell is on d1. Type d2 for a shell on d2, "d2 COMMAND" to run one command
+there, or exit to leave.
 
-  clusterctl init --name d1 --address 192.168.2.210 --uses 2 && systemctl start clusterd
-  d2 clusterctl join --name d2 --address 192.168.2.211; d2 systemctl start clusterd
-  d3 clusterctl join --name d3 --address 192.168.2.212; d3 systemctl start clusterd
-  clusterctl push examples/%s && clusterctl wait --for=healthy; clusterctl status
+  clusterctl init --name d1 --address 192.168.2.210 --uses 2
+  systemctl start clusterd
+  d2 clusterctl join --name d2 --address 192.168.2.211
+  d2 systemctl start clusterd
+  d3 clusterctl join --name d3 --address 192.168.2.212
+  d3 systemctl start clusterd
+  clusterctl push examples/%s
+  clusterctl wait --for=healthy; clusterctl status
   client curl -s %s
 
 `, names(s.lab.Hosts()), network, text, example, vip)

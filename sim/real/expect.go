@@ -85,8 +85,8 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-		return "", scenario.Failed(`VIP %v met the condition "%s" too late, %v after the last fault `+
-			`(within=%v allows at most %v on this backend)`,
+		return "", scenario.Failed("%v reached %s too late: %v after the last fault (the limit within=%v "+
+			"is extended to %v on this backend)",
 			vip, c.Text, took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 	}
 	return "", nil
@@ -113,8 +113,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
-		return "", scenario.Failed(`%s got no answer for %v from %v; the scenario expects "outage%v" `+
-			`(plus this backend's tolerance)`,
+		return "", scenario.Failed(`%s had an outage of %v on %v; the scenario expects "outage%v" (plus `+
+			`this backend's tolerance)`,
 			h.name, l.outage(now).Round(time.Millisecond), l.vip, b)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
@@ -252,7 +252,8 @@ func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 		}
 	}
 	if b, bad := scenario.Broken(c.Counts, n); bad {
-		return "", scenario.Failed("the number of %s events since the last fault is %d, expected count%v",
+		return "", scenario.Failed(`the number of %s events since the last fault is %d; the `+
+			`scenario expects "count%v"`,
 			c.Event, n, b)
 	}
 	if c.Within > 0 && n > 0 && !s.anyKeepalived() && first-s.mark > s.slack(c.Within) {

@@ -50,7 +50,7 @@ func (o VIPOrder) Check() error {
 	return nil
 }
 
-// String describes it for logs and status: "drained by root@d1, kernel update".
+// String describes it for logs and status: "drained by root@d1 (reason: kernel update)".
 func (o VIPOrder) String() string {
 	if o.Relieves != "" {
 		return o.Relieves + " does not answer cluster requests or pings"
@@ -66,7 +66,7 @@ func (o VIPOrder) String() string {
 		text = fmt.Sprintf("moved to %s by %s", o.Node, o.By)
 	}
 	if o.Why != "" {
-		text += ", " + o.Why
+		text += " (reason: " + o.Why + ")"
 	}
 	return text
 }

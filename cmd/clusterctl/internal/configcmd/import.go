@@ -85,6 +85,9 @@ full-width braces) is refused.`,
 			if c.Output == "json" {
 				return cmp.Or(c.Print(map[string]any{"text": text, "diagnostics": lint.Findings(ds)}, nil), faulty)
 			}
+			if out == "" && len(ds) > 0 {
+				console.Say(c.Err, "clusterctl: below, %s means the merged file on standard output\n", merged)
+			}
 			input.ShowDiagnostics(c.Err, ds, config.Files{merged: text})
 			if slices.ContainsFunc(ds, func(d config.Diagnostic) bool { return d.Code == config.LeftOut }) {
 				console.Say(c.Err, "clusterctl: %s: lines that keepalived ignores were commented out\n",
@@ -98,10 +101,6 @@ full-width braces) is refused.`,
 				}
 			}
 			if out == "" {
-				if len(ds) > 0 {
-					console.Say(c.Err, "clusterctl: in the messages above, %s refers to the merged file "+
-						"on standard output\n", merged)
-				}
 				_, err := io.WriteString(c.Out, text)
 				return cmp.Or(err, faulty)
 			}

@@ -284,7 +284,7 @@ func (r *Reconciler) Conditions(now time.Duration) (out []event.Condition) {
 			Todo: "check journalctl -u clusterd; clusterd retries automatically"}
 		if r.failure.Missing {
 			c.Kind = event.EventIPVSMissing
-			c.Text = "the kernel has no IPVS, so this director cannot run virtual servers"
+			c.Text = "the kernel has no IPVS, so virtual servers cannot run"
 			c.Todo = "modprobe ip_vs, or boot a kernel with CONFIG_IP_VS"
 		}
 		out = append(out, c)
