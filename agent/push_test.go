@@ -419,7 +419,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	if e := api.AsError(err); e != nil && !slices.ContainsFunc(e.Diagnostics, func(d config.Diagnostic) bool {
 		return strings.HasPrefix(d.Message, "d2 cannot save a configuration: ") &&
 			strings.HasPrefix(d.Hint, "d2 owns VIPs, so this problem blocks the push. With --force") &&
-			strings.Contains(d.Hint, "To fix the cause, on d2: ")
+			strings.Contains(d.Hint, "To fix the problem on d2: ")
 	}) {
 		t.Errorf("%v", e.Diagnostics)
 	}

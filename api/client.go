@@ -141,8 +141,8 @@ func (c *Client) explain(err error) error {
 			return errAlone(control.Standalone{PID: pid, File: file})
 		}
 		return Errorf(CodeUnreachable, "%s does not answer: %v", c.what, err).
-			WithHint("check that clusterd is running on this host: systemctl status clusterd. The socket " +
-				"exists only after clusterctl init or clusterctl join. For a different socket path, use " +
+			WithHint("check that clusterd is running on this host: systemctl status clusterd. On a new " +
+				"host, first run clusterctl init or clusterctl join. For a different socket path, use " +
 				"--socket or QUORATE_SOCKET")
 	case errors.Is(err, fs.ErrPermission):
 		return Errorf(CodeUnreachable, "%s: %v", c.what,

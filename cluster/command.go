@@ -48,7 +48,7 @@ func (c Command) Version() int {
 // Check reports whether a store may propose c, see Txn.Check.
 func (c Command) Check() error {
 	if c.Lease.Kind != LeaseNone && len(c.Txn.If)+len(c.Txn.Then)+len(c.Txn.Else) > 0 {
-		return errors.New("one command cannot contain both a transaction and a lease change")
+		return errors.New("invalid write: it changes both keys and a lease")
 	}
 	return errors.Join(c.Lease.check(), c.Txn.Check())
 }
@@ -202,7 +202,7 @@ func (r *reader) number() int64 {
 func (r *reader) count() int {
 	v := r.uvarint()
 	if v > uint64(len(r.b)-r.off)/2 {
-		r.fail("corrupt data: %d items cannot fit into %d bytes", v, len(r.b)-r.off)
+		r.fail("corrupt data: it claims to have %d items, but is only %d bytes long", v, len(r.b)-r.off)
 		return 0
 	}
 	return int(v)

@@ -97,7 +97,7 @@ func (all Generations) fits(kv KV, g Generation) error {
 		return fmt.Errorf("the cluster store has invalid data: key %s holds the "+
 			"wrong generation (%d)", kv.Key, g.Number)
 	case g.Number-int64(len(all)) > MaxJump:
-		return fmt.Errorf("generation number %d is implausibly high for a store with %d generations",
+		return fmt.Errorf("invalid generation number %d: the store has only %d generations",
 			g.Number, len(all))
 	}
 	return nil

@@ -44,7 +44,7 @@ func (k *Keyspace) Check(e Entry) error {
 // read returns the command of an entry that may be applied or, with e.By, proposed.
 func (k *Keyspace) read(e Entry) (Command, error) {
 	if len(e.Data) > MaxCommandBytes {
-		return Command{}, fmt.Errorf("the command is too large: it has %d bytes, at most %d are allowed",
+		return Command{}, fmt.Errorf("the write to the store is too large (%d bytes); the limit is %d",
 			len(e.Data),
 			MaxCommandBytes)
 	}

@@ -20,7 +20,7 @@ const (
 // it is replicated; afterwards Machine.Apply accepts everything.
 func (t Txn) Check() error {
 	if n := len(t.If) + len(t.Then) + len(t.Else); n > MaxTxnOps {
-		return fmt.Errorf("transaction has %d conditions and operations; at most %d are allowed: split it", n,
+		return fmt.Errorf("the write to the store has too many conditions and operations (%d); the limit is %d", n,
 			MaxTxnOps)
 	}
 	size := 0
@@ -29,7 +29,8 @@ func (t Txn) Check() error {
 			return fmt.Errorf("transaction: %s without a key", what)
 		}
 		if len(key) > MaxKeyBytes {
-			return fmt.Errorf("transaction: %s key %q… is too long (%d bytes); the limit is %d", what,
+			return fmt.Errorf("invalid write to the store: the %s key %q… is too long (%d bytes); the "+
+				"limit is %d", what,
 				key[:32], len(key), MaxKeyBytes)
 		}
 		size += len(key) + len(value)
@@ -37,8 +38,8 @@ func (t Txn) Check() error {
 	}
 	for _, c := range t.If {
 		if c.ModRev < 0 {
-			return fmt.Errorf("transaction compares key %q with the negative revision %d; "+
-				"use 0 to require that the key does not exist", c.Key, c.ModRev)
+			return fmt.Errorf("invalid write to the store: the condition on key %q has a "+
+				"negative revision (%d)", c.Key, c.ModRev)
 		}
 		if err := check("compare", c.Key, nil); err != nil {
 			return err
@@ -50,13 +51,13 @@ func (t Txn) Check() error {
 				return err
 			}
 			if op.Lease < 0 || op.Lease != 0 && op.Value == nil {
-				return fmt.Errorf("transaction: the operation on key %q cannot use lease %d",
+				return fmt.Errorf("invalid write to the store: key %q has an invalid lease ID (%d)",
 					op.Key, op.Lease)
 			}
 		}
 	}
 	if size > MaxTxnBytes {
-		return fmt.Errorf("transaction has %d bytes; at most %d are allowed", size, MaxTxnBytes)
+		return fmt.Errorf("the write to the store is too large (%d bytes); the limit is %d", size, MaxTxnBytes)
 	}
 	return nil
 }

@@ -384,10 +384,10 @@ func TestTxnCheck(t *testing.T) {
 		{Txn{Then: []Op{{}}}, "operation without a key"},
 		{Txn{Else: []Op{{}}}, "operation without a key"},
 		{Txn{If: []Compare{{}}}, "compare without a key"},
-		{Txn{If: []Compare{{"/a", -1}}}, `compares key "/a" with the negative revision -1`},
+		{Txn{If: []Compare{{"/a", -1}}}, `key "/a" has a negative revision (-1)`},
 		{Txn{Then: []Op{{Key: long}}}, "is too long (513 bytes); the limit is 512"},
-		{Txn{Then: []Op{{Key: "/a", Value: make([]byte, MaxTxnBytes)}}}, "transaction has 16777218 bytes; at most 16777216"},
-		{Txn{Then: make([]Op, MaxTxnOps+1)}, "4097 conditions and operations; at most 4096"},
+		{Txn{Then: []Op{{Key: "/a", Value: make([]byte, MaxTxnBytes)}}}, "too large (16777218 bytes); the limit is 16777216"},
+		{Txn{Then: make([]Op, MaxTxnOps+1)}, "conditions and operations (4097); the limit is 4096"},
 	} {
 		err := c.txn.Check()
 		if c.want == "" != (err == nil) || err != nil && !strings.Contains(err.Error(), c.want) {

@@ -64,7 +64,8 @@ func (g *Generation) Pack(from *Generation) ([]byte, error) {
 	}
 	text := g.text()
 	if len(text) > MaxGenerationBytes {
-		return nil, fmt.Errorf("the files total %d bytes; the limit is %d", len(text), MaxGenerationBytes)
+		return nil, fmt.Errorf("the files exceed the limit of %d MiB (they total %d bytes)",
+			MaxGenerationBytes>>20, len(text))
 	}
 	if from != nil {
 		old := from.text()
@@ -137,7 +138,8 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 	switch {
 	case p.Begin < 0 || p.End < 0 || p.Begin > size || p.End > size-p.Begin,
 		p.From == 0 && p.Begin+p.End > 0, p.From < 0 || p.From != 0 && p.From >= p.Number:
-		return p, nil, fmt.Errorf("generation %d is damaged: its delta against generation %d is invalid",
+		return p, nil, fmt.Errorf("generation %d is damaged: it is stored as a diff against generation "+
+			"%d, and the diff is invalid",
 			p.Number,
 			p.From)
 	case p.Number < 1 || p.Hash == "":

@@ -147,7 +147,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		l := lease{LeaseID(r.number()), time.Duration(r.number()), time.Duration(r.number())}
 		switch {
 		case l.id <= prev || l.id > last:
-			r.fail("lease id %d is out of order or was never issued", l.id)
+			r.fail("the snapshot has an invalid lease ID (%d)", l.id)
 		case l.ttl <= 0:
 			r.fail("lease %d has an invalid TTL of %v", l.id, l.ttl)
 		case l.left > l.ttl:

@@ -86,8 +86,8 @@ func (s Service) Validate() error {
 	case s.Engine != "" && !isName(s.Engine):
 		return fmt.Errorf("service %s: %q is not a valid persistence engine name", s.Key, s.Engine)
 	case s.Persistence < 0 || s.Persistence > MaxPersistence:
-		return fmt.Errorf("service %s: persistence timeout %s must be between 0 and %s", s.Key, s.Persistence,
-			MaxPersistence)
+		return fmt.Errorf("service %s: persistence timeout %s must be between 0 and %d days", s.Key,
+			s.Persistence, MaxPersistence/(24*time.Hour))
 	case s.Persistence%time.Second != 0:
 		return fmt.Errorf("service %s: persistence timeout %s must be a whole number of seconds", s.Key, s.Persistence)
 	case s.FWMark == 0 && s.Port == 0 && s.Persistence == 0:

@@ -297,7 +297,7 @@ func (f *sharing) sight(m *storeMember) flows.Sight {
 	var s flows.Sight
 	kv, _ := m.keys().Get(flows.KeyGroup)
 	if f.modRev = kv.ModRev; kv.ModRev > 0 && json.Unmarshal(kv.Value, &s.Formation) != nil {
-		f.d.w.check.StoreViolation("key %s does not contain a valid connection sync group", flows.KeyGroup)
+		f.d.w.check.StoreViolation("key %s does not contain a valid member list for connection sync", flows.KeyGroup)
 	}
 	for _, o := range f.d.w.members {
 		s.Directors = append(s.Directors, o.Name)

@@ -50,7 +50,7 @@ func (f *sharing) enter(t flows.Enter) {
 		err = m.Start()
 	}
 	if err != nil {
-		d.w.check.StoreViolation("%s cannot join the connection sync group: %v", d.Name, err)
+		d.w.check.StoreViolation("%s cannot join connection sync: %v", d.Name, err)
 		f.leave()
 	}
 }

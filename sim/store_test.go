@@ -93,13 +93,13 @@ func TestStormsEndTheRun(t *testing.T) {
 			var again func()
 			again = func() { w.after(0, again) }
 			w.after(0, again)
-		}, "(the last was a simulator task): the simulation is in a feedback loop"},
+		}, "(the last was a simulator task). The simulation was stopped, because it is in a feedback loop"},
 		{"a timer that is always due", func(w *World) {
 			h := w.Host("d1")
 			var again func()
 			again = func() { h.d.feed(nil); w.after(500*time.Nanosecond, again) }
 			w.after(0, again)
-		}, "the simulation is in a feedback loop"},
+		}, "it is in a feedback loop"},
 		{"messages of the store", func(w *World) {
 			m := w.Host("d3").d.store
 			var again func()

@@ -177,7 +177,7 @@ func (i *Instance) ownFaults() []FaultCause {
 			"the cluster's advert signing keys have not arrived yet"}}
 	}
 	if !i.src.IsValid() {
-		return []FaultCause{{ReasonNoAddress, "no source address is known"}}
+		return []FaultCause{{ReasonNoAddress, "the interface has no IP address to send adverts from"}}
 	}
 	if i.src.Is4() == i.cfg.ip6() {
 		of := "IPv4"

@@ -59,8 +59,8 @@ var categories = []category{
 	{identity.KeyUsers, "users", "users", true, "they need new .context files"},
 
 	{identity.KeyCluster, "cluster_id", "cluster ID", false, "the new cluster keeps the name and gets a new ID"},
-	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses the schema " +
-		"of the installed release"},
+	{rules.KeyVersion, "schema_version", "store schema version", false, "the new cluster uses the data " +
+		"format of the installed release"},
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
 	{identity.KeyRemoved, "removals", "removal records", false,

@@ -392,8 +392,8 @@ func (g *Group) authorize(c net.Conn, claimed cluster.Member) (address string, e
 		return "", err
 	}
 	if claimed.Name != name || claimed.ID != fm.Lives[name].ID {
-		return "", fmt.Errorf("%s tried to sync connections with an outdated session ID, probably because "+
-			"it has restarted", name)
+		return "", fmt.Errorf("ignored an outdated connection sync update from %s, which has probably "+
+			"restarted", name)
 	}
 	return name, nil
 }

@@ -135,8 +135,8 @@ func (t Token) Hash() string {
 func NewTokenRecord(req api.TokenRequest, by string, now time.Time) (api.TokenRecord, error) {
 	if req.TTL <= 0 || req.TTL > MaxTokenLife {
 		return api.TokenRecord{},
-			api.Errorf(api.CodeUsage, "invalid join token lifetime %s: it must be positive and at most %s",
-				req.TTL, MaxTokenLife)
+			api.Errorf(api.CodeUsage, "invalid join token lifetime %s: it must be positive and at most %d days",
+				req.TTL, MaxTokenLife/(24*time.Hour))
 	}
 	if req.Replaces != "" && req.Uses > 1 {
 		return api.TokenRecord{}, api.Errorf(api.CodeUsage, "a join token for replacing %s can admit only "+

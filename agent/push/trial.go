@@ -38,8 +38,8 @@ func (p *push) terms() (*rollout.Terms, error) {
 	switch {
 	case q.Confirm < 0 || q.Confirm > cluster.MaxTrial || t.Least < 0 || t.Least > maxWatch:
 		return nil, api.Errorf(api.CodeUsage,
-			"push: --watch must be between 0 and %v, and --confirm between 0 and %v",
-			maxWatch, cluster.MaxTrial)
+			"push: --watch must be between 0 and %dh, and --confirm between 0 and %dh",
+			maxWatch/time.Hour, cluster.MaxTrial/time.Hour)
 	case q.Canary != "" && p.configs[q.Canary] == nil:
 		return nil, api.Errorf(api.CodeNotFound, "no director is named %s", api.OneLine(q.Canary, 64)).
 			WithHint("to see the names: clusterctl member list")

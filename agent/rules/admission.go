@@ -46,11 +46,11 @@ func (w write) token(hash string, value []byte) error {
 		return errors.New("a new join token must not be marked as used")
 	case !t.Expires.After(t.Created.Add(-time.Second)) ||
 		t.Expires.Sub(t.Created) > identity.MaxTokenLife+time.Second:
-		return fmt.Errorf("invalid join token lifetime (%s to %s): it must be positive and at most %s",
-			api.Day(t.Created),
-			api.Day(t.Expires), identity.MaxTokenLife)
+		return fmt.Errorf("a join token must expire within %d days of its creation, but this one was "+
+			"created at %s and expires at %s", identity.MaxTokenLife/(24*time.Hour), api.Day(t.Created),
+			api.Day(t.Expires))
 	case t.Replaces != "" && ruled(w.p.State) >= 2 && identity.CheckName(t.Replaces) != nil:
-		return errors.New("the join token has an invalid name for the member to replace")
+		return errors.New("the join token is meant to replace a member, but that member's name is invalid")
 	case w.p.By == nil:
 		return nil
 	case t.Replaces != "" && ruled(w.p.State) < 2:

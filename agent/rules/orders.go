@@ -103,8 +103,8 @@ func (w write) advertKeys(value []byte) error {
 	kv, _ := w.p.State.Get(cluster.KeyAdvertKeys)
 	_ = json.Unmarshal(kv.Value, &was) // none: 0
 	if w.p.By != nil && is.Number != was.Number+1 {
-		return fmt.Errorf("the advert signing keys are out of sequence: key set %d cannot follow key "+
-			"set %d", is.Number, was.Number)
+		return fmt.Errorf("the new advert signing keys are out of sequence: they have version %d, and the "+
+			"current keys have version %d", is.Number, was.Number)
 	}
 	return is.Check()
 }

@@ -40,7 +40,7 @@ func (r Judge) Txn(p cluster.Proposal, t cluster.Txn) error {
 		kv, exists := p.State.Get(c.Key)
 		switch {
 		case p.By != nil && c.ModRev > p.State.Rev():
-			return fmt.Errorf("the transaction compares %q with revision %d, but the latest revision is %d",
+			return fmt.Errorf("invalid write to %q: it refers to store revision %d, but the latest revision is %d",
 				c.Key, c.ModRev,
 				p.State.Rev())
 		case kv.ModRev == c.ModRev:
@@ -86,7 +86,7 @@ type write struct {
 
 func (w write) otherwise(t cluster.Txn) error {
 	if len(t.Else) > 0 {
-		return errors.New(`the transaction has an "else" branch, which is not supported`)
+		return errors.New(`invalid write: it has an "else" branch, which the store does not support`)
 	}
 	return nil
 }

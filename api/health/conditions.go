@@ -200,7 +200,8 @@ func (s *Status) mergeHomeless(reports []Report) {
 func takeAway(name string, a netip.Addr, reports []Report) string {
 	todo := fmt.Sprintf("on %s: ip addr flush to %v", name, a)
 	if !elects(name, reports) {
-		todo = fmt.Sprintf("to remove the address, restart clusterd on %s, or run there: ip addr flush to %v",
+		todo = fmt.Sprintf("split brain: if clusterd is running on %[1]s, stop it until the network is "+
+			"repaired. If clusterd has died, start it, or run on %[1]s: ip addr flush to %[2]v",
 			name, a)
 	}
 	return todo

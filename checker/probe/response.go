@@ -73,7 +73,7 @@ func (r *response) read(from io.Reader, u *config.URL, hashed bool) error {
 	}
 	switch {
 	case errors.Is(err, errLongPage):
-		return fmt.Errorf("the response has more than %d bytes of headers", maxHead)
+		return fmt.Errorf("the response has more than %d KiB of headers", maxHead>>10)
 	case isEOF(err) && r.left == maxHead:
 		return errors.New("the server closed the connection without an answer")
 	case isEOF(err):

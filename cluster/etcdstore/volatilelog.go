@@ -212,7 +212,7 @@ func (l *Log[M]) keep() {
 		}
 		if now, err := l.volatile.secret(); err == nil && now.epoch > epoch {
 			_, err := l.propose(l.ctx, kindEnd, nil, 0)
-			l.log.Info("a member has left; restarting the connection sync log", "error", err)
+			l.log.Info("a member has left; restarting connection sync", "error", err)
 			continue
 		}
 		own := l.leads()

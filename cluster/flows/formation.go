@@ -30,8 +30,8 @@ type Life struct {
 // Check returns why nobody writes that.
 func (f Formation) Check() error {
 	if f.Group == 0 || len(f.Lives) == 0 || len(f.Lives) > maxLives {
-		return fmt.Errorf("the member list for connection sync is invalid: it has group ID %x and lists %d "+
-			"directors", f.Group, len(f.Lives))
+		return fmt.Errorf("the member list for connection sync is invalid (ID "+
+			"%x, %d directors)", f.Group, len(f.Lives))
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lives)) {
 		if l := f.Lives[name]; name == "" || l.ID == 0 || l.ID > 1<<63 {
@@ -57,7 +57,7 @@ func (f Formation) CheckNext(next Formation, by string, isMember func(name strin
 		}
 	}
 	if next.Group != f.Group && next.Lives[by].In != next.Group {
-		return fmt.Errorf("%s tried to start a connection sync group without being part of it", by)
+		return fmt.Errorf("%s proposed a member list for connection sync, but left itself off the list", by)
 	}
 	return next.Check()
 }

@@ -148,7 +148,7 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 	case kindElapsed:
 		d := elapsed(r.number())
 		if d < 0 || time.Duration(d) > maxElapsed {
-			return nil, fmt.Errorf("invalid connection sync message: its elapsed time of %v is out of range",
+			return nil, fmt.Errorf("invalid connection sync message: it has an impossible time value (%v)",
 				time.Duration(d))
 		}
 		c = d
@@ -220,9 +220,13 @@ func (p *part) addUpdate(u update) {
 func (p *part) check() error {
 	m := connsync.Entries(p.entries, p.count)
 	for e := m.Next(); e != nil; e = m.Next() {
-		if len(e) > maxConn || p.vip.IsValid() && virtual(e) != p.vip {
-			return fmt.Errorf("a synced connection to %v is too large (%d bytes) or does not belong "+
-				"to VIP %v", e.Virtual(), len(e), p.vip)
+		if len(e) > maxConn {
+			return fmt.Errorf("invalid connection sync message: the entry for %v is too large (%d bytes)",
+				e.Virtual(), len(e))
+		}
+		if p.vip.IsValid() && virtual(e) != p.vip {
+			return fmt.Errorf("invalid connection sync message: a connection to %v does not belong to VIP %v",
+				e.Virtual(), p.vip)
 		}
 	}
 	return m.Err()

@@ -125,7 +125,7 @@ func restored(b []byte, seed uint64) (*Table, error) {
 		t.tellers[string(r.text())] = r.number()
 	}
 	if r.err == nil && uint64(len(t.tellers)) != tellers {
-		return nil, fmt.Errorf("the snapshot lists %d directors, but only %d distinct names",
+		return nil, fmt.Errorf("the snapshot lists a director twice (%d entries, %d different names)",
 			tellers, len(t.tellers))
 	}
 	for _, s := range t.stores() {

@@ -39,8 +39,8 @@ func (t *Table) Templates(now time.Time) []byte {
 // of all directors is founded. A file that is damaged changes nothing.
 func (t *Table) Recall(file []byte, now time.Time) error {
 	if t.rev != 0 || t.Len() > 0 {
-		return errors.New("the saved persistence entries were not loaded, because the cluster already has " +
-			"connections")
+		return errors.New("the persistence entries on disk were not loaded, because the running cluster " +
+			"has newer data")
 	}
 	head, sum := len(templatesMagic), len(file)-8
 	if sum < head || string(file[:head]) != templatesMagic ||

@@ -164,8 +164,8 @@ func (d *walDisk) Load() (Loaded, error) {
 		start.Index, start.Term = new(l.Snapshot.GetMetadata().GetIndex()),
 			new(l.Snapshot.GetMetadata().GetTerm())
 	} else if newest > 0 {
-		return l, fmt.Errorf("there is no readable snapshot in %s, but the raft log needs the snapshot at index "+
-			"%d. %s", snapDir, newest, remedy)
+		return l, fmt.Errorf("the store is damaged: %s has no readable snapshot (expected one at "+
+			"index %d). %s", snapDir, newest, remedy)
 	}
 	if start.GetIndex() < newest {
 		d.log.Warn("the newest snapshot is unreadable; restoring from an older snapshot and the raft "+

@@ -70,8 +70,8 @@ func endOfLog(b []byte) (int, error) {
 		if why == "" {
 			if rec.GetType() == wal.CrcType {
 				if crc != 0 && rec.GetCrc() != crc {
-					return 0, fmt.Errorf("byte %d: the checksum of the previous file is %08x, but this "+
-						"file records %08x", off,
+					return 0, fmt.Errorf("byte %d: this file does not continue the previous log file "+
+						"(checksum %08x expected, %08x found)", off,
 						crc, rec.GetCrc())
 				}
 				crc = rec.GetCrc()
@@ -84,11 +84,11 @@ func endOfLog(b []byte) (int, error) {
 			continue
 		}
 		if at := laterRecord(b, off+8); at > 0 {
-			return 0, fmt.Errorf("byte %d: %s. This is corruption, not an interrupted write, because "+
-				"another record follows at byte %d", off, why, at)
+			return 0, fmt.Errorf("byte %d: %s. The file is corrupt in the middle: more records follow "+
+				"at byte %d", off, why, at)
 		}
 		if off+size <= len(b) && !torn(b[off:off+size]) {
-			return 0, fmt.Errorf("the record at byte %d was fully written but is corrupt (%s)", off, why)
+			return 0, fmt.Errorf("the record at byte %d is corrupt (%s)", off, why)
 		}
 		return off, nil
 	}

@@ -345,8 +345,7 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	case len(m.GetContext()) > 0 && (!binding || string(m.GetContext()) != transferred):
 		return lie("the sender's %v message is malformed: invalid context %q", m.GetType(), m.GetContext())
 	case m.GetLogTerm() > m.GetTerm():
-		return lie("the sender's %v message is malformed: it is for election term %d, but refers to the "+
-			"later term %d",
+		return lie("the sender's %v message is malformed: its election terms are inconsistent (%d and %d)",
 			m.GetType(), m.GetTerm(), m.GetLogTerm())
 	case !binding:
 		if r.leaderLives(st) { // which raft believes
@@ -397,7 +396,7 @@ func (r *Replica) checkAppended(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	case m.GetTerm() == st.HardState.GetTerm() && st.RaftState == raft.StateLeader && m.GetIndex() > last:
 		return lie("the sender acknowledged entry %d, but this member's log ends at entry %d", m.GetIndex(), last)
 	case m.GetReject() && m.GetRejectHint() > m.GetIndex():
-		return lie("the sender's reply is inconsistent: it rejects log entry %d but requests the later entry %d",
+		return lie("the sender's reply is malformed: its log positions are inconsistent (%d and %d)",
 			m.GetIndex(), m.GetRejectHint())
 	}
 	return nil

@@ -150,8 +150,8 @@ By default it runs as a cluster member and gets its configuration from
 	f.BoolVar(&s.upgrade, "upgrade", false,
 		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
-		"listen on `SOCKET` and run scripts for a sandboxed clusterd. Give that clusterd the same path in "+
-			"the environment variable "+notify.RunnerEnv)
+		"listen on `SOCKET` and run scripts for a sandboxed clusterd. The sandboxed clusterd finds the "+
+			"socket through the environment variable "+notify.RunnerEnv)
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")

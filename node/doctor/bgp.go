@@ -18,7 +18,7 @@ func bgpChecks() []Check {
 			"this director announces no VIP",
 			(*patient).checkSpeaker},
 		{"bgp-filter",
-			"Firewall rules for outgoing BGP connections (TCP port 179) and their replies",
+			"Whether the firewall blocks outgoing BGP connections (TCP port 179) or their replies",
 			"the router gets no routes from this director",
 			(*patient).filterBGP},
 	}

@@ -23,31 +23,31 @@ const (
 func packetChecks() []Check {
 	return []Check{
 		{"vrrp-filter",
-			"Firewall rules (nftables, iptables) for incoming and outgoing VRRP adverts: protocol 112, 224.0.0.18 and ff02::12",
+			"Whether nftables or iptables blocks VRRP adverts (protocol 112, to 224.0.0.18 or ff02::12)",
 			"a director that misses the owner's adverts may take over too (split brain)",
 			(*patient).filterVRRP},
 		{"cluster-filter",
-			"Firewall rules for the cluster's TCP port",
+			"Whether the firewall blocks the cluster's TCP port",
 			"the directors lose the cluster quorum, and pushes fail",
 			(*patient).filterCluster},
 		{"ping-filter",
-			"Firewall rules and icmp_echo_ignore_all for pings between directors (only with fast takeover)",
+			"Whether the firewall or icmp_echo_ignore_all blocks the pings that fast takeover needs",
 			"fast takeover does not work, so a failover takes the full VRRP timeout",
 			(*patient).filterPings},
 		{"service-filter",
-			"Firewall rules for client packets to the virtual servers, including packets after the SYN",
+			"Whether the firewall blocks client packets to the virtual servers, including packets after the SYN",
 			"clients cannot reach the service although its real servers are up",
 			(*patient).filterServices},
 		{"answer-filter",
-			"Firewall rules for replies that the director forwards from NAT real servers",
+			"Whether the firewall blocks replies that the director forwards from NAT real servers",
 			"replies do not reach the clients",
 			(*patient).filterAnswers},
 		{"check-filter",
-			"Firewall rules for outgoing health checks",
+			"Whether the firewall blocks outgoing health checks",
 			"healthy real servers are taken out of service",
 			(*patient).filterChecks},
 		{"bfd-filter",
-			"Firewall rules for BFD, UDP port 3784 or 4784",
+			"Whether the firewall blocks BFD, UDP port 3784 or 4784",
 			"the BFD neighbour is considered down",
 			(*patient).filterBFD},
 	}
@@ -114,6 +114,12 @@ func (p *patient) filterVRRP() {
 		} else {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Dst: to[0], Proto: proto},
 				"incoming VRRP adverts on "+dev)
+			for _, o := range p.Peers { // a rule may drop only one director's packets
+				if i.Family.V != 6 && !i.McastSrcIP.Set && o.Addr.Is4() && !p.own(dev, o.Addr).IsUnspecified() {
+					p.passes(Critical, firewall.Packet{Hook: firewall.Input, In: dev, Src: o.Addr, Dst: to[0],
+						Proto: proto}, fmt.Sprintf("incoming VRRP adverts from %s on %s", o.Addr, dev))
+				}
+			}
 		}
 		for _, a := range to {
 			p.passes(Critical, firewall.Packet{Hook: firewall.Output, Out: dev, Dst: a, Proto: proto},

@@ -26,7 +26,7 @@ func sinceOf(r *http.Request) (time.Duration, error) {
 	d, err := time.ParseDuration(text)
 	if err != nil || d <= 0 || d > maxSince {
 		return 0, api.Errorf(api.CodeUsage, "invalid \"since\" parameter %q: expected a positive duration "+
-			"of at most %v", text, maxSince)
+			"of at most %d days", text, maxSince/(24*time.Hour))
 	}
 	return d, nil
 }

@@ -127,9 +127,8 @@ func (m *Monitor) WatchDisk(ctx context.Context) {
 // checkDisk returns a problem of the state directory. Its Text is empty if there is none.
 func (m *Monitor) checkDisk() node.Condition {
 	dir := m.Self.Dir
-	lost := "before restarting clusterd, save the configuration: clusterctl get --show-secrets > " +
-		"keepalived.conf; then " +
-		identity.Anew(m.Self.ID(), dir, len(m.Self.Members()))
+	lost := "as a precaution, first save the configuration: clusterctl get --show-secrets > " +
+		"keepalived.conf; then " + identity.Anew(m.Self.ID(), dir, len(m.Self.Members()))
 	if _, err := statedir.Member(dir); err == nil {
 		f := statedir.NodeFile(dir)
 		if b, err := statedir.ReadFile(dir, f.Name); err != nil || f.Check(b) != nil {

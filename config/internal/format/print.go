@@ -73,8 +73,7 @@ func newStatement(s *syntax.Stmt, secrets bool, m *redact.Masker) Statement {
 // as the same statements.
 func FromJSON(data []byte, keywords *schema.Schema) (string, error) {
 	if len(data) > source.MaxBytes {
-		return "", fmt.Errorf("the JSON input is too large: it has %d bytes, and at "+
-			"most %d are read", len(data), source.MaxBytes)
+		return "", fmt.Errorf("the JSON input is too large: the limit is %d MiB", source.MaxBytes>>20)
 	}
 	var list []Statement
 	if bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{")) {
@@ -133,7 +132,7 @@ func writeList(b *strings.Builder, list []Statement, keywords *schema.Schema, de
 				return err
 			}
 			if b.Len() > source.MaxBytes {
-				return fmt.Errorf("the configuration would be larger than %d bytes", source.MaxBytes)
+				return fmt.Errorf("the configuration would be larger than %d MiB", source.MaxBytes>>20)
 			}
 		}
 	}

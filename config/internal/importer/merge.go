@@ -175,7 +175,7 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
 				fmt.Sprintf("if %[2]s comes from director %[1]s, pass it as %[1]s=%[2]s. To also rename "+
 					"that director, copy the file to %[1]s.conf and pass NEWNAME=%[1]s.conf", w.Text, mains[n]),
-				"the name %s (used at %s) matches no director, so the lines for that name were omitted",
+				"no director is named %s (used at %s), so the @%[1]s lines were omitted",
 				w.Text, w.Pos)
 		}
 	}

@@ -21,24 +21,29 @@ type Feature struct {
 var Features = []*Feature{
 	{Name: "yes", Done: true},
 	{Name: "vrf", Why: "the instance's sockets are not bound to the VRF; set \"interface\" to a member of the VRF"},
-	{Name: "fault-no-peer", Why: "an instance without unicast peers uses multicast instead of entering FAULT"},
+	{Name: "fault-no-peer", Why: "an instance without unicast peers always falls back to multicast, and " +
+		"does not enter FAULT"},
 	{Name: "native-ipv6", Never: true, Why: "the VIPs determine whether an instance uses IPv4 or IPv6"},
-	{Name: "vmac-notify", Why: "no additional netlink message is sent for the base interface"},
+	{Name: "vmac-notify", Why: "quorate never sends the extra netlink notification for a VMAC's base interface"},
 	{Name: "boot-delay", Why: "VRRP does not wait after boot; use vrrp_startup_delay"},
 	{Name: "bfd-consumer", Never: true,
 		Why: "a bfd_instance always reports to both track_bfd and BFD_CHECK"},
 	{Name: "timer-expired", Never: true,
-		Why: "after a stall, the owner stays MASTER unless another director has won the election"},
-	{Name: "link-polling", Never: true, Why: "link changes are reported by the kernel, so links are not polled"},
-	{Name: "iptables", Never: true, Why: "no_accept is implemented with nftables, in a separate table"},
-	{Name: "nft-ifindex", Never: true, Why: "the firewall rules match addresses only, not interfaces"},
-	{Name: "nft-ipvs", Never: true, Why: "no firewall mark is set for a virtual_server_group"},
-	{Name: "fifo-on-reload", Why: "on a reload, only states that have changed are written to the notify FIFOs"},
+		Why: "an owner that resumes from a stall always stays MASTER, unless another director has won the election"},
+	{Name: "link-polling", Never: true, Why: "quorate never polls links; it relies on the " +
+		"kernel's link notifications"},
+	{Name: "iptables", Never: true, Why: "quorate does not use iptables; it implements no_accept in its " +
+		"own nftables table"},
+	{Name: "nft-ifindex", Never: true, Why: "quorate's firewall rules match only addresses, so they never " +
+		"refer to an interface"},
+	{Name: "nft-ipvs", Never: true, Why: "quorate never sets firewall marks for a virtual_server_group"},
+	{Name: "fifo-on-reload", Why: "a reload never repeats unchanged states on the notify FIFOs"},
 	{Name: "snmp-rfc", Why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
-	{Name: "snmp-age", Never: true, Why: "SNMP data about services is at most 5 seconds old"},
+	{Name: "snmp-age", Never: true, Why: "the SNMP cache time for service statistics is fixed at 5 seconds"},
 	{Name: "snmp-name", Why: "SNMP identifies virtual and real servers by address, not by snmp_name"},
 	{Name: "dbus", Never: true, Why: "there is no D-Bus interface; use clusterd's API"},
-	{Name: "lvs-flush", Never: true, Why: "the IPVS table is reconciled with the file whenever a configuration is applied"},
+	{Name: "lvs-flush", Never: true, Why: "quorate updates its IPVS services in place, so it does not " +
+		"flush the table"},
 	{Name: "fast-recovery", Never: true, Why: "a check always fetches all of its URLs, with no delay between them"},
 	{Name: "tls-compliant", Never: true, Why: "a check always sends close_notify"},
 	{Name: "regex-stack", Never: true, Why: "the stack for regex matching grows automatically, up to a fixed limit"},
@@ -51,14 +56,14 @@ var Features = []*Feature{
 			"'clusterd: cluster'"},
 	{Name: "run-dir", Never: true,
 		Why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
-	{Name: "stop-time", Never: true, Why: "workers always have 5 seconds to stop"},
+	{Name: "stop-time", Never: true, Why: "the time that clusterd's processes get to stop is fixed at 5 seconds"},
 	{Name: "symlink-paths", Never: true, Why: "symbolic links in script paths are always kept as written; " +
 		"the security checks apply to the file that a link points to"},
 	{Name: "dump-files", Never: true,
 		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
 			"formats of keepalived 2.2.7"},
-	{Name: "random-seed", Never: true, Why: "${_RANDOM} is seeded from the director's name, so its values are " +
-		"the same on every load"},
+	{Name: "random-seed", Never: true, Why: "the seed of ${_RANDOM} is always the director's name, so the " +
+		"values are the same on every load"},
 	{Name: "checked-first", Never: true,
 		Why: "a new configuration is always validated first; if it has errors, the old one keeps running"},
 	{Name: "no-copies", Never: true, Why: "no temporary copy of the file is made; pushed files are kept in the cluster's history"},
@@ -66,7 +71,8 @@ var Features = []*Feature{
 		"looked up in /etc/iproute2, /usr/share/iproute2 and /usr/lib/iproute2"},
 	{Name: "debug", Never: true, Why: "keepalived ignores this keyword too; for debug logs, run clusterd -D"},
 	{Name: "buffers", Never: true, Why: "clusterd sizes its buffers automatically"},
-	{Name: "reload-time", Never: true, Why: "a configuration takes effect when it is pushed"},
+	{Name: "reload-time", Never: true, Why: "reloads cannot be scheduled; a configuration takes effect " +
+		"when you push it"},
 	{Name: "other-design", Never: true, Why: "clusterd works differently and does not need this setting"},
 }
 

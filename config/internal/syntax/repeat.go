@@ -42,7 +42,7 @@ func (r *reader) repeat(f *frame) {
 	if r.substitutions++; r.substitutions > maxSubstitutions || r.expanded > maxExpansion {
 		r.sink.Errorf(rep.rest.Pos, "expansion-too-large", "~", "repeat fewer lines",
 			"repeating this line exceeds the expansion limit (%d substitutions "+
-				"or %d bytes)", maxSubstitutions, maxExpansion)
+				"or %d MiB)", maxSubstitutions, maxExpansion>>20)
 		r.stop()
 		return
 	}

@@ -244,7 +244,7 @@ func (r *reader) substitute(l Line, f *frame, several bool) (out Line, changed, 
 
 func (r *reader) expandedTooMuch(at diag.Pos, name string) {
 	r.sink.Errorf(at, "expansion-too-large", "$"+name, "use fewer variables",
-		"variable expansion exceeds %d bytes at $%s", maxExpansion, name)
+		"variable expansion exceeds %d MiB at $%s", maxExpansion>>20, name)
 	r.stop()
 }
 

@@ -97,8 +97,8 @@ func Question(e Errands) (q supervisor.Question, err error) {
 func keys(e Errands, node string) (out config.Diagnostics) {
 	for _, f := range e.KeyFiles {
 		d := config.Diagnostic{Severity: config.Error, Code: "no-key", Pos: f.Pos, Keyword: "key",
-			Hint: "create the key file with mode 0600. Its content must be \"hex:\" followed by the output " +
-				"of openssl rand -hex 32, and must be the same on all directors"}
+			Hint: `create the key file with mode 0600. Write "hex:" into it, followed by the output of ` +
+				`openssl rand -hex 32. Use the same file on all directors`}
 		if _, err := conffile.Key(f.V); err != nil {
 			d.Message = fmt.Sprintf("the auth_hmac key cannot be used on %s: %v", node, err)
 			out = append(out, d)

@@ -20,7 +20,7 @@ const (
 )
 
 // errRestart stops a peer without withdrawing its routes, because another one takes its place.
-var errRestart = errors.New("the session restarts with new settings")
+var errRestart = errors.New("the session is restarting because its settings changed")
 
 // identity is what a router recognizes a session by.
 type identity struct {

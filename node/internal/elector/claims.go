@@ -42,8 +42,12 @@ func (e *Elector) claimed(ev event.Claimed) {
 			if name := e.directorWith(ev.MAC); name != "" && peer == "" {
 				who = "director " + name
 			}
-			lasts := e.recordCondition(i.addressConflict(who, peer, ev.MAC, ev.Addr, ev.Interface),
-				claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
+			c := i.addressConflict(who, peer, ev.MAC, ev.Addr, ev.Interface)
+			if name := e.directorWith(ev.MAC); name != "" { // it may be the rightful owner
+				c.Todo = "that host is director " + name + ". Check the network between the directors, and " +
+					"run clusterctl status on both"
+			}
+			lasts := e.recordCondition(c, claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
 			if !i.yieldOnAnnouncement(e, ev) && i.answersClaim(e, ev) {
 				e.answerLater(i.dev(v), ev.Addr, !i.splitBrain.lasts() && e.persistent(ev.MAC, lasts) || i.replacedMaster(e).IsValid())
 				e.reportClaim(i, ev, "this director announced the VIP again")

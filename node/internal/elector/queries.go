@@ -58,8 +58,8 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("this director receives no adverts from the owner %v. This director stays "+
-			"BACKUP because the owner is alive (%s), but a failover could be delayed", i.m.Master(), how),
+		Text: fmt.Sprintf("this director receives no adverts from the owner %v, so a failover could be "+
+			"delayed. The instance stays BACKUP because the owner is alive: %s", i.m.Master(), how),
 		Todo: "run clusterctl doctor --all to check the firewalls. If they allow the adverts, run tcpdump " +
 			"-ni " + i.cfg.Interface.V + " vrrp, and check the switch for a one-way link or IGMP snooping " +
 			"without a querier"}, true

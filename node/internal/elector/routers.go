@@ -216,7 +216,7 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 	}
 }
 
-const filteredHow = "this host's firewall (or rp_filter) drops the owner's adverts"
+const filteredHow = "its adverts reach the interface, where the firewall or rp_filter drops them"
 
 // recordUnreceivable records adverts that no instance receives, see cannotReceive.
 func (e *Elector) recordUnreceivable(r *routerRow) {

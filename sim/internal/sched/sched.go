@@ -171,7 +171,8 @@ func (s *Scheduler) perform(t *task) {
 // RaiseStorm ends the run because of a feedback loop, after which no result would be meaningful.
 func (s *Scheduler) RaiseStorm(format string, args ...any) {
 	if s.storm == "" {
-		s.storm = "L2 VIOLATED: " + fmt.Sprintf(format, args...) + ": the simulation is in a feedback loop"
+		s.storm = "L2 VIOLATED: " + fmt.Sprintf(format, args...) + ". The simulation was stopped, because " +
+			"it is in a feedback loop"
 		s.onStorm(s.storm)
 	}
 }

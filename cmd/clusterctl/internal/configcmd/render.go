@@ -47,9 +47,11 @@ equivalent keepalived.conf, and --schema prints their JSON schema.
 
 Without --node, "statements" covers all directors, with an "only" field for
 @NAME and an "except" field for @^NAME. "text" and "tree" cover one director.`,
-		Example: "  clusterctl render --node d2 keepalived.conf\n" +
-			"  clusterctl render --show-secrets -o json keepalived.conf > tree.json\n" +
-			"  clusterctl render --from-json tree.json | clusterctl check -",
+		Example: `  # Show the configuration that d2 would run
+  clusterctl render --node d2 keepalived.conf
+  # Convert a file to JSON and back
+  clusterctl render --show-secrets -o json keepalived.conf > tree.json
+  clusterctl render --from-json tree.json | clusterctl check -`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if schema {
 				return c.JSON(config.JSONSchema())

@@ -52,7 +52,10 @@ not a director (see "clusterctl user add").
 
 The exit code is 1 if a kernel is missing a connection, or if source NAT
 prevents connections from surviving a failover.`,
-		Example: "  clusterctl sync verify\n  clusterctl --context admin sync verify 192.0.2.80:443",
+		Example: `  # Compare the connections of all services
+  clusterctl sync verify
+  # Compare one service, from another machine
+  clusterctl --context admin sync verify 192.0.2.80:443`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)
 			defer done()

@@ -32,7 +32,12 @@ prints a summary unless you use --list.
 ADDRESS is a client, a service or a real server. Any address may include a port,
 or be a network such as 203.0.113.0/24. An entry without a client port is a
 persistence entry, which keeps the client on the same real server.`,
-		Example: "  clusterctl conn 203.0.113.7\n  clusterctl conn --server 10.0.0.11 --state ESTABLISHED\n  clusterctl conn --virtual 192.0.2.80:443 --list 1000",
+		Example: `  # Find a client's connections
+  clusterctl conn 203.0.113.7
+  # Show the open connections to a real server
+  clusterctl conn --server 10.0.0.11 --state ESTABLISHED
+  # List up to 1000 connections of a service
+  clusterctl conn --virtual 192.0.2.80:443 --list 1000`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
 				return console.Usagef("%s takes at most one ADDRESS", cmd.CommandPath())

@@ -65,8 +65,13 @@ clusterd's processes from all directors into one archive. Passwords, keys and
 tokens are removed.
 
 If clusterd is down or hangs, run this command as root on each director.`,
-		Example: "  clusterctl debug\n  clusterctl debug --since 6h --node d1 /tmp/d1.tar.gz\n  clusterctl debug --dir /tmp/bundle",
-		Args:    console.OneArgAtMost("FILE"),
+		Example: `  # Collect diagnostics from all directors
+  clusterctl debug
+  # Collect from d1 only, with six hours of logs
+  clusterctl debug --since 6h --node d1 /tmp/d1.tar.gz
+  # Write a directory instead of an archive
+  clusterctl debug --dir /tmp/bundle`,
+		Args: console.OneArgAtMost("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now()
 			path := strings.Join(args, "")

@@ -52,8 +52,15 @@ Without an argument, check this host. That also works before init and while
 clusterd is down. With --vip, check this host as a real server.
 
 The exit code is 1 if something needs fixing.`,
-		Example: "  clusterctl doctor\n  clusterctl doctor d2\n  clusterctl doctor --all\n  clusterctl doctor -f keepalived.conf\n  clusterctl doctor --vip 192.0.2.80:80",
-		Args:    console.OneArgAtMost("DIRECTOR"),
+		Example: `  # Check this host, another director, or all directors
+  clusterctl doctor
+  clusterctl doctor d2
+  clusterctl doctor --all
+  # Check whether this host can run a file
+  clusterctl doctor -f keepalived.conf
+  # On a real server, check its setup for direct routing
+  clusterctl doctor --vip 192.0.2.80:80`,
+		Args: console.OneArgAtMost("DIRECTOR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := strings.Join(args, "")
 			if n := len(args); all && n > 0 || (all || n > 0) && (file != "" || len(vips) > 0) ||

@@ -118,7 +118,10 @@ instance and sync group. The new owner gets a priority above all others.
 This administrative override lasts until you run "failover --undo", the --for
 time expires, or the new owner loses the VIP. The configured priorities then
 apply again.`,
-		Example: "  clusterctl failover 192.0.2.80 --to d2\n  clusterctl failover --undo 192.0.2.80",
+		Example: `  # Move a VIP to d2
+  clusterctl failover 192.0.2.80 --to d2
+  # Let the configured priorities decide again
+  clusterctl failover --undo 192.0.2.80`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m.req.Instance = args[0]
 			return move(cmd.Context(), c, &m, func(until string) string {

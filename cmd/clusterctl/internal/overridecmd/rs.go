@@ -30,7 +30,12 @@ until "rs ready" clears it. status shows who set it and why. "rs add" and
 SERVER is an address and port such as 10.0.0.11:80, or 10.0.0.11 for all ports.
 SERVICE is an address and port such as 192.0.2.80:80, or a name shown by status.
 Without SERVICE, the override applies to every service that uses the server.`,
-		Example: "  clusterctl rs drain 192.0.2.81 -m 'kernel update'\n  clusterctl rs ready 192.0.2.81\n  clusterctl rs weight 192.0.2.80:80 192.0.2.81:80 5",
+		Example: `  # Send no new clients to a real server
+  clusterctl rs drain 192.0.2.81 -m 'kernel update'
+  # Put it back into service
+  clusterctl rs ready 192.0.2.81
+  # Set its weight to 5 in the service 192.0.2.80:80
+  clusterctl rs weight 192.0.2.80:80 192.0.2.81:80 5`,
 	}
 	cmd.AddCommand(listServersCmd(c), addServerCmd(c), removeServerCmd(c))
 	cmd.AddCommand(

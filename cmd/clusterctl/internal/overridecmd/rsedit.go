@@ -28,8 +28,10 @@ func addServerCmd(c *cli.Session) *cobra.Command {
 		Long: `Add a real server to a service. Its port, weight and health checks are copied
 from another real server of the service, with the address replaced. If the
 service already has the server, print "unchanged" and exit with status 0.` + serverEditHelp,
-		Example: "  clusterctl rs add 192.0.2.80:80 192.0.2.83 -m 'scale out'\n" +
-			"  clusterctl rs add 192.0.2.80:80 192.0.2.83 --like 192.0.2.81 --weight 5",
+		Example: `  # Add the real server 192.0.2.83 to the service 192.0.2.80:80
+  clusterctl rs add 192.0.2.80:80 192.0.2.83 -m 'scale out'
+  # Add it with the health checks of 192.0.2.81, and weight 5
+  clusterctl rs add 192.0.2.80:80 192.0.2.83 --like 192.0.2.81 --weight 5`,
 		Args: serverArgs(2, "SERVICE SERVER"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Service, q.Server = args[0], args[1]

@@ -33,8 +33,11 @@ result yet) or out (taken out by an override). For an active-active VIP, the
 connections are those of all directors.
 
 In SERVICE, "*" matches any text.`,
-		Example: "  clusterctl rs list 192.0.2.80:80\n  clusterctl rs list 192.0.2.83 -o json",
-		Args:    console.OneArgAtMost("SERVICE or SERVER"),
+		Example: `  # List a service's real servers
+  clusterctl rs list 192.0.2.80:80
+  # Show one real server as JSON
+  clusterctl rs list 192.0.2.83 -o json`,
+		Args: console.OneArgAtMost("SERVICE or SERVER"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var q api.ServicesRequest
 			if len(args) > 0 {

@@ -69,7 +69,12 @@ cluster quorum. A local change survives restarts, and lasts until you adopt or
 discard it on that director.
 
 To adopt or discard only one kind of change, name it: config, rs or drain.`,
-		Example: "  clusterctl rs maint 192.0.2.81 --local\n  clusterctl local show\n  clusterctl local adopt",
+		Example: `  # Disable a real server on this director only
+  clusterctl rs maint 192.0.2.81 --local
+  # List this director's local changes
+  clusterctl local show
+  # Apply those changes to all directors
+  clusterctl local adopt`,
 	}
 	cmd.AddCommand(localShow(c), localAdopt(c), localDiscard(c))
 	for _, sub := range cmd.Commands() {

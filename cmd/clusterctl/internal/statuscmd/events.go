@@ -31,7 +31,10 @@ func Events(c *cli.Session) *cobra.Command {
 NAME limits the list to a VIP, a vrrp_instance, a service (named as in status or
 services) or a real server address. With NAME, the list goes back 30 days by
 default.`,
-		Example:           "  clusterctl events --since 10m\n  clusterctl events -w -o jsonl | jq 'select(.warn)'",
+		Example: `  # List the events of the last ten minutes
+  clusterctl events --since 10m
+  # Follow new events, and print only the warnings
+  clusterctl events -w -o jsonl | jq 'select(.warn)'`,
 		ValidArgsFunction: c.CompleteArg(cli.InstanceNames), RunE: func(cmd *cobra.Command, args []string) error {
 			names := slices.Concat(args, instancesOf(cmd.Context(), c, strings.Join(args, "")))
 			wanted := func(e node.Entry) bool {

@@ -32,7 +32,10 @@ can start waiting before clusterd is running.
   generation=N     every director runs generation N or later
   quorum           a majority of the members sees a leader
   node=NAME        director NAME is ready`,
-		Example: "  clusterctl wait --for=vip=192.0.2.80=d2 --timeout 10s\n  clusterctl wait --for=quorum --for=node=d3",
+		Example: `  # Wait up to 10 seconds for d2 to own a VIP
+  clusterctl wait --for=vip=192.0.2.80=d2 --timeout 10s
+  # Wait until the cluster has quorum and d3 is ready
+  clusterctl wait --for=quorum --for=node=d3`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(conditions) == 0 {
 				return console.Usagef("wait: --for is required; see clusterctl wait --help")

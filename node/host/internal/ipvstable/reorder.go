@@ -67,8 +67,8 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot turn off %s (%w), so the real servers are left "+
-				"unsorted. A client may get a different real server after a failover", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot turn off %s (%w). Directors may therefore hash clients "+
+				"differently, so a client may get another real server after a failover", expireNoDest, err), t.save())
 		}
 		return nil
 	})

@@ -46,7 +46,8 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 	if runDir != "" {
 		t.path = filepath.Join(runDir, "ipvs-settings.json")
 		if err := checkpoint.ReadJSON(t.path, &t.kept); err != nil {
-			log.Warn("cannot read the saved original IPVS settings, so they may not be restored later", "error", err)
+			log.Warn("cannot read the saved copy of this host's original IPVS settings; clusterd may not "+
+				"restore them when it stops", "error", err)
 		}
 	}
 	if t.kept.Boot != supervisor.BootID() {
