@@ -202,7 +202,7 @@ func (r *reader) number() int64 {
 func (r *reader) count() int {
 	v := r.uvarint()
 	if v > uint64(len(r.b)-r.off)/2 {
-		r.fail("corrupt data: it claims to have %d items, but is only %d bytes long", v, len(r.b)-r.off)
+		r.fail("corrupt data: it claims to have %d items, but only %d bytes remain", v, len(r.b)-r.off)
 		return 0
 	}
 	return int(v)

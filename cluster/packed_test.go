@@ -148,7 +148,7 @@ func TestUnpackHostile(t *testing.T) {
 		"more than there is": {edit(good, `"b.conf":4`, `"b.conf":5`), "bytes"},
 		"too much is said":   {edit(good, `"b.conf":4`, `"b.conf":99999999`), "the limit"},
 		"less than nothing":  {edit(good, `"b.conf":4`, `"b.conf":-4`), "the limit"},
-		"of another one":     {edit(good, `"hash"`, `"from":1,"begin":3,"hash"`), "delta against"},
+		"of another one":     {edit(good, `"hash"`, `"from":1,"begin":3,"hash"`), "diff against"},
 		"of one that is not": {edit(edit(good, `"number":1`, `"number":2`), `"hash"`, `"from":1,"hash"`),
 			"not available"},
 		"another hash": {edit(good, g.Hash[:4], "0000"), "the files hash to"},

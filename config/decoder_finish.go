@@ -135,8 +135,8 @@ func (d *decoder) checkStrict() {
 			names = append(names[:5], fmt.Sprintf("and %d more", more))
 		}
 		d.Warnf(at, "strict-mute", "vrrp_strict",
-			"delete vrrp_strict. If the VIP is only a gateway address, you can instead add no_accept to "+
-				"the vrrp_instance to silence this warning",
+			"delete vrrp_strict. If the VIP only routes traffic and serves no clients, add no_accept to "+
+				"the vrrp_instance instead",
 			"in strict mode the owner drops all packets to the VIPs of %s, so clients cannot reach a "+
 				"service on them",
 			strings.Join(names, ", "))

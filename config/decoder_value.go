@@ -446,8 +446,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
 			`avoid backslashes: use single quotes, as in "/bin/sh -c 'one two'", or call a script file`,
-			"this command may get different arguments than under keepalived, which interpreted "+
-				"backslashes twice before version 2.3.2")
+			"keepalived before 2.3.2 interprets backslashes twice, but quorate does so once; this "+
+				"command's arguments may therefore differ")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {

@@ -316,7 +316,8 @@ func (d *decoder) groupName(s *syntax.Stmt, i int) (syntax.Word, bool) {
 	w := s.Words[i]
 	if strings.HasPrefix(w.Text, ":") {
 		d.Warnf(w.Pos, "no-effect-yet", s.Keyword(), "write the group without the colon",
-			"the colon before the group name has no effect, because quorate does not set supplementary groups")
+			"the colon before the group name asks for supplementary groups, which quorate does not "+
+				"support; the colon is ignored")
 		w.Text = w.Text[1:]
 	}
 	return w, w.Text != ""

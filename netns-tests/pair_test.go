@@ -126,7 +126,7 @@ func TestPairWithOneDown(t *testing.T) {
 
 	// Adopting also works after the VIP has left the director that has the changes.
 	w.prints("d1", "drain d2 -y", 0, "d2 has local changes that the new owner lacks")
-	w.prints("d1", "status", 0, "no director has the VIP 192.168.2.241",
+	w.prints("d1", "status", 0, "no director holds the VIP 192.168.2.241",
 		"on d2: apply the local changes to all directors (clusterctl local adopt)")
 	w.prints("d1", "rs weight --local 192.168.2.221 9", 0)
 	w.prints("d2", "local adopt", 0, "generation 2")
@@ -194,7 +194,7 @@ func TestDroppedDirectorReturns(t *testing.T) {
 
 	w.clusterd("d1")
 	w.steady(6*time.Second, "d2", vip, "d1", "d2")
-	w.prints("d1", "status --check", 1, "d1 was dropped from the cluster", "must rejoin")
+	w.prints("d1", "status --check", 1, "d1 must rejoin: it was dropped from the cluster")
 	w.prints("d1", "status", 0, "clusterctl join --name d1")
 	w.prints("d2", "status", 0, "clusterctl join --name d1", "!CRITICAL")
 

@@ -307,6 +307,6 @@ func LoadRoster(dir string) (raftstore.Roster, error) {
 func Mismatch(m cluster.Member, address string) error {
 	name := cmp.Or(m.Name, "the member")
 	return api.Errorf(api.CodeDenied, "the host at %s %s %s", address, api.WrongKey, name).
-		WithHint("if %[1]s was reinstalled, run clusterctl member replace %[1]s. Otherwise, another host "+
-			"has taken its IP address", shellescape.Quote(cmp.Or(m.Name, "NAME")))
+		WithHint("if %[1]s was reinstalled or lost its state directory, run clusterctl member replace "+
+			"%[1]s. Otherwise, another host has taken its IP address", shellescape.Quote(cmp.Or(m.Name, "NAME")))
 }

@@ -58,8 +58,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return name + " " + api.NotUpgraded + ", so it cannot talk to the upgraded directors",
 			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
 	case strings.Contains(r.Err, api.WrongKey):
-		return text, fmt.Sprintf("if %[1]s was reinstalled, run clusterctl member replace %[1]s. "+
-			"Otherwise, another host has taken its IP address. To find that host: ip neigh show %[2]v",
+		return text, fmt.Sprintf("if %[1]s was reinstalled or lost its state directory, run clusterctl "+
+			"member replace %[1]s. Otherwise, another host has taken its IP address. To find that host: "+
+			"ip neigh show %[2]v",
 			shellescape.Quote(name), host)
 	case is(noWay...):
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
@@ -129,8 +130,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"systemctl restart clusterd", name)
 	}
 	return text + heard,
-		fmt.Sprintf("ping %[1]s; if there is no reply, check that host's power and cable. If it replies, "+
-			"check that no firewall blocks TCP %[3]s. Then check the daemon %[2]s",
+		fmt.Sprintf("ping %[1]s; if there is no reply, check that host's power, cable and firewall "+
+			"(clusterctl doctor). If it replies, check that no firewall blocks TCP %[3]s. Then check the "+
+			"daemon %[2]s",
 			host, service, addr)
 }
 

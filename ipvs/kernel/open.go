@@ -30,8 +30,8 @@ var (
 	ErrIPv6 = errors.New(
 		"IPv6 services need the IPVS netlink interface, which requires root")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("clusterd must run as root to use GUE or GRE tunnels, IPv6 real servers, " +
-		"persistence engines or lvs_sync_daemon options")
+	ErrOldInterface = errors.New("clusterd must run as root, outside any user namespace, to use GUE or " +
+		"GRE tunnels, IPv6 real servers, persistence engines or lvs_sync_daemon options")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )

@@ -369,7 +369,8 @@ func (d All) fit(name string, owner claim) error {
 			name,
 			in.Name)
 	case why == isDrained:
-		return refuse("first run clusterctl undrain "+shellescape.Quote(name), "%s cannot take %s: it %s", name,
+		return refuse("to see who drained it and why, run clusterctl status; to end the drain: clusterctl "+
+			"undrain "+shellescape.Quote(name), "%s cannot take %s: it %s", name,
 			owner.in.Name, why)
 	case why != "":
 		return refuse("to see what to fix, run clusterctl status", "%s cannot take %s: it %s", name,

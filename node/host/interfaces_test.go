@@ -141,7 +141,7 @@ func TestSourceAddressLost(t *testing.T) {
 	hosttest.Must(t, err)
 	for n := 1; n <= 2; n++ {
 		hosttest.Eventually(t, 10*time.Second, func() bool {
-			return strings.Count(log.String(), "this host has no address 10.255.0.1 (mcast_src_ip)") >= n &&
+			return strings.Count(log.String(), "this host has no address 10.255.0.1 (configured as mcast_src_ip)") >= n &&
 				!hosttest.HasAddress(t, v0, "10.9.0.100")
 		}, log.String)
 		hosttest.Must(t, netlink.AddrAdd(lo, source))

@@ -202,7 +202,7 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
-					text += "; until a takeover, traffic still goes to the old owner"
+					text += "; until the VIP moves, traffic still goes to the old owner"
 				}
 			case !g.asked:
 			case g.gap > 0:

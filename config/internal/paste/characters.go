@@ -128,7 +128,8 @@ func findWideBraces(name, text string) wideBraces {
 
 func (w wideBraces) hint() string {
 	if w.inValue {
-		return "retype the braces as { and }; replacing them automatically could change values in this file"
+		return "retype the braces as { and }. They cannot be replaced automatically, because that could " +
+			"change values in this file"
 	}
 	return "replace the braces: sed 's/" + sedBytes("｛") + "/{/g; s/" + sedBytes("｝") + "/}/g' FILE >NEW"
 }

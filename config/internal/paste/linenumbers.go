@@ -123,8 +123,8 @@ func LineNumbersHint(text string, form textfile.Form) string {
 }
 
 func removalCommand(text string) string {
-	const noCommand = "copy the text again without the line numbers; removing them automatically " +
-		"could change values in this file"
+	const noCommand = "copy the text again without the line numbers. They cannot be removed " +
+		"automatically, because that could change values in this file"
 	sep := commonSeparator(text)
 	if mark := strings.TrimRight(sep, lex.Blanks); mark != "" && mark != "." && mark != ":" {
 		if pattern := separatorPattern(text, sep); pattern != "" {

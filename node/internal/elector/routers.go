@@ -216,7 +216,7 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 	}
 }
 
-const filteredHow = "its adverts reach the interface, where the firewall or rp_filter drops them"
+const filteredHow = "the owner's adverts reach the interface, where the firewall or rp_filter drops them"
 
 // recordUnreceivable records adverts that no instance receives, see cannotReceive.
 func (e *Elector) recordUnreceivable(r *routerRow) {

@@ -61,8 +61,8 @@ full-width braces) is refused.`,
 					return console.Usagef("%q is not a valid director name: use NAME=FILE", console.Clean(name))
 				}
 				if mains[name] != "" {
-					return console.Usagef("director %q is given twice: use NAME=FILE with a different NAME "+
-						"for each file", name)
+					return console.Usagef("two files would both belong to a director named %q. Give each "+
+						"file its own director name: clusterctl import d1=FILE1 d2=FILE2", name)
 				}
 				main, err := src.Open(mainFile(path))
 				if err != nil {
