@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GiveBack returns memory that was used and is not needed now: of the heap, and of the program
-// itself, of which most is for what is done once, to start or to read a configuration. Those pages
-// stay in the host's cache, from where one that is wanted again comes back. Not for who may be
-// asked to take over an address within a millisecond.
+// GiveBack releases unused heap memory and unmaps the program's read-only pages, most of which are
+// needed only at startup or reload. The pages stay in the page cache and are mapped again on demand.
+// The resident size shrinks less if the kernel caches the program in large folios, which it maps whole.
+// The vrrp worker must not call GiveBack, because page faults would delay a takeover.
 func GiveBack() {
 	debug.FreeOSMemory()
 	f, err := os.Open("/proc/self/smaps")
