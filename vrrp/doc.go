@@ -35,4 +35,7 @@
 //   - Before it preempts again, the director sends a test advert to check that delivery works. All
 //     instances of a sync group must send their test adverts together.
 //   - The events SetMute and Heeded are part of the public vrrp API, so they must work without policy.
+//
+// A standalone master whose adverts are blocked can fail to detect the split brain if the other
+// master runs keepalived, uses use_vmac or has just sent an advert.
 package vrrp

@@ -20,4 +20,7 @@
 //
 // For a regex match in the status line or headers, regex_min_offset and regex_max_offset count from the
 // start of the response.
+//
+// An HTTP check fails if the response takes longer than both delay_loop and four times
+// connect_timeout. The time to receive the body counts only if digest or regex is set.
 package probe

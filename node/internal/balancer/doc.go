@@ -12,4 +12,8 @@
 //
 // All parts work on the service, server and check records of service.go, which reconfigure.go creates
 // and carries over from one configuration to the next. status.go and page.go only read them.
+//
+// Without cluster quorum, a draining server that looks idle may still be in use on another
+// director, so it is kept for flows_wait. A director that has active-active VIPs, or has rebooted
+// since quorum was lost, keeps the server until the drain's time limit.
 package balancer

@@ -10,4 +10,7 @@
 //
 // Queries are sent on demand rather than periodically, because the age of an advert is counted from
 // the query. A reply that is delayed then cannot make an advert look younger than it is.
+//
+// ARP and ND replies do not count as proof that the master is alive, because a switch may send them
+// on its behalf.
 package peers

@@ -5,4 +5,9 @@
 // For IPv4, the fence closes in two steps. The new owner's gratuitous ARP stops this host's ARP
 // replies. The new owner's ICMP echo reply to 224.0.0.1 makes it drop client packets too. keepalived
 // sends no such reply.
+//
+// To recognize the fallback for kernels before 5.4, run "nft list table inet quorate-fence": the
+// set lost4 has "flags timeout" instead of "dynamic". A saved ruleset with these tables does not
+// load on such a kernel, because nft 1.0 adds the dynamic flag to the sets. On newer kernels,
+// reloading saved fence tables blocks no VIP (tested with nft 1.0.6 and 1.1.3).
 package fencing
