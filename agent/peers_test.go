@@ -153,7 +153,7 @@ func TestNewcomerWaitsForPush(t *testing.T) {
 	last, events, err := ms[0].push(t, r)
 	if err != nil || last.Generation != 5 ||
 		!slices.ContainsFunc(events, func(e string) bool {
-			return strings.HasPrefix(e, "ask d2 false this director is offline, and none of its known addresses is in unicast_peer")
+			return strings.HasPrefix(e, "ask d2 false this director is offline and is missing from unicast_peer")
 		}) {
 		t.Fatalf("%+v %v %q", last, err, events)
 	}

@@ -61,7 +61,7 @@ func TestRecover(t *testing.T) {
 		m.stop()
 	}
 	losesQuorum(t, d1)
-	refused("--lost must list all other members", "d2")
+	refused("--lost must list every other member", "d2")
 	refused(`no other member is named "d4"`, "d2", "d3", "d4")
 	// The port of d2 is closed, but it lives: it advertises.
 	gone, _, _ := net.SplitHostPort(others[0].addr)
@@ -143,7 +143,7 @@ func TestRecover(t *testing.T) {
 	}
 	if _, err := back.Recover(t.Context(), []string{"d1", "d3"}, true); err == nil ||
 		!strings.Contains(err.Error(),
-			"d1 is not lost: it is running, and no longer considers this director (d2) a member") {
+			"d1 is not lost: it is running, and reports that this director (d2) was removed from the cluster") {
 		t.Errorf("a second recovery, on one of the lost: %v", err)
 	}
 	ts, err := d1.Tokens(t.Context())

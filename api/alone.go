@@ -13,9 +13,9 @@ func errAlone(a control.Standalone) *Error {
 	e := Errorf(CodeUnreachable,
 		"this command needs a cluster, but clusterd runs standalone here, with the configuration file %s",
 		a.File).
-		WithHint("to see the real servers, run clusterctl services. State changes are in the clusterd "+
-			"log. For the VRRP state, run kill -USR1 %d, which writes keepalived.data to $TMPDIR (default "+
-			"/tmp; /run/quorate under systemd)", a.PID)
+		WithHint("to see the real servers, run clusterctl services. For the VRRP state, run kill -USR1 %d "+
+			"and read keepalived.data. That file is written to /run/quorate under systemd, otherwise to "+
+			"$TMPDIR or /tmp", a.PID)
 	e.alone = a.Node
 	return e
 }

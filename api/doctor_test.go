@@ -12,8 +12,7 @@ func TestConditionsInAnExamination(t *testing.T) {
 	for _, tt := range []struct{ todo, found, want string }{
 		{node.LetThrough, "vrrp-filter", "fix the firewall rules, see above"},
 		{node.LetThrough, "disk",
-			"doctor found no firewall rule that explains this; check the switch port and the other " +
-				"directors: clusterctl doctor --all"},
+			"no firewall rule on this host explains the problem; check the switch port, then run clusterctl doctor --all"},
 		{"clusterctl why VI_1", "vrrp-filter", "clusterctl why VI_1"},
 	} {
 		r := doctor.Report{Findings: []doctor.Finding{{Check: tt.found, Harm: doctor.Critical}}}

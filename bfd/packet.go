@@ -62,7 +62,8 @@ var (
 	errMultiplier = errors.New("the detection multiplier is 0")
 	errMultipoint = errors.New("the reserved multipoint flag is set")
 	errMy         = errors.New("the \"My Discriminator\" field is 0")
-	errYour       = errors.New("the \"Your Discriminator\" field is 0, but the state is neither Down nor AdminDown")
+	errYour       = errors.New(`the packet has no "Your Discriminator" value, which is required in the ` +
+		`Init and Up states`)
 )
 
 // Parse reads the payload of a datagram and refuses what RFC 5880 6.8.6 says before a session is

@@ -138,8 +138,7 @@ func unpackHead(b []byte) (p packed, rest []byte, err error) {
 	switch {
 	case p.Begin < 0 || p.End < 0 || p.Begin > size || p.End > size-p.Begin,
 		p.From == 0 && p.Begin+p.End > 0, p.From < 0 || p.From != 0 && p.From >= p.Number:
-		return p, nil, fmt.Errorf("generation %d is damaged: it is stored as a diff against generation "+
-			"%d, and the diff is invalid",
+		return p, nil, fmt.Errorf("generation %d is damaged: its stored diff against generation %d is invalid",
 			p.Number,
 			p.From)
 	case p.Number < 1 || p.Hash == "":

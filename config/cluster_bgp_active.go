@@ -71,7 +71,7 @@ func (d *decoder) checkActiveActive(b *BGP) {
 		}
 		hint := fmt.Sprintf("add: virtual_server %s PORT { ... }", a.V)
 		if d.uses.fwmark {
-			hint += "; a fwmark service is not enough, because it names no VIP"
+			hint += "; a fwmark service does not count"
 		}
 		d.Errorf(a.Pos, "no-virtual-server", "active_active", hint,
 			"active_active %s has no virtual_server, so it would never be announced", a.V)
@@ -80,8 +80,8 @@ func (d *decoder) checkActiveActive(b *BGP) {
 
 func (d *decoder) checkActiveSync() {
 	warn := func(at Pos, keyword, what, hint string) {
-		d.Warnf(at, codeConnections, keyword, hint, "%s turns off quorate's own connection sync. After a "+
-			"change of real servers, an active-active connection can break when it moves to another director", what)
+		d.Warnf(at, codeConnections, keyword, hint, "%s turns off quorate's own connection sync. Without "+
+			"it, active-active connections can break when they move to another director", what)
 	}
 	switch daemon := d.cfg.SyncDaemon(); {
 	case !d.cfg.Cluster.Shares():
@@ -143,8 +143,8 @@ func (d *decoder) checkActiveNAT(v movedService, vip netip.Addr) {
 func (d *decoder) checkActiveHashing(v movedService, vip netip.Addr) {
 	warn := func(at Pos, keyword, what, hint string) {
 		d.Warnf(v.of(at), codeConnections, keyword, hint, "with %s, directors can choose different real "+
-			"servers for the same active-active connection. If the connection moves to another director "+
-			"before it is synced, it may break", what)
+			"servers for the same connection, so unsynced connections can break when they "+
+			"move between directors", what)
 	}
 	if v.OPS {
 		return // every packet is scheduled separately

@@ -233,8 +233,8 @@ func (d *decoder) surplus(s *syntax.Stmt, from int) {
 		return
 	}
 	d.Warnf(w.Pos, "surplus-words", s.Keyword(), hint,
-		"%q and the rest of the line are ignored, because %s takes no more values (keepalived "+
-			"ignores them too)", lex.Shorten(w.Text), s.Keyword())
+		"%q and the rest of the line are ignored, as in keepalived, because %s takes "+
+			"no more values", lex.Shorten(w.Text), s.Keyword())
 }
 
 // checkPunctuation reports the comments and semicolons of other languages, which are read as values.
@@ -274,8 +274,7 @@ func (d *decoder) checkCut(s *syntax.Stmt) {
 	}
 	if s.Cut == syntax.CutsRest && len(s.Words) == 2 && !s.Words[1].Quoted && !slices.ContainsFunc(d.List, explained) {
 		d.Warnf(s.Words[1].Pos, "comment-in-value", s.Keyword(),
-			"to keep the # or ! in the value, use double quotes; if you meant a comment, put a space "+
-				"before the # or !",
+			"put the value in double quotes. If you meant to start a comment, put a space before the # or !",
 			"the value of %s is cut off because # and ! start a comment, as in keepalived", s.Keyword())
 	}
 }

@@ -135,8 +135,7 @@ func (d *decoder) checkStrict() {
 			names = append(names[:5], fmt.Sprintf("and %d more", more))
 		}
 		d.Warnf(at, "strict-mute", "vrrp_strict",
-			"delete vrrp_strict. If the VIP only routes traffic and serves no clients, add no_accept to "+
-				"the vrrp_instance instead",
+			"delete vrrp_strict. If you do want these packets dropped, add no_accept to the vrrp_instance",
 			"in strict mode the owner drops all packets to the VIPs of %s, so clients cannot reach a "+
 				"service on them",
 			strings.Join(names, ", "))
@@ -249,8 +248,8 @@ func (d *decoder) checkSyncDaemon() {
 		if len(d.facts.seen)+len(d.facts.named)+len(d.facts.kept) > 0 {
 			if m := d.facts.mixed; m.Line > 0 {
 				d.Errorf(m, "mixed-families", "real_server", "use an address of the same family, or delete "+kw,
-					"this real server and its virtual_server have different address families, so %s (at "+
-						"%s) cannot sync connections", kw, at)
+					"this real server and its virtual_server mix IPv4 and IPv6, so %s (at %s) "+
+						"cannot sync connections", kw, at)
 			}
 			return
 		}

@@ -41,8 +41,8 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 	}
 	if s.Cut > 0 && i == len(s.Words) {
 		d.Errorf(s.Pos, "missing-value", s.Keyword(), "put the value in double quotes: "+s.Keyword()+
-			` "`+strings.ToUpper(what)+`"`, "%s needs %s, but the rest of the line is a comment because it "+
-			"starts with # or !",
+			` "`+strings.ToUpper(what)+`"`, "%s needs %s. The rest of the line is ignored, because # and "+
+			"! start a comment",
 			s.Keyword(), article(what))
 		return syntax.Word{}, false
 	}
@@ -446,8 +446,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
 			`avoid backslashes: use single quotes, as in "/bin/sh -c 'one two'", or call a script file`,
-			"keepalived before 2.3.2 interprets backslashes twice, but quorate does so once; this "+
-				"command's arguments may therefore differ")
+			"this command's arguments may differ from keepalived's, because keepalived before 2.3.2 "+
+				"processes backslashes twice")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {
@@ -464,8 +464,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if len(parts) > 3 {
 		w := syntax.Literal(parts[3].Text)
 		d.Warnf(s.Rest.PosAt(parts[3].Offset), "surplus-words", kw, "put the whole command in double quotes",
-			"%q and the rest of the line are ignored, because only a user and a group may follow the "+
-				"command (keepalived ignores them too)", lex.Shorten(w))
+			"%q and the rest of the line are ignored, as in keepalived. Only a user and a group may "+
+				"follow the command", lex.Shorten(w))
 	}
 	return cmd, true
 }

@@ -218,8 +218,8 @@ func (e *serverEditor) template(v *VirtualServer, move shift) (*RealServer, spli
 		wanted = "matches " + strings.TrimSuffix(e.Like.String(), ":0")
 	}
 	return nil, splice.Block{}, cmp.Or(refusal, refuseEdit(move.of(v.Pos), hint,
-		"%[1]s has no real server to copy settings from. It needs one that %[3]s, with the same IP "+
-			"version as %[2]s", v.Name(), e.Server.Addr(), wanted))
+		"%[1]s has no real server to use as a template. The template must be a server that %[3]s. It must "+
+			"also have the same IP version as %[2]s", v.Name(), e.Server.Addr(), wanted))
 }
 
 // newBlock writes a real_server block for ServerEdit.Check.

@@ -316,8 +316,7 @@ func (d *decoder) groupName(s *syntax.Stmt, i int) (syntax.Word, bool) {
 	w := s.Words[i]
 	if strings.HasPrefix(w.Text, ":") {
 		d.Warnf(w.Pos, "no-effect-yet", s.Keyword(), "write the group without the colon",
-			"the colon before the group name asks for supplementary groups, which quorate does not "+
-				"support; the colon is ignored")
+			"the colon before the group name is ignored, because quorate does not support supplementary groups")
 		w.Text = w.Text[1:]
 	}
 	return w, w.Text != ""

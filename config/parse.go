@@ -147,7 +147,8 @@ func read(main string, src Source, opt Options, how mode) (*Config, Diagnostics,
 		d.finish()
 		if !d.used && !d.skipped && len(d.cfg.VirtualServers) == 0 && !res.HasVariables && !d.List.HasErrors() {
 			d.Warnf(At(main, 0, 0), diag.CodeEmpty, "", "check that this is the right file, and that it was saved completely",
-				"the file configures nothing: it is empty, or has only comments and lines for other directors")
+				"the file has no settings for this director: it is empty, or has only comments and lines "+
+					"for other directors")
 		}
 	}
 	if d.noServices && (d.vs != nil || d.skipped) {

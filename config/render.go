@@ -455,7 +455,7 @@ func (x *crossCheck) numbers() {
 				x.Errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
 					"use different VRIDs, or the same instance name",
 					"virtual_router_id %d on %s is used by both vrrp_instance %s (director %s) and "+
-						"vrrp_instance %s (director %s, %s). They would act as one virtual router",
+						"vrrp_instance %s (director %s, %s). The two instances would compete in one election",
 					i.VRID.V, i.Interface.V, i.Name, node, old.Name, old.node, old.VRID.Pos)
 			}
 		}

@@ -248,8 +248,8 @@ func (x *crossCheck) timers(name string, all []placed) {
 			if p.Priority.V != q.Priority.V && gap < 2*time.Millisecond {
 				x.Warnf(cmp.Or(p.Priority.Pos, p.Pos), "close-priorities", "priority",
 					"use priorities that differ by 20 or more, or a longer advert_int",
-					"vrrp_instance %s: with advert_int %s, the takeover timers of %s (priority %d) and %s "+
-						"(priority %d) expire only %.2f ms apart, so both directors would briefly own the VIPs",
+					"vrrp_instance %s: with advert_int %s, the backups %s (priority %d) and %s (priority "+
+						"%d) would both take over, because their timers expire only %.2f ms apart",
 					name, lex.FormatSeconds(p.AdvertInt.V), p.node, p.Priority.V, q.node, q.Priority.V,
 					gap.Seconds()*1000)
 				return

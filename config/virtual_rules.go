@@ -137,7 +137,7 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 		*n++
 		d.Warnf(item.Pos, "missing-value", kw, "add: preference NUMBER",
 			`the rule has no "preference", so it gets preference %d (automatic values count down from `+
-				`%d). keepalived also warns about a missing preference`, r.Preference, firstPreference)
+				`%d); keepalived also warns about this`, r.Preference, firstPreference)
 	}
 	return r, true
 }

@@ -304,8 +304,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
 			`add "sorry_server IP PORT", or add quorum_up and quorum_down scripts`,
-			"virtual_server %s: \"quorum\" has no effect without a sorry_server or quorum scripts; healthy "+
-				"real servers stay in service even below the quorum", v)
+			`virtual_server %s: "quorum" has no effect without a sorry_server or quorum scripts, because `+
+				`losing the quorum does not remove healthy real servers`, v)
 	}
 	d.checkSourceHash(v)
 	if n := d.facts.unchecked; n > 0 {
@@ -424,8 +424,8 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets too little traffic for its weight: lb_algo sh gives it only %d of the %d "+
-				"hash slots. Each unit of weight needs one slot, but the weights in virtual_server %s add "+
-				"up to %d", first, slots, shSlots, v, total)
+			"real server %s gets too little traffic, because it has only %d of the %d hash slots of "+
+				"lb_algo sh. The weights in virtual_server %s add up to %d, more than the hash "+
+				"table can hold", first, slots, shSlots, v, total)
 	}
 }

@@ -258,8 +258,8 @@ func (d *decoder) finishInstance(i *Instance) {
 		const hint = "add: virtual_ipaddress { ADDRESS/LENGTH }"
 		if i.Version.V == 3 { // keepalived 2.2.7, measured
 			d.Errorf(no.Pos, "no-address", "virtual_ipaddress", hint+", or use version 2",
-				"vrrp_instance %s has no virtual IP address, and keepalived does not start if such an instance "+
-					"uses VRRP version 3", i.Name)
+				"vrrp_instance %s has no virtual IP address; with VRRP version 3, keepalived would "+
+					"refuse to start", i.Name)
 		} else {
 			d.Warnf(no.Pos, "no-address", "virtual_ipaddress",
 				hint+"; ignore this warning if the notify scripts manage the IP address",

@@ -329,8 +329,7 @@ func (d *decoder) finishRouter(i *Instance) {
 	for _, p := range i.UnicastPeers {
 		if p.Addr == i.UnicastSrcIP.V && i.UnicastSrcIP.Set {
 			d.Warnf(p.Pos, "own-address", "unicast_peer", "prefix the line with @^"+cmp.Or(d.id, "NAME")+
-				", so that only the other directors use it. If the address belongs to another director, "+
-				"correct unicast_src_ip instead",
+				" so that this director skips it, or correct unicast_src_ip",
 				"%s is this director's own address (unicast_src_ip)", p.Addr)
 		}
 	}

@@ -77,8 +77,7 @@ func closeScript(d *decoder, s *syntax.Stmt) {
 	}
 	if sc.Timeout.V > sc.Interval.V && sc.Timeout.Set {
 		d.Infof(sc.Timeout.Pos, "slow-script", "timeout", "set \"timeout\" no higher than \"interval\"",
-			"\"timeout\" is longer than \"interval\", so the script's next run is skipped if the previous run "+
-				"has not finished")
+			`"timeout" is longer than "interval", so a slow run of the script causes the next run to be skipped`)
 	}
 }
 
@@ -403,7 +402,7 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 		case t.Weight.V == 0:
 			d.Errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("use: %s weight %d", t.Name,
 				ServiceWeight),
-				"weight 0 is not allowed in track_service: if the real servers of %s went down, every "+
+				"weight 0 is not allowed in track_service. If the real servers of %s went down, every "+
 					"director would enter FAULT and give up the VIPs", lex.Shorten(t.Name))
 		case d.skipped: // it may be one of those that an outline does not have
 		case slices.Contains(d.facts.suspended, t.Name):

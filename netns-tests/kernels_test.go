@@ -75,7 +75,7 @@ func TestKernelFailover(t *testing.T) {
 			l.connectionsWork()
 
 			for _, d := range []string{"d1", "d2", "d3"} {
-				for _, bad := range []string{"Cannot set up the fence", "FAULT", "protocol not available"} {
+				for _, bad := range []string{"Cannot set up the nftables fence", "FAULT", "protocol not available"} {
 					for line := range strings.Lines(l.logOf(d)) {
 						if strings.Contains(line, bad) {
 							t.Errorf("the log of %s has %q: %s", d, bad, line)

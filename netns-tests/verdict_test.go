@@ -110,8 +110,7 @@ func TestVerdict(t *testing.T) {
 	}
 	ownerSays("the owner says that its port is closed", "! d1: d2, d3 cannot reach this member")
 	run("d1", "iptables", "-w", "-I", "INPUT", "-i", "eth0", "-j", "DROP")
-	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it still sends adverts "+
-		"but receives no traffic, so other directors have taken over VI_1")
+	says("nothing gets in", "DEGRADED: ", "! d1 does not answer at 192.168.2.210:8377; it sends adverts but appears to receive nothing, so other directors have taken over VI_1")
 	ownerSays("the owner says that nothing gets in", "but no member answers its pings or status requests")
 	run("d1", "iptables", "-w", "-F", "INPUT")
 	says("it is open again", "HEALTHY\n")

@@ -118,8 +118,8 @@ func New(opt Options) (*World, error) {
 	case opt.Net.Bits() != 24 || !opt.Net.Addr().Is4():
 		return nil, fmt.Errorf("net %v: expected an IPv4 /24", opt.Net)
 	case len(opt.Nets) > 0 && len(opt.Nets) != opt.LANs || len(opt.Ifaces) > 0 && len(opt.Ifaces) != opt.LANs:
-		return nil, fmt.Errorf("nets= and ifaces= must each be omitted or have one entry per network "+
-			"segment (segments: %[3]d, entries in nets=: %[1]d, entries in ifaces=: %[2]d)",
+		return nil, fmt.Errorf("nets= and ifaces= need one entry per network segment (segments: %[3]d, "+
+			"entries in nets=: %[1]d, entries in ifaces=: %[2]d)",
 			len(opt.Nets),
 			len(opt.Ifaces), opt.LANs)
 	case len(opt.Nets6) > 0 && len(opt.Nets6) != opt.LANs:

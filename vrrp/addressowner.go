@@ -41,8 +41,8 @@ func (i *Instance) masterHearsOwner(src netip.Addr) {
 	case i.twoOwners.adverts >= rivalAdverts && i.now-i.twoOwners.first >= i.cfg.AdvertInt*rivalFor/10:
 		i.giveWay()
 		i.yield(src, ReasonHigherPriority,
-			fmt.Sprintf("this host stepped down because %v also has priority 255 and keeps advertising. "+
-				"That router should have yielded, because its IP address is lower than this host's (%v)", src, i.src))
+			fmt.Sprintf("this host stepped down to end a conflict with %v, which also has priority 255. "+
+				"That router did not yield, although this host's IP address (%v) is higher", src, i.src))
 	default:
 		i.refuteLower(src)
 	}

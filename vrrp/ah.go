@@ -98,7 +98,7 @@ func (k *AHKey) ICV(header, payload []byte) (icv [icvLen]byte) {
 func (k *AHKey) Verify(h *AH, header, payload []byte) error {
 	if len(header) < 20 || len(payload) < AHLen {
 		return reject(RejectAuth,
-			"the AH integrity check value cannot be verified: the IP header was not passed to the verifier")
+			"internal error: cannot verify the AH integrity check value without the IP header")
 	}
 	if src := binary.BigEndian.Uint32(header[12:]); h.SPI != src {
 		return reject(RejectAuth,

@@ -326,7 +326,7 @@ func InGroup(lines []Tracked) (kept []Tracked, said []string) {
 		case l.Weight == 0:
 		case l.cfg.Kind == TrackInterface:
 			said = append(said, fmt.Sprintf("interface %s: weight %d is ignored in a sync group; if the "+
-				"interface fails, the instance enters FAULT instead of changing its priority", l.cfg.Name,
+				"interface fails, the instance enters FAULT", l.cfg.Name,
 				l.Weight))
 			l.Weight = 0
 		default:

@@ -64,7 +64,7 @@ var categories = []category{
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
 	{identity.KeyRemoved, "removals", "removal records", false,
-		"they apply only to the old cluster's members"},
+		"the new cluster starts with its own member list"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
 		"not needed, because old logins are not valid in the new cluster"},
@@ -221,7 +221,7 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 				"repeat the failover, run clusterctl failover %s --to %s",
 				shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
 		default:
-			item.Note = "applies to the new director named " + o.Node
+			item.Note = "takes effect when a director named " + o.Node + " joins"
 			if !o.Until.IsZero() {
 				item.Note += ", until " + api.Day(o.Until)
 			}

@@ -208,10 +208,9 @@ func askToJoin(ctx context.Context, tok identity.Token, req Request,
 			case errors.Is(err, errForeignKey):
 				foreign = api.Errorf(api.CodeDenied,
 					"the host at %s is not the member that issued the join token: its key does not match", m.Address).
-					WithHint("the token belongs to another cluster, or the member that issued it has been " +
-						"replaced. Create a new token on a member of the cluster you want to join " +
-						"(clusterctl token create). If the error persists, something is intercepting the " +
-						"connection")
+					WithHint("create a new token on a current member: clusterctl token create. The old " +
+						"token may be from another cluster or a replaced member. If the error persists, " +
+						"something is intercepting the connection")
 				tried[i] = m.Address + " (" + foreign.Message + ")"
 				continue
 			case errors.As(err, &e) && e.Code == api.CodeStore:

@@ -63,8 +63,8 @@ func AlreadyJoined(ctx context.Context, o JoinOptions) (*identity.Identity, erro
 		if o.Secret != "" {
 			what = "the join secret or --member"
 		}
-		return id, inUse(id, fmt.Sprintf("%s has changed since this host joined. With the new value, this "+
-			"host could not verify that it is still a member: %v",
+		return id, inUse(id, fmt.Sprintf("cannot verify this host's membership, because %s has changed "+
+			"since it joined: %v",
 			what, err))
 	}
 	return id, nil

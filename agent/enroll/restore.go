@@ -56,9 +56,9 @@ func restore(o InitOptions, id *identity.Identity) (content []cluster.Op, err er
 	if alive := livingMembers(id, o.Backup.Members); len(alive) > 0 && !o.Force {
 		return nil, api.Errorf(api.CodeConflict, "the backed-up cluster is still running on %s",
 			strings.Join(alive, ", ")).
-			WithHint("two clusters would serve the same VIPs. To add this host to the running cluster, use " +
-				"clusterctl join. To replace that cluster, first stop clusterd on its directors. If the " +
-				"two clusters share no network, use --force")
+			WithHint("a restore would create a second cluster with the same VIPs. Stop clusterd on the " +
+				"old directors first, or use clusterctl join instead. If this host is on an isolated " +
+				"network, add --force")
 	}
 	// It is alone, so that nobody's unicast_peer can be wrong.
 	for _, m := range o.Backup.Members {

@@ -369,7 +369,7 @@ func (g *Group) aged(was *flows.Table) *flows.Table {
 	}
 	for left := time.Since(g.workedAt); left > 0 && t.Len() > 0; left -= time.Hour {
 		if _, err := t.Apply(cluster.Entry{Data: t.Elapsed(min(left, time.Hour))}); err != nil {
-			g.log.Error("idle synced connections may stay in the table past their timeout", "error", err)
+			g.log.Error("cannot expire idle connections in the sync table", "error", err)
 			break
 		}
 	}

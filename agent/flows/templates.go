@@ -36,7 +36,7 @@ func (s *templates) begin(seed uint64) *flows.Table {
 	}
 	switch {
 	case err == nil:
-		s.log.Info("restored the IPVS persistence entries that were saved before the whole cluster stopped", "clients",
+		s.log.Info("restored the IPVS persistence entries from disk", "clients",
 			t.Len())
 	case !errors.Is(err, fs.ErrNotExist):
 		s.log.Warn("cannot restore the persistence entries; clients may get different real servers", "error", err)

@@ -40,8 +40,8 @@ var kinds = map[Why]struct {
 }{
 	FormerMember: {node.EventPortRemoved, 1, 20,
 		"%s was removed from the cluster but keeps connecting; its requests are rejected",
-		"stop clusterd on the removed host, or add the host again with clusterctl join. If the source " +
-			"address is not that host's, its key was stolen: block the address"},
+		"stop clusterd on the removed host, or add the host again with clusterctl join. If the requests " +
+			"come from another address, someone has stolen the key, so block that address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"a host is connecting with the revoked key of %s; its requests are rejected",
 		"block the source address, and find out who copied the old key from the director's state directory"},

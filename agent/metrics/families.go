@@ -43,7 +43,7 @@ var own = []family{
 	{"quorate_vrrp_owners", gauge, "vrrp_instance",
 		"number of MASTER directors that this director knows of; 0 means no owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"total time in split brain; time during a network partition is added only after the partition heals"},
+		"total time in split brain; a split brain during a partition is counted when the partition heals"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},
@@ -67,7 +67,7 @@ var own = []family{
 	{"quorate_services", gauge, "state",
 		"virtual servers by state: ok, partly (some real servers are down) or dead (all are down)"},
 	{"quorate_service_served", gauge, "service",
-		"1 if this host holds the virtual server's VIP, or if the virtual server has no VIP"},
+		"whether this host holds the service's VIP; always 1 for a service without a VIP"},
 	{"quorate_service_quorum_lost", gauge, "service", "whether the total weight of healthy real servers " +
 		"is below the service quorum"},
 	{"quorate_service_real_servers", gauge, "service state", "real servers of the virtual server by " +
@@ -97,8 +97,8 @@ var own = []family{
 	{"quorate_raft_applied_index", gauge, "", "index of the last log entry that this director has applied"},
 
 	{"quorate_generation", gauge, "stage",
-		"number of the newest configuration generation at each stage: committed (in the cluster), saved " +
-			"(on this director) or applied"},
+		"latest configuration generation, by stage: committed (in the cluster), saved (on this director) " +
+			"or applied"},
 	{"quorate_generation_drift", gauge, "", "how many generations this director lags behind the cluster"},
 	{"quorate_generation_failed", gauge, "worker",
 		"whether the vrrp or checker worker failed to apply the current configuration generation"},
@@ -112,7 +112,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"shortest time left on this director's VIP lease during the last minute; only with 'takeover quorum'"},
+		"how close this director's VIP lease came to expiring in the last minute; only with 'takeover quorum'"},
 	{"quorate_repairs_total", counter, "kind",
 		"number of times that clusterd undid a change made by another program"},
 
@@ -135,7 +135,7 @@ var own = []family{
 	{"quorate_bgp_route_state", gauge, "vip state", "always 1; the state label is the route's state, as " +
 		"in clusterctl status"},
 	{"quorate_bgp_route_announced", gauge, "vip",
-		"whether this director announces a route to the VIP, including a demoted (last-resort) route"},
+		"whether this director announces a route to the VIP, even if only as a last resort"},
 	{"quorate_bgp_vip_packets_per_second", gauge, "vip",
 		"incoming IPVS packets for the VIP on this director, in the latest traffic sample"},
 }

@@ -266,7 +266,7 @@ func (p *push) late(format string, args ...any) error {
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {
-			hint += fmt.Sprintf(". Or restore generation %d, which is identical to your file: "+
+			hint += fmt.Sprintf(". Your file is identical to generation %d, so you can also run: "+
 				"clusterctl rollback --to %d", i, i)
 			break
 		}

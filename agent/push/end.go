@@ -177,8 +177,8 @@ func (p *push) tellLater() {
 		}
 		if delay > 0 {
 			p.emit(api.PushEvent{Step: "later", OK: true, Node: m.To, Detail: fmt.Sprintf(
-				"%s will move to %s after the preempt_delay of %v. To make a push wait for such a move, "+
-					"add --watch %v", m.Instance, m.To,
+				"%s will move to %s after the preempt_delay of %v. To make future pushes wait for the "+
+					"move, add --watch %v", m.Instance, m.To,
 				delay, (delay + time.Minute).Truncate(time.Minute))})
 		}
 	}
@@ -203,8 +203,8 @@ func (p *push) unsure(err error) error {
 	if e.Code == api.CodeStore {
 		why, once = "the store of this director failed", "clusterctl status no longer reports a store problem"
 	}
-	e.Hint = fmt.Sprintf("%s during the push. Wait until %s. Then repeat the push with --id %s, which "+
-		"prevents it from being applied twice", why, once, p.req.ID)
+	e.Hint = fmt.Sprintf("%s during the push. Wait until %s. Then repeat the push with --id %s. The ID "+
+		"ensures that the push is applied only once", why, once, p.req.ID)
 	if p.edit {
 		e.Hint = fmt.Sprintf("%s during the change. Wait until %s, then repeat the command", why, once)
 	}
@@ -256,8 +256,8 @@ func (p *push) returned(e rollout.End) error {
 // abandoned is the error of a push that cannot end its trial.
 func (p *push) abandoned(err error) error {
 	e := *api.AsError(err)
-	e.Message = fmt.Sprintf("generation %d was pushed, but the cluster can neither confirm it nor roll it "+
-		"back at the moment: %s", p.gen.Number,
+	e.Message = fmt.Sprintf("generation %d was pushed, but the cluster cannot finish or undo the push at "+
+		"the moment: %s", p.gen.Number,
 		e.Message)
 	e.Hint = "the cluster rolls back automatically when its quorum returns; after that, push again"
 	return &e

@@ -210,8 +210,8 @@ func (p *push) act(ctx context.Context, a rollout.Action) rollout.Event {
 			}
 			if ev.Err == nil && ev.Together && p.req.Canary != "" {
 				ev.Err = api.Errorf(api.CodeConflict,
-					"%s cannot be the canary: the file changes VRRP settings that must match on all "+
-						"directors, so a canary would cause split brain", p.req.Canary).
+					"%s cannot be the canary: the file changes VRRP settings that must match "+
+						"on all directors", p.req.Canary).
 					WithHint("nothing was changed; push it without --canary")
 			}
 		}
@@ -303,9 +303,8 @@ func (p *push) judge(agreed []string) ([]string, error) {
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "this director is offline, and none of its known addresses is in unicast_peer. When " +
-				"it returns, its instances will be in FAULT (not-a-peer). Add its address to unicast_peer " +
-				"and push again"})
+			Detail: "this director is offline and is missing from unicast_peer. Add its address and push " +
+				"again, or its instances will be in FAULT (not-a-peer) when it returns"})
 	}
 	return p.gen.Members, nil
 }

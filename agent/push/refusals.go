@@ -37,7 +37,7 @@ func (r *refusals) open(dir string, log *slog.Logger) {
 		err = json.Unmarshal(b, &r.list)
 	}
 	if err != nil && !os.IsNotExist(err) {
-		log.Warn("cannot read the list of refused pushes, so clusterctl push may accept an outdated file",
+		log.Warn("cannot read the record of earlier push conflicts; the next push may not detect an outdated file",
 			"error", err, "next", "run clusterctl diff FILE before a push")
 	}
 }
@@ -81,7 +81,7 @@ func (r *refusals) settle(file string) {
 func (r *refusals) save() {
 	text, _ := json.Marshal(r.list) // plain fields: it always has one
 	if err := identity.ReplaceFile(r.path, append(text, '\n')); err != nil {
-		r.log.Warn("cannot save the list of refused pushes; the list will be lost at the next restart",
+		r.log.Warn("cannot save the record of push conflicts; after a restart, push may not detect an outdated file",
 			"error", err, "next", "clusterctl status")
 	}
 }

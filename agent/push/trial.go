@@ -75,8 +75,8 @@ func (p *push) onTrial() error {
 			"generation, or clusterctl rollback to return to generation %d. Then push again",
 			t.Before.Number)
 	}
-	return err.WithHint("nothing was changed; push again when the other push has finished. If the "+
-		"director running that push has died, wait for the automatic rollback to generation %d",
+	return err.WithHint("nothing was changed; push again when the other push has finished. If that push "+
+		"was interrupted, it will roll back to generation %d automatically",
 		t.Before.Number)
 }
 
@@ -235,7 +235,7 @@ func (p *push) order(all []rollout.Progress) error {
 			return o.Member == from && o.State == rollout.Silent
 		}) {
 			return api.Errorf(api.CodeConflict,
-				"%[2]s would have two owners: %[1]s would take it over, but its current owner %[3]s "+
+				"%[2]s would have two owners. The file gives it to %[1]s, but the current owner %[3]s "+
 					"cannot receive this push",
 				d.Member, addr,
 				from).WithHint("nothing was changed; push again when clusterctl status shows that the " +
@@ -243,8 +243,8 @@ func (p *push) order(all []rollout.Progress) error {
 		}
 		if from == "" {
 			return api.Errorf(api.CodeConflict,
-				"%s would claim %s, which an unreachable director or a foreign VRRP router already holds. "+
-					"The VIP would have two owners",
+				"%s would claim %s, but another host already holds that VIP (an unreachable director or a "+
+					"foreign VRRP router)",
 				d.Member, addr).WithHint("nothing was changed. Identify the VIP's current owner with " +
 				"clusterctl status. Reconnect that host to the cluster or stop VRRP on it, then push again")
 		}

@@ -112,8 +112,8 @@ func outranks(was, is map[string]*config.Config, answer map[string]bool, name st
 	for _, i := range was[name].Instances {
 		now := best(is, i.Name)
 		if now > 0 && i.Preempts(i.Priority.V) > now && best(was, i.Name) >= i.Priority.V {
-			out = append(out, fmt.Sprintf("may take over %s if it is still running: it keeps its old "+
-				"priority %d, while the reachable directors now have at most %d",
+			out = append(out, fmt.Sprintf("may take over %s if it is still running. Its old priority (%d) "+
+				"is higher than the best priority of the other directors (%d)",
 				i.Name, i.Priority.V, now))
 		}
 	}

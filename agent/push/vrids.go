@@ -76,8 +76,8 @@ func CheckVRIDs(cfg *config.Config, heard []node.HeardRouter, running []node.Ins
 					"with --force-vrid", free(h.Interface))}
 			if free(h.Interface) == "" {
 				d.Severity, d.Hint = config.Warning,
-					"no other VRID is free: all 255 appear to be in use on that interface, so the adverts "+
-						"are probably forged. Find the sender by its MAC address"
+					"all 255 VRIDs appear to be in use on that interface, so the adverts are probably "+
+						"forged. Find the sender by its MAC address"
 			}
 			if force || slices.ContainsFunc(running,
 				func(r node.InstanceStatus) bool { return r.Interface == h.Interface && r.VRID == h.VRID }) {

@@ -43,14 +43,14 @@ func (w write) token(hash string, value []byte) error {
 	case t.Left < 1 || t.Left > identity.MaxTokenUses:
 		return fmt.Errorf("a new join token must allow 1 to %d uses, not %d", identity.MaxTokenUses, t.Left)
 	case len(t.Admitted) > 0:
-		return errors.New("a new join token must not be marked as used")
+		return errors.New("the new join token is invalid: it is already marked as used")
 	case !t.Expires.After(t.Created.Add(-time.Second)) ||
 		t.Expires.Sub(t.Created) > identity.MaxTokenLife+time.Second:
 		return fmt.Errorf("a join token must expire within %d days of its creation, but this one was "+
 			"created at %s and expires at %s", identity.MaxTokenLife/(24*time.Hour), api.Day(t.Created),
 			api.Day(t.Expires))
 	case t.Replaces != "" && ruled(w.p.State) >= 2 && identity.CheckName(t.Replaces) != nil:
-		return errors.New("the join token is meant to replace a member, but that member's name is invalid")
+		return errors.New("the join token has an invalid name for the member to replace")
 	case w.p.By == nil:
 		return nil
 	case t.Replaces != "" && ruled(w.p.State) < 2:

@@ -86,7 +86,7 @@ type write struct {
 
 func (w write) otherwise(t cluster.Txn) error {
 	if len(t.Else) > 0 {
-		return errors.New(`invalid write: it has an "else" branch, which the store does not support`)
+		return errors.New(`invalid write: the store does not support transactions with an "else" branch`)
 	}
 	return nil
 }

@@ -62,8 +62,8 @@ func (s *Status) mergeConditions(reports []Report) {
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
 			if last(f) && len(first) > 0 {
-				todo = fmt.Sprintf("switch %s to clusterd last, because it owns VIPs. First stop the "+
-					"other VRRP daemon on %s. Then, on the VIP owner, %s",
+				todo = fmt.Sprintf("%s owns VIPs, so migrate it last. First stop the other VRRP daemon on "+
+					"%s. Then, on the VIP owner, %s",
 					strings.Join(f.on, ", "), strings.Join(first, ", "), todo)
 			}
 		}

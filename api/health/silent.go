@@ -74,8 +74,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"used by %s", strings.Join(cut, ", ")),
 			"on " + name + ": ip -br link; then check its cable, switch port and VLAN on that segment"
 	case len(relieved) > 0:
-		return text + fmt.Sprintf("; it still sends adverts but receives no traffic, so other directors have "+
-			"taken over %s", strings.Join(relieved, ", ")), inbound
+		return text + fmt.Sprintf("; it sends adverts but appears to receive nothing, so other directors "+
+			"have taken over %s", strings.Join(relieved, ", ")), inbound
 	case len(owned) > 0:
 		text += fmt.Sprintf("; it was last seen advertising as the owner of %s", strings.Join(owned, ", "))
 		if is(syscall.ECONNREFUSED) {
@@ -120,8 +120,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"member replace --help", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
-		return text + ". Its host answers pings and was in contact with the cluster a moment ago, so " +
-				"either clusterd is overloaded or the network drops large packets",
+		return text + ". Its host answers pings, and clusterd answered a moment ago. Either clusterd is " +
+				"overloaded, or the network drops large packets",
 			fmt.Sprintf("if this persists, check the MTU and the daemon on %s: clusterctl doctor; "+
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {

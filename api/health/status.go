@@ -434,8 +434,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	if g := st.Generation; g.Error != "" {
 		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("decide which configuration all directors should run, and push it. The "+
-				"configurations that %s has saved are in its state directory, under generations/", n.Name)
+			todo = fmt.Sprintf("decide which configuration all directors should run, and push it. %s "+
+				"keeps its saved configurations in generations/ in its state directory", n.Name)
 		}
 		bad("cannot apply the active generation: "+g.Error, todo)
 	}
@@ -516,8 +516,7 @@ func wrongWith(w api.WorkerStatus, member, version string, reports []Report) (te
 			todo += ", or roll back: clusterctl rollback"
 		}
 		if v := versionThatRuns(w, version, reports); v != "" {
-			todo = fmt.Sprintf("%s runs quorate %s. Another director runs version %s and accepts this "+
-				"configuration, so install %s on %s",
+			todo = fmt.Sprintf("%s runs quorate %s, but version %s accepts this configuration. Install %s on %s",
 				member, version, v, v, member)
 		}
 		return fmt.Sprintf("the %s worker cannot run generation %d: %s", w.Worker, w.Failed, w.Error), todo

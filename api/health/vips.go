@@ -419,8 +419,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s sent adverts, but its clusterd reports that it is not MASTER. Either that "+
-				"director has just released the VIP, or it also runs another VRRP daemon",
+			fmt.Sprintf("%s: %s sent adverts, but its clusterd reports that it is not MASTER. It may have "+
+				"just released the VIP, or another VRRP daemon may be running there",
 				l.Instance, l.denies), "if this persists, look for the other daemon on "+l.denies+": ss -wlp")
 	case l.Heard != "":
 		s.judgeHeard(l, cs, silent, reports)

@@ -141,7 +141,7 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Because = fmt.Sprintf("%s released the VIP (%s); see that host's log for the reason",
 			cmp.Or(old, "the previous owner"), t.Detail)
 	case isAdoption(t):
-		s.Because = t.Node + ": the VIPs were already on the host when clusterd started, and no event shows why"
+		s.Because = t.Node + ": the VIPs were already on the host when clusterd started"
 	case left == nil && old == t.Node && p.livedOn(old, t):
 		s.Because = fmt.Sprintf("%s: clusterd took over from another VRRP daemon on that host, such as "+
 			"keepalived", t.Node)

@@ -171,8 +171,8 @@ func words(ctx context.Context, err error, c *config.Check) string {
 		case syscall.EMFILE, syscall.ENFILE:
 			return "this host has no file descriptor left for the check"
 		case syscall.ETIMEDOUT:
-			return "no answer; the kernel timed out the TCP connection before connect_timeout (" +
-				c.ConnectTimeout.V.String() + ") was reached"
+			return "no answer; the kernel gave up before connect_timeout (" + c.ConnectTimeout.V.String() +
+				") expired"
 		}
 		return no.Error()
 	}

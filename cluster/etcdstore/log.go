@@ -171,8 +171,8 @@ func (s *replica[M]) take(ctx context.Context, kv *mvccpb.KeyValue) error {
 	body, err := s.secret.open(key, s.At.Chain, kv.GetValue())
 	if err != nil {
 		return wrong("cannot verify log entry %d of this cluster's data: %w", s.At.Index+1, err).
-			todo("another etcd client wrote this entry: check who has write access to %s. If the entry is the "+
-				"newest one, remove it with etcdctl del %s",
+			todo("another etcd client wrote this entry: check who has write access to %s. If nothing was "+
+				"written after it, you can remove it with etcdctl del %s",
 				s.access.Prefix, key)
 	}
 	if len(body) > 0 && kind(body[0]) == kindParts {

@@ -68,12 +68,12 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		return secret{}, err
 	}
 	if kv == nil {
-		return secret{}, wrong("etcd has lost this cluster's encryption key %d",
+		return secret{}, wrong("etcd has lost this cluster's encryption key (version %d)",
 			before.epoch+1).todo(todoRestored)
 	}
 	b, err := before.open(key, nil, kv.Value)
 	if err != nil {
-		return secret{}, wrong("cannot read encryption key %d of this cluster: %w", before.epoch+1, err).
+		return secret{}, wrong("cannot read this cluster's encryption key (version %d): %w", before.epoch+1, err).
 			todo(todoForged, s.access.Prefix)
 	}
 	var all secrets
@@ -91,7 +91,8 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		}
 	}
 	if err != nil {
-		return secret{}, fmt.Errorf("cannot decrypt this cluster's encryption key %d: %w", before.epoch+1, err)
+		return secret{}, fmt.Errorf("cannot decrypt this cluster's encryption key "+
+			"(version %d): %w", before.epoch+1, err)
 	}
 	return newSecret(before.epoch+1, raw)
 }

@@ -177,8 +177,8 @@ func (l *Log[M]) room() error {
 	l.looked, l.full = time.Now(), nil
 	if u.overHalf() {
 		l.full = &cluster.StoreError{Err: cluster.ErrFull,
-			Reason: fmt.Sprintf("connection sync pauses when etcd is more than half full, and etcd is "+
-				"using %d MiB of its %d MiB quota", u.inUse>>20,
+			Reason: fmt.Sprintf("etcd is using %d MiB of its %d MiB quota; connection sync pauses above "+
+				"half of the quota", u.inUse>>20,
 				u.quota>>20),
 			Todo: "start etcd with --auto-compaction-retention=5m to compact its history"}
 	}

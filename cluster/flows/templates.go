@@ -39,8 +39,7 @@ func (t *Table) Templates(now time.Time) []byte {
 // of all directors is founded. A file that is damaged changes nothing.
 func (t *Table) Recall(file []byte, now time.Time) error {
 	if t.rev != 0 || t.Len() > 0 {
-		return errors.New("the persistence entries on disk were not loaded, because the running cluster " +
-			"has newer data")
+		return errors.New("ignoring the persistence entries on disk, because the cluster has newer data")
 	}
 	head, sum := len(templatesMagic), len(file)-8
 	if sum < head || string(file[:head]) != templatesMagic ||
@@ -53,8 +52,7 @@ func (t *Table) Recall(file []byte, now time.Time) error {
 	var list []connsync.Entry
 	for e := m.Next(); e != nil; e = m.Next() {
 		if !e.IsTemplate() {
-			return errors.New("the saved file is damaged: it should contain only persistence entries, but " +
-				"also contains connections")
+			return errors.New("the saved file is damaged: it has entries of the wrong type")
 		}
 		if left := int64(e.Timeout()) - away; left > 0 {
 			e = append(connsync.Entry(nil), e...)

@@ -115,8 +115,7 @@ func (g *Group) load() (err error) {
 		return err
 	}
 	if l.CutBytes > 0 {
-		g.log.Warn("removed an incomplete record that a crash left at the end of the raft log; no "+
-			"acknowledged write was lost",
+		g.log.Warn("removed an incomplete record from the raft log after a crash; no acknowledged write was lost",
 			"file", l.CutFile, "bytes", l.CutBytes)
 	}
 	if l.Self.ID != 0 && l.Self.ID != g.cfg.Self.ID {

@@ -94,7 +94,7 @@ func remote(c net.Conn) string {
 }
 
 // unknownGroup is what a member is told that calls a group which is not here.
-const unknownGroup = "the remote member is not running the requested service (store or connection sync)"
+const unknownGroup = "the member has not started its store or its connection sync"
 
 // readHello leaves a deadline for the answer.
 func readHello(conn net.Conn) (h hello, err error) {
@@ -283,8 +283,8 @@ func unpack(b []byte) (parcel, error) {
 		for rest := b; len(rest) > 0; fields++ {
 			_, _, n := protowire.ConsumeField(rest)
 			if n < 0 || fields > maxEntries {
-				return p, fmt.Errorf("the raft message (%d bytes) is malformed or too complex; parsing "+
-					"stopped after %d fields", len(b),
+				return p, fmt.Errorf("the raft message (%d bytes) is malformed, or has too many "+
+					"fields (%d read)", len(b),
 					fields)
 			}
 			rest = rest[n:]

@@ -12,12 +12,11 @@ import (
 const (
 	restoredOthers = "Either most members were restored from older copies of their disks, or the sender is faulty"
 
-	waitThenRejoin = "wait a minute: a new leader should send the missing entries. If the problem " +
-		"persists, run clusterctl member remove %[1]s, move the state directory of %[1]s away and join again"
-	keepThenRejoin = "if the other members were restored from older copies, %[1]s must rejoin. Save its " +
-		"configuration with clusterctl get, run clusterctl member remove %[1]s, move its state directory " +
-		"away and join again. If no member was restored, run journalctl -u clusterd on the member that " +
-		"sent the rejected messages"
+	waitThenRejoin = `wait a minute for a new leader to send the missing data. If the problem persists, ` +
+		`rejoin %[1]s (see "Rejoin a director" in docs/incidents.md)`
+	keepThenRejoin = `if you restored the other members from older copies, save the configuration on ` +
+		`%[1]s with clusterctl get. Then rejoin %[1]s (see "Rejoin a director" in docs/incidents.md). If ` +
+		`you restored nothing, check the sender's log with journalctl -u clusterd`
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to
@@ -65,9 +64,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		// A leader counts as committed for a member only what that member has confirmed (raft 5.3),
 		// which is after it was saved.
 		if c := m.GetCommit(); c > last {
-			return lie("the sender expects %[1]s to have the cluster store's log up to entry %[2]d, but "+
-				"%[1]s has it only up to entry %[3]d. Either the disk of %[1]s was restored from an older "+
-				"copy, or the sender is faulty",
+			return lie("%[1]s is missing store data (its log ends at entry %[3]d, but the sender expects "+
+				"%[2]d). Either the disk of %[1]s was restored from an older copy, or the sender is faulty",
 				r.cfg.Self.Name, c, last).todo(waitThenRejoin, r.cfg.Self.Name)
 		}
 		return nil
@@ -81,8 +79,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		}
 		mine, ok := r.termAt(known)
 		if ok && (term > mine || term < mine && known == index) {
-			return lie("the sender and %s have conflicting copies of the cluster store (committed log "+
-				"entry %d has election terms %d and %d). %s",
+			return lie("the sender and %s have conflicting copies of the cluster store (log entry %d, "+
+				"terms %d and %d). %s",
 				r.cfg.Self.Name, index, term, mine, restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 		}
 		return nil

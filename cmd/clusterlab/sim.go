@@ -91,8 +91,7 @@ func (c *cli) simRunCmd() *cobra.Command {
 	}
 	o.flags(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
-		"save this run's output as the scenario's expected output; refused if an assertion fails or the "+
-			"run has a new invariant violation")
+		"record this run's output as the expected output, provided that all assertions pass")
 	return cmd
 }
 
@@ -102,8 +101,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"run keepalived or frr on a director, given as `NODE=PROGRAM`; can be repeated. With --conf, give "+
-			"just NODE to add a simulated director")
+		"run keepalived or frr on a director, given as `NODE=PROGRAM`; can be repeated. With --conf, a "+
+			"plain NODE adds a director")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"test the keepalived.conf `FILE` against simulated failures. For per-director files, repeat the "+
 			"flag as NAME=FILE. To run only some failure cases, name them as arguments")

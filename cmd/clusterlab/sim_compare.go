@@ -48,8 +48,7 @@ not have exactly one owner.`,
 	cmd.Flags().StringArrayVar(&nodes, "node", nil,
 		"`name` of a director; can be repeated (default: the names in @NAME lines)")
 	cmd.Flags().StringToStringVar(&owners, "owner", nil,
-		"current owner of an instance, as `INSTANCE=NAME` (default: the director that wins the "+
-			"election with the old configuration)")
+		"current owner of an instance, as `INSTANCE=NAME` (default: elected with the old configuration)")
 	return cmd
 }
 

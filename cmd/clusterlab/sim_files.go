@@ -106,8 +106,7 @@ func checkUpdate(o simOptions, files []scenarioFile) error {
 		return nil
 	}
 	if o.backend != "sim" || o.seedSet || len(o.nodes) > 0 || len(o.conf) > 0 {
-		return console.Usagef("--update records the scenario's output with default options, so it cannot " +
-			"be combined with --backend, --seed, --node or --conf")
+		return console.Usagef("--update cannot be combined with --backend, --seed, --node or --conf")
 	}
 	for _, f := range files {
 		if !f.onDisk {

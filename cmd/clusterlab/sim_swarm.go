@@ -119,7 +119,7 @@ script.`,
 	f.Uint64Var(&o.seed, "seed", 1, "first seed")
 	f.IntVar(&o.seeds, "seeds", 500, "number of seeds to run")
 	f.Float64Var(&o.minutes, "minutes", 0,
-		"stop after this many minutes; without --seeds, run as many seeds as fit")
+		"stop after this many minutes; without --seeds, run until then")
 	f.IntVarP(&o.jobs, "jobs", "j", 0, "number of processes (default: one per CPU)")
 	f.BoolVar(&o.goOn, "keep-going", false, "continue after a failure")
 	f.StringVar(&o.out, "out", "", "write failing scenarios to `DIR`")

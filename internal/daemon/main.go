@@ -150,8 +150,8 @@ By default it runs as a cluster member and gets its configuration from
 	f.BoolVar(&s.upgrade, "upgrade", false,
 		"replace the running clusterd with this binary, keeping VIPs and services up")
 	f.StringVar(&s.scripts, "serve-scripts", "",
-		"listen on `SOCKET` and run scripts for a sandboxed clusterd. The sandboxed clusterd finds the "+
-			"socket through the environment variable "+notify.RunnerEnv)
+		"listen on `SOCKET` and run scripts on behalf of a sandboxed clusterd; set "+notify.RunnerEnv+
+			" to the same path for that clusterd")
 	s.likeKeepalived.add(f)
 	f.StringVar(&s.worker, "worker", "", "")
 	_ = f.MarkHidden("worker")
@@ -317,8 +317,8 @@ func watch(ctx context.Context, s *settings, upgraded bool, log *slog.Logger) er
 		add("cluster")
 		go func() {
 			if err := otherBuild(ctx); err != nil {
-				log.Error("Pushes and status requests may fail on this host, because clusterctl does not "+
-					"start or its version differs from clusterd's. VRRP and health checks continue", "error", err)
+				log.Error("clusterctl does not start, or its version differs from clusterd's. Pushes and "+
+					"status requests may fail on this host, but VRRP and health checks continue", "error", err)
 			}
 		}()
 		c := clusterWorker{stateDir: s.stateDir, runDir: s.runDir, program: clusterProgram(),

@@ -17,7 +17,7 @@ var (
 	// ErrMissing: this kernel has no IPVS and could not load it.
 	ErrMissing = errors.New("the kernel has no IPVS: run \"modprobe ip_vs\", or install a kernel with CONFIG_IP_VS")
 	// ErrPermission: there is IPVS, but this process may use neither interface.
-	ErrPermission = errors.New("no permission to use IPVS: it needs CAP_NET_ADMIN (run as root, or in a user and network namespace of your own)")
+	ErrPermission = errors.New("no permission to use IPVS: it needs CAP_NET_ADMIN (run as root)")
 )
 
 // Errors of a Backend.
@@ -30,8 +30,8 @@ var (
 	ErrIPv6 = errors.New(
 		"IPv6 services need the IPVS netlink interface, which requires root")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("clusterd must run as root, outside any user namespace, to use GUE or " +
-		"GRE tunnels, IPv6 real servers, persistence engines or lvs_sync_daemon options")
+	ErrOldInterface = errors.New("GUE and GRE tunnels, IPv6 real servers, persistence engines and " +
+		"lvs_sync_daemon options need root on the host; root in a user namespace is not enough")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )

@@ -52,9 +52,9 @@ type Move struct {
 
 // LocalWarning describes LosesLocal.
 func (m Move) LocalWarning() string {
-	return fmt.Sprintf("warning: %[1]s has local changes that the new owner lacks. After the move, "+
-		"clients are served without those changes, and any locally added VIPs will have no owner. To keep "+
-		"the changes, first run on %[1]s: clusterctl local adopt", m.From)
+	return fmt.Sprintf("warning: %[1]s has local changes that the new owner lacks. After the move, those "+
+		"changes no longer apply, and any locally added VIPs go down. To keep the changes, first run on "+
+		"%[1]s: clusterctl local adopt", m.From)
 }
 
 // Refusal says why an order cannot be given, and what can be done.
@@ -182,8 +182,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		above := d.above(x, o.Node)
 		if o.Priority = max(o.Priority, above); above >= vrrp.PriorityOwner {
 			return nil, nil, refuse("push a configuration with lower priorities for the other directors",
-				"%s needs a higher priority than the other directors to take %s, but that would exceed "+
-					"the maximum priority of %d",
+				"%s cannot take %s, because it would need a priority above the maximum of %d",
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
@@ -339,8 +338,8 @@ func (d All) owned(name string) (instance string, owner claim, err error) {
 	case len(owners) == 0 && d.Found[heard] != "":
 		return instance, owner, refuse(
 			"fix the network between the directors, or run systemctl stop clusterd on the owner",
-			"a failover of %s would cause split brain: the owner %v is unreachable on the cluster port. "+
-				"According to %s, the owner still holds the VIP",
+			"a failover of %s would cause split brain: the owner %v is unreachable from here, but %s "+
+				"reports that it still holds the VIP",
 			instance, heard, d.Found[heard])
 	case len(owners) == 0: // a keepalived, which yields to a higher priority like anybody
 		for _, x := range d.List {

@@ -78,7 +78,7 @@ func TestMoves(t *testing.T) {
 			failover("G", "d3"), "VI_1 d1>d3 back, VI_2 d1>d3 back; 171"},
 		{"there is nothing above", of("d1", func(in *node.InstanceStatus) { in.Base, in.Best = 254, 254 }),
 			failover("VI_1", "d2"),
-			"d2 needs a higher priority than the other directors to take VI_1, but that would exceed the maximum priority of 254"},
+			"d2 cannot take VI_1, because it would need a priority above the maximum of 254"},
 		{"to the owner", nil, failover("VI_1", "d1"), "d1 already owns VI_1"},
 		{"to a stranger", nil, failover("VI_1", "k1"), "k1 is not a director of this cluster"},
 		{"to one that is deaf", of("d3", func(in *node.InstanceStatus) { in.Master = netip.Addr{} }),
@@ -96,7 +96,7 @@ func TestMoves(t *testing.T) {
 			}
 			d.Found = map[netip.Addr]string{netip.MustParseAddr("10.0.0.7"): "d2"}
 			return d.Failover("VI_1", node.VIPOrder{Node: "d3"})
-		}, "a failover of VI_1 would cause split brain: the owner 10.0.0.7 is unreachable on the cluster port. According to d2, the owner still holds the VIP"},
+		}, "a failover of VI_1 would cause split brain: the owner 10.0.0.7 is unreachable from here, but d2 reports that it still holds the VIP"},
 		{"from a keepalived", func(name string, in *node.InstanceStatus) {
 			in.State, in.Master, in.MasterPriority = "BACKUP", netip.MustParseAddr("10.0.0.9"), 200
 		}, failover("VI_1", "d3"), "VI_1 10.0.0.9>d3, VI_2 10.0.0.9>d3; 201"},

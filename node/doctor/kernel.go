@@ -173,8 +173,8 @@ func (p *patient) checkStuck() {
 			s.Waiting, s.Server, open)
 		switch method {
 		case "NAT":
-			f.Note = `route the replies through this director: on the real server, run "ip route replace ` +
-				`default via ADDRESS". For ADDRESS, use a VIP in the real server's subnet`
+			f.Note = `route the replies through this director. On the real server, run "ip route replace ` +
+				`default via ADDRESS", where ADDRESS is a VIP in the server's subnet`
 		case "TUN":
 			f.Note = "on the real server: clusterctl doctor --vip " + shellescape.Quote(s.Virtual.String()) +
 				" --tunnel"

@@ -13,12 +13,12 @@ import (
 func segmentChecks() []Check {
 	return []Check{
 		{"link",
-			"Whether the configured interfaces are up, this director's IP address is unique, and another director answers a ping",
+			"Whether the interfaces are up, the IP address is unique, and the other directors can be pinged",
 			"this director and the VIPs that it owns are unreachable",
 			(*patient).checkLink},
 		{"vrid",
-			"Whether another router on the segment uses a configured virtual_router_id (in a cluster, " +
-				"status and push check this instead)",
+			"Whether another router on the segment uses a configured virtual_router_id (before joining a " +
+				"cluster, or standalone)",
 			"the other router can take over the VRID, or both routers become MASTER",
 			(*patient).checkVRID},
 		{"adverts",

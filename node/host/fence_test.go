@@ -381,7 +381,7 @@ func TestUnfenced(t *testing.T) {
 	has := func() bool { return hosttest.HasAddress(t, v0, "10.9.0.100") }
 	hosttest.Eventually(t, 10*time.Second, has, log.String)
 	hosttest.Eventually(t, 10*time.Second,
-		func() bool { return strings.Contains(log.String(), "Cannot set up the fence") }, log.String)
+		func() bool { return strings.Contains(log.String(), "Cannot set up the nftables fence") }, log.String)
 	hosttest.Must(t, d.Process.Kill())
 	_ = d.Wait()
 	out, err := exec.Command("ip", "-o", "addr", "show", "to", "10.9.0.100").CombinedOutput()

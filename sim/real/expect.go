@@ -356,8 +356,8 @@ func (s *session) liveness() (wrong []string) {
 			}
 			switch {
 			case len(q.owners) == 0 && candidates:
-				wrong = append(wrong, fmt.Sprintf("client %[2]s can reach at least one director, but no "+
-					"owner of %[1]v",
+				wrong = append(wrong, fmt.Sprintf("client %[2]s cannot reach an owner of %[1]v, although "+
+					"it can reach a director",
 					vip, c.name))
 			case len(q.owners) > 1:
 				wrong = append(wrong, fmt.Sprintf("%v is held by both %s and %s, and both are "+

@@ -11,8 +11,7 @@ import (
 // longest is how much real time a verb run may take.
 const longest = 2 * time.Minute
 
-const stagedAlone = "the \"stage\" verb needs --backend sim: real daemons stage a configuration only as " +
-	"part of a push"
+const stagedAlone = `the "stage" verb needs --backend sim; with real daemons, use "push"`
 
 // Refuse says why a scenario cannot be played, with guests for its directors or without; nil if it
 // can.
@@ -63,8 +62,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 		return noReplay
 	case scenario.Push:
 		if a.Once {
-			return "\"push once\" needs --backend sim: with real daemons, the pushing director cannot be " +
-				"killed at an exact point of the push"
+			return `"push once" needs --backend sim: real daemons cannot be interrupted at an exact point of a push`
 		}
 		if strings.Contains(a.Text, "vrrp_script") || strings.Contains(a.Text, "track_file") {
 			return "pushing a configuration with vrrp_script or track_file needs --backend sim"
@@ -76,8 +74,7 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 	case scenario.Disk:
 		switch {
 		case a.Crash == "lost":
-			return "crash=lost needs --backend sim: killing a real process does not lose data that it has " +
-				"written"
+			return "crash=lost needs --backend sim: this backend cannot simulate lost disk writes"
 		case a.Slow > 0:
 			return "a slow disk needs --backend sim"
 		}
@@ -96,9 +93,8 @@ const (
 	noHostPause = "the \"host-pause\" verb needs --backend sim: this backend cannot pause a host's kernel"
 	noAddrFlush = "flushing an interface needs --backend sim, because a real kernel would also delete the " +
 		"lab's routes"
-	noARPCache = "the \"arp-cache\" verb needs --backend sim: real clients are Linux hosts, which verify " +
-		"their ARP entries"
-	noReplay = "a comparison with plain VRRP needs --backend sim: real kernels cannot repeat a run with " +
+	noARPCache = `the "arp-cache" verb needs --backend sim: this backend cannot change how clients cache ARP entries`
+	noReplay   = "a comparison with plain VRRP needs --backend sim: real kernels cannot repeat a run with " +
 		"the same timing"
 )
 

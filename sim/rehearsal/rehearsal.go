@@ -322,8 +322,9 @@ func (o *operator) mirror() bool {
 			m.conf = conf
 		}
 	}
-	o.say("The file is written for the director at %v. For the other directors, the simulator swaps the "+
-		"local and peer addresses. To use their real files, pass --conf d1=FILE --conf d2=FILE.", pairs[0][0][0])
+	o.say("The file is written for the director at %v. The simulator derives the other directors' files "+
+		"by swapping the unicast addresses. To use their real files, pass --conf "+
+		"d1=FILE --conf d2=FILE.", pairs[0][0][0])
 	return true
 }
 

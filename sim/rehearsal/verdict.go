@@ -305,8 +305,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		case len(f.after) == len(others):
 			return "pass", strings.Join(others, " and ") + " takes over {VIP} after {TOOK}"
 		}
-		return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but %s keeps answering too until "+
-			"its hung daemon is stopped (VRRP cannot detect this conflict)",
+		return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but %s also keeps answering until "+
+			"its hung daemon is stopped",
 			strings.Join(others, " and "), strings.Join(f.before, " and "))
 	case deaf:
 		switch {

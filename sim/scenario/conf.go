@@ -94,7 +94,8 @@ func nodes(to *[]string) arg { return hostList("NODE", to) }
 func confVerbs() []verb {
 	return []verb{
 		fault("world", "creates the hosts and the network. The default addresses are 10.0.0.1 for d1, "+
-			"10.0.0.201 for the first client and 10.0.0.221 for rs1. 'first=N' adds N to each director's address",
+			"10.0.0.201 for the first client and 10.0.0.221 for rs1. 'first=10' moves d1 to 10.0.0.11, d2 "+
+			"to 10.0.0.12, and so on",
 			func(w *World) []arg {
 				return []arg{
 					key("nodes", list("(d1,d2)", &w.Nodes)),
@@ -129,18 +130,17 @@ func confVerbs() []verb {
 				return names(c.Nodes) + " gets a configuration file and starts, or reloads if already " +
 					"running."
 			}),
-		fault("stage", "performs the first step of a push: daemons keep running the old configuration, but "+
-			"also accept adverts that match the new one",
+		fault("stage", "prepares daemons for a new configuration, as the first step of a push does. They "+
+			"keep running the old configuration, but accept adverts for both",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
 			Backend.Stage,
 			func(c Conf) string {
 				return "A new configuration is staged on " + names(c.Nodes) +
 					". It is not active yet, but adverts that match it are accepted."
 			}),
-		fault("push", "pushes a configuration to the named director, or to any director that has a "+
-			"quorum. Each member activates the configuration within the time given by 'spread='. If the "+
-			"pushing director dies, the push is retried on another director, unless 'once' is given. The "+
-			"timeline shows the outcome",
+		fault("push", "pushes a configuration, through the named director if one is given. 'spread=' sets "+
+			"how long members may take to apply it. An interrupted push is retried on another director, "+
+			"unless you add 'once'. The timeline shows the outcome",
 			func(p *Push) []arg {
 				p.Spread = 200 * time.Millisecond
 				return []arg{
@@ -153,7 +153,7 @@ func confVerbs() []verb {
 			Backend.Push,
 			func(p Push) string { return "An operator pushes a configuration" + maybe(" on ", p.At) + "." }),
 		act("put", "writes a key to the cluster store, and checks that the write is never lost. With "+
-			"'lease=TIME', the key expires TIME after the writing director dies",
+			"'lease=5s', the key expires 5s after its writer dies",
 			func(p *Put) []arg {
 				return []arg{
 					at("a key", text("KEY", &p.Key)),

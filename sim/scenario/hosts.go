@@ -194,10 +194,9 @@ func hostVerbs() []verb {
 			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "An operator starts HOSTS."),
-		onHosts("respawn", "NODE", "restarts a killed daemon as if it had crashed repeatedly: "+
-			"the daemon does not preempt for one minute",
-			respawn, "The daemon on HOSTS restarts as if after repeated crashes, so it does not preempt "+
-				"for one minute."),
+		onHosts("respawn", "NODE", "restarts a killed daemon in crash-loop mode, in which it does not "+
+			"preempt for one minute",
+			respawn, "The daemon on HOSTS restarts in crash-loop mode, and does not preempt for one minute."),
 		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),
 		fault("pause", "freezes a daemon, as SIGSTOP does; the kernel keeps running",
@@ -213,8 +212,8 @@ func hostVerbs() []verb {
 			}),
 		onHosts("resume", "NODE", "resumes a paused daemon",
 			Backend.Resume, "The daemon on HOSTS resumes."),
-		fault("recover", "heals the network, plugs in every cable, makes scripts succeed, and resumes or "+
-			"starts every host that has a configuration",
+		fault("recover", "ends the faults: repairs the network and cables, makes scripts succeed, and "+
+			"resumes or starts all configured hosts",
 			none, func(b Backend, _ nothing) error { return errors.Join(heal(b), b.Recover()) },
 			func(nothing) string {
 				return "Network and script faults end, and all configured hosts are " +

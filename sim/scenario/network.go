@@ -154,8 +154,8 @@ func networkVerbs() []verb {
 				}
 				return "The packet filter of " + f.Host + " drops nothing."
 			}),
-		fault("igmp", "turns IGMP snooping on or off. With snooping, a port stops receiving adverts when "+
-			"its last IGMP report is older than 'age' (default: 260s). 'querier' keeps the reports coming",
+		fault("igmp", "turns IGMP snooping on or off. Without 'querier', group memberships expire after "+
+			"'age' (default: 260s), and hosts stop receiving adverts",
 			func(i *IGMP) []arg {
 				return []arg{
 					at("on or off", choice(&i.State, "on", "off")),

@@ -60,8 +60,8 @@ type ARPProxy struct{ On bool }
 
 func platformVerbs() []verb {
 	return []verb{
-		fault("port-pause", "makes a host's switch port drop all frames for a while with the link still "+
-			"up, as in a bond failover or spanning-tree convergence",
+		fault("port-pause", "makes a host's switch port drop all frames for a while. The link stays up, "+
+			"as in a bond failover or spanning-tree convergence",
 			func(p *PortPause) []arg {
 				return []arg{host(&p.Host), at("a duration", duration("300ms", &p.For, time.Millisecond)),
 					card(&p.Card)}
@@ -81,8 +81,8 @@ func platformVerbs() []verb {
 			func(p HostPause) string {
 				return fmt.Sprintf("The hypervisor pauses %s for %v.", names(p.Hosts), p.For)
 			}),
-		fault("addr-flush", "removes all addresses from an interface, as ip addr flush and networkctl "+
-			"reload do; the host's own addresses return after the given time",
+		fault("addr-flush", `removes all addresses from an interface, like "ip addr flush". The host's `+
+			`own addresses return after the given time`,
 			func(f *AddrFlush) []arg {
 				return []arg{host(&f.Host), at("a duration", duration("100ms", &f.For, time.Millisecond)),
 					card(&f.Card)}
@@ -105,8 +105,8 @@ func platformVerbs() []verb {
 				}
 				return "Switches forward ARP and ND."
 			}),
-		act("arp-cache", "makes a host trust its ARP and ND cache for the given time, as a router does. "+
-			"Gratuitous ARP still updates the cache. 0s restores Linux's behavior",
+		act("arp-cache", "makes a host keep its ARP and ND entries for the given time, as a router does. "+
+			"Gratuitous ARP still updates the entries. 0s restores the Linux default",
 			func(c *ARPCache) []arg {
 				return []arg{host(&c.Host), at("a duration", duration("4h", &c.Timeout, 0))}
 			},

@@ -267,8 +267,7 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random. 'timed' makes the drops independent of other traffic, so "+
-			"runs are easier to compare",
+		fault("loss", "drops frames at random. With 'timed', the drops happen at the same moments in every run",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),

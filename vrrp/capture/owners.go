@@ -195,7 +195,7 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
 		e.text = fmt.Sprintf("%[2]v (priority %[3]d) stepped down %[4]s before this takeover. The new "+
-			"owner (priority %[1]d) was already preempting, so it did not wait for its skew time (%[5]s)",
+			"owner (priority %[1]d) was about to preempt anyway, so it skipped the usual delay (skew time %[5]s)",
 			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew

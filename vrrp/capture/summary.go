@@ -253,8 +253,8 @@ func (t *two) meaning() string {
 			"adverts were lost, or both routers started at the same time", worse.src, better.src)
 	}
 	return fmt.Sprintf("%[1]v should yield to %[2]v, but keeps advertising. Look for a broken or one-way "+
-		"link, filtered multicast, or mismatched virtual MAC modes. If %[1]v runs quorate, check that "+
-		"%[2]v is a member of the same cluster",
+		"link, filtered multicast, or mismatched virtual MAC modes. If they run quorate, check that both "+
+		"are members of the same cluster",
 		worse.src, better.src)
 }
 

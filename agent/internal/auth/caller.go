@@ -169,8 +169,8 @@ func (a *Authenticator) Deny(r *http.Request, role, needs api.Role) *api.Error {
 				"\"socket adm viewer\" gives the group \"adm\" the role \"viewer\"", a.Self.Gens.Policy)
 	case user:
 		return api.Errorf(api.CodeDenied, "the key of user %s expired at %s", u.Name, api.Day(u.Expires)).
-			WithHint("ask a cluster admin to run: clusterctl user remove %[1]s; clusterctl user add %[1]s "+
-				"--role %v",
+			WithHint("ask a cluster admin to issue a new key: clusterctl user remove %[1]s; clusterctl "+
+				"user add %[1]s --role %v",
 				shellescape.Quote(u.Name), u.Role)
 	}
 	_, former := a.Self.Trust.FormerHolder(k)

@@ -110,8 +110,8 @@ func (a *Authenticator) LogOut(ctx context.Context, t browser.Ticket) error {
 		done = res.Succeeded // otherwise another logout came first
 	}
 	if err != nil {
-		return api.Errorf(api.AsError(err).Code, "this browser is logged out, but its session could not "+
-			"be revoked on the directors (%v)",
+		return api.Errorf(api.AsError(err).Code, "you are logged out in this browser, but the directors "+
+			"could not revoke the session (%v)",
 			err).WithHint("a stolen copy of the session token would work until %s. To revoke it now, run "+
 			"clusterctl user rekey (or clusterctl member rekey if you logged in as root)",
 			api.Day(time.Unix(t.Ends, 0)))

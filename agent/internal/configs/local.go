@@ -54,8 +54,7 @@ func (s *Service) checkLocal(req api.CheckRequest) config.Diagnostics {
 		Nodes: []string{name}, Message: name + " runs a local configuration that differs from this file",
 		Hint: "on " + name + ", review the local configuration with clusterctl local show. Then either " +
 			"push it with clusterctl local adopt, or drop it with clusterctl local discard. If several " +
-			"directors have local configurations, merge them on one director with clusterctl edit " +
-			"--local, and discard them on the others"}}
+			"directors have local configurations, see docs/pairs.md"}}
 }
 
 func (s *Service) localConfig() (*generations.LocalConfig, error) {

@@ -31,8 +31,8 @@ func (s *Service) Watch(ctx context.Context) {
 		// During an upgrade from an older version there may be no peer to sync with.
 		c := node.Condition{Kind: node.EventFlowsBehind, Remark: !wasInSync}
 		if behind && was {
-			c.Text = "some synced connections are missing from this director's IPVS table; those " +
-				"connections would break if this director took over"
+			c.Text = "this director's IPVS table lacks some of the owner's connections, so they would " +
+				"break in a failover"
 			c.Todo = "clusterctl sync status"
 		}
 		s.self.SetCondition(c, "connection sync")

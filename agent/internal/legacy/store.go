@@ -38,8 +38,8 @@ func convertStore(l *raftstore.Loaded) (s seed, roster cluster.Roster, err error
 	}
 	var ca struct{ Key []byte }
 	if kv, _ := keys.Get(keyAuthority); json.Unmarshal(kv.Value, &ca) != nil || len(ca.Key) == 0 {
-		return s, roster, errors.New("the state directory is damaged: ca.crt exists, but the matching " +
-			"certificate authority is missing from the cluster store")
+		return s, roster, errors.New("the state directory is damaged: the store has no certificate " +
+			"authority that matches ca.crt")
 	}
 	s = seedOf(ca.Key)
 	for i, m := range roster.Members {

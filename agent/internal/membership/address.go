@@ -52,8 +52,7 @@ func (s *Service) HandleAddress(r *http.Request, req api.AddressRequest) (any, e
 	} else if res, err = s.Fleet.Client(member).SetAddress(r.Context(), name, req.Address); err != nil {
 		if c := api.AsError(err).Code; c == api.CodeUnreachable || c == api.CodeNoQuorum {
 			err = api.Errorf(c, "%v", err).
-				WithHint("%[1]s may be unreachable because its address has already changed. If so, run "+
-					"this command on %[1]s instead", name)
+				WithHint("if %[1]s already has its new address, run this command on %[1]s itself", name)
 		}
 	}
 	if err == nil && res.Here && !s.Auth.IsMember(r) {

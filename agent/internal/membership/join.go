@@ -178,8 +178,8 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 		}
 	}
 	if err := s.Overrides.EndEvacuation(ctx, st, m.Name); err != nil {
-		s.Self.Log.Warn("cannot clear the drain of an earlier member with the same name; the new member "+
-			"may stay drained for up to a minute", "name", m.Name, "error", err)
+		s.Self.Log.Warn("the new member reuses the name of a drained member, and may stay drained for up "+
+			"to a minute", "name", m.Name, "error", err)
 	}
 	if err := st.AddMember(ctx, m); err != nil {
 		return fmt.Errorf("cannot add %s to the member list: %w", m.Name, err)
@@ -299,8 +299,7 @@ func callBack(ctx context.Context, address, nonce string) error {
 	fail := func(why any) error {
 		return api.Errorf(api.CodeUsage, "the cluster cannot connect to the joining host at %s: %v",
 			address, why).
-			WithHint("--address must be reachable from every member: check that firewalls and routes allow " +
-				"TCP connections to that address")
+			WithHint("every member must be able to connect to this host's --address; check the firewalls and routes")
 	}
 	c, err := (&net.Dialer{Timeout: 3 * time.Second}).DialContext(ctx, "tcp", address)
 	if err != nil {

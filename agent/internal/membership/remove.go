@@ -129,7 +129,7 @@ func (s *Service) removeHere(ctx context.Context, r *http.Request, st storage.St
 	}
 	if err := localstore.RevokeTokens(ctx, st); err != nil {
 		return m, api.Errorf(api.CodeStore,
-			"%[1]s is removed, but the join tokens could not be revoked, so it could rejoin: %[2]v",
+			"%[1]s was removed, but could rejoin with an old join token. Revoking the tokens failed: %[2]v",
 			name, err).
 			WithHint("run clusterctl token list, then clusterctl token revoke for each token")
 	}
@@ -147,8 +147,8 @@ func notRemoved(name string, err error) error {
 	case errors.As(err, &elsewhere): // it already has a hint
 	case errors.As(err, &needed) && len(needed.Silent) > 0:
 		which := strings.Join(needed.Silent, " or ")
-		return api.Errorf(api.CodeNoQuorum, "%s was not removed, because the remaining members would have "+
-			"no cluster quorum without %s, which did not answer", name, which).
+		return api.Errorf(api.CodeNoQuorum, "cannot remove %s while there is no answer from %s, because "+
+			"the cluster would lose its quorum", name, which).
 			WithHint("start clusterd on %s and try again. If a host is permanently lost, remove that host "+
 				"first: clusterctl member remove %s",
 				which, shellescape.Quote(needed.Silent[0]))
@@ -166,8 +166,7 @@ func notRemoved(name string, err error) error {
 // notReplicated is the error for a removal that has happened but has not reached a majority.
 func notReplicated(name string, err error) error {
 	return api.Errorf(api.AsError(err).Code,
-		"the removal of %s is incomplete, because it has not been replicated to a majority of the "+
-			"remaining members: %v",
+		"the removal of %s is incomplete, because too few members have confirmed it: %v",
 		name, err).
 		WithHint("%[1]s could still act as a member. Keep it off the network, start clusterd on the "+
 			"unreachable members, then repeat: clusterctl member remove %[1]s",

@@ -63,9 +63,9 @@ func checkRisks(active, next *config.Config) error {
 			func(a config.Address) bool { return slices.Contains(floating, a.Prefix.Addr()) })
 	})
 	if _, apart, _ := node.CompareVRRP(active, &shared); apart {
-		return api.Errorf(api.CodeConflict, "nothing was changed: the file changes the VRID, interface, version, "+
-			"interval, authentication or unicast peers of an instance. Making such a change on only one "+
-			"director can cause split brain when another director returns").
+		return api.Errorf(api.CodeConflict, "nothing was changed: the file changes a VRRP setting that "+
+			"must match on all directors (VRID, interface, version, interval, authentication or unicast "+
+			"peers). A local change could cause split brain").
 			WithHint("make that change when the cluster has quorum, or add --force")
 	}
 	count := func(c *config.Config) (n int) {

@@ -135,7 +135,7 @@ func unreached(d directors.All, req api.MoveRequest) string {
 		!slices.ContainsFunc(d.List, func(x directors.One) bool { return x.Name == req.Node && x.Unreached }) {
 		return ""
 	}
-	return fmt.Sprintf("%[1]s was not reached and may still hold its VIPs; the drain takes effect when "+
+	return fmt.Sprintf("%[1]s is unreachable and may still hold its VIPs; the drain takes effect when "+
 		"%[1]s reconnects. To release the VIPs now, stop clusterd on %[1]s", req.Node)
 }
 

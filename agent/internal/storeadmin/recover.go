@@ -110,8 +110,8 @@ func (s *Service) planRecovery(st storage.Store, named []string) (rec api.Recove
 			"the cluster has quorum: no recovery is needed").WithHint("to remove a single director: clusterctl member remove NAME")
 	case !slices.Equal(slices.Compact(named), others):
 		return rec, api.Errorf(api.CodeUsage,
-			"recovery leaves this director as the only member, so --lost must list all other members (got "+
-				"%q, expected %q)", named, others).
+			"--lost must list every other member, because only this director remains after a recovery "+
+				"(got %q, expected %q)", named, others).
 			WithHint("clusterctl recover --lost %s", shellescape.Quote(strings.Join(others, ",")))
 	}
 	return rec, nil
@@ -122,8 +122,8 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 	self := s.Self.ID()
 	for _, rep := range reports {
 		if rep.Denied {
-			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, and no longer considers "+
-				"this director (%s) a member",
+			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, and reports that this "+
+				"director (%s) was removed from the cluster",
 				rep.Member.Name, self.Name).
 				WithHint("to check whether %s is still a member: clusterctl status", self.Name)
 		}

@@ -31,8 +31,8 @@ const (
 // 506b534. See package legacy.
 func (s *Service) CompleteUpgrade(ctx context.Context, u *legacy.Upgrade) {
 	const what = "the upgrade from 506b534"
-	s.Self.Log.Info("this state directory was converted from release 506b534; the old files are kept until "+
-		"all directors are upgraded", "kept", u.Kept)
+	s.Self.Log.Info("converted the state directory from release 506b534; keeping the old files until all "+
+		"directors are upgraded", "kept", u.Kept)
 	logged, began := "", time.Now()
 	for pulse.Sleep(ctx, upgradeInterval) {
 		st, done := s.Store.State()

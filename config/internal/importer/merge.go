@@ -173,9 +173,10 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			}
 			known = append(known, w.Text)
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
-				fmt.Sprintf("if %[2]s comes from director %[1]s, pass it as %[1]s=%[2]s. To also rename "+
-					"that director, copy the file to %[1]s.conf and pass NEWNAME=%[1]s.conf", w.Text, mains[n]),
-				"no director is named %s (used at %s), so the @%[1]s lines were omitted",
+				fmt.Sprintf("if %[2]s comes from director %[1]s, pass it as %[1]s=%[2]s. To give the "+
+					"director a new name, first rename the file to %[1]s.conf, "+
+					"then pass NEWNAME=%[1]s.conf", w.Text, mains[n]),
+				"the @%[1]s lines were omitted (see %[2]s), because none of the imported directors is named %[1]s",
 				w.Text, w.Pos)
 		}
 	}

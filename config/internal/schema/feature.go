@@ -21,15 +21,14 @@ type Feature struct {
 var Features = []*Feature{
 	{Name: "yes", Done: true},
 	{Name: "vrf", Why: "the instance's sockets are not bound to the VRF; set \"interface\" to a member of the VRF"},
-	{Name: "fault-no-peer", Why: "an instance without unicast peers always falls back to multicast, and " +
-		"does not enter FAULT"},
+	{Name: "fault-no-peer", Why: "an instance without unicast peers always falls back to multicast"},
 	{Name: "native-ipv6", Never: true, Why: "the VIPs determine whether an instance uses IPv4 or IPv6"},
 	{Name: "vmac-notify", Why: "quorate never sends the extra netlink notification for a VMAC's base interface"},
 	{Name: "boot-delay", Why: "VRRP does not wait after boot; use vrrp_startup_delay"},
 	{Name: "bfd-consumer", Never: true,
 		Why: "a bfd_instance always reports to both track_bfd and BFD_CHECK"},
 	{Name: "timer-expired", Never: true,
-		Why: "an owner that resumes from a stall always stays MASTER, unless another director has won the election"},
+		Why: "after a stall, the owner stays MASTER unless another director has won the election"},
 	{Name: "link-polling", Never: true, Why: "quorate never polls links; it relies on the " +
 		"kernel's link notifications"},
 	{Name: "iptables", Never: true, Why: "quorate does not use iptables; it implements no_accept in its " +
@@ -37,7 +36,7 @@ var Features = []*Feature{
 	{Name: "nft-ifindex", Never: true, Why: "quorate's firewall rules match only addresses, so they never " +
 		"refer to an interface"},
 	{Name: "nft-ipvs", Never: true, Why: "quorate never sets firewall marks for a virtual_server_group"},
-	{Name: "fifo-on-reload", Why: "a reload never repeats unchanged states on the notify FIFOs"},
+	{Name: "fifo-on-reload", Why: "after a reload, only state changes are written to the notify FIFOs"},
 	{Name: "snmp-rfc", Why: "only KEEPALIVED-MIB is served; use enable_snmp_vrrp"},
 	{Name: "snmp-age", Never: true, Why: "the SNMP cache time for service statistics is fixed at 5 seconds"},
 	{Name: "snmp-name", Why: "SNMP identifies virtual and real servers by address, not by snmp_name"},
@@ -57,13 +56,13 @@ var Features = []*Feature{
 	{Name: "run-dir", Never: true,
 		Why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
 	{Name: "stop-time", Never: true, Why: "the time that clusterd's processes get to stop is fixed at 5 seconds"},
-	{Name: "symlink-paths", Never: true, Why: "symbolic links in script paths are always kept as written; " +
-		"the security checks apply to the file that a link points to"},
+	{Name: "symlink-paths", Never: true, Why: "quorate always runs a script by the path that you wrote, " +
+		"even if that is a symbolic link; the security checks follow the link"},
 	{Name: "dump-files", Never: true,
 		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
 			"formats of keepalived 2.2.7"},
-	{Name: "random-seed", Never: true, Why: "the seed of ${_RANDOM} is always the director's name, so the " +
-		"values are the same on every load"},
+	{Name: "random-seed", Never: true, Why: "${_RANDOM} is always seeded with the director's name, so its " +
+		"values never change"},
 	{Name: "checked-first", Never: true,
 		Why: "a new configuration is always validated first; if it has errors, the old one keeps running"},
 	{Name: "no-copies", Never: true, Why: "no temporary copy of the file is made; pushed files are kept in the cluster's history"},

@@ -121,8 +121,8 @@ func (r *reader) checkText(name, text string) bool {
 	}
 	if line := lineWithCR(text); line > 0 {
 		r.sink.Warnf(diag.At(name, line, 0), "mixed-line-ends", "", `convert the line ends: sed -i 's/\r$//; s/\r/\n/g' FILE`,
-			"the file mixes LF and CR line ends, so this CR does not end the line (keepalived reads it "+
-				"the same way)")
+			"this carriage return (CR) does not end the line, because the file otherwise uses LF line "+
+				"ends; keepalived behaves the same way")
 	}
 	return true
 }
@@ -232,8 +232,8 @@ func (r *reader) checkCharacters(l Line) {
 				"the invisible character %U is not a separator and becomes part of the word", c)
 		case isTypographicQuote(c):
 			if quote == 0 && startsWord || unclosed {
-				warn(i, diag.CodeQuotes, `use straight quotes ("). To keep the character as part of the `+
-					`value, put straight quotes around the value`,
+				warn(i, diag.CodeQuotes, `use straight quotes ("). If the character belongs in the value, `+
+					`put straight quotes around the whole value`,
 					"the typographic quote %c (%[1]U) is read as part of the value, not as a quotation mark", c)
 			}
 		case ascii != 0 && (quote == 0 || ascii == '-' && startsWord):

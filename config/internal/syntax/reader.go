@@ -193,8 +193,8 @@ func (r *reader) stripComment(l Line) Line {
 			}
 			if i > 0 && l.Text[i-1] == '\\' {
 				r.sink.Warnf(l.PosAt(i-1), "escaped-comment", "", "put the word in double quotes",
-					"the backslash does not escape the %c, so the rest of the line is ignored as a "+
-						"comment, as in keepalived", l.Text[i])
+					"the %c starts a comment even after a backslash, so the rest of the line is ignored, "+
+						"as in keepalived", l.Text[i])
 				i--
 			}
 			r.cut = cutAt(l.Text, i)
@@ -243,8 +243,7 @@ func (r *reader) split(l Line, f *frame) {
 				if !ok {
 					if hasUnmatchedClose(covered.Text) {
 						r.sink.Warnf(rest.Pos, "conditional-brace", "@", "put the } on a line of its own",
-							"director %q skips this line because of the @ prefix, so it also skips the "+
-								"block's closing }",
+							"the @ prefix hides this line from director %q, including the closing }",
 							r.id)
 					}
 					return

@@ -38,7 +38,7 @@ func (r *reader) define(l Line, f *frame) bool {
 	} else if strings.HasSuffix(value, `\`) {
 		r.sink.Warnf(l.Pos, "one-line-value", "$"+name,
 			"end this line with $"+name+"= \\ and move the value to the next line",
-			"$%s is not a multi-line variable, because the backslash does not directly follow the =",
+			"$%s is not a multi-line variable; a multi-line value must start on the next line",
 			name)
 	}
 	if r.vars == nil {

@@ -130,8 +130,7 @@ func Load(path string, opt config.Options, kept Kept, log,
 		}
 		if err == nil && full && !some(files) {
 			err = fmt.Errorf("%s was not loaded because it is empty; another program may still be writing "+
-				"it. Reload when the file is complete. If you meant to release all VIPs and services, "+
-				"stop clusterd instead",
+				"it. Reload when the file is complete. To release all VIPs and services, stop clusterd",
 				path)
 		}
 		if err != nil {

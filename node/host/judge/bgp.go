@@ -43,8 +43,8 @@ func activeOnLink(cfg *config.Config, have map[string][]netip.Prefix, name strin
 			out = append(out, config.Diagnostic{Severity: config.Warning, Code: "active-on-link", Pos: vip.Pos,
 				Keyword: "active_active", Hint: "use a VIP outside the directors' subnets, or give those clients a " +
 					"host route through the router",
-				Message: fmt.Sprintf("%v is in the same subnet as director %s; clients in that subnet "+
-					"bypass the router, so a drain or failover does not move their traffic", vip.V, name)})
+				Message: fmt.Sprintf("%v is in the same subnet as director %s. Clients in that subnet "+
+					"bypass the router, so BGP cannot move their traffic", vip.V, name)})
 		}
 	}
 	return out

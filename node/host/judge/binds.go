@@ -45,8 +45,8 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 		switch {
 		case floating[key]:
 			d.Code = codeSourceMoves
-			d.Message = fmt.Sprintf("the health checks use VIP %[1]s as their source address, so they fail "+
-				"on %[2]s whenever that director does not own the VIP", s.V, name)
+			d.Message = fmt.Sprintf("the health checks use VIP %[1]s as their source address, so they "+
+				"fail whenever %[2]s is a backup", s.V, name)
 			d.Hint = "add ha_suspend to the virtual_server, or use an address that the director always has"
 		case s.Keyword == "bind_if":
 			d.Message = fmt.Sprintf("%s has no interface %q, %s", name, s.V, down)

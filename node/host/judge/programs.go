@@ -138,8 +138,7 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 			if weak := scriptpolicy.Trusted(file); weak != nil {
 				add(codeUnsafeFile,
 					"make the reported path owned and writable only by root (chown root, chmod go-w), or "+
-						"run the script as another user. enable_script_security checks only the program "+
-						"itself, not the files that it runs",
+						"run the script as another user. enable_script_security does not protect against this",
 					"%s runs %s as root on %s, but other users can modify that file: %v", path, file, node, weak)
 			}
 		}
@@ -159,9 +158,8 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf(`scripts without an explicit user (such as the script at %s) run as `+
-				`root, because script_user is not set and %s has no "keepalived_script" account. `+
-				`keepalived would disable these scripts`, ownerless.Pos, node)})
+			Message: fmt.Sprintf(`scripts without an explicit user (see %s) run as root, because %s has `+
+				`no "keepalived_script" account. keepalived would disable these scripts`, ownerless.Pos, node)})
 	}
 	return out
 }

@@ -182,8 +182,8 @@ func (p *peers) flappingCondition(now time.Duration) []event.Condition {
 	if len(names) == 0 {
 		return nil
 	}
-	c.Text = fmt.Sprintf("check results from %s change more often than delay_loop allows, "+
-		"so this director ignores most of the changes",
+	c.Text = fmt.Sprintf("check results from %s change more often than delay_loop allows; ignoring the "+
+		"extra changes",
 		strings.Join(names, ", "))
 	c.Todo = fmt.Sprintf("look for high load or a flapping link on %s: run \"top\" and "+
 		"\"journalctl -u clusterd\" there. If you find neither, the host may be compromised; remove it "+

@@ -105,7 +105,7 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 		c.Critical = false
 		c.Todo += ". This condition clears five minutes after that router's last advert"
 		c.Text = fmt.Sprintf("foreign VRRP router %s (%s) on %s tried to take %s with priority %d; the "+
-			"owner advertises a higher priority to keep that router in BACKUP",
+			"owner is forcing it into BACKUP",
 			r.src, MAC(r.MAC), r.iface, words(r.VIPs), r.Priority)
 	}
 	if e.forgeable(i, r.src) {

@@ -119,8 +119,8 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		Todo: LetThrough,
 		Text: "this director's adverts " + leave + ": " + why}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
-		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). Only "+
-			"the owner sends adverts, so this director cannot tell whether the problem is fixed"
+		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). The "+
+			"problem may still exist: this director is now a backup, so it sends no adverts"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {

@@ -125,8 +125,8 @@ func (j *Checker) moved(h *Host, c *conn, p pool, f kernel.Flow) {
 		j.violate(sticky, "%s knew that the connection from %v belongs to real server "+
 			"%v, but %s", h.Name(), c.client, c.server, what)
 	case p.hashesLike(c.pool):
-		j.violate(sticky, "the connection from %v was using real server %v. %s has the same real servers "+
-			"and weights, but %s",
+		j.violate(sticky, "the connection from %v was using real server %v. %s should have chosen the "+
+			"same server, but %s",
 			c.client, c.server, h.Name(), what)
 	default:
 		j.conns.coverage["unsynced connection broken by a change of real servers"]++

@@ -51,8 +51,8 @@ type Result struct {
 func Compare(ours, plain *Run, replay Replay) (Result, error) {
 	c := compare(ours, plain)
 	if !c.samePhase(0) && !ours.Faults[0].metAdvert() && !plain.Faults[0].metAdvert() {
-		return Result{}, errors.New("cannot compare this run with plain VRRP, because the two runs differ " +
-			"before the first fault; let the scenario run longer before that fault")
+		return Result{}, errors.New("cannot compare this run with plain VRRP, because the runs already " +
+			"differ before the first fault; add more run time before that fault")
 	}
 	var excused []string
 	if len(c.ourCosts.above(c.baseCosts)) > 0 || c.stillDown() {

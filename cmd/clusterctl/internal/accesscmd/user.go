@@ -95,9 +95,8 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 				console.Say(w, "%s is %s of cluster %s%s\n", u.Name, u.Role.WithArticle(), u.Cluster.Name,
 					expiry(u.User))
 				console.Say(w,
-					"the key is in %s. Copy this file to %s's machine as ~/.config/quorate/%s, and delete "+
-						"the local copy. Then run on "+
-						"the user's machine:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
+					"the key is in %s. Move this file to %s's machine, as ~/.config/quorate/%s. The user "+
+						"can then run:\n", file, u.Name, u.Cluster.Name+identity.ContextSuffix)
 				console.Say(w, "  clusterctl --context %s status\n", shellescape.Quote(u.Cluster.Name))
 			})
 		}}
@@ -105,7 +104,7 @@ Anyone who has the file has the role. The file holds the only copy of the key.`,
 	cmd.Flags().StringVar(&file, "file", "", "write the context to `FILE` (default: NAME"+
 		identity.ContextSuffix+")")
 	cmd.Flags().BoolVar(&sealed, "passphrase", false,
-		"encrypt the key with a passphrase, which every command then prompts for")
+		"encrypt the key with a passphrase; every command will ask for it")
 	cli.PassphraseFlag(cmd, &passFile)
 	console.DurationVar(cmd.Flags(), &req.TTL, "expires", 0,
 		"how long the key is valid, such as 90d (default: until the user is removed)")

@@ -104,8 +104,7 @@ prints these fields:
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
 		"check the file for each of these directors, and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"`name` of the director to check the file for (default: this host, or all directors if no @NAME "+
-			"line matches this host)")
+		"check the file as director `name` (default: this host; on other machines, every director in the file)")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd

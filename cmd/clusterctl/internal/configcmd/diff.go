@@ -43,8 +43,7 @@ generation N with generation M, or with the active generation.
 
 With --exit-code, the exit code is 0 for equal configurations, 1 for different
 ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
-the exit code covers all directors, but the output shows only the first director
-that has changes.`,
+all directors are compared, and the first one that differs is shown.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx := cmd.Context()
 			if exitCode {

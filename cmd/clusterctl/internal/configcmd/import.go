@@ -86,7 +86,7 @@ full-width braces) is refused.`,
 				return cmp.Or(c.Print(map[string]any{"text": text, "diagnostics": lint.Findings(ds)}, nil), faulty)
 			}
 			if out == "" && len(ds) > 0 {
-				console.Say(c.Err, "clusterctl: below, %s means the merged file on standard output\n", merged)
+				console.Say(c.Err, "clusterctl: in the messages below, %s is the merged file\n", merged)
 			}
 			input.ShowDiagnostics(c.Err, ds, config.Files{merged: text})
 			if slices.ContainsFunc(ds, func(d config.Diagnostic) bool { return d.Code == config.LeftOut }) {
@@ -183,7 +183,6 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 	}
 	return nil, config.NotHere{Why: fmt.Sprintf("was not copied from %s: %s does not exist", t.director, place),
 		Hint: fmt.Sprintf(`copy the whole directory with "scp -r %s:%s DIR", then import again with the `+
-			`argument %s=DIR. If the included path does not exist on %s either, create it in your copy as `+
-			`an empty file or directory`,
+			`argument %s=DIR. If %s does not have the path either, create an empty one in your copy`,
 			shellescape.Quote(t.director), configDir, t.director, t.director)}
 }

@@ -97,8 +97,7 @@ func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
 		slices.Sort(names)
-		console.Say(c.Err, "clusterctl: lines that use ${_INSTANCE} were expanded once per director (%s); "+
-			"if you use this JSON for any other director, those lines will be missing\n",
+		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} were expanded only for these directors: %s\n",
 			console.Clean(strings.Join(slices.Compact(names), ", ")))
 	}
 	return render(c, file, config.Options{ConfigID: as}, po, active, all)

@@ -54,7 +54,7 @@ The exit code is 1 if a kernel is missing a connection, or if source NAT
 prevents connections from surviving a failover.`,
 		Example: `  # Compare the connections of all services
   clusterctl sync verify
-  # Compare one service, from another machine
+  # From a client, open a test connection and check that it is synced
   clusterctl --context admin sync verify 192.0.2.80:443`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cl, done := c.Client(cmd.Context(), cli.DefaultTimeout)

@@ -100,8 +100,7 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		return
 	}
 	if all.ActiveOn != "" {
-		console.Say(w, "the connections to active-active VIPs cover all directors; they were read from "+
-			"the synced table on %s\n",
+		console.Say(w, "connections to active-active VIPs are listed for the whole cluster, as seen from %s\n",
 			console.Clean(all.ActiveOn))
 	}
 	tw := console.Table(w)

@@ -190,7 +190,7 @@ func damagedRoster(stateDir string) (f doctor.Finding, damaged bool) {
 	return doctor.Finding{Check: "clusterd", Harm: doctor.Critical,
 		Found: "the member list in " + stateDir + " is missing or damaged: " + err.Error(),
 		Why:   "this director accepts no pushes, and restarting clusterd does not help",
-		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, skip step 2 and run " +
+		Note: statedir.JoinAnew(stateDir) + ". If this is the only director, skip step 2, and run " +
 			"clusterctl init instead of clusterctl join. Then push the configuration again"}, true
 }
 

@@ -84,9 +84,9 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 	if m, err := statedir.Member(v.stateDir); err == nil && m.Name != f.opts.Name {
 		return nil, api.Errorf(api.CodeConflict, "an earlier run of this command set this director's name "+
 			"to %s, not %s", m.Name, f.opts.Name).
-			WithHint("to keep the earlier name, add --name %s. To start over with the new name (only if "+
-				"the cluster was never used), leave clusterd running, empty the directory %s "+
-				"and try again", shellescape.Quote(m.Name), v.stateDir)
+			WithHint("to keep the earlier name, add --name %s. If the cluster was never used, you can "+
+				"instead empty the directory %s and try again; clusterd "+
+				"can keep running", shellescape.Quote(m.Name), v.stateDir)
 	}
 	port, err := (&net.ListenConfig{}).Listen(ctx, "tcp", identity.WithPort(f.opts.Address))
 	if err != nil {
@@ -182,8 +182,8 @@ func (v *conversion) run(ctx context.Context) error {
 	if e := api.AsError(err); e != nil {
 		input.ShowDiagnostics(v.c.Err, e.Diagnostics, config.Files(v.local.Content.Files))
 		return e.WithHint("this director is now a member, but its configuration has not been pushed to " +
-			"the cluster. Fix the error (to edit the file, run clusterctl edit --local). Then run " +
-			"clusterctl local adopt to push the configuration")
+			"the cluster. Fix the error with clusterctl edit --local, then push the result with " +
+			"clusterctl local adopt")
 	}
 	return nil
 }

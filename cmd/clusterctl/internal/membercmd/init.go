@@ -170,8 +170,8 @@ func hostFlags(cmd *cobra.Command, name, address, stateDir *string) {
 	f.Lookup("name").DefValue = "" // the help and the man page must not depend on the host
 	f.StringVar(address, "address", "", "`IP[:PORT]` at which the other members reach this host")
 	f.StringVar(stateDir, "state-dir", statedir.Default,
-		"`path` of the state directory, which holds the key and the store (default: the one that the "+
-			"running clusterd uses, otherwise "+statedir.Default+")")
+		"`path` of the state directory (default: the running clusterd's, otherwise "+statedir.Default+
+			")")
 	f.Lookup("state-dir").DefValue = "" // the text above gives the default
 }
 
@@ -260,9 +260,9 @@ differ from the first run, the command reports the difference and exits with 7.`
 				console.Say(w, "joined cluster %s as %s at %s (%d members; state in %s)\n",
 					id.Cluster.Name, id.Name, id.Address, len(id.Roster.Members), o.StateDir)
 				if len(lacks) > 0 {
-					console.Say(w, "this host's script policy allows fewer scripts than another "+
-						"director's, so scripts may fail here and pushes may be refused. To match the "+
-						"other policy, add these lines to %s:\n",
+					console.Say(w, "this host's script policy is stricter than another director's. "+
+						"Scripts may fail here, and pushes may be refused. To match the other policy, add "+
+						"these lines to %s:\n",
 						statedir.PolicyPath(o.StateDir))
 				}
 				for _, rule := range lacks {

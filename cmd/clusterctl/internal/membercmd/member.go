@@ -188,8 +188,8 @@ undrain it.`,
 				case res.Known:
 					console.Say(w, "%s now has the address %s\n", res.Name, res.Address)
 				case res.Here:
-					console.Say(w, "%s has the address %s now; the other members learn of the change once "+
-						"a majority of them is reachable\n", res.Name, res.Address)
+					console.Say(w, "%s has the address %s now; it will tell the other members when it can "+
+						"reach a majority of them\n", res.Name, res.Address)
 				default:
 					console.Say(w, "%s will use the address %s once one of its interfaces has that IP\n",
 						res.Name, res.Address)

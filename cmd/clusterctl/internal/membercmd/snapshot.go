@@ -98,8 +98,7 @@ director's local data and is marked accordingly.`,
 }
 
 func unconfirmed(h backup.Head) string {
-	return "the cluster had no quorum, so this backup holds the local data of " + h.By + "; other members may " +
-		"have had newer data"
+	return "this backup was taken on " + h.By + " without cluster quorum, so it may lack the latest changes"
 }
 
 // sealInto writes an encrypted backup to a new temporary file in dir.

@@ -207,7 +207,7 @@ func move(ctx context.Context, c *cli.Session, m *moveFlags, summary func(until 
 	took := time.Since(began)
 	awaitOverrides(ctx, cl, before.Orders)
 	return c.Print(moveResult{answer, took.Seconds()}, func(w io.Writer) {
-		verb := "moves"
+		verb := "moved"
 		if late != "" {
 			verb = "is due to move"
 		}
@@ -300,8 +300,7 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,
 				console.Clean(mv.Lowered))
 			if m.req.Instance != "" { // the failover's priority makes up for the tracker's weight
-				line += ". The manual failover overrides the tracker's weight, so the tracker will not " +
-					"move the VIP away"
+				line += ". After a manual failover, the VIP stays there even though the tracker is failing"
 			}
 			lines = append(lines, line)
 		}

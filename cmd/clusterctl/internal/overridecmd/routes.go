@@ -57,8 +57,8 @@ func routeOutcome(st *health.Status, req api.MoveRequest, v directors.SharedVIP)
 	case d.State == announce.Active:
 		return line + "has not yet made its route less preferred", false
 	case len(v.Others) == 0:
-		return line + "still announces a less preferred route, because no other director has an active " +
-			"route. Until one does, all drained directors keep serving the VIP", true
+		return line + "keeps announcing its route as a last resort, because no other director has " +
+			"an active route", true
 	}
 	return line + "has made its route less preferred, and will withdraw it when traffic has moved away " +
 		"or drain_wait expires", false

@@ -39,7 +39,7 @@ Without SERVICE, the override applies to every service that uses the server.`,
 	}
 	cmd.AddCommand(listServersCmd(c), addServerCmd(c), removeServerCmd(c))
 	cmd.AddCommand(
-		serverOverrideCmd(c, "drain", "stop new connections; remove server when idle or after 15 min"),
+		serverOverrideCmd(c, "drain", "stop new connections; remove the server once idle (max. 15 min)"),
 		serverOverrideCmd(c, "maint", "remove the server from IPVS immediately (maintenance mode)"),
 		serverOverrideCmd(c, "ready", "clear the override and return to normal operation"),
 		serverOverrideCmd(c, "weight", "override the server's weight"))
@@ -141,9 +141,8 @@ func localNote(ctx context.Context, cl *api.Client, o nodes.ServerOrder) (note s
 	} else if st, err := health.Of(ctx, cl); err == nil {
 		for _, n := range st.Nodes {
 			if n.Local != nil && slices.ContainsFunc(n.Local.Servers, same) {
-				note += fmt.Sprintf("! on %[1]s, a local override for this server takes precedence over "+
-					"your change; to see the override, run on that director: "+
-					"clusterctl local show\n", console.Clean(n.Name))
+				note += fmt.Sprintf("! your change has no effect on %[1]s, which has a local override for "+
+					"this server. To see it, run on that director: clusterctl local show\n", console.Clean(n.Name))
 			}
 		}
 	}

@@ -43,12 +43,12 @@ service already has the server, print "unchanged" and exit with status 0.` + ser
 	}
 	f := cmd.Flags()
 	f.StringVar(&q.Like, "like", "", "copy the settings of this `SERVER` (default: the service's last "+
-		"non-backup real server with a weight above 0)")
+		"regular real server)")
 	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: copied from "+
 		"another server; see --like)")
 	f.StringVar(&q.Check, "check", "", "instead of copying another server, use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
-	f.BoolVar(&q.KeepTargets, "keep-targets", false, "copy health checks even if they might target a "+
-		"server other than the new one")
+	f.BoolVar(&q.KeepTargets, "keep-targets", false, "also copy health checks that do not use the "+
+		"server's address, such as FILE_CHECK")
 	serverEditFlags(cmd, &q, "has no effect, because this command never asks for confirmation")
 	return cmd
 }
@@ -108,8 +108,8 @@ func editServer(ctx context.Context, c *cli.Session, q api.RealServerRequest, re
 	}
 	if c.TTY && c.Output == "table" {
 		if st, err := cl.Node(ctx); err == nil && st.Generation.Trial != nil {
-			console.Say(c.Err, "wait       generation %d may still be rolled back automatically; waiting "+
-				"up to %v for it to become final\n", st.Generation.Committed, q.Wait)
+			console.Say(c.Err, "wait       the push of generation %d has not finished; waiting "+
+				"up to %v\n", st.Generation.Committed, q.Wait)
 		}
 	}
 	began := time.Now()

@@ -40,8 +40,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. Also "+
-			"allows the push to overwrite other users' changes")
+		"replace generation `N`, even if that undoes other users' changes; exit with status 7 if N is not "+
+			"active (use 0 for the first push)")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -50,7 +50,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&p.req.ForceVRID, "force-vrid", false,
 		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,
-		"push even if the file removes most servers or resets all BGP sessions, or if a VIP owner's disk is full")
+		"skip the safety checks for removing most servers, resetting all BGP sessions, and a full disk on "+
+			"a VIP owner")
 	f.DurationVar(&p.watch, "watch", -1,
 		"how long to watch the directors for new problems (default: until the changes have taken effect). "+
 			"Use 0 to disable automatic rollback")
@@ -58,8 +59,7 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 		"first run the configuration only on director `NAME`, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0, "roll back unless \"clusterctl confirm\" is run within this time")
 	f.BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation, even if a VIP is removed")
-	f.StringVar(&p.req.ID, "id", "", "retry the push with this `ID`; if that push was already committed, it is "+
-		"not repeated")
+	f.StringVar(&p.req.ID, "id", "", "safely retry the interrupted push with this `ID`")
 	// -1 means "not given", which the help should not print as a default.
 	f.Lookup("if-rev").DefValue, f.Lookup("watch").DefValue = "0", "0"
 	p.c.CompleteFlag(cmd, "if-rev", cli.GenerationNumbers)

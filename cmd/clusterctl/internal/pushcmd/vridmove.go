@@ -63,8 +63,8 @@ same VIPs continues to claim them.`,
 			if c.Output == "table" {
 				console.Say(c.Out, "change     %s\n", console.Clean(p.req.Message))
 				for _, who := range claimants(st, args[0]) {
-					console.Say(c.Out, "warning    %s; changing the VRID does not resolve this VIP "+
-						"conflict, so stop VRRP on that router\n", who)
+					console.Say(c.Out, "warning    %s. A new VRID does not resolve that conflict; stop "+
+						"VRRP on that router\n", who)
 				}
 			}
 			return p.push(ctx, cl)

@@ -79,7 +79,7 @@ default.`,
 			})
 		}}
 	console.SinceVar(cmd.Flags(), &since, "since", time.Hour,
-		"show events newer than this UTC time or age (such as 10m); by default, -w shows only new events")
+		"show events since this UTC time or duration, such as 10m (default with -w: now)")
 	cmd.Flags().StringVar(&director, "node", "", "only events from director `NAME`")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
 		"follow new events until interrupted, or until --timeout expires")

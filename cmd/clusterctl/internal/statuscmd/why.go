@@ -48,7 +48,7 @@ Related events on one director share a number, which the log shows as cause=N.`,
 	console.SinceVar(cmd.Flags(), &since, "since", 30*24*time.Hour,
 		"how far back to search: a duration or a UTC time")
 	console.DurationVar(cmd.Flags(), &before, "before", 10*time.Second,
-		"show events up to this long before the failover or failure")
+		"how much history to show before the failover or failure")
 	return cmd
 }
 
@@ -85,8 +85,8 @@ func showTransition(w io.Writer, s *why.Story) {
 	case t.To == "MASTER" && s.From != "":
 		console.Say(w, "%s moved from %s to %s at %s\n", console.Name(t.Instance), s.From, t.Node, at)
 	case s.DuringStall():
-		console.Say(w, "%s moved to %s while %s was stalled, and moved back at %s; %s considered itself "+
-			"MASTER the whole time\n", console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
+		console.Say(w, "%s moved to %s while %s was stalled, and moved back at %s (%s "+
+			"never left MASTER)\n", console.Name(t.Instance), t.Node, s.Stayed, at, s.Stayed)
 	case s.Stayed != "":
 		console.Say(w, "%s stayed with %s; %s was also MASTER until %s\n", console.Name(t.Instance),
 			s.Stayed, t.Node, at)

@@ -68,9 +68,8 @@ const fenceRetry = time.Minute
 
 func (f *Fencer) fail(err error) {
 	if !f.lacks {
-		f.host.Log.Warn("Cannot set up the fence (nftables rules that block the VIPs when clusterd fails). "+
-			"If clusterd dies or hangs, this host keeps answering for its VIPs after a takeover. "+
-			"Run clusterctl doctor", "error", err)
+		f.host.Log.Warn("Cannot set up the nftables fence. If clusterd dies or hangs, this host keeps "+
+			"answering for its VIPs after a takeover. Run clusterctl doctor", "error", err)
 	}
 	f.lacks, f.failed, f.dirty = true, time.Now(), true
 }

@@ -67,8 +67,8 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot turn off %s (%w). Directors may therefore hash clients "+
-				"differently, so a client may get another real server after a failover", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot turn off %s (%w). After a failover, clients may be sent "+
+				"to different real servers", expireNoDest, err), t.save())
 		}
 		return nil
 	})

@@ -46,8 +46,8 @@ func newTuning(log *slog.Logger, runDir, namespace string) *tuning {
 	if runDir != "" {
 		t.path = filepath.Join(runDir, "ipvs-settings.json")
 		if err := checkpoint.ReadJSON(t.path, &t.kept); err != nil {
-			log.Warn("cannot read the saved copy of this host's original IPVS settings; clusterd may not "+
-				"restore them when it stops", "error", err)
+			log.Warn("cannot read the saved IPVS settings, so clusterd may not restore the original "+
+				"settings when it stops", "error", err)
 		}
 	}
 	if t.kept.Boot != supervisor.BootID() {

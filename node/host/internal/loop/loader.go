@@ -163,8 +163,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("cannot load the older configuration that another director still runs. This "+
-				"host may therefore reject that director's adverts and cause a split brain",
+			l.cfg.Log.Warn("cannot load the older configuration that another director still runs; adverts "+
+				"from that director may be rejected, causing a split brain",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

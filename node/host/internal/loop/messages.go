@@ -26,9 +26,8 @@ func (l *Loop) listen(ctx context.Context) {
 			// The supervisor keeps the other end open while it lives, and its death ends this
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
-				"error", err, "remedy", "run clusterd --upgrade to restart the workers (no new binary is "+
-					"needed). Also check whether the host is compromised, because this error never occurs "+
-					"in normal operation")
+				"error", err, "remedy", "restart the workers with clusterd --upgrade. This error never "+
+					"occurs in normal operation, so also check whether the host is compromised")
 			return
 		default:
 			l.Receive(m)

@@ -124,9 +124,9 @@ func TestMailTrouble(t *testing.T) {
 // A notify script that the policy refuses is not broken: the remedy is the line that it lacks.
 func TestNotifyRemedy(t *testing.T) {
 	for why, want := range map[string]string{
-		"exit 1": "fix the script. clusterd does not retry the script, so run it by hand if the state is still the same",
+		"exit 1": "fix the script. clusterd does not retry the script; if it is still needed, run it by hand",
 		"cannot be started: no" + node.PolicyLacks + "run /opt/told": "as root, " +
-			"add the line \"run /opt/told\" to the policy file. clusterd does not retry the script, so run it by hand if the state is still the same",
+			"add the line \"run /opt/told\" to the policy file. clusterd does not retry the script; if it is still needed, run it by hand",
 	} {
 		r := &Reporter{log: (&hosttest.LogBuffer{}).Logger()}
 		r.ScriptResult(notify.Notified{Instance: "VI_1", Script: "/opt/told", Detail: why, Failed: true})
