@@ -143,7 +143,7 @@ func TestRecover(t *testing.T) {
 	}
 	if _, err := back.Recover(t.Context(), []string{"d1", "d3"}, true); err == nil ||
 		!strings.Contains(err.Error(),
-			"d1 is not lost: it is running, and reports that this director (d2) was removed from the cluster") {
+			"d1 is not lost: it is running, and reports that this director (d2) is not a member") {
 		t.Errorf("a second recovery, on one of the lost: %v", err)
 	}
 	ts, err := d1.Tokens(t.Context())

@@ -147,8 +147,8 @@ func LoseQuorum(all []Service, o node.ServerOrder) (lines []string) {
 		if fewer && weight < s.Quorum {
 			lines = append(lines, fmt.Sprintf("%s loses service quorum: no other real server is up", s.Service))
 			if weight > 0 {
-				lines[len(lines)-1] = fmt.Sprintf("%s loses service quorum: the remaining real servers "+
-					"have a total weight of %d, but the quorum is %d", s.Service, weight, s.Quorum)
+				lines[len(lines)-1] = fmt.Sprintf("%s loses service quorum: the remaining healthy real "+
+					"servers have a total weight of %d, but the quorum is %d", s.Service, weight, s.Quorum)
 			}
 		}
 	}

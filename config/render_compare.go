@@ -249,7 +249,7 @@ func (x *crossCheck) timers(name string, all []placed) {
 				x.Warnf(cmp.Or(p.Priority.Pos, p.Pos), "close-priorities", "priority",
 					"use priorities that differ by 20 or more, or a longer advert_int",
 					"vrrp_instance %s: with advert_int %s, the backups %s (priority %d) and %s (priority "+
-						"%d) would both take over, because their timers expire only %.2f ms apart",
+						"%d) would both take over briefly, because their timers expire only %.2f ms apart",
 					name, lex.FormatSeconds(p.AdvertInt.V), p.node, p.Priority.V, q.node, q.Priority.V,
 					gap.Seconds()*1000)
 				return

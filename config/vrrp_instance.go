@@ -258,8 +258,7 @@ func (d *decoder) finishInstance(i *Instance) {
 		const hint = "add: virtual_ipaddress { ADDRESS/LENGTH }"
 		if i.Version.V == 3 { // keepalived 2.2.7, measured
 			d.Errorf(no.Pos, "no-address", "virtual_ipaddress", hint+", or use version 2",
-				"vrrp_instance %s has no virtual IP address; with VRRP version 3, keepalived would "+
-					"refuse to start", i.Name)
+				"vrrp_instance %s has no virtual IP address; with VRRP version 3, keepalived does not start", i.Name)
 		} else {
 			d.Warnf(no.Pos, "no-address", "virtual_ipaddress",
 				hint+"; ignore this warning if the notify scripts manage the IP address",

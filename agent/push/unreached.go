@@ -113,7 +113,7 @@ func outranks(was, is map[string]*config.Config, answer map[string]bool, name st
 		now := best(is, i.Name)
 		if now > 0 && i.Preempts(i.Priority.V) > now && best(was, i.Name) >= i.Priority.V {
 			out = append(out, fmt.Sprintf("may take over %s if it is still running. Its old priority (%d) "+
-				"is higher than the best priority of the other directors (%d)",
+				"is higher than the best priority of the reachable directors (%d)",
 				i.Name, i.Priority.V, now))
 		}
 	}

@@ -47,7 +47,7 @@ func (w write) migration(value []byte) error {
 	kv, _ := w.p.State.Get(KeyHere)
 	_ = json.Unmarshal(kv.Value, &here) // none: 0
 	if len(w.ops) != 1 || len(value) > maxMigration || m.Number != here.Number+1 || m.Group == 0 {
-		return fmt.Errorf("the store migration is out of sequence: migration %d cannot follow migration %d",
+		return fmt.Errorf("invalid request for store migration %d (the last migration was %d)",
 			m.Number, here.Number)
 	}
 	return nil

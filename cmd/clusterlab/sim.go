@@ -91,7 +91,7 @@ func (c *cli) simRunCmd() *cobra.Command {
 	}
 	o.flags(cmd)
 	cmd.Flags().BoolVar(&o.update, "update", false,
-		"record this run's output as the expected output, provided that all assertions pass")
+		"record this run's output as the expected output, unless an assertion or invariant fails")
 	return cmd
 }
 

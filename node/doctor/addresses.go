@@ -256,8 +256,8 @@ func (p *patient) checkLoss() {
 		if w.Answers && w.Lost >= muchLost {
 			p.add(Warning, "", "%d%% round-trip packet loss to %s (%s)",
 				w.Lost, w.Name, w.Addr).Note = fmt.Sprintf(
-				"if packets to all other directors are lost, the fault is probably on this host. Look for "+
-					"interface errors (ip -s link show %s) or a firewall rate limit", shellescape.Quote(w.Dev))
+				"if you see packet loss to all other directors, the fault is probably on this host. Look "+
+					"for interface errors (ip -s link show %s) or a firewall rate limit", shellescape.Quote(w.Dev))
 		}
 	}
 }

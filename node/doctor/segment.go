@@ -13,7 +13,7 @@ import (
 func segmentChecks() []Check {
 	return []Check{
 		{"link",
-			"Whether the interfaces are up, the IP address is unique, and the other directors can be pinged",
+			"Whether the interfaces are up, the IP address is unique, and another director answers a ping",
 			"this director and the VIPs that it owns are unreachable",
 			(*patient).checkLink},
 		{"vrid",

@@ -163,8 +163,8 @@ func (s *Service) quorumLosses(ctx context.Context, removed []config.ServerChang
 		case len(servers) == len(v.RealServers):
 			lines = append(lines, name+" loses its last real server")
 		case after < before && after < v.Quorum.V:
-			lines = append(lines, fmt.Sprintf("%s loses service quorum: the remaining real servers have a "+
-				"total weight of %d, but the quorum is %d", name, after, v.Quorum.V))
+			lines = append(lines, fmt.Sprintf("%s loses service quorum: the remaining healthy real "+
+				"servers have a total weight of %d, but the quorum is %d", name, after, v.Quorum.V))
 		}
 	}
 	if slices.Sort(lines); len(lines) > maxLines {

@@ -69,8 +69,8 @@ func (h *handover) poll(answers []api.Answer[api.Flows]) (late []string) {
 		}
 		switch goal, known := h.goals[m.From]; {
 		case !from.Joined:
-			late = append(late, fmt.Sprintf("the open connections were not copied to %s, because "+
-				"connection sync is off on the old owner %s", m.To, m.From))
+			late = append(late, fmt.Sprintf("%s did not receive the open connections, because connection "+
+				"sync is not working on the old owner %s", m.To, m.From))
 		case !to.Joined || !to.Caught:
 			late = append(late, m.To+" has just started and has not finished its initial connection sync")
 		case !known || to.Injected < goal:

@@ -36,7 +36,7 @@ func TestHandover(t *testing.T) {
 		"it has just started": {{owner(100, 0), api.Flows{Joined: true, Rev: 100, Injected: 100},
 			"d2 has just started and has not finished its initial connection sync"}},
 		"the owner is alone": {{api.Flows{Caught: true}, next(100),
-			"the open connections were not copied to d2, because connection sync is off on the old owner d1"}},
+			"d2 did not receive the open connections, because connection sync is not working on the old owner d1"}},
 		"it shares none":        {{owner(100, 0), api.Flows{Off: "no IPVS"}, ""}},
 		"the owner shares none": {{api.Flows{Off: "no IPVS"}, next(0), ""}},
 	} {

@@ -178,7 +178,7 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 		}
 	}
 	if err := s.Overrides.EndEvacuation(ctx, st, m.Name); err != nil {
-		s.Self.Log.Warn("the new member reuses the name of a drained member, and may stay drained for up "+
+		s.Self.Log.Warn("cannot reset the new member's drain state; it may appear drained for up "+
 			"to a minute", "name", m.Name, "error", err)
 	}
 	if err := st.AddMember(ctx, m); err != nil {

@@ -123,7 +123,7 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 	for _, rep := range reports {
 		if rep.Denied {
 			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, and reports that this "+
-				"director (%s) was removed from the cluster",
+				"director (%s) is not a member",
 				rep.Member.Name, self.Name).
 				WithHint("to check whether %s is still a member: clusterctl status", self.Name)
 		}

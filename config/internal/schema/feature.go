@@ -61,8 +61,8 @@ var Features = []*Feature{
 	{Name: "dump-files", Never: true,
 		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
 			"formats of keepalived 2.2.7"},
-	{Name: "random-seed", Never: true, Why: "${_RANDOM} is always seeded with the director's name, so its " +
-		"values never change"},
+	{Name: "random-seed", Never: true, Why: "${_RANDOM} is always seeded with the director's name, so a " +
+		"reload gives the same values"},
 	{Name: "checked-first", Never: true,
 		Why: "a new configuration is always validated first; if it has errors, the old one keeps running"},
 	{Name: "no-copies", Never: true, Why: "no temporary copy of the file is made; pushed files are kept in the cluster's history"},

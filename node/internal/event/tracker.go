@@ -77,7 +77,7 @@ type TellReached struct{ Services []Reached }
 // ReachedOutcome describes the result.
 func ReachedOutcome(r Reached) string {
 	if r.OK {
-		return "no other director reaches the real servers better than this one"
+		return "at least as reachable from this director as from the others"
 	}
 	return "unreachable from this director"
 }

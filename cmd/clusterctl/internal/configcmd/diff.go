@@ -43,7 +43,7 @@ generation N with generation M, or with the active generation.
 
 With --exit-code, the exit code is 0 for equal configurations, 1 for different
 ones, and 2 or more for errors. Comments and layout are ignored. Without --node,
-all directors are compared, and the first one that differs is shown.`,
+--exit-code compares all directors, and shows the first one that differs.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			ctx := cmd.Context()
 			if exitCode {

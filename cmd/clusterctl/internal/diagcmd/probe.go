@@ -53,8 +53,9 @@ The exit code is 0 if all checks pass, and 1 if any check fails.`,
 		Example: "  clusterctl probe 192.0.2.81:80\n  clusterctl probe -f keepalived.conf          # before it is pushed",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Context != "" && file == "" { // anyone who can push would be root on this host
-				return console.Usagef("probe does not support --context, because the cluster's MISC_CHECK " +
-					"scripts would run on this host. Run probe on a director, or give a file with -f FILE")
+				return console.Usagef("cannot probe a remote cluster's configuration, because its " +
+					"MISC_CHECK scripts would run on this host. Run probe on a director, or give a file " +
+					"with -f FILE")
 			}
 			var files []string
 			if file != "" {

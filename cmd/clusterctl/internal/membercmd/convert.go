@@ -182,8 +182,8 @@ func (v *conversion) run(ctx context.Context) error {
 	if e := api.AsError(err); e != nil {
 		input.ShowDiagnostics(v.c.Err, e.Diagnostics, config.Files(v.local.Content.Files))
 		return e.WithHint("this director is now a member, but its configuration has not been pushed to " +
-			"the cluster. Fix the error with clusterctl edit --local, then push the result with " +
-			"clusterctl local adopt")
+			"the cluster. Fix the error, then run clusterctl local adopt to push it. To edit the file " +
+			"first, run clusterctl edit --local")
 	}
 	return nil
 }

@@ -141,8 +141,9 @@ func localNote(ctx context.Context, cl *api.Client, o nodes.ServerOrder) (note s
 	} else if st, err := health.Of(ctx, cl); err == nil {
 		for _, n := range st.Nodes {
 			if n.Local != nil && slices.ContainsFunc(n.Local.Servers, same) {
-				note += fmt.Sprintf("! your change has no effect on %[1]s, which has a local override for "+
-					"this server. To see it, run on that director: clusterctl local show\n", console.Clean(n.Name))
+				note += fmt.Sprintf("! your change may have no effect on %[1]s, which has a local "+
+					"override for this server. To see it, run on that director: "+
+					"clusterctl local show\n", console.Clean(n.Name))
 			}
 		}
 	}

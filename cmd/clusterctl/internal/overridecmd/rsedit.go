@@ -43,12 +43,12 @@ service already has the server, print "unchanged" and exit with status 0.` + ser
 	}
 	f := cmd.Flags()
 	f.StringVar(&q.Like, "like", "", "copy the settings of this `SERVER` (default: the service's last "+
-		"regular real server)")
+		"server, skipping backups and servers with weight 0)")
 	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: copied from "+
 		"another server; see --like)")
 	f.StringVar(&q.Check, "check", "", "instead of copying another server, use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
-	f.BoolVar(&q.KeepTargets, "keep-targets", false, "also copy health checks that do not use the "+
-		"server's address, such as FILE_CHECK")
+	f.BoolVar(&q.KeepTargets, "keep-targets", false, "also copy health checks that might not test the new "+
+		"server, such as FILE_CHECK")
 	serverEditFlags(cmd, &q, "has no effect, because this command never asks for confirmation")
 	return cmd
 }

@@ -57,7 +57,7 @@ rates.`,
 		},
 	}
 	cmd.Flags().BoolVar(&q.Down, "down", false,
-		"show only services that are below quorum or have a real server out of service")
+		"show only services that are below quorum, or have a failed or overridden real server")
 	cmd.Flags().StringVar(&q.Node, "node", "", "show the services as director `NAME` sees them, even if it does "+
 		"not own their VIPs")
 	cmd.Flags().BoolVar(&rate, "rate", false, "show connections, packets and bytes per second")
