@@ -208,7 +208,7 @@ func TestRefusedPushStaysRefused(t *testing.T) {
 			"generation 2 became active while your push was in progress")
 		for range 2 { // clusterctl names the generation that is active when it begins
 			wantCode(t, push(path, "10.0.0.1\n10.0.0.3", 2, nil), api.CodeConflict,
-				"this file still lacks the changes made after generation 1")
+				"this file is still based on generation 1")
 		}
 		refused := func() string {
 			b, err := os.ReadFile(filepath.Join(ms[0].dir, "refusals.json"))

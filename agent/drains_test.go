@@ -77,7 +77,7 @@ func TestRestoreKeepsDrains(t *testing.T) {
 	d1 := restoreStored(t)
 	awaitDrains(t, d1, "d3")
 	eventually(t, "status shows the drain", func() error {
-		const want = "d3 has not joined the cluster yet, but is already marked as drained by root@d1 (reason: bad memory)"
+		const want = "d3: drained by root@d1 (reason: bad memory)"
 		st, err := health.Of(t.Context(), d1.Client)
 		if err == nil && !slices.ContainsFunc(st.Problems, func(p health.Problem) bool { return strings.HasPrefix(p.Text, want) }) {
 			err = fmt.Errorf("it shows %+v", st.Problems)

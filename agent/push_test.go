@@ -418,7 +418,7 @@ func TestPushPastAFullDisk(t *testing.T) {
 	wantCode(t, err, api.CodeStore, "cannot be saved on d2")
 	if e := api.AsError(err); e != nil && !slices.ContainsFunc(e.Diagnostics, func(d config.Diagnostic) bool {
 		return strings.HasPrefix(d.Message, "d2 cannot save a configuration: ") &&
-			strings.HasPrefix(d.Hint, "d2 owns VIPs, so this problem blocks the push. With --force") &&
+			strings.HasPrefix(d.Hint, "the push is blocked because d2 owns VIPs") &&
 			strings.Contains(d.Hint, "To fix the problem on d2: ")
 	}) {
 		t.Errorf("%v", e.Diagnostics)

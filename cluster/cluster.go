@@ -210,7 +210,7 @@ func (e *NeededError) Error() string {
 		why = append(why, strings.Join(e.Behind, ", ")+map[bool]string{true: " is", false: " are"}[n == 1]+
 			" still catching up")
 	}
-	return fmt.Sprintf("removing %s would leave no majority: of the %d remaining members, %s", e.Member,
+	return fmt.Sprintf("without %s, the cluster would have no majority: of the %d remaining members, %s", e.Member,
 		e.Stay, strings.Join(why, " and "))
 }
 

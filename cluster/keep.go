@@ -130,8 +130,7 @@ func (all Generations) CheckPush(value []byte, keep KV, active int64, deleted []
 func (all CachedGenerations) CheckPush(value []byte, keep KV, active int64, deleted []string) (Generation, error) {
 	g, err := decodeGeneration(value, all.cache, func(n int64) (Generation, error) {
 		if slices.Contains(deleted, GenerationKey(n)) {
-			return Generation{}, errors.New("cannot delete the older generation, because the new " +
-				"generation depends on it")
+			return Generation{}, errors.New("the same push would delete that earlier generation")
 		}
 		return all.whole(n)
 	})

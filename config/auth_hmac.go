@@ -178,7 +178,8 @@ func (d *decoder) clusterKeys(i *Instance) {
 	case i.AuthType.Set:
 		d.Warnf(i.AuthType.Pos, "ignored", "authentication",
 			"delete the authentication block: a password is weaker than signed adverts",
-			"sign_adverts has no effect on vrrp_instance %s, which has a password", i.Name)
+			"vrrp_instance %s has an authentication block, which overrides sign_adverts, so its adverts "+
+				"are not signed with the cluster's keys", i.Name)
 	default:
 		i.AuthHMAC = &AuthHMAC{Pos: on.Pos, Cluster: true}
 		def(&i.AuthHMAC.Mode, "enforce")

@@ -71,7 +71,7 @@ func (d *decoder) checkActiveActive(b *BGP) {
 		}
 		hint := fmt.Sprintf("add: virtual_server %s PORT { ... }", a.V)
 		if d.uses.fwmark {
-			hint += "; a fwmark service does not count"
+			hint += "; it must use the VIP's address, not a fwmark"
 		}
 		d.Errorf(a.Pos, "no-virtual-server", "active_active", hint,
 			"active_active %s has no virtual_server, so it would never be announced", a.V)

@@ -124,7 +124,8 @@ func (d *decoder) checkBGPAddresses(b *BGP) {
 	const own = "delete the line, or set each director's own address with an @NAME prefix"
 	for _, n := range b.Neighbors {
 		refuse(n.Addr, n.Pos, "neighbor", "a director would connect to itself", "use the router's own address")
-		refuse(n.Source.V, n.Source.Pos, "source_ip", "the router's replies could reach another director", own)
+		refuse(n.Source.V, n.Source.Pos, "source_ip", "the router's BGP packets would go to whichever "+
+			"director has the VIP", own)
 	}
 	for _, a := range b.NextHops {
 		refuse(a.V, a.Pos, "next_hop", "routers would be unable to tell the directors apart", own)
@@ -162,7 +163,7 @@ func (d *decoder) checkNeighbor(b *BGP, n *BGPNeighbor) {
 			"the password of neighbor %s has %d bytes, but TCP MD5 needs 1 to %d", n.Addr, len(p.V), maxMD5Key)
 	}
 	if n.RemoteAS.Set && n.RemoteAS.V == b.LocalAS.V && !n.BFD.V {
-		d.unused(n.Multihop.Pos, "multihop", "on an iBGP session without bfd")
+		d.unused(n.Multihop.Pos, "multihop", "on an iBGP session (remote_as equals local_as) unless bfd is on")
 	}
 }
 

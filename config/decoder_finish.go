@@ -135,7 +135,8 @@ func (d *decoder) checkStrict() {
 			names = append(names[:5], fmt.Sprintf("and %d more", more))
 		}
 		d.Warnf(at, "strict-mute", "vrrp_strict",
-			"delete vrrp_strict. If you do want these packets dropped, add no_accept to the vrrp_instance",
+			"delete vrrp_strict. If you want the packets dropped, add no_accept to the vrrp_instance to "+
+				"silence this warning",
 			"in strict mode the owner drops all packets to the VIPs of %s, so clients cannot reach a "+
 				"service on them",
 			strings.Join(names, ", "))

@@ -28,7 +28,7 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 	} else if lex.IsForeignComment(kw) {
 		hint = s.CommentHint(0)
 		if s.IsBlock {
-			hint += ", on each line of the block"
+			hint += "; to comment out a block, comment out each of its lines"
 		}
 	} else if path == "" && s.Scope.Lookup("vrrp_"+kw) != nil {
 		hint = "did you mean vrrp_" + kw + "?"
@@ -36,8 +36,7 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		for _, w := range s.Words[1:] {
 			rest = strings.TrimSpace(rest + " " + w.Text)
 		}
-		hint = "use: " + lex.Shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: "))) + ", with " +
-			"only spaces between the words"
+		hint = "remove the punctuation: " + lex.Shorten(strings.TrimSpace(n+" "+strings.TrimLeft(rest, "=: ")))
 	} else if block, ok := d.schema.BGPBlockOf(path, kw); ok {
 		hint = kw + " belongs " + schema.Where(block)
 	} else if n, ok := d.schema.Nearest(path, kw); ok {
@@ -59,8 +58,8 @@ func (d *decoder) unknown(s *syntax.Stmt) {
 		if hint != "" && !strings.HasSuffix(hint, "?") {
 			hint += ";"
 		}
-		hint = strings.TrimPrefix(hint+" keepalived would ignore the rest of the enclosing "+path+
-			" block after this unknown block", " ")
+		hint = strings.TrimPrefix(hint+" keepalived would mistake this block's } for the end of the "+
+			path+" block, and ignore the remaining settings", " ")
 	}
 	d.Errorf(s.Pos, "unknown-keyword", kw, hint, "unknown block "+what, lex.Shorten(kw), schema.Where(path))
 }
@@ -209,8 +208,7 @@ func includeCheck(d *decoder, s *syntax.Stmt) {
 			d.includeCheck.Brace = on
 		case "readable":
 			d.bad(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "use \"read\" instead",
-				fmt.Errorf(`does not accept %q; the correct value is "read", although keepalived's `+
-					`manual says "readable"`, name))
+				fmt.Errorf("does not accept %q, which is a mistake in keepalived's manual", name))
 		default:
 			d.oneOf(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "read", "match", "wildcard_match",
 				"brace_match")

@@ -40,10 +40,12 @@ func (d *decoder) arg(s *syntax.Stmt, i int, what string) (syntax.Word, bool) {
 		return syntax.Word{}, false
 	}
 	if s.Cut > 0 && i == len(s.Words) {
-		d.Errorf(s.Pos, "missing-value", s.Keyword(), "put the value in double quotes: "+s.Keyword()+
-			` "`+strings.ToUpper(what)+`"`, "%s needs %s. The rest of the line is ignored, because # and "+
-			"! start a comment",
-			s.Keyword(), article(what))
+		hint := "put the value in double quotes"
+		if i == 1 && !strings.Contains(what, " ") {
+			hint += ": " + s.Keyword() + ` "` + strings.ToUpper(what) + `"`
+		}
+		d.Errorf(s.Pos, "missing-value", s.Keyword(), hint,
+			"%s needs %s. The rest of the line is ignored, because # and ! start a comment", s.Keyword(), article(what))
 		return syntax.Word{}, false
 	}
 	hint := "add the missing value"
@@ -87,7 +89,9 @@ func (d *decoder) bad(w syntax.Word, kw, hint string, err error) {
 	}
 	if strings.HasSuffix(w.Text, ";") {
 		hint = diag.HintSemicolon + "; " + hint
-	} else if strings.Contains(w.Text, ",") {
+	} else if whole, frac, comma := strings.Cut(w.Text, ","); lex.AllDigits(whole) && lex.AllDigits(frac) {
+		hint = "a number cannot contain a comma; " + hint
+	} else if comma {
 		hint = "list one entry per line, without commas; " + hint
 	}
 	d.Errorf(w.Pos, code, kw, hint, "%s %s", kw, err)
@@ -446,8 +450,8 @@ func (d *decoder) commandOf(s *syntax.Stmt) (Command, bool) {
 	if strings.IndexByte(parts[0].Text, '\\') >= 0 && !slices.Equal(cmd.Argv, readTwice(s.Rest.Text)) {
 		d.Warnf(at, "escapes-differ", kw,
 			`avoid backslashes: use single quotes, as in "/bin/sh -c 'one two'", or call a script file`,
-			"this command's arguments may differ from keepalived's, because keepalived before 2.3.2 "+
-				"processes backslashes twice")
+			"keepalived before 2.3.2 processes backslashes twice, but quorate does so once, so this "+
+				"command may get different arguments")
 	}
 	d.maskedPart(at, kw, parts[0].Text)
 	if len(parts) > 1 {

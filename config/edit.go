@@ -213,13 +213,16 @@ func (e *serverEditor) template(v *VirtualServer, move shift) (*RealServer, spli
 		}
 		refusal = &EditError{err.Error() + ", so it cannot be copied", hint}
 	}
-	wanted := "has a weight above 0 and is not a backup"
-	if e.Like.IsValid() {
-		wanted = "matches " + strings.TrimSuffix(e.Like.String(), ":0")
+	family := "IPv6"
+	if e.Server.Addr().Is4() {
+		family = "IPv4"
 	}
-	return nil, splice.Block{}, cmp.Or(refusal, refuseEdit(move.of(v.Pos), hint,
-		"%[1]s has no real server to use as a template. The template must be a server that %[3]s. It must "+
-			"also have the same IP version as %[2]s", v.Name(), e.Server.Addr(), wanted))
+	wanted := "to copy settings from (backup servers and servers with weight 0 are not copied)"
+	if e.Like.IsValid() {
+		wanted = "that matches " + strings.TrimSuffix(e.Like.String(), ":0")
+	}
+	return nil, splice.Block{}, cmp.Or(refusal,
+		refuseEdit(move.of(v.Pos), hint, "%s has no %s real server %s", v.Name(), family, wanted))
 }
 
 // newBlock writes a real_server block for ServerEdit.Check.
@@ -240,8 +243,8 @@ func (e *serverEditor) newBlock(server netip.AddrPort, indent string) (string, e
 		text += "\t" + kind + " {\n\t\turl {\n\t\t\tpath " + path + "\n\t\t}\n\t}\n"
 	default:
 		return "", &EditError{fmt.Sprintf("invalid health check %.80q", e.Check),
-			fmt.Sprintf("use tcp, http:/PATH, https:/PATH or none; PATH has no host name, is "+
-				"percent-encoded, and has at most %d characters", maxPath)}
+			fmt.Sprintf("use tcp, http:/PATH, https:/PATH or none, for example http:/health (no host "+
+				"name). PATH must be percent-encoded and at most %d characters long", maxPath)}
 	}
 	return strings.ReplaceAll(text, "\t", indent) + "}", nil
 }

@@ -34,7 +34,8 @@ func (e *serverEditor) verify(was, is reading) error {
 		} else if planned {
 			k := slices.IndexFunc(got, func(r *RealServer) bool { return r.endpoint() == p.added })
 			if k < 0 {
-				return refuseEdit(e.first, hintEditFile, "the edit would not add %s on %s", p.added, is.node)
+				return refuseEdit(e.first, hintEditFile, "%s would still be missing on director %s "+
+					"after the edit", p.added, is.node)
 			}
 			if err := e.verifyAdded(p, got[k]); err != nil {
 				return err

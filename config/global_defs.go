@@ -316,7 +316,8 @@ func (d *decoder) groupName(s *syntax.Stmt, i int) (syntax.Word, bool) {
 	w := s.Words[i]
 	if strings.HasPrefix(w.Text, ":") {
 		d.Warnf(w.Pos, "no-effect-yet", s.Keyword(), "write the group without the colon",
-			"the colon before the group name is ignored, because quorate does not support supplementary groups")
+			"a colon before the group name asks for supplementary groups, which quorate does not support; "+
+				"the colon is ignored")
 		w.Text = w.Text[1:]
 	}
 	return w, w.Text != ""
@@ -478,8 +479,9 @@ func (d *decoder) checkLinkDelays() {
 			if i.Interface.V == delay.Iface && delay.Down >= limit && limit > 0 {
 				d.Warnf(delay.Pos, "long-delay", "interface_up_down_delays", "use less than "+
 					lex.FormatSeconds(limit)+" seconds",
-					"when %s goes down, vrrp_instance %s waits %v before entering FAULT; another "+
-						"director may take over during that delay", delay.Iface, i.Name, delay.Down)
+					"when %s goes down, vrrp_instance %s waits %v before entering FAULT; a backup may "+
+						"take over sooner, and both directors would then "+
+						"have the VIPs", delay.Iface, i.Name, delay.Down)
 			}
 		}
 	}

@@ -189,7 +189,7 @@ func TestFromJSONRefuses(t *testing.T) {
 		`{}`:                                  "statements",
 		`[{"keyword":""}]`:                    "no keyword",
 		`[{"key":"a"}]`:                       "unknown field",
-		`[{"keyword":"a","only":[]}]`:         "must name a director",
+		`[{"keyword":"a","only":[]}]`:         "must list at least one director",
 		`[{"keyword":"a","only":["d1 b"]}]`:   "invalid or repeated",
 		`[{"keyword":"a","only":["^d1"]}]`:    "invalid or repeated",
 		`[{"keyword":"a","only":["d","d"]}]`:  "invalid or repeated",

@@ -200,7 +200,7 @@ func serviceWith(lines string) string {
 func TestImportExplainsBraceOfUnknownBlock(t *testing.T) {
 	text, ds := importText(t, serviceWith("lb_algo rr\n// real_server 192.0.2.3 80 {\n// weight 1\n// }"))
 	for _, want := range []string{diag.HintComments,
-		"treats the ignored block's } as the end of the virtual_server block",
+		"mistakes its } for the end of the virtual_server block",
 		"the } at k:7:4 has already closed the virtual_server block"} {
 		if !strings.Contains(text, want) || !strings.Contains(ds.Text(nil), want) {
 			t.Errorf("no %q in:\n%s%s", want, ds.Text(nil), text)

@@ -453,7 +453,7 @@ func (x *crossCheck) numbers() {
 			}
 			if old.node != node && old.Name != i.Name {
 				x.Errorf(i.VRID.Pos, "duplicate-vrid", "virtual_router_id",
-					"use different VRIDs, or the same instance name",
+					"if these are meant to be one instance, give them the same name; otherwise use different VRIDs",
 					"virtual_router_id %d on %s is used by both vrrp_instance %s (director %s) and "+
 						"vrrp_instance %s (director %s, %s). The two instances would compete in one election",
 					i.VRID.V, i.Interface.V, i.Name, node, old.Name, old.node, old.VRID.Pos)

@@ -60,8 +60,8 @@ func (x *crossCheck) mixed(name string, all []placed) {
 	}
 	hint := "add to unicast_peer: " + strings.Join(lines, " and ")
 	if len(lacking) > 0 {
-		hint = "the unicast_peer block is missing on " + strings.Join(lacking, ", ") + ". First remove " +
-			"the @ prefix from the block's opening and closing lines, then " + hint
+		hint = "the unicast_peer block is missing on " + strings.Join(lacking, ", ") + ". Remove the @ " +
+			"prefix from its opening and closing lines, so that all directors read the block. Then " + hint
 	}
 	x.List = slices.DeleteFunc(x.List, func(d Diagnostic) bool { // the hint of this one would be another
 		return d.Code == "no-unicast-peer" &&
@@ -158,9 +158,9 @@ func (x *crossCheck) crossed() {
 				told[g.Name] = true
 				x.Warnf(cmp.Or(there.Priority.Pos, there.Pos), "crossed-priorities", "priority",
 					"give one director the higher priority in all instances of the group",
-					"vrrp_sync_group %s has conflicting priorities, so neither director will preempt the "+
-						"other. %s wins instance %s (priority %d vs. %d), but %s wins instance %s (%d vs. "+
-						"%d)", g.Name,
+					"vrrp_sync_group %s: %s has the higher priority in %s (%d vs. %d), but %s has it in "+
+						"%s (%d vs. %d). The instances move together, so neither director can "+
+						"preempt the other", g.Name,
 					a, here.Name, here.Priority.V, own(b, here.Name).Priority.V, b, there.Name,
 					there.Priority.V, own(a, there.Name).Priority.V)
 			}
@@ -290,8 +290,8 @@ func (x *crossCheck) reach(name string, all []placed) {
 	if sum > 0 && sum < gap && len(top.TrackFiles)+len(top.TrackProcesses)+len(top.TrackBFDs) == 0 {
 		x.Warnf(at, "weight-too-small", "weight",
 			fmt.Sprintf("%suse a weight %s%d, or bring the priorities closer together", orFault(kw), needed, gap),
-			"vrrp_instance %s: the VIPs will not move when %s fails. The priorities of %s and %s differ "+
-				"by %d, but the tracked weights add up to only %d",
+			"vrrp_instance %s: the VIPs will not move when %s fails. %s leads %s by %d priority points, "+
+				"and failures can reduce that lead by at most %d",
 			name, what, top.node, order[1].node, gap, sum)
 	}
 }

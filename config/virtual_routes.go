@@ -241,7 +241,7 @@ func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 					r.Via = a
 				case other.IsValid():
 					d.Warnf(w.Pos, "duplicate-keyword", kw, `use "nexthop via GATEWAY" for each gateway`,
-						"only the first \"or\" gateway is used, as in keepalived")
+						`the route has more than one "or GATEWAY"; this one is ignored, as in keepalived`)
 				default:
 					other = a
 				}
@@ -292,7 +292,7 @@ func (d *decoder) routeLine(item *syntax.Stmt, kw string) (Route, bool) {
 	}
 	if r.Dev == "" && !r.NoTrack && r.Type == "unicast" && len(r.Nexthops) == 0 {
 		d.Warnf(item.Pos, "untracked-route", kw, "add \"dev INTERFACE\" or \"no_track\"",
-			"keepalived 2.2.7 cannot track a route that has no \"dev\", and warns about it")
+			`the route has no "dev", so keepalived 2.2.7 would warn that it cannot track the route`)
 	}
 	switch {
 	case !other.IsValid():

@@ -148,9 +148,11 @@ func (l *lineWords) encap(opt syntax.Word) (e Encap, ok bool) {
 		}
 		for s := range strings.SplitSeq(w.Text, "/") {
 			n, err := lex.ParseInt(s, 0, 1<<20-1) // RFC 3032 2.1: 20 bits
-			if err != nil || len(e.Labels) == maxLabels {
-				return bad(w, "use labels such as 100 or 100/200",
-					"%q is not a list of at most %d labels from 0 to 1048575", lex.Shorten(w.Text), maxLabels)
+			if err != nil {
+				return bad(w, "use labels such as 100 or 100/200", "MPLS label %v", err)
+			}
+			if len(e.Labels) == maxLabels {
+				return bad(w, "use fewer labels", "a route can have at most %d MPLS labels", maxLabels)
 			}
 			e.Labels = append(e.Labels, uint32(n))
 		}

@@ -124,7 +124,8 @@ func (d *decoder) ruleLine(item *syntax.Stmt, kw string) (Rule, bool) {
 	if goTo.Text != "" {
 		if n, _ := lex.ParseInt(goTo.Text, 0, 1<<32); r.Preference >= 0 && n <= r.Preference {
 			d.bad(goTo, kw, "use the preference of a later rule",
-				fmt.Errorf("goto %d must be greater than the preference of this rule (%d)", n, r.Preference))
+				fmt.Errorf(`"goto %d" must jump forward, to a preference number above `+
+					`this rule's (%d)`, n, r.Preference))
 			return r, false
 		}
 	}

@@ -304,8 +304,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 	case v.Quorum.V > 1 && v.SorryServer == nil && v.QuorumDown == nil && v.QuorumUp == nil:
 		d.Warnf(v.Quorum.Pos, "quorum-without-sorry", "quorum",
 			`add "sorry_server IP PORT", or add quorum_up and quorum_down scripts`,
-			`virtual_server %s: "quorum" has no effect without a sorry_server or quorum scripts, because `+
-				`losing the quorum does not remove healthy real servers`, v)
+			`virtual_server %s: "quorum" has no effect without a sorry_server or quorum scripts. Healthy `+
+				`real servers keep receiving traffic even when the quorum is lost`, v)
 	}
 	d.checkSourceHash(v)
 	if n := d.facts.unchecked; n > 0 {
@@ -326,8 +326,8 @@ func (d *decoder) finishService(v *VirtualServer) {
 	}
 	if v.Hysteresis.V >= v.Quorum.V && v.Hysteresis.V > 0 {
 		d.Warnf(v.Hysteresis.Pos, "out-of-range", "hysteresis", "set \"hysteresis\" lower than \"quorum\"",
-			`"hysteresis %d" must be lower than "quorum %d"; using the quorum minus 1, `+
-				`as keepalived does`, v.Hysteresis.V, v.Quorum.V)
+			`"hysteresis %d" must be lower than "quorum %d". Like keepalived, quorate lowers the `+
+				`hysteresis to the quorum minus 1`, v.Hysteresis.V, v.Quorum.V)
 		v.Hysteresis.V = v.Quorum.V - 1
 	}
 	if v.OPS && v.Protocol.V != "UDP" {
@@ -424,8 +424,8 @@ func (d *decoder) checkSourceHash(v *VirtualServer) {
 	if slots := max(0, shSlots-taken); first != nil && slots < weight && 2*slots*total < weight*shSlots {
 		d.Warnf(v.LBAlgo.Pos, "out-of-range", "lb_algo",
 			fmt.Sprintf("lower the weights so that they add up to at most %d, or use lb_algo mh", shSlots),
-			"real server %s gets too little traffic, because it has only %d of the %d hash slots of "+
-				"lb_algo sh. The weights in virtual_server %s add up to %d, more than the hash "+
-				"table can hold", first, slots, shSlots, v, total)
+			"lb_algo sh has %[3]d hash slots, one per unit of weight, but the weights in virtual_server "+
+				"%[4]s add up to %[5]d. Real server %[1]s is left with only %[2]d of the slots, so it "+
+				"gets too little traffic", first, slots, shSlots, v, total)
 	}
 }

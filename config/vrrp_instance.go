@@ -214,7 +214,7 @@ func (d *decoder) noAddress(i *Instance, s *syntax.Stmt) {
 	if len(i.UnicastPeers) > 0 && i.UnicastPeers[0].Addr.Is6() {
 		d.Errorf(i.UnicastPeers[0].Pos, "mixed-families", "unicast_peer",
 			"add an IPv6 address to virtual_ipaddress, or use IPv4 peers",
-			"vrrp_instance %s has no VIP in virtual_ipaddress, so it uses IPv4 and cannot reach an IPv6 peer",
+			"this peer is IPv6, but vrrp_instance %s defaults to IPv4 because it has no VIP in virtual_ipaddress",
 			i.Name)
 	}
 	if i.NoVirtualIPAddress.V {

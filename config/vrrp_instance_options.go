@@ -330,7 +330,7 @@ func (d *decoder) finishRouter(i *Instance) {
 		if p.Addr == i.UnicastSrcIP.V && i.UnicastSrcIP.Set {
 			d.Warnf(p.Pos, "own-address", "unicast_peer", "prefix the line with @^"+cmp.Or(d.id, "NAME")+
 				" so that this director skips it, or correct unicast_src_ip",
-				"%s is this director's own address (unicast_src_ip)", p.Addr)
+				"unicast_peer lists %s, which is this director's own address (unicast_src_ip)", p.Addr)
 		}
 	}
 	if i.UseVMAC != nil && !i.Interface.Set && len(i.UnicastPeers) > 0 {
@@ -401,7 +401,8 @@ func (d *decoder) finishIPVLAN(i *Instance, v *VMAC) {
 		if w := o.UseVMAC; o != i && w != nil && w.IPVLAN != "" && o.Interface.V == i.Interface.V &&
 			w.IPVLAN != v.IPVLAN && i.Name > o.Name {
 			d.Errorf(v.Pos, "bad-value", kw, "use the same ipvlan mode in both instances",
-				"all ipvlans on %s must use the same mode, but vrrp_instance %s uses %s", i.Interface.V, o.Name,
+				`all ipvlans on %s must use the same mode, but this one differs from vrrp_instance %s, `+
+					`which uses mode "%s"`, i.Interface.V, o.Name,
 				w.IPVLAN)
 		}
 	}

@@ -402,13 +402,14 @@ func (d *decoder) checkTrackedServices(i *Instance) {
 		case t.Weight.V == 0:
 			d.Errorf(t.Weight.Pos, "out-of-range", kw, fmt.Sprintf("use: %s weight %d", t.Name,
 				ServiceWeight),
-				"weight 0 is not allowed in track_service. If the real servers of %s went down, every "+
-					"director would enter FAULT and give up the VIPs", lex.Shorten(t.Name))
+				`weight 0 means "enter FAULT on failure", which track_service does not allow. If the real `+
+					`servers of %s went down, every director would enter FAULT and give `+
+					`up the VIPs`, lex.Shorten(t.Name))
 		case d.skipped: // it may be one of those that an outline does not have
 		case slices.Contains(d.facts.suspended, t.Name):
 			d.Errorf(t.Pos, "conflict", kw, "remove either track_service or ha_suspend",
-				"track_service cannot be combined with ha_suspend in virtual_server %s: a backup runs no "+
-					"health checks, so it would never notice a recovery",
+				"track_service cannot track virtual_server %s, which has ha_suspend. That option stops "+
+					"the health checks on a backup, so the backup would never see the real servers recover",
 				lex.Shorten(t.Name))
 		case t.Name == TrackBGP && (d.cfg.Cluster.BGP != nil || !slices.Contains(d.shorts(), t.Name)):
 			d.checkTrackedBGP(t)

@@ -155,7 +155,7 @@ func (r *rule) finish() error {
 		return errors.New("no service; specify one with -t, -u, --sctp-service or -f")
 	}
 	if r.add == r.dest.Addr.IsValid() {
-		return errors.New("-r is required with -a and not allowed with -A")
+		return errors.New("-a (add a real server) needs -r; -A (add a service) does not accept -r")
 	}
 	if r.mask != "" {
 		if err := r.parseMask(); err != nil {

@@ -102,7 +102,8 @@ func playReal(t *testing.T, parts ...part) {
 
 // lateClaim matches the failure of an expectation that only bounds a time.
 var lateClaim = regexp.MustCompile(`expectation failed: (\S+ had (an outage|a gap) of|` +
-	`\S+ reached owner\S+ too late:|the first \S+ event occurred|real server .* reached weight \S+ too late:) `)
+	`\S+ met the condition "owner\S+ too late:|the first \S+ event occurred|` +
+	`real server .* met the condition "weight\S+ too late:) `)
 
 // lateOrFatal takes the failure of a scenario, or "" if it passed. It returns a missed time bound as
 // an error for testenv.Measure. Any other failure ends the test.
@@ -459,9 +460,9 @@ func TestWhatRealKernelsCannotPlay(t *testing.T) {
 func TestLateClaim(t *testing.T) {
 	for claim, late := range map[string]bool{
 		"c1 had an outage of 715ms on 10.0.0.100; the scenario expects \"outage<=0s\" (plus this backend's tolerance)": true,
-		"10.0.0.100 reached owner=d2 too late: 5s after the last fault":                                                true,
+		`10.0.0.100 met the condition "owner=d2" too late: 5s after the last fault`:                                    true,
 		"10.0.0.100 is owned by d1 and d2, expected owner=d1":                                                          false,
-		"3 connections to 10.0.0.100 were lost since the last fault":                                                   false,
+		"lost connections to 10.0.0.100 since the last fault: 3":                                                       false,
 		"S1 exclusive: VIOLATED": false,
 	} {
 		if lateClaim.MatchString(scenario.Failed("%s", claim).Error()) != late {

@@ -80,8 +80,8 @@ func (b backend) ExpectClient(c scenario.Client) (string, error) {
 		l = h.loads[0]
 	}
 	if l == nil {
-		return "", fmt.Errorf(`cannot tell which requests from %s to check: add a "load" line for that `+
-			`client, or select the VIP with vip=`, h.Name)
+		return "", fmt.Errorf(`client %s has no matching "load" line, or has several: add one, or choose `+
+			`one with vip=`, h.Name)
 	}
 	if len(c.Lost) > 0 && l.port == 0 {
 		return "", fmt.Errorf("\"lost%v\" counts connections, so the \"load\" line needs a port: use "+

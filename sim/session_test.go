@@ -58,7 +58,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{"expect owner=d7", "", `no host "d7"`},
 		{"expect owner=d1 vip=10.0.0.9", "", "10.0.0.9 is not a configured VIP: " +
 			"expected one of [10.0.0.100]"},
-		{"expect client=c1 outage<=1s", "", "cannot tell which requests from c1 to check"},
+		{"expect client=c1 outage<=1s", "", "client c1 has no matching"},
 		{"", "", "empty directive"},
 	}
 	for _, tt := range tests {

@@ -41,8 +41,8 @@ func (i *Instance) masterHearsOwner(src netip.Addr) {
 	case i.twoOwners.adverts >= rivalAdverts && i.now-i.twoOwners.first >= i.cfg.AdvertInt*rivalFor/10:
 		i.giveWay()
 		i.yield(src, ReasonHigherPriority,
-			fmt.Sprintf("this host stepped down to end a conflict with %v, which also has priority 255. "+
-				"That router did not yield, although this host's IP address (%v) is higher", src, i.src))
+			fmt.Sprintf("%v also has priority 255 and should have yielded to this host's higher IP "+
+				"address (%v). It did not, so this host stepped down to end the conflict", src, i.src))
 	default:
 		i.refuteLower(src)
 	}

@@ -235,7 +235,8 @@ func (a *Advert) decode(payload []byte, src, dst netip.Addr, empty bool) error {
 		a.HMAC.decode(whole[want:])
 	}
 	if len(payload) != want {
-		return reject(RejectShort, "the advert has %d octets, but version %d with %d addresses requires %d",
+		return reject(RejectShort, "the advert has %d octets, but a version %d advert with an address "+
+			"count of %d must have %d octets",
 			len(payload), a.Version,
 			count, want)
 	}

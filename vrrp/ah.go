@@ -102,7 +102,8 @@ func (k *AHKey) Verify(h *AH, header, payload []byte) error {
 	}
 	if src := binary.BigEndian.Uint32(header[12:]); h.SPI != src {
 		return reject(RejectAuth,
-			"AH security parameter index (SPI) %08x, expected the source address %08x", h.SPI, src)
+			"the AH security parameter index (SPI) is %08x, but must equal the source IP address "+
+				"(%08x in hex)", h.SPI, src)
 	}
 	if want := k.ICV(header, payload); !hmac.Equal(want[:], h.ICV[:]) {
 		return reject(RejectAuth,

@@ -174,8 +174,8 @@ func (i *Instance) backupReceives(src netip.Addr) {
 	case src == i.master && i.last.reason == ReasonHigherPriority && i.now-i.last.at < i.masterInt/2 && i.group == nil:
 		// It yielded to an outdated advert, and the sender may have yielded too.
 		i.claim(ReasonPreempt, fmt.Sprintf(
-			"this host (priority %[1]d) takes the VIPs back from %[3]v (priority %[2]d); it had stepped "+
-				"down because of an outdated advert",
+			"this host (priority %[1]d) stepped down because of an outdated advert, and now takes the "+
+				"VIPs back from %[3]v (priority %[2]d)",
 			i.prio, i.rx.Priority, src))
 	default:
 		i.failTrial()

@@ -112,7 +112,7 @@ func (i *Instance) Stalled(now time.Duration) bool {
 // yieldToSuccessor steps down after a stall. It must come before the first advert after the stall,
 // which would make the successor yield too.
 func (i *Instance) yieldToSuccessor(src netip.Addr) {
-	detail := fmt.Sprintf("%v took over while this director was stalled (this director was %s late with an advert)",
+	detail := fmt.Sprintf("%v took over while this director was stalled (the stall delayed an advert by %s)",
 		src, inWords(i.now-i.active.advertAt.at))
 	i.sendStop()
 	i.yieldToSender(src, ReasonStall, detail)

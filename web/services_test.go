@@ -99,8 +99,8 @@ func TestServerPanels(t *testing.T) {
 		{api.Operator, "/server" + of + "&name=10.9.9.9:80", "has no real server 10.9.9.9:80", "do?"},
 		{api.Operator, "/servers?of=gone", "has no service gone", "<table"},
 		{api.Anybody, "/traffic?service=tcp+10.0.0.100:80", "/login", "connections"},
-		{api.Operator, "/do?verb=drain&arg=d1", warning, "the tracker is failing"},
-		{api.Operator, "/do?verb=failover&arg=VI_1", warning + ". After a manual failover, the VIP stays", "■"},
+		{api.Operator, "/do?verb=drain&arg=d1", warning, "stay on that director"},
+		{api.Operator, "/do?verb=failover&arg=VI_1", warning + ". A manual failover overrides", "■"},
 	} {
 		body := get(f.serve(t, c.role), c.path).Body.String()
 		if !strings.Contains(body, c.want) || strings.Contains(body, c.unwanted) {

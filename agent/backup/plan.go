@@ -221,7 +221,7 @@ func (p *Plan) vipOverrides(all Item, value []byte, now time.Time) (drains []nod
 				"repeat the failover, run clusterctl failover %s --to %s",
 				shellescape.Quote(o.Instance), shellescape.Quote(o.Node))
 		default:
-			item.Note = "takes effect when a director named " + o.Node + " joins"
+			item.Note = o.Node + " will be drained again when it joins the new cluster"
 			if !o.Until.IsZero() {
 				item.Note += ", until " + api.Day(o.Until)
 			}

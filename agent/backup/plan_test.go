@@ -137,8 +137,8 @@ func TestPlan(t *testing.T) {
 	p := b.Plan(now)
 	if got, want := lines(p.Restored), `active_generation|active generation|1|generation 2 was unconfirmed when the `+
 		`backup was taken. The cluster will roll back to generation 1 after clusterd has run for 1m0s; to keep it: clusterctl confirm
-drain|drain of d1|1|takes effect when a director named d1 joins
-drain|drain of d2|1|takes effect when a director named d2 joins, until 2026-01-02 13:00 UTC
+drain|drain of d1|1|d1 will be drained again when it joins the new cluster
+drain|drain of d2|1|d2 will be drained again when it joins the new cluster, until 2026-01-02 13:00 UTC
 `; got != want {
 		t.Errorf("restored:\n%swant:\n%s", got, want)
 	}

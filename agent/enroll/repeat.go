@@ -63,8 +63,8 @@ func AlreadyJoined(ctx context.Context, o JoinOptions) (*identity.Identity, erro
 		if o.Secret != "" {
 			what = "the join secret or --member"
 		}
-		return id, inUse(id, fmt.Sprintf("cannot verify this host's membership, because %s has changed "+
-			"since it joined: %v",
+		return id, inUse(id, fmt.Sprintf("this host joined earlier, but %s is now different, and "+
+			"rechecking its membership failed: %v",
 			what, err))
 	}
 	return id, nil
@@ -157,6 +157,6 @@ func compareFlags(id *identity.Identity, has, asked map[string]string) error {
 func inUse(id *identity.Identity, difference string) error {
 	e := identity.InUse(id)
 	e.Message += "; " + difference
-	return e.WithHint("nothing was changed. To get a join token for another director, run clusterctl "+
-		"member add. To set up this host differently, %s", e.Hint)
+	return e.WithHint("nothing was changed. To add another director, run clusterctl member add. To give "+
+		"this host different settings, %s", e.Hint)
 }

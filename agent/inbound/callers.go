@@ -39,11 +39,11 @@ var kinds = map[Why]struct {
 	todo  string
 }{
 	FormerMember: {node.EventPortRemoved, 1, 20,
-		"%s was removed from the cluster but keeps connecting; its requests are rejected",
-		"stop clusterd on the removed host, or add the host again with clusterctl join. If the requests " +
-			"come from another address, someone has stolen the key, so block that address"},
+		"%s was removed from the cluster but keeps connecting; this director rejects the requests",
+		"stop clusterd on the removed host, or add the host again with clusterctl join. If the source " +
+			"address does not belong to that host, its key was stolen: block the address"},
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
-		"a host is connecting with the revoked key of %s; its requests are rejected",
+		"refused requests that use the revoked key of %s",
 		"block the source address, and find out who copied the old key from the director's state directory"},
 	Impostor: {node.EventPortImpostor, 1, 1, "a host that uses the key of %s claims to be a different member",
 		"that host may be compromised. Remove it with clusterctl member remove, and let it rejoin only " +

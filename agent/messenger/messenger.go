@@ -340,7 +340,7 @@ func (m *Messenger) conditions() {
 			if o.wrong == nil || kindOf(o) != kind {
 				continue
 			}
-			if name := o.name + " (" + o.wrong.Error() + ")"; o.by != "" {
+			if name := o.channel() + " (" + o.wrong.Error() + ")"; o.by != "" {
 				relayed = append(relayed, name+", so "+o.by+" delivers them instead")
 			} else if isThrottled(o.wrong) {
 				throttled = append(throttled, name)

@@ -39,6 +39,14 @@ type receiver struct {
 // its original spelling.
 func (r receiver) wireName() string { return strings.Replace(r.name, " via ", " by ", 1) }
 
+// channel describes the receiver inside a sentence: "the slack webhook at hooks.slack.com".
+func (r receiver) channel() string {
+	if kind, host, _ := strings.Cut(r.name, " "); r.hook {
+		return "the " + kind + " webhook at " + host
+	}
+	return r.name
+}
+
 // receivers are those of a configuration. For a test, each address is one.
 func receivers(r *alert.Rules, policy *notify.Policy, relay *notify.RelayState, each bool) (list []receiver) {
 	if r.HasMail() {

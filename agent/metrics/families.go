@@ -43,7 +43,7 @@ var own = []family{
 	{"quorate_vrrp_owners", gauge, "vrrp_instance",
 		"number of MASTER directors that this director knows of; 0 means no owner, 2 or more means split brain"},
 	{"quorate_vrrp_two_owners_seconds_total", counter, "vrrp_instance",
-		"total time in split brain; a split brain during a partition is counted when the partition heals"},
+		"total time in split brain; time during a network partition is added only after the partition ends"},
 	{"quorate_vip_owner", gauge, "vrrp_instance vip", "whether this director owns the VIP"},
 	{"quorate_vrrp_priority", gauge, ofInstance, "effective priority"},
 	{"quorate_vrrp_base_priority", gauge, ofInstance, "configured priority"},
@@ -112,7 +112,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"how close this director's VIP lease came to expiring in the last minute; only with 'takeover quorum'"},
+		"lowest time left on this director's VIP lease in the last minute; only with 'takeover quorum'"},
 	{"quorate_repairs_total", counter, "kind",
 		"number of times that clusterd undid a change made by another program"},
 
@@ -130,7 +130,8 @@ var own = []family{
 
 	{"quorate_bgp_session_up", gauge, "neighbor", "whether the BGP session is established"},
 	{"quorate_bgp_session_flaps_total", counter, "neighbor", "times the BGP session was lost"},
-	{"quorate_bgp_updates_ignored_total", counter, "neighbor", "UPDATE messages from the router that were discarded"},
+	{"quorate_bgp_updates_ignored_total", counter, "neighbor", "UPDATE messages received from the router; " +
+		"all are ignored, because quorate only announces routes"},
 	{"quorate_bgp_bfd_up", gauge, "neighbor", "whether BFD with the router is up; absent without BFD"},
 	{"quorate_bgp_route_state", gauge, "vip state", "always 1; the state label is the route's state, as " +
 		"in clusterctl status"},

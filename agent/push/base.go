@@ -92,7 +92,7 @@ func (p *push) knows() (n int64, how string, foreign bool) {
 		}
 	}
 	if r, ok := p.refusals.find(p.file()); ok && r > n {
-		n, how = r, "still lacks the changes made after generation %d"
+		n, how = r, "is still based on generation %d"
 	}
 	exact, found, pushed := n >= 0, false, false
 	for i := active.Number; i > 0 && i > active.Number-sourceHistory; i-- {
@@ -256,7 +256,7 @@ func (p *push) late(format string, args ...any) error {
 	active := p.baseNumber()
 	text := fmt.Sprintf(format, args...)
 	if g, err := cluster.LocalGenerations(p.st).Head(active); err == nil {
-		text += fmt.Sprintf(". That generation was pushed by %s", g.Author)
+		text += fmt.Sprintf(". The active generation was pushed by %s", g.Author)
 		if g.Message != "" {
 			text += fmt.Sprintf(" (%s)", g.Message)
 		}

@@ -298,13 +298,14 @@ func (p *push) judge(agreed []string) ([]string, error) {
 		p.emit(e)
 	}
 	if found.HasErrors() || p.req.Strict && found.Count(config.Warning) > 0 {
-		return nil, refused(p.warns, found, "the reported errors (in the file or on the director)")
+		return nil, refused(p.warns, found, "the reported problems (in the file or on the director)")
 	}
 	p.gen.Members = p.sentTo(missing)
 	for _, name := range p.passive() {
 		p.emit(api.PushEvent{Step: "ask", Node: name,
-			Detail: "this director is offline and is missing from unicast_peer. Add its address and push " +
-				"again, or its instances will be in FAULT (not-a-peer) when it returns"})
+			Detail: "this director is offline and is missing from unicast_peer, so its instances will be " +
+				"in FAULT (not-a-peer) when it returns. To prevent that, add its address to unicast_peer " +
+				"and push again"})
 	}
 	return p.gen.Members, nil
 }

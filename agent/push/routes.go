@@ -78,6 +78,7 @@ func (p *push) checkResets(together bool) error {
 		}
 	}
 	return api.Errorf(api.CodeConflict, "this push would withdraw the routes of all directors at once. "+
-		"Its BGP changes reset every session, and its VRRP changes cannot be applied one director at a time").
+		"Its VRRP changes require all directors to apply it at the same time, and its BGP changes "+
+		"reset every session").
 		WithHint("nothing was changed; push the BGP changes and the VRRP changes separately, or add --force")
 }

@@ -290,10 +290,10 @@ func (p *push) fewJudges() config.Diagnostics {
 		if c := p.configs[m.Name]; c != nil && c.Global.SharedChecks.V > 0 && n < node.SharedFrom {
 			return config.Diagnostics{{Severity: config.Warning, Code: "few-judges",
 				Pos: c.Global.SharedChecks.Pos, Keyword: "shared_checks",
-				Message: fmt.Sprintf("shared_checks has no effect with only %d members: each director "+
-					"runs its own checks", n),
-				Hint: fmt.Sprintf("shared_checks needs %d members for a majority vote; to add a director, "+
-					"run clusterctl member add",
+				Message: fmt.Sprintf("shared_checks has no effect because there are too few directors "+
+					"(%d): each director runs its own checks", n),
+				Hint: fmt.Sprintf("shared_checks needs %d directors for a majority vote; to add a "+
+					"director, run clusterctl member add",
 					node.SharedFrom)}}
 		}
 	}

@@ -112,8 +112,8 @@ func outranks(was, is map[string]*config.Config, answer map[string]bool, name st
 	for _, i := range was[name].Instances {
 		now := best(is, i.Name)
 		if now > 0 && i.Preempts(i.Priority.V) > now && best(was, i.Name) >= i.Priority.V {
-			out = append(out, fmt.Sprintf("may take over %s if it is still running. Its old priority (%d) "+
-				"is higher than the best priority of the reachable directors (%d)",
+			out = append(out, fmt.Sprintf("this director, if still running, may take over %s: it keeps "+
+				"its old priority (%d), and the reachable directors will have at most %d",
 				i.Name, i.Priority.V, now))
 		}
 	}

@@ -40,7 +40,7 @@ func (r Judge) Txn(p cluster.Proposal, t cluster.Txn) error {
 		kv, exists := p.State.Get(c.Key)
 		switch {
 		case p.By != nil && c.ModRev > p.State.Rev():
-			return fmt.Errorf("invalid write to %q: it refers to store revision %d, but the latest revision is %d",
+			return fmt.Errorf("the write to %q refers to store revision %d, but the latest revision is %d",
 				c.Key, c.ModRev,
 				p.State.Rev())
 		case kv.ModRev == c.ModRev:
@@ -86,7 +86,7 @@ type write struct {
 
 func (w write) otherwise(t cluster.Txn) error {
 	if len(t.Else) > 0 {
-		return errors.New(`invalid write: the store does not support transactions with an "else" branch`)
+		return errors.New(`the store does not support transactions with an "else" branch`)
 	}
 	return nil
 }
@@ -215,7 +215,8 @@ func (w write) push() error {
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
 		return errors.New("the generation's ID is missing or too long, or its message (-m) is invalid")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):
-		return fmt.Errorf("the generation claims to come from %q, but another member pushed it", g.Source)
+		return fmt.Errorf("the push names %q as its source file, but that file is not on the member that "+
+			"sent the push", g.Source)
 	}
 	return w.author(g.Author)
 }

@@ -38,9 +38,8 @@ func (s *Status) mergeOrders(reports []Report) {
 			}
 		}
 		if o.Drains() && !slices.ContainsFunc(reports, func(r Report) bool { return r.Member.Name == o.Node }) {
-			s.note(Healthy, o.Node, o.Node+" has not joined the cluster yet, but is already marked as "+
-				o.String()+", since "+api.Day(o.Time)+until+". The drain takes effect when "+
-				o.Node+" joins",
+			s.note(Healthy, o.Node, o.Node+": "+o.String()+", since "+api.Day(o.Time)+until+
+				". "+o.Node+" is not a cluster member yet; the drain takes effect when it joins",
 				"to clear the drain: clusterctl undrain "+shellescape.Quote(o.Node))
 		}
 		told := false

@@ -134,8 +134,8 @@ func (s *Status) judgeServices(reports []Report) {
 		}
 		if len(x.list) > 0 {
 			if others := x.list[0].alone(reports); others != "" {
-				some += ". The directors disagree about the first of these services: " + others + ", but " +
-					x.list[0].On + " sees fewer real servers up"
+				some += ". The directors disagree about the first service listed: " + others + ", but " +
+					x.list[0].On + " sees fewer"
 			}
 		}
 		s.note(x.verdict, s.Cluster, fmt.Sprintf("%d of %d services %s%s", x.n, s.Counts.All, x.what, some),

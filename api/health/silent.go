@@ -100,7 +100,7 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 					todo = fmt.Sprintf("clusterctl failover %s; ", shellescape.Quote(vi)) + todo
 				}
 			}
-			return text + ", but does not answer pings. Either it has just failed, or its firewall drops " +
+			return text + ". It does not answer pings. Either it has just failed, or its firewall drops " +
 				"all incoming traffic and clients are cut off", todo
 		}
 		if r.Echo == EchoSilent {

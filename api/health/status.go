@@ -434,8 +434,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	if g := st.Generation; g.Error != "" {
 		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("decide which configuration all directors should run, and push it. %s "+
-				"keeps its saved configurations in generations/ in its state directory", n.Name)
+			todo = fmt.Sprintf("%s has saved a newer generation than the cluster has (see generations/ in "+
+				"its state directory). Decide which configuration all directors should run, and push it", n.Name)
 		}
 		bad("cannot apply the active generation: "+g.Error, todo)
 	}

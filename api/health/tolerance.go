@@ -69,10 +69,10 @@ func (v votes) tolerance(quorum bool) string {
 	case spare <= 0:
 		return members + ": if one fails, pushes are blocked until it returns; meanwhile, " + v.goesOn
 	case v.here < v.all:
-		return fmt.Sprintf("%s: pushes still work after the loss of %s", members,
+		return fmt.Sprintf("%s: the cluster can lose %s and still accept pushes", members,
 			api.Plural(spare, "more member"))
 	}
-	return fmt.Sprintf("%s: pushes still work after the loss of %s", members, api.Plural(spare, "member"))
+	return fmt.Sprintf("%s: the cluster can lose %s and still accept pushes", members, api.Plural(spare, "member"))
 }
 
 // etcdTolerance is that of a cluster whose majority is that of an etcd.

@@ -415,7 +415,8 @@ func (s *Status) judgeOwner(l VIPLine, cs []claim, silent int, reports []Report)
 			return // it does not answer, which was said with what it owns
 		}
 		s.note(Degraded, l.Instance,
-			fmt.Sprintf("%s: %s sent the latest adverts, but has not confirmed that it is the owner",
+			fmt.Sprintf("%s: %s appears to be the owner because it sent the latest adverts, but its "+
+				"clusterd has not confirmed this",
 				l.Instance, l.Owner), "on "+l.Owner+": journalctl -u clusterd")
 	case l.denies != "":
 		s.note(Degraded, l.Instance,

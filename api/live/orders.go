@@ -172,7 +172,7 @@ func moves(o Order, a api.MoveAnswer) (out []string) {
 		}
 		line := fmt.Sprintf("warning: %s has a failing tracker on %s: %s", m.Instance, m.To, m.Lowered)
 		if o.Verb == "failover" { // the failover's priority makes up for the tracker's weight
-			line += ". After a manual failover, the VIP stays there even though the tracker is failing"
+			line += ". A manual failover overrides the tracker, so the VIP will stay on that director"
 		}
 		out = append(out, line)
 	}

@@ -125,7 +125,8 @@ func search(u *config.URL, b *body) string {
 		lines := *u
 		lines.Options = append(slices.Clip(u.Options), "multiline")
 		if found, _ := match(&lines, string(b.text)); found {
-			return fmt.Sprintf("regex %q matches only after the first line; add regex_options multiline", u.Regex.V)
+			return fmt.Sprintf("regex %q does not match at the start of the page, but matches a later "+
+				"line; add regex_options multiline", u.Regex.V)
 		}
 	}
 	return fmt.Sprintf("the page does not match regex %q", u.Regex.V)

@@ -41,7 +41,7 @@ var exceptions = map[string]string{
 	"http/digest of a page over 16 MiB":         "exceeds 16 MiB; set \"path\" to a smaller page",
 	"http/regex after the first MiB":            "the first 1 MiB of the page does not match",
 	"http/digest of a page that takes too long": "the response is still incomplete after",
-	"http/regex ^ at the start of a packet":     "matches only after the first line; add regex_options multiline",
+	"http/regex ^ at the start of a packet":     "matches a later line; add regex_options multiline",
 	"http/regex_no_match at the end":            "quorate also finds a match at the end of the page",
 	"http/regex that backtracks for too long":   "simplify the pattern",
 	"tls/X448 only":                             "supports none of the ciphers or key exchange groups",

@@ -212,9 +212,9 @@ func TestProgram(t *testing.T) {
 				Detail: "cannot be started: run: /bin/look: no such file"}},
 		{0, nil, true, checker.Result{OK: true, Detail: "look exited with status 0"}},
 		{1, nil, true, checker.Result{Detail: "look exited with status 1"}},
-		{2, nil, true, checker.Result{OK: true, Weight: checker.Weight{Sets: true}, Detail: "look exited with status 2, which means weight 0"}},
+		{2, nil, true, checker.Result{OK: true, Weight: checker.Weight{Sets: true}, Detail: "look exited with status 2, so misc_dynamic sets weight 0 (status minus 2)"}},
 		{255, nil, true, checker.Result{OK: true, Weight: checker.Weight{Sets: true, N: 253},
-			Detail: "look exited with status 255, which means weight 253"}},
+			Detail: "look exited with status 255, so misc_dynamic sets weight 253 (status minus 2)"}},
 	} {
 		exit, failure, c.Misc.Dynamic = k.exit, k.err, k.dynamic
 		if r := probe.Run(t.Context(), h, c); r != k.want {

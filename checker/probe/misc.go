@@ -32,7 +32,8 @@ func misc(ctx context.Context, h Host, c *config.Check) checker.Result {
 	case exit == 0:
 		return good(name + " exited with status 0")
 	case m.Dynamic && exit >= 2:
-		r := good(fmt.Sprintf("%s exited with status %d, which means weight %d", name, exit, exit-2))
+		r := good(fmt.Sprintf("%s exited with status %d, so misc_dynamic sets weight %d "+
+			"(status minus 2)", name, exit, exit-2))
 		r.Weight = checker.Weight{Sets: true, N: exit - 2}
 		return r
 	}

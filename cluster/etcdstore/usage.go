@@ -82,7 +82,8 @@ func (r *usageReader) read(ctx context.Context, c *clientv3.Client) (usage, erro
 		return scraped, nil
 	}
 	if refused != nil {
-		r.warn("cannot read etcd's database size; connection sync will not pause if etcd runs low on space",
+		r.warn("cannot read etcd's database size, so connection sync cannot tell when to pause and could "+
+			"fill up etcd",
 			"status", explain(refused), "metrics", err)
 		return usage{}, nil
 	}

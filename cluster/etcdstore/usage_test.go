@@ -122,7 +122,7 @@ func TestUsageSources(t *testing.T) {
 		"no metrics":              {100, nil, "", usage{100, defaultQuota}, 2, "assuming the default"},
 		"metrics of a proxy":      {100, nil, page("0", "0"), usage{100, defaultQuota}, 2, "no value for"},
 		"invalid metrics":         {100, nil, page("1", "+Inf"), usage{100, defaultQuota}, 2, "invalid value"},
-		"neither":                 {0, denied, "", usage{}, 2, "will not pause"},
+		"neither":                 {0, denied, "", usage{}, 2, "cannot tell when to pause"},
 		"no leader":               {0, rpctypes.ErrGRPCNoLeader, page("1", "9"), usage{}, 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -180,7 +180,7 @@ func (l *Log[M]) room() error {
 			Reason: fmt.Sprintf("etcd is using %d MiB of its %d MiB quota; connection sync pauses above "+
 				"half of the quota", u.inUse>>20,
 				u.quota>>20),
-			Todo: "start etcd with --auto-compaction-retention=5m to compact its history"}
+			Todo: "to free space, let etcd discard old revisions: start it with --auto-compaction-retention=5m"}
 	}
 	switch {
 	case l.full != nil && was == nil:

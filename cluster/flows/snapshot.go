@@ -77,7 +77,7 @@ func appendEntries(b []byte, list []connsync.Entry) []byte {
 func (r *reader) conns() connsync.Message {
 	count, size := r.number(), r.number()
 	if r.err == nil && (count > MaxConns || size > uint64(len(r.b))) {
-		r.err = fmt.Errorf("invalid connection list size (%d connections, %d bytes)", count, size)
+		r.err = fmt.Errorf("its connection list has an invalid size (%d connections, %d bytes)", count, size)
 	}
 	if r.err != nil {
 		return connsync.Message{}
@@ -97,7 +97,7 @@ func (t *Table) Restore(b []byte) error {
 
 func restored(b []byte, seed uint64) (*Table, error) {
 	if len(b) < len(snapshotMagic) || string(b[:len(snapshotMagic)]) != snapshotMagic {
-		return nil, fmt.Errorf("the snapshot does not begin with %q", snapshotMagic)
+		return nil, fmt.Errorf("it does not begin with the header %q", snapshotMagic)
 	}
 	t := NewTable(seed)
 	r := reader{b: b[len(snapshotMagic):]}
@@ -105,18 +105,18 @@ func restored(b []byte, seed uint64) (*Table, error) {
 	t.full, t.epochs = r.number(), r.number()
 	t.lost, t.claimed, t.templates = t.rev, t.rev, t.rev
 	if t.now < 0 || t.rev < 0 {
-		return nil, errors.New("the snapshot's time or revision is negative")
+		return nil, errors.New("its time or revision is negative")
 	}
 	vips := r.number()
 	if vips < 1 || vips > maxVIPs {
-		return nil, fmt.Errorf("the snapshot has an invalid number of VIPs (%d)", vips)
+		return nil, fmt.Errorf("it has an invalid number of VIPs (%d)", vips)
 	}
 	t.vips = nil
 	for k := range int(vips) {
 		v := &VIP{Addr: r.addr(), Owner: string(r.text()), Epoch: r.number(), Seq: r.number(),
 			Released: r.number() == 1}
 		if k == 0 && v.Addr.IsValid() || k > 0 && r.err == nil && t.vips[k-1].Addr.Compare(v.Addr) >= 0 {
-			return nil, errors.New("the snapshot's VIPs are out of order")
+			return nil, errors.New("its VIPs are out of order")
 		}
 		t.vips = append(t.vips, v)
 	}
@@ -125,7 +125,7 @@ func restored(b []byte, seed uint64) (*Table, error) {
 		t.tellers[string(r.text())] = r.number()
 	}
 	if r.err == nil && uint64(len(t.tellers)) != tellers {
-		return nil, fmt.Errorf("the snapshot lists a director twice (%d entries, %d different names)",
+		return nil, fmt.Errorf("it lists a director twice (%d entries, %d different names)",
 			tellers, len(t.tellers))
 	}
 	for _, s := range t.stores() {
@@ -145,11 +145,11 @@ func restored(b []byte, seed uint64) (*Table, error) {
 func (t *Table) restore(s store, m connsync.Message) error {
 	for e := m.Next(); e != nil; e = m.Next() {
 		if t.storeOf(e) != s {
-			return fmt.Errorf("the saved connection table is corrupt (at the entry for client %v and service %v)",
+			return fmt.Errorf("its entry for client %v and service %v is in the wrong connection list",
 				e.Client(), e.Virtual())
 		}
 		if s.len() >= t.maxOf(s) {
-			return fmt.Errorf("it lists more than the maximum of %d connections of one type", t.maxOf(s))
+			return fmt.Errorf("one of its connection lists exceeds the limit of %d entries", t.maxOf(s))
 		}
 		hash := s.hash(e)
 		place := s.find(e, hash)

@@ -184,6 +184,6 @@ func (t *Table) restoreHistory(r *reader) {
 		}
 	}
 	if r.err == nil && (!valid || h.empty()) {
-		r.err = errors.New("the snapshot's history of active-active connections is invalid")
+		r.err = errors.New("its history of active-active connections is invalid")
 	}
 }

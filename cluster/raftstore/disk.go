@@ -164,8 +164,7 @@ func (d *walDisk) Load() (Loaded, error) {
 		start.Index, start.Term = new(l.Snapshot.GetMetadata().GetIndex()),
 			new(l.Snapshot.GetMetadata().GetTerm())
 	} else if newest > 0 {
-		return l, fmt.Errorf("the store is damaged: %s has no readable snapshot (expected one at "+
-			"index %d). %s", snapDir, newest, remedy)
+		return l, fmt.Errorf("%s has no readable snapshot (expected one at index %d). %s", snapDir, newest, remedy)
 	}
 	if start.GetIndex() < newest {
 		d.log.Warn("the newest snapshot is unreadable; restoring from an older snapshot and the raft "+

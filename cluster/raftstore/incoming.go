@@ -257,8 +257,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			return err
 		}
 		if m := p.m; m.GetFrom() != h.From.ID || m.GetTo() != h.To {
-			return fmt.Errorf("the member sent a wrongly addressed %v message (from member %d to %d, "+
-				"expected from %d to %d)", m.GetType(),
+			return fmt.Errorf("the member sent a %v message addressed from member %d to member %d, but "+
+				"this connection is from member %d to member %d", m.GetType(),
 				m.GetFrom(), m.GetTo(), h.From.ID, h.To)
 		}
 		if p.m.GetType() == raftpb.MsgSnap && t.owner.leads(h.From.ID) {

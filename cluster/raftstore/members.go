@@ -172,7 +172,7 @@ func (g *Group) admit(h hello) answer {
 	case h.From.ID == 0:
 		a.Reason = "the connecting member sent no member id"
 	case h.From.ID == g.cfg.Self.ID:
-		a.Reason = fmt.Sprintf("the connecting host has the same member ID as this director, %s (%d)", g.cfg.Self.Name,
+		a.Reason = fmt.Sprintf("the connecting host and %s both have member ID %d", g.cfg.Self.Name,
 			h.From.ID)
 	case h.Cluster != 0 && a.Cluster != 0 && h.Cluster != a.Cluster:
 		a.Reason = fmt.Sprintf("the connecting member belongs to cluster %x, but %s belongs to cluster %x",
@@ -182,7 +182,7 @@ func (g *Group) admit(h hello) answer {
 	case max(h.Reads, 1) < g.rep.State().Version():
 		a.Reason = outdated(h.From.Name)
 	case isMember && !known.Learner && h.Fresh:
-		a.Reason = fmt.Sprintf("%[2]s rejects %[1]s, because %[1]s has lost its data. Run clusterctl "+
+		a.Reason = fmt.Sprintf("%[1]s has lost its data, so %[2]s no longer accepts it. Run clusterctl "+
 			"member remove %[1]s, then join %[1]s again",
 			shellescape.Quote(known.Name), g.cfg.Self.Name)
 	default:

@@ -84,11 +84,11 @@ func endOfLog(b []byte) (int, error) {
 			continue
 		}
 		if at := laterRecord(b, off+8); at > 0 {
-			return 0, fmt.Errorf("byte %d: %s. The file is corrupt in the middle: more records follow "+
-				"at byte %d", off, why, at)
+			return 0, fmt.Errorf("byte %d: %s. More records follow at byte %d, so this is not just an "+
+				"interrupted last write", off, why, at)
 		}
 		if off+size <= len(b) && !torn(b[off:off+size]) {
-			return 0, fmt.Errorf("the record at byte %d is corrupt (%s)", off, why)
+			return 0, fmt.Errorf("byte %d: the record is corrupt (%s)", off, why)
 		}
 		return off, nil
 	}
@@ -113,7 +113,7 @@ func frameAt(b []byte, off int) (rec *walpb.Record, size int, why string) {
 	}
 	size = int(8 + n + pad)
 	if off+size > len(b) {
-		return nil, size, "the file ends in the middle of a record"
+		return nil, size, "the record claims to be longer than the rest of the file"
 	}
 	rec = new(walpb.Record)
 	if err := proto.Unmarshal(b[off+8:off+8+int(n)], rec); err != nil {

@@ -21,8 +21,7 @@ func (r *Replica) install(snap *raftpb.Snapshot, content Content) error {
 	r.setRoster(roster)
 	r.push(Applied{})
 	// Whether it contains what was proposed here cannot be seen in it.
-	r.failOlder(math.MaxUint64, "the request may or may not have taken effect, because this member was "+
-		"lagging behind the cluster")
+	r.failOlder(math.MaxUint64, "this member fell behind the cluster and missed the result")
 	r.report(LevelInfo, "installed a snapshot from the leader", "index", r.applied, "rev", m.Rev())
 	return nil
 }

@@ -448,7 +448,7 @@ func (r *Replica) checkProposal(m *raftpb.Message, st *raft.BasicStatus) *refusa
 	by, _ := r.roster.Find(m.GetFrom())
 	if e.GetType() == raftpb.EntryNormal {
 		if err := r.state.Check(r.entry(&by, e.GetData())); err != nil {
-			return lie("invalid write to the cluster store (%d bytes): %v", len(e.GetData()), err)
+			return lie("the sender's write request (%d bytes) failed validation: %v", len(e.GetData()), err)
 		}
 		return nil
 	}

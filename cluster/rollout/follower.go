@@ -126,8 +126,7 @@ func (f *Follower) look() {
 	active := on.Runs(f.name)
 	if f.status.Committed, f.status.Trial = newest.Number, on.Trial; !intact {
 		f.status.Committed = 0
-		f.fail(0, fmt.Errorf("cannot determine the active generation: a member wrote an invalid value to the "+
-			"store key %s",
+		f.fail(0, fmt.Errorf("a member wrote an invalid value to the store key %s",
 			cluster.KeyActive))
 		return
 	}

@@ -55,7 +55,7 @@ func check(topic string, data []byte) error {
 		return fmt.Errorf("invalid topic %.80q", topic)
 	}
 	if len(data) > MaxData {
-		return fmt.Errorf("the %s state update is too large (%d bytes); the limit is %d",
+		return fmt.Errorf(`state update "%s" is too large (%d bytes); the limit is %d`,
 			topic, len(data), MaxData)
 	}
 	return nil

@@ -161,8 +161,8 @@ func (s *Streams) dial(ctx context.Context, p *peer) {
 		}
 		if !told && time.Since(up) >= lasted {
 			told = true
-			s.log.Warn("cannot connect to a member for live state updates; "+
-				"retrying", "member", p.Name, "error", err)
+			s.log.Warn("the connection to a member for live state "+
+				"updates failed; retrying", "member", p.Name, "error", err)
 		}
 		pulse.Sleep(ctx, pause)
 		pause = min(2*pause, maxBackoff)

@@ -63,7 +63,7 @@ func TestProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, want := range map[string]string{
-		"":             "HTTP_GET good GET /: status 200|MISC_CHECK good sh exited with status 7, which means weight 5|TCP_CHECK FAILED connection refused|- good has no health check",
+		"":             "HTTP_GET good GET /: status 200|MISC_CHECK good sh exited with status 7, so misc_dynamic sets weight 5 (status minus 2)|TCP_CHECK FAILED connection refused|- good has no health check",
 		"127.0.0.2":    "- good has no health check",
 		at.String():    "HTTP_GET good GET /: status 200|MISC_CHECK good",
 		"203.0.113.99": "no virtual_server has the real_server 203.0.113.99",

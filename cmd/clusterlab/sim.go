@@ -101,8 +101,8 @@ func (o *simOptions) flags(cmd *cobra.Command) {
 		"`backend` to run on: sim (virtual time), netns (real daemons on this kernel) or uml (one guest per "+
 			"director, with its own kernel, clocks and IPVS)")
 	f.StringArrayVar(&o.nodes, "node", nil,
-		"run keepalived or frr on a director, given as `NODE=PROGRAM`; can be repeated. With --conf, a "+
-			"plain NODE adds a director")
+		"run keepalived or frr instead of clusterd on a director (`NODE=PROGRAM`, such as d2=frr); can be "+
+			"repeated. With --conf, \"--node d3\" adds a director named d3")
 	f.StringArrayVar(&o.conf, "conf", nil,
 		"test the keepalived.conf `FILE` against simulated failures. For per-director files, repeat the "+
 			"flag as NAME=FILE. To run only some failure cases, name them as arguments")

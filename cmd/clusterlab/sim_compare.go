@@ -48,7 +48,8 @@ not have exactly one owner.`,
 	cmd.Flags().StringArrayVar(&nodes, "node", nil,
 		"`name` of a director; can be repeated (default: the names in @NAME lines)")
 	cmd.Flags().StringToStringVar(&owners, "owner", nil,
-		"current owner of an instance, as `INSTANCE=NAME` (default: elected with the old configuration)")
+		"director that owns an instance before the push, as `INSTANCE=NAME` (default: whichever wins the "+
+			"election with OLD)")
 	return cmd
 }
 

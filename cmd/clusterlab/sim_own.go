@@ -93,7 +93,7 @@ func (c *cli) ownCases(o *simOptions, args []string) ([]scenarioFile, error) {
 	for _, a := range args {
 		if !slices.Contains(all, a) {
 			return nil, console.Usagef("unknown failure case %q for --conf: choose "+
-				"from %s", a, strings.Join(all, " "))
+				"from %s", a, strings.Join(all, ", "))
 		}
 	}
 	return files, nil

@@ -88,10 +88,10 @@ determinism. It stops at the first failure and prints it as a minimal scenario.
 The exit code is 1 if it finds a failure, or if a large search has gaps in its
 coverage.
 
-With --differential, each seed is a short scenario that runs twice: with the
-defaults and with plain VRRP. A seed fails if the defaults add over 100 ms of
-downtime, break a connection that plain VRRP keeps, or run an extra notify
-script.`,
+With --differential, each seed is a short scenario that runs twice: with
+quorate's default settings, and with plain VRRP as in keepalived. A seed fails
+if quorate adds over 100 ms of downtime, breaks a connection that plain VRRP
+keeps, or runs an extra notify script.`,
 		Args: console.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.worker {
@@ -119,7 +119,7 @@ script.`,
 	f.Uint64Var(&o.seed, "seed", 1, "first seed")
 	f.IntVar(&o.seeds, "seeds", 500, "number of seeds to run")
 	f.Float64Var(&o.minutes, "minutes", 0,
-		"stop after this many minutes; without --seeds, run until then")
+		"search for this many minutes; with --seeds, stop at whichever limit comes first")
 	f.IntVarP(&o.jobs, "jobs", "j", 0, "number of processes (default: one per CPU)")
 	f.BoolVar(&o.goOn, "keep-going", false, "continue after a failure")
 	f.StringVar(&o.out, "out", "", "write failing scenarios to `DIR`")

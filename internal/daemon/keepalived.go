@@ -39,7 +39,7 @@ var withoutEffect = []struct{ long, short, value, why string }{
 	{"snmp", "x", "", "set enable_snmp_vrrp, enable_snmp_checker and enable_traps in global_defs"},
 	{"snmp-agent-socket", "A", "FILE", "set snmp_socket in global_defs"},
 	{"umask", "u", "MASK", "set umask in global_defs"},
-	{"all-config", "e", "", "add include_check above the include lines"},
+	{"all-config", "e", "", "in the configuration file, add include_check above the include lines"},
 }
 
 func (k *likeKeepalived) add(f *pflag.FlagSet) {
@@ -75,7 +75,8 @@ func (k *likeKeepalived) other() (done bool, err error) {
 	switch n, known := signalsByName[k.signum]; {
 	case k.genhash:
 		return true, &exitError{exitFatal,
-			errors.New("-T: use clusterctl genhash, with the same options, to print the digest of a page")}
+			errors.New("-T is not supported; to print the digest of a page, run clusterctl genhash with " +
+				"the same options")}
 	case k.signum == "":
 		return false, nil
 	case !known:

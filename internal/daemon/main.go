@@ -206,8 +206,8 @@ func run(cmd *cobra.Command, s *settings) error {
 	case err == nil:
 		defer release()
 	case upgraded: // the workers before were killed with their addresses in place: to end now would leave those behind
-		log.Error("Cannot lock the run directory after the upgrade; starting the workers "+
-			"anyway and retrying", "error", err)
+		log.Error("Cannot lock the run directory after the upgrade; the workers start anyway, and "+
+			"clusterd keeps trying to get the lock", "error", err)
 		_ = s.writePID() // --upgrade waits for it
 		defer func() { _ = os.Remove(s.pidPath()) }()
 		go s.lockWhenFree()

@@ -21,7 +21,8 @@ func (s *settings) checkRunFormat() error {
 	b, _ := statedir.ReadFile(s.runDir, filepath.Base(s.formatPath())) // none: version 1
 	if version, _ := strconv.Atoi(strings.TrimSpace(string(b))); version > runFormat {
 		return fmt.Errorf("run directory %s %w\n  (format version %d; this release reads up to %d)\n  "+
-			"remedy: either reboot, or start and cleanly stop the newer release. Then try again", s.runDir,
+			"remedy: clear the directory by rebooting, or by starting the newer release\n  and stopping "+
+			"it cleanly. Then try again", s.runDir,
 			statedir.ErrNewer, version, runFormat)
 	}
 	return nil

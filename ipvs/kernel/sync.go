@@ -65,7 +65,7 @@ func OpenSync() (*Sync, error) {
 	}
 	if err != nil {
 		_ = s.Close()
-		return nil, fmt.Errorf("ipvs: cannot connect to the kernel's sync daemons: %w", err)
+		return nil, fmt.Errorf("cannot open the sockets used to reach the kernel's IPVS sync daemons: %w", err)
 	}
 	return s, nil
 }

@@ -21,7 +21,7 @@ func (n *Netlink) SetTimeouts(t ipvs.Timeouts) (before ipvs.Timeouts, err error)
 	}
 	h, err := openMoby(n.namespace)
 	if err != nil {
-		return before, fmt.Errorf("ipvs: cannot open a netlink socket to set the timeouts: %w", err)
+		return before, fmt.Errorf("cannot open a netlink socket to set the IPVS timeouts: %w", err)
 	}
 	defer h.Close()
 	c, err := h.GetConfig()

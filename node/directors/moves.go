@@ -182,7 +182,7 @@ func (d All) Failover(name string, o node.VIPOrder) ([]node.VIPOrder, []Move, er
 		above := d.above(x, o.Node)
 		if o.Priority = max(o.Priority, above); above >= vrrp.PriorityOwner {
 			return nil, nil, refuse("push a configuration with lower priorities for the other directors",
-				"%s cannot take %s, because it would need a priority above the maximum of %d",
+				"%s cannot take %s: to outrank the other routers, it would need a priority above the maximum of %d",
 				o.Node,
 				x.Name, vrrp.PriorityOwner-1)
 		}
@@ -364,7 +364,8 @@ func (d All) fit(name string, owner claim) error {
 		return refuse("", "%s already owns %s", name, owner.in.Name)
 	case in != nil && in.Base == vrrp.PriorityOwner:
 		return refuse("",
-			"%s is the address owner (priority 255) of %s and takes over automatically as soon as it can",
+			"%s needs no manual failover: it is the address owner (priority 255) of %s, so it takes over "+
+				"as soon as it can",
 			name,
 			in.Name)
 	case why == isDrained:

@@ -78,7 +78,7 @@ func TestMoves(t *testing.T) {
 			failover("G", "d3"), "VI_1 d1>d3 back, VI_2 d1>d3 back; 171"},
 		{"there is nothing above", of("d1", func(in *node.InstanceStatus) { in.Base, in.Best = 254, 254 }),
 			failover("VI_1", "d2"),
-			"d2 cannot take VI_1, because it would need a priority above the maximum of 254"},
+			"d2 cannot take VI_1: to outrank the other routers, it would need a priority above the maximum of 254"},
 		{"to the owner", nil, failover("VI_1", "d1"), "d1 already owns VI_1"},
 		{"to a stranger", nil, failover("VI_1", "k1"), "k1 is not a director of this cluster"},
 		{"to one that is deaf", of("d3", func(in *node.InstanceStatus) { in.Master = netip.Addr{} }),

@@ -22,7 +22,7 @@ func addressChecks() []Check {
 			"ICMP redirects make replies bypass the director, and clients drop those replies",
 			(*patient).checkRedirects},
 		{"rp-filter",
-			"Whether rp_filter drops client traffic on an interface that does not have the default route",
+			"Whether rp_filter is strict while client traffic and the default route use different interfaces",
 			"the kernel drops client packets whose reply would leave through another interface",
 			(*patient).checkReversePath},
 		{"arp",
@@ -123,7 +123,7 @@ func (p *patient) checkRedirects() {
 		}
 		p.add(Warning, setSysctl("net.ipv4.conf.all.send_redirects=0",
 			dotted("net/ipv4/conf/"+dev+"/send_redirects")+"=0"),
-			"send_redirects is on, and real server %s is reached through %s, the same interface as its VIP",
+			"send_redirects is on, and real server %s is reached through the same interface (%s) as the VIP",
 			r.Addr.V, dev).Note =
 			"also run sysctl -w net.ipv4.conf.all.accept_redirects=0 on each real server. If clients are " +
 				"in the real servers' subnet, use lvs_method DR"

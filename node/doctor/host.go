@@ -65,7 +65,7 @@ func (p *patient) checkOthers() {
 	f := p.add(Warning, fix, "%s runs VRRP on this host", p.OtherVRRP)
 	f.Note = "do this on the backups first and on the owner last"
 	if fix == "" {
-		f.Note = "stop that daemon and remove VRRP from its configuration; " + f.Note
+		f.Note = "disable VRRP in that daemon's configuration and stop the daemon; " + f.Note
 	}
 }
 
@@ -86,8 +86,10 @@ func (p *patient) checkLimits() {
 	if r == nil {
 		return
 	}
+	// The command appends, so that it keeps the limits that are already in the file.
 	drop := func(line string) string {
-		return fmt.Sprintf("mkdir -p /etc/systemd/system/clusterd.service.d && printf '[Service]\\n%s\\n' > /etc/systemd/system/clusterd.service.d/limits.conf && systemctl daemon-reload && systemctl restart clusterd", line)
+		return fmt.Sprintf("mkdir -p %[1]s && printf '\\n[Service]\\n%[2]s\\n' >> %[1]s/limits.conf && "+
+			"systemctl daemon-reload && systemctl restart clusterd", "/etc/systemd/system/clusterd.service.d", line)
 	}
 	if r.Files > 0 && r.Files < filesLeast {
 		p.add(Warning, drop("LimitNOFILE=65536"), "clusterd is limited to %d open files",

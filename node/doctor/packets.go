@@ -274,8 +274,8 @@ func (p *patient) filterServices() {
 				before := len(p.found)
 				p.passes(Critical, k, what+" after the SYN")
 				for n := before; n < len(p.found); n++ {
-					p.found[n].Why = "replies bypass this director, so its firewall does not recognize " +
-						"client connections as established"
+					p.found[n].Why = "with DR or TUN, replies bypass this director, so its firewall never " +
+						"sees the full handshake and does not treat the connection as established"
 				}
 				return
 			}

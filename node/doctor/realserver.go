@@ -167,7 +167,7 @@ func (p *patient) serverListens() {
 		at := "nothing listens on port %d"
 		note := "start the service"
 		if len(elsewhere) > 0 {
-			at = "port %d is open on " + strings.ReplaceAll(some(elsewhere), "%", "") + " only"
+			at = "port %d has a listener on " + strings.ReplaceAll(some(elsewhere), "%", "") + ", but not on the VIP"
 			note = fmt.Sprintf("make the service listen on 0.0.0.0, or also on %s", s.VIP)
 		}
 		p.add(Critical, "", at, s.Port).Note = note

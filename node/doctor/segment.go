@@ -17,8 +17,8 @@ func segmentChecks() []Check {
 			"this director and the VIPs that it owns are unreachable",
 			(*patient).checkLink},
 		{"vrid",
-			"Whether another router on the segment uses a configured virtual_router_id (before joining a " +
-				"cluster, or standalone)",
+			"Whether another router on the segment uses the same virtual_router_id (checked only on a " +
+				"host that is not in a cluster)",
 			"the other router can take over the VRID, or both routers become MASTER",
 			(*patient).checkVRID},
 		{"adverts",

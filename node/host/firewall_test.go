@@ -205,7 +205,7 @@ func TestForeignTable(t *testing.T) {
 	e.Global.Nftables = config.Value[string]{V: "filter", Set: true}
 	found := judge.Lacking(e, nil, "d1")
 	if len(found) != 1 || !found.HasErrors() ||
-		!strings.Contains(found[0].Message, "inet filter is left unchanged, because it contains rules") {
+		!strings.Contains(found[0].Message, "inet filter, because the table contains another program's rules") {
 		t.Errorf("%v", found)
 	}
 
@@ -224,7 +224,7 @@ func TestForeignTable(t *testing.T) {
 	vip := []netip.Addr{netip.MustParseAddr("10.9.0.100")}
 	q.Style(nft.TableStyleOf(e.Global), "")
 	q.Refuse(vip)
-	if err := result(); err == nil || !strings.Contains(err.Error(), "is left unchanged") {
+	if err := result(); err == nil || !strings.Contains(err.Error(), "cannot use the nftables table") {
 		t.Errorf("told %v", err)
 	}
 	q.Style(nft.TableStyleOf(config.Global{}), "") // the push is taken back

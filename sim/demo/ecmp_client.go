@@ -204,7 +204,7 @@ func (l *ECMPLab) Counters(ctx context.Context) (map[string]ipvs.Traffic, error)
 	for _, d := range l.Directors() {
 		table, err := l.Table(d)
 		if err != nil {
-			return nil, fmt.Errorf("read the IPVS counters of %s: %w", d, err)
+			return nil, fmt.Errorf("cannot read the IPVS counters of %s: %w", d, err)
 		}
 		var sum ipvs.Stats
 		for _, e := range table {

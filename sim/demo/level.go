@@ -94,7 +94,7 @@ func runGuest(ctx context.Context, o Options, g guest) error {
 		g.Terminal = userTerminal()
 		detach, err := attachConsole(&job, g.Terminal != nil)
 		if err != nil {
-			return fmt.Errorf("connect to the guest's console: %w", err)
+			return fmt.Errorf("cannot connect to the guest's console: %w", err)
 		}
 		defer detach()
 	}

@@ -85,8 +85,8 @@ func (s *session) ExpectOwner(c scenario.Owner) (string, error) {
 		return "", scenario.Failed("%v is owned by %s, expected %s", vip, scenario.Owners(held), c.Text)
 	}
 	if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-		return "", scenario.Failed("%v reached %s too late: %v after the last fault (the limit within=%v "+
-			"is extended to %v on this backend)",
+		return "", scenario.Failed(`%v met the condition "%s" too late: %v after the last fault (limit: `+
+			`%v, or %v with this backend's tolerance)`,
 			vip, c.Text, took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 	}
 	return "", nil
@@ -108,8 +108,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 		loads = slices.DeleteFunc(slices.Clone(loads), func(l *load) bool { return l.vip != c.VIP })
 	}
 	if len(loads) != 1 {
-		return "", fmt.Errorf(`cannot tell which requests from %s to check: add a "load" line for that `+
-			`client, or select the VIP with vip=`, h.name)
+		return "", fmt.Errorf(`client %s has no matching "load" line, or has several: add one, or choose `+
+			`one with vip=`, h.name)
 	}
 	l, now := loads[0], s.fabric.now()
 	if b, bad := s.late(c.Outage, l.outage(now)); bad {
@@ -122,8 +122,8 @@ func (s *session) ExpectClient(c scenario.Client) (string, error) {
 			"CLIENT VIP:PORT\"")
 	}
 	if b, bad := s.lostBeyond(l, c.Lost); bad {
-		return "", scenario.Failed(`%d connections to %v were lost since the last fault%s; the scenario `+
-			`expects "lost%v" (plus this backend's tolerance)`, l.lost, l.vip, inBrackets(l.why()), b)
+		return "", scenario.Failed(`lost connections to %[2]v since the last fault: %[1]d%[3]s; the `+
+			`scenario expects "lost%[4]v" (plus this backend's tolerance)`, l.lost, l.vip, inBrackets(l.why()), b)
 	}
 	if len(c.Served) > 0 && (!slices.Contains(c.Served, l.server) || now-l.last > s.slack(3*l.every)) {
 		return "", scenario.Failed("%s got its last answer from %q, %v ago; expected a recent answer from %s",
@@ -257,8 +257,8 @@ func (s *session) ExpectEvent(c scenario.Event) (string, error) {
 			c.Event, n, b)
 	}
 	if c.Within > 0 && n > 0 && !s.anyKeepalived() && first-s.mark > s.slack(c.Within) {
-		return "", scenario.Failed("the first %s event occurred %v after the last fault, but within=%v "+
-			"allows at most %v on this backend",
+		return "", scenario.Failed("the first %s event occurred too late: %v after the last fault (limit: "+
+			"%v, or %v with this backend's tolerance)",
 			c.Event, first-s.mark, c.Within, s.slack(c.Within))
 	}
 	return "", nil
@@ -356,8 +356,8 @@ func (s *session) liveness() (wrong []string) {
 			}
 			switch {
 			case len(q.owners) == 0 && candidates:
-				wrong = append(wrong, fmt.Sprintf("client %[2]s cannot reach an owner of %[1]v, although "+
-					"it can reach a director",
+				wrong = append(wrong, fmt.Sprintf("client %[2]s can reach at least one director, but no "+
+					"reachable director holds %[1]v",
 					vip, c.name))
 			case len(q.owners) > 1:
 				wrong = append(wrong, fmt.Sprintf("%v is held by both %s and %s, and both are "+

@@ -113,8 +113,8 @@ func (s *session) ExpectWeight(c scenario.Weight) (string, error) {
 			return "", err
 		}
 		if took := since - s.mark; c.Within > 0 && took > s.slack(c.Within) {
-			return "", scenario.Failed("real server %s on %s reached weight %s too late: %v after the "+
-				"last fault (expected within=%v, relaxed to %v for real daemons)",
+			return "", scenario.Failed(`real server %s on %s met the condition "weight=%s" too late: %v `+
+				`after the last fault (limit: %v, or %v with this backend's tolerance)`,
 				h.name, d.name, c.Text(), took.Round(time.Millisecond), c.Within, s.slack(c.Within))
 		}
 	}

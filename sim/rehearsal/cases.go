@@ -203,7 +203,7 @@ func (o *operator) cases() (list []Case) {
 	add := func(name string, phases ...phase) {
 		if len(phases) == 0 {
 			list = append(list, Case{Name: name, o: o,
-				Why: "no VIP has exactly one owner, even without a fault"})
+				Why: "this case needs a VIP with exactly one owner before the fault, and there is none"})
 			return
 		}
 		list = append(list, o.scenario(name, phases))
@@ -377,8 +377,8 @@ func (o *operator) trackers() (list []Case) {
 		}
 		if len(phases) == 0 {
 			_, name, _ := strings.Cut(t.name, "-")
-			list = append(list, Case{Name: t.name, o: o, Why: "no VIP that tracks " + name + " has " +
-				"exactly one owner, even without a fault"})
+			list = append(list, Case{Name: t.name, o: o, Why: "every VIP that tracks " + name +
+				" already has several owners, or none, before the fault"})
 			continue
 		}
 		list = append(list, o.scenario(t.name, phases))

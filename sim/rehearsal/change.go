@@ -88,9 +88,8 @@ func Compare(was, is []File, nodes []string, owners map[string]string) (*Change,
 	var held []string
 	if c.VIPs, held, err = step(was, is, nodes, owners, nil); err == nil && len(held) > 0 {
 		c.Head = append(c.Head,
-			fmt.Sprintf("The highest-priority director does not own %s at the moment. The cause is a "+
-				"drain, a manual failover or a fault. The simulation starts from "+
-				"the current owner.", strings.Join(held, ", ")))
+			fmt.Sprintf("The simulation starts from the current owner of %s. Because of a drain, a manual "+
+				"failover or a fault, that owner is not the highest-priority director.", strings.Join(held, ", ")))
 		c.VIPs, _, err = step(was, is, nodes, owners, held)
 	}
 	if err != nil {

@@ -203,8 +203,8 @@ func (o *operator) refused(path string, found config.Diagnostics) {
 	if len(about) == 0 {
 		return
 	}
-	text := fmt.Sprintf(`clusterd would reject %s because it has errors (in %s). The file is simulated `+
-		`anyway. For details, run "clusterctl check".`,
+	text := fmt.Sprintf(`clusterd would reject %s because of errors in its settings (keywords: %s). The `+
+		`file is simulated anyway. For details, run "clusterctl check".`,
 		path, listed(about))
 	if !slices.Contains(o.head, text) {
 		o.say("%s", text)

@@ -250,7 +250,7 @@ func (c Case) judge(p phase, f lot) (result, text string) {
 			text = strings.Join(f.end, " and ") + " both own {VIP}"
 		}
 		if p.kind != begins {
-			text += " even after the fault ends"
+			text += " (even after the fault ends)"
 		}
 		return "fail", text + c.o.reason(f.name, f.end)
 	}
@@ -294,7 +294,7 @@ func (c Case) went(p phase, f lot) (result, text string) {
 		}
 		if weight := c.o.margin(p, f); weight > 0 {
 			return "warn", fmt.Sprintf("%s takes over {VIP} after {TOOK}, but only if the directors' "+
-				"priorities differ by less than %d. To check the priorities, pass each director's file with --conf",
+				"priorities differ by less than %d (to check this, pass each director's file with --conf)",
 				owner, weight)
 		}
 		return "pass", owner + " takes over {VIP} after {TOOK}"
@@ -393,9 +393,9 @@ func (o *operator) weight(p phase, f lot) string {
 	falls := fmt.Sprintf("from %d to %d", has, max(has-weight, 1))
 	below := best.instance(instance).Preempts(other)
 	if below == 0 {
-		return fmt.Sprintf(" because %[2]s (priority %[3]d) has nopreempt and does not take over when the "+
-			"owner's priority falls %[1]s. To move the VIP, remove the tracker's weight so that a failure "+
-			"puts the owner into FAULT", falls, best.name, other)
+		return fmt.Sprintf(" because %[2]s (priority %[3]d) has nopreempt. The owner's priority falls "+
+			"%[1]s, but nopreempt prevents a takeover. To move the VIP, remove the tracker's weight so "+
+			"that a failure puts the owner into FAULT", falls, best.name, other)
 	}
 	enough := fmt.Sprintf("above %d", has-below)
 	if signed < 0 {

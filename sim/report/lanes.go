@@ -41,7 +41,7 @@ func (d *drawing) servers() {
 					class = "drained"
 				}
 				d.span(class, "", sp, d.y, rowH, sp.What, text,
-					fmt.Sprintf("%s in the IPVS table on %s: %s %s – %s",
+					fmt.Sprintf("%s in the IPVS table on %s: %s (from %s to %s)",
 						s.Name, tr.Name, sp.What, at(sp.From),
 						at(sp.To)))
 			}
@@ -61,7 +61,7 @@ func (d *drawing) store() {
 	d.name("raft")
 	d.lane(barH)
 	for _, sp := range s.None {
-		d.span("none", "", sp, d.y, barH, "no leader", "plain", fmt.Sprintf("the store has no leader %s – %s",
+		d.span("none", "", sp, d.y, barH, "no leader", "plain", fmt.Sprintf("the store has no leader from %s to %s",
 			at(sp.From), at(sp.To)))
 	}
 	for _, sp := range s.Leaders {

@@ -303,9 +303,9 @@ func claimVerbs() []verb {
 			},
 			func(NeverWorse) string { return "The run so far must be no worse than with plain VRRP." }),
 		viaClaim(),
-		ask("check", "checks the invariants listed in docs/simulator.md. 'live' skips the split brain "+
-			"check (S1), and 'safe' skips the recovery check (L1). 'violated' passes only if an invariant "+
-			"is violated",
+		ask("check", "checks the invariants listed in docs/simulator.md. Add 'live' to skip the split "+
+			"brain check (S1), or 'safe' to skip the recovery check (L1). With 'violated', the step "+
+			"passes only if an invariant is violated",
 			func(c *Check) []arg {
 				return []arg{opt(flag("live", &c.Live)), opt(flag("safe", &c.Safe)),
 					opt(flag("violated", &c.Violated))}

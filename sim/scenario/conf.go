@@ -118,7 +118,7 @@ func confVerbs() []verb {
 				}
 			},
 			Backend.World,
-			func(World) string { return "The network is set up with …." }),
+			func(World) string { return "The network is set up with these options: …." }),
 		fault("conf", "installs a configuration file on nodes, and starts or reloads their daemons; a "+
 			"daemon that you stopped stays stopped",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
@@ -131,16 +131,16 @@ func confVerbs() []verb {
 					"running."
 			}),
 		fault("stage", "prepares daemons for a new configuration, as the first step of a push does. They "+
-			"keep running the old configuration, but accept adverts for both",
+			"keep running the old configuration, but accept adverts that match either the old or the new one",
 			func(c *Conf) []arg { return []arg{nodes(&c.Nodes), conf(&c.Text)} },
 			Backend.Stage,
 			func(c Conf) string {
 				return "A new configuration is staged on " + names(c.Nodes) +
 					". It is not active yet, but adverts that match it are accepted."
 			}),
-		fault("push", "pushes a configuration, through the named director if one is given. 'spread=' sets "+
-			"how long members may take to apply it. An interrupted push is retried on another director, "+
-			"unless you add 'once'. The timeline shows the outcome",
+		fault("push", "pushes a configuration, through the director named in 'at=', if any. 'spread=' "+
+			"sets how long members may take to apply it. An interrupted push is retried on another "+
+			"director, unless you add 'once'. The timeline shows the outcome",
 			func(p *Push) []arg {
 				p.Spread = 200 * time.Millisecond
 				return []arg{

@@ -194,9 +194,10 @@ func hostVerbs() []verb {
 			Backend.Crash, "Power fails on HOSTS."),
 		onHosts("start", "HOST", "boots a crashed host, or starts the daemon on a running host",
 			Backend.Start, "An operator starts HOSTS."),
-		onHosts("respawn", "NODE", "restarts a killed daemon in crash-loop mode, in which it does not "+
+		onHosts("respawn", "NODE", "restarts a killed daemon as if it had crashed repeatedly: it does not "+
 			"preempt for one minute",
-			respawn, "The daemon on HOSTS restarts in crash-loop mode, and does not preempt for one minute."),
+			respawn, "The daemon on HOSTS restarts as if it had crashed repeatedly, so it does not "+
+				"preempt for one minute."),
 		onHosts("restart", "NODE", "stops and starts daemons",
 			Backend.Restart, "The daemon on HOSTS is restarted."),
 		fault("pause", "freezes a daemon, as SIGSTOP does; the kernel keeps running",

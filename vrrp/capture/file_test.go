@@ -301,7 +301,7 @@ func TestSnapLength(t *testing.T) {
 			if !slices.Equal(got, whole) {
 				t.Errorf("%s cut to %d: elections\n%q, whole\n%q", name, snap, got, whole)
 			}
-			if strings.Contains(strings.Join(s.Notes, "\n"), "adverts, so checksums, passwords and the missing addresses could not be checked") {
+			if strings.Contains(strings.Join(s.Notes, "\n"), "adverts was captured, so checksums, passwords and any cut-off addresses could not be checked") {
 				parts++
 			}
 		}

@@ -79,8 +79,8 @@ func (d *Decoder) notes() (out []string) {
 			"tcpdump -s 0", count(cut, "packet"))
 	}
 	if d.cut > 0 {
-		say("the snap length cut off the end of %s, so checksums, passwords and the missing addresses "+
-			"could not be checked; capture with tcpdump -s 0", count(d.cut, "advert"))
+		say("only the start of %s was captured, so checksums, passwords and any cut-off addresses could "+
+			"not be checked; capture whole packets with tcpdump -s 0", count(d.cut, "advert"))
 	}
 	if d.key == nil && d.headers > 0 {
 		say("could not verify %s without the password; supply it with --auth-pass",

@@ -238,7 +238,8 @@ func (p *packet) readAH() {
 	default:
 		if src := p.ip.src.As4(); p.ah.SPI != binary.BigEndian.Uint32(src[:]) {
 			p.refuse(vrrp.RejectAuth.String(),
-				"AH security parameter index (SPI) %08x, expected the source address", p.ah.SPI)
+				"the AH security parameter index (SPI) is %08x, but must equal the source IP address in "+
+					"hex", p.ah.SPI)
 		}
 	}
 }

@@ -172,7 +172,7 @@ func TestEverything(t *testing.T) {
 		}
 		all := strings.Join(d.Summary().Notes, "\n")
 		for _, want := range []string{"1 frame of unsupported link type 127 (IEEE 802.11 radiotap)",
-			"the snap length cut off the end of 1 advert", "1 frame without a timestamp"} {
+			"only the start of 1 advert was captured", "1 frame without a timestamp"} {
 			if !strings.Contains(all, want) {
 				t.Errorf("no note %q in\n%s", want, all)
 			}

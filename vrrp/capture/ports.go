@@ -194,8 +194,8 @@ func (d *Decoder) joinPorts(s *Summary) {
 			t := TwoOwners{VRID: a.VRID, Family: a.Family, Interface: a.Interface,
 				Owners: []string{a.Src, b.Src}, From: b.From, To: a.To,
 				VIPs: []string{},
-				Meaning: "the two owners were heard on different ports: the network was partitioned, or " +
-					"one router's adverts were filtered", interval: max(a.interval, b.interval)}
+				Meaning: "the two owners were captured on different interfaces or VLANs: the network was " +
+					"partitioned, or one router's adverts were filtered", interval: max(a.interval, b.interval)}
 			if b.From.Time.Before(a.From.Time) {
 				t.From, t.Owners = a.From, []string{b.Src, a.Src}
 			}

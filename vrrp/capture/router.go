@@ -330,7 +330,8 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 					owner = o
 				}
 			}
-			p.refuse("foreign_owner", "VRID %d advertises a VIP that belongs to VRID %d (%s)", p.vrid, other.key.vrid,
+			p.refuse("foreign_owner", "VRID %d advertises a VIP that belongs to VRID %d "+
+				"(which has %s)", p.vrid, other.key.vrid,
 				words(other.ref.addrs))
 			d.conflict(other, p, owner, sideOf(p))
 		}

@@ -273,7 +273,7 @@ func explain(c *conflict) (meaning, remedy string) {
 			"capture on one interface and in one direction; if the duplicates remain, look for a network loop"
 	case has("auth") && !c.ours.src.IsValid():
 		return "no advert could be verified with the password given",
-			"pass this virtual router's auth_pass to --auth-pass; only the first 8 octets are used"
+			"set --auth-pass to the auth_pass value of this VRID; only the first 8 octets are used"
 	}
 	other := c.ours.src.IsValid() && len(c.theirs.vips) > 0 && !sameSet(c.theirs.vips, c.ours.vips)
 	for _, r := range [...]vrrp.RejectReason{vrrp.RejectOwnSource, vrrp.RejectAddrList, vrrp.RejectAuth,

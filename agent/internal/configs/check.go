@@ -88,8 +88,8 @@ func (s *Service) Check(req api.CheckRequest) *api.CheckResult {
 		if slices.ContainsFunc(s.Peers.Fleet.Own().Instances,
 			func(in node.InstanceStatus) bool { return in.State == "MASTER" }) {
 			d.Severity = config.Error
-			d.Hint = fmt.Sprintf("%[1]s owns VIPs, so this problem blocks the push. With --force, the "+
-				"push proceeds but %[1]s keeps its old configuration. To fix the problem %[2]s", name, d.Hint)
+			d.Hint = fmt.Sprintf("the push is blocked because %[1]s owns VIPs and would keep serving them "+
+				"with its old configuration. To push anyway, add --force. To fix the problem %[2]s", name, d.Hint)
 		}
 		diags = append(diags, d)
 	}

@@ -65,7 +65,8 @@ func (s *Service) HandlePush(r *http.Request, q api.PushRequest) (any, error) {
 		q.Files = config.Files(q.Files).Decoded() // for clients other than clusterctl
 	}
 	if _, ok := q.Files[q.Main]; !ok {
-		return nil, api.Errorf(api.CodeUsage, "push: main file %q is not among the %d files sent", q.Main,
+		return nil, api.Errorf(api.CodeUsage, "push: main file %q is missing from the request "+
+			"(files sent: %d)", q.Main,
 			len(q.Files))
 	}
 	q.Author = s.Auth.Author(r, q.Author)

@@ -34,8 +34,8 @@ func Open(dir string) (*Upgrade, error) {
 	if old {
 		for _, step := range steps(dir) {
 			if err := step(); err != nil {
-				return nil, fmt.Errorf("cannot convert state directory %s from release 506b534 (VRRP and "+
-					"health checks continue with the last configuration): %w", dir, err)
+				return nil, fmt.Errorf("VRRP and health checks continue with the last configuration, but "+
+					"converting state directory %s from release 506b534 failed: %w", dir, err)
 			}
 		}
 	}

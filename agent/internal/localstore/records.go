@@ -80,8 +80,8 @@ func nameRemovedRouters(conditions []node.Condition, members []cluster.Member, s
 		if name := lastRemovedAt(st, addr); name != "" {
 			c.Text += fmt.Sprintf("; %v was the address of %s, which was removed from the cluster", addr, name)
 			c.Todo = fmt.Sprintf("stop clusterd on %[1]s. Do not add %[1]s as a peer, because it could "+
-				"take the VIP with an outdated configuration. The address may also have been reused by "+
-				"another router; %[2]s", name, otherwise)
+				"take the VIP with an outdated configuration. If the address no longer belongs to %[1]s, "+
+				"the sender is another router: %[2]s", name, otherwise)
 		}
 	}
 }

@@ -161,8 +161,8 @@ func (s *Service) reportReachability(id *identity.Identity, failed error) {
 			"any interface", id.Address)
 		c.Todo = "if the host's address has changed permanently, run: " + change
 		if next, _, _ := net.SplitHostPort(id.Next); next != "" {
-			c.Todo = fmt.Sprintf("add the new cluster address %s to an interface, or choose a different one: "+
-				"%s", next, change)
+			c.Todo = fmt.Sprintf("a change of the cluster address to %s is pending. Add that address to "+
+				"an interface, or choose a different one: %s", next, change)
 		}
 	case failed != nil:
 		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: %v", id.Address, failed)
@@ -172,7 +172,7 @@ func (s *Service) reportReachability(id *identity.Identity, failed error) {
 		_, port, _ := net.SplitHostPort(id.Address)
 		c.Text = fmt.Sprintf("this director is unreachable at its cluster address %s: another program "+
 			"is using that port", id.Address)
-		c.Todo = fmt.Sprintf("stop that program; to find it, run as root on %s: ss -ltnp sport = :%s", id.Name, port)
+		c.Todo = "stop that program; to find it, run as root: ss -ltnp sport = :" + port
 	}
 	if id.Next != "" {
 		s.Peers.PublishAddress(id.Next) // for members that have started since

@@ -274,8 +274,9 @@ func checkConflicts(ctx context.Context, st cluster.Store, cfg *config.Config, k
 			if overlap(cfg, o, other) && (o.Mode != other.Mode || !reflect.DeepEqual(o.Weight, other.Weight)) {
 				return api.Errorf(api.CodeConflict, "the cluster did not adopt your local overrides, "+
 					"because real server %s has a newer cluster-wide override (%s)", other.Server, other.String()).
-					WithHint("to keep the cluster's override, run clusterctl local discard rs. To replace " +
-						"it, set your override again with --local, then rerun clusterctl local adopt")
+					WithHint("to keep the cluster's override, run clusterctl local discard rs. To use " +
+						"yours instead, make it the newer one: set it again with --local, then rerun " +
+						"clusterctl local adopt")
 			}
 		}
 	}

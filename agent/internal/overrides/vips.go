@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"quorate/agent/identity"
@@ -83,7 +82,7 @@ func (s *Service) move(ctx context.Context, st cluster.Store, req api.MoveReques
 				"effect at the same time",
 				rules.MaxVIPOrders)
 		}
-		if err := rules.Understood(st, 2, "an administrative override for VIPs"); err != nil {
+		if err := rules.Understood(st, 2, `the "drain" and "failover" commands`); err != nil {
 			return answer, err
 		}
 		answer = api.MoveAnswer{Moves: moves, Until: o.Until, Unreached: unreached(all, req), Routes: sharedVIPs(all, req)}
@@ -152,11 +151,11 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 			electing = append(electing, x.Name)
 		}
 	}
-	if len(electing) > 1 {
+	if len(electing) != 1 {
 		e.Hint += "To move a director's VIPs anyway, run on that director: clusterctl drain --local"
 	} else {
-		e.Hint += "Keep clusterd running on " + strings.Join(electing, "") +
-			" until clusterctl status shows a second director that can take over"
+		e.Hint += "No other director is known to be ready to take over, so keep clusterd running on " +
+			electing[0] + " until clusterctl status shows one"
 	}
 	return e
 }

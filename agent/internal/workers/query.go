@@ -47,7 +47,7 @@ func (s *Set) askRoot(ctx context.Context, q supervisor.Question, to any) error 
 			return w.asker.Ask(ctx, w.conn.Send, q, to)
 		}
 	}
-	return errors.New("cannot answer the request, because neither the vrrp worker nor the checker worker is running")
+	return errors.New("neither the vrrp worker nor the checker worker is running")
 }
 
 // Networks lists the interfaces of a network namespace. Only root can enter one.

@@ -135,7 +135,8 @@ func withConditions(list []*shared, outer []string) []Statement {
 func directorsOf(list []Statement, ids []string) (_ []string, err error) {
 	for _, d := range list {
 		if d.Only != nil && (len(d.Only) == 0 || d.Except != nil) {
-			return nil, fmt.Errorf(`%s: "only" must name a director, and cannot be combined with "except"`,
+			return nil, fmt.Errorf(`%s: "only" must list at least one director, and a statement cannot `+
+				`have both "only" and "except"`,
 				lex.Shorten(d.Keyword))
 		}
 		names := slices.Concat(d.Only, d.Except)

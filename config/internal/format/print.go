@@ -90,7 +90,7 @@ func FromJSON(data []byte, keywords *schema.Schema) (string, error) {
 	if err := dec.Decode(&list); err != nil {
 		if bad := (*json.UnmarshalTypeError)(nil); errors.As(err, &bad) && bad.Value == "number" {
 			end := min(int(bad.Offset), len(data))
-			err = fmt.Errorf("found an unquoted number at the end of `%s`; put all values in quotes",
+			err = fmt.Errorf("numbers must be in quotes; quote the last number in this excerpt: `%s`",
 				bytes.Join(bytes.Fields(data[max(0, end-120):end]), []byte(" ")))
 		}
 		return "", fmt.Errorf("not a JSON configuration: %w", err)
@@ -166,8 +166,8 @@ func (d *Statement) write(b *strings.Builder, keywords *schema.Schema, depth int
 	}
 	if i := strings.IndexAny(d.Keyword, `"'`); i > 0 {
 		if _, known := keywords.BlockOf(d.Keyword[:i]); known {
-			return fmt.Errorf(`a "keyword" field contains both %q and a quoted value; `+
-				`move the value to "values" or "text"`, d.Keyword[:i])
+			return fmt.Errorf(`the keyword and its value must be separate fields, as in `+
+				`{"keyword": %q, "values": ["..."]}`, d.Keyword[:i])
 		}
 	}
 	b.WriteString(indent + syntax.Quote(syntax.Word{Text: d.Keyword}))

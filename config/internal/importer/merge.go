@@ -132,7 +132,7 @@ func referToLeftOut(ds, findings diag.Diagnostics, text string) {
 		depth := 0
 		for n := int(d.Line); n <= len(lines); n++ {
 			if f, ok := leftOut[n]; ok && depth == 1 && cmp.Or(synonyms[f.Keyword], f.Keyword) == d.Keyword {
-				ds[i].Hint = fmt.Sprintf("%s was commented out in line %d: %s", f.Keyword, n, f.Hint)
+				ds[i].Hint = fmt.Sprintf(`import commented out "%s" on line %d; %s`, f.Keyword, n, f.Hint)
 				break
 			}
 			code, _, _ := lex.CutComment(lines[n-1])
@@ -375,8 +375,9 @@ func (m *merger) reportSharedSource(who []string) {
 	m.sharedSource = true
 	k.findings = append(k.findings, diag.Diagnostic{Severity: diag.Warning, Code: "same-source", Keyword: "unicast_src_ip",
 		Message: strings.Join(who, " and ") + " have the same unicast_src_ip, but each director must send from its own address",
-		Hint: `for each director, add "@NAME unicast_src_ip ADDRESS" to the instance and "@^NAME ADDRESS" ` +
-			`to unicast_peer. Delete the old lines, then run clusterctl check`})
+		Hint: `replace the unicast_src_ip line with one "@NAME unicast_src_ip ADDRESS" per director. ` +
+			`Replace the unicast_peer entries with one "@^NAME ADDRESS" per director (@^NAME means all ` +
+			`directors except NAME). Then run clusterctl check`})
 }
 
 func (m *merger) add(t *token) { m.tokens = append(m.tokens, t) }

@@ -199,7 +199,8 @@ func (p *process) Open(at diag.Pos) {
 				if lex.IsForeignComment(t.kw) {
 					t.note = "; " + diag.HintComments
 				}
-				t.note += "; keepalived treats the ignored block's } as the end of the " + l.t.kw + " block"
+				t.note += "; this line opens a block, and keepalived mistakes its } for the end of the " +
+					l.t.kw + " block"
 			}
 			return
 		}

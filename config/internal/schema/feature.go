@@ -55,9 +55,9 @@ var Features = []*Feature{
 			"'clusterd: cluster'"},
 	{Name: "run-dir", Never: true,
 		Why: "to run a second clusterd on one host, give it a separate directory with --run-dir"},
-	{Name: "stop-time", Never: true, Why: "the time that clusterd's processes get to stop is fixed at 5 seconds"},
-	{Name: "symlink-paths", Never: true, Why: "quorate always runs a script by the path that you wrote, " +
-		"even if that is a symbolic link; the security checks follow the link"},
+	{Name: "stop-time", Never: true, Why: "clusterd always gives its child processes 5 seconds to stop"},
+	{Name: "symlink-paths", Never: true, Why: "quorate always keeps symbolic links in a script's path; it " +
+		"resolves them only for its security checks"},
 	{Name: "dump-files", Never: true,
 		Why: "dump files (SIGUSR1, SIGUSR2, SIGRTMIN+2) are always written to TMPDIR, with the names and " +
 			"formats of keepalived 2.2.7"},

@@ -342,7 +342,7 @@ func (r *reader) splitGlued(s *Stmt) {
 	s.Glued, s.Rest = strings.TrimRight(s.Rest.Text[:n], lex.Blanks), s.Rest.slice(n, len(s.Rest.Text))
 	if len(parts) > 1 {
 		r.sink.Warnf(s.Pos, "missing-blank", s.Keyword(), "put a space after "+s.Keyword(),
-			"a space is missing, so keepalived reads %s%s as one word; the value of %[1]s is then only %[3]s",
+			`a space is missing after %[1]s, so keepalived skips %[2]s and uses "%[3]s" as the value`,
 			s.Keyword(), lex.Shorten(Literal(s.Glued)), lex.Shorten(Literal(s.Rest.Text)))
 	}
 }

@@ -38,7 +38,8 @@ func (r *reader) define(l Line, f *frame) bool {
 	} else if strings.HasSuffix(value, `\`) {
 		r.sink.Warnf(l.Pos, "one-line-value", "$"+name,
 			"end this line with $"+name+"= \\ and move the value to the next line",
-			"$%s is not a multi-line variable; a multi-line value must start on the next line",
+			"the backslash does not continue $%s on the next line, because there is text between the = "+
+				"and the backslash",
 			name)
 	}
 	if r.vars == nil {

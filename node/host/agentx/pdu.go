@@ -95,9 +95,11 @@ func readPDU(r io.Reader) (*pdu, error) {
 	}
 	p.session, p.transaction, p.packet = p.order.Uint32(b[4:]), p.order.Uint32(b[8:]), p.order.Uint32(b[12:])
 	n := p.order.Uint32(b[16:])
-	if b[0] != 1 || n > maxPayload {
-		return nil, fmt.Errorf("the agent sent an invalid AgentX packet: its version (%d) is unsupported, "+
-			"or it is too large (%d bytes)", b[0], n)
+	if b[0] != 1 {
+		return nil, fmt.Errorf("the SNMP agent uses the unsupported AgentX version %d", b[0])
+	}
+	if n > maxPayload {
+		return nil, fmt.Errorf("the SNMP agent sent a packet of %d bytes; the limit is %d", n, maxPayload)
 	}
 	p.payload = make([]byte, n)
 	_, err := io.ReadFull(r, p.payload)

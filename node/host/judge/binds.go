@@ -23,7 +23,7 @@ func binds(cfg *config.Config, have map[string][]netip.Prefix, name string) (out
 	if cfg.Global.DynamicInterfaces.V {
 		return nil // it may come later
 	}
-	const down = "so the health checks that use it as their source would fail"
+	const down = "so the health checks that bind to it would fail"
 	there := map[string]bool{}
 	for dev, list := range have {
 		there["bind_if "+dev] = true

@@ -121,18 +121,16 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
 			"enable_script_security is not set"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
-			"[script-not-runnable]; chmod +x DIR/plain.sh; until this is fixed, VRRP instances ignore " +
-				"this script, as in " +
-				"keepalived"},
+			"[script-not-runnable]; chmod +x DIR/plain.sh (until this is fixed, VRRP instances ignore this script, as in keepalived)"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),
 			"script DIR/plain.sh is not executable on d1 [script-not-runnable]; chmod +x DIR/plain.sh; " +
 				"until this is fixed, the check is skipped and its real servers stay in service"},
 		{"a check from an address that is there", service("TCP_CHECK { bindto 10.0.0.11\n bind_if eth1 }"), ""},
 		{"a check from another director's address", service("TCP_CHECK { bindto 10.0.0.12 }\n HTTP_GET { bindto 10.0.0.12\n url { path / } }"),
-			"d1 has no address 10.0.0.12, so the health checks that use it as their source would fail [no-check-source]; set the address per director: @"},
+			"d1 has no address 10.0.0.12, so the health checks that bind to it would fail [no-check-source]; set the address per director: @"},
 		{"one host of an SMTP_CHECK", service("SMTP_CHECK { host { connect_ip 10.0.0.2\n bindto 10.0.0.12 } }"), "d1 has no address 10.0.0.12"},
 		{"a check over an interface that is not there", service("TCP_CHECK { bind_if eth9 }"),
-			`d1 has no interface "eth9", so the health checks that use it as their source`},
+			`d1 has no interface "eth9", so the health checks that bind to it`},
 		{"a check from a virtual address", instance("") + service("TCP_CHECK { bindto 10.0.0.1 }"),
 			"use VIP 10.0.0.1 as their source address, so they fail whenever d1 is a backup"},
 		{"a check that is made only with the virtual address",

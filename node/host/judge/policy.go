@@ -31,8 +31,8 @@ func Forbidden(e Errands, p *scriptpolicy.Policy, node string) (out config.Diagn
 			d.Hint = "put the command into a script in /etc/keepalived/"
 			switch {
 			case strings.HasPrefix(f.Line, "write "):
-				d.Hint = fmt.Sprintf("use a file in /run/keepalived/. To keep the current path, add it to "+
-					"ReadWritePaths in clusterd.service, and add this line to %s on that director: %s",
+				d.Hint = fmt.Sprintf("use a file in /run/keepalived/. Or allow the current path on that "+
+					"director: (1) add the path to ReadWritePaths in clusterd.service; (2) add this line to %s: %s",
 					f.By, f.Line)
 			case f.Line != "":
 				d.Hint = fmt.Sprintf("change the configuration, or add this line to %s as root on that "+

@@ -33,9 +33,9 @@ const (
 
 // until is what happens while a program cannot be run (keepalived 2.2.7, measured).
 var until = map[string]string{
-	"vrrp_script": "; until this is fixed, VRRP instances ignore this script, as in keepalived",
-	"MISC_CHECK": "; until this is fixed, the check is skipped and its real servers stay in service, as in " +
-		"keepalived",
+	"vrrp_script": " (until this is fixed, VRRP instances ignore this script, as in keepalived)",
+	"MISC_CHECK": " (until this is fixed, the check is skipped and its real servers stay in service, " +
+		"as in keepalived)",
 }
 
 // programs looks at every program the configuration runs as the worker that runs it would:

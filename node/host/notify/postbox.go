@@ -156,7 +156,8 @@ func (t Postbox) Send(ctx context.Context, m Mail) (answer string, err error) {
 		return answer, err
 	}
 	if answer, err = send(t.openPlain); err != nil {
-		return "", fmt.Errorf("%w (in plain text, after EHLO or STARTTLS failed: %s)", err, negotiation.Error())
+		return "", fmt.Errorf("%w (this was a retry without TLS; the first attempt failed at EHLO "+
+			"or STARTTLS: %s)", err, negotiation.Error())
 	}
 	t.state.fellBack(t.server, negotiation)
 	return answer + " (sent in plain text because EHLO or STARTTLS failed)", nil

@@ -245,7 +245,7 @@ func (q *Installer) Close() []error {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		return append(q.failures,
-			fmt.Errorf("timed out after %v; unfinished network changes: %d",
+			fmt.Errorf("gave up waiting for network changes to finish after %v (%d still pending)",
 				closeLimit, len(q.order)))
 	}
 	return q.failures

@@ -46,7 +46,7 @@ func TestNoFirewall(t *testing.T) {
 			break
 		}
 	}
-	if told == nil || !strings.Contains(told.Error(), "does the kernel have nf_tables?") ||
+	if told == nil || !strings.Contains(told.Error(), "The kernel may lack nf_tables") ||
 		!hosttest.HasAddress(t, v0, "10.9.0.100") {
 		t.Fatalf("told %v", told)
 	}

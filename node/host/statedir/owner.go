@@ -152,7 +152,8 @@ func giveOne(dir *os.File, name string, to *syscall.Credential, depth int) error
 	}
 	if st.Uid != to.Uid || st.Gid != to.Gid {
 		if kind == unix.S_IFREG && st.Nlink > 1 {
-			return errors.New("the file has a hard link elsewhere: replace it with a copy")
+			return errors.New("the change would also affect another hard link to this file; replace the " +
+				"file with a copy of itself")
 		}
 		if err := unix.Fchownat(fd, "", int(to.Uid), int(to.Gid), unix.AT_EMPTY_PATH); err != nil {
 			return err

@@ -60,7 +60,7 @@ func TestHandOver(t *testing.T) {
 	}
 	must(t, os.Link(secret, filepath.Join(dir, "raft", "linked")))
 	if err := HandOver(dir, "policy", to); err == nil ||
-		!strings.Contains(err.Error(), "raft/linked to quorate: the file has a hard link") {
+		!strings.Contains(err.Error(), "raft/linked to quorate: the change would also affect another hard link") {
 		t.Errorf("a hard link: %v", err)
 	}
 	if is := owner(secret); is != 0 {

@@ -32,7 +32,7 @@ func (w *watchdog) namespaceFor(c *child) (*os.File, error) {
 	}
 	served := w.find(c.Serves).cmd
 	if served == nil {
-		return nil, fmt.Errorf("the %s worker is not running", c.Serves)
+		return nil, fmt.Errorf("it depends on the %s worker, which is not running", c.Serves)
 	}
 	path := fmt.Sprintf("/proc/%d/ns/net", served.Process.Pid)
 	ours, _ := os.Readlink("/proc/thread-self/ns/net")

@@ -182,8 +182,8 @@ func (p *peers) flappingCondition(now time.Duration) []event.Condition {
 	if len(names) == 0 {
 		return nil
 	}
-	c.Text = fmt.Sprintf("check results from %s change more often than delay_loop allows; ignoring the "+
-		"extra changes",
+	c.Text = fmt.Sprintf("%s reports changes in its health check results faster than the checks should "+
+		"run (delay_loop); the extra changes are ignored",
 		strings.Join(names, ", "))
 	c.Todo = fmt.Sprintf("look for high load or a flapping link on %s: run \"top\" and "+
 		"\"journalctl -u clusterd\" there. If you find neither, the host may be compromised; remove it "+

@@ -117,7 +117,8 @@ func addressSet(list []netip.Prefix) map[netip.Addr]bool {
 // linkSettled reports that a change has lasted for its delay.
 func (e *Elector) linkSettled(l *link) {
 	en := event.Entry{Instance: l.Name, Event: event.EventLinkDown, Warn: true,
-		Detail: "the link " + l.tracker.Detail() + " and has stayed that way for the configured delay"}
+		Detail: "the link " + l.tracker.Detail() + "; VRRP reacts now that the delay " +
+			"(interface_up_down_delays) has passed"}
 	if l.up() {
 		en.Event, en.Warn = event.EventLinkUp, false
 	}

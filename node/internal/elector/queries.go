@@ -119,12 +119,12 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		Todo: LetThrough,
 		Text: "this director's adverts " + leave + ": " + why}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
-		c.Remark, c.Text = true, "this director's last adverts did not get through ("+why+"). The "+
-			"problem may still exist: this director is now a backup, so it sends no adverts"
+		c.Remark, c.Text = true, "this director's last adverts did not get through: "+why+". Now this "+
+			"director is a backup and sends no adverts, so it cannot tell whether the problem is fixed"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {
-			c.Text = fmt.Sprintf("this director's adverts %s (%s), so the owner is %s", leave, why, o)
+			c.Text = fmt.Sprintf("this director's adverts %s: %s. As a result, %s is the owner", leave, why, o)
 		}
 	}
 	if name, _ := i.peers.WorseMaster(); i.m.Undelivered() {

@@ -108,8 +108,7 @@ func (i *instance) reportPastSplitBrain(e *Elector, with string, r event.Tenure)
 	i.finishSplitBrain(e, with, d.ended)
 	e.report(event.Entry{Instance: i.cfg.Name, Event: event.EventVRRPDouble, Warn: true,
 		Detail: fmt.Sprintf(
-			"%[1]s during a network partition. The split brain began when %[3]s took over (reason %[4]s), "+
-				"and ended %[2]v ago",
+			"%[1]s. It began during a network partition, when %[3]s took over (reason %[4]s). It ended %[2]v ago",
 			i.splitBrainText(), spell(r.Ended), d.later, d.cause)})
 }
 

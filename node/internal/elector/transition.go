@@ -65,7 +65,8 @@ func (i *instance) flapNote(e *Elector, t vrrp.Transition) string {
 	if t.To != vrrp.Master || t.Reason != vrrp.ReasonPreempt || !yielded || e.now-i.last.at > flapTime {
 		return ""
 	}
-	return fmt.Sprintf("flapping, MASTER again %v after stepping down: ", spell(e.now-i.last.at))
+	return fmt.Sprintf("flapping: this director took the VIPs back only %v "+
+		"after stepping down; ", spell(e.now-i.last.at))
 }
 
 // count counts a transition by state and reason.

@@ -100,7 +100,7 @@ func (c *Causes) Trigger() string {
 	case OwnHostAdvert:
 		return fmt.Sprintf("advert from another daemon on this host, priority %d", ev.Priority)
 	case Shared:
-		return "other daemons on this host"
+		return "update to the list of other VRRP or IPVS daemons on this host"
 	case ChangeFailed:
 		return "refused: " + ev.Op.String()
 	case Missing, PathsChanged:

@@ -214,8 +214,8 @@ const (
 	EventVRRPFiltered EventKind = "vrrp.filtered"
 	// A vrrp_sync_group changed state.
 	EventVRRPGroup EventKind = "vrrp.group"
-	// An instance received a higher-priority advert but stays MASTER, because its sync group follows the
-	// election of another instance.
+	// An instance received a higher-priority advert but stays MASTER, because another instance decides
+	// the election for the whole sync group.
 	EventVRRPHigherPriority EventKind = "vrrp.higher-priority"
 	// An instance is in the INIT state and has not started yet.
 	EventVRRPInit EventKind = "vrrp.init"

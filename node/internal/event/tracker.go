@@ -77,7 +77,7 @@ type TellReached struct{ Services []Reached }
 // ReachedOutcome describes the result.
 func ReachedOutcome(r Reached) string {
 	if r.OK {
-		return "at least as reachable from this director as from the others"
+		return "reachable from this director, or unreachable from the other directors too"
 	}
 	return "unreachable from this director"
 }

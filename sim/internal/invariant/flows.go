@@ -24,7 +24,8 @@ import (
 // FlowChange checks that a change which a director has applied came from the VIP's owner.
 func (j *Checker) FlowChange(t FlowTable, c flows.Change) {
 	if v := t.VIP(c.VIP); c.VIP.IsValid() && v.Epoch > 0 && c.Rev == t.Rev() && v.Owner != c.From {
-		j.violate(synced, "%s synced connections for %v, but the owner of that VIP is %s", c.From, c.VIP, v.Owner)
+		j.violate(synced, "%s sent connection sync updates for VIP %v, but only the owner (%s) "+
+			"may send them", c.From, c.VIP, v.Owner)
 	}
 }
 

@@ -226,8 +226,8 @@ func (j *Checker) checkNextHop(h *Host, vip netip.Addr) {
 		}
 		if _, ok, sure, _ := j.usable(o, vip); ok && sure && !j.misled(o, vip) &&
 			j.world.Now()-j.world.Disturbed() > reaction && j.outlasts(condition{ruleBlind, vip, h, o}, limit) {
-			j.violate(served, "the router sends %v to the wrong director (%s), and has done so for %v. %s "+
-				"can serve the VIP, but %s cannot",
+			j.violate(served, "the router has been sending traffic for %[1]v to %[2]s for %[3]v, although "+
+				"%[5]s cannot serve that VIP and %[4]s can",
 				vip, h.Name(), limit, o.Name(), h.Name())
 		}
 	}

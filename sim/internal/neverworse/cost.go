@@ -65,7 +65,8 @@ func (c cost) describe(ours, plain int64) string {
 		return fmt.Sprintf("connection %d from %s to %v broke, but it survived the same scenario with plain VRRP",
 			c.slot+1, c.host, c.vip)
 	default:
-		return fmt.Sprintf("%s ran the %s notify script of %s %d times, compared to %d with plain VRRP",
+		return fmt.Sprintf("%[1]s ran the %[2]s notify script %[4]d times for %[3]s, compared to %[5]d "+
+			"with plain VRRP",
 			c.host, c.state, c.name, ours, plain)
 	}
 }

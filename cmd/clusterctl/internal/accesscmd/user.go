@@ -219,8 +219,8 @@ stop working too.`,
 			defer done()
 			if u, err = cl.Rekey(ctx, key); err != nil {
 				e := *api.AsError(err)
-				e.Hint = strings.TrimPrefix(e.Hint+"; the key may have been replaced anyway. If "+path+
-					" no longer works, use the new key in "+next, "; ")
+				e.Hint = strings.TrimPrefix(e.Hint+"; the cluster may have switched to the new key "+
+					"despite this error. If "+path+" no longer works, use the new key in "+next, "; ")
 				return &e
 			}
 			if err := saveContext(u, pem, pass, path); err != nil {

@@ -104,7 +104,8 @@ prints these fields:
 	cmd.Flags().StringSliceVar(&nodes, "nodes", nil,
 		"check the file for each of these directors, and compare the results (comma-separated `names`)")
 	cmd.Flags().StringVar(&node, "node", "",
-		"check the file as director `name` (default: this host; on other machines, every director in the file)")
+		"check the file as director `name` (default: this host, or every director in the file if this "+
+			"host is not one of them)")
 	c.CompleteFlag(cmd, "node", cli.MemberNames)
 	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	return cmd

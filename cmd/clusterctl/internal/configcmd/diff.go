@@ -38,8 +38,8 @@ func Diff(c *cli.Session) *cobra.Command {
 the effects on VIPs, services, real servers and clients, and then the changed
 lines. Passwords are not printed.
 
-Without OLD, compare NEW with the active generation. With --gen, compare
-generation N with generation M, or with the active generation.
+Without OLD, compare NEW with the active generation. "--gen 11 12" compares
+generations 11 and 12, and "--gen 11" compares 11 with the active generation.
 
 With --exit-code, the exit code is 0 for equal configurations, 1 for different
 ones, and 2 or more for errors. Comments and layout are ignored. Without --node,

@@ -183,6 +183,7 @@ func (t directorCopy) Glob(pattern string) ([]string, error) {
 	}
 	return nil, config.NotHere{Why: fmt.Sprintf("was not copied from %s: %s does not exist", t.director, place),
 		Hint: fmt.Sprintf(`copy the whole directory with "scp -r %s:%s DIR", then import again with the `+
-			`argument %s=DIR. If %s does not have the path either, create an empty one in your copy`,
+			`argument %s=DIR. If the included file or directory is missing on %s too, create an empty one `+
+			`in your copy`,
 			shellescape.Quote(t.director), configDir, t.director, t.director)}
 }

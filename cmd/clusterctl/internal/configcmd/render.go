@@ -45,8 +45,9 @@ With -o json the output is {node, text, statements, tree, diagnostics}.
 settings without defaults. --from-json converts the statements back into an
 equivalent keepalived.conf, and --schema prints their JSON schema.
 
-Without --node, "statements" covers all directors, with an "only" field for
-@NAME and an "except" field for @^NAME. "text" and "tree" cover one director.`,
+"text" and "tree" always cover one director. Without --node, "statements" covers
+all directors: an @NAME prefix becomes an "only" field, and an @^NAME prefix
+becomes an "except" field.`,
 		Example: `  # Show the configuration that d2 would run
   clusterctl render --node d2 keepalived.conf
   # Convert a file to JSON and back
@@ -97,7 +98,8 @@ func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
 		slices.Sort(names)
-		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} were expanded only for these directors: %s\n",
+		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} were expanded once per director, so in "+
+			"the JSON they apply only to: %s\n",
 			console.Clean(strings.Join(slices.Compact(names), ", ")))
 	}
 	return render(c, file, config.Options{ConfigID: as}, po, active, all)

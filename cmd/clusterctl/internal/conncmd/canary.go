@@ -47,8 +47,9 @@ are checked again for 10 s, because connections open and close during the
 comparison.
 
 With the ADDRESS:PORT of a virtual_server, open a test connection from this host
-and report how long it takes to reach every kernel. This host must be a client,
-not a director (see "clusterctl user add").
+and report how long it takes to sync to every director. Run this test on a
+client, not on a director. The client needs a context file for --context (see
+"clusterctl user add").
 
 The exit code is 1 if a kernel is missing a connection, or if source NAT
 prevents connections from surviving a failover.`,

@@ -100,7 +100,8 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		return
 	}
 	if all.ActiveOn != "" {
-		console.Say(w, "connections to active-active VIPs are listed for the whole cluster, as seen from %s\n",
+		console.Say(w, "active-active VIPs: the connections of all directors were read from the synced "+
+			"table on %s\n",
 			console.Clean(all.ActiveOn))
 	}
 	tw := console.Table(w)

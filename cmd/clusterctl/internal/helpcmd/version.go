@@ -15,8 +15,8 @@ import (
 func Version(c *cli.Session) *cobra.Command {
 	return &cobra.Command{Use: "version",
 		Short: "print the program version and the store schema version",
-		Long: `Print the version of this program and the newest store schema version that it
-supports, shown as "rules".
+		Long: `Print the version of this program. The number labelled "rules" is the newest
+schema (data format) of the cluster store that this program supports.
 
 Directors of different versions can run in one cluster. Features that need a
 newer schema are refused until the last director is upgraded. Once the cluster

@@ -61,7 +61,7 @@ func Director(ctx context.Context, c *cli.Session, node string, files ...Config)
 	}
 	slices.Sort(named)
 	named = slices.Compact(named)
-	switch text := fmt.Sprintf("%s has no @%s lines; it has lines only for %s",
+	switch text := fmt.Sprintf("%s has no @NAME lines for host %s, only for %s",
 		files[len(files)-1].Name, as, strings.Join(named, ", ")); {
 	case sure || len(named) == 0 || slices.Contains(named, as):
 	case node == "":

@@ -119,8 +119,8 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 	if changes := diff.Of(old, cfg); len(changes) > 0 {
 		return api.Errorf(api.CodeUsage, "nothing was changed: naming this director %s instead of %s "+
 			"would change its settings (%s)",
-			f.opts.Name, oldName, changes[0]).WithHint("edit the @ lines so that both names get the same " +
-			"settings, then reload clusterd")
+			f.opts.Name, oldName, changes[0]).WithHint("the name decides which @NAME lines apply. Edit " +
+			"those lines so that both names get the same settings, then reload clusterd")
 	}
 	policy := statedir.PolicyPath(v.stateDir)
 	if _, err := os.Stat(policy); errors.Is(err, fs.ErrNotExist) && !f.unrestricted {

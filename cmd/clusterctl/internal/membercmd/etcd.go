@@ -100,8 +100,8 @@ another, until a majority has switched. The others follow automatically.`,
 			case lost && to != "raft":
 				return console.Usagef("migrate: --etcd-lost requires --to raft")
 			case (to == "etcd") != (a != nil):
-				return console.Usagef("migrate: --to etcd and --etcd https://HOST:2379,… must be used " +
-					"together")
+				return console.Usagef("migrate: --to etcd requires --etcd URLS (such as " +
+					"https://HOST:2379); with --to raft, omit --etcd")
 			}
 			ctx, cl, done := c.Client(cmd.Context(), 90*time.Second)
 			defer done()

@@ -37,7 +37,7 @@ func chooseStateDir(c *cli.Session, cmd *cobra.Command, asked string) (dir strin
 	case file != "":
 		text := "clusterd still runs standalone: restart it without -f"
 		if cmd.Name() == "init" {
-			text += ". To avoid the restart, run clusterctl init again with --convert"
+			text += ". Or, to switch to cluster mode without a restart, run clusterctl init again with --convert"
 		}
 		return asked, func() string { return text }
 	case inUse == "":

@@ -157,10 +157,12 @@ func memberAddressCmd(c *cli.Session) *cobra.Command {
 	return &cobra.Command{Use: "address NAME IP[:PORT]",
 		Short:             "change the address at which a director is reached",
 		ValidArgsFunction: c.CompleteArg(cli.MemberNames),
-		Long: `Tell the cluster about a director's new IP address. If its host still has the
-old address, run this command on any director; the change takes effect as soon
-as the host gets the new address. If the host already has the new address, run
-the command on that host.
+		Long: `Tell the cluster about a director's new IP address. You can do so before or
+after you change the address on the host:
+
+  before  Run this command on any director. It takes effect as soon as the host
+          gets the new address.
+  after   Run this command on the host whose address changed.
 
 Nothing restarts, and VRRP and health checks are not affected. The exception is
 a configuration with the old address in unicast_peer or unicast_src_ip. In that

@@ -300,7 +300,7 @@ func (m *moveFlags) lines(list []directors.Move, verb string) (lines []string) {
 			line = fmt.Sprintf("warning: %s has a failing tracker on %s: %s", console.Name(mv.Instance), mv.To,
 				console.Clean(mv.Lowered))
 			if m.req.Instance != "" { // the failover's priority makes up for the tracker's weight
-				line += ". After a manual failover, the VIP stays there even though the tracker is failing"
+				line += ". A manual failover overrides the tracker, so the VIP will stay on that director"
 			}
 			lines = append(lines, line)
 		}

@@ -42,7 +42,7 @@ func TestMoveWarnsOfFailingTracker(t *testing.T) {
 	const warning = "warning: VI_1 has a failing tracker on d2: app exit 1 (-20)"
 	for instance, want := range map[string]string{
 		"":     warning, // a drain
-		"VI_1": warning + ". After a manual failover, the VIP stays there even though the tracker is failing",
+		"VI_1": warning + ". A manual failover overrides the tracker, so the VIP will stay on that director",
 	} {
 		m := moveFlags{req: api.MoveRequest{Instance: instance}}
 		if got := m.lines(moves, "moves"); len(got) != 2 || got[1] != want {

@@ -17,8 +17,8 @@ import (
 const serverEditHelp = `
 
 The change is a new generation that keeps the file's comments and layout. It is
-never rolled back automatically. The command waits up to 2 minutes (see
---timeout) for an earlier change to finish and become final.`
+never rolled back automatically. If an earlier change is still running or awaits
+confirmation, the command first waits for it, up to 2 minutes (see --timeout).`
 
 func addServerCmd(c *cli.Session) *cobra.Command {
 	var q api.RealServerRequest
@@ -47,8 +47,8 @@ service already has the server, print "unchanged" and exit with status 0.` + ser
 	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: copied from "+
 		"another server; see --like)")
 	f.StringVar(&q.Check, "check", "", "instead of copying another server, use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
-	f.BoolVar(&q.KeepTargets, "keep-targets", false, "also copy health checks that might not test the new "+
-		"server, such as FILE_CHECK")
+	f.BoolVar(&q.KeepTargets, "keep-targets", false, "allow copying health checks that do not use the "+
+		"server's address, such as FILE_CHECK; they might not test the new server")
 	serverEditFlags(cmd, &q, "has no effect, because this command never asks for confirmation")
 	return cmd
 }

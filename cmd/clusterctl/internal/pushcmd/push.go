@@ -40,8 +40,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"replace generation `N`, even if that undoes other users' changes; exit with status 7 if N is not "+
-			"active (use 0 for the first push)")
+		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. The "+
+			"push may then overwrite other users' changes")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -50,8 +50,9 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f.BoolVar(&p.req.ForceVRID, "force-vrid", false,
 		"use a virtual_router_id even if a foreign VRRP router uses it")
 	f.BoolVar(&p.req.Force, "force", false,
-		"skip the safety checks for removing most servers, resetting all BGP sessions, and a full disk on "+
-			"a VIP owner")
+		"push even if the file removes most services or real servers, all BGP sessions could reset at "+
+			"once, or a VIP owner's disk is full. With --local, also allow VRRP changes that could cause "+
+			"split brain")
 	f.DurationVar(&p.watch, "watch", -1,
 		"how long to watch the directors for new problems (default: until the changes have taken effect). "+
 			"Use 0 to disable automatic rollback")
@@ -178,7 +179,7 @@ func (p *pusher) confirmRemovedVIPs(st *health.Status, read map[string]*config.C
 	if len(gone) == 0 || !p.interactive() {
 		return nil
 	}
-	return p.c.Ask("clients will no longer reach " + strings.Join(gone, " ") + ". Continue?")
+	return p.c.Ask("clients will no longer reach " + strings.Join(gone, ", ") + ". Continue?")
 }
 
 // activeNumber returns the number of the active generation, or 0 if there is none.

@@ -79,7 +79,8 @@ default.`,
 			})
 		}}
 	console.SinceVar(cmd.Flags(), &since, "since", time.Hour,
-		"show events since this UTC time or duration, such as 10m (default with -w: now)")
+		"how far back to show events: a duration such as 10m, or a UTC time. Without this flag, -w shows "+
+			"only new events")
 	cmd.Flags().StringVar(&director, "node", "", "only events from director `NAME`")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false,
 		"follow new events until interrupted, or until --timeout expires")

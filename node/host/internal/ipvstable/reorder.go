@@ -36,7 +36,7 @@ func (q *Queue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event,
 		return node.OrderPostponed{}, nil
 	}
 	// A wrong order is better than closed connections, so nothing moves if expiry stays on.
-	const what = "sorting real servers so that all directors send a client to the same server"
+	const what = "could not sort the real servers into the same order as on the other directors"
 	if err := t.pauseExpiry(); err != nil {
 		q.cfg.SetError(what, err)
 		return nil, nil
@@ -67,8 +67,9 @@ func (t *tuning) pauseExpiry() error {
 		}
 		if err != nil {
 			t.kept.PausedExpiry = ""
-			return errors.Join(fmt.Errorf("cannot turn off %s (%w). After a failover, clients may be sent "+
-				"to different real servers", expireNoDest, err), t.save())
+			return errors.Join(fmt.Errorf("cannot turn off %s (%w), so clusterd cannot safely sort the "+
+				"real servers into the same order as on the other directors. After a failover, clients "+
+				"may be sent to different real servers", expireNoDest, err), t.save())
 		}
 		return nil
 	})

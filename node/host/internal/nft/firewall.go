@@ -52,8 +52,8 @@ const (
 	elementBatch     = 512 // of a set, in one message
 )
 
-var errNoFirewall = errors.New("cannot enforce no_accept, so packets for the VIPs are still accepted; does the " +
-	"kernel have nf_tables?")
+var errNoFirewall = errors.New("cannot enforce no_accept, so packets for the VIPs are still accepted. The " +
+	"kernel may lack nf_tables")
 
 func (s TableStyle) table() *nftables.Table {
 	return &nftables.Table{Name: s.Name, Family: nftables.TableFamilyINet}
@@ -69,8 +69,8 @@ func refusedSets(t *nftables.Table) (v4, v6 *nftables.Set) {
 type ForeignTableError struct{ Name string }
 
 func (e *ForeignTableError) Error() string {
-	return fmt.Sprintf("the nftables table inet %s is left unchanged, because it contains rules that "+
-		"clusterd did not create", e.Name)
+	return fmt.Sprintf("clusterd cannot use the nftables table inet %s, because the table contains "+
+		"another program's rules", e.Name)
 }
 
 // CheckTable returns a ForeignTableError if the table exists and its sets and chains are not ours. A

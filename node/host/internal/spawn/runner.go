@@ -90,8 +90,8 @@ func (r *runner) run(s *Spawner, c config.Command, extra []string, id Identity) 
 		}
 		p := &Process{by: s, PID: first.Pid, done: make(chan struct{})}
 		go func() {
-			last := reply{Code: -1, Text: "the script's result is unknown because the script runner " +
-				"(clusterd --serve-scripts) has exited"}
+			last := reply{Code: -1, Text: "the script runner (clusterd --serve-scripts) exited without " +
+				"reporting a result; the script itself may have succeeded"}
 			_ = answers.Decode(&last)
 			_ = conn.Close()
 			p.code, p.text = last.Code, last.Text

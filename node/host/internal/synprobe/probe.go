@@ -122,8 +122,8 @@ func locate(index int, vip netip.Addr) (source netip.Addr, owner *unix.SockaddrL
 		return source, nil, err
 	}
 	if len(routes) == 0 || routes[0].Type == unix.RTN_LOCAL || routes[0].Src == nil {
-		return source, nil, errors.New("this host cannot probe the VIP, because it holds the VIP or has " +
-			"no suitable source address")
+		return source, nil, errors.New("this host either holds the VIP itself or has no source address " +
+			"for reaching it")
 	}
 	source, _ = netip.AddrFromSlice(routes[0].Src)
 	family, proto := unix.AF_INET, uint16(unix.ETH_P_IP)
