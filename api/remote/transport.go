@@ -278,9 +278,10 @@ func (t *transport) noneReached(errs []error) error {
 	}
 	return api.Errorf(api.CodeUnreachable, "cannot reach any director of cluster %s: %v",
 		t.context.Cluster.Name, errors.Join(errs...)).
-		WithHint("your context file is probably out of date. To get a new file, ask an admin to run on a "+
-			"director: clusterctl user remove %[1]s; clusterctl user add %[1]s --role ROLE. If the "+
-			"cluster has not changed, check whether another host has taken a director's address",
+		WithHint("your context file is probably out of date, for example because a director was replaced "+
+			"or the cluster was restored. To get a new file, ask an admin to run on a director: "+
+			"clusterctl user remove %[1]s; clusterctl user add %[1]s --role ROLE. If the cluster has not "+
+			"changed, check whether another host has taken a director's address",
 			shellescape.Quote(t.context.User))
 }
 

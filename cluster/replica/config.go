@@ -53,8 +53,9 @@ var ErrRemoved = errors.New("this member was removed from the cluster; to use th
 	"state directory away and join as a new member")
 
 // Remedy is what to do about data that contradict themselves.
-const Remedy = `This member's copy of the store is damaged. If the other members are healthy, rejoin this ` +
-	`member (see "Rejoin a director" in docs/incidents.md)`
+const Remedy = `This member's copy of the store is damaged. If the other members are healthy, remove this ` +
+	`member (clusterctl member remove NAME) and join it again. For the steps, see "Rejoin a ` +
+	`director" in docs/incidents.md`
 
 // unloadable is the error for a local snapshot that cannot be decoded. remedy applies if it is damaged.
 func unloadable(index uint64, err error, remedy string) error {
