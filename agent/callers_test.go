@@ -50,7 +50,7 @@ func TestRemovedMemberCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range s.Problems {
-		if strings.Contains(p.Text, told+"; its requests are rejected (from 127.") &&
+		if strings.Contains(p.Text, told+"; this director rejects the requests (from 127.") &&
 			strings.HasPrefix(p.Todo, "stop clusterd on the removed host") {
 			return
 		}

@@ -61,7 +61,7 @@ func TestStatusOfStandalone(t *testing.T) {
 	note(control.LockContent("/etc/keepalived/keepalived.conf", "/var/lib/quorate"))
 	if e := ask(); !strings.Contains(e.Message,
 		"runs standalone here, with the configuration file /etc/keepalived/keepalived.conf") ||
-		!strings.Contains(e.Hint, fmt.Sprintf("kill -USR1 %d, which", os.Getpid())) {
+		!strings.Contains(e.Hint, fmt.Sprintf("kill -USR1 %d and read", os.Getpid())) {
 		t.Errorf("%s\n%s", e.Message, e.Hint)
 	}
 	for _, other := range []string{string(control.LockContent("", "/var/lib/quorate")), "2147483646 /k.conf\n",

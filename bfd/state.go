@@ -42,8 +42,9 @@ const (
 // String says it in words.
 func (d Diag) String() string {
 	words := [...]string{"no reason given", "the detection time expired", "the echo function failed",
-		"the neighbour signalled session down", "the forwarding plane was reset", "the path is down",
-		"a concatenated path is down", "administratively down", "a reverse concatenated path is down"}
+		"the neighbour reported that the session is down", "the forwarding plane was reset", "the path is down",
+		"a concatenated path is down", "administratively down", `the neighbour reports "Reverse ` +
+			`Concatenated Path Down" (RFC 5880)`}
 	if int(d) < len(words) {
 		return words[d]
 	}

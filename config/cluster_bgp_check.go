@@ -123,7 +123,8 @@ func (d *decoder) checkBGPAddresses(b *BGP) {
 	}
 	const own = "delete the line, or set each director's own address with an @NAME prefix"
 	for _, n := range b.Neighbors {
-		refuse(n.Addr, n.Pos, "neighbor", "a director would connect to itself", "use the router's own address")
+		refuse(n.Addr, n.Pos, "neighbor", "the director with that VIP would "+
+			"connect to itself", "use the router's own address")
 		refuse(n.Source.V, n.Source.Pos, "source_ip", "the router's BGP packets would go to whichever "+
 			"director has the VIP", own)
 	}

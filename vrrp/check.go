@@ -32,10 +32,11 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 	}
 	a := &i.rx.Advert
 	if a.Version != cfg.Version {
-		return reject(RejectVersion, "version %d, but this instance uses %d", a.Version, cfg.Version)
+		return reject(RejectVersion, "the sender uses VRRP version %d, but this instance "+
+			"uses version %d", a.Version, cfg.Version)
 	}
 	if a.VRID != cfg.VRID {
-		return reject(RejectVRID, "VRID %d, but this instance uses %d", a.VRID, cfg.VRID)
+		return reject(RejectVRID, "the sender uses VRID %d, but this instance uses %d", a.VRID, cfg.VRID)
 	}
 	if p.Src == i.src {
 		return reject(RejectOwnSource, "duplicate IP address: the sender also uses this director's "+
@@ -55,7 +56,8 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 		}
 		// RFC 3768 7.1; version 3 learns the interval instead.
 		if a.Interval != cfg.AdvertInt {
-			return reject(RejectInterval, "interval %v, but this instance uses %v", a.Interval, cfg.AdvertInt)
+			return reject(RejectInterval, "the sender's advert interval is %v, but this "+
+				"instance uses %v", a.Interval, cfg.AdvertInt)
 		}
 	}
 	if p.Dst.IsMulticast() == d.unicast() {
@@ -80,7 +82,8 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 func (i *Instance) checkAuth(d *dialect, p Packet) error {
 	a, cfg := &i.rx.Advert, &d.cfg
 	if a.AuthType != cfg.AuthType {
-		return reject(RejectAuthType, "auth type %v, but this instance uses %v", a.AuthType, cfg.AuthType)
+		return reject(RejectAuthType, `the sender uses auth_type "%v", but this `+
+			`instance uses "%v"`, a.AuthType, cfg.AuthType)
 	}
 	switch cfg.AuthType {
 	case AuthPass:

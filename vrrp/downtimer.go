@@ -81,7 +81,8 @@ func (i *Instance) masterDownFired() {
 			b.zeroFrom, inWords(i.SkewTime())))
 	case b.lowerFrom.IsValid() && i.now-b.lowerSeen < i.masterDown(i.masterInt):
 		b.lastSign = 0 // that MASTER serves until it hears this one
-		i.claim(ReasonPreempt, fmt.Sprintf("priority %d > %d from %v, no higher priority seen for %s",
+		i.claim(ReasonPreempt, fmt.Sprintf("this host (priority %[1]d) preempted %[3]v (priority %[2]d); "+
+			"no higher priority seen for %[4]s",
 			i.prio, b.lowerPrio, b.lowerFrom, silence))
 	case b.shortened.For > 0:
 		b.lastSign, b.raisedPrio = max(b.heard, b.silentSince), b.shortened.Priority

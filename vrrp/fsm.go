@@ -243,7 +243,8 @@ func (i *Instance) learn(src netip.Addr) {
 	if i.rx.Interval == i.cfg.AdvertInt {
 		return
 	}
-	detail := fmt.Sprintf("interval %v, but this instance uses %v", i.rx.Interval, i.cfg.AdvertInt)
+	detail := fmt.Sprintf("the sender's advert interval is %v, but this "+
+		"instance uses %v", i.rx.Interval, i.cfg.AdvertInt)
 	if interval != i.rx.Interval {
 		detail += fmt.Sprintf(", treated as %v", interval)
 	}
@@ -271,7 +272,8 @@ func (i *Instance) masterReceives(src netip.Addr) {
 			}
 		}
 	case theirs > i.prio:
-		i.yieldTo(src, ReasonHigherPriority, fmt.Sprintf("priority %d > %d from %v", theirs, i.prio, src))
+		i.yieldTo(src, ReasonHigherPriority, fmt.Sprintf("%[3]v advertises priority %[1]d, and this "+
+			"host has %[2]d", theirs, i.prio, src))
 	case theirs == i.prio && src.Compare(i.src) > 0:
 		i.yieldTo(src, ReasonHigherAddress, fmt.Sprintf(
 			"equal priority %d from %v, whose IP address is higher than this host's %v", theirs,

@@ -52,7 +52,7 @@ func (s *Story) exclude(ev *api.Events, t node.Entry) {
 		_, silent := ev.Silent[name]
 		switch _, err := netip.ParseAddr(name); {
 		case err == nil:
-			s.Unseen = append(s.Unseen, "the log of "+name+", which is not a director; read it on that host")
+			s.Unseen = append(s.Unseen, "events on "+name+" (not a cluster member; see that host's own log)")
 		case silent:
 		case at < 0:
 			s.Unseen = append(s.Unseen, "events on "+name+", whose journal is empty")

@@ -15,8 +15,8 @@ const (
 	waitThenRejoin = `wait a minute for a new leader to send the missing data. If the problem persists, ` +
 		`rejoin %[1]s (see "Rejoin a director" in docs/incidents.md)`
 	keepThenRejoin = `if you restored the other members from older copies, save the configuration on ` +
-		`%[1]s with clusterctl get, and then rejoin %[1]s (see "Rejoin a director" in docs/incidents.md). ` +
-		`If you restored nothing, check the sender's log with journalctl -u clusterd`
+		`%[1]s with clusterctl get --show-secrets, and then rejoin %[1]s (see "Rejoin a director" in ` +
+		`docs/incidents.md). If you restored nothing, check the sender's log with journalctl -u clusterd`
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to

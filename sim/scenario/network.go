@@ -209,7 +209,7 @@ func networkVerbs() []verb {
 			func(a Addr) string {
 				return fmt.Sprintf("An operator runs \"ip addr %s %v\" on %s.", a.Do, a.Addr, a.Host)
 			}),
-		fault("garp", "announces an address from a host",
+		fault("garp", "makes a host send a gratuitous ARP or neighbour advertisement for an address",
 			func(g *GARP) []arg {
 				return []arg{host(&g.Host), at("an address", address("10.0.0.100", &g.Addr)), card(&g.Card)}
 			},

@@ -89,7 +89,7 @@ func (f *profile) differs(p *packet) *fault {
 		return bad(vrrp.RejectAuthType, "authentication header %s, expected %s", yes(p.proto == ProtoAH),
 			yes(f.proto == ProtoAH))
 	case a.Version == 2 && a.AuthType != f.auth:
-		return bad(vrrp.RejectAuthType, "auth type %v, expected %v", a.AuthType, f.auth)
+		return bad(vrrp.RejectAuthType, `auth_type is "%v", expected "%v"`, a.AuthType, f.auth)
 	case a.Signed != f.signed && !p.part && !f.part:
 		return bad(vrrp.RejectAuthType, "signature (auth_hmac) %s, expected %s", yes(a.Signed), yes(f.signed))
 	case a.AuthType == vrrp.AuthPass && a.AuthData != f.data && !p.part && !f.part:

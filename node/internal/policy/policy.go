@@ -177,7 +177,7 @@ func (in *Input) directive(fast, drained bool) vrrp.Directive {
 		// At equal priority the holder stays, and the other director follows its next advert.
 		if in.Settings.Leased && f.Priority > in.Router.Priority {
 			return vrrp.YieldTo{Master: f.Source, Priority: f.Priority,
-				Evidence: "that host (" + f.Member + ") asked for the lease in order to take over"}
+				Evidence: f.Member + " wants to preempt, and has asked for the VIP's lease"}
 		}
 	case peers.SendFailed:
 		return vrrp.Delivery{Failure: f.Why}

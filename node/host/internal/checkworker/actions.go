@@ -26,7 +26,7 @@ import (
 func (w *worker) serverOverrides() node.ServerOrders {
 	list, err := w.cfg.Generations.Orders()
 	local, localErr := w.cfg.Generations.LocalOverrides()
-	w.report.SetError("could not read the real server overrides", errors.Join(err, localErr))
+	w.report.SetError("loading of real server overrides", errors.Join(err, localErr))
 	return node.ServerOrders{List: local.ServerOrders(list)}
 }
 

@@ -36,7 +36,7 @@ func (q *Queue) reorder(b ipvs.Backend, want ipvs.Table, t *tuning) (node.Event,
 		return node.OrderPostponed{}, nil
 	}
 	// A wrong order is better than closed connections, so nothing moves if expiry stays on.
-	const what = "could not sort the real servers into the same order as on the other directors"
+	const what = "sorting of real servers in IPVS"
 	if err := t.pauseExpiry(); err != nil {
 		q.cfg.SetError(what, err)
 		return nil, nil

@@ -22,8 +22,8 @@ func details(e node.Entry) (before, after []string) {
 	case node.EventVRRPBackup:
 		var theirs, ours int
 		var from string
-		if n, _ := fmt.Sscanf(e.Detail, "priority %d > %d from %s", &theirs, &ours, &from); n == 3 &&
-			e.Reason == "higher-priority" {
+		n, _ := fmt.Sscanf(e.Detail, "%s advertises priority %d, and this host has %d", &from, &theirs, &ours)
+		if n == 3 && e.Reason == "higher-priority" {
 			before = append(before,
 				fmt.Sprintf("Master received advert from %s with higher priority %d, ours %d", from, theirs, ours))
 		}

@@ -123,7 +123,7 @@ func (w *worker) syncTap(i *iface) {
 	} else if i.tap == nil {
 		var err error
 		i.tap, err = beside.Open(i.name, i.state.Index, w.loop.Post)
-		w.report.SetError("could not listen for other programs' adverts on "+i.name, err)
+		w.report.SetError("detection of other VRRP daemons on "+i.name, err)
 	}
 }
 
