@@ -282,9 +282,9 @@ func TestInteropFRREqualPriority(t *testing.T) {
 func TestInteropFRRRefused(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, lines, why string }{
-		{"v2pass", "authentication {\n auth_type PASS\n auth_pass secret\n }", `auth_type "none", but this instance uses "pass"`},
+		{"v2pass", "authentication {\n auth_type PASS\n auth_pass secret\n }", `the sender uses auth_type none, but this instance uses pass`},
 		{"v2ah", "authentication {\n auth_type AH\n auth_pass secret\n }",
-			`auth_type "none", but this instance uses "ah"; AH is a different IP protocol`},
+			`the sender uses auth_type none, but this instance uses ah; AH is a different IP protocol`},
 		{"v2unicast", "unicast_peer {\n 10.9.0.2\n }", "the advert was sent to 224.0.0.18, but this instance uses unicast_peer"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -123,7 +123,7 @@ func TestJudge(t *testing.T) {
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
 			"[script-not-runnable]; chmod +x DIR/plain.sh (until this is fixed, VRRP instances ignore this script, as in keepalived)"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),
-			"script DIR/plain.sh is not executable on d1 [script-not-runnable]; chmod +x DIR/plain.sh; " +
+			"script DIR/plain.sh is not executable on d1 [script-not-runnable]; chmod +x DIR/plain.sh (" +
 				"until this is fixed, the check is skipped and its real servers stay in service"},
 		{"a check from an address that is there", service("TCP_CHECK { bindto 10.0.0.11\n bind_if eth1 }"), ""},
 		{"a check from another director's address", service("TCP_CHECK { bindto 10.0.0.12 }\n HTTP_GET { bindto 10.0.0.12\n url { path / } }"),

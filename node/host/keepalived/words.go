@@ -57,7 +57,7 @@ var lines = []struct {
 }{
 	{node.EventVRRPRejected, "auth", regexp.MustCompile(`^the password`), "received an invalid passwd!", false},
 	{node.EventVRRPRejected, "auth", regexp.MustCompile(`authentication header|parameter index|IP header`), "IPSEC-AH : invalid IPSEC HMAC-MD5 value", false},
-	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`auth_type "(\w+)", but this instance uses "(\w+)"`),
+	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`auth_type (\w+), but this instance uses (\w+)`),
 		"received a $1 auth, expecting $2!", false},
 	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`^an authentication header`), "Received AH header but auth type not AH", false},
 	{node.EventVRRPRejected, "auth_type", regexp.MustCompile(`authentication header`), "No AH header but auth type is AH", false},

@@ -72,7 +72,7 @@ func (i *instance) cannotReceive(ev event.Heard) (vrrp.RejectReason, string) {
 			ours = strings.ToLower(i.cfg.AuthType.V)
 		}
 		return vrrp.RejectAuthType,
-			fmt.Sprintf(`the sender uses auth_type "%v", but this instance uses "%s"; AH is a different `+
+			fmt.Sprintf(`the sender uses auth_type %v, but this instance uses %s; AH is a different `+
 				`IP protocol, so the two routers ignore each other`, ev.Auth, ours)
 	}
 	if !slices.ContainsFunc(ev.VIPs, i.lists) {
