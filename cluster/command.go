@@ -48,7 +48,8 @@ func (c Command) Version() int {
 // Check reports whether a store may propose c, see Txn.Check.
 func (c Command) Check() error {
 	if c.Lease.Kind != LeaseNone && len(c.Txn.If)+len(c.Txn.Then)+len(c.Txn.Else) > 0 {
-		return errors.New("invalid write: it changes both keys and a lease")
+		return errors.New("invalid write to the store: key operations and lease operations must be in " +
+			"separate writes")
 	}
 	return errors.Join(c.Lease.check(), c.Txn.Check())
 }

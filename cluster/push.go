@@ -85,7 +85,7 @@ func DecodeActive(b []byte) (Active, error) {
 	}
 	var a Active
 	if err := json.Unmarshal(b, &a); err != nil {
-		return Active{}, fmt.Errorf("the rollback record of provisional generation %d is invalid: %w", p.Number, err)
+		return Active{}, fmt.Errorf("cannot read the automatic rollback settings of generation %d: %w", p.Number, err)
 	}
 	if t := a.Trial; t != nil && (t.Before.Number < 1 || t.Before.Number >= p.Number || t.Before.Hash == "" ||
 		t.Seconds < 1 || t.For() > MaxTrial || t.For() < 0) {

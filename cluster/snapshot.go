@@ -147,7 +147,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		l := lease{LeaseID(r.number()), time.Duration(r.number()), time.Duration(r.number())}
 		switch {
 		case l.id <= prev || l.id > last:
-			r.fail("it has an invalid lease ID (%d)", l.id)
+			r.fail("the snapshot has an invalid lease ID (%d)", l.id)
 		case l.ttl <= 0:
 			r.fail("lease %d has an invalid TTL of %v", l.id, l.ttl)
 		case l.left > l.ttl:
@@ -160,7 +160,7 @@ func (r *reader) leases() (last LeaseID, ls []lease) {
 		ls = append(ls, l)
 	}
 	if r.err == nil && last == 0 {
-		r.fail("its highest lease ID is 0, which is invalid")
+		r.fail("the snapshot's highest lease ID is 0, which is invalid")
 	}
 	return last, ls
 }

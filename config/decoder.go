@@ -284,8 +284,8 @@ func (d *decoder) secret(s *syntax.Stmt) {
 	at, kw := s.Pos, s.Keyword()
 	if s.Cut == syntax.CutsRest && len(s.Words) > 1 {
 		d.Warnf(s.Words[len(s.Words)-1].Pos, "comment-in-value", kw,
-			"to use the full value, write "+kw+` "...". This changes the secret, so do it on all `+
-				`routers at the same time`,
+			"to use the full value of "+kw+", put it in double quotes. This changes the secret, so "+
+				"change it everywhere at the same time",
 			"the value of %s is cut off because # and ! start a comment, as in keepalived", kw)
 	}
 	d.Mark() // reported once per file

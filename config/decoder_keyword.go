@@ -208,7 +208,7 @@ func includeCheck(d *decoder, s *syntax.Stmt) {
 			d.includeCheck.Brace = on
 		case "readable":
 			d.bad(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "use \"read\" instead",
-				fmt.Errorf("does not accept %q, which is a mistake in keepalived's manual", name))
+				fmt.Errorf("does not accept %q, although keepalived's manual lists it", name))
 		default:
 			d.oneOf(syntax.Word{Text: name, Pos: w.Pos}, "include_check", "read", "match", "wildcard_match",
 				"brace_match")

@@ -77,8 +77,8 @@ func (e *serverEditor) verifyAdded(p servicePlan, r *RealServer) error {
 	}
 	if e.Weight != nil && r.Weight.V != *e.Weight || len(r.Checks) != len(t.Checks) {
 		return refuseEdit(p.of(t.Pos), "name a health check with --check, or "+hintEditFile,
-			"cannot copy real_server %s, because its weight or checks depend on an @NAME prefix, a "+
-				"variable or an include", t)
+			"cannot use real_server %s as a template for the new server: its weight or checks depend on "+
+				"an @NAME prefix, a variable or an include", t)
 	}
 	for i, k := range r.Checks {
 		if why := staleTarget(t.Checks[i], k, t.endpoint(), p.added); why != "" && !e.KeepTargets {

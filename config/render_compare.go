@@ -425,8 +425,8 @@ func (x *crossCheck) scripts() {
 		if without := lack[name]; len(without) > 0 {
 			x.Warnf(first[name].Weight.Pos, "nodes-differ", "weight",
 				fmt.Sprintf("add: @%s weight %d", without[0], first[name].Weight.V),
-				"vrrp_script %s has a weight on %s but none on %s. Without a weight, a script failure puts "+
-					"the instance in FAULT", name,
+				"vrrp_script %[1]s has a weight on %[2]s but none on %[3]s. A script failure only changes "+
+					"the priority on %[2]s, but puts the instance in FAULT on %[3]s", name,
 				strings.Join(have[name], ", "), strings.Join(without, ", "))
 		}
 	}

@@ -260,8 +260,8 @@ func (d *decoder) adviseLowerPriority(u moveUnit) {
 				"in vrrp_instance "+i.Name+", set notify_master_rx_lower_pri to the same command as "+
 					"notify_master",
 				"vrrp_instance %s: with dead_interval %s, a short stall of the owner can make a backup "+
-					"take over briefly and run notify_master. The owner never left MASTER, so it does not "+
-					"rerun notify_master to undo the backup's changes",
+					"take over briefly and run notify_master. The script's changes then stay in effect, "+
+					"because the owner remains MASTER throughout and does not rerun its own notify_master",
 				i.Name, lex.FormatSeconds(d.cfg.Timing(i).DeadInterval))
 		}
 	}

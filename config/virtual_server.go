@@ -248,7 +248,8 @@ func closeVirtualServer(d *decoder, s *syntax.Stmt) {
 		for _, r := range v.RealServers {
 			if kind := cmp.Or(r.LBKind.V, v.LBKind.V); r.Port.V != 0 && kind != "NAT" {
 				d.Warnf(r.Port.Pos, "adjusted", "real_server",
-					"set the real_server's port to 0, and set connect_port in its health checks",
+					"to check this port without the warning, set it as connect_port in the health checks, "+
+						"and change the real_server's port to 0",
 					"port %[2]d is used only for health checks, because %[1]s forwarding does not change "+
 						"the port of client traffic", kind, r.Port.V)
 				break

@@ -82,8 +82,8 @@ func (i *Instance) checkAs(d *dialect, p Packet) error {
 func (i *Instance) checkAuth(d *dialect, p Packet) error {
 	a, cfg := &i.rx.Advert, &d.cfg
 	if a.AuthType != cfg.AuthType {
-		return reject(RejectAuthType, `the sender uses auth_type "%v", but this `+
-			`instance uses "%v"`, a.AuthType, cfg.AuthType)
+		return reject(RejectAuthType, "the sender uses auth_type %v, but this "+
+			"instance uses %v", a.AuthType, cfg.AuthType)
 	}
 	switch cfg.AuthType {
 	case AuthPass:

@@ -49,7 +49,8 @@ func (d Delivery) apply(i *Instance) {
 		i.sendStop() // if it does get through, this router's own priority would make the other one yield too
 		i.masterPrio, s.failure, s.undelivered = s.otherPrio, d.Failure, true
 		i.stepDown(d.Peer, ReasonMute, fmt.Sprintf(
-			"this host's adverts do not reach %v (priority %d), so both hosts were MASTER", d.Peer, s.otherPrio))
+			"%v (priority %d) does not receive this host's adverts and is also MASTER. This host steps "+
+				"down to end the split brain", d.Peer, s.otherPrio))
 	}
 }
 

@@ -31,8 +31,8 @@ func Explain(r RejectReason, otherAddrs bool) (meaning, remedy string) {
 	case r == RejectChecksum:
 		return "the advert is corrupt, or its sender uses another checksum method. Version 3 has two " +
 				"methods, and keepalived 2.2.7 and FRR 8.4 each accept only one of them",
-			"set v3_checksum_as_v2 (keepalived) and checksum-with-ipv4-pseudoheader (FRR) so that all " +
-				"members use the same checksum method"
+			"make all members use the same checksum method. The setting is v3_checksum_as_v2 in " +
+				"keepalived and quorate, and checksum-with-ipv4-pseudoheader in FRR"
 	case r == RejectDestination:
 		return "some members of this VRID use unicast and others use multicast, so they do not receive " +
 				"each other's adverts",

@@ -243,10 +243,9 @@ func (i *Instance) learn(src netip.Addr) {
 	if i.rx.Interval == i.cfg.AdvertInt {
 		return
 	}
-	detail := fmt.Sprintf("the sender's advert interval is %v, but this "+
-		"instance uses %v", i.rx.Interval, i.cfg.AdvertInt)
+	detail := fmt.Sprintf("the owner's advert interval is %v, but advert_int is %v", i.rx.Interval, i.cfg.AdvertInt)
 	if interval != i.rx.Interval {
-		detail += fmt.Sprintf(", treated as %v", interval)
+		detail += fmt.Sprintf("; the owner's interval is treated as %v", interval)
 	}
 	i.push(Note{Kind: NoteInterval, Src: src, Detail: detail})
 }
@@ -272,8 +271,9 @@ func (i *Instance) masterReceives(src netip.Addr) {
 			}
 		}
 	case theirs > i.prio:
-		i.yieldTo(src, ReasonHigherPriority, fmt.Sprintf("%[3]v advertises priority %[1]d, and this "+
-			"host has %[2]d", theirs, i.prio, src))
+		// In every release, status finds the new owner in the last two words of this detail.
+		i.yieldTo(src, ReasonHigherPriority,
+			fmt.Sprintf("this host (priority %d) received priority %d from %v", i.prio, theirs, src))
 	case theirs == i.prio && src.Compare(i.src) > 0:
 		i.yieldTo(src, ReasonHigherAddress, fmt.Sprintf(
 			"equal priority %d from %v, whose IP address is higher than this host's %v", theirs,

@@ -64,7 +64,7 @@ var categories = []category{
 	{identity.KeyTokens, "join_tokens", "join tokens", false, "old tokens work only with the old directors' keys"},
 	{rules.KeyJoins, "joins", "join records", false, "every director joins again with a new key"},
 	{identity.KeyRemoved, "removals", "removal records", false,
-		"the new cluster starts with its own member list"},
+		"they list the members that were removed from the old cluster; the new cluster does not need them"},
 	{identity.KeyRecovered, "recovery", "last recovery record", false, "this restore replaces it"},
 	{identity.KeyLogouts, "logouts", "dashboard logouts", false,
 		"not needed, because old logins are not valid in the new cluster"},

@@ -63,8 +63,8 @@ func AlreadyJoined(ctx context.Context, o JoinOptions) (*identity.Identity, erro
 		if o.Secret != "" {
 			what = "the join secret or --member"
 		}
-		return id, inUse(id, fmt.Sprintf("this host joined earlier, but %s is now different, and "+
-			"rechecking its membership failed: %v",
+		return id, inUse(id, fmt.Sprintf("%s has changed since this host joined, so the cluster must "+
+			"confirm that the host is still a member. That check failed: %v",
 			what, err))
 	}
 	return id, nil

@@ -54,7 +54,7 @@ func restore(o InitOptions, id *identity.Identity) (content []cluster.Op, err er
 		return nil, err
 	}
 	if alive := livingMembers(id, o.Backup.Members); len(alive) > 0 && !o.Force {
-		return nil, api.Errorf(api.CodeConflict, "the backed-up cluster is still running on %s",
+		return nil, api.Errorf(api.CodeConflict, "the cluster that this backup came from is still running on %s",
 			strings.Join(alive, ", ")).
 			WithHint("a restore would create a second cluster with the same VIPs. Stop clusterd on the " +
 				"old directors first, or use clusterctl join instead. If this host is on an isolated " +

@@ -392,8 +392,8 @@ func (g *Group) authorize(c net.Conn, claimed cluster.Member) (address string, e
 		return "", err
 	}
 	if claimed.Name != name || claimed.ID != fm.Lives[name].ID {
-		return "", fmt.Errorf("ignored an outdated connection sync update from %s, which has probably "+
-			"restarted", name)
+		return "", fmt.Errorf("this peer does not recognise the connection sync ID of %[1]s, probably "+
+			"because %[1]s has just restarted", name)
 	}
 	return name, nil
 }

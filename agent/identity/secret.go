@@ -25,8 +25,8 @@ func SecretToken(secret string) (Token, error) {
 	const generate = "generate one with: openssl rand -hex 32"
 	secret = strings.TrimSpace(secret)
 	if strings.HasPrefix(secret, tokenPrefix) {
-		return Token{}, api.Errorf(api.CodeUsage, "this is a join token, not a join secret").
-			WithHint("to join with a token, pass it on standard input: clusterctl join --address IP <FILE")
+		return Token{}, api.Errorf(api.CodeUsage, "expected a join secret, but got a join token").
+			WithHint("to join with this token, pass it on standard input: clusterctl join --address IP < FILE")
 	}
 	if n := utf8.RuneCountInString(secret); n < MinJoinSecret || n > MaxJoinSecret {
 		return Token{}, api.Errorf(api.CodeUsage, "the join secret has %s, but needs %d to %d",

@@ -45,9 +45,10 @@ var kinds = map[Why]struct {
 	ReplacedKey: {node.EventPortRekeyed, 1, 1,
 		"refused requests that use the revoked key of %s",
 		"block the source address, and find out who copied the old key from the director's state directory"},
-	Impostor: {node.EventPortImpostor, 1, 1, "a host that uses the key of %s claims to be a different member",
-		"that host may be compromised. Remove it with clusterctl member remove, and let it rejoin only " +
-			"after you have checked that it is secure"},
+	Impostor: {node.EventPortImpostor, 1, 1, "a host authenticates with the key of %s but identifies " +
+		"itself as another member",
+		"that host may be compromised. Run clusterctl member remove for the member that owns the key, and " +
+			"let it rejoin only after you have checked that it is secure"},
 	UnknownKey: {node.EventPortUnknown, 20, 20, "a host claims to be a member, but its key is unknown",
 		"if that host is a director, add it again with clusterctl join; otherwise block the address"},
 	StrangeRequest: {node.EventPortStranger, 1, 20,

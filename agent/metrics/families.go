@@ -112,7 +112,7 @@ var own = []family{
 	{"quorate_worker_lateness_seconds", gauge, "worker",
 		"longest delay of the worker's timers, such as the advert timer, in the last minute"},
 	{"quorate_fence_spare_seconds", gauge, "",
-		"lowest time left on this director's VIP lease in the last minute; only with 'takeover quorum'"},
+		"how close this director's VIP lease came to expiring during the last minute; only with 'takeover quorum'"},
 	{"quorate_repairs_total", counter, "kind",
 		"number of times that clusterd undid a change made by another program"},
 

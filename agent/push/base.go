@@ -266,8 +266,8 @@ func (p *push) late(format string, args ...any) error {
 		shellescape.Quote(cmp.Or(p.req.Path, "FILE")), active)
 	for i := active - 1; i > 0 && i > active-sourceHistory; i-- {
 		if g, err := p.generation(i); err == nil && api.SameContent(g, p.gen) {
-			hint += fmt.Sprintf(". Your file is identical to generation %d, so you can also run: "+
-				"clusterctl rollback --to %d", i, i)
+			hint += fmt.Sprintf(". To discard the newer changes instead and return to generation %d, "+
+				"which matches your file, run: clusterctl rollback --to %d", i, i)
 			break
 		}
 	}

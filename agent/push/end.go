@@ -256,8 +256,8 @@ func (p *push) returned(e rollout.End) error {
 // abandoned is the error of a push that cannot end its trial.
 func (p *push) abandoned(err error) error {
 	e := *api.AsError(err)
-	e.Message = fmt.Sprintf("generation %d was pushed, but the cluster cannot finish or undo the push at "+
-		"the moment: %s", p.gen.Number,
+	e.Message = fmt.Sprintf("the push of generation %d was interrupted, and directors may already be "+
+		"running that generation. It cannot be rolled back yet: %s", p.gen.Number,
 		e.Message)
 	e.Hint = "the cluster rolls back automatically when its quorum returns; after that, push again"
 	return &e

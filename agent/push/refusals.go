@@ -37,7 +37,8 @@ func (r *refusals) open(dir string, log *slog.Logger) {
 		err = json.Unmarshal(b, &r.list)
 	}
 	if err != nil && !os.IsNotExist(err) {
-		log.Warn("cannot read the record of earlier push conflicts; the next push may not detect an outdated file",
+		log.Warn("cannot read the list of pushes that were refused because of a conflict. If such a push "+
+			"is repeated, it may now succeed and overwrite someone else's changes",
 			"error", err, "next", "run clusterctl diff FILE before a push")
 	}
 }
@@ -81,7 +82,8 @@ func (r *refusals) settle(file string) {
 func (r *refusals) save() {
 	text, _ := json.Marshal(r.list) // plain fields: it always has one
 	if err := identity.ReplaceFile(r.path, append(text, '\n')); err != nil {
-		r.log.Warn("cannot save the record of push conflicts; after a restart, push may not detect an outdated file",
+		r.log.Warn("cannot save the list of files that were refused for conflicting with another push. "+
+			"After clusterd restarts, pushing such a file again may overwrite the other push's changes",
 			"error", err, "next", "clusterctl status")
 	}
 }

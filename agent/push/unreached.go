@@ -112,8 +112,9 @@ func outranks(was, is map[string]*config.Config, answer map[string]bool, name st
 	for _, i := range was[name].Instances {
 		now := best(is, i.Name)
 		if now > 0 && i.Preempts(i.Priority.V) > now && best(was, i.Name) >= i.Priority.V {
-			out = append(out, fmt.Sprintf("this director, if still running, may take over %s: it keeps "+
-				"its old priority (%d), and the reachable directors will have at most %d",
+			out = append(out, fmt.Sprintf("this director is unreachable, so it keeps its old priority "+
+				"(%[2]d). If it is still running, it may take over %[1]s, because the highest priority of "+
+				"the reachable directors will be %[3]d",
 				i.Name, i.Priority.V, now))
 		}
 	}

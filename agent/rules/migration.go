@@ -47,7 +47,8 @@ func (w write) migration(value []byte) error {
 	kv, _ := w.p.State.Get(KeyHere)
 	_ = json.Unmarshal(kv.Value, &here) // none: 0
 	if len(w.ops) != 1 || len(value) > maxMigration || m.Number != here.Number+1 || m.Group == 0 {
-		return fmt.Errorf("invalid request for store migration %d (the last migration was %d)",
+		return fmt.Errorf("the request to start store migration number %d is malformed or out of sequence "+
+			"(the last migration was number %d)",
 			m.Number, here.Number)
 	}
 	return nil

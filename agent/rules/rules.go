@@ -215,8 +215,7 @@ func (w write) push() error {
 	case g.ID == "" || len(g.ID) > 64 || g.Message != api.OneLine(g.Message, MaxMessage):
 		return errors.New("the generation's ID is missing or too long, or its message (-m) is invalid")
 	case g.Source != "" && !strings.HasPrefix(g.Source, w.p.By.Name+":"):
-		return fmt.Errorf("the push names %q as its source file, but that file is not on the member that "+
-			"sent the push", g.Source)
+		return fmt.Errorf("the push claims to come from %q, but a different member sent it", g.Source)
 	}
 	return w.author(g.Author)
 }

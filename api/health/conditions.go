@@ -62,8 +62,8 @@ func (s *Status) mergeConditions(reports []Report) {
 		if f.Kind == node.EventVRRPOtherDaemon && len(owners) > 0 {
 			todo = strings.Replace(todo, node.OwnerLast, "", 1)
 			if last(f) && len(first) > 0 {
-				todo = fmt.Sprintf("migrate %s last, because VIPs are active there. First stop the other "+
-					"VRRP daemon on %s. Then, on each VIP owner, %s",
+				todo = fmt.Sprintf("first stop the other VRRP daemon on %[2]s. Leave %[1]s until last, "+
+					"because VIPs are active there. Then, %[3]s",
 					strings.Join(f.on, ", "), strings.Join(first, ", "), todo)
 			}
 		}
@@ -200,9 +200,9 @@ func (s *Status) mergeHomeless(reports []Report) {
 func takeAway(name string, a netip.Addr, reports []Report) string {
 	todo := fmt.Sprintf("on %s: ip addr flush to %v", name, a)
 	if !elects(name, reports) {
-		todo = fmt.Sprintf("split brain: if clusterd is running on %[1]s, stop it until the network is "+
-			"repaired. If clusterd has died, starting it removes the VIP. Or remove the VIP by hand on "+
-			"%[1]s: ip addr flush to %[2]v",
+		todo = fmt.Sprintf("split brain: check whether clusterd is running on %[1]s. If so, stop it until "+
+			"the network is repaired. If not, start it so that it removes the leftover VIP. To remove the "+
+			"VIP by hand instead, run on %[1]s: ip addr flush to %[2]v",
 			name, a)
 	}
 	return todo

@@ -135,7 +135,7 @@ func (s *Status) judgeServices(reports []Report) {
 		if len(x.list) > 0 {
 			if others := x.list[0].alone(reports); others != "" {
 				some += ". The directors disagree about the first service listed: " + others + ", but " +
-					x.list[0].On + " sees fewer"
+					x.list[0].On + " sees fewer real servers up"
 			}
 		}
 		s.note(x.verdict, s.Cluster, fmt.Sprintf("%d of %d services %s%s", x.n, s.Counts.All, x.what, some),

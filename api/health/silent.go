@@ -58,9 +58,9 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		return name + " " + api.NotUpgraded + ", so it cannot talk to the upgraded directors",
 			fmt.Sprintf("on %s: install this release, then systemctl restart clusterd", name)
 	case strings.Contains(r.Err, api.WrongKey):
-		return text, fmt.Sprintf("if %[1]s was reinstalled or lost its state directory, run clusterctl "+
-			"member replace %[1]s. Otherwise, another host has taken its IP address. To find that host: "+
-			"ip neigh show %[2]v",
+		return text, fmt.Sprintf("that host cannot prove that it is %[1]s. If %[1]s was reinstalled or "+
+			"lost its state directory, its key is gone: run clusterctl member replace %[1]s. Otherwise, "+
+			"another host has taken its IP address. To find that host: ip neigh show %[2]v",
 			shellescape.Quote(name), host)
 	case is(noWay...):
 		return text + fmt.Sprintf("; %s has no route to it", s.From),
@@ -87,8 +87,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 		}
 		if r.Reached != "" {
 			// ARP and NDP replies can pass a firewall, so they do not show that IP traffic gets through.
-			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, so clients may be affected too. "+
-					"However, %[3]s still receives adverts and ARP or NDP replies from %[2]s", s.From, name, r.Reached),
+			return text + fmt.Sprintf(". %[1]s cannot ping %[2]s, so clients may be affected too. %[2]s "+
+					"still holds the VIP: %[3]s receives its adverts and its ARP or NDP replies", s.From, name, r.Reached),
 				checkFirewall(s.From+" and on "+name) + ". Also check the switches between them. If " +
 					"clients cannot reach the VIP, stop clusterd on " + name + ". Do not run clusterctl " +
 					"failover, which could cause split brain"
@@ -120,8 +120,8 @@ func (s *Status) Silence(r Report, reports []Report) (text, todo string) {
 				"member replace --help", host)
 	}
 	if r.Echo == EchoAnswered && s.Leader == name { // its heartbeats arrive
-		return text + ". Its host answers pings, and clusterd answered a moment ago. Either clusterd is " +
-				"overloaded, or the network drops large packets",
+		return text + ". Its host still responds to pings, and its cluster heartbeats arrived a moment " +
+				"ago. So either clusterd is overloaded, or the network drops large packets",
 			fmt.Sprintf("if this persists, check the MTU and the daemon on %s: clusterctl doctor; "+
 				"systemctl status clusterd", name)
 	} else if r.Echo == EchoAnswered {
@@ -425,7 +425,7 @@ func twoOwners(a, b claim) (text, todo string) {
 	ab, known := hears(a.by, a.in, b.by, b.in) // a hears b
 	ba, too := hears(b.by, b.in, a.by, a.in)
 	if !known || !too {
-		return "they can reach each other over TCP, so the network works but is dropping VRRP adverts",
+		return "they can reach each other over TCP, but VRRP adverts are not getting through",
 			"check firewalls (IP protocol 112, 224.0.0.18), IGMP snooping and VLANs between them; auth_pass and virtual_router_id must agree"
 	}
 	if ab && !ba {

@@ -434,8 +434,8 @@ func (s *Status) mergeNode(r Report, own cluster.Status, reports []Report) {
 	if g := st.Generation; g.Error != "" {
 		todo := "fix the cause on " + n.Name + "; clusterd retries automatically"
 		if g.Committed < g.Saved {
-			todo = fmt.Sprintf("%s has saved a newer generation than the cluster has (see generations/ in "+
-				"its state directory). Decide which configuration all directors should run, and push it", n.Name)
+			todo = fmt.Sprintf("decide which configuration all directors should run, and push it. The "+
+				"configurations saved on %s are in its state directory, under generations/", n.Name)
 		}
 		bad("cannot apply the active generation: "+g.Error, todo)
 	}
@@ -477,8 +477,9 @@ func (s *Status) judgeRefused(name string, list []cluster.Refusal) {
 	for _, x := range list {
 		switch {
 		case x.Late:
-			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s, because a stall or a "+
-				"network outage delayed them (%s)", name, x.Member, x.Reason), x.Todo)
+			s.note(Healthy, name, fmt.Sprintf("%s: ignoring some messages from %s (%s). These raft "+
+				"messages are out of date, probably delayed by a stall or "+
+				"a network outage", name, x.Member, x.Reason), x.Todo)
 		case x.Member != "":
 			// It is well itself, and any member can bring it to that.
 			s.note(Degraded, name, fmt.Sprintf("%s: rejecting messages from %s: %s", name, x.Member,

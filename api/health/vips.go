@@ -81,8 +81,9 @@ func (s *Status) mergeVIPs(reports []Report) {
 			l := line
 			if l.VIP = v; !l.held(claims[name], reports) {
 				s.note(Critical, name,
-					fmt.Sprintf("%s: no director holds the VIP %s. The MASTER is %s, but its "+
-						"configuration does not include this VIP", name, v, cmp.Or(l.Owner, l.Heard)),
+					fmt.Sprintf("%s: no director holds the VIP %s. The directors run different "+
+						"configurations, and the one on the MASTER (%s) does not "+
+						"include this VIP", name, v, cmp.Or(l.Owner, l.Heard)),
 					s.outdatedOwner(l, reports))
 				l = VIPLine{VIP: v, Instance: name, VRID: l.VRID, Owners: []string{}, Next: l.Next}
 			}
@@ -386,9 +387,9 @@ func (s *Status) judgeHeard(l VIPLine, cs []claim, silent int, reports []Report)
 			fmt.Sprintf("%s: owned by %s, which %s", l.Instance, stranger(l, cs),
 				map[bool]string{true: "is not a cluster member",
 					false: "is not a reachable member"}[silent == 0]),
-			fmt.Sprintf("if this persists, stop VRRP on that router or move it off VRID %d; %sif the "+
-				"router is meant to share the VIP, add this to the configuration: cluster { "+
-				"peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
+			fmt.Sprintf("if this persists, identify that router. If it is unrelated to this cluster, stop "+
+				"VRRP on it or move it off VRID %d; %sif the router is meant to share the VIP, add this "+
+				"to the configuration: cluster { peer %s }", l.VRID, node.IfRemovedDirector, l.Heard))
 	}
 }
 

@@ -141,8 +141,8 @@ func (a *Address) tell(ev *api.Events, now time.Time) {
 	case t.To == "MASTER":
 		a.Moved = fmt.Sprintf("%s %s", t.Node, at)
 	case s.DuringStall():
-		a.Moved = fmt.Sprintf("%[1]s took over while %[3]s was "+
-			"stalled, until %[2]s", t.Node, t.Time.UTC().Format("15:04"), s.Stayed)
+		a.Moved = fmt.Sprintf("%[1]s took over while %[3]s was stalled; moved "+
+			"back at %[2]s", t.Node, t.Time.UTC().Format("15:04"), s.Stayed)
 	case s.Stayed != "":
 		a.Moved = fmt.Sprintf("stayed with %s; %s was also MASTER until %s", s.Stayed, t.Node,
 			t.Time.UTC().Format("15:04"))

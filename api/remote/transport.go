@@ -198,8 +198,9 @@ func (t *transport) excludeRemoved(lists map[int][]cluster.Member) error {
 		slices.Sort(names)
 		return api.Errorf(api.CodeConflict, "%s disagree: each says that the other is not a cluster member",
 			strings.Join(names, " and ")).
-			WithHint("one of them was removed and may be compromised. To find out which, run clusterctl "+
-				"member list on each host. Then delete that director's entry from the context file %s",
+			WithHint("one of them was removed and may be compromised. Log in to every cluster host and "+
+				"compare the output of clusterctl member list to find out which. Then delete the removed "+
+				"director's entry from the context file %s",
 				t.context.path)
 	}
 	t.last.Store(int32(first))

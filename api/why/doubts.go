@@ -91,7 +91,7 @@ func (p *past) addLaterEvents(s *Story) {
 	names := missing(p.Events, t.Node)
 	for _, e := range slices.Backward(p.Entries) {
 		if names != "" && e.Node == t.Node && e.Event == node.EventVRRPLapse && e.Time.After(t.Time) {
-			s.Unseen = append(s.Unseen, fmt.Sprintf("a possible later takeover by %s while %s was stalled "+
+			s.Unseen = append(s.Unseen, fmt.Sprintf("whether %s took over later, while %s was stalled "+
 				"(the stall ended at %s)", names, t.Node, e.Time.UTC().Format("2006-01-02 15:04:05 UTC")))
 			return
 		}

@@ -141,7 +141,8 @@ func explain(ev *api.Events, name string, before time.Duration, latest bool) (*S
 		s.Because = fmt.Sprintf("%s released the VIP (%s); see that host's log for the reason",
 			cmp.Or(old, "the previous owner"), t.Detail)
 	case isAdoption(t):
-		s.Because = t.Node + ": the VIPs were already on the host when clusterd started"
+		s.Because = t.Node + ": clusterd found the VIPs already on its host at startup, so it kept them " +
+			"and started as MASTER"
 	case left == nil && old == t.Node && p.livedOn(old, t):
 		s.Because = fmt.Sprintf("%s: clusterd took over from another VRRP daemon on that host, such as "+
 			"keepalived", t.Node)

@@ -91,8 +91,8 @@ func (s *replica[M]) secretOf(ctx context.Context, before secret) (secret, error
 		}
 	}
 	if err != nil {
-		return secret{}, fmt.Errorf("cannot decrypt this cluster's encryption key "+
-			"(version %d): %w", before.epoch+1, err)
+		return secret{}, fmt.Errorf("this member cannot read new cluster data in etcd, because its "+
+			"private key does not unlock the cluster's encryption key (version %d): %w", before.epoch+1, err)
 	}
 	return newSecret(before.epoch+1, raw)
 }

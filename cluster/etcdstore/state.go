@@ -121,7 +121,8 @@ func (s *replica[M]) getPieces(ctx context.Context, sec secret, prefix string, c
 		case kv == nil && s.volatile != nil: // settle tries the head once more, then starts a new log
 			return nil, wrong("etcd key %s no longer exists", key)
 		case kv == nil:
-			return nil, fmt.Errorf("etcd key %s no longer exists; it was probably deleted after a snapshot", key)
+			return nil, fmt.Errorf("etcd key %s no longer exists. Another director probably saved a newer "+
+				"snapshot of the store and deleted the old keys", key)
 		}
 		b, err := sec.open(key, nil, kv.Value)
 		if err != nil {

@@ -148,7 +148,8 @@ func (t *Table) read(e cluster.Entry) (any, error) {
 	case kindElapsed:
 		d := elapsed(r.number())
 		if d < 0 || time.Duration(d) > maxElapsed {
-			return nil, fmt.Errorf("invalid connection sync message: it has an impossible time value (%v)",
+			return nil, fmt.Errorf("invalid connection sync message: it would age the synced connections "+
+				"by %v, but the allowed range is 0 to 1h",
 				time.Duration(d))
 		}
 		c = d

@@ -39,7 +39,8 @@ func (t *Table) Templates(now time.Time) []byte {
 // of all directors is founded. A file that is damaged changes nothing.
 func (t *Table) Recall(file []byte, now time.Time) error {
 	if t.rev != 0 || t.Len() > 0 {
-		return errors.New("ignoring the persistence entries on disk, because the cluster has newer data")
+		return errors.New("the entries saved on disk were not loaded, because they could overwrite newer " +
+			"ones from connection sync")
 	}
 	head, sum := len(templatesMagic), len(file)-8
 	if sum < head || string(file[:head]) != templatesMagic ||

@@ -94,7 +94,8 @@ func remote(c net.Conn) string {
 }
 
 // unknownGroup is what a member is told that calls a group which is not here.
-const unknownGroup = "the member has not started its store or its connection sync"
+const unknownGroup = "clusterd is running on that member, but the requested service (the store or " +
+	"connection sync) is not"
 
 // readHello leaves a deadline for the answer.
 func readHello(conn net.Conn) (h hello, err error) {
@@ -257,8 +258,8 @@ func (t *transport) read(conn net.Conn, h hello) error {
 			return err
 		}
 		if m := p.m; m.GetFrom() != h.From.ID || m.GetTo() != h.To {
-			return fmt.Errorf("the member sent a %v message addressed from member %d to member %d, but "+
-				"this connection is from member %d to member %d", m.GetType(),
+			return fmt.Errorf("a %v message has the wrong sender or recipient: it says member %d to "+
+				"member %d (expected %d to %d)", m.GetType(),
 				m.GetFrom(), m.GetTo(), h.From.ID, h.To)
 		}
 		if p.m.GetType() == raftpb.MsgSnap && t.owner.leads(h.From.ID) {

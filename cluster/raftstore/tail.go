@@ -106,7 +106,7 @@ func frameAt(b []byte, off int) (rec *walpb.Record, size int, why string) {
 		pad = int64(l >> 56 & 7)
 	}
 	if n == 0 {
-		return nil, 8, "the record contains only zeros"
+		return nil, 8, "the record's length is zero"
 	}
 	if n > maxRecord {
 		return nil, 8, fmt.Sprintf("invalid record length %d", n)

@@ -355,9 +355,10 @@ func (r *Replica) checkCandidate(m *raftpb.Message, st *raft.BasicStatus) *refus
 	case st.RaftState == raft.StateLeader && st.LeadTransferee != from,
 		st.RaftState != raft.StateLeader && from != r.led.from && r.led.from != raft.None &&
 			r.ticks-r.ledAt < uint64(r.cfg.ElectionTicks):
-		return untimely("the sender started an election although the leader is still running")
+		return untimely("the sender started a raft election while the cluster still had a working leader")
 	case s != nil && s.suspect > r.ticks:
-		return untimely("the sender forced the leader to step down, and then started an election")
+		return untimely("that member forced the raft leader to step down, and then tried to become the " +
+			"leader itself")
 	}
 	return nil
 }

@@ -10,13 +10,14 @@ import (
 // What is said when the disks of members were put back to older copies, as of a virtual machine
 // that goes back to its snapshot.
 const (
-	restoredOthers = "Either most members were restored from older copies of their disks, or the sender is faulty"
+	restoredOthers = "Either a majority of the members were restored from old disk copies, or the sender is faulty"
 
 	waitThenRejoin = `wait a minute for a new leader to send the missing data. If the problem persists, ` +
 		`rejoin %[1]s (see "Rejoin a director" in docs/incidents.md)`
-	keepThenRejoin = `if you restored the other members from older copies, save the configuration on ` +
-		`%[1]s with clusterctl get --show-secrets, and then rejoin %[1]s (see "Rejoin a director" in ` +
-		`docs/incidents.md). If you restored nothing, check the sender's log with journalctl -u clusterd`
+	keepThenRejoin = `if you restored the other members from older copies, %[1]s may have a newer ` +
+		`configuration than they do. Save it on %[1]s with clusterctl get --show-secrets, and then rejoin ` +
+		`%[1]s (see "Rejoin a director" in docs/incidents.md). If you restored nothing, check the ` +
+		`sender's log with journalctl -u clusterd`
 )
 
 // contradiction is a leader's message that cannot be true if all disks kept what was synced to
@@ -79,8 +80,8 @@ func (r *Replica) contradicts(m *raftpb.Message, commit uint64) *refusal {
 		}
 		mine, ok := r.termAt(known)
 		if ok && (term > mine || term < mine && known == index) {
-			return lie("the sender and %s have conflicting copies of the cluster store (log entry %d, "+
-				"terms %d and %d). %s",
+			return lie("the sender's copy of the cluster store conflicts with the copy on %s (raft log "+
+				"entry %d: the sender has term %d, the receiver has term %d). %s",
 				r.cfg.Self.Name, index, term, mine, restoredOthers).todo(keepThenRejoin, r.cfg.Self.Name)
 		}
 		return nil

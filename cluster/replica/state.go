@@ -77,8 +77,8 @@ func ReadSnapshot(s *raftpb.Snapshot, m cluster.StateMachine) (next Content, err
 	cs := md.GetConfState()
 	if len(voters) == 0 || !sameIDs(cs.GetVoters(), voters) || !sameIDs(cs.GetLearners(), learners) ||
 		len(cs.GetVotersOutgoing()) > 0 || len(cs.GetLearnersNext()) > 0 {
-		return next, fmt.Errorf("snapshot at index %d: its member list does not match the raft voters %v "+
-			"and learners %v",
+		return next, fmt.Errorf("snapshot at index %d: the snapshot contains two member lists that "+
+			"disagree (its raft list has voters %v and learners %v)",
 			md.GetIndex(), cs.GetVoters(), cs.GetLearners())
 	}
 	return next, nil

@@ -235,7 +235,7 @@ func (c *cli) swarm(ctx context.Context, o swarmOptions) error {
 		r.Reason = fmt.Sprintf("seed %d: %s", r.Seed, found.failed[0].Failed)
 	case found.done >= coverFrom && len(never) > 0:
 		r.Result = report.Fail
-		r.Reason = "the search has gaps in its coverage; these cases never occurred: " +
+		r.Reason = "the search is incomplete, because no scenario tested these cases: " +
 			strings.Join(never, "; ")
 	case whole.Err() != nil || found.done == 0:
 		r.Result = report.Fail

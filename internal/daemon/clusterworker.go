@@ -76,8 +76,9 @@ func (c *clusterWorker) share() error {
 	}
 	if st, serr := os.Stat(c.policy.String()); group != "" && c.user != nil && serr == nil &&
 		st.Mode()&0o004 == 0 {
-		err = fmt.Errorf(`%s grants group %s access to the control socket, but the file is not readable `+
-			`by user "%s". Set its mode to 644`, c.policy, group, statedir.User)
+		err = fmt.Errorf(`group %[2]s cannot use the control socket. %[1]s grants that access, but the `+
+			`cluster worker runs as user "%[3]s" and cannot read the file. Set the file's `+
+			`mode to 644`, c.policy, group, statedir.User)
 	}
 	return err
 }

@@ -30,8 +30,9 @@ var (
 	ErrIPv6 = errors.New(
 		"IPv6 services need the IPVS netlink interface, which requires root")
 	// ErrOldInterface: the same of what came later than the socket options.
-	ErrOldInterface = errors.New("GUE and GRE tunnels, IPv6 real servers, persistence engines and " +
-		"lvs_sync_daemon options need root on the host; root in a user namespace is not enough")
+	ErrOldInterface = errors.New("clusterd needs root on the host for this setting; root in a user " +
+		"namespace is not enough. This applies to GUE and GRE tunnels, IPv6 real servers, persistence " +
+		"engines and lvs_sync_daemon options")
 	// ErrClosed: the backend was used after Close.
 	ErrClosed = errors.New("ipvs backend is closed")
 )

@@ -110,7 +110,8 @@ func (d All) substitutes(from One, vip netip.Addr) (names, reasons []string) {
 		case r.State != announce.Active:
 			reasons = append(reasons, x.Name+" "+r.State.Reason())
 		case Established(x.BGP) < Established(from.BGP):
-			reasons = append(reasons, x.Name+" has fewer established BGP sessions than the director being drained")
+			reasons = append(reasons, x.Name+" has fewer established BGP sessions, so some routers may "+
+				"have no route through it")
 		case !Routed(x.BGP, r):
 			reasons = append(reasons, x.Name+" cannot send the route over any BGP session")
 		default:
@@ -133,7 +134,8 @@ func (d All) checkRoutes(from One, moves []Move) error {
 				strings.TrimSuffix(": "+strings.Join(reasons, "; "), ": "))
 		}
 	}
-	return d.checkSessions(moves, "first drain the director that has no BGP session, or use --force")
+	return d.checkSessions(moves, "first drain the director that has no BGP session, so that the VIPs do "+
+		"not move to it. To move them there anyway, use --force")
 }
 
 // checkSessions refuses moves that lose a route.

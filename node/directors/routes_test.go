@@ -62,7 +62,7 @@ func TestUnrouted(t *testing.T) {
 func TestDrainActiveActive(t *testing.T) {
 	for other, want := range map[string]string{
 		"active +1 +2":     "<nil>",
-		"active +1 -2":     "d2 has fewer established BGP sessions than the director being drained",
+		"active +1 -2":     "d2 has fewer established BGP sessions, so some routers may have no route through it",
 		"no-servers +1 +2": "d2 does not have enough healthy real servers for any service on the VIP",
 		"":                 "d2 does not respond",
 	} {

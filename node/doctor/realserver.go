@@ -27,7 +27,8 @@ func OnRealServers() []Check {
 			"client packets that are sent through the tunnel are dropped",
 			(*patient).serverTunnel},
 		{"server-filter",
-			"Whether the firewall blocks the service or tunnel packets",
+			"Whether the real server's firewall blocks client packets to the VIP's port, or tunnel " +
+				"packets from the directors",
 			"clients that are sent to this server get no reply",
 			(*patient).serverFilter},
 		{"server-listens",

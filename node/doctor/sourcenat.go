@@ -29,8 +29,7 @@ func (n SourceNAT) String() string {
 	if n.Certain {
 		verb = "break"
 	}
-	return fmt.Sprintf("connections to %s %s when the VIP moves, because they use "+
-		"source NAT (%s)", n.Service, verb, n.Rule)
+	return fmt.Sprintf("connections to %s %s when the VIP moves, because of source NAT (%s)", n.Service, verb, n.Rule)
 }
 
 func sourceNATCheck() Check {

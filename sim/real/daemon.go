@@ -289,8 +289,8 @@ func (s *session) tooSlow(h *host, began time.Time) {
 		missed = min(missed, 3*i.AdvertInt.V)
 	}
 	if away := time.Since(killed); began.Sub(killed) < missed && away > missed*2/3 {
-		s.slow = fmt.Sprintf("the uml guest was too slow: the daemon took %v to restart on %s, but the "+
-			"other directors take over after %v",
+		s.slow = fmt.Sprintf("this failure does not count, because the uml guest was too slow: the daemon "+
+			"took %v to restart on %s, but the other directors take over after %v",
 			time.Since(began).Round(time.Millisecond), h.name, missed)
 	}
 }

@@ -81,8 +81,8 @@ func (s *session) cannot(step scenario.Step, guests bool) string {
 	case scenario.Cut:
 		raft := a.Proto != wire.Everything && a.Proto&wire.ClassRaft != 0
 		if s.cluster && raft && a.List[0] != (scenario.Path{From: "*", To: "*"}) {
-			return "cutting raft traffic between chosen hosts needs --backend sim, because a cut is " +
-				"one-way, and real TCP would stall in both directions"
+			return "cutting raft traffic between chosen hosts needs --backend sim. A cut must block only " +
+				"one direction, but real daemons run raft over TCP, so both directions would stall"
 		}
 	}
 	return ""

@@ -198,7 +198,7 @@ func (c Case) tell(p phase, t sim.Timeline, begin, repaired, end time.Duration) 
 		text, advice, _ := strings.Cut(strings.ReplaceAll(text, "{TOOK}", took), ". ")
 		if p.kind != begins && p.kind != serves && p.kind != unheard {
 			waitsAgain := g.again >= 100*time.Millisecond
-			later := "; when the fault ends, the client gets no answer for " + short(g.again)
+			later := "; the return to normal causes a client outage of " + short(g.again)
 			switch {
 			case strings.HasPrefix(p.tracker, "script-") || strings.HasPrefix(p.tracker, "process-"):
 				if g.result != "fail" {
@@ -279,7 +279,8 @@ func (c Case) went(p phase, f lot) (result, text string) {
 			return "pass", owner + " owns {VIP}"
 		case i.Strict.V && !i.Accept.Set:
 			return "fail", owner + " owns {VIP} and drops all packets for it because of vrrp_strict. " +
-				"Delete vrrp_strict, or use no_accept if the VIP is only a gateway address"
+				"Delete vrrp_strict. If the VIP is only a gateway address, the drops are harmless: add " +
+				"no_accept instead to mark them as intended"
 		}
 		return "warn", owner + " owns {VIP} and drops all packets for it because of no_accept (correct if " +
 			"the VIP is only a gateway address)"

@@ -84,8 +84,8 @@ func routingVerbs() []verb {
 			func(k KillWorker) string {
 				return fmt.Sprintf("The %s worker on %s is killed, and restarts after %v.", k.Worker, k.Node, k.For)
 			}),
-		act("reconnect", "makes a client reopen its long-lived connections periodically. The first "+
-			"connection lasts for the given time, the second twice as long, and so on",
+		act("reconnect", "makes a client repeatedly close and reopen each of its long-lived connections. "+
+			"With 2s, connection 1 is reopened every 2s, connection 2 every 4s, connection 3 every 6s, and so on",
 			func(r *Reconnect) []arg {
 				return []arg{at("a client", text("CLIENT", &r.Client)),
 					at("a duration", duration("2s", &r.After, time.Millisecond))}

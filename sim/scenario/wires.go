@@ -267,7 +267,9 @@ func wireVerbs() []verb {
 			"and MTU limits; delays remain in effect",
 			none, func(b Backend, _ nothing) error { return heal(b) },
 			func(nothing) string { return "The network is repaired." }),
-		fault("loss", "drops frames at random. With 'timed', the drops happen at the same moments in every run",
+		fault("loss", "drops a random share of the frames from A to B (1/20 is one in 20). With 'timed', "+
+			"a drop depends on the frame's kind and send time instead of on earlier frames. Use it to "+
+			"compare runs that send different traffic",
 			func(c *Chance) []arg {
 				between, dev := paths(&c.Paths)
 				return []arg{between, chance(&c.Chance),

@@ -194,8 +194,9 @@ func (d *Decoder) elect(r *router, f *profile, me *run, n int) {
 		e.text = fmt.Sprintf("the same router became owner again, %s after it sent priority 0", human(e.gap))
 	case f.zeroBy.IsValid() && d.age(f.zeroAt) < skew*9/10 && me.prio > prev.prio:
 		e.cause = "preempt"
-		e.text = fmt.Sprintf("%[2]v (priority %[3]d) stepped down %[4]s before this takeover. The new "+
-			"owner (priority %[1]d) was about to preempt anyway, so it skipped the usual delay (skew time %[5]s)",
+		e.text = fmt.Sprintf("%[2]v (priority %[3]d) stepped down, and the new owner (priority %[1]d) "+
+			"took over %[4]s later. A backup normally waits for its skew time (%[5]s), so this one was "+
+			"probably already about to preempt",
 			me.prio, prev.src, prev.prio, human(d.age(f.zeroAt)), human(skew))
 	case f.zeroBy.IsValid():
 		e.cause, e.gap, e.expected = "priority-zero", d.age(f.zeroAt), skew

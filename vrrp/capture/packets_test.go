@@ -128,7 +128,7 @@ var packetCases = []struct {
 	{"version 3, pseudo-header", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, m3, nil))},
 		"vrrp 51 v3 ok priority 100, interval 1s, 10.0.0.100; first advert of VRID 51"},
 	{"version 3, message only", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, messageOnly(m3), nil))},
-		"vrrp 51 v3 ok priority 100, interval 1s, 10.0.0.100; first advert of VRID 51; its checksum covers the message only (RFC 9568), and keepalived 2.2.7 and FRR 8.4 reject such checksums"},
+		"vrrp 51 v3 ok priority 100, interval 1s, 10.0.0.100; first advert of VRID 51; its checksum covers the message only (RFC 9568), without the IP pseudo-header, so keepalived 2.2.7 and FRR 8.4 would reject this advert"},
 	{"version 3 over IPv6", nil, [][]byte{eth6(1, ip6(addr6, t6, 255, 112, m6))},
 		"vrrp 51 v3 ok priority 100, interval 1s, fd00::100; first advert of VRID 51"},
 	{"priority 0", nil, [][]byte{eth4(1, ip4(addr4, to, 255, 112, message(2, 0, vip4), nil))},

@@ -340,8 +340,8 @@ func (d *Decoder) fit(r *router, p *packet) (f *profile, note string) {
 		switch {
 		case f.version != 3 || p.advertIs6() || p.part:
 		case f.form == vrrp.ChecksumMessage:
-			note += "; its checksum covers the " + sumOf(f.form) + ", and keepalived 2.2.7 and FRR 8.4 " +
-				"reject such checksums"
+			note += "; its checksum covers the " + sumOf(f.form) + ", without the IP pseudo-header, so " +
+				"keepalived 2.2.7 and FRR 8.4 would reject this advert"
 		case f.form == vrrp.ChecksumOldUnicast:
 			note += "; checksum over the " + sumOf(f.form)
 		}

@@ -112,8 +112,9 @@ func (a *Authenticator) LogOut(ctx context.Context, t browser.Ticket) error {
 	if err != nil {
 		return api.Errorf(api.AsError(err).Code, "you are logged out in this browser, but the directors "+
 			"could not revoke the session (%v)",
-			err).WithHint("a stolen copy of the session token would work until %s. To revoke it now, run "+
-			"clusterctl user rekey (or clusterctl member rekey if you logged in as root)",
+			err).WithHint("a stolen copy of the session token would work until %s. To revoke it sooner, "+
+			"wait until the cluster accepts changes again, then run clusterctl user rekey (or "+
+			"clusterctl member rekey if you logged in as root)",
 			api.Day(time.Unix(t.Ends, 0)))
 	}
 	return nil

@@ -152,8 +152,8 @@ func (mgr *Manager) lostConditions(r *api.Recovery, now time.Time) (list []node.
 	}
 	for _, m := range r.Lost {
 		if now.Sub(mgr.lostSeen[m.Key]) < lostAliveFor && !slices.ContainsFunc(mgr.self.Members(), hasHost(api.HostOf(m))) {
-			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: r.Says(m) + "; the " +
-				"dropped host is still running clusterd",
+			list = append(list, node.Condition{Kind: node.EventClusterGivenUp, Text: "a former member is " +
+				"still running clusterd: " + r.Says(m),
 				Todo: mgr.rejoinHint(r, m)})
 		}
 	}

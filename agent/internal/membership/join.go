@@ -178,8 +178,8 @@ func (s *Service) addMember(ctx context.Context, r *http.Request, st storage.Sto
 		}
 	}
 	if err := s.Overrides.EndEvacuation(ctx, st, m.Name); err != nil {
-		s.Self.Log.Warn("cannot reset the new member's drain state; it may appear drained for up "+
-			"to a minute", "name", m.Name, "error", err)
+		s.Self.Log.Warn("the new member may appear drained for up to a minute: cannot clear any drain "+
+			"left over from a removed member with the same name", "name", m.Name, "error", err)
 	}
 	if err := st.AddMember(ctx, m); err != nil {
 		return fmt.Errorf("cannot add %s to the member list: %w", m.Name, err)

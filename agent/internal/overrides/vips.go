@@ -154,8 +154,8 @@ func explainNoQuorum(err error, req api.MoveRequest, d directors.All) error {
 	if len(electing) != 1 {
 		e.Hint += "To move a director's VIPs anyway, run on that director: clusterctl drain --local"
 	} else {
-		e.Hint += "No other director is known to be ready to take over, so keep clusterd running on " +
-			electing[0] + " until clusterctl status shows one"
+		e.Hint += "Keep clusterd running on " + electing[0] + ", because it may be the only director that " +
+			"can hold the VIPs. Wait until clusterctl status shows that another director is ready to take over"
 	}
 	return e
 }

@@ -125,13 +125,15 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 			return api.Errorf(api.CodeConflict, "%s is not lost: it is running, and reports that this "+
 				"director (%s) is not a member",
 				rep.Member.Name, self.Name).
-				WithHint("to check whether %s is still a member: clusterctl status", self.Name)
+				WithHint("%s may have been removed from the cluster. To find out, run clusterctl status "+
+					"on both hosts", self.Name)
 		}
 		if rep.Status != nil && rep.Member.ID != self.ID {
 			return api.Errorf(api.CodeConflict, "%s is not lost: it is running and reachable",
 				rep.Member.Name).
-				WithHint("wait a few seconds for the members to elect a leader. To recover without %s, "+
-					"first stop clusterd on that member and empty its state directory", rep.Member.Name)
+				WithHint("you may not need a recovery: wait a few seconds, then check with clusterctl "+
+					"status whether cluster quorum is back. To recover without %[1]s anyway, first stop "+
+					"clusterd on %[1]s and empty its state directory", rep.Member.Name)
 		}
 	}
 	_, port, _ := net.SplitHostPort(self.Address)
@@ -139,8 +141,9 @@ func (s *Service) checkAllLost(reports []health.Report) error {
 		return api.Errorf(api.CodeConflict,
 			"%s may still be running: its last VRRP advert arrived on interface %s (%s ago)",
 			m, h.Interface, s.Self.Now().Sub(h.Last).Round(time.Second)).
-			WithHint("try again in %v. If the adverts continue, that member is alive but unreachable: "+
-				"check its clusterd, and open TCP port %s between the two hosts",
+			WithHint("recovery is refused until the adverts have stopped; try again in %v. If they "+
+				"continue, that member is alive but unreachable: check its clusterd, and open TCP port %s "+
+				"between the two hosts",
 				(recentAdvert - s.Self.Now().Sub(h.Last) + time.Second).Round(time.Second), port)
 	}
 	return nil

@@ -132,7 +132,8 @@ func referToLeftOut(ds, findings diag.Diagnostics, text string) {
 		depth := 0
 		for n := int(d.Line); n <= len(lines); n++ {
 			if f, ok := leftOut[n]; ok && depth == 1 && cmp.Or(synonyms[f.Keyword], f.Keyword) == d.Keyword {
-				ds[i].Hint = fmt.Sprintf(`import commented out "%s" on line %d; %s`, f.Keyword, n, f.Hint)
+				ds[i].Hint = fmt.Sprintf(`"%s" on line %d was commented out during `+
+					`the import; %s`, f.Keyword, n, f.Hint)
 				break
 			}
 			code, _, _ := lex.CutComment(lines[n-1])
@@ -173,9 +174,9 @@ func (m *merger) reportUnknownIDs(mains map[string]string, ids map[string][]synt
 			}
 			known = append(known, w.Text)
 			m.Warnf(diag.At(m.name, 0, 0), "unknown-config-id", "@"+w.Text,
-				fmt.Sprintf("if %[2]s comes from director %[1]s, pass it as %[1]s=%[2]s. To give the "+
-					"director a new name, first rename the file to %[1]s.conf, "+
-					"then pass NEWNAME=%[1]s.conf", w.Text, mains[n]),
+				fmt.Sprintf("if %[2]s comes from director %[1]s, pass it as %[1]s=%[2]s. To import that "+
+					"director under a new name, rename the file to %[1]s.conf and pass "+
+					"NEWNAME=%[1]s.conf. The file name then tells import to keep the @%[1]s lines", w.Text, mains[n]),
 				"the @%[1]s lines were omitted (see %[2]s), because none of the imported directors is named %[1]s",
 				w.Text, w.Pos)
 		}

@@ -128,8 +128,8 @@ func findWideBraces(name, text string) wideBraces {
 
 func (w wideBraces) hint() string {
 	if w.inValue {
-		return "retype the braces as { and }. They cannot be replaced automatically, because that could " +
-			"change values in this file"
+		return "retype the block braces as { and }. Do not use search and replace, because some " +
+			"full-width braces in this file may be part of a value, such as a quoted string"
 	}
 	return "replace the braces: sed 's/" + sedBytes("｛") + "/{/g; s/" + sedBytes("｝") + "/}/g' FILE >NEW"
 }

@@ -54,7 +54,7 @@ var ObsoleteWords = []Obsolete{
 	{Blocks: "virtual_server.real_server.FILE_CHECK", Word: "dynamic", Why: "is documented by keepalived " +
 		"but not implemented; FILE_CHECK always updates the weight when the file changes"},
 	{Blocks: "virtual_server.real_server.TCP_CHECK virtual_server.real_server.SMTP_CHECK virtual_server.real_server.DNS_CHECK virtual_server.real_server.MISC_CHECK virtual_server.real_server.PING_CHECK virtual_server.real_server.UDP_CHECK", Word: "nb_get_retry",
-		Modern: "retry NUMBER; or delete the line to keep the retry count that keepalived used",
+		Modern: "retry NUMBER. Or delete the line, so that the check retries as it did in keepalived",
 		Why:    "is ignored by keepalived outside HTTP_GET and SSL_GET", ReadAs: "retry"},
 	{Blocks: "virtual_server virtual_server.real_server", Word: "nb_get_retry", Modern: "retry NUMBER",
 		Why: "is valid only in HTTP_GET and SSL_GET"},

@@ -130,8 +130,8 @@ func (e *Editor) Find(at diag.Pos, keyword string) (Block, error) {
 		}
 		break
 	}
-	return refuse("braces that cannot be edited automatically (one is missing, has an @NAME prefix, or is " +
-		"in a variable or another file)")
+	return refuse("unsupported syntax (one of its braces is missing, has an @NAME prefix, or comes from a " +
+		"variable or another file)")
 }
 
 // Text returns the block from its keyword to its closing brace.

@@ -121,8 +121,8 @@ func (r *reader) checkText(name, text string) bool {
 	}
 	if line := lineWithCR(text); line > 0 {
 		r.sink.Warnf(diag.At(name, line, 0), "mixed-line-ends", "", `convert the line ends: sed -i 's/\r$//; s/\r/\n/g' FILE`,
-			"this carriage return (CR) does not end the line, because the file otherwise uses LF line "+
-				"ends; keepalived behaves the same way")
+			"this line contains a carriage return (CR), but the file uses LF line ends. The text after "+
+				"the CR is read as part of the same line, as in keepalived")
 	}
 	return true
 }

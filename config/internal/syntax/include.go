@@ -124,8 +124,8 @@ func (r *reader) nearbyCopy(pattern, file string) string {
 	if err != nil || !slices.ContainsFunc(found, func(name string) bool { return path.Clean(name) != path.Clean(file) }) {
 		return ""
 	}
-	return fmt.Sprintf("this absolute path matches nothing here, but %s does. To read those files, use a "+
-		"relative path: include %s", nearby, tail)
+	return fmt.Sprintf("this absolute path matches nothing on this host, but there are files at %s. To "+
+		"read them, use a path relative to this configuration file: include %s", nearby, tail)
 }
 
 // IsInclude reports whether kw is include or one of its stricter variants.

@@ -136,8 +136,8 @@ func Load(path string, opt config.Options, kept Kept, log,
 		if err != nil {
 			cfg := goOn()
 			if cfg == nil && !full && found.HasErrors() { // somebody tries his old file
-				err = fmt.Errorf("%w. Unlike keepalived, clusterd does not skip invalid lines. To write a "+
-					"copy of the file without them, run clusterctl import %s --out NEW",
+				err = fmt.Errorf("%w. keepalived skips most invalid lines, but clusterd does not. To "+
+					"write a copy of the file without such lines, run clusterctl import %s --out NEW",
 					err, shellescape.Quote(cmp.Or(opt.ConfigID, "d1")+"="+path))
 			}
 			if cfg == nil {

@@ -121,7 +121,7 @@ func TestJudge(t *testing.T) {
 		{"security is not asked for", strings.Replace(instance("notify DIR/good.sh"), "enable_script_security", "", 1),
 			"enable_script_security is not set"},
 		{"a tracked script", "vrrp_script c { script DIR/plain.sh }\n" + instance("track_script { c }"),
-			"[script-not-runnable]; chmod +x DIR/plain.sh (until this is fixed, VRRP instances ignore this script, as in keepalived)"},
+			"[script-not-runnable]; chmod +x DIR/plain.sh (until this is fixed, VRRP instances ignore this vrrp_script, as in keepalived)"},
 		{"a check", service("MISC_CHECK { misc_path DIR/plain.sh }"),
 			"script DIR/plain.sh is not executable on d1 [script-not-runnable]; chmod +x DIR/plain.sh (" +
 				"until this is fixed, the check is skipped and its real servers stay in service"},

@@ -33,7 +33,7 @@ const (
 
 // until is what happens while a program cannot be run (keepalived 2.2.7, measured).
 var until = map[string]string{
-	"vrrp_script": " (until this is fixed, VRRP instances ignore this script, as in keepalived)",
+	"vrrp_script": " (until this is fixed, VRRP instances ignore this vrrp_script, as in keepalived)",
 	"MISC_CHECK": " (until this is fixed, the check is skipped and its real servers stay in service, " +
 		"as in keepalived)",
 }
@@ -137,8 +137,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		for _, file := range handedOn(c.Argv) {
 			if weak := scriptpolicy.Trusted(file); weak != nil {
 				add(codeUnsafeFile,
-					"make the reported path owned and writable only by root (chown root, chmod go-w), or "+
-						"run the script as another user. enable_script_security does not protect against this",
+					"make sure that only root can modify the file and every directory above it (chown "+
+						"root, chmod go-w), or run the script as another user. enable_script_security "+
+						"does not protect against this",
 					"%s runs %s as root on %s, but other users can modify that file: %v", path, file, node, weak)
 			}
 		}
@@ -158,8 +159,9 @@ func programs(e Errands, node string) (out config.Diagnostics) {
 		out = append(out, config.Diagnostic{Severity: config.Warning, Code: CodeNoDefaultUser,
 			Pos: e.Global.EnableScriptSecurity.Pos, Keyword: "enable_script_security",
 			Hint: "add \"script_user NAME\" to global_defs, before the first script in the file",
-			Message: fmt.Sprintf(`scripts without an explicit user (see %s) run as root, because %s has `+
-				`no "keepalived_script" account. keepalived would disable these scripts`, ownerless.Pos, node)})
+			Message: fmt.Sprintf(`%[2]s has no "keepalived_script" account, so quorate runs scripts as `+
+				`root unless they name a user. keepalived would disable such scripts instead. One of them `+
+				`is at %[1]s`, ownerless.Pos, node)})
 	}
 	return out
 }

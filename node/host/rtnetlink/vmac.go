@@ -141,8 +141,9 @@ func makeVMAC(v node.VMAC) error {
 			if v.IPVLAN != "" {
 				what = "not an ipvlan in mode " + v.IPVLAN
 			}
-			return fail(fmt.Errorf("an interface of that name already exists, but it is %s on %s: use "+
-				"another name in the configuration, or delete the existing interface", what, v.Parent))
+			return fail(fmt.Errorf("another interface already has this name. clusterd cannot reuse it, "+
+				"because it is %s on %s. Delete that interface, or use a different name "+
+				"in the configuration", what, v.Parent))
 		default: // by an earlier configuration
 			if err := netlink.LinkDel(is); err != nil {
 				return fail(err)

@@ -20,8 +20,8 @@ func JoinAnew(dir string) string {
 // stop first: it might never learn of its removal, and would keep its VIPs as a foreign router. The
 // token is created last, because a removal revokes all tokens.
 func RejoinSteps(dir, name, address string) string {
-	return fmt.Sprintf("rejoin this director. (1) On %[1]s: systemctl stop clusterd; mv %[2]s %[3]s; "+
-		"(2) On another director: clusterctl member remove %[1]s; clusterctl token create; "+
+	return fmt.Sprintf("rejoin this director in three steps: (1) On %[1]s: systemctl stop clusterd; mv "+
+		"%[2]s %[3]s; (2) On another director: clusterctl member remove %[1]s; clusterctl token create; "+
 		"(3) On %[1]s: clusterctl join --name %[1]s --address %[4]s; systemctl start clusterd",
 		shellescape.Quote(name), shellescape.Quote(dir), shellescape.Quote(dir+".old"), shellescape.Quote(address))
 }

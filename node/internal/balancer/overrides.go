@@ -197,8 +197,9 @@ func LintOverrides(prev, next *config.Config, list []event.ServerOrder) (found c
 		}
 		found = append(found, config.Diagnostic{Severity: config.Warning, Code: "order-ends",
 			Pos: v.Pos, Keyword: "virtual_server",
-			Message: fmt.Sprintf("real server %s will get new connections from this virtual_server. The "+
-				"real server's override (%s) applies only to service %s, which is not in the new configuration",
+			Message: fmt.Sprintf("real server %s is out of service (%s), but this virtual_server will "+
+				"send it new connections. The override covers only service %s, which is not in the new "+
+				"configuration",
 				server, old.override, old.service),
 			Hint: fmt.Sprintf("to keep the real server out of every service, run clusterctl rs %s %s",
 				shellescape.Quote(mode), shellescape.Quote(server.Addr().String()))})

@@ -172,7 +172,7 @@ func (e *Elector) otherList(i *instance, n vrrp.Note) {
 	e.recordCondition(event.Condition{Kind: event.EventVRRPOtherList, Subject: i.cfg.Name, Peer: n.Src.String(),
 		Text: fmt.Sprintf("%s advertises a different VIP list (%s) because it runs another "+
 			"configuration generation", who, n.Detail),
-		Todo: "run clusterctl status to find the director with the older generation. To let that director " +
-			"catch up, start clusterd on it or open its cluster port in the firewall"},
+		Todo: "find the director that is behind in the GENERATION column of clusterctl status. To let it " +
+			"catch up, make sure that clusterd runs there and that the firewall allows its cluster port"},
 		i.m.MasterDownInterval(), evidenceRipe)
 }

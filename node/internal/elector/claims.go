@@ -44,8 +44,8 @@ func (e *Elector) claimed(ev event.Claimed) {
 			}
 			c := i.addressConflict(who, peer, ev.MAC, ev.Addr, ev.Interface)
 			if name := e.directorWith(ev.MAC); name != "" { // it may be the rightful owner
-				c.Todo = "that host is director " + name + ". Check the network between the directors, and " +
-					"run clusterctl status on both"
+				c.Todo = "both hosts are directors, so check the network between " + name + " and the " +
+					"director that reports this. Then run clusterctl status on both"
 			}
 			lasts := e.recordCondition(c, claimKeep, max(evidenceRipe, min(i.cfg.AdvertInt.V, claimRipe)))
 			if !i.yieldOnAnnouncement(e, ev) && i.answersClaim(e, ev) {

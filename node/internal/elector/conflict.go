@@ -111,8 +111,8 @@ func (i *instance) conflictCondition(e *Elector, r *routerRow) event.Condition {
 	if e.forgeable(i, r.src) {
 		name := e.peers.Members.Name(r.src)
 		c.MAC = ""
-		c.Text = fmt.Sprintf("adverts from %[1]s are rejected: %[3]s. Either director %[2]s sent them, or "+
-			"another host is using its address", r.src, name, r.rejected)
+		c.Text = fmt.Sprintf("adverts from %[1]s are rejected: %[3]s. Check whether they really come "+
+			"from director %[2]s", r.src, name, r.rejected)
 		c.Todo = fmt.Sprintf("check that %s has the same generation and keys as the other directors. If "+
 			"it does, the adverts are forged; look on the switch for another host that sends from %s",
 			name, r.src)

@@ -118,8 +118,9 @@ func (i *instance) segmentSilent(now time.Duration) (c event.Condition, is bool)
 		}
 		return event.Condition{Kind: event.EventVRRPUnheard, Subject: i.cfg.Name, Critical: true, SinceAt: since,
 			Peer: o.owner().String(),
-			Text: fmt.Sprintf("no adverts arrive on %s, so clients on that network may have no service. "+
-				"Sync group %s stays on %s, because adverts for another of its instances (%s) still arrive on %s",
+			Text: fmt.Sprintf("the owner's adverts do not arrive on %s, so the owner may be cut off from "+
+				"clients on that network. Sync group %s does not fail over from %s, because adverts for "+
+				"%s (in the same group) still arrive on %s",
 				i.cfg.Interface.V, i.group.cfg.Name, o.owner(), o.cfg.Name, o.cfg.Interface.V),
 			Todo: fmt.Sprintf("run clusterctl failover %s to move the sync group; then check the cable, "+
 				"switch port and VLAN that connect host %s to the %s segment",

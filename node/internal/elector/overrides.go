@@ -139,8 +139,8 @@ func (i *instance) forcedTakeover(e *Elector) (c event.Condition, is bool) {
 		return c, false
 	}
 	return event.Condition{Kind: event.EventVRRPCutOff, Subject: i.cfg.Name, Reported: true, SinceAt: i.last.at,
-		Text: "this director took over because " + o.Relieves + " sends adverts but does not answer " +
-			"cluster requests or pings; the VIP moves back when " + o.Relieves + " responds again",
+		Text: "this director took over because " + o.Relieves + " does not answer cluster requests or " +
+			"pings, although it still sends adverts; the VIP moves back when " + o.Relieves + " responds again",
 		Peer: i.replacedMaster(e).String()}, true
 }
 

@@ -58,8 +58,9 @@ func (i *instance) advertsMissing() (c event.Condition, is bool) {
 	}
 	return event.Condition{Kind: event.EventVRRPDeaf, Subject: i.cfg.Name, Reported: true,
 		SinceAt: i.own.evidenceSince, Peer: i.m.Master().String(),
-		Text: fmt.Sprintf("this director receives no adverts from the owner %v, so a failover could be "+
-			"delayed. The instance stays BACKUP because the owner is alive: %s", i.m.Master(), how),
+		Text: fmt.Sprintf("this director receives no adverts from the owner %v. If the owner fails, this "+
+			"director may take longer to notice. The instance stays BACKUP because the owner "+
+			"is alive: %s", i.m.Master(), how),
 		Todo: "run clusterctl doctor --all to check the firewalls. If they allow the adverts, run tcpdump " +
 			"-ni " + i.cfg.Interface.V + " vrrp, and check the switch for a one-way link or IGMP snooping " +
 			"without a querier"}, true
@@ -119,8 +120,8 @@ func (i *instance) advertsFail() (c event.Condition, is bool) {
 		Todo: LetThrough,
 		Text: "this director's adverts " + leave + ": " + why}
 	if state != vrrp.Master && (state != vrrp.Backup || waits) {
-		c.Remark, c.Text = true, "this director's last adverts did not get through: "+why+". Now this "+
-			"director is a backup and sends no adverts, so it cannot tell whether the problem is fixed"
+		c.Remark, c.Text = true, "this director's last adverts did not get through: "+why+". The "+
+			"problem may still exist: this director is not sending adverts now, so it cannot tell"
 	} else if state == vrrp.Backup {
 		c.Text = fmt.Sprintf("this director cannot become owner because its adverts %s: %s", leave, why)
 		if o := i.owner(); o.IsValid() {

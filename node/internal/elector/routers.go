@@ -216,7 +216,7 @@ func (e *Elector) filtered(i *instance, r *routerRow, before time.Duration) {
 	}
 }
 
-const filteredHow = "the owner's adverts reach the interface, where the firewall or rp_filter drops them"
+const filteredHow = "the owner's adverts do arrive on the interface, but the firewall or rp_filter then drops them"
 
 // recordUnreceivable records adverts that no instance receives, see cannotReceive.
 func (e *Elector) recordUnreceivable(r *routerRow) {

@@ -56,7 +56,7 @@ func (o VIPOrder) String() string {
 		return o.Relieves + " does not answer cluster requests or pings"
 	}
 	if o.Dropped {
-		return o.By + " reports that clusterctl recover dropped this director from the cluster"
+		return "dropped from the cluster by clusterctl recover, as reported by " + o.By
 	}
 	text := "drained by " + o.By
 	if o.Local {

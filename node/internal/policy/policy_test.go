@@ -85,7 +85,7 @@ func TestPrecedence(t *testing.T) {
 		noLease  = "forbid: this director has no lease yet"
 		crashed  = "no preempt: this director's vrrp worker crashed repeatedly"
 		unsynced = "no preempt: this director has not finished its initial connection sync"
-		lost     = "d2 reports that clusterctl recover dropped this director from the cluster"
+		lost     = "dropped from the cluster by clusterctl recover, as reported by d2"
 		drained  = "resign: drained by alice; priority 1"
 	)
 	for _, tt := range []struct {

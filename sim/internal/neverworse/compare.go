@@ -51,9 +51,9 @@ type Result struct {
 func Compare(ours, plain *Run, replay Replay) (Result, error) {
 	c := compare(ours, plain)
 	if !c.samePhase(0) && !ours.Faults[0].metAdvert() && !plain.Faults[0].metAdvert() {
-		return Result{}, errors.New(`cannot compare this run with plain VRRP, because their adverts are ` +
-			`out of step when the first fault occurs. Lengthen the "run" step before that fault so that ` +
-			`both can settle`)
+		return Result{}, errors.New(`cannot compare this run with the plain VRRP run: their owners or ` +
+			`advert timing already differ before the first fault. Lengthen the "run" step before that ` +
+			`fault so that both runs can settle`)
 	}
 	var excused []string
 	if len(c.ourCosts.above(c.baseCosts)) > 0 || c.stillDown() {

@@ -33,8 +33,8 @@ includes are expanded. The result contains passwords.
 
 FILE is a copy of a director's /etc/keepalived/keepalived.conf, or the directory
 that contains it. Included files are looked up next to the copy, never in this
-host's /etc. If the copy is under DIR/etc/keepalived, DIR is treated as that
-director's root directory.
+host's /etc. If the copy is under DIR/etc/keepalived, absolute include paths are
+looked up under DIR.
 
 Without NAME=, the director is named after the file: d1.conf is for d1. To give
 a new director d3 the same settings as d2, including its @d2 lines, pass
@@ -42,8 +42,10 @@ d3=d2.conf.
 
 A file with errors is read as keepalived 2.2.7 reads it, skipping invalid lines.
 Those lines become comments that give the reason, so the result passes check and
-behaves like the original. The exception is a time such as "6;" or "6s".
-keepalived reads it as 6 microseconds; this command writes 6 seconds and warns.
+behaves like the original. Only malformed times behave differently: keepalived
+reads "6;" or "6s" as 6 microseconds, but import writes 6 seconds and warns.
+advert_int is not corrected, because it must match the keepalived hosts.
+
 A file whose syntax was damaged by copying (line numbers, no-break spaces,
 full-width braces) is refused.`,
 		Example: "  scp -r d1:/etc/keepalived d1; scp -r d2:/etc/keepalived d2\n  clusterctl import d1 d2 --out keepalived.conf",

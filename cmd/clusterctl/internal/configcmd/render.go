@@ -98,8 +98,8 @@ func renderAll(ctx context.Context, c *cli.Session, file input.Config, po config
 	}
 	if slices.ContainsFunc(slices.Collect(maps.Values(read.Files)), instanceVariable.MatchString) {
 		slices.Sort(names)
-		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} were expanded once per director, so in "+
-			"the JSON they apply only to: %s\n",
+		console.Say(c.Err, "clusterctl: lines with ${_INSTANCE} will not apply to directors that you add "+
+			"later. The JSON has a fixed copy of those lines for each of: %s\n",
 			console.Clean(strings.Join(slices.Compact(names), ", ")))
 	}
 	return render(c, file, config.Options{ConfigID: as}, po, active, all)

@@ -100,8 +100,8 @@ func showConns(w io.Writer, all *api.Conns, list bool) {
 		return
 	}
 	if all.ActiveOn != "" {
-		console.Say(w, "active-active VIPs: the connections of all directors were read from the synced "+
-			"table on %s\n",
+		console.Say(w, "connections to active-active VIPs are shown for all directors, using the synced "+
+			"copy on %s\n",
 			console.Clean(all.ActiveOn))
 	}
 	tw := console.Table(w)

@@ -84,9 +84,9 @@ func planConversion(c *cli.Session, cmd *cobra.Command, f *clusterFlags) (*conve
 	if m, err := statedir.Member(v.stateDir); err == nil && m.Name != f.opts.Name {
 		return nil, api.Errorf(api.CodeConflict, "an earlier run of this command set this director's name "+
 			"to %s, not %s", m.Name, f.opts.Name).
-			WithHint("to keep the earlier name, add --name %s. If the cluster was never used, you can "+
-				"instead empty the directory %s and try again; clusterd "+
-				"can keep running", shellescape.Quote(m.Name), v.stateDir)
+			WithHint("to keep the earlier name, add --name %s. To use the new name (only if the cluster "+
+				"was never used), empty the directory %s and try again. You do not need "+
+				"to stop clusterd", shellescape.Quote(m.Name), v.stateDir)
 	}
 	port, err := (&net.ListenConfig{}).Listen(ctx, "tcp", identity.WithPort(f.opts.Address))
 	if err != nil {
@@ -119,8 +119,9 @@ func (v *conversion) check(oldName string, f *clusterFlags) error {
 	if changes := diff.Of(old, cfg); len(changes) > 0 {
 		return api.Errorf(api.CodeUsage, "nothing was changed: naming this director %s instead of %s "+
 			"would change its settings (%s)",
-			f.opts.Name, oldName, changes[0]).WithHint("the name decides which @NAME lines apply. Edit " +
-			"those lines so that both names get the same settings, then reload clusterd")
+			f.opts.Name, oldName, changes[0]).WithHint("an @NAME line applies only to the director with " +
+			"that name. Edit the file so that the old and new names get the same settings, for " +
+			"example by repeating each such line with the new name. Then reload clusterd and try again")
 	}
 	policy := statedir.PolicyPath(v.stateDir)
 	if _, err := os.Stat(policy); errors.Is(err, fs.ErrNotExist) && !f.unrestricted {

@@ -190,8 +190,9 @@ undrain it.`,
 				case res.Known:
 					console.Say(w, "%s now has the address %s\n", res.Name, res.Address)
 				case res.Here:
-					console.Say(w, "%s has the address %s now; it will tell the other members when it can "+
-						"reach a majority of them\n", res.Name, res.Address)
+					console.Say(w, "%s now has the address %s, but the cluster's member list still shows "+
+						"the old one. The list is updated automatically once that director can reach a "+
+						"majority of the members\n", res.Name, res.Address)
 				default:
 					console.Say(w, "%s will use the address %s once one of its interfaces has that IP\n",
 						res.Name, res.Address)

@@ -47,8 +47,8 @@ service already has the server, print "unchanged" and exit with status 0.` + ser
 	f.IntVar(&weight, "weight", 0, "weight `N` of the new server, 0 to 65535 (default: copied from "+
 		"another server; see --like)")
 	f.StringVar(&q.Check, "check", "", "instead of copying another server, use this `CHECK`: tcp, http:/PATH, https:/PATH or none")
-	f.BoolVar(&q.KeepTargets, "keep-targets", false, "allow copying health checks that do not use the "+
-		"server's address, such as FILE_CHECK; they might not test the new server")
+	f.BoolVar(&q.KeepTargets, "keep-targets", false, "copy health checks even if they cannot be pointed "+
+		"at the new server. For example, a copied FILE_CHECK still watches the original file")
 	serverEditFlags(cmd, &q, "has no effect, because this command never asks for confirmation")
 	return cmd
 }

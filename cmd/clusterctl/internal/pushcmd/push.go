@@ -40,8 +40,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVarP(&p.req.Message, "message", "m", "", "reason for the change, shown in the history")
 	f.Int64Var(&p.ifRev, "if-rev", -1,
-		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. The "+
-			"push may then overwrite other users' changes")
+		"push only if generation `N` is active (0 for the first push), otherwise exit with status 7. This "+
+			"flag replaces the usual check that your file does not undo other users' changes")
 	f.BoolVar(&p.req.Strict, "strict", false, "treat warnings as errors")
 	f.BoolVar(&p.req.DryRun, "dry-run", false, "validate on every director without changing anything")
 	f.BoolVar(&p.plan, "plan", false,
@@ -60,7 +60,8 @@ func (p *pusher) addFlags(cmd *cobra.Command) {
 		"first run the configuration only on director `NAME`, for 10 s or the time given by --watch")
 	f.DurationVar(&p.req.Confirm, "confirm", 0, "roll back unless \"clusterctl confirm\" is run within this time")
 	f.BoolVarP(&p.yes, "yes", "y", false, "do not ask for confirmation, even if a VIP is removed")
-	f.StringVar(&p.req.ID, "id", "", "safely retry the interrupted push with this `ID`")
+	f.StringVar(&p.req.ID, "id", "", "retry an interrupted push without applying it twice; use the `ID` "+
+		"from its error message")
 	// -1 means "not given", which the help should not print as a default.
 	f.Lookup("if-rev").DefValue, f.Lookup("watch").DefValue = "0", "0"
 	p.c.CompleteFlag(cmd, "if-rev", cli.GenerationNumbers)

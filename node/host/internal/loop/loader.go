@@ -163,8 +163,8 @@ func (l *Loop) PreviousConfigs(others []node.Neighbour) (list []node.Former) {
 		}
 		cfg, err := l.loader.parse(o.Generation)
 		if err != nil {
-			l.cfg.Log.Warn("another director still runs an older generation, which this director needs to "+
-				"validate its adverts but cannot load. The adverts may be rejected, causing a split brain",
+			l.cfg.Log.Warn("cannot load the older generation that another director still runs. Adverts "+
+				"from that director may therefore be rejected, causing a split brain",
 				"member", o.Name, "generation", o.Generation, "error", err)
 			continue
 		}

@@ -26,8 +26,9 @@ func (l *Loop) listen(ctx context.Context) {
 			// The supervisor keeps the other end open while it lives, and its death ends this
 			// process.
 			l.cfg.Log.Warn("lost the connection to the cluster worker; this worker keeps running",
-				"error", err, "remedy", "restart the workers with clusterd --upgrade. This error never "+
-					"occurs in normal operation, so also check whether the host is compromised")
+				"error", err, "remedy", "run clusterd --upgrade, which restarts the workers and keeps the "+
+					"VIPs up. Also check whether the host is compromised, because this connection "+
+					"normally stays open even if the cluster worker crashes")
 			return
 		default:
 			l.Receive(m)

@@ -22,7 +22,7 @@ func details(e node.Entry) (before, after []string) {
 	case node.EventVRRPBackup:
 		var theirs, ours int
 		var from string
-		n, _ := fmt.Sscanf(e.Detail, "%s advertises priority %d, and this host has %d", &from, &theirs, &ours)
+		n, _ := fmt.Sscanf(e.Detail, "this host (priority %d) received priority %d from %s", &ours, &theirs, &from)
 		if n == 3 && e.Reason == "higher-priority" {
 			before = append(before,
 				fmt.Sprintf("Master received advert from %s with higher priority %d, ours %d", from, theirs, ours))

@@ -83,7 +83,7 @@ func TestDetails(t *testing.T) {
 	for _, e := range []node.Entry{
 		{Instance: "V", Event: "vrrp.master", From: "BACKUP", To: "MASTER", Reason: "master-down"},
 		{Instance: "V", Event: "vrrp.backup", From: "MASTER", To: "BACKUP", Reason: "higher-priority",
-			Detail: "10.0.0.1 advertises priority 150, and this host has 100"},
+			Detail: "this host (priority 100) received priority 150 from 10.0.0.1"},
 		{Instance: "V", Event: "vrrp.stop", From: "MASTER", To: "INIT", Reason: "shutdown"},
 		{Instance: "G", Event: "vrrp.group", From: "MASTER", To: "BACKUP"},
 	} {

@@ -291,8 +291,8 @@ func (f *Manager) Close() error {
 	select {
 	case <-f.ended:
 	case <-time.After(syncdaemon.StopTimeout):
-		return errors.New("IPVS is not responding, so clusterd's internal service (UDP 127.81.0.1) may " +
-			"remain in the IPVS table")
+		return errors.New("IPVS is not responding, so the dummy service for connection sync (UDP " +
+			"127.81.0.1) may be left in the IPVS table. That service carries no client traffic")
 	}
 	return f.daemons.Close()
 }

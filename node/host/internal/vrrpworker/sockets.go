@@ -123,7 +123,7 @@ func (w *worker) syncTap(i *iface) {
 	} else if i.tap == nil {
 		var err error
 		i.tap, err = beside.Open(i.name, i.state.Index, w.loop.Post)
-		w.report.SetError("detection of other VRRP daemons on "+i.name, err)
+		w.report.SetError("monitoring of the other VRRP daemon on "+i.name, err)
 	}
 }
 
