@@ -171,8 +171,8 @@ func (c bgpComparison) pools(a, b bgpDirector) {
 		ours := poolSettings(a.cfg, v)
 		if k := slices.IndexFunc(ours, func(s Value[string]) bool { return !has[s.V] }); k >= 0 {
 			c.report(bgpFinding{Error, "nodes-differ", ours[k].Pos, "virtual_server", hintOnce},
-				"%[1]s differs between %[3]s and %[4]s: it %[2]s only on %[3]s. Active-active directors "+
-					"need identical settings, so that they choose the same real servers",
+				"%s %s on %s but not on %s. Active-active directors need identical settings, so that they "+
+					"choose the same real servers",
 				v.Name(), ours[k].V, a.node, b.node)
 		}
 	}

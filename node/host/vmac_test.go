@@ -151,7 +151,7 @@ func TestVMAC(t *testing.T) {
 	hosttest.Must(t, c.Start())
 	t.Cleanup(func() { _ = c.Process.Kill(); _ = c.Wait() })
 	hosttest.Eventually(t, 10*time.Second, func() bool {
-		return strings.Contains(log.String(), "an interface of that name already exists") &&
+		return strings.Contains(log.String(), "another interface already has this name") &&
 			strings.Contains(log.String(), "host.error")
 	}, log.String)
 	hosttest.Must(t, c.Process.Signal(syscall.SIGTERM))
